@@ -289,11 +289,14 @@ const (
 	// unsyncedMax is the age of the oldest unsynced entry from which appends wait for the disk, which is falling
 	// behind.
 	unsyncedMax = time.Second
+	// storeDurableAfter is how long the log has to be idle before the durable index gets a sync of its own.
+	storeDurableAfter = 200 * time.Millisecond
 )
 
 // syncer performs the deferred syncs of the log (raftlog.Log.SyncLate) within a second of each append. It has its own
 // goroutine, which the loop wakes. The appender reports the appends.
 type syncer struct {
+	peers   *peerSet
 	time    *timing
 	log     *raftlog.Log
 	life    *lifecycle
@@ -304,6 +307,9 @@ type syncer struct {
 	bytes atomic.Int64 // appended since the last background sync began
 	// When the oldest unsynced entry was written, on the monotonic clock, in ns; 0 if there is none.
 	unsynced atomic.Int64
+	// The loop has seen this durable index since durableAt.
+	durable   uint64
+	durableAt time.Duration
 }
 
 // noteUnsynced records that the log has entries that are not synced.
@@ -321,9 +327,20 @@ func (s *syncer) unsyncedFor() time.Duration {
 }
 
 func (s *syncer) tick() {
-	if s.unsyncedFor() >= syncAfter {
+	if s.isDurableOverdue() || s.unsyncedFor() >= syncAfter {
 		s.due.notify()
 	}
+}
+
+// isDurableOverdue reports whether the durable index has waited in vain for an append or a sync that would store it. A
+// single node has nobody to show it to.
+func (s *syncer) isDurableOverdue() bool {
+	now, log := s.time.now(), s.log.Internal()
+	if durable := log.Durable(); durable != s.durable {
+		s.durable = durable
+		s.durableAt = now
+	}
+	return log.StoredDurable() < s.durable && now-s.durableAt >= storeDurableAfter && len(s.peers.members().Members) > 1
 }
 
 func (s *syncer) run() { s.due.serve(s.life.ctx, s.sync) }
@@ -333,7 +350,7 @@ func (s *syncer) sync() {
 	size := s.bytes.Swap(0)
 	s.writing.begin(began, size)
 	defer s.writing.end()
-	if err := s.log.Sync(); err != nil {
+	if err := errors.Join(s.log.Internal().StoreDurable(), s.log.Sync()); err != nil {
 		s.life.fail(fmt.Errorf("sync log: %w", err))
 		return
 	}

@@ -10,6 +10,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"redoubt/internal/cluster/health"
+	"redoubt/internal/cluster/history"
 	"redoubt/internal/cluster/phase"
 	"redoubt/internal/system/failpoint"
 	"redoubt/internal/system/scheduling"
@@ -53,6 +54,8 @@ type applier struct {
 	changed     func()
 	broadcaster *broadcaster
 	applyChange func(appliedChange) // must run on the loop
+	reviewForks func()              // likewise
+	timeline    *ownTimeline
 
 	queue     fifo[applyTask]
 	batch     applyBatch
@@ -179,6 +182,7 @@ func (a *applier) applyDecoded(entries []*pb.Entry, ms membership, changed bool)
 	if size > promptBytes {
 		a.log.Applied(last.Index)
 	}
+	a.timeline.noteWrite(b.lastWrite)
 	a.index.setApplied(last.Index)
 	if a.index.lag(0)+uint64(len(entries)) > roundEntries {
 		a.mail.wake.notify() // the next round may have waited for these entries
@@ -222,6 +226,9 @@ func (a *applier) setMembers(ms membership) {
 	own := a.peers.process
 	if m, _ := ms.find(a.peers.self); m.Incarnation == own.incarnation && m.outdates(own.run, own.starts) {
 		a.life.fail(markCopy(a.log, a.peers.self, "another process has become this node, according to the log"))
+	}
+	if len(ms.History.Losses) != len(before.History.Losses) { // before a read can pass the entry
+		a.life.onLoop(a.reviewForks)
 	}
 	a.addresses.membersChanged(before)
 	a.broadcaster.membersChanged(before)
@@ -273,6 +280,7 @@ func (a *applier) restore(dir string, pos Position) error {
 	a.pending.abort() // the skipped entries may contain proposals of this node
 	a.snapshots.resetLogCount()
 	a.clock.noteApplied(a.machine.Time())
+	a.timeline.noteWrite(history.Write{Index: pos.Index, Time: timeOfState(a.machine)})
 	a.index.setApplied(pos.Index)
 	return nil
 }
@@ -287,7 +295,8 @@ type applyBatch struct {
 	local     []*Proposal // the proposals of this node among them
 	calls     int         // of these proposals
 	changes   []appliedChange
-	mark      uint64 // the last empty entry so far
+	mark      uint64 // the last entry so far that is empty or has a history.Event
+	lastWrite history.Write
 }
 
 // appliedChange is a change of members that has taken effect, in the forms for the group and for raft.
@@ -314,7 +323,10 @@ func (b *applyBatch) decode(entries []*pb.Entry, ms membership) (_ membership, c
 	b.calls = 0
 	large := 0
 	for _, e := range entries {
+		var endsEpoch bool
+		ms.History, endsEpoch = ms.History.Advance(e.GetIndex(), e.GetTerm())
 		next, differs, err := b.add(e, ms)
+		differs = differs || endsEpoch
 		if err != nil {
 			return ms, false, fmt.Errorf("log entry %d: %w", e.GetIndex(), err)
 		}
@@ -380,6 +392,15 @@ func (b *applyBatch) add(e *pb.Entry, ms membership) (membership, bool, error) {
 		out.Ahead = batch.Ahead
 		out.Seed = batch.Seed
 		out.Proposals = b.proposals[first:len(b.proposals):len(b.proposals)]
+		if len(out.Proposals) > 0 {
+			b.lastWrite = history.Write{Index: out.Index, Time: out.Time - out.Ahead}
+		}
+	case data[0] == entryHistory:
+		var event history.Event
+		event, err = decodeEvent(e)
+		ms.History = ms.History.Apply(out.Index, out.Term, event)
+		changed = true
+		b.mark = out.Index
 	case data[0] == entryMember:
 		m, err := decodeMember(data)
 		if err = failpoint.MemberApply.After(err); err != nil {

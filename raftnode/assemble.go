@@ -7,6 +7,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"redoubt/internal/cluster/health"
+	"redoubt/internal/cluster/history"
 	"redoubt/internal/system/cpu"
 	"redoubt/raftnode/transport"
 )
@@ -48,6 +49,8 @@ func assemble(cfg Config, stepped bool) *Group {
 		endpoints:    &g.endpoints,
 		departure:    &g.departure,
 		health:       &g.health,
+		forks:        &g.forks,
+		trust:        &g.trust,
 		state: raftState{
 			time:  t,
 			self:  cfg.NodeID,
@@ -109,6 +112,7 @@ func assemble(cfg Config, stepped bool) *Group {
 	g.assembleConsensus(t)
 	g.assembleMaintenance(t)
 	g.assembleHealth(t, stepped)
+	g.assembleHistory(t)
 	// Answers to the previous run of this node may still arrive. Their numbers must mean nothing to this run.
 	l.reads.nextID = run
 	g.requests.lastID.Store(run)
@@ -242,6 +246,7 @@ func (g *Group) assembleStorage(t *timing) {
 		syncer:   &g.syncer,
 	}
 	g.syncer = syncer{
+		peers:   peers,
 		time:    t,
 		log:     cfg.Log,
 		life:    &g.life,
@@ -267,6 +272,8 @@ func (g *Group) assembleStorage(t *timing) {
 		hasReader:   cfg.KeepLog != nil,
 		changed:     cfg.Changed,
 		applyChange: l.applyChange,
+		reviewForks: g.forks.review,
+		timeline:    &g.timeline,
 		broadcaster: &g.broadcaster,
 		batch: applyBatch{
 			origin:  peers.process.run,
@@ -355,6 +362,7 @@ func (g *Group) assembleConsensus(t *timing) {
 		isCorrupt: g.check.isCorrupt,
 		joined:    cfg.Joined,
 		tail:      &l.tail,
+		trust:     &g.trust,
 		promise:   &l.promise,
 		health:    &g.health,
 		stepDown:  &l.stepDown,
@@ -407,6 +415,7 @@ func (g *Group) assembleConsensus(t *timing) {
 		sharesHistory:     l.tail.sharesHistory,
 		flushCommitNotice: l.outbox.flushCommitNotice,
 		sendTime:          g.clock.sendTime,
+		isUnsettled:       g.forks.isUnsettled,
 	}
 }
 
@@ -429,6 +438,7 @@ func (g *Group) assembleMaintenance(t *timing) {
 		logMember:       l.announcer.logMember,
 		isCorrupt:       g.check.isCorrupt,
 		isDisputed:      g.check.isDisputed,
+		isHalted:        g.forks.isHalted,
 		timeOfDay:       g.clock.timeOfDay,
 		isLeaving:       g.departure.isLeaving,
 		isDependable:    g.health.isDependable,
@@ -469,6 +479,7 @@ func (g *Group) assembleMaintenance(t *timing) {
 		ownSpace:   cfg.Space,
 		freeBytes:  cfg.Room,
 		keep:       cfg.KeepLog,
+		isHalted:   g.forks.isHalted,
 		receivers:  map[uint64]receiver{},
 	}
 	g.durability = durability{
@@ -539,6 +550,45 @@ func (g *Group) assembleMaintenance(t *timing) {
 			}
 			return err == nil
 		},
+	}
+}
+
+// assembleHistory creates the parts that detect lost writes.
+func (g *Group) assembleHistory(t *timing) {
+	cfg := &g.cfg
+	g.timeline = ownTimeline{
+		peers:   &g.peers,
+		log:     cfg.Log,
+		index:   &g.index,
+		durable: g.durability.last,
+	}
+	g.forks = forkMonitor{
+		state:     &g.loop.state,
+		peers:     &g.peers,
+		time:      t,
+		logger:    cfg.Logger,
+		log:       cfg.Log,
+		life:      &g.life,
+		mail:      &g.mail,
+		timeline:  &g.timeline,
+		askLeader: g.requests.send,
+		forget:    g.incarnations.forgetListing,
+		rand:      cfg.Rand,
+		addr:      cfg.RaftAddr,
+		reports:   map[uint64]history.Report{},
+		ledAt:     t.now(),
+	}
+	if cfg.Internal.AcceptLoss {
+		g.forks.waived = cfg.Wall().UnixMilli()
+	}
+	g.trust = leaderTrust{
+		state:   &g.loop.state,
+		time:    t,
+		logger:  cfg.Logger,
+		log:     cfg.Log,
+		forks:   &g.forks,
+		life:    &g.life,
+		started: t.now(),
 	}
 }
 

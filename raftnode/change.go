@@ -48,6 +48,7 @@ type memberChanges struct {
 	isLeaving       func(id uint64) bool
 	isCorrupt       func() bool // of this node
 	isDisputed      func() bool // see stateCheck.isDisputed
+	isHalted        func() bool
 	timeOfDay       func() time.Time
 	logMember       func(Member)
 	isDependable    func(id uint64) bool

@@ -59,6 +59,8 @@
 //	stepDown       stepdown.go    the end of a leader that holds the group back
 //	spaceMonitor   space.go       free disk space
 //	stateCheck     corruption.go  the comparison of state hashes
+//	forkMonitor    halt.go        the halt after a loss of acknowledged writes, with timeline.go
+//	leaderTrust    trust.go       the refusal of a leader that lacks durable entries
 //	endpointSearch endpoints.go   where the other members reach a member whose name is stale
 //	departure      departure.go   when the group can spare this node, with rollcall.go and spare.go
 //

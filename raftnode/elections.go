@@ -27,6 +27,7 @@ type elections struct {
 	index     *logIndexes
 	founding  *founding
 	tail      *lostTail
+	trust     *leaderTrust
 	promise   *ownPromise
 	stepDown  *stepDown
 	health    *healthMonitor
@@ -80,7 +81,9 @@ func (e *elections) awaitsDisk() bool {
 }
 
 // abstains reports whether this node must neither campaign nor vote.
-func (e *elections) abstains() bool { return e.founding.isWaiting() || !e.isAdmitted() }
+func (e *elections) abstains() bool {
+	return e.founding.isWaiting() || !e.isAdmitted() || e.trust.conflictReason() != ""
+}
 
 // isAdmitted reports whether the applied members include this data directory. Earlier members give their vote to a
 // former incarnation. The role does not matter: a learner must vote, because it may have been promoted without its
@@ -107,11 +110,16 @@ func (e *elections) accepts(m *pb.Message, now time.Duration) bool {
 	switch m.GetType() {
 	case pb.MsgVote, pb.MsgPreVote:
 		return !e.breaksPromise(m, now) && !e.abstains() &&
-			e.tail.mayElect(Position{Index: m.GetIndex(), Term: m.GetLogTerm()})
+			e.mayElect(Position{Index: m.GetIndex(), Term: m.GetLogTerm()})
 	case pb.MsgTimeoutNow:
 		return e.mayTakeOver()
 	}
 	return true
+}
+
+// mayElect reports whether this node may help to elect a leader whose log ends at the given position.
+func (e *elections) mayElect(end Position) bool {
+	return e.tail.mayElect(end) && e.trust.mayElect(end.Index)
 }
 
 // breaksPromise reports whether granting or sending a vote request could elect a node during another's lease.
@@ -121,7 +129,7 @@ func (e *elections) breaksPromise(m *pb.Message, now time.Duration) bool {
 
 // mayTakeOver reports whether this node accepts an offer of leadership.
 func (e *elections) mayTakeOver() bool {
-	return !e.abstains() && !e.isCorrupt() && !e.isLagging() && e.tail.mayElect(e.tail.ownEnd())
+	return !e.abstains() && !e.isCorrupt() && !e.isLagging() && e.mayElect(e.tail.ownEnd())
 }
 
 // mayRequest reports whether this node may send a vote request. The delay of a corrupt or lagging node counts from
@@ -130,7 +138,7 @@ func (e *elections) mayRequest(m *pb.Message) bool {
 	now := e.time.now()
 	free := e.promise.sinceEnd(now)
 	stands := mayStand(e.isCorrupt(), e.isLagging(), int(free/e.time.election())) && !e.stepDown.holdsBack(free)
-	return !e.breaksPromise(m, now) && e.tail.mayElect(e.tail.ownEnd()) && (m.GetType() != pb.MsgPreVote || stands)
+	return !e.breaksPromise(m, now) && e.mayElect(e.tail.ownEnd()) && (m.GetType() != pb.MsgPreVote || stands)
 }
 
 func (e *elections) isLagging() bool { return e.index.backlog(0) > maxApplyLag }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 
+	"redoubt/internal/cluster/history"
 	"redoubt/internal/system/fault"
 )
 
@@ -24,6 +25,8 @@ const (
 	entryAhead       = 5
 	entryAttendance  = 6 // an attendanceEntry, as JSON
 	entryReadmission = 7 // a healing.Readmission, as JSON
+
+	entryHistory = history.EntryKind // a history.Event, as JSON
 )
 
 // The largest sizes of the header of an entry with proposals, and of the header of each proposal.

@@ -46,6 +46,9 @@ const (
 
 	frameHealth = 37 // a health.Report
 	frameProbe  = 38 // a timestamp and optional padding, on the bulk stream
+
+	frameHistory    = 39 // a history.Report, as JSON
+	frameHistoryAsk = 40 // likewise, and the receiver answers with its own
 )
 
 // forward is the body of a frameForward. The leader accepts the proposals of an origin in the order of their

@@ -51,6 +51,9 @@ type Group struct {
 	roll       rollCall
 	promises   peerPromises
 	health     healthMonitor
+	timeline   ownTimeline
+	forks      forkMonitor
+	trust      leaderTrust
 
 	// The parts that the transport's goroutines call.
 	admission         admission
@@ -96,6 +99,9 @@ func open(cfg Config, stepped bool) (*Group, error) {
 	if why := cfg.Log.Corrupt(); why != "" {
 		g.check.setCorrupt(why)
 	}
+	if why := cfg.Log.Internal().Conflict(); why != "" {
+		g.trust.setConflict(why)
+	}
 	if err := g.startRaft(); err != nil {
 		return nil, err
 	}
@@ -139,6 +145,7 @@ func (g *Group) recover() error {
 	applyVersion(g.cfg.Log, ms)
 	g.index.setApplied(pos.Index)
 	g.clock.noteApplied(g.cfg.Machine.Time())
+	g.timeline.start(g.cfg.Machine)
 	g.cfg.Log.Attach(ms.confState(), func() (*pb.Snapshot, error) { return g.snapshots.latest(g.peers.members()) })
 	return g.incomingDir.clear()
 }

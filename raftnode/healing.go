@@ -185,6 +185,8 @@ func (mc *memberChanges) checkHealing(ms membership, id uint64) error {
 	voters := ms.voters(everyMember)
 	healthy := ms.voters(mc.soundWithout(id))
 	switch {
+	case mc.isHalted():
+		return healing.Refuse(healing.Unavailable, "the cluster is halted: see redoubt status")
 	case !mc.state.ownTermApplied() || mc.time.now()-mc.state.leadsSince <= mc.time.election():
 		return healing.Refuse(healing.Unavailable, "the leader is new, and does not know yet which members are healthy")
 	case ms.removed(id):

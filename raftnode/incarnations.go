@@ -2,6 +2,7 @@ package raftnode
 
 import (
 	"fmt"
+	"slices"
 	"sync"
 
 	"redoubt/internal/cluster/gate"
@@ -127,10 +128,18 @@ func (c *incarnations) noteListing(h transport.Hello) {
 	}
 }
 
+// forgetListing drops a listing whose index belongs to another branch of history.
+func (c *incarnations) forgetListing(id uint64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	delete(c.listings, id)
+}
+
 func (c *incarnations) laterListing(id uint64, applied listing) listing {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
-	if reported := c.listings[id]; reported.index > applied.index {
+	reported := c.listings[id]
+	if reported.index > applied.index && !slices.Contains(c.peers.members().Gone, reported.incarnation) {
 		return reported
 	}
 	return applied

@@ -41,6 +41,8 @@ type loop struct {
 	endpoints  *endpointSearch
 	departure  *departure
 	health     *healthMonitor
+	forks      *forkMonitor
+	trust      *leaderTrust
 
 	// Parts that only the loop uses.
 	state     raftState
@@ -77,6 +79,9 @@ func (l *loop) start(cfg *raft.Config) error {
 	l.index.setCommitted(hard.GetCommit())
 	l.view.start(hard.GetTerm())
 	if err := l.promise.recover(); err != nil {
+		return err
+	}
+	if err := l.forks.start(); err != nil {
 		return err
 	}
 	return l.elections.start()
@@ -141,10 +146,14 @@ func (l *loop) handleMail() {
 	s := &l.state
 	in, now := l.mail.take(), l.time.now()
 	s.appending -= in.appended
+	for _, r := range in.reports {
+		l.forks.hear(r)
+	}
 	for i, m := range in.messages {
 		in.messages[i] = nil // the mailbox would keep large entries until the next mail
 		from := m.GetFrom()
-		if !l.elections.accepts(m, now) || !l.validator.plausible(m) || !l.canStore(m) || l.stepDown.suppresses(m) {
+		if !l.elections.accepts(m, now) || !l.trust.accepts(m) || !l.validator.plausible(m) || !l.canStore(m) ||
+			l.stepDown.suppresses(m) {
 			continue
 		}
 		if from != s.self && !raft.IsLocalMsgTarget(from) {
@@ -219,6 +228,7 @@ func (l *loop) tick() {
 	l.clock.tick()
 	l.syncer.tick()
 	l.durability.tick()
+	l.forks.review()
 	l.tail.tick()
 	l.endpoints.tick()
 	l.departure.tick()
@@ -232,7 +242,10 @@ func (l *loop) processQueues() {
 		l.outbox.flushCommitNotices()
 	}
 	switch s := &l.state; {
-	case s.isLeader() && !l.clock.canStamp(), l.stepDown.hasResigned():
+	case s.isLeader() && !l.forks.beginEpoch():
+	case l.forks.isHalted():
+		l.proposer.failAll()
+	case s.isLeader() && (!l.clock.canStamp() || l.forks.isUnsettled()), l.stepDown.hasResigned():
 	case s.isLeader():
 		l.proposer.proposeQueued()
 	case s.lead != raft.None && l.index.applied() > 0: // a node that has just joined needs a snapshot first
@@ -268,7 +281,7 @@ func (l *loop) applyChange(c appliedChange) {
 
 // failQueued fails the requests that have not reached raft, after the loop has ended.
 func (l *loop) failQueued() {
-	l.proposer.failQueued()
+	l.proposer.failQueued(ErrClosed)
 	rest := l.mail.close()
 	for _, p := range rest.proposals {
 		p.finish(ErrClosed)

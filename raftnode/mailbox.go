@@ -7,12 +7,15 @@ import (
 
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
+
+	"redoubt/internal/cluster/history"
 )
 
 // mail is what has arrived for the loop.
 type mail struct {
-	messages    []*pb.Message // from peers, the appender and the applier
-	calls       []func()      // functions to run on the loop
+	messages    []*pb.Message    // from peers, the appender and the applier
+	calls       []func()         // functions to run on the loop
+	reports     []history.Report // they are handled before the messages, which may depend on them
 	proposals   []*Proposal
 	reads       []*readWaiter
 	appended    int    // finished appends
@@ -48,6 +51,13 @@ func (b *mailbox) call(f func()) { b.put(func(in *mail) { in.calls = append(in.c
 // deliver queues a message for raft.
 func (b *mailbox) deliver(m *pb.Message) {
 	b.put(func(in *mail) { in.messages = append(in.messages, m) })
+}
+
+// deliverReport queues a report, unless it is nil.
+func (b *mailbox) deliverReport(r *history.Report) {
+	if r != nil {
+		b.put(func(in *mail) { in.reports = append(in.reports, *r) })
+	}
 }
 
 // deliverResponse is deliver for the response of a peer with this incarnation.

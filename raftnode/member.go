@@ -10,6 +10,7 @@ import (
 
 	"redoubt/internal/cluster/gate"
 	"redoubt/internal/cluster/healing"
+	"redoubt/internal/cluster/history"
 	"redoubt/internal/storage/damage"
 )
 
@@ -57,6 +58,8 @@ type membership struct {
 	// Ancestors has the clusters from which this one descends by restores, its parent first. It lacks those that were
 	// restored before gate.Ancestors.
 	Ancestors []uint64 `json:"ancestors,omitempty"`
+	// History is empty before gate.Epochs.
+	History history.State `json:"history,omitzero"`
 
 	index uint64 // the applied index at which the applier has published this membership; not stored
 }

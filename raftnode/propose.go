@@ -295,13 +295,17 @@ func (p *proposer) newTerm() {
 	p.forwarder.newTerm()
 }
 
-// failQueued fails everything that waits, after the group was closed or has failed. The loop has ended by then.
-// The appender and the applier may still hang on a broken disk.
-func (p *proposer) failQueued() {
+// failAll fails the proposals of a halted node, including those that may be in the log.
+func (p *proposer) failAll() {
+	p.failQueued(ErrNoLeader)
+	p.pending.abort()
+}
+
+// failQueued fails the proposals that are neither in the log nor on their way there.
+func (p *proposer) failQueued(err error) {
+	p.dropForwarded()
 	for _, it := range p.queue {
-		if it.local != nil {
-			it.local.finish(ErrClosed)
-		}
+		it.local.finish(err)
 	}
 	p.queue = nil
 }

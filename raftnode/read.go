@@ -140,6 +140,7 @@ type reads struct {
 	sharesHistory     func() bool // see lostTail.sharesHistory
 	flushCommitNotice func(to uint64)
 	sendTime          func(to uint64)
+	isUnsettled       func() bool // see forkMonitor.isUnsettled
 
 	queue  []*readWaiter
 	round  *readRound   // the round in progress on a leader, through raft's ReadIndex
@@ -163,7 +164,7 @@ func (r *reads) process() {
 		return
 	}
 	switch {
-	case r.state.isLeader() && !r.state.ownTermApplied():
+	case r.state.isLeader() && !r.canConfirm():
 	case r.state.isLeader():
 		if index, ok := r.lease.readIndex(); ok {
 			r.finishByLease(index)
@@ -178,6 +179,9 @@ func (r *reads) process() {
 		r.peers.send(r.state.lead, encodeNumbers(frameRead, r.nextID))
 	}
 }
+
+// canConfirm reports whether the commit index of this leader covers all that a read has to see.
+func (r *reads) canConfirm() bool { return r.state.ownTermApplied() && !r.isUnsettled() }
 
 // finishByLease completes the waiting reads that may rely on the lease.
 func (r *reads) finishByLease(index uint64) {
@@ -289,7 +293,7 @@ func (r *reads) tick() {
 			r.peers.send(r.state.lead, encodeNumbers(frameRead, last.id))
 		}
 	}
-	if r.time.heartbeatDue(&r.ticks) && r.state.isLeader() && r.round == nil && r.state.ownTermApplied() &&
+	if r.time.heartbeatDue(&r.ticks) && r.state.isLeader() && r.round == nil && r.canConfirm() &&
 		r.lease.needsRenewal(r.state.term) {
 		r.beginRound()
 	}

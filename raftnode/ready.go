@@ -108,6 +108,7 @@ func (l *loop) updateRole(soft *raft.SoftState, term uint64) {
 	if s.isLeader() && wasRole != raft.StateLeader {
 		s.leadsSince = l.time.now()
 		l.retention.becameLeader()
+		l.forks.becameLeader()
 	}
 	if wasTerm != term || wasLead != s.lead {
 		l.clock.leaderChanged()

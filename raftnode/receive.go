@@ -38,6 +38,7 @@ func (g *Group) Hello(to uint64) transport.Hello {
 	h.Internal.Promise = g.promises.own()
 	h.Internal.ReadsByRound = !g.cfg.Lease
 	h.Internal.Monitors = true
+	h.Internal.History = &g.forks.current().report
 	g.incarnations.describe(&h)
 	return h
 }
@@ -46,12 +47,16 @@ func (g *Group) Hello(to uint64) transport.Hello {
 // that of the first contact. A node with another incarnation has forgotten its votes and the entries that it
 // acknowledged. Admitting it could lose committed entries.
 func (g *Group) Admit(h transport.Hello) error {
-	err := g.admission.admit(h)
-	if err == nil {
-		g.roll.noteHello(h)
-		g.links.noteHello(h)
+	if err := g.forks.admit(h); err != nil {
+		return err
 	}
-	return err
+	if err := g.admission.admit(h); err != nil {
+		return err
+	}
+	g.roll.noteHello(h)
+	g.links.noteHello(h)
+	g.mail.deliverReport(h.Internal.History)
+	return nil
 }
 
 // AdmitRelay is part of transport.Handler. It does not check for a copied data directory, because a node that relays a
@@ -72,7 +77,10 @@ func (g *Group) Unreached(id uint64, addr string, err error) { g.links.dialFaile
 
 // Refused is part of transport.Handler. This node stops if the refusals show that it was removed, or that its data
 // directory is not the original one.
-func (g *Group) Refused(id uint64, err *transport.RefusedError) { g.links.refused(id, err) }
+func (g *Group) Refused(id uint64, err *transport.RefusedError) {
+	g.mail.deliverReport(err.Internal.History)
+	g.links.refused(id, err)
+}
 
 // ReceiveSnapshot is part of transport.Handler. It returns nil only if the snapshot is complete, verified and
 // durable. Then it hands the message to raft.
@@ -84,7 +92,7 @@ func (g *Group) ReceiveSnapshot(from uint64, next func() ([]byte, error)) error 
 // frames of nodes that were removed after the handshake.
 func (g *Group) Receive(from transport.Hello, frame []byte) bool {
 	s, _, _ := g.incarnations.judge(from) // the next handshake reports an error
-	if s == standingRefused {
+	if s == standingRefused || g.forks.isForked(from.Run) {
 		return false
 	}
 	return g.runs.ifCurrent(from, func() {
@@ -123,6 +131,8 @@ func (g *Group) receive(sender transport.Hello, frame []byte) {
 		g.endpoints.handleRequest(from)
 	case frameEndpoints:
 		g.endpoints.handleAnswer(body)
+	case frameHistory, frameHistoryAsk:
+		g.forks.receive(from, kind, body)
 	case frameGossip:
 		g.cfg.Gossip(from, body)
 	default:
@@ -204,7 +214,11 @@ func (l *loop) decodeCall(sender transport.Hello, kind byte, body []byte) func()
 	case kind == frameSynced && decodeNumbers(body, &a, &b):
 		return func() { l.durability.handleReport(from, Position{Index: a, Term: b}) }
 	case kind == frameCheck && decodeNumbers(body, &a):
-		return func() { l.check.handleRequest(from, a) }
+		return func() {
+			if l.trust.follows(from) { // the state of another branch would count as corrupt
+				l.check.handleRequest(from, a)
+			}
+		}
 	case kind == frameCheckResp && decodeNumbers(body, &a, &b, &c):
 		return func() { l.check.handleAnswer(from, a, b, c) }
 	case kind == frameVerdict && decodeNumbers(body, &a, &b, &c):

@@ -47,7 +47,8 @@ func Effects(e *pb.Entry) (Entry, error) {
 	data := e.GetData()
 	switch {
 	case e.GetType() != pb.EntryNormal, len(data) == 0,
-		data[0] == entryMember, data[0] == entryVersion, data[0] == entryAttendance, data[0] == entryReadmission:
+		data[0] == entryMember, data[0] == entryVersion, data[0] == entryAttendance, data[0] == entryReadmission,
+		data[0] == entryHistory:
 		return out, nil
 	case !isBatch(data):
 		return out, newerEntry(fmt.Sprint("kind ", data[0]))

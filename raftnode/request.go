@@ -8,13 +8,14 @@ import (
 	"go.etcd.io/raft/v3"
 
 	"redoubt/internal/cluster/healing"
+	"redoubt/internal/cluster/history"
 )
 
 // Some requests can be served only by the leader. A node sends them to the current leader, which may be itself, and
 // repeats them until there is an answer. So every request must be idempotent.
 
 // request asks the leader for one of these things: a change of members, a transfer of leadership, its status, that a
-// majority syncs its logs, an entry about attendance, its opinion of a healing, or a readmission.
+// majority syncs its logs, an entry about attendance, its opinion of a healing, a readmission, or a history.Event.
 type request struct {
 	ID       uint64  `json:"id"` // identifies the request, together with the node that sends it
 	Change   *Change `json:"change,omitempty"`
@@ -28,6 +29,7 @@ type request struct {
 
 	CheckHealing uint64               `json:"check_healing,omitempty"` // the id of a member
 	Readmission  *healing.Readmission `json:"readmission,omitempty"`
+	History      *history.Event       `json:"history,omitempty"`
 }
 
 // requestID identifies a request in the whole group.
@@ -163,6 +165,8 @@ func (l *loop) serve(from uint64, r request) answer {
 		a = l.changes.serveCheckHealing(r.CheckHealing)
 	case r.Readmission != nil:
 		a = l.changes.logReadmission(*r.Readmission)
+	case r.History != nil:
+		a = l.forks.logEvent(*r.History)
 	case r.Transfer != nil:
 		a.Wait = true
 		if err := l.transferFor(from, *r.Transfer); err != nil {

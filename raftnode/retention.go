@@ -50,6 +50,7 @@ type logRetention struct {
 	log                  *raftlog.Log
 	logBytes, burstBytes int64 // see Config.SnapshotLogBytes
 	ownSpace             func() Space
+	isHalted             func() bool
 	freeBytes            func() int64
 	keep                 func() (after uint64, limit int64) // see Config.KeepLog
 
@@ -104,6 +105,8 @@ func (r *logRetention) truncationPoint(snapped uint64, size int64) uint64 {
 	upTo, bytes := snapped, r.log.Bytes()
 	first := firstIndex(r.log)
 	switch {
+	case r.isHalted():
+		return first - 1
 	case !r.state.isLeader() && bytes <= r.freeBytes():
 		return r.unneeded(first, snapped)
 	case !r.state.isLeader():

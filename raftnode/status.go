@@ -221,6 +221,8 @@ func describe(e *pb.Entry) LoggedEntry {
 		d.Kind = "attendance"
 	case entryReadmission:
 		d.Kind = "readmission"
+	case entryHistory:
+		d.Kind = "history"
 	case entryBatch, entryAhead:
 		d.Kind = "proposals"
 		batch, _ := decodeBatch(e.GetData(), func(_, _ uint64, payload []byte) {

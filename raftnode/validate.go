@@ -150,15 +150,11 @@ func (v *validator) plausibleAppend(m *pb.Message) bool {
 	if v.state.appending > 0 { // the log may still have what raft has replaced; the leader repeats itself
 		return false
 	}
-	at, term := m.GetIndex(), m.GetLogTerm()
-	if n := min(uint64(len(m.GetEntries())), commit-at); n > 0 {
-		e := m.GetEntries()[n-1]
-		at, term = e.GetIndex(), e.GetTerm()
-	}
-	if !v.agrees(Position{Index: at, Term: term}, m.GetFrom()) {
+	at := lastUpTo(m, commit)
+	if !v.agrees(at, m.GetFrom()) {
 		return false
 	}
-	if at == commit {
+	if at.Index == commit {
 		return true
 	}
 	// Raft would acknowledge everything up to the commit index, also what was not compared. This answer bypasses the
@@ -170,10 +166,19 @@ func (v *validator) plausibleAppend(m *pb.Message) bool {
 			From:  new(v.peers.self),
 			To:    new(m.GetFrom()),
 			Term:  new(v.state.term),
-			Index: new(at),
+			Index: new(at.Index),
 		})
 	}
 	return false
+}
+
+// lastUpTo returns the last position up to index that an append names. The append must not begin after index.
+func lastUpTo(m *pb.Message, index uint64) Position {
+	if n := min(uint64(len(m.GetEntries())), index-m.GetIndex()); n > 0 {
+		e := m.GetEntries()[n-1]
+		return Position{Index: e.GetIndex(), Term: e.GetTerm()}
+	}
+	return Position{Index: m.GetIndex(), Term: m.GetLogTerm()}
 }
 
 // plausibleSnapshot is plausibleAppend for a snapshot. Raft would acknowledge one that this node has applied already.

@@ -8,10 +8,13 @@ import (
 
 // Internal has the methods of a Log that are for Redoubt's own packages. Unlike the other names of this package, they
 // may change in any release.
-type Internal struct{ store *store }
+type Internal struct {
+	log   *Log
+	store *store
+}
 
 // Internal returns the methods that are no part of the API.
-func (l *Log) Internal() *Internal { return &Internal{store: l.store} }
+func (l *Log) Internal() *Internal { return &Internal{log: l, store: l.store} }
 
 // Promise returns what SetPromise has recorded, or 0.
 func (l *Internal) Promise() (time.Duration, error) {

@@ -30,6 +30,9 @@ const (
 	keyCopy      = 'd' // why this directory counts as a copy
 	keyLost      = 'l' // see Log.Incomplete
 	keyPromise   = 'v' // see Internal.SetPromise; releases up to 0.9.0 ignore it
+	keyDurable   = 'u' // see durableIndex; likewise
+	keyEvidence  = 'e' // a history.Evidence
+	keyConflict  = 'f' // why this log contradicts that of a leader
 	keyEntry     = 'z' // index -> term, type, data
 )
 
@@ -56,6 +59,7 @@ type Log struct {
 	pieces   pieceWriter
 	notes    *notes
 	unsynced unsyncedMarker
+	durable  durableIndex
 
 	compactAt int64 // Compact always frees truncated entries that take this many bytes on disk
 	snapshot  func() (*pb.Snapshot, error)
@@ -73,6 +77,7 @@ type Log struct {
 	tail      tailCache
 	size      logSize
 	changes   []uint64 // see Changes; it may include indexes that were removed from either end of the log
+	events    []uint64 // see Internal.Events; likewise
 	lostUntil uint64   // see Incomplete
 }
 
@@ -187,6 +192,9 @@ func (l *Log) Append(hard *pb.HardState, entries []*pb.Entry, sync bool) error {
 			return err
 		}
 	}
+	if err := l.durable.addTo(b); err != nil {
+		return err
+	}
 	if err := failpoint.LogAppendBefore.Err(); err != nil {
 		return fmt.Errorf("append to log: %w", err)
 	}
@@ -212,30 +220,34 @@ func (l *Log) Append(hard *pb.HardState, entries []*pb.Entry, sync bool) error {
 			l.size.cutEnd(first - 1)
 		}
 		l.size.add(entries[n-1].GetIndex(), size)
-		l.trackChanges(entries)
+		l.track(entries...)
 		l.tail.append(entries)
 		l.last = end.Index
 	}
 	return nil
 }
 
-// trackChanges records which of the appended entries change the membership. The caller holds mu.
-func (l *Log) trackChanges(entries []*pb.Entry) {
-	l.changes = slices.DeleteFunc(l.changes, func(i uint64) bool {
-		return i <= l.truncated.Index || i >= entries[0].GetIndex()
-	})
+// track records which of the appended entries change the membership or have a history.Event. The caller holds mu.
+func (l *Log) track(entries ...*pb.Entry) {
+	removed := func(i uint64) bool { return i <= l.truncated.Index || i >= entries[0].GetIndex() }
+	l.changes = slices.DeleteFunc(l.changes, removed)
+	l.events = slices.DeleteFunc(l.events, removed)
 	for _, e := range entries {
 		if e.GetType() == pb.EntryConfChange {
 			l.changes = append(l.changes, e.GetIndex())
+		} else if isEvent(e) {
+			l.events = append(l.events, e.GetIndex())
 		}
 	}
 }
 
 // Changes returns the indexes of the entries after an index that change the members, in ascending order.
-func (l *Log) Changes(after uint64) []uint64 {
+func (l *Log) Changes(after uint64) []uint64 { return l.tracked(&l.changes, after) }
+
+func (l *Log) tracked(indexes *[]uint64, after uint64) []uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return slices.DeleteFunc(slices.Clone(l.changes), func(i uint64) bool {
+	return slices.DeleteFunc(slices.Clone(*indexes), func(i uint64) bool {
 		return i <= max(after, l.truncated.Index) || i > l.last
 	})
 }

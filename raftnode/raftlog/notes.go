@@ -23,7 +23,7 @@ type notes struct {
 
 func loadNotes(s *store) (*notes, error) {
 	n := &notes{store: s, peers: map[uint64]uint64{}, marks: map[byte]string{}}
-	for _, kind := range []byte{keyCorrupt, keyCopy, keyRemoved} {
+	for _, kind := range []byte{keyCorrupt, keyCopy, keyRemoved, keyConflict} {
 		v, err := s.get(logKey(kind))
 		if err != nil {
 			return nil, err

@@ -152,9 +152,10 @@ func openEngine(opts Options, fs walFS) (*pebble.DB, error) {
 
 // load reads the state of the log from Pebble.
 func (l *Log) load() error {
-	var term, vote, commit, notedCommit uint64
+	var term, vote, commit, notedCommit, durable uint64
 	err := errors.Join(l.store.getNumbers(keyHardState, "hard state", &term, &vote, &commit),
 		l.store.getNumbers(keyCommit, "commit index", &notedCommit),
+		l.store.getNumbers(keyDurable, "durable index", &durable),
 		l.store.getNumbers(keyLost, "term of a loss", &l.lostUntil),
 		l.store.getNumbers(keyTruncated, "position of the truncation", &l.truncated.Index, &l.truncated.Term))
 	if err != nil {
@@ -178,6 +179,7 @@ func (l *Log) load() error {
 		return err
 	}
 	l.hard = &pb.HardState{Term: &term, Vote: &vote, Commit: new(max(commit, min(notedCommit, l.last)))}
+	l.durable.stored.Store(durable)
 	return l.check()
 }
 
@@ -215,9 +217,7 @@ func (l *Log) check() error {
 		}
 		at = Position{e.GetIndex(), e.GetTerm()}
 		l.size.add(at.Index, EntrySize(e))
-		if e.GetType() == pb.EntryConfChange {
-			l.changes = append(l.changes, at.Index)
-		}
+		l.track(e)
 	}
 	return errors.Join(err, it.Error(), it.Close())
 }

@@ -87,6 +87,9 @@ func (l *Log) Recover(applied Position, stateDir string) error {
 	if err := l.reconcile(applied); err != nil { // either of them may be damaged
 		return fmt.Errorf("log in %s, state in %s: %w", l.unsynced.dir, stateDir, err)
 	}
+	durable := min(l.durable.stored.Load(), l.lastIndex()) // an accepted loss may have shortened the log
+	l.durable.known.Store(durable)
+	l.hard.Commit = new(max(l.hard.GetCommit(), durable))
 	return nil
 }
 

@@ -3,6 +3,8 @@ package transport
 import (
 	"fmt"
 	"time"
+
+	"redoubt/internal/cluster/history"
 )
 
 // Class is a class of frames. Each has a stream of its own to every peer, which keeps the order, so that
@@ -85,6 +87,8 @@ type Hello struct {
 		ReadsByRound bool `json:",omitempty"`
 		// Monitors says that From sends health reports, and pings and confirms its streams of frames.
 		Monitors bool `json:",omitempty"`
+		// History describes the log of From.
+		History *history.Report `json:",omitempty"`
 	} `json:",omitzero"`
 }
 
@@ -97,6 +101,12 @@ type RefusedError struct {
 	By     uint64 `json:",omitempty"` // the incarnation of the node that refuses
 	Index  uint64 `json:",omitempty"` // a committed index at which the member has another incarnation
 	Former bool   `json:",omitempty"` // the log has the refused incarnation as that of a former member
+
+	// Internal is no part of the API, but a transport has to carry it.
+	Internal struct {
+		// History describes the log of the node that refuses, if the histories of the two nodes have forked.
+		History *history.Report `json:",omitempty"`
+	} `json:",omitzero"`
 }
 
 // RefusedCode is the kind of a refusal.
@@ -114,6 +124,7 @@ const (
 	// TLS is required but missing, or not supported, or the certificates are not accepted
 	RefusedTLS  RefusedCode = 8
 	RefusedCopy RefusedCode = 9 // the node runs on a copy of its data directory
+// Package raftnode uses 10 for a member whose history has forked.
 )
 
 func (e *RefusedError) Error() string { return e.Detail }

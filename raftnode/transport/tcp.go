@@ -21,7 +21,7 @@ import (
 
 const (
 	// helloMax limits records of nodes that are not admitted yet.
-	helloMax = 4 << 10
+	helloMax = 32 << 10
 	// helloTimeout limits the time for connecting, without that for looking up the host, and then for the
 	// handshake.
 	helloTimeout = 2 * time.Second

@@ -216,4 +216,7 @@ const (
 
 	// Ancestors records in the membership of a restored cluster which clusters its state has come from.
 	Ancestors = Next
+
+	// Epochs lets leaders log a nonce for each term, and halts a cluster that has lost acknowledged writes.
+	Epochs = Next
 )

@@ -1,0 +1,262 @@
+package raftnode
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"go.uber.org/zap"
+
+	"redoubt/internal/cluster/gate"
+	"redoubt/internal/cluster/history"
+	"redoubt/internal/storage/damage"
+	"redoubt/raftnode/raftlog"
+	"redoubt/raftnode/transport"
+)
+
+// Halt returns why this node waits for the operator, or nil. A halted group fails all proposals with ErrNoLeader. Its
+// read barriers pass, so the caller has to refuse reads. Halt does not block.
+func (g *Internal) Halt() *history.Halt { return g.forks.current().halt }
+
+// BackupBarrier is ReadBarrier, except that a halted node waits only for its own durable entries. A witness has no leader.
+func (g *Internal) BackupBarrier() error {
+	if g.Halt() != nil {
+		return g.WaitApplied(g.OwnReport().Durable)
+	}
+	return g.ReadBarrier()
+}
+
+// OwnReport describes the log of this node as of the last tick. It does not block.
+func (g *Internal) OwnReport() history.Report { return g.forks.current().report }
+
+// ReportArchive submits the timeline of an archive as possible evidence. It does not block.
+func (g *Internal) ReportArchive(location string, t history.Timeline) {
+	g.mail.deliverReport(&history.Report{Holder: history.Holder{Addr: location}, Timeline: t})
+}
+
+// AcceptLoss gives up the writes that the cluster has lost at a fork. Errors: see Change.
+func (g *Internal) AcceptLoss(fork history.ForkID, timeout time.Duration) error {
+	switch halt := g.Halt(); {
+	case !halt.Concerns(fork):
+		return &RefusalError{fmt.Sprintf("this node is not halted by the loss %v: see redoubt status", fork)}
+	case halt.Rival.Node != 0:
+		return &RefusalError{fmt.Sprintf("this node has the lost writes: send the command to %v", halt.Rival)}
+	}
+	event := history.Event{Waiver: &history.Waiver{Fork: fork, Time: g.TimeOfDay().UnixMilli()}}
+	_, err := g.requests.ask(request{History: &event}, timeout, func() bool { return !g.Halt().Concerns(fork) })
+	if errors.Is(err, ErrTimeout) {
+		return ErrUncertain
+	}
+	return err
+}
+
+// refusedFork refuses a member of another branch.
+const refusedFork transport.RefusedCode = 10
+
+// forkMonitor connects the group to package history, which explains the protocol. It logs epochs, compares the reports
+// of other members and of the archive with this node's timeline, and halts the node. The loop drives it; current,
+// isHalted, isForked, admit and receive may be called from any goroutine.
+type forkMonitor struct {
+	state     *raftState
+	peers     *peerSet
+	time      *timing
+	logger    *zap.Logger
+	log       *raftlog.Log
+	life      *lifecycle
+	mail      *mailbox
+	timeline  *ownTimeline
+	askLeader func(request) bool
+	forget    func(id uint64) // what a member of another branch has said about its incarnation
+	rand      func() uint64
+	addr      string
+	waived    int64 // for the next epoch: see Config.Internal
+
+	reports   map[uint64]history.Report // the last of each holder, by Holder.Node
+	epochTerm uint64                    // the last term for which this node has proposed an epoch
+	unlogged  []history.Loss            // the losses for which the evidence is stored
+	unsettled bool                      // see isUnsettled
+	askAt     time.Duration             // when to ask the leader again to log them
+	ledAt     time.Duration             // when this node last had a leader, or started
+	published atomic.Pointer[forkView]
+}
+
+// forkView is the immutable result of a review.
+type forkView struct {
+	report history.Report
+	halt   *history.Halt
+	forked []uint64 // the runs of the peers on other branches
+}
+
+func (f *forkMonitor) current() *forkView { return f.published.Load() }
+func (f *forkMonitor) isHalted() bool     { return f.current().halt != nil }
+
+func (f *forkMonitor) isForked(run uint64) bool { return slices.Contains(f.current().forked, run) }
+
+// isUnsettled reports whether this leader has evidence on which its followers cannot act yet. Until then it serves no
+// proposal and no read.
+func (f *forkMonitor) isUnsettled() bool { return f.unsettled }
+
+func (f *forkMonitor) reportOf(id uint64) history.Report { return f.reports[id] }
+
+// durableElsewhere returns the last entry that another member of this branch has reported as durable.
+func (f *forkMonitor) durableElsewhere() (index uint64) {
+	for id, r := range f.reports {
+		if f.peers.isMember(id) && !f.isForked(r.Run) {
+			index = max(index, r.Durable)
+		}
+	}
+	return index
+}
+
+func (f *forkMonitor) start() error {
+	stored, err := f.log.Internal().Evidence()
+	for _, r := range stored.Reports {
+		f.reports[r.Holder.Node] = r
+	}
+	f.unlogged = stored.Losses
+	f.published.Store(&forkView{})
+	f.review()
+	return err
+}
+
+// admit refuses a member of another branch. It precedes all other checks, because the memberships of two branches say
+// nothing about each other.
+func (f *forkMonitor) admit(h transport.Hello) error {
+	own, other := f.current().report, h.Internal.History
+	if other == nil || h.To != f.peers.self || h.ClusterID != f.peers.clusterID {
+		return nil
+	}
+	c := history.Compare(own.Timeline, other.Timeline)
+	if c.Relation != history.Forked {
+		return nil
+	}
+	f.mail.deliverReport(other)
+	refusal := f.peers.refuse(refusedFork, h, "the histories of nodes %d and %d differ after entry %d",
+		h.From, h.To, c.Index)
+	refusal.Internal.History = &own
+	return refusal
+}
+
+// sendReport sends this node's report to a member. With frameHistoryAsk, the member answers with its own.
+func (f *forkMonitor) sendReport(to uint64, kind byte) {
+	f.peers.send(to, encodeJSON(kind, f.current().report))
+}
+
+func (f *forkMonitor) receive(from uint64, kind byte, body []byte) {
+	var r history.Report
+	if json.Unmarshal(body, &r) != nil || r.Holder.Node != from {
+		return
+	}
+	f.mail.deliverReport(&r)
+	if kind == frameHistoryAsk {
+		f.mail.call(func() { f.sendReport(from, frameHistory) })
+	}
+}
+
+// becameLeader sends the report ahead of the first entries and heartbeats, so that followers need not ask for it.
+func (f *forkMonitor) becameLeader() {
+	f.review()
+	if own := f.current().report; len(own.Epochs) > 0 {
+		frame := encodeJSON(frameHistory, own)
+		f.peers.sendAll(transport.Control, frame)
+		f.peers.sendAll(transport.Bulk, frame)
+	}
+}
+
+// beginEpoch proposes the epoch of this leader if that is due. It reports whether writes may follow.
+func (f *forkMonitor) beginEpoch() bool {
+	// After a restart, an epoch in the log shows the cluster version before the state does.
+	if f.epochTerm == f.state.term || f.peers.version() < gate.Epochs && len(f.current().report.Epochs) == 0 {
+		return true
+	}
+	if !f.logEvent(history.Event{Epoch: &history.Epoch{Nonce: f.rand(), Waived: f.waived}}).Wait {
+		return false
+	}
+	f.epochTerm = f.state.term
+	f.waived = 0
+	return true
+}
+
+func (f *forkMonitor) logEvent(e history.Event) answer {
+	if f.state.rn.Propose(encodeJSON(entryHistory, e)) != nil {
+		return answer{Again: "leadership is being handed over"}
+	}
+	return answer{Wait: true}
+}
+
+// hear handles a fresh report. It stops this node if the cluster serves on another branch, and this one has no writes
+// that anybody wants.
+func (f *forkMonitor) hear(r history.Report) {
+	if r.Holder.Node == f.peers.self { // in a refusal by this node
+		return
+	}
+	serves := r.Led && !r.Halted
+	r.Led = r.Led || f.reports[r.Holder.Node].Led // an election on the other branch does not release a witness
+	f.reports[r.Holder.Node] = r
+	f.review()
+	c := history.Compare(f.current().report.Timeline, r.Timeline)
+	if c.Relation == history.Forked && !c.Holds && serves && f.time.now()-f.ledAt > 2*f.time.election() {
+		f.life.fail(fmt.Errorf("%w: %v serves without the entries after %d, which have no writes or whose loss was "+
+			"accepted. Start this node on an empty data directory", damage.ErrAbandoned, r.Holder, c.Index))
+	}
+}
+
+// review compares all reports with this node's present timeline, and publishes the result.
+func (f *forkMonitor) review() {
+	last := lastIndex(f.log)
+	t, logged, err := f.timeline.read(last, f.state.term)
+	if err != nil { // the next tick tries again, and the applier reports damage
+		return
+	}
+	view := &forkView{report: history.Report{
+		Holder:   history.Holder{Node: f.peers.self, Addr: f.addr},
+		Timeline: t,
+		Run:      f.peers.process.run,
+		Term:     f.state.term,
+		Last:     last,
+		Led:      f.state.hasLeader(),
+	}}
+	if view.report.Led {
+		f.ledAt = f.time.now()
+	}
+	found := history.Examine(view.report, logged, f.reports, f.timeline.timeAt)
+	for _, r := range found.Forked {
+		view.forked = append(view.forked, r.Run)
+		f.forget(r.Holder.Node)
+		r.Led = r.Led && !view.report.Led // a member with a leader of its own is no witness
+		f.reports[r.Holder.Node] = r
+	}
+	view.halt = found.Halt
+	view.report.Halted = found.Halt != nil
+	f.unsettled = found.Suspect || found.Halt != nil && len(f.peers.members().History.Losses) == 0
+	f.publish(view)
+	f.record(found)
+}
+
+func (f *forkMonitor) publish(view *forkView) {
+	switch before := f.published.Swap(view).halt; {
+	case view.halt != nil && (before == nil || !slices.Equal(before.Losses, view.halt.Losses)):
+		f.logger.Error("HALTED: " + view.halt.Describe(f.peers.clusterID))
+	case view.halt == nil && before != nil:
+		f.logger.Warn("the halt has ended")
+	}
+}
+
+// record stores the evidence for the losses that the log lacks, and asks the leader to log them.
+func (f *forkMonitor) record(found history.Findings) {
+	if !slices.Equal(found.Evidence.Losses, f.unlogged) {
+		f.unlogged = found.Evidence.Losses
+		if err := f.log.Internal().SetEvidence(found.Evidence); err != nil {
+			f.life.fail(err)
+		}
+	}
+	if now := f.time.now(); now >= f.askAt && f.state.hasLeader() && f.current().report.Current().Term == f.state.term {
+		for _, loss := range f.unlogged {
+			f.askAt = now + f.time.election()
+			f.askLeader(request{History: &history.Event{Loss: &loss}})
+		}
+	}
+}
