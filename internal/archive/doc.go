@@ -5,6 +5,7 @@
 //	lines/CLUSTER.json             one Line of history for each cluster id
 //	CLUSTER/line.json              a copy of that manifest
 //	CLUSTER/writers/...            an empty object for each node that writes the line
+//	CLUSTER/epochs/...             the branch of history to which the log belongs: see epochs.go
 //	CLUSTER/log/...                each Segment holds consecutive log entries
 //	CLUSTER/bases/INDEX-TIME.json  the manifest of a Base
 //	CLUSTER/files/...              the files of the bases, which share them

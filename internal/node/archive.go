@@ -92,7 +92,7 @@ func (n *Node) connectArchiver(group *raftnode.Config) error {
 	}
 	begin := group.Begin
 	group.Begin = func(g *raftnode.Group) {
-		cfg.Group = g
+		cfg.Group = g.Internal()
 		cfg.LacksMajority = n.embargo.LacksMajority
 		n.archiver = archiver.New(cfg)
 		begin(g)

@@ -14,6 +14,7 @@ import (
 
 	"redoubt/internal/archive"
 	"redoubt/internal/archive/objectstore"
+	"redoubt/internal/cluster/history"
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/node/datadir"
 	"redoubt/internal/node/lineage"
@@ -72,10 +73,16 @@ type Config struct {
 	Logger *zap.Logger
 }
 
+// isHalted reports whether the archive has to stay as it is until the operator has chosen a history.
+func (c *Config) isHalted() bool { return c.Group.Halt() != nil }
+
 // Group is what an Archiver uses of raftnode.Group.
 type Group interface {
 	Status() raftnode.Status
 	Durable() uint64
+	Timeline() history.Timeline
+	ReportArchive(location string, t history.Timeline)
+	Halt() *history.Halt
 	Incarnations() []uint64
 	Gossip(message []byte)
 	TimeOfDay() time.Time
@@ -237,12 +244,19 @@ func (a *Archiver) Ship(ctx context.Context) bool { return a.shipper.step(ctx) }
 
 // Base does the next piece of the work on bases.
 func (a *Archiver) Base(ctx context.Context) {
+	if a.cfg.isHalted() {
+		return
+	}
 	a.bases.step(ctx)
 	a.auditor.step(ctx)
 }
 
 // Prune measures, prunes and merges, if that is due.
-func (a *Archiver) Prune(ctx context.Context) { a.pruner.step(ctx) }
+func (a *Archiver) Prune(ctx context.Context) {
+	if !a.cfg.isHalted() {
+		a.pruner.step(ctx)
+	}
+}
 
 // AbortBase ends the base that is being written, which releases its files.
 func (a *Archiver) AbortBase() { a.bases.abort() }

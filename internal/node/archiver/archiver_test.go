@@ -18,6 +18,7 @@ import (
 
 	"redoubt/internal/archive"
 	"redoubt/internal/archive/objectstore"
+	"redoubt/internal/cluster/history"
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/node/datadir"
 	"redoubt/internal/storage/atomicfile"
@@ -110,7 +111,11 @@ func (c *cluster) history() *archive.History {
 		archive.ClusterID(c.id)))
 }
 
-func (c *cluster) TimeOfDay() time.Time           { return time.Unix(1_800_000_000, 0).Add(c.now) }
+func (c *cluster) TimeOfDay() time.Time                 { return time.Unix(1_800_000_000, 0).Add(c.now) }
+func (c *cluster) Timeline() history.Timeline           { return history.Timeline{Durable: c.Durable()} }
+func (*cluster) ReportArchive(string, history.Timeline) {}
+func (*cluster) Halt() *history.Halt                    { return nil }
+
 func (c *cluster) Durable() uint64                { return uint64(len(c.log)) }
 func (c *cluster) Incarnations() []uint64         { return c.incarnations }
 func (*cluster) BytesAfter(uint64) int64          { return 0 }

@@ -8,6 +8,7 @@
 //	board       board.go      what this node knows of the archive and of the other nodes
 //	backlog     backlog.go    the writes that the archive lacks, and the state hashes for them
 //	opener      opener.go     decides whether the cluster may write to the archive, and reads how far it has come
+//	            fork.go       checks that the line and the cluster have the same history
 //	shipper     shipper.go    writes segments, and declares gaps
 //	baseMaker   bases.go      writes bases
 //	pruner      pruner.go     measures the line, and keeps it within its retention and its room

@@ -10,6 +10,7 @@ import (
 	"go.uber.org/zap"
 
 	"redoubt/internal/archive"
+	"redoubt/internal/cluster/history"
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/node/datadir"
 	"redoubt/internal/node/lineage"
@@ -56,7 +57,9 @@ type opener struct {
 	doubts     int    // steps for which a refusal has been due
 	writer     *archive.Writer
 	token      uint64
-	end        archive.Segment // as of stageRead
+	end        archive.Segment  // as of stageRead
+	archived   history.Timeline // as of the last readTimeline
+	listed     uint64           // the term of an epoch that the line is known to list, or 0
 	claim      claim
 	roster     *archive.Roster // what the line is known to have, or nil
 }
@@ -99,7 +102,7 @@ func (o *opener) step(ctx context.Context, s raftnode.Status, hasWrites bool) (w
 		}
 	case stageCompare:
 		o.roster = nil
-		o.compare(s)
+		err = o.compare(ctx, s)
 	case stageOpen:
 		err = o.recordRoster(ctx, s)
 	}
@@ -112,6 +115,13 @@ func (o *opener) look(ctx context.Context, s raftnode.Status, sought []uint64) e
 	if err != nil {
 		return err
 	}
+	if o.stage < stageOpen && slices.Contains(survey.Lines, archive.ClusterID(o.id.ClusterID)) {
+		// The evidence must not depend on the admission of this node, or on a store that takes writes.
+		if err := o.readTimeline(ctx); err != nil {
+			return err
+		}
+	}
+	o.listed = 0
 	var tokens []uint64
 	for _, w := range survey.Writers {
 		tokens = append(tokens, w.Token)
@@ -125,6 +135,7 @@ func (o *opener) look(ctx context.Context, s raftnode.Status, sought []uint64) e
 		o.cfg.Logger.Warn("the archive was emptied or replaced: opening it again", zap.Stringer("archive", o.cfg.Store))
 		o.board.open(0, progress{})
 		o.stage = stageSurvey
+		o.archived = history.Timeline{}
 	}
 	if o.stage > stageAdmit && o.wouldExpose(archive.ClusterID(o.id.ClusterID)) {
 		o.board.open(0, progress{})
@@ -238,27 +249,6 @@ func (o *opener) enlist(ctx context.Context) error {
 // probe checks that the store takes writes.
 func (o *opener) probe(ctx context.Context) error {
 	return o.writer.Probe(ctx, archive.WriterID{Incarnation: o.id.Incarnation, Token: o.cfg.Rand()})
-}
-
-// compare checks that the log of this node continues the archive. It does not if all nodes were started from an old
-// copy of their files, or have accepted the loss of writes. A node that is behind has to wait.
-func (o *opener) compare(s raftnode.Status) {
-	why := fmt.Sprintf("%s has entries up to %d that this cluster has lost, as after a start from old files. Restore "+
-		"the cluster from the archive, or give it an empty prefix", o.cfg.Store, o.end.Last)
-	last := o.end.Last
-	if o.cfg.Group.Durable() < last {
-		o.refuseIfLasting(s.Leader == o.id.NodeID && max(s.Commit, s.LastIndex) < last, nodeinfo.ArchiveRefused, why)
-		return
-	}
-	if entries, err := o.cfg.Log.Entries(last, last+1, 0); err == nil && !o.end.EndsWith(entries[0]) {
-		o.refuse(nodeinfo.ArchiveRefused, why)
-		o.stage = stageDiverged
-		o.board.open(0, progress{})
-		return
-	}
-	o.proceed(stageOpen)
-	o.board.permit(o.writer)
-	o.cfg.Logger.Info("archive opened", zap.Stringer("archive", o.cfg.Store), zap.Uint64("index", last))
 }
 
 // proceed begins the next stage, and withdraws a refusal.

@@ -90,6 +90,7 @@ func (s *shipper) noteOutcome(ctx context.Context, err error) {
 	} else {
 		text = err.Error()
 		s.stuckAt = 0
+		s.opener.listed = 0 // another branch may reach the store first
 		s.retry.fail(s.cfg.Clock(), retryMin, retryMax)
 	}
 	s.board.update(func(_ *report, t *troubles) {
@@ -102,7 +103,7 @@ func (s *shipper) noteOutcome(ctx context.Context, err error) {
 func (s *shipper) shipIfDue(ctx context.Context, status raftnode.Status) (more bool, err error) {
 	own, writer, trouble := s.board.state()
 	switch {
-	case writer == nil:
+	case writer == nil, s.cfg.isHalted():
 		return false, nil
 	case own.Index != 0 && status.FirstIndex > own.Index+1:
 		return s.awaitGap(ctx, status, own.Index, trouble.ship != "")
@@ -132,7 +133,10 @@ func (s *shipper) ship(ctx context.Context, status raftnode.Status) (more bool, 
 	own, writer, _ := s.board.state()
 	began := s.cfg.Clock()
 	first := own.Index + 1
-	durable := s.cfg.Group.Durable()
+	durable, err := s.opener.shippable(ctx, status)
+	if durable == 0 {
+		return false, err
+	}
 	var since uint64
 	if own.Index == 0 { // another node may have begun the line, and this node's log may not continue it
 		if err := s.reread(ctx); err != nil || s.board.report().Index != 0 {
@@ -236,10 +240,10 @@ func (s *shipper) flush(ctx context.Context) {
 		more, err := s.opener.step(ctx, status, s.backlog.oldest().index != 0)
 		if own, writer, _ := s.board.state(); !more && err == nil {
 			oldest := s.backlog.update(status, own.Index)
-			if writer == nil || oldest.index < status.FirstIndex {
+			if writer == nil || s.cfg.isHalted() || oldest.index < status.FirstIndex {
 				return
 			}
-			if oldest.index <= s.cfg.Group.Durable() {
+			if oldest.index <= s.cfg.Group.Timeline().End() {
 				_, err = s.ship(ctx, status)
 			} else if !await.Sleep(ctx, StepInterval/4) {
 				err = errors.New("a majority has not synced them")

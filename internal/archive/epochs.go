@@ -1,0 +1,78 @@
+package archive
+
+import (
+	"context"
+	"fmt"
+
+	"redoubt/internal/archive/objectstore"
+	"redoubt/internal/cluster/history"
+)
+
+// epochList says to which branch of history the log of a line belongs. It is never encrypted. A writer stores it before
+// the first segment of each epoch, so the newest list covers the end of the log.
+type epochList struct {
+	Format int             `json:"format"`
+	Epochs []history.Epoch `json:"epochs"`
+}
+
+func epochsDir(line ClusterID) string { return line.String() + "/epochs/" }
+
+// ReadTimeline describes the log of a line. The result has no epochs if their list is missing or damaged. It writes
+// nothing.
+func ReadTimeline(ctx context.Context, store objectstore.Store, line ClusterID) (t history.Timeline, _ error) {
+	// The log comes first. A list that was read before it might lack the epoch of its end.
+	for s, err := range listSegments(ctx, store, line, "") {
+		if err != nil {
+			return t, err
+		}
+		t.Durable = max(t.Durable, s.Last)
+		if s.Latest != 0 {
+			t.LastWrite = history.Write{Index: s.Last, Time: s.Latest}
+			break
+		}
+	}
+	for o, err := range store.List(ctx, epochsDir(line), "") {
+		var list epochList
+		if err == nil {
+			err = getManifest(ctx, store, o.Name, &list)
+		}
+		if err != nil && !IsLoss(err) {
+			return t, fmt.Errorf("read the epochs: %w", err)
+		}
+		if err == nil && len(list.Epochs) > 0 {
+			t.Epochs = list.Epochs
+			// The list claims the line for its branch, even if the segments have yet to follow.
+			t.Durable = max(t.Durable, t.Epochs[len(t.Epochs)-1].First)
+		}
+		break // an older list would attribute the end of the log to the wrong epoch
+	}
+	return t, nil
+}
+
+// RecordEpochs stores the durable epochs of a timeline, and deletes the older lists.
+func (w *Writer) RecordEpochs(ctx context.Context, t history.Timeline) error {
+	name := fmt.Sprintf("%s%016x.json", epochsDir(w.line), ^t.Current().First)
+	if err := putManifest(ctx, w.store, name, epochList{format, t.DurableEpochs()}); err != nil {
+		return err
+	}
+	for o, err := range w.store.List(ctx, epochsDir(w.line), name) {
+		if err != nil || w.store.Delete(ctx, o.Name) != nil { // a store may forbid deletions
+			break
+		}
+	}
+	return nil
+}
+
+// deadEndName names an empty object, which says that the cluster has another entry than the end of a segment. Without
+// epochs, only that tells the members whose logs begin later.
+func deadEndName(line ClusterID, end Segment) string { return fmt.Sprintf("%s/dead-end-%d.mark", line, end.Last) }
+
+// MarkDeadEnd records that the log of the cluster does not continue a segment.
+func (w *Writer) MarkDeadEnd(ctx context.Context, end Segment) error {
+	return put(ctx, w.store, deadEndName(w.line, end), nil)
+}
+
+// IsDeadEnd reports whether any node has called MarkDeadEnd for a segment.
+func (w *Writer) IsDeadEnd(ctx context.Context, end Segment) (bool, error) {
+	return exists(ctx, w.store, deadEndName(w.line, end))
+}
