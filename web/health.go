@@ -81,6 +81,8 @@ func probeCommit(r *server.Report) string {
 
 func probeFresh(r *server.Report) string {
 	switch {
+	case r.Status.Internal.Halt != "":
+		return "halted, because acknowledged writes are lost: see redoubt status"
 	case r.Status.RestoreAwaits != "":
 		return "the restored cluster waits for " + r.Status.RestoreAwaits
 	case r.Staleness < 0:

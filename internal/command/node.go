@@ -240,6 +240,7 @@ var serverCommands = []Spec{
 		Summary:    "Looks at the cluster and administers it.",
 		Origin:     RedoubtOnly,
 		Help: []string{
+			"ACCEPT-LOSS <id>", "    Gives up the lost writes that have halted the cluster. `redoubt status` names them.",
 			"ADD <id|*> <raft-address> [<client-address>] [LEARNER|VOTER]",
 			"    Adds a member, under that id or the next one, and returns the id. Start its node with --join.",
 			"    A voter is a learner until it has caught up.",
@@ -268,6 +269,8 @@ var serverCommands = []Spec{
 			"VERIFY", "    Compares all rows of this node with their sums, and returns the log index of what it read.",
 		},
 		Sub: []Spec{
+			raftSpec("ACCEPT-LOSS", 3, "Gives up the lost writes that have halted the cluster.").withSyntax("id").
+				beginsWith(gate.Epochs, "0.10.0").unlogged(),
 			raftSpec("ADD", -4, "Adds a member to the cluster.").withSyntax(
 				"id raft-address [client-address] [role: LEARNER | VOTER]"),
 			raftSpec("ARCHIVE", -3, "Adds a base to the archive, or prunes the archive.").
@@ -296,23 +299,19 @@ var serverCommands = []Spec{
 	},
 }
 
-// forShards returns a subcommand that begins with the cluster version of shards.
-func (s Spec) forShards() Spec {
-	s.Version = gate.Shards
-	s.Since = "0.8.0"
+// beginsWith returns a subcommand that a cluster version and a release have introduced.
+func (s Spec) beginsWith(version uint32, release string) Spec {
+	s.Version = version
+	s.Since = release
 	return s
 }
+
+func (s Spec) forShards() Spec  { return s.beginsWith(gate.Shards, "0.8.0") }
+func (s Spec) forHealing() Spec { return s.beginsWith(gate.Healing, "0.9.0") }
 
 // unlogged returns a subcommand that works at any cluster version.
 func (s Spec) unlogged() Spec {
 	s.logsNothing = true
-	return s
-}
-
-// forHealing returns a subcommand that begins with the cluster version of healing.
-func (s Spec) forHealing() Spec {
-	s.Version = gate.Healing
-	s.Since = "0.9.0"
 	return s
 }
 

@@ -57,6 +57,11 @@ func (n *Node) answer() inquiry.Answer {
 	a.Index = n.group.Applied()
 	a.Membership, _ = n.group.Membership() // numbers and strings can always be encoded
 	a.Leader = n.group.View().Leader
+	a.Timeline = n.group.OwnReport().Timeline
+	if halt := n.group.Halt(); halt != nil {
+		a.Leader = 0
+		a.Waiting = halt.Describe(id.ClusterID)
+	}
 	a.Met = n.log.AdmittedPeers()
 	return a
 }

@@ -307,6 +307,8 @@ func (n *Node) openGroup() (tasks []task, err error) {
 		// The group calls the server as soon as it runs, and the server may then use the node.
 		Begin: func(g *raftnode.Group) { tasks = n.assemble(g.Internal(), space, snapshots) },
 	}
+	// With other members, the setting gives up only entries that were never durable.
+	group.Internal.AcceptLoss = cfg.AcceptLoss && !n.dir.HasPeers()
 	if err := n.connectArchiver(&group); err != nil {
 		return nil, err
 	}
@@ -349,6 +351,7 @@ func (n *Node) assemble(g *raftnode.Internal, space *disk.Monitor, snapshots *sn
 		closing: closing,
 		logger:  cfg.Logger,
 	}
+	n.marker.attach(g.OwnReport)
 	n.hub.group = g
 	n.deliveries.group = g
 	n.relays.members = g.Peers
@@ -372,7 +375,7 @@ func (n *Node) assemble(g *raftnode.Internal, space *disk.Monitor, snapshots *sn
 	}
 	n.requests = request.NewExecutor(request.Config{
 		Table:         n.table,
-		Group:         g.Group,
+		Group:         g,
 		State:         state,
 		Writer:        writer,
 		Versions:      n.versions,

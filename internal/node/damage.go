@@ -8,6 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"redoubt/internal/cluster/history"
 	"redoubt/internal/node/audit"
 	"redoubt/internal/node/datadir"
 	"redoubt/internal/node/oneline"
@@ -27,6 +28,14 @@ type marker struct {
 	mu     sync.Mutex
 	mark   *datadir.Mark // the first that was stored
 	closed bool
+	report func() history.Report // nil until the Raft group runs
+}
+
+// attach lets marks describe the log.
+func (m *marker) attach(report func() history.Report) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.report = report
 }
 
 // heals reports whether the node may heal. A single node has nobody to get its data from.
@@ -62,6 +71,10 @@ func (m *marker) record(err error, unusable bool) error {
 		return err
 	}
 	mark := datadir.Mark{Why: oneline.Error(err).Error(), Corrupt: errors.Is(err, errCorruptState), Unusable: unusable}
+	mark.Abandoned = errors.Is(err, damage.ErrAbandoned)
+	if m.report != nil {
+		mark.Timeline = m.report().Timeline
+	}
 	if isRemoved {
 		mark = datadir.Mark{Why: "this node was removed from the cluster", Unusable: true}
 	}

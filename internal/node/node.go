@@ -284,7 +284,7 @@ func (n *Node) Backup(ctx context.Context, w io.Writer) (h backup.Header, err er
 	if n.group.Corrupt() != "" {
 		return h, nodeinfo.ErrCorrupt
 	}
-	if err := n.group.ReadBarrier(); err != nil {
+	if err := n.group.BackupBarrier(); err != nil {
 		return h, request.ClientError(err)
 	}
 	ctx, cancel := context.WithCancelCause(ctx)

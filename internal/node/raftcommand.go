@@ -21,7 +21,7 @@ import (
 type raftCommand struct {
 	group interface {
 		Corrupt() string
-		ReadBarrier() error
+		BackupBarrier() error
 		MakeSnapshot() (raftnode.Position, error)
 		Transfer(to uint64, timeout time.Duration) error
 		Peers() map[uint64]raftnode.Peer
@@ -165,7 +165,7 @@ func (c *raftCommand) backup(args [][]byte) resp.Reply {
 	case c.group.Corrupt() != "":
 		return nodeinfo.ErrorReply(nodeinfo.ErrCorrupt)
 	case sub == "BEGIN" && len(args) == 1:
-		if err := c.group.ReadBarrier(); err != nil {
+		if err := c.group.BackupBarrier(); err != nil {
 			return nodeinfo.ErrorReply(request.ClientError(err))
 		}
 		return c.backups.Begin()

@@ -7,6 +7,7 @@ import (
 	"redoubt/fsm"
 	"redoubt/internal/cluster/healing"
 	"redoubt/internal/cluster/health"
+	"redoubt/internal/cluster/history"
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/node/catchup"
 	"redoubt/internal/node/datadir"
@@ -38,6 +39,8 @@ type reporter struct {
 		StopAwaits() string
 		Health() health.Summary
 		HearsLeader() bool
+		Halt() *history.Halt
+		Conflict() string
 	}
 	state interface {
 		Version() uint32
@@ -162,6 +165,8 @@ func (r *reporter) localStatus() nodeinfo.Status {
 	s.RestoreAwaits = r.awaited()
 	s.StopAwaits = r.group.StopAwaits()
 	s.Internal.Health = r.group.Health()
+	s.Internal.Halt = r.group.Halt().Describe(r.id.ClusterID)
+	s.Internal.Conflict = r.group.Conflict()
 	return s
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"redoubt/internal/node/datadir"
 	"redoubt/internal/node/inquiry"
+	"redoubt/internal/storage/damage"
 	"redoubt/internal/system/await"
 	"redoubt/raftnode"
 	"redoubt/raftnode/transport"
@@ -23,7 +24,7 @@ const (
 // watchRivals repeats checkRivals while the cluster does not serve.
 func (n *Node) watchRivals(ctx context.Context) {
 	for range await.Every(ctx, rivalInterval) {
-		if n.group.View().Leader != 0 && n.embargo.Awaited() == "" {
+		if n.group.View().Leader != 0 && n.embargo.Awaited() == "" && n.group.Halt() == nil {
 			continue
 		}
 		if err := n.checkRivals(ctx, rivalInterval); err != nil {
@@ -43,6 +44,9 @@ func (n *Node) checkRivals(ctx context.Context, limit time.Duration) error {
 	}
 	round := inquiry.Round{Raft: slices.Collect(maps.Values(id.Peers)), Limit: limit}
 	for _, a := range inquiry.NewAsker(tcp).Ask(ctx, round) {
+		if n.group != nil && a.Parent.ClusterID == id.ClusterID && n.group.Halt().Concerns(a.Parent.Fork) {
+			return fmt.Errorf("%w: the operator has recovered %s, which had the lost writes", damage.ErrAbandoned, a.Addr)
+		}
 		if displaces(a, id, n.cfg.RaftAdvertise) {
 			return fmt.Errorf("the data directory belongs to cluster %s, but %s belongs to cluster %s, which has "+
 				"gone into service at these addresses. Each may have writes that the other lacks. To join that "+

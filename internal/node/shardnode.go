@@ -59,7 +59,7 @@ func (s *shardNode) LogAhead() int64 {
 }
 
 func (s *shardNode) Leading() bool {
-	return s.closing.Err() == nil && s.group.View().Leader == s.self && s.group.Corrupt() == ""
+	return s.closing.Err() == nil && s.group.View().Leader == s.self && s.group.Corrupt() == "" && s.group.Halt() == nil
 }
 
 func (s *shardNode) Prepared() bool {

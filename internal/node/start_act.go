@@ -119,7 +119,7 @@ func (s *starter) enter(ctx context.Context, d start.Decision) (err error) {
 func (s *starter) admission(ctx context.Context, d start.Decision, incarnation uint64) (members []byte, err error) {
 	witness := s.survey.answerOf(d.Peer)
 	seeds := s.survey.seeds(d.Peer)
-	if s.found.Condition == datadir.Suspect { // the request may be waiting for a leader that needs this node's vote
+	if directoryFacts(s.found).Condition == start.Suspect { // the request may wait for a leader that needs this vote
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithDeadline(ctx, s.began.Add(resumeWait+2*s.cfg.ElectionTimeout))
 		defer cancel()

@@ -42,6 +42,7 @@ func (s *starter) gather(ctx context.Context) (f start.Facts, err error) {
 	waited := time.Since(s.began)
 	f = start.Facts{
 		Dir:          s.identifyByState(directoryFacts(s.found)),
+		Timeline:     s.found.Timeline,
 		Settings:     s.settings,
 		NewClusterID: s.newID,
 		Announced:    s.announced,
@@ -111,6 +112,8 @@ func directoryFacts(found datadir.Findings) start.Directory {
 	}
 	dir.Spent = cmp.Or(id.SpentMoment, id.Parent.RestoredTo)
 	switch {
+	case found.Abandoned:
+		dir.Condition = start.Abandoned
 	case found.Condition == datadir.Suspect:
 		dir.Condition = start.Suspect
 	case found.Condition == datadir.Damaged:

@@ -224,6 +224,7 @@ func (v *survey) view(a inquiry.Answer) (start.View, error) {
 	}
 	view := start.View{
 		Index:     a.Index,
+		Timeline:  a.Timeline,
 		LastID:    roster.LastID,
 		HasLeader: a.Leader != 0,
 		Heals:     roster.Version >= gate.Healing,

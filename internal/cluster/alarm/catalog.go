@@ -15,6 +15,8 @@ const (
 	cutOff              Name = "cut-off"
 	noRedundancy        Name = "no-redundancy"
 	waiting             Name = "waiting"
+	Halted              Name = "halted"
+	historyConflict     Name = "history-conflict"
 	restoreWaiting      Name = "restore-waiting"
 	healingStalled      Name = "healing-stalled"
 	healingLimit        Name = "healing-limit"
@@ -92,6 +94,10 @@ var Catalog = map[Name]Kind{
 		"Restart no healthy voter until the others are repaired. Add a voter if there are only two."),
 	waiting: critical("The node has no usable data, and cannot yet found, join or restore a cluster.",
 		"Provide what it waits for. Its log has the details."),
+	Halted: critical("The cluster has lost acknowledged writes that a member or the archive has. It serves no keys.",
+		"Keep all volumes. Run the command for one of the choices that redoubt status lists: see RECOVERY.md."),
+	historyConflict: critical("The node has durable entries that the leader lacks. It keeps its data and takes no part.",
+		"To keep its history, stop the other nodes and run redoubt recover on it. Otherwise empty its data directory."),
 	restoreWaiting: critical("A restored cluster serves no keys yet.", "Provide what it waits for: see RECOVERY.md."),
 	healingStalled: warning("A healed voter has not regained its vote for 15 minutes.",
 		"Read its log. Send RAFT REMOVE if it is gone for good."),

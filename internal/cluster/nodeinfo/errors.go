@@ -14,6 +14,8 @@ var (
 	ErrNoLeader = errors.New("no leader was found in time")
 	// ErrBehind wraps ErrNoLeader: there is a leader, but this node fails to catch up with it.
 	ErrBehind = fmt.Errorf("%w that this node keeps up with", ErrNoLeader)
+	// ErrHalted wraps ErrNoLeader: the cluster has lost acknowledged writes, and waits for the operator.
+	ErrHalted = fmt.Errorf("%w that has all acknowledged writes: the cluster is halted", ErrNoLeader)
 	// ErrLocked means that calls had no effect because they would write to locked keys: see fsm.Request.SkipHeld.
 	ErrLocked = errors.New("keys are held")
 	// ErrUncertain means that a write may have been executed, or may still be.
@@ -54,6 +56,9 @@ func ErrorReply(err error) resp.Reply {
 	case errors.As(err, &restoring):
 		return resp.NewFailure(resp.CauseClusterDown,
 			"CLUSTERDOWN The restored cluster waits for "+restoring.Awaited+"; nothing was executed")
+	case errors.Is(err, ErrHalted):
+		return resp.NewFailure(resp.CauseClusterDown, "CLUSTERDOWN The cluster is halted because it has lost "+
+			"acknowledged writes: see redoubt status; nothing was executed")
 	case errors.Is(err, ErrBehind):
 		return resp.NewFailure(resp.CauseClusterDown,
 			"CLUSTERDOWN This node is behind the leader and does not catch up; nothing was executed")

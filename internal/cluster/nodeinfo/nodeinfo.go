@@ -128,6 +128,8 @@ type Status struct {
 	Internal struct {
 		Health     health.Summary
 		StuckEntry uint64 // the log entry whose execution does not finish, or 0
+		Halt       string // see history.Halt.Describe
+		Conflict   string // why this node refuses its leader without being halted, or ""
 		Outdated   bool   // the state did not answer in time, so FSM has the last known figures
 	}
 

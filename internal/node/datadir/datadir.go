@@ -19,6 +19,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"redoubt/internal/cluster/history"
 	"redoubt/internal/storage/atomicfile"
 	"redoubt/internal/storage/damage"
 	"redoubt/internal/system/failpoint"
@@ -98,6 +99,8 @@ type Identity struct {
 type Parent struct {
 	ClusterID uint64 `json:"cluster_id"`
 	Index     uint64 `json:"index"` // of the last entry that the two clusters share
+	// Fork is the halt that the operator has ended by recovering its witness, or 0.
+	Fork history.ForkID `json:"fork,omitempty"`
 	Restoration
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"redoubt/internal/cluster/history"
 	"redoubt/internal/storage/damage"
 )
 
@@ -37,6 +38,10 @@ type Findings struct {
 	Corrupt     bool     // the files are intact, but the state in them is wrong
 	Pending     uint64   // see Dir.PendingIncarnation; 0 if there is none
 	HasSetAside bool
+
+	// See Mark.
+	Abandoned bool
+	Timeline  history.Timeline
 }
 
 // Inspect describes a directory without locking or changing it. It does not open the log or the state, so it knows of

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 
+	"redoubt/internal/cluster/history"
 	"redoubt/internal/storage/damage"
 )
 
@@ -19,6 +20,9 @@ type Mark struct {
 	Why      string `json:"why"`
 	Corrupt  bool   `json:"corrupt,omitempty"`  // see Findings.Corrupt
 	Unusable bool   `json:"unusable,omitempty"` // the node must not resume
+
+	Abandoned bool             `json:"abandoned,omitempty"` // see damage.ErrAbandoned
+	Timeline  history.Timeline `json:"timeline,omitzero"`   // of the log, if it was open
 }
 
 type storedMark struct {
@@ -68,6 +72,8 @@ func (d *Dir) inspectMark(f *Findings) error {
 	f.Condition = Suspect
 	f.Damage = damage.Errorf("%s", m.Why)
 	f.Corrupt = m.Corrupt
+	f.Abandoned = m.Abandoned
+	f.Timeline = m.Timeline
 	if m.Unusable {
 		f.Condition = Damaged
 	}

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"time"
 
+	"redoubt/internal/cluster/history"
 	"redoubt/internal/node/datadir"
 	"redoubt/internal/node/join"
 	"redoubt/internal/redis/resp"
@@ -74,7 +75,9 @@ type Answer struct {
 	// What a running node knows about its cluster.
 	Membership []byte `json:"membership,omitempty"` // as of Index, or of a later entry
 	Index      uint64 `json:"index,omitempty"`
-	Leader     uint64 `json:"leader,omitempty"`
+	Leader     uint64 `json:"leader,omitempty"` // 0 while the node is halted
+
+	Timeline history.Timeline `json:"timeline,omitzero"`
 	// By node id, the incarnations that connected before Membership had any.
 	Met map[uint64]uint64 `json:"met,omitempty"`
 

@@ -177,9 +177,18 @@ func (s *Survivor) fill(next *datadir.Dir) error {
 			addr = m.RaftAddr
 		}
 	}
+	evidence, err := s.log.Internal().Evidence()
+	if err != nil {
+		return err
+	}
 	replay := func(m *fsm.Machine, _ *fsm.Entry) error { return s.replay(replica.Wrap(next, m)) }
 	if err := s.succeed(next, []raftnode.Member{{ID: next.Identity().NodeID, RaftAddr: addr}}, replay); err != nil {
 		return err
+	}
+	if len(evidence.Losses) > 0 {
+		parent := next.Identity().Parent
+		parent.Fork = evidence.Losses[0].Fork
+		next.SetParent(parent)
 	}
 	if err := s.dir.CloneTo(next.Sub(datadir.BeforeRecovery)); err != nil {
 		return err

@@ -12,6 +12,7 @@ import (
 
 	"redoubt/fsm"
 	"redoubt/internal/cluster/gate"
+	"redoubt/internal/cluster/history"
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/command"
 	"redoubt/internal/node/embargo"
@@ -21,6 +22,7 @@ import (
 // Group is the part of raftnode.Group that an Executor uses, apart from the methods in Waits.
 type Group interface {
 	Corrupt() string
+	Halt() *history.Halt
 	Space() raftnode.Space
 	View() raftnode.View
 	LogTime() (now int64, known bool)
@@ -219,7 +221,7 @@ func (e *Executor) readNow(req *fsm.Request, passed bool, ready func(error)) nod
 	if progress := e.reader.tryRead(req, passed, ready); progress != nodeinfo.Done {
 		return progress
 	}
-	if e.group.Corrupt() != "" {
+	if e.group.Corrupt() != "" || e.isHalted(req) {
 		req.Discard()
 		return nodeinfo.MustWait
 	}
@@ -233,7 +235,7 @@ func (e *Executor) readNow(req *fsm.Request, passed bool, ready func(error)) nod
 func (e *Executor) BeginWrite(req *fsm.Request, done func(error)) nodeinfo.Progress {
 	req.NoWrites = e.readOnly()
 	if req.NoWrites || e.group.Corrupt() != "" || e.closing.Err() != nil || mayBeLarge(req) ||
-		e.versions.MustAwait(req) || e.needsKeeper(req) || e.lacksTenure() ||
+		e.versions.MustAwait(req) || e.needsKeeper(req) || e.lacksTenure() || e.isHalted(req) ||
 		e.embargo.Awaited() != "" || !e.servesAll(req.Calls) || slices.ContainsFunc(req.Calls, command.IsEvalRO) ||
 		e.firstCostly(req, req.Calls, false) >= 0 {
 		return nodeinfo.MustWait
@@ -376,6 +378,9 @@ func (e *Executor) awaitReady(req *fsm.Request) error {
 	if e.group.Corrupt() != "" {
 		return nodeinfo.ErrCorrupt
 	}
+	if e.isHalted(req) {
+		return nodeinfo.ErrHalted
+	}
 	if what := e.embargo.Awaited(); what != "" && slices.ContainsFunc(req.Calls, e.isEmbargoed) {
 		return nodeinfo.RestoringError{Awaited: what}
 	}
@@ -388,6 +393,11 @@ func (e *Executor) awaitReady(req *fsm.Request) error {
 		}
 	}
 	return nil
+}
+
+// isHalted reports whether a request has to fail because the state may lack acknowledged writes. Logins still work.
+func (e *Executor) isHalted(req *fsm.Request) bool {
+	return e.group.Halt() != nil && slices.ContainsFunc(req.Calls, e.isEmbargoed)
 }
 
 // isEmbargoed reports whether a call has to wait for the end of the embargo. The founders must be able to log in, so
@@ -422,6 +432,10 @@ func (e *Executor) attachCensus(req *fsm.Request) (release func()) {
 
 func (e *Executor) read(req *fsm.Request) error {
 	err := e.reader.read(req)
+	if err == nil && e.isHalted(req) { // the read barrier may have brought the news
+		req.Discard()
+		return nodeinfo.ErrHalted
+	}
 	if err == nil && !e.hadTenure(req) {
 		req.Discard()
 		return nodeinfo.ErrNoLeader

@@ -11,7 +11,11 @@
 // docs/adr/0033-start.md has the argument.
 package start
 
-import "slices"
+import (
+	"slices"
+
+	"redoubt/internal/cluster/history"
+)
 
 // NeedsAnswers reports whether Decide looks at more than the directory and the settings. A sound member asks nobody:
 // its peers refuse it in the handshake if it is stale. Without SelfHeal, opening a bad directory reports the damage.
@@ -22,7 +26,7 @@ func NeedsAnswers(dir Directory, s Settings) bool {
 	switch dir.Condition {
 	case Sound:
 		return dir.Pending != 0
-	case Suspect, Damaged:
+	case Suspect, Damaged, Abandoned:
 		return s.SelfHeal
 	}
 	return true
@@ -39,12 +43,19 @@ func Decide(f Facts) Decision {
 		return Decision{Action: Resume}
 	}
 	witness, rival := f.witnesses()
+	if f.Dir.Condition == Abandoned && witness != nil { // its ids mean nothing on the other branch
+		f.Dir = Directory{Condition: Empty, Pending: f.Dir.Pending}
+		f.Timeline = history.Timeline{}
+	}
+	hasLostWrites := witness != nil && history.Compare(f.Timeline, witness.View.Timeline).Holds
 	admitted, isAdmitted := witness.member(func(m Member) bool { return m.Incarnation == f.Dir.Pending })
 	switch {
 	case f.Dir.Pending != 0 && isAdmitted:
 		return takePlace(admitted, Committed, witness)
-	case f.Dir.Condition == Sound:
+	case f.Dir.Condition == Sound, f.Dir.Condition == Suspect && hasLostWrites:
 		return Decision{Action: Resume}
+	case hasLostWrites:
+		return wait(HasLostWrites, witness)
 	case f.Dir.Condition == Restored:
 		return f.resumeRestored()
 	case f.Dir.Condition == Suspect &&

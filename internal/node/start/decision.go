@@ -69,11 +69,13 @@ const (
 	PeerArchiveUnknown Reason = "{peer} has yet to list its archive"
 	NothingToRestore   Reason = "a moment to restore is set, but the archive has no history: check Config.Archive, " +
 		"or remove the setting"
-	NotFirst   Reason = "the first founder, {peer}, has to begin"
-	Listening  Reason = "members of an earlier cluster may still call"
-	Announcing Reason = "the other founders have to agree on the id of the cluster"
-	Borrowed   Reason = "a command such as `redoubt recover` has locked the data directory"
-	Occupied   Reason = "two processes have the same id, so stop one of them"
+	NotFirst      Reason = "the first founder, {peer}, has to begin"
+	Listening     Reason = "members of an earlier cluster may still call"
+	Announcing    Reason = "the other founders have to agree on the id of the cluster"
+	Borrowed      Reason = "a command such as `redoubt recover` has locked the data directory"
+	HasLostWrites Reason = "this data directory has acknowledged writes that the cluster of {peer} lacks: repair " +
+		"and recover it, or empty it to give them up"
+	Occupied Reason = "two processes have the same id, so stop one of them"
 )
 
 // IsRoutine reports whether founders wait for this reason even if all of them run and nothing is wrong.

@@ -1,8 +1,13 @@
 package start
 
+import (
+	"redoubt/internal/cluster/history"
+)
+
 // Facts are what a node knows when it starts.
 type Facts struct {
 	Dir      Directory
+	Timeline history.Timeline // of a directory that a running node has marked as damaged
 	Settings Settings
 	Peers    []Peer // every address that was asked, except the node's own
 	Archive  Archive
@@ -41,12 +46,13 @@ type Condition int
 
 // The conditions of a directory.
 const (
-	Empty    Condition = iota // has no trace of a member
-	Sound                     // belongs to a member, and no damage is known
-	Restored                  // was restored as one of several founders, and never started
-	Suspect                   // is corrupt or has shown damage, but its log may still count
-	Damaged                   // does not open
-	SetAside                  // has only content that was set aside
+	Empty     Condition = iota // has no trace of a member
+	Sound                      // belongs to a member, and no damage is known
+	Restored                   // was restored as one of several founders, and never started
+	Suspect                    // is corrupt or has shown damage, but its log may still count
+	Damaged                    // does not open
+	Abandoned                  // holds a branch of history that the cluster has given up
+	SetAside                   // has only content that was set aside
 )
 
 // Settings are the settings that bear on the decision.
@@ -116,6 +122,7 @@ const (
 type View struct {
 	Index     uint64
 	Members   []Member
+	Timeline  history.Timeline
 	LastID    uint64 // the highest id ever assigned
 	HasLeader bool
 	Heals     bool // the cluster version permits healing

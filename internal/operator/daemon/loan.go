@@ -19,6 +19,6 @@ func watchLoan(ctx context.Context, s *settings.Node, node *redoubt.Node) <-chan
 	}
 	return loan.Watch(ctx, s.Config.DataDir, func() bool {
 		status := node.Status()
-		return status.Leader == 0 || status.Corrupt != ""
+		return status.Leader == 0 || status.Corrupt != "" || status.Internal.Halt != ""
 	}, loan.After(s.Config.ElectionTimeout))
 }

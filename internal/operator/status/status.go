@@ -121,6 +121,8 @@ func (c *clusterStatus) fault() error {
 		return fmt.Errorf("the nodes belong to different clusters, %s and %s, which do not share their writes: "+
 			"decide which one to keep, and start the nodes of the others with --join on empty directories", c.Cluster,
 			strings.Join(c.OtherClusters, " and "))
+	case c.Alarms.Has(alarm.Halted):
+		return errors.New("the cluster is halted because it has lost acknowledged writes: choose what to keep")
 	case c.Leader == 0:
 		return errors.New(
 			"the cluster has no leader: start the nodes that are down, and check that they can reach each other")

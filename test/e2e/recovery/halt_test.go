@@ -1,0 +1,343 @@
+package recovery_test
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"redoubt/test/internal/harness"
+	"redoubt/test/internal/scenario"
+	"redoubt/test/nodetest"
+	"redoubt/test/ports"
+)
+
+// rollback is a stopped cluster. All nodes have the key "early", and only the witnesses have the key "lost".
+type rollback struct {
+	t                   *testing.T
+	all, old, witnesses []*nodetest.Process
+	newest              []string // the volumes that the old nodes had before the rollback
+}
+
+// rollBack returns the first nodes of a cluster to snapshots. meanwhile runs before the write that they lose.
+func rollBack(t *testing.T, size, old int, meanwhile func(*nodetest.Cluster), flags ...string) *rollback {
+	t.Helper()
+	c := nodetest.NewCluster(t, "", ports.Cluster, size, flags...)
+	c.Start()
+	c.AwaitCaughtUp()
+	r := &rollback{t: t, all: c.Nodes, old: c.Nodes[:old], witnesses: c.Nodes[old:]}
+	r.write("early")
+	var snapshots []string
+	for _, p := range r.old {
+		snapshots = append(snapshots, p.SnapshotVolume())
+	}
+	if meanwhile != nil {
+		meanwhile(c)
+	}
+	r.write("lost")
+	c.Kill()
+	for i, p := range r.old {
+		r.newest = append(r.newest, p.SnapshotVolume())
+		p.RestoreVolume(snapshots[i])
+	}
+	return r
+}
+
+// write sets a key, and lets all nodes and the archive learn that it is durable.
+func (r *rollback) write(key string) {
+	r.all[0].MustDo("SET", key, "1")
+	time.Sleep(5 * time.Second)
+}
+
+func launch(nodes ...*nodetest.Process) {
+	for _, p := range nodes {
+		p.Kill()
+		p.Launch()
+	}
+}
+
+// fork lets the old nodes acknowledge the key "new" before the witnesses return.
+func (r *rollback) fork() {
+	launch(r.old...)
+	r.awaitKeys(r.old, "early")
+	r.write("new")
+	launch(r.witnesses...)
+}
+
+// awaitKeys waits until the nodes serve exactly these keys.
+func (r *rollback) awaitKeys(nodes []*nodetest.Process, keys ...string) {
+	r.t.Helper()
+	for _, p := range nodes {
+		harness.AwaitKeyCount(r.t, p, len(keys), keys...)
+		if size := p.MustDo("DBSIZE"); fmt.Sprint(size) != fmt.Sprint(len(keys)) {
+			r.t.Fatalf("node %d has %v keys, want only %v", p.ID, size, keys)
+		}
+	}
+}
+
+func (r *rollback) awaitHalt(nodes ...*nodetest.Process) {
+	r.t.Helper()
+	for _, p := range nodes {
+		for _, call := range [][]string{{"GET", "early"}, {"SET", "refused", "1"}, {"EVAL", "return 1", "0"}} {
+			nodetest.Eventually(r.t, fmt.Sprintf("node %d refuses %v", p.ID, call), func() bool {
+				_, err := p.Do(call...)
+				return err != nil && strings.HasPrefix(err.Error(), "CLUSTERDOWN The cluster is halted")
+			})
+		}
+		if _, err := os.Stat(filepath.Join(p.Dir, "set-aside")); err == nil {
+			r.t.Fatalf("node %d has set its data aside", p.ID)
+		}
+	}
+}
+
+// advice returns the words of the command in the status that begins with a prefix.
+func (r *rollback) advice(prefix string) (words []string) {
+	r.t.Helper()
+	nodetest.Eventually(r.t, "the status fails, and advises "+prefix, func() bool {
+		out, err := harness.Run("status", "--addr", r.old[0].Addr)
+		if found := regexp.MustCompile("`(?:redoubt )?(" + prefix + "[^`]*)`").FindStringSubmatch(out); found != nil {
+			words = strings.Fields(found[1])
+		}
+		return err != nil && words != nil
+	})
+	return words
+}
+
+func (r *rollback) acceptLoss() { r.old[0].MustDo(r.advice("call")[1:]...) }
+
+func (r *rollback) mustNotHaveHalted() {
+	r.t.Helper()
+	for _, p := range r.all {
+		if strings.Contains(p.Output(), "HALTED") {
+			r.t.Fatalf("node %d has halted", p.ID)
+		}
+	}
+}
+
+// lostHistories are the events, besides a write, that a rollback undoes.
+var lostHistories = map[string]func(*nodetest.Cluster){
+	"one term": nil,
+	"restarts": func(c *nodetest.Cluster) {
+		c.Kill()
+		c.Start()
+		c.AwaitCaughtUp()
+	},
+	"a new witness": func(c *nodetest.Cluster) {
+		last := c.Nodes[len(c.Nodes)-1]
+		last.DropVolume()
+		last.Start()
+		last.AwaitCaughtUp()
+	},
+	"everysec": func(c *nodetest.Cluster) { c.Leader().MustDo("CONFIG", "SET", "appendfsync", "everysec") },
+}
+
+func TestWitnessHaltsTheCluster(t *testing.T) {
+	choices := map[string]func(r *rollback){
+		"accept": func(r *rollback) {
+			if _, err := r.witnesses[0].Do(r.advice("call")[1:]...); err == nil {
+				r.t.Fatal("a witness has accepted the loss for the cluster")
+			}
+			r.witnesses[0].Kill()
+			r.acceptLoss()
+			launch(r.all...)
+			r.awaitKeys(r.all, "early", "new")
+			for _, p := range r.witnesses {
+				awaitInLog(r.t, p, "was set aside")
+			}
+		},
+		"recover": func(r *rollback) {
+			command, witness := r.advice("recover"), r.witnesses[0]
+			witness.Kill()
+			harness.MustRun(r.t, append(command, "--data-dir", witness.Dir)...)
+			witness.Launch()
+			r.awaitKeys(r.all, "early", "lost")
+		},
+	}
+	for history, meanwhile := range lostHistories {
+		for choice, choose := range choices {
+			for _, size := range []int{3, 5} {
+				t.Run(fmt.Sprintf("%s/%s/%d", history, choice, size), func(t *testing.T) {
+					scenario.Run(t, func(t *testing.T) {
+						r := rollBack(t, size, size/2+1, meanwhile, "--self-heal")
+						r.fork()
+						r.awaitHalt(r.all...)
+						choose(r)
+					})
+				})
+			}
+		}
+	}
+}
+
+func TestHaltSurvivesRestarts(t *testing.T) {
+	scenario.Run(t, func(t *testing.T) {
+		r := rollBack(t, 3, 2, nil, "--self-heal", "--reads", "local")
+		r.fork()
+		r.awaitHalt(r.all...)
+		for _, p := range r.all {
+			p.Kill()
+		}
+		for _, p := range r.all {
+			p.Start()
+			if reply, err := p.Do("GET", "early"); err == nil {
+				t.Fatalf("node %d alone answers %v", p.ID, reply)
+			}
+			r.awaitHalt(p)
+			backup := filepath.Join(t.TempDir(), "backup")
+			harness.MustRun(t, "backup", "--addr", p.Addr, "--out", backup)
+			p.Kill()
+			own := map[bool]string{true: "lost", false: "new"}[p == r.witnesses[0]]
+			r.awaitKeys([]*nodetest.Process{harness.StartRestored(t, "--from", backup).Process}, "early", own)
+		}
+
+		r.witnesses[0].DropVolume()
+		launch(r.all...)
+		awaitInLog(t, r.witnesses[0], "RAFT ACCEPT-LOSS")
+		r.awaitHalt(r.old...)
+		if _, err := r.old[0].Do("RAFT", "ACCEPT-LOSS", "1234"); err == nil {
+			t.Fatal("the cluster has accepted a loss that it never named")
+		}
+		r.acceptLoss()
+		r.awaitKeys(r.all, "early", "new")
+	})
+}
+
+func TestRightVolumesEndTheHalt(t *testing.T) {
+	scenario.Run(t, func(t *testing.T) {
+		r := rollBack(t, 3, 2, nil, "--self-heal")
+		launch(r.old...)
+		r.awaitKeys(r.old, "early")
+		launch(r.witnesses...)
+		r.awaitHalt(r.all...)
+		for i, p := range r.old {
+			p.RestoreVolume(r.newest[i])
+		}
+		launch(r.old...)
+		r.awaitKeys(r.all, "early", "lost")
+	})
+}
+
+func TestOldCopiesElectTheWitnessThatTheyReach(t *testing.T) {
+	scenario.Simulate(t, func(t *testing.T) {
+		r := rollBack(t, 3, 2, nil, "--self-heal")
+		r.witnesses[0].Args = append(r.witnesses[0].Args, "--election-timeout", "4s")
+		r.witnesses[0].Start()
+		launch(r.old...)
+		r.awaitKeys(r.all, "early", "lost")
+		r.mustNotHaveHalted()
+	})
+}
+
+func TestLearnerIsAWitness(t *testing.T) {
+	scenario.Run(t, func(t *testing.T) {
+		r := rollBack(t, 3, 2, func(c *nodetest.Cluster) { c.Leader().MustDo("RAFT", "DEMOTE", "3") }, "--self-heal")
+		r.witnesses[0].Start()
+		launch(r.old...)
+		r.awaitHalt(r.all...)
+		r.acceptLoss()
+		r.awaitKeys(r.all, "early")
+	})
+}
+
+func TestArchiveHaltsTheCluster(t *testing.T) {
+	choices := map[string]func(r *rollback, archive string){
+		"restore": func(r *rollback, _ string) {
+			relaunchOver(r.advice("--overwrite-to")[1], r.all...)
+			r.awaitKeys(r.all, "early", "lost")
+		},
+		"accept": func(r *rollback, archive string) {
+			r.acceptLoss()
+			launch(r.all...)
+			r.awaitKeys(r.all, "early")
+			r.mustSpareArchive(archive)
+		},
+	}
+	for choice, choose := range choices {
+		for _, size := range []int{1, 3} {
+			t.Run(fmt.Sprintf("%s/%d", choice, size), func(t *testing.T) {
+				scenario.Run(t, func(t *testing.T) {
+					archive := filepath.Join(t.TempDir(), "archive")
+					r := rollBack(t, size, size, nil, "--self-heal", "--archive", archive)
+					launch(r.all...)
+					r.awaitHalt(r.all...)
+					choose(r, archive)
+				})
+			})
+		}
+	}
+}
+
+// mustSpareArchive checks that a cluster which serves does not write to the archive of the lost history, even from nodes
+// whose logs begin after its end.
+func (r *rollback) mustSpareArchive(archive string) {
+	r.t.Helper()
+	for range 20 {
+		r.all[0].MustDo("INCR", "new")
+	}
+	harness.AwaitArchiveInfo(r.t, r.all[0], "archive_state:refused")
+	if len(r.all) > 1 {
+		r.all[2].DropVolume()
+		r.all[2].Start()
+		awaitInLog(r.t, r.all[2], "nothing is archived")
+	}
+	r.write("new")
+	r.awaitKeys([]*nodetest.Process{harness.StartRestored(r.t, "--from", archive).Process}, "early", "lost")
+}
+
+func TestEvidenceComesAfterNewWrites(t *testing.T) {
+	scenario.Simulate(t, func(t *testing.T) {
+		r := rollBack(t, 3, 3, nil, "--self-heal", "--archive", filepath.Join(t.TempDir(), "archive"))
+		for _, p := range r.all {
+			p.Machine().SetArchiveDown(true)
+		}
+		r.fork()
+		r.all[2].Machine().SetArchiveDown(false)
+		r.awaitHalt(r.all...)
+		awaitInLog(t, r.all[0], "It has taken new writes since")
+	})
+}
+
+func TestRollbackWithoutWritesHaltsNothing(t *testing.T) {
+	scenario.Run(t, func(t *testing.T) {
+		c := nodetest.NewCluster(t, "", ports.Cluster, 3, "--self-heal")
+		c.Start()
+		r := &rollback{t: t, all: c.Nodes, old: c.Nodes[:2], witnesses: c.Nodes[2:]}
+		r.write("early")
+		snapshots := []string{r.old[0].SnapshotVolume(), r.old[1].SnapshotVolume()}
+		lostHistories["restarts"](c)
+		time.Sleep(time.Second)
+		c.Kill()
+		for i, p := range r.old {
+			p.RestoreVolume(snapshots[i])
+		}
+		r.fork()
+		r.awaitKeys(r.all, "early", "new")
+		r.all = r.old
+		r.mustNotHaveHalted()
+	})
+}
+
+func TestRollbackBeforeVersion5(t *testing.T) {
+	scenario.Run(t, func(t *testing.T) {
+		archive := filepath.Join(t.TempDir(), "archive")
+		r := rollBack(t, 5, 4, nil, "--self-heal", "--max-cluster-version=4", "--archive", archive)
+		r.fork()
+		witness := r.witnesses[0]
+		awaitInLog(t, witness, "follows no leader")
+		launch(witness)
+		r.mustSpareArchive(archive)
+		r.mustNotHaveHalted()
+		harness.MustContain(t, fmt.Sprint(witness.MustDo("INFO", "alarms")), "history-conflict")
+
+		cluster := witness.RaftField("cluster")
+		witness.Kill()
+		alone := harness.NewNode(t, witness.ID, "--raft-listen", ports.Cluster.Free(t))
+		alone.RestoreVolume(witness.Dir)
+		harness.MustRun(t, "recover", "--data-dir", alone.Dir, "--lose-what-was-not-copied="+cluster)
+		alone.Start()
+		r.awaitKeys([]*nodetest.Process{alone.Process}, "early", "lost")
+	})
+}
