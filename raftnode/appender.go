@@ -332,18 +332,28 @@ func (s *syncer) tick() {
 	}
 }
 
-// isDurableOverdue reports whether the durable index has waited in vain for an append or a sync that would store it. A
-// single node has nobody to show it to.
+// isDurableOverdue reports whether the durable index has waited in vain for an append or a sync that would store it.
 func (s *syncer) isDurableOverdue() bool {
-	now, log := s.time.now(), s.log.Internal()
-	if durable := log.Durable(); durable != s.durable {
+	now := s.time.now()
+	if durable := s.log.Internal().Durable(); durable != s.durable {
 		s.durable = durable
 		s.durableAt = now
 	}
-	return log.StoredDurable() < s.durable && now-s.durableAt >= storeDurableAfter && len(s.peers.members().Members) > 1
+	return now-s.durableAt >= storeDurableAfter && s.lacksDurable()
 }
 
-func (s *syncer) run() { s.due.serve(s.life.ctx, s.sync) }
+// lacksDurable reports whether the durable index has yet to be stored. A single node has nobody to show it to.
+func (s *syncer) lacksDurable() bool {
+	log := s.log.Internal()
+	return log.StoredDurable() < log.Durable() && len(s.peers.members().Members) > 1
+}
+
+func (s *syncer) run() {
+	s.due.serve(s.life.ctx, s.sync)
+	if s.life.err() == nil && s.lacksDurable() {
+		s.sync()
+	}
+}
 
 func (s *syncer) sync() {
 	began := s.time.now()

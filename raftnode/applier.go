@@ -188,6 +188,7 @@ func (a *applier) applyDecoded(entries []*pb.Entry, ms membership, changed bool)
 		a.mail.wake.notify() // the next round may have waited for these entries
 	}
 	a.index.setMarked(b.mark)
+	a.timeline.noteDurable()
 	b.finish(nil)
 	a.stats.Batches.Note(int64(len(b.proposals)))
 	a.term = last.Term

@@ -21,7 +21,8 @@ import (
 // read barriers pass, so the caller has to refuse reads. Halt does not block.
 func (g *Internal) Halt() *history.Halt { return g.forks.current().halt }
 
-// BackupBarrier is ReadBarrier, except that a halted node waits only for its own durable entries. A witness has no leader.
+// BackupBarrier is ReadBarrier, except that a halted node waits only for its own durable entries. A witness has no
+// leader.
 func (g *Internal) BackupBarrier() error {
 	if g.Halt() != nil {
 		return g.WaitApplied(g.OwnReport().Durable)
@@ -200,7 +201,7 @@ func (f *forkMonitor) hear(r history.Report) {
 	c := history.Compare(f.current().report.Timeline, r.Timeline)
 	if c.Relation == history.Forked && !c.Holds && serves && f.time.now()-f.ledAt > 2*f.time.election() {
 		f.life.fail(fmt.Errorf("%w: %v serves without the entries after %d, which have no writes or whose loss was "+
-			"accepted. Start this node on an empty data directory", damage.ErrAbandoned, r.Holder, c.Index))
+			"accepted", damage.ErrAbandoned, r.Holder, c.Index))
 	}
 }
 

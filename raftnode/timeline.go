@@ -19,7 +19,8 @@ func (g *Internal) Timeline() history.Timeline {
 }
 
 // ownTimeline derives this node's timeline from its state and from the entries that it has yet to apply. Those matter
-// after a restart, when the state may be old, and on a new leader. The loop owns it, but the applier calls noteWrite.
+// after a restart, when the state may be old, and on a new leader. The loop owns it, but the applier calls noteWrite
+// and noteDurable.
 type ownTimeline struct {
 	peers   *peerSet
 	log     *raftlog.Log
@@ -47,6 +48,9 @@ func (o *ownTimeline) noteWrite(w history.Write) {
 	}
 }
 
+// noteDurable passes the durable index to the log, whose next append stores it.
+func (o *ownTimeline) noteDurable() uint64 { return o.log.Internal().AdvanceDurable(o.durable()) }
+
 // findWrite returns the last write up to an index. An entry that cannot be read counts as a write without a time.
 func (o *ownTimeline) findWrite(index uint64) history.Write {
 	for ; index > 0; index-- {
@@ -72,7 +76,7 @@ func (o *ownTimeline) timeAt(index uint64) int64 {
 // read returns the timeline of a log that ends at last, in term or before it, and the losses in it. It fails if the
 // log changes meanwhile.
 func (o *ownTimeline) read(last, term uint64) (t history.Timeline, losses []history.Loss, err error) {
-	t.Durable = o.log.Internal().AdvanceDurable(o.durable())
+	t.Durable = o.noteDurable()
 	ms, at := o.peers.membersAsOf(o.index.applied())
 	if at == 0 { // the membership is another node's
 		return history.Timeline{}, nil, nil

@@ -67,7 +67,8 @@ func (t *leaderTrust) accepts(m *pb.Message) bool {
 }
 
 // check compares the log of a new leader with the durable entries of this node. It asks for another report as long as
-// the result is open. If the leader lacks entries, that exchange proves the fork once the leader has committed its epoch.
+// the result is open. If the leader lacks entries, that exchange proves the fork once the leader has committed its
+// epoch.
 func (t *leaderTrust) check(leader leadership) bool {
 	t.forks.review()
 	own, theirs := t.forks.current().report, t.forks.reportOf(leader.id)
@@ -103,7 +104,8 @@ func (t *leaderTrust) contradicts(m *pb.Message) bool {
 func (t *leaderTrust) refuse(leader leadership) {
 	t.trusted = leadership{}
 	why := fmt.Sprintf("The log of the leader, node %d, contradicts that of this node, which is durable up to entry "+
-		"%d. The others may have started from old copies of their volumes.", leader.id, t.forks.current().report.Durable)
+		"%d. The others may have started from old copies of their volumes.",
+		leader.id, t.forks.current().report.Durable)
 	t.setConflict(why)
 	if err := t.log.Internal().MarkConflict(why); err != nil {
 		t.life.fail(err)
@@ -111,9 +113,9 @@ func (t *leaderTrust) refuse(leader leadership) {
 	_ = t.state.rn.ForgetLeader() // it fails only on a leader
 }
 
-// mayElect reports whether this node may help to elect a candidate whose log ends at an index. A log that lacks a durable
-// entry can win only with the votes of old copies, so waiting for a better candidate costs a sound cluster nothing. The
-// wait is bounded, because the entry may be on a learner.
+// mayElect reports whether this node may help to elect a candidate whose log ends at an index. A log that lacks a
+// durable entry can win only with the votes of old copies, so waiting for a better candidate costs a sound cluster
+// nothing. The wait is bounded, because the entry may be on a learner.
 func (t *leaderTrust) mayElect(last uint64) bool {
 	return t.time.now()-t.started > tailWaitElections*t.time.election() || last >= t.forks.durableElsewhere()
 }

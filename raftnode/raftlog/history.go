@@ -28,10 +28,14 @@ func (d *durableIndex) addTo(b *pebble.Batch) error {
 // Durable returns the last entry that a majority is known to have synced.
 func (l *Internal) Durable() uint64 { return l.log.durable.known.Load() }
 
-// AdvanceDurable raises the result of Durable to at least index, and returns it. Only one goroutine may call it.
+// AdvanceDurable raises the result of Durable to at least index, and returns it.
 func (l *Internal) AdvanceDurable(index uint64) uint64 {
-	l.log.durable.known.Store(max(index, l.Durable()))
-	return l.Durable()
+	for {
+		known := l.Durable()
+		if index <= known || l.log.durable.known.CompareAndSwap(known, index) {
+			return max(index, known)
+		}
+	}
 }
 
 // StoredDurable returns what Durable would return after a restart.
@@ -56,11 +60,11 @@ func (l *Internal) Events(after uint64) []uint64 { return l.log.tracked(&l.log.e
 
 // MarkConflict durably records that this log contradicts that of a leader. The mark is permanent.
 func (l *Internal) MarkConflict(why string) error {
-	return l.log.notes.setMark(keyConflict, why, "the log contradicts that of the leader")
+	return l.notes.setMark(keyConflict, why, "the log contradicts that of the leader")
 }
 
 // Conflict returns the reason that MarkConflict has recorded, or "".
-func (l *Internal) Conflict() string { return l.log.notes.mark(keyConflict) }
+func (l *Internal) Conflict() string { return l.notes.mark(keyConflict) }
 
 // Evidence returns what SetEvidence has recorded.
 func (l *Internal) Evidence() (e history.Evidence, _ error) {

@@ -11,10 +11,11 @@ import (
 type Internal struct {
 	log   *Log
 	store *store
+	notes *notes
 }
 
 // Internal returns the methods that are no part of the API.
-func (l *Log) Internal() *Internal { return &Internal{log: l, store: l.store} }
+func (l *Log) Internal() *Internal { return &Internal{log: l, store: l.store, notes: l.notes} }
 
 // Promise returns what SetPromise has recorded, or 0.
 func (l *Internal) Promise() (time.Duration, error) {
