@@ -701,8 +701,8 @@ func (w *world) quiesce() {
 		}
 		switch w.rnd.IntN(20) {
 		case 0:
-			// Five nodes send about as many frames as this loop delivers. A backlog would let the last reads time out.
-			if !w.settled || !w.net.deliver() {
+			// Five nodes send about as many frames as this loop delivers. A backlog would cost the leader its quorum.
+			if !w.net.deliver() {
 				w.pass(10 * time.Millisecond)
 			}
 		case 1, 2, 3, 4, 5, 6, 7, 8:
