@@ -22,8 +22,8 @@ func (h *Halt) Concerns(id ForkID) bool {
 	return h != nil && slices.ContainsFunc(h.Losses, func(l Loss) bool { return l.Fork == id })
 }
 
-// Describe says who has what, and gives the command for each choice. Of several forks it describes the first. It returns
-// "" if h is nil.
+// Describe says who has what, and gives the command for each choice. Of several forks it describes the first. It
+// returns "" if h is nil.
 func (h *Halt) Describe(cluster uint64) string {
 	if h == nil {
 		return ""

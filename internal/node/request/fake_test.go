@@ -12,6 +12,7 @@ import (
 	"go.uber.org/zap"
 
 	"redoubt/fsm"
+	"redoubt/internal/cluster/history"
 	"redoubt/internal/command"
 	"redoubt/internal/node/chore"
 	"redoubt/raftnode"
@@ -113,6 +114,7 @@ func (n *fakeNode) Propose(p *raftnode.Proposal) error {
 
 func (n *fakeNode) ProposeAsync(p *raftnode.Proposal, done func(error)) { done(n.Propose(p)) }
 func (n *fakeNode) TryReadBarrier(func(error)) (now, soon bool)         { return n.barrier == nil, false }
+func (*fakeNode) Halt() *history.Halt                                   { return nil }
 func (n *fakeNode) Corrupt() string                                     { return n.corrupt }
 func (n *fakeNode) Space() raftnode.Space                               { return n.space }
 func (n *fakeNode) View() raftnode.View                                 { return n.view }

@@ -4,6 +4,8 @@ import (
 	"iter"
 	"slices"
 	"testing"
+
+	"redoubt/internal/cluster/history"
 )
 
 // The node under test is founder 1 or 2 of three, or no founder.
@@ -296,6 +298,41 @@ func TestWaysIntoARunningCluster(t *testing.T) {
 		got.Peer = nil
 		if got != c.want {
 			t.Errorf("%s: %+v, want %+v", name, got, c.want)
+		}
+	}
+}
+
+func TestHealingKeepsLostWrites(t *testing.T) {
+	held := history.Timeline{
+		Epochs:    []history.Epoch{{Term: 2, Nonce: 1, First: 2}},
+		Durable:   9,
+		LastWrite: history.Write{Index: 9, Time: 100},
+	}
+	for _, c := range []struct {
+		condition Condition
+		shared    uint64
+		waived    int64
+		want      Action
+	}{
+		{Suspect, 5, 0, Resume},
+		{Damaged, 5, 0, Wait},
+		{Suspect, 9, 0, TakePlace},
+		{Damaged, 5, 100, TakePlace},
+		{Abandoned, 5, 0, TakePlace},
+	} {
+		peer := running(Member{ID: 1, Addr: self, Incarnation: stored})
+		peer.View.Timeline = history.Timeline{Durable: 20, Epochs: []history.Epoch{
+			{Term: 2, Nonce: 1, First: 2, Last: c.shared},
+			{Term: 3, Nonce: 2, First: c.shared + 2, Waived: c.waived},
+		}}
+		d := Decide(Facts{
+			Dir:      Directory{Condition: c.condition, ClusterID: ours, NodeID: 1, Incarnation: stored},
+			Timeline: held,
+			Settings: Settings{Addr: self, FounderID: 1, SelfHeal: true},
+			Peers:    []Peer{peer},
+		})
+		if d.Action != c.want {
+			t.Errorf("%+v: got %+v", c, d)
 		}
 	}
 }

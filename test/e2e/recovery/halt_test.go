@@ -270,8 +270,8 @@ func TestArchiveHaltsTheCluster(t *testing.T) {
 	}
 }
 
-// mustSpareArchive checks that a cluster which serves does not write to the archive of the lost history, even from nodes
-// whose logs begin after its end.
+// mustSpareArchive checks that a cluster which serves does not write to the archive of the lost history, even from
+// nodes whose logs begin after its end.
 func (r *rollback) mustSpareArchive(archive string) {
 	r.t.Helper()
 	for range 20 {
@@ -317,6 +317,24 @@ func TestRollbackWithoutWritesHaltsNothing(t *testing.T) {
 		r.awaitKeys(r.all, "early", "new")
 		r.all = r.old
 		r.mustNotHaveHalted()
+	})
+}
+
+func TestAcceptedDamageHaltsNothing(t *testing.T) {
+	scenario.Run(t, func(t *testing.T) {
+		p := harness.StartNode(t, "--archive", filepath.Join(t.TempDir(), "archive"))
+		harness.SetArchived(t, p.Process, "early")
+		harness.SetArchived(t, p.Process, "to be damaged") // damageLog hits the first entry with these words
+		damageLog(t, p)
+		for _, accept := range []string{"yes", "no"} {
+			p.Env = append(p.Env, "REDOUBT_ACCEPT_LOSS="+accept)
+			launch(p.Process)
+			harness.AwaitArchiveInfo(t, p.Process, "archive_state:refused")
+			r := &rollback{t: t, all: []*nodetest.Process{p.Process}}
+			r.write("new")
+			r.awaitKeys(r.all, "early", "new")
+			r.mustNotHaveHalted()
+		}
 	})
 }
 
