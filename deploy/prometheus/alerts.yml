@@ -279,6 +279,20 @@ groups:
         annotations:
           summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: Replication from that Redis makes no progress."
           description: "Correct the reported problem."
+      - alert: RedoubtHalted
+        expr: max by (job, shard, node_id, peer) (redoubt_alarm{name="halted"})
+        for: 15s
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: The cluster has lost acknowledged writes that a member or the archive has. It serves no keys."
+          description: "Keep all volumes. Run the command for one of the choices that redoubt status lists: see RECOVERY.md."
+      - alert: RedoubtHistoryConflict
+        expr: max by (job, shard, node_id, peer) (redoubt_alarm{name="history-conflict"})
+        for: 15s
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: The node has durable entries that the leader lacks. It keeps its data and waits."
+          description: "To keep its history, stop the other nodes and run redoubt recover on it. Otherwise empty its volume."
       - alert: RedoubtLinkDown
         expr: max by (job, shard, node_id, peer) (redoubt_alarm{name="link-down"}) unless on (job) ALERTS{alertname="RedoubtPeerLost"}
         for: 1m

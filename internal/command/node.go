@@ -240,7 +240,8 @@ var serverCommands = []Spec{
 		Summary:    "Looks at the cluster and administers it.",
 		Origin:     RedoubtOnly,
 		Help: []string{
-			"ACCEPT-LOSS <id>", "    Gives up the lost writes that have halted the cluster. `redoubt status` names them.",
+			"ACCEPT-LOSS <id>",
+			"    Gives up the lost writes that have halted the cluster. `redoubt status` names them.",
 			"ADD <id|*> <raft-address> [<client-address>] [LEARNER|VOTER]",
 			"    Adds a member, under that id or the next one, and returns the id. Start its node with --join.",
 			"    A voter is a learner until it has caught up.",

@@ -20,6 +20,10 @@ var remedies = []struct {
 		text:  `copy the backup again, or take another one; "redoubt backup verify FILE" checks it`,
 	},
 	{
+		cause: damage.ErrAbandoned,
+		text:  "move the data directory away, and start the node on an empty one, which --self-heal does by itself",
+	},
+	{
 		cause:  damage.Err,
 		text:   `"redoubt help damage" says what to do`,
 		ofNode: true,
