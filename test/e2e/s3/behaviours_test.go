@@ -111,7 +111,7 @@ func TestLateQuota(t *testing.T) {
 	for range 8 {
 		for range 10 {
 			_, _ = rand.Read(value)
-			n.MustDo("SET", "v", value)
+			n.MustDo("SET", "v", string(value))
 		}
 		before := archiveOf(n)["base_index"]
 		n.MustDo("RAFT", "ARCHIVE", "BASE")
