@@ -289,8 +289,10 @@ const (
 	// unsyncedMax is the age of the oldest unsynced entry from which appends wait for the disk, which is falling
 	// behind.
 	unsyncedMax = time.Second
-	// storeDurableAfter is how long the log has to be idle before the durable index gets a sync of its own.
-	storeDurableAfter = 200 * time.Millisecond
+	// The durable index gets a sync of its own when the log has been idle for idleMin plus the time of idleSyncs syncs.
+	// That sync delays an append that arrives meanwhile, so it must take only a small share of a slow disk's time.
+	idleMin   = 100 * time.Millisecond
+	idleSyncs = 20
 )
 
 // syncer performs the deferred syncs of the log (raftlog.Log.SyncLate) within a second of each append. It has its own
@@ -307,9 +309,9 @@ type syncer struct {
 	bytes atomic.Int64 // appended since the last background sync began
 	// When the oldest unsynced entry was written, on the monotonic clock, in ns; 0 if there is none.
 	unsynced atomic.Int64
-	// The loop has seen this durable index since durableAt.
-	durable   uint64
-	durableAt time.Duration
+	// Only the loop uses these.
+	durable uint64
+	busyAt  time.Duration // when the durable index last advanced, or an append was under way
 }
 
 // noteUnsynced records that the log has entries that are not synced.
@@ -326,20 +328,16 @@ func (s *syncer) unsyncedFor() time.Duration {
 	return 0
 }
 
-func (s *syncer) tick() {
-	if s.isDurableOverdue() || s.unsyncedFor() >= syncAfter {
+func (s *syncer) tick(appending bool) {
+	now := s.time.now()
+	if durable := s.log.Internal().Durable(); appending || durable != s.durable {
+		s.durable = durable
+		s.busyAt = now
+	}
+	idle := now-s.busyAt >= idleMin+idleSyncs*s.syncs.Read(now).Peak
+	if s.unsyncedFor() >= syncAfter || idle && s.lacksDurable() {
 		s.due.notify()
 	}
-}
-
-// isDurableOverdue reports whether the durable index has waited in vain for an append or a sync that would store it.
-func (s *syncer) isDurableOverdue() bool {
-	now := s.time.now()
-	if durable := s.log.Internal().Durable(); durable != s.durable {
-		s.durable = durable
-		s.durableAt = now
-	}
-	return now-s.durableAt >= storeDurableAfter && s.lacksDurable()
 }
 
 // lacksDurable reports whether the durable index has yet to be stored. A single node has nobody to show it to.

@@ -226,7 +226,7 @@ func (l *loop) tick() {
 	l.space.tick()
 	l.broadcaster.tick(l.state.hasLeader())
 	l.clock.tick()
-	l.syncer.tick()
+	l.syncer.tick(l.state.appending > 0)
 	l.durability.tick()
 	l.forks.review()
 	l.tail.tick()
