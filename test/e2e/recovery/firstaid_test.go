@@ -167,6 +167,12 @@ var symptoms = map[string]func(t *testing.T) string{
 		return fmt.Sprint(err)
 	},
 	"CLUSTERDOWN": func(t *testing.T) string { return harness.Refusal(loneMember(t), "SET", "k", "v") },
+	"CLUSTERDOWN The cluster is halted": func(t *testing.T) string {
+		r := rollBack(t, 3, 2, nil)
+		r.fork()
+		r.awaitHalt(r.all...)
+		return harness.Refusal(&harness.Node{Process: r.all[0]}, "GET", "k")
+	},
 	"LOADING": func(t *testing.T) string {
 		tier.Long(t) // the build with failpoints takes minutes
 		p := harness.NewNode(t, 1, "--request-timeout", "1s")
