@@ -45,6 +45,7 @@ func TestChaos(t *testing.T) {
 func runSeed(t *testing.T, seed uint64) {
 	c := newCluster(t, seed)
 	defer c.reportFailure()
+	defer c.checkNoHalt()
 	c.found()
 	c.awaitCalm()
 	clients, err := workload.Start(workload.Config{

@@ -48,6 +48,17 @@ func (c *cluster) checkLeaks() {
 	}
 }
 
+var haltLine = regexp.MustCompile(`.*(HALTED|history-conflict|keeps its data and follows no leader).*`)
+
+// checkNoHalt checks that no node has ever claimed that writes were lost.
+func (c *cluster) checkNoHalt() {
+	for _, n := range c.created {
+		if line := haltLine.FindString(n.Output()); line != "" {
+			c.t.Errorf("%v has halted without a lost write: %s", n, line)
+		}
+	}
+}
+
 // databases is how many databases the workloads use.
 const databases = 4
 
