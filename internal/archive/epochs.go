@@ -1,6 +1,7 @@
 package archive
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -17,36 +18,52 @@ type epochList struct {
 
 func epochsDir(line ClusterID) string { return line.String() + "/epochs/" }
 
-// ReadTimeline describes the log of a line. The result has no epochs if their list is missing or damaged. It writes
-// nothing.
+// ReadTimeline describes the log of a line. The result has no epochs if their list is missing, damaged or outdated. It
+// writes nothing.
 func ReadTimeline(ctx context.Context, store objectstore.Store, line ClusterID) (t history.Timeline, _ error) {
-	// The log comes first. A list that was read before it might lack the epoch of its end.
+	var end Segment
 	for s, err := range listSegments(ctx, store, line, "") {
 		if err != nil {
 			return t, err
 		}
-		t.Durable = max(t.Durable, s.Last)
+		end = cmp.Or(end, s)
 		if s.Latest != 0 {
 			t.LastWrite = history.Write{Index: s.Last, Time: s.Latest}
 			break
 		}
 	}
+	t.Durable = end.Last
+	epochs, err := readEpochs(ctx, store, line, end)
+	if err != nil && !IsLoss(err) {
+		return t, fmt.Errorf("read the epochs: %w", err)
+	}
+	if len(epochs) > 0 {
+		t.Epochs = epochs
+		// The list claims the line for its branch, even if the segments have yet to follow.
+		t.Durable = max(t.Durable, epochs[len(epochs)-1].First)
+	}
+	return t, nil
+}
+
+// readEpochs returns the newest list, provided that it covers the last segment. An outdated list, as in a bucket that
+// was itself restored, would attribute that segment to an earlier epoch, and make a sound cluster look forked.
+func readEpochs(ctx context.Context, store objectstore.Store, line ClusterID, end Segment) ([]history.Epoch, error) {
 	for o, err := range store.List(ctx, epochsDir(line), "") {
 		var list epochList
 		if err == nil {
 			err = getManifest(ctx, store, o.Name, &list)
 		}
-		if err != nil && !IsLoss(err) {
-			return t, fmt.Errorf("read the epochs: %w", err)
+		if err != nil || len(list.Epochs) == 0 {
+			return nil, err
 		}
-		if err == nil && len(list.Epochs) > 0 {
-			t.Epochs = list.Epochs
-			// The list claims the line for its branch, even if the segments have yet to follow.
-			t.Durable = max(t.Durable, t.Epochs[len(t.Epochs)-1].First)
+		if last := list.Epochs[len(list.Epochs)-1]; last.First <= end.Last {
+			if term, err := readLastTerm(ctx, store, end.name(line)); term != last.Term {
+				return nil, err
+			}
 		}
-		break // an older list would attribute the end of the log to the wrong epoch
+		return list.Epochs, nil
 	}
-	return t, nil
+	return nil, nil
 }
 
 // RecordEpochs stores the durable epochs of a timeline, and deletes the older lists.
@@ -65,7 +82,9 @@ func (w *Writer) RecordEpochs(ctx context.Context, t history.Timeline) error {
 
 // deadEndName names an empty object, which says that the cluster has another entry than the end of a segment. Without
 // epochs, only that tells the members whose logs begin later.
-func deadEndName(line ClusterID, end Segment) string { return fmt.Sprintf("%s/dead-end-%d.mark", line, end.Last) }
+func deadEndName(line ClusterID, end Segment) string {
+	return fmt.Sprintf("%s/dead-end-%d.mark", line, end.Last)
+}
 
 // MarkDeadEnd records that the log of the cluster does not continue a segment.
 func (w *Writer) MarkDeadEnd(ctx context.Context, end Segment) error {

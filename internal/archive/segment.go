@@ -3,6 +3,7 @@ package archive
 import (
 	"bufio"
 	"bytes"
+	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -15,16 +16,18 @@ import (
 	"github.com/klauspost/compress/zstd"
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"redoubt/internal/archive/objectstore"
 	"redoubt/raftnode"
 )
 
-// The object of a segment is the line "redoubt segment 1", a body, and the CRC-32C of both. The body is compressed with
-// zstd and then optionally encrypted. It consists of uvarints and data:
+// The object of a segment is the line "redoubt segment 1 TERM", a body, and the CRC-32C of both. TERM is that of the
+// last entry; releases up to 0.9.0 omit and ignore it. The body is compressed with zstd and then optionally encrypted.
+// It consists of uvarints and data:
 //
 //	cluster, first index, last index
 //	for each entry: term, type, length, data
 //	the number of hashes, and for each: index, hash
-const segmentMagic = "redoubt segment "
+const segmentHead = "redoubt segment %d %d\n"
 
 // entryMax limits the length of an entry that is read. It is above what a log accepts.
 const entryMax = 4 << 30
@@ -111,7 +114,7 @@ func encodeSegment(
 ) error {
 	sum := crc32.New(castagnoli)
 	object := io.MultiWriter(w, sum)
-	if _, err := fmt.Fprintln(object, segmentMagic+strconv.Itoa(format)); err != nil {
+	if _, err := fmt.Fprintf(object, segmentHead, format, entries[len(entries)-1].GetTerm()); err != nil {
 		return err
 	}
 	sealed, err := to.Encrypt(object)
@@ -144,15 +147,33 @@ func encodeSegment(
 	return err
 }
 
+// parseHead returns the numbers in the first line of a segment. A missing number is 0.
+func parseHead(head []byte) (version int, term uint64) {
+	_, _ = fmt.Sscanf(string(head), segmentHead, &version, &term)
+	return version, term
+}
+
+// readLastTerm returns the term in the first line of a segment, or 0. It needs no key, and does not download the rest.
+func readLastTerm(ctx context.Context, store objectstore.Store, name string) (uint64, error) {
+	const headMax = 64
+	r, _, err := store.Get(ctx, name)
+	if err != nil {
+		return 0, getError(name, err)
+	}
+	defer r.Close()
+	head, err := io.ReadAll(io.LimitReader(r, headMax))
+	_, term := parseHead(head)
+	return term, getError(name, err)
+}
+
 // segmentBody verifies the checksum of an object, and returns its body.
 func segmentBody(name string, object []byte) ([]byte, error) {
 	head, body, _ := bytes.Cut(object, []byte("\n"))
-	number, _ := bytes.CutPrefix(head, []byte(segmentMagic))
 	end := len(object) - crc32.Size
 	if len(body) < crc32.Size || crc32.Checksum(object[:end], castagnoli) != binary.BigEndian.Uint32(object[end:]) {
 		return nil, fmt.Errorf("%s is %w: wrong checksum", name, ErrDamaged)
 	}
-	if found, _ := strconv.Atoi(string(number)); found > format {
+	if found, _ := parseHead(head); found > format {
 		return nil, newerError(name, found)
 	}
 	return body[:len(body)-crc32.Size], nil
