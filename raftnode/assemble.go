@@ -571,6 +571,7 @@ func (g *Group) assembleHistory(t *timing) {
 		life:      &g.life,
 		mail:      &g.mail,
 		timeline:  &g.timeline,
+		conflict:  g.trust.conflictReason,
 		askLeader: g.requests.send,
 		forget:    g.incarnations.forgetListing,
 		rand:      cfg.Rand,
@@ -578,7 +579,7 @@ func (g *Group) assembleHistory(t *timing) {
 		reports:   map[uint64]history.Report{},
 		ledAt:     t.now(),
 	}
-	if cfg.Internal.AcceptLoss {
+	if cfg.Log.Internal().AcceptedLoss() {
 		g.forks.waived = cfg.Wall().UnixMilli()
 	}
 	g.trust = leaderTrust{

@@ -156,12 +156,6 @@ type Config struct {
 	Rand func() uint64
 	// Timings receives durations, for metrics. Its functions may be nil.
 	Timings Timings
-
-	// Internal is no part of the API.
-	Internal struct {
-		// AcceptLoss says that the operator has given up whatever this log has lost.
-		AcceptLoss bool
-	}
 }
 
 func (c *Config) setDefaults() {

@@ -71,9 +71,10 @@ type forkMonitor struct {
 	timeline  *ownTimeline
 	askLeader func(request) bool
 	forget    func(id uint64) // what a member of another branch has said about its incarnation
+	conflict  func() string   // see Internal.Conflict
 	rand      func() uint64
 	addr      string
-	waived    int64 // for the next epoch: see Config.Internal
+	waived    int64 // for the next history.Beginning
 
 	reports   map[uint64]history.Report // the last of each holder, by Holder.Node
 	epochTerm uint64                    // the last term for which this node has proposed an epoch
@@ -105,7 +106,7 @@ func (f *forkMonitor) reportOf(id uint64) history.Report { return f.reports[id] 
 // durableElsewhere returns the last entry that another member of this branch has reported as durable.
 func (f *forkMonitor) durableElsewhere() (index uint64) {
 	for id, r := range f.reports {
-		if f.peers.isMember(id) && !f.isForked(r.Run) {
+		if f.peers.isMember(id) && !r.Halted && !f.isForked(r.Run) {
 			index = max(index, r.Durable)
 		}
 	}
@@ -173,7 +174,7 @@ func (f *forkMonitor) beginEpoch() bool {
 	if f.epochTerm == f.state.term || f.peers.version() < gate.Epochs && len(f.current().report.Epochs) == 0 {
 		return true
 	}
-	if !f.logEvent(history.Event{Epoch: &history.Epoch{Nonce: f.rand(), Waived: f.waived}}).Wait {
+	if !f.logEvent(history.Event{Beginning: &history.Beginning{Nonce: f.rand(), Waived: f.waived}}).Wait {
 		return false
 	}
 	f.epochTerm = f.state.term
@@ -231,7 +232,7 @@ func (f *forkMonitor) review() {
 		f.reports[r.Holder.Node] = r
 	}
 	view.halt = found.Halt
-	view.report.Halted = found.Halt != nil
+	view.report.Halted = found.Halt != nil || f.conflict() != ""
 	f.unsettled = found.Suspect || found.Halt != nil && len(f.peers.members().History.Losses) == 0
 	f.publish(view)
 	f.record(found)

@@ -35,6 +35,10 @@ type ownTimeline struct {
 
 // start finds the last durable write.
 func (o *ownTimeline) start(state StateMachine) {
+	// The state may be newer than the stored durable index. The entries that begin and end an epoch are never synced
+	// late.
+	applied := history.Timeline{Epochs: o.peers.members().History.Epochs, Durable: o.index.applied()}.Current()
+	o.log.Internal().AdvanceDurable(max(applied.First, applied.Last))
 	w := o.findWrite(max(o.index.applied(), o.log.Internal().Durable()))
 	w.Time = max(w.Time, timeOfState(state))
 	o.noteWrite(w)

@@ -15,12 +15,18 @@ import (
 // Conflict returns why this node refuses its leader without proof of a lost write, or "". It does not block.
 func (g *Internal) Conflict() string { return g.trust.conflictReason() }
 
+// Unverified reports whether this node has lately followed a leader that no longer lists any of its epochs.
+func (g *Internal) Unverified() bool { return g.trust.isUnverified() }
+
+// unverifiedNotice is for how long Unverified holds.
+const unverifiedNotice = time.Hour
+
 // leadership identifies a leader. The run matters, because a node on an old copy may lead a term a second time.
 type leadership struct{ id, term, run uint64 }
 
 // leaderTrust keeps this node from following or electing a leader that lacks durable entries. Raft rules out such a
-// leader, and would let it overwrite or outvote the only copy of those entries. The loop owns it; conflictReason may be
-// called from any goroutine.
+// leader, and would let it overwrite or outvote the only copy of those entries. The loop owns it; conflictReason and
+// isUnverified may be called from any goroutine.
 type leaderTrust struct {
 	state  *raftState
 	time   *timing
@@ -32,12 +38,16 @@ type leaderTrust struct {
 	started  time.Duration
 	trusted  leadership
 	conflict atomic.Value // a string
+
+	unverifiedUntil atomic.Int64 // on the monotonic clock, in ns
 }
 
 func (t *leaderTrust) conflictReason() string {
 	why, _ := t.conflict.Load().(string)
 	return why
 }
+
+func (t *leaderTrust) isUnverified() bool { return int64(t.time.now()) < t.unverifiedUntil.Load() }
 
 func (t *leaderTrust) setConflict(why string) {
 	t.conflict.Store(why)
@@ -83,6 +93,9 @@ func (t *leaderTrust) check(leader leadership) bool {
 	case relation == history.Unrelated, unnumbered, history.ReusesTerm(own.Epochs, theirs.Epochs):
 		t.refuse(leader)
 		return false
+	case relation == history.Unknown && epoch != 0:
+		// Almost always this node was merely away for long, and the majority may need it.
+		t.unverifiedUntil.Store(int64(t.time.now() + unverifiedNotice))
 	}
 	t.trusted = leader
 	return true

@@ -292,7 +292,14 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: The node has durable entries that the leader lacks. It keeps its data and waits."
-          description: "To keep its history, stop the other nodes and run redoubt recover on it. Otherwise empty its volume."
+          description: "Stop the other nodes and run redoubt recover on it to keep its history. Otherwise empty its volume."
+      - alert: RedoubtHistoryUnverified
+        expr: max by (job, shard, node_id, peer) (redoubt_alarm{name="history-unverified"})
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: The node has missed too many elections to check that the cluster has its writes."
+          description: "Look for missing writes if volumes were rolled back. The alarm ends after an hour."
       - alert: RedoubtLinkDown
         expr: max by (job, shard, node_id, peer) (redoubt_alarm{name="link-down"}) unless on (job) ALERTS{alertname="RedoubtPeerLost"}
         for: 1m

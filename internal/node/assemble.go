@@ -307,8 +307,6 @@ func (n *Node) openGroup() (tasks []task, err error) {
 		// The group calls the server as soon as it runs, and the server may then use the node.
 		Begin: func(g *raftnode.Group) { tasks = n.assemble(g.Internal(), space, snapshots) },
 	}
-	// With other members, the setting gives up only entries that were never durable.
-	group.Internal.AcceptLoss = cfg.AcceptLoss && !n.dir.HasPeers()
 	if err := n.connectArchiver(&group); err != nil {
 		return nil, err
 	}

@@ -41,6 +41,7 @@ type reporter struct {
 		HearsLeader() bool
 		Halt() *history.Halt
 		Conflict() string
+		Unverified() bool
 	}
 	state interface {
 		Version() uint32
@@ -167,6 +168,7 @@ func (r *reporter) localStatus() nodeinfo.Status {
 	s.Internal.Health = r.group.Health()
 	s.Internal.Halt = r.group.Halt().Describe(r.id.ClusterID)
 	s.Internal.Conflict = r.group.Conflict()
+	s.Internal.Unverified = r.group.Unverified()
 	return s
 }
 

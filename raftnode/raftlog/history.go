@@ -51,6 +51,9 @@ func (l *Internal) StoreDurable() error {
 	return l.store.commit(b)
 }
 
+// AcceptedLoss reports whether Open has needed Options.AcceptLoss. An option that was merely left set gives nothing up.
+func (l *Internal) AcceptedLoss() bool { return l.log.shortened }
+
 func isEvent(e *pb.Entry) bool {
 	return e.GetType() == pb.EntryNormal && len(e.GetData()) > 0 && e.GetData()[0] == history.EntryKind
 }

@@ -66,6 +66,7 @@ type Log struct {
 	conf      *pb.ConfState
 
 	acceptLoss bool
+	shortened  bool     // see Internal.AcceptedLoss
 	damaged    []uint64 // indexes of entries that have lost their data, if acceptLoss is set: see Recover
 
 	ackMu await.Mutex // orders writes that move the durable end of the log with their records in acked

@@ -235,6 +235,7 @@ func (l *Log) openAcked(opts Options, note acknowledgement, seq uint64, noted bo
 			return fmt.Errorf("%w (the log's end was in %s)", err, l.kept.path(note.wal, walSuffix))
 		}
 	}
+	l.shortened = opts.AcceptLoss && (!noted || note.lost(now) != nil || len(l.damaged) > 0)
 	if !noted || opts.AcceptLoss {
 		seq = 1
 		if err := createAcked(opts.FS, opts.Dir, now); err != nil {

@@ -17,6 +17,7 @@ const (
 	waiting             Name = "waiting"
 	Halted              Name = "halted"
 	historyConflict     Name = "history-conflict"
+	historyUnverified   Name = "history-unverified"
 	restoreWaiting      Name = "restore-waiting"
 	healingStalled      Name = "healing-stalled"
 	healingLimit        Name = "healing-limit"
@@ -97,7 +98,9 @@ var Catalog = map[Name]Kind{
 	Halted: critical("The cluster has lost acknowledged writes that a member or the archive has. It serves no keys.",
 		"Keep all volumes. Run the command for one of the choices that redoubt status lists: see RECOVERY.md."),
 	historyConflict: critical("The node has durable entries that the leader lacks. It keeps its data and waits.",
-		"To keep its history, stop the other nodes and run redoubt recover on it. Otherwise empty its volume."),
+		"Stop the other nodes and run redoubt recover on it to keep its history. Otherwise empty its volume."),
+	historyUnverified: warning("The node has missed too many elections to check that the cluster has its writes.",
+		"Look for missing writes if volumes were rolled back. The alarm ends after an hour."),
 	restoreWaiting: critical("A restored cluster serves no keys yet.", "Provide what it waits for: see RECOVERY.md."),
 	healingStalled: warning("A healed voter has not regained its vote for 15 minutes.",
 		"Read its log. Send RAFT REMOVE if it is gone for good."),

@@ -56,7 +56,7 @@ func Examine(own Report, logged []Loss, reports map[uint64]Report, timeAt func(i
 		if id != 0 {
 			f.Forked = append(f.Forked, other)
 		}
-		loss := Loss{Fork: c.Fork, Branch: c.Branch, Shared: Write{Index: c.Index, Time: timeAt(c.Index)}}
+		loss := Loss{Fork: c.Fork, Term: c.Term, Shared: Write{Index: c.Index, Time: timeAt(c.Index)}}
 		loss.Holder = other.Holder
 		loss.LastWrite = other.LastWrite
 		switch {

@@ -28,7 +28,7 @@ func (m model) elect() model {
 	return m.add(Event{})
 }
 
-func (m model) lead() model { return m.elect().add(Event{Epoch: &Epoch{Nonce: rand.Uint64()}}) }
+func (m model) lead() model { return m.elect().add(Event{Beginning: &Beginning{Nonce: rand.Uint64()}}) }
 
 func (m model) write(time int64) model {
 	m = m.add(Event{})
@@ -136,6 +136,12 @@ func TestConsentCoversOneLoss(t *testing.T) {
 	cluster = cluster.add(Event{Waiver: &Waiver{Fork: loss.Fork, Time: 30}}).add(Event{Loss: &loss})
 	if examine(cluster, witness.write(25)) != nil {
 		t.Error("an accepted loss halts the cluster again")
+	}
+	// The side without a new epoch may have the leader, as when a clone has written to its archive.
+	clone := snapshot.lead().write(15)
+	loss = examine(witness, clone).Losses[0]
+	if examine(witness.add(Event{Loss: &loss}).add(Event{Waiver: &Waiver{Fork: loss.Fork, Time: 30}}), clone) != nil {
+		t.Error("consent has no effect within the shared epoch")
 	}
 	if examine(snapshot.lead(), cluster.write(40)) == nil || examine(cluster, snapshot.lead().write(40)) == nil {
 		t.Error("the consent covers a second rollback to the same snapshot")

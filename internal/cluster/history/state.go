@@ -19,7 +19,7 @@ type Holder struct {
 // Loss says that a holder has writes which the cluster lacks.
 type Loss struct {
 	Fork      ForkID `json:"fork"`
-	Branch    uint64 `json:"branch"` // see Comparison
+	Term      uint64 `json:"term"`   // of the last shared epoch
 	Shared    Write  `json:"shared"` // the last shared entry, with the time of the last write up to there
 	Holder    Holder `json:"holder"`
 	LastWrite Write  `json:"last_write"`
@@ -31,14 +31,21 @@ type Waiver struct {
 	Time int64  `json:"time"`
 }
 
+// Beginning begins an epoch.
+type Beginning struct {
+	Nonce uint64 `json:"nonce"`
+	// Waived is for the previous epoch, whose end a single node has lost with the consent of the operator.
+	Waived int64 `json:"waived,omitempty"`
+}
+
 // EntryKind is the first byte of a log entry with an Event.
 const EntryKind = 8
 
 // Event is the content of a log entry that changes the State. One of its fields is set.
 type Event struct {
-	Epoch  *Epoch  `json:"epoch,omitempty"` // its term and indexes follow from the entry
-	Loss   *Loss   `json:"loss,omitempty"`
-	Waiver *Waiver `json:"waiver,omitempty"`
+	Beginning *Beginning `json:"beginning,omitempty"`
+	Loss      *Loss      `json:"loss,omitempty"`
+	Waiver    *Waiver    `json:"waiver,omitempty"`
 }
 
 // State is a part of the replicated state. Its methods never modify the slices.
@@ -68,9 +75,12 @@ func (s State) Advance(index, term uint64) (State, bool) {
 // Apply returns the state after the event of an entry. Repeating an event has no effect.
 func (s State) Apply(index, term uint64, e Event) State {
 	switch {
-	case e.Epoch != nil && s.OpenTerm() == 0:
-		kept := slices.Clip(s.Epochs[max(0, len(s.Epochs)+1-EpochsMax):])
-		s.Epochs = append(kept, Epoch{Term: term, Nonce: e.Epoch.Nonce, First: index, Waived: e.Epoch.Waived})
+	case e.Beginning != nil && s.OpenTerm() == 0:
+		kept := slices.Clone(s.Epochs[max(0, len(s.Epochs)+1-EpochsMax):])
+		if last := len(kept) - 1; last >= 0 {
+			kept[last].Waived = max(kept[last].Waived, e.Beginning.Waived)
+		}
+		s.Epochs = append(kept, Epoch{Term: term, Nonce: e.Beginning.Nonce, First: index})
 	case e.Loss != nil && !s.Knows(*e.Loss):
 		s.Losses = append(slices.DeleteFunc(slices.Clone(s.Losses), e.Loss.covers), *e.Loss)
 	case e.Waiver != nil:
@@ -81,7 +91,7 @@ func (s State) Apply(index, term uint64, e Event) State {
 
 // Knows reports whether a loss is recorded or was accepted.
 func (s State) Knows(l Loss) bool {
-	return epochAt(s.Epochs, indexOf(s.Epochs, l.Branch)).waives(l.LastWrite) ||
+	return epochAt(s.Epochs, indexOf(s.Epochs, l.Term)).waives(l.LastWrite) ||
 		slices.ContainsFunc(s.Losses, func(known Loss) bool { return known.covers(l) })
 }
 
@@ -94,7 +104,7 @@ func (s State) waive(w Waiver) State {
 	for _, l := range s.Losses {
 		if l.Fork != w.Fork {
 			next.Losses = append(next.Losses, l)
-		} else if i := indexOf(s.Epochs, l.Branch); i >= 0 {
+		} else if i := indexOf(s.Epochs, l.Term); i >= 0 {
 			// The clocks may have returned to the past together with the volumes.
 			next.Epochs[i].Waived = max(next.Epochs[i].Waived, w.Time, l.LastWrite.Time)
 		}

@@ -27,7 +27,7 @@
 //     and halts. So does the member that has the writes, the witness.
 //  2. The leader logs the Loss, which halts all members of its branch, whether or not the witness stays.
 //  3. The operator chooses a branch: see Halt.Describe. A recovery of the witness or a restore of the archive makes a
-//     new cluster. Otherwise the leader logs a Waiver, which marks the first epoch after the fork.
+//     new cluster. Otherwise the leader logs a Waiver, which marks the last shared epoch.
 //  4. The mark travels in the timeline. A witness that sees it gives up its directory, however late it returns.
 package history
 
@@ -42,7 +42,7 @@ type Epoch struct {
 	Nonce uint64 `json:"nonce"`
 	First uint64 `json:"first"`
 	Last  uint64 `json:"last,omitempty"` // 0 until an entry of a later term follows
-	// Waived is the time up to which the operator has given up the writes of branches that fork before First, or 0.
+	// Waived is the time up to which the operator has given up the writes of branches that part in this epoch, or 0.
 	Waived int64 `json:"waived,omitempty"`
 }
 
@@ -89,7 +89,7 @@ func (t Timeline) endOf(e Epoch) uint64 {
 
 // hasForgotten reports whether the other timeline ends among epochs that t no longer lists.
 func (t Timeline) hasForgotten(other Timeline) bool {
-	return len(t.Epochs) >= EpochsMax && other.End() < t.Epochs[0].First
+	return len(t.Epochs) >= EpochsMax && other.End() < t.Epochs[0].First && other.Current().Term < t.Epochs[0].Term
 }
 
 // Relation says where another timeline stands.
@@ -109,7 +109,7 @@ type Comparison struct {
 	Relation Relation
 	Fork     ForkID
 	Index    uint64 // the last shared entry
-	Branch   uint64 // the term of this timeline's first epoch after the fork, or 0
+	Term     uint64 // of the last shared epoch
 	// Lacks says that the other branch has writes which nobody has given up. Holds says the same of this branch.
 	Lacks, Holds bool
 }
@@ -142,9 +142,9 @@ func compareFrom(own, other Timeline, ours, theirs []Epoch) Comparison {
 		Relation: Forked,
 		Fork:     ForkID(ours[0].Nonce + shared),
 		Index:    shared,
-		Branch:   epochAt(ours, 1).Term,
-		Lacks:    other.LastWrite.Index > shared && !epochAt(ours, 1).waives(other.LastWrite),
-		Holds:    own.LastWrite.Index > shared && !epochAt(theirs, 1).waives(own.LastWrite),
+		Term:     ours[0].Term,
+		Lacks:    other.LastWrite.Index > shared && !ours[0].waives(other.LastWrite),
+		Holds:    own.LastWrite.Index > shared && !theirs[0].waives(own.LastWrite),
 	}
 }
 

@@ -322,8 +322,8 @@ func TestHealingKeepsLostWrites(t *testing.T) {
 	} {
 		peer := running(Member{ID: 1, Addr: self, Incarnation: stored})
 		peer.View.Timeline = history.Timeline{Durable: 20, Epochs: []history.Epoch{
-			{Term: 2, Nonce: 1, First: 2, Last: c.shared},
-			{Term: 3, Nonce: 2, First: c.shared + 2, Waived: c.waived},
+			{Term: 2, Nonce: 1, First: 2, Last: c.shared, Waived: c.waived},
+			{Term: 3, Nonce: 2, First: c.shared + 2},
 		}}
 		d := Decide(Facts{
 			Dir:      Directory{Condition: c.condition, ClusterID: ours, NodeID: 1, Incarnation: stored},

@@ -1,6 +1,7 @@
 package recovery_test
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -9,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"redoubt/internal/cluster/history"
 	"redoubt/test/internal/harness"
 	"redoubt/test/internal/scenario"
 	"redoubt/test/nodetest"
@@ -156,10 +158,10 @@ func TestWitnessHaltsTheCluster(t *testing.T) {
 			r.awaitKeys(r.all, "early", "lost")
 		},
 	}
-	for history, meanwhile := range lostHistories {
+	for name, meanwhile := range lostHistories {
 		for choice, choose := range choices {
 			for _, size := range []int{3, 5} {
-				t.Run(fmt.Sprintf("%s/%s/%d", history, choice, size), func(t *testing.T) {
+				t.Run(fmt.Sprintf("%s/%s/%d", name, choice, size), func(t *testing.T) {
 					scenario.Run(t, func(t *testing.T) {
 						r := rollBack(t, size, size/2+1, meanwhile, "--self-heal")
 						r.fork()
@@ -307,7 +309,7 @@ func TestRollbackWithoutWritesHaltsNothing(t *testing.T) {
 		r := &rollback{t: t, all: c.Nodes, old: c.Nodes[:2], witnesses: c.Nodes[2:]}
 		r.write("early")
 		snapshots := []string{r.old[0].SnapshotVolume(), r.old[1].SnapshotVolume()}
-		lostHistories["restarts"](c)
+		c.Leader().MustDo("RAFT", "TRANSFER")
 		time.Sleep(time.Second)
 		c.Kill()
 		for i, p := range r.old {
@@ -338,6 +340,54 @@ func TestAcceptedDamageHaltsNothing(t *testing.T) {
 	})
 }
 
+func TestLeftoverAcceptLossCoversNoRollback(t *testing.T) {
+	scenario.Run(t, func(t *testing.T) {
+		r := rollBack(t, 1, 1, nil, "--accept-loss", "--archive", filepath.Join(t.TempDir(), "archive"))
+		launch(r.all...)
+		r.awaitHalt(r.all...)
+	})
+}
+
+func TestOldCopyOfTheArchiveHaltsNothing(t *testing.T) {
+	scenario.Simulate(t, func(t *testing.T) {
+		archive := filepath.Join(t.TempDir(), "archive")
+		c := nodetest.NewCluster(t, "", ports.Cluster, 3, "--archive", archive)
+		c.Start()
+		r := &rollback{t: t, all: c.Nodes}
+		r.write("early")
+		err := os.CopyFS(archive+".old", os.DirFS(archive))
+		c.Leader().MustDo("RAFT", "TRANSFER")
+		r.write("new")
+		if err := errors.Join(err, os.RemoveAll(archive), os.Rename(archive+".old", archive)); err != nil {
+			t.Fatal(err)
+		}
+		for range 20 {
+			r.write("new")
+		}
+		r.mustNotHaveHalted()
+		harness.AwaitArchiveInfo(t, c.Leader(), "archive_state:shipping")
+	})
+}
+
+func TestLongAbsenceHaltsNothing(t *testing.T) {
+	scenario.Simulate(t, func(t *testing.T) {
+		c := nodetest.NewCluster(t, "", ports.Cluster, 3)
+		c.Start()
+		r := &rollback{t: t, all: c.Nodes}
+		r.write("early")
+		away := c.Followers()[0]
+		away.Kill()
+		for range history.EpochsMax + 1 {
+			time.Sleep(time.Second)
+			c.Leader().MustDo("RAFT", "TRANSFER")
+		}
+		launch(away)
+		awaitInLog(t, away, "history-unverified")
+		r.awaitKeys(r.all, "early")
+		r.mustNotHaveHalted()
+	})
+}
+
 func TestRollbackBeforeVersion5(t *testing.T) {
 	scenario.Run(t, func(t *testing.T) {
 		archive := filepath.Join(t.TempDir(), "archive")
@@ -346,6 +396,9 @@ func TestRollbackBeforeVersion5(t *testing.T) {
 		witness := r.witnesses[0]
 		awaitInLog(t, witness, "follows no leader")
 		launch(witness)
+		witness.AwaitAnswer()
+		launch(r.old...)
+		r.awaitKeys(r.old, "early", "new")
 		r.mustSpareArchive(archive)
 		r.mustNotHaveHalted()
 		harness.MustContain(t, fmt.Sprint(witness.MustDo("INFO", "alarms")), "history-conflict")
