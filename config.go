@@ -171,6 +171,9 @@ type Config struct {
 	// RestoreOver makes RestoreTo the default of OverwriteTo. It is deprecated: if it stays set, any later RestoreTo
 	// overwrites the data too.
 	RestoreOver bool
+	// RestoreWithout lets a restore give up writes from before its moment that a member has and Archive lacks. Each
+	// value names one such loss, as the waiting nodes report it. Default: such a restore waits.
+	RestoreWithout []string
 	// RestoreIdentities are the private keys for a restore, if the archive is encrypted. Each is the content of a file
 	// that age-keygen has written.
 	RestoreIdentities []string
@@ -295,6 +298,7 @@ func (c Config) resolve() node.Config {
 		ArchiveNewLine:       c.ArchiveNewLine,
 		RestoreTo:            c.RestoreTo,
 		OverwriteTo:          c.OverwriteTo,
+		RestoreWithout:       c.RestoreWithout,
 		RestoreOver:          c.RestoreOver,
 		RestoreIdentities:    c.RestoreIdentities,
 		S3Endpoint:           c.S3Endpoint,

@@ -29,7 +29,8 @@ var (
 		"TRYAGAIN The slot is moving between shards; nothing was executed")
 	// ErrSuspended is the reply of a shard whose ownership is suspended.
 	ErrSuspended = resp.NewFailure(resp.CauseClusterDown,
-		"CLUSTERDOWN This shard was restored or replaced, and serves nothing until SHARD REPAIR")
+		"CLUSTERDOWN This shard was restored or replaced, and serves nothing until SHARD REPAIR, "+
+			"which is automatic if all shards restore themselves")
 
 	errNonLocalKey   = resp.NewError("ERR Script attempted to access a non local key in a cluster node")
 	errOtherDatabase = resp.NewFailure(resp.CauseOneDatabase, "ERR SELECT is not allowed in cluster mode")

@@ -328,6 +328,20 @@ groups:
         annotations:
           summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: There is a leader, but no majority can store its entries."
           description: "Repair the nodes or links that the other alarms name."
+      - alert: RedoubtRestoreArmed
+        expr: max by (job, shard, node_id, peer) (redoubt_alarm{name="restore-armed"})
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: The deprecated --restore-over is set, so any new --restore-to overwrites the data."
+          description: "Remove --restore-over. Use --overwrite-to to restore over data."
+      - alert: RedoubtRestoreRefused
+        expr: max by (job, shard, node_id, peer) (redoubt_alarm{name="restore-refused"})
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: Nothing was restored, because the moment was in the future."
+          description: "Check the zone of the moment. Correct or remove --overwrite-to."
       - alert: RedoubtRestoreWaiting
         expr: max by (job, shard, node_id, peer) (redoubt_alarm{name="restore-waiting"})
         for: 15s

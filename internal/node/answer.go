@@ -1,8 +1,11 @@
 package node
 
 import (
+	"slices"
+
 	"redoubt/internal/node/inquiry"
 	"redoubt/internal/system/await"
+	"redoubt/raftnode"
 	"redoubt/raftnode/transport"
 )
 
@@ -56,7 +59,7 @@ func (n *Node) answer() inquiry.Answer {
 	}
 	a.Index = n.group.Applied()
 	a.Membership, _ = n.group.Membership() // numbers and strings can always be encoded
-	a.Leader = n.group.View().Leader
+	a.Leader = n.liveLeader()
 	a.Timeline = n.group.OwnReport().Timeline
 	if halt := n.group.Halt(); halt != nil {
 		a.Leader = 0
@@ -64,4 +67,13 @@ func (n *Node) answer() inquiry.Answer {
 	}
 	a.Met = n.log.AdmittedPeers()
 	return a
+}
+
+// liveLeader returns the leader, or 0. A learner holds no elections, so its view never forgets a leader that is gone.
+func (n *Node) liveLeader() uint64 {
+	votes := func(m raftnode.Member) bool { return m.ID == n.id.NodeID && !m.Learner }
+	if !n.group.HearsLeader() && !slices.ContainsFunc(n.group.Members(), votes) {
+		return 0
+	}
+	return n.group.View().Leader
 }

@@ -31,6 +31,9 @@ func (c Config) archiveConfig() (a archiver.Config, err error) {
 	if a.Recipients, err = archive.ParseRecipients(c.ArchiveRecipients); err != nil {
 		return a, fmt.Errorf("archive: %w", err)
 	}
+	if _, err := c.acceptedLosses(); err != nil {
+		return a, err
+	}
 	switch {
 	case c.ArchiveLogBytes < archiveLogMin:
 		return a, fmt.Errorf("archive log bytes must be at least 1 MiB, not %d", c.ArchiveLogBytes)

@@ -421,6 +421,7 @@ func (n *Node) assemble(g *raftnode.Internal, space *disk.Monitor, snapshots *sn
 		heartbeat:     cfg.HeartbeatInterval,
 		refusesWrites: n.refusesWrites,
 		awaited:       n.restoreAwaits,
+		restore:       n.restoreSettings(),
 		machine:       cfg.Machine,
 	}
 	late, _ := cfg.RaftListener.(*lateListener)

@@ -37,6 +37,7 @@ type Config struct {
 	RestoreTo         time.Time
 	OverwriteTo       time.Time
 	RestoreOver       bool
+	RestoreWithout    []string
 	RestoreIdentities []string
 
 	RaftListen         string

@@ -72,7 +72,8 @@ func askForData(desk *inquiry.Desk) lineage.Ask {
 			return nil
 		}
 		for _, a := range desk.Ask(ctx, inquiry.Round{Raft: addrs}) {
-			if a.State == inquiry.Loading && a.Desk != "" && a.ClusterID == 0 { // the founder that restores
+			restores := a.State == inquiry.Loading && a.Desk != "" && a.ClusterID == 0
+			if restores || a.Desk != "" && a.Self {
 				continue
 			}
 			switch a.State {
@@ -82,6 +83,7 @@ func askForData(desk *inquiry.Desk) lineage.Ask {
 					Addr:      a.Addr,
 					Cluster:   archive.ClusterID(a.ClusterID),
 					HasLeader: a.Leader != 0,
+					Reads:     a.Holding != nil && !a.Holding.Read,
 				})
 			}
 		}

@@ -9,6 +9,7 @@ import (
 
 	"redoubt/fsm"
 	"redoubt/internal/node/inquiry"
+	"redoubt/internal/node/join"
 	"redoubt/internal/node/start"
 	"redoubt/internal/system/await"
 	"redoubt/raftnode/transport"
@@ -29,13 +30,15 @@ func (n *Node) rehearseLogins(ctx context.Context) {
 	failures := 0
 	for range await.Every(ctx, patrolInterval) {
 		users := n.Users()
-		if users == checked || n.group.View().Leader == 0 {
+		if users == checked || n.group.View().Leader == 0 || n.embargo.Awaited() != "" {
 			continue
 		}
 		switch err := n.rehearseLogin(ctx); {
 		case ctx.Err() != nil:
 			return
 		case err == nil:
+		case errors.Is(err, join.ErrLoading):
+			continue
 		case failures+1 < rehearsalsMax:
 			failures++
 			continue
@@ -82,6 +85,9 @@ func (n *Node) rehearseLogin(ctx context.Context) error {
 		for _, a := range desk.Ask(ctx, inquiry.Round{Clients: []string{seed}, Client: client}) {
 			if a.State == inquiry.Member && a.ClusterID == n.id.ClusterID && a.NodeID != n.id.NodeID {
 				return nil
+			}
+			if a.State == inquiry.Loading { // it cannot check a login yet
+				err = join.ErrLoading
 			}
 			if a.Err != nil && errors.Is(err, errNobodyToAsk) {
 				err = fmt.Errorf("%w: %s: %w", errLoginFails, a.Addr, a.Err)

@@ -52,6 +52,7 @@ type reporter struct {
 	space     *disk.Monitor
 	catchUp   *catchup.Tracker
 	versions  *versions
+	restore   nodeinfo.RestoreSettings
 	leading   func() bool
 	archive   func() nodeinfo.Archive
 	heartbeat time.Duration
@@ -164,6 +165,7 @@ func (r *reporter) localStatus() nodeinfo.Status {
 	s.Internal.StuckEntry = r.stuckEntry()
 	s.Archive = g.archive
 	s.RestoreAwaits = r.awaited()
+	s.Internal.Restore = r.restore
 	s.StopAwaits = r.group.StopAwaits()
 	s.Internal.Health = r.group.Health()
 	s.Internal.Halt = r.group.Halt().Describe(r.id.ClusterID)

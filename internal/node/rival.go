@@ -24,7 +24,7 @@ const (
 // watchRivals repeats checkRivals while the cluster does not serve.
 func (n *Node) watchRivals(ctx context.Context) {
 	for range await.Every(ctx, rivalInterval) {
-		if n.group.View().Leader != 0 && n.embargo.Awaited() == "" && n.group.Halt() == nil {
+		if n.liveLeader() != 0 && n.embargo.Awaited() == "" && n.group.Halt() == nil {
 			continue
 		}
 		if err := n.checkRivals(ctx, rivalInterval); err != nil {

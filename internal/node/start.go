@@ -96,6 +96,8 @@ type starter struct {
 	newID     uint64        // see start.Facts
 	announced uint64
 	incumbent sighting
+	log       logReading
+	holdings  []start.Holding
 
 	waitsFor string
 	logged   string
@@ -250,6 +252,10 @@ func (s *starter) answer() inquiry.Answer {
 	a.RestoreTo = s.history.At
 	a.Waiting = s.waitsFor
 	a.Archive = archiveNames[s.archive]
+	if s.settings.Restore {
+		a.Holding = new(s.holding())
+		a.Members = s.members()
+	}
 	switch dir := directoryFacts(s.found); {
 	case s.mayGiveUp() && s.fate() == start.GivenUp:
 	case dir.Condition != start.Empty, dir.Pending != 0 && s.settings.FounderID != 0 && !s.settings.Restore:

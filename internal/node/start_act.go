@@ -53,6 +53,7 @@ func (s *starter) restore(ctx context.Context) error {
 	busy := s.answer()
 	busy.State = inquiry.Loading
 	s.desk.Set(busy)
+	defer s.logProgress(ctx, "still restoring the archive")()
 	if err := s.lineage.Restore(ctx); err != nil {
 		return notYet{err}
 	}
@@ -188,6 +189,10 @@ func (s *starter) explain(d start.Decision) error {
 	case d.Reason == start.Occupied:
 		text = fmt.Sprintf("node %d still runs with its data at %s, or did within the last %v: %s",
 			d.Member.ID, s.incumbent.addr, incumbentGrace*s.cfg.ElectionTimeout, text)
+	case d.Reason == start.LosesWrites:
+		text += s.explainLosses()
+	case d.Reason == start.PeerReads, d.Reason == start.PeerHasData && a.Holding != nil && !a.Holding.Read:
+		text = strings.ReplaceAll(string(start.PeerReads), "{peer}", d.Peer.Addr)
 	case d.Reason == start.ArchiveObjects:
 		text = cmp.Or(s.history.Why, text)
 	case a.Waiting != "" && (a.State == inquiry.Loading || d.Reason == start.NoLeader):

@@ -6,9 +6,12 @@ import (
 	"slices"
 	"time"
 
+	"go.uber.org/zap"
+
 	"redoubt/internal/node/datadir"
 	"redoubt/internal/node/lineage"
 	"redoubt/internal/node/start"
+	"redoubt/internal/system/await"
 	"redoubt/internal/system/loan"
 )
 
@@ -21,6 +24,8 @@ const (
 	resumeWait = 5 * time.Second
 	// briefLook bounds the wait for an archive whose silence does not keep the node from founding.
 	briefLook = 2 * time.Second
+	// progressInterval is how often a node logs that it is busy with its archive.
+	progressInterval = 10 * time.Second
 )
 
 // archiveNames are the values of inquiry.Answer.Archive.
@@ -55,14 +60,24 @@ func (s *starter) gather(ctx context.Context) (f start.Facts, err error) {
 	f.Peers = s.survey.ask(ctx, s.roundLimit(waited))
 	f.Incumbent = s.findIncumbent(ctx, f)
 	hasCluster := slices.ContainsFunc(f.Peers, func(p start.Peer) bool { return p.State == start.Running })
-	mayGiveUp := s.mayGiveUp() && !start.IsRefused(f.Dir, f.Peers)
-	if mayGiveUp || !hasCluster && f.Dir.Condition == start.Empty && s.settings.FounderID != 0 {
+	mayGiveUp := s.mayGiveUp() && !start.IsRefused(f.Dir.ClusterID, f.Peers)
+	if mayGiveUp || !hasCluster && f.Dir.Condition == start.Empty && (s.settings.FounderID != 0 || s.settings.Restore) {
 		s.lookAtArchive(ctx)
 		f.Settings.Restore = s.history.Moment != lineage.Unset // a new shard ignores the moment
 	}
 	f.Archive = s.archive
 	f.Fate = s.fate()
-	return f, nil
+	if s.logIsUnread() && f.Fate != start.Kept && !hasCluster {
+		if err := s.readLog(); err != nil {
+			return f, err
+		}
+	}
+	if s.archive == start.ArchiveRestorable && s.settings.FounderID != 0 {
+		s.askHolders(ctx, s.roundLimit(waited))
+		f.Holdings = s.holdings
+		f.Accepted, err = s.cfg.acceptedLosses()
+	}
+	return f, err
 }
 
 func (s *starter) isBorrowed() bool { return s.cfg.SelfHeal && loan.IsBorrowed(s.cfg.DataDir) }
@@ -87,6 +102,7 @@ func (s *starter) lookAtArchive(ctx context.Context) {
 		ctx, cancel = context.WithTimeout(ctx, briefLook)
 		defer cancel()
 	}
+	defer s.logProgress(ctx, "still reading the archive")()
 	s.history = s.lineage.Look(ctx)
 	s.survey.moment = s.history.At
 	switch {
@@ -99,6 +115,19 @@ func (s *starter) lookAtArchive(ctx context.Context) {
 	default:
 		s.archive = start.ArchiveUnknown
 	}
+}
+
+// logProgress repeats a message until the result is called.
+func (s *starter) logProgress(ctx context.Context, message string) (stop func()) {
+	ctx, stop = context.WithCancel(ctx)
+	logger := s.cfg.Logger
+	began := time.Now()
+	go func() {
+		for await.Sleep(ctx, progressInterval) {
+			logger.Info(message, zap.Duration("elapsed", time.Since(began).Round(time.Second)))
+		}
+	}()
+	return stop
 }
 
 func directoryFacts(found datadir.Findings) start.Directory {

@@ -7,6 +7,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/node/datadir"
 	"redoubt/internal/node/inquiry"
 	"redoubt/internal/node/lineage"
@@ -38,6 +39,11 @@ func (c Config) overSettings() string {
 	return "Config.OverwriteTo and Config.RestoreOver"
 }
 
+func (n *Node) restoreSettings() nodeinfo.RestoreSettings {
+	over := n.cfg.overMoment()
+	return nodeinfo.RestoreSettings{Armed: n.cfg.RestoreOver, Refused: over != 0 && over == n.id.RefusedMoment}
+}
+
 // refuseMoment makes the node record that its moment must never be restored.
 func (s *starter) refuseMoment() {
 	s.cfg.refusedMoment = s.settings.Over
@@ -49,7 +55,7 @@ func (s *starter) refuseMoment() {
 func (s *starter) inheritMoment(witness inquiry.Answer) {
 	switch {
 	case s.settings.Over == 0:
-	case witness.RefusedMoment == s.settings.Over:
+	case start.IsRefused(witness.ClusterID, s.survey.peers):
 		s.refuseMoment()
 	case witness.RestoreTo.Equal(s.cfg.moment()):
 	case s.settings.Future:
@@ -94,7 +100,7 @@ func (s *starter) adoptRestoredRole(stored datadir.Identity) {
 func (s *starter) resume(alone bool) error {
 	switch {
 	case !s.mayGiveUp():
-	case s.history.Refused, start.IsRefused(directoryFacts(s.found), s.survey.peers):
+	case s.history.Refused, start.IsRefused(s.found.Identity.ClusterID, s.survey.peers):
 		s.refuseMoment()
 	default:
 		s.cfg.Logger.Warn("nothing is restored over this node's data: the moment was restored before. To restore, " +

@@ -64,6 +64,14 @@ func (n *Node) archiveSettings() []Setting {
 			Help:  "Deprecated: use --overwrite-to. While this is set, every new --restore-to overwrites data.",
 		},
 		{
+			Name:        "restore-without",
+			Value:       list(&n.Config.RestoreWithout),
+			Placeholder: "FROM/TO",
+			Help: "Let a restore give up these writes, which a node has and the archive lacks. The waiting nodes " +
+				"print the value. It may stay set.",
+			More: "See [writes that the archive lacks](ARCHIVE.md#writes-that-the-archive-lacks).",
+		},
+		{
 			Name:        "restore-identity",
 			Value:       list(&n.restoreKeyFiles),
 			Placeholder: "FILE",

@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"bytes"
 	"crypto/tls"
 	"errors"
 	"io"
@@ -11,6 +12,7 @@ import (
 	"go.uber.org/zap/zapcore"
 
 	"redoubt/internal/system/await"
+	"redoubt/internal/system/network"
 	"redoubt/wire"
 )
 
@@ -69,6 +71,9 @@ func (t *TCP) secureAccepted(s *stream) error {
 	isTLS := first[0] == tlsRecord
 	switch mode := t.tls.currentMode(); {
 	case isTLS && mode == TLSOff:
+		if hello, _ := s.r.Peek(s.r.Buffered()); bytes.Contains(hello, []byte(network.ProbeName)) {
+			return io.EOF // like a port scan
+		}
 		return t.refuseTLS("has Config.PeerTLS off, but received a TLS connection: set it to allow on all nodes first")
 	case !isTLS && mode == TLSRequire:
 		return t.refuseTLS("has Config.PeerTLS require, but received a connection without TLS: " +

@@ -19,6 +19,8 @@ const (
 	historyConflict     Name = "history-conflict"
 	historyUnverified   Name = "history-unverified"
 	restoreWaiting      Name = "restore-waiting"
+	restoreArmed        Name = "restore-armed"
+	restoreRefused      Name = "restore-refused"
 	healingStalled      Name = "healing-stalled"
 	healingLimit        Name = "healing-limit"
 	versionsDiffer      Name = "versions-differ"
@@ -102,6 +104,10 @@ var Catalog = map[Name]Kind{
 	historyUnverified: warning("The node has missed too many elections to check that the cluster has its writes.",
 		"Look for missing writes if volumes were rolled back. The alarm ends after an hour."),
 	restoreWaiting: critical("A restored cluster serves no keys yet.", "Provide what it waits for: see RECOVERY.md."),
+	restoreArmed: warning("The deprecated --restore-over is set, so any new --restore-to overwrites the data.",
+		"Remove --restore-over. Use --overwrite-to to restore over data."),
+	restoreRefused: warning("Nothing was restored, because the moment was in the future.",
+		"Check the zone of the moment. Correct or remove --overwrite-to."),
 	healingStalled: warning("A healed voter has not regained its vote for 15 minutes.",
 		"Read its log. Send RAFT REMOVE if it is gone for good."),
 	healingLimit: warning("The node has healed too often. After its next loss it stays down.",
@@ -149,7 +155,7 @@ var Catalog = map[Name]Kind{
 	shardLinkStalled: critical("The node hears another shard, but its requests to that shard get no answer.",
 		"Check firewalls and the MTU between the node and the reported address in both directions."),
 	Name(shard.FaultSuspended): critical("A shard was restored or replaced, and serves nothing.",
-		"Send SHARD REPAIR."),
+		"Wait if all shards are restoring themselves to one moment. Otherwise send SHARD REPAIR."),
 	Name(shard.FaultFull): warning("Another shard has memory-full or database-full.",
 		"Run redoubt status to see which limit it has reached."),
 	Name(shard.FaultRemoved): warning("The shard is no longer part of the cluster.", "Stop its nodes."),

@@ -132,6 +132,7 @@ type Status struct {
 		Conflict   string // why this node refuses its leader without being halted, or ""
 		Unverified bool   // this node was away for too long to check the history of its leader
 		Outdated   bool   // the state did not answer in time, so FSM has the last known figures
+		Restore    RestoreSettings
 	}
 
 	Healings map[uint64]Healings // by id, of the members that have healed
@@ -158,3 +159,9 @@ type Status struct {
 
 // RoleLeader is the Role of the leader in Status and View.
 const RoleLeader = "leader"
+
+// RestoreSettings says what is wrong with a node's settings for a restore over data.
+type RestoreSettings struct {
+	Armed   bool // the deprecated switch is set
+	Refused bool // the moment was in the future
+}

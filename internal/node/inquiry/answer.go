@@ -11,6 +11,7 @@ import (
 	"redoubt/internal/cluster/history"
 	"redoubt/internal/node/datadir"
 	"redoubt/internal/node/join"
+	"redoubt/internal/node/start"
 	"redoubt/internal/redis/resp"
 	"redoubt/raftnode/raftlog"
 	"redoubt/raftnode/transport"
@@ -84,6 +85,10 @@ type Answer struct {
 	// What a node that has not started has found in its archive, and what it waits for.
 	Archive string `json:"archive,omitempty"`
 	Waiting string `json:"waiting,omitempty"`
+
+	// What a node that waits for a restore has, and the Raft addresses that its archive and its directory name.
+	Holding *start.Holding `json:"holding,omitempty"`
+	Members []string       `json:"members,omitempty"`
 }
 
 // Encode returns the answer as nodes send it.

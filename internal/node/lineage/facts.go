@@ -3,7 +3,11 @@
 // archive. ADR 28 explains the rules.
 package lineage
 
-import "time"
+import (
+	"time"
+
+	"redoubt/internal/node/start"
+)
 
 // State is what the archive and the home shard show of an earlier cluster.
 type State int
@@ -44,7 +48,11 @@ type Facts struct {
 	Clusters []uint64
 	// Replaced are the ids of the lines that were in service before a restore of the moment.
 	Replaced []uint64
+	// Holding has the fields that concern the archive.
+	Holding start.Holding
+	// Members are the Raft addresses of the last members of all shards.
+	Members []string
 }
 
 // formatMoment returns a time in a form that Config.RestoreTo accepts, with the precision of the log.
-func formatMoment(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05.000Z") }
+func formatMoment(t time.Time) string { return start.FormatTime(t.UnixMilli()) }

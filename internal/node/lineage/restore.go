@@ -13,6 +13,7 @@ import (
 	"redoubt/internal/archive/objectstore"
 	"redoubt/internal/node/datadir"
 	"redoubt/internal/node/recovery"
+	"redoubt/internal/node/start"
 )
 
 var errIdentity = errors.New("the archive is encrypted: give its private key with Config.RestoreIdentities")
@@ -77,6 +78,9 @@ func (w *Watch) checkStopped(ctx context.Context, members []string) error {
 		advice = "Restart that node with the same settings, or stop it"
 	}
 	if survivors := w.cfg.Ask.survivors(ctx, w.own.lines, members); len(survivors) > 0 {
+		if survivors[0].Reads {
+			return fmt.Errorf("%s has yet to read its archive", survivors[0].Addr)
+		}
 		return fmt.Errorf("%w. %s", survivorError(survivors[0]), advice)
 	}
 	for _, p := range w.others {
@@ -97,13 +101,43 @@ func (w *Watch) history(ctx context.Context, line archive.ClusterID, index uint6
 	return reader.HistoryFor(ctx, line, index)
 }
 
-// findTarget returns the last state at or before the moment, in the line of the chain that was in service then.
-func (w *Watch) findTarget(ctx context.Context, chain archive.Outlines) (none recovery.Target, _ error) {
-	at := w.cfg.RestoreTo
+// inService returns the line of a chain that was in service at a time, or else the oldest.
+func inService(chain archive.Outlines, at time.Time) archive.Outline {
 	for len(chain) > 1 && chain[0].Created.UnixMilli() > at.UnixMilli() {
 		chain = chain[1:]
 	}
-	line := chain[0]
+	return chain[0]
+}
+
+// holding returns how far the archive reaches.
+func (w *Watch) holding() start.Holding {
+	h := start.Holding{Shard: uint32(w.own.shard)}
+	_, served, err := w.chain()
+	if err != nil {
+		return h
+	}
+	at := w.cfg.RestoreTo.UnixMilli()
+	line := inService(served, w.cfg.RestoreTo)
+	h.End = start.Write{
+		Cluster: uint64(line.Cluster),
+		Index:   max(line.End, line.Base.Index),
+		Time:    line.Newest().UnixMilli(),
+	}
+	if line.Created.UnixMilli() <= at {
+		h.Archived = h.End
+		h.Archived.AtMost = true
+		if w.target.Line != 0 {
+			h.Archived = w.archived
+		}
+		h.Archived.Time = min(h.Archived.Time, at, line.LastWrite.UnixMilli())
+	}
+	return h
+}
+
+// findTarget returns the last state at or before the moment, in the line of the chain that was in service then.
+func (w *Watch) findTarget(ctx context.Context, chain archive.Outlines) (none recovery.Target, _ error) {
+	at := w.cfg.RestoreTo
+	line := inService(chain, at)
 	if err := w.checkKeys(ctx, line.Cluster); err != nil {
 		return none, err
 	}
@@ -125,6 +159,7 @@ func (w *Watch) findTarget(ctx context.Context, chain archive.Outlines) (none re
 	if err == nil {
 		_, err = h.BasesFor(index)
 	}
+	w.archived = recovery.LastArchived(ctx, h, index, at.UnixMilli())
 	return recovery.Target{Line: line.Cluster, Before: index + 1}, err
 }
 

@@ -45,6 +45,7 @@ func (w *Watch) readParts(ctx context.Context) (parts []part, _ error) {
 			parts = append(parts, p)
 		}
 	}
+	w.listed = true
 	return parts, nil
 }
 

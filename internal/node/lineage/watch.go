@@ -1,6 +1,7 @@
 package lineage
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 	"redoubt/internal/archive/objectstore"
 	"redoubt/internal/node/oneline"
 	"redoubt/internal/node/recovery"
+	"redoubt/internal/node/start"
 	"redoubt/internal/shard"
 )
 
@@ -56,6 +58,8 @@ type Watch struct {
 	others   []part
 	still    stillness
 	target   recovery.Target // zero until it is known for the lines of own
+	archived start.Write     // the last write up to target
+	listed   bool            // the store has answered
 	members  []string        // found by a replay, for a line without a roster
 
 	failure        error
@@ -94,6 +98,9 @@ func (w *Watch) refresh(ctx context.Context) {
 			"location, or remove the moment to found an empty cluster"
 	}
 	f.At = w.cfg.RestoreTo
+	f.Holding = w.holding()
+	f.Holding.Read = w.listed || state == Clean
+	f.Members = append(w.allLines().Heads().Members(), w.members...)
 	w.facts = f
 	w.nextLook = w.cfg.Clock() + lookInterval
 }
@@ -115,24 +122,26 @@ func (w *Watch) read(ctx context.Context) (State, error) {
 		return None, nil
 	}
 	id, state, err := w.identify(ctx)
-	if state != History || err != nil {
+	if state != History {
 		return state, err
 	}
+	// A shard reads its archive even while its home is silent, since the restore of the home waits for its holdings.
+	return History, cmp.Or(err, w.readShard(ctx, id))
+}
+
+func (w *Watch) readShard(ctx context.Context, id shard.ID) error {
 	parts, err := w.readParts(ctx)
 	if err != nil {
-		return History, fmt.Errorf("there was an earlier cluster, and its archive %s cannot be read: %w",
-			w.cfg.Location, err)
+		return fmt.Errorf("there was an earlier cluster, and its archive %s cannot be read: %w", w.cfg.Location, err)
 	}
 	i := slices.IndexFunc(parts, func(p part) bool { return p.shard == id })
 	switch {
 	case i < 0 && id == shard.Home:
-		return History,
-			fmt.Errorf("%s has the archives of other shards, but none of the home: restore a backup, or choose an "+
-				"empty Config.Archive", w.cfg.Location)
+		return fmt.Errorf("%s has the archives of other shards, but none of the home: restore a backup, or choose an "+
+			"empty Config.Archive", w.cfg.Location)
 	case i < 0:
-		return History,
-			fmt.Errorf("these nodes were shard %d, which has no archive: bring back its data directories, restore a "+
-				"backup, or give up its keys with SHARD REPAIR LOST %[1]d", id)
+		return fmt.Errorf("these nodes were shard %d, which has no archive: bring back its data directories, "+
+			"restore a backup, or give up its keys with SHARD REPAIR LOST %[1]d", id)
 	}
 	if !parts[i].lines.EndLike(w.own.lines) {
 		w.target = recovery.Target{}
@@ -140,7 +149,7 @@ func (w *Watch) read(ctx context.Context) (State, error) {
 	}
 	w.own = parts[i]
 	w.others = slices.Delete(parts, i, i+1)
-	return History, nil
+	return nil
 }
 
 // identify finds out whether there was an earlier cluster, and which shard it was.

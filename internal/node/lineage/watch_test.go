@@ -305,8 +305,8 @@ func TestCopyNeverSucceeds(t *testing.T) {
 		succeeds     bool
 	}{
 		"stopped parent":     {installation: "own", succeeds: true},
-		"late survivor":      {installation: "own", running: []Sighting{{"a:1", 1, false}}, succeeds: true},
-		"idle parent":        {installation: "own", running: []Sighting{{"a:1", 1, true}}},
+		"late survivor":      {installation: "own", running: []Sighting{{"a:1", 1, false, false}}, succeeds: true},
+		"idle parent":        {installation: "own", running: []Sighting{{"a:1", 1, true, false}}},
 		"unreachable parent": {installation: "own", writes: []time.Time{minute(1)}},
 		"other installation": {installation: "trial"},
 	} {

@@ -211,16 +211,21 @@ func (s *Survivor) succeed(
 	return err
 }
 
-// copyState makes a writable copy of the state, using hard links.
-func (s *Survivor) copyState(to string) error {
+// openState opens the state for reading.
+func (s *Survivor) openState() (*fsm.Machine, error) {
 	d := s.dir
-	m, err := fsm.Open(fsm.Options{
+	return fsm.Open(fsm.Options{
 		FS:            d.FS(),
 		Dir:           d.Path(s.state),
 		NoCompactions: true,
 		Logger:        engine.Quiet{},
 		MustExist:     true,
 	})
+}
+
+// copyState makes a writable copy of the state, using hard links.
+func (s *Survivor) copyState(to string) error {
+	m, err := s.openState()
 	if err != nil {
 		return err
 	}

@@ -58,7 +58,7 @@ func (f Facts) objection() (Reason, *Peer) {
 			return why, p
 		}
 	}
-	return "", nil
+	return f.lossObjection()
 }
 
 func (f Facts) objectionOf(p *Peer) (Reason, *Peer) {

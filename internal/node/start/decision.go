@@ -4,7 +4,7 @@ package start
 type Decision struct {
 	Action Action
 	Reason Reason // for Wait and Refuse
-	// Peer is the answer on which the decision rests, or nil. It points into Facts.Peers.
+	// Peer is the answer on which the decision rests, or nil. It points into Facts.Peers, except for PeerReads.
 	Peer *Peer
 
 	// ClusterID is the cluster to found. With Wait, it is the cluster to announce.

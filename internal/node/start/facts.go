@@ -13,6 +13,11 @@ type Facts struct {
 	Archive  Archive
 	Fate     Fate // if MayGiveUp holds
 
+	// Holdings are those of all nodes that wait for the same restore, including this one and those of other shards.
+	Holdings []Holding
+	// Accepted are the losses to which a person has consented.
+	Accepted []Span
+
 	// NewClusterID is the id that a cluster gets if this node is the first to found it.
 	NewClusterID uint64
 	// Announced is the cluster that the node has named in its own answer since before it asked Peers, or 0.

@@ -1,6 +1,10 @@
 package start
 
-import "slices"
+import (
+	"slices"
+
+	"redoubt/internal/cluster/history"
+)
 
 // Fate is what a restore over data means for a directory, according to the archive.
 type Fate int
@@ -27,9 +31,9 @@ func MayGiveUp(dir Directory, s Settings) bool {
 	return s.Over != 0 && !s.Future && dir.Condition != Empty && dir.Spent != s.Over && dir.Refused != s.Over
 }
 
-// IsRefused reports whether another member has refused the moment, which may have passed since.
-func IsRefused(dir Directory, peers []Peer) bool {
-	return slices.ContainsFunc(peers, func(p Peer) bool { return p.Refused && p.ClusterID == dir.ClusterID })
+// IsRefused reports whether a member of a cluster has refused the moment, which may have passed since.
+func IsRefused(cluster uint64, peers []Peer) bool {
+	return slices.ContainsFunc(peers, func(p Peer) bool { return p.Refused && p.ClusterID == cluster })
 }
 
 // restoreOver decides for a directory for which MayGiveUp holds. A directory that is given up counts as empty, but only
@@ -38,7 +42,7 @@ func IsRefused(dir Directory, peers []Peer) bool {
 func (f Facts) restoreOver() Decision {
 	f.Settings.Over = 0
 	switch {
-	case f.Fate == Kept, IsRefused(f.Dir, f.Peers):
+	case f.Fate == Kept, IsRefused(f.Dir.ClusterID, f.Peers):
 		return Decide(f)
 	case f.Fate == FateUnknown:
 		return wait(ArchiveObjects, nil)
@@ -50,6 +54,7 @@ func (f Facts) restoreOver() Decision {
 		return wait(OldClusterRuns, witness)
 	}
 	f.Dir = Directory{Condition: Empty, Pending: f.Dir.Pending}
+	f.Timeline = history.Timeline{}
 	f.Settings.Restore = true
 	d := Decide(f)
 	if witness == nil && (d.Action == Join || d.Action == TakePlace) { // an earlier release does not tell its settings

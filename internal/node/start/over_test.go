@@ -44,11 +44,21 @@ func brokenOverRule(f Facts, d Decision) string {
 	without, spent := f, f
 	without.Settings.Over = 0
 	spent.Dir.Spent = f.Settings.Over
+	future, refused := f, f
+	unread, lossy := f, f
+	future.Settings.Future = true
+	refused.Dir.Refused = f.Settings.Over
+	unread.Holdings = []Holding{{}}
+	lossy.Holdings = []Holding{{FounderID: 1, Read: true, End: Write{Cluster: 1}, Logged: Write{Cluster: 1, Index: 1}}}
 	usual := Decide(without)
 	mayHaveData := func(p Peer) bool { return p.State != Blank }
 	switch {
 	case Decide(spent) != usual, f.Fate == Kept && d != usual:
 		return "a spent moment has an effect"
+	case f.Fate == GivenUp && (Decide(future) != usual || Decide(refused) != usual):
+		return "a future moment has an effect"
+	case d.Action == Restore && (Decide(unread).Reason != PeerReads || Decide(lossy).Reason != LosesWrites):
+		return "the node restores although writes may be lost"
 	case f.Fate == Kept, d.Action == Wait:
 	case f.Fate != GivenUp:
 		return "the node acts without the archive"

@@ -22,6 +22,7 @@ var flagNames = strings.NewReplacer(
 	"Config.RestoreIdentities", "--restore-identity",
 	"Config.ArchiveNewLine", "--archive-new-line",
 	"Config.OverwriteTo", "--overwrite-to",
+	"Config.RestoreWithout", "--restore-without",
 	"Config.RestoreOver", "--restore-over",
 	"Config.Archive", "--archive",
 )

@@ -44,6 +44,7 @@ func (p Protection) Check(ctx context.Context, conn redis.Conn, raftAddr string)
 		}
 	case mode == "":
 		trustsNobody := &tls.Config{MinVersion: tls.VersionTLS13, RootCAs: x509.NewCertPool()}
+		trustsNobody.ServerName = network.ProbeName
 		if p.certificateError(ctx, raftAddr, trustsNobody) != nil {
 			return errors.New("the node uses TLS with its peers, and refuses the login or runs an earlier release: " +
 				"turn that TLS off in a separate upgrade, after all other changes")

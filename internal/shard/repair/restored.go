@@ -31,8 +31,7 @@ func (r *Repairer) completeRestore(ctx context.Context) {
 		err = r.repairRestored(ctx)
 		if err != nil && err.Error() != logged && ctx.Err() == nil {
 			logged = err.Error()
-			r.logger.Info("this shard serves once all shards are restored to its moment, or after SHARD REPAIR",
-				zap.Error(err))
+			r.logger.Info("this shard serves once all shards are restored to its moment", zap.Error(err))
 		}
 	}
 }

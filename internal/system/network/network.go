@@ -61,3 +61,6 @@ func (system) LookupHost(ctx context.Context, host string) ([]string, error) {
 }
 
 func (system) NewPoller() (poller.Poller, error) { return poller.New() }
+
+// ProbeName is the server name of a TLS connection that only finds out whether a port speaks TLS.
+const ProbeName = "probe.redoubt.invalid"

@@ -3,6 +3,10 @@
 package helm_test
 
 import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -25,6 +29,8 @@ func (s *site) awaitArchived(pod string) {
 }
 
 func restoreToNow() string { return "  restoreTo: " + time.Now().Format(time.RFC3339Nano) + "\n" }
+
+func overwriteToNow() string { return strings.Replace(restoreToNow(), "restoreTo", "overwriteTo", 1) }
 
 func TestRestoreLostVolumes(t *testing.T) {
 	t.Parallel()
@@ -60,25 +66,59 @@ func TestRestoreLostVolumes(t *testing.T) {
 
 func TestRestoreOverData(t *testing.T) {
 	onKubernetes(t, setup{}, func(s *site) {
-		const over = archived + "  restoreOver: true\n"
 		s.upgrade(archived)
 		keys := s.writeKeys()
-		moment := restoreToNow()
+		leftover := restoreToNow()
+		moment := overwriteToNow()
 		s.writeKeys()
 		s.call(pod0, "FLUSHALL")
 		s.awaitArchived(pod0)
 
 		expectNoRestart := s.watchRestarts()
-		s.expectError(s.tryUpgrade(over+"  restoreTo: 2020-01-01T00:00:00Z"), "pre-upgrade")
-		s.upgrade(archived + moment)
+		s.expectError(s.tryUpgrade(archived+"  overwriteTo: 2020-01-01T00:00:00Z"), "pre-upgrade")
+		s.upgrade(archived + leftover)
 		expectNoRestart()
 
-		s.upgrade(over + moment)
+		s.upgrade(archived + leftover + moment)
 		s.awaitHealed(keys)
 
 		clients := s.startWriters()
-		s.upgrade(over + moment + changed) // the moment is spent
+		s.upgrade(archived + restoreToNow() + moment + changed) // the moment is spent
 		clients.expectUndisturbed()
+	})
+}
+
+func TestRestoreWithoutUnarchivedWrites(t *testing.T) {
+	onKubernetes(t, setup{}, func(s *site) {
+		s.upgrade(archived)
+		keys := s.writeKeys()
+		s.awaitArchived(pod0)
+		segments := func() []string {
+			names, err := filepath.Glob(s.ClaimDir("shared") + "/*/log/*/*.seg")
+			s.must(err)
+			return names
+		}
+		early := segments()
+		s.call(pod0, "SET", "unarchived", "1")
+		s.upgrade("replicas: 0\n" + archived)
+		s.eventually("the pods are gone", func() bool {
+			return !s.Pod(pod0).Exists && !s.Pod(pod1).Exists && !s.Pod(pod2).Exists
+		})
+		for _, name := range segments() {
+			if !slices.Contains(early, name) {
+				s.must(os.Remove(name))
+			}
+		}
+		values := archived + overwriteToNow()
+		s.must(s.tryUpgrade(impatient + values))
+		var advice []string
+		s.eventually("the pods name the loss", func() bool {
+			out, _ := s.Exec(pod0, nil, "redoubt", "status")
+			advice = regexp.MustCompile(`--restore-without\s+(\S+)`).FindStringSubmatch(out)
+			return advice != nil
+		})
+		s.upgrade(values + "  restoreWithout: " + advice[1])
+		s.awaitHealed(keys)
 	})
 }
 
@@ -88,12 +128,12 @@ func TestRestoreShardsOverData(t *testing.T) {
 		s.helm.Wait = true
 		s.upgrade(values)
 		keys := s.writeKeys()
-		moment := restoreToNow()
+		moment := overwriteToNow()
 		s.writeKeys()
 		s.call(pod0, "FLUSHALL")
 		s.awaitArchived(pod0)
 		s.awaitArchived("redoubt-shard2-0")
-		s.upgrade(values + moment + "  restoreOver: true")
+		s.upgrade(values + moment)
 		s.expectKeys(keys)
 		s.startWriters().expectUndisturbed()
 	})

@@ -104,3 +104,22 @@ func TestClusterYieldsToItsGrandchild(t *testing.T) {
 		expectDisplaced(c[2])
 	})
 }
+
+// A learner, such as a node that was healing, still names its last leader. That is no cluster in service.
+func TestLoneLearnerYieldsToRecovery(t *testing.T) {
+	scenario.Run(t, func(t *testing.T) {
+		c := harness.StartCluster(t, "--self-heal")
+		c[2].MustDo("SET", "key", "saved")
+		nodetest.Eventually(t, "node 1 is a learner", func() bool {
+			_, _ = c[2].Do("RAFT", "TRANSFER", "3")
+			_, _ = c[2].Do("RAFT", "DEMOTE", "1")
+			return c[0].RaftField("role") == "learner"
+		})
+		parent := c[2].RaftField("cluster")
+		relaunchEmpty(t, "", c[1].Process)
+		nodetest.Eventually(t, "node 3 has no leader", func() bool { return c[2].RaftField("leader") == "0" })
+		harness.MustRun(t, "recover", "--self-heal", "--data-dir", c[2].Dir, "--lose-what-was-not-copied", parent)
+		expectRestored(t, c[1:], "saved")
+		expectDisplaced(c[0])
+	})
+}

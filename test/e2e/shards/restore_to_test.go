@@ -3,6 +3,7 @@ package shards_test
 import (
 	"fmt"
 	"os"
+	"path/filepath"
 	"regexp"
 	"testing"
 	"time"
@@ -116,4 +117,44 @@ func testAllShardsRestoreOverData(t *testing.T) {
 	restoreTo(moment.Format(time.RFC3339Nano), second)
 	awaitRepaired(t, home, second)
 	wantKeys(t, []*nodetest.Process{home, second})
+}
+
+// The home waits for the writes of another shard. Later that shard is lost, while --overwrite-to is still set.
+func TestShardsOverwriteTogetherAndOnce(t *testing.T) {
+	scenario.Run(t, func(t *testing.T) {
+		archive := filepath.Join(t.TempDir(), "archive")
+		c := startFilled(t, "--self-heal", "--archive", archive)
+		home, second := c.Home().Nodes[0], c.Shard(2).Nodes[0]
+		both := []*nodetest.Process{home, second}
+		relaunch := func(setting string) {
+			for _, p := range both {
+				p.Env = append(p.Env, setting)
+			}
+			restoreTo("", both...)
+		}
+		awaitAllShipped(t, home)
+		awaitAllShipped(t, second)
+		if err := os.Rename(archive, archive+".away"); err != nil {
+			t.Fatal(err)
+		}
+		second.MustDo("SET", "a", "unarchived")
+		second.Kill()
+		if err := os.Rename(archive+".away", archive); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(50 * time.Millisecond)
+		relaunch("REDOUBT_OVERWRITE_TO=" + time.Now().Format(time.RFC3339Nano))
+		relaunch("REDOUBT_RESTORE_WITHOUT=" + awaitLogged(t, home, `--restore-without (\S+Z)`))
+		awaitRepaired(t, both...)
+
+		cluster := home.RaftField("cluster")
+		loseArchived(t, second)
+		restoreTo(launchWaiting(t, second, "shard-2 .*"+namedMoment), both...)
+		awaitLogged(t, second, "the restored cluster serves keys")
+		wantRepair(t, second, "")
+		wantKeys(t, both)
+		if home.RaftField("cluster") != cluster {
+			t.Error("the home was restored again")
+		}
+	})
 }

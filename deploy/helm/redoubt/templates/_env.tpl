@@ -55,6 +55,9 @@
 {{- with .Values.archive.restoreTo }}
 - {name: REDOUBT_RESTORE_TO, value: {{ quote . }}}
 {{- end }}
+{{- with .Values.archive.overwriteTo }}
+- {name: REDOUBT_OVERWRITE_TO, value: {{ quote . }}}
+{{- end }}
 {{- if .Values.archive.restoreOver }}
 - {name: REDOUBT_RESTORE_OVER, value: "true"}
 {{- end }}

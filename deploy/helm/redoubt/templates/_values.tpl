@@ -3,7 +3,7 @@ so lacks all values that the chart of the running release did not have. */}}
 {{- define "redoubt.values" -}}
 {{- include "redoubt.fill" (list .Values (dict "installation" "" "maxClusterVersion" 0 "podsPerMachine" 0 "supplementalGroups" list)) }}
 {{- include "redoubt.fill" (list .Values (dict "stopWaitSeconds" 270 "minReadySeconds" 30)) }}
-{{- include "redoubt.fill" (list .Values.archive (dict "keep" "" "maxBytes" "" "restoreTo" "" "restoreOver" false "identitySecret" "")) }}
+{{- include "redoubt.fill" (list .Values.archive (dict "keep" "" "maxBytes" "" "restoreTo" "" "overwriteTo" "" "restoreWithout" "" "restoreOver" false "identitySecret" "")) }}
 {{- include "redoubt.fill" (list .Values.tls.clients (dict "port" 6379 "keepPlain" false)) }}
 {{- include "redoubt.check" . }}
 {{- end }}
@@ -34,14 +34,14 @@ so lacks all values that the chart of the running release did not have. */}}
 {{- fail "archive.url and archive.existingClaim exclude each other" }}
 {{- else if and (not .url) (or .endpoint .region .existingSecret) }}
 {{- fail "archive.endpoint, archive.region and archive.existingSecret need archive.url" }}
-{{- else if and (not .url) (not .existingClaim) (or .keep .maxBytes .recipient .restoreTo) }}
-{{- fail "archive.keep, archive.maxBytes, archive.recipient and archive.restoreTo need archive.url or archive.existingClaim" }}
-{{- else if and .identitySecret (not .restoreTo) }}
-{{- fail "archive.identitySecret needs archive.restoreTo" }}
+{{- else if and (not .url) (not .existingClaim) (or .keep .maxBytes .recipient .restoreTo .overwriteTo) }}
+{{- fail "archive.keep, archive.maxBytes, archive.recipient, archive.restoreTo and archive.overwriteTo need archive.url or archive.existingClaim" }}
+{{- else if and .identitySecret (not .restoreTo) (not .overwriteTo) }}
+{{- fail "archive.identitySecret needs archive.restoreTo or archive.overwriteTo" }}
 {{- else if and .restoreOver (not .restoreTo) }}
 {{- fail "archive.restoreOver needs archive.restoreTo" }}
-{{- else if and .restoreTo (not $.Values.founders) }}
-{{- fail "archive.restoreTo needs founders, because only founders restore" }}
+{{- else if and (or .restoreTo .overwriteTo) (not $.Values.founders) }}
+{{- fail "a restore needs founders, because only founders restore" }}
 {{- end }}
 {{- end }}
 {{- with .Values.tls.clients }}

@@ -1,0 +1,99 @@
+package recovery
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"slices"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"redoubt/fsm"
+	"redoubt/internal/archive"
+	"redoubt/internal/node/chore"
+	"redoubt/internal/node/datadir"
+	"redoubt/internal/node/start"
+	"redoubt/internal/storage/engine"
+	"redoubt/raftnode"
+)
+
+// LastWrite returns the last write of a directory at or before a time of day, in ms since the epoch, and the last
+// entry that has left its log. If the directory is damaged, the results cover what could be read.
+func LastWrite(d *datadir.Dir, boot string, at int64) (w start.Write, truncated uint64, err error) {
+	defer engine.Catch(&err)
+	s := &Survivor{opts: Options{Boot: boot}, dir: d}
+	damage := s.open()
+	if errors.Is(damage, errBlank) {
+		damage = nil
+	}
+	if s.log == nil {
+		return w, 0, damage
+	}
+	defer func() { err = errors.Join(damage, err, s.log.Close()) }()
+	first, _ := s.log.FirstIndex() // both are in memory
+	last, _ := s.log.LastIndex()
+	truncated = first - 1
+	timed := false
+	for index := last; index > truncated; index-- {
+		entries, err := s.log.Entries(index, index+1, 0)
+		if err != nil {
+			return w, truncated, err
+		}
+		t := raftnode.TimeOfDay(entries[0])
+		timed = timed || t != 0
+		if t <= at && isWrite(entries[0]) {
+			return start.Write{Cluster: s.ClusterID, Index: index, Time: t}, truncated, nil
+		}
+	}
+	w = start.Write{Cluster: s.ClusterID, Index: truncated, Time: at, AtMost: true}
+	m, err := s.openState()
+	if err != nil {
+		return w, truncated, err
+	}
+	now, ahead := m.Time()
+	w.Time = min(now-ahead, at)
+	if w.Time < at && !timed { // the state has the time of the last truncated write
+		w = start.Write{Cluster: s.ClusterID, Time: w.Time}
+	}
+	return w, truncated, m.Close()
+}
+
+// LastArchived returns the last write of a line up to an index, whose time of day is no later than at. If it cannot
+// read that write, it returns a bound.
+func LastArchived(ctx context.Context, h *archive.History, index uint64, at int64) start.Write {
+	w := start.Write{Cluster: uint64(h.Line.Cluster), Index: index, Time: at, AtMost: true}
+	for _, s := range slices.Backward(h.Segments) {
+		if s.First > w.Index {
+			continue
+		}
+		var entries []*pb.Entry
+		for chunk, err := range h.Read(ctx, s.First, w.Index) {
+			if err != nil {
+				return w
+			}
+			entries = append(entries, chunk.Entries...)
+		}
+		for _, e := range slices.Backward(entries) {
+			if isWrite(e) {
+				return start.Write{Cluster: w.Cluster, Index: e.GetIndex(), Time: raftnode.TimeOfDay(e)}
+			}
+		}
+		w.Index = s.First - 1
+	}
+	return w
+}
+
+// isWrite is false for entries without proposals, and for sweeps, which a restored cluster makes by itself. An idle
+// cluster logs both to advance its time.
+func isWrite(e *pb.Entry) bool {
+	sweep := chore.SweepCall(0).Args[0]
+	entry, err := raftnode.Effects(e)
+	return err != nil || slices.ContainsFunc(entry.Proposals, func(p raftnode.Committed) bool {
+		return fsm.EachCall(p.Payload, func(c fsm.Call) error {
+			if len(c.Args) > 0 && bytes.Equal(c.Args[0], sweep) {
+				return nil
+			}
+			return errEnough
+		}) != nil
+	})
+}

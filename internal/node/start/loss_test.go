@@ -1,0 +1,72 @@
+package start
+
+import (
+	"math/rand/v2"
+	"testing"
+)
+
+// TestRestoreLosesOnlyAcceptedWrites gives random prefixes of one log to the archives and the directories.
+func TestRestoreLosesOnlyAcceptedWrites(t *testing.T) {
+	t.Parallel()
+	const entries, never = 12, 1000
+	for seed := range uint64(5000) {
+		r := rand.New(rand.NewPCG(seed, 0))
+		times := make([]int64, entries) // 0 for an entry without proposals
+		for i := range times {
+			times[i] = r.Int64N(2) * int64(i)
+		}
+		lastWrite := func(end int, at int64) Write {
+			for end > 0 && (times[end] == 0 || times[end] > at) {
+				end--
+			}
+			return Write{Cluster: 1, Index: uint64(end), Time: times[end]}
+		}
+		f := Facts{Settings: Settings{FounderID: 1, Restore: true}, Archive: ArchiveRestorable, Listened: true}
+		moment := r.Int64N(entries)
+		longest := 0
+		for _, founder := range []uint64{1, 2, 0} {
+			archived, logged := r.IntN(entries), r.IntN(entries)
+			longest = max(longest, archived, logged)
+			f.Holdings = append(f.Holdings, Holding{
+				FounderID: founder,
+				Read:      true,
+				End:       Write{Cluster: 1, Index: uint64(archived), Time: lastWrite(archived, never).Time},
+				Archived:  Write{1, uint64(archived), lastWrite(archived, moment).Time, true},
+				Logged:    lastWrite(logged, moment),
+			})
+		}
+		end, wanted := f.Holdings[0].End, lastWrite(longest, moment)
+		whole := wanted.Index <= end.Index
+		r.Shuffle(len(f.Holdings), func(i, j int) { f.Holdings[i], f.Holdings[j] = f.Holdings[j], f.Holdings[i] })
+		for span, restores := range map[Span]bool{
+			{end.Time, wanted.Time}:     true,
+			{end.Time, wanted.Time - 1}: whole,
+			{end.Time - 1, never}:       whole,
+		} {
+			f.Accepted = []Span{span}
+			if d := Decide(f); (d.Action == Restore) != restores {
+				t.Fatalf("seed %d:\n%+v\n%+v", seed, f, d)
+			}
+		}
+	}
+}
+
+func TestWriteExceeds(t *testing.T) {
+	end := Write{Cluster: 1, Index: 10, Time: 100}
+	for name, c := range map[string]struct {
+		w    Write
+		want bool
+	}{
+		"the same millisecond":     {Write{1, 11, 100, false}, true},
+		"a shorter fork":           {Write{1, 9, 101, false}, true},
+		"an earlier cluster":       {Write{2, 11, 99, false}, false},
+		"a later cluster":          {Write{2, 9, 101, false}, true},
+		"truncated and archived":   {Write{1, 10, 101, true}, false},
+		"truncated, after the end": {Write{1, 11, 101, true}, true},
+		"the moment is the end":    {Write{1, 11, 100, true}, false},
+	} {
+		if c.w.Exceeds(end) != c.want {
+			t.Errorf("%s: want %v", name, c.want)
+		}
+	}
+}
