@@ -64,6 +64,8 @@ func Examine(own Report, logged []Loss, reports map[uint64]Report, timeAt func(i
 			loss.Holder = own.Holder
 			loss.LastWrite = own.LastWrite
 			witness = &Halt{Losses: []Loss{loss}, LastWrite: other.LastWrite, Rival: other.Holder}
+		case other.Led && !own.Led: // the other branch is the cluster, and has lost nothing that this member has
+			continue
 		case c.Lacks && !state.Knows(loss):
 			state = state.Apply(0, 0, Event{Loss: &loss})
 		default:

@@ -317,7 +317,6 @@ func TestRollbackWithoutWritesHaltsNothing(t *testing.T) {
 		}
 		r.fork()
 		r.awaitKeys(r.all, "early", "new")
-		r.all = r.old
 		r.mustNotHaveHalted()
 	})
 }
