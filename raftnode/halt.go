@@ -43,8 +43,8 @@ func (g *Internal) AcceptLoss(fork history.ForkID, timeout time.Duration) error 
 	switch halt := g.Halt(); {
 	case !halt.Concerns(fork):
 		return &RefusalError{fmt.Sprintf("this node is not halted by the loss %v: see redoubt status", fork)}
-	case halt.Rival.Node != 0:
-		return &RefusalError{fmt.Sprintf("this node has the lost writes: send the command to %v", halt.Rival)}
+	case halt.Member.Node != g.peers.self:
+		return &RefusalError{fmt.Sprintf("this node has the lost writes: send the command to %v", halt.Member)}
 	}
 	event := history.Event{Waiver: &history.Waiver{Fork: fork, Time: g.TimeOfDay().UnixMilli()}}
 	_, err := g.requests.ask(request{History: &event}, timeout, func() bool { return !g.Halt().Concerns(fork) })

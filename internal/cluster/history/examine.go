@@ -63,7 +63,7 @@ func Examine(own Report, logged []Loss, reports map[uint64]Report, timeAt func(i
 		case c.Holds && other.Led && !own.Led:
 			loss.Holder = own.Holder
 			loss.LastWrite = own.LastWrite
-			witness = &Halt{Losses: []Loss{loss}, LastWrite: other.LastWrite, Rival: other.Holder}
+			witness = &Halt{Losses: []Loss{loss}, LastWrite: other.LastWrite, Member: other.Holder}
 		case other.Led && !own.Led: // the other branch is the cluster, and has lost nothing that this member has
 			continue
 		case c.Lacks && !state.Knows(loss):
@@ -76,7 +76,7 @@ func Examine(own Report, logged []Loss, reports map[uint64]Report, timeAt func(i
 	}
 	f.Halt = witness
 	if witness == nil && len(state.Losses) > 0 {
-		f.Halt = &Halt{Losses: state.Losses, LastWrite: own.LastWrite}
+		f.Halt = &Halt{Losses: state.Losses, LastWrite: own.LastWrite, Member: own.Holder}
 	}
 	return f
 }

@@ -13,8 +13,8 @@ type Halt struct {
 	Losses []Loss // not empty
 	// LastWrite is that of the branch that lacks the writes.
 	LastWrite Write
-	// Rival is a member of that branch if this member is a witness. Otherwise it is zero.
-	Rival Holder
+	// Member is on that branch. It is this member, unless this member is a witness.
+	Member Holder
 }
 
 // Concerns reports whether a fork is among the reasons. h may be nil.
@@ -48,12 +48,8 @@ func (h *Halt) Describe(cluster uint64) string {
 		fmt.Fprintf(&text, " (%d) The lost writes up to %v are in %v. To keep them, and give up any later ones%s, %s.",
 			i+1, l.LastWrite, l.Holder, forfeit, command)
 	}
-	where := "this node"
-	if h.Rival.Node != 0 {
-		where = h.Rival.String()
-	}
 	fmt.Fprintf(&text, " (%d) To keep the cluster as it is, and give up all lost writes, run "+
-		"`redoubt call RAFT ACCEPT-LOSS %v` on %s.", len(losses)+1, fork.Fork, where)
+		"`redoubt call RAFT ACCEPT-LOSS %v` on %v.", len(losses)+1, fork.Fork, h.Member)
 	return text.String()
 }
 
