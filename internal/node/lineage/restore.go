@@ -85,8 +85,8 @@ func (w *Watch) checkStopped(ctx context.Context, members []string) error {
 	}
 	for _, p := range w.others {
 		if w.cfg.Over && p.unrestored != "" {
-			return fmt.Errorf("shard %d still runs at %s. To restore only the shards without data, set only "+
-				"Config.RestoreTo. To take all shards back, restart that node with the same settings",
+			return fmt.Errorf("shard %d still runs at %s. To restore this shard alone, move its data directories "+
+				"away and set only Config.RestoreTo. To take all shards back, restart that node with the same settings",
 				p.shard, p.unrestored)
 		}
 	}
