@@ -83,7 +83,7 @@ func askForData(desk *inquiry.Desk) lineage.Ask {
 					Addr:      a.Addr,
 					Cluster:   archive.ClusterID(a.ClusterID),
 					HasLeader: a.Leader != 0,
-					Reads:     a.Holding != nil && !a.Holding.Read,
+					Reads:     a.Holding != nil && (!a.Holding.Read || a.Holding.Logged.Cluster != 0),
 				})
 			}
 		}

@@ -79,7 +79,7 @@ func (w *Watch) checkStopped(ctx context.Context, members []string) error {
 	}
 	if survivors := w.cfg.Ask.survivors(ctx, w.own.lines, members); len(survivors) > 0 {
 		if survivors[0].Reads {
-			return fmt.Errorf("%s has yet to read its archive", survivors[0].Addr)
+			return fmt.Errorf("%s has yet to find its cluster in the archive: see its log", survivors[0].Addr)
 		}
 		return fmt.Errorf("%w. %s", survivorError(survivors[0]), advice)
 	}

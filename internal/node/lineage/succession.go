@@ -25,7 +25,7 @@ type Sighting struct {
 	Addr      string
 	Cluster   archive.ClusterID // 0 if the node does not tell
 	HasLeader bool
-	Reads     bool // it has a moment to restore, and has yet to read its archive
+	Reads     bool // it has a moment to restore, and has yet to find its cluster in the archive
 }
 
 // Ask asks the nodes at some raft addresses, and leaves out those that are absent or empty.

@@ -164,6 +164,14 @@ func TestNamedMomentIncludesLastWrite(t *testing.T) {
 	s.want(History, Blocked, "does not go back")
 }
 
+func TestSlowReaderIsNoSurvivor(t *testing.T) {
+	s := newSite(t)
+	s.RestoreTo = minute(0)
+	s.serve(1, first, "a:1")
+	s.running = []Sighting{{Addr: "a:1", Reads: true}}
+	s.want(History, Blocked, "a:1 has yet to find its cluster")
+}
+
 func TestRestoreAwaitsEndOfCluster(t *testing.T) {
 	s := newSite(t)
 	s.RestoreTo = minute(0)

@@ -117,7 +117,8 @@ func (l *Link) check(h *hello) (listed bool, err error) {
 	case h.To.Shard != v.Self:
 		return false, fmt.Errorf("it belongs to shard %d, not to shard %d", v.Self, h.To.Shard)
 	case h.To.Group != l.cfg.Group:
-		return false, fmt.Errorf("it belongs to another copy of shard %d: after a restore, send SHARD REPAIR", v.Self)
+		return false, fmt.Errorf("it belongs to another copy of shard %d: after a restore, send SHARD REPAIR "+
+			"unless all shards are restoring themselves", v.Self)
 	case h.Epoch > v.Map.Epoch:
 		return h.Listed, nil
 	}

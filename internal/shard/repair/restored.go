@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"go.uber.org/zap"
@@ -31,7 +32,8 @@ func (r *Repairer) completeRestore(ctx context.Context) {
 		err = r.repairRestored(ctx)
 		if err != nil && err.Error() != logged && ctx.Err() == nil {
 			logged = err.Error()
-			r.logger.Info("this shard serves once all shards are restored to its moment", zap.Error(err))
+			cause, _, _ := strings.Cut(logged, ". ") // the rest advises the sender of a SHARD REPAIR
+			r.logger.Info("this shard serves once all shards are restored to its moment", zap.String("cause", cause))
 		}
 	}
 }
