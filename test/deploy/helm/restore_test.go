@@ -100,7 +100,7 @@ func TestRestoreWithoutUnarchivedWrites(t *testing.T) {
 		}
 		early := segments()
 		s.call(pod0, "SET", "unarchived", "1")
-		s.upgrade("replicas: 0\n" + archived)
+		s.must(s.tryUpgrade("replicas: 0\n" + archived))
 		s.eventually("the pods are gone", func() bool {
 			return !s.Pod(pod0).Exists && !s.Pod(pod1).Exists && !s.Pod(pod2).Exists
 		})
