@@ -207,5 +207,6 @@ func (e *CopyError) Error() string {
 	return fmt.Sprintf("this is a copy of the data directory of node %d, which must not be used: %s. Two nodes "+
 		"with one id, or one that has forgotten what it acknowledged, would lose writes. If the other one runs, "+
 		"remove this directory. To move a node, stop it before its directory is copied. If the newest directory is "+
-		"gone for good, start the node on an empty one: it says how to replace its old self", e.NodeID, e.Detail)
+		"gone for good, start the node on an empty one once the others have a leader: it says how to replace its "+
+		"old self", e.NodeID, e.Detail)
 }

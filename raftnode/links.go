@@ -306,7 +306,8 @@ type ReplacedError struct {
 func (e *ReplacedError) Error() string {
 	return fmt.Sprintf("node %d is refused by node %d: %s. Another data directory has taken the place of this one, "+
 		"or this one has a history of its own. If node %d runs elsewhere, leave this process stopped. Otherwise "+
-		"check the addresses of the peers, and start the node on its newest data directory, or on an empty one",
+		"check the addresses of the peers, and start the node on its newest data directory, or on an empty one "+
+		"once the others have a leader",
 		e.NodeID, e.Peer, e.Detail, e.NodeID)
 }
 
