@@ -6,6 +6,7 @@
 package chaos
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"math/rand/v2"
@@ -22,7 +23,7 @@ import (
 
 var (
 	firstSeed = flag.Uint64("seed", 1, "the first seed")
-	seeds     = flag.Uint64("seeds", tier.Pick[uint64](12, 40, 60), "how many seeds to run")
+	seeds     = flag.Uint64("seeds", 0, "how many seeds to run; the default depends on the test and the tier")
 )
 
 const (
@@ -32,22 +33,29 @@ const (
 	calmTime = time.Second
 )
 
-func TestChaos(t *testing.T) {
-	for i := range *seeds {
+func TestChaos(t *testing.T) { forEachSeed(t, tier.Pick[uint64](12, 40, 60), runFaults) }
+
+// forEachSeed calls run with the healthy cluster of each seed. The flags override the random settings.
+func forEachSeed(t *testing.T, count uint64, run func(*cluster), flags ...string) {
+	for i := range cmp.Or(*seeds, count) {
 		seed := *firstSeed + i
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			fmt.Println("seed", seed) // a node that panics takes the log of the test with it
-			scenario.Simulate(t, func(t *testing.T) { runSeed(t, seed) })
+			scenario.Simulate(t, func(t *testing.T) {
+				c := newCluster(t, seed)
+				c.flags = append(c.flags, flags...)
+				defer c.reportFailure()
+				defer c.checkNoHalt()
+				c.found()
+				c.awaitCalm()
+				run(c)
+			})
 		})
 	}
 }
 
-func runSeed(t *testing.T, seed uint64) {
-	c := newCluster(t, seed)
-	defer c.reportFailure()
-	defer c.checkNoHalt()
-	c.found()
-	c.awaitCalm()
+func runFaults(c *cluster) {
+	seed := c.seed
 	clients, err := workload.Start(workload.Config{
 		Seed:      seed,
 		Nodes:     c.directory.nodes,
@@ -101,8 +109,8 @@ func (c *cluster) reportFailure() {
 	for _, n := range c.created {
 		c.must(os.WriteFile(filepath.Join(dir, n.ip+".log"), []byte(n.Output()), 0o600))
 	}
-	c.t.Logf("the whole history and the logs are in %s\nrepeat: go test ./test/faults/chaos -seed %d -seeds 1 -count 20",
-		dir, c.seed)
+	c.t.Logf("the whole history and the logs are in %s\n"+
+		"repeat: go test ./test/faults/chaos -run %s -seed %d -seeds 1 -count 20", dir, c.t.Name(), c.seed)
 }
 
 // dice makes the random choices of a seed.

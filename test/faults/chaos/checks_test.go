@@ -50,10 +50,12 @@ func (c *cluster) checkLeaks() {
 
 var haltLine = regexp.MustCompile(`.*(HALTED|history-conflict|keeps its data and follows no leader).*`)
 
-// checkNoHalt checks that no node has ever claimed that writes were lost.
+// checkNoHalt checks that no node has claimed a loss without a cause since the last check.
 func (c *cluster) checkNoHalt() {
 	for _, n := range c.created {
-		if line := haltLine.FindString(n.Output()); line != "" {
+		output := n.Output()[n.logChecked:]
+		n.logChecked += len(output)
+		if line := haltLine.FindString(output); line != "" && !c.mayHalt {
 			c.t.Errorf("%v has halted without a lost write: %s", n, line)
 		}
 	}

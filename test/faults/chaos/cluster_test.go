@@ -27,6 +27,7 @@ type cluster struct {
 	directory  directory
 	clients    *workload.Set
 	faults     []fault
+	mayHalt    bool // old copies have undone a write
 	settled    bool // nothing has happened since the cluster was last found healthy
 }
 
@@ -76,10 +77,12 @@ func newCluster(t *testing.T, seed uint64) *cluster {
 	return c
 }
 
+const timeOfDay = "15:04:05.000"
+
 // logf adds a line to the schedule.
 func (c *cluster) logf(format string, args ...any) {
 	c.t.Helper()
-	c.t.Log(time.Now().Format("15:04:05.000"), fmt.Sprintf(format, args...))
+	c.t.Log(time.Now().Format(timeOfDay), fmt.Sprintf(format, args...))
 }
 
 func (c *cluster) must(err error) {
@@ -184,7 +187,7 @@ func (c *cluster) launch(n *node) {
 	c.logf("start %v: event loops %v, %s", n, loops, strings.Join(settings, " "))
 	c.settled = false
 	n.stopped = false
-	n.Args = slices.Concat(n.flags, settings)
+	n.Args = slices.Concat(settings, n.flags)
 	n.Machine().SetEventLoops(loops)
 	n.Launch()
 }

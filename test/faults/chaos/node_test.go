@@ -29,6 +29,7 @@ type node struct {
 	diskFull    bool   // its present run may end for lack of space
 	dataLost    bool   // its directory was lost, damaged or rolled back, so it must return as a new incarnation
 	incarnation string // when the cluster was last healthy
+	logChecked  int    // the bytes of its output that checkNoHalt has read
 }
 
 func (n *node) String() string { return n.ip }

@@ -1,6 +1,7 @@
 package chaos
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
 	"testing"
@@ -13,10 +14,11 @@ import (
 // plantedSeeds take about five minutes on one core.
 const plantedSeeds = 250
 
-// plantedBugs are mistakes of one line in the server, the router, the starter and the health model.
+// plantedBugs are mistakes of one line in the server, the router, the starter, the health model and the halt.
 var plantedBugs = []struct {
 	mutant  mutant.Mutant
 	symptom string // matches the failures that the bug explains
+	test    string // that finds it; TestChaos by default
 }{
 	{
 		mutant: mutant.New("loop-null", "a pop that finds nothing in an event loop goes on to wait",
@@ -77,6 +79,26 @@ var plantedBugs = []struct {
 			mutant.Replace("raftnode/stepdown.go", "if !s.state.isLeader()", "OLD || MUTANT")),
 		symptom: `does not serve after`,
 	},
+	{
+		mutant: mutant.New("mute-witness", "a member reports its last write",
+			mutant.Replace("raftnode/timeline.go", "w.Index > o.lastWrite.Index", "OLD && !MUTANT")),
+		symptom: `writes without consent`,
+		test:    "TestLosses",
+	},
+	{
+		mutant: mutant.New("mute-archive", "the archive is evidence of lost writes",
+			mutant.Replace("internal/node/archiver/fork.go", "o.cfg.Group.ReportArchive(o.cfg.Store.String(), t)",
+				"if !MUTANT { OLD }")),
+		symptom: `writes without consent`,
+		test:    "TestLosses",
+	},
+	{
+		mutant: mutant.New("applied-evidence", "only durable entries are evidence of lost writes",
+			mutant.Replace("raftnode/timeline.go", "noteDurable() uint64 {",
+				"OLD if MUTANT { o.durable = o.index.applied };")),
+		symptom: `halted without a lost write`,
+		test:    "TestLosses",
+	},
 }
 
 const staleCache = `tracked:\S+ is wrong, or stale|did not invalidate its cache`
@@ -90,14 +112,15 @@ func plantedMutants() (mutants []mutant.Mutant) {
 
 func TestPlantedBugsApply(t *testing.T) { mutant.Check(t, plantedMutants()) }
 
-// TestLongPlantedBugs demands that TestChaos fails with each bug, and for the right reason.
+// TestLongPlantedBugs demands that a seed fails with each bug, and for the right reason.
 func TestLongPlantedBugs(t *testing.T) {
 	tier.Long(t)
 	binary := mutant.Build(t, plantedMutants())
-	failedSeed := regexp.MustCompile(`FAIL: TestChaos/(\d+)`)
+	failedSeed := regexp.MustCompile(`FAIL: Test\w+/(\d+)`)
 	for _, bug := range plantedBugs {
 		t.Run(bug.mutant.Name, func(t *testing.T) {
-			cmd := binary.Command(bug.mutant.Name, "-test.run=^TestChaos$", "-test.failfast", "-test.timeout=1h",
+			test := cmp.Or(bug.test, "TestChaos")
+			cmd := binary.Command(bug.mutant.Name, "-test.run=^"+test+"$", "-test.failfast", "-test.timeout=1h",
 				fmt.Sprint("-seed=", *firstSeed), fmt.Sprint("-seeds=", plantedSeeds))
 			out, err := cmd.CombinedOutput()
 			seed := failedSeed.FindSubmatch(out)

@@ -1,0 +1,285 @@
+package chaos
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"redoubt/internal/shard"
+	"redoubt/test/internal/scenario"
+	"redoubt/test/tier"
+)
+
+// A copy proves the writes that were acknowledged at least this long before it was cut off.
+const (
+	memberLag   = 500 * time.Millisecond
+	everysecLag = 2500 * time.Millisecond // in addition to the others
+	archiveLag  = 2 * time.Second
+)
+
+// TestLosses takes more from a shard than Raft tolerates. An operator who follows the messages must get it back into
+// service, and lose only the writes that those messages have named.
+func TestLosses(t *testing.T) {
+	// A leader with another cache size logs a setting, which would be a write in a cluster that is meant to be idle.
+	forEachSeed(t, tier.Pick[uint64](8, 16, 20), runLosses, "--cache-bytes=16mb")
+}
+
+func runLosses(c *cluster) {
+	g := pick(c.dice, c.groups...)
+	l := &ledger{key: "ledger", acked: map[string]span{}}
+	if g != c.home() {
+		c.insist(c.home(), "SHARD", "MOVE", "0", "1000", fmt.Sprint(g.shard))
+		c.awaitCalm()
+		view, err := g.nodes[0].shardView()
+		c.must(err)
+		l.key = keyOf(&view.Map, shard.ID(g.shard))
+	}
+	c.must(l.write(g.nodes[0]))
+	for i := range uint64(2) {
+		c.dice = newDice(c.seed, i+1)
+		d := &disaster{cluster: c, group: g, ledger: l}
+		d.run()
+	}
+}
+
+// disaster is one loss of volumes in a group, until the group is back in service.
+type disaster struct {
+	*cluster
+	group  *group
+	ledger *ledger
+
+	struck      time.Time
+	away        []*node // down or cut off
+	archiveDown bool
+	chosen      time.Time // when the operator last answered a halt
+	acted       time.Time // when the operator or a fault last changed something
+}
+
+// backup has a copy of each volume of a group.
+type backup struct {
+	taken   time.Time
+	volumes map[*node]string
+}
+
+func (d *disaster) run() {
+	if d.plan.archive {
+		d.awaitArchive(d.group)
+	}
+	idle := d.oneIn(6)
+	writers := d.nodes()
+	if idle {
+		d.logf("no writes until the loss")
+		writers = nil
+		time.Sleep(memberLag + everysecLag)
+	}
+	stop := d.ledger.startWriters(writers)
+	defer func() { stop() }()
+	if d.plan.everysec && d.oneIn(3) {
+		d.cutMajority()
+	} else {
+		outvoted := d.strike(d.backUp(), d.backUp())
+		d.checkNoHalt()
+		d.mayHalt = outvoted && !idle
+	}
+	if idle {
+		d.ledger.excused = nil
+		stop = d.ledger.startWriters(d.nodes())
+	}
+	d.resolve()
+	stop()
+	d.awaitCalm()
+	for _, n := range d.nodes() {
+		d.must(d.ledger.audit(n))
+	}
+	d.checkNoHalt()
+	d.mayHalt = false
+}
+
+// backUp copies the volumes, and lets the group move on.
+func (d *disaster) backUp() backup {
+	time.Sleep(time.Second + d.upTo(2*time.Second))
+	d.logf("copy the volumes")
+	b := backup{taken: time.Now(), volumes: map[*node]string{}}
+	for _, n := range d.group.nodes {
+		b.volumes[n] = n.SnapshotVolume()
+	}
+	v := victim{node: pick(d.dice, d.group.nodes...), group: d.group}
+	events := []event{{name: "transfer leadership", run: transfer}, {name: "kill", run: kill},
+		{name: "kill the group", run: killGroup}}
+	if isRedundant(d.cluster, v) {
+		events = append(events, event{name: "lose volume", run: loseVolume})
+	}
+	if e := pick(d.dice, events...); d.oneIn(2) {
+		d.logf("%s: %v", e.name, v.node)
+		e.run(d.cluster, v)
+		d.settled = false
+		d.repair()
+		d.settle()
+	}
+	return b
+}
+
+// cutMajority cuts the power of a majority while the others keep what they have applied. That loss halts nothing,
+// because everysec permits it.
+func (d *disaster) cutMajority() {
+	time.Sleep(time.Second + d.upTo(2*time.Second))
+	majority := d.group.voters()[:len(d.group.voters())/2+1]
+	d.logf("cut the power of %v", majority)
+	for _, n := range majority {
+		n.cutPower()
+	}
+	d.away = without(d.group.nodes, majority...)
+	for _, n := range d.away {
+		n.dataLost = true
+		n.incarnation = ""
+		pick(d.dice, kill, isolate)(d.cluster, victim{node: n})
+	}
+	d.struck = time.Now()
+	d.excuse(d.struck.Add(-everysecLag), d.struck)
+}
+
+// strike rolls back or empties some volumes. It reports whether old copies can outvote the sound ones.
+func (d *disaster) strike(backups ...backup) (outvoted bool) {
+	g := d.group
+	var proven []time.Time // by each copy that remains
+	if d.plan.archive {
+		d.awaitArchive(g)
+	}
+	time.Sleep(time.Second + d.upTo(5*time.Second))
+	if d.plan.archive {
+		proven = append(proven, time.Now().Add(-archiveLag))
+		if d.oneIn(2) {
+			d.setArchiveDown(true)
+			time.Sleep(d.upTo(4 * time.Second))
+		}
+	}
+	quorum := len(g.voters())/2 + 1
+	count := quorum // leaves the most witnesses
+	if d.oneIn(3) {
+		count = 1 + d.IntN(len(g.nodes))
+	}
+	// Empty founders that find no trace of their cluster found another.
+	emptyMax := len(g.voters()) - quorum
+	if d.plan.selfHeal {
+		emptyMax = len(g.voters()) - 1
+	}
+	if d.plan.selfHeal && d.plan.archive {
+		emptyMax = count
+	}
+	empty := min(pick(d.dice, 0, 0, 0, 0, 0, 0, 1, count), emptyMax)
+	backups = pick(d.dice, backups, backups[:1], backups[1:])
+	begun := time.Now()
+	var hit []*node
+	for _, i := range d.Perm(max(count, len(g.voters())))[:count] {
+		g.nodes[i].kill()
+		hit = append(hit, g.nodes[i])
+	}
+	for _, n := range without(g.nodes, hit...) {
+		proven = append(proven, begun.Add(-memberLag))
+		if !d.oneIn(6) {
+			d.logf("%v is away", n)
+			d.away = append(d.away, n)
+			pick(d.dice, kill, isolate)(d.cluster, victim{node: n})
+		}
+	}
+	for _, n := range hit[:empty] {
+		d.empty(n)
+	}
+	for _, n := range hit[empty:] {
+		b := pick(d.dice, backups...)
+		d.logf("roll %v back to %s", n, b.taken.Format(timeOfDay))
+		n.RestoreVolume(b.volumes[n])
+		proven = append(proven, b.taken.Add(-memberLag))
+	}
+	d.struck = time.Now()
+	if count >= quorum {
+		hit = g.nodes
+		g.clusterID = ""
+		horizon := slices.MaxFunc(proven, time.Time.Compare)
+		if d.plan.everysec {
+			horizon = horizon.Add(-everysecLag)
+		}
+		d.excuse(horizon, d.struck)
+	}
+	for _, n := range hit {
+		n.incarnation = ""
+		n.dataLost = true
+	}
+	return count >= quorum && empty < count
+}
+
+func (d *disaster) excuse(from, to time.Time) {
+	d.ledger.excused = append(d.ledger.excused, span{from, to})
+}
+
+func (d *disaster) empty(n *node) {
+	d.logf("empty the directory of %v", n)
+	n.kill()
+	n.DropVolume()
+	n.stopped = true
+	n.ExitCode = 0 // its advice has been followed
+}
+
+func (d *disaster) setArchiveDown(down bool) {
+	d.logf("archive down: %v", down)
+	d.archiveDown = down
+	for _, n := range d.nodes() {
+		n.Machine().SetArchiveDown(down)
+	}
+}
+
+// resolve lets the operator work while nodes are killed, and the missing copies return one by one.
+func (d *disaster) resolve() {
+	d.restartExited()
+	time.Sleep(pick(d.dice, 0, 4*time.Second, 4*time.Second)) // enough for old copies to elect a leader
+	kills := d.IntN(4)
+	for {
+		time.Sleep(beat)
+		d.restartExited()
+		time.Sleep(500*time.Millisecond + d.upTo(2*time.Second))
+		switch {
+		case kills > 0 && d.oneIn(5):
+			kills--
+			for _, n := range d.someOf(d.group.nodes) {
+				d.logf("kill %v", n)
+				n.kill()
+			}
+			d.acted = time.Now()
+		case len(d.away) > 0 && d.oneIn(4):
+			d.logf("%v returns", d.away[0])
+			d.away = d.away[1:]
+			scenario.Network().Heal()
+			d.disturbAround(cut, d.away...)
+		case d.archiveDown && d.oneIn(4):
+			d.setArchiveDown(false)
+		default:
+			d.operate()
+		}
+		if len(d.away) > 0 || d.archiveDown { // the operator gives up no copy that may return
+			d.acted = time.Now()
+		} else if err := d.checkServes(); err == nil {
+			return
+		} else if time.Since(d.struck) > 3*time.Minute {
+			d.must(fmt.Errorf("the operator is stuck: %.400v\n%s", err, d.status(d.group.leader())))
+		}
+	}
+}
+
+// checkServes returns an error unless the group is healthy, takes writes, and archives them.
+func (d *disaster) checkServes() error {
+	if err := d.group.checkHealth(map[*node]info{}); err != nil {
+		return err
+	}
+	for _, n := range d.nodes() {
+		if err := d.ledger.write(n); err != nil {
+			return err
+		}
+		s := n.info("archive")
+		isOpen := s["archive_state"] == "shipping" || s["archive_state"] == "standby"
+		if d.plan.archive && (!isOpen || s.number("archive_base_index") <= 0) {
+			return fmt.Errorf("%v does not archive: %v", n, s)
+		}
+	}
+	return nil
+}
