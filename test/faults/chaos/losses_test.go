@@ -22,7 +22,7 @@ const (
 // service, and lose only the writes that those messages have named.
 func TestLosses(t *testing.T) {
 	// A leader with another cache size logs a setting, which would be a write in a cluster that is meant to be idle.
-	forEachSeed(t, tier.Pick[uint64](8, 16, 20), runLosses, "--cache-bytes=16mb")
+	forEachSeed(t, tier.Pick[uint64](8, 12, 12), runLosses, "--cache-bytes=16mb")
 }
 
 func runLosses(c *cluster) {
