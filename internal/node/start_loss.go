@@ -12,6 +12,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"redoubt/internal/cluster/history"
 	"redoubt/internal/node/datadir"
 	"redoubt/internal/node/inquiry"
 	"redoubt/internal/node/recovery"
@@ -127,10 +128,10 @@ func (s *starter) explainLosses() (text string) {
 				verb = "may have"
 			}
 			holders = append(holders,
-				fmt.Sprintf("the %s of %s %s writes until %s", where, h.Addr, verb, start.FormatTime(w.Time)))
+				fmt.Sprintf("the %s of %s %s writes until %s", where, h.Addr, verb, history.FormatTime(w.Time)))
 		}
 		text += fmt.Sprintf(". The archive of %s ends at %s, but %s. To keep them, %s",
-			loss.Source.Addr, start.FormatTime(loss.From), strings.Join(holders, ", and "), s.howToKeep(loss))
+			loss.Source.Addr, history.FormatTime(loss.From), strings.Join(holders, ", and "), s.howToKeep(loss))
 		spans = append(spans, loss.String())
 	}
 	return text + ". To give them up, restart all nodes with the same moment and Config.RestoreWithout " +

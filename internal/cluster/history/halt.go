@@ -43,7 +43,8 @@ func (h *Halt) Describe(cluster uint64) string {
 	for i, l := range losses {
 		command := fmt.Sprintf("run `redoubt recover --lose-what-was-not-copied=%016x` on that node", cluster)
 		if l.Holder.Node == 0 {
-			command = fmt.Sprintf("restart all members with `--overwrite-to %s`", formatTime(l.LastWrite.Time))
+			command = fmt.Sprintf("restart all members with `--overwrite-to %s`, which takes any other shards back too",
+				FormatTime(l.LastWrite.Time))
 		}
 		fmt.Fprintf(&text, " (%d) The lost writes up to %v are in %v. To keep them, and give up any later ones%s, %s.",
 			i+1, l.LastWrite, l.Holder, forfeit, command)
@@ -64,7 +65,8 @@ func (w Write) String() string {
 	if w.Time == 0 {
 		return fmt.Sprintf("entry %d", w.Index)
 	}
-	return fmt.Sprintf("entry %d (%s)", w.Index, formatTime(w.Time))
+	return fmt.Sprintf("entry %d (%s)", w.Index, FormatTime(w.Time))
 }
 
-func formatTime(ms int64) string { return time.UnixMilli(ms).UTC().Format("2006-01-02T15:04:05.000Z") }
+// FormatTime formats a time in Unix milliseconds as the settings of a restore accept it.
+func FormatTime(ms int64) string { return time.UnixMilli(ms).UTC().Format("2006-01-02T15:04:05.000Z") }

@@ -6,6 +6,7 @@ package lineage
 import (
 	"time"
 
+	"redoubt/internal/cluster/history"
 	"redoubt/internal/node/start"
 )
 
@@ -55,4 +56,4 @@ type Facts struct {
 }
 
 // formatMoment returns a time in a form that Config.RestoreTo accepts, with the precision of the log.
-func formatMoment(t time.Time) string { return start.FormatTime(t.UnixMilli()) }
+func formatMoment(t time.Time) string { return history.FormatTime(t.UnixMilli()) }

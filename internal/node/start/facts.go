@@ -1,8 +1,6 @@
 package start
 
-import (
-	"redoubt/internal/cluster/history"
-)
+import "redoubt/internal/cluster/history"
 
 // Facts are what a node knows when it starts.
 type Facts struct {

@@ -3,7 +3,8 @@ package start
 import (
 	"cmp"
 	"slices"
-	"time"
+
+	"redoubt/internal/cluster/history"
 )
 
 // The reasons to wait that concern the writes before the moment.
@@ -53,10 +54,7 @@ type Holding struct {
 type Span struct{ From, To int64 }
 
 // String returns the span as an interval of ISO 8601.
-func (s Span) String() string { return FormatTime(s.From) + "/" + FormatTime(s.To) }
-
-// FormatTime formats a time in ms since the epoch as the settings accept it.
-func FormatTime(ms int64) string { return time.UnixMilli(ms).UTC().Format("2006-01-02T15:04:05.000Z") }
+func (s Span) String() string { return history.FormatTime(s.From) + "/" + history.FormatTime(s.To) }
 
 // Loss is what the restore of one shard would lose.
 type Loss struct {
