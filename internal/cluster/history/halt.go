@@ -51,6 +51,9 @@ func (h *Halt) Describe(cluster uint64) string {
 	}
 	fmt.Fprintf(&text, " (%d) To keep the cluster as it is, and give up all lost writes, run "+
 		"`redoubt call RAFT ACCEPT-LOSS %v` on %v.", len(losses)+1, fork.Fork, h.Member)
+	if slices.ContainsFunc(losses, func(l Loss) bool { return l.Holder.Node == 0 }) {
+		text.WriteString(" That cluster then archives nothing until its --archive names an empty location.")
+	}
 	return text.String()
 }
 
