@@ -59,7 +59,7 @@ func TestChoicesAfterAHalt(t *testing.T) {
 					keys = early
 					s.must(s.AwaitRollout())
 					s.CreateSharedClaim("empty", 0o777)
-					s.upgrade("archive: {existingClaim: empty}")
+					s.upgrade("archive: {existingClaim: empty}\nextraArgs: [--archive-new-line]")
 				}
 				s.awaitHealed(keys)
 				s.writeKeys()
