@@ -13,6 +13,8 @@ import (
 // operatorWait is how long the operator lets a cluster try by itself.
 const operatorWait = 12 * time.Second
 
+const retryAdvice = "Start this node again. If it says the same, remove its data directory"
+
 // entryTime matches an entry in a message, and captures its time if it has one.
 const entryTime = `entry \d+(?: \((\S+)\))?`
 
@@ -76,6 +78,11 @@ func (d *disaster) restartExited() {
 		}
 		switch {
 		case n.Running():
+		case n.dataLost && d.plan.everysec && strings.Contains(n.LastOutput(), retryAdvice):
+			if strings.Count(n.Output()[n.logChecked:], "redoubt: log entry") > 1 {
+				d.empty(n)
+			}
+			d.launch(n)
 		case !n.wasTurnedAway():
 			d.restart(n)
 		case d.hasLeader() || !strings.Contains(n.LastOutput(), "once the others have a leader"):

@@ -137,6 +137,14 @@ func (d *disaster) cutMajority() {
 	}
 	d.struck = time.Now()
 	d.excuse(d.struck.Add(-everysecLag), d.struck)
+	if d.oneIn(3) {
+		return
+	}
+	// Nothing is lost until the majority stops waiting for the longest log, after 50 election timeouts.
+	d.restartExited()
+	for d.ledger.write(majority[0]) != nil && time.Since(d.struck) < 90*time.Second {
+		time.Sleep(time.Second)
+	}
 }
 
 // strike rolls back or empties some volumes. It reports whether old copies can outvote the sound ones.
