@@ -292,7 +292,7 @@ const (
 	// The durable index gets a sync of its own when the log has been idle for idleMin plus the time of idleSyncs syncs.
 	// That sync delays an append that arrives meanwhile, so it must take only a small share of a slow disk's time.
 	idleMin   = 100 * time.Millisecond
-	idleSyncs = 20
+	idleSyncs = 10
 )
 
 // syncer performs the deferred syncs of the log (raftlog.Log.SyncLate) within a second of each append. It has its own
@@ -330,11 +330,11 @@ func (s *syncer) unsyncedFor() time.Duration {
 
 func (s *syncer) tick(appending bool) {
 	now := s.time.now()
-	if durable := s.log.Internal().Durable(); appending || durable != s.durable {
-		s.durable = durable
+	if t, _ := s.log.Internal().Durable(); appending || t.Durable != s.durable {
+		s.durable = t.Durable
 		s.busyAt = now
 	}
-	idle := now-s.busyAt >= idleMin+idleSyncs*s.syncs.Read(now).Peak
+	idle := now-s.busyAt >= idleMin+idleSyncs*s.syncs.Read(now).Mean
 	if s.unsyncedFor() >= syncAfter || idle && s.lacksDurable() {
 		s.due.notify()
 	}
@@ -342,8 +342,8 @@ func (s *syncer) tick(appending bool) {
 
 // lacksDurable reports whether the durable index has yet to be stored. A single node has nobody to show it to.
 func (s *syncer) lacksDurable() bool {
-	log := s.log.Internal()
-	return log.StoredDurable() < log.Durable() && len(s.peers.members().Members) > 1
+	_, dirty := s.log.Internal().Durable()
+	return dirty && len(s.peers.members().Members) > 1
 }
 
 func (s *syncer) run() {

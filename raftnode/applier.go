@@ -182,7 +182,7 @@ func (a *applier) applyDecoded(entries []*pb.Entry, ms membership, changed bool)
 	if size > promptBytes {
 		a.log.Applied(last.Index)
 	}
-	a.timeline.noteWrite(b.lastWrite)
+	a.timeline.noteWrite(a.timeline.lastWriteOf(b.entries...))
 	a.index.setApplied(last.Index)
 	if a.index.lag(0)+uint64(len(entries)) > roundEntries {
 		a.mail.wake.notify() // the next round may have waited for these entries
@@ -281,7 +281,6 @@ func (a *applier) restore(dir string, pos Position) error {
 	a.pending.abort() // the skipped entries may contain proposals of this node
 	a.snapshots.resetLogCount()
 	a.clock.noteApplied(a.machine.Time())
-	a.timeline.noteWrite(history.Write{Index: pos.Index, Time: timeOfState(a.machine)})
 	a.index.setApplied(pos.Index)
 	return nil
 }
@@ -297,7 +296,6 @@ type applyBatch struct {
 	calls     int         // of these proposals
 	changes   []appliedChange
 	mark      uint64 // the last entry so far that is empty or has a history.Event
-	lastWrite history.Write
 }
 
 // appliedChange is a change of members that has taken effect, in the forms for the group and for raft.
@@ -393,9 +391,6 @@ func (b *applyBatch) add(e *pb.Entry, ms membership) (membership, bool, error) {
 		out.Ahead = batch.Ahead
 		out.Seed = batch.Seed
 		out.Proposals = b.proposals[first:len(b.proposals):len(b.proposals)]
-		if len(out.Proposals) > 0 {
-			b.lastWrite = history.Write{Index: out.Index, Time: out.Time - out.Ahead}
-		}
 	case data[0] == entryHistory:
 		var event history.Event
 		event, err = decodeEvent(e)

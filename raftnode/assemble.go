@@ -227,6 +227,7 @@ func (g *Group) assembleStorage(t *timing) {
 		stats:    &g.stats,
 		ownSpace: cfg.Space,
 		dir:      &g.incomingDir,
+		timeline: &g.timeline,
 	}
 	g.appender = appender{
 		peers:    peers,
@@ -314,6 +315,7 @@ func (g *Group) assembleConsensus(t *timing) {
 		life:      &g.life,
 		stats:     &g.stats,
 		retention: &l.retention,
+		timeline:  &g.timeline,
 		create:    g.snapshots.create,
 		isCorrupt: g.check.isCorrupt,
 	}
@@ -560,6 +562,7 @@ func (g *Group) assembleHistory(t *timing) {
 		peers:   &g.peers,
 		log:     cfg.Log,
 		index:   &g.index,
+		machine: cfg.Machine,
 		durable: g.durability.last,
 	}
 	g.forks = forkMonitor{

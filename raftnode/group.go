@@ -145,7 +145,7 @@ func (g *Group) recover() error {
 	applyVersion(g.cfg.Log, ms)
 	g.index.setApplied(pos.Index)
 	g.clock.noteApplied(g.cfg.Machine.Time())
-	g.timeline.start(g.cfg.Machine)
+	g.timeline.start()
 	g.cfg.Log.Attach(ms.confState(), func() (*pb.Snapshot, error) { return g.snapshots.latest(g.peers.members()) })
 	return g.incomingDir.clear()
 }

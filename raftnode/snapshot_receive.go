@@ -148,6 +148,7 @@ type snapshotReceiver struct {
 	stats    *Stats
 	ownSpace func() Space
 	dir      *incomingDir
+	timeline *ownTimeline
 
 	deferred *pb.Message // a snapshot that waits for a leader: see admit
 }
@@ -188,6 +189,7 @@ func (r *snapshotReceiver) receive(from uint64, chunks func() ([]byte, error)) e
 	r.stats.SnapshotsReceived.Add(1)
 	r.logger.Info("snapshot received", zap.Uint64("from", from), zap.Uint64("index", pos.Index),
 		zap.Duration("took", time.Since(start)))
+	r.timeline.noteSnapshot(m.GetSnapshot())
 	r.dir.offer(pos)
 	r.mail.deliver(m)
 	failpoint.SnapshotOffered.Hit()

@@ -32,6 +32,7 @@ type snapshotSender struct {
 	life      *lifecycle
 	stats     *Stats
 	retention *logRetention // used on the loop only
+	timeline  *ownTimeline
 	create    func() (Position, error)
 	isCorrupt func() bool
 }
@@ -88,6 +89,7 @@ func (s *snapshotSender) stream(m *pb.Message) (size int64, err error) {
 	defer release()
 	// A newer snapshot than the one in the message will do as well.
 	m.Snapshot.Metadata = conf
+	m.Snapshot.Data = s.timeline.snapshotData(conf.GetIndex())
 	header, err := proto.Marshal(m)
 	if err != nil {
 		return 0, err

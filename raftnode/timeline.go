@@ -3,6 +3,7 @@ package raftnode
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 	"sort"
 	"sync"
 
@@ -14,34 +15,47 @@ import (
 
 // Timeline describes the applied entries of this node. It does not block.
 func (g *Internal) Timeline() history.Timeline {
-	durable := g.Durable() // first, so that the epochs cover it
-	return history.Timeline{Epochs: g.peers.members().History.Epochs, Durable: durable}
+	durable := g.Durable() // first, so that the rest covers it
+	return history.Timeline{
+		Epochs:    g.peers.members().History.Epochs,
+		Durable:   durable,
+		LastWrite: g.timeline.latestWrite().UpTo(durable),
+	}
 }
 
+// upkeepJudge is a StateMachine that knows proposals whose loss costs nothing.
+type upkeepJudge interface{ IsUpkeep(payload []byte) bool }
+
 // ownTimeline derives this node's timeline from its state and from the entries that it has yet to apply. Those matter
-// after a restart, when the state may be old, and on a new leader. The loop owns it, but the applier calls noteWrite
-// and noteDurable.
+// after a restart, when the state may be old, and on a new leader. Only the loop may call read and timeAt.
 type ownTimeline struct {
 	peers   *peerSet
 	log     *raftlog.Log
 	index   *logIndexes
+	machine StateMachine
 	durable func() uint64
 
 	timed history.Write // the last argument and result of timeAt
 
 	mu        sync.Mutex
-	lastWrite history.Write
+	lastWrite history.Write // no applied write is later
 }
 
-// start finds the last durable write.
-func (o *ownTimeline) start(state StateMachine) {
-	// The state may be newer than the stored durable index. The entries that begin and end an epoch are never synced
-	// late.
-	applied := history.Timeline{Epochs: o.peers.members().History.Epochs, Durable: o.index.applied()}.Current()
-	o.log.Internal().AdvanceDurable(max(applied.First, applied.Last))
-	w := o.findWrite(max(o.index.applied(), o.log.Internal().Durable()))
-	w.Time = max(w.Time, timeOfState(state))
-	o.noteWrite(w)
+// start adds what the state has beyond the stored durable index.
+func (o *ownTimeline) start() {
+	stored, _ := o.log.Internal().Durable()
+	applied := o.index.applied()
+	o.noteWrite(stored.LastWrite)
+	o.noteWrite(o.findWrite(stored.Durable, applied))
+	// The entries that begin and end an epoch are never synced late.
+	epoch := history.Timeline{Epochs: o.peers.members().History.Epochs, Durable: applied}.Current()
+	o.log.Internal().AdvanceDurable(max(epoch.First, epoch.Last), o.latestWrite())
+}
+
+func (o *ownTimeline) latestWrite() history.Write {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.lastWrite
 }
 
 func (o *ownTimeline) noteWrite(w history.Write) {
@@ -52,27 +66,57 @@ func (o *ownTimeline) noteWrite(w history.Write) {
 	}
 }
 
-// noteDurable passes the durable index to the log, whose next append stores it.
-func (o *ownTimeline) noteDurable() uint64 { return o.log.Internal().AdvanceDurable(o.durable()) }
+// snapshotData returns what the receiver of a snapshot has to know about the entries in it.
+func (o *ownTimeline) snapshotData(index uint64) []byte {
+	applied, w := o.index.applied(), o.latestWrite()
+	if applied < index { // the applier has yet to report the entries
+		w.Index = index
+	}
+	data, _ := json.Marshal(w.UpTo(index)) // numbers can always be encoded
+	return data
+}
 
-// findWrite returns the last write up to an index. An entry that cannot be read counts as a write without a time.
-func (o *ownTimeline) findWrite(index uint64) history.Write {
-	for ; index > 0; index-- {
-		entries, err := o.log.Entries(index, index+1, 0)
-		if err != nil {
-			break
-		}
-		if e, _ := Effects(entries[0]); len(e.Proposals) > 0 {
-			return history.Write{Index: index, Time: e.Time - e.Ahead}
+// noteSnapshot takes over the last write of a received snapshot.
+func (o *ownTimeline) noteSnapshot(s *pb.Snapshot) {
+	w := history.Write{Index: s.GetMetadata().GetIndex()}
+	_ = json.Unmarshal(s.GetData(), &w) // releases up to 0.9.0 send no data
+	o.noteWrite(w)
+}
+
+// noteDurable passes the durable index to the log, whose next append stores it.
+func (o *ownTimeline) noteDurable() { o.log.Internal().AdvanceDurable(o.durable(), o.latestWrite()) }
+
+// lastWriteOf returns the last write among entries, or zero.
+func (o *ownTimeline) lastWriteOf(entries ...Entry) history.Write {
+	judge, canJudge := o.machine.(upkeepJudge)
+	for _, e := range slices.Backward(entries) {
+		if slices.ContainsFunc(e.Proposals, func(p Committed) bool { return !canJudge || !judge.IsUpkeep(p.Payload) }) {
+			return history.Write{Index: e.Index, Time: e.Time - e.Ahead}
 		}
 	}
-	return history.Write{Index: index}
+	return history.Write{}
+}
+
+// findWrite returns the last write in a range of the log, or zero. An entry that cannot be read counts as a write
+// without a time.
+func (o *ownTimeline) findWrite(after, last uint64) history.Write {
+	for index := last; index > after; index-- {
+		entries, err := o.log.Entries(index, index+1, 0)
+		if err != nil {
+			return history.Write{Index: index}
+		}
+		e, _ := Effects(entries[0]) // the applier reports the error
+		if w := o.lastWriteOf(e); w.Index != 0 {
+			return w
+		}
+	}
+	return history.Write{}
 }
 
 // timeAt returns the time of the last write up to a durable index, or 0.
 func (o *ownTimeline) timeAt(index uint64) int64 {
 	if index != o.timed.Index {
-		o.timed = history.Write{Index: index, Time: o.findWrite(index).Time}
+		o.timed = history.Write{Index: index, Time: o.findWrite(0, index).Time}
 	}
 	return o.timed.Time
 }
@@ -80,7 +124,8 @@ func (o *ownTimeline) timeAt(index uint64) int64 {
 // read returns the timeline of a log that ends at last, in term or before it, and the losses in it. It fails if the
 // log changes meanwhile.
 func (o *ownTimeline) read(last, term uint64) (t history.Timeline, losses []history.Loss, err error) {
-	t.Durable = o.noteDurable()
+	o.noteDurable()
+	t, _ = o.log.Internal().Durable()
 	ms, at := o.peers.membersAsOf(o.index.applied())
 	if at == 0 { // the membership is another node's
 		return history.Timeline{}, nil, nil
@@ -106,10 +151,7 @@ func (o *ownTimeline) read(last, term uint64) (t history.Timeline, losses []hist
 	if s.OpenTerm() != term {
 		s, err = o.advance(s, at, last)
 	}
-	o.mu.Lock()
-	defer o.mu.Unlock()
 	t.Epochs = s.Epochs
-	t.LastWrite = history.Write{Index: min(o.lastWrite.Index, t.Durable), Time: o.lastWrite.Time}
 	return t, s.Losses, err
 }
 
@@ -130,12 +172,6 @@ func (o *ownTimeline) advance(s history.State, from, to uint64) (_ history.State
 		s, _ = s.Advance(next, open+1)
 	}
 	return s, err
-}
-
-// timeOfState returns the time of day of the last applied entry that has one.
-func timeOfState(m StateMachine) int64 {
-	now, ahead := m.Time()
-	return now - ahead
 }
 
 func decodeEvent(e *pb.Entry) (event history.Event, _ error) {

@@ -33,37 +33,40 @@ func ReadTimeline(ctx context.Context, store objectstore.Store, line ClusterID) 
 		}
 	}
 	t.Durable = end.Last
-	epochs, err := readEpochs(ctx, store, line, end)
-	if err != nil && !IsLoss(err) {
-		return t, fmt.Errorf("read the epochs: %w", err)
+	list, err := newestEpochs(ctx, store, line)
+	if err != nil || len(list.Epochs) == 0 {
+		return t, unlessLoss(err)
 	}
-	if len(epochs) > 0 {
-		t.Epochs = epochs
-		// The list claims the line for its branch, even if the segments have yet to follow.
-		t.Durable = max(t.Durable, epochs[len(epochs)-1].First)
+	last := list.Epochs[len(list.Epochs)-1]
+	if last.First <= end.Last {
+		// An outdated list, as in a bucket that was itself restored, would attribute the last segment to an earlier
+		// epoch, and make a sound cluster look forked.
+		h, err := readHead(ctx, store, end.name(line))
+		if err != nil || h.term != last.Term {
+			return t, unlessLoss(err)
+		}
+		t.LastWrite = t.LastWrite.UpTo(h.lastWrite)
 	}
+	t.Epochs = list.Epochs
+	t.Durable = max(t.Durable, last.First) // the list claims the line, even if the segments have yet to follow
 	return t, nil
 }
 
-// readEpochs returns the newest list, provided that it covers the last segment. An outdated list, as in a bucket that
-// was itself restored, would attribute that segment to an earlier epoch, and make a sound cluster look forked.
-func readEpochs(ctx context.Context, store objectstore.Store, line ClusterID, end Segment) ([]history.Epoch, error) {
+func newestEpochs(ctx context.Context, store objectstore.Store, line ClusterID) (list epochList, _ error) {
 	for o, err := range store.List(ctx, epochsDir(line), "") {
-		var list epochList
 		if err == nil {
 			err = getManifest(ctx, store, o.Name, &list)
 		}
-		if err != nil || len(list.Epochs) == 0 {
-			return nil, err
-		}
-		if last := list.Epochs[len(list.Epochs)-1]; last.First <= end.Last {
-			if term, err := readLastTerm(ctx, store, end.name(line)); term != last.Term {
-				return nil, err
-			}
-		}
-		return list.Epochs, nil
+		return list, err
 	}
-	return nil, nil
+	return list, nil
+}
+
+func unlessLoss(err error) error {
+	if IsLoss(err) {
+		return nil
+	}
+	return err
 }
 
 // RecordEpochs stores the durable epochs of a timeline, and deletes the older lists.

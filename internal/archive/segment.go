@@ -20,14 +20,14 @@ import (
 	"redoubt/raftnode"
 )
 
-// The object of a segment is the line "redoubt segment 1 TERM", a body, and the CRC-32C of both. TERM is that of the
-// last entry; releases up to 0.9.0 omit and ignore it. The body is compressed with zstd and then optionally encrypted.
-// It consists of uvarints and data:
+// The object of a segment is the line "redoubt segment 1 TERM WRITE", a body, and the CRC-32C of both. For TERM and
+// WRITE, which releases up to 0.9.0 omit and ignore, see head. The body is compressed with zstd and then optionally
+// encrypted. It consists of uvarints and data:
 //
 //	cluster, first index, last index
 //	for each entry: term, type, length, data
 //	the number of hashes, and for each: index, hash
-const segmentHead = "redoubt segment %d %d\n"
+const segmentHead = "redoubt segment %d %d %d\n"
 
 // entryMax limits the length of an entry that is read. It is above what a log accepts.
 const entryMax = 4 << 30
@@ -110,11 +110,11 @@ func parseTime(text string) int64 {
 
 // encodeSegment writes the object of a segment to w.
 func encodeSegment(
-	w io.Writer, z *zstd.Encoder, to Recipients, line ClusterID, entries []*pb.Entry, hashes []Hash,
+	w io.Writer, z *zstd.Encoder, to Recipients, line ClusterID, entries []*pb.Entry, hashes []Hash, lastWrite uint64,
 ) error {
 	sum := crc32.New(castagnoli)
 	object := io.MultiWriter(w, sum)
-	if _, err := fmt.Fprintf(object, segmentHead, format, entries[len(entries)-1].GetTerm()); err != nil {
+	if _, err := fmt.Fprintf(object, segmentHead, format, entries[len(entries)-1].GetTerm(), lastWrite); err != nil {
 		return err
 	}
 	sealed, err := to.Encrypt(object)
@@ -147,33 +147,38 @@ func encodeSegment(
 	return err
 }
 
-// parseHead returns the numbers in the first line of a segment. A missing number is 0.
-func parseHead(head []byte) (version int, term uint64) {
-	_, _ = fmt.Sscanf(string(head), segmentHead, &version, &term)
-	return version, term
+// head is the first line of a segment. A missing number is 0.
+type head struct {
+	format    int
+	term      uint64 // of the last entry
+	lastWrite uint64 // see history.Timeline
 }
 
-// readLastTerm returns the term in the first line of a segment, or 0. It needs no key, and does not download the rest.
-func readLastTerm(ctx context.Context, store objectstore.Store, name string) (uint64, error) {
+func parseHead(line []byte) (h head) {
+	_, _ = fmt.Sscanf(string(line), segmentHead, &h.format, &h.term, &h.lastWrite)
+	return h
+}
+
+// readHead needs no key, and does not download the rest of the segment.
+func readHead(ctx context.Context, store objectstore.Store, name string) (head, error) {
 	const headMax = 64
 	r, _, err := store.Get(ctx, name)
 	if err != nil {
-		return 0, getError(name, err)
+		return head{}, getError(name, err)
 	}
 	defer r.Close()
-	head, err := io.ReadAll(io.LimitReader(r, headMax))
-	_, term := parseHead(head)
-	return term, getError(name, err)
+	line, err := io.ReadAll(io.LimitReader(r, headMax))
+	return parseHead(line), getError(name, err)
 }
 
 // segmentBody verifies the checksum of an object, and returns its body.
 func segmentBody(name string, object []byte) ([]byte, error) {
-	head, body, _ := bytes.Cut(object, []byte("\n"))
+	line, body, _ := bytes.Cut(object, []byte("\n"))
 	end := len(object) - crc32.Size
 	if len(body) < crc32.Size || crc32.Checksum(object[:end], castagnoli) != binary.BigEndian.Uint32(object[end:]) {
 		return nil, fmt.Errorf("%s is %w: wrong checksum", name, ErrDamaged)
 	}
-	if found, _ := parseHead(head); found > format {
+	if found := parseHead(line).format; found > format {
 		return nil, newerError(name, found)
 	}
 	return body[:len(body)-crc32.Size], nil

@@ -19,6 +19,10 @@ import (
 // Writer writes the line of one cluster. It is safe for concurrent use, and reads no clock. Any method
 // may be repeated after an error, and a kill at any point leaves a valid archive.
 type Writer struct {
+	// LastWrite returns the index of the last durable write of the cluster. If it is nil, every entry counts as a
+	// write.
+	LastWrite func() uint64
+
 	store objectstore.Store
 	line  ClusterID
 	to    Recipients
@@ -165,12 +169,16 @@ func (w *Writer) Append(ctx context.Context, entries []*pb.Entry, hashes []Hash)
 			return Segment{}, fmt.Errorf("entry %d follows entry %d", e.GetIndex(), s.First+uint64(i)-1)
 		}
 	}
+	lastWrite := s.Last
+	if w.LastWrite != nil {
+		lastWrite = min(lastWrite, w.LastWrite())
+	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	// The object is streamed, because a small node has no room for another copy of a large entry.
 	in, out := io.Pipe()
 	var encoding sync.WaitGroup
-	encoding.Go(func() { out.CloseWithError(encodeSegment(out, w.encoder, w.to, w.line, entries, hashes)) })
+	encoding.Go(func() { out.CloseWithError(encodeSegment(out, w.encoder, w.to, w.line, entries, hashes, lastWrite)) })
 	defer encoding.Wait()
 	defer in.Close()
 	object := &countingReader{r: in}

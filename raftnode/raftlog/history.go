@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 	"encoding/json"
 	"fmt"
-	"sync/atomic"
+	"sync"
 
 	"github.com/cockroachdb/pebble/v2"
 	pb "go.etcd.io/raft/v3/raftpb"
@@ -12,34 +12,62 @@ import (
 	"redoubt/internal/cluster/history"
 )
 
-// durableIndex is the last entry that a majority is known to have synced. Raft has no need to store it, but after a
-// restart nothing else proves that the entries beyond the state were acknowledged. It is written with the next append.
-type durableIndex struct{ known, stored atomic.Uint64 }
+// durableIndex has the last entry that a majority is known to have synced, and the last write up to there. Raft has no
+// need to store them, but after a restart nothing else proves that the entries beyond the state were acknowledged. They
+// are written with the next append.
+type durableIndex struct {
+	mu        sync.Mutex
+	index     uint64
+	lastWrite history.Write
+	dirty     bool
+}
 
-// addTo adds the index to a batch if it has advanced.
+func (d *durableIndex) load(s *store) error {
+	var time uint64
+	err := s.getNumbers(keyDurable, "durable index", &d.index, &d.lastWrite.Index, &time)
+	d.lastWrite.Time = int64(time)
+	return err
+}
+
+// set needs mu once the log is in use.
+func (d *durableIndex) set(index uint64, w history.Write) {
+	d.index = index
+	d.lastWrite = w.UpTo(index)
+	d.dirty = true
+}
+
+// addTo adds the row to a batch if it has changed.
 func (d *durableIndex) addTo(b *pebble.Batch) error {
-	known := d.known.Load()
-	if d.stored.Swap(known) == known {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if !d.dirty {
 		return nil
 	}
-	return b.Set(logKey(keyDurable), binary.BigEndian.AppendUint64(nil, known), nil)
+	d.dirty = false
+	row := make([]byte, 0, 24)
+	for _, n := range []uint64{d.index, d.lastWrite.Index, uint64(d.lastWrite.Time)} {
+		row = binary.BigEndian.AppendUint64(row, n)
+	}
+	return b.Set(logKey(keyDurable), row, nil)
 }
 
-// Durable returns the last entry that a majority is known to have synced.
-func (l *Internal) Durable() uint64 { return l.log.durable.known.Load() }
+// Durable returns a timeline without epochs, and whether it has yet to be stored.
+func (l *Internal) Durable() (t history.Timeline, dirty bool) {
+	d := &l.log.durable
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return history.Timeline{Durable: d.index, LastWrite: d.lastWrite}, d.dirty
+}
 
-// AdvanceDurable raises the result of Durable to at least index, and returns it.
-func (l *Internal) AdvanceDurable(index uint64) uint64 {
-	for {
-		known := l.Durable()
-		if index <= known || l.log.durable.known.CompareAndSwap(known, index) {
-			return max(index, known)
-		}
+// AdvanceDurable records that a majority has synced an entry. No write up to that entry may follow lastWrite.
+func (l *Internal) AdvanceDurable(index uint64, lastWrite history.Write) {
+	d := &l.log.durable
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if index > d.index {
+		d.set(index, lastWrite)
 	}
 }
-
-// StoredDurable returns what Durable would return after a restart.
-func (l *Internal) StoredDurable() uint64 { return l.log.durable.stored.Load() }
 
 // StoreDurable stores the result of Durable without waiting for an append.
 func (l *Internal) StoreDurable() error {

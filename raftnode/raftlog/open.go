@@ -152,10 +152,10 @@ func openEngine(opts Options, fs walFS) (*pebble.DB, error) {
 
 // load reads the state of the log from Pebble.
 func (l *Log) load() error {
-	var term, vote, commit, notedCommit, durable uint64
+	var term, vote, commit, notedCommit uint64
 	err := errors.Join(l.store.getNumbers(keyHardState, "hard state", &term, &vote, &commit),
 		l.store.getNumbers(keyCommit, "commit index", &notedCommit),
-		l.store.getNumbers(keyDurable, "durable index", &durable),
+		l.durable.load(l.store),
 		l.store.getNumbers(keyLost, "term of a loss", &l.lostUntil),
 		l.store.getNumbers(keyTruncated, "position of the truncation", &l.truncated.Index, &l.truncated.Term))
 	if err != nil {
@@ -179,7 +179,6 @@ func (l *Log) load() error {
 		return err
 	}
 	l.hard = &pb.HardState{Term: &term, Vote: &vote, Commit: new(max(commit, min(notedCommit, l.last)))}
-	l.durable.stored.Store(durable)
 	return l.check()
 }
 

@@ -87,9 +87,10 @@ func (l *Log) Recover(applied Position, stateDir string) error {
 	if err := l.reconcile(applied); err != nil { // either of them may be damaged
 		return fmt.Errorf("log in %s, state in %s: %w", l.unsynced.dir, stateDir, err)
 	}
-	durable := min(l.durable.stored.Load(), l.lastIndex()) // an accepted loss may have shortened the log
-	l.durable.known.Store(durable)
-	l.hard.Commit = new(max(l.hard.GetCommit(), durable))
+	if last := l.lastIndex(); last < l.durable.index { // after an accepted loss
+		l.durable.set(last, l.durable.lastWrite)
+	}
+	l.hard.Commit = new(max(l.hard.GetCommit(), l.durable.index))
 	return nil
 }
 

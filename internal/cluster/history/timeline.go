@@ -48,11 +48,14 @@ type Epoch struct {
 
 func (e Epoch) waives(w Write) bool { return e.Waived != 0 && w.Time <= e.Waived }
 
-// Write locates an entry with proposals.
+// Write locates an entry whose loss would matter to a client.
 type Write struct {
 	Index uint64 `json:"index"`
 	Time  int64  `json:"time,omitempty"` // of day, in Unix milliseconds; 0 if it is unknown
 }
+
+// UpTo returns a bound of the last write up to an index, given that w is the last write of a longer log.
+func (w Write) UpTo(index uint64) Write { return Write{Index: min(w.Index, index), Time: w.Time} }
 
 // Timeline describes one copy of the log.
 type Timeline struct {

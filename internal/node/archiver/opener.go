@@ -175,6 +175,7 @@ func (o *opener) admit(ctx context.Context, s raftnode.Status) (err error) {
 	if o.writer, err = archive.OpenWriter(ctx, o.cfg.Store, line, o.cfg.Recipients); err != nil {
 		return err
 	}
+	o.writer.LastWrite = func() uint64 { return o.cfg.Group.Timeline().LastWrite.Index }
 	if err := o.cfg.Dir.RecordLine(); err != nil {
 		return err
 	}

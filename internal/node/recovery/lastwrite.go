@@ -1,17 +1,15 @@
 package recovery
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"slices"
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
-	"redoubt/fsm"
 	"redoubt/internal/archive"
-	"redoubt/internal/node/chore"
 	"redoubt/internal/node/datadir"
+	"redoubt/internal/node/replica"
 	"redoubt/internal/node/start"
 	"redoubt/internal/storage/engine"
 	"redoubt/raftnode"
@@ -83,17 +81,9 @@ func LastArchived(ctx context.Context, h *archive.History, index uint64, at int6
 	return w
 }
 
-// isWrite is false for entries without proposals, and for sweeps, which a restored cluster makes by itself. An idle
-// cluster logs both to advance its time.
 func isWrite(e *pb.Entry) bool {
-	sweep := chore.SweepCall(0).Args[0]
 	entry, err := raftnode.Effects(e)
 	return err != nil || slices.ContainsFunc(entry.Proposals, func(p raftnode.Committed) bool {
-		return fsm.EachCall(p.Payload, func(c fsm.Call) error {
-			if len(c.Args) > 0 && bytes.Equal(c.Args[0], sweep) {
-				return nil
-			}
-			return errEnough
-		}) != nil
+		return !replica.IsUpkeep(p.Payload)
 	})
 }

@@ -304,13 +304,17 @@ func TestEvidenceComesAfterNewWrites(t *testing.T) {
 
 func TestRollbackWithoutWritesHaltsNothing(t *testing.T) {
 	scenario.Run(t, func(t *testing.T) {
-		c := nodetest.NewCluster(t, "", ports.Cluster, 3, "--self-heal")
+		c := nodetest.NewCluster(t, "", ports.Cluster, 3, "--self-heal", "--archive", filepath.Join(t.TempDir(), "a"))
 		c.Start()
 		r := &rollback{t: t, all: c.Nodes, old: c.Nodes[:2], witnesses: c.Nodes[2:]}
+		c.Leader().MustDo("SET", "expires", "1", "EX", "8")
 		r.write("early")
 		snapshots := []string{r.old[0].SnapshotVolume(), r.old[1].SnapshotVolume()}
-		c.Leader().MustDo("RAFT", "TRANSFER")
-		time.Sleep(time.Second)
+		lostHistories["restarts"](c)
+		time.Sleep(5 * time.Second) // the key expires
+		r.awaitKeys(r.all, "early")
+		lostHistories["a new witness"](c)
+		time.Sleep(5 * time.Second)
 		c.Kill()
 		for i, p := range r.old {
 			p.RestoreVolume(snapshots[i])

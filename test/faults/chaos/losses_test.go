@@ -21,8 +21,7 @@ const (
 // TestLosses takes more from a shard than Raft tolerates. An operator who follows the messages must get it back into
 // service, and lose only the writes that those messages have named.
 func TestLosses(t *testing.T) {
-	// A leader with another cache size logs a setting, which would be a write in a cluster that is meant to be idle.
-	forEachSeed(t, tier.Pick[uint64](8, 12, 12), runLosses, "--cache-bytes=16mb")
+	forEachSeed(t, tier.Pick[uint64](8, 13, 100), runLosses)
 }
 
 func runLosses(c *cluster) {
