@@ -36,14 +36,13 @@ const (
 func TestChaos(t *testing.T) { forEachSeed(t, tier.Pick[uint64](12, 40, 60), runFaults) }
 
 // forEachSeed calls run with the healthy cluster of each seed. The flags override the random settings.
-func forEachSeed(t *testing.T, count uint64, run func(*cluster), flags ...string) {
+func forEachSeed(t *testing.T, count uint64, run func(*cluster)) {
 	for i := range cmp.Or(*seeds, count) {
 		seed := *firstSeed + i
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			fmt.Println("seed", seed) // a node that panics takes the log of the test with it
 			scenario.Simulate(t, func(t *testing.T) {
 				c := newCluster(t, seed)
-				c.flags = append(c.flags, flags...)
 				defer c.reportFailure()
 				defer c.checkNoHalt()
 				c.found()

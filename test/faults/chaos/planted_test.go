@@ -94,7 +94,7 @@ var plantedBugs = []struct {
 	},
 	{
 		mutant: mutant.New("applied-evidence", "only durable entries are evidence of lost writes",
-			mutant.Replace("raftnode/timeline.go", "noteDurable() uint64 {",
+			mutant.Replace("raftnode/timeline.go", "noteDurable() {",
 				"OLD if MUTANT { o.durable = o.index.applied };")),
 		symptom: `halted without a lost write`,
 		test:    "TestLosses",
