@@ -1,6 +1,7 @@
 package redoubt
 
 import (
+	"redoubt/internal/cluster/history"
 	"redoubt/internal/node/recovery"
 	"redoubt/raftnode"
 )
@@ -18,8 +19,13 @@ type Survivor struct {
 	// Corrupt is why the state counts as corrupt, or "".
 	Corrupt string
 
+	// Internal is no part of the API.
+	Internal survivorInternal
+
 	survivor *recovery.Survivor
 }
+
+type survivorInternal struct{ Halt *history.Halt }
 
 // OpenSurvivor opens the directory that cfg.DataDir names. Its node must not be running. Nothing is changed
 // before Recover.
@@ -32,7 +38,7 @@ func OpenSurvivor(cfg Config) (*Survivor, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Survivor{s.ClusterID, s.NodeID, s.Members, s.Committed, s.Last, s.Corrupt, s}, nil
+	return &Survivor{s.ClusterID, s.NodeID, s.Members, s.Committed, s.Last, s.Corrupt, survivorInternal{s.Halt}, s}, nil
 }
 
 // Recover turns the directory into that of a new cluster whose only node has the given id, and returns the id of that

@@ -78,10 +78,10 @@ type forkMonitor struct {
 
 	reports   map[uint64]history.Report // the last of each holder, by Holder.Node
 	epochTerm uint64                    // the last term for which this node has proposed an epoch
-	unlogged  []history.Loss            // the losses for which the evidence is stored
-	unsettled bool                      // see isUnsettled
-	askAt     time.Duration             // when to ask the leader again to log them
-	ledAt     time.Duration             // when this node last had a leader, or started
+	stored    history.Evidence
+	unsettled bool          // see isUnsettled
+	askAt     time.Duration // when to ask the leader again to log a loss
+	ledAt     time.Duration // when this node last had a leader, or started
 	published atomic.Pointer[forkView]
 }
 
@@ -118,7 +118,7 @@ func (f *forkMonitor) start() error {
 	for _, r := range stored.Reports {
 		f.reports[r.Holder.Node] = r
 	}
-	f.unlogged = stored.Losses
+	f.stored = stored
 	f.published.Store(&forkView{})
 	f.review()
 	return err
@@ -240,23 +240,23 @@ func (f *forkMonitor) review() {
 
 func (f *forkMonitor) publish(view *forkView) {
 	switch before := f.published.Swap(view).halt; {
-	case view.halt != nil && (before == nil || !slices.Equal(before.Losses, view.halt.Losses)):
+	case view.halt != nil && !history.SameLosses(before, view.halt):
 		f.logger.Error("HALTED: " + view.halt.Describe(f.peers.clusterID))
 	case view.halt == nil && before != nil:
 		f.logger.Warn("the halt has ended")
 	}
 }
 
-// record stores the evidence for the losses that the log lacks, and asks the leader to log them.
+// record stores the evidence, and asks the leader to log the losses that the log lacks.
 func (f *forkMonitor) record(found history.Findings) {
-	if !slices.Equal(found.Evidence.Losses, f.unlogged) {
-		f.unlogged = found.Evidence.Losses
+	if !history.SameLosses(found.Halt, f.stored.Halt) || len(found.Reports) != len(f.stored.Reports) {
+		f.stored = found.Evidence
 		if err := f.log.Internal().SetEvidence(found.Evidence); err != nil {
 			f.life.fail(err)
 		}
 	}
 	if now := f.time.now(); now >= f.askAt && f.state.hasLeader() && f.current().report.Current().Term == f.state.term {
-		for _, loss := range f.unlogged {
+		for _, loss := range found.Unlogged {
 			f.askAt = now + f.time.election()
 			f.askLeader(request{History: &history.Event{Loss: &loss}})
 		}

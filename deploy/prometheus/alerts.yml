@@ -363,3 +363,10 @@ groups:
         annotations:
           summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: The node hears another shard, but its requests to that shard get no answer."
           description: "Check firewalls and the MTU between the node and the reported address in both directions."
+      - alert: RedoubtSuperseded
+        expr: max by (job, shard, node_id, peer) (redoubt_alarm{name="superseded"})
+        for: 15s
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: The cluster runs on volumes from before a restore or a recovery. It lacks the later writes."
+          description: "Restore the newer line of the archive. To give its writes up delete that line and restart the nodes."

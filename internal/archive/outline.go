@@ -96,6 +96,16 @@ func (all Outlines) Heads() Outlines {
 	})
 }
 
+// Successor returns the newest line that has served in the place of a cluster, directly or not.
+func (all Outlines) Successor(of ClusterID) (Outline, bool) {
+	for _, o := range slices.Backward(all) {
+		if o.Cluster != of && !o.NeverServed() && slices.Contains(all.Chain(o).Clusters(), of) {
+			return o, true
+		}
+	}
+	return Outline{}, false
+}
+
 // Chain returns a line and the lines that were in service before it, the newest first.
 func (all Outlines) Chain(head Outline) Outlines {
 	chain := Outlines{head}

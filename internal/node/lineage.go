@@ -25,6 +25,7 @@ func (c Config) watchLineage(desk *inquiry.Desk, peers map[uint64]string, hasDat
 		Installation: c.Installation,
 		RestoreTo:    c.moment(),
 		Over:         c.overMoment() != 0,
+		HasData:      hasData,
 		Armed:        c.RestoreOver,
 		Founders:     append(slices.Collect(maps.Values(c.Cluster)), c.RaftAdvertise),
 		Ask:          askForData(desk),

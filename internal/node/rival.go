@@ -45,7 +45,7 @@ func (n *Node) checkRivals(ctx context.Context, limit time.Duration) error {
 	round := inquiry.Round{Raft: slices.Collect(maps.Values(id.Peers)), Limit: limit}
 	for _, a := range inquiry.NewAsker(tcp).Ask(ctx, round) {
 		if n.group != nil && a.Parent.ClusterID == id.ClusterID && n.group.Halt().Concerns(a.Parent.Fork) {
-			return fmt.Errorf("%w: %s, which had the lost writes, was recovered", damage.ErrAbandoned, a.Addr)
+			return fmt.Errorf("%w: the operator has recovered %s", damage.ErrAbandoned, a.Addr)
 		}
 		if displaces(a, id, n.cfg.RaftAdvertise) {
 			return fmt.Errorf("the data directory belongs to cluster %s, but %s belongs to cluster %s, which has "+

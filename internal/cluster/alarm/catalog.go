@@ -18,6 +18,7 @@ const (
 	Halted              Name = "halted"
 	historyConflict     Name = "history-conflict"
 	historyUnverified   Name = "history-unverified"
+	Superseded          Name = "superseded"
 	restoreWaiting      Name = "restore-waiting"
 	restoreArmed        Name = "restore-armed"
 	restoreRefused      Name = "restore-refused"
@@ -103,6 +104,8 @@ var Catalog = map[Name]Kind{
 		"Stop the other nodes and run redoubt recover on it to keep its history. Otherwise empty its volume."),
 	historyUnverified: warning("The node has missed too many elections to check that the cluster has its writes.",
 		"Look for missing writes if volumes were rolled back. The alarm ends after an hour."),
+	Superseded: critical("The cluster runs on volumes from before a restore or a recovery. It lacks the later writes.",
+		"Restore the newer line of the archive. To give its writes up delete that line and restart the nodes."),
 	restoreWaiting: critical("A restored cluster serves no keys yet.", "Provide what it waits for: see RECOVERY.md."),
 	restoreArmed: warning("The deprecated --restore-over is set, so any new --restore-to overwrites the data.",
 		"Remove --restore-over. Use --overwrite-to to restore over data."),

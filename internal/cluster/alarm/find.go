@@ -230,6 +230,7 @@ func (f *finder) checkArchive() {
 	}
 	f.add(a.Lag >= archiveLagMax, archiveBehind, 0, "The writes of the last %v are not archived.",
 		a.Lag.Round(time.Second))
+	f.add(a.Internal.Superseded != "", Superseded, 0, "%s", a.Internal.Superseded)
 	f.add(a.Shortened, archiveShort, 0, "The archive lacks room and gives up its oldest moments early.")
 	f.add(a.Gaps > 0, archiveGap, 0, "The archive has a gap. Some moments cannot be restored.")
 }

@@ -24,16 +24,17 @@ func (r Report) Log() Timeline {
 	return r.Timeline
 }
 
-// Evidence is what a halted member stores beside its log, as long as its log does not record the loss.
+// Evidence is what a halted member stores beside its log.
 type Evidence struct {
-	Losses  []Loss   `json:"losses,omitempty"`
+	Halt *Halt `json:"halt,omitempty"` // nil if the member may serve
+	// Reports prove the losses that its log does not record.
 	Reports []Report `json:"reports,omitempty"`
 }
 
 // Findings are the result of Examine.
 type Findings struct {
-	Halt     *Halt // nil if the member may serve
-	Evidence Evidence
+	Evidence
+	Unlogged []Loss
 	Forked   []Report // of members
 	// Suspect says that a loss may be proven once the member, as a leader, has committed its epoch.
 	Suspect bool
@@ -71,8 +72,8 @@ func Examine(own Report, logged []Loss, reports map[uint64]Report, timeAt func(i
 		default:
 			continue
 		}
-		f.Evidence.Losses = append(f.Evidence.Losses, loss)
-		f.Evidence.Reports = append(f.Evidence.Reports, other)
+		f.Unlogged = append(f.Unlogged, loss)
+		f.Reports = append(f.Reports, other)
 	}
 	f.Halt = witness
 	if witness == nil && len(state.Losses) > 0 {

@@ -17,6 +17,11 @@ type Halt struct {
 	Member Holder
 }
 
+// SameLosses reports whether two halts, which may be nil, have the same reasons.
+func SameLosses(a, b *Halt) bool {
+	return a == b || a != nil && b != nil && slices.Equal(a.Losses, b.Losses)
+}
+
 // Concerns reports whether a fork is among the reasons. h may be nil.
 func (h *Halt) Concerns(id ForkID) bool {
 	return h != nil && slices.ContainsFunc(h.Losses, func(l Loss) bool { return l.Fork == id })
@@ -49,11 +54,13 @@ func (h *Halt) Describe(cluster uint64) string {
 		fmt.Fprintf(&text, " (%d) The lost writes up to %v are in %v. To keep them, and give up any later ones%s, %s.",
 			i+1, l.LastWrite, l.Holder, forfeit, command)
 	}
-	fmt.Fprintf(&text, " (%d) To keep the cluster as it is, and give up all lost writes, run "+
+	fmt.Fprintf(&text, " (%d) To keep the cluster as it is, and give up all lost writes wherever they are, run "+
 		"`redoubt call RAFT ACCEPT-LOSS %v` on %v.", len(losses)+1, fork.Fork, h.Member)
 	if slices.ContainsFunc(losses, func(l Loss) bool { return l.Holder.Node == 0 }) {
 		text.WriteString(" That cluster then archives nothing until its --archive names an empty location.")
 	}
+	text.WriteString(" These are Raft addresses: run each command with the settings of its node, such as --addr, " +
+		"--data-dir and --self-heal.")
 	return text.String()
 }
 

@@ -39,4 +39,9 @@ type Archive struct {
 
 	Gaps  int    // ranges of the log that were dropped before they were archived, since this node started
 	Error string // why the last attempt to ship the log or a base backup failed, or why the archive is incomplete
+
+	// Internal is no part of the API.
+	Internal struct {
+		Superseded string // describes a line that has replaced this cluster, or is ""
+	}
 }

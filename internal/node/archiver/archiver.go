@@ -283,6 +283,9 @@ func (a *Archiver) Status() nodeinfo.Archive {
 	}
 	s := a.cfg.Group.Status()
 	status := a.board.status(s)
+	if status.State == nodeinfo.ArchiveShipping && a.cfg.isHalted() {
+		status.State = nodeinfo.ArchiveStandby
+	}
 	status.Location = a.cfg.Store.String()
 	status.MaxBytes, status.Encrypted = a.cfg.MaxBytes, a.cfg.Recipients.Encrypts()
 	status.Lag, status.PendingBytes = a.backlog.size(s.Applied, status.Index)

@@ -104,6 +104,8 @@ type troubles struct {
 	shipFull, baseFull       bool                  // the error is a lack of room
 	// ship is the error of a write, so the store may still list and delete
 	putFailed bool
+
+	superseded string // see nodeinfo.Archive
 }
 
 // board holds what this node knows of the archive and of the other nodes, and divides the work among them. It is safe
@@ -342,6 +344,7 @@ func (b *board) status(s raftnode.Status) nodeinfo.Archive {
 		Gaps:      b.gaps,
 		Error:     cmp.Or(t.why, t.ship, t.base, t.prune),
 	}
+	a.Internal.Superseded = t.superseded
 	a.Bytes = own.Usage.Bytes
 	a.Objects = own.Usage.Objects
 	a.Shortened = own.Usage.Shortened

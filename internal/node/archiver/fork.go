@@ -9,6 +9,7 @@ import (
 	"redoubt/internal/archive"
 	"redoubt/internal/cluster/history"
 	"redoubt/internal/cluster/nodeinfo"
+	"redoubt/internal/node/lineage"
 	"redoubt/raftnode"
 )
 
@@ -68,11 +69,29 @@ func (o *opener) compare(ctx context.Context, s raftnode.Status) error {
 	case diverged:
 		o.diverge()
 	default:
+		o.findSuccessor(ctx)
 		o.proceed(stageOpen)
 		o.board.permit(o.writer)
 		o.cfg.Logger.Info("archive opened", zap.Stringer("archive", o.cfg.Store), zap.Uint64("index", last))
 	}
 	return err
+}
+
+// findSuccessor reports a line that has replaced this cluster. That proves no loss, because the line may be that of a
+// drill, or of a restore that the operator has undone.
+func (o *opener) findSuccessor(ctx context.Context) {
+	if len(o.survey.Lines) < 2 {
+		return
+	}
+	lines, _ := lineage.ReadOutlines(ctx, o.cfg.Store) // a notice must not hold up the log
+	if next, found := lines.Successor(archive.ClusterID(o.id.ClusterID)); found {
+		last := history.FormatTime(next.Newest().UnixMilli())
+		o.board.update(func(_ *report, t *troubles) {
+			t.superseded = fmt.Sprintf("Cluster %v has replaced this one in the archive, and has served until %s. "+
+				"This cluster lacks its writes. To return to it, restart all members with `--overwrite-to %[2]s`.",
+				next.Cluster, last)
+		})
+	}
 }
 
 // shippable returns the last entry that this node may ship, or 0. It first makes sure that the line lists the epoch of

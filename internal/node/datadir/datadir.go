@@ -99,7 +99,7 @@ type Identity struct {
 type Parent struct {
 	ClusterID uint64 `json:"cluster_id"`
 	Index     uint64 `json:"index"` // of the last entry that the two clusters share
-	// Fork is the halt that the operator has ended by recovering its witness, or 0.
+	// Fork is the halt that the operator has ended by this recovery, or 0.
 	Fork history.ForkID `json:"fork,omitempty"`
 	Restoration
 }

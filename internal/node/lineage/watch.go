@@ -35,6 +35,7 @@ type Config struct {
 	Over         bool      // the restore may replace data, and covers all shards
 	Fallback     time.Time // replaces a RestoreTo that is left from an earlier restore, and turns Over off
 	Armed        bool      // the deprecated switch is set, with which any new moment replaces data
+	HasData      bool      // the node has a directory that the restore may replace
 	Identities   archive.Identities
 	Recovery     recovery.Options
 
@@ -192,8 +193,12 @@ func (w *Watch) describeHistory(ctx context.Context) Facts {
 	last := formatMoment(f.LastWrite)
 	chosen := formatMoment(w.cfg.RestoreTo)
 	f.Why = fmt.Sprintf("the archive %s has an earlier cluster, and was last written at %s", w.own.store, last)
-	advice := fmt.Sprintf("Bring back the data directories, or set Config.RestoreTo %s on all founders, "+
-		"which gives up any later writes", last)
+	setting := "Config.RestoreTo"
+	if w.cfg.HasData {
+		setting = "Config.OverwriteTo"
+	}
+	advice := fmt.Sprintf("Bring back the data directories, or set %s %s on all founders, "+
+		"which gives up any later writes", setting, last)
 	if w.cfg.Armed {
 		advice = "First remove Config.RestoreOver from all nodes, or a new moment overwrites their data. " + advice
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"redoubt/fsm"
+	"redoubt/internal/cluster/history"
 	"redoubt/internal/node/datadir"
 	"redoubt/internal/node/oneline"
 	"redoubt/internal/node/replica"
@@ -25,6 +26,8 @@ type Survivor struct {
 	Last      raftnode.Position
 	// Corrupt is why the state counts as corrupt, or "".
 	Corrupt string
+	// Halt is why the node was halted, or nil.
+	Halt *history.Halt
 
 	trusted bool
 	opts    Options
@@ -92,6 +95,11 @@ func (s *Survivor) open() error {
 		return err
 	}
 	s.Corrupt = s.log.Corrupt()
+	evidence, err := s.log.Internal().Evidence()
+	if err != nil {
+		return err
+	}
+	s.Halt = evidence.Halt
 	pos, meta, err := fsm.Inspect(d.FS(), d.Path(s.state))
 	if err != nil {
 		return err
@@ -177,17 +185,13 @@ func (s *Survivor) fill(next *datadir.Dir) error {
 			addr = m.RaftAddr
 		}
 	}
-	evidence, err := s.log.Internal().Evidence()
-	if err != nil {
-		return err
-	}
 	replay := func(m *fsm.Machine, _ *fsm.Entry) error { return s.replay(replica.Wrap(next, m)) }
 	if err := s.succeed(next, []raftnode.Member{{ID: next.Identity().NodeID, RaftAddr: addr}}, replay); err != nil {
 		return err
 	}
-	if len(evidence.Losses) > 0 {
+	if s.Halt != nil {
 		parent := next.Identity().Parent
-		parent.Fork = evidence.Losses[0].Fork
+		parent.Fork = s.Halt.Losses[0].Fork
 		next.SetParent(parent)
 	}
 	if err := s.dir.CloneTo(next.Sub(datadir.BeforeRecovery)); err != nil {

@@ -38,13 +38,54 @@ func UndoRecovery(cfg redoubt.Config) error {
 }
 
 func (r Recovery) recover(survivor *redoubt.Survivor, cfg redoubt.Config) error {
-	old := fmt.Sprintf("%016x", survivor.ClusterID)
 	if r.TrustState {
 		survivor.Trust()
 	} else if survivor.Corrupt != "" {
 		return fmt.Errorf("nothing was changed: the state of this node is corrupt, %s. "+
 			"\"redoubt help corrupt\" says what to do", survivor.Corrupt)
 	}
+	confirm := r.confirm
+	if survivor.Internal.Halt != nil {
+		confirm = r.confirmHalted
+	}
+	if err := confirm(survivor, cfg); err != nil {
+		return err
+	}
+	id := r.ID
+	if id == 0 {
+		id = survivor.NodeID
+	}
+	cluster, err := survivor.Recover(id)
+	if err != nil {
+		return err
+	}
+	fmt.Fprintf(cfg.Internal.Stdout(), "%s is now node %d of the new cluster %016x, which has no other node.\n"+
+		"What was replaced is in %s/before-recovery.\n"+
+		"Until the node has run, \"redoubt recover --undo\" puts it back.\n", cfg.DataDir, id, cluster, cfg.DataDir)
+	adviseStart(cfg)
+	return nil
+}
+
+// confirmHalted is confirm for a halted node. The ends of the logs do not count, because the branch without the lost
+// writes tends to have the later term. That branch needs another confirmation than the one in the message, which may
+// have been typed at the wrong node.
+func (r Recovery) confirmHalted(survivor *redoubt.Survivor, cfg redoubt.Config) error {
+	halt := survivor.Internal.Halt
+	fmt.Fprintf(cfg.Internal.Stderr(), "%s\n\n", halt.Describe(survivor.ClusterID))
+	side, want := "has", fmt.Sprintf("%016x", survivor.ClusterID)
+	if halt.Member.Node == survivor.NodeID {
+		side, want = "LACKS", halt.Losses[0].Fork.String()
+	}
+	if r.Confirmed != want {
+		return fmt.Errorf("nothing was changed: node %d %s the lost writes. To keep only what it has, "+
+			"say --lose-what-was-not-copied=%s", survivor.NodeID, side, want)
+	}
+	return nil
+}
+
+// confirm explains the recovery, and returns an error unless the operator has chosen the most recent log.
+func (r Recovery) confirm(survivor *redoubt.Survivor, cfg redoubt.Config) error {
+	old := fmt.Sprintf("%016x", survivor.ClusterID)
 	describe(cfg.Internal, survivor, cfg.DataDir)
 	fmt.Fprintf(cfg.Internal.Stderr(), "%s\n\n", compareWithArchive(cfg, survivor))
 	typed, others := r.Confirmed, r.OtherLogEnds
@@ -70,18 +111,6 @@ func (r Recovery) recover(survivor *redoubt.Survivor, cfg redoubt.Config) error 
 	if typed != old {
 		return fmt.Errorf("nothing was changed: the cluster is %s, not %q", old, typed)
 	}
-	id := r.ID
-	if id == 0 {
-		id = survivor.NodeID
-	}
-	cluster, err := survivor.Recover(id)
-	if err != nil {
-		return err
-	}
-	fmt.Fprintf(cfg.Internal.Stdout(), "%s is now node %d of the new cluster %016x, which has no other node.\n"+
-		"What was replaced is in %s/before-recovery.\n"+
-		"Until the node has run, \"redoubt recover --undo\" puts it back.\n", cfg.DataDir, id, cluster, cfg.DataDir)
-	adviseStart(cfg)
 	return nil
 }
 

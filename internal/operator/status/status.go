@@ -128,6 +128,8 @@ func (c *clusterStatus) fault() error {
 			"the cluster has no leader: start the nodes that are down, and check that they can reach each other")
 	case c.Alarms.Has(alarm.NoQuorum):
 		return errors.New("no majority can store writes: repair the nodes or links that the alarms name")
+	case c.Alarms.Has(alarm.Superseded):
+		return errors.New("the archive has a newer cluster with writes that this one lacks: see the alarms")
 	case c.RestoreAwaits != "":
 		return errors.New("the restored cluster serves no keys yet: it waits for " + c.RestoreAwaits)
 	}

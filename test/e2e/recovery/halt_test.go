@@ -152,6 +152,11 @@ func TestWitnessHaltsTheCluster(t *testing.T) {
 		},
 		"recover": func(r *rollback) {
 			command, witness := r.advice("recover"), r.witnesses[0]
+			r.old[0].Kill()
+			out, _ := harness.Run(append(command, "--data-dir", r.old[0].Dir)...)
+			harness.MustContain(r.t, out, "nothing was changed", "LACKS")
+			r.old[0].Start()
+			r.awaitHalt(r.old[0])
 			witness.Kill()
 			harness.MustRun(r.t, append(command, "--data-dir", witness.Dir)...)
 			witness.Launch()
@@ -388,6 +393,21 @@ func TestLongAbsenceHaltsNothing(t *testing.T) {
 		awaitInLog(t, away, "history-unverified")
 		r.awaitKeys(r.all, "early")
 		r.mustNotHaveHalted()
+	})
+}
+
+func TestCopiesFromBeforeARestore(t *testing.T) {
+	scenario.Run(t, func(t *testing.T) {
+		restore := func(c *nodetest.Cluster) {
+			relaunchOver(time.Now().Format(time.RFC3339Nano), c.Nodes...)
+			harness.AwaitKeyCount(t, c.Nodes[0], 1, "early")
+		}
+		r := rollBack(t, 3, 3, restore, "--self-heal", "--archive", filepath.Join(t.TempDir(), "archive"))
+		launch(r.all...)
+		awaitInLog(t, r.all[0], "set --overwrite-to 2")
+		relaunchOver("", r.all...)
+		relaunchOver(r.advice("--overwrite-to")[1], r.all...)
+		r.awaitKeys(r.all, "early", "lost")
 	})
 }
 
