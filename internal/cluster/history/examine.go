@@ -65,7 +65,7 @@ func Examine(own Report, logged []Loss, reports map[uint64]Report, timeAt func(i
 			loss.Holder = own.Holder
 			loss.LastWrite = own.LastWrite
 			witness = &Halt{Losses: []Loss{loss}, LastWrite: other.LastWrite, Member: other.Holder}
-		case other.Led && !own.Led: // the other branch is the cluster, and has lost nothing that this member has
+		case !own.Led && !c.Holds: // the other branch may be the cluster, which has lost nothing of this one
 			continue
 		case c.Lacks && !state.Knows(loss):
 			state = state.Apply(0, 0, Event{Loss: &loss})

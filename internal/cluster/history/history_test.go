@@ -116,6 +116,19 @@ func TestWhatProvesNothing(t *testing.T) {
 	}
 }
 
+func TestOnlyALeaderMakesABranchTheCluster(t *testing.T) {
+	snapshot := model{}.lead().write(10)
+	for _, node := range []uint64{0, 2} {
+		reports := map[uint64]Report{node: {Holder: Holder{Node: node}, Timeline: snapshot.lead().write(20).timeline()}}
+		for _, led := range []bool{false, true} {
+			own := Report{Timeline: snapshot.lead().timeline(), Led: led}
+			if halt := Examine(own, nil, reports, func(uint64) int64 { return 0 }).Halt; (halt != nil) != led {
+				t.Errorf("holder %d, with a leader %v: got %+v", node, led, halt)
+			}
+		}
+	}
+}
+
 func TestConsentCoversOneLoss(t *testing.T) {
 	examine := func(own, other model) *Halt {
 		reports := map[uint64]Report{3: {Holder: Holder{Node: 3}, Timeline: other.timeline()}}

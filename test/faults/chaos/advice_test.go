@@ -114,6 +114,8 @@ func (d *disaster) operate() {
 	case time.Since(d.acted) < operatorWait || time.Since(d.struck) < operatorWait:
 	case strings.Contains(status, "history-conflict") && strings.Contains(n.LastOutput(), "follows no leader"):
 		d.empty(n)
+	case strings.Contains(status, "belong to different clusters") && d.hasLeader() && n.info("raft")["raft_term"] == "1":
+		d.empty(n) // without --self-heal, an empty founder that reaches nobody founds a cluster
 	case restore != nil:
 		d.restartWith(d.group.founders, "--restore-to", restore[1])
 	case !d.hasLeader():
