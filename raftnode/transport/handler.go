@@ -112,7 +112,7 @@ type RefusedError struct {
 // RefusedCode is the kind of a refusal.
 type RefusedCode uint8
 
-// The kinds of refusals. Nodes send these numbers.
+// The kinds of refusals. Nodes send these numbers. Package raftnode adds 10, for a forked history.
 const (
 	RefusedCluster     RefusedCode = 1 // a node of another cluster
 	RefusedNode        RefusedCode = 2 // the connection was meant for another node, or comes from an invalid one
@@ -124,7 +124,6 @@ const (
 	// TLS is required but missing, or not supported, or the certificates are not accepted
 	RefusedTLS  RefusedCode = 8
 	RefusedCopy RefusedCode = 9 // the node runs on a copy of its data directory
-// Package raftnode uses 10 for a member whose history has forked.
 )
 
 func (e *RefusedError) Error() string { return e.Detail }

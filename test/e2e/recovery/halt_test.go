@@ -212,6 +212,43 @@ func TestHaltSurvivesRestarts(t *testing.T) {
 	})
 }
 
+func TestHaltFreezesTheLogAndTheArchive(t *testing.T) {
+	scenario.Simulate(t, func(t *testing.T) {
+		r := rollBack(t, 3, 2, nil, "--self-heal")
+		archive := filepath.Join(t.TempDir(), "archive")
+		for _, p := range r.old {
+			p.Args = append(p.Args, "--archive", archive)
+		}
+		launch(r.old...)
+		r.awaitKeys(r.old, "early")
+		r.write("new")
+		for _, p := range r.old {
+			p.Machine().SetArchiveDown(true)
+		}
+		r.old[0].MustDo("SET", "unshipped", "1", "EX", "20")
+		launch(r.witnesses...)
+		r.awaitHalt(r.all...)
+		time.Sleep(5 * time.Second)
+		extent := func() string {
+			segments, _ := filepath.Glob(filepath.Join(archive, "*", "log", "*", "*"))
+			return fmt.Sprintf("entries %s to %s, %d segments",
+				r.old[0].RaftField("first"), r.old[0].RaftField("last"), len(segments))
+		}
+		before := extent()
+		for _, p := range r.old {
+			p.Machine().SetArchiveDown(false)
+		}
+		time.Sleep(30 * time.Second)
+		r.old[0].MustDo("RAFT", "SNAPSHOT")
+		if after := extent(); after != before {
+			t.Fatalf("the halt began with %s, and ended with %s", before, after)
+		}
+		r.acceptLoss()
+		r.awaitKeys(r.all, "early", "new")
+		harness.AwaitFound(t, archive, "--key", "unshipped")
+	})
+}
+
 func TestRightVolumesEndTheHalt(t *testing.T) {
 	scenario.Run(t, func(t *testing.T) {
 		r := rollBack(t, 3, 2, nil, "--self-heal")
