@@ -15,8 +15,8 @@ tell() {
 	block=${block//redis-cli/patient_cli 1}
 	block=${block//\/srv\/redoubt/$work/mounted}
 	block=${block//nightly.backup/$work/nightly.backup}
-	block=${block//until /wait_until }
-	block=${block//; do sleep 1; done/}
+	block=${block//until /wait_until eval \"}
+	block=${block//; do sleep 1; done/\"}
 	[[ -z ${4:-} ]] || block=${block//$4/$5}
 	eval "$block"
 }
