@@ -219,4 +219,17 @@ const (
 
 	// Epochs lets leaders log a nonce for each term, and halts a cluster that has lost acknowledged writes.
 	Epochs = Next
+
+	// Offers lets a router wait for its client's turn at this shard before it sends a blocking call that may pop.
+	Offers = Next
+
+	// HomeChannels lets the map say that plain messages are published at the home, and stores the index of a shard's
+	// last logged plain message.
+	HomeChannels = Next
+
+	// SplitKeys stores SHARD SPLIT-KEYS in the map.
+	SplitKeys = Next
+
+	// CaughtRefusals lets a script catch the refusal of a key outside the place of its declared keys.
+	CaughtRefusals = Next
 )
