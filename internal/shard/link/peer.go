@@ -208,9 +208,14 @@ type watch struct {
 
 // receive waits for the next record, and reports whether it has news.
 func (w *watch) receive() (news bool, err error) {
-	if err := w.SetTimeout(silenceMax); err != nil {
-		return false, err
-	}
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	go func() {
+		// If a pause of this process has used up the first period, the second leaves time to read what has arrived.
+		if await.Sleep(ctx, silenceMax-reportInterval) && await.Sleep(ctx, reportInterval) {
+			w.Close()
+		}
+	}()
 	record, err := w.Receive()
 	if err != nil || len(record) == 0 {
 		return false, err
