@@ -13,6 +13,7 @@ import (
 	"redoubt/internal/command"
 	"redoubt/internal/redis/acl"
 	"redoubt/internal/redis/resp"
+	"redoubt/internal/shard/router"
 	"redoubt/server/internal/admission/access"
 	"redoubt/server/internal/admission/pause"
 	"redoubt/server/internal/backend"
@@ -128,7 +129,7 @@ func (s *session) blockOn(e *commands.Entry, args [][]byte, what command.Waiting
 type jobStreak uint8
 
 // busyJobs is the streak after which the next call probably finds a job too. A wrong guess costs a log entry.
-const busyJobs = 8
+const busyJobs = router.BusyJobs
 
 func (j *jobStreak) isBusy() bool { return *j == busyJobs }
 
@@ -162,7 +163,11 @@ func (s *session) blockHere(
 		born:    s.who.Born(),
 	}
 	what, _ := e.Waits(args)
-	w := s.queues.Enter(client, connection.NewParking(s.life.ctx, s.conn), call.DB, what)
+	var through blocking.Router
+	if s.class == classProxied {
+		through = waitingRouter{frontend{session: s}}
+	}
+	w := s.queues.Enter(client, through, connection.NewParking(s.life.ctx, s.conn), call.DB, what)
 	reply, waits := w.Start(call, s.jobStreak.isBusy())
 	outcome.atOnce = e.Write && isJob(&reply)
 	if waits {

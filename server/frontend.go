@@ -12,6 +12,7 @@ import (
 	"redoubt/internal/shard/router"
 	"redoubt/internal/system/await"
 	"redoubt/server/internal/commands"
+	"redoubt/server/internal/keywatch/blocking"
 	"redoubt/server/internal/remote/relay"
 	"redoubt/server/internal/socket/connection"
 )
@@ -94,40 +95,41 @@ type sleeper struct {
 	forKeys bool
 }
 
-func (z sleeper) Sleep() bool { return z.session.sleep(z.Parking, z.forKeys) }
-
-func (z sleeper) ShowBlocked(unblock func(fail bool) bool) (end func()) {
-	return z.session.showBlockedElsewhere(z.forKeys, unblock)
-}
-
-func (s *session) sleep(parking *connection.Parking, forKeys bool) bool {
-	s.cache.End(nil) // invalidations pass while the client waits
+func (z sleeper) Sleep(until time.Time, replyDue bool) bool {
+	s := z.session
+	if !replyDue {
+		s.cache.End(nil) // invalidations pass while the client waits
+	}
 	s.out.Flush()
-	if forKeys { // the reply of WAIT has no values, and no Cache.End follows it
+	if z.forKeys { // the reply of WAIT has no values, and no Cache.End follows it
 		defer s.cache.Defer()
 	}
 	asleep := s.clock.now()
-	s.leaving = parking.Park(time.Time{}) == connection.ClientGone || s.leaving
+	s.leaving = z.Park(until) == connection.ClientGone || s.leaving
 	s.work.Begun += s.clock.now() - asleep
 	return !s.leaving
 }
 
-func (s *session) showBlockedElsewhere(forKeys bool, unblock func(fail bool) bool) (end func()) {
+func (z sleeper) ShowBlocked(unblock func(resp.Reply) bool) (end func()) {
+	return z.session.showBlockedElsewhere(z.forKeys, unblock)
+}
+
+func (s *session) showBlockedElsewhere(forKeys bool, unblock func(resp.Reply) bool) (end func()) {
 	var what command.Waiting
 	if forKeys {
 		what, _ = s.entries.Find(s.work.handling).Waits(s.work.handling)
 	}
 	uncount := s.queues.CountElsewhere(int(s.options.db.Load()), what)
-	hide := s.wait.beginInterruptible(func(reply resp.Reply) bool { return unblock(reply.IsError()) })
-	stage := s.stop.draining // WAIT is served for as long as other calls are
+	hide := s.wait.beginInterruptible(unblock)
+	stage, reply := s.stop.draining, blocking.TimedOut // WAIT is served for as long as other calls are
 	if forKeys {
-		stage = s.stop.stopping
+		stage, reply = s.stop.stopping, commands.ErrUnblocked
 	}
-	// A node that stops has the other shard end the wait. To close the connection instead would lose an element that
-	// is being taken. The request is repeated, because it takes another connection and may overtake the call.
+	// A node that stops unblocks the client, since closing the connection would lose an element that is being taken.
+	// It repeats that, because a request to the other shard takes another connection and may overtake the call.
 	waiting, endWaiting := context.WithCancel(context.Background())
 	stop := context.AfterFunc(stage, func() {
-		for waiting.Err() == nil && !unblock(forKeys) {
+		for waiting.Err() == nil && !unblock(reply) {
 			await.Sleep(waiting, drainInterval)
 		}
 	})

@@ -53,7 +53,8 @@ func (l *linkedShard) Connect(ctx context.Context, _ shard.ID, about []byte) (ne
 // currentStream implements router.Stream.
 type currentStream struct{ *trunk.Stream }
 
-func (currentStream) IsCurrent() bool { return true }
+func (currentStream) IsCurrent() bool  { return true }
+func (currentStream) IsStranded() bool { return false }
 
 // recordConn implements trunk.Conn.
 type recordConn struct {

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"context"
 	"errors"
 	"net"
 	"slices"
@@ -139,6 +140,13 @@ func (s *session) beginProxiedCalls(begin router.Begin) {
 	s.author = begin.Author
 	s.options.db.Store(int32(begin.DB))
 	s.restOfWait = begin.Wait
+	s.routerID = begin.Router
+	if begin.Router != 0 { // the session's own streak is that of many clients
+		s.jobStreak = 0
+		if begin.Mode&router.Busy != 0 {
+			s.jobStreak = busyJobs
+		}
+	}
 	if begin.Addr != "" {
 		s.addr = begin.Addr
 		if begin.Name != s.profile.Labels.Name {
@@ -177,6 +185,29 @@ func (s *session) takePreamble() bool {
 	s.beginProxiedCalls(begin)
 	s.work.commands = slices.Delete(calls, 0, 1)
 	return true
+}
+
+// waitingRouter implements blocking.Router for a proxied session.
+type waitingRouter struct{ frontend }
+
+func (r waitingRouter) ID() uint64 { return r.routerID }
+
+func (r waitingRouter) Waits(args [][]byte, sawEmpty bool) {
+	r.Send(router.WaitingNotice(args, sawEmpty && r.routerID != 0))
+}
+
+func (r waitingRouter) Offer() bool {
+	defer context.AfterFunc(r.life.ctx, r.life.kill)() // a frozen router must not hold up a stop
+	for {
+		r.Send(router.OfferNotice())
+		switch answer, err := r.conn.ReadByte(); {
+		case err != nil:
+			r.Dismiss()
+			return false
+		case answer == router.AcceptOffer:
+			return true
+		}
+	}
 }
 
 // proxiedCache receives the invalidations for a proxied client. They are pushes whatever the client speaks, so that the

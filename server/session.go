@@ -72,6 +72,8 @@ type session struct {
 	restOfWait time.Duration
 	// author replaces id as the author of writes, unless it is 0: see router.Begin.
 	author int64
+	// routerID is router.Begin.Router of the current request.
+	routerID uint64
 	// addr caches the address of the client. It changes with each request of a proxied session.
 	addr string
 	// secretProof is nil unless the client has logged in by the cluster secret: see watchSecret. It is shared.

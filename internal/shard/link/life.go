@@ -18,6 +18,7 @@ type life struct {
 	handshakes chan struct{}         // a semaphore
 	refusal    atomic.Pointer[error] // of ConnectAt within the last refusalRest, or nil
 	contacted  atomic.Bool           // the node is the contact of its shard
+	leaderless atomic.Bool           // by its last report
 	trunks     trunkSet
 }
 
@@ -47,6 +48,7 @@ func (p *peer) guard(addr string, l *life) {
 		context.AfterFunc(l.ctx, w.Close)
 		for err == nil {
 			heard = time.Now()
+			l.leaderless.Store(!w.last.Report.Up)
 			_, err = w.receive()
 		}
 	}

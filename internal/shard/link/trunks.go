@@ -65,6 +65,9 @@ type clientStream struct {
 // IsCurrent reports whether Connect still goes to the node of the stream.
 func (s clientStream) IsCurrent() bool { return s.node.contacted.Load() }
 
+// IsStranded is part of router.Stream.
+func (s clientStream) IsStranded() bool { return !s.node.contacted.Load() && s.node.leaderless.Load() }
+
 // connect opens the connection of a client to a node.
 func (p *peer) connect(ctx context.Context, c *contact, about []byte) (net.Conn, error) {
 	if p.lacksTrunks() {

@@ -6,21 +6,53 @@ import (
 	"sync/atomic"
 	"time"
 
+	"redoubt/internal/cluster/gate"
 	"redoubt/internal/command"
 	"redoubt/internal/redis/resp"
 	"redoubt/internal/shard"
 )
 
+// BusyJobs is how many blocking calls in a row must have found a job at once for their client to count as busy.
+const BusyJobs = 8
+
+const (
+	// offerAgeMax is the age up to which an offer is accepted. An older one may have waited out a pause of this process,
+	// during which the other node has closed the trunk. To accept it would make the call UNCERTAIN for nothing.
+	offerAgeMax = 2 * time.Second
+	// timeoutSlack is how long after its deadline a call times out although its proxy has not said so.
+	timeoutSlack = 250 * time.Millisecond
+	// strandedInterval is how often a call that waits checks whether its proxy is cut off from the leader.
+	strandedInterval = time.Second
+)
+
 // Sleeper is where the goroutine of a client waits for a proxy.
 type Sleeper interface {
-	// Sleep waits until Wake is called, or has been called since Sleep last returned. It returns false if the client
-	// has gone.
-	Sleep() bool
+	// Sleep waits until a time, or until Wake is called, or has been called since Sleep last returned. It returns false
+	// if the client has gone. Invalidations pass meanwhile, unless replyDue says that they must follow a reply.
+	Sleep(until time.Time, replyDue bool) bool
 	// Wake may be called by any goroutine.
 	Wake()
-	// ShowBlocked makes the client count as blocked until end is called. unblock implements CLIENT UNBLOCK, with the
-	// option ERROR if fail is set.
-	ShowBlocked(unblock func(fail bool) bool) (end func())
+	// ShowBlocked makes the client count as blocked until end is called. unblock ends the wait with a reply, as CLIENT
+	// UNBLOCK does.
+	ShowBlocked(unblock func(resp.Reply) bool) (end func())
+}
+
+// wait is a blocking call on its way through proxies. It is the router's half of the protocol that package blocking
+// describes in offer.go. Once the call has begun to wait, it outlasts the loss of any proxy, unless it is in flight.
+type wait struct {
+	client   *Client
+	sleeper  Sleeper
+	call     Call
+	deadline time.Time // the zero time is none
+	retry    backoff
+
+	waited   bool
+	sawEmpty bool      // the keys were empty at some moment of the call, so it may time out
+	inFlight bool      // the proxy may take an element
+	sent     time.Time // of the last call or answer, which any offer has followed
+
+	hide      func()                     // nil unless the client shows as blocked
+	unblocked atomic.Pointer[resp.Reply] // ends the call as soon as it is not in flight
 }
 
 // Block executes a call that may wait for keys, until a deadline; the zero time is none. If the slot moves, the wait
@@ -32,46 +64,190 @@ func (c *Client) Block(
 	if scope, _ := c.scope(call); scope != BySlot {
 		return command.ErrCrossSlot
 	}
-	retry := newBackoff()
-	resume := func(reply resp.Reply, args [][]byte) resp.Reply {
-		if args != nil {
-			call.Args, retry = args, newBackoff()
-		}
-		return reply
+	w := &wait{client: c, sleeper: s, call: call, deadline: deadline, retry: newBackoff()}
+	defer w.hideBlocked()
+	reply := c.follow(&w.retry, call.place, func() resp.Reply { return w.runHere(here) }, w.runAt)
+	c.jobs++
+	if w.waited || reply.IsError() {
+		c.jobs = 0
 	}
-	waitHere := func() resp.Reply { return resume(here(call.Args)) }
-	return c.follow(&retry, call.place, waitHere, func(to shard.ID) resp.Reply {
-		p, refusal := c.proxyAt(to)
-		if p == nil {
-			return refusal
-		}
-		wait := time.Duration(0)
-		if !deadline.IsZero() {
-			wait = max(time.Until(deadline), 1)
-		}
-		p.waiting.Store(nil)
-		c.send(p, call.DB, wait, call.Args)
-		if !c.sleep(to, p, s) {
-			return resp.Reply{} // an error would count in the statistics, though nobody gets it
-		}
-		reply := c.settle(to, call.writes(), p.read())
-		if reply.Cause == resp.CauseClosing { // nothing was taken, so another node of the shard continues the wait
-			p.close()
-			reply = errLost
-		}
-		if args := p.waiting.Swap(nil); args != nil {
-			return resume(reply, *args)
-		}
-		return reply
-	})
+	return reply
 }
 
-// sleep waits until the reply of a proxy begins. If the client goes first, it closes the proxy and returns false.
-func (c *Client) sleep(at shard.ID, p *proxy, s Sleeper) bool {
+func (w *wait) runHere(here func(args [][]byte) (resp.Reply, [][]byte)) resp.Reply {
+	w.hideBlocked()
+	if reply := w.unblocked.Load(); reply != nil {
+		return *reply
+	}
+	reply, args := here(w.call.Args)
+	if args != nil {
+		w.call.Args = args
+		w.waited = true
+		w.retry = newBackoff()
+	}
+	return reply
+}
+
+// runAt continues the call at one node of another shard.
+func (w *wait) runAt(to shard.ID) resp.Reply {
+	if reply, over := w.isOver(); over {
+		return reply
+	}
+	p, reply := w.client.proxyAt(to)
+	if p != nil {
+		reply = w.runThrough(p)
+	}
+	if reply.Cause == resp.CauseReplyLost && w.retry.retries == 0 { // a frozen node takes seconds to be given up
+		w.retry.begun = time.Now()
+	}
+	if !w.waited || w.isOverdue() && !w.sawEmpty {
+		return reply
+	}
+	if reply.Cause.IsTransient() {
+		reply = errLost
+	}
+	if mustRetry(&reply) {
+		w.retry.begun = time.Now() // --request-timeout does not limit a wait
+		w.showBlocked()
+		w.sleeper.Sleep(time.Now(), false) // lets invalidations pass
+	}
+	return reply
+}
+
+func (w *wait) runThrough(p *proxy) resp.Reply {
+	c := w.client
+	begin := Begin{DB: w.call.DB}
+	if !w.deadline.IsZero() {
+		begin.Wait = max(time.Until(w.deadline), 1)
+	}
+	offers := c.hasVersion(p.shard, gate.Offers)
+	busy := c.jobs >= BusyJobs && !w.waited
+	if offers {
+		begin.Router = c.pool.node
+	}
+	if offers && busy {
+		begin.Mode = Busy
+	}
+	w.inFlight = w.call.writes() && (busy || !offers)
+	w.sent = time.Now()
+	p.waiting.Store(nil)
+	c.send(p, begin, w.call.Args)
+	if offers {
+		if reply, ended := w.awaitOffers(p); ended {
+			p.close()
+			return reply
+		}
+	} else {
+		w.hideBlocked()
+		if !c.sleep(p, w.sleeper) {
+			return resp.Reply{} // an error would count in the statistics, though nobody gets it
+		}
+		w.takeNotice(p)
+	}
+	reply := c.settle(p.shard, w.inFlight, p.read())
+	// In the second case, only the entry that gives the call its place in the queue is uncertain.
+	if reply.Cause == resp.CauseClosing || reply.Cause == resp.CauseUncertain && !w.inFlight {
+		p.close()
+		return errLost
+	}
+	return reply
+}
+
+// awaitOffers answers the offers of a proxy until its reply begins. If ended is set, the proxy is to be given up.
+func (w *wait) awaitOffers(p *proxy) (_ resp.Reply, ended bool) {
+	defer p.watchFor(w.sleeper)()
+	for {
+		// A notice that has preceded the reply or the offer must not be seen after it.
+		replied, offered := p.hasReply(), p.offered.Swap(false)
+		if w.takeNotice(p) {
+			w.inFlight = false
+			w.showBlocked()
+		}
+		switch reply, over := w.isOver(); {
+		case replied:
+			return resp.Reply{}, false
+		case w.inFlight:
+		case over:
+			return reply, true
+		case p.stream.IsStranded():
+			return errLost, true
+		case offered && w.client.host.Abandoned():
+			return resp.Reply{}, true
+		case offered:
+			w.answerOffer(p)
+		}
+		until := time.Now().Add(strandedInterval)
+		if end := w.deadline.Add(timeoutSlack); end.After(time.Now()) && end.Before(until) {
+			until = end
+		}
+		if !w.sleeper.Sleep(until, w.inFlight) {
+			return resp.Reply{}, true
+		}
+	}
+}
+
+func (w *wait) answerOffer(p *proxy) {
+	answer := repeatOffer
+	if time.Since(w.sent) < offerAgeMax {
+		answer = AcceptOffer
+		w.inFlight = true
+	}
+	w.sent = time.Now()
+	p.send([]byte{answer})
+}
+
+// takeNotice reports whether the proxy has sent another WaitingNotice.
+func (w *wait) takeNotice(p *proxy) bool {
+	notice := p.waiting.Swap(nil)
+	if notice != nil {
+		w.call.Args = notice.args
+		w.waited = true
+		w.retry.retries = 0
+		w.sawEmpty = w.sawEmpty || notice.sawEmpty
+	}
+	return notice != nil
+}
+
+func (w *wait) isOverdue() bool {
+	return !w.deadline.IsZero() && time.Since(w.deadline) >= timeoutSlack
+}
+
+// isOver returns the reply with which the call ends, unless it is in flight.
+func (w *wait) isOver() (_ resp.Reply, over bool) {
+	if reply := w.unblocked.Load(); reply != nil {
+		return *reply, true
+	}
+	return resp.NilArray, w.sawEmpty && w.isOverdue()
+}
+
+func (w *wait) showBlocked() {
+	if w.hide == nil {
+		w.hide = w.sleeper.ShowBlocked(func(reply resp.Reply) bool {
+			defer w.sleeper.Wake()
+			return w.unblocked.CompareAndSwap(nil, &reply)
+		})
+	}
+}
+
+func (w *wait) hideBlocked() {
+	if w.hide != nil {
+		w.hide()
+		w.hide = nil
+	}
+}
+
+// watchFor has the notices and the reply of the proxy wake a sleeper, until end is called.
+func (p *proxy) watchFor(s Sleeper) (end func()) {
 	wake := s.Wake
 	p.wake.Store(&wake)
-	defer p.wake.Store(nil)
 	p.watch()
+	return func() { p.wake.Store(nil) }
+}
+
+// sleep waits until the reply begins to a call that only the proxy can end: WAIT, or a blocking call at a shard without
+// gate.Offers. If the client goes first, it closes the proxy and returns false.
+func (c *Client) sleep(p *proxy, s Sleeper) bool {
+	defer p.watchFor(s)()
 	// An attempt to unblock the session must not meet the call of its next client.
 	var unblocked, ended atomic.Bool
 	defer func() {
@@ -83,13 +259,13 @@ func (c *Client) sleep(at shard.ID, p *proxy, s Sleeper) bool {
 	var end func()
 	for !p.hasReply() {
 		if d := c.dialer; end == nil && p.waiting.Load() != nil {
-			end = s.ShowBlocked(func(fail bool) bool {
+			end = s.ShowBlocked(func(reply resp.Reply) bool {
 				unblocked.Store(true)
-				return !ended.Load() && d.unblock(c.ctx, at, p.id, fail)
+				return !ended.Load() && d.unblock(c.ctx, p.shard, p.id, reply.IsError())
 			})
 			defer end()
 		}
-		if !s.Sleep() {
+		if !s.Sleep(time.Time{}, false) {
 			p.close()
 			return false
 		}
@@ -139,12 +315,12 @@ func (c *Client) waitOnce(call Call, s Sleeper, here func() resp.Reply) resp.Rep
 		}
 	}
 	for _, p := range proxies {
-		p.waiting.Store(&call.Args)
-		c.send(p, call.DB, 0, call.Args)
+		p.waiting.Store(&waitingCall{})
+		c.send(p, Begin{DB: call.DB}, call.Args)
 	}
 	least := here()
-	for id, p := range proxies {
-		if least.IsError() || !c.sleep(id, p, s) {
+	for _, p := range proxies {
+		if least.IsError() || !c.sleep(p, s) {
 			p.close()
 		} else {
 			least = lower(least, p.readShort())

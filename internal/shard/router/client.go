@@ -80,6 +80,7 @@ type Client struct {
 	encodedBegin []byte
 
 	refusesWrites bool
+	jobs          int // consecutive blocking calls that have found a job without waiting
 
 	watch    watch
 	listener *listener // nil unless the client tracks prefixes
@@ -113,7 +114,7 @@ func (c *Client) Release() {
 		return
 	}
 	c.proxies.remove(func(p *proxy) bool {
-		switch lacksTrunk := p.stream == nil && !c.hasTrunks(p.shard); {
+		switch lacksTrunk := p.stream == nil && !c.hasVersion(p.shard, gate.Trunks); {
 		case p == c.watch.proxy, p.tracks.Load(), lacksTrunk && !c.user.Standalone:
 			return false
 		case p.private && !lacksTrunk, p.owed.Load() > 0:
@@ -126,9 +127,9 @@ func (c *Client) Release() {
 	})
 }
 
-func (c *Client) hasTrunks(id shard.ID) bool {
+func (c *Client) hasVersion(id shard.ID, version uint32) bool {
 	report := c.view().Report(id)
-	return report != nil && report.Version >= gate.Trunks
+	return report != nil && report.Version >= version
 }
 
 // alone is the view of a node whose cluster has just turned sharding off.
@@ -219,9 +220,9 @@ func (c *Client) renewUser() {
 	}
 }
 
-// send sends calls that travel together, each of which has a reply. wait is the rest of the timeout of a blocking call.
-func (c *Client) send(p *proxy, db int, wait time.Duration, calls ...[][]byte) {
-	begin := Begin{Mode: c.host.Mode(), Wait: wait, DB: db}
+// send sends calls that travel together, each of which has a reply. It adds the client's options to begin.
+func (c *Client) send(p *proxy, begin Begin, calls ...[][]byte) {
+	begin.Mode |= c.host.Mode()
 	begin.Addr, begin.Name = c.host.ShownAs()
 	c.listener.noteCall(p.shard)
 	tracks := begin.Mode&Tracking != 0
@@ -254,7 +255,7 @@ func (c *Client) ask(to shard.ID, call Call) resp.Reply {
 	if p == nil {
 		return refusal
 	}
-	c.send(p, call.DB, 0, call.Args)
+	c.send(p, Begin{DB: call.DB}, call.Args)
 	return withoutForgedCause(call, c.settle(to, call.writes(), p.read()))
 }
 

@@ -241,17 +241,18 @@ func TestSplitWriteThatFailsInPart(t *testing.T) {
 // busySleeper never sleeps for long, so it needs no waking.
 type busySleeper struct{}
 
-func (busySleeper) Sleep() bool {
+func (busySleeper) Sleep(time.Time, bool) bool {
 	time.Sleep(time.Millisecond)
 	return true
 }
-func (busySleeper) Wake()                              {}
-func (busySleeper) ShowBlocked(func(bool) bool) func() { return func() {} }
+func (busySleeper) Wake()                                    {}
+func (busySleeper) ShowBlocked(func(resp.Reply) bool) func() { return func() {} }
 
 func TestWaitContinuesAfterAShutdown(t *testing.T) {
 	s := newStage(t, func(_ shard.ID, call string) string {
 		if strings.HasSuffix(call, "$") {
-			return string(WaitingNotice(words("XREAD BLOCK 0 STREAMS a 5-0"))) + "-" + resp.Closing.Text + "\r\n"
+			return string(WaitingNotice(words("XREAD BLOCK 0 STREAMS a 5-0"), false)) + "-" +
+				resp.Closing.Text + "\r\n"
 		}
 		return "+entries\r\n"
 	})

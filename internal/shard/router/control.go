@@ -53,6 +53,7 @@ const (
 	Tracking
 	NoLoop
 	Uncached // the client does not cache what these calls read
+	Busy     // with Begin.Router: the first attempt of the blocking call needs no offer
 )
 
 // Begin has the arguments of VerbBegin.
@@ -64,6 +65,9 @@ type Begin struct {
 	DB     int // the selected database
 	// Addr and Name are for MONITOR, SLOWLOG and ACL LOG. Cluster version 3 does not send them.
 	Addr, Name string
+	// Router identifies the client's node, if a blocking call follows and the shard has gate.Offers. The proxy then
+	// sends an OfferNotice before each attempt.
+	Router uint64
 }
 
 // nameMax bounds Begin.Name, which travels with each request.
@@ -71,8 +75,12 @@ const nameMax = 256
 
 func (b Begin) call() [][]byte {
 	number := func(n int64) []byte { return strconv.AppendInt(nil, n, 10) }
-	return control(VerbBegin, number(int64(b.Mode)), number(int64(b.Wait)), number(b.Author), number(int64(b.DB)),
+	call := control(VerbBegin, number(int64(b.Mode)), number(int64(b.Wait)), number(b.Author), number(int64(b.DB)),
 		[]byte(b.Addr), []byte(b.Name[:min(len(b.Name), nameMax)]))
+	if b.Router != 0 {
+		call = append(call, strconv.AppendUint(nil, b.Router, 10))
+	}
+	return call
 }
 
 // ParseBegin parses the arguments of VerbBegin. It ignores further ones, which a later release may add.
@@ -97,6 +105,12 @@ func ParseBegin(args [][]byte) (_ Begin, ok bool) {
 		b.Addr = string(args[4])
 		b.Name = string(args[5])
 	}
+	if len(args) >= 7 {
+		var err error
+		if b.Router, err = strconv.ParseUint(string(args[6]), 10, 64); err != nil {
+			return Begin{}, false
+		}
+	}
 	return b, b.DB >= 0 && b.DB < fsm.Databases
 }
 
@@ -110,16 +124,37 @@ func MovedReply(slot uint16, owner shard.ID) resp.Reply {
 	return resp.NewEncoded(fmt.Appendf(nil, "%c%d %d\r\n", movedMark, slot, owner))
 }
 
-const waitingWord, farewellWord = "waiting", "farewell"
+// The kinds of pushes from a proxy, besides invalidations.
+const (
+	farewellWord = "farewell"
+	waitingWord  = "waiting"
+	idleWord     = "idle"
+	offerWord    = "offer"
+)
+
+func notice(kind string, args [][]byte) []byte {
+	return resp.NewPush([]resp.Reply{resp.NewBulkString(kind), resp.ArrayFrom(args, resp.NewBulk)}).Append(nil, 3)
+}
 
 // Farewell is the last that a proxy sends when its node stops. The calls that it has not answered were not executed.
-func Farewell() []byte {
-	return resp.NewPush([]resp.Reply{resp.NewBulkString(farewellWord), resp.NewArray(nil)}).Append(nil, 3)
+func Farewell() []byte { return notice(farewellWord, nil) }
+
+// WaitingNotice is what a proxy sends when a blocking call has taken nothing, and waits. args is the call with which
+// another node continues the wait: the $ of XREAD is replaced by an ID. sawEmpty, which needs Begin.Router, says that
+// the keys were empty, so that the call may time out.
+func WaitingNotice(args [][]byte, sawEmpty bool) []byte {
+	if sawEmpty {
+		return notice(idleWord, args)
+	}
+	return notice(waitingWord, args)
 }
 
-// WaitingNotice is what a proxy sends when a blocking call has begun to wait. args is the call with which another shard
-// continues the wait: the $ of XREAD is replaced by an ID.
-func WaitingNotice(args [][]byte) []byte {
-	return resp.NewPush([]resp.Reply{resp.NewBulkString(waitingWord), resp.ArrayFrom(args, resp.NewBulk)}).Append(nil,
-		3)
-}
+// OfferNotice asks for the permission to attempt a blocking call once. The router answers with one byte, or closes the
+// proxy.
+func OfferNotice() []byte { return notice(offerWord, nil) }
+
+// The answers to OfferNotice.
+const (
+	AcceptOffer byte = '+'
+	repeatOffer byte = '?'
+)

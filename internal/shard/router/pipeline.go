@@ -252,7 +252,7 @@ func (p *pipeline) send() {
 		for i := p.nextOn(n, p.next); i < p.end; i = p.nextOn(n, i+1) {
 			p.args = append(p.args, p.steps[i].Args)
 		}
-		p.client.send(l.proxy, p.steps[p.next].DB, 0, p.args...)
+		p.client.send(l.proxy, Begin{DB: p.steps[p.next].DB}, p.args...)
 		clear(p.args)
 		p.args = p.args[:0]
 		if l.lastWrite >= 0 {

@@ -2,6 +2,7 @@ package router
 
 import (
 	"context"
+	"math/rand/v2"
 	"slices"
 	"sync"
 	"time"
@@ -15,7 +16,8 @@ const idleMax = 10 * time.Second
 // Pool has the proxies that no client of the node is using. Other shards thus have a session for each request in
 // flight, and none for an idle client. It is safe for concurrent use.
 type Pool struct {
-	ctx context.Context // of all proxies
+	ctx  context.Context // of all proxies
+	node uint64          // see Begin.Router
 
 	mu   sync.Mutex
 	idle map[poolKey]*idleProxies
@@ -35,6 +37,7 @@ type idleProxies struct {
 func NewPool(ctx context.Context) *Pool {
 	return &Pool{
 		ctx:  ctx,
+		node: rand.Uint64() | 1,
 		idle: map[poolKey]*idleProxies{},
 	}
 }

@@ -20,6 +20,8 @@ type Stream interface {
 	Discard(n int)
 	// IsCurrent is false once new connections go to another node of the shard.
 	IsCurrent() bool
+	// IsStranded reports whether, in addition, the node knows no leader.
+	IsStranded() bool
 }
 
 // proxy is the connection to a session at another shard.
@@ -36,18 +38,25 @@ type proxy struct {
 	invalidate func(keys []string)
 	hints      map[uint16]shard.ID // of the client, or nil
 
-	owed    atomic.Int64             // replies that have not been read completely
-	tracks  atomic.Bool              // the client relies on invalidations from this proxy
-	muted   atomic.Bool              // the client has turned tracking off since the proxy was last used
-	stopped atomic.Bool              // the proxy has sent Farewell
-	waiting atomic.Pointer[[][]byte] // the arguments of the last WaitingNotice
-	// called after a WaitingNotice, at the start of a reply, and at the end of the connection
+	owed    atomic.Int64                // replies that have not been read completely
+	tracks  atomic.Bool                 // the client relies on invalidations from this proxy
+	muted   atomic.Bool                 // the client has turned tracking off since the proxy was last used
+	stopped atomic.Bool                 // the proxy has sent Farewell
+	waiting atomic.Pointer[waitingCall] // a WaitingNotice that the client has yet to see
+	offered atomic.Bool                 // likewise, an OfferNotice
+	// called after these notices, at the start of a reply, and at the end of the connection
 	wake     atomic.Pointer[func()]
 	replying chan struct{} // passes the input to the client's goroutine
 
 	watched bool // the goroutine of watch has the input
 	private bool // see makePrivate
 	unwatch bool // the session has watched keys that the client has given up
+}
+
+// waitingCall has the arguments of WaitingNotice.
+type waitingCall struct {
+	args     [][]byte
+	sawEmpty bool
 }
 
 // dialer opens proxies for one user. Any goroutine may use a copy of it.
@@ -140,28 +149,29 @@ func (p *proxy) readPushes() error {
 }
 
 func (p *proxy) handlePush(kind string, words []resp.Reply) {
-	if kind == farewellWord {
+	switch kind {
+	case farewellWord:
 		p.stopped.Store(true)
 		p.close()
-		return
-	}
-	if kind == waitingWord {
+	case waitingWord, idleWord:
 		args := make([][]byte, len(words))
 		for i := range words {
 			args[i] = words[i].Bytes
 		}
-		p.waiting.Store(&args)
+		p.waiting.Store(&waitingCall{args: args, sawEmpty: kind == idleWord})
 		p.wakeClient()
-		return
+	case offerWord:
+		p.offered.Store(true)
+		p.wakeClient()
+	default:
+		var keys []string
+		for i := range words {
+			keys = append(keys, string(words[i].Bytes))
+		}
+		if p.invalidate != nil && !p.muted.Load() {
+			p.invalidate(keys)
+		}
 	}
-	if p.invalidate == nil || p.muted.Load() {
-		return
-	}
-	var keys []string
-	for i := range words {
-		keys = append(keys, string(words[i].Bytes))
-	}
-	p.invalidate(keys)
 }
 
 // send sends encoded calls without replies, followed by calls that have one each. A failure shows when the replies are

@@ -46,7 +46,7 @@ func (c *Client) askEach(ids []shard.ID, call Call) (answers []answer, failed sh
 	}
 	for _, p := range proxies {
 		if p != nil {
-			c.send(p, call.DB, 0, control(VerbSlots), call.Args, control(VerbSlots))
+			c.send(p, Begin{DB: call.DB}, control(VerbSlots), call.Args, control(VerbSlots))
 		}
 	}
 	answers = make([]answer, len(ids))

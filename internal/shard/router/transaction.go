@@ -187,7 +187,7 @@ func (c *Client) execAt(to shard.ID, p *proxy, t *Transaction) (replies []resp.R
 		return nil, errBound
 	}
 	db, calls, selects := t.encode()
-	c.send(p, db, 0, append(calls, control(VerbExec))...)
+	c.send(p, Begin{DB: db}, append(calls, control(VerbExec))...)
 	var refusal resp.Reply // of the first call that was not queued
 	for range calls {
 		if reply := p.readShort(); reply.IsError() && !refusal.IsError() && reply.Cause != resp.CauseReplyLost {

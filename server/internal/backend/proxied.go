@@ -35,16 +35,6 @@ func (p proxied) Joins(e *commands.Entry, db int, args [][]byte) bool {
 
 func (p proxied) Run(seg *execute.Segment) error { return p.runPlan(seg) }
 
-// Block tells the router how to continue the wait at another shard.
-func (p proxied) Block(call Blocking) (reply resp.Reply, next [][]byte) {
-	next = call.Args
-	reply = call.Here(next, func(args [][]byte) {
-		next = args
-		p.conn.Send(router.WaitingNotice(args))
-	})
-	return reply, next
-}
-
 // refuse returns the reply to a call on a slot of another shard.
 func (p proxied) refuse(v *shard.View, slot uint16) resp.Reply {
 	refusal := router.MovedReply(slot, v.Owner(slot))

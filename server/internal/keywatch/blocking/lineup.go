@@ -20,7 +20,7 @@ func (k *queue) isAwaited(kind fsm.Kind) bool {
 		if w.state == starting && w.position.index == 0 {
 			return false
 		}
-		if w.what.Kind == kind && !w.answered {
+		if w.what.Kind == kind && !w.delisted {
 			return true
 		}
 	}
@@ -96,7 +96,7 @@ func (w *Waiter) findsPlenty() bool {
 
 // lineUp replaces the first attempt, and only gives the client its position in the log. An error is still reported at
 // once.
-func (w *Waiter) lineUp(call fsm.Call) (reply resp.Reply, waits bool) {
+func (w *Waiter) lineUp(call fsm.Call, permitted bool) (reply resp.Reply, waits bool) {
 	q := w.queues
 	calls, _ := w.peekCalls()
 	replies, err := w.client.Execute(slices.Insert(calls, 0,
@@ -113,7 +113,7 @@ func (w *Waiter) lineUp(call fsm.Call) (reply resp.Reply, waits bool) {
 		peeked = peeked[:filled]
 	}
 	if slices.ContainsFunc(peeked, w.wouldFail) {
-		return w.firstAttempt(call)
+		return w.firstAttempt(call, permitted)
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -135,7 +135,7 @@ func (q *Queues) list() {
 	q.broadcast(message{Here: &q.cluster.index, Run: q.cluster.lastNumber >> runBits})
 	var some []listed
 	for _, w := range q.cluster.own {
-		if w.position.index == 0 || w.answered {
+		if w.position.index == 0 || w.delisted {
 			continue
 		}
 		some = append(some, w.describe())

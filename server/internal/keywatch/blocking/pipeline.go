@@ -128,7 +128,7 @@ func (q *Queues) hasDue(k *queue, waiters []*Waiter) bool {
 	defer q.mu.Unlock()
 	return slices.ContainsFunc(waiters, func(w *Waiter) bool {
 		switch {
-		case w.state == done, w.state == remote && w.node.unresponsive:
+		case w.state == done, q.isUnresponsive(w):
 			return false
 		case w.what.Takes == 0:
 			return w.newEntries || w.reading

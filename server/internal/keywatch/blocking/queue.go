@@ -14,7 +14,8 @@
 // attempt is proposed.
 //
 // Clients of other nodes stand in the same queues, in the order of the log (remote.go). Their nodes attempt
-// their calls. docs/adr/0019-wait-queue.md has the reasons.
+// their calls. The calls of clients of other shards are attempted only with the permission of their nodes (offer.go).
+// docs/adr/0019-wait-queue.md has the reasons.
 package blocking
 
 import (
@@ -92,9 +93,13 @@ type Queues struct {
 	closed  bool
 	// elsewhere has the waits of CountElsewhere, with their databases.
 	elsewhere map[*command.Waiting]int
-	// producers are clients whose writes have made keys ready, with the number of rounds of serve that have to end
-	// before their next calls: see Yield.
-	producers map[uint64]int
+	rounds    uint64 // the number of the latest round of serve
+	offers    map[*Waiter]*offer
+	overdue   map[uint64]int // counts the offers that are unanswered after turn-grace, by Router.ID
+
+	// producers are clients whose writes have made keys ready, with the round of serve that has to end, along with its
+	// offers, before their next calls: see Yield.
+	producers map[uint64]uint64
 	// This round moves an element to a key that others wait for, so its producers wait for another round.
 	chained bool
 	round   chan struct{} // closed when the next round of serve begins, or serve ends
@@ -115,6 +120,7 @@ type queue struct {
 	groups   int     // those of them that read in consumer groups, which also care when the key is deleted
 	demand   int64   // the elements that all waiters may take together
 	skipped  uint64  // how often serve was spared the queue, because all waiters of this node were starting
+	examined uint64  // the last round of serve that has chosen among its waiters
 	changed  bool    // it is in Queues.changed
 	remote   *Waiter // of another node, which has been given time to serve it: see yieldTo
 }
@@ -127,7 +133,9 @@ func New(ctx context.Context, node Node, nodeID uint64, log *zap.Logger) *Queues
 		ctx:       ctx,
 		log:       log,
 		cluster:   newCluster(),
-		producers: map[uint64]int{},
+		producers: map[uint64]uint64{},
+		offers:    map[*Waiter]*offer{},
+		overdue:   map[uint64]int{},
 		round:     make(chan struct{}),
 		targets:   map[string]int{},
 	}
@@ -202,9 +210,13 @@ func (q *Queues) Keys() (all, deletions int) {
 	return all, deletions
 }
 
-// Enter puts a client of this node into the queues of its keys. It has to be called before the first attempt.
-func (q *Queues) Enter(c Client, p *connection.Parking, db int, what command.Waiting) *Waiter {
-	w := &Waiter{queues: q, client: c, parking: p, what: what}
+// Enter puts a client of this node into the queues of its keys. It has to be called before the first attempt. r is
+// nil unless the client is proxied.
+func (q *Queues) Enter(c Client, r Router, p *connection.Parking, db int, what command.Waiting) *Waiter {
+	w := &Waiter{queues: q, client: c, router: r, parking: p, what: what}
+	if r != nil {
+		w.routerID = r.ID()
+	}
 	q.count.Add(1) // before the first attempt begins: see fsm.Observer
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -281,6 +293,7 @@ func (q *Queues) remove(w *Waiter) {
 		return
 	}
 	q.forget(w)
+	q.closeOffer(w)
 	q.countTarget(w, -1)
 	for _, p := range w.places {
 		k := p.queue
@@ -318,6 +331,10 @@ func (q *Queues) schedule(k *queue) {
 	}
 	k.changed = true
 	q.changed = append(q.changed, k)
+	q.startServing()
+}
+
+func (q *Queues) startServing() {
 	if !q.serving {
 		q.serving = true
 		go q.serve()
@@ -382,17 +399,36 @@ func (q *Queues) Skipped() {
 	}
 }
 
-const (
-	// yieldRounds are the round of serve that is under way, and the one that sees the write. On a busy node, later
-	// rounds serve the writes of other clients.
-	yieldRounds = 2
-	// yieldMaxDefault limits how long Yield waits.
-	yieldMaxDefault = 50 * time.Millisecond
-)
+// yieldMaxDefault limits how long Yield waits.
+const yieldMaxDefault = 50 * time.Millisecond
 
 func (q *Queues) addProducer(client uint64) {
-	q.producers[client] = yieldRounds
+	q.producers[client] = q.rounds + 1 // the round that is under way may have missed the write
 	q.producing.Store(int64(len(q.producers)))
+}
+
+// releaseProducers ends the waits of Yield that are over when a round begins. last says that the round has no work.
+func (q *Queues) releaseProducers(last bool) {
+	unfinished := q.rounds // the first round that may yet serve a waiter
+	if last {
+		unfinished++
+	}
+	for w, o := range q.offers {
+		if !q.isUnresponsive(w) {
+			unfinished = min(unfinished, o.opened)
+		}
+	}
+	for id, round := range q.producers {
+		if q.chained && !last {
+			q.producers[id] = q.rounds
+		} else if round < unfinished {
+			delete(q.producers, id)
+		}
+	}
+	q.chained = false
+	q.producing.Store(int64(len(q.producers)))
+	close(q.round)
+	q.round = make(chan struct{})
 }
 
 // AnyProducers reports whether Yield has anything to do for any client.
@@ -442,8 +478,10 @@ func (q *Queues) YieldToMoves(ctx context.Context, client uint64, watched []fsm.
 		return
 	}
 	q.mu.Lock()
-	if q.serving && slices.ContainsFunc(watched, func(w fsm.Watched) bool { return q.targets[string(w.Key)] > 0 }) {
+	isTarget := func(w fsm.Watched) bool { return q.targets[string(w.Key)] > 0 }
+	if (q.serving || len(q.offers) > 0) && slices.ContainsFunc(watched, isTarget) {
 		q.addProducer(client)
+		q.startServing()
 	}
 	q.mu.Unlock()
 	q.Yield(ctx, client, flush)

@@ -124,7 +124,7 @@ func (n *lists) enter(t *testing.T, c Client, takes int64, words ...string) (*Wa
 	for i, word := range words {
 		args[i] = []byte(word)
 	}
-	w := n.queues.Enter(c, connection.NewParking(t.Context(), conn), 0,
+	w := n.queues.Enter(c, nil, connection.NewParking(t.Context(), conn), 0,
 		command.Waiting{Keys: args[1:2], Kind: fsm.List, Takes: takes})
 	reply, waits := w.Start(fsm.Call{Args: args, Read: takes == 0}, false)
 	if waits {

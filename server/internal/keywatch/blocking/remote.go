@@ -141,7 +141,7 @@ func (q *Queues) noteOwnWait(e *fsm.WaitEvent) {
 		q.broadcast(message{Left: e.Number})
 	case w == nil:
 	case !e.Waiting:
-		w.answered = true
+		w.delisted = true
 	case w.position.index == 0:
 		w.position = position{e.Index, e.Turn}
 		q.moveIntoPlace(w)
@@ -172,7 +172,13 @@ func (q *Queues) forget(w *Waiter) {
 	}
 	q.count.Add(-1)
 	delete(q.cluster.own, w.number)
-	if w.position.index != 0 && !w.answered {
+	q.delist(w)
+}
+
+// delist has the other nodes drop a waiter of this node from their queues.
+func (q *Queues) delist(w *Waiter) {
+	if w.position.index != 0 && !w.delisted {
+		w.delisted = true
 		q.broadcast(message{Left: w.number})
 	}
 }

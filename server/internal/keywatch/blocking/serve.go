@@ -57,17 +57,8 @@ func (q *Queues) nextRound() []*queue {
 		k.changed = false
 	}
 	end := len(queues) == 0 || q.Closed() // q.closed is set later than awaitUnpaused gives up
-	for id, rounds := range q.producers {
-		if end || rounds == 1 && !q.chained {
-			delete(q.producers, id)
-		} else {
-			q.producers[id] = 1
-		}
-	}
-	q.chained = false
-	q.producing.Store(int64(len(q.producers)))
-	close(q.round)
-	q.round = make(chan struct{})
+	q.rounds++
+	q.releaseProducers(end)
 	if end {
 		q.attempts.Store(false)
 		q.serving = false
@@ -189,6 +180,7 @@ func (q *Queues) choose(queues []*queue, contents []content) []*Waiter {
 		}
 		q.yieldTo(k, first)
 	}
+	q.withdrawOffers()
 	return b.waiters
 }
 
@@ -200,12 +192,15 @@ type batch struct {
 
 // addFrom adds waiters of one queue. It returns the first waiter of another node that something is left for.
 func (b *batch) addFrom(k *queue, c *content) (first *Waiter) {
+	q := b.queues
+	k.examined = q.rounds
 	remaining := c.count
+	held := false                                  // a waiter ahead has yet to accept its offer
 	shared := k.groups > 0 || c.kind == fsm.Stream // one entry may be for several readers
 	for at := k.waiters.Front(); at != nil && (remaining > 0 || shared); at = at.Next() {
 		w := at.Value.(*Waiter)
 		switch {
-		case w.state == attempting:
+		case w.state == attempting, q.offers[w] != nil && q.offers[w].queue != k:
 		case w.what.Takes == 0: // XREAD: see Waiter.readAgain
 			if c.kind == w.what.Kind {
 				w.newEntries = true
@@ -221,24 +216,40 @@ func (b *batch) addFrom(k *queue, c *content) (first *Waiter) {
 			w.missedTurn = true
 			remaining = 0 // its first attempt decides what those behind it get
 		case len(b.waiters) == batchCallsMax || b.bytes > batchBytesMax:
-			b.queues.schedule(k)
+			q.schedule(k)
+		case q.isUnresponsive(w):
+			q.offerTurn(w, k)
+			q.delist(w) // the clients of other nodes must not wait for it either
 		default:
-			remaining -= w.what.Takes
-			if group := string(w.what.Group); w.what.Claims && c.released[group] {
-				c.released[group] = false
-			} else if w.what.Group != nil && !w.claimable {
-				c.groups[group]--
+			remaining = c.assign(w, remaining)
+			q.offerTurn(w, k)
+			held = held || q.needsPermission(w)
+			if !held {
+				b.add(w, k.db)
 			}
-			if w.what.Target != nil && b.queues.queues[k.db][string(w.what.Target)] != nil {
-				b.queues.chained = true
-			}
-			w.state = attempting
-			w.claimable = false
-			b.waiters = append(b.waiters, w)
-			b.bytes += callBytes(&w.call)
 		}
 	}
 	return first
+}
+
+func (b *batch) add(w *Waiter, db int) {
+	if w.what.Target != nil && b.queues.queues[db][string(w.what.Target)] != nil {
+		b.queues.chained = true
+	}
+	w.state = attempting
+	w.claimable = false
+	b.waiters = append(b.waiters, w)
+	b.bytes += callBytes(&w.call)
+}
+
+// assign deducts what a waiter of this node will take, and returns how many elements remain.
+func (c *content) assign(w *Waiter, remaining int64) int64 {
+	if group := string(w.what.Group); w.what.Claims && c.released[group] {
+		c.released[group] = false
+	} else if w.what.Group != nil && !w.claimable {
+		c.groups[group]--
+	}
+	return remaining - w.what.Takes
 }
 
 // reserve leaves to a waiter of another node what it may take, and returns how many elements remain for those
@@ -309,6 +320,7 @@ func (q *Queues) attemptBatch(batch []*Waiter) error {
 			q.finish(w, Stopped)
 		default:
 			w.state = waiting
+			q.closeOffer(w)
 		}
 	}
 	if again {

@@ -17,22 +17,22 @@ import (
 // Waiter is a client that waits, of this node or of another one. The first group of fields never changes; the
 // lock of Queues guards the others.
 type Waiter struct {
-	queues  *Queues
-	client  Client // nil if the client belongs to another node
-	parking *connection.Parking
-	node    *remoteNode // nil if the client belongs to this node
-	number  uint64      // assigned by the node of the client
-	behind  bool        // others were already waiting for the same kind of value
+	queues   *Queues
+	client   Client // nil if the client belongs to another node
+	router   Router // nil unless the client belongs to another shard
+	routerID uint64 // 0 unless attempts need a permission: see offer.go
+	parking  *connection.Parking
+	node     *remoteNode // nil if the client belongs to this node
+	number   uint64      // assigned by the node of the client
+	behind   bool        // others were already waiting for the same kind of value
 
 	state    state
 	what     command.Waiting
 	places   []place
 	position position
 	call     fsm.Call // a copy, to be attempted again
-	answered bool     // an applied entry has served the call, so all nodes know that the client has stopped waiting
+	delisted bool     // the other nodes have dropped it, because the log has served it, or by delist
 
-	// At some moment of the call its keys had nothing for it, so it may time out; only the session uses it.
-	sawEmpty   bool
 	missedTurn bool        // its turn came during the first attempt
 	newEntries bool        // a stream that the client reads with XREAD has new entries
 	reading    bool        // the client is reading those entries
@@ -42,6 +42,10 @@ type Waiter struct {
 	over       atomic.Bool // the client has gone, or is expired: its call must not be logged any more
 	reply      resp.Reply  // the final reply, once state is done
 	refused    bool        // the reply says that the client may not make the call any more
+
+	// Only the session uses these.
+	sawEmpty    bool // at some moment of the call its keys had nothing for it, so it may time out
+	toldWaiting bool // the router knows that the call waits
 }
 
 // place is where a waiter stands in one of its queues.
@@ -68,7 +72,7 @@ var TimedOut = resp.NilArray
 var Stopped = nodeinfo.ErrorReply(nodeinfo.ErrClosed)
 
 // Start answers the call, or reports that the client has to wait: see Await. busy says that the call is likely to find
-// an element, so that a read before the attempt would be wasted.
+// an element, so that a read before the attempt would be wasted, and that its router has permitted that attempt.
 func (w *Waiter) Start(call fsm.Call, busy bool) (reply resp.Reply, waits bool) {
 	if !call.Read {
 		call = command.TryCall(call, w.queues.nodeID, w.number)
@@ -88,9 +92,9 @@ func (w *Waiter) Start(call fsm.Call, busy bool) (reply resp.Reply, waits bool) 
 		}
 	}
 	if w.behind && !w.findsPlenty() {
-		return w.lineUp(call)
+		return w.lineUp(call, busy)
 	}
-	return w.firstAttempt(call)
+	return w.firstAttempt(call, busy)
 }
 
 // leaveWith removes a waiter that has a reply without waiting, and returns that reply.
@@ -131,7 +135,10 @@ func (w *Waiter) beginWaiting() {
 }
 
 // firstAttempt executes the call in the goroutine of the session.
-func (w *Waiter) firstAttempt(call fsm.Call) (reply resp.Reply, waits bool) {
+func (w *Waiter) firstAttempt(call fsm.Call, permitted bool) (reply resp.Reply, waits bool) {
+	if w.routerID != 0 && !call.Read && !permitted && !w.router.Offer() {
+		return w.leaveWith(resp.Reply{}), false
+	}
 	q, calls := w.queues, []fsm.Call{call}
 	fromLast := call.Read && command.AsksForLast(call.Args)
 	if fromLast {
@@ -194,6 +201,10 @@ func (w *Waiter) Await(deadline time.Time) (reply resp.Reply, gone bool) {
 	q, until := w.queues, deadline
 	var retry time.Time
 	for {
+		if !w.attendRouter() {
+			gone = true
+			w.abandon()
+		}
 		q.mu.Lock()
 		if w.state == done {
 			q.mu.Unlock()

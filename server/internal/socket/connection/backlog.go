@@ -74,6 +74,17 @@ func (s *source) receiveAhead(drained <-chan struct{}) bool {
 	return true
 }
 
+// ReadByte reads a byte that the client sends as its answer in the middle of a call.
+func (c *Conn) ReadByte() (byte, error) {
+	var b [1]byte
+	read := c.Conn.Read
+	if s := &c.In.source; s.hasBacklog() {
+		read = s.readBacklog
+	}
+	_, err := read(b[:])
+	return b[0], err
+}
+
 // seesInput reports whether clientSends can tell.
 func (s *source) seesInput() bool { return s.stream != nil || knowsInput && s.raw != nil }
 
