@@ -9,6 +9,7 @@ import (
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/command"
 	"redoubt/internal/redis/resp"
+	"redoubt/internal/shard"
 	"redoubt/internal/shard/router"
 	"redoubt/internal/system/await"
 	"redoubt/server/internal/commands"
@@ -31,7 +32,7 @@ func (f frontend) KeepReply(e *commands.Entry, reply *resp.Reply) { f.keepReply(
 func (f frontend) HasLeft() bool                                  { return f.life.hasGivenUp() }
 func (f frontend) IsReadOnly() bool                               { return f.options.readOnly.Load() }
 func (f frontend) InMulti() bool                                  { return f.multi.open }
-func (f frontend) Invalidate(keys []string)                       { f.cache.Table.Forward(f.id, keys) }
+func (f frontend) Invalidate(from shard.ID, keys []string)        { f.cache.Table.Forward(f.id, from, keys) }
 func (f frontend) OnKill(do func())                               { f.life.onKill(do) }
 
 func (f frontend) AwaitMemory(bytes int64) bool {

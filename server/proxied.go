@@ -159,7 +159,8 @@ func (s *session) beginProxiedCalls(begin router.Begin) {
 		s.profile.Update(func(l *clientlist.Labels) { l.NoTouch = noTouch })
 	}
 	// With OptIn, and without CLIENT CACHING, nothing is registered.
-	switch tracks := (tracking.Mode{NoLoop: mode&router.NoLoop != 0, OptIn: mode&router.Uncached != 0}); {
+	tracks := tracking.Mode{NoLoop: mode&router.NoLoop != 0, OptIn: mode&router.Uncached != 0, Proxied: true}
+	switch {
 	case mode&router.Tracking == 0:
 		s.endTracking()
 	case !s.cache.Tracker.On() || s.cache.Tracker.Mode() != tracks:
@@ -221,7 +222,7 @@ func (s *session) trackForProxied(mode tracking.Mode, prefixes []string) {
 	s.out.Flush()
 	s.conn.Out.EnablePush()
 	s.cache.Enable(s.id, proxiedCache{&s.subs}, mode, prefixes)
-	s.out.AfterFlush = s.cache.Settle
+	s.out.Cache = &s.cache
 }
 
 // expectVersion implements router.VerbExpect. An error also fails the transaction that follows.

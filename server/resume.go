@@ -158,5 +158,5 @@ func (s *session) resumeTracking(state *relay.Session) {
 		prefixes = append(prefixes, string(prefix))
 	}
 	s.startTracking(*state.Tracking, prefixes)
-	s.cache.Table.Forward(s.id, nil) // this node does not know what the client has cached
+	s.cache.Table.Forward(s.id, 0, nil) // this node does not know what the client has cached
 }

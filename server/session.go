@@ -371,7 +371,7 @@ func (s *session) reset() {
 func (s *session) startTracking(mode tracking.Mode, prefixes []string) {
 	s.conn.Out.EnablePush()
 	s.cache.Enable(s.id, &s.subs, mode, prefixes)
-	s.out.AfterFlush = s.cache.Settle
+	s.out.Cache = &s.cache
 	if mode.Broadcast {
 		s.backends.TrackPrefixes(s.cache.Tracker.Prefixes())
 	}

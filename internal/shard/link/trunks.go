@@ -1,6 +1,7 @@
 package link
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net"
@@ -27,6 +28,8 @@ const (
 type trunkSet struct {
 	turn  atomic.Uint32
 	slots [trunksMax]trunkSlot
+	// only is the trunk for all further streams, once one is synchronous. Frames of different trunks have no order.
+	only atomic.Pointer[trunk.Trunk]
 }
 
 type trunkSlot struct {
@@ -34,8 +37,21 @@ type trunkSlot struct {
 	opening singleflight.Group
 }
 
+// pinned returns the trunk that all streams have to take, or nil.
+func (set *trunkSet) pinned() *trunk.Trunk {
+	t := set.only.Load()
+	if t != nil && t.Closed() {
+		set.only.CompareAndSwap(t, nil)
+		return nil
+	}
+	return t
+}
+
 // next returns an open trunk. All callers that find it missing share one call of open.
 func (set *trunkSet) next(ctx context.Context, open func() (*trunk.Trunk, error)) (*trunk.Trunk, error) {
+	if t := set.pinned(); t != nil {
+		return t, nil
+	}
 	count := min(max(runtime.GOMAXPROCS(0)/coresPerTrunk, 1), trunksMax)
 	slot := &set.slots[set.turn.Add(1)%uint32(count)]
 	opened := slot.opening.DoChan("", func() (any, error) {
@@ -60,10 +76,19 @@ func (set *trunkSet) next(ctx context.Context, open func() (*trunk.Trunk, error)
 type clientStream struct {
 	*trunk.Stream
 	node *life
+	via  *trunk.Trunk
 }
 
-// IsCurrent reports whether Connect still goes to the node of the stream.
-func (s clientStream) IsCurrent() bool { return s.node.contacted.Load() }
+// SetSynchronous is part of router.Stream.
+func (s clientStream) SetSynchronous(on bool) {
+	s.node.trunks.only.CompareAndSwap(nil, s.via)
+	s.Stream.SetSynchronous(on)
+}
+
+// IsCurrent is part of router.Stream.
+func (s clientStream) IsCurrent() bool {
+	return s.node.contacted.Load() && cmp.Or(s.node.trunks.pinned(), s.via) == s.via
+}
 
 // IsStranded is part of router.Stream.
 func (s clientStream) IsStranded() bool { return !s.node.contacted.Load() && s.node.leaderless.Load() }
@@ -88,7 +113,7 @@ func (p *peer) connect(ctx context.Context, c *contact, about []byte) (net.Conn,
 	if err != nil {
 		return nil, unreachable(err)
 	}
-	return clientStream{Stream: s, node: c.life}, nil
+	return clientStream{Stream: s, node: c.life, via: t}, nil
 }
 
 // lacksTrunks reports whether the shard may have nodes that know no trunks.

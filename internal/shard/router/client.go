@@ -53,7 +53,7 @@ type Host interface {
 	// Abandoned reports whether the client has gone. A call that had to wait is not executed then.
 	Abandoned() bool
 	// Invalidate tells the client that tracked keys have changed; nil stands for all keys. Any goroutine may call it.
-	Invalidate(keys []string)
+	Invalidate(from shard.ID, keys []string)
 }
 
 // Client routes the calls of one client. It belongs to the goroutine of that client.
@@ -184,7 +184,7 @@ func (c *Client) idleProxyAt(id shard.ID) (*proxy, resp.Reply) {
 // findProxy returns the client's proxy at a shard, one from the pool, or nil.
 func (c *Client) findProxy(id shard.ID) *proxy {
 	c.renewUser()
-	if p := c.proxies.at(id); p != nil && p.isReady() {
+	if p := c.proxies.at(id); p != nil && p.isReady() && (p.isCurrent() || p == c.watch.proxy) {
 		return p
 	} else if p != nil {
 		p.close()

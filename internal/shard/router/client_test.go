@@ -59,12 +59,12 @@ func (s *stage) Changed() <-chan struct{} { return nil }
 
 type stageHost struct{ *stage }
 
-func (stageHost) User() User             { return User{} }
-func (stageHost) Mode() Mode             { return 0 }
-func (stageHost) Do([]Call) []resp.Reply { return []resp.Reply{resp.NewInt(0)} } // slot 0 has no keys
-func (stageHost) SplitsKeys() bool       { return true }
-func (stageHost) Abandoned() bool        { return false }
-func (stageHost) Invalidate([]string)    {}
+func (stageHost) User() User                    { return User{} }
+func (stageHost) Mode() Mode                    { return 0 }
+func (stageHost) Do([]Call) []resp.Reply        { return []resp.Reply{resp.NewInt(0)} } // slot 0 has no keys
+func (stageHost) SplitsKeys() bool              { return true }
+func (stageHost) Abandoned() bool               { return false }
+func (stageHost) Invalidate(shard.ID, []string) {}
 
 func (stageHost) ShownAs() (addr, name string) { return "", "" }
 

@@ -3,7 +3,6 @@ package router
 import (
 	"context"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"redoubt/internal/shard"
@@ -56,23 +55,25 @@ func (c *Client) EndTracking() {
 // listener keeps a proxy at each other shard.
 type listener struct {
 	shards     Shards
-	invalidate func(keys []string)
+	invalidate func(from shard.ID, keys []string)
 	ctx        context.Context
 	dialer     dialer
 	call       [][]byte
 	stop       context.CancelFunc
 	proxies    sync.Map // from shard.ID to *proxy
 	lost       chan struct{}
-	// exposed is set while the client may cache replies of a shard that reports no changes. A pooled proxy can still
-	// serve calls at a node that accepts no new one.
-	exposed atomic.Bool
 }
 
 // noteCall is called before the client sends a call to a shard. l may be nil.
 func (l *listener) noteCall(to shard.ID) {
-	if p := l.proxyAt(to); l != nil && (p == nil || p.closed()) {
-		l.exposed.Store(true)
+	p := l.proxyAt(to)
+	if l == nil || p != nil && !p.closed() && p.isCurrent() {
+		return
 	}
+	if p != nil {
+		p.close()
+	}
+	l.invalidate(0, nil) // follows the reply, so the client keeps nothing whose changes may be reported late or never
 }
 
 // proxyAt returns the proxy at a shard, or nil. l may be nil. Any goroutine may call it.
@@ -90,11 +91,8 @@ func (l *listener) run() {
 	for {
 		changed := l.shards.Changed()
 		added, complete := l.connect()
-		if complete {
-			l.exposed.Store(false)
-		}
-		if added || l.exposed.Load() {
-			l.invalidate(nil)
+		if added {
+			l.invalidate(0, nil)
 		}
 		var retry <-chan time.Time
 		if !complete {
@@ -140,6 +138,6 @@ func (l *listener) noteLoss() {
 	if l.ctx.Err() != nil {
 		return
 	}
-	l.invalidate(nil)
+	l.invalidate(0, nil)
 	await.Notify(l.lost)
 }

@@ -51,7 +51,7 @@ func (pool *Pool) take(key poolKey) *proxy {
 		p := idle.stack[last]
 		idle.stack = slices.Delete(idle.stack, last, last+1)
 		idle.unused = min(idle.unused, last)
-		if p.isReady() && (p.stream == nil || p.stream.IsCurrent()) {
+		if p.isReady() && p.isCurrent() {
 			return p
 		}
 		p.close()

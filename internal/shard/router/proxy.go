@@ -18,7 +18,8 @@ type Stream interface {
 	Notify(f func())
 	Peek(dst []byte, n int) []byte
 	Discard(n int)
-	// IsCurrent is false once new connections go to another node of the shard.
+	SetSynchronous(on bool)
+	// IsCurrent is false once new connections take another trunk, or go to another node of the shard.
 	IsCurrent() bool
 	// IsStranded reports whether, in addition, the node knows no leader.
 	IsStranded() bool
@@ -35,7 +36,7 @@ type proxy struct {
 	conn       *peer.Conn
 	ctx        context.Context // done when the connection is closed
 	close      context.CancelFunc
-	invalidate func(keys []string)
+	invalidate func(from shard.ID, keys []string)
 	hints      map[uint16]shard.ID // of the client, or nil
 
 	owed    atomic.Int64                // replies that have not been read completely
@@ -86,7 +87,7 @@ func (d dialer) open(ctx context.Context, at shard.ID) *proxy {
 		_ = conn.Close()
 		p.wakeClient()
 		if p.tracks.Load() {
-			p.invalidate(nil)
+			p.invalidate(p.shard, nil)
 		}
 	})
 	return p
@@ -105,9 +106,11 @@ func (p *proxy) isReady() bool {
 	return !p.closed() && p.owed.Load() == 0 && (p.private || p.conn.Buffered() == 0 && !p.stream.Readable())
 }
 
+func (p *proxy) isCurrent() bool { return p.stream == nil || p.stream.IsCurrent() }
+
 // makePrivate keeps the proxy out of the Pool, and has it watched between all replies. That passes on invalidations,
 // and finds the end of a connection that is no Stream.
-func (p *proxy) makePrivate(invalidate func(keys []string)) {
+func (p *proxy) makePrivate(invalidate func(from shard.ID, keys []string)) {
 	if !p.private {
 		p.private = true
 		p.invalidate = invalidate
@@ -121,8 +124,17 @@ func (p *proxy) watch() {
 		return
 	}
 	p.watched = true
+	// An invalidation must reach its client before the write that has caused it is acknowledged to another client.
+	synchronous := p.private && p.stream != nil
+	if synchronous {
+		p.stream.SetSynchronous(true)
+	}
 	go func() {
-		if p.readPushes() != nil || p.owed.Load() == 0 {
+		err := p.readPushes()
+		if synchronous {
+			p.stream.SetSynchronous(false)
+		}
+		if err != nil || p.owed.Load() == 0 {
 			p.close()
 			return
 		}
@@ -169,7 +181,7 @@ func (p *proxy) handlePush(kind string, words []resp.Reply) {
 			keys = append(keys, string(words[i].Bytes))
 		}
 		if p.invalidate != nil && !p.muted.Load() {
-			p.invalidate(keys)
+			p.invalidate(p.shard, keys)
 		}
 	}
 }

@@ -21,15 +21,17 @@ type Stream struct {
 	id     uint64
 	hungUp chan struct{} // closed when inputEnded is set
 
-	mu         sync.Mutex
-	changed    sync.Cond
-	input      bytes.Buffer
-	consumed   int // bytes that were read, and for which the other end has no new credit yet
-	credit     int // bytes that may be written
-	inputEnded bool
-	writeError error // set when nothing can be written any more
-	closed     bool
-	notify     func()
+	mu          sync.Mutex
+	changed     sync.Cond
+	input       bytes.Buffer
+	consumed    int // bytes that were read, and for which the other end has no new credit yet
+	credit      int // bytes that may be written
+	inputEnded  bool
+	writeError  error // set when nothing can be written any more
+	closed      bool
+	notify      func()
+	synchronous bool // see SetSynchronous
+	starved     bool // Read waits for input
 
 	readDeadline, writeDeadline deadline
 }
@@ -63,6 +65,11 @@ func (s *Stream) handle(kind frameKind, payload []byte) error {
 			return errMalformed
 		}
 		s.input.Write(payload)
+		s.starved = false
+		for s.synchronous && !s.starved {
+			s.changed.Broadcast()
+			s.changed.Wait()
+		}
 	case frameCredit:
 		if len(payload) != 4 {
 			return errMalformed
@@ -117,6 +124,14 @@ func (s *Stream) Notify(f func()) {
 	s.unlockChanged()
 }
 
+// SetSynchronous makes the trunk wait after each frame for this stream until its reader asks for more. What the reader
+// does with its input then precedes all later input of other streams. Meanwhile the reader may block only in Read.
+func (s *Stream) SetSynchronous(on bool) {
+	s.mu.Lock()
+	s.synchronous = on
+	s.unlockChanged()
+}
+
 // Readable reports whether Read would not block.
 func (s *Stream) Readable() bool {
 	s.mu.Lock()
@@ -144,6 +159,8 @@ func (s *Stream) Read(p []byte) (int, error) {
 		case s.inputEnded:
 			return 0, io.EOF
 		}
+		s.starved = true
+		s.changed.Broadcast()
 		s.changed.Wait()
 	}
 }

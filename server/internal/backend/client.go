@@ -11,6 +11,7 @@ import (
 	"redoubt/internal/command"
 	"redoubt/internal/redis/resp"
 	"redoubt/internal/redis/slots"
+	"redoubt/internal/shard"
 	"redoubt/internal/shard/link"
 	"redoubt/internal/shard/router"
 	"redoubt/server/internal/commands"
@@ -67,7 +68,7 @@ type Conn interface {
 	// NewSleeper returns where the client waits for another shard, for keys or for replicas.
 	NewSleeper(forKeys bool) router.Sleeper
 	// Invalidate is router.Host.Invalidate.
-	Invalidate(keys []string)
+	Invalidate(from shard.ID, keys []string)
 	// OnKill sets the function that is called if the connection is ended by force. f must not block, and may be
 	// called more than once.
 	OnKill(f func())

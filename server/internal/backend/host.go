@@ -20,7 +20,7 @@ type clientRouter struct {
 	async router.Async
 }
 
-func newRouter(cfg *Config, invalidate func(keys []string)) *clientRouter {
+func newRouter(cfg *Config, invalidate func(from shard.ID, keys []string)) *clientRouter {
 	r := &clientRouter{}
 	r.host.shards = cfg.Shards
 	r.host.invalidate = invalidate
@@ -35,7 +35,7 @@ func (c *Client) openRouter() *clientRouter {
 	switch {
 	case c.router != nil:
 	case c.conn == nil:
-		c.router = newRouter(c.cfg, func([]string) {})
+		c.router = newRouter(c.cfg, func(shard.ID, []string) {})
 	default:
 		c.router = newRouter(c.cfg, c.conn.Invalidate)
 		c.conn.OnKill(c.router.Close) // a server that shuts down still answers what is being executed
@@ -55,7 +55,7 @@ func (c *Client) beginRouting(cached bool) {
 // host implements router.Host. Other goroutines use only the first two fields, which never change.
 type host struct {
 	shards     relay.Shards
-	invalidate func(keys []string)
+	invalidate func(from shard.ID, keys []string)
 
 	split    *atomic.Bool
 	valueMax *atomic.Int64
@@ -102,7 +102,7 @@ func (h *host) SplitsKeys() bool { return h.split.Load() }
 
 func (h *host) Abandoned() bool { return h.origin.HasLeft() }
 
-func (h *host) Invalidate(keys []string) { h.invalidate(keys) }
+func (h *host) Invalidate(from shard.ID, keys []string) { h.invalidate(from, keys) }
 
 func (h *host) Reserve(bytes int64) bool {
 	if !h.exec.Account.Gather(h.gathered+bytes, h.valueMax.Load()) {

@@ -57,6 +57,9 @@ func (c *Cache) register(req *fsm.Request) {
 	c.Table.Begin(c.Tracker, keys)
 }
 
+// AppendHeld appends the invalidations that have waited for these replies.
+func (c *Cache) AppendHeld(replies []byte) []byte { return c.Table.AppendHeld(c.Tracker, replies) }
+
 // Settle sends the invalidations that had to wait for the replies that were just flushed.
 func (c *Cache) Settle() { c.Table.Settle(c.Tracker) }
 

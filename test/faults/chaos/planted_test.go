@@ -32,7 +32,7 @@ var plantedBugs = []struct {
 	},
 	{
 		mutant: mutant.New("handback-cache", "a relayed client drops its cache when it returns to its node",
-			mutant.Replace("server/resume.go", "s.cache.Table.Forward(s.id, nil)", "if !MUTANT { OLD }")),
+			mutant.Replace("server/resume.go", "s.cache.Table.Forward(s.id, 0, nil)", "if !MUTANT { OLD }")),
 		symptom: staleCache,
 	},
 	{

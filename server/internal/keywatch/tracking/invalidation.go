@@ -1,11 +1,15 @@
 package tracking
 
-import "redoubt/internal/redis/resp"
+import (
+	"redoubt/internal/redis/resp"
+	"redoubt/internal/shard"
+)
 
 // invalidation tells clients to drop keys, or everything.
 type invalidation struct {
 	keys []string
 	all  bool
+	from shard.ID // 0 is this node
 
 	push, message []byte // encoded for RESP3, and for a subscriber with RESP2, when first needed
 }
@@ -51,6 +55,10 @@ func (inv *invalidation) asMessage() []byte {
 // RESP2 gets none unless it is a subscriber that others redirect to.
 func (t *Table) send(tr *Tracker, inv *invalidation) {
 	if len(inv.keys) == 0 && !inv.all {
+		return
+	}
+	// With BCAST, other connections may have filled the cache since the last flush.
+	if !tr.pending && !tr.mode.Broadcast && tr.noteFlush(inv) {
 		return
 	}
 	to := tr.client

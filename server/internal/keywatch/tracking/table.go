@@ -25,6 +25,7 @@ import (
 
 	"redoubt/fsm"
 	"redoubt/internal/redis/slots"
+	"redoubt/internal/shard"
 	"redoubt/internal/system/await"
 )
 
@@ -53,7 +54,7 @@ type Table struct {
 	prefixes map[string]map[*Tracker]bool
 	sorted   []string // the prefixes in their order
 	stale    bool     // the state of this node may be older than maxLag
-	// notified collects the receivers of invalidations during announce, and is nil otherwise.
+	// notified collects the receivers of invalidations during expedite, and is nil otherwise.
 	notified map[Client]bool
 }
 
@@ -194,6 +195,7 @@ func (t *Table) Begin(tr *Tracker, keys [][]byte) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	tr.pending = true
+	tr.flushedBy = nil
 	for _, key := range keys {
 		t.register(tr, key)
 	}
@@ -259,6 +261,23 @@ func (t *Table) End(tr *Tracker, uncertain bool) {
 	}
 }
 
+// AppendHeld appends the held invalidations to complete replies that are about to be sent. A library that found the
+// reply to its write without them would serve the old value from its cache.
+func (t *Table) AppendHeld(tr *Tracker, replies []byte) []byte {
+	if !tr.pending || tr.executing || tr.mode.Redirect != 0 || tr.client.Protocol() < 3 {
+		return replies
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, inv := range tr.held {
+		if !tr.noteFlush(inv) {
+			replies = append(replies, inv.asPush()...)
+		}
+	}
+	tr.held = nil
+	return replies
+}
+
 // Settle is called when replies were sent. It sends the invalidations that had to come after them.
 func (t *Table) Settle(tr *Tracker) {
 	if !tr.pending || tr.executing {
@@ -280,33 +299,39 @@ func (t *Table) Settle(tr *Tracker) {
 
 // Forward passes on to a client what another shard has invalidated; nil stands for all keys. The invalidation follows
 // the replies that are pending, since one of them may have the old value.
-func (t *Table) Forward(id int64, keys []string) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	inv := &invalidation{keys: keys, all: keys == nil}
-	if tr := t.clients[id]; tr != nil && tr.pending {
-		tr.held = append(tr.held, inv)
-	} else if tr != nil {
-		t.send(tr, inv)
-	}
+func (t *Table) Forward(id int64, from shard.ID, keys []string) {
+	t.expedite(func() {
+		inv := &invalidation{keys: keys, all: keys == nil, from: from}
+		if tr := t.clients[id]; tr != nil && tr.pending {
+			tr.held = append(tr.held, inv)
+		} else if tr != nil {
+			t.send(tr, inv)
+		}
+	})
 }
 
 // Applied announces what entries of the log have changed.
 func (t *Table) Applied(e *fsm.Effects) {
-	if t.count.Load() == 0 {
-		return
+	if t.count.Load() > 0 {
+		t.expedite(func() { t.announce(e) })
 	}
-	// A program that writes on one connection and caches on another must have the invalidation when it gets the reply.
-	for client := range t.announce(e) {
+}
+
+// expedite calls queue with the lock held, and writes the invalidations that it has queued. A program that writes on
+// one connection and caches on another must have the invalidation when it gets the reply.
+func (t *Table) expedite(queue func()) {
+	receivers := map[Client]bool{}
+	t.mu.Lock()
+	t.notified = receivers
+	queue()
+	t.notified = nil
+	t.mu.Unlock()
+	for client := range receivers {
 		client.Expedite()
 	}
 }
 
-// announce queues invalidations, and returns their receivers.
-func (t *Table) announce(e *fsm.Effects) (receivers map[Client]bool) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.notified = map[Client]bool{}
+func (t *Table) announce(e *fsm.Effects) {
 	if e.Replaced != [fsm.Databases]bool{} {
 		t.invalidateAll(e.ReplacedBy)
 	}
@@ -319,9 +344,6 @@ func (t *Table) announce(e *fsm.Effects) (receivers map[Client]bool) {
 	if len(t.prefixes) > 0 && len(e.Changed) > 0 {
 		t.broadcast(e.Changed)
 	}
-	receivers = t.notified
-	t.notified = nil
-	return receivers
 }
 
 // Skipped announces that any key may have changed.
@@ -351,6 +373,8 @@ func (t *Table) invalidate(key []byte, by uint64) {
 		switch {
 		case own && tr.ignoresOwn():
 			kept = append(kept, id)
+		case own && tr.mode.Proxied:
+			t.send(tr, inv)
 		case own && tr.pending:
 			tr.held = append(tr.held, inv)
 		case reading:
@@ -375,6 +399,10 @@ func (t *Table) invalidateAll(by uint64) {
 	inv := &invalidation{all: true}
 	for id, tr := range t.clients {
 		own := by == uint64(id) && tr.pending
+		if own && tr.mode.Proxied {
+			t.send(tr, inv)
+			continue
+		}
 		if own || len(tr.reads) > 0 {
 			tr.held = append(tr.held, inv)
 		}

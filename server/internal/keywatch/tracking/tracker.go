@@ -4,6 +4,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"redoubt/internal/shard"
 )
 
 // Client is the connection of a client.
@@ -25,6 +27,10 @@ type Mode struct {
 	Broadcast, OptIn, OptOut, NoLoop bool
 
 	Redirect int64 // id of the client that gets the messages; 0: the same client
+
+	// Proxied says that the client is a router. It gets the invalidations for its own writes before their replies, so
+	// that it can pass on both at once.
+	Proxied bool
 }
 
 // Tracker is a client that tracks, or has done so. The goroutine of its session changes it, under the lock of
@@ -48,6 +54,9 @@ type Tracker struct {
 	// before.
 	reads map[string]bool
 	held  []*invalidation // to be sent after the replies
+	// flushedBy has the shards that have invalidated all keys since the client last emptied its cache, unless it has
+	// made a call since.
+	flushedBy []shard.ID
 }
 
 // NewTracker returns a client that does not track yet.
@@ -81,6 +90,18 @@ func (tr *Tracker) Wants() bool {
 
 // ignoresOwn reports whether the client does not want to hear of its own changes.
 func (tr *Tracker) ignoresOwn() bool { return tr.mode.NoLoop && !tr.uncertain }
+
+// noteFlush reports whether an invalidation only repeats the FLUSHALL that another shard has reported.
+func (tr *Tracker) noteFlush(inv *invalidation) (repeated bool) {
+	if !inv.all {
+		return false
+	}
+	if slices.Contains(tr.flushedBy, inv.from) {
+		tr.flushedBy = nil
+	}
+	tr.flushedBy = append(tr.flushedBy, inv.from)
+	return len(tr.flushedBy) > 1
+}
 
 func (tr *Tracker) matches(key []byte) bool {
 	for p := range tr.prefixes {

@@ -40,14 +40,20 @@ type Conn interface {
 	ReleasePushes()
 }
 
+// Cache has the invalidations that must follow the buffered replies: see execute.Cache.
+type Cache interface {
+	AppendHeld(replies []byte) []byte
+	Settle()
+}
+
 // Writer buffers the replies to one client. It belongs to the goroutine that serves the client. Only Protocol may
 // be called by other goroutines.
 type Writer struct {
 	// Buffer has the encoded replies that have not been sent. The owner lends the memory for each pipeline, so that
 	// idle connections hold none.
 	Buffer []byte
-	// AfterFlush is called after each Flush, unless it is nil.
-	AfterFlush func()
+	// Cache is nil until the client tracks keys.
+	Cache Cache
 
 	lent    *[]byte // the owner's buffer while Buffer is one of longBuffers, and otherwise nil
 	conn    Conn
@@ -248,10 +254,12 @@ func (w *Writer) Flush() {
 	w.EndSpool()
 	if w.depth > 0 {
 		w.hold()
+	} else if w.Cache != nil {
+		w.Buffer = w.Cache.AppendHeld(w.Buffer)
 	}
 	w.Sent(w.conn.Send(w.Buffer))
-	if w.AfterFlush != nil {
-		w.AfterFlush()
+	if w.Cache != nil {
+		w.Cache.Settle()
 	}
 }
 
