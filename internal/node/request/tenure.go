@@ -18,10 +18,11 @@ const tenurePoll = 10 * time.Millisecond
 type Tenure interface {
 	Doubts() bool
 	Awaited() string
+	IsDownFor(d time.Duration) bool
 }
 
 func (e *Executor) lacksTenure() bool {
-	return e.tenure != nil && (e.tenure.Doubts() || e.tenure.Awaited() != "")
+	return e.tenure != nil && (e.tenure.Doubts() || e.tenure.Awaited() != "" || e.tenure.IsDownFor(e.writer.Timeout))
 }
 
 // needsTenure exempts the steps of shards, which end the doubt.
@@ -33,6 +34,9 @@ func (e *Executor) needsTenure(c fsm.Call) bool {
 func (e *Executor) awaitTenure(req *fsm.Request) error {
 	if !e.lacksTenure() || !slices.ContainsFunc(req.Calls, e.needsTenure) {
 		return nil
+	}
+	if req.Client != 0 && e.tenure.IsDownFor(e.writer.Timeout) && e.waitsInDoubt(req) {
+		return nodeinfo.ErrNoLeader // a wait would hold up the client's calls for other shards
 	}
 	if e.tenure.Doubts() && e.waitsInDoubt(req) {
 		if err := e.outlastDoubt(); err != nil {

@@ -1,6 +1,7 @@
 package link
 
 import (
+	"cmp"
 	"context"
 	"net"
 	"slices"
@@ -216,7 +217,7 @@ func (l *Link) publish(ownership *fsm.Ownership, record *shard.Record, notify bo
 				r.Suspended = record.Suspended
 				r.In = record.In
 			} else if !known || r.Group != entry.Group {
-				r = shard.Report{ID: entry.ID, Group: entry.Group}
+				r = shard.Report{ID: entry.ID, Group: entry.Group, DownSince: r.DownSince}
 			}
 			s.view.Reports[i] = r
 		}
@@ -242,6 +243,9 @@ func (l *Link) note(id shard.ID, change func(r *shard.Report)) {
 	change(&r)
 	if r.Leader == 0 && r.Group == old.Group {
 		r.Leader = old.Leader
+	}
+	if !r.Up {
+		r.DownSince = cmp.Or(old.DownSince, time.Now())
 	}
 	l.reports[id] = r
 	if id == s.view.Self || isUrgent(&r, &old) { // a view for each report would cost the square of the number of shards

@@ -243,6 +243,7 @@ func (p *peer) watch() {
 	lostAt := time.Now()
 	warned := false
 	lost := ""
+	p.note(func(r *shard.Report) { r.Up = false })
 	for pause := retryMin; p.ctx.Err() == nil; pause = min(2*pause, retryMax) {
 		w, err := p.find(lost)
 		if err == nil {

@@ -72,6 +72,12 @@ func (r *Repairer) Doubts() bool {
 	return !r.vigil.isSure() || r.isSuperseded()
 }
 
+// IsDownFor reports whether the node's shard is one of several, and has had no leader for at least d.
+func (r *Repairer) IsDownFor(d time.Duration) bool {
+	v := r.node.View()
+	return v != nil && !v.Solitary() && v.IsDownFor(v.Self, d)
+}
+
 // inquire asks all other shards whether this one was replaced, and confirms a stretch.
 func (r *Repairer) inquire(ctx context.Context, stretch time.Duration) {
 	if r.node.Barrier() != nil { // after a start, the latest map may still be in the log

@@ -160,6 +160,9 @@ func (c *Client) owner(v *shard.View, slot uint16) shard.ID {
 
 // proxyAt returns the proxy at a shard, or nil and the error.
 func (c *Client) proxyAt(id shard.ID) (*proxy, resp.Reply) {
+	if c.view().IsDownFor(id, c.timeout) { // the link notices its return
+		return nil, final(errUnreachable(id))
+	}
 	if p := c.findProxy(id); p != nil {
 		return p, resp.Reply{}
 	}
@@ -175,7 +178,7 @@ func (c *Client) proxyAt(id shard.ID) (*proxy, resp.Reply) {
 
 // idleProxyAt is proxyAt for Async. It opens no proxy.
 func (c *Client) idleProxyAt(id shard.ID) (*proxy, resp.Reply) {
-	if p := c.findProxy(id); p != nil && !p.private {
+	if p := c.findProxy(id); p != nil && !p.private && !isDown(c.view(), id) {
 		return p, resp.Reply{}
 	}
 	return nil, errUnserved
@@ -285,7 +288,7 @@ func (c *Client) Forward(call Call, here func() resp.Reply) resp.Reply {
 
 // Do executes a call of the keyspace, whatever its scope is.
 func (c *Client) Do(call Call) (reply resp.Reply) {
-	defer c.noteOutcome(&call, &reply)
+	defer c.NoteOutcome(&call, &reply)
 	scope, _ := c.scope(call)
 	retry := newBackoff()
 	here := func() resp.Reply { return c.host.Do([]Call{call})[0] }

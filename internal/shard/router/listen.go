@@ -115,6 +115,10 @@ func (l *listener) connect() (added, complete bool) {
 		if p := l.proxyAt(id); id == v.Self || p != nil && !p.closed() {
 			continue
 		}
+		if isDown(v, id) { // CLIENT TRACKING must not wait for a shard that the client may never use
+			complete = false
+			continue
+		}
 		p := l.dialer.open(l.ctx, id)
 		if p == nil {
 			complete = false

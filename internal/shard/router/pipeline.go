@@ -32,7 +32,8 @@ func (c *Client) RefusesWrites() bool { return c.refusesWrites }
 // BeginPipeline is called before calls that the client may have sent after it has read the earlier replies.
 func (c *Client) BeginPipeline() { c.refusesWrites = false }
 
-func (c *Client) noteOutcome(call *Call, reply *resp.Reply) {
+// NoteOutcome is called with the reply to each call, for RefusesWrites.
+func (c *Client) NoteOutcome(call *Call, reply *resp.Reply) {
 	switch reply.Cause {
 	case resp.CauseTryAgain, resp.CauseClusterDown, resp.CauseUncertain:
 		c.refusesWrites = c.refusesWrites || call.writes()
@@ -285,7 +286,7 @@ func (p *pipeline) read(i int) {
 	l := &p.legs[s.leg]
 	// A read before a write of unknown outcome is not repeated either, because it might then see that write.
 	reply := p.client.settle(l.to, i <= l.lastWrite, l.proxy.read())
-	p.client.noteOutcome(&s.Call, &reply)
+	p.client.NoteOutcome(&s.Call, &reply)
 	switch {
 	case mustRetry(&reply):
 		l.failure = reply
@@ -299,7 +300,7 @@ func (p *pipeline) read(i int) {
 func (p *pipeline) emitDue() {
 	for ; p.next < len(p.steps) && p.steps[p.next].answered(); p.next++ {
 		s := &p.steps[p.next]
-		p.client.noteOutcome(&s.Call, &s.reply)
+		p.client.NoteOutcome(&s.Call, &s.reply)
 		p.emit(p.next, &s.reply)
 		*s = step{}
 	}

@@ -89,7 +89,7 @@ var errBound = resp.NewError("EXECABORT Transaction discarded because of: a tran
 // null if a watched key has changed. It returns neither if t.Here has executed the transaction.
 func (c *Client) Exec(t Transaction) (replies []resp.Reply, whole resp.Reply) {
 	if i := slices.IndexFunc(t.Calls, Call.writes); i >= 0 {
-		defer c.noteOutcome(&t.Calls[i], &whole)
+		defer c.NoteOutcome(&t.Calls[i], &whole)
 	}
 	for retry := newBackoff(); ; {
 		var at shard.ID

@@ -1,7 +1,10 @@
 package backend
 
 import (
+	"errors"
+
 	"redoubt/fsm"
+	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/command"
 	"redoubt/internal/redis/resp"
 	"redoubt/internal/redis/slots"
@@ -113,7 +116,16 @@ func (r routing) IsOneRequest(queue []execute.Queued) bool {
 // CanResume is false for XREAD, because only the router knows what its $ stands for.
 func (routing) CanResume(e *commands.Entry) bool { return e.Write }
 
-func (r routing) Run(seg *execute.Segment) error { return r.runPlan(seg) }
+func (r routing) Run(seg *execute.Segment) error {
+	err := r.runPlan(seg)
+	if errors.Is(err, nodeinfo.ErrNoLeader) || errors.Is(err, nodeinfo.ErrUncertain) { // of the node's own shard
+		failure := nodeinfo.ErrorReply(err)
+		for i := range seg.Calls {
+			r.openRouter().NoteOutcome(new(segmentCall(seg, i)), &failure)
+		}
+	}
+	return err
+}
 
 // route has the router execute seg.Calls[first:end], and answers them. Each reply is emitted before the next is read,
 // so long ones pass through without being gathered.
