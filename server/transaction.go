@@ -257,8 +257,8 @@ func (t *transaction) unwatch() {
 }
 
 // awaitTurn lets the clients go first that already compete for some of the keys.
-func (t *transaction) awaitTurn(ctx context.Context, db int, keys [][]byte, beforeWait func()) {
-	t.turn.AwaitTurn(ctx, db, keys, beforeWait)
+func (t *transaction) awaitTurn(ctx context.Context, client uint64, db int, keys [][]byte, beforeWait func()) {
+	t.turn.AwaitTurn(ctx, client, db, keys, beforeWait)
 }
 
 // endTurn records whether the transaction has lost the race for the watched keys that it writes.

@@ -29,7 +29,7 @@ func (s *session) watchKeys(args [][]byte) resp.Reply {
 	}
 	db := int(s.options.db.Load())
 	begun := time.Now()
-	s.multi.awaitTurn(s.life.ctx, db, args[1:], s.out.Flush)
+	s.multi.awaitTurn(s.life.ctx, s.authorID(), db, args[1:], s.out.Flush)
 	s.exec.Waits.AddSince(phase.LockedKey, begun)
 	return s.multi.watch(db, args[1:], func(call fsm.Call) resp.Reply {
 		return s.replyTo(&fsm.Request{Calls: []fsm.Call{call}, Local: s.readsLocally(), NoTouch: true})

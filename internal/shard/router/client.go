@@ -4,7 +4,6 @@ import (
 	"context"
 	"math/rand/v2"
 	"net"
-	"slices"
 	"time"
 
 	"redoubt/internal/cluster/gate"
@@ -244,12 +243,7 @@ func (c *Client) send(p *proxy, begin Begin, calls ...[][]byte) {
 		c.begin = begin
 		c.encodedBegin = appendCall(c.encodedBegin[:0], begin.call())
 	}
-	preamble := c.encodedBegin
-	if p.unwatch {
-		preamble = appendCall(slices.Clip(preamble), control(VerbUnwatch))
-		p.unwatch = false
-	}
-	p.send(preamble, calls...)
+	p.send(c.encodedBegin, calls...)
 }
 
 // ask sends one call to another shard, and returns its reply.

@@ -51,7 +51,6 @@ type proxy struct {
 
 	watched bool // the goroutine of watch has the input
 	private bool // see makePrivate
-	unwatch bool // the session has watched keys that the client has given up
 }
 
 // waitingCall has the arguments of WaitingNotice.
@@ -191,6 +190,13 @@ func (p *proxy) handlePush(kind string, words []resp.Reply) {
 func (p *proxy) send(preamble []byte, calls ...[][]byte) {
 	p.owed.Add(int64(len(calls)))
 	_ = p.conn.SendAfter(preamble, calls...)
+}
+
+// unwatch ends WATCH at once, because other clients may wait for its turn. p may be nil.
+func (p *proxy) unwatch() {
+	if p != nil {
+		p.send(appendCall(nil, control(VerbUnwatch)))
+	}
 }
 
 // hasReply reports whether watch has ended.

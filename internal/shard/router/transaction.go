@@ -13,12 +13,13 @@ import (
 
 // watch says where the keys of WATCH are. The shard that has them notes their versions.
 type watch struct {
-	active  bool
-	slot    uint16
-	rule    *slots.Placement // by which the keys have that slot; another one counts as a change
-	crossed bool             // there are keys of other slots too
-	shard   shard.ID         // 0 if the keys were watched at two shards, or by two proxies, which counts as a change
-	proxy   *proxy           // nil at the node's own shard
+	active   bool
+	slot     uint16
+	rule     *slots.Placement // by which the keys have that slot; another one counts as a change
+	crossed  bool             // there are keys of other slots too
+	shard    shard.ID         // 0 if the keys were watched at two shards, or by two proxies, which counts as a change
+	proxy    *proxy           // nil at the node's own shard
+	executed bool             // the proxy has got EXEC, which ends its watch
 }
 
 // Watch executes WATCH. here executes it at the node's own shard.
@@ -47,9 +48,7 @@ func (c *Client) Watch(call Call, here func() resp.Reply) resp.Reply {
 		c.watch = watch{active: true, slot: call.place(v), rule: v.Map.Placement, shard: at, proxy: p}
 	case c.watch.shard != at || c.watch.proxy != p:
 		c.watch.shard = 0
-		if p != nil {
-			p.unwatch = true
-		}
+		p.unwatch()
 	}
 	return reply
 }
@@ -62,8 +61,8 @@ func (c *Client) Unwatch() {
 	if c == nil {
 		return
 	}
-	if c.watch.proxy != nil {
-		c.watch.proxy.unwatch = true
+	if !c.watch.executed {
+		c.watch.proxy.unwatch()
 	}
 	c.watch = watch{}
 }
@@ -147,6 +146,7 @@ func (c *Client) execWatched(t *Transaction, here func() resp.Reply) (replies []
 		whole = here()
 	default:
 		replies, whole = c.execAt(w.shard, w.proxy, t)
+		c.watch.executed = !t.Bound
 	}
 	if mustRetry(&whole) {
 		return nil, resp.NilArray

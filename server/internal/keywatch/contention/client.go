@@ -11,25 +11,32 @@ import (
 type Client struct {
 	table *Table
 
+	id      uint64    // of the client, since routed clients take turns at one connection
 	began   time.Time // of the first WATCH or of the turn; zero while the client watches nothing
 	ticket  ticket
-	watched []Key // the keys of the turn
+	watched []Key // the contended keys of the first WATCH that has any
 	written []Key
-	// slow means that the previous transaction took longer than a turn. Such a client would delay all others and still
-	// lose.
-	slow bool
 }
+
+// habit describes the last transactions of a client.
+type habit struct {
+	slow bool // the last one took longer than a turn, so the client would delay all others and still lose
+	idle int  // consecutive ones that have watched contended keys, and written none
+}
+
+func (h habit) takesTurns() bool { return !h.slow && h.idle < idleWatchesMax }
 
 // NewClient returns the state of a new connection.
 func (t *Table) NewClient() Client { return Client{table: t} }
 
 // AwaitTurn is called before WATCH reads the versions of keys. If any of them is contended, it calls beforeWait and
 // waits for a turn. A transaction takes at most one turn, so clients never wait for each other in a cycle.
-func (c *Client) AwaitTurn(ctx context.Context, db int, keys [][]byte, beforeWait func()) {
+func (c *Client) AwaitTurn(ctx context.Context, client uint64, db int, keys [][]byte, beforeWait func()) {
+	c.id = client
 	if c.began.IsZero() {
 		c.began = time.Now()
 	}
-	if c.slow || c.ticket != 0 {
+	if len(c.watched) > 0 {
 		return
 	}
 	for _, name := range keys {
@@ -37,7 +44,7 @@ func (c *Client) AwaitTurn(ctx context.Context, db int, keys [][]byte, beforeWai
 			c.watched = withKey(c.watched, key)
 		}
 	}
-	if len(c.watched) == 0 {
+	if len(c.watched) == 0 || !c.table.habitOf(client).takesTurns() {
 		return
 	}
 	beforeWait()
@@ -55,7 +62,7 @@ func (c *Client) AwaitTurn(ctx context.Context, db int, keys [][]byte, beforeWai
 // Executed records the outcome of EXEC. written yields the watched keys that the transaction writes, or would have
 // written if it had not lost.
 func (c *Client) Executed(written iter.Seq[Key], lost bool) {
-	if !lost && c.ticket == 0 {
+	if !lost && len(c.watched) == 0 {
 		return
 	}
 	for key := range written {
@@ -71,11 +78,17 @@ func (c *Client) Unwatch() {
 	if c.ticket != 0 {
 		c.table.send(message{kind: released, ticket: c.ticket, watched: c.watched, written: c.written})
 	}
-	slow := c.slow
 	if !c.began.IsZero() {
-		slow = time.Since(c.began) > turnMax
+		h := c.table.habitOf(c.id)
+		h.slow = time.Since(c.began) > turnMax
+		if len(c.written) > 0 {
+			h.idle = 0
+		} else if len(c.watched) > 0 {
+			h.idle++
+		}
+		c.table.setHabit(c.id, h)
 	}
-	*c = Client{table: c.table, slow: slow}
+	*c = Client{table: c.table}
 }
 
 // withKey adds a key to a set of at most keysMax.

@@ -26,7 +26,9 @@ const (
 	contendedFor = 5 * time.Second
 	// idleTurnsMax consecutive turns that do not write a key end its contention, because readers need no order.
 	idleTurnsMax = 4
-	// contendedMax bounds the contended keys of a node, and keysMax the keys of a turn.
+	// After idleWatchesMax consecutive transactions that only read, a client takes no turn until it writes.
+	idleWatchesMax = 2
+	// contendedMax bounds the contended keys and the habits of a node, and keysMax the keys of a turn.
 	contendedMax = 1 << 14
 	keysMax      = 64
 )
@@ -54,6 +56,7 @@ type Table struct {
 
 	mu        sync.Mutex
 	contended map[Key]*conflict
+	habits    map[uint64]habit // by client, without zero values
 	waiting   map[ticket]chan struct{}
 }
 
@@ -63,6 +66,7 @@ func New(broadcast func(message []byte), isLeader func() bool) *Table {
 		broadcast: broadcast,
 		isLeader:  isLeader,
 		contended: map[Key]*conflict{},
+		habits:    map[uint64]habit{},
 		waiting:   map[ticket]chan struct{}{},
 	}
 	t.arbiter = newArbiter(func(id ticket) {
@@ -133,6 +137,25 @@ func (t *Table) isContended(key Key) bool {
 	defer t.mu.Unlock()
 	c := t.contended[key]
 	return c != nil && c.idleTurns < idleTurnsMax && time.Since(c.at) < contendedFor
+}
+
+func (t *Table) habitOf(client uint64) habit {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.habits[client]
+}
+
+func (t *Table) setHabit(client uint64, h habit) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if len(t.habits) >= contendedMax {
+		clear(t.habits)
+	}
+	if h == (habit{}) {
+		delete(t.habits, client)
+	} else {
+		t.habits[client] = h
+	}
 }
 
 // request asks the leader for a turn. The channel is closed when the turn begins.

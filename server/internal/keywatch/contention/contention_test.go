@@ -3,6 +3,7 @@ package contention
 import (
 	"bytes"
 	"math/rand/v2"
+	"reflect"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -39,7 +40,7 @@ func newNodes(loss float64) []*Table {
 // watch returns how long a WATCH of the keys, which are separated by spaces, has waited.
 func watch(t *testing.T, c *Client, keys string) time.Duration {
 	start := time.Now()
-	c.AwaitTurn(t.Context(), 0, bytes.Fields([]byte(keys)), func() {})
+	c.AwaitTurn(t.Context(), uint64(reflect.ValueOf(c).Pointer()), 0, bytes.Fields([]byte(keys)), func() {})
 	return time.Since(start)
 }
 
@@ -89,6 +90,12 @@ func TestClientsOfAllNodesWin(t *testing.T) {
 }
 
 func TestWaits(t *testing.T) {
+	onlyWatch := func(t *testing.T, c *Client) {
+		for range idleWatchesMax {
+			watch(t, c, "a")
+			c.Unwatch()
+		}
+	}
 	for name, test := range map[string]struct {
 		before func(t *testing.T, other *Client)
 		want   time.Duration
@@ -102,11 +109,18 @@ func TestWaits(t *testing.T) {
 			exec(other, "a", true)
 		}, 0},
 		"readers": {func(t *testing.T, other *Client) {
-			for range idleTurnsMax {
-				watch(t, other, "a")
-				exec(other, "b", false)
+			readers := slices.Repeat([]Client{other.table.NewClient()}, idleTurnsMax)
+			for i := range readers {
+				watch(t, &readers[i], "a")
+				exec(&readers[i], "b", false)
 			}
 		}, 0},
+		"a client that only watches": {onlyWatch, 0},
+		"a client that writes again": {func(t *testing.T, other *Client) {
+			onlyWatch(t, other)
+			watch(t, other, "a")
+			exec(other, "a", false)
+		}, turnMax},
 		"no leader": {func(_ *testing.T, other *Client) { other.table.isLeader = func() bool { return false } },
 			waitMax},
 	} {
