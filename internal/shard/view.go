@@ -1,10 +1,6 @@
 package shard
 
-import (
-	"time"
-
-	"redoubt/fsm"
-)
+import "redoubt/fsm"
 
 // View is what a node knows of all shards at one moment. It is immutable.
 type View struct {
@@ -20,8 +16,6 @@ type Report struct {
 	Leader  uint64 // the node id of the leader, or of the last one; 0 if none was ever known
 	Term    uint64
 	Members []Member
-	// DownSince is when this node has seen Up turn false.
-	DownSince time.Time `json:"-"`
 
 	Epoch     uint64 // of the shard's copy of the map
 	Version   uint32 // its cluster version
@@ -60,12 +54,6 @@ func (v *View) Report(id ID) *Report {
 		}
 	}
 	return nil
-}
-
-// IsDownFor reports whether a shard has had no leader that this node can reach for at least d.
-func (v *View) IsDownFor(id ID, d time.Duration) bool {
-	r := v.Report(id)
-	return r != nil && !r.Up && !r.DownSince.IsZero() && time.Since(r.DownSince) >= d
 }
 
 // Master returns the member that leads, or has led last. It is nil if none is known.

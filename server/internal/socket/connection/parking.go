@@ -125,6 +125,8 @@ func (p *Parking) end(gone bool) WakeReason {
 	p.called = false
 	if p.woken == nil {
 		_ = p.conn.SetReadDeadline(time.Time{})
+	} else if len(p.woken) > 0 {
+		<-p.woken // the signal of a second Wake would pass for a timeout of the next Park
 	}
 	switch {
 	case gone, p.woken != nil && isClosed(p.ended): // a server that closes still answers what is being executed
