@@ -13,7 +13,6 @@ import (
 	"redoubt/internal/command"
 	"redoubt/internal/redis/acl"
 	"redoubt/internal/redis/resp"
-	"redoubt/internal/shard/router"
 	"redoubt/server/internal/admission/access"
 	"redoubt/server/internal/admission/pause"
 	"redoubt/server/internal/backend"
@@ -34,6 +33,7 @@ var errBlockedKeys = syntax.Errorf("a call can wait for %d keys", blockedKeysMax
 type waitState struct {
 	total *atomic.Int64 // the blocked clients of the server
 	depth atomic.Int32  // waits may nest
+	count atomic.Uint32 // the waits that have begun
 
 	mu      sync.Mutex
 	unblock func(reply resp.Reply) bool // nil unless CLIENT UNBLOCK can end the wait
@@ -43,6 +43,7 @@ type waitState struct {
 func (w *waitState) begin() (end func()) {
 	w.total.Add(1)
 	w.depth.Add(1)
+	w.count.Add(1)
 	return func() {
 		w.total.Add(-1)
 		w.depth.Add(-1)
@@ -95,17 +96,19 @@ func (s *session) blockOn(e *commands.Entry, args [][]byte, what command.Waiting
 		s.handback.setRecallable(s.isPortable() && !s.subs.Active())
 	}
 	var outcome waitOutcome
+	waits := s.wait.count.Load()
 	reply, next := s.backend.Block(backend.Blocking{
 		DB:       int(s.options.db.Load()),
 		Entry:    e,
 		Args:     args,
 		Deadline: deadline,
 		Cached:   cached,
+		Busy:     s.jobStreak.isBusy(),
 		Here: func(args [][]byte, waiting func(next [][]byte)) resp.Reply {
 			return s.blockHere(e, args, deadline, waiting, &outcome)
 		},
 	})
-	s.jobStreak.note(outcome.atOnce)
+	s.jobStreak.note(e.Write && isJob(&reply) && s.wait.count.Load() == waits)
 	if !outcome.atOnce {
 		s.loop.endStreak()
 	}
@@ -129,7 +132,7 @@ func (s *session) blockOn(e *commands.Entry, args [][]byte, what command.Waiting
 type jobStreak uint8
 
 // busyJobs is the streak after which the next call probably finds a job too. A wrong guess costs a log entry.
-const busyJobs = router.BusyJobs
+const busyJobs = 8
 
 func (j *jobStreak) isBusy() bool { return *j == busyJobs }
 
@@ -163,11 +166,7 @@ func (s *session) blockHere(
 		born:    s.who.Born(),
 	}
 	what, _ := e.Waits(args)
-	var through blocking.Router
-	if s.class == classProxied {
-		through = waitingRouter{frontend{session: s}}
-	}
-	w := s.queues.Enter(client, through, connection.NewParking(s.life.ctx, s.conn), call.DB, what)
+	w := s.queues.Enter(client, s.waitingNode(), connection.NewParking(s.life.ctx, s.conn), call.DB, what)
 	reply, waits := w.Start(call, s.jobStreak.isBusy())
 	outcome.atOnce = e.Write && isJob(&reply)
 	if waits {

@@ -32,8 +32,10 @@ func (f frontend) KeepReply(e *commands.Entry, reply *resp.Reply) { f.keepReply(
 func (f frontend) HasLeft() bool                                  { return f.life.hasGivenUp() }
 func (f frontend) IsReadOnly() bool                               { return f.options.readOnly.Load() }
 func (f frontend) InMulti() bool                                  { return f.multi.open }
-func (f frontend) Invalidate(from shard.ID, keys []string)        { f.cache.Table.Forward(f.id, from, keys) }
-func (f frontend) OnKill(do func())                               { f.life.onKill(do) }
+func (f frontend) Invalidate(from shard.ID, keys []string) {
+	f.cache.Table.Forward(f.id, uint32(from), keys)
+}
+func (f frontend) OnKill(do func()) { f.life.onKill(do) }
 
 func (f frontend) AwaitMemory(bytes int64) bool {
 	reserved := f.out.AwaitMemory(bytes)
@@ -97,7 +99,10 @@ type sleeper struct {
 }
 
 func (z sleeper) Sleep(until time.Time, replyDue bool) bool {
-	s := z.session
+	return z.session.sleep(z, until, replyDue)
+}
+
+func (s *session) sleep(z sleeper, until time.Time, replyDue bool) bool {
 	if !replyDue {
 		s.cache.End(nil) // invalidations pass while the client waits
 	}

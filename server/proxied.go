@@ -14,6 +14,7 @@ import (
 	"redoubt/server/internal/admission/access"
 	"redoubt/server/internal/admission/faces"
 	"redoubt/server/internal/backend"
+	"redoubt/server/internal/keywatch/blocking"
 	"redoubt/server/internal/keywatch/tracking"
 	"redoubt/server/internal/messaging/broker"
 	"redoubt/server/internal/messaging/mirror"
@@ -186,6 +187,14 @@ func (s *session) takePreamble() bool {
 	s.beginProxiedCalls(begin)
 	s.work.commands = slices.Delete(calls, 0, 1)
 	return true
+}
+
+// waitingNode returns the router of a proxied session, or nil.
+func (s *session) waitingNode() blocking.Router {
+	if s.class != classProxied {
+		return nil
+	}
+	return waitingRouter{frontend{session: s}}
 }
 
 // waitingRouter implements blocking.Router for a proxied session.

@@ -20,6 +20,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"time"
 
 	"redoubt/internal/redis/slots"
 	"redoubt/internal/shard"
@@ -40,6 +41,8 @@ type Cluster interface {
 	View() *shard.View
 	// Changed returns a channel that is closed when the record, a leader, a member or Report.Up changes.
 	Changed() <-chan struct{}
+	// IsDownFor reports whether Report.Up of a shard has been false for at least d.
+	IsDownFor(id shard.ID, d time.Duration) bool
 	// Joining reports whether the node was founded as a shard of another cluster, and is not in its map yet, or lacks
 	// the users and settings of the home.
 	Joining() bool

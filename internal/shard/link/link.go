@@ -1,7 +1,6 @@
 package link
 
 import (
-	"cmp"
 	"context"
 	"net"
 	"slices"
@@ -89,10 +88,11 @@ type Link struct {
 	herald   herald
 	ctx      context.Context // ends when the node closes; set by Start
 
-	mu      sync.Mutex // orders the changes of state
-	reports map[shard.ID]shard.Report
-	peers   map[shard.ID]*peer
-	changed chan struct{}
+	mu        sync.Mutex // orders the changes of state
+	reports   map[shard.ID]shard.Report
+	downSince map[shard.ID]time.Time
+	peers     map[shard.ID]*peer
+	changed   chan struct{}
 }
 
 // state is a view, and the ownership that its record was decoded from.
@@ -106,10 +106,11 @@ var _ Cluster = (*Link)(nil)
 // New returns a link that knows nothing until Start.
 func New(cfg Config) *Link {
 	l := &Link{
-		cfg:     cfg,
-		reports: map[shard.ID]shard.Report{},
-		peers:   map[shard.ID]*peer{},
-		changed: make(chan struct{}),
+		cfg:       cfg,
+		reports:   map[shard.ID]shard.Report{},
+		downSince: map[shard.ID]time.Time{},
+		peers:     map[shard.ID]*peer{},
+		changed:   make(chan struct{}),
 	}
 	l.opener = opener{
 		network:    cfg.Network,
@@ -217,7 +218,7 @@ func (l *Link) publish(ownership *fsm.Ownership, record *shard.Record, notify bo
 				r.Suspended = record.Suspended
 				r.In = record.In
 			} else if !known || r.Group != entry.Group {
-				r = shard.Report{ID: entry.ID, Group: entry.Group, DownSince: r.DownSince}
+				r = shard.Report{ID: entry.ID, Group: entry.Group}
 			}
 			s.view.Reports[i] = r
 		}
@@ -244,8 +245,10 @@ func (l *Link) note(id shard.ID, change func(r *shard.Report)) {
 	if r.Leader == 0 && r.Group == old.Group {
 		r.Leader = old.Leader
 	}
-	if !r.Up {
-		r.DownSince = cmp.Or(old.DownSince, time.Now())
+	if r.Up {
+		delete(l.downSince, id)
+	} else if l.downSince[id].IsZero() {
+		l.downSince[id] = time.Now()
 	}
 	l.reports[id] = r
 	if id == s.view.Self || isUrgent(&r, &old) { // a view for each report would cost the square of the number of shards
@@ -274,6 +277,17 @@ func (l *Link) Changed() <-chan struct{} {
 	return l.changed
 }
 
+// IsDownFor is part of Cluster.
+func (l *Link) IsDownFor(id shard.ID, d time.Duration) bool {
+	if v := l.View(); v == nil || v.Report(id) == nil || v.Report(id).Up { // spares most calls the lock
+		return false
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	since, down := l.downSince[id]
+	return down && time.Since(since) >= d
+}
+
 // Group is part of Cluster.
 func (l *Link) Group() uint64 { return l.cfg.Group }
 
@@ -286,6 +300,7 @@ func (l *Link) follow(v *shard.View, running *sync.WaitGroup) {
 			p.cancel()
 			delete(l.peers, id)
 			delete(l.reports, id)
+			delete(l.downSince, id)
 		}
 	}
 	if v == nil {

@@ -3,6 +3,7 @@ package link
 import (
 	"context"
 	"net"
+	"time"
 
 	"redoubt/internal/redis/slots"
 	"redoubt/internal/shard"
@@ -16,6 +17,9 @@ func (Off) View() *shard.View { return nil }
 
 // Changed is part of Cluster.
 func (Off) Changed() <-chan struct{} { return nil }
+
+// IsDownFor is part of Cluster.
+func (Off) IsDownFor(shard.ID, time.Duration) bool { return false }
 
 // Joining is part of Cluster.
 func (Off) Joining() bool { return false }

@@ -75,7 +75,7 @@ func (r *Repairer) Doubts() bool {
 // IsDownFor reports whether the node's shard is one of several, and has had no leader for at least d.
 func (r *Repairer) IsDownFor(d time.Duration) bool {
 	v := r.node.View()
-	return v != nil && !v.Solitary() && v.IsDownFor(v.Self, d)
+	return v != nil && !v.Solitary() && r.node.IsDownFor(v.Self, d)
 }
 
 // inquire asks all other shards whether this one was replaced, and confirms a stretch.

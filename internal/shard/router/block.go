@@ -12,12 +12,9 @@ import (
 	"redoubt/internal/shard"
 )
 
-// BusyJobs is how many blocking calls in a row must have found a job at once for their client to count as busy.
-const BusyJobs = 8
-
 const (
-	// offerAgeMax is the age up to which an offer is accepted. An older one may have waited out a pause of this process,
-	// during which the other node has closed the trunk. To accept it would make the call UNCERTAIN for nothing.
+	// offerAgeMax is the age up to which an offer is accepted. An older one may have waited out a pause of this
+	// process, during which the other node has closed the trunk. Accepting it would make the call UNCERTAIN.
 	offerAgeMax = 2 * time.Second
 	// timeoutSlack is how long after its deadline a call times out although its proxy has not said so.
 	timeoutSlack = 250 * time.Millisecond
@@ -40,12 +37,15 @@ type Sleeper interface {
 // wait is a blocking call on its way through proxies. It is the router's half of the protocol that package blocking
 // describes in offer.go. Once the call has begun to wait, it outlasts the loss of any proxy, unless it is in flight.
 type wait struct {
-	client   *Client
-	sleeper  Sleeper
-	call     Call
-	deadline time.Time // the zero time is none
-	retry    backoff
+	client    *Client
+	sleeper   Sleeper
+	abandoned func() bool // see Host
+	node      uint64      // see Begin.Router
+	call      Call
+	deadline  time.Time // the zero time is none
+	retry     backoff
 
+	busy     bool
 	waited   bool
 	sawEmpty bool      // the keys were empty at some moment of the call, so it may time out
 	inFlight bool      // the proxy may take an element
@@ -57,21 +57,25 @@ type wait struct {
 
 // Block executes a call that may wait for keys, until a deadline; the zero time is none. If the slot moves, the wait
 // continues at the next shard. here executes the call at the node's own shard. It returns the arguments with which to
-// continue, or nil if the call has not waited.
+// continue, or nil if the call has not waited. busy lets the first attempt pop without an offer.
 func (c *Client) Block(
-	call Call, deadline time.Time, s Sleeper, here func(args [][]byte) (resp.Reply, [][]byte),
+	call Call, deadline time.Time, busy bool, s Sleeper, here func(args [][]byte) (resp.Reply, [][]byte),
 ) resp.Reply {
 	if scope, _ := c.scope(call); scope != BySlot {
 		return command.ErrCrossSlot
 	}
-	w := &wait{client: c, sleeper: s, call: call, deadline: deadline, retry: newBackoff()}
-	defer w.hideBlocked()
-	reply := c.follow(&w.retry, call.place, func() resp.Reply { return w.runHere(here) }, w.runAt)
-	c.jobs++
-	if w.waited || reply.IsError() {
-		c.jobs = 0
+	w := &wait{
+		client:    c,
+		sleeper:   s,
+		abandoned: c.host.Abandoned,
+		node:      c.pool.node,
+		call:      call,
+		deadline:  deadline,
+		retry:     newBackoff(),
+		busy:      busy,
 	}
-	return reply
+	defer w.hideBlocked()
+	return c.follow(&w.retry, call.place, func() resp.Reply { return w.runHere(here) }, w.runAt)
 }
 
 func (w *wait) runHere(here func(args [][]byte) (resp.Reply, [][]byte)) resp.Reply {
@@ -121,9 +125,9 @@ func (w *wait) runThrough(p *proxy) resp.Reply {
 		begin.Wait = max(time.Until(w.deadline), 1)
 	}
 	offers := c.hasVersion(p.shard, gate.Offers)
-	busy := c.jobs >= BusyJobs && !w.waited
+	busy := w.busy && !w.waited
 	if offers {
-		begin.Router = c.pool.node
+		begin.Router = w.node
 	}
 	if offers && busy {
 		begin.Mode = Busy
@@ -171,7 +175,7 @@ func (w *wait) awaitOffers(p *proxy) (_ resp.Reply, ended bool) {
 			return reply, true
 		case p.stream.IsStranded():
 			return errLost, true
-		case offered && w.client.host.Abandoned():
+		case offered && w.abandoned():
 			return resp.Reply{}, true
 		case offered:
 			w.answerOffer(p)

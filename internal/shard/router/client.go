@@ -16,6 +16,7 @@ import (
 type Shards interface {
 	View() *shard.View
 	Changed() <-chan struct{}
+	IsDownFor(id shard.ID, d time.Duration) bool
 }
 
 // Visit opens a session at another shard, and returns the connection and the ID of the session. Any goroutine may call
@@ -79,7 +80,6 @@ type Client struct {
 	encodedBegin []byte
 
 	refusesWrites bool
-	jobs          int // consecutive blocking calls that have found a job without waiting
 
 	watch    watch
 	listener *listener // nil unless the client tracks prefixes
@@ -159,7 +159,7 @@ func (c *Client) owner(v *shard.View, slot uint16) shard.ID {
 
 // proxyAt returns the proxy at a shard, or nil and the error.
 func (c *Client) proxyAt(id shard.ID) (*proxy, resp.Reply) {
-	if c.view().IsDownFor(id, c.timeout) { // the link notices its return
+	if c.shards.IsDownFor(id, c.timeout) { // the link notices its return
 		return nil, final(errUnreachable(id))
 	}
 	if p := c.findProxy(id); p != nil {

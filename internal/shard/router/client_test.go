@@ -57,6 +57,8 @@ func newStage(t *testing.T, play func(at shard.ID, call string) string) *stage {
 func (s *stage) View() *shard.View        { return viewOf(1, 1) }
 func (s *stage) Changed() <-chan struct{} { return nil }
 
+func (s *stage) IsDownFor(shard.ID, time.Duration) bool { return false }
+
 type stageHost struct{ *stage }
 
 func (stageHost) User() User                    { return User{} }
@@ -256,7 +258,7 @@ func TestWaitContinuesAfterAShutdown(t *testing.T) {
 		}
 		return "+entries\r\n"
 	})
-	if got := encoded(s.Block(s.calls("XREAD BLOCK 0 STREAMS a $")[0], time.Time{}, busySleeper{},
+	if got := encoded(s.Block(s.calls("XREAD BLOCK 0 STREAMS a $")[0], time.Time{}, false, busySleeper{},
 		nil)); got != "+entries\r\n" {
 		t.Errorf("the reply is %q", got)
 	}

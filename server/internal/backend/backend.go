@@ -49,6 +49,7 @@ type Blocking struct {
 	Args     [][]byte
 	Deadline time.Time // the zero time is none
 	Cached   bool      // the client caches what the call reads
+	Busy     bool      // its last calls have found a job at once
 	// Here executes the call at this node. If the call has to wait, Here first passes to waiting the arguments that
 	// continue it, in which the $ of XREAD is an ID.
 	Here func(args [][]byte, waiting func(next [][]byte)) resp.Reply

@@ -274,7 +274,7 @@ func (r routing) Block(call Blocking) (reply resp.Reply, next [][]byte) {
 	routed := callOf(call.Entry, call.DB, call.Args)
 	r.catchUpFor(routed)
 	r.beginRouting(call.Cached)
-	reply = r.router.Block(routed, call.Deadline, r.conn.NewSleeper(true), here)
+	reply = r.router.Block(routed, call.Deadline, call.Busy, r.conn.NewSleeper(true), here)
 	return reply, call.Args
 }
 

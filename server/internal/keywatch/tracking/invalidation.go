@@ -1,15 +1,12 @@
 package tracking
 
-import (
-	"redoubt/internal/redis/resp"
-	"redoubt/internal/shard"
-)
+import "redoubt/internal/redis/resp"
 
 // invalidation tells clients to drop keys, or everything.
 type invalidation struct {
 	keys []string
 	all  bool
-	from shard.ID // 0 is this node
+	from uint32 // the shard that has reported it; 0 is this node
 
 	push, message []byte // encoded for RESP3, and for a subscriber with RESP2, when first needed
 }

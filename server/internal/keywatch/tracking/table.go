@@ -25,7 +25,6 @@ import (
 
 	"redoubt/fsm"
 	"redoubt/internal/redis/slots"
-	"redoubt/internal/shard"
 	"redoubt/internal/system/await"
 )
 
@@ -299,7 +298,7 @@ func (t *Table) Settle(tr *Tracker) {
 
 // Forward passes on to a client what another shard has invalidated; nil stands for all keys. The invalidation follows
 // the replies that are pending, since one of them may have the old value.
-func (t *Table) Forward(id int64, from shard.ID, keys []string) {
+func (t *Table) Forward(id int64, from uint32, keys []string) {
 	t.expedite(func() {
 		inv := &invalidation{keys: keys, all: keys == nil, from: from}
 		if tr := t.clients[id]; tr != nil && tr.pending {

@@ -4,8 +4,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-
-	"redoubt/internal/shard"
 )
 
 // Client is the connection of a client.
@@ -56,7 +54,7 @@ type Tracker struct {
 	held  []*invalidation // to be sent after the replies
 	// flushedBy has the shards that have invalidated all keys since the client last emptied its cache, unless it has
 	// made a call since.
-	flushedBy []shard.ID
+	flushedBy []uint32
 }
 
 // NewTracker returns a client that does not track yet.
