@@ -30,7 +30,9 @@ func TestWorkerOfSilentNodeTakesNoJob(t *testing.T) {
 		time.Sleep(7 * time.Second)
 		other.MustDo("RPUSH", jobs, "second")
 		time.Sleep(time.Second)
-		if got := other.MustDo("LPOP", jobs); got != "second" {
+		if d.shards != nil { // the router has connected again
+			worker.wantNext([]string{jobs, "second"})
+		} else if got := other.MustDo("LPOP", jobs); got != "second" {
 			t.Errorf("the job is lost: LPOP returns %v", got)
 		}
 	}, only("another node serves the client", shapeRouted, shapeRelayed))

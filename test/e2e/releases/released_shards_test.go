@@ -106,6 +106,7 @@ func testShardsUpgrade(t *testing.T, r firstrelease.Release) {
 	compare := func() {
 		load.compareNodes(home)
 		load.compareNodes(second)
+		checkWorkers(t, slices.Concat(home, second))
 	}
 
 	upgrade(home[0], second[0])
@@ -125,6 +126,7 @@ func testShardsUpgrade(t *testing.T, r firstrelease.Release) {
 	second.AwaitNewestVersion(t)
 	load.lead(home[1])
 	home.AwaitVersion(t, fmt.Sprint(r.Version))
+	checkWorkers(t, slices.Concat(home, second))
 	insist(second[0], "ACL", "SETUSER", "app", "on", "nopass", "+get")
 	if _, err := home[0].DoInTime("SHARD", "MOVE", "0", "99", "2"); err == nil ||
 		!strings.Contains(err.Error(), "version") {
@@ -141,6 +143,28 @@ func testShardsUpgrade(t *testing.T, r firstrelease.Release) {
 		p.MustDo("RAFT", "VERIFY")
 		if p.MustDo("ACL", "GETUSER", "app") == nil {
 			t.Errorf("the node at %s lacks the user", p.Addr)
+		}
+	}
+}
+
+// checkWorkers has a worker at each node wait for a job of each shard.
+func checkWorkers(t *testing.T, nodes harness.Nodes) {
+	t.Helper()
+	for _, p := range nodes {
+		for _, queue := range []string{"{a}jobs", "{b}jobs"} {
+			insist(p, "LLEN", queue)
+			worker := harness.Dial(t, p.Addr)
+			if err := worker.Send("BLPOP", queue, "0"); err != nil {
+				t.Fatal(err)
+			}
+			nodetest.Eventually(t, "the worker waits", func() bool {
+				return strings.Contains(fmt.Sprint(p.MustDo("CLIENT", "LIST")), "flags=b")
+			})
+			p.MustDo("RPUSH", queue, "job")
+			if job, err := worker.Receive(); fmt.Sprint(job) != "["+queue+" job]" {
+				t.Fatalf("the worker at %s gets %v, %v", p.Addr, job, err)
+			}
+			worker.Close()
 		}
 	}
 }

@@ -455,7 +455,6 @@ func (c routeCluster) testFailure(t *testing.T) {
 	waiter.send("BLPOP {a}list 0")
 	c.awaitBlocked(t, 2, 1)
 	c.Shard(2).Kill()
-	waiter.gets("-UNCERTAIN...")
 	cache.gets(">2 $10 invalidate _")
 	// A write is uncertain until the node has seen the connection end.
 	p.is("GET a", "-CLUSTERDOWN...")
@@ -467,6 +466,8 @@ func (c routeCluster) testFailure(t *testing.T) {
 	if reply, err := p.DoInTime("GET", "a"); reply != "1" {
 		t.Fatalf("after the restart: %v, %v", reply, err)
 	}
+	p.is("RPUSH {a}list job", ":1")
+	waiter.gets("*2 $7 {a}list $3 job")
 	watcher.send("MULTI", "INCR a", "EXEC")
 	watcher.gets("+OK", "+QUEUED", "*-1")
 }

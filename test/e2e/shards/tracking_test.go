@@ -9,6 +9,7 @@ import (
 
 	"redoubt/test/internal/harness"
 	"redoubt/test/internal/scenario"
+	"redoubt/test/nodetest"
 	"redoubt/test/shardtest"
 )
 
@@ -31,6 +32,48 @@ func TestBroadcastTrackingAtStoppingShard(t *testing.T) {
 		reader.Timeout = time.Second
 		if push, err := reader.Receive(); !strings.Contains(fmt.Sprint(push), "invalidate") {
 			t.Errorf("the reader gets %v, %v instead of an invalidation", push, err)
+		}
+	})
+}
+
+// TestInvalidationComesWithReply writes on the connection that caches, and on another one of the same node.
+func TestInvalidationComesWithReply(t *testing.T) {
+	scenario.Run(t, func(t *testing.T) {
+		w := startWorkshop(t, 1, 1)
+		other := harness.Dial(t, w.router.Addr)
+		get, set := []string{"GET", "k"}, []string{"SET", "k", "v"}
+		for _, mode := range []string{"", "BCAST"} {
+			conn := harness.Dial(t, w.router.Addr)
+			harness.DoAll(t, conn, []string{"HELLO", "3"}, strings.Fields("CLIENT TRACKING ON "+mode))
+			for range 100 {
+				harness.DoAll(t, conn, get, set)
+				if conn.In.Buffered() == 0 {
+					t.Fatalf("mode %q: the reply has come alone", mode)
+				}
+				w.want(conn, "[invalidate [k]]")
+				harness.DoAll(t, conn, get, []string{"PING"})
+				harness.DoAll(t, other, set)
+				if first, err := conn.Do("PING"); fmt.Sprint(first) != "[invalidate [k]]" {
+					t.Fatalf("mode %q: %v, %v precedes the invalidation", mode, first, err)
+				}
+				w.want(conn, "PONG")
+			}
+		}
+	})
+}
+
+func TestFlushInvalidatesOnce(t *testing.T) {
+	scenario.Simulate(t, func(t *testing.T) {
+		w := startWorkshop(t, 1, 1)
+		conn, other := harness.Dial(t, w.router.Addr), harness.Dial(t, w.Home().Nodes[0].Addr)
+		harness.DoAll(t, conn, []string{"HELLO", "3"}, []string{"CLIENT", "TRACKING", "ON"}, []string{"GET", "k"})
+		for _, flusher := range []*nodetest.Conn{conn, other, other, conn} {
+			harness.DoAll(t, flusher, []string{"FLUSHALL"})
+			w.want(conn, "[invalidate <nil>]")
+			time.Sleep(time.Second)
+			if reply, err := conn.Do("PING"); reply != "PONG" {
+				t.Fatalf("%v, %v follows the invalidation", reply, err)
+			}
 		}
 	})
 }

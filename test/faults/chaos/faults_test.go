@@ -1,6 +1,7 @@
 package chaos
 
 import (
+	"fmt"
 	"time"
 
 	"redoubt/internal/cluster/alarm"
@@ -183,5 +184,30 @@ func cutArchive(c *cluster, v victim) {
 	for _, n := range pick(c.dice, []*node{v.node}, c.nodes()) {
 		c.note("archive-failing", n)
 		n.Machine().SetArchiveDown(true)
+	}
+}
+
+// strandWorkers takes away a node at which workers wait, and demands that their calls take none of the later jobs.
+func strandWorkers(c *cluster, v victim) {
+	const workers = 20
+	queue := fmt.Sprint("stranded:", time.Now().UnixMilli())
+	push := []string{"ZADD", queue} // which may be repeated
+	for i := range workers {
+		conn, err := v.dial()
+		c.must(err)
+		defer conn.Close()
+		c.must(conn.Send("BZPOPMIN", queue, "0"))
+		push = append(push, "0", fmt.Sprint(i))
+	}
+	time.Sleep(500*time.Millisecond + c.upTo(3*time.Second))
+	isolate(c, v)
+	if c.oneIn(2) {
+		v.kill() // which no other node notices
+	}
+	producer := pick(c.dice, without(c.home().nodes, v.node)...)
+	c.await(func() error { return c.try(producer, push...) })
+	time.Sleep(time.Second)
+	if left, err := producer.call("ZCARD", queue); left != fmt.Sprint(workers) {
+		c.must(fmt.Errorf("stranded workers have left %s of %d jobs (%v)", left, workers, err))
 	}
 }

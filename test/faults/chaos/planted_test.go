@@ -64,6 +64,11 @@ var plantedBugs = []struct {
 		symptom: staleCache,
 	},
 	{
+		mutant: mutant.New("no-offers", "a shard pops for a routed client only when its router asks",
+			mutant.Replace("internal/shard/router/block.go", "c.hasVersion(p.shard, gate.Offers)", "OLD && !MUTANT")),
+		symptom: `stranded workers have left|an idle worker got UNCERTAIN|was lost, and no pop`,
+	},
+	{
 		mutant: mutant.New("not-vacant", "a member that has lost its directory asks for admission",
 			mutant.Replace("internal/node/start/decide.go", "m.Incarnation == 0 && f.whoMet(m.ID) == nil",
 				"(OLD || MUTANT)")),

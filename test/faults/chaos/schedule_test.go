@@ -59,6 +59,7 @@ var majorEvents = []event{
 	{name: "roll back volume", weight: 2, run: rollBackVolume, applies: isRedundant},
 	{name: "unmount volumes", weight: 3, run: unmountVolumes, applies: leavesEvidence},
 	{name: "cut power", weight: 2, run: cutPower, applies: isRedundant},
+	{name: "strand idle workers", weight: 6, run: strandWorkers, applies: leavesHomeUp},
 	{name: "blackout", weight: 2, run: blackout},
 	{name: "rolling restart", weight: 1, run: rollingRestart},
 	{name: "add member", weight: 2, run: addMember},
@@ -75,6 +76,8 @@ func mayGrow(c *cluster, _ victim) bool     { return c.plan.sharded && len(c.nod
 func isRedundant(_ *cluster, v victim) bool { return len(v.group.voters()) >= 3 }
 func isSurplus(_ *cluster, v victim) bool   { return v.learner || len(v.group.voters()) > 3 }
 func canHeal(c *cluster, v victim) bool     { return c.plan.selfHeal && isRedundant(c, v) }
+
+func leavesHomeUp(c *cluster, v victim) bool { return v.group != c.home() || isRedundant(c, v) }
 
 func isLastShard(c *cluster, v victim) bool {
 	return hasShards(c, v) && v.group == c.groups[len(c.groups)-1]

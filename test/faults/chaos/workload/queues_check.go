@@ -78,9 +78,6 @@ func (h *queueHistory) mayHaveTaken(pop jobOp, push *call) bool {
 			return false // the job was gone before the pop began
 		}
 	}
-	if h.orphanedPopTakesJob(pop.call, h.key) {
-		return true
-	}
 	fenced := pop.fence != nil && pop.fence.settledBefore(push) && !h.anySilent(pop.begin.at, pop.fence.end.at)
 	forgotten := push.begin.at.Sub(pop.end.at) > closeNotice && h.calmFor(closeNotice, push)
 	return !fenced && !forgotten
@@ -134,7 +131,7 @@ func (h *queueHistory) checkIdleWorkers() error {
 				continue
 			}
 			available := func(push jobOp) bool { return push.mayAffect(pop.call) && !push.settledBefore(previous) }
-			if !slices.ContainsFunc(h.pushes, available) && !idlePopIsUncertain(pop.call, h.key) {
+			if !slices.ContainsFunc(h.pushes, available) {
 				return violation("an idle worker got UNCERTAIN", previous, pop.call)
 			}
 		}

@@ -3,7 +3,6 @@ package workload
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 )
 
@@ -113,16 +112,6 @@ func (r *trackingClient) overwrite(c *client, key string) {
 	}
 	write := r.set(c, key, c.env.unique())
 	ping := c.do("PING")
-	if r.cached[key] != nil && ownInvalidationIsLate(write, key) {
-		if r.broadcast || strings.HasPrefix(key, SpreadPrefix) { // another node may track the key
-			return
-		}
-		c.env.sleep(noticeLimit)
-		ping = c.do("PING")
-		if c.env.anySilent(write.begin.at, ping.end.at) {
-			return
-		}
-	}
 	if write.done() && ping.done() {
 		c.require(r.cached[key] == nil, "a client's own write did not invalidate its cache", read, write, ping)
 	}
