@@ -118,12 +118,13 @@ func TestRoutedWaitSurvivesFailover(t *testing.T) {
 			consumer := w.block(w.router, 1, "XREADGROUP", "GROUP", "g", "c", "BLOCK", "0", "STREAMS", "s", ">")[0]
 			late := harness.Dial(t, w.router.Addr)
 			harness.DoAll(t, late, []string{"RPUSH", "other", "job"}, []string{"BLPOP", "other", "0"})
+			survivor := w.Home().Cluster().Followers()[0]
 			fail(w.Home().Leader())
 			if err := late.Send("BLPOP", "other", "1"); err != nil {
 				t.Fatal(err)
 			}
-			w.Home().MustDo("XADD", "s", "1-1", "f", "v")
-			w.push(1)
+			survivor.MustDo("XADD", "s", "1-1", "f", "v")
+			survivor.MustDo("RPUSH", "q", "0")
 			w.want(worker, "[q 0]")
 			w.want(reader, "[[s [[1-1")
 			w.want(consumer, "[[s [[1-1")
