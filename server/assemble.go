@@ -89,7 +89,7 @@ func (s *Server) assembleState(status nodeinfo.Status) {
 		extensions: s.extensions,
 		shards:     s.shards,
 	}
-	s.clients = newRegistry(status.NodeID, s.clock)
+	s.clients = newRegistry(status.NodeID, s.shards.View, s.clock)
 	s.users = access.New(access.Config{
 		Table:       s.table,
 		Password:    cmp.Or(cfg.RequirePass, cfg.Parameters["requirepass"]),

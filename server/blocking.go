@@ -88,6 +88,7 @@ func (s *session) blockOn(e *commands.Entry, args [][]byte, what command.Waiting
 	s.work.handling = args
 	s.restOfWait = 0
 	defer s.profile.ShowArgs(args)()
+	s.exec.ShowBlocking(e, args)
 	cached := s.cache.Wants()
 	s.cache.Begin(&fsm.Request{Calls: []fsm.Call{{Args: args}}})
 	defer s.cache.End(nil)
@@ -122,7 +123,7 @@ func (s *session) blockOn(e *commands.Entry, args [][]byte, what command.Waiting
 	}
 	s.backends.Complete(&reply)
 	ran := s.noteRun(e, &args, s.countedReply(&reply))
-	ran.Shown = outcome.shown
+	ran.Shown = true
 	ran.Refused = outcome.refused
 	s.keepReply(e, &reply)
 	ran.ReplyBytes = s.out.Emit(&reply)
@@ -145,8 +146,8 @@ func (j *jobStreak) note(found bool) {
 
 // waitOutcome has what only the wait queues know about a call.
 type waitOutcome struct {
-	shown, refused bool // see recorder.Call
-	atOnce         bool // it has taken a job without waiting
+	refused bool // see recorder.Call
+	atOnce  bool // it has taken a job without waiting
 }
 
 // blockHere implements backend.Blocking.Here with the wait queues of this node.
@@ -170,8 +171,6 @@ func (s *session) blockHere(
 	reply, waits := w.Start(call, s.jobStreak.isBusy())
 	outcome.atOnce = e.Write && isJob(&reply)
 	if waits {
-		s.recorder.ShowWaiting(s, call.DB, e, args)
-		outcome.shown = true
 		reply = s.awaitReply(w, deadline, waiting)
 	}
 	outcome.refused = w.Refused()

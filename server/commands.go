@@ -36,6 +36,7 @@ func (s *Server) newHandlers(status nodeinfo.Status) *commands.Handlers[handlerC
 	peers := commands.Peers{
 		Engine: s.engine,
 		Nodes:  s.broker.Remote.Nodes,
+		Shards: cluster,
 	}
 	features := &faces.Features{
 		Version: s.state.appliedVersion,
@@ -147,6 +148,7 @@ func (s *Server) newHandlers(status nodeinfo.Status) *commands.Handlers[handlerC
 		Listeners:  []string{cfg.Listen, cfg.TLS.Listen},
 	})
 	scripts.Register(h, &scripts.Family{
+		Peers:         peers,
 		Table:         s.table,
 		CountPrograms: s.requests.CountPrograms,
 	})

@@ -9,12 +9,13 @@ import (
 	"redoubt/fsm"
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/redis/resp"
+	"redoubt/internal/shard"
 	"redoubt/internal/system/await"
 	"redoubt/server/internal/monitoring/recorder"
 )
 
 func TestRegistry(t *testing.T) {
-	r := newRegistry(3, clock{time.Now()})
+	r := newRegistry(3, func() *shard.View { return nil }, clock{time.Now()})
 	r.setMax(2)
 	add := func(joinOnly bool) *session {
 		return r.add(func(id int64, full bool) *session {

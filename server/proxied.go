@@ -155,6 +155,12 @@ func (s *session) beginProxiedCalls(begin router.Begin) {
 		}
 	}
 	mode := begin.Mode
+	s.exec.SendTrace = nil
+	if mode&router.Traced != 0 {
+		s.exec.SendTrace = func(call, trace string) {
+			s.out.Buffer = append(s.out.Buffer, router.TraceNotice(call, trace)...)
+		}
+	}
 	s.out.SetProtocol(2 + syntax.OneIf(mode&router.RESP3 != 0))
 	if noTouch := mode&router.NoTouch != 0; noTouch != s.profile.Labels.NoTouch {
 		s.profile.Update(func(l *clientlist.Labels) { l.NoTouch = noTouch })

@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"maps"
+	"math/bits"
 	"net"
 	"slices"
 	"sync"
@@ -12,6 +13,7 @@ import (
 	"go.uber.org/zap"
 
 	"redoubt/internal/redis/acl"
+	"redoubt/internal/shard"
 	"redoubt/internal/system/await"
 	"redoubt/server/internal/keywatch/tracking"
 	"redoubt/server/internal/socket/connection"
@@ -22,6 +24,7 @@ import (
 // safe for concurrent use.
 type registry struct {
 	nodeID uint64
+	view   func() *shard.View
 	clock  clock
 	// max is maxclients. idleTimeout is the parameter timeout, in seconds; 0 disables it.
 	max, idleTimeout atomic.Int64
@@ -38,9 +41,10 @@ type registry struct {
 	empty     chan struct{} // see whenEmpty
 }
 
-func newRegistry(nodeID uint64, clock clock) *registry {
+func newRegistry(nodeID uint64, view func() *shard.View, clock clock) *registry {
 	return &registry{
 		nodeID:    nodeID,
+		view:      view,
 		clock:     clock,
 		loginGate: wire.NewGate(1),
 		sessions:  map[int64]*session{},
@@ -54,12 +58,24 @@ func (r *registry) setMax(n int64) {
 	r.loginGate.SetMost(int(n / 2))
 }
 
-// A client ID consists of the time of the connection in milliseconds, and of the node's ID modulo clientIDNodes. So
-// IDs are unique in the cluster, ascend, and are not reused after a restart. They stay below 2^53, the limit of
-// JavaScript, until 2059.
-const clientIDNodes = 1 << 13
+// A client ID consists of the time of the connection in milliseconds, and of the nodeTag. So IDs are unique in the
+// cluster, ascend, and are not reused after a restart. They stay below 2^53, the limit of JavaScript, until 2059.
+const (
+	clientIDBits  = 13
+	clientIDNodes = 1 << clientIDBits
+)
 
 var clientIDEpoch = time.Date(2025, 1, 1, 0, 0, 0, 0, time.UTC)
+
+// nodeTag returns the low bits of a client ID. Each shard numbers its nodes from 1, so the shard's ID fills the bits
+// from the other end. The tags differ while both IDs fit into clientIDBits together.
+func (r *registry) nodeTag() int64 {
+	tag := r.nodeID % clientIDNodes
+	if v := r.view(); v != nil {
+		tag ^= bits.Reverse64(uint64(v.Self)) >> (64 - clientIDBits)
+	}
+	return int64(tag)
+}
 
 // add registers the session that open returns, unless that is nil. open gets an unused ID, and whether maxclients
 // is reached. It runs under the lock, so a concurrent change of users either precedes it or finds the session.
@@ -67,7 +83,7 @@ func (r *registry) add(open func(id int64, full bool) *session) *session {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	stamp := max(r.lastStamp+1, time.Since(clientIDEpoch).Milliseconds())
-	c := open(stamp*clientIDNodes+int64(r.nodeID%clientIDNodes), r.isFullLocked())
+	c := open(stamp*clientIDNodes+r.nodeTag(), r.isFullLocked())
 	if c != nil {
 		r.sessions[c.id] = c
 		r.lastStamp = stamp
@@ -206,6 +222,25 @@ func (r *registry) closeIdle(ctx context.Context) {
 					c.profile.IdleFor(c.conn, r.clock.now()) >= timeout {
 					_ = c.conn.Close()
 				}
+			}
+		}
+	}
+}
+
+// abandonedAfter is how long the calls of a client that has hung up may run at other shards. A client that has only
+// closed its side of the connection still gets the replies that take less.
+const abandonedAfter = 5 * time.Second
+
+// dropAbandoned closes the proxies of such clients until the context is done. A router that waits for a reply does not
+// watch its client, and the other shard ends a looping script only when the proxy hangs up.
+func (r *registry) dropAbandoned(ctx context.Context) {
+	for range await.Every(ctx, idleCheckInterval) {
+		if r.view() == nil {
+			continue
+		}
+		for _, c := range r.all() {
+			if c.isExecutingSince(r.clock.now()-abandonedAfter) && c.conn.HasLeft() {
+				c.life.closeProxies()
 			}
 		}
 	}

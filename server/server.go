@@ -99,6 +99,7 @@ func (s *Server) Serve(listeners ...net.Listener) error {
 	go s.startWhenOpen()
 	go s.logAlarms()
 	go s.clients.closeIdle(s.ctx)
+	go s.clients.dropAbandoned(s.ctx)
 	return s.acceptor.serve(listeners)
 }
 

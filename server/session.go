@@ -200,6 +200,11 @@ func (l *lifetime) kill() {
 	l.killed.Store(true)
 	l.conn.Kill() // before the context is cancelled: the client must not get the reply of a cancelled command
 	l.cancel()
+	l.closeProxies()
+}
+
+// closeProxies calls the function that the router of the client has passed to onKill.
+func (l *lifetime) closeProxies() {
 	if f := l.afterKill.Load(); f != nil {
 		(*f)()
 	}

@@ -154,7 +154,8 @@ func scriptSub(name string, arity int, flags Flags, since, complexity string, ti
 	case "DEBUG":
 		s.Differs = "There is no debugger. A client that has asked for it can't run scripts until `SCRIPT DEBUG NO`."
 	case "KILL":
-		s.Differs = "Ends only scripts on this node that have not written. `lua-instruction-limit` ends all others."
+		s.Differs = "Ends only scripts that have not written, on this node or [any shard](CLIENTS.md#other-clients). " +
+			"`lua-instruction-limit` ends all others."
 	}
 	return s
 }

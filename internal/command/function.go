@@ -92,7 +92,8 @@ func functionSub(
 		s.Complexity = "O(1)"
 	}
 	if name == "KILL" {
-		s.Differs = "Ends only functions on this node that have not written. `lua-instruction-limit` ends all others."
+		s.Differs = "Ends only functions that have not written, on this node or " +
+			"[any shard](CLIENTS.md#other-clients). `lua-instruction-limit` ends all others."
 	}
 	return s
 }

@@ -56,6 +56,16 @@ func (v *View) Report(id ID) *Report {
 	return nil
 }
 
+// OthersUp returns the other shards that are up. v may be nil.
+func (v *View) OthersUp() (ids []ID) {
+	for i := 0; v != nil && i < len(v.Reports); i++ {
+		if r := &v.Reports[i]; r.Up && r.ID != v.Self {
+			ids = append(ids, r.ID)
+		}
+	}
+	return ids
+}
+
 // Master returns the member that leads, or has led last. It is nil if none is known.
 func (r *Report) Master() *Member {
 	for i := range r.Members {

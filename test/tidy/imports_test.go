@@ -111,6 +111,7 @@ var rules = map[string]rule{
 			"server/internal/monitoring/slowlog", "server/internal/remote/source", "server/internal/monitoring/stats",
 			"server/internal/syntax", "server/internal/remote/topology", "server/internal/keywatch/tracking",
 			"internal/system/cpu", "internal/system/network", "server/internal/monitoring/hotkeys",
+			"internal/redis/peer",
 		},
 		outside: []string{"go.uber.org/zap"},
 	},
@@ -161,7 +162,7 @@ var rules = map[string]rule{
 		"server/internal/syntax",
 	}},
 	"server/internal/monitoring/monitor": {inside: []string{
-		"internal/system/await", "server/internal/socket/connection", "server/internal/remote/relay",
+		"internal/system/await", "server/internal/socket/connection", "server/internal/remote/relay", "internal/shard",
 	}},
 	"server/internal/socket/output": {inside: []string{
 		"internal/cluster/nodeinfo", "internal/command", "internal/redis/resp", "server/internal/socket/connection",
@@ -179,6 +180,7 @@ var rules = map[string]rule{
 	}},
 	"server/internal/remote/relay": {inside: []string{
 		"internal/redis/resp", "internal/redis/peer", "internal/shard", "server/internal/admission/access",
+		"internal/redis/acl",
 		"server/internal/socket/connection", "server/internal/messaging/pubsub", "server/internal/keywatch/tracking",
 	}},
 	"server/internal/monitoring/stats": {inside: []string{

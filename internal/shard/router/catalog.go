@@ -46,12 +46,7 @@ func (c *Client) doAtHome(call Call) resp.Reply {
 // doWhereUp executes a call at the shards that can be reached. It succeeds if it does so at one of them.
 func (c *Client) doWhereUp(call Call, merge func(*shard.View, []answer) resp.Reply) resp.Reply {
 	v := c.view()
-	ids := []shard.ID{v.Self}
-	for i := range v.Reports {
-		if r := &v.Reports[i]; r.Up && r.ID != v.Self {
-			ids = append(ids, r.ID)
-		}
-	}
+	ids := append([]shard.ID{v.Self}, v.OthersUp()...)
 	answers, failed, refusal := c.askEach(ids, call)
 	for refusal.IsError() {
 		i := slices.Index(ids, failed)

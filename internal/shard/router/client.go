@@ -58,6 +58,9 @@ type Host interface {
 
 // Client routes the calls of one client. It belongs to the goroutine of that client.
 type Client struct {
+	// OnTrace gets the arguments of each TraceNotice, in any goroutine.
+	OnTrace func(call, trace string)
+
 	shards  Shards
 	host    Host
 	timeout time.Duration
@@ -120,6 +123,7 @@ func (c *Client) Release() {
 			p.close()
 		default:
 			p.hints = nil
+			p.onTrace = nil
 			c.pool.put(poolKey{p.shard, c.user}, p)
 		}
 		return true
@@ -201,6 +205,7 @@ func (c *Client) findProxy(id shard.ID) *proxy {
 // adopt makes a proxy the client's, unless the client is closed.
 func (c *Client) adopt(p *proxy) bool {
 	p.hints = c.hints
+	p.onTrace = c.OnTrace
 	if p.stream == nil {
 		p.makePrivate(c.host.Invalidate)
 	}

@@ -54,6 +54,7 @@ const (
 	NoLoop
 	Uncached // the client does not cache what these calls read
 	Busy     // with Begin.Router: the first attempt of the blocking call needs no offer
+	Traced   // the node of the client has monitors: see TraceNotice
 )
 
 // Begin has the arguments of VerbBegin.
@@ -130,6 +131,7 @@ const (
 	waitingWord  = "waiting"
 	idleWord     = "idle"
 	offerWord    = "offer"
+	traceWord    = "trace"
 )
 
 func notice(kind string, args [][]byte) []byte {
@@ -147,6 +149,11 @@ func WaitingNotice(args [][]byte, sawEmpty bool) []byte {
 		return notice(idleWord, args)
 	}
 	return notice(waitingWord, args)
+}
+
+// TraceNotice is what a proxy sends ahead of the reply to a script in the mode Traced: see recorder.Traces.
+func TraceNotice(call, trace string) []byte {
+	return notice(traceWord, [][]byte{[]byte(call), []byte(trace)})
 }
 
 // OfferNotice asks for the permission to attempt a blocking call once. The router answers with one byte, or closes the

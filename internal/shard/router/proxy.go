@@ -37,7 +37,8 @@ type proxy struct {
 	ctx        context.Context // done when the connection is closed
 	close      context.CancelFunc
 	invalidate func(from shard.ID, keys []string)
-	hints      map[uint16]shard.ID // of the client, or nil
+	hints      map[uint16]shard.ID      // of the client, or nil
+	onTrace    func(call, trace string) // likewise
 
 	owed    atomic.Int64                // replies that have not been read completely
 	tracks  atomic.Bool                 // the client relies on invalidations from this proxy
@@ -171,6 +172,10 @@ func (p *proxy) handlePush(kind string, words []resp.Reply) {
 		}
 		p.waiting.Store(&waitingCall{args: args, sawEmpty: kind == idleWord})
 		p.wakeClient()
+	case traceWord:
+		if len(words) == 2 && p.onTrace != nil {
+			p.onTrace(string(words[0].Bytes), string(words[1].Bytes))
+		}
 	case offerWord:
 		p.offered.Store(true)
 		p.wakeClient()

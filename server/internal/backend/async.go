@@ -41,7 +41,7 @@ func (c *Client) PlanAsync(seg *execute.Segment) bool {
 	}
 	clear(req.Calls[len(own):])
 	req.Calls = req.Calls[:len(own)]
-	seg.Scripts = nil // the places of the calls have changed, so only the audit log can use the trace
+	seg.Scripts = nil // the places of the calls have changed, so MONITOR uses recorder.Traces
 	c.stage = awaitsOwnShard
 	return true
 }

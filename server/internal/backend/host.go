@@ -20,13 +20,14 @@ type clientRouter struct {
 	async router.Async
 }
 
-func newRouter(cfg *Config, invalidate func(from shard.ID, keys []string)) *clientRouter {
+func newRouter(cfg *Config, exec *execute.Client, invalidate func(from shard.ID, keys []string)) *clientRouter {
 	r := &clientRouter{}
 	r.host.shards = cfg.Shards
 	r.host.invalidate = invalidate
 	r.host.split = cfg.SplitKeys
 	r.host.valueMax = cfg.ValueMax
 	r.Client = router.NewClient(cfg.Shards, cfg.Proxies, &r.host, cfg.Timeout)
+	r.OnTrace = exec.Traces.Add
 	return r
 }
 
@@ -35,9 +36,9 @@ func (c *Client) openRouter() *clientRouter {
 	switch {
 	case c.router != nil:
 	case c.conn == nil:
-		c.router = newRouter(c.cfg, func(shard.ID, []string) {})
+		c.router = newRouter(c.cfg, c.exec, func(shard.ID, []string) {})
 	default:
-		c.router = newRouter(c.cfg, c.conn.Invalidate)
+		c.router = newRouter(c.cfg, c.exec, c.conn.Invalidate)
 		c.conn.OnKill(c.router.Close) // a server that shuts down still answers what is being executed
 	}
 	c.exec.Routed = true
@@ -83,10 +84,14 @@ func (h *host) User() router.User {
 }
 
 func (h *host) Mode() router.Mode {
+	mode := h.origin.RouterMode()
 	if h.uncached {
-		return h.origin.RouterMode() | router.Uncached
+		mode |= router.Uncached
 	}
-	return h.origin.RouterMode()
+	if h.exec.Config.Recorder.Monitors.Count() > 0 {
+		mode |= router.Traced
+	}
+	return mode
 }
 
 func (h *host) ShownAs() (addr, name string) { return h.exec.Front.ShownAs() }

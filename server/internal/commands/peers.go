@@ -1,7 +1,13 @@
 package commands
 
 import (
+	"context"
+	"sync"
+
+	"redoubt/internal/redis/peer"
 	"redoubt/internal/redis/resp"
+	"redoubt/internal/shard"
+	"redoubt/internal/shard/link"
 	"redoubt/server/internal/remote/relay"
 )
 
@@ -10,6 +16,7 @@ import (
 type Peers struct {
 	Engine relay.Engine
 	Nodes  func() []uint64 // returns the other nodes that are up
+	Shards link.Cluster
 }
 
 // Ask has the other nodes execute a call, and returns their replies. A call of another node is not passed on.
@@ -20,6 +27,38 @@ func (p Peers) Ask(c Client, args [][]byte) []resp.Reply {
 	return relay.CallAll(c.Context(), p.Engine, p.Nodes(), relay.Describe(c.Conn()), args)
 }
 
+// OtherShards returns the other shards that are up, if the client sees them.
+func (p Peers) OtherShards(c Client) []shard.ID {
+	if !SeesAllShards(c) {
+		return nil
+	}
+	return p.Shards.View().OthersUp()
+}
+
+// AskShards has a node of each shard execute a call, which that node passes on within its shard. The replies have the
+// order of the shards, and are empty for those that have not answered in time.
+func (p Peers) AskShards(c Client, shards []shard.ID, args [][]byte) []resp.Reply {
+	ctx, cancel := context.WithTimeout(c.Context(), relay.Timeout*3/2) // those nodes may wait for a silent peer
+	defer cancel()
+	client, replies := relay.Describe(c.Conn()), make([]resp.Reply, len(shards))
+	var asking sync.WaitGroup
+	for i, id := range shards {
+		asking.Go(func() {
+			if conn, err := relay.SendTrusted(ctx, p.Shards, id, client, args...); err == nil {
+				replies[i], _ = resp.NewReader(conn, peer.ValueMax).Read()
+			}
+		})
+	}
+	asking.Wait()
+	return replies
+}
+
 // SeesOneNode reports whether a client is shown only the clients of this node. A Cluster client asks all nodes, and
 // adds their answers.
 func SeesOneNode(c Client) bool { return c.SpeaksCluster() && !c.Relayed().IsCall() }
+
+// SeesAllShards reports whether a client is also shown the clients and scripts of other shards. A Cluster client asks
+// each shard itself, and so does the node that has opened a call or a proxy.
+func SeesAllShards(c Client) bool {
+	return !c.SpeaksCluster() && !c.Relayed().IsCall() && !c.Relayed().IsProxied()
+}

@@ -83,6 +83,10 @@ type Client struct {
 	Waits  phase.Times
 	Routed bool
 	busy   time.Duration // how long the engine has run its requests
+	// Traces has what routed scripts have called. SendTrace is set while the router of a proxied client wants traces.
+	Traces    recorder.Traces
+	SendTrace func(call, trace string)
+
 	// intents are the audited calls that have no outcome yet. The key is the address of the first argument, which
 	// identifies a call that is attempted again.
 	intents map[*[]byte]*auditlog.Event
@@ -176,6 +180,11 @@ func (c *Client) settle(req *fsm.Request, err error) error {
 		c.Who.Executed(req)
 		c.busy += time.Duration(req.Ran)
 		c.auditScripts(req)
+		if c.SendTrace != nil {
+			recorder.EachTrace(req, c.SendTrace)
+		} else if c.Routed {
+			recorder.EachTrace(req, c.Traces.Add)
+		}
 		if len(req.Denied) > 0 {
 			c.Config.Users.LogDeniedInRequest(req, c.Front.ClientInfo())
 		}

@@ -90,7 +90,7 @@ func (c *Client) doCalls(calls []fsm.Call, cached, whole bool) []resp.Reply {
 			}
 			req.Calls = append(req.Calls, call)
 			if req.Trace == nil && (call.Script || spec.Wrapped != nil) {
-				req.Trace = c.Config.Recorder.NewScriptCalls() // for auditScripts
+				req.Trace = c.Config.Recorder.NewScriptCalls() // for settle
 			}
 		}
 		return nil

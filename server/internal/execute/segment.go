@@ -122,6 +122,14 @@ func (seg *Segment) ResetRequest(err error) {
 	}
 }
 
+// ShowBlocking shows a blocking call to MONITOR before it is executed, since it may wait for ever.
+func (c *Client) ShowBlocking(e *commands.Entry, args [][]byte) {
+	if rec := c.Config.Recorder; rec.Monitors.Count() > 0 {
+		call := recorder.Call{Entry: e, Args: new(args), DB: int32(c.Front.SelectedDB())}
+		rec.Show(&recorder.Segment{From: c.Front, Ran: []recorder.Call{call}, Traces: &c.Traces, Proxied: c.IsProxied})
+	}
+}
+
 // Record adds the calls of a segment to the statistics, SLOWLOG and MONITOR, and begins the next segment.
 func (c *Client) Record(seg *Segment) {
 	now := time.Duration(c.Config.Clock())
@@ -132,6 +140,7 @@ func (c *Client) Record(seg *Segment) {
 		From:    c.Front,
 		Ran:     seg.Calls,
 		Scripts: seg.Scripts,
+		Traces:  &c.Traces,
 		Waits:   &c.Waits,
 		Routed:  c.Routed,
 		Took:    now - seg.Begun,
@@ -139,6 +148,9 @@ func (c *Client) Record(seg *Segment) {
 		ForPeer: c.IsPeer,
 		Proxied: c.IsProxied,
 	})
+	if c.Routed {
+		c.Traces.Reset()
+	}
 	c.Waits = phase.Times{}
 	c.Routed = false
 	c.busy = 0

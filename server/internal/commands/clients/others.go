@@ -3,11 +3,13 @@ package clients
 import (
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
 	"redoubt/fsm"
 	"redoubt/internal/redis/resp"
+	"redoubt/internal/shard"
 	"redoubt/server/internal/admission/pause"
 	"redoubt/server/internal/commands"
 	"redoubt/server/internal/keywatch/blocking"
@@ -40,6 +42,7 @@ var (
 	errNoClient  = resp.NewError("ERR No such client")
 	errUnblock   = resp.NewError("ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR")
 	errPauseMode = resp.NewError("ERR CLIENT PAUSE mode must be WRITE or ALL")
+	errAmbiguous = resp.NewError("ERR Clients of several shards have this ID; use CLIENT KILL ADDR")
 )
 
 // unblock implements CLIENT UNBLOCK, which ends the wait of another client for keys or for replicas.
@@ -57,11 +60,14 @@ func (f *Family) unblock(c Client, args [][]byte) resp.Reply {
 	if !ok {
 		return syntax.ErrNotInteger
 	}
-	if other := f.Clients.Find(id); other != nil && other.Interrupt(reply) ||
-		slices.ContainsFunc(f.askPeers(c, args, []int64{id}), func(answer resp.Reply) bool { return answer.Int == 1 }) {
+	unblocked, refusal := f.actElsewhere(c, args, []int64{id})
+	if refusal.IsError() {
+		return refusal
+	}
+	if other := f.Clients.Find(id); other != nil && other.Interrupt(reply) {
 		return resp.NewInt(1)
 	}
-	return resp.NewInt(0)
+	return resp.NewInt(unblocked)
 }
 
 // beginPause implements CLIENT PAUSE. It answers when the calls that began before the pause have ended, since in
@@ -104,22 +110,7 @@ func (f *Family) list(c Client, args [][]byte) resp.Reply {
 	if refusal.IsError() {
 		return refusal
 	}
-	lines := map[int64]string{}
-	var answers []resp.Reply
-	if !commands.SeesOneNode(c) {
-		answers = f.askPeers(c, args, filter.IDs)
-	}
-	for _, answer := range answers {
-		for line := range strings.Lines(string(answer.Bytes)) {
-			first, _, _ := strings.Cut(strings.TrimPrefix(line, "id="), " ")
-			if id, ok := fsm.ParseInt([]byte(first)); ok {
-				lines[id] = line
-			}
-		}
-	}
-	for _, other := range f.selected(&filter, c.ID()) {
-		lines[other.ID()] = other.Entry().String() + "\n"
-	}
+	lines, _ := f.gather(c, args, &filter)
 	ids := filter.IDs
 	if ids == nil {
 		ids = slices.Sorted(maps.Keys(lines))
@@ -129,6 +120,42 @@ func (f *Family) list(c Client, args [][]byte) resp.Reply {
 		text.WriteString(lines[id])
 	}
 	return resp.NewVerbatim("txt", text.String())
+}
+
+// gather returns the lines for a call of CLIENT LIST by ID, and the other shards that have some of them. An ID has
+// several lines if shards have issued it independently, as nodes of cluster version 4 do.
+func (f *Family) gather(c Client, args [][]byte, filter *clientlist.Filter) (lines map[int64]string, at []shard.ID) {
+	lines = map[int64]string{}
+	for _, other := range f.selected(filter, c.ID()) {
+		lines[other.ID()] = other.Entry().String() + "\n"
+	}
+	if commands.SeesOneNode(c) || f.hasAll(filter.IDs) {
+		return lines, nil
+	}
+	for _, answer := range f.Peers.Ask(c, args) {
+		maps.Copy(lines, linesByID(answer)) // two nodes may list a relayed client that is being handed back
+	}
+	shards := f.Peers.OtherShards(c)
+	for i, answer := range f.Peers.AskShards(c, shards, args) {
+		for id, line := range linesByID(answer) {
+			lines[id] += line
+		}
+		if len(answer.Bytes) > 0 {
+			at = append(at, shards[i])
+		}
+	}
+	return lines, at
+}
+
+func linesByID(list resp.Reply) map[int64]string {
+	lines := map[int64]string{}
+	for line := range strings.Lines(string(list.Bytes)) {
+		first, _, _ := strings.Cut(strings.TrimPrefix(line, "id="), " ")
+		if id, ok := fsm.ParseInt([]byte(first)); ok {
+			lines[id] = line
+		}
+	}
+	return lines
 }
 
 // selected returns the clients of this node that a filter selects. self is the calling client.
@@ -151,9 +178,9 @@ func (f *Family) kill(c Client, args [][]byte) resp.Reply {
 	if c.IsForeignSentinel() {
 		return resp.NewInt(0)
 	}
-	killed := int64(0)
-	for _, answer := range f.askPeers(c, args, filter.IDs) {
-		killed += answer.Int
+	killed, refusal := f.actElsewhere(c, args, filter.IDs)
+	if refusal.IsError() {
+		return refusal
 	}
 	for _, other := range f.selected(&filter, c.ID()) {
 		killed++
@@ -172,11 +199,31 @@ func (f *Family) kill(c Client, args [][]byte) resp.Reply {
 	return resp.OK
 }
 
-// askPeers is Peers.Ask, unless the call is about the clients with the given IDs, and all of those are here.
-func (f *Family) askPeers(c Client, args [][]byte, ids []int64) []resp.Reply {
-	elsewhere := func(id int64) bool { return f.Clients.Find(id) == nil }
-	if ids != nil && !slices.ContainsFunc(ids, elsewhere) {
-		return nil
+// hasAll reports whether a call is about the clients with the given IDs, and all of those are at this node.
+func (f *Family) hasAll(ids []int64) bool {
+	return ids != nil && !slices.ContainsFunc(ids, func(id int64) bool { return f.Clients.Find(id) == nil })
+}
+
+// actElsewhere has the other nodes execute a call that acts on clients, and adds their counts. If the call names IDs,
+// it looks them up first, so that it cannot hit a second client with the same ID.
+func (f *Family) actElsewhere(c Client, args [][]byte, ids []int64) (count int64, refusal resp.Reply) {
+	if f.hasAll(ids) {
+		return 0, resp.Reply{}
 	}
-	return f.Peers.Ask(c, args)
+	shards := f.Peers.OtherShards(c)
+	if ids != nil && shards != nil {
+		lookup := [][]byte{[]byte("CLIENT"), []byte("LIST"), []byte("ID")}
+		for _, id := range ids {
+			lookup = append(lookup, strconv.AppendInt(nil, id, 10))
+		}
+		lines, at := f.gather(c, lookup, &clientlist.Filter{IDs: ids})
+		if slices.ContainsFunc(ids, func(id int64) bool { return strings.Count(lines[id], "\n") > 1 }) {
+			return 0, errAmbiguous
+		}
+		shards = at
+	}
+	for _, answer := range append(f.Peers.Ask(c, args), f.Peers.AskShards(c, shards, args)...) {
+		count += answer.Int
+	}
+	return count, resp.Reply{}
 }

@@ -78,7 +78,8 @@ func (f *Family) monitor(c Client, _ [][]byte) resp.Reply {
 	}
 	c.Subscriptions().BeginChange()
 	ctx, endFeeds := context.WithCancel(c.Context())
-	remove := f.Recorder.AddMonitor(&c.Conn().Out)
+	oneShard := c.SpeaksCluster() || c.Relayed().IsCall() && !c.Relayed().Plain
+	remove := f.Recorder.AddMonitor(&c.Conn().Out, oneShard)
 	c.Subscriptions().StartMonitoring(func() {
 		endFeeds()
 		remove()
@@ -89,6 +90,10 @@ func (f *Family) monitor(c Client, _ [][]byte) resp.Reply {
 			Nodes:  f.Peers.Nodes,
 			Client: relay.Describe(c.Conn()),
 			Show:   func(ctx context.Context, lines []byte) { f.Recorder.Monitors.ShowTo(ctx, &c.Conn().Out, lines) },
+		}
+		feeds.Client.Plain = !oneShard
+		if commands.SeesAllShards(c) {
+			feeds.Shards = f.Shards
 		}
 		feeds.Start(ctx)
 	}

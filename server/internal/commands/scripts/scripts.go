@@ -1,5 +1,5 @@
-// Package scripts implements the subcommands of SCRIPT and FUNCTION that concern this node, and connects scripts to
-// the process.
+// Package scripts implements the subcommands of SCRIPT and FUNCTION that concern running scripts, and connects
+// scripts to the process.
 package scripts
 
 import (
@@ -30,6 +30,7 @@ type Client interface {
 
 // Family has the parts of the server that the handlers use.
 type Family struct {
+	Peers         commands.Peers
 	Table         *command.Table
 	CountPrograms func(local bool) (fsm.Programs, error)
 }
@@ -38,9 +39,9 @@ type Family struct {
 func Register[C Client](handlers *commands.Handlers[C], f *Family) {
 	r := commands.Narrow(handlers, func(c C) Client { return c })
 	r.Add("SCRIPT DEBUG", scriptDebug, commands.Plain)
-	r.Add("SCRIPT KILL", f.scriptKill, commands.Plain)
-	r.Add("FUNCTION KILL", f.functionKill, commands.Plain)
-	r.Add("FUNCTION STATS", f.functionStats, commands.Plain)
+	r.Add("SCRIPT KILL", f.kill, commands.Slow|commands.AboutAllNodes)
+	r.Add("FUNCTION KILL", f.kill, commands.Slow|commands.AboutAllNodes)
+	r.Add("FUNCTION STATS", f.functionStats, commands.Slow|commands.AboutAllNodes)
 }
 
 // Connect gives scripts what is not part of the replicated state: a clock, the memory of the process, and
@@ -64,9 +65,31 @@ func Connect(table *command.Table, now func() time.Duration, log *zap.Logger) {
 	})
 }
 
-func (f *Family) scriptKill(c Client, _ [][]byte) resp.Reply { return f.Table.Scripts().Kill(true) }
+// askOthers has all other nodes execute a call if the scripts of the client are routed. That includes followers, since
+// a script continues at a leader that steps down.
+func (f *Family) askOthers(c Client, args [][]byte) []resp.Reply {
+	if f.Peers.Shards.View() == nil || c.SpeaksCluster() {
+		return nil
+	}
+	return append(f.Peers.Ask(c, args), f.Peers.AskShards(c, f.Peers.OtherShards(c), args)...)
+}
 
-func (f *Family) functionKill(c Client, _ [][]byte) resp.Reply { return f.Table.Scripts().Kill(false) }
+// kill implements SCRIPT KILL and FUNCTION KILL. It spares the scripts of other nodes if it ends one here.
+func (f *Family) kill(c Client, args [][]byte) resp.Reply {
+	reply := f.Table.Scripts().Kill(syntax.Is(args[0], "SCRIPT"))
+	if !reply.IsError() {
+		return reply
+	}
+	for _, answer := range f.askOthers(c, args) {
+		switch code := stats.ErrorCode(answer.Text); {
+		case answer.Kind == resp.OK.Kind:
+			return resp.OK
+		case code == "UNKILLABLE", code == "BUSY":
+			reply = answer
+		}
+	}
+	return reply
+}
 
 var (
 	errNoDebugger = resp.NewError("ERR there is no debugger of scripts")
@@ -89,10 +112,19 @@ func scriptDebug(c Client, args [][]byte) resp.Reply {
 	return syntax.Errorf("Use SCRIPT DEBUG YES/SYNC/NO")
 }
 
-func (f *Family) functionStats(c Client, _ [][]byte) resp.Reply {
+func (f *Family) functionStats(c Client, args [][]byte) resp.Reply {
 	p, err := f.CountPrograms(c.ReadsLocally())
 	if err != nil {
 		return c.ErrorReply(err)
 	}
-	return f.Table.Scripts().Stats(p.Libraries, p.Functions)
+	reply := f.Table.Scripts().Stats(p.Libraries, p.Functions)
+	if !reply.Field("running_script").IsNull() {
+		return reply
+	}
+	for _, answer := range f.askOthers(c, args) {
+		if running := answer.Field("running_script"); len(running.Elems) > 0 {
+			reply.Elems[1] = resp.NewMap(running.Elems)
+		}
+	}
+	return reply
 }

@@ -9,6 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"redoubt/internal/shard"
+	"redoubt/internal/shard/link"
 	"redoubt/internal/system/await"
 	"redoubt/server/internal/remote/relay"
 	"redoubt/server/internal/socket/connection"
@@ -48,6 +50,9 @@ func (f *feed) Write(b []byte) (int, error) {
 	lines := append(f.rest, b[:end]...)
 	f.rest = bytes.Clone(b[end:])
 	if !f.started {
+		if lines[0] == '-' { // such as BUSY; the feed is opened again
+			return 0, io.ErrClosedPipe
+		}
 		lines = lines[bytes.IndexByte(lines, '\n')+1:]
 		f.started = true
 		f.begun()
@@ -65,28 +70,47 @@ func (f *feed) Close() error {
 // SetReadDeadline is part of net.Conn.
 func (f *feed) SetReadDeadline(time.Time) error { return nil }
 
-// Feeds shows one client the calls on the other nodes. It calls MONITOR on each of them and forwards the lines, so
-// it costs nothing while nobody monitors.
+// Feeds shows one client the calls on the other nodes. It calls MONITOR on each node of this shard and on one node of
+// each other shard, which has feeds of its own, and forwards the lines. So it costs nothing while nobody monitors.
 type Feeds struct {
 	Engine relay.Engine
 	Nodes  func() []uint64 // returns the other nodes that are up
+	Shards link.Cluster    // nil if the client sees only this shard
 	Client relay.Client
 	Show   func(ctx context.Context, lines []byte)
 
-	mu    sync.Mutex
-	nodes []uint64 // the nodes that have a feed
+	mu  sync.Mutex
+	fed []source // those that have a feed
 }
 
-// open connects to the nodes that have no feed. The result waits until they have begun or failed.
+// source is a node of this shard, or another shard.
+type source struct {
+	node  uint64
+	shard shard.ID
+}
+
+func (l *Feeds) sources() (all []source) {
+	for _, node := range l.Nodes() {
+		all = append(all, source{node: node})
+	}
+	if l.Shards != nil {
+		for _, id := range l.Shards.View().OthersUp() {
+			all = append(all, source{shard: id})
+		}
+	}
+	return all
+}
+
+// open connects to the sources that have no feed. The result waits until they have begun or failed.
 func (l *Feeds) open(ctx context.Context) *sync.WaitGroup {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	opened := &sync.WaitGroup{}
-	for _, node := range l.Nodes() {
-		if slices.Contains(l.nodes, node) {
+	for _, from := range l.sources() {
+		if slices.Contains(l.fed, from) {
 			continue
 		}
-		l.nodes = append(l.nodes, node)
+		l.fed = append(l.fed, from)
 		opened.Add(1)
 		f := &feed{
 			show:    l.Show,
@@ -94,24 +118,28 @@ func (l *Feeds) open(ctx context.Context) *sync.WaitGroup {
 			request: bytes.NewReader(connection.AppendRequest(nil, [][]byte{[]byte("MONITOR")})),
 		}
 		f.ctx, f.cancel = context.WithCancel(ctx)
-		go l.carry(node, f)
+		go l.carry(from, f)
 	}
 	return opened
 }
 
 // carry lets a feed run until it ends or the connection breaks. Then keepOpen opens another one.
-func (l *Feeds) carry(node uint64, f *feed) {
+func (l *Feeds) carry(from source, f *feed) {
 	client := l.Client
 	client.Call = true
 	client.Proto = 2
-	if carry, err := relay.Open(l.Engine, node, client); err == nil {
+	if from.shard != 0 {
+		if lines, err := relay.SendTrusted(f.ctx, l.Shards, from.shard, l.Client, []byte("MONITOR")); err == nil {
+			_, _ = io.Copy(f, lines)
+		}
+	} else if carry, err := relay.Open(l.Engine, from.node, client); err == nil {
 		carry(f)
 	}
 	f.begun()
 	f.cancel()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.nodes = slices.DeleteFunc(l.nodes, func(id uint64) bool { return id == node })
+	l.fed = slices.DeleteFunc(l.fed, func(s source) bool { return s == from })
 }
 
 // keepOpen opens feeds from nodes that have started or come back.

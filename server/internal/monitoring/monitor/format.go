@@ -26,7 +26,17 @@ func WordsSize(args [][]byte) (size int) {
 
 // AppendHead appends the start of a line, which AppendWords completes. source is the address of a client, or "lua".
 func AppendHead(dst []byte, at time.Time, db int, source string) []byte {
-	return fmt.Appendf(dst, "+%d.%06d [%d %s]", at.Unix(), at.Nanosecond()/1000, db, source)
+	return AppendSource(AppendTime(dst, at), db, source)
+}
+
+// AppendTime appends the first part of AppendHead.
+func AppendTime(dst []byte, at time.Time) []byte {
+	return fmt.Appendf(dst, "+%d.%06d ", at.Unix(), at.Nanosecond()/1000)
+}
+
+// AppendSource appends the second part of AppendHead.
+func AppendSource(dst []byte, db int, source string) []byte {
+	return fmt.Appendf(dst, "[%d %s]", db, source)
 }
 
 // AppendWords appends the words of a call in quotes, with C's escapes.

@@ -22,20 +22,20 @@ type Client interface {
 type Set struct {
 	count   atomic.Int64 // len(clients), which every request reads
 	mu      sync.Mutex
-	clients map[Client]bool
+	clients map[Client]bool // the values are those of oneShard
 }
 
 // Count returns the number of clients.
 func (s *Set) Count() int64 { return s.count.Load() }
 
-// Add adds a client.
-func (s *Set) Add(c Client) {
+// Add adds a client. oneShard says that it has no feeds from other shards.
+func (s *Set) Add(c Client, oneShard bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.clients == nil {
 		s.clients = map[Client]bool{}
 	}
-	s.clients[c] = true
+	s.clients[c] = oneShard
 	s.count.Store(int64(len(s.clients)))
 }
 
@@ -47,15 +47,17 @@ func (s *Set) Remove(c Client) {
 	s.count.Store(int64(len(s.clients)))
 }
 
-// Show sends lines to all clients.
-func (s *Set) Show(lines []byte) {
+// Show sends lines to all clients. Those that see all shards get proxied calls from the node of the caller instead.
+func (s *Set) Show(lines []byte, proxied bool) {
 	if len(lines) == 0 {
 		return
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for c := range s.clients {
-		c.Push(lines)
+	for c, oneShard := range s.clients {
+		if oneShard || !proxied {
+			c.Push(lines)
+		}
 	}
 }
 

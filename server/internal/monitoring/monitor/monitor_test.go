@@ -14,17 +14,18 @@ func (c *fakeClient) Disconnect(error) { c.text += "(disconnected)" }
 func TestSet(t *testing.T) {
 	var s Set
 	var stays, leaves fakeClient
-	s.Add(&stays)
-	s.Add(&leaves)
-	s.Show([]byte("a"))
+	s.Add(&stays, true)
+	s.Add(&leaves, false)
+	s.Show([]byte("a"), false)
+	s.Show([]byte("p"), true)
 	ctx, cancel := context.WithCancel(t.Context())
 	s.ShowTo(ctx, &leaves, []byte("b"))
 	cancel()
 	s.Remove(&leaves)
 	s.ShowTo(ctx, &leaves, []byte("c"))
-	s.Show([]byte("d"))
+	s.Show([]byte("d"), false)
 	s.DisconnectAll()
-	if stays.text != "ad(disconnected)" || leaves.text != "ab" || s.Count() != 1 {
+	if stays.text != "apd(disconnected)" || leaves.text != "ab" || s.Count() != 1 {
 		t.Errorf("got %q and %q, %d clients", stays.text, leaves.text, s.Count())
 	}
 }

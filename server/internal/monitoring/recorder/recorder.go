@@ -95,21 +95,13 @@ func (rec *Recorder) UpdateThreshold() {
 	rec.reportThreshold.Store(threshold)
 }
 
-// AddMonitor shows all further calls to a client, until remove is called.
-func (rec *Recorder) AddMonitor(client monitor.Client) (remove func()) {
-	rec.Monitors.Add(client)
+// AddMonitor shows all further calls to a client, until remove is called. For oneShard, see monitor.Set.Add.
+func (rec *Recorder) AddMonitor(client monitor.Client, oneShard bool) (remove func()) {
+	rec.Monitors.Add(client, oneShard)
 	rec.UpdateThreshold()
 	return func() {
 		rec.Monitors.Remove(client)
 		rec.UpdateThreshold()
-	}
-}
-
-// ShowWaiting shows a call that begins to wait to MONITOR. Other calls are shown after they were executed.
-func (rec *Recorder) ShowWaiting(from Origin, db int, r *commands.Entry, args [][]byte) {
-	if rec.Monitors.Count() > 0 && !r.Hidden {
-		addr, _ := from.ShownAs()
-		rec.Monitors.Show(monitor.AppendWords(monitor.AppendHead(nil, time.Now(), db, addr), redacted(r, args)))
 	}
 }
 
@@ -131,7 +123,7 @@ type Call struct {
 	Index      int32 // its index in the engine's request, or NoIndex
 	Failed     bool
 	Refused    bool // the call was not executed; failed is set too
-	Shown      bool // MONITOR has shown the call already, when it began to wait
+	Shown      bool // MONITOR has shown the call already, when it began
 }
 
 // IsAudited reports whether the call belongs in the audit log.
@@ -149,6 +141,7 @@ type Segment struct {
 	From    Origin
 	Ran     []Call       // at least one
 	Scripts *ScriptCalls // what their scripts have called, or nil
+	Traces  *Traces      // the same for the scripts that the router has executed
 	Waits   *phase.Times // what has blocked their requests
 	Routed  bool         // the router has executed them
 	Took    time.Duration
@@ -207,7 +200,7 @@ func (rec *Recorder) reportCalls(e *Segment) {
 		}
 	}
 	if rec.Monitors.Count() > 0 {
-		rec.showCalls(e)
+		rec.Show(e)
 	}
 }
 
@@ -246,8 +239,8 @@ func isRefusal(reply *resp.Reply) bool {
 	return false
 }
 
-// showCalls shows a segment to MONITOR, with the calls that its scripts have made.
-func (rec *Recorder) showCalls(e *Segment) {
+// Show shows a segment to MONITOR, with the calls that its scripts have made.
+func (rec *Recorder) Show(e *Segment) {
 	if e.ForPeer {
 		return
 	}
@@ -269,9 +262,11 @@ func (rec *Recorder) showCalls(e *Segment) {
 		if !c.Entry.Hidden && !c.Shown {
 			text = monitor.AppendWords(monitor.AppendHead(text, now, int(c.DB), addr), redacted(c.Entry, *c.Args))
 		}
-		text = e.Scripts.appendShown(text, now, int(c.Index))
+		if c.Entry.MayRunScript() {
+			text = appendTrace(text, now, cmp.Or(e.Traces.take(*c.Args), e.Scripts.trace(int(c.Index))))
+		}
 	}
-	rec.Monitors.Show(text)
+	rec.Monitors.Show(text, e.Proxied)
 }
 
 // noteSlow adds the calls of a slow segment to SLOWLOG. If the share of each call exceeds the threshold, all calls

@@ -24,7 +24,7 @@ func TestRecorderThreshold(t *testing.T) {
 	}
 	want("SLOWLOG", 10*time.Millisecond)
 	rec.Latency.SetThreshold(2)
-	remove := rec.AddMonitor(&connection.Output{})
+	remove := rec.AddMonitor(&connection.Output{}, false)
 	want("MONITOR", math.MinInt64)
 	remove()
 	want("LATENCY", 2*time.Millisecond)
@@ -51,7 +51,7 @@ func TestCallsOfDiscardedScripts(t *testing.T) {
 		called(3, "d", &ok)
 	}
 	at := time.Unix(1, 2000)
-	if got, want := string(n.appendShown(nil, at, 0)),
+	if got, want := string(appendTrace(nil, at, n.trace(0))),
 		"+1.000002 [2 lua] \"set\" \"a\"\r\n+1.000002 [2 lua] \"set\" \"b\"\r\n"+
 			"+1.000002 [2 lua] \"set\" \"c\"\r\n"; got != want {
 		t.Errorf("lines %q, want %q", got, want)

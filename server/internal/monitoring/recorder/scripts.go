@@ -4,7 +4,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"time"
 
 	"redoubt/internal/redis/resp"
 	"redoubt/server/internal/commands"
@@ -142,17 +141,18 @@ func (c *ScriptCalls) Audited(replies []resp.Reply) (events []auditlog.Event) {
 	return events
 }
 
-// appendShown appends the lines that MONITOR shows of one script.
-func (c *ScriptCalls) appendShown(dst []byte, at time.Time, call int) []byte {
+// trace returns the lines that MONITOR shows of one script, without their time.
+func (c *ScriptCalls) trace(call int) string {
 	if c == nil {
-		return dst
+		return ""
 	}
+	var text []byte
 	for _, line := range c.lines {
 		if line.call == call {
-			dst = append(monitor.AppendHead(dst, at, line.db, "lua"), line.words...)
+			text = append(monitor.AppendSource(text, line.db, "lua"), line.words...)
 		}
 	}
-	return dst
+	return string(text)
 }
 
 // passesOn reports whether the error of a script is one that a command has returned to the script.

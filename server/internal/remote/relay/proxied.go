@@ -3,13 +3,16 @@ package relay
 import (
 	"context"
 	"encoding/json"
+	"io"
 	"net"
 	"time"
 
+	"redoubt/internal/redis/acl"
 	"redoubt/internal/redis/peer"
 	"redoubt/internal/redis/resp"
 	"redoubt/internal/shard"
 	"redoubt/internal/shard/router"
+	"redoubt/server/internal/socket/connection"
 )
 
 // ControlCommand begins the calls with which a node controls a proxied session.
@@ -56,6 +59,19 @@ func Visit(ctx context.Context, shards Shards, to shard.ID, client Client) (conn
 		return nil, 0, err
 	}
 	return conn, id, nil
+}
+
+// SendTrusted sends a call that this node has authorized to a new session at another shard, and returns the output of
+// that session in RESP2. The session ends with ctx.
+func SendTrusted(ctx context.Context, shards Shards, to shard.ID, client Client, args ...[]byte) (io.Reader, error) {
+	client.Proxied = &Proxied{User: acl.DefaultName, Trusted: true}
+	conn, _, err := Visit(ctx, shards, to, client)
+	if err != nil {
+		return nil, err
+	}
+	context.AfterFunc(ctx, func() { _ = conn.Close() })
+	_, err = conn.Write(connection.AppendRequest(nil, args))
+	return conn, err
 }
 
 // greet asks for the ID of the session. A server that refuses the connection sends an error instead, which must not be
