@@ -18,8 +18,8 @@ const (
 	offerAgeMax = 2 * time.Second
 	// timeoutSlack is how long after its deadline a call times out although its proxy has not said so.
 	timeoutSlack = 250 * time.Millisecond
-	// strandedInterval is how often a call that waits checks whether its proxy is cut off from the leader.
-	strandedInterval = time.Second
+	// checkInterval is how often a call that waits checks whether its proxy is stranded, or its shard is back.
+	checkInterval = time.Second
 )
 
 // Sleeper is where the goroutine of a client waits for a proxy.
@@ -107,13 +107,15 @@ func (w *wait) runAt(to shard.ID) resp.Reply {
 	if !w.waited || w.isOverdue() && !w.sawEmpty {
 		return reply
 	}
-	if reply.Cause.IsTransient() {
+	until := time.Now()
+	if reply.Cause.IsTransient() { // thousands of workers may have to sit out an outage
+		until = w.nextCheck()
 		reply = errLost
 	}
 	if mustRetry(&reply) {
 		w.retry.begun = time.Now() // --request-timeout does not limit a wait
 		w.showBlocked()
-		w.sleeper.Sleep(time.Now(), false) // lets invalidations pass
+		w.sleeper.Sleep(until, false) // also lets invalidations pass
 	}
 	return reply
 }
@@ -124,7 +126,7 @@ func (w *wait) runThrough(p *proxy) resp.Reply {
 	if !w.deadline.IsZero() {
 		begin.Wait = max(time.Until(w.deadline), 1)
 	}
-	offers := c.hasVersion(p.shard, gate.Offers)
+	offers := c.hasVersion(p.shard, gate.Offers) && p.stream != nil // a proxy may be older than the version
 	busy := w.busy && !w.waited
 	if offers {
 		begin.Router = w.node
@@ -180,14 +182,18 @@ func (w *wait) awaitOffers(p *proxy) (_ resp.Reply, ended bool) {
 		case offered:
 			w.answerOffer(p)
 		}
-		until := time.Now().Add(strandedInterval)
-		if end := w.deadline.Add(timeoutSlack); end.After(time.Now()) && end.Before(until) {
-			until = end
-		}
-		if !w.sleeper.Sleep(until, w.inFlight) {
+		if !w.sleeper.Sleep(w.nextCheck(), w.inFlight) {
 			return resp.Reply{}, true
 		}
 	}
+}
+
+func (w *wait) nextCheck() time.Time {
+	next := time.Now().Add(checkInterval)
+	if end := w.deadline.Add(timeoutSlack); end.After(time.Now()) && end.Before(next) {
+		return end
+	}
+	return next
 }
 
 func (w *wait) answerOffer(p *proxy) {

@@ -98,6 +98,8 @@ func TestSilentRouterIsSkippedAsAWhole(t *testing.T) {
 			}
 			resume()
 			time.Sleep(time.Second)
+			// With the first of these calls, the followers count on the leader again. The second must overtake nobody.
+			stranded = append(stranded, w.block(w.router, 1, "BLPOP", "q", "0")[0], w.block(p, 1, "BLPOP", "q", "0")[0])
 			w.push(len(stranded))
 			for i, worker := range stranded {
 				w.want(worker, fmt.Sprint("[q ", i, "]"))
@@ -182,6 +184,25 @@ func TestAcceptedOfferIsNotRepeated(t *testing.T) {
 		w.want(worker, "UNCERTAIN")
 		if left := home.MustDo("LLEN", "q"); left != 1 {
 			t.Errorf("%v of 2 jobs are left", left)
+		}
+	})
+}
+
+// TestSlowRouterGetsOneOfferForOneJob loses the trunk while the router's answers are under way.
+func TestSlowRouterGetsOneOfferForOneJob(t *testing.T) {
+	scenario.Simulate(t, func(t *testing.T) {
+		w := startWorkshop(t, 1, 1)
+		link := w.router.LinkTo(w.Home().Nodes[0])
+		workers := w.block(w.router, 5, "BLPOP", "q", "0")
+		link.Cut()
+		w.push(1)
+		time.Sleep(500 * time.Millisecond)
+		link.Reset()
+		link.Heal()
+		w.want(workers[0], "UNCERTAIN")
+		w.push(4)
+		for _, worker := range workers[1:] {
+			w.want(worker, "[q ")
 		}
 	})
 }

@@ -20,7 +20,7 @@ func (k *queue) isAwaited(kind fsm.Kind) bool {
 		if w.state == starting && w.position.index == 0 {
 			return false
 		}
-		if w.what.Kind == kind && !w.delisted {
+		if w.what.Kind == kind && !w.answered {
 			return true
 		}
 	}

@@ -132,10 +132,11 @@ const listedMax = 64
 
 // list broadcasts the waiters of this node.
 func (q *Queues) list() {
+	q.cluster.partial = len(q.overdue) > 0
 	q.broadcast(message{Here: &q.cluster.index, Run: q.cluster.lastNumber >> runBits})
 	var some []listed
 	for _, w := range q.cluster.own {
-		if w.position.index == 0 || w.delisted {
+		if w.position.index == 0 || w.answered || q.isUnresponsive(w) {
 			continue
 		}
 		some = append(some, w.describe())

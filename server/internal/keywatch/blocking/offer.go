@@ -16,9 +16,9 @@ import "time"
 //  3. The next round of serve attempts the call, or withdraws the offer if the element is no longer there.
 //  4. Unless the call has a reply now, the session tells the router that it waits again.
 //
-// A router that leaves an offer unanswered for turn-grace is unresponsive until it answers. Its waiters still get
-// offers, but no element is reserved for them. A first attempt needs a permission too, which a busy worker's router
-// sends along with the call.
+// A router that leaves an offer unanswered for turn-grace is unresponsive until it answers. Its waiters keep their
+// places, but get no further offers, and no element is reserved for them. A first attempt needs a permission too, which
+// a busy worker's router sends along with the call.
 
 // Router is the node of another shard whose client waits here. Only the goroutine of the session calls its methods.
 type Router interface {
@@ -50,16 +50,14 @@ func (q *Queues) needsPermission(w *Waiter) bool {
 	return w.routerID != 0 && (q.offers[w] == nil || !q.offers[w].accepted)
 }
 
-// offerTurn opens or renews the offer to a waiter, if it is routed.
+// offerTurn renews the offer to a waiter, or opens one if its router can answer.
 func (q *Queues) offerTurn(w *Waiter, k *queue) {
-	if w.routerID == 0 {
-		return
-	}
-	if q.offers[w] == nil {
-		q.offers[w] = &offer{queue: k, opened: q.rounds}
+	if o := q.offers[w]; o != nil {
+		o.renewed = q.rounds
+	} else if w.routerID != 0 && !q.isUnresponsive(w) {
+		q.offers[w] = &offer{queue: k, opened: q.rounds, renewed: q.rounds}
 		w.parking.Wake()
 	}
-	q.offers[w].renewed = q.rounds
 }
 
 // closeOffer ends the offer to a waiter, if it has one.
@@ -71,10 +69,10 @@ func (q *Queues) closeOffer(w *Waiter) {
 	}
 }
 
-// withdrawOffers closes the offers for which this round has found no element.
-func (q *Queues) withdrawOffers() {
+// withdrawOffers closes the offers for which this round has found no element, or all of them.
+func (q *Queues) withdrawOffers(all bool) {
 	for w, o := range q.offers {
-		if o.renewed < o.queue.examined {
+		if all || o.renewed < o.queue.examined {
 			q.closeOffer(w)
 			q.scheduleAll(w) // its other keys have passed it over meanwhile
 		}
@@ -101,14 +99,28 @@ func (w *Waiter) passOffer(o *offer) bool {
 	defer q.mu.Unlock()
 	answered = true
 	if overdue {
-		q.overdue[w.routerID]--
-	}
-	if q.overdue[w.routerID] == 0 {
-		delete(q.overdue, w.routerID)
+		q.noteLateAnswer(w.routerID)
 	}
 	o.accepted = accepted
 	q.scheduleAll(w)
 	return accepted
+}
+
+// noteLateAnswer gives the waiters of a router their turns again once none of its offers is overdue.
+func (q *Queues) noteLateAnswer(router uint64) {
+	q.overdue[router]--
+	if q.overdue[router] > 0 {
+		return
+	}
+	delete(q.overdue, router)
+	for _, w := range q.cluster.own {
+		if w.routerID == router {
+			q.scheduleAll(w)
+		}
+	}
+	if q.cluster.partial {
+		q.list()
+	}
 }
 
 // attendRouter keeps the router informed until there is nothing to tell it. It returns false if the client has gone.

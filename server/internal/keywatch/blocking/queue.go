@@ -19,6 +19,7 @@
 package blocking
 
 import (
+	"cmp"
 	"container/list"
 	"context"
 	"math"
@@ -97,9 +98,8 @@ type Queues struct {
 	offers    map[*Waiter]*offer
 	overdue   map[uint64]int // counts the offers that are unanswered after turn-grace, by Router.ID
 
-	// producers are clients whose writes have made keys ready, with the round of serve that has to end, along with its
-	// offers, before their next calls: see Yield.
-	producers map[uint64]uint64
+	// producers are clients whose writes have made keys ready: see Yield.
+	producers map[uint64]producer
 	// This round moves an element to a key that others wait for, so its producers wait for another round.
 	chained bool
 	round   chan struct{} // closed when the next round of serve begins, or serve ends
@@ -133,7 +133,7 @@ func New(ctx context.Context, node Node, nodeID uint64, log *zap.Logger) *Queues
 		ctx:       ctx,
 		log:       log,
 		cluster:   newCluster(),
-		producers: map[uint64]uint64{},
+		producers: map[uint64]producer{},
 		offers:    map[*Waiter]*offer{},
 		overdue:   map[uint64]int{},
 		round:     make(chan struct{}),
@@ -371,7 +371,7 @@ func (q *Queues) Applied(e *fsm.Effects) {
 		if k != nil && k.own > 0 && (k.groups > 0 || int(c.Kind) < len(k.kinds) && k.kinds[c.Kind] > 0) {
 			q.schedule(k)
 			if c.Client != 0 && k.changed {
-				q.addProducer(c.Client)
+				q.addProducer(c.Client, k)
 			}
 		}
 	}
@@ -402,8 +402,18 @@ func (q *Queues) Skipped() {
 // yieldMaxDefault limits how long Yield waits.
 const yieldMaxDefault = 50 * time.Millisecond
 
-func (q *Queues) addProducer(client uint64) {
-	q.producers[client] = q.rounds + 1 // the round that is under way may have missed the write
+// producer says what the next call of a client waits for: the end of a round of serve, and of the offers up to that
+// round in one queue. A nil queue stands for all.
+type producer struct {
+	round uint64
+	queue *queue
+}
+
+func (q *Queues) addProducer(client uint64, k *queue) {
+	if p, known := q.producers[client]; known && p.queue != k {
+		k = nil
+	}
+	q.producers[client] = producer{round: q.rounds + 1, queue: k} // the current round may have missed the write
 	q.producing.Store(int64(len(q.producers)))
 }
 
@@ -413,15 +423,17 @@ func (q *Queues) releaseProducers(last bool) {
 	if last {
 		unfinished++
 	}
+	oldest := map[*queue]uint64{} // the rounds of open offers
 	for w, o := range q.offers {
 		if !q.isUnresponsive(w) {
-			unfinished = min(unfinished, o.opened)
+			oldest[o.queue] = min(cmp.Or(oldest[o.queue], unfinished), o.opened)
+			oldest[nil] = min(cmp.Or(oldest[nil], unfinished), o.opened)
 		}
 	}
-	for id, round := range q.producers {
+	for id, p := range q.producers {
 		if q.chained && !last {
-			q.producers[id] = q.rounds
-		} else if round < unfinished {
+			q.producers[id] = producer{round: q.rounds}
+		} else if p.round < cmp.Or(oldest[p.queue], unfinished) {
 			delete(q.producers, id)
 		}
 	}
@@ -441,7 +453,7 @@ func (q *Queues) MustYield(client uint64) bool {
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return q.producers[client] > 0
+	return q.producers[client].round > 0
 }
 
 // Yield briefly delays the next call of a client if MustYield is true. Redis serves the waiting clients before it
@@ -451,7 +463,7 @@ func (q *Queues) Yield(ctx context.Context, client uint64, flush func()) {
 	var end <-chan time.Time
 	for {
 		q.mu.Lock()
-		mustYield := q.producers[client] > 0
+		mustYield := q.producers[client].round > 0
 		round := q.round
 		q.mu.Unlock()
 		if !mustYield {
@@ -480,7 +492,7 @@ func (q *Queues) YieldToMoves(ctx context.Context, client uint64, watched []fsm.
 	q.mu.Lock()
 	isTarget := func(w fsm.Watched) bool { return q.targets[string(w.Key)] > 0 }
 	if (q.serving || len(q.offers) > 0) && slices.ContainsFunc(watched, isTarget) {
-		q.addProducer(client)
+		q.addProducer(client, nil)
 		q.startServing()
 	}
 	q.mu.Unlock()

@@ -41,10 +41,11 @@ type cluster struct {
 	lastNumber uint64
 	nodes      map[uint64]*remoteNode
 	// Of the last entry with the call of a waiter, or of the last position that this node has announced.
-	index  uint64
-	turn   uint64 // the highest that any node has announced: see announce
-	asked  bool   // the other nodes were asked since a client began to wait here
-	asking bool   // askStale is going to be called again
+	index   uint64
+	turn    uint64 // the highest that any node has announced: see announce
+	asked   bool   // the other nodes were asked since a client began to wait here
+	asking  bool   // askStale is going to be called again
+	partial bool   // the last list of waiters lacks those of unresponsive routers
 }
 
 // remoteNode is another node with its waiters.
@@ -141,7 +142,7 @@ func (q *Queues) noteOwnWait(e *fsm.WaitEvent) {
 		q.broadcast(message{Left: e.Number})
 	case w == nil:
 	case !e.Waiting:
-		w.delisted = true
+		w.answered = true
 	case w.position.index == 0:
 		w.position = position{e.Index, e.Turn}
 		q.moveIntoPlace(w)
@@ -172,13 +173,7 @@ func (q *Queues) forget(w *Waiter) {
 	}
 	q.count.Add(-1)
 	delete(q.cluster.own, w.number)
-	q.delist(w)
-}
-
-// delist has the other nodes drop a waiter of this node from their queues.
-func (q *Queues) delist(w *Waiter) {
-	if w.position.index != 0 && !w.delisted {
-		w.delisted = true
+	if w.position.index != 0 && !w.answered {
 		q.broadcast(message{Left: w.number})
 	}
 }

@@ -43,6 +43,9 @@ func (q *Queues) serve() {
 func (q *Queues) awaitUnpaused() {
 	for q.attempts.Store(true); q.node.Paused() && q.ctx.Err() == nil; q.attempts.Store(true) {
 		q.attempts.Store(false)
+		q.mu.Lock()
+		q.withdrawOffers(true) // a permission would be outdated by the end of the pause
+		q.mu.Unlock()
 		q.node.AwaitUnpaused()
 	}
 }
@@ -180,7 +183,7 @@ func (q *Queues) choose(queues []*queue, contents []content) []*Waiter {
 		}
 		q.yieldTo(k, first)
 	}
-	q.withdrawOffers()
+	q.withdrawOffers(false)
 	return b.waiters
 }
 
@@ -219,7 +222,6 @@ func (b *batch) addFrom(k *queue, c *content) (first *Waiter) {
 			q.schedule(k)
 		case q.isUnresponsive(w):
 			q.offerTurn(w, k)
-			q.delist(w) // the clients of other nodes must not wait for it either
 		default:
 			remaining = c.assign(w, remaining)
 			q.offerTurn(w, k)

@@ -31,7 +31,7 @@ type Waiter struct {
 	places   []place
 	position position
 	call     fsm.Call // a copy, to be attempted again
-	delisted bool     // the other nodes have dropped it, because the log has served it, or by delist
+	answered bool     // an applied entry has served the call, so all nodes know that the client has stopped waiting
 
 	missedTurn bool        // its turn came during the first attempt
 	newEntries bool        // a stream that the client reads with XREAD has new entries
