@@ -348,7 +348,7 @@ func TestHistoryForgets(t *testing.T) {
 		c := tm.m.store.Cache()
 		var all []cache.UsageRecord
 		for from, visited := 0, 0; from < c.Strata(); from += visited {
-			all, visited = c.AppendStrata(all, from, AllKeysLRU)
+			all, visited = c.AppendStrata(all, from, ^cache.Classes(0))
 		}
 		return len(all)
 	}

@@ -39,6 +39,10 @@ type Cache struct {
 	coverage atomic.Int32
 	usage    usage
 	arrivals []arrival // see Inherit
+
+	// KnowsPrefixed means that the cache and the history have all keys of the class Prefixed. A search sets it before it
+	// walks the engine to prove that, and the cache clears it whenever it loses track of such a key.
+	KnowsPrefixed atomic.Bool
 }
 
 // The values of Cache.coverage say which of the existing rows are in the cache.
@@ -68,6 +72,8 @@ type shard struct {
 	hits, misses   uint64
 	random         uint64
 	history        usageHistory
+	lacking        lacking
+	lackingFor     int      // the size of the table, on which the strata depend
 	_              [48]byte // separates the cache lines of the shards
 }
 
@@ -205,6 +211,9 @@ func (c *Cache) put(e *Entry, row *datatype.Row, evicted func(*Entry)) {
 	id := ID(e.Space, e.Hash)
 	s := c.shard(id)
 	if e.place != 0 {
+		if e.Row.ExpireAt == 0 && row.ExpireAt != 0 || e.Row.Kind != row.Kind {
+			s.noteCandidate(id)
+		}
 		s.used += int64(len(row.Value) - len(e.Row.Value))
 		e.Row = *row
 		e.visited = true
@@ -280,6 +289,7 @@ func (c *Cache) insert(s *shard, id uint64, e *Entry) (wasCached bool) {
 		e.place = s.queue.add(id)
 	}
 	s.entries.Set(id, e)
+	s.noteCandidate(id)
 	s.used += e.Cost()
 	return wasCached
 }
@@ -324,6 +334,7 @@ func (c *Cache) Clear() {
 		s.entries = IDTable[*Entry]{}
 		s.queue = evictionQueue{}
 		s.history = usageHistory{}
+		s.lacking = nil
 		s.cursor = 0
 		s.used = 0
 		s.mu.Unlock()

@@ -19,6 +19,25 @@ const idTableMin = 16 // slots
 // cache.
 func (t *IDTable[V]) place(id uint64) int { return int(id/shardCount) & (len(t.slots) - 1) }
 
+// partOf returns which of n equal parts of the table has the place of an id. That changes only when the table grows.
+func (t *IDTable[V]) partOf(id uint64, n int) int { return t.place(id) * n / len(t.slots) }
+
+// eachInPart visits the values of one of n parts, including those that collisions have pushed beyond its end.
+func (t *IDTable[V]) eachInPart(part, n int, visit func(V)) {
+	var none V
+	size := len(t.slots)
+	first, end := (part*size+n-1)/n, ((part+1)*size+n-1)/n
+	for i := first; first < end && i < first+size; i++ {
+		s := &t.slots[i&(size-1)]
+		if s.value == none && i >= end {
+			return
+		}
+		if place := t.place(s.id); s.value != none && first <= place && place < end {
+			visit(s.value)
+		}
+	}
+}
+
 // find returns the slot of id, or the free slot where it belongs. The table must have slots.
 func (t *IDTable[V]) find(id uint64) int {
 	var none V

@@ -6,6 +6,7 @@ import (
 
 	"redoubt/fsm/internal/keyspace"
 	"redoubt/fsm/internal/layout"
+	"redoubt/internal/redis/slots"
 )
 
 // Each node records when a key was last used, and how often according to Redis's LFU counter. It keeps that in the
@@ -41,6 +42,8 @@ type policies struct {
 	inherited keyspace.Policy
 	others    []spacePolicy
 	onlyLFU   bool // no database evicts by another policy
+	dbs       [keyspace.Databases]spacePolicy
+	prefixes  *slots.Placement // see keyspace.State.Prefixes
 }
 
 type spacePolicy struct {
@@ -50,11 +53,12 @@ type spacePolicy struct {
 
 func (u *usage) configure(ks *keyspace.State) {
 	l := ks.Settings.Limit.OrDefault()
-	p := &policies{inherited: l.Policy, onlyLFU: true}
+	p := &policies{inherited: l.Policy, onlyLFU: true, prefixes: ks.Prefixes()}
 	for db := range keyspace.Databases {
 		policy := ks.PolicyOf(db)
+		p.dbs[db] = spacePolicy{space: ks.DBs[db].Space, policy: policy}
 		if policy != p.inherited {
-			p.others = append(p.others, spacePolicy{space: ks.DBs[db].Space, policy: policy})
+			p.others = append(p.others, p.dbs[db])
 		}
 		p.onlyLFU = p.onlyLFU && (policy.LFU() || policy == keyspace.NoEviction)
 	}
@@ -151,7 +155,21 @@ func (c *Cache) SetClock(now int64) {
 }
 
 // SetPolicies takes the eviction policies of a state, and the parameters by which uses are counted.
-func (c *Cache) SetPolicies(ks *keyspace.State) { c.usage.configure(ks) }
+func (c *Cache) SetPolicies(ks *keyspace.State) {
+	before := c.usage.policies.Load().prefixes
+	c.usage.configure(ks)
+	outdated := ks.Prefixes() != nil && !ks.Prefixes().Equal(before)
+	for i := range c.shards {
+		s := &c.shards[i]
+		s.mu.Lock()
+		s.lacking = nil
+		if outdated { // records have no names by which to correct their prefixedBit
+			s.history = usageHistory{}
+		}
+		s.mu.Unlock()
+	}
+	c.KnowsPrefixed.Store(false)
+}
 
 // Coldness orders keys for LRU or LFU: the key with the highest result is evicted first.
 func (c *Cache) Coldness(r *UsageRecord, p keyspace.Policy) int64 {

@@ -1,8 +1,8 @@
 package cache
 
 import (
-	"redoubt/fsm/internal/keyspace"
 	"redoubt/fsm/internal/layout"
+	"redoubt/internal/datatype"
 )
 
 // usageHistory keeps the usage of the keys of one shard that are not in the cache, so that eviction tells hot keys from
@@ -17,25 +17,34 @@ type usageHistory struct {
 type UsageRecord struct {
 	ID        uint64 // see ID
 	lastUse   uint32
-	Slot      uint16 // of Redis Cluster, and expiresBit
+	Slot      uint16 // of Redis Cluster, with expiresBit and prefixedBit
 	frequency uint8
 	Space     uint8 // its lowest bits
 }
 
 const (
-	expiresBit = 1 << layout.SlotBits
+	expiresBit  = 1 << layout.SlotBits
+	prefixedBit = expiresBit << 1 // see Prefixed
 	// A bucket has up to bucketRecords records. With its header, it then takes bucketBytes.
 	bucketRecords = 32
 	bucketBytes   = 16*bucketRecords + 24
 )
 
-// recordOf returns the record of an entry without the hash slot, whose computation would read the whole key.
+// recordOf returns the record of an entry without Slot, whose computation would read the whole key.
 func recordOf(e *Entry) UsageRecord {
-	r := UsageRecord{ID: ID(e.Space, e.Hash), lastUse: e.lastUse, frequency: e.frequency, Space: uint8(e.Space)}
-	if e.Row.ExpireAt != 0 {
-		r.Slot = expiresBit
+	return UsageRecord{ID: ID(e.Space, e.Hash), lastUse: e.lastUse, frequency: e.frequency, Space: uint8(e.Space)}
+}
+
+// slotOf returns UsageRecord.Slot for a key.
+func (p *policies) slotOf(space uint32, key []byte, row *datatype.Row) uint16 {
+	slot := layout.Slot(key)
+	if row.ExpireAt != 0 {
+		slot |= expiresBit
 	}
-	return r
+	if p.isPrefixed(space, key) {
+		slot |= prefixedBit
+	}
+	return slot
 }
 
 // bucketOf returns which of n buckets has an id. The lower half of the id selects the shard and the place in its table.
@@ -68,15 +77,16 @@ func (h *usageHistory) take(id uint64) (r UsageRecord, found bool) {
 	return r, true
 }
 
-// add adds a record whose id the history does not have. The first call allocates the given number of buckets.
-func (h *usageHistory) add(r UsageRecord, buckets int, u *usage) {
+// add adds a record whose id the history does not have. The first call allocates the given number of buckets. It
+// returns the record that a full bucket has dropped.
+func (h *usageHistory) add(r UsageRecord, buckets int, u *usage) (dropped UsageRecord) {
 	if h.buckets == nil {
 		h.buckets = make([][]UsageRecord, buckets)
 	}
 	bucket := &h.buckets[bucketOf(r.ID, len(h.buckets))]
 	if len(*bucket) < bucketRecords {
 		*bucket = append(*bucket, r)
-		return
+		return dropped
 	}
 	var victim *UsageRecord
 	highest := u.dispensability(&r)
@@ -86,18 +96,30 @@ func (h *usageHistory) add(r UsageRecord, buckets int, u *usage) {
 		}
 	}
 	if victim != nil {
-		*victim = r
+		*victim, r = r, *victim
 	}
+	return r
 }
 
 // remember records the usage of an entry that leaves the cache though its key remains.
 func (c *Cache) remember(s *shard, e *Entry) {
-	if e.lastUse == 0 || !c.usage.policy(e.Space).MayEvict(e.Space, &e.Row) {
-		return
+	if c.usage.policy(e.Space).MayEvict(e.Space, &e.Row) {
+		r := recordOf(e)
+		r.Slot = c.usage.policies.Load().slotOf(e.Space, e.Key, &e.Row)
+		c.addRecord(s, r)
 	}
-	r := recordOf(e)
-	r.Slot |= layout.Slot(e.Key)
-	s.history.add(r, c.buckets, &c.usage)
+}
+
+// addRecord adds a record to the history, unless its key was never used.
+func (c *Cache) addRecord(s *shard, r UsageRecord) {
+	dropped := r
+	if r.lastUse != 0 {
+		dropped = s.history.add(r, c.buckets, &c.usage)
+		s.lacking.reset(bucketOf(r.ID, c.buckets))
+	}
+	if dropped.Slot&prefixedBit != 0 {
+		c.KnowsPrefixed.Store(false)
+	}
 }
 
 // Forget removes the record with an id.
@@ -120,41 +142,4 @@ func (c *Cache) Known(id uint64) (r UsageRecord, found bool) {
 		return *at, true
 	}
 	return r, false
-}
-
-// A stratum is one bucket of a shard's history together with the same part of the shard's table. Hashes choose both, so
-// the keys of a stratum are a uniform sample of all that are known, whatever their databases, slots and expiry times.
-
-// Strata returns the number of strata in all shards.
-func (c *Cache) Strata() int { return shardCount * c.buckets }
-
-// strataAtOnce is how many strata are visited at most under one lock. In a small data set, nearly all are empty.
-const strataAtOnce = 64
-
-// AppendStrata visits strata, beginning with number from, until it finds keys that a policy may evict, and appends
-// their records. It may give up earlier. It returns how many strata it has visited.
-func (c *Cache) AppendStrata(dst []UsageRecord, from int, p keyspace.Policy) (records []UsageRecord, visited int) {
-	s := &c.shards[from/c.buckets]
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	slots, before := s.entries.slots, len(dst)
-	for i := from % c.buckets; i < c.buckets && len(dst) == before && visited < strataAtOnce; i++ {
-		visited++
-		for _, slot := range slots[i*len(slots)/c.buckets : (i+1)*len(slots)/c.buckets] {
-			if e := slot.value; e != nil && c.usage.policy(e.Space) == p && p.MayEvict(e.Space, &e.Row) {
-				r := recordOf(e)
-				r.Slot |= layout.Slot(e.Key)
-				dst = append(dst, r)
-			}
-		}
-		if s.history.buckets == nil {
-			continue
-		}
-		for _, r := range s.history.buckets[i] {
-			if !p.Volatile() || r.Slot&expiresBit != 0 {
-				dst = append(dst, r)
-			}
-		}
-	}
-	return dst, visited
 }

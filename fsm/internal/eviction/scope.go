@@ -5,20 +5,33 @@ import (
 	"math"
 	"slices"
 
+	"redoubt/fsm/internal/cache"
 	"redoubt/fsm/internal/keyspace"
 	"redoubt/fsm/internal/layout"
 )
 
 // scope names the databases whose keys a search compares. They have one policy.
 type scope struct {
-	dbs    keyspace.DatabaseSet
-	policy keyspace.Policy
+	dbs      keyspace.DatabaseSet
+	policy   keyspace.Policy
+	prefixed bool // only the spread keys of a database that also has home keys
+}
+
+func (s scope) classes() cache.Classes {
+	if s.prefixed {
+		return cache.Prefixed
+	}
+	return cache.Classes(s.dbs)
 }
 
 // demand asks for up to so many bytes of a scope.
 type demand struct {
 	scope
 	bytes int64
+}
+
+func demandOn(ks *keyspace.State, db int, bytes int64) demand {
+	return demand{scope: scope{dbs: keyspace.DatabaseSet(0).With(db), policy: ks.PolicyOf(db)}, bytes: bytes}
 }
 
 // Cursor is where the last search for candidates has ended, so that all limits and keys get their turn. The zero value
@@ -28,7 +41,7 @@ type Cursor struct {
 	places map[scope]*place
 }
 
-// placesMax exceeds the number of scopes at one time, of which there is one for each database and each policy.
+// placesMax exceeds the number of scopes at one time, of which each database and each policy has one or two.
 const placesMax = 2 * keyspace.Databases
 
 // placeIn returns where the last search in a scope has ended. r is a random number.
@@ -42,24 +55,39 @@ func (c *Cursor) placeIn(s scope, r uint64) *place {
 	return c.places[s]
 }
 
-// demands returns where to search, in order. The exceeded limits take turns, so that a busy database starves no other.
-// If none is exceeded, that of the data set counts.
-func (c *Cursor) demands(ks *keyspace.State, r uint64) []demand {
-	var byLimit [][]demand
+// demands returns where to search for each exceeded limit, in order. The limits take turns, so that a busy database
+// starves no other. If none is exceeded, that of the data set counts.
+func (c *Cursor) demands(ks *keyspace.State, r uint64) (byLimit [][]demand) {
 	for db := range keyspace.Databases {
 		if excess := ks.ExcessOf(db); excess > 0 {
-			own := scope{dbs: keyspace.DatabaseSet(0).With(db), policy: ks.PolicyOf(db)}
-			byLimit = append(byLimit, []demand{{scope: own, bytes: excess}})
+			byLimit = append(byLimit, spreadFirst(ks, demandOn(ks, db, excess)))
 		}
 	}
+	excess := ks.SharedExcess()
 	if len(byLimit) == 0 {
-		return sharedDemands(ks, r, math.MaxInt64)
+		excess = math.MaxInt64
 	}
-	if excess := ks.SharedExcess(); excess > 0 {
-		byLimit = append(byLimit, sharedDemands(ks, r, excess))
+	if excess > 0 {
+		byLimit = append(byLimit, spreadFirst(ks, sharedDemands(ks, r, excess)...))
 	}
 	c.turn = (c.turn + 1) % len(byLimit)
-	return slices.Concat(slices.Concat(byLimit[c.turn:], byLimit[:c.turn])...)
+	return slices.Concat(byLimit[c.turn:], byLimit[:c.turn])
+}
+
+// spreadFirst changes the demands of one limit so that they reach home keys only if no spread key is evictable. The
+// counters tell that for a whole database. With prefixes it takes a search.
+func spreadFirst(ks *keyspace.State, demands ...demand) []demand {
+	db := ks.SpreadDB()
+	if ks.Placement() == nil || ks.EvictableKeys(db) == 0 || ks.Ownership().Served.Empty() ||
+		!slices.ContainsFunc(demands, func(d demand) bool { return d.dbs.Has(db) }) {
+		return demands
+	}
+	spread := demandOn(ks, db, demands[0].bytes)
+	if ks.Prefixes() == nil {
+		return []demand{spread}
+	}
+	spread.prefixed = true
+	return slices.Insert(demands, 0, spread)
 }
 
 // sharedDemands returns the demands for the limit of the data set, one for each policy that has keys to evict. The

@@ -8,6 +8,10 @@
 // Those two lack the keys that were not used since the start, and the coldest keys if the history is full. A walk
 // through the engine finds such unknown keys. It takes one step for each sample. An unknown key is a sample itself, and
 // counts as colder than all known keys. For a known key, a sample from memory is taken instead.
+//
+// Spread keys go before home keys. If both share a database, nothing counts them apart, so home keys are evicted only
+// after a search for spread keys has met none: neither in memory nor in a whole round of the walk. That round is not
+// repeated while cache.Cache.KnowsPrefixed holds.
 package eviction
 
 import (
@@ -73,39 +77,60 @@ func (c sample) id() uint64 { return cache.ID(c.space, c.hash) }
 // than limit keys, and fewer if their names are long. There may be none. r is a random number.
 func Choose(src Source, cursor *Cursor, r uint64, size int64, limit int) (picked []Candidate, err error) {
 	state := src.Store.RLock()
-	demands := cursor.demands(&state.Keyspace, r)
+	byLimit := cursor.demands(&state.Keyspace, r)
 	src.Store.RUnlock()
-	for _, d := range demands {
-		d.bytes = min(d.bytes, size)
-		picked, err = d.choose(src, cursor.placeIn(d.scope, layout.Mix(r+layout.Golden)), r, limit)
-		if err != nil || len(picked) > 0 {
-			break
+	for _, demands := range byLimit {
+		for _, d := range demands {
+			d.bytes = min(d.bytes, size)
+			s, err := d.choose(src, cursor.placeIn(d.scope, layout.Mix(r+layout.Golden)), r, limit)
+			if err != nil {
+				return nil, err
+			}
+			if len(s.picked) > 0 {
+				return s.picked, nil
+			}
+			if s.metSpread { // this limit waits for the end of their move
+				break
+			}
 		}
 	}
-	return picked, err
+	return nil, nil
 }
 
-// choose is Choose for one demand.
-func (d demand) choose(src Source, cursor *place, r uint64, limit int) (picked []Candidate, err error) {
+// choose is Choose for one demand. It returns the search that has decided.
+func (d demand) choose(src Source, cursor *place, r uint64, limit int) (s *search, err error) {
+	known := src.Store.Cache()
 	// Try without writing the buffers first: that takes longer than a search, and the buffered keys are in memory.
 	for _, written := range []bool{false, true} {
-		s := &search{cursor: cursor, random: r, wanted: d.bytes, maxKeys: limit, ids: map[uint64]bool{}}
+		s = &search{cursor: cursor, random: r, wanted: d.bytes, maxKeys: limit, ids: map[uint64]bool{}}
+		walks := !known.Complete() && (!d.prefixed || !known.KnowsPrefixed.Load())
+		proves := walks && written && d.prefixed
+		if proves {
+			known.KnowsPrefixed.Store(true) // before the snapshot, so that a key that is lost meanwhile clears it
+		}
 		if s.view, err = newView(src, d.scope, written); err != nil {
 			return nil, err
 		}
 		if written && s.policy == keyspace.VolatileTTL {
 			s.pickExpiringFirst()
-		} else {
+		}
+		if walks {
+			s.beginWalk()
+		}
+		if len(s.picked) == 0 {
 			s.pickSampled()
+		}
+		if proves && s.stepsLeft > 0 && s.turnsLeft > 0 {
+			known.KnowsPrefixed.Store(false)
 		}
 		if err := errors.Join(s.closeWalk(), s.close()); err != nil {
 			return nil, src.Store.Fail(fmt.Errorf("choose keys to evict: %w", engine.Classify(err)))
 		}
-		if len(s.picked) > 0 && !s.needsOrder {
-			return s.picked, nil
+		if len(s.picked) > 0 && !s.needsOrder || !walks {
+			break
 		}
 	}
-	return nil, nil
+	return s, nil
 }
 
 // search is one choice of keys.
@@ -125,6 +150,8 @@ type search struct {
 	// needsOrder is set when VolatileTTL has met an unknown key. The walk is in the order of expiry times, so it yields
 	// no fair samples of such keys, and the exact order has to decide.
 	needsOrder bool
+	// metSpread is set when a prefixed scope has a key that is evictable, at the latest after its move.
+	metSpread bool
 }
 
 func (s *search) done() bool {
@@ -146,7 +173,6 @@ func (s *search) pick(k storedKey) {
 // pickSampled picks the best keys among samples.
 func (s *search) pickSampled() {
 	c := s.cursor
-	s.beginWalk()
 	for !s.done() {
 		for n := int64(0); (n < s.samples || len(c.pool) < poolSize/2) && s.addSample(); n++ {
 		}
@@ -175,8 +201,8 @@ func (s *search) hasWarmed(c sample, k *storedKey) bool {
 
 // addSample offers one more key to the pool. It returns false when all keys were visited.
 func (s *search) addSample() bool {
-	c, walked := s.nextWalked()
-	if walked && s.addUnknown(c) {
+	c, inScope, walked := s.nextWalked()
+	if inScope && s.addUnknown(c) {
 		return !s.needsOrder
 	}
 	r, found := s.nextKnown()
@@ -191,14 +217,22 @@ func (s *search) addUnknown(c sample) bool {
 	if _, known := s.cache.Known(c.id()); known {
 		return false
 	}
+	if s.prefixed {
+		s.cache.KnowsPrefixed.Store(false)
+	}
+	if s.skipsFrozen(c) {
+		return false
+	}
 	k := s.find(c)
 	if !k.evictable {
 		return false
 	}
 	switch s.policy {
 	case keyspace.VolatileTTL:
-		s.needsOrder = true
-		return true
+		if !s.written {
+			s.needsOrder = true
+			return true
+		}
 	case keyspace.AllKeysRandom, keyspace.VolatileRandom:
 		c.score = int64(s.rand() >> 1)
 	default:
@@ -206,6 +240,15 @@ func (s *search) addUnknown(c sample) bool {
 	}
 	s.addToPool(c)
 	return true
+}
+
+// skipsFrozen notes a key of a prefixed scope, and reports whether a move keeps it from being evicted now.
+func (s *search) skipsFrozen(c sample) bool {
+	if !s.prefixed {
+		return false
+	}
+	s.metSpread = s.metSpread || !s.ks.Ownership().Hides(c.slot)
+	return s.ks.Ownership().Freezes(c.slot)
 }
 
 // nextKnown returns the next key of the cache or its history, or false when all were visited once.
@@ -217,7 +260,7 @@ func (s *search) nextKnown() (r cache.UsageRecord, found bool) {
 		}
 		visited := 0
 		c.stratum %= cache.Strata()
-		c.pending, visited = cache.AppendStrata(c.pending, c.stratum, s.policy)
+		c.pending, visited = cache.AppendStrata(c.pending, c.stratum, s.classes())
 		c.stratum = c.stratum + visited
 		s.strata = s.strata + visited
 	}
@@ -241,6 +284,9 @@ func (s *search) addKnown(r *cache.UsageRecord) (isSample bool) {
 		}
 		isSample = true
 		c := sample{space: d.Space, slot: r.Slot & layout.SlotMask, hash: r.ID ^ cache.ID(d.Space, 0)}
+		if s.skipsFrozen(c) {
+			continue
+		}
 		switch s.policy {
 		case keyspace.AllKeysRandom, keyspace.VolatileRandom:
 			c.score = int64(s.rand() >> 1)

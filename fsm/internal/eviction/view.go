@@ -22,6 +22,7 @@ type view struct {
 	scope
 	cache    *cache.Cache
 	snapshot *store.Snapshot
+	written  bool   // the engine has all rows
 	writes   uint64 // Store.Writes before the snapshot was taken
 	ks       *keyspace.State
 	samples  int64            // for each eviction
@@ -32,7 +33,7 @@ type view struct {
 
 // newView returns the current state. If written is set, it first writes the buffers to the engine.
 func newView(src Source, of scope, written bool) (*view, error) {
-	v := &view{Source: src, scope: of, cache: src.Store.Cache()}
+	v := &view{Source: src, scope: of, cache: src.Store.Cache(), written: written}
 	open := func() {
 		v.writes = src.Store.Writes()
 		v.snapshot = src.Store.NewSnapshot()
@@ -63,6 +64,11 @@ func (v *view) close() error {
 // covers reports whether a database is in the scope, and still has its policy.
 func (v *view) covers(db int) bool { return v.dbs.Has(db) && v.ks.PolicyOf(db) == v.policy }
 
+// includes reports whether the scope has a key of one of its databases.
+func (v *view) includes(key []byte) bool {
+	return !v.prefixed || v.ks.Placement().Spreads(v.ks.SpreadDB(), key)
+}
+
 // storedKey is what the state says about a sample.
 type storedKey struct {
 	Candidate
@@ -75,7 +81,8 @@ type storedKey struct {
 // find returns the key that a sample stands for.
 func (v *view) find(c sample) storedKey {
 	db := v.ks.NumberOf(c.space)
-	if db < 0 || v.err != nil || !v.ks.Placement().HasHomeKeys(db) && v.ks.Ownership().Freezes(c.slot) {
+	if db < 0 || v.err != nil || !v.covers(db) ||
+		!v.ks.Placement().HasHomeKeys(db) && v.ks.Ownership().Freezes(c.slot) {
 		return storedKey{}
 	}
 	key, row, found := v.Store.RowByHash(c.space, c.hash)
@@ -83,10 +90,11 @@ func (v *view) find(c sample) storedKey {
 	if !found {
 		key, row, missing = v.rowInEngine(c)
 	}
-	if key == nil && v.Store.Writes() == v.writes { // otherwise the row may have left the buffers after the snapshot
+	evictable := v.policy.MayEvict(c.space, &row) && v.includes(key)
+	if !evictable && v.Store.Writes() == v.writes { // otherwise the row may have left the buffers after the snapshot
 		v.cache.Forget(c.id())
 	}
-	if v.err != nil || !v.covers(db) || !v.policy.MayEvict(c.space, &row) || v.ks.Freezes(db, key) {
+	if v.err != nil || !evictable || v.ks.Freezes(db, key) {
 		return storedKey{}
 	}
 	candidate := Candidate{db, bytes.Clone(key), row.Version, layout.DataBytes(&row, c.space, len(key)) + missing}

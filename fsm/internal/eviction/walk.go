@@ -30,44 +30,51 @@ func (s *search) table(db int) (table byte, keys int64) {
 	return layout.TableRow, d.Keys
 }
 
-// beginWalk allows one round through all keys, or none if the cache has them all.
+// homeStepsMax is how many keys a walk for spread keys passes while there are other ways to find some. They may be few
+// among millions of home keys.
+const homeStepsMax = 4096
+
+// beginWalk allows one round through all keys.
 func (s *search) beginWalk() {
-	if s.cache.Complete() {
-		return
-	}
 	s.turnsLeft = keyspace.Databases + 1 // the walk may start in the middle of a database, and then visits it twice
 	for db := range keyspace.Databases {
 		_, keys := s.table(db)
 		s.stepsLeft += keys
 	}
+	if s.prefixed && !s.written {
+		s.stepsLeft = min(s.stepsLeft, homeStepsMax)
+	}
 }
 
-// nextWalked returns the next key of the walk, without a score, or false at the end.
-func (s *search) nextWalked() (c sample, found bool) {
+// nextWalked returns the next key of the walk. found is false at the end.
+func (s *search) nextWalked() (c sample, inScope, found bool) {
 	for ; s.stepsLeft > 0 && s.turnsLeft > 0 && s.err == nil; s.turnsLeft-- {
 		if (s.walk != nil || s.openWalk()) && s.walk.Valid() {
-			c, s.err = sampleAt(s.walk.Key())
+			var key []byte
+			c, key, s.err = sampleAt(s.walk.Key())
+			inScope = s.err == nil && s.includes(key) && (!s.prefixed || !layout.IsSystemKey(key))
 			s.walk.Next()
 			s.stepsLeft--
-			return c, s.err == nil
+			return c, inScope, s.err == nil
 		}
 		if s.walk == nil {
 			s.cursor.nextDatabase()
 		}
 		s.err = errors.Join(s.err, s.closeWalk())
 	}
-	return c, false
+	return c, false, false
 }
 
-// sampleAt returns the sample for a key of the table of rows, or of the expiry table. In the second case it has the
-// score of VolatileTTL.
-func sampleAt(engineKey []byte) (sample, error) {
+// sampleAt returns the sample and the name for a key of the table of rows, or of the expiry table. In the second case
+// it has the score of VolatileTTL.
+func sampleAt(engineKey []byte) (sample, []byte, error) {
 	if engineKey[0] == layout.TableExpiry {
 		row, err := layout.SplitExpiryRow(engineKey)
-		return sample{row.Space, uint16(row.Position >> layout.HashBits), layout.KeyHash(row.Key), -row.At}, err
+		slot := uint16(row.Position >> layout.HashBits)
+		return sample{row.Space, slot, layout.KeyHash(row.Key), -row.At}, row.Key, err
 	}
 	space, hash, key, err := layout.SplitEntryKey(engineKey)
-	return sample{space: space, slot: layout.Slot(key), hash: hash}, err
+	return sample{space: space, slot: layout.Slot(key), hash: hash}, key, err
 }
 
 // openWalk continues in the database of the cursor, where the cursor was. It returns false if there are no
@@ -121,14 +128,14 @@ func (v *view) appendExpiringFirst(dst []sample, db, limit int) []sample {
 	if err != nil {
 		return dst
 	}
-	for ok := it.First(); ok && limit > 0 && v.err == nil; ok = it.Next() {
-		if row, err := layout.SplitExpiryRow(it.Key()); err != nil || !layout.IsSystemKey(row.Key) {
-			// Each hash with expiring fields has a system row.
-			var c sample
-			c, v.err = sampleAt(it.Key())
-			if !v.ks.Freezes(db, row.Key) {
-				dst, limit = append(dst, c), limit-1
-			}
+	for ok, homeKeys := it.First(), 0; ok && limit > 0 && homeKeys < homeStepsMax && v.err == nil; ok = it.Next() {
+		switch c, key, err := sampleAt(it.Key()); {
+		case err != nil:
+			v.err = err
+		case !v.includes(key):
+			homeKeys++
+		case !layout.IsSystemKey(key) && !v.ks.Freezes(db, key): // each hash with expiring fields has a system row
+			dst, limit = append(dst, c), limit-1
 		}
 	}
 	v.err = errors.Join(v.err, it.Close())

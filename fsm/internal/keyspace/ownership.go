@@ -87,6 +87,14 @@ func (ks *State) Placement() *slots.Placement {
 	return ks.ownership.Internal.Placement
 }
 
+// Prefixes returns the placement if spread keys share their database with home keys at this shard, and otherwise nil.
+func (ks *State) Prefixes() *slots.Placement {
+	if p := ks.Placement(); p.HasHomeKeys(p.Database()) && ks.ownership.Internal.IsHome {
+		return p
+	}
+	return nil
+}
+
 // SpreadDB returns the number of the database that has the spread keys, and so all hidden rows.
 func (ks *State) SpreadDB() int { return ks.Placement().Database() }
 

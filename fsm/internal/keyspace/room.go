@@ -29,10 +29,11 @@ func (ks *State) PolicyOf(db int) Policy {
 	return ks.Settings.Internal.Limits.Policy(db, ks.Settings.Limit.Policy)
 }
 
-// HasPoliciesOf reports whether each space has the same limits and policy as in another state.
+// HasPoliciesOf reports whether each space has the same limits, policy and prefixes as in another state.
 func (ks *State) HasPoliciesOf(other *State) bool {
 	return ks.Settings.Limit == other.Settings.Limit && ks.Settings.Internal == other.Settings.Internal &&
-		(ks.Settings.Internal.Limits == "" || ks.spacesSum() == other.spacesSum())
+		ks.spacesSum() == other.spacesSum() &&
+		(ks.ownership == other.ownership || ks.Prefixes().Equal(other.Prefixes()))
 }
 
 // EvictableKeys returns how many keys of a database its policy may evict.
@@ -133,6 +134,9 @@ func (ks *State) HasRoomFor(size int64, expiring bool) bool {
 // time. evictable means that the policy may evict all arriving keys.
 func (ks *State) endangersHomeKeys(size int64, evictable bool) bool {
 	if size == 0 || ks.ownership == nil || !ks.ownership.Internal.IsHome {
+		return false
+	}
+	if evictable && ks.Settings.Version >= gate.SpreadEvictedFirst {
 		return false
 	}
 	spread := ks.SpreadDB()

@@ -220,6 +220,10 @@ const (
 	// Epochs lets leaders log a nonce for each term, and halts a cluster that has lost acknowledged writes.
 	Epochs = Next
 
+	// SpreadEvictedFirst lets a full home take slots whose keys it may evict, since any leader evicts those before home
+	// keys.
+	SpreadEvictedFirst = Next
+
 	// Offers lets a router wait for its client's turn at this shard before it sends a blocking call that may pop.
 	Offers = Next
 

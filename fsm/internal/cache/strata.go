@@ -1,0 +1,125 @@
+package cache
+
+import (
+	"redoubt/fsm/internal/keyspace"
+	"redoubt/fsm/internal/layout"
+)
+
+// A stratum is one bucket of a shard's history together with the same part of the shard's table. Hashes choose both, so
+// the keys of a stratum are a uniform sample of all that are known, whatever their databases, slots and expiry times.
+//
+// The keys that a search wants may be few among millions. So a visit notes which classes of keys the stratum lacks, and
+// searches for those skip it until it gains a key.
+
+// Classes is a set of classes of evictable keys. Its low bits are a keyspace.DatabaseSet.
+type Classes uint32
+
+// Prefixed is the class of the spread keys in a database that also has home keys.
+const Prefixed Classes = 1 << keyspace.Databases
+
+// lacking has the classes that each stratum of a shard is known to lack. It is nil until the first search.
+type lacking []Classes
+
+func (l lacking) reset(stratum int) {
+	if l != nil {
+		l[stratum] = 0
+	}
+}
+
+// noteCandidate records that a cached entry may have become evictable.
+func (s *shard) noteCandidate(id uint64) {
+	if s.lacking != nil {
+		s.lacking.reset(s.entries.partOf(id, len(s.lacking)))
+	}
+}
+
+func (p *policies) isPrefixed(space uint32, key []byte) bool {
+	return p.prefixes != nil && space == p.dbs[p.prefixes.DB].space && p.prefixes.Spreads(p.prefixes.DB, key)
+}
+
+func (p *policies) classesOfEntry(e *Entry) (classes Classes) {
+	for db, d := range &p.dbs {
+		if d.space == e.Space && d.policy.MayEvict(e.Space, &e.Row) {
+			classes = 1 << db
+		}
+	}
+	if classes != 0 && p.isPrefixed(e.Space, e.Key) {
+		classes |= Prefixed
+	}
+	return classes
+}
+
+// classesOfRecord puts the records of a flushed database into all classes, so that any search forgets them.
+func (p *policies) classesOfRecord(r *UsageRecord) (classes Classes) {
+	flushed := true
+	for db, d := range &p.dbs {
+		if uint8(d.space) == r.Space {
+			flushed = false
+			if !d.policy.Volatile() || r.Slot&expiresBit != 0 {
+				classes |= 1 << db
+			}
+		}
+	}
+	switch {
+	case flushed:
+		return ^Classes(0)
+	case classes != 0 && r.Slot&prefixedBit != 0:
+		return classes | Prefixed
+	}
+	return classes
+}
+
+// Strata returns the number of strata in all shards.
+func (c *Cache) Strata() int { return shardCount * c.buckets }
+
+// strataAtOnce is how many strata are visited at most under one lock, apart from those that are skipped.
+const strataAtOnce = 64
+
+// AppendStrata passes strata, beginning with number from, until it finds keys of the wanted classes, and appends their
+// records. It may give up earlier. It returns how many strata it has passed.
+func (c *Cache) AppendStrata(dst []UsageRecord, from int, wanted Classes) (records []UsageRecord, passed int) {
+	s := &c.shards[from/c.buckets]
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.lacking == nil || s.lackingFor != len(s.entries.slots) {
+		s.lacking = make(lacking, c.buckets)
+		s.lackingFor = len(s.entries.slots)
+	}
+	first, before, visited := from%c.buckets, len(dst), 0
+	for i, lacks := range s.lacking[first:] {
+		if wanted&^lacks == 0 {
+			continue
+		}
+		dst = c.appendStratum(dst, s, first+i, wanted)
+		visited++
+		if len(dst) > before || visited == strataAtOnce {
+			return dst, i + 1
+		}
+	}
+	return dst, c.buckets - first
+}
+
+func (c *Cache) appendStratum(dst []UsageRecord, s *shard, stratum int, wanted Classes) []UsageRecord {
+	p := c.usage.policies.Load()
+	var present Classes
+	s.entries.eachInPart(stratum, c.buckets, func(e *Entry) {
+		classes := p.classesOfEntry(e)
+		present |= classes
+		if classes&wanted != 0 {
+			r := recordOf(e)
+			r.Slot = layout.Slot(e.Key)
+			dst = append(dst, r)
+		}
+	})
+	if s.history.buckets != nil {
+		for _, r := range s.history.buckets[stratum] {
+			classes := p.classesOfRecord(&r)
+			present |= classes
+			if classes&wanted != 0 {
+				dst = append(dst, r)
+			}
+		}
+	}
+	s.lacking[stratum] = ^present
+	return dst
+}
