@@ -54,6 +54,9 @@ func (tx *Txn) lookup(key []byte, pieces bool) *Row {
 	if seen != visible {
 		return nil
 	}
+	if !tx.mode.isReplicated() && !tx.rows.NoTouch {
+		tx.store.Cache().SampleRead(tx.space(), key, row)
+	}
 	return row
 }
 

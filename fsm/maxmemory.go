@@ -180,6 +180,14 @@ func (in Internal) HasRoomFor(size int64, expiring bool) bool {
 	return in.tx.ks.HasRoomFor(size, expiring)
 }
 
+// Internal returns the methods that are no part of the API. They pass samples of reads from one node to another.
+func (m *Machine) Internal() interface {
+	TakeReads(sampling bool) (samples []byte)
+	CountReads(samples []byte)
+} {
+	return m.store.Cache()
+}
+
 // EvictionCandidates chooses keys by the eviction policy until they have size bytes together, but not more
 // than limit keys, and fewer if their names are long. There may be none. r is a random number.
 func (m *Machine) EvictionCandidates(

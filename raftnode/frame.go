@@ -49,6 +49,8 @@ const (
 
 	frameHistory    = 39 // a history.Report, as JSON
 	frameHistoryAsk = 40 // likewise, and the receiver answers with its own
+
+	frameHint = 41 // see Internal.HintLeader
 )
 
 // forward is the body of a frameForward. The leader accepts the proposals of an origin in the order of their

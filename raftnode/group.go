@@ -16,8 +16,9 @@ import (
 // Group is one node's replica of a Raft group. It starts and stops its parts, and forwards calls and frames to them.
 // The package comment lists the parts.
 type Group struct {
-	cfg   Config
-	stats Stats
+	cfg    Config
+	stats  Stats
+	onHint func(message []byte) // may be nil
 
 	// What all goroutines share.
 	life        lifecycle
@@ -245,6 +246,21 @@ func (g *Group) Notify(message []byte) { g.broadcaster.notify(message) }
 func (g *Group) Gossip(message []byte) {
 	g.peers.sendAll(transport.Control, append([]byte{frameGossip}, message...))
 }
+
+// hintBacklogMax is the number of bytes that may wait for the leader before hints are dropped.
+const hintBacklogMax = 64 << 10
+
+// HintLeader sends a dispensable message to the leader, without waiting. Releases up to 0.9.0 ignore it. It shares no
+// stream with heartbeats or broadcasts, and gives way to forwarded writes on a congested link.
+func (g *Internal) HintLeader(message []byte) {
+	leader := g.View().Leader
+	if leader != 0 && leader != g.cfg.NodeID && g.peers.stats()[leader].QueuedBytes < hintBacklogMax {
+		g.peers.sendOn(leader, transport.Bulk, []byte{frameHint}, message)
+	}
+}
+
+// OnHint sets the receiver of HintLeader, which must not block. Only Config.Begin may call it.
+func (g *Internal) OnHint(receive func(message []byte)) { g.onHint = receive }
 
 // raftLogger passes raft's messages to zap. Raft reports every vote, while Group logs what matters to
 // operators, so raft's info messages are logged at debug level.

@@ -133,6 +133,10 @@ func (g *Group) receive(sender transport.Hello, frame []byte) {
 		g.endpoints.handleAnswer(body)
 	case frameHistory, frameHistoryAsk:
 		g.forks.receive(from, kind, body)
+	case frameHint:
+		if g.onHint != nil {
+			g.onHint(body)
+		}
 	case frameGossip:
 		g.cfg.Gossip(from, body)
 	default:

@@ -329,6 +329,7 @@ func (n *Node) assemble(g *raftnode.Internal, space *disk.Monitor, snapshots *sn
 			Closing: closing.Done(),
 		}
 	}
+	g.OnHint(func(samples []byte) { state.Machine().Internal().CountReads(samples) })
 	writer := &request.Writer{
 		Group:        g.Group,
 		State:        state,

@@ -21,6 +21,8 @@ import (
 const (
 	// expireInterval is how often the leader checks for expired keys.
 	expireInterval = 100 * time.Millisecond
+	// readsInterval is how often a follower reports its reads. It equals the resolution of idle times.
+	readsInterval = 100 * time.Millisecond
 	// spaceInterval is how often the free disk space is measured. What a fast disk writes in that time fits into the
 	// reserve.
 	spaceInterval = 200 * time.Millisecond
@@ -73,6 +75,7 @@ func (n *Node) backgroundTasks(sweeper *chore.Sweeper, scrub *scrubber, space *d
 			state.SetClock(p.clock().Milliseconds())
 			n.offerUnit(chores)
 		}),
+		every(readsInterval, n.reportReads),
 		every(time.Second, func() { n.versions.logCap(n.Current()) }),
 		every(time.Second, func() { watchdog.Check(p.clock()) }),
 		every(time.Second, func() {
@@ -105,6 +108,13 @@ func (n *Node) expire(sweeper *chore.Sweeper) {
 	start := time.Now()
 	sweeper.CatchUp(n.Leading)
 	n.timings.record(nodeinfo.EventExpire, time.Since(start))
+}
+
+// reportReads lets the reads at a follower count in the leader's choice of keys to evict.
+func (n *Node) reportReads() {
+	if samples := n.state.Machine().Internal().TakeReads(!n.Leading()); len(samples) > 0 {
+		n.group.HintLeader(samples)
+	}
 }
 
 func (n *Node) expireDue() bool {

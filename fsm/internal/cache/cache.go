@@ -38,7 +38,8 @@ type Cache struct {
 	buckets  int   // of the history of each shard
 	coverage atomic.Int32
 	usage    usage
-	arrivals []arrival // see Inherit
+	arrivals []arrival   // see Inherit
+	sampling atomic.Bool // see SampleRead
 
 	// KnowsPrefixed means that the cache and the history have all keys of the class Prefixed. A search sets it before it
 	// walks the engine to prove that, and the cache clears it whenever it loses track of such a key.
@@ -73,7 +74,8 @@ type shard struct {
 	random         uint64
 	history        usageHistory
 	lacking        lacking
-	lackingFor     int      // the size of the table, on which the strata depend
+	lackingFor     int // the size of the table, on which the strata depend
+	reads          sampledReads
 	_              [48]byte // separates the cache lines of the shards
 }
 
