@@ -64,6 +64,12 @@ func testFullDatabaseRefusesOnlyItsWrites(t *testing.T) {
 		"SET k v", "OOM",
 		"SWAPDB 2 4", "OK",
 		"SET k v", "OK")
+	for db, policy := range []string{"noeviction", "allkeys-lfu", "noeviction"} {
+		info, err := dialShard(t, home.s, []string{"SELECT", fmt.Sprint(db)}).Do("INFO", "memory")
+		if !strings.Contains(fmt.Sprint(info), "maxmemory_human:0B\r\nmaxmemory_policy:"+policy) {
+			t.Errorf("database %d: want its policy %s and the limit of the data set: %v, %v", db, policy, info, err)
+		}
+	}
 	home.want("INFO databases", "database_1:used_memory=24,maxmemory=0,maxmemory_policy=allkeys-lfu,hits=2,misses=1,")
 }
 

@@ -57,7 +57,11 @@ func infoMemory(t *infoText) {
 	}
 	t.line("maxmemory", m.MaxMemory)
 	t.line("maxmemory_human", human(m.MaxMemory))
-	t.line("maxmemory_policy", m.Policy)
+	policy := m.Policy
+	if m.Internal.LimitsDatabases() { // libraries check whether their own keys may be evicted
+		policy = m.Internal.Database(t.client.DB()).Policy
+	}
+	t.line("maxmemory_policy", policy)
 	t.line("allocator_frag_ratio", ratio(heapSpans(), heap))
 	t.line("allocator_frag_bytes", heapSpans()-heap)
 	t.line("allocator_rss_ratio", ratio(resident, heapSpans()))
