@@ -92,24 +92,41 @@ func noKeyOrGroup(key, group []byte) resp.Reply {
 type xgroupOptions struct {
 	mkStream bool
 	read     int64
+	clamps   bool // a followed server has limited read
+}
+
+// clampedOption replaces ENTRIESREAD in the commands of a followed server that limits the count. Such a server passes
+// on what its client has sent.
+const clampedOption = "ENTRIESREAD-CLAMPED"
+
+// MarkClamped changes a call of XGROUP CREATE or SETID from such a server. It needs gate.ClampingSources.
+func MarkClamped(args [][]byte) {
+	for i := 5; i < len(args); i++ {
+		if isOption(args[i], "ENTRIESREAD") {
+			args[i] = []byte(clampedOption)
+		}
+	}
 }
 
 // entriesRead returns the counter for a group of s, which cannot have read more entries than were added. A server that
 // the cluster follows may have no such limit.
 func (o xgroupOptions) entriesRead(tx *fsm.Txn, s *fsm.StreamValue) int64 {
-	if tx.Version() >= gate.ClampedEntriesRead && !tx.Replays() && o.read != readUnknown && uint64(o.read) > s.Added {
+	clamps := o.clamps || tx.Version() >= gate.ClampedEntriesRead && !tx.Replays()
+	if clamps && o.read != readUnknown && uint64(o.read) > s.Added {
 		return int64(s.Added)
 	}
 	return o.read
 }
 
-func parseXGroup(args [][]byte, create bool) (o xgroupOptions, bad resp.Reply) {
+func parseXGroup(tx *fsm.Txn, args [][]byte, create bool) (o xgroupOptions, bad resp.Reply) {
 	o.read = readUnknown
 	for i := 5; i < len(args); i++ {
+		marked := tx.Replays() && tx.Version() >= gate.ClampingSources && string(args[i]) == clampedOption
 		switch {
 		case create && isOption(args[i], "MKSTREAM"):
 			o.mkStream = true
-		case isOption(args[i], "ENTRIESREAD") && i+1 < len(args):
+		case (marked || isOption(args[i], "ENTRIESREAD")) && i+1 < len(args):
+			o.clamps = marked
 			i++
 			var ok bool
 			o.read, ok = parseInt(args[i])
@@ -150,7 +167,7 @@ func needXGroup(tx *fsm.Txn, args [][]byte) (*fsm.StreamValue, *fsm.StreamGroup,
 
 func cmdXGroupCreate(tx *fsm.Txn, args [][]byte) resp.Reply {
 	const maximum = 8 // words
-	o, bad := parseXGroup(args, true)
+	o, bad := parseXGroup(tx, args, true)
 	if bad.IsError() {
 		return bad
 	}
@@ -183,7 +200,7 @@ func cmdXGroupCreate(tx *fsm.Txn, args [][]byte) resp.Reply {
 
 func cmdXGroupSetID(tx *fsm.Txn, args [][]byte) resp.Reply {
 	const maximum = 7 // words
-	o, bad := parseXGroup(args, false)
+	o, bad := parseXGroup(tx, args, false)
 	if bad.IsError() {
 		return bad
 	}

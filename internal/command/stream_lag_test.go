@@ -62,3 +62,18 @@ func TestEntriesReadIsClamped(t *testing.T) {
 		}
 	}
 }
+
+func TestEntriesReadIsClampedAsAtTheSource(t *testing.T) {
+	m := newFollower(t)
+	m.loaded()
+	m.expect(fmt.Sprint("SETVERSION ", gate.ClampingSources), "+OK")
+	steps := sent("XADD s 1 f v", "XGROUP CREATE s unmarked 1 ENTRIESREAD 8", "XGROUP CREATE s set 0",
+		"XGROUP SETID s set 1 entriesread 8", "XGROUP CREATE s created 1 ENTRIESREAD 8 MKSTREAM")
+	for _, step := range steps[2:] {
+		MarkClamped(step.Args)
+	}
+	m.steps(steps...)
+	if got := m.do("XINFO GROUPS s"); strings.Count(got, "lag\r\n:0\r\n") != 2 || !strings.Contains(got, ":-7\r\n") {
+		t.Errorf("want the lags 0, 0 and -7: %q", got)
+	}
+}

@@ -224,6 +224,9 @@ const (
 	// keys.
 	SpreadEvictedFirst = Next
 
+	// ClampingSources applies ClampedEntriesRead to the commands of a followed server that has that limit itself.
+	ClampingSources = Next
+
 	// Offers lets a router wait for its client's turn at this shard before it sends a blocking call that may pop.
 	Offers = Next
 

@@ -7,6 +7,7 @@ import (
 	"strconv"
 
 	"redoubt/fsm"
+	"redoubt/internal/cluster/gate"
 	"redoubt/internal/command"
 	"redoubt/internal/command/following"
 	"redoubt/internal/redis/rdb"
@@ -26,6 +27,7 @@ type stream struct {
 	// index is that of this master among all masters, and slots are its slots; nil if the source is no Redis Cluster.
 	index, masters int
 	slots          *slotSet
+	clamps         func() bool // see command.MarkClamped
 
 	out    *batcher
 	offset int64
@@ -43,6 +45,7 @@ func (l *link) commands(out *batcher) error {
 		index:   l.index,
 		masters: l.masters,
 		slots:   l.slots,
+		clamps:  func() bool { return l.clamps && l.Engine.Settings().Version >= gate.ClampingSources },
 		out:     out,
 		offset:  l.master.Offset,
 		db:      l.master.DB,
@@ -179,6 +182,10 @@ func (s *stream) dataStep(args [][]byte) following.Step {
 		args[3] = rdb.Resealed(args[3])
 	case "FUNCTION RESTORE":
 		args[2] = rdb.Resealed(args[2])
+	case "XGROUP CREATE", "XGROUP SETID":
+		if s.clamps() {
+			command.MarkClamped(args)
+		}
 	case "XADD":
 		args = command.WithoutProducer(args)
 		if args == nil {

@@ -47,6 +47,7 @@ type link struct {
 	// After connect, only run uses these fields.
 	master following.Master
 	whole  bool
+	clamps bool // see source
 	conn   net.Conn
 	in     *bufio.Reader
 
@@ -138,6 +139,7 @@ func (l *link) connect(ctx context.Context, whole bool) error {
 			return err
 		}
 	}
+	l.clamps = s.clamps
 	l.conn, l.in = s.Conn, bufio.NewReaderSize(l, readBytes)
 	id, next := l.master.ID, l.master.Offset+1
 	if whole || id == "" {

@@ -6,7 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"strconv"
+	"slices"
 	"strings"
 	"time"
 
@@ -31,6 +31,7 @@ type source struct {
 	password string
 	cluster  bool // it is a node of a Redis Cluster
 	major    int  // the first number of its version; 0: not known
+	clamps   bool // it limits ENTRIESREAD of XGROUP, as Redis does since 8.2.2
 }
 
 // Check returns why the server at an address can't be followed by this node.
@@ -170,6 +171,7 @@ func (s *source) logInIfAsked(login Login) error {
 func (s *source) identify() error {
 	info, err := redisreply.ToInfo(s.ask("INFO", "server"))
 	mode, version := info.Text("redis_mode")+info.Text("server_mode"), info.Text("redis_version")
+	valkey := false // in INFO, it has the version of Redis 7.2
 	if redisreply.Is(err, redisreply.NoPerm, redisreply.UnknownCommand) {
 		// A user for replicas need not have the right to INFO.
 		if _, err = s.ask("RAFT"); !redisreply.Is(err, redisreply.UnknownCommand) &&
@@ -179,6 +181,7 @@ func (s *source) identify() error {
 		var hello redisreply.Fields
 		hello, err = redisreply.ToFields(s.ask("HELLO", 2))
 		mode, version = hello.Text("mode"), hello.Text("version")
+		valkey = hello.Text("server") == "valkey"
 	}
 	switch {
 	case redisreply.Is(err, redisreply.NoAuth):
@@ -191,7 +194,8 @@ func (s *source) identify() error {
 		return errors.New("it is a Sentinel: give the address of its master")
 	}
 	s.cluster = strings.Contains(mode, "cluster")
-	major, _, _ := strings.Cut(version, ".")
-	s.major, _ = strconv.Atoi(major)
+	var minor, patch int
+	_, _ = fmt.Sscanf(version, "%d.%d.%d", &s.major, &minor, &patch) // what is missing stays 0
+	s.clamps = !valkey && slices.Compare([]int{s.major, minor, patch}, []int{8, 2, 2}) >= 0
 	return nil
 }
