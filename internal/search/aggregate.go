@@ -42,6 +42,7 @@ func Aggregate(db index.Database, x *index.Index, arguments []string) (resp.Repl
 	if err != nil {
 		return resp.Reply{}, err
 	}
+	c.cursor.countsPage = !c.withCount && !c.grouped && p.order == nil
 	return c.reply(func() (*loader, iter.Seq[aggregate.Row]) {
 		l := c.newLoader(db, parsed)
 		if !c.addScores {

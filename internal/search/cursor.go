@@ -30,6 +30,8 @@ type CursorOptions struct {
 	MaxIdle int64 // in milliseconds
 
 	format format
+
+	countsPage bool // the total of a page is the number of its rows
 }
 
 func (c *aggregateCall) cursorOption(r *args.Reader) int64 {
@@ -146,8 +148,8 @@ func (l *loader) renewTimeout() { l.reading.SetTimeout(l.timeout) }
 // delete the cursor after a full page without looking at it, and some ignore the rows that come with the cursor 0.
 func (c *Cursor) Take() (rows resp.Reply, last bool) {
 	taken := c.rows[:min(c.Count, int64(len(c.rows)))]
-	if len(taken) == 0 && c.computed > 0 {
-		c.total = 0
+	if c.countsPage || len(taken) == 0 && c.computed > 0 {
+		c.total = int64(len(taken))
 	}
 	rows = rowsReply(c.format, c.total, taken)
 	for i := range taken {

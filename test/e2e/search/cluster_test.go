@@ -133,7 +133,7 @@ func TestCursors(t *testing.T) {
 		return fmt.Sprint(reply[1])
 	}
 	const aggregate = "FT.AGGREGATE i * LOAD 1 n WITHCURSOR COUNT 2"
-	cursor := page(aggregate, "[5 [n 0] [n 1]]")
+	cursor := page(aggregate, "[2 [n 0] [n 1]]")
 	mustDo(t, c, "ACL", "SETUSER", "other", "on", "nopass", "+@all")
 	mustDo(t, c, "AUTH", "other", "any")
 	for _, verb := range []string{"READ", "DEL"} {
@@ -143,17 +143,17 @@ func TestCursors(t *testing.T) {
 	}
 	mustDo(t, c, "RESET")
 	mustDo(t, c, "DEL", "2") // the rows come from one state
-	if page("FT.CURSOR READ i "+cursor, "[5 [n 2] [n 3]]") != cursor ||
-		page("FT.CURSOR READ i "+cursor+" COUNT 9", "[5 [n 4]]") != "0" {
+	if page("FT.CURSOR READ i "+cursor, "[2 [n 2] [n 3]]") != cursor ||
+		page("FT.CURSOR READ i "+cursor+" COUNT 9", "[1 [n 4]]") != "0" {
 		t.Error("the cursor has changed, or has not ended")
 	}
-	deleted := page(aggregate, "[4 [n 0] [n 1]]")
+	deleted := page(aggregate+" WITHCOUNT", "[4 [n 0] [n 1]]")
 	mustDo(t, c, "FT.CURSOR", "DEL", "i", deleted)
 	// A full page keeps the cursor, even if no rows are left.
 	full := page("FT.AGGREGATE i * LOAD 1 n LIMIT 0 2 WITHCURSOR COUNT 2", "[2 [n 0] [n 1]]")
-	twiceFull := page(aggregate, "[4 [n 0] [n 1]]")
+	twiceFull := page(aggregate, "[2 [n 0] [n 1]]")
 	if page("FT.CURSOR READ i "+full, "[0]") != "0" ||
-		page("FT.CURSOR READ i "+twiceFull, "[4 [n 3] [n 4]]") != twiceFull ||
+		page("FT.CURSOR READ i "+twiceFull, "[2 [n 3] [n 4]]") != twiceFull ||
 		page("FT.CURSOR READ i "+twiceFull, "[0]") != "0" {
 		t.Error("a cursor has not ended with an empty page")
 	}
