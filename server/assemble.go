@@ -342,6 +342,7 @@ func (s *Server) newSession(conn *connection.Conn, id int64) *session {
 	case classPeer:
 		c.who.Trust()
 		c.out.SetProtocol(int(relayed.Proto))
+		c.options.db.Store(min(max(relayed.DB, 0), fsm.Databases-1))
 	case classProxied:
 		c.becomeProxied()
 	}

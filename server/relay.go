@@ -185,6 +185,7 @@ func (s *session) askOwnNode(args [][]byte) resp.Reply {
 	client.TLS = s.relayed.TLS
 	client.Sentinel = s.relayed.Sentinel
 	client.Proto = int32(s.out.Protocol())
+	client.DB = s.options.db.Load()
 	client.Plain = s.conn.Plain
 	switch reply, err := relay.Call(s.engine, s.relayed.From, client, args...); {
 	case errors.Is(err, os.ErrDeadlineExceeded): // that node is still opening its data

@@ -36,9 +36,10 @@ type Client struct {
 	// Locked is set if the relaying node demands a login even where the cluster does not.
 	Locked bool
 	// Call is set if the connection carries a single call, which the sending node has already authorized.
-	// Proto is the version of RESP for the reply.
+	// Proto is the version of RESP for the reply, and DB the selected database.
 	Call  bool
 	Proto int32
+	DB    int32 `json:",omitempty"`
 	// Ended is set on a notice from the serving node that it has closed the connection of this client. The
 	// relaying node needs the notice because it may be blocked writing to the client.
 	Ended bool
