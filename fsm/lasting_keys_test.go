@@ -35,6 +35,10 @@ func TestMovesSpareLastingHomeKeys(t *testing.T) {
 			if got := tx.Internal().HasRoomFor(2000, true); got != test.want {
 				t.Errorf("%s: got %v", name, got)
 			}
+			tx.SetVersion(gate.SpreadEvictedFirst)
+			if !tx.Internal().HasRoomFor(2000, true) {
+				t.Errorf("%s: no room for keys that would be evicted first", name)
+			}
 		})
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"redoubt/test/nodetest"
 )
@@ -12,6 +13,7 @@ import (
 var evictionCases = []featureCase{
 	fullCacheTakesWrites("allkeys-lru"), fullCacheTakesWrites("allkeys-lfu"), fullCacheTakesWrites("allkeys-random"),
 	fullCacheTakesWrites("volatile-lru"), fullCacheTakesWrites("volatile-ttl"), {"noeviction", fullStoreRefusesWrites},
+	hotKeysStay("allkeys-lru"), hotKeysStay("allkeys-lfu"),
 }
 
 // The limit of the data set in these tests, and how many values of fillSlots it takes to reach it.
@@ -56,6 +58,40 @@ func fullCacheTakesWrites(policy string) featureCase {
 			c.want(1, "GET", d.key("lasting"))
 		}
 	}}
+}
+
+// hotKeysStay reads keys alone, and others between the writes of a pipeline, which the log executes at only one node.
+func hotKeysStay(policy string) featureCase {
+	return featureCase{"hot keys under " + policy, func(t *testing.T, d *deployment) {
+		d.betweenMoves(func() { // a move may leave only the hot keys to choose from
+			d.configure(t, "maxmemory", fmt.Sprint(cacheLimit), "maxmemory-policy", policy)
+			defer d.configure(t, "maxmemory", "0")
+			c := d.dial(t, 0)
+			c.must("MSET", d.key("alone"), "1", d.key("between"), "1")
+			write := []string{"SET", d.key("written"), "1"}
+			for round := range 20 {
+				c.want(1, "GET", d.key("alone"))
+				c.mustAll(write, []string{"GET", d.key("between")}, write)
+				time.Sleep(100 * time.Millisecond) // the resolution of idle times
+				fillSlots(c, cacheValues/10, d.numberedKeys(fmt.Sprint("cold", round, ":")))
+			}
+			c.want(2, "EXISTS", d.key("alone"), d.key("between"))
+		})
+	}}
+}
+
+func TestInfoHasThePolicyOfTheDatabase(t *testing.T) {
+	inShapes(t, func(t *testing.T, d *deployment) {
+		c := d.dial(t, 0)
+		for db, policy := range []string{"noeviction", "allkeys-lru", "noeviction"} {
+			c.must("SELECT", fmt.Sprint(db))
+			nodetest.Eventually(t, "INFO has the limit of the data set, and "+policy, func() bool {
+				info := fmt.Sprint(c.must("INFO", "memory"))
+				return strings.Contains(info, "maxmemory_human:0B\r\nmaxmemory_policy:"+policy)
+			})
+		}
+	}, withFlags("--db1-maxmemory=1mb", "--db1-maxmemory-policy=allkeys-lru"),
+		except("they have only database 0", shapeSharded, shapeRouted, shapeMoving))
 }
 
 func fullStoreRefusesWrites(t *testing.T, d *deployment) {

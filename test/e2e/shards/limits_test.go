@@ -64,12 +64,6 @@ func testFullDatabaseRefusesOnlyItsWrites(t *testing.T) {
 		"SET k v", "OOM",
 		"SWAPDB 2 4", "OK",
 		"SET k v", "OK")
-	for db, policy := range []string{"noeviction", "allkeys-lfu", "noeviction"} {
-		info, err := dialShard(t, home.s, []string{"SELECT", fmt.Sprint(db)}).Do("INFO", "memory")
-		if !strings.Contains(fmt.Sprint(info), "maxmemory_human:0B\r\nmaxmemory_policy:"+policy) {
-			t.Errorf("database %d: want its policy %s and the limit of the data set: %v, %v", db, policy, info, err)
-		}
-	}
 	home.want("INFO databases", "database_1:used_memory=24,maxmemory=0,maxmemory_policy=allkeys-lfu,hits=2,misses=1,")
 }
 
@@ -110,4 +104,37 @@ func testFullCachesShrinkToOneShard(t *testing.T) {
 	}
 	home.await("INFO keyspace", "db1:keys=30,")
 	home.want("LLEN queue", fmt.Sprint(jobs))
+}
+
+func TestCacheSparesHomeKeysOfItsDatabase(t *testing.T) {
+	scenario.Run(t, testCacheSparesHomeKeysOfItsDatabase)
+}
+
+func testCacheSparesHomeKeysOfItsDatabase(t *testing.T) {
+	c := shardtest.NewShards(t, "")
+	home := operator{t, c, c.Found(1)}
+	home.want("CONFIG SET db0-maxmemory 300kb db0-maxmemory-policy allkeys-lru", "OK")
+	home.want("SHARD SPREAD 0 cache:", "OK")
+	home.want("RPUSH queue job", "1")
+	c.Add(1)
+	c.AwaitBalanced()
+
+	conn, written := dialShard(t, home.s), 0
+	fill := func(prefix string, keys int) {
+		for range keys {
+			written++
+			converse(t, conn, fmt.Sprintf("SET %s%d %s", prefix, written, strings.Repeat("v", 10_000)), "OK")
+		}
+	}
+	fill("cache:", 200)
+	home.want("SHARD REMOVE 2", "OK")
+	nodetest.Eventually(t, "the shard is gone", func() bool {
+		fill("cache:", 1)
+		return len(home.summary().Shards) == 1
+	})
+	fill("cache:", 100)
+	home.want("LLEN queue", "1")
+
+	fill("page:", 100) // a second cache, of home keys, gets no OOM
+	converse(t, conn, "KEYS cache:*", "[]")
 }
