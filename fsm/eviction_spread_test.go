@@ -169,7 +169,7 @@ func TestReadsOfAnotherNodeCount(t *testing.T) {
 			for range limitedKeys {
 				gone = append(gone, leader.evict(&cursor, 1<<20, 10)...)
 			}
-			if at := slices.Index(gone, "k000"); at != 3*limitedKeys-1 {
+			if at := slices.Index(gone, "k000"); at < 3*limitedKeys-1 { // a search that overlaps a flush may repeat keys
 				t.Errorf("%v, %s: the hot key was evicted as number %d", p, place, at)
 			}
 		}

@@ -37,8 +37,7 @@ func TestFeatures(t *testing.T) {
 	}
 }
 
-// smallMemory lets clients reach their limit. It also makes eviction cheap, which with few keys scans a table that is
-// proportional to the cache.
+// smallMemory lets clients reach their limit.
 var smallMemory = withFlags("--maxmemory-clients=32mb", "--cache-bytes=16mb")
 
 // deleteKeys deletes all keys. FLUSHALL would keep slots from moving for ten seconds.
