@@ -163,7 +163,7 @@ func TestCursors(t *testing.T) {
 		}
 	}
 	nodetest.Eventually(t, "an idle cursor ends", func() bool {
-		idle := page(aggregate+" MAXIDLE 1", "[4 [n 0] [n 1]]")
+		idle := page(aggregate+" MAXIDLE 1", "[2 [n 0] [n 1]]")
 		mustDo(t, c, "DEBUG", "SLEEP", "0.01")
 		_, err := c.Do("FT.CURSOR", "READ", "i", idle)
 		return err != nil
