@@ -41,8 +41,8 @@ type Cache struct {
 	arrivals []arrival   // see Inherit
 	sampling atomic.Bool // see SampleRead
 
-	// KnowsPrefixed means that the cache and the history have all keys of the class Prefixed. A search sets it before it
-	// walks the engine to prove that, and the cache clears it whenever it loses track of such a key.
+	// KnowsPrefixed means that the cache and the history have all keys of the class Prefixed. A search sets it before
+	// it walks the engine to prove that, and the cache clears it whenever it loses track of such a key.
 	KnowsPrefixed atomic.Bool
 }
 

@@ -85,7 +85,8 @@ func (c *Cache) AppendStrata(dst []UsageRecord, from int, wanted Classes) (recor
 		s.lacking = make(lacking, c.buckets)
 		s.lackingFor = len(s.entries.slots)
 	}
-	first, before, visited := from%c.buckets, len(dst), 0
+	first := from % c.buckets
+	before, visited := len(dst), 0
 	for i, lacks := range s.lacking[first:] {
 		if wanted&^lacks == 0 {
 			continue
