@@ -76,16 +76,19 @@ func (s *Spec) WalkPlace(p *slots.Placement, db int, args [][]byte) (place uint1
 	return place, true, same
 }
 
-// checkPlace ends and undoes the script if a call would leave its place. Sharding must be on.
-func (c *scriptCall) checkPlace(spec *Spec, args [][]byte) {
+// checkPlace reports whether a call keeps to the place of the script. Sharding must be on. The script can catch only
+// errScriptPlace, which does not depend on where the slots are. Any other refusal ends and undoes it.
+func (c *scriptCall) checkPlace(spec *Spec, args [][]byte) bool {
 	spec, args = spec.Unwrap(args)
 	if spec == nil || !spec.arityFits(len(args)) || c.tx.Version() < gate.Placement { // a wrapper reports bad calls
-		return
+		return true
 	}
-	if bad := c.placeError(spec, args); bad.IsError() {
+	bad := c.placeError(spec, args)
+	if bad.IsError() && (bad.Text != errScriptPlace.Text || c.tx.Version() < gate.CaughtRefusals) {
 		c.calling = true // so that guarded passes the refusal on
 		c.tx.Internal().Refuse(bad)
 	}
+	return !bad.IsError()
 }
 
 func (c *scriptCall) placeError(spec *Spec, args [][]byte) resp.Reply {

@@ -3,6 +3,7 @@ package command
 import (
 	"errors"
 	"math"
+	"strings"
 	"sync"
 
 	"redoubt/fsm"
@@ -59,6 +60,7 @@ type scriptCall struct {
 	needsRoom  bool // commands that lack room are refused until one has written
 	full       bool // the data set had no room at the start
 	wrote      bool
+	refused    bool // a command has returned errScriptPlace
 	calling    bool // a command is running
 	stops      int
 	used       int64      // see script.Options
@@ -158,6 +160,8 @@ func (c *scriptCall) start(ro bool, keys, argv [][]byte) (reply resp.Reply) {
 	case len(c.missed.all) > 0:
 		reply.Drop()
 		c.tx.Internal().Recount(c.missed.all)
+	case c.refused && reply.IsError() && strings.Contains(reply.Text, errScriptPlace.Text): // uncaught, or passed on
+		c.tx.Internal().Refuse(errScriptPlace)
 	case c.tx.CanWrite() && c.tx.Version() >= gate.Bounds && script.IsLimit(cause):
 		c.tx.CutOff(errorf("%s, and has written nothing: see %s", reply.Text[len("ERR "):], raises(cause)))
 	}
@@ -313,8 +317,10 @@ func (c *scriptCall) do(spec *Spec, args [][]byte) {
 		c.reply = c.atNode(spec, args)
 		return
 	}
-	if c.tx.Ownership() != nil {
-		c.checkPlace(spec, args)
+	if c.tx.Ownership() != nil && !c.checkPlace(spec, args) {
+		c.refused = true
+		c.reply = errScriptPlace
+		return
 	}
 	spec.trackReads(c.tx, args)
 	if !spec.Flags.IsWrite() || c.tx.CanWrite() {
