@@ -206,3 +206,27 @@ func TestTrialWithOneShardRefusesUndeclaredSlots(t *testing.T) {
 	m.own("away")
 	m.expect(script+"b", ":1")
 }
+
+func TestPlacementRefusalCanBeCaught(t *testing.T) {
+	const incr = "EVAL redis.call('incr',KEYS[1]);"
+	const catches = incr + "return(pcall(redis.call,'del',ARGV[1])or'caught') 1 c:{t} "
+	m := newHome(t)
+	m.expect("SET c:1 v", "+OK")
+	m.wantPart("caught", words(catches+"c:1"))
+	m.wantPart("caught", words(catches+"home"))
+	m.wantPart("caught", words("EVAL_RO redis.pcall('get','c:1');return'caught' 0"))
+	for _, uncaught := range []string{"redis.call('del','c:1')", "error(select(2,pcall(redis.call,'del','c:1')))"} {
+		m.expect(incr+uncaught+" 1 c:{t}", "-"+errScriptPlace.Text)
+	}
+	m.expect("GET c:{t}", "$1\r\n2", "EXISTS c:1", ":1")
+	m.fenceTag()
+	m.leaveTag()
+	m.wantPart("MOVED", words(catches+"c:1"))
+
+	m = newMachineWith(t, fsm.Options{Version: gate.CaughtRefusals - 1})
+	first := spreadStep(0, "c:")
+	first.Enable = &shard.Enable{Group: 1}
+	m.logSteps("OK", first)
+	m.logSteps("unknown step", &shard.SplitKeys{On: true})
+	m.expect(catches+"c:1", "-"+errScriptPlace.Text, "EXISTS c:{t}", ":0")
+}

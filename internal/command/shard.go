@@ -29,6 +29,8 @@ var shardCommands = []Spec{
 			"REPAIR HOME [<host:port> ...] [LOST <id> ...]",
 			"    Makes this cluster the home of shards that have lost theirs, and deletes its keys in their slots.",
 			"REPAIR REJOIN", "    Makes this removed shard part of its cluster again.",
+			"SPLIT-KEYS <ON|OFF>",
+			"    Splits calls such as MGET, and unwatched transactions on spread keys. Only each slot is atomic then.",
 			"SPREAD <db> [<prefix> ...]",
 			"    Divides only these keys among the shards, and keeps all others at the home. Turns sharding on.",
 		},
@@ -52,6 +54,8 @@ var shardCommands = []Spec{
 			shardAdminSpec("REMOVE", 3, "Drains a shard, which then leaves the cluster.").withSyntax("id:integer"),
 			shardAdminSpec("REPAIR", -2, "Brings restored shards into service.").withSyntax(
 				"[ALONE] [REJOIN] [HOME] [address...] [LOST id:integer]"),
+			shardAdminSpec("SPLIT-KEYS", 3, "Lets calls and transactions span slots, each of which is atomic.").
+				withSyntax("(state: ON | OFF)").beginsWith(gate.SplitKeys, "0.10.0"),
 			shardAdminSpec("SPREAD", -3, "Names the keys that the shards divide. All others stay at the home.").
 				withSyntax("db:integer [prefix...]"),
 		},

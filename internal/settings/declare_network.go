@@ -193,10 +193,11 @@ func (n *Node) clientsSettings() []Setting {
 			Name:     "split-keys",
 			Value:    yesNo(new(bool)),
 			InConfig: live,
-			Help: "With shards, let plain clients use keys of several slots in MGET, MSET, DEL, UNLINK, EXISTS " +
-				"and TOUCH, without atomicity.",
+			Help: "With shards, let plain clients use keys of several slots in MGET, MSET, MSETEX, DEL, UNLINK, " +
+				"EXISTS and TOUCH, without atomicity.",
 			More: "That includes transactions without `WATCH` that have only these and `SET`, `SETEX`, `PSETEX`, " +
-				"`EXPIRE` and `PEXPIRE`. **Such calls and transactions are not atomic.**",
+				"`EXPIRE` and `PEXPIRE`. **Such calls and transactions are not atomic.** " +
+				"[`SHARD SPLIT-KEYS ON`](SHARDING.md#calls-on-several-slots) splits more, at all nodes.",
 		},
 		{
 			Name:  "master-face",

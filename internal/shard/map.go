@@ -31,6 +31,7 @@ type Map struct {
 	Move    *Move  `json:",omitempty"` // the one move under way
 
 	Placement *slots.Placement `json:",omitempty"` // SHARD SPREAD
+	SplitKeys bool             `json:",omitempty"` // SHARD SPLIT-KEYS
 
 	// HomeCatalog is set once all shards have gate.HomeCatalog. Before, each has sessions and libraries of its own.
 	HomeCatalog bool `json:",omitempty"`
@@ -117,6 +118,9 @@ func (m *Map) strip(version uint32) {
 	if version < gate.Placement {
 		m.Placement = nil
 	}
+	if version < gate.SplitKeys {
+		m.SplitKeys = false
+	}
 	if version < gate.HomeCatalog {
 		m.HomeCatalog = false
 	}
@@ -128,7 +132,8 @@ func (m *Map) strip(version uint32) {
 // Completes reports whether other is a copy of m from which a shard of an earlier cluster version has stripped fields.
 func (m *Map) Completes(other *Map) bool {
 	return m.Epoch == other.Epoch &&
-		(m.HomeCatalog && !other.HomeCatalog || m.Placement != nil && other.Placement == nil)
+		(m.HomeCatalog && !other.HomeCatalog || m.Placement != nil && other.Placement == nil ||
+			m.SplitKeys && !other.SplitKeys)
 }
 
 // moveNumbered returns the move under way if it has this number, or nil.

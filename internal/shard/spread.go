@@ -6,7 +6,7 @@ import (
 	"redoubt/internal/redis/slots"
 )
 
-var _ = register(new(Spread))
+var _ = register(new(Spread), new(SplitKeys))
 
 // Refusals of Spread that pass.
 const (
@@ -89,13 +89,25 @@ func CheckPlacement(p *slots.Placement) error {
 	return nil
 }
 
-// CheckSpreadVersion returns a Refusal if the cluster version of a shard knows no rules.
-func CheckSpreadVersion(id ID, version uint32) error {
-	if version >= gate.Placement {
+// SplitKeys sets Map.SplitKeys.
+type SplitKeys struct{ On bool }
+
+func (*SplitKeys) since() uint32 { return gate.SplitKeys }
+
+func (s *SplitKeys) apply(r *Record, _ *fsm.Txn) error {
+	return r.changeMap(func(m *Map) error {
+		m.SplitKeys = s.On
+		return nil
+	})
+}
+
+// CheckVersion returns a Refusal if the cluster version of a shard is below the one that a command needs.
+func CheckVersion(command string, needed uint32, id ID, version uint32) error {
+	if version >= needed {
 		return nil
 	}
-	return refusef("SHARD SPREAD needs cluster version %d, and shard %d is at %d: see version_held_by in RAFT STATUS",
-		gate.Placement, id, version)
+	return refusef("%s needs cluster version %d, and shard %d is at %d: see version_held_by in RAFT STATUS",
+		command, needed, id, version)
 }
 
 // storePlacement gives the rule of the map to an ownership that has the former rule.

@@ -9,14 +9,15 @@ import (
 
 // Summary describes a sharded cluster for operators. SHARD LIST, INFO, redoubt status and the status page show it.
 type Summary struct {
-	Self     ID     `json:"self"`  // the shard of the node that has made the summary
-	State    State  `json:"state"` // of that shard
-	Epoch    uint64 `json:"epoch"`
-	Balance  bool   `json:"balance"`  // the balancer is on
-	Balanced bool   `json:"balanced"` // no move is under way or due
-	PauseMS  int64  `json:"move_pause_ms"`
-	Spread   string `json:"spread,omitempty"`   // the arguments of SHARD SPREAD
-	Replaced bool   `json:"replaced,omitempty"` // a repair has given the slots of this shard to others
+	Self      ID     `json:"self"`  // the shard of the node that has made the summary
+	State     State  `json:"state"` // of that shard
+	Epoch     uint64 `json:"epoch"`
+	Balance   bool   `json:"balance"`  // the balancer is on
+	Balanced  bool   `json:"balanced"` // no move is under way or due
+	PauseMS   int64  `json:"move_pause_ms"`
+	Spread    string `json:"spread,omitempty"` // the arguments of SHARD SPREAD
+	SplitKeys bool   `json:"split_keys,omitempty"`
+	Replaced  bool   `json:"replaced,omitempty"` // a repair has given the slots of this shard to others
 
 	Shards  []ShardSummary `json:"shards"`
 	Move    *MoveSummary   `json:"move,omitempty"`
@@ -81,15 +82,16 @@ func (r *Record) Removed() bool { return !r.Suspended && !r.Listed() && r.Owned.
 // Summary describes the cluster by a map, which is the view's own or a newer one.
 func (v *View) Summary(m *Map) *Summary {
 	s := &Summary{
-		Self:     v.Self,
-		State:    StateRemoved,
-		Epoch:    m.Epoch,
-		Balance:  !m.Manual,
-		Balanced: m.Balanced() && !v.awaitsCensus(m),
-		PauseMS:  m.Pause(),
-		Spread:   m.Placement.String(),
-		Stuck:    m.Stuck,
-		Problem:  m.Problem,
+		Self:      v.Self,
+		State:     StateRemoved,
+		Epoch:     m.Epoch,
+		Balance:   !m.Manual,
+		Balanced:  m.Balanced() && !v.awaitsCensus(m),
+		PauseMS:   m.Pause(),
+		Spread:    m.Placement.String(),
+		SplitKeys: m.SplitKeys,
+		Stuck:     m.Stuck,
+		Problem:   m.Problem,
 	}
 	for i := range m.Shards {
 		entry := &m.Shards[i]

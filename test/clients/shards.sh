@@ -3,7 +3,7 @@
 # program is a failure, and so is every wrong value. The libraries retry and follow redirections as their defaults say.
 # The programs are in shards/, gored/count.go and apps/. Each writes a line to its journal for every round of work.
 
-shard_clients=(go-redis rueidis redis-py node-redis phpredis redis-cli asynq django)
+shard_clients=(go-redis rueidis redis-py node-redis phpredis redis-cli asynq django rails symfony)
 shard_moves=0
 declare -a plain_port
 declare -A app_pid
@@ -16,7 +16,7 @@ start_shard() {
 	free_port && plain_port[id]=$free_port_result
 	"$redoubt" --id 1 --listen "127.0.0.1:${client_port[id]}" --raft-listen "127.0.0.1:${raft_port[id]}" \
 		--cluster "1=127.0.0.1:${raft_port[id]}" --data-dir "$work/shard$id" --sentinel-port 0 --cluster-face \
-		--plain-listen "127.0.0.1:${plain_port[id]}" --split-keys "${@:2}" >>"$work/shard$id.log" 2>&1 </dev/null &
+		--plain-listen "127.0.0.1:${plain_port[id]}" "${@:2}" >>"$work/shard$id.log" 2>&1 </dev/null &
 	node_pid[id]=$!
 }
 
@@ -26,6 +26,7 @@ has_joined() { [[ $(cli 2 INFO sharding) == *shard_state:ok* ]]; }
 start_shards() {
 	start_shard 1 --sharding
 	wait_until stops_balancing || return 1
+	expect OK cli 1 SHARD SPREAD 0 && expect OK cli 1 SHARD SPLIT-KEYS ON || return 1
 	start_shard 2 --shard-of "127.0.0.1:${client_port[1]}"
 	wait_until has_joined
 }
@@ -63,6 +64,8 @@ start_shard_client() {
 	phpredis) command=(php "$here/shards/phpredis.php" "${client_port[1]}" "$journal") ;;
 	redis-cli) command=(bash "$here/shards/redis-cli.sh" "${client_port[1]}" "$journal") ;;
 	django) command=(/usr/bin/python3 -B "$here/shards/django_cache.py" "${plain_port[@]}" "$journal") ;;
+	rails) command=(ruby "$here/shards/rails_cache.rb" "${plain_port[1]}" "$journal") ;;
+	symfony) command=(php "$here/shards/symfony_tags.php" "${plain_port[2]}" "$journal") ;;
 	esac
 	: >"$journal"
 	"${command[@]}" >"$journal.out" 2>&1 </dev/null &

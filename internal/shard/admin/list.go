@@ -42,7 +42,8 @@ func ListReply(s *shard.Summary) resp.Reply {
 		int64(s.Epoch)).
 		flag("balance", s.Balance).flag("balanced", s.Balanced).number("move_pause_ms", s.PauseMS).
 		add("shards", resp.ArrayFrom(s.Shards, shardReply)).add("move", move).add("order", order).
-		text("stuck", s.Stuck.String()).text("problem", s.Problem.Text).text("spread", s.Spread))
+		text("stuck", s.Stuck.String()).text("problem", s.Problem.Text).text("spread", s.Spread).
+		flag("split_keys", s.SplitKeys))
 }
 
 func shardReply(s shard.ShardSummary) resp.Reply {

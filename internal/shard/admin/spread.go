@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"redoubt/internal/cluster/gate"
 	"redoubt/internal/redis/slots"
 	"redoubt/internal/shard"
 	"redoubt/internal/system/await"
@@ -33,6 +34,26 @@ func (o Operator) Spread(ctx context.Context, rule *slots.Placement) error {
 	if err != nil {
 		return err
 	}
+	return o.distribute(ctx, m)
+}
+
+// SplitKeys turns the splitting of calls and transactions on or off. It returns once all shards know.
+func (o Operator) SplitKeys(ctx context.Context, on bool) error {
+	m, err := o.change(ctx, nil)
+	if err != nil {
+		return err
+	}
+	if err := o.checkVersions(ctx, m, "SHARD SPLIT-KEYS", gate.SplitKeys); err != nil {
+		return err
+	}
+	if m, err = o.change(ctx, &shard.SplitKeys{On: on}); err != nil {
+		return err
+	}
+	return o.distribute(ctx, m)
+}
+
+// distribute gives the map of the home to the other shards.
+func (o Operator) distribute(ctx context.Context, m *shard.Map) (err error) {
 	for _, s := range m.Shards[1:] {
 		if _, failure := submit(ctx, o.Cluster, s.ID, &shard.Learn{Map: m}, callTimeout); failure != nil {
 			err = unfinished(fmt.Sprintf("The rule is set, but shard %d has not confirmed it yet", s.ID))
@@ -49,7 +70,7 @@ func (o Operator) setRule(ctx context.Context, rule *slots.Placement) (*shard.Ma
 		if time.Since(begun) > searchTimeout || ctx.Err() != nil {
 			return nil, errSearching
 		}
-		if err := o.checkVersions(ctx, m); err != nil {
+		if err := o.checkVersions(ctx, m, "SHARD SPREAD", gate.Placement); err != nil {
 			return nil, err
 		}
 		m, err = o.change(ctx, &shard.Spread{Placement: *rule, LastID: m.LastID})
@@ -61,15 +82,15 @@ func (o Operator) setRule(ctx context.Context, rule *slots.Placement) (*shard.Ma
 	return m, err
 }
 
-// checkVersions returns an error unless all shards of a map are up, and can store a rule.
-func (o Operator) checkVersions(ctx context.Context, m *shard.Map) error {
+// checkVersions returns an error unless all shards of a map are up, and have the version that a command needs.
+func (o Operator) checkVersions(ctx context.Context, m *shard.Map, command string, needed uint32) error {
 	for _, s := range m.Shards {
 		up := awaitUp(ctx, o.Cluster, s.ID)
 		v := o.Cluster.View()
 		if !up || v == nil || v.Report(s.ID) == nil {
 			return refusef("CLUSTERDOWN Shard %d is unreachable; nothing was changed", s.ID)
 		}
-		if err := shard.CheckSpreadVersion(s.ID, v.Report(s.ID).Version); err != nil {
+		if err := shard.CheckVersion(command, needed, s.ID, v.Report(s.ID).Version); err != nil {
 			return err
 		}
 	}

@@ -120,7 +120,7 @@ func (l *Link) Enable(ctx context.Context, rule *slots.Placement) error {
 	if rule == nil {
 		return l.logOwn(enable)
 	}
-	if err := shard.CheckSpreadVersion(l.self(), l.cfg.Node.Version()); err != nil {
+	if err := shard.CheckVersion("SHARD SPREAD", gate.Placement, l.self(), l.cfg.Node.Version()); err != nil {
 		return err
 	}
 	return l.logOwn(&shard.Spread{Placement: *rule, Enable: enable})

@@ -47,6 +47,8 @@ type Host interface {
 	Do(calls []Call) []resp.Reply
 	// DoSome is like Do, but may end after any call once the replies are large. The other calls were not executed.
 	DoSome(calls []Call) []resp.Reply
+	// Transact is Do for a transaction. It returns the replies, or the error of the whole.
+	Transact(calls []Call) (replies []resp.Reply, failure resp.Reply)
 	// Reserve charges the client for bytes of replies that the router keeps in memory, and reports whether they have
 	// room.
 	Reserve(bytes int64) bool
@@ -303,8 +305,8 @@ func (c *Client) Do(call Call) (reply resp.Reply) {
 			return c.Do(call)
 		}
 		return reply
-	case scope == CrossSlot && c.host.SplitsKeys() && commands[call.Spec.Name].join != nil:
-		return c.doSplit([]Call{call})[0]
+	case scope == CrossSlot && c.SplitsKeys() && call.isDivisible():
+		return c.split(c.view(), []Call{call}, c.runParts)[0]
 	case scope == CrossSlot:
 		return command.ErrCrossSlot
 	case scope == AllShards:

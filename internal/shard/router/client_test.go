@@ -72,6 +72,10 @@ func (stageHost) ShownAs() (addr, name string) { return "", "" }
 
 func (h stageHost) DoSome(calls []Call) []resp.Reply { return h.Do(calls) }
 
+func (h stageHost) Transact(calls []Call) ([]resp.Reply, resp.Reply) {
+	return h.Do(calls), resp.Reply{}
+}
+
 func (h stageHost) Reserve(bytes int64) bool {
 	h.room -= bytes
 	return h.room >= 0

@@ -20,10 +20,12 @@ type properties struct {
 	// atHome means that only the home executes it once shard.Map.HomeCatalog is set, for all kinds of clients.
 	atHome bool
 
-	// join is set if the setting split-keys divides the call by slot, and makes one reply of those to the parts.
+	// join is set if splitting divides the call by slot, and makes one reply of those to the parts.
 	join func(parts []*part, keys int) resp.Reply
 	// keyWords is the number of arguments for each key of such a call.
 	keyWords int
+	// counted means that the number of keys precedes them, and that options follow them.
+	counted bool
 	// separable marks the other commands with which split-keys still divides a transaction. Cache libraries, such as
 	// those of Django, write many keys with them, and use a transaction only as a pipeline.
 	separable bool
@@ -105,6 +107,11 @@ var commands = map[string]properties{
 	"MSET": {
 		join:     firstReply,
 		keyWords: 2,
+	},
+	"MSETEX": {
+		join:     firstReply,
+		keyWords: 2,
+		counted:  true,
 	},
 	"DEL":    countsKeys,
 	"UNLINK": countsKeys,

@@ -17,6 +17,7 @@
 //	pipeline.go     calls on keys, to all their shards at once
 //	async.go        the same for event loops
 //	split.go        calls on keys of several slots
+//	split_exec.go   transactions on keys of several slots
 //	spread.go       calls that concern all shards
 //	scan.go         SCAN
 //	transaction.go  WATCH and EXEC

@@ -1,8 +1,10 @@
 package router
 
 import (
+	"bytes"
 	"cmp"
 	"slices"
+	"strconv"
 
 	"redoubt/fsm"
 	"redoubt/internal/cluster/nodeinfo"
@@ -14,59 +16,111 @@ import (
 // part is the share of one slot in a call.
 type part struct {
 	Call
+	slot  uint16
 	owner shard.ID
 	keys  []int // their positions among the keys of the whole call
 	reply resp.Reply
 }
 
-// divide returns the parts of a call of the scope BySlot or CrossSlot.
+// SplitsKeys reports whether the node or the cluster is set to split calls on keys of several slots.
+func (c *Client) SplitsKeys() bool { return c.host.SplitsKeys() || c.view().Map.SplitKeys }
+
+// operands returns the keys, with their values, and the options of a call that has properties.join and the scope
+// CrossSlot.
+func (c Call) operands() (keys, options [][]byte) {
+	how := commands[c.Spec.Name]
+	if !how.counted {
+		return c.Args[1:], nil
+	}
+	count, _ := fsm.ParseInt(c.Args[1]) // Scope has found that many keys
+	end := min(2+int(count)*how.keyWords, len(c.Args))
+	return c.Args[2:end], c.Args[end:]
+}
+
+// isDivisible reports whether a call of the scope CrossSlot can be split. A condition concerns all its keys. Each part
+// repeats the other options, so they must be no longer than an expiry.
+func (c Call) isDivisible() bool {
+	const optionsMax, digitsMax = 2, 20
+	_, options := c.operands()
+	return commands[c.Spec.Name].join != nil && len(options) <= optionsMax &&
+		!slices.ContainsFunc(options, func(o []byte) bool {
+			return len(o) > digitsMax || bytes.EqualFold(o, []byte("NX")) || bytes.EqualFold(o, []byte("XX"))
+		})
+}
+
+// divide returns the parts of a call that has the scope BySlot, or is divisible.
 func (c *Client) divide(v *shard.View, call Call) (parts []*part) {
 	if scope, slot := call.Scope(v.Map.Placement); scope == BySlot {
-		return []*part{{Call: call, owner: c.owner(v, slot)}}
+		return []*part{{Call: call, slot: slot, owner: c.owner(v, slot)}}
 	}
-	words, bySlot := commands[call.Spec.Name].keyWords, map[uint16]*part{}
-	if (len(call.Args)-1)%words != 0 {
+	how := commands[call.Spec.Name]
+	keys, options := call.operands()
+	if len(keys)%how.keyWords != 0 {
 		return nil
 	}
-	for i := 1; i < len(call.Args); i += words {
+	head := slices.Clip(call.Args[:len(call.Args)-len(keys)-len(options)])
+	bySlot := make(map[uint16]*part, min(len(keys), slots.Count))
+	for i := 0; i < len(keys); i += how.keyWords {
 		slot := slots.Home
-		if v.Map.Placement.Spreads(call.DB, call.Args[i]) {
-			slot = fsm.Slot(call.Args[i])
+		if v.Map.Placement.Spreads(call.DB, keys[i]) {
+			slot = fsm.Slot(keys[i])
 		}
 		p := bySlot[slot]
 		if p == nil {
-			p = &part{Call: Call{call.Spec, [][]byte{call.Args[0]}, call.DB}, owner: c.owner(v, slot)}
+			p = &part{Call: Call{call.Spec, head, call.DB}, slot: slot, owner: c.owner(v, slot)}
 			parts, bySlot[slot] = append(parts, p), p
 		}
-		p.Args, p.keys = append(p.Args, call.Args[i:i+words]...), append(p.keys, (i-1)/words)
+		p.Args, p.keys = append(p.Args, keys[i:i+how.keyWords]...), append(p.keys, i/how.keyWords)
+	}
+	if how.counted {
+		for _, p := range parts {
+			p.Args[1] = strconv.AppendInt(nil, int64(len(p.keys)), 10)
+			p.Args = append(p.Args, options...)
+		}
 	}
 	return parts
 }
 
-// doSplit executes the parts of calls shard by shard. Only the parts for one slot keep their order.
-func (c *Client) doSplit(calls []Call) []resp.Reply {
-	v, parts := c.view(), make([][]*part, len(calls))
+// split divides calls, has execute answer the parts, and returns the merged replies.
+func (c *Client) split(v *shard.View, calls []Call, execute func([]*part)) []resp.Reply {
+	parts := make([][]*part, len(calls))
 	for i, call := range calls {
 		parts[i] = c.divide(v, call)
 	}
-	all := slices.Concat(parts...)
-	slices.SortStableFunc(all, func(a, b *part) int { return cmp.Compare(a.owner, b.owner) })
-	run := make([]Call, len(all))
-	for i, p := range all {
-		run[i] = p.Call
-	}
-	c.run(run, c.host.Do, func(i int, reply *resp.Reply) {
-		if reply.Kind == resp.Array {
-			all[i].reply = c.keepValues(*reply)
-		} else {
-			all[i].reply = Decode(c.keep(*reply, all[i].writes()))
-		}
-	})
+	execute(slices.Concat(parts...))
 	replies := make([]resp.Reply, len(calls))
 	for i, call := range calls {
 		replies[i] = merge(call, parts[i])
 	}
 	return replies
+}
+
+// runParts executes parts as a pipeline. Only those for one slot keep their order.
+func (c *Client) runParts(parts []*part) {
+	slices.SortStableFunc(parts, func(a, b *part) int { return cmp.Compare(a.owner, b.owner) })
+	c.run(callsOf(parts), c.host.Do, func(i int, reply *resp.Reply) {
+		c.answer(parts[i], c.keep(*reply, parts[i].writes()))
+	})
+}
+
+func callsOf(parts []*part) []Call {
+	calls := make([]Call, len(parts))
+	for i, p := range parts {
+		calls[i] = p.Call
+	}
+	return calls
+}
+
+// answer stores the reply to a part. If it is from another shard, it must be in memory.
+func (c *Client) answer(p *part, reply resp.Reply) {
+	switch {
+	case p.keys == nil: // the part is the whole call, so nothing is merged
+		p.reply = reply
+	case reply.Kind == resp.Array:
+		p.reply = c.keepValues(reply)
+	default:
+		p.reply = Decode(reply)
+	}
 }
 
 func merge(call Call, parts []*part) resp.Reply {

@@ -72,6 +72,8 @@ type Transaction struct {
 	Calls []Call // on the keyspace
 	// Expected is a key that must still have its version, besides the keys of Watch. It may be nil.
 	Expected *fsm.Watched
+	// Watched means that the node holds watched keys, perhaps from before sharding began.
+	Watched bool
 	// Streamed means that the replies are consumed in their order before the Client is used again, so long ones need
 	// not be held in memory.
 	Streamed bool
@@ -113,9 +115,12 @@ func (c *Client) execOnce(t *Transaction) (replies []resp.Reply, whole resp.Repl
 	switch {
 	case c.watch.active && !c.watch.rule.Equal(v.Map.Placement):
 		whole = resp.NilArray
-	case refusal.IsError() && c.host.SplitsKeys() && !t.Bound && !c.watch.active &&
-		!slices.ContainsFunc(t.Calls, c.mustStayWhole):
-		replies = c.doSplit(t.Calls)
+	case refusal.IsError() && c.maySplit(v, t):
+		execute := c.runParts
+		if v.Map.SplitKeys {
+			execute = c.transactParts
+		}
+		replies = c.split(v, t.Calls, execute)
 	case refusal.IsError():
 		whole = refusal
 	case c.watch.active:
@@ -154,12 +159,6 @@ func (c *Client) execWatched(t *Transaction, here func() resp.Reply) (replies []
 	return replies, whole
 }
 
-func (c *Client) mustStayWhole(call Call) bool {
-	scope, _ := c.scope(call)
-	p := commands[call.Spec.Name]
-	return scope != BySlot && scope != CrossSlot || p.join == nil && !p.separable
-}
-
 // slotOf returns the slot of the calls and the watched keys, or the error if they concern several slots.
 func (c *Client) slotOf(calls []Call) (slot uint16, keyed bool, refusal resp.Reply) {
 	if c.watch.crossed {
@@ -186,8 +185,24 @@ func (c *Client) execAt(to shard.ID, p *proxy, t *Transaction) (replies []resp.R
 	if t.Bound {
 		return nil, errBound
 	}
+	return c.sendExec(to, p, t)()
+}
+
+// outcome waits for a transaction, and returns the reply to each call, or the whole reply to EXEC.
+type outcome func() (replies []resp.Reply, whole resp.Reply)
+
+// sendExec sends a transaction to another shard.
+func (c *Client) sendExec(to shard.ID, p *proxy, t *Transaction) outcome {
 	db, calls, selects := t.encode()
 	c.send(p, Begin{DB: db}, append(calls, control(VerbExec))...)
+	return func() ([]resp.Reply, resp.Reply) {
+		replies, whole := c.readExec(to, p, t, len(calls))
+		return withoutSelects(replies, selects), whole
+	}
+}
+
+// readExec reads the replies to a number of calls, and to the VerbExec that follows them.
+func (c *Client) readExec(to shard.ID, p *proxy, t *Transaction, calls int) (replies []resp.Reply, whole resp.Reply) {
 	var refusal resp.Reply // of the first call that was not queued
 	for range calls {
 		if reply := p.readShort(); reply.IsError() && !refusal.IsError() && reply.Cause != resp.CauseReplyLost {
@@ -206,7 +221,7 @@ func (c *Client) execAt(to shard.ID, p *proxy, t *Transaction) (replies []resp.R
 	case refusal.IsError():
 		return nil, resp.ExecAborted(refusal)
 	}
-	return withoutSelects(replies, selects), c.settle(to, writes, whole)
+	return replies, c.settle(to, writes, whole)
 }
 
 // encode returns the calls that precede VerbExec, and the database in which they begin. selects says for each queued

@@ -125,6 +125,18 @@ func (h *host) DoSome(calls []router.Call) []resp.Reply {
 	return h.exec.DoSome(engineCalls(calls), !h.uncached)
 }
 
+func (h *host) Transact(calls []router.Call) ([]resp.Reply, resp.Reply) {
+	req := &fsm.Request{Atomic: true}
+	if err := h.exec.DoCalls(req, engineCalls(calls), !h.uncached, true); err != nil {
+		return nil, h.exec.Config.Failures.Reply(err)
+	}
+	if i := firstMoved(req.Replies); i >= 0 {
+		defer req.Discard()
+		return nil, req.Replies[i]
+	}
+	return req.Replies, resp.Reply{}
+}
+
 func engineCalls(calls []router.Call) []fsm.Call {
 	all := make([]fsm.Call, len(calls))
 	for i, call := range calls {

@@ -23,6 +23,17 @@ func (p proxied) Admit(e *commands.Entry, db int, args [][]byte) resp.Reply {
 	return p.admitSharded(e, db)
 }
 
+// Transact refuses a transaction if the right to a call was withdrawn since it was queued. The router relies on each
+// write of a split transaction being logged.
+func (p proxied) Transact(seg *execute.Segment) error {
+	for i := range seg.Queue {
+		if denied := seg.Queue[i].Denied; denied.IsError() {
+			return execute.ReplyError{Reply: resp.ExecAborted(denied)}
+		}
+	}
+	return p.local.Transact(seg)
+}
+
 func (p proxied) Begin(e *commands.Entry, db int, args [][]byte) {
 	p.beginPlan(e)
 	p.Joins(e, db, args)

@@ -37,8 +37,9 @@ func (r routing) Admit(e *commands.Entry, db int, args [][]byte) resp.Reply {
 }
 
 func (r routing) AdmitTransaction(queue []execute.Queued) resp.Reply {
-	if !r.cfg.SplitKeys.Load() && !r.IsOneRequest(queue) {
-		r.catchUp()
+	if !r.IsOneRequest(queue) {
+		r.catchUp() // also for the users: no shard sees all calls of a split transaction
+		r.shareScripts(queue)
 	}
 	r.scripts.supply(queue, r.cfg.Entries, r.placement())
 	return resp.Reply{}
@@ -140,7 +141,7 @@ func (r routing) route(seg *execute.Segment, first, end int) {
 		return
 	}
 	for i, call := range calls {
-		if !r.cfg.SplitKeys.Load() {
+		if !r.router.SplitsKeys() {
 			r.catchUpFor(call)
 		}
 		reply := r.router.Do(call)
@@ -236,6 +237,7 @@ func (r routing) Transact(seg *execute.Segment) (err error) {
 func (r routing) describeTransaction(seg *execute.Segment) router.Transaction {
 	t := router.Transaction{
 		Streamed: r.conn != nil,
+		Watched:  len(seg.Request.Watched) > 0,
 	}
 	for i := range seg.Queue {
 		q := &seg.Queue[i]
@@ -245,7 +247,7 @@ func (r routing) describeTransaction(seg *execute.Segment) router.Transaction {
 			t.Calls = append(t.Calls, queuedCall(q))
 		}
 	}
-	if r.conn == nil && len(seg.Request.Watched) > 0 { // the router has seen no WATCH
+	if r.conn == nil && t.Watched { // the router has seen no WATCH
 		t.Expected = &seg.Request.Watched[0]
 	}
 	return t

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"unique"
 
+	"redoubt/fsm"
+	"redoubt/internal/command"
 	"redoubt/internal/redis/slots"
 	"redoubt/internal/shard/router"
 	"redoubt/server/internal/commands"
@@ -88,6 +90,23 @@ func (l *sentScripts) supply(queue []execute.Queued, entries *commands.Table, p 
 	}
 	l.supplied = supplied
 	l.slot = slot
+}
+
+// shareScripts stores the scripts that a transaction first sends and then calls by their digests. If it is split, those
+// calls may reach their shards before the text reaches any, and the shards then fetch it from this one.
+func (r routing) shareScripts(queue []execute.Queued) {
+	texts := map[string][]byte{}
+	for _, q := range queue {
+		call := fsm.Call{Args: q.Args}
+		sought := strings.ToLower(string(command.SoughtScript(call)))
+		if text := texts[sought]; text != nil {
+			delete(texts, sought)
+			store := &fsm.Request{Calls: []fsm.Call{command.RememberCall(text)}, Users: fsm.Unchecked}
+			_ = r.cfg.Engine.ForNode(store) // the calls report a script that is missing
+		} else if name := q.Entry.Spec.Name; name == "EVAL" || name == "EVAL_RO" {
+			texts[command.BroughtScript(call)] = q.Args[1]
+		}
+	}
 }
 
 // noteStored is called when the transaction of the last supply was executed.

@@ -62,7 +62,7 @@ func (c *Client) CheckAgain(call [][]byte) resp.Reply {
 // MGET, and returns a reply to each. cached says that the client caches what they read.
 func (c *Client) DoAll(calls []fsm.Call, cached bool) (replies []resp.Reply) {
 	for len(replies) < len(calls) {
-		replies = append(replies, c.doCalls(calls[len(replies):], cached, true)...)
+		replies = append(replies, c.repliesTo(calls[len(replies):], cached, true)...)
 	}
 	return replies
 }
@@ -71,14 +71,25 @@ func (c *Client) DoAll(calls []fsm.Call, cached bool) (replies []resp.Reply) {
 // calls without a reply were not executed.
 func (c *Client) DoSome(calls []fsm.Call, cached bool) (replies []resp.Reply) {
 	for len(replies) == 0 {
-		replies = c.doCalls(calls, cached, !c.Pipelines)
+		replies = c.repliesTo(calls, cached, !c.Pipelines)
 	}
 	return replies
 }
 
-// doCalls makes one request of calls, and returns the replies up to where it has ended. For whole, see attempt.
-func (c *Client) doCalls(calls []fsm.Call, cached, whole bool) []resp.Reply {
+// repliesTo makes one request of calls, and returns the replies up to where it has ended. For whole, see attempt.
+func (c *Client) repliesTo(calls []fsm.Call, cached, whole bool) []resp.Reply {
 	req := &fsm.Request{}
+	if err := c.DoCalls(req, calls, cached, whole); err != nil {
+		return slices.Repeat([]resp.Reply{c.Config.Failures.Reply(err)}, len(calls))
+	}
+	if !whole {
+		c.Front.KeepReplies(req)
+	}
+	return executedReplies(req)
+}
+
+// DoCalls puts calls such as those of DoAll into req, and executes it if the user may make all of them.
+func (c *Client) DoCalls(req *fsm.Request, calls []fsm.Call, cached, whole bool) error {
 	fill := func() error {
 		c.Front.RenewIdentity()
 		req.Calls = req.Calls[:0]
@@ -95,21 +106,14 @@ func (c *Client) doCalls(calls []fsm.Call, cached, whole bool) []resp.Reply {
 		}
 		return nil
 	}
-	err := fill()
-	if err == nil {
-		c.Front.Describe(req)
-		if cached {
-			c.Cache.register(req)
-		}
-		err = c.do(req, target{whole: whole}, fill)
+	if err := fill(); err != nil {
+		return err
 	}
-	if err != nil {
-		return slices.Repeat([]resp.Reply{c.Config.Failures.Reply(err)}, len(calls))
+	c.Front.Describe(req)
+	if cached {
+		c.Cache.register(req)
 	}
-	if !whole {
-		c.Front.KeepReplies(req)
-	}
-	return executedReplies(req)
+	return c.do(req, target{whole: whole}, fill)
 }
 
 // executedReplies returns the replies to the calls that were executed. Even a whole request may end early if it takes

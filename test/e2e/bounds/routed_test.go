@@ -175,6 +175,10 @@ func (*nearShard) Do([]router.Call) []resp.Reply { return []resp.Reply{resp.NewA
 
 func (n *nearShard) DoSome(calls []router.Call) []resp.Reply { return n.Do(calls) }
 
+func (n *nearShard) Transact(calls []router.Call) ([]resp.Reply, resp.Reply) {
+	return n.Do(calls), resp.Reply{}
+}
+
 func (n *nearShard) Reserve(size int64) bool {
 	if size > n.room {
 		return false

@@ -202,6 +202,7 @@ func testRestoreHome(t *testing.T) {
 	wantBackupWarning(t, old, false)
 	third := c.Add(1).Nodes[0]
 	old.MustDo("SHARD", "MOVE", "0", "4999", "3")
+	old.MustDo("SHARD", "SPLIT-KEYS", "ON")
 	before := c.Map()
 	old.Kill()
 
@@ -210,7 +211,7 @@ func testRestoreHome(t *testing.T) {
 	wantBackupWarning(t, home, false, "--one-shard")
 	wantRepair(t, home, "")
 	if m := shardtest.RecordOf(home).Map; m.Epoch <= before.Epoch || m.Moves < before.Moves || m.LastID != 3 ||
-		m.Owner(0) != 3 {
+		m.Owner(0) != 3 || !m.SplitKeys {
 		t.Fatalf("the map %+v does not follow %+v", m, before)
 	}
 	home.MustDo("SHARD", "MOVE", "4000", "5999", "1")

@@ -56,12 +56,13 @@ func forEachSeed(t *testing.T, count uint64, run func(*cluster)) {
 func runFaults(c *cluster) {
 	seed := c.seed
 	clients, err := workload.Start(workload.Config{
-		Seed:      seed,
-		Nodes:     c.directory.nodes,
-		Silent:    c.directory.wasSilent,
-		Password:  c.plan.password,
-		Sharded:   c.plan.sharded,
-		SplitKeys: c.plan.splitKeys,
+		Seed:              seed,
+		Nodes:             c.directory.nodes,
+		Silent:            c.directory.wasSilent,
+		Password:          c.plan.password,
+		Sharded:           c.plan.sharded,
+		SplitKeys:         c.plan.splitKeys || c.plan.splitAll,
+		SplitTransactions: c.plan.splitAll,
 	})
 	c.must(err)
 	c.clients = clients

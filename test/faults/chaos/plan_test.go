@@ -17,6 +17,7 @@ type plan struct {
 	learner   bool
 	sharded   bool
 	splitKeys bool
+	splitAll  bool // SHARD SPLIT-KEYS ON
 	selfHeal  bool
 	archive   bool
 	everysec  bool
@@ -42,6 +43,7 @@ func newPlan(d dice) plan {
 	if d.oneIn(2) && p.secret {
 		p.password = "password-of-the-default-user"
 	}
+	p.splitAll = p.sharded && !d.oneIn(4)
 	return p
 }
 

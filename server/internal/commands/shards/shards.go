@@ -2,6 +2,7 @@
 package shards
 
 import (
+	"context"
 	"encoding/json"
 	"math"
 	"net"
@@ -28,7 +29,8 @@ func Register[C commands.Client](handlers *commands.Handlers[C], f *Family) {
 	r.Add("SHARD LIST", f.list, commands.Slow|commands.Diagnoses)
 	r.Add("SHARD MOVE", f.move, commands.Slow)
 	r.Add("SHARD REMOVE", f.remove, commands.Slow)
-	r.Add("SHARD BALANCE", f.balance, commands.Slow)
+	r.Add("SHARD BALANCE", onOff(f.Operator.Balance), commands.Slow)
+	r.Add("SHARD SPLIT-KEYS", onOff(f.Operator.SplitKeys), commands.Slow)
 	r.Add("SHARD CANCEL", f.cancel, commands.Slow)
 	r.Add("SHARD REPAIR", f.repair, commands.Slow)
 	r.Add("SHARD SPREAD", f.spread, commands.Slow)
@@ -105,13 +107,16 @@ func (f *Family) cancel(c commands.Client, _ [][]byte) resp.Reply {
 	return admin.Reply(f.Operator.Cancel(c.Context()))
 }
 
-func (f *Family) balance(c commands.Client, args [][]byte) resp.Reply {
-	on := syntax.Is(args[2], "ON")
-	if !on && !syntax.Is(args[2], "OFF") {
-		return syntax.ErrSyntax
+// onOff returns the handler of a subcommand whose argument is ON or OFF.
+func onOff(set func(context.Context, bool) error) func(commands.Client, [][]byte) resp.Reply {
+	return func(c commands.Client, args [][]byte) resp.Reply {
+		on := syntax.Is(args[2], "ON")
+		if !on && !syntax.Is(args[2], "OFF") {
+			return syntax.ErrSyntax
+		}
+		defer c.BeginWait()()
+		return admin.Reply(set(c.Context(), on))
 	}
-	defer c.BeginWait()()
-	return admin.Reply(f.Operator.Balance(c.Context(), on))
 }
 
 func (f *Family) repair(c commands.Client, args [][]byte) resp.Reply {

@@ -43,8 +43,10 @@ type Config struct {
 	// Nodes returns the current nodes, including those that are down.
 	Nodes    func() []Node
 	Password string
-	// Sharded means that SpreadPrefix is spread, and SplitKeys that all nodes have --split-keys.
+	// Sharded means that SpreadPrefix is spread, and SplitKeys that all nodes split calls such as MGET.
 	Sharded, SplitKeys bool
+	// SplitTransactions makes the clients send SHARD SPLIT-KEYS ON, and rely on it.
+	SplitTransactions bool
 	// Silent reports whether a node may have been cut off, powered off or stalled at some time in an interval.
 	Silent func(addr string, from, to time.Time) bool
 }

@@ -58,6 +58,11 @@ func newTransactions() *workload {
 		goals:  []string{"transaction", "script"},
 		roles:  []role{{step: t.transact}, {step: t.transact}, {step: t.script}, {step: t.abort}, held},
 		setup: func(c *client) error {
+			if c.env.SplitTransactions {
+				if _, err := c.insist("SHARD", "SPLIT-KEYS", "ON"); err != nil {
+					return err
+				}
+			}
 			return c.insistOnAll(
 				command("SCRIPT", "LOAD", transferScript), command("FUNCTION", "LOAD", "REPLACE", transferLibrary))
 		},
@@ -66,6 +71,9 @@ func newTransactions() *workload {
 }
 
 func (t *transactions) transact(c *client) {
+	if c.env.SplitTransactions && c.oneIn(2) {
+		t.split(c)
+	}
 	b := newBank(c.burstPrefix(), c.env.Seed)
 	var audit *call
 	if !c.oneIn(4) {
@@ -87,6 +95,37 @@ func (t *transactions) transact(c *client) {
 	c.reach("transaction", op.done())
 	if op.done() && audit != nil {
 		c.require(op.serial() == audit.reply.at(2).number()+1, "WATCH missed a transfer", audit, op.call)
+	}
+}
+
+// split interleaves transfers and audits at the banks of several slots in one transaction. The share of each bank is
+// checked as a transaction of its own.
+func (t *transactions) split(c *client) {
+	const banks, steps = 4, 3
+	var ops [banks]bankOp
+	commands := make([][]string, banks*steps)
+	for i := range ops {
+		b := newBank(SpreadPrefix, c.env.Seed+uint64(i))
+		ops[i] = bankOp{bank: b, transfer: !c.oneIn(3)}
+		for step, args := range b.transfer("3") {
+			if !ops[i].transfer {
+				args = command("GET", args[1])
+			}
+			commands[step*banks+i] = args
+		}
+	}
+	k := c.exec(commands...)
+	for i, op := range ops {
+		share := *k
+		if k.reply.is("*") {
+			first := k.reply.at(i)
+			share.reply.elems = []reply{first, k.reply.at(banks + i), k.reply.at(2*banks + i)}
+			share.outcome, _ = classify(commands[i], first)
+			c.require(!slices.ContainsFunc(share.reply.elems, func(r reply) bool { return r.code() != first.code() }),
+				"the calls on one slot have different outcomes", k)
+		}
+		op.call = &share
+		t.ops.add(op)
 	}
 }
 
