@@ -49,7 +49,8 @@ func (s *Spec) checkOwnership(tx *fsm.Txn, args [][]byte) resp.Reply {
 	}
 	slot, keyed, same := s.innerPlace(tx.Internal().Placement(), tx.DB(), args)
 	if !same {
-		return ErrCrossSlot
+		// A router asks each shard for all its keys at once. Each lookup checks its own slot.
+		return unless(s.Name == "MGET" && !tx.InLog() && !tx.InScript(), ErrCrossSlot)
 	}
 	if keyed {
 		tx.CheckSlot(slot, true)

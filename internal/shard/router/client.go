@@ -306,6 +306,9 @@ func (c *Client) Do(call Call) (reply resp.Reply) {
 		}
 		return reply
 	case scope == CrossSlot && c.SplitsKeys() && call.isDivisible():
+		if values := c.getByShard(call); values.Kind != resp.None {
+			return values
+		}
 		return c.split(c.view(), []Call{call}, c.runParts)[0]
 	case scope == CrossSlot:
 		return command.ErrCrossSlot

@@ -72,6 +72,7 @@ func (c *Client) keepValues(reply resp.Reply) resp.Reply {
 	defer reply.Drop()
 	err := reply.AsStream().EachPart(func(elems []resp.Reply) error {
 		defer (&resp.Reply{Elems: elems}).Drop()
+		values = slices.Grow(values, len(elems))
 		for _, elem := range elems {
 			if err := c.charge(elem.Parts().Len); err != nil {
 				return err

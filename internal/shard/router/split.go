@@ -7,6 +7,7 @@ import (
 	"strconv"
 
 	"redoubt/fsm"
+	"redoubt/internal/cluster/gate"
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/redis/resp"
 	"redoubt/internal/redis/slots"
@@ -61,10 +62,7 @@ func (c *Client) divide(v *shard.View, call Call) (parts []*part) {
 	head := slices.Clip(call.Args[:len(call.Args)-len(keys)-len(options)])
 	bySlot := make(map[uint16]*part, min(len(keys), slots.Count))
 	for i := 0; i < len(keys); i += how.keyWords {
-		slot := slots.Home
-		if v.Map.Placement.Spreads(call.DB, keys[i]) {
-			slot = fsm.Slot(keys[i])
-		}
+		slot := placeOf(v, call.DB, keys[i])
 		p := bySlot[slot]
 		if p == nil {
 			p = &part{Call: Call{call.Spec, head, call.DB}, slot: slot, owner: c.owner(v, slot)}
@@ -79,6 +77,48 @@ func (c *Client) divide(v *shard.View, call Call) (parts []*part) {
 		}
 	}
 	return parts
+}
+
+func placeOf(v *shard.View, db int, key []byte) uint16 {
+	if v.Map.Placement.Spreads(db, key) {
+		return fsm.Slot(key)
+	}
+	return slots.Home
+}
+
+// getByShard is the fast path of MGET, with one part for each shard. It makes a single attempt, and returns no reply
+// if the call has to be split by slot.
+func (c *Client) getByShard(call Call) resp.Reply {
+	if call.Spec.Name != "MGET" {
+		return resp.Reply{}
+	}
+	v := c.view()
+	var ids []shard.ID
+	var parts []*part
+	for i, key := range call.Args[1:] {
+		to := c.owner(v, placeOf(v, call.DB, key))
+		if !slices.Contains(ids, to) {
+			if r := v.Report(to); r == nil || !r.Up || r.Version < gate.SplitKeys {
+				return resp.Reply{}
+			}
+			ids = append(ids, to)
+			parts = append(parts, &part{Call: Call{call.Spec, call.Args[:1:1], call.DB}})
+		}
+		p := parts[slices.Index(ids, to)]
+		p.Args, p.keys = append(p.Args, key), append(p.keys, i)
+	}
+	answers, _, refusal := c.askEach(ids, callsOf(parts)...)
+	if refusal.IsError() || slices.ContainsFunc(answers, func(a answer) bool { return mustRetry(&a.reply) }) {
+		(&resp.Reply{Elems: repliesOf(answers)}).Drop()
+		return resp.Reply{}
+	}
+	for i, p := range parts {
+		p.reply = answers[i].reply
+		if ids[i] == v.Self {
+			c.answer(p, p.reply)
+		}
+	}
+	return merge(call, parts)
 }
 
 // split divides calls, has execute answer the parts, and returns the merged replies.

@@ -32,8 +32,8 @@ func concerned(v *shard.View) (ids []shard.ID) {
 	return ids
 }
 
-// askEach executes a call at shards, all at once. If one of them is unreachable, none gets the call.
-func (c *Client) askEach(ids []shard.ID, call Call) (answers []answer, failed shard.ID, refusal resp.Reply) {
+// askEach executes one call at all shards, or one for each, in parallel. If a shard is unreachable, none gets a call.
+func (c *Client) askEach(ids []shard.ID, calls ...Call) (answers []answer, failed shard.ID, refusal resp.Reply) {
 	self, proxies := c.view().Self, make([]*proxy, len(ids))
 	for i, id := range ids {
 		if id == self {
@@ -44,21 +44,22 @@ func (c *Client) askEach(ids []shard.ID, call Call) (answers []answer, failed sh
 			return nil, id, refusal
 		}
 	}
-	for _, p := range proxies {
-		if p != nil {
+	for i, p := range proxies {
+		if call := calls[i%len(calls)]; p != nil {
 			c.send(p, Begin{DB: call.DB}, control(VerbSlots), call.Args, control(VerbSlots))
 		}
 	}
 	answers = make([]answer, len(ids))
 	if i := slices.Index(ids, self); i >= 0 {
 		before := c.view().Owned
-		reply := c.host.Do([]Call{call})[0]
+		reply := c.host.Do([]Call{calls[i%len(calls)]})[0]
 		answers[i] = answer{self, reply, before, before == c.view().Owned}
 	}
 	for i, p := range proxies {
 		if p == nil {
 			continue
 		}
+		call := calls[i%len(calls)]
 		before := p.readShort()
 		a := answer{from: ids[i]}
 		a.reply = Decode(c.keep(c.settle(ids[i], call.writes(), p.read()), call.writes()))

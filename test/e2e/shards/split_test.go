@@ -118,6 +118,10 @@ func testSplitTransactionSharesEntries(t *testing.T) {
 	if n := entries() - before; n < 2 || n > 50 {
 		t.Errorf("1000 slots took %d log entries", n)
 	}
+	c.Home().MustDo("MGET", "{a}", "{b}", "{c}", "{d}")
+	if stats := c.Shard(2).MustDo("INFO", "commandstats").(string); !strings.Contains(stats, "mget:calls=1,") {
+		t.Errorf("want one MGET for both slots of the shard:\n%s", stats)
+	}
 }
 
 // TestSplitTransactionRunsOnce moves a slot that transactions only read, and one that they write, while their other
@@ -136,6 +140,7 @@ func testSplitTransactionRunsOnce(t *testing.T) {
 			for n := 1; !done.Load(); n++ {
 				p.execs(fmt.Sprintf("*4 :%d $-1 :%[1]d :%[1]d", n),
 					"INCR {b}"+addr, "GET {c}", "INCR {a}"+addr, "INCR {d}"+addr)
+				p.is("MGET {b} {c} {d} {a}"+addr, fmt.Sprintf("*4 $-1 $-1 $-1 $%d %d", len(strconv.Itoa(n)), n))
 				time.Sleep(time.Millisecond)
 			}
 		})
