@@ -2,6 +2,7 @@ package command
 
 import (
 	"bytes"
+	"strings"
 
 	"redoubt/fsm"
 	"redoubt/internal/cluster/gate"
@@ -83,25 +84,30 @@ func (c *scriptCall) checkPlace(spec *Spec, args [][]byte) bool {
 	if spec == nil || !spec.arityFits(len(args)) || c.tx.Version() < gate.Placement { // a wrapper reports bad calls
 		return true
 	}
-	bad := c.placeError(spec, args)
-	if bad.IsError() && (bad.Text != errScriptPlace.Text || c.tx.Version() < gate.CaughtRefusals) {
+	bad, catchable := c.placeError(spec, args)
+	if bad.IsError() && (!catchable || c.tx.Version() < gate.CaughtRefusals) {
 		c.calling = true // so that guarded passes the refusal on
 		c.tx.Internal().Refuse(bad)
 	}
 	return !bad.IsError()
 }
 
-func (c *scriptCall) placeError(spec *Spec, args [][]byte) resp.Reply {
+// decodeUncaught reports whether a script has ended with errScriptPlace. Lua passes errors on as text.
+func decodeUncaught(reply *resp.Reply) bool {
+	return reply.IsError() && strings.Contains(reply.Text, errScriptPlace.Text)
+}
+
+func (c *scriptCall) placeError(spec *Spec, args [][]byte) (bad resp.Reply, catchable bool) {
 	tx := c.tx
 	p := tx.Internal().Placement()
 	place, walks, same := spec.WalkPlace(p, tx.DB(), args)
 	if p == nil && c.failsTrial(spec, args) {
-		return errScriptTrial
+		return errScriptTrial, false
 	}
 	if p == nil { // without a rule, scripts may do whatever this shard answers correctly
 		o := tx.Ownership()
 		partial := walks && (o.Hides(place) || !same && !o.Served.Covers(slots.All))
-		return unless(!partial || tx.Internal().SpeaksCluster(), errScriptWalks)
+		return unless(!partial || tx.Internal().SpeaksCluster(), errScriptWalks), false
 	}
 	keyed := true
 	if spec.needsHome(tx) {
@@ -112,11 +118,11 @@ func (c *scriptCall) placeError(spec *Spec, args [][]byte) resp.Reply {
 	switch {
 	case tx.Clustered(): // checkSlot has the rules of Redis Cluster, which knows no home keys
 		mixed := !same && (p.HasHomeKeys(tx.DB()) || spec.Name == "FLUSHALL")
-		return unless(place != slots.Home && !mixed, errScriptHome)
+		return unless(place != slots.Home && !mixed, errScriptHome), false
 	case walks && !same:
-		return errScriptWalks
+		return errScriptWalks, false
 	}
-	return unless(same && (!keyed || place == c.slot.slot), errScriptPlace)
+	return unless(same && (!keyed || place == c.slot.slot), errScriptPlace), true
 }
 
 // failsTrial reports whether the script of a plain client leaves the slot of its declared keys while one shard has all

@@ -3,7 +3,6 @@ package command
 import (
 	"errors"
 	"math"
-	"strings"
 	"sync"
 
 	"redoubt/fsm"
@@ -160,7 +159,7 @@ func (c *scriptCall) start(ro bool, keys, argv [][]byte) (reply resp.Reply) {
 	case len(c.missed.all) > 0:
 		reply.Drop()
 		c.tx.Internal().Recount(c.missed.all)
-	case c.refused && reply.IsError() && strings.Contains(reply.Text, errScriptPlace.Text): // uncaught, or passed on
+	case c.refused && decodeUncaught(&reply):
 		c.tx.Internal().Refuse(errScriptPlace)
 	case c.tx.CanWrite() && c.tx.Version() >= gate.Bounds && script.IsLimit(cause):
 		c.tx.CutOff(errorf("%s, and has written nothing: see %s", reply.Text[len("ERR "):], raises(cause)))

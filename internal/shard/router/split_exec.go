@@ -119,23 +119,31 @@ func (c *Client) startBundle(to shard.ID, calls []Call) outcome {
 	refusal := errUnserved
 	if to != 0 {
 		var p *proxy
-		if p, refusal = c.proxyAt(to); p != nil {
+		p, refusal = c.proxyAt(to)
+		if p != nil {
 			return c.sendExec(to, p, &Transaction{Calls: calls})
 		}
 	}
 	return func() ([]resp.Reply, resp.Reply) { return nil, refusal }
 }
 
-// failBundle gives each part the failure of its bundle. EXECABORT is removed, since it would speak for all bundles.
 func (c *Client) failBundle(b *bundle) {
-	if reason, ok := strings.CutPrefix(b.failure.Text, resp.ExecAborted(resp.Reply{}).Text); ok {
-		if code, _, _ := strings.Cut(reason, " "); code != strings.ToUpper(code) {
-			reason = "ERR " + reason
-		}
-		b.failure = resp.DecodeError(reason)
-	}
+	reason := decodeAbort(b.failure)
 	for _, p := range b.parts {
-		p.reply = b.failure
+		p.reply = reason
 		c.NoteOutcome(&p.Call, &p.reply)
 	}
+}
+
+// decodeAbort returns the reason in another shard's EXECABORT, which would otherwise seem to speak for all bundles. It
+// returns other errors as they are.
+func decodeAbort(failure resp.Reply) resp.Reply {
+	reason, aborted := strings.CutPrefix(failure.Text, resp.ExecAborted(resp.Reply{}).Text)
+	if !aborted {
+		return failure
+	}
+	if code, _, _ := strings.Cut(reason, " "); code != strings.ToUpper(code) {
+		reason = "ERR " + reason
+	}
+	return resp.DecodeError(reason)
 }
