@@ -51,8 +51,6 @@ const (
 	handshakesMax = 32
 	// filesPerRelay limits the relays to half of the open file limit. Other clients and the tables need the rest.
 	filesPerRelay = 6
-	// filesPerSpare gives a quarter of the relays to link.Cluster.ReserveSpares.
-	filesPerSpare = 4 * filesPerRelay
 )
 
 var errNoRelay = errors.New("no other node can serve clients at the moment")

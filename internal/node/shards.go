@@ -32,7 +32,6 @@ func (n *Node) newLink() *link.Link {
 		Addr:    n.cfg.RaftAdvertise,
 		Apply:   n.applyAsShard,
 		Logger:  n.cfg.Logger.Named("shard"),
-		Spares:  int64(openFilesMax() / filesPerSpare),
 	})
 }
 

@@ -80,9 +80,6 @@ type Cluster interface {
 	Connect(ctx context.Context, to shard.ID, about []byte) (net.Conn, error)
 	// ConnectAt is Connect to the member that listens for nodes at addr.
 	ConnectAt(ctx context.Context, to shard.ID, addr string, about []byte) (net.Conn, error)
-	// ReserveSpares reports whether the node can afford n connections that only serve redundancy, and counts them until
-	// ctx ends.
-	ReserveSpares(ctx context.Context, n int) bool
 	// AcceptProxied sets the function that accepts such clients. take owns the connection unless it returns an error.
 	AcceptProxied(take func(from shard.ID, about []byte, client net.Conn) error)
 }

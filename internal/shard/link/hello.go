@@ -222,17 +222,6 @@ func (l *Link) ConnectAt(ctx context.Context, to shard.ID, addr string, about []
 	return conn, err
 }
 
-// ReserveSpares is part of Cluster.
-func (l *Link) ReserveSpares(ctx context.Context, n int) bool {
-	release := func() { l.spares.Add(-int64(n)) }
-	if l.spares.Add(int64(n)) > l.cfg.Spares && l.cfg.Spares > 0 {
-		release()
-		return false
-	}
-	context.AfterFunc(ctx, release)
-	return true
-}
-
 // connectAlone gives a client a connection of its own.
 func (p *peer) connectAlone(ctx context.Context, c *contact, about []byte) (net.Conn, error) {
 	g, err := p.open(ctx, c, hello{Kind: kindClient, About: about})

@@ -68,7 +68,6 @@ type Config struct {
 	NodeID  uint64
 	Group   uint64 // the cluster id of the node's Raft group
 	Addr    string // at which the node listens for nodes
-	Spares  int64  // the limit of ReserveSpares; 0 means no limit
 	// Apply asks the nodes at Options.ShardOf to pass an application to their Link.Admit, and returns the answer.
 	Apply  func(ctx context.Context, a Application) ([]byte, error)
 	Logger *zap.Logger
@@ -83,7 +82,6 @@ type Link struct {
 	services sync.Map              // of Handler, by name
 	proxied  atomic.Pointer[func(shard.ID, []byte, net.Conn) error]
 	commands atomic.Pointer[func() uint64]
-	spares   atomic.Int64           // see ReserveSpares
 	orphan   atomic.Pointer[Orphan] // the last one that has called
 	herald   herald
 	ctx      context.Context // ends when the node closes; set by Start

@@ -11,7 +11,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 
 	"go.uber.org/zap"
 
@@ -180,21 +179,6 @@ func TestNodeThatRefusesGetsARest(t *testing.T) {
 	if asked.Load() == attempts {
 		t.Error("each attempt has reached the node")
 	}
-}
-
-func TestSpares(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		l := &Link{cfg: Config{Spares: 3}}
-		ctx, cancel := context.WithCancel(t.Context())
-		if !l.ReserveSpares(ctx, 2) || l.ReserveSpares(ctx, 2) {
-			t.Error("want only the first reservation to fit")
-		}
-		cancel()
-		synctest.Wait()
-		if !l.ReserveSpares(t.Context(), 3) {
-			t.Error("the spares were not released")
-		}
-	})
 }
 
 func TestWhoMayCall(t *testing.T) {

@@ -48,9 +48,6 @@ func (Off) ConnectAt(context.Context, shard.ID, string, []byte) (net.Conn, error
 	return nil, shard.ErrOff
 }
 
-// ReserveSpares is part of Cluster.
-func (Off) ReserveSpares(context.Context, int) bool { return false }
-
 // Connect is part of Cluster.
 func (Off) Connect(context.Context, shard.ID, []byte) (net.Conn, error) {
 	return nil, shard.ErrOff

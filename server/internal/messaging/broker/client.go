@@ -195,6 +195,14 @@ func (s *Client) CloseMirror() {
 // Disconnect is part of mirror.Client.
 func (s *Client) Disconnect() { s.kill() }
 
+// Reserve is part of mirror.Client.
+func (s *Client) Reserve(bytes int) bool {
+	return s.conn.Share().TryTake(connection.Replies, int64(bytes))
+}
+
+// Release is part of mirror.Client.
+func (s *Client) Release(bytes int) { s.conn.Share().Give(connection.Replies, int64(bytes)) }
+
 // HasTrackingChannel reports whether the client subscribes to the invalidations of other clients.
 func (s *Client) HasTrackingChannel() bool {
 	return !s.All.All(&s.Subscriber, func(_ pubsub.Kind, name string) bool { return name != tracking.Channel })

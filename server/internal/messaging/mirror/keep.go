@@ -88,7 +88,7 @@ func (t *team) complete(addrs []string) (lacks bool) {
 
 // check acts on whatever takes too long.
 func (t *team) check(p *proxy) {
-	p.trim(t.seen)
+	t.trim(p)
 	switch tr := p.trial; {
 	case p.owes(timeout), tr != nil && time.Since(tr.since) > 2*timeout:
 		p.end()

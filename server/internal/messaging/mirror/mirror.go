@@ -3,8 +3,7 @@
 //
 // The client has a team of proxied sessions at each shard, one at each voter. All get the same messages with the same
 // stamps. One of them, the lead, delivers to the client. The others keep what it has not delivered yet, so any of them
-// can take over at any time. A shard below gate.AcknowledgedMessages has no stamps, and gets a team of one. So does any
-// shard while this node cannot afford the spare connections.
+// can take over at any time. A shard below gate.AcknowledgedMessages has no stamps, and gets a team of one.
 //
 // A client that may have missed a message is disconnected, as within one shard. That happens when no proxy can take
 // over, and when a new shard cannot show that the client has subscribed there in time: see Mirror.Extend.
@@ -56,7 +55,6 @@ var errReportChanged = errors.New("its members were not known yet")
 type Shards interface {
 	relay.Shards
 	ConnectAt(ctx context.Context, to shard.ID, addr string, about []byte) (net.Conn, error)
-	ReserveSpares(ctx context.Context, n int) bool
 	View() *shard.View
 	Changed() <-chan struct{}
 }
@@ -66,6 +64,9 @@ type Client interface {
 	Protocol() int
 	Push(message []byte)
 	Disconnect()
+	// Reserve charges the client for queued messages, and reports whether they have room. Release undoes that.
+	Reserve(bytes int) bool
+	Release(bytes int)
 }
 
 // Mirror has the proxied sessions of one subscriber. It belongs to the goroutine of the client, except for Extend.
@@ -125,7 +126,7 @@ func Open(ctx context.Context, shards Shards, about relay.Client, client Client,
 		t.wait(nil, func() bool { return t.lead != nil })
 	}
 	for _, t := range m.teams {
-		if t.isLost() || ctx.Err() != nil || !t.stamped && !t.frugal && voters(shards.View(), t.shard) != nil {
+		if t.isLost() || ctx.Err() != nil || !t.stamped && voters(shards.View(), t.shard) != nil {
 			m.Close()
 			return nil, fmt.Errorf("shard %d: %w", t.shard, cmp.Or(t.failure, ctx.Err(), errReportChanged))
 		}

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -114,13 +115,22 @@ type scene struct {
 	t           *testing.T
 	lead, spare *node
 	version     uint32
-	crowded     bool
+	crowded     atomic.Bool
+	reserved    atomic.Int64
 	removed     bool // guarded by recorder.mu
 }
 
 func (*scene) Changed() <-chan struct{} { return nil }
 
-func (s *scene) ReserveSpares(context.Context, int) bool { return !s.crowded }
+func (s *scene) Reserve(bytes int) bool {
+	if s.crowded.Load() {
+		return false
+	}
+	s.reserved.Add(int64(bytes))
+	return true
+}
+
+func (s *scene) Release(bytes int) { s.reserved.Add(-int64(bytes)) }
 
 func (s *scene) View() *shard.View {
 	s.recorder.mu.Lock()
@@ -187,6 +197,9 @@ func play(t *testing.T, name string, version uint32, story func(s *scene)) {
 			story(s)
 			s.Close()
 			time.Sleep(timeout)
+			if left := s.reserved.Load(); left != 0 {
+				t.Errorf("%d bytes were not released", left)
+			}
 		})
 	})
 }
@@ -262,20 +275,20 @@ func TestShardWithoutStamps(t *testing.T) {
 	})
 }
 
-func TestCrowdedNodeOpensOneProxy(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := &scene{t: t, version: gate.AcknowledgedMessages, crowded: true, lead: &node{}, spare: &node{}}
-		m, err := Open(t.Context(), s, relay.Client{Proxied: &relay.Proxied{}}, s, true)
-		if err != nil {
-			t.Fatal(err)
+func TestQueuesAreCharged(t *testing.T) {
+	play(t, "a spare without memory takes over", gate.AcknowledgedMessages, func(s *scene) {
+		s.spare.hear(1)
+		queued := s.reserved.Load()
+		s.crowded.Store(true)
+		s.spare.hear(2)
+		if left := s.reserved.Load(); queued == 0 || left != 0 {
+			s.t.Errorf("the queue took %d bytes, and then %d", queued, left)
 		}
-		defer m.Close()
-		m.Subscribe(pubsub.Channels, names("c"))
-		s.lead.Push([]byte("*" + encoded("1")))
-		s.want("1", false)
-		if s.spare.conn != nil {
-			t.Error("there is a spare proxy")
-		}
+		s.want("1 2", false)
+	})
+	play(t, "a spare fails", gate.AcknowledgedMessages, func(s *scene) {
+		s.spare.hear(1)
+		s.spare.hangUp()
 	})
 }
 
@@ -292,7 +305,6 @@ func TestExtend(t *testing.T) {
 		{"forgotten", func(s *scene) { s.lead.feed.Logged(1, pubsub.Channels, make([]byte, 1<<20), nil) }, false},
 		{"no majority", func(s *scene) { s.spare.freeze() }, false},
 		{"no stamps", func(s *scene) { s.version = gate.First }, false},
-		{"no spares", func(s *scene) { s.crowded = true }, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

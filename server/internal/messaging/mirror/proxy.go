@@ -76,15 +76,6 @@ func (p *proxy) enqueue(m message) {
 	p.queued += m.size()
 }
 
-// trim drops the first messages of the queue, as far as the client has them.
-func (p *proxy) trim(seen position) {
-	for len(p.queue) > 0 && seen.covers(p.queue[0].stamp) {
-		p.queued -= p.queue[0].size()
-		p.queue[0] = message{}
-		p.queue = p.queue[1:]
-	}
-}
-
 // readReplies passes on what a session sends, until that ends or is an error.
 func readReplies(conn *peer.Conn, take func(resp.Reply)) error {
 	for {

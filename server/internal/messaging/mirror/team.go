@@ -42,7 +42,6 @@ type team struct {
 	ctx        context.Context
 	end        context.CancelFunc
 	stamped    bool // otherwise there is only one proxy
-	frugal     bool // the shard has stamps, but this node cannot afford more proxies
 
 	proxies []*proxy
 	// delivers to the client; nil before the first proxy has connected, and when none is left that could
@@ -69,8 +68,7 @@ func newTeam(s *subscriber, shards Shards, about relay.Client, id shard.ID) *tea
 		work:       make(chan struct{}, 1),
 	}
 	t.ctx, t.end = context.WithCancel(s.ctx)
-	t.frugal = len(addrs) > 1 && !shards.ReserveSpares(t.ctx, len(addrs)-1)
-	t.stamped = addrs != nil && !t.frugal
+	t.stamped = addrs != nil
 	if !t.stamped {
 		t.add("")
 		return t
@@ -133,6 +131,7 @@ func (t *team) run(p *proxy, connected chan<- struct{}) {
 	p.end()
 	s.mu.Lock()
 	t.proxies = slices.DeleteFunc(t.proxies, func(other *proxy) bool { return other == p })
+	t.dropQueue(p)
 	t.failure = err
 	if t.lead == p {
 		t.lead = nil
@@ -156,6 +155,9 @@ func (t *team) isLost() bool {
 func (t *team) take(p *proxy, reply resp.Reply) {
 	t.subscriber.mu.Lock()
 	defer t.subscriber.mu.Unlock()
+	if p.ctx.Err() != nil {
+		return
+	}
 	if reply.Kind != resp.Array {
 		p.complete = p.complete || t.stamped && reply.Int == 1
 		t.takeAnswer(p, pubsub.DecodeStamps(reply.Content()))
@@ -186,14 +188,14 @@ func (t *team) takeMessage(p *proxy, m message) {
 	if t.seen.covers(m.stamp) {
 		return
 	}
-	p.trim(t.seen)
-	full := p.queued > queueMax
-	p.enqueue(m)
+	t.trim(p)
 	switch {
-	case !full:
+	case p.queued <= queueMax && t.subscriber.client.Reserve(m.size()):
+		p.enqueue(m)
 		await.Notify(t.work)
 	case p.trial == nil:
 		t.setLead(p)
+		t.deliver(m)
 	default:
 		p.end()
 	}
@@ -211,9 +213,25 @@ func (t *team) setLead(p *proxy) {
 	for _, m := range p.queue {
 		t.deliver(m)
 	}
+	t.dropQueue(p)
+	await.Notify(t.progress)
+}
+
+// trim drops the first messages of a queue, as far as the client has them.
+func (t *team) trim(p *proxy) {
+	before := p.queued
+	for len(p.queue) > 0 && t.seen.covers(p.queue[0].stamp) {
+		p.queued -= p.queue[0].size()
+		p.queue[0] = message{}
+		p.queue = p.queue[1:]
+	}
+	t.subscriber.client.Release(before - p.queued)
+}
+
+func (t *team) dropQueue(p *proxy) {
+	t.subscriber.client.Release(p.queued)
 	p.queue = nil
 	p.queued = 0
-	await.Notify(t.progress)
 }
 
 // replaceLead makes the next proxy the lead, if there is one that can be.
