@@ -143,6 +143,10 @@ func (c handlerClient) BeginDelivery() resp.Reply {
 	})
 }
 
+func (c handlerClient) ForwardMessage(args [][]byte) resp.Reply {
+	return c.backends.ForwardMessage(args)
+}
+
 func (c handlerClient) ReplyOnDelivery(receivers int) {
 	c.work.delivery.counts = append(c.work.delivery.counts, receivers)
 }

@@ -3,8 +3,11 @@ package server
 import (
 	"slices"
 
+	"github.com/tidwall/redcon"
+
 	"redoubt/internal/cluster/gate"
 	"redoubt/internal/redis/resp"
+	"redoubt/server/internal/commands"
 	"redoubt/server/internal/execute"
 )
 
@@ -55,11 +58,40 @@ func (s *session) confirmTransaction() {
 	}
 }
 
+func (s *session) publishesAtHome(e *commands.Entry) bool {
+	return s.backends.PublishesAtHome(e) && !s.conn.Sentinel
+}
+
+// forwardMessages sends the adjacent calls of PUBLISH to the home together, and returns how many it has answered.
+func (s *session) forwardMessages(e *commands.Entry, calls []redcon.Command) int {
+	b := s.backends.Choose() // s.backend may date from before sharding
+	b.Begin(e, s.SelectedDB(), calls[0].Args)
+	s.exec.Add(&s.work.Segment, e, s.SelectedDB(), &calls[0].Args)
+	for n := 1; n < min(len(calls), requestCallsMax); n++ {
+		if next, _ := s.check(calls[n].Args); next != e {
+			break
+		}
+		s.exec.Add(&s.work.Segment, e, s.SelectedDB(), &calls[n].Args)
+	}
+	err := s.exec.Run(b, &s.work.Segment, nil)
+	if m := s.subs.Mirror.Load(); m != nil {
+		m.SyncHome() // the client gets its own messages before its next reply
+	}
+	return s.endRequest(err)
+}
+
+// forwardsTransaction reports whether the router can take a transaction of mere messages to the home as a whole.
+func (s *session) forwardsTransaction() bool {
+	return s.class != classProxied && !s.backends.WritesHere() && !s.backends.Watches() &&
+		!slices.ContainsFunc(s.multi.queue, func(q execute.Queued) bool { return !s.publishesAtHome(q.Entry) })
+}
+
 // chooseLoggedMessages marks the queued calls whose messages go through the log. It marks none if the transaction
 // changes who may publish or what the client itself receives, since that is decided when the handlers run.
 func (s *session) chooseLoggedMessages() {
 	t := &s.multi
-	if !t.writes || t.users || !slices.ContainsFunc(t.queue, func(q execute.Queued) bool { return q.Entry.Publishes }) {
+	if t.users || !slices.ContainsFunc(t.queue, func(q execute.Queued) bool { return q.Entry.Publishes }) ||
+		!t.writes && !s.forwardsTransaction() {
 		return
 	}
 	logs := s.state.reaches(s.life.ctx, gate.AcknowledgedMessages) && s.backend.IsOneRequest(t.queue) &&

@@ -68,13 +68,17 @@ func (s *session) dispatchNow(first *commands.Entry, calls []redcon.Command) int
 		s.makeRequest(first, calls)
 		return s.endRequest(s.exec.Run(s.backend, &s.work.Segment, nil))
 	}
+	if s.publishesAtHome(first) {
+		return s.forwardMessages(first, calls)
+	}
 	defer s.confirm()
 	n := 1
 	s.runHandler(first, &calls[0].Args)
 	alone := first.Slow || s.subs.Monitoring.Load() // MONITOR shows each call after its reply
 	for ; !alone && n < len(calls) && !s.leaving && !s.multi.open; n++ {
 		next, _ := s.admit(calls[n].Args)
-		if next == nil || !next.Handled || next.Slow || next.Subscribes != first.Subscribes || s.isPaused(next) {
+		if next == nil || !next.Handled || next.Slow || next.Subscribes != first.Subscribes || s.isPaused(next) ||
+			s.publishesAtHome(next) {
 			break
 		}
 		if !next.Publishes {

@@ -92,6 +92,12 @@ func (r *Record) Serves(place uint16) bool {
 	return r.Owned.Has(place) || place == slots.Home && r.Self == Home
 }
 
+// ForwardsMessages reports whether the clients of this shard publish plain messages at the home. Without a rule, that
+// concerns a shard that has given its slots away: subscribers stop listening there before it learns of its removal.
+func (r *Record) ForwardsMessages() bool {
+	return r.Self != Home && (r.Map.Placement != nil || r.Out.Phase == Gone && r.Owned.Empty())
+}
+
 // HasAllKeys reports whether no other shard serves keys.
 func (r *Record) HasAllKeys() bool {
 	return r.Owned.Covers(slots.All) && (r.Self == Home || r.Map.Placement == nil)

@@ -18,6 +18,10 @@ func (c Call) writes() bool {
 	return c.Spec.MayWrite(c.Args) || c.Spec.Flags&command.PubSub != 0 || c.Spec.Name == "FT.CURSOR READ"
 }
 
+// IsPublish reports whether the call publishes a plain message. Its scope is Anywhere, so that it can share a
+// transaction with any keys. Routed without keys, it goes to the home.
+func (c Call) IsPublish() bool { return c.Spec.Name == "PUBLISH" }
+
 // name returns the name of the command that the call executes.
 func (c Call) name() string {
 	spec, _ := c.Spec.Unwrap(c.Args)
@@ -75,6 +79,9 @@ const nowhere = slots.Home + 1
 func (c Call) place(v *shard.View) uint16 {
 	if scope, slot := c.Scope(v.Map.Placement); scope == BySlot {
 		return slot
+	}
+	if c.IsPublish() {
+		return slots.Home
 	}
 	return nowhere
 }

@@ -178,6 +178,9 @@ func (c *Client) slotOf(calls []Call) (slot uint16, keyed bool, refusal resp.Rep
 				"' concerns all shards, so it cannot be part of a transaction")
 		}
 	}
+	if !keyed && c.view().ForwardsMessages() && slices.ContainsFunc(calls, Call.IsPublish) {
+		return slots.Home, true, resp.Reply{}
+	}
 	return slot, keyed, resp.Reply{}
 }
 

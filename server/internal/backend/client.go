@@ -201,6 +201,25 @@ func (c *Client) CheckServed(channel []byte) resp.Reply {
 	return resp.Reply{}
 }
 
+// PublishesAtHome reports whether a command is a PUBLISH that this node has to forward. Adjacent calls of it may form a
+// segment, for which Begin is called, but not Joins.
+func (c *Client) PublishesAtHome(e *commands.Entry) bool {
+	if !e.Publishes || !callOf(e, 0, nil).IsPublish() {
+		return false
+	}
+	v := c.cfg.Shards.View()
+	return v != nil && v.ForwardsMessages()
+}
+
+// ForwardMessage executes a single call if PublishesAtHome holds. Otherwise its reply is of kind None.
+func (c *Client) ForwardMessage(args [][]byte) resp.Reply {
+	e := c.cfg.Entries.Lookup(args[0])
+	if !c.PublishesAtHome(e) {
+		return resp.Reply{}
+	}
+	return c.openRouter().Forward(callOf(e, 0, args), func() resp.Reply { return resp.Reply{} })
+}
+
 // ReadVersions executes a read such as command.WatchCall, for which the user needs no right.
 // For latest, see fsm.Request.
 func (c *Client) ReadVersions(call fsm.Call, latest bool) resp.Reply {

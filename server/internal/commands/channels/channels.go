@@ -28,6 +28,9 @@ type Client interface {
 	// the call once the other nodes have confirmed it.
 	BeginDelivery() (refusal resp.Reply)
 	ReplyOnDelivery(receivers int)
+	// ForwardMessage has the home shard execute the call, or returns no reply if this shard has to. It must follow
+	// BeginDelivery, from which a node that lags learns the map.
+	ForwardMessage(args [][]byte) resp.Reply
 
 	// CheckServed redirects the client unless this shard serves the slot of a shard channel.
 	CheckServed(channel []byte) (refusal resp.Reply)
@@ -161,6 +164,9 @@ func (f *Family) publish(shard bool) commands.Handler[Client] {
 		}
 		if refusal.IsError() {
 			return refusal
+		}
+		if reply := c.ForwardMessage(args); reply.Kind != resp.None {
+			return reply
 		}
 		count := f.Broker.Publish(fsm.Message{Channel: args[1], Text: args[2], Shard: shard})
 		if c.InExec() {

@@ -176,6 +176,17 @@ func (m *Mirror) Unsubscribe(kind pubsub.Kind, names [][]byte) {
 	}
 }
 
+// SyncHome waits until the client has the message of each PUBLISH that the home has acknowledged.
+func (m *Mirror) SyncHome() {
+	m.changing.Lock()
+	defer m.changing.Unlock()
+	for _, t := range m.teams {
+		if t.shard == shard.Home && t.stamped {
+			t.askLead([]byte(VerbPosition))
+		}
+	}
+}
+
 func (m *Mirror) repeat(call [][]byte) {
 	var changing sync.WaitGroup
 	for _, t := range m.teams {

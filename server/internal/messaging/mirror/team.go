@@ -33,7 +33,7 @@ func (p position) advance(stamps ...pubsub.Stamp) {
 }
 
 // team has the proxies at one shard. subscriber.mu guards it, and is held by the callers of all methods but run, take,
-// change, catchUp and keep.
+// askLead, change, catchUp and keep.
 type team struct {
 	subscriber *subscriber
 	shards     Shards
@@ -253,6 +253,25 @@ func (t *team) ask(p *proxy, calls ...[][]byte) int {
 	}
 	await.Notify(t.work)
 	return p.send(append(slices.Clip(calls), newCall(relay.ControlCommand, [][]byte{[]byte(verb)}))...)
+}
+
+// askLead makes a call of relay.ControlCommand, and returns the lead that has answered it, or nil if the team is lost.
+func (t *team) askLead(args ...[]byte) *proxy {
+	t.subscriber.mu.Lock()
+	defer t.subscriber.mu.Unlock()
+	for {
+		t.wait(nil, func() bool { return t.lead != nil })
+		if t.isLost() {
+			return nil
+		}
+		p := t.lead
+		request := p.send(newCall(relay.ControlCommand, args))
+		await.Notify(t.work)
+		t.wait(nil, func() bool { return p.answered >= request || t.lead != p })
+		if p.answered >= request {
+			return p
+		}
+	}
 }
 
 // wait releases the lock until a condition holds, the team is lost, or expired receives.

@@ -27,20 +27,18 @@ const (
 
 type message struct {
 	*call
-	id      string
-	topics  []string // the channels and patterns that match
-	route   route
-	excused bool // subscribers may miss it
+	id     string
+	topics []string // the channels and patterns that match
+	route  route
 }
 
-// directMessage describes a PUBLISH that has just ended.
-func directMessage(c *client, publish *call) message {
+// directMessage describes a PUBLISH.
+func directMessage(publish *call) message {
 	return message{
-		call:    publish,
-		id:      publish.args[2],
-		topics:  []string{publish.args[1], newsPattern},
-		route:   direct,
-		excused: leavingShardLosesMessage(publish, c.env.Nodes()),
+		call:   publish,
+		id:     publish.args[2],
+		topics: []string{publish.args[1], newsPattern},
+		route:  direct,
 	}
 }
 
@@ -123,7 +121,7 @@ func (p *subscriptions) publish(c *client) {
 		commands = append(commands, command("PUBLISH", channel, c.env.unique()))
 	}
 	for _, k := range c.pipeline(commands...) {
-		p.messages.add(directMessage(c, k))
+		p.messages.add(directMessage(k))
 		c.reach("publish", k.done())
 	}
 }
@@ -164,7 +162,7 @@ func (s *subscriber) change(c *client, verb, topic string) {
 	s.all.add(sub)
 	if verb == "SUBSCRIBE" { // the confirmation must hold for all nodes at once
 		k := c.elsewhere().do("PUBLISH", topic, c.env.unique())
-		s.messages.add(directMessage(c, k))
+		s.messages.add(directMessage(k))
 	}
 }
 
@@ -220,7 +218,7 @@ func (s *subscriber) leave(c *client) {
 }
 
 func (s *subscription) isOwed(m message) bool {
-	return m.done() && !m.excused && s.confirmed.precedes(m.call) && slices.Contains(m.topics, s.topic)
+	return m.done() && s.confirmed.precedes(m.call) && slices.Contains(m.topics, s.topic)
 }
 
 func (s *subscription) check(messages []message, c *conditions) error {
@@ -266,5 +264,5 @@ func mustKeepOrder(a, b message, arrival *call, c *conditions) bool {
 	case a.route == b.route: // a node that was silent may deliver a few messages before it disconnects its subscribers
 		return !c.anySilent(a.begin.at, arrival.end.at)
 	}
-	return a.route != effect && !publisherIsReordered(a.call) && c.calmVoter(arrival.node, a.begin.at, b.end.at)
+	return a.route != effect && c.calmVoter(arrival.node, a.begin.at, b.end.at)
 }
