@@ -37,6 +37,10 @@ func (tx *Txn) publish(m Message) {
 	tx.chargeMessages(size)
 	m.Text = text
 	tx.events.publish(m, size)
+	isCache := tx.ks.Placement() != nil && !tx.Ownership().Internal.IsHome
+	if isCache && !m.Shard && tx.Version() >= gate.HomeChannels && tx.mayChange() {
+		tx.ks.Settings.Internal.LastMessage = tx.entry.index
+	}
 }
 
 // recentTexts lets the messages of a unit share equal texts, so that sending some texts to many channels takes little

@@ -268,6 +268,7 @@ func (s *Server) assembleCallbacks() {
 	scripts.Connect(s.table, s.clock.now, s.log)
 	s.table.Scripts().Census.SetSource(s.broker.Census(s.ctx, s.engine))
 	s.engine.Observe(&effects{
+		settings:   s.engine.Settings,
 		queues:     s.queues,
 		tracking:   s.tracking,
 		absentKeys: s.absentKeys,

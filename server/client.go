@@ -108,7 +108,9 @@ func (c handlerClient) StopTracking()                     { c.endTracking() }
 func (c handlerClient) NoteRedirection()                  { c.handback.noteRedirection() }
 func (c handlerClient) ReleasePushes()                    { c.releasePushes() }
 func (c handlerClient) HangsUpOn(refusal resp.Reply) bool { return c.hangsUpOn(&refusal) }
-func (c handlerClient) OpenMirror() resp.Reply            { return c.openMirror() }
+func (c handlerClient) OpenMirror(kind pubsub.Kind, names [][]byte) resp.Reply {
+	return c.openMirror(kind, names)
+}
 
 func (c handlerClient) CheckServed(channel []byte) resp.Reply { return c.backends.CheckServed(channel) }
 

@@ -22,6 +22,7 @@ type effects struct {
 	broker     *broker.Broker
 	users      *access.Users
 	clients    *registry
+	settings   func() fsm.Settings
 	log        *zap.Logger
 }
 
@@ -40,6 +41,9 @@ func (e *effects) Applied(done *fsm.Effects) {
 		if !m.LocalOnly {
 			e.broker.Feed.Logged(m.Index, broker.KindOf(m), m.Channel, m.Text)
 		}
+	}
+	if len(done.Messages) > 0 {
+		e.broker.Feed.Seal(e.settings().Internal.LastMessage)
 	}
 	if done.Left != nil {
 		e.broker.Local.EndShardChannels(func(channel string) bool { return done.Left.Has(fsm.Slot([]byte(channel))) })

@@ -136,7 +136,7 @@ func (s *session) resumeSubscriptions(in *standIn, delivered pubsub.Cut) bool {
 		if len(mirrored) == 0 {
 			continue
 		}
-		if refusal := s.openMirror(); refusal.IsError() {
+		if refusal := s.openMirror(pubsub.Kind(kind), mirrored); refusal.IsError() {
 			return false
 		}
 		s.subs.Mirror.Load().Subscribe(pubsub.Kind(kind), mirrored) // for shards that join later

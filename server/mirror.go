@@ -3,8 +3,10 @@ package server
 import (
 	"context"
 	"slices"
+	"strconv"
 	"time"
 
+	"redoubt/fsm"
 	"redoubt/internal/redis/acl"
 	"redoubt/internal/redis/resp"
 	"redoubt/internal/shard"
@@ -15,6 +17,7 @@ import (
 	"redoubt/server/internal/messaging/mirror"
 	"redoubt/server/internal/messaging/pubsub"
 	"redoubt/server/internal/remote/relay"
+	"redoubt/server/internal/syntax"
 )
 
 // mirroredNames returns those of some subscriptions that the client also needs at the other shards. A Cluster client
@@ -31,25 +34,37 @@ func (s *session) mirroredNames(kind pubsub.Kind, names [][]byte) [][]byte {
 	})
 }
 
-// openMirror opens the proxied sessions of a subscriber, unless it has them.
-func (s *session) openMirror() resp.Reply {
-	if s.subs.Mirror.Load() != nil {
-		return resp.Reply{}
-	}
-	shards, about := s.shards, relay.Describe(s.conn)
-	about.TLS = s.conn.IsTLS()
-	about.Proxied = &relay.Proxied{User: acl.DefaultName, Trusted: true}
+// openMirror waits until the client has proxied sessions at the shards that some new subscriptions need.
+func (s *session) openMirror(kind pubsub.Kind, names [][]byte) resp.Reply {
 	deadline := time.Now().Add(s.routeTimeout)
-	m, err := mirror.Open(s.life.ctx, shards, about, &s.subs, !s.backends.SpeaksCluster())
+	err := s.tryMirror(kind, names)
 	for err != nil && s.pauseBefore(deadline) {
-		m, err = mirror.Open(s.life.ctx, shards, about, &s.subs, !s.backends.SpeaksCluster())
+		err = s.tryMirror(kind, names)
 	}
 	if err != nil {
-		return resp.NewFailure(resp.CauseClusterDown, "CLUSTERDOWN a subscription needs all shards: "+err.Error())
+		return resp.NewFailure(resp.CauseClusterDown, "CLUSTERDOWN the subscription needs "+err.Error())
+	}
+	return resp.Reply{}
+}
+
+func (s *session) tryMirror(kind pubsub.Kind, names [][]byte) error {
+	if m := s.subs.Mirror.Load(); m != nil {
+		return m.Admit(kind, names)
+	}
+	about := relay.Describe(s.conn)
+	about.TLS = s.conn.IsTLS()
+	about.Proxied = &relay.Proxied{User: acl.DefaultName, Trusted: true}
+	var events mirror.Events
+	if !s.backends.SpeaksCluster() {
+		events = func() fsm.EventClass { return s.engine.Settings().Events }
+	}
+	m, err := mirror.Open(s.life.ctx, s.shards, about, &s.subs, events)
+	if err != nil {
+		return err
 	}
 	s.subs.Mirror.Store(m)
 	m.Extend() // extendMirrors may have missed this client
-	return resp.Reply{}
+	return m.Admit(kind, names)
 }
 
 // feedPosition implements mirror.VerbPosition and mirror.VerbBarrier.
@@ -68,14 +83,15 @@ func (s *session) feedPosition(barrier bool) resp.Reply {
 }
 
 // isFeedComplete implements mirror.VerbComplete.
-func (s *session) isFeedComplete() resp.Reply {
+func (s *session) isFeedComplete(args [][]byte) resp.Reply {
 	if _, err := s.broker.Deliveries.Attend(); err != nil {
 		return s.failures.Reply(err)
 	}
-	if s.broker.Feed.HasHadNone(s.subs.All.Of(&s.subs.Subscriber)) {
-		return resp.NewInt(1)
+	if len(args) > 0 {
+		last := strconv.FormatUint(s.engine.Settings().Internal.LastMessage, 10)
+		return resp.NewInt(int64(syntax.OneIf(string(args[0]) == last)))
 	}
-	return resp.NewInt(0)
+	return resp.NewInt(int64(syntax.OneIf(s.broker.Feed.HasHadNone(s.subs.All.Of(&s.subs.Subscriber)))))
 }
 
 // expectMirrors prepares a node of a new shard for the subscribers that the other shards already have.

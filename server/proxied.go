@@ -98,7 +98,7 @@ func (s *session) controlProxied(verb string, args [][]byte) resp.Reply {
 	case verb == mirror.VerbPosition, verb == mirror.VerbBarrier:
 		return s.feedPosition(verb == mirror.VerbBarrier)
 	case verb == mirror.VerbComplete:
-		return s.isFeedComplete()
+		return s.isFeedComplete(args)
 	case verb == router.VerbBegin:
 		if begin, ok := router.ParseBegin(args); ok {
 			s.beginProxiedCalls(begin)

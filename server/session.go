@@ -115,6 +115,7 @@ type sessionEngine interface {
 	Members() []nodeinfo.Member
 	Version() uint32
 	Memory() fsm.Memory
+	Settings() fsm.Settings
 	Loading() bool
 	Behind() bool
 	CanRelay() bool

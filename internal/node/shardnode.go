@@ -121,6 +121,8 @@ func (s *shardNode) Describe() shard.Report {
 		Leader:  v.Leader,
 		Term:    v.Term,
 		Version: s.Version(),
+
+		LastMessage: s.state.Settings().Internal.LastMessage,
 	}
 	for _, m := range s.reporter.members(v.Leader) {
 		r.Members = append(r.Members, shard.Member{

@@ -53,6 +53,8 @@ type Shard struct {
 	Slots    slots.Set
 	Joining  bool `json:",omitempty"` // it lacks voters, users or settings, and gets no slots yet
 	Draining bool `json:",omitempty"` // SHARD REMOVE: it leaves the map once it has no slots
+	// HomeChannels says that the shard has a rule and gate.HomeChannels. Its nodes then forward PUBLISH to the home.
+	HomeChannels bool `json:",omitempty"`
 }
 
 // Move is a planned move. Its source may shorten the range.
@@ -115,6 +117,11 @@ func (m *Map) Pause() int64 { return cmp.Or(m.PauseMS, DefaultPauseMS) }
 
 // strip clears the fields that some builds of a cluster version do not decode, so that all store the same bytes.
 func (m *Map) strip(version uint32) {
+	if version < gate.HomeChannels {
+		for i := range m.Shards {
+			m.Shards[i].HomeChannels = false
+		}
+	}
 	if version < gate.Placement {
 		m.Placement = nil
 	}

@@ -155,6 +155,8 @@ type Announce struct {
 	Group uint64
 	Peers []string
 	Ready bool
+
+	HomeChannels bool `json:",omitempty"` // see Shard
 }
 
 func (s *Announce) apply(r *Record, _ *fsm.Txn) error {
@@ -164,6 +166,7 @@ func (s *Announce) apply(r *Record, _ *fsm.Txn) error {
 			return errNoShard(s.ID)
 		}
 		e.Peers = s.Peers
+		e.HomeChannels = s.HomeChannels
 		e.Joining = e.Joining && !s.Ready
 		return nil
 	})

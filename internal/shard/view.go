@@ -22,6 +22,8 @@ type Report struct {
 	Suspended bool
 	In        Incoming // its last incoming move
 
+	LastMessage uint64 `json:",omitempty"` // see fsm.Settings
+
 	Keys      int64    // that clients see
 	Bytes     int64    // the size of its data set
 	MaxMemory int64    // 0: no limit

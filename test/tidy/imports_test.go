@@ -155,7 +155,7 @@ var rules = map[string]rule{
 	"server/internal/messaging/mirror": {inside: []string{
 		"internal/redis/peer", "internal/system/await", "internal/cluster/gate", "internal/redis/resp",
 		"internal/shard", "server/internal/socket/connection", "server/internal/messaging/pubsub",
-		"server/internal/remote/relay",
+		"server/internal/remote/relay", "fsm", "internal/redis/slots",
 	}},
 	"server/internal/monitoring/hotkeys": {inside: []string{
 		"fsm", "internal/command", "internal/redis/resp", "internal/redis/slots", "internal/system/cpu",

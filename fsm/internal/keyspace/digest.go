@@ -62,6 +62,7 @@ func (ks *State) Hash(time int64) uint64 {
 	if ks.Settings.Internal.Approximates {
 		h = layout.Mix(h)
 	}
+	h += ks.Settings.Internal.LastMessage * layout.Golden
 	if ks.Timestamp != 0 {
 		h += layout.Mix(uint64(ks.Timestamp) * layout.Golden)
 	}
@@ -101,6 +102,9 @@ func (ks *State) Digest(r pebble.Reader, time int64) (uint64, error) {
 	}
 	if ks.Settings.Internal.Approximates {
 		writeNumbers(h, 1)
+	}
+	if last := ks.Settings.Internal.LastMessage; last != 0 {
+		writeNumbers(h, last)
 	}
 	if ks.Timestamp != 0 {
 		writeNumbers(h, uint64(ks.Timestamp))

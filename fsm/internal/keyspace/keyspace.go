@@ -177,6 +177,9 @@ func (ks *State) WriteChanges(b *pebble.Batch, old *State) (err error) {
 	if now.Internal.Approximates != before.Internal.Approximates {
 		set(true, metaApproximates, encodeFlag(now.Internal.Approximates))
 	}
+	if last := now.Internal.LastMessage; last != before.Internal.LastMessage {
+		set(true, metaLastMessage, order.AppendUint64(nil, last))
+	}
 	if now.Internal.Limits != before.Internal.Limits {
 		set(true, metaLimits, []byte(now.Internal.Limits))
 	}
@@ -219,7 +222,7 @@ func Read(r pebble.Reader) (State, error) {
 	s := &ks.Settings
 	approximates := uint32(0)
 	err = cmp.Or(readNumber(r, metaVersion, &ks.Version), readNumber(r, metaAhead, &ks.Ahead),
-		readNumber(r, metaTimestamp, &ks.Timestamp),
+		readNumber(r, metaTimestamp, &ks.Timestamp), readNumber(r, metaLastMessage, &s.Internal.LastMessage),
 		readNumber(r, metaCluster, &s.Version), readNumber(r, metaUnitMB, &s.UnitMB),
 		readNumber(r, metaChosen, &s.Chosen), readNumber(r, metaApproximates, &approximates),
 		readNumber(r, metaFsync, (*uint32)(&s.Fsync)), readNumber(r, metaSpaces, &ks.nextSpace), ks.readShard(r))

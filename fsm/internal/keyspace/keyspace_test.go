@@ -154,6 +154,7 @@ func TestWriteAndRead(t *testing.T) {
 	s.Following.Record = "source"
 	s.Chosen = 5
 	s.Internal.Approximates = true
+	s.Internal.LastMessage = 77
 	s.Internal.Limits.Set(15, DatabaseLimit{MaxMemory: 1 << 40, HasPolicy: true})
 	b := db.NewBatch()
 	if err := errors.Join(want.Renew(1), want.Stage(), want.WriteChanges(b, &old), b.Commit(nil)); err != nil {

@@ -138,6 +138,7 @@ var (
 	metaOwnership    = []byte{layout.TableMeta, 'w'} // see Ownership; missing or empty: sharding is off
 	metaTimestamp    = []byte{layout.TableMeta, 't'} // State.Timestamp 8; missing: 0
 	metaApproximates = []byte{layout.TableMeta, 'x'} // Settings.Internal.Approximates 4; missing: 0
+	metaLastMessage  = []byte{layout.TableMeta, 'p'} // Settings.Internal.LastMessage 8; missing: 0
 	metaHidden       = []byte{layout.TableMeta, 'i'} // State.Hidden 24; missing: 0
 )
 

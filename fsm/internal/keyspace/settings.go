@@ -34,6 +34,8 @@ type Settings struct {
 		Limits DatabaseLimits
 		// Approximates lets searches for vectors use partitions. It is set in a new cluster, but not by an upgrade.
 		Approximates bool
+		// LastMessage is the index of the last entry in which a call has published a plain message at a cache shard.
+		LastMessage uint64
 	} `json:"-"`
 }
 

@@ -131,7 +131,7 @@ func (a *Agent) learn(v *shard.View) error {
 	return logStep(a.node, &shard.Learn{Map: &home.Record.Map})
 }
 
-// announce tells the home when the members of this shard have changed, or when the shard is ready for slots.
+// announce tells the home when the entry of this shard is outdated, or when the shard is ready for slots.
 func (a *Agent) announce(v *shard.View) error {
 	own := v.Report(v.Self)
 	if !v.Listed() || !isUp(v, shard.Home) || own == nil || len(own.Members) == 0 {
@@ -142,11 +142,14 @@ func (a *Agent) announce(v *shard.View) error {
 		Group: v.Group,
 		Ready: a.node.Prepared() && voters(own) >= min(readyVoters, voters(v.Report(shard.Home))),
 	}
+	step.HomeChannels = v.Self != shard.Home && v.Map.Placement != nil &&
+		min(own.Version, v.Report(shard.Home).Version) >= gate.HomeChannels
 	for _, m := range own.Members {
 		step.Peers = append(step.Peers, m.PeerAddr)
 	}
 	slices.Sort(step.Peers)
-	if entry := v.Map.Shard(v.Self); slices.Equal(entry.Peers, step.Peers) && (!entry.Joining || !step.Ready) {
+	if entry := v.Map.Shard(v.Self); slices.Equal(entry.Peers, step.Peers) && (!entry.Joining || !step.Ready) &&
+		entry.HomeChannels == step.HomeChannels {
 		return nil
 	}
 	home, err := a.submit(shard.Home, step)

@@ -58,6 +58,23 @@ func (c *cluster) hasClique(nodes []*node, size int) bool {
 	return size == 0
 }
 
+// checkIsolation takes a cache shard down, for long enough that the home notices. The cluster must be calm.
+func (c *cluster) checkIsolation() {
+	g := pick(c.dice, c.groups[1:]...)
+	down := pick(c.dice, g.nodes, g.voters()[len(g.voters())/2:])
+	fail := pick(c.dice, kill, isolate)
+	c.must(c.clients.ExpectIsolation(func() {
+		c.logf("outage of a cache shard: %v", down)
+		for _, n := range down {
+			fail(c, victim{node: n, group: g})
+		}
+		time.Sleep(shardLag + time.Second + c.upTo(4*time.Second))
+	}))
+	c.settled = false
+	c.repair()
+	c.settle()
+}
+
 // checkService requires each shard with a sound, connected majority to serve its keys at a majority of its voters.
 func (c *cluster) checkService(since time.Time) {
 	for _, g := range c.groups {

@@ -68,6 +68,9 @@ func runFaults(c *cluster) {
 	c.clients = clients
 	defer clients.Stop()
 	clients.ExpectCalm(calmTime)
+	if len(c.groups) > 1 {
+		c.checkIsolation()
+	}
 	for i := range uint64(episodes) {
 		c.dice = newDice(seed, i+1) // the course of one episode does not change the choices of the next
 		c.runEpisode()

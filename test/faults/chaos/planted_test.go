@@ -41,6 +41,16 @@ var plantedBugs = []struct {
 		symptom: `has missed messages|arrived without v\d+`,
 	},
 	{
+		mutant: mutant.New("cache-needed", "subscribers outlive a cache shard",
+			mutant.Replace("server/internal/messaging/mirror/gap.go", "v.Map.Shard(id).HomeChannels", "OLD && !MUTANT")),
+		symptom: `has reached a client of the home`,
+	},
+	{
+		mutant: mutant.New("gap-unchecked", "a message that a cache shard has logged in a gap disconnects subscribers",
+			mutant.Replace("server/internal/messaging/mirror/gap.go", "!witness.complete", "OLD && !MUTANT")),
+		symptom: `has missed messages`,
+	},
+	{
 		mutant: mutant.New("exec-uncertain", "an EXEC of unknown outcome is not reported as a conflict",
 			mutant.Replace("server/multi.go", "case err != nil:", "OLD if MUTANT { return resp.NilArray }")),
 		symptom: `EXEC => null`,

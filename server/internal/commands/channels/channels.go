@@ -36,7 +36,7 @@ type Client interface {
 	CheckServed(channel []byte) (refusal resp.Reply)
 	// MirroredNames returns the subscriptions that the client also needs at other shards. OpenMirror connects to them.
 	MirroredNames(kind pubsub.Kind, names [][]byte) [][]byte
-	OpenMirror() (refusal resp.Reply)
+	OpenMirror(kind pubsub.Kind, names [][]byte) (refusal resp.Reply)
 
 	// CheckAgain checks the call against users that have changed since it was admitted.
 	CheckAgain() (refusal resp.Reply)
@@ -105,7 +105,7 @@ func (f *Family) addSubscriptions(c Client, kind pubsub.Kind, word string, names
 		c.Subscriptions().Subscriber.FollowSlots()
 		refusal = c.CheckServed(names[0])
 	case len(mirrored) > 0:
-		refusal = c.OpenMirror()
+		refusal = c.OpenMirror(kind, mirrored)
 	case c.Relayed().IsProxied():
 		c.Subscriptions().Subscriber.BeProxied()
 	}

@@ -11,7 +11,8 @@ import (
 )
 
 // VerbComplete is a verb of relay.ControlCommand. It passes a read barrier, and returns 1 if pubsub.Feed.HasHadNone
-// holds for the subscriptions of the session, and otherwise 0.
+// holds for the subscriptions of the session, and otherwise 0. Given an index, it instead returns whether that is the
+// LastMessage of the shard.
 const VerbComplete = "COMPLETE"
 
 // HeadStart is how long a new shard delays PUBLISH, so that the subscribers of the others come first.
@@ -31,9 +32,7 @@ func (m *Mirror) Extend() {
 }
 
 func (m *Mirror) extend() {
-	ids := Others(m.shards.View())
-	m.dropRemoved(ids)
-	for _, id := range ids {
+	for _, id := range Others(m.shards.View()) {
 		if slices.ContainsFunc(m.teams, func(t *team) bool { return t.shard == id }) {
 			continue
 		}
@@ -44,54 +43,48 @@ func (m *Mirror) extend() {
 		}
 		if err != nil {
 			m.fail()
-			m.Close()
 			return
 		}
 	}
 }
 
-// dropRemoved ends the teams at other shards than these, unless messages may still be on their way.
-func (m *Mirror) dropRemoved(ids []shard.ID) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.teams = slices.DeleteFunc(m.teams, func(t *team) bool {
-		if !t.isLost() || slices.Contains(ids, t.shard) {
-			return false
-		}
-		t.end()
-		return true
-	})
-}
-
 func (m *Mirror) addTeam(id shard.ID) error {
 	v := m.shards.View()
-	if voters(v, id) == nil {
+	if voters(v, id) == nil && !isOptional(v, id) {
 		return errTooFew
 	}
 	all := 0
-	for _, member := range v.Report(id).Members {
+	for _, member := range reportOf(v, id).Members {
 		if member.Voter {
 			all++
 		}
 	}
 	m.mu.Lock()
 	t := newTeam(&m.subscriber, m.shards, m.about, id)
+	defer t.limitWait().Stop()
 	t.wait(nil, func() bool { return t.lead != nil })
 	calls := m.subscribeAll()
 	m.mu.Unlock()
 	go t.keep()
-	if err := t.catchUp(calls, all/2+1); err != nil {
+	err := t.catchUp(calls, all/2+1)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if err != nil {
 		t.end()
-		return err
+		if errors.Is(err, errMissed) || !t.isDispensable() {
+			return err
+		}
+		t.mark = 0 // the gap reaches back to the founding of the shard
 	}
 	m.teams = append(m.teams, t)
+	go m.supervise(t)
 	return nil
 }
 
 // catchUp subscribes with calls, and opens the team if the client has missed nothing.
 func (t *team) catchUp(calls [][][]byte, majority int) error {
 	if !t.stamped {
-		return errMissed
+		return errTooFew
 	}
 	for _, call := range calls {
 		t.change(call)
@@ -108,7 +101,7 @@ func (t *team) catchUp(calls [][][]byte, majority int) error {
 		if !p.hasChanged() {
 			return errTooFew
 		}
-		if !p.complete {
+		if !p.complete || t.withheld {
 			return errMissed
 		}
 	}

@@ -6,7 +6,8 @@
 // can take over at any time. A shard below gate.AcknowledgedMessages has no stamps, and gets a team of one.
 //
 // A client that may have missed a message is disconnected, as within one shard. That happens when no proxy can take
-// over, and when a new shard cannot show that the client has subscribed there in time: see Mirror.Extend.
+// over, and when a new shard cannot show that the client has subscribed there in time: see Mirror.Extend. Most
+// clients outlive a cache shard: see gap.go.
 package mirror
 
 import (
@@ -20,6 +21,7 @@ import (
 	"sync"
 	"time"
 
+	"redoubt/fsm"
 	"redoubt/internal/cluster/gate"
 	"redoubt/internal/shard"
 	"redoubt/internal/system/await"
@@ -69,6 +71,9 @@ type Client interface {
 	Release(bytes int)
 }
 
+// Events returns the setting notify-keyspace-events. It is nil for a client that gets no events of other shards.
+type Events func() fsm.EventClass
+
 // Mirror has the proxied sessions of one subscriber. It belongs to the goroutine of the client, except for Extend.
 type Mirror struct {
 	subscriber
@@ -77,7 +82,7 @@ type Mirror struct {
 	cancel context.CancelFunc
 
 	changing await.Mutex // held while the subscriptions or the list of teams change; taken before subscriber.mu
-	teams    []*team
+	teams    []*team     // one for each shard; a lost one stands for a gap
 }
 
 // Others returns the shards at which a subscriber needs a proxied session. v may be nil.
@@ -95,7 +100,7 @@ func Others(v *shard.View) (ids []shard.ID) {
 
 // voters returns the addresses of the voters of a shard that run, or nil if the shard is not known to have stamps.
 func voters(v *shard.View, id shard.ID) (addrs []string) {
-	if v == nil || v.Report(id) == nil || v.Report(id).Version < gate.AcknowledgedMessages {
+	if reportOf(v, id).Version < gate.AcknowledgedMessages {
 		return nil
 	}
 	for _, m := range v.Report(id).Members {
@@ -106,9 +111,9 @@ func voters(v *shard.View, id shard.ID) (addrs []string) {
 	return addrs
 }
 
-// Open opens proxied sessions at each other shard, of which there may be none. about describes the client, and events
-// says whether it gets the keyspace events of those shards. ctx bounds only the opening.
-func Open(ctx context.Context, shards Shards, about relay.Client, client Client, events bool) (*Mirror, error) {
+// Open opens proxied sessions at each other shard, of which there may be none. about describes the client.
+// ctx bounds only the opening.
+func Open(ctx context.Context, shards Shards, about relay.Client, client Client, events Events) (*Mirror, error) {
 	about.Proto = 2 // the client may change its protocol at any time, so messages are encoded here
 	m := &Mirror{subscriber: subscriber{
 		client:     client,
@@ -119,27 +124,40 @@ func Open(ctx context.Context, shards Shards, about relay.Client, client Client,
 	defer context.AfterFunc(ctx, m.Close)()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for _, id := range Others(shards.View()) {
-		m.teams = append(m.teams, newTeam(&m.subscriber, shards, about, id))
+	v := shards.View()
+	for _, id := range Others(v) {
+		t := newTeam(&m.subscriber, shards, about, id)
+		if isOptional(v, id) && !reportOf(v, id).Up {
+			t.end()
+		}
+		defer t.limitWait().Stop()
+		m.teams = append(m.teams, t)
 	}
 	for _, t := range m.teams {
 		t.wait(nil, func() bool { return t.lead != nil })
 	}
 	for _, t := range m.teams {
-		if t.isLost() || ctx.Err() != nil || !t.stamped && voters(shards.View(), t.shard) != nil {
+		if ctx.Err() != nil || t.isLost() && !t.isDispensable() ||
+			!t.isLost() && !t.stamped && voters(shards.View(), t.shard) != nil {
 			m.Close()
 			return nil, fmt.Errorf("shard %d: %w", t.shard, cmp.Or(t.failure, ctx.Err(), errReportChanged))
 		}
-		go t.keep()
-	}
-	for _, t := range m.teams {
 		t.opened = true
+		go t.keep()
+		go m.supervise(t)
 	}
 	return m, nil
 }
 
 // Close ends the proxied sessions.
 func (m *Mirror) Close() { m.cancel() }
+
+func (m *Mirror) fail() {
+	if m.ctx.Err() == nil {
+		m.client.Disconnect()
+	}
+	m.Close()
+}
 
 // Subscribe subscribes at all shards, and waits until they count the client.
 func (m *Mirror) Subscribe(kind pubsub.Kind, names [][]byte) {
@@ -190,7 +208,10 @@ func (m *Mirror) SyncHome() {
 func (m *Mirror) repeat(call [][]byte) {
 	var changing sync.WaitGroup
 	for _, t := range m.teams {
-		changing.Go(func() { t.change(call) })
+		changing.Go(func() {
+			defer t.limitWait().Stop()
+			t.change(call)
+		})
 	}
 	changing.Wait()
 }

@@ -190,7 +190,7 @@ func play(t *testing.T, name string, version uint32, story func(s *scene)) {
 				n.subscribe()
 			}
 			var err error
-			if s.Mirror, err = Open(t.Context(), s, relay.Client{Proxied: &relay.Proxied{}}, s, true); err != nil {
+			if s.Mirror, err = Open(t.Context(), s, relay.Client{Proxied: &relay.Proxied{}}, s, nil); err != nil {
 				t.Fatal(err)
 			}
 			s.Subscribe(pubsub.Channels, names("c"))
@@ -314,7 +314,7 @@ func TestExtend(t *testing.T) {
 					n.feed = pubsub.NewFeed(pubsub.NewRemote(pubsub.New(), nil))
 					n.feed.BeginShard()
 				}
-				m, err := Open(t.Context(), s, relay.Client{Proxied: &relay.Proxied{}}, s, true)
+				m, err := Open(t.Context(), s, relay.Client{Proxied: &relay.Proxied{}}, s, nil)
 				if err != nil {
 					t.Fatal(err)
 				}

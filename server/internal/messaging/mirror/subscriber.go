@@ -12,18 +12,12 @@ import (
 // subscriber is what the teams of a Mirror share: the client and its subscriptions.
 type subscriber struct {
 	client Client
-	events bool            // the client gets the keyspace events of other shards
+	events Events
 	ctx    context.Context // done when the Mirror is closed
 
 	mu         sync.Mutex // also guards the teams and their proxies
 	subscribed map[pubsub.Key]bool
 	ending     [][]byte // the call of an Unsubscribe in progress, or nil
-}
-
-func (s *subscriber) fail() {
-	if s.ctx.Err() == nil {
-		s.client.Disconnect()
-	}
 }
 
 // subscribeAll returns the calls for a new proxy. The caller has the lock.
@@ -45,7 +39,7 @@ func (s *subscriber) subscribeAll() (calls [][][]byte) {
 
 // push gives a message to the client. The caller has the lock.
 func (s *subscriber) push(msg message) {
-	if s.ctx.Err() != nil || !s.events && IsKeyspaceEvent(msg.channel) {
+	if s.ctx.Err() != nil || s.events == nil && IsKeyspaceEvent(msg.channel) {
 		return
 	}
 	for _, key := range msg.matches {

@@ -24,18 +24,11 @@ func (p position) covers(stamps ...pubsub.Stamp) bool {
 	return !slices.ContainsFunc(stamps, func(s pubsub.Stamp) bool { return s.After(p[s.Source]) })
 }
 
-func (p position) advance(stamps ...pubsub.Stamp) {
-	for _, s := range stamps {
-		if !p.covers(s) {
-			p[s.Source] = s
-		}
-	}
-}
-
 // team has the proxies at one shard. subscriber.mu guards it, and is held by the callers of all methods but run, take,
-// askLead, change, catchUp and keep.
+// askLead, change, catchUp, keep and limitWait.
 type team struct {
 	subscriber *subscriber
+	client     Client
 	shards     Shards
 	about      relay.Client
 	shard      shard.ID
@@ -49,7 +42,9 @@ type team struct {
 	seen     position // the client needs no message up to here
 	failure  error    // of the last proxy that has ended
 	changing bool
-	opened   bool // the client depends on the team
+	opened   bool   // the client depends on the team
+	withheld bool   // a message for the client came before that
+	mark     uint64 // the latest LastMessage of the shard up to which the client lacks nothing
 
 	progress chan struct{} // wakes wait
 	work     chan struct{} // wakes keep
@@ -60,10 +55,12 @@ func newTeam(s *subscriber, shards Shards, about relay.Client, id shard.ID) *tea
 	addrs := voters(shards.View(), id)
 	t := &team{
 		subscriber: s,
+		client:     s.client,
 		shards:     shards,
 		about:      about,
 		shard:      id,
 		seen:       position{},
+		mark:       reportOf(shards.View(), id).LastMessage,
 		progress:   make(chan struct{}, 1),
 		work:       make(chan struct{}, 1),
 	}
@@ -137,18 +134,17 @@ func (t *team) run(p *proxy, connected chan<- struct{}) {
 		t.lead = nil
 		t.replaceLead()
 	}
-	lost := t.opened && t.isLost()
-	s.mu.Unlock()
-	if lost && slices.Contains(Others(t.shards.View()), t.shard) { // the client outlives a shard that was removed
-		s.fail()
+	if t.isLost() {
+		t.end()
 	}
+	s.mu.Unlock()
 	await.Notify(t.progress)
 	await.Notify(t.work)
 }
 
 // isLost reports whether messages may be missing.
 func (t *team) isLost() bool {
-	return !slices.ContainsFunc(t.proxies, func(p *proxy) bool { return p.trial == nil })
+	return t.ctx.Err() != nil || !slices.ContainsFunc(t.proxies, func(p *proxy) bool { return p.trial == nil })
 }
 
 // take handles a reply or a message of a proxy.
@@ -170,7 +166,7 @@ func (t *team) takeAnswer(p *proxy, at []pubsub.Stamp) {
 	p.answered++
 	p.waitsSince = time.Now()
 	if p == t.lead {
-		t.seen.advance(at...)
+		t.advance(at...)
 		t.endTrials()
 	} else if p.trial != nil && p.answered == p.trial.request {
 		// The barrier covers the log, whose last stamp a lead that has started since would never reach.
@@ -190,7 +186,7 @@ func (t *team) takeMessage(p *proxy, m message) {
 	}
 	t.trim(p)
 	switch {
-	case p.queued <= queueMax && t.subscriber.client.Reserve(m.size()):
+	case p.queued <= queueMax && t.client.Reserve(m.size()):
 		p.enqueue(m)
 		await.Notify(t.work)
 	case p.trial == nil:
@@ -202,9 +198,23 @@ func (t *team) takeMessage(p *proxy, m message) {
 }
 
 func (t *team) deliver(m message) {
-	if !t.stamped || !t.seen.covers(m.stamp) {
-		t.seen.advance(m.stamp)
+	if !t.opened {
+		t.withheld = t.withheld || len(m.matches) > 0
+	} else if !t.stamped || !t.seen.covers(m.stamp) {
 		t.subscriber.push(m)
+	}
+	t.advance(m.stamp)
+}
+
+// advance notes that the client needs no message up to some stamps.
+func (t *team) advance(stamps ...pubsub.Stamp) {
+	for _, s := range stamps {
+		if !t.seen.covers(s) {
+			t.seen[s.Source] = s
+		}
+		if s.IsSeal() {
+			t.mark = max(t.mark, s.Index)
+		}
 	}
 }
 
@@ -225,11 +235,11 @@ func (t *team) trim(p *proxy) {
 		p.queue[0] = message{}
 		p.queue = p.queue[1:]
 	}
-	t.subscriber.client.Release(before - p.queued)
+	t.client.Release(before - p.queued)
 }
 
 func (t *team) dropQueue(p *proxy) {
-	t.subscriber.client.Release(p.queued)
+	t.client.Release(p.queued)
 	p.queue = nil
 	p.queued = 0
 }
@@ -280,6 +290,7 @@ func (t *team) wait(expired <-chan time.Time, done func() bool) {
 		t.subscriber.mu.Unlock()
 		select {
 		case <-t.progress:
+		case <-t.ctx.Done():
 		case <-expired:
 			waits = false
 		}

@@ -66,6 +66,9 @@ type Feed struct {
 	used      map[Key]bool     // the channels of all messages that the shard has had; nil if they are not known
 	usedBytes int
 
+	seal      Stamp // the latest: see Seal
+	sealRests bool  // the mirrors got one within sealInterval
+
 	standIns *Subscriptions
 	current  origin // of the message that standIns are getting
 	expected int    // see Expect
@@ -128,7 +131,7 @@ func (f *Feed) Passed(node uint64, stamp Stamp) {
 	}
 }
 
-// Position returns the last stamps of the log and of these nodes.
+// Position returns the last stamps of the log and of these nodes, and the last seal.
 func (f *Feed) Position(nodes []uint64) []byte {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -138,7 +141,7 @@ func (f *Feed) Position(nodes []uint64) []byte {
 			position = stamp.appendTo(position)
 		}
 	}
-	return position
+	return f.seal.appendTo(position)
 }
 
 func (s *Subscriptions) publishStamped(stamp Stamp, kind Kind, channel, text []byte) {

@@ -115,6 +115,11 @@ func (p *subscriptions) publish(c *client) {
 	case 4:
 		k := c.do("SPUBLISH", shardChannel, id)
 		p.messages.add(message{call: k, id: id, topics: []string{shardChannel}, route: bySlot})
+	case 5:
+		if c.env.Seed%3 != 0 { // subscribers treat a shard that never publishes differently
+			k := c.do("EVAL", "return redis.call('PUBLISH', ARGV[1], ARGV[2])", "1", SpreadPrefix+id, channel, id)
+			p.messages.add(message{call: k, id: id, topics: news, route: bySlot})
+		}
 	}
 	var commands [][]string
 	for range pick(c.random, 1, 1, 2) {

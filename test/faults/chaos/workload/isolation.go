@@ -1,0 +1,67 @@
+package workload
+
+import (
+	"strings"
+	"sync"
+	"time"
+)
+
+// subscribeLimit is how long a change of subscriptions may wait for a cache shard that has just fallen silent.
+const subscribeLimit = 3*time.Second + replyLimit
+
+// ExpectIsolation calls outage, which takes a cache shard of a calm cluster down for a while. Meanwhile, clients of
+// home keys and plain channels at the home must see no error, disconnect or stall.
+func (s *Set) ExpectIsolation(outage func()) error {
+	r := &record{name: "isolation", seed: s.env.Seed}
+	over := make(chan struct{})
+	var running sync.WaitGroup
+	for i, node := range filter(s.env.Nodes(), func(n Node) bool { return n.Shard == homeShard }) {
+		stays := newClient(s.env, r, "stays", i)
+		stays.listenAt(node, "SUBSCRIBE")
+		running.Go(func() {
+			defer stays.disconnect()
+			for visits := newClient(s.env, r, "visits", i); ; {
+				useHome(stays, visits)
+				select {
+				case <-over:
+					return
+				case <-time.After(5 * beat):
+				}
+			}
+		})
+	}
+	outage()
+	close(over)
+	running.Wait()
+	for _, k := range r.calls.all() {
+		limit := replyLimit
+		if len(k.args) > 0 && strings.HasSuffix(k.args[0], "SUBSCRIBE") {
+			limit = subscribeLimit
+		}
+		if !k.done() || k.end.at.Sub(k.begin.at) > limit {
+			r.report(violation("the outage of a cache shard has reached a client of the home", k))
+		}
+	}
+	return r.err()
+}
+
+// listenAt connects, and subscribes to the channel that is named after the node.
+func (c *client) listenAt(node Node, verb string) {
+	if c.connectTo(node) {
+		c.conn.Timeout = patience
+		c.conn.onPush = func(*call) {}
+		c.do(verb, node.Addr)
+	}
+}
+
+func useHome(stays, visits *client) {
+	defer visits.disconnect()
+	name := stays.node.Addr
+	visits.listenAt(stays.node, "PSUBSCRIBE")
+	visits.do("PUNSUBSCRIBE")
+	visits.exec(command("RPUSH", name, "job"), command("PUBLISH", name, "pushed"))
+	visits.do("BLPOP", name, "1")
+	visits.do("PUBSUB", "CHANNELS")
+	visits.do("PUBLISH", name, "done")
+	stays.do("PING")
+}
