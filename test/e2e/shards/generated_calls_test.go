@@ -91,7 +91,7 @@ func sampleCall(r *rand.Rand, name string, syntax []command.Argument) string {
 	return call
 }
 
-// givenCalls has calls for the commands whose syntax does not lead to one that succeeds. LAST is the string or
+// givenCalls has calls for the commands whose syntax does not lead to a suitable one. LAST is the string or
 // the final number of the previous reply.
 var givenCalls = map[string]string{
 	"ONCE":             "ONCE a 1 0 INCR {k}1",
@@ -109,6 +109,7 @@ var givenCalls = map[string]string{
 	"FUNCTION RESTORE": "FUNCTION DUMP;FUNCTION RESTORE LAST REPLACE",
 	"RESTORE":          "DUMP {k}1;RESTORE {k}3 0 LAST",
 	"RESTORE-ASKING":   "DUMP {k}1;RESTORE-ASKING {k}3 0 LAST",
+	"PUBSUB CHANNELS":  "PUBSUB CHANNELS [^_]*", // other shards do not list __redis__:invalidate
 	"AUTH":             "AUTH default a",
 	"CLIENT CACHING":   "CLIENT TRACKING ON OPTOUT;CLIENT CACHING NO;GET {k}1;GET {k}2",
 }
