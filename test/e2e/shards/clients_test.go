@@ -101,7 +101,8 @@ func dialMonitor(t *testing.T, addr string) plainClient {
 
 func TestMonitorOfAllShards(t *testing.T) {
 	scenario.Run(t, func(t *testing.T) {
-		c := startCacheAndQueue(t, 3, "--split-keys")
+		c := startCacheAndQueue(t, 3)
+		c.Home().MustDo("SHARD", "SPLIT-KEYS", "ON")
 		nodes := slices.Concat(c.Home().Nodes, c.Shard(2).Nodes)
 		one, two := c.KeyOf(c.Home(), "k"), c.KeyOf(c.Shard(2), "k")
 		sha := c.Home().MustDo("SCRIPT", "LOAD", "return redis.call('SET', KEYS[1], 1)").(string)
@@ -125,6 +126,8 @@ func TestMonitorOfAllShards(t *testing.T) {
 				expect("[1 ] "+a, "[1 lua] SET "+one+" 1", "[1 ] "+b, "[1 lua] SET "+two+" 1",
 					"[1 ] "+a, "[1 lua] SET "+one+" 1")
 			}
+			client.send("MULTI", a, b, "EXEC")
+			expect("[1 ] MULTI", "[1 ] "+a, "[1 lua] SET "+one+" 1", "[1 ] "+b, "[1 lua] SET "+two+" 1", "[1 ] EXEC")
 			client.send("DEL "+one+" "+two, "BLPOP "+two+" 0")
 			expect("[1 ] DEL "+one+" "+two, "[1 ] BLPOP "+two+" 0")
 			client.Close()

@@ -110,6 +110,8 @@ var givenCalls = map[string]string{
 	"RESTORE":          "DUMP {k}1;RESTORE {k}3 0 LAST",
 	"RESTORE-ASKING":   "DUMP {k}1;RESTORE-ASKING {k}3 0 LAST",
 	"PUBSUB CHANNELS":  "PUBSUB CHANNELS [^_]*", // other shards do not list __redis__:invalidate
+	"PUBLISH":          "PUBLISH a 1&EVAL redis.call('PUBLISH','a',2) 0&PUBLISH a 3",
+	"PSUBSCRIBE":       "PSUBSCRIBE __keyevent*", // overlapping patterns match in any order
 	"AUTH":             "AUTH default a",
 	"CLIENT CACHING":   "CLIENT TRACKING ON OPTOUT;CLIENT CACHING NO;GET {k}1;GET {k}2",
 }
