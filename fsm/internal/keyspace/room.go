@@ -31,7 +31,7 @@ func (ks *State) PolicyOf(db int) Policy {
 
 // HasPoliciesOf reports whether each space has the same limits, policy and prefixes as in another state.
 func (ks *State) HasPoliciesOf(other *State) bool {
-	return ks.Settings.Limit == other.Settings.Limit && ks.Settings.Internal == other.Settings.Internal &&
+	return ks.Settings.Limit == other.Settings.Limit && ks.Settings.Internal.Limits == other.Settings.Internal.Limits &&
 		ks.spacesSum() == other.spacesSum() &&
 		(ks.ownership == other.ownership || ks.Prefixes().Equal(other.Prefixes()))
 }
