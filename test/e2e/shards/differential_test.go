@@ -74,6 +74,7 @@ var callForms = []string{"CALL", "CALL&PING", "MULTI;CALL;EXEC", "EVAL return(re
 // for which none succeeds fails the test.
 func TestRoutedLikeHome(t *testing.T) {
 	scenario.Simulate(t, func(t *testing.T) {
+		scenario.Network().SeparateWrites()
 		table, err := command.NewTable()
 		if err != nil {
 			t.Fatal(err)
@@ -183,7 +184,7 @@ func (s side) record(spec *command.Spec, mode clientMode, calls string) (all, la
 	observer.stream = ""
 
 	last = client.do(mode.before + ";" + calls)
-	client.do("PING") // invalidations that follow its reply are late
+	client.do("PING")
 	client.drain()
 	s.write("DEL {k}1 {k}2 {k}3")
 	client.drain()
@@ -195,6 +196,7 @@ func (s side) record(spec *command.Spec, mode clientMode, calls string) (all, la
 type recording struct {
 	*nodetest.Conn
 	typesOnly bool
+	replied   bool // the last frame was a reply
 	stream    string
 	// Messages in RESP3 and the lines of MONITOR have no fixed place among the replies.
 	messages, monitored string
@@ -220,6 +222,8 @@ var (
 // receive records the next frame. It returns "" if none arrives in time.
 func (c *recording) receive(wait time.Duration) (frame string, isReply bool) {
 	_ = c.SetReadDeadline(time.Now().Add(wait))
+	late := c.replied && c.In.Buffered() == 0 // a library would have used its cache in between
+	defer func() { c.replied = isReply }()
 	raw, err := compat.ReadFrame(c.In)
 	frame = monitorHead.ReplaceAllString(string(raw), "$1")
 	switch {
@@ -231,6 +235,9 @@ func (c *recording) receive(wait time.Duration) (frame string, isReply bool) {
 	case messagePush.MatchString(frame):
 		c.messages += frame
 	case strings.HasPrefix(frame, ">2\r\n$10\r\ninvalidate"):
+		if late {
+			c.stream += "later "
+		}
 		c.stream += frame
 	case c.typesOnly && frame[0] != '-':
 		c.stream += frame[:1]

@@ -40,6 +40,9 @@ func TestBroadcastTrackingAtStoppingShard(t *testing.T) {
 func TestInvalidationComesWithReply(t *testing.T) {
 	scenario.Run(t, func(t *testing.T) {
 		w := startWorkshop(t, 1, 1)
+		if nodetest.Simulated() {
+			scenario.Network().SeparateWrites()
+		}
 		other := harness.Dial(t, w.router.Addr)
 		get, set := []string{"GET", "k"}, []string{"SET", "k", "v"}
 		for _, mode := range []string{"", "BCAST"} {

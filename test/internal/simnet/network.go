@@ -30,6 +30,7 @@ const (
 type Network struct {
 	mu        sync.Mutex
 	latency   time.Duration
+	separate  bool // see SeparateWrites
 	hosts     []*Host
 	names     map[string][]string
 	ports     map[netip.AddrPort]*port // includes closed ports, which remember their host
@@ -125,3 +126,6 @@ func (n *Network) ephemeral(ip netip.Addr) netip.AddrPort {
 	}
 	panic("simnet: out of ephemeral ports")
 }
+
+// SeparateWrites makes the writes of one instant arrive one after the other, so that a reader can tell them apart.
+func (n *Network) SeparateWrites() { n.reconfigure(func() { n.separate = true }) }

@@ -54,6 +54,9 @@ func (c *conn) sendData(p []byte, writeSize int) int {
 
 func (c *conn) send(s segment) {
 	s.due = time.Now().Add(c.link.latency())
+	if last := len(c.inFlight) - 1; c.net.separate && last >= 0 && !s.due.After(c.inFlight[last].due) {
+		s.due = c.inFlight[last].due.Add(time.Nanosecond)
+	}
 	c.inFlight = append(c.inFlight, s)
 	c.transmit()
 }
