@@ -17,8 +17,8 @@ func (tx *Txn) DataSize(key []byte, row *Row) int64 {
 	return layout.DataBytes(row, tx.space(), len(key))
 }
 
-// Evict deletes a key of the current database, unless it was written after version. It returns false if the
-// database and the data set are within their limits already.
+// Evict deletes a key of the current database, unless it was written after version. From cluster version 5 on, 0
+// matches any version. It returns false if the database and the data set are within their limits already.
 func (tx *Txn) Evict(key []byte, version uint64) (more bool) {
 	if tx.failed() || tx.ks.ExcessOf(tx.db) == 0 && tx.ks.SharedExcess() == 0 {
 		return false
@@ -34,7 +34,7 @@ func (tx *Txn) Evict(key []byte, version uint64) (more bool) {
 	if row != nil && row.ExpireAt == 0 && tx.ks.PolicyOf(tx.db).Volatile() && tx.Version() >= gate.DatabaseLimits {
 		return true // it was chosen under another policy
 	}
-	if row != nil && row.Version == version {
+	if row != nil && (row.Version == version || version == 0 && tx.Version() >= gate.SpreadEvictedFirst) {
 		var before layout.RowInfo
 		tx.runAs(modeOverride, func() { before = tx.putRow(key, Row{}) })
 		tx.env.counters.databases[tx.db].evicted.Add(1)

@@ -221,7 +221,7 @@ const (
 	Epochs = Next
 
 	// SpreadEvictedFirst lets a full home take slots whose keys it may evict, since any leader evicts those before home
-	// keys.
+	// keys. It also lets EVICT take a key whatever its version is.
 	SpreadEvictedFirst = Next
 
 	// ClampingSources applies ClampedEntriesRead to the commands of a followed server that has that limit itself.

@@ -17,6 +17,9 @@ const (
 	// An excess below margin/slightDivisor is evicted only once per evictPause. Otherwise an eviction would follow each
 	// entry of clients, and they would wait for twice as many syncs.
 	evictPause, slightDivisor = 10 * time.Millisecond, 8
+	// After fruitlessMax batches that free nothing, the next ignores the versions of its keys. The last spread keys may
+	// be written too often ever to keep theirs, and no home key is evicted before them.
+	fruitlessMax = 8
 	// checkInterval is how often the size is checked without a notice, for example by a node that has become the
 	// leader.
 	checkInterval = 100 * time.Millisecond
@@ -36,6 +39,9 @@ type Evictor struct {
 	Rand      func() uint64
 	Fail      func(error) // stops the node
 	TimeCycle func(took time.Duration)
+
+	evicted   int64 // Memory.Evicted at the last batch
+	fruitless int   // the batches since that has changed
 }
 
 // Run evicts keys until ctx ends.
@@ -139,6 +145,16 @@ func (e *Evictor) victims(cursor *fsm.EvictionCursor, wanted int64, inFlight boo
 			e.Fail(fmt.Errorf("evict: %w", err))
 		}
 		return nil
+	}
+	if m.Evicted != e.evicted || e.fruitless > fruitlessMax {
+		e.evicted = m.Evicted
+		e.fruitless = 0
+	}
+	e.fruitless += min(len(candidates), 1)
+	if e.fruitless > fruitlessMax {
+		for i := range candidates {
+			candidates[i].Version = 0
+		}
 	}
 	return candidates
 }

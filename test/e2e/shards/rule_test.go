@@ -1,8 +1,12 @@
 package shards_test
 
 import (
+	"fmt"
+	"strings"
 	"testing"
+	"time"
 
+	"redoubt/test/internal/harness"
 	"redoubt/test/internal/scenario"
 	"redoubt/test/nodetest"
 	"redoubt/test/shardtest"
@@ -42,4 +46,27 @@ func testRuleOfApplicant(t *testing.T) {
 	if got := home.MustDo("EXISTS", "queue", "c:1"); got != 2 {
 		t.Fatalf("%v of 2 keys are left", got)
 	}
+}
+
+// TestBusySpreadKeyIsEvicted has the only spread key change between each choice and its entry.
+func TestBusySpreadKeyIsEvicted(t *testing.T) {
+	scenario.Simulate(t, func(t *testing.T) {
+		home := shardtest.NewShards(t, "").Found(3).Leader()
+		home.MustDo("SHARD", "SPREAD", "0", "cache:")
+		home.MustDo("CONFIG", "SET", "maxmemory", "1mb", "maxmemory-policy", "allkeys-lru")
+		home.MustDo("SET", "cache:hot", "v")
+		for i := range 8 {
+			conn := harness.Dial(t, home.Addr)
+			go func() {
+				for exists := any(1); exists == 1; time.Sleep(time.Duration(i*50) * time.Microsecond) {
+					exists, _ = conn.Do("PEXPIRE", "cache:hot", fmt.Sprint(1000000+i))
+				}
+			}()
+		}
+		for i := range 50 {
+			if _, err := home.Do("SET", fmt.Sprint(i), strings.Repeat("x", 40000)); err != nil {
+				t.Fatal(err)
+			}
+		}
+	})
 }
