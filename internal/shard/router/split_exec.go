@@ -26,7 +26,7 @@ func (c *Client) maySplit(v *shard.View, t *Transaction) bool {
 	if t.Bound || t.Watched || c.watch.active || !c.SplitsKeys() {
 		return false
 	}
-	separable, spread := true, v.Map.SplitKeys
+	separable, spread := c.host.SplitsKeys(), v.Map.SplitKeys
 	for _, call := range t.Calls {
 		scope, slot := call.Scope(v.Map.Placement)
 		if scope != BySlot && (scope != CrossSlot || !call.isDivisible()) || call.Spec.Name == "ONCE" {

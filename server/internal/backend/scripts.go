@@ -95,6 +95,9 @@ func (l *sentScripts) supply(queue []execute.Queued, entries *commands.Table, p 
 // shareScripts stores the scripts that a transaction first sends and then calls by their digests. If it is split, those
 // calls may reach their shards before the text reaches any, and the shards then fetch it from this one.
 func (r routing) shareScripts(queue []execute.Queued) {
+	if v := r.cfg.Shards.View(); v == nil || !v.Map.SplitKeys {
+		return
+	}
 	texts := map[string][]byte{}
 	for _, q := range queue {
 		call := fsm.Call{Args: q.Args}

@@ -52,7 +52,8 @@ func testSplitKeys(t *testing.T) {
 		p.execs("*6 :2 :1 +PONG *4 $1 2 $-1 $1 3 $1 2 :1 :0",
 			"INCR {a}", "PERSIST {b}", "PING", "MGET {b} {c} {a}x {a}", "PERSIST {a}x", "EXISTS {d}")
 		p.execs("*2 :3 -WRONGTYPE...", "INCR {a}", "LPOP {b}")
-		p.execs("*2 +OK +OK", "SET home 1", "SET {a} 1") // as with --split-keys
+		p.execs("-CROSSSLOT...", "SET home 1", "SET {a} 1")
+		p.is("MSET home 1 {a} 1", "+OK")
 		for _, whole := range []string{"INCR home", "MGET {b} home", "RENAME {b} {c}", "DBSIZE"} {
 			p.execs("-CROSSSLOT...", "INCR {a}", whole)
 		}
