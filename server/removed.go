@@ -9,6 +9,7 @@ import (
 	"redoubt/internal/shard/admin"
 	"redoubt/internal/system/await"
 	"redoubt/server/internal/commands"
+	"redoubt/server/internal/keywatch/blocking"
 )
 
 // A pool keeps a connection for as long as it is open and answers PING, whatever else it answers. So the node of a
@@ -23,6 +24,7 @@ func dismissAll(ctx context.Context, clients *registry) {
 	for len(left) > 0 && await.Sleep(ctx, dismissInterval) {
 		for _, s := range left {
 			s.conn.Drain(false)
+			s.wait.interrupt(blocking.Stopped) // a worker could not report its next job here
 		}
 		left = slices.DeleteFunc(left, func(s *session) bool { return s.conn.Ended() || s.life.ctx.Err() != nil })
 	}

@@ -223,7 +223,7 @@ func (s *session) endsWithoutReply(reply *resp.Reply) bool {
 	if !reply.IsError() || s.class == classProxied {
 		return false
 	}
-	return reply.Cause == resp.CauseClosing || reply.Cause == resp.CauseUnblocked && s.queues.Closed()
+	return reply.Cause == resp.CauseClosing || reply.Cause == resp.CauseUnblocked && s.isStopping()
 }
 
 // countedReply returns what the statistics see of the reply to a blocking call. A node that stops unblocks its proxied

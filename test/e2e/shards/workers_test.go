@@ -279,3 +279,33 @@ func TestRoutedUnwatchEndsTurn(t *testing.T) {
 		}
 	})
 }
+
+func TestRemovedShardDismissesWorkers(t *testing.T) {
+	scenario.Run(t, func(t *testing.T) {
+		w := startWorkshop(t, 1, 1)
+		worker := w.block(w.router, 1, "BLPOP", "q", "0")[0]
+		w.Home().MustDo("SHARD", "REMOVE", "2")
+		w.want(worker, "EOF")
+	})
+}
+
+// TestSubscriberOutlivesJoiningVoters adds a shard as the guide does: only its founder has --shard-of.
+func TestSubscriberOutlivesJoiningVoters(t *testing.T) {
+	scenario.Run(t, func(t *testing.T) {
+		w := workshop{Shards: shardtest.NewShards(t, ""), t: t}
+		home := w.Found(3, "--spread=0")
+		subscriber := harness.Dial(t, home.Any().Addr)
+		harness.DoAll(t, subscriber, []string{"SUBSCRIBE", "jobs"})
+		founder := w.NewNode(1, "--raft-listen", shardtest.FreeAddr(t), w.ShardOf())
+		founder.Start()
+		for id := 2; id <= 3; id++ {
+			w.NewNode(id, "--raft-listen", shardtest.FreeAddr(t), "--join", founder.Addr).Start()
+		}
+		nodetest.Eventually(t, "the new shard has the subscriber", func() bool {
+			count, _ := founder.Do("PUBSUB", "NUMSUB", "jobs")
+			return fmt.Sprint(count) == "[jobs 1]" && w.Map().Balanced()
+		})
+		home.MustDo("PUBLISH", "jobs", "new")
+		w.want(subscriber, "[message jobs new]")
+	})
+}

@@ -24,7 +24,8 @@ var (
 )
 
 // Extend subscribes at the shards that have joined since Open. The client is disconnected unless a majority of each
-// confirms afterwards that it has had no message for the client yet. Any goroutine may call it.
+// confirms afterwards that it has had no message for the client yet, or the client can do with a gap there. Any
+// goroutine may call it.
 func (m *Mirror) Extend() {
 	m.changing.Lock()
 	defer m.changing.Unlock()
@@ -71,7 +72,7 @@ func (m *Mirror) addTeam(id shard.ID) error {
 	defer m.mu.Unlock()
 	if err != nil {
 		t.end()
-		if errors.Is(err, errMissed) || !t.isDispensable() {
+		if !t.isDispensable() {
 			return err
 		}
 		t.mark = 0 // the gap reaches back to the founding of the shard
