@@ -93,8 +93,7 @@ func TestInvalidationPrecedesReply(t *testing.T) {
 			t.Errorf("%d of %d invalidations arrived after the reply", late, rounds)
 		}
 	}, onProcesses, selected(shapeSingle),
-		except("the two connections pass another node independently", shapeRelayed, shapeRouted, shapeMoving,
-			shapeHome))
+		except("the two connections pass another node independently", shapeRelayed, shapeMoving))
 }
 
 // hasInput reports whether a read of a socket would succeed at once.

@@ -160,17 +160,19 @@ var nearView = &shard.View{Record: &shard.Record{
 	}},
 }}
 
-func (*nearShard) View() *shard.View        { return nearView }
-func (*nearShard) Changed() <-chan struct{} { return nil }
-func (*nearShard) User() router.User        { return router.User{} }
-func (*nearShard) Mode() router.Mode        { return 0 }
-func (*nearShard) ShownAs() (_, _ string)   { return "", "" }
-func (*nearShard) Abandoned() bool          { return false }
-func (*nearShard) Invalidate([]string)      {}
+func (*nearShard) View() *shard.View             { return nearView }
+func (*nearShard) Changed() <-chan struct{}      { return nil }
+func (*nearShard) User() router.User             { return router.User{} }
+func (*nearShard) Mode() router.Mode             { return 0 }
+func (*nearShard) ShownAs() (_, _ string)        { return "", "" }
+func (*nearShard) Abandoned() bool               { return false }
+func (*nearShard) Invalidate(shard.ID, []string) {}
 
-// Do answers a call that concerns all shards, such as KEYS.
+func (*nearShard) IsDownFor(shard.ID, time.Duration) bool { return false }
+
 func (*nearShard) SplitsKeys() bool { return true }
 
+// Do answers a call that concerns all shards, such as KEYS.
 func (*nearShard) Do([]router.Call) []resp.Reply { return []resp.Reply{resp.NewArray(nil)} }
 
 func (n *nearShard) DoSome(calls []router.Call) []resp.Reply { return n.Do(calls) }
