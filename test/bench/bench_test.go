@@ -151,6 +151,7 @@ func TestParse(t *testing.T) {
 	}
 	for _, bad := range []string{
 		"--only no", "--rounds 0", "--scale 0", "--appendfsync no", "more", "--rows (", "--round-trips 1", "--pool 0",
+		"--loads small,no", "--systems two",
 	} {
 		if _, err := parse(strings.Fields(bad)); err == nil {
 			t.Errorf("%q is accepted", bad)

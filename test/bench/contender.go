@@ -31,6 +31,7 @@ func (e entrant) lacksCommand(err error) bool {
 type contender struct {
 	entrant
 	nodes     *cluster // nil for a peer
+	dir       string   // has all its data
 	addr      func() (string, error)
 	processes []*process
 	settle    func() error
@@ -46,6 +47,7 @@ func (b *bench) startPeer(peer build) (contender, error) {
 		entrant:   entrant{build: peer.name},
 		addr:      func() (string, error) { return r.addr, nil },
 		processes: []*process{r.process},
+		dir:       r.dir,
 		settle:    r.settle,
 		close:     r.close,
 	}, nil
@@ -55,8 +57,8 @@ func (b *bench) startPeer(peer build) (contender, error) {
 const contestIdle = 40 * time.Millisecond
 
 // startNodes starts a cluster whose messages are delayed by oneWay.
-func (b *bench) startNodes(of build, size int, oneWay time.Duration) (contender, error) {
-	c, err := b.newCluster(size)
+func (b *bench) startNodes(of build, size int, oneWay time.Duration, flags ...string) (contender, error) {
+	c, err := b.newCluster(size, flags...)
 	if err != nil {
 		return contender{}, err
 	}
@@ -74,6 +76,7 @@ func (b *bench) startNodes(of build, size int, oneWay time.Duration) (contender,
 	return contender{
 		entrant:   entrant{of.name, size},
 		nodes:     c,
+		dir:       c.dir,
 		processes: c.processes(),
 		settle:    func() error { return c.awaitIdle(contestIdle) },
 		close:     c.close,

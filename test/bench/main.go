@@ -14,6 +14,7 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"os/signal"
 	"regexp"
@@ -41,6 +42,10 @@ type options struct {
 	dir        string
 	embeddings string
 
+	loads, systemWords []string
+	loadTime           time.Duration
+	sustainedRounds    int
+
 	roundTrips []time.Duration
 	pool       int
 
@@ -58,6 +63,7 @@ type section struct {
 }
 
 var sections = []section{
+	{name: "sustained", run: sustained, alone: true},
 	{name: "throughput", run: throughput, alone: true},
 	{name: "types", run: types},
 	{name: "mixed", run: mixed},
@@ -109,13 +115,15 @@ func parse(args []string) (options, error) {
 	var o options
 	var only, redis, nodeFlags, roundTrips string
 	flags := flag.NewFlagSet("bench", flag.ContinueOnError)
-	flags.IntVar(&o.rounds, "rounds", 3, "measurements of each load on each system; the tables show medians")
+	flags.IntVar(&o.rounds, "rounds", 3,
+		"measurements of each load on each system; the tables show medians; without it, sustained loads run once")
 	flags.IntVar(&o.scale, "scale", 100, "percentage of the usual number of requests, amount of data and time")
 	flags.BoolVar(&o.quick, "quick", false, "quick run: one round at a scale of 5 percent")
 	flags.StringVar(&only, "only", "", "sections to run, separated by commas: "+strings.Join(names(), ", "))
 	flags.StringVar(&o.redoubt, "redoubt", "", "program to measure; by default it is built from ./cmd/redoubt")
 	flags.TextVar(&o.rows, "rows", regexp.MustCompile(""), "`regexp` that selects loads by their names, in "+contests)
-	flags.Func("against", "`commits` or programs of Redoubt to compare with, separated by commas, in "+contests,
+	flags.Func("against",
+		"`commits` or programs of Redoubt to compare with, separated by commas, in sustained and "+contests,
 		func(list string) error {
 			o.against = append(o.against, strings.Split(list, ",")...)
 			return nil
@@ -124,6 +132,10 @@ func parse(args []string) (options, error) {
 		"program to compare with; of several, separated by commas, cache and the contests take the fastest and all "+
 			"other sections the first; by default redis-server, but for contests the newest Redis and Valkey in the "+
 			"folder $"+serversVariable)
+	flags.DurationVar(&o.loadTime, "duration", 5*time.Minute, "length of each sustained load")
+	o.loads, o.systemWords = []string{"evicting", "pages", "small"}, sustainedSystems
+	choiceFlag(flags, &o.loads, "loads", "sustained loads", slices.Sorted(maps.Keys(sustainedLoads)))
+	choiceFlag(flags, &o.systemWords, "systems", "systems that get the sustained loads", sustainedSystems)
 	flags.StringVar(&roundTrips, "round-trips", "0.5ms,1ms,2ms", "round trips between nodes in the distance section")
 	flags.IntVar(&o.pool, "pool", markConns, "connections of the client in the distance section")
 	flags.StringVar(&o.fsync, "appendfsync", fsyncAlways,
@@ -177,7 +189,27 @@ func parse(args []string) (options, error) {
 		o.rounds = 1
 		o.scale = 5
 	}
+	o.sustainedRounds = 1
+	flags.Visit(func(f *flag.Flag) {
+		if f.Name == "rounds" {
+			o.sustainedRounds = o.rounds
+		}
+	})
 	return o, nil
+}
+
+// choiceFlag defines a flag that selects some of the choices.
+func choiceFlag(flags *flag.FlagSet, chosen *[]string, name, usage string, choices []string) {
+	usage = fmt.Sprintf("%s, out of %s (default %s)", usage, strings.Join(choices, ","), strings.Join(*chosen, ","))
+	flags.Func(name, usage, func(list string) error {
+		*chosen = strings.Split(list, ",")
+		for _, word := range *chosen {
+			if !slices.Contains(choices, word) {
+				return fmt.Errorf("there is no %q", word)
+			}
+		}
+		return nil
+	})
 }
 
 func names() (list []string) {

@@ -1,7 +1,6 @@
 package load
 
 import (
-	"fmt"
 	"math"
 	"math/rand/v2"
 	"strconv"
@@ -46,19 +45,19 @@ func Zipf(n, seed uint64) func() uint64 {
 
 // AppendSet appends the command that writes the item, with its time to live in whole seconds.
 func (it Item) AppendSet(dst []byte) []byte {
-	return appendExpiringSet(dst, it.Key, it.Size, "EX", int64(math.Ceil(it.TTL.Seconds())))
+	return appendExpiringSet(dst, it.Key, it.Key, it.Size, "EX", int64(math.Ceil(it.TTL.Seconds())))
 }
 
 // SetUntil writes one key with a value of size bytes that expires at a given time.
 func SetUntil(keys Keys, size int, at time.Time) Request {
 	return func(dst []byte, i uint64) []byte {
-		return appendExpiringSet(dst, keys(i), size, "PXAT", at.UnixMilli())
+		return appendExpiringSet(dst, keys(i), i, size, "PXAT", at.UnixMilli())
 	}
 }
 
-func appendExpiringSet(dst []byte, key uint64, size int, option string, time int64) []byte {
+func appendExpiringSet(dst []byte, key, value uint64, size int, option string, time int64) []byte {
 	dst = appendKey(append(dst, "*5\r\n$3\r\nSET\r\n"...), key)
-	dst = appendValue(dst, key, size)
-	text := strconv.FormatInt(time, 10)
-	return fmt.Appendf(dst, "$%d\r\n%s\r\n$%d\r\n%s\r\n", len(option), option, len(text), text)
+	dst = appendBulk(appendValue(dst, value, size), []byte(option))
+	var digits [20]byte
+	return appendBulk(dst, strconv.AppendInt(digits[:0], time, 10))
 }

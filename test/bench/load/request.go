@@ -132,8 +132,12 @@ var noise = sync.OnceValue(func() []byte {
 // appendValue appends the i-th value of a size.
 func appendValue(dst []byte, i uint64, size int) []byte {
 	at := mix(i) % poolBytes
-	dst = strconv.AppendInt(append(dst, '$'), int64(size), 10)
-	dst = append(append(dst, "\r\n"...), noise()[at:at+uint64(size)]...)
+	return appendBulk(dst, noise()[at:at+uint64(size)])
+}
+
+func appendBulk(dst, text []byte) []byte {
+	dst = strconv.AppendInt(append(dst, '$'), int64(len(text)), 10)
+	dst = append(append(dst, "\r\n"...), text...)
 	return append(dst, "\r\n"...)
 }
 
