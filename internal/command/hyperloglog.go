@@ -102,12 +102,12 @@ func lookupHLL(tx *fsm.Txn, key []byte) (*fsm.Row, resp.Reply) {
 	return row, bad
 }
 
-// copyHLL returns a copy of the HyperLogLog in a row, or a new one if the row is nil.
-func copyHLL(row *fsm.Row) []byte {
+// hllOf returns the HyperLogLog in a row, or a new one if the row is nil.
+func hllOf(row *fsm.Row) []byte {
 	if row == nil {
 		return hyperloglog.New()
 	}
-	return bytes.Clone(row.Value)
+	return row.Value
 }
 
 // keepHLL stores a changed HyperLogLog. Like Redis it notifies of "pfadd" after PFMERGE, too.
@@ -118,9 +118,16 @@ func keepHLL(tx *fsm.Txn, key, value []byte, row *fsm.Row) {
 }
 
 func cmdPFAdd(tx *fsm.Txn, args [][]byte, row *fsm.Row) resp.Reply {
-	value, updated := copyHLL(row), row == nil
+	value, updated := hllOf(row), row == nil
+	shared := row != nil
 	for _, element := range args[2:] {
 		register, run := hyperloglog.Hash(element)
+		if hyperloglog.IsDense(value) && hyperloglog.Register(value, register) >= run {
+			continue // most elements change nothing, and need no copy
+		}
+		if shared {
+			value, shared = bytes.Clone(value), false
+		}
 		next, changed, err := hyperloglog.Add(value, register, run, tx.Packing().SparseBytes)
 		if err != nil {
 			return errHLLInvalid
@@ -134,39 +141,27 @@ func cmdPFAdd(tx *fsm.Txn, args [][]byte, row *fsm.Row) resp.Reply {
 	return resp.NewInt(1)
 }
 
-// mergeHLLs returns the maximum of each register. dense says whether one of the inputs is dense.
-func mergeHLLs(tx *fsm.Txn, keys [][]byte) (merged *[hyperloglog.Registers]uint8, dense bool, bad resp.Reply) {
-	merged = new([hyperloglog.Registers]uint8)
+// mergeHLLs adds the HyperLogLogs at the keys to a union. The reply is the error, or of kind None.
+func mergeHLLs(tx *fsm.Txn, keys [][]byte, union *hyperloglog.Union) resp.Reply {
 	for _, key := range keys {
 		row, bad := lookupHLL(tx, key)
 		if bad.IsError() {
-			return nil, false, bad
+			return bad
 		}
-		if row == nil {
-			continue
-		}
-		dense = dense || hyperloglog.IsDense(row.Value)
-		err := hyperloglog.Each(row.Value, func(register int, run uint8) {
-			merged[register] = max(merged[register], run)
-		})
-		if err != nil {
-			return nil, false, errHLLInvalid
+		if row != nil && union.Merge(row.Value) != nil {
+			return errHLLInvalid
 		}
 	}
-	return merged, dense, resp.Reply{}
+	return resp.Reply{}
 }
 
 func cmdPFCount(tx *fsm.Txn, args [][]byte) resp.Reply {
 	if len(args) > 2 {
-		merged, _, bad := mergeHLLs(tx, args[1:])
-		if bad.IsError() {
+		var union hyperloglog.Union
+		if bad := mergeHLLs(tx, args[1:], &union); bad.IsError() {
 			return bad
 		}
-		var histogram [64]int
-		for _, run := range merged {
-			histogram[run]++
-		}
-		return resp.NewInt(int64(hyperloglog.Estimate(&histogram, tx.Version())))
+		return resp.NewInt(int64(union.Count(tx.Version())))
 	}
 	row, bad := lookupHLL(tx, args[1])
 	switch {
@@ -183,26 +178,15 @@ func cmdPFCount(tx *fsm.Txn, args [][]byte) resp.Reply {
 }
 
 func cmdPFMerge(tx *fsm.Txn, args [][]byte) resp.Reply {
-	merged, dense, bad := mergeHLLs(tx, args[1:])
-	if bad.IsError() {
+	var union hyperloglog.Union
+	if bad := mergeHLLs(tx, args[1:], &union); bad.IsError() {
 		return bad
 	}
 	tx.CountLookups(false, false)
 	row := tx.Lookup(args[1]) // mergeHLLs has checked its type
-	value := copyHLL(row)
-	var err error
-	if dense {
-		if value, err = hyperloglog.ToDense(value); err != nil {
-			return errHLLInvalid
-		}
-	}
-	for register, run := range merged {
-		if run == 0 {
-			continue
-		}
-		if value, _, err = hyperloglog.Add(value, register, run, tx.Packing().SparseBytes); err != nil {
-			return errHLLInvalid
-		}
+	value, err := union.Raise(hllOf(row), tx.Packing().SparseBytes)
+	if err != nil {
+		return errHLLInvalid
 	}
 	keepHLL(tx, args[1], value, row)
 	return resp.OK

@@ -223,19 +223,11 @@ func ToDense(b []byte) ([]byte, error) {
 	dense := make([]byte, denseSize)
 	copy(dense, b[:headerSize])
 	dense[encodingAt] = denseEncoding
-	return dense, Each(b, func(register int, run uint8) { setRegister(dense, register, run) })
+	return dense, eachSparse(b, func(register int, run uint8) { setRegister(dense, register, run) })
 }
 
-// Each calls fn for the registers that are not 0. Like Redis it ignores values after the last register.
-func Each(b []byte, fn func(register int, run uint8)) error {
-	if b[encodingAt] == denseEncoding {
-		for i := range Registers {
-			if run := Register(b, i); run > 0 {
-				fn(i, run)
-			}
-		}
-		return nil
-	}
+// eachSparse calls fn for the sparse registers that are not 0. Like Redis it ignores values after the last register.
+func eachSparse(b []byte, fn func(register int, run uint8)) error {
 	at := 0
 	for runs := b[headerSize:]; len(runs) > 0; {
 		run := runAt(runs)
@@ -318,11 +310,16 @@ func Count(b []byte, version uint32) (uint64, error) {
 	if b[staleAt]&staleBit == 0 {
 		return binary.LittleEndian.Uint64(b[8:]), nil
 	}
-	if b[encodingAt] == sparseEncoding && sparseLength(b) != Registers {
+	if IsDense(b) {
+		var u Union
+		err := u.Merge(b)
+		return u.Count(version), err
+	}
+	if sparseLength(b) != Registers {
 		return 0, errCorrupt
 	}
 	histogram := [64]int{Registers}
-	err := Each(b, func(_ int, run uint8) {
+	err := eachSparse(b, func(_ int, run uint8) {
 		histogram[0]--
 		histogram[run]++
 	})
