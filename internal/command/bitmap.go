@@ -1,10 +1,10 @@
 package command
 
 import (
-	"encoding/binary"
 	"math/bits"
 
 	"redoubt/fsm"
+	"redoubt/internal/datatype/stringtype"
 	"redoubt/internal/redis/resp"
 )
 
@@ -273,21 +273,13 @@ func countAllBits(tx *fsm.Txn, s *fsm.LongStringValue, from, end int64) resp.Rep
 }
 
 // countBits counts the bits that are set in [from, end).
-func countBits(value []byte, from, end int64) (count int64) {
+func countBits(value []byte, from, end int64) int64 {
 	if from == end {
 		return 0
 	}
 	before := value[from/8] &^ (0xff >> (from & 7))
 	after := value[(end-1)/8] & (0x7f >> ((end - 1) & 7))
-	count = -int64(bits.OnesCount8(before) + bits.OnesCount8(after))
-	b := value[from/8 : (end-1)/8+1]
-	for ; len(b) >= 8; b = b[8:] {
-		count += int64(bits.OnesCount64(binary.LittleEndian.Uint64(b)))
-	}
-	for _, c := range b {
-		count += int64(bits.OnesCount8(c))
-	}
-	return count
+	return int64(stringtype.CountOnes(value[from/8:(end-1)/8+1]) - bits.OnesCount8(before) - bits.OnesCount8(after))
 }
 
 func cmdBitPos(tx *fsm.Txn, args [][]byte) resp.Reply {
@@ -352,20 +344,12 @@ func findBit(value []byte, bit byte, from, end int64) int64 {
 	if bit == 0 {
 		flip = 0xff
 	}
-	at := from / 8
-	if from < end {
+	for from < end {
+		at := from / 8
 		if c := (value[at] ^ flip) & (0xff >> (from & 7)); c != 0 {
 			return min(at*8+int64(bits.LeadingZeros8(c)), end)
 		}
-		at++
-	}
-	skip := uint64(int64(int8(flip)))
-	for ; at+8 <= (end+7)/8 && binary.LittleEndian.Uint64(value[at:]) == skip; at += 8 {
-	}
-	for ; at < (end+7)/8; at++ {
-		if c := value[at] ^ flip; c != 0 {
-			return min(at*8+int64(bits.LeadingZeros8(c)), end)
-		}
+		from = 8 * (at + int64(max(1, stringtype.LeadingBytes(value[at:(end+7)/8], 1-bit))))
 	}
 	return end
 }

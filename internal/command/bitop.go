@@ -135,30 +135,38 @@ func combineStrings(out []byte, from int64, sources []*fsm.LongStringValue, op *
 			at += len(part)
 			return true
 		})
-		if i > 0 {
-			combineBits(out[at:], nil, word)
+		if i > 0 && word(1, 0) == 0 { // a short source is padded with zeros, which either clear bits or keep them
+			clear(out[at:])
 		}
 	}
 	if op.once {
 		combineBits(out, repeated, bitAndNot)
 	}
-	for i := 0; i < len(out) && op.word == nil; i++ {
-		out[i] = ^out[i]
+	if op.word == nil {
+		combineBits(out, out, func(a, _ uint64) uint64 { return ^a })
 	}
 }
 
-// combineBits combines out with a source, which counts as padded with zeros.
+// combineBits combines out with a source of the same length.
 func combineBits(out, source []byte, word wordFunc) {
+	// Any function of two bits a and b is the XOR of some of 1, a, b and a&b. That form needs no call for each word.
+	const ones = ^uint64(0)
+	constant := word(0, 0)
+	withA, withB := word(ones, 0)^constant, word(0, ones)^constant
+	withBoth := word(ones, ones) ^ constant ^ withA ^ withB
+	combine := func(out, source []byte) {
+		a, b := binary.LittleEndian.Uint64(out), binary.LittleEndian.Uint64(source)
+		binary.LittleEndian.PutUint64(out, constant^a&withA^b&(withB^a&withBoth))
+	}
 	i := 0
-	for ; i+8 <= len(source); i += 8 {
-		binary.LittleEndian.PutUint64(out[i:],
-			word(binary.LittleEndian.Uint64(out[i:]), binary.LittleEndian.Uint64(source[i:])))
+	for ; i+32 <= len(out); i += 32 {
+		a, b := (*[32]byte)(out[i:i+32]), (*[32]byte)(source[i:i+32])
+		combine(a[:], b[:])
+		combine(a[8:], b[8:])
+		combine(a[16:], b[16:])
+		combine(a[24:], b[24:])
 	}
 	for ; i < len(out); i++ {
-		var b byte
-		if i < len(source) {
-			b = source[i]
-		}
-		out[i] = byte(word(uint64(out[i]), uint64(b)))
+		out[i] = byte(word(uint64(out[i]), uint64(source[i])))
 	}
 }

@@ -245,7 +245,13 @@ func (s *Value) addChunks(offset int64, data []byte) {
 	}
 }
 
-func withoutZeros(b []byte) []byte { return bytes.TrimRight(b, "\x00") }
+func withoutZeros(b []byte) []byte {
+	const step = 64
+	for bytes.HasSuffix(b, zeros[:step]) {
+		b = b[:len(b)-step]
+	}
+	return bytes.TrimRight(b, "\x00")
+}
 
 // Save stores the string.
 func (s *Value) Save() {

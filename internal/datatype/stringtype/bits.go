@@ -1,0 +1,34 @@
+package stringtype
+
+import (
+	"bytes"
+	"encoding/binary"
+	"math/bits"
+)
+
+// uniform has a chunk of zeros and a chunk of ones.
+var uniform = [2][]byte{zeros[:], bytes.Repeat([]byte{0xff}, chunkBytes)}
+
+// LeadingBytes returns how many bytes at the beginning of b have only bits of this value. It does not read the gaps of
+// a sparse string, because Each passes the very memory that they are compared with.
+func LeadingBytes(b []byte, bit byte) (n int) {
+	for size := chunkBytes; size > 0; size /= 32 {
+		for bytes.HasPrefix(b[n:], uniform[bit][:size]) {
+			n += size
+		}
+	}
+	return n
+}
+
+// CountOnes returns the number of bits that are set.
+func CountOnes(b []byte) (count int) {
+	ones := func(word []byte) int { return bits.OnesCount64(binary.LittleEndian.Uint64(word)) }
+	for b = b[LeadingBytes(b, 0):]; len(b) >= 64; b = b[64:] {
+		count += ones(b) + ones(b[8:]) + ones(b[16:]) + ones(b[24:])
+		count += ones(b[32:]) + ones(b[40:]) + ones(b[48:]) + ones(b[56:])
+	}
+	for _, c := range b {
+		count += bits.OnesCount8(c)
+	}
+	return count
+}
