@@ -3,7 +3,6 @@ package rdb
 import (
 	"encoding/binary"
 	"fmt"
-	"hash/crc64"
 	"iter"
 	"math"
 	"slices"
@@ -226,4 +225,4 @@ func (w *Writer) flushIfFull() {
 }
 
 // sumWith returns the checksum of what was given out and b.
-func (w *Writer) sumWith(b []byte) uint64 { return ^crc64.Update(^w.sum, crcTable, b) }
+func (w *Writer) sumWith(b []byte) uint64 { return updateCRC(w.sum, b) }

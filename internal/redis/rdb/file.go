@@ -6,7 +6,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/crc64"
 	"io"
 	"strconv"
 	"strings"
@@ -155,7 +154,7 @@ func NewFile(r io.Reader) (*File, error) {
 func (f *File) Next() (*Entry, error) {
 	e := &Entry{}
 	for {
-		f.sum = ^crc64.Update(^f.sum, crcTable, f.raw.Bytes())
+		f.sum = updateCRC(f.sum, f.raw.Bytes())
 		f.raw.Reset()
 		op, isKey := f.nextOp()
 		if isKey {
@@ -258,7 +257,7 @@ const markSize = 40
 
 // end checks the end of the file. A checksum of 0 means that there is none.
 func (f *File) end() error {
-	sum := ^crc64.Update(^f.sum, crcTable, f.raw.Bytes())
+	sum := updateCRC(f.sum, f.raw.Bytes())
 	if f.version >= checkedFrom {
 		f.raw.Reset()
 		f.take(8)

@@ -5,7 +5,6 @@ import (
 	"bytes"
 	"encoding/binary"
 	"errors"
-	"hash/crc64"
 	"io"
 	"math"
 	"slices"
@@ -86,7 +85,7 @@ type pieceReader struct {
 
 // forget releases the bytes that were read.
 func (r *pieceReader) forget() {
-	r.sum = ^crc64.Update(^r.sum, crcTable, r.raw.Bytes())
+	r.sum = updateCRC(r.sum, r.raw.Bytes())
 	r.raw.Reset()
 	if r.raw.Cap() > 4*firstPieceBytes {
 		r.raw = bytes.Buffer{}

@@ -77,12 +77,33 @@ const (
 	footerSize       = 2 + 8
 )
 
-// The CRC uses Jones's polynomial, reflected, and begins with 0.
-var crcTable = crc64.MakeTable(0x95ac9329ac4bc9b5)
+// crcTables has, at index i, the CRC of each byte followed by i zeros. The polynomial is Jones's, reflected.
+var crcTables = func() (t [8]crc64.Table) {
+	t[0] = *crc64.MakeTable(0x95ac9329ac4bc9b5)
+	for i := 1; i < len(t); i++ {
+		for b, crc := range &t[i-1] {
+			t[i][b] = t[0][byte(crc)] ^ crc>>8
+		}
+	}
+	return t
+}()
 
-// checksum returns the CRC of Redis, which does not invert the value at the beginning and the end as Go's
-// package does.
-func checksum(b []byte) uint64 { return ^crc64.Update(^uint64(0), crcTable, b) }
+// updateCRC continues the CRC of Redis, which begins with 0. With this polynomial, crc64.Update would take short input
+// byte by byte, and build crcTables anew for each long one.
+func updateCRC(crc uint64, b []byte) uint64 {
+	t := &crcTables
+	for ; len(b) >= 8; b = b[8:] {
+		crc ^= binary.LittleEndian.Uint64(b)
+		crc = (t[7][byte(crc)] ^ t[6][byte(crc>>8)]) ^ (t[5][byte(crc>>16)] ^ t[4][byte(crc>>24)]) ^
+			((t[3][byte(crc>>32)] ^ t[2][byte(crc>>40)]) ^ (t[1][byte(crc>>48)] ^ t[0][crc>>56]))
+	}
+	for _, c := range b {
+		crc = t[0][byte(crc)^c] ^ crc>>8
+	}
+	return crc
+}
+
+func checksum(b []byte) uint64 { return updateCRC(0, b) }
 
 // Seal appends version and checksum to a serialised value, which makes it a payload. It may write to the
 // memory after value.
@@ -106,19 +127,18 @@ type PlainString struct{ crc uint64 }
 // Head returns what comes before a string of this length.
 func (p *PlainString) Head(size int64) []byte {
 	head := appendLength([]byte{typeString}, uint64(size))
-	p.crc = ^uint64(0)
-	p.Add(head)
+	p.crc = checksum(head)
 	return head
 }
 
 // Add notes a part of the string.
-func (p *PlainString) Add(part []byte) { p.crc = crc64.Update(p.crc, crcTable, part) }
+func (p *PlainString) Add(part []byte) { p.crc = updateCRC(p.crc, part) }
 
 // Tail returns what comes behind the string.
 func (p *PlainString) Tail() []byte {
 	tail := binary.LittleEndian.AppendUint16(nil, version)
 	p.Add(tail)
-	return binary.LittleEndian.AppendUint64(tail, ^p.crc)
+	return binary.LittleEndian.AppendUint64(tail, p.crc)
 }
 
 // TailSize is the length of what Tail returns.

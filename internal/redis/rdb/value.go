@@ -11,6 +11,7 @@ import (
 type Value struct {
 	Kind   Kind
 	Len    int         // number of elements, fields of a hash, or entries of a stream
+	Text   int         // bytes of the elements of a list, set or sorted set, or of the fields and values of a hash
 	Packed bool        // it is a single listpack, ziplist or zipmap
 	Nodes  int         // number of nodes of a quicklist
 	Stream *StreamInfo // of a stream
@@ -21,7 +22,7 @@ type Value struct {
 }
 
 // kinds maps the types of the format to kinds.
-var kinds = map[byte]Kind{
+var kinds = [256]Kind{
 	typeString:                String,
 	typeList:                  List,
 	typeListZiplist:           List,
@@ -117,9 +118,10 @@ func (v *Value) check() bool {
 		})
 		return !r.bad
 	}
-	var hashes []uint64
+	hashes := make([]uint64, 0, 64)
 	v.walk(r, func(p part) bool {
 		v.Len++
+		v.Text += len(p.element) + len(p.value)
 		if v.Kind != List {
 			hashes = append(hashes, hash(p.element))
 		}
