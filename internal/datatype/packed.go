@@ -80,8 +80,14 @@ func shortEntryAt(b []byte, at int) (middle, end int, ok bool) {
 }
 
 // CountPacked returns the number of PackedEntries.
-func CountPacked(b []byte) (count int) {
-	for at := 0; at < len(b); count++ {
+func CountPacked(b []byte) int {
+	count, _ := SkipPacked(b, len(b))
+	return count
+}
+
+// SkipPacked passes up to limit of the PackedEntries. It returns their number, and the offset at which they end.
+func SkipPacked(b []byte, limit int) (count, at int) {
+	for ; at < len(b) && count < limit; count++ {
 		_, end, ok := shortEntryAt(b, at)
 		if !ok {
 			_, _, end = PackedEntryAt(b, at)
@@ -91,28 +97,28 @@ func CountPacked(b []byte) (count int) {
 		}
 		at = end
 	}
-	return count
+	return count, at
 }
 
-// FindPacked returns the first of the PackedEntries that has a name.
-func FindPacked(b, name []byte) (place [2]int, value []byte, found bool) {
-	for at := 0; at < len(b); {
+// FindPacked searches the PackedEntries from an offset on for a name. It also returns how many entries it has passed.
+func FindPacked(b []byte, at int, name []byte) (place [2]int, passed int, found bool) {
+	for ; at < len(b); passed++ {
 		// Most names differ in their length or in their last byte.
 		middle, end, ok := shortEntryAt(b, at)
 		if ok && (int(b[at]) != len(name) || len(name) > 0 && b[middle-1] != name[len(name)-1]) {
 			at = end
 			continue
 		}
-		other, value, end := PackedEntryAt(b, at)
+		other, _, end := PackedEntryAt(b, at)
 		if end == 0 {
 			break
 		}
 		if bytes.Equal(other, name) {
-			return [2]int{at, end}, value, true
+			return [2]int{at, end}, passed, true
 		}
 		at = end
 	}
-	return place, nil, false
+	return place, passed, false
 }
 
 // PackedBytesAt reads a byte string that is prefixed with its length. It returns the string and its encoded size, which

@@ -25,9 +25,15 @@ func TestPackedEntries(t *testing.T) {
 			t.Fatalf("%d bytes have %d entries, want %d", size, got, whole)
 		}
 		for i, name := range names {
-			place, value, found := FindPacked(packed[:size], name)
-			if found != (i < whole) || found && (place != [2]int(offsets[i:]) || !bytes.Equal(value, values[i])) {
-				t.Fatalf("entry %d in %d bytes: %v, %q, %v", i, size, place, value, found)
+			place, rank, found := FindPacked(packed[:size], 0, name)
+			if found != (i < whole) || found && (place != [2]int(offsets[i:]) || rank != i) {
+				t.Fatalf("entry %d in %d bytes: %v, %d, %v", i, size, place, rank, found)
+			}
+			if !found {
+				continue
+			}
+			if _, value, _ := PackedEntryAt(packed[:size], place[0]); !bytes.Equal(value, values[i]) {
+				t.Fatalf("entry %d in %d bytes has the value %q", i, size, value)
 			}
 		}
 	}

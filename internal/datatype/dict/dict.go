@@ -2,7 +2,6 @@
 package dict
 
 import (
-	"bytes"
 	"cmp"
 	"encoding/binary"
 	"iter"
@@ -31,7 +30,8 @@ type Dict struct {
 	Form   byte   // bits for the form, besides those that Save sets
 	Head   []byte // precedes the packed entries in the row
 
-	spliced []byte // a byte for the form, and the result of the last splice; nil once it is stored
+	buffer []byte // a byte for the form, then Packed and its spare capacity: see packed.go
+	last   mark   // where Find begins, since calls tend to ask for the same entry again, or for the next one
 
 	// MaxEntries and MaxLength are the limits of Redis's listpack: its number of entries, and the bytes of a name or
 	// value.
@@ -92,13 +92,23 @@ func (d *Dict) Get(name []byte) ([]byte, bool) {
 		}
 		return nil, false
 	}
-	_, value, found := d.Find(name)
-	return value, found
+	place, _, found := d.Find(name)
+	if !found {
+		return nil, false
+	}
+	d.buffer = nil
+	_, value := d.entryAt(place[0])
+	return value, true
 }
 
-// Find searches a packed collection for a name.
-func (d *Dict) Find(name []byte) (place [2]int, value []byte, found bool) {
-	return datatype.FindPacked(d.Packed, name)
+// Has reports whether a name exists. Unlike after Get, the next change need not copy a packed collection.
+func (d *Dict) Has(name []byte) (found bool) {
+	if d.Trees != nil {
+		_, found = d.Get(name)
+	} else {
+		_, _, found = d.Find(name)
+	}
+	return found
 }
 
 // Set sets the value of a name, and reports whether the name is new.
@@ -137,8 +147,7 @@ func (d *Dict) OutgrowsRow(size int) bool {
 // Add adds a name without a value, and reports whether it is new.
 func (d *Dict) Add(name []byte) (created bool) {
 	if d.Trees == nil {
-		_, _, found := d.Find(name)
-		return !found && d.Set(name, nil)
+		return !d.Has(name) && d.Set(name, nil)
 	}
 	var c btree.Cursor
 	at := d.treeKey(new(keyBuffer), name)
@@ -158,6 +167,7 @@ func (d *Dict) setPacked(name, value []byte) (created, done bool) {
 	place, _, found := d.Find(name)
 	count := d.Count
 	if !found {
+		d.last = mark{offset: len(d.Packed), rank: int(count)}
 		count++
 		place = [2]int{len(d.Packed), len(d.Packed)}
 	}
@@ -173,27 +183,6 @@ func (d *Dict) setPacked(name, value []byte) (created, done bool) {
 	d.splice(place, datatype.AppendPacked(make([]byte, 0, usualEntryBytes), name, value))
 	d.Count = count
 	return !found, true
-}
-
-// usualEntryBytes is enough for a packed entry with the default limits of a listpack.
-const usualEntryBytes = 2 * (1 + 64)
-
-// splice replaces a part of Packed in a copy, which can become the value of the row.
-func (d *Dict) splice(place [2]int, entry []byte) {
-	// Unlike make and slices.Concat, Join does not clear the memory first.
-	d.spliced = bytes.Join([][]byte{{0}, d.Packed[:place[0]], entry, d.Packed[place[1]:]}, nil)
-	d.Packed = d.spliced[1:]
-}
-
-// packedValue returns the value for the row of a packed collection that is not empty.
-func (d *Dict) packedValue(form byte) []byte {
-	value := d.spliced
-	d.spliced = nil
-	if len(d.Head) > 0 || len(value) != 1+len(d.Packed) || &value[1] != &d.Packed[0] {
-		return bytes.Join([][]byte{{form}, d.Head, d.Packed}, nil)
-	}
-	value[0] = form
-	return value
 }
 
 // Fill adds all entries of an empty collection. Each page is written once. If a name occurs twice, the first
@@ -273,6 +262,7 @@ func (d *Dict) keepOnly(some []datatype.HashedName) {
 		kept = datatype.AppendPacked(kept, name, value)
 	}
 	d.Packed = kept
+	d.last = mark{}
 }
 
 // entryAt returns the entry at an offset in a packed collection.
@@ -299,6 +289,7 @@ func (d *Dict) buildTree(all []datatype.HashedName) *btree.Builder {
 		b.Add(field, value)
 	}
 	d.Packed = nil
+	d.last = mark{}
 	return b
 }
 
@@ -360,6 +351,7 @@ func (d *Dict) Save() {
 // From calls fn with the entries from a rank on until fn returns false.
 func (d *Dict) From(rank int64, fn func(name, value []byte) bool) {
 	if d.Trees == nil {
+		d.buffer = nil
 		for _, kv := range datatype.PackedEntries(d.Packed) {
 			rank--
 			if rank < 0 && !fn(kv[0], kv[1]) {

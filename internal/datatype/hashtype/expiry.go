@@ -72,6 +72,7 @@ func (h *Value) openTimes(row *datatype.Row) {
 		return
 	}
 	times, _ := datatype.PackedTimes(row.Value)
+	h.times = make([]int64, 0, len(times)/datatype.TimeBytes)
 	for ; len(times) > 0; times = times[datatype.TimeBytes:] {
 		h.times = append(h.times, timeAt(times))
 	}
@@ -120,8 +121,8 @@ func (h *Value) timeOf(field []byte) int64 {
 	case !h.timed:
 		return 0
 	case h.dict.Trees == nil:
-		if i := h.timedIndex(field); i >= 0 {
-			return h.times[i]
+		if _, rank, found := h.dict.Find(field); found && rank < len(h.times) {
+			return h.times[rank]
 		}
 		return 0
 	}
@@ -139,21 +140,6 @@ func (h *Value) treeTime(c *btree.Cursor) int64 {
 		return 0
 	}
 	return h.pageTimeAt(value)
-}
-
-// timedIndex returns the index of a packed field in times, or -1.
-func (h *Value) timedIndex(field []byte) int {
-	i := 0
-	for _, kv := range datatype.PackedEntries(h.dict.Packed) {
-		if i == len(h.times) {
-			break
-		}
-		if bytes.Equal(kv[0], field) {
-			return i
-		}
-		i++
-	}
-	return -1
 }
 
 // seeksPerPass is the number of fields that an iteration visits for the cost of one lookup.
@@ -241,8 +227,7 @@ func (h *Value) FirstExpiry() (at int64) {
 
 // Expiry returns when a field expires, or 0, and whether the field exists.
 func (h *Value) Expiry(field []byte) (at int64, found bool) {
-	_, found = h.Get(field)
-	if !found {
+	if !Has(h, field) {
 		return 0, false
 	}
 	return h.timeOf(field), true
@@ -262,32 +247,21 @@ func (h *Value) SetExpiry(field []byte, at int64) {
 
 // setPackedTime sets the expiry time of a packed field, and moves the field to its position in the order of times.
 func (h *Value) setPackedTime(field []byte, at int64) {
-	place, _, found := h.dict.Find(field)
-	old := h.timedIndex(field)
-	if !found || at == 0 && old < 0 {
+	place, rank, found := h.dict.Find(field)
+	if !found || at == 0 && rank >= len(h.times) {
 		return
 	}
-	h.dict.Store.AddByteCost(2 * int64(len(h.dict.Packed))) // both copies below
-	if old >= 0 {
-		h.times = slices.Delete(h.times, old, old+1)
+	h.dict.Store.AddByteCost(2 * int64(len(h.dict.Packed))) // Move may copy the entries twice
+	if rank < len(h.times) {
+		h.times = slices.Delete(h.times, rank, rank+1)
 	}
-	entry := h.dict.Packed[place[0]:place[1]]
-	others := slices.Concat(h.dict.Packed[:place[0]], h.dict.Packed[place[1]:])
-	to := len(others)
+	rank = int(h.dict.Count) - 1
 	if at != 0 {
-		i, _ := slices.BinarySearch(h.times, at)
-		h.times = slices.Insert(h.times, i, at)
-		for place := range datatype.PackedEntries(others) {
-			if i == 0 {
-				to = place[0]
-				break
-			}
-			i--
-		}
+		rank, _ = slices.BinarySearch(h.times, at)
+		h.times = slices.Insert(h.times, rank, at)
 	}
-	h.dict.Packed = slices.Concat(others[:to], entry, others[to:])
+	h.dict.Move(place, rank)
 	h.timed = true
-	h.dict.Dirty = true
 }
 
 func (h *Value) setTreeTime(field []byte, at int64) {
@@ -440,7 +414,8 @@ func (h *Value) keepTimes() {
 	if h.dict.Trees == nil {
 		h.timed = len(h.times) > 0 || !h.dict.Large
 		if h.timed {
-			h.dict.Head = binary.AppendUvarint(nil, uint64(len(h.times)))
+			head := make([]byte, 0, binary.MaxVarintLen32+len(h.times)*datatype.TimeBytes)
+			h.dict.Head = binary.AppendUvarint(head, uint64(len(h.times)))
 			for _, at := range h.times {
 				h.dict.Head = appendTime(h.dict.Head, at)
 			}
@@ -478,7 +453,8 @@ func sweepFields(
 		return n, true
 	}
 	if h.dict.Trees == nil {
-		h.dropFirst(n)
+		h.dict.DeleteFirst(n)
+		h.times = h.times[n:]
 	} else {
 		n = h.sweepPages(n, enough)
 	}
@@ -504,19 +480,4 @@ func (h *Value) sweepPages(n int, enough func(bytes int) bool) (deleted int) {
 		h.dict.DeleteAll(fields)
 	}
 	return deleted
-}
-
-// dropFirst deletes the first n fields of a packed hash.
-func (h *Value) dropFirst(n int) {
-	left := n
-	for place := range datatype.PackedEntries(h.dict.Packed) {
-		left--
-		if left == 0 {
-			h.dict.Packed = h.dict.Packed[place[1]:]
-			break
-		}
-	}
-	h.times = h.times[n:]
-	h.dict.Count -= uint64(n)
-	h.dict.Dirty = true
 }

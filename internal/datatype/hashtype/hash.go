@@ -51,6 +51,10 @@ func (h *Value) Get(field []byte) ([]byte, bool) {
 	return value, found
 }
 
+// Has reports whether a field exists. Between changes it is faster than Get: see dict.Dict.Has. It is a function
+// because the methods of Value are part of the API of package fsm.
+func Has(h *Value, field []byte) bool { return h.dict.Has(field) && !h.isExpired(field) }
+
 // Set sets the value of a field and removes its expiry time. It reports whether the field is new.
 func (h *Value) Set(field, value []byte) (created bool) {
 	created = h.Update(field, value)

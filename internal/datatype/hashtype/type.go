@@ -62,6 +62,7 @@ func dump(store datatype.Store, key []byte, row *datatype.Row) []byte {
 func restore(store datatype.Store, key []byte, v *rdb.Value) {
 	h := Open(store, key, nil)
 	h.Expect(v.Len)
+	h.dict.Reserve(v.Len, v.Text)
 	if v.Packed {
 		h.AnyLength()
 	}

@@ -22,6 +22,7 @@ type Value struct {
 	dict   dict.Dict // the members, unless they are in ints
 	intset bool      // all members are integers, and are kept in ascending order
 	ints   []byte    // a packed intset: big-endian with an inverted sign bit, so that the bytes sort like the numbers
+	shared bool      // ints is the memory of the row
 }
 
 // Open returns the set at a key. row is its row, of Kind Set, or nil.
@@ -41,6 +42,7 @@ func OpenIn(s *Value, trees *datatype.Trees, store datatype.Store, key []byte, r
 			s.dict.Position = intPosition
 		} else {
 			s.ints = row.Value[1:]
+			s.shared = true
 			s.dict.Count = uint64(len(s.ints) / intBytes)
 		}
 	}
@@ -100,8 +102,7 @@ func (s *Value) Has(member []byte) bool {
 			return ok
 		}
 	}
-	_, found := s.dict.Get(member)
-	return found
+	return s.dict.Has(member)
 }
 
 // Add adds a member, and reports whether it is new.
@@ -119,9 +120,7 @@ func (s *Value) Add(member []byte) bool {
 		if found {
 			return false
 		}
-		at := i * intBytes
-		ints := append(make([]byte, 0, len(s.ints)+intBytes), s.ints[:at]...)
-		s.ints = append(appendInt(ints, n), s.ints[at:]...)
+		s.spliceInts(i, i, appendInt(make([]byte, 0, intBytes), n))
 		s.dict.Count++
 	case s.Has(member):
 		return false
@@ -136,6 +135,15 @@ func (s *Value) Add(member []byte) bool {
 		s.intsToTree()
 	}
 	return true
+}
+
+// spliceInts replaces the members i to j-1 of a packed intset.
+func (s *Value) spliceInts(i, j int, ints []byte) {
+	if s.shared {
+		s.ints = append(make([]byte, 0, len(s.ints)+len(ints)), s.ints...)
+		s.shared = false
+	}
+	s.ints = slices.Replace(s.ints, i*intBytes, j*intBytes, ints...)
 }
 
 // longestInt returns the length of the longest member of an intset, which is the first or the last one.
@@ -324,8 +332,7 @@ func (s *Value) Delete(member []byte) bool {
 	if !found {
 		return false
 	}
-	at := i * intBytes
-	s.ints = append(append(make([]byte, 0, len(s.ints)), s.ints[:at]...), s.ints[at+intBytes:]...)
+	s.spliceInts(i, i+1, nil)
 	s.dict.Count--
 	s.dict.Dirty = true
 	return true

@@ -48,6 +48,7 @@ func restore(store datatype.Store, key []byte, v *rdb.Value) {
 	if v.Packed {
 		s.KeepOrder()
 		s.AnyLength()
+		s.dict.Reserve(v.Len, v.Text)
 	} else {
 		s.ExpectRestored(v.Len)
 	}
