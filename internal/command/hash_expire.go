@@ -7,6 +7,7 @@ import (
 
 	"redoubt/fsm"
 	"redoubt/internal/cluster/gate"
+	"redoubt/internal/datatype/hashtype"
 	"redoubt/internal/redis/resp"
 )
 
@@ -160,8 +161,7 @@ func (u *fieldUpdate) getAndChange(fields [][]byte, deletes bool, change func(fi
 	}
 	values := fieldValues(u.tx, u.key, u.h, fields, gone)
 	for _, field := range fields {
-		_, found := u.h.Get(field)
-		change(field, found)
+		change(field, hashtype.Has(u.h, field))
 	}
 	return values
 }

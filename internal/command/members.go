@@ -22,7 +22,7 @@ func (c *copier) clone(b []byte) []byte {
 		return bytes.Clone(b)
 	}
 	if c.free == nil || len(b) > cap(c.free)-len(c.free) {
-		c.free = make([]byte, 0, copierBytes)
+		c.free = make([]byte, 0, min(max(2*cap(c.free), copierMax), copierBytes))
 	}
 	start := len(c.free)
 	c.free = append(c.free, b...)

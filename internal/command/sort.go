@@ -3,6 +3,7 @@ package command
 import (
 	"bytes"
 	"cmp"
+	"encoding/binary"
 	"iter"
 	"math"
 	"math/bits"
@@ -10,6 +11,7 @@ import (
 	"strconv"
 
 	"redoubt/fsm"
+	"redoubt/internal/datatype"
 	"redoubt/internal/redis/resp"
 	"redoubt/internal/redis/slots"
 )
@@ -227,8 +229,8 @@ func (t *versionTable) sort(tx *fsm.Txn, args [][]byte) resp.Reply {
 			return errSortScore
 		}
 		elements = make([][]byte, end-first)
-		for i, index := range order[first:end] {
-			elements[i] = all[index]
+		for i, place := range order[first:end] {
+			elements[i] = all[place.At]
 		}
 	}
 	if o.store == 0 {
@@ -250,13 +252,33 @@ func (t *versionTable) sort(tx *fsm.Txn, args [][]byte) resp.Reply {
 // show returns the values that GET asks for or, without GET, the elements.
 func (o *sortOptions) show(tx *fsm.Txn, elements [][]byte) resp.Reply {
 	if len(o.get) == 0 {
-		return resp.Sequence(resp.Array, len(elements), func(i int) resp.Reply { return resp.NewBulk(elements[i]) })
+		return bulksReply(tx, elements)
 	}
 	out := tx.NewList()
 	for value := range o.values(tx, elements) {
 		out.Add(bulkOrNil(value, value != nil))
 	}
 	return out.Reply(resp.Array)
+}
+
+// bulksReply replies with strings that the call has gathered. A read encodes a short reply at once.
+func bulksReply(tx *fsm.Txn, texts [][]byte) resp.Reply {
+	const encodedMax = 256 << 10 // no limit counts the encoded copy
+	size := 0
+	for _, text := range texts {
+		size += sliceBytes + len(text)
+	}
+	protocol := tx.Internal().Protocol()
+	if protocol == 0 || size > encodedMax {
+		return resp.Sequence(resp.Array, len(texts), func(i int) resp.Reply { return resp.NewBulk(texts[i]) })
+	}
+	list := resp.NewList(resp.Array, protocol)
+	list.Expect(len(texts))
+	for _, text := range texts {
+		element := resp.NewBulk(text)
+		list.Add(&element)
+	}
+	return list.Reply(resp.Array)
 }
 
 // values iterates over the values that GET asks for. A missing one is nil.
@@ -308,69 +330,70 @@ func referred(tx *fsm.Txn, pattern, element []byte) (value []byte, found bool) {
 	return nil, false
 }
 
-// sorting holds the sort keys of the elements. Elements are represented by indexes, so that a million of them fit into
-// memory.
-type sorting struct {
-	options  *sortOptions
-	elements [][]byte
-	weights  [][]byte  // for ALPHA; nil: one is missing
-	scores   []float64 // otherwise
-}
+// sortPlace has the index of an element. Its key is the score, or the first bytes of the weight for ALPHA.
+type sortPlace = datatype.Keyed[uint32]
 
-// sort returns the indexes of elements in their new order, or false if a weight should be a number and is none.
-func (o *sortOptions) sort(tx *fsm.Txn, elements [][]byte, gathered *fsm.Gathered) (order []uint32, ok bool) {
+// sort returns the elements in their new order, or false if a weight should be a number and is none.
+func (o *sortOptions) sort(tx *fsm.Txn, elements [][]byte, gathered *fsm.Gathered) (order []sortPlace, ok bool) {
 	const placeBytes = 4 + sliceBytes // its index, and its weight or its place in the result
 	gathered.Add(int64(len(elements)) * placeBytes)
-	s := sorting{options: o, elements: elements, weights: elements}
-	if !o.alpha {
-		s.scores = make([]float64, len(elements))
-	} else if o.by != nil {
-		s.weights = make([][]byte, len(elements))
+	texts := elements // decide between equal keys
+	if o.alpha && o.by != nil {
+		texts = make([][]byte, len(elements))
 	}
-	order = make([]uint32, len(elements))
+	order = make([]sortPlace, len(elements))
 	var copies copier
 	for i, element := range elements {
-		order[i] = uint32(i)
 		weight, found := element, true
 		if o.by != nil {
 			weight, found = referred(tx, o.by, element)
 		}
-		switch {
-		case !found:
-		case !o.alpha:
-			s.scores[i], ok = sortScore(weight)
-			if !ok {
-				return nil, false
-			}
-		case o.by != nil:
+		order[i].At = uint32(i)
+		order[i].Key, ok = o.sortKey(weight)
+		if !ok {
+			return nil, false
+		}
+		if o.desc {
+			order[i].Key = ^order[i].Key
+		}
+		if found && o.alpha && o.by != nil {
 			gathered.Add(int64(len(weight)))
-			s.weights[i] = copies.clone(weight)
+			texts[i] = copies.clone(weight)
 		}
 	}
 	tx.AddCost(int64(len(elements) * bits.Len(uint(len(elements)))))
-	slices.SortFunc(order, func(a, b uint32) int {
-		c := s.compare(a, b)
+	datatype.SortKeyed(order, func(a, b sortPlace) int {
+		c := o.compare(texts[a.At], texts[b.At])
 		if o.desc {
 			c = -c
 		}
-		return cmp.Or(c, cmp.Compare(a, b)) // equal elements keep their order
+		return cmp.Or(c, cmp.Compare(a.At, b.At)) // equal elements keep their order
 	})
 	return order, true
 }
 
-func (s *sorting) compare(a, b uint32) int {
-	if s.scores != nil {
-		return cmp.Or(cmp.Compare(s.scores[a], s.scores[b]), bytes.Compare(s.elements[a], s.elements[b]))
+// sortKey returns the key of a sortPlace, or false if the weight should be a number and is none.
+func (o *sortOptions) sortKey(weight []byte) (uint64, bool) {
+	if !o.alpha {
+		score, ok := sortScore(weight)
+		return datatype.ScoreOrder(score), ok
 	}
-	first, second := s.weights[a], s.weights[b]
+	var prefix [8]byte
+	copy(prefix[:], cString(weight[:min(len(weight), len(prefix))]))
+	return binary.BigEndian.Uint64(prefix[:]), true
+}
+
+// compare orders elements with equal scores or, for ALPHA, weights. A missing weight is nil.
+func (o *sortOptions) compare(first, second []byte) int {
 	switch {
+	case !o.alpha:
 	case first == nil && second == nil:
 		return 0
 	case first == nil:
 		return -1
 	case second == nil:
 		return 1
-	case s.options.store == 0: // Redis compares C strings in this case
+	case o.store == 0: // Redis compares C strings in this case
 		return bytes.Compare(cString(first), cString(second))
 	}
 	return bytes.Compare(first, second)
@@ -378,6 +401,9 @@ func (s *sorting) compare(a, b uint32) int {
 
 // sortScore parses a number as C's strtod does. The text ends at the first NUL byte, and no text means 0.
 func sortScore(b []byte) (float64, bool) {
+	if n, ok := parseInt(b); ok {
+		return float64(n), true
+	}
 	b = cString(b)
 	if len(b) == 0 {
 		return 0, true

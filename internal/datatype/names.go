@@ -30,33 +30,28 @@ func NameKey(name []byte) []byte {
 
 // AppendNameKey appends the NameKey of a name.
 func AppendNameKey(dst, name []byte) []byte {
-	return HashedName{Hash: NameHash(name)}.AppendKey(dst, name)
+	return HashedName{Key: NameHash(name)}.AppendKey(dst, name)
 }
 
-// HashedName stands for an entry while entries are sorted into hash order.
-type HashedName struct {
-	Hash uint64
-	At   int // identifies the entry, and increases in the order in which entries were added
-}
+// HashedName stands for an entry while entries are sorted into hash order. Key is the hash, and At increases in the
+// order in which entries were added.
+type HashedName = Keyed[int]
 
 // Hashed returns the HashedName of an entry.
 func Hashed(name []byte, at int) HashedName { return HashedName{NameHash(name), at} }
 
 // AppendKey is AppendNameKey for the name of this entry, whose hash is known.
-func (h HashedName) AppendKey(dst, name []byte) []byte {
-	return append(binary.BigEndian.AppendUint64(dst, h.Hash), name...)
+func (h Keyed[T]) AppendKey(dst, name []byte) []byte {
+	return append(binary.BigEndian.AppendUint64(dst, h.Key), name...)
 }
 
 // SortByHash sorts entries into hash order, and keeps only the first entry of each name.
 func SortByHash(all []HashedName, name func(HashedName) []byte) []HashedName {
-	slices.SortFunc(all, func(a, b HashedName) int {
-		if a.Hash != b.Hash {
-			return cmp.Compare(a.Hash, b.Hash)
-		}
+	SortKeyed(all, func(a, b HashedName) int {
 		return cmp.Or(bytes.Compare(name(a), name(b)), cmp.Compare(a.At, b.At))
 	})
 	return slices.CompactFunc(all, func(a, b HashedName) bool {
-		return a.Hash == b.Hash && bytes.Equal(name(a), name(b))
+		return a.Key == b.Key && bytes.Equal(name(a), name(b))
 	})
 }
 

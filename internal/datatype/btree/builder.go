@@ -16,7 +16,7 @@ type Builder struct {
 }
 
 // Build returns a Builder for a tree that is empty.
-func (t *Tree) Build() *Builder { return &Builder{t: t} }
+func (t *Tree) Build() *Builder { return &Builder{t: t, entries: make([]byte, 0, PageBytes)} }
 
 // Add appends a copy of an entry.
 func (b *Builder) Add(key, value []byte) {

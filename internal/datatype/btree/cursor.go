@@ -163,6 +163,26 @@ func (c *Cursor) Skip(n uint64) bool {
 	return true
 }
 
+// Jump is SeekRank for a cursor that is in the tree already. It reads only the pages that are not on the cursor's path.
+func (c *Cursor) Jump(rank uint64) {
+	page, total := c.t.Top, c.t.Count
+	for d := range c.depth {
+		s := &c.steps[d]
+		if s.page != page {
+			s.page, s.n = page, c.t.Page(page)
+		}
+		switch {
+		case s.n == nil:
+			c.depth = 0
+			return
+		case s.n.IsBranch():
+			s.i, rank, page, total = s.n.searchRank(rank, total)
+		default:
+			s.i = int(min(rank, uint64(s.n.len())))
+		}
+	}
+}
+
 // Guess moves by n entries if that leads to a key within the leaf, and reports whether it has moved. It then costs what
 // Advance does, but saves the search.
 func (c *Cursor) Guess(n int64, key []byte) bool {

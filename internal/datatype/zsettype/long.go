@@ -117,7 +117,11 @@ func (z *Value) seek(c *btree.Cursor, by int, m ScoredMember) bool {
 	tree.SeekFirst(c, func(key []byte) bool { return bytes.Compare(key[:min(len(key), len(stem))], stem) > 0 })
 	for to := c.Rank(); from < to; {
 		middle := from + (to-from)/2
-		tree.SeekRank(c, middle)
+		if z.store.InLog() { // the log charges for whole descents
+			tree.SeekRank(c, middle)
+		} else {
+			c.Jump(middle)
+		}
 		switch order := z.compareAt(c, m.Member); {
 		case order < 0:
 			from = middle + 1
@@ -168,7 +172,7 @@ type builtText struct {
 }
 
 func builtTextOf(m ScoredMember, page uint64) builtText {
-	return builtText{hash: datatype.NameHash(m.Member), score: scoreOrder(m.Score), page: page}
+	return builtText{hash: datatype.NameHash(m.Member), score: datatype.ScoreOrder(m.Score), page: page}
 }
 
 func (t builtText) compare(o builtText) int {

@@ -2,11 +2,10 @@ package zsettype
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/binary"
 	"iter"
 	"math"
-	"slices"
+	"sync"
 	"unsafe"
 
 	"redoubt/internal/cluster/gate"
@@ -18,22 +17,22 @@ import (
 type ScoredMembers struct {
 	pieces [][]byte // the elements: score 8, length of the member, member
 	places []scoredPlace
-	text   int // bytes of all members
-	long   int // bytes of the longest member
+	spare  [][]byte // the pieces of a recycled list
+	text   int      // bytes of all members
+	long   int      // bytes of the longest member
 
 	// If the elements exceed the memory limit, the list keeps only samples, and iterates over all again whenever it
 	// needs the elements. It then sorts them in parts, which the samples delimit.
 	all       iter.Seq[ScoredMember]
 	count     int
 	limit     int     // the memory limit in bytes
-	ascending [2]bool // for each of elementOrders, whether all yields the elements in that order
+	ascending [2]bool // for each of elementOrders, whether All is known to yield the elements in that order
 }
 
-// scoredPlace locates an element in the pieces. Elements are sorted by order first, and then by their members.
-type scoredPlace struct {
-	order     uint64
-	piece, at uint32
-}
+// scoredPlace locates an element in the pieces. Elements are sorted by Key first, and then by their members.
+type scoredPlace = datatype.Keyed[pieceOffset]
+
+type pieceOffset struct{ piece, offset uint32 }
 
 // The first piece of a list has scoredPieceMin bytes, and each is twice as large as the one before, up to
 // scoredPieceMax.
@@ -54,7 +53,7 @@ const (
 // elementOrders are the sort keys of the two trees of a sorted set: the hash of the member, and the score.
 var elementOrders = [2]func(m ScoredMember) uint64{
 	func(m ScoredMember) uint64 { return datatype.NameHash(m.Member) },
-	func(m ScoredMember) uint64 { return scoreOrder(m.Score) },
+	func(m ScoredMember) uint64 { return datatype.ScoreOrder(m.Score) },
 }
 
 const (
@@ -119,12 +118,19 @@ func asSample(m ScoredMember) ScoredMember {
 // collectMembers keeps all elements if they take at most limit bytes. Otherwise it keeps samples: one in sampleShare
 // elements, and one for each sampleBytes.
 func collectMembers(all iter.Seq[ScoredMember], limit, sampleBytes int) *ScoredMembers {
-	l := &ScoredMembers{limit: limit, ascending: [2]bool{true, true}}
+	l := recycled.Get().(*ScoredMembers)
+	l.limit = limit
+	l.ascending = [2]bool{true, true}
 	samples := sampler{every: sampleBytes}
 	var last ScoredMember
+	var lastKeys [2]uint64
 	for m := range all {
 		for i, order := range elementOrders {
-			l.ascending[i] = l.ascending[i] && (l.count == 0 || !isBefore(order(m), m, order(last), last))
+			if l.ascending[i] {
+				key := order(m)
+				l.ascending[i] = !isBefore(key, m, lastKeys[i], last)
+				lastKeys[i] = key
+			}
 		}
 		last = m
 		if l.all == nil && l.bytes() > limit {
@@ -140,6 +146,16 @@ func collectMembers(all iter.Seq[ScoredMember], limit, sampleBytes int) *ScoredM
 		}
 	}
 	return l
+}
+
+// recycled has empty lists. A list takes half as much memory as the set that is built from it.
+var recycled = sync.Pool{New: func() any { return new(ScoredMembers) }}
+
+// Recycle lets Collect use the memory of a list again. Neither the list nor its elements may be used afterwards.
+func Recycle(l *ScoredMembers) {
+	if l.bytes() <= l.limit/4 {
+		recycled.Put(&ScoredMembers{spare: l.pieces, places: l.places[:0]})
+	}
 }
 
 // bytes returns about how much memory all elements take.
@@ -162,10 +178,12 @@ func (l *ScoredMembers) keepSamples(samples *sampler) {
 	}
 	l.pieces = kept.pieces
 	l.places = kept.places
+	l.spare = nil
 }
 
 // Add appends a copy of an element.
 func (l *ScoredMembers) Add(m ScoredMember) {
+	clear(l.ascending[:])
 	l.measure(m)
 	l.keep(m)
 }
@@ -175,10 +193,15 @@ func (l *ScoredMembers) keep(m ScoredMember) {
 	last := len(l.pieces) - 1
 	if last < 0 || size > cap(l.pieces[last])-len(l.pieces[last]) {
 		last++
-		l.pieces = append(l.pieces, make([]byte, 0, max(size, min(scoredPieceMin<<min(last, 16), scoredPieceMax))))
+		size = max(size, min(scoredPieceMin<<min(last, 16), scoredPieceMax))
+		if last < len(l.spare) && cap(l.spare[last]) == size {
+			l.pieces = append(l.pieces, l.spare[last][:0])
+		} else {
+			l.pieces = append(l.pieces, make([]byte, 0, size))
+		}
 	}
 	piece := l.pieces[last]
-	l.places = append(l.places, scoredPlace{piece: uint32(last), at: uint32(len(piece))})
+	l.places = append(l.places, scoredPlace{At: pieceOffset{piece: uint32(last), offset: uint32(len(piece))}})
 	piece = binary.AppendUvarint(appendScore(piece, m.Score), uint64(len(m.Member)))
 	l.pieces[last] = append(piece, m.Member...)
 }
@@ -195,7 +218,7 @@ func (l *ScoredMembers) Len() int {
 func (l *ScoredMembers) At(i int) ScoredMember { return l.get(l.places[i]) }
 
 func (l *ScoredMembers) get(p scoredPlace) ScoredMember {
-	b := l.pieces[p.piece][p.at:]
+	b := l.pieces[p.At.piece][p.At.offset:]
 	member, _ := datatype.PackedBytesAt(b[scoreBytes:])
 	return ScoredMember{member, scoreOf(b)}
 }
@@ -207,7 +230,7 @@ func (l *ScoredMembers) Pick(n int, element func(i int) (index int, score float6
 	for i := range picked.places {
 		index, score := element(i)
 		p := l.places[index]
-		appendScore(l.pieces[p.piece][:p.at], score)
+		appendScore(l.pieces[p.At.piece][:p.At.offset], score)
 		picked.places[i] = p
 	}
 	return picked
@@ -231,15 +254,13 @@ func (l *ScoredMembers) All() iter.Seq[ScoredMember] {
 func (l *ScoredMembers) Sort() { l.sortBy(orderOfScores) }
 
 func (l *ScoredMembers) sortBy(by int) {
-	for i := range l.places {
-		l.places[i].order = elementOrders[by](l.At(i))
+	if l.all == nil {
+		clear(l.ascending[:])
 	}
-	slices.SortFunc(l.places, func(a, b scoredPlace) int {
-		if a.order != b.order {
-			return cmp.Compare(a.order, b.order)
-		}
-		return bytes.Compare(l.get(a).Member, l.get(b).Member)
-	})
+	for i := range l.places {
+		l.places[i].Key = elementOrders[by](l.At(i))
+	}
+	datatype.SortKeyed(l.places, func(a, b scoredPlace) int { return bytes.Compare(l.get(a).Member, l.get(b).Member) })
 }
 
 // isBefore compares two elements by their sort keys, and then by their members.
@@ -249,7 +270,7 @@ func isBefore(order uint64, m ScoredMember, otherOrder uint64, other ScoredMembe
 
 // inOrder calls fn with all elements in one of elementOrders.
 func (l *ScoredMembers) inOrder(by int, fn func(m ScoredMember)) {
-	if l.all == nil || !l.ascending[by] {
+	if !l.ascending[by] {
 		l.sortBy(by)
 	}
 	if l.all == nil || l.ascending[by] {
@@ -271,22 +292,10 @@ func (l *ScoredMembers) part(by, from, to int) *ScoredMembers {
 	var part ScoredMembers
 	for m := range l.all {
 		order := elementOrders[by](m)
-		if (from == 0 || !isBefore(order, m, l.places[from].order, l.At(from))) &&
-			(to == len(l.places) || isBefore(order, m, l.places[to].order, l.At(to))) {
+		if (from == 0 || !isBefore(order, m, l.places[from].Key, l.At(from))) &&
+			(to == len(l.places) || isBefore(order, m, l.places[to].Key, l.At(to))) {
 			part.Add(m)
 		}
 	}
 	return &part
-}
-
-// scoreOrder returns a number that sorts like a score. The scores 0 and -0 are equal.
-func scoreOrder(score float64) uint64 {
-	bits := math.Float64bits(score)
-	switch {
-	case score == 0:
-		return 1 << 63
-	case bits>>63 == 0:
-		return bits | 1<<63
-	}
-	return ^bits
 }

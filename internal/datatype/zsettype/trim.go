@@ -229,7 +229,7 @@ func (r *removedMembers) at(h datatype.HashedName) []byte {
 	}
 	defer r.z.store.WaiveCost()()
 	var c btree.Cursor
-	hash := binary.BigEndian.AppendUint64(nil, h.Hash)
+	hash := binary.BigEndian.AppendUint64(nil, h.Key)
 	for r.z.byMember().Seek(&c, hash); c.Valid() && bytes.HasPrefix(c.Key(), hash); c.Forward() {
 		if member := c.Key()[datatype.HashBytes:]; maphash.Bytes(fingerprintSeed, member) == wanted {
 			return member

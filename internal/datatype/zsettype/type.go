@@ -50,13 +50,15 @@ func dump(store datatype.Store, key []byte, row *datatype.Row) []byte {
 
 func restore(store datatype.Store, key []byte, v *rdb.Value) {
 	if !v.Packed {
-		Replace(store, key, restoredMembers(store, v))
+		members := restoredMembers(store, v)
+		Replace(store, key, members)
+		Recycle(members)
 		return
 	}
 	z := Open(store, key, nil)
 	z.AnyLength()
 	for member, score := range v.Members() {
-		z.Set(member, score)
+		z.setNew(member, score)
 	}
 	z.Save()
 }

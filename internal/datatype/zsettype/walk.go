@@ -71,7 +71,7 @@ func (w *HashWalk) load() {
 	}
 	w.done = w.list.Len() == 0
 	if !w.done {
-		w.hash, w.member = w.list.places[0].order, w.list.At(0)
+		w.hash, w.member = w.list.places[0].Key, w.list.At(0)
 	}
 }
 

@@ -310,10 +310,17 @@ func (z *Value) Update(member []byte, change func(old float64, found bool) (scor
 			}
 			return
 		}
-		score, set := change(0, false)
-		if !set {
-			return
+		if score, set := change(0, false); set {
+			z.setNew(member, score)
 		}
+		return
+	}
+	z.updateTrees(member, change)
+}
+
+// setNew is Set for a member that the set does not have.
+func (z *Value) setNew(member []byte, score float64) {
+	if z.trees == nil {
 		z.grow(member)
 		size := z.bytes + len(member) + packedScore
 		if size <= datatype.PackedLargeMax || !z.large && size <= datatype.PackedMax {
@@ -322,9 +329,8 @@ func (z *Value) Update(member []byte, change func(old float64, found bool) (scor
 			return
 		}
 		z.toTrees()
-		change = func(float64, bool) (float64, bool) { return score, true }
 	}
-	z.updateTrees(member, change)
+	z.Set(member, score)
 }
 
 // grow marks the set as large if the member that is about to be added exceeds Redis's listpack.
