@@ -92,6 +92,11 @@ func (a *applier) lastWork() Work {
 func (a *applier) beginBatch(entries []Entry) (wait func()) {
 	a.tx.replies.ofBatch = 0
 	a.tx.events.beginBatch()
+	for i := range entries { // first, because the goroutines that read ahead look at the arguments
+		for _, b := range entries[i].Batches {
+			b.rebind(&a.decoder)
+		}
+	}
 	if !a.tx.env.readAhead.pays() {
 		return func() {}
 	}

@@ -57,6 +57,9 @@ type Request struct {
 		Timer func(nanos int64) (expired <-chan struct{}, stop func())
 		// Waits gets the time for which the request was blocked. It may be nil.
 		Waits *phase.Times
+		// Borrowed means that the memory of the arguments is reused after the replies were written. Apply replaces the
+		// elements of Call.Args of the writes: see Batch.rebind.
+		Borrowed bool
 	}
 
 	// Hooks of this node. Each may be nil, and none may block.
@@ -146,6 +149,21 @@ func (r *Request) Discard() {
 	}
 	clear(r.Replies)
 	r.Replies = r.Replies[:0]
+}
+
+// rebind replaces the borrowed arguments of a local request's writes by their copies in the payload. Writes thus see
+// immutable bytes on every node, so neither the state nor the effects can refer to memory that is reused.
+func (b *Batch) rebind(d *payload.Decoder) {
+	if b.Local == nil || !b.Local.Internal.Borrowed {
+		return
+	}
+	_ = d.Reset(b.Payload) // this process has encoded the payload from the request
+	for i := range b.Local.Calls {
+		if own := &b.Local.Calls[i]; !own.Read {
+			logged, _, _ := d.Next()
+			copy(own.Args, logged.Args)
+		}
+	}
 }
 
 // lastingArgument returns the argument that takes most of a long payload, or nil. The memory of an entry is

@@ -2,6 +2,7 @@ package server
 
 import (
 	"errors"
+	"slices"
 
 	"github.com/tidwall/redcon"
 
@@ -66,6 +67,7 @@ func (s *session) dispatchNow(first *commands.Entry, calls []redcon.Command) int
 	}
 	if !first.Handled {
 		s.makeRequest(first, calls)
+		s.lendArguments()
 		return s.endRequest(s.exec.Run(s.backend, &s.work.Segment, nil))
 	}
 	if s.publishesAtHome(first) {
@@ -115,11 +117,22 @@ func (s *session) runsAlone(e *commands.Entry, args [][]byte) bool {
 	return e.Slow && !e.SetsOtherUser(args, s.who.Name())
 }
 
+// lendArguments marks a request of makeRequest after whose success nothing will refer to its arguments. Only the
+// node's own engine makes that promise, and not a program that wraps it.
+func (s *session) lendArguments() {
+	p := s.work
+	p.Request.Internal.Borrowed = p.memory.inUse() && s.exec.Config.Encodes && s.backends.IsDirect() &&
+		!slices.ContainsFunc(p.Calls, func(c recorder.Call) bool { return !c.Entry.Borrows })
+}
+
 // endRequest follows a request of makeRequest that has ended with err, and returns how many calls were answered. The
 // others were not executed, and have to be dispatched again.
 func (s *session) endRequest(err error) int {
 	s.misplaced = s.misplaced || errors.Is(err, nodeinfo.ErrBehind) ||
 		errors.Is(err, nodeinfo.ErrUncertain) && s.engine.Behind()
+	if err == nil && s.work.Request.Internal.Borrowed && s.backends.WasDirect() {
+		s.work.memory.returned += len(s.work.Calls)
+	}
 	s.resetRequest(err)
 	return len(s.work.Calls)
 }

@@ -1,7 +1,6 @@
 package server
 
 import (
-	"bytes"
 	"context"
 	"slices"
 	"sync"
@@ -187,11 +186,11 @@ func (l *eventLoop) serveStream(c *attachedConn) {
 }
 
 func (l *eventLoop) execute(c *attachedConn, input []byte) {
-	c.input = bytes.Clone(input) // the engine may keep it
-	if c.session.prepareQuick(&c.async, c.input) {
+	if c.session.prepareQuick(&c.async, input) {
+		c.input = c.session.quickInput()
 		c.proceed(c.session.beginQuick(&c.async), nil)
 	} else {
-		l.detach(c, c.input)
+		l.detach(c, input)
 	}
 }
 

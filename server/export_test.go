@@ -1,4 +1,13 @@
 package server
 
+// All tests run with poisoned buffers, so that an argument that is used after its pipeline shows.
+func init() {
+	beforeReuse = func(b []byte) {
+		for i := range b {
+			b[i] = '!'
+		}
+	}
+}
+
 // LetEngineEncode treats a wrapped engine like that of a node. It must be called before Serve.
 func (s *Server) LetEngineEncode() { s.execution.Encodes = true }

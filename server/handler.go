@@ -16,6 +16,9 @@ func (s *session) runHandler(e *commands.Entry, args *[][]byte) {
 		s.out.Flush() // the command may take long
 	}
 	s.work.handling = *args
+	if e.NeverQueued && len(*args) == 1 { // such as MULTI and EXEC, which have nothing to keep
+		s.work.memory.returned++
+	}
 	// The engine does not see such a call, so nothing else notices if it was checked against outdated users.
 	var reply resp.Reply
 	if e.Guarded && !s.work.usersCurrent && !(e.ShowsNode && s.isLoading()) {

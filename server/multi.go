@@ -52,7 +52,7 @@ func (s *session) enqueue(first *commands.Entry, calls []redcon.Command) (n int)
 		if s.state.hasStarted() && s.backends.WritesHere() { // otherwise the node that gets EXEC decides
 			memory = s.engine.Memory()
 		}
-		args := calls[n].Args
+		args := s.work.memory.keep(calls[n])
 		if refusal := s.multi.add(e, args, len(calls[n].Raw), &memory); refusal.IsError() {
 			s.refuse(args, refusal)
 		} else {

@@ -13,10 +13,11 @@ import (
 	"redoubt/server/internal/socket/connection"
 )
 
-// keptBufferBytes and keptCalls bound the memory that a pipeline keeps for its next use.
+// These constants bound the memory that a pipeline keeps for its next use.
 const (
 	keptBufferBytes = 64 << 10
 	keptCalls       = 1024
+	keptWords       = 4 * keptCalls
 )
 
 // pipeline has the commands that a session is executing, and the memory for their request and replies. Pipelines
@@ -24,6 +25,7 @@ const (
 type pipeline struct {
 	commands []redcon.Command
 	buffer   []byte // lent to the session's output.Writer
+	memory   commandMemory
 
 	// The remaining fields describe the current segment: the calls that are executed together.
 	execute.Segment
@@ -41,6 +43,7 @@ var pipelinePool = sync.Pool{New: func() any { return newPipeline() }}
 
 // recycle returns the pipeline to the pool, with the reply buffer that it has lent.
 func (p *pipeline) recycle(buffer []byte) {
+	p.memory.release(len(p.commands))
 	clear(p.commands)
 	p.commands = p.commands[:0]
 	if cap(p.commands) > keptCalls {
@@ -55,17 +58,19 @@ func (p *pipeline) recycle(buffer []byte) {
 	pipelinePool.Put(p)
 }
 
-// collect appends commands from redcon. For a long request redcon has seen only a placeholder, which is replaced.
-func (p *pipeline) collect(first redcon.Command, rest []redcon.Command, in *connection.Input) {
-	i := len(p.commands)
-	p.commands = append(append(p.commands, first), rest...)
-	for ; i < len(p.commands) && in.HasLong(); i++ {
-		switch raw := in.TakeLong(p.commands[i].Raw); {
+// collect appends commands from redcon. For long input redcon has seen only a placeholder, which is replaced.
+func (p *pipeline) collect(in *connection.Input, commands ...redcon.Command) {
+	for _, c := range commands {
+		switch raw := in.TakeLong(c.Raw); {
 		case raw == nil:
-		case raw[0] == '*':
-			p.commands[i] = parseLong(raw)
+			p.commands = append(p.commands, c)
+		case raw[0] != '*': // a refusal: see gateway.admit
+			p.commands = append(p.commands, redcon.Command{Raw: raw, Args: [][]byte{nil, raw}})
 		default:
-			p.commands[i] = redcon.Command{Raw: raw, Args: [][]byte{nil, raw}} // a refusal: see gateway.admit
+			p.memory.long = append(p.memory.long, raw)
+			if len(raw) > connection.RunMax || !p.parse(raw) { // it is a single request then
+				p.commands = append(p.commands, parseLong(raw))
+			}
 		}
 	}
 }
@@ -78,17 +83,20 @@ func parseLong(raw []byte) redcon.Command {
 	return redcon.Command{Raw: raw, Args: args}
 }
 
-// parse splits input into commands, for an event loop. It returns false, and leaves the input unchanged, unless the
-// input consists of complete requests in the array form.
+// parse splits input into commands. It returns false, and leaves the input unchanged, unless the input consists of
+// complete requests in the array form.
 func (p *pipeline) parse(input []byte) bool {
-	words := make([][]byte, 0, min(bytes.Count(input, []byte("$")), len(input)/8+1)) // enough for most inputs
+	m := &p.memory
+	if m.words == nil {
+		m.words = make([][]byte, 0, min(bytes.Count(input, []byte("$")), len(input)/8+1)) // enough for most inputs
+	}
 	for len(input) > 0 {
-		first := len(words)
-		size := connection.UsualRequest(input, &words)
+		first := len(m.words)
+		size := connection.UsualRequest(input, &m.words)
 		if input[0] != '*' || size == 0 {
 			return false
 		}
-		p.commands = append(p.commands, redcon.Command{Raw: input[:size], Args: slices.Clip(words[first:])})
+		p.commands = append(p.commands, redcon.Command{Raw: input[:size], Args: slices.Clip(m.words[first:])})
 		input = input[size:]
 	}
 	return true

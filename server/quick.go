@@ -40,7 +40,8 @@ func (s *session) prepareQuick(async *execute.Async, input []byte) (ok bool) {
 
 func (s *session) makeQuickRequest(async *execute.Async, input []byte) bool {
 	p := s.work
-	if !p.parse(input) || !s.takePreamble() {
+	p.memory.input = append(p.memory.input, input...)
+	if !p.parse(p.memory.input) || !s.takePreamble() {
 		return false
 	}
 	if s.conn.Out.IsWriting() || s.queues.MustYield(s.authorID()) {
@@ -55,6 +56,7 @@ func (s *session) makeQuickRequest(async *execute.Async, input []byte) bool {
 	if len(p.Calls) < len(p.commands) || slices.ContainsFunc(p.Calls, isSlow) || !s.backends.PlanAsync(&p.Segment) {
 		return false
 	}
+	s.lendArguments()
 	writes := slices.ContainsFunc(p.Calls, isWrite) && slices.ContainsFunc(p.Request.Calls, isLogged)
 	if !s.exec.Prepare(async, &p.Segment, writes) {
 		return false
@@ -67,6 +69,10 @@ func (s *session) makeQuickRequest(async *execute.Async, input []byte) bool {
 	}
 	return !writes || s.conn.In.TryChargeCopies(quota.WriteCharge(len(input)))
 }
+
+// quickInput returns the copy of the input that prepareQuick has accepted. It stays valid after dropQuick, because no
+// command was returned then.
+func (s *session) quickInput() []byte { return s.work.memory.input }
 
 // beginTaking reports whether the loop may attempt a blocking call. The call is then logged like any write, and never
 // enters the wait queues. If it finds nothing, the goroutine of the session executes it from the start.

@@ -228,7 +228,8 @@ func serveCommands(conn redcon.Conn, first redcon.Command) {
 	if s.work == nil {
 		s.acquirePipeline()
 	}
-	s.work.collect(first, rest, &s.conn.In)
+	s.work.collect(&s.conn.In, first)
+	s.work.collect(&s.conn.In, rest...)
 	s.profile.Received += 1 + len(rest)
 	if (s.conn.In.More() || s.profile.Received < s.conn.In.Requests()) && len(s.work.commands) < pipelineMax {
 		return

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"bytes"
 	"context"
 	"iter"
 	"sync/atomic"
@@ -184,7 +185,7 @@ func (t *transaction) watch(db int, keys [][]byte, read func(call fsm.Call) resp
 	var added [][]byte
 	for _, key := range keys {
 		if k := (watchedKey{db, string(key)}); !t.watchedKeys[k] {
-			added = append(added, key)
+			added = append(added, bytes.Clone(key)) // the key would pin its whole pipeline
 			size += int64(2*len(key)) + queuedCallBytes
 			if t.watchedKeys == nil {
 				t.watchedKeys = map[watchedKey]bool{}

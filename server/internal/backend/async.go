@@ -22,6 +22,9 @@ const (
 // IsDirect reports whether the current segment will only be passed to the engine.
 func (c *Client) IsDirect() bool { return c.plan == runHere }
 
+// WasDirect reports whether the segment that has just been executed was kept from the router.
+func (c *Client) WasDirect() bool { return !c.exec.Routed }
+
 // PlanAsync reports whether an event loop can execute a segment. If so, it leaves only the calls for the node's own
 // shard in the request.
 func (c *Client) PlanAsync(seg *execute.Segment) bool {

@@ -23,6 +23,7 @@ type Entry struct {
 	Script     bool // runs a script
 	Guarded    bool // is Handled, and must be checked against up-to-date users
 	Quick      bool // takes little time outside the log, so an event loop may execute a call that need not wait
+	Borrows    bool // outside the log, nothing keeps the arguments of a call after its reply
 	Hidden     bool // is not shown by MONITOR
 	MayRoute   bool // some calls go to other shards even if the client speaks Cluster
 
@@ -94,6 +95,8 @@ func (e *Entry) mark(added Properties) {
 	e.Audience = p.audience()
 	e.Quick = !e.Handled && !e.Slow && (spec.Wait == nil || e.Write) && spec.WritesWith == nil &&
 		(e.Write || e.Script || spec.Flags&command.Fast != 0 || slices.Contains(collections, spec.Category))
+	e.Borrows = e.Quick && len(spec.Keys) > 0 && spec.Wait == nil && !e.MayRunScript() && !spec.OfProgram() &&
+		!spec.BuildsLargeValue && spec.BuildsLargeValueIf == nil
 }
 
 // Fits reports whether a call is a well-formed call of this command, without a lookup. It may return false for a

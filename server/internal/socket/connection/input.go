@@ -16,6 +16,8 @@ const (
 	parserBuffer = 4 << 10
 	// parsedMax is the longest request, in bytes, that redcon gets to see: see setAside.
 	parsedMax = parserBuffer
+	// RunMax bounds the bytes of adjacent requests that share a placeholder.
+	RunMax = 64 << 10
 	// optionsSlack is left behind a long value for the options that may follow it, so that they cause no copy.
 	optionsSlack = 64
 	// largeCharge is the memory of a pipeline that fills a large buffer: redcon copies the requests, and each becomes a
@@ -25,8 +27,8 @@ const (
 	wordBytes = 48
 )
 
-// placeholder is what redcon gets in place of a long request. Clients can't send it, since a length must not begin
-// with a zero.
+// placeholder is what redcon gets in place of a long request, or of a long run of requests. Clients can't send it,
+// since a length must not begin with a zero.
 const placeholder = "*1\r\n$00\r\n\r\n"
 
 var (
@@ -41,6 +43,7 @@ var (
 // It also makes up for how redcon's reader works:
 //   - The reader parses an unfinished request again from its start at each Read, in a buffer that doubles and is
 //     never freed, and then copies it. So it gets whole requests only, and of a long one a placeholder: see TakeLong.
+//   - The reader allocates twice for each request. So a deep pipeline is replaced by placeholders too.
 //   - The reader takes 4 KiB at a time. The Input reads more, and More tells the session that the pipeline continues,
 //     so that it executes the whole pipeline at once.
 //
@@ -79,7 +82,8 @@ type Input struct {
 // More reports whether a further request was received whole, so that Read will not wait.
 func (in *Input) More() bool { return in.found }
 
-// Requests returns how many whole requests were delivered since the connection was opened.
+// Requests returns how many whole requests were delivered since the connection was opened. A placeholder counts as
+// one.
 func (in *Input) Requests() int { return in.requests }
 
 // Unread puts back bytes that were read from Conn.Socket. Nothing else may have been received meanwhile.
@@ -193,7 +197,7 @@ func (in *Input) take(p []byte) (n int, err error) {
 			return n, nil
 		}
 		in.finishRequest()
-		if in.Unauthenticated {
+		if in.Unauthenticated || in.HasLong() { // one run at a time lets the session bound its pipeline
 			in.lookAhead()
 			return n, nil
 		}
@@ -265,13 +269,13 @@ func (in *Input) isLong() bool {
 		(in.end-in.next >= SmallBuffer || in.scanner.body > SmallBuffer)
 }
 
-// gather receives a long request to its end, into memory of its own size, unless it turns out to be invalid.
+// gather receives a long request to its end, into a buffer of its own, unless it turns out to be invalid.
 func (in *Input) gather() error {
 	words := in.scanner.words
 	if !in.charge(words) {
 		return nil
 	}
-	request := make([]byte, 0, in.scanned-in.next+int(in.scanner.body)+optionsSlack)
+	request := newRequestBuffer(in.scanned - in.next + int(in.scanner.body) + optionsSlack)
 	for {
 		request = append(request, in.buffer[in.next:in.scanned]...)
 		in.next = in.scanned
@@ -313,7 +317,7 @@ func (in *Input) setAside(request []byte) {
 // HasLong reports whether there are requests for TakeLong.
 func (in *Input) HasLong() bool { return len(in.long) > 0 }
 
-// TakeLong returns the request that redcon should have got in place of raw, or nil if that is not a placeholder. It is
+// TakeLong returns the requests that redcon should have got in place of raw, or nil if that is not a placeholder. It is
 // called once for each request, in their order. If the request was refused, it returns the text of the error, which
 // does not begin with an asterisk.
 func (in *Input) TakeLong(raw []byte) []byte {
@@ -333,17 +337,38 @@ func (in *Input) find() bool {
 	for !in.found && in.scanned < in.end && in.invalid == "" {
 		if in.scanner.refusal != "" || in.buffer[in.next] == '*' {
 			in.scan()
+			in.extendRun()
 		} else if !in.findLine() {
 			return false
 		}
 		if len(in.inline) > parsedMax {
 			in.setAside(in.inline)
 		} else if in.found && in.scanned-in.next > parsedMax {
-			in.setAside(bytes.Clone(in.buffer[in.next:in.scanned]))
+			in.setAside(append(newRequestBuffer(in.scanned-in.next), in.buffer[in.next:in.scanned]...))
 			in.next = in.scanned
 		}
 	}
 	return in.found
+}
+
+// extendRun adds the requests that follow the one just found, as far as UsualRequest accepts all of them.
+func (in *Input) extendRun() {
+	if !in.found || in.inline != nil || in.Unauthenticated || in.end-in.next <= parsedMax {
+		return
+	}
+	rest := in.buffer[in.next:min(in.end, in.next+RunMax)]
+	size, count := 0, 0
+	for ; size < len(rest) && rest[size] == '*'; count++ {
+		n := UsualRequest(rest[size:], nil)
+		if n == 0 {
+			break
+		}
+		size += n
+	}
+	in.scanned = max(in.scanned, in.next+size)
+	if size <= parsedMax { // redcon gets to see each of them
+		in.requests += max(count-1, 0)
+	}
 }
 
 // scan scans what was received of a request.

@@ -54,10 +54,19 @@ func parse(t testing.TB, input []byte, sizes func() int, bulkMax int64) parsed {
 	var p parsed
 	g.OnViolation = func(text string) { p.invalid = text }
 	reader := redcon.NewReader(g)
-	for {
+	for delivered := 0; ; {
 		commands, err := reader.ReadCommands()
 		for _, c := range commands {
+			delivered++
 			if long := g.In.TakeLong(c.Raw); long != nil {
+				for long[0] == '*' { // all requests of a run but the last
+					_, args, _, rest, _ := redcon.ReadNextCommand(long, nil)
+					if len(rest) == 0 {
+						break
+					}
+					p.commands = append(p.commands, fmt.Sprintf("%q", args))
+					long = rest
+				}
 				if long[0] != '*' {
 					c = redcon.Command{Args: [][]byte{long}}
 				} else if c, err = redcon.Parse(long); err != nil {
@@ -69,8 +78,8 @@ func parse(t testing.TB, input []byte, sizes func() int, bulkMax int64) parsed {
 			}
 			p.commands = append(p.commands, fmt.Sprintf("%q", c.Args))
 		}
-		if len(p.commands) > g.In.requests {
-			t.Fatalf("redcon has %d commands, the connection has handed on %d", len(p.commands), g.In.requests)
+		if delivered > g.In.requests {
+			t.Fatalf("redcon has %d commands, the connection has handed on %d", delivered, g.In.requests)
 		}
 		if err == nil {
 			continue
@@ -78,8 +87,8 @@ func parse(t testing.TB, input []byte, sizes func() int, bulkMax int64) parsed {
 		if strings.HasPrefix(err.Error(), "Protocol error") {
 			t.Fatal("the connection passed on input that redcon rejects:", err)
 		}
-		if len(p.commands) != g.In.requests {
-			t.Fatalf("redcon has %d commands, the connection has handed on %d", len(p.commands), g.In.requests)
+		if delivered != g.In.requests {
+			t.Fatalf("redcon has %d commands, the connection has handed on %d", delivered, g.In.requests)
 		}
 		g.In.release()
 		return p
@@ -311,8 +320,8 @@ func TestInputKeepsLongRequestsFromTheParser(t *testing.T) {
 		if lengths.longest > 2*parserBuffer {
 			t.Errorf("%.20q: the parser has a buffer of %d bytes", long, lengths.longest)
 		}
-		if len(input.In.long) != 1 {
-			t.Fatalf("%.20q: %d long requests, want 1", long, len(input.In.long))
+		if !input.In.HasLong() {
+			t.Fatalf("%.20q: nothing was set aside", long)
 		}
 	}
 	l := &Limits{Budget: NewBudget(BudgetConfig{Size: 1 << 30})}

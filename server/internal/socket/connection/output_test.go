@@ -228,7 +228,12 @@ func TestClientThatSendsBeforeItReads(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		got.Write(p[:n])
+		for i, plain := range strings.Split(string(p[:n]), placeholder) {
+			if i > 0 {
+				got.Write(c.In.TakeLong([]byte(placeholder)))
+			}
+			got.WriteString(plain)
+		}
 	}
 	if got.String() != pipeline {
 		t.Error("the requests have changed")
