@@ -74,8 +74,9 @@ func (s *session) dispatchNow(first *commands.Entry, calls []redcon.Command) int
 		return s.forwardMessages(first, calls)
 	}
 	defer s.confirm()
-	n := 1
+	s.work.following = calls[1:]
 	s.runHandler(first, &calls[0].Args)
+	n := len(calls) - len(s.work.following)
 	alone := first.Slow || s.subs.Monitoring.Load() // MONITOR shows each call after its reply
 	for ; !alone && n < len(calls) && !s.leaving && !s.multi.open; n++ {
 		next, _ := s.admit(calls[n].Args)

@@ -9,5 +9,5 @@ func init() {
 	}
 }
 
-// LetEngineEncode treats a wrapped engine like that of a node. It must be called before Serve.
+// LetEngineEncode treats a wrapped engine like that of a node. It must be called before a client connects.
 func (s *Server) LetEngineEncode() { s.execution.Encodes = true }

@@ -2,6 +2,7 @@ package server
 
 import (
 	"errors"
+	"slices"
 
 	"github.com/tidwall/redcon"
 
@@ -93,6 +94,16 @@ func (s *session) execQueued(_ [][]byte) resp.Reply {
 	t.executing = true
 	s.chooseLoggedMessages()
 	s.chooseTimedCalls()
+	return s.transact()
+}
+
+// transact executes the queue, together with the transactions that can join it. It returns what remains to be written
+// of the reply to the last EXEC.
+func (s *session) transact() (reply resp.Reply) {
+	t := &s.multi
+	end := len(t.queue)
+	joined := s.joinFollowing()
+	s.work.Joined = joined != nil
 	s.makeTransaction()
 	err := s.exec.Transact(s.backend, &s.work.Segment, func() error {
 		if s.life.killed.Load() {
@@ -103,19 +114,32 @@ func (s *session) execQueued(_ [][]byte) resp.Reply {
 	})
 	stale := err == nil && s.work.Request.Stale
 	s.noteRace(stale)
-	if err == nil && !stale {
-		s.writeTransaction(s.work.Request.Replies)
+	next := 0
+	switch refusal, refused := errors.AsType[nodeinfo.Refusal](err); {
+	case refused && joined != nil:
+		s.resetRequest(err)
+		s.work.joinRefused = true
+		t.queue = slices.Delete(t.queue, end, len(t.queue))
+		return s.transact()
+	case refused:
+		reply = resp.ExecAborted(refusal.Reply)
+	case err != nil:
+		reply = s.failures.Reply(err)
+	case stale:
+		reply = resp.NilArray
+	default:
+		s.keepReplies(s.work.Request)
+		next = s.writeTransaction(t.queue[:end], next)
+	}
+	for _, length := range joined {
+		s.answerJoined(reply, length)
+		if reply.Kind == resp.None {
+			next = s.writeTransaction(t.queue[end:end+length], next)
+		}
+		end += length
 	}
 	s.resetRequest(err)
-	switch refused := (nodeinfo.Refusal{}); {
-	case errors.As(err, &refused):
-		return resp.ExecAborted(refused.Reply)
-	case err != nil:
-		return s.failures.Reply(err)
-	case stale:
-		return resp.NilArray
-	}
-	return resp.Reply{}
+	return reply
 }
 
 // makeTransaction checks the queued calls against the current users, and makes those on the keyspace the request of
@@ -135,16 +159,15 @@ func (s *session) makeTransaction() {
 	}
 }
 
-// writeTransaction writes the reply to EXEC, an array with the replies to all queued calls. replies are those of the
-// engine, and the handlers run here. As in Redis, a handler that writes messages, or no reply, confuses clients that
-// count the elements.
-func (s *session) writeTransaction(replies []resp.Reply) {
-	s.keepReplies(s.work.Request)
-	skipped := s.out.BeginArray(len(s.multi.queue))
+// writeTransaction writes the reply to EXEC, an array with the replies to the queued calls. It takes the replies of the
+// engine from the index next on, and returns the index of the first that is left. The handlers run here. As in Redis, a
+// handler that writes messages, or no reply, confuses clients that count the elements.
+func (s *session) writeTransaction(queue []execute.Queued, next int) int {
+	replies := s.work.Request.Replies
+	skipped := s.out.BeginArray(len(queue))
 	defer s.out.End()
-	next := 0 // the index in replies
-	for i := range s.multi.queue {
-		q := &s.multi.queue[i]
+	for i := range queue {
+		q := &queue[i]
 		args := q.Args // a copy, because the queue is cleared before the call is recorded
 		reply := q.Denied
 		switch {
@@ -178,11 +201,12 @@ func (s *session) writeTransaction(replies []resp.Reply) {
 			next++
 		}
 		s.exec.AuditOutcome(args, &reply)
-		if i == len(s.multi.queue)-1 {
+		if i == len(queue)-1 {
 			s.confirmTransaction()
 		}
 		s.work.Calls[len(s.work.Calls)-1].ReplyBytes = s.out.Element(&reply, skipped)
 	}
+	return next
 }
 
 // handleQueued calls the handler of a queued call, if the user may still make the call.

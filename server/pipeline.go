@@ -26,10 +26,13 @@ type pipeline struct {
 	commands []redcon.Command
 	buffer   []byte // lent to the session's output.Writer
 	memory   commandMemory
+	// joinRefused keeps the remaining transactions from being joined: see multi_join.go.
+	joinRefused bool
 
 	// The remaining fields describe the current segment: the calls that are executed together.
 	execute.Segment
-	handling [][]byte // the call that a handler is executing
+	handling  [][]byte         // the call that a handler is executing
+	following []redcon.Command // the calls behind the first one with a handler; EXEC removes those that it answers
 	// All calls of a segment have arrived before it began, so one question to the leader serves them all. usersCurrent
 	// and stateCurrent say that it was asked for the users, and for the whole state.
 	usersCurrent, stateCurrent bool
@@ -51,6 +54,8 @@ func (p *pipeline) recycle(buffer []byte) {
 	}
 	p.buffer = buffer
 	p.handling = nil
+	p.following = nil
+	p.joinRefused = false
 	if cap(buffer) > keptBufferBytes {
 		p.buffer = nil
 	}

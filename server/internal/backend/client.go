@@ -149,6 +149,9 @@ func (c *Client) Choose() Backend {
 	return base
 }
 
+// IsLocal reports whether slots mean nothing to the client.
+func (c *Client) IsLocal() bool { return c.Choose() == local{Client: c} }
+
 // SpeaksCluster reports whether the client is treated as a client of Redis Cluster.
 func (c *Client) SpeaksCluster() bool { return c.cfg.ClusterFace.Load() && !c.traits.Plain }
 

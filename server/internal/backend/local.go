@@ -40,6 +40,9 @@ func (l local) Answer(seg *execute.Segment) {
 
 // Transact chooses the backend again as Answer does.
 func (l local) Transact(seg *execute.Segment) error {
+	if seg.Joined && len(seg.Request.Calls) > 0 { // they may have different slots, and are routed after their refusal
+		return l.exec.Here(seg)
+	}
 	moved, err := l.transactHere(seg)
 	if !moved.IsError() {
 		return err

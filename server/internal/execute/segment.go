@@ -21,6 +21,7 @@ const keptCalls = 1024
 type Segment struct {
 	Request *fsm.Request // has the calls on the keyspace
 	Queue   []Queued     // from which Request was made, if it is a transaction
+	Joined  bool         // Queue has several transactions
 	Calls   []recorder.Call
 	Scripts *recorder.ScriptCalls // what its scripts have called; nil if it has none
 	Begun   time.Duration         // by Config.Clock, plus the time for which the client was blocked
@@ -108,6 +109,7 @@ func (c *Client) Answer(seg *Segment, i int, reply *resp.Reply) {
 // ResetRequest prepares the request for reuse. err is the error with which it has ended.
 func (seg *Segment) ResetRequest(err error) {
 	seg.Queue = nil
+	seg.Joined = false
 	if err != nil {
 		seg.Scripts = nil // their calls do not count, and after ErrUncertain the engine may still write to it
 	}

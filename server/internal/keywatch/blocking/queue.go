@@ -189,6 +189,9 @@ func (q *Queues) dismiss(k *queue, reply resp.Reply) {
 // Count returns how many clients of this node stand in queues.
 func (q *Queues) Count() int64 { return q.count.Load() }
 
+// AnyWaiters reports whether clients of any node stand in queues.
+func (q *Queues) AnyWaiters() bool { return q.keys.Load() > 0 }
+
 // Attempting reports whether calls of waiters may be executed at the moment.
 func (q *Queues) Attempting() bool { return q.attempts.Load() }
 
