@@ -162,6 +162,10 @@ func TestAverageTTL(t *testing.T) {
 	if dbs := tm.m.Stats().DB; dbs[0].AverageTTL < 1900 || dbs[0].AverageTTL > 2100 || dbs[1].AverageTTL != 0 {
 		t.Errorf("averages of %d and %d ms, want about 2000 and 0", dbs[0].AverageTTL, dbs[1].AverageTTL)
 	}
+	tm.doAt(1500, func(tx *Txn) { tx.putRow([]byte("later"), Row{Kind: String}) })
+	if got := tm.m.Stats().DB[0].AverageTTL; got < 1400 || got > 1600 {
+		t.Errorf("an average of %d ms half a second later, want about 1500", got)
+	}
 }
 
 // TestSweepsAlwaysGetOn has more expired than a unit may change, in each way that takes bytes. Every sweep deletes

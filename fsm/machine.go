@@ -74,6 +74,7 @@ type Machine struct {
 	applier *applier
 	readers *readerPool
 	hashes  hashRing
+	ttls    ttlEstimate
 	memory  memoryGauge
 	lock    lockSignal
 

@@ -123,8 +123,38 @@ func (m *Machine) Stats() Stats {
 		}
 	}
 	st.Sessions = state.Keyspace.DBs[SessionDB].Keys
-	sampleTTLs(&st.DB, m.store.Cache(), state)
+	m.ttls.fill(&st, m.store.Cache(), state)
 	return st
+}
+
+// ttlEstimate keeps the last sample of the times to live, which costs more than all other statistics together.
+type ttlEstimate struct {
+	mu       sync.Mutex
+	until    int64           // the log time at which the sample is outdated
+	expiring [Databases]bool // the databases that had keys with a time to live
+	sample   [Databases]DBStats
+}
+
+// ttlSampleLife is in milliseconds. Redis updates its estimate as often.
+const ttlSampleLife = 100
+
+// fill sets AverageTTL. The caller holds the lock of the state.
+func (e *ttlEstimate) fill(st *Stats, c *cache.Cache, state *store.State) {
+	var expiring [Databases]bool
+	for db := range expiring {
+		expiring[db] = st.DB[db].Expires > 0
+	}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	isExact := st.CacheKeys <= ttlSample && expiring != [Databases]bool{}
+	if isExact || state.Time >= e.until || expiring != e.expiring {
+		e.until, e.expiring = state.Time+ttlSampleLife, expiring
+		clear(e.sample[:])
+		sampleTTLs(&e.sample, c, state)
+	}
+	for db := range st.DB {
+		st.DB[db].AverageTTL = e.sample[db].AverageTTL
+	}
 }
 
 // ttlSample is how many cached rows are sampled for the average times to live.

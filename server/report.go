@@ -67,7 +67,7 @@ func (s *Server) Report() Report {
 		InRate:       s.recorder.Stats.InRate.Load(),
 		OutRate:      s.recorder.Stats.OutRate.Load(),
 		DataBytes:    s.engine.Memory().DataBytes,
-		ProcessBytes: stats.ResidentBytes(),
+		ProcessBytes: stats.ReadMemory().Resident,
 	}
 	r.Internal.Alarms = s.alarms(&r.Status)
 	r.Following = s.source.Status()

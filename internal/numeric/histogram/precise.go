@@ -1,6 +1,7 @@
 package histogram
 
 import (
+	"math/bits"
 	"sync/atomic"
 	"time"
 )
@@ -18,11 +19,18 @@ const (
 // Precise counts durations with a precision of 1 %, for quantiles. It takes 30 KB. The zero value is empty, and it
 // is safe for concurrent use.
 type Precise struct {
+	used   atomic.Uint32 // a bit for each power of two that has counts
 	counts [bucketsCount]atomic.Int64
 }
 
 // Note counts n equal durations.
-func (h *Precise) Note(d time.Duration, n int64) { h.counts[bucketOf(d)].Add(n) }
+func (h *Precise) Note(d time.Duration, n int64) {
+	i := bucketOf(d)
+	h.counts[i].Add(n)
+	if bit := uint32(1) << (i / steps); h.used.Load()&bit == 0 {
+		h.used.Or(bit)
+	}
+}
 
 func bucketOf(d time.Duration) int {
 	return bucket(uint64(min(max(d, 0), 1<<longestBits-1)), stepsBits)
@@ -68,10 +76,45 @@ func (h *Precise) Read() (d Distribution) {
 	return d
 }
 
+// Percentiles returns the Quantile of Read for some percentages, without building the distribution. It returns nil if
+// that is empty.
+func (h *Precise) Percentiles(wanted []float64) []time.Duration {
+	if h == nil {
+		return nil
+	}
+	var octaves [bucketsCount / steps]int64
+	total := int64(0)
+	for used := h.used.Load(); used != 0; used &= used - 1 {
+		octave, sum := bits.TrailingZeros32(used), int64(0)
+		for i := range steps {
+			sum += h.counts[octave*steps+i].Load()
+		}
+		octaves[octave] = sum
+		total += sum
+	}
+	if total == 0 {
+		return nil
+	}
+	found := make([]time.Duration, len(wanted))
+	for i, p := range wanted {
+		left, at := min(rankOf(p/100, total), total), 0
+		for ; left > octaves[at/steps]; at += steps {
+			left -= octaves[at/steps]
+		}
+		for ; left > 0; at++ { // counts only grow, so this ends within the octave
+			left -= h.counts[at].Load()
+		}
+		found[i] = bucketEnd(at - 1)
+	}
+	return found
+}
+
+func rankOf(q float64, count int64) int64 { return max(1, int64(q*float64(count)+0.5)) }
+
 // Quantile returns the q-quantile, for q from 0 to 1, with a precision of 1 %. It returns 0 if the distribution is
 // empty.
 func (d *Distribution) Quantile(q float64) time.Duration {
-	left := max(1, int64(q*float64(d.Count)+0.5))
+	left := rankOf(q, d.Count)
 	for _, b := range d.Buckets {
 		left -= b.Count
 		if left <= 0 {

@@ -57,6 +57,11 @@ func TestQuantilesAreThoseOfTheSamples(t *testing.T) {
 	for _, q := range []float64{0.5, 0.99, 0.999, 1} {
 		near("quantile", dist.Quantile(q), all[int(q*float64(len(all)))-1])
 	}
+	for p := 0.0; p <= 100; p += 0.25 {
+		if got, want := h.Percentiles([]float64{50, p})[1], dist.Quantile(p/100); got != want {
+			t.Errorf("percentile %v: got %v, want %v", p, got, want)
+		}
+	}
 	bound := 1024 * time.Nanosecond
 	want, _ := slices.BinarySearch(all, bucketEnd(bucketOf(bound))+1)
 	if got := dist.Cumulative([]time.Duration{bound, time.Hour}); got[0] != int64(want) || got[1] != dist.Count {

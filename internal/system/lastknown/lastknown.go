@@ -24,16 +24,17 @@ func (v *Value[T]) Get(read func() T) (value T, fresh bool) {
 	if v.overdue.Load() > 0 {
 		return v.lastKnown(), false
 	}
-	done := make(chan T, 1)
+	done := make(chan *T, 1)
 	go func() {
+		growStack(0)
 		result := read()
 		v.last.Store(&result)
-		done <- result
+		done <- &result
 	}()
 	for range ticks {
 		select {
-		case value = <-done:
-			return value, true
+		case result := <-done:
+			return *result, true
 		case <-time.After(tickInterval):
 		}
 	}
@@ -43,6 +44,15 @@ func (v *Value[T]) Get(read func() T) (value T, fresh bool) {
 		v.overdue.Add(-1)
 	}()
 	return v.lastKnown(), false
+}
+
+// growStack enlarges the stack of a new goroutine while it has no frames to adjust. Doubling it several times in the
+// depth of a read takes longer than most reads. The index keeps the compiler from removing the array.
+//
+//go:noinline
+func growStack(index int) byte {
+	var frame [16 << 10]byte
+	return frame[index]
 }
 
 func (v *Value[T]) lastKnown() (value T) {

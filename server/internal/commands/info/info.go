@@ -3,8 +3,12 @@ package info
 
 import (
 	"fmt"
+	"os"
+	"runtime"
 	"slices"
+	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"redoubt/fsm"
@@ -48,7 +52,7 @@ type Engine interface {
 // Saver describes the snapshots that clients ask for.
 type Saver interface {
 	Running() bool
-	LastSave() int64
+	LastSave(*nodeinfo.Status) int64
 }
 
 // ClientTotals describes the clients of the node.
@@ -91,13 +95,15 @@ type Family struct {
 	File           string // the settings file
 	SentinelMaster string
 
-	runID string
+	runID, executable, versionNumbers, goNumbers string
 }
 
 // Register adds the commands of the family.
 func Register[C Client](handlers *commands.Handlers[C], f *Family) {
 	r := commands.Narrow(handlers, func(c C) Client { return c })
 	f.runID = commands.RandomHex(runIDBytes)
+	f.executable, _ = os.Executable()
+	f.versionNumbers, f.goNumbers = numbersOf(f.Version), numbersOf(runtime.Version())
 	r.Add("INFO", f.info, commands.AboutNode|commands.ShowsNode|commands.Probes)
 	r.Mark("MEMORY", commands.AboutNode)
 	r.Add("MEMORY STATS", f.memoryStats, commands.Plain)
@@ -119,20 +125,54 @@ type section struct {
 // infoText is the text of INFO while it is being written.
 type infoText struct {
 	*Family
-	client Client
-	status nodeinfo.Status
-	text   []byte
+	client  Client
+	status  nodeinfo.Status
+	entries []*commands.Entry // see called
+	text    []byte
+}
+
+var infoTexts = sync.Pool{New: func() any { return new(infoText) }}
+
+func (t *infoText) release() {
+	*t = infoText{text: t.text[:0]}
+	infoTexts.Put(t)
+}
+
+// reply copies the text once, where resp.NewVerbatim would take a second copy.
+func (t *infoText) reply() resp.Reply {
+	return resp.Reply{Kind: resp.Verbatim, Text: "txt:" + string(t.text)}
+}
+
+// called returns the commands that have statistics.
+func (t *infoText) called() []*commands.Entry {
+	if t.entries == nil {
+		t.entries = t.Recorder.Entries.Called()
+	}
+	return t.entries
 }
 
 func (t *infoText) beginSection(title string) {
 	if len(t.text) > 0 {
 		t.text = append(t.text, "\r\n"...)
 	}
-	t.text = fmt.Appendf(t.text, "# %s\r\n", title)
+	t.text = append(t.text, "# "+title+"\r\n"...)
 }
 
 func (t *infoText) line(name string, value any) {
-	t.text = fmt.Appendf(t.text, "%s:%v\r\n", name, value)
+	text := append(append(t.text, name...), ':')
+	switch v := value.(type) {
+	case string:
+		text = append(text, v...)
+	case int:
+		text = strconv.AppendInt(text, int64(v), 10)
+	case int64:
+		text = strconv.AppendInt(text, v, 10)
+	case uint64:
+		text = strconv.AppendUint(text, v, 10)
+	default:
+		text = fmt.Append(text, v)
+	}
+	t.text = append(text, "\r\n"...)
 }
 
 // lines writes several fields with the same value. Most are constants, because Redoubt lacks what Redis counts in
@@ -178,14 +218,17 @@ func (f *Family) info(c Client, args [][]byte) resp.Reply {
 	if wanted["modules"] { // in Redis, that name includes the sections of each module
 		wanted["search"] = true
 	}
-	t := infoText{client: c, Family: f, status: f.Engine.Status()}
+	t := infoTexts.Get().(*infoText)
+	defer t.release()
+	t.Family, t.client = f, c
+	t.status = f.Engine.Status()
 	for _, sec := range sections {
 		if sec.isWanted(wanted, c.Kind()) {
 			t.beginSection(sec.title)
-			sec.write(&t)
+			sec.write(t)
 		}
 	}
-	return resp.NewVerbatim("txt", string(t.text))
+	return t.reply()
 }
 
 // sentinelSection is the section by which tools recognise a Sentinel. A data port therefore shows it only to
@@ -231,7 +274,7 @@ func (f *Family) earlyInfo(c Client, args [][]byte) resp.Reply {
 	if len(t.text) == 0 {
 		return c.LoadingError()
 	}
-	return resp.NewVerbatim("txt", string(t.text))
+	return t.reply()
 }
 
 // noFields escapes equals signs. Some clients take a value that contains one for a list of fields, and fail to

@@ -21,8 +21,8 @@ import (
 func infoMemory(t *infoText) {
 	m := t.Engine.Memory()
 	used := m.DataBytes
-	heap := stats.HeapUsed()
-	resident := stats.ResidentBytes()
+	process := stats.ReadMemory()
+	heap, resident := process.Heap, process.Resident
 	peak := t.Recorder.Stats.NotePeak(used)
 	t.line("used_memory", used)
 	t.line("used_memory_human", human(used))
@@ -35,7 +35,7 @@ func infoMemory(t *infoText) {
 	t.line("used_memory_dataset", used)
 	t.line("used_memory_dataset_perc", "100.00%")
 	t.line("allocator_allocated", heap)
-	t.line("allocator_active", heapSpans())
+	t.line("allocator_active", process.Spans)
 	t.line("allocator_resident", resident)
 	t.line("total_system_memory", systemMemory())
 	t.line("total_system_memory_human", human(systemMemory()))
@@ -62,10 +62,10 @@ func infoMemory(t *infoText) {
 		policy = m.Internal.Database(t.client.DB()).Policy
 	}
 	t.line("maxmemory_policy", policy)
-	t.line("allocator_frag_ratio", ratio(heapSpans(), heap))
-	t.line("allocator_frag_bytes", heapSpans()-heap)
-	t.line("allocator_rss_ratio", ratio(resident, heapSpans()))
-	t.line("allocator_rss_bytes", resident-heapSpans())
+	t.line("allocator_frag_ratio", ratio(process.Spans, heap))
+	t.line("allocator_frag_bytes", process.Spans-heap)
+	t.line("allocator_rss_ratio", ratio(resident, process.Spans))
+	t.line("allocator_rss_bytes", resident-process.Spans)
 	t.line("rss_overhead_ratio", "1.00")
 	t.line("rss_overhead_bytes", 0)
 	t.line("mem_fragmentation_ratio", ratio(resident, heap))
@@ -76,11 +76,6 @@ func infoMemory(t *infoText) {
 	t.line("mem_allocator", "go")
 	// deleted values are not freed later
 	t.lines(0, "active_defrag_running", "lazyfree_pending_objects", "lazyfreed_objects")
-}
-
-// heapSpans returns the bytes that the heap has for objects, in use or not.
-func heapSpans() int64 {
-	return stats.HeapUsed() + stats.RuntimeMetric("/memory/classes/heap/unused:bytes")
 }
 
 // systemMemory returns the memory of the machine in bytes, or 0 on other systems than Linux.
@@ -166,9 +161,9 @@ func (f *Family) memoryStats(Client, [][]byte) resp.Reply {
 	number("dataset.bytes", m.DataBytes)
 	float("dataset.percentage", 100*part(m.DataBytes, m.DataBytes))
 	float("peak.percentage", 100*part(m.DataBytes, peak))
-	used := stats.HeapUsed()
-	active := heapSpans()
-	resident := stats.ResidentBytes()
+	process := stats.ReadMemory()
+	used, active := process.Heap, process.Spans
+	resident := process.Resident
 	heap := active + stats.RuntimeMetric("/memory/classes/heap/free:bytes") // what Go has from the system for objects
 	number("allocator.allocated", used)
 	number("allocator.active", active)
@@ -197,7 +192,6 @@ func (f *Family) memoryDoctor(Client, [][]byte) resp.Reply {
 	m := f.Engine.Memory()
 	peak := f.Recorder.Stats.NotePeak(m.DataBytes)
 	clients := f.Resources.ClientBytes()
-	used := stats.HeapUsed()
 	var text strings.Builder
 	say := func(when bool, format string, args ...any) {
 		if when {
@@ -224,7 +218,8 @@ func (f *Family) memoryDoctor(Client, [][]byte) resp.Reply {
 			"CLIENT LIST.", count, human(clients))
 	waiting := f.Resources.Limits.Budget.Waiting()
 	say(waiting > 0, "%d clients wait for memory. Raise maxmemory-clients if the machine has room for it.", waiting)
-	resident := stats.ResidentBytes()
+	process := stats.ReadMemory()
+	used, resident := process.Heap, process.Resident
 	say(used > doctorSmall && resident-used > resident/2,
 		"More than half of the %s that this process has from the system are not in use. They are "+
 			"for what comes; MEMORY PURGE gives them back.", human(resident))

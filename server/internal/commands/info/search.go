@@ -15,7 +15,7 @@ func infoSearch(t *infoText) {
 	}
 	var queries, pages int64
 	var busy time.Duration
-	for _, r := range t.Recorder.Entries.Called() {
+	for _, r := range t.called() {
 		c := r.Stats.Totals()
 		switch r.Spec.Name {
 		case "FT.SEARCH", "FT.AGGREGATE", "FT.HYBRID", "FT.PROFILE":

@@ -118,7 +118,7 @@ func infoErrorStats(t *infoText) {
 }
 
 func infoCommandStats(t *infoText) {
-	for _, r := range t.Recorder.Entries.Called() {
+	for _, r := range t.called() {
 		c := r.Stats.Totals()
 		calls, micros := c.Calls, float64(c.Busy)/1e3
 		t.line("cmdstat_"+r.Spec.FullName(), fmt.Sprintf(
@@ -132,14 +132,14 @@ func infoLatencyStats(t *infoText) {
 		return
 	}
 	wanted := t.Recorder.Percentiles()
-	for _, r := range t.Recorder.Entries.Called() {
-		took := r.Stats.Latencies()
-		if took.Count == 0 {
+	for _, r := range t.called() {
+		took := r.Stats.Percentiles(wanted)
+		if took == nil {
 			continue
 		}
 		parts := make([]string, len(wanted))
 		for i, p := range wanted {
-			parts[i] = fmt.Sprintf("p%s=%.3f", recorder.FormatPercentile(p), float64(took.Quantile(p/100))/1e3)
+			parts[i] = fmt.Sprintf("p%s=%.3f", recorder.FormatPercentile(p), float64(took[i])/1e3)
 		}
 		t.line("latency_percentiles_usec_"+r.Spec.FullName(), strings.Join(parts, ","))
 	}

@@ -53,7 +53,7 @@ func Connect(table *command.Table, now func() time.Duration, log *zap.Logger) {
 	}
 	table.Scripts().SetOutside(command.Outside{
 		Now:         func() int64 { return int64(now() / time.Millisecond) },
-		Memory:      stats.HeapUsed,
+		Memory:      func() int64 { return stats.ReadMemory().Heap },
 		Collect:     runtime.GC,
 		Available:   memory.Available(),
 		MemoryLimit: func() int64 { return debug.SetMemoryLimit(-1) },

@@ -68,10 +68,12 @@ func (f *Family) start() bool {
 func (f *Family) Running() bool { return f.running.Load() }
 
 // LastSave returns the Unix time of the last snapshot. As in Redis, the start of the server counts as one.
-func (f *Family) LastSave() int64 { return cmp.Or(f.Engine.Status().LastSave, f.Started.Unix()) }
+func (f *Family) LastSave(status *nodeinfo.Status) int64 {
+	return cmp.Or(status.LastSave, f.Started.Unix())
+}
 
 func (f *Family) showLastSave(_ commands.Client, _ [][]byte) resp.Reply {
-	return resp.NewInt(f.LastSave())
+	return resp.NewInt(f.LastSave(new(f.Engine.Status())))
 }
 
 func (f *Family) save(c commands.Client, _ [][]byte) resp.Reply {

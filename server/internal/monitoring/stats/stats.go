@@ -175,5 +175,10 @@ func (c *Command) Totals() Totals {
 	return Totals{c.calls.Load(), c.failed.Load(), c.rejected.Load(), time.Duration(c.nanoseconds.Load())}
 }
 
+// Percentiles returns some percentiles of the latencies, or nil if there are no latencies.
+func (c *Command) Percentiles(wanted []float64) []time.Duration {
+	return c.took.Load().Percentiles(wanted)
+}
+
 // Latencies returns the distribution of the latencies.
 func (c *Command) Latencies() histogram.Distribution { return c.took.Load().Read() }
