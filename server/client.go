@@ -155,7 +155,6 @@ func (c handlerClient) ReplyOnDelivery(receivers int) {
 
 // These methods implement clients.Other. Any goroutine may call them.
 
-func (c handlerClient) Entry() *clientlist.Entry              { return c.entry() }
 func (c handlerClient) Interrupt(reply resp.Reply) bool       { return c.wait.interrupt(reply) }
 func (c handlerClient) IsExecutingSince(t time.Duration) bool { return c.isExecutingSince(t) }
 func (c handlerClient) Kill()                                 { c.life.kill() }
@@ -204,10 +203,9 @@ func (o otherClients) totals() info.ClientTotals {
 	return t
 }
 
-// entry describes the session for CLIENT LIST. Any goroutine may call it.
-func (s *session) entry() *clientlist.Entry {
-	labels, sub := s.profile.Get(), &s.subs.Subscriber
-	e := s.profile.Entry(s.conn, s.clock.now())
+// FillEntry describes the session for CLIENT LIST. Any goroutine may call it.
+func (s *session) FillEntry(e *clientlist.Entry, now time.Duration) {
+	labels, sub := s.profile.Describe(e, s.conn, now), &s.subs.Subscriber
 	e.ID = s.id
 	e.User = s.who.Name()
 	e.DB = int(s.options.db.Load())
@@ -235,7 +233,12 @@ func (s *session) entry() *clientlist.Entry {
 	flag(labels.NoEvict, "e")
 	flag(labels.NoTouch, "T")
 	flag(e.Flags == "", "N")
-	return e
+}
+
+func (c handlerClient) Line() string {
+	var entry clientlist.Entry
+	c.FillEntry(&entry, c.clock.now())
+	return string(entry.Append(nil))
 }
 
 // ShownAs is part of recorder.Origin.
@@ -248,9 +251,10 @@ func (s *session) ShownAs() (addr, name string) {
 
 // ClientInfo is part of recorder.Origin.
 func (s *session) ClientInfo() string {
-	entry := s.entry()
+	var entry clientlist.Entry
+	s.FillEntry(&entry, s.clock.now())
 	if s.class == classProxied && s.addr != "" {
 		entry.Addr = s.addr
 	}
-	return entry.String()
+	return string(entry.Append(nil))
 }

@@ -257,7 +257,7 @@ func (s *session) export() *relay.Session {
 	l := s.profile.Labels
 	state := &relay.Session{
 		ID:         s.id,
-		Age:        time.Since(s.profile.Opened),
+		Age:        s.clock.now() - s.profile.Opened,
 		Login:      s.who.Login(),
 		Proto:      s.out.Protocol(),
 		DB:         s.options.db.Load(),

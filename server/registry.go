@@ -142,7 +142,7 @@ func (r *registry) isFullLocked() bool {
 func (r *registry) all() []*session {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return slices.Collect(maps.Values(r.sessions))
+	return slices.AppendSeq(make([]*session, 0, len(r.sessions)), maps.Values(r.sessions))
 }
 
 // listed returns the sessions that count as clients. The others have ended, carry a call of another node, are

@@ -3,7 +3,6 @@ package server
 import (
 	"errors"
 	"sync"
-	"time"
 
 	"github.com/tidwall/redcon"
 
@@ -134,7 +133,7 @@ func (s *session) resume(state *relay.Session) {
 	if s.options.kind == faces.Sentinel {
 		s.subs.Subscriber.TakeEvents()
 	}
-	s.profile.Opened = time.Now().Add(-state.Age)
+	s.profile.Opened = s.clock.now() - state.Age
 	s.profile.Labels = clientlist.Labels{
 		Name:       state.Name,
 		LibName:    state.LibName,

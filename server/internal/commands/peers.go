@@ -24,7 +24,11 @@ func (p Peers) Ask(c Client, args [][]byte) []resp.Reply {
 	if c.Relayed().IsCall() {
 		return nil
 	}
-	return relay.CallAll(c.Context(), p.Engine, p.Nodes(), relay.Describe(c.Conn()), args)
+	nodes := p.Nodes()
+	if len(nodes) == 0 {
+		return nil
+	}
+	return relay.CallAll(c.Context(), p.Engine, nodes, relay.Describe(c.Conn()), args)
 }
 
 // OtherShards returns the other shards that are up, if the client sees them.
@@ -38,6 +42,9 @@ func (p Peers) OtherShards(c Client) []shard.ID {
 // AskShards has a node of each shard execute a call, which that node passes on within its shard. The replies have the
 // order of the shards, and are empty for those that have not answered in time.
 func (p Peers) AskShards(c Client, shards []shard.ID, args [][]byte) []resp.Reply {
+	if len(shards) == 0 {
+		return nil
+	}
 	ctx, cancel := context.WithTimeout(c.Context(), relay.Timeout*3/2) // those nodes may wait for a silent peer
 	defer cancel()
 	client, replies := relay.Describe(c.Conn()), make([]resp.Reply, len(shards))

@@ -38,6 +38,7 @@ func (f *Features) Modules() (names []string) {
 		return nil
 	}
 	v := f.Shards.View()
+	names = make([]string, 0, len(command.Modules))
 	for _, m := range command.Modules {
 		if m.Category != command.CategorySearch || v == nil || v.Map.Placement != nil {
 			names = append(names, m.Name)
@@ -48,11 +49,17 @@ func (f *Features) Modules() (names []string) {
 
 // ModuleList returns the reply to MODULE LIST, which is also part of that of HELLO.
 func (f *Features) ModuleList() resp.Reply {
-	return resp.ArrayFrom(f.Modules(), func(name string) resp.Reply {
-		text := resp.NewBulkString
-		return resp.NewMap([]resp.Reply{
-			text("name"), text(name), text("ver"), resp.NewInt(ModuleVersion), text("path"), text(""), text("args"),
+	return resp.ArrayFrom(f.Modules(), func(name string) resp.Reply { return moduleReplies[name] })
+}
+
+// moduleReplies has the elements of ModuleList by name. All clients share them.
+var moduleReplies = func() map[string]resp.Reply {
+	replies, text := map[string]resp.Reply{}, resp.NewBulkString
+	for _, m := range command.Modules {
+		replies[m.Name] = resp.NewMap([]resp.Reply{
+			text("name"), text(m.Name), text("ver"), resp.NewInt(ModuleVersion), text("path"), text(""), text("args"),
 			resp.NewArray(nil),
 		})
-	})
-}
+	}
+	return replies
+}()

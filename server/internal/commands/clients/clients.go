@@ -19,7 +19,8 @@ type Client interface {
 	commands.Client
 	Profile() *clientlist.Profile
 	Output() *output.Writer
-	Entry() *clientlist.Entry
+	// Line returns the line of CLIENT LIST, without the line break.
+	Line() string
 	// IsForeignSentinel reports whether the client was found to be a Sentinel of another server.
 	IsForeignSentinel() bool
 }
@@ -57,7 +58,7 @@ func clientID(c Client, _ [][]byte) resp.Reply { return resp.NewInt(c.ID()) }
 
 func ownInfo(c Client, args [][]byte) resp.Reply {
 	defer c.Profile().ShowArgs(args)()
-	return resp.NewVerbatim("txt", c.Entry().String()+"\n")
+	return resp.NewVerbatim("txt", c.Line()+"\n")
 }
 
 func clientGetName(c Client, _ [][]byte) resp.Reply {

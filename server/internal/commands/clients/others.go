@@ -1,6 +1,7 @@
 package clients
 
 import (
+	"iter"
 	"maps"
 	"slices"
 	"strconv"
@@ -20,7 +21,7 @@ import (
 // Other is any client of this node. It has only methods that are safe while its own goroutine runs.
 type Other interface {
 	ID() int64
-	Entry() *clientlist.Entry
+	FillEntry(e *clientlist.Entry, now time.Duration)
 	// Interrupt ends a wait with a reply, and reports whether there was a wait to end.
 	Interrupt(reply resp.Reply) bool
 	// IsExecutingSince reports whether the client is executing calls that it began before t.
@@ -115,19 +116,21 @@ func (f *Family) list(c Client, args [][]byte) resp.Reply {
 	if ids == nil {
 		ids = slices.Sorted(maps.Keys(lines))
 	}
-	var text strings.Builder
-	for _, id := range ids {
-		text.WriteString(lines[id])
+	ordered := make([]string, len(ids))
+	for i, id := range ids {
+		ordered[i] = lines[id]
 	}
-	return resp.NewVerbatim("txt", text.String())
+	return resp.NewVerbatim("txt", strings.Join(ordered, ""))
 }
 
 // gather returns the lines for a call of CLIENT LIST by ID, and the other shards that have some of them. An ID has
 // several lines if shards have issued it independently, as nodes of cluster version 4 do.
 func (f *Family) gather(c Client, args [][]byte, filter *clientlist.Filter) (lines map[int64]string, at []shard.ID) {
 	lines = map[int64]string{}
-	for _, other := range f.selected(filter, c.ID()) {
-		lines[other.ID()] = other.Entry().String() + "\n"
+	var line []byte
+	for _, e := range f.selected(filter, c.ID()) {
+		line = append(e.Append(line[:0]), '\n')
+		lines[e.ID] = string(line)
 	}
 	if commands.SeesOneNode(c) || f.hasAll(filter.IDs) {
 		return lines, nil
@@ -158,11 +161,22 @@ func linesByID(list resp.Reply) map[int64]string {
 	return lines
 }
 
-// selected returns the clients of this node that a filter selects. self is the calling client.
-func (f *Family) selected(filter *clientlist.Filter, self int64) []Other {
-	return slices.DeleteFunc(f.Clients.Listed(), func(other Other) bool {
-		return !filter.Matches(other.ID(), self, other.Entry)
-	})
+// selected iterates over the clients of this node that a filter selects, with an entry that is valid until the next
+// one. self is the calling client.
+func (f *Family) selected(filter *clientlist.Filter, self int64) iter.Seq2[Other, *clientlist.Entry] {
+	return func(yield func(Other, *clientlist.Entry) bool) {
+		var e clientlist.Entry
+		listed, now := f.Clients.Listed(), f.Now()
+		for _, other := range listed {
+			if !filter.MatchesID(other.ID(), self) {
+				continue
+			}
+			other.FillEntry(&e, now)
+			if filter.Matches(&e) && !yield(other, &e) {
+				return
+			}
+		}
+	}
 }
 
 // kill implements CLIENT KILL, for the clients of all nodes.
@@ -182,7 +196,7 @@ func (f *Family) kill(c Client, args [][]byte) resp.Reply {
 	if refusal.IsError() {
 		return refusal
 	}
-	for _, other := range f.selected(&filter, c.ID()) {
+	for other := range f.selected(&filter, c.ID()) {
 		killed++
 		if other.ID() == c.ID() {
 			c.Leave()

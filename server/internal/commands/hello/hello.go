@@ -186,13 +186,19 @@ func (f *Family) hello(c Client, args [][]byte) resp.Reply {
 		c.Profile().Update(func(l *clientlist.Labels) { l.Name = string(g.name) })
 	}
 	c.Output().SetProtocol(int(g.proto))
-	about := []resp.Reply{
-		resp.NewBulkString("server"), resp.NewBulkString("redis"),
-		resp.NewBulkString("version"), resp.NewBulkString(f.Features.RedisVersion()),
-		resp.NewBulkString("proto"), resp.NewInt(g.proto),
-		resp.NewBulkString("id"), resp.NewInt(c.ID()),
-		resp.NewBulkString("mode"), resp.NewBulkString(c.Kind().Mode(c.SpeaksCluster())),
+	var about resp.Builder
+	if !c.InExec() { // a later call of a transaction may change the protocol
+		about = resp.NewBuilder(resp.Map, int(g.proto))
 	}
+	add := func(name string, value resp.Reply) {
+		about.Add(new(resp.NewBulkString(name)))
+		about.Add(&value)
+	}
+	add("server", resp.NewBulkString("redis"))
+	add("version", resp.NewBulkString(f.Features.RedisVersion()))
+	add("proto", resp.NewInt(g.proto))
+	add("id", resp.NewInt(c.ID()))
+	add("mode", resp.NewBulkString(c.Kind().Mode(c.SpeaksCluster())))
 	if c.Kind() != faces.SentinelPort {
 		// The role is that of the node that the client has connected to. A node that relays clients does not lead.
 		role := "replica"
@@ -200,13 +206,13 @@ func (f *Family) hello(c Client, args [][]byte) resp.Reply {
 			c.Relayed() == nil && !c.IsEarly() && !f.Source.Shown() && f.View().Role == nodeinfo.RoleLeader {
 			role = "master"
 		}
-		about = append(about, resp.NewBulkString("role"), resp.NewBulkString(role))
+		add("role", resp.NewBulkString(role))
 	}
-	about = append(about, resp.NewBulkString("modules"), f.Features.ModuleList())
+	add("modules", f.Features.ModuleList())
 	if c.SpeaksCluster() && f.Shards.View() != nil { // a tool that may not call CLUSTER must not take one shard for all
-		about = append(about, resp.NewBulkString("sharding"), resp.NewBulkString("yes"))
+		add("sharding", resp.NewBulkString("yes"))
 	}
-	return resp.NewMap(about)
+	return about.Reply(resp.Map)
 }
 
 // ParseAuth parses AUTH [user] password.

@@ -23,7 +23,7 @@ func TestFilter(t *testing.T) {
 		filter, refusal := ParseFilter(nil, split(options), true)
 		got := refusal.Text
 		for _, c := range clients {
-			if !refusal.IsError() && filter.Matches(c.ID, 1, func() *Entry { return &c }) {
+			if !refusal.IsError() && filter.MatchesID(c.ID, 1) && filter.Matches(&c) {
 				got += strconv.FormatInt(c.ID, 10)
 			}
 		}

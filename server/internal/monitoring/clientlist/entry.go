@@ -3,7 +3,7 @@ package clientlist
 
 import (
 	"cmp"
-	"fmt"
+	"strconv"
 	"strings"
 	"time"
 )
@@ -35,19 +35,41 @@ func (e *Entry) clientType() string {
 	return "NORMAL"
 }
 
-// String returns the line of CLIENT LIST, without the line break. A connection has buffers only while a pipeline is
+// Append appends the line of CLIENT LIST, without the line break. A connection has buffers only while a pipeline is
 // executed, so qbuf is the size of the pipeline, and qbuf-free, rbs, rbp and obl are always 0.
-func (e *Entry) String() string {
+func (e *Entry) Append(line []byte) []byte {
 	events := "r"
 	if e.OutputPieces > 0 {
 		events = "rw"
 	}
 	total := e.BaseBytes + e.QueryBytes + e.ArgBytes + e.MultiBytes + int64(e.OutputBytes)
-	return fmt.Sprintf("id=%d addr=%s laddr=%s fd=%d name=%s age=%d idle=%d flags=%s db=%d "+
-		"sub=%d psub=%d ssub=%d multi=%d qbuf=%d qbuf-free=0 argv-mem=%d multi-mem=%d rbs=0 rbp=0 obl=0 "+
-		"oll=%d omem=%d tot-mem=%d events=%s cmd=%s user=%s redir=%d resp=%d lib-name=%s lib-ver=%s",
-		e.ID, e.Addr, e.LocalAddr, e.FD, e.Name, int64(e.Age.Seconds()), max(0, int64(e.Idle.Seconds())), e.Flags, e.DB,
-		e.Channels, e.Patterns, e.ShardChannels, e.Queued, e.QueryBytes, e.ArgBytes, e.MultiBytes,
-		e.OutputPieces, e.OutputBytes, total, events, cmp.Or(e.Command, "NULL"), e.User, e.Redirect, e.Protocol,
-		e.LibName, e.LibVersion)
+	text := func(label, value string) { line = append(append(line, label...), value...) }
+	number := func(label string, value int64) { line = strconv.AppendInt(append(line, label...), value, 10) }
+	number("id=", e.ID)
+	text(" addr=", e.Addr)
+	text(" laddr=", e.LocalAddr)
+	number(" fd=", int64(e.FD))
+	text(" name=", e.Name)
+	number(" age=", int64(e.Age/time.Second))
+	number(" idle=", int64(max(0, e.Idle/time.Second)))
+	text(" flags=", e.Flags)
+	number(" db=", int64(e.DB))
+	number(" sub=", int64(e.Channels))
+	number(" psub=", int64(e.Patterns))
+	number(" ssub=", int64(e.ShardChannels))
+	number(" multi=", int64(e.Queued))
+	number(" qbuf=", e.QueryBytes)
+	number(" qbuf-free=0 argv-mem=", e.ArgBytes)
+	number(" multi-mem=", e.MultiBytes)
+	number(" rbs=0 rbp=0 obl=0 oll=", int64(e.OutputPieces))
+	number(" omem=", int64(e.OutputBytes))
+	number(" tot-mem=", total)
+	text(" events=", events)
+	text(" cmd=", cmp.Or(e.Command, "NULL"))
+	text(" user=", e.User)
+	number(" redir=", e.Redirect)
+	number(" resp=", int64(e.Protocol))
+	text(" lib-name=", e.LibName)
+	text(" lib-ver=", e.LibVersion)
+	return line
 }

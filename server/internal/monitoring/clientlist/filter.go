@@ -2,6 +2,7 @@ package clientlist
 
 import (
 	"cmp"
+	"maps"
 	"net"
 	"slices"
 	"strings"
@@ -23,8 +24,8 @@ var clientTypes = []string{"NORMAL", "PUBSUB", "REPLICA", "SLAVE", "MASTER"}
 
 // Filter selects the clients that CLIENT LIST shows and CLIENT KILL ends.
 type Filter struct {
-	IDs      []int64                        // the IDs as given; nil selects any
-	tests    map[string]func(c *Entry) bool // by option; if an option is repeated, the last one counts
+	IDs      []int64 // the IDs as given; nil selects any
+	tests    []func(c *Entry) bool
 	skipSelf bool
 }
 
@@ -120,7 +121,8 @@ func bySeconds(of func(c *Entry) time.Duration) optionParser {
 
 // ParseFilter parses the options of CLIENT LIST if list is set, and otherwise those of CLIENT KILL.
 func ParseFilter(users *acl.Users, args [][]byte, list bool) (f Filter, refusal resp.Reply) {
-	f = Filter{tests: map[string]func(*Entry) bool{}, skipSelf: !list}
+	f.skipSelf = !list
+	tests := map[string]func(*Entry) bool{} // by option; if an option is repeated, the last one counts
 	for len(args) > 1 {
 		name := strings.ToUpper(string(args[0]))
 		value := args[1]
@@ -132,7 +134,7 @@ func ParseFilter(users *acl.Users, args [][]byte, list bool) (f Filter, refusal 
 			}
 			args = rest
 			if negated {
-				f.tests[name] = func(c *Entry) bool { return !slices.Contains(ids, c.ID) }
+				tests[name] = func(c *Entry) bool { return !slices.Contains(ids, c.ID) }
 			} else {
 				f.IDs = append(f.IDs, ids...)
 			}
@@ -149,12 +151,13 @@ func ParseFilter(users *acl.Users, args [][]byte, list bool) (f Filter, refusal 
 			if refusal.IsError() {
 				return f, refusal
 			}
-			f.tests[name] = func(c *Entry) bool { return test(c) != negated }
+			tests[name] = func(c *Entry) bool { return test(c) != negated }
 		}
 	}
 	if len(args) == 1 {
 		return f, syntax.ErrSyntax
 	}
+	f.tests = slices.Collect(maps.Values(tests))
 	return f, resp.Reply{}
 }
 
@@ -181,20 +184,12 @@ func isOption(word []byte) bool {
 	return option == "ID" || option == "SKIPME" || options[option] != nil
 }
 
-// Matches reports whether the filter selects the client with an ID. self is the ID of the calling client. describe
-// is called only if the filter needs more than the ID.
-func (f *Filter) Matches(id, self int64, describe func() *Entry) bool {
-	if f.skipSelf && id == self || f.IDs != nil && !slices.Contains(f.IDs, id) {
-		return false
-	}
-	var c *Entry
-	for _, test := range f.tests {
-		if c == nil {
-			c = describe()
-		}
-		if !test(c) {
-			return false
-		}
-	}
-	return true
+// MatchesID reports whether the filter may select the client with an ID. self is the ID of the calling client.
+func (f *Filter) MatchesID(id, self int64) bool {
+	return (!f.skipSelf || id != self) && (f.IDs == nil || slices.Contains(f.IDs, id))
+}
+
+// Matches reports whether the filter selects a client that has passed MatchesID.
+func (f *Filter) Matches(c *Entry) bool {
+	return !slices.ContainsFunc(f.tests, func(test func(*Entry) bool) bool { return !test(c) })
 }

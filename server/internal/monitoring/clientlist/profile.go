@@ -15,9 +15,9 @@ import (
 
 // Profile has what a client says about itself and what it has been doing, for CLIENT LIST and the idle timeout.
 type Profile struct {
-	Opened   time.Time
-	fd       int // -1 if the connection has no socket
-	Received int // commands that redcon has delivered
+	Opened   time.Duration // on the server's clock
+	fd       int           // -1 if the connection has no socket
+	Received int           // commands that redcon has delivered
 
 	// Shared.
 	PipelineBytes atomic.Int64                   // the size of the last pipeline
@@ -26,6 +26,8 @@ type Profile struct {
 	Last          atomic.Pointer[commands.Entry] // the command of the last call
 	mu            sync.Mutex
 	Labels        Labels // written under mu, and only by the session, which may read it without the lock
+
+	addr, localAddr string // formatted by the first Describe, under mu
 
 	// Only IdleFor uses these.
 	moved     int64 // the last result of connection.Conn.Moved
@@ -40,7 +42,7 @@ type Labels struct {
 
 // Init prepares the profile of a new connection.
 func (p *Profile) Init(conn *connection.Conn, now time.Duration) {
-	p.Opened = time.Now()
+	p.Opened = now
 	p.fd = -1
 	p.idleSince = now
 	p.LastUse.Store(int64(now))
@@ -94,20 +96,25 @@ func (p *Profile) IdleFor(conn *connection.Conn, now time.Duration) time.Duratio
 	return now - p.idleSince
 }
 
-// Entry returns a line of CLIENT LIST with what the profile and the connection know. Any goroutine may call it.
-func (p *Profile) Entry(conn *connection.Conn, now time.Duration) *Entry {
-	labels := p.Get()
-	e := &Entry{
-		Addr:       conn.RemoteAddr().String(),
-		LocalAddr:  conn.LocalAddr().String(),
+// Describe overwrites e with what the profile and the connection know. Any goroutine may call it.
+func (p *Profile) Describe(e *Entry, conn *connection.Conn, now time.Duration) Labels {
+	p.mu.Lock()
+	if p.addr == "" {
+		p.addr, p.localAddr = conn.RemoteAddr().String(), conn.LocalAddr().String()
+	}
+	labels := p.Labels
+	*e = Entry{
+		Addr:       p.addr,
+		LocalAddr:  p.localAddr,
 		FD:         p.fd,
 		Name:       labels.Name,
 		LibName:    labels.LibName,
 		LibVersion: labels.LibVersion,
-		Age:        time.Since(p.Opened),
+		Age:        now - p.Opened,
 		Idle:       now - time.Duration(p.LastUse.Load()),
 		ArgBytes:   p.argBytes.Load(),
 	}
+	p.mu.Unlock()
 	e.OutputPieces, e.OutputBytes = conn.Out.Queued()
 	if conn.Executing() {
 		e.QueryBytes = p.PipelineBytes.Load()
@@ -115,7 +122,7 @@ func (p *Profile) Entry(conn *connection.Conn, now time.Duration) *Entry {
 	if last := p.Last.Load(); last != nil {
 		e.Command = last.Spec.FullName()
 	}
-	return e
+	return labels
 }
 
 // ErrName refuses a name that is not printable.
