@@ -29,7 +29,8 @@ func (s *Spec) CallOf(db int, args [][]byte) fsm.Call {
 	read := !s.MayWrite(args)
 	script := s.Flags&RunsScript != 0
 	slow := script || read && s.Flags&Fast == 0
-	return fsm.Call{DB: db, Args: args, Read: read, Script: script, Slow: slow, Makes: makes, Takes: s.takes}
+	takes := s.takes || s.Name == "XACK" // it removes pending entries, which are no elements
+	return fsm.Call{DB: db, Args: args, Read: read, Script: script, Slow: slow, Makes: makes, Takes: takes}
 }
 
 // mayBeTried reports whether a command that writes can run within a read: see fsm.Txn.TryWrite. That is not so for a
