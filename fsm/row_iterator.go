@@ -25,6 +25,7 @@ type rowIterator struct {
 	version uint32        // of the cluster
 	rows    *store.Reader // for the parts of long rows
 	owner   *Ownership    // if set, the iterator leaves out hidden rows
+	current Row           // of scan, which would otherwise allocate each row
 	call    interface {
 		AddCost(units int64)
 		Fail(err error)
@@ -157,13 +158,14 @@ func (it *rowIterator) scan(hidden int, fn func(key []byte, row *Row) bool) (nex
 	stopped, last := false, uint64(0)
 	for ok := it.First(); ok; ok = it.Next() {
 		position, key, row := it.row(true)
+		it.current = row
 		if it.Failed() {
 			return 0
 		}
 		if stopped && position>>hidden != last>>hidden {
 			return position
 		}
-		if !fn(key, &row) {
+		if !fn(key, &it.current) {
 			stopped, last = true, position
 		}
 	}

@@ -44,7 +44,7 @@ func (tx *Txn) iterateServed(from []byte) *rowIterator {
 
 // iterateRows is iterateServed from a position on.
 func (tx *Txn) iterateRows(from uint64) *rowIterator {
-	return tx.iterateServed(layout.AppendRowKey(nil, tx.space(), from, nil))
+	return tx.iterateServed(layout.AppendRowKey(make([]byte, 0, layout.RowPrefix), tx.space(), from, nil))
 }
 
 func errWalk(err error) error { return fmt.Errorf("walk keys: %w", engine.Classify(err)) }

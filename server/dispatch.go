@@ -16,6 +16,7 @@ import (
 const (
 	requestCallsMax = 4096
 	requestBytesMax = 1 << 20
+	requestScansMax = 16 // they share a snapshot, and each may take long
 )
 
 // dispatch executes the first segment of a pipeline, which is the calls at its start that can be executed together:
@@ -105,7 +106,7 @@ func (s *session) makeRequest(first *commands.Entry, calls []redcon.Command) {
 		args := calls[n].Args
 		size += len(calls[n].Raw)
 		next, _ := s.check(args) // not admit: one version of the users must permit all calls of a request
-		if next == nil || next.Handled || next.Slow != first.Slow || s.runsAlone(next, args) || s.isPaused(next) ||
+		if next == nil || next.Handled || !mayFollow(first, next, n) || s.runsAlone(next, args) || s.isPaused(next) ||
 			next.MayWait(args) || size > requestBytesMax || !s.backend.Joins(next, db, args) {
 			break
 		}
@@ -115,7 +116,12 @@ func (s *session) makeRequest(first *commands.Entry, calls []redcon.Command) {
 }
 
 func (s *session) runsAlone(e *commands.Entry, args [][]byte) bool {
-	return e.Slow && !e.SetsOtherUser(args, s.who.Name())
+	return e.Slow && !e.IsScan() && !e.SetsOtherUser(args, s.who.Name())
+}
+
+// mayFollow reports whether next may join a request of n calls. A slow command shares a request only with itself.
+func mayFollow(first, next *commands.Entry, n int) bool {
+	return !first.Slow && !next.Slow || next == first && (!first.IsScan() || n < requestScansMax)
 }
 
 // lendArguments marks a request of makeRequest after whose success nothing will refer to its arguments. Only the

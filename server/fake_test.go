@@ -224,7 +224,7 @@ func (e *fakeEngine) call(db map[string][]byte, args [][]byte) resp.Reply {
 		return resp.OK
 	case "DBSIZE":
 		return resp.NewInt(int64(len(db)))
-	case "KEYS":
+	case "KEYS", "SCAN":
 		return resp.NewArray(nil)
 	case "FOLLOWREPORT":
 		return following.ErrTurnOver

@@ -62,7 +62,7 @@ func (s *session) makeQuickRequest(async *execute.Async, input []byte) bool {
 		return false
 	}
 	if what, waits := first.Waits(p.commands[0].Args); waits {
-		if !s.backends.IsDirect() || !s.beginTaking(what) {
+		if !first.Write || !s.backends.IsDirect() || !s.beginTaking(what) {
 			return false
 		}
 		async.ExpectChange()

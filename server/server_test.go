@@ -97,6 +97,21 @@ func TestSegments(t *testing.T) {
 	}
 }
 
+func TestScansShareRequestsOnlyWithScans(t *testing.T) {
+	s := startServer(t, Config{})
+	s.engine.record = true
+	c, scan := s.dial(t), request("SCAN", "0")
+	c.send(strings.Repeat(scan, requestScansMax+2) + request("SET", "a", "x") + scan + request("KEYS", "*"))
+	c.want(strings.Repeat("*0\r\n", requestScansMax+2) + "+OK\r\n*0\r\n*0\r\n")
+	var got []int
+	for _, r := range s.engine.requests {
+		got = append(got, len(r))
+	}
+	if want := []int{requestScansMax, 2, 1, 1, 1}; fmt.Sprint(got) != fmt.Sprint(want) {
+		t.Fatalf("requests of %v calls, want %v", got, want)
+	}
+}
+
 // A session caches the last command by its first word. That is not enough for subcommands, an empty word, and
 // ONCE, which contains another command.
 func TestNameAloneIsNotEnough(t *testing.T) {

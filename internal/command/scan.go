@@ -65,11 +65,19 @@ func cmdKeys(tx *fsm.Txn, args [][]byte) resp.Reply {
 	keys := tx.NewList()
 	tx.Scan(0, func(key []byte, _ *fsm.Row) bool {
 		if glob.Match(args[1], key, false) {
-			keys.Add(resp.NewBulk(bytes.Clone(key)))
+			keys.Add(resp.NewBulk(listable(tx, key)))
 		}
 		return true
 	})
 	return keys.Reply(resp.Array)
+}
+
+// listable returns the key of an iteration for a list of tx: a copy, unless the list will encode it at once.
+func listable(tx *fsm.Txn, key []byte) []byte {
+	if tx.Internal().Protocol() != 0 && (&resp.Reply{Bytes: key}).IsShort() {
+		return key
+	}
+	return bytes.Clone(key)
 }
 
 // scanOptions are the options of SCAN. Without a pattern or a type all keys match.
@@ -228,7 +236,7 @@ func (o *scanOptions) scanKeys(tx *fsm.Txn, cursor uint64, end int) (resp.Reply,
 			return false
 		}
 		if o.match(key, row) {
-			keys.Add(resp.NewBulk(bytes.Clone(key)))
+			keys.Add(resp.NewBulk(listable(tx, key)))
 		}
 		return !keys.HasEnough()
 	})

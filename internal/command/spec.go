@@ -197,7 +197,7 @@ const (
 	AllowBusy
 
 	Internal    // proposed by the nodes themselves, unknown to clients
-	Scan        // walks a whole database: runs on a snapshot of its own, never in one request with writes
+	Scan        // walks a whole database: runs on a snapshot, never in one request with writes
 	AtNode      // of the keyspace, but has no Run: the node executes it as several other calls
 	WriteSystem // changes scripts, users or sessions: goes through the log, as with Write
 	ReadSystem  // reads scripts, users or sessions, as with ReadOnly

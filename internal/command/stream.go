@@ -380,7 +380,7 @@ func xrange(tx *fsm.Txn, args [][]byte, from, to []byte, reverse bool) resp.Repl
 	case count == 0:
 		return resp.NilArray
 	}
-	if count > 0 && count <= xrangeAtOnce {
+	if count > 0 && count <= xrangeAtOnce || tx.Streams() && isShortStream(s) {
 		entries := s.Range(first, last)
 		if reverse {
 			entries = s.Backward(first, last)
@@ -425,7 +425,7 @@ func entryReplies(tx *fsm.Txn) func(e fsm.StreamEntry) resp.Reply {
 	}
 }
 
-// someEntries returns up to count entries, or all if count is 0. whole is false if entriesReply has to stream them.
+// someEntries returns up to count entries, or all if count is below 1. whole is false if they have to be streamed.
 func someEntries(tx *fsm.Txn, entries iter.Seq[fsm.StreamEntry], count int64) (list fsm.ReplyList, whole bool) {
 	list = tx.NewList()
 	reply := entryReplies(tx)

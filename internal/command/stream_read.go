@@ -288,7 +288,7 @@ func (o *xreadArgs) read(tx *fsm.Txn, s *fsm.StreamValue, after fsm.StreamID) re
 	if o.budget.isLimited() {
 		count = o.budget.fit(s.Range(from, fsm.MaxStreamID), count) // 0 only if there is no entry
 	}
-	if !tx.Streams() || count > 0 && count <= xrangeAtOnce {
+	if !tx.Streams() || count > 0 && count <= xrangeAtOnce || isShortStream(s) {
 		if list, whole := someEntries(tx, s.Range(from, fsm.MaxStreamID), count); whole {
 			return someReply(&list)
 		}
@@ -301,6 +301,11 @@ func (o *xreadArgs) read(tx *fsm.Txn, s *fsm.StreamValue, after fsm.StreamID) re
 		end = min(end, begin+min(count, end-begin))
 	}
 	return entriesReply(tx, bytes.Clone(s.Key()), begin, end, false)
+}
+
+// isShortStream reports whether all entries of a stream fit into a reply that is built at once.
+func isShortStream(s *fsm.StreamValue) bool {
+	return s.Len() <= xrangeAtOnce && s.Bytes() <= resp.PartBytes
 }
 
 // hasEnough reports whether XREADGROUP returns no more entries of a stream.

@@ -218,7 +218,9 @@ func (r *Reader) WholeRow(key, stored []byte) (row datatype.Row, err error) {
 	if size >= layout.LongRow && r.store.onLongRow != nil {
 		r.store.onLongRow(int(size))
 	}
-	stored, err = layout.WholeRow(r.Engine(), key, stored)
+	if layout.IsInParts(stored) { // passing the engine allocates
+		stored, err = layout.WholeRow(r.Engine(), key, stored)
+	}
 	if err != nil {
 		return row, err
 	}

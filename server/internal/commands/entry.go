@@ -93,7 +93,7 @@ func (e *Entry) mark(added Properties) {
 	e.WhileSubscribed = p&WhileSubscribed != 0
 	e.ChangesUsers = p&ChangesUsers != 0
 	e.Audience = p.audience()
-	e.Quick = !e.Handled && !e.Slow && (spec.Wait == nil || e.Write) && spec.WritesWith == nil &&
+	e.Quick = !e.Handled && !e.Slow && spec.WritesWith == nil &&
 		(e.Write || e.Script || spec.Flags&command.Fast != 0 || slices.Contains(collections, spec.Category))
 	e.Borrows = e.Quick && len(spec.Keys) > 0 && spec.Wait == nil && !e.MayRunScript() && !spec.OfProgram() &&
 		!spec.BuildsLargeValue && spec.BuildsLargeValueIf == nil
@@ -113,6 +113,9 @@ func (e *Entry) WorksLoading() bool {
 
 // MayRunScript reports whether the command runs a script, or wraps a command that may.
 func (e *Entry) MayRunScript() bool { return e.Script || e.Spec.Wrapped != nil }
+
+// IsScan reports whether the command is SCAN.
+func (e *Entry) IsScan() bool { return e.Spec.Name == "SCAN" }
 
 // IsQuick is Quick for an entry that may be nil.
 func (e *Entry) IsQuick() bool { return e != nil && e.Quick }
