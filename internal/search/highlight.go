@@ -4,6 +4,7 @@ import (
 	"math"
 	"slices"
 
+	"redoubt/internal/cluster/gate"
 	"redoubt/internal/search/aggregate"
 	"redoubt/internal/search/args"
 	"redoubt/internal/search/excerpt"
@@ -166,14 +167,14 @@ func (h *highlighter) apply(l *loader, row aggregate.Row) aggregate.Row {
 	}
 	for i, p := range row {
 		if s, f := h.styleOf(l, p.Name); p.Value.Kind == aggregate.String && s != (style{}) {
-			row[i].Value.Text = s.show(p.Value.Text, h.matches(l, f, p.Value.Text, charge), charge)
+			row[i].Value.Text = s.show(l.Version, p.Value.Text, h.matches(l, f, p.Value.Text, charge), charge)
 		}
 	}
 	l.env.Charge(-charged)
 	return row
 }
 
-func (s style) show(value string, matches []excerpt.Match, charge func(bytes int)) string {
+func (s style) show(version uint32, value string, matches []excerpt.Match, charge func(bytes int)) string {
 	const copies = 4
 	var tags excerpt.Tags
 	if s.tags != nil {
@@ -184,6 +185,8 @@ func (s style) show(value string, matches []excerpt.Match, charge func(bytes int
 	case s.summary != nil && len(matches) > 0:
 		charge(copies * min(len(matches), s.summary.Passages) * len(s.summary.Separator))
 		return s.summary.Of(value, matches, tags)
+	case s.tags == nil && version < gate.SearchReplies:
+		return s.summary.CutBeginning(value)
 	case s.tags == nil:
 		return s.summary.Beginning(value)
 	}

@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 
+	"redoubt/internal/cluster/gate"
 	"redoubt/internal/redis/resp"
 	"redoubt/internal/search/aggregate"
 	"redoubt/internal/search/args"
@@ -62,9 +63,16 @@ func Hybrid(db index.Database, x *index.Index, arguments []string) (resp.Reply, 
 	var reply pairs
 	reply.add("total_results", resp.NewInt(total))
 	reply.add("results", resp.NewArray(rows))
-	reply.add("warnings", resp.NewArray(nil))
+	reply.add("warnings", resp.NewArray(c.warnings()))
 	reply.millis("execution_time", db.Nanos()-start)
 	return resp.NewMap(reply), l.env.Err()
+}
+
+func (c *hybridCall) warnings() []resp.Reply {
+	if c.Version < gate.SearchReplies || !c.linear || c.nearest.Field.Space.Metric != vector.IP {
+		return nil
+	}
+	return []resp.Reply{resp.NewBulkString("COMBINE LINEAR favours the farther vectors of an IP field; use RRF")}
 }
 
 func parseHybrid(x *index.Index, version uint32, r *args.Reader) *hybridCall {
@@ -95,11 +103,11 @@ func (c *hybridCall) parseQueries(r *args.Reader) (words, vectors *query.Query, 
 		return nil, nil, err
 	}
 	switch blob, ok := c.Params[c.vectorParam]; {
-	case words.Nearest != nil || hasClause[*query.Within](words):
+	case words.Nearest != nil || query.Has[*query.Within](words):
 		err = args.Error("Vector expressions are not allowed in FT.HYBRID SEARCH")
-	case vectors.Nearest != nil || hasClause[*query.Within](vectors):
+	case vectors.Nearest != nil || query.Has[*query.Within](vectors):
 		err = args.Error("Vector expressions are not allowed in FT.HYBRID VSIM FILTER")
-	case hasClause[*query.Weighted](vectors):
+	case query.Has[*query.Weighted](vectors):
 		err = args.Error("Weight attributes are not allowed in FT.HYBRID VSIM FILTER")
 	case !ok:
 		err = args.Errorf("No such parameter `%s`", c.vectorParam)
@@ -127,15 +135,6 @@ func unscoreTags(node query.Node) query.Node {
 		}
 	}
 	return node
-}
-
-func hasClause[T query.Node](q *query.Query) (found bool) {
-	query.Walk(q.Root, func(n query.Node) bool {
-		_, is := n.(T)
-		found = found || is
-		return !found
-	})
-	return found
 }
 
 // planFusion returns the plan for the documents of both rankings. Without LOAD, they show their keys and scores.

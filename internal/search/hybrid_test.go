@@ -123,3 +123,15 @@ func TestDamagedCalls(t *testing.T) {
 		}
 	}
 }
+
+func TestHybridWarnsOfLinearWithIP(t *testing.T) {
+	db := newDatabase(t)
+	db.create("SCHEMA t TEXT v VECTOR FLAT 6 TYPE UINT8 DIM 2 DISTANCE_METRIC IP")
+	for want, combine := range []string{"", "COMBINE LINEAR 4 ALPHA 1 BETA 1"} {
+		reply, err := Hybrid(db, db.open(), callWords("SEARCH hat VSIM @v $q "+combine+" PARAMS 2 q aa"))
+		db.must(err)
+		if got := valueIn(reply, "warnings").Elems; len(got) != want {
+			t.Errorf("%q warns of %v", combine, got)
+		}
+	}
+}

@@ -234,6 +234,13 @@ const (
 	// last logged plain message.
 	HomeChannels = Next
 
+	// ThriftySearch lets searches skip work on expired documents, equal vectors and the filters of vectors, and probe
+	// further among near copies.
+	ThriftySearch = Next
+
+	// SearchReplies keeps the last word in the summary of a short text, and lets FT.HYBRID warn of LINEAR with IP.
+	SearchReplies = Next
+
 	// SplitKeys stores SHARD SPLIT-KEYS in the map.
 	SplitKeys = Next
 

@@ -183,6 +183,22 @@ func (c *Cursor) Jump(rank uint64) {
 	}
 }
 
+// EachInLeaf calls fn with up to n entries of the leaf from a valid cursor on, and returns their number. It leaves the
+// cursor at the last of them, and charges no steps.
+func (c *Cursor) EachInLeaf(n uint64, fn func(key, value []byte)) uint64 {
+	l := c.leaf()
+	n = min(n, uint64(l.n.len()-l.i))
+	body, from := l.n[l.n.body():], l.n.start(l.i)
+	for i := range int(n) {
+		entry := body[from:l.n.end(l.i+i)]
+		start, end := keyBounds(entry)
+		fn(entry[start:end], entry[end:])
+		from += len(entry)
+	}
+	l.i += int(n) - 1
+	return n
+}
+
 // Guess moves by n entries if that leads to a key within the leaf, and reports whether it has moved. It then costs what
 // Advance does, but saves the search.
 func (c *Cursor) Guess(n int64, key []byte) bool {

@@ -102,9 +102,20 @@ func (u Summary) Of(s string, matches []Match, tags Tags) string {
 	return b.String()
 }
 
-// Beginning returns the summary of a text without matches. It ends at a separator, unless it is a single word.
+// Beginning returns the summary of a text without matches. A long text is cut at a separator if possible.
 func (u Summary) Beginning(s string) string {
-	size := min(u.Passages*u.Words+1, len(s)) * wordBytes
+	size := u.beginningBytes(s)
+	if size >= len(s) {
+		return strings.TrimSuffix(squeeze(s), " ")
+	}
+	return cmp.Or(u.CutBeginning(s), strings.ToValidUTF8(squeeze(s[:size]), ""))
+}
+
+func (u Summary) beginningBytes(s string) int { return min(u.Passages*u.Words+1, len(s)) * wordBytes }
+
+// CutBeginning is Beginning as Redis has it: it ends at a separator, unless the text is a single short word.
+func (u Summary) CutBeginning(s string) string {
+	size := u.beginningBytes(s)
 	if size >= len(s) && !strings.ContainsFunc(s, separates) {
 		return s
 	}

@@ -29,7 +29,7 @@ func blockOf(f *schema.Field, doc uint64) uint64 {
 
 // addCodes computes the rows of a field with these raw values.
 func (x *Index) addCodes(u *revision, d *Document, f *schema.Field, raw [][]byte) error {
-	vectors, err := d.vectors(f, raw)
+	vectors, err := d.vectors(f, raw, nil)
 	coder := x.coderOf(f)
 	var rows []byte
 	for _, v := range vectors {

@@ -28,7 +28,8 @@
 // indexes of the first format (convert.go).
 //
 // Reading: Search (search.go) turns a query into matchers (matcher.go, spans.go, text_match.go, vector_match.go), which
-// yield document numbers in ascending order. score.go ranks them.
+// yield document numbers in ascending order. score.go ranks them, and expiry.go leaves out what has expired.
+// The filters of vectors may use bitmaps (vector_filter.go).
 //
 // Text: a change splits only what is not settled (text_edit.go). Search.Best (best.go) skips the windows of documents
 // whose bounds are too low (window.go).

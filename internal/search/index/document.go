@@ -172,8 +172,8 @@ func (d *Document) appendValues(values [][]byte, f *schema.Field, s string) ([][
 	return values, nil
 }
 
-// vectors returns the prepared vectors of a field with these raw values.
-func (d *Document) vectors(f *schema.Field, raw [][]byte) (all [][]float64, err error) {
+// vectors returns the prepared vectors of a field with these raw values. That of a hash may overwrite spare.
+func (d *Document) vectors(f *schema.Field, raw [][]byte, spare []float64) (all [][]float64, err error) {
 	defer blame(f, &err)
 	space := f.Space
 	if len(raw) > VectorsMax {
@@ -183,7 +183,7 @@ func (d *Document) vectors(f *schema.Field, raw [][]byte) (all [][]float64, err 
 		var v []float64
 		switch {
 		case d.Hash != nil && len(value) == space.BlobBytes():
-			v = space.Type.Decode(value)
+			v = space.Type.DecodeInto(spare, value)
 		case d.Hash != nil:
 			return nil, args.Errorf("Could not add vector with blob size %d (expected size %d)",
 				len(value), space.BlobBytes())

@@ -89,6 +89,7 @@ func (unscored) score(uint64) float64 { return 1 }
 // run matches the documents of the entries of one value.
 type run struct {
 	unscored
+	tree   *btree.Tree
 	cursor btree.Cursor
 	key    []byte // the value, and room for a document
 	at     uint64 // the last result of next
@@ -96,8 +97,13 @@ type run struct {
 
 // newRun returns the run of a value and the number of its entries.
 func newRun(t *btree.Tree, value []byte) (r *run, count uint64) {
-	r = &run{key: entryKey(value, 0)}
-	return r, span{value, after(value)}.seek(t, &r.cursor)
+	r = &run{tree: t, key: entryKey(value, 0)}
+	return r, r.span().seek(t, &r.cursor)
+}
+
+func (r *run) span() span {
+	value, _ := splitEntry(r.key)
+	return span{value, after(value)}
 }
 
 // bytes returns about how much memory the run keeps.

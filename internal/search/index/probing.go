@@ -2,8 +2,11 @@ package index
 
 import (
 	"cmp"
+	"encoding/binary"
 	"math"
 	"slices"
+
+	"github.com/cespare/xxhash/v2"
 
 	"redoubt/internal/search/query"
 	"redoubt/internal/search/top"
@@ -18,6 +21,13 @@ const (
 	witnessesMin = 25
 	// firstProbes give a limit that spares the next round the filtering and sorting of most vectors.
 	firstProbes = 3
+	// wholeProbe is the progress that a probe usually makes, and 1 is the least: see probing.advance.
+	wholeProbe = 8
+	// deviations is how many standard deviations an estimate is taken to be wrong at most. Rounding errors mostly
+	// cancel out, so one deviation is the worst case divided by the root of the number of elements.
+	deviations = 5
+	// samples is how many documents are tested to estimate the matches of a filter.
+	samples = 192
 )
 
 // leastProbes returns how many partitions a search probes in any case. For an equal recall among embeddings, that
@@ -36,9 +46,11 @@ func (s *Search) mayProbe(n *query.Nearest) bool {
 	if n.Exact || s.index.isFew(s.root.size) || !s.index.Approximates(n.Field) || !vector.IsTame(n.Vector) {
 		return false
 	}
-	if s.root.exact {
+	s.expectedTests = 4 * samples
+	if s.root.exact || s.thrifty && (!s.index.isFew(s.matchesAtLeast(s.root)) || s.sampleShowsMany()) {
 		return true
 	}
+	s.expectedTests = s.root.size
 	var docs []uint64
 	for doc := s.root.next(1); doc != end && s.index.isFew(uint64(len(docs))); doc = s.root.next(doc + 1) {
 		s.visit(1)
@@ -54,6 +66,45 @@ func (s *Search) mayProbe(n *query.Nearest) bool {
 	return !few
 }
 
+// matchesAtLeast returns a lower bound for the number of matches.
+func (s *Search) matchesAtLeast(m *matcher) uint64 {
+	n, ok := clauseAs[*intersection](m)
+	if !ok || n.Slop != query.AnySlop || n.InOrder {
+		return bitIf(m.exact, m.size)
+	}
+	all := s.index.documents().Count
+	least := all
+	for _, child := range n.children {
+		least -= min(all-s.matchesAtLeast(child), least)
+	}
+	return least
+}
+
+// sampleShowsMany reports whether a sample has more matches than a filter with exactMax of them would give, by four
+// standard deviations.
+func (s *Search) sampleShowsMany() bool {
+	records := s.index.documents()
+	stride := records.Count / samples
+	if stride == 0 {
+		return false
+	}
+	share := float64(s.db.Scaled(exactMax)) / float64(stride*samples)
+	missing := 2 + int(float64(samples*share)+float64(4*math.Sqrt(samples*share*max(1-share, 0))))
+	for i := 0; missing > 0 && i+missing <= samples; i++ {
+		offset := xxhash.Sum64([]byte{byte(i)}) % stride // equal steps could follow a period of the data
+		records.SeekRank(&s.records, uint64(i)*stride+offset)
+		if !s.records.Valid() { // the read has failed, or will run again
+			break
+		}
+		s.recordsAt = binary.BigEndian.Uint64(s.records.Key())
+		if s.isMatch(s.recordsAt) {
+			missing--
+		}
+	}
+	s.rewind()
+	return missing == 0
+}
+
 // rewind lets the filter be asked about all documents again.
 func (s *Search) rewind() { s.root = s.recompile(s.query.Root) }
 
@@ -63,7 +114,7 @@ func (s *Search) isMatch(doc uint64) bool { return s.root.has(doc) }
 type sighting struct {
 	doc       uint64
 	low, high float64
-	probe     int64 // the number of earlier probes
+	progress  int64 // of the earlier probes
 }
 
 // sightingBytes includes the places of a sighting in the map and in the hits.
@@ -75,15 +126,18 @@ type probing struct {
 	field    int
 	probe    *vector.Probe
 	filtered bool
+	caution  float64 // the share of the doubt about an estimate that counts
 
-	probes    int64
+	progress  int64
+	recent    [4][]byte // the last codes that were scanned
 	scanned   uint64
 	untested  []sighting          // until the round ends, since a filter takes documents in ascending order
 	hits      []Hit               // with the lower bounds of their distances
-	foundBy   []int64             // for each hit, sighting.probe
+	foundBy   []int64             // for each hit, sighting.progress
 	places    map[uint64]int      // in hits, by document
 	witnesses *top.First[float64] // the least upper bounds
 	limit     float64             // the witnesses are no farther
+	k, ties   int64               // ties counts the later hits whose upper bound is the limit
 }
 
 // probePartitions returns the candidates among the matches in the nearest partitions. It gives up when a scan of all
@@ -97,6 +151,11 @@ func (s *Search) probePartitions(n *query.Nearest) (hits []Hit, ok bool) {
 		places:    make(map[uint64]int, 8*witnessesMin),
 		witnesses: top.NewFirst(max(n.K, witnessesMin), cmp.Compare[float64]),
 		limit:     math.Inf(1),
+		k:         n.K,
+		caution:   1,
+	}
+	if s.thrifty {
+		p.caution = min(deviations/math.Sqrt(float64(len(n.Vector))), 1)
 	}
 	effort := min(cmp.Or(n.Effort, n.Field.Tuning.Runtime), math.MaxInt32)
 	tree := s.index.partitionsOf(n.Field)
@@ -106,31 +165,54 @@ func (s *Search) probePartitions(n *query.Nearest) (hits []Hit, ok bool) {
 	walk := tree.Walk(n.Vector, s.memory)
 	charged := uint64(0)
 	for goal := int64(firstProbes); ; goal = max(goal*4/3, min(6*goal, least)) {
-		for p.probes < goal && walk.Probe(p.sight) {
-			p.probes++
+		for p.progress < goal*wholeProbe && walk.Probe(p.sight) {
+			p.advance()
 			if s.db.InLog() { // all clients wait if the pages come from the disk
 				s.db.AddByteCost(int64(p.scanned-charged) * int64(rowBytes(n.Field)))
 				charged = p.scanned
 			}
 		}
 		p.applyFilter()
-		if p.probes < goal || p.probes >= least && p.isSettled(effort) {
+		if p.progress < goal*wholeProbe || goal >= least && p.isSettled(effort) {
 			return slices.DeleteFunc(p.hits, func(h Hit) bool { return h.Distance > p.limit }), true
 		}
-		if p.filtered && p.scanned > codesOfMatches {
+		if p.filtered && p.scanned > codesOfMatches && (!s.thrifty || p.scanned+codesOfMatches < vectors) {
 			return nil, false
 		}
 	}
 }
 
+// advance follows a probe. Near copies fill many partitions, which come in a row and say little about the remaining
+// ones. So a partition counts for less if its members are much nearer to each other than to the target.
+func (p *probing) advance() {
+	const usual = 0.5
+	breadth := usual
+	if r := &p.recent; p.search.thrifty && p.scanned >= uint64(len(r)) {
+		breadth = p.probe.Breadth(r[0], r[2], p.limit)
+		if breadth < usual { // one pair may be close by chance
+			breadth = (breadth + p.probe.Breadth(r[1], r[3], p.limit)) / 2
+		}
+	}
+	share := min(breadth/usual, 1)
+	p.progress += max(int64(wholeProbe*share*share), 1)
+}
+
+// excludes reports whether a vector with these bounds is too far, or is one more copy than the result could take.
+func (p *probing) excludes(low, high float64) bool {
+	return low > p.limit || high == p.limit && p.ties >= p.k
+}
+
 func (p *probing) sight(number uint64, code []byte) {
+	p.recent[p.scanned%uint64(len(p.recent))] = code
 	p.scanned++
-	low, high := p.probe.Bounds(code)
-	if low > p.limit {
+	estimate, doubt := p.probe.Estimate(code)
+	doubt = float64(doubt * p.caution)
+	low, high := estimate-doubt, estimate+doubt
+	if p.excludes(low, high) {
 		return
 	}
 	p.search.keepSighting()
-	if v := (sighting{number >> placeBits, low, high, p.probes}); p.filtered {
+	if v := (sighting{number >> placeBits, low, high, p.progress}); p.filtered {
 		p.untested = append(p.untested, v)
 	} else {
 		p.admit(v)
@@ -142,22 +224,41 @@ func (s *Search) keepSighting() {
 	s.db.AddCost(4)
 }
 
+// applyFilter tests the sightings of a round. The nearest come first, since their matches exclude most of the others.
 func (p *probing) applyFilter() {
-	if len(p.untested) == 0 {
-		return
+	s, rest := p.search, p.untested
+	size := len(rest)
+	if s.thrifty {
+		size = 2 * witnessesMin
+		slices.SortFunc(rest, byLowerBound)
 	}
-	s := p.search
-	slices.SortFunc(p.untested, func(a, b sighting) int {
-		return cmp.Or(cmp.Compare(a.doc, b.doc), cmp.Compare(a.probe, b.probe),
-			cmp.Compare(a.high, b.high), cmp.Compare(a.low, b.low))
-	})
-	for _, v := range p.untested {
-		if v.low <= p.limit && s.isMatch(v.doc) {
-			p.admit(v)
+	for ; len(rest) > 0 && rest[0].low <= p.limit; size *= 2 {
+		batch := rest[:min(size, len(rest))]
+		rest = rest[len(batch):]
+		s.expectedTests += uint64(len(batch))
+		slices.SortFunc(batch, byDocument)
+		for _, v := range batch {
+			if !p.excludes(v.low, v.high) && s.isMatch(v.doc) {
+				p.admit(v)
+			}
 		}
+		s.rewind()
 	}
 	p.untested = p.untested[:0]
-	s.rewind()
+}
+
+func byLowerBound(a, b sighting) int {
+	if a.low != b.low {
+		return cmp.Compare(a.low, b.low)
+	}
+	return byDocument(a, b)
+}
+
+func byDocument(a, b sighting) int {
+	if a.doc != b.doc {
+		return cmp.Compare(a.doc, b.doc)
+	}
+	return cmp.Or(cmp.Compare(a.progress, b.progress), cmp.Compare(a.high, b.high), cmp.Compare(a.low, b.low))
 }
 
 // admit takes a vector of the current match.
@@ -172,10 +273,13 @@ func (p *probing) admit(v sighting) {
 	}
 	p.places[v.doc] = len(p.hits)
 	p.hits = append(p.hits, Hit{Doc: v.doc, Score: s.scoreOf(v.doc), Distance: v.low})
-	p.foundBy = append(p.foundBy, v.probe)
+	p.foundBy = append(p.foundBy, v.progress)
 	p.witnesses.Offer(v.high)
-	if last, full := p.witnesses.Last(); full {
+	if last, full := p.witnesses.Last(); full && last != p.limit {
 		p.limit = last
+		p.ties = 0
+	} else if s.thrifty && v.high == p.limit && !math.IsInf(v.high, 1) {
+		p.ties++
 	}
 }
 
@@ -189,7 +293,7 @@ func (p *probing) isSettled(effort int64) bool {
 			continue
 		}
 		all++
-		if 2*p.foundBy[i] >= p.probes {
+		if 2*p.foundBy[i] >= p.progress {
 			late++
 		}
 	}

@@ -21,10 +21,12 @@ type uncounted struct{}
 
 func (uncounted) Add(int64) {}
 
-func (s *Search) recompile(node query.Node) *matcher {
+func (s *Search) recompile(node query.Node) *matcher { return s.uncounted(s.compile, node) }
+
+func (s *Search) uncounted(compile func(query.Node) *matcher, node query.Node) *matcher {
 	memory := s.memory
 	s.memory = uncounted{}
-	m := s.compile(node)
+	m := compile(node)
 	s.memory = memory
 	return m
 }

@@ -5,6 +5,7 @@ import (
 	"iter"
 	"slices"
 
+	"redoubt/internal/cluster/gate"
 	"redoubt/internal/datatype"
 	"redoubt/internal/datatype/btree"
 	"redoubt/internal/search/query"
@@ -33,10 +34,14 @@ type Search struct {
 	memory datatype.Counter
 	steps  int // of work that is not charged yet
 	scoring
+	expiry
 
-	// Sweeps delete what has expired only after a while. Until then searches leave it out.
-	gone    map[uint64]bool
-	expired map[docField]bool
+	thrifty       bool                       // the cluster has reached gate.ThriftySearch
+	leaves        map[query.Node]*sharedLeaf // nil unless the search is thrifty, and for vectors
+	expectedTests uint64                     // of documents against those leaves
+	lastDistance  knownDistance
+	spareVector   []float64
+
 	// dropped is empty unless a dropped index may have documents of this one. They count as deleted, too.
 	dropped Dropped
 
@@ -49,11 +54,6 @@ type Search struct {
 	settled *docSet // all hits, or nil
 }
 
-type docField struct {
-	doc   uint64
-	field int
-}
-
 // Search prepares the execution of a query. The scorer may be nil.
 func (x *Index) Search(q *query.Query, scorer *Scorer) *Search {
 	s := &Search{db: x.db, index: x, query: q, scorer: scorer, memory: x.db.Gather(), ranked: x.ScoreField != nil}
@@ -62,8 +62,18 @@ func (x *Index) Search(q *query.Query, scorer *Scorer) *Search {
 		s.dropped = dropped
 	}
 	s.scoring = newScoring(x)
+	s.thrifty = x.db.Version() >= gate.ThriftySearch
+	if s.thrifty && (q.Nearest != nil || query.Has[*query.Within](q)) {
+		s.leaves = map[query.Node]*sharedLeaf{}
+	}
 	s.findExpired()
 	s.root = s.compile(q.Root)
+	s.expectedTests = s.root.size
+	if s.leaves == nil && s.unlisted > 0 && s.unlisted < s.root.size*duesPerRecord {
+		s.listExpired() // with the list, the index may count the matches
+		s.postings = nil
+		s.rewind()
+	}
 	return s
 }
 
@@ -89,8 +99,8 @@ func (s *Search) Count() (n uint64, ok bool) {
 func (s *Search) tryCounting() bool {
 	s.countUnion()
 	s.countWithinRange()
-	return s.settled != nil || s.root.exact && s.query.Nearest == nil && len(s.expired) == 0 && s.dropped.isEmpty() &&
-		(len(s.gone) == 0 || s.index.hasSecondFormat())
+	return s.settled != nil || s.root.exact && s.query.Nearest == nil && !s.mayHide() && s.dropped.isEmpty() &&
+		s.unlisted == 0 && (len(s.gone) == 0 || s.index.hasSecondFormat())
 }
 
 // Hits returns the hits, by distance for Query.Nearest and otherwise in the order in which they came into the index. It
@@ -183,43 +193,6 @@ func (s *Search) Document(doc uint64) *Document {
 	return openDocument(db, key, &datatype.Row{Kind: datatype.Hash, Value: []byte{datatype.FormPacked}}, limitsFor(1))
 }
 
-// findExpired collects the documents and fields whose time has passed.
-func (s *Search) findExpired() {
-	var c btree.Cursor
-	for s.index.trees[duesTree].SeekRank(&c, 0); c.Valid() &&
-		s.db.IsPast(int64(binary.BigEndian.Uint64(c.Key()))); c.Forward() {
-		if s.gone == nil {
-			s.gone, s.expired = map[uint64]bool{}, map[docField]bool{}
-		}
-		const entryBytes = 32
-		s.memory.Add(entryBytes)
-		_, doc := splitEntry(c.Key())
-		if whole := c.Value()[0] != 0; whole {
-			s.gone[doc] = true
-			continue
-		}
-		d := s.Document(doc)
-		s.gone[doc] = d.Hash.Len() == 0 || s.index.screen(s.Key(doc), d) != nil
-		slots := decoder(s.record(doc).fields)
-		for _, f := range s.index.Fields {
-			if len(slots) > 0 && !slots.slot().missing && d.At(&f.Place) == nil {
-				s.memory.Add(entryBytes)
-				s.expired[docField{doc, f.Number}] = true
-			}
-		}
-	}
-}
-
-// isGone reports whether a document counts as deleted, although the index still has it.
-func (s *Search) isGone(doc uint64) bool {
-	return len(s.gone) > 0 && s.gone[doc] || !s.dropped.isEmpty() && s.dropped.Has(s.Key(doc))
-}
-
-// hides reports whether a field of a document has expired.
-func (s *Search) hides(doc uint64, field int) bool {
-	return len(s.expired) > 0 && s.expired[docField{doc, field}]
-}
-
 // compileNode is compile without a Tally.
 func (s *Search) compileNode(node query.Node) *matcher {
 	s.memory.Add(cursorBytes)
@@ -239,7 +212,7 @@ func (s *Search) compileNode(node query.Node) *matcher {
 			size:   all,
 		}
 		// The size of the child includes fields that have expired.
-		if child.exact && (len(s.expired) == 0 || !s.index.hasSecondFormat()) {
+		if child.exact && (!s.mayHide() || !s.index.hasSecondFormat()) {
 			m.size = all - child.size
 			m.exact = true
 		}
@@ -250,6 +223,9 @@ func (s *Search) compileNode(node query.Node) *matcher {
 	case *query.Weighted:
 		child := s.compile(n.Child)
 		return &matcher{clause: weighted{child, n.Weight}, size: child.size, exact: child.exact}
+	}
+	if s.leaves != nil {
+		return s.scored(node, s.compileFilterLeaf(node))
 	}
 	return s.scored(node, s.compileLeaf(node))
 }
@@ -303,7 +279,10 @@ func (s *Search) entriesOf(t *btree.Tree, value []byte) *matcher {
 
 func (s *Search) missing(f *schema.Field) *matcher {
 	m := s.entriesOf(&s.index.trees[missingTree], fieldPrefix(f.Number))
-	if len(s.expired) == 0 {
+	if s.unlisted > 0 && s.mayHide() {
+		s.listExpired()
+	}
+	if !s.mayHide() {
 		return m
 	}
 	var docs []uint64

@@ -72,6 +72,15 @@ func (s *Search) spanned(f *schema.Field, spans []span, accept func(value []byte
 	}
 }
 
+// rewound returns a copy that can be asked about all documents again.
+func (m *spanned) rewound() *spanned {
+	c := *m
+	c.tests = 0
+	c.scan = nil
+	c.collected = nil
+	return &c
+}
+
 func (m *spanned) next(from uint64) uint64 {
 	if m.collected != nil || m.entries*recordsPerEntry < m.index.documents().Count || m.accept != nil {
 		return m.collect().next(from)
@@ -143,7 +152,7 @@ func spanOf(n *query.Range) span {
 
 func (s *Search) tags(n *query.Tags) *matcher {
 	tree := s.index.fieldTree(n.Field.Number)
-	if len(n.Any) == 1 && n.Any[0].Shape == text.Whole && len(s.expired) == 0 {
+	if len(n.Any) == 1 && n.Any[0].Shape == text.Whole && !s.mayHide() {
 		return s.entriesOf(tree, encodeWord(n.Any[0].Text))
 	}
 	var spans []span
@@ -213,9 +222,16 @@ func (s *Search) circle(n *query.Circle) *matcher {
 		spans = append(spans, span{stripeStart(stripe, west), after(stripeStart(stripe, east))})
 		c.Advance(stripeStart(stripe+1, -180))
 	}
+	// Most matches need no trigonometry: on a flat map with the circle's longest degrees, no distance is too short.
+	longest := detmath.Cos(float64(max(math.Abs(n.Latitude)-height, 0) * geo.Degree))
+	inner := max(height/(margin*margin)-1e-9, 0)
 	return s.spanned(n.Field, spans, func(value []byte) bool {
-		s.db.AddCost(distanceCost)
 		longitude, latitude := decodePosition(value)
+		x, y := (longitude-n.Longitude)*longest, latitude-n.Latitude
+		if s.thrifty && float64(x*x)+float64(y*y) < inner*inner {
+			return true
+		}
+		s.db.AddCost(distanceCost)
 		return geo.Distance(n.Longitude, n.Latitude, longitude, latitude) <= n.Metres
 	})
 }
@@ -225,7 +241,7 @@ func (s *Search) circle(n *query.Circle) *matcher {
 func (s *Search) countWithinRange() {
 	and, isAnd := s.query.Root.(*query.And)
 	n, ok := clauseAs[*intersection](s.root)
-	if !isAnd || !ok || s.root.exact || len(n.children) != 2 || len(s.expired) > 0 || s.query.Nearest != nil {
+	if !isAnd || !ok || s.root.exact || len(n.children) != 2 || s.mayHide() || s.query.Nearest != nil {
 		return
 	}
 	all := s.index.documents().Count

@@ -17,7 +17,6 @@ const cursorBytes = 1200
 // postings matches the documents that have one term in some fields, or any of many rare terms.
 type postings struct {
 	run     *run // nil if the postings are copied
-	copied  []copiedPosting
 	search  *Search
 	schema  *schema.Schema
 	fields  []*schema.Field // nil: all
@@ -28,6 +27,8 @@ type postings struct {
 	count   uint64
 	at      uint64        // the result of next
 	reader  *impactReader // of the window, if there is one
+
+	allCopied, copied []copiedPosting // the latter from the current document on
 }
 
 func (p *postings) term() []byte {
@@ -53,7 +54,7 @@ func (p *postings) occurs(doc uint64, value []byte) bool {
 }
 
 // isExact reports whether every posting is a match.
-func (p *postings) isExact() bool { return p.fields == nil && !p.stemmed && len(p.search.expired) == 0 }
+func (p *postings) isExact() bool { return p.fields == nil && !p.stemmed && !p.search.mayHide() }
 
 func (p *postings) next(from uint64) {
 	if p.run == nil {
@@ -251,7 +252,7 @@ func (s *Search) term(n *query.Term) *matcher {
 		}
 	case s.index.hasSecondFormat():
 		if copied := s.complete(n.Pattern, openPlain); len(copied) > 0 {
-			add(postings{copied: copied, count: uint64(len(copied))})
+			add(postings{allCopied: copied, copied: copied, count: uint64(len(copied))})
 		}
 	default:
 		s.index.eachWord(tree, n.Pattern, after([]byte(stemMark)), openPlain)

@@ -1,6 +1,7 @@
 package index
 
 import (
+	"bytes"
 	"cmp"
 	"math"
 	"slices"
@@ -13,15 +14,31 @@ import (
 // Searches for vectors scan codes, and read a document only if the bounds from its code leave a doubt. An exact search
 // scans the codes of all matches, and an approximate one those of some partitions (probing.go).
 
+// knownDistance is the distance from a target of all fields with a checksum. It spares reading the copies of a vector.
+type knownDistance struct {
+	target   *query.Target
+	checksum list
+	distance float64
+}
+
 // Distance returns the distance of the nearest vector of a document from a target. ok is false if the document has no
 // vector.
 func (s *Search) Distance(doc uint64, t *query.Target) (distance float64, ok bool) {
+	checksum := s.record(doc).values(t.Field.Number)
+	if k := &s.lastDistance; k.target == t && bytes.Equal(k.checksum, checksum) && !s.hides(doc, t.Field.Number) {
+		return k.distance, true
+	}
 	d := s.Document(doc)
-	vectors, _ := d.vectors(t.Field, d.At(&t.Field.Place)) // an invalid vector has kept the document out of the index
+	// An invalid vector has kept the document out of the index.
+	vectors, _ := d.vectors(t.Field, d.At(&t.Field.Place), s.spareVector)
 	for _, v := range vectors {
+		s.spareVector = v
 		if next := t.Field.Space.Distance(t.Vector, v); !ok || vector.Less(next, distance) {
 			distance, ok = next, true
 		}
+	}
+	if s.thrifty && ok && len(checksum) > 0 {
+		s.lastDistance = knownDistance{target: t, checksum: checksum, distance: distance}
 	}
 	return distance, ok
 }
@@ -35,6 +52,9 @@ type vectorsOf struct {
 func (v vectorsOf) has(doc uint64) bool { return v.next(doc) == doc }
 
 func (s *Search) within(n *query.Within) *matcher {
+	if s.hasNoDistances(&n.Target) {
+		return sortedMatcher(nil)
+	}
 	codes := s.index.codesOf(n.Field)
 	probe := s.newProbe(&n.Target)
 	test := func(doc uint64) bool {
@@ -53,6 +73,11 @@ func (s *Search) within(n *query.Within) *matcher {
 		clause: &filtered{source: vectorsOf{codeCursor: codes}, test: test},
 		size:   s.index.documents().Count,
 	}
+}
+
+// hasNoDistances reports whether all distances from a target are NaN, as those from a zero vector are with COSINE.
+func (s *Search) hasNoDistances(t *query.Target) bool {
+	return s.thrifty && slices.ContainsFunc(t.Vector, math.IsNaN)
 }
 
 func (s *Search) newProbe(t *query.Target) *vector.Probe {
@@ -116,6 +141,8 @@ func (s *Search) scanCodes(n *query.Nearest) (hits []Hit) {
 	codes := s.index.codesOf(n.Field)
 	probe := s.newProbe(&n.Target)
 	unfiltered := s.root.isEverything()
+	allTied := s.hasNoDistances(&n.Target)
+	s.expectedTests = bitIf(!allTied, s.root.size)
 	highs, limit := top.NewFirst(n.K, cmp.Compare[float64]), math.Inf(1) // K documents are no farther than limit
 	for doc := codes.next(1); doc != end; doc = codes.next(doc + 1) {
 		for !unfiltered && doc != end && s.root.next(doc) != doc {
@@ -131,6 +158,9 @@ func (s *Search) scanCodes(n *query.Nearest) (hits []Hit) {
 		s.memory.Add(3 * HitBytes)
 		s.db.AddCost(4)
 		hits = append(hits, Hit{Doc: doc, Score: s.scoreOf(doc), Distance: low})
+		if allTied && int64(len(hits)) == n.K {
+			break
+		}
 		highs.Offer(high)
 		if last, full := highs.Last(); full {
 			limit = last

@@ -141,7 +141,7 @@ func (w *Walk) GaveUp() bool { return w.gaveUp }
 // Stops yields the hits in their order. It may be called once.
 func (w *Walk) Stops(yield func(Stop) bool) {
 	s := w.search
-	if w.pass(w.tree, w.span, yield) && !w.narrowed && (w.passed < w.records.Count || len(s.expired) > 0) {
+	if w.pass(w.tree, w.span, yield) && !w.narrowed && (w.passed < w.records.Count || s.mayHide()) {
 		w.pass(w.records, span{}, yield) // its keys are like entries with empty values
 	}
 }

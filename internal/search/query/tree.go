@@ -25,3 +25,13 @@ func Walk(node Node, enter func(Node) bool) {
 		}
 	}
 }
+
+// Has reports whether a query has a clause of a type.
+func Has[T Node](q *Query) (found bool) {
+	Walk(q.Root, func(n Node) bool {
+		_, is := n.(T)
+		found = found || is
+		return !found
+	})
+	return found
+}

@@ -44,13 +44,21 @@ func (t Type) Bytes() int {
 }
 
 // Decode returns the elements of a blob, which are in little-endian order.
-func (t Type) Decode(blob []byte) []float64 {
+func (t Type) Decode(blob []byte) []float64 { return t.DecodeInto(nil, blob) }
+
+// DecodeInto is Decode into the memory of v, if that is large enough.
+func (t Type) DecodeInto(v []float64, blob []byte) []float64 {
+	n := len(blob) / t.Bytes()
+	v = slices.Grow(v[:0], n)[:n]
 	var element func(i int) float64
 	switch order := binary.LittleEndian; t {
 	case Float64:
 		element = func(i int) float64 { return math.Float64frombits(order.Uint64(blob[8*i:])) }
-	case Float32:
-		element = func(i int) float64 { return float64(math.Float32frombits(order.Uint32(blob[4*i:]))) }
+	case Float32: // the usual type does without a call for each element
+		for i := range v {
+			v[i] = float64(math.Float32frombits(order.Uint32(blob[4*i:])))
+		}
+		return v
 	case Float16:
 		element = func(i int) float64 { return float64(float16.Frombits(order.Uint16(blob[2*i:])).Float32()) }
 	case BFloat16:
@@ -60,7 +68,6 @@ func (t Type) Decode(blob []byte) []float64 {
 	default:
 		element = func(i int) float64 { return float64(blob[i]) }
 	}
-	v := make([]float64, len(blob)/t.Bytes())
 	for i := range v {
 		v[i] = element(i)
 	}
