@@ -22,11 +22,12 @@ type keyedRow struct {
 // slots, it leaves it to Txn.visibilityOf to judge them.
 type rowIterator struct {
 	*changeset.Iterator
-	version uint32        // of the cluster
-	rows    *store.Reader // for the parts of long rows
-	owner   *Ownership    // if set, the iterator leaves out hidden rows
-	current Row           // of scan, which would otherwise allocate each row
-	call    interface {
+	version  uint32        // of the cluster
+	rows     *store.Reader // for the parts of long rows
+	owner    *Ownership    // if set, the iterator leaves out hidden rows
+	current  Row           // of scan, which would otherwise allocate each row
+	reusable bool          // close leaves the iterator to the next scan
+	call     interface {
 		AddCost(units int64)
 		Fail(err error)
 		failed() bool
@@ -72,7 +73,9 @@ func (it *rowIterator) skipHidden(valid bool) bool {
 func (it *rowIterator) close() {
 	moves, passed := it.Steps()
 	it.rows.NoteIteration(it.Range(), moves, passed)
-	if err := it.Close(); err != nil {
+	if it.reusable && it.Error() == nil {
+		it.rows.KeepIterator(it.Iterator)
+	} else if err := it.Close(); err != nil {
 		it.call.Fail(errWalk(err))
 	}
 }

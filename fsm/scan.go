@@ -5,7 +5,6 @@ import (
 	"iter"
 	"math"
 
-	"redoubt/fsm/internal/changeset"
 	"redoubt/fsm/internal/indexing"
 	"redoubt/fsm/internal/layout"
 	"redoubt/fsm/internal/randomkey"
@@ -21,11 +20,7 @@ func (tx *Txn) iterate(lower, upper []byte) *rowIterator {
 		return nil
 	}
 	tx.costWalk()
-	changes := tx.changes
-	if tx.rows.Detached() {
-		changes = nil
-	}
-	it, err := changeset.NewIterator(changes, tx.rows.Engine(), lower, upper)
+	it, err := tx.rows.Iterate(tx.changes, lower, upper)
 	if err != nil {
 		tx.Fail(errWalk(err))
 		return nil
@@ -86,6 +81,7 @@ func (tx *Txn) scanRows(cursor uint64, owner *Ownership, fn func(key []byte, row
 	it := tx.iterateRows(from)
 	if it != nil {
 		it.owner = owner
+		it.reusable = tx.rows.Detached()
 	}
 	return datatype.CursorOf(it.scan(hidden, fn), hidden)
 }

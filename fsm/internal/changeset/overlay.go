@@ -55,6 +55,8 @@ type Iterator struct {
 	skips        map[int32][]byte // those of the overlay of set
 	lower, upper []byte
 
+	earlierMoves, earlierPassed int64 // the steps before Restart
+
 	stored                *engine.Iterator
 	changed               btree.IterG[changedRow]
 	hasStored, hasChanged bool // these iterators are at a row
@@ -64,7 +66,7 @@ type Iterator struct {
 // NewIterator returns an iterator over the engine keys from lower to upper. s may be nil. Otherwise the range must end
 // where the rows of its space end, and the contents of the engine must stay the same until s is reset.
 func NewIterator(s *Set, db engine.Reader, lower, upper []byte) (*Iterator, error) {
-	stored, err := db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
+	stored, err := db.NewIter(&pebble.IterOptions{UpperBound: upper}) // it only moves forward, from a seek
 	if err != nil {
 		return nil, err
 	}
@@ -78,6 +80,16 @@ func NewIterator(s *Set, db engine.Reader, lower, upper []byte) (*Iterator, erro
 	}
 	return it, nil
 }
+
+// Restart gives the iterator another range, and reports whether it could: the end has to be the same.
+func (it *Iterator) Restart(lower, upper []byte) bool {
+	it.lower = lower
+	it.earlierMoves, it.earlierPassed = it.stored.Steps()
+	return bytes.Equal(upper, it.upper)
+}
+
+// Error returns what has ended the iteration early.
+func (it *Iterator) Error() error { return it.stored.Error() }
 
 // First moves to the first row.
 func (it *Iterator) First() bool { return it.SeekGE(it.lower) }
@@ -158,8 +170,11 @@ func (it *Iterator) Value() (changed *datatype.Row, stored []byte, err error) {
 // Range returns the range of the iterator.
 func (it *Iterator) Range() layout.KeyRange { return layout.KeyRange{From: it.lower, To: it.upper} }
 
-// Steps is that of engine.Iterator.
-func (it *Iterator) Steps() (moves, passed int64) { return it.stored.Steps() }
+// Steps is that of engine.Iterator, since the last Restart.
+func (it *Iterator) Steps() (moves, passed int64) {
+	moves, passed = it.stored.Steps()
+	return moves - it.earlierMoves, passed - it.earlierPassed
+}
 
 // Close releases the iterator, and returns the error that has ended the iteration early.
 func (it *Iterator) Close() error { return it.stored.Close() }

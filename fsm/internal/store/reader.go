@@ -93,6 +93,8 @@ type Reader struct {
 	err      error
 	retry    bool
 
+	scan *changeset.Iterator // see KeepIterator
+
 	snapshot *Snapshot
 	pending  changeset.Pending // unpublished rows that are visible on top of the snapshot
 	recent   recentEntries
@@ -202,6 +204,7 @@ func (r *Reader) Close() {
 
 // Idle releases what only speeds up the next lookups. Pebble cannot delete obsolete tables while an iterator is open.
 func (r *Reader) Idle() {
+	r.KeepIterator(nil)
 	r.closeIterator()
 	r.recent = recentEntries{}
 }
@@ -211,6 +214,27 @@ func (r *Reader) closeIterator() {
 		r.iter.Close() // can only fail with the error of a seek, which was reported
 		r.iter = nil
 	}
+}
+
+// Iterate returns an iterator over the engine keys from lower to upper. A detached Reader ignores the changes.
+func (r *Reader) Iterate(changes *changeset.Set, lower, upper []byte) (*changeset.Iterator, error) {
+	if it := r.scan; it != nil && it.Restart(lower, upper) {
+		r.scan = nil
+		return it, nil
+	}
+	if r.Detached() {
+		changes = nil
+	}
+	return changeset.NewIterator(changes, r.Engine(), lower, upper)
+}
+
+// KeepIterator saves an iterator without an error for the next Iterate of a detached Reader. Opening the tables takes
+// longer than a short scan.
+func (r *Reader) KeepIterator(it *changeset.Iterator) {
+	if r.scan != nil {
+		r.Fail(r.scan.Close())
+	}
+	r.scan = it
 }
 
 // Fail records an error, unless there is one already. It ignores nil.
