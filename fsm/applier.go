@@ -36,7 +36,7 @@ func newApplier(env *environment, s *store.Store, o *Options) *applier {
 		env:     env,
 		store:   s,
 		rows:    s.NewWriterReader(),
-		changes: changeset.New(cmp.Or(o.retainBytes, env.scaled(retainBytes))),
+		changes: changeset.New(),
 		ks:      &a.state.Keyspace,
 		events:  eventLog{observer: o.Observer},
 
@@ -74,6 +74,7 @@ func (a *applier) publish(before *Ownership, show func(ks *keyspace.State)) erro
 		return err
 	}
 	a.state.Meta = nil
+	tx.rows.ReleaseAll()
 	tx.events.deliver()
 	tx.lookups.report(&tx.env.counters)
 	return nil

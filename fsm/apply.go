@@ -12,8 +12,6 @@ const (
 	// publishBytes limits the changes and messages that are published at once, and so the memory that many entries take
 	// when they are applied together. A single entry may exceed it.
 	publishBytes = 8 << 20
-	// retainBytes is how much of the replaced rows the writer keeps: see changeset.New.
-	retainBytes = 16 << 20
 )
 
 // Apply runs committed entries in order. It makes their changes visible in one or several steps, each together

@@ -16,7 +16,7 @@ func TestLongValueStaysInItsEntry(t *testing.T) {
 	if err := m.Apply([]Entry{e}); err != nil {
 		t.Fatal(err)
 	}
-	row := m.store.Buffered(m.store.State().Keyspace.DBs[0].Space, layout.KeyHash([]byte("k")), []byte("k")).Found()
+	row := m.store.Buffered(m.store.State().Keyspace.DBs[0].Space, layout.KeyHash([]byte("k")), []byte("k")).Row
 	data := e.Batches[0].Payload
 	if &row.Value[payload.LongArgMin-1] != &data[len(data)-3] { // the last argument takes two bytes
 		t.Error("the value was copied")

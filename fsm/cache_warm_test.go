@@ -6,8 +6,6 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
-
-	"redoubt/fsm/internal/cache"
 )
 
 // coldMachine returns a machine that was closed and opened again. It has the keys key0, key1... with the
@@ -30,7 +28,7 @@ func coldMachine(t *testing.T, o Options, rows int) *Machine {
 func TestWarmCache(t *testing.T) {
 	const n = 5000 // read in several steps
 	o := testOptions(t, vfs.NewMem())
-	o.CacheBytes, o.RowInfoBytes = 2<<20, 1<<20
+	o.CacheBytes, o.RowInfoBytes = 1<<20, 1<<20
 	m := coldMachine(t, o, n)
 	apply(t, m, 2, call(0, "DEL key1"), call(0, "INCR key2"), call(0, "SET new 1 0"))
 	m.WarmCache()
@@ -71,7 +69,7 @@ func TestWarmCache(t *testing.T) {
 // TestWarmCacheWithoutRoom has a cache that is too small for all rows. Filling it must not evict any.
 func TestWarmCacheWithoutRoom(t *testing.T) {
 	o := testOptions(t, vfs.NewMem())
-	o.CacheBytes = 64 * (cache.EntryOverhead + 32) * 8
+	o.CacheBytes = 2 * smallCacheBytes // blocks get half
 	m := coldMachine(t, o, 5000)
 	wantRead(t, m, 0, 0, "GET key4999", "$1 1 ")
 	m.WarmCache()

@@ -28,7 +28,7 @@ type readSet struct {
 // add records a change that the read has seen. Pages are skipped, because a view copies all changed pages of a
 // collection together with the collection's row.
 func (s *readSet) add(c *changeset.Change) {
-	if c.Dirty && c.Entry.Space&layout.PageBit == 0 && (len(s.rows) == 0 || s.rows[len(s.rows)-1] != c.Number) {
+	if c.Dirty && c.Space&layout.PageBit == 0 && (len(s.rows) == 0 || s.rows[len(s.rows)-1] != c.Number) {
 		s.rows = append(s.rows, c.Number)
 	}
 }

@@ -105,7 +105,7 @@ func (m *Machine) Draft(req *Request, emit EmitPiece) (made *Draft, _ error) {
 		store:   m.store,
 		rows:    m.store.NewSnapshotReader(state),
 		ks:      &state.Keyspace,
-		changes: changeset.New(retainBytes),
+		changes: changeset.New(),
 		clock:   callClock{now: state.Time, logTime: state.Time},
 		draft:   d,
 		entry:   entryState{index: draftIndex, seed: m.env.localSeed(state.Time), halvings: m.env.halvings},
@@ -246,11 +246,11 @@ func (tx *Txn) hasWritten(key []byte) bool {
 func (d *Draft) collect(tx *Txn) bool {
 	collection := uint64(0)
 	for c := range tx.changes.Dirty {
-		if c.Entry.Space&layout.PageBit != 0 {
+		if c.Space&layout.PageBit != 0 {
 			continue
 		}
-		db := slices.IndexFunc(tx.ks.DBs[:], func(d keyspace.Database) bool { return d.Space == c.Entry.Space })
-		row := draftRow{db: db, key: c.Entry.Key, row: *c.Row}
+		db := slices.IndexFunc(tx.ks.DBs[:], func(d keyspace.Database) bool { return d.Space == c.Space })
+		row := draftRow{db: db, key: c.Key, row: *c.Row}
 		switch id := c.Row.CollectionID(); {
 		case id != 0:
 			row.inPieces = true
@@ -271,11 +271,11 @@ func (d *Draft) collect(tx *Txn) bool {
 		d.rows = append(d.rows, row)
 	}
 	for c := range tx.changes.Dirty {
-		if c.Entry.Space&layout.PageBit == 0 {
+		if c.Space&layout.PageBit == 0 {
 			continue
 		}
-		id := binary.BigEndian.Uint64(c.Entry.Key)
-		number := binary.BigEndian.Uint64(c.Entry.Key[8:])
+		id := binary.BigEndian.Uint64(c.Key)
+		number := binary.BigEndian.Uint64(c.Key[8:])
 		if !isDraftCollection(id) {
 			return false // the call changes an existing collection
 		}

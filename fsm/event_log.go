@@ -161,13 +161,13 @@ func (l *eventLog) complete(changes *changeset.Set, ks *keyspace.State, users *a
 	}
 	for c := range changes.Dirty {
 		hidden := c.Unseen || c.Row.Kind == datatype.System || c.Row.Kind == 0 && c.Stored.System
-		if db := ks.NumberOf(c.Entry.Space); db >= 0 && !hidden {
+		if db := ks.NumberOf(c.Space); db >= 0 && !hidden {
 			kind := c.Row.Kind
 			if kind == LongString {
 				kind = String
 			}
 			l.effects.Changed = append(l.effects.Changed, Changed{
-				db, c.Entry.Key, kind, c.Client, kind == 0 && c.Written,
+				db, c.Key, kind, c.Client, kind == 0 && c.Written,
 			})
 		}
 	}

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"testing"
@@ -390,5 +391,44 @@ func TestEvictionOfLongNames(t *testing.T) {
 	})
 	if left := tm.m.Stats().DB[0].Keys; left != 9 {
 		t.Errorf("%d keys are left", left)
+	}
+}
+
+// TestEvictionLeavesVictimsOnDisk evicts keys that are not cached. After a restart, the walk has to prove first that all
+// keys are known, and must resume when one is not.
+func TestEvictionLeavesVictimsOnDisk(t *testing.T) {
+	const keys = 2000
+	tm := newTxnMachine(t, 0)
+	tm.do(func(tx *Txn) {
+		tx.SetSettings(Settings{Version: gate.UnreadVictims, Limit: Limit{MaxMemory: 1, Policy: AllKeysLRU, Samples: 5}})
+	})
+	var cursor EvictionCursor
+	blocksRead := func() int64 {
+		tm.setNumbered(0, "key", keys, 0)
+		if err := errors.Join(tm.m.Flush(), tm.m.Compact(t.Context())); err != nil {
+			t.Fatal(err)
+		}
+		before := tm.m.EngineMetrics().BlockCache
+		tm.evict(&cursor, 1<<20, keys/10)
+		after := tm.m.EngineMetrics().BlockCache
+		if left := tm.m.Stats().DB[0].Keys; left != keys-keys/10 {
+			t.Fatalf("%d keys are left", left)
+		}
+		return after.Hits + after.Misses - before.Hits - before.Misses
+	}
+	if n := blocksRead(); n != 0 {
+		t.Errorf("%d blocks were read", n)
+	}
+	tm.reopen()
+	var rounds []int64
+	for range 6 {
+		rounds = append(rounds, blocksRead())
+	}
+	if rounds[0] == 0 || rounds[5] != 0 {
+		t.Errorf("blocks read after a restart: %d", rounds)
+	}
+	tm.m.store.Cache().MarkIncomplete()
+	if blocksRead() == 0 {
+		t.Error("the walk has not resumed")
 	}
 }

@@ -73,6 +73,7 @@ func (tx *Txn) beginChore() bool {
 // walkPending is walkExpiring for calls in the log, which must see the unpublished changes.
 func (tx *Txn) walkPending(db int, until int64, fn func(at int64, key []byte) bool) {
 	tx.cursors.Lower(tx.changes.EarliestNewExpiry())
+	tx.store.NoteSeek(0)
 	sets := slices.AppendSeq([]*changeset.Set{tx.changes}, tx.store.Buffers)
 	if err := expiry.Walk(engine.NewReader(tx.store.DB()), sets, tx.ks.DBs[db].Space, &tx.cursors[db], until,
 		fn); err != nil {

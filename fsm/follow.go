@@ -1,7 +1,6 @@
 package fsm
 
 import (
-	"redoubt/fsm/internal/cache"
 	"redoubt/fsm/internal/layout"
 	"redoubt/internal/cluster/gate"
 	"redoubt/internal/redis/resp"
@@ -115,8 +114,7 @@ func (tx *Txn) FillsEntry() bool { return tx.entry.isFullWith(tx.cost.ofCall, tx
 // ExpectNew promises that the current database has never had a key, which saves a lookup in the engine. A wrong
 // promise falsifies the counters of the database permanently.
 func (tx *Txn) ExpectNew(key []byte) {
-	if space, hash := tx.space(), layout.KeyHash(key); !layout.IsSystemKey(key) &&
-		tx.changes.Find(space, hash, key) == nil {
-		tx.changes.Add(cache.NewEntry(space, hash, key), layout.RowInfo{})
+	if !layout.IsSystemKey(key) {
+		tx.expectInfo(key, &layout.RowInfo{})
 	}
 }

@@ -3,7 +3,6 @@ package fsm
 import (
 	"slices"
 
-	"redoubt/fsm/internal/cache"
 	"redoubt/fsm/internal/changeset"
 	"redoubt/fsm/internal/keyspace"
 	"redoubt/fsm/internal/layout"
@@ -122,19 +121,16 @@ func (tx *Txn) findChange(space uint32, hash uint64, key []byte) (*Row, *changes
 		}
 		return c.Row.OrNil(), c
 	}
-	if tx.rows.Detached() {
+	if tx.rows.Detached() || !tx.mode.writes() || tx.changes.CleanBytes() >= tx.env.scaled(cleanMax) {
 		return tx.rows.Row(space, hash, key), nil
 	}
-	e := tx.rows.Entry(space, hash, key)
-	// A write usually changes the row next, so keep the entry to save a second lookup.
-	if tx.mode.writes() && !tx.failed() && tx.changes.CleanBytes() < tx.env.scaled(cleanMax) &&
-		(e == nil || !e.Row.IsInParts()) {
-		if e == nil {
-			e = cache.NewEntry(space, hash, key)
-		}
-		return e.Found(), tx.changes.Add(e, e.Info())
+	// A write usually changes the row next, so keep it to save a second lookup.
+	var stored layout.RowInfo
+	row := tx.rows.RowAndInfo(space, hash, key, &stored)
+	if tx.failed() || row != nil && row.IsInParts() {
+		return row, nil
 	}
-	return e.Found(), nil
+	return row, tx.changes.Add(space, hash, key, row, &stored)
 }
 
 // findKey is find for a key of the current database.

@@ -24,10 +24,10 @@ import (
 type Options struct {
 	FS         vfs.FS
 	Dir        string
-	CacheBytes int64 // for the cache of rows; 0: no cache
+	CacheBytes int64 // for cached rows and Pebble's blocks together; 0: no rows are cached
 	// For the sizes and hashes of rows that have left the cache, and as much again for their usage.
 	RowInfoBytes    int64
-	BlockCacheBytes int64                   // for Pebble's blocks; 0: 8 MB
+	BlockCacheBytes int64                   // for blocks alone; 0: 8 MB
 	BufferBytes     int64                   // of the write buffer; 0: 32 MB
 	MemTableBytes   uint64                  // of each of up to four memtables; 0: 64 MB
 	OpenTables      int                     // how many tables may be open at a time; 0: 1,000
@@ -63,7 +63,6 @@ type Options struct {
 
 	// For tests.
 	ingestBytes int64 // see store.Options
-	retainBytes int64 // see changeset.New
 }
 
 // Machine is the state of one replica. Apply and Close are called by one goroutine, all other methods by any

@@ -10,12 +10,15 @@ import (
 	"redoubt/fsm/internal/layout"
 )
 
+// smallCacheBytes is enough for about eight small rows in each shard.
+const smallCacheBytes = 64 * 100 * 8
+
 // TestCompleteCache follows a machine whose cache first has every row and later has not. No row may count as
 // missing because it has left the cache.
 func TestCompleteCache(t *testing.T) {
 	fs := vfs.NewMem()
 	o := testOptions(t, fs)
-	o.CacheBytes = 64 * (cache.EntryOverhead + 32) * 8 // about eight small rows in each shard
+	o.CacheBytes = smallCacheBytes
 	m := openMachine(t, o)
 	if !m.store.Cache().Complete() {
 		t.Fatal("the cache of an empty machine does not count as complete")
@@ -108,7 +111,7 @@ func TestInfoCacheSavesReads(t *testing.T) {
 // kept, however early the row was written.
 func TestInfoCacheGetsEvictedRows(t *testing.T) {
 	o := testOptions(t, vfs.NewMem())
-	o.CacheBytes = 64 * (cache.EntryOverhead + 32) * 8
+	o.CacheBytes = smallCacheBytes
 	m := openMachine(t, o)
 	left := 0
 	for i := range 2000 {
@@ -117,7 +120,7 @@ func TestInfoCacheGetsEvictedRows(t *testing.T) {
 	for i := range 2000 {
 		key := fmt.Appendf(nil, "key%d", i)
 		space := m.store.State().Keyspace.DBs[0].Space
-		if m.store.Cache().Get(space, layout.KeyHash(key), key, true) != nil {
+		if m.store.Cache().Get(space, layout.KeyHash(key), key, cache.Lookup{NoTouch: true}, new(Row), nil) {
 			continue
 		}
 		left++

@@ -5,6 +5,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"redoubt/fsm/internal/cache"
 	"redoubt/fsm/internal/store"
 )
 
@@ -55,3 +56,15 @@ func Verify(fs vfs.FS, dir string) error { return store.Verify(fs, dir) }
 
 // VerifyTable checks the blocks of a file of the state if it is a table.
 func VerifyTable(fs vfs.FS, path string) error { return store.VerifyTable(fs, path) }
+
+// Internal returns the methods that are no part of the API.
+func (m *Machine) Internal() interface {
+	TakeReads(sampling bool) (samples []byte)
+	CountReads(samples []byte)
+	Tick(freeBytes int64)
+} {
+	return struct {
+		*cache.Cache
+		*store.Store
+	}{m.store.Cache(), m.store}
+}

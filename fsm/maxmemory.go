@@ -29,20 +29,49 @@ func (tx *Txn) Evict(key []byte, version uint64) (more bool) {
 	if tx.isFrozen(tx.db, key) {
 		return true
 	}
+	if !tx.mayChange() {
+		return false
+	}
 	tx.beginChore()
-	row := tx.Peek(key)
-	if row != nil && row.ExpireAt == 0 && tx.ks.PolicyOf(tx.db).Volatile() && tx.Version() >= gate.DatabaseLimits {
+	info := tx.victimInfo(key)
+	if info.ExpireAt == 0 && tx.ks.PolicyOf(tx.db).Volatile() && tx.Version() >= gate.DatabaseLimits {
 		return true // it was chosen under another policy
 	}
-	if row != nil && (row.Version == version || version == 0 && tx.Version() >= gate.SpreadEvictedFirst) {
-		var before layout.RowInfo
-		tx.runAs(modeOverride, func() { before = tx.putRow(key, Row{}) })
+	if info.Exists && (info.Version == version || version == 0 && tx.Version() >= gate.SpreadEvictedFirst) {
+		tx.expectInfo(key, &info)
+		tx.runAs(modeOverride, func() { tx.putRow(key, Row{}) })
 		tx.env.counters.databases[tx.db].evicted.Add(1)
-		tx.env.counters.databases[tx.db].evictedBytes.Add(before.Bytes)
-		tx.env.counters.evictedBytes.Add(before.Bytes)
+		tx.env.counters.databases[tx.db].evictedBytes.Add(info.Bytes)
+		tx.env.counters.evictedBytes.Add(info.Bytes)
 		tx.Notify(EventEvicted, "evicted", key)
 	}
 	return true
+}
+
+// victimInfo is Peek for the info of a row. Victims are cold, so it leaves the row on disk if the info proves that
+// clients see it.
+func (tx *Txn) victimInfo(key []byte) (info layout.RowInfo) {
+	unread := tx.Version() >= gate.UnreadVictims
+	if !unread && tx.Peek(key) == nil {
+		return info
+	}
+	space, hash := tx.space(), layout.KeyHash(key)
+	if c := tx.changes.Find(space, hash, key); c != nil {
+		info = c.Info()
+	} else {
+		defer func(noTouch bool) { tx.rows.NoTouch = noTouch }(tx.rows.NoTouch)
+		tx.rows.NoTouch = true
+		tx.rows.Info(space, hash, key, &info)
+	}
+	switch {
+	case !unread:
+	case !info.System && tx.visibilityOfKey(key, info.ExpireAt, tx.dropped()) == visible:
+		tx.checkKey(key, false)
+		tx.AddCost(lookupCost)
+	case tx.Peek(key) == nil:
+		return layout.RowInfo{}
+	}
+	return info
 }
 
 // Memory has what a node needs to decide whether a write must wait for evictions.
@@ -178,14 +207,6 @@ func (tx *Txn) HasRoomFor(size int64) bool { return tx.ks.HasRoomFor(size, false
 // HasRoomFor is Txn.HasRoomFor for keys of which it is known whether all have an expiry time.
 func (in Internal) HasRoomFor(size int64, expiring bool) bool {
 	return in.tx.ks.HasRoomFor(size, expiring)
-}
-
-// Internal returns the methods that are no part of the API. They pass samples of reads from one node to another.
-func (m *Machine) Internal() interface {
-	TakeReads(sampling bool) (samples []byte)
-	CountReads(samples []byte)
-} {
-	return m.store.Cache()
 }
 
 // EvictionCandidates chooses keys by the eviction policy until they have size bytes together, but not more

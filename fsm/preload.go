@@ -1,8 +1,6 @@
 package fsm
 
 import (
-	"runtime"
-
 	"redoubt/fsm/internal/cache"
 	"redoubt/fsm/internal/layout"
 	"redoubt/fsm/internal/payload"
@@ -86,7 +84,7 @@ func (p *preloader) add(tx *Txn, c *Call, limit int) (keys int) {
 // flush touches the memory of the gathered keys, and forgets them.
 func (p *preloader) flush(tx *Txn) {
 	if p.count >= preloadMin {
-		p.touchRows(tx.store.Cache())
+		tx.store.Cache().Preload(p.ids[:p.count], p.isWriter, p.withValues)
 	}
 	if len(p.prints) > 1 {
 		tx.store.Infos().Preload(p.prints)
@@ -94,32 +92,6 @@ func (p *preloader) flush(tx *Txn) {
 	p.count = 0
 	p.prints = p.prints[:0]
 	p.withValues = false
-}
-
-func (p *preloader) touchRows(rows *cache.Cache) {
-	entries := make([]*cache.Entry, 0, preloadBatch)
-	if p.isWriter {
-		entries = rows.PeekAll(entries, p.ids[:p.count])
-	} else {
-		for _, id := range p.ids[:p.count] {
-			if e := rows.Peek(id); e != nil {
-				entries = append(entries, e)
-			}
-		}
-	}
-	read := byte(0)
-	for _, e := range entries {
-		read |= byte(e.Hash) | byte(len(e.Row.Value)) // it takes two cache lines
-	}
-	for _, e := range entries {
-		if k := e.Key; len(k) > 0 {
-			read |= k[len(k)-1]
-		}
-		if v := e.Row.Value; p.withValues && len(v) > 0 {
-			read |= v[0]
-		}
-	}
-	runtime.KeepAlive(read)
 }
 
 // likelyKeys guesses from the first letters of a command's name which arguments are keys, and whether their values are

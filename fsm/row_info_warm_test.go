@@ -5,8 +5,6 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
-
-	"redoubt/fsm/internal/cache"
 )
 
 // machineWithoutInfos has so many keys, none of which it remembers.
@@ -85,7 +83,7 @@ func TestNoRoomForAllKeys(t *testing.T) {
 // Keys that were written while the cache had all rows are known, too.
 func TestKeysOutgrowTheCache(t *testing.T) {
 	o := testOptions(t, vfs.NewMem())
-	o.CacheBytes = 64 * (cache.EntryOverhead + 32) * 8
+	o.CacheBytes = smallCacheBytes
 	m := openMachine(t, o)
 	for range 2 {
 		for i := range 1000 {

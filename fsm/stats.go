@@ -10,7 +10,6 @@ import (
 	"redoubt/fsm/internal/cache"
 	"redoubt/fsm/internal/keyspace"
 	"redoubt/fsm/internal/store"
-	"redoubt/internal/datatype"
 )
 
 // DBStats has the number of keys in a logical database, including expired ones that are not deleted yet.
@@ -165,14 +164,13 @@ const ttlSample = 2048
 func sampleTTLs(dbs *[Databases]DBStats, c *cache.Cache, state *store.State) {
 	var sums, counts [Databases]float64
 	rows := 0
-	for e := range c.All {
+	for space, at := range c.Expiries {
 		rows++
 		if rows > ttlSample {
 			break
 		}
-		if db := state.Keyspace.NumberOf(e.Space); db >= 0 && e.Row.Kind != datatype.System &&
-			e.Row.ExpireAt > state.Time {
-			sums[db] += float64(e.Row.ExpireAt - state.Time)
+		if db := state.Keyspace.NumberOf(space); db >= 0 && at > state.Time {
+			sums[db] += float64(at - state.Time)
 			counts[db]++
 		}
 	}

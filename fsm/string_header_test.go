@@ -64,7 +64,7 @@ func TestHeadersWithoutValues(t *testing.T) {
 func TestExpiryKeepsStoredValue(t *testing.T) {
 	for _, ingestBytes := range []int64{0, 1} {
 		tm := newColdMachine(t, gate.CheapScans, 100_000)
-		tm.o.ingestBytes, tm.o.retainBytes = ingestBytes, 200_000
+		tm.o.ingestBytes = ingestBytes
 		tm.reopen()
 		for _, at := range []int64{farFuture, farFuture + 1, 0} {
 			tm.do(func(tx *Txn) {

@@ -102,7 +102,6 @@ func TestPartsOfStrings(t *testing.T) {
 		model := newStringModel(1, text)
 		local := rand.New(rand.NewPCG(uint64(i), 2))
 		tm.o.ingestBytes = int64(i / 2 % 2)
-		tm.o.retainBytes = int64(i % 3)
 		tm.o.BufferBytes = []int64{1 << 30, 100_000}[i/4]
 		tm.reopen()
 		tm.do(func(tx *Txn) { tx.SetVersion(gate.CheapScans) })

@@ -128,7 +128,7 @@ func (w *workspace) notePage(id pageID, c *changeset.Change) {
 
 // key returns the change of a key, or nil if the workspace does not know it.
 func (w *workspace) key(space uint32, key []byte) *changeset.Change {
-	if w == nil || w.lastKey == nil || w.lastKey.Entry.Space != space || !bytes.Equal(w.lastKey.Entry.Key, key) {
+	if w == nil || w.lastKey == nil || w.lastKey.Space != space || !bytes.Equal(w.lastKey.Key, key) {
 		return nil
 	}
 	return w.lastKey

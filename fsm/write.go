@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"errors"
 
-	"redoubt/fsm/internal/cache"
 	"redoubt/fsm/internal/changeset"
 	"redoubt/fsm/internal/layout"
 	"redoubt/fsm/internal/payload"
@@ -156,7 +155,7 @@ func (tx *Txn) storeVersion(key []byte, row *Row, r *replacement) {
 		return
 	}
 	c.Describe(row, &r.before, &r.after)
-	tx.changes.SetRow(c, row, r.after.Sum, tx.store.MayBuffer(c.Entry))
+	tx.changes.SetRow(c, row, r.after.Sum)
 	tx.boundBytes()
 }
 
@@ -169,17 +168,26 @@ func (tx *Txn) changeOf(space uint32, hash uint64, key []byte, deletes bool) *ch
 	case c != nil:
 	case tx.mode == modeDraft && space&layout.PageBit != 0 && isDraftCollection(binary.BigEndian.Uint64(key)):
 		if !deletes { // the state has no pages of a draft
-			c = tx.changes.Add(cache.NewEntry(space, hash, key), layout.RowInfo{})
+			c = tx.changes.Add(space, hash, key, nil, &layout.RowInfo{})
 		}
 	default:
-		if e, stored := tx.rows.Info(space, hash, key); stored.Exists || !deletes {
-			c = tx.changes.Add(e, stored)
+		var stored layout.RowInfo
+		if row := tx.rows.Info(space, hash, key, &stored); stored.Exists || !deletes {
+			c = tx.changes.Add(space, hash, key, row, &stored)
 		}
 	}
 	if c == nil || deletes && c.Bytes() == 0 || tx.failed() {
 		return nil
 	}
 	return c
+}
+
+// expectInfo spares changeOf the lookup of a key whose published row is known to have this info. If that row exists,
+// it must be replaced before the key is looked up.
+func (tx *Txn) expectInfo(key []byte, stored *layout.RowInfo) {
+	if space, hash := tx.space(), layout.KeyHash(key); tx.changes.Find(space, hash, key) == nil {
+		tx.changes.Add(space, hash, key, nil, stored)
+	}
 }
 
 // FlushDB deletes all keys of a logical database. That takes two range deletions, however many keys there

@@ -48,10 +48,9 @@ func (c Config) stateMemory() fsm.Options {
 	}
 }
 
-// blockCacheBytes returns the size of the block cache of the state. If it is too small, the indexes and filters of a
-// few hundred megabytes of rows evict each other, and reads cost twice as much. The minimum is low because a machine
-// with 512 MB needs the rest for values of 64 MB, of which a node holds up to three copies.
-func (c Config) blockCacheBytes() int64 { return max(c.CacheBytes, 32<<20) }
+// blockCacheBytes returns what the block cache of the state gets besides its part of CacheBytes. A small cache cannot
+// spare enough for the indexes and filters of a few hundred megabytes of rows, without which reads cost twice as much.
+func (c Config) blockCacheBytes() int64 { return min(max(64<<20-c.CacheBytes, 8<<20), 32<<20) }
 
 // bufferBytes returns the size of the write buffer. A second buffer of this size may be in the process of being
 // written. A row that changes again while it is buffered is written only once, and larger batches need fewer
@@ -71,7 +70,7 @@ func stagger(node uint64, bytes int64) int64 {
 // not read it. While the headers of all keys fit, a lookup of a missing key does not reach Pebble either. If keys are
 // evicted, their access statistics take the same amount again.
 func (c Config) headerBytes() int64 {
-	return max(c.CacheBytes/2, min(c.CacheBytes, 64<<20), cacheMin)
+	return max(c.CacheBytes/2, min(c.CacheBytes, 64<<20), cacheMin) * 4 / 3
 }
 
 // logTailBytes returns how much of the log is kept in memory for followers and for the applier. Until the tail has

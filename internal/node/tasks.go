@@ -85,6 +85,7 @@ func (n *Node) backgroundTasks(sweeper *chore.Sweeper, scrub *scrubber, space *d
 			}
 		}),
 		every(disk.RenewInterval, reclaimer.RenewSnapshot),
+		every(spaceInterval, func() { state.Machine().Internal().Tick(space.Available()) }),
 		every(spaceInterval, func() { n.releaseCheckpoints(space.Update(state.BufferedBytes())) }),
 	}
 }

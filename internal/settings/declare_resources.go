@@ -51,7 +51,7 @@ func (n *Node) memorySettings() []Setting {
 			Value:       size(&n.Config.CacheBytes, positive),
 			Otherwise:   "a sixteenth of the memory that the process may use",
 			Placeholder: "SIZE",
-			Help:        "Memory for hot keys. The block cache gets the same amount in addition, and at least 32mb.",
+			Help:        "Memory for hot keys and for blocks of the storage engine together.",
 			More:        "The other caches and buffers scale with it.",
 		},
 		{

@@ -1,8 +1,8 @@
 package cache
 
 import (
+	"bytes"
 	"math/bits"
-	"runtime"
 	"sync"
 	"sync/atomic"
 
@@ -12,30 +12,25 @@ import (
 
 const (
 	shardCount = 64 // a Batch has a bit of a uint64 for each
-	// EntryOverhead is the memory of an entry besides its key and value: the struct, the rounding of two
-	// allocations, and its place in a shard's table. TestEntryOverhead measures it.
-	EntryOverhead = 200
 	// A row may take 1/rowShare of its shard. Larger rows are not cached.
 	rowShare = 4
-	// cacheEntriesMax limits the number of cached rows, however small they are. The garbage collector visits every
-	// entry: with 8 million of them, three nodes on two processors stall clients for seconds.
-	cacheEntriesMax = 2 << 20
+	// A slab takes about 1/slabShare of its shard, within these limits. Each class leaves about one slab unused.
+	slabShare, slabBytesMin, slabBytesMax = 256, 1 << 10, 16 << 10
 )
 
 // Cache holds rows that were read or written recently, so that hot keys are answered without Pebble. It holds
 // committed rows only: the writer adds them while it publishes, readers add them while they hold the
 // store's read lock.
 //
-// The cache evicts by SIEVE (Zhang et al., NSDI 2024): a hit only marks an entry, and a cursor moves from
-// old to new entries and evicts the first unmarked one. A scan of cold keys does not evict the hot ones.
-//
 // While the cache is complete, it has every row that exists, so a key that is missing here does not exist.
 // That ends with the first row that the cache refuses or evicts. The cache becomes complete again when the state is
 // empty, or when it was filled after a start.
 type Cache struct {
 	shards   [shardCount]shard
-	capacity int64 // bytes of all shards
-	buckets  int   // of the history of each shard
+	capacity int64         // bytes of all shards
+	reserved atomic.Int64  // see Reserve
+	losses   atomic.Uint64 // see Losses
+	buckets  int           // of the history of each shard
 	coverage atomic.Int32
 	usage    usage
 	arrivals []arrival   // see Inherit
@@ -57,74 +52,37 @@ const (
 // Complete reports whether the cache has every row that exists.
 func (c *Cache) Complete() bool { return c.coverage.Load() == coversAll }
 
-// MarkIncomplete records that a row is missing in the cache.
+// MarkIncomplete records that a row is missing in both the cache and the history.
 func (c *Cache) MarkIncomplete() {
+	c.losses.Add(1)
+	c.markPartial()
+}
+
+func (c *Cache) markPartial() {
 	if c.coverage.Load() != coversSome {
 		c.coverage.Store(coversSome)
 	}
 }
 
 type shard struct {
-	mu             sync.Mutex
-	entries        IDTable[*Entry]
-	queue          evictionQueue
-	cursor         int32 // place of the next candidate; 0: start with the oldest entry
-	used, capacity int64
-	hits, misses   uint64
-	random         uint64
-	history        usageHistory
-	lacking        lacking
-	lackingFor     int // the size of the table, on which the strata depend
-	reads          sampledReads
-	_              [48]byte // separates the cache lines of the shards
+	mu           sync.Mutex
+	rows         rowTable
+	hand         uint64 // see victim
+	hits, misses uint64
+	random       uint64
+	history      usageHistory
+	lacking      lacking
+	lackingFor   int // the size of the table, on which the strata depend
+	reads        sampledReads
+	_            [48]byte // separates the cache lines of the shards
 }
-
-// evictionQueue orders the ids of entries from the newest to the oldest. It links indexes instead of entries, because
-// the garbage collector would miss the CPU cache at every pointer of such a list.
-type evictionQueue struct {
-	links []queueLink // a ring; place 0 joins the newest and the oldest
-	free  int32       // the first free place, 0: none; next links to the others
-}
-
-type queueLink struct {
-	id         uint64
-	prev, next int32 // newer, older
-}
-
-// add makes id the newest and returns its place.
-func (q *evictionQueue) add(id uint64) int32 {
-	if len(q.links) == 0 {
-		q.links = make([]queueLink, 1, idTableMin)
-	}
-	at := q.free
-	if at != 0 {
-		q.free = q.links[at].next
-	} else {
-		at = int32(len(q.links))
-		q.links = append(q.links, queueLink{})
-	}
-	ends := &q.links[0]
-	q.links[at] = queueLink{id: id, next: ends.next}
-	q.links[ends.next].prev = at
-	ends.next = at
-	return at
-}
-
-func (q *evictionQueue) remove(at int32) {
-	l := &q.links[at]
-	q.links[l.prev].next, q.links[l.next].prev = l.next, l.prev
-	l.next = q.free
-	q.free = at
-}
-
-// newer returns the next place on the way from the oldest entry, which follows place 0, to the newest.
-func (q *evictionQueue) newer(at int32) int32 { return q.links[at].prev }
 
 // New returns a cache for capacity bytes of rows, whose history takes up to historyBytes.
 func New(capacity, historyBytes int64) *Cache {
 	c := &Cache{capacity: max(capacity, 0), buckets: int(max(historyBytes/shardCount/bucketBytes, 1))}
+	slabBytes := 1 << bits.Len64(uint64(c.capacity/shardCount/slabShare/2))
 	for i := range c.shards {
-		c.shards[i].capacity = c.capacity / shardCount
+		c.shards[i].rows.slabBytes = min(max(slabBytes, slabBytesMin), slabBytesMax)
 	}
 	c.usage.clock.Store(clockOrigin)
 	c.usage.policies.Store(new(policies))
@@ -133,57 +91,55 @@ func New(capacity, historyBytes int64) *Cache {
 
 func (c *Cache) shard(id uint64) *shard { return &c.shards[id%shardCount] }
 
-// Get returns the cached entry of a key, or nil. The lookup counts as a use of the key unless noTouch is set.
-func (c *Cache) Get(space uint32, hash uint64, key []byte, noTouch bool) *Entry {
+// Lookup has the options of Get.
+type Lookup struct {
+	Copies  *Arena // for a short value
+	NoCopy  bool   // leave the row unset if its value would have to be copied
+	NoTouch bool   // do not count a use of the key
+}
+
+// Get reports whether a key is cached. If so, it sets row, and info unless that is nil.
+func (c *Cache) Get(space uint32, hash uint64, key []byte, l Lookup, row *datatype.Row, info *layout.RowInfo) bool {
 	id := ID(space, hash)
 	s := c.shard(id)
 	s.mu.Lock()
-	e := s.entries.Get(id)
-	if e == nil || !e.Is(space, hash, key) {
+	defer s.mu.Unlock()
+	found := s.rows.get(id)
+	if !found.has(space, key) {
 		s.misses++
-		s.mu.Unlock()
-		return nil
-	}
-	if !noTouch {
-		e.visited = true
-		c.usage.touch(e, &s.random)
+		return false
 	}
 	s.hits++
-	s.mu.Unlock()
-	return e
+	if !l.NoTouch {
+		found.credit = min(found.credit+1, creditMax)
+		c.usage.touch(found.header, &s.random)
+	}
+	if !l.NoCopy || found.shared != nil {
+		found.export(row, l.Copies)
+	}
+	if info != nil {
+		found.describe(info)
+	}
+	return true
 }
 
-// Peek returns the entry with an ID, or nil. The entry may belong to another key with the same ID.
-func (c *Cache) Peek(id uint64) *Entry {
+// Identify returns a copy of the key with a hash, or nil if neither the cache nor the history has its name. It also
+// returns the info of the row if that is cached.
+func (c *Cache) Identify(space uint32, hash uint64) (key []byte, info layout.RowInfo) {
+	id := ID(space, hash)
 	s := c.shard(id)
 	s.mu.Lock()
-	e := s.entries.Get(id)
-	s.mu.Unlock()
-	return e
+	defer s.mu.Unlock()
+	if found := s.rows.get(id); found.exists() && found.space == space {
+		found.describe(&info)
+		key = found.key()
+	} else if r := s.history.find(id); r != nil && layout.KeyHash(r.name()) == hash {
+		key = r.name()
+	}
+	return bytes.Clone(key), info
 }
 
-// PeekAll appends the cached entries for many ids. It locks all their shards first, because each lock is a memory
-// barrier that would serialize the cache misses. Readers that did so would contend, so only the writer may call it.
-func (c *Cache) PeekAll(entries []*Entry, ids []uint64) []*Entry {
-	b := c.Batch()
-	defer b.Close()
-	for _, id := range ids {
-		b.lock(id)
-	}
-	read := uint64(0)
-	for _, id := range ids {
-		read |= c.shard(id).entries.Touch(id)
-	}
-	runtime.KeepAlive(read)
-	for _, id := range ids {
-		if e := c.shard(id).entries.Get(id); e != nil {
-			entries = append(entries, e)
-		}
-	}
-	return entries
-}
-
-// A Batch keeps the shards that it has used locked until Close, because locking takes as long as changing an entry.
+// A Batch keeps the shards that it has used locked until Close, because locking takes as long as changing a row.
 // Only the writer may have one. It cannot deadlock, since no other goroutine holds two shards.
 type Batch struct {
 	cache  *Cache
@@ -193,11 +149,13 @@ type Batch struct {
 // Batch begins a batch. Until it is closed, the caller must use the cache in no other way.
 func (c *Cache) Batch() Batch { return Batch{cache: c} }
 
-func (b *Batch) lock(id uint64) {
+func (b *Batch) lock(id uint64) *shard {
+	s := b.cache.shard(id)
 	if bit := uint64(1) << (id % shardCount); b.locked&bit == 0 {
 		b.locked |= bit
-		b.cache.shard(id).mu.Lock()
+		s.mu.Lock()
 	}
+	return s
 }
 
 // Close unlocks the shards.
@@ -207,125 +165,136 @@ func (b *Batch) Close() {
 	}
 }
 
-// put gives e the row, and makes e the entry of its key in the cache. It calls evicted with each entry that
-// is evicted. The caller has locked the shard.
-func (c *Cache) put(e *Entry, row *datatype.Row, evicted func(*Entry)) {
-	id := ID(e.Space, e.Hash)
-	s := c.shard(id)
-	if e.place != 0 {
-		if e.Row.ExpireAt == 0 && row.ExpireAt != 0 || e.Row.Kind != row.Kind {
-			s.noteCandidate(id)
-		}
-		s.used += int64(len(row.Value) - len(e.Row.Value))
-		e.Row = *row
-		e.visited = true
-		c.enforceLimits(s, id, e, evicted)
+// Offer caches a row that a reader has loaded, unless another reader was faster. That counts as a use of the key
+// unless noTouch is set. An awaited row is going to be used soon.
+func (c *Cache) Offer(n *Name, row *datatype.Row, noTouch, awaited bool) {
+	s := c.shard(n.ID())
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	h, cached := c.claim(s, n)
+	if cached {
 		return
 	}
-	e.Row = *row
-	if wasCached := c.insert(s, id, e); !wasCached || e.lastUse == 0 {
-		// Otherwise the lookup before the write has counted as the use.
-		c.usage.touch(e, &s.random)
+	if awaited {
+		h.credit = 1
 	}
-	c.enforceLimits(s, id, e, evicted)
-}
-
-// Offer caches an entry that a reader has loaded, unless another reader was faster. That counts as a use of the key
-// unless noTouch is set.
-func (c *Cache) Offer(e *Entry, noTouch bool) {
-	id := ID(e.Space, e.Hash)
-	s := c.shard(id)
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if old := s.entries.Get(id); old == nil || !old.Is(e.Space, e.Hash, e.Key) {
-		c.insert(s, id, e)
-		if !noTouch {
-			if e.lastUse == 0 { // count the write of the row, which was not recorded
-				c.usage.touch(e, &s.random)
-			}
-			c.usage.touch(e, &s.random)
+	if !noTouch {
+		if h.lastUse == 0 { // count the write of the row, which was not recorded
+			c.usage.touch(&h, &s.random)
 		}
-		c.enforceLimits(s, id, e, func(*Entry) {})
+		c.usage.touch(&h, &s.random)
 	}
+	c.put(s, &h, n.Key, row, 0, nil)
 }
 
-// InsertWithoutEviction caches an entry, or returns false if others would have to be evicted.
-func (c *Cache) InsertWithoutEviction(e *Entry) bool {
-	id := ID(e.Space, e.Hash)
-	s := c.shard(id)
+// InsertWithoutEviction caches a copy of a row, or returns false if others would have to be evicted.
+func (c *Cache) InsertWithoutEviction(n *Name, row datatype.Row) bool {
+	if isShared(&row) {
+		row.Value = bytes.Clone(row.Value)
+	}
+	s := c.shard(n.ID())
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if old := s.entries.Get(id); old != nil && old.Is(e.Space, e.Hash, e.Key) {
-		return true
+	if c.isOverfull(s, footprint(n.Key, &row)) {
+		return s.rows.get(n.ID()).has(n.Space, n.Key)
 	}
-	if s.used+e.Cost() > s.capacity || s.entries.count >= cacheEntriesMax/shardCount {
-		return false
+	if h, cached := c.claim(s, n); !cached {
+		c.put(s, &h, n.Key, &row, 0, nil)
 	}
-	c.insert(s, id, e)
-	c.enforceLimits(s, id, e, func(*Entry) {})
 	return true
 }
 
-// insert caches e in place of the entry with the same id, and reports whether that entry had the same key. The caller
-// enforces the limits.
-func (c *Cache) insert(s *shard, id uint64, e *Entry) (wasCached bool) {
-	old := s.entries.Get(id)
-	wasCached = old != nil && old.Is(e.Space, e.Hash, e.Key)
-	switch {
-	case wasCached: // e takes the place in the queue, as if the row had been changed in place
-		e.visited = true
-		e.frequency = old.frequency
-		e.lastUse = old.lastUse
-		e.place = old.place
-		old.place = 0
-		s.used -= old.Cost()
-	case old != nil:
-		c.MarkIncomplete()
-		s.unlink(id, old)
-		e.place = s.queue.add(id)
-	default:
-		if r, found := s.history.take(id); found {
-			e.frequency = r.frequency
-			e.lastUse = r.lastUse
-		}
-		e.place = s.queue.add(id)
+// claim returns the header of a key, and whether the key is cached. If not, put must follow, because the usage of the
+// key has left the history.
+func (c *Cache) claim(s *shard, n *Name) (h header, cached bool) {
+	id := n.ID()
+	old := s.rows.get(id)
+	if old.has(n.Space, n.Key) {
+		return *old.header, true
 	}
-	s.entries.Set(id, e)
-	s.noteCandidate(id)
-	s.used += e.Cost()
-	return wasCached
+	if old.exists() {
+		c.MarkIncomplete()
+	}
+	r := s.history.take(id)
+	return header{id: id, space: n.Space, lastUse: r.lastUse, frequency: r.frequency}, false
+}
+
+// put stores a row under the header from claim, and evicts others to make room. infos, which may be nil, gets the infos
+// of these rows.
+func (c *Cache) put(s *shard, h *header, key []byte, row *datatype.Row, sum uint64, infos *Infos) {
+	if tooLarge := len(key) > keyMax || !c.Admits(footprint(key, row)); tooLarge || row.IsInParts() {
+		if tooLarge { // a string that a lookup has left on disk may still be cached as a whole
+			c.markPartial()
+		}
+		s.rows.remove(h.id)
+		c.remember(s, h, key, row)
+		return
+	}
+	s.rows.set(h, key, row, sum)
+	if h.kind != row.Kind || h.expireAt == 0 && row.ExpireAt != 0 {
+		s.noteCandidate(h.id)
+	}
+	for c.isOverfull(s, 0) && s.rows.index.count > 1 {
+		c.evict(s, s.victim(h.id), infos)
+	}
 }
 
 // Admits reports whether the cache keeps rows of this size.
 func (c *Cache) Admits(size int64) bool { return size <= c.capacity/shardCount/rowShare }
 
-// enforceLimits evicts entries after e was added or has got another row.
-func (c *Cache) enforceLimits(s *shard, id uint64, e *Entry, evicted func(*Entry)) {
-	if tooLarge := e.Cost() > s.capacity/rowShare; tooLarge || e.Row.IsInParts() {
-		if tooLarge { // a string that a lookup has left on disk may still be cached as a whole
-			c.MarkIncomplete()
-		}
-		s.unlink(id, e)
-		c.remember(s, e)
-	}
-	for s.used > s.capacity || s.entries.count > cacheEntriesMax/shardCount {
-		c.MarkIncomplete()
-		old := s.evict()
-		c.remember(s, old)
-		evicted(old)
-	}
+// Reserve sets the part of the capacity that rows must leave to other caches. Each shard makes room when it next gets
+// a row.
+func (c *Cache) Reserve(bytes int64) { c.reserved.Store(bytes) }
+
+// isOverfull reports whether a shard exceeds its limits with so many more bytes.
+func (c *Cache) isOverfull(s *shard, more int64) bool {
+	return s.rows.bytes+more > (c.capacity-c.reserved.Load())/shardCount || s.rows.index.count >= rowsMax
 }
 
-// remove removes a key. The caller has locked the shard.
-func (c *Cache) remove(e *Entry) {
-	id := ID(e.Space, e.Hash)
-	s := c.shard(id)
-	if old := s.entries.Get(id); old != nil && old.Is(e.Space, e.Hash, e.Key) {
-		s.unlink(id, old)
-	} else {
-		s.history.take(id)
+func (c *Cache) evict(s *shard, victim cell, infos *Infos) {
+	c.markPartial()
+	if infos != nil && !victim.infoKnown && victim.space&layout.PageBit == 0 {
+		var info layout.RowInfo
+		victim.describe(&info)
+		infos.note(victim.space, victim.key(), info)
 	}
-	e.lastUse = 0 // a key that is created again starts anew
+	var row datatype.Row
+	victim.view(&row)
+	c.remember(s, victim.header, victim.key(), &row)
+	s.rows.remove(victim.id)
+}
+
+const (
+	// creditMax is how many rounds of the hand a hot row survives without a use.
+	creditMax = 15
+	// passedMax bounds the time of an eviction when all rows have credit.
+	passedMax = 16
+)
+
+// victim chooses a row to evict, other than the one with the spared ID, by the generalized CLOCK algorithm. A row
+// gains a credit with each hit, and loses one whenever the hand passes. Cold rows therefore mostly displace each other.
+//
+// The hand visits the slots of the index in a scattered order. Otherwise the slots ahead of it would fill up, and make
+// linear probing slow.
+func (s *shard) victim(spared uint64) (poorest cell) {
+	slots := s.rows.index.slots
+	stride := uint64(layout.Golden)>>bits.LeadingZeros64(uint64(len(slots)-1)) | 1
+	for passed := 0; passed < passedMax; {
+		s.hand += stride
+		c := s.rows.at(slots[s.hand&uint64(len(slots)-1)].value)
+		if !c.exists() || c.id == spared {
+			continue
+		}
+		if c.credit == 0 {
+			return c
+		}
+		c.credit--
+		passed++
+		if !poorest.exists() || c.credit < poorest.credit {
+			poorest = c
+		}
+	}
+	return poorest
 }
 
 // Clear removes everything, because no rows are left.
@@ -333,51 +302,23 @@ func (c *Cache) Clear() {
 	for i := range c.shards {
 		s := &c.shards[i]
 		s.mu.Lock()
-		s.entries = IDTable[*Entry]{}
-		s.queue = evictionQueue{}
+		s.rows = rowTable{slabBytes: s.rows.slabBytes}
 		s.history = usageHistory{}
 		s.lacking = nil
-		s.cursor = 0
-		s.used = 0
 		s.mu.Unlock()
 	}
 	c.coverage.Store(coversAll)
 }
 
-// evict removes one entry and returns it. The shard must not be empty.
-func (s *shard) evict() *Entry {
-	for {
-		if s.cursor == 0 {
-			s.cursor = s.queue.newer(0)
-		}
-		id := s.queue.links[s.cursor].id
-		e := s.entries.Get(id)
-		if !e.visited {
-			s.unlink(id, e)
-			return e
-		}
-		e.visited = false
-		s.cursor = s.queue.newer(s.cursor)
-	}
-}
-
-func (s *shard) unlink(id uint64, e *Entry) {
-	if s.cursor == e.place {
-		s.cursor = s.queue.newer(e.place)
-	}
-	s.queue.remove(e.place)
-	e.place = 0
-	s.entries.Remove(id)
-	s.used -= e.Cost()
-}
-
-// All iterates over the entries in the order of their hashes, and holds the lock of each one's shard meanwhile.
-func (c *Cache) All(yield func(*Entry) bool) {
+// Expiries iterates over the spaces and expiry times of the rows, apart from system rows, in the order of their hashes.
+// It holds the lock of a shard meanwhile.
+func (c *Cache) Expiries(yield func(space uint32, at int64) bool) {
 	for i, more := 0, true; i < shardCount && more; i++ {
 		s := &c.shards[i]
 		s.mu.Lock()
-		for _, slot := range s.entries.slots {
-			more = slot.value == nil || yield(slot.value)
+		for _, slot := range s.rows.index.slots {
+			row := s.rows.at(slot.value)
+			more = !row.exists() || row.kind == datatype.System || yield(row.space, row.expireAt)
 			if !more {
 				break
 			}
@@ -388,9 +329,10 @@ func (c *Cache) All(yield func(*Entry) bool) {
 
 // Start tells a new cache whether the state is empty, in which case the cache is complete.
 func (c *Cache) Start(empty bool) {
-	c.coverage.Store(coversChanged)
-	if empty {
-		c.coverage.Store(coversAll)
+	c.coverage.Store(coversAll)
+	if !empty {
+		c.coverage.Store(coversChanged)
+		c.losses.Add(1)
 	}
 }
 
@@ -403,29 +345,32 @@ func (c *Cache) BecomeComplete() bool { return c.coverage.CompareAndSwap(coversF
 // Partial reports whether the cache has refused or evicted a row, so that it cannot become complete.
 func (c *Cache) Partial() bool { return c.coverage.Load() == coversSome }
 
-// Publish gives e a new row with the given sum, and makes e the entry of its key. A row of Kind 0 removes the key.
+// Publish gives a key a new row with the given sum. A row of Kind 0 removes the key.
 // Unless the cache is complete, infos gets the info of the row. It also gets the infos of evicted rows that it lacks.
-func (b *Batch) Publish(e *Entry, row *datatype.Row, sum uint64, infos *Infos) {
-	c := b.cache
-	b.lock(ID(e.Space, e.Hash))
-	e.Sum = sum
-	e.infoKnown = e.Space&layout.PageBit == 0 && !c.Complete()
-	if e.infoKnown {
-		infos.note(e.Space, e.Key, layout.InfoWithSum(e.Space, len(e.Key), row, sum))
+func (b *Batch) Publish(n *Name, row *datatype.Row, sum uint64, infos *Infos) {
+	c, id := b.cache, n.ID()
+	s := b.lock(id)
+	infoKnown := n.Space&layout.PageBit == 0 && !c.Complete()
+	if infoKnown {
+		infos.note(n.Space, n.Key, layout.InfoWithSum(n.Space, len(n.Key), row, sum))
 	}
-	if row.Kind == 0 {
-		c.remove(e)
-		e.Row = datatype.Row{}
-		return
-	}
-	c.put(e, row, func(evicted *Entry) {
-		if !evicted.infoKnown && evicted.Space&layout.PageBit == 0 {
-			infos.note(evicted.Space, evicted.Key, evicted.Info())
+	switch {
+	case row.Kind != 0:
+		h, cached := c.claim(s, n)
+		if !cached { // otherwise the lookup before the write has counted as the use
+			c.usage.touch(&h, &s.random)
+			h.credit = 1 // evicting it would free nothing while a write buffer shares its value
 		}
-	})
+		h.infoKnown = infoKnown
+		c.put(s, &h, n.Key, row, sum, infos)
+	case s.rows.get(id).has(n.Space, n.Key):
+		s.rows.remove(id)
+	default:
+		s.history.take(id)
+	}
 }
 
-// Capacity returns how many bytes the entries may take.
+// Capacity returns how many bytes the rows may take.
 func (c *Cache) Capacity() int64 { return c.capacity }
 
 // Stats are the statistics of a Cache.
@@ -436,13 +381,14 @@ type Stats struct {
 
 // Stats adds up the statistics of all shards.
 func (c *Cache) Stats() (st Stats) {
+	st.Capacity = c.capacity
 	for i := range c.shards {
 		s := &c.shards[i]
 		s.mu.Lock()
-		st = Stats{
-			st.Keys + int64(s.entries.count), st.Bytes + s.used, st.Capacity + s.capacity, st.Hits + s.hits,
-			st.Misses + s.misses,
-		}
+		st.Keys += int64(s.rows.index.count)
+		st.Bytes += s.rows.bytes
+		st.Hits += s.hits
+		st.Misses += s.misses
 		s.mu.Unlock()
 	}
 	return st

@@ -1,8 +1,12 @@
 package cache
 
 import (
+	"bytes"
 	"fmt"
+	"math/rand/v2"
+	"reflect"
 	"runtime"
+	"runtime/metrics"
 	"slices"
 	"testing"
 
@@ -10,19 +14,37 @@ import (
 	"redoubt/internal/datatype"
 )
 
+func numbered(i int) *Name {
+	key := fmt.Appendf(nil, "key:%012d", i)
+	return &Name{Hash: layout.KeyHash(key), Key: key}
+}
+
+func stringOf(size int) *datatype.Row {
+	return &datatype.Row{Kind: datatype.String, Value: make([]byte, size)}
+}
+
+func (c *Cache) has(n *Name) bool {
+	return c.Get(n.Space, n.Hash, n.Key, Lookup{}, new(datatype.Row), nil)
+}
+
+func (c *Cache) publish(n *Name, row *datatype.Row) {
+	b := c.Batch()
+	defer b.Close()
+	b.Publish(n, row, 0, &Infos{})
+}
+
 // TestCacheCollision stores two keys with the same ID.
 func TestCacheCollision(t *testing.T) {
 	c := New(1<<20, 0)
-	c.coverage.Store(coversAll)
-	a := rowEntry(1, 42, []byte("a"), datatype.Row{Kind: datatype.String})
-	b := rowEntry(1, 42, []byte("b"), datatype.Row{Kind: datatype.String})
-	c.Offer(a, false)
-	c.remove(b)
-	if c.Get(1, 42, []byte("a"), false) != a || !c.Complete() {
+	c.Start(true)
+	a, b := &Name{Hash: 42, Key: []byte("a")}, &Name{Hash: 42, Key: []byte("b")}
+	c.Offer(a, stringOf(0), false, false)
+	c.publish(b, &datatype.Row{})
+	if !c.has(a) || !c.Complete() {
 		t.Fatal("removing one key took out another")
 	}
-	c.Offer(b, false)
-	if c.Get(1, 42, []byte("a"), false) != nil || c.Get(1, 42, []byte("b"), false) != b {
+	c.Offer(b, stringOf(0), false, false)
+	if c.has(a) || !c.has(b) {
 		t.Fatal("two keys in one place")
 	}
 	if c.Complete() {
@@ -30,109 +52,149 @@ func TestCacheCollision(t *testing.T) {
 	}
 }
 
-func TestCacheIsBounded(t *testing.T) {
-	c := New(1<<20, 0)
-	for i := range 20000 {
-		key := fmt.Appendf(nil, "key%d", i)
-		c.Offer(rowEntry(1, layout.KeyHash(key), key, datatype.Row{Kind: datatype.String, Value: make([]byte, i%512)}),
-			false)
+// TestCacheModel compares a cache with a map, for keys and values of all classes. It keeps every row that it has read,
+// and compares them only at the end, when their cells have been reused many times.
+func TestCacheModel(t *testing.T) {
+	source := rand.NewChaCha8([32]byte{})
+	random := rand.New(source)
+	text := func(limit int) []byte {
+		b := make([]byte, random.IntN(limit)>>random.IntN(12))
+		_, _ = source.Read(b)
+		return b
 	}
-	st := c.Stats()
-	if st.Bytes > st.Capacity || st.Bytes < st.Capacity/2 || st.Keys == 0 {
-		t.Fatalf("%+v", st)
-	}
-	for i := range c.shards {
-		s := &c.shards[i]
-		n, used := 0, int64(0)
-		for at := s.queue.newer(0); at != 0; at = s.queue.newer(at) {
-			n, used = n+1, used+s.entries.Get(s.queue.links[at].id).Cost()
+	for _, capacity := range []int64{1 << 20, 1 << 30} {
+		c := New(capacity, 0)
+		c.Start(true)
+		names, model := make([]Name, 500), make([]datatype.Row, 500)
+		for i := range names {
+			names[i] = Name{Hash: random.Uint64() * shardCount, Key: text(keyMax >> (i % 12))}
 		}
-		if n != s.entries.count || used != s.used {
-			t.Fatalf("shard %d: list of %d (%d bytes), map of %d (%d bytes)", i, n, used, s.entries.count, s.used)
+		var got, want []datatype.Row
+		lookup := Lookup{Copies: new(Arena)}
+		for step := range 50_000 {
+			i := random.IntN(len(names))
+			n := &names[i]
+			var row datatype.Row
+			var info layout.RowInfo
+			c.Preload([]uint64{n.ID(), 1}, step%2 == 0, true)
+			if c.Get(0, n.Hash, n.Key, lookup, &row, &info) || c.Complete() {
+				got, want = append(got, row), append(want, model[i])
+				if info != layout.InfoOf(0, n.Hash, len(n.Key), &model[i]) {
+					t.Fatalf("step %d: wrong info %+v", step, info)
+				}
+			}
+			model[i] = datatype.Row{}
+			if random.IntN(4) > 0 {
+				model[i] = datatype.Row{
+					Kind: datatype.String, ExpireAt: random.Int64(), Version: uint64(step), Value: text(4 * inlineMax),
+				}
+			}
+			c.publish(n, &model[i])
+			if used := c.shards[0].rows.bytes; used > capacity/shardCount {
+				t.Fatalf("step %d: the shard has %d bytes", step, used)
+			}
+		}
+		if len(got) < 1000 || !reflect.DeepEqual(got, want) {
+			t.Errorf("capacity %d: the %d rows that were read differ from those written", capacity, len(got))
+		}
+		for i := range names {
+			c.publish(&names[i], &datatype.Row{})
+		}
+		if slots := len(c.shards[0].rows.index.slots); slots > idTableMin {
+			t.Errorf("an empty index has %d slots", slots)
+		}
+		if st := c.Stats(); st.Bytes != 0 || st.Keys != 0 || c.Complete() != (capacity == 1<<30) {
+			t.Errorf("an empty cache has %+v, and is complete: %v", st, c.Complete())
 		}
 	}
 }
 
 func TestCacheKeepsHotKeys(t *testing.T) {
-	c := New(1<<20, 0)
-	key := func(i int) []byte { return fmt.Appendf(nil, "key%d", i) }
-	insert := func(i int) {
-		c.Offer(rowEntry(1, layout.KeyHash(key(i)), key(i), datatype.Row{Kind: datatype.String}), false)
-	}
-	for i := range 1000 {
-		insert(i)
-	}
-	for i := 1000; i < 50000; i++ {
-		insert(i)
-		c.Get(1, layout.KeyHash(key(i%1000)), key(i%1000), false)
+	const hot = 1000
+	c := New(512<<10, 0)
+	for i := range 50 * hot {
+		c.Offer(numbered(i), stringOf(0), false, false)
+		c.has(numbered(i % hot))
 	}
 	kept := 0
-	for i := range 1000 {
-		if c.Get(1, layout.KeyHash(key(i)), key(i), false) != nil {
+	for i := range hot {
+		if c.has(numbered(i)) {
 			kept++
 		}
 	}
-	if kept < 950 {
-		t.Fatalf("%d of 1000 hot keys survived a stream of cold ones", kept)
-	}
-	if c.Get(2, layout.KeyHash(key(1)), key(1), false) != nil {
-		t.Fatal("spaces are mixed up")
-	}
-	if st := c.Stats(); st.Hits == 0 || st.Misses == 0 {
-		t.Fatal("hits are not counted")
+	if kept < hot*95/100 {
+		t.Fatalf("%d of %d hot keys survived a stream of cold ones", kept, hot)
 	}
 }
 
-// TestEntryOverhead measures the memory of an entry besides its key and value. The cache needs it to limit
-// its size.
-func TestEntryOverhead(t *testing.T) {
-	const n = 100_000
-	var before, after runtime.MemStats
-	for range 3 { // empties the pools of earlier tests
-		runtime.GC()
-	}
-	runtime.ReadMemStats(&before)
-	c := New(1<<40, 0)
-	for i := range n {
-		key := fmt.Appendf(nil, "key:%012d", i)
-		c.Offer(rowEntry(0, layout.KeyHash(key), key, datatype.Row{Kind: datatype.String, Value: make([]byte, 64)}),
-			false)
-	}
-	runtime.GC()
-	runtime.ReadMemStats(&after)
-	payload := len(fmt.Appendf(nil, "key:%012d", 0)) + 64
-	got := int(after.HeapAlloc-before.HeapAlloc)/n - payload
-	t.Logf("%d bytes an entry beside key and value", got)
-	if got > EntryOverhead || got < EntryOverhead/2 {
-		t.Errorf("entryOverhead is %d", EntryOverhead)
-	}
-	runtime.KeepAlive(c)
-}
-
-// rowEntry returns an entry with a row, as it is read from the engine.
-func rowEntry(space uint32, hash uint64, key []byte, row datatype.Row) *Entry {
-	e := NewEntry(space, hash, key)
-	e.Row = row
-	return e
-}
-
-// TestPeekAll: it finds what peek finds, also with many ids of one shard, and leaves no shard locked.
-func TestPeekAll(t *testing.T) {
-	c := New(64<<20, 0)
-	var ids []uint64
-	var want []*Entry
-	for i := range uint64(64) {
-		id := i * shardCount / 4
-		ids = append(ids, id)
-		if i%3 != 0 {
-			c.put(NewEntry(0, id, []byte{byte(i)}), &datatype.Row{Kind: datatype.String}, nil)
-			want = append(want, c.Peek(id))
+// TestCacheHitRate compares with the best that a cache can do for independent requests: to keep the most popular keys.
+func TestCacheHitRate(t *testing.T) {
+	const room, requests = 10_000, 300_000
+	c := New(room*footprint(numbered(0).Key, stringOf(0)), 0)
+	zipf := rand.NewZipf(rand.New(rand.NewPCG(1, 2)), 1.01, 1, 10*room)
+	hits, best := 0, 0
+	for i := -requests; i < requests; i++ {
+		rank := int(zipf.Uint64())
+		if !c.has(numbered(rank)) {
+			c.Offer(numbered(rank), stringOf(0), false, false)
+		} else if i >= 0 {
+			hits++
+		}
+		if rank < room && i >= 0 {
+			best++
 		}
 	}
-	ids = append(ids, 1) // of an empty shard
-	for range 2 {
-		if got := c.PeekAll(nil, ids); !slices.Equal(got, want) || slices.Contains(got, nil) {
-			t.Errorf("%d entries, want %d", len(got), len(want))
+	if hits < best*92/100 {
+		t.Errorf("%d hits, of %d that are possible", hits, best)
+	}
+}
+
+// TestCacheMemory measures the heap while the size of the values shifts. The cache must count what it takes, and give
+// the garbage collector next to nothing to mark.
+func TestCacheMemory(t *testing.T) {
+	const rows = 100_000
+	heap := func() (bytes, objects, scanned int64) {
+		runtime.GC()
+		s := []metrics.Sample{
+			{Name: "/gc/heap/live:bytes"}, {Name: "/gc/heap/objects:objects"}, {Name: "/gc/scan/heap:bytes"},
+		}
+		metrics.Read(s)
+		return int64(s[0].Value.Uint64()), int64(s[1].Value.Uint64()), int64(s[2].Value.Uint64())
+	}
+	bytesBefore, objectsBefore, scannedBefore := heap()
+	c := New(128<<20, 0)
+	for _, size := range []int{inlineMax, 200, 64} {
+		for i := range rows {
+			c.publish(numbered(i), stringOf(size))
+		}
+		bytes, objects, scanned := heap()
+		if taken, counted := bytes-bytesBefore, c.Stats().Bytes; taken > counted*5/4 || taken < counted*3/4 {
+			t.Errorf("values of %d bytes: the cache takes %d bytes, and counts %d", size, taken, counted)
+		}
+		if objects-objectsBefore > rows/10 || scanned-scannedBefore > 12*rows {
+			t.Errorf("values of %d bytes: %d objects, %d bytes to scan", size, objects, scanned)
+		}
+	}
+}
+
+// TestBucketDropsNamesFirst: names must never cost the history a record.
+func TestBucketDropsNamesFirst(t *testing.T) {
+	const room = bucketLength / recordBytes
+	h, u := usageHistory{buckets: make([]bucket, 1)}, &New(0, 0).usage
+	for i := range room + 1 {
+		_, full := h.buckets[0].add(UsageRecord{ID: uint64(i), lastUse: uint32(1 + i)}, numbered(i).Key, u)
+		if full != (i == room) {
+			t.Fatalf("record %d: the bucket is full: %v", i, full)
+		}
+		for s := range h.buckets[0].all {
+			if (i < room/2 || len(s.name()) > 0) && !bytes.Equal(s.name(), numbered(int(s.id())).Key) {
+				t.Fatalf("among %d records, number %d has the name %q", i+1, s.id(), s.name())
+			}
+		}
+	}
+	for i := range uint64(room + 1) {
+		if r := h.take(i); (r.lastUse == uint32(1+i)) != (i > 0) {
+			t.Errorf("record %d is %+v, but only the oldest should be gone", i, r)
 		}
 	}
 }
@@ -152,9 +214,9 @@ func TestBatchLocks(t *testing.T) {
 		return shards
 	}
 	b := c.Batch()
-	b.Publish(NewEntry(0, 3, nil), &datatype.Row{Kind: datatype.String}, 0, nil)
-	b.Publish(NewEntry(0, 3+shardCount, nil), &datatype.Row{Kind: datatype.String}, 0, nil)
-	b.Publish(NewEntry(0, shardCount-1, nil), &datatype.Row{}, 0, nil)
+	b.Publish(&Name{Hash: 3}, &datatype.Row{Kind: datatype.String}, 0, nil)
+	b.Publish(&Name{Hash: 3 + shardCount}, &datatype.Row{Kind: datatype.String}, 0, nil)
+	b.Publish(&Name{Hash: shardCount - 1}, &datatype.Row{}, 0, nil)
 	if got := locked(); !slices.Equal(got, []int{3, shardCount - 1}) {
 		t.Errorf("the batch holds the shards %v", got)
 	}

@@ -1,5 +1,7 @@
 package cache
 
+import "encoding/binary"
+
 // IDTable is a hash table whose keys are hashes already. The bits of an id select its slot, and collisions
 // use the next free one (linear probing, Knuth vol. 3, 6.4). Most lookups read one cache line, where a Go
 // map reads two. The zero value of V stands for a missing value.
@@ -9,9 +11,11 @@ type IDTable[V comparable] struct {
 }
 
 type tableSlot[V comparable] struct {
-	id    uint64
-	value V
+	packedID [8]byte // a uint64 would pad the slot of a 32-bit value by a third
+	value    V
 }
+
+func (s *tableSlot[V]) id() uint64 { return binary.LittleEndian.Uint64(s.packedID[:]) }
 
 const idTableMin = 16 // slots
 
@@ -19,7 +23,7 @@ const idTableMin = 16 // slots
 // cache.
 func (t *IDTable[V]) place(id uint64) int { return int(id/shardCount) & (len(t.slots) - 1) }
 
-// partOf returns which of n equal parts of the table has the place of an id. That changes only when the table grows.
+// partOf returns which of n equal parts of the table has the place of an id. That changes only with its size.
 func (t *IDTable[V]) partOf(id uint64, n int) int { return t.place(id) * n / len(t.slots) }
 
 // eachInPart visits the values of one of n parts, including those that collisions have pushed beyond its end.
@@ -32,7 +36,7 @@ func (t *IDTable[V]) eachInPart(part, n int, visit func(V)) {
 		if s.value == none && i >= end {
 			return
 		}
-		if place := t.place(s.id); s.value != none && first <= place && place < end {
+		if place := t.place(s.id()); s.value != none && first <= place && place < end {
 			visit(s.value)
 		}
 	}
@@ -42,7 +46,7 @@ func (t *IDTable[V]) eachInPart(part, n int, visit func(V)) {
 func (t *IDTable[V]) find(id uint64) int {
 	var none V
 	i := t.place(id)
-	for t.slots[i].id != id && t.slots[i].value != none {
+	for t.slots[i].id() != id && t.slots[i].value != none {
 		i = (i + 1) & (len(t.slots) - 1)
 	}
 	return i
@@ -61,7 +65,7 @@ func (t *IDTable[V]) Touch(id uint64) uint64 {
 	if t.count == 0 {
 		return 0
 	}
-	return t.slots[t.place(id)].id
+	return t.slots[t.place(id)].id()
 }
 
 // Set gives id a value, which must not be the zero value, and returns the previous one.
@@ -75,8 +79,16 @@ func (t *IDTable[V]) Set(id uint64, value V) (previous V) {
 		t.count++
 	}
 	previous = s.value
-	*s = tableSlot[V]{id, value}
+	binary.LittleEndian.PutUint64(s.packedID[:], id)
+	s.value = value
 	return previous
+}
+
+// shrink halves the table if it is nearly empty.
+func (t *IDTable[V]) shrink() {
+	if len(t.slots) > max(8*t.count, idTableMin) {
+		t.moveTo(make([]tableSlot[V], len(t.slots)/2))
+	}
 }
 
 // IsSparse reports whether removing each id is faster than Clear.
@@ -104,7 +116,7 @@ func (t *IDTable[V]) moveTo(slots []tableSlot[V]) {
 	var none V
 	for _, s := range old {
 		if s.value != none {
-			t.slots[t.find(s.id)] = s
+			t.slots[t.find(s.id())] = s
 		}
 	}
 }
@@ -121,7 +133,7 @@ func (t *IDTable[V]) Remove(id uint64) {
 		return
 	}
 	for i := (hole + 1) & mask; t.slots[i].value != none; i = (i + 1) & mask {
-		if (i-t.place(t.slots[i].id))&mask >= (i-hole)&mask {
+		if (i-t.place(t.slots[i].id()))&mask >= (i-hole)&mask {
 			t.slots[hole] = t.slots[i]
 			hole = i
 		}

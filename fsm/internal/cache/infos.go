@@ -7,9 +7,8 @@ import (
 	"redoubt/fsm/internal/layout"
 )
 
-// Infos is what the manual calls the key index. It keeps the layout.RowInfo (size, hash and expiry time) of rows that
-// may have left the Cache, so that a write need not read the row that it replaces. A row takes 24 bytes here, and some
-// hundred in the Cache.
+// Infos is what the manual calls the key index. It keeps the layout.RowInfo (size, hash, version and expiry time) of
+// rows that may have left the Cache, so that a write or an eviction need not read the row. A row takes 32 bytes here.
 //
 // The contents match the last publish: each change of a row adds or removes its info. Nothing is added while the Cache
 // holds every row, and pages are left out. For a row with pages, a hash with expiring fields, and a row whose expiry
@@ -45,23 +44,23 @@ type infoShard struct {
 // would confuse two keys within some years.
 type Fingerprint [2]uint64
 
-// infoSet is one bucket of a shard, and takes two pages of memory. Large buckets fill evenly: with a quarter of this
-// size, one row in fifty is dropped at a load factor of 0.9. Collisions within a set use linear probing.
+// infoSet is one bucket of a shard, and takes two pages of memory. Small buckets would fill unevenly, and drop rows
+// while the shard has room. Collisions within a set use linear probing.
 type infoSet struct {
 	fingerprints [infoSlots]uint64 // 0: the slot is free
 	rows         [infoSlots]PackedInfo
-	_            uint64
 }
 
-// PackedInfo is a layout.RowInfo packed into 16 bytes. The zero value says only that the row may exist.
+// PackedInfo is a layout.RowInfo packed into 24 bytes. The zero value says only that the row may exist.
 type PackedInfo struct {
-	sum  uint64
-	rest uint64 // expireAt in the upper bits, bytes in the lower
+	sum     uint64
+	version uint64
+	rest    uint64 // expireAt in the upper bits, bytes in the lower
 }
 
 const (
 	infoSetBytes  = 8192
-	infoSlots     = 341
+	infoSlots     = 256
 	infoShardSets = 16 // at most
 	infoBytesBits = 22 // up to 4 MB
 )
@@ -153,6 +152,7 @@ func (c *Infos) Find(space uint32, key []byte) (layout.RowInfo, bool) {
 		Exists:   true,
 		ExpireAt: int64(r.rest >> infoBytesBits),
 		Sum:      r.sum,
+		Version:  r.version,
 		Bytes:    int64(r.rest & (1<<infoBytesBits - 1)),
 	}, true
 }
@@ -172,7 +172,7 @@ func Pack(r layout.RowInfo) PackedInfo {
 		r.ExpireAt >= 1<<(64-infoBytesBits) {
 		return PackedInfo{}
 	}
-	return PackedInfo{r.Sum, uint64(r.ExpireAt)<<infoBytesBits | uint64(r.Bytes)}
+	return PackedInfo{r.Sum, r.Version, uint64(r.ExpireAt)<<infoBytesBits | uint64(r.Bytes)}
 }
 
 // note records the current info of a key, which may say that the row does not exist.

@@ -10,7 +10,7 @@ import (
 // TestInfoCache compares the cache with a map. It must never return anything outdated, and must forget only
 // for lack of room.
 func TestInfoCache(t *testing.T) {
-	const keys = 20_000 // 64 sets have room for nearly all keys, whatever the seeds are
+	const keys = 15_000 // 64 sets have room for nearly all keys, whatever the seeds are
 	h, want := NewInfos(infoSetBytes*64), make(map[string]layout.RowInfo)
 	random := uint64(1)
 	for range 20 * keys {
@@ -18,6 +18,7 @@ func TestInfoCache(t *testing.T) {
 		key := fmt.Sprint("key", random%keys)
 		now := layout.RowInfo{
 			Exists:   random>>32%8 != 0,
+			Version:  random >> 8,
 			Sum:      random,
 			Bytes:    int64(random >> 32 % 3 << (infoBytesBits - 1)),
 			ExpireAt: int64(random >> 40 % 2 * 1893456000000),

@@ -3,6 +3,7 @@ package cache
 import (
 	"redoubt/fsm/internal/keyspace"
 	"redoubt/fsm/internal/layout"
+	"redoubt/internal/datatype"
 )
 
 // A stratum is one bucket of a shard's history together with the same part of the shard's table. Hashes choose both, so
@@ -26,10 +27,13 @@ func (l lacking) reset(stratum int) {
 	}
 }
 
-// noteCandidate records that a cached entry may have become evictable.
+// noteCandidate records that a cached row may have become evictable.
 func (s *shard) noteCandidate(id uint64) {
+	if s.lackingFor != len(s.rows.index.slots) { // the table may return to that size before the next search
+		s.lacking = nil
+	}
 	if s.lacking != nil {
-		s.lacking.reset(s.entries.partOf(id, len(s.lacking)))
+		s.lacking.reset(s.rows.index.partOf(id, len(s.lacking)))
 	}
 }
 
@@ -37,13 +41,15 @@ func (p *policies) isPrefixed(space uint32, key []byte) bool {
 	return p.prefixes != nil && space == p.dbs[p.prefixes.DB].space && p.prefixes.Spreads(p.prefixes.DB, key)
 }
 
-func (p *policies) classesOfEntry(e *Entry) (classes Classes) {
+func (p *policies) classesOfRow(c cell) (classes Classes) {
+	var row datatype.Row
+	c.view(&row)
 	for db, d := range &p.dbs {
-		if d.space == e.Space && d.policy.MayEvict(e.Space, &e.Row) {
+		if d.space == c.space && d.policy.MayEvict(c.space, &row) {
 			classes = 1 << db
 		}
 	}
-	if classes != 0 && p.isPrefixed(e.Space, e.Key) {
+	if classes != 0 && p.isPrefixed(c.space, c.key()) {
 		classes |= Prefixed
 	}
 	return classes
@@ -81,9 +87,9 @@ func (c *Cache) AppendStrata(dst []UsageRecord, from int, wanted Classes) (recor
 	s := &c.shards[from/c.buckets]
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.lacking == nil || s.lackingFor != len(s.entries.slots) {
+	if s.lacking == nil || s.lackingFor != len(s.rows.index.slots) {
 		s.lacking = make(lacking, c.buckets)
-		s.lackingFor = len(s.entries.slots)
+		s.lackingFor = len(s.rows.index.slots)
 	}
 	first := from % c.buckets
 	before, visited := len(dst), 0
@@ -103,17 +109,19 @@ func (c *Cache) AppendStrata(dst []UsageRecord, from int, wanted Classes) (recor
 func (c *Cache) appendStratum(dst []UsageRecord, s *shard, stratum int, wanted Classes) []UsageRecord {
 	p := c.usage.policies.Load()
 	var present Classes
-	s.entries.eachInPart(stratum, c.buckets, func(e *Entry) {
-		classes := p.classesOfEntry(e)
+	s.rows.index.eachInPart(stratum, c.buckets, func(ref cellRef) {
+		row := s.rows.at(ref)
+		classes := p.classesOfRow(row)
 		present |= classes
 		if classes&wanted != 0 {
-			r := recordOf(e)
-			r.Slot = layout.Slot(e.Key)
+			r := recordOf(row.header)
+			r.Slot = layout.Slot(row.key())
 			dst = append(dst, r)
 		}
 	})
 	if s.history.buckets != nil {
-		for _, r := range s.history.buckets[stratum] {
+		for stored := range s.history.buckets[stratum].all {
+			r := stored.decode()
 			classes := p.classesOfRecord(&r)
 			present |= classes
 			if classes&wanted != 0 {

@@ -10,7 +10,7 @@ import (
 )
 
 // Each node records when a key was last used, and how often according to Redis's LFU counter. It keeps that in the
-// cache entry of the key, or in a usageHistory once the key has left the cache.
+// header of the cached row, or in a usageHistory once the key has left the cache.
 
 const (
 	lfuInitial = 5 // of a new key, so that it is not evicted at once
@@ -77,24 +77,24 @@ func (u *usage) policy(space uint32) keyspace.Policy {
 	return p.inherited
 }
 
-// touch records a use of e. The higher the LFU counter is, the less likely it is to grow. random is the state of a
+// touch records a use of a key. The higher the LFU counter is, the less likely it is to grow. random is the state of a
 // generator.
-func (u *usage) touch(e *Entry, random *uint64) {
+func (u *usage) touch(h *header, random *uint64) {
 	now := max(u.clock.Load(), clockOrigin+1)
 	switch {
-	case !u.policy(e.Space).LFU(): // a change to LFU finds counters near 0, as in Redis
-		e.frequency = uint8(min(e.lastUse, usedAgain))
-	case e.lastUse == 0:
-		e.frequency = lfuInitial
+	case !u.policy(h.space).LFU(): // a change to LFU finds counters near 0, as in Redis
+		h.frequency = uint8(min(h.lastUse, usedAgain))
+	case h.lastUse == 0:
+		h.frequency = lfuInitial
 	default:
-		n := u.decayed(e.frequency, e.lastUse, now)
+		n := u.decayed(h.frequency, h.lastUse, now)
 		*random += layout.Golden
 		if n < lfuMax && layout.Mix(*random)%(uint64(max(n, lfuInitial)-lfuInitial)*u.logFactor.Load()+1) == 0 {
 			n++
 		}
-		e.frequency = n
+		h.frequency = n
 	}
-	e.lastUse = now
+	h.lastUse = now
 }
 
 // decayed returns an LFU counter at a time. It loses one for each DecayTime without a use.
@@ -163,12 +163,15 @@ func (c *Cache) SetPolicies(ks *keyspace.State) {
 		s := &c.shards[i]
 		s.mu.Lock()
 		s.lacking = nil
-		if outdated { // records have no names by which to correct their prefixedBit
+		if outdated { // records may lack the names by which to correct their prefixedBit
 			s.history = usageHistory{}
 		}
 		s.mu.Unlock()
 	}
 	c.KnowsPrefixed.Store(false)
+	if !c.Complete() { // keys without a record may have become evictable
+		c.losses.Add(1)
+	}
 }
 
 // Coldness orders keys for LRU or LFU: the key with the highest result is evicted first.

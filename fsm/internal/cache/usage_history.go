@@ -1,16 +1,78 @@
 package cache
 
 import (
+	"encoding/binary"
+	"math"
+	"slices"
+
 	"redoubt/fsm/internal/layout"
 	"redoubt/internal/datatype"
 )
 
 // usageHistory keeps the usage of the keys of one shard that are not in the cache, so that eviction tells hot keys from
 // cold ones at any ratio of data to cache. A key is in the cache or here, never in both. Only keys that the policy may
-// evict are recorded, and a full bucket forgets one: see usage.dispensability. The lock of the shard guards the
-// history.
+// evict are recorded. The lock of the shard guards the history.
+//
+// While there is room, a record also has the name of its key, so that the key is evicted without a search in the
+// engine. A full bucket drops names first, and then records: see usage.dispensability.
 type usageHistory struct {
-	buckets [][]UsageRecord // nil until the first record
+	buckets []bucket // nil until the first record
+}
+
+// A bucket is a sequence of stored records.
+type bucket []byte
+
+// A storedRecord is a UsageRecord in a bucket, and is valid until that changes. The name may be left out.
+//
+//	ID 8 | lastUse 4 | Slot 2 | frequency 1 | Space 1 | length of the name 1 | name
+type storedRecord []byte
+
+func (s storedRecord) id() uint64   { return binary.LittleEndian.Uint64(s) }
+func (s storedRecord) name() []byte { return s[recordBytes:] }
+
+func (s storedRecord) decode() UsageRecord {
+	return UsageRecord{s.id(), binary.LittleEndian.Uint32(s[8:]), binary.LittleEndian.Uint16(s[12:]), s[14], s[15]}
+}
+
+// encode overwrites everything but the name.
+func (s storedRecord) encode(r UsageRecord) {
+	binary.LittleEndian.PutUint64(s, r.ID)
+	binary.LittleEndian.PutUint32(s[8:], r.lastUse)
+	binary.LittleEndian.PutUint16(s[12:], r.Slot)
+	s[14] = r.frequency
+	s[15] = r.Space
+}
+
+func (b bucket) all(yield func(storedRecord) bool) {
+	for len(b) > 0 {
+		size := recordBytes + int(b[recordBytes-1])
+		if !yield(storedRecord(b[:size])) {
+			return
+		}
+		b = b[size:]
+	}
+}
+
+// cut removes a subslice of the bucket.
+func (b *bucket) cut(part []byte) {
+	start := cap(*b) - cap(part)
+	*b = slices.Delete(*b, start, start+len(part))
+}
+
+// dropName removes the name of the newest record that has one, since older ones are evicted sooner. It returns false if
+// there are no names.
+func (b *bucket) dropName() bool {
+	var newest storedRecord
+	for s := range b.all {
+		if len(s.name()) > 0 {
+			newest = s
+		}
+	}
+	if newest != nil {
+		newest[recordBytes-1] = 0
+		b.cut(newest.name())
+	}
+	return newest != nil
 }
 
 // UsageRecord is the usage of a key, with enough of its position to find its row without knowing its name.
@@ -25,14 +87,15 @@ type UsageRecord struct {
 const (
 	expiresBit  = 1 << layout.SlotBits
 	prefixedBit = expiresBit << 1 // see Prefixed
-	// A bucket has up to bucketRecords records. With its header, it then takes bucketBytes.
-	bucketRecords = 32
-	bucketBytes   = 16*bucketRecords + 24
+	recordBytes = 17              // without the name
+	// A bucket has up to bucketLength bytes, and grows by bucketStep. With its slice header, it then takes bucketBytes.
+	bucketLength, bucketStep = 1024, 64
+	bucketBytes              = bucketLength + 24
 )
 
-// recordOf returns the record of an entry without Slot, whose computation would read the whole key.
-func recordOf(e *Entry) UsageRecord {
-	return UsageRecord{ID: ID(e.Space, e.Hash), lastUse: e.lastUse, frequency: e.frequency, Space: uint8(e.Space)}
+// recordOf returns the record of a row without Slot, whose computation would read the whole key.
+func recordOf(h *header) UsageRecord {
+	return UsageRecord{ID: h.id, lastUse: h.lastUse, frequency: h.frequency, Space: uint8(h.space)}
 }
 
 // slotOf returns UsageRecord.Slot for a key.
@@ -50,76 +113,115 @@ func (p *policies) slotOf(space uint32, key []byte, row *datatype.Row) uint16 {
 // bucketOf returns which of n buckets has an id. The lower half of the id selects the shard and the place in its table.
 func bucketOf(id uint64, n int) int { return int(id >> 32 * uint64(n) >> 32) }
 
-// find returns the record with an id, which is valid until the next change, or nil.
-func (h *usageHistory) find(id uint64) *UsageRecord {
+// find returns the record with an id, or nil.
+func (h *usageHistory) find(id uint64) storedRecord {
 	if h.buckets == nil {
 		return nil
 	}
-	bucket := h.buckets[bucketOf(id, len(h.buckets))]
-	for i := range bucket {
-		if bucket[i].ID == id {
-			return &bucket[i]
+	for s := range h.buckets[bucketOf(id, len(h.buckets))].all {
+		if s.id() == id {
+			return s
 		}
 	}
 	return nil
 }
 
-// take removes the record with an id and returns it.
-func (h *usageHistory) take(id uint64) (r UsageRecord, found bool) {
-	at := h.find(id)
-	if at == nil {
-		return r, false
-	}
-	bucket := &h.buckets[bucketOf(id, len(h.buckets))]
-	last := len(*bucket) - 1
-	r, *at = *at, (*bucket)[last]
-	*bucket = (*bucket)[:last]
-	return r, true
-}
-
-// add adds a record whose id the history does not have. The first call allocates the given number of buckets. It
-// returns the record that a full bucket has dropped.
-func (h *usageHistory) add(r UsageRecord, buckets int, u *usage) (dropped UsageRecord) {
-	if h.buckets == nil {
-		h.buckets = make([][]UsageRecord, buckets)
-	}
-	bucket := &h.buckets[bucketOf(r.ID, len(h.buckets))]
-	if len(*bucket) < bucketRecords {
-		*bucket = append(*bucket, r)
-		return dropped
-	}
-	var victim *UsageRecord
-	highest := u.dispensability(&r)
-	for i := range *bucket {
-		if c := u.dispensability(&(*bucket)[i]); c >= highest {
-			victim, highest = &(*bucket)[i], c
-		}
-	}
-	if victim != nil {
-		*victim, r = r, *victim
+// take removes the record with an id and returns it, or the zero value.
+func (h *usageHistory) take(id uint64) (r UsageRecord) {
+	if s := h.find(id); s != nil {
+		r = s.decode()
+		h.buckets[bucketOf(id, len(h.buckets))].cut(s)
 	}
 	return r
 }
 
-// remember records the usage of an entry that leaves the cache though its key remains.
-func (c *Cache) remember(s *shard, e *Entry) {
-	if c.usage.policy(e.Space).MayEvict(e.Space, &e.Row) {
-		r := recordOf(e)
-		r.Slot = c.usage.policies.Load().slotOf(e.Space, e.Key, &e.Row)
-		c.addRecord(s, r)
+// add adds a record whose id the bucket does not have. If the bucket is full, it drops a record and returns that.
+func (b *bucket) add(r UsageRecord, name []byte, u *usage) (dropped UsageRecord, full bool) {
+	if len(name) > min(math.MaxUint8, bucketLength-len(*b)-recordBytes) {
+		name = nil
+	}
+	for len(*b)+recordBytes > bucketLength {
+		if !b.dropName() {
+			return b.displace(r, u), true
+		}
+	}
+	start, end := len(*b), len(*b)+recordBytes+len(name)
+	if end > cap(*b) { // append would double the capacity
+		*b = append(make(bucket, 0, (end+bucketStep-1)/bucketStep*bucketStep), *b...)
+	}
+	*b = (*b)[:end]
+	s := storedRecord((*b)[start:])
+	s.encode(r)
+	s[recordBytes-1] = byte(copy(s.name(), name))
+	return dropped, false
+}
+
+// displace puts r in the place of the most dispensable record, which may be r itself, and returns that record.
+func (b bucket) displace(r UsageRecord, u *usage) UsageRecord {
+	var victim storedRecord
+	dropped, highest := r, u.dispensability(&r)
+	for s := range b.all {
+		other := s.decode()
+		if d := u.dispensability(&other); d >= highest {
+			victim = s
+			dropped, highest = other, d
+		}
+	}
+	if victim != nil {
+		victim.encode(r)
+	}
+	return dropped
+}
+
+// remember records the usage of a row that leaves the cache though its key remains.
+func (c *Cache) remember(s *shard, h *header, key []byte, row *datatype.Row) {
+	if c.usage.policy(h.space).MayEvict(h.space, row) {
+		r := recordOf(h)
+		r.Slot = c.usage.policies.Load().slotOf(h.space, key, row)
+		c.addRecord(s, r, key)
 	}
 }
 
-// addRecord adds a record to the history, unless its key was never used.
-func (c *Cache) addRecord(s *shard, r UsageRecord) {
-	dropped := r
+// addRecord adds a record to the history, unless its key was never used. name may be nil.
+func (c *Cache) addRecord(s *shard, r UsageRecord, name []byte) {
+	dropped, lost := r, true
 	if r.lastUse != 0 {
-		dropped = s.history.add(r, c.buckets, &c.usage)
-		s.lacking.reset(bucketOf(r.ID, c.buckets))
+		if s.history.buckets == nil {
+			s.history.buckets = make([]bucket, c.buckets)
+		}
+		i := bucketOf(r.ID, c.buckets)
+		dropped, lost = s.history.buckets[i].add(r, name, &c.usage)
+		s.lacking.reset(i)
+	}
+	if lost {
+		c.losses.Add(1)
 	}
 	if dropped.Slot&prefixedBit != 0 {
 		c.KnowsPrefixed.Store(false)
 	}
+}
+
+// Losses returns a number that grows whenever an evictable key may have come to be in neither the cache nor the
+// history. It is 0 if that has never happened.
+func (c *Cache) Losses() uint64 { return c.losses.Load() }
+
+// changeUsage lets a function change lastUse and frequency of a key in the cache or the history. It returns false if
+// the key is in neither.
+func (s *shard) changeUsage(id uint64, space uint32, change func(*header)) bool {
+	if row := s.rows.get(id); row.exists() {
+		change(row.header)
+		return true
+	}
+	stored := s.history.find(id)
+	if stored == nil {
+		return false
+	}
+	r := stored.decode()
+	h := header{space: space, lastUse: r.lastUse, frequency: r.frequency}
+	change(&h)
+	r.lastUse, r.frequency = h.lastUse, h.frequency
+	stored.encode(r)
+	return true
 }
 
 // Forget removes the record with an id.
@@ -135,11 +237,11 @@ func (c *Cache) Known(id uint64) (r UsageRecord, found bool) {
 	s := c.shard(id)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if e := s.entries.Get(id); e != nil {
-		return recordOf(e), true
+	if row := s.rows.get(id); row.exists() {
+		return recordOf(row.header), true
 	}
-	if at := s.history.find(id); at != nil {
-		return *at, true
+	if stored := s.history.find(id); stored != nil {
+		return stored.decode(), true
 	}
 	return r, false
 }

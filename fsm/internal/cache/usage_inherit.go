@@ -3,12 +3,13 @@ package cache
 // arrival is the usage that a key had in the shard of the cluster from which it has moved here.
 type arrival struct {
 	id    uint64
+	space uint32
 	usage Usage
 }
 
 // Inherit gives a key a usage at the next Batch.PublishInherited. Only the writer may call it.
 func (c *Cache) Inherit(space uint32, hash uint64, u Usage) {
-	c.arrivals = append(c.arrivals, arrival{ID(space, hash), u})
+	c.arrivals = append(c.arrivals, arrival{ID(space, hash), space, u})
 }
 
 // PublishInherited completes the calls of Inherit. It follows Publish, which has counted the arrival of a row as a use.
@@ -20,15 +21,10 @@ func (b *Batch) PublishInherited() {
 	now := c.usage.clock.Load()
 	for _, a := range c.arrivals {
 		lastUse := uint32(max(int64(now)-a.usage.Idle, 1))
-		b.lock(a.id)
-		s := c.shard(a.id)
-		if e := s.entries.Get(a.id); e != nil {
-			e.lastUse = lastUse
-			e.frequency = a.usage.Frequency
-		} else if r := s.history.find(a.id); r != nil {
-			r.lastUse = lastUse
-			r.frequency = a.usage.Frequency
-		}
+		b.lock(a.id).changeUsage(a.id, a.space, func(h *header) {
+			h.lastUse = lastUse
+			h.frequency = a.usage.Frequency
+		})
 	}
 	c.arrivals = nil
 }

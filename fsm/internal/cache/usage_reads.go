@@ -77,22 +77,17 @@ func (c *Cache) countReads(id uint64, space uint32, slot uint16, reads uint8) {
 	s := c.shard(id)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	touch := func(e *Entry) {
+	touch := func(h *header) {
 		for range reads {
-			c.usage.touch(e, &s.random)
+			c.usage.touch(h, &s.random)
 		}
 	}
-	if e := s.entries.Get(id); e != nil {
-		touch(e)
-	} else if !c.Complete() {
-		r, found := s.history.take(id)
-		uncached := Entry{Space: space, lastUse: r.lastUse, frequency: r.frequency}
-		if !found {
-			r = UsageRecord{ID: id, Slot: slot, Space: uint8(space)}
-			c.usage.touch(&uncached, &s.random) // for the write of the row, as in Offer
-		}
-		touch(&uncached)
-		r.lastUse, r.frequency = uncached.lastUse, uncached.frequency
-		c.addRecord(s, r)
+	if !s.changeUsage(id, space, touch) && !c.Complete() {
+		h := header{id: id, space: space}
+		c.usage.touch(&h, &s.random) // for the write of the row, as in Offer
+		touch(&h)
+		r := recordOf(&h)
+		r.Slot = slot
+		c.addRecord(s, r, nil)
 	}
 }

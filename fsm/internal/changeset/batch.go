@@ -38,7 +38,7 @@ func (s *Set) WriteBatch(b *pebble.Batch, to Target) error {
 
 // engineKey returns the key of the row in the engine.
 func (c *Change) engineKey() []byte {
-	return layout.AppendEntryKey(nil, c.Entry.Space, c.Entry.Hash, c.Entry.Key)
+	return layout.AppendEntryKey(nil, c.Space, c.Hash, c.Key)
 }
 
 // writeTo adds the row, its expiry time and its parts to a batch.
@@ -57,22 +57,21 @@ func (c *Change) writesRow() bool { return c.Row.Kind != 0 || c.Stored.Exists }
 
 // writeRow adds the row, or its deletion, to a batch.
 func (c *Change) writeRow(b *pebble.Batch, version uint32) error {
-	e := c.Entry
-	rowSize := layout.RowPrefix + len(e.Key)
-	if e.Space&layout.PageBit != 0 {
-		rowSize = layout.SpacePrefix + len(e.Key)
+	rowSize := layout.RowPrefix + len(c.Key)
+	if c.Space&layout.PageBit != 0 {
+		rowSize = layout.SpacePrefix + len(c.Key)
 	}
 	switch {
 	case layout.IsCut(c.Row, version):
 		return b.Set(c.engineKey(), layout.AppendHead(nil, c.Row, version), nil)
 	case c.Row.Kind != 0:
 		op := b.SetDeferred(rowSize, c.Row.EncodedSize())
-		layout.AppendEntryKey(op.Key[:0], e.Space, e.Hash, e.Key)
+		layout.AppendEntryKey(op.Key[:0], c.Space, c.Hash, c.Key)
 		c.Row.Encode(op.Value)
 		return op.Finish()
 	case c.Stored.Exists:
 		op := b.DeleteDeferred(rowSize)
-		layout.AppendEntryKey(op.Key[:0], e.Space, e.Hash, e.Key)
+		layout.AppendEntryKey(op.Key[:0], c.Space, c.Hash, c.Key)
 		return op.Finish()
 	}
 	return nil
@@ -80,15 +79,15 @@ func (c *Change) writeRow(b *pebble.Batch, version uint32) error {
 
 // writeExpiry adds the changes of the expiry table to a batch.
 func (c *Change) writeExpiry(b *pebble.Batch) error {
-	e, now := c.Entry, c.Info()
+	now := c.Info()
 	if now.ExpireAt == c.Stored.ExpireAt {
 		return nil
 	}
-	position := layout.KeyPosition(e.Key, e.Hash)
-	expirySize := layout.ExpiryPrefix + len(e.Key)
+	position := layout.KeyPosition(c.Key, c.Hash)
+	expirySize := layout.ExpiryPrefix + len(c.Key)
 	if c.Stored.ExpireAt != 0 {
 		op := b.DeleteDeferred(expirySize)
-		layout.AppendExpiryKey(op.Key[:0], e.Space, c.Stored.ExpireAt, position, e.Key)
+		layout.AppendExpiryKey(op.Key[:0], c.Space, c.Stored.ExpireAt, position, c.Key)
 		if err := op.Finish(); err != nil {
 			return err
 		}
@@ -97,14 +96,14 @@ func (c *Change) writeExpiry(b *pebble.Batch) error {
 		return nil
 	}
 	op := b.SetDeferred(expirySize, 0)
-	layout.AppendExpiryKey(op.Key[:0], e.Space, now.ExpireAt, position, e.Key)
+	layout.AppendExpiryKey(op.Key[:0], c.Space, now.ExpireAt, position, c.Key)
 	return op.Finish()
 }
 
 // parts returns how many parts a change writes or deletes.
 func (c *Change) parts(to Target) (int, error) {
 	kindBefore := datatype.String // it is unknown, and strings are cut from the smallest size on
-	if c.Entry.Space&layout.PageBit != 0 {
+	if c.Space&layout.PageBit != 0 {
 		kindBefore = datatype.Page
 	}
 	bytes := int64(0)

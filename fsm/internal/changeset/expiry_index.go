@@ -6,9 +6,7 @@ import (
 
 	"github.com/tidwall/btree"
 
-	"redoubt/fsm/internal/cache"
 	"redoubt/fsm/internal/layout"
-	"redoubt/internal/datatype"
 )
 
 // expiryIndex has the rows of a Set that expire, in the order of the engine. It keeps outdated rows, so every hit
@@ -27,25 +25,20 @@ type expiryIndex struct {
 }
 
 type addedExpiry struct {
-	at    int64
-	entry *cache.Entry
+	at     int64
+	number int32 // of a change. After a rollback it may be missing or of another key, which makes the row outdated
 }
 
 // expiryHeap is a heap.Interface of rows of one space. It ignores the order of keys with the same time and position.
-type expiryHeap []placedExpiry
+type expiryHeap []layout.ExpiryRow
 
-type placedExpiry struct {
-	addedExpiry
-	position uint64
-}
-
-// follows reports whether a row is certainly later than one with this time and position.
-func (e *placedExpiry) follows(at int64, position uint64) bool {
-	return e.at > at || e.at == at && e.position > position
+// follows reports whether a row is certainly later than another.
+func follows(a, b layout.ExpiryRow) bool {
+	return a.At > b.At || a.At == b.At && a.Position > b.Position
 }
 
 func (h expiryHeap) Len() int           { return len(h) }
-func (h expiryHeap) Less(i, j int) bool { return h[j].follows(h[i].at, h[i].position) }
+func (h expiryHeap) Less(i, j int) bool { return follows(h[j], h[i]) }
 func (h expiryHeap) Swap(i, j int)      { h[i], h[j] = h[j], h[i] }
 
 // Push and Pop pass no element, which would be allocated. Callers append before heap.Push, and read before heap.Pop.
@@ -59,8 +52,9 @@ func (h *expiryHeap) Pop() any {
 // An index is rebuilt when it has more than twice as many rows as its Set, plus indexSlack.
 const indexSlack = 1 << 12
 
-// noteExpiry adds the row of an entry to the index if it expires.
-func (s *Set) noteExpiry(e *cache.Entry, row *datatype.Row) {
+// noteExpiry adds the row of a change to the index if it expires.
+func (s *Set) noteExpiry(c *Change) {
+	row := c.Row
 	if row.ExpireAt == 0 {
 		return
 	}
@@ -69,16 +63,19 @@ func (s *Set) noteExpiry(e *cache.Entry, row *datatype.Row) {
 		x.reset() // most rows are outdated, because a few keys keep changing
 		for i := range s.list.count {
 			if c := s.list.at(i); c.Dirty && c.Row.ExpireAt != 0 {
-				x.add(c.Row.ExpireAt, c.Entry)
+				x.add(c.Row.ExpireAt, i)
 			}
 		}
 	}
-	s.expiring.add(row.ExpireAt, e)
+	s.expiring.add(row.ExpireAt, c.Number)
 }
 
-func (x *expiryIndex) add(at int64, e *cache.Entry) {
+func (x *expiryIndex) add(at int64, number int32) {
 	x.first = min(x.unsorted(), at)
-	x.added = append(x.added, addedExpiry{at, e})
+	if n := len(x.added); n == cap(x.added) { // append would grow a long list by only a quarter
+		x.added = append(make([]addedExpiry, 0, 2*n+1), x.added...)
+	}
+	x.added = append(x.added, addedExpiry{at, number})
 }
 
 // unsorted returns the first time among the rows that were added since the last search.
@@ -90,26 +87,30 @@ func (x *expiryIndex) unsorted() int64 {
 }
 
 // beginSearch moves the added rows to the heaps.
-func (x *expiryIndex) beginSearch() {
+func (x *expiryIndex) beginSearch(changes *changeList) {
 	if x.tree == nil {
 		x.heaps = map[uint32]*expiryHeap{}
 		x.tree = btree.NewBTreeGOptions(func(a, b layout.ExpiryRow) bool { return a.Compare(b) < 0 },
 			btree.Options{NoLocks: true})
 	}
 	for i, a := range x.added {
-		h := x.heaps[a.entry.Space]
+		if a.number >= changes.count {
+			continue
+		}
+		c := changes.at(a.number)
+		h := x.heaps[c.Space]
 		if h == nil {
 			h = new(expiryHeap)
-			x.heaps[a.entry.Space] = h
+			x.heaps[c.Space] = h
 			if i == 0 { // usually the only space
 				*h = make(expiryHeap, 0, len(x.added))
 			}
 		}
-		*h = append(*h, placedExpiry{a, layout.KeyPosition(a.entry.Key, a.entry.Hash)})
+		position := layout.KeyPosition(c.Key, c.Hash)
+		*h = append(*h, layout.ExpiryRow{Space: c.Space, At: a.at, Position: position, Key: c.Key})
 		heap.Push(h, nil)
 	}
 	x.size += len(x.added)
-	clear(x.added)
 	x.added = x.added[:0]
 }
 
@@ -119,9 +120,8 @@ const sortedAtOnce = 64
 // sortSome moves the first rows of a heap to the tree.
 func (x *expiryIndex) sortSome(h *expiryHeap) {
 	for range min(sortedAtOnce, len(*h)) {
-		e := (*h)[0]
+		x.tree.Set((*h)[0])
 		heap.Pop(h)
-		x.tree.Set(layout.ExpiryRow{Space: e.entry.Space, At: e.at, Position: e.position, Key: e.entry.Key})
 	}
 }
 
@@ -129,7 +129,6 @@ func (x *expiryIndex) reset() {
 	if cap(x.added) > changesKeepMax {
 		x.added = nil
 	}
-	clear(x.added)
 	x.added = x.added[:0]
 	x.heaps = nil
 	x.tree = nil
@@ -146,13 +145,13 @@ func (s *Set) EarliestNewExpiry() int64 { return s.expiring.unsorted() }
 // row may have changed since it was indexed, so the caller has to look its key up. Only the writer may call Expiries.
 func (s *Set) Expiries(from layout.ExpiryRow) (next func() (layout.ExpiryRow, bool)) {
 	x := &s.expiring
-	x.beginSearch()
+	x.beginSearch(&s.list)
 	h, it := x.heaps[from.Space], x.tree.Iter()
 	ok, yielded := it.Seek(from), false // from is the last row that was yielded, if there is one
 	return func() (layout.ExpiryRow, bool) {
 		for {
 			ok = ok && it.Item().Space == from.Space
-			if h == nil || len(*h) == 0 || ok && (*h)[0].follows(it.Item().At, it.Item().Position) {
+			if h == nil || len(*h) == 0 || ok && follows((*h)[0], it.Item()) {
 				break
 			}
 			x.sortSome(h)

@@ -21,7 +21,7 @@ const (
 // engineOrder is the sort key of a change.
 type engineOrder struct {
 	space    uint32 // with layout.PageBit inverted, because pages come first
-	number   int32  // of the change, so that the changes of one key keep their order
+	number   int32  // of the change
 	position uint64 // of a row; of a page, the id of its collection
 }
 
@@ -39,24 +39,17 @@ func (s *Set) sorted(step func()) []engineOrder {
 	order := make([]engineOrder, 0, s.list.count)
 	for c := range s.Dirty {
 		step()
-		order = append(order, engineOrder{number: c.Number})
-	}
-	for some := range slices.Chunk(order, preloadBatch) {
-		s.preloadEntries(some)
-		for i := range some {
-			step()
-			e := s.list.at(some[i].number).Entry
-			some[i].space = e.Space ^ layout.PageBit
-			if e.Space&layout.PageBit != 0 {
-				some[i].position = binary.BigEndian.Uint64(e.Key)
-			} else {
-				some[i].position = layout.KeyPosition(e.Key, e.Hash)
-			}
+		at := engineOrder{space: c.Space ^ layout.PageBit, number: c.Number}
+		if c.Space&layout.PageBit != 0 {
+			at.position = binary.BigEndian.Uint64(c.Key)
+		} else {
+			at.position = layout.KeyPosition(c.Key, c.Hash)
 		}
+		order = append(order, at)
 	}
 	compare := func(a, b engineOrder) int {
 		step()
-		return cmp.Or(s.compareKeys(a, b), int(a.number-b.number))
+		return s.compareKeys(a, b)
 	}
 	byKeys := func(some []engineOrder) { slices.SortFunc(some, compare) }
 	radixSort(order, step, func(some []engineOrder) {
@@ -68,7 +61,7 @@ func (s *Set) sorted(step func()) []engineOrder {
 		collection := some[0].position
 		for i := range some {
 			step()
-			some[i].position = binary.BigEndian.Uint64(s.list.at(some[i].number).Entry.Key[8:])
+			some[i].position = binary.BigEndian.Uint64(s.list.at(some[i].number).Key[8:])
 		}
 		radixSort(some, step, byKeys)
 		for i := range some {
@@ -132,13 +125,13 @@ func (s *Set) compareKeys(a, b engineOrder) int {
 	case a.position != b.position:
 		return cmp.Compare(a.position, b.position)
 	}
-	return bytes.Compare(s.list.at(a.number).Entry.Key, s.list.at(b.number).Entry.Key)
+	return bytes.Compare(s.list.at(a.number).Key, s.list.at(b.number).Key)
 }
 
 // preload touches these rows, which are scattered in memory, so that the processor loads them in parallel. Each loop
 // follows one more pointer, so that none of its loads waits for another.
 func (s *Set) preload(order []engineOrder) {
-	s.preloadEntries(order)
+	s.preloadKeys(order)
 	read := byte(0)
 	for _, at := range order {
 		if v := s.list.at(at.number).Row.Value; len(v) > 0 {
@@ -148,18 +141,36 @@ func (s *Set) preload(order []engineOrder) {
 	runtime.KeepAlive(read)
 }
 
-// preloadEntries is preload without the values.
-func (s *Set) preloadEntries(order []engineOrder) {
+// preloadKeys is preload without the values.
+func (s *Set) preloadKeys(order []engineOrder) {
 	read := uint64(0)
 	for _, at := range order {
 		c := s.list.at(at.number)
-		read |= c.Sum | uint64(c.Stored.ExpireAt)
+		read |= c.Hash | c.Sum | uint64(c.Stored.ExpireAt)
 	}
 	for _, at := range order {
-		e := s.list.at(at.number).Entry
-		if len(e.Key) > 0 { // the applier may be changing the other fields
-			read |= uint64(e.Key[0])
+		if c := s.list.at(at.number); len(c.Key) > 0 {
+			read |= uint64(c.Key[0])
 		}
+	}
+	runtime.KeepAlive(read)
+}
+
+// preloadKeysOf is preload for the lookups of the keys that another set has changed.
+func (s *Set) preloadKeysOf(changes []Change) {
+	read := uint64(0)
+	for i := range changes {
+		read |= s.index.Touch(changes[i].ID())
+	}
+	found := make([]engineOrder, 0, preloadBatch)
+	for i := range changes {
+		if last := s.index.Get(changes[i].ID()); last != 0 {
+			found = append(found, engineOrder{number: last - 1})
+		}
+	}
+	s.preloadKeys(found)
+	for _, at := range found {
+		read |= s.list.at(at.number).Row.Version
 	}
 	runtime.KeepAlive(read)
 }

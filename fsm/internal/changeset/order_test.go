@@ -8,16 +8,15 @@ import (
 	"slices"
 	"testing"
 
-	"redoubt/fsm/internal/cache"
 	"redoubt/fsm/internal/layout"
 )
 
-// TestSorted compares with a stable sort by the keys of the engine. Keys repeat, and share slots and hashes.
+// TestSorted compares with a sort by the keys of the engine. Keys share slots and hashes.
 func TestSorted(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	skewed := func() uint64 { return random.Uint64() >> random.IntN(100) }
 	for _, count := range []int{0, 1, radixMin, 300, 20_000} {
-		s := New(0)
+		s, seen := New(), map[string]bool{}
 		for range count {
 			space := uint32(random.IntN(3) * 200)
 			key := fmt.Appendf(nil, "{%d}%d", skewed(), skewed())
@@ -25,9 +24,12 @@ func TestSorted(t *testing.T) {
 				space |= layout.PageBit
 				key = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, skewed()), skewed())
 			}
-			s.Add(cache.NewEntry(space, skewed(), key), layout.RowInfo{}).Dirty = random.IntN(10) > 0
+			if hash := skewed(); !seen[string(key)] {
+				seen[string(key)] = true
+				s.Add(space, hash, key, nil, &layout.RowInfo{}).Dirty = random.IntN(10) > 0
+			}
 		}
-		want := slices.SortedStableFunc(s.Dirty, func(a, b *Change) int {
+		want := slices.SortedFunc(s.Dirty, func(a, b *Change) int {
 			return bytes.Compare(a.engineKey(), b.engineKey())
 		})
 		got := s.sorted(func() {})

@@ -37,7 +37,7 @@ func newOverlay(s *Set) *overlay {
 // update records the current state of a change. o may be nil.
 func (o *overlay) update(c *Change) {
 	switch {
-	case o == nil || c.Entry.Space&layout.PageBit != 0:
+	case o == nil || c.Space&layout.PageBit != 0:
 	case c.Dirty && c.Row.Kind != 0:
 		o.rows.Set(changedRow{c.engineKey(), c})
 	default:

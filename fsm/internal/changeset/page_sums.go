@@ -41,7 +41,7 @@ func (s *Set) SetPage(c *Change, n btree.Node, version uint64) {
 		page.Version = version
 		page.Value = n
 	}
-	s.set(c, &page, c.Sum, false)
+	s.set(c, &page, c.Sum)
 	c.lent = s.leaves.takeLast(n)
 	c.readers = noReader
 	s.sums.markStale(c)
@@ -85,7 +85,7 @@ func (s *Set) EndEntry(ks *keyspace.State) {
 		var ids [hashedTogether]uint64
 		for k, i := range some {
 			c := s.list.at(i)
-			ids[k] = binary.BigEndian.Uint64(c.Entry.Key)
+			ids[k] = binary.BigEndian.Uint64(c.Key)
 			btree.Node(c.Row.Value).Preload()
 		}
 		for k, i := range some {
@@ -97,7 +97,7 @@ func (s *Set) EndEntry(ks *keyspace.State) {
 	for _, i := range p.collections {
 		c := s.list.at(i)
 		c.stale = false
-		id, d := c.Row.CollectionID(), ks.BySpace(c.Entry.Space)
+		id, d := c.Row.CollectionID(), ks.BySpace(c.Space)
 		if d == nil || !isHashedLate(c.Row) {
 			continue
 		}
@@ -116,7 +116,7 @@ func (c *Change) updateSum() (delta uint64) {
 	before := c.Sum
 	c.Sum = 0
 	if c.Row.Kind != 0 {
-		c.Sum = layout.RowSum(c.Entry.Hash, c.Row)
+		c.Sum = layout.RowSum(c.Hash, c.Row)
 	}
 	c.stale = false
 	return c.Sum - before

@@ -43,7 +43,7 @@ func (p *Pending) Add(changes *Set, c *Change) (size int64) {
 		row.Value = bytes.Clone(row.Value) // EndEntry changes it in place
 		p.pages[id], size = changes.layerOf(id)
 	}
-	p.rows[spaceKey{c.Entry.Space, string(c.Entry.Key)}] = row.OrNil()
+	p.rows[spaceKey{c.Space, string(c.Key)}] = row.OrNil()
 	return size
 }
 
@@ -53,14 +53,14 @@ func (s *Set) layerOf(collection uint64) (_ *pageLayer, size int64) {
 	top := &pageLayer{map[uint64]datatype.Row{}, s.layers[collection]}
 	for c := range s.Dirty {
 		if c.Row.Kind != datatype.Page || c.layered && top.below != nil ||
-			binary.BigEndian.Uint64(c.Entry.Key) != collection {
+			binary.BigEndian.Uint64(c.Key) != collection {
 			continue
 		}
 		page := *c.ReadPage()
 		if btree.Node(page.Value).IsBranch() { // AddCountInPlace may change it
 			page.Value = bytes.Clone(page.Value)
 		}
-		top.pages[binary.BigEndian.Uint64(c.Entry.Key[8:])] = page
+		top.pages[binary.BigEndian.Uint64(c.Key[8:])] = page
 		c.layered = true
 		size += cache.EntryOverhead + int64(len(page.Value))
 	}

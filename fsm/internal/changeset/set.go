@@ -1,6 +1,7 @@
 package changeset
 
 import (
+	"cmp"
 	"math"
 
 	"redoubt/fsm/internal/cache"
@@ -10,6 +11,7 @@ import (
 
 // Change is the change of one key. If it is not dirty, it only records what was read.
 type Change struct {
+	cache.Name
 	changeState
 	Number int32          // the index in the set
 	prev   int32          // the previous change with the same cache.ID, counted from 1; 0: none
@@ -18,9 +20,8 @@ type Change struct {
 
 // changeState is the part of a Change that a rollback restores.
 type changeState struct {
-	Entry *cache.Entry  // may still have the previous row
-	Row   *datatype.Row // Kind 0: deleted
-	Sum   uint64        // layout.RowSum of Row
+	Row *datatype.Row // Kind 0: deleted, or not loaded because it is about to be replaced
+	Sum uint64        // layout.RowSum of Row
 	changeMarks
 }
 
@@ -90,27 +91,24 @@ type Set struct {
 	sums     pageSums
 	undo     undoLog
 	arena    rowArena
+	keys     cache.Arena
 	leaves   leafBuffers
 	layers   map[uint64]*pageLayer // by the id of a collection; a rollback drops them
 	overlay  *overlay              // nil until the first iteration
 	client   uint64                // see SetClient
 
-	bytes      int64 // of all keys and values
-	clean      int64 // of the changes that are not dirty
-	charged    int64 // see Charged
-	superseded int64 // of the previous rows of dirty changes
-	retain     int64 // see New
+	bytes   int64 // of all keys and values
+	clean   int64 // of the changes that are not dirty
+	charged int64 // see Charged
 }
 
 // changesKeepMax is the size up to which memory is reused for the next batch. It is enough for an entry of
 // pipelines whose calls change ten rows each, and keeps about 6 MB.
 const changesKeepMax = 1 << 15
 
-// New returns an empty set. It keeps up to retainBytes of the rows that its changes replace, so that their cache
-// entries are reused. Without a limit, a call that reads and deletes a whole collection would keep all of it in memory.
-func New(retainBytes int64) *Set {
+// New returns an empty set.
+func New() *Set {
 	return &Set{
-		retain:   retainBytes,
 		expiring: expiryIndex{earliest: math.MaxInt64},
 		sums:     pageSums{deltas: map[uint64]uint64{}},
 	}
@@ -144,44 +142,48 @@ func (s *Set) Dirty(yield func(*Change) bool) {
 	}
 }
 
-// EntryByID returns the entry of the last change with a cache.ID, or nil.
-func (s *Set) EntryByID(id uint64) *cache.Entry {
+// ByID returns the last change with a cache.ID, or nil.
+func (s *Set) ByID(id uint64) *Change {
 	if last := s.index.Get(id); last != 0 {
-		return s.list.at(last - 1).Entry
+		return s.list.at(last - 1)
 	}
 	return nil
 }
 
-// Adopt records in a write buffer that e is about to get the row of c, a change of another set. isNew means that the
-// buffer does not have e yet.
-func (s *Set) Adopt(c *Change, e *cache.Entry, isNew bool) {
-	if isNew {
-		added := s.Add(e, c.Stored)
-		added.Dirty = true
-		added.rewritten = c.rewritten
-	} else if c.rewritten && c.Row.Kind == datatype.String && len(c.Row.Value) >= layout.LongStringRow/2 {
-		s.Find(e.Space, e.Hash, e.Key).rewritten = true // no other value can get into parts by a change of its header
+// adopt merges a dirty change of another set into a write buffer. It overwrites the buffer's row of the key in place.
+// inherit means that the other set gives up the memory of its keys and rows.
+func (s *Set) adopt(from *Change, inherit bool) {
+	c := s.Find(from.Space, from.Hash, from.Key)
+	switch {
+	case c != nil:
+	case inherit:
+		c = s.add(from.Name, from.Row, &from.Stored)
+	default:
+		c = s.Add(from.Space, from.Hash, from.Key, s.arena.alloc(), &from.Stored)
 	}
-	s.bytes += int64(len(c.Row.Value) - len(e.Row.Value))
-	if c.Row.ExpireAt != e.Row.ExpireAt {
-		s.noteExpiry(e, c.Row)
+	c.Dirty = true
+	s.bytes += int64(len(from.Row.Value) - len(c.Row.Value))
+	*c.Row = *from.Row
+	c.Sum = from.Sum
+	c.rewritten = c.rewritten || from.rewritten
+	if from.Row.ExpireAt != from.Stored.ExpireAt {
+		s.noteExpiry(c)
+	}
+	if from.Row != c.Row {
+		from.Row.Value = nil // an inherited row may keep its block alive
 	}
 }
-
-// AdoptDeletions adds the range deletions of another set.
-func (s *Set) AdoptDeletions(from *Set) { s.dropped = append(s.dropped, from.dropped...) }
 
 // HasDeletions reports whether the set deletes a space or the pages of a collection.
 func (s *Set) HasDeletions() bool { return len(s.dropped) > 0 }
 
-// SetRow gives the key of c another row, with the sum from Describe. buffered means that a write buffer may have the
-// entry of c, by which it knows the expiry time of the key, so that c must keep the entry.
-func (s *Set) SetRow(c *Change, row *datatype.Row, sum uint64, buffered bool) {
+// SetRow gives the key of c another row, with the sum from Describe.
+func (s *Set) SetRow(c *Change, row *datatype.Row, sum uint64) {
 	rewritten := c.rewritten || !c.hasValueOf(row)
-	s.set(c, row, sum, buffered)
+	s.set(c, row, sum)
 	c.Written = c.Written || row.Kind != 0 && row.Kind != datatype.System
 	c.rewritten = rewritten
-	s.noteExpiry(c.Entry, c.Row)
+	s.noteExpiry(c)
 	s.overlay.update(c)
 	if !c.stale && isHashedLate(row) {
 		c.stale = true
@@ -195,31 +197,37 @@ func (s *Set) FreeReplaced() { s.arena.freeReplaced() }
 // Find returns the change of a key, or nil.
 func (s *Set) Find(space uint32, hash uint64, key []byte) *Change {
 	for i := s.index.Get(cache.ID(space, hash)); i != 0; i = s.list.at(i - 1).prev {
-		if c := s.list.at(i - 1); c.Entry.Is(space, hash, key) {
+		if c := s.list.at(i - 1); c.Is(space, hash, key) {
 			return c
 		}
 	}
 	return nil
 }
 
-// Add adds a change that is not dirty for an entry whose key has no change yet. stored is the info of its published
-// row.
-func (s *Set) Add(e *cache.Entry, stored layout.RowInfo) *Change {
-	id := cache.ID(e.Space, e.Hash)
+// noRow is the row of the clean changes that have none.
+var noRow datatype.Row
+
+// Add adds a change that is not dirty for a key that has no change yet, and copies the key. stored is the info of its
+// published row. row is nil if there is no such row, and may be nil if it is about to be replaced.
+func (s *Set) Add(space uint32, hash uint64, key []byte, row *datatype.Row, stored *layout.RowInfo) *Change {
+	return s.add(cache.Name{Space: space, Hash: hash, Key: s.keys.Clone(key)}, cmp.Or(row, &noRow), stored)
+}
+
+func (s *Set) add(name cache.Name, row *datatype.Row, stored *layout.RowInfo) *Change {
 	c := s.list.add()
-	c.Entry = e
-	c.Row = &e.Row
+	c.Name = name
+	c.Row = row
 	c.Sum = stored.Sum
-	c.Stored = stored
+	c.Stored = *stored
 	c.Number = s.list.count - 1
-	c.prev = s.index.Set(id, s.list.count)
-	s.bytes += e.Cost()
-	s.clean += e.Cost()
+	c.prev = s.index.Set(c.ID(), s.list.count)
+	s.bytes += cache.EntryBytes(c.Key, row)
+	s.clean += cache.EntryBytes(c.Key, row)
 	return c
 }
 
 // set is the common part of SetRow and SetPage.
-func (s *Set) set(c *Change, row *datatype.Row, sum uint64, buffered bool) {
+func (s *Set) set(c *Change, row *datatype.Row, sum uint64) {
 	before := len(c.Row.Value)
 	switch {
 	case s.undo.attempt.mustRestore(c.Number, c.saved):
@@ -227,18 +235,14 @@ func (s *Set) set(c *Change, row *datatype.Row, sum uint64, buffered bool) {
 		r.number = c.Number
 		r.change = c.changeState
 	case !c.Dirty:
-	case c.Entry.Space&layout.PageBit != 0: // commands keep values of pages, never their rows
+	case c.Space&layout.PageBit != 0: // commands keep values of pages, never their rows
 		s.leaves.reclaim(&c.changeState)
 		s.arena.free(c.Row)
 	default:
 		s.arena.retire(c.Row)
 	}
-	if e := c.Entry; !c.Dirty {
-		s.clean -= e.Cost()
-		s.superseded += int64(before)
-		if s.superseded > s.retain && before > 0 && !buffered {
-			c.Entry = cache.NewEntry(e.Space, e.Hash, e.Key)
-		}
+	if !c.Dirty {
+		s.clean -= cache.EntryBytes(c.Key, c.Row)
 	}
 	s.charge(c, before, len(row.Value))
 	s.bytes += int64(len(row.Value) - before)
@@ -258,7 +262,7 @@ func (s *Set) charge(c *Change, before, after int) {
 	if c.chargedBy != s.undo.attempt.serial {
 		c.chargedBy = s.undo.attempt.serial
 		before = 0
-		s.charged += int64(len(c.Entry.Key)) + cache.EntryOverhead
+		s.charged += int64(len(c.Key)) + cache.EntryOverhead
 	}
 	s.charged += int64(after - before)
 }
@@ -319,18 +323,24 @@ func (d rangeDeletion) ranges() (out []layout.KeyRange) {
 	return out
 }
 
-// Drain calls move with each dirty change, in the order in which they were added, and resets the set. move is expected
-// to add them to heir. A large set hands its memory on as it goes, so that one call's keys are never in both sets.
-func (s *Set) Drain(heir *Set, move func(*Change)) {
+// Drain moves the changes to a write buffer and resets the set. It calls moved with each dirty change, in the order in
+// which they were added. A large set hands its memory on as it goes, so that one call's keys are never in both sets.
+func (s *Set) Drain(heir *Set, moved func(*Change)) {
+	heir.dropped = append(heir.dropped, s.dropped...)
 	large := s.list.count > changesKeepMax
 	if large {
 		heir.index.Inherit(&s.index)
+		s.arena = rowArena{}
 		s.overlay = nil
 		s.expiring.reset()
 	}
 	for i := range s.list.count {
+		if i%preloadBatch == 0 {
+			heir.preloadKeysOf(s.list.blocks[i/changesBlock][i%changesBlock:][:min(preloadBatch, s.list.count-i)])
+		}
 		if c := s.list.at(i); c.Dirty {
-			move(c)
+			moved(c)
+			heir.adopt(c, large)
 		}
 		if large && (i+1)%changesBlock == 0 {
 			heir.list.offer(s.list.blocks[i/changesBlock])
@@ -348,8 +358,7 @@ func (s *Set) Reset() {
 		s.list = changeList{}
 	case s.index.IsSparse():
 		for i := range s.list.count {
-			e := s.list.at(i).Entry
-			s.index.Remove(cache.ID(e.Space, e.Hash))
+			s.index.Remove(s.list.at(i).ID())
 		}
 	default:
 		s.index.Clear()
@@ -362,7 +371,6 @@ func (s *Set) Reset() {
 	s.expiring.reset()
 	s.bytes = 0
 	s.clean = 0
-	s.superseded = 0
 	s.expiring.earliest = math.MaxInt64
 }
 
@@ -376,28 +384,27 @@ func (c *Change) hasValueOf(r *datatype.Row) bool {
 // Describe sets the infos of the current row of c, and of a row that is about to replace it. A row that isHashedLate
 // has the sum 0 until EndEntry.
 func (c *Change) Describe(r *datatype.Row, before, after *layout.RowInfo) {
-	e := c.Entry
 	if c.Dirty {
-		before.Describe(e.Space, len(e.Key), c.Row, c.Sum)
+		before.Describe(c.Space, len(c.Key), c.Row, c.Sum)
 	} else {
 		*before = c.Stored
 	}
-	after.Describe(e.Space, len(e.Key), r, 0)
+	after.Describe(c.Space, len(c.Key), r, 0)
 	switch {
 	case !after.Exists || isHashedLate(r):
 	case c.hasValueOf(r):
-		after.Sum = layout.SumWithHeader(e.Hash, r, c.Row, c.Sum)
+		after.Sum = layout.SumWithHeader(c.Hash, r, c.Row, c.Sum)
 	default:
-		after.Sum = layout.RowSum(e.Hash, r)
+		after.Sum = layout.RowSum(c.Hash, r)
 	}
 }
 
 // Info returns the info of the row after the change.
 func (c *Change) Info() layout.RowInfo {
 	if !c.Dirty {
-		return c.Stored // the entry may lack the row
+		return c.Stored // the row may not be loaded
 	}
-	return layout.InfoWithSum(c.Entry.Space, len(c.Entry.Key), c.Row, c.Sum)
+	return layout.InfoWithSum(c.Space, len(c.Key), c.Row, c.Sum)
 }
 
 // Bytes returns the Bytes of Info, which are 0 if there is no row.
@@ -408,8 +415,10 @@ func (c *Change) Bytes() int64 {
 	case c.Row.Kind == 0:
 		return 0
 	}
-	return layout.DataBytes(c.Row, c.Entry.Space, len(c.Entry.Key))
+	return layout.DataBytes(c.Row, c.Space, len(c.Key))
 }
+
+const arenaRowsMax = 2048 // in a block
 
 // rowArena allocates rows in blocks. A row keeps its address until it is freed.
 type rowArena struct {
@@ -426,7 +435,7 @@ func (a *rowArena) alloc() *datatype.Row {
 		return r
 	}
 	if len(a.block) == cap(a.block) {
-		a.block = make([]datatype.Row, 0, min(max(2*cap(a.block), 64), changesKeepMax))
+		a.block = make([]datatype.Row, 0, min(max(2*cap(a.block), 64), arenaRowsMax))
 	}
 	a.block = a.block[:len(a.block)+1]
 	return &a.block[len(a.block)-1]

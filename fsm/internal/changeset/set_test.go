@@ -18,15 +18,15 @@ func put(s *Set, key, value string, expireAt int64) {
 	name := []byte(key)
 	c := s.Find(0, 7, name) // all keys have the same hash
 	if c == nil {
-		c = s.Add(cache.NewEntry(0, 7, name), layout.RowInfo{})
+		c = s.Add(0, 7, name, nil, &layout.RowInfo{})
 	}
-	s.SetRow(c, &datatype.Row{Kind: datatype.String, Value: []byte(value), ExpireAt: expireAt}, 0, false)
+	s.SetRow(c, &datatype.Row{Kind: datatype.String, Value: []byte(value), ExpireAt: expireAt}, 0)
 }
 
 func contents(s *Set) map[string]string {
 	all := map[string]string{}
 	for c := range s.Dirty {
-		all[string(c.Entry.Key)] = string(s.Find(0, 7, c.Entry.Key).Row.Value)
+		all[string(c.Key)] = string(s.Find(0, 7, c.Key).Row.Value)
 	}
 	return all
 }
@@ -34,7 +34,7 @@ func contents(s *Set) map[string]string {
 // TestNestedAttempts compares a set with a map through random attempts that are kept or undone.
 func TestNestedAttempts(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
-	s, want := New(0), map[string]string{}
+	s, want := New(), map[string]string{}
 	var attempt func(depth int)
 	attempt = func(depth int) {
 		var start Savepoint
@@ -75,7 +75,7 @@ func TestNestedAttempts(t *testing.T) {
 
 // TestExpiryIndexIsBounded changes the expiry time of one key all the time.
 func TestExpiryIndexIsBounded(t *testing.T) {
-	s := New(0)
+	s := New()
 	put(s, "other", "v", 5)
 	for at := range int64(3 * indexSlack) {
 		put(s, "key", "v", 10+at)
@@ -89,7 +89,7 @@ func TestExpiryIndexIsBounded(t *testing.T) {
 // A search yields the rows of its space in order, and sorts few more than it yields.
 func TestExpiriesAreSortedOnDemand(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
-	s := New(0)
+	s := New()
 	var all []layout.ExpiryRow
 	for round := range 4 {
 		for i := range 5000 {
@@ -97,8 +97,8 @@ func TestExpiriesAreSortedOnDemand(t *testing.T) {
 			space := uint32(i % 2)
 			at := 1 + random.Int64N(3)
 			hash := layout.KeyHash(key[:len(key)-1]) // some keys share a position
-			s.SetRow(s.Add(cache.NewEntry(space, hash, key), layout.RowInfo{}),
-				&datatype.Row{Kind: datatype.String, ExpireAt: at}, 0, false)
+			s.SetRow(s.Add(space, hash, key, nil, &layout.RowInfo{}),
+				&datatype.Row{Kind: datatype.String, ExpireAt: at}, 0)
 			if space == 1 {
 				all = append(all, layout.ExpiryRow{
 					Space:    space,
@@ -129,7 +129,7 @@ func TestExpiriesAreSortedOnDemand(t *testing.T) {
 }
 
 func TestPendingIsACopy(t *testing.T) {
-	s := New(0)
+	s := New()
 	put(s, "key", "old", 0)
 	var p Pending
 	p.Add(s, s.At(0))
@@ -141,7 +141,7 @@ func TestPendingIsACopy(t *testing.T) {
 }
 
 func TestSerialsWrapAround(t *testing.T) {
-	s := New(0)
+	s := New()
 	put(s, "key", "old", 0)
 	s.undo.serials = math.MaxUint32 - 1
 	for range 3 {
@@ -158,16 +158,16 @@ func TestSerialsWrapAround(t *testing.T) {
 // TestDrainHandsMemoryOn: the changes of a large call get into a write buffer without being allocated again.
 func TestDrainHandsMemoryOn(t *testing.T) {
 	const early, keys = 300, 40_000
-	s, heir := New(0), New(0)
-	move := func(c *Change) { heir.Adopt(c, c.Entry, true) }
-	var entries []*cache.Entry
+	s, heir := New(), New()
+	move := func(*Change) {}
+	var names []cache.Name
 	for i := range keys {
 		if i == early {
 			s.Drain(heir, move)
 		}
 		key := fmt.Append(nil, i)
-		entries = append(entries, cache.NewEntry(0, layout.KeyHash(key), key))
-		s.SetRow(s.Add(entries[i], layout.RowInfo{}), &datatype.Row{Kind: datatype.String}, 0, false)
+		names = append(names, cache.Name{Hash: layout.KeyHash(key), Key: key})
+		s.SetRow(s.Add(0, names[i].Hash, key, nil, &layout.RowInfo{}), &datatype.Row{Kind: datatype.String}, 0)
 	}
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
@@ -176,7 +176,7 @@ func TestDrainHandsMemoryOn(t *testing.T) {
 	if perKey := (after.TotalAlloc - before.TotalAlloc) / keys; perKey > 10 {
 		t.Errorf("%d bytes were allocated for each key", perKey)
 	}
-	for i, e := range entries {
+	for i, e := range names {
 		if heir.Find(0, e.Hash, e.Key) != heir.At(int32(i)) || s.Find(0, e.Hash, e.Key) != nil {
 			t.Fatalf("key %s has not moved to its place", e.Key)
 		}

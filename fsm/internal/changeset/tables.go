@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	// tableBytes is about the size of one table. With larger tables, each compaction would rewrite more.
-	tableBytes = 8 << 20
+	// A table ends where its column does, within these sizes: see layout.ColumnEnd.
+	tableBytesMin, tableBytesMax = 256 << 10, 16 << 20
 	// tablePrefix begins the file names of the tables.
 	tablePrefix = "ingested-"
 )
@@ -51,9 +51,10 @@ type ingester struct {
 	steps scheduling.Steps
 
 	dropped    []layout.KeyRange // range deletions that are not written yet
-	expiries   []expiryChange
-	last       []byte // the last key that was added
-	key, value []byte // buffers for the next row
+	expiries   []engineOrder     // with a time as the position, and the number of a row among the sorted ones
+	last       []byte            // the last key that was added
+	columnEnd  []byte            // of that key
+	key, value []byte            // buffers for the next row
 }
 
 // WriteTables writes the same changes as WriteBatch, and the rows of meta, as tables for Pebble to ingest. It returns
@@ -86,12 +87,8 @@ func (in *ingester) addParts(s *Set) error {
 		number int
 	}
 	var parts []part
-	for i := s.list.count - 1; i >= 0; i-- {
+	for c := range s.Dirty {
 		in.steps.Take()
-		c := s.list.at(i)
-		if !c.Dirty {
-			continue
-		}
 		count, err := c.parts(in.to)
 		if err != nil {
 			return err
@@ -100,7 +97,7 @@ func (in *ingester) addParts(s *Set) error {
 			parts = append(parts, part{layout.AppendPartKey(nil, c.engineKey(), number), c, number})
 		}
 	}
-	slices.SortStableFunc(parts, func(a, b part) int { return bytes.Compare(a.key, b.key) })
+	slices.SortFunc(parts, func(a, b part) int { return bytes.Compare(a.key, b.key) })
 	for _, p := range parts {
 		header, value := layout.Part(p.of.Row, p.of.engineKey(), p.number, in.to.Version)
 		if header != nil {
@@ -146,16 +143,16 @@ func (in *ingester) addRows(s *Set, rows []engineOrder) error {
 		}
 		c := s.list.at(at.number)
 		if before, now := c.Stored.ExpireAt, c.Info().ExpireAt; before != now {
-			in.noteExpiry(expiryChange{before, int32(i), true})
-			in.noteExpiry(expiryChange{now, int32(i), false})
+			in.noteExpiry(rows, i, before)
+			in.noteExpiry(rows, i, now)
 		}
-		if !c.writesRow() || s.isReplaced(rows[i:]) {
+		if !c.writesRow() {
 			continue
 		}
-		if e := c.Entry; e.Space&layout.PageBit != 0 {
-			in.key = layout.AppendEntryKey(in.key[:0], e.Space, e.Hash, e.Key)
+		if c.Space&layout.PageBit != 0 {
+			in.key = layout.AppendEntryKey(in.key[:0], c.Space, c.Hash, c.Key)
 		} else {
-			in.key = layout.AppendRowKey(in.key[:0], e.Space, at.position, e.Key)
+			in.key = layout.AppendRowKey(in.key[:0], c.Space, at.position, c.Key)
 		}
 		if size := c.Row.EncodedSize(); layout.IsCut(c.Row, in.to.Version) {
 			in.value = layout.AppendHead(in.value[:0], c.Row, in.to.Version)
@@ -170,48 +167,36 @@ func (in *ingester) addRows(s *Set, rows []engineOrder) error {
 	return nil
 }
 
-// isReplaced reports whether a later change overwrites the row of the first change in rows, which are sorted.
-func (s *Set) isReplaced(rows []engineOrder) bool {
-	for _, later := range rows[1:] {
-		if s.compareKeys(rows[0], later) != 0 {
-			break
+// noteExpiry notes that the expiry table gains or loses a time for one of the sorted rows.
+func (in *ingester) noteExpiry(rows []engineOrder, row int, at int64) {
+	if at != 0 {
+		if in.expiries == nil {
+			in.expiries = make([]engineOrder, 0, 2*(len(rows)-row))
 		}
-		if s.list.at(later.number).writesRow() {
-			return true
-		}
-	}
-	return false
-}
-
-// expiryChange is a row of the expiry table that is added or deleted.
-type expiryChange struct {
-	at      int64
-	row     int32 // among the sorted ones
-	deleted bool
-}
-
-func (in *ingester) noteExpiry(x expiryChange) {
-	if x.at != 0 {
-		in.expiries = append(in.expiries, x)
+		in.expiries = append(in.expiries, engineOrder{rows[row].space, int32(row), uint64(at)})
 	}
 }
 
 // addExpiries adds what addRows has noted.
 func (in *ingester) addExpiries(s *Set, rows []engineOrder) error {
-	slices.SortFunc(in.expiries, func(a, b expiryChange) int {
+	compare := func(a, b engineOrder) int {
 		in.steps.Take()
-		p, q := rows[a.row], rows[b.row]
-		if order := cmp.Or(cmp.Compare(p.space, q.space), cmp.Compare(a.at, b.at)); order != 0 {
-			return order
+		return cmp.Or(cmp.Compare(a.space, b.space), cmp.Compare(a.position, b.position), int(a.number-b.number))
+	}
+	radixSort(in.expiries, in.steps.Take, func(some []engineOrder) { slices.SortFunc(some, compare) })
+	var batch [preloadBatch]engineOrder
+	for some := range slices.Chunk(in.expiries, preloadBatch) {
+		for i, x := range some {
+			batch[i] = rows[x.number]
 		}
-		return cmp.Or(s.compareKeys(p, q), cmp.Compare(q.number, p.number)) // the last change of a key counts
-	})
-	for _, x := range in.expiries {
-		in.steps.Take()
-		e := s.list.at(rows[x.row].number).Entry
-		in.key = layout.AppendExpiryKey(in.key[:0], e.Space, x.at, rows[x.row].position, e.Key)
-		if err := in.add(in.key, nil, x.deleted); err != nil {
-			return err
+		s.preloadKeys(batch[:len(some)])
+		for i, x := range some {
+			in.steps.Take()
+			c, at := s.list.at(batch[i].number), int64(x.position)
+			in.key = layout.AppendExpiryKey(in.key[:0], c.Space, at, batch[i].position, c.Key)
+			if err := in.add(in.key, nil, at == c.Stored.ExpireAt); err != nil {
+				return err
+			}
 		}
 	}
 	return nil
@@ -240,6 +225,9 @@ func (in *ingester) add(key, value []byte, deleted bool) error {
 	if bytes.Equal(key, in.last) {
 		return nil
 	}
+	if err := in.enterColumn(key); err != nil {
+		return err
+	}
 	in.last = append(in.last[:0], key...)
 	if err := in.dropBefore(key); err != nil || len(in.dropped) > 0 && bytes.Compare(in.dropped[0].From, key) <= 0 {
 		return err
@@ -253,6 +241,18 @@ func (in *ingester) add(key, value []byte, deleted bool) error {
 	}
 	in.size += len(key) + len(value)
 	return in.table.Set(key, value)
+}
+
+// enterColumn ends the open table if a key is the first of its column.
+func (in *ingester) enterColumn(key []byte) error {
+	if bytes.Compare(key, in.columnEnd) < 0 {
+		return nil
+	}
+	in.columnEnd = layout.ColumnEnd(key)
+	if in.size < tableBytesMin {
+		return nil
+	}
+	return in.closeTable()
 }
 
 // dropBefore adds the deletion of the ranges that end before a key, or of all if that is nil.
@@ -271,7 +271,7 @@ func (in *ingester) dropBefore(key []byte) error {
 
 // openTable begins a table unless there is one that is not full.
 func (in *ingester) openTable() error {
-	if in.table != nil && in.size < tableBytes {
+	if in.table != nil && in.size < tableBytesMax {
 		return nil
 	}
 	if err := in.closeTable(); err != nil {

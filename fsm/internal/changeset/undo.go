@@ -1,9 +1,6 @@
 package changeset
 
-import (
-	"redoubt/fsm/internal/cache"
-	"redoubt/internal/datatype/btree"
-)
+import "redoubt/internal/datatype/btree"
 
 // Savepoint is the state of a Set before an attempt: the lengths of its lists, its sizes, and the enclosing attempt.
 type Savepoint struct {
@@ -113,7 +110,7 @@ func (s *Set) Rollback(to *Savepoint) {
 		c := s.list.at(i)
 		c.Dirty = false
 		s.overlay.update(c)
-		if id := cache.ID(c.Entry.Space, c.Entry.Hash); c.prev == 0 {
+		if id := c.ID(); c.prev == 0 {
 			s.index.Remove(id)
 		} else {
 			s.index.Set(id, c.prev)
@@ -124,7 +121,7 @@ func (s *Set) Rollback(to *Savepoint) {
 		c := s.list.at(r.number)
 		s.overlay.update(c)
 		if c.Dirty {
-			s.noteExpiry(c.Entry, c.Row)
+			s.noteExpiry(c)
 		}
 	}
 	clear(s.undo.records[to.records:])

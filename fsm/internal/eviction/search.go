@@ -7,7 +7,8 @@
 //
 // Those two lack the keys that were not used since the start, and the coldest keys if the history is full. A walk
 // through the engine finds such unknown keys. It takes one step for each sample. An unknown key is a sample itself, and
-// counts as colder than all known keys. For a known key, a sample from memory is taken instead.
+// counts as colder than all known keys. For a known key, a sample from memory is taken instead. Once the
+// walk has met only known keys for a whole round, it rests until memory loses track of a key.
 //
 // Spread keys go before home keys. If both share a database, nothing counts them apart, so home keys are evicted only
 // after a search for spread keys has met none: neither in memory nor in a whole round of the walk. That round is not
@@ -50,6 +51,9 @@ type place struct {
 	stratum int                 // the next stratum (hash bucket of known keys) to sample: see cache.Cache.AppendStrata
 	pending []cache.UsageRecord // what is left of the last stratum
 	pool    []sample            // the best so far, by ascending score
+
+	losses   uint64 // cache.Cache.Losses when knownRun began
+	knownRun int64  // how many known keys the walk has passed in a row
 }
 
 const (
@@ -215,18 +219,21 @@ func (s *search) addSample() bool {
 // addUnknown offers a key of the walk to the pool if its usage is unknown, and reports whether it did.
 func (s *search) addUnknown(c sample) bool {
 	if _, known := s.cache.Known(c.id()); known {
+		s.cursor.knownRun++
 		return false
 	}
 	if s.prefixed {
 		s.cache.KnowsPrefixed.Store(false)
 	}
 	if s.skipsFrozen(c) {
+		s.cursor.knownRun = 0
 		return false
 	}
 	k := s.find(c)
 	if !k.evictable {
 		return false
 	}
+	s.cursor.knownRun = 0
 	switch s.policy {
 	case keyspace.VolatileTTL:
 		if !s.written {

@@ -85,37 +85,37 @@ func (v *view) find(c sample) storedKey {
 		!v.ks.Placement().HasHomeKeys(db) && v.ks.Ownership().Freezes(c.slot) {
 		return storedKey{}
 	}
-	key, row, found := v.Store.RowByHash(c.space, c.hash)
-	missing := int64(0)
+	key, info, found := v.Store.Identify(c.space, c.hash)
 	if !found {
-		key, row, missing = v.rowInEngine(c)
+		key, info = v.identifyInEngine(c)
 	}
-	evictable := v.policy.MayEvict(c.space, &row) && v.includes(key)
+	evictable := info.Exists && !info.System && (info.ExpireAt != 0 || !v.policy.Volatile()) && v.includes(key)
 	if !evictable && v.Store.Writes() == v.writes { // otherwise the row may have left the buffers after the snapshot
 		v.cache.Forget(c.id())
 	}
 	if v.err != nil || !evictable || v.ks.Freezes(db, key) {
 		return storedKey{}
 	}
-	candidate := Candidate{db, bytes.Clone(key), row.Version, layout.DataBytes(&row, c.space, len(key)) + missing}
-	return storedKey{candidate, c.space, c.hash, row.ExpireAt, true}
+	return storedKey{Candidate{db, key, info.Version, info.Bytes}, c.space, c.hash, info.ExpireAt, true}
 }
 
-// rowInEngine returns the key of a sample and its row, or nil. Both are valid until the next call. If the row is in
-// parts, the value has at most the first part, and missing is the size of the rest.
-func (v *view) rowInEngine(c sample) (key []byte, row datatype.Row, missing int64) {
+// identifyInEngine returns the key of a sample, or nil, and the info of its row without the sum.
+func (v *view) identifyInEngine(c sample) (key []byte, info layout.RowInfo) {
 	if v.rows == nil {
 		v.rows, v.err = v.snapshot.Engine.NewIter(nil)
 		if v.err != nil {
-			return nil, row, 0
+			return nil, info
 		}
 	}
+	v.Store.NoteSeek(0)
 	prefix := layout.AppendRowKey(nil, c.space, layout.PositionIn(c.slot, c.hash), nil)
 	for ok := v.rows.SeekGE(prefix); ok && bytes.HasPrefix(v.rows.Key(), prefix); ok = v.rows.Next() {
 		key = v.rows.Key()[len(prefix):]
 		if layout.KeyHash(key) != c.hash {
 			continue
 		}
+		var row datatype.Row
+		missing := int64(0) // of a value in parts
 		stored, err := v.rows.ValueAndErr()
 		if err == nil && layout.IsInParts(stored) {
 			row, err = layout.Beginning(v.snapshot.Engine, v.rows.Key(), stored)
@@ -126,8 +126,10 @@ func (v *view) rowInEngine(c sample) (key []byte, row datatype.Row, missing int6
 		if err != nil {
 			v.err = fmt.Errorf("key %q: %w", layout.Shorten(key), err)
 		}
-		return key, row, missing
+		info.Describe(c.space, len(key), &row, 0)
+		info.Bytes += missing
+		return bytes.Clone(key), info
 	}
 	v.err = v.rows.Error()
-	return nil, row, 0
+	return nil, info
 }

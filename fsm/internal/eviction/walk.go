@@ -34,14 +34,23 @@ func (s *search) table(db int) (table byte, keys int64) {
 // among millions of home keys.
 const homeStepsMax = 4096
 
-// beginWalk allows one round through all keys.
+// beginWalk allows one round through all keys, or less in a first attempt.
 func (s *search) beginWalk() {
 	s.turnsLeft = keyspace.Databases + 1 // the walk may start in the middle of a database, and then visits it twice
 	for db := range keyspace.Databases {
 		_, keys := s.table(db)
 		s.stepsLeft += keys
 	}
-	if s.prefixed && !s.written {
+	c := s.cursor
+	if losses := s.cache.Losses(); losses != c.losses {
+		c.losses = losses
+		c.knownRun = 0
+	}
+	switch {
+	case s.written:
+	case c.losses == 0 || c.knownRun >= 2*s.stepsLeft: // keys come and go, so a round has no exact length
+		s.stepsLeft = 0
+	case s.prefixed:
 		s.stepsLeft = min(s.stepsLeft, homeStepsMax)
 	}
 }
@@ -110,6 +119,7 @@ func (s *search) closeWalk() error {
 	} else {
 		s.cursor.nextDatabase()
 	}
+	s.Store.NoteSeek(int64(it.Stats().InternalStats.PointCount))
 	return it.Close()
 }
 

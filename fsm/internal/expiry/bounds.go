@@ -7,7 +7,6 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"redoubt/fsm/internal/cache"
 	"redoubt/fsm/internal/changeset"
 	"redoubt/fsm/internal/keyspace"
 	"redoubt/fsm/internal/layout"
@@ -17,7 +16,7 @@ import (
 type Source interface {
 	DB() *pebble.DB
 	Buffers(yield func(*changeset.Set) bool)
-	Buffered(space uint32, hash uint64, key []byte) *cache.Entry
+	Buffered(space uint32, hash uint64, key []byte) *changeset.Change
 }
 
 // Bounds has a lower bound of the expiry times in each database of the published state. Readers raise the bounds, and
@@ -106,7 +105,7 @@ func (b *Bounds) firstStored(src Source, db int, space uint32, enough int64) (la
 		if err != nil {
 			return row, errors.Join(err, it.Close())
 		}
-		if e := src.Buffered(space, layout.KeyHash(row.Key), row.Key); e == nil || e.Row.ExpireAt == row.At ||
+		if c := src.Buffered(space, layout.KeyHash(row.Key), row.Key); c == nil || c.Row.ExpireAt == row.At ||
 			row.At >= enough {
 			return row.Clone(), it.Close()
 		}

@@ -9,7 +9,6 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"redoubt/fsm/internal/cache"
 	"redoubt/fsm/internal/changeset"
 	"redoubt/fsm/internal/keyspace"
 	"redoubt/fsm/internal/layout"
@@ -19,11 +18,10 @@ import (
 
 // setOf returns changes that give keys expiry times. stored has the times that the engine has for them.
 func setOf(times, stored map[string]int64) *changeset.Set {
-	s := changeset.New(0)
+	s := changeset.New()
 	for key, at := range times {
-		e := cache.NewEntry(0, layout.KeyHash([]byte(key)), []byte(key))
-		s.SetRow(s.Add(e, layout.RowInfo{ExpireAt: stored[key]}), &datatype.Row{Kind: datatype.String, ExpireAt: at}, 0,
-			false)
+		c := s.Add(0, layout.KeyHash([]byte(key)), []byte(key), nil, &layout.RowInfo{ExpireAt: stored[key]})
+		s.SetRow(c, &datatype.Row{Kind: datatype.String, ExpireAt: at}, 0)
 	}
 	return s
 }

@@ -2,6 +2,7 @@ package layout
 
 import (
 	"bytes"
+	"math"
 	"testing"
 )
 
@@ -51,4 +52,27 @@ func wholeSlot(key string) (crc uint16) {
 		}
 	}
 	return crc & SlotMask
+}
+
+// TestColumnEnd: a compaction would never end if a column ended at or before one of its keys.
+func TestColumnEnd(t *testing.T) {
+	for slot := range uint16(Slots) {
+		row := AppendRowKey(nil, math.MaxUint32, PositionIn(slot, math.MaxUint64), nil)
+		for _, key := range [][]byte{row, ColumnEnd(row), AppendPartKey(nil, row, 0), AppendCollection(nil, 1, 2)} {
+			for size := range len(key) + 1 {
+				if end := ColumnEnd(key[:size]); bytes.Compare(end, key[:size]) <= 0 {
+					t.Fatalf("the column of %q ends at %q", key[:size], end)
+				}
+			}
+		}
+	}
+	space := KeyRange{AppendSpace(nil, TableRow, 7), AppendSpace(nil, TableRow, 8)}
+	for _, r := range space.WithParts() { // a range deletion is cut at each end
+		for range 8 {
+			r.From = ColumnEnd(r.From)
+		}
+		if !bytes.Equal(r.From, r.To) {
+			t.Errorf("the last column ends at %q, and its space at %q", r.From, r.To)
+		}
+	}
 }

@@ -222,7 +222,8 @@ func HeadInfo(space uint32, hash uint64, nameSize int, head []byte) (RowInfo, er
 	}
 	sum := rowSumOf(hash, &datatype.Row{Kind: datatype.String, ExpireAt: row.ExpireAt, Version: row.Version},
 		binary.BigEndian.Uint64(head[valueHashAt:]))
-	return RowInfo{Exists: true, ExpireAt: row.ExpireAt, Sum: sum, Bytes: DataBytes(&row, space, nameSize)}, nil
+	size := DataBytes(&row, space, nameSize)
+	return RowInfo{Exists: true, ExpireAt: row.ExpireAt, Version: row.Version, Sum: sum, Bytes: size}, nil
 }
 
 // StoredInfo decodes the row that is stored at an engine key, and returns it with its info. nameSize is the size of

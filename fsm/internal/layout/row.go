@@ -13,6 +13,7 @@ type RowInfo struct {
 	System     bool   // the row has Kind System, which clients do not see
 	Collection uint64 // id of the collection; 0: the row has no pages
 	ExpireAt   int64  // 0: never
+	Version    uint64
 	Sum        uint64 // see RowSum
 	Bytes      int64  // see DataBytes
 	FieldsDue  int64  // see Row.FieldsDue
@@ -42,6 +43,7 @@ func (i *RowInfo) Describe(space uint32, keySize int, r *datatype.Row, sum uint6
 	i.System = r.Kind == datatype.System
 	i.Collection = r.CollectionID()
 	i.ExpireAt = r.ExpireAt
+	i.Version = r.Version
 	i.Sum = sum
 	i.Bytes = DataBytes(r, space, keySize)
 	if r.HasTimes() {

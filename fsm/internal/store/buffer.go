@@ -1,13 +1,14 @@
 package store
 
 import (
+	"bytes"
 	"runtime"
 
 	"redoubt/fsm/internal/cache"
 	"redoubt/fsm/internal/changeset"
 	"redoubt/fsm/internal/keyspace"
+	"redoubt/fsm/internal/layout"
 	"redoubt/internal/cluster/gate"
-	"redoubt/internal/datatype"
 )
 
 const (
@@ -20,34 +21,20 @@ const (
 // A buffer holds published rows that the engine does not have yet. A crash loses nothing, because the Raft log has the
 // entries that made them.
 //
-// When a key changes again, its cache entry gets the new row, so that a hot key reaches the engine once. When the
-// active buffer reaches its size, it becomes the full buffer and a goroutine writes it. The entries of the full buffer
-// are immutable: a key that changes meanwhile gets a new entry.
+// When a key changes again, its row is replaced, so that a hot key reaches the engine once. When the active buffer
+// reaches its size, it becomes the full buffer, which is immutable, and a goroutine writes it.
 type buffer struct {
 	*changeset.Set
-	number  uint32        // from 1 on; see cache.Entry.Buffer
 	state   State         // written together with the rows; Meta is nil if it has not changed
 	written chan struct{} // closed when the engine has the full buffer, or the store has failed
 }
 
-func newBuffer(number uint32) *buffer {
-	return &buffer{Set: changeset.New(0), number: number, written: make(chan struct{})}
+func newBuffer() *buffer {
+	return &buffer{Set: changeset.New(), written: make(chan struct{})}
 }
 
 // dirty reports whether anything was published into the buffer.
 func (b *buffer) dirty() bool { return b.state.Applied != keyspace.Position{} }
-
-// claim adds a change to the buffer and returns the entry that must get its row. A key that is deleted and created
-// again has several changes in the buffer, in their order.
-func (b *buffer) claim(c *changeset.Change, full *buffer) *cache.Entry {
-	e := c.Entry
-	if full != nil && e.Buffer == full.number {
-		e = cache.NewEntry(e.Space, e.Hash, e.Key)
-	}
-	b.Adopt(c, e, e.Buffer != b.number)
-	e.Buffer = b.number
-	return e
-}
 
 // splitsLongRows reports whether the cluster version allows long rows to be stored in parts.
 func (b *buffer) splitsLongRows() bool { return b.state.Keyspace.Settings.Version >= gate.RowsInParts }
@@ -57,12 +44,16 @@ func (b *buffer) splitsLongRows() bool { return b.state.Keyspace.Settings.Versio
 func (s *Store) rotate(urgent bool) {
 	full := s.active.Load()
 	s.full.Store(full)
-	s.active.Store(newBuffer(full.number + 1))
+	s.active.Store(newBuffer())
+	if full.Bytes() >= backgroundIngestBytes {
+		s.pacer.ticksLeft.Store(lazyTicks)
+	}
 	s.entered.Add(1)
 	go func() {
 		defer s.Leave()
 		defer close(full.written)
-		runtime.Gosched() // with a single processor, the writer and the readers come first
+		runtime.Gosched()                                                           // with a single processor, the writer and the readers come first
+		s.budget.rebalance(full.state.Keyspace.Keys(), full.state.Keyspace.Bytes()) // offline stores get no ticks
 		if !s.writer.ingests(full, urgent) {
 			collectBefore(uint64(full.Bytes()))
 		}
@@ -158,7 +149,7 @@ func (s *Store) writeActive() error {
 	if err := s.writer.write(active, true); err != nil {
 		return err
 	}
-	s.active.Store(newBuffer(active.number + 1)) // readers may still use the old buffer, whose rows stay valid
+	s.active.Store(newBuffer()) // readers may still use the old buffer, whose rows stay valid
 	return nil
 }
 
@@ -200,35 +191,31 @@ func (s *Store) BufferedBytes() (bytes int64) {
 	return bytes
 }
 
-// Buffered returns the entry that the buffers have for a key, or nil. Its row has Kind 0 if the key was deleted.
-func (s *Store) Buffered(space uint32, hash uint64, key []byte) *cache.Entry {
+// Buffered returns the change that the buffers have for a key, or nil. Its row has Kind 0 if the key was deleted.
+func (s *Store) Buffered(space uint32, hash uint64, key []byte) *changeset.Change {
 	for b := range s.Buffers {
 		if c := b.Find(space, hash, key); c != nil {
-			return c.Entry
+			return c
 		}
 	}
 	return nil
 }
 
-// MayBuffer reports whether an entry may be in one of the buffers. Only the writer may call it.
-func (s *Store) MayBuffer(e *cache.Entry) bool {
-	return e.Buffer != 0 && s.active.Load().number-e.Buffer <= 1
-}
-
-// RowByHash returns the key with a hash and its row, if the cache or a buffer has them. The row has Kind 0 if the key
-// was deleted.
-func (s *Store) RowByHash(space uint32, hash uint64) (key []byte, row datatype.Row, found bool) {
+// Identify returns the key with a hash and the info of its row, if both are in memory.
+func (s *Store) Identify(space uint32, hash uint64) (key []byte, info layout.RowInfo, found bool) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	id := cache.ID(space, hash)
-	e := s.cache.Peek(id)
+	key, info = s.cache.Identify(space, hash)
+	if info.Exists || s.cache.Complete() {
+		return key, info, true
+	}
 	for b := range s.Buffers {
-		if e == nil {
-			e = b.EntryByID(id)
+		if c := b.ByID(cache.ID(space, hash)); c != nil && c.Space == space {
+			return bytes.Clone(c.Key), c.Info(), true
 		}
 	}
-	if e == nil || e.Space != space {
-		return nil, row, false
+	if key != nil {
+		info, found = s.infos.Find(space, key)
 	}
-	return e.Key, e.Row, true
+	return key, info, found
 }

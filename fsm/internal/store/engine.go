@@ -20,6 +20,10 @@ const (
 	// MemTables is how many memtables are flushed together at most. Writes continue meanwhile.
 	MemTables = 4
 
+	// A state of up to ten times baseLevelBytes has two levels below level 0, so that one compaction can pass both.
+	// Pebble limits the size of such a compaction to a multiple of l0TableBytes.
+	baseLevelBytes, l0TableBytes = 256 << 20, 4 << 20
+
 	l0Tables         = 8  // in level 0; half of them may overlap before a compaction starts
 	l0StopSublevels  = 32 // this number stops writes until a compaction ends
 	compactionsMax   = 2  // at the same time: nodes are small, and clients need their cores
@@ -40,6 +44,7 @@ func engineOptions(o Options) *pebble.Options {
 		MemTableSize:                cmp.Or(o.MemTableBytes, defaultMemTableBytes),
 		MemTableStopWritesThreshold: math.MaxInt32, // see throttle
 		L0CompactionThreshold:       l0Tables,
+		LBaseMaxBytes:               baseLevelBytes,
 		L0StopWritesThreshold:       math.MaxInt32,
 		MaxManifestFileSize:         manifestBytesMax,
 		MaxOpenFiles:                o.OpenTables,
@@ -48,9 +53,10 @@ func engineOptions(o Options) *pebble.Options {
 	}
 	// Compact three levels at once if that saves rewriting the middle one.
 	p.Experimental.MultiLevelCompactionHeuristic = pebble.WriteAmpHeuristic{AddPropensity: 2, AllowL0: true}
+	p.TargetFileSizes[0] = l0TableBytes
 	for i := range p.Levels {
 		p.Levels[i].FilterPolicy = bloom.FilterPolicy(bloomBitsPerKey)
-		// All levels but the last have a tenth of the rows, and will be rewritten soon. The last level must set its
+		// All levels but the last will be rewritten soon, so they are not compressed. The last level must set its
 		// compression explicitly, or it would inherit that of the level above.
 		compression := sstable.NoCompression
 		if i == len(p.Levels)-1 {

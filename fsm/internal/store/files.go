@@ -72,7 +72,7 @@ func (s *Store) Compact(ctx context.Context) error {
 		return err
 	}
 	defer s.Leave()
-	return s.db.Compact(ctx, []byte{0}, []byte{math.MaxUint8}, false)
+	return s.compactRange(ctx, []byte{0}, []byte{math.MaxUint8})
 }
 
 // Durable returns the last position that survives a crash.

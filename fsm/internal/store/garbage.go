@@ -36,6 +36,7 @@ type garbageCollector struct {
 func (r *Reader) NoteIteration(within layout.KeyRange, moves, passed int64) {
 	s, g := r.store, &r.store.garbage
 	r.Stats.Steps += passed
+	s.NoteSeek(passed)
 	if passed <= stepsPerMove*moves || g.wasted.Add(passed-moves) < wastedStepsMin || g.ctx.Err() != nil {
 		return
 	}
@@ -62,7 +63,7 @@ func (s *Store) collectGarbage(from, to []byte) {
 	before := s.compactedBytes()
 	// Compact looks for tables before it flushes the memtables, and would leave the flushed table above its last level.
 	if s.flushMemTables() == nil {
-		_ = s.db.Compact(g.ctx, from, to, false)
+		_ = s.compactRange(g.ctx, from, to)
 	}
 	// The tables of the range may overlap many others, which were rewritten with them.
 	g.wasted.Store((before - s.compactedBytes()) / compactedPerStep)

@@ -59,8 +59,8 @@ func (j *Journal) note(changes *changeset.Set) {
 		j.notes++
 	}
 	for c := range changes.Dirty {
-		if c.Entry.Space&layout.PageBit != 0 && j.notes <= journalNotesMax {
-			key := c.Entry.Key
+		if c.Space&layout.PageBit != 0 && j.notes <= journalNotesMax {
+			key := c.Key
 			j.notePage(binary.BigEndian.Uint64(key), binary.BigEndian.Uint64(key[8:]))
 		}
 	}

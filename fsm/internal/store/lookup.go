@@ -9,18 +9,29 @@ import (
 	"redoubt/fsm/internal/cache"
 	"redoubt/fsm/internal/layout"
 	"redoubt/internal/datatype"
+	"redoubt/internal/datatype/btree"
 	"redoubt/internal/storage/engine"
 )
 
 // Row returns the row of a key, expired or not, or nil. The row stays valid when the Reader is detached.
 func (r *Reader) Row(space uint32, hash uint64, key []byte) *datatype.Row {
-	if r.snapshot == nil {
-		return r.copyRow(r.Entry(space, hash, key).Found())
+	return r.RowAndInfo(space, hash, key, nil)
+}
+
+// RowAndInfo is Row, and also sets info unless that is nil or the Reader is detached. info must be zero.
+func (r *Reader) RowAndInfo(space uint32, hash uint64, key []byte, info *layout.RowInfo) *datatype.Row {
+	if r.snapshot != nil {
+		if row, changed := r.pending.Find(space, key); changed {
+			return row
+		}
+		return r.snapshotRow(space, hash, key)
 	}
-	if row, changed := r.pending.Find(space, key); changed {
-		return row
+	var row datatype.Row
+	lookup := cache.Lookup{Copies: r.values, NoTouch: r.NoTouch}
+	if !r.cache.Get(space, hash, key, lookup, &row, info) && !r.cache.Complete() {
+		row = r.uncachedRow(space, hash, key, info)
 	}
-	return r.snapshotEntry(space, hash, key).Found()
+	return r.copyRow(&row)
 }
 
 const (
@@ -28,9 +39,9 @@ const (
 	copiedValueMax = 4 << 10 // the longest value in such a block, which keeps it in memory until the read ends
 )
 
-// copyRow copies a row of the cache, because the writer replaces that row once the read lock is released.
+// copyRow moves a row to the heap. It returns nil for a row of Kind 0.
 func (r *Reader) copyRow(row *datatype.Row) *datatype.Row {
-	if row == nil {
+	if row.Kind == 0 {
 		return nil
 	}
 	if len(row.Value) > copiedValueMax {
@@ -43,61 +54,66 @@ func (r *Reader) copyRow(row *datatype.Row) *datatype.Row {
 	return &r.copies[len(r.copies)-1]
 }
 
-// Release reuses the memory of the last row that Row has returned. It ignores other rows. The value stays valid.
+// Release reuses the memory of the last row that Row has returned. It ignores other rows, and those of the writer,
+// whose change set refers to them. The value stays valid.
 func (r *Reader) Release(row *datatype.Row) {
-	if last := len(r.copies) - 1; last >= 0 && row == &r.copies[last] {
+	if last := len(r.copies) - 1; last >= 0 && row == &r.copies[last] && !r.isWriter {
 		row.Value = nil
 		r.copies = r.copies[:last]
 	}
 }
 
-// Entry returns the published entry of a key, and caches it. For a missing key it returns nil or an entry without a
-// row. The Reader must not be detached.
-func (r *Reader) Entry(space uint32, hash uint64, key []byte) *cache.Entry {
-	s := r.store
-	e := r.cache.Get(space, hash, key, r.NoTouch)
-	if e != nil || r.cache.Complete() {
-		return e
-	}
-	e = s.Buffered(space, hash, key)
-	switch {
-	case e != nil:
+// ReleaseAll reuses the memory of all rows that the Reader has returned. Their values stay valid.
+func (r *Reader) ReleaseAll() {
+	clear(r.copies)
+	r.copies = r.copies[:0]
+}
+
+// uncachedRow is RowAndInfo for a row that the cache lacks, and caches it. A missing row has Kind 0.
+func (r *Reader) uncachedRow(space uint32, hash uint64, key []byte, info *layout.RowInfo) (row datatype.Row) {
+	switch c := r.store.Buffered(space, hash, key); {
+	case c != nil:
+		row = *c.Row
+		if info != nil {
+			*info = c.Info()
+		}
 	case r.infos.Lacks(space, key):
-		return nil
 	case r.NonBlocking:
 		r.retry = true
-		return nil
 	default:
-		e = r.load(space, hash, key)
+		row = r.load(space, hash, key)
+		if info != nil && !row.IsInParts() {
+			*info = layout.InfoOf(space, hash, len(key), &row)
+		}
 	}
 	// A damaged page must not get into the cache, where it is not checked again. Nor must a row whose loading has
 	// released the lock.
-	if e.Found() != nil && r.err == nil && r.snapshot == nil {
-		r.cache.Offer(e, r.NoTouch)
+	if row.Kind != 0 && r.err == nil && r.snapshot == nil {
+		r.cache.Offer(&cache.Name{Space: space, Hash: hash, Key: key}, &row, r.NoTouch, r.Prefetching)
 	}
-	return e
+	return row
 }
 
-// Info returns an entry for a key that is about to be replaced, and the info of its published row. It avoids loading
-// the row, so the entry may lack it.
-func (r *Reader) Info(space uint32, hash uint64, key []byte) (*cache.Entry, layout.RowInfo) {
-	s := r.store
-	var e *cache.Entry
+// Info sets info, which must be zero, to that of the published row of a key. It avoids loading or copying the row, and
+// returns it only if it is at hand.
+func (r *Reader) Info(space uint32, hash uint64, key []byte, info *layout.RowInfo) *datatype.Row {
 	if r.snapshot != nil {
-		e = r.snapshotEntry(space, hash, key)
-	} else {
-		e = r.cache.Get(space, hash, key, r.NoTouch)
-		if e == nil && !r.cache.Complete() {
-			e = s.Buffered(space, hash, key)
-			if e == nil {
-				return cache.NewEntry(space, hash, key), r.storedInfo(space, hash, key)
-			}
+		row := r.snapshotRow(space, hash, key)
+		if row != nil {
+			*info = layout.InfoOf(space, hash, len(key), row)
 		}
+		return row
 	}
-	if e == nil {
-		return cache.NewEntry(space, hash, key), layout.RowInfo{}
+	var row datatype.Row
+	if r.cache.Get(space, hash, key, cache.Lookup{NoCopy: true, NoTouch: r.NoTouch}, &row, info) || r.cache.Complete() {
+		return r.copyRow(&row)
 	}
-	return e, e.Info()
+	if c := r.store.Buffered(space, hash, key); c != nil {
+		*info = c.Info()
+		return r.copyRow(c.Row)
+	}
+	*info = r.storedInfo(space, hash, key)
+	return nil
 }
 
 // storedInfo returns the info of a row that only the engine may have. It holds at most one part of the row in memory.
@@ -117,77 +133,82 @@ func (r *Reader) storedInfo(space uint32, hash uint64, key []byte) layout.RowInf
 	return info
 }
 
-// recentEntries are the last entries that were read from a snapshot. Every search in a tree reads the same upper pages.
-type recentEntries struct {
-	byID  map[uint64]*cache.Entry
+// recentRows are the last rows that were read from a snapshot. Every search in a tree reads the same upper pages.
+type recentRows struct {
+	byID  map[uint64]*namedRow
 	bytes int64
+}
+
+type namedRow struct {
+	cache.Name
+	row datatype.Row
 }
 
 // recentBytesMax is more than the pages above the leaves of a tree with a million elements.
 const recentBytesMax = 1 << 20
 
-// snapshotEntry returns the entry of a key in the snapshot, or nil.
-func (r *Reader) snapshotEntry(space uint32, hash uint64, key []byte) *cache.Entry {
+// snapshotRow returns the row of a key in the snapshot, or nil.
+func (r *Reader) snapshotRow(space uint32, hash uint64, key []byte) *datatype.Row {
 	recent, id := &r.recent, cache.ID(space, hash)
-	if e := recent.byID[id]; e != nil && e.Is(space, hash, key) {
-		return e
+	if known := recent.byID[id]; known != nil && known.Is(space, hash, key) {
+		return &known.row
 	}
-	e := r.unchangedEntry(space, hash, key)
-	if e == nil {
-		e = r.load(space, hash, key)
+	row, unchanged := r.unchangedRow(space, hash, key)
+	if !unchanged {
+		row = r.load(space, hash, key)
 	}
-	if e == nil || e.Row.IsInParts() || r.Document { // a search passes many documents, which would displace its pages
-		return e
+	if row.Kind == 0 {
+		return nil
 	}
-	recent.bytes += e.Cost()
+	if row.IsInParts() || r.Document { // a search passes many documents, which would displace its pages
+		return new(row)
+	}
+	size := cache.EntryBytes(key, &row)
+	recent.bytes += size
 	if recent.bytes > recentBytesMax || recent.byID == nil {
-		recent.byID, recent.bytes = map[uint64]*cache.Entry{}, e.Cost()
+		recent.byID, recent.bytes = map[uint64]*namedRow{}, size
 	}
-	recent.byID[id] = e
-	return e
+	known := &namedRow{cache.Name{Space: space, Hash: hash, Key: r.values.Clone(key)}, row}
+	recent.byID[id] = known
+	return &known.row
 }
 
-// unchangedEntry returns a copy of the cache's entry for a page or a document that has not changed since the snapshot,
-// or nil. The versions of other keys can't tell that: a row with pages keeps its version when a sweep frees garbage,
-// and a key from another shard brings its version along.
-func (r *Reader) unchangedEntry(space uint32, hash uint64, key []byte) *cache.Entry {
-	s := r.store
+// unchangedRow returns the cached row of a page or a document if it has not changed since the snapshot. The versions of
+// other keys can't tell that: a row with pages keeps its version when a sweep frees garbage, and a key from another
+// shard brings its version along.
+func (r *Reader) unchangedRow(space uint32, hash uint64, key []byte) (row datatype.Row, unchanged bool) {
 	newest := r.snapshot.Applied.Index
 	if space&layout.PageBit == 0 {
 		if !r.Document {
-			return nil
+			return row, false
 		}
 		newest = r.snapshot.Keyspace.Version
 	}
-	if !s.mu.TryRLock() { // the goroutine may hold the lock for another Reader
-		return nil
-	}
-	defer s.mu.RUnlock()
-	cached := r.cache.Peek(cache.ID(space, hash))
-	if cached.Found() == nil || !cached.Is(space, hash, key) || cached.Row.Version > newest || cached.Row.InPages() {
-		return nil
-	}
-	e := cache.NewEntry(space, hash, key)
-	e.Row = cached.Row
-	return e
+	cached := r.cache.Get(space, hash, key, cache.Lookup{Copies: r.values, NoTouch: true}, &row, nil)
+	return row, cached && row.Version <= newest && !row.InPages()
 }
 
-// load reads a row from the engine into a new entry. It returns nil if there is no such row.
-func (r *Reader) load(space uint32, hash uint64, key []byte) (e *cache.Entry) {
+// load reads a row from the engine. A missing row has Kind 0.
+func (r *Reader) load(space uint32, hash uint64, key []byte) (row datatype.Row) {
 	r.read(space, hash, key, func(stored []byte) error {
-		row, err := r.decode(stored)
+		decoded, err := r.decode(stored)
 		if err != nil {
 			return err
 		}
-		e, err = cache.StoredEntry(space, hash, key, row)
-		r.Fail(err)
-		r.Stats.EntryBytes += e.Cost()
-		if r.Prefetching {
-			e.MarkVisited()
-		}
+		row = decoded
+		r.Fail(checkPage(&row))
+		r.Stats.EntryBytes += cache.EntryBytes(key, &row)
 		return nil
 	})
-	return e
+	return row
+}
+
+// checkPage returns an error if a row of the engine is a damaged page.
+func checkPage(row *datatype.Row) error {
+	if row.Kind == datatype.Page && !btree.Node(row.Value).Valid() {
+		return btree.ErrDamaged
+	}
+	return nil
 }
 
 // decode returns the row that is stored at the engine key in scratch, with a value of its own.
@@ -243,6 +264,7 @@ func (r *Reader) read(space uint32, hash uint64, key []byte, use func(stored []b
 		defer r.closeIterator()
 	}
 	r.scratch = layout.AppendEntryKey(r.scratch[:0], space, hash, key)
+	r.store.pacer.reads.Add(compactedPerLookup)
 	err := r.openIterator()
 	if err == nil && r.iter.SeekPrefixGE(r.scratch) {
 		var stored []byte
@@ -270,7 +292,7 @@ func (r *Reader) openIterator() error {
 		return nil
 	}
 	r.closeIterator()
-	it, err := r.Engine().NewIter(&pebble.IterOptions{UseL6Filters: r.store.blocks.filtersFit.Load()})
+	it, err := r.Engine().NewIter(&pebble.IterOptions{UseL6Filters: r.store.budget.filtersFit.Load()})
 	if err == nil {
 		r.iter = it
 		r.iterWrites = writes

@@ -59,7 +59,7 @@ func (o *ReadOptions) MayDetach() bool { return !o.NonBlocking && !o.Attached }
 // ReadStats count what a Reader has read from the engine.
 type ReadStats struct {
 	LoadedBytes int64 // of the stored rows and pages
-	EntryBytes  int64 // of the cache entries that were made of them
+	EntryBytes  int64 // of these in memory: see cache.EntryBytes
 	Steps       int64 // rows that iterations have passed, including deleted ones
 	DiskWait    int64 // nanoseconds spent in reads that were slow enough to have used the disk
 }
@@ -75,8 +75,7 @@ const (
 //
 //   - The writer's Reader sees the latest published state.
 //   - An attached Reader holds the read lock from Begin to End.
-//   - A detached Reader sees a snapshot. It takes the read lock only for a moment, to find an unchanged row in the
-//     cache.
+//   - A detached Reader sees a snapshot. It does not take the read lock.
 //
 // Lookups return no errors. The Reader records the first error, and reads nothing from the engine afterwards.
 type Reader struct {
@@ -97,20 +96,22 @@ type Reader struct {
 
 	snapshot *Snapshot
 	pending  changeset.Pending // unpublished rows that are visible on top of the snapshot
-	recent   recentEntries
+	recent   recentRows
 
 	iter       *engine.Iterator // reused by the writer and by a detached Reader
 	iterWrites uint64           // Store.Writes when iter was created
 	scratch    []byte           // for engine keys
 	copies     []datatype.Row   // see copyRow
+	values     *cache.Arena     // for short values of the cache
 }
 
 // NewReader returns a Reader that is attached by Begin.
 func (s *Store) NewReader() Reader {
 	return Reader{
-		store: s,
-		cache: s.cache,
-		infos: s.infos,
+		store:  s,
+		cache:  s.cache,
+		infos:  s.infos,
+		values: new(cache.Arena),
 	}
 }
 
@@ -118,6 +119,7 @@ func (s *Store) NewReader() Reader {
 func (s *Store) NewWriterReader() Reader {
 	r := s.NewReader()
 	r.isWriter = true
+	r.values = nil // a value that is stored again would keep its whole block in the write buffer
 	return r
 }
 
@@ -186,11 +188,10 @@ func (r *Reader) End() {
 		r.snapshot = nil
 		r.store.Leave()
 	}
-	clear(r.copies)
+	r.ReleaseAll()
 	r.ReadOptions = ReadOptions{}
 	r.err = nil
 	r.retry = false
-	r.copies = r.copies[:0]
 	if cap(r.scratch) > scratchKeepMax {
 		r.scratch = nil
 	}
@@ -206,7 +207,7 @@ func (r *Reader) Close() {
 func (r *Reader) Idle() {
 	r.KeepIterator(nil)
 	r.closeIterator()
-	r.recent = recentEntries{}
+	r.recent = recentRows{}
 }
 
 func (r *Reader) closeIterator() {

@@ -64,7 +64,8 @@ func (st *State) advance(next *State) {
 // Store is the published state of one replica.
 type Store struct {
 	db        *pebble.DB
-	blocks    blockCache
+	budget    *cacheBudget
+	pacer     *compactionPacer
 	cache     *cache.Cache
 	infos     *cache.Infos
 	writer    engineWriter
@@ -92,16 +93,17 @@ func Open(o Options) (_ *Store, err error) {
 		cache:     cache.New(o.CacheBytes, o.RowInfoBytes),
 		infos:     cache.NewInfos(o.RowInfoBytes),
 		failure:   newFailure(o.Failed),
+		pacer:     newCompactionPacer(),
 		onLongRow: o.LongRow,
 	}
 	throttle := newThrottle(o, s.failure)
 	options := engineOptions(o)
 	options.EventListener = s.engineEvents(throttle, o.Events)
-	// Pebble takes two memtables out of the block cache: the active one, and one that is flushed or kept for reuse.
-	options.Cache = pebble.NewCache(options.CacheSize + 2*int64(options.MemTableSize))
+	options.Experimental.CompactionScheduler = s.pacer
+	options.Experimental.SpanPolicyFunc = s.pacer.spanPolicy
+	s.budget = newCacheBudget(s.cache, options)
+	options.Cache = s.budget.blocks
 	defer options.Cache.Unref()
-	s.blocks.cache = options.Cache
-	s.blocks.capacity = options.CacheSize
 	if s.db, err = openEngine(o.Dir, options, o.MustExist); err != nil {
 		return nil, fmt.Errorf("open state in %s: %w", o.Dir, err)
 	}
@@ -124,15 +126,15 @@ func Open(o Options) (_ *Store, err error) {
 	if o.NoCompactions {
 		s.garbage.stop()
 	}
-	s.active.Store(newBuffer(1))
-	keys := s.state.Keyspace.Keys()
-	s.cache.Start(keys == 0)
-	s.blocks.setKeys(keys)
+	s.active.Store(newBuffer())
+	s.cache.Start(s.state.Keyspace.Keys() == 0)
+	s.budget.rebalance(s.state.Keyspace.Keys(), s.state.Keyspace.Bytes())
 	return s, nil
 }
 
 func (s *Store) engineEvents(t *throttle, more *pebble.EventListener) *pebble.EventListener {
 	events := pebble.EventListener{
+		TableIngested:   func(pebble.TableIngestInfo) { await.Notify(s.pacer.wake) }, // Pebble does so only for a flush
 		FlushEnd:        s.flushEnded,
 		CompactionEnd:   t.compactionEnded,
 		BackgroundError: func(err error) { s.Fail(fmt.Errorf("state engine: %w", engine.Classify(err))) },
@@ -214,6 +216,20 @@ func (s *Store) Fail(err error) error { return s.failure.set(err) }
 // Err returns the first error passed to Fail, or nil.
 func (s *Store) Err() error { return s.failure.get() }
 
+// Tick adapts the caches and the pace of compactions, given the disk space that the store may still use. After the
+// first call, it must be called about five times a second.
+func (s *Store) Tick(freeBytes int64) {
+	if s.Enter() != nil {
+		return
+	}
+	defer s.Leave()
+	ks := &s.RLock().Keyspace
+	keys, bytes := ks.Keys(), ks.Bytes()
+	s.RUnlock()
+	s.budget.rebalance(keys, bytes)
+	s.pacer.tick(s.db, bytes, freeBytes)
+}
+
 // Close waits for the goroutines that have entered, and calls release, which must close all remaining snapshots and
 // batches. Then it makes the state durable and closes the engine.
 func (s *Store) Close(release func()) error {
@@ -256,16 +272,14 @@ func (s *Store) publish(changes *changeset.Set, next *State, locked func()) {
 		s.infos.Clear() // not maintained while the cache has all rows
 	}
 	locked()
-	keys := next.Keyspace.Keys()
-	flushed := keys == 0 && changes.HasDeletions()
-	active, full := s.active.Load(), s.full.Load()
+	flushed := next.Keyspace.Keys() == 0 && changes.HasDeletions()
+	active := s.active.Load()
 	for _, j := range s.journals {
 		j.note(changes)
 	}
-	active.AdoptDeletions(changes)
 	cached := s.cache.Batch()
 	changes.Drain(active.Set, func(c *changeset.Change) {
-		cached.Publish(active.claim(c, full), c.Row, c.Sum, s.infos)
+		cached.Publish(&c.Name, c.Row, c.Sum, s.infos)
 	})
 	cached.PublishInherited()
 	cached.Close()
@@ -274,30 +288,8 @@ func (s *Store) publish(changes *changeset.Set, next *State, locked func()) {
 		s.cache.Clear() // FLUSHALL frees the memory at once; rows of other dropped spaces are evicted over time
 		s.infos.Clear()
 	}
-	s.blocks.setKeys(keys)
 	s.state.advance(next)
 }
-
-// ShrinkBlockCache takes the memory for applying entries of the given size out of the block cache until restore is
-// called. A node with little memory cannot afford both.
-func (s *Store) ShrinkBlockCache(entryBytes int64) (restore func()) {
-	const copies = 4 // of a large value, until it is in the engine
-	if entryBytes < s.blocks.capacity/8 {
-		return func() {}
-	}
-	return s.blocks.cache.Reserve(int(min(copies*entryBytes, s.blocks.capacity/4*3)))
-}
-
-// blockCache is Pebble's cache of table blocks.
-type blockCache struct {
-	cache      *pebble.Cache
-	capacity   int64       // in bytes, without the memtables
-	filtersFit atomic.Bool // the bloom filters of all keys take at most half of the capacity
-}
-
-// setKeys decides whether lookups use the bloom filters of the last level. Filters that do not fit would evict each
-// other.
-func (b *blockCache) setKeys(keys int64) { b.filtersFit.Store(keys*bloomBitsPerKey/8 <= b.capacity/2) }
 
 // failure records the first error that makes the state unreliable.
 type failure struct {

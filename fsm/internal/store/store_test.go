@@ -62,7 +62,7 @@ func (f *fixture) write(pairs ...string) {
 	f.s.LockWriter()
 	defer f.s.UnlockWriter()
 	next := *f.s.State()
-	changes := changeset.New(0)
+	changes := changeset.New()
 	r := f.s.NewWriterReader()
 	defer r.Idle()
 	next.Applied.Index++
@@ -73,9 +73,10 @@ func (f *fixture) write(pairs ...string) {
 		if pair[1] != "" {
 			row = datatype.Row{Kind: datatype.String, Value: []byte(pair[1]), Version: next.Keyspace.Version}
 		}
-		e, before := r.Info(0, layout.KeyHash(key), key)
-		after := layout.InfoOf(0, e.Hash, len(key), &row)
-		changes.SetRow(changes.Add(e, before), &row, after.Sum, f.s.MayBuffer(e))
+		hash, before := layout.KeyHash(key), layout.RowInfo{}
+		old := r.Info(0, hash, key, &before)
+		after := layout.InfoOf(0, hash, len(key), &row)
+		changes.SetRow(changes.Add(0, hash, key, old, &before), &row, after.Sum)
 		next.Keyspace.DBs[0].Count(before, -1)
 		next.Keyspace.DBs[0].Count(after, +1)
 	}
@@ -261,7 +262,7 @@ func TestOpenRemovesLeftoverTables(t *testing.T) {
 	f := newFixture(t, Options{})
 	meta := f.s.db.NewBatch()
 	f.must(meta.Set([]byte("m"), nil, nil))
-	paths, err := changeset.New(0).WriteTables(f.s.writer.tables, meta, changeset.Target{})
+	paths, err := changeset.New().WriteTables(f.s.writer.tables, meta, changeset.Target{})
 	f.must(errors.Join(err, meta.Close()))
 	f.reopen()
 	if _, err := f.o.FS.Stat(paths[0]); err == nil {

@@ -75,11 +75,11 @@ func (s *Store) warm(from []byte, limit int64) (next []byte) {
 			s.cache.MarkIncomplete()
 			continue
 		}
-		e, err := cache.EntryAt(it.Key(), value)
-		if err != nil {
+		row, err := layout.DecodeRow(value)
+		if err != nil || checkPage(&row) != nil {
 			return nil
 		}
-		if !s.cache.InsertWithoutEviction(e) {
+		if !s.cache.InsertWithoutEviction(&cache.Name{Space: space, Hash: hash, Key: key}, row) {
 			s.cache.MarkIncomplete()
 			return nil
 		}

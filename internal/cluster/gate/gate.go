@@ -214,6 +214,9 @@ const (
 	// HotKeys lets the rules of users name HOTKEYS.
 	HotKeys = Next
 
+	// UnreadVictims lets EVICT delete a key without reading its value, and so without being charged for that.
+	UnreadVictims = Next
+
 	// Ancestors records in the membership of a restored cluster which clusters its state has come from.
 	Ancestors = Next
 

@@ -10,8 +10,8 @@ import (
 
 const (
 	cacheKeys      = 24
-	cacheCapacity  = 12 // values
-	cacheValueSize = 150 * idWidth
+	cacheCapacity  = 12            // values
+	cacheValueSize = 600 * idWidth // too long for the smallest --cache-bytes, so only some nodes cache victims
 )
 
 // cache overfills database 1. If eviction took keys of other databases, their workloads would report lost writes.

@@ -1,0 +1,152 @@
+package store
+
+import (
+	"context"
+	"sync/atomic"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"redoubt/fsm/internal/layout"
+	"redoubt/internal/system/await"
+)
+
+const (
+	// lazyTicks is for how many calls of Tick a large write keeps the pacer lazy.
+	lazyTicks = 50
+	// Level 0 may grow to the size of the data set within these limits, and to 1/freeSpaceShare of the free disk space.
+	backlogBytesMin, backlogBytesMax, freeSpaceShare = 256 << 20, 1 << 30, 4
+	// lazySublevels leaves room below l0StopSublevels for the writes that arrive during a compaction.
+	lazySublevels = l0StopSublevels * 5 / 8
+	// About so many bytes are compacted in the time that each sublevel adds to a lookup, which asks its filter, and to a
+	// seek, which reads one of its blocks.
+	compactedPerLookup, compactedPerSeek = 128, 1024
+)
+
+// A compactionPacer is a pebble.CompactionScheduler that postpones compactions while nothing gains by them.
+//
+// Rows are in hash order, so each write buffer overlaps the whole state, and moving level 0 down rewrites much of the
+// state however little level 0 holds. Waiting for more makes that cheaper for each write, and a cache will have
+// replaced or evicted many of the rows by then. But every sublevel slows the reads that reach the engine, and obsolete
+// rows take disk space. So Pebble still chooses the compactions, but they wait as long as all of these hold:
+//
+//   - Large writes keep arriving. An idle store catches up.
+//   - Level 0 is within its limits of size and depth.
+//   - Reads have lost less time to level 0 than compactions have taken.
+//   - Nobody waits for a manual compaction.
+//
+// Until the first call of Store.Tick, nothing is postponed.
+//
+// Pebble calls the pacer with its own locks held, and takes them to start a compaction. So these calls only wake a
+// goroutine, which alone starts compactions.
+type compactionPacer struct {
+	wake, stop, stopped chan struct{}
+	running, manual     atomic.Int32
+
+	db         atomic.Pointer[pebble.DB] // nil until the first tick
+	ticksLeft  atomic.Int32
+	backlogMax atomic.Int64 // bytes of level 0
+	reads      atomic.Int64 // the sum of compactedPerLookup and compactedPerSeek since the last decision
+
+	// Only the goroutine uses these.
+	lost      int64 // by reads, in bytes that could have been compacted instead, minus those that were
+	compacted int64 // bytes, at the last decision
+}
+
+func newCompactionPacer() *compactionPacer {
+	return &compactionPacer{wake: make(chan struct{}, 1), stop: make(chan struct{}), stopped: make(chan struct{})}
+}
+
+func (p *compactionPacer) tick(db *pebble.DB, dataBytes, freeBytes int64) {
+	p.backlogMax.Store(min(max(dataBytes, backlogBytesMin), backlogBytesMax, freeBytes/freeSpaceShare))
+	p.db.Store(db)
+	if p.ticksLeft.Load() > 0 {
+		p.ticksLeft.Add(-1)
+		await.Notify(p.wake)
+	}
+}
+
+// NoteSeek records that an iterator was positioned in the engine, and has passed so many rows.
+func (s *Store) NoteSeek(passed int64) {
+	s.pacer.reads.Add(compactedPerSeek + passed*compactedPerStep/stepsPerMove)
+}
+
+// compactRange compacts a range of engine keys now.
+func (s *Store) compactRange(ctx context.Context, from, to []byte) error {
+	s.pacer.manual.Add(1)
+	defer s.pacer.manual.Add(-1)
+	await.Notify(s.pacer.wake)
+	return s.db.Compact(ctx, from, to, false)
+}
+
+// allowance returns how many compactions may run, of those that Pebble asks for.
+func (p *compactionPacer) allowance(wanted int) int {
+	db := p.db.Load()
+	if db == nil || p.ticksLeft.Load() == 0 || p.manual.Load() > 0 {
+		return wanted
+	}
+	return p.allowanceUnderLoad(wanted, db.Metrics())
+}
+
+func (p *compactionPacer) allowanceUnderLoad(wanted int, m *pebble.Metrics) int {
+	l0, compacted, backlogMax := &m.Levels[0], int64(m.Total().TableBytesCompacted), p.backlogMax.Load()
+	p.lost += p.reads.Swap(0)*int64(l0.Sublevels) - (compacted - p.compacted)
+	p.lost = min(max(p.lost, -backlogBytesMin), backlogBytesMin) // the workload may change
+	p.compacted = compacted
+	switch {
+	case l0.TablesSize >= backlogMax*3/2 || l0.Sublevels >= (lazySublevels+l0StopSublevels)/2:
+		return wanted
+	case l0.TablesSize >= backlogMax || l0.Sublevels >= lazySublevels || p.lost > 0:
+		return 1 // Pebble would take a deep level 0 for an emergency
+	}
+	return 0
+}
+
+// spanPolicy is a pebble.SpanPolicyFunc that keeps tables within their columns under load. At other times, it would cut
+// small flushes into many files.
+func (p *compactionPacer) spanPolicy(start []byte) (_ pebble.SpanPolicy, end []byte, _ error) {
+	if p.ticksLeft.Load() > 0 {
+		end = layout.ColumnEnd(start)
+	}
+	return pebble.SpanPolicy{}, end, nil
+}
+
+// Register starts the goroutine.
+func (p *compactionPacer) Register(_ int, db pebble.DBForCompaction) {
+	go func() {
+		defer close(p.stopped)
+		for {
+			select {
+			case <-p.stop:
+				return
+			case <-p.wake:
+			}
+			if int(p.running.Load()) < p.allowance(db.GetAllowedWithoutPermission()) && db.Schedule(p) {
+				p.running.Add(1)
+				await.Notify(p.wake)
+			}
+		}
+	}()
+}
+
+// Unregister stops the goroutine.
+func (p *compactionPacer) Unregister() {
+	close(p.stop)
+	<-p.stopped
+}
+
+// TrySchedule leaves the decision to the goroutine.
+func (p *compactionPacer) TrySchedule() (bool, pebble.CompactionGrantHandle) {
+	await.Notify(p.wake)
+	return false, nil
+}
+
+// Done is called when a compaction has ended.
+func (p *compactionPacer) Done() {
+	p.running.Add(-1)
+	await.Notify(p.wake)
+}
+
+func (p *compactionPacer) UpdateGetAllowedWithoutPermission()              { await.Notify(p.wake) }
+func (*compactionPacer) Started()                                          {}
+func (*compactionPacer) MeasureCPU(pebble.CompactionGoroutineKind)         {}
+func (*compactionPacer) CumulativeStats(pebble.CompactionGrantHandleStats) {}

@@ -1,0 +1,83 @@
+package store
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"github.com/cockroachdb/pebble/v2"
+)
+
+func TestAllowanceUnderLoad(t *testing.T) {
+	p := newCompactionPacer()
+	p.backlogMax.Store(1000)
+	var m pebble.Metrics
+	for _, step := range []struct {
+		what                    string
+		bytes, reads, compacted int64
+		sublevels               int32
+		want                    int
+	}{
+		{"within all limits", 999, 0, 0, lazySublevels - 1, 0},
+		{"too large", 1000, 0, 0, 4, 1},
+		{"far too large", 1500, 0, 0, 4, 2},
+		{"too deep", 1, 0, 0, lazySublevels, 1},
+		{"about to stall", 1, 0, 0, l0StopSublevels - 1, 2},
+		{"reads have lost less than compactions took", 1, 100, 500, 4, 0},
+		{"reads have lost more", 1, 100, 0, 4, 1},
+		{"a compaction has made up for that", 1, 0, 1 << 40, 4, 0},
+		{"old compactions are forgotten", 1, backlogBytesMin, 0, 4, 1},
+	} {
+		m.Levels[0].TablesSize, m.Levels[0].Sublevels = step.bytes, step.sublevels
+		m.Levels[6].TableBytesCompacted += uint64(step.compacted)
+		p.reads.Add(step.reads)
+		if got := p.allowanceUnderLoad(2, &m); got != step.want {
+			t.Errorf("%s: %d compactions may run, want %d", step.what, got, step.want)
+		}
+	}
+}
+
+// TestPostponedCompactions piles up level 0 of a real engine, and ends the postponement in each possible way.
+func TestPostponedCompactions(t *testing.T) {
+	const ample, sublevels = 1 << 40, 10
+	for name, end := range map[string]func(*fixture){
+		"idle": func(f *fixture) {
+			for range lazyTicks {
+				f.s.Tick(ample)
+			}
+		},
+		"full disk": func(f *fixture) { f.s.Tick(-1) },
+		"manual":    func(f *fixture) { f.must(f.s.Compact(context.Background())) },
+		"restart":   (*fixture).reopen,
+		"cold read": func(f *fixture) {
+			f.check("key")
+			f.s.Tick(ample)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f := newFixture(t, Options{RowInfoBytes: 1 << 20, IngestBytes: 1})
+				depth := func() int32 {
+					synctest.Wait()
+					return f.s.Metrics().Levels[0].Sublevels
+				}
+				f.s.Tick(ample)
+				f.write("large", strings.Repeat("x", backgroundIngestBytes), "key", "first")
+				for i := range sublevels + 1 {
+					f.write("key", fmt.Sprint(i))
+					f.must(f.s.Flush())
+				}
+				if got := depth(); got < sublevels {
+					t.Fatalf("%d sublevels under load", got)
+				}
+				end(f)
+				if got := depth(); got >= l0Tables/2 {
+					t.Errorf("%d sublevels afterwards", got)
+				}
+				f.checkAll()
+			})
+		})
+	}
+}
