@@ -5,7 +5,6 @@ import (
 
 	"redoubt/fsm"
 	"redoubt/internal/cluster/gate"
-	"redoubt/internal/datatype/zsettype"
 	"redoubt/internal/redis/resp"
 )
 
@@ -305,7 +304,6 @@ func cmdZRangeStore(tx *fsm.Txn, args [][]byte) resp.Reply {
 	}
 	from, to := c.wanted(tx, z)
 	members := tx.CollectMembers(func(yield func(fsm.ScoredMember) bool) { eachRank(z, from, to, c.reverse, yield) })
-	defer zsettype.Recycle(members)
 	if members.Len() == 0 {
 		remove(tx, args[1])
 		return resp.NewInt(0)

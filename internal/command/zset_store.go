@@ -8,7 +8,6 @@ import (
 
 	"redoubt/fsm"
 	"redoubt/internal/cluster/gate"
-	"redoubt/internal/datatype/zsettype"
 	"redoubt/internal/redis/resp"
 )
 
@@ -346,9 +345,7 @@ func combineStore(tx *fsm.Txn, args [][]byte, c combination) resp.Reply {
 	if bad := c.parse(tx, args[2:]); bad.IsError() {
 		return bad
 	}
-	members := tx.CollectMembers(c.each)
-	defer zsettype.Recycle(members)
-	return storeZSet(tx, args[1], members, c.name)
+	return storeZSet(tx, args[1], tx.CollectMembers(c.each), c.name)
 }
 
 func cmdZInterCard(tx *fsm.Txn, args [][]byte) resp.Reply {

@@ -163,26 +163,6 @@ func (c *Cursor) Skip(n uint64) bool {
 	return true
 }
 
-// Jump is SeekRank for a cursor that is in the tree already. It reads only the pages that are not on the cursor's path.
-func (c *Cursor) Jump(rank uint64) {
-	page, total := c.t.Top, c.t.Count
-	for d := range c.depth {
-		s := &c.steps[d]
-		if s.page != page {
-			s.page, s.n = page, c.t.Page(page)
-		}
-		switch {
-		case s.n == nil:
-			c.depth = 0
-			return
-		case s.n.IsBranch():
-			s.i, rank, page, total = s.n.searchRank(rank, total)
-		default:
-			s.i = int(min(rank, uint64(s.n.len())))
-		}
-	}
-}
-
 // EachInLeaf calls fn with up to n entries of the leaf from a valid cursor on, and returns their number. It leaves the
 // cursor at the last of them, and charges no steps.
 func (c *Cursor) EachInLeaf(n uint64, fn func(key, value []byte)) uint64 {

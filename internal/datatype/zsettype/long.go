@@ -117,11 +117,7 @@ func (z *Value) seek(c *btree.Cursor, by int, m ScoredMember) bool {
 	tree.SeekFirst(c, func(key []byte) bool { return bytes.Compare(key[:min(len(key), len(stem))], stem) > 0 })
 	for to := c.Rank(); from < to; {
 		middle := from + (to-from)/2
-		if z.store.InLog() { // the log charges for whole descents
-			tree.SeekRank(c, middle)
-		} else {
-			c.Jump(middle)
-		}
+		tree.SeekRank(c, middle)
 		switch order := z.compareAt(c, m.Member); {
 		case order < 0:
 			from = middle + 1

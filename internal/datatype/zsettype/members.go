@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"iter"
 	"math"
-	"sync"
 	"unsafe"
 
 	"redoubt/internal/cluster/gate"
@@ -17,9 +16,8 @@ import (
 type ScoredMembers struct {
 	pieces [][]byte // the elements: score 8, length of the member, member
 	places []scoredPlace
-	spare  [][]byte // the pieces of a recycled list
-	text   int      // bytes of all members
-	long   int      // bytes of the longest member
+	text   int // bytes of all members
+	long   int // bytes of the longest member
 
 	// If the elements exceed the memory limit, the list keeps only samples, and iterates over all again whenever it
 	// needs the elements. It then sorts them in parts, which the samples delimit.
@@ -118,9 +116,7 @@ func asSample(m ScoredMember) ScoredMember {
 // collectMembers keeps all elements if they take at most limit bytes. Otherwise it keeps samples: one in sampleShare
 // elements, and one for each sampleBytes.
 func collectMembers(all iter.Seq[ScoredMember], limit, sampleBytes int) *ScoredMembers {
-	l := recycled.Get().(*ScoredMembers)
-	l.limit = limit
-	l.ascending = [2]bool{true, true}
+	l := &ScoredMembers{limit: limit, ascending: [2]bool{true, true}}
 	samples := sampler{every: sampleBytes}
 	var last ScoredMember
 	var lastKeys [2]uint64
@@ -148,16 +144,6 @@ func collectMembers(all iter.Seq[ScoredMember], limit, sampleBytes int) *ScoredM
 	return l
 }
 
-// recycled has empty lists. A list takes half as much memory as the set that is built from it.
-var recycled = sync.Pool{New: func() any { return new(ScoredMembers) }}
-
-// Recycle lets Collect use the memory of a list again. Neither the list nor its elements may be used afterwards.
-func Recycle(l *ScoredMembers) {
-	if l.bytes() <= l.limit/4 {
-		recycled.Put(&ScoredMembers{spare: l.pieces, places: l.places[:0]})
-	}
-}
-
 // bytes returns about how much memory all elements take.
 func (l *ScoredMembers) bytes() int {
 	return l.text + l.Len()*(packedScore+int(unsafe.Sizeof(scoredPlace{})))
@@ -178,7 +164,6 @@ func (l *ScoredMembers) keepSamples(samples *sampler) {
 	}
 	l.pieces = kept.pieces
 	l.places = kept.places
-	l.spare = nil
 }
 
 // Add appends a copy of an element.
@@ -193,12 +178,7 @@ func (l *ScoredMembers) keep(m ScoredMember) {
 	last := len(l.pieces) - 1
 	if last < 0 || size > cap(l.pieces[last])-len(l.pieces[last]) {
 		last++
-		size = max(size, min(scoredPieceMin<<min(last, 16), scoredPieceMax))
-		if last < len(l.spare) && cap(l.spare[last]) == size {
-			l.pieces = append(l.pieces, l.spare[last][:0])
-		} else {
-			l.pieces = append(l.pieces, make([]byte, 0, size))
-		}
+		l.pieces = append(l.pieces, make([]byte, 0, max(size, min(scoredPieceMin<<min(last, 16), scoredPieceMax))))
 	}
 	piece := l.pieces[last]
 	l.places = append(l.places, scoredPlace{At: pieceOffset{piece: uint32(last), offset: uint32(len(piece))}})

@@ -50,9 +50,7 @@ func dump(store datatype.Store, key []byte, row *datatype.Row) []byte {
 
 func restore(store datatype.Store, key []byte, v *rdb.Value) {
 	if !v.Packed {
-		members := restoredMembers(store, v)
-		Replace(store, key, members)
-		Recycle(members)
+		Replace(store, key, restoredMembers(store, v))
 		return
 	}
 	z := Open(store, key, nil)
