@@ -294,10 +294,11 @@ func waitXRead(args [][]byte) (Waiting, bool) {
 // MayDeliver reports whether any of the calls may hand stored elements to a worker, so that its reply can be far longer
 // than the call.
 func MayDeliver(calls []fsm.Call) bool {
-	const readGroup = "XREADGROUP"
+	const readGroup, ack = "XREADGROUP", "XACK"
 	for i := range calls {
 		c, name := &calls[i], calls[i].Args[0]
-		if c.Takes || c.Script || string(name) == "TRY" || len(name) == len(readGroup) && isOption(name, readGroup) {
+		takes := c.Takes && !isOption(name, ack)
+		if takes || c.Script || string(name) == "TRY" || len(name) == len(readGroup) && isOption(name, readGroup) {
 			return true
 		}
 	}
