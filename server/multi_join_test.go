@@ -48,8 +48,16 @@ func TestJoinedTransactions(t *testing.T) {
 	}
 }
 
+func TestEmptyTransactionSharesNoFailure(t *testing.T) {
+	write, empty := request("MULTI")+request("SET", "a", "1")+request("EXEC"), request("MULTI")+request("EXEC")
+	c := startJoining(t, nodeinfo.ErrUncertain).dial(t)
+	c.send(empty + write + empty)
+	c.want("+OK\r\n*0\r\n+OK\r\n" + queuedLine +
+		"-UNCERTAIN outcome unknown: the write may or may not take effect\r\n+OK\r\n*0\r\n")
+}
+
 func TestPipelinedTransactionsEqualSingleCalls(t *testing.T) {
-	usual := []string{"INCR a", "INCR b", "GET a", "GET b"}
+	usual := []string{"INCR a", "INCR b", "INCR c", "SET a 1", "SET b 1", "GET a"}
 	odd := []string{"MULTI", "EXEC", "DISCARD", "GET", "PING", "SELECT 1", "SELECT 0", "WATCH a", "INCR a"}
 	single, piped := startJoining(t, nil).dial(t), startJoining(t, nil).dial(t)
 	random := rand.New(rand.NewPCG(1, 2))
