@@ -17,11 +17,12 @@ const (
 	// gcPercentMax is the highest GOGC that Run sets, and gcPercentDefault is Go's default.
 	gcPercentMax, gcPercentDefault = 1000, 100
 	// Between collections the heap may grow by gcMinGrowth bytes, or by 1/gcGrowthPart of the live bytes above gcExempt
-	// if that is more.
+	// if that is more. Beyond gcLargeGrowth it grows by only 1/gcLargePart, since cached rows are cheap to mark.
 	gcMinGrowth, gcGrowthPart, gcExempt = 64 << 20, 3, 320 << 20
+	gcLargeGrowth, gcLargePart          = 128 << 20, 10
 	// A small heap may double, by at most gcSmallGrowth bytes, as long as it stays within both gcSmallHeap and
 	// 1/gcSmallPart of the machine's memory.
-	gcSmallHeap, gcSmallPart, gcSmallGrowth = 384 << 20, 8, 128 << 20
+	gcSmallHeap, gcSmallPart, gcSmallGrowth = 256 << 20, 8, 128 << 20
 
 	gcInterval = 100 * time.Millisecond
 	liveHeap   = "/gc/heap/live:bytes"
@@ -38,7 +39,7 @@ const (
 // and buffers. GOGC and GOMEMLIMIT in the environment take precedence.
 //
 // By default Go collects when the heap has doubled. A node with little data would then collect several times a second,
-// and a node with much data would need twice its size; a large heap may grow by an eighth to a third instead. More
+// and a node with much data would need twice its size; a large heap may grow by a tenth to a fifth instead. More
 // headroom gains little, because the page faults of fresh memory cost nearly as much as the collections that they save.
 //
 // Go would keep the headroom indefinitely, so Run returns it to the operating system when the node becomes idle.
@@ -99,7 +100,7 @@ func (r *idleDetector) becameIdle(allocated, live uint64) bool {
 // unknown.
 func gcPercent(live uint64, available int64) int {
 	small := min(gcSmallHeap, uint64(available)/gcSmallPart)
-	growth := max((live-min(live, gcExempt))/gcGrowthPart, gcMinGrowth,
+	growth := max(min((live-min(live, gcExempt))/gcGrowthPart, gcLargeGrowth), live/gcLargePart, gcMinGrowth,
 		min(live, gcSmallGrowth, small-min(live, small)))
 	return int(min(100*growth/max(live, 1), gcPercentMax)) // live is 0 before the first collection
 }

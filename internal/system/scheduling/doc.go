@@ -21,7 +21,8 @@
 //
 // When other programs keep cores busy, waking a second thread for a goroutine takes longer than running the goroutine
 // on the current thread. Five times a second, the package therefore compares GOMAXPROCS with the number of cores that
-// other programs leave idle, and changes it if they differ.
+// other programs leave idle, and changes it if they differ. During flushes and compactions it keeps two processors,
+// unless the other programs leave it only one core.
 //
 // # Yielding
 //

@@ -22,6 +22,9 @@ const (
 	// largeSyncsMin is the fraction of time spent in large syncs from which they earn a processor, provided that the
 	// machine has idle time for the work that they block.
 	largeSyncsMin = 0.15
+	// Background work earns a second processor for backgroundSamples if the cores that are available exceed one by
+	// backgroundMargin. On a single one it yields to every client, and falls behind while the machine has idle time.
+	backgroundSamples, backgroundMargin = 5, 0.15
 )
 
 // processors computes GOMAXPROCS from periodic samples.
@@ -32,6 +35,8 @@ type processors struct {
 	available   float64 // the cores that were available in the last sample; 0 if unknown
 	largeSyncs  float64 // the fraction of the last sample that was spent in large syncs
 	diskWaits   float64 // the average number of goroutines that wait for the disk
+	background  int     // the number of samples for which background work keeps a second processor
+	ranBefore   bool    // the last sample had background work
 }
 
 // sampleCPU records the number of cores that the program has used since the last sample, and the number that it could
@@ -62,11 +67,24 @@ func (p *processors) sampleDiskWaits(waiting float64) {
 	p.diskWaits = min(max(waiting, p.diskWaits*diskWaitDecay), maxDiskWaits)
 }
 
+// sampleBackground records whether a flush, a compaction or similar work has run since the last sample.
+func (p *processors) sampleBackground(ran bool) {
+	p.background = max(p.background-1, 0)
+	lasts := p.ranBefore || p.background > 0 // a short flush is over before a processor could help it
+	if ran && lasts && p.available > 1+backgroundMargin {
+		p.background = backgroundSamples
+	}
+	p.ranBefore = ran
+}
+
 // count returns the value for GOMAXPROCS.
 func (p *processors) count() int {
 	n := p.free + int(math.Round(p.diskWaits))
 	if n == p.free && p.largeSyncs >= largeSyncsMin && p.available > float64(p.free)-saturatedMargin {
 		n++
+	}
+	if p.background > 0 {
+		return max(n, 2)
 	}
 	return n
 }

@@ -71,3 +71,23 @@ func TestLargeSyncs(t *testing.T) {
 		}
 	}
 }
+
+func TestBackgroundWorkKeepsTwoProcessors(t *testing.T) {
+	p := processors{max: 2, free: 1}
+	sample := func(available float64, ran bool) int {
+		p.sampleCPU(0.9, available)
+		p.sampleBackground(ran)
+		return p.count()
+	}
+	if n := sample(1.4, true); n != 1 {
+		t.Errorf("%d processors after a short flush", n)
+	}
+	if n := sample(1, true); n != 1 {
+		t.Errorf("%d processors on one core", n)
+	}
+	for i := range backgroundSamples + 1 {
+		if n := sample(1.4, i == 0); (n == 2) != (i < backgroundSamples) {
+			t.Errorf("%d processors, %d samples after a flush", n, i)
+		}
+	}
+}

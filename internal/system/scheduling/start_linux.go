@@ -47,6 +47,7 @@ func adjustProcessors(ctx context.Context) {
 	for range await.Every(ctx, sampleInterval) {
 		now := readTimes(sharesCores)
 		p.sample(last, now)
+		p.sampleBackground(yielded.Swap(false))
 		last = now
 		if n := p.count(); n != current {
 			current = n
