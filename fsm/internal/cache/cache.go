@@ -14,6 +14,8 @@ const (
 	shardCount = 64 // a Batch has a bit of a uint64 for each
 	// A row may take 1/rowShare of its shard. Larger rows are not cached.
 	rowShare = 4
+	// shrinkStep is how many bytes a shard gives up with each new row after its limit was lowered.
+	shrinkStep = 4 << 10
 	// A slab takes about 1/slabShare of its shard, within these limits. Each class leaves about one slab unused.
 	slabShare, slabBytesMin, slabBytesMax = 256, 1 << 10, 16 << 10
 )
@@ -171,10 +173,10 @@ func (c *Cache) Offer(n *Name, row *datatype.Row, noTouch, awaited bool) {
 	s := c.shard(n.ID())
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	h, cached := c.claim(s, n)
-	if cached {
+	if s.has(n) {
 		return
 	}
+	h := c.newHeader(s, n)
 	if awaited {
 		h.credit = 1
 	}
@@ -195,34 +197,32 @@ func (c *Cache) InsertWithoutEviction(n *Name, row datatype.Row) bool {
 	s := c.shard(n.ID())
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if s.has(n) {
+		return true
+	}
 	if c.isOverfull(s, footprint(n.Key, &row)) {
-		return s.rows.get(n.ID()).has(n.Space, n.Key)
+		return false
 	}
-	if h, cached := c.claim(s, n); !cached {
-		c.put(s, &h, n.Key, &row, 0, nil)
-	}
+	h := c.newHeader(s, n)
+	c.put(s, &h, n.Key, &row, 0, nil)
 	return true
 }
 
-// claim returns the header of a key, and whether the key is cached. If not, put must follow, because the usage of the
-// key has left the history.
-func (c *Cache) claim(s *shard, n *Name) (h header, cached bool) {
+func (s *shard) has(n *Name) bool { return s.rows.get(n.ID()).has(n.Space, n.Key) }
+
+// newHeader returns a header for a key that is not cached. put must follow, because the usage has left the history.
+func (c *Cache) newHeader(s *shard, n *Name) header {
 	id := n.ID()
-	old := s.rows.get(id)
-	if old.has(n.Space, n.Key) {
-		return *old.header, true
-	}
-	if old.exists() {
+	if s.rows.index.Get(id) != 0 { // another key with this ID has to go
 		c.MarkIncomplete()
 	}
 	r := s.history.take(id)
-	return header{id: id, space: n.Space, lastUse: r.lastUse, frequency: r.frequency}, false
+	return header{id: id, space: n.Space, lastUse: r.lastUse, frequency: r.frequency}
 }
 
-// put stores a row under the header from claim, and evicts others to make room. infos, which may be nil, gets the infos
-// of these rows.
+// put stores a row in a new cell, or only records its usage if it cannot be cached. infos is for makeRoom.
 func (c *Cache) put(s *shard, h *header, key []byte, row *datatype.Row, sum uint64, infos *Infos) {
-	if tooLarge := len(key) > keyMax || !c.Admits(footprint(key, row)); tooLarge || row.IsInParts() {
+	if tooLarge := len(key) > keyMax || !c.Admits(int64(len(key)+len(row.Value))); tooLarge || row.IsInParts() {
 		if tooLarge { // a string that a lookup has left on disk may still be cached as a whole
 			c.markPartial()
 		}
@@ -230,20 +230,27 @@ func (c *Cache) put(s *shard, h *header, key []byte, row *datatype.Row, sum uint
 		c.remember(s, h, key, row)
 		return
 	}
-	s.rows.set(h, key, row, sum)
-	if h.kind != row.Kind || h.expireAt == 0 && row.ExpireAt != 0 {
-		s.noteCandidate(h.id)
-	}
-	for c.isOverfull(s, 0) && s.rows.index.count > 1 {
-		c.evict(s, s.victim(h.id), infos)
+	before := s.rows.bytes
+	s.rows.add(h, key, row, sum)
+	s.noteCandidate(h.id)
+	c.makeRoom(s, h.id, before, infos)
+}
+
+// makeRoom evicts rows after the one with an ID was stored in a shard that had so many bytes before. infos, which may
+// be nil, gets the infos of these rows.
+func (c *Cache) makeRoom(s *shard, id uint64, before int64, infos *Infos) {
+	for c.isOverfull(s, 0) && s.rows.bytes > before-shrinkStep && s.rows.index.count > 1 {
+		c.evict(s, s.victim(id), infos)
 	}
 }
 
 // Admits reports whether the cache keeps rows of this size.
-func (c *Cache) Admits(size int64) bool { return size <= c.capacity/shardCount/rowShare }
+func (c *Cache) Admits(size int64) bool {
+	return int64(headerBytes)+size <= c.capacity/shardCount/rowShare
+}
 
-// Reserve sets the part of the capacity that rows must leave to other caches. Each shard makes room when it next gets
-// a row.
+// Reserve sets the part of the capacity that rows must leave to other caches. Each shard makes room gradually, as it
+// gets new rows.
 func (c *Cache) Reserve(bytes int64) { c.reserved.Store(bytes) }
 
 // isOverfull reports whether a shard exceeds its limits with so many more bytes.
@@ -354,19 +361,29 @@ func (b *Batch) Publish(n *Name, row *datatype.Row, sum uint64, infos *Infos) {
 	if infoKnown {
 		infos.note(n.Space, n.Key, layout.InfoWithSum(n.Space, len(n.Key), row, sum))
 	}
-	switch {
-	case row.Kind != 0:
-		h, cached := c.claim(s, n)
-		if !cached { // otherwise the lookup before the write has counted as the use
-			c.usage.touch(&h, &s.random)
-			h.credit = 1 // evicting it would free nothing while a write buffer shares its value
-		}
-		h.infoKnown = infoKnown
-		c.put(s, &h, n.Key, row, sum, infos)
-	case s.rows.get(id).has(n.Space, n.Key):
+	ref := s.rows.index.Get(id)
+	old := s.rows.at(ref)
+	switch cached := old.has(n.Space, n.Key); {
+	case row.Kind == 0 && cached:
 		s.rows.remove(id)
-	default:
+	case row.Kind == 0:
 		s.history.take(id)
+	case cached: // the lookup before the write has counted as the use
+		old.infoKnown = infoKnown
+		if old.kind != row.Kind || old.expireAt == 0 && row.ExpireAt != 0 {
+			s.noteCandidate(id)
+		}
+		if before := s.rows.bytes; c.Admits(int64(len(n.Key)+len(row.Value))) && s.rows.overwrite(ref, old, row, sum) {
+			c.makeRoom(s, id, before, infos)
+		} else {
+			c.put(s, new(*old.header), n.Key, row, sum, infos)
+		}
+	default:
+		h := c.newHeader(s, n)
+		h.infoKnown = infoKnown
+		h.credit = 1 // evicting it would free nothing while a write buffer shares its value
+		c.usage.touch(&h, &s.random)
+		c.put(s, &h, n.Key, row, sum, infos)
 	}
 }
 

@@ -1,6 +1,10 @@
 package cache
 
-import "encoding/binary"
+import (
+	"encoding/binary"
+
+	"redoubt/fsm/internal/prefetch"
+)
 
 // IDTable is a hash table whose keys are hashes already. The bits of an id select its slot, and collisions
 // use the next free one (linear probing, Knuth vol. 3, 6.4). Most lookups read one cache line, where a Go
@@ -60,12 +64,11 @@ func (t *IDTable[V]) Get(id uint64) (value V) {
 	return t.slots[t.find(id)].value
 }
 
-// Touch brings the slot of id into the processor's cache. The caller must keep the meaningless result alive.
-func (t *IDTable[V]) Touch(id uint64) uint64 {
-	if t.count == 0 {
-		return 0
+// Prefetch prefetches the slot of id.
+func (t *IDTable[V]) Prefetch(id uint64) {
+	if t.count > 0 {
+		prefetch.Value(&t.slots[t.place(id)])
 	}
-	return t.slots[t.place(id)].id()
 }
 
 // Set gives id a value, which must not be the zero value, and returns the previous one.

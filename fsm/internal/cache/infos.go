@@ -2,9 +2,9 @@ package cache
 
 import (
 	"hash/maphash"
-	"runtime"
 
 	"redoubt/fsm/internal/layout"
+	"redoubt/fsm/internal/prefetch"
 )
 
 // Infos is what the manual calls the key index. It keeps the layout.RowInfo (size, hash, version and expiry time) of
@@ -125,17 +125,16 @@ func (s *infoSet) free(hole int) {
 	}
 }
 
-// Preload touches the slots of these fingerprints, so that the processor loads them in parallel. Nearly all of them
-// miss the CPU cache, and separate lookups would wait for each miss in turn.
+// Preload prefetches the slots of these fingerprints. Nearly all of them miss the CPU cache, and separate lookups
+// would wait for each miss in turn.
 func (c *Infos) Preload(prints []Fingerprint) {
-	read := uint64(0)
 	for _, print := range prints {
 		if shard := c.shard(print); shard.count > 0 {
 			set, i := shard.set(print), firstSlot(print[1])
-			read |= set.fingerprints[i] | set.rows[i].sum
+			prefetch.Value(&set.fingerprints[i])
+			prefetch.Value(&set.rows[i])
 		}
 	}
-	runtime.KeepAlive(read)
 }
 
 // Find returns the info of a row, and whether it is known. A known info may say that the row does not exist.

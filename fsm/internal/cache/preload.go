@@ -1,64 +1,44 @@
 package cache
 
-import (
-	"runtime"
-	"unsafe"
-)
+import "redoubt/fsm/internal/prefetch"
 
-// Preload touches the rows with these IDs, so that the CPU loads them in parallel. withValues includes the beginning of
-// long values.
+// Preload prefetches the rows with these IDs. withValues includes the beginning of long values.
 //
-// The writer locks all their shards first, because each lock is a memory barrier that serializes the cache misses.
-// Readers that did so would contend.
+// Each pass follows one more reference, so that its cache misses overlap. The writer keeps the shards locked
+// throughout. Readers that did so would contend.
 func (c *Cache) Preload(ids []uint64, isWriter, withValues bool) {
 	b := c.Batch()
-	if isWriter {
-		for _, id := range ids {
-			b.lock(id)
-		}
-		read := uint64(0)
-		for _, id := range ids {
-			read |= c.shard(id).rows.index.Touch(id)
-		}
-		runtime.KeepAlive(read)
-	}
-	cells := make([]preloadedCell, 0, 64)
-	for _, id := range ids {
-		rows := &b.lock(id).rows
-		if ref := rows.index.Get(id); ref != 0 {
-			cells = append(cells, preloadedCell{rows.at(ref), min(rows.classes[ref.class()].cellBytes, steppedMax)})
-		}
+	defer b.Close()
+	table := func(id uint64) *rowTable {
 		if !isWriter {
 			b.Close()
 		}
+		return &b.lock(id).rows
 	}
-	b.Close()
-	touchCells(cells, withValues)
-}
-
-type preloadedCell struct {
-	cell
-	bytes uint32
-}
-
-// touchCells reads cells without their locks. That is harmless, because it discards what it reads, and the only
-// pointer that it follows is loaded as one word.
-//
-//go:norace
-func touchCells(cells []preloadedCell, withValues bool) {
-	const cacheLine = 64
-	read := byte(0)
-	for _, c := range cells {
-		memory := unsafe.Slice((*byte)(unsafe.Pointer(c.header)), c.bytes)
-		for i := 0; i < len(memory); i += cacheLine {
-			read |= memory[i]
-		}
-		read |= memory[len(memory)-1]
-		if c.shared != nil {
-			if value := unsafe.SliceData(c.shared.bytes); value != nil && withValues {
-				read |= *value
-			}
+	for _, id := range ids {
+		table(id).index.Prefetch(id)
+	}
+	long := make([]uint64, 0, 64)
+	for _, id := range ids {
+		if table(id).prefetch(id).shared != nil && withValues {
+			long = append(long, id)
 		}
 	}
-	runtime.KeepAlive(read)
+	for _, id := range long {
+		if v := table(id).get(id).shared; v != nil {
+			prefetch.Start(v.bytes)
+		}
+	}
+}
+
+func (t *rowTable) prefetch(id uint64) cell {
+	ref := t.index.Get(id)
+	c := t.at(ref)
+	if c.exists() {
+		prefetch.Bytes(c.header, uintptr(min(t.classes[ref.class()].cellBytes, steppedMax)))
+	}
+	if c.shared != nil {
+		prefetch.Value(c.shared)
+	}
+	return c
 }

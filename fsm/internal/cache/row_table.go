@@ -37,7 +37,7 @@ type rowTable struct {
 const (
 	// inlineMax is the longest value that is stored in its cell. Copying a longer one for each read would cost more than
 	// marking it in each collection.
-	inlineMax = 512
+	inlineMax = 256
 	// Cells grow in steps of cellStep bytes up to steppedMax, and double from there on.
 	cellStep, steppedMax = 16, 1 << 10
 	// keyMax is the longest key that a header can describe.
@@ -120,6 +120,20 @@ func (c cell) view(row *datatype.Row) {
 	}
 }
 
+// setRow stores a row that belongs to the class of the cell.
+func (c cell) setRow(row *datatype.Row, sum uint64) {
+	c.kind = row.Kind
+	c.expireAt = row.ExpireAt
+	c.version = row.Version
+	if c.shared != nil {
+		c.valueSize = 0
+		*c.shared = sharedValue{row.Value, sum}
+	} else {
+		c.valueSize = uint16(len(row.Value))
+		copy(c.data()[c.keySize:], row.Value)
+	}
+}
+
 // export is view for a row that is valid for ever.
 func (c cell) export(row *datatype.Row, copies *Arena) {
 	c.view(row)
@@ -182,33 +196,30 @@ func (t *rowTable) at(ref cellRef) (c cell) {
 // get returns the cell with an ID.
 func (t *rowTable) get(id uint64) cell { return t.at(t.index.Get(id)) }
 
-// set stores a row in place of the one with the same ID. h has what neither key nor row tell. The sum may be 0.
-func (t *rowTable) set(h *header, key []byte, row *datatype.Row, sum uint64) {
+// add stores a row in place of the one with the same ID. h has what neither key nor row tell. The sum may be 0.
+func (t *rowTable) add(h *header, key []byte, row *datatype.Row, sum uint64) {
+	t.remove(h.id)
 	number, cellBytes := classOf(key, row)
-	ref := t.index.Get(h.id)
+	ref := t.allocate(number, cellBytes, isShared(row))
+	t.index.Set(h.id, ref)
+	t.bytes += footprint(key, row)
 	c := t.at(ref)
-	if ref.class() != number {
-		t.remove(h.id)
-		ref = t.allocate(number, cellBytes, isShared(row))
-		t.index.Set(h.id, ref)
-		t.bytes += footprint(key, row)
-		c = t.at(ref)
-	} else if c.shared != nil {
+	*c.header = *h
+	c.keySize = uint16(len(key))
+	c.setRow(row, sum)
+	copy(c.key(), key)
+}
+
+// overwrite gives the cell of a key another row, or returns false if that belongs to another class.
+func (t *rowTable) overwrite(ref cellRef, c cell, row *datatype.Row, sum uint64) bool {
+	if number, _ := classOf(c.key(), row); number != ref.class() {
+		return false
+	}
+	if c.shared != nil {
 		t.bytes += int64(len(row.Value) - len(c.shared.bytes))
 	}
-	inline := row.Value
-	if c.shared != nil {
-		*c.shared = sharedValue{row.Value, sum}
-		inline = nil
-	}
-	*c.header = *h
-	c.kind = row.Kind
-	c.expireAt = row.ExpireAt
-	c.version = row.Version
-	c.keySize = uint16(len(key))
-	c.valueSize = uint16(len(inline))
-	data := c.data()
-	copy(data[copy(data, key):], inline)
+	c.setRow(row, sum)
+	return true
 }
 
 // allocate appends a cell to a class.

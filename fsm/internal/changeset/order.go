@@ -5,15 +5,17 @@ import (
 	"cmp"
 	"encoding/binary"
 	"math/bits"
-	"runtime"
 	"slices"
 
 	"redoubt/fsm/internal/layout"
+	"redoubt/fsm/internal/prefetch"
 )
 
 const (
 	// preloadBatch is how many rows are preloaded at once.
 	preloadBatch = 64
+	// lookAhead is how many changes are processed in the time of a cache miss.
+	lookAhead = 8
 	// radixMin is the number of changes from which a pass of the radix sort is faster than comparisons.
 	radixMin = 16
 )
@@ -128,49 +130,14 @@ func (s *Set) compareKeys(a, b engineOrder) int {
 	return bytes.Compare(s.list.at(a.number).Key, s.list.at(b.number).Key)
 }
 
-// preload touches these rows, which are scattered in memory, so that the processor loads them in parallel. Each loop
-// follows one more pointer, so that none of its loads waits for another.
+// preload prefetches these changes, which are scattered in memory, and then their keys and the start of their values.
 func (s *Set) preload(order []engineOrder) {
-	s.preloadKeys(order)
-	read := byte(0)
 	for _, at := range order {
-		if v := s.list.at(at.number).Row.Value; len(v) > 0 {
-			read |= v[0] | v[len(v)-1]
-		}
+		prefetch.Value(s.list.at(at.number))
 	}
-	runtime.KeepAlive(read)
-}
-
-// preloadKeys is preload without the values.
-func (s *Set) preloadKeys(order []engineOrder) {
-	read := uint64(0)
 	for _, at := range order {
 		c := s.list.at(at.number)
-		read |= c.Hash | c.Sum | uint64(c.Stored.ExpireAt)
+		prefetch.Start(c.Key)
+		prefetch.Start(c.Row.Value)
 	}
-	for _, at := range order {
-		if c := s.list.at(at.number); len(c.Key) > 0 {
-			read |= uint64(c.Key[0])
-		}
-	}
-	runtime.KeepAlive(read)
-}
-
-// preloadKeysOf is preload for the lookups of the keys that another set has changed.
-func (s *Set) preloadKeysOf(changes []Change) {
-	read := uint64(0)
-	for i := range changes {
-		read |= s.index.Touch(changes[i].ID())
-	}
-	found := make([]engineOrder, 0, preloadBatch)
-	for i := range changes {
-		if last := s.index.Get(changes[i].ID()); last != 0 {
-			found = append(found, engineOrder{number: last - 1})
-		}
-	}
-	s.preloadKeys(found)
-	for _, at := range found {
-		read |= s.list.at(at.number).Row.Version
-	}
-	runtime.KeepAlive(read)
 }

@@ -3,9 +3,11 @@ package changeset
 import (
 	"cmp"
 	"math"
+	"unsafe"
 
 	"redoubt/fsm/internal/cache"
 	"redoubt/fsm/internal/layout"
+	"redoubt/fsm/internal/prefetch"
 	"redoubt/internal/datatype"
 )
 
@@ -13,6 +15,11 @@ import (
 type Change struct {
 	cache.Name
 	changeState
+	// A write buffer has the row and a short key here, which saves two cache misses. Other sets cannot, because they
+	// reuse their changes while commands and observers still refer to those.
+	ownRow datatype.Row
+	ownKey [24]byte
+
 	Number int32          // the index in the set
 	prev   int32          // the previous change with the same cache.ID, counted from 1; 0: none
 	Stored layout.RowInfo // of the row before the first change in this set
@@ -103,7 +110,7 @@ type Set struct {
 }
 
 // changesKeepMax is the size up to which memory is reused for the next batch. It is enough for an entry of
-// pipelines whose calls change ten rows each, and keeps about 6 MB.
+// pipelines whose calls change ten rows each, and keeps about 9 MB.
 const changesKeepMax = 1 << 15
 
 // New returns an empty set.
@@ -116,6 +123,9 @@ func New() *Set {
 
 // Bytes returns the memory of all changes.
 func (s *Set) Bytes() int64 { return s.bytes }
+
+// Len returns the number of changes.
+func (s *Set) Len() int { return int(s.list.count) }
 
 // CleanBytes returns the memory of the changes that only record a read.
 func (s *Set) CleanBytes() int64 { return s.clean }
@@ -151,26 +161,24 @@ func (s *Set) ByID(id uint64) *Change {
 }
 
 // adopt merges a dirty change of another set into a write buffer. It overwrites the buffer's row of the key in place.
-// inherit means that the other set gives up the memory of its keys and rows.
-func (s *Set) adopt(from *Change, inherit bool) {
+func (s *Set) adopt(from *Change) {
 	c := s.Find(from.Space, from.Hash, from.Key)
-	switch {
-	case c != nil:
-	case inherit:
-		c = s.add(from.Name, from.Row, &from.Stored)
-	default:
-		c = s.Add(from.Space, from.Hash, from.Key, s.arena.alloc(), &from.Stored)
+	if c == nil {
+		c = s.add(from.Name, &noRow, &from.Stored)
+		c.Dirty = true
+		c.Row = &c.ownRow
+		if len(from.Key) <= len(c.ownKey) {
+			c.Key = append(c.ownKey[:0], from.Key...)
+		} else {
+			c.Key = s.keys.Clone(from.Key)
+		}
 	}
-	c.Dirty = true
 	s.bytes += int64(len(from.Row.Value) - len(c.Row.Value))
 	*c.Row = *from.Row
 	c.Sum = from.Sum
 	c.rewritten = c.rewritten || from.rewritten
 	if from.Row.ExpireAt != from.Stored.ExpireAt {
 		s.noteExpiry(c)
-	}
-	if from.Row != c.Row {
-		from.Row.Value = nil // an inherited row may keep its block alive
 	}
 }
 
@@ -330,17 +338,14 @@ func (s *Set) Drain(heir *Set, moved func(*Change)) {
 	large := s.list.count > changesKeepMax
 	if large {
 		heir.index.Inherit(&s.index)
-		s.arena = rowArena{}
 		s.overlay = nil
 		s.expiring.reset()
 	}
 	for i := range s.list.count {
-		if i%preloadBatch == 0 {
-			heir.preloadKeysOf(s.list.blocks[i/changesBlock][i%changesBlock:][:min(preloadBatch, s.list.count-i)])
-		}
+		heir.prefetchAfter(&s.list, i)
 		if c := s.list.at(i); c.Dirty {
 			moved(c)
-			heir.adopt(c, large)
+			heir.adopt(c)
 		}
 		if large && (i+1)%changesBlock == 0 {
 			heir.list.offer(s.list.blocks[i/changesBlock])
@@ -348,6 +353,18 @@ func (s *Set) Drain(heir *Set, moved func(*Change)) {
 		}
 	}
 	s.Reset()
+}
+
+// prefetchAfter prepares the lookups of the keys that follow change i of another list.
+func (s *Set) prefetchAfter(changes *changeList, i int32) {
+	if i+2*lookAhead < changes.count {
+		s.index.Prefetch(changes.at(i + 2*lookAhead).ID())
+	}
+	if i+lookAhead < changes.count {
+		if c := s.ByID(changes.at(i + lookAhead).ID()); c != nil {
+			prefetch.Bytes(c, unsafe.Offsetof(c.Stored))
+		}
+	}
 }
 
 // Reset removes all changes.
@@ -418,8 +435,6 @@ func (c *Change) Bytes() int64 {
 	return layout.DataBytes(c.Row, c.Space, len(c.Key))
 }
 
-const arenaRowsMax = 2048 // in a block
-
 // rowArena allocates rows in blocks. A row keeps its address until it is freed.
 type rowArena struct {
 	block   []datatype.Row
@@ -435,7 +450,7 @@ func (a *rowArena) alloc() *datatype.Row {
 		return r
 	}
 	if len(a.block) == cap(a.block) {
-		a.block = make([]datatype.Row, 0, min(max(2*cap(a.block), 64), arenaRowsMax))
+		a.block = make([]datatype.Row, 0, min(max(2*cap(a.block), 64), changesKeepMax))
 	}
 	a.block = a.block[:len(a.block)+1]
 	return &a.block[len(a.block)-1]

@@ -13,6 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"redoubt/fsm/internal/layout"
+	"redoubt/fsm/internal/prefetch"
 	"redoubt/internal/system/scheduling"
 )
 
@@ -184,19 +185,15 @@ func (in *ingester) addExpiries(s *Set, rows []engineOrder) error {
 		return cmp.Or(cmp.Compare(a.space, b.space), cmp.Compare(a.position, b.position), int(a.number-b.number))
 	}
 	radixSort(in.expiries, in.steps.Take, func(some []engineOrder) { slices.SortFunc(some, compare) })
-	var batch [preloadBatch]engineOrder
-	for some := range slices.Chunk(in.expiries, preloadBatch) {
-		for i, x := range some {
-			batch[i] = rows[x.number]
+	for i, x := range in.expiries {
+		in.steps.Take()
+		if i+lookAhead < len(in.expiries) {
+			prefetch.Value(s.list.at(rows[in.expiries[i+lookAhead].number].number))
 		}
-		s.preloadKeys(batch[:len(some)])
-		for i, x := range some {
-			in.steps.Take()
-			c, at := s.list.at(batch[i].number), int64(x.position)
-			in.key = layout.AppendExpiryKey(in.key[:0], c.Space, at, batch[i].position, c.Key)
-			if err := in.add(in.key, nil, at == c.Stored.ExpireAt); err != nil {
-				return err
-			}
+		c, at := s.list.at(rows[x.number].number), int64(x.position)
+		in.key = layout.AppendExpiryKey(in.key[:0], c.Space, at, rows[x.number].position, c.Key)
+		if err := in.add(in.key, nil, at == c.Stored.ExpireAt); err != nil {
+			return err
 		}
 	}
 	return nil

@@ -13,22 +13,25 @@ const (
 	// Rows leave blocks a byte for every stateBytesPerBlockByte of the state, and blockBytesPerKey for each key. That is
 	// enough for the indexes and filters of all tables, including their obsolete rows.
 	stateBytesPerBlockByte, blockBytesPerKey = 32, 4
+	// uncachedKeyBytes is about what the key index and the usage history take for a key.
+	uncachedKeyBytes = 96
 	// rebalanceSteps is the number of steps in which the block cache gives way to rows. Each step locks all its shards.
 	rebalanceSteps = 64
 )
 
-// cacheBudget divides Options.CacheBytes between the cache of rows and Pebble's cache of blocks.
+// cacheBudget divides Options.CacheBytes between the cache of rows, Pebble's cache of blocks, and what is kept of the
+// keys that are not cached.
 //
 // A cached row is worth more than a cached block, which mostly holds cold neighbours and which the kernel caches too.
-// But without indexes and filters in memory, each cold read costs several. So rows leave room for those, up to half of
-// the budget, and blocks get whatever rows do not take.
+// But without indexes and filters in memory, each cold read costs several. So rows leave room for those, and then for
+// the uncached keys, up to half of the budget in all. Blocks get whatever else rows do not take.
 type cacheBudget struct {
 	rows   *cache.Cache
 	blocks *pebble.Cache
 	total  int64 // including Options.BlockCacheBytes, which only blocks may use
 
 	mu       sync.Mutex   // for rebalance
-	withheld atomic.Int64 // from the blocks, for rows
+	withheld atomic.Int64 // from the blocks, for rows and keys
 	release  func()
 
 	filtersFit atomic.Bool // the bloom filters of all keys take at most half of the block cache
@@ -47,14 +50,19 @@ func (b *cacheBudget) rebalance(keys, bytes int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	capacity := b.rows.Capacity()
-	b.rows.Reserve(min(bytes/stateBytesPerBlockByte+keys*blockBytesPerKey, capacity/2))
-	forRows := b.rows.Stats().Bytes
-	if growth := forRows - b.withheld.Load(); max(growth, -growth) > capacity/rebalanceSteps {
-		b.release()
-		b.withheld.Store(forRows)
-		b.release = b.blocks.Reserve(int(forRows))
+	cached := b.rows.Stats()
+	forBlocks, forKeys := min(bytes/stateBytesPerBlockByte+keys*blockBytesPerKey, capacity/2), int64(0)
+	if b.rows.Partial() {
+		forKeys = min(max(keys-cached.Keys, 0)*uncachedKeyBytes, capacity/2-forBlocks)
 	}
-	b.filtersFit.Store(keys*bloomBitsPerKey/8 <= (b.total-forRows)/2) // otherwise they would evict each other
+	b.rows.Reserve(forBlocks + forKeys)
+	withheld := min(cached.Bytes+forKeys, capacity)
+	if growth := withheld - b.withheld.Load(); max(growth, -growth) > capacity/rebalanceSteps {
+		b.release()
+		b.withheld.Store(withheld)
+		b.release = b.blocks.Reserve(int(withheld))
+	}
+	b.filtersFit.Store(keys*bloomBitsPerKey/8 <= (b.total-withheld)/2) // otherwise they would evict each other
 }
 
 // ShrinkBlockCache takes the memory for applying entries of the given size out of the block cache until restore is

@@ -14,6 +14,9 @@ import (
 const (
 	// defaultBufferBytes is the size at which the active buffer is written to the engine.
 	defaultBufferBytes = 32 << 20
+	// A buffer with coldRowsMax rows is also full, unless at least 1/absorbedShare of its changes have replaced buffered
+	// rows. Small rows take twice as much memory here as in the cache, which pays only if it saves writes.
+	coldRowsMax, absorbedShare = 190_000, 16
 	// readerWriteMax is the largest buffer that a reader writes while it holds the read lock, and so blocks the writer.
 	readerWriteMax = 256 << 10
 )
@@ -25,6 +28,7 @@ const (
 // reaches its size, it becomes the full buffer, which is immutable, and a goroutine writes it.
 type buffer struct {
 	*changeset.Set
+	changes int           // that were published into it
 	state   State         // written together with the rows; Meta is nil if it has not changed
 	written chan struct{} // closed when the engine has the full buffer, or the store has failed
 }
@@ -35,6 +39,11 @@ func newBuffer() *buffer {
 
 // dirty reports whether anything was published into the buffer.
 func (b *buffer) dirty() bool { return b.state.Applied != keyspace.Position{} }
+
+func (s *Store) activeIsFull() bool {
+	b := s.active.Load()
+	return b.Bytes() >= s.writer.bufferBytes || b.Len() >= coldRowsMax && b.changes-b.Len() < b.changes/absorbedShare
+}
 
 // splitsLongRows reports whether the cluster version allows long rows to be stored in parts.
 func (b *buffer) splitsLongRows() bool { return b.state.Keyspace.Settings.Version >= gate.RowsInParts }
@@ -67,7 +76,7 @@ func (s *Store) rotate(urgent bool) {
 
 // rotateIfFull rotates the active buffer if it has reached its size and no other buffer is being written.
 func (s *Store) rotateIfFull() {
-	if s.active.Load().Bytes() >= s.writer.bufferBytes && s.full.Load() == nil {
+	if s.activeIsFull() && s.full.Load() == nil {
 		s.tryRotate(false)
 	}
 }

@@ -254,7 +254,7 @@ func (s *Store) Close(release func()) error {
 // calls locked while readers are excluded, before it changes the state and resets changes. The rows reach the engine
 // later.
 func (s *Store) Publish(changes *changeset.Set, next *State, locked func()) error {
-	if s.active.Load().Bytes() >= s.writer.bufferBytes {
+	if s.activeIsFull() {
 		if err := s.awaitFull(); err != nil {
 			return err
 		}
@@ -279,6 +279,7 @@ func (s *Store) publish(changes *changeset.Set, next *State, locked func()) {
 	}
 	cached := s.cache.Batch()
 	changes.Drain(active.Set, func(c *changeset.Change) {
+		active.changes++
 		cached.Publish(&c.Name, c.Row, c.Sum, s.infos)
 	})
 	cached.PublishInherited()

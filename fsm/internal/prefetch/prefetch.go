@@ -1,0 +1,18 @@
+// Package prefetch asks the CPU to load memory into its caches. Unlike a read, that does not hold up the instructions
+// that follow, cannot fault, and races with no write.
+package prefetch
+
+import "unsafe"
+
+// Bytes prefetches so many bytes from p on.
+func Bytes[T any](p *T, size uintptr) {
+	const line = 64
+	start := uintptr(unsafe.Pointer(p))
+	lines(start&^(line-1), start+size)
+}
+
+// Value prefetches *p.
+func Value[T any](p *T) { Bytes(p, unsafe.Sizeof(*p)) }
+
+// Start prefetches the start of b, from where the CPU continues by itself once b is read.
+func Start(b []byte) { Bytes(unsafe.SliceData(b), uintptr(min(len(b), 256))) }
