@@ -35,8 +35,8 @@ type rowTable struct {
 }
 
 const (
-	// inlineMax is the longest value that is stored in its cell. Copying a longer one for each read would cost more than
-	// marking it in each collection.
+	// inlineMax is the longest value that is stored in its cell. Copying a longer one for each read would cost more
+	// than marking it in each collection.
 	inlineMax = 256
 	// Cells grow in steps of cellStep bytes up to steppedMax, and double from there on.
 	cellStep, steppedMax = 16, 1 << 10

@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	// Rows leave blocks a byte for every stateBytesPerBlockByte of the state, and blockBytesPerKey for each key. That is
-	// enough for the indexes and filters of all tables, including their obsolete rows.
+	// Rows leave blocks a byte for every stateBytesPerBlockByte of the state, and blockBytesPerKey for each key. That
+	// is enough for the indexes and filters of all tables, including their obsolete rows.
 	stateBytesPerBlockByte, blockBytesPerKey = 32, 4
 	// uncachedKeyBytes is about what the key index and the usage history take for a key.
 	uncachedKeyBytes = 96
@@ -64,6 +64,8 @@ func (b *cacheBudget) rebalance(keys, bytes int64) {
 	}
 	b.filtersFit.Store(keys*bloomBitsPerKey/8 <= (b.total-withheld)/2) // otherwise they would evict each other
 }
+
+func (s *Store) filtersFit() bool { return s.budget.filtersFit.Load() }
 
 // ShrinkBlockCache takes the memory for applying entries of the given size out of the block cache until restore is
 // called. A node with little memory cannot afford both.

@@ -14,8 +14,8 @@ import (
 const (
 	// defaultBufferBytes is the size at which the active buffer is written to the engine.
 	defaultBufferBytes = 32 << 20
-	// A buffer with coldRowsMax rows is also full, unless at least 1/absorbedShare of its changes have replaced buffered
-	// rows. Small rows take twice as much memory here as in the cache, which pays only if it saves writes.
+	// A buffer with coldRowsMax rows is also full, unless at least 1/absorbedShare of its changes have replaced
+	// buffered rows. Small rows take twice as much memory here as in the cache, which pays only if it saves writes.
 	coldRowsMax, absorbedShare = 190_000, 16
 	// readerWriteMax is the largest buffer that a reader writes while it holds the read lock, and so blocks the writer.
 	readerWriteMax = 256 << 10
@@ -61,8 +61,9 @@ func (s *Store) rotate(urgent bool) {
 	go func() {
 		defer s.Leave()
 		defer close(full.written)
-		runtime.Gosched()                                                           // with a single processor, the writer and the readers come first
-		s.budget.rebalance(full.state.Keyspace.Keys(), full.state.Keyspace.Bytes()) // offline stores get no ticks
+		runtime.Gosched() // with a single processor, the writer and the readers come first
+		// A store of an offline tool gets no ticks.
+		s.budget.rebalance(full.state.Keyspace.Keys(), full.state.Keyspace.Bytes())
 		if !s.writer.ingests(full, urgent) {
 			collectBefore(uint64(full.Bytes()))
 		}

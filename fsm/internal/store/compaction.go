@@ -17,8 +17,8 @@ const (
 	backlogBytesMin, backlogBytesMax, freeSpaceShare = 256 << 20, 1 << 30, 4
 	// lazySublevels leaves room below l0StopSublevels for the writes that arrive during a compaction.
 	lazySublevels = l0StopSublevels * 5 / 8
-	// About so many bytes are compacted in the time that each sublevel adds to a lookup, which asks its filter, and to a
-	// seek, which reads one of its blocks.
+	// About so many bytes are compacted in the time that each sublevel adds to a lookup, which asks its filter, and to
+	// a seek, which reads one of its blocks.
 	compactedPerLookup, compactedPerSeek = 128, 1024
 )
 
@@ -65,6 +65,8 @@ func (p *compactionPacer) tick(db *pebble.DB, dataBytes, freeBytes int64) {
 	}
 }
 
+func (s *Store) noteLookup() { s.pacer.reads.Add(compactedPerLookup) }
+
 // NoteSeek records that an iterator was positioned in the engine, and has passed so many rows.
 func (s *Store) NoteSeek(passed int64) {
 	s.pacer.reads.Add(compactedPerSeek + passed*compactedPerStep/stepsPerMove)
@@ -88,7 +90,8 @@ func (p *compactionPacer) allowance(wanted int) int {
 }
 
 func (p *compactionPacer) allowanceUnderLoad(wanted int, m *pebble.Metrics) int {
-	l0, compacted, backlogMax := &m.Levels[0], int64(m.Total().TableBytesCompacted), p.backlogMax.Load()
+	l0, backlogMax := &m.Levels[0], p.backlogMax.Load()
+	compacted := int64(m.Total().TableBytesCompacted)
 	p.lost += p.reads.Swap(0)*int64(l0.Sublevels) - (compacted - p.compacted)
 	p.lost = min(max(p.lost, -backlogBytesMin), backlogBytesMin) // the workload may change
 	p.compacted = compacted

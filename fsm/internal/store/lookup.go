@@ -264,7 +264,7 @@ func (r *Reader) read(space uint32, hash uint64, key []byte, use func(stored []b
 		defer r.closeIterator()
 	}
 	r.scratch = layout.AppendEntryKey(r.scratch[:0], space, hash, key)
-	r.store.pacer.reads.Add(compactedPerLookup)
+	r.store.noteLookup()
 	err := r.openIterator()
 	if err == nil && r.iter.SeekPrefixGE(r.scratch) {
 		var stored []byte
@@ -292,7 +292,7 @@ func (r *Reader) openIterator() error {
 		return nil
 	}
 	r.closeIterator()
-	it, err := r.Engine().NewIter(&pebble.IterOptions{UseL6Filters: r.store.budget.filtersFit.Load()})
+	it, err := r.Engine().NewIter(&pebble.IterOptions{UseL6Filters: r.store.filtersFit()})
 	if err == nil {
 		r.iter = it
 		r.iterWrites = writes

@@ -119,7 +119,7 @@ func (s *Store) NewReader() Reader {
 func (s *Store) NewWriterReader() Reader {
 	r := s.NewReader()
 	r.isWriter = true
-	r.values = nil // a value that is stored again would keep its whole block in the write buffer
+	r.values.BlockBytes = 512 // a value that is stored again keeps its whole block in the write buffer
 	return r
 }
 
