@@ -19,7 +19,9 @@ const (
 	lazySublevels = l0StopSublevels * 5 / 8
 	// About so many bytes are compacted in the time that each sublevel adds to a lookup, which asks its filter, and to
 	// a seek, which reads one of its blocks.
-	compactedPerLookup, compactedPerSeek = 128, 1024
+	compactedPerLookup, compactedPerSeek = 768, 3072
+	// debtMax is how many compacted bytes reads have to make up for at most. They may have begun only since.
+	debtMax = 64 << 20
 )
 
 // A compactionPacer is a pebble.CompactionScheduler that postpones compactions while nothing gains by them.
@@ -93,7 +95,7 @@ func (p *compactionPacer) allowanceUnderLoad(wanted int, m *pebble.Metrics) int 
 	l0, backlogMax := &m.Levels[0], p.backlogMax.Load()
 	compacted := int64(m.Total().TableBytesCompacted)
 	p.lost += p.reads.Swap(0)*int64(l0.Sublevels) - (compacted - p.compacted)
-	p.lost = min(max(p.lost, -backlogBytesMin), backlogBytesMin) // the workload may change
+	p.lost = min(max(p.lost, -debtMax), backlogBytesMin) // the workload may change
 	p.compacted = compacted
 	switch {
 	case l0.TablesSize >= backlogMax*3/2 || l0.Sublevels >= (lazySublevels+l0StopSublevels)/2:

@@ -28,7 +28,7 @@ func TestAllowanceUnderLoad(t *testing.T) {
 		{"reads have lost less than compactions took", 1, 100, 500, 4, 0},
 		{"reads have lost more", 1, 100, 0, 4, 1},
 		{"a compaction has made up for that", 1, 0, 1 << 40, 4, 0},
-		{"old compactions are forgotten", 1, backlogBytesMin, 0, 4, 1},
+		{"old compactions are forgotten", 1, debtMax / 2, 0, 4, 1},
 	} {
 		m.Levels[0].TablesSize, m.Levels[0].Sublevels = step.bytes, step.sublevels
 		m.Levels[6].TableBytesCompacted += uint64(step.compacted)
