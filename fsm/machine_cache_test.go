@@ -120,7 +120,7 @@ func TestInfoCacheGetsEvictedRows(t *testing.T) {
 	for i := range 2000 {
 		key := fmt.Appendf(nil, "key%d", i)
 		space := m.store.State().Keyspace.DBs[0].Space
-		if m.store.Cache().Get(space, layout.KeyHash(key), key, cache.Lookup{NoTouch: true}, new(Row), nil) {
+		if m.store.Cache().Get(space, layout.KeyHash(key), key, cache.Lookup{NoCopy: true, NoTouch: true}, new(Row), nil) {
 			continue
 		}
 		left++

@@ -24,7 +24,7 @@ func stringOf(size int) *datatype.Row {
 }
 
 func (c *Cache) has(n *Name) bool {
-	return c.Get(n.Space, n.Hash, n.Key, Lookup{}, new(datatype.Row), nil)
+	return c.Get(n.Space, n.Hash, n.Key, Lookup{NoCopy: true}, new(datatype.Row), nil)
 }
 
 func (c *Cache) publish(n *Name, row *datatype.Row) {
