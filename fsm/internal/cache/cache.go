@@ -160,6 +160,16 @@ func (b *Batch) lock(id uint64) *shard {
 	return s
 }
 
+// RemovePage removes a page, and reports whether it was cached.
+func (b *Batch) RemovePage(n Name) bool {
+	s := b.lock(n.ID())
+	cached := s.has(&n)
+	if cached {
+		s.rows.remove(n.ID())
+	}
+	return cached
+}
+
 // Close unlocks the shards.
 func (b *Batch) Close() {
 	for ; b.locked != 0; b.locked &= b.locked - 1 {

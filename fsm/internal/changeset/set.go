@@ -182,8 +182,8 @@ func (s *Set) adopt(from *Change) {
 	}
 }
 
-// HasDeletions reports whether the set deletes a space or the pages of a collection.
-func (s *Set) HasDeletions() bool { return len(s.dropped) > 0 }
+// RangeDeletions returns how many spaces and collections the set deletes.
+func (s *Set) RangeDeletions() int { return len(s.dropped) }
 
 // SetRow gives the key of c another row, with the sum from Describe.
 func (s *Set) SetRow(c *Change, row *datatype.Row, sum uint64) {
@@ -312,6 +312,9 @@ type rangeDeletion struct {
 	collection uint64 // 0: the whole space
 }
 
+// rangeDeletionBytes is about the memory of a rangeDeletion while it is written.
+const rangeDeletionBytes = 256
+
 // ranges returns the ranges of engine keys that d deletes.
 func (d rangeDeletion) ranges() (out []layout.KeyRange) {
 	if d.collection != 0 {
@@ -333,8 +336,11 @@ func (d rangeDeletion) ranges() (out []layout.KeyRange) {
 
 // Drain moves the changes to a write buffer and resets the set. It calls moved with each dirty change, in the order in
 // which they were added. A large set hands its memory on as it goes, so that one call's keys are never in both sets.
+// A page of a dropped collection counts as deleted.
 func (s *Set) Drain(heir *Set, moved func(*Change)) {
 	heir.dropped = append(heir.dropped, s.dropped...)
+	heir.bytes += int64(len(s.dropped)) * rangeDeletionBytes
+	dead := s.deadCollections()
 	large := s.list.count > changesKeepMax
 	if large {
 		heir.index.Inherit(&s.index)
@@ -343,7 +349,12 @@ func (s *Set) Drain(heir *Set, moved func(*Change)) {
 	}
 	for i := range s.list.count {
 		heir.prefetchAfter(&s.list, i)
-		if c := s.list.at(i); c.Dirty {
+		c := s.list.at(i)
+		if c.Dirty && dead.has(c) {
+			c.Row = &noRow
+			c.Dirty = c.Stored.Exists
+		}
+		if c.Dirty {
 			moved(c)
 			heir.adopt(c)
 		}

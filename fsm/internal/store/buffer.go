@@ -17,6 +17,8 @@ const (
 	// A buffer with coldRowsMax rows is also full, unless at least 1/absorbedShare of its changes have replaced
 	// buffered rows. Small rows take twice as much memory here as in the cache, which pays only if it saves writes.
 	coldRowsMax, absorbedShare = 190_000, 16
+	// rangeDeletionsMax fills a buffer too. Pebble keeps all range deletions of a table in one block.
+	rangeDeletionsMax = 1 << 14
 	// readerWriteMax is the largest buffer that a reader writes while it holds the read lock, and so blocks the writer.
 	readerWriteMax = 256 << 10
 )
@@ -42,7 +44,8 @@ func (b *buffer) dirty() bool { return b.state.Applied != keyspace.Position{} }
 
 func (s *Store) activeIsFull() bool {
 	b := s.active.Load()
-	return b.Bytes() >= s.writer.bufferBytes || b.Len() >= coldRowsMax && b.changes-b.Len() < b.changes/absorbedShare
+	return b.Bytes() >= s.writer.bufferBytes || b.RangeDeletions() >= rangeDeletionsMax ||
+		b.Len() >= coldRowsMax && b.changes-b.Len() < b.changes/absorbedShare
 }
 
 // splitsLongRows reports whether the cluster version allows long rows to be stored in parts.

@@ -272,12 +272,13 @@ func (s *Store) publish(changes *changeset.Set, next *State, locked func()) {
 		s.infos.Clear() // not maintained while the cache has all rows
 	}
 	locked()
-	flushed := next.Keyspace.Keys() == 0 && changes.HasDeletions()
+	flushed := next.Keyspace.Keys() == 0 && changes.RangeDeletions() > 0
 	active := s.active.Load()
 	for _, j := range s.journals {
 		j.note(changes)
 	}
 	cached := s.cache.Batch()
+	changes.ReleaseDropped(active.Set, cached.RemovePage)
 	changes.Drain(active.Set, func(c *changeset.Change) {
 		active.changes++
 		cached.Publish(&c.Name, c.Row, c.Sum, s.infos)
