@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"iter"
 	"math"
+	"slices"
 	"unsafe"
 
 	"redoubt/internal/cluster/gate"
@@ -40,6 +41,8 @@ const (
 )
 
 const (
+	// placesGrowthMax is the number of elements up to which a list doubles its capacity.
+	placesGrowthMax = 1 << 18
 	// One in sampleShare elements is kept as a sample.
 	sampleShare = 256
 	// samplesInMemory is the minimum number of samples for each memory limit's worth of elements.
@@ -181,6 +184,9 @@ func (l *ScoredMembers) keep(m ScoredMember) {
 		l.pieces = append(l.pieces, make([]byte, 0, max(size, min(scoredPieceMin<<min(last, 16), scoredPieceMax))))
 	}
 	piece := l.pieces[last]
+	if len(l.places) == cap(l.places) { // append would grow a long list by a quarter, and so copy it five times
+		l.places = slices.Grow(l.places, min(len(l.places), placesGrowthMax))
+	}
 	l.places = append(l.places, scoredPlace{At: pieceOffset{piece: uint32(last), offset: uint32(len(piece))}})
 	piece = binary.AppendUvarint(appendScore(piece, m.Score), uint64(len(m.Member)))
 	l.pieces[last] = append(piece, m.Member...)
