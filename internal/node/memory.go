@@ -56,8 +56,8 @@ func (c Config) blockCacheBytes() int64 { return min(max(64<<20-c.CacheBytes, 8<
 // written. A row that changes again while it is buffered is written only once, and larger batches need fewer
 // compactions. The buffer must be larger than half a memtable. After a kill the log replays what was buffered, hence
 // the upper limit: small rows trigger a snapshot before they fill 512 MB, but pages of collections do fill it, and
-// take half a minute to replay.
-func (c Config) bufferBytes() int64 { return min(max(c.CacheBytes/2, 32<<20), 512<<20) }
+// take half a minute to replay. A small cache gets a smaller share, because the buffers keep its evicted rows alive.
+func (c Config) bufferBytes() int64 { return min(max(c.CacheBytes/2-32<<20, 32<<20), 512<<20) }
 
 // stagger reduces a threshold by up to a quarter, differently on each node. All nodes apply the same entries. With
 // equal thresholds they would flush and make snapshots at the same time, and no node would be free for clients.
