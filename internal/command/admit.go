@@ -29,9 +29,13 @@ func (s *Spec) CallOf(db int, args [][]byte) fsm.Call {
 	read := !s.MayWrite(args)
 	script := s.Flags&RunsScript != 0
 	slow := script || read && s.Flags&Fast == 0
-	takes := s.takes || s.Name == "XACK" // it removes pending entries, which are no elements
+	takes := s.takes || s.records
 	return fsm.Call{DB: db, Args: args, Read: read, Script: script, Slow: slow, Makes: makes, Takes: takes}
 }
+
+// onlyRecords reports whether a command records a fact that its key often has already. Like a pop, it is tried as a
+// read, but it delivers no elements.
+func onlyRecords(name []byte) bool { return isOption(name, "XACK") || isOption(name, "PFADD") }
 
 // mayBeTried reports whether a command that writes can run within a read: see fsm.Txn.TryWrite. That is not so for a
 // command without keys, which changes other parts of the state, nor for one of a program, which may have effects of its

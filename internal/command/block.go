@@ -294,10 +294,10 @@ func waitXRead(args [][]byte) (Waiting, bool) {
 // MayDeliver reports whether any of the calls may hand stored elements to a worker, so that its reply can be far longer
 // than the call.
 func MayDeliver(calls []fsm.Call) bool {
-	const readGroup, ack = "XREADGROUP", "XACK"
+	const readGroup = "XREADGROUP"
 	for i := range calls {
 		c, name := &calls[i], calls[i].Args[0]
-		takes := c.Takes && !isOption(name, ack)
+		takes := c.Takes && !onlyRecords(name)
 		if takes || c.Script || string(name) == "TRY" || len(name) == len(readGroup) && isOption(name, readGroup) {
 			return true
 		}

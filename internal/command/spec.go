@@ -103,6 +103,7 @@ type Spec struct {
 	logsNothing bool
 
 	custom   bool   // a program has added it
+	records  bool   // see onlyRecords
 	takes    bool   // see fsm.Call.Takes
 	fullName string // as Redis prints it: "object|freq"
 	rule     *acl.Command

@@ -171,6 +171,7 @@ func (t *versionTable) add(spec Spec) error {
 		}
 	}
 	spec.limitOptions()
+	spec.records = onlyRecords([]byte(spec.Name))
 	spec.takes = spec.mayBeTried() && spec.removesFromKeys()
 	for i := range spec.Sub {
 		sub := &spec.Sub[i]

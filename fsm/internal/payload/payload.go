@@ -406,7 +406,7 @@ type Call struct {
 	Args   [][]byte // the name of the command and its arguments
 	Read   bool     // changes nothing; runs on the proposing node only and is not logged
 	Script bool     // runs a script, which may turn out to change nothing; Apply ignores this
-	// removes something from a key, and so changes nothing if it finds nothing; the Machine ignores this
+	// often changes nothing, like a removal that finds nothing or a repeated PFADD; the Machine ignores this
 	Takes bool
 	Makes bool // builds a value from other keys, so that Machine.Draft can execute it; Apply ignores this
 	Slow  bool // a read or a script whose cost may grow with the data: see Machine.FirstCostly

@@ -19,6 +19,7 @@ func poll(t *testing.T, conn *nodetest.Conn) {
 	for range 100 {
 		for _, call := range [][]string{
 			{"LPOP", "jobs"}, {"ZREMRANGEBYSCORE", "due", "-inf", "1"}, {"EVAL", pollScript, "2", "jobs", "active"},
+			{"XACK", "events", "group", "1-1"}, {"PFADD", "seen", "worker"},
 		} {
 			if reply, err := conn.Do(call...); err != nil || reply != nil && fmt.Sprint(reply) != "0" {
 				t.Fatalf("%s: %v, %v", call, reply, err)
@@ -33,6 +34,7 @@ func TestIdleWorkersWriteNothing(t *testing.T) {
 	c := harness.StartCluster(t, append([]string{"--reads", "local"}, harness.SteadyLeader...)...)
 	leader := c.Leader(t)
 	leader.MustDo("ZADD", "due", "2", "job")
+	leader.MustDo("PFADD", "seen", "worker")
 	for _, p := range []*harness.Node{leader, c.Others(leader)[0]} {
 		p.AwaitCaughtUp()
 		conn, err := nodetest.Dial(p.Addr)
