@@ -27,7 +27,7 @@ func (c *converter) network() {
 		c.last["bind"].blocks(needsTCP)
 	case port != 0:
 		c.same(setting("listen", address(port)), remark, c.last["bind"], c.last["port"])
-	case tlsPort != 0:
+	case tlsPort != 0, c.dropIn && c.value("unixsocket", "") != "":
 		c.same(setting("listen", ""), "", c.last["port"])
 	default:
 		c.last["port"].blocks(needsTCP)
@@ -42,7 +42,7 @@ func (c *converter) network() {
 		c.last["bind"].Ours += "; " + ours
 	}
 	c.advertise(port)
-	raft := cmp.Or(port, tlsPort) + raftOffset
+	raft := cmp.Or(port, tlsPort, 6379) + raftOffset
 	if raft > math.MaxUint16 || raft == tlsPort {
 		raft = raft%math.MaxUint16 + raftOffset/2
 	}

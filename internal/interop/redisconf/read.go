@@ -29,16 +29,24 @@ func (c *converter) read(file string) error {
 	if err != nil {
 		return err
 	}
+	c.Sources = append(c.Sources, file)
+	if len(c.reading) > 1 || c.dropIn {
+		return c.parse(file, file+":", text)
+	}
+	return c.parse(file, "line ", text)
+}
+
+// parse reads the lines of a file. The place of each is its number after the given prefix.
+func (c *converter) parse(file, place string, text []byte) error {
 	parsed, err := conffile.Parse(text)
 	if err != nil {
 		return fmt.Errorf("%s: %w", file, err)
 	}
-	c.Sources = append(c.Sources, file)
 	for _, p := range parsed {
-		l := &line{Line: p, key: keyOf(&p), Finding: Finding{Place: fmt.Sprintf("line %d", p.Number), Setting: p.Name}}
-		if len(c.reading) > 1 {
-			l.Place = fmt.Sprintf("%s:%d", file, p.Number)
+		if takesWords[p.Name] && len(p.Words) == 1 && p.Words[0] != "" { // Redis splits such a value again
+			p.Words = strings.Fields(p.Words[0])
 		}
+		l := &line{Line: p, key: keyOf(&p), Finding: Finding{Place: fmt.Sprint(place, p.Number), Setting: p.Name}}
 		c.lines = append(c.lines, l)
 		switch {
 		case p.Name == "" || p.Plain == "" && !isKnown(p.Name): // it may be a password

@@ -28,6 +28,8 @@ type Finding struct {
 	Verdict Verdict
 	Ours    string // what stands for it here
 	Remark  string
+	// Overridden says that a later line sets the same.
+	Overridden bool
 }
 
 // Conversion is the translation of a file.
@@ -46,22 +48,39 @@ type converter struct {
 	last    map[string]*line // the line that counts, by its key
 	reading []string         // the files that include the present one
 	dir     string           // of Redis; "" is the one in which it is started
+	dropIn  bool             // the result is for ConvertArgs
 }
 
 // Convert translates a file.
 func Convert(file string) (*Conversion, error) {
-	c := &converter{last: make(map[string]*line)}
+	c := &converter{}
 	if err := c.read(file); err != nil {
 		return nil, err
 	}
+	c.convert()
+	return &c.Conversion, nil
+}
+
+// convert translates the lines that were read.
+func (c *converter) convert() {
+	c.last = make(map[string]*line)
 	for _, l := range c.lines {
 		if l.Verdict != 0 || isRepeated[l.key] {
 			continue
 		}
 		if before := c.last[l.key]; before != nil {
 			before.notNeeded("a later line sets it again")
+			before.Overridden = true
 		}
 		c.last[l.key] = l
+	}
+	if c.dropIn {
+		for _, l := range c.lines {
+			c.refuseUnsafe(l)
+		}
+		if c.last["protected-mode"] == nil {
+			c.same("protected-mode no", "as in the image of Redis")
+		}
 	}
 	c.network()
 	c.users()
@@ -71,7 +90,6 @@ func Convert(file string) (*Conversion, error) {
 		}
 		c.Findings = append(c.Findings, l.Finding)
 	}
-	return &c.Conversion, nil
 }
 
 // File returns the settings file. aclFile is where Users is stored.

@@ -65,8 +65,10 @@ func (c *converter) users() {
 	if l := c.last["acl-pubsub-default"]; l != nil {
 		l.judge(Same, "rules in the ACL file", "users that are made later begin without channels")
 	}
-	c.settings = append(c.settings, fallbackComment)
-	c.same("requirepass "+rand.Text(), "random: "+whyFallback)
+	if !c.dropIn { // there the users stay in memory, and cannot go missing
+		c.settings = append(c.settings, fallbackComment)
+		c.same("requirepass "+rand.Text(), "random: "+whyFallback)
+	}
 }
 
 const (

@@ -1,0 +1,157 @@
+package redisconf
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"redoubt/internal/redis/words"
+)
+
+// Server is the translation of the command line of redis-server. Nobody reviews it before a node runs with it, so it
+// is stricter than that of Convert: see refuseUnsafe.
+type Server struct {
+	Conversion
+	Persistence Persistence
+
+	aclFile   string
+	userLines []line // the lines that define users, without verdicts
+}
+
+// Persistence says where Redis keeps its data. All paths are absolute.
+type Persistence struct {
+	Dir        string
+	Dump       string
+	AppendOnly bool
+	Manifest   string // of the append-only directory
+	AppendFile string // the single append-only file of Redis before 7.0
+	// LoadTruncated accepts an append-only file whose last command is incomplete.
+	LoadTruncated bool
+}
+
+// ConvertArgs translates the arguments of redis-server: a file, options, and "-" for lines on standard input. The error
+// lists all lines with which the node must not start.
+func ConvertArgs(args []string, stdin io.Reader) (*Server, error) {
+	dir, err := os.Getwd()
+	if err != nil {
+		return nil, err
+	}
+	c := &converter{dir: dir, dropIn: true}
+	if err := c.readArgs(args, stdin); err != nil {
+		return nil, err
+	}
+	s := &Server{}
+	for _, l := range c.lines {
+		if definesUsers[l.key] {
+			s.userLines = append(s.userLines, *l)
+		}
+	}
+	c.convert()
+	s.Conversion = c.Conversion
+	s.aclFile = c.path(c.value("aclfile", ""))
+	appendFile := c.value("appendfilename", "appendonly.aof")
+	s.Persistence = Persistence{
+		Dir:           c.dir,
+		Dump:          filepath.Join(c.dir, c.value("dbfilename", "dump.rdb")),
+		AppendOnly:    c.isYes("appendonly", "no"),
+		Manifest:      filepath.Join(c.dir, c.value("appenddirname", "appendonlydir"), appendFile+".manifest"),
+		AppendFile:    filepath.Join(c.dir, appendFile),
+		LoadTruncated: c.isYes("aof-load-truncated", "yes"),
+	}
+	return s, c.refusals()
+}
+
+var definesUsers = setOf("acl-pubsub-default aclfile rename-command requirepass user")
+
+// Settings returns the text of a settings file. Its ACL file is that of Redis, which only ReloadUsers can read.
+func (s *Server) Settings() string {
+	return strings.Join(s.settings, "\n") + "\n" + setting("aclfile", s.aclFile)
+}
+
+// ReloadUsers returns Users for the present content of Redis's ACL file.
+func (s *Server) ReloadUsers() (string, error) {
+	c := &converter{dir: s.Persistence.Dir, dropIn: true}
+	for _, l := range s.userLines {
+		c.lines = append(c.lines, &l)
+	}
+	c.convert()
+	return c.Users, c.refusals()
+}
+
+func (c *converter) refusals() error {
+	var reasons []string
+	for _, f := range c.Findings {
+		if f.Verdict == Blocks {
+			reasons = append(reasons, fmt.Sprintf("%s, %s: %s", f.Place, f.Setting, f.Remark))
+		}
+	}
+	if reasons == nil {
+		return nil
+	}
+	return errors.New("the configuration is refused: " + strings.Join(reasons, "; "))
+}
+
+// readArgs reads the file, standard input and the options, in this order.
+func (c *converter) readArgs(args []string, stdin io.Reader) error {
+	if len(args) > 0 && !strings.HasPrefix(args[0], "-") {
+		if err := c.readMounted(args[0]); err != nil {
+			return err
+		}
+		args = args[1:]
+	}
+	options := args
+	switch last := len(args) - 1; {
+	case last < 0:
+	case args[0] == "-":
+		options = args[1:]
+	case args[last] == "-":
+		options = args[:last]
+	}
+	if len(options) < len(args) {
+		text, err := io.ReadAll(stdin)
+		if err != nil {
+			return err
+		}
+		if err := c.parse("standard input", "input line ", text); err != nil {
+			return err
+		}
+	}
+	return c.parse("the command line", "option ", []byte(strings.Join(optionLines(options), "\n")))
+}
+
+// readMounted is read, but takes a directory for an empty file, as Redis does. Docker mounts a directory in place of a
+// file that the host lacks.
+func (c *converter) readMounted(file string) error {
+	if info, err := os.Stat(file); err != nil || !info.IsDir() {
+		return c.read(file)
+	}
+	l := &line{Finding: Finding{Setting: file}}
+	l.noEquivalent("it is a directory, and counts as an empty file")
+	c.lines = append(c.lines, l)
+	return nil
+}
+
+// optionLines turns options into lines by the rules of Redis. An argument may hold both a name and its value. The
+// argument after a bare name is a value even if it begins with two dashes, except that --save needs none.
+func optionLines(args []string) (lines []string) {
+	needsValue := false
+	for _, arg := range args {
+		option, isOption := strings.CutPrefix(arg, "--")
+		switch {
+		case isOption && !needsValue:
+			lines = append(lines, option)
+			needsValue = !strings.ContainsAny(option, " \t=") &&
+				!slices.Contains([]string{"save", "sentinel"}, strings.ToLower(option))
+		case lines == nil:
+			lines = append(lines, words.Quote(arg)) // it is refused for lacking a name
+		default:
+			lines[len(lines)-1] += " " + words.Quote(arg)
+			needsValue = false
+		}
+	}
+	return lines
+}
