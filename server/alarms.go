@@ -52,7 +52,7 @@ func (s *Server) logAlarms() {
 
 // sampleThrottling measures how often the process hits the CPU limit of its cgroup.
 func (s *Server) sampleThrottling() {
-	if s.cfg.env() != osenv.System { // a simulated machine has no cgroup
+	if s.cfg.env().Process != osenv.System.Process { // a simulated machine has no cgroup
 		return
 	}
 	// The kernel counts only periods in which the cgroup runs, so one burst of an idle node would be a large share.

@@ -65,7 +65,9 @@ func New(cfg Config, table *command.Table, engine Engine) *Server {
 
 	s.params = s.newParameters()
 	s.params.Load(cfg.Parameters, s.log)
-	s.extensions.OfferSettings(s.params.SettingsIn(cfg.Parameters, s.log))
+	if cfg.env().DropIn == nil { // see Internal.ApplyConfig
+		s.extensions.OfferSettings(s.params.SettingsIn(cfg.Parameters, s.log))
+	}
 	s.sessionEnv.handlers = s.newHandlers(status)
 	s.assembleCallbacks() // last, since the engine may call them at once
 	return s
@@ -95,6 +97,7 @@ func (s *Server) assembleState(status nodeinfo.Status) {
 		Password:    cmp.Or(cfg.RequirePass, cfg.Parameters["requirepass"]),
 		File:        cfg.ACLFile,
 		FileMissing: cfg.ACLFileMissing,
+		DropIn:      cfg.env().DropIn,
 		Logger:      s.log,
 		HasJoined:   s.state.hasJoined,
 		Loading:     s.state.isLoading,

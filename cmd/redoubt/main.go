@@ -13,5 +13,5 @@ var version, commit, date string
 
 func main() {
 	stamp := cli.Stamp{Version: version, Commit: commit, Date: date}
-	os.Exit(cli.Main(osenv.System, stamp, os.Args[1:]))
+	os.Exit(cli.MainAs(os.Args[0], osenv.System, stamp, os.Args[1:]))
 }

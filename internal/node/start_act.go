@@ -26,6 +26,9 @@ func (s *starter) act(ctx context.Context, d start.Decision) error {
 	case start.Resume:
 		return s.resume(d.Alone)
 	case start.Found:
+		if s.archive == start.ArchiveUnknown && s.cfg.env().DropIn != nil {
+			return notYet{errors.New("the archive may have newer data than Redis's files: " + s.history.Why)}
+		}
 		if s.archive == start.ArchiveUnknown {
 			s.cfg.Logger.Warn("founding a cluster, although an earlier one cannot be ruled out: "+
 				"with --self-heal the node would wait",
@@ -33,7 +36,7 @@ func (s *starter) act(ctx context.Context, d start.Decision) error {
 		}
 		s.cfg.existing = false
 		s.cfg.clusterID = d.ClusterID
-		return nil
+		return s.loadRedis(ctx)
 	case start.Join, start.TakePlace:
 		return s.enter(ctx, d)
 	case start.Restore:
@@ -45,6 +48,18 @@ func (s *starter) act(ctx context.Context, d start.Decision) error {
 		return notYet{s.explain(d)}
 	}
 	return s.refusal(d)
+}
+
+// loadRedis lets a founder that replaces a Redis server begin with the data of that server.
+func (s *starter) loadRedis(ctx context.Context) error {
+	dropIn := s.cfg.env().DropIn
+	if dropIn == nil {
+		return nil
+	}
+	s.waitsFor = "this node loads the files of Redis"
+	s.desk.Set(s.answer())
+	defer s.logProgress(ctx, "still loading the files of Redis")()
+	return dropIn.Found(ctx)
 }
 
 func (s *starter) restore(ctx context.Context) error {

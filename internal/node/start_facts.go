@@ -97,7 +97,7 @@ func (s *starter) roundLimit(waited time.Duration) time.Duration {
 }
 
 func (s *starter) lookAtArchive(ctx context.Context) {
-	if !s.settings.Strict() {
+	if !s.settings.Strict() && s.cfg.env().DropIn == nil {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, briefLook)
 		defer cancel()

@@ -58,6 +58,10 @@ func readFile(name string, in Input) (file, error) {
 	if err != nil {
 		return file{}, advice.OfTool(fmt.Errorf("--config: %w", err))
 	}
+	return parseFile(name, text, in)
+}
+
+func parseFile(name string, text []byte, in Input) (file, error) {
 	lines, err := conffile.Parse(text)
 	if err != nil {
 		return file{}, fmt.Errorf("%s: %w", name, err)

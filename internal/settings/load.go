@@ -43,16 +43,21 @@ func (in Input) lookup(s Setting) (values []string, variable string) {
 
 // Load returns the settings of the command line, the environment and the file that either of them names.
 func Load(in Input) (*Node, error) {
-	n := &Node{Env: in.Env, toolFlags: in.ToolFlags}
+	names, _ := in.lookup(Setting{Name: "config"})
+	if names == nil {
+		return loadWith(file{}, in)
+	}
+	f, err := readFile(names[0], in)
+	if err != nil {
+		return nil, err
+	}
+	return loadWith(f, in)
+}
+
+func loadWith(f file, in Input) (*Node, error) {
+	n := &Node{Env: in.Env, file: f, toolFlags: in.ToolFlags}
 	n.Config.Internal = in.Env
 	n.Server.Internal = in.Env
-	if names, _ := in.lookup(Setting{Name: "config"}); names != nil {
-		file, err := readFile(names[0], in)
-		if err != nil {
-			return nil, err
-		}
-		n.file = file
-	}
 	n.Server.File = n.file.name
 	n.Server.Parameters = make(map[string]string)
 	maps.Copy(n.Server.Parameters, n.file.parameters)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"redoubt"
+	"redoubt/internal/interop/redisconf"
 	"redoubt/internal/operator/client"
 	"redoubt/internal/operator/location"
 	"redoubt/internal/operator/moment"
@@ -23,6 +24,8 @@ import (
 type Node struct {
 	// Env is the environment of the process that has loaded the settings.
 	Env *osenv.Env
+	// Redis is nil unless the program runs as redis-server.
+	Redis *redisconf.Server
 
 	// Config and Server have the values that the library takes as they are. NodeConfig and ServerConfig add those that
 	// are derived.

@@ -18,7 +18,7 @@ import (
 // Notes returns warnings about valid settings, such as those that have no effect or leave the node short of memory.
 func (n *Node) Notes(cfg *redoubt.Config) []string {
 	notes := slices.Concat(n.file.notes, strayVariables(n.toolFlags, n.Env.Environ()), n.unused(), n.implausible())
-	if len(n.Config.Join) == 0 { // a joining node gets its data from the cluster
+	if len(n.Config.Join) == 0 && n.Redis == nil { // other nodes get their data from the cluster, or load the files
 		notes = append(notes, redisFiles(n.Config.DataDir))
 	}
 	if told := cfg.Cluster[cfg.ID]; n.Config.RaftAdvertise == "" && hasMoved(told, n.Config.RaftListen) {

@@ -1,6 +1,7 @@
 package settings
 
 import (
+	"crypto/rand"
 	"fmt"
 
 	"go.uber.org/zap"
@@ -38,6 +39,8 @@ func (n *Node) Secrets(log *zap.Logger) (*wire.Secrets, error) {
 		return wire.LoadSecrets(n.ClusterSecretFile, log)
 	case secret != "":
 		return wire.ParseSecrets(secret)
+	case n.Redis != nil: // whoever shares the loopback interface could otherwise bypass the password by the Raft port
+		return wire.ParseSecrets(rand.Text() + rand.Text())
 	}
 	return nil, nil
 }

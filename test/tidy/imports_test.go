@@ -145,7 +145,7 @@ var rules = map[string]rule{
 	},
 	"server/internal/admission/access": {inside: []string{
 		"fsm", "internal/redis/acl", "internal/system/await", "internal/command", "internal/cluster/nodeinfo",
-		"internal/redis/resp", "server/internal/monitoring/auditlog",
+		"internal/redis/resp", "server/internal/monitoring/auditlog", "internal/system/osenv",
 	}, outside: []string{"go.uber.org/zap"}},
 	"server/internal/monitoring/auditlog": {outside: []string{"go.uber.org/zap"}},
 	"server/internal/remote/migrate": {inside: []string{
@@ -455,12 +455,21 @@ var rules = map[string]rule{
 		outside: []string{"github.com/dustin/go-humanize", "github.com/gomodule/redigo",
 			"github.com/jedib0t/go-pretty"},
 	},
+	"internal/system/privilege":  {},
+	"internal/interop/redisdata": {inside: []string{"internal/interop/redisconf", "internal/storage/atomicfile"}},
+	"internal/operator/dropin": {
+		inside: []string{
+			".", "internal/interop", "internal/node/datadir", "internal/operator/advice", "internal/settings",
+			"internal/system", "server",
+		},
+		outside: []string{"github.com/gomodule/redigo", "go.uber.org/zap"},
+	},
 	"internal/operator/daemon": {
 		inside: []string{
 			".", "internal/cluster/nodeinfo", "internal/command", "internal/operator/advice", "internal/settings",
 			"internal/shard/link", "internal/storage/damage", "internal/system/await", "internal/system/loan",
 			"internal/system/predecessor", "metrics", "server", "web", "wire", "internal/system/console",
-			"internal/system/network", "internal/system/osenv",
+			"internal/system/network", "internal/system/osenv", "internal/operator/dropin",
 		},
 		outside: []string{"github.com/coreos/go-systemd", "go.uber.org/zap", "golang.org/x/sync"},
 	},

@@ -29,6 +29,10 @@ type Options struct {
 	File        string // an RDB file, an append-only file, or the directory of such files
 	MoveDB      remote.MovedDatabases
 	SkipUnknown bool // keys and commands that are not known here are no error
+
+	TempDir         string // for the replay of commands; "" means TMPDIR
+	RefuseTruncated bool   // an incomplete last command is an error
+	Tentative       bool   // the caller discards the target after an error, so no message says what was written
 }
 
 // Run imports the files, and prints what it has written and what it has left out.
@@ -42,6 +46,9 @@ func Run(ctx context.Context, o Options) error {
 	if err != nil {
 		return nothingWritten(err)
 	}
+	if o.RefuseTruncated && ignored.CutOff > 0 {
+		return fmt.Errorf("%s ends within a command, and aof-load-truncated is off", files[len(files)-1])
+	}
 	left := newLeftOut(o.Process.Stderr(), ignored)
 	if found.hasCommands {
 		err = o.replay(ctx, files, left)
@@ -54,7 +61,12 @@ func Run(ctx context.Context, o Options) error {
 	if err != nil {
 		return err
 	}
-	return left.report(o.SkipUnknown)
+	err = left.report(o.SkipUnknown)
+	if err != nil && o.Tentative {
+		return fmt.Errorf("%d keys, commands, libraries or indexes cannot be loaded: delete them in Redis, "+
+			`or start without the files and use "redoubt import"`, left.failed+left.unknown)
+	}
+	return err
 }
 
 func nothingWritten(err error) error { return fmt.Errorf("%w: nothing was written", err) }
@@ -115,7 +127,7 @@ func (o *Options) replay(ctx context.Context, files []string, left *leftOut) (er
 		return err
 	}
 	_ = conn.Close()
-	dir, err := os.MkdirTemp("", "redoubt-import")
+	dir, err := os.MkdirTemp(o.TempDir, "redoubt-import")
 	if err != nil {
 		return fmt.Errorf("the commands of an append-only file are executed in TMPDIR: %w", err)
 	}
@@ -169,6 +181,9 @@ func (o *Options) write(ctx context.Context, dbs []int, left *leftOut, source fu
 	left.lacks[rdb.SuggestionsType] = isRefusal(err) && !redisreply.Is(err, redisreply.WrongType)
 	im := importer{ctx: ctx, conn: conn, db: -1, moved: o.MoveDB, left: left}
 	if err := cmp.Or(source(&im), im.flush()); err != nil {
+		if o.Tentative {
+			return err
+		}
 		partly := ""
 		if im.unsure > 0 {
 			partly = fmt.Sprintf(", and %d more may have been, wholly or in part", im.unsure)
@@ -201,7 +216,7 @@ func (o *Options) connect(dbs []int) (redis.Conn, error) {
 	}
 	_ = conn.Close()
 	if isRefusal(err) {
-		err = fmt.Errorf("%s has keys for database %d (--move-db moves them): %w", o.File, last, err)
+		err = fmt.Errorf("%s has keys for database %d (import --move-db moves them): %w", o.File, last, err)
 	}
 	return nil, err
 }

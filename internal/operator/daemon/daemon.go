@@ -14,6 +14,7 @@ import (
 	"go.uber.org/zap/zapcore"
 
 	"redoubt"
+	"redoubt/internal/operator/dropin"
 	"redoubt/internal/settings"
 	"redoubt/internal/system/osenv"
 	"redoubt/metrics"
@@ -60,6 +61,11 @@ func (p *program) serve(s *settings.Node, version string) error {
 	logger, out := p.newLogger(level)
 	p.env.Own(out.close) // a failed node logs until the process ends
 	defer func() { _ = out.Sync() }()
+	if s.Redis != nil {
+		if err := dropin.Prepare(s, logger); err != nil {
+			return err
+		}
+	}
 	cfg, protect, err := configure(s, logger)
 	if err != nil {
 		return err
@@ -98,9 +104,16 @@ func (p *program) serve(s *settings.Node, version string) error {
 	}
 	r.node = node
 	r.server = server.New(serving, node.Table(), node.Engine())
+	if s.Redis != nil {
+		if err := dropin.Start(s, node, r.server); err != nil {
+			return errors.Join(err, r.server.Close(), node.Close())
+		}
+	}
 	r.pages = ports.serve(r.server, metrics.Handler(node, r.server, logger), r.served)
 	r.closeAtExit()
-	if err := node.Load(); err != nil {
+	if s.Redis != nil {
+		logger.Info("Ready to accept connections") // scripts wait for this line of Redis
+	} else if err := node.Load(); err != nil {
 		// during the load, other nodes serve this node's clients, and its probes succeed
 		return errors.Join(err, r.server.Close())
 	}

@@ -49,7 +49,7 @@ func (l clientListeners) prepare(s *server.Server, secure *tls.Config) (all []ne
 
 // checkListeners finds the errors of listen that need no socket.
 func checkListeners(s *settings.Node) (err error) {
-	if s.Server.Listen == "" && s.Server.TLS.Listen == "" {
+	if s.Server.Listen == "" && s.Server.TLS.Listen == "" && s.Redis == nil { // Redis may have only a Unix socket
 		return errors.New("--listen is empty and there is no --tls-listen: clients need one of them")
 	}
 	if s.Server.UnixSocket != "" {

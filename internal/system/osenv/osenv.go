@@ -3,6 +3,7 @@
 package osenv
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"syscall"
@@ -30,6 +31,17 @@ type Env struct {
 	Wall func() time.Time
 	// Boot identifies the current boot of the machine.
 	Boot func() string
+	// DropIn is nil unless the process runs as redis-server.
+	DropIn *DropIn
+}
+
+// DropIn is what a node inherits from the Redis server that it replaces.
+type DropIn struct {
+	// Found is called when the node has decided to found a cluster. It may fill the data directory.
+	Found func(context.Context) error
+	// Users has the configured users in the syntax of an ACL file, and ReloadUsers reads them again.
+	Users       string
+	ReloadUsers func() (string, error)
 }
 
 // System is the environment that the operating system provides.

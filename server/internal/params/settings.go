@@ -2,6 +2,7 @@ package params
 
 import (
 	"math"
+	"slices"
 
 	"go.uber.org/zap"
 
@@ -72,10 +73,36 @@ func isDefault(settings fsm.Settings, name string) bool {
 	if name == command.ApproximationName { // its default depends on the history of the cluster
 		return !command.WasSet(settings, name)
 	}
-	return settingValue(settings, name) == settingValue(fsm.Settings{
-		Version: settings.Version,
-		Packing: fsm.DefaultPacking,
-	}, name)
+	return settingValue(settings, name) == defaultValue(settings, name)
+}
+
+func defaultValue(settings fsm.Settings, name string) string {
+	return settingValue(fsm.Settings{Version: settings.Version, Packing: fsm.DefaultPacking}, name)
+}
+
+// SettingChanges returns the names and values that give the cluster the settings among the parameters of a
+// configuration, and the defaults of all others.
+func (t *Table) SettingChanges(parameters map[string]string, current fsm.Settings, log *zap.Logger) (pairs []string) {
+	configured := t.SettingsIn(parameters, log)
+	for _, name := range slices.Concat(command.SettingGroups()...) {
+		want, given := configured[name]
+		switch {
+		case name == "notify-keyspace-events": // CONFIG GET may show fewer letters
+			if events, _ := command.ParseEvents(parameters[name]); events != current.Events {
+				pairs = append(pairs, name, parameters[name])
+			}
+			continue
+		case given:
+		case name == command.ApproximationName: // its default depends on the history of the cluster
+			continue
+		default:
+			want = defaultValue(current, name)
+		}
+		if want != settingValue(current, name) {
+			pairs = append(pairs, name, want)
+		}
+	}
+	return pairs
 }
 
 // SettingsIn returns the settings of the cluster among the parameters of a configuration, by their current names and

@@ -40,11 +40,12 @@ func (u *Users) readConfigured() (c configured) {
 		hash := acl.HashPassword([]byte(u.cfg.Password))
 		c.password, c.lock = &hash, table.DefaultUser(hash)
 	}
-	if u.cfg.File == "" {
-		return c
-	}
 	var err error
-	c.file, err = u.ReadFile()
+	if u.cfg.DropIn != nil {
+		c.file, err = table.LoadUsers(u.cfg.File, []byte(u.cfg.DropIn.Users))
+	} else if u.cfg.File != "" {
+		c.file, err = u.ReadFile()
+	}
 	switch at := slices.IndexFunc(c.file, isDefault); {
 	case errors.Is(err, fs.ErrNotExist) && u.cfg.FileMissing != nil:
 		log.Warn("the ACL file does not exist: this node serves only if the cluster has users",
@@ -141,6 +142,40 @@ func (u *Users) OfferInitial(ctx context.Context) {
 		}
 	}
 	u.warnOfDifferences()
+}
+
+// ApplyConfigured replaces the users of the cluster by the configured ones. It writes nothing if they are the same, so
+// that a node with a full disk can still start.
+func (u *Users) ApplyConfigured() error {
+	if err := u.readLatest(); err != nil {
+		return err
+	}
+	cluster := u.ofCluster()
+	if cluster.Version == 0 {
+		return u.ProposeInitial()
+	}
+	want := u.configured.first(u.cfg.Table)
+	if len(want) == 0 {
+		want = []*acl.User{u.cfg.Table.OpenDefaultUser()}
+	}
+	if len(want) == len(cluster.All()) && differingUsers(want, cluster) == nil {
+		return nil
+	}
+	if err := u.propose(&fsm.Request{Calls: []fsm.Call{command.SetUsersCall(want)}, Users: fsm.Unchecked}); err != nil {
+		return err
+	}
+	u.cfg.Logger.Warn("the configured users and passwords have replaced those of the last run")
+	return u.readLatest()
+}
+
+// differingUsers returns the names of the users that the cluster lacks, or has with other rules.
+func differingUsers(users []*acl.User, cluster *acl.Users) (names []string) {
+	for _, user := range users {
+		if theirs := cluster.Find(user.Name); theirs == nil || theirs.String() != user.String() {
+			names = append(names, user.Name)
+		}
+	}
+	return names
 }
 
 // lacksUsers reports whether the cluster has no users. It waits for a leader, because the state on the disk may lag
@@ -274,13 +309,7 @@ func (u *Users) warnOfDifferences() {
 		log.Warn("requirepass has no effect: the default user of the cluster has another password; " +
 			"CONFIG SET requirepass changes it")
 	}
-	var differing []string
-	for _, user := range c.file {
-		if theirs := cluster.Find(user.Name); theirs == nil || theirs.String() != user.String() {
-			differing = append(differing, user.Name)
-		}
-	}
-	if differing != nil {
+	if differing := differingUsers(c.file, cluster); differing != nil {
 		log.Warn("users in the ACL file have no effect: the cluster lacks them or has other rules for them; "+
 			"ACL LOAD replaces its users",
 			zap.Strings("users", differing))

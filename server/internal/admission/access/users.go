@@ -17,6 +17,7 @@ import (
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/command"
 	"redoubt/internal/redis/acl"
+	"redoubt/internal/system/osenv"
 )
 
 const (
@@ -48,6 +49,8 @@ type Config struct {
 	Password, File string
 	// FileMissing is server.Config.ACLFileMissing.
 	FileMissing func()
+	// DropIn, unless it is nil, supplies the users in place of File, whose rules are those of Redis.
+	DropIn *osenv.DropIn
 	// HasJoined reports whether this node has joined a cluster of other nodes. It is called only after the node has
 	// opened its data.
 	HasJoined func() bool
@@ -94,6 +97,13 @@ func New(cfg Config, engine Engine) *Users {
 
 // ReadFile returns the users in the ACL file.
 func (u *Users) ReadFile() ([]*acl.User, error) {
+	if u.cfg.DropIn != nil {
+		text, err := u.cfg.DropIn.ReloadUsers()
+		if err != nil {
+			return nil, err
+		}
+		return u.cfg.Table.LoadUsers(u.cfg.File, []byte(text))
+	}
 	text, err := os.ReadFile(u.cfg.File)
 	if err != nil {
 		return nil, fileError{u.cfg.File, err}

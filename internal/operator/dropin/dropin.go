@@ -1,0 +1,104 @@
+// Package dropin has the steps that a start gains when the program runs as redis-server: it drops root, loads the
+// files of Redis once, and applies the configuration before the first client.
+package dropin
+
+import (
+	"fmt"
+	"os"
+	"slices"
+
+	"go.uber.org/zap"
+
+	"redoubt"
+	"redoubt/internal/interop/redisconf"
+	"redoubt/internal/interop/redisdata"
+	"redoubt/internal/node/datadir"
+	"redoubt/internal/operator/advice"
+	"redoubt/internal/settings"
+	"redoubt/internal/system/osenv"
+	"redoubt/internal/system/privilege"
+	"redoubt/server"
+)
+
+// userVariable names the user as whom the node runs if root starts it. The image sets it. The program drops root
+// itself, because an entry point sees neither a server below sh -c nor the directory in a redis.conf.
+const userVariable = "REDIS_SERVER_USER"
+
+func dirOf(s *settings.Node) redisdata.Dir {
+	return redisdata.Dir{Persistence: s.Redis.Persistence, DataDir: s.Config.DataDir}
+}
+
+// Prepare runs before the node opens any file or port, and completes its settings.
+func Prepare(s *settings.Node, log *zap.Logger) error {
+	logFindings(s.Redis.Findings, log)
+	dir := dirOf(s)
+	if redoubt.HasData(dir.Dir) {
+		return fmt.Errorf("%s is the data directory of a node, not that of Redis: start the program as redoubt",
+			dir.Dir)
+	}
+	if err := dropRoot(s.Env, dir, log); err != nil {
+		return advice.OfTool(err)
+	}
+	if datadir.IdentityIn(dir.DataDir).Others {
+		return fmt.Errorf("%s belongs to a cluster of several nodes, and redis-server runs a single one: "+
+			"start the program as redoubt", dir.DataDir)
+	}
+	l := loader{settings: s, dir: dir, log: log}
+	env := *s.Env
+	env.DropIn = &osenv.DropIn{Found: l.found, Users: s.Redis.Users, ReloadUsers: s.Redis.ReloadUsers}
+	s.Config.Internal = &env
+	s.Server.Internal = &env
+	return nil
+}
+
+// Start loads a prepared node, and applies its users and settings. The server must not serve before Start returns.
+func Start(s *settings.Node, node *redoubt.Node, srv *server.Server) error {
+	if err := dirOf(s).Confirm(); err != nil {
+		return advice.OfTool(err)
+	}
+	if err := node.Load(); err != nil {
+		return err
+	}
+	return srv.Internal().ApplyConfig()
+}
+
+func logFindings(findings []redisconf.Finding, log *zap.Logger) {
+	var ignored []string
+	for _, f := range findings {
+		switch {
+		case f.Verdict == redisconf.NoEquivalent:
+			log.Warn("a setting has no equivalent", zap.String("setting", f.Setting), zap.String("reason", f.Remark))
+		case f.Verdict == redisconf.NotNeeded && !f.Overridden && !slices.Contains(ignored, f.Setting):
+			ignored = append(ignored, f.Setting)
+		}
+	}
+	if ignored != nil {
+		log.Warn("settings of Redis have no effect on the running node", zap.Strings("settings", ignored))
+	}
+	log.Warn("this is Redoubt: every write is synced and outlives restarts, whatever save, appendonly and " +
+		"appendfsync say. " + redisdata.Warning)
+}
+
+// dropRoot honours the variables of Redis's entry point. Like that, it stays root if it lacks a capability.
+func dropRoot(env *osenv.Env, dir redisdata.Dir, log *zap.Logger) error {
+	variable := func(name string) string {
+		value, _ := env.LookupEnv(name)
+		return value
+	}
+	if os.Geteuid() != 0 || variable(userVariable) == "" || variable("SKIP_DROP_PRIVS") != "" {
+		return nil
+	}
+	user, err := privilege.ParseUser(variable(userVariable))
+	if err != nil {
+		return fmt.Errorf("%s: %w", userVariable, err)
+	}
+	err = user.Probe()
+	if err == nil && variable("SKIP_FIX_PERMS") == "" {
+		err = user.TakeOver(dir.Dir, dir.Paths())
+	}
+	if err != nil {
+		log.Warn("the node runs as root, because it cannot change its user or the owner of its files", zap.Error(err))
+		return nil
+	}
+	return user.Become()
+}

@@ -1,0 +1,139 @@
+package dropin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"math/rand/v2"
+	"net"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/gomodule/redigo/redis"
+	"go.uber.org/zap"
+	"go.uber.org/zap/zapio"
+
+	"redoubt"
+	"redoubt/internal/interop/importer"
+	"redoubt/internal/interop/redisdata"
+	"redoubt/internal/interop/remote"
+	"redoubt/internal/node/datadir"
+	"redoubt/internal/operator/advice"
+	"redoubt/internal/settings"
+	"redoubt/internal/system/network"
+	"redoubt/internal/system/process"
+	"redoubt/server"
+)
+
+// loader founds a node with the data of Redis. It imports the files into a temporary node, whose directory then becomes
+// the data directory in one atomic step. That node has no port, no users and no maxmemory, so no client sees a partial
+// data set, and no key is refused or evicted.
+type loader struct {
+	settings *settings.Node
+	dir      redisdata.Dir
+	log      *zap.Logger
+}
+
+// found is osenv.DropIn.Found.
+func (l loader) found(ctx context.Context) error {
+	file, all, err := l.dir.ToLoad()
+	if err != nil {
+		return advice.OfTool(err)
+	}
+	if file == "" {
+		if len(all) > 0 {
+			l.log.Warn("the node starts empty, as Redis would: with this value of appendonly, it ignores these files",
+				zap.Bool("appendonly", l.dir.AppendOnly), zap.Strings("files", slices.Sorted(maps.Keys(all))))
+		}
+		return advice.OfTool(l.dir.Record(all))
+	}
+	l.log.Warn("loading the data of Redis", zap.String("file", file))
+	return datadir.Fill(l.settings.Env.FS, rand.Uint64, l.dir.DataDir, func(root string) error {
+		if err := l.build(ctx, root, file); err != nil {
+			return advice.OfTool(fmt.Errorf("nothing was loaded from Redis's files: %w", err))
+		}
+		return advice.OfTool(l.dir.Record(all))
+	})
+}
+
+// build creates a data directory with the content of a file.
+func (l loader) build(ctx context.Context, root, file string) (err error) {
+	env, cfg := l.settings.Env, l.settings.Config
+	node, err := redoubt.Open(redoubt.Config{
+		DataDir:           root,
+		RaftAdvertise:     cfg.RaftListen,
+		CacheBytes:        cfg.CacheBytes,
+		MinFreeDisk:       cfg.MinFreeDisk,
+		MaxClusterVersion: cfg.MaxClusterVersion,
+		RequestTimeout:    time.Hour, // a slow disk must not fail the load
+		Internal:          env,
+	})
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, node.Close()) }()
+	if err := node.Engine().AwaitVersions(ctx); err != nil {
+		return err
+	}
+	srv := server.New(server.Config{Internal: env}, node.Table(), node.Engine())
+	defer srv.Close()
+	ln := &privateListener{network: env.Network, conns: make(chan net.Conn), closed: make(chan struct{})}
+	go func() { _ = srv.Serve(ln) }() // the import reports a server that has failed
+	return importer.Run(ctx, importer.Options{
+		Process:         loggingProcess{env, &zapio.Writer{Log: l.log.Named("load"), Level: zap.WarnLevel}},
+		To:              remote.Server{Dial: ln.dial},
+		File:            file,
+		TempDir:         root,
+		RefuseTruncated: !l.dir.LoadTruncated,
+		Tentative:       true,
+	})
+}
+
+// loggingProcess sends what the importer prints to the log.
+type loggingProcess struct {
+	process.Process
+	out io.Writer
+}
+
+func (p loggingProcess) Stdout() io.Writer { return p.out }
+func (p loggingProcess) Stderr() io.Writer { return p.out }
+
+// privateListener accepts connections from this process only.
+type privateListener struct {
+	network network.Network
+	conns   chan net.Conn
+	closed  chan struct{}
+	once    sync.Once
+}
+
+func (l *privateListener) dial(string) (redis.Conn, error) {
+	ours, theirs, err := l.network.Pair()
+	if err != nil {
+		return nil, err
+	}
+	select {
+	case l.conns <- theirs:
+		return redis.NewConn(ours, 0, 0), nil
+	case <-l.closed:
+		return nil, errors.Join(net.ErrClosed, ours.Close(), theirs.Close())
+	}
+}
+
+func (l *privateListener) Accept() (net.Conn, error) {
+	select {
+	case conn := <-l.conns:
+		return conn, nil
+	case <-l.closed:
+		return nil, net.ErrClosed
+	}
+}
+
+func (l *privateListener) Close() error {
+	l.once.Do(func() { close(l.closed) })
+	return nil
+}
+
+func (l *privateListener) Addr() net.Addr { return &net.UnixAddr{Net: "unix"} }

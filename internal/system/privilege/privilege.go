@@ -1,0 +1,74 @@
+// Package privilege lets a process that a container has started as root continue as an ordinary user.
+package privilege
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"syscall"
+)
+
+// User is a user with its primary group.
+type User struct{ UID, GID int }
+
+// ParseUser reads a user of the form 999:999.
+func ParseUser(text string) (u User, _ error) {
+	if _, err := fmt.Sscanf(text, "%d:%d", &u.UID, &u.GID); err != nil {
+		return u, fmt.Errorf("%q is not of the form UID:GID", text)
+	}
+	return u, nil
+}
+
+// Probe returns an error if the process lacks the capabilities for Become. Such a process must keep its files.
+func (u User) Probe() error {
+	return cmp.Or(syscall.Setegid(u.GID), syscall.Seteuid(u.UID), syscall.Seteuid(0), syscall.Setegid(os.Getgid()))
+}
+
+// Become gives up root for good.
+func (u User) Become() error {
+	return cmp.Or(syscall.Setgroups(nil), syscall.Setgid(u.GID), syscall.Setuid(u.UID))
+}
+
+// TakeOver gives the user a directory, and the trees within it that exist. It changes nothing else, since the directory
+// may be a mounted project, and follows no symbolic links.
+func (u User) TakeOver(dir string, trees []string) error {
+	info, err := os.Lstat(dir)
+	if err != nil {
+		return err
+	}
+	if info.Mode().Perm() != fs.ModePerm { // a shared directory such as /tmp keeps its owner
+		if err := u.own(dir, info); err != nil {
+			return err
+		}
+	}
+	for _, tree := range trees {
+		err := filepath.Walk(tree, func(path string, info fs.FileInfo, err error) error {
+			// Without CAP_DAC_OVERRIDE, root cannot enter the private directories that the user already owns.
+			if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) {
+				return nil
+			}
+			if err != nil {
+				return err
+			}
+			err = u.own(path, info)
+			if isReadable := info.Mode().IsRegular() && info.Mode()&0o004 != 0; isReadable && path == tree {
+				return nil // such as a dump that is mounted read-only
+			}
+			return err
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (u User) own(path string, info fs.FileInfo) error {
+	if int(info.Sys().(*syscall.Stat_t).Uid) == u.UID {
+		return nil
+	}
+	return os.Lchown(path, u.UID, -1)
+}
