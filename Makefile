@@ -11,7 +11,7 @@ REVIVE      = go run github.com/mgechev/revive@v1.17.1 -config $(CURDIR)/revive.
 # Releases have no cgo, so nothing else has: with it, a node's memory grows beyond its plan (docs/adr/0011-memory.md).
 export CGO_ENABLED = 0
 
-.PHONY: help build generate install uninstall install-test test test-all processes api arm race race-quick race-packages race-nodes cover servers macos lint lint-modules fuzz simulate soak torture partitions compat clients metrics damage container unattended helm bench stages screenshots image release reproduce notices vuln man cli
+.PHONY: help build generate install uninstall install-test test test-all processes api arm race race-quick race-packages race-nodes cover servers macos lint lint-modules fuzz simulate soak torture partitions compat clients metrics damage container drop-in unattended helm bench stages screenshots image release reproduce notices vuln man cli
 
 help: ## Show this list.
 	@awk -F ':.*## ' '/^[a-z-]+:.*##/ { printf "make %-13s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -210,6 +210,9 @@ damage: ## Damage the files of stopped nodes at many more places than go test do
 container: ## Build the image, and run the faults, stories and tasks of the compose cluster; needs Docker.
 	test/deploy/container/run
 
+drop-in: ## Build the image redoubt-redis, and replace a real server with it; needs root, Docker and mmdebstrap.
+	test/deploy/dropin/run
+
 unattended: ## Kill, wipe, damage and move containers for 20 minutes, and time their return; UNATTENDED='-duration 5m -seed 1'; needs Docker.
 	go test -count=1 -tags e2e -timeout 0 -v ./test/faults/unattended -args -duration 20m $(UNATTENDED)
 
@@ -232,8 +235,9 @@ stages: ## Benchmarks of each stage that a command goes through, with what it al
 screenshots: ## Take the pictures of the status page, docs/status-*.png, anew; needs Chromium.
 	go -C test/e2e/web test -count=1 -run TestScreenshots . -screenshots $(CURDIR)/docs
 
-image: ## Build the image redoubt.
+image: ## Build the image redoubt, and redoubt-redis, which replaces those of Redis and Valkey.
 	docker build --build-arg VERSION=$(VERSION) --build-arg COMMIT=$(COMMIT) --build-arg DATE=$(DATE) --tag redoubt .
+	docker build --tag redoubt-redis deploy/redis-image
 
 release: ## Archives for Linux and macOS with bills of materials and checksums, in dist; see docs/RELEASING.md.
 	go run ./internal/release
