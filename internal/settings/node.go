@@ -77,6 +77,12 @@ func (n *Node) resolveAddresses() {
 			n.OnlyIPv4 = true
 		}
 	}
+	for _, addr := range []*string{&n.Server.Advertise, &n.Server.TLS.Advertise} {
+		// Templates such as ${HOST}:6379 cannot bracket an IPv6 address.
+		if i := strings.LastIndex(*addr, ":"); i > 0 && net.ParseIP((*addr)[:i]) != nil {
+			*addr = net.JoinHostPort((*addr)[:i], (*addr)[i+1:])
+		}
+	}
 	if n.Server.Listen == "" {
 		n.Server.TLS.Advertise = cmp.Or(n.Server.TLS.Advertise, n.Server.Advertise)
 	}

@@ -83,6 +83,9 @@ func (n *Node) implausible() (notes []string) {
 	if limit := n.Server.MaxMemoryClients; limit > 0 && limit < minPlausibleLimit {
 		notes = append(notes, fmt.Sprintf(tiny, "maxmemory-clients", limit))
 	}
+	if strings.HasSuffix(n.Server.RequirePass, "\n") {
+		notes = append(notes, "--requirepass ends in a newline, which clients must send as part of the password")
+	}
 	if keep := n.Config.ArchiveKeep; keep > 0 && keep < time.Hour {
 		notes = append(notes, fmt.Sprintf("--archive-keep is only %v: m means minutes, and a month is 30d", keep))
 	}
