@@ -439,7 +439,7 @@ var rules = map[string]rule{
 		inside: []string{
 			".", "internal/archive", "internal/archive/objectstore", "internal/operator/backup",
 			"internal/operator/moment", "internal/system/console", "internal/system/dial", "internal/system/loan",
-			"internal/system/osenv",
+			"internal/system/osenv", "internal/node/inquiry", "internal/node/join", "internal/operator/client",
 		},
 	},
 	"internal/system/lastknown": {},
@@ -486,7 +486,7 @@ var rules = map[string]rule{
 		".", "internal/archive", "internal/operator/kube", "internal/node/lineage",
 		"internal/archive/objectstore", "internal/operator/credential", "fsm", "internal/system/await",
 		"internal/cluster/nodeinfo", "internal/redis/redisreply", "internal/shard", "internal/redis/slots",
-		"raftnode", "internal/system/network",
+		"raftnode", "internal/system/network", "internal/operator/client", "internal/settings", "internal/shard/link",
 	}, outside: []string{"github.com/gomodule/redigo"}},
 
 	"internal/shard/admin": {inside: []string{

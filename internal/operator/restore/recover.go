@@ -10,6 +10,9 @@ import (
 	"time"
 
 	"redoubt"
+	"redoubt/internal/node/inquiry"
+	"redoubt/internal/node/join"
+	"redoubt/internal/operator/client"
 	"redoubt/internal/system/console"
 	"redoubt/internal/system/dial"
 	"redoubt/internal/system/osenv"
@@ -21,6 +24,8 @@ type Recovery struct {
 	Confirmed    string   // the id of the old cluster; if it is empty, Recover asks at the terminal
 	OtherLogEnds []string // TERM/INDEX of each other survivor
 	TrustState   bool     // use a state that is marked as corrupt
+
+	Peers client.Target // for asking the other members whether they have data
 }
 
 // Recover makes a new cluster of one node from the directory of a stopped node. It is the last resort.
@@ -55,13 +60,13 @@ func (r Recovery) recover(survivor *redoubt.Survivor, cfg redoubt.Config) error 
 	if id == 0 {
 		id = survivor.NodeID
 	}
-	cluster, err := survivor.Recover(id)
-	if err != nil {
+	// The new cluster id is not printed, because a start with --cluster draws another one.
+	if _, err := survivor.Recover(id); err != nil {
 		return err
 	}
-	fmt.Fprintf(cfg.Internal.Stdout(), "%s is now node %d of the new cluster %016x, which has no other node.\n"+
+	fmt.Fprintf(cfg.Internal.Stdout(), "%s is now node %d of a new cluster, which has no other node.\n"+
 		"What was replaced is in %s/before-recovery.\n"+
-		"Until the node has run, \"redoubt recover --undo\" puts it back.\n", cfg.DataDir, id, cluster, cfg.DataDir)
+		"Until the node has run, \"redoubt recover --undo\" puts it back.\n", cfg.DataDir, id, cfg.DataDir)
 	adviseStart(cfg)
 	return nil
 }
@@ -86,7 +91,7 @@ func (r Recovery) confirmHalted(survivor *redoubt.Survivor, cfg redoubt.Config) 
 // confirm explains the recovery, and returns an error unless the operator has chosen the most recent log.
 func (r Recovery) confirm(survivor *redoubt.Survivor, cfg redoubt.Config) error {
 	old := fmt.Sprintf("%016x", survivor.ClusterID)
-	describe(cfg.Internal, survivor, cfg.DataDir)
+	r.describe(cfg.Internal, survivor, cfg.DataDir)
 	fmt.Fprintf(cfg.Internal.Stderr(), "%s\n\n", compareWithArchive(cfg, survivor))
 	typed, others := r.Confirmed, r.OtherLogEnds
 	if typed == "" {
@@ -139,21 +144,39 @@ func checkMostRecent(survivor *redoubt.Survivor, ends []string) error {
 
 // reachableWarning returns a warning if a member still accepts connections. Either no recovery is needed then, or that
 // member has to be stopped first.
-func reachableWarning(env *osenv.Env, addr string) string {
-	conn, err := (&dial.Dialer{Network: env.Network}).Dial(context.Background(), addr, time.Second)
+func (r Recovery) reachableWarning(env *osenv.Env, raftAddr, clientAddr string) string {
+	conn, err := (&dial.Dialer{Network: env.Network}).Dial(context.Background(), raftAddr, time.Second)
 	if err != nil {
 		return ""
 	}
 	_ = conn.Close()
+	if r.isEmpty(env, clientAddr) {
+		return "  is empty and waiting; it may keep running"
+	}
 	return "  STILL ANSWERS: if a majority has its data, recover nothing; a node that waits without data may run on"
 }
 
+// isEmpty reports whether the node at a client address confirms that it has no data.
+func (r Recovery) isEmpty(env *osenv.Env, addr string) bool {
+	secure, err := r.Peers.TLS.Config()
+	if err != nil {
+		return false
+	}
+	login := &join.Client{Network: env.Network, TLS: secure, Secrets: r.Peers.Secrets, Timeout: r.Peers.Timeout}
+	if login.Secrets == nil {
+		login.Password = r.Peers.Local.Password
+	}
+	round := inquiry.Round{Clients: []string{addr}, Client: login}
+	return inquiry.NewClientAsker(env.Network).Ask(context.Background(), round)[0].State == inquiry.Empty
+}
+
 // describe prints what recovery does, and what it may lose.
-func describe(env *osenv.Env, survivor *redoubt.Survivor, dir string) {
+func (r Recovery) describe(env *osenv.Env, survivor *redoubt.Survivor, dir string) {
 	fmt.Fprintf(env.Stderr(), `%s is of node %d of cluster %016x, which has these nodes:
 `, dir, survivor.NodeID, survivor.ClusterID)
 	for _, m := range survivor.Members {
-		fmt.Fprintf(env.Stderr(), "  %d  %s  %s%s\n", m.ID, m.RaftAddr, m.ClientAddr, reachableWarning(env, m.RaftAddr))
+		fmt.Fprintf(env.Stderr(), "  %d  %s  %s%s\n", m.ID, m.RaftAddr, m.ClientAddr,
+			r.reachableWarning(env, m.RaftAddr, m.ClientAddr))
 	}
 	executed := ""
 	if survivor.Last.Index > survivor.Committed {
