@@ -4,7 +4,12 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"io/fs"
+	"strings"
 	"time"
+
+	"github.com/alecthomas/kong"
 
 	"redoubt/internal/operator/advice"
 	"redoubt/internal/operator/client"
@@ -12,6 +17,7 @@ import (
 	"redoubt/internal/operator/kube"
 	"redoubt/internal/operator/rollout"
 	"redoubt/internal/settings"
+	"redoubt/internal/system/osenv"
 )
 
 // rolloutCmd has the commands that the hooks of the chart and the Compose file run.
@@ -34,6 +40,12 @@ type rolloutFlags struct {
 	Patience   time.Duration `help:"How long to wait for pods, or for the next move of slots." default:"2m"`
 	Timeout    time.Duration `help:"How long to wait for each reply." default:"5s"`
 	loginFlags `embed:""`
+
+	// The chart sets these through the environment, where an older image ignores them.
+	PasswordRequired bool   `hidden:"" help:"An empty password is a mistake."`
+	NodeArgs         string `hidden:"" help:"Flags of the new pods to validate."`
+
+	certsMayBePending bool
 }
 
 // Validate is called by kong.
@@ -60,6 +72,27 @@ func (f *rolloutFlags) layout() rollout.Layout {
 	}
 }
 
+// argSeparator joins the chart's extraArgs in one variable. Unlike JSON, it survives the expansion of $(NAME).
+const argSeparator = "\x1f"
+
+// checkNodeArgs returns an error if a node would reject the joined arguments.
+func checkNodeArgs(env *osenv.Env, joined string) error {
+	args := []string{"serve"}
+	if joined != "" {
+		args = append(args, strings.Split(joined, argSeparator)...)
+	}
+	var c cli
+	traced, err := kong.Trace(newParser(&c, env, build{}), args) // Parse would read the file of --config
+	if err != nil {
+		return err
+	}
+	in := settings.Input{Env: env, Flags: c.given, ToolFlags: toolFlags(traced.Model)}
+	if err := cmp.Or(traced.Error, advice.OfTool(rollout.CheckSettings(in))); err != nil {
+		return fmt.Errorf("refused, and no pod was changed: the new pods would not start: %w", err)
+	}
+	return nil
+}
+
 // run runs one phase of a rollout.
 func (f *rolloutFlags) run(node *settings.Node, phase func(*rollout.Rollout, context.Context) error) error {
 	login := client.Login(f.loginFlags)
@@ -69,6 +102,10 @@ func (f *rolloutFlags) run(node *settings.Node, phase func(*rollout.Rollout, con
 	password, passwordErr := login.ReadPassword()
 	secrets, secretsErr := node.Secrets(nil)
 	certs, certsErr := node.PeerCerts(nil)
+	certsPending := f.certsMayBePending && errors.Is(certsErr, fs.ErrNotExist)
+	if certsPending {
+		certsErr = nil
+	}
 	if err := cmp.Or(passwordErr, secretsErr, certsErr); err != nil {
 		return advice.OfTool(err)
 	}
@@ -82,6 +119,9 @@ func (f *rolloutFlags) run(node *settings.Node, phase func(*rollout.Rollout, con
 		Out:        node.Env.Stdout(),
 		Timeout:    f.Timeout,
 		Patience:   f.Patience,
+
+		PasswordRequired: f.PasswordRequired,
+		CertsPending:     certsPending,
 	}, context.Background())
 }
 
@@ -94,6 +134,10 @@ type (
 
 // Run is called by kong.
 func (c *rolloutPrepareCmd) Run(node *settings.Node) error {
+	if err := checkNodeArgs(node.Env, c.NodeArgs); err != nil {
+		return err
+	}
+	c.certsMayBePending = !c.Compose
 	return c.run(node, (*rollout.Rollout).Prepare)
 }
 
@@ -117,6 +161,8 @@ type rolloutRestoreCmd struct {
 	rolloutFlags
 	Refuse     bool   `env:"-" help:"Fail if a restore is due, and change nothing."`
 	AccountDir string `help:"Directory of the pod's service account." default:"/var/run/secrets/kubernetes.io/serviceaccount"`
+
+	UnorderedHooks bool `hidden:"" help:"The hooks were applied as ordinary objects."`
 }
 
 func (*rolloutRestoreCmd) uses() []string {
@@ -126,6 +172,14 @@ func (*rolloutRestoreCmd) uses() []string {
 
 // Run is called by kong.
 func (c *rolloutRestoreCmd) Run(node *settings.Node) error {
+	if c.UnorderedHooks {
+		return fmt.Errorf("nothing was restored: the hooks were applied as ordinary objects. Delete the Jobs and "+
+			"the ConfigMap with the label app=%s-rollout, and use Helm or hooks.enabled=false: "+
+			"see GitOps in docs/KUBERNETES.md", c.Name)
+	}
+	if err := checkNodeArgs(node.Env, c.NodeArgs); err != nil {
+		return err
+	}
 	cfg, err := node.NodeConfig()
 	if err != nil {
 		return err

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"strings"
 	"testing"
 
 	"redoubt/internal/system/osenv"
@@ -21,6 +22,26 @@ func TestSizeFromProfiles(t *testing.T) {
 	for _, flags := range [][]string{{"--shards=1"}, {"--replicas=3"}, {"--profiles=1x5", "--replicas=3"}} {
 		if _, err := newParser(&cli{}, osenv.System, builtAs(Stamp{})).Parse(append([]string{"rollout", "apply"}, flags...)); err == nil {
 			t.Errorf("%v was accepted", flags)
+		}
+	}
+}
+
+func TestCheckNodeArgs(t *testing.T) {
+	for args, valid := range map[string]bool{
+		"": true,
+		"--maxmemory 1gb --spread=0,cache: --reset-password":       true,
+		"--config=/absent --aclfile=/absent --election-timeout=1m": true,
+		"--maxmemory=$(ONLY_IN_NODES)":                             true,
+		"--maxmemroy=1gb":                                          false,
+		"--maxmemory=much":                                         false,
+		"--maxmemory-policy=lru":                                   false,
+		"--config=/absent --maxclients=-1":                         false,
+		"--election-timeout=1m":                                    false,
+		"--spread=cache":                                           false,
+		"stray":                                                    false,
+	} {
+		if err := checkNodeArgs(osenv.System, strings.ReplaceAll(args, " ", argSeparator)); (err == nil) != valid {
+			t.Errorf("%q: %v", args, err)
 		}
 	}
 }

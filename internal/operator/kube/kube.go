@@ -57,18 +57,40 @@ func InPod(accountDir string, timeout time.Duration) (*Client, error) {
 	}, nil
 }
 
-// ReadyPods returns the number of ready pods of a StatefulSet.
-func (c *Client) ReadyPods(ctx context.Context, set string) (int, error) {
+type statefulSet struct {
+	Spec   struct{ PersistentVolumeClaimRetentionPolicy struct{ WhenDeleted string } }
+	Status struct{ ReadyReplicas int }
+}
+
+func (c *Client) get(ctx context.Context, set string) (object statefulSet, _ error) {
 	body, err := c.do(ctx, http.MethodGet, set, "")
 	if err != nil {
-		return 0, fmt.Errorf("get the StatefulSet %s: %w", set, err)
+		return object, fmt.Errorf("get the StatefulSet %s: %w", set, err)
 	}
-	var object struct{ Status struct{ ReadyReplicas int } }
 	err = json.Unmarshal(body, &object)
+	return object, err
+}
+
+// ReadyPods returns the number of ready pods of a StatefulSet.
+func (c *Client) ReadyPods(ctx context.Context, set string) (int, error) {
+	object, err := c.get(ctx, set)
 	return object.Status.ReadyReplicas, err
 }
 
-// Delete begins to delete a StatefulSet, which exists until all its pods have ended. Its claims stay.
+// CheckKeepsClaims returns an error if deleting a StatefulSet would delete its volumes.
+func (c *Client) CheckKeepsClaims(ctx context.Context, set string) error {
+	object, err := c.get(ctx, set)
+	switch {
+	case errors.Is(err, ErrNotFound):
+		return nil
+	case object.Spec.PersistentVolumeClaimRetentionPolicy.WhenDeleted == "Delete":
+		return fmt.Errorf("%s would lose its volumes: first upgrade with only "+
+			"storage.retentionPolicy.whenDeleted=Retain", set)
+	}
+	return err
+}
+
+// Delete begins to delete a StatefulSet, which exists until all its pods have ended.
 func (c *Client) Delete(ctx context.Context, set string) error {
 	_, err := c.do(ctx, http.MethodDelete, set,
 		`{"apiVersion":"v1","kind":"DeleteOptions","propagationPolicy":"Foreground"}`)

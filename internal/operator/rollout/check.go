@@ -22,6 +22,9 @@ func (r *Rollout) Check(ctx context.Context) error {
 	if r.Replicas == 0 {
 		return errors.New("the cluster has no pods")
 	}
+	if r.lacksPassword() {
+		return errEmptyPassword
+	}
 	err := r.until(ctx, r.Patience/2, func() error {
 		return r.eachShard(func(shard int) error { return r.checkShard(ctx, shard) })
 	})

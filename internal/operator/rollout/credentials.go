@@ -13,6 +13,8 @@ import (
 	"redoubt/internal/operator/credential"
 )
 
+func (r *Rollout) lacksPassword() bool { return r.PasswordRequired && r.Password == "" }
+
 // eachPod calls f concurrently for every pod of the layout, and returns the first error in their order.
 func (r *Rollout) eachPod(f func(shard, ordinal int) error) error {
 	errs := make([]error, r.Shards*r.Replicas)
@@ -42,6 +44,10 @@ func (r *Rollout) withPod(shard, ordinal int, f func(redis.Conn) error) error {
 // checkProtection returns why the running pods would not admit the new ones. It waits, because mounted files change
 // late.
 func (r *Rollout) checkProtection(ctx context.Context) error {
+	if r.CertsPending {
+		r.say("warning: the peer certificates are not checked, because their Secret is missing or incomplete")
+		return nil
+	}
 	return r.until(ctx, r.Patience, func() error {
 		return r.eachPod(func(shard, ordinal int) error {
 			return r.withPod(shard, ordinal, func(conn redis.Conn) error {
@@ -54,7 +60,7 @@ func (r *Rollout) checkProtection(ctx context.Context) error {
 // relaxTLS makes the running pods admit new ones without TLS, if those have none. If any pod uses TLS, a silent pod
 // counts as down only after a wait, because it may be slow or have a stale name.
 func (r *Rollout) relaxTLS(ctx context.Context) error {
-	if r.Protection.Certs != nil {
+	if r.Protection.Certs != nil || r.CertsPending {
 		return nil
 	}
 	var inUse atomic.Bool
@@ -84,6 +90,9 @@ func (r *Rollout) relaxTLS(ctx context.Context) error {
 
 // adoptCredentials gives the default user the password, and waits until the running pods have the cluster secret.
 func (r *Rollout) adoptCredentials(ctx context.Context) error {
+	if r.lacksPassword() {
+		r.say("warning: %v", errEmptyPassword)
+	}
 	began := time.Now()
 	if err := r.until(ctx, r.Patience, func() error { return r.adoptPassword(ctx) }); err != nil {
 		return fmt.Errorf("the password was not set: %w. Without a cluster secret, "+

@@ -86,6 +86,11 @@ func (r *Rollout) Restore(ctx context.Context, api *kube.Client, want Restoratio
 	if err := checkServing(ctx, api, sets, plan.At, plan.LastWrite); err != nil {
 		return fmt.Errorf("nothing was changed: %w", err)
 	}
+	for _, set := range sets {
+		if err := api.CheckKeepsClaims(ctx, set); err != nil {
+			return fmt.Errorf("nothing was changed: %w", err)
+		}
+	}
 	r.say("the archive has %s, and was last written at %s", moment, archive.FormatTime(plan.LastWrite))
 	if err := r.deleteSets(ctx, api, sets); err != nil {
 		return fmt.Errorf("%w. The volumes are untouched: repeat the upgrade to restore, "+

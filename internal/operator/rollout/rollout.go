@@ -28,6 +28,10 @@ type Rollout struct {
 	Login func(addr string) (redis.Conn, error)
 	// User and Password are what clients log in with. Both may be empty.
 	User, Password string
+	// PasswordRequired makes an empty Password a warning, and a failure of Check.
+	PasswordRequired bool
+	// CertsPending means that the new pods use peer TLS with certificates that the change has yet to create.
+	CertsPending bool
 	// Protection is what the new pods use among themselves.
 	Protection credential.Protection
 	// Network carries the probes of pods.
