@@ -2,7 +2,9 @@ package cli
 
 import (
 	"context"
+	"time"
 
+	"redoubt/internal/operator/client"
 	"redoubt/internal/operator/restore"
 	"redoubt/internal/settings"
 )
@@ -68,6 +70,7 @@ func (r *recoverCmd) Run(node *settings.Node) error {
 		Confirmed:    r.LoseWhatWasNotCopied,
 		OtherLogEnds: r.OtherLogEnd,
 		TrustState:   r.TrustState,
+		Peers:        node.Target("", time.Second, client.Login{}),
 	})
 }
 

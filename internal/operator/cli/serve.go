@@ -5,6 +5,7 @@ import (
 
 	"redoubt/internal/operator/daemon"
 	"redoubt/internal/operator/moving"
+	"redoubt/internal/operator/rollout"
 	"redoubt/internal/settings"
 )
 
@@ -14,7 +15,12 @@ type serveCmd struct{}
 func (*serveCmd) uses() []string { return namesIn(settings.Groups()) }
 
 // Run is called by kong.
-func (*serveCmd) Run(node *settings.Node, built build) error { return daemon.Run(node, built.Version) }
+func (*serveCmd) Run(node *settings.Node, built build) error {
+	if err := rollout.RefuseEmptyPassword(node); err != nil {
+		return err
+	}
+	return daemon.Run(node, built.Version)
+}
 
 // checkConfigCmd checks the settings of a node as a start would, without changing anything.
 type checkConfigCmd struct {
