@@ -7,7 +7,10 @@ apiVersion: v1
 kind: ConfigMap # for settings that matter only at the start of a pod, so that a change restarts no pod
 metadata:
   name: redoubt-start
-  labels: {app: redoubt}
+  labels:
+    app: redoubt
+    app.kubernetes.io/instance: redoubt
+    app.kubernetes.io/name: redoubt
 data:
   FOUNDERS: "1=redoubt-0.redoubt-peers:16379,2=redoubt-1.redoubt-peers:16379,3=redoubt-2.redoubt-peers:16379"
   # List every replica. The headless name omits pods that have no address at present, and those may have the data.
@@ -17,7 +20,10 @@ apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy # needs a network plugin that enforces network policies
 metadata:
   name: redoubt
-  labels: {app: redoubt}
+  labels:
+    app: redoubt
+    app.kubernetes.io/instance: redoubt
+    app.kubernetes.io/name: redoubt
 spec:
   podSelector:
     matchLabels: {app: redoubt}
@@ -36,7 +42,10 @@ apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: redoubt
-  labels: {app: redoubt}
+  labels:
+    app: redoubt
+    app.kubernetes.io/instance: redoubt
+    app.kubernetes.io/name: redoubt
 spec:
   maxUnavailable: 1
   selector:
@@ -46,7 +55,11 @@ apiVersion: v1
 kind: Service
 metadata:
   name: redoubt-peers
-  labels: {app: redoubt, app.kubernetes.io/component: peers}
+  labels:
+    app: redoubt
+    app.kubernetes.io/component: peers
+    app.kubernetes.io/instance: redoubt
+    app.kubernetes.io/name: redoubt
 spec:
   clusterIP: None
   publishNotReadyAddresses: true # nodes must find each other before they are ready
@@ -61,7 +74,10 @@ apiVersion: v1
 kind: Service
 metadata:
   name: redoubt # for clients: every node accepts every command
-  labels: {app: redoubt}
+  labels:
+    app: redoubt
+    app.kubernetes.io/instance: redoubt
+    app.kubernetes.io/name: redoubt
 spec:
   selector: {app: redoubt}
   ports:
@@ -72,8 +88,13 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: redoubt
-  labels: {app: redoubt}
-  annotations: {redoubt/pods-per-machine: "1"}
+  labels:
+    app: redoubt
+    app.kubernetes.io/instance: redoubt
+    app.kubernetes.io/name: redoubt
+  annotations:
+    redoubt/pods-per-machine: "1"
+    redoubt/chart: "redoubt"
 spec:
   serviceName: redoubt-peers
   replicas: 3
@@ -85,16 +106,19 @@ spec:
     metadata:
       labels:
         app: redoubt
+        app.kubernetes.io/instance: redoubt
+        app.kubernetes.io/name: redoubt
     spec:
       terminationGracePeriodSeconds: 300
       automountServiceAccountToken: false
       enableServiceLinks: false # their variables would look like settings
       securityContext:
+        fsGroup: 65532
+        fsGroupChangePolicy: OnRootMismatch
         runAsNonRoot: true
         runAsUser: 65532
-        fsGroup: 65532
-        fsGroupChangePolicy: OnRootMismatch # an archive has many files
-        seccompProfile: {type: RuntimeDefault}
+        seccompProfile:
+          type: RuntimeDefault
       topologySpreadConstraints:
         - labelSelector:
             matchLabels:
@@ -117,7 +141,9 @@ spec:
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
-            capabilities: {drop: [ALL]}
+            capabilities:
+              drop:
+              - ALL
           lifecycle: # keeps serving until the pod is removed from the Services
             preStop: {sleep: {seconds: 5}}
           envFrom: [{configMapRef: {name: redoubt-start}}]
@@ -132,6 +158,8 @@ spec:
                   fieldPath: metadata.namespace
             - name: REDOUBT_INSTALLATION
               value: $(NAMESPACE)/redoubt
+            - name: REDOUBT_PASSWORD_REQUIRED
+              value: "true"
             - name: REDOUBT_MACHINE
               valueFrom:
                 fieldRef:
@@ -174,18 +202,29 @@ spec:
             - {name: sentinel, containerPort: 26379}
             - {name: raft, containerPort: 16379}
             - {name: http, containerPort: 8080}
-          startupProbe: # a new node first waits until the cluster admits it
-            httpGet: {path: /healthz, port: http, scheme: HTTP}
-            periodSeconds: 2
-            failureThreshold: 300
-          readinessProbe: # a node with a full disk still serves reads and deletes
-            httpGet: {path: "/readyz?exclude=space&exclude=shard", port: http, scheme: HTTP}
-            periodSeconds: 5
-          livenessProbe: # ignores corruption, which a restart does not repair
-            httpGet: {path: "/healthz?exclude=state", port: http, scheme: HTTP}
+          livenessProbe:
+            httpGet:
+              path: /healthz?exclude=state
+              port: http
+              scheme: HTTP
             periodSeconds: 10
-            timeoutSeconds: 5
             terminationGracePeriodSeconds: 30
+            timeoutSeconds: 5
+          readinessProbe:
+            httpGet:
+              path: /readyz?exclude=space&exclude=shard
+              port: http
+              scheme: HTTP
+            periodSeconds: 5
+            timeoutSeconds: 5
+          startupProbe:
+            failureThreshold: 300
+            httpGet:
+              path: /healthz
+              port: http
+              scheme: HTTP
+            periodSeconds: 2
+            timeoutSeconds: 5
           resources:
             limits:
               memory: 2Gi
@@ -197,8 +236,9 @@ spec:
             - {name: auth, mountPath: /auth, readOnly: true}
       volumes:
         - {name: auth, secret: {secretName: "redoubt", defaultMode: 288}} # 0440
-  volumeClaimTemplates:
-    - metadata: {name: data}
+  volumeClaimTemplates: # immutable, so the common labels stay out
+    - metadata:
+        name: data
       spec:
         accessModes: [ReadWriteOnce]
         resources:

@@ -1,5 +1,13 @@
 # The settings of the chart, which values.schema.json checks. docs/KUBERNETES.md has the steps of each task.
 
+# A parent chart may also set "enabled" for its condition, and global.imageRegistry, which applies unless you name a
+# registry in image.repository.
+
+# The objects are named RELEASE-redoubt, also under an alias. The name selects the volumes, so never change it later.
+nameOverride: "" # replaces "redoubt"; a second alias of this chart needs it
+fullnameOverride: "" # replaces the whole name
+commonLabels: {} # for all objects and pods; claims take storage.labels
+
 # No registry has the image: build it with "make image", and push it to yours.
 image:
   repository: registry.example/redoubt
@@ -24,7 +32,7 @@ stopWaitSeconds: 270
 minReadySeconds: 30
 
 # The name that tells this cluster from others in its archive. Set it to restore the archive of another namespace or release.
-installation: "" # default: NAMESPACE/RELEASE
+installation: "" # default: NAMESPACE/RELEASE, followed by /NAME if the name is overridden
 
 # Each shard is a StatefulSet with this many replicas and founders: see docs/SHARDING.md. A second shard turns sharding on.
 # To divide only a cache, name its database and prefixes first, as in extraArgs: ["--spread=0,cache:"].
@@ -34,13 +42,40 @@ shards: 1
 # that you create, with the keys "password" and "cluster-secret". Each install, upgrade and rollback gives the cluster
 # the password in that Secret. The chart generates none, because a generated one may change whenever the chart is rendered.
 auth:
+  enabled: true # false runs without a password; the cluster secret is independent of it
   existingSecret: "" # default: the name of the StatefulSet
-  password: "" # if this and clusterSecret are set, the chart creates the Secret
+  existingClusterSecret: "" # a separate Secret for the cluster secret
+  passwordKey: password
+  clusterSecretKey: cluster-secret # "" installs without one: only the network policy and tls.peers then protect Raft
+  password: "" # if this and clusterSecret are set, the chart creates the Secret; quote a number that starts with 0
   clusterSecret: "" # such as the output of "openssl rand -hex 32"
 
 storage:
+  enabled: true # false uses an emptyDir, which is lost with its pod; fixed after the install
   size: 20Gi # Kubernetes refuses a change: see "Larger disks" in docs/KUBERNETES.md
   className: "" # default: the default storage class
+  labels: {} # for the claims; as with size, Kubernetes refuses a change
+  annotations: {} # likewise
+  retentionPolicy: {} # such as {whenDeleted: Delete, whenScaled: Retain}; default: keep all claims
+
+# The Service for clients. Admit clients from outside the cluster in networkPolicy.from, too.
+service:
+  type: ClusterIP
+  annotations: {}
+  loadBalancerSourceRanges: []
+
+# The Jobs that run around each change, and the pod of "helm test".
+hooks:
+  enabled: true # set false for "helm template | kubectl apply": see "GitOps" in docs/KUBERNETES.md
+  annotations: {}
+  podAnnotations: {} # such as {sidecar.istio.io/inject: "false"}
+  resources: {} # default: requests of 10m and 64Mi; limits of 256Mi, and of 200m if the nodes have a CPU limit
+  serviceAccountName: "" # for all but a restore; default: that of the nodes, which "prepare" uses only if Helm finds it
+  keepTestPod: true # "helm test --logs" needs the pod; false deletes it on success, so that an uninstall leaves none
+
+podDisruptionBudget:
+  enabled: true
+  unhealthyPodEvictionPolicy: "" # IfHealthyBudget or AlwaysAllow
 
 # The continuous archive, from which "redoubt restore" returns to any moment. Set either url or existingClaim.
 archive:
@@ -76,20 +111,39 @@ serviceMonitor:
   interval: 15s
   labels: {}
 
+# The alerts of docs/MONITORING.md for this cluster. Needs serviceMonitor.
+prometheusRule:
+  enabled: false
+  labels: {}
+
 # Takes effect only with a network plugin that enforces network policies.
 networkPolicy:
   enabled: true
   from: # the peers that may reach the ports for clients and HTTP, including Prometheus
     - podSelector: {} # all pods in this namespace
 
-extraArgs: [] # further flags, such as [--maxmemory=10gb]: see docs/SETTINGS.md
+# Cluster-wide settings such as --maxmemory take only their first value from a flag. Change them with CONFIG SET.
+extraArgs: [] # further flags, such as [--log-format=json]: see docs/SETTINGS.md
 extraEnv: [] # further variables, which take the place of the chart's variables with the same names
+extraVolumes: [] # such as a Secret for --aclfile, or a ConfigMap for --config
+extraVolumeMounts: []
+initContainers: []
+sidecars: []
+
+# Each field that you set here replaces the same field of the chart's default, which deploy/kubernetes.yaml shows.
+startupProbe: {}
+readinessProbe: {} # such as {timeoutSeconds: 10}
+livenessProbe: {}
+podSecurityContext: {} # also for the hooks
+securityContext: {} # also for the hooks; such as {readOnlyRootFilesystem: true}
+fixedUser: true # false omits runAsUser and fsGroup, which OpenShift assigns itself
 
 resources:
   requests: {cpu: "1", memory: 1Gi}
   limits: {memory: 2Gi}
 
 serviceAccountName: ""
+priorityClassName: ""
 supplementalGroups: [] # such as the group that may write to archive.existingClaim
 podAnnotations: {}
 podLabels: {}

@@ -10,7 +10,21 @@
 {{- $all = append $all . }}
 {{- end }}
 {{- end }}
-{{- concat $all (.Values.extraEnv | default list) | toYaml }}
+{{- $step := get . "Step" }}
+{{- range deepCopy .Values.extraEnv }}
+{{- if eq $step "prepare" }} {{- /* the upgrade may be about to create the source */}}
+{{- range pick (get . "valueFrom" | default dict) "secretKeyRef" "configMapKeyRef" }}
+{{- $_ := set . "optional" true }}
+{{- end }}
+{{- end }}
+{{- if not (and $step (eq .name "REDOUBT_CONFIG")) }} {{- /* only the nodes are sure to have that file */}}
+{{- $all = append $all . }}
+{{- end }}
+{{- end }}
+{{- with and (has $step (list "prepare" "restore")) .Values.extraArgs }} {{- /* last, so that $(NAME) expands */}}
+{{- $all = append $all (dict "name" "REDOUBT_NODE_ARGS" "value" (join "\u001f" .)) }}
+{{- end }}
+{{- toYaml $all }}
 {{- end }}
 
 {{/* The settings of a node of the StatefulSet .Name. They are variables rather than flags, so that subcommands in the pod see them. */}}
@@ -18,12 +32,16 @@
 {{- $host := print "$(POD)." .Name "-peers" -}}
 - name: REDOUBT_MACHINE
   valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
-- name: REDOUBT_REQUIREPASS
-  valueFrom: {secretKeyRef: {name: {{ include "redoubt.secret" . | quote }}, key: password}}
-- name: REDOUBT_PASSWORD # for subcommands such as "redoubt status" in the pod
-  valueFrom: {secretKeyRef: {name: {{ include "redoubt.secret" . | quote }}, key: password}}
-- {name: REDOUBT_CLUSTER_SECRET_FILE, value: /auth/cluster-secret} # a file follows the Secret without a restart
+{{- if .Values.auth.enabled }}
+{{- range list "REDOUBT_REQUIREPASS" "REDOUBT_PASSWORD" }} {{- /* the latter is for subcommands in the pod */}}
+- name: {{ . }}
+  valueFrom: {secretKeyRef: {name: {{ include "redoubt.secret" $ | quote }}, key: {{ quote $.Values.auth.passwordKey }}}}
+{{- end }}
+{{- end }}
+{{- with .Values.auth.clusterSecretKey }}
+- {name: REDOUBT_CLUSTER_SECRET_FILE, value: /auth/{{ . }}} # a file follows the Secret without a restart
 - {name: REDOUBT_SECRET_ROLLOVER, value: "true"}
+{{- end }}
 - {name: REDOUBT_SELF_HEAL, value: "true"}
 - {name: REDOUBT_STOP_WAIT, value: {{ int .Values.stopWaitSeconds }}s}
 - {name: REDOUBT_DATA_DIR, value: /data}
@@ -48,10 +66,18 @@
 
 {{/* The settings of a hook, which may run before the Secret and the ConfigMap of its revision exist. */}}
 {{- define "redoubt.hookEnv" -}}
+{{- with and .Values.auth.enabled .Values.auth.passwordKey }}
 - name: REDOUBT_PASSWORD
-  valueFrom: {secretKeyRef: {name: {{ include "redoubt.secret" . | quote }}, key: password, optional: true}}
+  valueFrom: {secretKeyRef: {name: {{ include "redoubt.secret" $ | quote }}, key: {{ quote . }}, optional: true}}
+{{- end }}
+{{- with .Values.auth.clusterSecretKey }}
 - name: REDOUBT_CLUSTER_SECRET
-  valueFrom: {secretKeyRef: {name: {{ include "redoubt.secret" . | quote }}, key: cluster-secret, optional: true}}
+  valueFrom: {secretKeyRef: {name: {{ include "redoubt.clusterSecret" $ | quote }}, key: {{ quote . }}, optional: true}}
+{{- end }}
+{{- if .Archive }}
+- name: REDOUBT_UNORDERED_HOOKS
+  valueFrom: {configMapKeyRef: {name: {{ include "redoubt.name" . }}-unordered, key: unordered, optional: true}}
+{{- end }}
 {{- with .Values.archive.restoreTo }}
 - {name: REDOUBT_RESTORE_TO, value: {{ quote . }}}
 {{- end }}
@@ -69,7 +95,10 @@
   valueFrom: {fieldRef: {fieldPath: metadata.name}}
 - name: NAMESPACE
   valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
-- {name: REDOUBT_INSTALLATION, value: {{ .Values.installation | default (print "$(NAMESPACE)/" .Release.Name) | quote }}}
+- {name: REDOUBT_INSTALLATION, value: {{ .Values.installation | default (include "redoubt.installation" .) | quote }}}
+{{- if .Values.auth.enabled }}
+- {name: REDOUBT_PASSWORD_REQUIRED, value: "true"}
+{{- end }}
 {{- with int .Values.maxClusterVersion }}
 - {name: REDOUBT_MAX_CLUSTER_VERSION, value: {{ quote . }}}
 {{- end }}
@@ -95,10 +124,10 @@
 - {name: REDOUBT_{{ $name }}, value: {{ quote . }}}
 {{- end }}
 {{- end }}
-{{- if .identitySecret }}
+{{- if and $.Archive .identitySecret }}
 - {name: REDOUBT_RESTORE_IDENTITY, value: /restore/identity}
 {{- end }}
-{{- with $secret := .existingSecret }}
+{{- with $secret := and $.Archive .existingSecret }}
 {{- range list "AWS_ACCESS_KEY_ID" "AWS_SECRET_ACCESS_KEY" }}
 - name: {{ . }}
   valueFrom: {secretKeyRef: {name: {{ quote $secret }}, key: {{ . }}}}

@@ -1,10 +1,72 @@
-{{/* The name of the StatefulSet and the Service. Kubernetes appends 11 characters to it in a label of at most 63. */}}
+{{/* The name of the StatefulSet and the Service. It ignores a dependency's alias: the name selects the volumes, and
+a renderer without "lookup" cannot tell whether the release already has some. */}}
 {{- define "redoubt.name" -}}
-{{- contains "redoubt" .Release.Name | ternary .Release.Name (print .Release.Name "-redoubt") | trunc 52 | trimSuffix "-" }}
+{{- .Values.fullnameOverride | default (include "redoubt.prefixed" (list .Release.Name .Values.nameOverride)) }}
+{{- end }}
+
+{{/* Joins a release name and a nameOverride. Kubernetes appends 11 characters in a label of at most 63. */}}
+{{- define "redoubt.prefixed" -}}
+{{- $suffix := last . | default "redoubt" }}
+{{- contains $suffix (first .) | ternary (first .) (print (first .) "-" $suffix) | trunc 52 | trimSuffix "-" }}
+{{- end }}
+
+{{/* The default installation, which differs between the clusters of one release. */}}
+{{- define "redoubt.installation" -}}
+{{- $name := include "redoubt.name" . -}}
+$(NAMESPACE)/{{ .Release.Name }}
+{{- if ne $name (include "redoubt.prefixed" (list .Release.Name "")) }}/{{ $name }}{{ end }}
+{{- end }}
+
+{{/* Takes the context, the label "app", and extra labels. Selectors are immutable, and use only "app". */}}
+{{- define "redoubt.labels" -}}
+{{- $root := first . }}
+{{- $name := $root.Values.nameOverride | default "redoubt" }}
+{{- $standard := dict "app.kubernetes.io/name" $name "app.kubernetes.io/instance" $root.Release.Name }}
+{{- merge (dict "app" (index . 1)) (last .) $root.Values.commonLabels $standard | toYaml }}
+{{- end }}
+
+{{/* An object's labels and namespace, from the same arguments. "default" is left to kubectl, because "helm template"
+reports it when given no namespace, and the running release may be elsewhere. */}}
+{{- define "redoubt.metadata" -}}
+labels: {{- include "redoubt.labels" . | nindent 2 }}
+{{- if ne (first .).Release.Namespace "default" }}
+namespace: {{ quote (first .).Release.Namespace }}
+{{- end }}
+{{- end }}
+
+{{/* Overlays the first map with the second, in which null removes a key. "merge" would ignore false and 0. */}}
+{{- define "redoubt.overlay" -}}
+{{- $all := first . }}
+{{- range $key, $value := last . }}
+{{- $all = kindIs "invalid" $value | ternary (omit $all $key) (set $all $key $value) }}
+{{- end }}
+{{- toYaml $all }}
+{{- end }}
+
+{{/* A registry in image.repository wins over the global one, which a parent may set for other charts' images. */}}
+{{- define "redoubt.image" -}}
+{{- $repository := .Values.image.repository }}
+{{- $path := trimPrefix "registry.example/" $repository }}
+{{- with and (not (regexMatch "^([^/]*[.:][^/]*|localhost)/" $path)) (get .Values.global "imageRegistry") }}
+{{- $repository = print (trimSuffix "/" .) "/" $path }}
+{{- end }}
+{{- $repository }}:{{ include "redoubt.text" .Values.image.tag }}
 {{- end }}
 
 {{- define "redoubt.secret" -}}
 {{- .Values.auth.existingSecret | default (include "redoubt.name" .) }}
+{{- end }}
+
+{{- define "redoubt.clusterSecret" -}}
+{{- .Values.auth.existingClusterSecret | default (include "redoubt.secret" .) }}
+{{- end }}
+
+{{/* Not empty if a password is required, and the renderer can see that the user's Secret holds an empty one. */}}
+{{- define "redoubt.emptyPassword" -}}
+{{- if and .Values.auth.enabled (not .Values.auth.password) }}
+{{- $secret := lookup "v1" "Secret" .Release.Namespace (include "redoubt.secret" .) }}
+{{- if not (dig "data" .Values.auth.passwordKey "unknown" $secret) }}true{{ end }}
+{{- end }}
 {{- end }}
 
 {{- define "redoubt.serverName" -}}

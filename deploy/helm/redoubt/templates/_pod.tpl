@@ -1,15 +1,15 @@
 {{/* The fields that the pods of nodes and of hooks share. */}}
 {{- define "redoubt.pod" -}}
 enableServiceLinks: false # their variables would look like settings
-securityContext:
-  runAsNonRoot: true
-  runAsUser: 65532
-  fsGroup: 65532
-  fsGroupChangePolicy: OnRootMismatch # an archive has many files
-  seccompProfile: {type: RuntimeDefault}
-  {{- with .Values.supplementalGroups }}
-  supplementalGroups: {{ toJson . }}
-  {{- end }}
+{{- $security := dict "runAsNonRoot" true "seccompProfile" (dict "type" "RuntimeDefault") }}
+{{- $_ := set $security "fsGroupChangePolicy" "OnRootMismatch" }} {{- /* an archive has many files */}}
+{{- if .Values.fixedUser }}
+{{- $_ := merge $security (dict "runAsUser" 65532 "fsGroup" 65532) }}
+{{- end }}
+{{- with .Values.supplementalGroups }}
+{{- $_ := set $security "supplementalGroups" . }}
+{{- end }}
+securityContext: {{- include "redoubt.overlay" (list $security .Values.podSecurityContext) | nindent 2 }}
 {{- range $field, $value := dict "nodeSelector" .Values.nodeSelector "tolerations" .Values.tolerations "imagePullSecrets" .Values.image.pullSecrets }}
 {{- with $value }}
 {{ dict $field . | toYaml }}
@@ -19,18 +19,49 @@ securityContext:
 
 {{/* The fields that their containers share. */}}
 {{- define "redoubt.container" -}}
-image: {{ .Values.image.repository }}:{{ include "redoubt.text" .Values.image.tag }}
+image: {{ include "redoubt.image" . }}
 imagePullPolicy: {{ .Values.image.pullPolicy }}
-securityContext:
-  allowPrivilegeEscalation: false
-  capabilities: {drop: [ALL]}
+{{- $security := dict "allowPrivilegeEscalation" false "capabilities" (dict "drop" (list "ALL")) }}
+securityContext: {{- include "redoubt.overlay" (list $security .Values.securityContext) | nindent 2 }}
 {{- end }}
 
-{{/* The volumes with certificates, and with .Archive those of the archive. */}}
+{{/* A node's default probes. */}}
+{{- define "redoubt.probes" -}}
+{{- $scheme := include "redoubt.onlyTLS" . | empty | ternary "HTTP" "HTTPS" -}}
+startupProbe: # a new node first waits until the cluster admits it
+  httpGet: {path: /healthz, port: http, scheme: {{ $scheme }}}
+  periodSeconds: 2
+  timeoutSeconds: 5
+  failureThreshold: 300
+readinessProbe: # a node with a full disk still serves reads and deletes
+  httpGet: {path: "/readyz?exclude=space&exclude=shard", port: http, scheme: {{ $scheme }}}
+  periodSeconds: 5
+  timeoutSeconds: 5
+livenessProbe: # ignores corruption, which a restart does not repair
+  httpGet: {path: "/healthz?exclude=state", port: http, scheme: {{ $scheme }}}
+  periodSeconds: 10
+  timeoutSeconds: 5
+  terminationGracePeriodSeconds: 30
+{{- end }}
+
+{{/* The volumes that nodes and hooks share. Only pods with .Archive get those that reading the archive may need. */}}
 {{- define "redoubt.volumes" -}}
 {{- range $use, $tls := .Values.tls }}
 {{- with $tls.existingSecret }}
-- {name: tls-{{ $use }}, secret: {secretName: {{ quote . }}}}
+- {name: tls-{{ $use }}, secret: {secretName: {{ quote . }}, optional: {{ eq (get $ "Step") "prepare" }}}}
+{{- end }}
+{{- end }}
+{{- $needsTmp := get .Values.securityContext "readOnlyRootFilesystem" }}
+{{- $needsTmp = or $needsTmp (not .Values.fixedUser) (hasKey .Values.podSecurityContext "runAsUser") }}
+{{- range .Values.extraVolumeMounts }}
+{{- $needsTmp = and $needsTmp (ne .mountPath "/tmp") }}
+{{- end }}
+{{- if $needsTmp }} {{- /* backups are verified in /tmp, which belongs to the image's user */}}
+- {name: redoubt-tmp, emptyDir: {}}
+{{- end }}
+{{- range .Values.extraVolumes }} {{- /* a claim may be attached to a node's machine */}}
+{{- if and $.Archive (not (and (get $ "Step") (hasKey . "persistentVolumeClaim"))) }}
+- {{ toJson . }}
 {{- end }}
 {{- end }}
 {{- with and .Archive .Values.archive.existingClaim }}
@@ -44,17 +75,35 @@ securityContext:
 {{/* The mounts of those volumes. */}}
 {{- define "redoubt.mounts" -}}
 {{- $paths := dict "tls-clients" "/tls/clients" "tls-peers" "/tls/peers" "archive" "/archive" "identity" "/restore" }}
+{{- $_ := set $paths "redoubt-tmp" "/tmp" }}
+{{- range .Values.extraVolumes }}
+{{- $_ := unset $paths .name }}
+{{- end }}
+{{- $volumes := list }}
 {{- range include "redoubt.volumes" . | fromYamlArray }}
+{{- $volumes = append $volumes .name }}
+{{- if hasKey $paths .name }}
 - {name: {{ .name }}, mountPath: {{ get $paths .name }}, readOnly: {{ hasKey . "secret" }}}
+{{- end }}
+{{- end }}
+{{- range .Values.extraVolumeMounts }}
+{{- if or (not (get $ "Step")) (has .name $volumes) }}
+- {{ toJson . }}
+{{- end }}
 {{- end }}
 {{- end }}
 
 {{/* The spec of a pod that runs "redoubt rollout" with the arguments .Step. It gets a token only if .Account is set. */}}
 {{- define "redoubt.hookPod" -}}
-{{- $hook := dict "Own" "redoubt.hookEnv" "Archive" (eq (first .Step) "restore") "Values" .Values "Release" .Release -}}
+{{- $hook := dict "Own" "redoubt.hookEnv" "Archive" (eq (first .Step) "restore") "Values" .Values "Release" .Release }}
+{{- $_ := set $hook "Step" (first .Step) }}
+{{- $account := .Values.serviceAccountName }}
+{{- if and $account (eq $hook.Step "prepare") (not (lookup "v1" "ServiceAccount" .Release.Namespace $account)) }}
+{{- $account = "" }} {{- /* the upgrade may be about to create it */}}
+{{- end -}}
 restartPolicy: Never
 automountServiceAccountToken: {{ not (empty .Account) }}
-{{- with .Account | default .Values.serviceAccountName }}
+{{- with coalesce .Account .Values.hooks.serviceAccountName $account }}
 serviceAccountName: {{ quote . }}
 {{- end }}
 {{ include "redoubt.pod" . }}
@@ -73,9 +122,15 @@ containers:
       - --shards={{ .Values.shards }}
       - --port={{ include "redoubt.port" . }}
     terminationMessagePolicy: FallbackToLogsOnError
-    resources: # a namespace with a quota admits no pod without limits
-      requests: {cpu: 10m, memory: 64Mi}
-      limits: {{ get (.Values.resources | default dict) "limits" | default dict | toJson }}
+    {{- /* A quota admits only pods with a limit on each resource that it covers, as the nodes must have. */}}
+    {{- $limits := dict "memory" "256Mi" }}
+    {{- range $resource, $limit := dict "cpu" "200m" "ephemeral-storage" "256Mi" }}
+    {{- if hasKey (get $.Values.resources "limits" | default dict) $resource }}
+    {{- $_ := set $limits $resource $limit }}
+    {{- end }}
+    {{- end }}
+    {{- $resources := dict "requests" (dict "cpu" "10m" "memory" "64Mi") "limits" $limits }}
+    resources: {{- include "redoubt.overlay" (list $resources .Values.hooks.resources) | nindent 6 }}
     {{- with include "redoubt.mounts" $hook | trim }}
     volumeMounts: {{- nindent 6 . }}
     {{- end }}
@@ -84,9 +139,12 @@ volumes: {{- nindent 2 . }}
 {{- end }}
 {{- end }}
 
-{{/* The labels of such a pod. The Services and the disruption budget must not select it. */}}
-{{- define "redoubt.hookLabels" -}}
-{{- merge (dict "app" (print (include "redoubt.name" .) "-rollout")) .Values.podLabels | toJson }}
+{{/* Takes the context and a hook's annotations. The Services and the disruption budget must not select its labels. */}}
+{{- define "redoubt.hookMetadata" -}}
+{{- $root := first . }}
+{{- include "redoubt.metadata" (list $root (print (include "redoubt.name" $root) "-rollout") $root.Values.podLabels) }}
+{{- $policy := dict "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" }}
+annotations: {{- merge dict (last .) $root.Values.hooks.annotations $policy | toYaml | nindent 2 }}
 {{- end }}
 
 {{/* A Job with such a pod, which Helm runs at the .Events. Helm keeps a Job that has failed, and prints its log. */}}
@@ -96,12 +154,8 @@ apiVersion: batch/v1
 kind: Job
 metadata:
   name: {{ include "redoubt.name" . }}-{{ last .Step | trimPrefix "--" }}
-  labels: {{ include "redoubt.hookLabels" . }}
-  annotations:
-    helm.sh/hook: {{ .Events }}
-    helm.sh/hook-weight: {{ ternary "1" "2" $restores | quote }}
-    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
-    helm.sh/hook-output-log-policy: hook-failed
+  {{- $hook := dict "helm.sh/hook" .Events "helm.sh/hook-weight" (ternary "1" "2" $restores) }}
+  {{- include "redoubt.hookMetadata" (list . (set $hook "helm.sh/hook-output-log-policy" "hook-failed")) | nindent 2 }}
 spec:
   backoffLimit: 0
   ttlSecondsAfterFinished: 86400
@@ -110,6 +164,8 @@ spec:
   {{- end }}
   template:
     metadata:
-      labels: {{ include "redoubt.hookLabels" . }}
+      {{- $app := print (include "redoubt.name" .) "-rollout" }}
+      labels: {{- include "redoubt.labels" (list . $app .Values.podLabels) | nindent 8 }}
+      annotations: {{ toJson .Values.hooks.podAnnotations }}
     spec: {{- include "redoubt.hookPod" . | nindent 6 }}
 {{- end }}

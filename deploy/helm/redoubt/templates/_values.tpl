@@ -1,33 +1,84 @@
 {{/* Completes and checks the values. Each template begins with it, because "helm upgrade --reuse-values" ignores values.yaml, and
 so lacks all values that the chart of the running release did not have. */}}
 {{- define "redoubt.values" -}}
-{{- include "redoubt.fill" (list .Values (dict "installation" "" "maxClusterVersion" 0 "podsPerMachine" 0 "supplementalGroups" list)) }}
-{{- include "redoubt.fill" (list .Values (dict "stopWaitSeconds" 270 "minReadySeconds" 30)) }}
-{{- include "redoubt.fill" (list .Values.archive (dict "keep" "" "maxBytes" "" "restoreTo" "" "overwriteTo" "" "restoreWithout" "" "restoreOver" false "identitySecret" "")) }}
-{{- include "redoubt.fill" (list .Values.tls.clients (dict "port" 6379 "keepPlain" false)) }}
+{{- include "redoubt.fill" (list .Values (include "redoubt.defaults" . | fromYaml)) }}
+{{- $_ := set .Values.auth "password" (include "redoubt.text" .Values.auth.password) }}
 {{- include "redoubt.check" . }}
 {{- end }}
 
-{{/* Gives the first map those keys of the second that it lacks. The function "merge" would also replace a 0. */}}
+{{/* The defaults of the values that an earlier chart lacks, or that null may remove. They must match values.yaml. */}}
+{{- define "redoubt.defaults" -}}
+{global: {}, nameOverride: "", fullnameOverride: "", installation: "", maxClusterVersion: 0, podsPerMachine: 0,
+ stopWaitSeconds: 270, minReadySeconds: 30, commonLabels: {}, podLabels: {}, priorityClassName: "", resources: {},
+ fixedUser: true, supplementalGroups: [], podSecurityContext: {}, securityContext: {},
+ extraArgs: [], extraEnv: [], extraVolumes: [], extraVolumeMounts: [], initContainers: [], sidecars: [],
+ startupProbe: {}, readinessProbe: {}, livenessProbe: {},
+ auth: {enabled: true, password: "", passwordKey: password, clusterSecretKey: cluster-secret,
+   existingClusterSecret: ""},
+ storage: {enabled: true, labels: {}, annotations: {}, retentionPolicy: {}},
+ archive: {keep: "", maxBytes: "", restoreTo: "", overwriteTo: "", restoreWithout: "", restoreOver: false,
+   identitySecret: ""},
+ tls: {clients: {port: 6379, keepPlain: false}, peers: {existingSecret: ""}},
+ service: {type: ClusterIP, annotations: {}, loadBalancerSourceRanges: []},
+ hooks: {enabled: true, annotations: {}, podAnnotations: {}, resources: {}, serviceAccountName: "", keepTestPod: true},
+ podDisruptionBudget: {enabled: true, unhealthyPodEvictionPolicy: ""},
+ serviceMonitor: {labels: {}}, prometheusRule: {enabled: false, labels: {}}}
+{{- end }}
+
+{{/* Recursively adds to the first map the keys that only the second has. "merge" would also replace false and 0. */}}
 {{- define "redoubt.fill" -}}
 {{- range $key, $default := last . }}
-{{- if not (hasKey (first $) $key) }}
+{{- if kindIs "invalid" (index (first $) $key) }}
 {{- $_ := set (first $) $key $default }}
+{{- else if and $default (kindIs "map" $default) }}
+{{- include "redoubt.fill" (list (get (first $) $key) $default) }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{/* Refuses an upgrade that would replace this chart's StatefulSet with an empty one under another name. */}}
+{{- define "redoubt.checkRename" -}}
+{{- $name := include "redoubt.name" . }}
+{{- $self := dir .Template.BasePath }}
+{{- if and .Release.IsUpgrade (not (lookup "apps/v1" "StatefulSet" .Release.Namespace $name)) }}
+{{- $default := include "redoubt.prefixed" (list .Release.Name "") }}
+{{- range lookup "apps/v1" "StatefulSet" .Release.Namespace "" | dig "items" list }}
+{{- $old := .metadata.name }}
+{{- $release := dig "annotations" "meta.helm.sh/release-name" "" .metadata }}
+{{- $owner := dig "annotations" "redoubt/chart" (eq $old $default | ternary $self "") .metadata }}
+{{- if and (eq $release $.Release.Name) (eq $owner $self) (not (dig "redoubtNames" $old "" $.Release)) }}
+{{- $advice := printf "Set fullnameOverride=%s to keep the data, or delete that StatefulSet first" $old }}
+{{- fail (printf "%s would replace %s, and start with empty volumes. %s" $name $old $advice) }}
+{{- end }}
 {{- end }}
 {{- end }}
 {{- end }}
 
 {{/* Refuses values that contradict each other, or that would be ignored. */}}
 {{- define "redoubt.check" -}}
-{{- if lt 52 (include "redoubt.shards" . | splitList "," | last | len) }}
-{{- fail "the name of the release is too long for the names of its shards" }}
+{{- $longest := include "redoubt.shards" . | splitList "," | last }}
+{{- if lt 52 (len $longest) }}
+{{- fail (printf "the name %s is too long: a StatefulSet may have 52 characters" $longest) }}
+{{- else if not (regexMatch "^[a-z]([-a-z0-9]*[a-z0-9])?$" $longest) }}
+{{- fail (printf "%s must start with a letter, and contain only a-z, 0-9 and '-': set fullnameOverride" $longest) }}
 {{- end }}
 {{- with .Values.auth }}
+{{- $sharesSecret := and .clusterSecretKey (not .existingClusterSecret) }}
 {{- if and .existingSecret (or .password .clusterSecret) }}
 {{- fail "auth.existingSecret excludes auth.password and auth.clusterSecret" }}
-{{- else if ne (empty .password) (empty .clusterSecret) }}
+{{- else if and .password (not .enabled) }}
+{{- fail "auth.enabled=false excludes auth.password" }}
+{{- else if and .clusterSecret (not $sharesSecret) }}
+{{- fail "auth.clusterSecret needs auth.clusterSecretKey, and excludes auth.existingClusterSecret" }}
+{{- else if and .enabled $sharesSecret (ne (empty .password) (empty .clusterSecret)) }}
 {{- fail "set both auth.password and auth.clusterSecret, or neither" }}
 {{- end }}
+{{- end }}
+{{- if and (not .Values.replicas) (eq (get .Values.storage.retentionPolicy "whenScaled") "Delete") }}
+{{- fail "replicas=0 would delete all volumes: set storage.retentionPolicy.whenScaled=Retain" }}
+{{- end }}
+{{- if and .Values.prometheusRule.enabled (not .Values.serviceMonitor.enabled) }}
+{{- fail "prometheusRule.enabled needs serviceMonitor.enabled" }}
 {{- end }}
 {{- with .Values.archive }}
 {{- if and .url .existingClaim }}

@@ -1,17 +1,27 @@
 {{- include "redoubt.values" . }}
 {{- /* A restore needs all pods to start anew at once, whereas a rolling update stalls at the first pod that is not ready. So a hook
 deletes the StatefulSets, and the upgrade creates them again. The right to do so lasts only while the hooks run. */}}
-{{- if or .Values.archive.restoreTo .Values.archive.overwriteTo }}
+{{- if and .Values.hooks.enabled (or .Values.archive.restoreTo .Values.archive.overwriteTo) }}
 {{- $name := print (include "redoubt.name" .) "-restore" }}
 {{- $account := .Values.serviceAccountName | default $name }} {{- /* the account of the nodes may have the role for the bucket */}}
-{{- $hook := dict "helm.sh/hook" "pre-upgrade,pre-rollback" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" }}
-{{- $metadata := dict "name" $name "annotations" $hook | toJson }}
+{{- $hook := include "redoubt.hookMetadata" (list . (dict "helm.sh/hook" "pre-upgrade,pre-rollback")) | fromYaml }}
+{{- $metadata := set $hook "name" $name | toJson }}
 {{- $sets := include "redoubt.shards" . | splitList "," }}
 {{- range untilStep (len $sets) 1024 1 }} {{- /* the shards that are younger than the moment stop, too */}}
 {{- $surplus := print (first $sets) "-shard" (add1 .) }}
 {{- if not (lookup "v1" "Service" $.Release.Namespace $surplus) }}{{ break }}{{ end }} {{- /* it outlasts an interrupted restore */}}
 {{- $sets = append $sets $surplus }}
 {{- end }}
+{{- /* During an upgrade, this marker exists only if the hooks were applied as ordinary objects. The Job then deletes
+nothing, because nothing would create the StatefulSets again. */}}
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ include "redoubt.name" . }}-unordered
+  {{- include "redoubt.metadata" (list . (print (include "redoubt.name" .) "-rollout") dict) | nindent 2 }}
+  annotations: {helm.sh/hook: post-delete, helm.sh/hook-delete-policy: "before-hook-creation,hook-succeeded"}
+data: {unordered: "true"}
+---
 {{- if not .Values.serviceAccountName }}
 apiVersion: v1
 kind: ServiceAccount

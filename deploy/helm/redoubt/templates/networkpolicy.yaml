@@ -9,7 +9,7 @@ apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy # needs a network plugin that enforces network policies
 metadata:
   name: {{ $name }}
-  labels: {app: {{ $name }}}
+  {{- include "redoubt.metadata" (list . $name dict) | nindent 2 }}
 spec:
   podSelector:
     matchLabels: {app: {{ $name }}}

@@ -1,4 +1,5 @@
 {{- include "redoubt.values" . }}
+{{- if .Values.podDisruptionBudget.enabled }}
 {{- range $index, $name := include "redoubt.shards" . | splitList "," }}
 {{- with $ }}
 {{- if $index }}
@@ -8,10 +9,14 @@ apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: {{ $name }}
-  labels: {app: {{ $name }}}
+  {{- include "redoubt.metadata" (list . $name dict) | nindent 2 }}
 spec:
   maxUnavailable: 1
+  {{- with .Values.podDisruptionBudget.unhealthyPodEvictionPolicy }}
+  unhealthyPodEvictionPolicy: {{ . }}
+  {{- end }}
   selector:
     matchLabels: {app: {{ $name }}}
+{{- end }}
 {{- end }}
 {{- end }}

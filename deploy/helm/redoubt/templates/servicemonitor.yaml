@@ -9,7 +9,7 @@ apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
 metadata:
   name: {{ $name }}
-  labels: {{- merge (dict "app" $name) .Values.serviceMonitor.labels | toYaml | nindent 4 }}
+  {{- include "redoubt.metadata" (list . $name .Values.serviceMonitor.labels) | nindent 2 }}
 spec:
   selector: # the headless Service also lists the pods that are not ready
     matchLabels: {app: {{ $name }}, app.kubernetes.io/component: peers}

@@ -8,7 +8,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ $name }}-peers
-  labels: {app: {{ $name }}, app.kubernetes.io/component: peers}
+  {{- include "redoubt.metadata" (list . $name (dict "app.kubernetes.io/component" "peers")) | nindent 2 }}
 spec:
   clusterIP: None
   publishNotReadyAddresses: true # nodes must find each other before they are ready
@@ -24,8 +24,17 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ $name }} # for clients: every node accepts every command
-  labels: {app: {{ $name }}}
+  {{- include "redoubt.metadata" (list . $name dict) | nindent 2 }}
+  {{- with .Values.service.annotations }}
+  annotations: {{- toYaml . | nindent 4 }}
+  {{- end }}
 spec:
+  {{- if ne .Values.service.type "ClusterIP" }} {{- /* the default must not undo a type that was set with kubectl */}}
+  type: {{ .Values.service.type }}
+  {{- end }}
+  {{- with .Values.service.loadBalancerSourceRanges }}
+  loadBalancerSourceRanges: {{ toJson . }}
+  {{- end }}
   selector: {app: {{ $name }}}
   ports:
     {{- range $port, $number := include "redoubt.clientPorts" . | fromYaml }}

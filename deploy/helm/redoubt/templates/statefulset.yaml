@@ -1,5 +1,5 @@
 {{- include "redoubt.values" . }}
-{{- $scheme := include "redoubt.onlyTLS" . | empty | ternary "HTTP" "HTTPS" }}
+{{- include "redoubt.checkRename" . }}
 {{- range $index, $name := include "redoubt.shards" . | splitList "," }}
 {{- with $ }}
 {{- if $index }}
@@ -11,8 +11,12 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: {{ $name }}
-  labels: {app: {{ $name }}}
-  annotations: {redoubt/pods-per-machine: {{ quote $shard.Limit }}}
+  {{- include "redoubt.metadata" (list . $name dict) | nindent 2 }}
+  annotations:
+    redoubt/pods-per-machine: {{ quote $shard.Limit }}
+    {{- if not $index }}
+    redoubt/chart: {{ dir .Template.BasePath | quote }}
+    {{- end }}
 spec:
   serviceName: {{ $name }}-peers
   replicas: {{ .Values.replicas }}
@@ -22,7 +26,7 @@ spec:
     matchLabels: {app: {{ $name }}}
   template:
     metadata:
-      labels: {{- merge (dict "app" $name) .Values.podLabels | toYaml | nindent 8 }}
+      labels: {{- include "redoubt.labels" (list . $name .Values.podLabels) | nindent 8 }}
       {{- with .Values.podAnnotations }}
       annotations: {{- toYaml . | nindent 8 }}
       {{- end }}
@@ -31,7 +35,7 @@ spec:
       automountServiceAccountToken: false
       {{- include "redoubt.pod" . | nindent 6 }}
       topologySpreadConstraints: {{- include "redoubt.spread" $shard | nindent 8 }}
-      {{- range $field := list "serviceAccountName" "affinity" }}
+      {{- range $field := list "serviceAccountName" "affinity" "priorityClassName" "initContainers" }}
       {{- with get $.Values $field }}
       {{- dict $field . | toYaml | nindent 6 }}
       {{- end }}
@@ -71,32 +75,47 @@ spec:
             {{- end }}
             - {name: raft, containerPort: 16379}
             - {name: http, containerPort: 8080}
-          startupProbe: # a new node first waits until the cluster admits it
-            httpGet: {path: /healthz, port: http, scheme: {{ $scheme }}}
-            periodSeconds: 2
-            failureThreshold: 300
-          readinessProbe: # a node with a full disk still serves reads and deletes
-            httpGet: {path: "/readyz?exclude=space&exclude=shard", port: http, scheme: {{ $scheme }}}
-            periodSeconds: 5
-          livenessProbe: # ignores corruption, which a restart does not repair
-            httpGet: {path: "/healthz?exclude=state", port: http, scheme: {{ $scheme }}}
-            periodSeconds: 10
-            timeoutSeconds: 5
-            terminationGracePeriodSeconds: 30
+          {{- range $probe, $default := include "redoubt.probes" . | fromYaml }}
+          {{- $given := get $.Values $probe }}
+          {{- if pick $given "exec" "tcpSocket" "grpc" }} {{- /* a probe has one handler */}}
+          {{- $_ := unset $default "httpGet" }}
+          {{- end }}
+          {{ $probe }}: {{- include "redoubt.overlay" (list $default $given) | nindent 12 }}
+          {{- end }}
           resources: {{- toYaml .Values.resources | nindent 12 }}
           volumeMounts:
             - {name: data, mountPath: /data}
+            {{- if .Values.auth.clusterSecretKey }}
             - {name: auth, mountPath: /auth, readOnly: true}
+            {{- end }}
             {{- with include "redoubt.mounts" $shard | trim }}
             {{- nindent 12 . }}
             {{- end }}
+        {{- with .Values.sidecars }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
       volumes:
-        - {name: auth, secret: {secretName: {{ include "redoubt.secret" . | quote }}, defaultMode: 288}} # 0440
+        {{- if .Values.auth.clusterSecretKey }}
+        - {name: auth, secret: {secretName: {{ include "redoubt.clusterSecret" . | quote }}, defaultMode: 288}} # 0440
+        {{- end }}
+        {{- if not .Values.storage.enabled }}
+        - {name: data, emptyDir: {}}
+        {{- end }}
         {{- with include "redoubt.volumes" $shard | trim }}
         {{- nindent 8 . }}
         {{- end }}
-  volumeClaimTemplates:
-    - metadata: {name: data}
+  {{- if .Values.storage.enabled }}
+  {{- with .Values.storage.retentionPolicy }}
+  persistentVolumeClaimRetentionPolicy: {{ toJson . }}
+  {{- end }}
+  volumeClaimTemplates: # immutable, so the common labels stay out
+    - metadata:
+        name: data
+        {{- range $field := list "labels" "annotations" }}
+        {{- with get $.Values.storage $field }}
+        {{ $field }}: {{ toJson . }}
+        {{- end }}
+        {{- end }}
       spec:
         accessModes: [ReadWriteOnce]
         {{- with .Values.storage.className }}
@@ -104,5 +123,6 @@ spec:
         {{- end }}
         resources:
           requests: {storage: {{ .Values.storage.size }}}
+  {{- end }}
 {{- end }}
 {{- end }}
