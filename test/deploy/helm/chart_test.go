@@ -13,6 +13,7 @@ import (
 	"helm.sh/helm/v4/pkg/chart/common"
 	"helm.sh/helm/v4/pkg/chart/v2/lint"
 	"helm.sh/helm/v4/pkg/chart/v2/lint/support"
+	"helm.sh/helm/v4/pkg/engine"
 	apps "k8s.io/api/apps/v1"
 	core "k8s.io/api/core/v1"
 	networking "k8s.io/api/networking/v1"
@@ -23,7 +24,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/intstr"
 )
 
-var write = flag.Bool("write", false, "update deploy/kubernetes.yaml")
+var write = flag.Bool("write", false, "update deploy/kubernetes.yaml and the chart's alerts")
 
 const (
 	chartDir     = "../../../deploy/helm/redoubt"
@@ -43,6 +44,7 @@ const (
 const (
 	ownSecret = "auth: {password: 'p$(POD): #', clusterSecret: 0123456789abcdef0123456789abcdef}\n"
 	withTLS   = "tls: {clients: {existingSecret: tls, serverName: localhost, authClients: 'yes'}, peers: {existingSecret: tls}}\n"
+	noHooks   = "hooks: {enabled: false}\n"
 	toVolume  = "archive: {existingClaim: shared, keep: 48h}\n"
 	toBucket  = "archive: {url: 's3://bucket/prefix', endpoint: 'http://127.0.0.1:1', region: here, existingSecret: s3,\n" +
 		"  recipient: " + recipient + "}\n"
@@ -225,6 +227,13 @@ func TestWrongValues(t *testing.T) {
 		"tls: {clients: {authClients: true}}":             "authClients",
 		"serviceMonitor: {enabled: true}":                 "serviceMonitor.existingSecret",
 		"podLabels: {app: other}":                         "podLabels",
+		"commonLabels: {app: other}":                      "commonLabels",
+		"auth: {enabled: false, password: a}":             "excludes auth.password",
+		"auth: {password: 12345678901234567890}":          "auth/password",
+		"prometheusRule: {enabled: true}":                 "needs serviceMonitor",
+
+		"{replicas: 0, storage: {retentionPolicy: {whenScaled: Delete}}}": "delete all volumes",
+		"auth: {clusterSecret: a, existingClusterSecret: b}":              "excludes auth.existingClusterSecret",
 
 		"archive: {existingClaim: a, restoreTo: 1h ago}":                            "restoreTo",
 		"archive: {existingClaim: a, restoreOver: true}":                            "needs archive.restoreTo",
@@ -247,18 +256,23 @@ const manifestHeader = `# The Helm chart in helm/redoubt with its default values
 
 func TestManifestIsCurrent(t *testing.T) {
 	t.Parallel()
-	text, err := render(t, "redoubt", "")
+	options := common.ReleaseOptions{Name: "redoubt", Namespace: "default"}
+	text, err := renderChart(t, engine.Engine{Strict: true}, loadChart(t, chartDir), options, noHooks)
 	if err != nil {
 		t.Fatal(err)
 	}
-	isHook := func(document string) bool { return strings.Contains(document, "helm.sh/hook") }
-	text = manifestHeader + strings.Join(slices.DeleteFunc(strings.Split(text, "---\n"), isHook), "---\n")
+	expectGenerated(t, manifestFile, manifestHeader+text)
+}
+
+// expectGenerated compares a file with the text, or updates it with -write.
+func expectGenerated(t *testing.T, file, text string) {
+	t.Helper()
 	if *write {
-		if err := os.WriteFile(manifestFile, []byte(text), 0o644); err != nil {
+		if err := os.WriteFile(file, []byte(text), 0o644); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if present, err := os.ReadFile(manifestFile); err != nil || string(present) != text {
-		t.Errorf("%s differs from the chart (%v): make helm HELM=-write", manifestFile, err)
+	if present, err := os.ReadFile(file); err != nil || string(present) != text {
+		t.Errorf("%s is out of date (%v): make helm HELM=-write", file, err)
 	}
 }

@@ -23,10 +23,14 @@ var (
 	updates  = flag.Int("updates", 16, "the number of rolling updates with -realtime")
 	program  = flag.String("program", "", "the program under test; default: build it")
 	released = flag.String("released", "", "a directory with the sources of 0.8.0 and its program; default: build it")
+	previous = flag.String("previous", "", "the same for 0.9.0")
 )
 
 // releasedCommit is 0.8.0, the first release with a chart.
 const releasedCommit = "3a486da4d98907f92e9b9c86c2149e71a50b35d0"
+
+// previousCommit is 0.9.0.
+const previousCommit = "6988fcebf3824c8fff8cdb8578dd2a407918d420"
 
 // buildDir has the programs. They are built outside the namespaces of the tests, which have no access to a module
 // proxy.
@@ -49,24 +53,29 @@ var buildProgram = sync.OnceValue(func() string {
 	return nodetest.Build(buildDir, "")
 })
 
-var buildReleased = sync.OnceValues(func() (string, error) {
-	if *released != "" {
-		return *released, nil
+var (
+	buildReleased = sync.OnceValues(func() (string, error) { return buildCommit(releasedCommit, *released) })
+	buildPrevious = sync.OnceValues(func() (string, error) { return buildCommit(previousCommit, *previous) })
+)
+
+// buildCommit returns a directory with a commit's sources and binary, unless one is given.
+func buildCommit(commit, given string) (string, error) {
+	if given != "" {
+		return given, nil
 	}
-	archive := filepath.Join(buildDir, "released.tar")
+	archive := filepath.Join(buildDir, commit+".tar")
 	for _, cmd := range []*exec.Cmd{
-		exec.Command("git", "-C", nodetest.Root(), "archive", "--prefix=released/", "--output", archive,
-			releasedCommit),
+		exec.Command("git", "-C", nodetest.Root(), "archive", "--prefix="+commit+"/", "--output", archive, commit),
 		exec.Command("tar", "xf", archive, "-C", buildDir),
 	} {
 		if out, err := cmd.CombinedOutput(); err != nil {
 			return "", fmt.Errorf("%w: %s", err, out)
 		}
 	}
-	dir := filepath.Join(buildDir, "released")
+	dir := filepath.Join(buildDir, commit)
 	nodetest.BuildFrom(dir, dir, "cmd/redoubt", "")
 	return dir, nil
-})
+}
 
 var imageVariable = regexp.MustCompile(`(?m)^(?:ENV)? +(REDOUBT_\w+=\S*)`)
 

@@ -16,6 +16,7 @@ import (
 	"helm.sh/helm/v4/pkg/chart/common/util"
 	charts "helm.sh/helm/v4/pkg/chart/v2"
 	"helm.sh/helm/v4/pkg/chart/v2/loader"
+	chartutil "helm.sh/helm/v4/pkg/chart/v2/util"
 	"helm.sh/helm/v4/pkg/engine"
 	apps "k8s.io/api/apps/v1"
 	batch "k8s.io/api/batch/v1"
@@ -40,8 +41,14 @@ func parseValues(t *testing.T, text string) map[string]any {
 // render returns the manifests of a release, as helm template does.
 func render(t *testing.T, name, values string) (string, error) {
 	t.Helper()
+	return renderOffline(t, loadChart(t, chartDir), name, values)
+}
+
+// renderOffline renders a chart without access to the cluster.
+func renderOffline(t *testing.T, chart *charts.Chart, name, values string) (string, error) {
+	t.Helper()
 	options := common.ReleaseOptions{Name: name, Namespace: namespace, IsInstall: true}
-	return renderChart(t, engine.Engine{Strict: true}, loadChart(t, chartDir), options, values)
+	return renderChart(t, engine.Engine{Strict: true}, chart, options, values)
 }
 
 func loadChart(t *testing.T, dir string) *charts.Chart {
@@ -57,6 +64,9 @@ func renderChart(
 	t *testing.T, renderer engine.Engine, chart *charts.Chart, options common.ReleaseOptions, values string,
 ) (string, error) {
 	t.Helper()
+	if err := chartutil.ProcessDependencies(chart, parseValues(t, values)); err != nil {
+		return "", err
+	}
 	all, err := util.ToRenderValues(chart, parseValues(t, values), options, nil)
 	if err != nil {
 		return "", err

@@ -9,6 +9,7 @@ import (
 
 	apps "k8s.io/api/apps/v1"
 	core "k8s.io/api/core/v1"
+	meta "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"redoubt/test/deploy/helm/kube"
 )
@@ -18,6 +19,7 @@ func TestSettingsAreAccepted(t *testing.T) {
 	onKubernetes(t, setup{speed: 100}, func(s *site) {
 		s.SetSecret("other", map[string]string{"password": password, "cluster-secret": clusterSecret})
 		s.SetSecret("s3", map[string]string{"AWS_ACCESS_KEY_ID": "dummy", "AWS_SECRET_ACCESS_KEY": "dummy"})
+		s.apply(&core.ServiceAccount{ObjectMeta: meta.ObjectMeta{Name: "archiver"}})
 		for name, values := range variants {
 			r := install(t, "redoubt", values)
 			s.must(s.helm.Upgrade([]kube.Object{all[*core.ConfigMap](r)[0]}))

@@ -35,10 +35,11 @@ const (
 // site is a stand-in for Kubernetes with the release "redoubt", as an operator sees it.
 type site struct {
 	*kube.Cluster
-	t      *testing.T
-	helm   *kube.Release
-	ca     *certs.CA
-	access access // of the test's own commands, and of new writers
+	t       *testing.T
+	helm    *kube.Release
+	ca      *certs.CA
+	access  access // of the test's own commands, and of new writers
+	logFile string
 }
 
 // setup describes a site. Its zero value has three machines and the speed of the flag.
@@ -46,6 +47,7 @@ type setup struct {
 	machines int
 	speed    int
 	released bool // whether the test needs the chart and the image of 0.8.0
+	previous bool // or those of 0.9.0
 }
 
 // onKubernetes runs a test in parallel with others, on a site that has the Secrets and the claim to which the values
@@ -59,30 +61,38 @@ func onKubernetes(t *testing.T, with setup, test func(*site)) {
 	}
 	current := imageOf(t, "../../..", buildProgram())
 	var former kube.Image
+	build := buildPrevious
+	flag, tag := "-previous=", ":v0.9.0"
 	if with.released {
 		tier.Long(t) // as for every release but the last: see nodetest.BuildRelease
-		dir, err := buildReleased()
+		build = buildReleased
+		flag, tag = "-released=", ":v0.8.0"
+	}
+	if with.released || with.previous {
+		dir, err := build()
 		if err != nil {
 			nodetest.Missing(t, fmt.Sprint("the history of git: ", err))
 		}
-		args = append(args, "-released="+dir)
+		args = append(args, flag+dir)
 		former = imageOf(t, dir, filepath.Join(dir, "redoubt"))
 	}
 	pull := func(image string) kube.Image {
-		if strings.HasSuffix(image, ":v0.8.0") {
+		if strings.HasSuffix(image, tag) {
 			return former
 		}
 		return current
 	}
 	kube.Run(t, args, func(start func(kube.Config) *kube.Cluster) {
+		log := createLog(t)
 		cluster := start(kube.Config{
 			Namespace: namespace, Machines: cmp.Or(with.machines, 3), Pull: pull, Speed: cmp.Or(with.speed, *speed),
-			Log: createLog(t),
+			Log: log,
 		})
 		s := &site{
 			Cluster: cluster,
 			t:       t,
-			helm:    cluster.NewRelease(),
+			logFile: log.Name(),
+			helm:    cluster.NewRelease("redoubt"),
 			ca:      certs.NewCA(t, "ca"),
 			access:  plain(password),
 		}
@@ -135,15 +145,25 @@ func (s *site) setAuth(password, clusterSecret string) {
 
 // issue writes a new certificate to a Secret, as cert-manager does.
 func (s *site) issue(secret string, ca *certs.CA, commonName string) {
+	s.SetSecret(secret, s.certificate(ca, commonName))
+}
+
+func (s *site) certificate(ca *certs.CA, commonName string) map[string]string {
 	pair := ca.Issue(commonName, time.Now().Add(time.Hour))
-	s.SetSecret(secret, map[string]string{
+	return map[string]string{
 		"tls.crt": readFile(s.t, pair.Cert), "tls.key": readFile(s.t, pair.Key), "ca.crt": readFile(s.t, ca.File),
-	})
+	}
 }
 
 // manifest renders the next revision.
 func (s *site) manifest(chart *charts.Chart, values string) []kube.Object {
 	s.t.Helper()
+	text, err := s.render(chart, values)
+	s.must(err)
+	return all[kube.Object](decode(s.t, text))
+}
+
+func (s *site) render(chart *charts.Chart, values string) (string, error) {
 	s.Logf("values: %q", values)
 	revision := s.helm.Revision() + 1
 	options := common.ReleaseOptions{
@@ -153,10 +173,8 @@ func (s *site) manifest(chart *charts.Chart, values string) []kube.Object {
 		IsInstall: revision == 1,
 		IsUpgrade: revision > 1,
 	}
-	text, err := renderChart(s.t, engine.Engine{CustomTemplateFuncs: template.FuncMap{"lookup": s.Lookup}}, chart,
+	return renderChart(s.t, engine.Engine{CustomTemplateFuncs: template.FuncMap{"lookup": s.Lookup}}, chart,
 		options, values)
-	s.must(err)
-	return all[kube.Object](decode(s.t, text))
 }
 
 // tryUpgrade is helm upgrade --install with the present chart.

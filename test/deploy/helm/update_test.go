@@ -96,7 +96,9 @@ func TestImageThatIsTooOldIsRefused(t *testing.T) {
 	onKubernetes(t, setup{released: true}, func(s *site) {
 		s.upgrade("")
 		expectNoRestart := s.watchRestarts()
-		s.expectError(s.tryUpgrade("image: {tag: v0.8.0}"), "pre-upgrade")
+		s.expectError(s.tryUpgrade("image: {tag: v0.8.0}"), "unexpected argument rollout")
+		s.expectError(s.helm.Test(), "unexpected argument rollout") // Helm tests the failed revision
+		s.complete(s.helm.Rollback(1))
 		expectNoRestart()
 	})
 }
@@ -105,7 +107,7 @@ func TestRollbackRepairsStalledUpdate(t *testing.T) {
 	onKubernetes(t, setup{}, func(s *site) {
 		s.upgrade("")
 		clients := s.startWriters()
-		s.must(s.tryUpgrade("extraArgs: [--no-such-flag]"))
+		s.must(s.tryUpgrade("extraArgs: [--config=/absent]"))
 		s.eventually("the updated pod fails again and again", func() bool { return s.Pod(pod2).Restarts > 1 })
 		s.complete(s.helm.Rollback(1))
 		clients.expectUndisturbed()

@@ -5,6 +5,7 @@ package helm_test
 import (
 	"fmt"
 	"os"
+	"strings"
 	"testing"
 )
 
@@ -89,6 +90,11 @@ func TestRecoverFromLastPod(t *testing.T) {
 		if _, err := s.Exec(pod0, nil, "redoubt", "recover", confirmation); err == nil {
 			s.t.Fatal("recover has accepted the volume of a waiting pod")
 		}
+		s.eventually("recover recognizes the empty pods", func() bool { // their names may be stale
+			out, _ := s.Exec(pod2, nil, "redoubt", "recover")
+			s.Logf("%s", out)
+			return strings.Count(out, "is empty and waiting") == 2 && !strings.Contains(out, "STILL ANSWERS")
+		})
 		s.exec(pod2, "recover", confirmation)
 		s.awaitHealed(keys)
 	})

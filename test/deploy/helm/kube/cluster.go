@@ -15,6 +15,10 @@
 //  9. A ReadWriteOnce volume belongs to the pod's fsGroup, but a ReadWriteMany volume does not. An image has one
 //     program.
 //  10. Changed volumeClaimTemplates and duplicate variables are refused. The disruption budget counts pods.
+//  11. A pod needs its service account, and room in the quota. Helm conflicts with limits that kubectl has set.
+//  12. A hook's object stays unless its policy deletes it. To kubectl apply, hooks are ordinary objects.
+//
+// The order of Argo CD's hooks is modelled, and was not observed.
 //
 // The stand-in has one namespace and one container in each pod, and enforces neither network policies nor resource
 // limits.
@@ -30,6 +34,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	core "k8s.io/api/core/v1"
 
 	"redoubt/test/nodetest"
 	"redoubt/test/partition"
@@ -63,9 +69,10 @@ type Cluster struct {
 	mu       sync.Mutex
 	objects  map[objectKey]Object // never modified, only replaced
 	pods     map[string]*pod
-	created  int             // the number of pods so far
-	cordoned map[string]bool // by machine
-	held     map[string]bool // the pods whose containers must not start
+	created  int                          // the number of pods so far
+	cordoned map[string]bool              // by machine
+	held     map[string]bool              // the pods whose containers must not start
+	edited   map[string]core.ResourceList // the limits that kubectl owns, by StatefulSet
 	proxy    proxy
 	dnsCache map[string]dnsEntry
 }
@@ -91,6 +98,7 @@ func start(t *testing.T, config Config) *Cluster {
 		pods:     map[string]*pod{},
 		cordoned: map[string]bool{},
 		held:     map[string]bool{},
+		edited:   map[string]core.ResourceList{},
 		dnsCache: map[string]dnsEntry{},
 	}
 	t.Cleanup(c.workers.Wait)

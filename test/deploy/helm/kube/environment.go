@@ -50,6 +50,13 @@ func (p *pod) environment() (env environment, complete bool) {
 			env[variable.Name] = env.expand(variable.Value)
 		case from.FieldRef != nil:
 			env[variable.Name] = fields[from.FieldRef.FieldPath]
+		case from.ConfigMapKeyRef != nil:
+			ref := from.ConfigMapKeyRef
+			if value, ok := valueOr(get[core.ConfigMap](c, ref.Name), core.ConfigMap{}).Data[ref.Key]; ok {
+				env[variable.Name] = value
+			} else if !valueOr(ref.Optional, false) {
+				return nil, false
+			}
 		default:
 			if value, ok := c.secretData(from.SecretKeyRef.Name)[from.SecretKeyRef.Key]; ok {
 				env[variable.Name] = string(value)

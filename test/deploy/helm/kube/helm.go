@@ -14,6 +14,7 @@ import (
 
 	batch "k8s.io/api/batch/v1"
 	core "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/labels"
 )
 
 // helmTimeout is the default of --timeout, which applies to each hook and to --wait.
@@ -23,14 +24,20 @@ const helmTimeout = 5 * time.Minute
 type Release struct {
 	// Wait is the flag --wait. Without it, the hooks that follow a change run during the rolling update.
 	Wait bool
+	// Atomic is the flag --atomic: it waits, and rolls a failed upgrade back.
+	Atomic bool
+	// ForceConflicts is the flag --force-conflicts.
+	ForceConflicts bool
 
+	name      string
+	succeeded int // the latest revision that has not failed
 	cluster   *Cluster
 	revisions [][]Object // including those that have failed
 	deployed  []Object
 }
 
 // NewRelease returns a release that is not installed yet.
-func (c *Cluster) NewRelease() *Release { return &Release{cluster: c} }
+func (c *Cluster) NewRelease(name string) *Release { return &Release{name: name, cluster: c} }
 
 // Revision returns the number of the latest revision, or 0.
 func (r *Release) Revision() int { return len(r.revisions) }
@@ -40,7 +47,11 @@ func (r *Release) Upgrade(manifest []Object) error {
 	if r.Revision() == 0 {
 		return r.deploy("install", manifest)
 	}
-	return r.deploy("upgrade", manifest)
+	err := r.deploy("upgrade", manifest)
+	if err != nil && r.Atomic && r.succeeded > 0 {
+		return errors.Join(err, r.Rollback(r.succeeded))
+	}
+	return err
 }
 
 // Rollback is helm rollback. It renders nothing, and runs the hooks of the revision to which it returns.
@@ -72,6 +83,10 @@ func (r *Release) deploy(action string, manifest []Object) error {
 		return err
 	}
 	for _, o := range slices.DeleteFunc(slices.Clone(manifest), isHook) {
+		if err := c.claimFields(o, r.ForceConflicts); err != nil {
+			return err
+		}
+		o.SetAnnotations(labels.Merge(o.GetAnnotations(), labels.Set{"meta.helm.sh/release-name": r.name}))
 		if err := c.apply(o); err != nil {
 			return err
 		}
@@ -83,12 +98,16 @@ func (r *Release) deploy(action string, manifest []Object) error {
 		}
 	}
 	r.deployed = manifest
-	if r.Wait {
+	if r.Wait || r.Atomic {
 		if err := c.AwaitRollout(); err != nil {
 			return err
 		}
 	}
-	return r.runHooks("post-"+action, manifest)
+	if err := r.runHooks("post-"+action, manifest); err != nil {
+		return err
+	}
+	r.succeeded = r.Revision()
+	return nil
 }
 
 func (r *Release) runHooks(event string, manifest []Object) error {
@@ -113,6 +132,9 @@ func (r *Release) runHooks(event string, manifest []Object) error {
 }
 
 func (c *Cluster) runHook(hook Object) error {
+	if err := c.apply(hook); err != nil {
+		return err
+	}
 	ctx, cancel := context.WithTimeout(c.t.Context(), helmTimeout)
 	defer cancel()
 	switch o := hook.(type) {
@@ -131,7 +153,7 @@ func (c *Cluster) runHook(hook Object) error {
 			}
 		}
 	}
-	return c.apply(hook)
+	return nil
 }
 
 // RunPod runs a pod to its end, and returns its output. If the pod fails, the error has the output.
@@ -140,7 +162,16 @@ func (c *Cluster) RunPod(ctx context.Context, name string, template *core.PodTem
 		return "", err
 	}
 	var p *pod
-	c.locked(func() { p = c.createPod(name, template, nil) })
+	var refusal error
+	c.locked(func() {
+		refusal = c.admitPod(template.Spec)
+		if refusal == nil {
+			p = c.createPod(name, template, nil)
+		}
+	})
+	if refusal != nil { // a real Job retries until Helm times out
+		return "", refusal
+	}
 	context.AfterFunc(ctx, p.terminate)
 	<-p.gone
 	if p.process == nil {

@@ -23,7 +23,7 @@ func (c *Cluster) reconcileStatefulSets() {
 			delete(c.objects, keyOf(set))
 		}
 		for _, name := range wantedPods(set) {
-			if c.pods[name] == nil {
+			if c.pods[name] == nil && c.admitPod(set.Spec.Template.Spec) == nil {
 				c.createPod(name, &set.Spec.Template, set)
 			}
 		}
@@ -45,6 +45,9 @@ func wantedPods(set *apps.StatefulSet) (names []string) {
 func (c *Cluster) update(set *apps.StatefulSet) {
 	for _, name := range slices.Backward(wantedPods(set)) {
 		p := c.pods[name]
+		if p == nil {
+			return
+		}
 		if p.outdated(set) {
 			p.terminate()
 		}
