@@ -109,6 +109,7 @@ var linkVariable = regexp.MustCompile(`_SERVICE_(HOST|PORT)|_PORT(_|$)`)
 func strayVariables(tools []ToolFlag, environ []string) (notes []string) {
 	// The last three are for docker-compose.yml.
 	known := []string{secretVariable, "REDOUBT_FAILPOINTS", "REDOUBT_HOST", "REDOUBT_IMAGE", "REDOUBT_FILES"}
+	known = append(known, "REDOUBT_PASSWORD_REQUIRED") // the chart sets it
 	for _, flag := range fileFlags(tools) {
 		known = append(known, flag.envs...)
 	}
