@@ -181,7 +181,11 @@ func (s *Scripts) parse(text []byte, version uint32) (*library, error) {
 		//lint:ignore ST1005 the text of Redis
 		return nil, errors.New("No functions registered")
 	}
-	return &library{compiled, text}, nil
+	return &library{
+		Library: compiled,
+		text:    text,
+		version: version,
+	}, nil
 }
 
 func cmdFunctionDelete(tx *fsm.Txn, args [][]byte) resp.Reply {

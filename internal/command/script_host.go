@@ -126,6 +126,7 @@ func (c *scriptCall) start(ro bool, keys, argv [][]byte) (reply resp.Reply) {
 		Stop:         c.stopFunc,
 		CountLoading: c.tx.Version() >= gate.ScriptRules,
 		WrapInts:     c.tx.Version() >= gate.ScriptRules,
+		ValkeyNames:  c.tx.Version() >= gate.ValkeyNames,
 		Used:         &c.used,
 		DropsReply:   &c.dropsReply,
 		Limits:       script.Limits{Instructions: math.MaxInt64},

@@ -55,7 +55,8 @@ type program struct {
 // library is a compiled library.
 type library struct {
 	*script.Library
-	text []byte
+	text    []byte
+	version uint32 // of the cluster, which determines the globals that the functions have captured
 }
 
 // errAborted is the reply in a read that was aborted, for example because it needs the log. No client gets it.
@@ -116,7 +117,7 @@ func (s *Scripts) load(tx *fsm.Txn, name string, text []byte) (*library, error) 
 	s.mu.RLock()
 	l := s.libraries[name]
 	s.mu.RUnlock()
-	if l != nil && bytes.Equal(l.text, text) {
+	if l != nil && l.version == tx.Version() && bytes.Equal(l.text, text) {
 		return l, nil
 	}
 	if !tx.MayBlock() {
@@ -126,7 +127,11 @@ func (s *Scripts) load(tx *fsm.Txn, name string, text []byte) (*library, error) 
 	if err != nil {
 		return nil, err
 	}
-	l = &library{compiled, bytes.Clone(text)}
+	l = &library{
+		Library: compiled,
+		text:    bytes.Clone(text),
+		version: tx.Version(),
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(s.libraries) >= programsMax {
@@ -190,7 +195,10 @@ func compileScript(text []byte) (p *script.Program, err error) {
 
 func loadLibrary(text []byte, version uint32) (l *script.Library, err error) {
 	defer asError(&err)
-	l, err = script.Load(text, script.Limits{Instructions: loadInstructions})
+	l, err = script.Load(text, script.Options{
+		Limits:      script.Limits{Instructions: loadInstructions},
+		ValkeyNames: version >= gate.ValkeyNames,
+	})
 	if err != nil && version < gate.Causes {
 		err = decodeLoadLimit(err)
 	}

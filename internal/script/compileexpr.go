@@ -55,26 +55,26 @@ func (c *compiler) multi(e expr) evaluates {
 }
 
 // resolved returns what evaluates a name such as tonumber or redis.call without a lookup, as long as a function has the
-// standard environment. For other expressions and environments it uses lookup.
+// extended environment. For other expressions and environments it uses lookup.
 func resolved(e expr, lookup evaluate) evaluate {
 	v := standard(e)
 	if v.isNil() {
 		return lookup
 	}
 	return func(f *frame) value {
-		if f.cl.env == base.globals {
+		if f.cl.env == extended.globals {
 			return v
 		}
 		return lookup(f)
 	}
 }
 
-// standard returns the value of a global variable, or of a field of one, in the standard environment, which is
+// standard returns the value of a global variable, or of a field of one, in the extended environment, which is
 // read-only.
 func standard(e expr) value {
 	switch e := e.(type) {
 	case *globalExpr:
-		return base.globals.getStr(e.name)
+		return extended.globals.getStr(e.name)
 	case *indexExpr:
 		library, isGlobal := e.object.(*globalExpr)
 		if key, ok := e.key.(*stringExpr); ok && isGlobal {
@@ -94,7 +94,7 @@ func (c *compiler) global(e *globalExpr) evaluate {
 		if long {
 			f.r.chargeBytes(len(name.s))
 		}
-		if !isArgument || f.cl.env != base.globals {
+		if !isArgument || f.cl.env != f.r.env.globals {
 			if p := f.cl.env.findStr(name); p != nil && !p.isNil() {
 				return *p
 			}
@@ -107,7 +107,7 @@ func (c *compiler) global(e *globalExpr) evaluate {
 // global returns a global variable that is not in the environment. KEYS and ARGV are such variables, since
 // runs share the environment.
 func (th *thread) global(env *table, name *str) value {
-	if env == base.globals {
+	if env == th.r.env.globals {
 		if v := th.r.argument(name.s); !v.isNil() {
 			return v
 		}

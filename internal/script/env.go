@@ -1,5 +1,7 @@
 package script
 
+import "slices"
+
 // environment has the tables of the libraries, which are read-only and shared by all runs.
 type environment struct {
 	globals    *table // for EVAL
@@ -8,15 +10,24 @@ type environment struct {
 	stringMeta *table
 }
 
-var base *environment
+// base has the names of Redis, and extended adds those of Valkey: see Options.ValkeyNames.
+var base, extended *environment
 
-func init() { base = newEnvironment() }
+func init() {
+	b := builder{&run{state: state{fuel: 1 << 40}}}
+	base = newEnvironment(b)
+	extended = &environment{
+		globals:    b.withValkeyNames(base.globals),
+		functions:  b.withValkeyNames(base.functions),
+		loading:    b.withValkeyNames(base.loading),
+		stringMeta: base.stringMeta,
+	}
+}
 
 // builder creates the shared tables. All objects in them get their identities before the first run.
 type builder struct{ r *run }
 
-func newEnvironment() *environment {
-	b := builder{&run{state: state{fuel: 1 << 40}}}
+func newEnvironment(b builder) *environment {
 	e := &environment{}
 	e.globals = b.environment(e, true)
 	e.functions = b.environment(nil, false)
@@ -31,6 +42,34 @@ func newEnvironment() *environment {
 		lock(b.r, t)
 	}
 	return e
+}
+
+// withValkeyNames returns a copy of a table of globals in which server is another name for redis.
+func (b builder) withValkeyNames(globals *table) *table {
+	api := writableCopy(globals.field("redis").table())
+	b.set(api, "SERVER_NAME", text("valkey"))
+	b.set(api, "VALKEY_VERSION", text(valkeyVersion))
+	b.set(api, "VALKEY_VERSION_NUM", number(valkeyVersionNumber))
+	g := writableCopy(globals)
+	b.set(g, "redis", value{o: api})
+	b.set(g, "server", value{o: api})
+	if !g.field("_G").isNil() {
+		b.set(g, "_G", value{o: g})
+	}
+	if handler := g.field("__redis__err__handler"); !handler.isNil() {
+		b.set(g, "__server__err__handler", handler)
+	}
+	lock(b.r, g)
+	return g
+}
+
+// writableCopy returns a shallow copy. It can keep the identity of t, because no run sees both.
+func writableCopy(t *table) *table {
+	own := *t
+	own.array = slices.Clone(t.array)
+	own.nodes = slices.Clone(t.nodes)
+	own.readonly = false
+	return &own
 }
 
 // firstID is the first identity of objects that a run creates. Shared objects have lower ones.
@@ -71,7 +110,7 @@ func undefined(th *thread, args []value) []value {
 	if !ok {
 		th.fail("Second argument to luaProtectedTableError must be a string or number")
 	}
-	if args[0].table() == base.globals {
+	if args[0].table() == th.r.env.globals {
 		if v := th.r.argument(name); !v.isNil() {
 			return th.ret(v)
 		}
@@ -155,10 +194,13 @@ func (b builder) constants(g *table) {
 	b.set(p, "_DESCRIPTION", text("MessagePack C implementation for Lua"))
 }
 
-// The version of Redis that scripts see.
+// The versions of Redis and Valkey that scripts see.
 const (
 	version       = "7.2.6"
 	versionNumber = 0x070206
+
+	valkeyVersion       = "9.1.2"
+	valkeyVersionNumber = 0x090102
 )
 
 func (b builder) logging(api *table) {

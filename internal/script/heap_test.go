@@ -40,7 +40,7 @@ func TestKeptLibraries(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			source := "#!lua name=x\n" + c.source
-			l, err := Load([]byte(source), Limits{})
+			l, err := Load([]byte(source), Options{})
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -183,7 +183,7 @@ func getfenv(th *thread, args []value) []value {
 	if cl, ok := th.environmentOf(args, 1); ok && cl != nil {
 		return th.ret(value{o: cl.env})
 	}
-	return th.ret(value{o: base.globals})
+	return th.ret(value{o: th.r.env.globals})
 }
 
 func setfenv(th *thread, args []value) []value {
@@ -305,7 +305,7 @@ func luaRawEqual(th *thread, args []value) []value {
 func rawGet(th *thread, args []value) []value {
 	t := th.checkTable(args, 0)
 	k := th.checkAny(args, 1)
-	if s := k.str(); s != nil && t == base.globals {
+	if s := k.str(); s != nil && t == th.r.env.globals {
 		if v := th.r.argument(s.s); !v.isNil() {
 			return th.ret(v)
 		}
@@ -480,7 +480,7 @@ func (th *thread) loadChunk(source, name string) []value {
 	if err != nil {
 		return th.ret(nilValue, th.r.newString(err.Error()))
 	}
-	env := base.globals
+	env := th.r.env.globals
 	if th.r.loading != nil {
 		env = th.r.loading.env
 	}

@@ -36,7 +36,8 @@ type loading struct {
 var ErrLimit = errors.New("script exceeded its limit")
 
 // Load compiles a library and registers its functions. The text of the error is the reply without "ERR ".
-func Load(source []byte, limits Limits) (*Library, error) {
+// Calls of the library must have the same Options.ValkeyNames.
+func Load(source []byte, o Options) (*Library, error) {
 	name, body, err := header(string(source))
 	if err != nil {
 		return nil, err
@@ -47,7 +48,7 @@ func Load(source []byte, limits Limits) (*Library, error) {
 	}
 	l := &Library{Name: name, proto: p}
 	host := &silent{}
-	r := newRun(host, &Options{Limits: limits})
+	r := newRun(host, &o)
 	r.spares.close() // the heap outlives the run
 	var found *loading
 	reply := r.perform("", func(th *thread) resp.Reply {
@@ -142,12 +143,12 @@ func goodName(name string) bool {
 func (th *thread) load(l *Library) *luaError {
 	r := th.r
 	meta := &table{id: r.id(), readonly: true}
-	meta.set(r, value{o: keyIndex}, value{o: base.loading})
+	meta.set(r, value{o: keyIndex}, value{o: r.env.loading})
 	env := &table{id: r.id(), meta: meta, readonly: true}
 	r.loading = &loading{env: env, open: true, callbacks: map[string]value{}}
 	_, failure := th.tryMain(value{o: &closure{proto: l.proto, env: env, id: r.id()}}, nil)
 	r.loading.open = false
-	meta.set(r, value{o: keyIndex}, value{o: base.functions})
+	meta.set(r, value{o: keyIndex}, value{o: r.env.functions})
 	return failure
 }
 

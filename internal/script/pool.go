@@ -151,6 +151,10 @@ func (r *run) newClosure(p *proto, env *table) *closure {
 func newRun(h Host, o *Options) *run {
 	r := idle.Get().(*run)
 	r.host = h
+	r.env = base
+	if o.ValkeyNames {
+		r.env = extended
+	}
 	r.limits = o.Limits
 	r.stop = o.Stop
 	r.large = o.Large

@@ -34,7 +34,7 @@ func TestResultsOutliveTheRun(t *testing.T) {
 	p := mustCompile(t,
 		`local t = {a = 1, b = 2, ARGV[1] .. 1} redis.call('x', t[1]) return (function() return {t[1], ARGV[1]} end)()`)
 	l, err := Load([]byte(
-		"#!lua name=l\nlocal t = {a = 'x' .. 1} redis.register_function('f', function() return t.a end)"), Limits{})
+		"#!lua name=l\nlocal t = {a = 'x' .. 1} redis.register_function('f', function() return t.a end)"), Options{})
 	if err != nil {
 		t.Fatal(err)
 	}

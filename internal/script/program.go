@@ -140,7 +140,7 @@ func (p *Program) Run(h Host, keys, args [][]byte, o Options) (reply resp.Reply)
 	defer r.end(o.Name, &reply)
 	r.watchMemory()
 	r.arguments(keys, args)
-	return r.main.protected(value{o: r.newClosure(p.proto, base.globals)}, nil, o.Name)
+	return r.main.protected(value{o: r.newClosure(p.proto, r.env.globals)}, nil, o.Name)
 }
 
 // perform runs do in the main thread.

@@ -20,6 +20,7 @@ type run struct {
 // state is the budget of a run, and everything else but its Lua variables.
 type state struct {
 	host       Host
+	env        *environment
 	fuel       int64 // instructions until Stop is called again
 	left       int64 // rest of the budget, without fuel
 	limits     Limits

@@ -68,7 +68,7 @@ func TestConcurrentRuns(t *testing.T) {
 		"local ok, e = pcall(function() string.x = 1 end) return e .. math.random() .. cmsgpack.unpack(cmsgpack.pack(KEYS))[1]",
 	}
 	library, err :=
-		Load([]byte("#!lua name=x\nlocal n = 0 redis.register_function('f', function(k, a) n = n + 1 return {k[1], a[1], n, redis.call('ping')} end)"), Limits{})
+		Load([]byte("#!lua name=x\nlocal n = 0 redis.register_function('f', function(k, a) n = n + 1 return {k[1], a[1], n, redis.call('ping')} end)"), Options{})
 	if err != nil {
 		t.Fatal(err)
 	}

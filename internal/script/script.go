@@ -96,6 +96,8 @@ type Options struct {
 	// WrapInts converts a number to an int by taking its lowest 32 bits, as C does by way of a long. Without it, every
 	// number that does not fit becomes the smallest int.
 	WrapInts bool
+	// ValkeyNames adds the global server, and constants such as SERVER_NAME.
+	ValkeyNames bool
 	// Used gets the number of instructions that the run has taken, with the cost of its calls: before each call, and at
 	// the end. It may be nil.
 	Used *int64

@@ -21,7 +21,7 @@ func TestRun(t *testing.T) {
 	if got := p.Run(echo{}, [][]byte{[]byte("a")}, nil, Options{}); string(got.Bytes)+got.Text != "a" {
 		t.Errorf("got %+v", got)
 	}
-	l, err := Load([]byte("#!lua name=x\nredis.register_function('f', function(k, a) return k[1] end)"), Limits{})
+	l, err := Load([]byte("#!lua name=x\nredis.register_function('f', function(k, a) return k[1] end)"), Options{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -214,6 +214,13 @@ const (
 	// HotKeys lets the rules of users name HOTKEYS.
 	HotKeys = Next
 
+	// ValkeyNames gives scripts the table server, and the constants that identify Valkey.
+	ValkeyNames = Next
+
+	// ValkeyCommands has SCRIPT SHOW, HSETEX with NX or XX, and BITCOUNT without an end. It also lets the rules of
+	// users name CLIENT CAPA.
+	ValkeyCommands = Next
+
 	// UnreadVictims lets EVICT delete a key without reading its value, and so without being charged for that.
 	UnreadVictims = Next
 
