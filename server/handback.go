@@ -256,20 +256,21 @@ func (s *session) transfer(commands []redcon.Command) bool {
 func (s *session) export() *relay.Session {
 	l := s.profile.Labels
 	state := &relay.Session{
-		ID:         s.id,
-		Age:        s.clock.now() - s.profile.Opened,
-		Login:      s.who.Login(),
-		Proto:      s.out.Protocol(),
-		DB:         s.options.db.Load(),
-		Kind:       uint8(s.options.kind),
-		ReadOnly:   s.options.readOnly.Load(),
-		Wait:       s.restOfWait,
-		Subscribed: s.subs.Subscribed(),
-		Name:       l.Name,
-		LibName:    l.LibName,
-		LibVersion: l.LibVersion,
-		NoEvict:    l.NoEvict,
-		NoTouch:    l.NoTouch,
+		ID:           s.id,
+		Age:          s.clock.now() - s.profile.Opened,
+		Login:        s.who.Login(),
+		Proto:        s.out.Protocol(),
+		DB:           s.options.db.Load(),
+		Kind:         uint8(s.options.kind),
+		ReadOnly:     s.options.readOnly.Load(),
+		Wait:         s.restOfWait,
+		Subscribed:   s.subs.Subscribed(),
+		Name:         l.Name,
+		LibName:      l.LibName,
+		LibVersion:   l.LibVersion,
+		NoEvict:      l.NoEvict,
+		NoTouch:      l.NoTouch,
+		CapaRedirect: l.CapaRedirect,
 	}
 	state.SecretProof = s.secretProof.Load()
 	if s.cache.Tracker.On() {

@@ -126,7 +126,9 @@ func (s *session) refuseCandidate() {
 }
 
 // greetings are what libraries send on a new connection. They ignore some errors there, and would miss the refusal.
-var greetings = []string{"CLIENT SETINFO", "CLIENT SETNAME", "CLIENT NO-EVICT", "SELECT", "INFO", "CONFIG GET"}
+var greetings = []string{
+	"CLIENT CAPA", "CLIENT SETINFO", "CLIENT SETNAME", "CLIENT NO-EVICT", "SELECT", "INFO", "CONFIG GET",
+}
 
 // admitCandidate reports whether a call may go on to the usual checks, and advances the reservation.
 func (s *session) admitCandidate(args [][]byte) bool {

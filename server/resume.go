@@ -135,11 +135,12 @@ func (s *session) resume(state *relay.Session) {
 	}
 	s.profile.Opened = s.clock.now() - state.Age
 	s.profile.Labels = clientlist.Labels{
-		Name:       state.Name,
-		LibName:    state.LibName,
-		LibVersion: state.LibVersion,
-		NoEvict:    state.NoEvict,
-		NoTouch:    state.NoTouch,
+		Name:         state.Name,
+		LibName:      state.LibName,
+		LibVersion:   state.LibVersion,
+		NoEvict:      state.NoEvict,
+		NoTouch:      state.NoTouch,
+		CapaRedirect: state.CapaRedirect,
 	}
 	for _, text := range state.Scripts {
 		s.backends.AddScript(text)

@@ -4,6 +4,7 @@ import (
 	"math/bits"
 
 	"redoubt/fsm"
+	"redoubt/internal/cluster/gate"
 	"redoubt/internal/datatype/stringtype"
 	"redoubt/internal/redis/resp"
 )
@@ -35,16 +36,19 @@ var bitmapCommands = []Spec{
 		Run:        cmdGetBit,
 	},
 	{
-		Name:       "BITCOUNT",
-		Arity:      -2,
-		Syntax:     "key [range: start:integer end:integer [unit: BYTE | BIT]]",
-		Flags:      ReadOnly,
-		Keys:       oneKey(KeyRO | KeyAccess),
-		Category:   CategoryBitmap,
-		Since:      "2.6.0",
-		Complexity: "O(N), N bytes of the range",
-		Summary:    "Counts the bits that are set in a string, or in a range of its bytes or bits.",
-		Run:        cmdBitCount,
+		Name:         "BITCOUNT",
+		Arity:        -2,
+		Syntax:       "key [range: start:integer [end-unit-block: end:integer [unit: BYTE | BIT]]]",
+		Flags:        ReadOnly,
+		Keys:         oneKey(KeyRO | KeyAccess),
+		Category:     CategoryBitmap,
+		Since:        "2.6.0",
+		Complexity:   "O(N), N bytes of the range",
+		Summary:      "Counts the bits that are set in a string, or in a range of its bytes or bits.",
+		Run:          cmdBitCount,
+		VersionOf:    versionOfBitCount,
+		gatesOptions: true,
+		Differs:      "As in Valkey, the end of the range is optional.",
 	},
 	{
 		Name:       "BITPOS",
@@ -230,7 +234,20 @@ func bitRange(bytes, start, last, unit int64) (from, end int64) {
 	return start * unit, (last + 1) * unit
 }
 
+func versionOfBitCount(args [][]byte) uint32 {
+	if len(args) == 3 {
+		return gate.ValkeyCommands
+	}
+	return gate.First
+}
+
 func cmdBitCount(tx *fsm.Txn, args [][]byte) resp.Reply {
+	if len(args) == 3 && tx.Version() >= gate.ValkeyCommands {
+		if _, ok := parseInt(args[2]); !ok { // Valkey checks this before it looks at the key
+			return errNotInteger
+		}
+		args = append(args[:3:3], []byte("-1"))
+	}
 	row, bad := anyString(tx, args[1])
 	s := tx.LongString(args[1], row)
 	switch {

@@ -1,6 +1,9 @@
 package command
 
-import "redoubt/internal/redis/resp"
+import (
+	"redoubt/internal/cluster/gate"
+	"redoubt/internal/redis/resp"
+)
 
 // Package server executes these commands, which are about the connection or the node. They have no Run and
 // are never logged.
@@ -101,6 +104,7 @@ var clientCommands = []Spec{
 		Summary:    "Looks at connections and changes them.",
 		Help: []string{
 			"CACHING (YES|NO)", "    In the modes OPTIN and OPTOUT, says whether what the next call reads is cached.",
+			"CAPA <capability> [<capability> ...]", "    Declares what the client can handle.",
 			"GETREDIR", "    Returns the client that gets the invalidations of this connection.",
 			"GETNAME", "    Returns the name of this connection.",
 			"ID", "    Returns the number of this connection.",
@@ -126,6 +130,7 @@ var clientCommands = []Spec{
 		Sub: []Spec{
 			clientSpec("CACHING", 3, clientFlags, "6.0.0", nil,
 				"Says whether what the next call reads is going to be cached.").withSyntax("(mode: YES | NO)"),
+			capaSpec(),
 			clientSpec("GETNAME", 2, clientFlags, "2.6.9", nil,
 				"Returns the name of the connection."),
 			clientSpec("GETREDIR", 2, clientFlags, "6.0.0", nil,
@@ -182,6 +187,17 @@ func differing(s Spec, how string) Spec {
 }
 
 const allClients = "Has the clients of all nodes that answer within half a second. Also takes the filters of Valkey 9."
+
+func capaSpec() Spec {
+	s := clientSpec("CAPA", -3, clientFlags|AllowBusy, "8.0.0", nil, "Declares the capabilities of the client.")
+	s.Syntax = "capability..."
+	s.Origin = OtherServer
+	s.Version = gate.ValkeyCommands
+	s.logsNothing = true
+	s.Differs = "A command of Valkey 8.0. No client gets REDIRECT, since followers accept writes. " +
+		"CLIENT LIST can filter by CAPA, but has no such field."
+	return s
+}
 
 func clientSpec(name string, arity int, flags Flags, since string, tips []string,
 	summary string) Spec {

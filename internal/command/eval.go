@@ -115,6 +115,7 @@ func (t *versionTable) scriptCommands() []Spec {
 				"FLUSH [ASYNC|SYNC]", "    Forgets all scripts, on all nodes.",
 				"KILL", "    Ends the scripts that run on this node and have not written.",
 				"LOAD <script>", "    Makes a script known to all nodes without running it.",
+				"SHOW <sha1>", "    Returns the source of a script.",
 			},
 			Sub: []Spec{
 				scriptSub("DEBUG", 3, NoScript, "3.2.0", "O(1)", nil, "Would set the debug mode.", nil).withSyntax(
@@ -132,6 +133,9 @@ func (t *versionTable) scriptCommands() []Spec {
 				scriptSub("LOAD", 3, NoScript|Stale|WriteSystem, "2.6.0", "O(N), N bytes", tipsNodes,
 					"Makes a script known.", s.cmdScriptLoad).
 					withSyntax("script"),
+				scriptSub("SHOW", 3, NoScript|Stale|ReadSystem, "8.0.0", "O(N), N bytes", nil,
+					"Returns the source of a script.", cmdScriptShow).
+					withSyntax("sha1"),
 			},
 		},
 	}
@@ -156,12 +160,17 @@ func scriptSub(name string, arity int, flags Flags, since, complexity string, ti
 	case "KILL":
 		s.Differs = "Ends only scripts that have not written, on this node or [any shard](CLIENTS.md#other-clients). " +
 			"`lua-instruction-limit` ends all others."
+	case "SHOW":
+		s.Origin = OtherServer
+		s.Version = gate.ValkeyCommands
+		s.Differs = "A command of Valkey 8.0."
 	}
 	return s
 }
 
 var (
 	errNoScript       = resp.NewError("NOSCRIPT No matching script. Please use EVAL.")
+	errNoScriptToShow = resp.NewError("NOSCRIPT No matching script.")
 	errKeysNegative   = resp.NewError("ERR Number of keys can't be negative")
 	errKeysBad        = resp.NewError("ERR Bad number of keys provided")
 	errScriptFlush    = resp.NewError("ERR SCRIPT FLUSH only support SYNC|ASYNC option")
@@ -299,6 +308,14 @@ func cmdScriptExists(tx *fsm.Txn, args [][]byte) resp.Reply {
 		}
 		return boolReply(found)
 	})
+}
+
+func cmdScriptShow(tx *fsm.Txn, args [][]byte) resp.Reply {
+	source := cmdScriptText(tx, args[1:])
+	if source.IsNull() {
+		return errNoScriptToShow
+	}
+	return source
 }
 
 func cmdScriptFlush(tx *fsm.Txn, args [][]byte) resp.Reply {

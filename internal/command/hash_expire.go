@@ -44,12 +44,32 @@ var hashExpireCommands = []Spec{
 		"Returns the values of fields of a hash, and changes when they expire.", onKey(lookupHash, cmdHGetEx)).
 		withSyntax("key [expiration: EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT " +
 			"unix-time-milliseconds | PERSIST] FIELDS (numfields field...)"),
-	fieldsSpec("HSETEX", -6, Write|DenyOOM|Fast, KeyRW|KeyUpdate, "8.0.0", nil,
-		"Sets fields of a hash, perhaps only if all or none exist, and when they expire.", cmdHSetEx).
-		withSyntax("key [condition: FNX | FXX] [expiration: EX seconds | PX milliseconds | EXAT " +
-			"unix-time-seconds | PXAT unix-time-milliseconds | KEEPTTL] FIELDS (numfields (data: field value)...)"),
+	hSetExSpec(),
 	fieldsSpec("HGETDEL", -5, Write|Fast, KeyRW|KeyAccess|KeyDelete, "8.0.0", nil,
 		"Deletes fields of a hash and returns their values.", cmdHGetDel).withSyntax("key FIELDS (numfields field...)"),
+}
+
+func hSetExSpec() Spec {
+	s := fieldsSpec("HSETEX", -6, Write|DenyOOM|Fast, KeyRW|KeyUpdate, "8.0.0", nil,
+		"Sets fields of a hash, perhaps only if all or none exist, and when they expire.", cmdHSetEx)
+	s.Syntax = "key [key-condition: NX | XX] [condition: FNX | FXX] [expiration: EX seconds | PX milliseconds | EXAT " +
+		"unix-time-seconds | PXAT unix-time-milliseconds | KEEPTTL] FIELDS (numfields (data: field value)...)"
+	s.VersionOf = versionOfHSetEx
+	s.gatesOptions = true
+	s.Differs = "Also has Valkey's options NX and XX, which test whether the key exists."
+	return s
+}
+
+// versionOfHSetEx has to parse the call, because a field or a value may also be "NX". Errors are left to cmdHSetEx.
+func versionOfHSetEx(args [][]byte) uint32 {
+	version := uint32(gate.FieldExpiry)
+	_, _ = syntaxOfHSETEX.parse(args[2:], func(rest [][]byte) (int, resp.Reply) {
+		if isOption(rest[0], "NX") || isOption(rest[0], "XX") {
+			version = gate.ValkeyCommands
+		}
+		return 1, resp.Reply{}
+	})
+	return version
 }
 
 // fieldsSpec describes a command on fields of a hash that may expire.
@@ -316,6 +336,9 @@ func cmdHSetEx(tx *fsm.Txn, args [][]byte) resp.Reply {
 	h, bad := lookupHash(tx, args[1])
 	if bad.IsError() {
 		return bad
+	}
+	if o.nx && h.Len() > 0 || o.xx && h.Len() == 0 {
+		return resp.NewInt(0)
 	}
 	for i := 0; i < len(fields) && (o.fnx || o.fxx); i += 2 {
 		if _, found := h.Get(fields[i]); found == o.fnx {

@@ -2,6 +2,7 @@ package command
 
 import (
 	"redoubt/fsm"
+	"redoubt/internal/cluster/gate"
 	"redoubt/internal/redis/resp"
 )
 
@@ -97,14 +98,25 @@ func lookupFields(tx *fsm.Txn, args [][]byte) (h *fsm.HashValue, fields [][]byte
 type fieldOptions struct {
 	keep          string     // the option without a time: PERSIST or KEEPTTL
 	contradiction resp.Reply // of that and a time
-	conditions    bool       // there are FNX and FXX
+	conditions    bool       // there are NX, XX, FNX and FXX
 
 	kept, timed, fnx, fxx bool
+	nx, xx                bool
 	at                    int64 // with timed: when the fields expire
 }
 
 // take takes the option at the beginning of args: see fieldSyntax.parse.
 func (o *fieldOptions) take(tx *fsm.Txn, args [][]byte, name string) (words int, bad resp.Reply) {
+	nx := isOption(args[0], "NX")
+	xx := isOption(args[0], "XX")
+	if o.conditions && (nx || xx) && tx.Version() >= gate.ValkeyCommands {
+		o.nx = o.nx || nx
+		o.xx = o.xx || xx
+		if o.nx && o.xx {
+			return 0, errSyntax
+		}
+		return 1, bad
+	}
 	fnx := isOption(args[0], "FNX")
 	fxx := isOption(args[0], "FXX")
 	if o.conditions && (fnx || fxx) {

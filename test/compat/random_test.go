@@ -19,6 +19,8 @@ type grammar struct {
 	families  []string              // files with templates, in order
 	templates map[string][][]string // by family
 	words     map[string][][]string // alternatives for a word in angle brackets, each of several words
+
+	wellFormed bool // no call gains or loses a word
 }
 
 // readGrammar reads the templates in some folders of testdata.
@@ -163,7 +165,7 @@ func (g *generator) call() []string {
 		family = pick(g, g.others())
 	}
 	words := g.expand(family, pick(g, g.templates[family]))
-	if words[0][0] == '@' {
+	if words[0][0] == '@' || g.wellFormed {
 		return words
 	}
 	switch g.IntN(60) {

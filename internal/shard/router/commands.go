@@ -94,6 +94,10 @@ var commands = map[string]properties{
 		merge:            scriptsExist,
 		oneShardSuffices: true,
 	},
+	"SCRIPT SHOW": {
+		merge:            first,
+		oneShardSuffices: true,
+	},
 	"SCRIPT FLUSH":     {merge: first},
 	"FUNCTION LOAD":    changesLibraries,
 	"FUNCTION DELETE":  changesLibraries,

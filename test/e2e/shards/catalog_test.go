@@ -138,6 +138,8 @@ func (c catalogCluster) testScripts(t *testing.T) {
 	for i, keys := range [][2]string{{"a", "b"}, {"b", "a"}} {
 		script := fmt.Sprintf("return(%d)", 10+i)
 		first.is("EVAL "+script+" 1 "+keys[0], fmt.Sprint(":", 10+i))
+		first.is("SCRIPT SHOW "+digest(script), "$10 "+script)
+		second.is("SCRIPT SHOW "+digest(script), "$10 "+script)
 		second.send("SCRIPT EXISTS "+digest(script), "MULTI", "EVALSHA "+digest(script)+" 1 "+keys[1], "EXEC")
 		second.gets("*1 :1", "+OK", "+QUEUED", fmt.Sprint("*1 :", 10+i))
 		for n := 100 * (i + 1); n%100 < 10; n++ {

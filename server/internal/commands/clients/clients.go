@@ -44,6 +44,7 @@ func Register[C Client](handlers *commands.Handlers[C], f *Family) {
 	r.Add("CLIENT GETNAME", clientGetName, commands.Plain)
 	r.Add("CLIENT SETNAME", clientSetName, commands.Plain)
 	r.Add("CLIENT SETINFO", clientSetInfo, commands.Plain)
+	r.Add("CLIENT CAPA", clientCapa, commands.Plain)
 	r.Add("CLIENT REPLY", clientReply, commands.Plain)
 	r.Add("CLIENT NO-EVICT", clientSwitch(func(l *clientlist.Labels, on bool) { l.NoEvict = on }), commands.Plain)
 	r.Add("CLIENT NO-TOUCH", clientSwitch(func(l *clientlist.Labels, on bool) { l.NoTouch = on }), commands.Plain)
@@ -86,6 +87,16 @@ func clientSetInfo(c Client, args [][]byte) resp.Reply {
 		c.Profile().Update(func(l *clientlist.Labels) { l.LibName = string(args[3]) })
 	default:
 		c.Profile().Update(func(l *clientlist.Labels) { l.LibVersion = string(args[3]) })
+	}
+	return resp.OK
+}
+
+// clientCapa ignores unknown capabilities, as Valkey does.
+func clientCapa(c Client, args [][]byte) resp.Reply {
+	for _, capability := range args[2:] {
+		if syntax.Is(capability, "REDIRECT") {
+			c.Profile().Update(func(l *clientlist.Labels) { l.CapaRedirect = true })
+		}
 	}
 	return resp.OK
 }

@@ -19,6 +19,7 @@ type Entry struct {
 	DB, Protocol                    int
 	Command                         string // the last one; empty if there was none
 	Redirect                        int64  // the client that gets its invalidations
+	CapaRedirect                    bool   // it has sent CLIENT CAPA redirect
 
 	Channels, Patterns, ShardChannels int32 // subscriptions
 	Queued                            int   // calls since MULTI; -1 outside a transaction

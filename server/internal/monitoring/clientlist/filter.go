@@ -78,7 +78,7 @@ var options = map[string]optionParser{
 		if strings.Trim(string(value), "r") != "" {
 			return nil, syntax.Errorf("Unknown capa found in the %s filter: %s", filterName(name), value)
 		}
-		return func(*Entry) bool { return len(value) == 0 }, resp.Reply{} // there is no CLIENT CAPA
+		return func(c *Entry) bool { return len(value) == 0 || c.CapaRedirect }, resp.Reply{}
 	},
 	"MAXAGE": bySeconds(func(c *Entry) time.Duration { return c.Age }),
 	"IDLE":   bySeconds(func(c *Entry) time.Duration { return c.Idle }),

@@ -38,6 +38,7 @@ type Profile struct {
 type Labels struct {
 	Name, LibName, LibVersion string
 	NoEvict, NoTouch          bool
+	CapaRedirect              bool
 }
 
 // Init prepares the profile of a new connection.
@@ -104,15 +105,16 @@ func (p *Profile) Describe(e *Entry, conn *connection.Conn, now time.Duration) L
 	}
 	labels := p.Labels
 	*e = Entry{
-		Addr:       p.addr,
-		LocalAddr:  p.localAddr,
-		FD:         p.fd,
-		Name:       labels.Name,
-		LibName:    labels.LibName,
-		LibVersion: labels.LibVersion,
-		Age:        now - p.Opened,
-		Idle:       now - time.Duration(p.LastUse.Load()),
-		ArgBytes:   p.argBytes.Load(),
+		Addr:         p.addr,
+		LocalAddr:    p.localAddr,
+		FD:           p.fd,
+		Name:         labels.Name,
+		LibName:      labels.LibName,
+		LibVersion:   labels.LibVersion,
+		CapaRedirect: labels.CapaRedirect,
+		Age:          now - p.Opened,
+		Idle:         now - time.Duration(p.LastUse.Load()),
+		ArgBytes:     p.argBytes.Load(),
 	}
 	p.mu.Unlock()
 	e.OutputPieces, e.OutputBytes = conn.Out.Queued()

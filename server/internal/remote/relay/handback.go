@@ -59,6 +59,7 @@ type Session struct {
 	Name, LibName, LibVersion string
 	ReadOnly                  bool
 	NoEvict, NoTouch          bool
+	CapaRedirect              bool           `json:",omitempty"`
 	Subscribed                bool           // the stand-in has its subscriptions
 	Delivered                 pubsub.Cut     // the subscriber has the messages up to here
 	Tracking                  *tracking.Mode // nil while it is off
