@@ -105,6 +105,9 @@ func (s *session) isTooEarly(e *commands.Entry, args [][]byte, refusal *resp.Rep
 		s.who.ForgetDenial() // whatever the initial users allow, the cluster may have others
 		return true
 	}
+	if e != nil && s.who.IsProvisional() && s.who.MustLogIn() && refusal.IsError() {
+		return true // the cluster may have the user of the certificate
+	}
 	return (refusal.Cause == resp.CauseNotEnabled || s.who.Premature()) && s.isLoading()
 }
 

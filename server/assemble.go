@@ -343,6 +343,10 @@ func (s *Server) newSession(conn *connection.Conn, id int64) *session {
 	c.options.kind = faces.InitialKind(conn.Sentinel, s.modes)
 	c.who.BeDefault(s.users.Current())
 	switch c.class {
+	case classDirect:
+		c.who.PresentCertificate(c.who.Users(), s.users.CertificateNames(connection.VerifiedCertificate(conn.Conn)))
+	case classRelayed:
+		c.who.PresentCertificate(c.who.Users(), relayed.CertificateNames)
 	case classPeer:
 		c.who.Trust()
 		c.out.SetProtocol(int(relayed.Proto))

@@ -75,6 +75,12 @@ func (s *Server) liveParameters() []params.Parameter {
 		params.Number("search-timeout", 0, 0, math.MaxInt64, func(ms int64) { s.execution.SearchTimeout.Store(ms) }),
 		params.Switch("protected-mode", &s.protection.On),
 		requirePass(s.users),
+		{
+			Name:  "tls-auth-clients-user",
+			Value: "off",
+			Check: params.OneOf("CN", "URI", "off"),
+			Apply: s.users.SetCertificateField,
+		},
 		params.Switch("cluster-face", &s.modes.Cluster),
 		params.Switch("split-keys", &s.modes.SplitKeys),
 		params.Switch("master-face", &s.modes.Master),

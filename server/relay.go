@@ -136,6 +136,7 @@ func (a *acceptor) relay(client arrival) bool {
 	asked, conn := time.Now(), client.Conn
 	about := relay.Describe(conn)
 	about.TLS = connection.IsTLS(conn)
+	about.CertificateNames = a.users.CertificateNames(connection.VerifiedCertificate(conn))
 	about.Sentinel = client.sentinel
 	about.Foreign = a.protection.NeedsPassword(conn.RemoteAddr())
 	about.Locked = a.users.IsLocked()

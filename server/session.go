@@ -246,6 +246,10 @@ func (s *session) executePipeline(calls []redcon.Command) {
 	if s.early {
 		s.noteStart()
 	}
+	if s.who.IsProvisional() && !s.early {
+		s.users.SettleCertificate(&s.who, s.isLoading() || s.state.mayLackUsers(s.users), s.ClientInfo)
+		s.identityChanged()
+	}
 	if s.isStopping() {
 		s.refusePipeline(calls)
 	}

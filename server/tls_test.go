@@ -76,6 +76,11 @@ func (s *Server) asFlagged(t testing.TB, ln net.Listener) net.Listener {
 // startSecureServer starts a server with a plain and a TLS listener. It returns the address of the latter.
 func startSecureServer(t *testing.T, cfg Config) (*testServer, string) {
 	t.Helper()
+	return startServerWithTLS(t, cfg, testCerts(t).Server(wire.AuthYes, tls.VersionTLS12))
+}
+
+func startServerWithTLS(t *testing.T, cfg Config, security *tls.Config) (*testServer, string) {
+	t.Helper()
 	table, err := command.NewTable()
 	if err != nil {
 		t.Fatal(err)
@@ -92,7 +97,7 @@ func startSecureServer(t *testing.T, cfg Config) (*testServer, string) {
 	s := &testServer{New(cfg, table, engine), engine, plain, ""}
 	served := make(chan error, 1)
 	go func() {
-		served <- s.Serve(listeners[0], s.Secure(listeners[1], testCerts(t).Server(wire.AuthYes, tls.VersionTLS12)))
+		served <- s.Serve(listeners[0], s.Secure(listeners[1], security))
 	}()
 	t.Cleanup(func() {
 		awaitServing(t, s.acceptor)
@@ -109,7 +114,12 @@ func startSecureServer(t *testing.T, cfg Config) (*testServer, string) {
 // dialSecure connects with TLS.
 func dialSecure(t *testing.T, addr string) *client {
 	t.Helper()
-	conn, err := tls.Dial("tcp", addr, testCerts(t).Client(tls.VersionTLS12))
+	return dialWithTLS(t, addr, testCerts(t).Client(tls.VersionTLS12))
+}
+
+func dialWithTLS(t *testing.T, addr string, security *tls.Config) *client {
+	t.Helper()
+	conn, err := tls.Dial("tcp", addr, security)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -119,6 +119,13 @@ func (n *Node) tlsSettings() []Setting {
 			Help:     "Whether clients must present a certificate: yes, no or optional.",
 		},
 		{
+			Name:     "tls-auth-clients-user",
+			Value:    oneOf(new(string), "CN", "URI", "off"),
+			Default:  "off",
+			InConfig: live,
+			Help:     "Log a client in as the user that this field of its certificate names: CN, URI or off.",
+		},
+		{
 			Name:  "tls-cluster",
 			Value: yesNo(&n.TLSCluster),
 			Help:  "MIGRATE uses TLS, with the certificate for clients.",

@@ -86,9 +86,11 @@ func trueIf(answer string, field *bool) Value {
 
 func oneOf[T ~string](field *T, choices ...string) Value {
 	return Value{Choices: choices, set: func(text string) (string, error) {
-		word := strings.ToLower(text)
-		if !slices.Contains(choices, word) {
-			word = switchWords[word]
+		word := switchWords[strings.ToLower(text)]
+		for _, choice := range choices {
+			if strings.EqualFold(choice, text) {
+				word = choice
+			}
 		}
 		if !slices.Contains(choices, word) {
 			return "", errors.New("one of these is expected: " + strings.Join(choices, ", "))

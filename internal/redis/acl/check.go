@@ -19,11 +19,12 @@ const (
 	DeniedChannel
 	DeniedAuth // the password is wrong
 	DeniedDatabase
+	DeniedCertificate // it names no enabled user
 )
 
 // String returns the reason as ACL LOG prints it.
 func (r Reason) String() string {
-	return [...]string{"", "command", "key", "channel", "auth", "database"}[r]
+	return [...]string{"", "command", "key", "channel", "auth", "database", "tls-cert"}[r]
 }
 
 // rank is the order in which a selector checks a call. If selectors deny a call for different reasons, the one that got

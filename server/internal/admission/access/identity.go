@@ -23,6 +23,9 @@ type Identity struct {
 	lockedOut     bool // no password gives the client any rights
 	administrator bool // see BeAdministrator
 
+	byCertificate bool     // the client's certificate names the user
+	candidates    []string // the names in that certificate, while the login is provisional
+
 	// These two are derived from the fields above by update.
 	mustLogIn bool
 	limited   bool
@@ -102,6 +105,8 @@ func (w *Identity) LogIn(users *acl.Users, user *acl.User, password *acl.Passwor
 	w.authenticated = true
 	w.confirmed = confirmed
 	w.administrator = false
+	w.byCertificate = false
+	w.candidates = nil
 	w.setUser(users, user)
 }
 
@@ -149,11 +154,17 @@ func (w *Identity) update() {
 // Renew looks up the user of a connection in a new version of the users. It returns false if the user was deleted.
 // A login that the log has not confirmed yet is checked again.
 func (w *Identity) Renew(now *acl.Users) bool {
+	if w.IsProvisional() {
+		w.PresentCertificate(now, w.candidates)
+		return true
+	}
 	user := now.Find(w.name)
 	switch {
 	case !IsSameUser(w.user, user, w.Born()):
 		user = nil
 	case w.confirmed:
+	case w.byCertificate:
+		w.authenticated = w.authenticated && user.On()
 	case w.password != nil:
 		w.authenticated = w.authenticated && user.Accepts(*w.password)
 	default:

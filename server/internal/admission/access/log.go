@@ -36,7 +36,7 @@ type Log struct {
 	mu      sync.Mutex
 	entries []*entry
 	nextID  int64
-	counts  [acl.DeniedDatabase + 1]atomic.Int64
+	counts  [acl.DeniedCertificate + 1]atomic.Int64
 }
 
 // entry is one denial, or several equal ones.

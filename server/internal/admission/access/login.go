@@ -8,12 +8,23 @@ type Login struct {
 	Born                     uint64
 	Password                 *acl.PasswordHash
 	Authenticated, Confirmed bool
-	Administrator            bool `json:",omitempty"`
+	Administrator            bool     `json:",omitempty"`
+	ByCertificate            bool     `json:",omitempty"`
+	Candidates               []string `json:",omitempty"`
 }
 
 // Login returns what Resume needs.
 func (w *Identity) Login() Login {
-	return Login{[]byte(w.Name()), w.Born(), w.password, w.authenticated, w.confirmed, w.administrator}
+	return Login{
+		User:          []byte(w.Name()),
+		Born:          w.Born(),
+		Password:      w.password,
+		Authenticated: w.authenticated,
+		Confirmed:     w.confirmed,
+		Administrator: w.administrator,
+		ByCertificate: w.byCertificate,
+		Candidates:    w.candidates,
+	}
 }
 
 // Resume continues a login that another node has accepted. It returns false if the user does not exist any more.
@@ -25,5 +36,7 @@ func (w *Identity) Resume(users *acl.Users, l Login) bool {
 	w.LogIn(users, user, l.Password, l.Confirmed)
 	w.authenticated = l.Authenticated
 	w.administrator = l.Administrator
+	w.byCertificate = l.ByCertificate
+	w.candidates = l.Candidates
 	return w.Renew(users)
 }

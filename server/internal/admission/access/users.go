@@ -78,6 +78,8 @@ type Users struct {
 	pending atomic.Bool
 	locked  atomic.Bool // configured.lock applies
 
+	certificateField atomic.Value // a string: see SetCertificateField
+
 	mu      sync.Mutex // serializes changes of current, and guards the fields below
 	cluster *acl.Users
 	initial []*acl.User // the users while the cluster has none
@@ -156,14 +158,24 @@ func (u *Users) adopt(stored *fsm.Users, by uint64) {
 // Authenticate returns the user with a name and a password, or nil, and the version of the users that it has
 // consulted. Before it refuses a login it asks the leader for newer users.
 func (u *Users) Authenticate(name string, password acl.PasswordHash) (now *acl.Users, user *acl.User) {
+	return u.findCurrent(func(users *acl.Users) *acl.User {
+		if user := users.Find(name); user != nil && user.Accepts(password) {
+			return user
+		}
+		return nil
+	})
+}
+
+// findCurrent is Authenticate for any kind of credentials.
+func (u *Users) findCurrent(find func(*acl.Users) *acl.User) (now *acl.Users, user *acl.User) {
 	loading := u.cfg.Loading()
 	if !loading {
 		u.CatchUp(LoginTimeout)
 	}
 	for {
 		now = u.Current()
-		user = now.Find(name)
-		if user != nil && user.Accepts(password) {
+		user = find(now)
+		if user != nil {
 			return now, user
 		}
 		if loading || !u.askLeader(now) {

@@ -180,6 +180,8 @@ func (f *Family) hello(c Client, args [][]byte) resp.Reply {
 	switch {
 	case reply.IsError():
 		return reply
+	case !c.Identity().Authenticated() && c.Identity().IsProvisional():
+		return commands.ErrLoading // the cluster may have the user of the certificate
 	case !c.Identity().Authenticated():
 		return errHelloNoAuth
 	case g.name != nil:

@@ -44,6 +44,7 @@ func infoStats(t *infoText) {
 	t.line("acl_access_denied_cmd", t.Denials.Count(acl.DeniedCommand))
 	t.line("acl_access_denied_key", t.Denials.Count(acl.DeniedKey))
 	t.line("acl_access_denied_channel", t.Denials.Count(acl.DeniedChannel))
+	t.line("acl_access_denied_tls_cert", t.Denials.Count(acl.DeniedCertificate))
 	t.line("acl_access_denied_db", t.Denials.Count(acl.DeniedDatabase))
 	t.line("total_error_replies", total)
 	t.lines(0, "dump_payload_sanitizations")

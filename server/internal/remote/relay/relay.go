@@ -31,6 +31,8 @@ type Client struct {
 	Network, Addr, LocalAddr string
 	TLS                      bool // the client has connected with TLS
 	Sentinel                 bool // the client has connected to a port for clients of Redis Sentinel
+	// CertificateNames are the user names in the client's certificate, which the relaying node has verified.
+	CertificateNames []string `json:",omitempty"`
 	// Foreign is set if the client must be refused, as by protected mode, while the default user has no password.
 	Foreign bool
 	// Locked is set if the relaying node demands a login even where the cluster does not.
@@ -129,17 +131,24 @@ func Describe(conn net.Conn) Client {
 	}
 }
 
+// certificatePrefix makes a Client invalid JSON, so that a release without logins by certificate refuses it. That
+// release would otherwise serve the client as the default user, who may have more rights.
+const certificatePrefix = "certificate:"
+
 // Open connects to the server of a node on behalf of a client. Node 0 stands for any node that is up to date.
 // carry copies bytes in both directions until either side ends. What a TLS client sends travels only over TLS.
 func Open(engine Engine, node uint64, client Client) (carry func(net.Conn), err error) {
 	about, _ := json.Marshal(client) // cannot fail: Client has only plain fields
+	if len(client.CertificateNames) > 0 {
+		about = append([]byte(certificatePrefix), about...)
+	}
 	return engine.Relay(node, about, client.TLS)
 }
 
 // Accept is the counterpart of Open on the serving node.
 func Accept(from uint64, about []byte, conn net.Conn) (*Conn, error) {
 	c := &Conn{Conn: conn, From: from}
-	return c, json.Unmarshal(about, &c.Client)
+	return c, json.Unmarshal(bytes.TrimPrefix(about, []byte(certificatePrefix)), &c.Client)
 }
 
 // NotifyEnded tells the node that relays the client to close its connection.

@@ -2,6 +2,7 @@ package connection
 
 import (
 	"crypto/tls"
+	"crypto/x509"
 	"net"
 	"sync"
 	"syscall"
@@ -14,6 +15,16 @@ import (
 type secureConn struct {
 	*tls.Conn
 	socket *secureSocket
+}
+
+// VerifiedCertificate returns the certificate of a client that has connected to this node, or nil.
+func VerifiedCertificate(conn net.Conn) *x509.Certificate {
+	if c, ok := conn.(*secureConn); ok {
+		if chains := c.ConnectionState().VerifiedChains; len(chains) > 0 {
+			return chains[0][0]
+		}
+	}
+	return nil
 }
 
 // SyscallConn is part of syscall.Conn. It returns the socket below TLS.
