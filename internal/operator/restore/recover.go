@@ -60,13 +60,16 @@ func (r Recovery) recover(survivor *redoubt.Survivor, cfg redoubt.Config) error 
 	if id == 0 {
 		id = survivor.NodeID
 	}
-	// The new cluster id is not printed, because a start with --cluster draws another one.
-	if _, err := survivor.Recover(id); err != nil {
+	cluster, err := survivor.Recover(id)
+	if err != nil {
 		return err
 	}
 	fmt.Fprintf(cfg.Internal.Stdout(), "%s is now node %d of a new cluster, which has no other node.\n"+
 		"What was replaced is in %s/before-recovery.\n"+
 		"Until the node has run, \"redoubt recover --undo\" puts it back.\n", cfg.DataDir, id, cfg.DataDir)
+	if !cfg.SelfHeal { // a self-healing node restarts with its founders, and so draws another id at once
+		fmt.Fprintf(cfg.Internal.Stdout(), "The cluster id is %016x. A start with --cluster may change it.\n", cluster)
+	}
 	adviseStart(cfg)
 	return nil
 }

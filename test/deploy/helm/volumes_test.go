@@ -92,10 +92,11 @@ func TestRecoverFromLastPod(t *testing.T) {
 		}
 		s.eventually("recover recognizes the empty pods", func() bool { // their names may be stale
 			out, _ := s.Exec(pod2, nil, "redoubt", "recover")
-			s.Logf("%s", out)
 			return strings.Count(out, "is empty and waiting") == 2 && !strings.Contains(out, "STILL ANSWERS")
 		})
-		s.exec(pod2, "recover", confirmation)
+		if out := s.exec(pod2, "recover", confirmation); strings.Contains(out, "The cluster id is") {
+			s.t.Errorf("recover prints an id that the restart replaces: %s", out)
+		}
 		s.awaitHealed(keys)
 	})
 }
