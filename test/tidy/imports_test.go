@@ -455,8 +455,9 @@ var rules = map[string]rule{
 		outside: []string{"github.com/dustin/go-humanize", "github.com/gomodule/redigo",
 			"github.com/jedib0t/go-pretty"},
 	},
-	"internal/system/privilege":  {},
-	"internal/interop/redisdata": {inside: []string{"internal/interop/redisconf", "internal/storage/atomicfile"}},
+	"internal/system/privilege": {},
+	"internal/interop/redisdata": {inside: []string{"internal/interop/redisconf", "internal/storage/atomicfile"},
+		outside: []string{"go.uber.org/zap"}},
 	"internal/operator/dropin": {
 		inside: []string{
 			".", "internal/interop", "internal/node/datadir", "internal/operator/advice", "internal/settings",
@@ -469,7 +470,7 @@ var rules = map[string]rule{
 			".", "internal/cluster/nodeinfo", "internal/command", "internal/operator/advice", "internal/settings",
 			"internal/shard/link", "internal/storage/damage", "internal/system/await", "internal/system/loan",
 			"internal/system/predecessor", "metrics", "server", "web", "wire", "internal/system/console",
-			"internal/system/network", "internal/system/osenv", "internal/operator/dropin",
+			"internal/system/network", "internal/system/osenv", "internal/operator/dropin", "internal/redis/resp",
 		},
 		outside: []string{"github.com/coreos/go-systemd", "go.uber.org/zap", "golang.org/x/sync"},
 	},

@@ -63,8 +63,9 @@ func Run(ctx context.Context, o Options) error {
 	}
 	err = left.report(o.SkipUnknown)
 	if err != nil && o.Tentative {
-		return fmt.Errorf("%d keys, commands, libraries or indexes cannot be loaded: delete them in Redis, "+
-			`or start without the files and use "redoubt import"`, left.failed+left.unknown)
+		return fmt.Errorf("%d keys, commands, libraries or indexes cannot be loaded: delete such keys in Redis "+
+			`and let it rewrite its files, or start without the files and use "redoubt import"`,
+			left.failed+left.unknown)
 	}
 	return err
 }

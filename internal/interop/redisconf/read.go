@@ -1,13 +1,16 @@
 package redisconf
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 
 	"redoubt/internal/redis/conffile"
+	"redoubt/internal/redis/words"
 	"redoubt/server"
 )
 
@@ -26,6 +29,12 @@ func (c *converter) read(file string) error {
 	c.reading = append(c.reading, file)
 	defer func() { c.reading = c.reading[:len(c.reading)-1] }()
 	text, err := os.ReadFile(file)
+	if c.dropIn && errors.Is(err, syscall.EISDIR) { // Docker mounts a directory in place of a file that the host lacks
+		l := &line{Finding: Finding{Setting: file}}
+		l.noEquivalent("it is a directory, which counts as an empty file, as in Redis")
+		c.lines = append(c.lines, l)
+		return nil
+	}
 	if err != nil {
 		return err
 	}
@@ -43,9 +52,7 @@ func (c *converter) parse(file, place string, text []byte) error {
 		return fmt.Errorf("%s: %w", file, err)
 	}
 	for _, p := range parsed {
-		if takesWords[p.Name] && len(p.Words) == 1 && p.Words[0] != "" { // Redis splits such a value again
-			p.Words = strings.Fields(p.Words[0])
-		}
+		splitAgain(&p)
 		l := &line{Line: p, key: keyOf(&p), Finding: Finding{Place: fmt.Sprint(place, p.Number), Setting: p.Name}}
 		c.lines = append(c.lines, l)
 		switch {
@@ -63,6 +70,19 @@ func (c *converter) parse(file, place string, text []byte) error {
 		}
 	}
 	return nil
+}
+
+// splitAgain splits a value of several words that was given as one, as Redis does.
+func splitAgain(l *conffile.Line) {
+	if !takesWords[l.Name] || len(l.Words) != 1 {
+		return
+	}
+	if split, ok := words.Split([]byte(l.Words[0])); ok && len(split) > 0 {
+		l.Words = nil
+		for _, word := range split {
+			l.Words = append(l.Words, string(word))
+		}
+	}
 }
 
 // isSingle has the settings with one value that are translated, not only checked.

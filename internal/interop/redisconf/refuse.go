@@ -21,7 +21,8 @@ var otherNames = setOf(`active-defrag-cycle-us aof-disable-auto-gc aof-load-corr
 	list-max-ziplist-value log-timestamp-format lookahead lua-replicate-commands mptcp prefetch-batch-max-size
 	primaryauth primaryuser rdb-key-save-delay rdb-version-check rdma-bind rdma-completion-vector rdma-port rdma-rx-size
 	repl-mptcp repl-rdb-channel slot-migration-max-failover-repl-bytes stream-idmp-duration stream-idmp-maxsize
-	tls-auto-reload-interval vset-force-single-threaded-execution watchdog-period`)
+	tls-auto-reload-interval vset-force-single-threaded-execution watchdog-period cluster-ping-interval debug-context
+	enable-debug-assert loading-process-events-interval-bytes use-exit-on-panic`)
 
 // takesWords has the settings whose value may have several words.
 var takesWords = setOf(`bind client-output-buffer-limit latency-tracking-info-percentiles loadmodule
@@ -60,6 +61,8 @@ func (c *converter) refuseUnsafe(l *line) {
 		l.blocks("only JSON, Bloom filters and search are built in, and no other module can be loaded")
 	case (name == "appendonly" || name == "aof-load-truncated") && value != "yes" && value != "no":
 		l.blocks("yes or no is expected")
+	case value == "" && (name == "dbfilename" || name == "maxmemory"):
+		l.notNeeded("it asks for none")
 	case (name == "dbfilename" || name == "appendfilename" || name == "appenddirname") &&
 		(value != filepath.Base(value) || strings.Trim(value, "./") == ""):
 		l.blocks("a name without a directory is expected")

@@ -1,6 +1,7 @@
 package redisconf
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -17,8 +18,8 @@ import (
 type Server struct {
 	Conversion
 	Persistence Persistence
+	ACLFile     string // of Redis; may be empty
 
-	aclFile   string
 	userLines []line // the lines that define users, without verdicts
 }
 
@@ -26,6 +27,7 @@ type Server struct {
 type Persistence struct {
 	Dir        string
 	Dump       string
+	NoDump     bool // dbfilename is empty, so Redis does not load Dump
 	AppendOnly bool
 	Manifest   string // of the append-only directory
 	AppendFile string // the single append-only file of Redis before 7.0
@@ -52,16 +54,17 @@ func ConvertArgs(args []string, stdin io.Reader) (*Server, error) {
 	}
 	c.convert()
 	s.Conversion = c.Conversion
-	s.aclFile = c.path(c.value("aclfile", ""))
+	s.ACLFile = c.path(c.value("aclfile", ""))
 	appendFile := c.value("appendfilename", "appendonly.aof")
 	s.Persistence = Persistence{
 		Dir:           c.dir,
-		Dump:          filepath.Join(c.dir, c.value("dbfilename", "dump.rdb")),
+		Dump:          filepath.Join(c.dir, cmp.Or(c.value("dbfilename", ""), "dump.rdb")),
 		AppendOnly:    c.isYes("appendonly", "no"),
 		Manifest:      filepath.Join(c.dir, c.value("appenddirname", "appendonlydir"), appendFile+".manifest"),
 		AppendFile:    filepath.Join(c.dir, appendFile),
 		LoadTruncated: c.isYes("aof-load-truncated", "yes"),
 	}
+	s.Persistence.NoDump = c.value("dbfilename", "dump.rdb") == ""
 	return s, c.refusals()
 }
 
@@ -69,7 +72,7 @@ var definesUsers = setOf("acl-pubsub-default aclfile rename-command requirepass 
 
 // Settings returns the text of a settings file. Its ACL file is that of Redis, which only ReloadUsers can read.
 func (s *Server) Settings() string {
-	return strings.Join(s.settings, "\n") + "\n" + setting("aclfile", s.aclFile)
+	return strings.Join(s.settings, "\n") + "\n" + setting("aclfile", s.ACLFile)
 }
 
 // ReloadUsers returns Users for the present content of Redis's ACL file.
@@ -98,7 +101,7 @@ func (c *converter) refusals() error {
 // readArgs reads the file, standard input and the options, in this order.
 func (c *converter) readArgs(args []string, stdin io.Reader) error {
 	if len(args) > 0 && !strings.HasPrefix(args[0], "-") {
-		if err := c.readMounted(args[0]); err != nil {
+		if err := c.read(args[0]); err != nil {
 			return err
 		}
 		args = args[1:]
@@ -121,18 +124,6 @@ func (c *converter) readArgs(args []string, stdin io.Reader) error {
 		}
 	}
 	return c.parse("the command line", "option ", []byte(strings.Join(optionLines(options), "\n")))
-}
-
-// readMounted is read, but takes a directory for an empty file, as Redis does. Docker mounts a directory in place of a
-// file that the host lacks.
-func (c *converter) readMounted(file string) error {
-	if info, err := os.Stat(file); err != nil || !info.IsDir() {
-		return c.read(file)
-	}
-	l := &line{Finding: Finding{Setting: file}}
-	l.noEquivalent("it is a directory, and counts as an empty file")
-	c.lines = append(c.lines, l)
-	return nil
 }
 
 // optionLines turns options into lines by the rules of Redis. An argument may hold both a name and its value. The

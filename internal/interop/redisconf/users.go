@@ -35,6 +35,9 @@ func (c *converter) hasUsers() bool { return c.value("aclfile", "") != "" || c.a
 func (c *converter) users() {
 	table, _ := command.NewTable() // only commands of programs can be wrong
 	denied := deniedCommands(table, c.all("rename-command"))
+	if c.dropIn && denied != nil { // it would write these rules into the ACL file of Redis
+		denied = append(denied, "-acl|save")
+	}
 	password := c.last["requirepass"]
 	if password != nil && password.Value() == "" {
 		password.notNeeded("it asks for no password")
@@ -56,6 +59,8 @@ func (c *converter) users() {
 		from := &line{} // it is listed as an addition
 		c.lines = append(c.lines, from)
 		users = append(users, user{from, acl.DefaultName, []string{"on", login, "~*", "&*", "+@all"}})
+	} else if password != nil && c.dropIn { // whoever changes a leaked password has to notice
+		password.noEquivalent("this password is NOT in effect: the rules of the user default replace it, as in Redis")
 	} else if password != nil {
 		password.notNeeded("the rules of the user default replace it, as in Redis")
 	}

@@ -22,9 +22,13 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
+
+	"go.uber.org/zap"
 
 	"redoubt/internal/interop/redisconf"
 	"redoubt/internal/storage/atomicfile"
@@ -39,11 +43,13 @@ const Warning = "Redis's files are never updated, not even by SAVE or BGSAVE: sw
 type Dir struct {
 	redisconf.Persistence
 	DataDir string // of the node
+	Log     *zap.Logger
 }
 
 type note struct {
 	Warning string `json:"warning"`
 	Served  bool   `json:"served"`
+	Ignored bool   `json:"ignored,omitempty"` // the node has started empty
 	Files   Files  `json:"files"`
 }
 
@@ -70,23 +76,32 @@ func (d Dir) ToLoad() (file string, all Files, err error) {
 	if err != nil {
 		return "", nil, err
 	}
-	candidates := []string{d.Dump}
-	if d.AppendOnly {
-		candidates = []string{d.Manifest, d.AppendFile}
-	}
-	for _, name := range candidates {
-		if _, err := os.Lstat(name); !errors.Is(err, fs.ErrNotExist) {
-			file = name
-			break
-		}
-	}
+	file = d.choice()
 	if file != "" && n.Served {
 		return "", nil, fault.Remedyf("%s is missing or empty, and %s lacks all that was written to this node. "+
 			"Restore that directory, or delete %s to load Redis's files anyway, or move them away to start empty",
 			d.DataDir, file, d.notePath())
 	}
+	if n.Served {
+		d.Log.Warn("the data of an earlier run is gone, and the node starts empty", zap.String("data", d.DataDir))
+	}
 	all, err = d.fingerprints(nil)
 	return file, all, err
+}
+
+func (d Dir) choice() string {
+	var candidates []string
+	if d.AppendOnly {
+		candidates = []string{d.Manifest, d.AppendFile}
+	} else if !d.NoDump {
+		candidates = []string{d.Dump}
+	}
+	for _, name := range candidates {
+		if _, err := os.Lstat(name); !errors.Is(err, fs.ErrNotExist) {
+			return name
+		}
+	}
+	return ""
 }
 
 // Record notes the files that ToLoad has found. It fails if they have changed since.
@@ -98,7 +113,7 @@ func (d Dir) Record(loaded Files) error {
 	if name := now.changedSince(loaded); name != "" {
 		return fault.Remedyf("%s has changed during the load: stop Redis first", name)
 	}
-	return d.writeNote(note{Files: now})
+	return d.writeNote(note{Ignored: d.choice() == "", Files: now})
 }
 
 // Confirm notes that the node is about to serve. It fails if Redis has written files since the load. Without a note,
@@ -118,10 +133,16 @@ func (d Dir) Confirm() error {
 			"To load Redis's files instead, delete both that file and %s",
 			filepath.Join(d.Dir, name), d.notePath(), d.DataDir)
 	}
+	if n.Ignored && len(now) > 0 {
+		d.Log.Warn("files of Redis were NOT loaded, because Redis would have ignored them too at the first start. "+
+			"To replace the data of this node with them, correct appendonly, and delete the note and the data",
+			zap.Strings("files", slices.Sorted(maps.Keys(now))), zap.String("note", d.notePath()),
+			zap.String("data", d.DataDir))
+	}
 	if n.Served {
 		return nil
 	}
-	return d.writeNote(note{Served: true, Files: now})
+	return d.writeNote(note{Served: true, Ignored: n.Ignored, Files: now})
 }
 
 // changedSince returns a file that is new or has another content, or "". Deleting Redis's files is no change.

@@ -31,6 +31,9 @@ func announce(s *settings.Node, version string, status nodeinfo.Status, cfg redo
 		zap.String("peer TLS", string(s.PeerTLS)), zap.Bool("cluster secret", cfg.Secrets != nil),
 		zap.String("data", data), zap.String("version", version),
 		zap.Int("pid", os.Getpid()))
+	if s.Redis != nil {
+		logger.Info("Ready to accept connections") // scripts wait for this line of Redis
+	}
 	if s.LogFormat != logJSON && console.IsTerminal(s.Env.Stderr()) {
 		_ = logger.Sync() // the greeting comes after all log lines
 		greet(s, s.Env.Stderr(), status, version, peers, data)

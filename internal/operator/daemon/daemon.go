@@ -105,17 +105,16 @@ func (p *program) serve(s *settings.Node, version string) error {
 	r.node = node
 	r.server = server.New(serving, node.Table(), node.Engine())
 	if s.Redis != nil {
-		if err := dropin.Start(s, node, r.server); err != nil {
+		if err := r.startAsRedis(s, ports, serving); err != nil {
 			return errors.Join(err, r.server.Close(), node.Close())
 		}
 	}
 	r.pages = ports.serve(r.server, metrics.Handler(node, r.server, logger), r.served)
 	r.closeAtExit()
-	if s.Redis != nil {
-		logger.Info("Ready to accept connections") // scripts wait for this line of Redis
-	} else if err := node.Load(); err != nil {
-		// during the load, other nodes serve this node's clients, and its probes succeed
-		return errors.Join(err, r.server.Close())
+	if s.Redis == nil { // during the load, other nodes serve this node's clients, and its probes succeed
+		if err := node.Load(); err != nil {
+			return errors.Join(err, r.server.Close())
+		}
 	}
 	p.env.Notify(p.signals, syscall.SIGTERM, syscall.SIGINT) // a signal may follow the announcement at once
 	announce(s, version, node.Status(), cfg, logger)

@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +14,9 @@ import (
 	"redoubt"
 	"redoubt/internal/command"
 	"redoubt/internal/operator/advice"
+	"redoubt/internal/operator/dropin"
+	"redoubt/internal/redis/resp"
+	"redoubt/internal/settings"
 	"redoubt/internal/system/await"
 	"redoubt/internal/system/console"
 	"redoubt/metrics"
@@ -68,6 +72,29 @@ func (p *program) prepareNode(cfg redoubt.Config, f front, serving server.Config
 	}
 	return node, err
 }
+
+// startAsRedis loads the node and applies its configuration. Meanwhile, a server that knows only the configured users
+// answers on the ports, because the node's own would still accept the passwords of the last run.
+func (r *running) startAsRedis(s *settings.Node, f front, serving server.Config) error {
+	loading, loaded := context.WithCancel(context.Background())
+	var answering errgroup.Group
+	answering.Go(func() error {
+		if !await.Sleep(loading, 3*quietWait) { // a first start listens for earlier members before it elects itself
+			return nil
+		}
+		return serveWaiting(loading, f, serving, loadingDesk{})
+	})
+	err := dropin.Start(s, r.node, r.server, r.logger)
+	loaded()
+	return cmp.Or(err, answering.Wait())
+}
+
+// loadingDesk is the command.Desk of a single node that opens its data.
+type loadingDesk struct{}
+
+func (loadingDesk) WaitsFor() string                 { return "this node opens its data" }
+func (loadingDesk) HasSecret() bool                  { return false }
+func (loadingDesk) Raft([][]byte) (resp.Reply, bool) { return resp.Reply{}, false }
 
 // flagDesk names flags where the library names the fields of its Config.
 type flagDesk struct{ command.Desk }

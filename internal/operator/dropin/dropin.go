@@ -5,6 +5,7 @@ package dropin
 import (
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 
 	"go.uber.org/zap"
@@ -24,19 +25,19 @@ import (
 // itself, because an entry point sees neither a server below sh -c nor the directory in a redis.conf.
 const userVariable = "REDIS_SERVER_USER"
 
-func dirOf(s *settings.Node) redisdata.Dir {
-	return redisdata.Dir{Persistence: s.Redis.Persistence, DataDir: s.Config.DataDir}
+func dirOf(s *settings.Node, log *zap.Logger) redisdata.Dir {
+	return redisdata.Dir{Persistence: s.Redis.Persistence, DataDir: s.Config.DataDir, Log: log}
 }
 
 // Prepare runs before the node opens any file or port, and completes its settings.
 func Prepare(s *settings.Node, log *zap.Logger) error {
 	logFindings(s.Redis.Findings, log)
-	dir := dirOf(s)
+	dir := dirOf(s, log)
 	if redoubt.HasData(dir.Dir) {
 		return fmt.Errorf("%s is the data directory of a node, not that of Redis: start the program as redoubt",
 			dir.Dir)
 	}
-	if err := dropRoot(s.Env, dir, log); err != nil {
+	if err := dropRoot(s, dir, log); err != nil {
 		return advice.OfTool(err)
 	}
 	if datadir.IdentityIn(dir.DataDir).Others {
@@ -52,8 +53,8 @@ func Prepare(s *settings.Node, log *zap.Logger) error {
 }
 
 // Start loads a prepared node, and applies its users and settings. The server must not serve before Start returns.
-func Start(s *settings.Node, node *redoubt.Node, srv *server.Server) error {
-	if err := dirOf(s).Confirm(); err != nil {
+func Start(s *settings.Node, node *redoubt.Node, srv *server.Server, log *zap.Logger) error {
+	if err := dirOf(s, log).Confirm(); err != nil {
 		return advice.OfTool(err)
 	}
 	if err := node.Load(); err != nil {
@@ -67,7 +68,8 @@ func logFindings(findings []redisconf.Finding, log *zap.Logger) {
 	for _, f := range findings {
 		switch {
 		case f.Verdict == redisconf.NoEquivalent:
-			log.Warn("a setting has no equivalent", zap.String("setting", f.Setting), zap.String("reason", f.Remark))
+			log.Warn("a setting does not have its full effect",
+				zap.String("setting", f.Setting), zap.String("reason", f.Remark))
 		case f.Verdict == redisconf.NotNeeded && !f.Overridden && !slices.Contains(ignored, f.Setting):
 			ignored = append(ignored, f.Setting)
 		}
@@ -80,9 +82,9 @@ func logFindings(findings []redisconf.Finding, log *zap.Logger) {
 }
 
 // dropRoot honours the variables of Redis's entry point. Like that, it stays root if it lacks a capability.
-func dropRoot(env *osenv.Env, dir redisdata.Dir, log *zap.Logger) error {
+func dropRoot(s *settings.Node, dir redisdata.Dir, log *zap.Logger) error {
 	variable := func(name string) string {
-		value, _ := env.LookupEnv(name)
+		value, _ := s.Env.LookupEnv(name)
 		return value
 	}
 	if os.Geteuid() != 0 || variable(userVariable) == "" || variable("SKIP_DROP_PRIVS") != "" {
@@ -94,7 +96,11 @@ func dropRoot(env *osenv.Env, dir redisdata.Dir, log *zap.Logger) error {
 	}
 	err = user.Probe()
 	if err == nil && variable("SKIP_FIX_PERMS") == "" {
-		err = user.TakeOver(dir.Dir, dir.Paths())
+		files := dir.Paths()
+		if filepath.Dir(s.Redis.ACLFile) == filepath.Clean(dir.Dir) {
+			files = append(files, s.Redis.ACLFile)
+		}
+		err = user.TakeOver(dir.Dir, files)
 	}
 	if err != nil {
 		log.Warn("the node runs as root, because it cannot change its user or the owner of its files", zap.Error(err))

@@ -5,10 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"math/rand/v2"
 	"net"
-	"slices"
 	"sync"
 	"time"
 
@@ -44,10 +42,6 @@ func (l loader) found(ctx context.Context) error {
 		return advice.OfTool(err)
 	}
 	if file == "" {
-		if len(all) > 0 {
-			l.log.Warn("the node starts empty, as Redis would: with this value of appendonly, it ignores these files",
-				zap.Bool("appendonly", l.dir.AppendOnly), zap.Strings("files", slices.Sorted(maps.Keys(all))))
-		}
 		return advice.OfTool(l.dir.Record(all))
 	}
 	l.log.Warn("loading the data of Redis", zap.String("file", file))

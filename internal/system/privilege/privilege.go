@@ -36,8 +36,11 @@ func (u User) Become() error {
 // may be a mounted project, and follows no symbolic links.
 func (u User) TakeOver(dir string, trees []string) error {
 	info, err := os.Lstat(dir)
-	if err != nil {
+	if err != nil || !info.IsDir() {
 		return err
+	}
+	if filepath.Clean(dir) == "/" {
+		return errors.New("the root directory must keep its owner")
 	}
 	if info.Mode().Perm() != fs.ModePerm { // a shared directory such as /tmp keeps its owner
 		if err := u.own(dir, info); err != nil {

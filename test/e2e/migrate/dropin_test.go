@@ -153,6 +153,9 @@ func TestDropInChoosesFileLikeRedis(t *testing.T) {
 	} {
 		s.start(options)
 		s.expect("GET from -> " + want)
+		if warns := strings.Contains(s.LastOutput(), "NOT loaded"); warns != (want == "<nil>") {
+			t.Errorf("%q: warning of ignored files: %v", options, warns)
+		}
 		s.Kill()
 		s.must(os.RemoveAll(s.path("redoubt-data")))
 		s.must(os.Remove(s.path(loadNote)))
@@ -262,8 +265,10 @@ func TestDropInAppliesConfigAtEveryStart(t *testing.T) {
 
 	s.start("")
 	s.expect("KEYS * -> [k]", "CONFIG GET maxmemory -> maxmemory 0")
-	s.Env = []string{"REDOUBT_JOIN=" + s.Addr}
-	s.mustRefuse("", "REDOUBT_JOIN")
+	for _, variable := range []string{"REDOUBT_JOIN", "REDOUBT_ACLFILE", "REDOUBT_REQUIREPASS"} {
+		s.Env = []string{variable + "=" + s.Addr}
+		s.mustRefuse("--user app on", variable)
+	}
 }
 
 func TestDropInUsesACLFile(t *testing.T) {
@@ -277,7 +282,7 @@ func TestDropInUsesACLFile(t *testing.T) {
 	s.expect("AUTH saved s")
 	harness.WriteFile(t, s.dir, "users.acl", admin+"user loaded on >l +@all -ts.add\n")
 	_, _ = harness.Run("call", "--addr", s.Addr, "--user", "admin", "--password", "a", "ACL", "LOAD") // it disconnects
-	s.expect("AUTH saved s -> WRONGPASS", "AUTH loaded l", "FLUSHALL -> NOPERM")
+	s.expect("AUTH saved s -> WRONGPASS", "AUTH loaded l", "FLUSHALL -> NOPERM", "ACL SAVE -> NOPERM")
 }
 
 // TestDropInKnowsAllSettings gives the converter each setting that a real server reports.
