@@ -54,31 +54,34 @@ func (c *compiler) multi(e expr) evaluates {
 	return nil
 }
 
-// resolved returns what evaluates a name such as tonumber or redis.call without a lookup, as long as a function has the
-// extended environment. For other expressions and environments it uses lookup.
+// resolved returns what evaluates a name such as tonumber or redis.call without a lookup, as long as a function has a
+// standard environment. For other expressions and environments it uses lookup.
 func resolved(e expr, lookup evaluate) evaluate {
-	v := standard(e)
+	v := extended.constant(e)
 	if v.isNil() {
 		return lookup
 	}
+	inBase := base.constant(e)
 	return func(f *frame) value {
 		if f.cl.env == extended.globals {
 			return v
+		}
+		if f.cl.env == base.globals && !inBase.isNil() {
+			return inBase
 		}
 		return lookup(f)
 	}
 }
 
-// standard returns the value of a global variable, or of a field of one, in the extended environment, which is
-// read-only.
-func standard(e expr) value {
+// constant returns the value of a global variable, or of a field of one. The environment is read-only.
+func (env *environment) constant(e expr) value {
 	switch e := e.(type) {
 	case *globalExpr:
-		return extended.globals.getStr(e.name)
+		return env.globals.getStr(e.name)
 	case *indexExpr:
 		library, isGlobal := e.object.(*globalExpr)
 		if key, ok := e.key.(*stringExpr); ok && isGlobal {
-			if t := standard(library).table(); t != nil {
+			if t := env.constant(library).table(); t != nil {
 				return t.getStr(key.s)
 			}
 		}
