@@ -83,7 +83,7 @@ func (n *counters) step(c *client) {
 		op.call = c.exec(command("APPEND", op.key, op.token))
 		op.length = op.reply.at(0).number()
 	case 1:
-		op.call = c.do("EVAL", "return redis.call('APPEND', KEYS[1], ARGV[1])", "1", op.key, op.token)
+		op.call = c.do("EVAL", "return server.call('APPEND', KEYS[1], ARGV[1])", "1", op.key, op.token)
 		op.length = op.reply.number()
 	default:
 		op.token = ""
