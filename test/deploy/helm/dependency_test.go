@@ -112,6 +112,10 @@ queue: {nameOverride: queue, replicas: 1, founders: 1, auth: {existingSecret: re
 		}
 		_, err = s.render(both(), "queue: {nameOverride: jobs}")
 		s.expectError(err, "Set fullnameOverride=redoubt-queue to keep")
+		_, err = s.render(both(), "cache: {nameOverride: cache}") // the queue would get the volumes of the cache
+		s.expectError(err, "Set fullnameOverride=redoubt to keep")
+		_, err = s.render(parentOf(t, chartDir, "cache", "jobs"), "jobs: {nameOverride: jobs}")
+		s.expectError(err, "Set fullnameOverride=redoubt-queue to keep")
 
 		s.complete(s.helm.Rollback(1))
 		s.expectKeys(keys)
@@ -145,7 +149,10 @@ func TestUpgradeBringsItsSecrets(t *testing.T) {
 		keys := s.writeKeys()
 		const bucket = "archive: {url: 's3://bucket', endpoint: 'http://127.0.0.1:1', existingSecret: parent}"
 		s.helm.Wait = true
-		s.must(s.helm.Upgrade(append(s.fromParent(), s.manifest(loadChart(t, chartDir), needsParent+bucket)...)))
+		_, err := s.render(loadChart(t, chartDir), bucket)
+		s.expectError(err, "the Secret parent does not exist")
+		nested := "cache:" + strings.ReplaceAll(needsParent+bucket, "\n", "\n  ")
+		s.must(s.helm.Upgrade(append(s.fromParent(), s.manifest(parentOf(t, chartDir, "cache"), nested)...)))
 		s.access = s.encrypted(6379)
 		s.expectKeys(keys)
 	})

@@ -45,10 +45,23 @@ so lacks all values that the chart of the running release did not have. */}}
 {{- range lookup "apps/v1" "StatefulSet" .Release.Namespace "" | dig "items" list }}
 {{- $old := .metadata.name }}
 {{- $release := dig "annotations" "meta.helm.sh/release-name" "" .metadata }}
-{{- $owner := dig "annotations" "redoubt/chart" (eq $old $default | ternary $self "") .metadata }}
-{{- if and (eq $release $.Release.Name) (eq $owner $self) (not (dig "redoubtNames" $old "" $.Release)) }}
+{{- $owner := dig "annotations" "redoubt/chart" "" .metadata }} {{- /* earlier charts have not recorded it */}}
+{{- $names := $.Release.redoubtNames }}
+{{- $isOrphan := and (or $owner (eq $old $default)) (not (hasKey $names $old)) (not (has $owner (values $names))) }}
+{{- if and (eq $release $.Release.Name) (or (eq $owner $self) $isOrphan) }}
 {{- $advice := printf "Set fullnameOverride=%s to keep the data, or delete that StatefulSet first" $old }}
 {{- fail (printf "%s would replace %s, and start with empty volumes. %s" $name $old $advice) }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{/* Refuses an upgrade whose first pod would wait for a missing Secret. Only a parent chart could bring it along. */}}
+{{- define "redoubt.checkSecrets" -}}
+{{- if and .Chart.IsRoot (lookup "apps/v1" "StatefulSet" .Release.Namespace (include "redoubt.name" .)) }}
+{{- range list .Values.tls.clients .Values.tls.peers .Values.archive }}
+{{- if and .existingSecret (not (lookup "v1" "Secret" $.Release.Namespace .existingSecret)) }}
+{{- fail (printf "the Secret %s does not exist" .existingSecret) }}
 {{- end }}
 {{- end }}
 {{- end }}
@@ -76,6 +89,9 @@ so lacks all values that the chart of the running release did not have. */}}
 {{- end }}
 {{- if and (not .Values.replicas) (eq (get .Values.storage.retentionPolicy "whenScaled") "Delete") }}
 {{- fail "replicas=0 would delete all volumes: set storage.retentionPolicy.whenScaled=Retain" }}
+{{- end }}
+{{- if and .Values.service.loadBalancerSourceRanges (ne .Values.service.type "LoadBalancer") }}
+{{- fail "service.loadBalancerSourceRanges needs service.type=LoadBalancer" }}
 {{- end }}
 {{- if and .Values.prometheusRule.enabled (not .Values.serviceMonitor.enabled) }}
 {{- fail "prometheusRule.enabled needs serviceMonitor.enabled" }}

@@ -1,5 +1,6 @@
 {{- include "redoubt.values" . }}
 {{- include "redoubt.checkRename" . }}
+{{- include "redoubt.checkSecrets" . }}
 {{- range $index, $name := include "redoubt.shards" . | splitList "," }}
 {{- with $ }}
 {{- if $index }}
@@ -79,6 +80,8 @@ spec:
           {{- $given := get $.Values $probe }}
           {{- if pick $given "exec" "tcpSocket" "grpc" }} {{- /* a probe has one handler */}}
           {{- $_ := unset $default "httpGet" }}
+          {{- else if get $given "httpGet" }}
+          {{- $_ := merge $given.httpGet $default.httpGet }}
           {{- end }}
           {{ $probe }}: {{- include "redoubt.overlay" (list $default $given) | nindent 12 }}
           {{- end }}
