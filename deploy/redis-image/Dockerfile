@@ -15,7 +15,7 @@ RUN set -eu; \
         ln -s cli.sh /usr/local/bin/$name-cli; \
     done; \
     apt-get update; \
-    apt-get install --yes --no-install-recommends busybox netcat-openbsd valkey-tools; \
+    apt-get install --yes --no-install-recommends busybox netcat-openbsd procps valkey-tools; \
     rm -rf /var/lib/apt/lists/*; \
     for tool in benchmark check-aof check-rdb; do ln -s /usr/bin/valkey-$tool /usr/local/bin/redis-$tool; done; \
     for tool in $(busybox --list); do command -v $tool >/dev/null || ln -s busybox /usr/bin/$tool; done; \

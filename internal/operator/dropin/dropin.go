@@ -96,15 +96,26 @@ func dropRoot(s *settings.Node, dir redisdata.Dir, log *zap.Logger) error {
 	}
 	err = user.Probe()
 	if err == nil && variable("SKIP_FIX_PERMS") == "" {
-		files := dir.Paths()
-		if filepath.Dir(s.Redis.ACLFile) == filepath.Clean(dir.Dir) {
-			files = append(files, s.Redis.ACLFile)
-		}
-		err = user.TakeOver(dir.Dir, files)
+		err = takeOver(s, dir, user)
 	}
 	if err != nil {
 		log.Warn("the node runs as root, because it cannot change its user or the owner of its files", zap.Error(err))
 		return nil
 	}
+	log.Info("dropping root; SKIP_DROP_PRIVS=1 prevents that", zap.Int("uid", user.UID))
 	return user.Become()
+}
+
+// takeOver gives the user the files of Redis, and any new volume for the archive or the Unix socket.
+func takeOver(s *settings.Node, dir redisdata.Dir, user privilege.User) error {
+	for _, volume := range []string{s.Config.Archive, filepath.Dir(s.Server.UnixSocket)} {
+		if entries, err := os.ReadDir(volume); err == nil && len(entries) == 0 && filepath.IsAbs(volume) {
+			_ = user.TakeOver(volume, nil) // its first use reports a missing permission
+		}
+	}
+	files := dir.Paths()
+	if filepath.Dir(s.Redis.ACLFile) == filepath.Clean(dir.Dir) {
+		files = append(files, s.Redis.ACLFile)
+	}
+	return user.TakeOver(dir.Dir, files)
 }

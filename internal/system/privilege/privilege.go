@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"syscall"
 )
 
@@ -27,9 +28,11 @@ func (u User) Probe() error {
 	return cmp.Or(syscall.Setegid(u.GID), syscall.Seteuid(u.UID), syscall.Seteuid(0), syscall.Setegid(os.Getgid()))
 }
 
-// Become gives up root for good.
+// Become gives up root for good. It keeps the groups that were added to the container.
 func (u User) Become() error {
-	return cmp.Or(syscall.Setgroups(nil), syscall.Setgid(u.GID), syscall.Setuid(u.UID))
+	groups, err := os.Getgroups()
+	groups = slices.DeleteFunc(groups, func(gid int) bool { return gid == 0 })
+	return cmp.Or(err, syscall.Setgroups(groups), syscall.Setgid(u.GID), syscall.Setuid(u.UID))
 }
 
 // TakeOver gives the user a directory, and the trees within it that exist. It changes nothing else, since the directory

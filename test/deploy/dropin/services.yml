@@ -34,7 +34,7 @@ services:
       VALKEYCLI_AUTH: ${REDIS_PASSWORD}
     healthcheck:
       <<: *check
-      test: valkey-cli ping | grep PONG
+      test: valkey-cli ping | grep PONG && pgrep valkey-server
   shell:
     <<: *service
     command: [sh, -c, 'redis-server --appendonly yes --requirepass "$$REDIS_PASSWORD"']
