@@ -217,7 +217,11 @@ func (o *Options) connect(dbs []int) (redis.Conn, error) {
 	}
 	_ = conn.Close()
 	if isRefusal(err) {
-		err = fmt.Errorf("%s has keys for database %d (import --move-db moves them): %w", o.File, last, err)
+		remedy := "--move-db"
+		if o.Tentative {
+			remedy = "SWAPDB in Redis"
+		}
+		err = fmt.Errorf("%s has keys for database %d (%s moves them): %w", o.File, last, remedy, err)
 	}
 	return nil, err
 }
