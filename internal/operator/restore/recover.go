@@ -153,24 +153,27 @@ func (r Recovery) reachableWarning(env *osenv.Env, raftAddr, clientAddr string) 
 		return ""
 	}
 	_ = conn.Close()
-	if r.isEmpty(env, clientAddr) {
-		return "  is empty and waiting; it may keep running"
+	switch a := r.ask(env, clientAddr); {
+	case a.State == inquiry.Empty:
+		return "  is waiting, and empty; it may keep running"
+	case a.State == inquiry.Bad && a.Waiting != "": // also an empty founder that has asked for its place
+		return "  is waiting, and its directory may be empty or damaged; stop it if it has data"
 	}
 	return "  STILL ANSWERS: if a majority has its data, recover nothing; a node that waits without data may run on"
 }
 
-// isEmpty reports whether the node at a client address confirms that it has no data.
-func (r Recovery) isEmpty(env *osenv.Env, addr string) bool {
+// ask returns what the node at a client address says about itself.
+func (r Recovery) ask(env *osenv.Env, addr string) inquiry.Answer {
 	secure, err := r.Peers.TLS.Config()
 	if err != nil {
-		return false
+		return inquiry.Answer{}
 	}
 	login := &join.Client{Network: env.Network, TLS: secure, Secrets: r.Peers.Secrets, Timeout: r.Peers.Timeout}
 	if login.Secrets == nil {
 		login.Password = r.Peers.Local.Password
 	}
 	round := inquiry.Round{Clients: []string{addr}, Client: login}
-	return inquiry.NewClientAsker(env.Network).Ask(context.Background(), round)[0].State == inquiry.Empty
+	return inquiry.NewClientAsker(env.Network).Ask(context.Background(), round)[0]
 }
 
 // describe prints what recovery does, and what it may lose.
