@@ -55,7 +55,9 @@ func (a *applier) executor() executor {
 	}
 }
 
-func (a *applier) unpublishedBytes() int64 { return a.tx.changes.Bytes() + a.tx.events.bytes }
+func (a *applier) unpublishedBytes() int64 {
+	return a.tx.changes.Bytes() + a.tx.events.bytes + a.tx.replicator.Len()
+}
 
 // publish makes all changes visible at once, and then tells the observer. before is the ownership that was published
 // last. show runs while readers are excluded, so that none of them sees the new rows without what show derives.
@@ -67,7 +69,7 @@ func (a *applier) publish(before *Ownership, show func(ks *keyspace.State)) erro
 	err := tx.store.Publish(tx.changes, &a.state, func() {
 		tx.events.complete(tx.changes, tx.ks, &tx.env.users)
 		tx.env.expiry.Publish(&tx.cursors, tx.changes, &tx.store.State().Keyspace, tx.ks)
-		tx.events.effects.Left, tx.events.effects.Internal = slotsLeft(before, tx.Ownership())
+		tx.events.effects.Left, tx.events.effects.Internal.Departure = slotsLeft(before, tx.Ownership())
 		show(tx.ks)
 	})
 	if err != nil {
@@ -75,6 +77,9 @@ func (a *applier) publish(before *Ownership, show func(ks *keyspace.State)) erro
 	}
 	a.state.Meta = nil
 	tx.rows.ReleaseAll()
+	if r := tx.replication(); r.Offset != 0 { // also without a target, so that the observer sees the stream end
+		tx.events.effects.Internal.Replicated = tx.replicator.Take(r, a.state.Applied.Index)
+	}
 	tx.events.deliver()
 	tx.lookups.report(&tx.env.counters)
 	return nil
@@ -165,6 +170,9 @@ func (a *applier) beginEntry(e *Entry) {
 	}
 	if e.Meta != nil {
 		state.Meta, tx.ks.MetaSum = e.Meta, xxhash.Sum64(e.Meta)
+	}
+	if e.Internal.AcceptsLoss {
+		tx.replication().EndLineage()
 	}
 	if e.Succeeds {
 		tx.Succeed()

@@ -58,13 +58,23 @@ func (tx *Txn) Libraries() []string { return catalog.Libraries(tx) }
 // SetLibrary stores a library and its functions, none of which may exist yet.
 func (tx *Txn) SetLibrary(name string, text []byte, functions []string) {
 	catalog.SetLibrary(tx, name, text, functions)
+	tx.Internal().Replicas().Add("FUNCTION", []byte("LOAD"), []byte("REPLACE"), text)
 }
 
 // DropLibrary deletes a library and its functions, and reports whether it existed.
-func (tx *Txn) DropLibrary(name string) bool { return catalog.DropLibrary(tx, name) }
+func (tx *Txn) DropLibrary(name string) bool {
+	existed := catalog.DropLibrary(tx, name)
+	if existed {
+		tx.Internal().Replicas().Add("FUNCTION", []byte("DELETE"), []byte(name))
+	}
+	return existed
+}
 
 // ClearLibraries deletes all libraries.
-func (tx *Txn) ClearLibraries() { tx.FlushDB(keyspace.LibrariesDB) }
+func (tx *Txn) ClearLibraries() {
+	tx.FlushDB(keyspace.LibrariesDB)
+	tx.Internal().Replicas().Add("FUNCTION", []byte("FLUSH"))
+}
 
 // Programs returns the numbers of scripts and libraries.
 func (tx *Txn) Programs() Programs {

@@ -19,8 +19,9 @@ type callClock struct {
 	// log has reached its expiry time. needsLogTime is set when a read has met such a key.
 	logTime      int64
 	needsLogTime bool
-	// noExpiry is set during Txn.Replay. The commands of another server found the keys that they found, however late
-	// they arrive here. It belongs to the clock and not to the mode, because reads and their views need it, too.
+	// noExpiry is set by IncludeExpired, and during Txn.Replay. The commands of another server found the keys that they
+	// found, however late they arrive here. It belongs to the clock and not to the mode, because reads and their views
+	// need it, too.
 	noExpiry bool
 }
 

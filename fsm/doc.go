@@ -103,6 +103,7 @@
 //	unit.go, cost.go      the limits of units and entries, and the cost of calls
 //	reply_list.go         the memory of replies; reply_quota.go enforces the server's budget for them
 //	event_log.go          messages and notifications for the Observer; messages.go bounds them
+//	replicate.go          the effects that Redis replicas execute
 //	clock.go              the time of a call; timestamp.go has the times that scripts see
 //	tentative.go          writes that run as a read until they change something
 //	trial.go              finds the reads of a pipeline that are too costly for the log

@@ -5,6 +5,7 @@ import (
 	"iter"
 
 	"redoubt/fsm/internal/layout"
+	"redoubt/internal/redis/replication"
 	"redoubt/internal/redis/resp"
 	"redoubt/internal/redis/slots"
 )
@@ -39,8 +40,11 @@ type Effects struct {
 	Users      *Users      // all users, if one has changed
 	UsersBy    uint64      // the client of this node that changed them last; 0: another node's client
 
-	// Internal says which keys go with Left. It is not part of the API.
-	Internal slots.Departure
+	// Internal is not part of the API.
+	Internal struct {
+		slots.Departure                     // which keys go with Left
+		Replicated      replication.Segment // zero if replicate-for was never set
+	}
 }
 
 // WaitEvent is the outcome of a blocking call at some node: it was served, or it waits. It is not part of

@@ -178,7 +178,7 @@ func (l *eventLog) deliver() {
 	e := &l.effects
 	if l.observer != nil &&
 		(len(e.Changed) > 0 || len(e.Messages) > 0 || len(e.Waits) > 0 || e.Users != nil || e.Left != nil ||
-			e.Replaced != [Databases]bool{}) {
+			e.Replaced != [Databases]bool{} || e.Internal.Replicated.Index != 0) {
 		l.observer.Applied(e)
 	}
 	if l.bytes >= publishBytes {

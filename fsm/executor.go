@@ -87,6 +87,7 @@ func (x executor) beginUnit(together bool) {
 	u := &tx.unit
 	tx.changes.ResetCharged()
 	tx.replies.beginUnit()
+	tx.beginReplicating()
 	tx.save(x.start)
 	u.together = together
 	u.bytesMax = tx.UnitBytes()
@@ -125,6 +126,9 @@ func (x executor) endUnit(reply *resp.Reply) {
 		*reply = u.failure
 	} else {
 		tx.keep(x.start)
+	}
+	if tx.replicator.active {
+		tx.endReplicating(failed)
 	}
 	u.views.end(failed || tx.mode == modeDraft && tx.draft.isAbandoned())
 	u.together = false

@@ -16,16 +16,21 @@ func (tx *Txn) Following() Following { return tx.ks.Settings.Following }
 
 // SetFollowing changes whether the cluster follows a server, and the record of that.
 func (tx *Txn) SetFollowing(active bool, record string) {
-	if tx.mayChange() {
-		tx.ks.Settings.Following.Active = active
-		tx.ks.Settings.Following.Record = record
+	if !tx.mayChange() {
+		return
 	}
+	if active && !tx.ks.Settings.Following.Active { // the keys of the server will replace those that replicas have
+		tx.replication().EndLineage()
+	}
+	tx.ks.Settings.Following.Active = active
+	tx.ks.Settings.Following.Record = record
 }
 
-// RefusesWrites reports whether keys must not be changed, because the cluster follows a server or this node is
-// read-only.
+// RefusesWrites reports whether keys must not be changed, because the cluster follows a server or is fenced, or
+// this node is read-only.
 func (tx *Txn) RefusesWrites() bool {
-	return tx.ks.Settings.Following.Active && tx.mode != modeReplay || !tx.mode.writes() && tx.request.noWrites
+	everywhere := tx.ks.Settings.Following.Active || tx.replication().IsFenced()
+	return everywhere && tx.mode != modeReplay || !tx.mode.writes() && tx.request.noWrites
 }
 
 // Replays reports whether a server that the cluster follows has executed the current command.

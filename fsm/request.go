@@ -140,6 +140,11 @@ type Entry struct {
 	// cluster has acknowledged. The versions of those changes are not assigned again, and the new cluster follows no
 	// server.
 	Succeeds bool
+
+	// Internal is not part of the API.
+	Internal struct {
+		AcceptsLoss bool // the operator gives up acknowledged writes with this entry
+	}
 }
 
 // Discard drops replies that nobody will receive.

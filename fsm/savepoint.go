@@ -5,6 +5,7 @@ import (
 
 	"redoubt/fsm/internal/changeset"
 	"redoubt/fsm/internal/keyspace"
+	"redoubt/internal/redis/replication"
 )
 
 // Attempt runs a part of a call. If run returns false or panics, all its writes and messages are undone, and
@@ -45,6 +46,7 @@ type savepoint struct {
 	caller      string
 	checked     uint64
 	events      eventMark
+	replicated  replication.Mark
 	changes     changeset.Savepoint
 }
 
@@ -57,6 +59,7 @@ func (tx *Txn) save(s *savepoint) {
 	s.caller = tx.request.caller
 	s.checked = tx.request.checked
 	tx.events.mark(&s.events)
+	s.replicated = tx.replicator.Mark()
 	tx.changes.Save(&s.changes)
 }
 
@@ -73,6 +76,7 @@ func (tx *Txn) rollback(s *savepoint) {
 		tx.cursors.Lower(tx.changes.EarliestExpiry())
 	}
 	tx.events.rollback(&s.events)
+	tx.replicator.Rollback(s.replicated)
 	tx.ks.Globals = s.globals
 	tx.savedDBs.rollback(s.databases, tx.ks)
 	tx.db = s.db

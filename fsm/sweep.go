@@ -12,6 +12,7 @@ import (
 	"redoubt/internal/datatype"
 	"redoubt/internal/datatype/btree"
 	"redoubt/internal/datatype/registry"
+	"redoubt/internal/redis/replication"
 )
 
 // expiringKey is a key in the expiry table.
@@ -172,7 +173,10 @@ func (s *sweep) sweepFields(d *expiringKey, limit int) int {
 		tx.Delete(key)
 		return 1
 	}
-	swept, deleted := registry.Of(row.Kind).SweepFields(StoreOf(tx), key, row, limit, s.sweptEnough)
+	swept, deleted := 0, false
+	tx.Internal().InStyle(replication.ByElements, func() {
+		swept, deleted = registry.Of(row.Kind).SweepFields(StoreOf(tx), key, row, limit, s.sweptEnough)
+	})
 	if deleted {
 		tx.Notify(EventGeneric, "del", key)
 	}

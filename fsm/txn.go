@@ -24,8 +24,9 @@ type Txn struct {
 	events  eventLog
 	draft   *Draft // the result of modeDraft
 
-	workspace *workspace // nil except in the applier
-	savedDBs  databaseLog
+	workspace  *workspace // nil except in the applier
+	savedDBs   databaseLog
+	replicator replicator
 
 	// The entry, the request and the unit that the current call belongs to.
 	entry   entryState

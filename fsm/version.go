@@ -44,6 +44,7 @@ func (tx *Txn) hasKeys() bool {
 // A shard may have given slots away meanwhile, so its ownership is suspended.
 func (tx *Txn) Succeed() {
 	tx.ks.Succeed(tx.entry.index)
+	tx.replication().EndLineage()
 	tx.changeOwnership(func(o *Ownership) { o.Suspended = true })
 }
 

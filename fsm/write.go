@@ -11,6 +11,7 @@ import (
 	"redoubt/internal/cluster/gate"
 	"redoubt/internal/datatype"
 	"redoubt/internal/datatype/registry"
+	"redoubt/internal/redis/replication"
 )
 
 // Put inserts or replaces a row. It copies key and Value, and sets Version. A row that has expired already
@@ -69,7 +70,9 @@ func (tx *Txn) SetExpire(key []byte, at int64) bool {
 	}
 	changed := *row
 	changed.ExpireAt = at
-	tx.putRow(key, changed)
+	if tx.Internal().InStyle(replication.ByCall, func() { tx.putRow(key, changed) }) {
+		tx.replicateExpiry(key, at)
+	}
 	return true
 }
 
@@ -123,6 +126,9 @@ func (tx *Txn) swapRow(key []byte, row *Row, r *replacement) {
 		if expired || !before.Exists {
 			tx.Notify(EventNew, "new", key)
 		}
+	}
+	if tx.hasTarget() {
+		tx.replicateRow(key, row, before)
 	}
 	if tx.HasIndexes() && !tx.failed() {
 		tx.indexes().Changed(key, *row, *before)
@@ -203,6 +209,7 @@ func (tx *Txn) FlushDB(db int) {
 		tx.noteReplaced(db) // Redis reports the flush of an empty database, too
 	}
 	if d := tx.changeDB(db); d.Keys != 0 {
+		tx.replicasIn(db).Add("FLUSHDB", []byte("ASYNC"))
 		tx.changes.DropSpace(d.Space)
 		tx.Fail(tx.ks.Renew(db))
 	}
@@ -213,6 +220,7 @@ func (tx *Txn) SwapDB(a, b int) {
 	if tx.mayChange() {
 		x, y := tx.changeDB(a), tx.changeDB(b)
 		*x, *y = *y, *x
+		tx.Internal().Replicas().Add("SWAPDB", replication.Int(int64(a)), replication.Int(int64(b)))
 		tx.noteReplaced(a)
 		tx.noteReplaced(b)
 		if a != b {

@@ -395,6 +395,7 @@ func (b *applyBatch) add(e *pb.Entry, ms membership) (membership, bool, error) {
 		var event history.Event
 		event, err = decodeEvent(e)
 		ms.History = ms.History.Apply(out.Index, out.Term, event)
+		out.Internal.AcceptsLoss = event.AcceptsLoss()
 		changed = true
 		b.mark = out.Index
 	case data[0] == entryMember:

@@ -49,6 +49,11 @@ type Entry struct {
 	Proposals []Committed
 	// Meta is the group's own data from this entry on, for StateMachine.State. nil means no change.
 	Meta []byte
+
+	// Internal is not part of the API.
+	Internal struct {
+		AcceptsLoss bool // the operator gives up acknowledged writes with this entry
+	}
 }
 
 // Committed is one proposal in a committed entry.

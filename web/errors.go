@@ -18,7 +18,7 @@ const errorHeader = "Redoubt-Error"
 var statusOf = map[string]int{
 	"NOAUTH": http.StatusUnauthorized, "WRONGPASS": http.StatusUnauthorized,
 	"NOPERM": http.StatusForbidden, "DENIED": http.StatusForbidden,
-	"WRONGTYPE": http.StatusConflict, "READONLY": http.StatusConflict,
+	"WRONGTYPE": http.StatusConflict, "READONLY": http.StatusConflict, "NOREPLICAS": http.StatusConflict,
 	"OOM": http.StatusInsufficientStorage, "MISCONF": http.StatusInsufficientStorage,
 	"TRYAGAIN":    http.StatusServiceUnavailable,
 	"CLUSTERDOWN": http.StatusServiceUnavailable, "MASTERDOWN": http.StatusServiceUnavailable,

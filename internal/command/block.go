@@ -550,9 +550,9 @@ func (t *versionTable) try(tx *fsm.Txn, args [][]byte) resp.Reply {
 	if bad.IsError() {
 		return bad
 	}
-	reply := ErrFollowing
+	reply := writeRefusal(tx)
 	if !tx.RefusesWrites() {
-		reply = spec.Run(tx, args[queueArgs:])
+		reply = spec.runAndReplicate(tx, args[queueArgs:])
 	}
 	reportQueue(tx, spec, args, reply.IsNull())
 	return reply
@@ -564,7 +564,7 @@ func (t *versionTable) lineUp(tx *fsm.Txn, args [][]byte) resp.Reply {
 		return bad
 	}
 	if tx.RefusesWrites() {
-		return ErrFollowing
+		return writeRefusal(tx)
 	}
 	reportQueue(tx, spec, args, true)
 	return resp.Nil

@@ -92,7 +92,7 @@ func (tx *Tx) call(args [][]byte) resp.Reply {
 	tx.builtin = !spec.custom // see guarded
 	db := tx.txn.DB()
 	// Func may look at the elements, or return them when txn has ended
-	reply, err := tx.txn.Whole(spec.Run(tx.txn, args))
+	reply, err := tx.txn.Whole(spec.runAndReplicate(tx.txn, args))
 	if err != nil {
 		tx.txn.Fail(err)
 	}

@@ -2,10 +2,12 @@ package command
 
 import (
 	"iter"
+	"slices"
 	"strconv"
 
 	"redoubt/fsm"
 	"redoubt/internal/cluster/gate"
+	"redoubt/internal/redis/replication"
 	"redoubt/internal/redis/resp"
 )
 
@@ -24,7 +26,7 @@ var draftCommands = []Spec{
 	},
 	{
 		Name:     "COMMITDRAFT",
-		Arity:    3,
+		Arity:    -3,
 		Flags:    Write | Internal,
 		Version:  gate.Drafts,
 		Category: CategoryServer,
@@ -69,6 +71,17 @@ func CommitDraftCall(name []byte, d *fsm.Draft) fsm.Call {
 	return fsm.Call{DB: d.DB(), Args: [][]byte{[]byte("COMMITDRAFT"), name, d.Commit()}}
 }
 
+// WithOrigin adds the drafted call to the result of CommitDraftCall, if Redis replicas can repeat it. They then need
+// not receive the value.
+func (t *Table) WithOrigin(commit, drafted fsm.Call, settings fsm.Settings) fsm.Call {
+	spec := t.Find(drafted.Args)
+	if settings.Internal.Replication.Target != replication.None && spec.effects.draftsByCall &&
+		spec.NeedsVersion(drafted.Args) <= gate.First { // Redis 7.0 lacks the later options
+		commit.Args = slices.Concat(commit.Args, [][]byte{formatInt(int64(drafted.DB))}, drafted.Args)
+	}
+	return commit
+}
+
 // DropDraftCall returns the call that deletes the pieces of a draft.
 func DropDraftCall(name []byte, db int) fsm.Call {
 	return fsm.Call{DB: db, Args: [][]byte{[]byte("COMMITDRAFT"), name, (&fsm.Draft{}).Commit()}}
@@ -102,7 +115,17 @@ func cmdAddToDraft(tx *fsm.Txn, args [][]byte) resp.Reply {
 }
 
 func cmdCommitDraft(tx *fsm.Txn, args [][]byte) resp.Reply {
-	if !tx.CommitDraft(args[1], args[2]) {
+	style, origin := replication.ByRows, args[3:]
+	if len(origin) > 1 {
+		style = replication.ByCall
+	}
+	committed := false
+	changed := tx.Internal().InStyle(style, func() { committed = tx.CommitDraft(args[1], args[2]) })
+	if changed && style == replication.ByCall {
+		db, _ := parseInt(origin[0])
+		repeatAtReplicas(tx, int(db), origin[1:])
+	}
+	if !committed {
 		return errDraftLost
 	}
 	return resp.OK

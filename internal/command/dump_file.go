@@ -25,11 +25,7 @@ func exportDatabases(tx *fsm.Txn, w *rdb.Writer) {
 		w.Database(db, keys, expires)
 		for name, row := range tx.Rows() {
 			key := rdb.Key{Name: name, ExpireAt: tx.ToClock(row.ExpireAt)}
-			if export := registry.Of(row.Kind).Export; export != nil {
-				export(fsm.StoreOf(tx), w, key, row)
-			} else {
-				w.Serialised(key, dump(tx, name, row))
-			}
+			registry.Of(row.Kind).Write(fsm.StoreOf(tx), w, key, row)
 		}
 	}
 }

@@ -322,7 +322,7 @@ func cmdScriptFlush(tx *fsm.Txn, args [][]byte) resp.Reply {
 	if len(args) > 2 && (len(args) > 3 || !isOption(args[2], "SYNC") && !isOption(args[2], "ASYNC")) {
 		return errScriptFlush
 	}
-	if tx.RefusesWrites() { // before Redis 7, a source may send the digests of its scripts
+	if tx.RefusesWrites() && !isFenced(tx) { // before Redis 7, a source may send the digests of its scripts
 		return ErrFollowing
 	}
 	tx.ClearScripts()

@@ -166,9 +166,17 @@ func (s *Scripts) cmdFunctionLoad(tx *fsm.Txn, args [][]byte) resp.Reply {
 			return errorf("Function %s already exists", l.Functions[i].Name)
 		}
 	}
-	tx.DropLibrary(l.Name)
-	tx.SetLibrary(l.Name, text, l.names())
+	l.store(tx)
 	return resp.NewBulkString(l.Name)
+}
+
+// store replaces the library of the same name.
+func (l *library) store(tx *fsm.Txn) {
+	if needsValkey(tx, l.text) {
+		tx.CutOff(tx.Internal().CannotHold(valkeyLibraries))
+	}
+	tx.DropLibrary(l.Name)
+	tx.SetLibrary(l.Name, l.text, l.names())
 }
 
 // parse compiles a library that is not in the state yet.
@@ -300,9 +308,13 @@ func (s *Scripts) cmdFunctionRestore(tx *fsm.Txn, args [][]byte) resp.Reply {
 	} else if bad := collide(tx, all, replace); bad.IsError() {
 		return bad
 	}
+	if tx.Version() >= gate.Replicas { // a function may move to a library that comes before its present one
+		for _, l := range all {
+			tx.DropLibrary(l.Name)
+		}
+	}
 	for _, l := range all {
-		tx.DropLibrary(l.Name)
-		tx.SetLibrary(l.Name, l.text, l.names())
+		l.store(tx)
 	}
 	return resp.OK
 }

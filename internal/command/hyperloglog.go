@@ -7,6 +7,7 @@ import (
 	"redoubt/fsm"
 	"redoubt/internal/cluster/gate"
 	"redoubt/internal/datatype/hyperloglog"
+	"redoubt/internal/redis/replication"
 	"redoubt/internal/redis/resp"
 )
 
@@ -137,7 +138,12 @@ func cmdPFAdd(tx *fsm.Txn, args [][]byte, row *fsm.Row) resp.Reply {
 	if !updated {
 		return resp.NewInt(0)
 	}
-	keepHLL(tx, args[1], value, row)
+	// When a sparse value becomes dense depends on a replica's version and settings, so it gets such a value whole.
+	if row == nil || !hyperloglog.IsDense(row.Value) {
+		keepHLL(tx, args[1], value, row)
+	} else if tx.Internal().InStyle(replication.ByCall, func() { keepHLL(tx, args[1], value, row) }) {
+		repeatAtReplicas(tx, tx.DB(), args)
+	}
 	return resp.NewInt(1)
 }
 

@@ -145,6 +145,10 @@ func (m *listMove) run(tx *fsm.Txn, source, destination []byte) resp.Reply {
 		slices.Reverse(values)
 	}
 	to.Push(m.toHead, values...)
+	if replicas := tx.Internal().Replicas(); replicas != nil { // the events have the names of the commands
+		replicas.Add(popEvent(m.fromHead), source, formatInt(count))
+		replicas.Add(pushEvent(m.toHead), append([][]byte{destination}, values...)...)
+	}
 	to.Save()
 	if rotates { // the events have the opposite order of those of LMOVE, as in Redis
 		tx.Notify(fsm.EventList, popEvent(m.fromHead), source)

@@ -107,7 +107,8 @@ var memoryCommands = []Spec{
 		Keys:       allKeys(KeyRW|KeyDelete, 2),
 		Summary: "Deletes keys, each followed by its version, while the data set is above its limit; " +
 			"the leader proposes it.",
-		Run: cmdEvict,
+		Run:         cmdEvict,
+		passesFence: true,
 	},
 }
 

@@ -48,11 +48,12 @@ func onceCommands(t *versionTable) []Spec {
 			Summary: "Executes a command that writes for a session, under a sequence number, and forgets the " +
 				"replies up to an acknowledged one. If that number was executed before, " +
 				"it returns the reply from then.",
-			Run:       t.once,
-			KeysOf:    t.keysOfONCE,
-			Wrapped:   t.wrappedInONCE,
-			wrappedAt: onceArgs,
-			Origin:    RedoubtOnly,
+			Run:         t.once,
+			passesFence: true, // a repeated call must get its stored reply
+			KeysOf:      t.keysOfONCE,
+			Wrapped:     t.wrappedInONCE,
+			wrappedAt:   onceArgs,
+			Origin:      RedoubtOnly,
 		},
 		{
 			Name:       "SESSION",
@@ -171,6 +172,9 @@ func (t *versionTable) once(tx *fsm.Txn, args [][]byte) resp.Reply {
 	done := session.Find(sequence)
 	if done == nil && sequence <= session.Floor {
 		return errSequenceOld
+	}
+	if done == nil && isFenced(tx) {
+		tx.CutOff(ErrFenced)
 	}
 	var reply resp.Reply
 	if done != nil {

@@ -107,6 +107,8 @@ func (c *scriptCall) start(ro bool, keys, argv [][]byte) (reply resp.Reply) {
 		return errScriptNoCluster
 	case ro && c.flags&script.NoWrites == 0:
 		return errScriptRO
+	case isFenced(c.tx) && c.flags&script.NoWrites == 0:
+		return ErrFenced
 	case c.tx.RefusesWrites() && c.flags&script.NoWrites == 0:
 		return errScriptFollowing
 	case c.flags&(script.AllowOOM|script.NoWrites) == 0 && c.tx.OverMemoryLimit():

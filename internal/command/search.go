@@ -74,15 +74,18 @@ func (c indexCommands) specs() []Spec {
 			"index:string [ON (HASH | JSON)] [PREFIX count prefix...] [LANGUAGE language] [SCORE score] "+
 				"[FILTER expression] [INDEXALL (ENABLE | DISABLE)] "+
 				"[SCORE_FIELD score-field] [STOPWORDS count word...] [SKIPINITIALSCAN] SCHEMA "+schemaSyntax,
-			"O(1); existing keys are indexed in steps", "Creates a search index.", c.cmdCreateIndex),
+			"O(1); existing keys are indexed in steps", "Creates a search index.",
+			replicatedAs("FT._CREATEIFNX", c.cmdCreateIndex)),
 		searchSpec("FT.ALTER", -6, Write|DenyOOM, "index:string [SKIPINITIALSCAN] SCHEMA ADD "+schemaSyntax,
-			"O(1); existing keys are indexed in steps", "Adds fields to an index.", c.onIndex(cmdAlterIndex)),
+			"O(1); existing keys are indexed in steps", "Adds fields to an index.",
+			replicatedAs("FT._ALTERIFNX", c.onIndex(cmdAlterIndex))),
 		drop, oldDrop, list, c.hybridSpec(), cursor, c.checkCursorSpec(),
 		searchSpec("FT.ALIASADD", 3, Write|DenyOOM, "alias index:string", "O(N), N indexes",
-			"Gives an index another name.", c.cmdAddAlias),
+			"Gives an index another name.", replicatedAs("FT.ALIASUPDATE", c.cmdAddAlias)),
 		searchSpec("FT.ALIASUPDATE", 3, Write|DenyOOM, "alias index:string", "O(N), N indexes",
-			"Adds an alias, or moves it to another index.", c.cmdUpdateAlias),
-		searchSpec("FT.ALIASDEL", 2, Write, "alias", "O(N), N indexes", "Deletes an alias.", c.cmdDeleteAlias),
+			"Adds an alias, or moves it to another index.", replicatedAs("FT.ALIASUPDATE", c.cmdUpdateAlias)),
+		searchSpec("FT.ALIASDEL", 2, Write, "alias", "O(N), N indexes", "Deletes an alias.",
+			replicatedAs("FT._ALIASDELIFX", c.cmdDeleteAlias)),
 		searchSpec("FT.INFO", 2, ReadOnly, "index:string", "O(N), N fields",
 			"Returns the definition and the statistics of an index.",
 			c.onIndex(func(db index.Database, d *index.Definition, _ []string) (resp.Reply, error) {
@@ -267,6 +270,7 @@ func (c indexCommands) dropIndex(option string, byDefault bool) func(*fsm.Txn, [
 		if d == nil {
 			return bad
 		}
+		replicateSearch(tx, "FT._DROPINDEXIFX", d.Name) // each document is sent when it is deleted
 		index.Drop(fsm.IndexesOf(tx), d, documents)
 		return resp.OK
 	}

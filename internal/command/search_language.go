@@ -16,7 +16,8 @@ import (
 func (c indexCommands) languageSpecs() []Spec {
 	const explainSyntax, explainCost = "index:string query " + querySyntax, "O(N), N clauses"
 	update := searchSpec("FT.SYNUPDATE", -4, Write|DenyOOM, "index:string group [SKIPINITIALSCAN] term...",
-		"O(N), N terms", "Adds terms to a group of synonyms.", c.onOpenIndex(cmdUpdateSynonyms))
+		"O(N), N terms", "Adds terms to a group of synonyms.",
+		replicatedAs("FT.SYNUPDATE", c.onOpenIndex(cmdUpdateSynonyms)))
 	update.Differs = "Synonyms apply to all documents at once, also with SKIPINITIALSCAN."
 	all := []Spec{
 		update,

@@ -6,6 +6,7 @@ import (
 
 	"redoubt/fsm"
 	"redoubt/internal/cluster/gate"
+	"redoubt/internal/redis/replication"
 	"redoubt/internal/redis/resp"
 )
 
@@ -38,6 +39,15 @@ const (
 // ApproximationName is the setting that allows approximate searches for vectors.
 const ApproximationName = "search-approximate-vectors"
 
+// The settings for Redis replicas.
+const (
+	TargetName = "replicate-for"
+	FenceName  = "min-replicas-to-write"
+)
+
+// IsForReplicas reports whether a setting is one of those.
+func IsForReplicas(name string) bool { return name == TargetName || name == FenceName }
+
 // limitNames are the settings of the limit of the data set. They are stored together, and so count as set together.
 var limitNames = []string{"maxmemory", policyName, "maxmemory-samples", "lfu-log-factor", "lfu-decay-time"}
 
@@ -47,7 +57,7 @@ var chosenNames = []string{
 	eventsName, "lua-instruction-limit", "hash-max-listpack-entries", "hash-max-listpack-value",
 	"set-max-intset-entries", "set-max-listpack-entries", "set-max-listpack-value", "zset-max-listpack-entries",
 	"zset-max-listpack-value", "list-max-listpack-size", "stream-node-max-bytes", "stream-node-max-entries",
-	"hll-sparse-max-bytes", ApproximationName,
+	"hll-sparse-max-bytes", ApproximationName, TargetName, FenceName,
 }
 
 // chosenBit returns the bit of a setting in fsm.Settings.Chosen, or 0.
@@ -69,7 +79,7 @@ func SettingGroups() [][]string {
 }
 
 // IsOfOneShard reports whether each shard has a value of its own for a cluster-wide setting.
-func IsOfOneShard(name string) bool { return slices.Contains(limitNames, name) }
+func IsOfOneShard(name string) bool { return slices.Contains(limitNames, name) || IsForReplicas(name) }
 
 // HasSetting reports whether the version of the cluster allows changes of a cluster-wide setting.
 func HasSetting(s fsm.Settings, name string) bool {
@@ -78,6 +88,9 @@ func HasSetting(s fsm.Settings, name string) bool {
 	}
 	if name == ApproximationName {
 		return s.Version >= gate.IndexStructures
+	}
+	if IsForReplicas(name) {
+		return s.Version >= gate.Replicas
 	}
 	return name != fsyncName || s.Version >= gate.AppendFsync
 }
@@ -132,6 +145,10 @@ func SettingValue(s fsm.Settings, name string) (value string, ok bool) {
 		return "yes", true
 	case name == ApproximationName:
 		return "no", true
+	case name == TargetName:
+		return s.Internal.Replication.Target.String(), true
+	case name == FenceName:
+		return strconv.Itoa(int(s.Internal.Replication.MinReplicas)), true
 	case name == "lua-instruction-limit":
 		return strconv.FormatInt(instructionLimit(s), 10), true
 	}
@@ -163,6 +180,16 @@ func setSetting(s *fsm.Settings, name, value string) bool {
 	if name == ApproximationName && HasSetting(*s, name) {
 		s.Internal.Approximates = value == "yes"
 		return value == "yes" || value == "no"
+	}
+	if name == TargetName && HasSetting(*s, name) {
+		target, ok := replication.ParseTarget(value)
+		s.Internal.Replication.Target = target
+		return ok
+	}
+	if name == FenceName && HasSetting(*s, name) {
+		n, err := strconv.ParseUint(value, 10, 31)
+		s.Internal.Replication.SetMinReplicas(int32(n))
+		return err == nil
 	}
 	if name == fsyncName && HasSetting(*s, name) {
 		s.Fsync = fsyncValues[value]
@@ -198,13 +225,26 @@ func cmdSetConfig(tx *fsm.Txn, args [][]byte) resp.Reply {
 		(s.Version >= gate.ChosenSettings || s.Version >= gate.AppendFsync && string(args[2]) == fsyncName) {
 		wasSet = WasSet(s, string(args[2]))
 	}
-	if wasSet && isOption(args[1], "ONCE") {
+	once := isOption(args[1], "ONCE")
+	if wasSet && once {
 		return resp.NewInt(0)
 	}
+	r := &s.Internal.Replication
 	for i := 2; i+1 < len(args); i += 2 {
 		if !setSetting(&s, string(args[i]), string(args[i+1])) {
 			return errSyntax
 		}
+		if string(args[i]) == TargetName {
+			r.Confirmed = !once
+		}
+	}
+	if r.IsInUse() && tx.Ownership() != nil {
+		return errorf("a sharded cluster can have neither Redis replicas nor a write fence")
+	}
+	if r.Target != tx.Internal().Replication().Target {
+		r.Break(tx.Rand())
+		r.EnsureLineage(tx.Rand())
+		r.Heartbeat = tx.ToClock(tx.Now())
 	}
 	tx.SetSettings(s)
 	return resp.OK

@@ -101,12 +101,15 @@ type Spec struct {
 	// logsNothing admits calls before the cluster has reached Version. Only the ACL rules that name the command have to
 	// wait.
 	logsNothing bool
+	// passesFence exempts a write from the write fence, although it is refused while the cluster follows a server.
+	passesFence bool
 
 	custom   bool   // a program has added it
 	records  bool   // see onlyRecords
 	takes    bool   // see fsm.Call.Takes
 	fullName string // as Redis prints it: "object|freq"
 	rule     *acl.Command
+	effects  effects
 }
 
 // Origin is the server that defines a command.

@@ -5,6 +5,7 @@ import (
 
 	"redoubt/fsm"
 	"redoubt/internal/cluster/gate"
+	"redoubt/internal/redis/replication"
 	"redoubt/internal/redis/resp"
 )
 
@@ -90,6 +91,9 @@ func cmdXNack(tx *fsm.Txn, args [][]byte) resp.Reply {
 	o, bad := parseXNack(args[3:])
 	if bad.IsError() {
 		return bad
+	}
+	if tx.Internal().Lacks(replication.ReleasedEntries) {
+		return tx.Internal().CannotHold("pending entries without a consumer")
 	}
 	released := countTrue(o.ids, func(id fsm.StreamID) bool {
 		p, found := g.FindPending(id)

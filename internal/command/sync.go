@@ -22,8 +22,8 @@ var syncCommands = []Spec{
 		Version:    gate.Following,
 		Complexity: "O(N), N bytes of all data",
 		Summary:    "Sends all data as an RDB file, for `redis-cli --rdb`.",
-		Differs: "Needs `REPLCONF rdb-only 1`, and a user who may read all keys. No writes follow the file, so Redis " +
-			"can't be a replica of a node. The file has no search indexes.",
+		Differs: "Needs `REPLCONF rdb-only 1`, and a user who may read all keys. No writes follow the file: replicas " +
+			"use PSYNC. The file has no search indexes.",
 	},
 	{
 		Name:       "PSYNC",
@@ -34,7 +34,8 @@ var syncCommands = []Spec{
 		Since:      "2.8.0",
 		Version:    gate.Following,
 		Complexity: "O(1)",
-		Summary:    "Is refused: nodes replicate by Raft.",
+		Summary:    "Makes the connection the link of a Redis replica.",
+		Differs:    "Needs `replicate-for`, and a user who may read all keys. `FAILOVER` is refused.",
 	},
 	{
 		Name:       "REPLCONF",
@@ -46,7 +47,7 @@ var syncCommands = []Spec{
 		Version:    gate.Following,
 		Complexity: "O(1)",
 		Summary:    "Says what the following SYNC is to send.",
-		Differs: "Takes `capa`, `rdb-only` and `rdb-filter-only`, " +
+		Differs: "Takes `capa`, `listening-port`, `ip-address`, `version`, `rdb-only` and `rdb-filter-only`, " +
 			"and `rdb-for` with the values of `redoubt export --for`.",
 	},
 	{

@@ -119,7 +119,7 @@ func newVersionTable(v versions, custom []Spec, p *process) (*versionTable, erro
 		setCommands, zsetCommands, geoCommands, streamCommands, keyCommands, expireCommands, scanCommands,
 		t.sortCommands(), dumpCommands,
 		migrateCommands, objectCommands, memoryCommands, connectionCommands, clientCommands, serverCommands,
-		replicationCommands, syncCommands,
+		replicationCommands, syncCommands, replicaCommands,
 		inspectCommands, commandCommands, shardCommands, jsonCommands, bloomCommands, indexCommands{t}.specs(),
 		indexCommands{t}.languageSpecs(),
 		suggestCommands, indexCommands{t}.reportSpecs(),
@@ -170,7 +170,15 @@ func (t *versionTable) add(spec Spec) error {
 			s.Summary = cmp.Or(summariesOfVersion1[s.Name], s.Summary)
 		}
 	}
+	if t.versions.cluster < gate.Replicas && spec.Name == "PSYNC" && !spec.custom {
+		spec.Summary = "Is refused: nodes replicate by Raft." // see summariesOfVersion1
+	}
 	spec.limitOptions()
+	for _, s := range append(pointers(spec.Sub), &spec) {
+		if !spec.custom {
+			s.effects = builtinEffects[s.Name]
+		}
+	}
 	spec.records = onlyRecords([]byte(spec.Name))
 	spec.takes = spec.mayBeTried() && spec.removesFromKeys()
 	for i := range spec.Sub {
@@ -349,7 +357,7 @@ func (t *Table) Exec(tx *fsm.Txn, args [][]byte) resp.Reply {
 		}
 	}
 	if tx.InTransaction() && spec.isRefused(tx) {
-		tx.CutOff(ErrFollowing)
+		tx.CutOff(writeRefusal(tx))
 	}
 	if tx.Ownership() != nil {
 		if bad := spec.checkOwnership(tx, args); bad.IsError() {
@@ -359,18 +367,19 @@ func (t *Table) Exec(tx *fsm.Txn, args [][]byte) resp.Reply {
 	return spec.run(tx, args)
 }
 
-// isRefused reports whether a call must not run because the cluster follows a server.
+// isRefused reports whether a call must not run because the cluster follows a server or is fenced.
 func (s *Spec) isRefused(tx *fsm.Txn) bool {
-	return tx.RefusesWrites() && s.Flags&(Write|WhileFollowing) == Write && tx.CanWrite()
+	return tx.RefusesWrites() && s.Flags&(Write|WhileFollowing) == Write && tx.CanWrite() &&
+		!(s.passesFence && isFenced(tx))
 }
 
 // run executes a call, whose number of words must be right.
 func (s *Spec) run(tx *fsm.Txn, args [][]byte) resp.Reply {
 	if s.isRefused(tx) {
-		return ErrFollowing
+		return writeRefusal(tx)
 	}
 	tx.NextCommand(s.Flags.readsKeys())
-	return s.Run(tx, args)
+	return s.runAndReplicate(tx, args)
 }
 
 // trackReads reports the keys of a call that another command, or a script, makes.

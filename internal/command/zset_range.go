@@ -363,6 +363,10 @@ func zremRange(tx *fsm.Txn, args [][]byte, by rangeBy) resp.Reply {
 		return bad
 	}
 	z.DeleteRange(from, to)
+	// Redis resolves a lexical range over different scores by chance, so replicas get the ranks.
+	if replicas := tx.Internal().Replicas(); replicas != nil && to > from {
+		replicas.Add("ZREMRANGEBYRANK", args[1], formatInt(from), formatInt(to-1))
+	}
 	z.Save()
 	if to > from {
 		notifyRemoval(tx, fsm.EventZSet, zremRangeEvents[by], args[1], z.Len())

@@ -4,6 +4,7 @@ import (
 	"io"
 
 	"redoubt/internal/datatype/btree"
+	"redoubt/internal/redis/replication"
 	"redoubt/internal/redis/resp"
 )
 
@@ -121,4 +122,7 @@ type Context interface {
 	InDraft() bool
 	// Rand returns a random number. In a write it is the same on all nodes.
 	Rand() uint64
+	// Replicas returns where the type reports the elements that it changes. It is nil unless the command is replicated
+	// in the style ByElements.
+	Replicas() *replication.Encoder
 }

@@ -77,6 +77,15 @@ func ShiftTime(at, by int64) int64 {
 	return max(at+by, 1)
 }
 
+// Write writes a key to an RDB file.
+func (t *Type) Write(s Store, w *rdb.Writer, key rdb.Key, row *Row) {
+	if t.Export != nil {
+		t.Export(s, w, key, row)
+	} else {
+		w.Serialised(key, t.Dump(s, key.Name, row))
+	}
+}
+
 // Free deletes garbage of a value until the effort is spent, and returns the new value of its row.
 func (t *Type) Free(s Store, key []byte, row *Row, effort *btree.Effort) []byte {
 	if t.FreeGarbage != nil {

@@ -89,6 +89,8 @@ func execute(tx *fsm.Txn, step Step) error {
 	switch {
 	case r == nil && !founds:
 		return ErrOff
+	case r == nil && tx.Internal().Replication().IsInUse():
+		return refusef("sharding cannot be turned on while replicate-for or the write fence is set")
 	case r == nil:
 		r = new(Record)
 	case r.Suspended && !repairs:

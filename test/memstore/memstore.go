@@ -11,6 +11,7 @@ import (
 	"redoubt/internal/cluster/gate"
 	"redoubt/internal/datatype"
 	"redoubt/internal/datatype/btree"
+	"redoubt/internal/redis/replication"
 	"redoubt/internal/redis/resp"
 )
 
@@ -302,3 +303,6 @@ func (s *Store) InDraft() bool { return false }
 
 // Rand implements datatype.Context.
 func (s *Store) Rand() uint64 { return s.random.Uint64() }
+
+// Replicas is part of datatype.Store.
+func (s *Store) Replicas() *replication.Encoder { return nil }

@@ -183,6 +183,9 @@ func (ks *State) WriteChanges(b *pebble.Batch, old *State) (err error) {
 	if now.Internal.Limits != before.Internal.Limits {
 		set(true, metaLimits, []byte(now.Internal.Limits))
 	}
+	if now.Internal.Replication != before.Internal.Replication {
+		set(true, metaReplication, now.Internal.Replication.Encode())
+	}
 	set(now.Following != before.Following, metaFollowing, now.Following.encode())
 	set(ks.Ahead != old.Ahead, metaAhead, order.AppendUint64(nil, uint64(ks.Ahead)))
 	set(ks.Timestamp != old.Timestamp, metaTimestamp, order.AppendUint64(nil, uint64(ks.Timestamp)))
@@ -217,6 +220,9 @@ func Read(r pebble.Reader) (State, error) {
 		return ks, err
 	}
 	if ks.Settings.Internal.Limits, err = readDatabaseLimits(r); err != nil {
+		return ks, err
+	}
+	if ks.Settings.Internal.Replication, err = readReplication(r); err != nil {
 		return ks, err
 	}
 	s := &ks.Settings

@@ -140,6 +140,7 @@ var (
 	metaApproximates = []byte{layout.TableMeta, 'x'} // Settings.Internal.Approximates 4; missing: 0
 	metaLastMessage  = []byte{layout.TableMeta, 'p'} // Settings.Internal.LastMessage 8; missing: 0
 	metaHidden       = []byte{layout.TableMeta, 'i'} // State.Hidden 24; missing: 0
+	metaReplication  = []byte{layout.TableMeta, 'e'} // see replication.State; missing: 0
 )
 
 // metaDB returns the name of the row of a logical database.

@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"math"
 
+	"github.com/cespare/xxhash/v2"
 	"github.com/cockroachdb/pebble/v2"
 
 	"redoubt/internal/datatype"
+	"redoubt/internal/redis/replication"
 )
 
 // Settings are what CONFIG SET changes for the whole cluster. They are part of the state.
@@ -36,6 +38,7 @@ type Settings struct {
 		Approximates bool
 		// LastMessage is the index of the last entry in which a call has published a plain message at a cache shard.
 		LastMessage uint64
+		Replication replication.State
 	} `json:"-"`
 }
 
@@ -114,6 +117,22 @@ func readSettings(r pebble.Reader) (Settings, error) {
 		return Settings{Packing: datatype.DefaultPacking}, err
 	}
 	return decodeSettings(b)
+}
+
+func readReplication(r pebble.Reader) (replication.State, error) {
+	b, err := readMeta(r, metaReplication)
+	if err != nil || b == nil {
+		return replication.State{}, err
+	}
+	return replication.Decode(b)
+}
+
+// replicationSum is 0 in a cluster that has never used replication.
+func (s *Settings) replicationSum() uint64 {
+	if s.Internal.Replication == (replication.State{}) {
+		return 0
+	}
+	return xxhash.Sum64(s.Internal.Replication.Encode())
 }
 
 // EventClass is a set of event classes, and of the two kinds of channels for them.

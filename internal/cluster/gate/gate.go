@@ -256,4 +256,8 @@ const (
 
 	// CaughtRefusals lets a script catch the refusal of a key outside the place of its declared keys.
 	CaughtRefusals = Next
+
+	// Replicas has the setting replicate-for with its replication stream, and the write fence. It also lets FUNCTION
+	// RESTORE drop all replaced libraries before it stores any.
+	Replicas = Next
 )

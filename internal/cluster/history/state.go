@@ -48,6 +48,11 @@ type Event struct {
 	Waiver    *Waiver    `json:"waiver,omitempty"`
 }
 
+// AcceptsLoss reports whether the event records the operator's consent to a loss.
+func (e Event) AcceptsLoss() bool {
+	return e.Waiver != nil || e.Beginning != nil && e.Beginning.Waived != 0
+}
+
 // State is a part of the replicated state. Its methods never modify the slices.
 type State struct {
 	Epochs []Epoch `json:"epochs,omitempty"`

@@ -11,6 +11,7 @@ import (
 	"redoubt/internal/cluster/gate"
 	"redoubt/internal/datatype"
 	"redoubt/internal/datatype/btree"
+	"redoubt/internal/redis/replication"
 )
 
 // A hash with datatype.FormTimes stores the expiry times of its fields in one of two ways.
@@ -235,6 +236,22 @@ func (h *Value) Expiry(field []byte) (at int64, found bool) {
 
 // SetExpiry changes when a field expires, where 0 stands for never. It does nothing if the field does not exist.
 func (h *Value) SetExpiry(field []byte, at int64) {
+	h.setExpiry(field, at)
+	h.replicateExpiry(field, at)
+}
+
+func (h *Value) replicateExpiry(field []byte, at int64) {
+	switch to := h.dict.Store.Replicas(); {
+	case to == nil:
+	case at == 0:
+		to.Add("HPERSIST", h.dict.Key, []byte("FIELDS"), []byte("1"), field)
+	default:
+		to.Add("HPEXPIREAT", h.dict.Key, replication.Int(h.dict.Store.ToClock(at)),
+			[]byte("FIELDS"), []byte("1"), field)
+	}
+}
+
+func (h *Value) setExpiry(field []byte, at int64) {
 	if at == 0 && !h.timed {
 		return
 	}
@@ -453,6 +470,13 @@ func sweepFields(
 		return n, true
 	}
 	if h.dict.Trees == nil {
+		if to := store.Replicas(); to != nil && n > 0 {
+			fields := [][]byte{key}
+			for _, kv := range datatype.PackedEntries(h.dict.Packed) {
+				fields = append(fields, kv[0])
+			}
+			to.Add("HDEL", fields[:1+n]...)
+		}
 		h.dict.DeleteFirst(n)
 		h.times = h.times[n:]
 	} else {
@@ -474,7 +498,8 @@ func (h *Value) sweepPages(n int, enough func(bytes int) bool) (deleted int) {
 		fields = fields[:0]
 		h.byTime(int64(step), func(field []byte, _ int64) { fields = append(fields, field) })
 		for _, field := range fields {
-			h.SetExpiry(field, 0)
+			h.setExpiry(field, 0)
+			h.dict.Store.Replicas().Add("HDEL", h.dict.Key, field)
 			names += len(field)
 		}
 		h.dict.DeleteAll(fields)

@@ -57,13 +57,24 @@ func Has(h *Value, field []byte) bool { return h.dict.Has(field) && !h.isExpired
 
 // Set sets the value of a field and removes its expiry time. It reports whether the field is new.
 func (h *Value) Set(field, value []byte) (created bool) {
-	created = h.Update(field, value)
-	h.SetExpiry(field, 0)
+	created = h.store(field, value)
+	h.setExpiry(field, 0)
 	return created
 }
 
 // Update is Set for a field that keeps its expiry time.
 func (h *Value) Update(field, value []byte) (created bool) {
+	created = h.store(field, value)
+	if h.timed && h.dict.Store.Replicas() != nil { // HSET has removed the time at the replica
+		defer h.dict.Store.WaiveCost()()
+		if at := h.timeOf(field); at != 0 {
+			h.replicateExpiry(field, at)
+		}
+	}
+	return created
+}
+
+func (h *Value) store(field, value []byte) (created bool) {
 	if h.timed && h.isExpired(field) {
 		h.Delete(field)
 	}
@@ -72,14 +83,19 @@ func (h *Value) Update(field, value []byte) (created bool) {
 	if h.dict.Trees != nil && len(h.times) > 0 {
 		h.timesToTree(packed)
 	}
+	h.dict.Store.Replicas().Add("HSET", h.dict.Key, field, value)
 	return created
 }
 
 // Delete deletes a field, and reports whether it existed.
 func (h *Value) Delete(field []byte) bool {
 	expired := h.isExpired(field)
-	h.SetExpiry(field, 0)
-	return h.dict.Delete(field) && !expired
+	h.setExpiry(field, 0)
+	stored := h.dict.Delete(field)
+	if stored {
+		h.dict.Store.Replicas().Add("HDEL", h.dict.Key, field)
+	}
+	return stored && !expired
 }
 
 // All calls fn with all fields and their values until fn returns false.

@@ -83,6 +83,7 @@ func (s *Value) TrimBlocks(below ID, length, limit int64) (removed int64) {
 	}
 	if removed > 0 {
 		s.trees.Trim(s.entries(), 0, uint64(removed), 0, nil)
+		s.replicateTrim(removed)
 	}
 	return removed
 }

@@ -193,6 +193,7 @@ func (s *Value) openGroup(name, value []byte) *Group {
 func (s *Value) CreateGroup(name []byte, last ID, read int64) *Group {
 	s.named++
 	g := &Group{Name: name, LastID: last, Read: read, s: s, number: s.named}
+	g.replicate("CREATE", []byte("0"), []byte("MKSTREAM"))
 	g.Save()
 	return g
 }
@@ -204,6 +205,7 @@ func (g *Group) Save() {
 		value = append(value, appendUvarints(g.indexed.MS, g.indexed.Seq)...)
 	}
 	g.s.put(groupName(g.Name), value)
+	g.replicatePosition()
 }
 
 // Destroy deletes the group with its consumers and pending entries.
@@ -218,6 +220,7 @@ func (g *Group) Destroy() {
 	g.s.clear(consumerKey, g.number)
 	g.clearPending()
 	g.s.drop(groupName(g.Name))
+	g.replicate("DESTROY")
 }
 
 func (g *Group) consumerNumbers() (numbers []uint64) {
@@ -272,6 +275,7 @@ func (g *Group) CreateConsumer(name []byte, seen int64) *Consumer {
 	g.s.named++
 	c := &Consumer{Name: name, Seen: seen, Active: -1, g: g, number: g.s.named}
 	g.s.put(numberedKey(nameKey, c.number), name)
+	g.replicate("CREATECONSUMER", name)
 	c.Save()
 	return c
 }
@@ -312,6 +316,7 @@ func (c *Consumer) Delete() {
 	s.clear(ownKey, c.number)
 	s.drop(numberedKey(nameKey, c.number))
 	s.drop(c.g.consumerName(c.Name))
+	c.g.replicate("DELCONSUMER", c.Name)
 }
 
 // forgottenMax limits the pending entries of a consumer that is deleted while other consumers have pending entries,
@@ -436,6 +441,7 @@ func (c *Consumer) Give(p Pending) {
 	p.consumer = c.number
 	p.turn = 0
 	c.g.assign(p)
+	c.replicateDelivery(p)
 }
 
 // assign stores a pending entry, and lists it with its consumer alone.
@@ -469,6 +475,7 @@ func (g *Group) Forget(id ID) bool {
 	}
 	p := g.openPending(key, c.Value())
 	c.Discard()
+	g.replicateAck(id)
 	g.s.drop(id.appendTo(numberedKey(ownKey, p.consumer)))
 	if g.indexes(id) {
 		g.HideIdle(p)

@@ -120,6 +120,7 @@ func (s *Value) TrimReferences(t TrimOptions) (removed int64, changed bool) {
 			length--
 		}
 		removed += int64(s.entries().RemoveKeys(len(gone), func(i int) []byte { return gone[i].appendTo(nil) }))
+		s.replicateRemoval(gone)
 		if !whole || t.Acked && last.Compare(refs.read) > 0 {
 			break
 		}
@@ -140,6 +141,7 @@ func (s *Value) trimUnreferenced(refs *References, t *TrimOptions) int64 {
 		n = s.blockStart(min(n, s.rankOf(refs.first(t.Acked))))
 	}
 	s.trees.Trim(s.entries(), 0, uint64(n), 0, nil)
+	s.replicateTrim(n)
 	return n
 }
 

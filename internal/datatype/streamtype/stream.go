@@ -154,6 +154,7 @@ func (s *Value) Add(id ID, fields [][]byte) {
 	c.Push(id.appendTo(make([]byte, 0, idBytes)), s.appendEntry(make([]byte, 0, 256), fields))
 	s.LastID = id
 	s.Added++
+	s.replicateAdd(id, fields)
 }
 
 // appendEntry appends the stored value of an entry in the last block.
@@ -286,6 +287,7 @@ func (s *Value) Delete(id ID) bool {
 		return false
 	}
 	c.Remove()
+	s.replicateDelete(id)
 	if id.Compare(s.MaxDeleted) > 0 {
 		s.MaxDeleted = id
 	}
@@ -297,5 +299,6 @@ func (s *Value) Delete(id ID) bool {
 func (s *Value) Trim(below ID, length int64) int64 {
 	n := max(s.rankOf(below), s.Len()-length)
 	s.trees.Trim(s.entries(), 0, uint64(n), 0, nil)
+	s.replicateTrim(n)
 	return n
 }

@@ -15,14 +15,13 @@ import (
 
 	"redoubt/internal/command/following"
 	"redoubt/internal/redis/redisreply"
+	"redoubt/internal/redis/replication"
 )
 
 // A server is fenced if it demands more replicas for a write than it will ever have. It then refuses writes with
 // NOREPLICAS, but answers reads, Sentinels and the other nodes of its cluster, so that nothing fails over.
 
 const (
-	// fenceReplicas is the least value of min-replicas-to-write that counts as a fence.
-	fenceReplicas = 99
 	// pauseTimeout is the time after which a server that does not execute an empty script counts as paused.
 	pauseTimeout = 2 * time.Second
 	// chainMax bounds the number of replicas between the cluster and the master that takes the writes.
@@ -142,8 +141,8 @@ func (s *source) unfenced(addr string) string {
 	switch {
 	case err != nil:
 		return addr + " does not show by CONFIG GET whether it is fenced"
-	case config.Number("min-replicas-to-write") < fenceReplicas:
-		return fmt.Sprintf("%s is not fenced by CONFIG SET min-replicas-to-write %d", addr, fenceReplicas)
+	case config.Number("min-replicas-to-write") < replication.FenceReplicas:
+		return fmt.Sprintf("%s is not fenced by CONFIG SET min-replicas-to-write %d", addr, replication.FenceReplicas)
 	case config.Number("min-replicas-max-lag") == 0:
 		return addr + " has min-replicas-max-lag 0, which disables the fence"
 	case s.major < 7:

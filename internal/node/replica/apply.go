@@ -80,6 +80,7 @@ func (b *entryBuffer) convert(entries []raftnode.Entry) []fsm.Entry {
 			Seed:     e.Seed,
 			Batches:  slices.Clip(b.batches[first:]),
 			Meta:     e.Meta,
+			Internal: e.Internal,
 		})
 	}
 	return b.entries

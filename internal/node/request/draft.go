@@ -104,8 +104,8 @@ func (d *drafter) isLarge(c *fsm.Call) bool {
 // execute drafts and commits the only call of a request. After errDraftStale and errNoDraft nothing has happened, and
 // the call has to be logged as it is.
 func (d *drafter) execute(req *fsm.Request) (err error) {
-	// While the cluster follows a Redis, the state machine refuses the call.
-	if d.state.Settings().Following.Active || !d.awaitTurn(req) {
+	// While the cluster follows a Redis or is fenced, the state machine refuses the call.
+	if s := d.state.Settings(); s.Following.Active || s.Internal.Replication.IsFenced() || !d.awaitTurn(req) {
 		return errNoDraft
 	}
 	defer func() { d.turn <- struct{}{} }()
@@ -230,7 +230,9 @@ func (d *drafter) logPiece(t *draftTry, piece fsm.Call) error {
 // commit stores the value at its key, unless the source keys have changed.
 func (d *drafter) commit(t *draftTry, made *fsm.Draft) error {
 	commit := *t.req
-	commit.Calls = []fsm.Call{command.CommitDraftCall(t.name, made)}
+	commit.Calls = []fsm.Call{
+		d.table.WithOrigin(command.CommitDraftCall(t.name, made), t.req.Calls[0], d.state.Settings()),
+	}
 	commit.Watched = made.Watched
 	commit.Replies = nil
 	commit.Trace = nil

@@ -32,6 +32,7 @@ type Writer struct {
 	out    func(part []byte)
 	b      []byte // not given out yet
 	sum    uint64 // of what was
+	bare   bool   // values have no keys: see Payload
 }
 
 // Key is a key of a file.
@@ -58,8 +59,22 @@ func NewWriter(out func(part []byte), format Format, now int64) *Writer {
 	if format == Valkey9 {
 		w.b = fmt.Appendf(nil, "VALKEY%03d", format)
 	}
-	w.b = appendString(appendString(append(w.b, opAux), []byte("ctime")), strconv.AppendInt(nil, now/1000, 10))
+	w.Aux("ctime", strconv.AppendInt(nil, now/1000, 10))
 	return w
+}
+
+// Payload returns the argument of RESTORE for the one key that write adds, which must have no expiry time.
+func Payload(format Format, write func(w *Writer)) (payload []byte) {
+	w := &Writer{format: format, bare: true, out: func(part []byte) { payload = append(payload, part...) }}
+	write(w)
+	w.b = binary.LittleEndian.AppendUint16(w.b, uint16(format))
+	w.uint64(w.sumWith(w.b))
+	return append(payload, w.b...)
+}
+
+// Aux writes an auxiliary field.
+func (w *Writer) Aux(name string, value []byte) {
+	w.b = appendString(appendString(append(w.b, opAux), []byte(name)), value)
 }
 
 // Format returns the format of the file.
@@ -166,7 +181,9 @@ func (w *Writer) End() {
 func (w *Writer) begin(key Key, form byte) {
 	w.expiry(key.ExpireAt)
 	w.b = append(w.b, form)
-	w.string(key.Name)
+	if !w.bare {
+		w.string(key.Name)
+	}
 }
 
 // expiry writes the expiry time of the next key, unless the time is 0.

@@ -98,6 +98,7 @@ var causeOfCode = map[string]Cause{
 	"MISCONF":     CauseDiskFull,
 	"NOSPACE":     CauseDiskFull,
 	"READONLY":    CauseReadOnly,
+	"NOREPLICAS":  CauseReadOnly,
 	"LOADING":     CauseLoading,
 	"CLUSTERDOWN": CauseClusterDown,
 	"MASTERDOWN":  CauseTryAgain,

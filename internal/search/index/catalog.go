@@ -63,6 +63,9 @@ type Definition struct {
 	dropped bool
 }
 
+// Arguments returns the arguments of an FT.CREATE for the index after its name. They must not be changed.
+func (d *Definition) Arguments() []string { return d.arguments }
+
 // catalog has the definitions of a database. It is immutable. Its row is a form and then, for each index:
 //
 //	id | flags | name | number of aliases | aliases | number of arguments | arguments

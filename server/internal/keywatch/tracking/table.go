@@ -335,7 +335,7 @@ func (t *Table) announce(e *fsm.Effects) {
 		t.invalidateAll(e.ReplacedBy)
 	}
 	if e.Left != nil {
-		t.invalidateSlots(e.Left, e.Internal)
+		t.invalidateSlots(e.Left, e.Internal.Departure)
 	}
 	for i := range e.Changed {
 		t.invalidate(e.Changed[i].Key, e.Changed[i].Client)

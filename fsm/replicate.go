@@ -1,0 +1,197 @@
+package fsm
+
+import (
+	"fmt"
+	"strconv"
+
+	"redoubt/fsm/internal/layout"
+	"redoubt/internal/datatype"
+	"redoubt/internal/datatype/jsontype"
+	"redoubt/internal/datatype/registry"
+	"redoubt/internal/redis/rdb"
+	"redoubt/internal/redis/replication"
+	"redoubt/internal/redis/resp"
+)
+
+// replicator collects the effects of units for Redis replicas. Package replication explains the protocol.
+type replicator struct {
+	replication.Encoder
+	active  bool // the current unit is replicated
+	style   replication.Style
+	changes int // counts the changes of keys
+}
+
+// Replication returns the replication state. Only a logged write may change it.
+func (in Internal) Replication() *replication.State { return in.tx.replication() }
+
+func (tx *Txn) replication() *replication.State { return &tx.ks.Settings.Internal.Replication }
+
+// hasTarget reports whether replicate-for is in effect. What a followed server has executed cannot be refused.
+func (tx *Txn) hasTarget() bool {
+	return tx.replication().Target != replication.None && !tx.ks.Settings.Following.Active
+}
+
+// beginReplicating precedes the savepoint of a unit.
+func (tx *Txn) beginReplicating() {
+	r := &tx.replicator
+	r.active = tx.hasTarget() && tx.draft == nil
+	if r.active {
+		tx.replication().EnsureLineage(layout.Mix(tx.entry.seed))
+		r.Begin(tx.replication(), tx.UnitBytes())
+	}
+}
+
+func (tx *Txn) endReplicating(failed bool) {
+	r := &tx.replicator
+	tx.entry.bytes += r.Spent()
+	if !failed {
+		r.Commit(tx.replication(), tx.entry.seed+tx.entry.writes)
+	}
+	r.active = false
+}
+
+// Replicas returns the stream for commands on the current database, or nil if the call is not replicated.
+func (in Internal) Replicas() *replication.Encoder { return in.tx.replicasIn(in.tx.db) }
+
+func (tx *Txn) replicasIn(db int) *replication.Encoder {
+	if !tx.replicator.active || db >= Databases || !tx.mode.isReplicated() {
+		return nil
+	}
+	return tx.replicator.In(db)
+}
+
+// InStyle runs a command, or a part of one. It reports whether that has changed a key of which replicas must learn.
+func (in Internal) InStyle(style replication.Style, run func()) (changed bool) {
+	r := &in.tx.replicator
+	outer, before := r.style, r.changes
+	defer func() { r.style = outer }()
+	r.style = style
+	run()
+	return r.changes != before
+}
+
+// Lacks reports whether replicate-for names a server without some features.
+func (in Internal) Lacks(f replication.Features) bool {
+	return in.tx.hasTarget() && !in.tx.replication().Target.Has(f)
+}
+
+// CannotHold returns the error for a write of something that replicas cannot hold.
+func (in Internal) CannotHold(what string) resp.Reply {
+	return resp.NewError(fmt.Sprintf("ERR replicate-for is %v, and that server cannot hold %s",
+		in.Replication().Target, what))
+}
+
+// Unsupported describes what replicas cannot hold of a row. It returns "" if they can hold all of it.
+func (in Internal) Unsupported(row *Row) string {
+	needed := replication.RedisModules
+	if row.Kind == jsontype.Kind {
+		needed = replication.JSON
+	}
+	switch t := registry.Of(row.Kind); {
+	case t.Serialised == rdb.Module && in.Lacks(needed):
+		return "keys of type " + t.Name
+	case row.FieldsDue() != 0 && in.Lacks(replication.FieldExpiry):
+		return "hash fields that expire"
+	}
+	return ""
+}
+
+// IncludeExpired makes expired keys and fields visible until end is called, because replicas mirror the stored rows.
+func (in Internal) IncludeExpired() (end func()) {
+	clock := &in.tx.clock
+	before := clock.noExpiry
+	clock.noExpiry = true
+	return func() { clock.noExpiry = before }
+}
+
+// replicateRow follows each change of a key while there is a target, and precedes the update of the search indexes.
+// row has Kind 0 if the key was deleted.
+func (tx *Txn) replicateRow(key []byte, row *Row, before *layout.RowInfo) {
+	existed := before.Exists && !before.System
+	if row.Kind == datatype.System || row.Kind == 0 && !existed || tx.failed() {
+		return
+	}
+	// A hash that had expiring fields before the target was set must be able to lose them one by one.
+	if what := tx.Internal().Unsupported(row); what != "" && (row.Kind != Hash || before.FieldsDue == 0) {
+		tx.CutOff(tx.Internal().CannotHold(what))
+	}
+	to, style := tx.replicasIn(tx.db), tx.replicator.style
+	if to == nil {
+		return
+	}
+	if style == replication.ByCall && existed && tx.wasHidden(key, before) {
+		to.Add("UNLINK", key) // the call has not seen the key, so the replica must not see it either
+		if row.Kind == 0 {
+			return
+		}
+	}
+	tx.replicator.changes++
+	switch {
+	case style == replication.ByCall:
+	case row.Kind == 0:
+		to.Add("UNLINK", key)
+	case style == replication.ByRows:
+		tx.replicateValue(to, key, row)
+	case row.Kind != Stream && row.ExpireAt != 0: // the replica's collection may have been empty between two elements
+		tx.replicateExpiry(key, row.ExpireAt)
+	}
+}
+
+// wasHidden reports whether clients took the old row of a key for deleted.
+func (tx *Txn) wasHidden(key []byte, before *layout.RowInfo) bool {
+	defer tx.cost.waive()()
+	return tx.visibilityOfKey(key, before.ExpireAt, tx.dropped()) != visible
+}
+
+func (tx *Txn) replicateExpiry(key []byte, at int64) {
+	if to := tx.replicasIn(tx.db); at == 0 {
+		to.Add("PERSIST", key)
+	} else {
+		to.Add("PEXPIREAT", key, tx.appendExpiry(nil, at))
+	}
+}
+
+// appendExpiry formats an expiry time as storeRow has stored it.
+func (tx *Txn) appendExpiry(dst []byte, at int64) []byte {
+	if at < 0 {
+		at = 1
+	}
+	return strconv.AppendInt(dst, tx.ToClock(at), 10)
+}
+
+// replicateValue sends a whole value, in the encoding of a full sync. Redis 7.0 would refuse the payload of DUMP. The
+// limit of the encoder bounds the work, so it adds nothing to the cost of the call.
+func (tx *Txn) replicateValue(to *replication.Encoder, key []byte, row *Row) {
+	var digits [20]byte
+	switch size := int64(len(row.Value)) + row.PageBytes(); {
+	case row.Kind == String && row.ExpireAt == 0:
+		to.Add("SET", key, row.Value)
+	case row.Kind == String:
+		to.Add("SET", key, row.Value, []byte("PXAT"), tx.appendExpiry(digits[:0], row.ExpireAt))
+	default:
+		stored := *row              // a copy, so that the rows of all other writes stay on the stack
+		if row.Kind == LongString { // runs of zeros have no pages
+			size = tx.LongString(key, &stored).Len()
+		}
+		if to.Spend(size) {
+			to.AddMeasured(size, "RESTORE", key, tx.appendExpiry(digits[:0], row.ExpireAt), tx.payloadOf(key, &stored),
+				[]byte("REPLACE"), []byte("ABSTTL"))
+		}
+	}
+}
+
+func (tx *Txn) payloadOf(key []byte, row *Row) []byte {
+	defer tx.cost.waive()()
+	defer tx.Internal().IncludeExpired()()
+	return rdb.Payload(tx.replication().Target.Format(row.FieldsDue() != 0), func(w *rdb.Writer) {
+		registry.Of(row.Kind).Write(StoreOf(tx), w, rdb.Key{Name: key}, row)
+	})
+}
+
+// Replicas is part of datatype.Store.
+func (s typeStore) Replicas() *replication.Encoder {
+	if s.tx.replicator.style != replication.ByElements {
+		return nil
+	}
+	return s.tx.replicasIn(s.tx.db)
+}

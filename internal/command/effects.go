@@ -1,0 +1,109 @@
+package command
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+
+	"redoubt/fsm"
+	"redoubt/internal/redis/replication"
+	"redoubt/internal/redis/resp"
+)
+
+// effects says how the changes of a command reach Redis replicas. The zero value sends each value that the command
+// stores, which is always correct. The other styles only save bytes, for commands that change a part of a large value.
+// TestEffectsStayProportional finds the commands that need one. Any change here needs a version gate.
+type effects struct {
+	style replication.Style
+	// rewrite returns the call that a replica repeats. It gets only calls that have succeeded, and may be nil.
+	rewrite func(args [][]byte) [][]byte
+	// draftsByCall has a replica repeat the call if its value is so large that it was built outside the log.
+	draftsByCall bool
+}
+
+// builtinEffects has the effects by the name of the command.
+var builtinEffects = func() map[string]effects {
+	all := map[string]effects{}
+	add := func(e effects, names string) {
+		for name := range strings.FieldsSeq(names) {
+			all[strings.Replace(name, "|", " ", 1)] = e
+		}
+	}
+	repeat := func(rewrite func([][]byte) [][]byte, names string) {
+		add(effects{style: replication.ByCall, rewrite: rewrite}, names)
+	}
+	// Redis 7.0 has these commands with all their options, and their results depend only on the arguments and keys.
+	repeat(nil, `APPEND SETRANGE SETBIT BITFIELD RENAME RENAMENX HSET HMSET SADD SREM SMOVE XSETID
+		LPUSH RPUSH LPUSHX RPUSHX LPOP RPOP LMPOP LINSERT LSET LREM LTRIM LMOVE RPOPLPUSH ZREM ZPOPMIN ZPOPMAX ZMPOP
+		BF.ADD BF.MADD BF.INSERT BF.RESERVE BF.LOADCHUNK FT.SUGADD FT.SUGDEL`)
+	repeat(withPlainNumbers(1), "ZADD ZINCRBY")
+	repeat(withPlainNumbers(2), "GEOADD")
+	repeat(asMultiPop("LMPOP", "LEFT"), "BLPOP")
+	repeat(asMultiPop("LMPOP", "RIGHT"), "BRPOP")
+	repeat(asMultiPop("ZMPOP", "MIN"), "BZPOPMIN")
+	repeat(asMultiPop("ZMPOP", "MAX"), "BZPOPMAX")
+	repeat(withoutTimeout(1), "BLMPOP BZMPOP")
+	repeat(withoutTimeout(3), "BRPOPLPUSH")
+	repeat(withoutTimeout(5), "BLMOVE")
+	add(effects{style: replication.ByCall, draftsByCall: true}, "COPY MOVE")
+	add(effects{draftsByCall: true}, "SUNIONSTORE SINTERSTORE SDIFFSTORE ZUNIONSTORE ZINTERSTORE ZDIFFSTORE BITOP")
+	add(effects{style: replication.ByElements}, `HSETNX HSETEX HDEL HGETDEL HGETEX HINCRBY HINCRBYFLOAT
+		HEXPIRE HPEXPIRE HEXPIREAT HPEXPIREAT HPERSIST SPOP LMOVEM BLMOVEM
+		ZREMRANGEBYRANK ZREMRANGEBYSCORE ZREMRANGEBYLEX
+		XADD XTRIM XDEL XDELEX XACK XACKDEL XCLAIM XAUTOCLAIM XREADGROUP XCFGSET
+		XGROUP|CREATE XGROUP|SETID XGROUP|DESTROY XGROUP|CREATECONSUMER XGROUP|DELCONSUMER`)
+	all["NODE|SEEN"] = effects{style: replication.ByElements}
+	return all
+}()
+
+// runAndReplicate is Run for all callers.
+func (s *Spec) runAndReplicate(tx *fsm.Txn, args [][]byte) (reply resp.Reply) {
+	in, e := tx.Internal(), &s.effects
+	if e.style == replication.ByRows || in.Replicas() == nil { // only commands in this style call other commands
+		return s.Run(tx, args)
+	}
+	db := tx.DB()
+	if in.InStyle(e.style, func() { reply = s.Run(tx, args) }) && e.style == replication.ByCall {
+		if e.rewrite != nil {
+			args = e.rewrite(args)
+		}
+		repeatAtReplicas(tx, db, args)
+	}
+	return reply
+}
+
+// repeatAtReplicas sends a call for a database.
+func repeatAtReplicas(tx *fsm.Txn, db int, args [][]byte) {
+	defer tx.Use(tx.Use(db))
+	tx.Internal().Replicas().Add(string(args[0]), args[1:]...)
+}
+
+// asMultiPop rewrites a blocking pop whose keys precede its timeout.
+func asMultiPop(name, end string) func(args [][]byte) [][]byte {
+	return func(args [][]byte) [][]byte {
+		keys := args[1 : len(args)-1]
+		return slices.Concat([][]byte{[]byte(name), formatInt(int64(len(keys)))}, keys, [][]byte{[]byte(end)})
+	}
+}
+
+// withoutTimeout rewrites a blocking call as the command without the initial B.
+func withoutTimeout(at int) func(args [][]byte) [][]byte {
+	return func(args [][]byte) [][]byte { return slices.Concat([][]byte{args[0][1:]}, args[1:at], args[at+1:]) }
+}
+
+// withPlainNumbers rewrites a call in which n numbers precede each member. Releases of Redis disagree on spellings such
+// as hexadecimal numbers.
+func withPlainNumbers(n int) func(args [][]byte) [][]byte {
+	return func(args [][]byte) [][]byte {
+		args = slices.Clone(args)
+		for i := 2; i < len(args); i++ {
+			if isMember := (len(args)-1-i)%(n+1) == 0; isMember {
+				continue
+			}
+			if f, ok := parseDouble(args[i]); ok { // otherwise it is an option
+				args[i] = strconv.AppendFloat(nil, f, 'g', -1, 64)
+			}
+		}
+		return args
+	}
+}

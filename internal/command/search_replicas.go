@@ -1,0 +1,66 @@
+package command
+
+import (
+	"slices"
+	"strings"
+
+	"redoubt/fsm"
+	"redoubt/internal/redis/replication"
+	"redoubt/internal/redis/resp"
+	"redoubt/internal/search/index"
+)
+
+// Indexes are not keys, so their commands report to Redis replicas themselves. They use the forms in which Redis
+// replicates them, which succeed whether or not the replica has the index or the alias already.
+
+const searchIndexes = "search indexes"
+
+// replicateSearch sends a command, unless replicas lack the search module.
+func replicateSearch(tx *fsm.Txn, name string, words ...string) {
+	to := tx.Internal().Replicas()
+	if to == nil || tx.Internal().Lacks(replication.RedisModules) {
+		return
+	}
+	args := make([][]byte, len(words))
+	for i, word := range words {
+		args[i] = []byte(word)
+	}
+	to.Add(name, args...)
+}
+
+// replicatedAs returns a command whose successful calls replicas repeat under a name.
+func replicatedAs(name string, run func(*fsm.Txn, [][]byte) resp.Reply) func(*fsm.Txn, [][]byte) resp.Reply {
+	return func(tx *fsm.Txn, args [][]byte) resp.Reply {
+		if tx.Internal().Lacks(replication.RedisModules) {
+			return tx.Internal().CannotHold(searchIndexes)
+		}
+		reply := run(tx, args)
+		if !reply.IsError() {
+			tx.Internal().Replicas().Add(name, args[1:]...)
+		}
+		return reply
+	}
+}
+
+// ReplicateIndexesCall returns the call that has to follow the position of each full sync.
+func ReplicateIndexesCall() fsm.Call { return fsm.Call{Args: [][]byte{[]byte("NODE|SENDINDEXES")}} }
+
+func cmdReplicateIndexes(tx *fsm.Txn, _ [][]byte) resp.Reply {
+	db := fsm.IndexesOf(tx)
+	for _, d := range index.All(db) {
+		// The replica has its keys before it gets the index.
+		arguments := slices.DeleteFunc(slices.Clone(d.Arguments()), func(word string) bool {
+			return strings.EqualFold(word, "SKIPINITIALSCAN")
+		})
+		replicateSearch(tx, "FT._CREATEIFNX", append([]string{d.Name}, arguments...)...)
+		for _, alias := range d.Aliases {
+			replicateSearch(tx, "FT.ALIASUPDATE", alias, d.Name)
+		}
+		for term, groups := range index.Open(db, d).Synonyms() {
+			for _, group := range groups {
+				replicateSearch(tx, "FT.SYNUPDATE", d.Name, group, "SKIPINITIALSCAN", term)
+			}
+		}
+	}
+	return resp.OK
+}

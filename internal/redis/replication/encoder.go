@@ -1,0 +1,156 @@
+package replication
+
+import (
+	"slices"
+	"strconv"
+)
+
+// Style says who reports the effects of a command.
+type Style uint8
+
+const (
+	// ByRows has the state machine send each value that is stored. It is correct for any command.
+	ByRows Style = iota
+	// ByCall has the caller send commands that make the same changes.
+	ByCall
+	// ByElements has the data type or the command send the elements that change.
+	ByElements
+)
+
+// Segment is the part of the stream that some log entries have produced.
+type Segment struct {
+	End   Position
+	Bytes []byte // may be empty
+	Index uint64 // of the last of the entries
+}
+
+// Encoder produces the stream, one call or transaction after the other.
+type Encoder struct {
+	id       ID
+	out      []byte // since the last Take
+	start    int    // of the current transaction in out
+	commands int    // of the current transaction, without SELECT
+	selected uint8  // the database at the end of out
+	db       uint8  // of the next command
+	// A rollback does not refund spent, so limit bounds time as well as memory.
+	spent, limit int64
+}
+
+// Begin starts a transaction whose effects may take up to limit bytes.
+func (e *Encoder) Begin(s *State, limit int64) {
+	e.follow(s)
+	e.start = len(e.out)
+	e.commands = 0
+	e.selected = s.DB
+	e.spent = 0
+	e.limit = limit
+}
+
+// follow drops the bytes of a stream that has ended.
+func (e *Encoder) follow(s *State) {
+	if e.id != s.ID {
+		*e = Encoder{id: s.ID, selected: s.DB}
+	}
+}
+
+// In sets the database of the following commands, and returns e.
+func (e *Encoder) In(db int) *Encoder {
+	e.db = uint8(db)
+	return e
+}
+
+// Add appends a command. It does nothing if e is nil.
+func (e *Encoder) Add(name string, args ...[]byte) {
+	if e != nil {
+		e.AddMeasured(0, name, args...)
+	}
+}
+
+// AddMeasured is Add for a command of which Spend has counted some bytes already.
+func (e *Encoder) AddMeasured(counted int64, name string, args ...[]byte) {
+	const framing = 8 // about the bytes around an argument
+	size := len(name) + framing
+	for _, arg := range args {
+		size += len(arg) + framing
+	}
+	if !e.Spend(max(0, int64(size)-counted)) {
+		return
+	}
+	if e.selected != e.db {
+		e.selected = e.db
+		e.out = appendCommand(e.out, "SELECT", Int(int64(e.db)))
+	}
+	e.commands++
+	e.out = appendCommand(slices.Grow(e.out, size), name, args...)
+}
+
+// Spend counts bytes towards the limit, and reports whether the transaction is still within it.
+func (e *Encoder) Spend(bytes int64) bool {
+	e.spent += bytes
+	return e.spent <= e.limit
+}
+
+// Spent returns how much of its limit the transaction has used.
+func (e *Encoder) Spent() int64 { return min(e.spent, e.limit) }
+
+// Mark is a savepoint within a transaction.
+type Mark struct {
+	bytes, commands int
+	selected        uint8
+}
+
+// Mark returns the current savepoint.
+func (e *Encoder) Mark() Mark { return Mark{len(e.out), e.commands, e.selected} }
+
+// Rollback drops the commands after a savepoint.
+func (e *Encoder) Rollback(to Mark) {
+	e.out = e.out[:to.bytes]
+	e.commands = to.commands
+	e.selected = to.selected
+}
+
+var multi = appendCommand(nil, "MULTI")
+
+// Commit ends the transaction and advances the position. random is for a new generation.
+func (e *Encoder) Commit(s *State, random uint64) {
+	if e.spent > e.limit {
+		s.Break(random)
+	}
+	e.follow(s)
+	if e.commands > 1 {
+		e.out = appendCommand(slices.Insert(e.out, e.start, multi...), "EXEC")
+	}
+	s.Offset += int64(len(e.out) - e.start)
+	s.DB = e.selected
+}
+
+// Len returns the number of bytes that Take would return.
+func (e *Encoder) Len() int64 { return int64(len(e.out)) }
+
+// Take returns the committed bytes, which are valid until the next Begin.
+func (e *Encoder) Take(s *State, index uint64) Segment {
+	const reusedMax = 4 << 20
+	e.follow(s)
+	taken := Segment{End: s.Position, Bytes: e.out, Index: index}
+	e.out = e.out[:0]
+	if cap(e.out) > reusedMax {
+		e.out = nil
+	}
+	return taken
+}
+
+// Int formats an argument.
+func Int(n int64) []byte { return strconv.AppendInt(nil, n, 10) }
+
+func appendCommand(b []byte, name string, args ...[]byte) []byte {
+	b = appendLength(b, '*', 1+len(args))
+	b = append(append(appendLength(b, '$', len(name)), name...), '\r', '\n')
+	for _, arg := range args {
+		b = append(append(appendLength(b, '$', len(arg)), arg...), '\r', '\n')
+	}
+	return b
+}
+
+func appendLength(b []byte, mark byte, n int) []byte {
+	return append(strconv.AppendInt(append(b, mark), int64(n), 10), '\r', '\n')
+}

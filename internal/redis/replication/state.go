@@ -1,0 +1,135 @@
+package replication
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"slices"
+)
+
+// ID identifies a stream.
+type ID struct {
+	// Lineage stands for a history in which no write was lost. It is 0 until State.EnsureLineage has chosen one.
+	Lineage uint64
+	// Generation changes whenever the stream omits a change, so that replicas need a full sync.
+	Generation uint64
+}
+
+// idFormat begins with a mark, which tells the ids of Redoubt from the random ones of Redis.
+const idFormat = "7ed0b7ed%016x%016x"
+
+// String returns the replication id of the protocol.
+func (id ID) String() string { return fmt.Sprintf(idFormat, id.Lineage, id.Generation) }
+
+// ParseID returns the zero ID for a replication id that is not one of Redoubt.
+func ParseID(text string) (id ID) {
+	if _, err := fmt.Sscanf(text, idFormat, &id.Lineage, &id.Generation); err != nil {
+		return ID{}
+	}
+	return id
+}
+
+// Position is the end of the first Offset bytes of a stream. Offsets keep growing from one ID to the next.
+type Position struct {
+	ID     ID
+	Offset int64
+}
+
+// FenceReplicas is the lowest value of min-replicas-to-write that is a write fence.
+const FenceReplicas = 99
+
+// State is a part of the replicated state. Its fields are stored in this order.
+type State struct {
+	Position
+	FenceOffset int64 // the offset when the fence was raised; only deletions and heartbeats follow it
+	Heartbeat   int64 // the time of day in milliseconds when a replica was last online, or the target was set
+	// Lost has the offsets of the latest replicas that were ahead of the cluster. They stay refused when other writes
+	// take these offsets.
+	Lost        [4]int64
+	MinReplicas int32 // the setting min-replicas-to-write
+	Target      Target
+	DB          uint8 // the database that the stream has selected
+	// Confirmed says that an operator has set the target since the cluster was founded or has lost writes. A settings
+	// file confirms nothing, because it applies to an empty cluster just as well.
+	Confirmed bool
+}
+
+// Encode returns the stored form.
+func (s State) Encode() []byte {
+	b, _ := binary.Append(nil, binary.BigEndian, s) // all fields have a fixed size
+	return b
+}
+
+// Decode is the inverse of Encode.
+func Decode(b []byte) (s State, err error) {
+	if n, err := binary.Decode(b, binary.BigEndian, &s); err != nil || n != len(b) || int(s.Target) >= len(targets) {
+		return State{}, fmt.Errorf("invalid replication state %x", b)
+	}
+	return s, nil
+}
+
+// IsFenced reports whether the cluster refuses the writes of clients.
+func (s State) IsFenced() bool { return s.MinReplicas >= FenceReplicas }
+
+// IsInUse reports whether there is a target or a fence. Both exclude sharding.
+func (s State) IsInUse() bool { return s.Target != None || s.IsFenced() }
+
+// SetMinReplicas changes min-replicas-to-write.
+func (s *State) SetMinReplicas(n int32) {
+	if !s.IsFenced() {
+		s.FenceOffset = s.Offset
+	}
+	s.MinReplicas = n
+}
+
+// Break begins a new generation. It skips an offset, so that no replica of the old one seems to have reached a fence.
+// That also keeps streams from starting at offset 0, which RedisShake never acknowledges.
+func (s *State) Break(random uint64) {
+	s.ID.Generation = random
+	s.Offset++
+}
+
+// EndLineage is called when the cluster may lack writes that it has sent to replicas.
+func (s *State) EndLineage() {
+	s.ID.Lineage = 0
+	s.Lost = State{}.Lost
+	s.Confirmed = false
+}
+
+// EnsureLineage begins a lineage if there is none. EndLineage cannot do that: the founders of a restored cluster have
+// no common random number before their first log entry.
+func (s *State) EnsureLineage(random uint64) {
+	if s.ID.Lineage == 0 {
+		s.ID.Lineage = random | 1
+	}
+}
+
+const override = ". To overwrite the replica, send it REPLICAOF NO ONE, and then REPLICAOF again"
+
+var (
+	errLineage = errors.New("the replica has the data of another cluster, or of this one before it was emptied or " +
+		"restored" + override)
+	errAhead       = errors.New("the replica has writes that this cluster has lost" + override)
+	errUnconfirmed = errors.New("this cluster is new or restored, and the replica does not say whose data it has. " +
+		"To overwrite such replicas, send CONFIG SET replicate-for to a node")
+)
+
+// Admit returns why the cluster must not overwrite a replica that presents an id and an offset, or nil. The id of a
+// Redis shows that an operator has sent REPLICAOF to a master. The id "?" shows nothing, since a replica that restarts
+// may forget its position and keep its data.
+func (s *State) Admit(id string, offset int64) error {
+	switch lineage := ParseID(id).Lineage; {
+	case id == "?" && !s.Confirmed:
+		return errUnconfirmed
+	case lineage == 0:
+	case lineage != s.ID.Lineage:
+		return errLineage
+	case offset > 0 && slices.Contains(s.Lost[:], offset):
+		return errAhead
+	case offset > s.Offset:
+		copy(s.Lost[1:], s.Lost[:])
+		s.Lost[0] = offset
+		return errAhead
+	}
+	return nil
+}
