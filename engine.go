@@ -126,6 +126,8 @@ type Internal interface {
 	Stalls(wait time.Duration) phase.Times
 	// OpeningStall returns the id of the node, and how long the writes that open its data have made no progress.
 	OpeningStall() (id uint64, stalled time.Duration)
+	// Durable returns the index of the last applied entry that a majority has synced.
+	Durable() uint64
 }
 
 // Internal returns the methods that are no part of the API.

@@ -40,7 +40,7 @@ type family struct {
 // allFamilies has all metrics, except those of the Go runtime and the process.
 var allFamilies = slices.Concat([]family{waitingFamily, alarmFamily}, nodeFamilies, commandFamilies, clientFamilies,
 	keyFamilies, raftFamilies, readFamilies, peerFamilies,
-	healingFamilies, snapshotFamilies, archiveFamilies, shardFamilies, engineFamilies, workFamilies)
+	healingFamilies, snapshotFamilies, archiveFamilies, replicaFamilies, shardFamilies, engineFamilies, workFamilies)
 
 // out receives the metrics of a family.
 type out struct {

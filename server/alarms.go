@@ -20,6 +20,7 @@ func (s *Server) alarms(status *nodeinfo.Status) alarm.List {
 		Status:       status,
 		Memory:       s.engine.Memory(),
 		Following:    s.source.Status(),
+		Replication:  s.replicas.Status(),
 		Shards:       s.shardSummary(),
 		Stalled:      s.shards.Stalled(),
 		Certificates: s.CertificateExpiry(),

@@ -30,6 +30,7 @@ import (
 	"redoubt/server/internal/monitoring/recorder"
 	"redoubt/server/internal/monitoring/stats"
 	"redoubt/server/internal/remote/relay"
+	"redoubt/server/internal/remote/replicas"
 	"redoubt/server/internal/remote/source"
 	"redoubt/server/internal/remote/topology"
 	"redoubt/server/internal/socket/connection"
@@ -142,6 +143,11 @@ func (s *Server) assembleState(status nodeinfo.Status) {
 		User:         cfg.MasterUser,
 		Password:     cfg.MasterAuth,
 	})
+	s.replicas = &replicas.Feed{
+		Engine:       s.selfEngine(),
+		Durable:      s.extensions.Internal().Durable,
+		DefaultLimit: s.resources.Limits.Budget.Size(),
+	}
 }
 
 // assemblePath builds the parts that admit and execute calls.
@@ -272,6 +278,7 @@ func (s *Server) assembleCallbacks() {
 	s.table.Scripts().Census.SetSource(s.broker.Census(s.ctx, s.engine))
 	s.engine.Observe(&effects{
 		settings:   s.engine.Settings,
+		replicas:   s.replicas,
 		queues:     s.queues,
 		tracking:   s.tracking,
 		absentKeys: s.absentKeys,
@@ -361,7 +368,7 @@ func (s *Server) newSession(conn *connection.Conn, id int64) *session {
 
 func (s *Server) isLeading() bool { return s.engine.View().Role == nodeinfo.RoleLeader }
 
-// selfEngine is the engine for the parts that make requests of the node itself: the users, and the source.
+// selfEngine is the engine for the parts that make requests of the node itself: the users, the source and the feed.
 type selfEngine struct {
 	*execute.Engine
 	engineStatus
@@ -375,6 +382,7 @@ type engineStatus interface {
 	View() nodeinfo.View
 	Staleness() time.Duration
 	Loading() bool
+	Current() bool
 	TimeOfDay() time.Time
 }
 

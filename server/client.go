@@ -222,6 +222,7 @@ func (s *session) FillEntry(e *clientlist.Entry, now time.Duration) {
 		}
 	}
 	flag(s.subs.Monitoring.Load(), "O")
+	flag(labels.Replica, "S")
 	flag(sub.Subscribed(), "P")
 	flag(e.Queued >= 0, "x")
 	flag(s.wait.blocked(), "b")

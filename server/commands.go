@@ -84,6 +84,10 @@ func (s *Server) newHandlers(status nodeinfo.Status) *commands.Handlers[handlerC
 		Shards:   cluster,
 	})
 	dump.Register(h, &dump.Family{
+		Engine:     s.engine,
+		NodeID:     status.NodeID,
+		Barrier:    s.requests.Barrier,
+		Replicas:   s.replicas,
 		Table:      s.table,
 		Denials:    &s.users.Denials,
 		Shards:     cluster,
@@ -115,6 +119,7 @@ func (s *Server) newHandlers(status nodeinfo.Status) *commands.Handlers[handlerC
 		Topology:       s.topology,
 		Tracking:       s.tracking,
 		Alarms:         s.alarms,
+		Replication:    s.replicas.Status,
 		OpeningAlarms:  s.openingAlarms,
 		Clients:        others.totals,
 		CountPrograms:  s.requests.CountPrograms,

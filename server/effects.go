@@ -12,6 +12,7 @@ import (
 	"redoubt/server/internal/keywatch/tracking"
 	"redoubt/server/internal/messaging/broker"
 	"redoubt/server/internal/messaging/pubsub"
+	"redoubt/server/internal/remote/replicas"
 )
 
 // effects is the node's fsm.Observer. It passes the changes that the log makes to the parts that wait for them.
@@ -21,6 +22,7 @@ type effects struct {
 	absentKeys *absentkeys.Table
 	broker     *broker.Broker
 	users      *access.Users
+	replicas   *replicas.Feed
 	clients    *registry
 	settings   func() fsm.Settings
 	log        *zap.Logger
@@ -50,6 +52,9 @@ func (e *effects) Applied(done *fsm.Effects) {
 	}
 	if done.Users != nil {
 		e.users.Applied(done.Users, done.UsersBy)
+	}
+	if segment := &done.Internal.Replicated; segment.Index != 0 {
+		e.replicas.Append(segment)
 	}
 	e.queues.Applied(done)
 	e.tracking.Applied(done)

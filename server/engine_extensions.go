@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"math"
 	"time"
 
 	"go.uber.org/zap"
@@ -131,6 +132,7 @@ func (n noExtensions) Internal() redoubt.Internal          { return n }
 func (n noExtensions) BriefStatus() nodeinfo.Status        { return n.status() }
 func (noExtensions) Stalls(time.Duration) phase.Times      { return phase.Times{} }
 func (noExtensions) OpeningStall() (uint64, time.Duration) { return 0, 0 }
+func (noExtensions) Durable() uint64                       { return math.MaxUint64 }
 
 func (noExtensions) IsGuest() bool                        { return false }
 func (noExtensions) AwaitVersions(context.Context) error  { return nil }

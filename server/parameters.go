@@ -25,6 +25,7 @@ import (
 	"redoubt/server/internal/monitoring/recorder"
 	"redoubt/server/internal/monitoring/slowlog"
 	"redoubt/server/internal/params"
+	"redoubt/server/internal/remote/replicas"
 	"redoubt/server/internal/remote/source"
 	"redoubt/server/internal/syntax"
 )
@@ -38,12 +39,12 @@ func (s *Server) newParameters() *params.Table {
 	if s.engine != nil {
 		members = func() []nodeinfo.Member { return s.engine.Status().Members }
 	}
-	return params.New(params.BufferLimits(&s.resources.Limits.Pushed), s.liveParameters(), s.placementParameters(),
-		commandLogParameters(s.recorder),
-		s.source.Parameters(), []params.Parameter{s.peerTLSParameter()},
-		params.Settings(func() fsm.Settings { return s.engine.Settings() }), s.shardParameters(), s.fixedParameters(),
-		declaredParameters(&s.cfg), params.Tuning(),
-		params.Unsupported(members))
+	settings := func() fsm.Settings { return s.engine.Settings() }
+	return params.New(params.BufferLimits(&s.replicas.Limit, &s.resources.Limits.Pushed), s.liveParameters(),
+		s.placementParameters(), commandLogParameters(s.recorder), s.replicas.Parameters(),
+		s.source.Parameters(), []params.Parameter{s.peerTLSParameter(), params.Fence(settings, members)},
+		params.Settings(settings), s.shardParameters(), s.fixedParameters(),
+		declaredParameters(&s.cfg), params.Tuning(), params.Unsupported())
 }
 
 // liveParameters returns the parameters that change how this server works.
@@ -245,6 +246,7 @@ var detachedParameters = sync.OnceValue(func() *params.Table {
 		acceptor:   &acceptor{},
 		recorder:   &recorder.Recorder{},
 		source:     &source.Source{},
+		replicas:   &replicas.Feed{},
 		tracking:   tracking.New(0, nil, nil),
 		gateway:    &gateway{},
 		users:      &access.Users{},

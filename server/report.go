@@ -10,6 +10,7 @@ import (
 	"redoubt/internal/command"
 	"redoubt/internal/command/following"
 	"redoubt/internal/numeric/histogram"
+	"redoubt/internal/redis/replication"
 	"redoubt/internal/shard"
 	"redoubt/server/internal/messaging/pubsub"
 	"redoubt/server/internal/monitoring/stats"
@@ -136,8 +137,11 @@ type Figures struct {
 	HasPrograms bool
 	Shards      *shard.Summary // nil while sharding is off
 
-	// Internal is no part of the API. The pointer keeps Figures comparable, and is nil without alarms.
-	Internal struct{ Alarms *alarm.List }
+	// Internal is no part of the API. The pointers keep Figures comparable.
+	Internal struct {
+		Alarms      *alarm.List           // nil without alarms
+		Replication *nodeinfo.Replication // nil without replicate-for
+	}
 }
 
 // Figures returns the current figures. It does not wait for other nodes.
@@ -176,6 +180,9 @@ func (s *Server) Figures() Figures {
 	f.Shards = s.shardSummary()
 	if alarms := s.presentAlarms(); len(alarms) > 0 {
 		f.Internal.Alarms = &alarms
+	}
+	if s.IsOpen() && s.replicas.State().Target != replication.None {
+		f.Internal.Replication = s.replicas.Status()
 	}
 	return f
 }

@@ -28,6 +28,7 @@ import (
 	"redoubt/server/internal/messaging/broker"
 	"redoubt/server/internal/monitoring/recorder"
 	"redoubt/server/internal/params"
+	"redoubt/server/internal/remote/replicas"
 	"redoubt/server/internal/remote/source"
 	"redoubt/server/internal/remote/topology"
 	"redoubt/server/internal/socket/connection"
@@ -81,6 +82,7 @@ type Server struct {
 	cursors    *cursors.Table
 	topology   *topology.Tracker
 	source     *source.Source
+	replicas   *replicas.Feed
 }
 
 // clock measures the time since the server started, which is cheaper than time.Now.
@@ -122,6 +124,7 @@ func (s *Server) startWhenOpen() {
 	go s.home.Run()
 	go s.state.watchRemoval(s.ctx, s.clients, s.log)
 	go s.source.Follower.Run(s.ctx)
+	go s.replicas.Run(s.ctx)
 	go s.tracking.Watch(s.ctx)
 	go s.state.expectMirrors(s.ctx, s.broker)
 	go s.clients.extendMirrors(s.ctx, s.shards, s.broker)

@@ -24,6 +24,7 @@ import (
 // connection only while they wait for a job, and open new connections during a job.
 //
 // While the server is draining, it accepts no clients, and ends each connection after its pipeline or transaction.
+// Redis replicas go last, so that they get the writes of all other clients.
 
 const (
 	// jobGrace is how long a worker has for a job, counted from the blocking call that has delivered it.
@@ -72,6 +73,7 @@ func (s *Server) Drain(ctx context.Context) error {
 	empty := s.clients.whenEmpty()
 	for begun, grace := time.Now(), graceWithin(ctx, stop.drainGrace); ; {
 		s.acceptor.drain(time.Since(begun) > grace)
+		s.replicas.Finish(s.clients.count())
 		select {
 		case <-empty:
 			return err

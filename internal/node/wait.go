@@ -50,6 +50,9 @@ func (n *Node) Synced() func() bool {
 	return func() bool { return n.log.Synced() >= applied.Index }
 }
 
+// Durable is raftnode.Group.Durable.
+func (n *Node) Durable() uint64 { return n.group.Durable() }
+
 // syncAll waits until a majority has on disk what was acknowledged before the call. It returns the log index at which
 // a member has all of that, or 0 if ctx ends first.
 func (n *Node) syncAll(ctx context.Context) (index uint64, err error) {

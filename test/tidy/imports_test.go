@@ -63,6 +63,7 @@ var rules = map[string]rule{
 		"internal/shard", "server", "wire", "internal/cluster/alarm",
 	}, outside: []string{"go.uber.org/zap"}},
 	"server": {inside: []string{
+		"internal/redis/replication",
 		".", "fsm", "internal/redis/acl", "internal/storage/atomicfile", "internal/system/await",
 		"internal/command", "internal/system/failpoint", "internal/interop/follow", "internal/redis/glob",
 		"internal/numeric/histogram", "internal/system/memory", "internal/node/disk", "internal/cluster/nodeinfo",
@@ -96,6 +97,7 @@ var rules = map[string]rule{
 	},
 	"server/internal/commands": {
 		inside: []string{
+			"internal/redis/replication", "server/internal/remote/replicas",
 			"internal/cluster/alarm",
 			"fsm", "internal/cluster/nodeinfo", "internal/command", "internal/numeric/histogram",
 			"internal/redis/acl", "internal/redis/glob", "internal/redis/resp", "internal/redis/slots",
@@ -169,6 +171,7 @@ var rules = map[string]rule{
 		"server/internal/memory/quota",
 	}},
 	"server/internal/params": {inside: []string{
+		"internal/redis/replication",
 		"fsm", "internal/storage/atomicfile", "internal/command", "internal/redis/conffile",
 		"internal/redis/glob", "internal/cluster/nodeinfo", "internal/redis/resp", "internal/redis/words",
 		"server/internal/socket/connection", "server/internal/syntax", "internal/system/await",
@@ -243,6 +246,7 @@ var rules = map[string]rule{
 		"internal/redis/slots", "raftnode", "wire", "internal/system/osenv",
 	}, outside: []string{"go.uber.org/zap"}},
 	"fsm": {inside: []string{
+		"internal/redis/replication", "internal/redis/rdb",
 		"internal/datatype", "internal/storage/engine", "internal/system/failpoint", "internal/redis/resp",
 		"internal/system/scheduling", "internal/search/index", "internal/redis/slots", "internal/storage/tablefs",
 		"internal/system/await",
@@ -272,6 +276,7 @@ var rules = map[string]rule{
 		"internal/system/osenv",
 	}, outside: anything, denied: []string{"github.com/tidwall/redcon"}},
 	"internal/command": {inside: []string{
+		"internal/redis/replication",
 		"fsm", "internal/redis/acl", "internal/datatype", "internal/numeric/detmath", "internal/numeric/geo",
 		"internal/redis/glob", "internal/redis/rdb", "internal/redis/resp", "internal/script", "internal/search",
 		"internal/shard", "internal/redis/slots",
@@ -323,6 +328,7 @@ var rules = map[string]rule{
 		outside: []string{"golang.org/x/sys"}},
 	"internal/redis/conffile": {inside: []string{"internal/redis/words"}, outside: []string{"golang.org/x/text"}},
 	"internal/datatype": {inside: []string{
+		"internal/redis/replication",
 		"internal/numeric/detmath", "internal/redis/rdb", "internal/redis/resp",
 	}, outside: []string{"github.com/cespare/xxhash/v2"}, denied: impure},
 	"internal/datatype/suggesttype": {inside: []string{
@@ -346,6 +352,7 @@ var rules = map[string]rule{
 	"internal/storage/engine":     {inside: []string{"internal/system/await"}, outside: []string{pebble}},
 	"internal/system/failpoint":   {},
 	"internal/interop/follow": {inside: []string{
+		"internal/redis/replication",
 		"fsm", "internal/system/await", "internal/command", "internal/system/dial", "internal/cluster/nodeinfo",
 		"internal/redis/rdb", "internal/interop/rebuild", "internal/redis/redisreply", "internal/redis/resp",
 	},
@@ -359,7 +366,10 @@ var rules = map[string]rule{
 	"internal/system/cpu":        {},
 	"internal/numeric/histogram": {},
 	"internal/system/memory":     {outside: []string{"github.com/KimMachineGun/automemlimit"}},
-	"internal/cluster/nodeinfo":  {inside: []string{"fsm", "internal/cluster/healing", "internal/redis/resp"}},
+	"internal/cluster/nodeinfo": {inside: []string{
+		"internal/redis/replication",
+		"fsm", "internal/cluster/healing", "internal/redis/resp"}},
+	"internal/redis/replication": {inside: []string{"internal/redis/rdb"}, denied: impure},
 	"internal/redis/rdb":         {denied: impure},
 	"internal/cluster/phase":     {},
 	"internal/release":           {},

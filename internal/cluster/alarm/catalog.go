@@ -38,6 +38,9 @@ const (
 	followsSource       Name = "following"
 	followStalled       Name = "follow-stalled"
 	followSkipped       Name = "follow-skipped"
+	replicaBehind       Name = "replica-behind"
+	replicaMissing      Name = "replica-missing"
+	writeFence          Name = "write-fence"
 	archiveFailing      Name = "archive-failing"
 	archiveIncomplete   Name = "archive-incomplete"
 	archiveBehind       Name = "archive-behind"
@@ -142,6 +145,12 @@ var Catalog = map[Name]Kind{
 	followStalled: critical("Replication from that Redis makes no progress.", "Correct the reported problem."),
 	followSkipped: warning("Keys or commands of that Redis were not copied.",
 		"Review them in INFO replication before you cut over."),
+	replicaBehind: warning("A Redis replica has not acknowledged the writes of the last 10 s.",
+		"Check the load of the replica and its network. It is disconnected if it falls further behind."),
+	replicaMissing: warning("replicate-for is set, but no Redis replica has been online for 30 s.",
+		"Wait if a full sync is in progress. Otherwise read the log of the replica or set replicate-for to none."),
+	writeFence: warning("The write fence is raised, so the cluster rejects writes.",
+		"Finish the rollback to Redis or send CONFIG SET min-replicas-to-write 0."),
 	archiveFailing: warning("The node cannot or may not write to the archive.",
 		"Correct the reported error. Compare the credentials and permissions of the nodes."),
 	archiveIncomplete: warning("The newest moment cannot be restored before the next base backup.",

@@ -19,6 +19,7 @@ const (
 	clockSkewMax      = 2 * time.Second
 	certificateNotice = 7 * 24 * time.Hour
 	archiveLagMax     = time.Minute
+	replicaLagMax     = 10 * time.Second
 	healingMax        = 15 * time.Minute
 	scriptMax         = time.Minute
 	openingStallMax   = 10 * time.Second
@@ -31,6 +32,7 @@ type Facts struct {
 	Status       *nodeinfo.Status
 	Memory       fsm.Memory
 	Following    *following.Following
+	Replication  *nodeinfo.Replication
 	Shards       *shard.Summary       // nil while sharding is off
 	Stalled      map[shard.ID]string  // see link.Cluster.Stalled
 	Certificates map[string]time.Time // their expiry, by file
@@ -52,6 +54,7 @@ func Find(facts Facts) List {
 	f.checkMembers()
 	f.checkRoom()
 	f.checkFollowing()
+	f.checkReplicas()
 	f.checkArchive()
 	return Union(f.found, f.ofHealth(), OfShards(facts.Shards))
 }
@@ -216,6 +219,21 @@ func (f *finder) checkFollowing() {
 		s.Addr, s.Link.Problem)
 	lost := s.Latest().Lost
 	f.add(lost > 0, followSkipped, 0, "%d keys or commands of the source were skipped.", lost)
+}
+
+func (f *finder) checkReplicas() {
+	r := f.Replication
+	if r == nil {
+		return
+	}
+	f.add(r.IsFenced(), writeFence, 0, "min-replicas-to-write is %d.", r.MinReplicas)
+	// Heartbeats go through the log, so a node without a leader cannot tell.
+	f.add(r.Missing > 0 && f.Status.Leader != 0, replicaMissing, 0, "No replica has been online for %v.",
+		r.Missing.Round(time.Second))
+	for _, replica := range r.Replicas {
+		f.add(replica.Offset > 0 && replica.Lag >= replicaLagMax, replicaBehind, f.Status.NodeID,
+			"The replica at %s, port %d, is %v behind.", replica.Host, replica.Port, replica.Lag.Round(time.Second))
+	}
 }
 
 func (f *finder) checkArchive() {

@@ -76,6 +76,8 @@ func (c *converter) single(l *line) {
 	switch why := whyNotNeeded(name); {
 	case name == "replica-read-only": // nearly every redis.conf has it, and the converted file is that of a voter
 		l.notNeeded("followers forward writes to the leader; only a learner can refuse them")
+	case hasEffect && why != "" && (strings.HasPrefix(name, "repl-") || strings.HasPrefix(name, "min-")):
+		l.notNeeded(why) // they concern the replicas of the old server, and may have fenced it
 	case hasEffect && wrong != nil:
 		l.noEquivalent(wrong.Error())
 	case name == bufferLimit && class != "" && class != "pubsub":

@@ -2,6 +2,7 @@ package params
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"redoubt/server/internal/socket/connection"
@@ -17,26 +18,26 @@ const (
 	errLimitValue = RedisError("Error in hard, soft or soft_seconds setting in buffer limit configuration.")
 )
 
-// BufferLimits returns the parameter client-output-buffer-limit, and sets l to its default. Only the limit of the
-// class pubsub can be changed. The other classes accept values that would have no effect.
-func BufferLimits(l *connection.PushLimit) []Parameter {
-	current := fixedBufferLimits() + pushLimitDefault
-	setPushLimit(l, current)
+// BufferLimits returns the parameter client-output-buffer-limit, and sets the limits to their defaults. The class
+// normal accepts only values that would have no effect.
+func BufferLimits(replica, pubsub *connection.PushLimit) []Parameter {
+	var current string
+	apply := func(value string) {
+		current = value
+		setPushLimit(replica, limitOf(strings.Fields(value), "slave"))
+		setPushLimit(pubsub, limitOf(strings.Fields(value), "pubsub"))
+	}
+	apply(fmt.Sprintf("normal %d 0 0 slave 0 0 0 %s", connection.QueuedMax, pushLimitDefault))
 	return []Parameter{{
 		Name:  "client-output-buffer-limit",
 		Value: current,
 		Check: func(value string) (string, error) { return checkBufferLimits(value, current) },
-		Apply: func(value string) {
-			current = value
-			setPushLimit(l, value)
-		},
+		Apply: apply,
 	}}
 }
 
-// fixedBufferLimits returns the limits of the classes other than pubsub.
-func fixedBufferLimits() string {
-	return fmt.Sprintf("normal %d 0 0 slave 0 0 0 ", connection.QueuedMax)
-}
+// limitOf returns the three numbers of a class among the words of a checked value.
+func limitOf(words []string, class string) []string { return words[slices.Index(words, class)+1:][:3] }
 
 // checkBufferLimits validates a value, and merges it into the current one in the form that CONFIG GET shows.
 func checkBufferLimits(value, current string) (string, error) {
@@ -44,6 +45,7 @@ func checkBufferLimits(value, current string) (string, error) {
 	if len(words) == 0 || len(words)%4 != 0 {
 		return "", errLimitWords
 	}
+	merged := strings.Fields(current)
 	size := Bytes(0, 1<<62)
 	for ; len(words) > 0; words = words[4:] {
 		class := strings.ToLower(words[0])
@@ -59,23 +61,19 @@ func checkBufferLimits(value, current string) (string, error) {
 		if hardErr != nil || softErr != nil || secondsErr != nil {
 			return "", errLimitValue
 		}
-		limit := fmt.Sprintf("%s %s %s %s", class, hard, soft, seconds)
-		if class == "pubsub" {
-			current = fixedBufferLimits() + limit
-		} else if class == "normal" && !(isIneffective(hard) && isIneffective(soft)) {
+		if class != "normal" {
+			copy(limitOf(merged, class), []string{hard, soft, seconds})
+		} else if !(isIneffective(hard) && isIneffective(soft)) {
 			return "", errNormalLimit
 		}
 	}
-	return current, nil
+	return strings.Join(merged, " "), nil
 }
 
 // isIneffective reports whether a limit can never be reached, because the server queues less for a client anyway.
 func isIneffective(limit string) bool { return limit == "0" || MustInt(limit) >= connection.QueuedMax }
 
-// setPushLimit takes the limit of the class pubsub from a checked value, where it comes last.
-func setPushLimit(l *connection.PushLimit, checked string) {
-	words := strings.Fields(checked)
-	words = words[len(words)-3:]
+func setPushLimit(l *connection.PushLimit, words []string) {
 	l.Hard.Store(MustInt(words[0]))
 	l.Soft.Store(MustInt(words[1]))
 	l.Seconds.Store(MustInt(words[2]))

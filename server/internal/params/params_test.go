@@ -50,7 +50,7 @@ func TestSetChangesAllOrNothing(t *testing.T) {
 
 func TestBufferLimitsKeepTheLastValue(t *testing.T) {
 	var limit connection.PushLimit
-	table := New(BufferLimits(&limit))
+	table := New(BufferLimits(new(connection.PushLimit), &limit))
 	for _, value := range []string{"pubsub 1mb 2k 3", "normal 0 0 0"} {
 		table.Load(map[string]string{"client-output-buffer-limit": value}, zap.NewNop())
 		if limit.Hard.Load() != 1<<20 || limit.Soft.Load() != 2000 || limit.Seconds.Load() != 3 {

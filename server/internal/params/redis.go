@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"redoubt/internal/cluster/nodeinfo"
+	"redoubt/internal/redis/replication"
 )
 
 // This file has the parameters of Redis features that Redoubt lacks. Programs and settings files set them anyway.
@@ -70,15 +71,12 @@ func Tuning() []Parameter {
 		yesNo("rdb-del-sync-files", "no"),
 		yesNo("rdb-save-incremental-fsync", "yes"),
 		yesNo("rdbcompression", "yes"),
-		size("repl-backlog-size", "1048576"),
 		number("repl-backlog-ttl", "3600", 0, math.MaxInt64),
 		yesNo("repl-disable-tcp-nodelay", "no"),
 		{Name: "repl-diskless-load", Value: "disabled", Check: OneOf("disabled", "on-empty-db", "swapdb")},
 		yesNo("repl-diskless-sync", "yes"),
 		number("repl-diskless-sync-delay", "5", 0, math.MaxInt32),
 		number("repl-diskless-sync-max-replicas", "0", 0, math.MaxInt32),
-		number("repl-ping-replica-period", "10", 1, math.MaxInt32),
-		number("repl-timeout", "60", 1, math.MaxInt32),
 		size("replica-full-sync-buffer-limit", "0"),
 		yesNo("replica-lazy-flush", "no"),
 		yesNo("replica-serve-stale-data", "yes"),
@@ -135,17 +133,15 @@ const (
 )
 
 // Unsupported returns the parameters that accept only one value, because any other would promise a behaviour that
-// Redoubt lacks. members lists the members of the cluster, and is nil if there is no node yet.
-func Unsupported(members func() []nodeinfo.Member) []Parameter {
+// Redoubt lacks.
+func Unsupported() []Parameter {
 	only := func(why string, pairs ...string) (list []Parameter) {
 		for i := 0; i < len(pairs); i += 2 {
 			list = append(list, Parameter{Name: pairs[i], Value: pairs[i+1], why: why})
 		}
 		return list
 	}
-	list := []Parameter{{Name: "min-replicas-to-write", Value: "0", Check: func(value string) (string, error) {
-		return checkReplicasToWrite(value, members)
-	}}}
+	var list []Parameter
 	for _, group := range [][]Parameter{
 		only(byAdvertise, "bind-source-addr", "", "cluster-announce-bus-port", "0", "cluster-announce-hostname", "",
 			"cluster-announce-human-nodename", "",
@@ -194,7 +190,7 @@ func checkReplicasToWrite(value string, members func() []nodeinfo.Member) (strin
 			voters++
 		}
 	}
-	if n := MustInt(checked); n > voters/2 {
+	if n := MustInt(checked); n > voters/2 && n < replication.FenceReplicas {
 		return "", fmt.Errorf("a write is answered when a majority has it: %d nodes beside the leader, of %d in all",
 			voters/2, voters)
 	}

@@ -7,7 +7,9 @@ import (
 	"go.uber.org/zap"
 
 	"redoubt/fsm"
+	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/command"
+	"redoubt/internal/redis/replication"
 )
 
 // EvictionPolicies are the values of maxmemory-policy, in the order in which the errors of Redis list them.
@@ -42,6 +44,7 @@ func Settings(current func() fsm.Settings) []Parameter {
 		setting("maxmemory-policy", "", OneOf(EvictionPolicies...)),
 		setting("maxmemory-samples", "", Int(1, math.MaxInt32)),
 		setting("notify-keyspace-events", "", eventClasses),
+		setting(command.TargetName, "", OneOf(replication.TargetNames()...)),
 		setting(command.ApproximationName, "", Bool),
 		setting("set-max-intset-entries", "", count),
 		setting("set-max-listpack-entries", "", count),
@@ -57,6 +60,24 @@ func Settings(current func() fsm.Settings) []Parameter {
 		all = append(all, setting(maxMemory, "", size), setting(policy, "", policies))
 	}
 	return all
+}
+
+// Fence returns the setting min-replicas-to-write. members is nil if there is no node yet.
+func Fence(current func() fsm.Settings, members func() []nodeinfo.Member) Parameter {
+	own := "0" // each node remembers its value until the cluster version allows storing one
+	return Parameter{
+		Name:    command.FenceName,
+		Alias:   "min-slaves-to-write",
+		Check:   func(value string) (string, error) { return checkReplicasToWrite(value, members) },
+		Apply:   func(value string) { own = value },
+		setting: true,
+		Get: func() string {
+			if s := current(); command.WasSet(s, command.FenceName) {
+				return settingValue(s, command.FenceName)
+			}
+			return own
+		},
+	}
 }
 
 // instructionsMax is the highest lua-instruction-limit. A script takes several minutes for that many instructions,
@@ -93,6 +114,8 @@ func (t *Table) SettingChanges(parameters map[string]string, current fsm.Setting
 			}
 			continue
 		case given:
+		case command.IsForReplicas(name): // a restart must neither cut off replicas nor lift the fence
+			continue
 		case name == command.ApproximationName: // its default depends on the history of the cluster
 			continue
 		default:

@@ -13,6 +13,7 @@ import (
 	"redoubt/internal/cluster/gate"
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/command"
+	"redoubt/internal/redis/replication"
 	"redoubt/internal/redis/resp"
 	"redoubt/server/internal/commands"
 	"redoubt/server/internal/monitoring/recorder"
@@ -95,6 +96,12 @@ func (f *Family) storeSettings(c Client, settings []string) resp.Reply {
 			if pair[1] != "no" || !f.Reaches(c.Context(), gate.VersionInState) {
 				return params.Failed(pair[0],
 					errors.New("some nodes run a version without approximate searches: upgrade them first"))
+			}
+		case command.IsForReplicas(pair[0]) && !f.Reaches(c.Context(), gate.Replicas):
+			if n, isNumber := fsm.ParseInt([]byte(pair[1])); n >= replication.FenceReplicas ||
+				!isNumber && pair[1] != replication.None.String() {
+				return params.Failed(pair[0],
+					errors.New("some nodes run a version without Redis replicas: upgrade them first"))
 			}
 		case pair[0] != "appendfsync":
 			pairs = append(pairs, pair...)

@@ -7,11 +7,15 @@ import (
 
 	"go.uber.org/zap"
 
+	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/command"
 	"redoubt/internal/shard/link"
 	"redoubt/internal/system/network"
 	"redoubt/server/internal/admission/access"
 	"redoubt/server/internal/commands"
+	"redoubt/server/internal/monitoring/clientlist"
+	"redoubt/server/internal/remote/relay"
+	"redoubt/server/internal/remote/replicas"
 	"redoubt/server/internal/remote/source"
 	"redoubt/server/internal/socket/output"
 )
@@ -20,6 +24,7 @@ import (
 type Client interface {
 	commands.Client
 	Output() *output.Writer
+	Profile() *clientlist.Profile
 	// SyncOptions returns the options of the connection, which the handlers change in place.
 	SyncOptions() *Options
 	// ClientInfo returns the line of the client for ACL LOG.
@@ -28,8 +33,18 @@ type Client interface {
 	Kill()
 }
 
+// Engine is the part of the node that the handlers use.
+type Engine interface {
+	relay.Engine
+	Members() []nodeinfo.Member
+}
+
 // Family has the parts of the server that the handlers use.
 type Family struct {
+	Engine     Engine
+	NodeID     uint64
+	Barrier    func(latest bool) error
+	Replicas   *replicas.Feed
 	Table      *command.Table
 	Denials    *access.Log
 	Shards     link.Cluster
@@ -44,6 +59,6 @@ func Register[C Client](handlers *commands.Handlers[C], f *Family) {
 	r := commands.Narrow(handlers, func(c C) Client { return c })
 	r.Add("REPLCONF", replConf, commands.Plain)
 	r.Add("SYNC", f.fullSync, commands.Slow)
-	r.Add("PSYNC", partialSync, commands.Plain)
+	r.Add("PSYNC", f.partialSync, commands.Slow|commands.AboutAllNodes)
 	r.Add("MIGRATE", f.migrate, commands.Slow|commands.Routed)
 }

@@ -16,6 +16,9 @@ func (f *Family) migrate(c Client, args [][]byte) resp.Reply {
 	if f.Source.Active() && !m.Copy { // the log would refuse to delete the keys that the target has received
 		return command.ErrFollowing
 	}
+	if f.Replicas.State().IsFenced() && !m.Copy {
+		return command.ErrFenced
+	}
 	source := migrate.Source{TLS: f.MigrateTLS, Network: f.Network}
 	source.Call = func(read bool, args ...[]byte) (reply, failure resp.Reply) {
 		req := &fsm.Request{Calls: []fsm.Call{{DB: c.DB(), Args: args, Read: read}}}

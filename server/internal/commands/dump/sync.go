@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -22,7 +23,8 @@ import (
 
 var (
 	errNoReplicas = resp.NewError(
-		"ERR nodes replicate by Raft, and have no other replicas: see redoubt --join and redoubt export --rdb")
+		"ERR nodes replicate by Raft, and have no other replicas unless replicate-for is set: see MOVING-IN.md")
+	errOnlyPSync  = resp.NewError("ERR nodes replicate by Raft, and serve other replicas only by PSYNC")
 	errSyncSize   = resp.NewError("ERR the size of the file is not known in advance: send REPLCONF capa eof first")
 	errSyncShards = resp.NewError(
 		"ERR an RDB file would have the keys of one shard only: redoubt export without --rdb covers all shards")
@@ -37,13 +39,15 @@ const (
 	syncMarkBytes = 20
 )
 
-// Options is what REPLCONF has said about the next SYNC.
+// Options is what REPLCONF has said about the next SYNC or PSYNC.
 type Options struct {
 	fileOnly      bool   // the client expects no stream of writes after the file
 	functionsOnly bool   // the file has functions but no keys
 	marks         bool   // the client accepts the file between two marks, as redis-cli does
 	bulks         bool   // the client accepts the file as ordinary replies: its parts, and then OK
 	loader        string // one of command.Loaders; empty means redis
+	port          int64  // on which a replica listens
+	valkey        int    // the major version of a replica that is a Valkey, or 0
 }
 
 // replConf implements REPLCONF [option value ...].
@@ -73,7 +77,7 @@ func (o *Options) set(option []byte, value string) (refusal resp.Reply) {
 		}
 	case "rdb-filter-only":
 		if value == "" { // redis-cli --replica, which wants the writes alone
-			return errNoReplicas
+			return errOnlyPSync
 		}
 		o.functionsOnly = value == "functions"
 		if !o.functionsOnly {
@@ -84,21 +88,29 @@ func (o *Options) set(option []byte, value string) (refusal resp.Reply) {
 		if !slices.Contains(command.Loaders(), value) {
 			return syntax.Errorf("rdb-for takes one of %s", strings.Join(command.Loaders(), ", "))
 		}
-	case "listening-port", "ip-address", "version", "ack", "getack":
-		return errNoReplicas
+	case "listening-port":
+		var ok bool
+		o.port, ok = fsm.ParseInt([]byte(value))
+		if !ok {
+			return syntax.ErrNotInteger
+		}
+	case "version":
+		major, _, _ := strings.Cut(value, ".")
+		o.valkey, _ = strconv.Atoi(major)
+	case "ip-address":
+	case "ack", "getack":
+		return errOnlyPSync
 	default:
 		return syntax.Errorf("Unrecognized REPLCONF option: %.100q", option)
 	}
 	return resp.Reply{}
 }
 
-func partialSync(Client, [][]byte) resp.Reply { return errNoReplicas }
-
 // fullSync implements SYNC. It sends an RDB file with all acknowledged writes, and ends the connection.
 func (f *Family) fullSync(c Client, args [][]byte) resp.Reply {
 	switch o := c.SyncOptions(); {
 	case !o.fileOnly: // a replica tries SYNC after PSYNC, and after receiving the file would consider itself in sync
-		return errNoReplicas
+		return errOnlyPSync
 	case !o.marks && !o.bulks:
 		return errSyncSize
 	}
@@ -138,12 +150,20 @@ func (f *Family) openSyncFile(c Client, args [][]byte) resp.Reply {
 		return errSyncShards
 	}
 	// The check comes after the request, so that it uses the rules that were in force when the file was made.
-	if c.Identity().Limited() && !c.SyncOptions().functionsOnly && !f.Table.ReadsAll(c.Identity().User(), args) {
+	if !c.SyncOptions().functionsOnly && !f.readsAll(c, args) {
 		req.Discard()
-		f.Denials.Add(acl.DeniedKey, access.TopLevel, "SYNC", "*", c.Identity().Name(), c.ClientInfo())
 		return errSyncKeys
 	}
 	return req.Replies[0]
+}
+
+// readsAll reports whether the client may read all keys, and logs a denial.
+func (f *Family) readsAll(c Client, args [][]byte) bool {
+	if !c.Identity().Limited() || f.Table.ReadsAll(c.Identity().User(), args) {
+		return true
+	}
+	f.Denials.Add(acl.DeniedKey, access.TopLevel, f.Table.Find(args).Name, "*", c.Identity().Name(), c.ClientInfo())
+	return false
 }
 
 // send sends a file and closes it. The end marker is sent only if the file is complete.

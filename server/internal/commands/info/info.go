@@ -82,6 +82,7 @@ type Family struct {
 	Tracking  *tracking.Table
 
 	Alarms        func(*nodeinfo.Status) alarm.List
+	Replication   func() *nodeinfo.Replication
 	OpeningAlarms func() alarm.List
 	Clients       func() ClientTotals
 	CountPrograms func(local bool) (fsm.Programs, error)
@@ -190,6 +191,7 @@ var sections = []section{
 	{title: "Persistence", write: infoPersistence},
 	{title: "Stats", ofSentinel: true, write: infoStats},
 	{title: "Replication", write: infoReplication},
+	{title: "Replicas", write: infoRedisReplicas},
 	{title: "Raft", write: infoRaft},
 	{title: "Sharding", write: infoSharding},
 	{title: "Archive", write: infoArchive},

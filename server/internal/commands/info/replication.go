@@ -9,6 +9,7 @@ import (
 
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/command/following"
+	"redoubt/internal/redis/replication"
 	"redoubt/server/internal/remote/topology"
 	"redoubt/server/internal/syntax"
 )
@@ -164,5 +165,34 @@ func infoFollowing(t *infoText, f *following.Following) {
 	t.line("follow_left_out", latest.Lost)
 	for i, what := range latest.Named {
 		t.line("follow_left_out"+strconv.Itoa(i), noFields.Replace(what))
+	}
+}
+
+// infoRedisReplicas describes the Redis replicas. Sentinels would promote them if they were in the section
+// Replication, or in any line that begins with "slave".
+func infoRedisReplicas(t *infoText) {
+	r := t.Replication()
+	t.line("replicate_for", r.Target.String())
+	t.line("write_fence", syntax.OneIf(r.IsFenced()))
+	if r.Target == replication.None {
+		return
+	}
+	if r.IsFenced() {
+		t.line("fence_offset", r.FenceOffset)
+	}
+	t.line("stream_id", r.ID.String())
+	t.line("stream_offset", r.Offset)
+	t.line("stream_backlog_bytes", r.BacklogBytes)
+	t.line("replica_full_syncs", r.FullSyncs)
+	t.line("replica_partial_syncs", r.PartialSyncs)
+	t.line("replica_refusal", r.Refusal)
+	t.line("attached_replicas", len(r.Replicas))
+	for i, replica := range r.Replicas {
+		state := "online"
+		if replica.Offset == 0 {
+			state = "syncing"
+		}
+		t.line("replica"+strconv.Itoa(i), fmt.Sprintf("ip=%s,port=%d,state=%s,offset=%d,lag=%d",
+			replica.Host, replica.Port, state, replica.Offset, int(replica.Lag.Seconds())))
 	}
 }

@@ -33,6 +33,9 @@ func (e *Entry) clientType() string {
 	if strings.Contains(e.Flags, "P") {
 		return "PUBSUB"
 	}
+	if strings.Contains(e.Flags, "S") {
+		return "REPLICA"
+	}
 	return "NORMAL"
 }
 

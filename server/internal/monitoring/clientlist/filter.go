@@ -19,7 +19,7 @@ var (
 	errKillID   = resp.NewError("ERR client-id should be greater than 0")
 )
 
-// clientTypes are the types that Redis has. Redoubt has no clients of the last three.
+// clientTypes are the types that Redis has. Redoubt has no clients of the last one.
 var clientTypes = []string{"NORMAL", "PUBSUB", "REPLICA", "SLAVE", "MASTER"}
 
 // Filter selects the clients that CLIENT LIST shows and CLIENT KILL ends.
@@ -38,6 +38,9 @@ var options = map[string]optionParser{
 	"TYPE": func(_ *acl.Users, _ string, value []byte) (func(c *Entry) bool, resp.Reply) {
 		if !slices.Contains(clientTypes, strings.ToUpper(string(value))) {
 			return nil, syntax.Errorf("Unknown client type '%s'", value)
+		}
+		if syntax.Is(value, "SLAVE") {
+			value = []byte("REPLICA")
 		}
 		return func(c *Entry) bool { return syntax.Is(value, c.clientType()) }, resp.Reply{}
 	},

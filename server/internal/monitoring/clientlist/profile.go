@@ -39,6 +39,7 @@ type Labels struct {
 	Name, LibName, LibVersion string
 	NoEvict, NoTouch          bool
 	CapaRedirect              bool
+	Replica                   bool
 }
 
 // Init prepares the profile of a new connection.

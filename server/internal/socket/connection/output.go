@@ -273,7 +273,7 @@ func (o *Output) push(b []byte, limit int, isReply bool) {
 	o.mu.Lock()
 	waiting := o.queue.bytes + len(o.held.bytes) + len(b)
 	behind := o.failed == nil &&
-		(limit > 0 && waiting > limit || limit == 0 && o.limits.Pushed.exceeded(waiting, &o.overSince))
+		(limit > 0 && waiting > limit || limit == 0 && o.limits.Pushed.Exceeded(waiting, &o.overSince))
 	switch {
 	case o.failed != nil || behind:
 	case !isReply && o.held.applies(limit > 0):
@@ -345,7 +345,7 @@ func (o *Output) wrote(n int) {
 	}
 	o.stalled = o.stalled && n == 0
 	if !o.overSince.IsZero() {
-		o.limits.Pushed.exceeded(o.queue.bytes, &o.overSince)
+		o.limits.Pushed.Exceeded(o.queue.bytes, &o.overSince)
 	}
 	if freed {
 		o.settle()

@@ -105,9 +105,9 @@ type PushLimit struct {
 	Seconds    atomic.Int64 // that a client may exceed Soft
 }
 
-// exceeded reports whether a client has to be disconnected when this number of bytes waits for it. since is when the
+// Exceeded reports whether a client has to be disconnected when this number of bytes waits for it. since is when the
 // soft limit was first exceeded without a break, and is kept up to date.
-func (l *PushLimit) exceeded(bytes int, since *time.Time) bool {
+func (l *PushLimit) Exceeded(bytes int, since *time.Time) bool {
 	if hard := l.Hard.Load(); hard > 0 && int64(bytes) > hard {
 		return true
 	}

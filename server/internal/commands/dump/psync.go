@@ -1,0 +1,149 @@
+package dump
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"go.uber.org/zap"
+
+	"redoubt/fsm"
+	"redoubt/internal/cluster/nodeinfo"
+	"redoubt/internal/command"
+	"redoubt/internal/redis/replication"
+	"redoubt/internal/redis/resp"
+	"redoubt/server/internal/commands"
+	"redoubt/server/internal/monitoring/clientlist"
+	"redoubt/server/internal/remote/relay"
+	"redoubt/server/internal/remote/replicas"
+	"redoubt/server/internal/syntax"
+)
+
+var (
+	errFailover = resp.NewError("ERR PSYNC FAILOVER is not supported: cut over with REPLICAOF NO ONE")
+	errRelayed  = errors.New("this node is behind its cluster")
+)
+
+// partialSync implements PSYNC. If it accepts the replica, it returns when the connection has ended. Another node calls
+// it to read the backlog of this one.
+func (f *Family) partialSync(c Client, args [][]byte) resp.Reply {
+	next, ok := fsm.ParseInt(args[2])
+	at := replication.Position{ID: replication.ParseID(string(args[1])), Offset: max(next, 0) - 1}
+	switch {
+	case !ok:
+		return syntax.ErrNotInteger
+	case len(args) > 3:
+		return errFailover
+	case c.Relayed().IsCall():
+		return resp.NewBulk(f.Replicas.Read(at))
+	case c.Relayed() != nil:
+		return f.refuse(c, errRelayed)
+	}
+	if err := f.Barrier(true); err != nil {
+		return f.refuse(c, err)
+	}
+	switch target := f.Replicas.State().Target; {
+	case target == replication.None && at.ID == replication.ID{}:
+		return errNoReplicas
+	case target == replication.None:
+		return f.refuse(c, nodeinfo.Refusal{Reply: errNoReplicas})
+	case !f.readsAll(c, args):
+		return errSyncKeys
+	case !c.SyncOptions().suits(target):
+		return f.refuse(c, fmt.Errorf("replicate-for is %v, and the replica is Valkey %d", target,
+			c.SyncOptions().valkey))
+	}
+	if err := f.Replicas.Log(command.AdmitReplicaCall(fmt.Sprintf("%.40s", args[1]), at.Offset)); err != nil {
+		return f.refuse(c, err)
+	}
+	return f.serveReplica(c, at)
+}
+
+// suits reports whether a replica may be the target. Only Valkey tells its version.
+func (o *Options) suits(target replication.Target) bool {
+	return o.valkey == 0 || !target.Has(replication.FieldExpiry) || target.Has(replication.Valkey) && o.valkey >= 9
+}
+
+// refuse returns the only error after which a replica tries PSYNC again. After any other it falls back to SYNC.
+func (f *Family) refuse(c Client, err error) resp.Reply {
+	why := strings.TrimPrefix(err.Error(), "ERR ")
+	if f.Replicas.NoteRefusal(why) {
+		f.Log.Warn("a replica is refused", zap.Stringer("client", c.Conn().RemoteAddr()), zap.String("reason", why))
+	}
+	return resp.NewError("NOMASTERLINK " + why)
+}
+
+func (f *Family) serveReplica(c Client, at replication.Position) resp.Reply {
+	c.Leave()
+	c.Output().Begin() // never ended: no push may be sent inside the stream
+	if err := c.Output().Drain(c.Context(), 0, syncStallTimeout); err != nil {
+		return f.refuse(c, err)
+	}
+	defer c.BeginWait()()
+	c.Profile().Update(func(l *clientlist.Labels) { l.Replica = true })
+	link := f.Replicas.Attach(c.Conn(), c.SyncOptions().port, at)
+	defer link.Close()
+	log := f.Log.With(zap.Stringer("client", c.Conn().RemoteAddr()))
+	resumed, err := f.synchronize(c, link, at)
+	if !link.IsAccepted() {
+		return f.refuse(c, err)
+	}
+	if err == nil {
+		log.Info("a replica is attached", zap.Bool("full_sync", !resumed), zap.Int64("offset", link.Start().Offset))
+		err = link.Stream()
+	}
+	log.Warn("a replica is disconnected", zap.Error(err))
+	c.Kill()
+	return resp.Reply{}
+}
+
+// synchronize brings a replica to the start of its link.
+func (f *Family) synchronize(c Client, link *replicas.Link, at replication.Position) (resumed bool, _ error) {
+	if start := link.Start(); at.ID == start.ID && at.ID.Lineage != 0 {
+		if gap, ok := f.fetchGap(c, at, start.Offset); ok {
+			return true, link.Resume(gap)
+		}
+	}
+	file := commands.ReplyTo(c, &fsm.Request{
+		Latest: true,
+		Calls:  []fsm.Call{command.ReplicaFileCall(!c.SyncOptions().marks)},
+	})
+	if file.Stream == nil {
+		return false, nodeinfo.Refusal{Reply: file}
+	}
+	return false, link.FullSync(c.Context(), file.Stream, commands.RandomHex(syncMarkBytes))
+}
+
+// fetchGap gets the bytes up to an offset from the backlogs of other members. A node lacks them after a restart.
+func (f *Family) fetchGap(c Client, from replication.Position, to int64) (gap []byte, ok bool) {
+	for _, m := range f.Engine.Members() {
+		for m.ID != f.NodeID && from.Offset < to {
+			part := f.fetch(c, m.ID, from)
+			if len(part) == 0 {
+				break
+			}
+			part = part[:min(int64(len(part)), to-from.Offset)]
+			gap = append(gap, part...)
+			from.Offset += int64(len(part))
+		}
+	}
+	return gap, from.Offset == to
+}
+
+// fetch returns nil if a member lacks the bytes after a position, or does not answer.
+func (f *Family) fetch(c Client, member uint64, at replication.Position) []byte {
+	const timeout = 3 * time.Second
+	client, answer := relay.Describe(c.Conn()), make(chan []byte, 1)
+	go func() {
+		reply, _ := relay.Ask(f.Engine, member, client,
+			[]byte("PSYNC"), []byte(at.ID.String()), replication.Int(at.Offset+1))
+		answer <- reply.Bytes
+	}()
+	select {
+	case part := <-answer:
+		return part
+	case <-time.After(timeout):
+		return nil
+	}
+}

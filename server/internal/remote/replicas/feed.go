@@ -1,0 +1,218 @@
+// Package replicas serves the replication stream to the Redis replicas of one node. Package replication explains the
+// protocol.
+//
+// The applier appends to one backlog and never waits for a replica. Each Link has a cursor in that backlog, and sends
+// from the goroutine of its connection. The backlog keeps repl-backlog-size bytes, and whatever a link has yet to send.
+// A link that falls further behind than client-output-buffer-limit is closed.
+package replicas
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"math"
+	"slices"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"redoubt/fsm"
+	"redoubt/internal/cluster/nodeinfo"
+	"redoubt/internal/command"
+	"redoubt/internal/redis/replication"
+	"redoubt/internal/system/await"
+	"redoubt/server/internal/params"
+	"redoubt/server/internal/socket/connection"
+)
+
+const (
+	backlogDefault = 32 << 20
+	// pingSecondsMax caps repl-ping-replica-period, because heartbeats also tell all nodes that a replica is online.
+	pingSecondsMax = 10
+	missingAfter   = 3 * pingSecondsMax * time.Second
+	// isolatedMax is how long a node keeps its replicas while it is not up to date. It outlasts an election.
+	isolatedMax = 5 * time.Second
+)
+
+// The reasons why the node closes a link.
+var (
+	errSlow     = errors.New("the replica exceeds client-output-buffer-limit")
+	errBreak    = errors.New("the stream has ended, or this node has skipped a part of it")
+	errIsolated = errors.New("this node is not up to date")
+	errStopping = errors.New("the node stops")
+)
+
+// Engine is the part of the node that a Feed uses.
+type Engine interface {
+	Settings() fsm.Settings
+	TimeOfDay() time.Time
+	Current() bool
+	ForNode(req *fsm.Request) error
+}
+
+// Feed owns the backlog and the links of a node. It is safe for concurrent use.
+type Feed struct {
+	Engine Engine
+	// Durable returns the index of the last applied entry that a majority has synced.
+	Durable func() uint64
+	// Limit is the class replica of client-output-buffer-limit. A hard limit of 0 stands for DefaultLimit.
+	Limit        connection.PushLimit
+	DefaultLimit int64
+
+	backlogSize, pingSeconds, timeoutSeconds atomic.Int64
+	fullSyncs, partialSyncs                  atomic.Int64
+	finishing                                atomic.Bool
+
+	mu      sync.Mutex
+	backlog backlog
+	links   []*Link
+	refusal string // the last one since a replica was accepted
+}
+
+// Parameters returns the settings of the feed, and applies their defaults.
+func (f *Feed) Parameters() []params.Parameter {
+	all := []params.Parameter{
+		{
+			Name:  "repl-backlog-size",
+			Value: strconv.Itoa(backlogDefault),
+			Check: params.Bytes(0, math.MaxInt64),
+			Apply: func(value string) { f.backlogSize.Store(params.MustInt(value)) },
+		},
+		params.Number("repl-ping-replica-period", pingSecondsMax, 1, math.MaxInt32, f.pingSeconds.Store),
+		params.Number("repl-timeout", 60, 1, math.MaxInt32, f.timeoutSeconds.Store),
+	}
+	all[1].Alias = "repl-ping-slave-period"
+	for _, p := range all {
+		p.Apply(p.Value)
+	}
+	return all
+}
+
+// State returns the replication state as this node has applied it.
+func (f *Feed) State() replication.State { return f.Engine.Settings().Internal.Replication }
+
+// Append takes what the state machine has published. It does not block.
+func (f *Feed) Append(s *replication.Segment) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	continues := f.backlog.continues(s)
+	f.backlog.append(s)
+	keep := s.End.Offset - f.backlogSize.Load()
+	for _, l := range f.links {
+		switch {
+		case !continues:
+			l.cancel(errBreak)
+		case f.isTooSlow(l):
+			l.cancel(errSlow)
+		default:
+			keep = min(keep, l.sent.Offset)
+			await.Notify(l.wake)
+		}
+	}
+	f.backlog.trim(keep)
+}
+
+func (f *Feed) isTooSlow(l *Link) bool {
+	unsent := f.backlog.end.Offset - l.sent.Offset
+	exceeded := f.Limit.Exceeded(int(unsent), &l.slowSince) || unsent > cmp.Or(f.Limit.Hard.Load(), f.DefaultLimit)
+	return exceeded && unsent > f.backlogSize.Load()+blockBytes // the backlog keeps that much anyway
+}
+
+// Read returns a copy of up to about a megabyte after a position, for another node. It may be empty.
+func (f *Feed) Read(at replication.Position) []byte {
+	var parts [8][]byte
+	f.mu.Lock()
+	for i := range parts {
+		parts[i] = f.backlog.read(at)
+		at.Offset += int64(len(parts[i]))
+	}
+	f.mu.Unlock()
+	return slices.Concat(parts[:]...)
+}
+
+// Run logs heartbeats while a replica is online at this node, and watches the links, until ctx ends.
+func (f *Feed) Run(ctx context.Context) {
+	current := time.Now()
+	for range await.Every(ctx, time.Second) {
+		if f.Engine.Current() {
+			current = time.Now()
+		}
+		// Ticks are not exact, and a heartbeat should be early rather than late.
+		period := time.Duration(min(f.pingSeconds.Load(), pingSecondsMax))*time.Second - time.Second/2
+		if f.checkLinks(time.Since(current) > isolatedMax) && f.silence().Abs() >= period {
+			_ = f.Log(command.PingReplicasCall()) // the next tick tries again
+		}
+	}
+}
+
+// checkLinks reports whether a replica is online.
+func (f *Feed) checkLinks(isolated bool) (online bool) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, l := range f.links {
+		if isolated { // the replica may reach a better node through a load balancer
+			l.cancel(errIsolated)
+		} else if l.conn.Ending() {
+			l.cancel(errKilled)
+		}
+		l.noteEnd(f.backlog.end.Offset)
+		online = online || l.acked > 0
+	}
+	return online && !isolated
+}
+
+// silence returns the time since the last heartbeat.
+func (f *Feed) silence() time.Duration {
+	return f.Engine.TimeOfDay().Sub(time.UnixMilli(f.State().Heartbeat))
+}
+
+// Log executes a write of the node. An error reply becomes a nodeinfo.Refusal.
+func (f *Feed) Log(call fsm.Call) error {
+	req := &fsm.Request{Calls: []fsm.Call{call}, Users: fsm.Unchecked}
+	if err := f.Engine.ForNode(req); err != nil || !req.Replies[0].IsError() {
+		return err
+	}
+	return nodeinfo.Refusal{Reply: req.Replies[0]}
+}
+
+// Finish is called repeatedly while the server drains, with the number of its clients. Once only replicas are left,
+// each link ends when its replica has acknowledged the whole stream.
+func (f *Feed) Finish(clients int) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.finishing.Store(clients <= len(f.links))
+	for _, l := range f.links {
+		await.Notify(l.wake)
+	}
+}
+
+// NoteRefusal records why a replica was refused, and reports whether the reason is a new one.
+func (f *Feed) NoteRefusal(why string) (isNew bool) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	isNew = why != f.refusal
+	f.refusal = why
+	return isNew
+}
+
+// Status describes replication as this node sees it. It does not block.
+func (f *Feed) Status() *nodeinfo.Replication {
+	settings := f.Engine.Settings()
+	s := &nodeinfo.Replication{
+		State:        settings.Internal.Replication,
+		FullSyncs:    f.fullSyncs.Load(),
+		PartialSyncs: f.partialSyncs.Load(),
+	}
+	if silence := f.silence(); s.Target != replication.None && !settings.Following.Active && silence > missingAfter {
+		s.Missing = silence
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	s.BacklogBytes = f.backlog.end.Offset - f.backlog.start
+	s.Refusal = f.refusal
+	for _, l := range f.links {
+		s.Replicas = append(s.Replicas, l.describe())
+	}
+	return s
+}
