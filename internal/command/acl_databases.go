@@ -17,6 +17,7 @@ var databasesOf = map[string]func(dst []acl.Database, args [][]byte) []acl.Datab
 	"COPY":        databasesOfCopy,
 	"FLUSHALL":    everyDatabase,
 	"SYNC":        everyDatabase,
+	"PSYNC":       everyDatabase,
 	"RAFT BACKUP": everyDatabase,
 	"RAFT LOG":    everyDatabase,
 }

@@ -200,6 +200,7 @@ func checkConfined(t *testing.T, p *harness.Node, web string) {
 		{"ONCE s 2 0 FLUSHALL", deniedDatabase},
 		{"SESSION CLOSE s", "1"},
 		{"SYNC", deniedDatabase},
+		{"PSYNC ? -1", deniedDatabase},
 		{"RAFT LOG 1 10", deniedDatabase},
 	})
 	for request, want := range map[string]int{
