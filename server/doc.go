@@ -59,7 +59,7 @@
 //	keywatch    clients that depend on changes of keys: blocking calls, tracking, WATCH
 //	messaging   Pub/Sub
 //	monitoring  statistics, SLOWLOG, LATENCY, MONITOR and CLIENT LIST
-//	remote      other servers: relays, the topology, MIGRATE, and the Redis that the cluster follows
+//	remote      other servers: relays, the topology, MIGRATE, the Redis that the cluster follows, and Redis replicas
 //
 // # The parts of a session
 //

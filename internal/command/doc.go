@@ -65,6 +65,8 @@
 //
 // If the work grows with more, TestGrowth fails until a sixth file, test/e2e/bounds/growths_test.go, names the command
 // beside the reason. HINCRBYMAX needs that entry, since the lookup of a field grows with the size of its neighbours.
+// TestGrowth also fails if Redis replicas get a whole collection for a small change. That is correct but wasteful, so
+// HINCRBYMAX joins HINCRBY in effects.go.
 //
 // If Redis has the command, copy flags, keys, ACL categories and tips from its COMMAND INFO and COMMAND DOCS, set
 // Origin and Since, and explain any difference in Differs. If Redis 7.2 has it, step 3 is replaced by recorded replies:

@@ -141,7 +141,7 @@ var Catalog = map[Name]Kind{
 	certificateExpiring: warning("A certificate or CA in use expires within 7 days.",
 		"Replace the file. The node reloads it or logs why it cannot."),
 	followsSource: warning("The cluster follows a Redis, and rejects writes.",
-		"Cut over when the cluster has caught up: see FOLLOWING.md."),
+		"Cut over when the cluster has caught up: see MOVING-IN.md."),
 	followStalled: critical("Replication from that Redis makes no progress.", "Correct the reported problem."),
 	followSkipped: warning("Keys or commands of that Redis were not copied.",
 		"Review them in INFO replication before you cut over."),
