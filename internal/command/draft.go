@@ -2,7 +2,6 @@ package command
 
 import (
 	"iter"
-	"slices"
 	"strconv"
 
 	"redoubt/fsm"
@@ -66,20 +65,20 @@ func PieceCall(name []byte, db int, piece [][]byte) fsm.Call {
 }
 
 // CommitDraftCall returns the call that applies the changes of a draft. The request with this call must watch the keys
-// that the draft has read.
-func CommitDraftCall(name []byte, d *fsm.Draft) fsm.Call {
-	return fsm.Call{DB: d.DB(), Args: [][]byte{[]byte("COMMITDRAFT"), name, d.Commit()}}
+// that the draft has read. For origin see Table.OriginOf.
+func CommitDraftCall(name []byte, d *fsm.Draft, origin ...[]byte) fsm.Call {
+	return fsm.Call{DB: d.DB(), Args: append([][]byte{[]byte("COMMITDRAFT"), name, d.Commit()}, origin...)}
 }
 
-// WithOrigin adds the drafted call to the result of CommitDraftCall, if Redis replicas can repeat it. They then need
-// not receive the value.
-func (t *Table) WithOrigin(commit, drafted fsm.Call, settings fsm.Settings) fsm.Call {
-	spec := t.Find(drafted.Args)
-	if settings.Internal.Replication.Target != replication.None && spec.effects.draftsByCall &&
-		spec.NeedsVersion(drafted.Args) <= gate.First { // Redis 7.0 lacks the later options
-		commit.Args = slices.Concat(commit.Args, [][]byte{formatInt(int64(drafted.DB))}, drafted.Args)
+// OriginOf returns the database and the words of a drafted call if Redis replicas can repeat it, and so need not
+// receive the value. Otherwise it returns nil.
+func (t *Table) OriginOf(call fsm.Call, d *fsm.Draft, settings fsm.Settings) [][]byte {
+	spec := t.Find(call.Args)
+	if settings.Internal.Replication.Target == replication.None || !spec.effects.draftsByCall || d.Reply.IsError() ||
+		spec.NeedsVersion(call.Args) > gate.First { // Redis 7.0 lacks the later options
+		return nil
 	}
-	return commit
+	return append([][]byte{formatInt(int64(call.DB))}, call.Args...)
 }
 
 // DropDraftCall returns the call that deletes the pieces of a draft.

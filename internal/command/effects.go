@@ -12,7 +12,7 @@ import (
 
 // effects says how the changes of a command reach Redis replicas. The zero value sends each value that the command
 // stores, which is always correct. The other styles only save bytes, for commands that change a part of a large value.
-// TestEffectsStayProportional finds the commands that need one. Any change here needs a version gate.
+// TestGrowth finds the commands that need one. Any change here needs a version gate.
 type effects struct {
 	style replication.Style
 	// rewrite returns the call that a replica repeats. It gets only calls that have succeeded, and may be nil.
@@ -33,9 +33,10 @@ var builtinEffects = func() map[string]effects {
 		add(effects{style: replication.ByCall, rewrite: rewrite}, names)
 	}
 	// Redis 7.0 has these commands with all their options, and their results depend only on the arguments and keys.
-	repeat(nil, `APPEND SETRANGE SETBIT BITFIELD RENAME RENAMENX HSET HMSET SADD SREM SMOVE XSETID
+	repeat(nil, `APPEND SETRANGE SETBIT RENAME RENAMENX HSET HMSET SADD SREM SMOVE XSETID
 		LPUSH RPUSH LPUSHX RPUSHX LPOP RPOP LMPOP LINSERT LSET LREM LTRIM LMOVE RPOPLPUSH ZREM ZPOPMIN ZPOPMAX ZMPOP
 		BF.ADD BF.MADD BF.INSERT BF.RESERVE BF.LOADCHUNK FT.SUGADD FT.SUGDEL`)
+	repeat(asCStrings, "BITFIELD")
 	repeat(withPlainNumbers(1), "ZADD ZINCRBY")
 	repeat(withPlainNumbers(2), "GEOADD")
 	repeat(asMultiPop("LMPOP", "LEFT"), "BLPOP")
@@ -89,6 +90,15 @@ func asMultiPop(name, end string) func(args [][]byte) [][]byte {
 // withoutTimeout rewrites a blocking call as the command without the initial B.
 func withoutTimeout(at int) func(args [][]byte) [][]byte {
 	return func(args [][]byte) [][]byte { return slices.Concat([][]byte{args[0][1:]}, args[1:at], args[at+1:]) }
+}
+
+// asCStrings cuts the arguments after the key at a zero byte. Redis ignores the rest of a type, and Valkey refuses it.
+func asCStrings(args [][]byte) [][]byte {
+	args = slices.Clone(args)
+	for i := 2; i < len(args); i++ {
+		args[i] = cString(args[i])
+	}
+	return args
 }
 
 // withPlainNumbers rewrites a call in which n numbers precede each member. Releases of Redis disagree on spellings such

@@ -13,11 +13,13 @@ type observed struct {
 	listens bool
 	list    []string
 	waits   []string
+	stream  []byte // for Redis replicas
 }
 
 func (o *observed) Wants() fsm.Wants { return fsm.Wants{Messages: o.listens} }
 func (o *observed) Skipped()         {}
 func (o *observed) Applied(e *fsm.Effects) {
+	o.stream = append(o.stream, e.Internal.Replicated.Bytes...)
 	for _, m := range e.Messages {
 		where := ""
 		if m.Shard {

@@ -1,6 +1,7 @@
 package compat
 
 import (
+	"bytes"
 	"math/rand/v2"
 	"strconv"
 	"strings"
@@ -70,20 +71,33 @@ func (l *replicaLog) compare() {
 				l.t.Fatalf("the states differ after entry %d:\n%s", index, describe(&l.entries[i]))
 			}
 		}
+		if !bytes.Equal(r.stream, l.asked.stream) {
+			l.t.Fatal("the nodes have different streams for Redis replicas")
+		}
 	}
 }
 
 // addEntry logs the requests of some clients.
 func (l *replicaLog) addEntry() {
 	l.t.Helper()
+	seed := l.gen.Uint64()
+	requests := make([]*fsm.Request, 1+l.gen.IntN(3))
+	for i := range requests {
+		requests[i] = l.request()
+	}
+	l.apply(seed, requests...)
+}
+
+// apply adds an entry to the log, and has the asked node apply it.
+func (l *replicaLog) apply(seed uint64, requests ...*fsm.Request) {
+	l.t.Helper()
 	entry := fsm.Entry{
 		Position: fsm.Position{Index: uint64(len(l.entries) + 1), Term: 1},
 		Time:     l.now,
-		Seed:     l.gen.Uint64(),
+		Seed:     seed,
 	}
 	local := entry
-	for range 1 + l.gen.IntN(3) {
-		req := l.request()
+	for _, req := range requests {
 		payload := fsm.AppendRequest(nil, req)
 		entry.Batches = append(entry.Batches, fsm.Batch{Payload: payload})
 		local.Batches = append(local.Batches, fsm.Batch{Payload: payload, Local: req})

@@ -52,6 +52,7 @@ type replica struct {
 	dir     string
 	dirs    int
 	machine *fsm.Machine
+	stream  []byte // for Redis replicas, with each byte at its offset
 }
 
 func newReplica(t *testing.T, seed uint64, own []command.Spec) *replica {
@@ -85,9 +86,7 @@ func (r *replica) open() {
 	if r.rand.IntN(3) == 0 {
 		o.Prefetcher, o.Clock = r.table.Prefetches, slowDisk()
 	}
-	if r.rand.IntN(2) == 0 {
-		o.Observer = subscribers{Keys: r.rand.IntN(2) == 0, Messages: r.rand.IntN(2) == 0}
-	}
+	o.Observer = subscribers{r, fsm.Wants{Keys: r.rand.IntN(3) == 0, Messages: r.rand.IntN(3) == 0}}
 	machine, err := fsm.Open(o)
 	if err != nil {
 		r.t.Fatal(err)
@@ -96,11 +95,19 @@ func (r *replica) open() {
 }
 
 // subscribers are clients of the node that want messages, or changes of keys.
-type subscribers fsm.Wants
+type subscribers struct {
+	node  *replica
+	wants fsm.Wants
+}
 
-func (s subscribers) Wants() fsm.Wants   { return fsm.Wants(s) }
-func (subscribers) Applied(*fsm.Effects) {}
-func (subscribers) Skipped()             {}
+func (s subscribers) Wants() fsm.Wants { return s.wants }
+func (subscribers) Skipped()           {}
+
+func (s subscribers) Applied(e *fsm.Effects) {
+	segment, r := &e.Internal.Replicated, s.node
+	r.stream = append(r.stream, make([]byte, max(0, int(segment.End.Offset)-len(r.stream)))...)
+	copy(r.stream[int(segment.End.Offset)-len(segment.Bytes):], segment.Bytes)
+}
 
 // slowDisk returns a clock with which everything takes a millisecond.
 func slowDisk() func() int64 {

@@ -243,8 +243,11 @@ func (h *Value) SetExpiry(field []byte, at int64) {
 func (h *Value) replicateExpiry(field []byte, at int64) {
 	switch to := h.dict.Store.Replicas(); {
 	case to == nil:
-	case at == 0:
-		to.Add("HPERSIST", h.dict.Key, []byte("FIELDS"), []byte("1"), field)
+	case at == 0: // a Redis replica ignores HPERSIST for a field that has expired by its own clock
+		defer h.dict.Store.WaiveCost()()
+		if value, found := h.dict.Get(field); found {
+			to.Add("HSET", h.dict.Key, field, value)
+		}
 	default:
 		to.Add("HPEXPIREAT", h.dict.Key, replication.Int(h.dict.Store.ToClock(at)),
 			[]byte("FIELDS"), []byte("1"), field)

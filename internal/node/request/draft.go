@@ -229,10 +229,9 @@ func (d *drafter) logPiece(t *draftTry, piece fsm.Call) error {
 
 // commit stores the value at its key, unless the source keys have changed.
 func (d *drafter) commit(t *draftTry, made *fsm.Draft) error {
+	origin := d.table.OriginOf(t.req.Calls[0], made, d.state.Settings())
 	commit := *t.req
-	commit.Calls = []fsm.Call{
-		d.table.WithOrigin(command.CommitDraftCall(t.name, made), t.req.Calls[0], d.state.Settings()),
-	}
+	commit.Calls = []fsm.Call{command.CommitDraftCall(t.name, made, origin...)}
 	commit.Watched = made.Watched
 	commit.Replies = nil
 	commit.Trace = nil

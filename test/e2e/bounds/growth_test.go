@@ -10,6 +10,7 @@ import (
 
 	"redoubt/fsm"
 	"redoubt/internal/command"
+	"redoubt/internal/redis/replication"
 	"redoubt/internal/redis/resp"
 	"redoubt/test/tier"
 )
@@ -46,13 +47,16 @@ func growthKinds() []*kind {
 }
 
 // work is what a call has taken, in each of measures.
-type work [4]int64
+type work [5]int64
 
 // measures have the name of each part of work, and how much of it is too little to tell growth from chance.
 var measures = [len(work{})]struct {
 	name  string
 	noise int64
-}{{"cost in the log", 100}, {"cost of the read", 100}, {"bytes read", 4 << 10}, {"bytes written", 4 << 10}}
+}{
+	{"cost in the log", 100}, {"cost of the read", 100}, {"bytes read", 4 << 10}, {"bytes written", 4 << 10},
+	{"bytes for Redis replicas", 1 << 10},
+}
 
 // outcome is what a call has done, and what that has taken.
 type outcome struct {
@@ -90,6 +94,8 @@ func newProbe(t *testing.T, table *command.Table, v *value) *probe {
 	o := roomy(p.exec)
 	o.CacheBytes, o.BlockCacheBytes = 1, 16<<20
 	p.replica = v.open(t, o)
+	replicate := command.SetConfigCall(false, command.TargetName, "redis-8+modules")
+	must(t, p.Apply(p.entry(&fsm.Request{Users: fsm.Unchecked, Calls: []fsm.Call{replicate}}, true)))
 	t.Cleanup(func() {
 		p.t = t
 		p.remove()
@@ -102,6 +108,9 @@ func (p *probe) exec(tx *fsm.Txn, args [][]byte) resp.Reply {
 	o := p.last
 	if o == nil {
 		return p.table.Exec(tx, args)
+	}
+	if string(args[0]) == "XNACK" { // no replica can hold its result
+		tx.Internal().Replication().Target = replication.None
 	}
 	before := tx.DataBytes()
 	reply := p.table.Exec(tx, args)
@@ -122,6 +131,7 @@ func (p *probe) exec(tx *fsm.Txn, args [][]byte) resp.Reply {
 	}
 	o.volume = sizeOf(args) + int64(len(reply.Append(nil, 2))) + max(changed, -changed)
 	if tx.CanWrite() {
+		o.work[4] = tx.Internal().Replicas().Spent()
 		tx.CutOff(resp.NewError("ERR undone"))
 	}
 	return resp.OK
@@ -142,7 +152,7 @@ func (p *probe) measure(t *testing.T, call template) *outcome {
 	req := alone(spec, [][][]byte{args})
 	must(t, p.Apply(p.entry(req, true)))
 	w := p.LastWork()
-	o.work = work{w.Cost + w.ReadCost, 0, w.LoadedBytes, w.ChangedBytes}
+	o.work = work{w.Cost + w.ReadCost, 0, w.LoadedBytes, w.ChangedBytes, o.work[4]}
 	if req.Calls[0].Read && o.failure == "" {
 		p.read(args...)
 	}

@@ -1,0 +1,152 @@
+package command
+
+import (
+	"bytes"
+	"strings"
+	"testing"
+
+	"redoubt/fsm"
+	"redoubt/internal/cluster/gate"
+	"redoubt/internal/redis/rdb"
+	"redoubt/internal/redis/replication"
+	"redoubt/internal/redis/resp"
+)
+
+func (m *machine) replication() replication.State { return m.fsm.Settings().Internal.Replication }
+
+func (m *machine) replicateFor(target string) {
+	m.expect("SETCONFIG ALWAYS replicate-for "+target, "+OK")
+}
+
+// takeEffects returns the commands that replicas have got since its last call.
+func (m *machine) takeEffects() string {
+	var calls []string
+	in := resp.NewReader(bytes.NewReader(m.observed.stream), 1<<30)
+	for call, err := in.Read(); err == nil; call, err = in.Read() {
+		var words []string
+		for _, word := range call.Elems {
+			words = append(words, string(word.Bytes))
+		}
+		calls = append(calls, strings.Join(words, " "))
+	}
+	m.observed.stream = nil
+	return strings.Join(calls, "; ")
+}
+
+func TestEffectsNameWrites(t *testing.T) {
+	m := newMachine(t)
+	for name := range builtinEffects {
+		if spec := m.table.Find(words(name)); spec == nil || spec.Flags&Write == 0 {
+			t.Errorf("%s is no command that writes", name)
+		}
+	}
+}
+
+// The nodes of a mixed cluster must produce the same bytes, so a change of this list needs a version gate.
+func TestEffectsOfVersion5(t *testing.T) {
+	m := newMachineWith(t, fsm.Options{Version: gate.Replicas})
+	m.replicateFor("redis-8")
+	for _, step := range [][2]string{
+		{"SET k 1 PX 100", "SET k 1 PXAT 1700000000100"},
+		{"SET k 2 NX", ""},
+		{"INCRBYFLOAT k 0.5", "SET k 1.5 PXAT 1700000000100"},
+		{"PEXPIRE k 1", "PEXPIREAT k 1700000000004"},
+		{"RPUSH k a b", "MULTI; UNLINK k; RPUSH k a b; EXEC"},
+		{"TRY 1 1 BLPOP none k 0", "LMPOP 2 none k LEFT"},
+		{"HSETEX h PX 50 FIELDS 1 f v", "MULTI; HSET h f v; HPEXPIREAT h 1700000000056 FIELDS 1 f; EXEC"},
+		{"HPERSIST h FIELDS 1 f", "HSET h f v"},
+		{"ZADD z CH 0x10 0x10", "ZADD z CH 16 0x10"},
+		{"ZREMRANGEBYLEX z - +", "MULTI; ZREMRANGEBYRANK z 0 0; UNLINK z; EXEC"},
+		{"XADD s * f v", "XADD s 1700000000010-0 f v"},
+		{"BITFIELD b SET u8\x00 0 1", "BITFIELD b SET u8 0 1"},
+		{"EVAL redis.call('select',3)redis.call('incr','n') 0", "SELECT 3; SET n 1"},
+		{"NODE|PING", "PING"},
+		{"SORT k ALPHA STORE l", "SELECT 0; RESTORE l 0 \x01\x01\x01b\n\x00\\j\x05\x99\xa4\x15\x8bU REPLACE ABSTTL"},
+	} {
+		m.do(step[0])
+		m.now++
+		if got := m.takeEffects(); got != step[1] {
+			t.Errorf("%s: replicas get %q, want %q", step[0], got, step[1])
+		}
+	}
+}
+
+func TestWritesThatReplicasCannotHold(t *testing.T) {
+	const library = "#!lua name=l\nserver.register_function('f', function() end)"
+	for _, c := range []struct {
+		call                  []string
+		lacks, holds, culprit string
+	}{
+		{strings.Fields("HSETEX k EX 9 FIELDS 1 f v"), "redis-7.0+modules", "valkey-9", `"k" in database 0`},
+		{strings.Fields("JSON.SET k $ 1"), "redis-8", "valkey-9+modules", `ReJSON-RL: see the key "k"`},
+		{strings.Fields("BF.ADD k a"), "valkey-9+modules", "redis-7.0+modules", `"k"`},
+		{strings.Fields("FT.SUGADD k a 1"), "redis-8", "redis-8+modules", `"k"`},
+		{strings.Fields("FT.CREATE i SCHEMA t TEXT"), "redis-8", "redis-8+modules", `indexes, such as "i"`},
+		{[]string{"FUNCTION", "LOAD", library}, "redis-8", "valkey-9", `such as "l"`},
+		{
+			[]string{"EVAL", "redis.call('set', 'a', 1) redis.pcall('json.set', 'k', '$', 1)", "0"},
+			"redis-8", "redis-8+modules", `"k"`,
+		},
+	} {
+		m := newMachine(t)
+		m.replicateFor(c.lacks)
+		if reply := m.reply(c.call); !strings.Contains(reply.Text, "replicate-for is "+c.lacks) || m.takeEffects() != "" {
+			t.Errorf("%q is not refused for %s: %v", c.call, c.lacks, reply.Text)
+		}
+		m.expect("DBSIZE", ":0")
+		m.replicateFor(c.holds)
+		if reply := m.reply(c.call); reply.IsError() || m.takeEffects() == "" {
+			t.Errorf("%q is not replicated for %s: %v", c.call, c.holds, reply.Text)
+		}
+		m.replicateFor(c.lacks)
+		req := &fsm.Request{Users: fsm.Unchecked, Calls: []fsm.Call{ReplicaFileCall(false)}}
+		if _, err := m.fsm.Read(req, 0); err != nil {
+			t.Fatal(err)
+		}
+		_, err := ReadReplicaHeader(req.Replies[0].Stream, func() error { return nil })
+		if err == nil || !strings.Contains(err.Error(), c.culprit) {
+			t.Errorf("after %q, the full sync for %s ends with %v", c.call, c.lacks, err)
+		}
+		req.Discard()
+	}
+}
+
+func TestTooManyEffectsBeginAGeneration(t *testing.T) {
+	m := newMachineWith(t, fsm.Options{Version: gate.Next, Halvings: 7})
+	m.replicateFor("redis-7.0")
+	before := m.replication()
+	m.expect("SETRANGE k 9999 x", ":10000")
+	m.takeEffects()
+	reply := m.reply([]string{"EVAL", "for i = 1, 200 do redis.call('bitop', 'not', 'k', 'k') end", "0"})
+	after := m.replication()
+	if reply.IsError() || m.takeEffects() != "" || after.ID == before.ID || after.ID.Lineage != before.ID.Lineage {
+		t.Fatalf("the script gets %q, and leads from %v to %v", reply.Text, before.ID, after.ID)
+	}
+	m.do("DEL k")
+	m.expectText("the next write", m.takeEffects(), "UNLINK k")
+}
+
+func TestIndexesFollowAFullSync(t *testing.T) {
+	m := newMachine(t)
+	m.expect("FT.CREATE i SKIPINITIALSCAN SCHEMA t TEXT", "+OK", "FT.ALTER i SCHEMA ADD n NUMERIC", "+OK",
+		"FT.ALIASADD a i", "+OK", "FT.SYNUPDATE i g word", "+OK")
+	m.replicateFor("redis-8+modules")
+	m.calls([]fsm.Call{ReplicateIndexesCall()})
+	m.expectText("the effects", m.takeEffects(), "MULTI; FT._CREATEIFNX i SCHEMA t TEXT n NUMERIC; "+
+		"FT.ALIASUPDATE a i; FT.SYNUPDATE i g SKIPINITIALSCAN word; EXEC")
+}
+
+func TestRestoreMovesAFunctionToAnEarlierLibrary(t *testing.T) {
+	library := func(name, function string) []byte {
+		return []byte("#!lua name=" + name + "\nredis.register_function('" + function + "', function() return 1 end)")
+	}
+	m := newMachine(t)
+	m.reply([]string{"FUNCTION", "LOAD", string(library("b", "f"))})
+	m.replicateFor("redis-7.0")
+	payload := rdb.Seal(rdb.AppendFunction(rdb.AppendFunction(nil, library("a", "f")), library("b", "g")))
+	m.reply([]string{"FUNCTION", "RESTORE", string(payload), "REPLACE"})
+	if got := m.takeEffects(); !strings.HasPrefix(got, "MULTI; FUNCTION DELETE b; FUNCTION LOAD") {
+		t.Errorf("replicas get %q", got)
+	}
+	m.expect("FCALL f 0", ":1")
+}
