@@ -23,6 +23,7 @@ type config struct {
 	face    string
 	prefix  string
 	calm    bool
+	fenced  bool
 	quota   string
 	journal *journal
 }
@@ -66,6 +67,7 @@ func parse(name string, args []string) (config, error) {
 	path := flags.String("journal", "", "file that gets a line for each completed piece of work")
 	prefix := flags.String("prefix", "apps", "prefix of the keys written, or name of the queue")
 	calm := flags.Bool("calm", false, "no server will be killed, so nothing may run twice")
+	fenced := flags.Bool("fenced", false, "writes will be refused for a while, so any task of asynq may run twice")
 	quota := flags.String("quota", "", "asynq enqueues only plain tasks, as many as this growing file has bytes")
 	if err := flags.Parse(args); err != nil {
 		return config{}, err
@@ -82,6 +84,7 @@ func parse(name string, args []string) (config, error) {
 		face:    *face,
 		prefix:  *prefix,
 		calm:    *calm,
+		fenced:  *fenced,
 		quota:   *quota,
 		journal: out,
 	}, err

@@ -48,6 +48,7 @@ func (q *queue) verifyOrder(o *order) {
 		q.cfg.journal.broken("%s %s runs, but was never enqueued", o.Kind, o.ID)
 	case o.accepted && finished == 0:
 		q.cfg.journal.broken("%s %s is lost", o.Kind, o.ID)
+	case q.cfg.fenced: // asynq runs a task again if it could not record the completion
 	case finished > 1 && (q.cfg.calm || o.Kind == kept || o.Kind == unique && !o.doubtful):
 		q.cfg.journal.broken("%s %s was done %d times", o.Kind, o.ID, finished)
 	case finished > 1 && !o.doubtful:

@@ -28,17 +28,13 @@ const (
 	goesOn      = "The cluster goes on following"
 )
 
-// fence runs the commands that FOLLOWING.md gives for each server of the source.
+// fence applies the settings with which the guide fences each server of the source.
 func fence(t *testing.T, servers ...*nodetest.Source) {
 	t.Helper()
-	page, err := os.ReadFile(harness.Path("docs/FOLLOWING.md"))
-	commands := regexp.MustCompile(`(?m)^ +redis-cli -h each-server (.*)$`).FindAllSubmatch(page, -1)
-	if len(commands) == 0 {
-		t.Fatal("the page has no commands for each server", err)
-	}
+	commands := regexp.MustCompile(`CONFIG SET .*`).FindAllString(printed(t, "Fence the old server"), -1)
 	for _, s := range servers {
 		for _, c := range commands {
-			s.MustDo(strings.Fields(string(c[1]))...)
+			s.MustDo(strings.Fields(c)...)
 		}
 	}
 }
