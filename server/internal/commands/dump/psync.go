@@ -1,6 +1,7 @@
 package dump
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"strings"
@@ -20,6 +21,9 @@ import (
 	"redoubt/server/internal/syntax"
 )
 
+// fetchTimeout bounds a read of the backlog of another node, which may wait 2 s for syncs under appendfsync everysec.
+const fetchTimeout = 3 * time.Second
+
 var (
 	errFailover = resp.NewError("ERR PSYNC FAILOVER is not supported: cut over with REPLICAOF NO ONE")
 	errRelayed  = errors.New("this node is behind its cluster")
@@ -36,7 +40,9 @@ func (f *Family) partialSync(c Client, args [][]byte) resp.Reply {
 	case len(args) > 3:
 		return errFailover
 	case c.Relayed().IsCall():
-		return resp.NewBulk(f.Replicas.Read(at))
+		ctx, cancel := context.WithTimeout(c.Context(), fetchTimeout)
+		defer cancel()
+		return resp.NewBulk(f.Replicas.Read(ctx, at))
 	case c.Relayed() != nil:
 		return f.refuse(c, errRelayed)
 	}
@@ -133,7 +139,6 @@ func (f *Family) fetchGap(c Client, from replication.Position, to int64) (gap []
 
 // fetch returns nil if a member lacks the bytes after a position, or does not answer.
 func (f *Family) fetch(c Client, member uint64, at replication.Position) []byte {
-	const timeout = 3 * time.Second
 	client, answer := relay.Describe(c.Conn()), make(chan []byte, 1)
 	go func() {
 		reply, _ := relay.Ask(f.Engine, member, client,
@@ -143,7 +148,7 @@ func (f *Family) fetch(c Client, member uint64, at replication.Position) []byte 
 	select {
 	case part := <-answer:
 		return part
-	case <-time.After(timeout):
+	case <-time.After(fetchTimeout):
 		return nil
 	}
 }

@@ -66,6 +66,7 @@ type Feed struct {
 
 	mu      sync.Mutex
 	backlog backlog
+	durable replication.Position // no power failure can take it back
 	links   []*Link
 	refusal string // the last one since a replica was accepted
 }
@@ -119,16 +120,49 @@ func (f *Feed) isTooSlow(l *Link) bool {
 	return exceeded && unsent > f.backlogSize.Load()+blockBytes // the backlog keeps that much anyway
 }
 
-// Read returns a copy of up to about a megabyte after a position, for another node. It may be empty.
-func (f *Feed) Read(at replication.Position) []byte {
+// awaitDurable waits until no power failure can take back the present end of the backlog, and returns that end.
+func (f *Feed) awaitDurable(ctx context.Context) (offset int64, _ error) {
+	f.mu.Lock()
+	end, index := f.backlog.end, f.backlog.index
+	f.mu.Unlock()
+	for f.Durable() < index {
+		if !await.Sleep(ctx, sendInterval) {
+			return 0, context.Cause(ctx)
+		}
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if end.ID != f.durable.ID || end.Offset > f.durable.Offset {
+		f.durable = end
+	}
+	return end.Offset, context.Cause(ctx)
+}
+
+// Read returns a copy of up to about a megabyte after a position, for another node. It may be empty. It waits for the
+// bytes to be durable: if a majority has lost them in a power failure, the other node has others at these offsets.
+func (f *Feed) Read(ctx context.Context, at replication.Position) []byte {
+	part, pending := f.readDurable(at)
+	if pending {
+		_, _ = f.awaitDurable(ctx) // after an error there is still nothing to read
+		part, _ = f.readDurable(at)
+	}
+	return part
+}
+
+// readDurable reports pending if the backlog has bytes after a position, but none is known to be durable.
+func (f *Feed) readDurable(at replication.Position) (_ []byte, pending bool) {
 	var parts [8][]byte
 	f.mu.Lock()
+	durable, next := f.durable, at
 	for i := range parts {
-		parts[i] = f.backlog.read(at)
-		at.Offset += int64(len(parts[i]))
+		parts[i] = f.backlog.read(next)
+		next.Offset += int64(len(parts[i]))
 	}
 	f.mu.Unlock()
-	return slices.Concat(parts[:]...)
+	if at.ID != durable.ID || at.Offset >= durable.Offset {
+		return nil, next != at
+	}
+	return slices.Concat(parts[:]...)[:min(next.Offset, durable.Offset)-at.Offset], false
 }
 
 // Run logs heartbeats while a replica is online at this node, and watches the links, until ctx ends.

@@ -143,25 +143,13 @@ func (l *Link) readHeader(file *resp.Stream) (command.ReplicaHeader, error) {
 
 // accept answers PSYNC once the position of the link is durable.
 func (l *Link) accept(reply string) error {
-	if _, err := l.awaitDurable(); err != nil {
+	if _, err := l.feed.awaitDurable(l.ctx); err != nil {
 		return err
 	}
 	l.accepted = true
 	l.feed.NoteRefusal("")
 	context.AfterFunc(l.ctx, l.conn.Kill) // interrupts reads and writes
 	return l.write([]byte(reply + "\r\n"))
-}
-
-// awaitDurable waits until no power failure can take back the present end of the backlog, and returns that end.
-func (l *Link) awaitDurable() (offset int64, _ error) {
-	f := l.feed
-	f.mu.Lock()
-	offset, index := f.backlog.end.Offset, f.backlog.index
-	f.mu.Unlock()
-	for f.Durable() < index && l.ctx.Err() == nil {
-		await.Sleep(l.ctx, sendInterval)
-	}
-	return offset, context.Cause(l.ctx)
 }
 
 // Stream sends the stream until the link ends, and returns the reason.
@@ -184,7 +172,7 @@ func (l *Link) Stream() error {
 func (l *Link) sendDurable() error {
 	f := l.feed
 	finishing := f.finishing.Load() // first, so that the end includes the writes of all clients
-	end, err := l.awaitDurable()
+	end, err := f.awaitDurable(l.ctx)
 	for err == nil {
 		f.mu.Lock()
 		part, acked := f.backlog.read(l.sent), l.acked
