@@ -55,6 +55,8 @@ func forEachSeed(t *testing.T, count uint64, run func(*cluster)) {
 
 func runFaults(c *cluster) {
 	seed := c.seed
+	replicas := c.startRedisReplicas()
+	defer replicas.stop()
 	clients, err := workload.Start(workload.Config{
 		Seed:              seed,
 		Nodes:             c.directory.nodes,
@@ -85,6 +87,7 @@ func runFaults(c *cluster) {
 	c.awaitCalm()
 	clients.ExpectCalm(calmTime)
 	c.must(clients.Finish())
+	c.checkRedisReplicas(replicas)
 
 	c.dice = newDice(seed, episodes+1)
 	for _, g := range c.groups {
