@@ -13,6 +13,7 @@ import (
 	"redoubt/internal/archive"
 	"redoubt/internal/command"
 	"redoubt/internal/node/oneline"
+	"redoubt/internal/node/replica"
 	"redoubt/internal/redis/resp"
 	"redoubt/internal/storage/engine"
 	"redoubt/internal/system/memory"
@@ -175,7 +176,7 @@ func (r *replayer) applyChunk(chunk archive.Chunk) error {
 	for logged := range slices.Chunk(chunk.Entries, batch) {
 		entries, err := r.decoder.Decode(logged)
 		if err == nil {
-			err = r.machine.Apply(convert(entries))
+			err = r.machine.Apply(replica.Convert(entries))
 		}
 		if r.unknown != nil {
 			return fmt.Errorf("%s has the command %.48q, which this program lacks: %w",
@@ -220,24 +221,4 @@ func (r *replayer) check(want archive.Hash, name string) error {
 		r.checked = archive.Moment{Index: want.Index}
 	}
 	return nil
-}
-
-// convert returns the entries of a machine. They have no local requests.
-func convert(entries []raftnode.Entry) []fsm.Entry {
-	converted := make([]fsm.Entry, len(entries))
-	for i, e := range entries {
-		batches := make([]fsm.Batch, len(e.Proposals))
-		for j, p := range e.Proposals {
-			batches[j].Payload = p.Payload
-		}
-		converted[i] = fsm.Entry{
-			Position: fsm.Position{Index: e.Index, Term: e.Term},
-			Time:     e.Time,
-			Ahead:    e.Ahead,
-			Seed:     e.Seed,
-			Batches:  batches,
-			Meta:     e.Meta,
-		}
-	}
-	return converted
 }

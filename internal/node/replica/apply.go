@@ -43,6 +43,9 @@ func (r *Replica) Apply(entries []raftnode.Entry) error {
 	return err
 }
 
+// Convert returns the entries of the machine for a replay.
+func Convert(entries []raftnode.Entry) []fsm.Entry { return new(entryBuffer).convert(entries) }
+
 // entryBuffer converts the entries of the Raft group to those of the machine, and reuses its memory.
 type entryBuffer struct {
 	entries []fsm.Entry
