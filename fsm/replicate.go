@@ -13,6 +13,10 @@ import (
 	"redoubt/internal/redis/resp"
 )
 
+// effectsBytesMax bounds the effects of a unit. Unlike UnitBytes it does not grow with the cache, because every node
+// encodes and copies them while the log waits.
+const effectsBytesMax = 128 << 20
+
 // replicator collects the effects of units for Redis replicas. Package replication explains the protocol.
 type replicator struct {
 	replication.Encoder
@@ -37,7 +41,7 @@ func (tx *Txn) beginReplicating() {
 	r.active = tx.hasTarget() && tx.draft == nil
 	if r.active {
 		tx.replication().EnsureLineage(layout.Mix(tx.entry.seed))
-		r.Begin(tx.replication(), tx.UnitBytes())
+		r.Begin(tx.replication(), tx.env.scaled(effectsBytesMax))
 	}
 }
 

@@ -78,7 +78,7 @@ func (t *Table) OriginOf(call fsm.Call, d *fsm.Draft, settings fsm.Settings) [][
 		spec.NeedsVersion(call.Args) > gate.First { // Redis 7.0 lacks the later options
 		return nil
 	}
-	return append([][]byte{formatInt(int64(call.DB))}, call.Args...)
+	return append([][]byte{formatInt(int64(call.DB))}, spec.effects.callFor(call.Args)...)
 }
 
 // DropDraftCall returns the call that deletes the pieces of a draft.

@@ -1,6 +1,7 @@
 package command
 
 import (
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -15,10 +16,18 @@ import (
 // TestGrowth finds the commands that need one. Any change here needs a version gate.
 type effects struct {
 	style replication.Style
-	// rewrite returns the call that a replica repeats. It gets only calls that have succeeded, and may be nil.
+	// rewrite adapts a call that has succeeded to all targets. It may replace elements of args, and may be nil.
 	rewrite func(args [][]byte) [][]byte
 	// draftsByCall has a replica repeat the call if its value is so large that it was built outside the log.
 	draftsByCall bool
+}
+
+// callFor returns the call that a replica repeats.
+func (e *effects) callFor(args [][]byte) [][]byte {
+	if e.rewrite == nil {
+		return args
+	}
+	return e.rewrite(slices.Clone(args))
 }
 
 // builtinEffects has the effects by the name of the command.
@@ -34,8 +43,9 @@ var builtinEffects = func() map[string]effects {
 	}
 	// Redis 7.0 has these commands with all their options, and their results depend only on the arguments and keys.
 	repeat(nil, `APPEND SETRANGE SETBIT RENAME RENAMENX HSET HMSET SADD SREM SMOVE XSETID
-		LPUSH RPUSH LPUSHX RPUSHX LPOP RPOP LMPOP LINSERT LSET LREM LTRIM LMOVE RPOPLPUSH ZREM ZPOPMIN ZPOPMAX ZMPOP
+		LPUSH RPUSH LPUSHX RPUSHX LPOP RPOP LMPOP LINSERT LSET LTRIM LMOVE RPOPLPUSH ZREM ZPOPMIN ZPOPMAX ZMPOP
 		BF.ADD BF.MADD BF.INSERT BF.RESERVE BF.LOADCHUNK FT.SUGADD FT.SUGDEL`)
+	repeat(withoutLowestCount, "LREM")
 	repeat(asCStrings, "BITFIELD")
 	repeat(withPlainNumbers(1), "ZADD ZINCRBY")
 	repeat(withPlainNumbers(2), "GEOADD")
@@ -47,7 +57,8 @@ var builtinEffects = func() map[string]effects {
 	repeat(withoutTimeout(3), "BRPOPLPUSH")
 	repeat(withoutTimeout(5), "BLMOVE")
 	add(effects{style: replication.ByCall, draftsByCall: true}, "COPY MOVE")
-	add(effects{draftsByCall: true}, "SUNIONSTORE SINTERSTORE SDIFFSTORE ZUNIONSTORE ZINTERSTORE ZDIFFSTORE BITOP")
+	add(effects{draftsByCall: true}, "SUNIONSTORE SINTERSTORE SDIFFSTORE ZDIFFSTORE BITOP")
+	add(effects{draftsByCall: true, rewrite: withPlainWeights}, "ZUNIONSTORE ZINTERSTORE")
 	add(effects{style: replication.ByElements}, `HSETNX HSETEX HDEL HGETDEL HGETEX HINCRBY HINCRBYFLOAT
 		HEXPIRE HPEXPIRE HEXPIREAT HPEXPIREAT HPERSIST SPOP LMOVEM BLMOVEM
 		ZREMRANGEBYRANK ZREMRANGEBYSCORE ZREMRANGEBYLEX
@@ -65,10 +76,7 @@ func (s *Spec) runAndReplicate(tx *fsm.Txn, args [][]byte) (reply resp.Reply) {
 	}
 	db := tx.DB()
 	if in.InStyle(e.style, func() { reply = s.Run(tx, args) }) && e.style == replication.ByCall {
-		if e.rewrite != nil {
-			args = e.rewrite(args)
-		}
-		repeatAtReplicas(tx, db, args)
+		repeatAtReplicas(tx, db, e.callFor(args))
 	}
 	return reply
 }
@@ -94,26 +102,45 @@ func withoutTimeout(at int) func(args [][]byte) [][]byte {
 
 // asCStrings cuts the arguments after the key at a zero byte. Redis ignores the rest of a type, and Valkey refuses it.
 func asCStrings(args [][]byte) [][]byte {
-	args = slices.Clone(args)
 	for i := 2; i < len(args); i++ {
 		args[i] = cString(args[i])
 	}
 	return args
 }
 
-// withPlainNumbers rewrites a call in which n numbers precede each member. Releases of Redis disagree on spellings such
-// as hexadecimal numbers.
+// withoutLowestCount rewrites the one count of LREM that Redis 8 and Valkey refuse.
+func withoutLowestCount(args [][]byte) [][]byte {
+	if count, _ := parseInt(args[2]); count == math.MinInt64 {
+		args[2] = []byte("0")
+	}
+	return args
+}
+
+// withPlainNumbers rewrites a call in which n numbers precede each member.
 func withPlainNumbers(n int) func(args [][]byte) [][]byte {
 	return func(args [][]byte) [][]byte {
-		args = slices.Clone(args)
 		for i := 2; i < len(args); i++ {
-			if isMember := (len(args)-1-i)%(n+1) == 0; isMember {
-				continue
-			}
-			if f, ok := parseDouble(args[i]); ok { // otherwise it is an option
-				args[i] = strconv.AppendFloat(nil, f, 'g', -1, 64)
+			if isMember := (len(args)-1-i)%(n+1) == 0; !isMember {
+				args[i] = plainNumber(args[i])
 			}
 		}
 		return args
 	}
+}
+
+// withPlainWeights rewrites the arguments after the source keys.
+func withPlainWeights(args [][]byte) [][]byte {
+	keys, _ := parseInt(args[2])
+	for i := 3 + int(keys); i < len(args); i++ {
+		args[i] = plainNumber(args[i])
+	}
+	return args
+}
+
+// plainNumber respells a number, since servers disagree on forms such as 0x10. It returns an option as it is.
+func plainNumber(arg []byte) []byte {
+	if f, ok := parseDouble(arg); ok {
+		return strconv.AppendFloat(nil, f, 'g', -1, 64)
+	}
+	return arg
 }

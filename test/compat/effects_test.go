@@ -23,7 +23,7 @@ import (
 	"redoubt/test/tier"
 )
 
-var effectsRuns = flag.Uint64("effects.runs", tier.Pick[uint64](2, 18, 300), "how many logs each replica gets")
+var effectsRuns = flag.Uint64("effects.runs", tier.Pick[uint64](2, 9, 72), "how many logs each replica gets")
 
 // TestRedisReplicasAgree makes real servers the replicas of random logs. Each loads a full sync, follows the stream,
 // loses its connection at a random byte, and resumes with the bytes of another node.
@@ -127,9 +127,25 @@ func (l *effectsLog) addEntries() {
 		for range 3 {
 			if call, ok := l.call(); ok && !call.Read {
 				l.logOrDraft(call)
+				l.logOrDraft(l.withOddArgument(call))
 			}
 		}
 	}
+}
+
+// withOddArgument respells an argument in a way on which servers may disagree.
+func (l *effectsLog) withOddArgument(call fsm.Call) fsm.Call {
+	if len(call.Args) < 3 {
+		return call
+	}
+	i := 2 + l.gen.IntN(len(call.Args)-2)
+	odd := string(call.Args[i]) + "\x00"
+	if _, err := strconv.ParseFloat(string(call.Args[i]), 64); err == nil {
+		odd = pick(l.gen, []string{"-9223372036854775808", "9223372036854775807", "0x10", "+1", "5e-324", "Infinity"})
+	}
+	call.Args = slices.Clone(call.Args)
+	call.Args[i] = []byte(odd)
+	return call
 }
 
 // logOrDraft executes a call as a node would if all values were large.
