@@ -81,6 +81,10 @@ func restoredMembers(store datatype.Store, v *rdb.Value) *ScoredMembers {
 
 func export(store datatype.Store, w *rdb.Writer, key rdb.Key, row *datatype.Row) {
 	z := Open(store, key.Name, row)
+	if !row.InPages() { // as Redis writes a small set; RedisShake rounds the scores of the plain type
+		w.Serialised(key, dump(store, key.Name, row))
+		return
+	}
 	down := func(yield func(ScoredMember) bool) { z.Descend(z.Len()-1, yield) }
 	w.ZSet(key, datatype.Counted(z.Len(), down, func(m ScoredMember) rdb.Scored { return rdb.Scored(m) }))
 }
