@@ -144,6 +144,7 @@ func (s *Server) assembleState(status nodeinfo.Status) {
 		Password:     cfg.MasterAuth,
 	})
 	s.replicas = &replicas.Feed{
+		Context:      s.ctx,
 		Engine:       s.selfEngine(),
 		Durable:      s.extensions.Internal().Durable,
 		DefaultLimit: s.resources.Limits.Budget.Size(),

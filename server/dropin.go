@@ -33,20 +33,11 @@ func (s *Server) applyConfig() error {
 	if err := s.users.ApplyConfigured(); err != nil {
 		return fmt.Errorf("apply the configured users: %w", err)
 	}
-	// A new data directory takes the target as a default, which does not confirm that replicas may be overwritten.
-	if target, given := s.params.SettingsIn(s.cfg.Parameters, s.log)[command.TargetName]; given {
-		if err := s.storeSettings(true, command.TargetName, target); err != nil {
-			return err
-		}
-	}
-	return s.storeSettings(false, s.params.SettingChanges(s.cfg.Parameters, s.engine.Settings(), s.log)...)
-}
-
-func (s *Server) storeSettings(once bool, changes ...string) error {
+	changes := s.params.SettingChanges(s.cfg.Parameters, s.engine.Settings(), s.log)
 	if changes == nil {
 		return nil
 	}
-	req := &fsm.Request{Calls: []fsm.Call{command.SetConfigCall(once, changes...)}, Users: fsm.Unchecked}
+	req := &fsm.Request{Calls: []fsm.Call{command.SetConfigFromFileCall(changes...)}, Users: fsm.Unchecked}
 	if err := s.selfEngine().ForNode(req); err != nil {
 		return err
 	}

@@ -124,7 +124,7 @@ func (s *Server) startWhenOpen() {
 	go s.home.Run()
 	go s.state.watchRemoval(s.ctx, s.clients, s.log)
 	go s.source.Follower.Run(s.ctx)
-	go s.replicas.Run(s.ctx)
+	go s.replicas.Run()
 	go s.tracking.Watch(s.ctx)
 	go s.state.expectMirrors(s.ctx, s.broker)
 	go s.clients.extendMirrors(s.ctx, s.shards, s.broker)

@@ -62,6 +62,7 @@ func TestEffectsOfVersion5(t *testing.T) {
 		{"EVAL redis.call('select',3)redis.call('incr','n') 0", "SELECT 3; SET n 1"},
 		{"NODE|PING", "PING"},
 		{"SORT k ALPHA STORE l", "SELECT 0; RESTORE l 0 \x01\x01\x01b\n\x00\\j\x05\x99\xa4\x15\x8bU REPLACE ABSTTL"},
+		{"LREM l -9223372036854775808 b", "LREM l 0 b"},
 	} {
 		m.do(step[0])
 		m.now++
@@ -124,6 +125,20 @@ func TestTooManyEffectsBeginAGeneration(t *testing.T) {
 	}
 	m.do("DEL k")
 	m.expectText("the next write", m.takeEffects(), "UNLINK k")
+}
+
+func TestOnlyAnOperatorConfirmsTheTarget(t *testing.T) {
+	m := newMachine(t)
+	for i, call := range []fsm.Call{
+		SetConfigCall(true, TargetName, "redis-7.0"),
+		SetConfigFromFileCall(TargetName, "redis-8"),
+		SetConfigCall(false, TargetName, "redis-8"),
+	} {
+		m.calls([]fsm.Call{call})
+		if got := m.do("NODE|PSYNC ? -1"); (got == "+OK\r\n") != (i == 2) {
+			t.Errorf("after %q, a replica without a position gets %q", call.Args, got)
+		}
+	}
 }
 
 func TestIndexesFollowAFullSync(t *testing.T) {

@@ -218,6 +218,13 @@ func SetConfigCall(once bool, pairs ...string) fsm.Call {
 	return fsm.Call{Args: args}
 }
 
+// SetConfigFromFileCall is like CONFIG SET, except that it does not confirm replicate-for: see replication.State.
+func SetConfigFromFileCall(pairs ...string) fsm.Call {
+	call := SetConfigCall(false, pairs...)
+	call.Args[1] = []byte("FILE")
+	return call
+}
+
 func cmdSetConfig(tx *fsm.Txn, args [][]byte) resp.Reply {
 	s := tx.Settings()
 	wasSet := s.Limit != (fsm.Limit{})
@@ -225,8 +232,7 @@ func cmdSetConfig(tx *fsm.Txn, args [][]byte) resp.Reply {
 		(s.Version >= gate.ChosenSettings || s.Version >= gate.AppendFsync && string(args[2]) == fsyncName) {
 		wasSet = WasSet(s, string(args[2]))
 	}
-	once := isOption(args[1], "ONCE")
-	if wasSet && once {
+	if wasSet && isOption(args[1], "ONCE") {
 		return resp.NewInt(0)
 	}
 	r := &s.Internal.Replication
@@ -235,7 +241,7 @@ func cmdSetConfig(tx *fsm.Txn, args [][]byte) resp.Reply {
 			return errSyntax
 		}
 		if string(args[i]) == TargetName {
-			r.Confirmed = !once
+			r.Confirmed = isOption(args[1], "ALWAYS")
 		}
 	}
 	if r.IsInUse() && tx.Ownership() != nil {

@@ -81,7 +81,7 @@ func (c *converter) single(l *line) {
 	case hasEffect && wrong != nil:
 		l.noEquivalent(wrong.Error())
 	case name == bufferLimit && class != "" && class != "pubsub":
-		l.notNeeded("only subscribers have such a limit; other clients wait")
+		l.notNeeded("ordinary clients wait, and the limit of replicas follows from maxmemory-clients")
 	case hasEffect && len(l.Words) > 1:
 		c.same(name+" "+l.Value(), "", l)
 	case hasEffect:

@@ -129,6 +129,7 @@ func (s *State) Admit(id string, offset int64) error {
 	case offset > s.Offset:
 		copy(s.Lost[1:], s.Lost[:])
 		s.Lost[0] = offset
+		s.Confirmed = false // the replica may restart, and forget its position
 		return errAhead
 	}
 	return nil

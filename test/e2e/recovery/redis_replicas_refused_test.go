@@ -1,7 +1,9 @@
 package recovery_test
 
 import (
+	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -41,6 +43,16 @@ var lineageEnds = map[string]func(t *testing.T, p *harness.Node, write func()){
 		p.MustDo("SET", "first", "to be damaged") // damageLog hits the first entry with these words
 		write()
 		damageLog(t, p)
+		p.Args = append(p.Args, "--accept-loss")
+	},
+	"accepted doubt": func(t *testing.T, p *harness.Node, write func()) {
+		addArchive(t, p)
+		write()
+		p.AwaitArchive()
+		p.Stop()
+		if err := os.Remove(filepath.Join(p.Dir, "log", "ACKED")); err != nil {
+			t.Fatal(err)
+		}
 		p.Args = append(p.Args, "--accept-loss")
 	},
 	"accepted rollback": func(t *testing.T, p *harness.Node, write func()) {
@@ -88,6 +100,10 @@ func TestLossNeverWipesReplica(t *testing.T) {
 				p.AwaitReply("replica_refusal:the replica has the data", "INFO", "replicas")
 				awaitStream(attach(promoted, p), p, 1)
 				awaitStream(attach(anonymous, p), p, 1)
+				if name == "accepted doubt" { // the replay must end the lineage too
+					p.AwaitArchive()
+					harness.MustRun(t, "archive", "verify", p.Args[slices.Index(p.Args, "--archive")+1])
+				}
 			})
 		})
 	}
@@ -108,6 +124,7 @@ func TestReplicaAheadStaysRefused(t *testing.T) {
 			awaitRefusal(r, p, "NOMASTERLINK the replica has writes that this cluster has lost")
 			overtake(r, p)
 		}
+		awaitRefusal(nodetest.NewReplica(t, "?"), c[0], "NOMASTERLINK .*does not say") // r after a restart
 	})
 }
 
@@ -124,6 +141,8 @@ func TestReplicaIsSparedDataThatItCannotHold(t *testing.T) {
 			p.MustDo("DEL", "odd")
 			awaitStream(attach(r, p), p, i+2)
 		}
+		p.MustDo("CONFIG", "SET", "replicate-for", "valkey-9")
+		awaitRefusal(r, p, "NOMASTERLINK .*another kind of server")
 	})
 }
 

@@ -377,6 +377,10 @@ func TestReplicaIsAClientAndNoMember(t *testing.T) {
 		p.MustAnswer("1", "CLIENT", "KILL", "TYPE", "replica")
 		awaitOffline(t, r)
 		p.AwaitReply("attached_replicas:0", "INFO", "replicas")
+		p.AwaitReply("cmdstat_psync", "INFO", "commandstats")
+		if slow := fmt.Sprint(p.MustDo("SLOWLOG", "GET")); nodetest.Simulated() && strings.Contains(slow, "PSYNC") {
+			t.Errorf("the lifetime of the link counts as a slow call: %s", slow)
+		}
 	})
 }
 
@@ -391,7 +395,7 @@ func TestReplicaPermissions(t *testing.T) {
 		}
 		for _, rules := range []string{"~*", "+psync ~some:*", "+psync %W~*"} {
 			allow(rules)
-			awaitRefusal(r, p, "NOPERM")
+			awaitRefusal(r, p, "(NOMASTERLINK )?NOPERM")
 		}
 		allow("+psync %R~*")
 		p.MustDo("SET", "in the gap", "1")

@@ -9,6 +9,7 @@ import (
 
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/command"
+	"redoubt/internal/redis/resp"
 	"redoubt/internal/shard/link"
 	"redoubt/internal/system/network"
 	"redoubt/server/internal/admission/access"
@@ -29,6 +30,8 @@ type Client interface {
 	SyncOptions() *Options
 	// ClientInfo returns the line of the client for ACL LOG.
 	ClientInfo() string
+	// BeginInterruptibleWait is BeginWait for a time that SLOWLOG does not count. unblock may be nil.
+	BeginInterruptibleWait(unblock func(resp.Reply) bool) (end func())
 	// Kill ends the connection at once.
 	Kill()
 }

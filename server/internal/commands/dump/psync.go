@@ -49,16 +49,11 @@ func (f *Family) partialSync(c Client, args [][]byte) resp.Reply {
 	if err := f.Barrier(true); err != nil {
 		return f.refuse(c, err)
 	}
-	switch target := f.Replicas.State().Target; {
-	case target == replication.None && at.ID == replication.ID{}:
-		return errNoReplicas
-	case target == replication.None:
-		return f.refuse(c, nodeinfo.Refusal{Reply: errNoReplicas})
-	case !f.readsAll(c, args):
-		return errSyncKeys
-	case !c.SyncOptions().suits(target):
-		return f.refuse(c, fmt.Errorf("replicate-for is %v, and the replica is Valkey %d", target,
-			c.SyncOptions().valkey))
+	if refusal := f.checkReplica(c, args); refusal.IsError() {
+		if c.SyncOptions().port == 0 { // a tool, which does not retry
+			return refusal
+		}
+		return f.refuse(c, nodeinfo.Refusal{Reply: refusal})
 	}
 	if err := f.Replicas.Log(command.AdmitReplicaCall(fmt.Sprintf("%.40s", args[1]), at.Offset)); err != nil {
 		return f.refuse(c, err)
@@ -66,9 +61,25 @@ func (f *Family) partialSync(c Client, args [][]byte) resp.Reply {
 	return f.serveReplica(c, at)
 }
 
+// checkReplica returns an error unless the settings and the rules of its user admit a replica.
+func (f *Family) checkReplica(c Client, args [][]byte) resp.Reply {
+	switch target := f.Replicas.State().Target; {
+	case target == replication.None:
+		return errNoReplicas
+	case !f.readsAll(c, args):
+		return errSyncKeys
+	case !c.SyncOptions().suits(target):
+		return syntax.Errorf("replicate-for is %v, and the replica is another kind of server", target)
+	}
+	return resp.Reply{}
+}
+
 // suits reports whether a replica may be the target. Only Valkey tells its version.
 func (o *Options) suits(target replication.Target) bool {
-	return o.valkey == 0 || !target.Has(replication.FieldExpiry) || target.Has(replication.Valkey) && o.valkey >= 9
+	if target.Has(replication.Valkey) {
+		return o.valkey >= 9 || !o.isServer
+	}
+	return o.valkey == 0 || !target.Has(replication.FieldExpiry) && !target.Has(replication.RedisModules)
 }
 
 // refuse returns the only error after which a replica tries PSYNC again. After any other it falls back to SYNC.
@@ -86,7 +97,7 @@ func (f *Family) serveReplica(c Client, at replication.Position) resp.Reply {
 	if err := c.Output().Drain(c.Context(), 0, syncStallTimeout); err != nil {
 		return f.refuse(c, err)
 	}
-	defer c.BeginWait()()
+	defer c.BeginInterruptibleWait(nil)()
 	c.Profile().Update(func(l *clientlist.Labels) { l.Replica = true })
 	link := f.Replicas.Attach(c.Conn(), c.SyncOptions().port, at)
 	defer link.Close()

@@ -46,6 +46,7 @@ type Options struct {
 	marks         bool   // the client accepts the file between two marks, as redis-cli does
 	bulks         bool   // the client accepts the file as ordinary replies: its parts, and then OK
 	loader        string // one of command.Loaders; empty means redis
+	isServer      bool   // the replica is a Redis or a Valkey, and not a tool such as RedisShake
 	port          int64  // on which a replica listens
 	valkey        int    // the major version of a replica that is a Valkey, or 0
 }
@@ -69,6 +70,7 @@ func (o *Options) set(option []byte, value string) (refusal resp.Reply) {
 	switch strings.ToLower(string(option)) {
 	case "capa": // as in Redis, unknown ones are ignored
 		o.marks = o.marks || value == "eof"
+		o.isServer = o.isServer || value == "psync2"
 		o.bulks = o.bulks || value == "bulks"
 	case "rdb-only":
 		o.fileOnly = value == "1"

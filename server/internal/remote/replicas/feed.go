@@ -38,7 +38,7 @@ const (
 // The reasons why the node closes a link.
 var (
 	errSlow     = errors.New("the replica exceeds client-output-buffer-limit")
-	errBreak    = errors.New("the stream has ended, or this node has skipped a part of it")
+	errBreak    = errors.New("a new stream has begun, or this node has received a snapshot")
 	errIsolated = errors.New("this node is not up to date")
 	errStopping = errors.New("the node stops")
 )
@@ -53,7 +53,8 @@ type Engine interface {
 
 // Feed owns the backlog and the links of a node. It is safe for concurrent use.
 type Feed struct {
-	Engine Engine
+	Context context.Context // done when the server closes
+	Engine  Engine
 	// Durable returns the index of the last applied entry that a majority has synced.
 	Durable func() uint64
 	// Limit is the class replica of client-output-buffer-limit. A hard limit of 0 stands for DefaultLimit.
@@ -165,10 +166,10 @@ func (f *Feed) readDurable(at replication.Position) (_ []byte, pending bool) {
 	return slices.Concat(parts[:]...)[:min(next.Offset, durable.Offset)-at.Offset], false
 }
 
-// Run logs heartbeats while a replica is online at this node, and watches the links, until ctx ends.
-func (f *Feed) Run(ctx context.Context) {
+// Run logs heartbeats while a replica is online at this node, and watches the links, until the server closes.
+func (f *Feed) Run() {
 	current := time.Now()
-	for range await.Every(ctx, time.Second) {
+	for range await.Every(f.Context, time.Second) {
 		if f.Engine.Current() {
 			current = time.Now()
 		}

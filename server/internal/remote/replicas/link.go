@@ -52,7 +52,7 @@ type sample struct {
 // Attach returns a link for a replica at a position. The backlog keeps all that it has after that position.
 func (f *Feed) Attach(conn *connection.Conn, port int64, at replication.Position) *Link {
 	l := &Link{feed: f, conn: conn, port: port, wake: make(chan struct{}, 1)}
-	l.ctx, l.cancel = context.WithCancelCause(context.Background())
+	l.ctx, l.cancel = context.WithCancelCause(f.Context)
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	l.sent = f.backlog.end
@@ -84,6 +84,7 @@ func (l *Link) Resume(gap []byte) error {
 		return err
 	}
 	l.feed.partialSyncs.Add(1)
+	l.noteAck(l.sent.Offset - int64(len(gap)))
 	return l.write(gap)
 }
 
