@@ -329,6 +329,20 @@ groups:
         annotations:
           summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: There is a leader, but no majority can store its entries."
           description: "Repair the nodes or links that the other alarms name."
+      - alert: RedoubtReplicaBehind
+        expr: max by (job, shard, node_id, peer) (redoubt_alarm{name="replica-behind"})
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: A Redis replica has not acknowledged the writes of the last 10 s."
+          description: "Check the load of the replica and its network. It is disconnected if it falls further behind."
+      - alert: RedoubtReplicaMissing
+        expr: max by (job, shard, node_id, peer) (redoubt_alarm{name="replica-missing"})
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: replicate-for is set, but no Redis replica has been online for 30 s."
+          description: "Wait if a full sync is in progress. Otherwise read the log of the replica or set replicate-for to none."
       - alert: RedoubtRestoreArmed
         expr: max by (job, shard, node_id, peer) (redoubt_alarm{name="restore-armed"})
         for: 1m
@@ -371,3 +385,10 @@ groups:
         annotations:
           summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: The cluster runs on volumes from before a restore or a recovery. It lacks the later writes."
           description: "Restore the newer line of the archive. To give its writes up delete that line and restart the nodes."
+      - alert: RedoubtWriteFence
+        expr: max by (job, shard, node_id, peer) (redoubt_alarm{name="write-fence"})
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: The write fence is raised, so the cluster rejects writes."
+          description: "Finish the rollback to Redis or send CONFIG SET min-replicas-to-write 0."
