@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"net"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -20,6 +21,7 @@ import (
 	"redoubt/internal/redis/replication"
 	"redoubt/internal/redis/resp"
 	"redoubt/test/nodetest"
+	"redoubt/test/ports"
 	"redoubt/test/tier"
 )
 
@@ -28,17 +30,16 @@ var effectsRuns = flag.Uint64("effects.runs", tier.Pick[uint64](2, 9, 72), "how 
 // TestRedisReplicasAgree makes real servers the replicas of random logs. Each loads a full sync, follows the stream,
 // loses its connection at a random byte, and resumes with the bytes of another node.
 func TestRedisReplicasAgree(t *testing.T) {
-	for name, c := range map[string]struct {
-		target string
-		server *nodetest.Source
-	}{
-		"redis-7.0": {"redis-7.0", nodetest.Redis(t, "7.0")},
-		"redis-8.0": {"redis-8", nodetest.Redis(t, "8.0")},
-		"redis-8.6": {"redis-8", nodetest.Redis(t, "8.6")},
-		"valkey-9":  {"valkey-9", nodetest.Valkey(t, "9.0")},
-	} {
-		t.Run(name, func(t *testing.T) {
-			eachEffectsLog(t, c.target, func(l *effectsLog) { l.feedServer(c.server) })
+	programs := nodetest.SourcePrograms(t)
+	for _, program := range programs[slices.Index(programs, nodetest.RedisProgram(t, "7.0")):] {
+		t.Run(filepath.Base(program), func(t *testing.T) {
+			server, target := nodetest.StartSource(t, program, ports.Redis.Free(t)), "redis-7.0"
+			if info := server.MustDo("INFO", "server").(string); strings.Contains(info, "valkey_version:9") {
+				target = "valkey-9"
+			} else if strings.Contains(info, "redis_version:8") {
+				target = "redis-8"
+			}
+			eachEffectsLog(t, target, func(l *effectsLog) { l.feedServer(server) })
 		})
 	}
 }

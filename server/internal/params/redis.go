@@ -178,7 +178,7 @@ func Unsupported() []Parameter {
 	return append(withOldNames(list), fixed...)
 }
 
-// checkReplicasToWrite accepts as many replicas as every write reaches anyway.
+// checkReplicasToWrite accepts as many replicas as every write reaches anyway, or the write fence.
 func checkReplicasToWrite(value string, members func() []nodeinfo.Member) (string, error) {
 	checked, err := Int(0, math.MaxInt32)(value)
 	if err != nil || members == nil {

@@ -14,6 +14,7 @@ const (
 	loading  = followed + `; FOLLOWLOAD 1 [{"Addr":"source:6379"}]`
 	sharding = `NODE|SHARD ENABLE {"Group":1,"Peers":["a:1"]}`
 	evicting = "SETCONFIG ALWAYS maxmemory 1 maxmemory-policy allkeys-lru"
+	feeding  = "SETCONFIG ALWAYS replicate-for redis-8+modules"
 )
 
 var internalCases = []internalCase{
@@ -42,6 +43,10 @@ var internalCases = []internalCase{
 	{call: "SLOTCOUNT 1", kinds: "keys"},
 	{call: "SLOTKEYS 1 <huge>", kinds: "keys"},
 	{call: "SYNCDUMP redis-8.6 ALL"},
+	{call: "NODE|RDB true", before: feeding},
+	{call: "NODE|PSYNC ? -1", kinds: "keys", before: feeding},
+	{call: "NODE|PING", kinds: "keys", before: feeding},
+	{call: "NODE|SENDINDEXES", kinds: "keys", before: feeding + "; FT.CREATE index SCHEMA n NUMERIC"},
 	{call: "ADDTODRAFT name <long>", kinds: "string"},
 	{call: "COMMITDRAFT name <nodraft>", kinds: "string", before: "ADDTODRAFT name <long>"},
 	{call: "HOLDKEYS name { 0 <key> }", kinds: "keys"},

@@ -370,8 +370,8 @@ func TestExportRDBNeedsAllKeys(t *testing.T) {
 	}
 }
 
-// TestRedisIsNoReplica: a Redis that is told to replicate a node learns why it can't, and keeps its data.
-func TestRedisIsNoReplica(t *testing.T) {
+// Without replicate-for, a Redis that is told to replicate a node learns why it can't, and keeps its data.
+func TestRedisIsNoReplicaByDefault(t *testing.T) {
 	t.Parallel()
 	p := startOfVersion2(t)
 	host, port, _ := net.SplitHostPort(p.Addr)
@@ -379,9 +379,9 @@ func TestRedisIsNoReplica(t *testing.T) {
 		addr, log := l.start(t, filepath.Join(t.TempDir(), "dump.rdb"))
 		c := typesConn(t, addr)
 		harness.DoAll(t, c, []string{"SET", "own", "1"}, []string{"REPLICAOF", host, port})
-		nodetest.Eventually(t, l.path+" logs the refusal of SYNC", func() bool {
+		nodetest.Eventually(t, l.path+" logs the refusal", func() bool {
 			text, _ := os.ReadFile(log)
-			return bytes.Contains(text, []byte("aborted replication with an error: ERR nodes replicate by Raft"))
+			return bytes.Contains(text, []byte("NOMASTERLINK nodes replicate by Raft"))
 		})
 		info, err1 := c.Do("INFO", "replication")
 		own, err2 := c.Do("GET", "own")
