@@ -19,8 +19,8 @@ import (
 	"redoubt/server/internal/admission/faces"
 	"redoubt/server/internal/admission/protected"
 	"redoubt/server/internal/memory/budget"
-	"redoubt/server/internal/messaging/broker"
 	"redoubt/server/internal/monitoring/stats"
+	"redoubt/server/internal/remote/handback"
 	"redoubt/server/internal/remote/relay"
 	"redoubt/server/internal/socket/connection"
 	"redoubt/wire"
@@ -61,7 +61,6 @@ type acceptor struct {
 	shards     link.Cluster
 	placement  placement
 	loginGate  *wire.Gate // see registry
-	broker     *broker.Broker
 	stats      *stats.Server
 	newSession func(conn *connection.Conn, id int64) *session
 
@@ -72,9 +71,8 @@ type acceptor struct {
 	// The timeouts are the constants with the same names. Tests override them.
 	loginTimeout, loadingTimeout time.Duration
 
-	origins   origins
-	relays    sync.Map // each *relayedClient, by ticket
-	returning sync.Map // each *relayedClient that has returned and has no session yet, by net.Conn
+	handbacks *handback.Node
+	returning sync.Map // each *handback.Returned that has no session yet, by net.Conn
 
 	mu        sync.Mutex
 	listeners []net.Listener // nil until Server.Serve is called
@@ -137,7 +135,7 @@ func (a *acceptor) accept(conn redcon.Conn) bool {
 	client := conn.NetConn().(*connection.Conn)
 	returned, returns := a.returning.LoadAndDelete(client.Conn)
 	if returns {
-		return a.acceptReturned(conn, returned.(*relayedClient))
+		return a.acceptReturned(conn, returned.(*handback.Returned))
 	}
 	a.stats.Connections.Add(1)
 	c := a.clients.add(func(id int64, full bool) *session {
@@ -159,22 +157,22 @@ func (a *acceptor) accept(conn redcon.Conn) bool {
 		}
 		c := a.newSession(client, id)
 		if joinOnly {
-			c.login.joinOnly = true
+			c.Login.JoinOnly = true
 			client.ViolationReply = protected.ErrDenied.Text
-			c.who.LockOut()
-			c.identityChanged()
+			c.Who.LockOut()
+			c.IdentityChanged()
 		}
 		switch {
 		case full:
-			c.reserved = a.reserve.newReservation(&c.life, &a.stats.Rejected)
+			c.reserved = a.reserve.newReservation(&c.State, &a.stats.Rejected)
 			client.BeforeWait = nil // an event loop would bypass dispatchCandidate
 		case joinOnly:
-			c.login.start(&c.life, joiningTimeout, a.joiningGate)
+			c.Login.Start(&c.Life, joiningTimeout, a.joiningGate)
 		case client.In.Unauthenticated:
-			c.login.start(&c.life, a.loginTimeout, a.loginGate)
+			c.Login.Start(&c.Life, a.loginTimeout, a.loginGate)
 		}
 		if relayed.IsReturnable() {
-			a.origins.add(c)
+			c.handback = a.handbacks.NewSender(&c.State)
 		}
 		conn.SetContext(c)
 		return c
@@ -194,7 +192,10 @@ func (a *acceptor) refuse(client *connection.Conn, reply resp.Reply) {
 // closed removes a session. redcon calls it when the goroutine of the connection ends.
 func (a *acceptor) closed(conn redcon.Conn, _ error) {
 	if c, ok := conn.Context().(*session); ok {
-		c.end()
+		if c.reserved != nil {
+			c.reserved.leave()
+		}
+		c.End()
 		a.clients.remove(c)
 	}
 }

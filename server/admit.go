@@ -8,6 +8,7 @@ import (
 	"redoubt/internal/command"
 	"redoubt/internal/redis/resp"
 	"redoubt/server/internal/admission/faces"
+	"redoubt/server/internal/clientstate"
 	"redoubt/server/internal/commands"
 	"redoubt/server/internal/commands/scripts"
 )
@@ -15,29 +16,29 @@ import (
 // admitFirst admits the call that begins a segment. A refusal may only mean that this node is not up to date, so the
 // session waits for what could revoke it. If the result is nil, the call has been answered, or the session is over.
 func (s *session) admitFirst(args [][]byte) *commands.Entry {
-	if s.login.joinOnly && !s.who.IsAdministrator() {
+	if s.Login.JoinOnly && !s.Who.IsAdministrator() {
 		spec, _ := s.table.Resolve(args)
-		if spec == nil || !command.ProvesSecret(spec, args) || s.profile.Received > joiningCalls {
+		if spec == nil || !command.ProvesSecret(spec, args) || s.Profile.Received > joiningCalls {
 			s.deny()
 			return nil
 		}
 	}
 	e, refusal := s.admit(args)
-	if e == nil && !s.early && s.users.RefreshAfterDenial(&s.who) {
+	if e == nil && !s.early && s.users.RefreshAfterDenial(&s.Who) {
 		e, refusal = s.admit(args)
 	}
-	if e == nil && (s.gateway.awaitVersionAfter(s.life.ctx, &refusal) || s.reconsider(refusal)) {
+	if e == nil && (s.gateway.awaitVersionAfter(s.Life.Ctx, &refusal) || s.reconsider(refusal)) {
 		e, refusal = s.admit(args)
-		s.leaving = s.leaving || e != nil && s.life.hasGivenUp()
+		s.Leaving = s.Leaving || e != nil && s.Life.HasGivenUp()
 	}
 	if e == nil {
 		e, refusal = s.readmitSubscription(args, refusal)
 	}
-	if s.leaving { // the user was deleted, or the client has disconnected
+	if s.Leaving { // the user was deleted, or the client has disconnected
 		return nil
 	}
 	if e == nil {
-		s.logDenial(args)
+		s.LogDenial(args)
 		s.refuse(args, refusal)
 	}
 	return e
@@ -53,17 +54,17 @@ func (s *session) reconsider(refusal resp.Reply) (again bool) {
 // admit is check for a call that begins a request, or has a handler. The call before it may have changed the users
 // or the settings, so the session renews its identity and chooses its backend first. It does not block.
 func (s *session) admit(args [][]byte) (*commands.Entry, resp.Reply) {
-	s.renewIdentity()
-	s.backend = s.backends.Choose()
+	s.RenewIdentity()
+	s.backend = s.Backends.Choose()
 	return s.check(args)
 }
 
 // check returns the entry of a call. If the call is refused, it returns nil and the error.
 func (s *session) check(args [][]byte) (*commands.Entry, resp.Reply) {
-	last := s.profile.Last.Load()
-	e, refusal := s.gateway.admit(&s.who, last, s.nextDB(), args)
+	last := s.Profile.Last.Load()
+	e, refusal := s.gateway.admit(&s.Who, last, s.NextDB(), args)
 	if e != nil && e != last {
-		s.profile.Last.Store(e)
+		s.Profile.Last.Store(e)
 	}
 	if s.isTooEarly(e, args, &refusal) {
 		s.misplaced = true
@@ -75,68 +76,57 @@ func (s *session) check(args [][]byte) (*commands.Entry, resp.Reply) {
 	if refusal := s.checkConnection(e, args); refusal != nil {
 		return nil, *refusal
 	}
-	refusal = s.backend.Admit(e, int(s.options.db.Load()), args)
-	if s.state.removed.Load() {
+	refusal = s.backend.Admit(e, s.SelectedDB(), args)
+	if s.node.removed.Load() {
 		refusal = s.admitRemoved(e, refusal)
 	}
 	if refusal.IsError() {
 		return nil, refusal
 	}
-	if s.state.refusesWrite(e.Spec, args) {
+	if s.node.refusesWrite(e.Spec, args) {
 		return nil, command.ErrFollowing
 	}
 	return e, resp.Reply{}
 }
 
-// SelectedDB is part of execute.Frontend.
-func (s *session) SelectedDB() int { return int(s.options.db.Load()) }
-
-// nextDB returns the database in which the next call will be executed.
-func (s *session) nextDB() int {
-	if s.multi.open {
-		return s.multi.db
-	}
-	return s.SelectedDB()
-}
-
 // isTooEarly reports whether the node knows too little of its cluster for the verdict of the gateway to count.
 func (s *session) isTooEarly(e *commands.Entry, args [][]byte, refusal *resp.Reply) bool {
 	if s.early && e != nil && !s.worksLoading(e, args) {
-		s.who.ForgetDenial() // whatever the initial users allow, the cluster may have others
+		s.Who.ForgetDenial() // whatever the initial users allow, the cluster may have others
 		return true
 	}
-	if e != nil && s.who.IsProvisional() && s.who.MustLogIn() && refusal.IsError() {
+	if e != nil && s.Who.IsProvisional() && s.Who.MustLogIn() && refusal.IsError() {
 		return true // the cluster may have the user of the certificate
 	}
-	return (refusal.Cause == resp.CauseNotEnabled || s.who.Premature()) && s.isLoading()
+	return (refusal.Cause == resp.CauseNotEnabled || s.Who.Premature()) && s.isLoading()
 }
 
 // checkConnection returns the error for a call that this connection cannot make in its present state, or nil.
 func (s *session) checkConnection(e *commands.Entry, args [][]byte) *resp.Reply {
 	// A Sentinel and a database know different commands.
-	mayConcernSentinel := s.options.kind != faces.Data || e.Audience == commands.ForSentinel
-	if mayConcernSentinel && !s.options.kind.Observe(e, &s.subs.Subscriber) {
+	mayConcernSentinel := s.Options.Kind != faces.Data || e.Audience == commands.ForSentinel
+	if mayConcernSentinel && !s.Options.Kind.Observe(e, &s.Subs.Subscriber) {
 		unknown := command.Unknown(args)
 		return &unknown
 	}
 
 	// Relayed and proxied clients are accepted only by a node that is up to date.
 	switch {
-	case s.class == classDirect && s.isLoading() && !s.worksLoading(e, args):
+	case s.Class == clientstate.Direct && s.isLoading() && !s.worksLoading(e, args):
 		s.misplaced = true
 		return &commands.ErrLoading
-	case s.class == classPeer && !e.AboutNode && !e.AboutAllNodes:
+	case s.Class == clientstate.Peer && !e.AboutNode && !e.AboutAllNodes:
 		return &commands.ErrNotHere
 	}
 
 	// Earlier calls of the client may have restricted the connection.
 	switch {
-	case s.options.expectsSelect && e.Write:
+	case s.Options.ExpectsSelect && e.Write:
 		return &errNotSelected
-	case s.options.debugs && e.Script:
+	case s.Options.Debugging && e.Script:
 		return &scripts.ErrNotDebugged
-	case s.subs.Active():
-		if refusal := s.subs.Restrict(e); refusal.IsError() {
+	case s.Subs.Active():
+		if refusal := s.Subs.Restrict(e); refusal.IsError() {
 			return &refusal
 		}
 	}
@@ -148,21 +138,21 @@ func (s *session) checkConnection(e *commands.Entry, args [][]byte) *resp.Reply 
 func (s *session) refuse(args [][]byte, refusal resp.Reply) {
 	if isWebRequest(args[0]) {
 		s.log.Warn("a web browser was disconnected: its page sends requests to this port",
-			zap.Stringer("client", s.conn.RemoteAddr()))
-		s.out.Buffer = s.out.Buffer[:0]
-		s.leaving = true
+			zap.Stringer("client", s.Conn.RemoteAddr()))
+		s.Out.Buffer = s.Out.Buffer[:0]
+		s.Leaving = true
 		return
 	}
-	s.backends.Complete(&refusal)
+	s.Backends.Complete(&refusal)
 	if spec := s.table.Lookup(args[0]); spec != nil && spec.Name == "EXEC" {
-		s.multi.end()
+		s.Multi.End()
 		refusal = resp.ExecAborted(refusal)
-	} else if s.multi.open {
-		s.multi.fail()
+	} else if s.Multi.Open {
+		s.Multi.Fail()
 	}
 	s.exec.AuditOutcome(args, &refusal) // the call may have been admitted by outdated users
 	s.recorder.CountRefusal(args, refusal.Text)
-	s.out.Emit(&refusal)
+	s.Out.Emit(&refusal)
 }
 
 // isWebRequest recognises the start of an HTTP request. A web page could otherwise make a browser inside the
@@ -174,7 +164,7 @@ func isWebRequest(name []byte) bool {
 // deny ends a session that protected mode excludes.
 func (s *session) deny() {
 	s.recorder.Stats.Rejected.Add(1)
-	denial := s.state.denial()
-	s.out.Emit(&denial)
-	s.leaving = true
+	denial := s.node.denial()
+	s.Out.Emit(&denial)
+	s.Leaving = true
 }

@@ -18,6 +18,7 @@ import (
 	"redoubt/server/internal/admission/pause"
 	"redoubt/server/internal/admission/protected"
 	"redoubt/server/internal/backend"
+	"redoubt/server/internal/clientstate"
 	"redoubt/server/internal/commands"
 	"redoubt/server/internal/commands/scripts"
 	"redoubt/server/internal/execute"
@@ -29,7 +30,8 @@ import (
 	"redoubt/server/internal/messaging/broker"
 	"redoubt/server/internal/monitoring/recorder"
 	"redoubt/server/internal/monitoring/stats"
-	"redoubt/server/internal/remote/relay"
+	"redoubt/server/internal/remote/handback"
+	"redoubt/server/internal/remote/proxied"
 	"redoubt/server/internal/remote/replicas"
 	"redoubt/server/internal/remote/source"
 	"redoubt/server/internal/remote/topology"
@@ -217,29 +219,42 @@ func (s *Server) assemblePath(status nodeinfo.Status) {
 
 // assembleConnections builds the parts that accept and serve connections.
 func (s *Server) assembleConnections() {
+	s.clientEnv = &clientstate.Env{
+		Log:          s.log,
+		Now:          s.clock.now,
+		Nanoseconds:  s.clock.nanoseconds,
+		RouteTimeout: s.cfg.RequestTimeout,
+		Blocked:      &s.recorder.Stats.Blocked,
+		Engine:       s.engine,
+		Shards:       s.shards,
+		Modes:        s.modes,
+		Users:        s.users,
+		Broker:       s.broker,
+		Spools:       &s.resources.Spools,
+	}
+	s.proxying = &proxied.Config{
+		Node:   s.engine,
+		Shards: s.shards,
+		Broker: s.broker,
+	}
 	s.sessionEnv = &sessionEnv{
-		ctx:          s.ctx,
-		log:          s.log,
-		clock:        s.clock,
-		nanoseconds:  s.clock.nanoseconds,
-		routeTimeout: s.cfg.RequestTimeout,
-		modes:        s.modes,
-		engine:       s.engine,
-		requests:     s.requests,
-		failures:     s.execution.Failures,
-		shards:       s.shards,
-		state:        s.state,
-		stop:         s.stop,
-		table:        s.table,
-		entries:      s.entries,
-		gateway:      s.gateway,
-		users:        s.users,
-		protection:   s.protection,
-		pause:        s.pause,
-		queues:       s.queues,
-		broker:       s.broker,
-		resources:    s.resources,
-		recorder:     s.recorder,
+		ctx:        s.ctx,
+		log:        s.log,
+		clock:      s.clock,
+		engine:     s.engine,
+		requests:   s.requests,
+		failures:   s.execution.Failures,
+		node:       s.state,
+		stop:       s.stop,
+		table:      s.table,
+		entries:    s.entries,
+		gateway:    s.gateway,
+		users:      s.users,
+		protection: s.protection,
+		pause:      s.pause,
+		queues:     s.queues,
+		broker:     s.broker,
+		recorder:   s.recorder,
 	}
 	s.loops = &loopPool{
 		newPoller:   s.cfg.env().Network.NewPoller,
@@ -257,7 +272,6 @@ func (s *Server) assembleConnections() {
 		clients:        s.clients,
 		resources:      s.resources,
 		users:          s.users,
-		broker:         s.broker,
 		protection:     s.protection,
 		stats:          s.recorder.Stats,
 		newSession:     s.newSession,
@@ -268,6 +282,15 @@ func (s *Server) assembleConnections() {
 		placement:      s.extensions,
 		loginTimeout:   loginTimeout,
 		loadingTimeout: loadingTimeout,
+		handbacks: &handback.Node{
+			Context:  s.ctx,
+			Engine:   s.engine,
+			Entries:  s.entries,
+			Users:    s.users,
+			Broker:   s.broker,
+			Stopping: s.stop.isStopping,
+			Losses:   s.clients.losses.Load,
+		},
 	}
 	s.acceptor.keepAlive.Store(keepAliveDefault)
 	s.clients.setMax(int64(budget.LimitClients(s.cfg.MaxClients, s.cfg.ClientsPossible, s.log)))
@@ -303,66 +326,35 @@ func (s *Server) assembleCallbacks() {
 
 // newSession builds the session of a new connection.
 func (s *Server) newSession(conn *connection.Conn, id int64) *session {
-	relayed, _ := conn.Conn.(*relay.Conn)
-	c := &session{
-		sessionEnv: s.sessionEnv,
-		conn:       conn,
-		id:         id,
-		class:      classOf(relayed),
-		relayed:    relayed,
-		early:      relayed == nil && !s.state.started.Load(),
-	}
-	c.life.init(s.stop.draining, conn)
-	conn.OnDrained = c.drained
-	c.profile.Init(conn, s.clock.now())
-	c.account.Init(conn.Share())
-	c.out.Init(&conn.Out, &c.account, c.abortReply)
-	c.subs.Init(s.broker, conn, &c.out, c.life.kill, c.life.gone)
-	c.cache = execute.Cache{
+	c := &session{sessionEnv: s.sessionEnv}
+	c.Init(s.stop.draining, s.clientEnv, conn, id)
+	c.early = c.Class == clientstate.Direct && !s.state.started.Load()
+	c.Cache = execute.Cache{
 		Table:    s.tracking,
 		Commands: s.table,
 	}
-	front := frontend{session: c}
 	c.exec = execute.Client{
 		Config:    s.execution,
-		Front:     front,
-		Who:       &c.who,
-		Account:   &c.account,
-		Cache:     &c.cache,
+		Front:     &c.State,
+		Who:       &c.Who,
+		Account:   &c.Account,
+		Cache:     &c.Cache,
 		Pipelines: true,
-		IsPeer:    c.class == classPeer,
-		IsProxied: c.class == classProxied,
+		IsPeer:    c.Class == clientstate.Peer,
+		IsProxied: c.Class == clientstate.Proxied,
 	}
-	c.backends = backend.NewClient(c.life.ctx, s.backends, &c.exec, front, backend.Traits{
+	c.Backends = backend.NewClient(c.Life.Ctx, s.backends, &c.exec, c, backend.Traits{
 		ID:      id,
 		TLS:     conn.IsTLS(),
 		Plain:   conn.Plain,
-		Proxied: c.class == classProxied,
+		Proxied: c.Class == clientstate.Proxied,
 	})
-	c.backend = c.backends.Choose()
-	c.multi = transaction{
-		limits:     &s.resources.Limits,
-		share:      conn.Share(),
-		backends:   c.backends,
-		absentKeys: s.absentKeys,
-		turn:       s.contention.NewClient(),
+	c.backend = c.Backends.Choose()
+	c.Multi.Init(&s.resources.Limits, conn.Share(), c.Backends, s.absentKeys, s.contention)
+	if c.Class == clientstate.Proxied {
+		c.proxy = proxied.New(s.proxying, &c.State, &c.exec)
 	}
-	c.wait.total = &s.recorder.Stats.Blocked
-	c.options.kind = faces.InitialKind(conn.Sentinel, s.modes)
-	c.who.BeDefault(s.users.Current())
-	switch c.class {
-	case classDirect:
-		c.who.PresentCertificate(c.who.Users(), s.users.CertificateNames(connection.VerifiedCertificate(conn.Conn)))
-	case classRelayed:
-		c.who.PresentCertificate(c.who.Users(), relayed.CertificateNames)
-	case classPeer:
-		c.who.Trust()
-		c.out.SetProtocol(int(relayed.Proto))
-		c.options.db.Store(min(max(relayed.DB, 0), fsm.Databases-1))
-	case classProxied:
-		c.becomeProxied()
-	}
-	c.identityChanged()
+	c.IdentityChanged()
 	s.loops.adopt(c)
 	return c
 }

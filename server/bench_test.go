@@ -101,7 +101,7 @@ func dispatch(t testing.TB, raw string, depth int) func() {
 		for rest := commands; len(rest) > 0; {
 			rest = rest[session.dispatch(rest):]
 		}
-		session.out.Sent(false)
+		session.Out.Sent(false)
 	}
 }
 

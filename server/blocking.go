@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	"redoubt/fsm"
@@ -28,120 +26,56 @@ const blockedKeysMax = 100_000
 
 var errBlockedKeys = syntax.Errorf("a call can wait for %d keys", blockedKeysMax)
 
-// waitState tells other clients whether a session is blocked in a command, and lets them end the wait. All its
-// methods are shared.
-type waitState struct {
-	total *atomic.Int64 // the blocked clients of the server
-	depth atomic.Int32  // waits may nest
-	count atomic.Uint32 // the waits that have begun
-
-	mu      sync.Mutex
-	unblock func(reply resp.Reply) bool // nil unless CLIENT UNBLOCK can end the wait
-}
-
-// begin counts the client as blocked until end is called.
-func (w *waitState) begin() (end func()) {
-	w.total.Add(1)
-	w.depth.Add(1)
-	w.count.Add(1)
-	return func() {
-		w.total.Add(-1)
-		w.depth.Add(-1)
-	}
-}
-
-// beginInterruptible is begin for a wait that CLIENT UNBLOCK can end by calling unblock. That works as soon as the
-// client shows as blocked.
-func (w *waitState) beginInterruptible(unblock func(reply resp.Reply) bool) (end func()) {
-	w.setUnblock(unblock)
-	done := w.begin()
-	return func() {
-		w.setUnblock(nil)
-		done()
-	}
-}
-
-func (w *waitState) setUnblock(unblock func(reply resp.Reply) bool) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.unblock = unblock
-}
-
-func (w *waitState) blocked() bool { return w.depth.Load() > 0 }
-
-// interrupt ends the wait with a reply, and reports whether there was a wait to end.
-func (w *waitState) interrupt(reply resp.Reply) bool {
-	w.mu.Lock()
-	unblock := w.unblock
-	w.mu.Unlock()
-	return unblock != nil && unblock(reply)
-}
-
 // blockOn executes a call that waits if it finds nothing, such as BLPOP. The call is alone in its segment, and the
 // goroutine of the session stays here until there is a reply.
 func (s *session) blockOn(e *commands.Entry, args [][]byte, what command.Waiting) {
-	s.out.Flush()
+	s.Out.Flush()
 	var deadline time.Time
 	if what.Timeout > 0 {
-		deadline = time.Now().Add(cmp.Or(s.restOfWait, commands.Milliseconds(what.Timeout)))
+		deadline = time.Now().Add(cmp.Or(s.RemainingWait, commands.Milliseconds(what.Timeout)))
 	}
 	s.work.handling = args
-	s.restOfWait = 0
-	defer s.profile.ShowArgs(args)()
+	s.RemainingWait = 0
+	defer s.Profile.ShowArgs(args)()
 	s.exec.ShowBlocking(e, args)
-	cached := s.cache.Wants()
-	s.cache.Begin(&fsm.Request{Calls: []fsm.Call{{Args: args}}})
-	defer s.cache.End(nil)
+	cached := s.Cache.Wants()
+	s.Cache.Begin(&fsm.Request{Calls: []fsm.Call{{Args: args}}})
+	defer s.Cache.End(nil)
 	resumable := s.handback != nil && s.backend.CanResume(e)
 	if resumable {
-		s.handback.setRecallable(s.isPortable() && !s.subs.Active())
+		s.handback.BeginBlocking()
 	}
 	var outcome waitOutcome
-	waits := s.wait.count.Load()
+	waits := s.Wait.Count.Load()
 	reply, next := s.backend.Block(backend.Blocking{
-		DB:       int(s.options.db.Load()),
+		DB:       s.SelectedDB(),
 		Entry:    e,
 		Args:     args,
 		Deadline: deadline,
 		Cached:   cached,
-		Busy:     s.jobStreak.isBusy(),
+		Busy:     s.JobStreak.IsBusy(),
 		Here: func(args [][]byte, waiting func(next [][]byte)) resp.Reply {
 			return s.blockHere(e, args, deadline, waiting, &outcome)
 		},
 	})
-	s.jobStreak.note(e.Write && isJob(&reply) && s.wait.count.Load() == waits)
+	s.JobStreak.Note(e.Write && isJob(&reply) && s.Wait.Count.Load() == waits)
 	if !outcome.atOnce {
 		s.loop.endStreak()
 	}
-	if resumable && s.suspend(&reply, next, deadline) {
+	if resumable && s.handback.Suspend(&reply, next, deadline) {
 		return
 	}
 	s.noteJob(&reply)
 	if s.endsWithoutReply(&reply) {
 		reply = resp.Reply{}
-		s.leaving = true
+		s.Leaving = true
 	}
-	s.backends.Complete(&reply)
+	s.Backends.Complete(&reply)
 	ran := s.noteRun(e, &args, s.countedReply(&reply))
 	ran.Shown = true
 	ran.Refused = outcome.refused
-	s.keepReply(e, &reply)
-	ran.ReplyBytes = s.out.Emit(&reply)
-}
-
-// jobStreak counts the consecutive blocking calls of a client that have found a job at once, up to busyJobs.
-type jobStreak uint8
-
-// busyJobs is the streak after which the next call probably finds a job too. A wrong guess costs a log entry.
-const busyJobs = 8
-
-func (j *jobStreak) isBusy() bool { return *j == busyJobs }
-
-func (j *jobStreak) note(found bool) {
-	*j = min(*j+1, busyJobs)
-	if !found {
-		*j = 0
-	}
+	s.KeepReply(e, &reply)
+	ran.ReplyBytes = s.Out.Emit(&reply)
 }
 
 // waitOutcome has what only the wait queues know about a call.
@@ -155,20 +89,20 @@ func (s *session) blockHere(
 	e *commands.Entry, args [][]byte, deadline time.Time, waiting func(next [][]byte), outcome *waitOutcome,
 ) resp.Reply {
 	call := fsm.Call{
-		DB:   int(s.options.db.Load()),
+		DB:   s.SelectedDB(),
 		Args: args,
 		Read: !e.Write,
 	}
 	client := &blockedCall{
 		session: s,
-		author:  s.authorID(),
-		users:   s.who.Users(),
-		user:    s.who.Name(),
-		born:    s.who.Born(),
+		author:  s.AuthorID(),
+		users:   s.Who.Users(),
+		user:    s.Who.Name(),
+		born:    s.Who.Born(),
 	}
 	what, _ := e.Waits(args)
-	w := s.queues.Enter(client, s.waitingNode(), connection.NewParking(s.life.ctx, s.conn), call.DB, what)
-	reply, waits := w.Start(call, s.jobStreak.isBusy())
+	w := s.queues.Enter(client, s.proxy.Router(), connection.NewParking(s.Life.Ctx, s.Conn), call.DB, what)
+	reply, waits := w.Start(call, s.JobStreak.IsBusy())
 	outcome.atOnce = e.Write && isJob(&reply)
 	if waits {
 		reply = s.awaitReply(w, deadline, waiting)
@@ -178,13 +112,13 @@ func (s *session) blockHere(
 }
 
 func (s *session) awaitReply(w *blocking.Waiter, deadline time.Time, waiting func(next [][]byte)) resp.Reply {
-	s.account.Release() // the first attempt may have reserved memory, and the wait may never end
-	defer s.wait.beginInterruptible(w.Unblock)()
+	s.Account.Release() // the first attempt may have reserved memory, and the wait may never end
+	defer s.Wait.BeginInterruptible(w.Unblock)()
 	waiting(w.Args())
 	asleep := s.clock.now()
 	reply, gone := w.Await(deadline)
 	s.work.Begun += s.clock.now() - asleep // the statistics do not count the time spent waiting
-	s.leaving = s.leaving || gone
+	s.Leaving = s.Leaving || gone
 	return reply
 }
 
@@ -210,7 +144,7 @@ type blockedCall struct {
 func (c *blockedCall) ID() uint64 { return c.author }
 
 // NoTouch is part of blocking.Client.
-func (c *blockedCall) NoTouch() bool { return c.session.profile.Get().NoTouch }
+func (c *blockedCall) NoTouch() bool { return c.session.Profile.Get().NoTouch }
 
 // Execute is part of blocking.Client. The goroutine of the session calls it.
 func (c *blockedCall) Execute(calls ...fsm.Call) ([]resp.Reply, error) {
@@ -227,10 +161,10 @@ func (c *blockedCall) ReadLatest(call fsm.Call) (resp.Reply, error) {
 }
 
 // HasLeft is part of blocking.Client.
-func (c *blockedCall) HasLeft() bool { return c.session.life.hasGivenUp() }
+func (c *blockedCall) HasLeft() bool { return c.session.Life.HasGivenUp() }
 
 func (c *blockedCall) submit(req *fsm.Request) ([]resp.Reply, error) {
-	c.session.describeClient(req)
+	c.session.Describe(req)
 	if err := c.session.executeForHandler(req); err != nil {
 		return nil, err
 	}

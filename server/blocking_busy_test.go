@@ -119,7 +119,7 @@ func TestBusyWorkerLeavesDuringAttempt(t *testing.T) {
 	id := int64((<-attempted).Client)
 	c.Close()
 	eventually(t, "the socket is closed", func() bool {
-		return slices.ContainsFunc(s.clients.all(), func(c *session) bool { return c.id == id && c.conn.HasLeft() })
+		return slices.ContainsFunc(s.clients.all(), func(c *session) bool { return c.ID == id && c.Conn.HasLeft() })
 	})
 	s.apply(callOf("RPUSH q a"))
 	close(resume)

@@ -122,7 +122,7 @@ func TestBlockedClientKeepsNoMemoryForReplies(t *testing.T) {
 	one, _ := startRouting(t, 8<<20)
 	var first sync.Once
 	one.engine.answerWith(func(args [][]byte) resp.Reply {
-		first.Do(func() { one.clients.all()[0].account.KeepBytes(1 << 20) }) // as fsm.Request.Room does
+		first.Do(func() { one.clients.all()[0].Account.KeepBytes(1 << 20) }) // as fsm.Request.Room does
 		return one.answer(args)
 	})
 	one.dial(t).send(request("BLPOP", "{a}list", "0"))

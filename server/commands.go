@@ -180,30 +180,20 @@ func (s *Server) newHandlers(status nodeinfo.Status) *commands.Handlers[handlerC
 	return h
 }
 
-// registerTransactions adds the only handlers that see the whole session, since they are part of the path of a call.
-func registerTransactions(handlers *commands.Handlers[handlerClient]) {
-	r := commands.Narrow(handlers, func(c handlerClient) *session { return c.session })
-	r.Add("MULTI", (*session).beginMulti, commands.NeverQueued)
-	r.Add("EXEC", (*session).execUnlessPassing, commands.NeverQueued)
-	r.Add("DISCARD", (*session).discard, commands.NeverQueued)
-	r.Add("WATCH", (*session).watchKeys, commands.NeverQueued|commands.Routed)
-	r.Add("UNWATCH", (*session).unwatch, commands.Plain)
-}
-
 // Client is a connection as the handlers of a program see it: see Config.Handlers.
 type Client struct{ session *session }
 
 // ID returns the number of the connection, as CLIENT ID does. It is unique on this node while the process
 // runs.
-func (c *Client) ID() int64 { return c.session.id }
+func (c *Client) ID() int64 { return c.session.ID }
 
 // DB returns the database that the client has selected.
-func (c *Client) DB() int { return int(c.session.options.db.Load()) }
+func (c *Client) DB() int { return int(c.session.Options.DB.Load()) }
 
 // OnClose registers a function that is called when the connection has ended, for whatever reason. Functions
 // are called in the order of their registration, and Shutdown waits for them. They are not called if the
 // process dies.
-func (c *Client) OnClose(f func()) { c.session.life.onClose = append(c.session.life.onClose, f) }
+func (c *Client) OnClose(f func()) { c.session.Life.OnClose = append(c.session.Life.OnClose, f) }
 
 // handlerOfProgram wraps a handler of the embedding program.
 func handlerOfProgram(run func(*Client, [][]byte) redoubt.Reply) commands.Handler[handlerClient] {

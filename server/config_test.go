@@ -35,10 +35,10 @@ func TestIdleSinceConnection(t *testing.T) {
 	dialed := s.clock.now()
 	s.dial(t)
 	eventually(t, "the server waits for the client", func() bool {
-		return len(s.clients.all()) == 1 && !s.clients.all()[0].conn.Executing()
+		return len(s.clients.all()) == 1 && !s.clients.all()[0].Conn.Executing()
 	})
 	c, now := s.clients.all()[0], s.clock.now()
-	if idle := c.profile.IdleFor(c.conn, now); idle > now-dialed {
+	if idle := c.Profile.IdleFor(c.Conn, now); idle > now-dialed {
 		t.Errorf("idle for %v, connected for at most %v", idle, now-dialed)
 	}
 }

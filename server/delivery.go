@@ -7,6 +7,7 @@ import (
 
 	"redoubt/internal/cluster/gate"
 	"redoubt/internal/redis/resp"
+	"redoubt/server/internal/clientstate"
 	"redoubt/server/internal/commands"
 	"redoubt/server/internal/execute"
 )
@@ -32,7 +33,7 @@ func (d *delivery) end() error {
 
 // confirm sends the replies that wait for the other nodes: those to publications, and to changes of subscriptions.
 func (s *session) confirm() {
-	s.subs.Confirm()
+	s.Subs.Confirm()
 	s.confirmMessages()
 }
 
@@ -45,7 +46,7 @@ func (s *session) confirmMessages() {
 			reply = s.failures.Reply(err)
 			s.recorder.Stats.CountError(reply.Text)
 		}
-		s.out.Emit(&reply)
+		s.Out.Emit(&reply)
 	}
 	d.counts = d.counts[:0]
 }
@@ -54,17 +55,17 @@ func (s *session) confirmMessages() {
 // by then, so only the end of the connection can say that the outcome is unknown.
 func (s *session) confirmTransaction() {
 	if s.work.delivery.end() != nil {
-		s.life.kill()
+		s.Life.Kill()
 	}
 }
 
 func (s *session) publishesAtHome(e *commands.Entry) bool {
-	return s.backends.PublishesAtHome(e) && !s.conn.Sentinel
+	return s.Backends.PublishesAtHome(e) && !s.Conn.Sentinel
 }
 
 // forwardMessages sends the adjacent calls of PUBLISH to the home together, and returns how many it has answered.
 func (s *session) forwardMessages(e *commands.Entry, calls []redcon.Command) int {
-	b := s.backends.Choose() // s.backend may date from before sharding
+	b := s.Backends.Choose() // s.backend may date from before sharding
 	b.Begin(e, s.SelectedDB(), calls[0].Args)
 	s.exec.Add(&s.work.Segment, e, s.SelectedDB(), &calls[0].Args)
 	for n := 1; n < min(len(calls), requestCallsMax); n++ {
@@ -74,7 +75,7 @@ func (s *session) forwardMessages(e *commands.Entry, calls []redcon.Command) int
 		s.exec.Add(&s.work.Segment, e, s.SelectedDB(), &calls[n].Args)
 	}
 	err := s.exec.Run(b, &s.work.Segment, nil)
-	if m := s.subs.Mirror.Load(); m != nil {
+	if m := s.Subs.Mirror.Load(); m != nil {
 		m.SyncHome() // the client gets its own messages before its next reply
 	}
 	return s.endRequest(err)
@@ -82,37 +83,37 @@ func (s *session) forwardMessages(e *commands.Entry, calls []redcon.Command) int
 
 // forwardsTransaction reports whether the router can take a transaction of mere messages to the home as a whole.
 func (s *session) forwardsTransaction() bool {
-	return s.class != classProxied && !s.backends.WritesHere() && !s.backends.Watches() &&
-		!slices.ContainsFunc(s.multi.queue, func(q execute.Queued) bool { return !s.publishesAtHome(q.Entry) })
+	return s.Class != clientstate.Proxied && !s.Backends.WritesHere() && !s.Backends.Watches() &&
+		!slices.ContainsFunc(s.Multi.Queue, func(q execute.Queued) bool { return !s.publishesAtHome(q.Entry) })
 }
 
 // chooseLoggedMessages marks the queued calls whose messages go through the log. It marks none if the transaction
 // changes who may publish or what the client itself receives, since that is decided when the handlers run.
 func (s *session) chooseLoggedMessages() {
-	t := &s.multi
-	if t.users || !slices.ContainsFunc(t.queue, func(q execute.Queued) bool { return q.Entry.Publishes }) ||
-		!t.writes && !s.forwardsTransaction() {
+	t := &s.Multi
+	if t.ChangesUsers || !slices.ContainsFunc(t.Queue, func(q execute.Queued) bool { return q.Entry.Publishes }) ||
+		!t.Writes && !s.forwardsTransaction() {
 		return
 	}
-	logs := s.state.reaches(s.life.ctx, gate.AcknowledgedMessages) && s.backend.IsOneRequest(t.queue) &&
-		!slices.ContainsFunc(t.queue, func(q execute.Queued) bool { return q.Entry.Subscribes })
-	for i := range t.queue {
-		t.queue[i].Logged = logs && t.queue[i].Entry.Publishes
+	logs := s.node.reaches(s.Life.Ctx, gate.AcknowledgedMessages) && s.backend.IsOneRequest(t.Queue) &&
+		!slices.ContainsFunc(t.Queue, func(q execute.Queued) bool { return q.Entry.Subscribes })
+	for i := range t.Queue {
+		t.Queue[i].Logged = logs && t.Queue[i].Entry.Publishes
 	}
 }
 
 // chooseTimedCalls marks the queued calls of TIME for the engine, so that they are in order with scripts and with the
 // writes of other clients. Their handler would run after the whole transaction.
 func (s *session) chooseTimedCalls() {
-	t := &s.multi
+	t := &s.Multi
 	isTime := func(q execute.Queued) bool { return q.Entry.Spec.Name == "TIME" }
-	if t.users || !slices.ContainsFunc(t.queue, isTime) ||
-		!slices.ContainsFunc(t.queue, func(q execute.Queued) bool { return q.IsForEngine() }) {
+	if t.ChangesUsers || !slices.ContainsFunc(t.Queue, isTime) ||
+		!slices.ContainsFunc(t.Queue, func(q execute.Queued) bool { return q.IsForEngine() }) {
 		return
 	}
-	timed := s.state.reaches(s.life.ctx, gate.RisingTime) && s.backend.IsOneRequest(t.queue)
-	for i := range t.queue {
-		t.queue[i].Timed = timed && isTime(t.queue[i])
+	timed := s.node.reaches(s.Life.Ctx, gate.RisingTime) && s.backend.IsOneRequest(t.Queue)
+	for i := range t.Queue {
+		t.Queue[i].Timed = timed && isTime(t.Queue[i])
 	}
 }
 
@@ -121,12 +122,12 @@ func (s *session) chooseTimedCalls() {
 func (s *session) awaitCluster(wait func() error) resp.Reply {
 	leaderless := s.engine.View().Leader == 0
 	if leaderless {
-		s.out.Flush()
+		s.Out.Flush()
 	}
 	if err := wait(); err != nil {
 		return s.failures.Reply(err)
 	}
-	if leaderless || s.who.Users() != s.users.Current() {
+	if leaderless || s.Who.Users() != s.users.Current() {
 		return s.exec.CheckLatest(s.work.handling, 0)
 	}
 	return resp.Reply{}

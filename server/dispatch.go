@@ -30,15 +30,15 @@ func (s *session) dispatch(calls []redcon.Command) int {
 	if first == nil {
 		return 1
 	}
-	s.pauses.Pause(s.life.ctx, s.queues)
+	s.pauses.Pause(s.Life.Ctx, s.queues)
 	if s.queues.AnyProducers() { // clients that wait for what this one has just written go first
-		s.queues.Yield(s.life.ctx, s.authorID(), s.out.Flush)
+		s.queues.Yield(s.Life.Ctx, s.AuthorID(), s.Out.Flush)
 	}
 	if s.isPaused(first) && !s.passesPause(first, args) && !s.awaitUnpaused(first) {
-		s.leaving = true
+		s.Leaving = true
 		return 1
 	}
-	if s.multi.open && !first.NeverQueued {
+	if s.Multi.Open && !first.NeverQueued {
 		return s.enqueue(first, calls)
 	}
 	n := 1
@@ -51,7 +51,7 @@ func (s *session) dispatch(calls []redcon.Command) int {
 	case !s.blockUnlessStopping(first, args, what):
 		s.dismissWorker()
 		return 1
-	case s.handback.takeSuspended(&calls[0]):
+	case s.handback.Requeue(&calls[0]):
 		return 0
 	}
 	if n > 0 {
@@ -62,9 +62,9 @@ func (s *session) dispatch(calls []redcon.Command) int {
 
 // dispatchNow is the part of dispatch for calls that are not queued and do not wait for keys.
 func (s *session) dispatchNow(first *commands.Entry, calls []redcon.Command) int {
-	if s.subs.Active() && !first.Slow {
-		s.out.HoldPushes()
-		defer s.releasePushes()
+	if s.Subs.Active() && !first.Slow {
+		s.Out.HoldPushes()
+		defer s.ReleasePushes()
 	}
 	if !first.Handled {
 		s.makeRequest(first, calls)
@@ -78,8 +78,8 @@ func (s *session) dispatchNow(first *commands.Entry, calls []redcon.Command) int
 	s.work.following = calls[1:]
 	s.runHandler(first, &calls[0].Args)
 	n := len(calls) - len(s.work.following)
-	alone := first.Slow || s.subs.Monitoring.Load() // MONITOR shows each call after its reply
-	for ; !alone && n < len(calls) && !s.leaving && !s.multi.open; n++ {
+	alone := first.Slow || s.Subs.Monitoring.Load() // MONITOR shows each call after its reply
+	for ; !alone && n < len(calls) && !s.Leaving && !s.Multi.Open; n++ {
 		next, _ := s.admit(calls[n].Args)
 		if next == nil || !next.Handled || next.Slow || next.Subscribes != first.Subscribes || s.isPaused(next) ||
 			s.publishesAtHome(next) {
@@ -95,7 +95,7 @@ func (s *session) dispatchNow(first *commands.Entry, calls []redcon.Command) int
 
 // makeRequest fills the segment with as many of the first calls as may be executed together.
 func (s *session) makeRequest(first *commands.Entry, calls []redcon.Command) {
-	db := int(s.options.db.Load())
+	db := s.SelectedDB()
 	size := len(calls[0].Raw)
 	s.backend.Begin(first, db, calls[0].Args)
 	s.exec.Add(&s.work.Segment, first, db, &calls[0].Args)
@@ -116,7 +116,7 @@ func (s *session) makeRequest(first *commands.Entry, calls []redcon.Command) {
 }
 
 func (s *session) runsAlone(e *commands.Entry, args [][]byte) bool {
-	return e.Slow && !e.IsScan() && !e.SetsOtherUser(args, s.who.Name())
+	return e.Slow && !e.IsScan() && !e.SetsOtherUser(args, s.Who.Name())
 }
 
 // mayFollow reports whether next may join a request of n calls. A slow command shares a request only with itself.
@@ -128,7 +128,7 @@ func mayFollow(first, next *commands.Entry, n int) bool {
 // node's own engine makes that promise, and not a program that wraps it.
 func (s *session) lendArguments() {
 	p := s.work
-	p.Request.Internal.Borrowed = p.memory.inUse() && s.exec.Config.Encodes && s.backends.IsDirect() &&
+	p.Request.Internal.Borrowed = p.memory.inUse() && s.exec.Config.Encodes && s.Backends.IsDirect() &&
 		!slices.ContainsFunc(p.Calls, func(c recorder.Call) bool { return !c.Entry.Borrows })
 }
 
@@ -137,7 +137,7 @@ func (s *session) lendArguments() {
 func (s *session) endRequest(err error) int {
 	s.misplaced = s.misplaced || errors.Is(err, nodeinfo.ErrBehind) ||
 		errors.Is(err, nodeinfo.ErrUncertain) && s.engine.Behind()
-	if err == nil && s.work.Request.Internal.Borrowed && s.backends.WasDirect() {
+	if err == nil && s.work.Request.Internal.Borrowed && s.Backends.WasDirect() {
 		s.work.memory.returned += len(s.work.Calls)
 	}
 	s.resetRequest(err)
@@ -146,7 +146,7 @@ func (s *session) endRequest(err error) int {
 
 // resetRequest prepares the request of the pipeline for reuse, after its replies were written.
 func (s *session) resetRequest(err error) {
-	s.cache.End(err)
+	s.Cache.End(err)
 	s.work.ResetRequest(err)
 }
 
@@ -158,7 +158,7 @@ func (s *session) noteRun(e *commands.Entry, args *[][]byte, reply *resp.Reply) 
 	s.work.Calls = append(s.work.Calls, recorder.Call{
 		Entry:  e,
 		Args:   args,
-		DB:     s.options.db.Load(),
+		DB:     s.Options.DB.Load(),
 		Index:  recorder.NoIndex,
 		Failed: reply.IsError(),
 	})
@@ -169,7 +169,7 @@ func (s *session) noteRun(e *commands.Entry, args *[][]byte, reply *resp.Reply) 
 func (s *session) record() {
 	s.exec.Record(&s.work.Segment)
 	s.work.forgetChecks()
-	s.backends.Release()
-	s.account.Release()
-	s.out.EndSpool()
+	s.Backends.Release()
+	s.Account.Release()
+	s.Out.EndSpool()
 }

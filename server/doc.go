@@ -24,8 +24,8 @@
 //     (handler.go), wait for EXEC (multi.go), or wait for keys (blocking.go). Their requests pass the same Client.
 //  5. The replies are encoded by an output.Writer, which sends them in one write.
 //
-// An event loop takes the same steps without waiting (quick.go). Relayed clients (relay.go), and those that another
-// shard has routed here (proxied.go), have ordinary sessions: see clientClass.
+// An event loop takes the same steps without waiting (quick.go). Relayed clients (package handback), and those that another
+// shard has routed here (package proxied), have ordinary sessions: see clientstate.Class.
 //
 // test/tidy enforces two rules. Only package execute calls Engine.Do, TryRead and BeginWrite. Dispatch, transactions,
 // blocking calls and Caller know nothing of shards.
@@ -42,14 +42,14 @@
 //	loopPool       looppool.go  the event loops (eventloop.go)
 //	nodeState      loading.go   whether the node has started, and the version of the cluster
 //	waitingEngine  waiting.go   stands for a node that waits to start
-//	origins        handback.go  returns relayed clients to their own nodes (resume.go)
 //	stopStages     stop.go      how far a graceful stop has come
 //	effects        effects.go   passes changes of the log, and broadcasts, to the other parts
 //
-// The other parts are packages below internal, which know neither Server nor session. They see a session through an
-// interface: execute and backend through frontend (frontend.go), and handlers through handlerClient (client.go).
+// The other parts are packages below internal, which know neither Server nor session. Command handlers see a session
+// through handlerClient (client.go).
 //
 //	socket      reading and writing connections
+//	clientstate what a connection remembers between commands; transaction has its MULTI queue and watched keys
 //	admission   users, protected mode, CLIENT PAUSE, and the faces of Cluster and Sentinel
 //	execute     the one path to the Engine
 //	backend     where a call runs
@@ -60,21 +60,6 @@
 //	messaging   Pub/Sub
 //	monitoring  statistics, SLOWLOG, LATENCY, MONITOR and CLIENT LIST
 //	remote      other servers: relays, the topology, MIGRATE, the Redis that the cluster follows, and Redis replicas
-//
-// # The parts of a session
-//
-//	lifetime            whether the connection is still wanted
-//	pipeline            the commands being executed
-//	transaction         MULTI and WATCH
-//	waitState           whether the client is blocked
-//	access.Identity     the user
-//	backend.Client      the connections to other shards
-//	broker.Client       channels, patterns and MONITOR
-//	clientlist.Profile  what CLIENT LIST shows
-//	connection.Conn     the socket and TLS; its Input has the buffers, and its Output the queue
-//	execute.Cache       CLIENT TRACKING
-//	output.Writer       the replies
-//	quota.Account       the memory for replies
 //
 // # Adding a command of the server
 //

@@ -10,15 +10,13 @@ import (
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/system/poller"
 	"redoubt/server/internal/execute"
+	"redoubt/server/internal/socket/connection"
 )
 
 const (
 	// loopReadMax bounds the bytes that a loop reads from a socket at once: see loopIO.read. The goroutine of the
 	// session handles longer input.
 	loopReadMax = 32 << 10
-	// loopReplyMax is the approximate size of the longest reply that a loop writes. A longer reply may have to wait
-	// for the client, so the goroutine of the session writes it.
-	loopReplyMax = 64 << 10
 )
 
 // An eventLoop serves many sessions with one goroutine while their clients send quick calls only (see
@@ -63,6 +61,7 @@ type attachedConn struct {
 	served    int    // requests since the session was attached
 	replyOwed bool   // the session's goroutine has to write the reply
 	large     bool   // the last input exceeded connection.SmallBuffer
+	popping   bool   // the request is a blocking call: see beginPop
 	async     execute.Async
 }
 
@@ -132,7 +131,7 @@ func (l *eventLoop) handle(e loopEvent) {
 	case e.closed:
 		l.detach(c, nil)
 	default:
-		c.proceed(c.session.resumeQuick(&c.async, e.err), e.err)
+		c.proceed(c.session.Backends.Resume(&c.async, &c.session.work.Segment, e.err), e.err)
 	}
 }
 
@@ -186,9 +185,9 @@ func (l *eventLoop) serveStream(c *attachedConn) {
 }
 
 func (l *eventLoop) execute(c *attachedConn, input []byte) {
-	if c.session.prepareQuick(&c.async, input) {
-		c.input = c.session.quickInput()
-		c.proceed(c.session.beginQuick(&c.async), nil)
+	if c.prepare(input) {
+		c.input = c.session.work.memory.input // outlives drop, which does not recycle unexecuted commands
+		c.proceed(c.session.Backends.Advance(&c.async, &c.session.work.Segment), nil)
 	} else {
 		l.detach(c, input)
 	}
@@ -209,23 +208,23 @@ func (c *attachedConn) proceed(progress nodeinfo.Progress, err error) {
 // leaveToGoroutine detaches a session whose request would have to wait. Its goroutine executes the request
 // from the start.
 func (c *attachedConn) leaveToGoroutine() {
-	c.session.dropQuick()
+	c.drop()
 	c.session.loop.streak = -attachPenalty
 	c.loop.detach(c, c.input)
 }
 
 // answer builds the reply, which sendReplies sends later.
 func (c *attachedConn) answer(err error) {
-	s, l := c.session, c.loop
-	switch answered := s.finishTaking(err); {
-	case answered && err == nil && !s.hasQuickReplies():
+	l := c.loop
+	switch answered := c.finishPop(err); {
+	case answered && err == nil && !c.hasShortReplies():
 		c.replyOwed = true
 		l.detach(c, nil)
-	case answered && s.finishQuick(err) > 0:
+	case answered && c.finish(err) > 0:
 		c.busy = true
 		l.answered = append(l.answered, c)
 	default: // the request has had no effect, and the goroutine of the session has to check the calls again
-		c.session.dropQuick()
+		c.drop()
 		l.detach(c, c.input)
 	}
 }
@@ -252,12 +251,12 @@ func (c *attachedConn) replied() {
 	c.input = nil
 	c.busy = false
 	c.served++
-	s.conn.EndExecuting()
+	s.Conn.EndExecuting()
 	switch {
-	case c.closed || s.conn.Ending():
+	case c.closed || s.Conn.Ending():
 		c.loop.detach(c, nil)
 	case c.notify != nil:
-		s.conn.Stream().Notify(c.notify)
+		s.Conn.Stream().Notify(c.notify)
 	case c.readable || c.ended: // the end of the stream is still to be read, behind the data
 		c.readable = false
 		c.loop.serve(c)
@@ -275,7 +274,7 @@ func (l *eventLoop) detach(c *attachedConn, rest []byte) {
 	if !attached {
 		return
 	}
-	conn := c.session.conn
+	conn := c.session.Conn
 	if c.notify == nil {
 		_ = l.poller.Remove(conn.Socket()) // fails if the socket is closed
 	}
@@ -299,7 +298,7 @@ func (l *eventLoop) attach(c *attachedConn) bool {
 	}
 	c.number = l.last
 	l.conns[c.number] = c
-	stream := c.session.conn.Stream()
+	stream := c.session.Conn.Stream()
 	if stream != nil {
 		event := loopEvent{hasInput: true, number: c.number}
 		c.notify = func() { l.post(event) }
@@ -309,7 +308,7 @@ func (l *eventLoop) attach(c *attachedConn) bool {
 		stream.Notify(c.notify)
 		return true
 	}
-	err := l.poller.Add(c.session.conn.Socket(), c.number)
+	err := l.poller.Add(c.session.Conn.Socket(), c.number)
 	if err == nil {
 		return true
 	}
@@ -317,4 +316,126 @@ func (l *eventLoop) attach(c *attachedConn) bool {
 	delete(l.conns, c.number)
 	l.mu.Unlock()
 	return false
+}
+
+// loopIO reads and writes the sockets of an event loop, up to poller.BatchMax at a time.
+type loopIO struct {
+	poller  poller.Poller
+	input   []byte
+	reads   []poller.Transfer
+	writes  []poller.Transfer
+	writers []*session // of writes
+}
+
+// read returns the input of each connection, which is valid until the next read.
+func (l *loopIO) read(conns []*attachedConn) []poller.Transfer {
+	l.input = l.input[:0]
+	l.reads = l.reads[:0]
+	for _, c := range conns {
+		l.reads = append(l.reads, poller.Transfer{Socket: c.session.Conn.Socket(), Bytes: l.bufferFor(c)})
+	}
+	l.poller.Read(l.reads)
+	for i, c := range conns {
+		c.noteRead(&l.reads[i])
+	}
+	return l.reads
+}
+
+// readStream is read for a connection.Stream that is readable.
+func (l *loopIO) readStream(c *attachedConn) (input []byte, complete bool) {
+	l.input = l.input[:0]
+	r := poller.Transfer{Bytes: l.bufferFor(c)}
+	r.Done, _ = c.session.Conn.Stream().Read(r.Bytes) // the goroutine of the session will get the same error
+	c.noteRead(&r)
+	return r.Bytes[:r.Done], isComplete(&r)
+}
+
+// bufferFor returns room for the input of a connection.
+//
+// Input beyond a small buffer counts towards maxmemory-clients. The loop therefore reads that much only from a client
+// whose previous input was large, and only if the budget allows it.
+func (l *loopIO) bufferFor(c *attachedConn) []byte {
+	limit := connection.SmallBuffer
+	if c.large && c.session.Conn.In.TryCharge(loopReadMax) {
+		limit = loopReadMax
+	}
+	start := len(l.input)
+	l.input = slices.Grow(l.input, limit)[:start+limit]
+	return l.input[start:]
+}
+
+func (c *attachedConn) noteRead(r *poller.Transfer) {
+	conn := c.session.Conn
+	if !isComplete(r) {
+		conn.In.Executed() // release the charge, for which the session's goroutine might otherwise wait
+	}
+	c.large = r.Done >= connection.SmallBuffer || c.large && r.Blocked
+	conn.CountRead(r.Done)
+}
+
+// isComplete is false if a read has found nothing, or if it has filled its buffer and more input may follow.
+func isComplete(r *poller.Transfer) bool { return 0 < r.Done && r.Done < len(r.Bytes) }
+
+// write sends or queues the replies that attachedConn.finish has written.
+func (l *loopIO) write(conns []*attachedConn) {
+	for _, c := range conns {
+		if s := c.session; len(s.Out.Buffer) > 0 && s.Conn.Out.BeginDirect() {
+			l.writes = append(l.writes, poller.Transfer{Socket: s.Conn.Socket(), Bytes: s.Out.Buffer})
+			l.writers = append(l.writers, s)
+		} else {
+			kept, _ := s.Conn.Out.Queue(s.Out.Buffer)
+			s.Out.Sent(kept)
+		}
+	}
+	l.poller.Write(l.writes)
+	for i, s := range l.writers {
+		s.Out.Sent(s.Conn.Out.EndDirect(s.Out.Buffer, l.writes[i].Done))
+	}
+	clear(l.writes)
+	clear(l.writers)
+	l.writes = l.writes[:0]
+	l.writers = l.writers[:0]
+}
+
+const (
+	// loopEventsMax is the number of events that a busy loop handles before it considers yielding. Handling them takes
+	// about a millisecond.
+	loopEventsMax = 64
+	// loopTurnMax bounds the time for which a loop keeps the processor when other goroutines run for long.
+	loopTurnMax = 50 * time.Millisecond
+)
+
+// loopTurn decides when a busy event loop yields the processor.
+//
+// Go polls the network only when no goroutine is runnable. On a single processor, a loop that always finds input would
+// therefore starve all other connections, including those between nodes. The loop yields after loopEventsMax events,
+// but not before it has run for as long as the other goroutines did, so that a compaction cannot starve the loop in
+// turn.
+type loopTurn struct {
+	yield func()
+	// loops is the number of event loops. They divide their share of the time among themselves; otherwise each loop
+	// would lengthen the turns of the others.
+	loops int
+
+	begun             time.Time // the start of the current turn
+	events            int       // handled since the last check
+	lastYieldDuration time.Duration
+	// minTurn is the shorter of the last two yields, so that a single slow sync does not lengthen the next turn.
+	minTurn time.Duration
+}
+
+// handled is called after each round of the loop, and yields if the turn is over.
+func (t *loopTurn) handled(events int) {
+	t.events += events
+	if t.events < loopEventsMax {
+		return
+	}
+	t.events = 0
+	if end := time.Now(); end.Sub(t.begun) >= t.minTurn/time.Duration(t.loops) {
+		t.yield()
+		t.begun = time.Now()
+		duration := t.begun.Sub(end)
+		t.minTurn = min(duration, t.lastYieldDuration, loopTurnMax)
+		t.lastYieldDuration = duration
+	}
 }

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"redoubt/internal/redis/resp"
+	"redoubt/server/internal/clientstate"
 	"redoubt/server/internal/socket/connection"
 )
 
@@ -21,7 +22,7 @@ import (
 func (s *testServer) isAttached(client *client) bool {
 	for _, session := range s.clients.all() {
 		c := session.loop.conn.Load()
-		if c == nil || session.conn.RemoteAddr().String() != client.LocalAddr().String() {
+		if c == nil || session.Conn.RemoteAddr().String() != client.LocalAddr().String() {
 			continue
 		}
 		c.loop.mu.Lock()
@@ -196,13 +197,13 @@ func TestFullSocketsAmongOthers(t *testing.T) {
 	replies := make([]string, 6)
 	calls := make([]int, 6)
 	for i := range clients {
-		value := strings.Repeat(fmt.Sprint(i, "abcdef"), loopReplyMax/10)
+		value := strings.Repeat(fmt.Sprint(i, "abcdef"), clientstate.ShortReplyMax/10)
 		s.dial(t).call("SET", fmt.Sprint("key", i), value)
 		clients[i], replies[i] = s.dialAttached(t), fmt.Sprintf("$%d\r\n%s\r\n", len(value), value)
 	}
 	writing := func() (n int) {
 		for _, session := range s.clients.all() {
-			if session.conn.Out.IsWriting() {
+			if session.Conn.Out.IsWriting() {
 				n++
 			}
 		}
@@ -239,7 +240,7 @@ func TestAttachedConnectionEnds(t *testing.T) {
 		},
 		"the connection breaks": func(s *testServer, _ *client) {
 			for _, session := range s.clients.all() {
-				session.conn.Out.Fail(io.ErrClosedPipe)
+				session.Conn.Out.Fail(io.ErrClosedPipe)
 			}
 		},
 	} {
@@ -259,12 +260,12 @@ func TestEndBehindRequests(t *testing.T) {
 	session := s.clients.all()[0]
 	s.engine.mu.Lock() // blocks writes
 	c.send(request("SET", "key", "last"))
-	eventually(t, "the write is in progress", session.conn.Executing)
+	eventually(t, "the write is in progress", session.Conn.Executing)
 	c.send(request("GET", "key"))
 	if err := c.Conn.(*net.TCPConn).CloseWrite(); err != nil {
 		t.Error(err)
 	}
-	eventually(t, "the end has arrived", session.conn.HasLeft)
+	eventually(t, "the end has arrived", session.Conn.HasLeft)
 	s.engine.mu.Unlock()
 	c.want("+OK\r\n$4\r\nlast\r\n")
 	c.wantClosed()
@@ -281,7 +282,7 @@ func TestShutdownAnswersAttached(t *testing.T) {
 	eventually(t, "both writes are in progress", func() bool {
 		busy := 0
 		for _, session := range s.clients.all() {
-			if session.conn.Executing() {
+			if session.Conn.Executing() {
 				busy++
 			}
 		}
@@ -289,8 +290,8 @@ func TestShutdownAnswersAttached(t *testing.T) {
 	})
 	stopped := make(chan error, 1)
 	for _, session := range s.clients.all() {
-		if session.conn.RemoteAddr().String() == killed.LocalAddr().String() {
-			session.life.kill()
+		if session.Conn.RemoteAddr().String() == killed.LocalAddr().String() {
+			session.Life.Kill()
 		}
 	}
 	go func() { stopped <- s.Shutdown(t.Context()) }()
@@ -317,7 +318,7 @@ func TestShutdownAnswersAttached(t *testing.T) {
 // TestStreamedRepliesAreNotWrittenByLoops has a reply that is made while the client takes it, which may take long.
 func TestStreamedRepliesAreNotWrittenByLoops(t *testing.T) {
 	long := resp.Sequence(resp.Array, 100_000, func(i int) resp.Reply { return resp.NewInt(int64(i)) })
-	if size := replyBytes([]resp.Reply{resp.ArrayOf(resp.OK, long)}); size <= loopReplyMax {
+	if size := clientstate.ReplyBytes([]resp.Reply{resp.ArrayOf(resp.OK, long)}); size <= clientstate.ShortReplyMax {
 		t.Errorf("the size of a streamed reply is %d", size)
 	}
 }

@@ -35,10 +35,10 @@ func TestReturningClientKeepsItsScripts(t *testing.T) {
 	behind.relayTo(t, current)
 	behind.engine.behind.Store(true)
 	id, _ := strconv.ParseInt(strings.Trim(behind.dial(t).call("CLIENT", "ID"), ":\r\n"), 10, 64)
-	current.clients.find(id).backends.AddScript([]byte("return 1"))
+	current.clients.find(id).Backends.AddScript([]byte("return 1"))
 	behind.engine.behind.Store(false)
 	eventually(t, "the client has returned", func() bool { return behind.clients.find(id) != nil })
-	if len(behind.clients.find(id).backends.Scripts()) != 1 {
+	if len(behind.clients.find(id).Backends.Scripts()) != 1 {
 		t.Error("the script is forgotten")
 	}
 }

@@ -7,13 +7,14 @@ import (
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/redis/resp"
 	"redoubt/server/internal/admission/access"
+	"redoubt/server/internal/clientstate"
 	"redoubt/server/internal/commands"
 )
 
 // runHandler executes a command of the connection or of the node, and writes its reply.
 func (s *session) runHandler(e *commands.Entry, args *[][]byte) {
 	if e.Slow {
-		s.out.Flush() // the command may take long
+		s.Out.Flush() // the command may take long
 	}
 	s.work.handling = *args
 	if e.NeverQueued && len(*args) == 1 { // such as MULTI and EXEC, which have nothing to keep
@@ -23,25 +24,25 @@ func (s *session) runHandler(e *commands.Entry, args *[][]byte) {
 	var reply resp.Reply
 	if e.Guarded && !s.work.usersCurrent && !(e.ShowsNode && s.isLoading()) {
 		timeout := time.Duration(0)
-		if isDiagnostic(e, *args) || s.options.kind.AsksForLeader(e, *args) {
+		if isDiagnostic(e, *args) || s.Options.Kind.AsksForLeader(e, *args) {
 			timeout = access.LoginTimeout
 		}
 		reply = s.exec.CheckLatest(s.work.handling, timeout)
-		s.work.usersCurrent = timeout == 0 && !s.who.Trusted()
+		s.work.usersCurrent = timeout == 0 && !s.Who.Trusted()
 	}
 	if !reply.IsError() {
 		reply = s.callHandler(e, *args)
 	}
 	if s.isLoginBySecret(e, *args) {
-		reply = s.logInBySecret(*args, reply)
+		reply = s.LogInBySecret(*args, reply)
 	}
-	s.backends.Complete(&reply)
+	s.Backends.Complete(&reply)
 	ran := s.noteRun(e, args, &reply)
-	s.cache.AfterHandler(e.Spec.Name)
+	s.Cache.AfterHandler(e.Spec.Name)
 	if reply.Kind != resp.None {
 		s.confirm() // the earlier calls are answered first
 	}
-	ran.ReplyBytes = s.out.Emit(&reply)
+	ran.ReplyBytes = s.Out.Emit(&reply)
 }
 
 // callHandler audits and executes a call that has a handler.
@@ -58,17 +59,17 @@ func (s *session) routeHandler(e *commands.Entry, args [][]byte) (reply resp.Rep
 			reply = errPanicked
 		}
 	}()
-	if e.AboutNode && s.class == classRelayed && !e.RelaysItself {
-		return s.askOwnNode(args)
+	if e.AboutNode && s.Class == clientstate.Relayed && !e.RelaysItself {
+		return s.AskOwnNode(args)
 	}
 	if e.Routed && !s.early {
-		return s.backend.Handle(e, int(s.options.db.Load()), args, func() resp.Reply { return s.handle(e, args) })
+		return s.backend.Handle(e, s.SelectedDB(), args, func() resp.Reply { return s.handle(e, args) })
 	}
 	return s.handle(e, args)
 }
 
 // refusesRequests reports whether handlers must not make requests yet.
-func (s *session) refusesRequests() bool { return s.isLoading() && !s.who.Trusted() }
+func (s *session) refusesRequests() bool { return s.isLoading() && !s.Who.Trusted() }
 
 // executeForHandler has the engine execute a request that a handler has made for its call.
 func (s *session) executeForHandler(req *fsm.Request) error {
@@ -86,18 +87,18 @@ func (s *session) replyTo(req *fsm.Request) resp.Reply {
 	return s.exec.ReplyFor(s.work.handling, req)
 }
 
-// changeEverywhere is replyTo for a call that changes users or common settings.
-func (s *session) changeEverywhere(change fsm.Call) resp.Reply {
-	if s.refusesRequests() {
+// ChangeEverywhere is replyTo for a call that changes users or common settings.
+func (c handlerClient) ChangeEverywhere(change fsm.Call) resp.Reply {
+	if c.refusesRequests() {
 		return commands.ErrLoading
 	}
-	return s.backend.ChangeUsers(s.work.handling, change)
+	return c.backend.ChangeUsers(c.work.handling, change)
 }
 
-// storeSettings is replyTo for names and values of settings.
-func (s *session) storeSettings(pairs []string) resp.Reply {
-	if s.refusesRequests() {
+// StoreSettings is replyTo for names and values of settings.
+func (c handlerClient) StoreSettings(pairs []string) resp.Reply {
+	if c.refusesRequests() {
 		return commands.ErrLoading
 	}
-	return s.backends.StoreSettings(s.work.handling, pairs)
+	return c.Backends.StoreSettings(c.work.handling, pairs)
 }

@@ -3,71 +3,18 @@ package server
 import (
 	"time"
 
+	"go.uber.org/zap"
+
+	"redoubt/internal/command"
 	"redoubt/internal/redis/acl"
 	"redoubt/internal/redis/resp"
+	"redoubt/internal/shard/admin"
+	"redoubt/internal/system/await"
+	"redoubt/server/internal/clientstate"
+	"redoubt/server/internal/commands"
 	"redoubt/server/internal/commands/hello"
-	"redoubt/server/internal/socket/connection"
-	"redoubt/wire"
+	"redoubt/server/internal/transaction"
 )
-
-// identityChanged applies a change of the session's identity to its connection.
-func (s *session) identityChanged() {
-	s.conn.In.Unauthenticated = s.who.MustLogIn()
-	if !s.conn.In.Unauthenticated {
-		s.login.stop()
-	}
-	if !s.who.IsAdministrator() {
-		s.secretProof.Store(nil)
-	}
-}
-
-// renewIdentity looks up the user of the session again if the users have changed. The session ends if its user was
-// deleted.
-func (s *session) renewIdentity() {
-	if now := s.users.Current(); now != s.who.Users() {
-		s.leaving = !s.who.Renew(now) || s.leaving
-		s.identityChanged()
-	}
-}
-
-// logIn makes the session a user if the password is right, and otherwise returns the error. command is the name by
-// which the client has called AUTH or HELLO.
-func (s *session) logIn(command []byte, claim hello.Credentials) resp.Reply {
-	users := s.users
-	name := string(claim.User)
-	password := acl.HashPassword(claim.Password)
-	var now *acl.Users
-	var user *acl.User
-	var unsure bool
-	switch s.multi.login { // in a transaction the log may have checked the password already
-	case notChecked:
-		now, user, unsure = s.state.authenticate(users, name, password)
-	case rightPassword:
-		users.Refresh()
-		now = users.Current()
-		user = now.Find(name)
-	}
-	if user == nil {
-		users.Denials.Add(acl.DeniedAuth, s.multi.denialContext(), string(command), string(command), name,
-			s.ClientInfo())
-		if s.isLoading() || unsure { // this node may not know the right password yet
-			return s.loadingError()
-		}
-		return errWrongPass
-	}
-	if s.reserved.isPending() && !s.mayAdminister(user) {
-		s.refuseCandidate()
-		return errMaxClients
-	}
-	s.who.LogIn(now, user, &password, s.multi.login == rightPassword)
-	s.identityChanged()
-	return resp.OK
-}
-
-// logDenial adds a call to ACL LOG if the rules of the user have just denied it.
-func (s *session) logDenial(args [][]byte) {
-	s.users.LogDenial(&s.who, s.multi.denialContext(), args, s.ClientInfo)
-}
 
 // A cluster with a secret accepts connections that protected mode would refuse, but only so that a node can join
 // by proving the secret. Any other call ends such a connection.
@@ -77,27 +24,74 @@ const (
 	joiningCalls   = 2 // one to get a challenge, and one to join
 )
 
-// loginDeadline ends a connection that does not log in or join in time.
-type loginDeadline struct {
-	// protected mode admits the client only to prove the secret; constant, because the registry counts by it
-	joinOnly bool
-	cancel   func() // nil if no deadline is set
-}
+// resetRetry is the time between two attempts to reset the password.
+const resetRetry = 200 * time.Millisecond
 
-// start sets the deadline. The connection also ends if the gate is full and this is its oldest connection.
-func (d *loginDeadline) start(life *lifetime, timeout time.Duration, gate *wire.Gate) {
-	leave := gate.Enter(connection.CloserFunc(life.kill))
-	timer := time.AfterFunc(timeout, func() { _ = life.conn.Close() }) // a call in progress is still answered
-	d.cancel = func() {
-		leave()
-		timer.Stop()
+// resetPassword turns the default user on, and replaces its passwords. It retries until the server closes.
+func (s *Server) resetPassword(password string) {
+	var args [][]byte
+	for _, word := range []string{"ACL", "SETUSER", acl.DefaultName, "on", "resetpass", ">" + password} {
+		args = append(args, []byte(word))
+	}
+	change := admin.Change{
+		Call:          s.table.Find(args).CallOf(0, args).Args,
+		Command:       args[:2],
+		User:          args[2],
+		Administrator: true,
+	}
+	failure := ""
+	for await.Sleep(s.ctx, resetRetry) {
+		if s.state.isLoading() {
+			continue
+		}
+		reply := s.home.Change(change)
+		if !reply.IsError() {
+			s.log.Warn("the password of the default user was reset to requirepass")
+			return
+		}
+		if reply.Text != failure {
+			s.log.Warn("the password was not reset yet", zap.String("reason", reply.Text))
+		}
+		failure = reply.Text
 	}
 }
 
-// stop lifts the deadline, if there is one.
-func (d *loginDeadline) stop() {
-	if d.cancel != nil {
-		d.cancel()
-		d.cancel = nil
+// isLoginBySecret reports whether the reply to a call is for logInBySecret. Only an engine with a secret checks proofs.
+func (s *session) isLoginBySecret(e *commands.Entry, args [][]byte) bool {
+	return e.Spec.Name == "RAFT JOIN" && !e.Spec.OfProgram() && command.LogsIn(args[2:]) && s.Class != clientstate.Peer &&
+		s.engine.HasSecret()
+}
+
+// LogIn makes the session a user if the password is right, and otherwise returns the error. command is the name by
+// which the client has called AUTH or HELLO.
+func (c handlerClient) LogIn(command []byte, claim hello.Credentials) resp.Reply {
+	users := c.users
+	name := string(claim.User)
+	password := acl.HashPassword(claim.Password)
+	var now *acl.Users
+	var user *acl.User
+	var unsure bool
+	switch c.Multi.Login { // in a transaction the log may have checked the password already
+	case transaction.NotChecked:
+		now, user, unsure = c.node.authenticate(users, name, password)
+	case transaction.RightPassword:
+		users.Refresh()
+		now = users.Current()
+		user = now.Find(name)
 	}
+	if user == nil {
+		users.Denials.Add(acl.DeniedAuth, c.Multi.DenialContext(), string(command), string(command), name,
+			c.ClientInfo())
+		if c.isLoading() || unsure { // this node may not know the right password yet
+			return c.loadingError()
+		}
+		return errWrongPass
+	}
+	if c.reserved.isPending() && !c.mayAdminister(user) {
+		c.refuseCandidate()
+		return errMaxClients
+	}
+	c.Who.LogIn(now, user, &password, c.Multi.Login == transaction.RightPassword)
+	c.IdentityChanged()
+	return resp.OK
 }

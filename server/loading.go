@@ -109,14 +109,14 @@ func (n *nodeState) reaches(ctx context.Context, version uint32) bool {
 
 // isLoading reports whether the session has to treat the node as loading.
 func (s *session) isLoading() bool {
-	return s.early || s.engine.Loading() || s.state.isJoining()
+	return s.early || s.engine.Loading() || s.node.isJoining()
 }
 
 // noteStart ends the early stage if the node has started. Protected mode has admitted the client by the initial
 // users, and the users of the cluster may now exclude it.
 func (s *session) noteStart() {
-	s.early = !s.state.hasStarted()
-	if !s.early && !s.login.joinOnly && s.protection.Refuses(s.conn.Conn) {
+	s.early = !s.node.hasStarted()
+	if !s.early && !s.Login.JoinOnly && s.protection.Refuses(s.Conn.Conn) {
 		s.deny()
 	}
 }
@@ -125,13 +125,13 @@ func (s *session) noteStart() {
 // just have joined a cluster that has some, so nobody may change that node yet.
 func (s *session) worksLoading(e *commands.Entry, args [][]byte) bool {
 	if command.Inquires(e.Spec, args) { // a new shard loads until its other founders have had an answer
-		return !s.early || s.state.isWaiting()
+		return !s.early || s.node.isWaiting()
 	}
 	if s.early {
 		return e.WorksLoading() && !e.Guarded && !e.Slow && e.ConcernsConnection() ||
-			e.Spec.Name == "INFO" && s.options.kind != faces.SentinelPort
+			e.Spec.Name == "INFO" && s.Options.Kind != faces.SentinelPort
 	}
-	users := s.who.Users()
+	users := s.Who.Users()
 	return e.WorksLoading() && (!e.Guarded || e.ShowsNode || users.Version != 0 || !users.Default().NoPass())
 }
 

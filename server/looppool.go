@@ -65,8 +65,8 @@ func (p *loopPool) start() {
 
 // adopt lets the loops serve a new session whenever its connection is about to wait for input.
 func (p *loopPool) adopt(s *session) {
-	s.conn.BeforeWait = func() { p.serve(s) }
-	s.conn.Out.OnClose = s.loop.connectionClosed
+	s.Conn.BeforeWait = func() { p.serve(s) }
+	s.Conn.Out.OnClose = s.loop.connectionClosed
 }
 
 // serve attaches a session to a loop if that is likely to pay. It returns when there is input that the goroutine of
@@ -97,13 +97,13 @@ func (p *loopPool) serve(s *session) {
 	}
 	if c.replyOwed {
 		c.replyOwed = false
-		s.writeOwedReplies()
+		c.writeOwedReplies()
 	}
 }
 
 // fitsLoop reports whether the session has no state that requires a goroutine of its own.
 func (s *session) fitsLoop() bool {
-	pollable := s.conn.Stream() != nil || s.conn.Socket() != nil && !s.conn.IsTLS()
-	return pollable && !s.conn.In.Unauthenticated && !s.inTransaction() && !s.subs.Active() &&
-		s.cache.Tracker == nil && !s.out.Muted()
+	pollable := s.Conn.Stream() != nil || s.Conn.Socket() != nil && !s.Conn.IsTLS()
+	return pollable && !s.Conn.In.Unauthenticated && !s.InTransaction() && !s.Subs.Active() &&
+		s.Cache.Tracker == nil && !s.Out.Muted()
 }

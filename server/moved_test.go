@@ -9,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"redoubt/fsm"
 	"redoubt/internal/command"
@@ -266,7 +267,7 @@ func TestPlainClientKeepsItsShardChannels(t *testing.T) {
 }
 
 func TestSubscriberThatMayMissAShardIsDisconnected(t *testing.T) {
-	one, _ := startLinked(t, Config{RequestTimeout: subscribeRetry})
+	one, _ := startLinked(t, Config{RequestTimeout: 50 * time.Millisecond})
 	c := one.dial(t)
 	c.exchange("SUBSCRIBE news", confirmation("subscribe", "news", "1"))
 	for conn := range one.guests.Range {

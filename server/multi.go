@@ -1,48 +1,58 @@
 package server
 
 import (
+	"bytes"
 	"errors"
 	"slices"
+	"time"
 
 	"github.com/tidwall/redcon"
 
 	"redoubt/fsm"
+	"redoubt/internal/cluster/gate"
 	"redoubt/internal/cluster/nodeinfo"
+	"redoubt/internal/cluster/phase"
 	"redoubt/internal/command"
 	"redoubt/internal/redis/acl"
 	"redoubt/internal/redis/resp"
 	"redoubt/server/internal/commands"
 	"redoubt/server/internal/execute"
+	"redoubt/server/internal/keywatch/contention"
 	"redoubt/server/internal/monitoring/recorder"
-	"redoubt/server/internal/socket/connection"
+	"redoubt/server/internal/transaction"
 )
 
 var (
 	queuedReply = resp.NewSimple("QUEUED")
 
-	errNestedMulti  = resp.NewError("ERR MULTI calls can not be nested")
 	errWatchInMulti = resp.NewError("ERR WATCH inside MULTI is not allowed")
 	errExecAlone    = resp.NewError("ERR EXEC without MULTI")
 	errDiscardAlone = resp.NewError("ERR DISCARD without MULTI")
-	errNoMulti      = resp.NewError("ERR Command not allowed inside a transaction")
 	errExecAborted  = resp.NewError("EXECABORT Transaction discarded because of previous errors.")
-	errQueueTooLong = resp.NewError("ERR the transaction is larger than a request may be")
-	errQueueBudget  = resp.NewError(connection.TooBusy)
 )
 
-func (s *session) beginMulti(_ [][]byte) resp.Reply {
-	if s.multi.open {
-		return errNestedMulti
+// registerTransactions adds the only handlers that see the whole session, because they are part of dispatch.
+func registerTransactions(handlers *commands.Handlers[handlerClient]) {
+	r := commands.Narrow(handlers, func(c handlerClient) *session { return c.session })
+	r.Add("MULTI", cmdMulti, commands.NeverQueued)
+	r.Add("EXEC", (*session).execUnlessPassing, commands.NeverQueued)
+	r.Add("DISCARD", cmdDiscard, commands.NeverQueued)
+	r.Add("WATCH", (*session).watchKeys, commands.NeverQueued|commands.Routed)
+	r.Add("UNWATCH", cmdUnwatch, commands.Plain)
+}
+
+func cmdMulti(s *session, _ [][]byte) resp.Reply { return s.Multi.Begin(s.SelectedDB()) }
+
+func cmdDiscard(s *session, _ [][]byte) resp.Reply {
+	if !s.Multi.Open {
+		return errDiscardAlone
 	}
-	s.multi.begin(s.SelectedDB())
+	s.Multi.End()
 	return resp.OK
 }
 
-func (s *session) discard(_ [][]byte) resp.Reply {
-	if !s.multi.open {
-		return errDiscardAlone
-	}
-	s.multi.end()
+func cmdUnwatch(s *session, _ [][]byte) resp.Reply {
+	s.Multi.Unwatch()
 	return resp.OK
 }
 
@@ -50,14 +60,14 @@ func (s *session) discard(_ [][]byte) resp.Reply {
 func (s *session) enqueue(first *commands.Entry, calls []redcon.Command) (n int) {
 	for e := first; ; {
 		var memory fsm.Memory
-		if s.state.hasStarted() && s.backends.WritesHere() { // otherwise the node that gets EXEC decides
+		if s.node.hasStarted() && s.Backends.WritesHere() { // otherwise the node that gets EXEC decides
 			memory = s.engine.Memory()
 		}
 		args := s.work.memory.keep(calls[n])
-		if refusal := s.multi.add(e, args, len(calls[n].Raw), &memory); refusal.IsError() {
+		if refusal := s.Multi.Add(e, args, len(calls[n].Raw), &memory); refusal.IsError() {
 			s.refuse(args, refusal)
 		} else {
-			s.out.Emit(&queuedReply)
+			s.Out.Emit(&queuedReply)
 		}
 		n++
 		if n == len(calls) {
@@ -73,25 +83,25 @@ func (s *session) enqueue(first *commands.Entry, calls []redcon.Command) (n int)
 // execQueued executes a transaction. The queued calls on the keyspace go to the engine as one request. The handlers of
 // the other calls run afterwards, so that none of them has run if the engine refuses the request.
 func (s *session) execQueued(_ [][]byte) resp.Reply {
-	t := &s.multi
-	if !t.open {
+	t := &s.Multi
+	if !t.Open {
 		return errExecAlone
 	}
-	defer t.end()
-	if t.failed {
+	defer t.End()
+	if t.Failed {
 		return errExecAborted
 	}
-	if refusal := s.backend.AdmitTransaction(t.queue); refusal.IsError() {
+	if refusal := s.backend.AdmitTransaction(t.Queue); refusal.IsError() {
 		return refusal
 	}
 	if err := s.settleWatched(); err != nil {
 		return s.failures.Reply(err)
 	}
-	if t.watchedAppeared() {
+	if t.WatchedAppeared() {
 		s.noteRace(true)
 		return resp.NilArray
 	}
-	t.executing = true
+	t.Executing = true
 	s.chooseLoggedMessages()
 	s.chooseTimedCalls()
 	return s.transact()
@@ -100,13 +110,13 @@ func (s *session) execQueued(_ [][]byte) resp.Reply {
 // transact executes the queue, together with the transactions that can join it. It returns what remains to be written
 // of the reply to the last EXEC.
 func (s *session) transact() (reply resp.Reply) {
-	t := &s.multi
-	end := len(t.queue)
+	t := &s.Multi
+	end := len(t.Queue)
 	joined := s.joinFollowing()
 	s.work.Joined = joined != nil
 	s.makeTransaction()
 	err := s.exec.Transact(s.backend, &s.work.Segment, func() error {
-		if s.life.killed.Load() {
+		if s.Life.Killed.Load() {
 			return nodeinfo.ErrClosed
 		}
 		s.makeTransaction()
@@ -119,7 +129,7 @@ func (s *session) transact() (reply resp.Reply) {
 	case refused && joined != nil:
 		s.resetRequest(err)
 		s.work.joinRefused = true
-		t.queue = slices.Delete(t.queue, end, len(t.queue))
+		t.Queue = slices.Delete(t.Queue, end, len(t.Queue))
 		return s.transact()
 	case refused:
 		reply = resp.ExecAborted(refusal.Reply)
@@ -128,13 +138,13 @@ func (s *session) transact() (reply resp.Reply) {
 	case stale:
 		reply = resp.NilArray
 	default:
-		s.keepReplies(s.work.Request)
-		next = s.writeTransaction(t.queue[:end], next)
+		s.KeepReplies(s.work.Request)
+		next = s.writeTransaction(t.Queue[:end], next)
 	}
 	for _, length := range joined {
 		s.answerJoined(reply, length)
 		if reply.Kind == resp.None {
-			next = s.writeTransaction(t.queue[end:end+length], next)
+			next = s.writeTransaction(t.Queue[end:end+length], next)
 		}
 		end += length
 	}
@@ -145,15 +155,15 @@ func (s *session) transact() (reply resp.Reply) {
 // makeTransaction checks the queued calls against the current users, and makes those on the keyspace the request of
 // the segment.
 func (s *session) makeTransaction() {
-	s.renewIdentity()
-	s.multi.recheck(&s.who, s.users, s.SelectedDB(), s.isLoading(), s.ClientInfo)
+	s.RenewIdentity()
+	s.Multi.Recheck(&s.Who, s.users, s.SelectedDB(), s.isLoading(), s.ClientInfo)
 	req := s.work.Request
 	*req = fsm.Request{
 		Calls:   req.Calls[:0],
 		Replies: req.Replies[:0],
 	}
-	s.work.Queue = s.multi.queue
-	hasScripts := s.multi.fill(req, &s.who, &s.cache)
+	s.work.Queue = s.Multi.Queue
+	hasScripts := s.Multi.Fill(req, &s.Who, &s.Cache)
 	if hasScripts {
 		s.work.Trace(s.recorder)
 	}
@@ -164,8 +174,8 @@ func (s *session) makeTransaction() {
 // handler that writes messages, or no reply, confuses clients that count the elements.
 func (s *session) writeTransaction(queue []execute.Queued, next int) int {
 	replies := s.work.Request.Replies
-	skipped := s.out.BeginArray(len(queue))
-	defer s.out.End()
+	skipped := s.Out.BeginArray(len(queue))
+	defer s.Out.End()
 	for i := range queue {
 		q := &queue[i]
 		args := q.Args // a copy, because the queue is cleared before the call is recorded
@@ -175,11 +185,11 @@ func (s *session) writeTransaction(queue []execute.Queued, next int) int {
 			s.noteRun(q.Entry, &args, &reply)
 		case !q.IsForEngine():
 			if q.Login != nil {
-				s.multi.login = loginResultOf(&replies[next])
+				s.Multi.Login = transaction.LoginResultOf(&replies[next])
 				next++
 			}
 			reply = s.handleQueued(q)
-			s.multi.login = notChecked
+			s.Multi.Login = transaction.NotChecked
 			s.noteRun(q.Entry, &args, &reply)
 		default:
 			if q.ActAs != "" {
@@ -194,7 +204,7 @@ func (s *session) writeTransaction(queue []execute.Queued, next int) int {
 			s.work.Calls = append(s.work.Calls, recorder.Call{
 				Entry:  q.Entry,
 				Args:   &args,
-				DB:     s.options.db.Load(),
+				DB:     s.Options.DB.Load(),
 				Index:  int32(next),
 				Failed: reply.IsError(),
 			})
@@ -204,7 +214,7 @@ func (s *session) writeTransaction(queue []execute.Queued, next int) int {
 		if i == len(queue)-1 {
 			s.confirmTransaction()
 		}
-		s.work.Calls[len(s.work.Calls)-1].ReplyBytes = s.out.Element(&reply, skipped)
+		s.work.Calls[len(s.work.Calls)-1].ReplyBytes = s.Out.Element(&reply, skipped)
 	}
 	return next
 }
@@ -212,14 +222,131 @@ func (s *session) writeTransaction(queue []execute.Queued, next int) int {
 // handleQueued calls the handler of a queued call, if the user may still make the call.
 func (s *session) handleQueued(q *execute.Queued) resp.Reply {
 	s.work.handling = q.Args
-	s.renewIdentity()
-	refusal := s.users.Permits(&s.who, q.Entry.Spec, s.SelectedDB(), q.Args)
+	s.RenewIdentity()
+	refusal := s.users.Permits(&s.Who, q.Entry.Spec, s.SelectedDB(), q.Args)
 	if !refusal.IsError() {
 		return s.callHandler(q.Entry, q.Args)
 	}
-	if d := s.who.Denial(); d.Reason != acl.NotDenied {
+	if d := s.Who.Denial(); d.Reason != acl.NotDenied {
 		refusal = command.RulesChanged(d)
-		s.logDenial(q.Args)
+		s.LogDenial(q.Args)
 	}
 	return refusal
+}
+
+// settleWatched waits for those effects of acknowledged writes that the versions of the watched keys would not show to
+// EXEC: the move that a push lets a blocked BLMOVE make, and a key that has come and gone in entries that this node has
+// yet to apply.
+func (s *session) settleWatched() error {
+	t := &s.Multi
+	s.queues.YieldToMoves(s.Life.Ctx, s.AuthorID(), t.Watched, s.Out.Flush)
+	if t.Absent.IsEmpty() || s.ReadsLocally() {
+		return nil
+	}
+	return s.requests.Barrier(false)
+}
+
+func (s *session) watchKeys(args [][]byte) resp.Reply {
+	if s.Multi.Open {
+		return errWatchInMulti
+	}
+	db := s.SelectedDB()
+	begun := time.Now()
+	s.Multi.AwaitTurn(s.Life.Ctx, s.AuthorID(), db, args[1:], s.Out.Flush)
+	s.exec.Waits.AddSince(phase.LockedKey, begun)
+	return s.Multi.Watch(db, args[1:], func(call fsm.Call) resp.Reply {
+		return s.replyTo(&fsm.Request{Calls: []fsm.Call{call}, Local: s.ReadsLocally(), NoTouch: true})
+	})
+}
+
+func newContention(broadcast func(message []byte), leading func() bool) *contention.Table {
+	send := func(message []byte) { broadcast(append([]byte{nodeinfo.MessageAboutWatches}, message...)) }
+	return contention.New(send, leading)
+}
+
+// noteRace records whether the transaction has lost the race for its watched keys. No key becomes contended while the
+// leader may be of a release that grants no turns.
+func (s *session) noteRace(lost bool) {
+	if len(s.Multi.Watched) > 0 && s.engine.Version() >= gate.WatchTurns {
+		s.Multi.EndTurn(s.SelectedDB(), lost)
+	}
+}
+
+// Short transactions that follow each other in a pipeline are executed as one, so that they share a round of the log.
+// That is a valid schedule, since nothing has to run in between. If the whole is refused, they run one by one.
+
+// isJoinable reports whether a call may be part of joined transactions, after the earlier calls of its own. It must be
+// a short write, or a cheap read of the key that was just written. A transaction of other reads would share the
+// failures of its neighbours, and would not be refused if its keys have moved.
+func isJoinable(e *commands.Entry, args [][]byte, earlier []execute.Queued) bool {
+	if !e.Borrows || e.IsAudited(args) || e.Spec.Flags&command.NoMulti != 0 {
+		return false
+	}
+	if e.Write || len(earlier) == 0 {
+		return e.Write
+	}
+	last := &earlier[len(earlier)-1]
+	return e.Spec.Flags&command.Fast != 0 && len(e.Spec.CallKeys(args)) == 1 &&
+		bytes.Equal(e.Spec.FirstKey(args), last.Entry.Spec.FirstKey(last.Args))
+}
+
+// mayJoin reports whether the transaction at EXEC may take in the following ones. Blocked clients would have to be
+// served in between.
+func (s *session) mayJoin() bool {
+	queue := s.Multi.Queue
+	ok := len(s.work.following) > 0 && !s.work.joinRefused && s.Multi.Watched == nil && s.Cache.Tracker == nil &&
+		len(queue) > 0 && s.Backends.IsLocal() && !s.queues.AnyWaiters() && s.engine.Version() >= gate.Bounds
+	for i := 0; ok && i < len(queue); i++ {
+		ok = isJoinable(queue[i].Entry, queue[i].Args, queue[:i])
+	}
+	return ok
+}
+
+// joinFollowing adds the calls of the next transactions to the queue, and returns how many each of them has.
+func (s *session) joinFollowing() (lengths []int) {
+	if !s.mayJoin() {
+		return nil
+	}
+	t := &s.Multi
+	last, memory := s.Profile.Last.Load(), s.engine.Memory()
+	end, size := len(t.Queue), t.Bytes
+	memory.DataBytes += size // as if the earlier transactions had run
+	open := false
+scan:
+	for _, c := range s.work.following {
+		size += int64(len(c.Raw))
+		memory.DataBytes += int64(len(c.Raw))
+		switch e, _ := s.check(c.Args); {
+		case e == nil || s.isPaused(e) || size > requestBytesMax:
+			break scan
+		case !open && e.Spec.Name == "MULTI":
+			open = true
+		case len(t.Queue) > end && e.Spec.Name == "EXEC":
+			open = false
+			lengths = append(lengths, len(t.Queue)-end)
+			end = len(t.Queue)
+		case open && len(t.Queue) < transaction.KeptQueue && isJoinable(e, c.Args, t.Queue[end:]) &&
+			!t.LacksRoom(e.Spec, c.Args, &memory):
+			t.Queue = append(t.Queue, execute.Queued{Entry: e, Args: c.Args})
+		default:
+			break scan
+		}
+	}
+	t.Queue = slices.Delete(t.Queue, end, len(t.Queue))
+	s.Profile.Last.Store(last)
+	return lengths
+}
+
+// answerJoined ends the previous transaction with the rest of its reply, and answers a joined one up to its EXEC.
+func (s *session) answerJoined(previous resp.Reply, length int) {
+	calls := s.work.following[:length+2]
+	s.work.following = s.work.following[len(calls):]
+	answer := func(c *redcon.Command, reply resp.Reply) {
+		s.noteRun(s.entries.Lookup(c.Args[0]), &c.Args, &reply).ReplyBytes = s.Out.Emit(&reply)
+	}
+	answer(&calls[length+1], previous) // one EXEC is like another, and runHandler records the last
+	answer(&calls[0], resp.OK)
+	for range length {
+		s.Out.Emit(&queuedReply)
+	}
 }

@@ -2,15 +2,14 @@ package server
 
 import (
 	"errors"
-	"sync/atomic"
 	"testing"
 	"time"
 
 	"redoubt/fsm"
 	"redoubt/internal/cluster/nodeinfo"
-	"redoubt/internal/redis/resp"
 	"redoubt/internal/shard"
 	"redoubt/internal/system/await"
+	"redoubt/server/internal/clientstate"
 	"redoubt/server/internal/monitoring/recorder"
 )
 
@@ -22,7 +21,7 @@ func TestRegistry(t *testing.T) {
 			if full {
 				return nil
 			}
-			return &session{id: id, login: loginDeadline{joinOnly: joinOnly}}
+			return &session{State: clientstate.State{ID: id, Login: clientstate.LoginDeadline{JoinOnly: joinOnly}}}
 		})
 	}
 	first := add(false)
@@ -31,8 +30,8 @@ func TestRegistry(t *testing.T) {
 	if second == nil || add(false) != nil {
 		t.Fatal("maxclients must count exactly the clients that are not joining")
 	}
-	if first.id >= joining.id || first.id%clientIDNodes != 3 || r.find(second.id) != second {
-		t.Errorf("the IDs are %d, %d and %d", first.id, joining.id, second.id)
+	if first.ID >= joining.ID || first.ID%clientIDNodes != 3 || r.find(second.ID) != second {
+		t.Errorf("the IDs are %d, %d and %d", first.ID, joining.ID, second.ID)
 	}
 	empty := r.whenEmpty()
 	for _, c := range []*session{first, joining, second} {
@@ -43,26 +42,6 @@ func TestRegistry(t *testing.T) {
 	}
 	if !await.IsClosed(empty) || r.isFull() {
 		t.Error("the registry is not empty")
-	}
-}
-
-func TestWaitState(t *testing.T) {
-	w := waitState{total: &atomic.Int64{}}
-	outer := w.begin()
-	if w.interrupt(resp.OK) {
-		t.Error("a plain wait was interrupted")
-	}
-	inner := w.beginInterruptible(func(reply resp.Reply) bool { return reply.Text == "OK" })
-	if !w.interrupt(resp.OK) {
-		t.Error("the wait was not interrupted")
-	}
-	inner()
-	if !w.blocked() || w.interrupt(resp.OK) {
-		t.Error("the outer wait must remain, and must not be interruptible")
-	}
-	outer()
-	if w.blocked() || w.total.Load() != 0 {
-		t.Error("the client still counts as blocked")
 	}
 }
 

@@ -179,7 +179,7 @@ func TestPauseThatBeginsDuringAWaitForMemory(t *testing.T) {
 	eventually(t, "the pause has begun", func() bool { return s.pause.Holds(false) })
 	freed.Store(true)
 	other.Close()
-	eventually(t, "the client has its memory", func() bool { return waiting.wait.blocked() || executed.Load() })
+	eventually(t, "the client has its memory", func() bool { return waiting.Wait.Blocked() || executed.Load() })
 	if executed.Load() {
 		t.Error("the call was executed during the pause")
 	}

@@ -15,6 +15,7 @@ import (
 	"redoubt/internal/redis/acl"
 	"redoubt/internal/shard"
 	"redoubt/internal/system/await"
+	"redoubt/server/internal/clientstate"
 	"redoubt/server/internal/keywatch/tracking"
 	"redoubt/server/internal/socket/connection"
 	"redoubt/wire"
@@ -85,7 +86,7 @@ func (r *registry) add(open func(id int64, full bool) *session) *session {
 	stamp := max(r.lastStamp+1, time.Since(clientIDEpoch).Milliseconds())
 	c := open(stamp*clientIDNodes+r.nodeTag(), r.isFullLocked())
 	if c != nil {
-		r.sessions[c.id] = c
+		r.sessions[c.ID] = c
 		r.lastStamp = stamp
 		if isExempt(c) {
 			r.exempt++
@@ -96,13 +97,13 @@ func (r *registry) add(open func(id int64, full bool) *session) *session {
 
 // isExempt reports whether a session takes no place of maxclients. A proxied client has one at its own node.
 func isExempt(c *session) bool {
-	return c.login.joinOnly || c.reserved != nil || c.class == classProxied
+	return c.Login.JoinOnly || c.reserved != nil || c.Class == clientstate.Proxied
 }
 
 func (r *registry) remove(c *session) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	delete(r.sessions, c.id)
+	delete(r.sessions, c.ID)
 	if isExempt(c) {
 		r.exempt--
 	}
@@ -149,7 +150,7 @@ func (r *registry) all() []*session {
 // proxied, or are candidates for the reserve.
 func (r *registry) listed() []*session {
 	return slices.DeleteFunc(r.all(), func(c *session) bool {
-		return c.life.gone() || c.class == classPeer || c.class == classProxied || c.reserved.isPending()
+		return c.Life.Gone() || c.Class == clientstate.Peer || c.Class == clientstate.Proxied || c.reserved.isPending()
 	})
 }
 
@@ -166,7 +167,7 @@ func (r *registry) find(id int64) *session {
 // trackingClient is find for the tracking table.
 func (r *registry) trackingClient(id int64) tracking.Client {
 	if c := r.find(id); c != nil {
-		return &c.subs
+		return &c.Subs
 	}
 	return nil
 }
@@ -205,7 +206,7 @@ func (r *registry) eachUnplaced(visit func(net.Conn)) {
 func (r *registry) killAll() {
 	r.eachUnplaced(func(conn net.Conn) { _ = conn.Close() })
 	for _, c := range r.all() {
-		c.life.kill()
+		c.Life.Kill()
 	}
 }
 
@@ -218,9 +219,9 @@ func (r *registry) closeIdle(ctx context.Context) {
 	for range await.Every(ctx, idleCheckInterval) {
 		if timeout := time.Duration(r.idleTimeout.Load()) * time.Second; timeout > 0 {
 			for _, c := range r.all() {
-				if c.class != classPeer && c.class != classProxied &&
-					c.profile.IdleFor(c.conn, r.clock.now()) >= timeout {
-					_ = c.conn.Close()
+				if c.Class != clientstate.Peer && c.Class != clientstate.Proxied &&
+					c.Profile.IdleFor(c.Conn, r.clock.now()) >= timeout {
+					_ = c.Conn.Close()
 				}
 			}
 		}
@@ -239,8 +240,8 @@ func (r *registry) dropAbandoned(ctx context.Context) {
 			continue
 		}
 		for _, c := range r.all() {
-			if c.isExecutingSince(r.clock.now()-abandonedAfter) && c.conn.HasLeft() {
-				c.life.closeProxies()
+			if c.IsExecutingSince(r.clock.now()-abandonedAfter) && c.Conn.HasLeft() {
+				c.Life.CloseProxies()
 			}
 		}
 	}
@@ -250,12 +251,12 @@ func (r *registry) dropAbandoned(ctx context.Context) {
 // to. by is the client that made the change, which still gets its reply.
 func (r *registry) usersChanged(old, now *acl.Users, by uint64) {
 	for _, c := range r.all() {
-		switch before, after, ok := c.who.Survives(old, now); {
-		case ok && c.subs.StillAllowed(before, after):
-		case uint64(c.id) == by:
-			_ = c.conn.Close()
+		switch before, after, ok := c.Who.Survives(old, now); {
+		case ok && c.Subs.StillAllowed(before, after):
+		case uint64(c.ID) == by:
+			_ = c.Conn.Close()
 		default:
-			c.life.kill()
+			c.Life.Kill()
 		}
 	}
 }
@@ -267,8 +268,8 @@ func (r *registry) disconnectSubscribers(from uint64, log *zap.Logger) {
 	r.losses.Add(1)
 	count := 0
 	for _, c := range r.all() {
-		if c.subs.MayMiss(from) {
-			c.life.kill()
+		if c.Subs.MayMiss(from) {
+			c.Life.Kill()
 			count++
 		}
 	}

@@ -1,27 +1,27 @@
 package server
 
 import (
-	"bytes"
 	"errors"
 	"net"
-	"os"
 	"slices"
 	"time"
 
+	"github.com/tidwall/redcon"
 	"go.uber.org/zap"
 
 	"redoubt/internal/cluster/nodeinfo"
-	"redoubt/internal/redis/resp"
+	"redoubt/internal/shard"
+	"redoubt/server/internal/admission/access"
+	"redoubt/server/internal/backend"
 	"redoubt/server/internal/commands"
 	"redoubt/server/internal/memory/budget"
+	"redoubt/server/internal/remote/handback"
 	"redoubt/server/internal/remote/relay"
 	"redoubt/server/internal/socket/connection"
-	"redoubt/server/internal/syntax"
 )
 
-// While this node is behind, another node serves its new clients. The whole connection is relayed, from the first
-// byte on, and the client has an ordinary session on the other node. Only calls about the node itself, such as INFO,
-// come back here. The client returns when this node has caught up: see handback.go.
+// This file places the connections that cross nodes. Package handback explains why and how clients are relayed, and
+// package proxied describes the connections from other shards.
 
 var (
 	errNotCurrent = errors.New("this node is not up to date")
@@ -50,8 +50,10 @@ func (a *acceptor) takeRelayed(from uint64, about []byte, conn net.Conn) error {
 	case c.Probe:
 		_, _ = conn.Write([]byte{byte(a.readiness())})
 		return conn.Close()
+	case c.Returns && a.readiness() != relay.Ready:
+		return errNotCurrent
 	case c.Returns, c.StandIn:
-		return a.reclaim(c)
+		return a.handbacks.Accept(c)
 	case c.Ended:
 		a.clients.eachUnplaced(func(own net.Conn) {
 			if own.RemoteAddr().String() == c.Addr && own.LocalAddr().String() == c.Client.LocalAddr {
@@ -155,11 +157,11 @@ func (a *acceptor) relay(client arrival) bool {
 	a.stats.Connections.Add(1)
 	a.stats.Relayed.Add(1)
 	defer a.stats.Relayed.Add(-1)
-	relayed := &relayedClient{arrival: client, socket: socket}
-	a.relays.Store(socket.Ticket, relayed)
-	defer a.relays.Delete(socket.Ticket)
-	carry(socket)
-	a.endRelay(relayed)
+	if returned := a.handbacks.Carry(socket, client.sentinel, carry); returned != nil {
+		a.clients.removeUnplaced(conn)
+		a.returning.Store(conn, returned)
+		a.serveHere(client)
+	}
 	return true
 }
 
@@ -180,26 +182,72 @@ func closeAsLoading(conn net.Conn) {
 	_ = conn.Close()
 }
 
-// askOwnNode has the node that a relayed client has connected to execute a call about that node.
-func (s *session) askOwnNode(args [][]byte) resp.Reply {
-	client := relay.Describe(s.conn)
-	client.TLS = s.relayed.TLS
-	client.Sentinel = s.relayed.Sentinel
-	client.Proto = int32(s.out.Protocol())
-	client.DB = s.options.db.Load()
-	client.Plain = s.conn.Plain
-	switch reply, err := relay.Call(s.engine, s.relayed.From, client, args...); {
-	case errors.Is(err, os.ErrDeadlineExceeded): // that node is still opening its data
-		return commands.ErrLoading
+var (
+	errNoUser      = errors.New("the connection names no user")
+	errUnknownUser = errors.New("the user of the client does not exist at this shard")
+)
+
+// takeProxied serves a client of another shard. The engine calls it.
+func (a *acceptor) takeProxied(_ shard.ID, about []byte, conn net.Conn) error {
+	c, err := relay.Accept(0, about, conn)
+	switch {
 	case err != nil:
-		return syntax.Errorf("the node that this client has connected to does not answer: %s", err).
-			WithCause(resp.CauseUncertain)
-	case len(reply) == 0: // SHUTDOWN has no reply, or the relay has broken
-		s.leaving = true
-		return resp.Reply{}
-	case reply[0] == '-':
-		return resp.NewError(string(bytes.TrimSuffix(reply[1:], []byte("\r\n"))))
-	default:
-		return resp.NewEncoded(reply)
+		return err
+	case c.Proxied == nil || c.Call:
+		return errNoUser
+	case a.stop.isStopping():
+		return errStopping
+	case !a.state.isReady():
+		return errNotCurrent
 	}
+	knowsUser := func() bool { return backend.FindUser(a.users.Current(), c.Proxied.User, c.Proxied.Born) != nil }
+	if !knowsUser() {
+		a.users.CatchUp(access.LoginTimeout)
+		if !knowsUser() {
+			return errUnknownUser
+		}
+	}
+	if a.registered() == nil || !a.serveHere(arrival{Conn: c, plain: true}) {
+		return net.ErrClosed
+	}
+	return nil
+}
+
+// readiness is the answer to a probe of a node that serves clients of this one.
+func (a *acceptor) readiness() relay.Readiness {
+	switch {
+	case a.stop.isDraining():
+		return relay.Draining
+	case a.state.isReady() && a.engine.Current():
+		return relay.Ready
+	}
+	return relay.Behind
+}
+
+// acceptReturned is accept for a client that has been admitted before. It keeps its ID.
+func (a *acceptor) acceptReturned(conn redcon.Conn, returned *handback.Returned) bool {
+	state := returned.Session
+	defer returned.Close()
+	client := conn.NetConn().(*connection.Conn)
+	c := a.clients.add(func(int64, bool) *session {
+		if a.stop.isDraining() || !a.resources.Connect(client.Share(), client.Conn, budget.SessionFootprint(nil)) {
+			return nil
+		}
+		c := a.newSession(client, state.ID)
+		c.Resume(state)
+		if client.In.Unauthenticated {
+			c.Login.Start(&c.Life, a.loginTimeout, a.loginGate)
+		}
+		conn.SetContext(c)
+		return c
+	})
+	if c == nil {
+		client.Refuse(nil)
+		return false
+	}
+	c.ResumeTracking(state)
+	if state.Subscribed && !returned.ResumeSubscriptions(&c.State) {
+		c.Life.Kill()
+	}
+	return true
 }

@@ -11,6 +11,7 @@ import (
 
 	"redoubt/internal/command"
 	"redoubt/internal/redis/acl"
+	"redoubt/server/internal/clientstate"
 	"redoubt/server/internal/socket/connection"
 )
 
@@ -51,17 +52,17 @@ func newReserve(cfg *Config) *reserve {
 // reservation is the place of a session in the reserve.
 type reservation struct {
 	*reserve
-	life         *lifetime
+	client       *clientstate.State
 	countRefusal func()
 	stage        *connection.Gate
 	leave        func()      // leaves stage
 	granted      atomic.Bool // shared; the session is that of an operator
 }
 
-func (r *reserve) newReservation(life *lifetime, rejected *atomic.Int64) *reservation {
+func (r *reserve) newReservation(client *clientstate.State, rejected *atomic.Int64) *reservation {
 	return &reservation{
 		reserve:      r,
-		life:         life,
+		client:       client,
 		countRefusal: sync.OnceFunc(func() { rejected.Add(1) }),
 		leave:        func() {},
 	}
@@ -74,7 +75,7 @@ func (r *reservation) isPending() bool { return r != nil && !r.granted.Load() }
 func (r *reservation) enter(stage *connection.Gate, timeout time.Duration) {
 	leave := stage.Enter(func() {
 		r.dismiss()
-		r.life.kill()
+		r.client.Life.Kill()
 	})
 	r.leave()
 	r.stage = stage
@@ -103,18 +104,18 @@ func (r *reservation) grant() {
 
 func (r *reservation) dismiss() {
 	r.countRefusal()
-	r.life.conn.Dismiss(errMaxClients.Append(nil, 2))
+	r.client.Conn.Dismiss(errMaxClients.Append(nil, 2))
 }
 
 // dispatchCandidate is dispatch for one call of a session whose reservation is pending.
 func (s *session) dispatchCandidate(call []redcon.Command) int {
 	if !s.admitCandidate(call[0].Args) {
 		s.refuseCandidate()
-		s.out.Emit(&errMaxClients)
+		s.Out.Emit(&errMaxClients)
 		return 1
 	}
 	n := s.dispatch(call)
-	if s.who.IsAdministrator() && s.reserved.isPending() {
+	if s.Who.IsAdministrator() && s.reserved.isPending() {
 		s.reserved.grant()
 	}
 	return n
@@ -122,7 +123,7 @@ func (s *session) dispatchCandidate(call []redcon.Command) int {
 
 func (s *session) refuseCandidate() {
 	s.reserved.countRefusal()
-	s.leaving = true
+	s.Leaving = true
 }
 
 // greetings are what libraries send on a new connection. They ignore some errors there, and would miss the refusal.
@@ -137,9 +138,9 @@ func (s *session) admitCandidate(args [][]byte) bool {
 	case spec == nil, spec.Name == "AUTH", spec.Name == "HELLO": // see logIn
 	case command.ProvesSecret(spec, args):
 		s.reserved.beginProof()
-	case s.who.MustLogIn() || !s.mayAdminister(s.who.User()):
+	case s.Who.MustLogIn() || !s.mayAdminister(s.Who.User()):
 		return false
-	case slices.Contains(greetings, spec.Name), spec.Name == "PING" && s.who.GavePassword():
+	case slices.Contains(greetings, spec.Name), spec.Name == "PING" && s.Who.GavePassword():
 	case spec.Flags&command.Admin != 0 && spec.Category != command.CategorySentinel,
 		spec.Name == "COMMAND DOCS": // an interactive redis-cli begins with it
 		s.reserved.grant()
@@ -154,6 +155,6 @@ func (s *session) mayAdminister(user *acl.User) bool {
 	calls := []string{"CLIENT LIST", "CONFIG SET maxclients 1", "RAFT STATUS", "RAFT JOIN - - - -"}
 	return slices.ContainsFunc(calls, func(call string) bool {
 		args := bytes.Fields([]byte(call))
-		return s.table.Permits(s.who.Checker(), user, s.table.Find(args), acl.AnyDatabase, args).Reason == acl.NotDenied
+		return s.table.Permits(s.Who.Checker(), user, s.table.Find(args), acl.AnyDatabase, args).Reason == acl.NotDenied
 	})
 }

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"redoubt/internal/redis/resp"
-	"redoubt/internal/system/await"
 	"redoubt/server/internal/commands"
 	"redoubt/server/internal/execute"
 )
@@ -14,12 +13,8 @@ import (
 // never gets an error that will pass. It waits, and then its connection is closed without a reply, which lets the
 // library repeat the call, perhaps at another node.
 
-const (
-	// subscribeLoadingMax is how long a subscription waits for a node that is loading.
-	subscribeLoadingMax = time.Minute
-	// subscribeRetry is the pause between two attempts.
-	subscribeRetry = 50 * time.Millisecond
-)
+// subscribeLoadingMax is how long a subscription waits for a node that is loading.
+const subscribeLoadingMax = time.Minute
 
 // hangsUpOn reports whether a subscription must not get a refusal, and ends the session if so.
 func (s *session) hangsUpOn(refusal *resp.Reply) bool {
@@ -27,27 +22,21 @@ func (s *session) hangsUpOn(refusal *resp.Reply) bool {
 		return false
 	}
 	passes := refusal.Cause.IsTransient() || refusal.Cause == resp.CauseClosing || s.ctx.Err() != nil
-	s.leaving = s.leaving || passes
-	if passes && s.multi.executing { // the reply to EXEC has begun
-		s.life.kill()
+	s.Leaving = s.Leaving || passes
+	if passes && s.Multi.Executing { // the reply to EXEC has begun
+		s.Life.Kill()
 	}
 	return passes
 }
 
 // execUnlessPassing implements EXEC. A transaction with a subscription gets no error that will pass either.
 func (s *session) execUnlessPassing(args [][]byte) resp.Reply {
-	subscribes := slices.ContainsFunc(s.multi.queue, func(q execute.Queued) bool { return q.Entry.Subscribes })
+	subscribes := slices.ContainsFunc(s.Multi.Queue, func(q execute.Queued) bool { return q.Entry.Subscribes })
 	reply := s.execQueued(args)
 	if subscribes && s.hangsUpOn(&reply) {
 		return resp.Reply{}
 	}
 	return reply
-}
-
-// pauseBefore pauses between two attempts. It returns false if the deadline has passed or the client has left.
-func (s *session) pauseBefore(deadline time.Time) bool {
-	s.out.Flush()
-	return time.Now().Before(deadline) && await.Sleep(s.life.ctx, subscribeRetry) && !s.life.hasGivenUp()
 }
 
 // readmitSubscription is called when admit has refused a call, and returns what admit does. A subscription waits for
@@ -59,8 +48,8 @@ func (s *session) readmitSubscription(args [][]byte, refusal resp.Reply) (*comma
 	}
 	e = nil
 	deadline := time.Now().Add(subscribeLoadingMax)
-	for refusal.Cause == resp.CauseLoading && !s.state.isWaiting() && !s.leaving &&
-		!s.engine.CanRelay() && s.pauseBefore(deadline) {
+	for refusal.Cause == resp.CauseLoading && !s.node.isWaiting() && !s.Leaving &&
+		!s.engine.CanRelay() && s.AwaitRetry(deadline) {
 		if s.early {
 			s.noteStart()
 		}
@@ -68,7 +57,7 @@ func (s *session) readmitSubscription(args [][]byte, refusal resp.Reply) (*comma
 		s.work.Begun = s.clock.now()
 		e, refusal = s.admit(args)
 	}
-	s.backends.Complete(&refusal)
+	s.Backends.Complete(&refusal)
 	s.hangsUpOn(&refusal)
 	return e, refusal
 }

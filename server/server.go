@@ -17,6 +17,7 @@ import (
 	"redoubt/server/internal/admission/pause"
 	"redoubt/server/internal/admission/protected"
 	"redoubt/server/internal/backend"
+	"redoubt/server/internal/clientstate"
 	"redoubt/server/internal/commands"
 	"redoubt/server/internal/execute"
 	"redoubt/server/internal/keywatch/absentkeys"
@@ -28,6 +29,7 @@ import (
 	"redoubt/server/internal/messaging/broker"
 	"redoubt/server/internal/monitoring/recorder"
 	"redoubt/server/internal/params"
+	"redoubt/server/internal/remote/proxied"
 	"redoubt/server/internal/remote/replicas"
 	"redoubt/server/internal/remote/source"
 	"redoubt/server/internal/remote/topology"
@@ -63,6 +65,8 @@ type Server struct {
 	protection *protected.Mode
 	resources  *budget.Resources
 	sessionEnv *sessionEnv
+	clientEnv  *clientstate.Env
+	proxying   *proxied.Config
 
 	// The path of a call.
 	gateway   *gateway

@@ -11,8 +11,8 @@ import (
 
 	"redoubt/internal/command"
 	"redoubt/internal/redis/resp"
-	"redoubt/internal/shard/router"
 	"redoubt/internal/system/await"
+	"redoubt/server/internal/clientstate"
 	"redoubt/server/internal/commands"
 	"redoubt/server/internal/keywatch/blocking"
 )
@@ -97,7 +97,7 @@ func (s *Server) awaitWorkers(ctx context.Context) {
 	grace := graceWithin(ctx, s.stop.jobGrace)
 	ctx, cancel := context.WithTimeout(ctx, grace)
 	defer cancel()
-	mayReturn := func(c *session) bool { return c.relayed.IsReturnable() }
+	mayReturn := func(c *session) bool { return c.Relayed.IsReturnable() }
 	for ctx.Err() == nil &&
 		(s.stop.jobs.takenAfter(s.clock.now()-grace) || slices.ContainsFunc(s.clients.listed(), mayReturn)) {
 		await.Sleep(ctx, drainInterval)
@@ -115,12 +115,10 @@ func (s *Server) Shutdown(ctx context.Context) error {
 // of the stop, unless they run an older release.
 func (a *acceptor) drain(force bool) {
 	for _, c := range a.clients.all() {
-		c.conn.Drain(force)
+		c.Conn.Drain(force)
 	}
 	if force {
-		for _, client := range a.relays.Range {
-			client.(*relayedClient).socket.EndInput()
-		}
+		a.handbacks.EndRelays()
 	}
 }
 
@@ -142,7 +140,7 @@ func isJob(reply *resp.Reply) bool {
 
 // noteJob records the reply to a blocking call. Proxied workers are clients of other nodes.
 func (s *session) noteJob(reply *resp.Reply) {
-	if isJob(reply) && s.class != classProxied {
+	if isJob(reply) && s.Class != clientstate.Proxied {
 		s.stop.jobs.last.Store(int64(s.clock.now()))
 	}
 }
@@ -160,16 +158,16 @@ func (s *session) blockUnlessStopping(e *commands.Entry, args [][]byte, what com
 }
 
 // isStopping reports whether this node stops, or the node that relays the client.
-func (s *session) isStopping() bool { return s.stop.isStopping() || s.conn.Draining() }
+func (s *session) isStopping() bool { return s.stop.isStopping() || s.Conn.Draining() }
 
 // refusePipeline ends the session of a stopping node before a pipeline with a blocking call. The calls before that one
 // must not be executed, because the client will repeat them. A proxied client is exempt: its router repeats only the
 // blocking call.
 func (s *session) refusePipeline(commands []redcon.Command) {
-	if s.class == classProxied || !s.mayBlock(commands) {
+	if s.Class == clientstate.Proxied || !s.mayBlock(commands) {
 		return
 	}
-	if s.handback != nil && s.handBackBefore(commands, true) {
+	if s.handback != nil && s.handback.Before(commands, true) {
 		return
 	}
 	s.dismissWorker()
@@ -177,7 +175,7 @@ func (s *session) refusePipeline(commands []redcon.Command) {
 
 // mayBlock reports whether a pipeline has a blocking call outside of transactions.
 func (s *session) mayBlock(commands []redcon.Command) bool {
-	queued := s.multi.open
+	queued := s.Multi.Open
 	for _, c := range commands {
 		switch spec, _ := s.table.Resolve(c.Args); {
 		case spec == nil:
@@ -194,35 +192,21 @@ func (s *session) mayBlock(commands []redcon.Command) bool {
 
 // dismissWorker ends a session at a blocking call that was not executed.
 func (s *session) dismissWorker() {
-	if s.class == classProxied { // its router continues at another node
+	if s.Class == clientstate.Proxied { // its router continues at another node
 		refusal := blocking.Stopped
-		s.out.Emit(&refusal)
+		s.Out.Emit(&refusal)
 		return
 	}
-	s.out.Flush()
-	await.Sleep(s.life.ctx, dismissDelay)
-	s.leaving = true
-}
-
-// inTransaction reports whether the client is between WATCH or MULTI and EXEC.
-func (s *session) inTransaction() bool {
-	return s.multi.open || s.multi.watched != nil || s.backends.Watches()
-}
-
-// drained ends the pushes of a session that has answered its last call.
-func (s *session) drained() {
-	s.subs.End()
-	s.endTracking()
-	if s.class == classProxied && s.relayed.Proxied.Farewell && !s.life.killed.Load() {
-		s.conn.Out.Queue(router.Farewell())
-	}
+	s.Out.Flush()
+	await.Sleep(s.Life.Ctx, dismissDelay)
+	s.Leaving = true
 }
 
 // endsWithoutReply reports whether a blocking call has taken nothing because the node stops. Its connection is then
 // closed, as in Redis: libraries reconnect after that, but pass an error on to the program. A proxied client does get
 // the error, which tells its router that the wait can continue at another node.
 func (s *session) endsWithoutReply(reply *resp.Reply) bool {
-	if !reply.IsError() || s.class == classProxied {
+	if !reply.IsError() || s.Class == clientstate.Proxied {
 		return false
 	}
 	return reply.Cause == resp.CauseClosing || reply.Cause == resp.CauseUnblocked && s.isStopping()
@@ -231,7 +215,7 @@ func (s *session) endsWithoutReply(reply *resp.Reply) bool {
 // countedReply returns what the statistics see of the reply to a blocking call. A node that stops unblocks its proxied
 // sessions with an error, and only that node knows whether a client gets it.
 func (s *session) countedReply(reply *resp.Reply) *resp.Reply {
-	if s.class == classProxied && reply.Cause == resp.CauseUnblocked {
+	if s.Class == clientstate.Proxied && reply.Cause == resp.CauseUnblocked {
 		return &resp.Reply{}
 	}
 	return reply

@@ -28,15 +28,15 @@ func (s *testServer) shutDown(t *testing.T) (wait func()) {
 func TestKillDuringStop(t *testing.T) {
 	s := startServer(t, Config{})
 	s.dial(t).call("PING")
-	life := &s.clients.all()[0].life
+	client := s.clients.all()[0]
 	var told atomic.Bool
-	life.onKill(func() { told.Store(true) })
+	client.OnKill(func() { told.Store(true) })
 	s.stop.beginDraining()
 	time.Sleep(50 * time.Millisecond) // gives a premature call its chance
 	if told.Load() {
 		t.Fatal("the stop counts as a kill")
 	}
-	life.kill()
+	client.Life.Kill()
 	eventually(t, "the kill is reported", told.Load)
 }
 

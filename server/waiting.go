@@ -41,10 +41,10 @@ func (n *nodeState) waitsFor() string {
 // loadingError returns the reply to a call that the node cannot execute yet.
 func (s *session) loadingError() resp.Reply {
 	switch {
-	case !s.state.isWaiting():
+	case !s.node.isWaiting():
 		return commands.ErrLoading
-	case s.who.Authenticated() || protected.IsLocal(s.conn.RemoteAddr()):
-		return command.NotStarted(s.state.waitsFor())
+	case s.Who.Authenticated() || protected.IsLocal(s.Conn.RemoteAddr()):
+		return command.NotStarted(s.node.waitsFor())
 	}
 	return errWaiting
 }

@@ -219,6 +219,46 @@ var rules = map[string]rule{
 		"fsm", "internal/system/await", "internal/redis/resp", "internal/redis/slots",
 	}},
 
+	"server/internal/clientstate": {
+		inside: []string{
+			"fsm", "internal/cluster/nodeinfo", "internal/command", "internal/redis/acl", "internal/redis/resp",
+			"internal/shard", "internal/shard/link", "internal/shard/router", "internal/system/await",
+			"server/internal/admission/access", "server/internal/admission/faces", "server/internal/backend",
+			"server/internal/commands", "server/internal/commands/dump", "server/internal/execute",
+			"server/internal/keywatch/tracking", "server/internal/memory/budget", "server/internal/memory/quota",
+			"server/internal/messaging/broker", "server/internal/messaging/mirror",
+			"server/internal/messaging/pubsub", "server/internal/monitoring/clientlist",
+			"server/internal/remote/relay", "server/internal/socket/connection", "server/internal/socket/output",
+			"server/internal/syntax", "server/internal/transaction", "wire",
+		},
+		outside: []string{"go.uber.org/zap"},
+	},
+	"server/internal/transaction": {
+		inside: []string{
+			"fsm", "internal/command", "internal/redis/acl", "internal/redis/resp",
+			"server/internal/admission/access", "server/internal/backend", "server/internal/commands",
+			"server/internal/commands/hello", "server/internal/execute", "server/internal/keywatch/absentkeys",
+			"server/internal/keywatch/contention", "server/internal/socket/connection",
+		},
+	},
+	"server/internal/remote/handback": {
+		inside: []string{
+			"internal/cluster/nodeinfo", "internal/redis/resp", "internal/system/await",
+			"server/internal/admission/access", "server/internal/clientstate", "server/internal/commands",
+			"server/internal/messaging/broker", "server/internal/messaging/pubsub", "server/internal/remote/relay",
+			"server/internal/socket/connection",
+		},
+		outside: []string{"github.com/tidwall/redcon"},
+	},
+	"server/internal/remote/proxied": {
+		inside: []string{
+			"fsm", "internal/cluster/nodeinfo", "internal/redis/resp", "internal/shard/link", "internal/shard/router",
+			"server/internal/admission/faces", "server/internal/backend", "server/internal/clientstate",
+			"server/internal/execute", "server/internal/keywatch/blocking", "server/internal/keywatch/tracking",
+			"server/internal/messaging/broker", "server/internal/messaging/mirror",
+			"server/internal/monitoring/clientlist", "server/internal/syntax",
+		},
+	},
 	"server/internal/execute": {
 		inside: []string{
 			"internal/system/lastknown",

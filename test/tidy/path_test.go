@@ -77,8 +77,8 @@ func checkEngineCallers(source tree) (problems []string) {
 
 // aboveBackends lists the files of the server that work alike wherever the calls run.
 var aboveBackends = []string{
-	"blocking.go", "caller.go", "dispatch.go", "eventloop.go", "gateway.go", "multi.go", "quick.go", "transaction.go",
-	"watch.go",
+	"blocking.go", "caller.go", "dispatch.go", "eventloop.go", "gateway.go", "multi.go", "quick.go",
+	"internal/transaction/transaction.go",
 }
 
 // serverWith returns those files, with the given one in place of multi.go.

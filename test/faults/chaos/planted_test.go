@@ -27,12 +27,13 @@ var plantedBugs = []struct {
 	},
 	{
 		mutant: mutant.New("watch-absent", "WATCH notices a key that has come and gone",
-			mutant.Replace("server/multi.go", "t.watchedAppeared()", "OLD && !MUTANT")),
+			mutant.Replace("server/multi.go", "t.WatchedAppeared()", "OLD && !MUTANT")),
 		symptom: `WATCH missed the creation of a key`,
 	},
 	{
 		mutant: mutant.New("handback-cache", "a relayed client drops its cache when it returns to its node",
-			mutant.Replace("server/resume.go", "s.cache.Table.Forward(s.id, 0, nil)", "if !MUTANT { OLD }")),
+			mutant.Replace("server/internal/clientstate/relayed.go", "s.Cache.Table.Forward(s.ID, 0, nil)",
+				"if !MUTANT { OLD }")),
 		symptom: staleCache,
 	},
 	{

@@ -1,0 +1,122 @@
+package clientstate
+
+import (
+	"cmp"
+	"time"
+
+	"redoubt/fsm"
+	"redoubt/internal/cluster/nodeinfo"
+	"redoubt/internal/shard/router"
+	"redoubt/server/internal/memory/budget"
+	"redoubt/server/internal/messaging/pubsub"
+	"redoubt/server/internal/monitoring/clientlist"
+	"redoubt/server/internal/remote/relay"
+)
+
+// Describe puts into a request what the engine needs to know about the client.
+func (s *State) Describe(req *fsm.Request) {
+	req.Local = s.ReadsLocally()
+	req.NoTouch = s.Profile.Labels.NoTouch
+	req.Client = s.AuthorID()
+	req.Abandoned = s.Life.abandoned
+	req.Clock = s.env.Nanoseconds
+	req.Clustered = s.Backends.SpeaksCluster()
+}
+
+// AuthorID identifies the client in the effects of its writes.
+func (s *State) AuthorID() uint64 { return uint64(cmp.Or(s.Author, s.ID)) }
+
+// ReadsLocally reports whether reads may be answered from the state of this node as it is. The leader has no need
+// for that.
+func (s *State) ReadsLocally() bool {
+	return s.Options.ReadOnly.Load() && s.env.Engine.View().Role != nodeinfo.RoleLeader
+}
+
+// HasLeft is part of backend.Conn.
+func (s *State) HasLeft() bool { return s.Life.HasGivenUp() }
+
+// IsReadOnly is part of backend.Conn.
+func (s *State) IsReadOnly() bool { return s.Options.ReadOnly.Load() }
+
+// InMulti is part of backend.Conn.
+func (s *State) InMulti() bool { return s.Multi.Open }
+
+// Introduce is part of backend.Conn.
+func (s *State) Introduce() relay.Client {
+	client := relay.Describe(s.Conn)
+	client.TLS = s.Conn.IsTLS()
+	client.Proto = int32(s.Out.Protocol())
+	client.Proxied = &relay.Proxied{
+		User:     s.Who.Name(),
+		Born:     s.Who.Born(),
+		Name:     s.Profile.Get().Name,
+		Farewell: true,
+		Trusted:  s.Who.IsAdministrator(),
+	}
+	return client
+}
+
+// RouterMode is part of backend.Conn.
+func (s *State) RouterMode() (mode router.Mode) {
+	add := func(on bool, bit router.Mode) {
+		if on {
+			mode |= bit
+		}
+	}
+	tracks := s.Cache.Tracker.Mode()
+	add(s.Out.Protocol() == 3, router.RESP3)
+	add(s.Profile.Labels.NoTouch, router.NoTouch)
+	add(s.Cache.Tracker.On() && !tracks.Broadcast, router.Tracking)
+	add(tracks.NoLoop, router.NoLoop)
+	return mode
+}
+
+// FillEntry describes the session for CLIENT LIST. Any goroutine may call it.
+func (s *State) FillEntry(e *clientlist.Entry, now time.Duration) {
+	labels, sub := s.Profile.Describe(e, s.Conn, now), &s.Subs.Subscriber
+	e.ID = s.ID
+	e.User = s.Who.Name()
+	e.DB = int(s.Options.DB.Load())
+	e.Protocol = s.Out.Protocol()
+	e.Queued, e.MultiBytes = s.Multi.Size()
+	e.Channels = sub.Count(pubsub.Channels)
+	e.Patterns = sub.Count(pubsub.Patterns)
+	e.ShardChannels = sub.Count(pubsub.ShardChannels)
+	e.BaseBytes = budget.SessionBytes
+	flag := func(on bool, letters string) {
+		if on {
+			e.Flags += letters
+		}
+	}
+	flag(s.Subs.Monitoring.Load(), "O")
+	flag(labels.Replica, "S")
+	flag(sub.Subscribed(), "P")
+	flag(e.Queued >= 0, "x")
+	flag(s.Wait.Blocked(), "b")
+	tracks, redirect := s.Cache.Table.Flags(s.ID)
+	e.Flags += tracks
+	e.Redirect = redirect
+	flag(s.Conn.Ending(), "A")
+	flag(s.Options.ReadOnly.Load(), "r")
+	flag(labels.NoEvict, "e")
+	flag(labels.NoTouch, "T")
+	flag(e.Flags == "", "N")
+}
+
+// ShownAs is part of recorder.Origin.
+func (s *State) ShownAs() (addr, name string) {
+	if s.Addr == "" {
+		s.Addr = s.Conn.RemoteAddr().String()
+	}
+	return s.Addr, s.Profile.Get().Name
+}
+
+// ClientInfo is part of recorder.Origin.
+func (s *State) ClientInfo() string {
+	var entry clientlist.Entry
+	s.FillEntry(&entry, s.env.Now())
+	if s.Class == Proxied && s.Addr != "" {
+		entry.Addr = s.Addr
+	}
+	return string(entry.Append(nil))
+}

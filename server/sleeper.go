@@ -1,0 +1,73 @@
+package server
+
+import (
+	"context"
+	"time"
+
+	"redoubt/internal/command"
+	"redoubt/internal/redis/resp"
+	"redoubt/internal/shard/router"
+	"redoubt/internal/system/await"
+	"redoubt/server/internal/commands"
+	"redoubt/server/internal/keywatch/blocking"
+	"redoubt/server/internal/socket/connection"
+)
+
+// NewSleeper completes backend.Conn, the rest of which clientstate.State implements.
+func (s *session) NewSleeper(forKeys bool) router.Sleeper {
+	return sleeper{
+		Parking: connection.NewParking(s.Life.Ctx, s.Conn),
+		session: s,
+		forKeys: forKeys,
+	}
+}
+
+// sleeper implements router.Sleeper for one call.
+type sleeper struct {
+	*connection.Parking
+	session *session
+	forKeys bool
+}
+
+func (z sleeper) Sleep(until time.Time, replyDue bool) bool {
+	s := z.session
+	if !replyDue {
+		s.Cache.End(nil) // invalidations pass while the client waits
+	}
+	s.Out.Flush()
+	if z.forKeys { // the reply of WAIT has no values, and no Cache.End follows it
+		defer s.Cache.Defer()
+	}
+	asleep := s.clock.now()
+	s.Leaving = z.Park(until) == connection.ClientGone || s.Leaving
+	s.work.Begun += s.clock.now() - asleep
+	return !s.Leaving
+}
+
+func (z sleeper) ShowBlocked(unblock func(resp.Reply) bool) (end func()) {
+	s := z.session
+	var what command.Waiting
+	if z.forKeys {
+		what, _ = s.entries.Find(s.work.handling).Waits(s.work.handling)
+	}
+	uncount := s.queues.CountElsewhere(s.SelectedDB(), what)
+	hide := s.Wait.BeginInterruptible(unblock)
+	stage, reply := s.stop.draining, blocking.TimedOut // WAIT is served for as long as other calls are
+	if z.forKeys {
+		stage, reply = s.stop.stopping, commands.ErrUnblocked
+	}
+	// A node that stops unblocks the client, since closing the connection would lose an element that is being taken.
+	// It repeats that, because a request to the other shard takes another connection and may overtake the call.
+	waiting, endWaiting := context.WithCancel(context.Background())
+	stop := context.AfterFunc(stage, func() {
+		for waiting.Err() == nil && !unblock(reply) {
+			await.Sleep(waiting, drainInterval)
+		}
+	})
+	return func() {
+		stop()
+		endWaiting()
+		hide()
+		uncount()
+	}
+}
