@@ -17,6 +17,7 @@ import (
 	"redoubt/server/internal/commands"
 	"redoubt/server/internal/execute"
 	"redoubt/server/internal/keywatch/blocking"
+	"redoubt/server/internal/monitoring/recorder"
 	"redoubt/server/internal/socket/connection"
 	"redoubt/server/internal/syntax"
 )
@@ -71,11 +72,9 @@ func (s *session) blockOn(e *commands.Entry, args [][]byte, what command.Waiting
 		s.Leaving = true
 	}
 	s.Backends.Complete(&reply)
-	ran := s.noteRun(e, &args, s.countedReply(&reply))
-	ran.Shown = true
-	ran.Refused = outcome.refused
 	s.KeepReply(e, &reply)
-	ran.ReplyBytes = s.Out.Emit(&reply)
+	call := recorder.Call{Entry: e, Args: &args, Index: recorder.NoIndex, Shown: true, Refused: outcome.refused}
+	s.exec.AddAnswered(&s.work.Segment, call, reply)
 }
 
 // waitOutcome has what only the wait queues know about a call.

@@ -150,19 +150,9 @@ func (s *session) resetRequest(err error) {
 	s.work.ResetRequest(err)
 }
 
-// noteRun adds a call that is not part of the pipeline's request to the current segment, and counts its error.
-func (s *session) noteRun(e *commands.Entry, args *[][]byte, reply *resp.Reply) *recorder.Call {
-	if reply.IsError() {
-		s.recorder.Stats.CountError(reply.Text)
-	}
-	s.work.Calls = append(s.work.Calls, recorder.Call{
-		Entry:  e,
-		Args:   args,
-		DB:     s.Options.DB.Load(),
-		Index:  recorder.NoIndex,
-		Failed: reply.IsError(),
-	})
-	return &s.work.Calls[len(s.work.Calls)-1]
+// answer replies to a call that is not part of the segment's request.
+func (s *session) answer(e *commands.Entry, args *[][]byte, reply resp.Reply) {
+	s.exec.AddAnswered(&s.work.Segment, recorder.Call{Entry: e, Args: args, Index: recorder.NoIndex}, reply)
 }
 
 // record adds the calls of the current segment to the statistics, and ends the segment.

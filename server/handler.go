@@ -37,12 +37,11 @@ func (s *session) runHandler(e *commands.Entry, args *[][]byte) {
 		reply = s.LogInBySecret(*args, reply)
 	}
 	s.Backends.Complete(&reply)
-	ran := s.noteRun(e, args, &reply)
 	s.Cache.AfterHandler(e.Spec.Name)
 	if reply.Kind != resp.None {
 		s.confirm() // the earlier calls are answered first
 	}
-	ran.ReplyBytes = s.Out.Emit(&reply)
+	s.answer(e, args, reply)
 }
 
 // callHandler audits and executes a call that has a handler.

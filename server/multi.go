@@ -174,15 +174,15 @@ func (s *session) makeTransaction() {
 // handler that writes messages, or no reply, confuses clients that count the elements.
 func (s *session) writeTransaction(queue []execute.Queued, next int) int {
 	replies := s.work.Request.Replies
-	skipped := s.Out.BeginArray(len(queue))
-	defer s.Out.End()
+	s.Out.BeginArray(len(queue))
+	defer s.Out.EndArray()
 	for i := range queue {
 		q := &queue[i]
 		args := q.Args // a copy, because the queue is cleared before the call is recorded
+		call := recorder.Call{Entry: q.Entry, Args: &args, Index: recorder.NoIndex}
 		reply := q.Denied
 		switch {
 		case reply.IsError():
-			s.noteRun(q.Entry, &args, &reply)
 		case !q.IsForEngine():
 			if q.Login != nil {
 				s.Multi.Login = transaction.LoginResultOf(&replies[next])
@@ -190,31 +190,21 @@ func (s *session) writeTransaction(queue []execute.Queued, next int) int {
 			}
 			reply = s.handleQueued(q)
 			s.Multi.Login = transaction.NotChecked
-			s.noteRun(q.Entry, &args, &reply)
 		default:
 			if q.ActAs != "" {
 				next++ // skips the reply to command.ActAsCall
 			}
 			reply = replies[next]
-			if reply.IsError() {
-				s.recorder.CountFailure(s.work.Scripts, next, reply.Text)
-			} else if q.Logged {
+			if q.Logged && !reply.IsError() {
 				reply = s.broker.CountLogged(q.Message(), reply)
 			}
-			s.work.Calls = append(s.work.Calls, recorder.Call{
-				Entry:  q.Entry,
-				Args:   &args,
-				DB:     s.Options.DB.Load(),
-				Index:  int32(next),
-				Failed: reply.IsError(),
-			})
+			call.Index = int32(next)
 			next++
 		}
-		s.exec.AuditOutcome(args, &reply)
 		if i == len(queue)-1 {
 			s.confirmTransaction()
 		}
-		s.work.Calls[len(s.work.Calls)-1].ReplyBytes = s.Out.Element(&reply, skipped)
+		s.exec.AddAnswered(&s.work.Segment, call, reply)
 	}
 	return next
 }
@@ -341,9 +331,7 @@ scan:
 func (s *session) answerJoined(previous resp.Reply, length int) {
 	calls := s.work.following[:length+2]
 	s.work.following = s.work.following[len(calls):]
-	answer := func(c *redcon.Command, reply resp.Reply) {
-		s.noteRun(s.entries.Lookup(c.Args[0]), &c.Args, &reply).ReplyBytes = s.Out.Emit(&reply)
-	}
+	answer := func(c *redcon.Command, reply resp.Reply) { s.answer(s.entries.Lookup(c.Args[0]), &c.Args, reply) }
 	answer(&calls[length+1], previous) // one EXEC is like another, and runHandler records the last
 	answer(&calls[0], resp.OK)
 	for range length {

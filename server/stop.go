@@ -211,12 +211,3 @@ func (s *session) endsWithoutReply(reply *resp.Reply) bool {
 	}
 	return reply.Cause == resp.CauseClosing || reply.Cause == resp.CauseUnblocked && s.isStopping()
 }
-
-// countedReply returns what the statistics see of the reply to a blocking call. A node that stops unblocks its proxied
-// sessions with an error, and only that node knows whether a client gets it.
-func (s *session) countedReply(reply *resp.Reply) *resp.Reply {
-	if s.Class == clientstate.Proxied && reply.Cause == resp.CauseUnblocked {
-		return &resp.Reply{}
-	}
-	return reply
-}

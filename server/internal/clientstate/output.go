@@ -30,7 +30,9 @@ func (s *State) AwaitMemory(bytes int64) bool {
 
 // Emit is part of execute.Frontend.
 func (s *State) Emit(reply *resp.Reply) int64 {
-	s.Backends.Complete(reply)
+	if !s.Out.InArray() { // an executed transaction must not be redirected
+		s.Backends.Complete(reply)
+	}
 	return s.Out.Emit(reply)
 }
 

@@ -25,6 +25,8 @@ type Segment struct {
 	Calls   []recorder.Call
 	Scripts *recorder.ScriptCalls // what its scripts have called; nil if it has none
 	Begun   time.Duration         // by Config.Clock, plus the time for which the client was blocked
+
+	reply resp.Reply // saves AddAnswered an allocation
 }
 
 // Add appends a call on the keyspace to a segment.
@@ -82,23 +84,39 @@ func (c *Client) answerAll(b Backend, seg *Segment, err error) {
 		seg.Truncate(0)
 	default:
 		failure := c.Config.Failures.Reply(err)
-		c.Config.Recorder.FailedAll(seg.Calls, failure.Text, !errors.Is(err, nodeinfo.ErrUncertain))
+		seg.Scripts = nil // see ResetRequest
 		for i := range seg.Calls {
 			reply := failure
-			c.AuditOutcome(*seg.Calls[i].Args, &reply)
-			seg.Calls[i].ReplyBytes = c.Front.Emit(&reply)
+			seg.Calls[i].Refused = !errors.Is(err, nodeinfo.ErrUncertain)
+			c.Answer(seg, i, &reply)
 		}
 	}
 }
 
-// Answer emits the reply to call i of a segment. The calls have to be answered in their order.
+// AddAnswered appends a call that has already been executed to a segment, and passes its reply to Answer.
+func (c *Client) AddAnswered(seg *Segment, call recorder.Call, reply resp.Reply) {
+	call.DB = int32(c.Front.SelectedDB())
+	seg.Calls = append(seg.Calls, call)
+	seg.reply = reply
+	c.Answer(seg, len(seg.Calls)-1, &seg.reply)
+	seg.reply = resp.Reply{}
+}
+
+// Answer counts, audits and emits the reply to call i of a segment. Calls must be answered in order.
+//
+// This is the reply path for all executed calls, whether they come from a pipeline, EXEC, an event loop, a handler, a
+// blocking call or HTTP. Only PUBLISH and the subscription commands pass an empty reply here, because theirs is held
+// back until the other nodes have acknowledged the call.
 func (c *Client) Answer(seg *Segment, i int, reply *resp.Reply) {
 	call := &seg.Calls[i]
 	if reply.Stream != nil {
 		c.Config.Cursors.Open(c.Who.Name(), reply)
 	}
-	if reply.IsError() {
-		c.Config.Recorder.Failed(call, seg.Scripts, reply)
+	// A router unblocks its proxied calls with an error, and only the router knows whether the client will see it.
+	if reply.IsError() && !(c.IsProxied && reply.Cause == resp.CauseUnblocked) {
+		call.Failed = true
+		call.Refused = call.Refused || call.Index != recorder.NoIndex && seg.Queue == nil && isRefusal(reply)
+		c.Config.Recorder.CountFailure(seg.Scripts, int(call.Index), reply.Text)
 	}
 	if len(c.intents) > 0 {
 		c.AuditOutcome(*call.Args, reply)
@@ -165,4 +183,14 @@ func (seg *Segment) Restart(now time.Duration) {
 	seg.Scripts.Release()
 	seg.Scripts = nil
 	seg.Begun = now
+}
+
+// isRefusal reports whether the engine has refused a call for lack of memory or disk space, or because the cluster
+// follows another server.
+func isRefusal(reply *resp.Reply) bool {
+	switch reply.Cause {
+	case resp.CauseMaxMemory, resp.CauseDiskFull, resp.CauseReadOnly:
+		return true
+	}
+	return false
 }

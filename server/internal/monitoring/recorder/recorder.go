@@ -13,7 +13,6 @@ import (
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/cluster/phase"
 	"redoubt/internal/command"
-	"redoubt/internal/redis/resp"
 	"redoubt/server/internal/commands"
 	"redoubt/server/internal/monitoring/auditlog"
 	"redoubt/server/internal/monitoring/hotkeys"
@@ -212,31 +211,6 @@ func (rec *Recorder) CountRefusal(args [][]byte, text string) {
 		}
 	}
 	rec.Stats.CountError(text)
-}
-
-// Failed notes that the reply of the engine to a call is an error.
-func (rec *Recorder) Failed(c *Call, scripts *ScriptCalls, reply *resp.Reply) {
-	c.Failed, c.Refused = true, isRefusal(reply)
-	rec.CountFailure(scripts, int(c.Index), reply.Text)
-}
-
-// FailedAll notes that the engine has failed a whole request. refused says that none of the calls was executed.
-func (rec *Recorder) FailedAll(ran []Call, text string, refused bool) {
-	for i := range ran {
-		ran[i].Failed = true
-		ran[i].Refused = refused
-		rec.Stats.CountError(text)
-	}
-}
-
-// isRefusal reports whether the engine has refused a call for lack of memory or disk space, or because the cluster
-// follows another server.
-func isRefusal(reply *resp.Reply) bool {
-	switch reply.Cause {
-	case resp.CauseMaxMemory, resp.CauseDiskFull, resp.CauseReadOnly:
-		return true
-	}
-	return false
 }
 
 // Show shows a segment to MONITOR, with the calls that its scripts have made.

@@ -66,6 +66,9 @@ type Writer struct {
 	depth   int   // calls of Begin without End
 	holding bool  // pushes are held back until depth is 0
 
+	inArray   bool // between BeginArray and EndArray
+	skipArray bool // that array is dropped
+
 	spool     *spool // nil unless output is being spooled
 	uncharged int64  // the memory of the replies that are being spooled
 }
@@ -101,7 +104,9 @@ func (w *Writer) Emit(reply *resp.Reply) int64 {
 	before := w.written()
 	switch {
 	case reply.Kind == resp.None:
-	case w.Muted():
+	case w.inArray && (w.skipArray || w.off):
+		reply.Drop()
+	case !w.inArray && w.Muted():
 		w.skip = false
 		reply.Drop()
 	default:
@@ -112,29 +117,26 @@ func (w *Writer) Emit(reply *resp.Reply) int64 {
 
 func (w *Writer) written() int64 { return w.sent + int64(len(w.Buffer)) }
 
-// BeginArray begins a reply of n elements, which are written by Element and followed by End. It returns whether
-// CLIENT REPLY SKIP applies, which is then true of the whole array.
-func (w *Writer) BeginArray(n int) (skipped bool) {
+// BeginArray begins a reply of n elements, which are written by Emit and followed by EndArray. A pending
+// CLIENT REPLY SKIP applies to the whole array.
+func (w *Writer) BeginArray(n int) {
 	w.Begin()
 	if !w.Muted() {
 		head := resp.Stream{Kind: resp.Array, Len: int64(n)}
 		w.Buffer = head.AppendHead(w.Buffer, w.Protocol())
 	}
-	skipped = w.skip
+	w.inArray = true
+	w.skipArray = w.skip
 	w.skip = false
-	return skipped
 }
 
-// Element writes one element of an array, and returns the bytes written. skipped is the result of BeginArray.
-func (w *Writer) Element(reply *resp.Reply, skipped bool) int64 {
-	before := w.written()
-	switch {
-	case skipped || w.off:
-		reply.Drop()
-	case reply.Kind != resp.None:
-		w.write(reply)
-	}
-	return w.written() - before
+// InArray reports whether Emit writes the elements of an array.
+func (w *Writer) InArray() bool { return w.inArray }
+
+// EndArray completes BeginArray.
+func (w *Writer) EndArray() {
+	w.inArray = false
+	w.End()
 }
 
 // write encodes a reply. A long reply is sent in parts.
@@ -229,7 +231,7 @@ func (w *Writer) hold() {
 	}
 }
 
-// End ends what Begin, BeginArray or HoldPushes has begun.
+// End ends what Begin or HoldPushes has begun.
 func (w *Writer) End() {
 	w.depth--
 	if w.depth == 0 && w.holding {

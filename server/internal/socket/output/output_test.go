@@ -28,11 +28,11 @@ func (c *fakeConn) ReleasePushes()             { c.log += ">" }
 func TestWriter(t *testing.T) {
 	emit := func(w *Writer, n int64) { w.Emit(&resp.Reply{Kind: resp.Integer, Int: n}) }
 	array := func(w *Writer, between func()) {
-		skipped := w.BeginArray(2)
-		w.Element(&resp.OK, skipped)
+		w.BeginArray(2)
+		w.Emit(&resp.OK)
 		between()
-		w.Element(&resp.OK, skipped)
-		w.End()
+		w.Emit(&resp.OK)
+		w.EndArray()
 	}
 	for want, write := range map[string]func(w *Writer){
 		":2 ": func(w *Writer) {
