@@ -100,7 +100,7 @@ func (s *session) blockHere(
 		born:    s.Who.Born(),
 	}
 	what, _ := e.Waits(args)
-	w := s.queues.Enter(client, s.proxy.Router(), connection.NewParking(s.Life.Ctx, s.Conn), call.DB, what)
+	w := s.queues.Enter(client, s.proxy.ForQueues(), connection.NewParking(s.Life.Ctx, s.Conn), call.DB, what)
 	reply, waits := w.Start(call, s.JobStreak.IsBusy())
 	outcome.atOnce = e.Write && isJob(&reply)
 	if waits {

@@ -199,3 +199,13 @@ func (c *Client) OnClose(f func()) { c.session.Life.OnClose = append(c.session.L
 func handlerOfProgram(run func(*Client, [][]byte) redoubt.Reply) commands.Handler[handlerClient] {
 	return func(c handlerClient, args [][]byte) resp.Reply { return run(&Client{session: c.session}, args).Reply() }
 }
+
+// registerTransactions adds the only handlers that see the whole session, because they are part of dispatch.
+func registerTransactions(handlers *commands.Handlers[handlerClient]) {
+	r := commands.Narrow(handlers, func(c handlerClient) *session { return c.session })
+	r.Add("MULTI", cmdMulti, commands.NeverQueued)
+	r.Add("EXEC", (*session).execUnlessPassing, commands.NeverQueued)
+	r.Add("DISCARD", cmdDiscard, commands.NeverQueued)
+	r.Add("WATCH", (*session).watchKeys, commands.NeverQueued|commands.Routed)
+	r.Add("UNWATCH", cmdUnwatch, commands.Plain)
+}

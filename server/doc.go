@@ -24,8 +24,8 @@
 //     (handler.go), wait for EXEC (multi.go), or wait for keys (blocking.go). Their requests pass the same Client.
 //  5. The replies are encoded by an output.Writer, which sends them in one write.
 //
-// An event loop takes the same steps without waiting (quick.go). Relayed clients (package handback), and those that another
-// shard has routed here (package proxied), have ordinary sessions: see clientstate.Class.
+// An event loop takes the same steps without waiting (quick.go). Relayed clients (package handback), and those that
+// another shard has routed here (package proxied), have ordinary sessions: see clientstate.Class.
 //
 // test/tidy enforces two rules. Only package execute calls Engine.Do, TryRead and BeginWrite. Dispatch, transactions,
 // blocking calls and Caller know nothing of shards.

@@ -9,7 +9,6 @@ import (
 
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/system/poller"
-	"redoubt/server/internal/execute"
 	"redoubt/server/internal/socket/connection"
 )
 
@@ -46,23 +45,20 @@ type eventLoop struct {
 
 // attachedConn is a session's connection as an event loop sees it.
 type attachedConn struct {
-	session  *session
+	loopRequest
 	loop     *eventLoop
 	number   int32
 	notify   func()        // posts that its connection.Stream has input; nil for a socket
 	detached chan struct{} // tells the session's goroutine that it has the session again
 
 	// The rest belongs to the goroutine of the loop while the session is attached.
-	input     []byte // the request being executed
-	busy      bool   // the engine has the request, or its reply is not sent yet
-	readable  bool   // more input arrived while busy was set
-	ended     bool   // the client has closed its side
-	closed    bool   // the server closed the connection while busy was set
-	served    int    // requests since the session was attached
-	replyOwed bool   // the session's goroutine has to write the reply
-	large     bool   // the last input exceeded connection.SmallBuffer
-	popping   bool   // the request is a blocking call: see beginPop
-	async     execute.Async
+	busy      bool // the engine has the request, or its reply is not sent yet
+	readable  bool // more input arrived while busy was set
+	ended     bool // the client has closed its side
+	closed    bool // the server closed the connection while busy was set
+	served    int  // requests since the session was attached
+	replyOwed bool // the session's goroutine has to write the reply
+	large     bool // the last input exceeded connection.SmallBuffer
 }
 
 // loopEvent is what other goroutines tell a loop: the engine is done with a connection's request, the
@@ -131,7 +127,7 @@ func (l *eventLoop) handle(e loopEvent) {
 	case e.closed:
 		l.detach(c, nil)
 	default:
-		c.proceed(c.session.Backends.Resume(&c.async, &c.session.work.Segment, e.err), e.err)
+		c.proceed(c.resume(e.err), e.err)
 	}
 }
 
@@ -186,8 +182,7 @@ func (l *eventLoop) serveStream(c *attachedConn) {
 
 func (l *eventLoop) execute(c *attachedConn, input []byte) {
 	if c.prepare(input) {
-		c.input = c.session.work.memory.input // outlives drop, which does not recycle unexecuted commands
-		c.proceed(c.session.Backends.Advance(&c.async, &c.session.work.Segment), nil)
+		c.proceed(c.begin(), nil)
 	} else {
 		l.detach(c, input)
 	}
@@ -376,7 +371,7 @@ func (c *attachedConn) noteRead(r *poller.Transfer) {
 // isComplete is false if a read has found nothing, or if it has filled its buffer and more input may follow.
 func isComplete(r *poller.Transfer) bool { return 0 < r.Done && r.Done < len(r.Bytes) }
 
-// write sends or queues the replies that attachedConn.finish has written.
+// write sends or queues the replies that loopRequest.finish has written.
 func (l *loopIO) write(conns []*attachedConn) {
 	for _, c := range conns {
 		if s := c.session; len(s.Out.Buffer) > 0 && s.Conn.Out.BeginDirect() {

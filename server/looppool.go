@@ -78,9 +78,9 @@ func (p *loopPool) serve(s *session) {
 	c := s.loop.conn.Load()
 	if c == nil {
 		c = &attachedConn{
-			session:  s,
-			loop:     p.loops[p.next.Add(1)%uint32(len(p.loops))],
-			detached: make(chan struct{}, 1),
+			loopRequest: loopRequest{session: s},
+			loop:        p.loops[p.next.Add(1)%uint32(len(p.loops))],
+			detached:    make(chan struct{}, 1),
 		}
 		c.async.Done = func(err error) { c.loop.post(loopEvent{conn: c, err: err}) }
 		s.loop.conn.Store(c)

@@ -31,16 +31,6 @@ var (
 	errExecAborted  = resp.NewError("EXECABORT Transaction discarded because of previous errors.")
 )
 
-// registerTransactions adds the only handlers that see the whole session, because they are part of dispatch.
-func registerTransactions(handlers *commands.Handlers[handlerClient]) {
-	r := commands.Narrow(handlers, func(c handlerClient) *session { return c.session })
-	r.Add("MULTI", cmdMulti, commands.NeverQueued)
-	r.Add("EXEC", (*session).execUnlessPassing, commands.NeverQueued)
-	r.Add("DISCARD", cmdDiscard, commands.NeverQueued)
-	r.Add("WATCH", (*session).watchKeys, commands.NeverQueued|commands.Routed)
-	r.Add("UNWATCH", cmdUnwatch, commands.Plain)
-}
-
 func cmdMulti(s *session, _ [][]byte) resp.Reply { return s.Multi.Begin(s.SelectedDB()) }
 
 func cmdDiscard(s *session, _ [][]byte) resp.Reply {

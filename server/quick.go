@@ -9,19 +9,27 @@ import (
 	"redoubt/internal/redis/resp"
 	"redoubt/server/internal/backend"
 	"redoubt/server/internal/clientstate"
+	"redoubt/server/internal/execute"
 	"redoubt/server/internal/memory/quota"
 	"redoubt/server/internal/monitoring/recorder"
 )
 
-// This file has the steps of dispatch as an event loop takes them. None of them blocks, except for writeOwedReplies.
+// loopRequest performs the steps of session.dispatch for an event loop. It uses the same admission and reply path, but
+// none of its methods blocks, except for writeOwedReplies.
+type loopRequest struct {
+	session *session
+	async   execute.Async
+	input   []byte // a copy of the request; it outlives drop, which does not recycle unexecuted commands
+	popping bool   // the request is a blocking call: see beginPop
+}
 
 // prepare turns the input of the client into a request. It returns false unless the input consists of complete
 // quick calls.
-func (c *attachedConn) prepare(input []byte) (ok bool) {
-	s := c.session
+func (r *loopRequest) prepare(input []byte) (ok bool) {
+	s := r.session
 	defer func() {
 		if recover() != nil { // the goroutine of the session will panic again, and report it: see survivePanic
-			c.endPop()
+			r.endPop()
 			s.work = nil
 			s.Out.Buffer = nil
 			ok = false
@@ -31,15 +39,15 @@ func (c *attachedConn) prepare(input []byte) (ok bool) {
 		return false
 	}
 	s.acquirePipeline()
-	if !c.makeRequest(input) {
-		c.drop()
+	if !r.makeRequest(input) {
+		r.drop()
 		return false
 	}
 	return true
 }
 
-func (c *attachedConn) makeRequest(input []byte) bool {
-	s := c.session
+func (r *loopRequest) makeRequest(input []byte) bool {
+	s := r.session
 	p := s.work
 	p.memory.input = append(p.memory.input, input...)
 	if !p.parse(p.memory.input) {
@@ -65,46 +73,46 @@ func (c *attachedConn) makeRequest(input []byte) bool {
 	}
 	s.lendArguments()
 	writes := slices.ContainsFunc(p.Calls, isWrite) && slices.ContainsFunc(p.Request.Calls, isLogged)
-	if !s.exec.Prepare(&c.async, &p.Segment, writes) {
+	if !s.exec.Prepare(&r.async, &p.Segment, writes) {
 		return false
 	}
 	if what, waits := first.Waits(p.commands[0].Args); waits {
-		if !first.Write || !s.Backends.IsDirect() || !c.beginPop(what) {
+		if !first.Write || !s.Backends.IsDirect() || !r.beginPop(what) {
 			return false
 		}
-		c.async.ExpectChange()
+		r.async.ExpectChange()
 	}
 	return !writes || s.Conn.In.TryChargeCopies(quota.WriteCharge(len(input)))
 }
 
 // beginPop reports whether the loop may attempt a blocking call. The call is then logged like any write, and never
 // enters the wait queues. If it finds nothing, the goroutine of the session executes it from the start.
-func (c *attachedConn) beginPop(what command.Waiting) bool {
-	s := c.session
+func (r *loopRequest) beginPop(what command.Waiting) bool {
+	s := r.session
 	if !s.JobStreak.IsBusy() || len(s.work.commands) > 1 || s.RemainingWait != 0 {
 		return false
 	}
-	c.popping = true
+	r.popping = true
 	s.stop.jobs.taking.Add(1) // first, so that a stop that begins now waits for this call
 	return !s.isStopping() && s.queues.MayTakeAtOnce(s.SelectedDB(), what)
 }
 
-func (c *attachedConn) endPop() {
-	s := c.session
-	if c.popping {
-		c.popping = false
+func (r *loopRequest) endPop() {
+	s := r.session
+	if r.popping {
+		r.popping = false
 		s.stop.jobs.taking.Add(-1)
 	}
 }
 
 // finishPop follows a request that has ended with err. It returns false if that was a blocking call which has taken
 // nothing, and whose outcome is not for the client: it has to wait, its key has moved, or the node stops.
-func (c *attachedConn) finishPop(err error) (answered bool) {
-	s := c.session
-	if !c.popping {
+func (r *loopRequest) finishPop(err error) (answered bool) {
+	s := r.session
+	if !r.popping {
 		return true
 	}
-	defer c.endPop()
+	defer r.endPop()
 	if err != nil {
 		s.JobStreak.Note(false)
 		return nodeinfo.ErrorReply(err).Cause != resp.CauseClosing
@@ -126,16 +134,28 @@ func isLogged(c fsm.Call) bool     { return !c.Read }
 func isSlow(c recorder.Call) bool  { return !c.Entry.Quick || c.IsAudited() }
 func isWrite(c recorder.Call) bool { return c.Entry.Write }
 
+// begin submits a prepared request.
+func (r *loopRequest) begin() nodeinfo.Progress {
+	r.input = r.session.work.memory.input
+	return r.session.Backends.Advance(&r.async, &r.session.work.Segment)
+}
+
+// resume continues the request after the engine has called async.Done with err.
+func (r *loopRequest) resume(err error) nodeinfo.Progress {
+	return r.session.Backends.Resume(&r.async, &r.session.work.Segment, err)
+}
+
 // hasShortReplies reports whether finish can write the replies of the engine without blocking.
-func (c *attachedConn) hasShortReplies() bool {
-	s := c.session
+func (r *loopRequest) hasShortReplies() bool {
+	s := r.session
 	replies := s.work.Request.Replies
-	return clientstate.ReplyBytes(replies) <= clientstate.ShortReplyMax && s.Backends.HasAllReplies(&s.work.Segment, clientstate.ShortReplyMax)
+	return clientstate.ReplyBytes(replies) <= clientstate.ShortReplyMax &&
+		s.Backends.HasAllReplies(&s.work.Segment, clientstate.ShortReplyMax)
 }
 
 // finish writes the replies to a request that has ended with err, and returns how many calls it has answered.
-func (c *attachedConn) finish(err error) int {
-	s := c.session
+func (r *loopRequest) finish(err error) int {
+	s := r.session
 	n := s.endRequest(s.Backends.Finish(s.backend, &s.work.Segment, err))
 	if n > 0 {
 		s.record()
@@ -144,9 +164,9 @@ func (c *attachedConn) finish(err error) int {
 }
 
 // drop forgets a request that was not executed.
-func (c *attachedConn) drop() {
-	s := c.session
-	c.endPop()
+func (r *loopRequest) drop() {
+	s := r.session
+	r.endPop()
 	s.resetRequest(nil)
 	s.work.Restart(0)
 	s.Backends.Release()
@@ -154,10 +174,10 @@ func (c *attachedConn) drop() {
 }
 
 // writeOwedReplies writes, in the goroutine of the session, the replies for which hasShortReplies was false.
-func (c *attachedConn) writeOwedReplies() {
-	s := c.session
+func (r *loopRequest) writeOwedReplies() {
+	s := r.session
 	defer s.survivePanic()
-	n := c.finish(nil)
+	n := r.finish(nil)
 	s.executePipeline(s.work.commands[n:]) // the reads that got no memory for their replies
 	s.releasePipeline()
 }

@@ -8,6 +8,7 @@ import (
 	"redoubt/internal/redis/resp"
 	"redoubt/internal/shard/router"
 	"redoubt/internal/system/await"
+	"redoubt/server/internal/clientstate"
 	"redoubt/server/internal/commands"
 	"redoubt/server/internal/keywatch/blocking"
 	"redoubt/server/internal/socket/connection"
@@ -17,7 +18,11 @@ import (
 func (s *session) NewSleeper(forKeys bool) router.Sleeper {
 	return sleeper{
 		Parking: connection.NewParking(s.Life.Ctx, s.Conn),
-		session: s,
+		client:  &s.State,
+		work:    s.work,
+		entries: s.entries,
+		queues:  s.queues,
+		stop:    s.stop,
 		forKeys: forKeys,
 	}
 }
@@ -25,12 +30,16 @@ func (s *session) NewSleeper(forKeys bool) router.Sleeper {
 // sleeper implements router.Sleeper for one call.
 type sleeper struct {
 	*connection.Parking
-	session *session
+	client  *clientstate.State
+	work    *pipeline
+	entries *commands.Table
+	queues  *blocking.Queues
+	stop    *stopStages
 	forKeys bool
 }
 
 func (z sleeper) Sleep(until time.Time, replyDue bool) bool {
-	s := z.session
+	s := z.client
 	if !replyDue {
 		s.Cache.End(nil) // invalidations pass while the client waits
 	}
@@ -38,23 +47,23 @@ func (z sleeper) Sleep(until time.Time, replyDue bool) bool {
 	if z.forKeys { // the reply of WAIT has no values, and no Cache.End follows it
 		defer s.Cache.Defer()
 	}
-	asleep := s.clock.now()
+	asleep := time.Now()
 	s.Leaving = z.Park(until) == connection.ClientGone || s.Leaving
-	s.work.Begun += s.clock.now() - asleep
+	z.work.Begun += time.Since(asleep)
 	return !s.Leaving
 }
 
 func (z sleeper) ShowBlocked(unblock func(resp.Reply) bool) (end func()) {
-	s := z.session
+	s := z.client
 	var what command.Waiting
 	if z.forKeys {
-		what, _ = s.entries.Find(s.work.handling).Waits(s.work.handling)
+		what, _ = z.entries.Find(z.work.handling).Waits(z.work.handling)
 	}
-	uncount := s.queues.CountElsewhere(s.SelectedDB(), what)
+	uncount := z.queues.CountElsewhere(s.SelectedDB(), what)
 	hide := s.Wait.BeginInterruptible(unblock)
-	stage, reply := s.stop.draining, blocking.TimedOut // WAIT is served for as long as other calls are
+	stage, reply := z.stop.draining, blocking.TimedOut // WAIT is served for as long as other calls are
 	if z.forKeys {
-		stage, reply = s.stop.stopping, commands.ErrUnblocked
+		stage, reply = z.stop.stopping, commands.ErrUnblocked
 	}
 	// A node that stops unblocks the client, since closing the connection would lose an element that is being taken.
 	// It repeats that, because a request to the other shard takes another connection and may overtake the call.

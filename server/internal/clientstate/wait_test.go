@@ -2,6 +2,7 @@ package clientstate
 
 import (
 	"sync/atomic"
+	"testing"
 
 	"redoubt/internal/redis/resp"
 )

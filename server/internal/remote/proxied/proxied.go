@@ -101,8 +101,8 @@ func (c *Control) TryBegin(args [][]byte) bool {
 	return true
 }
 
-// Router returns c as the wait queues see it, or nil if c is nil.
-func (c *Control) Router() blocking.Router {
+// ForQueues returns c as the wait queues see it, or nil if c is nil.
+func (c *Control) ForQueues() blocking.Router {
 	if c == nil {
 		return nil
 	}
@@ -249,7 +249,7 @@ func (c *Control) expectVersion(key, version []byte) resp.Reply {
 	if err != nil {
 		return syntax.ErrNotInteger
 	}
-	reply := c.client.Multi.Watch(int(c.client.Options.DB.Load()), [][]byte{key}, func(call fsm.Call) resp.Reply {
+	reply := c.client.Multi.Watch(c.client.SelectedDB(), [][]byte{key}, func(call fsm.Call) resp.Reply {
 		return c.client.Backends.ReadVersions(call, false)
 	})
 	if reply.IsError() {
@@ -285,5 +285,6 @@ func (c *Control) isFeedComplete(args [][]byte) resp.Reply {
 		last := strconv.FormatUint(c.cfg.Node.Settings().Internal.LastMessage, 10)
 		return resp.NewInt(int64(syntax.OneIf(string(args[0]) == last)))
 	}
-	return resp.NewInt(int64(syntax.OneIf(c.cfg.Broker.Feed.HasHadNone(c.client.Subs.All.Of(&c.client.Subs.Subscriber)))))
+	names := c.client.Subs.All.Of(&c.client.Subs.Subscriber)
+	return resp.NewInt(int64(syntax.OneIf(c.cfg.Broker.Feed.HasHadNone(names))))
 }
