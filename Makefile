@@ -43,7 +43,7 @@ uninstall: ## Remove what make install has installed. It does not touch data.
 		$(SHARE)/zsh/site-functions/_redoubt $(SHARE)/fish/vendor_completions.d/redoubt.fish $(SHARE)/doc/redoubt
 
 install-test: ## Install from a git address and from an archive, use the library elsewhere, and move the module.
-	test/deploy/install/run
+	test/suites/deploy/install/run
 
 test: ## The first tier of tests; needs only Go. The second is .ci/run.
 	go test ./...
@@ -52,13 +52,13 @@ test-all: ## The third tier: all tests and checks, for hours; needs root on Debi
 	.ci/run --all
 
 # These suites run on a fake clock, and on real processes with the flag -processes.
-SCENARIOS = $(addprefix ./test/e2e/,behaviour membership recovery shards)
+SCENARIOS = $(addprefix ./test/suites/,behaviour membership recovery shards)
 
 processes: ## Run the scenario suites on real processes.
 	go test -count=1 -tags e2e -timeout 2h $(SCENARIOS) -processes
 
 api: ## Check that the API of the last release is intact, and that EMBEDDING.md offers every addition.
-	go test -count=1 -tags e2e -v -run '^TestAPIOfLastRelease$$' ./test/exports
+	go test -count=1 -tags e2e -v -run '^TestAPIOfLastRelease$$' ./test/suites/exports
 
 # Packages whose numbers must have the same digits on every processor. Where a compiler may fuse a product and a
 # sum into one operation, which rounds once, the product has to be converted to float64.
@@ -85,7 +85,7 @@ RACE_FLAGS = -race -gcflags=all=-dwarf=false '-gcflags=github.com/...=-l -dwarf=
 race-quick: export GORACE = atexit_sleep_ms=0
 race-quick: ## Run the server and two randomized clusters under the race detector; needs a C compiler.
 	CGO_ENABLED=1 go test $(RACE_FLAGS) -short ./server -args -eventloops
-	CGO_ENABLED=1 go test $(RACE_FLAGS) -cpu 1 ./test/faults/chaos -seeds 2
+	CGO_ENABLED=1 go test $(RACE_FLAGS) -cpu 1 ./test/suites/faults/chaos -seeds 2
 
 race: race-packages race-nodes ## Both of the following; needs a C compiler.
 
@@ -107,16 +107,16 @@ race-nodes: export REDOUBT_BIN_FAILPOINTS = $(REDOUBT_BIN)
 race-nodes: ## Test shards, following, healing and the archive on processes that run under the race detector.
 	rm -rf bin/race
 	CGO_ENABLED=1 go build $(RACE_FLAGS) -o $(REDOUBT_BIN) ./cmd/redoubt
-	$(RACE_TEST) ./test/e2e/migrate; status=$$?; \
+	$(RACE_TEST) ./test/suites/migrate; status=$$?; \
 	$(RACE_TEST) $(filter-out %/behaviour,$(SCENARIOS)) -processes || status=1; \
-	go test -count=1 -tags e2e -run '^Test(Counter|MessageOfTransaction|Workers)$$/^(spread|moving)$$' ./test/e2e/behaviour -processes || status=1; \
+	go test -count=1 -tags e2e -run '^Test(Counter|MessageOfTransaction|Workers)$$/^(spread|moving)$$' ./test/suites/behaviour -processes || status=1; \
 	! cat bin/race/report.* 2>/dev/null && exit $$status
 
 # A node writes its counters when it exits, so the work of one that a test kills on purpose does not count.
 PRODUCT = . ./cmd/... ./fsm/... ./internal/... ./metrics/... ./raftnode/... ./server/... ./snapshot/... ./web/... ./wire/...
 COVER_FLAGS = -coverpkg=$(shell echo $(PRODUCT) | tr ' ' ,)
-COVER_PACKAGES = $(PRODUCT) ./test/compat ./test/firstrelease
-COVER_NODES = $(addprefix ./test/e2e/,cluster migrate releases search security) ./test/faults/failpoints
+COVER_PACKAGES = $(PRODUCT) ./test/suites/compat ./test/firstrelease
+COVER_NODES = $(addprefix ./test/suites/,cluster migrate releases search security) ./test/suites/faults/failpoints
 COVER = $(CURDIR)/bin/cover
 COVER_TEST = GOCOVERDIR=$(COVER)/counters REDOUBT_BIN=$(COVER)/redoubt REDOUBT_BIN_FAILPOINTS=$(COVER)/redoubt \
 	go test -count=1 -tags e2e -timeout 1h
@@ -144,13 +144,13 @@ lint: ## gofmt, go vet, staticcheck (staticcheck.conf) and revive (revive.toml),
 	go vet -tags e2e ./... && go vet -tags failpoints ./internal/system/failpoint ./test/tier
 	$(STATICCHECK) -tags e2e ./... && $(STATICCHECK) -tags failpoints ./internal/system/failpoint ./test/tier
 	$(REVIVE) ./... $$(grep -rlE --include='*_test.go' '^//go:build (e2e|failpoints)' .)
-	go -C test/bench vet ./... && go -C test/e2e/s3 vet ./...
+	go -C test/bench vet ./... && go -C test/suites/s3 vet ./...
 
 lint-modules: ## The same for the modules below test, whose dependencies take minutes to compile.
-	@for module in test/clients/gored test/clients/apps test/bench test/e2e/s3 test/e2e/web; do \
+	@for module in test/suites/clients/gored test/suites/clients/apps test/bench test/suites/s3 test/suites/web; do \
 		(cd $$module && go vet ./... && $(STATICCHECK) ./... && $(REVIVE) ./...) || exit 1; \
 	done
-	cd test/deploy/helm && $(REVIVE) ./... # go vet and staticcheck would compile Kubernetes
+	cd test/suites/deploy/helm && $(REVIVE) ./... # go vet and staticcheck would compile Kubernetes
 
 fuzz: export REDOUBT_TEST_LONG = 1
 fuzz: ## Run every fuzz target for FUZZTIME (20s).
@@ -163,10 +163,10 @@ fuzz: ## Run every fuzz target for FUZZTIME (20s).
 
 simulate: export REDOUBT_TEST_LONG = 1
 simulate: ## All tests of behaviour in all shapes; then simulated clusters with and without shards, replicas of random logs, and bounds at full size, for DURATION (30m), from a seed that is new each time.
-	go test -count=1 -tags e2e -timeout 1h ./test/e2e/behaviour -shapes.all
+	go test -count=1 -tags e2e -timeout 1h ./test/suites/behaviour -shapes.all
 	@from=$$(date +%s)000; \
-	go test ./test/compat -run TestReplicasAgree -replicas.for $(DURATION) -replicas.from $$from -timeout 0 & replicas=$$!; \
-	go test ./test/e2e/bounds -run TestBounds -bounds.halvings 0 -bounds.for $(DURATION) -bounds.seed $$from -timeout 0 & bounds=$$!; \
+	go test ./test/suites/compat -run TestReplicasAgree -replicas.for $(DURATION) -replicas.from $$from -timeout 0 & replicas=$$!; \
+	go test ./test/suites/bounds -run TestBounds -bounds.halvings 0 -bounds.for $(DURATION) -bounds.seed $$from -timeout 0 & bounds=$$!; \
 	go test ./internal/node -run 'TestSimShards$$' -sim.for $(DURATION) -sim.from $$from -timeout 0 & shards=$$!; \
 	go test ./internal/node -run 'TestSimReplacement$$' -sim.for $(DURATION) -sim.from $$from -timeout 0 & replacements=$$!; \
 	go test ./internal/node -run 'TestSimSearch$$' -sim.for $(DURATION) -sim.from $$from -timeout 0 & searches=$$!; \
@@ -176,45 +176,45 @@ simulate: ## All tests of behaviour in all shapes; then simulated clusters with 
 	wait $$shards; sharded=$$?; wait $$replicas; agreed=$$?; wait $$bounds && exit $$((simulated | sharded | agreed))
 
 soak: export REDOUBT_TEST_LONG = 1
-soak: ## Real nodes under everyday load and faults for DURATION (30m); needs root. See test/faults/soak/out meanwhile.
-	REDOUBT_TEST_NAMESPACE_REQUIRED=1 go test -count=1 -tags e2e -timeout 0 -v ./test/faults/soak -args -duration $(DURATION) -seed $(or $(SEED),0)
+soak: ## Real nodes under everyday load and faults for DURATION (30m); needs root. See test/suites/faults/soak/out meanwhile.
+	REDOUBT_TEST_NAMESPACE_REQUIRED=1 go test -count=1 -tags e2e -timeout 0 -v ./test/suites/faults/soak -args -duration $(DURATION) -seed $(or $(SEED),0)
 
 torture: export REDOUBT_TEST_LONG = 1
 torture: ## Faults and checked histories for DURATION (30m), round after round; SEED=n begins with that one; ROUND=Shards moves slots.
-	go test -count=1 -timeout 0 -v -run TestLong$(or $(ROUND),Torture) ./test/faults/torture -args -duration $(DURATION) -seed $(or $(SEED),0)
+	go test -count=1 -timeout 0 -v -run TestLong$(or $(ROUND),Torture) ./test/suites/faults/torture -args -duration $(DURATION) -seed $(or $(SEED),0)
 
 partitions: export REDOUBT_TEST_LONG = 1
 partitions: ## Cut the network of real processes in all ways; needs root, iproute2, nftables.
 	REDOUBT_TEST_NAMESPACE_REQUIRED=1 go test -count=1 -v ./test/partition
 	REDOUBT_TEST_NAMESPACE_REQUIRED=1 go test -count=1 -v ./raftnode/transport -run TestTCPCutOff
-	REDOUBT_TEST_NAMESPACE_REQUIRED=1 go test -count=1 -tags e2e -v ./test/e2e/cluster ./test/e2e/security -run 'TestLongPartition|TestJoinInProtectedMode'
-	REDOUBT_TEST_NAMESPACE_REQUIRED=1 go test -count=1 -v ./test/faults/torture -run TestLongPartition
+	REDOUBT_TEST_NAMESPACE_REQUIRED=1 go test -count=1 -tags e2e -v ./test/suites/cluster ./test/suites/security -run 'TestLongPartition|TestJoinInProtectedMode'
+	REDOUBT_TEST_NAMESPACE_REQUIRED=1 go test -count=1 -v ./test/suites/faults/torture -run TestLongPartition
 
 servers: ## Fetch the versions of Redis and Valkey that tests compare with into bin/servers; needs Debian.
-	test/compat/fetch-servers.sh bin/servers
+	test/suites/compat/fetch-servers.sh bin/servers
 
 compat: ## Compare replies and events with live servers, byte by byte; needs make servers.
-	go test -count=1 -tags e2e ./test/compat/...
+	go test -count=1 -tags e2e ./test/suites/compat/...
 
 metrics: ## What Prometheus sees of three nodes, with kill -9; needs redis, curl and promtool.
-	test/e2e/metrics/run
+	test/suites/metrics/run
 
-clients: ## Client programs against three nodes, with kill -9; needs what test/clients/run lists.
-	test/clients/run
+clients: ## Client programs against three nodes, with kill -9; needs what test/suites/clients/run lists.
+	test/suites/clients/run
 
 damage: export REDOUBT_TEST_LONG = 1
 damage: ## Damage the files of stopped nodes at many more places than go test does; DAMAGE=50 of each kind.
-	go test -count=1 -tags e2e -timeout 2h ./test/faults/damage -damage.count $(or $(DAMAGE),50)
+	go test -count=1 -tags e2e -timeout 2h ./test/suites/faults/damage -damage.count $(or $(DAMAGE),50)
 	go test -count=1 -timeout 2h ./raftnode/raftlog -run TestLogDamage -log.damage $(or $(DAMAGE),50)
 
 container: ## Build the image, and run the faults, stories and tasks of the compose cluster; needs Docker.
-	test/deploy/container/run
+	test/suites/deploy/container/run
 
 drop-in: ## Build the image redoubt-redis, and replace a real server with it; needs root, Docker and mmdebstrap.
-	test/deploy/dropin/run
+	test/suites/deploy/dropin/run
 
 unattended: ## Kill, wipe, damage and move containers for 20 minutes, and time their return; UNATTENDED='-duration 5m -seed 1'; needs Docker.
-	go test -count=1 -tags e2e -timeout 0 -v ./test/faults/unattended -args -duration 20m $(UNATTENDED)
+	go test -count=1 -tags e2e -timeout 0 -v ./test/suites/faults/unattended -args -duration 20m $(UNATTENDED)
 
 # Without optimisation and debug information, the packages of Kubernetes compile much faster.
 UNOPTIMISED = k8s.io sigs.k8s.io helm.sh github.com/prometheus-operator github.com/google/gnostic-models
@@ -222,7 +222,7 @@ UNOPTIMISED = k8s.io sigs.k8s.io helm.sh github.com/prometheus-operator github.c
 helm: export GOGC = 400
 helm: export REDOUBT_TEST_LONG = 1
 helm: ## Check the Helm chart, and run it on a stand-in for Kubernetes (needs root); HELM=-write updates deploy/kubernetes.yaml.
-	go -C test/deploy/helm test -count=1 -vet=off -timeout 30m -parallel 10 \
+	go -C test/suites/deploy/helm test -count=1 -vet=off -timeout 30m -parallel 10 \
 		$(foreach path,$(UNOPTIMISED),'-gcflags=$(path)/...=-N -l -dwarf=false') . $(HELM)
 
 bench: ## Compare nodes with one redis-server, as tables and docs/bench.svg; BENCH=--quick, BENCH=--help.
@@ -233,7 +233,7 @@ stages: ## Benchmarks of each stage that a command goes through, with what it al
 	go test -run '^$$' -bench . -benchmem ./internal/redis/resp ./internal/system/scheduling ./server ./fsm ./internal/command ./raftnode/... ./internal/node
 
 screenshots: ## Take the pictures of the status page, docs/status-*.png, anew; needs Chromium.
-	go -C test/e2e/web test -count=1 -run TestScreenshots . -screenshots $(CURDIR)/docs
+	go -C test/suites/web test -count=1 -run TestScreenshots . -screenshots $(CURDIR)/docs
 
 image: ## Build the image redoubt, and redoubt-redis, which replaces those of Redis and Valkey.
 	docker build --build-arg VERSION=$(VERSION) --build-arg COMMIT=$(COMMIT) --build-arg DATE=$(DATE) --tag redoubt .
@@ -243,7 +243,7 @@ release: ## Archives for Linux and macOS with bills of materials and checksums, 
 	go run ./internal/release
 
 reproduce: ## Build a release twice, in two directories and without what is cached, and compare all bytes.
-	test/deploy/cli/reproduce.sh
+	test/suites/deploy/cli/reproduce.sh
 
 generate: ## Write the files that follow from the declarations of settings, commands, alarms and metrics.
 	go test -count=1 ./internal/settings ./internal/command ./internal/cluster/alarm ./metrics -run Docs -write
@@ -255,7 +255,7 @@ man: build ## Write the manual page bin/redoubt.1.
 	bin/redoubt man >bin/redoubt.1
 
 cli: build ## Completion in real shells, the manual page, the systemd unit; needs zsh, fish, mandoc, systemd.
-	test/deploy/cli/run bin/redoubt
+	test/suites/deploy/cli/run bin/redoubt
 
 vuln: ## Look for known faults in what is linked; needs the network.
-	test/deploy/vuln/run
+	test/suites/deploy/vuln/run

@@ -37,9 +37,9 @@ This page is generated from the command table: make generate
 
 `
 
-// redisCommands has the name and the first version of each command of Redis. go test ./test/compat -record
+// redisCommands has the name and the first version of each command of Redis. go test ./test/suites/compat -record
 // writes it.
-const redisCommands = "../../test/compat/testdata/commands.golden"
+const redisCommands = "../../test/suites/compat/testdata/commands.golden"
 
 // unsupported says why commands of Redis, with their subcommands, are missing.
 var unsupported = []struct{ names, why string }{

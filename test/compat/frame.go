@@ -1,3 +1,4 @@
+// Package compat parses raw RESP replies and test-case command lines for the suites that compare Redoubt with Redis.
 package compat
 
 import (

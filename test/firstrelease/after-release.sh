@@ -43,7 +43,7 @@ edit docs/RECOVERY.md "s/release [0-9.]+, which has cluster version [0-9]+/relea
 for page in RECOVERY COMPOSE KUBERNETES; do
 	edit "docs/$page.md" "s/(REDOUBT_MAX_CLUSTER_VERSION=|NEW,maxClusterVersion=)[0-9]+/\1$version/"
 done
-edit test/deploy/container/stories.sh "s/^(released_commit=).*/\1$name/; s/^(released_version=).*/\1$version/"
+edit test/suites/deploy/container/stories.sh "s/^(released_commit=).*/\1$name/; s/^(released_version=).*/\1$version/"
 
 edit test/firstrelease/release.go "/^var All/,/^}/ s/^}/\t{\"$name\", $version, \"$commit\"},\n}/"
 mkdir "test/firstrelease/testdata/$name"
@@ -59,6 +59,6 @@ chmod +x "test/firstrelease/testdata/$name/inherit.sh"
 echo "Release $number is $name. To record what is new in it, add recorders to test/firstrelease/testdata/$name/make,"
 echo "and run test/firstrelease/make.sh $name before you commit."
 if [[ ${2:-} != --no-fixtures ]]; then
-	go test -tags e2e ./test/exports -run TestListsMatchLastRelease -write
+	go test -tags e2e ./test/suites/exports -run TestListsMatchLastRelease -write
 	test/firstrelease/make.sh "$name"
 fi

@@ -14,8 +14,14 @@ sources=$(mktemp -d)
 trap 'rm -rf "$sources"' EXIT
 git -C ../.. archive "$release" | tar x -C "$sources"
 cd "$sources"
+mkdir -p test/e2e/recovery
 [[ ! -e $FIXTURES/inherit.sh ]] || "$FIXTURES/inherit.sh"
 [[ ! -e $FIXTURES/make ]] || cp -r "$FIXTURES/make/." .
+# Inherited recorders land where their own release kept the suites, so move them if this one has test/suites.
+if [[ -d test/suites ]]; then
+	mv test/compat/make_* test/suites/compat
+	mv test/e2e/recovery/make_* test/suites/recovery
+fi
 # Package raftnode creates frames.txt, and others append to it, so it comes first and they run one by one.
 mapfile -t packages < <(find . -name 'make_*_test.go' -not -path '*/testdata/*' -exec dirname {} \; | sort -u)
 go test -v -tags e2e -p 1 -count=1 -run "${2:-^TestMake}" ./raftnode "${packages[@]}"

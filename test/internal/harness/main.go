@@ -1,4 +1,4 @@
-// Package harness has the steps and checks that several suites in test/e2e share: cluster, membership, migrate,
+// Package harness has the steps and checks that several suites in test/suites share: cluster, membership, migrate,
 // recovery, releases and security. Package nodetest runs the nodes. A step that only one suite needs belongs to
 // that suite.
 package harness

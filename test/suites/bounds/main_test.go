@@ -1,0 +1,65 @@
+// Package bounds measures what the calls of every command really take, and holds that against the bounds of
+// docs/adr/0024-bounded-entries.md and against the cost that was charged.
+//
+// The calls come from the table of commands, so a new command needs nothing here unless it has a new kind of argument
+// or value, or is internal. The test says so then.
+//
+//	values_test.go    large values of each type, in two shapes
+//	template_test.go  the notation of calls, which fit values of any size
+//	syntax_test.go    templates from the syntax of a command; internal_test.go has those of internal commands
+//	choose_test.go    tries all templates on small values, and chooses those that do most
+//	forms_test.go     alone, in MULTI, in a script, in ONCE
+//	replica_test.go   a state machine; heap_test.go measures its memory
+//	bounds_test.go    the test, and what it demands
+//	routed_test.go    the same bound on memory for a node that forwards the calls to another shard
+//	growth_test.go    a second test: how the work of usual calls grows with the data; growths_test.go has where it may
+//
+// This repeats all cases of one command, and prints their figures:
+//
+//	REDOUBT_TEST_LONG=1 go test ./test/suites/bounds -v -run 'TestBounds/^LPOP$'
+package bounds
+
+import (
+	"flag"
+	"fmt"
+	"os"
+	"strings"
+	"syscall"
+	"testing"
+)
+
+var (
+	halvings = flag.Uint("bounds.halvings", 7, "how often the bounds and the values are halved; 0 is the full size")
+	duration = flag.Duration("bounds.for", 0,
+		"run all cases, in a random order, for at most this long, and check processor time")
+	seed = flag.Uint64("bounds.seed", 1, "of that order")
+)
+
+// The bounds of a node with the least memory. They are repeated here, so that nobody raises one by accident.
+func unitBytes() int64 { return 128 << 20 >> *halvings }
+func unitCost() int64  { return 200_000_000 >> *halvings }
+
+// requestBytes is the size of a large request, with what its arguments take besides their text.
+func requestBytes() int64 { return unitBytes() / 4 }
+
+// valueBytes is the size of a large value. A call that keeps all of it is far above heapMax.
+func valueBytes() int64 { return 5 * unitBytes() }
+
+// stopsTheWorld makes the collector run while nothing else does: see heapMeter.
+const stopsTheWorld = "gcstoptheworld=2"
+
+// TestMain starts the program anew with stopsTheWorld, which the runtime reads only at its start.
+func TestMain(m *testing.M) {
+	if debug := os.Getenv("GODEBUG"); !strings.Contains(debug, stopsTheWorld) {
+		program, err := os.Executable()
+		if err == nil {
+			err = os.Setenv("GODEBUG", strings.TrimPrefix(debug+","+stopsTheWorld, ","))
+		}
+		if err == nil {
+			err = syscall.Exec(program, os.Args, os.Environ())
+		}
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(1)
+	}
+	m.Run()
+}
