@@ -74,7 +74,8 @@ arm: ## Repeat logs of all releases, and compute, as an arm64 processor does; ne
 
 # All packages of the product but the pure ones, the formats and the tools of developers, whose tests have one goroutine.
 SEQUENTIAL = test|examples|internal/(command|datatype|interop/(aof|rebuild)|numeric/(detmath|geo)|redis/(glob|rdb|resp)|release|script|search)
-RACE = $(shell go list -f '{{.Dir}}' ./... | sed 's|^$(CURDIR)|.|' | grep -vE '^\./($(SEQUENTIAL))(/|$$)')
+RACE = $(shell go list -f '{{.Dir}}' ./... | sed 's|^$(CURDIR)|.|' | grep -vE '^\./($(SEQUENTIAL))(/|$$)') \
+	./test/suites/embedding
 # The timers of a synctest bubble share one context of the race detector, which crashes if two processors fire them at once
 # (go.dev/issue/78156). These packages therefore get one processor. The bubbles of server have only one goroutine.
 FAKE_TIME = $(filter-out ./server,$(shell grep -rl --include='*_test.go' '"testing/synctest"' . | sed 's|/[^/]*$$||'))
@@ -115,7 +116,7 @@ race-nodes: ## Test shards, following, healing and the archive on processes that
 # A node writes its counters when it exits, so the work of one that a test kills on purpose does not count.
 PRODUCT = . ./cmd/... ./fsm/... ./internal/... ./metrics/... ./raftnode/... ./server/... ./snapshot/... ./web/... ./wire/...
 COVER_FLAGS = -coverpkg=$(shell echo $(PRODUCT) | tr ' ' ,)
-COVER_PACKAGES = $(PRODUCT) ./test/suites/compat ./test/firstrelease
+COVER_PACKAGES = $(PRODUCT) ./test/suites/compat ./test/suites/embedding ./test/firstrelease
 COVER_NODES = $(addprefix ./test/suites/,cluster migrate releases search security) ./test/suites/faults/failpoints
 COVER = $(CURDIR)/bin/cover
 COVER_TEST = GOCOVERDIR=$(COVER)/counters REDOUBT_BIN=$(COVER)/redoubt REDOUBT_BIN_FAILPOINTS=$(COVER)/redoubt \

@@ -11,6 +11,7 @@ import (
 	"redoubt/fsm"
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/command"
+	"redoubt/internal/node/goargs"
 	"redoubt/internal/redis/resp"
 )
 
@@ -197,7 +198,7 @@ func (d *DB) valid() error {
 
 // resolve finds a command and converts its arguments, or returns why it cannot be executed.
 func (d *DB) resolve(ctx context.Context, cmd Cmd) (*command.Spec, [][]byte, error) {
-	args, err := arguments(cmd)
+	args, err := goargs.Encode(cmd)
 	if err == nil {
 		err = d.valid()
 	}
@@ -220,7 +221,7 @@ func (d *DB) resolve(ctx context.Context, cmd Cmd) (*command.Spec, [][]byte, err
 	if spec == nil {
 		return nil, nil, Error(refusal.Text)
 	}
-	return spec, args, encodeTimes(args, cmd, spec.TimeUnits)
+	return spec, args, goargs.EncodeTimes(args, cmd, spec.TimeUnits)
 }
 
 func checkSize(args [][]byte) error {

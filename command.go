@@ -2,6 +2,7 @@ package redoubt
 
 import (
 	"redoubt/internal/command"
+	"redoubt/internal/node/goargs"
 	"redoubt/internal/redis/resp"
 )
 
@@ -103,12 +104,12 @@ type Tx struct{ tx *command.Tx }
 // builds in a cluster have to write the same. The reply is an error for commands that scripts cannot call, and for
 // writes if the calling command has the flag ReadOnly.
 func (tx *Tx) Call(name string, args ...any) Reply {
-	words, err := arguments(args)
+	words, err := goargs.Encode(args)
 	if err != nil {
 		return ReplyOf(err)
 	}
 	words = append([][]byte{[]byte(name)}, words...)
-	if err := encodeTimes(words, append([]any{nil}, args...), tx.tx.TimeUnits); err != nil {
+	if err := goargs.EncodeTimes(words, append([]any{nil}, args...), tx.tx.TimeUnits); err != nil {
 		return ReplyOf(err)
 	}
 	reply, err := tx.tx.Call(words)

@@ -1,4 +1,4 @@
-package redoubt_test
+package embedding_test
 
 import (
 	"bytes"
@@ -112,7 +112,10 @@ func TestCallerKeepsCallsTogether(t *testing.T) {
 	n := open(t, redoubt.Config{DataDir: t.TempDir()})
 	srv := server.New(server.Config{}, n.Table(), n.Engine())
 	defer srv.Close()
-	caller := must(srv.Guest(&net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)}))
+	caller, err := srv.Guest(&net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
+	if err != nil {
+		t.Fatal(err)
+	}
 	read, write := bytes.Fields([]byte("EVAL_RO return(string.rep('x',5e6)) 0")), bytes.Fields([]byte("INCR n"))
 	replies := caller.DoAll(0, false, read, write)
 	if replies[0].IsError() || replies[1].Int != 1 {

@@ -1,4 +1,5 @@
-package redoubt_test
+// Package embedding_test tests package redoubt through its exported API, on clusters inside the test process.
+package embedding_test
 
 import (
 	"bufio"

@@ -1,4 +1,4 @@
-package redoubt_test
+package embedding_test
 
 import (
 	"context"

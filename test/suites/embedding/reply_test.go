@@ -1,40 +1,19 @@
-package redoubt
+package embedding_test
 
 import (
+	"context"
 	"errors"
 	"math"
-	"net"
-	"reflect"
 	"testing"
-	"time"
 
+	"redoubt"
 	"redoubt/internal/redis/resp"
 )
 
-func TestArgument(t *testing.T) {
-	type name string
-	at := time.Date(2020, 1, 2, 3, 4, 5, 6, time.UTC)
-	for _, c := range []struct {
-		value any
-		want  string
-	}{
-		{nil, ""}, {"a\x00", "a\x00"}, {[]byte("b"), "b"}, {name("n"), "n"}, {-1, "-1"}, {int8(-8), "-8"},
-		{uint64(math.MaxUint64), "18446744073709551615"}, {true, "1"}, {false, "0"}, {1.5, "1.5"},
-		{float32(0.1), "0.1"},
-		{1e21, "1000000000000000000000"}, {time.Second, "1000000000"}, {at, "2020-01-02T03:04:05.000000006Z"},
-	} {
-		if got, err := argument(c.value); string(got) != c.want || err != nil {
-			t.Errorf("%v: %q %v, want %q", c.value, got, err, c.want)
-		}
-	}
-	for _, bad := range []any{struct{}{}, []int{1}, map[string]int{}, new(int)} {
-		if got, err := argument(bad); err == nil {
-			t.Errorf("%T: %q", bad, got)
-		}
-	}
-}
-
 func TestReplyOf(t *testing.T) {
+	ctx, cancel := context.WithCancel(background)
+	cancel()
+	unanswered := cluster(t, 1, nil)[0].Do(ctx, "PING")
 	for _, c := range []struct {
 		value any
 		want  string // RESP3
@@ -45,11 +24,12 @@ func TestReplyOf(t *testing.T) {
 		{errors.New(""), "-ERR \r\n"},
 		{[]any{1, nil, []string{"x"}}, "*3\r\n:1\r\n_\r\n*1\r\n$1\r\nx\r\n"},
 		{map[string]int{"b": 2, "a": 1, "c": 3}, "%3\r\n$1\r\na\r\n:1\r\n$1\r\nb\r\n:2\r\n$1\r\nc\r\n:3\r\n"},
-		{OK, "+OK\r\n"}, {ReplyOf(3), ":3\r\n"}, {Reply{}, "_\r\n"}, {failed(errors.New("lost")), "-ERR lost\r\n"},
+		{redoubt.OK, "+OK\r\n"}, {redoubt.ReplyOf(3), ":3\r\n"}, {redoubt.Reply{}, "_\r\n"},
+		{unanswered, "-ERR context canceled\r\n"},
 		{struct{}{}, "-ERR a value of type struct {} can't be a reply\r\n"},
 		{map[int]int{}, "-ERR a value of type map[int]int can't be a reply\r\n"},
 	} {
-		if got := string(ReplyOf(c.value).Reply().Append(nil, 3)); got != c.want {
+		if got := string(redoubt.ReplyOf(c.value).Reply().Append(nil, 3)); got != c.want {
 			t.Errorf("%v: %q, want %q", c.value, got, c.want)
 		}
 	}
@@ -77,7 +57,7 @@ func TestRepliesOfAllKinds(t *testing.T) {
 		"bignum":   resp.NewBigNumber("1234567999999999999999999999999999999"),
 		"verbatim": resp.NewVerbatim("txt", "This is verbatim"),
 	} {
-		v := ReplyOf(reply)
+		v := redoubt.ReplyOf(reply)
 		_, text := v.Text()
 		_, number := v.Int()
 		_, float := v.Float()
@@ -88,52 +68,12 @@ func TestRepliesOfAllKinds(t *testing.T) {
 		switch {
 		case v.Err() != nil && (!errors.Is(text, v.Err()) || !errors.Is(number, v.Err()) || !errors.Is(slice, v.Err())):
 			t.Errorf("%s: the error is not handed on: %v, %v, %v", name, text, number, slice)
-		case v.IsNil() && !errors.Is(text, ErrNil):
+		case v.IsNil() && !errors.Is(text, redoubt.ErrNil):
 			t.Errorf("%s: null is %v", name, text)
 		case v.Err() == nil && !v.IsNil() && (text == nil) == (slice == nil):
 			t.Errorf("%s is text (%v) and a list (%v)", name, text, slice)
 		case number == nil && float != nil:
 			t.Errorf("%s is an integer and no number", name)
 		}
-	}
-}
-
-// TestConfigIsPassedOn: each field of Config reaches the node under the same name, but for Hooks.
-func TestConfigIsPassedOn(t *testing.T) {
-	for field := range reflect.TypeFor[Config]().Fields() {
-		if field.Name == "Hooks" {
-			continue
-		}
-		name := field.Name
-		if name == "Internal" {
-			name = "Env"
-		}
-		var cfg Config
-		reflect.ValueOf(&cfg).Elem().FieldByIndex(field.Index).Set(nonZero(field.Type))
-		if got := reflect.ValueOf(cfg.resolve()).FieldByName(name); !got.IsValid() || got.IsZero() {
-			t.Errorf("Config.resolve does not pass on %s", field.Name)
-		}
-	}
-}
-
-// nonZero returns a value for a field of Config.
-func nonZero(typ reflect.Type) reflect.Value {
-	switch typ.Kind() {
-	case reflect.Bool:
-		return reflect.ValueOf(true)
-	case reflect.Pointer:
-		return reflect.New(typ.Elem())
-	case reflect.Slice:
-		return reflect.MakeSlice(typ, 1, 1)
-	case reflect.Map:
-		return reflect.MakeMap(typ)
-	case reflect.Func:
-		return reflect.MakeFunc(typ, nil)
-	case reflect.Interface:
-		return reflect.ValueOf(&net.TCPListener{})
-	case reflect.Struct:
-		return reflect.ValueOf(time.Unix(1, 0))
-	default: // numbers and strings
-		return reflect.ValueOf(1).Convert(typ)
 	}
 }

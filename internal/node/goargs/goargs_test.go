@@ -1,4 +1,4 @@
-package redoubt
+package goargs
 
 import (
 	"math"
@@ -66,7 +66,7 @@ func TestEncodeTimes(t *testing.T) {
 			args = append(args, []byte(word))
 		}
 		got := []string{refused}
-		if encodeTimes(args, given, table.Find(args).TimeUnits) == nil {
+		if EncodeTimes(args, given, table.Find(args).TimeUnits) == nil {
 			got = nil
 			for i := range given {
 				if given[i] != nil {
@@ -76,6 +76,29 @@ func TestEncodeTimes(t *testing.T) {
 		}
 		if strings.Join(got, " ") != want {
 			t.Errorf("%s: got %s, want %s", call, got, want)
+		}
+	}
+}
+
+func TestArgument(t *testing.T) {
+	type name string
+	at := time.Date(2020, 1, 2, 3, 4, 5, 6, time.UTC)
+	for _, c := range []struct {
+		value any
+		want  string
+	}{
+		{nil, ""}, {"a\x00", "a\x00"}, {[]byte("b"), "b"}, {name("n"), "n"}, {-1, "-1"}, {int8(-8), "-8"},
+		{uint64(math.MaxUint64), "18446744073709551615"}, {true, "1"}, {false, "0"}, {1.5, "1.5"},
+		{float32(0.1), "0.1"},
+		{1e21, "1000000000000000000000"}, {time.Second, "1000000000"}, {at, "2020-01-02T03:04:05.000000006Z"},
+	} {
+		if got, err := encodeValue(c.value); string(got) != c.want || err != nil {
+			t.Errorf("%v: %q %v, want %q", c.value, got, err, c.want)
+		}
+	}
+	for _, bad := range []any{struct{}{}, []int{1}, map[string]int{}, new(int)} {
+		if got, err := encodeValue(bad); err == nil {
+			t.Errorf("%T: %q", bad, got)
 		}
 	}
 }

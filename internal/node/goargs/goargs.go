@@ -1,4 +1,5 @@
-package redoubt
+// Package goargs encodes the Go values that an embedding application passes as command arguments.
+package goargs
 
 import (
 	"encoding"
@@ -13,7 +14,7 @@ import (
 
 // argument converts a Go value into an argument of a command, and always returns a copy. Node.Do documents the
 // supported types.
-func argument(v any) ([]byte, error) {
+func encodeValue(v any) ([]byte, error) {
 	switch v := v.(type) {
 	case nil:
 		return []byte{}, nil
@@ -61,11 +62,11 @@ func argument(v any) ([]byte, error) {
 }
 
 // arguments converts the words of a command.
-func arguments(values []any) ([][]byte, error) {
+func Encode(values []any) ([][]byte, error) {
 	args := make([][]byte, len(values))
 	for i, v := range values {
 		var err error
-		if args[i], err = argument(v); err != nil {
+		if args[i], err = encodeValue(v); err != nil {
 			return nil, fmt.Errorf("argument %d: %w", i, err)
 		}
 	}
@@ -74,7 +75,7 @@ func arguments(values []any) ([][]byte, error) {
 
 // encodeTimes rewrites the words of a call whose values are a time.Duration or a time.Time, in the units that unitsOf
 // returns for the call. values[i] is the value of args[i], which has the encoding of data.
-func encodeTimes(args [][]byte, values []any, unitsOf func(args [][]byte) []command.TimeUnit) error {
+func EncodeTimes(args [][]byte, values []any, unitsOf func(args [][]byte) []command.TimeUnit) error {
 	if !slices.ContainsFunc(values, isTime) {
 		return nil
 	}

@@ -1,4 +1,4 @@
-package redoubt_test
+package embedding_test
 
 import (
 	"context"
@@ -6,6 +6,8 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"reflect"
+	"regexp"
 	"runtime"
 	"strings"
 	"sync"
@@ -208,4 +210,24 @@ func TestCloseEndsCalls(t *testing.T) {
 		round()
 	}
 	eventually(t, "all goroutines have ended", func() bool { return runtime.NumGoroutine() <= before })
+}
+
+// TestConfigIsPassedOn checks that every Config field except Hooks initialises the inner node's field of the same name.
+// The conversion is unexported, so the test reads its source.
+func TestConfigIsPassedOn(t *testing.T) {
+	source, err := os.ReadFile("../../../config.go")
+	if err != nil {
+		t.Fatal(err)
+	}
+	literal := regexp.MustCompile(`(?s)return node\.Config\{.*?\n\}`).Find(source)
+	for field := range reflect.TypeFor[redoubt.Config]().Fields() {
+		key := field.Name
+		if key == "Internal" {
+			key = "Env"
+		}
+		element := regexp.MustCompile(`\t` + key + `: +([\w.]+\()?c\.` + field.Name + `\)?,`)
+		if field.Name != "Hooks" && !element.Match(literal) {
+			t.Errorf("Config.resolve does not pass on %s", field.Name)
+		}
+	}
 }
