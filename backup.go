@@ -22,25 +22,25 @@ import (
 // BackupHeader describes a backup.
 type BackupHeader struct {
 	Format    int
-	ID        uint64 // of this backup
+	ID        uint64 // identifies the backup
 	ClusterID uint64
-	NodeID    uint64 // of the node that made it
-	Index     uint64 // of the last log entry in it
+	NodeID    uint64 // the node that took the backup
+	Index     uint64 // the last log entry included
 	Term      uint64
 	Time      time.Time
 }
 
-// Backup writes a backup of the whole data set to w. The backup contains every write that any node acknowledged before
-// the call. The node keeps serving meanwhile. At most four backups are made from a node at a time. Restore reads the
-// backup, and so does "redoubt restore".
+// Backup writes the whole data set to w while the node keeps serving. The backup contains every write that any node
+// acknowledged before the call. A node runs at most four backups at a time. Use Restore or "redoubt restore" to load
+// the result.
 func (n *Node) Backup(ctx context.Context, w io.Writer) (BackupHeader, error) {
 	h, err := n.node.Backup(ctx, w)
 	return BackupHeader(h), err
 }
 
-// VerifyBackup reads a whole backup and returns its header. It detects every fault for which Restore would reject the
-// backup, by unpacking the backup into a temporary directory. bytes is the size of the backup, or -1 if it is unknown.
-// If there is not enough disk space to unpack the backup, only its checksums are verified, and whole is false.
+// VerifyBackup unpacks a backup into a temporary directory and returns its header. It detects everything that would
+// make Restore reject the backup. bytes is the backup's size, or -1 if unknown. If there is not enough disk space to
+// unpack it, only the checksums are verified, and whole is false.
 func VerifyBackup(r io.Reader, bytes int64) (h BackupHeader, whole bool, err error) {
 	header, whole, err := backup.Verify(r, bytes)
 	return BackupHeader(header), whole, err
@@ -53,10 +53,12 @@ func CheckBackup(r io.Reader) (BackupHeader, error) {
 	return BackupHeader(h), err
 }
 
-// Restore creates the data directory of a node of a new cluster from a backup. ID, DataDir and Cluster have the same
-// meaning as on a first start. Every node of Cluster has to be restored from the same backup. A directory that is
-// restored without Cluster can be opened as any founder, and the other founders then join it from empty directories.
-// The directory must hold no data, and is left empty or missing when Restore fails.
+// Restore creates a data directory for a new cluster from a backup. The directory must not contain data, and is left
+// empty or absent if Restore fails.
+//
+// cfg.ID, cfg.DataDir and cfg.Cluster mean the same as at first startup. Every node in Cluster must be restored from
+// the same backup. A directory restored without Cluster can be opened as any initial member, and the others then join
+// it from empty directories.
 func Restore(cfg Config, r io.Reader) (h BackupHeader, clusterID uint64, err error) {
 	opts, err := cfg.resolve().RecoveryOptions()
 	if err != nil {
@@ -66,8 +68,8 @@ func Restore(cfg Config, r io.Reader) (h BackupHeader, clusterID uint64, err err
 	return BackupHeader(header), clusterID, err
 }
 
-// EncryptBackup returns a writer that encrypts a backup to public keys of age, and writes it to w. Its Close completes
-// the backup, and does not close w. Without recipients, the backup is not encrypted.
+// EncryptBackup returns a writer that encrypts a backup to the given age public keys and writes it to w. Closing the
+// writer completes the backup but does not close w. With no recipients, the backup is not encrypted.
 func EncryptBackup(w io.Writer, recipients ...string) (io.WriteCloser, error) {
 	to, err := archive.ParseRecipients(recipients)
 	if err != nil {
@@ -76,8 +78,8 @@ func EncryptBackup(w io.Writer, recipients ...string) (io.WriteCloser, error) {
 	return to.Encrypt(w)
 }
 
-// DecryptBackup returns a reader of a backup that may be encrypted, for Restore, VerifyBackup and CheckBackup. Each
-// identity is the content of a file that age-keygen has written.
+// DecryptBackup returns a reader for Restore, VerifyBackup or CheckBackup that decrypts r if it is encrypted. Each
+// identity is the content of an age-keygen file.
 func DecryptBackup(r io.Reader, identities ...string) (io.Reader, error) {
 	ids, err := archive.ParseIdentities(identities)
 	if err != nil {
@@ -86,25 +88,27 @@ func DecryptBackup(r io.Reader, identities ...string) (io.Reader, error) {
 	return ids.Decrypt(r)
 }
 
-// ErrNoArchive is the error of OpenArchive for a location without an archive.
+// ErrNoArchive is returned by OpenArchive if the location contains no archive.
 var ErrNoArchive = archive.ErrNoArchive
 
-// ArchiveSource says where an archive is, and how to read it.
+// ArchiveSource specifies an archive's location and how to read it.
 type ArchiveSource struct {
 	// Location is a directory, or s3://bucket/prefix.
 	Location string
-	// S3Endpoint and S3Region select the storage behind s3://. The access keys come from the environment, as for the
-	// tools of AWS. Defaults: Amazon S3, and the region that the storage reports.
+	// S3Endpoint and S3Region select the object store for an s3:// location. Credentials come from the environment, as
+	// with the AWS tools. Defaults: Amazon S3, and the region that the service reports.
 	S3Endpoint, S3Region string
-	// Identities are the private keys for an encrypted archive. Each is the content of a file that age-keygen has
-	// written.
+	// Identities are the private keys for an encrypted archive. Each is the content of an age-keygen file.
 	Identities []string
-	// Progress is called with the bytes that Restore, Verify or Find have processed, and those that they will process.
-	// It may be nil.
+	// Progress, if not nil, receives the processed and total byte counts during Restore, Verify and Find.
 	Progress func(done, total int64)
 }
 
-// Archive is an archive that is open for reading. A cluster may be writing to it at the same time.
+// Archive provides read access to a continuous archive. A cluster may be writing to it concurrently.
+//
+// An archive contains one timeline for each cluster that has written to it. A timeline consists of base snapshots and
+// log segments, and a point in time is restored by replaying the log on top of an earlier base snapshot. Methods that
+// take a line parameter select the timeline by its cluster id, which may be 0 if there is only one.
 type Archive struct {
 	reader   *archive.Reader
 	progress func(done, total int64)
@@ -130,25 +134,25 @@ func OpenArchive(ctx context.Context, source ArchiveSource) (*Archive, error) {
 	return &Archive{reader, source.Progress}, nil
 }
 
-// Moment is the state of a cluster after a log entry.
+// Moment identifies a restore point: the cluster's state after the log entry at Index.
 type Moment struct {
 	Index uint64
-	// Time is a time of day at which this state was current. It is zero if it is not known.
+	// Time is a wall-clock time at which this state was current, or zero if unknown.
 	Time time.Time
 }
 
 func (m Moment) String() string { return archive.Moment(m).String() }
 
-// ArchiveLine is the history of one cluster in an archive.
+// ArchiveLine describes a timeline: one cluster's history in an archive.
 type ArchiveLine struct {
 	ClusterID uint64
-	// Parent is the cluster from which this one was restored, or 0. ParentIndex is the last entry that it took over.
+	// Parent is the cluster from which this one was restored, or 0. ParentIndex is the last entry inherited from it.
 	Parent, ParentIndex uint64
-	// Created is zero if the manifest of the line is missing or damaged. The parent is then unknown.
+	// Created is zero if the timeline's manifest is missing or damaged, in which case the parent is unknown.
 	Created time.Time
 }
 
-// Lines returns the lines of history that the archive had when it was opened, the oldest first.
+// Lines returns the timelines that existed when the archive was opened, oldest first.
 func (a *Archive) Lines() (lines []ArchiveLine) {
 	for _, l := range a.reader.Lines() {
 		lines = append(lines, ArchiveLine{uint64(l.Cluster), uint64(l.Parent), l.ParentIndex, l.Created})
@@ -156,19 +160,18 @@ func (a *Archive) Lines() (lines []ArchiveLine) {
 	return lines
 }
 
-// ArchiveRange is a sequence of moments that can all be restored.
+// ArchiveRange is a contiguous range of restore points.
 type ArchiveRange struct {
 	From, To Moment
-	// Missing is the number of log entries after To that the archive lacks. It is 0 if the line ends at To.
+	// Missing is the number of log entries in the gap after To, or 0 if the timeline ends there.
 	Missing uint64
-	// Bases are the moments of the range that have a base.
+	// Bases lists the base snapshots in the range.
 	Bases []Moment
-	// LogBytes is the size of the segments of the range.
+	// LogBytes is the total size of the range's log segments.
 	LogBytes int64
 }
 
-// Ranges returns what can be restored from a line, according to the names of its objects. In this and the other
-// methods, line is the id of a cluster. It may be 0 if the archive has only one line.
+// Ranges returns a timeline's restorable ranges. It relies on object names alone; use Verify to check their contents.
 func (a *Archive) Ranges(ctx context.Context, line uint64) (ranges []ArchiveRange, _ error) {
 	h, err := a.reader.History(ctx, archive.ClusterID(line))
 	if err != nil {
@@ -191,10 +194,10 @@ func (a *Archive) Ranges(ctx context.Context, line uint64) (ranges []ArchiveRang
 	return ranges, nil
 }
 
-// RestoreTarget selects a moment of an archive. The zero value is the newest moment of the only line.
+// RestoreTarget selects a restore point. The zero value selects the latest state of the only timeline.
 type RestoreTarget struct {
 	Line uint64
-	// At selects the state at a time of day, and Before the state before a log entry. At most one may be set.
+	// At selects the state at a wall-clock time, and Before the state preceding a log index. At most one may be set.
 	At     time.Time
 	Before uint64
 }
@@ -203,20 +206,20 @@ type RestoreTarget struct {
 type Restored struct {
 	Line   uint64
 	Moment Moment
-	// Newest reports that the line has no later entry.
+	// Newest reports whether the timeline was restored to its end.
 	Newest bool
 	// ClusterID is the id of the new cluster.
 	ClusterID uint64
-	// BadBases names the bases that were missing files or were damaged. An earlier base has led to the same state.
+	// BadBases lists incomplete or damaged base snapshots. The same state was reached from an earlier snapshot.
 	BadBases []error
-	// Overruled counts the stretches of the log whose state hashes differed from the replay, although later hashes
-	// agreed. A corrupt node of release 0.8.0 leaves such hashes.
+	// Overruled counts the log ranges whose recorded state hashes differed from the replay although later hashes
+	// matched. A corrupt node running release 0.8.0 records such hashes.
 	Overruled int
 }
 
-// Restore is the function Restore for a moment of the archive. It replays the log, so cfg must have the Commands of the
-// cluster that wrote it. Every node of cfg.Cluster has to be restored to the same moment, or the nodes refuse each
-// other.
+// Restore is like the package-level Restore, but restores a point in time from the archive. It replays the log, so cfg
+// must include the original cluster's Commands. Every node in cfg.Cluster must be restored to the same point, or the
+// nodes will reject each other.
 func (a *Archive) Restore(ctx context.Context, cfg Config, target RestoreTarget) (Restored, error) {
 	opts, err := cfg.resolve().RecoveryOptions()
 	if err != nil {
@@ -227,18 +230,18 @@ func (a *Archive) Restore(ctx context.Context, cfg Config, target RestoreTarget)
 	return Restored{uint64(r.Line), Moment(r.Moment), r.Newest, r.ClusterID, r.BadBases, r.Overruled}, err
 }
 
-// Verified is a sequence of moments that Archive.Verify has found intact.
+// Verified is a range of restore points that Archive.Verify found intact.
 type Verified struct {
 	From, To Moment
-	// Bases and Hashes count the bases and the state hashes that agree with the replay.
+	// Bases and Hashes count the base snapshots and state hashes that match the replay.
 	Bases, Hashes int
-	// Overruled is as in Restored. The moments within those stretches cannot be restored.
+	// Overruled is as in Restored. Points within those log ranges cannot be restored.
 	Overruled int
 }
 
-// Verify replays a line in a temporary directory, and compares the state with every base and with the hashes that the
-// cluster has recorded. It uses the Commands and CacheBytes of cfg. After a fault it continues with the next base, so
-// it may return both intact ranges and an error, which names all faults.
+// Verify replays a timeline in a temporary directory, and compares the state with every base snapshot and recorded
+// state hash. It uses cfg.Commands and cfg.CacheBytes. After a failure it resumes at the next base snapshot, so it may
+// return intact ranges together with an error that lists all failures.
 func (a *Archive) Verify(ctx context.Context, cfg Config, line uint64) (intact []Verified, _ error) {
 	opts, h, err := a.open(ctx, cfg, line)
 	if err != nil {
@@ -260,18 +263,18 @@ func (a *Archive) open(ctx context.Context, cfg Config, line uint64) (recovery.O
 	return opts, h, err
 }
 
-// ArchiveQuery selects calls in the log. A call must meet all conditions that are set.
+// ArchiveQuery selects commands in the archived log. A command must match every field that is set.
 type ArchiveQuery struct {
-	// Command is the name of a command. It also selects the scripts whose text has that name in quotes.
+	// Command matches commands by name, and scripts whose source contains that name in quotes.
 	Command string
-	// Key selects, unless it is nil, the calls that name the key, the scripts whose text has it in quotes, and the
-	// calls that replace whole databases.
+	// Key, if not nil, matches commands that name the key, scripts whose source contains it in quotes, and commands
+	// that replace whole databases.
 	Key []byte
-	// Since selects the calls from a time of day on.
+	// Since excludes commands logged before this time.
 	Since time.Time
 }
 
-// LoggedCall is a call in the log. It may have had no effect, such as a write in a transaction that was aborted.
+// LoggedCall is a command found in the log. It may have had no effect, for example if its transaction was aborted.
 type LoggedCall struct {
 	Index uint64
 	Time  time.Time
@@ -279,8 +282,8 @@ type LoggedCall struct {
 	Args  [][]byte
 }
 
-// Find calls found for each call in a line that the query selects, in order, until found returns false. It uses the
-// Commands of cfg. It continues after entries that are missing or damaged, and names them in its error.
+// Find calls found for each command in a timeline that matches query, in log order, until found returns false. It uses
+// cfg.Commands. Missing or damaged entries are skipped and reported in the returned error.
 func (a *Archive) Find(
 	ctx context.Context, cfg Config, line uint64, query ArchiveQuery, found func(LoggedCall) bool,
 ) error {
@@ -293,21 +296,22 @@ func (a *Archive) Find(
 	}))
 }
 
-// ShardTarget says what to restore for one shard of a sharded cluster.
+// ShardTarget is the restore point for one shard of a sharded cluster.
 type ShardTarget struct {
 	Shard uint32
-	// Location is that of the shard's own archive. It is empty for a shard that was joining, and had neither slots nor
-	// an archive yet.
+	// Location is the shard's own archive. It is empty if the shard was still joining and had neither slots nor an
+	// archive.
 	Location string
 	Target   RestoreTarget
-	// Shift is by how many log entries the target lies after the chosen moment, or before it if it is negative.
+	// Shift is the distance in log entries from the requested time to Target. It is negative if Target is earlier.
 	Shift int64
 }
 
-// ShardTargets returns the states of all shards at a time of day, or their newest states if at is zero. Where a move of
-// slots was under way, it chooses states that agree about that move. source.Location is the --archive of the home, and
-// others are those of shards that have another one. ShardTargets replays every archive from its last base in a
-// temporary directory, with the CacheBytes of cfg.
+// ShardTargets returns a restore point for every shard at the given time, or the latest points if at is zero. If a slot
+// move was in progress, it adjusts the points so that the shards agree on the state of the move.
+//
+// source.Location is the home shard's --archive, and others lists any different locations that other shards use. Each
+// archive is replayed from its last base snapshot in a temporary directory, using cfg.CacheBytes.
 func ShardTargets(
 	ctx context.Context, cfg Config, source ArchiveSource, others []string, at time.Time,
 ) (targets []ShardTarget, _ error) {
@@ -345,7 +349,7 @@ func ShardTargets(
 	return targets, err
 }
 
-// shardStores returns the places of the archives of all shards.
+// shardStores locates each shard's archive.
 func shardStores(ctx context.Context, source ArchiveSource, others []string) (map[shard.ID]objectstore.Store, error) {
 	stores := map[shard.ID]objectstore.Store{}
 	for i, name := range append([]string{source.Location}, others...) {
@@ -378,16 +382,16 @@ func shardStores(ctx context.Context, source ArchiveSource, others []string) (ma
 // Close.
 type Survivor struct {
 	ClusterID, NodeID uint64
-	// Members are all members that the cluster had, as far as this node knows.
+	// Members is the cluster's membership as last known to this node.
 	Members []raftnode.Member
-	// Committed is the index of the last log entry that this node knew to be committed. Last is the last one
-	// in its log, which may never have been acknowledged. Entries that only other nodes had are lost.
+	// Committed is the last log index that this node knew to be committed. Last is the end of its log, which may never
+	// have been acknowledged. Entries that reached only other nodes are lost.
 	Committed uint64
 	Last      raftnode.Position
-	// Corrupt is why the state counts as corrupt, or "".
+	// Corrupt is the reason the state is marked corrupt, or "".
 	Corrupt string
 
-	// Internal is no part of the API.
+	// Internal is not part of the API.
 	Internal survivorInternal
 
 	survivor *recovery.Survivor
@@ -395,8 +399,7 @@ type Survivor struct {
 
 type survivorInternal struct{ Halt *history.Halt }
 
-// OpenSurvivor opens the directory that cfg.DataDir names. Its node must not be running. Nothing is changed
-// before Recover.
+// OpenSurvivor opens cfg.DataDir, whose node must be stopped. Opening it does not change the data.
 func OpenSurvivor(cfg Config) (*Survivor, error) {
 	opts, err := cfg.resolve().RecoveryOptions()
 	if err != nil {
@@ -409,10 +412,11 @@ func OpenSurvivor(cfg Config) (*Survivor, error) {
 	return &Survivor{s.ClusterID, s.NodeID, s.Members, s.Committed, s.Last, s.Corrupt, survivorInternal{s.Halt}, s}, nil
 }
 
-// Recover turns the directory into that of a new cluster whose only node has the given id, and returns the id of that
-// cluster. It applies all entries of the log, including those that were never acknowledged. The old files remain in
-// the subdirectory before-recovery, and UndoRecovery can put them back until the new node is started. If Recover
-// fails, the directory is either unchanged, or the next process that uses it completes the recovery.
+// Recover converts the directory into a new single-node cluster with the given node id, and returns the new cluster id.
+// It applies the whole log, including entries that were never acknowledged.
+//
+// The old files are kept in the before-recovery subdirectory, and UndoRecovery can restore them until the new node is
+// started. If Recover fails, either the directory is unchanged or the next process to use it completes the recovery.
 func (s *Survivor) Recover(nodeID uint64) (clusterID uint64, err error) {
 	return s.survivor.Recover(nodeID)
 }
@@ -427,8 +431,8 @@ func UndoRecovery(cfg Config) error {
 	return recovery.Undo(opts)
 }
 
-// Trust lets Recover use a state that is marked as corrupt. It is for a cluster whose nodes have diverged, when no
-// majority can tell which state is right.
+// Trust lets Recover use a state that is marked corrupt. Use it when the nodes have diverged and no majority agrees on
+// the correct state.
 func (s *Survivor) Trust() { s.survivor.Trust() }
 
 // FirstFailing searches the log for an entry that the node cannot execute. It returns the index of the entry and the
@@ -438,8 +442,8 @@ func (s *Survivor) FirstFailing(begin func(index uint64)) (index uint64, why, er
 	return s.survivor.FirstFailing(begin)
 }
 
-// Skip replaces a log entry that no node can execute by an empty one. The same must be done on all nodes before any of
-// them starts again.
+// Skip replaces a log entry that no node can execute with an empty one. It must be called on every node before any of
+// them restarts.
 func (s *Survivor) Skip(index uint64) error { return s.survivor.Skip(index) }
 
 // Close unlocks the directory.

@@ -6,9 +6,8 @@ import (
 	"redoubt/internal/redis/resp"
 )
 
-// Command is a command that the program adds to the built-in ones: see Config.Commands. Name, Arity, Flags and
-// Func are required, and Keys if arguments are keys. The other fields are what COMMAND and COMMAND DOCS
-// report.
+// Command defines a custom command for Config.Commands. Name, Arity, Flags and Func are required, as is Keys if any
+// argument is a key. The descriptive fields are reported by COMMAND and COMMAND DOCS.
 //
 //	redoubt.Command{
 //		Name: "DOUBLE", Arity: 2, Flags: redoubt.Write | redoubt.DenyOOM, Keys: redoubt.KeyAt(1),
@@ -21,31 +20,33 @@ import (
 //		},
 //	}
 type Command struct {
-	// Name is in upper case. That of a subcommand begins with the name of its container: "TREE GET". If a later
-	// release has a built-in command of the same name, the name continues to refer to this command.
+	// Name must be upper case. A subcommand's name starts with its container's, as in "TREE GET". If a later release
+	// adds a built-in command with the same name, the custom command takes precedence.
 	Name string
-	// Arity is the number of words in a call, the name included. A negative arity -n means n or more.
+	// Arity is the number of arguments, including the command name. A negative arity -n means at least n.
 	Arity int
-	// Syntax names the arguments in the help of redis-cli: "key value... [COUNT count] [LEFT | RIGHT]".
+	// Syntax describes the arguments for redis-cli's help, as in "key value... [COUNT count] [LEFT | RIGHT]".
 	Syntax string
 	Flags  Flags
-	// Keys says which arguments are keys: KeyAt(1) for the first one.
+	// Keys identifies the key arguments, for example KeyAt(1) for the first.
 	Keys Keys
-	// Func executes a call. args[0] is the name. Every node executes the calls of a command with the flag
-	// Write, so Func must be a pure function of tx and args: no clock but tx.Now, no randomness but tx.Rand,
-	// no state of its own, no files, no network. A call that returns an error reply or panics has written
-	// nothing.
+	// Func implements the command; args[0] is the command name. If Func returns an error reply or panics, its writes
+	// are rolled back.
+	//
+	// Every replica executes a Write command independently, and they diverge unless all get the same result. Func must
+	// therefore depend only on tx and args. Use tx.Now and tx.Rand for time and randomness, keep no other state, and do
+	// no I/O.
 	Func func(tx *Tx, args [][]byte) Reply
-	// Added is the version of the program's commands that introduced this command, or 0 for the first version. Nodes
-	// refuse the command with ErrNotEnabled until all of them know it, which allows a rolling upgrade.
+	// Added is the version of the application's command set that introduced this command, or 0 for the first version.
+	// To allow rolling upgrades, the command fails with ErrNotEnabled until every node supports it.
 	Added uint32
-	// Sub makes the command a container. Every call is then a call of one of these subcommands.
+	// Sub makes the command a container that dispatches to these subcommands.
 	Sub []Command
 
 	Summary    string // one sentence
 	Complexity string
 	Group      string // default: custom
-	Since      string // version of the program
+	Since      string // application version
 	Tips       []string
 	Help       []string // lines of the HELP subcommand
 
@@ -53,32 +54,32 @@ type Command struct {
 	ReplacedBy      string
 }
 
-// Flags say what a Command does, and where it may be called.
+// Flags describe what a Command does and where it may be called.
 type Flags uint32
 
-// The flags of a Command. Every Command needs one of Write, ReadOnly and AtNode.
+// Every Command must set one of Write, ReadOnly and AtNode.
 const (
-	Write    = Flags(command.Write)    // may change keys: the calls go through the log, and every node executes them
-	ReadOnly = Flags(command.ReadOnly) // only reads keys: runs on the node that was asked
-	AtNode   = Flags(command.AtNode)   // has no Func but a handler in server.Config.Handlers
-	DenyOOM  = Flags(command.DenyOOM)  // adds data: refused when the memory limit is reached or the disk is full
+	Write    = Flags(command.Write)    // may modify keys; replicated through the log and executed on every node
+	ReadOnly = Flags(command.ReadOnly) // only reads keys; runs on the receiving node
+	AtNode   = Flags(command.AtNode)   // implemented in server.Config.Handlers instead of Func
+	DenyOOM  = Flags(command.DenyOOM)  // adds data; rejected when the memory limit is reached or the disk is full
 	Fast     = Flags(command.Fast)     // takes constant or logarithmic time
 	Admin    = Flags(command.Admin)    // in the ACL categories @admin and @dangerous
 	NoScript = Flags(command.NoScript) // can't be called by scripts or other commands
 	NoMulti  = Flags(command.NoMulti)  // can't be part of a transaction
 )
 
-// IsWrite reports whether the calls of a command go through the log.
+// IsWrite reports whether the command is replicated through the log.
 func (f Flags) IsWrite() bool { return command.Flags(f).IsWrite() }
 
 // Names returns the flags as COMMAND reports them.
 func (f Flags) Names() []string { return command.Flags(f).Names() }
 
-// Keys says which arguments of a Command are keys. Use KeyAt or KeysFrom to create it.
+// Keys identifies the key arguments of a Command. Create it with KeyAt or KeysFrom.
 type Keys command.Keys
 
-// KeyAt says that the arguments with these indexes are keys. The name of the command has index 0. Users need
-// permission to read these keys and, if the command has the flag Write, to write them.
+// KeyAt declares the arguments at the given indexes as keys; the command name is at index 0. Callers need ACL
+// permission to read these keys and, for a Write command, to write them.
 func KeyAt(indexes ...int) Keys {
 	var keys Keys
 	for _, index := range indexes {
@@ -87,22 +88,23 @@ func KeyAt(indexes ...int) Keys {
 	return keys
 }
 
-// KeysFrom says that all arguments from this index on are keys: see KeyAt.
+// KeysFrom is like KeyAt for all arguments from index onwards.
 func KeysFrom(index int) Keys {
 	return Keys{{Flags: keyFlags, First: index, Last: -1, Step: 1}}
 }
 
 const keyFlags = command.KeyRW | command.KeyAccess | command.KeyUpdate
 
-// Tx is the transaction in which the Func of a Command runs: it sees the keyspace at one log position. Only the
-// goroutine that called Func may use it, and only until Func returns. After that Call answers with ErrTxDone, and the
+// Tx is the transaction in which a Command's Func runs. It sees the keyspace at a single log position. It may be used
+// only on the goroutine that runs Func, and only until Func returns. After that, Call fails with ErrTxDone and the
 // other methods do nothing.
 type Tx struct{ tx *command.Tx }
 
-// Call executes another command, built-in or added by the program. Its writes become part of the calling command. The
-// arguments are as for Node.Do, except that times are always passed as data before cluster version 3, because all
-// builds in a cluster have to write the same. The reply is an error for commands that scripts cannot call, and for
-// writes if the calling command has the flag ReadOnly.
+// Call executes a built-in or custom command, whose writes become part of the calling command. It rejects commands that
+// scripts cannot call, and rejects writes if the calling command is ReadOnly.
+//
+// Arguments are encoded as in Node.Do. Below cluster version 3, however, times are always encoded as data, so that all
+// builds in the cluster write the same bytes.
 func (tx *Tx) Call(name string, args ...any) Reply {
 	words, err := goargs.Encode(args)
 	if err != nil {
@@ -119,18 +121,18 @@ func (tx *Tx) Call(name string, args ...any) Reply {
 	return ReplyOf(reply)
 }
 
-// Now returns the time of the call in milliseconds since 1970. It is the same on all nodes, and never decreases. It
-// therefore differs from the time of day after the clocks of a majority were set back. TIME returns the time of day.
+// Now returns the command's time in Unix milliseconds. It is the same on every node and never decreases, so it differs
+// from wall-clock time after a majority of the clocks are set back. TIME returns the wall-clock time.
 func (tx *Tx) Now() int64 { return tx.tx.Now() }
 
-// Rand returns the next random number of the call. In a command that writes it is the same on all nodes.
+// Rand returns a pseudo-random number. In a Write command, every node sees the same sequence.
 func (tx *Tx) Rand() uint64 { return tx.tx.Rand() }
 
 // DB returns the number of the client's database.
 func (tx *Tx) DB() int { return tx.tx.DB() }
 
-// Writes reports whether this call may write. A command with the flag Write may not write if a read-only script has
-// called it.
+// Writes reports whether this invocation may write. It is false even for a Write command if a read-only script called
+// it.
 func (tx *Tx) Writes() bool { return tx.tx.Writes() }
 
 // Notify publishes a keyspace notification for a key. Its class is d (module) in notify-keyspace-events.
@@ -139,7 +141,7 @@ func (tx *Tx) Notify(event, key string) { tx.tx.Notify(event, key) }
 // Publish sends a message to the subscribers of a channel on all nodes.
 func (tx *Tx) Publish(channel, message string) { tx.tx.Publish(channel, message) }
 
-// specs describes the commands to the command table.
+// specs converts custom commands to command table entries.
 func specs(commands []Command) []command.Spec {
 	var all []command.Spec
 	for _, c := range commands {

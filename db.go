@@ -19,10 +19,10 @@ import (
 )
 
 const (
-	// A pipeline is executed in requests of at most this number of commands and bytes, as in the server.
+	// As in the server, a pipeline is split into requests at these limits.
 	pipelineCallsMax = 4096
 	pipelineBytesMax = 1 << 20
-	// argumentMax and requestMax are the limits that the server has by default, in bytes.
+	// argumentMax and requestMax match the server's default size limits, in bytes.
 	argumentMax = 64 << 20
 	requestMax  = argumentMax + 1<<20
 )
@@ -33,7 +33,7 @@ const (
 	errAtomicSize   = Error("ERR the transaction is larger than a request may be (65 MB)")
 )
 
-// ErrChanged means that a watched key has changed. Nothing of the transaction was executed.
+// ErrChanged means that a transaction was not executed because a watched key changed.
 var ErrChanged = errors.New("a watched key has changed; nothing was executed")
 
 // Cmd is a command and its arguments, in the form that Node.Do accepts.
@@ -41,24 +41,24 @@ type Cmd []any
 
 // Do executes a command and returns its reply. Reply.Err returns the error, if any.
 //
-// Arguments are strings, byte slices, numbers, true and false (1 and 0), nil (the empty string), and values
-// that marshal themselves as text or binary. An argument is limited to 64 MB, and a command to 65 MB.
+// Arguments may be strings, byte slices, numbers, booleans (sent as 1 and 0), nil (the empty string), or values that
+// implement encoding.TextMarshaler or encoding.BinaryMarshaler. An argument is limited to 64 MB, and a command to 65
+// MB.
 //
-// Where a command expects a period, such as after EX, a time.Duration is converted to the unit of that argument. Where
-// it expects a moment, such as after EXAT, a time.Time is. Both are rounded up, and one in the place of the other is
-// refused. As data, such as a value, a member or an argument of a script, a time.Duration is a number of nanoseconds
-// and a time.Time is text in RFC 3339 format. A time.Duration in any other place is refused.
+// A time.Duration is converted to the right unit where the command expects a duration, such as after EX, and a
+// time.Time where it expects a timestamp, such as after EXAT. Both are rounded up, and passing one in place of the
+// other is an error. When used as data (a value, a member or a script argument), a time.Duration is encoded in
+// nanoseconds and a time.Time in RFC 3339 format. A time.Duration is rejected anywhere else.
 //
-// When a write is answered, it is on the disks of a majority. If ctx ends before that, the outcome of the
-// write is not known: the error is then both ErrUncertain and the error of ctx. If ctx has already ended when Do is
-// called, the command is not executed.
+// A write returns once a majority has committed it. If ctx is done first, the outcome is unknown, and the error matches
+// both ErrUncertain and ctx.Err(). If ctx is already done when Do is called, the command is not executed.
 //
-// Commands that belong to a connection, such as SUBSCRIBE and CLIENT, are refused: see Node.Subscribe.
-// Commands that block answer at once, as in a transaction. ACLs do not apply.
+// Commands that need a connection, such as CLIENT and SUBSCRIBE, are rejected; use Node.Subscribe for the latter.
+// Blocking commands return immediately, as they do in a transaction. ACLs do not apply.
 func (n *Node) Do(ctx context.Context, args ...any) Reply { return n.DB(0).Do(ctx, args...) }
 
-// Pipeline executes commands one after the other and returns a reply to each. It is faster than Do in a loop:
-// the writes share log entries. Other commands may run between them: see Atomic.
+// Pipeline executes commands in order and returns one reply for each. It is faster than calling Do in a loop because
+// writes share log entries. Other commands may be interleaved; use Atomic to prevent that.
 func (n *Node) Pipeline(ctx context.Context, cmds ...Cmd) []Reply {
 	return n.DB(0).Pipeline(ctx, cmds...)
 }
@@ -81,13 +81,13 @@ func (n *Node) Watch(ctx context.Context, keys ...string) (*Watched, error) {
 	return n.DB(0).Watch(ctx, keys...)
 }
 
-// DB is one of the 16 databases of a node, as chosen by SELECT.
+// DB is a handle to one of the 16 logical databases that SELECT chooses from.
 type DB struct {
 	node *Node
 	db   int
 }
 
-// DB returns a database by its number, from 0 to 15. With any other number, all commands fail.
+// DB returns the database with the given number. If number is not between 0 and 15, all commands on it fail.
 func (n *Node) DB(number int) *DB { return &DB{n, number} }
 
 // Do is Node.Do in this database.
@@ -185,9 +185,8 @@ func (d *DB) Watch(ctx context.Context, keys ...string) (*Watched, error) {
 	return &Watched{d, command.WatchedKeys(&call, &req.Replies[0])}, nil
 }
 
-// Atomic is Node.Atomic if none of the keys was written since Watch. Otherwise nothing is executed on any
-// node, and the error is ErrChanged. It may be called again, but its own writes to the keys count as changes,
-// too.
+// Atomic is like Node.Atomic, but executes nothing and returns ErrChanged if a watched key has been written since
+// Watch. It may be called repeatedly, but its own writes to the watched keys also count as changes.
 func (w *Watched) Atomic(ctx context.Context, cmds ...Cmd) ([]Reply, error) {
 	return w.db.atomic(ctx, w.seen, cmds)
 }
@@ -199,7 +198,7 @@ func (d *DB) valid() error {
 	return nil
 }
 
-// resolve finds a command and converts its arguments, or returns why it cannot be executed.
+// resolve looks up and validates a command, and encodes its arguments.
 func (d *DB) resolve(ctx context.Context, cmd Cmd) (*command.Spec, [][]byte, error) {
 	args, err := goargs.Encode(cmd)
 	if err == nil {
@@ -356,25 +355,25 @@ func (n *Node) configSet(ctx context.Context, pairs [][]byte) Reply {
 	return ReplyOf(req.Replies[0])
 }
 
-// subscriptionBuffer is how many messages can wait for a subscriber.
+// subscriptionBuffer is the number of messages buffered for each subscriber.
 const subscriptionBuffer = 1024
 
-// Reasons for the end of a Subscription.
+// These errors end a Subscription.
 var (
 	// ErrMissed means that messages may have been lost, because this node was cut off from another one.
 	// Subscribe again, and reread the data that the messages refer to.
 	ErrMissed = node.ErrMissed
-	// ErrSlow means that 1024 messages were waiting for the subscriber.
+	// ErrSlow means that the subscriber's buffer of 1024 messages overflowed.
 	ErrSlow = errors.New("the subscriber is too slow")
 )
 
 // Message is a message that was published to a channel.
 type Message struct {
 	Channel, Text string
-	Pattern       string // of the Subscription that matched the channel
+	Pattern       string // the subscription pattern that matched Channel
 }
 
-// Subscription receives messages. It never skips a message, but ends instead: see Err.
+// Subscription is a stream of published messages. It ends with an error rather than skip a message; see Err.
 type Subscription struct {
 	node     *Node
 	patterns [][]byte
@@ -384,10 +383,10 @@ type Subscription struct {
 	err error // nil until messages is closed
 }
 
-// Subscribe receives the messages of all channels that match one of the patterns, as PSUBSCRIBE does: those
-// published at any node, and the keyspace notifications that notify-keyspace-events turns on. The Subscription
-// ends when ctx ends, when the node closes, and when a message may have been missed. Errors: ErrNoLeader,
-// ErrClosed, and that of ctx.
+// Subscribe subscribes to all channels that match any of the patterns, like PSUBSCRIBE. It delivers messages published
+// on any node, and the keyspace notifications enabled by notify-keyspace-events. The Subscription ends when ctx is
+// done, the node closes, or a message may have been missed. Subscribe itself can fail with ErrNoLeader, ErrClosed or
+// ctx.Err().
 //
 //	news, err := node.Subscribe(ctx, "news.*")
 //	if err != nil {
@@ -408,11 +407,11 @@ func (n *Node) Subscribe(ctx context.Context, patterns ...string) (*Subscription
 	return s, nil
 }
 
-// Messages returns the channel of the messages. It is closed when the subscription has ended.
+// Messages returns the channel on which messages are delivered. It is closed when the subscription ends.
 func (s *Subscription) Messages() <-chan Message { return s.messages }
 
-// Err returns why the subscription has ended: ErrMissed, ErrSlow, ErrClosed (also after Close), or the error
-// of the context. It is nil before.
+// Err returns nil while the subscription is active. Afterwards it returns ErrMissed, ErrSlow, the context's error, or
+// ErrClosed if the subscription or the node was closed.
 func (s *Subscription) Err() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -422,12 +421,12 @@ func (s *Subscription) Err() error {
 // Close ends the subscription.
 func (s *Subscription) Close() { s.node.node.Unsubscribe((*subscriber)(s)) }
 
-// subscriber is a Subscription as the node sees it.
+// subscriber implements node.Subscriber without adding its methods to the exported Subscription.
 type subscriber Subscription
 
 var _ node.Subscriber = (*subscriber)(nil)
 
-// Receive is part of node.Subscriber.
+// Receive implements node.Subscriber.
 func (s *subscriber) Receive(m fsm.Message) (wanted bool, err error) {
 	for _, pattern := range s.patterns {
 		if !glob.Match(pattern, m.Channel, false) {
@@ -443,7 +442,7 @@ func (s *subscriber) Receive(m fsm.Message) (wanted bool, err error) {
 	return false, nil
 }
 
-// End is part of node.Subscriber.
+// End implements node.Subscriber.
 func (s *subscriber) End(why error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

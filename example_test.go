@@ -16,7 +16,7 @@ import (
 	"redoubt/wire"
 )
 
-// must ends the program after an error.
+// must exits if err is not nil.
 func must[T any](v T, err error) T {
 	if err != nil {
 		log.Fatal(err)
@@ -24,10 +24,10 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-// temporary returns a directory for the data of an example. Real programs use one that stays.
+// temporary returns a throwaway data directory. A real application uses a persistent one.
 func temporary() string { return must(os.MkdirTemp("", "redoubt-example")) }
 
-// A node inside a program.
+// Open an embedded node and run commands on it.
 func Example() {
 	dir := temporary()
 	defer os.RemoveAll(dir)
@@ -53,7 +53,7 @@ func Example() {
 	// true
 }
 
-// A pipeline, and a transaction that is executed only if a key has not changed.
+// Run a pipeline, then a transaction that commits only if a watched key is unchanged.
 func ExampleNode_Watch() {
 	dir := temporary()
 	defer os.RemoveAll(dir)
@@ -74,7 +74,7 @@ func ExampleNode_Watch() {
 	// [] a watched key has changed; nothing was executed
 }
 
-// Three nodes in one process, as in tests. A read on one node sees the writes of the others.
+// Run three nodes in one process, as a test might. A read on any node observes writes made through the others.
 func ExampleOpen_cluster() {
 	cluster := map[uint64]string{}
 	listeners := map[uint64]net.Listener{}
@@ -99,8 +99,7 @@ func ExampleOpen_cluster() {
 	// hello
 }
 
-// A command that the program adds. It is atomic and replicated, and clients, scripts and transactions can call
-// it.
+// Define a custom command. It is atomic and replicated, and clients, scripts and transactions can all call it.
 func ExampleCommand() {
 	takeMax := redoubt.Command{
 		Name: "TAKEMAX", Arity: 3, Flags: redoubt.Write | redoubt.DenyOOM, Keys: redoubt.KeyAt(1),
@@ -135,7 +134,7 @@ func ExampleCommand() {
 	// 9
 }
 
-// A command that works on a key that is not there yet.
+// Handle a missing key in a custom command.
 func ExampleTx_Call() {
 	double := redoubt.Command{
 		Name: "DOUBLE", Arity: 2, Flags: redoubt.Write | redoubt.DenyOOM, Keys: redoubt.KeyAt(1),
@@ -159,7 +158,7 @@ func ExampleTx_Call() {
 	// 1 2
 }
 
-// Nodes that prove a secret to each other. wire.Watch reads the file again when it has changed.
+// Authenticate peers with a cluster secret. wire.Watch reloads the file when it changes.
 func ExampleConfig() {
 	dir := temporary()
 	defer os.RemoveAll(dir)
@@ -177,7 +176,7 @@ func ExampleConfig() {
 	// Output: PONG
 }
 
-// A backup of the whole data set, and a new cluster that begins with it.
+// Take a backup and restore it into a new cluster.
 func ExampleNode_Backup() {
 	dir := temporary()
 	defer os.RemoveAll(dir)
@@ -199,7 +198,7 @@ func ExampleNode_Backup() {
 	// Output: hello
 }
 
-// A program that serves Redis clients, too.
+// Serve Redis clients from an embedded node.
 func ExampleEngine() {
 	dir := temporary()
 	defer os.RemoveAll(dir)
@@ -222,7 +221,7 @@ func ExampleEngine() {
 	// client
 }
 
-// Hooks, and work that only the leader does.
+// Register hooks, and run a job on the leader only.
 func ExampleNode_WhileLeader() {
 	dir := temporary()
 	defer os.RemoveAll(dir)
@@ -244,7 +243,7 @@ func ExampleNode_WhileLeader() {
 	// <nil>
 }
 
-// Messages that clients and scripts publish on any node, and keyspace notifications.
+// Receive keyspace notifications and messages published on any node.
 func ExampleNode_Subscribe() {
 	dir := temporary()
 	defer os.RemoveAll(dir)

@@ -1,6 +1,5 @@
-// Package redoubt is a replicated, durable store with Redis's data types, for use inside a Go program. A Node
-// is one replica of it: the nodes of a cluster agree on the order of all writes through Raft and keep their
-// state in Pebble.
+// Package redoubt embeds a replicated, durable store with Redis data types in a Go application. A [Node] is one
+// replica. The nodes of a cluster order all writes through Raft and store their state in Pebble.
 //
 //	node, err := redoubt.Open(redoubt.Config{DataDir: "data"})
 //	if err != nil {
@@ -9,13 +8,24 @@
 //	defer node.Close()
 //	visits, err := node.Do(ctx, "INCR", "visits").Int()
 //
-// When a write is answered, it is on the disks of a majority of the nodes. A read sees every write that was
-// answered before the read began, unless Config.Reads is ReadsLocal.
+// # Guarantees
 //
-// Beside single commands (Node.Do) there are pipelines, transactions and subscriptions. The program can add
-// commands of its own (Config.Commands), follow what happens to the node (Config.Hooks), and do work on one
-// node at a time (Node.WhileLeader). Package redoubt/server serves Redis clients from a Node.
-// docs/EMBEDDING.md is the manual.
+// By default, a write is acknowledged only after a majority of the voters have synced it to disk, and a read observes
+// every write that was acknowledged before the read began. Config.AppendFsync and Config.Reads can relax these
+// guarantees. A write that fails with [ErrUncertain] may or may not take effect, so retry it only if it is idempotent.
+//
+// # Overview
+//
+// [Node.Do] executes a single command and returns a [Reply]. [Node.Pipeline] batches commands, [Node.Atomic] and
+// [Node.Watch] provide transactions, and [Node.Subscribe] receives published messages. All of them work on any node:
+// followers forward writes to the leader.
+//
+// An application can define its own replicated commands ([Command]), react to leadership and membership changes
+// ([Hooks]), and run a background job on one node at a time ([Node.WhileLeader]). [Node.Backup], [Restore], [Archive]
+// and [Survivor] cover backups and disaster recovery.
+//
+// A Node listens only for its peers. To serve Redis clients as well, pass its [Engine] to package redoubt/server. See
+// docs/EMBEDDING.md for a guide.
 package redoubt
 
 import (
@@ -40,42 +50,44 @@ var (
 	ErrUncertain = nodeinfo.ErrUncertain
 	// ErrClosed means that the node is closing or has failed. Nothing was executed.
 	ErrClosed = nodeinfo.ErrClosed
-	// ErrCorrupt means that the state of this node is damaged. Nothing was executed.
+	// ErrCorrupt means that this node's state is corrupt. Nothing was executed.
 	ErrCorrupt = nodeinfo.ErrCorrupt
-	// ErrTooOld means that a local read was refused because the state of this node may be older than
-	// Config.MaxStaleness.
+	// ErrTooOld means that a local read was rejected because this node's state may be older than Config.MaxStaleness.
 	ErrTooOld = nodeinfo.ErrStale
-	// ErrNotEnabled means that not all nodes are known to have the command yet: see Command.Added. It was not
-	// executed. The error can also occur briefly in a new cluster, so retry the command.
+	// ErrNotEnabled means that the command was not executed because some node may not support it yet (see
+	// Command.Added). A new cluster can also return this error briefly, so retry the command.
 	ErrNotEnabled = errors.New("the command is refused until every node knows it")
-	// ErrTxDone means that a Tx was used after its Command had returned, or by two goroutines at a time.
+	// ErrTxDone means that a Tx was used concurrently, or after its Command had returned.
 	ErrTxDone = command.ErrTxDone
 )
 
-// ErrDamaged matches the errors of Open and Node.Err that report damage to the data directory. With Config.SelfHeal,
-// close the node and open it again: it then gets its data from the other members.
+// ErrDamaged matches errors from Open and Node.Err that report a damaged data directory. With Config.SelfHeal, closing
+// and reopening the node rebuilds its data from the other members.
 var ErrDamaged = damage.Err
 
-// RemovedError is what Open and Node.Err return for a node that was removed from its cluster. Use errors.As
-// with a *RemovedError.
+// RemovedError is returned by Open and Node.Err if the node was removed from its cluster. Use errors.As with a
+// *RemovedError.
 type RemovedError = raftnode.RemovedError
 
-// CopyError is what Open and Node.Err return for a node that runs on a copy of a data directory, if the original is in
-// use or was used after the copy was made. Use errors.As with a *CopyError.
+// CopyError is returned by Open and Node.Err if the data directory is a copy, and the original is in use or has been
+// used since the copy was made. Use errors.As with a *CopyError.
 type CopyError = raftnode.CopyError
 
-// ReplacedError is what Open and Node.Err return if another data directory has taken the place of the node's. Use
+// ReplacedError is returned by Open and Node.Err if another data directory has replaced this one in the cluster. Use
 // errors.As with a *ReplacedError.
 type ReplacedError = raftnode.ReplacedError
 
-// Node is one replica. Its methods may be called by any number of goroutines.
+// Node is one replica of the store. It is safe for concurrent use.
+//
+// Create a Node with Open, or with Prepare followed by Load, and watch Failed while it runs. Close alone is always
+// safe. For a planned stop that keeps the cluster available, call AwaitSpare, HandOver and Close, in that order.
 type Node struct {
 	node  *node.Node
 	hooks Hooks
 }
 
-// Open starts a node on its data directory, which it creates on the first start. It returns before there is a
-// leader: the first commands wait for one. A node without data may have to wait for others: see PrepareContext.
+// Open starts a node, creating its data directory if necessary. It does not wait for an election; the first commands
+// do. Open may block if the node has no data and must hear from its peers first. Use PrepareContext to bound that wait.
 func Open(cfg Config) (*Node, error) {
 	n, err := Prepare(cfg)
 	if err != nil {
@@ -87,9 +99,9 @@ func Open(cfg Config) (*Node, error) {
 	return n, nil
 }
 
-// Prepare performs the fast first part of Open, and leaves opening the data to Load. Between the two calls the program
-// can attach a server to the node, which relays its clients to other nodes while Load runs. Until Load returns, only
-// Load, Close and the methods that package server uses may be called.
+// Prepare performs the fast first phase of Open and leaves opening the data to Load. Between the two calls, the
+// application can attach a server, which relays its clients to other nodes while Load runs. Until Load returns, only
+// Load, Close and the methods used by package server may be called.
 func Prepare(cfg Config) (*Node, error) {
 	inner, err := node.Prepare(cfg.resolve())
 	if err != nil {
@@ -98,8 +110,8 @@ func Prepare(cfg Config) (*Node, error) {
 	return &Node{node: inner, hooks: cfg.Hooks}, nil
 }
 
-// PrepareContext is Prepare for a node that may have to wait for other nodes or for its archive: see Config.SelfHeal.
-// The node logs what it waits for, and waits until ctx ends. ctx has no effect after the call.
+// PrepareContext is like Prepare, but stops waiting for other nodes or for the archive (see Config.SelfHeal) when ctx
+// is done. The node logs what it is waiting for. ctx has no effect once PrepareContext has returned.
 func PrepareContext(ctx context.Context, cfg Config) (*Node, error) {
 	inner, err := node.PrepareContext(ctx, cfg.resolve())
 	if err != nil {
@@ -108,7 +120,7 @@ func PrepareContext(ctx context.Context, cfg Config) (*Node, error) {
 	return &Node{node: inner, hooks: cfg.Hooks}, nil
 }
 
-// Load opens the data of a node that Prepare has returned, and starts it. After an error the node is closed.
+// Load opens the data of a prepared node and starts it. If Load fails, the node is closed.
 func (n *Node) Load() error {
 	if err := n.node.Load(); err != nil {
 		return err
@@ -117,43 +129,45 @@ func (n *Node) Load() error {
 	return nil
 }
 
-// Join creates the data directory of a node that joins a running cluster. Call Open afterwards. It asks the members at
-// seeds, which are client addresses, until one of them admits the node or ctx ends. A host name may stand for several
-// addresses. If the directory already belongs to a node, Join does nothing. An interrupted Join can be resumed by
-// calling it again.
+// Join adds a node to a running cluster and creates its data directory. Call Open afterwards.
+//
+// seeds lists the client addresses of existing members; a host name may resolve to several. Join keeps trying them
+// until one admits the node or ctx is done. It does nothing if the directory already belongs to a node, and an
+// interrupted Join can be resumed by calling it again.
 func Join(ctx context.Context, cfg Config, seeds []string) error {
 	return node.Join(ctx, cfg.resolve(), seeds)
 }
 
-// Close stops the node and makes its state durable, so that the next start has nothing to replay. Commands
-// under way fail with ErrClosed or ErrUncertain. Close does not wait for another leader: see HandOver. Close is
-// idempotent.
+// Close stops the node and flushes its state, so that no log replay is needed at the next startup. In-flight commands
+// fail with ErrClosed or ErrUncertain. Close does not transfer leadership; see HandOver. It is idempotent.
 func (n *Node) Close() error { return n.node.Close() }
 
-// AwaitSpare tells the other members that this node is about to stop, and waits until they are a majority that works
-// without it. It also returns nil if waiting cannot help, as with fewer than three voters. The node serves meanwhile.
-// Call HandOver and Close next, also after an error, because other nodes that want to stop no longer count on this one.
+// AwaitSpare announces that this node is about to stop, and waits until that is safe because the other members form a
+// working majority. The node keeps serving meanwhile. AwaitSpare also returns nil if waiting cannot help, for example
+// with fewer than three voters.
+//
+// Call HandOver and Close next even if AwaitSpare fails, because other nodes that are waiting to stop no longer count
+// this one as available.
 func (n *Node) AwaitSpare(ctx context.Context) error { return n.node.AwaitSpare(ctx) }
 
-// HandOver transfers leadership to another node if this node is the leader, and waits briefly for the transfer. Call it
-// before Close, so that the other nodes do not have to wait for an election timeout. For the next five minutes, the
-// node makes no use of its Config.LeaderPriority.
+// HandOver transfers leadership away from this node, if it is the leader, and waits briefly for the transfer. Calling
+// it before Close saves the cluster an election timeout. The node then ignores its Config.LeaderPriority for five
+// minutes.
 func (n *Node) HandOver() { n.node.HandOver() }
 
-// Failed returns a channel that is closed when the node cannot continue: after a disk error, when its data is damaged,
-// or when it was removed from the cluster. Err says why. Close the node then, and end the process or open the node
-// again.
+// Failed returns a channel that is closed when the node cannot continue, because of a disk error, damaged data or its
+// removal from the cluster. Err reports the cause. The application should close the node, then exit or reopen it.
 func (n *Node) Failed() <-chan struct{} { return n.node.Failed() }
 
-// Err returns why the node has failed, or nil.
+// Err returns the error that caused the node to fail, or nil.
 func (n *Node) Err() error { return n.node.Err() }
 
-// Snapshot makes a snapshot of this node's state and truncates its log. The node does so by itself when the
-// log has grown: see Config.SnapshotLogBytes.
+// Snapshot takes a snapshot of this node's state and truncates its log. The node also does this automatically; see
+// Config.SnapshotLogBytes.
 func (n *Node) Snapshot(ctx context.Context) error { return n.node.Snapshot(ctx) }
 
-// WaitReplicas waits until at least count other members have on disk what was committed before the call, or
-// until ctx ends. It returns how many have it.
+// WaitReplicas waits until at least count other members have persisted everything committed before the call, or until
+// ctx is done. It returns the number of members that have.
 func (n *Node) WaitReplicas(ctx context.Context, count int) (int, error) {
 	return n.node.WaitReplicas(ctx, count)
 }
@@ -172,63 +186,64 @@ func (n *Node) SetReplicaReadOnly(on bool) { n.node.SetReplicaReadOnly(on) }
 // SetLeaderPriority changes Config.LeaderPriority.
 func (n *Node) SetLeaderPriority(priority uint32) { n.node.SetLeaderPriority(priority) }
 
-// Hooks are functions that the node calls when something happens to it. One goroutine calls them, one after
-// the other, so a slow hook delays only the following hooks. They may use the node but not close it. Changes that
-// happen while a hook runs are not queued: the next call reports the latest state, and no state is reported twice.
+// Hooks are callbacks for a node's lifecycle, leadership and membership events. Any of them may be nil.
+//
+// Hooks run sequentially on a dedicated goroutine, so a slow hook delays only later hooks. They may use the node but
+// must not close it. Changes that occur while a hook is running are coalesced: the next call reports the latest state,
+// and no state is reported twice.
 //
 //	redoubt.Hooks{Leader: func(n *redoubt.Node, v redoubt.View) { log.Print("leading in term ", v.Term) }}
 type Hooks struct {
 	// Start is called first, as soon as the node accepts commands.
 	Start func(n *Node)
-	// Leader, Follower and Candidate are called when the role of the node, the term or the leader has changed.
+	// Leader, Follower and Candidate are called when the node's role, the term or the leader changes.
 	Leader, Follower, Candidate func(n *Node, v View)
-	// Members is called at the start and whenever the members of the cluster have changed.
+	// Members is called at startup and after each membership change.
 	Members func(n *Node, members []Member)
-	// Stop is called last. err is nil if the node is being closed, and is the cause if the node has failed.
+	// Stop is called last. err is the cause if the node failed, and nil if it is being closed.
 	Stop func(n *Node, err error)
 }
 
-// View is a node's current knowledge of the leadership.
+// View describes the cluster's leadership as one node sees it.
 type View struct {
 	Role          string // leader, follower, candidate or learner
 	Term, Leader  uint64 // Leader is 0 while none is known
-	LeaderAddr    string // for clients; empty if it is not known or the leader has none
-	LeaderTLSAddr string // for clients with TLS
-	// Live says that the leader has answered within the last few heartbeats. Otherwise the leader may have failed.
+	LeaderAddr    string // the leader's client address; empty if unset or unknown
+	LeaderTLSAddr string // the same for TLS clients
+	// Live reports whether the leader has responded within the last few heartbeats. If not, it may have failed.
 	Live bool
 }
 
-// Member is a member of the cluster. Only the leader knows some of the fields; Node.Progress asks it.
+// Member describes a cluster member. Some fields are known only to the leader; use Node.Progress to fetch them.
 type Member struct {
 	ID          uint64
 	RaftAddr    string
-	ClientAddr  string // empty if the member has no listener for clients
-	TLSAddr     string // for clients with TLS; empty if there is none or it is not known yet
+	ClientAddr  string // empty if the member does not serve clients
+	TLSAddr     string // address for TLS clients; empty if unset or not yet known
 	Voter       bool   // false for a learner
 	Leader      bool
 	Self        bool
 	Match       uint64 // the last log index known to be on its disk; leader only
 	Lag         uint64 // log entries that it still has to receive; leader only
 	Active      bool   // it has answered recently; leader only
-	Incarnation uint64 // of its data directory
+	Incarnation uint64 // identifies its data directory
 	Corrupt     bool   // its state is damaged; known to the leader and the member
-	Version     uint32 // the newest cluster version that its build knows; 0 until it has said so
+	Version     uint32 // the newest cluster version that its build supports; 0 until reported
 	Space       string // free disk space: ok, low or none; leader only
-	// SentinelAddr and SentinelTLSAddr are for clients of Redis Sentinel; empty if there is none or it is not known
-	// yet.
+	// SentinelAddr and SentinelTLSAddr are the addresses for Sentinel clients; empty if unset or not yet known.
 	SentinelAddr, SentinelTLSAddr string
 }
 
-// View returns who leads. It does not wait.
+// View returns this node's view of the leadership. It does not block.
 func (n *Node) View() View { return View(n.node.View()) }
 
 // Leading reports whether this node believes that it is the leader. It returns false after Close.
 func (n *Node) Leading() bool { return n.node.Leading() }
 
-// Members returns the members of the cluster, without the fields that only the leader knows. It does not wait.
+// Members returns the cluster's members without the leader-only fields. It does not block.
 func (n *Node) Members() []Member { return membersOf(n.node.Members()) }
 
-// Progress returns the members of the cluster with all fields. It asks the leader.
+// Progress is like Members, but queries the leader to fill in all fields.
 func (n *Node) Progress(ctx context.Context) ([]Member, error) {
 	members, err := n.node.Progress(ctx)
 	return membersOf(members), err
@@ -272,11 +287,11 @@ func (n *Node) runHooks() {
 	}
 }
 
-// report calls the hooks for what has changed since last. It returns false if nothing has.
+// report calls the hooks for any changes since last, and reports whether there were any.
 func (n *Node) report(last *reported) (changed bool) {
 	members := n.Members()
 	for i := range members {
-		members[i].Leader = false // a change of the leader is not one of the members
+		members[i].Leader = false // a new leader is not a membership change
 	}
 	if !slices.Equal(members, last.members) {
 		changed = true
@@ -303,17 +318,18 @@ func (n *Node) report(last *reported) (changed bool) {
 	return true
 }
 
-// ErrNotLeader is the cause with which the context of WhileLeader's work ends when this node may no longer be the
-// leader.
+// ErrNotLeader is the cause with which WhileLeader cancels its work when this node may have lost leadership.
 var ErrNotLeader = errors.New("this node does not lead any more")
 
-// leaseRetry is how often a node that has become the leader checks whether its lease has begun.
+// leaseRetry is how often a newly elected leader checks whether its lease has started.
 const leaseRetry = 20 * time.Millisecond
 
-// WhileLeader runs work while this node leads. If every node of a cluster calls it, one of them works at a
-// time, and another one begins when that node fails. The context of work ends when another leader is heard of
-// and, at the latest, when the lease of this node ends: before any other node can lead. WhileLeader waits for
-// work to return, and runs it again when the node leads again.
+// WhileLeader runs work whenever this node is the leader. If every node calls it, the work runs on one node at a time
+// and fails over with the leadership.
+//
+// The context passed to work is cancelled when this node learns of another leader, or at the latest when its lease
+// expires, which happens before any other node can lead. WhileLeader then waits for work to return, and calls it again
+// if the node regains leadership.
 //
 //	err := node.WhileLeader(ctx, func(ctx context.Context) error {
 //		for ctx.Err() == nil {
@@ -322,15 +338,16 @@ const leaseRetry = 20 * time.Millisecond
 //		return nil
 //	})
 //
-// It returns the result of work if work returned before its context was cancelled. Otherwise it returns when ctx ends,
-// or with ErrClosed when the node is closed.
+// If work returns before its context is cancelled, WhileLeader returns its result. Otherwise WhileLeader returns when
+// ctx is done, or with ErrClosed when the node is closed.
 //
-// Two nodes can work at the same time only if work ignores its context, if the process was suspended after work last
-// checked the context, or if the clocks of two machines differ in speed by more than a tenth. Protect anything that
-// must not happen twice with a fencing token. For data in Redoubt: write a key, Watch it, and make all writes with
-// Watched.Atomic, which fails once another node has written that key. For anything else: write a key, ask for its
-// VERSION, which is higher than that of every leader before, and let the other side refuse a version that is lower than
-// one it has seen.
+// Work can overlap on two nodes only if it ignores its context, if the process is suspended after work last checked the
+// context, or if two machines' clock rates differ by more than 10%. Use a fencing token for anything that must not
+// happen twice.
+//
+// To fence data in Redoubt, write a key, Watch it, and make all writes through Watched.Atomic, which fails once another
+// node has written the key. To fence an external system, write a key and use its VERSION as the token. It is higher
+// than any previous leader's, so the external system can reject tokens below the highest it has seen.
 func (n *Node) WhileLeader(ctx context.Context, work func(ctx context.Context) error) error {
 	for {
 		if err := n.awaitLease(ctx); err != nil {
@@ -343,7 +360,7 @@ func (n *Node) WhileLeader(ctx context.Context, work func(ctx context.Context) e
 	}
 }
 
-// awaitLease returns when this node leads and has a lease.
+// awaitLease blocks until this node is the leader and holds a lease.
 func (n *Node) awaitLease(ctx context.Context) error {
 	retry := time.NewTicker(leaseRetry)
 	defer retry.Stop()
@@ -360,7 +377,7 @@ func (n *Node) awaitLease(ctx context.Context) error {
 		}
 		var again <-chan time.Time
 		if n.Leading() {
-			again = retry.C // the lease begins a little after the role
+			again = retry.C // the lease starts shortly after the election
 		}
 		select {
 		case <-changed:
@@ -372,7 +389,7 @@ func (n *Node) awaitLease(ctx context.Context) error {
 	}
 }
 
-// lead runs work until it returns. finished is false if its context had ended before.
+// lead runs work for one period of leadership and waits for it to return. finished is false if work was cancelled.
 func (n *Node) lead(ctx context.Context, work func(ctx context.Context) error) (finished bool, err error) {
 	leading, end := context.WithCancelCause(ctx)
 	defer end(nil)

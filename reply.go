@@ -12,7 +12,7 @@ import (
 	"redoubt/internal/redis/resp"
 )
 
-// Reply is the answer to a command. Ask it for the type that you expect:
+// Reply is the result of a command. Call the accessor for the type that you expect:
 //
 //	n, err := node.Do(ctx, "INCR", "visits").Int()
 //
@@ -23,7 +23,7 @@ type Reply struct {
 	err   error // why there is no reply
 }
 
-// Error is an error reply of a command, for errors.As. Its text begins with a code, as in "WRONGTYPE Operation
+// Error is a command's error reply; extract it with errors.As. Its text starts with a code, as in "WRONGTYPE Operation
 // against...".
 type Error string
 
@@ -44,13 +44,14 @@ func (e Error) Is(target error) bool {
 // OK is the reply of a command that has no other result.
 var OK = ReplyOf(resp.OK)
 
-// Errorf makes an error reply. The text gets the code ERR unless it begins with a code in capitals.
+// Errorf formats an error reply. The code ERR is prepended unless the text starts with an upper-case code.
 func Errorf(format string, args ...any) Reply { return ReplyOf(fmt.Errorf(format, args...)) }
 
-// ReplyOf converts the result of a Command into its Reply. nil becomes null, true and false become 1 and 0.
-// Numbers, strings, byte slices, other slices, and maps with strings as keys become what Redis has for them;
-// maps are sorted by key. An error becomes an error reply with its text, which gets the code ERR unless it
-// begins with a code in capitals. A Reply stays as it is. Any other type becomes an error reply.
+// ReplyOf converts a Go value to the Reply of a custom Command.
+//
+// nil becomes null, and booleans become 1 or 0. Numbers, strings, slices and string-keyed maps become the corresponding
+// RESP types, with maps sorted by key. An error becomes an error reply, as with Errorf. A Reply is returned unchanged.
+// Any other type yields an error reply.
 func ReplyOf(v any) Reply {
 	switch v := v.(type) {
 	case nil:
@@ -104,7 +105,7 @@ func mapReply(m reflect.Value) Reply {
 	return Reply{reply: resp.NewMap(pairs)}
 }
 
-// withCode puts ERR before a text that does not begin with a code.
+// withCode prepends ERR unless text already starts with an error code.
 func withCode(text string) string {
 	code, _, _ := strings.Cut(text, " ")
 	if code == "" || strings.ToUpper(code) != code || code[0] < 'A' || code[0] > 'Z' {
@@ -113,7 +114,7 @@ func withCode(text string) string {
 	return text
 }
 
-// failed is the Reply to a command that got no answer.
+// failed wraps an error that prevented a command from producing a reply.
 func failed(err error) Reply { return Reply{err: err} }
 
 // Reply returns the value that package server sends to clients. The caller must not change it.
@@ -127,8 +128,8 @@ func (r Reply) Reply() resp.Reply {
 	return r.reply
 }
 
-// Err returns why the command failed: an Error if it answered with one, or one of the errors of this package.
-// It is nil for every other reply, null included.
+// Err returns nil if the command succeeded, even with a null reply. Otherwise it returns an Error for an error reply,
+// or the error that prevented a reply, such as ErrNoLeader.
 func (r Reply) Err() error {
 	switch {
 	case r.err != nil:
@@ -142,7 +143,7 @@ func (r Reply) Err() error {
 // IsNil reports whether the reply is null.
 func (r Reply) IsNil() bool { return r.err == nil && (r.reply.Kind == resp.None || r.reply.IsNull()) }
 
-// valueErr is Err, and ErrNil for null.
+// valueErr is like Err, but returns ErrNil for a null reply.
 func (r Reply) valueErr() error {
 	if r.IsNil() {
 		return ErrNil
@@ -176,7 +177,7 @@ func (r Reply) Text() (string, error) {
 	return "", r.mismatch("text")
 }
 
-// Bytes is Text as bytes. The caller may change them.
+// Bytes is like Text, but returns a byte slice that the caller may modify.
 func (r Reply) Bytes() ([]byte, error) {
 	if r.reply.Kind == resp.Bulk && r.reply.Bytes != nil && r.err == nil {
 		return append([]byte{}, r.reply.Bytes...), nil
@@ -217,7 +218,7 @@ func (r Reply) Float() (float64, error) {
 	return f, nil
 }
 
-// Bool returns whether a number is not 0. The status OK is true.
+// Bool returns true for a non-zero integer or the status OK, and false for zero.
 func (r Reply) Bool() (bool, error) {
 	if r.err == nil && r.reply.Kind == resp.Simple && r.reply.Text == resp.OK.Text {
 		return true, nil
@@ -283,7 +284,7 @@ func (r Reply) Map() (map[string]Reply, error) {
 	return m, nil
 }
 
-// String formats the reply for people, not for programs: see Text.
+// String formats the reply for display. Use Text to get its value.
 func (r Reply) String() string {
 	switch {
 	case r.Err() != nil:
@@ -294,7 +295,7 @@ func (r Reply) String() string {
 	if elems, err := r.Slice(); err == nil {
 		return fmt.Sprint(elems)
 	}
-	text, _ := r.Text() // what is neither null nor a list is text
+	text, _ := r.Text() // all remaining kinds convert to text
 	return text
 }
 
@@ -302,5 +303,5 @@ func (r Reply) mismatch(want string) error {
 	return fmt.Errorf("the reply is not %s: %.100q", want, r.reply.Append(nil, 3))
 }
 
-// ErrNil is the error of a Reply that is null and was asked for a value.
+// ErrNil is returned by the accessors of a null Reply.
 var ErrNil = errors.New("the reply is null")

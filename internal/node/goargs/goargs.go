@@ -12,8 +12,7 @@ import (
 	"redoubt/internal/command"
 )
 
-// argument converts a Go value into an argument of a command, and always returns a copy. Node.Do documents the
-// supported types.
+// encodeValue encodes one argument. The result never aliases v.
 func encodeValue(v any) ([]byte, error) {
 	switch v := v.(type) {
 	case nil:
@@ -61,7 +60,7 @@ func encodeValue(v any) ([]byte, error) {
 	return nil, fmt.Errorf("a value of type %T can't be an argument of a command", v)
 }
 
-// arguments converts the words of a command.
+// Encode encodes each value as a command argument. redoubt.Node.Do documents the supported types.
 func Encode(values []any) ([][]byte, error) {
 	args := make([][]byte, len(values))
 	for i, v := range values {
@@ -73,23 +72,24 @@ func Encode(values []any) ([][]byte, error) {
 	return args, nil
 }
 
-// encodeTimes rewrites the words of a call whose values are a time.Duration or a time.Time, in the units that unitsOf
-// returns for the call. values[i] is the value of args[i], which has the encoding of data.
+// EncodeTimes converts time.Duration and time.Time arguments, in place, to the units that the command expects. It is a
+// second pass because unitsOf needs the encoded arguments to parse the command. args[i] must be the result of Encode
+// for values[i].
 func EncodeTimes(args [][]byte, values []any, unitsOf func(args [][]byte) []command.TimeUnit) error {
 	if !slices.ContainsFunc(values, isTime) {
 		return nil
 	}
 	for i, unit := range unitsOf(args) {
-		d, isPeriod := values[i].(time.Duration)
-		t, isMoment := values[i].(time.Time)
+		d, isDuration := values[i].(time.Duration)
+		t, isTimestamp := values[i].(time.Time)
 		switch {
-		case !isPeriod && !isMoment, unit == command.AnyData:
-		case isMoment && unit == command.NoTime: // its text is no number, so the command cannot misread it
-		case isPeriod && unit == command.FractionalSeconds:
+		case !isDuration && !isTimestamp, unit == command.AnyData:
+		case isTimestamp && unit == command.NoTime: // its text is not numeric, so the command cannot misread it
+		case isDuration && unit == command.FractionalSeconds:
 			args[i] = strconv.AppendFloat(nil, d.Seconds(), 'f', -1, 64)
-		case isPeriod && unit == command.Seconds:
+		case isDuration && unit == command.Seconds:
 			args[i] = roundUp(0, d, time.Second)
-		case isPeriod && unit == command.Milliseconds:
+		case isDuration && unit == command.Milliseconds:
 			args[i] = roundUp(0, d, time.Millisecond)
 		case !t.IsZero() && unit == command.UnixSeconds:
 			args[i] = roundUp(t.Unix(), time.Duration(t.Nanosecond()), time.Second)
