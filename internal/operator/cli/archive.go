@@ -13,16 +13,16 @@ import (
 
 // archiveCmd inspects and maintains a continuous archive.
 type archiveCmd struct {
-	List   listArchiveCmd   `cmd:"" help:"Show the moments that can be restored."`
-	Verify verifyArchiveCmd `cmd:"" help:"Replay an archive and compare it with the state hashes of the cluster; exit with 0 if all of it can be restored."`
-	Find   findArchiveCmd   `cmd:"" help:"Show when a command was called or a key was written, with the index for restore --before."`
-	Base   baseArchiveCmd   `cmd:"" help:"Have the cluster of a running node make a base, and wait until the archive has it."`
-	Prune  pruneArchiveCmd  `cmd:"" help:"Have a running node delete what its archive no longer needs."`
+	List   listArchiveCmd   `cmd:"" help:"Show the time ranges that can be restored."`
+	Verify verifyArchiveCmd `cmd:"" help:"Replay an archive and check it against the recorded state hashes. Exits 0 if all of it can be restored."`
+	Find   findArchiveCmd   `cmd:"" help:"Find when a command ran or a key was written, and print the log index for restore --before."`
+	Base   baseArchiveCmd   `cmd:"" help:"Take a base snapshot of a running cluster and wait until it is archived."`
+	Prune  pruneArchiveCmd  `cmd:"" help:"Ask a running node to delete archived data that is no longer needed."`
 }
 
 // lineFlag selects a line of history.
 type lineFlag struct {
-	Line archive.ClusterID `placeholder:"CLUSTER-ID" help:"Line of history, if the archive has several: see \"archive list\"."`
+	Line archive.ClusterID `placeholder:"CLUSTER-ID" help:"Timeline to use if the archive contains several; see \"archive list\"."`
 }
 
 // archiveArg names the archive to inspect.
@@ -64,9 +64,9 @@ func (v *verifyArchiveCmd) Run(ctx context.Context, node *settings.Node) error {
 type findArchiveCmd struct {
 	archiveArg    `embed:""`
 	identityFlags `embed:""`
-	Command       string  `placeholder:"NAME" help:"Calls of this command, and scripts that have its name in quotes."`
-	Key           *string `placeholder:"NAME" env:"-" help:"Calls that name this key or replace whole databases. A name in double quotes may have escapes, such as \"a\\x00b\"."`
-	Since         string  `placeholder:"TIME" help:"Search only from this time on, written as for restore --at. Default: the whole archive."`
+	Command       string  `placeholder:"NAME" help:"Match this command, and scripts that contain its name in quotes."`
+	Key           *string `placeholder:"NAME" env:"-" help:"Match commands that name this key or replace whole databases. A double-quoted name may contain escapes, such as \"a\\x00b\"."`
+	Since         string  `placeholder:"TIME" help:"Start the search at this time, in any format that restore --at accepts. Default: the whole archive."`
 }
 
 // Run is called by kong.
@@ -91,7 +91,7 @@ func (b *baseArchiveCmd) Run(node *settings.Node) error {
 // pruneArchiveCmd has a running node prune its archive.
 type pruneArchiveCmd struct {
 	nodeAddr  `embed:""`
-	OlderThan *moment.Retention `placeholder:"TIME" env:"-" help:"Give up the moments that are older, such as 36h or 2d. Default: --archive-keep of the node."`
+	OlderThan *moment.Retention `placeholder:"TIME" env:"-" help:"Drop restore points older than this, such as 36h or 2d. Default: the node's --archive-keep."`
 }
 
 // Run is called by kong.

@@ -11,15 +11,15 @@ import (
 // backupCmd makes backups and checks them.
 type backupCmd struct {
 	Make   makeBackupCmd  `cmd:"" default:"withargs" help:"Write a backup of a running cluster. This is the default."`
-	Verify checkBackupCmd `cmd:"" help:"Read a backup completely and verify it."`
+	Verify checkBackupCmd `cmd:"" help:"Verify the integrity of a backup."`
 }
 
 // makeBackupCmd writes a backup of the state of one node, or of one node of each shard.
 type makeBackupCmd struct {
 	nodeAddr  `embed:""`
-	Out       string   `placeholder:"FILE" help:"File to write, - for standard output, or s3://bucket/key. With shards, each gets a file with the ending .shardN." required:""`
-	OneShard  bool     `help:"Back up only the shard of --addr, and do not hold moves."`
-	Recipient []string `placeholder:"KEY" help:"Encrypt the backup to these public keys of age: age1...,... Default: no encryption."`
+	Out       string   `placeholder:"FILE" help:"Output file, s3://bucket/key, or - for standard output. A sharded cluster writes one file per shard, with the suffix .shardN." required:""`
+	OneShard  bool     `help:"Back up only the shard at --addr, without pausing slot moves."`
+	Recipient []string `placeholder:"KEY" help:"Encrypt the backup to these comma-separated age public keys (age1...). Default: no encryption."`
 }
 
 func (*makeBackupCmd) uses() []string { return toConnect(toStore()...) }
@@ -50,7 +50,7 @@ func (c *checkBackupCmd) Run(ctx context.Context, node *settings.Node) error {
 
 // identityFlags name the private keys for encrypted backups and archives.
 type identityFlags struct {
-	Identity []string `placeholder:"FILE" help:"Files with private keys of age, as age-keygen writes them, for encrypted data."`
+	Identity []string `placeholder:"FILE" help:"Private key files from age-keygen, for reading encrypted data."`
 }
 
 func (i identityFlags) source(node *settings.Node, name string) backup.Source {

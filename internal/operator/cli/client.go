@@ -10,7 +10,7 @@ import (
 
 // nodeAddr holds the flags with which a command connects to a node.
 type nodeAddr struct {
-	Addr       string        `help:"Client address of a node. Default: the local node that the settings describe, or 127.0.0.1:6379."`
+	Addr       string        `help:"Client address of a node. Default: the locally configured node, or 127.0.0.1:6379."`
 	Timeout    time.Duration `help:"How long to wait for each reply." default:"30s"`
 	loginFlags `embed:""`
 }
@@ -22,9 +22,9 @@ func (a nodeAddr) target(node *settings.Node) client.Target {
 // loginFlags holds the credentials of a user. Other users of the machine can see flags, so a password is better kept in
 // a file or in the environment.
 type loginFlags struct {
-	User         string `help:"User to log in as. Default: the default user, if there is a password."`
-	Password     string `help:"Password of --user; REDOUBT_PASSWORD or --password-file hide it from other users of this machine."`
-	PasswordFile string `help:"File with the password of --user in its first line."`
+	User         string `help:"User to log in as. Default: the default user, if a password is given."`
+	Password     string `help:"Password for --user. Prefer REDOUBT_PASSWORD or --password-file, since other local users can see flags."`
+	PasswordFile string `help:"Read the password for --user from the first line of this file."`
 }
 
 func (*loginFlags) uses() []string { return toConnect() }

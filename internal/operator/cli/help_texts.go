@@ -1,33 +1,33 @@
 package cli
 
-// examples are shown below the help of a command; "" is the program.
+// examples are printed below each command's help. The key "" is the top-level help.
 var examples = map[string]string{
-	"": `A single node on this machine, and a client:
+	"": `Start a single node and write a key:
   redoubt --data-dir /var/lib/redoubt
   redis-cli -p 6379 SET greeting hello
 
-"redoubt serve --help" lists all settings of a node, "redoubt help cluster" explains how
-several nodes form a cluster.
+Run "redoubt serve --help" to list all node settings, and "redoubt help cluster" to learn
+how to set up a cluster.
 `,
-	"serve": `One node:
+	"serve": `Start a single node:
   redoubt --listen 127.0.0.1:6379 --data-dir /var/lib/redoubt
 
-The first of three nodes of a new cluster; the others have the same --cluster:
+Start the first node of a new three-node cluster (use the same --cluster on the others):
   redoubt --id 1 --listen 10.0.0.1:6379 --data-dir /var/lib/redoubt \
     --cluster 1=10.0.0.1:16379,2=10.0.0.2:16379,3=10.0.0.3:16379
 
-Another node for a running cluster:
+Add a node to a running cluster:
   redoubt --listen 10.0.0.4:6379 --data-dir /var/lib/redoubt --join 10.0.0.1:6379
 
-Every setting is also an environment variable (REDOUBT_LOG_LEVEL) and a line of
-the file that --config names (log-level debug): "redoubt help settings".
+Every setting can also be given as an environment variable (REDOUBT_LOG_LEVEL) or in the
+--config file (log-level debug). See "redoubt help settings".
 `,
 	"check-config": `  redoubt check-config --config /etc/redoubt/redoubt.conf
   redoubt check-config /etc/redis/redis.conf
 `,
 	"convert-config": `  redoubt convert-config /etc/redis/redis.conf --out /etc/redoubt/redoubt.conf
 `,
-	"health": `  redoubt health --addr 127.0.0.1:6379 && echo "it serves"
+	"health": `  redoubt health --addr 127.0.0.1:6379 && echo healthy
 `,
 	"call": `  redoubt call RAFT NODES
   redoubt call --addr 10.0.0.1:6379 CONFIG SET maxmemory 4gb
@@ -42,10 +42,10 @@ the file that --config names (log-level debug): "redoubt help settings".
 `,
 	"backup verify": `  redoubt backup verify /backups/monday
 `,
-	"restore": `The first node of a new cluster; others join it later:
+	"restore": `Restore the first node of a new cluster, which the others then join:
   redoubt restore --from /backups/monday --data-dir /var/lib/redoubt
   redoubt restore --from s3://bucket/archive --at "10m ago" --data-dir /var/lib/redoubt
-The first node of each shard, with the same time for all; then send SHARD REPAIR:
+Restore the first node of every shard to the same time, then run SHARD REPAIR:
   redoubt restore --from s3://bucket/archive --shard 2 --at 18:00:05 --data-dir /var/lib/redoubt
 `,
 	"archive list": `  redoubt archive list s3://bucket/archive
@@ -56,7 +56,7 @@ The first node of each shard, with the same time for all; then send SHARD REPAIR
 `,
 	"archive prune": `  redoubt archive prune --older-than 2d
 `,
-	"archive find": `Find a mistake, and restore the state before it:
+	"archive find": `Find an accidental command and restore the state just before it:
   redoubt archive find s3://bucket/archive --command FLUSHALL
   redoubt restore --from s3://bucket/archive --before INDEX --data-dir /var/lib/redoubt
 `,
@@ -85,9 +85,9 @@ The first node of each shard, with the same time for all; then send SHARD REPAIR
 // topicNames lists the topics in the order of the manual page.
 var topicNames = []string{"cluster", "settings", "damage", "corrupt", "exit"}
 
-// topics are what "redoubt help" explains besides the commands.
+// topics holds the texts for "redoubt help TOPIC". The first line of each is its title.
 var topics = map[string]string{
-	"cluster": `Several nodes as one cluster
+	"cluster": `Running a cluster
 
 Start the initial nodes with the same --cluster, which lists the id and the Raft address of
 every node. --id selects a node's own entry. A cluster of three nodes tolerates one failed
@@ -97,69 +97,70 @@ list is authoritative, and the addresses in --cluster only help a node find the 
   redoubt --id 1 --listen 10.0.0.1:6379 --data-dir /var/lib/redoubt \
     --cluster 1=10.0.0.1:16379,2=10.0.0.2:16379,3=10.0.0.3:16379
 
-Later nodes start with --join and the client address of any node. A new node votes once it
-has caught up. To remove a node, send RAFT REMOVE to any node:
+To add a node, start it with --join and any member's client address. It becomes a voter
+once it has caught up. To remove a node, send RAFT REMOVE to any member:
 
   redoubt --listen 10.0.0.4:6379 --data-dir /var/lib/redoubt --join 10.0.0.1:6379
   redis-cli -h 10.0.0.1 RAFT REMOVE 4
 
-With --self-heal, a node that lost its disk returns by itself. "redoubt status" shows all
-nodes, or what a starting node waits for.
+With --self-heal, a node that loses its disk rejoins automatically. "redoubt status" shows
+every node, or what a starting node is waiting for.
 `,
-	"settings": `Settings of a node
+	"settings": `Configuring a node
 
-A setting is a flag, an environment variable or a line of a file. Flags take
-precedence over the environment, and the environment takes precedence over the file.
+Each setting can be given as a flag, as an environment variable or in a settings file.
+Flags override the environment, which overrides the file.
 
   --log-level debug            flag
   REDOUBT_LOG_LEVEL=debug      environment
-  log-level debug              line of the file that --config or REDOUBT_CONFIG names
+  log-level debug              file named by --config or REDOUBT_CONFIG
 
-The file has the syntax of redis.conf, and may contain every parameter of CONFIG SET.
-A switch is --cluster-face, --cluster-face yes or --cluster-face=no, and in the file
-"cluster-face yes".
+The file uses redis.conf syntax and accepts every CONFIG SET parameter.
+Booleans are written as --cluster-face, --cluster-face yes or --cluster-face=no, and as
+"cluster-face yes" in the file.
 Sizes are written as 67108864, 64mb or 1gb, and durations as 500ms, 10s or 2m.
-"redoubt check-config" checks the settings, "redoubt serve --help" lists them all.
+"redoubt check-config" validates the settings, and "redoubt serve --help" lists them all.
 `,
 	"damage": `When a node refuses to start because of damaged files
 
-The node has changed nothing. Check the disk and the system log first.
+The node has not modified its files. Check the disk and the system log first.
 
-A node of a cluster: the other nodes keep serving. Start the node with --self-heal. Once
-they have admitted it, it moves its files to set-aside/ in its data directory, and receives
-all data from the leader.
+In a cluster, the other nodes keep serving. Start the damaged node with --self-heal. Once
+the others admit it, it moves its files to set-aside/ in its data directory and receives
+a full copy of the data from the leader.
 
-Below cluster version 4, move the directory away, and start the node on an empty one with
-its --cluster or --join. Send the RAFT REPLACE or RAFT REMOVE command that it prints to
-another node. After RAFT REPLACE, start the node again.
+Below cluster version 4, move the directory aside and start the node on an empty one with
+its usual --cluster or --join. It prints a RAFT REPLACE or RAFT REMOVE command; send that
+to another node. After RAFT REPLACE, start the node again.
 
 Without --cluster and --join, the node would create a new, empty cluster. Never start a
 node on an older copy of its directory.
 
-A single node: restore a backup ("redoubt help restore"). Or keep a copy of the directory
-and start the node once with --accept-loss. The node then keeps the writes that precede
-the damage in its log. Later writes are lost permanently.
+For a single node, restore a backup (see "redoubt help restore"). Alternatively, copy the
+directory and start the node once with --accept-loss. It keeps the writes that precede the
+damage in its log; later writes are lost permanently.
 `,
 	"corrupt": `When nodes are corrupt
 
-A node is corrupt if its state differs from that of the majority or has damaged rows. It
-replies with CORRUPT. The others have all data. With --self-heal the node replaces its state
-as soon as they are a healthy majority; see also "redoubt help damage".
+A node is corrupt if its state differs from the majority's or contains damaged rows. It
+rejects commands with CORRUPT, while the other nodes still hold all the data. With
+--self-heal, it replaces its state as soon as they form a healthy majority. See also
+"redoubt help damage".
 
 If all nodes are corrupt, their states differ and no majority can decide which is right.
 Stop all nodes, choose the one whose state you trust, and make a new cluster from it:
 
   redoubt recover --data-dir /var/lib/redoubt --trust-state
 
-Start that node with its usual arguments, and the others with theirs on empty directories.
-docs/RECOVERY.md says how to compare the states first.
+Then start all nodes with their usual arguments, giving the others empty directories.
+docs/RECOVERY.md explains how to compare the states first.
 `,
 	"exit": `Exit codes
 
   0   success, or a node was stopped (SIGTERM, SIGINT, SHUTDOWN)
   1   failure; the last line on standard error says why, and often what to do
-  2   compare has found no difference, but some keys kept changing
-  3   do not start the node again on this directory: it was removed from its cluster, or
+  2   compare found no differences, but some keys kept changing
+  3   do not restart the node on this directory: it was removed from its cluster, or
       the directory was replaced or is a copy of one that is in use
 `,
 }

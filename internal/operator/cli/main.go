@@ -25,28 +25,28 @@ type cli struct {
 	Version kong.VersionFlag `env:"-" help:"Print the version and exit."`
 
 	Serve         serveCmd         `cmd:"" default:"1" help:"Run a node. This is the default command."`
-	CheckConfig   checkConfigCmd   `cmd:"" help:"Check the settings of a node, or a redis.conf, without starting the node; exit with 0 if they are valid."`
-	ConvertConfig convertConfigCmd `cmd:"" help:"Convert a redis.conf into the settings of a node."`
+	CheckConfig   checkConfigCmd   `cmd:"" help:"Validate a node's settings or a redis.conf without starting the node. Exits 0 if valid."`
+	ConvertConfig convertConfigCmd `cmd:"" help:"Convert a redis.conf to a Redoubt settings file."`
 
-	Health  healthCmd  `cmd:"" help:"Check that a node answers, and neither waits to start nor is corrupt; exit with 0 if so."`
-	Status  statusCmd  `cmd:"" help:"Show the nodes of a cluster; exit with 0 if it has a leader."`
-	Rollout rolloutCmd `cmd:"" help:"Make the members and shards of a cluster follow its pods. The Helm chart runs these commands."`
-	Backup  backupCmd  `cmd:"" help:"Back up a running cluster, or check a backup."`
-	Restore restoreCmd `cmd:"" help:"Create the data directory of a new cluster's node from a backup or an archive (--data-dir, --id, --cluster)."`
-	Archive archiveCmd `cmd:"" help:"List, verify, search or prune a continuous archive, or add a base to it."`
+	Health  healthCmd  `cmd:"" help:"Exit 0 if a node responds and is neither waiting to start nor corrupt."`
+	Status  statusCmd  `cmd:"" help:"Show the status of every node. Exits 0 if the cluster has a leader."`
+	Rollout rolloutCmd `cmd:"" help:"Reconcile a cluster's members and shards with its pods. Used by the Helm chart."`
+	Backup  backupCmd  `cmd:"" help:"Back up a running cluster, or verify a backup."`
+	Restore restoreCmd `cmd:"" help:"Restore a backup or an archive into a data directory for a new cluster (--data-dir, --id, --cluster)."`
+	Archive archiveCmd `cmd:"" help:"List, verify, search or prune a continuous archive, or add a base snapshot."`
 	Recover recoverCmd `cmd:"" help:"Abandon a cluster that has permanently lost its majority, and create a new one from a stopped node's --data-dir."`
-	Skip    skipCmd    `cmd:"" help:"Find a log entry that stops every node, and skip it (--data-dir of each stopped node)."`
-	Import  importCmd  `cmd:"" help:"Write the keys of an RDB or append-only file of Redis or Valkey into a running cluster."`
-	Export  exportCmd  `cmd:"" help:"Write the keys of a running cluster as commands for redis-cli --pipe, or as an RDB file."`
-	Compare compareCmd `cmd:"" help:"Compare the keys of a running cluster with those of a Redis; exit with 0 if they are the same."`
+	Skip    skipCmd    `cmd:"" help:"Find and skip a log entry that halts every node. Run it on each stopped node's --data-dir."`
+	Import  importCmd  `cmd:"" help:"Import a Redis or Valkey RDB or append-only file into a running cluster."`
+	Export  exportCmd  `cmd:"" help:"Export a running cluster's keys as commands for redis-cli --pipe, or as an RDB file."`
+	Compare compareCmd `cmd:"" help:"Compare a running cluster's keys with a Redis server's. Exits 0 if they match."`
 
-	Call          callCmd          `cmd:"" help:"Send one command to a node, and print the reply; exit with 1 if it is an error."`
-	ResetPassword resetPasswordCmd `cmd:"" help:"Make --requirepass the password of the default user of a running cluster. The cluster secret replaces the old password."`
+	Call          callCmd          `cmd:"" help:"Send one command to a node and print the reply. Exits 1 on an error reply."`
+	ResetPassword resetPasswordCmd `cmd:"" help:"Reset the default user's password to --requirepass, authenticating with the cluster secret instead of the old password."`
 
-	PrintVersion versionCmd    `cmd:"" name:"version" help:"Print the version, the commit and the version of Go."`
-	Completion   completionCmd `cmd:"" help:"Print a script that completes commands and flags in bash, zsh or fish."`
+	PrintVersion versionCmd    `cmd:"" name:"version" help:"Print the version, commit and Go version."`
+	Completion   completionCmd `cmd:"" help:"Print a completion script for bash, zsh or fish."`
 	Man          manCmd        `cmd:"" help:"Print the manual page."`
-	Explain      helpCmd       `cmd:"" name:"help" help:"Explain a command or a topic: cluster, settings, damage, corrupt, exit."`
+	Explain      helpCmd       `cmd:"" name:"help" help:"Show help for a command or a topic: cluster, settings, damage, corrupt, exit."`
 
 	given map[string][]string // the settings of a node that the command line has
 }

@@ -114,7 +114,7 @@ Without a command it runs a node.
 .nf
 {{example .Name}}
 .fi
-{{end}}{{end}}.SH SETTINGS OF A NODE
+{{end}}{{end}}.SH NODE SETTINGS
 {{range .Groups}}.SS "{{roff .Title}}"
 {{range .Flags}}{{template "flag" .}}{{end}}{{end}}{{range .Topics}}.SH {{title . | upper | roff}}
 .nf

@@ -16,9 +16,9 @@ import (
 // importCmd writes the keys, functions and search indexes in Redis's data files into a running cluster.
 type importCmd struct {
 	nodeAddr    `embed:""`
-	SkipUnknown bool        `help:"Leave out keys and commands that are not known here, such as those of other modules, and exit with 0."`
+	SkipUnknown bool        `help:"Skip unsupported keys and commands, such as those from other modules, and still exit 0."`
 	MoveDB      map[int]int `placeholder:"FROM=TO" help:"Import database FROM of the file into database TO, which the file must not use. May be repeated."`
-	File        string      `arg:"" help:"An RDB file, an append-only file, or the directory of such files (appendonlydir)." type:"path"`
+	File        string      `arg:"" help:"An RDB file, an append-only file, or an append-only directory (appendonlydir)." type:"path"`
 }
 
 // Run is called by kong.
@@ -35,13 +35,13 @@ func (i *importCmd) Run(ctx context.Context, node *settings.Node) error {
 // exportCmd writes the keys of a running cluster as commands for any Redis, or as an RDB file.
 type exportCmd struct {
 	nodeAddr `embed:""`
-	Out      string      `help:"File to write, - for standard output." default:"-"`
-	DB       int         `name:"db" help:"Only this database. Default: all." default:"-1"`
-	Match    *string     `placeholder:"PATTERN" help:"Only the keys that match this pattern, as for SCAN. Loading the output replaces these keys and changes nothing else."`
-	Indexes  bool        `help:"Write the search indexes in spite of --match or --db."`
-	MoveDB   map[int]int `placeholder:"FROM=TO" help:"Write database FROM as database TO, which must have no keys of its own. May be repeated."`
-	Users    string      `placeholder:"FILE" help:"Also write the users, with the hashes of their passwords, to this file for --aclfile of the target."`
-	Dump     bool        `help:"Write values as DUMP returns them, for RESTORE: exact, but only for Redis 7.2 and later."`
+	Out      string      `help:"Output file, or - for standard output." default:"-"`
+	DB       int         `name:"db" help:"Export only this database. Default: all." default:"-1"`
+	Match    *string     `placeholder:"PATTERN" help:"Export only keys that match this SCAN pattern. Loading the output replaces those keys and changes nothing else."`
+	Indexes  bool        `help:"Include search indexes even with --match or --db."`
+	MoveDB   map[int]int `placeholder:"FROM=TO" help:"Export database FROM as database TO, which must be empty. May be repeated."`
+	Users    string      `placeholder:"FILE" help:"Also write the ACL users and their password hashes to this file, for the target's --aclfile."`
+	Dump     bool        `help:"Export values as RESTORE commands with DUMP payloads. This is exact, but requires Redis 7.2 or later."`
 	RDB      string      `name:"rdb" placeholder:"FILE" help:"Write a point-in-time RDB file instead of commands; - for standard output."`
 	For      string      `help:"Server that will load the RDB file: redis (7.0), redis-7.2, redis-8.6 or valkey. Later versions can load it as well." enum:"redis,redis-7.2,redis-8.6,valkey" default:"redis"`
 }
@@ -75,17 +75,17 @@ type compareCmd struct {
 
 	With             string `required:"" placeholder:"HOST:PORT" help:"The other server: Redis, Valkey, any node of a Redis Cluster, or a node of another Redoubt cluster."`
 	WithUser         string `help:"User to log in as on the other server."`
-	WithPassword     string `help:"Password of --with-user; REDOUBT_WITH_PASSWORD or --with-password-file hide it from other users of this machine."`
-	WithPasswordFile string `help:"File with the password of --with-user in its first line."`
+	WithPassword     string `help:"Password for --with-user. Prefer REDOUBT_WITH_PASSWORD or --with-password-file, since other local users can see flags."`
+	WithPasswordFile string `help:"Read the password for --with-user from the first line of this file."`
 	WithTLS          bool   `name:"with-tls" help:"Connect to the other server with TLS. Use --tls for the connection to --addr."`
-	WithCacert       string `help:"CA certificates that sign the other server's certificate, PEM. Default: those of the system."`
-	WithCert         string `help:"Certificate to present to the other server, PEM."`
-	WithKey          string `help:"Private key of --with-cert, PEM."`
-	WithSNI          string `name:"with-sni" help:"Name that the other server's certificate must have. Default: the host of the address."`
+	WithCacert       string `help:"CA certificates (PEM) for verifying the other server. Default: the system roots."`
+	WithCert         string `help:"Client certificate (PEM) to present to the other server."`
+	WithKey          string `help:"Private key (PEM) for --with-cert."`
+	WithSNI          string `name:"with-sni" help:"Name to expect in the other server's certificate. Default: the host being connected to."`
 	WithInsecure     bool   `help:"Do not verify the other server's certificate."`
 
 	MoveDB    map[int]int   `placeholder:"FROM=TO" help:"Compare database FROM of the other server with database TO of this cluster, as after import --move-db. May be repeated."`
-	Tolerance time.Duration `default:"1s" help:"Maximum difference between two expiry times that count as equal."`
+	Tolerance time.Duration `default:"1s" help:"Treat expiry times as equal if they differ by no more than this."`
 	Settle    time.Duration `default:"2s" help:"How long a difference must persist to be reported. Set it above the replication lag between the two sides."`
 	Show      int           `default:"100" help:"Maximum number of differences to list. All are counted."`
 }
@@ -124,7 +124,7 @@ func (c *compareCmd) Run(ctx context.Context, node *settings.Node) error {
 
 // convertConfigCmd writes the settings of a node that replaces a Redis server.
 type convertConfigCmd struct {
-	Out  string `placeholder:"FILE" help:"File to write, - for standard output. Users go to FILE.acl." default:"-"`
+	Out  string `placeholder:"FILE" help:"Output file, or - for standard output. ACL users are written to FILE.acl." default:"-"`
 	File string `arg:"" help:"The redis.conf or valkey.conf." type:"path"`
 }
 

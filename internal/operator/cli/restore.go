@@ -12,14 +12,14 @@ import (
 // restoreCmd makes the data directory of a new cluster's node from a backup or an archive.
 type restoreCmd struct {
 	From          string  `placeholder:"SOURCE" help:"Backup or archive: a file, a directory, s3://bucket/key, or - for standard input." required:""`
-	At            *string `placeholder:"TIME" help:"Restore the state of an archive at this time: 2026-12-24T18:00:00Z, \"2026-12-24 18:00\", 18:00:05 or \"10m ago\". Default: the newest state."`
-	Before        *uint64 `placeholder:"INDEX" help:"Restore the state of an archive before this log entry, as \"archive find\" shows it."`
+	At            *string `placeholder:"TIME" help:"Point in time to restore from an archive: 2026-12-24T18:00:00Z, \"2026-12-24 18:00\", 18:00:05 or \"10m ago\". Default: the latest state."`
+	Before        *uint64 `placeholder:"INDEX" help:"Restore an archive to just before this log index, as printed by \"archive find\"."`
 	lineFlag      `embed:""`
-	Shard         *uint32  `placeholder:"N" help:"Restore this shard as a part of its whole cluster, at a state that agrees with the archives of the other shards. --from is the --archive of the home."`
-	AlsoFrom      []string `placeholder:"SOURCE" help:"With --shard: the --archive of shards that have another one than the home."`
+	Shard         *uint32  `placeholder:"N" help:"Restore this shard to a point that is consistent with the other shards' archives. --from must be the home shard's --archive."`
+	AlsoFrom      []string `placeholder:"SOURCE" help:"With --shard: any --archive locations that differ from the home shard's."`
 	identityFlags `embed:""`
-	KeepTTL       bool   `name:"keep-ttl" help:"Let keys keep the time to live that they had left at the restored moment. Default: keys whose time has passed since then are gone."`
-	As            string `placeholder:"NAME" help:"Name of the new cluster, the same on all its nodes. Set it if another cluster was restored from the same state with the same --cluster, so that the two refuse each other."`
+	KeepTTL       bool   `name:"keep-ttl" help:"Give each key the TTL it had left at the restore point. Default: keys that have since expired are dropped."`
+	As            string `placeholder:"NAME" help:"Name for the new cluster, identical on all its nodes. Set it if another cluster was restored from the same state with the same --cluster, so that the two reject each other's nodes."`
 }
 
 func (*restoreCmd) uses() []string {
@@ -46,10 +46,10 @@ func (r *restoreCmd) Run(ctx context.Context, node *settings.Node) error {
 
 // recoverCmd makes a new cluster of one node from the directory of a stopped node. It is the last resort.
 type recoverCmd struct {
-	LoseWhatWasNotCopied string   `placeholder:"CLUSTER-ID" help:"Do not ask for confirmation: the id of the cluster to abandon."`
-	OtherLogEnd          []string `placeholder:"TERM/INDEX" help:"End of the log of another surviving node, as recover prints it there. If that log is more recent, nothing is changed."`
+	LoseWhatWasNotCopied string   `placeholder:"CLUSTER-ID" help:"Skip the confirmation prompt by giving the id of the cluster to abandon."`
+	OtherLogEnd          []string `placeholder:"TERM/INDEX" help:"Last log position of another surviving node, as printed by recover on that node. If it is more recent, nothing is changed."`
 	Undo                 bool     `help:"Restore the directory to its state before the recovery. The node must not have been started since."`
-	TrustState           bool     `help:"Use the state although it is marked as corrupt, when the nodes differ and no majority can tell which is right."`
+	TrustState           bool     `help:"Use this node's state even though it is marked corrupt, because the nodes have diverged and no majority agrees."`
 }
 
 func (*recoverCmd) uses() []string {
@@ -76,7 +76,7 @@ func (r *recoverCmd) Run(node *settings.Node) error {
 
 // skipCmd skips a log entry that no node can execute.
 type skipCmd struct {
-	Entry   uint64 `placeholder:"INDEX" help:"The entry to skip, the same on all nodes. Default: find the first one that fails, and change nothing."`
+	Entry   uint64 `placeholder:"INDEX" help:"Log index to skip; use the same one on every node. Default: report the first failing entry and change nothing."`
 	Untried bool   `help:"Do not execute the entry first to confirm that it fails. Use this for an entry that crashes the process."`
 }
 

@@ -22,27 +22,27 @@ import (
 
 // rolloutCmd has the commands that the hooks of the chart and the Compose file run.
 type rolloutCmd struct {
-	Prepare rolloutPrepareCmd `cmd:"" help:"Before the pods change: wait until one can be spared, drain surplus shards, and demote surplus pods."`
-	Finish  rolloutFinishCmd  `cmd:"" help:"After the pods have changed: remove the members that have stopped, and wait for new ones."`
-	Apply   rolloutApplyCmd   `cmd:"" help:"Prepare and finish in one step, while all old and new nodes run. With --compose, it stops surplus nodes."`
-	Restore rolloutRestoreCmd `cmd:"" help:"Before prepare: check that the archive has --restore-to, and delete the StatefulSets whose pods have to restore it."`
-	Check   rolloutCheckCmd   `cmd:"" help:"Check that all pods are healthy voters, that writes commit and that the archive ships; exit with 0 if so."`
+	Prepare rolloutPrepareCmd `cmd:"" help:"Run before the pods change: wait until a pod is safe to stop, drain surplus shards and demote surplus pods."`
+	Finish  rolloutFinishCmd  `cmd:"" help:"Run after the pods change: remove stopped members and wait for new ones."`
+	Apply   rolloutApplyCmd   `cmd:"" help:"Run prepare and finish in one step while all old and new nodes are up. With --compose, also stop surplus nodes."`
+	Restore rolloutRestoreCmd `cmd:"" help:"Run before prepare: check that the archive covers --restore-to, and delete the StatefulSets whose pods must be restored."`
+	Check   rolloutCheckCmd   `cmd:"" help:"Exit 0 if all pods are healthy voters, writes commit and archiving works."`
 }
 
 // rolloutFlags describe the pods that a cluster should have.
 type rolloutFlags struct {
-	Name       string        `env:"-" help:"Name of the StatefulSet of the first shard." default:"redoubt"`
-	Replicas   int           `env:"-" help:"Number of pods of each shard." required:"" xor:"replicas"`
+	Name       string        `env:"-" help:"Name of the first shard's StatefulSet." default:"redoubt"`
+	Replicas   int           `env:"-" help:"Number of pods per shard." required:"" xor:"replicas"`
 	Shards     int           `env:"-" help:"Number of shards." required:"" xor:"shards"`
-	Profiles   *string       `env:"-" help:"Profiles of Compose, one of which is SHARDSxREPLICAS, such as 1x5." required:"" xor:"replicas,shards"`
+	Profiles   *string       `env:"-" help:"Compose profiles, including one of the form SHARDSxREPLICAS, such as 1x5." required:"" xor:"replicas,shards"`
 	Port       int           `env:"-" help:"Client port of the pods." default:"6379"`
-	Compose    bool          `env:"-" help:"The nodes are named as in docker-compose.yml: node1, shard2-node1."`
-	Patience   time.Duration `help:"How long to wait for pods, or for the next move of slots." default:"2m"`
+	Compose    bool          `env:"-" help:"Use the node names from docker-compose.yml: node1, shard2-node1."`
+	Patience   time.Duration `help:"How long to wait for pods or for the next slot move." default:"2m"`
 	Timeout    time.Duration `help:"How long to wait for each reply." default:"5s"`
 	loginFlags `embed:""`
 
 	// The chart sets these through the environment, where an older image ignores them.
-	PasswordRequired bool   `hidden:"" help:"An empty password is a mistake."`
+	PasswordRequired bool   `hidden:"" help:"Reject an empty password."`
 	NodeArgs         string `hidden:"" help:"Flags of the new pods to validate."`
 
 	certsMayBePending bool
@@ -159,7 +159,7 @@ func (c *rolloutCheckCmd) Run(node *settings.Node) error {
 // rolloutRestoreCmd stops the pods that have to restore the archive.
 type rolloutRestoreCmd struct {
 	rolloutFlags
-	Refuse     bool   `env:"-" help:"Fail if a restore is due, and change nothing."`
+	Refuse     bool   `env:"-" help:"Fail without changing anything if a restore is pending."`
 	AccountDir string `help:"Directory of the pod's service account." default:"/var/run/secrets/kubernetes.io/serviceaccount"`
 
 	UnorderedHooks bool `hidden:"" help:"The hooks were applied as ordinary objects."`

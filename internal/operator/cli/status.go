@@ -12,11 +12,11 @@ import (
 
 // statusCmd shows the nodes of a cluster. It queries every node.
 type statusCmd struct {
-	Addr            string        `help:"Client address of any node. Default: the local node that the settings describe, or 127.0.0.1:6379."`
+	Addr            string        `help:"Client address of any node. Default: the locally configured node, or 127.0.0.1:6379."`
 	Timeout         time.Duration `help:"How long to wait for each node." default:"2s"`
 	JSON            bool          `name:"json" help:"Print JSON."`
-	Report          string        `placeholder:"FILE" help:"Also write a support report, with the INFO, settings and diagnostic logs of all nodes."`
-	ReportArguments bool          `help:"Include the arguments of commands in the report. They may contain keys and values."`
+	Report          string        `placeholder:"FILE" help:"Also write a support report containing every node's INFO, settings and diagnostic logs."`
+	ReportArguments bool          `help:"Include command arguments in the report. They may contain keys and values."`
 	loginFlags      `embed:""`
 }
 
@@ -31,7 +31,7 @@ func (s *statusCmd) Run(node *settings.Node) error {
 
 // healthCmd checks that a node answers, that it does not wait to start, and that its state is not corrupt.
 type healthCmd struct {
-	Addr       string        `help:"Client address of the node. Default: the local node that these settings describe."`
+	Addr       string        `help:"Client address of the node. Default: the locally configured node."`
 	Timeout    time.Duration `help:"How long to wait." default:"10s"`
 	loginFlags `embed:""`
 }
