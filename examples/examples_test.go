@@ -1,6 +1,6 @@
 //go:build e2e
 
-// Package examples_test runs the example programs as three processes each, and kills the leader.
+// Package examples_test runs each example as a three-process cluster and kills its leader.
 package examples_test
 
 import (

@@ -1,4 +1,4 @@
-// Command redoubt runs a node, shows the state of running nodes, and moves data in and out.
+// Command redoubt runs a node, and provides subcommands to inspect, back up, restore and migrate a cluster.
 package main
 
 import (

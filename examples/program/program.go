@@ -1,5 +1,5 @@
-// Package program has the code that the examples share: flags for a cluster, a node with a listener for Redis clients,
-// background work, and an orderly stop.
+// Package program provides the scaffolding that the examples share: cluster flags, a node that serves Redis clients,
+// background work and graceful shutdown.
 package program
 
 import (

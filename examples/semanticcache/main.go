@@ -1,4 +1,4 @@
-// Command semanticcache keeps answers in a cluster, and finds them again by similar questions. See README.md.
+// Command semanticcache caches answers in a cluster and looks them up by question similarity. See README.md.
 package main
 
 import (

@@ -1,5 +1,4 @@
-// Command tree is a replicated tree of nodes for coordination: a Redis server with commands of its own. See
-// README.md.
+// Command tree is a coordination service that implements a replicated tree with custom Redis commands. See README.md.
 package main
 
 import (

@@ -1,5 +1,5 @@
-// Command urlcheck checks URLs from one node at a time: the leader. The list of URLs and the results are kept
-// in Redoubt. See README.md.
+// Command urlcheck demonstrates a leader-only background job. It checks a list of URLs and stores the results in
+// Redoubt. See README.md.
 package main
 
 import (

@@ -1,6 +1,6 @@
-// Command bench compares one redis-server that syncs its log on every write with one Redoubt node and
-// with three, as real processes on this machine and in one run. It prints Markdown tables, draws the
-// ratios as an SVG, and lists the targets ("marks") that were missed.
+// Command bench compares one-node and three-node Redoubt clusters with a redis-server that syncs every write, all
+// running as local processes. It prints Markdown tables, plots the ratios as an SVG, and lists any missed performance
+// targets ("marks" in the flags and output).
 //
 // --dir holds all data. It must be on a real disk, not in memory, or the comparison means nothing. The
 // command needs Go, redis-server, redis-benchmark, and Linux, as it reads /proc.

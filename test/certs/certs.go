@@ -1,4 +1,4 @@
-// Package certs creates certificates for tests, as files like those of an operator.
+// Package certs generates certificate and key files for tests.
 package certs
 
 import (

@@ -1,8 +1,7 @@
-// Package firstrelease keeps the data of all releases from the first one on readable, and their logs repeatable, for
-// every later build.
+// Package firstrelease provides data recorded by every release since the first. Its tests verify that the current build
+// can still read those files and replay those logs.
 //
-// Each release has made the files of its folder in testdata itself: make.sh runs it. They are never adapted to a
-// change.
+// make.sh generates each testdata directory by running the release itself. Never update a fixture to make a test pass.
 package firstrelease
 
 import (

@@ -1,4 +1,4 @@
-// Package memfs makes Pebble's file system in memory behave like a real one where tests rely on that.
+// Package memfs wraps Pebble's in-memory file system to match the real file system behaviour that tests rely on.
 package memfs
 
 import (

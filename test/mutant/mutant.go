@@ -1,5 +1,5 @@
-// Package mutant plants bugs in the product, to check that a test finds them. It edits copies of the sources, and
-// builds all mutants into one test binary, in which an environment variable switches one of them on.
+// Package mutant implements mutation testing: it injects bugs to verify that a test detects them. All mutants are
+// compiled from edited copies of the source into one test binary, and an environment variable enables one at a time.
 package mutant
 
 import (

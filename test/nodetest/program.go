@@ -1,4 +1,4 @@
-// Package nodetest runs nodes for tests, as real processes or in a Simulation, and talks to them as a client does.
+// Package nodetest runs nodes for tests, as real processes or in a Simulation, and provides a client for them.
 package nodetest
 
 import (

@@ -1,6 +1,6 @@
-// Package partition gives tests a network with links that can be cut: every node has its own network
-// namespace, and one bridge connects them all. Everything is inside namespaces that the test creates for
-// itself. Nothing outside is touched, and nothing is left when the test ends.
+// Package partition creates network partitions between real processes. Each node runs in its own network namespace, and
+// a bridge connects them. The whole setup lives in namespaces that the test creates, so it does not affect the host and
+// disappears when the test ends.
 package partition
 
 import (

@@ -1,4 +1,4 @@
-// Package ports gives each process that a test starts a free port of its own.
+// Package ports allocates free ports to test processes.
 package ports
 
 import (

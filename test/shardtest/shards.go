@@ -1,5 +1,5 @@
-// Package shardtest runs sharded clusters of whole nodes. It is apart from package nodetest, whose users in other
-// modules must not depend on the state machine.
+// Package shardtest runs sharded clusters for tests. It is separate from nodetest so that other modules can import
+// nodetest without depending on the state machine.
 package shardtest
 
 import (

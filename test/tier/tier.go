@@ -4,7 +4,7 @@
 //  2. .ci/run adds the build tag e2e.
 //  3. make test-all also sets REDOUBT_TEST_LONG=1.
 //
-// A package that has no test in the first tier carries the constraint "//go:build e2e" instead, which saves linking it.
+// A package with no tier 1 tests uses the constraint "//go:build e2e" instead, so that tier 1 does not link it.
 package tier
 
 import (

@@ -1,4 +1,4 @@
-// Package advice turns an error of the program into what the operator gets: a message with a remedy, and an exit code.
+// Package advice turns errors into operator-facing messages with a suggested fix, and maps them to exit codes.
 package advice
 
 import (

@@ -1,4 +1,5 @@
-// Package backup has the tools that make and verify backups, and those that inspect and maintain a continuous archive.
+// Package backup implements the backup and archive subcommands, which take and verify backups, and inspect and maintain
+// a continuous archive.
 package backup
 
 import (

@@ -1,5 +1,6 @@
-// Package cli declares the command line of the program redoubt. The other packages of internal/operator do the work,
-// and internal/settings declares the settings of a node.
+// Package cli defines the redoubt command line. Each subcommand is a struct whose kong tags declare its flags, and
+// whose Run method calls into another internal package. The help, man page and shell completions are all generated from
+// those tags. Node settings are declared in internal/settings.
 package cli
 
 import (

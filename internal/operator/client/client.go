@@ -1,4 +1,4 @@
-// Package client connects the tools to a node and logs them in. It also has the tools that send a single command.
+// Package client opens authenticated node connections for the subcommands. It also implements call and reset-password.
 package client
 
 import (

@@ -1,5 +1,5 @@
-// Package credential has the client's side of logging in by the cluster secret, and of changing the password, the
-// secret and the certificates of a running cluster.
+// Package credential implements the client side of cluster secret authentication, and of rotating a running cluster's
+// password, secret and certificates.
 package credential
 
 import (

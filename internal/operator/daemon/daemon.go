@@ -1,5 +1,5 @@
-// Package daemon runs a node as a process. It opens the ports, answers on them while the node waits to start, serves,
-// keeps systemd informed, and stops or restarts the process.
+// Package daemon manages the lifecycle of a node process. It opens the listeners, answers clients while the node waits
+// to start, runs the servers, notifies systemd, and handles shutdown and restart.
 package daemon
 
 import (

@@ -1,5 +1,5 @@
-// Package dropin has the steps that a start gains when the program runs as redis-server: it drops root, loads the
-// files of Redis once, and applies the configuration before the first client.
+// Package dropin implements the extra startup steps for running as redis-server: dropping root privileges, importing
+// the Redis data files once, and applying the configuration before the first client is served.
 package dropin
 
 import (

@@ -1,4 +1,4 @@
-// Package kube is the part of the Kubernetes API that a restore needs: it reads and deletes StatefulSets.
+// Package kube is a minimal Kubernetes API client that reads and deletes StatefulSets during a restore.
 package kube
 
 import (

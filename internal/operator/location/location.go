@@ -1,4 +1,4 @@
-// Package location reads and writes what an argument of a tool names: a file, an object in S3, or a standard stream.
+// Package location reads and writes the files, S3 objects and standard streams named on the command line.
 package location
 
 import (

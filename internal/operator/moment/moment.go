@@ -1,4 +1,4 @@
-// Package moment parses times and durations as people write them.
+// Package moment parses human-friendly times and durations, such as "10m ago" and "2d".
 package moment
 
 import (

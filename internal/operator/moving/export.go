@@ -1,5 +1,6 @@
-// Package moving has the tools for moving between Redis and Redoubt, apart from the importer. The packages of interop
-// read and write the formats. This one opens the files, shows the progress, and tells the operator what was left out.
+// Package moving implements the export, compare and convert-config subcommands for migrating between Redis and Redoubt.
+// It opens files, shows progress and reports anything that was skipped. The formats themselves, and the importer, are
+// in internal/interop.
 package moving
 
 import (

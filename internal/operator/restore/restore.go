@@ -1,6 +1,6 @@
-// Package restore has the tools that write the data directory of a stopped node. Run fills it from a backup or an
-// archive, Recover makes a new cluster of it, and Skip marks a log entry that no node can execute. All of them need
-// the environment in Config.Internal.
+// Package restore implements the subcommands that modify a stopped node's data directory. Run populates it from a
+// backup or an archive, Recover turns it into a new cluster, and Skip disables a log entry that no node can execute.
+// All three require Config.Internal to be set.
 package restore
 
 import (

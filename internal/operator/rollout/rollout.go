@@ -1,6 +1,11 @@
-// Package rollout makes the members and the shards of a cluster follow the pods that Helm or Compose runs. Prepare runs
-// before the pods change, and Finish afterwards. Both keep no state: they observe the cluster, take the next step of a
-// pure plan, and observe again, so either may be interrupted and repeated. docs/adr/0034-rollouts.md has the reasons.
+// Package rollout reconciles a cluster's members and shards with the pods that Helm or Compose runs.
+//
+// An orchestrator starts and stops pods without regard to Raft membership, so scaling down could cost a shard its
+// majority or strand its slots. Prepare therefore runs before the pods change, to drain surplus shards and demote
+// surplus voters. Finish runs afterwards, to remove the stopped members and wait for new ones.
+//
+// Neither phase keeps state. Each observes the cluster, derives the next step from that observation alone, executes it
+// and observes again, so it can safely be interrupted and rerun. See docs/adr/0034-rollouts.md for the design.
 package rollout
 
 import (

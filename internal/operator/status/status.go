@@ -1,4 +1,5 @@
-// Package status asks the nodes of a cluster how they are, and prints the answers as a table or as JSON.
+// Package status implements the status and health subcommands. It queries a cluster's nodes and prints the results as a
+// table or as JSON.
 package status
 
 import (

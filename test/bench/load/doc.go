@@ -1,6 +1,5 @@
-// Package load sends requests to a server that speaks the Redis protocol, at full speed or at a given rate, and
-// measures the latency of each.
+// Package load generates Redis protocol requests, at full speed or at a fixed rate, and measures their latency.
 //
-// It must use little processor time, as it shares the machine with the servers that it measures. Therefore it
-// appends requests to one buffer, and parses replies only to find their end, nils and errors.
+// The generator shares a machine with the servers under test, so it must use little CPU. It appends requests to a
+// single buffer, and parses replies only far enough to find their boundaries, nils and errors.
 package load

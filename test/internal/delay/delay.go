@@ -1,4 +1,4 @@
-// Package delay has a TCP proxy that imitates the distance between two machines, and the precise sleep that it needs.
+// Package delay provides a TCP proxy that adds network latency, and the high-resolution sleep that it relies on.
 package delay
 
 import (

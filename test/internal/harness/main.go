@@ -1,6 +1,5 @@
-// Package harness has the steps and checks that several suites in test/suites share: cluster, membership, migrate,
-// recovery, releases and security. Package nodetest runs the nodes. A step that only one suite needs belongs to
-// that suite.
+// Package harness builds on nodetest with setup steps and assertions shared by the cluster, membership, migrate,
+// recovery, releases and security suites. A helper that only one suite needs belongs in that suite.
 package harness
 
 import (

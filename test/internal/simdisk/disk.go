@@ -1,7 +1,8 @@
-// Package simdisk is the disk of a simulated machine, for nodes that run in a testing/synctest bubble.
+// Package simdisk simulates a machine's disk for nodes that run in a testing/synctest bubble.
 //
-// Its files are real and at their real paths, so that a test can inspect and damage them with package os. It never
-// syncs them. It records how to undo each change until the change is synced, and a power cut undoes some of them.
+// Files are stored at their real paths, so that tests can inspect and corrupt them with package os, but they are never
+// really synced. Instead, the disk keeps an undo record for each unsynced change, and a simulated power failure rolls
+// some of those changes back.
 //
 // # Delayed syncs
 //

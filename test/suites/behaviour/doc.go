@@ -1,8 +1,7 @@
-// Package behaviour tests what clients see, in every shape in which Redoubt is deployed.
+// Package behaviour tests client-visible behaviour in every deployment topology, or "shape".
 //
-// A test passes its body to inShapes, which runs it once for each shape, on nodes of its own. The body dials its
-// clients and names its keys through the deployment that it is given, and so need not know the shape. TestCounter is an
-// example.
+// A test passes its body to inShapes, which runs it on fresh nodes for each shape. The body gets its connections and
+// key names from the deployment it is given, so it is independent of the shape. See TestCounter for an example.
 //
 //	go test ./test/suites/behaviour -run 'TestCounter/(follower|routed)'
 //

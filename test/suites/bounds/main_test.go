@@ -1,20 +1,20 @@
-// Package bounds measures what the calls of every command really take, and holds that against the bounds of
-// docs/adr/0024-bounded-entries.md and against the cost that was charged.
+// Package bounds measures the memory and work that each command uses, and checks them against the cost it was charged
+// and the limits in docs/adr/0024-bounded-entries.md.
 //
-// The calls come from the table of commands, so a new command needs nothing here unless it has a new kind of argument
-// or value, or is internal. The test says so then.
+// Test cases are generated from the command table. A new command needs changes here only if it is internal or
+// introduces a new kind of argument or value, in which case the test says so.
 //
 //	values_test.go    large values of each type, in two shapes
-//	template_test.go  the notation of calls, which fit values of any size
-//	syntax_test.go    templates from the syntax of a command; internal_test.go has those of internal commands
-//	choose_test.go    tries all templates on small values, and chooses those that do most
+//	template_test.go  command templates that scale to values of any size
+//	syntax_test.go    derives templates from command syntax; internal_test.go covers internal commands
+//	choose_test.go    tries all templates on small values, and picks the most expensive
 //	forms_test.go     alone, in MULTI, in a script, in ONCE
 //	replica_test.go   a state machine; heap_test.go measures its memory
-//	bounds_test.go    the test, and what it demands
+//	bounds_test.go    the main test and its assertions
 //	routed_test.go    the same bound on memory for a node that forwards the calls to another shard
-//	growth_test.go    a second test: how the work of usual calls grows with the data; growths_test.go has where it may
+//	growth_test.go    checks how work grows with data size; growths_test.go lists the permitted growth
 //
-// This repeats all cases of one command, and prints their figures:
+// To run all cases for one command and print the measurements:
 //
 //	REDOUBT_TEST_LONG=1 go test ./test/suites/bounds -v -run 'TestBounds/^LPOP$'
 package bounds

@@ -1,5 +1,5 @@
-// Package cluster_test checks what clients see of a cluster whose nodes are killed, paused and cut off under load, and
-// how a node starts, stops and reports its state.
+// Package cluster_test checks client-visible behaviour while nodes are killed, paused and partitioned under load. It
+// also covers startup, shutdown and status reporting.
 package cluster_test
 
 import (

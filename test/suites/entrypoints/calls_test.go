@@ -1,5 +1,5 @@
-// Package entrypoints_test sends the same calls to a node by every way that leads in: a connection, a
-// connection that an event loop serves, the callers of HTTP, and the embedding API. All have to do the same.
+// Package entrypoints_test checks that commands behave identically through every entry point: a regular connection, an
+// event loop connection, the HTTP front end and the embedding API.
 package entrypoints_test
 
 import (

@@ -1,5 +1,5 @@
-// Package exports is a program as somebody wrote it against the first release (commit ac8bc2b), from its
-// manual. It has to compile and to work with every later version, so it is never adapted to a change.
+// Package exports checks API compatibility with earlier releases. This file is an application written against the first
+// release (commit ac8bc2b). It must compile and pass with every later version, so never adapt it to an API change.
 package exports
 
 import (

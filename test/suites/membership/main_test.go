@@ -1,5 +1,4 @@
-// Package membership_test checks how whole nodes found a cluster, join and leave it, change their addresses, and heal
-// after they have lost their data.
+// Package membership_test tests cluster bootstrap, joining and leaving, address changes, and healing after data loss.
 package membership_test
 
 import (

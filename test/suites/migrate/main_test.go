@@ -1,6 +1,6 @@
 //go:build e2e
 
-// Package migrate_test moves data between real nodes and Redis: import, export, compare, following and the cut-over.
+// Package migrate_test tests migration between Redis and real nodes: import, export, compare, following and cut-over.
 package migrate_test
 
 import (

@@ -1,5 +1,4 @@
-// Package recovery_test checks backups, restores and the repair of diverged states, and executes the commands of the
-// pages that describe them.
+// Package recovery_test tests backups, restores and recovery from divergence, including the procedures in the manual.
 package recovery_test
 
 import (

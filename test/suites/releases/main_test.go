@@ -1,7 +1,7 @@
 //go:build e2e
 
-// Package releases_test runs this build on the data and beside the nodes of earlier releases, and upgrades it to the
-// next cluster version.
+// Package releases_test runs the current build on data from earlier releases and in mixed-version clusters, and tests
+// upgrading it to the next cluster version.
 package releases_test
 
 import (

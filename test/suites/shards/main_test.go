@@ -1,4 +1,4 @@
-// Package shards_test tests sharded clusters of whole nodes, on a fake clock unless -processes is given.
+// Package shards_test tests sharded clusters end to end, on a fake clock unless -processes is given.
 package shards_test
 
 import (

@@ -1,5 +1,5 @@
-// Package tidy checks what the compiler does not: the direction of imports, links, flags and unused
-// files. Every check has examples that it must reject and examples that it must accept.
+// Package tidy enforces repository rules that the compiler cannot, such as import layering, valid links and the absence
+// of unused files. Each check comes with examples that it must reject and accept.
 package tidy
 
 import (

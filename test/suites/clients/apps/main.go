@@ -1,6 +1,6 @@
-// Command apps uses well-known libraries with their state in Redis as an application would: the job queue asynq, the
-// locks redsync and redislock, and the rate limiter redis_rate. Each program runs until SIGTERM and then finishes its
-// work in progress. It exits with 0 only if the library kept its promises, even if servers were killed meanwhile.
+// Command apps exercises popular Redis-backed libraries as an application would: the asynq job queue, the redsync and
+// redislock locks, and the redis_rate limiter. Each workload runs until SIGTERM and then finishes its work in progress.
+// It exits 0 only if the library's guarantees held, even while servers were being killed.
 //
 // It is a separate module to keep these libraries out of the product's go.mod.
 package main

@@ -1,6 +1,6 @@
 //go:build e2e && linux
 
-// Package rollout tests "redoubt rollout" with processes that have the names and ports of pods. test/suites/deploy/helm runs
+// Package rollout tests "redoubt rollout" against local processes that use pod names and ports. The helm suite tests
 // the whole chart.
 package rollout
 

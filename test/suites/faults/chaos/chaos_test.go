@@ -1,8 +1,8 @@
 // Package chaos is the randomized test of whole clusters. A seed chooses the topology, the features, the settings of
 // each node, and a schedule of faults and operator actions. Clients at all nodes check docs/GUARANTEES.md meanwhile.
 //
-// A seed fixes those choices, but not the order of goroutines. Repeat a failing seed with -count: one passing run
-// clears nothing.
+// The seed does not determine goroutine scheduling, so one passing run proves nothing. Rerun a failing seed with
+// -count.
 package chaos
 
 import (

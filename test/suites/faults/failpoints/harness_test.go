@@ -1,8 +1,8 @@
 //go:build e2e
 
-// Package failpoints_test runs three nodes that are built with failpoints. At each failpoint in turn it makes
-// a node crash, fail or wait while clients write through all nodes. Then it checks that every acknowledged
-// write is there exactly once, and that no refused write is there.
+// Package failpoints_test injects a crash, an error or a delay at each failpoint in turn while clients write to a
+// three-node cluster. It then checks that every acknowledged write was applied exactly once, and that no rejected write
+// was applied.
 package failpoints_test
 
 import (

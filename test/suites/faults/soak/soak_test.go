@@ -1,9 +1,8 @@
 //go:build e2e
 
-// Package soak_test runs a cluster as in production, for as long as wanted. Programs use it in the usual ways
-// while clocks jump, the name server is slow, disks fill, certificates are renewed, networks fail, nodes restart
-// and members change. In the end it says what was lost, doubled or late, and how the memory, the files and the
-// disks of the nodes have developed.
+// Package soak_test runs typical application workloads on a cluster for a configurable duration, while clocks jump, DNS
+// slows down, disks fill, certificates rotate, networks fail, nodes restart and membership changes. It reports lost,
+// duplicated and late operations, and the trends in each node's memory, file and disk usage.
 package soak_test
 
 import (

@@ -1,4 +1,4 @@
-// Command app embeds a node: test/suites/deploy/install runs it in a module of its own.
+// Command app is a minimal embedding application, which the install suite builds in a separate module.
 package main
 
 import (

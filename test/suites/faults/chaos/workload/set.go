@@ -1,4 +1,4 @@
-// Package workload has the clients of the randomized cluster test, and checks what they observe against
+// Package workload implements the clients for the randomized cluster test, and checks what they observe against
 // docs/GUARANTEES.md and docs/CLIENTS.md. It runs on the fake clock of testing/synctest.
 //
 // Calls are expensive and idle time is not, so the clients work in bursts. At each multiple of 100 ms, the seed selects
