@@ -32,7 +32,7 @@ func (e *keyRequest) list(w http.ResponseWriter) {
 	}
 	call := words("SCAN", []byte(cursor), []byte("COUNT"), []byte(count))
 	if prefix := e.query.Get("prefix"); prefix != "" {
-		call = append(call, []byte("MATCH"), append(literal(prefix), '*'))
+		call = append(call, []byte("MATCH"), append(escapeGlob(prefix), '*'))
 	}
 	reply := e.caller.Do(e.db, call...)
 	if reply.IsError() {
@@ -61,8 +61,8 @@ func text(r *resp.Reply) string {
 	return r.Text
 }
 
-// literal escapes text so that it matches only itself as a glob pattern.
-func literal(text string) []byte {
+// escapeGlob escapes text so that it matches only itself as a glob pattern.
+func escapeGlob(text string) []byte {
 	out := make([]byte, 0, len(text)+1)
 	for i := range len(text) {
 		switch text[i] {

@@ -13,11 +13,11 @@ import (
 // admitRetry is the interval at which a new connection retries for a slot in the node-wide connection limit.
 const admitRetry = 5 * time.Millisecond
 
-// limited is a listener that bounds the number of open connections. Further connections wait in the kernel's accept
+// limitedListener is a listener that bounds the number of open connections. Further connections wait in the kernel's accept
 // backlog. At most half of the limit may be used by idle connections, which have no request in progress. Beyond that,
 // the oldest idle connection is closed, so that idle clients cannot lock out others. Each connection also needs a slot
 // in the node-wide limit that all ports share.
-type limited struct {
+type limitedListener struct {
 	net.Listener
 	slots  chan struct{}                  // a semaphore: holds one element per open connection
 	admit  func() (leave func(), ok bool) // see server.Server.AdmitConnection
@@ -26,8 +26,8 @@ type limited struct {
 	once   sync.Once
 }
 
-func newLimited(ln net.Listener, limit int, admit func() (func(), bool)) *limited {
-	return &limited{
+func newLimitedListener(ln net.Listener, limit int, admit func() (func(), bool)) *limitedListener {
+	return &limitedListener{
 		Listener: ln,
 		admit:    admit,
 		slots:    make(chan struct{}, limit),
@@ -36,7 +36,7 @@ func newLimited(ln net.Listener, limit int, admit func() (func(), bool)) *limite
 	}
 }
 
-func (l *limited) Accept() (net.Conn, error) {
+func (l *limitedListener) Accept() (net.Conn, error) {
 	select {
 	case l.slots <- struct{}{}:
 	case <-l.closed:
@@ -61,14 +61,14 @@ func (l *limited) Accept() (net.Conn, error) {
 	}
 }
 
-func (l *limited) Close() error {
+func (l *limitedListener) Close() error {
 	l.once.Do(func() { close(l.closed) })
 	return l.Listener.Close()
 }
 
 type limitedConn struct {
 	net.Conn
-	ln      *limited
+	ln      *limitedListener
 	dismiss func() // releases the slot in the node-wide limit
 
 	mu       sync.Mutex

@@ -136,10 +136,10 @@ func (s *Server) Serve(ln net.Listener) error {
 		bytes = secureBytes
 	}
 	limit := min(max(s.node.ConnectionsPossible(bytes)/connectionsDivisor, 1), connectionsMax)
-	return s.serve(newLimited(ln, limit, func() (func(), bool) { return s.node.AdmitConnection(bytes) }))
+	return s.serve(newLimitedListener(ln, limit, func() (func(), bool) { return s.node.AdmitConnection(bytes) }))
 }
 
-func (s *Server) serve(ln *limited) error {
+func (s *Server) serve(ln *limitedListener) error {
 	var err error
 	if s.cfg.TLS != nil {
 		err = s.http.ServeTLS(ln, "", "")

@@ -179,7 +179,7 @@ func TestLimitedConnections(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	few := newLimited(ln, 2, admitAll)
+	few := newLimitedListener(ln, 2, admitAll)
 	defer few.Close()
 	for range 3 {
 		conn, err := net.Dial("tcp", ln.Addr().String())
@@ -221,7 +221,7 @@ func TestSilentConnections(t *testing.T) {
 		t.Fatal(err)
 	}
 	served := make(chan error, 1)
-	go func() { served <- s.serve(newLimited(ln, 4, admitAll)) }()
+	go func() { served <- s.serve(newLimitedListener(ln, 4, admitAll)) }()
 	for range 9 {
 		conn, err := net.Dial("tcp", ln.Addr().String())
 		if err != nil {

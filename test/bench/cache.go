@@ -70,7 +70,7 @@ func cache(b *bench, t *table) error {
 		return err
 	}
 	list := moments(b.fsync)
-	samples := make([][systemCount][]cacheFigures, len(list))
+	samples := make([][systemCount][]cacheMetrics, len(list))
 	for round := range b.rounds {
 		for i, m := range list {
 			for _, system := range included {
@@ -187,7 +187,7 @@ func (c *caches) fillCache(addr string) error {
 }
 
 // measure runs the load on a system while the moment happens.
-func (c *caches) measure(m moment, system int, seed uint64) (f cacheFigures, err error) {
+func (c *caches) measure(m moment, system int, seed uint64) (f cacheMetrics, err error) {
 	addr, err := c.addr(system)
 	if err != nil {
 		return f, err
@@ -199,7 +199,7 @@ func (c *caches) measure(m moment, system int, seed uint64) (f cacheFigures, err
 	if err != nil {
 		return f, err
 	}
-	before, err := processorTimes(processes)
+	before, err := cpuTimes(processes)
 	if err != nil {
 		return f, err
 	}
@@ -207,11 +207,11 @@ func (c *caches) measure(m moment, system int, seed uint64) (f cacheFigures, err
 	if err != nil {
 		return f, err
 	}
-	after, err := processorTimes(processes)
+	after, err := cpuTimes(processes)
 	if err != nil {
 		return f, err
 	}
-	f = figuresOf(result, c.others)
+	f = metricsOf(result, c.others)
 	for i := range after {
 		column := cacheServer
 		if i > 0 {

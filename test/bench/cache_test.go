@@ -54,7 +54,7 @@ func (f *fakeRedis) reply(args []any) string {
 }
 
 // measureFake measures a moment with this process as the server.
-func measureFake(t *testing.T, m moment) (*caches, *fakeRedis, cacheFigures) {
+func measureFake(t *testing.T, m moment) (*caches, *fakeRedis, cacheMetrics) {
 	t.Helper()
 	f := &fakeRedis{
 		sizes:    map[string]int{},
@@ -133,8 +133,8 @@ func TestCacheTable(t *testing.T) {
 	var tab table
 	c := &caches{bench: &bench{options: options{fsync: fsyncAlways}}}
 	c.describe(&tab, "Redis 8")
-	figures := func(calls, longest, errors, followers float64) cacheFigures {
-		return cacheFigures{
+	figures := func(calls, longest, errors, followers float64) cacheMetrics {
+		return cacheMetrics{
 			cacheCalls:     calls,
 			cacheHits:      0.8,
 			cacheGet50:     0.25,
@@ -147,16 +147,16 @@ func TestCacheTable(t *testing.T) {
 			cacheFollowers: followers,
 		}
 	}
-	var rounds [systemCount][]cacheFigures
-	rounds[onRedis] = []cacheFigures{figures(3000, 5, 0, 0)}
-	rounds[onThree] = []cacheFigures{figures(1000, 5, 0, 30), figures(1200, 700, 2, 30), figures(9000, 5, 0, 30)}
+	var rounds [systemCount][]cacheMetrics
+	rounds[onRedis] = []cacheMetrics{figures(3000, 5, 0, 0)}
+	rounds[onThree] = []cacheMetrics{figures(1000, 5, 0, 30), figures(1200, 700, 2, 30), figures(9000, 5, 0, 30)}
 	tab.moment(moments(fsyncAlways)[7], []int{onRedis, onThree}, rounds)
 	want := "| maxmemory falls to a third | Redis | 3,000 | 0.80 | 0.25 / 3.0 | 1.00 / 4.0 | 5 | 0 | 20 |  |\n" +
 		"|  | three nodes | 1,200 | 0.80 | 0.25 / 3.0 | 1.00 / 4.0 | 700 | 2 | 20 + 30 | longest ≤ 500 **missed**, errors ≤ 0 **missed** |\n"
 	if got := tab.String(); !strings.HasSuffix(got, want) {
 		t.Errorf("got:\n%s\nwant at the end:\n%s", got, want)
 	}
-	rounds[onOne] = []cacheFigures{figures(1500, 5, 0, 0)}
+	rounds[onOne] = []cacheMetrics{figures(1500, 5, 0, 0)}
 	tab.missed = nil
 	tab.moment(moments(fsyncAlways)[0], []int{onRedis, onOne, onThree}, rounds)
 	if want := []string{"cache: full speed, one node, calls: 0.500, wanted ≥ 1"}; !slices.Equal(tab.missed, want) {

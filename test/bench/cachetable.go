@@ -23,12 +23,12 @@ const (
 	cacheColumns
 )
 
-// cacheFigures are the results of one measurement, or the medians of several.
-type cacheFigures [cacheColumns]float64
+// cacheMetrics are the results of one measurement, or the medians of several.
+type cacheMetrics [cacheColumns]float64
 
-// figuresOf returns all figures but processor times. The latencies and hits are those of the load, not of further
+// metricsOf returns all figures but processor times. The latencies and hits are those of the load, not of further
 // clients.
-func figuresOf(r, others load.CacheResult) (f cacheFigures) {
+func metricsOf(r, others load.CacheResult) (f cacheMetrics) {
 	f[cacheCalls] = float64(r.Calls+others.Calls) / r.Elapsed.Seconds()
 	f[cacheHits] = r.HitRate()
 	f[cacheGet50], f[cacheGet99] = float64(r.Gets.ValueAtPercentile(50))/1e3, float64(r.Gets.ValueAtPercentile(99))/1e3
@@ -39,7 +39,7 @@ func figuresOf(r, others load.CacheResult) (f cacheFigures) {
 }
 
 // cacheMedians combines the rounds. Of waits and errors it returns the worst.
-func cacheMedians(rounds []cacheFigures) (f cacheFigures) {
+func cacheMedians(rounds []cacheMetrics) (f cacheMetrics) {
 	for column := range f {
 		var values []float64
 		for _, round := range rounds {
@@ -56,7 +56,7 @@ func cacheMedians(rounds []cacheFigures) (f cacheFigures) {
 var cacheHead = []string{"calls a second", "hits", "GET p50 / p99", "SET p50 / p99", "longest", "errors", "CPU"}
 
 // cells returns the cells below cacheHead.
-func (f cacheFigures) cells() []string {
+func (f cacheMetrics) cells() []string {
 	processor := whole(f[cacheServer])
 	if f[cacheFollowers] > 0 {
 		processor += " + " + whole(f[cacheFollowers])
@@ -68,7 +68,7 @@ func (f cacheFigures) cells() []string {
 	}
 }
 
-func (f cacheFigures) String() string {
+func (f cacheMetrics) String() string {
 	var parts []string
 	for i, cell := range f.cells() {
 		parts = append(parts, cacheHead[i]+" "+cell)
@@ -92,7 +92,7 @@ func (c *caches) describe(t *table, redis string) {
 }
 
 // moment adds a row for each system that was measured.
-func (t *table) moment(m moment, systems []int, rounds [systemCount][]cacheFigures) {
+func (t *table) moment(m moment, systems []int, rounds [systemCount][]cacheMetrics) {
 	redis := cacheMedians(rounds[onRedis])
 	for _, system := range systems {
 		f := cacheMedians(rounds[system])

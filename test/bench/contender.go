@@ -121,7 +121,7 @@ func (s contender) measure(run func(addr string) (load.Result, error)) (u usage,
 	if err != nil {
 		return u, err
 	}
-	before, err := processorTimes(s.processes)
+	before, err := cpuTimes(s.processes)
 	if err != nil {
 		return u, err
 	}
@@ -132,7 +132,7 @@ func (s contender) measure(run func(addr string) (load.Result, error)) (u usage,
 	if err := s.settle(); err != nil {
 		return u, err
 	}
-	after, err := processorTimes(s.processes)
+	after, err := cpuTimes(s.processes)
 	u.Result = result
 	for i := range after {
 		u.processor += after[i] - before[i]

@@ -188,11 +188,11 @@ func (b *bench) measureStore(t *table, s vectorStore, data *corpus, writes int) 
 
 // millisOf returns the processor time of a server for each of the calls of some work.
 func millisOf(server *process, calls int, work func() error) (float64, error) {
-	before, err := server.processorTime()
+	before, err := server.cpuTime()
 	if err := errors.Join(err, work()); err != nil {
 		return 0, err
 	}
-	after, err := server.processorTime()
+	after, err := server.cpuTime()
 	return (after - before).Seconds() * 1000 / float64(calls), err
 }
 

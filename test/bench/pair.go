@@ -32,7 +32,7 @@ func (c *cluster) probe(nd *node, conns, requests int, request load.Request) pro
 
 // run returns the elapsed time and the servers' processor time for one call.
 func (p probe) run(ctx context.Context) (elapsed, processor time.Duration, err error) {
-	before, err := processorTimes(p.servers)
+	before, err := cpuTimes(p.servers)
 	if err != nil {
 		return 0, 0, err
 	}
@@ -40,7 +40,7 @@ func (p probe) run(ctx context.Context) (elapsed, processor time.Duration, err e
 	if err != nil {
 		return 0, 0, err
 	}
-	after, err := processorTimes(p.servers)
+	after, err := cpuTimes(p.servers)
 	for i := range after {
 		processor += after[i] - before[i]
 	}

@@ -52,12 +52,12 @@ func (c *cluster) settle() error { return c.awaitIdle(settleInterval) }
 func (c *cluster) awaitIdle(interval time.Duration) error {
 	start := time.Now()
 	for time.Since(start) < settleTimeout {
-		before, err := c.processorTime()
+		before, err := c.cpuTime()
 		if err != nil {
 			return err
 		}
 		time.Sleep(interval)
-		after, err := c.processorTime()
+		after, err := c.cpuTime()
 		if err != nil || c.b.ctx.Err() != nil {
 			return errors.Join(err, context.Cause(c.b.ctx))
 		}
@@ -71,10 +71,10 @@ func (c *cluster) awaitIdle(interval time.Duration) error {
 // clockTick is the unit of times in /proc on all platforms that Go supports.
 const clockTick = 10 * time.Millisecond
 
-// processorTime returns the total processor time of all nodes.
-func (c *cluster) processorTime() (sum time.Duration, err error) {
+// cpuTime returns the total processor time of all nodes.
+func (c *cluster) cpuTime() (sum time.Duration, err error) {
 	for _, nd := range c.nodes {
-		used, err := nd.processorTime()
+		used, err := nd.cpuTime()
 		if err != nil {
 			return 0, err
 		}
@@ -83,9 +83,9 @@ func (c *cluster) processorTime() (sum time.Duration, err error) {
 	return sum, nil
 }
 
-// processorTime returns the processor time that a process has used, with that of its children that have ended: Redis
+// cpuTime returns the processor time that a process has used, with that of its children that have ended: Redis
 // rewrites its AOF in a child.
-func (p *process) processorTime() (sum time.Duration, err error) {
+func (p *process) cpuTime() (sum time.Duration, err error) {
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", p.pid()))
 	if err != nil {
 		return 0, err
@@ -110,10 +110,10 @@ func (p *process) processorTime() (sum time.Duration, err error) {
 	return sum + time.Duration(own.Nano()), err
 }
 
-// processorTimes returns the processor time of each process.
-func processorTimes(processes []*process) (list []time.Duration, err error) {
+// cpuTimes returns the processor time of each process.
+func cpuTimes(processes []*process) (list []time.Duration, err error) {
 	for _, p := range processes {
-		used, err := p.processorTime()
+		used, err := p.cpuTime()
 		if err != nil {
 			return nil, err
 		}

@@ -22,8 +22,8 @@ const (
 	saturatedConns = 200 * routedShards
 )
 
-// routedFigure is a row of the section routing.
-type routedFigure struct {
+// routedMetric is a row of the section routing.
+type routedMetric struct {
 	name     string
 	measure  func(*sharded) (float64, error)
 	mark     mark // for the ratio of four shards to one
@@ -34,7 +34,7 @@ type routedFigure struct {
 
 func (b *bench) routedKeys() int { return b.count(100_000, 2000) }
 
-func (b *bench) routedFigures() []routedFigure {
+func (b *bench) routedMetrics() []routedMetric {
 	keys := load.Random(uint64(b.routedKeys()))
 	set, get := load.Set(keys, valueBytes), load.Get(keys)
 	cost := func(request load.Request, depth int) func(*sharded) (float64, error) {
@@ -47,7 +47,7 @@ func (b *bench) routedFigures() []routedFigure {
 			return result.PerSecond(), err
 		}
 	}
-	saturated := routedFigure{
+	saturated := routedMetric{
 		name:    fmt.Sprintf("SETs a second from %d connections", saturatedConns),
 		limited: true,
 		measure: func(s *sharded) (float64, error) {
@@ -60,7 +60,7 @@ func (b *bench) routedFigures() []routedFigure {
 		saturated.mark = atLeast(2)
 	}
 	crowd := b.count(5000, 100)
-	return []routedFigure{
+	return []routedMetric{
 		{name: "processor µs on all nodes for a SET", measure: cost(set, 1), mark: atMost(3)},
 		{name: "for a GET", measure: cost(get, 1), mark: atMost(2)},
 		{name: "for a SET in pipelines of 32", measure: cost(set, routedDepth), mark: atMost(3)},
@@ -103,7 +103,7 @@ func routing(b *bench, t *table) error {
 		return err
 	}
 	defer single.close()
-	for _, f := range b.routedFigures() {
+	for _, f := range b.routedMetrics() {
 		base := one
 		if f.queue {
 			base = &sharded{b: b, shards: []*cluster{single}}
@@ -119,7 +119,7 @@ func routing(b *bench, t *table) error {
 }
 
 // compare measures two clusters in turn, and adds the row.
-func (f routedFigure) compare(t *table, base, four *sharded) error {
+func (f routedMetric) compare(t *table, base, four *sharded) error {
 	var values [2][]float64
 	for range four.b.rounds {
 		for i, s := range []*sharded{base, four} {
@@ -202,9 +202,9 @@ func (s *sharded) run(l load.Load) (sum load.Result, err error) {
 
 // costOf returns the processor time of all nodes for one request, in microseconds.
 func (s *sharded) costOf(request load.Request, depth int) (float64, error) {
-	before, err1 := s.processorTime()
+	before, err1 := s.cpuTime()
 	result, err2 := s.run(load.Load{Conns: routedConns, Depth: depth, Request: request, Duration: s.b.routedInterval()})
-	after, err3 := s.processorTime()
+	after, err3 := s.cpuTime()
 	return float64((after - before).Microseconds()) / float64(result.Requests), errors.Join(err1, err2, err3)
 }
 

@@ -98,10 +98,10 @@ func (s *sharded) await(what string, ok func(shardView) bool) error {
 	})
 }
 
-// processorTime returns the total processor time of all nodes.
-func (s *sharded) processorTime() (sum time.Duration, err error) {
+// cpuTime returns the total processor time of all nodes.
+func (s *sharded) cpuTime() (sum time.Duration, err error) {
 	for _, c := range s.shards {
-		used, err := c.processorTime()
+		used, err := c.cpuTime()
 		if err != nil {
 			return 0, err
 		}

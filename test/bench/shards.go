@@ -39,14 +39,14 @@ func shards(b *bench, t *table) error {
 	return nil
 }
 
-// shardFigures are the results for one number of shards.
-type shardFigures struct {
+// shardMetrics are the results for one number of shards.
+type shardMetrics struct {
 	rates  []float64
 	micros []float64 // processor time of all nodes for one write
 	bytes  int64     // of the data set of the home
 }
 
-func (b *bench) measureShards(count int) (f shardFigures, err error) {
+func (b *bench) measureShards(count int) (f shardMetrics, err error) {
 	s := &sharded{b: b}
 	defer s.close()
 	for range count {
@@ -72,9 +72,9 @@ func (b *bench) measureShards(count int) (f shardFigures, err error) {
 		return f, err
 	}
 	for range b.rounds {
-		before, err1 := s.processorTime()
+		before, err1 := s.cpuTime()
 		rate, err2 := client.rate(b.shardInterval())
-		after, err3 := s.processorTime()
+		after, err3 := s.cpuTime()
 		if err := errors.Join(err1, err2, err3); err != nil {
 			return f, err
 		}

@@ -36,8 +36,8 @@ func (a Archive) inspect(ctx context.Context, bar *console.GrowingProgress, run 
 	return ArchiveError(ctx, a.Source.Name, err)
 }
 
-// eachLine calls run for the line of --line, or else for all lines, below their headings.
-func (a Archive) eachLine(opened *redoubt.Archive, run func(line uint64) error) error {
+// eachTimeline calls run for the line of --line, or else for all lines, below their headings.
+func (a Archive) eachTimeline(opened *redoubt.Archive, run func(line uint64) error) error {
 	var errs []error
 	for _, l := range opened.Lines() {
 		if line := archive.ClusterID(l.ClusterID); a.Line == 0 || a.Line == line {
@@ -70,7 +70,7 @@ func ArchiveError(ctx context.Context, what string, err error) error {
 // List prints the moments that can be restored.
 func (a Archive) List(ctx context.Context) error {
 	return a.inspect(ctx, &console.GrowingProgress{Out: a.env().Stderr()}, func(opened *redoubt.Archive) error {
-		return a.eachLine(opened, func(line uint64) error {
+		return a.eachTimeline(opened, func(line uint64) error {
 			ranges, err := opened.Ranges(ctx, line)
 			if err == nil && len(ranges) == 0 {
 				fmt.Fprintln(a.env().Stdout(), "  nothing can be restored: the line has no base yet")
@@ -98,7 +98,7 @@ func (a Archive) Verify(ctx context.Context, cacheBytes int64) error {
 	bar := &console.GrowingProgress{Out: a.env().Stderr(), What: "verify"}
 	return a.inspect(ctx, bar, func(opened *redoubt.Archive) error {
 		a.env().TuneGC(ctx, cfg.MemoryBytes())
-		return a.eachLine(opened, func(line uint64) error {
+		return a.eachTimeline(opened, func(line uint64) error {
 			intact, err := opened.Verify(ctx, cfg, line)
 			bar.Clear()
 			for _, r := range intact {

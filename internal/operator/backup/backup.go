@@ -39,7 +39,7 @@ func Make(ctx context.Context, o Options) error {
 	defer begun.end()
 	if begun.Number("shards") > 1 && !o.OneShard {
 		begun.release()
-		return o.ofAllShards(ctx, begun.conn, recipients)
+		return o.backUpAllShards(ctx, begun.conn, recipients)
 	}
 	if begun.Number("suspended") != 0 && !o.OneShard {
 		fmt.Fprintln(o.Node.Env.Stderr(),
@@ -50,13 +50,13 @@ func Make(ctx context.Context, o Options) error {
 	return o.write(ctx, begun, o.Out, recipients, func(n int) { _ = bar.Add(n) })
 }
 
-// begunBackup is a checkpoint that a node keeps for a connection to read, with the reply of RAFT BACKUP BEGIN.
-type begunBackup struct {
+// checkpoint is a checkpoint that a node keeps for a connection to read, with the reply of RAFT BACKUP BEGIN.
+type checkpoint struct {
 	redisreply.Fields
 	conn redis.Conn
 }
 
-func beginBackup(node client.Target) (*begunBackup, error) {
+func beginBackup(node client.Target) (*checkpoint, error) {
 	conn, err := node.Dial()
 	if err != nil {
 		return nil, err
@@ -66,20 +66,20 @@ func beginBackup(node client.Target) (*begunBackup, error) {
 		_ = conn.Close()
 		return nil, err
 	}
-	return &begunBackup{fields, conn}, nil
+	return &checkpoint{fields, conn}, nil
 }
 
 // release lets the node delete the checkpoint. If that fails, the backup times out on the node.
-func (b *begunBackup) release() { _, _ = b.conn.Do("RAFT", "BACKUP", "END", b.Text("handle")) }
+func (b *checkpoint) release() { _, _ = b.conn.Do("RAFT", "BACKUP", "END", b.Text("handle")) }
 
-func (b *begunBackup) end() {
+func (b *checkpoint) end() {
 	b.release()
 	_ = b.conn.Close()
 }
 
 // write stores a backup under a name. seen is called with the size of each piece that was read.
 func (o *Options) write(
-	ctx context.Context, begun *begunBackup, name string, recipients archive.Recipients, seen func(n int),
+	ctx context.Context, begun *checkpoint, name string, recipients archive.Recipients, seen func(n int),
 ) error {
 	size := begun.Number("bytes")
 	checked, ended := checkWhileRead(&backupReader{

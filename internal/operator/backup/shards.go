@@ -24,8 +24,8 @@ const (
 	pauseInterval = 100 * time.Millisecond
 )
 
-// ofAllShards writes one backup of each shard. No slot moves between their checkpoints, so each slot is in exactly one.
-func (o *Options) ofAllShards(ctx context.Context, conn redis.Conn, recipients archive.Recipients) error {
+// backUpAllShards writes one backup of each shard. No slot moves between their checkpoints, so each slot is in exactly one.
+func (o *Options) backUpAllShards(ctx context.Context, conn redis.Conn, recipients archive.Recipients) error {
 	if o.Out == "-" {
 		return errors.New(
 			"this cluster has several shards, and each needs a file: give --out a name, or add --one-shard")
@@ -57,14 +57,14 @@ func (o *Options) ofAllShards(ctx context.Context, conn redis.Conn, recipients a
 }
 
 // beginAll begins a backup of each shard while moves are paused.
-func (o *Options) beginAll(ctx context.Context, conn redis.Conn) ([]redisreply.Fields, []*begunBackup, error) {
+func (o *Options) beginAll(ctx context.Context, conn redis.Conn) ([]redisreply.Fields, []*checkpoint, error) {
 	defer func() { _, _ = conn.Do("SHARD", "HOLD", 0) }() // if this fails, the pause runs out
 	for range pauseAttempts {
 		before, shards, err := o.pauseMoves(ctx, conn)
 		if err != nil {
 			return nil, nil, err
 		}
-		backups := make([]*begunBackup, len(shards))
+		backups := make([]*checkpoint, len(shards))
 		errs := make([]error, len(shards))
 		var callers sync.WaitGroup
 		for i, s := range shards {
@@ -113,7 +113,7 @@ func (o *Options) pauseMoves(ctx context.Context, conn redis.Conn) (moves int64,
 }
 
 // beginShard begins a backup at the first node of a shard that can make one.
-func (o *Options) beginShard(shard redisreply.Fields) (*begunBackup, error) {
+func (o *Options) beginShard(shard redisreply.Fields) (*checkpoint, error) {
 	field := "addrs"
 	if o.Node.TLS.Enabled {
 		field = "tls-addrs"
@@ -121,7 +121,7 @@ func (o *Options) beginShard(shard redisreply.Fields) (*begunBackup, error) {
 	addrs, _ := redis.Strings(shard[field], nil)
 	err := errors.New("no address of its nodes is known")
 	for _, addr := range addrs {
-		var begun *begunBackup
+		var begun *checkpoint
 		if begun, err = beginBackup(o.Node.At(addr)); err != nil {
 			continue
 		}

@@ -31,7 +31,7 @@ type archiveArg struct {
 	Location string `arg:"" optional:"" help:"Directory or s3://bucket/prefix. Default: --archive."`
 }
 
-func (*archiveArg) uses() []string { return toStore("archive") }
+func (*archiveArg) uses() []string { return storeSettings("archive") }
 
 func (a archiveArg) archive(node *settings.Node, keys identityFlags) backup.Archive {
 	return backup.Archive{Source: keys.source(node, cmp.Or(a.Location, node.Config.Archive)), Line: a.Line}
@@ -53,7 +53,7 @@ type verifyArchiveCmd struct {
 	identityFlags `embed:""`
 }
 
-func (*verifyArchiveCmd) uses() []string { return toStore("archive", "cache-bytes") }
+func (*verifyArchiveCmd) uses() []string { return storeSettings("archive", "cache-bytes") }
 
 // Run is called by kong.
 func (v *verifyArchiveCmd) Run(ctx context.Context, node *settings.Node) error {

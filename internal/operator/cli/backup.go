@@ -22,7 +22,7 @@ type makeBackupCmd struct {
 	Recipient []string `placeholder:"KEY" help:"Encrypt the backup to these comma-separated age public keys (age1...). Default: no encryption."`
 }
 
-func (*makeBackupCmd) uses() []string { return toConnect(toStore()...) }
+func (*makeBackupCmd) uses() []string { return connectSettings(storeSettings()...) }
 
 // Run is called by kong.
 func (b *makeBackupCmd) Run(ctx context.Context, node *settings.Node) error {
@@ -41,7 +41,7 @@ type checkBackupCmd struct {
 	From          string `arg:"" help:"File, - for standard input, or s3://bucket/key."`
 }
 
-func (*checkBackupCmd) uses() []string { return toStore() }
+func (*checkBackupCmd) uses() []string { return storeSettings() }
 
 // Run is called by kong.
 func (c *checkBackupCmd) Run(ctx context.Context, node *settings.Node) error {
@@ -61,5 +61,7 @@ func (i identityFlags) source(node *settings.Node, name string) backup.Source {
 	}
 }
 
-// toStore returns the settings with which a command reaches S3, and more.
-func toStore(more ...string) []string { return append(more, "config", "s3-endpoint", "s3-region") }
+// storeSettings returns the settings with which a command reaches S3, and more.
+func storeSettings(more ...string) []string {
+	return append(more, "config", "s3-endpoint", "s3-region")
+}

@@ -27,7 +27,7 @@ type loginFlags struct {
 	PasswordFile string `help:"Read the password for --user from the first line of this file."`
 }
 
-func (*loginFlags) uses() []string { return toConnect() }
+func (*loginFlags) uses() []string { return connectSettings() }
 
 // callCmd sends one command to a node.
 type callCmd struct {
@@ -49,14 +49,14 @@ type resetPasswordCmd struct {
 	nodeAddr `embed:""`
 }
 
-func (*resetPasswordCmd) uses() []string { return toConnect("requirepass") }
+func (*resetPasswordCmd) uses() []string { return connectSettings("requirepass") }
 
 // Run is called by kong.
 func (r *resetPasswordCmd) Run(node *settings.Node) error {
 	return advice.OfTool(client.ResetPassword(r.target(node), node.Server.RequirePass))
 }
 
-// toConnect returns the settings with which a command connects to a node, and more.
-func toConnect(more ...string) []string {
+// connectSettings returns the settings with which a command connects to a node, and more.
+func connectSettings(more ...string) []string {
 	return append(more, "config", "cluster-secret-file", "tls", "cacert", "cert", "key", "sni", "insecure")
 }

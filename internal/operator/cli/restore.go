@@ -23,7 +23,7 @@ type restoreCmd struct {
 }
 
 func (*restoreCmd) uses() []string {
-	return toStore("id", "data-dir", "cluster", "raft-listen", "raft-advertise", "cache-bytes")
+	return storeSettings("id", "data-dir", "cluster", "raft-listen", "raft-advertise", "cache-bytes")
 }
 
 // Run is called by kong.
@@ -53,7 +53,7 @@ type recoverCmd struct {
 }
 
 func (*recoverCmd) uses() []string {
-	return toStore("id", "data-dir", "raft-listen", "raft-advertise", "archive")
+	return storeSettings("id", "data-dir", "raft-listen", "raft-advertise", "archive")
 }
 
 // Run is called by kong.
@@ -88,5 +88,5 @@ func (c *skipCmd) Run(node *settings.Node) error {
 	if err != nil {
 		return err
 	}
-	return restore.Skip(cfg, restore.Skipping{Entry: c.Entry, Untried: c.Untried})
+	return restore.Skip(cfg, restore.SkipOptions{Entry: c.Entry, Untried: c.Untried})
 }

@@ -166,8 +166,8 @@ type rolloutRestoreCmd struct {
 }
 
 func (*rolloutRestoreCmd) uses() []string {
-	return toConnect(
-		toStore("archive", "restore-to", "overwrite-to", "restore-over", "restore-identity", "installation")...)
+	return connectSettings(
+		storeSettings("archive", "restore-to", "overwrite-to", "restore-over", "restore-identity", "installation")...)
 }
 
 // Run is called by kong.
@@ -184,7 +184,7 @@ func (c *rolloutRestoreCmd) Run(node *settings.Node) error {
 	if err != nil {
 		return err
 	}
-	want, err := rollout.RestorationOf(cfg)
+	want, err := rollout.NewRestoreRequest(cfg)
 	if err != nil {
 		return err
 	}

@@ -36,13 +36,13 @@ func announce(s *settings.Node, version string, status nodeinfo.Status, cfg redo
 	}
 	if s.LogFormat != logJSON && console.IsTerminal(s.Env.Stderr()) {
 		_ = logger.Sync() // the greeting comes after all log lines
-		greet(s, s.Env.Stderr(), status, version, peers, data)
+		printBanner(s, s.Env.Stderr(), status, version, peers, data)
 	}
 	notify(systemd.SdNotifyReady, logger)
 }
 
-// greet tells a person at a terminal how to reach the node.
-func greet(s *settings.Node, w io.Writer, status nodeinfo.Status, version, peers, data string) {
+// printBanner tells a person at a terminal how to reach the node.
+func printBanner(s *settings.Node, w io.Writer, status nodeinfo.Status, version, peers, data string) {
 	clients, tls := s.Server.Listen, ""
 	if clients == "" {
 		clients, tls = s.Server.TLS.Listen, " --tls"

@@ -26,7 +26,7 @@ import (
 // Run runs a node, and returns when it has stopped. A node that heals itself replaces the process instead. version is
 // that of the program.
 func Run(s *settings.Node, version string) error {
-	p := &program{env: s.Env, logFormat: s.LogFormat, started: time.Now(), signals: make(chan os.Signal, 1)}
+	p := &process{env: s.Env, logFormat: s.LogFormat, started: time.Now(), signals: make(chan os.Signal, 1)}
 	err := p.serve(s, version)
 	if needsRestart(err) {
 		err = p.restart(err)
@@ -37,8 +37,8 @@ func Run(s *settings.Node, version string) error {
 	return err
 }
 
-// program is the state of the process, which outlasts its node.
-type program struct {
+// process holds the state that outlives the node.
+type process struct {
 	env       *osenv.Env
 	logFormat string
 	started   time.Time
@@ -46,9 +46,9 @@ type program struct {
 }
 
 // resetSignals lets the next signal end the process at once.
-func (p *program) resetSignals() { p.env.StopNotify(p.signals) }
+func (p *process) resetSignals() { p.env.StopNotify(p.signals) }
 
-func (p *program) serve(s *settings.Node, version string) error {
+func (p *process) serve(s *settings.Node, version string) error {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	if s.Scheduling {
@@ -70,7 +70,7 @@ func (p *program) serve(s *settings.Node, version string) error {
 	if err != nil {
 		return err
 	}
-	ports, err := openFront(s, &cfg, protect.clients)
+	ports, err := openFrontend(s, &cfg, protect.clients)
 	defer ports.close()
 	if err != nil {
 		return err
@@ -78,7 +78,7 @@ func (p *program) serve(s *settings.Node, version string) error {
 	p.env.TuneGC(ctx, cfg.MemoryBytes())
 	go wire.Watch(ctx, protect.reload...)
 	r := running{
-		program:  p,
+		process:  p,
 		logger:   logger,
 		dataDir:  s.Config.DataDir,
 		stopWait: s.StopWait,
@@ -118,13 +118,13 @@ func (p *program) serve(s *settings.Node, version string) error {
 	}
 	p.env.Notify(p.signals, syscall.SIGTERM, syscall.SIGINT) // a signal may follow the announcement at once
 	announce(s, version, node.Status(), cfg, logger)
-	r.wanted = watchLoan(ctx, s, node)
+	r.wanted = watchDirRequests(ctx, s, node)
 	return r.wait()
 }
 
 // running is a node with its servers.
 type running struct {
-	*program
+	*process
 	node     *redoubt.Node
 	server   *server.Server
 	pages    *web.Server

@@ -15,7 +15,7 @@ import (
 const logJSON = "json"
 
 // newLogger returns the logger of the process, and its sink, which the caller must close.
-func (p *program) newLogger(level zap.AtomicLevel) (*zap.Logger, *sink) {
+func (p *process) newLogger(level zap.AtomicLevel) (*zap.Logger, *sink) {
 	enc := zap.NewProductionEncoderConfig()
 	enc.EncodeTime = zapcore.ISO8601TimeEncoder
 	enc.EncodeDuration = zapcore.StringDurationEncoder
@@ -104,7 +104,7 @@ func (s *sink) close() {
 }
 
 // failJSON reports the error as a line of a JSON log, and ends the process.
-func (p *program) failJSON(err error) {
+func (p *process) failJSON(err error) {
 	logger, out := p.newLogger(zap.NewAtomicLevel())
 	logger.Error("failed", zap.String("error", advice.Explain(err)))
 	out.close()

@@ -32,8 +32,8 @@ func needsRestart(err error) bool {
 
 func isRemoval(err error) bool { return errors.As(err, new(*redoubt.RemovedError)) }
 
-// restartPause returns how long a process of the given age waits before it restarts, and the count for its successor.
-func restartPause(restarts int, age time.Duration) (pause time.Duration, next int) {
+// restartBackoff returns how long a process of the given age waits before it restarts, and the count for its successor.
+func restartBackoff(restarts int, age time.Duration) (pause time.Duration, next int) {
 	if restarts <= 0 || age > restartGapMax {
 		return 0, 1
 	}
@@ -42,11 +42,11 @@ func restartPause(restarts int, age time.Duration) (pause time.Duration, next in
 }
 
 // restart replaces the process. It returns only if that fails.
-func (p *program) restart(cause error) error {
+func (p *process) restart(cause error) error {
 	p.resetSignals()
 	count, _ := p.env.LookupEnv(restartsVariable)
 	restarts, _ := strconv.Atoi(count) // the first process has none
-	pause, next := restartPause(restarts, time.Since(p.started))
+	pause, next := restartBackoff(restarts, time.Since(p.started))
 	logger, out := p.newLogger(zap.NewAtomicLevel())
 	if isRemoval(cause) {
 		logger.Warn("this node was removed, and restarts in order to ask whether it was added again",
@@ -85,7 +85,7 @@ type fatalHook func([]zapcore.Field)
 func (h fatalHook) OnWrite(_ *zapcore.CheckedEntry, fields []zapcore.Field) { h(fields) }
 
 // onFatal ends the process after a fatal error of the storage engine, or restarts it.
-func (p *program) onFatal(fields []zapcore.Field) {
+func (p *process) onFatal(fields []zapcore.Field) {
 	for _, field := range fields {
 		if err, ok := field.Interface.(error); ok && needsRestart(err) {
 			p.env.Exit(advice.Report(p.env.Stderr(), p.restart(err)))

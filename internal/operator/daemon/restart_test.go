@@ -10,7 +10,7 @@ func TestRestartsSlowDown(t *testing.T) {
 	for _, step := range []struct{ age, pause time.Duration }{
 		{1, 0}, {1, 1}, {1, 3}, {9, 0}, {1, 15}, {1, 15}, {30, 0}, {1, 1},
 	} {
-		pause, next := restartPause(restarts, step.age*time.Second)
+		pause, next := restartBackoff(restarts, step.age*time.Second)
 		if pause != step.pause*time.Second {
 			t.Errorf("after %d restarts, at the age of %d s: a pause of %v", restarts, step.age, pause)
 		}

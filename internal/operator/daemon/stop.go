@@ -77,7 +77,7 @@ func (r *running) endClients() error {
 
 // closeAtExit hands the node and its servers to the process, because a failure leaves them open.
 func (r *running) closeAtExit() {
-	r.env.Own(func() { closePages(r.pages) })
+	r.env.Own(func() { closeHTTP(r.pages) })
 	r.env.Own(func() { _ = r.server.Close() })
 	r.env.Own(func() { _ = r.node.Close() })
 }

@@ -37,9 +37,9 @@ const (
 // errStoppedWaiting reports that a signal has ended the wait.
 var errStoppedWaiting = errors.New("stopped before the start")
 
-// prepareNode returns when the node has a data directory to run on. Until then, the front says what the node waits for.
+// prepareNode returns when the node has a data directory to run on. Until then, the frontend says what the node waits for.
 // SIGTERM and SIGINT end the wait.
-func (p *program) prepareNode(cfg redoubt.Config, f front, serving server.Config) (*redoubt.Node, error) {
+func (p *process) prepareNode(cfg redoubt.Config, f frontend, serving server.Config) (*redoubt.Node, error) {
 	signalled, stop := console.NotifyContext(p.env, p.signals, syscall.SIGTERM, syscall.SIGINT)
 	defer stop()
 	preparing, prepared := context.WithCancel(context.Background())
@@ -76,7 +76,7 @@ func (p *program) prepareNode(cfg redoubt.Config, f front, serving server.Config
 
 // startAsRedis loads the node and applies its configuration. Meanwhile, a server that knows only the configured users
 // answers on the ports, because the node's own would still accept the passwords of the last run.
-func (r *running) startAsRedis(s *settings.Node, f front, serving server.Config) error {
+func (r *running) startAsRedis(s *settings.Node, f frontend, serving server.Config) error {
 	loading, loaded := context.WithCancel(context.Background())
 	var answering errgroup.Group
 	answering.Go(func() error {
@@ -103,7 +103,7 @@ type flagDesk struct{ command.Desk }
 func (d flagDesk) WaitsFor() string { return advice.InFlags(d.Desk.WaitsFor()) }
 
 // serveWaiting answers clients, probes and systemd until ctx ends.
-func serveWaiting(ctx context.Context, f front, cfg server.Config, desk command.Desk) error {
+func serveWaiting(ctx context.Context, f frontend, cfg server.Config, desk command.Desk) error {
 	f, err := f.duplicate()
 	if err != nil {
 		return err
@@ -119,11 +119,11 @@ func serveWaiting(ctx context.Context, f front, cfg server.Config, desk command.
 			desk.WaitsFor(), statusExtension.Microseconds())
 	})
 	err = srv.Close()
-	closePages(pages)
+	closeHTTP(pages)
 	return err
 }
 
-func closePages(pages *web.Server) {
+func closeHTTP(pages *web.Server) {
 	last, cancel := context.WithTimeout(context.Background(), lastPages)
 	defer cancel()
 	_ = pages.Shutdown(last) // it cuts the requests that remain

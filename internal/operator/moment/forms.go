@@ -28,8 +28,8 @@ var (
 	twelveHours = regexp.MustCompile(`^(.* )?(0?[1-9]|1[0-2])(:[\d:.,]+) ?([AP]M)( .*)?$`)
 )
 
-// plainMoment translates the other forms of a time, which must be in upper case. It returns any other text unchanged.
-func plainMoment(text string) string {
+// normalizeTime translates the other forms of a time, which must be in upper case. It returns any other text unchanged.
+func normalizeTime(text string) string {
 	for _, form := range otherForms {
 		text = form.pattern.ReplaceAllString(text, form.plain)
 	}

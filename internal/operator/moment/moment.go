@@ -13,7 +13,7 @@ import (
 
 // Parse parses a time as people write it. A time without a zone is in the zone of now.
 func Parse(text string, now time.Time) (time.Time, error) {
-	spelled := plainMoment(strings.ToUpper(strings.Join(strings.Fields(text), " ")))
+	spelled := normalizeTime(strings.ToUpper(strings.Join(strings.Fields(text), " ")))
 	if span, ok := strings.CutSuffix(spelled, " AGO"); ok {
 		ago, err := parseSpan(strings.ToLower(span))
 		if err != nil {
@@ -29,7 +29,7 @@ func Parse(text string, now time.Time) (time.Time, error) {
 			return time.Unix(0, int64(since)), nil
 		}
 	}
-	parts := momentPattern.FindStringSubmatch(spelled)
+	parts := timePattern.FindStringSubmatch(spelled)
 	if parts != nil && parts[1]+parts[2] != "" {
 		if t, err := dateAndTime(parts[1], parts[2], parts[3], now); !errors.As(err, new(*time.ParseError)) {
 			return t, err
@@ -39,8 +39,8 @@ func Parse(text string, now time.Time) (time.Time, error) {
 		fmt.Errorf(`%q is not a time such as 2026-12-24T18:00:00Z, "2026-12-24 18:00", "yesterday 18:00", 18:00:05 or "10m ago"`, text)
 }
 
-// momentPattern matches a day, a time and a zone.
-var momentPattern = regexp.MustCompile(
+// timePattern matches a day, a time and a zone.
+var timePattern = regexp.MustCompile(
 	`^(\d{4}-\d\d-\d\d|TODAY|YESTERDAY)?[T ]?(\d\d?:\d\d(?::\d\d(?:[.,]\d+)?)?)? ?([A-Z]+|[+-]\d\d(?::?\d\d)?)?$`)
 
 // dateAndTime combines the parts that momentPattern has found.

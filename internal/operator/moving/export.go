@@ -76,7 +76,7 @@ func (e *Export) Run(ctx context.Context, node client.Target) error {
 	if err != nil && e.RDB == "" && e.Out == "-" && !console.IsTerminal(e.Env.Stdout()) {
 		fmt.Fprint(e.Env.Stdout(), incomplete)
 	}
-	if err == nil && e.isWhole() { // no command lists them
+	if err == nil && e.isUnfiltered() { // no command lists them
 		fmt.Fprintln(e.Env.Stderr(),
 			"scripts for EVALSHA, if there are any, were left out: clients have to load them again")
 	}
@@ -88,15 +88,15 @@ func (e *Export) Run(ctx context.Context, node client.Target) error {
 
 func (e *Export) store() location.Store { return location.Store{Env: e.Env} }
 
-// isWhole reports whether the export is meant to carry all that the server has.
-func (e *Export) isWhole() bool { return e.DB < 0 && e.Match == nil }
+// isUnfiltered reports whether the export is meant to carry all that the server has.
+func (e *Export) isUnfiltered() bool { return e.DB < 0 && e.Match == nil }
 
 // hasIndexes reports whether the commands create the search indexes, which cover the keys of database 0.
-func (e *Export) hasIndexes() bool { return (e.Indexes || e.isWhole()) && e.MoveDB.Target(0) == 0 }
+func (e *Export) hasIndexes() bool { return (e.Indexes || e.isUnfiltered()) && e.MoveDB.Target(0) == 0 }
 
 // users writes the file of --users, and returns what the summary has to say about the users.
 func (e *Export) users(ctx context.Context, node client.Target) (summary string, err error) {
-	if e.Users == "" && !e.isWhole() {
+	if e.Users == "" && !e.isUnfiltered() {
 		return "", nil
 	}
 	conn, err := node.Dial()
@@ -134,7 +134,7 @@ func (e *Export) writeCommands(ctx context.Context, node client.Target) error {
 		From:          node.Server(),
 		DB:            e.DB,
 		Dump:          e.Dump,
-		WithLibraries: e.isWhole(),
+		WithLibraries: e.isUnfiltered(),
 		WithIndexes:   e.hasIndexes(),
 		Targets:       func(dbs []int) (map[int]int, error) { return e.targets(node.Addr, dbs) },
 		Progress:      func(bytes int) { _ = bar.Add(bytes) },
@@ -142,7 +142,7 @@ func (e *Export) writeCommands(ctx context.Context, node client.Target) error {
 			unknown++
 			ofKind[kind]++
 			if ofKind[kind] <= namedMax {
-				e.say("key %.100q of database %d is of type %s", key, db, kind)
+				e.printLine("key %.100q of database %d is of type %s", key, db, kind)
 			}
 		},
 	}
@@ -172,12 +172,12 @@ func (e *Export) writeCommands(ctx context.Context, node client.Target) error {
 func (e *Export) summariseIndexes(r export.Result) error {
 	switch {
 	case r.IndexesErr != nil:
-		e.say("search indexes, if there are any, were left out: %v", r.IndexesErr)
+		e.printLine("search indexes, if there are any, were left out: %v", r.IndexesErr)
 		return nil
 	case len(r.Indexes) == 0:
 		return nil
 	case !e.hasIndexes():
-		e.say("%d search indexes were left out: they need --indexes beside --db or --match, "+
+		e.printLine("%d search indexes were left out: they need --indexes beside --db or --match, "+
 			"and no --move-db of database 0", len(r.Indexes))
 		return nil
 	}
@@ -188,12 +188,12 @@ func (e *Export) summariseIndexes(r export.Result) error {
 		}
 		if x.Lost != "" {
 			lost++
-			e.say("left out: %s", x.Lost)
+			e.printLine("left out: %s", x.Lost)
 		}
 	}
-	e.say("%d search indexes written", written)
+	e.printLine("%d search indexes written", written)
 	if r.HidesAliases {
-		e.say("aliases, TEMPORARY and PHONETIC of search indexes, if there are any, were left out: " +
+		e.printLine("aliases, TEMPORARY and PHONETIC of search indexes, if there are any, were left out: " +
 			"FT.INFO does not tell them")
 	}
 	if lost > 0 {
@@ -202,8 +202,10 @@ func (e *Export) summariseIndexes(r export.Result) error {
 	return nil
 }
 
-// say prints a line of a summary.
-func (e *Export) say(format string, args ...any) { fmt.Fprintf(e.Env.Stderr(), format+"\n", args...) }
+// printLine prints a line of a summary.
+func (e *Export) printLine(format string, args ...any) {
+	fmt.Fprintf(e.Env.Stderr(), format+"\n", args...)
+}
 
 // targets applies --move-db. A database that a node does not have needs that flag, so that the export fails before
 // anything is loaded.
@@ -221,19 +223,19 @@ func (e *Export) targets(addr string, dbs []int) (map[int]int, error) {
 // summarise says what was written, and what the target will lack.
 func (e *Export) summarise(r export.Result) {
 	if r.Masters > 1 {
-		e.say("%d keys written, from %d masters", r.Keys, r.Masters)
+		e.printLine("%d keys written, from %d masters", r.Keys, r.Masters)
 	} else {
-		e.say("%d keys written", r.Keys)
+		e.printLine("%d keys written", r.Keys)
 	}
 	switch {
 	case r.LibrariesErr != nil:
-		e.say("libraries of functions, if there are any, were left out: %v", r.LibrariesErr)
-	case r.Libraries > 0 && e.isWhole():
-		e.say("%d libraries of functions written", r.Libraries)
+		e.printLine("libraries of functions, if there are any, were left out: %v", r.LibrariesErr)
+	case r.Libraries > 0 && e.isUnfiltered():
+		e.printLine("%d libraries of functions written", r.Libraries)
 	case r.Libraries > 0:
-		e.say("%d libraries of functions were left out: --db and --match select only keys", r.Libraries)
+		e.printLine("%d libraries of functions were left out: --db and --match select only keys", r.Libraries)
 	}
 	if r.Longest > rdb.StringBytesMax {
-		e.say("a key or an element has %d bytes: proto-max-bulk-len of the target must allow that", r.Longest)
+		e.printLine("a key or an element has %d bytes: proto-max-bulk-len of the target must allow that", r.Longest)
 	}
 }

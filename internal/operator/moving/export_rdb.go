@@ -57,7 +57,7 @@ func (e *Export) writeRDB(ctx context.Context, node client.Target) error {
 	}
 	fmt.Fprintf(e.Env.Stderr(), "%s written, for %s\n", written, loadedBy[file.head])
 	if len(indexes) > 0 {
-		e.say("%d search indexes were left out, because the file can't hold them; "+
+		e.printLine("%d search indexes were left out, because the file can't hold them; "+
 			"an export without --rdb writes them: %.100q",
 			len(indexes), indexes[:min(len(indexes), namedMax)])
 	}

@@ -13,8 +13,8 @@ import (
 // loanWait is how long recover waits for a running node to close its directory, in addition to loan.After.
 const loanWait = 8 * time.Second
 
-// borrowDirectory keeps a self-healing node away from its directory until giveBack is called.
-func borrowDirectory(cfg redoubt.Config) (giveBack func()) {
+// requestDirectory keeps a self-healing node away from its directory until giveBack is called.
+func requestDirectory(cfg redoubt.Config) (giveBack func()) {
 	if !cfg.SelfHeal {
 		return func() {}
 	}
@@ -26,9 +26,9 @@ func borrowDirectory(cfg redoubt.Config) (giveBack func()) {
 	return func() { _ = held.Close() } // nothing was written
 }
 
-// withLentNode is withStoppedNode for a node that may still run.
-func withLentNode(cfg redoubt.Config, do func(*redoubt.Survivor) error) error {
-	giveBack := borrowDirectory(cfg)
+// withRequestedDir is withStoppedNode for a node that may still run.
+func withRequestedDir(cfg redoubt.Config, do func(*redoubt.Survivor) error) error {
+	giveBack := requestDirectory(cfg)
 	defer giveBack()
 	deadline := time.Now().Add(loanWait + loan.After(cfg.ElectionTimeout))
 	for {

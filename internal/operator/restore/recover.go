@@ -30,7 +30,7 @@ type Recovery struct {
 
 // Recover makes a new cluster of one node from the directory of a stopped node. It is the last resort.
 func Recover(cfg redoubt.Config, r Recovery) error {
-	return withLentNode(cfg, func(node *redoubt.Survivor) error { return r.recover(node, cfg) })
+	return withRequestedDir(cfg, func(node *redoubt.Survivor) error { return r.recover(node, cfg) })
 }
 
 // UndoRecovery puts back what Recover has replaced.

@@ -23,7 +23,7 @@ func compareWithArchive(cfg redoubt.Config, survivor *redoubt.Survivor) string {
 	ctx, cancel := context.WithTimeout(context.Background(), comparisonTimeout)
 	defer cancel()
 	line := archive.ClusterID(survivor.ClusterID)
-	store, ranges, err := findLine(ctx, cfg, line)
+	store, ranges, err := findTimeline(ctx, cfg, line)
 	if err != nil {
 		return fmt.Sprintf("The archive could not be read, and may have writes that this log lacks: %v", err)
 	}
@@ -46,9 +46,9 @@ func compareWithArchive(cfg redoubt.Config, survivor *redoubt.Survivor) string {
 	}
 }
 
-// findLine returns what can be restored of a cluster, and the part of the archive that has it. The cluster may be any
+// findTimeline returns what can be restored of a cluster, and the part of the archive that has it. The cluster may be any
 // shard.
-func findLine(
+func findTimeline(
 	ctx context.Context, cfg redoubt.Config, line archive.ClusterID,
 ) (objectstore.Store, []archive.Range, error) {
 	location, err := objectstore.Open(cfg.Archive, objectstore.S3Options{

@@ -40,7 +40,7 @@ func Run(ctx context.Context, cfg redoubt.Config, o Options) error {
 	if len(cfg.Join) > 0 && !cfg.Founder() {
 		return errRestoreJoin
 	}
-	giveBack := borrowDirectory(cfg)
+	giveBack := requestDirectory(cfg)
 	defer giveBack()
 	target, err := o.target()
 	if err != nil {
@@ -122,7 +122,7 @@ func (o *Options) fromBackup(cfg redoubt.Config, from io.Reader, size int64) err
 	fmt.Fprintf(cfg.Internal.Stdout(),
 		"%s holds log index %d of cluster %016x, as cluster %016x: start the node\n", cfg.DataDir, h.Index,
 		h.ClusterID, cluster)
-	adviseFounders(cfg, "from the same backup")
+	adviseOtherMembers(cfg, "from the same backup")
 	return nil
 }
 
@@ -154,7 +154,7 @@ func (o *Options) fromArchive(ctx context.Context, cfg redoubt.Config, target re
 	} else if !at.IsZero() {
 		fmt.Fprintf(cfg.Internal.Stdout(), "Its last write is of %s.\n", archive.FormatTime(at))
 	}
-	adviseFounders(cfg, fmt.Sprint("with --before ", restored.Moment.Index+1))
+	adviseOtherMembers(cfg, fmt.Sprint("with --before ", restored.Moment.Index+1))
 	return nil
 }
 
@@ -172,8 +172,8 @@ func adviseStart(cfg redoubt.Config) {
 	fmt.Fprint(cfg.Internal.Stdout(), adviceToStart)
 }
 
-// adviseFounders says what to do with the other nodes.
-func adviseFounders(cfg redoubt.Config, how string) {
+// adviseOtherMembers says what to do with the other nodes.
+func adviseOtherMembers(cfg redoubt.Config, how string) {
 	adviseStart(cfg)
 	if len(cfg.Cluster) > 1 {
 		fmt.Fprintf(cfg.Internal.Stdout(),

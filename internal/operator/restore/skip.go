@@ -8,18 +8,18 @@ import (
 	"redoubt/internal/system/osenv"
 )
 
-// Skipping selects a log entry.
-type Skipping struct {
+// SkipOptions selects a log entry.
+type SkipOptions struct {
 	Entry   uint64 // 0 only finds the first entry that fails
 	Untried bool   // do not execute the entry to confirm that it fails
 }
 
 // Skip makes a stopped node skip a log entry that no node can execute.
-func Skip(cfg redoubt.Config, s Skipping) error {
+func Skip(cfg redoubt.Config, s SkipOptions) error {
 	return withStoppedNode(cfg, func(node *redoubt.Survivor) error { return s.skip(cfg.Internal, node, cfg.DataDir) })
 }
 
-func (s Skipping) skip(env *osenv.Env, node *redoubt.Survivor, dir string) error {
+func (s SkipOptions) skip(env *osenv.Env, node *redoubt.Survivor, dir string) error {
 	if !s.Untried || s.Entry == 0 {
 		index, why, err := firstFailing(env.Stderr(), node)
 		switch {

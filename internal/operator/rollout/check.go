@@ -29,7 +29,7 @@ func (r *Rollout) Check(ctx context.Context) error {
 		return r.eachShard(func(shard int) error { return r.checkShard(ctx, shard) })
 	})
 	if err == nil {
-		r.say("ok: all pods are healthy voters, and writes commit")
+		r.logf("ok: all pods are healthy voters, and writes commit")
 	}
 	return err
 }

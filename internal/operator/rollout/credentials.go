@@ -45,7 +45,7 @@ func (r *Rollout) withPod(shard, ordinal int, f func(redis.Conn) error) error {
 // late.
 func (r *Rollout) checkProtection(ctx context.Context) error {
 	if r.CertsPending {
-		r.say("warning: the peer certificates are not checked, because their Secret is missing or incomplete")
+		r.logf("warning: the peer certificates are not checked, because their Secret is missing or incomplete")
 		return nil
 	}
 	return r.until(ctx, r.Patience, func() error {
@@ -91,7 +91,7 @@ func (r *Rollout) relaxTLS(ctx context.Context) error {
 // adoptCredentials gives the default user the password, and waits until the running pods have the cluster secret.
 func (r *Rollout) adoptCredentials(ctx context.Context) error {
 	if r.lacksPassword() {
-		r.say("warning: %v", errEmptyPassword)
+		r.logf("warning: %v", errEmptyPassword)
 	}
 	began := time.Now()
 	if err := r.until(ctx, r.Patience, func() error { return r.adoptPassword(ctx) }); err != nil {
@@ -102,7 +102,7 @@ func (r *Rollout) adoptCredentials(ctx context.Context) error {
 		return r.eachPod(func(shard, ordinal int) error { return r.withPod(shard, ordinal, r.Protection.CheckSecret) })
 	})
 	if late != nil {
-		r.say("not waiting any longer: %v", late)
+		r.logf("not waiting any longer: %v", late)
 	}
 	return nil
 }
@@ -113,7 +113,7 @@ func (r *Rollout) adoptPassword(ctx context.Context) error {
 	}
 	conn, err := r.connect(ctx, 1)
 	if errors.Is(err, errUnseen) && len(r.guess(ctx, 1).members) == 0 {
-		r.say(`no pod is ready: if the volumes have another password, run "redoubt reset-password" in a pod later`)
+		r.logf(`no pod is ready: if the volumes have another password, run "redoubt reset-password" in a pod later`)
 		return nil
 	}
 	if err != nil {
@@ -122,7 +122,7 @@ func (r *Rollout) adoptPassword(ctx context.Context) error {
 	defer conn.Close()
 	changed, err := credential.EnsurePassword(conn, r.Password)
 	if changed {
-		r.say("done: give the default user the new password")
+		r.logf("done: give the default user the new password")
 	}
 	return err
 }

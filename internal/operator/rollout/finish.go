@@ -37,7 +37,7 @@ func (r *Rollout) Apply(ctx context.Context) error {
 		return cmp.Or(g.checkShrunk(), g.checkGrown())
 	})
 	if err == nil {
-		r.say("the rollout is complete")
+		r.logf("the rollout is complete")
 	}
 	return err
 }
@@ -68,13 +68,13 @@ func (r *Rollout) settle(ctx context.Context) error {
 		return fmt.Errorf("the members do not match the pods: %w", err)
 	}
 	if late != nil {
-		r.say("not waiting any longer: %v", late)
+		r.logf("not waiting any longer: %v", late)
 		if !r.Compose {
-			r.say(`a pod that is Pending may need a higher podsPerMachine, and "redoubt status" in a running pod says what it waits for`)
+			r.logf(`a pod that is Pending may need a higher podsPerMachine, and "redoubt status" in a running pod says what it waits for`)
 		}
 		return nil
 	}
-	r.say("the members match the pods")
+	r.logf("the members match the pods")
 	return nil
 }
 

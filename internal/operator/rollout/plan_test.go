@@ -60,7 +60,7 @@ func TestPlan(t *testing.T) {
 		if s := g.resizing(); s != nil {
 			next = s.purpose
 		}
-		if err := g.checkSpare(); (err == nil) != test.isSafe || next != test.next {
+		if err := g.checkQuorum(); (err == nil) != test.isSafe || next != test.next {
 			t.Errorf("%+v: the objection is %v, and the next step %q", test, err, next)
 		}
 	}

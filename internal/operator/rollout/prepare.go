@@ -20,7 +20,7 @@ const pendingRollback = `if this is a rollback, Helm now refuses upgrades until 
 func (r *Rollout) Prepare(ctx context.Context) error {
 	err := r.prepare(ctx)
 	if err != nil && !r.Compose {
-		r.say(pendingRollback)
+		r.logf(pendingRollback)
 	}
 	return err
 }
@@ -54,7 +54,7 @@ func (r *Rollout) prepare(ctx context.Context) error {
 		err = r.relaxTLS(ctx)
 	}
 	if err == nil {
-		r.say("the pods may change")
+		r.logf("the pods may change")
 	}
 	return err
 }
@@ -66,7 +66,7 @@ func (r *Rollout) checkStop(ctx context.Context) error {
 		return fmt.Errorf("%s would leave with its slots. Make two upgrades: one that lowers shards, "+
 			"and one that stops the pods", surplus[0])
 	}
-	r.say("all pods stop, and remain members")
+	r.logf("all pods stop, and remain members")
 	return nil
 }
 
@@ -98,13 +98,13 @@ func (r *Rollout) checkSeen(ctx context.Context, g *group) error {
 		}
 	}
 	if g.promotion() == nil {
-		return g.checkSpare()
+		return g.checkQuorum()
 	}
 	g, err := r.follow(ctx, g.number, (*group).promotion)
 	if err != nil {
 		return err
 	}
-	return g.checkSpare()
+	return g.checkQuorum()
 }
 
 // checkUnseen judges a shard by the probes of its pods. The running pods may have other credentials, ports or
@@ -121,7 +121,7 @@ func (r *Rollout) checkUnseen(ctx context.Context, shard int, cause error) error
 	case r.Compose:
 		return nil // no pod stops before Finish has succeeded
 	case len(leaving) == 0:
-		return g.checkSpare()
+		return g.checkQuorum()
 	}
 	return fmt.Errorf("%w, so %s cannot leave the cluster. Make two upgrades: one that repairs the cluster or "+
 		"changes its chart, credentials, port or TLS, and one that shrinks it", cause, names(leaving))

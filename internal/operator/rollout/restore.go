@@ -12,20 +12,20 @@ import (
 	"redoubt/internal/operator/kube"
 )
 
-// Restoration is the restore that the settings of a revision ask for.
-type Restoration struct {
+// RestoreRequest is the restore that the settings of a revision ask for.
+type RestoreRequest struct {
 	Archive lineage.Config // as lineage.Foresee needs it
 	Refuse  bool           // a restore that is due is an error
 }
 
-// RestorationOf returns the restoration that the settings of the new pods ask for.
-func RestorationOf(cfg redoubt.Config) (Restoration, error) {
+// NewRestoreRequest returns the restoration that the settings of the new pods ask for.
+func NewRestoreRequest(cfg redoubt.Config) (RestoreRequest, error) {
 	if cfg.RestoreTo.IsZero() && cfg.OverwriteTo.IsZero() || cfg.Archive == "" {
-		return Restoration{}, errors.New("rollout restore needs --archive, and --restore-to or --overwrite-to")
+		return RestoreRequest{}, errors.New("rollout restore needs --archive, and --restore-to or --overwrite-to")
 	}
 	store, err := objectstore.Open(cfg.Archive, objectstore.S3Options{Endpoint: cfg.S3Endpoint, Region: cfg.S3Region})
 	if err != nil {
-		return Restoration{}, err
+		return RestoreRequest{}, err
 	}
 	identities, err := archive.ParseIdentities(cfg.RestoreIdentities)
 	want := lineage.Config{
@@ -41,12 +41,12 @@ func RestorationOf(cfg redoubt.Config) (Restoration, error) {
 		want.Fallback = cfg.RestoreTo
 		want.Over = true
 	}
-	return Restoration{Archive: want}, err
+	return RestoreRequest{Archive: want}, err
 }
 
 // Restore deletes the StatefulSets whose pods have to restore, and Helm then creates them with the new settings. A
 // rolling update would stall, because no pod is ready before all have restarted.
-func (r *Rollout) Restore(ctx context.Context, api *kube.Client, want Restoration) error {
+func (r *Rollout) Restore(ctx context.Context, api *kube.Client, want RestoreRequest) error {
 	plan, unfit := lineage.Foresee(ctx, want.Archive)
 	var sets []string
 	err := r.until(ctx, r.Patience/8, func() (err error) { // a new role may not be in effect yet
@@ -58,17 +58,17 @@ func (r *Rollout) Restore(ctx context.Context, api *kube.Client, want Restoratio
 	case err != nil:
 		return err
 	case len(sets) == 0 && !plan.Over:
-		r.say("nothing is restored: pods with data restore only with a new archive.overwriteTo")
+		r.logf("nothing is restored: pods with data restore only with a new archive.overwriteTo")
 		return nil
 	case unfit != nil:
 		return fmt.Errorf("nothing was changed: correct the values, or unset the moment. "+
 			"%s cannot be restored: %w", moment, unfit)
 	case plan.Spent:
-		r.say("nothing is restored: the cluster has already served with the moment %s. To restore, choose another one",
+		r.logf("nothing is restored: the cluster has already served with the moment %s. To restore, choose another one",
 			moment)
 		return nil
 	case want.Refuse:
-		r.say(pendingRollback)
+		r.logf(pendingRollback)
 		return fmt.Errorf("nothing was changed: this revision would restore %s, and give up later writes. "+
 			"Only helm upgrade restores", moment)
 	case plan.Shards < len(sets):
@@ -91,12 +91,12 @@ func (r *Rollout) Restore(ctx context.Context, api *kube.Client, want Restoratio
 			return fmt.Errorf("nothing was changed: %w", err)
 		}
 	}
-	r.say("the archive has %s, and was last written at %s", moment, archive.FormatTime(plan.LastWrite))
+	r.logf("the archive has %s, and was last written at %s", moment, archive.FormatTime(plan.LastWrite))
 	if err := r.deleteSets(ctx, api, sets); err != nil {
 		return fmt.Errorf("%w. The volumes are untouched: repeat the upgrade to restore, "+
 			"or upgrade without the moment to resume", err)
 	}
-	r.say("done: the pods have stopped, and restore at their next start")
+	r.logf("done: the pods have stopped, and restore at their next start")
 	return nil
 }
 

@@ -52,7 +52,7 @@ type Rollout struct {
 // final is an error that waiting does not cure.
 type final struct{ error }
 
-func (r *Rollout) say(format string, args ...any) { fmt.Fprintf(r.Out, format+"\n", args...) }
+func (r *Rollout) logf(format string, args ...any) { fmt.Fprintf(r.Out, format+"\n", args...) }
 
 // until repeats an attempt until it returns nil or a final error, or until the limit has passed. It returns the last
 // error.
@@ -62,14 +62,14 @@ func (r *Rollout) until(ctx context.Context, limit time.Duration, attempt func()
 	for {
 		err := attempt()
 		if err == nil && said != "" {
-			r.say("the wait is over")
+			r.logf("the wait is over")
 		}
 		if err == nil || errors.As(err, new(final)) || time.Since(began) > limit {
 			return err
 		}
 		if err.Error() != said {
 			said = err.Error()
-			r.say("waiting: %s", said)
+			r.logf("waiting: %s", said)
 		}
 		if !await.Sleep(ctx, pollInterval) {
 			return err
@@ -94,7 +94,7 @@ func (r *Rollout) follow(ctx context.Context, shard int, plan func(*group) *step
 		if _, err := c.conn.Do(s.command, s.args...); err != nil {
 			return nil, fmt.Errorf("cannot %s: %w", s.purpose, err)
 		}
-		r.say("done: %s", s.purpose)
+		r.logf("done: %s", s.purpose)
 		g, err = r.read(c.conn, shard)
 		if err != nil {
 			return nil, err

@@ -75,9 +75,9 @@ func (a *archiveStatus) rank() int {
 	return 3
 }
 
-// fault returns an error if the newest writes cannot be restored from the archive. A first base that is under way is no
+// check returns an error if the newest writes cannot be restored from the archive. A first base that is under way is no
 // fault.
-func (a *archiveStatus) fault() error {
+func (a *archiveStatus) check() error {
 	if a == nil || a.Error == "" || a.State == nodeinfo.ArchiveShipping || a.State == nodeinfo.ArchiveStandby {
 		return nil
 	}

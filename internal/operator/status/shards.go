@@ -43,8 +43,8 @@ func (n *nodeStatus) name() string {
 	return fmt.Sprintf("node %d of shard %d", n.ID, n.shard)
 }
 
-// shardsFault returns an error if some slots are not served.
-func shardsFault(s *shard.Summary) error {
+// checkShards returns an error if some slots are not served.
+func checkShards(s *shard.Summary) error {
 	if s == nil {
 		return nil
 	}

@@ -106,7 +106,7 @@ func Show(node client.Target, opts Options) error {
 	} else {
 		err = cluster.print(node.Env.Stdout(), console.IsTerminal(node.Env.Stdout()))
 	}
-	return cmp.Or(err, cluster.fault())
+	return cmp.Or(err, cluster.check())
 }
 
 func (c *clusterStatus) printJSON(w io.Writer) error {
@@ -115,8 +115,8 @@ func (c *clusterStatus) printJSON(w io.Writer) error {
 	return out.Encode(c)
 }
 
-// fault returns the reason why status fails, if there is one.
-func (c *clusterStatus) fault() error {
+// check returns the reason why status fails, if there is one.
+func (c *clusterStatus) check() error {
 	switch {
 	case len(c.OtherClusters) > 0:
 		return fmt.Errorf("the nodes belong to different clusters, %s and %s, which do not share their writes: "+
@@ -134,7 +134,7 @@ func (c *clusterStatus) fault() error {
 	case c.RestoreAwaits != "":
 		return errors.New("the restored cluster serves no keys yet: it waits for " + c.RestoreAwaits)
 	}
-	return cmp.Or(shardsFault(c.Sharding), c.Archive.fault())
+	return cmp.Or(checkShards(c.Sharding), c.Archive.check())
 }
 
 // summarize derives the state of the cluster from those of its nodes. term is that of the node at --addr.

@@ -82,13 +82,13 @@ func (c *clusterStatus) print(w io.Writer, colour bool) error {
 		leader = fmt.Sprintf("led by node %d in term %d", c.Leader, c.Term)
 	}
 	_, err := fmt.Fprintf(w, "cluster %s, version %d, %s\n%s\n%s%s%s%s%s", c.Cluster, c.Version, leader, t.Render(),
-		c.Archive.lines(), c.Following.lines(), c.remarks()+c.machineLines(), shardLines(c.Sharding, c.others),
+		c.Archive.lines(), c.Following.lines(), c.footnotes()+c.machineLines(), shardLines(c.Sharding, c.others),
 		alarmLines(c.Alarms))
 	return err
 }
 
-// remarks returns the lines that explain the gaps in the table.
-func (c *clusterStatus) remarks() (lines string) {
+// footnotes returns the lines that explain the gaps in the table.
+func (c *clusterStatus) footnotes() (lines string) {
 	for _, n := range c.Nodes {
 		switch {
 		case n.Waiting != "":

@@ -41,9 +41,9 @@ func CopyOf(t *testing.T, p *Node) *Node {
 	return c
 }
 
-// Falsify replaces a value in the state of a stopped node with another of the same length. It writes through
+// CorruptValue replaces a value in the state of a stopped node with another of the same length. It writes through
 // the storage engine, so that all checksums in the files are right.
-func Falsify(t *testing.T, p *Node, value, by string) {
+func CorruptValue(t *testing.T, p *Node, value, by string) {
 	t.Helper()
 	name, err := os.ReadFile(filepath.Join(p.Dir, "STATE"))
 	if err != nil {
@@ -96,8 +96,8 @@ func (p *Node) EditLog(t *testing.T, edit func(*raftlog.Log) error) {
 	}
 }
 
-// AppendNonsense adds a committed entry that can't be applied.
-func AppendNonsense(log *raftlog.Log, after uint64) error {
+// AppendInvalidEntry adds a committed entry that can't be applied.
+func AppendInvalidEntry(log *raftlog.Log, after uint64) error {
 	term, err := log.Term(after)
 	if err != nil {
 		return err

@@ -101,5 +101,5 @@ func (p *Node) FoundAnother() string {
 	p.T.Helper()
 	p.DropVolume()
 	p.SetFounders(strings.ReplaceAll(p.Args[len(p.Args)-1], "127.0.0.1", "localhost"))
-	return LastWords(p)
+	return ExitOutput(p)
 }

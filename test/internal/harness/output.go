@@ -24,8 +24,8 @@ func AwaitLine(p *Node, text string) string {
 	return p.Output()
 }
 
-// LastWords starts a node that exits, and returns what it has printed.
-func LastWords(p *Node) string {
+// ExitOutput starts a node that exits, and returns what it has printed.
+func ExitOutput(p *Node) string {
 	p.T.Helper()
 	p.Launch()
 	if code := p.AwaitExit(nodetest.Patience); code == 0 {

@@ -181,14 +181,14 @@ func (r *run) measureBy(meter func(limit int64, run func()) heapUse, f form, cou
 	}
 	req := f.request(r.spec, calls)
 	entry := node.entry(req, answers)
-	if soaks() { // for processorTime; it makes each collection wait for the system's scheduler
+	if soaks() { // for cpuTime; it makes each collection wait for the system's scheduler
 		runtime.LockOSThread()
 		defer runtime.UnlockOSThread()
 	}
 	u.heapUse = meter(heapMax(), func() {
-		begun, before := processorTime(r), allocatedBytes()
+		begun, before := cpuTime(r), allocatedBytes()
 		u.logged = r.execute(node, req, entry, answers)
-		u.time, u.churn = processorTime(r)-begun, allocatedBytes()-before
+		u.time, u.churn = cpuTime(r)-begun, allocatedBytes()-before
 		u.failure = failureOf(req)
 		new(client).take(r, req.Replies...)
 	})
@@ -272,9 +272,9 @@ func (r *run) check(u usage) {
 	}
 }
 
-// processorTime returns that of the thread, which leaves the collector out, if the test checks it, and else that of the
+// cpuTime returns that of the thread, which leaves the collector out, if the test checks it, and else that of the
 // process.
-func processorTime(t testing.TB) time.Duration {
+func cpuTime(t testing.TB) time.Duration {
 	var now unix.Timespec
 	clock := int32(unix.CLOCK_PROCESS_CPUTIME_ID)
 	if soaks() {

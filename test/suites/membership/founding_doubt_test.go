@@ -37,7 +37,7 @@ func TestNoFounderAnswersForAnother(t *testing.T) {
 // askForReplacement starts a node that has lost its volume, and returns the command that it names as it exits.
 func askForReplacement(p *harness.Node) []string {
 	p.T.Helper()
-	says := harness.LastWords(p)
+	says := harness.ExitOutput(p)
 	command := regexp.MustCompile(`RAFT REPLACE \d+ \w+`).FindString(says)
 	if command == "" {
 		p.T.Fatalf("node %d says: %s", p.ID, says)

@@ -94,7 +94,7 @@ func TestSingleFounderAsksItsSeeds(t *testing.T) {
 		first, args := c[0], c[0].Args
 		first.DropVolume()
 		first.Args = slices.Concat(args[:len(args)-1], []string{"--raft-listen", ports.Cluster.Free(t)})
-		if says := harness.LastWords(first); !strings.Contains(says, "RAFT REPLACE 1 ") {
+		if says := harness.ExitOutput(first); !strings.Contains(says, "RAFT REPLACE 1 ") {
 			t.Fatalf("without --self-heal, the founder says: %s", says)
 		}
 		first.Args = args

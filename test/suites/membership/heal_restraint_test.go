@@ -36,7 +36,7 @@ func TestCorruptNodeVotesUntilItCanHeal(t *testing.T) {
 		sound := c[2]
 		corrupt.Stop()
 		absent.Kill()
-		harness.Falsify(t, corrupt, "truth", "false")
+		harness.CorruptValue(t, corrupt, "truth", "false")
 		corrupt.Launch()
 		corrupt.AwaitOutput("keeps voting until it can heal")
 		sound.MustDo("SET", "meanwhile", "yes")
@@ -109,7 +109,7 @@ func TestFailingEntryIsNoDamage(t *testing.T) {
 		p.Kill()
 		p.EditLog(t, func(log *raftlog.Log) error {
 			last, err := log.LastIndex()
-			return errors.Join(err, harness.AppendNonsense(log, last))
+			return errors.Join(err, harness.AppendInvalidEntry(log, last))
 		})
 		p.Launch()
 		if code := p.AwaitExit(nodetest.Patience); code != 1 || !strings.Contains(p.LastOutput(), "redoubt skip") {

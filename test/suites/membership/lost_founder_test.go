@@ -44,7 +44,7 @@ func TestLostFounder(t *testing.T) {
 		}
 		first.DropVolume()
 		// The advice depends on whether a member calls before or after the node has decided how to start.
-		if says := harness.LastWords(first); !strings.Contains(says, "send RAFT REMOVE 1 ") &&
+		if says := harness.ExitOutput(first); !strings.Contains(says, "send RAFT REMOVE 1 ") &&
 			!strings.Contains(says, "send RAFT REPLACE 1 ") {
 			t.Errorf("the founder says: %s", says)
 		}

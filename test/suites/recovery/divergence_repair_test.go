@@ -55,7 +55,7 @@ func TestSkipEntry(t *testing.T) {
 		last := stopTogether(t, c)
 		for _, p := range c {
 			p.Args = append(p.Args, "--election-timeout", "600ms")
-			p.EditLog(t, func(log *raftlog.Log) error { return harness.AppendNonsense(log, last) })
+			p.EditLog(t, func(log *raftlog.Log) error { return harness.AppendInvalidEntry(log, last) })
 		}
 		entry := fmt.Sprint(last + 1)
 		for _, p := range c {
@@ -155,7 +155,7 @@ func TestDamagedRowsAreNotTrusted(t *testing.T) {
 		p.MustDo("SET", "key", "truth")
 		p.Signal(syscall.SIGTERM)
 		p.AwaitExit(nodetest.Patience)
-		harness.Falsify(t, p, "truth", "false")
+		harness.CorruptValue(t, p, "truth", "false")
 		p.Start()
 		nodetest.Eventually(t, "the changed row is found", func() bool { return refusesAll(p) })
 		p.Kill()

@@ -88,7 +88,7 @@ func TestFalsifiedState(t *testing.T) {
 		}
 		p.Signal(syscall.SIGTERM)
 		p.AwaitExit(nodetest.Patience)
-		harness.Falsify(t, p, "truth", "false")
+		harness.CorruptValue(t, p, "truth", "false")
 		p.Start()
 		nodetest.Eventually(t, "the node with the changed row serves nothing", func() bool { return refusesAll(p) })
 		for range 2 {

@@ -87,44 +87,44 @@ var symptoms = map[string]func(t *testing.T) string{
 			t.Fatal(err)
 		}
 		defer ln.Close()
-		return harness.LastWords(harness.NewNodeAt(t, 1, ln.Addr().String()))
+		return harness.ExitOutput(harness.NewNodeAt(t, 1, ln.Addr().String()))
 	},
 	"is a copy of the data directory": func(t *testing.T) string {
 		c := harness.StartCluster(t)
 		c.AwaitNewestVersion(t)
-		return harness.LastWords(harness.CopyOf(t, c[1]))
+		return harness.ExitOutput(harness.CopyOf(t, c[1]))
 	},
 	"cannot assign requested address": func(t *testing.T) string {
 		// An address for documentation, which no machine has.
-		return harness.LastWords(harness.NewNodeAt(t, 1, "192.0.2.1:6379"))
+		return harness.ExitOutput(harness.NewNodeAt(t, 1, "192.0.2.1:6379"))
 	},
 	"in use by another process": func(t *testing.T) string {
 		p := harness.NewNode(t, 1)
 		p.Start()
-		return harness.LastWords(harness.NewNode(t, 1, "--data-dir", p.Dir))
+		return harness.ExitOutput(harness.NewNode(t, 1, "--data-dir", p.Dir))
 	},
 	"is not writable": func(t *testing.T) string {
-		return harness.LastWords(harness.NewNode(t, 1, "--data-dir", "/sys/kernel"))
+		return harness.ExitOutput(harness.NewNode(t, 1, "--data-dir", "/sys/kernel"))
 	},
 	"unknown setting": func(t *testing.T) string {
-		return harness.LastWords(harness.NewNode(t, 1, "--config",
+		return harness.ExitOutput(harness.NewNode(t, 1, "--config",
 			harness.WriteFile(t, t.TempDir(), "redoubt.conf", "cache-byte 64mb\n")))
 	},
 	"belongs to node": func(t *testing.T) string {
 		p := stoppedNode(t)
 		p.Args = append(p.Args, "--id", "2", "--cluster", "1=127.0.0.1:1,2=127.0.0.1:2")
-		return harness.LastWords(p)
+		return harness.ExitOutput(p)
 	},
 	"written by a newer version": func(t *testing.T) string {
 		p := stoppedNode(t)
 		const body = `{"format":99}` + "\n"
 		harness.WriteFile(t, p.Dir, "NODE", body+harness.CRCLine(strings.TrimSpace(body)))
-		return harness.LastWords(p)
+		return harness.ExitOutput(p)
 	},
 	"is damaged": func(t *testing.T) string {
 		p := stoppedNode(t)
 		harness.WriteFile(t, p.Dir, "STATE", "state-1\nno checksum\n")
-		return harness.LastWords(p)
+		return harness.ExitOutput(p)
 	},
 	"apply entry": func(t *testing.T) string {
 		p := stoppedNode(t)
@@ -133,9 +133,9 @@ var symptoms = map[string]func(t *testing.T) string{
 			if err != nil {
 				return err
 			}
-			return harness.AppendNonsense(log, last)
+			return harness.AppendInvalidEntry(log, last)
 		})
-		return harness.LastWords(p)
+		return harness.ExitOutput(p)
 	},
 	"was removed from the cluster": func(t *testing.T) string {
 		c := harness.StartCluster(t)
@@ -156,7 +156,7 @@ var symptoms = map[string]func(t *testing.T) string{
 		c[0].MustDo("SET", "k", "v")
 		nodetest.Eventually(t, "the node is known", func() bool { return c[2].MustDo("GET", "k") == "v" })
 		c[2].DropVolume()
-		return harness.LastWords(c[2])
+		return harness.ExitOutput(c[2])
 	},
 
 	"LOADING Redoubt waits to start": func(t *testing.T) string {
@@ -248,7 +248,7 @@ var symptoms = map[string]func(t *testing.T) string{
 		p.MustDo("SET", "key", "truth")
 		p.Signal(syscall.SIGTERM)
 		p.AwaitExit(nodetest.Patience)
-		harness.Falsify(t, p, "truth", "false")
+		harness.CorruptValue(t, p, "truth", "false")
 		p.Start()
 		nodetest.Eventually(t, "the node notices it", func() bool { return refusesAll(p) })
 		return harness.Refusal(p, "GET", "key")

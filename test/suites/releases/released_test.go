@@ -91,13 +91,13 @@ func TestReleasedArchive(t *testing.T) {
 	})
 }
 
-// TestNoWayBack starts each release on a directory of this build. It must refuse before it touches the log.
-func TestNoWayBack(t *testing.T) {
+// TestNoRollback starts each release on a directory of this build. It must refuse before it touches the log.
+func TestNoRollback(t *testing.T) {
 	t.Parallel()
-	firstrelease.Each(t, testNoWayBack)
+	firstrelease.Each(t, testNoRollback)
 }
 
-func testNoWayBack(t *testing.T, r firstrelease.Release) {
+func testNoRollback(t *testing.T, r firstrelease.Release) {
 	old := r.Program(t)
 	p, value := harness.NewNode(t, 1, "--raft-listen", ports.Cluster.Free(t)), strings.Repeat("v", 10_000)
 	p.Start()

@@ -92,14 +92,14 @@ func TestRecoveryKeepsRisenVersion(t *testing.T) {
 
 func TestUnknownVersionLimit(t *testing.T) {
 	t.Parallel()
-	out := harness.LastWords(harness.NewNode(t, 1, "--max-cluster-version", fmt.Sprint(raftnode.VersionMax+1)))
+	out := harness.ExitOutput(harness.NewNode(t, 1, "--max-cluster-version", fmt.Sprint(raftnode.VersionMax+1)))
 	if !strings.Contains(out, "must be from 1 to "+harness.NewestVersion) {
 		t.Errorf("the node ends with %s", out)
 	}
 }
 
-// TestWayBack returns from this build to each release.
-func TestWayBack(t *testing.T) {
+// TestRollback returns from this build to each release.
+func TestRollback(t *testing.T) {
 	t.Parallel()
 	firstrelease.Each(t, func(t *testing.T, r firstrelease.Release) {
 		old := r.Program(t)

@@ -76,7 +76,7 @@ func TestDrainsKeepVotersApart(t *testing.T) {
 }
 
 // The release runs on fewer machines than the present chart requires of a new one.
-func TestNewVersionAndWayBack(t *testing.T) {
+func TestNewVersionAndRollback(t *testing.T) {
 	onKubernetes(t, setup{released: true, machines: 2}, func(s *site) {
 		s.complete(s.tryReleased(toVolume))
 		s.awaitVoters(3)

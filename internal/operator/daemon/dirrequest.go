@@ -12,8 +12,9 @@ import (
 // errLent restarts a node, which then waits until the tool has ended.
 var errLent = errors.New("a command has asked for the data directory")
 
-// watchLoan returns a channel that is closed when the node should lend its directory. A node that can serve never does.
-func watchLoan(ctx context.Context, s *settings.Node, node *redoubt.Node) <-chan struct{} {
+// watchDirRequests returns a channel that is closed when the node should release its data directory to a subcommand
+// that has requested it. A node that can serve never releases it.
+func watchDirRequests(ctx context.Context, s *settings.Node, node *redoubt.Node) <-chan struct{} {
 	if !s.Config.SelfHeal {
 		return nil
 	}

@@ -18,8 +18,9 @@ import (
 	"redoubt/wire"
 )
 
-// front has the ports for clients and for HTTP. They stay open from before the node's wait until its stop.
-type front struct {
+// frontend holds the client and HTTP listeners. They are opened before the node waits to start, and stay open until it
+// stops.
+type frontend struct {
 	network    network.Network
 	clients    clientListeners
 	clientsTLS *tls.Config
@@ -27,9 +28,9 @@ type front struct {
 	web        web.Config
 }
 
-// openFront opens the ports, and stores the addresses for clients of Redis Sentinel in cfg. The caller closes the
-// front even after an error.
-func openFront(s *settings.Node, cfg *redoubt.Config, certs *wire.Certs) (f front, err error) {
+// openFrontend opens the ports, and stores the addresses for clients of Redis Sentinel in cfg. The caller closes the
+// frontend even after an error.
+func openFrontend(s *settings.Node, cfg *redoubt.Config, certs *wire.Certs) (f frontend, err error) {
 	f.network = s.Env.Network
 	f.clients, err = listen(s)
 	if err != nil {
@@ -57,7 +58,7 @@ func openFront(s *settings.Node, cfg *redoubt.Config, certs *wire.Certs) (f fron
 }
 
 // serve serves all ports in the background. ended receives up to two reasons why serving has ended.
-func (f front) serve(srv *server.Server, metrics http.Handler, ended chan<- error) *web.Server {
+func (f frontend) serve(srv *server.Server, metrics http.Handler, ended chan<- error) *web.Server {
 	go func() { ended <- srv.Serve(f.clients.prepare(srv, f.clientsTLS)...) }()
 	pages := web.New(f.web, srv)
 	pages.Handle("/metrics", []string{"INFO"}, metrics)
@@ -72,7 +73,7 @@ func (f front) serve(srv *server.Server, metrics http.Handler, ended chan<- erro
 }
 
 // listeners returns the fields that hold a listener.
-func (f *front) listeners() []*net.Listener {
+func (f *frontend) listeners() []*net.Listener {
 	c := &f.clients
 	all := []*net.Listener{&f.pages, &c.plain, &c.tls, &c.local, &c.sentinel, &c.sentinelTLS, &c.routed}
 	for _, more := range [][]net.Listener{c.morePlain, c.moreTLS} {
@@ -83,7 +84,7 @@ func (f *front) listeners() []*net.Listener {
 	return slices.DeleteFunc(all, func(ln *net.Listener) bool { return *ln == nil })
 }
 
-func (f front) close() { closeListeners(f.listeners()) }
+func (f frontend) close() { closeListeners(f.listeners()) }
 
 func closeListeners(all []*net.Listener) {
 	for _, ln := range all {
@@ -91,8 +92,8 @@ func closeListeners(all []*net.Listener) {
 	}
 }
 
-// duplicate returns a front on the same sockets. Closing it leaves the ports open.
-func (f front) duplicate() (_ front, err error) {
+// duplicate returns a frontend on the same sockets. Closing it leaves the ports open.
+func (f frontend) duplicate() (_ frontend, err error) {
 	f.clients.morePlain = slices.Clone(f.clients.morePlain)
 	f.clients.moreTLS = slices.Clone(f.clients.moreTLS)
 	f.web.TLS = f.web.TLS.Clone() // net/http modifies it
@@ -101,13 +102,13 @@ func (f front) duplicate() (_ front, err error) {
 		*ln, err = f.duplicateListener(*ln)
 		if err != nil {
 			closeListeners(all[:i])
-			return front{}, err
+			return frontend{}, err
 		}
 	}
 	return f, nil
 }
 
-func (f front) duplicateListener(ln net.Listener) (net.Listener, error) {
+func (f frontend) duplicateListener(ln net.Listener) (net.Listener, error) {
 	if local, ok := ln.(localListener); ok {
 		inner, err := f.duplicateListener(local.Listener)
 		return localListener{inner}, err
