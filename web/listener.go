@@ -13,10 +13,10 @@ import (
 // admitRetry is the interval at which a new connection retries for a slot in the node-wide connection limit.
 const admitRetry = 5 * time.Millisecond
 
-// limitedListener is a listener that bounds the number of open connections. Further connections wait in the kernel's accept
-// backlog. At most half of the limit may be used by idle connections, which have no request in progress. Beyond that,
-// the oldest idle connection is closed, so that idle clients cannot lock out others. Each connection also needs a slot
-// in the node-wide limit that all ports share.
+// limitedListener is a listener that bounds the number of open connections. Further connections wait in the kernel's
+// accept backlog. At most half of the limit may be used by idle connections, which have no request in progress. Beyond
+// that, the oldest idle connection is closed, so that idle clients cannot lock out others. Each connection also needs a
+// slot in the node-wide limit that all ports share.
 type limitedListener struct {
 	net.Listener
 	slots  chan struct{}                  // a semaphore: holds one element per open connection

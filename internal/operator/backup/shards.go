@@ -24,7 +24,8 @@ const (
 	pauseInterval = 100 * time.Millisecond
 )
 
-// backUpAllShards writes one backup of each shard. No slot moves between their checkpoints, so each slot is in exactly one.
+// backUpAllShards writes one backup of each shard. No slot moves between their checkpoints, so each slot is in exactly
+// one.
 func (o *Options) backUpAllShards(ctx context.Context, conn redis.Conn, recipients archive.Recipients) error {
 	if o.Out == "-" {
 		return errors.New(

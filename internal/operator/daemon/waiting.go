@@ -37,7 +37,7 @@ const (
 // errStoppedWaiting reports that a signal has ended the wait.
 var errStoppedWaiting = errors.New("stopped before the start")
 
-// prepareNode returns when the node has a data directory to run on. Until then, the frontend says what the node waits for.
+// prepareNode blocks until the node has a usable data directory. Meanwhile, the frontend tells clients why it waits.
 // SIGTERM and SIGINT end the wait.
 func (p *process) prepareNode(cfg redoubt.Config, f frontend, serving server.Config) (*redoubt.Node, error) {
 	signalled, stop := console.NotifyContext(p.env, p.signals, syscall.SIGTERM, syscall.SIGINT)

@@ -46,7 +46,7 @@ func compareWithArchive(cfg redoubt.Config, survivor *redoubt.Survivor) string {
 	}
 }
 
-// findTimeline returns what can be restored of a cluster, and the part of the archive that has it. The cluster may be any
+// findTimeline returns a cluster's restorable history and the part of the archive that holds it. The cluster may be any
 // shard.
 func findTimeline(
 	ctx context.Context, cfg redoubt.Config, line archive.ClusterID,

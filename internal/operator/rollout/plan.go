@@ -114,8 +114,8 @@ func (g *group) readmission() *step {
 	return &step{"readmit " + g.Set(g.number), "SHARD", []any{"REPAIR", "REJOIN"}}
 }
 
-// checkQuorum returns an error if the members that are down would cost the majority, either once the surplus has left or
-// during a rolling update. Such an update replaces the pods from the highest ordinal down, and waits for each.
+// checkQuorum returns an error if the members that are down would cost the majority, either once the surplus has left
+// or during a rolling update. Such an update replaces the pods from the highest ordinal down, and waits for each.
 func (g *group) checkQuorum() error {
 	voters := filter(g.members, func(m member) bool {
 		return m.ordinal < g.Replicas && (m.votes || m.ordinal != foreign && !m.vacant)

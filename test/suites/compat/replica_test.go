@@ -37,7 +37,8 @@ func TestReplicasAgree(t *testing.T) {
 		seed := *replicasFrom + i
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) { newReplicaLog(t, random, seed).run() })
 		if t.Failed() {
-			t.Logf("again: go test ./test/suites/compat -run TestReplicasAgree -replicas.runs 1 -replicas.from %d", seed)
+			t.Logf("again: go test ./test/suites/compat -run TestReplicasAgree -replicas.runs 1 -replicas.from %d",
+				seed)
 			return
 		}
 	}

@@ -175,8 +175,8 @@ func TestLongCrash(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
 	c := newCluster(t)
-	// Only shards reach the steps of moves and repairs. TestLongShards in test/suites/faults/torture and TestRecoverDuringMove
-	// in test/suites/shards crash them there.
+	// Only shards reach the steps of moves and repairs. TestLongShards in test/suites/faults/torture and
+	// TestRecoverDuringMove in test/suites/shards crash them there.
 	points := slices.DeleteFunc(c.nodes[0].Failpoints(), func(f nodetest.Failpoint) bool {
 		return strings.HasPrefix(f.Name, "move-") || strings.HasPrefix(f.Name, "repair-")
 	})
