@@ -1,9 +1,17 @@
 package fsm
 
 import (
+	"cmp"
 	"fmt"
+	"sync/atomic"
 
+	"github.com/cespare/xxhash/v2"
+
+	"redoubt/fsm/internal/changeset"
 	"redoubt/fsm/internal/keyspace"
+	"redoubt/fsm/internal/payload"
+	"redoubt/fsm/internal/store"
+	"redoubt/internal/redis/resp"
 	"redoubt/internal/system/failpoint"
 	"redoubt/internal/system/fault"
 )
@@ -92,4 +100,305 @@ func (m *Machine) LastWork() Work {
 	m.store.LockWriter()
 	defer m.store.UnlockWriter()
 	return m.applier.lastWork()
+}
+
+// applier drives the one transaction that may change the state through the entries of the log.
+type applier struct {
+	tx         *Txn
+	start      *savepoint  // of the current unit
+	state      store.State // after the last entry; Meta is nil unless it has changed since the last publish
+	decoder    payload.Decoder
+	preloader  preloader
+	prefetcher Prefetcher // may be nil
+	executing  atomic.Uint64
+}
+
+func newApplier(env *environment, s *store.Store, o *Options) *applier {
+	a := &applier{
+		start:      new(savepoint),
+		state:      *s.State(),
+		preloader:  preloader{isWriter: true},
+		prefetcher: o.Prefetcher,
+	}
+	a.state.Meta = nil
+	a.tx = &Txn{
+		env:     env,
+		store:   s,
+		rows:    s.NewWriterReader(),
+		changes: changeset.New(),
+		ks:      &a.state.Keyspace,
+		events:  eventLog{observer: o.Observer},
+
+		workspace: new(workspace),
+	}
+	if o.Prefetcher != nil {
+		a.tx.rows.Clock = o.Clock
+	}
+	return a
+}
+
+func (a *applier) executor() executor {
+	return executor{
+		tx:    a.tx,
+		start: a.start,
+	}
+}
+
+func (a *applier) unpublishedBytes() int64 {
+	return a.tx.changes.Bytes() + a.tx.events.bytes + a.tx.replicator.Len()
+}
+
+// publish makes all changes visible at once, and then tells the observer. before is the ownership that was published
+// last. show runs while readers are excluded, so that none of them sees the new rows without what show derives.
+func (a *applier) publish(before *Ownership, show func(ks *keyspace.State)) error {
+	tx := a.tx
+	if !tx.ks.HasPoliciesOf(&tx.store.State().Keyspace) { // first, because publishing a row counts as its use
+		tx.store.Cache().SetPolicies(tx.ks)
+	}
+	err := tx.store.Publish(tx.changes, &a.state, func() {
+		tx.events.complete(tx.changes, tx.ks, &tx.env.users)
+		tx.env.expiry.Publish(&tx.cursors, tx.changes, &tx.store.State().Keyspace, tx.ks)
+		tx.events.effects.Left, tx.events.effects.Internal.Departure = slotsLeft(before, tx.Ownership())
+		show(tx.ks)
+	})
+	if err != nil {
+		return err
+	}
+	a.state.Meta = nil
+	tx.rows.ReleaseAll()
+	if r := tx.replication(); r.Offset != 0 { // also without a target, so that the observer sees the stream end
+		tx.events.effects.Internal.Replicated = tx.replicator.Take(r, a.state.Applied.Index)
+	}
+	tx.events.deliver()
+	tx.lookups.report(&tx.env.counters)
+	return nil
+}
+
+// discard drops the changes that are not published.
+func (a *applier) discard() { a.tx.changes.Reset() }
+
+func (a *applier) lastWork() Work {
+	work := a.tx.entry.work
+	work.LoadedBytes = a.tx.rows.Stats.LoadedBytes
+	return work
+}
+
+// beginBatch prepares for entries, and starts reading their rows ahead if the disk is slow. wait waits for these reads.
+func (a *applier) beginBatch(entries []Entry) (wait func()) {
+	a.tx.replies.ofBatch = 0
+	a.tx.events.beginBatch()
+	for i := range entries { // first, because the goroutines that read ahead look at the arguments
+		for _, b := range entries[i].Batches {
+			b.rebind(&a.decoder)
+		}
+	}
+	if !a.tx.env.readAhead.pays() {
+		return func() {}
+	}
+	return a.tx.env.readAhead.start(a.prefetchesOf(entries))
+}
+
+// endBatch drops all references to the entries and to the engine.
+func (a *applier) endBatch() {
+	a.decoder.Release()
+	a.tx.request.census = nil
+	a.tx.rows.Idle()
+}
+
+// apply runs one entry. On the node that has proposed a batch, the client's whole request runs instead of the payload,
+// which has the same writes.
+func (a *applier) apply(e *Entry) error {
+	a.executing.Store(e.Index)
+	defer a.executing.Store(0)
+	earlier := len(a.tx.events.effects.Messages)
+	a.beginEntry(e)
+	tx := a.tx
+	for i := range e.Batches {
+		if i%preloadBatch == 0 {
+			a.preloader.preloadFirst(tx, e.Batches[i:min(i+preloadBatch, len(e.Batches))], &a.decoder)
+		}
+		b := &e.Batches[i]
+		tx.entry.lasting = b.lastingArgument(&a.decoder)
+		if b.Local != nil && len(b.Payload) >= payload.LongArgMin {
+			a.decoder.Release() // the request has its own list of the arguments
+		}
+		a.executor().enter(modeBetween) // for the watched keys
+		var err error
+		tx.replies.unwanted = b.Local == nil
+		if b.Local != nil {
+			b.Local.run(func() { err = a.runRequest(b.Local, payload.IsUnit(b.Payload, tx.Version())) })
+		} else {
+			err = a.runPayload(b.Payload)
+		}
+		if err = cmp.Or(err, tx.rows.Err()); err != nil { // a transaction that has panicked returns no error
+			return err
+		}
+	}
+	for i := earlier; i < len(tx.events.effects.Messages); i++ {
+		tx.events.effects.Messages[i].Index = e.Index
+	}
+	tx.entry.lasting = nil // the state may have dropped the value by the time of the next entry
+	tx.endEntry()
+	a.tx.env.readAhead.waited += tx.rows.Stats.DiskWait
+	return nil
+}
+
+// beginEntry applies everything in an entry but its calls.
+func (a *applier) beginEntry(e *Entry) {
+	tx, state := a.tx, &a.state
+	if e.Term > state.Applied.Term {
+		tx.ks.BeginTerm()
+	}
+	state.Applied = e.Position
+	state.Time = max(state.Time, e.Time)
+	tx.clock = callClock{now: state.Time, logTime: state.Time}
+	tx.entry = entryState{index: e.Index, seed: e.Seed, halvings: tx.env.halvings}
+	tx.rows.Stats = store.ReadStats{}
+	if e.Time != 0 {
+		tx.ks.Ahead = e.Ahead
+	}
+	if e.Meta != nil {
+		state.Meta, tx.ks.MetaSum = e.Meta, xxhash.Sum64(e.Meta)
+	}
+	if e.Internal.AcceptsLoss {
+		tx.replication().EndLineage()
+	}
+	if e.Succeeds {
+		tx.Succeed()
+		tx.DropStaged()
+		tx.ks.Settings.Following = Following{}
+	}
+}
+
+// entryIsFull reports whether the rest of the entry is postponed.
+func (a *applier) entryIsFull() bool {
+	return a.tx.entry.isFullWith(0, 0) && !a.tx.isUnbounded()
+}
+
+// runRequest runs a request on the node that has proposed it. If together is set, the request is one unit.
+func (a *applier) runRequest(req *Request, together bool) error {
+	tx := a.tx
+	req.Replies = req.Replies[:0]
+	req.Refusal = resp.Reply{}
+	req.Held = false
+	req.Postponed = a.entryIsFull()
+	if req.Postponed {
+		return nil
+	}
+	tx.setRequest(req)
+	tx.changes.SetClient(req.Client)
+	tx.replies.ofReads, tx.cost.ofReads = 0, 0
+	defer func() {
+		req.Denied = tx.result.denied
+		req.NeedsLog = tx.result.needsLog
+		tx.setRequest(nil)
+		tx.changes.SetClient(0)
+	}()
+	req.Outdated = !tx.usersAreCurrent(req.Users)
+	if req.Outdated {
+		return nil
+	}
+	req.Stale = tx.anyChanged(req.Watched)
+	if req.Stale || tx.failed() {
+		return nil
+	}
+	if together {
+		a.executor().beginUnit(true)
+		defer func() {
+			if req.Refusal.IsError() {
+				req.Discard()
+			}
+			if tx.mustWait() {
+				req.Postponed = true
+				req.Refusal = resp.Reply{}
+				tx.explainWait(req)
+			}
+		}()
+		defer a.executor().endUnit(&req.Refusal)
+		a.executor().checkUnitSlot(req.Slot, req.HasSlot)
+	}
+	last := lastWrite(req.Calls)
+	for i, preloaded := 0, 0; i < len(req.Calls) && !tx.failed(); i++ {
+		if i == preloaded {
+			preloaded += a.preloader.preload(tx, req.Calls[i:])
+		}
+		c := &req.Calls[i]
+		if !c.Read && !together && a.entryIsFull() {
+			req.postponeRest(tx.ks.Users)
+			return nil
+		}
+		tx.request.call = i
+		if err := a.begin(c); err != nil {
+			return err
+		}
+		limited := tx.limitTrailingRead(req, last)
+		var reply resp.Reply
+		a.executor().execute(c.Args, &reply)
+		if limited && reply.Cause == resp.CauseCost {
+			req.postponeRest(tx.ks.Users)
+			return nil
+		}
+		if !c.Read && tx.mustWait() && !tx.failed() {
+			req.postponeRest(tx.ks.Users)
+			tx.explainWait(req)
+			return nil
+		}
+		req.Replies = append(req.Replies, reply)
+	}
+	return nil
+}
+
+// runPayload runs the writes of a request that another node answers.
+func (a *applier) runPayload(data []byte) error {
+	tx, d := a.tx, &a.decoder
+	if err := d.Reset(data); err != nil {
+		return err
+	}
+	users, caller, clustered := d.Header()
+	if a.entryIsFull() || !tx.usersAreCurrent(users) {
+		return nil
+	}
+	tx.result = requestResult{}
+	tx.request = requestInput{caller: caller, checked: users, clustered: clustered, census: d.Census()}
+	for d.HasWatched() {
+		w, err := d.NextWatched()
+		if err != nil || tx.hasChanged(w) || tx.failed() {
+			return err
+		}
+	}
+	if payload.IsUnit(data, tx.Version()) {
+		refusal := resp.Reply{}
+		a.executor().beginUnit(true)
+		defer a.executor().endUnit(&refusal)
+		a.executor().checkUnitSlot(d.Slot())
+	}
+	for {
+		calls, err := d.NextBatch()
+		if err != nil || len(calls) == 0 {
+			return err
+		}
+		preloaded := 0
+		for i := range calls {
+			if i == preloaded {
+				preloaded += a.preloader.preload(tx, calls[i:])
+			}
+			if !tx.InTransaction() && a.entryIsFull() {
+				return nil
+			}
+			if err := a.begin(&calls[i]); err != nil {
+				return err
+			}
+			var reply resp.Reply
+			a.executor().execute(calls[i].Args, &reply)
+			reply.Drop()
+			if tx.failed() || tx.mustWait() {
+				return nil
+			}
+		}
+	}
+}
+
+func (a *applier) begin(c *Call) error {
+	a.tx.env.readAhead.calls++
+	return a.executor().begin(c, loggedMode(c))
 }

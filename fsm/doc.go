@@ -86,14 +86,14 @@
 //	randomkey   picks a random key
 //	catalog     the rows of scripts, libraries, users and sessions
 //	payload     the bytes of calls in the log
-//	indexing    keeps search indexes; sees a Txn through indexes.go
+//	indexing    keeps search indexes; sees a Txn through search.go
 //	slotcopy    copies slots to another shard; sees a Txn through migration.go
 //
 // The data types are in internal/datatype. They see a Txn through type_store.go.
 //
 // # Files
 //
-// A Machine (machine.go) connects a store with an applier (applier.go), which executes entries, and with a pool of
+// A Machine (machine.go) connects a store with an applier (apply.go), which executes entries, and with a pool of
 // transactions for reads (read.go). A Txn (txn.go) is made of these parts:
 //
 //	mode.go               what a call may do
@@ -101,18 +101,18 @@
 //	lookup.go, write.go   find and change rows; savepoint.go undoes changes
 //	workspace.go          what the calls of an entry share when they use collections
 //	unit.go, cost.go      the limits of units and entries, and the cost of calls
-//	reply_list.go         the memory of replies; reply_quota.go enforces the server's budget for them
-//	event_log.go          messages and notifications for the Observer; messages.go bounds them
+//	reply_memory.go         the memory of replies; reply_memory.go enforces the server's budget for them
+//	effects.go          messages and notifications for the Observer; effects.go bounds them
 //	replicate.go          the effects that Redis replicas execute
-//	clock.go              the time of a call; timestamp.go has the times that scripts see
+//	clock.go              the time of a call; clock.go has the times that scripts see
 //	tentative.go          writes that run as a read until they change something
-//	trial.go              finds the reads of a pipeline that are too costly for the log
-//	gathered.go           the memory that commands need, and the turn of large reads
-//	search_reading.go     ends long searches, and lets cursors and long results continue on a view
+//	tentative.go              finds the reads of a pipeline that are too costly for the log
+//	reply_memory.go           the memory that commands need, and the turn of large reads
+//	search.go     ends long searches, and lets cursors and long results continue on a view
 //
-// Replies that are too large for memory are streamed from a view (view.go) by long_reply.go,
-// long_string.go, long_text.go and deferred_read.go. expire.go and sweep.go find and delete expired keys, and sweeps
-// also run the queue of tasks.go. draft.go, draft_log.go and lock.go implement drafts, follow.go supports replication
+// Replies that are too large for memory are streamed from a view (reply_stream.go) by reply_stream.go,
+// reply_stream.go, reply_stream.go and reply_stream.go. expire.go and expire.go find and delete expired keys, and sweeps
+// also run the queue of expire.go. draft.go, draft.go and draft.go implement drafts, follow.go supports replication
 // from a Redis server, and prefetch.go reads ahead from a slow disk. version1.go has the behaviour of the first cluster
 // version, and released.go the names that stay only for programs.
 package fsm

@@ -1,22 +1,28 @@
 package fsm
 
 import (
+	"bytes"
 	"context"
 	"encoding/binary"
 	"errors"
 	"iter"
 	"slices"
+	"sort"
 
 	"redoubt/fsm/internal/changeset"
 	"redoubt/fsm/internal/keyspace"
 	"redoubt/fsm/internal/layout"
+	"redoubt/fsm/internal/payload"
+	"redoubt/internal/datatype"
+	"redoubt/internal/datatype/btree"
+	"redoubt/internal/datatype/stringtype"
 	"redoubt/internal/redis/resp"
 )
 
 // A command that builds a large value from other keys, such as SUNIONSTORE or COPY, would keep all nodes busy, and
 // would do so again at every replay of the log. So only the client's node executes it, as a Draft: on a snapshot and
 // without effects. That node logs the value in pieces under a hidden key, and then one small call that commits it.
-// The commit takes effect only if the keys that the draft has read are unchanged: see draft_log.go.
+// The commit takes effect only if the keys that the draft has read are unchanged: see draft.go.
 
 // Draft has the reply and the changes of a call that was executed outside of the log.
 type Draft struct {
@@ -322,5 +328,284 @@ func (tx *Txn) watchReplaced(key []byte) {
 	if tx.mode == modeDraft {
 		row := tx.findKey(key)
 		tx.draft.watch(tx, key, row, tx.visibilityOf(key, row, tx.droppedFor(row)))
+	}
+}
+
+// The pieces of a Draft are collected in a system row in the database of the value: see layout.PiecesKey. The row
+// expires, so the pieces of a node that has died do not stay.
+
+// draftLease is how long the pieces are kept after the last of them has arrived, in milliseconds.
+const draftLease = 60_000
+
+// peekPieces is Peek for the key of the pieces of a draft.
+func (tx *Txn) peekPieces(key []byte) *Row { return tx.lookupAs(key, headerOnly|neverTouch|withPieces) }
+
+// AddToDraft adds a piece to the value with a name, in the current database. A piece is either a part of a string or
+// pages, each after its number.
+func (tx *Txn) AddToDraft(name []byte, piece [][]byte) {
+	key := layout.PiecesKey(name)
+	var value, text []byte
+	if row := tx.peekPieces(key); row != nil && row.Kind == datatype.System {
+		value = row.Value
+	}
+	if len(piece) == 1 {
+		text = piece[0]
+	}
+	trees := datatype.OpenTrees(StoreOf(tx), stringtype.Append(StoreOf(tx), value, text))
+	for ; len(piece) > 1; piece = piece[2:] {
+		page := btree.Node(bytes.Clone(piece[1]))
+		if len(piece[0]) != 8 || !page.Valid() {
+			tx.Fail(btree.ErrDamaged)
+			return
+		}
+		trees.Tree[0].SetPage(binary.BigEndian.Uint64(piece[0]), page)
+	}
+	tx.swapRow(key, &Row{
+		Kind:     datatype.System,
+		ExpireAt: tx.clock.now + draftLease,
+		Value:    trees.Value(datatype.FormLarge),
+	}, new(replacement))
+}
+
+// Commit returns the changes for CommitDraft: the number of rows, for each its database, kind, expiry time, key and
+// value, whether it has the large value, and the size of that, and then the events.
+func (d *Draft) Commit() []byte {
+	b := binary.AppendUvarint(nil, uint64(len(d.rows)))
+	for _, r := range d.rows {
+		size := int64(0)
+		if r.inPieces {
+			size = d.size
+		}
+		b = binary.AppendUvarint(b, uint64(r.db))
+		b = binary.AppendUvarint(b, uint64(r.row.Kind))
+		b = binary.AppendUvarint(b, uint64(r.row.ExpireAt))
+		b = binary.AppendUvarint(b, uint64(size))
+		b = payload.AppendText(payload.AppendText(b, r.key), r.row.Value)
+	}
+	for _, e := range d.events {
+		b = binary.AppendUvarint(b, uint64(e.db))
+		b = binary.AppendUvarint(b, uint64(e.class))
+		b = payload.AppendText(payload.AppendText(b, []byte(e.event)), e.key)
+	}
+	return b
+}
+
+// decodeDraft is the reverse of Commit.
+func decodeDraft(b []byte) (*Draft, error) {
+	d, from := &Draft{}, payload.NewFieldDecoder(b)
+	rows, err := from.Number(uint64(len(b)))
+	for range rows {
+		var n [4]uint64 // database, kind, expiry time, size of the large value
+		var key, value []byte
+		if err = from.Fields(n[:], &key, &value); err != nil {
+			return nil, err
+		}
+		d.rows = append(d.rows, draftRow{
+			int(n[0]), key, Row{Kind: Kind(n[1]), ExpireAt: int64(n[2]), Value: value}, n[3] != 0,
+		})
+		d.size += int64(n[3])
+	}
+	for err == nil && from.More() {
+		var n [2]uint64 // database, class
+		var event, key []byte
+		err = from.Fields(n[:], &event, &key)
+		d.events = append(d.events, draftEvent{int(n[0]), EventClass(n[1]), string(event), key})
+	}
+	return d, err
+}
+
+// DraftKeys returns the keys that the result of Draft.Commit changes. It is for tools that search a log.
+func DraftKeys(changes []byte) (keys [][]byte) {
+	if d, err := decodeDraft(changes); err == nil {
+		for _, r := range d.rows {
+			keys = append(keys, r.key)
+		}
+	}
+	return keys
+}
+
+// CommitDraft makes the changes of a Draft, whose pieces have this name. Without changes it deletes the pieces. It
+// does nothing and returns false if pieces are missing: they have expired, or the database was flushed.
+func (tx *Txn) CommitDraft(name, changes []byte) bool {
+	d, err := decodeDraft(changes)
+	if err != nil {
+		tx.Fail(err)
+		return false
+	}
+	key := layout.PiecesKey(name)
+	pieces := tx.peekPieces(key)
+	if d.size != 0 && (pieces == nil || pieces.Kind != datatype.System || !d.adopt(pieces)) {
+		return false
+	}
+	if d.size != 0 {
+		tx.swapRow(key, &Row{}, new(replacement)) // the pages get another owner
+	} else if pieces != nil {
+		tx.deleteRow(key)
+	}
+	if lock := tx.lockRow(); lock != nil && ownsLock(lock, name) {
+		tx.runAs(modeOverride, func() { d.store(tx) })
+	} else {
+		d.store(tx)
+	}
+	return true
+}
+
+// store makes the changes of the draft, and publishes its events.
+func (d *Draft) store(tx *Txn) {
+	defer tx.Use(tx.db)
+	for _, r := range d.rows {
+		tx.Use(r.db)
+		if r.row.Kind != 0 {
+			tx.Put(r.key, r.row)
+		} else {
+			tx.Delete(r.key)
+		}
+	}
+	for _, e := range d.events {
+		tx.Use(e.db)
+		tx.Notify(e.class, e.event, e.key)
+	}
+}
+
+// adopt points the row of the large value to the pages that its pieces have become. It returns false if pieces are
+// missing.
+func (d *Draft) adopt(pieces *Row) bool {
+	i := slices.IndexFunc(d.rows, func(r draftRow) bool { return r.inPieces })
+	row, head := &d.rows[i].row, pieces.Value
+	if row.Kind == String {
+		row.Kind = LongString
+		row.Value = head
+		return d.size == int64(binary.BigEndian.Uint64(head[datatype.TreesHead:]))
+	}
+	if len(row.Value) < datatype.TreesHead {
+		return false
+	}
+	row.Value = slices.Concat(row.Value[:1], head[1:datatype.PagesEnd], row.Value[datatype.PagesEnd:])
+	return d.size == pieces.PageBytes()
+}
+
+// A Draft cannot be committed once another client has written to a key that it has read. If that keeps happening, the
+// node locks these keys while it computes the next draft: the log postpones writes to them, and the proposing
+// nodes wait. Reads continue. A locked key may still expire or be evicted. That invalidates the draft only once, and so
+// cannot starve it.
+//
+// Only one node at a time can lock keys. The lock is a row of keyspace.SystemDB, and the only system row there, so
+// that the counter of such rows tells whether keys are locked. The row expires if the node dies.
+//
+//	'h' -> name of the owner, ownerBytes bytes | hashes of the spaces and keys, 8 bytes each, in order
+var lockKey = []byte{'h'}
+
+const (
+	// ownerBytes is the length of an owner's name. An owner is identified by the name of its Draft.
+	ownerBytes = 26
+	// lockLease is how long keys are locked after the last Hold, in milliseconds.
+	lockLease = 15_000
+)
+
+// DraftName returns the name for a Draft, under which it may also lock keys. random has at least 25 bytes. The name
+// becomes the start of the value of the lock's row, and the first byte of a value is read as its form (see package
+// datatype). That byte therefore lacks the bit datatype.FormTree, so that the row is not mistaken for a collection.
+func DraftName(random string) []byte {
+	return append([]byte{'@' &^ datatype.FormTree}, random[:ownerBytes-1]...)
+}
+
+// errLocked is the failure of a unit that has written to a locked key. No client sees it.
+var errLocked = resp.NewFailure(resp.CauseKeyLocked, "ERR this key is held")
+
+// Hold replaces the locked keys with these keys, or releases the lock if there are none. It returns false if another
+// name has the lock.
+func (tx *Txn) Hold(name []byte, keys []Watched) bool {
+	row := tx.lockRow()
+	if row != nil && !ownsLock(row, name) {
+		return false
+	}
+	hashes := make([]uint64, len(keys))
+	for i := range keys {
+		hashes[i] = lockHash(tx.ks.DBs[keys[i].DB].Space, keys[i].Key)
+	}
+	slices.Sort(hashes)
+	value := slices.Grow(slices.Clone(name), 8*len(hashes))
+	for _, h := range hashes {
+		value = binary.BigEndian.AppendUint64(value, h)
+	}
+	defer tx.Use(tx.Use(keyspace.SystemDB))
+	if len(keys) > 0 {
+		tx.PutShared(lockKey, Row{Kind: datatype.System, ExpireAt: tx.clock.now + lockLease, Value: value})
+	} else if row != nil {
+		tx.Delete(lockKey)
+	}
+	return true
+}
+
+// lockRow returns the row with the keys that are locked, or nil.
+func (tx *Txn) lockRow() *Row {
+	if !hasLock(tx.ks) {
+		return nil
+	}
+	row := tx.find(tx.ks.DBs[keyspace.SystemDB].Space, layout.KeyHash(lockKey), lockKey)
+	if row == nil || len(row.Value) < ownerBytes || tx.clock.isPast(row.ExpireAt) {
+		return nil
+	}
+	return row
+}
+
+// ownsLock reports whether this is the name of the owner.
+func ownsLock(lock *Row, name []byte) bool { return bytes.Equal(name, lock.Value[:ownerBytes]) }
+
+func lockHash(space uint32, key []byte) uint64 {
+	return layout.Mix(layout.KeyHash(key) + uint64(space)*layout.Golden)
+}
+
+// respectLock aborts the unit if it has changed a locked key. Deleting a missing or expired key is no change. The lock
+// has only hashes, so a collision makes an unrelated write wait, on all nodes alike.
+func (tx *Txn) respectLock(key []byte, before, after *layout.RowInfo) {
+	if !hasLock(tx.ks) || tx.mode != modeApply || tx.db >= Databases {
+		return
+	}
+	if !after.Exists && (!before.Exists || tx.clock.hasExpired(before.ExpireAt)) {
+		return
+	}
+	row := tx.lockRow()
+	if row == nil {
+		return
+	}
+	hashes, wanted := row.Value[ownerBytes:], lockHash(tx.space(), key)
+	hash := func(i int) uint64 { return binary.BigEndian.Uint64(hashes[8*i:]) }
+	count := len(hashes) / 8
+	if at := sort.Search(count, func(i int) bool { return hash(i) >= wanted }); at < count && hash(at) == wanted {
+		tx.CutOff(errLocked)
+	}
+}
+
+// hasLock reports whether the row of a lock exists. It may have expired.
+func hasLock(ks *keyspace.State) bool { return ks.DBs[keyspace.SystemDB].System != 0 }
+
+// Released returns a channel that is closed when no keys are locked.
+func (m *Machine) Released() <-chan struct{} {
+	m.store.RLock()
+	defer m.store.RUnlock()
+	return m.lock.wait()
+}
+
+// lockSignal tells waiters when locked keys are released. The lock of the store guards it.
+type lockSignal struct {
+	released chan struct{} // nil while no keys are locked
+}
+
+func (s *lockSignal) wait() <-chan struct{} {
+	if s.released != nil {
+		return s.released
+	}
+	closed := make(chan struct{})
+	close(closed)
+	return closed
+}
+
+func (s *lockSignal) update(locked bool) {
+	if locked && s.released == nil {
+		s.released = make(chan struct{})
+	} else if !locked && s.released != nil {
+		close(s.released)
+		s.released = nil
 	}
 }

@@ -1,13 +1,17 @@
 package fsm
 
 import (
+	"bytes"
+	"encoding/binary"
 	"fmt"
 	"iter"
 	"math"
 
+	"redoubt/fsm/internal/changeset"
 	"redoubt/fsm/internal/indexing"
 	"redoubt/fsm/internal/layout"
 	"redoubt/fsm/internal/randomkey"
+	"redoubt/fsm/internal/store"
 	"redoubt/internal/cluster/gate"
 	"redoubt/internal/datatype"
 	"redoubt/internal/storage/engine"
@@ -171,4 +175,195 @@ func (tx *Txn) Rows() iter.Seq2[[]byte, *Row] {
 			}
 		}
 	}
+}
+
+// keyedRow is a key with its row, which has Kind 0 if it is too long to be copied.
+type keyedRow struct {
+	key []byte
+	row Row
+}
+
+// rowIterator decodes the rows that an iterator of the engine passes, and charges for them. Apart from skipping hidden
+// slots, it leaves it to Txn.visibilityOf to judge them.
+type rowIterator struct {
+	*changeset.Iterator
+	version  uint32        // of the cluster
+	rows     *store.Reader // for the parts of long rows
+	owner    *Ownership    // if set, the iterator leaves out hidden rows
+	current  Row           // of scan, which would otherwise allocate each row
+	reusable bool          // close leaves the iterator to the next scan
+	call     interface {
+		AddCost(units int64)
+		Fail(err error)
+		failed() bool
+	}
+}
+
+// First moves to the first row, and reports whether there is one.
+func (it *rowIterator) First() bool { return it.skipHidden(it.Iterator.First()) }
+
+// Next moves to the next row, and reports whether there is one.
+func (it *rowIterator) Next() bool { return it.skipHidden(it.Iterator.Next()) }
+
+// SeekGE moves to the first row from an engine key on, and reports whether there is one.
+func (it *rowIterator) SeekGE(key []byte) bool { return it.skipHidden(it.Iterator.SeekGE(key)) }
+
+// skipHidden passes each range of hidden slots with one seek, however many rows the range has. Where home keys
+// lie among the hidden rows, it has to pass those one by one.
+func (it *rowIterator) skipHidden(valid bool) bool {
+	for valid && it.owner != nil && !it.Failed() {
+		position, key := it.split()
+		slot := int(position >> layout.HashBits)
+		served := it.owner.Served.Next(slot)
+		if served == slot {
+			break
+		}
+		if rule := &it.owner.Internal; rule.IsHome && rule.Placement.HasHomeKeys(rule.Placement.DB) {
+			if !rule.Placement.Spreads(rule.Placement.DB, key) {
+				break
+			}
+			it.call.AddCost(rowCost + loadCost(int64(len(key))))
+			valid = it.Iterator.Next()
+			continue
+		}
+		it.call.AddCost(rowCost)
+		space := binary.BigEndian.Uint32(it.Key()[1:])
+		valid = served < Slots &&
+			it.Iterator.SeekGE(layout.AppendRowKey(nil, space, uint64(served)<<layout.HashBits, nil))
+	}
+	return valid
+}
+
+// close closes the iterator, and reports an error that has ended the iteration early.
+func (it *rowIterator) close() {
+	moves, passed := it.Steps()
+	it.rows.NoteIteration(it.Range(), moves, passed)
+	if it.reusable && it.Error() == nil {
+		it.rows.KeepIterator(it.Iterator)
+	} else if err := it.Close(); err != nil {
+		it.call.Fail(errWalk(err))
+	}
+}
+
+// Failed reports whether there was an error.
+func (it *rowIterator) Failed() bool { return it.call.failed() }
+
+// split returns the position and the key of the current row.
+func (it *rowIterator) split() (position uint64, key []byte) {
+	position, key, err := layout.SplitRowKey(it.Key())
+	if err != nil {
+		it.call.Fail(fmt.Errorf("%w %q", err, layout.Shorten(it.Key())))
+	}
+	return position, key
+}
+
+func (it *rowIterator) check(key []byte, err error) {
+	if err != nil {
+		it.call.Fail(fmt.Errorf("read key %q: %w", layout.Shorten(key), engine.Classify(err)))
+	}
+}
+
+// size returns the size of the current row in one piece, and whether the engine has the row in parts.
+func (it *rowIterator) size() (size int64, inParts bool) {
+	changed, stored, err := it.Value()
+	if changed != nil {
+		return int64(changed.EncodedSize()), false
+	}
+	it.check(it.Key(), err)
+	return layout.WholeSize(stored), layout.IsInParts(stored)
+}
+
+// decode returns the current row. If lazy is set, it leaves a string in parts on disk.
+func (it *rowIterator) decode(lazy bool) (row Row, err error) {
+	changed, stored, err := it.Value()
+	if changed != nil {
+		return *changed, nil
+	}
+	if err == nil && lazy && layout.IsInParts(stored) {
+		row, err = layout.LazyString(it.rows.Engine(), it.Key(), stored)
+	}
+	if err != nil || row.Kind != 0 {
+		return row, err
+	}
+	return it.rows.WholeRow(it.Key(), stored)
+}
+
+// row decodes the current row and charges for it. If lazy is set, the row is as Txn.Peek returns it.
+func (it *rowIterator) row(lazy bool) (position uint64, key []byte, row Row) {
+	position, key = it.split()
+	row, err := it.decode(lazy)
+	it.check(key, err)
+	size := int64(row.HeaderSize() + row.ValueSize())
+	switch {
+	case !lazy || it.version < gate.CheapScans:
+		it.call.AddCost(rowCost + size/copiedBytesPerUnit)
+	case row.Kind == String || row.IsInParts():
+		size = min(size, layout.LongStringRow)
+		fallthrough
+	default:
+		it.call.AddCost(rowCost + loadCost(int64(len(key))+size))
+	}
+	return position, key, row
+}
+
+// Position returns the position of the current row and about how many bytes it takes to pass it, without decoding the
+// row.
+func (it *rowIterator) Position() (position uint64, size int) {
+	position, key := it.split()
+	stored, _ := it.size()
+	size = len(key) + int(min(stored, layout.LongStringRow))
+	it.call.AddCost(rowCost + loadCost(int64(size)))
+	return position, size
+}
+
+// scan calls fn with the rows until fn returns false, and closes the iterator, which may be nil. It returns the
+// position to continue from, or 0. It never separates keys whose positions differ only in the lowest hidden bits.
+func (it *rowIterator) scan(hidden int, fn func(key []byte, row *Row) bool) (next uint64) {
+	if it == nil {
+		return 0
+	}
+	defer it.close()
+	stopped, last := false, uint64(0)
+	for ok := it.First(); ok; ok = it.Next() {
+		position, key, row := it.row(true)
+		it.current = row
+		if it.Failed() {
+			return 0
+		}
+		if stopped && position>>hidden != last>>hidden {
+			return position
+		}
+		if !fn(key, &it.current) {
+			stopped, last = true, position
+		}
+	}
+	return 0
+}
+
+// appendRows appends copies of about layout.PartBytes of rows, and closes the iterator, which may be nil. next is the
+// engine key to continue from, or nil.
+func (it *rowIterator) appendRows(dst []keyedRow) (_ []keyedRow, next []byte) {
+	if it == nil {
+		return dst, nil
+	}
+	defer it.close()
+	size := 0
+	for ok := it.First(); ok && !it.Failed(); ok = it.Next() {
+		if size >= layout.PartBytes {
+			return dst, bytes.Clone(it.Key())
+		}
+		whole, inParts := it.size()
+		size += len(it.Key())
+		if inParts && whole >= layout.LongRow {
+			_, key := it.split()
+			dst = append(dst, keyedRow{key: bytes.Clone(key)})
+			continue
+		}
+		size += int(whole)
+		if _, key, row := it.row(false); !it.Failed() {
+			row.Value = bytes.Clone(row.Value)
+			dst = append(dst, keyedRow{bytes.Clone(key), row})
+		}
+	}
+	return dst, nil
 }

@@ -10,7 +10,7 @@ import (
 	"redoubt/test/tier"
 )
 
-// A model of Raft with logs that are synced late, whose nodes decide by the functions of ballot.go. The tests visit
+// A model of Raft with logs that are synced late, whose nodes decide by the functions of losttail.go. The tests visit
 // every state that small clusters can reach with a few writes, changes of members, elections and power failures, and
 // any number of kills, lost messages and slow disks. In each of them two things must hold:
 //

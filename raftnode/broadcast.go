@@ -3,6 +3,7 @@ package raftnode
 import (
 	"encoding/binary"
 	"sync"
+	"time"
 
 	"redoubt/internal/cluster/gate"
 	"redoubt/raftnode/transport"
@@ -200,4 +201,306 @@ func (b *broadcaster) sendFarewell() {
 	frame = binary.BigEndian.AppendUint64(frame, b.next) // a message that was added since the flush counts as lost
 	b.mu.Unlock()
 	b.peers.sendAll(transport.Broadcast, frame)
+}
+
+// Two followers may both reach the leader but not each other. The leader then relays their broadcasts: a node that does
+// not hear a member keeps asking the leader for a detour, until it hears that member directly. Both routes may be open
+// for a while, and the numbers in the frames identify duplicates. Builds of the first release ignore these frames.
+
+// detourElections is the number of election timeouts without a frame from a member after which a node asks for a
+// detour. A detour lasts for the same time.
+const detourElections = 2
+
+// The leader takes a member to be down after it has been silent for downElections election timeouts, or for
+// downHeartbeats if its connection has broken too.
+const downElections, downHeartbeats = 2, 2
+
+// receiptLagMax bounds the receipts that wait for an entry to be applied. A node that lags by more entries is asked
+// again with the next heartbeat.
+const receiptLagMax = 1024
+
+// detour is a route through this node for the broadcasts of one member to another.
+type detour struct{ from, to uint64 }
+
+// broadcastReceiver delivers the broadcasts of other members, and detects losses. It is safe for concurrent use.
+type broadcastReceiver struct {
+	peers   *peerSet
+	time    *timing
+	handler BroadcastHandler  // nil if this node ignores broadcasts
+	missed  func(from uint64) // see Config.Missed
+	index   *logIndexes
+	links   *linkStates
+	leader  func() uint64
+	process func(id uint64) processID // see runs.current
+
+	mu         sync.Mutex // held while the handler is called, and by the callers of all methods below reportSilence
+	sources    map[uint64]*broadcastSource
+	leadership broadcastSource          // tracks when this node last knew a leader
+	detours    map[detour]time.Duration // when each detour ends
+}
+
+// broadcastSource is what this node knows about the messages of another member.
+type broadcastSource struct {
+	run, before uint64 // the member's current and previous run; 0 if unknown
+	next        uint64 // number of the next message
+	heard       time.Duration
+	direct      time.Duration // when the last frame came from the member itself
+	passedOn    time.Duration // when the last frame came through the leader, or 0
+	silent      bool          // its silence was reported, or needs no report
+	left        processID     // the process whose farewell confirmed that nothing is missing, if any
+
+	unawaited bool   // this node was a learner, and no frame since has shown that its deliveries wait for this node
+	confirmed uint64 // next, as of the last receipt
+	awaited   uint64 // the highest index at which it gets another receipt
+}
+
+func (b *broadcastReceiver) isEnabled() bool { return b.handler != nil }
+
+// receive handles a frame about broadcasts.
+func (b *broadcastReceiver) receive(from uint64, kind byte, body []byte) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	r := reader{b: body}
+	switch {
+	case kind == frameDetour:
+		var id uint64
+		if decodeNumbers(body, &id) && b.peers.isMember(id) && id != from {
+			b.detours[detour{id, from}] = b.time.now() + detourElections*b.time.election()
+		}
+	case !b.isEnabled():
+	case kind == frameBroadcast:
+		b.deliver(from, nil, r, false)
+	case kind == frameDelivery:
+		terms := readTerms(&r)
+		b.deliver(from, terms, r, false)
+	case kind == frameNotice:
+		b.handler.Heard(from, [][]byte{body})
+	case kind == framePassedOn, kind == frameDeliveryPassedOn:
+		sender := r.uint64()
+		var terms *deliveryTerms
+		if kind == frameDeliveryPassedOn {
+			terms = readTerms(&r)
+		}
+		if b.peers.isMember(sender) && sender != b.peers.self {
+			b.deliver(sender, terms, r, true)
+		}
+	case kind == frameFarewell:
+		if run, next := r.uint64(), r.uint64(); !r.bad {
+			if s := b.source(from, b.time.now()); run == s.run && next == s.next {
+				s.left = b.process(from)
+				s.silent = true
+			}
+		}
+	}
+}
+
+// seemsDown reports whether another member has stopped, as far as this node can tell.
+func (b *broadcastReceiver) seemsDown(id uint64) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	s := b.sources[id]
+	if s == nil {
+		return false
+	}
+	silence := b.time.now() - s.heard
+	broken := s.run != 0 && !b.links.get(id).connected
+	return s.silent || silence > downElections*b.time.election() ||
+		broken && silence > downHeartbeats*b.time.heartbeat()
+}
+
+// membersChanged reports that this node has become absent. A voter that becomes a learner may have been passed over
+// too, by a member whose silence it has taken to be harmless.
+func (b *broadcastReceiver) membersChanged(before *membership) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	self, now := b.peers.self, b.peers.members()
+	missed := now.Attendance[self].absences() != before.Attendance[self].absences()
+	was, _ := before.find(self)
+	demoted := before.hasReceipts(self) && !now.hasReceipts(self)
+	for _, s := range b.sources {
+		missed = missed || demoted && s.silent
+		s.unawaited = s.unawaited || was.Learner // also if it has not been heard since
+	}
+	if missed {
+		b.missed(self)
+	}
+}
+
+// reportOwnPulse tells the handler what a pulse of this node tells the other members.
+func (b *broadcastReceiver) reportOwnPulse(first uint64) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if h, ok := b.handler.(numberedHandler); ok {
+		h.HeardNumbered(b.peers.self, b.peers.process.run, first, nil)
+	}
+}
+
+// reportSilence reports members that have been silent for long. Their messages may not reach this node, and a
+// member that has crashed may have lost its last ones.
+func (b *broadcastReceiver) reportSilence() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	now, members := b.time.now(), b.peers.members()
+	for id, s := range b.sources {
+		if _, ok := members.find(id); !ok {
+			delete(b.sources, id)
+			if !s.silent { // its frames are dropped from now on, so its last messages may be missing
+				b.reportLoss(id, !b.isAwaitedBy(s))
+			}
+		}
+	}
+	if b.leader() != 0 {
+		b.leadership = broadcastSource{heard: now}
+	}
+	if b.becameSilent(&b.leadership, now) {
+		b.reportLoss(0, true)
+	}
+	for _, m := range members.Members {
+		if m.ID == b.peers.self {
+			continue
+		}
+		s := b.source(m.ID, now)
+		b.askForDetour(m.ID, s, now)
+		if b.becameSilent(s, now) {
+			b.reportLoss(m.ID, !b.isAwaitedBy(s))
+		}
+	}
+}
+
+// isAwaitedBy reports whether the deliveries of a member have waited for this node since its last frame.
+func (b *broadcastReceiver) isAwaitedBy(s *broadcastSource) bool {
+	return !s.unawaited && b.peers.members().hasReceipts(b.peers.self)
+}
+
+// reportLoss reports that messages may be lost. promised means that some may be part of a delivery that succeeds.
+func (b *broadcastReceiver) reportLoss(from uint64, promised bool) {
+	b.handler.Lost(from)
+	if promised {
+		b.missed(from)
+	}
+}
+
+// deliver passes the new messages of a frame to the handler. passedOn means that the frame came through the leader.
+// Frames of a broken stream may arrive after the first frames of its successor. terms is nil if the sender is at a
+// cluster version without receipts, as it may also be while it replays its log.
+func (b *broadcastReceiver) deliver(from uint64, terms *deliveryTerms, r reader, passedOn bool) {
+	body := r.b
+	run, first := r.uint64(), r.uint64()
+	var messages [][]byte
+	for len(r.b) > 0 && !r.bad {
+		messages = append(messages, r.bytes())
+	}
+	if r.bad || run == 0 {
+		return
+	}
+	now := b.time.now()
+	s := b.source(from, now)
+	if passedOn {
+		s.passedOn = now
+	} else {
+		s.direct = now
+		b.passOn(from, terms, body)
+	}
+	if run == s.before {
+		return
+	}
+	if !passedOn && run == s.run && first > s.next && s.passedOn > 0 && now-s.passedOn < b.time.election() {
+		return // the missing messages and these will still arrive through the leader
+	}
+	lostEnd := false // of the previous run
+	if run != s.run {
+		current := b.process(from)
+		lostEnd = s.run != 0 && (current.run != run || !current.follows(s.left))
+		s.before = s.run
+		s.run = run
+		s.next = 0
+		s.awaited = 0
+	}
+	if lostEnd || first > s.next {
+		unknown := lostEnd || terms == nil
+		b.reportLoss(from, unknown && !b.isAwaitedBy(s) || terms != nil && terms.promised > s.next)
+	}
+	if first < s.next {
+		messages = messages[min(s.next-first, uint64(len(messages))):]
+		first = s.next
+	}
+	s.next = first + uint64(len(messages))
+	s.heard = now
+	s.silent = false
+	s.left = processID{}
+	s.unawaited = !b.peers.members().hasReceipts(b.peers.self) || s.unawaited && !terms.hasVoter(b.peers.self)
+	if len(messages) > 0 {
+		b.handler.Heard(from, messages)
+	}
+	if h, ok := b.handler.(numberedHandler); ok {
+		h.HeardNumbered(from, run, first, messages)
+	}
+	if terms != nil && terms.wantsReceipt {
+		b.sendReceipt(from, s, terms.applied, passedOn)
+	}
+}
+
+// sendReceipt sends a receipt to a member, and another one when this node has applied an index. A receipt also goes
+// through the leader if the request came that way, or if the same messages were confirmed before.
+func (b *broadcastReceiver) sendReceipt(to uint64, s *broadcastSource, index uint64, passedOn bool) {
+	run := s.run
+	next := s.next
+	indirect := passedOn || s.confirmed == s.next
+	s.confirmed = next
+	send := func() {
+		frame := encodeNumbers(frameReceipt, b.peers.self, to, run, next, b.index.applied())
+		b.peers.send(to, frame)
+		if leader := b.leader(); indirect && leader != 0 && leader != to && leader != b.peers.self {
+			b.peers.send(leader, frame)
+		}
+	}
+	if index > s.awaited && b.index.lag(index) <= receiptLagMax {
+		s.awaited = index
+		b.index.whenApplied(&appliedWaiter{index: index, then: func(error) { send() }})
+	}
+	send()
+}
+
+// source returns what is known about a member.
+func (b *broadcastReceiver) source(id uint64, now time.Duration) *broadcastSource {
+	s := b.sources[id]
+	if s == nil {
+		s = &broadcastSource{heard: now, direct: now}
+		b.sources[id] = s
+	}
+	return s
+}
+
+// becameSilent reports whether a source has become silent. It returns true once for each silence.
+func (b *broadcastReceiver) becameSilent(s *broadcastSource, now time.Duration) bool {
+	if s.silent || now-s.heard <= silenceElections*b.time.election() {
+		return false
+	}
+	s.silent = true
+	return true
+}
+
+// askForDetour asks the leader for the broadcasts of a member that this node does not hear.
+func (b *broadcastReceiver) askForDetour(id uint64, s *broadcastSource, now time.Duration) {
+	leader := b.leader()
+	if now-s.direct > detourElections*b.time.election() && leader != 0 && leader != id && leader != b.peers.self {
+		b.peers.send(leader, encodeNumbers(frameDetour, id))
+	}
+}
+
+// passOn relays a member's frame to the nodes that have asked for a detour.
+func (b *broadcastReceiver) passOn(from uint64, terms *deliveryTerms, body []byte) {
+	for way, until := range b.detours {
+		switch {
+		case b.time.now() > until:
+			delete(b.detours, way)
+		case way.from == from:
+			head := binary.BigEndian.AppendUint64([]byte{framePassedOn}, from)
+			if terms != nil {
+				head[0] = frameDeliveryPassedOn
+				head = terms.appendTo(head)
+			}
+			b.peers.sendOn(way.to, transport.Broadcast, head, body)
+		}
+	}
 }

@@ -80,7 +80,7 @@ type Config struct {
 	NodeID, ClusterID, Incarnation uint64
 	// RaftAddr and ClientAddr are announced to the other nodes.
 	RaftAddr, ClientAddr string
-	// Founder says that this node founds the cluster if its log is empty: see founding.go.
+	// Founder says that this node founds the cluster if its log is empty: see bootstrap.go.
 	Founder bool
 	// Joined says that this data directory began without a state. The node then takes no part in elections until it has
 	// applied a membership with its incarnation.
@@ -114,7 +114,7 @@ type Config struct {
 	SnapshotBurstBytes int64
 	// Lease lets the leader answer reads without a round of messages while its lease holds.
 	Lease bool
-	// Priority is this node's claim to leadership: see priority.go.
+	// Priority is this node's claim to leadership: see transfer.go.
 	Priority uint32
 	// Space returns the level of free disk space on this node. It is called often and must not block. nil means
 	// SpaceOK.

@@ -34,7 +34,7 @@
 //
 // A Group consists of parts that own their state. The first block of fields in each part lists what the part may use,
 // and assemble.go connects the parts. Begin with config.go (what a Group needs), group.go (start and stop), and
-// loop.go and ready.go (the order in which the loop calls its parts).
+// loop.go and loop.go (the order in which the loop calls its parts).
 //
 // The loop drives these parts. Their comments name the few methods that other goroutines may call:
 //
@@ -42,27 +42,27 @@
 //	outbox         outbox.go      raft's messages to peers
 //	validator      validate.go    what is checked before raft sees a message
 //	elections      elections.go   when this node votes and campaigns
-//	ownPromise     promise.go     for how long this node withholds its vote
-//	peerPromises   promise.go     for how long the other voters do, which bounds the lease
-//	lostTail       losttail.go    elections after a power failure, by the rules of ballot.go
+//	ownPromise     lease.go     for how long this node withholds its vote
+//	peerPromises   lease.go     for how long the other voters do, which bounds the lease
+//	lostTail       losttail.go    elections after a power failure, by the rules of losttail.go
 //	leaderTransfer transfer.go    transfers of leadership
-//	priorities     priority.go    which voter should lead
+//	priorities     transfer.go    which voter should lead
 //	proposer       propose.go     the queue of proposals, and the entries that are made of them
 //	forwarder      forward.go     a follower's proposals on their way to the leader
-//	               forward_receive.go: their arrival there
+//	               forward.go: their arrival there
 //	reads          read.go        read indexes, and the renewal of the lease
-//	memberChanges  change.go      changes of members, with learners.go and replace.go
+//	memberChanges  change.go      changes of members, with change.go and healing.go
 //	announcer      announce.go    the addresses and versions in the log
 //	logRetention   retention.go   how much of the log is kept for followers
-//	durability     durable.go     which entries a majority has synced
-//	healthMonitor  health.go      which members work, by their reports and this node's vitals.go
+//	durability     appender.go     which entries a majority has synced
+//	healthMonitor  health.go      which members work, by their reports and this node's health.go
 //	stepDown       stepdown.go    the end of a leader that holds the group back
 //	spaceMonitor   space.go       free disk space
 //	stateCheck     corruption.go  the comparison of state hashes
 //	forkMonitor    halt.go        the halt after a loss of acknowledged writes, with timeline.go
-//	leaderTrust    trust.go       the refusal of a leader that lacks durable entries
-//	endpointSearch endpoints.go   where the other members reach a member whose name is stale
-//	departure      departure.go   when the group can spare this node, with rollcall.go and spare.go
+//	leaderTrust    halt.go       the refusal of a leader that lacks durable entries
+//	endpointSearch address.go   where the other members reach a member whose name is stale
+//	departure      shutdown.go   when the group can spare this node, with shutdown.go and shutdown.go
 //
 // These parts have goroutines of their own:
 //
@@ -70,32 +70,32 @@
 //	syncer          appender.go       performs the deferred syncs of the log
 //	applier         applier.go        applies committed entries
 //	snapshotter     snapshot.go       makes snapshots, and truncates the log
-//	snapshotSender  snapshot_send.go  sends snapshots, with one goroutine for each
+//	snapshotSender  snapshot.go  sends snapshots, with one goroutine for each
 //	broadcaster     broadcast.go      sends messages that are not in the log
 //
 // The goroutines of the transport call these, through receive.go:
 //
-//	admission          admission.go          the handshake, with incarnations.go and copies.go
+//	admission          admission.go          the handshake, with admission.go and admission.go
 //	links              links.go              peers that are connected, unreachable or refused
-//	founding           founding.go           the wait before a new cluster is founded
-//	snapshotReceiver   snapshot_receive.go   receives and verifies snapshots
-//	broadcastReceiver  broadcast_receive.go  delivers broadcasts, and detects losses
+//	founding           bootstrap.go           the wait before a new cluster is founded
+//	snapshotReceiver   snapshot.go   receives and verifies snapshots
+//	broadcastReceiver  broadcast.go  delivers broadcasts, and detects losses
 //
 // All goroutines share these:
 //
-//	lifecycle    lifecycle.go  stopping and failing
+//	lifecycle    group.go  stopping and failing
 //	mailbox      mailbox.go    the input of the loop
 //	peerSet      peers.go      the members, and sending frames to them
 //	addressBook  address.go    where the members are
 //	logIndexes   index.go      the commit index and the applied index
-//	deliveries   delivery.go   the broadcasts that wait for receipts, with absence.go
-//	roleView     view.go       the published role and leader
+//	deliveries   delivery.go   the broadcasts that wait for receipts, with delivery.go
+//	roleView     status.go       the published role and leader
 //	lease        lease.go      the leader's lease
 //	logClock     logtime.go    the time of the log
-//	pendingSet   proposal.go   this node's proposals that may be in the log
+//	pendingSet   propose.go   this node's proposals that may be in the log
 //	requests     request.go    requests that only the leader can serve
 //
-// The formats are in entry.go, member.go, membership.go and version.go (log entries), and in frame.go and message.go
+// The formats are in entry.go, membership.go, membership.go and version.go (log entries), and in frame.go and frame.go
 // (frames between nodes). A Stepper runs a Group without goroutines, for simulations and for the data-driven tests in
 // testdata. version1.go has what only cluster version 1 needs, and released.go the names that only other programs use.
 //

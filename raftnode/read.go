@@ -21,7 +21,7 @@ import (
 //
 // With a lease, the leader answers immediately. The lease begins when a round of heartbeats is sent and lasts
 // for less than an election timeout. It is safe because a node that answers a heartbeat withholds its vote for
-// longer than that, whatever its settings and even if it restarts: see promise.go. A transfer of leadership ends the
+// longer than that, whatever its settings and even if it restarts: see lease.go. A transfer of leadership ends the
 // lease before the transfer begins.
 func (g *Group) ReadBarrier() error {
 	index, err := g.ReadIndex()

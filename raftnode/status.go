@@ -4,9 +4,17 @@ import (
 	"encoding/json"
 	"errors"
 	"slices"
+	"sync"
+	"sync/atomic"
 	"time"
 
+	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
+	"go.uber.org/zap"
+
+	"redoubt/internal/cluster/phase"
+	"redoubt/internal/numeric/histogram"
+	"redoubt/raftnode/transport"
 )
 
 // View is the part of the status that changes only with the node's role.
@@ -231,4 +239,196 @@ func describe(e *pb.Entry) LoggedEntry {
 		d.Time = batch.Time
 	}
 	return d
+}
+
+// Stalls returns for how much of a wait that ends now this node was held up by its disk, its applier, or an election.
+func (g *Internal) Stalls(wait time.Duration) (t phase.Times) {
+	t[phase.Disk] = g.appender.history.Stalled(wait)
+	t[phase.Applier] = g.applier.history.Stalled(wait)
+	// The former leader was lost some time before this node noticed, so an election explains all that precedes its end.
+	t[phase.Leader] = max(0, wait-g.view.ledFor()-t[phase.Disk]-t[phase.Applier])
+	return t
+}
+
+const (
+	roleLeader    = "leader"
+	roleFollower  = "follower"
+	roleCandidate = "candidate"
+)
+
+func roleName(role raft.StateType) string {
+	switch role {
+	case raft.StateLeader:
+		return roleLeader
+	case raft.StateFollower:
+		return roleFollower
+	default: // only raft tells candidates and pre-candidates apart
+		return roleCandidate
+	}
+}
+
+// roleView publishes the role of this node and the leader that it knows, and counts and logs their changes. The
+// loop updates it, and any goroutine may read it.
+type roleView struct {
+	time         *timing
+	logger       *zap.Logger
+	stats        *Stats
+	changed      func()
+	onLeaderless func(took time.Duration)
+
+	current         atomic.Pointer[View]
+	leaderlessSince atomic.Int64  // on the monotonic clock, in ns; 0 while a leader is known
+	ledSince        atomic.Int64  // when the last leader became known, likewise
+	leaderLost      time.Duration // when the last leader was lost; 0 before the first one
+}
+
+func (v *roleView) get() View { return *v.current.Load() }
+
+// start publishes the view of a node that has just started.
+func (v *roleView) start(term uint64) {
+	v.leaderlessSince.Store(max(1, int64(v.time.now())))
+	v.current.Store(&View{Role: roleFollower, Term: term})
+}
+
+func (v *roleView) update(view View) {
+	was := v.get()
+	if view.Role != was.Role && view.Role == roleLeader {
+		v.stats.Elections.Add(1)
+	}
+	if view.Role != was.Role && view.Role == roleCandidate {
+		v.stats.Campaigns.Add(1)
+	}
+	v.current.Store(&view)
+	if view != was {
+		v.changed()
+	}
+	switch now := v.time.now(); view.Leader {
+	case was.Leader:
+	case raft.None:
+		v.leaderLost = now
+		v.leaderlessSince.Store(max(1, int64(now)))
+	default:
+		v.stats.LeaderChanges.Add(1)
+		v.ledSince.Store(int64(now))
+		v.leaderlessSince.Store(0)
+		if was.Leader == raft.None && v.leaderLost > 0 {
+			v.onLeaderless(now - v.leaderLost)
+		}
+	}
+	if view.Role != was.Role || view.Leader != was.Leader {
+		v.logger.Info("role", zap.String("role", view.Role), zap.Uint64("term", view.Term),
+			zap.Uint64("leader", view.Leader))
+	}
+}
+
+// leaderless returns for how long this node has known no leader; 0 if it knows one.
+func (v *roleView) leaderless() time.Duration {
+	since := v.leaderlessSince.Load()
+	if since == 0 {
+		return 0
+	}
+	return max(1, v.time.now()-time.Duration(since))
+}
+
+// ledFor returns for how long this node has known its current leader; 0 if it knows none.
+func (v *roleView) ledFor() time.Duration {
+	if v.leaderless() > 0 {
+		return 0
+	}
+	return v.time.now() - time.Duration(v.ledSince.Load())
+}
+
+// Stats has counters of the group since its start.
+type Stats struct {
+	Campaigns, Elections   atomic.Uint64 // elections that this node has called, and won
+	LeaderChanges          atomic.Uint64 // how often this node learned of a new leader
+	LeaseReads, RoundReads atomic.Uint64
+	ReadsFailed            atomic.Uint64 // no leader confirmed them, or none answered
+
+	// The outcomes of the proposals of this node's clients.
+	Committed, Failed, Uncertain atomic.Uint64
+
+	AppendedEntries, AppendedBytes atomic.Uint64       // written to this node's log
+	Batches                        histogram.Histogram // proposals per apply
+
+	lastSnapshot atomic.Int64 // ns since the Unix epoch, or 0
+
+	SnapshotsMade, SnapshotsFailed       atomic.Uint64
+	SnapshotsSent, SnapshotsUndelivered  atomic.Uint64
+	SnapshotsReceived, SnapshotsRefused  atomic.Uint64
+	SnapshotBytesSent, SnapshotBytesHere atomic.Uint64 // sent and received, including refused ones
+}
+
+// proposed counts the outcome of a proposal.
+func (s *Stats) proposed(err error) {
+	switch {
+	case err == nil:
+		s.Committed.Add(1)
+	case errors.Is(err, ErrUncertain):
+		s.Uncertain.Add(1)
+	default:
+		s.Failed.Add(1)
+	}
+}
+
+// SnapshotTime returns when the last snapshot was made, in seconds since 1970. 0 means that none was.
+func (s *Stats) SnapshotTime() float64 { return float64(s.lastSnapshot.Load()) / 1e9 }
+
+// TransportStats is a Transport that reports statistics.
+type TransportStats interface {
+	// Peers returns the statistics of all peers. It must not block.
+	Peers() map[uint64]transport.PeerStats
+}
+
+// Peer describes another member as seen by this node.
+type Peer struct {
+	transport.PeerStats
+	// RoundTrip has the times, in ns, between heartbeats of this node as leader and their answers.
+	RoundTrip histogram.Counts
+	// Unreached says why this node does not reach the member; "" if it does.
+	Unreached string
+}
+
+// roundTrips measures how long peers take to answer heartbeats.
+type roundTrips struct {
+	mu   sync.Mutex
+	sent map[uint64]time.Duration // when the first unanswered heartbeat was sent
+	took map[uint64]*histogram.Histogram
+}
+
+// begin records that a heartbeat is sent. Without an answer within limit the previous one counts as lost.
+func (t *roundTrips) begin(peer uint64, now, limit time.Duration) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.sent == nil {
+		t.sent, t.took = map[uint64]time.Duration{}, map[uint64]*histogram.Histogram{}
+	}
+	if at, ok := t.sent[peer]; !ok || now-at > limit {
+		t.sent[peer] = now
+	}
+}
+
+// end notes an answer.
+func (t *roundTrips) end(peer uint64, now time.Duration) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	at, ok := t.sent[peer]
+	if !ok {
+		return
+	}
+	delete(t.sent, peer)
+	if t.took[peer] == nil {
+		t.took[peer] = new(histogram.Histogram)
+	}
+	t.took[peer].Note(int64(now - at))
+}
+
+func (t *roundTrips) read(peer uint64) histogram.Counts {
+	t.mu.Lock()
+	h := t.took[peer]
+	t.mu.Unlock()
+	if h == nil {
+		return histogram.Counts{}
+	}
+	return h.Read()
 }

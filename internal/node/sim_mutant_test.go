@@ -61,7 +61,7 @@ func unsynced(condition string) mutant.Edit {
 			" { return answer, nil }; OLD")
 }
 
-var simEarlyVoteRequest = mutant.Replace("raftnode/ready.go", "voteRequests = append(voteRequests, m)",
+var simEarlyVoteRequest = mutant.Replace("raftnode/loop.go", "voteRequests = append(voteRequests, m)",
 	"if MUTANT { l.outbox.submit(m); continue }; OLD")
 
 var simElectionMutants = []mutant.Mutant{
@@ -70,12 +70,12 @@ var simElectionMutants = []mutant.Mutant{
 		simEarlyVoteRequest,
 		mutant.Replace("internal/node/sim_raft_test.go", "!stored.covers(needed)", "OLD && !MUTANT")),
 	mutant.New("lease-shortest", "a lease ends with the shortest promise",
-		mutant.Replace("raftnode/promise.go", "shortest = p.time.promise()",
+		mutant.Replace("raftnode/lease.go", "shortest = p.time.promise()",
 			"OLD; if MUTANT { return shortest, false }")),
 	mutant.New("lease-restart", "a node keeps the promise of its previous process",
-		mutant.Replace("raftnode/promise.go", "stored, err := p.log.Promise()", "OLD; if MUTANT { stored = 0 }")),
+		mutant.Replace("raftnode/lease.go", "stored, err := p.log.Promise()", "OLD; if MUTANT { stored = 0 }")),
 	mutant.New("lease-shorten", "a shorter promise is stored only after the former has run out",
-		mutant.Replace("raftnode/promise.go", "case stored < p.time.promise()", "OLD || MUTANT")),
+		mutant.Replace("raftnode/lease.go", "case stored < p.time.promise()", "OLD || MUTANT")),
 	mutant.New("lease-candidate", "a node does not campaign within its promise",
 		mutant.Replace("raftnode/elections.go", "free := e.promise",
 			"if MUTANT { now = max(now, e.promise.until) }; OLD")),

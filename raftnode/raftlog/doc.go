@@ -11,7 +11,7 @@
 //   - ackFile (acked.go) records what was acknowledged.
 //   - notes (notes.go) stores facts beside the entries, such as the removal of this node.
 //   - pieceWriter and pieceReader (pieces.go, walread.go) keep the data of entries in Pebble's write-ahead log, and
-//     keptWALs (kept.go) keeps Pebble from removing those files.
+//     keptWALs (pieces.go) keeps Pebble from removing those files.
 //   - walFS and walSyncs (wal.go) make syncs of the write-ahead log cheaper; walcheck.go checks it for damage.
 //   - unsyncedMarker (late.go) lets Open detect that a power failure may have cut off the end of a log whose syncs were
 //     deferred.

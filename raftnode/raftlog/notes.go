@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"maps"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -142,3 +143,10 @@ func (l *Log) MarkCopy(why string) error {
 
 // Copied returns the reason that MarkCopy has recorded, or "".
 func (l *Log) Copied() string { return l.notes.mark(keyCopy) }
+
+// AdmittedPeers returns the incarnations that AdmitPeer has recorded, by node id.
+func (l *Log) AdmittedPeers() map[uint64]uint64 {
+	l.notes.mu.Lock()
+	defer l.notes.mu.Unlock()
+	return maps.Clone(l.notes.peers)
+}

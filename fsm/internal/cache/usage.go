@@ -1,11 +1,13 @@
 package cache
 
 import (
+	"encoding/binary"
 	"math"
 	"sync/atomic"
 
 	"redoubt/fsm/internal/keyspace"
 	"redoubt/fsm/internal/layout"
+	"redoubt/internal/datatype"
 	"redoubt/internal/redis/slots"
 )
 
@@ -177,4 +179,127 @@ func (c *Cache) SetPolicies(ks *keyspace.State) {
 // Coldness orders keys for LRU or LFU: the key with the highest result is evicted first.
 func (c *Cache) Coldness(r *UsageRecord, p keyspace.Policy) int64 {
 	return c.usage.coldness(r, p.LFU())
+}
+
+// arrival is the usage that a key had in the shard of the cluster from which it has moved here.
+type arrival struct {
+	id    uint64
+	space uint32
+	usage Usage
+}
+
+// Inherit gives a key a usage at the next Batch.PublishInherited. Only the writer may call it.
+func (c *Cache) Inherit(space uint32, hash uint64, u Usage) {
+	c.arrivals = append(c.arrivals, arrival{ID(space, hash), space, u})
+}
+
+// PublishInherited completes the calls of Inherit. It follows Publish, which has counted the arrival of a row as a use.
+func (b *Batch) PublishInherited() {
+	c := b.cache
+	if c.arrivals == nil {
+		return
+	}
+	now := c.usage.clock.Load()
+	for _, a := range c.arrivals {
+		lastUse := uint32(max(int64(now)-a.usage.Idle, 1))
+		b.lock(a.id).changeUsage(a.id, a.space, func(h *header) {
+			h.lastUse = lastUse
+			h.frequency = a.usage.Frequency
+		})
+	}
+	c.arrivals = nil
+}
+
+// Bequest returns the usage of a key for Inherit in another cache. Its counter is that of the last use, since it decays
+// with the idle time there.
+func (c *Cache) Bequest(space uint32, hash uint64) Usage {
+	r, _ := c.Known(ID(space, hash))
+	now := max(c.usage.clock.Load(), r.lastUse)
+	if r.lastUse == 0 {
+		return Usage{Idle: int64(now - clockOrigin)}
+	}
+	return Usage{Idle: int64(now - r.lastUse), Frequency: r.frequency}
+}
+
+// Only the leader evicts, so followers tell it which keys they have read. Their samples are a sequence of:
+//
+//	id 8 | space 4 | UsageRecord.Slot 2 | number of reads 1
+const readSize = 8 + 4 + 2 + 1
+
+// readsMax is how many keys each shard samples between two calls of TakeReads. A hot key takes only one place.
+const readsMax = 128
+
+// sampledReads has the samples of one shard.
+type sampledReads struct {
+	encoded []byte
+	ends    IDTable[int] // of the sample of each id
+}
+
+// SampleRead notes a read that no other node sees, if sampling is on and the eviction of the key depends on its uses.
+func (c *Cache) SampleRead(space uint32, key []byte, row *datatype.Row) {
+	if !c.sampling.Load() {
+		return
+	}
+	if p := c.usage.policy(space); !p.MayEvict(space, row) || !ranksByUse(p) {
+		return
+	}
+	id := ID(space, layout.KeyHash(key))
+	s := c.shard(id)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	reads := &s.reads
+	if end := reads.ends.Get(id); end != 0 {
+		reads.encoded[end-1] = min(reads.encoded[end-1], math.MaxUint8-1) + 1
+	} else if reads.ends.count < readsMax {
+		b := binary.BigEndian.AppendUint64(reads.encoded, id)
+		b = binary.BigEndian.AppendUint32(b, space)
+		b = binary.BigEndian.AppendUint16(b, c.usage.policies.Load().slotOf(space, key, row))
+		reads.encoded = append(b, 1)
+		reads.ends.Set(id, len(reads.encoded))
+	}
+}
+
+func ranksByUse(p keyspace.Policy) bool {
+	return p.LFU() || p == keyspace.AllKeysLRU || p == keyspace.VolatileLRU
+}
+
+// TakeReads returns the samples since its last call, and turns sampling on or off.
+func (c *Cache) TakeReads(sampling bool) (samples []byte) {
+	c.sampling.Store(sampling)
+	for i := range c.shards {
+		s := &c.shards[i]
+		s.mu.Lock()
+		samples = append(samples, s.reads.encoded...)
+		s.reads.encoded = s.reads.encoded[:0]
+		s.reads.ends.Clear()
+		s.mu.Unlock()
+	}
+	return samples
+}
+
+// CountReads counts the samples of another node as uses. It loads no rows. A search forgets the record of a key that
+// turns out to be gone.
+func (c *Cache) CountReads(samples []byte) {
+	for b := samples; len(b) >= readSize; b = b[readSize:] {
+		c.countReads(binary.BigEndian.Uint64(b), binary.BigEndian.Uint32(b[8:]), binary.BigEndian.Uint16(b[12:]), b[14])
+	}
+}
+
+func (c *Cache) countReads(id uint64, space uint32, slot uint16, reads uint8) {
+	s := c.shard(id)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	touch := func(h *header) {
+		for range reads {
+			c.usage.touch(h, &s.random)
+		}
+	}
+	if !s.changeUsage(id, space, touch) && !c.Complete() {
+		h := header{id: id, space: space}
+		c.usage.touch(&h, &s.random) // for the write of the row, as in Offer
+		touch(&h)
+		r := recordOf(&h)
+		r.Slot = slot
+		c.addRecord(s, r, nil)
+	}
 }

@@ -2,13 +2,25 @@ package store
 
 import (
 	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
 	"runtime"
+	"runtime/metrics"
+	"sync"
+	"sync/atomic"
+
+	"github.com/cockroachdb/pebble/v2"
 
 	"redoubt/fsm/internal/cache"
 	"redoubt/fsm/internal/changeset"
 	"redoubt/fsm/internal/keyspace"
 	"redoubt/fsm/internal/layout"
 	"redoubt/internal/cluster/gate"
+	"redoubt/internal/storage/engine"
+	"redoubt/internal/system/failpoint"
 )
 
 const (
@@ -231,4 +243,207 @@ func (s *Store) Identify(space uint32, hash uint64) (key []byte, info layout.Row
 		info, found = s.infos.Find(space, key)
 	}
 	return key, info, found
+}
+
+// A small buffer is written as one batch, a large buffer as tables that the engine ingests at once. Either way, a crash
+// leaves all of the buffer or nothing. A batch is a second copy of the buffer in memory, and is limited to 4 GB,
+// whereas an entry of the first release has no limit. Tables must be synced before the engine has them, for which a
+// client should wait only if the buffer has grown far beyond its size.
+const (
+	// backgroundIngestBytes is the size from which a buffer is ingested if no client waits for it.
+	backgroundIngestBytes = 4 << 20
+	// ingestBytesMin and ingestBytesMax bound that size for urgent writes. Until long rows are stored in parts, the
+	// maximum applies to all writes: a long row would be one block of a table, which every lookup near it has to read.
+	ingestBytesMin, ingestBytesMax = 48 << 20, 2 << 30
+)
+
+// engineWriter writes buffers to the engine, one at a time.
+type engineWriter struct {
+	db          *pebble.DB
+	tables      changeset.TableDir
+	failure     *failure
+	bufferBytes int64
+	ingestBytes int64 // see Options.IngestBytes
+	writes      atomic.Uint64
+
+	mu       sync.Mutex
+	throttle *throttle
+	stored   keyspace.State // as the engine has it
+}
+
+// ingests reports whether a buffer is written as tables.
+func (w *engineWriter) ingests(b *buffer, urgent bool) bool {
+	threshold := min(max(w.bufferBytes+w.bufferBytes/2, ingestBytesMin), ingestBytesMax)
+	if !b.splitsLongRows() {
+		threshold = ingestBytesMax
+	} else if !urgent {
+		threshold = backgroundIngestBytes
+	}
+	return b.Bytes() >= cmp.Or(w.ingestBytes, threshold)
+}
+
+// write commits a buffer to the engine. The caller holds mu.
+func (w *engineWriter) write(b *buffer, urgent bool) error {
+	if err := w.throttle.admit(w.db, b.Bytes()); err != nil {
+		return err
+	}
+	if err := w.commit(b, urgent); err != nil {
+		return w.failure.set(err)
+	}
+	w.stored = b.state.Keyspace
+	w.writes.Add(1)
+	return nil
+}
+
+// commit turns Pebble's panics into errors, because it may run below a command, whose panics are recovered.
+func (w *engineWriter) commit(b *buffer, urgent bool) (err error) {
+	defer engine.Catch(&err)
+	err = failpoint.StateWriteBefore.Err()
+	if err == nil && w.ingests(b, urgent) {
+		err = w.ingest(b)
+	} else if err == nil {
+		err = w.commitBatch(b)
+	}
+	if err = failpoint.StateWriteAfter.After(err); err != nil {
+		return err
+	}
+	return w.throttle.written(w.db, b.Bytes())
+}
+
+func (w *engineWriter) target(b *buffer) changeset.Target {
+	return changeset.Target{Engine: w.db, Version: b.state.Keyspace.Settings.Version}
+}
+
+func (w *engineWriter) commitBatch(b *buffer) error {
+	batch := w.db.NewBatchWithSize(int(b.Bytes() + b.Bytes()/1024)) // a row is a little smaller there than in memory
+	defer batch.Close()
+	if err := errors.Join(b.WriteBatch(batch, w.target(b)), w.writeMeta(batch, &b.state)); err != nil {
+		return err
+	}
+	return batch.Commit(pebble.NoSync)
+}
+
+func (w *engineWriter) ingest(b *buffer) error {
+	meta := w.db.NewBatch()
+	defer meta.Close()
+	if err := w.writeMeta(meta, &b.state); err != nil {
+		return err
+	}
+	paths, err := b.WriteTables(w.tables, meta, w.target(b))
+	if err != nil {
+		return err
+	}
+	if err := w.db.Ingest(context.Background(), paths); err != nil {
+		return fmt.Errorf("ingest tables: %w", err)
+	}
+	return nil
+}
+
+// writeMeta adds the changed rows of the meta table to a batch.
+func (w *engineWriter) writeMeta(to *pebble.Batch, st *State) error {
+	return errors.Join(st.Keyspace.WriteChanges(to, &w.stored), keyspace.WriteApplied(to, st.Applied, st.Time, st.Meta))
+}
+
+const (
+	// heapCheckBytes is the smallest allocation for which collectBefore checks the heap.
+	heapCheckBytes = 8 << 20
+	// heapSpareBytes is left to other goroutines until the next collection.
+	heapSpareBytes = 32 << 20
+)
+
+// collectBefore collects garbage before a large allocation that would bring the heap near the collector's goal.
+// Otherwise the allocation starts a collection that is behind from the beginning, and the runtime makes every goroutine
+// that allocates assist it, which stalls clients for up to half a second.
+func collectBefore(bytes uint64) {
+	if bytes < heapCheckBytes {
+		return
+	}
+	heap := []metrics.Sample{{Name: "/memory/classes/heap/objects:bytes"}, {Name: "/gc/heap/goal:bytes"}}
+	metrics.Read(heap)
+	if heap[0].Value.Uint64()+bytes+heapSpareBytes > heap[1].Value.Uint64() {
+		runtime.GC()
+	}
+}
+
+// throttle stalls writes while the engine has too much to flush or to compact. Pebble's own write stalls are disabled:
+// they wait with a lock that Close needs, and never end when flushes keep failing.
+type throttle struct {
+	flushBytes int64           // how much is flushed at a time; a larger batch is flushed alone
+	unflushed  int64           // bytes written since the last flush was started
+	flushing   <-chan struct{} // closed when that flush has ended; nil if none is running
+	sublevels  int32           // the limit for level 0
+	compacted  chan struct{}   // signaled when level 0 may have shrunk
+	events     pebble.EventListener
+	failure    *failure
+}
+
+// throttledEngine is what a throttle needs of a pebble.DB.
+type throttledEngine interface {
+	AsyncFlush() (<-chan struct{}, error)
+	Metrics() *pebble.Metrics
+}
+
+func newThrottle(o Options, f *failure) *throttle {
+	t := &throttle{
+		flushBytes: MemTables * int64(cmp.Or(o.MemTableBytes, defaultMemTableBytes)),
+		sublevels:  l0StopSublevels,
+		compacted:  make(chan struct{}, 1),
+		failure:    f,
+	}
+	if o.NoCompactions {
+		t.sublevels = math.MaxInt32
+	}
+	if o.Events != nil {
+		t.events = *o.Events
+	}
+	t.events.EnsureDefaults(nil)
+	return t
+}
+
+func (t *throttle) compactionEnded(pebble.CompactionInfo) {
+	select {
+	case t.compacted <- struct{}{}:
+	default:
+	}
+}
+
+// admit waits until the engine can take more bytes, or the store has failed.
+func (t *throttle) admit(db throttledEngine, bytes int64) error {
+	if t.unflushed+bytes <= t.flushBytes {
+		return t.failure.get()
+	}
+	if t.flushing != nil {
+		if err := t.stall(t.flushing, "the previous flush is still running"); err != nil {
+			return err
+		}
+		t.flushing = nil
+	}
+	for db.Metrics().Levels[0].Sublevels >= t.sublevels {
+		if err := t.stall(t.compacted, "level 0 has too many tables"); err != nil {
+			return err
+		}
+	}
+	return t.failure.get()
+}
+
+// stall waits for an event, and reports a write stall unless the event has happened already.
+func (t *throttle) stall(event <-chan struct{}, reason string) error {
+	select {
+	case <-event:
+		return nil
+	default:
+	}
+	t.events.WriteStallBegin(pebble.WriteStallBeginInfo{Reason: reason})
+	defer t.events.WriteStallEnd()
+	return t.failure.await(event)
+}
+
+// written counts a write, and starts a flush if the memtables have enough for one.
+func (t *throttle) written(db throttledEngine, bytes int64) (err error) {
+	t.unflushed += bytes
+	if t.unflushed >= t.flushBytes && t.flushing == nil {
+		t.unflushed = 0
+		t.flushing, err = db.AsyncFlush()
+	}
+	return err
 }

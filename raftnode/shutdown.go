@@ -1,0 +1,374 @@
+package raftnode
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"redoubt/raftnode/transport"
+)
+
+// hopelessElections is after how many election timeouts without a leader a node no longer delays its stop.
+const hopelessElections = 5
+
+// RequestStop tells the other members that this node wants to stop, which cannot be taken back. The channel is closed
+// when the group can spare the node, or when waiting cannot help. The node works as before, also afterwards.
+func (g *Internal) RequestStop() <-chan struct{} {
+	g.mail.call(g.departure.begin)
+	return g.departure.cleared
+}
+
+// StopAwaits returns what RequestStop waits for, or "".
+func (g *Internal) StopAwaits() string {
+	awaits, _ := g.departure.awaits.Load().(string)
+	return awaits
+}
+
+// departure decides when a node that wants to stop may do so. It learns the progress of the voters from the leader,
+// which works with all releases, and the rest from a roll call. The loop drives it; cleared and awaits may be read by
+// any goroutine.
+type departure struct {
+	peers    *peerSet
+	time     *timing
+	index    *logIndexes
+	view     *roleView
+	requests *requests
+	roll     *rollCall
+	health   *healthMonitor
+
+	cleared chan struct{}
+	awaits  atomic.Value // a string
+
+	waiting  bool
+	since    time.Duration
+	ticks    int
+	majority []uint64 // the voters on which this node has relied
+
+	query      request // for the leader's status
+	answers    <-chan answer
+	release    func()
+	progress   map[uint64]Progress // nil without a recent answer
+	progressAt time.Duration
+	goal       uint64 // the entry that a voter must have stored
+	commit     uint64 // as of the previous answer; the goal if the leader provides no proof
+}
+
+func (d *departure) begin() {
+	if d.roll.ticket != 0 {
+		return
+	}
+	d.waiting = true
+	d.since = d.time.now()
+	d.commit = d.index.committed()
+	d.query = request{Status: true, Proof: d.peers.members().voters(everyMember) > 1}
+	d.answers, d.release = d.requests.register(&d.query)
+	d.requests.send(d.query)
+	d.roll.drawTicket()
+}
+
+func (d *departure) isCleared() bool { return d.roll.ticket != 0 && !d.waiting }
+
+// isLeaving reports whether a member is known to have ended its wait.
+func (d *departure) isLeaving(id uint64) bool {
+	if id == d.peers.self {
+		return d.isCleared()
+	}
+	p, _ := d.roll.answerOf(id)
+	return p.Leaving
+}
+
+func (d *departure) tick() {
+	d.roll.tick()
+	if !d.waiting {
+		return
+	}
+	d.followProgress()
+	var awaits string
+	d.majority, awaits = d.decide()
+	d.awaits.Store(awaits)
+	if awaits == "" {
+		d.waiting = false
+		d.release()
+		close(d.cleared)
+	}
+}
+
+func (d *departure) followProgress() {
+	now := d.time.now()
+	if due := d.time.heartbeatDue(&d.ticks); due {
+		d.requests.send(d.query)
+	}
+	select {
+	case a := <-d.answers:
+		if a.Status != nil {
+			d.progress = a.Status.Progress
+			d.progressAt = now
+			d.goal = cmp.Or(a.Status.Proof, d.commit)
+			d.commit = a.Status.Commit
+		}
+	default:
+	}
+	if now-d.progressAt > d.time.election() {
+		d.progress = nil
+	}
+}
+
+// decide returns the voters of all majorities that work without this node, or what the node waits for, or neither if
+// waiting cannot help.
+func (d *departure) decide() (majority []uint64, awaits string) {
+	ms := d.peers.members()
+	var others otherVoters
+	for _, m := range ms.Members {
+		if m.ID != d.peers.self && (!m.Learner || m.Promote) {
+			others = append(others, d.describe(m))
+		}
+	}
+	self, isMember := ms.find(d.peers.self)
+	// Only the leader's word shows that a silent voter is down. Without that word, this node may just have been
+	// suspended.
+	knowsWhoRuns := d.progress != nil && d.time.now()-d.since > d.time.election()
+	switch {
+	case !isMember, self.Learner, len(others) < 2:
+		return nil, ""
+	case others.allStop(knowsWhoRuns), d.view.leaderless() > hopelessElections*d.time.election():
+		return nil, ""
+	case knowsWhoRuns && ms.voters(everyMember) == 1 && others.allDown():
+		// members that were added in advance may never come
+		return nil, ""
+	case d.progress == nil:
+		return nil, "an answer of the leader"
+	}
+	quorum := ms.voters(everyMember)/2 + 1
+	if majority := others.inLinkedSets(quorum); majority != nil {
+		return majority, ""
+	}
+	return nil, fmt.Sprintf("%d other voters that work together: %s", quorum, others.obstacles())
+}
+
+func (d *departure) describe(m Member) otherVoter {
+	p, answered := d.roll.answerOf(m.ID)
+	progress := d.progress[m.ID]
+	verdict := d.health.verdict(m.ID)
+	v := otherVoter{id: m.ID, condition: voterReady, wantsToStop: p.Ticket != 0 || p.Leaving, unreached: p.Unreached}
+	switch {
+	case !answered && !progress.Active:
+		v.condition = voterDown
+	case m.Learner:
+		v.condition = voterFuture
+	case p.Call.Ticket == 0 && !d.roll.isExempt(m.ID):
+		v.condition = voterSilent
+	case d.roll.stopsFirst(m.ID, p):
+		v.condition = voterStopping
+	case progress.Corrupt:
+		v.condition = voterCorrupt
+	case verdict.Stall != "":
+		v.condition = voterStalled
+	case !progress.Active, progress.Match < d.goal, !verdict.Dependable, answered && !p.Fit:
+		v.condition = voterBehind
+	}
+	return v
+}
+
+// reliability ranks the voters as successors of this leader. All are equal unless a node wants to stop.
+func (d *departure) reliability(id uint64) int {
+	switch p, _ := d.roll.answerOf(id); {
+	case p.Leaving:
+		return -2
+	case p.Ticket != 0:
+		return -1
+	case slices.Contains(d.majority, id):
+		return 1
+	}
+	return 0
+}
+
+// call is the body of a frameRollCall.
+type call struct {
+	Run    uint64        `json:"run"`
+	At     time.Duration `json:"at"`               // on the clock of the caller
+	Ticket uint64        `json:"ticket,omitempty"` // 0 if the caller does not want to stop
+}
+
+// presence is the body of a framePresence.
+type presence struct {
+	Call      call     `json:"call"` // the call that is answered
+	Ticket    uint64   `json:"ticket,omitempty"`
+	Leaving   bool     `json:"leaving,omitempty"` // the stop has begun
+	Fit       bool     `json:"fit,omitempty"`     // the member would accept leadership
+	Unreached []uint64 `json:"unreached,omitempty"`
+}
+
+// rollCall finds out which members run, reach each other and want to stop. A node that wants to stop calls all members
+// with every heartbeat, and they then call each other. At other times nothing is sent. The loop drives it; noteHello
+// may be called from any goroutine.
+//
+// Tickets order the nodes that want to stop, as in the mutual exclusion of Ricart and Agrawala. A node relies only on
+// members that have seen its ticket and have none or a later one. So the node with the last ticket relies only on
+// members that stay.
+type rollCall struct {
+	peers     *peerSet
+	time      *timing
+	links     *linkStates
+	isFit     func() bool
+	isLeaving func() bool
+
+	takesPart  sync.Map // by id: whether the build of a member answers calls
+	ticket     uint64   // of this node
+	lastTicket uint64   // the highest that this node has seen
+	callUntil  time.Duration
+	ticks      int
+	answers    map[uint64]presence
+}
+
+func (r *rollCall) noteHello(h transport.Hello) { r.takesPart.Store(h.From, h.RollCall) }
+
+// isExempt reports whether a member is connected and has a build that ignores calls.
+func (r *rollCall) isExempt(id uint64) bool {
+	takesPart, known := r.takesPart.Load(id)
+	return known && !takesPart.(bool) && r.links.get(id).connected
+}
+
+func (r *rollCall) drawTicket() {
+	r.lastTicket++
+	r.ticket = r.lastTicket
+	r.callAll()
+}
+
+func (r *rollCall) isCalling() bool { return r.ticket != 0 || r.time.now() < r.callUntil }
+
+func (r *rollCall) tick() {
+	due := r.time.heartbeatDue(&r.ticks)
+	if due && r.isCalling() {
+		r.callAll()
+	}
+}
+
+func (r *rollCall) callAll() {
+	r.peers.sendAll(transport.Control, encodeJSON(frameRollCall, call{r.peers.process.run, r.time.now(), r.ticket}))
+}
+
+func (r *rollCall) handleCall(from uint64, c call) {
+	if c.Ticket != 0 {
+		if !r.isCalling() {
+			r.callAll()
+		}
+		r.lastTicket = max(r.lastTicket, c.Ticket)
+		r.callUntil = r.time.now() + r.time.election()
+	}
+	p := presence{Call: c, Ticket: r.ticket, Leaving: r.isLeaving(), Fit: r.isFit()}
+	for _, m := range r.peers.members().Members {
+		if _, answered := r.answerOf(m.ID); !answered && m.ID != r.peers.self && !r.isExempt(m.ID) {
+			p.Unreached = append(p.Unreached, m.ID)
+		}
+	}
+	r.peers.send(from, encodeJSON(framePresence, p))
+}
+
+func (r *rollCall) handlePresence(from uint64, p presence) {
+	if p.Call.Run == r.peers.process.run && p.Call.At >= r.answers[from].Call.At {
+		r.answers[from] = p
+	}
+}
+
+// answerOf returns the answer of a member to a recent call.
+func (r *rollCall) answerOf(id uint64) (presence, bool) {
+	p, ok := r.answers[id]
+	if !ok || r.time.now()-p.Call.At > r.time.election() {
+		return presence{}, false
+	}
+	return p, true
+}
+
+// stopsFirst reports whether the sender of an answer may stop before this node.
+func (r *rollCall) stopsFirst(id uint64, p presence) bool {
+	return p.Leaving || p.Ticket != 0 && (p.Ticket < r.ticket || p.Ticket == r.ticket && id > r.peers.self)
+}
+
+// condition says whether a voter can carry the group after this node has stopped. The values complete a sentence.
+type condition string
+
+const (
+	voterReady    condition = "is ready"
+	voterDown     condition = "is down"
+	voterSilent   condition = "does not answer this node"
+	voterBehind   condition = "is catching up"
+	voterStalled  condition = "makes no progress"
+	voterCorrupt  condition = "is corrupt"
+	voterStopping condition = "stops first"
+	voterFuture   condition = "does not vote yet"
+)
+
+// otherVoter is what a node that wants to stop knows about a present or future voter.
+type otherVoter struct {
+	id          uint64
+	condition   condition
+	wantsToStop bool
+	unreached   []uint64 // the members with which the voter has no round trip
+}
+
+func (v otherVoter) isLinkedWith(o otherVoter) bool {
+	return !slices.Contains(v.unreached, o.id) && !slices.Contains(o.unreached, v.id)
+}
+
+// otherVoters decides whether the group can spare this node.
+type otherVoters []otherVoter
+
+// inLinkedSets returns the ids of the voters that belong to any set of size ready voters that are all linked with each
+// other. A majority that is linked only through its leader would not survive a transfer of leadership.
+func (vs otherVoters) inLinkedSets(size int) (ids []uint64) {
+	for _, v := range vs {
+		if vs.completeSet(v, size) {
+			ids = append(ids, v.id)
+		}
+	}
+	return ids
+}
+
+// completeSet reports whether v forms such a set with some of these voters.
+func (vs otherVoters) completeSet(v otherVoter, size int) bool {
+	if v.condition != voterReady {
+		return false
+	}
+	if size == 1 {
+		return true
+	}
+	linked := slices.DeleteFunc(slices.Clone(vs), func(o otherVoter) bool { return o.id == v.id || !v.isLinkedWith(o) })
+	for i, next := range linked {
+		if linked[i+1:].completeSet(next, size-1) {
+			return true
+		}
+	}
+	return false
+}
+
+// allStop reports whether every voter wants to stop. With exceptDown, some may be down instead.
+func (vs otherVoters) allStop(exceptDown bool) bool {
+	stops := func(v otherVoter) bool { return v.wantsToStop }
+	stays := func(v otherVoter) bool { return !v.wantsToStop && (v.condition != voterDown || !exceptDown) }
+	return slices.ContainsFunc(vs, stops) && !slices.ContainsFunc(vs, stays)
+}
+
+func (vs otherVoters) allDown() bool {
+	return !slices.ContainsFunc(vs, func(v otherVoter) bool { return v.condition != voterDown })
+}
+
+// obstacles describes the voters that are not ready, and the missing links between the others.
+func (vs otherVoters) obstacles() string {
+	var all []string
+	for i, v := range vs {
+		if v.condition != voterReady {
+			all = append(all, fmt.Sprintf("node %d %s", v.id, v.condition))
+			continue
+		}
+		for _, o := range vs[i+1:] {
+			if o.condition == voterReady && !v.isLinkedWith(o) {
+				all = append(all, fmt.Sprintf("nodes %d and %d do not reach each other", v.id, o.id))
+			}
+		}
+	}
+	return strings.Join(all, ", ")
+}
