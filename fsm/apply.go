@@ -192,7 +192,7 @@ func (a *applier) beginBatch(entries []Entry) (wait func()) {
 			b.rebind(&a.decoder)
 		}
 	}
-	if !a.tx.env.readAhead.pays() {
+	if !a.tx.env.readAhead.isWorthwhile() {
 		return func() {}
 	}
 	return a.tx.env.readAhead.start(a.prefetchesOf(entries))
@@ -218,7 +218,7 @@ func (a *applier) apply(e *Entry) error {
 			a.preloader.preloadFirst(tx, e.Batches[i:min(i+preloadBatch, len(e.Batches))], &a.decoder)
 		}
 		b := &e.Batches[i]
-		tx.entry.lasting = b.lastingArgument(&a.decoder)
+		tx.entry.lasting = b.retainableArgument(&a.decoder)
 		if b.Local != nil && len(b.Payload) >= payload.LongArgMin {
 			a.decoder.Release() // the request has its own list of the arguments
 		}

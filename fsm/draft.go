@@ -556,9 +556,9 @@ func lockHash(space uint32, key []byte) uint64 {
 	return layout.Mix(layout.KeyHash(key) + uint64(space)*layout.Golden)
 }
 
-// respectLock aborts the unit if it has changed a locked key. Deleting a missing or expired key is no change. The lock
+// checkKeyLock aborts the unit if it has changed a locked key. Deleting a missing or expired key is no change. The lock
 // has only hashes, so a collision makes an unrelated write wait, on all nodes alike.
-func (tx *Txn) respectLock(key []byte, before, after *layout.RowInfo) {
+func (tx *Txn) checkKeyLock(key []byte, before, after *layout.RowInfo) {
 	if !hasLock(tx.ks) || tx.mode != modeApply || tx.db >= Databases {
 		return
 	}

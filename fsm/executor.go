@@ -154,7 +154,7 @@ func (x executor) runReads(req *Request) error {
 			return err
 		}
 		x.writes = !c.Read && !c.Script
-		req.Replies = append(req.Replies, x.readInTurn(c))
+		req.Replies = append(req.Replies, x.readThrottled(c))
 	}
 	if req.Atomic && req.Tentative != TryNothing && tx.request.quota.lacked != 0 {
 		tx.NeedLog() // the writes of a transaction cannot be left unanswered
@@ -168,7 +168,7 @@ func (x executor) compareInRead(watched []Watched) (stale bool) {
 	tx := x.tx
 	x.enter(modeCompare)
 	defer func() {
-		tx.endTurn()
+		tx.releaseLargeRead()
 		cause := recover()
 		if cause != nil && cause != (cutOff{}) { // after a cutOff the read runs again
 			panic(cause)
@@ -177,20 +177,20 @@ func (x executor) compareInRead(watched []Watched) (stale bool) {
 	return tx.anyChanged(watched)
 }
 
-// readInTurn is readWithinQuota outside the log. If the call has stepped back for a large read, it runs again after
+// readThrottled is readWithinQuota outside the log. If the call has stepped back for a large read, it runs again after
 // that read, on the same state.
-func (x executor) readInTurn(c *Call) resp.Reply {
+func (x executor) readThrottled(c *Call) resp.Reply {
 	tx := x.tx
 	lookups, misses := tx.lookups, tx.events.keyMisses
 	reply := x.readWithinQuota(c.Args)
-	if !tx.replies.wantsTurn {
+	if !tx.replies.needsLargeRead {
 		return reply
 	}
 	reply.Drop() // a script or a custom command may have caught the panic
 	tx.lookups = lookups
 	tx.events.keyMisses = misses
-	tx.replies.wantsTurn = false
-	if !tx.waitForTurn() {
+	tx.replies.needsLargeRead = false
+	if !tx.waitForLargeRead() {
 		return errSearchTimeout
 	}
 	deadline := tx.cost.search.deadline
@@ -233,7 +233,7 @@ func (x executor) executeRead(args [][]byte) (reply resp.Reply) {
 		if _, again := cause.(cutOff); cause != nil && !again {
 			reply = tx.env.reportPanic(cause)
 		}
-		tx.endTurn()
+		tx.releaseLargeRead()
 		tx.replies.views.end(cause != nil || tx.result.needsLog && !tx.InLog())
 		if refusal := &tx.replies.refusal; refusal.IsError() { // a script may have caught the panic
 			reply.Drop()

@@ -65,10 +65,10 @@ func (tx *Txn) walkExpiring(db int, at int64, fn func(at int64, key []byte) bool
 	}
 }
 
-// beginChore exempts a maintenance call of the leader, such as a sweep or an eviction, from the limits of a unit, and
+// beginMaintenance exempts a maintenance call of the leader, such as a sweep or an eviction, from the limits of a unit, and
 // reports whether the cluster version allows that. Such a call limits its own size. It must be able to delete a key
 // of any size, because the key may have been written under a higher limit.
-func (tx *Txn) beginChore() bool {
+func (tx *Txn) beginMaintenance() bool {
 	if tx.Version() < gate.BoundedChores {
 		return false
 	}
@@ -106,9 +106,9 @@ func (m *Machine) ExpireDue(now int64) bool {
 // Elements of a value, such as the fields of a hash, may expire. To let sweeps find such a value, its key has a
 // companion row that expires with the first element. The companion is a system row. swapRow keeps it up to date.
 
-// updateTimes updates the companion row of a key whose first expiry time changes. A time of 0 means that no element
+// updateFieldExpiryRow updates the companion row of a key whose first expiry time changes. A time of 0 means that no element
 // expires.
-func (tx *Txn) updateTimes(key []byte, before, after int64) {
+func (tx *Txn) updateFieldExpiryRow(key []byte, before, after int64) {
 	if before == after || tx.mode == modeDraft {
 		return
 	}
@@ -116,11 +116,11 @@ func (tx *Txn) updateTimes(key []byte, before, after int64) {
 	if after != 0 {
 		row = Row{Kind: datatype.System, ExpireAt: after}
 	}
-	tx.storeTimes(layout.TimesKey(key), row)
+	tx.storeFieldExpiryRow(layout.TimesKey(key), row)
 }
 
-// storeTimes stores or deletes a companion row.
-func (tx *Txn) storeTimes(key []byte, row Row) {
+// storeFieldExpiryRow stores or deletes a companion row.
+func (tx *Txn) storeFieldExpiryRow(key []byte, row Row) {
 	if present := tx.findKey(key); present != nil && present.Kind != datatype.System {
 		return // a client has created a key of this name, so expired elements stay until the value changes
 	}
@@ -170,7 +170,7 @@ func (s *sweep) run() int {
 	if !tx.mayChange() {
 		return 0
 	}
-	found := s.oldest(tx.beginChore())
+	found := s.oldest(tx.beginMaintenance())
 	s.readExpired(found)
 	back := tx.db
 	var swept [keyspace.AllDatabases]bool
@@ -183,7 +183,7 @@ func (s *sweep) run() int {
 			s.parts += s.sweepGarbage(t, s.left())
 		case t.kind == stepIndexes:
 			s.steps += s.sweepIndexes(t)
-		case s.isTimes(d.key):
+		case s.isFieldExpiryRow(d.key):
 			s.parts += s.sweepFields(d, s.left())
 		default:
 			s.sweepKey(d)
@@ -264,9 +264,9 @@ func (s *sweep) sweepKey(d *expiringKey) {
 	}
 }
 
-// isTimes reports whether a key belongs to the companion row of a hash with expiring fields. That row is missing if
+// isFieldExpiryRow reports whether a key belongs to the companion row of a hash with expiring fields. That row is missing if
 // the sweep has deleted the whole hash already.
-func (s *sweep) isTimes(key []byte) bool {
+func (s *sweep) isFieldExpiryRow(key []byte) bool {
 	tx := s.tx
 	if !layout.IsTimesKey(key) {
 		return false
@@ -281,7 +281,7 @@ func (s *sweep) sweepFields(d *expiringKey, limit int) int {
 	key := layout.TimedKey(d.key)
 	row := tx.findKey(key)
 	if row == nil || row.FieldsDue() != d.at || row.ExpireAt != 0 && row.ExpireAt <= tx.clock.now {
-		tx.storeTimes(d.key, Row{}) // the key expires as a whole
+		tx.storeFieldExpiryRow(d.key, Row{}) // the key expires as a whole
 		return 1
 	}
 	if tx.visibilityOf(key, row, tx.dropped()) == droppedRow {
@@ -371,11 +371,11 @@ type taskOutcome uint8
 const (
 	taskDone      taskOutcome = iota
 	taskContinues             // it is queued behind the keys that have expired so far
-	taskPaused                // it cannot work now, and is tried again after taskPause
+	taskPaused                // it cannot work now, and is tried again after taskBackoff
 )
 
-// taskPause is in milliseconds.
-const taskPause = 1000
+// taskBackoff is in milliseconds.
+const taskBackoff = 1000
 
 // taskQueue stores tasks as empty strings in keyspace.SystemDB that expire when the task is due:
 //
@@ -417,7 +417,7 @@ func (q taskQueue) run(t task, step func() taskOutcome) {
 	case taskContinues:
 		q.put(rowKey, 0)
 	case taskPaused:
-		q.put(rowKey, taskPause)
+		q.put(rowKey, taskBackoff)
 	}
 }
 

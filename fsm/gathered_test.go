@@ -73,7 +73,7 @@ func TestReadsTakeTheTurnUnasked(t *testing.T) {
 		tm.read(func(tx *Txn) {
 			tx.Lookup([]byte(c.key))
 			tx.AddCost(c.cost)
-			large = tx.replies.hasTurn
+			large = tx.replies.holdsLargeRead
 		})
 		if large != c.large || len(tm.m.env.largeRead) != 0 {
 			t.Errorf("%+v: the read had the turn: %v; turns left: %d", c, large, len(tm.m.env.largeRead))

@@ -95,7 +95,7 @@ type environment struct {
 	readAhead   readAhead // only the writer uses it
 	views       viewSet
 	seeds       atomic.Uint64 // see localSeed
-	largeRead   chan struct{} // a semaphore: see Txn.awaitTurn
+	largeRead   chan struct{} // a semaphore: see Txn.throttleLargeRead
 	memoryShort func() bool   // may be nil
 	// interrupted is done once Machine.Interrupt was called.
 	interrupted context.Context

@@ -32,7 +32,7 @@ func (tx *Txn) Evict(key []byte, version uint64) (more bool) {
 	if !tx.mayChange() {
 		return false
 	}
-	tx.beginChore()
+	tx.beginMaintenance()
 	info := tx.victimInfo(key)
 	if info.ExpireAt == 0 && tx.ks.PolicyOf(tx.db).Volatile() && tx.Version() >= gate.DatabaseLimits {
 		return true // it was chosen under another policy

@@ -121,7 +121,7 @@ func (in Internal) ImportUnited(r slots.Range, piece []byte, atHome bool) error 
 
 func (tx *Txn) importPiece(r slots.Range, piece []byte, role slotcopy.Role) error {
 	defer tx.Use(tx.Use(tx.ks.SpreadDB()))
-	tx.beginChore()
+	tx.beginMaintenance()
 	return slotcopy.Import(slotTarget{typeStore{tx}}, r, piece, role)
 }
 
@@ -154,7 +154,7 @@ func (tx *Txn) PurgeHidden(from PurgeCursor) (next PurgeCursor) {
 		return 0
 	}
 	defer tx.Use(tx.Use(tx.ks.SpreadDB()))
-	tx.beginChore()
+	tx.beginMaintenance()
 	return PurgeCursor(slotcopy.Purge(slotTarget{typeStore{tx}}, tx.Hidden().Rows, uint64(from)))
 }
 
@@ -171,7 +171,7 @@ func (s slotSource) Leave()                    { s.tx.store.Leave() }
 func (s slotSource) Interrupted() bool         { return s.tx.env.interrupted.Err() != nil }
 
 func (s slotSource) Usage(key []byte) Usage {
-	return s.tx.store.Cache().Bequest(s.tx.space(), layout.KeyHash(key))
+	return s.tx.store.Cache().ExportUsage(s.tx.space(), layout.KeyHash(key))
 }
 
 func (s slotSource) Enter() error {
@@ -205,7 +205,7 @@ func (t slotTarget) StoreHidden(key []byte, row Row) {
 	tx := t.tx
 	before, after := tx.storeUnseen(key, row)
 	tx.SetHidden(tx.Hidden().With(slotcopy.SizeOf(before), -1).With(slotcopy.SizeOf(after), +1))
-	tx.updateTimes(key, before.FieldsDue, after.FieldsDue)
+	tx.updateFieldExpiryRow(key, before.FieldsDue, after.FieldsDue)
 	if before.Collection != 0 && before.Collection != after.Collection {
 		tx.changes.DropPages(tx.space(), before.Collection)
 	}

@@ -257,7 +257,7 @@ func (in Internal) Propose(p *slots.Placement) (found, done bool) {
 		rule.Searched = 0
 	}
 	defer tx.Use(tx.Use(p.DB))
-	tx.beginChore()
+	tx.beginMaintenance()
 	found, rule.Searched = slotcopy.FindHomeKey(slotTarget{typeStore{tx}}, p, rule.Searched)
 	done = found || rule.Searched == layout.PositionEnd
 	if done {

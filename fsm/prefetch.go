@@ -41,8 +41,8 @@ type readAhead struct {
 	slowDisk      bool
 }
 
-// pays reports whether the last calls had to wait for the disk.
-func (r *readAhead) pays() bool {
+// isWorthwhile reports whether the last calls had to wait for the disk.
+func (r *readAhead) isWorthwhile() bool {
 	if r.calls >= sampleCalls {
 		r.slowDisk = r.waited >= r.calls*slowCallNS
 		r.calls = 0
@@ -76,7 +76,7 @@ func (r *readAhead) start(prefetches []Prefetch) (wait func()) {
 // prefetchesOf returns the lookups that the calls of entries will make. A panic of the Prefetcher only shortens the
 // list.
 func (a *applier) prefetchesOf(entries []Entry) (prefetches []Prefetch) {
-	defer a.tx.env.survivePanic()
+	defer a.tx.env.recoverAndReport()
 	for i := range entries {
 		for _, b := range entries[i].Batches {
 			var calls []Call
@@ -103,7 +103,7 @@ func (a *applier) prefetchesOf(entries []Entry) (prefetches []Prefetch) {
 // prefetch makes a lookup only to fill the cache. Errors are left to the call that needs the row.
 func (p *readerPool) prefetch(lookup Prefetch, clock func() int64) (stats store.ReadStats) {
 	_ = p.with(func(tx *Txn) error {
-		defer tx.env.survivePanic()
+		defer tx.env.recoverAndReport()
 		tx.rows.ReadOptions = store.ReadOptions{NoTouch: true, Prefetching: true, Clock: clock}
 		tx.rows.Stats = stats
 		lookup(tx)
@@ -113,8 +113,8 @@ func (p *readerPool) prefetch(lookup Prefetch, clock func() int64) (stats store.
 	return stats
 }
 
-// survivePanic is deferred to report a panic and continue.
-func (env *environment) survivePanic() {
+// recoverAndReport is deferred to report a panic and continue.
+func (env *environment) recoverAndReport() {
 	if cause := recover(); cause != nil {
 		env.reportPanic(cause)
 	}

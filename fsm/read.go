@@ -113,7 +113,7 @@ func (p *readerPool) with(fn func(tx *Txn) error) error {
 	tx := p.idle.Get().(*Txn)
 	state, err := tx.rows.Begin()
 	defer func() {
-		tx.endTurn()
+		tx.releaseLargeRead()
 		tx.rows.End()
 		tx.setRequest(nil)
 		executor{tx: tx}.enter(modeInspect)

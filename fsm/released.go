@@ -32,4 +32,4 @@ func (tx *Txn) Expires(db int) int64 {
 }
 
 // EndTurn lets the next large read begin. The machine does that itself when a call ends.
-func (tx *Txn) EndTurn() { tx.endTurn() }
+func (tx *Txn) EndTurn() { tx.releaseLargeRead() }

@@ -41,10 +41,10 @@ type replyBudget struct {
 	ofBatch   int64 // bytes of the lists of all reads between writes, since Apply was called
 	stored    int64 // bytes of the pages that the unit has stored since its last streamed reply
 
-	unwanted  bool // another node answers the request
-	inScript  bool // the replies go to a script
-	wantsTurn bool // the call was abandoned, and runs again when it has the turn
-	hasTurn   bool // see Txn.awaitTurn
+	unwanted       bool // another node answers the request
+	inScript       bool // the replies go to a script
+	needsLargeRead bool // the call was abandoned, and runs again when it has the turn
+	holdsLargeRead bool // see Txn.throttleLargeRead
 
 	// Of the current read.
 	views   openViews
@@ -114,7 +114,7 @@ func (tx *Txn) BoundReply(bytes int64) {
 		tx.refuse(errReplyBytes(limit))
 	}
 	if limit > 0 {
-		tx.awaitTurn(bytes, limit)
+		tx.throttleLargeRead(bytes, limit)
 	}
 }
 
@@ -176,7 +176,7 @@ func (tx *Txn) newList(kind resp.Kind) ReplyList {
 	return ReplyList{
 		tx:        tx,
 		kept:      resp.NewList(kind, tx.Internal().Protocol()),
-		unchecked: tx.UnitBytes() / turnShare,
+		unchecked: tx.UnitBytes() / largeReadShare,
 	}
 }
 
@@ -372,26 +372,26 @@ func (g *Gathered) Add(bytes int64) {
 			"not executed: do it in several steps, or give all nodes larger caches (cache-bytes)", g.limit>>20)))
 	}
 	if g.limit > 0 {
-		g.tx.awaitTurn(g.bytes, g.limit)
+		g.tx.throttleLargeRead(g.bytes, g.limit)
 	}
 }
 
-// A read that keeps more than 1/turnShare of the limit in memory is large. It must first acquire the turn, a semaphore
+// A read that keeps more than 1/largeReadShare of the limit in memory is large. It must first acquire the turn, a semaphore
 // that admits one large read per node.
-const turnShare = 64
+const largeReadShare = 64
 
-// awaitTurn lets large reads run one at a time. The limit applies to a single call, and a node does not have enough
+// throttleLargeRead lets large reads run one at a time. The limit applies to a single call, and a node does not have enough
 // memory for several calls that reach it. Logged calls run one at a time anyway.
-func (tx *Txn) awaitTurn(bytes, limit int64) {
-	if bytes > limit/turnShare && !tx.InLog() {
-		tx.takeTurn()
+func (tx *Txn) throttleLargeRead(bytes, limit int64) {
+	if bytes > limit/largeReadShare && !tx.InLog() {
+		tx.acquireLargeRead()
 	}
 }
 
-// takeTurn acquires the turn. Any number of reads may wait for it, so a command does not wait with what it has built so
-// far: see executor.readInTurn. Tentative writes and streamed replies cannot begin again, and wait where they are.
-func (tx *Txn) takeTurn() {
-	if tx.replies.hasTurn {
+// acquireLargeRead acquires the turn. Any number of reads may wait for it, so a command does not wait with what it has built so
+// far: see executor.readThrottled. Tentative writes and streamed replies cannot begin again, and wait where they are.
+func (tx *Txn) acquireLargeRead() {
+	if tx.replies.holdsLargeRead {
 		return
 	}
 	tx.detach() // release the read lock first, or the log would wait as well
@@ -399,26 +399,26 @@ func (tx *Txn) takeTurn() {
 		panic(cutOff{})
 	}
 	switch {
-	case tx.tryTurn():
+	case tx.tryAcquireLargeRead():
 	case tx.mode == modeRead:
-		tx.replies.wantsTurn = true
+		tx.replies.needsLargeRead = true
 		panic(cutOff{})
-	case !tx.waitForTurn():
+	case !tx.waitForLargeRead():
 		tx.refuse(errSearchTimeout)
 	}
 }
 
-func (tx *Txn) tryTurn() bool {
+func (tx *Txn) tryAcquireLargeRead() bool {
 	select {
 	case tx.env.largeRead <- struct{}{}:
-		tx.replies.hasTurn = true
+		tx.replies.holdsLargeRead = true
 	default:
 	}
-	return tx.replies.hasTurn
+	return tx.replies.holdsLargeRead
 }
 
-// waitForTurn returns false if the TIMEOUT of a search passes first.
-func (tx *Txn) waitForTurn() bool {
+// waitForLargeRead returns false if the TIMEOUT of a search passes first.
+func (tx *Txn) waitForLargeRead() bool {
 	tx.rows.Idle()
 	var timeout <-chan struct{}
 	if deadline := tx.cost.search.deadline; deadline != 0 && tx.request.timer != nil {
@@ -428,22 +428,22 @@ func (tx *Txn) waitForTurn() bool {
 	}
 	select {
 	case tx.env.largeRead <- struct{}{}:
-		tx.replies.hasTurn = true
+		tx.replies.holdsLargeRead = true
 	case <-timeout:
 	}
-	return tx.replies.hasTurn
+	return tx.replies.holdsLargeRead
 }
 
 // willKeep announces memory that a call needs, and that no limit applies to, such as a row that is too long for the
 // cache. A large read waits for its turn. It has no effect in the log.
 func (tx *Txn) willKeep(bytes int64) {
 	limit := tx.UnitBytes()
-	if tx.mode == modeInspect || tx.InLog() || limit == 0 || bytes <= limit/turnShare {
+	if tx.mode == modeInspect || tx.InLog() || limit == 0 || bytes <= limit/largeReadShare {
 		return
 	}
 	// Detaching writes the buffers, which is not worth it for a read that need not wait.
-	if !tx.rows.MayDetach() || !tx.tryTurn() {
-		tx.takeTurn()
+	if !tx.rows.MayDetach() || !tx.tryAcquireLargeRead() {
+		tx.acquireLargeRead()
 	}
 }
 
@@ -459,17 +459,17 @@ func (tx *Txn) watchMemory() {
 	}
 	tx.cost.setLimit(tx.Cost() + watchCost)
 	if tx.env.memoryShort() {
-		tx.takeTurn()
+		tx.acquireLargeRead()
 	}
 }
 
-// endTurn releases the semaphore for large reads, if the call holds it. It is called when a call has ended. From
+// releaseLargeRead releases the semaphore for large reads, if the call holds it. It is called when a call has ended. From
 // then on, the reply is charged to the quota of the request (Request.Room).
-func (tx *Txn) endTurn() {
-	if tx.replies.hasTurn {
+func (tx *Txn) releaseLargeRead() {
+	if tx.replies.holdsLargeRead {
 		tx.rows.Idle() // it keeps the last row that was read
 		<-tx.env.largeRead
-		tx.replies.hasTurn = false
+		tx.replies.holdsLargeRead = false
 	}
 }
 

@@ -93,7 +93,7 @@ func (v *view) read(fn func(tx *Txn)) (err error) {
 		return ErrClosed
 	}
 	defer v.tx.rows.Idle() // the client may take the next part much later
-	defer v.tx.endTurn()
+	defer v.tx.releaseLargeRead()
 	fn(v.tx)
 	return v.tx.rows.Err()
 }

@@ -171,10 +171,10 @@ func (b *Batch) rebind(d *payload.Decoder) {
 	}
 }
 
-// lastingArgument returns the argument that takes most of a long payload, or nil. The memory of an entry is
+// retainableArgument returns the argument that takes most of a long payload, or nil. The memory of an entry is
 // immutable, so the state can keep that argument without a copy. The argument also replaces its equal in a local
 // request, whose memory belongs to a connection.
-func (b *Batch) lastingArgument(d *payload.Decoder) []byte {
+func (b *Batch) retainableArgument(d *payload.Decoder) []byte {
 	if len(b.Payload) < payload.LongArgMin || d.Reset(b.Payload) != nil {
 		return nil
 	}

@@ -120,7 +120,7 @@ func (tx *Txn) RandomKey(r uint64) []byte {
 		return nil
 	}
 	defer it.close()
-	rows := judgedRows{
+	rows := visibilityIterator{
 		rowIterator: it,
 		tx:          tx,
 		dropped:     tx.droppedForCounts(),
@@ -144,14 +144,14 @@ func (tx *Txn) RandomKey(r uint64) []byte {
 	return p.Near(r)
 }
 
-// judgedRows adapts a rowIterator to randomkey.Iterator.
-type judgedRows struct {
+// visibilityIterator adapts a rowIterator to randomkey.Iterator.
+type visibilityIterator struct {
 	*rowIterator
 	tx      *Txn
 	dropped indexing.Dropped
 }
 
-func (r judgedRows) Row() (position uint64, key []byte, row Row, live bool) {
+func (r visibilityIterator) Row() (position uint64, key []byte, row Row, live bool) {
 	position, key, row = r.row(true)
 	return position, key, row, !r.Failed() && r.tx.visibilityOf(key, &row, r.dropped) == visible
 }

@@ -87,9 +87,9 @@ func (x executor) tryWrite(args [][]byte) resp.Reply {
 // its current state, whose replies it drops. A trial only decides where a call runs, so a stale state cannot make a
 // reply wrong.
 
-// trialCostMax is what the reads of one proposal may cost together: a few milliseconds, which is about the price of
+// dryRunCostMax is what the reads of one proposal may cost together: a few milliseconds, which is about the price of
 // another round of the log.
-const trialCostMax = 50_000
+const dryRunCostMax = 50_000
 
 // FirstCostly returns the index of the first of some calls of a request that should not run in the log although it may
 // change nothing, or -1. That is a read or a script that takes long, needs much memory or walks over keys. Unless
@@ -100,7 +100,7 @@ func (m *Machine) FirstCostly(req *Request, calls []Call, mayBlock bool) int {
 		tx.setRequest(&Request{Users: req.Users, Caller: req.Caller, Clustered: req.Clustered, Tentative: TryWrites})
 		tx.rows.ReadOptions = store.ReadOptions{Attached: true, NonBlocking: !mayBlock, NoTouch: true}
 		if tx.usersAreCurrent(req.Users) {
-			t := trial{tx: tx}
+			t := dryRun{tx: tx}
 			first = slices.IndexFunc(calls, t.isCostly)
 		}
 		tx.events.takeKeyMisses()
@@ -110,18 +110,18 @@ func (m *Machine) FirstCostly(req *Request, calls []Call, mayBlock bool) int {
 }
 
 // A trial measures the calls of one proposal, in their order.
-type trial struct {
+type dryRun struct {
 	tx     *Txn
 	writer []byte // the last script that has turned out to write
 }
 
-func (t *trial) isCostly(c Call) bool {
+func (t *dryRun) isCostly(c Call) bool {
 	tx, x := t.tx, executor{tx: t.tx}
 	if !c.Slow || c.Script && bytes.Equal(c.Args[1], t.writer) || x.begin(&c, modeRead) != nil {
 		return false
 	}
 	before := tx.cost.ofReads
-	tx.cost.setLimit(max(1, trialCostMax-before))
+	tx.cost.setLimit(max(1, dryRunCostMax-before))
 	reply := x.executeRead(c.Args)
 	tx.cost.ofReads += reply.Memory() / copiedBytesPerUnit
 	reply.Drop()
@@ -130,7 +130,7 @@ func (t *trial) isCostly(c Call) bool {
 		tx.cost.ofReads = before
 		tx.result.needsLog = false
 	}
-	return tx.rows.MustRetry() || tx.cost.ofReads > trialCostMax
+	return tx.rows.MustRetry() || tx.cost.ofReads > dryRunCostMax
 }
 
 // limitTrailingRead limits the current call of a logged request if it is a slow read behind the last write of a
@@ -141,7 +141,7 @@ func (tx *Txn) limitTrailingRead(req *Request, lastWrite int) bool {
 	if i <= lastWrite || !req.Calls[i].Slow || req.Atomic || tx.unit.together {
 		return false
 	}
-	tx.cost.setLimit(max(1, 2*trialCostMax-tx.cost.ofReads))
+	tx.cost.setLimit(max(1, 2*dryRunCostMax-tx.cost.ofReads))
 	return true
 }
 

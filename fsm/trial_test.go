@@ -14,7 +14,7 @@ func TestLimitOfATrailingReadEndsWithIt(t *testing.T) {
 
 	req := &Request{
 		Calls:   calls(0, "SET a 2 0"),
-		Watched: slices.Repeat([]Watched{{Key: []byte("missing")}}, 2*trialCostMax/lookupCost+1),
+		Watched: slices.Repeat([]Watched{{Key: []byte("missing")}}, 2*dryRunCostMax/lookupCost+1),
 		Users:   Unchecked,
 		Atomic:  true,
 	}

@@ -108,11 +108,11 @@ func TestReadAheadFollowsTheDisk(t *testing.T) {
 	r := readAhead{budget: 1 << 20, calls: sampleCalls,
 		lookup: func(Prefetch) store.ReadStats { return store.ReadStats{DiskWait: slowCallNS} }}
 	r.start(make([]Prefetch, sampleCalls))()
-	if !r.pays() {
+	if !r.isWorthwhile() {
 		t.Error("reading ahead does not pay on a slow disk")
 	}
 	r.calls = sampleCalls
-	if r.pays() {
+	if r.isWorthwhile() {
 		t.Error("reading ahead pays although no call has waited")
 	}
 }

@@ -40,7 +40,7 @@ type entryState struct {
 	bytes       int64  // changed or returned by the finished units
 	padding     int64  // zero bytes added to values: see Txn.Pad
 	work        Work
-	lasting     []byte // a long argument that the state may keep without a copy: see Batch.lastingArgument
+	lasting     []byte // a long argument that the state may keep without a copy: see Batch.retainableArgument
 }
 
 // callSeed returns the random seed of the current call.

@@ -49,15 +49,15 @@ func (tx *Txn) visibilityOfKey(key []byte, expireAt int64, dropped indexing.Drop
 	switch {
 	case tx.clock.hasExpired(expireAt):
 		return expiredRow
-	case tx.isAmong(dropped, key):
+	case tx.isDropped(dropped, key):
 		return droppedRow
 	}
 	return visible
 }
 
-// isAmong reports whether a key is a dropped document. Writing a key takes it out of the set, but a draft leaves the
+// isDropped reports whether a key is a dropped document. Writing a key takes it out of the set, but a draft leaves the
 // indexes to its commit, and so has to remember its writes.
-func (tx *Txn) isAmong(dropped indexing.Dropped, key []byte) bool {
+func (tx *Txn) isDropped(dropped indexing.Dropped, key []byte) bool {
 	return dropped.Has(key) && (tx.mode != modeDraft || !tx.hasWritten(key))
 }
 
@@ -123,7 +123,7 @@ func (tx *Txn) Count(db int) int64 {
 	dropped := tx.droppedForCounts()
 	keys, _ := tx.ks.Visible(db)
 	expired := tx.countExpiring(tx.ExpiredUntil(), func(key []byte, at int64) bool {
-		return tx.visibilityOfKey(key, at, dropped) == expiredRow && !tx.isAmong(dropped, key)
+		return tx.visibilityOfKey(key, at, dropped) == expiredRow && !tx.isDropped(dropped, key)
 	})
 	return keys - expired - dropped.Len()
 }

@@ -48,7 +48,7 @@ func (tx *Txn) deleteRow(key []byte) bool {
 	changed := tx.result.needsLog
 	// Deleting needs no row, which may be on disk. So the key is judged in two halves: the deletion takes it out of the
 	// dropped documents, and only the deletion tells its expiry time.
-	dropped := tx.isAmong(tx.dropped(), key)
+	dropped := tx.isDropped(tx.dropped(), key)
 	before := tx.putRow(key, Row{})
 	tx.result.needsLog = changed || before.Exists
 	if before.Exists && tx.clock.hasExpired(before.ExpireAt) {
@@ -113,8 +113,8 @@ func (tx *Txn) swapRow(key []byte, row *Row, r *replacement) {
 		tx.AddWork(loadCost(before.Bytes - after.Bytes))
 	}
 	tx.changeDB(tx.db).Replace(&r.before, &r.after)
-	tx.respectLock(key, before, after)
-	tx.updateTimes(key, before.FieldsDue, after.FieldsDue)
+	tx.checkKeyLock(key, before, after)
+	tx.updateFieldExpiryRow(key, before.FieldsDue, after.FieldsDue)
 	if after.Collection != 0 && row.HasGarbage() {
 		taskQueue{tx}.add(freeGarbage, key)
 	}
@@ -237,14 +237,14 @@ func (tx *Txn) Rename(from, to []byte) bool {
 	if row == nil {
 		return false
 	}
-	tx.supplant(to, *row)
+	tx.overwrite(to, *row)
 	tx.swapRow(from, &Row{}, new(replacement)) // the pages belong to the new key
 	return true
 }
 
-// supplant stores a row that comes from another key. Redis deletes the target first, so the event "new" is published
+// overwrite stores a row that comes from another key. Redis deletes the target first, so the event "new" is published
 // even if the target existed.
-func (tx *Txn) supplant(key []byte, row Row) {
+func (tx *Txn) overwrite(key []byte, row Row) {
 	tx.watchReplaced(key)
 	before := tx.putRow(key, row)
 	if before.Exists && !tx.clock.hasExpired(before.ExpireAt) {
@@ -256,7 +256,7 @@ func (tx *Txn) supplant(key []byte, row Row) {
 func (tx *Txn) CopyTo(db int, key []byte, row Row) {
 	row.Value = registry.Of(row.Kind).Copy(StoreOf(tx), storeIn{typeStore{tx}, db}, key, &row)
 	defer tx.Use(tx.Use(db))
-	tx.supplant(key, row)
+	tx.overwrite(key, row)
 }
 
 // storeUnseen stores a row that clients cannot tell from the current row of its key. The key keeps its version, so

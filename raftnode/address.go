@@ -112,7 +112,7 @@ func (b *addressBook) noteMoved(id uint64, addr string) {
 // noteClientAddrs records the addresses for clients that a node's hello has. It ignores invalid ones, which would
 // reach clients. The caller holds b.mu.
 func (b *addressBook) noteClientAddrs(h transport.Hello) {
-	said := clientAddrs{presentable(h.ClientTLSAddr), presentable(h.SentinelAddr), presentable(h.SentinelTLSAddr)}
+	said := clientAddrs{sanitizeAddr(h.ClientTLSAddr), sanitizeAddr(h.SentinelAddr), sanitizeAddr(h.SentinelTLSAddr)}
 	if known := *b.clients.Load(); known[h.From] != said {
 		next := maps.Clone(known)
 		next[h.From] = said
@@ -120,8 +120,8 @@ func (b *addressBook) noteClientAddrs(h transport.Hello) {
 	}
 }
 
-// presentable returns addr if it is safe to send to clients, and "" otherwise.
-func presentable(addr string) string {
+// sanitizeAddr returns addr if it is safe to send to clients, and "" otherwise.
+func sanitizeAddr(addr string) string {
 	if !dialable(addr) || strings.ContainsFunc(addr, func(r rune) bool { return r <= ' ' || r == 0x7f }) {
 		return ""
 	}

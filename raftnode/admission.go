@@ -15,15 +15,15 @@ import (
 
 // admission decides in a handshake whether a node may talk to this one. The transport's goroutines call it.
 type admission struct {
-	peers        *peerSet
-	time         *timing
-	life         *lifecycle
-	incarnations *incarnations
-	runs         *runs
-	addresses    *addressBook
-	founding     *founding
-	admitProgram func(from uint64, description []byte) error // may be nil
-	matchOf      func(id, term uint64) uint64                // see loop.matchOf
+	peers          *peerSet
+	time           *timing
+	life           *lifecycle
+	incarnations   *incarnations
+	runs           *runs
+	addresses      *addressBook
+	bootstrapGuard *bootstrapGuard
+	admitProgram   func(from uint64, description []byte) error // may be nil
+	matchOf        func(id, term uint64) uint64                // see loop.matchOf
 }
 
 // admit implements Group.Admit.
@@ -37,7 +37,7 @@ func (a *admission) admit(h transport.Hello) error {
 			return transport.Refuse(transport.RefusedProgram, h.From, "%s", err)
 		}
 	}
-	if s == standingSuccessor {
+	if s == peerSuccessor {
 		return a.admitSuccessor(h)
 	}
 	if err := a.admitRun(h); err != nil {
@@ -61,13 +61,13 @@ func (a *admission) admitSuccessor(h transport.Hello) error {
 }
 
 // admitMember checks the identity of a node, and returns its standing.
-func (a *admission) admitMember(h transport.Hello) (standing, error) {
+func (a *admission) admitMember(h transport.Hello) (peerStatus, error) {
 	if err := a.admitID(h); err != nil {
-		return standingRefused, err
+		return peerRejected, err
 	}
 	if err := a.incarnations.checkHistory(h); err != nil {
 		a.life.fail(err)
-		return standingRefused, err
+		return peerRejected, err
 	}
 	return a.incarnations.admit(h)
 }
@@ -82,7 +82,7 @@ func (a *admission) admitID(h transport.Hello) error {
 		err := transport.Refuse(transport.RefusedCluster, h.From,
 			"node %d is of cluster %016x, this node of cluster %016x",
 			h.From, h.ClusterID, a.peers.clusterID)
-		a.founding.meetForeign(h.From, h.To, err)
+		a.bootstrapGuard.failOnForeignCluster(h.From, h.To, err)
 		return err
 	}
 	if h.To != a.peers.self {
@@ -120,14 +120,14 @@ func (a *admission) admitVersion(h transport.Hello) error {
 // a node that its configuration lacks, because that node may be the leader, but it does not count the responses. ADR 7
 // has the argument.
 
-// standing is how this node treats one incarnation of a peer.
-type standing uint8
+// peerStatus is how this node treats one incarnation of a peer.
+type peerStatus uint8
 
 const (
-	standingRefused standing = iota
+	peerRejected peerStatus = iota
 	// admitted by an entry that this node has yet to apply: its votes and acknowledgements do not count
-	standingSuccessor
-	standingMember
+	peerSuccessor
+	peerMember
 )
 
 // incarnations decides which incarnation of a peer is the member. It is safe for concurrent use.
@@ -154,15 +154,15 @@ func (c *incarnations) describe(h *transport.Hello) {
 }
 
 // admit returns the standing of the sender of a hello, or an error if it has none.
-func (c *incarnations) admit(h transport.Hello) (standing, error) {
+func (c *incarnations) admit(h transport.Hello) (peerStatus, error) {
 	// An index of another history means nothing here, and only this cluster's log has this node's incarnation.
 	if h.Knows == c.peers.process.incarnation {
 		c.noteListing(h)
 	}
 	replaying := c.replaysChanges() // first, because the replay may end at any time
-	s, known, err := c.judge(h)
+	s, known, err := c.classify(h)
 	switch {
-	case err != nil || s != standingRefused:
+	case err != nil || s != peerRejected:
 		return s, err
 	case replaying:
 		return s, fmt.Errorf("node %d has to wait: node %d has yet to apply changes of the members",
@@ -176,28 +176,28 @@ func (c *incarnations) admit(h transport.Hello) (standing, error) {
 	return s, refusal
 }
 
-// judge returns the present standing of the sender of a hello, and the latest that this node knows about the member.
-func (c *incarnations) judge(h transport.Hello) (s standing, latest listing, err error) {
+// classify returns the present standing of the sender of a hello, and the latest that this node knows about the member.
+func (c *incarnations) classify(h transport.Hello) (s peerStatus, latest listing, err error) {
 	ms, index := c.peers.membersAsOf(c.index.applied())
 	applied := listing{ms.incarnationOf(h.From), index}
 	if applied.incarnation == 0 {
 		applied.incarnation, err = c.log.AdmitPeer(h.From, h.Incarnation)
 		if err != nil {
-			return standingRefused, applied, err
+			return peerRejected, applied, err
 		}
 	}
 	latest = c.laterListing(h.From, applied)
 	switch own := ms.incarnationOf(c.peers.self); {
 	case h.Incarnation == latest.incarnation && h.Incarnation == applied.incarnation:
-		return standingMember, latest, nil
+		return peerMember, latest, nil
 	case h.Incarnation == latest.incarnation:
-		return standingSuccessor, latest, nil
+		return peerSuccessor, latest, nil
 	case h.Version < gate.Healing && own != 0 && own != c.peers.process.incarnation:
 		// An older release reports no listing, and members from before this node's admission are no reason to refuse
 		// it.
-		return standingSuccessor, latest, nil
+		return peerSuccessor, latest, nil
 	}
-	return standingRefused, latest, nil
+	return peerRejected, latest, nil
 }
 
 // replaysChanges reports whether the log has a committed change of members that is not applied yet.
@@ -296,12 +296,12 @@ var errRolledBack = errors.New("this process has forgotten that it proposed the 
 	"as after its virtual machine has returned to a snapshot")
 
 const (
-	// askMax is how long a peer waits for an earlier run of a node to answer. An address that is no longer in
+	// runProbeTimeout is how long a peer waits for an earlier run of a node to answer. An address that is no longer in
 	// use may not even refuse the connection.
-	askMax = 500 * time.Millisecond
-	// silentMax is how long a new run has to wait while a program at the node's address accepts connections and
+	runProbeTimeout = 500 * time.Millisecond
+	// silentRunTimeout is how long a new run has to wait while a program at the node's address accepts connections and
 	// does not answer, since an earlier run may be very slow or suspended, or while the address is being looked up.
-	silentMax = 10 * time.Second
+	silentRunTimeout = 10 * time.Second
 )
 
 // asker is a Transport that can ask which node is at an address.
@@ -359,10 +359,10 @@ func (r *runs) current(id uint64) processID { return r.last[id] }
 
 // admitted is the last run of one peer. Its lock is held while a new one is checked.
 type admitted struct {
-	mu     await.Mutex
-	run    uint64
-	doubt  uint64 // a new run that is not admitted yet, because an earlier run may be alive
-	waited time.Duration
+	mu         await.Mutex
+	run        uint64
+	pendingRun uint64 // a new run that is not admitted yet, because an earlier run may be alive
+	waited     time.Duration
 }
 
 func (r *runs) of(id uint64) *admitted {
@@ -412,11 +412,11 @@ func (a *admission) admitRun(h transport.Hello) error {
 				"data directory", h.From, addr)
 	}
 	now := a.time.now()
-	if last.doubt != h.Run {
-		last.doubt = h.Run
+	if last.pendingRun != h.Run {
+		last.pendingRun = h.Run
 		last.waited = now
 	}
-	if silent && now-last.waited < silentMax {
+	if silent && now-last.waited < silentRunTimeout {
 		return fmt.Errorf("node %d has to wait: an earlier run of it may be alive, as the program at its "+
 			"address, or the name server, does not answer", h.From)
 	}
@@ -438,7 +438,7 @@ func (a *admission) otherRun(h transport.Hello, m Member) (at string, silent boo
 			continue
 		}
 		asked.Go(func() {
-			other, err := ask.Ask(h.From, addr, askMax)
+			other, err := ask.Ask(h.From, addr, runProbeTimeout)
 			mu.Lock()
 			defer mu.Unlock()
 			silent = silent || errors.Is(err, transport.ErrSilent)

@@ -39,10 +39,10 @@ type appender struct {
 	syncer   *syncer
 	restore  func(dir string, pos Position) error // replaces the state, on the applier
 
-	queue    fifo[*pb.Message]
-	hard     *pb.HardState // the last hard state that raft has provided
-	ownEntry uint64        // the last entry in the log that is not from clients: see loop.mark
-	history  phase.History
+	queue            fifo[*pb.Message]
+	hard             *pb.HardState // the last hard state that raft has provided
+	lastControlEntry uint64        // the last entry in the log that is not from clients: see loop.proposeBarrier
+	history          phase.History
 }
 
 func (a *appender) submit(m *pb.Message) {
@@ -166,12 +166,12 @@ func (a *appender) append(messages []*pb.Message, entries []*pb.Entry) error {
 	size := entriesSize(entries)
 	a.stats.AppendedBytes.Add(uint64(size))
 	for _, e := range entries {
-		if isOwn(e) {
-			a.ownEntry = e.GetIndex()
+		if isControlEntry(e) {
+			a.lastControlEntry = e.GetIndex()
 		}
 	}
 	late := a.log.SyncsLate()
-	deferSync := late && !promise && a.syncer.unsyncedFor() < unsyncedMax && a.index.applied() >= a.ownEntry
+	deferSync := late && !promise && a.syncer.unsyncedFor() < unsyncedMax && a.index.applied() >= a.lastControlEntry
 	start := a.time.now()
 	a.writing.begin(start, size)
 	defer a.noteWritten(start, size, !deferSync)
@@ -213,8 +213,10 @@ func entriesSize(entries []*pb.Entry) (size int64) {
 
 func isChange(e *pb.Entry) bool { return e.GetType() == pb.EntryConfChange }
 
-// isOwn reports whether an entry is of the group itself, and not of its clients.
-func isOwn(e *pb.Entry) bool { return isChange(e) || len(e.GetData()) == 0 || !isBatch(e.GetData()) }
+// isControlEntry reports whether an entry is of the group itself, and not of its clients.
+func isControlEntry(e *pb.Entry) bool {
+	return isChange(e) || len(e.GetData()) == 0 || !isBatch(e.GetData())
+}
 
 // deliver hands the responses of a finished write to this node's raft and to other nodes. On a follower the
 // local ones are not urgent: only the leader waits for an answer.
@@ -376,8 +378,8 @@ func (s *syncer) sync() {
 // least index have it on disk, too. Errors: see Transfer.
 func (g *Group) SyncAll(timeout time.Duration) (index uint64, err error) {
 	before := g.index.applied()
-	_, err = g.requests.ask(request{Sync: true}, timeout, func() bool { return g.index.marked() > before })
-	return g.index.marked(), err
+	_, err = g.requests.ask(request{Sync: true}, timeout, func() bool { return g.index.lastBarrier() > before })
+	return g.index.lastBarrier(), err
 }
 
 // syncRequestAfter is how long applied entries may wait for reports before a node asks the leader for a sync. By then
@@ -388,7 +390,7 @@ const syncRequestAfter = 3 * unsyncedMax / 2
 // take back the others. The loop drives it; last may be called from any goroutine.
 //
 // The rule is that by which raft commits: a majority of the voters reports an entry of the current term. An applied
-// empty entry proves the same for everything before it: see loop.mark.
+// empty entry proves the same for everything before it: see loop.proposeBarrier.
 type durability struct {
 	state       *raftState
 	peers       *peerSet
@@ -409,7 +411,7 @@ func (d *durability) last() uint64 {
 	if !d.log.EverLate() {
 		return applied
 	}
-	return min(applied, max(d.confirmed.Load(), d.index.marked()))
+	return min(applied, max(d.confirmed.Load(), d.index.lastBarrier()))
 }
 
 func (d *durability) tick() {

@@ -24,8 +24,8 @@ type applyTask struct {
 	run     func()
 }
 
-// promptBytes is the size of applied entries above which the loop is woken at once.
-const promptBytes = 64 << 10
+// wakeLoopBytes is the size of applied entries above which the loop is woken at once.
+const wakeLoopBytes = 64 << 10
 
 // Progress is visible only between batches, and reads give up on a node that shows none. A batch is therefore sized to
 // take about batchTime. batchEntriesMax bounds the error when costly entries follow cheap ones.
@@ -37,25 +37,25 @@ const (
 // applier applies committed entries to the state machine and to the membership, in order. It is raft's apply
 // thread, and has its own goroutine. The loop calls submit, and the appender calls restoreInOrder.
 type applier struct {
-	peers       *peerSet
-	time        *timing
-	log         *raftlog.Log
-	machine     StateMachine
-	life        *lifecycle
-	mail        *mailbox
-	index       *logIndexes
-	stats       *Stats
-	latency     *health.Gauge
-	pending     *pendingSet
-	clock       *logClock
-	snapshots   *snapshotter
-	addresses   *addressBook
-	hasReader   bool // see Config.KeepLog
-	changed     func()
-	broadcaster *broadcaster
-	applyChange func(appliedChange) // must run on the loop
-	reviewForks func()              // likewise
-	timeline    *ownTimeline
+	peers           *peerSet
+	time            *timing
+	log             *raftlog.Log
+	machine         StateMachine
+	life            *lifecycle
+	mail            *mailbox
+	index           *logIndexes
+	stats           *Stats
+	latency         *health.Gauge
+	pending         *pendingSet
+	clock           *logClock
+	snapshots       *snapshotter
+	addresses       *addressBook
+	hasReader       bool // see Config.KeepLog
+	changed         func()
+	broadcaster     *broadcaster
+	applyChange     func(appliedChange) // must run on the loop
+	reevaluateForks func()              // likewise
+	timeline        *ownTimeline
 
 	queue     fifo[applyTask]
 	batch     applyBatch
@@ -142,7 +142,7 @@ func (a *applier) apply(entries []*pb.Entry, responses []*pb.Message) error {
 		entries = entries[n:]
 	}
 	put, appliedTerm := a.mail.putNoWake, a.term
-	if appliedTerm != term || size > promptBytes {
+	if appliedTerm != term || size > wakeLoopBytes {
 		put = a.mail.put // the loop resolves proposals of earlier terms, and raft limits what is being applied
 	}
 	put(func(in *mail) {
@@ -179,7 +179,7 @@ func (a *applier) applyDecoded(entries []*pb.Entry, ms membership, changed bool)
 	if len(ms.Members) == 1 && !a.hasReader { // nobody will ask for the entries
 		a.log.Release(last.Index)
 	}
-	if size > promptBytes {
+	if size > wakeLoopBytes {
 		a.log.Applied(last.Index)
 	}
 	a.timeline.noteWrite(a.timeline.lastWriteOf(b.entries...))
@@ -187,7 +187,7 @@ func (a *applier) applyDecoded(entries []*pb.Entry, ms membership, changed bool)
 	if a.index.lag(0)+uint64(len(entries)) > roundEntries {
 		a.mail.wake.notify() // the next round may have waited for these entries
 	}
-	a.index.setMarked(b.mark)
+	a.index.setLastBarrier(b.mark)
 	a.timeline.noteDurable()
 	b.finish(nil)
 	a.stats.Batches.Note(int64(len(b.proposals)))
@@ -229,7 +229,7 @@ func (a *applier) setMembers(ms membership) {
 		a.life.fail(markCopy(a.log, a.peers.self, "another process has become this node, according to the log"))
 	}
 	if len(ms.History.Losses) != len(before.History.Losses) { // before a read can pass the entry
-		a.life.onLoop(a.reviewForks)
+		a.life.onLoop(a.reevaluateForks)
 	}
 	a.addresses.membersChanged(before)
 	a.broadcaster.membersChanged(before)

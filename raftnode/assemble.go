@@ -27,30 +27,30 @@ func assemble(cfg Config, stepped bool) *Group {
 	l := &g.loop
 	run := cfg.Rand()
 	g.loop = loop{
-		peers:        &g.peers,
-		time:         t,
-		life:         &g.life,
-		mail:         &g.mail,
-		index:        &g.index,
-		view:         &g.view,
-		clock:        &g.clock,
-		incoming:     &g.incoming,
-		appender:     &g.appender,
-		applier:      &g.applier,
-		syncer:       &g.syncer,
-		broadcaster:  &g.broadcaster,
-		links:        &g.links.states,
-		validForward: g.validForward,
-		seemsDown:    g.broadcastReceiver.seemsDown,
-		priorities:   &g.priorities,
-		durability:   &g.durability,
-		space:        &g.space,
-		check:        &g.check,
-		endpoints:    &g.endpoints,
-		departure:    &g.departure,
-		health:       &g.health,
-		forks:        &g.forks,
-		trust:        &g.trust,
+		peers:         &g.peers,
+		time:          t,
+		life:          &g.life,
+		mail:          &g.mail,
+		index:         &g.index,
+		view:          &g.view,
+		clock:         &g.clock,
+		incoming:      &g.incoming,
+		appender:      &g.appender,
+		applier:       &g.applier,
+		syncer:        &g.syncer,
+		broadcaster:   &g.broadcaster,
+		links:         &g.links.states,
+		validForward:  g.validForward,
+		seemsDown:     g.broadcastReceiver.seemsDown,
+		priorities:    &g.priorities,
+		durability:    &g.durability,
+		space:         &g.space,
+		check:         &g.check,
+		endpoints:     &g.endpoints,
+		shutdownGuard: &g.shutdownGuard,
+		health:        &g.health,
+		forks:         &g.forks,
+		trust:         &g.trust,
 		state: raftState{
 			time:  t,
 			self:  cfg.NodeID,
@@ -124,7 +124,7 @@ func (g *Group) assembleNetwork(t *timing) {
 	cfg := &g.cfg
 	l := &g.loop
 	peers := &g.peers
-	g.founding = founding{
+	g.bootstrapGuard = bootstrapGuard{
 		peers: peers,
 		time:  t,
 		life:  &g.life,
@@ -155,15 +155,15 @@ func (g *Group) assembleNetwork(t *timing) {
 		transport: endpoints,
 	}
 	g.admission = admission{
-		peers:        peers,
-		time:         t,
-		life:         &g.life,
-		runs:         &g.runs,
-		addresses:    &g.addresses,
-		founding:     &g.founding,
-		admitProgram: cfg.Program.Admit,
-		matchOf:      l.matchOf,
-		incarnations: &g.incarnations,
+		peers:          peers,
+		time:           t,
+		life:           &g.life,
+		runs:           &g.runs,
+		addresses:      &g.addresses,
+		bootstrapGuard: &g.bootstrapGuard,
+		admitProgram:   cfg.Program.Admit,
+		matchOf:        l.matchOf,
+		incarnations:   &g.incarnations,
 	}
 	g.incarnations = incarnations{
 		peers:    peers,
@@ -173,17 +173,17 @@ func (g *Group) assembleNetwork(t *timing) {
 		used:     map[uint64]uint64{},
 	}
 	g.links = links{
-		peers:     peers,
-		time:      t,
-		logger:    cfg.Logger,
-		log:       cfg.Log,
-		life:      &g.life,
-		addresses: &g.addresses,
-		founding:  &g.founding,
-		lost:      l.peerLost,
-		yieldTo:   func(id uint64) { g.mail.call(func() { l.transfer.yieldTo(id) }) },
-		index:     &g.index,
-		states:    linkStates{peers: map[uint64]linkState{}},
+		peers:          peers,
+		time:           t,
+		logger:         cfg.Logger,
+		log:            cfg.Log,
+		life:           &g.life,
+		addresses:      &g.addresses,
+		bootstrapGuard: &g.bootstrapGuard,
+		lost:           l.peerLost,
+		yieldTo:        func(id uint64) { g.mail.call(func() { l.transfer.yieldTo(id) }) },
+		index:          &g.index,
+		states:         linkStates{peers: map[uint64]linkState{}},
 	}
 	g.broadcaster = broadcaster{
 		peers:      peers,
@@ -240,8 +240,8 @@ func (g *Group) assembleStorage(t *timing) {
 		view:     &g.view,
 		stats:    &g.stats,
 		onSync:   cfg.Timings.LogSync,
-		writing:  &l.vitals.appending,
-		syncs:    &l.vitals.syncs,
+		writing:  &l.localHealth.appending,
+		syncs:    &l.localHealth.syncs,
 		incoming: &g.incomingDir,
 		restore:  g.applier.restoreInOrder,
 		syncer:   &g.syncer,
@@ -251,31 +251,31 @@ func (g *Group) assembleStorage(t *timing) {
 		time:    t,
 		log:     cfg.Log,
 		life:    &g.life,
-		writing: &l.vitals.syncing,
-		syncs:   &l.vitals.syncs,
+		writing: &l.localHealth.syncing,
+		syncs:   &l.localHealth.syncs,
 		due:     newSignal(),
 	}
 	g.appender.queue.init()
 	g.applier = applier{
-		time:        t,
-		peers:       peers,
-		log:         cfg.Log,
-		machine:     cfg.Machine,
-		life:        &g.life,
-		mail:        &g.mail,
-		index:       &g.index,
-		stats:       &g.stats,
-		pending:     &g.pending,
-		clock:       &g.clock,
-		snapshots:   &g.snapshots,
-		addresses:   &g.addresses,
-		latency:     &l.vitals.applies,
-		hasReader:   cfg.KeepLog != nil,
-		changed:     cfg.Changed,
-		applyChange: l.applyChange,
-		reviewForks: g.forks.review,
-		timeline:    &g.timeline,
-		broadcaster: &g.broadcaster,
+		time:            t,
+		peers:           peers,
+		log:             cfg.Log,
+		machine:         cfg.Machine,
+		life:            &g.life,
+		mail:            &g.mail,
+		index:           &g.index,
+		stats:           &g.stats,
+		pending:         &g.pending,
+		clock:           &g.clock,
+		snapshots:       &g.snapshots,
+		addresses:       &g.addresses,
+		latency:         &l.localHealth.applies,
+		hasReader:       cfg.KeepLog != nil,
+		changed:         cfg.Changed,
+		applyChange:     l.applyChange,
+		reevaluateForks: g.forks.reevaluate,
+		timeline:        &g.timeline,
+		broadcaster:     &g.broadcaster,
 		batch: applyBatch{
 			origin:  peers.process.run,
 			pending: &g.pending,
@@ -355,19 +355,19 @@ func (g *Group) assembleConsensus(t *timing) {
 		peers:  map[uint64]peerPromise{},
 	}
 	l.elections = elections{
-		state:     state,
-		peers:     peers,
-		time:      t,
-		log:       cfg.Log,
-		index:     &g.index,
-		founding:  &g.founding,
-		isCorrupt: g.check.isCorrupt,
-		joined:    cfg.Joined,
-		tail:      &l.tail,
-		trust:     &g.trust,
-		promise:   &l.promise,
-		health:    &g.health,
-		stepDown:  &l.stepDown,
+		state:          state,
+		peers:          peers,
+		time:           t,
+		log:            cfg.Log,
+		index:          &g.index,
+		bootstrapGuard: &g.bootstrapGuard,
+		isCorrupt:      g.check.isCorrupt,
+		joined:         cfg.Joined,
+		tail:           &l.tail,
+		trust:          &g.trust,
+		promise:        &l.promise,
+		health:         &g.health,
+		stepDown:       &l.stepDown,
 	}
 	l.tail = lostTail{
 		state:  state,
@@ -385,7 +385,7 @@ func (g *Group) assembleConsensus(t *timing) {
 		lease:           &g.lease,
 		links:           &g.links.states,
 		isCorruptMember: g.check.isCorruptMember,
-		reliability:     g.departure.reliability,
+		reliability:     g.shutdownGuard.reliability,
 		priorities:      &g.priorities,
 		health:          &g.health,
 	}
@@ -442,7 +442,7 @@ func (g *Group) assembleMaintenance(t *timing) {
 		isDisputed:      g.check.isDisputed,
 		isHalted:        g.forks.isHalted,
 		timeOfDay:       g.clock.timeOfDay,
-		isLeaving:       g.departure.isLeaving,
+		isLeaving:       g.shutdownGuard.isLeaving,
 		isDependable:    g.health.isDependable,
 		proof:           &l.proof,
 		learners: learners{
@@ -508,7 +508,7 @@ func (g *Group) assembleMaintenance(t *timing) {
 		offers:   map[uint64]offerHistory{},
 	}
 	g.SetPriority(cfg.Priority)
-	g.departure = departure{
+	g.shutdownGuard = shutdownGuard{
 		peers:    peers,
 		time:     t,
 		index:    &g.index,
@@ -523,8 +523,8 @@ func (g *Group) assembleMaintenance(t *timing) {
 		time:      t,
 		links:     &g.links.states,
 		isFit:     l.elections.mayTakeOver,
-		answers:   map[uint64]presence{},
-		isLeaving: func() bool { return g.departure.isCleared() || g.priorities.hasWithdrawn() },
+		answers:   map[uint64]rollCallReply{},
+		isLeaving: func() bool { return g.shutdownGuard.isCleared() || g.priorities.hasWithdrawn() },
 	}
 	g.space = spaceMonitor{
 		state:    state,
@@ -608,7 +608,7 @@ func (g *Group) assembleHealth(t *timing, stepped bool) {
 	if tcp, ok := cfg.Transport.(*transport.TCP); ok {
 		traffic = tcp.Internal().Traffic
 	}
-	l.vitals = vitals{
+	l.localHealth = localHealth{
 		time:     t,
 		log:      cfg.Log,
 		index:    &g.index,
@@ -621,7 +621,7 @@ func (g *Group) assembleHealth(t *timing, stepped bool) {
 		peers:       &g.peers,
 		time:        t,
 		links:       &g.links.states,
-		vitals:      &l.vitals,
+		localHealth: &l.localHealth,
 		space:       &g.space,
 		check:       &g.check,
 		stepDown:    &l.stepDown,
@@ -637,7 +637,7 @@ func (g *Group) assembleHealth(t *timing, stepped bool) {
 		report:   g.health.refresh,
 		transfer: l.transfer.start,
 	}
-	l.proof = syncProof{
+	l.proof = syncProbe{
 		state: &l.state,
 		time:  t,
 	}

@@ -440,7 +440,7 @@ func (m *model) checkProgress(s modelState, there nodeSet) error {
 			winners |= 1 << c
 		}
 	}
-	switch corruptStands := mayStand(true, true, tailWaitElections) && !m.corruptNeverStands; {
+	switch corruptStands := mayCampaign(true, true, tailWaitElections) && !m.corruptNeverStands; {
 	case winners == 0:
 		return fmt.Errorf("nobody is elected by %v", idsOf[there])
 	case winners.size() == 1 && voters.size() > 1 && !corruptStands:

@@ -14,18 +14,18 @@ import (
 // or have stayed away, and members of another cluster have had the time to reach it.
 
 const (
-	// foundingWait is how long a founder listens for members of another cluster, and for founders that cannot be
+	// bootstrapWait is how long a founder listens for members of another cluster, and for founders that cannot be
 	// reached. Nodes look for each other every second. If a machine was away, they may need two more to notice that it
 	// is back.
-	foundingWait      = 3500 * time.Millisecond
-	foundingWaitLocal = 1500 * time.Millisecond // if all nodes are on one machine
-	// foundingMax is how long a founder waits for another founder that accepts connections but does not answer. That
+	bootstrapWait      = 3500 * time.Millisecond
+	bootstrapWaitLocal = 1500 * time.Millisecond // if all nodes are on one machine
+	// bootstrapWaitMax is how long a founder waits for another founder that accepts connections but does not answer. That
 	// process may be opening the data of another cluster.
-	foundingMax = 15 * time.Second
+	bootstrapWaitMax = 15 * time.Second
 )
 
-// founding is what a founder knows about the other founders. It is safe for concurrent use.
-type founding struct {
+// bootstrapGuard is what a founder knows about the other founders. It is safe for concurrent use.
+type bootstrapGuard struct {
 	peers *peerSet
 	time  *timing
 	life  *lifecycle
@@ -34,37 +34,37 @@ type founding struct {
 	waiting bool
 	since   time.Duration
 	wait    time.Duration
-	others  map[uint64]founder
+	others  map[uint64]bootstrapPeerState
 }
 
-// founder is the state of another founder.
-type founder uint8
+// bootstrapPeerState is the state of another founder.
+type bootstrapPeerState uint8
 
 const (
-	founderSilent founder = iota // has not answered
-	founderAbsent                // does not accept connections
-	founderAgrees                // founds the same cluster
+	peerSilent bootstrapPeerState = iota // has not answered
+	peerAbsent                           // does not accept connections
+	peerAgrees                           // founds the same cluster
 )
 
 // begin starts the wait, on a founder with an empty log. addr is this node's address.
-func (f *founding) begin(addr string) {
+func (f *bootstrapGuard) begin(addr string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.waiting = true
 	f.since = f.time.now()
-	f.wait = foundingWait
-	f.others = make(map[uint64]founder)
+	f.wait = bootstrapWait
+	f.others = make(map[uint64]bootstrapPeerState)
 	if host, _, err := net.SplitHostPort(addr); err == nil && (host == "localhost" || net.ParseIP(host).IsLoopback()) {
-		f.wait = foundingWaitLocal
+		f.wait = bootstrapWaitLocal
 	}
 	for _, m := range f.peers.members().Members {
 		if m.ID != f.peers.self {
-			f.others[m.ID] = founderSilent
+			f.others[m.ID] = peerSilent
 		}
 	}
 }
 
-func (f *founding) note(id uint64, is founder) {
+func (f *bootstrapGuard) note(id uint64, is bootstrapPeerState) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if _, listed := f.others[id]; listed {
@@ -73,38 +73,38 @@ func (f *founding) note(id uint64, is founder) {
 }
 
 // isWaiting reports whether it is too early for an election.
-func (f *founding) isWaiting() bool {
+func (f *bootstrapGuard) isWaiting() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if !f.waiting {
 		return false
 	}
-	count := make(map[founder]int)
+	count := make(map[bootstrapPeerState]int)
 	for _, is := range f.others {
 		count[is]++
 	}
 	took := f.time.now() - f.since
-	f.waiting = took < foundingMax &&
-		(count[founderSilent] > 0 || took < f.wait && (count[founderAbsent] > 0 || len(f.others) == 0))
+	f.waiting = took < bootstrapWaitMax &&
+		(count[peerSilent] > 0 || took < f.wait && (count[peerAbsent] > 0 || len(f.others) == 0))
 	return f.waiting
 }
 
 // end is called when the others have founded the cluster. They may need this node to elect the next leader.
-func (f *founding) end() {
+func (f *bootstrapGuard) end() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.waiting = false
 }
 
 // noteAbsent records that a founder is absent, if the error says that nothing listens at its address.
-func (f *founding) noteAbsent(id uint64, err error) {
+func (f *bootstrapGuard) noteAbsent(id uint64, err error) {
 	if dialled := (*net.OpError)(nil); errors.As(err, &dialled) && dialled.Op == "dial" {
-		f.note(id, founderAbsent)
+		f.note(id, peerAbsent)
 	}
 }
 
-// meetForeign stops a founder that has met a node of another cluster. id is the member that the other node looks for.
-func (f *founding) meetForeign(from, id uint64, why error) {
+// failOnForeignCluster stops a founder that has met a node of another cluster. id is the member that the other node looks for.
+func (f *bootstrapGuard) failOnForeignCluster(from, id uint64, why error) {
 	if !f.isWaiting() {
 		return
 	}

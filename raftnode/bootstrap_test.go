@@ -10,7 +10,7 @@ import (
 // part in elections, as everybody does when the leader is gone.
 func TestFounderThatIsLate(t *testing.T) {
 	s := newSteppedGroup(t)
-	s.founding.begin(s.cfg.RaftAddr)
+	s.bootstrapGuard.begin(s.cfg.RaftAddr)
 	s.ticks(25)
 	if s.loop.state.role != raft.StateFollower {
 		t.Fatalf("it is %v before it knows of the others", s.loop.state.role)

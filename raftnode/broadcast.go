@@ -14,7 +14,7 @@ import (
 // repeated.
 //
 // Receivers do notice losses. The sender numbers its messages. Every frame has the number of its first
-// message, and the run of the sender, which changes with a restart. A frame without messages, the pulse, goes
+// message, and the run of the sender, which changes with a restart. A frame without messages, the keepalive, goes
 // out with every heartbeat. So the receiver notices what a full queue, a broken stream or a restart has lost.
 // It also reports a member that stays silent, since that member may have sent anything.
 //
@@ -44,7 +44,7 @@ type BroadcastHandler interface {
 
 // numberedHandler is a BroadcastHandler that also wants the numbers of messages, which are the same at all members.
 type numberedHandler interface {
-	// HeardNumbered follows Heard, and is also called for a pulse. run identifies the process of the sender, and first
+	// HeardNumbered follows Heard, and is also called for a keepalive. run identifies the process of the sender, and first
 	// is the number of the first message. No message of that run with a lower number comes later. The node's own pulses
 	// are reported too, though not its messages.
 	HeardNumbered(from, run, first uint64, messages [][]byte)
@@ -61,13 +61,13 @@ type broadcaster struct {
 	askLeader  func(request) bool // on the loop
 
 	wake  signal
-	ticks int // since the last pulse
+	ticks int // since the last keepalive
 
 	mu           sync.Mutex
 	frame        []byte // space for the header, then messages with their lengths; nil if there are no messages
 	next         uint64 // the number of the next message
 	first        uint64 // the number of the first message in frame
-	pulse        bool   // send a frame even if there are no messages
+	keepalive    bool   // send a frame even if there are no messages
 	wantsReceipt bool   // likewise, and have it answered
 
 	// uncertain means that the group has ended without knowing the outcome of a proposal, which may have had messages.
@@ -134,7 +134,7 @@ func (b *broadcaster) notify(message []byte) {
 
 func (b *broadcaster) run() { b.wake.serve(b.life.ctx, b.flush) }
 
-// tick sends a pulse with every heartbeat, and pursues the missing receipts.
+// tick sends a keepalive with every heartbeat, and pursues the missing receipts.
 func (b *broadcaster) tick(hasLeader bool) {
 	if !b.receiver.isEnabled() || !b.time.heartbeatDue(&b.ticks) {
 		return
@@ -144,7 +144,7 @@ func (b *broadcaster) tick(hasLeader bool) {
 		b.askLeader(r)
 	}
 	b.mu.Lock()
-	b.pulse = true
+	b.keepalive = true
 	b.wantsReceipt = b.wantsReceipt || waits
 	b.mu.Unlock()
 	if b.life.stepped {
@@ -159,21 +159,21 @@ func (b *broadcaster) flush() {
 	b.mu.Lock()
 	frame := b.frame
 	first := b.first
-	pulse := b.pulse
+	keepalive := b.keepalive
 	wantsReceipt := b.wantsReceipt
 	if frame == nil {
 		frame = make([]byte, broadcastHeader)
 		first = b.next
 	}
 	b.frame = nil
-	b.pulse = false
+	b.keepalive = false
 	b.wantsReceipt = false
 	b.mu.Unlock()
-	if pulse {
-		b.receiver.reportOwnPulse(first)
+	if keepalive {
+		b.receiver.reportOwnKeepalive(first)
 		b.receiver.reportSilence()
 	}
-	if len(frame) == broadcastHeader && !pulse && !wantsReceipt {
+	if len(frame) == broadcastHeader && !keepalive && !wantsReceipt {
 		return
 	}
 	frame[0] = frameBroadcast
@@ -183,7 +183,7 @@ func (b *broadcaster) flush() {
 		b.peers.sendAll(transport.Broadcast, frame)
 		return
 	}
-	terms := b.deliveries.termsOf(first, wantsReceipt)
+	terms := b.deliveries.headerFor(first, wantsReceipt)
 	b.peers.sendAll(transport.Broadcast, terms.appendTo([]byte{frameDelivery}), frame[1:])
 }
 
@@ -192,7 +192,7 @@ func (b *broadcaster) withholdFarewell() { b.uncertain = true }
 
 // sendFarewell is called when nothing else of the group runs any more.
 func (b *broadcaster) sendFarewell() {
-	if !b.receiver.isEnabled() || !b.peers.knowFarewell() || b.life.err() != nil || b.uncertain {
+	if !b.receiver.isEnabled() || !b.peers.supportsFarewell() || b.life.err() != nil || b.uncertain {
 		return
 	}
 	b.flush() // what is left
@@ -271,15 +271,15 @@ func (b *broadcastReceiver) receive(from uint64, kind byte, body []byte) {
 	case kind == frameBroadcast:
 		b.deliver(from, nil, r, false)
 	case kind == frameDelivery:
-		terms := readTerms(&r)
+		terms := readDeliveryHeader(&r)
 		b.deliver(from, terms, r, false)
 	case kind == frameNotice:
 		b.handler.Heard(from, [][]byte{body})
 	case kind == framePassedOn, kind == frameDeliveryPassedOn:
 		sender := r.uint64()
-		var terms *deliveryTerms
+		var terms *deliveryHeader
 		if kind == frameDeliveryPassedOn {
-			terms = readTerms(&r)
+			terms = readDeliveryHeader(&r)
 		}
 		if b.peers.isMember(sender) && sender != b.peers.self {
 			b.deliver(sender, terms, r, true)
@@ -326,8 +326,8 @@ func (b *broadcastReceiver) membersChanged(before *membership) {
 	}
 }
 
-// reportOwnPulse tells the handler what a pulse of this node tells the other members.
-func (b *broadcastReceiver) reportOwnPulse(first uint64) {
+// reportOwnKeepalive tells the handler what a keepalive of this node tells the other members.
+func (b *broadcastReceiver) reportOwnKeepalive(first uint64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if h, ok := b.handler.(numberedHandler); ok {
@@ -383,7 +383,7 @@ func (b *broadcastReceiver) reportLoss(from uint64, promised bool) {
 // deliver passes the new messages of a frame to the handler. passedOn means that the frame came through the leader.
 // Frames of a broken stream may arrive after the first frames of its successor. terms is nil if the sender is at a
 // cluster version without receipts, as it may also be while it replays its log.
-func (b *broadcastReceiver) deliver(from uint64, terms *deliveryTerms, r reader, passedOn bool) {
+func (b *broadcastReceiver) deliver(from uint64, terms *deliveryHeader, r reader, passedOn bool) {
 	body := r.b
 	run, first := r.uint64(), r.uint64()
 	var messages [][]byte
@@ -489,7 +489,7 @@ func (b *broadcastReceiver) askForDetour(id uint64, s *broadcastSource, now time
 }
 
 // passOn relays a member's frame to the nodes that have asked for a detour.
-func (b *broadcastReceiver) passOn(from uint64, terms *deliveryTerms, body []byte) {
+func (b *broadcastReceiver) passOn(from uint64, terms *deliveryHeader, body []byte) {
 	for way, until := range b.detours {
 		switch {
 		case b.time.now() > until:

@@ -148,8 +148,8 @@ func TestBroadcastThroughLeader(t *testing.T) {
 			c.net.cut[[2]uint64{from, at}], c.net.cut[[2]uint64{at, from}] = is, is
 		}
 		sent := 0
-		// hear sends messages until so many of them have arrived.
-		hear := func(what string, count int) {
+		// handleReport sends messages until so many of them have arrived.
+		handleReport := func(what string, count int) {
 			last := sent + count
 			c.eventually(what, func() bool {
 				sent++
@@ -162,13 +162,13 @@ func TestBroadcastThroughLeader(t *testing.T) {
 				return newest >= last
 			})
 		}
-		hear("the follower is heard", 1)
+		handleReport("the follower is heard", 1)
 		cut(true)
-		hear("messages come through the leader", 1)
+		handleReport("messages come through the leader", 1)
 		before := len(c.nodes[at].audience.of(from))
-		hear("many do", 100)
+		handleReport("many do", 100)
 		cut(false)
-		hear("they still come", 100)
+		handleReport("they still come", 100)
 		if slices.Contains(c.nodes[at].audience.of(from)[before:], "lost") {
 			t.Error("messages were lost while the direct route opened again")
 		}

@@ -54,16 +54,16 @@ type memberChanges struct {
 	timeOfDay       func() time.Time
 	logMember       func(Member)
 	isDependable    func(id uint64) bool
-	proof           *syncProof
+	proof           *syncProbe
 
 	learners     learners
 	replacements replacements
-	turn         healingTurn
+	reservation  healingReservation
 	// proposed is the index of the last change that this leader has proposed in its term. It is unknownIndex until raft
 	// has assigned the index: raft silently drops a change while another one is not applied.
 	proposed  uint64
 	requester requestID        // of that change
-	unproven  *requestedChange // waits for a syncProof
+	unproven  *requestedChange // waits for a syncProbe
 }
 
 type requestedChange struct {
@@ -151,7 +151,7 @@ func (mc *memberChanges) attempt(r *requestedChange) answer {
 		}
 		return answer{Again: "the leader transfers leadership first"}
 	}
-	if after.voters(everyMember) < ms.voters(everyMember) && !mc.proof.isGiven(after, mc.stays) {
+	if after.voters(everyMember) < ms.voters(everyMember) && !mc.proof.hasQuorum(after, mc.stays) {
 		mc.unproven = r
 		return answer{Wait: true}
 	}

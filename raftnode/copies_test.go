@@ -108,7 +108,7 @@ func TestSilentAddress(t *testing.T) {
 		if err := s.Admit(hello); err == nil || errors.As(err, new(*transport.RefusedError)) {
 			t.Fatalf("the answer is %v", err)
 		}
-		s.now += silentMax / 2
+		s.now += silentRunTimeout / 2
 	}
 	if err := s.Admit(hello); err != nil {
 		t.Error(err)

@@ -17,7 +17,7 @@ import (
 // there is no majority after several rounds, all nodes that have answered count as corrupt.
 //
 // A corrupt node records that durably, and its state is no longer served. Its log is still good, so it stores
-// and acknowledges entries and votes. But it campaigns only if no other node is elected (see mayStand),
+// and acknowledges entries and votes. But it campaigns only if no other node is elected (see mayCampaign),
 // transfers leadership, and sends no snapshots.
 
 const (
@@ -39,8 +39,8 @@ const (
 
 // The kinds of verdicts in a frameVerdict, about its receiver.
 const (
-	verdictProven = 0 // a majority has another hash
-	verdictDoubt  = 1 // states differ, and there is no majority
+	verdictProven     = 0 // a majority has another hash
+	verdictNoMajority = 1 // states differ, and there is no majority
 )
 
 // stateCheck compares the states of the nodes, and knows which are corrupt. The loop drives it; corruptReason,
@@ -66,9 +66,9 @@ type stateCheck struct {
 
 	askedBy, asked uint64 // on a follower: the sender and the index of a request that it cannot answer yet
 
-	// doubtful has the members that were found corrupt together with this node, without a majority, and the entry that
+	// suspects has the members that were found corrupt together with this node, without a majority, and the entry that
 	// showed it. This node repeats the verdict until they confirm it, since no other node may know.
-	doubtful map[uint64]uint64
+	suspects map[uint64]uint64
 	repeated time.Duration
 }
 
@@ -94,7 +94,7 @@ func (c *stateCheck) interval() time.Duration        { return checkElections * c
 func (c *stateCheck) forget(id uint64) {
 	delete(c.bad, id)
 	delete(c.round.answers, id)
-	delete(c.doubtful, id)
+	delete(c.suspects, id)
 }
 
 // markCorrupt declares this node corrupt, permanently.
@@ -124,7 +124,7 @@ func (g *Internal) ProvenCorrupt() bool {
 // advice tells the operator what to do about a corrupt node. If no majority can tell which state is right, that node
 // may hold the only correct copy.
 func (c *stateCheck) advice() string {
-	if len(c.doubtful) > 0 || strings.HasPrefix(c.corruptReason(), undecidedWhy) {
+	if len(c.suspects) > 0 || strings.HasPrefix(c.corruptReason(), undecidedWhy) {
 		return "keep all data directories: RECOVERY.md says how to choose the state that counts"
 	}
 	return "replace its data directory"
@@ -192,7 +192,7 @@ func (c *stateCheck) answerRequest() {
 // handleAnswer handles a member's answer.
 func (c *stateCheck) handleAnswer(from, index, hash, kind uint64) {
 	if kind == checkCorrupt {
-		delete(c.doubtful, from)
+		delete(c.suspects, from)
 	}
 	if !c.state.isLeader() {
 		return
@@ -282,32 +282,32 @@ func (c *stateCheck) reportCorrupt(id, right uint64) {
 
 // reportUndecided declares all members that have answered corrupt, this node last.
 func (c *stateCheck) reportUndecided() {
-	c.doubtful = make(map[uint64]uint64)
+	c.suspects = make(map[uint64]uint64)
 	for id := range c.round.answers {
 		if id != c.peers.self {
-			c.doubtful[id] = c.round.index
+			c.suspects[id] = c.round.index
 			c.noteCorruptMember(id)
 		}
 	}
 	c.repeated = c.time.now() - c.interval()
 	c.repeatUndecided()
-	c.handleVerdict(c.peers.self, c.round.index, 0, verdictDoubt)
+	c.handleVerdict(c.peers.self, c.round.index, 0, verdictNoMajority)
 }
 
 func (c *stateCheck) repeatUndecided() {
-	if len(c.doubtful) == 0 || c.time.now()-c.repeated < c.interval() {
+	if len(c.suspects) == 0 || c.time.now()-c.repeated < c.interval() {
 		return
 	}
 	c.repeated = c.time.now()
-	for id, index := range c.doubtful {
-		c.peers.send(id, encodeNumbers(frameVerdict, index, 0, verdictDoubt))
+	for id, index := range c.suspects {
+		c.peers.send(id, encodeNumbers(frameVerdict, index, 0, verdictNoMajority))
 	}
 }
 
 // handleVerdict handles the verdict that this node is corrupt.
 func (c *stateCheck) handleVerdict(from, index, right, kind uint64) {
 	hash, ok := c.hash(index)
-	if kind == verdictDoubt {
+	if kind == verdictNoMajority {
 		c.markCorrupt(fmt.Sprintf("%s after log entry %d, and no majority shows which is right", undecidedWhy, index))
 		if from != c.peers.self {
 			c.peers.send(from, encodeNumbers(frameCheckResp, index, 0, checkCorrupt))

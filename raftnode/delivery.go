@@ -111,11 +111,11 @@ func (s *deliveries) end(d *delivery, next uint64) (waits bool) {
 	return true
 }
 
-// termsOf returns the terms of the frame whose first message has the given number.
-func (s *deliveries) termsOf(first uint64, wantsReceipt bool) deliveryTerms {
+// headerFor returns the terms of the frame whose first message has the given number.
+func (s *deliveries) headerFor(first uint64, wantsReceipt bool) deliveryHeader {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	t := deliveryTerms{promised: min(s.succeeded, first), applied: s.after, wantsReceipt: wantsReceipt}
+	t := deliveryHeader{promised: min(s.succeeded, first), applied: s.after, wantsReceipt: wantsReceipt}
 	for d := range s.open {
 		if d.first < first {
 			t.promised = first
@@ -235,8 +235,8 @@ func (s *deliveries) tryExpire(d *delivery) bool {
 	return true
 }
 
-// deliveryTerms is what a frameDelivery has before the body of a frameBroadcast.
-type deliveryTerms struct {
+// deliveryHeader is what a frameDelivery has before the body of a frameBroadcast.
+type deliveryHeader struct {
 	// promised is the number from which no message before the frame is part of a delivery that has succeeded or still
 	// may.
 	promised     uint64
@@ -248,9 +248,9 @@ type deliveryTerms struct {
 }
 
 // hasVoter returns false if t is nil.
-func (t *deliveryTerms) hasVoter(id uint64) bool { return t != nil && slices.Contains(t.voters, id) }
+func (t *deliveryHeader) hasVoter(id uint64) bool { return t != nil && slices.Contains(t.voters, id) }
 
-func (t *deliveryTerms) appendTo(b []byte) []byte {
+func (t *deliveryHeader) appendTo(b []byte) []byte {
 	b = binary.AppendUvarint(b, t.promised)
 	b = binary.AppendUvarint(b, t.applied)
 	for _, id := range t.voters {
@@ -263,8 +263,8 @@ func (t *deliveryTerms) appendTo(b []byte) []byte {
 	return append(b, 0)
 }
 
-func readTerms(r *reader) *deliveryTerms {
-	t := &deliveryTerms{promised: r.uvarint(), applied: r.uvarint()}
+func readDeliveryHeader(r *reader) *deliveryHeader {
+	t := &deliveryHeader{promised: r.uvarint(), applied: r.uvarint()}
 	for id := r.uvarint(); id != 0 && !r.bad; id = r.uvarint() {
 		t.voters = append(t.voters, id)
 	}

@@ -20,19 +20,19 @@ const maxApplyLag = time.Second
 
 // elections decides when this node votes and when it campaigns, beyond raft's own rules. The loop owns it.
 type elections struct {
-	state     *raftState
-	peers     *peerSet
-	time      *timing
-	log       *raftlog.Log
-	index     *logIndexes
-	founding  *founding
-	tail      *lostTail
-	trust     *leaderTrust
-	promise   *ownPromise
-	stepDown  *stepDown
-	health    *healthMonitor
-	isCorrupt func() bool
-	joined    bool // see Config.Joined
+	state          *raftState
+	peers          *peerSet
+	time           *timing
+	log            *raftlog.Log
+	index          *logIndexes
+	bootstrapGuard *bootstrapGuard
+	tail           *lostTail
+	trust          *leaderTrust
+	promise        *ownPromise
+	stepDown       *stepDown
+	health         *healthMonitor
+	isCorrupt      func() bool
+	joined         bool // see Config.Joined
 
 	abstained bool // at the last tick it was too early for an election
 }
@@ -52,7 +52,7 @@ func (e *elections) start() error {
 func (e *elections) tickRaft() {
 	waited := e.abstained
 	if waited && e.state.lead != raft.None {
-		e.founding.end()
+		e.bootstrapGuard.end()
 	}
 	e.abstained = e.abstains()
 	switch {
@@ -82,7 +82,7 @@ func (e *elections) awaitsDisk() bool {
 
 // abstains reports whether this node must neither campaign nor vote.
 func (e *elections) abstains() bool {
-	return e.founding.isWaiting() || !e.isAdmitted() || e.trust.conflictReason() != ""
+	return e.bootstrapGuard.isWaiting() || !e.isAdmitted() || e.trust.conflictReason() != ""
 }
 
 // isAdmitted reports whether the applied members include this data directory. Earlier members give their vote to a
@@ -137,7 +137,7 @@ func (e *elections) mayTakeOver() bool {
 func (e *elections) mayRequest(m *pb.Message) bool {
 	now := e.time.now()
 	free := e.promise.sinceEnd(now)
-	stands := mayStand(e.isCorrupt(), e.isLagging(), int(free/e.time.election())) && !e.stepDown.holdsBack(free)
+	stands := mayCampaign(e.isCorrupt(), e.isLagging(), int(free/e.time.election())) && !e.stepDown.delaysCampaign(free)
 	return !e.breaksPromise(m, now) && e.mayElect(e.tail.ownEnd()) && (m.GetType() != pb.MsgPreVote || stands)
 }
 

@@ -98,7 +98,7 @@ func TestReleasedFrames(t *testing.T) {
 		"check-answer":  encodeNumbers(frameCheckResp, 300, 1<<63, checkAnswer),
 		"check-corrupt": encodeNumbers(frameCheckResp, 300, 0, checkCorrupt),
 		"verdict":       encodeNumbers(frameVerdict, 300, 1<<63, verdictProven),
-		"doubt":         encodeNumbers(frameVerdict, 300, 0, verdictDoubt),
+		"doubt":         encodeNumbers(frameVerdict, 300, 0, verdictNoMajority),
 		"space":         encodeNumbers(frameSpace, 8, uint64(SpaceLow)),
 		"broadcast":     broadcast,
 		"farewell":      farewell,

@@ -120,8 +120,8 @@ func (f *forwarder) handleAck(term, origin, next uint64) {
 	}
 }
 
-// forwardedLately is how long a follower is assumed to have writers after it has forwarded a proposal.
-const forwardedLately = 50 * time.Millisecond
+// recentForwardWindow is how long a follower is assumed to have writers after it has forwarded a proposal.
+const recentForwardWindow = 50 * time.Millisecond
 
 // forwardReceiver lets a leader take each forwarded proposal once and in order. Its state is that of the current term.
 // The loop owns it.
@@ -163,7 +163,7 @@ func (r *forwardReceiver) receive(from uint64, f forward) (first uint64, payload
 // hasWriters reports whether clients of a follower have written lately.
 func (r *forwardReceiver) hasWriters(follower uint64) bool {
 	at, ever := r.lastAt[follower]
-	return ever && r.time.now()-at < forwardedLately
+	return ever && r.time.now()-at < recentForwardWindow
 }
 
 // tick acknowledges the frames since the last tick. No client waits for an acknowledgement, which only has to arrive

@@ -38,14 +38,14 @@ const (
 	frameSynced     = 24 // how far a node has synced its log: see appender.go
 	frameGossip     = 25 // see Group.Gossip
 
-	frameDelivery         = 26 // a frameBroadcast with deliveryTerms: see delivery.go
+	frameDelivery         = 26 // a frameBroadcast with deliveryHeader: see delivery.go
 	frameDeliveryPassedOn = 27 // a framePassedOn with them
 	frameReceipt          = 28 // the answer to both
 
-	frameWhere     = 32 // asks where the receiver reaches the other members: see address.go
-	frameEndpoints = 33 // the answer, as JSON
-	frameRollCall  = 34 // a call, as JSON: see shutdown.go
-	framePresence  = 35 // the answer, as JSON
+	frameWhere         = 32 // asks where the receiver reaches the other members: see address.go
+	frameEndpoints     = 33 // the answer, as JSON
+	frameRollCall      = 34 // a call, as JSON: see shutdown.go
+	frameRollCallReply = 35 // the answer, as JSON
 
 	frameHealth = 37 // a health.Report
 	frameProbe  = 38 // a timestamp and optional padding, on the bulk stream

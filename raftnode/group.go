@@ -49,24 +49,24 @@ type Group struct {
 	broadcaster broadcaster
 
 	// The parts that the loop drives, and that have some methods for other goroutines.
-	priorities priorities
-	durability durability
-	space      spaceMonitor
-	check      stateCheck
-	endpoints  endpointSearch
-	departure  departure
-	roll       rollCall
-	promises   peerPromises
-	health     healthMonitor
-	timeline   ownTimeline
-	forks      forkMonitor
-	trust      leaderTrust
+	priorities    priorities
+	durability    durability
+	space         spaceMonitor
+	check         stateCheck
+	endpoints     endpointSearch
+	shutdownGuard shutdownGuard
+	roll          rollCall
+	promises      peerPromises
+	health        healthMonitor
+	timeline      ownTimeline
+	forks         forkMonitor
+	trust         leaderTrust
 
 	// The parts that the transport's goroutines call.
 	admission         admission
 	incarnations      incarnations
 	runs              runs
-	founding          founding
+	bootstrapGuard    bootstrapGuard
 	links             links
 	incoming          snapshotReceiver
 	broadcastReceiver broadcastReceiver
@@ -164,9 +164,9 @@ func (g *Group) startRaft() (err error) {
 		}
 	}()
 	last := lastIndex(g.cfg.Log)
-	g.appender.ownEntry = last
+	g.appender.lastControlEntry = last
 	if g.cfg.Founder && last == raftlog.InitialPosition.Index {
-		g.founding.begin(g.cfg.RaftAddr)
+		g.bootstrapGuard.begin(g.cfg.RaftAddr)
 	}
 	return g.loop.start(&raft.Config{
 		ID:                        g.cfg.NodeID,

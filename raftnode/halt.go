@@ -121,7 +121,7 @@ func (f *forkMonitor) start() error {
 	}
 	f.stored = stored
 	f.published.Store(&forkView{})
-	f.review()
+	f.reevaluate()
 	return err
 }
 
@@ -161,7 +161,7 @@ func (f *forkMonitor) receive(from uint64, kind byte, body []byte) {
 
 // becameLeader sends the report ahead of the first entries and heartbeats, so that followers need not ask for it.
 func (f *forkMonitor) becameLeader() {
-	f.review()
+	f.reevaluate()
 	if own := f.current().report; len(own.Epochs) > 0 {
 		frame := encodeJSON(frameHistory, own)
 		f.peers.sendAll(transport.Control, frame)
@@ -190,16 +190,16 @@ func (f *forkMonitor) logEvent(e history.Event) answer {
 	return answer{Wait: true}
 }
 
-// hear handles a fresh report. It stops this node if the cluster serves on another branch, and this one has no writes
+// handleReport handles a fresh report. It stops this node if the cluster serves on another branch, and this one has no writes
 // that anybody wants.
-func (f *forkMonitor) hear(r history.Report) {
+func (f *forkMonitor) handleReport(r history.Report) {
 	if r.Holder.Node == f.peers.self { // in a refusal by this node
 		return
 	}
 	serves := r.Led && !r.Halted
 	r.Led = r.Led || f.reports[r.Holder.Node].Led // an election on the other branch does not release a witness
 	f.reports[r.Holder.Node] = r
-	f.review()
+	f.reevaluate()
 	c := history.Compare(f.current().report.Timeline, r.Timeline)
 	if c.Relation == history.Forked && !c.Holds && serves && f.time.now()-f.ledAt > 2*f.time.election() {
 		f.life.fail(fmt.Errorf("%w: %v serves without the entries after %d, which have no writes or whose loss was "+
@@ -207,8 +207,8 @@ func (f *forkMonitor) hear(r history.Report) {
 	}
 }
 
-// review compares all reports with this node's present timeline, and publishes the result.
-func (f *forkMonitor) review() {
+// reevaluate compares all reports with this node's present timeline, and publishes the result.
+func (f *forkMonitor) reevaluate() {
 	last := lastIndex(f.log)
 	t, logged, err := f.timeline.read(last, f.state.term)
 	if err != nil { // the next tick tries again, and the applier reports damage
@@ -332,7 +332,7 @@ func (t *leaderTrust) accepts(m *pb.Message) bool {
 // the result is open. If the leader lacks entries, that exchange proves the fork once the leader has committed its
 // epoch.
 func (t *leaderTrust) check(leader leadership) bool {
-	t.forks.review()
+	t.forks.reevaluate()
 	own, theirs := t.forks.current().report, t.forks.reportOf(leader.id)
 	relation := history.Compare(theirs.Log(), own.Timeline).Relation
 	epoch := own.Current().Term

@@ -17,7 +17,7 @@ import (
 // healing.go.
 
 // CheckHealing asks the leader whether it would admit the healing of a member, once that member is silent. The result
-// is nil if so. The leader then refuses the same question about other members for a while: see healingTurn.
+// is nil if so. The leader then refuses the same question about other members for a while: see healingReservation.
 func (g *Internal) CheckHealing(id uint64, timeout time.Duration) *healing.Refusal {
 	if refused := g.peers.members().supportsHealing(); refused != nil {
 		return refused
@@ -141,16 +141,16 @@ func (ms membership) checkSuccessor(node Member, old uint64) error {
 	return nil
 }
 
-// healingTurn names the member that was last told that it may stop in order to heal. Without turns, two members would
+// healingReservation names the member that was last told that it may stop in order to heal. Without turns, two members would
 // stop together, each relying on the other. A turn lasts until the silence of the member shows. A new leader refuses
 // for that long anyway.
-type healingTurn struct {
+type healingReservation struct {
 	member uint64
 	until  time.Duration
 }
 
-// turnElections is the length of a healingTurn, in election timeouts.
-const turnElections = 3
+// reservationElections is the length of a healingReservation, in election timeouts.
+const reservationElections = 3
 
 // serveCheckHealing serves Internal.CheckHealing, on the leader.
 func (mc *memberChanges) serveCheckHealing(id uint64) answer {
@@ -161,18 +161,18 @@ func (mc *memberChanges) serveCheckHealing(id uint64) answer {
 		return refusedBy(err)
 	}
 	now := mc.time.now()
-	if mc.turn.member != id && now < mc.turn.until {
-		return refusedBy(healing.Refuse(healing.Busy, "node %d is about to heal", mc.turn.member))
+	if mc.reservation.member != id && now < mc.reservation.until {
+		return refusedBy(healing.Refuse(healing.Busy, "node %d is about to heal", mc.reservation.member))
 	}
-	mc.turn = healingTurn{id, now + turnElections*mc.time.election()}
-	if !mc.proof.isGiven(*mc.peers.members(), mc.soundWithout(id)) {
+	mc.reservation = healingReservation{id, now + reservationElections*mc.time.election()}
+	if !mc.proof.hasQuorum(*mc.peers.members(), mc.healthyExcept(id)) {
 		return answer{Again: "the other voters have yet to sync a fresh entry"}
 	}
 	return answer{}
 }
 
-// soundWithout selects the members on which the healing of another one can rely.
-func (mc *memberChanges) soundWithout(id uint64) func(Member) bool {
+// healthyExcept selects the members on which the healing of another one can rely.
+func (mc *memberChanges) healthyExcept(id uint64) func(Member) bool {
 	return func(m Member) bool { return m.ID != id && mc.isDependable(m.ID) && !mc.isCorruptMember(m.ID) }
 }
 
@@ -185,7 +185,7 @@ func (mc *memberChanges) checkHealing(ms membership, id uint64) error {
 	history := ms.Ledger.Members[id]
 	other := ms.Ledger.Underway
 	voters := ms.voters(everyMember)
-	healthy := ms.voters(mc.soundWithout(id))
+	healthy := ms.voters(mc.healthyExcept(id))
 	switch {
 	case mc.isHalted():
 		return healing.Refuse(healing.Unavailable, "the cluster is halted: see redoubt status")

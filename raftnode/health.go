@@ -29,7 +29,7 @@ type healthMonitor struct {
 	peers       *peerSet
 	time        *timing
 	links       *linkStates
-	vitals      *vitals
+	localHealth *localHealth
 	space       *spaceMonitor
 	check       *stateCheck
 	stepDown    *stepDown
@@ -80,7 +80,7 @@ func (h *healthMonitor) tick() {
 func (h *healthMonitor) refresh() {
 	now := h.time.now()
 	h.due = now + health.Interval - h.time.tick/2 // ticks jitter
-	own := h.vitals.measure(now)
+	own := h.localHealth.measure(now)
 	own.Space = uint8(h.space.ownSpace())
 	own.Corrupt = h.check.isCorrupt()
 	own.Reluctant = !h.state.isLeader() && !h.mayTakeOver()
@@ -147,9 +147,9 @@ func (s *raftState) matches() map[uint64]uint64 {
 	return all
 }
 
-// syncProof has members prove that their disks work, before the group gives up another member. In an idle group, a
+// syncProbe has members prove that their disks work, before the group gives up another member. In an idle group, a
 // hung disk lacks no entry. The loop owns it.
-type syncProof struct {
+type syncProbe struct {
 	state *raftState
 	time  *timing
 
@@ -157,9 +157,9 @@ type syncProof struct {
 	expires     time.Duration
 }
 
-// demand returns the index of a fresh entry, on the leader. It logs an empty one if necessary, which members sync
+// probeIndex returns the index of a fresh entry, on the leader. It logs an empty one if necessary, which members sync
 // whatever their settings.
-func (p *syncProof) demand() uint64 {
+func (p *syncProbe) probeIndex() uint64 {
 	if now := p.time.now(); p.term != p.state.term || now >= p.expires {
 		if p.state.rn.Propose(nil) != nil { // leadership is being transferred
 			return unknownIndex
@@ -171,9 +171,9 @@ func (p *syncProof) demand() uint64 {
 	return p.index
 }
 
-// isGiven reports whether a majority of the voters is eligible and has synced a fresh entry.
-func (p *syncProof) isGiven(ms membership, eligible func(Member) bool) bool {
-	index := p.demand()
+// hasQuorum reports whether a majority of the voters is eligible and has synced a fresh entry.
+func (p *syncProbe) hasQuorum(ms membership, eligible func(Member) bool) bool {
+	index := p.probeIndex()
 	matches := p.state.matches()
 	if ms.voters(func(m Member) bool { return eligible(m) && matches[m.ID] >= index }) <= ms.voters(everyMember)/2 {
 		return false
@@ -192,8 +192,8 @@ const (
 	cpuInterval     = 2 * time.Second
 )
 
-// vitals measures this node's disk, applier and CPU. The loop calls its methods.
-type vitals struct {
+// localHealth measures this node's disk, applier and CPU. The loop calls its methods.
+type localHealth struct {
 	time     *timing
 	log      *raftlog.Log
 	index    *logIndexes
@@ -220,9 +220,9 @@ type entryReporter interface {
 }
 
 // noteWakeup records how late a tick has arrived.
-func (v *vitals) noteWakeup(late time.Duration) { v.wakeups.Add(v.time.now(), late, 1) }
+func (v *localHealth) noteWakeup(late time.Duration) { v.wakeups.Add(v.time.now(), late, 1) }
 
-func (v *vitals) measure(now time.Duration) health.Vitals {
+func (v *localHealth) measure(now time.Duration) health.Vitals {
 	m := &v.last
 	v.measureApplier(now)
 	m.Commit = v.index.committed()
@@ -244,7 +244,7 @@ func (v *vitals) measure(now time.Duration) health.Vitals {
 	return *m
 }
 
-func (v *vitals) measureApplier(now time.Duration) {
+func (v *localHealth) measureApplier(now time.Duration) {
 	m := &v.last
 	applied := v.index.applied()
 	executing := uint64(0)

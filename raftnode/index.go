@@ -21,7 +21,7 @@ const (
 type logIndexes struct {
 	commitIndex  atomic.Uint64
 	appliedIndex atomic.Uint64
-	markIndex    atomic.Uint64 // the last empty entry that was applied: see Group.SyncAll
+	barrierIndex atomic.Uint64 // the last empty entry that was applied: see Group.SyncAll
 	entryNanos   atomic.Int64  // see entryTime; 0 until an entry is applied
 
 	mu      sync.Mutex
@@ -39,11 +39,11 @@ type appliedWaiter struct {
 	since time.Duration // when expire first saw the waiter
 }
 
-func (x *logIndexes) committed() uint64         { return x.commitIndex.Load() }
-func (x *logIndexes) applied() uint64           { return x.appliedIndex.Load() }
-func (x *logIndexes) marked() uint64            { return x.markIndex.Load() }
-func (x *logIndexes) setCommitted(index uint64) { x.commitIndex.Store(index) }
-func (x *logIndexes) setMarked(index uint64)    { x.markIndex.Store(index) }
+func (x *logIndexes) committed() uint64           { return x.commitIndex.Load() }
+func (x *logIndexes) applied() uint64             { return x.appliedIndex.Load() }
+func (x *logIndexes) lastBarrier() uint64         { return x.barrierIndex.Load() }
+func (x *logIndexes) setCommitted(index uint64)   { x.commitIndex.Store(index) }
+func (x *logIndexes) setLastBarrier(index uint64) { x.barrierIndex.Store(index) }
 
 // setApplied publishes the applied index and wakes the reads that wait for it.
 func (x *logIndexes) setApplied(index uint64) {

@@ -36,8 +36,8 @@ type lease struct {
 	// assumedUntil is like until, but also counts on voters that announce no promise. Only leader-only work uses it.
 	assumedUntil atomic.Int64
 
-	barredTerm uint64        // the term in which this node began to transfer leadership, and so takes no lease
-	notBefore  time.Duration // rounds that began earlier grant no lease, because the members have changed since
+	revokedTerm uint64        // the term in which this node began to transfer leadership, and so takes no lease
+	notBefore   time.Duration // rounds that began earlier grant no lease, because the members have changed since
 }
 
 // readIndex returns the commit index, and whether the lease allows a read at that index.
@@ -69,7 +69,7 @@ func (l *lease) extend(term uint64, start, promise time.Duration, assumed bool) 
 	if assumed {
 		end = &l.assumedUntil
 	}
-	if promise > 0 && !l.isBarred(term) && start >= l.notBefore {
+	if promise > 0 && !l.isRevoked(term) && start >= l.notBefore {
 		until := int64(start) + int64(float64(promise)*(1-leaseDrift))
 		end.Store(max(end.Load(), until))
 	}
@@ -83,16 +83,16 @@ func (l *lease) end() {
 	}
 }
 
-// bar ends the lease for the rest of a term.
-func (l *lease) bar(term uint64) {
-	l.barredTerm = term
+// revoke ends the lease for the rest of a term.
+func (l *lease) revoke(term uint64) {
+	l.revokedTerm = term
 	l.end()
 }
 
-func (l *lease) isBarred(term uint64) bool { return l.barredTerm == term }
+func (l *lease) isRevoked(term uint64) bool { return l.revokedTerm == term }
 
 // needsRenewal reports whether the leader should confirm the lease with every heartbeat, even without reads.
-func (l *lease) needsRenewal(term uint64) bool { return l.forReads && !l.isBarred(term) }
+func (l *lease) needsRenewal(term uint64) bool { return l.forReads && !l.isRevoked(term) }
 
 // membersChanged ends the lease. The majority that granted it intersects every majority after one change of
 // members, but not after two.

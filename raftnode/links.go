@@ -18,16 +18,16 @@ import (
 // links tracks which peers this node is connected to, and why not to the others. It stops the node if the refusals of
 // its peers prove that it must not run. The transport's goroutines call it.
 type links struct {
-	peers     *peerSet
-	time      *timing
-	logger    *zap.Logger
-	log       *raftlog.Log
-	index     *logIndexes
-	life      *lifecycle
-	addresses *addressBook
-	founding  *founding
-	yieldTo   func(id uint64) // queues leaderTransfer.yieldTo for the loop
-	lost      func(id uint64) // tells the loop that a stream has broken
+	peers          *peerSet
+	time           *timing
+	logger         *zap.Logger
+	log            *raftlog.Log
+	index          *logIndexes
+	life           *lifecycle
+	addresses      *addressBook
+	bootstrapGuard *bootstrapGuard
+	yieldTo        func(id uint64) // queues leaderTransfer.yieldTo for the loop
+	lost           func(id uint64) // tells the loop that a stream has broken
 
 	states     linkStates
 	roundTrips roundTrips
@@ -40,7 +40,7 @@ func (k *links) noteHello(h transport.Hello) {
 // peerUp records that a peer and this node have admitted each other.
 func (k *links) peerUp(id uint64) {
 	k.states.update(id, func(s *linkState) { *s = linkState{connected: true, reports: s.reports} })
-	k.founding.note(id, founderAgrees)
+	k.bootstrapGuard.note(id, peerAgrees)
 	k.logger.Info("peer connected", zap.Uint64("peer", id))
 }
 
@@ -53,7 +53,7 @@ func (k *links) peerDown(id uint64, err error) {
 
 // dialFailed records a failed attempt to reach a peer.
 func (k *links) dialFailed(id uint64, addr string, err error) {
-	k.founding.noteAbsent(id, err)
+	k.bootstrapGuard.noteAbsent(id, err)
 	k.states.update(id, func(s *linkState) { s.portClosed = errors.Is(err, syscall.ECONNREFUSED) })
 	if k.states.noteFailure(id, addr+": "+err.Error(), k.time.now()) {
 		k.logger.Warn("peer not reached", zap.Uint64("peer", id), zap.String("address", addr), zap.Error(err))
@@ -67,9 +67,9 @@ func (k *links) refused(id uint64, err *transport.RefusedError) {
 	k.states.noteFailure(id, err.Detail, k.time.now())
 	switch err.Code {
 	case transport.RefusedCluster:
-		k.founding.meetForeign(id, k.peers.self, err)
+		k.bootstrapGuard.failOnForeignCluster(id, k.peers.self, err)
 	case transport.RefusedProgram: // a founder of the same cluster, since the cluster is checked first
-		k.founding.note(id, founderAgrees)
+		k.bootstrapGuard.note(id, peerAgrees)
 	}
 	if err.Code == transport.RefusedNode || err.Code == transport.RefusedCluster { // another node has the address
 		k.addresses.tryAlternative(id)
@@ -94,30 +94,30 @@ func (k *links) refused(id uint64, err *transport.RefusedError) {
 	}
 	switch err.Code {
 	case transport.RefusedRemoved:
-		if k.believesRemoval(id, err) {
+		if k.trustsRemoval(id, err) {
 			k.life.fail(markRemoved(k.log, k.peers.self, fmt.Sprintf("as reported by node %d", id)))
 		}
 	case transport.RefusedCopy:
 		k.life.fail(markCopy(k.log, k.peers.self, fmt.Sprintf("node %d says: %s", id, err.Detail)))
 	case transport.RefusedIncarnation:
-		k.founding.note(id, founderSilent) // it appears to have a cluster
-		if !k.isOfStranger(id, err) {
+		k.bootstrapGuard.note(id, peerSilent) // it appears to have a cluster
+		if !k.isFromStranger(id, err) {
 			k.yieldTo(id)
 		}
-		if fatal := k.weighRefusal(id, err, lasted); fatal != nil {
+		if fatal := k.fatalRefusal(id, err, lasted); fatal != nil {
 			k.life.fail(fatal)
 		}
 	}
 }
 
-// isOfThisCluster reports whether a refusal proves its origin. The cluster id does not, because it may be derived from
+// isFromThisCluster reports whether a refusal proves its origin. The cluster id does not, because it may be derived from
 // names that another installation has too.
-func (k *links) isOfThisCluster(id uint64, err *transport.RefusedError) bool {
+func (k *links) isFromThisCluster(id uint64, err *transport.RefusedError) bool {
 	return err.Former || err.By != 0 && err.By == k.knownIncarnation(id)
 }
 
-// isOfStranger reports whether a refusal comes from another node than the member that this node knows.
-func (k *links) isOfStranger(id uint64, err *transport.RefusedError) bool {
+// isFromStranger reports whether a refusal comes from another node than the member that this node knows.
+func (k *links) isFromStranger(id uint64, err *transport.RefusedError) bool {
 	known := k.knownIncarnation(id)
 	return err.By != 0 && known != 0 && err.By != known
 }
@@ -132,29 +132,29 @@ func (k *links) knownIncarnation(id uint64) uint64 {
 	return m.Incarnation
 }
 
-// believesRemoval reports whether this node takes a peer's word for its removal, which is permanent.
-func (k *links) believesRemoval(id uint64, err *transport.RefusedError) bool {
+// trustsRemoval reports whether this node takes a peer's word for its removal, which is permanent.
+func (k *links) trustsRemoval(id uint64, err *transport.RefusedError) bool {
 	ms := k.peers.members()
 	olderRelease := err.By == 0 && ms.version() < gate.Healing // it cannot prove anything
 	nothingToLose := ms.incarnationOf(id) == 0 && ms.incarnationOf(k.peers.self) != k.peers.process.incarnation &&
 		!k.hasEntries()
-	return k.isOfThisCluster(id, err) || olderRelease || nothingToLose
+	return k.isFromThisCluster(id, err) || olderRelease || nothingToLose
 }
 
 func (k *links) hasEntries() bool { return lastIndex(k.log) > raftlog.InitialPosition.Index }
 
-// weighRefusal returns the error with which this node stops because a peer refuses its incarnation, or nil.
+// fatalRefusal returns the error with which this node stops because a peer refuses its incarnation, or nil.
 //
 // One refusal is proof if it rests on a later membership than one that has this node. Without proof, the peer may be
 // behind with the log or belong to another cluster, so a node that was ever admitted stops only when all members have
 // refused it for some time. A new data directory gives up sooner, above all while it might found a cluster with other
 // nodes that have lost their data.
-func (k *links) weighRefusal(id uint64, err *transport.RefusedError, lasted time.Duration) error {
+func (k *links) fatalRefusal(id uint64, err *transport.RefusedError, lasted time.Duration) error {
 	self := k.peers.self
 	incarnation := k.peers.process.incarnation
 	ms, index := k.peers.membersAsOf(k.index.applied())
 	listed := ms.incarnationOf(self) == incarnation
-	decisive := listed && index > 0 && k.isOfThisCluster(id, err)
+	decisive := listed && index > 0 && k.isFromThisCluster(id, err)
 	replaced := &ReplacedError{NodeID: self, Incarnation: incarnation, Peer: id, Detail: err.Detail}
 	switch {
 	case decisive && err.Index <= index:
@@ -162,12 +162,12 @@ func (k *links) weighRefusal(id uint64, err *transport.RefusedError, lasted time
 	case decisive || err.Former:
 		return replaced
 	}
-	k.states.update(id, func(s *linkState) { s.disowns = true })
-	all := !slices.ContainsFunc(ms.Members, func(m Member) bool { return m.ID != self && !k.states.get(m.ID).disowns })
+	k.states.update(id, func(s *linkState) { s.rejects = true })
+	all := !slices.ContainsFunc(ms.Members, func(m Member) bool { return m.ID != self && !k.states.get(m.ID).rejects })
 	isolated := lasted > k.time.requestTimeout && !k.states.anyConnected()
 	isNew := !listed && !k.hasEntries()
 	switch {
-	case isNew && (all || isolated || lasted > foundingMax/3 && k.founding.isWaiting()):
+	case isNew && (all || isolated || lasted > bootstrapWaitMax/3 && k.bootstrapGuard.isWaiting()):
 		return &WipedError{NodeID: self, Incarnation: incarnation, Peer: id, Detail: err.Detail}
 	case len(k.log.Changes(index)) > 0 && index < k.index.committed(): // the members are those of the past
 		return nil
@@ -223,7 +223,7 @@ type linkState struct {
 
 	refused      bool // one of the two nodes has refused the other
 	refusedSince time.Duration
-	disowns      bool // the last attempt failed because the peer refuses this node's incarnation
+	rejects      bool // the last attempt failed because the peer refuses this node's incarnation
 	yielded      bool // this node has transferred leadership because of the refusal: see leaderTransfer.yieldTo
 }
 
@@ -254,7 +254,7 @@ func (l *linkStates) forget(id uint64) {
 func (l *linkStates) noteFailure(id uint64, why string, now time.Duration) (log bool) {
 	l.update(id, func(s *linkState) {
 		s.connected = false
-		s.disowns = false
+		s.rejects = false
 		s.why = why
 		if s.logAt == 0 {
 			s.logAt = now + unreachedQuiet

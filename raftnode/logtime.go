@@ -27,8 +27,8 @@ const (
 	// clockErrorBeats is for how many heartbeats a majority of clocks must differ before ahead changes, because a node
 	// that was suspended sends old times. After twice as many heartbeats a node reports that its own clock is wrong.
 	clockErrorBeats = 10
-	// longPause is the downtime of a cluster above which a warning is logged.
-	longPause = 24 * time.Hour
+	// longDowntime is the downtime of a cluster above which a warning is logged.
+	longDowntime = 24 * time.Hour
 )
 
 // logClock is this node's estimate of the time of the log. Times are durations since the Unix epoch. The methods up to
@@ -52,7 +52,7 @@ type logClock struct {
 	waitingSince time.Duration // since when this leader has had a majority of clocks and waits for the rest, or 0
 	warned       bool          // this leader has logged that it has too few clocks
 	reports      map[uint64]clockReport
-	borrowed     *estimate     // the latest estimate that a follower has sent to this leader, or nil
+	peerEstimate *estimate     // the latest estimate that a follower has sent to this leader, or nil
 	heard        time.Duration // when this follower last received the leader's time
 	synced       bool          // this follower has received the time of the current leader
 	differ       int           // heartbeats in a row in which a majority of clocks was off by more than clockErrorMax
@@ -176,7 +176,7 @@ func (c *logClock) timeFrame() []byte {
 // leaderChanged resets what concerns one leader in one term.
 func (c *logClock) leaderChanged() {
 	clear(c.reports)
-	c.borrowed = nil
+	c.peerEstimate = nil
 	c.waitingSince = 0
 	c.differ = 0
 	c.warned = false
@@ -203,8 +203,8 @@ func (c *logClock) handleTime(from, term uint64, now, day time.Duration) {
 	local := c.time.now()
 	offset, passed := now-local, min(local-c.heard, c.time.heartbeat())
 	if c.state.isLeader() {
-		if c.borrowed == nil || c.borrowed.offset < offset {
-			c.borrowed = &estimate{offset: offset, ahead: now - day}
+		if c.peerEstimate == nil || c.peerEstimate.offset < offset {
+			c.peerEstimate = &estimate{offset: offset, ahead: now - day}
 		}
 		return
 	}
@@ -249,9 +249,9 @@ func majorityTime(clocks []time.Duration, voters int, now time.Duration) (t time
 	return min(max(now, first), last), len(clocks) == voters || last-first <= clockErrorMax, true
 }
 
-// ownIfRight returns this node's wall clock if it is about right. The clocks of others are known only with the delay of
+// preferOwnClock returns this node's wall clock if it is about right. The clocks of others are known only with the delay of
 // their messages.
-func (c *logClock) ownIfRight(right time.Duration) time.Duration {
+func (c *logClock) preferOwnClock(right time.Duration) time.Duration {
 	if own := sinceEpoch(c.wall()); (own - right).Abs() <= clockErrorMax {
 		return own
 	}
@@ -268,9 +268,9 @@ func (c *logClock) canStamp() bool {
 		return false // earlier entries may have a later time, or raise the version
 	case !c.hasOwnTime():
 		return true
-	case c.borrowed != nil:
-		c.raise(c.borrowed.offset)
-		c.ahead.Store(int64(c.borrowed.ahead))
+	case c.peerEstimate != nil:
+		c.raise(c.peerEstimate.offset)
+		c.ahead.Store(int64(c.peerEstimate.ahead))
 	case !c.catchUpWithClocks():
 		return false
 	}
@@ -286,8 +286,8 @@ func (c *logClock) catchUpWithClocks() bool {
 	right, agree, ok := majorityTime(clocks, voters, now)
 	switch {
 	case ok:
-		right = c.ownIfRight(right)
-	case now < longPause: // the log is new, and any clock is better than none
+		right = c.preferOwnClock(right)
+	case now < longDowntime: // the log is new, and any clock is better than none
 		right = sinceEpoch(c.wall())
 	default:
 		if !c.warned && c.time.now()-c.state.leadsSince > c.time.election() {
@@ -307,7 +307,7 @@ func (c *logClock) catchUpWithClocks() bool {
 	switch passed := right - now; {
 	case passed >= 0:
 		c.offset.Add(int64(passed))
-		c.logPause(passed, now)
+		c.logDowntime(passed, now)
 	case passed < -clockErrorMax:
 		c.moveDay(passed)
 		c.logger.Warn("the log is ahead of the clocks: they are wrong, or were. Keys keep their times to live",
@@ -324,11 +324,11 @@ func (c *logClock) expectsClock() bool {
 	})
 }
 
-// logPause logs how long there was no leader. last is the time of day of the last entry.
-func (c *logClock) logPause(passed, last time.Duration) {
+// logDowntime logs how long there was no leader. last is the time of day of the last entry.
+func (c *logClock) logDowntime(passed, last time.Duration) {
 	switch {
-	case last < longPause: // the log is new
-	case passed < longPause:
+	case last < longDowntime: // the log is new
+	case passed < longDowntime:
 		c.logger.Info("advancing the log's time by the time elapsed since the last entry",
 			zap.Duration("passed", passed))
 	default:
@@ -344,7 +344,7 @@ func (c *logClock) correctTime() {
 	_, now := c.bothTimes()
 	clocks, voters := c.wallClocks()
 	right, _, _ := majorityTime(clocks, voters, now)
-	wrong := c.ownIfRight(right) - now
+	wrong := c.preferOwnClock(right) - now
 	if wrong.Abs() <= clockErrorMax {
 		c.differ = 0
 		limit := c.time.heartbeat() / clockSlew

@@ -281,7 +281,7 @@ func TestFollowerReckons(t *testing.T) {
 // TestLateTimes gives a follower what a network has held back, all at once: it must not reckon with an earlier time.
 func TestLateTimes(t *testing.T) {
 	s := newSteppedGroup(t)
-	hear := func(late time.Duration) {
+	handleReport := func(late time.Duration) {
 		s.follow()
 		at := uint64(testDay + s.now - late)
 		s.receive(2, encodeNumbers(frameTime, s.loop.state.term, at, at))
@@ -289,11 +289,11 @@ func TestLateTimes(t *testing.T) {
 	}
 	for range 20 {
 		s.ticks(1)
-		hear(0)
+		handleReport(0)
 	}
 	s.now += 4 * time.Second
 	for late := 4 * time.Second; late > 0; late -= 10 * time.Millisecond {
-		hear(late)
+		handleReport(late)
 	}
 	if now, _ := s.clock.bothTimes(); (testDay + s.now - now).Abs() > time.Millisecond {
 		t.Fatalf("behind by %v", testDay+s.now-now)

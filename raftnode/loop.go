@@ -35,33 +35,33 @@ type loop struct {
 	seemsDown    func(id uint64) bool // see broadcastReceiver.seemsDown
 
 	// Parts that the loop drives, and that have some methods for other goroutines.
-	priorities *priorities
-	durability *durability
-	space      *spaceMonitor
-	check      *stateCheck
-	endpoints  *endpointSearch
-	departure  *departure
-	health     *healthMonitor
-	forks      *forkMonitor
-	trust      *leaderTrust
+	priorities    *priorities
+	durability    *durability
+	space         *spaceMonitor
+	check         *stateCheck
+	endpoints     *endpointSearch
+	shutdownGuard *shutdownGuard
+	health        *healthMonitor
+	forks         *forkMonitor
+	trust         *leaderTrust
 
 	// Parts that only the loop uses.
-	state     raftState
-	outbox    outbox
-	validator validator
-	elections elections
-	promise   ownPromise
-	tail      lostTail
-	transfer  leaderTransfer
-	proposer  proposer
-	forwarder forwarder
-	reads     reads
-	changes   memberChanges
-	announcer announcer
-	retention logRetention
-	vitals    vitals
-	stepDown  stepDown
-	proof     syncProof
+	state       raftState
+	outbox      outbox
+	validator   validator
+	elections   elections
+	promise     ownPromise
+	tail        lostTail
+	transfer    leaderTransfer
+	proposer    proposer
+	forwarder   forwarder
+	reads       reads
+	changes     memberChanges
+	announcer   announcer
+	retention   logRetention
+	localHealth localHealth
+	stepDown    stepDown
+	proof       syncProbe
 
 	waitLeft time.Duration // if positive, the queues have to be processed again after this time
 }
@@ -102,7 +102,7 @@ func (l *loop) run() {
 		case <-batchTimer.C:
 			armed = false
 		case due := <-ticker.C:
-			l.vitals.noteWakeup(time.Since(due))
+			l.localHealth.noteWakeup(time.Since(due))
 			tick = true
 		case <-l.mail.wake:
 		}
@@ -148,7 +148,7 @@ func (l *loop) handleMail() {
 	in, now := l.mail.take(), l.time.now()
 	s.appending -= in.appended
 	for _, r := range in.reports {
-		l.forks.hear(r)
+		l.forks.handleReport(r)
 	}
 	for i, m := range in.messages {
 		in.messages[i] = nil // the mailbox would keep large entries until the next mail
@@ -229,10 +229,10 @@ func (l *loop) tick() {
 	l.clock.tick()
 	l.syncer.tick(l.state.appending > 0)
 	l.durability.tick()
-	l.forks.review()
+	l.forks.reevaluate()
 	l.tail.tick()
 	l.endpoints.tick()
-	l.departure.tick()
+	l.shutdownGuard.tick()
 }
 
 // processQueues proposes the queued proposals or forwards them to the leader, and does the same for reads.

@@ -414,13 +414,13 @@ func (b *ballot) reportOf(id uint64) *logReport {
 // A lagging node and a corrupt node do not campaign until there has been no leader for these numbers of election
 // timeouts.
 const (
-	laggardWaits = 3
-	corruptWaits = 2 * laggardWaits
+	laggingCampaignDelay = 3
+	corruptCampaignDelay = 2 * laggingCampaignDelay
 )
 
-// mayStand reports whether a node may campaign after the given number of election timeouts without a leader. A corrupt
+// mayCampaign reports whether a node may campaign after the given number of election timeouts without a leader. A corrupt
 // node campaigns last. It may have the longest log, and then no other node can be elected until it has replicated that
 // log.
-func mayStand(corrupt, farBehind bool, timeouts int) bool {
-	return (!corrupt || timeouts >= corruptWaits) && (!farBehind || timeouts >= laggardWaits)
+func mayCampaign(corrupt, farBehind bool, timeouts int) bool {
+	return (!corrupt || timeouts >= corruptCampaignDelay) && (!farBehind || timeouts >= laggingCampaignDelay)
 }

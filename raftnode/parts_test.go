@@ -159,7 +159,7 @@ func TestLeaseLifetime(t *testing.T) {
 	l.membersChanged()
 	l.extend(3, e.now-1, e.time.promise(), false)
 	expect("after a round from before a change of members", false)
-	l.bar(3)
+	l.revoke(3)
 	l.extend(3, e.now, e.time.promise(), false)
 	expect("after a transfer has begun", false)
 	l.extend(4, e.now, e.time.promise(), false)
@@ -419,7 +419,7 @@ func TestIncomingDirHoldsOneSnapshot(t *testing.T) {
 	begin("at first", nil)
 	in.offer(pos)
 	begin("while one is offered", errBusy)
-	e.now += offerTime
+	e.now += offerTTL
 	begin("after raft has ignored it", nil)
 	in.offer(pos)
 	in.accept(pos)
@@ -433,15 +433,15 @@ func TestIncomingDirHoldsOneSnapshot(t *testing.T) {
 }
 
 func TestFoundingWaitsForAllFounders(t *testing.T) {
-	for third, wait := range map[founder]time.Duration{
-		founderAgrees: 0,
-		founderAbsent: foundingWait,
-		founderSilent: foundingMax,
+	for third, wait := range map[bootstrapPeerState]time.Duration{
+		peerAgrees: 0,
+		peerAbsent: bootstrapWait,
+		peerSilent: bootstrapWaitMax,
 	} {
 		e := newTestEnv()
-		f := &founding{peers: e.peers, time: e.time}
+		f := &bootstrapGuard{peers: e.peers, time: e.time}
 		f.begin("a:1")
-		f.note(2, founderAgrees)
+		f.note(2, peerAgrees)
 		f.note(3, third)
 		began := e.now
 		for f.isWaiting() {

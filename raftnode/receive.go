@@ -91,12 +91,12 @@ func (g *Group) ReceiveSnapshot(from uint64, next func() ([]byte, error)) error 
 // Receive is part of transport.Handler. It drops malformed frames, as if the network had lost them, and
 // frames of nodes that were removed after the handshake.
 func (g *Group) Receive(from transport.Hello, frame []byte) bool {
-	s, _, _ := g.incarnations.judge(from) // the next handshake reports an error
-	if s == standingRefused || g.forks.isForked(from.Run) {
+	s, _, _ := g.incarnations.classify(from) // the next handshake reports an error
+	if s == peerRejected || g.forks.isForked(from.Run) {
 		return false
 	}
 	return g.runs.ifCurrent(from, func() {
-		if s == standingMember || !isRaftResponse(frame) {
+		if s == peerMember || !isRaftResponse(frame) {
 			g.receive(from, frame)
 		}
 	})
@@ -159,12 +159,12 @@ func (g *Group) decodeCall(sender transport.Hello, kind byte, body []byte) func(
 			return func() { g.requests.handleAnswer(a) }
 		}
 	case frameRollCall:
-		if c := (call{}); json.Unmarshal(body, &c) == nil {
+		if c := (rollCallRequest{}); json.Unmarshal(body, &c) == nil {
 			return func() { g.roll.handleCall(from, c) }
 		}
-	case framePresence:
-		if p := (presence{}); json.Unmarshal(body, &p) == nil {
-			return func() { g.roll.handlePresence(from, p) }
+	case frameRollCallReply:
+		if p := (rollCallReply{}); json.Unmarshal(body, &p) == nil {
+			return func() { g.roll.handleReply(from, p) }
 		}
 	case frameRemoved:
 		return func() { g.Fail(markRemoved(g.cfg.Log, g.cfg.NodeID, fmt.Sprintf("as reported by node %d", from))) }

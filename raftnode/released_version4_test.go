@@ -12,7 +12,7 @@ import (
 
 // TestReleasedVersion4 compares the frames and entries that came with cluster version 4.
 func TestReleasedVersion4(t *testing.T) {
-	terms := &deliveryTerms{
+	terms := &deliveryHeader{
 		promised:     4,
 		applied:      302,
 		wantsReceipt: true,
@@ -29,12 +29,12 @@ func TestReleasedVersion4(t *testing.T) {
 			t.Errorf("%s is sent as %x, releases send %x", name, frame, released)
 		}
 	}
-	if got := readTerms(&reader{b: firstrelease.Frame(t, "delivery")[1:]}); !reflect.DeepEqual(got, terms) {
+	if got := readDeliveryHeader(&reader{b: firstrelease.Frame(t, "delivery")[1:]}); !reflect.DeepEqual(got, terms) {
 		t.Errorf("the terms of a delivery are read as %+v", got)
 	}
 	checkReleasedJSON[map[string]string](t, "endpoints", frameEndpoints)
-	checkReleasedJSON[call](t, "roll-call", frameRollCall)
-	checkReleasedJSON[presence](t, "presence", framePresence)
+	checkReleasedJSON[rollCallRequest](t, "roll-call", frameRollCall)
+	checkReleasedJSON[rollCallReply](t, "presence", frameRollCallReply)
 	checkReleasedJSON[request](t, "ask-attendance", frameRequest)
 	checkReleasedJSON[request](t, "ask-healing", frameRequest)
 	checkReleasedJSON[answer](t, "answer-healing", frameAnswer)

@@ -175,10 +175,10 @@ func (l *loop) serve(from uint64, r request) answer {
 	case r.Status:
 		a.Status = l.leaderStatus()
 		if r.Proof {
-			a.Status.Proof = l.proof.demand()
+			a.Status.Proof = l.proof.probeIndex()
 		}
 	case r.Sync:
-		a = l.mark()
+		a = l.proposeBarrier()
 	case r.Attendance != nil:
 		a = l.logAttendance(*r.Attendance, r.Overdue)
 	}
@@ -214,9 +214,9 @@ func (l *loop) leaderStatus() *leaderStatus {
 	return s
 }
 
-// mark logs an empty entry. Nodes sync an entry that is not from clients at once, and with it everything before it.
+// proposeBarrier logs an empty entry. Nodes sync an entry that is not from clients at once, and with it everything before it.
 // They sync every append until they have applied that entry, because it may follow a change of the sync setting.
-func (l *loop) mark() answer {
+func (l *loop) proposeBarrier() answer {
 	if err := l.state.rn.Propose(nil); err != nil {
 		return answer{Again: "leadership is being handed over"}
 	}

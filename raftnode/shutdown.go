@@ -12,26 +12,26 @@ import (
 	"redoubt/raftnode/transport"
 )
 
-// hopelessElections is after how many election timeouts without a leader a node no longer delays its stop.
-const hopelessElections = 5
+// leaderlessStopElections is after how many election timeouts without a leader a node no longer delays its stop.
+const leaderlessStopElections = 5
 
 // RequestStop tells the other members that this node wants to stop, which cannot be taken back. The channel is closed
 // when the group can spare the node, or when waiting cannot help. The node works as before, also afterwards.
 func (g *Internal) RequestStop() <-chan struct{} {
-	g.mail.call(g.departure.begin)
-	return g.departure.cleared
+	g.mail.call(g.shutdownGuard.begin)
+	return g.shutdownGuard.cleared
 }
 
 // StopAwaits returns what RequestStop waits for, or "".
 func (g *Internal) StopAwaits() string {
-	awaits, _ := g.departure.awaits.Load().(string)
+	awaits, _ := g.shutdownGuard.awaits.Load().(string)
 	return awaits
 }
 
-// departure decides when a node that wants to stop may do so. It learns the progress of the voters from the leader,
+// shutdownGuard decides when a node that wants to stop may do so. It learns the progress of the voters from the leader,
 // which works with all releases, and the rest from a roll call. The loop drives it; cleared and awaits may be read by
 // any goroutine.
-type departure struct {
+type shutdownGuard struct {
 	peers    *peerSet
 	time     *timing
 	index    *logIndexes
@@ -57,7 +57,7 @@ type departure struct {
 	commit     uint64 // as of the previous answer; the goal if the leader provides no proof
 }
 
-func (d *departure) begin() {
+func (d *shutdownGuard) begin() {
 	if d.roll.ticket != 0 {
 		return
 	}
@@ -70,10 +70,10 @@ func (d *departure) begin() {
 	d.roll.drawTicket()
 }
 
-func (d *departure) isCleared() bool { return d.roll.ticket != 0 && !d.waiting }
+func (d *shutdownGuard) isCleared() bool { return d.roll.ticket != 0 && !d.waiting }
 
 // isLeaving reports whether a member is known to have ended its wait.
-func (d *departure) isLeaving(id uint64) bool {
+func (d *shutdownGuard) isLeaving(id uint64) bool {
 	if id == d.peers.self {
 		return d.isCleared()
 	}
@@ -81,7 +81,7 @@ func (d *departure) isLeaving(id uint64) bool {
 	return p.Leaving
 }
 
-func (d *departure) tick() {
+func (d *shutdownGuard) tick() {
 	d.roll.tick()
 	if !d.waiting {
 		return
@@ -97,7 +97,7 @@ func (d *departure) tick() {
 	}
 }
 
-func (d *departure) followProgress() {
+func (d *shutdownGuard) followProgress() {
 	now := d.time.now()
 	if due := d.time.heartbeatDue(&d.ticks); due {
 		d.requests.send(d.query)
@@ -119,7 +119,7 @@ func (d *departure) followProgress() {
 
 // decide returns the voters of all majorities that work without this node, or what the node waits for, or neither if
 // waiting cannot help.
-func (d *departure) decide() (majority []uint64, awaits string) {
+func (d *shutdownGuard) decide() (majority []uint64, awaits string) {
 	ms := d.peers.members()
 	var others otherVoters
 	for _, m := range ms.Members {
@@ -134,7 +134,7 @@ func (d *departure) decide() (majority []uint64, awaits string) {
 	switch {
 	case !isMember, self.Learner, len(others) < 2:
 		return nil, ""
-	case others.allStop(knowsWhoRuns), d.view.leaderless() > hopelessElections*d.time.election():
+	case others.allStop(knowsWhoRuns), d.view.leaderless() > leaderlessStopElections*d.time.election():
 		return nil, ""
 	case knowsWhoRuns && ms.voters(everyMember) == 1 && others.allDown():
 		// members that were added in advance may never come
@@ -149,7 +149,7 @@ func (d *departure) decide() (majority []uint64, awaits string) {
 	return nil, fmt.Sprintf("%d other voters that work together: %s", quorum, others.obstacles())
 }
 
-func (d *departure) describe(m Member) otherVoter {
+func (d *shutdownGuard) describe(m Member) otherVoter {
 	p, answered := d.roll.answerOf(m.ID)
 	progress := d.progress[m.ID]
 	verdict := d.health.verdict(m.ID)
@@ -174,7 +174,7 @@ func (d *departure) describe(m Member) otherVoter {
 }
 
 // reliability ranks the voters as successors of this leader. All are equal unless a node wants to stop.
-func (d *departure) reliability(id uint64) int {
+func (d *shutdownGuard) reliability(id uint64) int {
 	switch p, _ := d.roll.answerOf(id); {
 	case p.Leaving:
 		return -2
@@ -186,20 +186,20 @@ func (d *departure) reliability(id uint64) int {
 	return 0
 }
 
-// call is the body of a frameRollCall.
-type call struct {
+// rollCallRequest is the body of a frameRollCall.
+type rollCallRequest struct {
 	Run    uint64        `json:"run"`
 	At     time.Duration `json:"at"`               // on the clock of the caller
 	Ticket uint64        `json:"ticket,omitempty"` // 0 if the caller does not want to stop
 }
 
-// presence is the body of a framePresence.
-type presence struct {
-	Call      call     `json:"call"` // the call that is answered
-	Ticket    uint64   `json:"ticket,omitempty"`
-	Leaving   bool     `json:"leaving,omitempty"` // the stop has begun
-	Fit       bool     `json:"fit,omitempty"`     // the member would accept leadership
-	Unreached []uint64 `json:"unreached,omitempty"`
+// rollCallReply is the body of a frameRollCallReply.
+type rollCallReply struct {
+	Call      rollCallRequest `json:"call"` // the call that is answered
+	Ticket    uint64          `json:"ticket,omitempty"`
+	Leaving   bool            `json:"leaving,omitempty"` // the stop has begun
+	Fit       bool            `json:"fit,omitempty"`     // the member would accept leadership
+	Unreached []uint64        `json:"unreached,omitempty"`
 }
 
 // rollCall finds out which members run, reach each other and want to stop. A node that wants to stop calls all members
@@ -221,7 +221,7 @@ type rollCall struct {
 	lastTicket uint64   // the highest that this node has seen
 	callUntil  time.Duration
 	ticks      int
-	answers    map[uint64]presence
+	answers    map[uint64]rollCallReply
 }
 
 func (r *rollCall) noteHello(h transport.Hello) { r.takesPart.Store(h.From, h.RollCall) }
@@ -248,10 +248,11 @@ func (r *rollCall) tick() {
 }
 
 func (r *rollCall) callAll() {
-	r.peers.sendAll(transport.Control, encodeJSON(frameRollCall, call{r.peers.process.run, r.time.now(), r.ticket}))
+	c := rollCallRequest{Run: r.peers.process.run, At: r.time.now(), Ticket: r.ticket}
+	r.peers.sendAll(transport.Control, encodeJSON(frameRollCall, c))
 }
 
-func (r *rollCall) handleCall(from uint64, c call) {
+func (r *rollCall) handleCall(from uint64, c rollCallRequest) {
 	if c.Ticket != 0 {
 		if !r.isCalling() {
 			r.callAll()
@@ -259,53 +260,53 @@ func (r *rollCall) handleCall(from uint64, c call) {
 		r.lastTicket = max(r.lastTicket, c.Ticket)
 		r.callUntil = r.time.now() + r.time.election()
 	}
-	p := presence{Call: c, Ticket: r.ticket, Leaving: r.isLeaving(), Fit: r.isFit()}
+	p := rollCallReply{Call: c, Ticket: r.ticket, Leaving: r.isLeaving(), Fit: r.isFit()}
 	for _, m := range r.peers.members().Members {
 		if _, answered := r.answerOf(m.ID); !answered && m.ID != r.peers.self && !r.isExempt(m.ID) {
 			p.Unreached = append(p.Unreached, m.ID)
 		}
 	}
-	r.peers.send(from, encodeJSON(framePresence, p))
+	r.peers.send(from, encodeJSON(frameRollCallReply, p))
 }
 
-func (r *rollCall) handlePresence(from uint64, p presence) {
+func (r *rollCall) handleReply(from uint64, p rollCallReply) {
 	if p.Call.Run == r.peers.process.run && p.Call.At >= r.answers[from].Call.At {
 		r.answers[from] = p
 	}
 }
 
 // answerOf returns the answer of a member to a recent call.
-func (r *rollCall) answerOf(id uint64) (presence, bool) {
+func (r *rollCall) answerOf(id uint64) (rollCallReply, bool) {
 	p, ok := r.answers[id]
 	if !ok || r.time.now()-p.Call.At > r.time.election() {
-		return presence{}, false
+		return rollCallReply{}, false
 	}
 	return p, true
 }
 
 // stopsFirst reports whether the sender of an answer may stop before this node.
-func (r *rollCall) stopsFirst(id uint64, p presence) bool {
+func (r *rollCall) stopsFirst(id uint64, p rollCallReply) bool {
 	return p.Leaving || p.Ticket != 0 && (p.Ticket < r.ticket || p.Ticket == r.ticket && id > r.peers.self)
 }
 
-// condition says whether a voter can carry the group after this node has stopped. The values complete a sentence.
-type condition string
+// voterCondition says whether a voter can carry the group after this node has stopped. The values complete a sentence.
+type voterCondition string
 
 const (
-	voterReady    condition = "is ready"
-	voterDown     condition = "is down"
-	voterSilent   condition = "does not answer this node"
-	voterBehind   condition = "is catching up"
-	voterStalled  condition = "makes no progress"
-	voterCorrupt  condition = "is corrupt"
-	voterStopping condition = "stops first"
-	voterFuture   condition = "does not vote yet"
+	voterReady    voterCondition = "is ready"
+	voterDown     voterCondition = "is down"
+	voterSilent   voterCondition = "does not answer this node"
+	voterBehind   voterCondition = "is catching up"
+	voterStalled  voterCondition = "makes no progress"
+	voterCorrupt  voterCondition = "is corrupt"
+	voterStopping voterCondition = "stops first"
+	voterFuture   voterCondition = "does not vote yet"
 )
 
 // otherVoter is what a node that wants to stop knows about a present or future voter.
 type otherVoter struct {
 	id          uint64
-	condition   condition
+	condition   voterCondition
 	wantsToStop bool
 	unreached   []uint64 // the members with which the voter has no round trip
 }

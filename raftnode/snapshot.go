@@ -22,10 +22,10 @@ import (
 	"redoubt/snapshot"
 )
 
-// snapshotPause is the time after a snapshot in which SnapshotBurstBytes applies. Each snapshot writes all rows that
+// snapshotCooldown is the time after a snapshot in which SnapshotBurstBytes applies. Each snapshot writes all rows that
 // have changed, so several snapshots in one second would write the same rows again. The log of so short a time is
 // quick to replay.
-const snapshotPause = time.Second
+const snapshotCooldown = time.Second
 
 // resultsMax is how many attempts to make a snapshot are remembered.
 const resultsMax = 8
@@ -99,7 +99,7 @@ func (s *snapshotter) run() {
 		}
 		made := s.makeIfDue()
 		if made {
-			pause = time.After(snapshotPause)
+			pause = time.After(snapshotCooldown)
 		}
 		if short || pauseEnded && !made {
 			if err := s.log.DropSpares(short); err != nil {
@@ -355,9 +355,9 @@ var errBusy = errors.New("another snapshot is being received or installed")
 // errReceiverBusy is errBusy as the transport gives it to the sender.
 var errReceiverBusy = transport.SnapshotRefusal(errBusy.Error())
 
-// offerTime is how long a complete snapshot is kept for raft. Raft silently ignores a snapshot if the log has
+// offerTTL is how long a complete snapshot is kept for raft. Raft silently ignores a snapshot if the log has
 // caught up meanwhile.
-const offerTime = 10 * time.Second
+const offerTTL = 10 * time.Second
 
 // clear removes incomplete and unused snapshots.
 func (in *incomingDir) clear() error {
@@ -411,7 +411,7 @@ func (in *incomingDir) progress() uint64 {
 func (in *incomingDir) offer(pos Position) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	in.ready, in.expires = pos, in.clock()+offerTime
+	in.ready, in.expires = pos, in.clock()+offerTTL
 }
 
 // renew keeps the complete snapshot at pos for longer. It returns false if that snapshot is gone.
@@ -421,7 +421,7 @@ func (in *incomingDir) renew(pos Position) bool {
 	if in.ready != pos {
 		return false
 	}
-	in.expires = in.clock() + offerTime
+	in.expires = in.clock() + offerTTL
 	return true
 }
 

@@ -103,9 +103,9 @@ func TestSnapshotsInBursts(t *testing.T) {
 		}{
 			{99, time.Hour, SpaceOK, 0}, {100, 0, SpaceOK, 1},
 			{399, 0, SpaceOK, 1}, {400, 0, SpaceOK, 2},
-			{100, snapshotPause - 1, SpaceOK, 2}, {-1, 1, SpaceOK, 3}, // without another entry
+			{100, snapshotCooldown - 1, SpaceOK, 2}, {-1, 1, SpaceOK, 3}, // without another entry
 			{100, 0, SpaceLow, 4},
-			{0, snapshotPause, SpaceOK, 4}, {100, 0, SpaceOK, 5},
+			{0, snapshotCooldown, SpaceOK, 4}, {100, 0, SpaceOK, 5},
 		} {
 			space.Store(uint32(step.space))
 			if step.grown >= 0 {

@@ -79,7 +79,7 @@ func (s *stepDown) tick() {
 	onlySlow := s.health.Verdicts[s.state.self].Fitness == health.Degraded
 	switch {
 	case s.hasResigned(), tenure < s.time.election(): // the reports may be from before the election
-	case s.triedTerm == s.state.term && now-s.triedAt < transferPause*s.time.election():
+	case s.triedTerm == s.state.term && now-s.triedAt < transferBackoff*s.time.election():
 		if now-s.triedAt >= resignElections*s.time.election() {
 			s.resign()
 		}
@@ -104,7 +104,7 @@ func (s *stepDown) yield() {
 
 func (s *stepDown) resign() {
 	if s.health.CanElectWithout(s.state.self) {
-		s.lease.bar(s.state.term)
+		s.lease.revoke(s.state.term)
 		s.resignedTerm = s.state.term
 		s.report()
 		s.logger.Warn("this node resigns, because it cannot transfer leadership")
@@ -122,9 +122,9 @@ func (s *stepDown) suppresses(m *pb.Message) bool {
 	return false
 }
 
-// holdsBack reports whether this node should leave an election to the others. promiseEnded is how long ago its promise
+// delaysCampaign reports whether this node should leave an election to the others. promiseEnded is how long ago its promise
 // to another leader ran out.
-func (s *stepDown) holdsBack(promiseEnded time.Duration) bool {
+func (s *stepDown) delaysCampaign(promiseEnded time.Duration) bool {
 	leaderless := min(promiseEnded, s.time.now()-s.ledAt)
-	return leaderless < laggardWaits*s.time.election() && s.health.ShouldYield(s.state.self)
+	return leaderless < laggingCampaignDelay*s.time.election() && s.health.ShouldYield(s.state.self)
 }

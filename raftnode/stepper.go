@@ -158,7 +158,7 @@ func (s *Stepper) Change(c Change) (why string) {
 func (s *Stepper) SyncAll() (done func() bool) {
 	before := s.g.index.applied()
 	s.g.requests.send(request{Sync: true})
-	return func() bool { return s.g.index.marked() > before }
+	return func() bool { return s.g.index.lastBarrier() > before }
 }
 
 // StepDeliver broadcasts a message as a delivery, after the caller has passed a Read. The channel gets the outcome.

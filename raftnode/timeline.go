@@ -23,8 +23,8 @@ func (g *Internal) Timeline() history.Timeline {
 	}
 }
 
-// upkeepJudge is a StateMachine that knows proposals whose loss costs nothing.
-type upkeepJudge interface{ IsUpkeep(payload []byte) bool }
+// upkeepClassifier is a StateMachine that knows proposals whose loss costs nothing.
+type upkeepClassifier interface{ IsUpkeep(payload []byte) bool }
 
 // ownTimeline derives this node's timeline from its state and from the entries that it has yet to apply. Those matter
 // after a restart, when the state may be old, and on a new leader. Only the loop may call read and timeAt.
@@ -88,9 +88,9 @@ func (o *ownTimeline) noteDurable() { o.log.Internal().AdvanceDurable(o.durable(
 
 // lastWriteOf returns the last write among entries, or zero.
 func (o *ownTimeline) lastWriteOf(entries ...Entry) history.Write {
-	judge, canJudge := o.machine.(upkeepJudge)
+	classifier, ok := o.machine.(upkeepClassifier)
 	for _, e := range slices.Backward(entries) {
-		if slices.ContainsFunc(e.Proposals, func(p Committed) bool { return !canJudge || !judge.IsUpkeep(p.Payload) }) {
+		if slices.ContainsFunc(e.Proposals, func(p Committed) bool { return !ok || !classifier.IsUpkeep(p.Payload) }) {
 			return history.Write{Index: e.Index, Time: e.Time - e.Ahead}
 		}
 	}

@@ -14,9 +14,9 @@ import (
 	"redoubt/internal/cluster/health"
 )
 
-// transferPause is how many election timeouts pass after a failed transfer before leadership is offered to another
+// transferBackoff is how many election timeouts pass after a failed transfer before leadership is offered to another
 // member. Nothing can be proposed during a transfer.
-const transferPause = 10
+const transferBackoff = 10
 
 // Transfer hands leadership to a member, or with 0 to the best follower. It waits until that has happened. The new
 // leader keeps leadership for a while, whatever the priorities say.
@@ -43,7 +43,7 @@ type leaderTransfer struct {
 	lease           *lease
 	links           *linkStates
 	isCorruptMember func(id uint64) bool
-	reliability     func(id uint64) int // see departure.reliability
+	reliability     func(id uint64) int // see shutdownGuard.reliability
 	priorities      *priorities
 	health          *healthMonitor
 
@@ -62,7 +62,7 @@ func (t *leaderTransfer) start(to uint64) error {
 		return nil // that node leads already, or a transfer is in progress
 	}
 	failed := uint64(0) // the member that did not take leadership in this term
-	if t.lease.isBarred(t.state.term) {
+	if t.lease.isRevoked(t.state.term) {
 		failed = t.offered
 	}
 	progress := t.state.rn.Status().Progress
@@ -100,8 +100,8 @@ func (t *leaderTransfer) start(to uint64) error {
 	}
 	t.offered = best
 	t.offer = nil
-	t.offerAgain = t.time.now() + transferPause*t.time.election()
-	t.lease.bar(t.state.term)
+	t.offerAgain = t.time.now() + transferBackoff*t.time.election()
+	t.lease.revoke(t.state.term)
 	t.state.rn.TransferLeader(best)
 	return nil
 }
@@ -123,10 +123,10 @@ func (t *leaderTransfer) repeatOffer() {
 // tick offers leadership to another member if the last transfer has failed. Otherwise this leader would have no
 // lease until the next election, however far away that is.
 func (t *leaderTransfer) tick() {
-	if !t.state.isLeader() || !t.lease.isBarred(t.state.term) || t.time.now() < t.offerAgain {
+	if !t.state.isLeader() || !t.lease.isRevoked(t.state.term) || t.time.now() < t.offerAgain {
 		return
 	}
-	t.offerAgain = t.time.now() + transferPause*t.time.election()
+	t.offerAgain = t.time.now() + transferBackoff*t.time.election()
 	if err := t.start(0); err == nil {
 		t.logger.Warn("leadership is handed over: an earlier transfer has failed, which has cost this node its lease")
 	}
@@ -164,9 +164,9 @@ const (
 	// leadership. The time doubles with each offer to the same voter, so that one that fails whenever it leads disturbs
 	// the cluster less and less often.
 	probationElections = 5
-	// priorityRest is how long priorities do not count after an operator has transferred leadership. It also bounds the
+	// priorityCooldown is how long priorities do not count after an operator has transferred leadership. It also bounds the
 	// probation.
-	priorityRest = 5 * time.Minute
+	priorityCooldown = 5 * time.Minute
 )
 
 // SetPriority changes Config.Priority.
@@ -199,10 +199,10 @@ type priorities struct {
 	absentUntil time.Duration // this node is about to stop, and does not bid until then
 
 	// On the leader.
-	bids      map[uint64]*bid // in this term
-	offers    map[uint64]offerHistory
-	restTerm  uint64 // the term of the leader that an operator has chosen
-	restUntil time.Duration
+	bids          map[uint64]*bid // in this term
+	offers        map[uint64]offerHistory
+	cooldownTerm  uint64 // the term of the leader that an operator has chosen
+	cooldownUntil time.Duration
 }
 
 // bid is an unbroken series of bids of one voter.
@@ -227,7 +227,7 @@ func (p *priorities) forget(id uint64) {
 
 // withdraw ends this node's bids, because it is about to stop. They resume if it keeps running.
 func (p *priorities) withdraw() {
-	p.absentUntil = p.time.now() + priorityRest
+	p.absentUntil = p.time.now() + priorityCooldown
 	p.sendBid()
 }
 
@@ -280,7 +280,7 @@ func (p *priorities) handleBid(from, term, priority, applied uint64) {
 	b.goal = p.state.lastIndex
 	b.goalAt = now
 	if behind <= p.time.election()/2 && p.isDue(from) && p.transfer(from) == nil {
-		p.offers[from] = offerHistory{min(2*p.probation(from), priorityRest), now}
+		p.offers[from] = offerHistory{min(2*p.probation(from), priorityCooldown), now}
 		b.since = now
 		p.logger.Info("leadership is handed over: a voter has a higher priority", zap.Uint64("to", from))
 	}
@@ -290,7 +290,7 @@ func (p *priorities) handleBid(from, term, priority, applied uint64) {
 func (p *priorities) isDue(id uint64) bool {
 	now, b := p.time.now(), p.bids[id]
 	if b.priority <= uint64(p.own.Load()) || now < b.since+p.probation(id) || p.mustWait() ||
-		p.state.term == p.restTerm && now < p.restUntil {
+		p.state.term == p.cooldownTerm && now < p.cooldownUntil {
 		return false
 	}
 	soon := now + probationElections*p.time.election()/2
@@ -303,7 +303,7 @@ func (p *priorities) isDue(id uint64) bool {
 }
 
 func (p *priorities) probation(id uint64) time.Duration {
-	if o, ok := p.offers[id]; ok && p.time.now()-o.last < 2*priorityRest {
+	if o, ok := p.offers[id]; ok && p.time.now()-o.last < 2*priorityCooldown {
 		return o.probation
 	}
 	return probationElections * p.time.election()
@@ -326,7 +326,7 @@ func (p *priorities) chosen(id, requester uint64) {
 }
 
 func (p *priorities) handleChosen(term uint64) {
-	p.restTerm, p.restUntil = term, p.time.now()+priorityRest
+	p.cooldownTerm, p.cooldownUntil = term, p.time.now()+priorityCooldown
 }
 
 // isFitToLead reports whether this node would win an election at once, and has no reason to give leadership away again.

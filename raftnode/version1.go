@@ -28,5 +28,5 @@ func (c *logClock) hasOwnTime() bool { return c.known.Load() || c.peers.version(
 // store another membership.
 func (ms membership) recordsRuns() bool { return ms.version() >= gate.MemberRuns }
 
-// knowFarewell reports whether all peers understand a farewell.
-func (p *peerSet) knowFarewell() bool { return p.version() >= gate.Farewell }
+// supportsFarewell reports whether all peers understand a farewell.
+func (p *peerSet) supportsFarewell() bool { return p.version() >= gate.Farewell }

@@ -210,9 +210,9 @@ func (b *Batch) PublishInherited() {
 	c.arrivals = nil
 }
 
-// Bequest returns the usage of a key for Inherit in another cache. Its counter is that of the last use, since it decays
+// ExportUsage returns the usage of a key for Inherit in another cache. Its counter is that of the last use, since it decays
 // with the idle time there.
-func (c *Cache) Bequest(space uint32, hash uint64) Usage {
+func (c *Cache) ExportUsage(space uint32, hash uint64) Usage {
 	r, _ := c.Known(ID(space, hash))
 	now := max(c.usage.clock.Load(), r.lastUse)
 	if r.lastUse == 0 {

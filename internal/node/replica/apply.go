@@ -29,7 +29,7 @@ func (r *Replica) Apply(entries []raftnode.Entry) error {
 	err := m.Apply(converted)
 	r.applying.Store(0)
 	if err == nil {
-		err = r.clearBlame()
+		err = r.clearStuck()
 	}
 	took := time.Since(start)
 	r.timeApply(took)
@@ -119,20 +119,20 @@ func (r *Replica) Progress() Progress {
 // Executing is fsm.Machine.Executing. The Raft group uses it to tell a long batch from a stuck entry.
 func (r *Replica) Executing() uint64 { return r.machine.Load().Executing() }
 
-// Blame records that the operator is about to be told that an entry is stuck. It returns false if Apply has moved on.
-func (r *Replica) Blame(at Progress) bool {
-	r.blamed.Store(true) // first, so that clearBlame sees it if the next line finds the entry still running
+// MarkStuck records that the operator is about to be told that an entry is stuck. It returns false if Apply has moved on.
+func (r *Replica) MarkStuck(at Progress) bool {
+	r.markedStuck.Store(true) // first, so that clearStuck sees it if the next line finds the entry still running
 	return r.Progress() == at
 }
 
-// clearBlame flushes the state if a blamed entry has finished after all. Apply calls it before any write of the entry
+// clearStuck flushes the state if a blamed entry has finished after all. Apply calls it before any write of the entry
 // is acknowledged. From then on "redoubt skip" refuses the entry, however late the operator follows the advice to skip
 // it.
-func (r *Replica) clearBlame() error {
-	if !r.blamed.Load() {
+func (r *Replica) clearStuck() error {
+	if !r.markedStuck.Load() {
 		return nil
 	}
-	r.blamed.Store(false)
+	r.markedStuck.Store(false)
 	return r.machine.Load().Flush()
 }
 

@@ -41,13 +41,13 @@ type Replica struct {
 	name    string // of the machine's directory
 
 	statsMu   sync.RWMutex
-	replacing bool    // the machine is closed, and before has its final figures
-	before    figures // of the machines that were replaced
+	replacing bool         // the machine is closed, and before has its final figures
+	before    machineStats // of the machines that were replaced
 
-	buffer    entryBuffer
-	unflushed atomic.Int64  // nanoseconds spent in Apply since the last Flush
-	applying  atomic.Uint64 // the index of the first entry of the running Apply, or 0
-	blamed    atomic.Bool   // see Blame
+	buffer      entryBuffer
+	unflushed   atomic.Int64  // nanoseconds spent in Apply since the last Flush
+	applying    atomic.Uint64 // the index of the first entry of the running Apply, or 0
+	markedStuck atomic.Bool   // see MarkStuck
 
 	overLimit chan struct{}
 	cold      chan struct{}
@@ -59,9 +59,9 @@ type Log interface {
 	SyncLate(late bool) error
 }
 
-// figures are the statistics of a machine. The counters include those of earlier machines, since counters must only
+// machineStats are the statistics of a machine. The counters include those of earlier machines, since counters must only
 // grow.
-type figures struct {
+type machineStats struct {
 	stats   fsm.Stats
 	engine  EngineFigures
 	durable fsm.Position
@@ -444,7 +444,7 @@ func (r *Replica) switchTo(name string) error {
 	r.machine.Load().Interrupt()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	last := figures{r.Stats(), r.Engine(), r.Durable()}
+	last := machineStats{r.Stats(), r.Engine(), r.Durable()}
 	r.statsMu.Lock()
 	r.before = last
 	r.replacing = true

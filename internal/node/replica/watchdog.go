@@ -16,7 +16,7 @@ const stuckAfter = 30 * time.Second
 type Watchdog struct {
 	Replica interface {
 		Progress() Progress
-		Blame(at Progress) bool
+		MarkStuck(at Progress) bool
 	}
 	Logger *zap.Logger
 
@@ -47,7 +47,7 @@ func (w *Watchdog) Check(now time.Duration) {
 		w.reported = true
 		w.Logger.Error("applying the log has made no progress, and later writes are not answered: the node is "+
 			"waiting for the disk or for memory, not for a command", zap.Duration("for", stuckAfter))
-	case w.Replica.Blame(w.last):
+	case w.Replica.MarkStuck(w.last):
 		w.stuck.Store(w.last.Entry)
 		w.reported = true
 		w.Logger.Error("applying the log has made no progress, and later writes are not answered: "+

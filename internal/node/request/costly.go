@@ -13,14 +13,14 @@ import (
 
 // firstCostly returns the index of the first of these calls of a request that is to run outside the log, or -1.
 func (e *Executor) firstCostly(req *fsm.Request, calls []fsm.Call, mayBlock bool) int {
-	if isIndivisible(req) || req.SkipHeld || !needsTrial(req, calls) {
+	if isIndivisible(req) || req.SkipHeld || !needsDryRun(req, calls) {
 		return -1
 	}
 	return e.state.FirstCostly(req, calls, mayBlock)
 }
 
-// needsTrial reports whether calls would be logged, and include a slow one that only another call brings into the log.
-func needsTrial(req *fsm.Request, calls []fsm.Call) bool {
+// needsDryRun reports whether calls would be logged, and include a slow one that only another call brings into the log.
+func needsDryRun(req *fsm.Request, calls []fsm.Call) bool {
 	writes := false
 	slowRead := false
 	script := -1
@@ -53,9 +53,9 @@ func untilWrite(calls []fsm.Call) []fsm.Call {
 	return calls[:max(end, 1)]
 }
 
-// readApart is an attempt at costly calls of a pipeline with writes. If a script turns out to write, all its calls in
+// readSeparately is an attempt at costly calls of a pipeline with writes. If a script turns out to write, all its calls in
 // the pipeline are left to the log, where they share a sync.
-func (e *Executor) readApart(pipeline []fsm.Call, req *fsm.Request) outcome {
+func (e *Executor) readSeparately(pipeline []fsm.Call, req *fsm.Request) outcome {
 	changed, mayWrite := req.NeedsLog, hasWrite(req)
 	if mayWrite {
 		req.Tentative = e.mayTry(req)

@@ -3,7 +3,7 @@
 //
 // A request may take several attempts: its log entry was full, it was blocked by a locked key or a migrating slot, or a
 // large call or a costly read runs outside the log, apart from the calls around it. Each attempt begins with the first
-// unanswered call, and ends with an outcome. Only Writer.pursue acts on outcomes.
+// unanswered call, and ends with an outcome. Only Writer.drive acts on outcomes.
 //
 //	Executor   the entry points; decides how each attempt is made
 //	admission  refuses calls for lack of disk space, memory or support by all nodes

@@ -246,7 +246,7 @@ func (e *Executor) BeginWrite(req *fsm.Request, done func(error)) nodeinfo.Progr
 		return nodeinfo.MustWait
 	}
 	req.Uncounted = nil
-	release := e.attachCensus(req)
+	release := e.attachSubscriberCounts(req)
 	p, h := e.writer.encode(req), hintOf(e.table, req)
 	req.Replies = req.Replies[:0]
 	e.group.ProposeAsync(p, func(err error) {
@@ -257,11 +257,11 @@ func (e *Executor) BeginWrite(req *fsm.Request, done func(error)) nodeinfo.Progr
 			e.hints.note(h, req)
 		}
 		if out.ends() && !e.lacksTenure() && (out.err != nil || !e.wroteBeforeSuspension(req)) {
-			done(e.writer.pursue(req, out, e.attemptNext))
+			done(e.writer.drive(req, out, e.attemptNext))
 			return
 		}
 		go func() {
-			err := e.writer.pursue(req, e.unlessReplaced(req, out), e.attemptNext)
+			err := e.writer.drive(req, e.unlessReplaced(req, out), e.attemptNext)
 			if err == nil {
 				e.publishKeyMisses(req)
 			}
@@ -350,7 +350,7 @@ func (e *Executor) attemptNext(req *fsm.Request) outcome {
 	}
 	costly := e.firstCostly(req, calls, true)
 	if costly == 0 {
-		calls, try = untilWrite(calls), func(part *fsm.Request) outcome { return e.readApart(req.Calls, part) }
+		calls, try = untilWrite(calls), func(part *fsm.Request) outcome { return e.readSeparately(req.Calls, part) }
 	} else if costly > 0 {
 		calls = calls[:costly]
 	}
@@ -365,7 +365,7 @@ func (e *Executor) attemptNext(req *fsm.Request) outcome {
 	}
 	l.readOnly = req.NoWrites
 	refusals, first := e.admission.refusals(calls, l)
-	refusals, first = withAway(refusals, first, away, len(calls))
+	refusals, first = withRedirects(refusals, first, away, len(calls))
 	if refusals != nil && isIndivisible(req) {
 		return failure(nodeinfo.Refusal{Reply: refusals[first]})
 	}
@@ -413,16 +413,16 @@ func (e *Executor) isEmbargoed(c fsm.Call) bool {
 // state.
 func (e *Executor) logOrRead(req *fsm.Request) outcome {
 	if hasWrite(req) {
-		release := e.attachCensus(req)
+		release := e.attachSubscriberCounts(req)
 		defer release()
 		return e.unlessReplaced(req, e.writer.unlessCorrupt(req, e.writer.propose(req)))
 	}
 	return outcomeOf(req, e.read(req))
 }
 
-// attachCensus gives the scripts of a request their counts of subscribers. release must be called when the proposal has
+// attachSubscriberCounts gives the scripts of a request their counts of subscribers. release must be called when the proposal has
 // ended.
-func (e *Executor) attachCensus(req *fsm.Request) (release func()) {
+func (e *Executor) attachSubscriberCounts(req *fsm.Request) (release func()) {
 	req.Census, release = e.table.Scripts().TakeCensus(req)
 	if req.Census != nil && e.writer.State.Version() < gate.ScriptSubscribers {
 		req.Census = nil

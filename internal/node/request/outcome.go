@@ -92,12 +92,12 @@ func (w *Writer) execute(req *fsm.Request, next attempt) error {
 	req.Outdated = false
 	req.Refusal = resp.Reply{}
 	req.Uncounted = nil
-	return w.pursue(req, next(req), next)
+	return w.drive(req, next(req), next)
 }
 
-// pursue continues a request whose previous attempt had the outcome out. It is the only function that acts on
+// drive continues a request whose previous attempt had the outcome out. It is the only function that acts on
 // outcomes. It does not block if out has ended the request.
-func (w *Writer) pursue(req *fsm.Request, out outcome, next attempt) error {
+func (w *Writer) drive(req *fsm.Request, out outcome, next attempt) error {
 	skipped := false
 	for {
 		switch out.kind {

@@ -41,7 +41,7 @@ func (r *reader) read(req *fsm.Request) error {
 	passed := false
 	if req.Tentative != fsm.TryNothing {
 		passed, _ = r.group.TryReadBarrier(func(error) {})
-		if !passed && r.findsWork(req) {
+		if !passed && r.wouldWrite(req) {
 			return nil
 		}
 	}
@@ -70,9 +70,9 @@ func (r *reader) isLocal(req *fsm.Request) bool {
 	return (r.local || req.Local) && !req.Latest && req.Tentative == fsm.TryNothing
 }
 
-// findsWork reports whether tentative writes would change the state of this node as it is, and sets NeedsLog if so.
+// wouldWrite reports whether tentative writes would change the state of this node as it is, and sets NeedsLog if so.
 // Such writes go to the log without waiting for a read barrier first.
-func (r *reader) findsWork(req *fsm.Request) bool {
+func (r *reader) wouldWrite(req *fsm.Request) bool {
 	probe := fsm.Request{
 		Calls:     slices.Clone(req.Calls),
 		Tentative: req.Tentative,
@@ -112,7 +112,7 @@ func (r *reader) tryRead(req *fsm.Request, passed bool, ready func(error)) nodei
 		switch now, soon := r.group.TryReadBarrier(ready); {
 		case soon:
 			return nodeinfo.Later
-		case !now && req.Tentative != fsm.TryNothing && r.findsWork(req):
+		case !now && req.Tentative != fsm.TryNothing && r.wouldWrite(req):
 			return nodeinfo.MustLog
 		case !now:
 			return nodeinfo.MustWait

@@ -68,7 +68,7 @@ func (e *Executor) checkSlots(req *fsm.Request) (calls []fsm.Call, away []resp.R
 		len(req.Replies) == 0 && e.servesAll(calls) {
 		return calls, nil, nil
 	}
-	calls, away = e.sortOut(req)
+	calls, away = e.classifyBySlot(req)
 	if away == nil || e.writer.Group.Leaderless() > 0 {
 		return calls, away, nil
 	}
@@ -76,12 +76,12 @@ func (e *Executor) checkSlots(req *fsm.Request) (calls []fsm.Call, away []resp.R
 	if err := e.writer.Waits.ReadBarrier(); err != nil {
 		return nil, nil, ClientError(err)
 	}
-	calls, away = e.sortOut(req)
+	calls, away = e.classifyBySlot(req)
 	return calls, away, nil
 }
 
-// sortOut is checkSlots by the state of this node.
-func (e *Executor) sortOut(req *fsm.Request) (calls []fsm.Call, away []resp.Reply) {
+// classifyBySlot is checkSlots by the state of this node.
+func (e *Executor) classifyBySlot(req *fsm.Request) (calls []fsm.Call, away []resp.Reply) {
 	var redirected slots.Set // later calls must not overtake the earlier ones, even if the slot has arrived since
 	for i := range req.Replies {
 		if slot, moved := command.MovedSlot(&req.Replies[i]); moved && slot != slots.Home {
@@ -109,8 +109,8 @@ func (e *Executor) sortOut(req *fsm.Request) (calls []fsm.Call, away []resp.Repl
 	return calls, away
 }
 
-// withAway adds the replies of checkSlots to the result of admission.refusals for a number of calls.
-func withAway(refusals []resp.Reply, first int, away []resp.Reply, calls int) ([]resp.Reply, int) {
+// withRedirects adds the replies of checkSlots to the result of admission.refusals for a number of calls.
+func withRedirects(refusals []resp.Reply, first int, away []resp.Reply, calls int) ([]resp.Reply, int) {
 	for i := min(calls, len(away)) - 1; i >= 0; i-- {
 		if away[i].Kind == resp.None {
 			continue

@@ -35,11 +35,11 @@ func (e *Executor) awaitTenure(req *fsm.Request) error {
 	if !e.lacksTenure() || !slices.ContainsFunc(req.Calls, e.needsTenure) {
 		return nil
 	}
-	if req.Client != 0 && e.tenure.IsDownFor(e.writer.Timeout) && e.waitsInDoubt(req) {
+	if req.Client != 0 && e.tenure.IsDownFor(e.writer.Timeout) && e.needsConfirmation(req) {
 		return nodeinfo.ErrNoLeader // a wait would hold up the client's calls for other shards
 	}
-	if e.tenure.Doubts() && e.waitsInDoubt(req) {
-		if err := e.outlastDoubt(); err != nil {
+	if e.tenure.Doubts() && e.needsConfirmation(req) {
+		if err := e.awaitConfirmation(); err != nil {
 			return err
 		}
 		if isAbandoned(req) {
@@ -58,7 +58,7 @@ func (e *Executor) isNoACL(c fsm.Call) bool {
 	return spec == nil || !strings.HasPrefix(spec.Name, "ACL ")
 }
 
-func (e *Executor) outlastDoubt() error {
+func (e *Executor) awaitConfirmation() error {
 	w := e.writer
 	if err := w.Waits.ReadBarrier(); err != nil { // the doubt lasts while there is no leader
 		return ClientError(err)
@@ -78,18 +78,18 @@ func (e *Executor) outlastDoubt() error {
 // hadTenure reports whether the replies of an executed request count. Since the request was admitted, the process may
 // have been frozen, or have learned from its log that it is a shard.
 func (e *Executor) hadTenure(req *fsm.Request) bool {
-	if e.tenure == nil || !e.tenure.Doubts() || !e.waitsInDoubt(req) {
+	if e.tenure == nil || !e.tenure.Doubts() || !e.needsConfirmation(req) {
 		return true
 	}
-	if e.outlastDoubt() != nil {
+	if e.awaitConfirmation() != nil {
 		return false
 	}
 	o := e.writer.State.Ownership()
 	return o == nil || !o.Suspended
 }
 
-// waitsInDoubt exempts local reads, which may be stale, and work without a leader.
-func (e *Executor) waitsInDoubt(req *fsm.Request) bool {
+// needsConfirmation exempts local reads, which may be stale, and work without a leader.
+func (e *Executor) needsConfirmation(req *fsm.Request) bool {
 	return (hasWrite(req) || !e.reader.isLocal(req)) && slices.ContainsFunc(req.Calls, e.needsTenure)
 }
 
