@@ -55,7 +55,7 @@ func (m *costMeter) setLimit(limit int64) { m.limit = limit }
 
 // endWrite ends a call of a unit that has several calls.
 func (m *costMeter) endWrite() {
-	m.ofUnit = m.ofUnit + m.ofCall
+	m.ofUnit += m.ofCall
 	m.ofCall = 0
 }
 
@@ -112,7 +112,7 @@ func (m *costMeter) page(row *Row, version uint32) int64 {
 // store returns the price of storing a row or page of a size, by which the data set grows by some bytes.
 func (m *costMeter) store(size int, growth int64) int64 {
 	cost := storeCost + int64(size)/copiedBytesPerUnit
-	m.overlay = m.overlay + cost
+	m.overlay += cost
 	m.overlayStale = true
 	return cost + max(0, growth)/grownBytesPerUnit
 }

@@ -100,7 +100,7 @@ func (tx *Txn) Try(run func()) (failure resp.Reply) {
 			tx.NotePanic(cause)
 		}
 		failure = tx.unit.failure
-		tx.unit.failure = (resp.Reply{})
+		tx.unit.failure = resp.Reply{}
 		if failure.IsError() {
 			tx.cost.setLimit(0)
 		}

@@ -96,7 +96,7 @@ func (b *replyBudget) charge(bytes int64, write bool) (total int64) {
 // pinPages counts the pages that the view of a write's streamed reply keeps, although later calls may replace them.
 // changed is what the unit has changed.
 func (b *replyBudget) pinPages(changed int64) {
-	b.ofCommand = b.ofCommand + min(b.stored, changed)
+	b.ofCommand += min(b.stored, changed)
 	b.stored = 0
 }
 

@@ -1,11 +1,6 @@
 package fsm
 
-import (
-	"slices"
-
-	"redoubt/fsm/internal/keyspace"
-	"redoubt/internal/cluster/gate"
-)
+import "redoubt/internal/cluster/gate"
 
 // Nodes of several releases execute the same log while a cluster is upgraded, and each node executes old
 // entries again at its start. So whatever a release changes in the result, error text, cost, stored bytes or
@@ -30,13 +25,9 @@ func (tx *Txn) SetVersion(version uint32) {
 	tx.ks.Settings.Version = version
 	if before < gate.IndexStructures && version >= gate.IndexStructures {
 		// A new cluster of several nodes comes from the first version, before any client has written.
-		tx.ks.Settings.Internal.Approximates = before == gate.First && !tx.hasKeys()
+		tx.ks.Settings.Internal.Approximates = before == gate.First && !tx.HasKeys()
 		tx.scheduleIndexSteps()
 	}
-}
-
-func (tx *Txn) hasKeys() bool {
-	return slices.ContainsFunc(tx.ks.DBs[:Databases], func(d keyspace.Database) bool { return d.Keys != 0 })
 }
 
 // Succeed records that the cluster succeeds another cluster, whose last changes it may lack. The versions of those

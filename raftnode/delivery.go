@@ -331,10 +331,7 @@ func (l *loop) logAttendance(e attendanceEntry, overdue bool) answer {
 	if e.Count.isAbsent() && !overdue && !l.seemsDown(e.ID) {
 		return answer{Again: "the member is running"}
 	}
-	if err := l.state.rn.Propose(encodeJSON(entryAttendance, e)); err != nil {
-		return answer{Again: "leadership is being handed over"}
-	}
-	return answer{Wait: true}
+	return l.state.proposeControl(encodeJSON(entryAttendance, e))
 }
 
 // Attend passes a read barrier, and ends this node's absence if there is one. The node then gets the messages of all

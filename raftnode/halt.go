@@ -184,10 +184,7 @@ func (f *forkMonitor) beginEpoch() bool {
 }
 
 func (f *forkMonitor) logEvent(e history.Event) answer {
-	if f.state.rn.Propose(encodeJSON(entryHistory, e)) != nil {
-		return answer{Again: "leadership is being handed over"}
-	}
-	return answer{Wait: true}
+	return f.state.proposeControl(encodeJSON(entryHistory, e))
 }
 
 // handleReport handles a fresh report. It stops this node if the cluster serves on another branch, and this one has no writes

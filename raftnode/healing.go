@@ -311,10 +311,7 @@ func (mc *memberChanges) logReadmission(r healing.Readmission) answer {
 	if _, changes := mc.peers.members().Ledger.WithReadmission(r); !changes {
 		return answer{Again: "the ledger has no such record"}
 	}
-	if err := mc.state.rn.Propose(encodeJSON(entryReadmission, r)); err != nil {
-		return answer{Again: "leadership is being handed over"}
-	}
-	return answer{Wait: true}
+	return mc.state.proposeControl(encodeJSON(entryReadmission, r))
 }
 
 // withReadmission returns the membership after an entryReadmission, and whether that has changed.

@@ -136,10 +136,9 @@ func (l *longMessages) isNew(m *pb.Message, now, tick time.Duration) bool {
 	for _, e := range entries {
 		size += len(e.GetData())
 	}
-	if size < longMessage {
-		return true
+	if size >= longMessage {
+		l.last[m.GetTo()] = sentMessage{first, now + time.Duration(resendTicks+size/longMessage)*tick}
 	}
-	l.last[m.GetTo()] = sentMessage{first, now + time.Duration(resendTicks+size/longMessage)*tick}
 	return true
 }
 

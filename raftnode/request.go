@@ -216,8 +216,11 @@ func (l *loop) leaderStatus() *leaderStatus {
 
 // proposeBarrier logs an empty entry. Nodes sync an entry that is not from clients at once, and with it everything before it.
 // They sync every append until they have applied that entry, because it may follow a change of the sync setting.
-func (l *loop) proposeBarrier() answer {
-	if err := l.state.rn.Propose(nil); err != nil {
+func (l *loop) proposeBarrier() answer { return l.state.proposeControl(nil) }
+
+// proposeControl proposes a control entry on the leader, and returns the answer for the node that requested it.
+func (s *raftState) proposeControl(data []byte) answer {
+	if s.rn.Propose(data) != nil {
 		return answer{Again: "leadership is being handed over"}
 	}
 	return answer{Wait: true}

@@ -20,6 +20,7 @@ import (
 	"redoubt/fsm/internal/layout"
 	"redoubt/internal/cluster/gate"
 	"redoubt/internal/storage/engine"
+	"redoubt/internal/system/await"
 	"redoubt/internal/system/failpoint"
 )
 
@@ -400,12 +401,7 @@ func newThrottle(o Options, f *failure) *throttle {
 	return t
 }
 
-func (t *throttle) compactionEnded(pebble.CompactionInfo) {
-	select {
-	case t.compacted <- struct{}{}:
-	default:
-	}
-}
+func (t *throttle) compactionEnded(pebble.CompactionInfo) { await.Notify(t.compacted) }
 
 // admit waits until the engine can take more bytes, or the store has failed.
 func (t *throttle) admit(db throttledEngine, bytes int64) error {

@@ -108,7 +108,7 @@ func (w *Writer) drive(req *fsm.Request, out outcome, next attempt) error {
 			}
 			fallthrough
 		case postponed:
-			out = (outcome{kind: answered})
+			out = outcome{kind: answered}
 			if !req.LeaveRest() {
 				out = next(req)
 			}
