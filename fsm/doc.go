@@ -1,118 +1,114 @@
-// Package fsm is the replicated state machine: it applies committed log entries to a keyspace on Pebble and
-// answers reads.
+// Package fsm implements the replicated state machine. It applies committed log entries to a keyspace stored in Pebble,
+// and serves reads from it.
 //
 // # Determinism
 //
-// The state after entry i depends on the entries 1 to i and on nothing else. It does not matter how the
-// entries were batched, what was cached, when the node restarted, or what its clock says. Therefore, inside
-// Apply:
+// The state after entry i must depend only on entries 1 to i, regardless of how they were batched, what was cached,
+// when the node restarted or what its clock says. Within Apply:
 //
-//   - time is the time in the entry, and never runs backwards;
-//   - random numbers are derived from the entry's seed, its index and the number of the call;
-//   - no decision depends on the iteration order of a map, and keys are visited in storage order;
-//   - reads of a node's own clients between writes leave no trace in the state;
-//   - the numbers of keyspaces come from a counter in the state;
-//   - node-local information, such as the last access to a key, is behind Txn.Node, which is nil.
+//   - time comes from the entry, and never runs backwards;
+//   - random numbers are derived from the entry's seed, its index and the call's position in it;
+//   - nothing depends on map iteration order, and keys are visited in storage order;
+//   - reads that a local client pipelines between writes leave no trace in the state;
+//   - space numbers are allocated from a counter in the state;
+//   - Txn.Node, which gives access to node-local information such as a key's last access time, returns nil in writes.
 //
-// This package and the commands that it runs use no clock, no math/rand, no network, and only Pebble's file
-// system. Options.Clock only measures the speed of the disk, which decides whether rows are read ahead.
+// Neither this package nor the commands that it runs may use the system clock, math/rand, the network, or any file
+// system but Pebble's. Options.Clock only measures disk latency, to decide whether to prefetch rows.
 //
 // # Durability
 //
-// The engine has no write-ahead log, because the Raft log serves as one. Changes and the position of the
-// entry that made them go into the engine in one batch. After a crash the engine therefore holds the exact
-// state of an earlier position, which Applied returns, and the later entries are applied again. Flush makes
-// the current state durable, and Durable returns the position that a crash cannot undo.
+// Pebble's write-ahead log is disabled, because the Raft log serves that purpose. Changes are written atomically with
+// the position of the entry that made them. After a crash, Pebble therefore holds the exact state at some earlier
+// position, which Applied returns, and the caller replays the log from there. Flush makes the current state durable,
+// and Durable returns the last position that is certain to survive a crash.
 //
 // # Concurrency
 //
-// One goroutine calls Apply. Any number of goroutines may read at the same time. A Request is answered from
-// one state, never from one in the middle of an entry. The lock is held exclusively only while finished
-// changes are published.
+// A single goroutine calls Apply, while any number of others read. Each read request sees one consistent state, and
+// never a partially applied entry. Apply only excludes readers while it publishes finished changes.
 //
 // # Errors
 //
-// An error of Apply means that the state of this replica is unreliable: the replica must stop. A command
-// cannot turn an I/O error into a reply, because the Txn remembers the first error and the machine discards
-// the replies. Errors that Pebble finds in the background are returned by the next Apply, Flush or
-// Checkpoint.
+// If Apply fails, the state is unreliable and the replica must stop. Commands cannot accidentally turn an I/O error
+// into a reply: the Txn records the first error, and the machine then discards the replies. Pebble's background errors
+// are returned by the next Apply, Flush or Checkpoint.
 //
-// # Terms
+// # Terminology
 //
 //   - A call is one command with its arguments. A request is a batch of calls from one client, such as a pipeline or a
 //     transaction. A log entry carries the writes of several requests.
-//   - A unit is what is executed as a whole or not at all: one call, or all calls of a transaction.
-//   - A row is the stored value of a key. The elements of a large collection are in pages, which are rows too.
-//   - A space is the physical keyspace of a logical database. FLUSHDB and SWAPDB only change which space a database
-//     has.
-//   - The writer is the transaction of Apply. It publishes its changes when it makes them visible to reads.
-//   - A draft is a large value that one node builds outside the log, and then logs in pieces. The keys that it
-//     is built from may be locked against writes meanwhile. The exported names say "held" for that.
-//   - A system row belongs to the state machine itself, although it lies among the keys of clients.
-//   - A migration copies slots to another shard. The rows of a slot that a shard does not serve are hidden.
+//   - A unit is the scope of atomicity: a single call, or all the calls of a transaction.
+//   - A row is the stored value of a key. Large collections keep their elements in pages, which are also rows.
+//   - A space is the physical keyspace behind a logical database. FLUSHDB and SWAPDB only remap databases to spaces.
+//   - The writer is the Txn used by Apply. It publishes its changes to make them visible to readers.
+//   - A read detaches when it releases the read lock and continues on a Pebble snapshot.
+//   - A draft is a large value that one node computes outside the log and then logs in pieces. Its source keys may be
+//     locked against writes in the meantime; exported names call such keys "held".
+//   - A system row is stored among the clients' keys but belongs to the state machine.
+//   - A migration copies slots to another shard. Rows in slots that a shard does not serve are hidden.
 //
 // # Modes
 //
-// What the code on a Txn may do follows from its mode (mode.go):
+// A Txn's mode (mode.go) determines what the code running on it may do:
 //
-//	mode      runs on    sees       a change      locked key  fenced slot  awaited slot  at its cost limit
-//	inspect   one node   published  is a bug      -           not checked  not checked   has none
-//	resume    one node   published  is a bug      -           not checked  not checked   has none
-//	compare   one node   published  is a bug      -           reads        has changed   has none
+//	mode      runs on    sees       a change      locked key  fenced slot  awaited slot  at the cost limit
+//	inspect   one node   published  is a bug      -           not checked  not checked   no limit
+//	resume    one node   published  is a bug      -           not checked  not checked   no limit
+//	compare   one node   published  is a bug      -           reads        has changed   no limit
 //	read      one node   published  is a bug      -           reads        waits         detaches
 //	try       one node   published  aborts it     -           reads        waits         detaches
-//	between   one node   changes    is a bug      -           reads        MOVED         is refused
+//	between   one node   changes    is a bug      -           reads        MOVED         is rejected
 //	draft     one node   snapshot   is collected  passes      passes       MOVED         is undone
 //	apply     all nodes  changes    is made       waits       waits        waits         is undone
 //	override  all nodes  changes    is made       passes      waits        waits         is undone
 //	replay    all nodes  changes    is made       passes      waits        waits         is undone
 //
-// Sweeps, evictions and the commit of the draft that owns the lock run in override. Only replay may write while the
-// cluster follows a server. To wait means that the call is undone, and that its node repeats the request later. Whether
-// a read may wait for the disk is no mode but an option of its store.Reader, since it never changes a reply: a read
-// that may not wait runs again where it may.
-//
-// # Packages
-//
-// The packages in fsm/internal know nothing of Machine and Txn. Each uses only packages that are listed before it:
-//
-//	layout      the bytes of keys and rows in the engine, and the hashes of rows
-//	keyspace    the state besides the rows: databases with their counters, settings, position; checks of the rows
-//	cache       rows in memory, the sizes and hashes of evicted rows, and how recently keys were used
-//	changeset   changed rows, with savepoints; writes them as a batch or as tables
-//	store       the published state: engine, write buffers and caches, and the Reader of each transaction
-//	expiry      finds the keys that expire first
-//	eviction    chooses keys to evict
-//	randomkey   picks a random key
-//	catalog     the rows of scripts, libraries, users and sessions
-//	payload     the bytes of calls in the log
-//	indexing    keeps search indexes; sees a Txn through search.go
-//	slotcopy    copies slots to another shard; sees a Txn through migration.go
-//
-// The data types are in internal/datatype. They see a Txn through type_store.go.
+// "Waits" means that the call is undone and its node retries the request later. Expiry sweeps, evictions and the commit
+// of the draft that owns the lock run in override mode. While the cluster follows a Redis server, only replay mode may
+// write. Whether a read may block on the disk is a store.Reader option rather than a mode, since it never affects the
+// reply: a non-blocking read that needs the disk is rerun as a blocking one.
 //
 // # Files
 //
-// A Machine (machine.go) connects a store with an applier (apply.go), which executes entries, and with a pool of
-// transactions for reads (read.go). A Txn (txn.go) is made of these parts:
+// Start with machine.go, request.go and txn.go.
 //
-//	mode.go               what a call may do
-//	visible.go            which rows are keys for a client
-//	lookup.go, write.go   find and change rows; savepoint.go undoes changes
-//	workspace.go          what the calls of an entry share when they use collections
-//	unit.go, cost.go      the limits of units and entries, and the cost of calls
-//	reply_memory.go         the memory of replies; reply_memory.go enforces the server's budget for them
-//	effects.go          messages and notifications for the Observer; effects.go bounds them
-//	replicate.go          the effects that Redis replicas execute
-//	clock.go              the time of a call; clock.go has the times that scripts see
-//	tentative.go          writes that run as a read until they change something
-//	tentative.go              finds the reads of a pipeline that are too costly for the log
-//	reply_memory.go           the memory that commands need, and the turn of large reads
-//	search.go     ends long searches, and lets cursors and long results continue on a view
+//	apply.go         applying log entries
+//	read.go          serving reads
+//	executor.go      running one call: limits, panics and rollback
+//	unit.go          unit and entry limits, based on the cost model in cost.go
+//	lookup.go        point lookups; scan.go iterates, and visible.go decides which rows clients see
+//	write.go         changing rows; savepoint.go undoes changes
+//	type_store.go    the interface to internal/datatype; workspace.go reuses memory across calls
+//	clock.go         log time and script timestamps
+//	expire.go        expiry sweeps and incremental background tasks
+//	maxmemory.go     memory limits and eviction
+//	effects.go       pub/sub messages and keyspace notifications
+//	reply_memory.go  memory limits for replies and large reads
+//	reply_stream.go  streaming large replies from a snapshot
+//	tentative.go     keeping no-op writes and expensive reads out of the log
+//	draft.go         computing large values outside the log
+//	prefetch.go      prefetching rows from disk and into the CPU cache
+//	ownership.go     the slots that a shard serves; migration.go copies them
+//	follow.go        replicating from a Redis server; replicate.go feeds Redis replicas
+//	search.go        search indexes
+//	catalog.go       scripts, functions, ACL users and sessions
+//	version.go       cluster and key versions; version1.go holds the special cases for version 1
 //
-// Replies that are too large for memory are streamed from a view (reply_stream.go) by reply_stream.go,
-// reply_stream.go, reply_stream.go and reply_stream.go. expire.go and expire.go find and delete expired keys, and sweeps
-// also run the queue of expire.go. draft.go, draft.go and draft.go implement drafts, follow.go supports replication
-// from a Redis server, and prefetch.go reads ahead from a slow disk. version1.go has the behaviour of the first cluster
-// version, and released.go the names that stay only for programs.
+// # Internal packages
+//
+// The packages in fsm/internal do not depend on Machine or Txn. Each may only import those listed above it:
+//
+//	layout     key and row encodings, and row hashes
+//	keyspace   state other than rows: database counters, settings, applied position
+//	cache      the row cache, the key index and access statistics
+//	changeset  changed rows, with savepoints
+//	store      the published state: Pebble, write buffers and caches
+//	expiry     finds the keys that expire next
+//	eviction   chooses keys to evict
+//	randomkey  picks a random key
+//	catalog    stores scripts, libraries, users and sessions
+//	payload    encodes calls for the log
+//	indexing   maintains search indexes
+//	slotcopy   copies slots to another shard
 package fsm

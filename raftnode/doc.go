@@ -1,104 +1,79 @@
-// Package raftnode runs one Raft group on one node: bytes are proposed on any node, and the same bytes are
-// applied in the same order on all of them. The package does not know what the bytes mean.
+// Package raftnode runs one replica of a Raft group on top of etcd-io/raft. A payload can be proposed on any node, and
+// every node applies the same payloads in the same order. Payloads are opaque to this package.
 //
-// A Group drives a RawNode of etcd-io/raft with three main goroutines. The loop is the only one that touches the
-// RawNode. The appender makes log entries and votes durable. The applier hands committed entries to the
-// StateMachine. The appender and the applier are the two storage threads of raft's AsyncStorageWrites:
-// messages to each are handled in order, and none is lost.
+// # Goroutines
 //
-// # Durable before sent
+// A Group runs three main goroutines. The loop owns the raft.RawNode; other goroutines reach it through a mailbox. The
+// appender persists log entries and votes, and the applier passes committed entries to the StateMachine. These two are
+// the storage threads of raft's AsyncStorageWrites mode, so each processes its messages reliably and in order, and a
+// slow sync or a long command does not delay heartbeats.
 //
-// Raft is safe only if a node never claims more than its disk holds. Every message that vouches for durable
-// state (an acknowledgement of entries, a vote, a request for votes) is attached to the write that it depends on. The
-// appender sends it after the sync of that write: see loop.dispatch and appender.appendAll. Messages that promise
-// nothing, such as new entries on their way from the leader to its followers, leave at once, so that the leader
-// and its followers write at the same time. After a failed write or sync nothing is sent, and the node stops.
+// The rest of a Group is split into small components. The first block of fields in each lists its dependencies, and its
+// comment says which goroutine owns it. assemble.go wires them together.
 //
-// A log may be "synced late" (appendfsync everysec), which means that its syncs are deferred. Entries are then
-// acknowledged as soon as the operating system has them: see losttail.go.
+// # Durability
 //
-// # The outcome of a proposal
+// Raft is only safe if a node never claims more than its disk holds. Every message that depends on durable state (an
+// append response, a vote, a vote request) is therefore attached to the corresponding write, and the appender sends it
+// after the sync. Other messages are sent immediately, which lets the leader and its followers write new entries in
+// parallel. If a write or a sync fails, the node stops without sending the attached messages.
 //
-// The leader of a term T writes a proposal into the log together with the identity (origin, sequence) that the
-// proposing node gave it. The proposing node applies the log like every node, so it finds its own proposal
-// there and answers the client from its own apply. Terms never decrease along the log. So once the proposing
-// node has applied an entry of a term later than T without having found the proposal, the proposal is not in the
-// log, never will be, and can be proposed again. Until then its outcome is unknown. A new leader begins with an
-// entry of its own term, which resolves all proposals of earlier terms.
+// With appendfsync everysec, syncs are deferred (the log is "synced late") and client entries are acknowledged as soon
+// as the operating system accepts them. Control entries, which carry no client proposals, are always synced.
 //
-// # Linearizable reads
+// # Files
 //
-// See Group.ReadBarrier.
+// Start with config.go, group.go and loop.go. Each protocol is explained in the file that implements it.
 //
-// # Parts
+// Writes and reads:
 //
-// A Group consists of parts that own their state. The first block of fields in each part lists what the part may use,
-// and assemble.go connects the parts. Begin with config.go (what a Group needs), group.go (start and stop), and
-// loop.go and loop.go (the order in which the loop calls its parts).
+//	propose.go     commit rounds: from Propose to the client's reply
+//	forward.go     forwarding a follower's proposals to the leader
+//	appender.go    log writes, deferred syncs and the durable index
+//	applier.go     applying committed entries
+//	read.go        linearizable reads
+//	lease.go       the leader lease and the vote promises behind it
+//	index.go       waiting for the applied index
+//	logtime.go     log time, which drives key expiry
 //
-// The loop drives these parts. Their comments name the few methods that other goroutines may call:
+// Leadership:
 //
-//	raftState      state.go       the RawNode, the role, and when each peer was last heard
-//	outbox         outbox.go      raft's messages to peers
-//	validator      validate.go    what is checked before raft sees a message
-//	elections      elections.go   when this node votes and campaigns
-//	ownPromise     lease.go     for how long this node withholds its vote
-//	peerPromises   lease.go     for how long the other voters do, which bounds the lease
-//	lostTail       losttail.go    elections after a power failure, by the rules of losttail.go
-//	leaderTransfer transfer.go    transfers of leadership
-//	priorities     transfer.go    which voter should lead
-//	proposer       propose.go     the queue of proposals, and the entries that are made of them
-//	forwarder      forward.go     a follower's proposals on their way to the leader
-//	               forward.go: their arrival there
-//	reads          read.go        read indexes, and the renewal of the lease
-//	memberChanges  change.go      changes of members, with change.go and healing.go
-//	announcer      announce.go    the addresses and versions in the log
-//	logRetention   retention.go   how much of the log is kept for followers
-//	durability     appender.go     which entries a majority has synced
-//	healthMonitor  health.go      which members work, by their reports and this node's health.go
-//	stepDown       stepdown.go    the end of a leader that holds the group back
-//	spaceMonitor   space.go       free disk space
-//	stateCheck     corruption.go  the comparison of state hashes
-//	forkMonitor    halt.go        the halt after a loss of acknowledged writes, with timeline.go
-//	leaderTrust    halt.go       the refusal of a leader that lacks durable entries
-//	endpointSearch address.go   where the other members reach a member whose name is stale
-//	departure      shutdown.go   when the group can spare this node, with shutdown.go and shutdown.go
+//	elections.go   additional restrictions on voting and campaigning
+//	losttail.go    elections after a power failure
+//	transfer.go    leadership transfer and priorities
+//	health.go      measuring the disk and the applier, and exchanging health reports
+//	stepdown.go    replacing a leader whose disk hangs or that is too slow
+//	shutdown.go    deciding when a node is safe to stop
 //
-// These parts have goroutines of their own:
+// Membership:
 //
-//	appender        appender.go       writes the log, and installs snapshots
-//	syncer          appender.go       performs the deferred syncs of the log
-//	applier         applier.go        applies committed entries
-//	snapshotter     snapshot.go       makes snapshots, and truncates the log
-//	snapshotSender  snapshot.go  sends snapshots, with one goroutine for each
-//	broadcaster     broadcast.go      sends messages that are not in the log
+//	membership.go  the replicated member list
+//	change.go      membership changes and learner promotion
+//	healing.go     readmitting a member that has lost its data
+//	bootstrap.go   the wait before a new cluster's first election
+//	announce.go    recording addresses and versions in the log
+//	version.go     the cluster version; version1.go holds the special cases for version 1
+//	request.go     administrative requests to the leader
 //
-// The goroutines of the transport call these, through receive.go:
+// Networking:
 //
-//	admission          admission.go          the handshake, with admission.go and admission.go
-//	links              links.go              peers that are connected, unreachable or refused
-//	founding           bootstrap.go           the wait before a new cluster is founded
-//	snapshotReceiver   snapshot.go   receives and verifies snapshots
-//	broadcastReceiver  broadcast.go  delivers broadcasts, and detects losses
+//	admission.go   handshake checks: identity, incarnation, copied data directories
+//	peers.go       sending frames; address.go and links.go track addresses and connections
+//	receive.go     dispatching incoming frames to the loop's mailbox (mailbox.go)
+//	validate.go    checking raft messages before raft sees them
+//	outbox.go      suppressing redundant raft messages
+//	broadcast.go   messages that bypass the log; delivery.go adds acknowledgements
+//	frame.go       the wire format; entry.go defines the log entry format
 //
-// All goroutines share these:
+// Storage and integrity:
 //
-//	lifecycle    group.go  stopping and failing
-//	mailbox      mailbox.go    the input of the loop
-//	peerSet      peers.go      the members, and sending frames to them
-//	addressBook  address.go    where the members are
-//	logIndexes   index.go      the commit index and the applied index
-//	deliveries   delivery.go   the broadcasts that wait for receipts, with delivery.go
-//	roleView     status.go       the published role and leader
-//	lease        lease.go      the leader's lease
-//	logClock     logtime.go    the time of the log
-//	pendingSet   propose.go   this node's proposals that may be in the log
-//	requests     request.go    requests that only the leader can serve
+//	snapshot.go    creating, sending and receiving snapshots
+//	retention.go   log truncation
+//	space.go       low disk space
+//	corruption.go  comparing state hashes between replicas
+//	halt.go        halting when acknowledged writes were lost, based on timeline.go
+//	replay.go      offline log replay
 //
-// The formats are in entry.go, membership.go, membership.go and version.go (log entries), and in frame.go and frame.go
-// (frames between nodes). A Stepper runs a Group without goroutines, for simulations and for the data-driven tests in
-// testdata. version1.go has what only cluster version 1 needs, and released.go the names that only other programs use.
-//
-// Package raftlog is raft's log on Pebble, package transport carries frames between nodes over TCP, and package
-// internal/batching decides how long a round of entries waits for more proposals.
+// status.go reports status and metrics, and stepper.go runs a Group without goroutines for simulations. Package raftlog
+// stores the log in Pebble, and package transport carries frames over TCP.
 package raftnode

@@ -16,8 +16,46 @@ const (
 	resendBytes = 1 << 20
 )
 
-// forwarder sends a follower's proposals to the leader, and repeats them until the leader acknowledges them. Its
-// state is that of the current term. The loop owns it.
+// forwarder sends a follower's proposals to the leader. forwardReceiver is its counterpart on the leader.
+//
+// Clients may write through any node. Raft's built-in forwarding is disabled because it is fire-and-forget: a lost
+// proposal is never reported, and a retransmitted one may be logged twice. Proxying the whole command would not help
+// either, since the reply would be lost with the leader. So a follower only forwards the payload, and computes the
+// reply itself when it applies the entry. The log tells it the outcome even if the leader crashes.
+//
+// The transport drops frames when a queue fills up or a connection breaks. On top of it, forwarding is a go-back-N
+// protocol with these invariants:
+//
+//   - The leader accepts each (origin, sequence number) at most once, and in increasing order per origin. The origin
+//     identifies a process, so a restarted follower cannot collide with its earlier sequence numbers.
+//   - A frame is only valid in the term that it names. Both sides reset their state when the term changes, and neither
+//     persists anything.
+//   - An acknowledgement only stops retransmission. It does not mean that the proposal was logged or committed.
+//
+// The steps are:
+//
+//  1. proposer.forwardQueued numbers the queued proposals, tags them with the current term and adds them to the
+//     pendingSet. The forwarder sends them in frameForward frames on the bulk stream.
+//  2. The leader validates the payloads (Config.Check), since one that cannot be applied would stop every node.
+//  3. forwardReceiver.receive skips duplicates and discards a frame that follows a gap. New payloads join the leader's
+//     queue and are committed in ordinary rounds: see proposer.
+//  4. On its next tick, the leader acknowledges with the next sequence number that it expects.
+//  5. The follower applies the entry, finds the proposal in its pendingSet and answers the client. This often happens
+//     before the acknowledgement arrives.
+//
+// Failures are handled as follows:
+//
+//   - If acknowledgements stop advancing for resendTicks, the follower resends all unacknowledged proposals that are
+//     still pending.
+//   - A proposal that has timed out is no longer resent, which would leave a permanent gap. Each frame therefore
+//     carries a base, below which the leader stops waiting for missing sequence numbers.
+//   - A leader that has queued forwardedMax bytes ignores further frames. They are resent later, which provides
+//     backpressure.
+//   - A deposed leader drops the forwarded proposals in its queue. The follower resubmits them once it has applied an
+//     entry from a later term (proposer.resolve).
+//
+// The loop owns both types. The applier may finish a proposal at any time, after which the caller reuses its buffer, so
+// retransmission runs under the pendingSet's mutex.
 type forwarder struct {
 	state   *raftState
 	peers   *peerSet

@@ -12,9 +12,42 @@ import (
 	"redoubt/internal/cluster/healing"
 )
 
-// A healing is an OpReplace that the node itself requests, by a claim. No operator has looked at the cluster, so the
-// leader checks more than for other changes. The ledger has what the leader must remember for these checks: see
-// healing.go.
+// This file implements the cluster's side of self-healing: readmitting a member whose data directory was lost or
+// damaged. The healing node's side belongs to its startup logic, outside this package.
+//
+// Such a member cannot just restart with an empty directory. It has forgotten its votes and the entries that it
+// acknowledged, so it could vote twice in one term or help elect a leader that lacks committed writes. Each data
+// directory therefore has a random incarnation, and peers only accept the one in the membership (admission.go).
+// Changing it takes an OpReplace entry. A healing is an OpReplace that the node requests itself, by sending a claim.
+// Since no operator has looked at the cluster, the leader enforces these invariants:
+//
+//   - The other voters form a healthy majority without the member, and their state is not in dispute.
+//   - Only one voter heals at a time.
+//   - A claim names the incarnation that it replaces, like a compare-and-swap. A stale claim is rejected, and repeating
+//     a successful one changes nothing.
+//   - A member that is still running is not replaced, and one that was removed does not return by itself.
+//   - A member that heals too often is barred for a while, since its disk is probably failing.
+//
+// The steps are:
+//
+//  1. A member that is still running asks whether it may stop in order to heal (CheckHealing). The leader briefly
+//     reserves the right to heal for it, and has the other voters sync a fresh entry to prove that their disks work.
+//  2. The node, now with a new incarnation, sends its claim to a member. That member passes a read barrier and forwards
+//     the claim to the leader (Claim).
+//  3. The leader checks the claim (resolveClaim), waits until the old incarnation has been silent for an election
+//     timeout (replacements), and proposes the change (memberChanges.attempt).
+//  4. Every node applies the entry. The member becomes a learner with the new incarnation, raft's record of its
+//     progress is reset, and late responses from the old incarnation are dropped (loop.applyChange).
+//  5. The node catches up from a snapshot. If it was a voter, the leader then promotes it (memberChanges.tick), which
+//     completes the healing.
+//
+// A rejected claim changes nothing, and its healing.Reason tells the node why. RAFT READMIT clears the record of a
+// removal or of too many healings. If a node disappears after step 4, it blocks other healings until it returns or an
+// operator removes it.
+//
+// Past healings, removals and the healing in progress are recorded in the ledger. It is part of the replicated
+// membership, is written only by the applier, and survives a change of leader. The reservation and the silence timer
+// belong to the leader's loop and are not replicated, so a new leader rejects healings for its first election timeout.
 
 // CheckHealing asks the leader whether it would admit the healing of a member, once that member is silent. The result
 // is nil if so. The leader then refuses the same question about other members for a while: see healingReservation.

@@ -24,8 +24,44 @@ const (
 	leaseDrift = 0.1
 )
 
-// lease is the time in which no other node can become the leader. See lease.go for why it is safe. The loop
-// extends and ends it; readIndex and remaining may be called from any goroutine.
+// lease tracks the period during which no other node can be elected leader.
+//
+// A leader may have been deposed without knowing it, so a linearizable read normally needs a heartbeat round trip to a
+// majority. A lease avoids that round trip. It is built from promises: after answering a heartbeat, a node neither
+// votes nor campaigns for a little less than its election timeout. Any election needs a vote from the majority that
+// answered, so none can succeed until their promises expire.
+//
+// The invariant is that a lease never outlasts the promise of any voter whose response it counted. This assumes that
+// monotonic clocks run at the same rate to within leaseDrift; wall clocks play no part. It does not assume that nodes
+// share an election timeout, or keep theirs across a restart.
+//
+// A lease is acquired and renewed as follows:
+//
+//  1. Each process announces the length of its promise in its handshake.
+//  2. Every heartbeat interval, the leader records the time and starts a ReadIndex round (reads.beginRound).
+//  3. A follower that answers the heartbeat renews its promise (ownPromise.renew). Until that expires, it drops
+//     incoming and outgoing vote requests (elections.breaksPromise).
+//  4. When a majority has answered, the leader takes the shortest promise among the responding voters
+//     (peerPromises.shortest), deducts the drift allowance, and extends the lease by that much from the start of the
+//     round. Every promise began after that start, so network delays can only shorten the lease.
+//
+// A leader that loses contact with its majority simply lets the lease expire. These cases need more care:
+//
+//   - Leadership transfer. The successor's election overrides all promises, and the message that triggers it may be
+//     delayed indefinitely. The leader therefore first revokes its lease for the rest of the term.
+//   - Membership change. The majority that granted the lease need not intersect future majorities, so each change ends
+//     the lease and invalidates the rounds in progress.
+//   - Restart. A process may have answered a heartbeat just before it died, so its successor starts by waiting out that
+//     promise, and at least one election timeout. The log stores the length. A longer one is stored before it is
+//     announced, and a shorter one only after the old promise has expired.
+//   - Lost data directory. The node forgets its promise, but only regains its vote through membership changes, which
+//     end the lease.
+//   - Older voters. Releases up to 0.9.0 announce no promise, so reads fall back to ReadIndex rounds while such a voter
+//     responds. Leader-only work (Group.LeaderLease) has no fallback and assumes, as those releases do, that the voter
+//     uses the leader's timeouts.
+//
+// Only the loop extends or ends the lease. The expiry times are atomic, so readIndex and remaining may be called from
+// any goroutine, and a lease read never involves the loop.
 type lease struct {
 	time     *timing
 	index    *logIndexes
@@ -100,22 +136,6 @@ func (l *lease) membersChanged() {
 	l.end()
 	l.notBefore = l.time.now()
 }
-
-// A lease rests on promises: a node that answers a heartbeat helps to elect nobody, not even itself, for some time
-// afterwards. That time follows from the node's own settings, which may differ from the leader's and may change with
-// every restart. The invariant is that no lease outlasts the promise of a voter whose answer it counts.
-//
-//   - Each process announces the length of its promise in its Hello, which comes with every frame that it sends.
-//   - The leader bases a lease on the shortest promise among the voters that answer it. Releases up to 0.9.0 announce
-//     none, so beside such a voter reads are confirmed by rounds. Leader-only work has no such fallback. It assumes,
-//     as those releases do, that the voter has the settings of the leader.
-//   - A process may have answered a heartbeat just before it ended, so its successor begins by keeping that promise.
-//     The log stores the length: a longer one before it is announced, a shorter one after the former has run out.
-//   - A log without a stored length has never announced one. It is new, or was written by an older release, whose
-//     leaders assume that all nodes have the same settings. For them, every start waits for an election timeout.
-//
-// A node that loses its directory forgets its promise. But its vote counts again only after changes of members, and
-// those end the lease.
 
 // ownPromise keeps this node's promise, also across restarts. The loop owns it.
 type ownPromise struct {

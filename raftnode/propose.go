@@ -49,8 +49,47 @@ func (q *queuedProposal) calls() int {
 	return max(1, q.size()/forwardedCallBytes)
 }
 
-// proposer queues proposals. On the leader it makes log entries of them, and on a follower it forwards them to the
-// leader. The loop owns it.
+// proposer turns queued proposals into log entries on the leader, and hands them to the forwarder on a follower.
+//
+// Committing anything costs a message to each follower and a WAL sync on each node, and for a small write these fixed
+// costs dominate. The leader therefore commits proposals in rounds. A round is a group of proposals that enter raft in
+// one message and so share those costs. Rounds are pipelined: the next one can start as soon as the leader's own append
+// has finished, while earlier rounds are still being replicated or applied.
+//
+// Raft does not report what became of a proposal, and commands are not idempotent, so they cannot be retried blindly.
+// Instead, each proposal is logged with an identity: its origin (the random run ID of the proposing process) and a
+// sequence number. The proposing node recognizes that identity when it applies the entry. The invariants are:
+//
+//   - A proposal submitted in term T enters the log in term T or not at all.
+//   - A proposal is only resubmitted once it is known not to have committed, so it is applied at most once.
+//   - Every local proposal is finished exactly once. It is held by the mailbox, the queue or the pendingSet, and
+//     whoever removes it must finish it or pass it on.
+//
+// On the leader, a write takes these steps:
+//
+//  1. Group.Propose puts the proposal in the mailbox, and the loop moves it to the queue. Proposals forwarded by
+//     followers join the same queue.
+//  2. shouldWait holds the queue while an append is in progress, while the applier is backlogged, or while
+//     batching.Policy expects more writers. A lone writer on an idle group does not wait.
+//  3. proposeRound encodes up to entryMax bytes, stamps each entry with the log time and a random seed, and passes the
+//     entries to raft. A large round is split into several entries so that its first clients get their replies early.
+//     Local proposals move to the pendingSet.
+//  4. loop.handleReady sends the entries to the followers and to the appender, so that all nodes sync in parallel.
+//  5. When a majority has stored the entries, raft commits them. Under steady load the new commit index is piggybacked
+//     on the next round (outbox.holdCommitNotice).
+//  6. The applier takes the local proposals out of the pendingSet, applies the entries, publishes the applied index and
+//     finishes the proposals.
+//
+// A change of leader leaves the pending proposals in doubt, but not for long. Terms never decrease along the log, and a
+// new leader starts by committing an entry in its own term. Once this node has applied that entry, any older proposal
+// that is still pending can never commit, and resolve puts it back at the front of the queue. The client only notices a
+// delay.
+//
+// If a proposal times out, the error depends on where it is. A queued proposal is not in the log and fails with
+// ErrNoLeader, which is safe to retry. A pending one may yet commit and fails with ErrUncertain. Installing a snapshot
+// also fails all pending proposals with ErrUncertain, because the skipped entries may include them.
+//
+// The loop owns the proposer. The pendingSet is shared with the applier and has its own mutex.
 type proposer struct {
 	state       *raftState
 	peers       *peerSet

@@ -11,18 +11,13 @@ import (
 	"redoubt/internal/system/failpoint"
 )
 
-// ReadBarrier returns when the state of this node holds every write that was acknowledged to any client
-// before ReadBarrier was called. A read of the state is then linearizable. Errors: ErrNoLeader, ErrBehind,
-// ErrClosed.
+// ReadBarrier waits until this node's state includes every write that was acknowledged, on any node, before the call. A
+// subsequent read of the state is linearizable.
 //
-// Without a lease, the leader confirms by a round of heartbeats, answered by a majority, that it still led
-// after the call began. The read waits until the commit index of that time is applied. A follower asks the
-// leader for that index. Reads that arrive together share one round.
+// A leader with a lease needs no network round trip. Without a lease, it confirms its leadership with a majority first.
+// A follower asks the leader.
 //
-// With a lease, the leader answers immediately. The lease begins when a round of heartbeats is sent and lasts
-// for less than an election timeout. It is safe because a node that answers a heartbeat withholds its vote for
-// longer than that, whatever its settings and even if it restarts: see lease.go. A transfer of leadership ends the
-// lease before the transfer begins.
+// Errors: ErrNoLeader, ErrBehind, ErrClosed.
 func (g *Group) ReadBarrier() error {
 	index, err := g.ReadIndex()
 	if err != nil {
@@ -129,7 +124,35 @@ type readRound struct {
 	waiters []*readWaiter
 }
 
-// reads obtains read indexes for reads that the lease does not cover, and renews the lease. The loop owns it.
+// reads obtains read indexes for the reads that cannot use the local lease, and renews that lease.
+//
+// Any node serves reads from its own state, which may lag behind the log. To be linearizable, a read first obtains a
+// read index that covers every write acknowledged so far, and then waits until that index is applied locally. The
+// leader's commit index is such an index, provided that:
+//
+//   - The leader has applied an entry from its own term. Until then it may not know all that its predecessors
+//     committed.
+//   - It was still the leader at some point after the read began. A read therefore never joins a round or a request
+//     that is already in flight.
+//   - It publishes each commit index locally before telling any follower, which could otherwise acknowledge a write
+//     that a read on the leader then misses (loop.handleReady).
+//
+// A read takes these steps:
+//
+//  1. Group.ReadIndex tries the lease on the caller's goroutine, and skips to step 5 if it is valid.
+//  2. Otherwise a readWaiter travels through the mailbox to the queue.
+//  3. A follower sends one frameRead for its whole queue, without waiting for earlier requests. The leader queues the
+//     request like a local read. The response also completes all earlier requests.
+//  4. The leader answers from its lease if it can. Otherwise it starts one ReadIndex round for the whole queue, which
+//     completes when a majority has answered a heartbeat. Only one round runs at a time.
+//  5. The caller waits for the applier to reach the index (Group.WaitApplied).
+//
+// Reads have no side effects, so they are simply retried. A follower resends its latest request every readRetryTicks,
+// and a change of leader requeues all local reads. A read fails with ErrNoLeader if it gets no index in time, and with
+// ErrBehind if the applier does not reach the index in time.
+//
+// The loop owns reads, and owns each readWaiter until it closes the waiter's done channel. The wait in step 5 is timed
+// by a separate goroutine (Group.expireWaits), because a hung disk can also block the loop.
 type reads struct {
 	state             *raftState
 	peers             *peerSet

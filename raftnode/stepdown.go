@@ -17,24 +17,43 @@ const (
 	resignElections = 2
 )
 
-// stepDown ends the term of a leader that holds its group back. The loop owns it.
+// stepDown replaces a leader that is alive but cannot do its job, for example because its disk hangs.
 //
-// The health model says when: see health.Assessment.ShouldYield. The leader first tries a transfer, which costs one
-// round trip. But a successor needs the whole log, which the fault may prevent. If the others can elect a leader by
-// themselves, the leader then resigns. Raft has no call for that, so the leader acts as if it were cut off:
+// Raft only replaces a leader that stops sending heartbeats. Heartbeats come from the loop, which does not wait for log
+// writes, so a leader with a hung disk or a stuck applier could stay in office indefinitely while clients time out. The
+// leader has to detect this itself and hand over:
 //
-//  1. It gives up its lease for the rest of the term.
-//  2. It sends no more heartbeats or entries. Its reports tell the followers to ignore those that a slow link still
-//     holds. The followers' promises run out as after a crash, and they campaign.
-//  3. It withholds their responses from raft, whose quorum check demotes it. From then on it votes.
-//  4. While it should still yield, it delays its own campaign by a few election timeouts. It does campaign in the end,
-//     because after a second failure only its log may be able to win.
+//  1. The appender and the syncer publish a deadline for each log write (pendingWrite), which the loop can check while
+//     they are blocked.
+//  2. Every health.Interval, healthMonitor exchanges such measurements with all members and assesses the group. A write
+//     that is overdue by health.StallTime counts as a stalled disk.
+//  3. If health.Assessment.ShouldYield finds that another voter would do better, tick logs "leadership is handed over:
+//     this node holds the cluster back" and starts a leadership transfer.
+//  4. The successor needs the leader's whole log, which the fault may prevent. If the transfer cannot start, or has not
+//     finished after resignElections, the leader resigns, provided that the others can elect a leader without it.
 //
-// All of this is message loss to raft, and therefore safe.
+// Raft has no call for resigning, so the leader simulates a network partition:
 //
-// Slowness may come with the office, in ways that the model cannot tell from a fault. Each leader that yields for
-// slowness therefore doubles the time for which its successor will not, and one that stays fit resets that time.
-// Priorities wait for that reset, or a slow node would return to office under the protection of its own backoff.
+//  1. It revokes its lease for the rest of the term.
+//  2. It stops sending heartbeats and entries, and its health reports tell the followers to ignore any that are still
+//     in transit. Their promises expire as they would after a crash, and they campaign.
+//  3. It hides their responses from raft, whose quorum check then demotes it. From then on it can vote.
+//  4. While it remains unfit, it delays its own campaign by a few election timeouts. It does campaign eventually,
+//     because after a second failure it may hold the only log that can win.
+//
+// To raft, all of this is message loss, so a wrong diagnosis costs an election but never safety. If the loop itself
+// blocks on the disk, heartbeats stop and an ordinary election follows.
+//
+// The stalled node keeps running. It drops incoming appends rather than buffer them (loop.canStore), times out its
+// clients' requests early so that they can try another node (healthMonitor.isCutOff), and catches up if the disk
+// recovers.
+//
+// A leader may also be slow merely because it carries the leader's load, in which case leadership would rotate forever.
+// Each leader that yields for slowness therefore doubles a backoff, which its successor inherits and must wait out
+// before yielding for the same reason. A leader that stays healthy resets the backoff. Priority-based transfers wait
+// for that reset; otherwise a slow node could regain leadership and be protected by its own backoff.
+//
+// The loop owns stepDown, and none of its state is persisted.
 type stepDown struct {
 	state    *raftState
 	time     *timing

@@ -1,11 +1,8 @@
-// Package snapshot stores the snapshots of a replica as directories and sends them to other nodes.
+// Package snapshot stores a replica's snapshots and transfers them between nodes.
 //
-// A snapshot is a directory of files that another package has written: for Redoubt, a Pebble checkpoint.
-// Store gives it its final name only when it is complete and synced. Send and Receive transfer it as chunks
-// over any stream, with a CRC-32C for each chunk and each file. Receive leaves a complete, synced directory
-// or none. WriteArchive writes the same chunks to a single file: a backup.
+// A snapshot is a directory of opaque files; in Redoubt, it is a Pebble checkpoint. The package is independent of Raft.
 //
-// The package knows neither Raft nor the content of the files.
-//
-// Read store.go, then stream.go, then archive.go.
+// Store (store.go) only renames a snapshot into place once it is complete and synced. Send and Receive (stream.go)
+// transfer it in chunks over any stream, with a CRC-32C for each chunk and each file, and Receive leaves either a
+// complete, synced directory or nothing. WriteArchive (archive.go) writes the same chunks to a single backup file.
 package snapshot

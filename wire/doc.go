@@ -1,4 +1,4 @@
-// Package wire has what connections need for protection: certificates and secrets that are read again when
-// their files change, proofs of a shared secret, a limit for handshakes, and nonblocking writes. The
-// protocols on the connections are defined elsewhere.
+// Package wire provides protocol-independent building blocks for connections: TLS certificates and secrets that reload
+// when their files change, shared-secret authentication, a limit on concurrent handshakes, and non-blocking socket
+// writes.
 package wire

@@ -1,18 +1,20 @@
-// Package raftlog is the durable log of a Raft group: raft.Storage on Pebble.
+// Package raftlog implements a durable raft.Storage on Pebble.
 //
-// A write is durable when Append returns, and an acknowledged entry is never lost silently. A file beside the log
-// records the acknowledged position, so that Open notices if the end of the log is missing: see ADR 10.
+// Unless syncs are deferred, entries are durable when Append returns. A write-ahead log (WAL) cannot tell a torn final
+// write from the loss of acknowledged entries, so a separate file records the acknowledged position, and Open checks
+// the log against it: see ADR 10.
 //
-// Log appends and truncates (log.go), serves raft's reads (storage.go), and reconciles itself with the state machine
-// after a start or a snapshot (open.go, recover.go). It is made of these parts:
-//
-//   - store (store.go) is the Pebble engine; entry.go has the format of its rows.
-//   - tailCache (tail.go) holds the newest entries in memory, and logSize (size.go) counts the bytes of all entries.
-//   - ackFile (acked.go) records what was acknowledged.
-//   - notes (notes.go) stores facts beside the entries, such as the removal of this node.
-//   - pieceWriter and pieceReader (pieces.go, walread.go) keep the data of entries in Pebble's write-ahead log, and
-//     keptWALs (pieces.go) keeps Pebble from removing those files.
-//   - walFS and walSyncs (wal.go) make syncs of the write-ahead log cheaper; walcheck.go checks it for damage.
-//   - unsyncedMarker (late.go) lets Open detect that a power failure may have cut off the end of a log whose syncs were
-//     deferred.
+//	log.go       appending and truncating
+//	storage.go   the raft.Storage read methods
+//	open.go      opening and validating a log
+//	recover.go   reconciling the log with the state machine after a restart or a snapshot
+//	store.go     the Pebble database; entry.go defines its row format
+//	tail.go      the cache of recent entries
+//	size.go      size accounting
+//	acked.go     the acknowledged position
+//	history.go   the last index that a majority is known to have synced
+//	notes.go     node metadata, such as the record of this node's removal
+//	pieces.go    leaving entry data in Pebble's WAL so that it is written only once; walread.go reads it back
+//	wal.go       preallocating WAL files for cheaper syncs; walcheck.go checks them for damage
+//	late.go      deferred syncs, and detecting that a power failure may have truncated the log
 package raftlog

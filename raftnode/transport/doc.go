@@ -1,16 +1,18 @@
-// Package transport carries frames and snapshots between the nodes of a Raft group by TCP.
+// Package transport carries frames and snapshots between the nodes of a Raft group over TCP.
 //
-// It delivers frames at most once and, within a class, in order. It drops what it cannot send at once, since
-// raft repeats what matters. Before any frame, both sides exchange a handshake, by which a Handler decides
-// whether they may work together, and which proves the cluster secret if there is one.
+// Frames are delivered at most once, and in order within each Class. Sending never blocks: frames that cannot be queued
+// are dropped, and callers retransmit as needed. Every connection starts with a handshake, in which both sides prove
+// that they know the cluster secret, if there is one, and the Handler decides whether to admit the peer.
 //
-//   - handler.go: what a node provides: Handler, Hello, the kinds of refusals
-//   - tcp.go: the listener, the peers, and the streams of snapshots
-//   - link.go: the frames of one class to one peer
-//   - handshake.go, protection.go: the handshake, TLS and the cluster secret
-//   - rollover.go: changing both while the cluster runs
-//   - relay.go: connections of clients that another node serves
-//   - guest.go: streams to and from the nodes of other groups
-//   - inquiry.go: questions of nodes that have no cluster yet, and streams that arrive before Start
-//   - stream.go, record.go: connections that carry records with checksums
+//	handler.go    Handler, Hello and rejection codes
+//	tcp.go        the listener, the peer set and snapshot streams
+//	link.go       the send queue for one peer and class
+//	inflow.go     detecting frozen peers
+//	endpoints.go  reaching peers whose DNS records are stale
+//	handshake.go  the handshake; protection.go adds TLS and the cluster secret
+//	rollover.go   changing the TLS mode or the secret in a running cluster
+//	relay.go      client connections relayed to another node
+//	guest.go      streams to and from other groups
+//	inquiry.go    queries from nodes without a cluster, and connections that arrive before Start
+//	stream.go     connections that carry checksummed records (record.go)
 package transport

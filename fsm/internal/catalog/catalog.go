@@ -1,7 +1,7 @@
-// Package catalog stores the cluster's scripts, libraries of functions, ACL users and client sessions.
+// Package catalog stores the cluster's scripts, function libraries, ACL users and client sessions.
 //
-// They are rows of internal databases, which clients cannot select. So they are replicated, cached, hashed and checked
-// like all other rows. This package knows their formats, and nothing of what a script or a rule means.
+// They are kept as rows in internal databases that clients cannot select, and so are replicated, cached, hashed and
+// verified like any other row. This package defines their encodings; it does not interpret scripts or ACL rules.
 package catalog
 
 import "redoubt/internal/datatype"

@@ -1,18 +1,18 @@
-// Package eviction chooses the keys to evict when the data set or a database exceeds its limit. The choice is local to
-// one node, which then proposes the deletions, so it need not be deterministic.
+// Package eviction chooses the keys to evict when the data set or a database exceeds its limit. One node makes the
+// choice and proposes the deletions, so it need not be deterministic.
 //
-// As in Redis, each eviction adds Limit.Samples random keys to a pool and takes the best key out of it. That spares hot
-// keys only if the samples are uniform. Neighbours in the engine are not, because keys are clustered by database, slot
-// and expiry time. So the samples come from the cache and its usage history, which are in hash order.
+// As in Redis, each eviction adds Limit.Samples random keys to a pool and removes the best candidate. This only
+// protects hot keys if the samples are uniform. Adjacent keys in Pebble are not, since they are clustered by database,
+// slot and expiry time, so samples are drawn from the cache and its usage history, which are in hash order.
 //
-// Those two lack the keys that were not used since the start, and the coldest keys if the history is full. A walk
-// through the engine finds such unknown keys. It takes one step for each sample. An unknown key is a sample itself, and
-// counts as colder than all known keys. For a known key, a sample from memory is taken instead. Once the
-// walk has met only known keys for a whole round, it rests until memory loses track of a key.
+// These do not cover keys that have been unused since startup, or the coldest keys once the history is full. To find
+// such untracked keys, a scan over Pebble advances by one key per sample. An untracked key becomes the sample and ranks
+// as colder than any tracked key; otherwise the sample comes from memory. After a full pass without untracked keys, the
+// scan is suspended until the cache loses track of a key.
 //
-// Spread keys go before home keys. If both share a database, nothing counts them apart, so home keys are evicted only
-// after a search for spread keys has met none: neither in memory nor in a whole round of the walk. That round is not
-// repeated while cache.Cache.KnowsPrefixed holds.
+// Spread keys are evicted before home keys. If they share a database, they are not counted separately, so home keys are
+// only evicted after neither memory nor a full scan has produced a spread key. That scan is not repeated while
+// cache.Cache.KnowsPrefixed holds.
 package eviction
 
 import (

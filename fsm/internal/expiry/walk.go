@@ -1,8 +1,8 @@
-// Package expiry finds the keys that expire first.
+// Package expiry finds the keys that expire next.
 //
-// The engine has an expiry table that is ordered by time. It lacks the changes that are unpublished or still in the
-// write buffers, and it begins with a run of tombstones after every sweep. Walk merges the table with those changes.
-// Cursors and Bounds remember where its live rows begin, so that most questions need no iterator at all.
+// Pebble holds an expiry table ordered by time, but reading it directly has two problems. It lacks unpublished and
+// buffered changes, so Walk merges those in. It also starts with a run of tombstones after every sweep, so Cursors and
+// Bounds track where the live rows begin, which lets most queries avoid an iterator altogether.
 package expiry
 
 import (

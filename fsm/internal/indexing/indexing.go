@@ -1,8 +1,8 @@
-// Package indexing keeps the search indexes of a database in the rows of the state machine.
+// Package indexing maintains a database's search indexes within the state machine.
 //
-// The state machine meets search in three places, which are the methods of a Keeper: it reports each change of a key
-// (Changed), it gives the indexes time in the background (Step), and it asks which keys count as deleted (Hides).
-// rows.go stores each index in a system row. What an index contains is the business of internal/search/index.
+// The state machine calls a Keeper to report each key change (Changed), to advance background work (Step), and to ask
+// which keys were dropped along with an index (Hides). Each index is stored in a system row (rows.go). Its contents are
+// defined by internal/search/index.
 package indexing
 
 import (

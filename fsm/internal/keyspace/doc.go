@@ -1,8 +1,8 @@
-// Package keyspace has the part of the replicated state that is not rows: the logical databases with their counters and
-// sums, the settings of the cluster, and the position in the log. It stores them in the meta table of the engine.
+// Package keyspace holds the replicated state other than rows: the logical databases with their counters and checksums
+// (keyspace.go), cluster settings (settings.go), slot ownership (ownership.go) and the applied log position. It is
+// stored in Pebble's meta table (meta.go).
 //
-// Every database keeps the sum of the hashes of its rows. The sum does not depend on the order of the rows, and each
-// write updates it by adding the hash of the new row and subtracting the hash of the old row. Replicas that have
-// applied the same entries have the same sums, which State.Hash condenses. State.Check verifies the rows against the
-// sums.
+// A database's checksum is the sum of its row hashes. A sum is independent of order, so a write can update it
+// incrementally by subtracting the old row's hash and adding the new one. Replicas that have applied the same entries
+// have the same sums. State.Hash combines them for comparison, and State.Check verifies the stored rows against them.
 package keyspace

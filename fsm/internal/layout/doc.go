@@ -1,3 +1,3 @@
-// Package layout defines the bytes of the keys and rows in the engine, and the hashes and sizes that the state keeps of
-// rows. All of it is part of the stored format: see docs/adr/0003-key-layout.md.
+// Package layout defines how keys and rows are encoded in Pebble, and how row hashes and sizes are computed. All of
+// this is part of the on-disk format: see docs/adr/0003-key-layout.md.
 package layout

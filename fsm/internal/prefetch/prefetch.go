@@ -1,5 +1,5 @@
-// Package prefetch asks the CPU to load memory into its caches. Unlike a read, that does not hold up the instructions
-// that follow, cannot fault, and races with no write.
+// Package prefetch issues CPU prefetch instructions. Unlike a load, a prefetch does not stall later instructions,
+// cannot fault and cannot race with a write.
 package prefetch
 
 import "unsafe"

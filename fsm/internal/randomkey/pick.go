@@ -1,8 +1,8 @@
-// Package randomkey picks a key of a database with nearly uniform probability.
+// Package randomkey picks a key from a database with nearly uniform probability.
 //
-// Keys are spread evenly within a slot, but not over the slots: all keys with one {tag} share a slot, and a node may
-// have been given only some slots. So a key is picked in two steps. A census of the slots chooses a slot by its number
-// of keys, and a random hash chooses a position in that slot.
+// Keys are evenly distributed within a slot, but not across slots: all keys with the same {tag} share a slot, and a
+// shard may own only some slots. A key is therefore picked in two steps: first a slot, weighted by its key count, and
+// then a random hash position within that slot.
 package randomkey
 
 import (

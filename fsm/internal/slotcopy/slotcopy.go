@@ -1,12 +1,11 @@
-// Package slotcopy copies the spread keys of some slots from one shard to another.
+// Package slotcopy copies the spread keys in a slot range from one shard to another.
 //
-// The source compares two snapshots of its state (walk.go), and exports the difference as pieces (export.go, piece.go).
-// The target imports each piece in a log entry (import.go). Sessions, scripts and libraries travel with the keys
-// (catalog.go). Afterwards the shard that does not serve the slots purges their rows (purge.go).
+// The source compares two snapshots of its state (walk.go) and exports the difference in pieces (export.go, piece.go).
+// The target imports each piece through its log (import.go). Sessions, scripts and libraries are copied along with the
+// keys (catalog.go). Afterwards, whichever shard does not serve the slots purges their rows (purge.go).
 //
-// A move may be abandoned after any piece, so the state of the target is consistent after each one: every page has a
-// row that owns it, and every row is counted as hidden. The package decides nothing about who serves a slot, which is
-// the business of internal/shard.
+// A migration can be abandoned at any point, so each piece leaves the target consistent: every page belongs to a row,
+// and every imported row is counted as hidden. Slot ownership is decided by internal/shard.
 package slotcopy
 
 import (

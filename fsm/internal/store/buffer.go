@@ -36,11 +36,43 @@ const (
 	readerWriteMax = 256 << 10
 )
 
-// A buffer holds published rows that the engine does not have yet. A crash loses nothing, because the Raft log has the
-// entries that made them.
+// A buffer holds published rows that have not been written to Pebble yet.
 //
-// When a key changes again, its row is replaced, so that a hot key reaches the engine once. When the active buffer
-// reaches its size, it becomes the full buffer, which is immutable, and a goroutine writes it.
+// Pebble's memtable keeps every version of a key, so writing each change through would cost a skiplist insertion per
+// update and fill the memtable with obsolete versions of hot keys. A write buffer is a hash table in which a new row
+// replaces the old one. A hot key reaches Pebble once per buffer, and that write normally happens off the apply path.
+//
+// There are at most two buffers. The active buffer receives changes; the full buffer is immutable and is being written.
+// The invariants are:
+//
+//   - The published state is the active buffer, layered over the full buffer, layered over Pebble. A buffer is only
+//     dropped after Pebble has its rows, so a lookup that searches in this order misses nothing.
+//   - A buffer holds the changes of whole log entries. Buffers are written in order, each atomically and together with
+//     its applied position. Pebble therefore always holds the exact state as of some log entry.
+//   - Neither the buffers nor the memtables are durable, since Pebble's WAL is disabled. After a crash, the Raft log is
+//     replayed from the position that Pebble has on disk.
+//
+// A change takes these steps:
+//
+//  1. Store.Publish moves it into the active buffer and the row cache, which makes it visible to readers.
+//  2. When the active buffer fills up, rotate makes it the full buffer and starts a goroutine to write it.
+//  3. engineWriter.write waits for the throttle, and then commits the buffer as one batch or, if it is large, ingests
+//     it as sstables.
+//  4. The goroutine clears Store.full and closes the buffer's written channel.
+//
+// If the active buffer fills up again before step 4, Publish blocks. This bounds memory use, and is how a slow disk
+// applies backpressure to the applier.
+//
+// Pebble's iterators and snapshots do not see buffered rows, so scans, streamed replies and checkpoints have to drain
+// the buffers first. A reader writes a small buffer itself while it holds the read lock (Reader.EnsureWritten). A large
+// one would block the applier for too long, so the read is abandoned and retried after WriteBuffers.
+//
+// A failed write fails the store permanently. The buffer stays in place, so readers still see a consistent state, and
+// everyone who waits for it gets the error.
+//
+// Modifying or rotating the active buffer requires Store.mu exclusively, and engineWriter.mu serializes writes to
+// Pebble. The background goroutine must not take Store.mu, because readers wait for it while holding that lock.
+// Store.active and Store.full are atomic so that a written buffer can be dropped without excluding readers.
 type buffer struct {
 	*changeset.Set
 	changes int           // that were published into it

@@ -1,18 +1,29 @@
-// Package store holds the published state of a replica: the rows in the engine (Pebble), the write buffers in front of
-// it, and the caches. It knows nothing of commands or log entries.
+// Package store holds a replica's published state: the rows in Pebble (the engine), the write buffers in front of it,
+// and the caches. It is independent of commands and log entries.
 //
-// One goroutine, the writer, collects changes in a changeset.Set and makes them visible with Store.Publish. Any number
-// of goroutines read through a Reader each. A lookup tries the cache, the active write buffer, the full write buffer
-// and the engine, in this order.
+// A single goroutine, the writer, collects changes in a changeset.Set and makes them visible with Store.Publish. Any
+// number of goroutines can read concurrently, each through its own Reader. A lookup tries the row cache, the active
+// write buffer, the full write buffer and finally Pebble.
 //
-// # Locks
+// # Locking
 //
-// The locks are taken in this order:
+// Locks are acquired in this order:
 //
-//   - Store.writerMu is held by the writer for as long as it applies entries. The writer therefore reads the state
-//     without Store.mu.
-//   - Store.mu is held exclusively while changes are published or a buffer is rotated, and shared by readers.
-//   - engineWriter.mu is held while a buffer is written to the engine.
+//   - Store.writerMu is held by the writer while it applies entries, which lets it read the state without Store.mu.
+//   - Store.mu is shared by readers, and held exclusively to publish changes or rotate a buffer.
+//   - engineWriter.mu is held while a buffer is written to Pebble.
 //
-// A goroutine that uses the engine without Store.mu calls Store.Enter first, so that Close waits for it.
+// A goroutine that uses Pebble without holding Store.mu must call Store.Enter first, so that Close waits for it.
+//
+// # Files
+//
+//	store.go       Open, Publish and Close
+//	buffer.go      the write buffer protocol and write stalls
+//	reader.go      readers and snapshots; lookup.go implements point lookups
+//	engine.go      Pebble options
+//	compaction.go  compaction pacing, and compacting ranges that slow down scans
+//	budget.go      dividing memory between the caches; warm.go fills them at startup
+//	files.go       flushes, checkpoints and consistency checks
+//	offline.go     inspecting a state directory that is not open
+//	journal.go     tracking the pages written during a slot migration
 package store

@@ -1,6 +1,7 @@
-// Package replica adapts an fsm.Machine in a data directory to the state machine that a Raft group drives. A snapshot
-// from the leader replaces the machine and its directory, and a Replica hides that from its readers. Watchdog reports
-// an entry whose execution does not end.
+// Package replica adapts an fsm.Machine and its data directory to raftnode.StateMachine.
+//
+// Installing a snapshot replaces both the machine and its directory; Replica hides that switch from readers. Watchdog
+// reports log entries whose execution never finishes.
 package replica
 
 import (

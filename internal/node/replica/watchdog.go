@@ -11,8 +11,18 @@ import (
 // far below that unless the machine is overloaded.
 const stuckAfter = 30 * time.Second
 
-// Watchdog detects a command that does not terminate. Nothing can interrupt such a command, and to clients it looks
-// like a lost majority.
+// Watchdog reports when applying the log has stalled.
+//
+// A command that never terminates cannot be interrupted. Every node executes it, and does so again after a restart, so
+// neither failover nor restarting helps, and to clients it looks like a lost majority. The remedy is for the operator
+// to skip the entry. The watchdog samples Replica.Progress, and logs an error when that has not changed for stuckAfter.
+// It only names an entry if one is executing; otherwise Apply is waiting for the disk or for memory.
+//
+// The entry may still finish after it was reported, and skipping it then would lose acknowledged writes.
+// Replica.MarkStuck guards against this.
+//
+// The watchdog only reports. Moving leadership away from a stalled node is the job of raftnode/stepdown.go. Check must
+// be called from a single goroutine.
 type Watchdog struct {
 	Replica interface {
 		Progress() Progress

@@ -1,15 +1,19 @@
-// Package request executes the requests of clients and of the embedding program: writes through the Raft log, and reads
-// from the local state.
+// Package request executes requests from clients and from the embedding application. Writes go through the Raft log,
+// and reads are served from the local state.
 //
-// A request may take several attempts: its log entry was full, it was blocked by a locked key or a migrating slot, or a
-// large call or a costly read runs outside the log, apart from the calls around it. Each attempt begins with the first
-// unanswered call, and ends with an outcome. Only Writer.drive acts on outcomes.
+// A request may need several attempts. Its log entry may fill up, it may be blocked by a locked key or a migrating
+// slot, or it may contain an expensive call that has to run separately, outside the log. Each attempt starts at the
+// first unanswered call and produces an outcome, from which Writer.drive decides what to do next.
 //
-//	Executor   the entry points; decides how each attempt is made
-//	admission  refuses calls for lack of disk space, memory or support by all nodes
-//	reader     answers reads, linearizably or with bounded staleness
-//	hints      predict which writes will change nothing, so that they can be answered as reads
-//	Writer     proposes writes, and drives a request from attempt to attempt
-//	drafter    builds large values outside the log, and locks their keys if other clients interfere
-//	Waits      all the ways in which a request blocks, so that a simulation can replace them
+//	executor.go   the entry points, and the choice of how to make each attempt
+//	outcome.go    the retry loop
+//	admission.go  admission control for disk space, maxmemory and custom commands
+//	writer.go     proposing writes
+//	reader.go     linearizable and bounded-staleness reads
+//	tentative.go  running likely no-op writes as reads, as predicted by hints.go
+//	costly.go     splitting expensive reads out of a write pipeline
+//	draft.go      computing large values outside the log
+//	slots.go      checking slot ownership before logging
+//	tenure.go     holding requests while the shard may have been replaced
+//	waits.go      all blocking operations, so that simulations can replace them
 package request

@@ -1,4 +1,4 @@
-// Package atomicfile replaces files so that after a crash there is the old content or the new one, never a part.
+// Package atomicfile replaces files atomically, so that a crash leaves either the old or the new contents.
 package atomicfile
 
 import (

@@ -1,6 +1,8 @@
-// Package damage tells damage to a data directory from all other failures. Damage means that files no longer hold what
-// the node wrote, so a copy from the other members is the remedy. A failure that the other members may share, or that
-// leaves the files intact, is not damage: see ADR 10.
+// Package damage distinguishes a damaged data directory from other failures.
+//
+// Damage means that files no longer hold what the node wrote, and is fixed by copying the data from other members.
+// Failures that leave the files intact, or that the other members may share, must not be classified as damage: see ADR
+// 10.
 package damage
 
 import (

@@ -1,6 +1,7 @@
-// Package engine opens and reads a Pebble engine, with errors where Pebble has none. Pebble itself panics on some kinds
-// of damage. On a full disk it ends the process if it can't write a manifest, and never returns if it can't write what
-// it recovers from its write-ahead log.
+// Package engine wraps Pebble so that failures to open or read a database are returned as errors.
+//
+// Pebble itself panics on some kinds of corruption. On a full disk, it exits the process if it cannot write a manifest,
+// and hangs if it cannot flush the data recovered from its write-ahead log.
 package engine
 
 import (

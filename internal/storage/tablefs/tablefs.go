@@ -1,6 +1,5 @@
-// Package tablefs makes Pebble write its tables, and read them from end to end, in large pieces. Pebble
-// itself uses blocks of 4 KB. Most of the kernel's time for a read or write does not depend on its size, and
-// nodes that compacted spent a tenth of their processor time on it.
+// Package tablefs provides a file system that coalesces Pebble's sstable writes and sequential reads into large I/Os.
+// Pebble works in 4 KB blocks, at which size system call overhead is a significant part of a compaction's CPU time.
 package tablefs
 
 import (

@@ -1,12 +1,13 @@
-// Package batching decides when a leader proposes its next round. A round is the proposals that share one message to
-// each follower and one sync on each node.
+// Package batching decides when the leader proposes its next commit round: a group of proposals that share one message
+// to each follower and one sync on each node.
 //
-// A round waits until it has its share of the concurrent writers, but for at most WaitMax after the previous round.
-// Otherwise a round would begin after every sync, and the fixed cost of rounds would take the processors away from the
-// calls.
+// Starting a round after every sync would produce many small rounds, whose fixed cost takes CPU time away from
+// commands. A round therefore waits until a share of the concurrent writers has joined it, but no longer than WaitMax
+// after the previous round.
 //
-// The share is a third, so that the network, the disks and the applier work at the same time. In a small closed
-// loop it is all writers: they send nothing new until they are answered, so more rounds gain little.
+// That share is normally a third, which keeps the network, the disks and the applier busy at the same time. With only a
+// few closed-loop writers, which send nothing until they get their replies, pipelining gains little and a round waits
+// for all of them.
 package batching
 
 import "time"
