@@ -61,8 +61,8 @@ func (m *Machine) Apply(entries []Entry) error {
 	return nil
 }
 
-// makeRoom keeps the changes of several large entries from being in memory together, one in each write buffer and one
-// in the writer. Small keys take ten times the bytes of their payload there.
+// makeRoom drains oversized write buffers before a large entry. Otherwise three large entries could be in memory at
+// once, one in each buffer and one in the writer, and small keys take ten times their payload size there.
 func (m *Machine) makeRoom(size int64) error {
 	const largePayload = 4 << 20
 	if size < largePayload {
@@ -80,7 +80,7 @@ func payloadBytes(entries []Entry) (size int64) {
 	return size
 }
 
-// publish makes all changes of the applier visible at once, together with what the machine shows of them.
+// publish atomically makes the applier's changes visible, and updates the values that the machine derives from them.
 func (m *Machine) publish() error {
 	if err := failpoint.PublishBefore.Err(); err != nil {
 		return err
@@ -102,7 +102,7 @@ func (m *Machine) LastWork() Work {
 	return m.applier.lastWork()
 }
 
-// applier drives the one transaction that may change the state through the entries of the log.
+// applier executes log entries on the writer, the only transaction that may change the state.
 type applier struct {
 	tx         *Txn
 	start      *savepoint  // of the current unit
@@ -148,8 +148,9 @@ func (a *applier) unpublishedBytes() int64 {
 	return a.tx.changes.Bytes() + a.tx.events.bytes + a.tx.replicator.Len()
 }
 
-// publish makes all changes visible at once, and then tells the observer. before is the ownership that was published
-// last. show runs while readers are excluded, so that none of them sees the new rows without what show derives.
+// publish atomically makes all changes visible, and then notifies the observer. before is the previously published
+// ownership. show runs while readers are excluded, so that whatever it derives from the state appears together with the
+// new rows.
 func (a *applier) publish(before *Ownership, show func(ks *keyspace.State)) error {
 	tx := a.tx
 	if !tx.ks.HasPoliciesOf(&tx.store.State().Keyspace) { // first, because publishing a row counts as its use
@@ -205,8 +206,8 @@ func (a *applier) endBatch() {
 	a.tx.rows.Idle()
 }
 
-// apply runs one entry. On the node that has proposed a batch, the client's whole request runs instead of the payload,
-// which has the same writes.
+// apply executes one entry. For a batch that was proposed locally, it runs the client's original request instead of the
+// payload. Both contain the same writes, but the request also contains the reads.
 func (a *applier) apply(e *Entry) error {
 	a.executing.Store(e.Index)
 	defer a.executing.Store(0)

@@ -131,7 +131,8 @@ func (tx *Txn) SaveSession(name []byte, s *Session) {
 	}
 }
 
-// CopyOfSession returns this shard's copy of the home's session with a birth. own is the session of that name, or nil.
+// CopyOfSession returns this shard's copy of the home shard's session with generation born. own is the local session of
+// the same name, or nil.
 func (Internal) CopyOfSession(own *Session, born uint64) *Session { return catalog.CopyOf(own, born) }
 
 // EachSession calls fn with the name of each session, which is valid until fn returns.

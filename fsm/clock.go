@@ -5,9 +5,9 @@ import (
 	"redoubt/internal/datatype"
 )
 
-// Keys expire by the time of the log, which never decreases and does not follow jumps of the system clock. So it may
-// differ from the time of day, and the difference is part of the state: see docs/adr/0002-log-entries-and-time.md.
-// Rows have times of the log. Commands convert the times of day that clients send and receive.
+// Keys expire by log time, which never decreases and ignores jumps in the system clock. It can therefore differ from
+// the time of day, and that offset is part of the state: see docs/adr/0002-log-entries-and-time.md. Rows store log
+// times, which commands convert to and from the times of day that clients use.
 
 // ToClock returns the time of day at a time of the log.
 func (tx *Txn) ToClock(at int64) int64 { return datatype.ShiftTime(at, -tx.ks.Ahead) }
@@ -22,9 +22,9 @@ type callClock struct {
 	// log has reached its expiry time. needsLogTime is set when a read has met such a key.
 	logTime      int64
 	needsLogTime bool
-	// noExpiry is set by IncludeExpired, and during Txn.Replay. The commands of another server found the keys that they
-	// found, however late they arrive here. It belongs to the clock and not to the mode, because reads and their views
-	// need it, too.
+	// noExpiry disables expiry. It is set by IncludeExpired and during Txn.Replay: replicated commands must see the
+	// same keys as they did on the source server, however late they arrive. It is not a mode because reads and their
+	// views also need it.
 	noExpiry bool
 }
 
@@ -50,8 +50,8 @@ func (c *callClock) isPast(at int64) bool {
 // hasExpired is isPast for the expiry time of a row, in which 0 means never.
 func (c *callClock) hasExpired(expireAt int64) bool { return expireAt != 0 && c.isPast(expireAt) }
 
-// Scripts use the time in microseconds as a unique and rising id. Writes get even microseconds, of which the state has
-// the last. Reads cannot change the state, and get odd microseconds from their node: see
+// Scripts often use the time in microseconds as a unique, increasing ID. Writes get even values, the latest of which is
+// kept in the state. Reads cannot update the state, so they get odd values from their node: see
 // docs/adr/0002-log-entries-and-time.md.
 
 // adoptedLeadMax is by how many microseconds the timestamps of another shard may be ahead and still be adopted.

@@ -5,9 +5,9 @@ import (
 	"redoubt/internal/datatype/btree"
 )
 
-// While a call in the log runs, the nodes apply nothing else. So every call has a cost, and units, entries and scripts
-// have limits on it. The cost must be the same on every node. It therefore counts what a call asks for, and not what is
-// slow on one node, such as a cache miss. One unit of cost is about 100 ns.
+// A logged call blocks the applier on every node, so units, entries and scripts have limits on their cost. All nodes
+// must agree on whether a limit was hit, which rules out measuring time. Cost is instead computed from the operations
+// that a call requests, ignoring node-local effects such as cache misses. One unit is roughly 100 ns.
 
 // Costs in units, and numbers of bytes that cost one unit.
 const (
@@ -156,8 +156,8 @@ func (tx *Txn) AddCost(units int64) {
 // AddByteCost adds the cost of reading a number of bytes.
 func (tx *Txn) AddByteCost(bytes int64) { tx.AddCost(bytes / copiedBytesPerUnit) }
 
-// WillVisit must be called before a command visits many elements, because a long read must not hold the lock. In the
-// log it adds no cost.
+// WillVisit must be called before a command visits many elements, so that a long read releases the read lock first. It
+// adds no cost in the log.
 func (tx *Txn) WillVisit(elements int64) {
 	if !tx.InLog() {
 		tx.AddCost(elements)
@@ -178,6 +178,6 @@ func (tx *Txn) costWalk() {
 	tx.AddCost(tx.cost.walk(tx.Version()))
 }
 
-// Pad counts zero bytes that a command is about to add to a value, and reports whether it may add them. A short call
-// can ask for as many zeros as a value may have, and the changes of an entry stay in memory until the entry ends.
+// Pad accounts for zero padding that a command is about to add to a value, and reports whether it is allowed. A tiny
+// command can request a huge amount of padding, all of which stays in memory until the end of the entry.
 func (tx *Txn) Pad(bytes int64) bool { return tx.entry.pad(bytes) }

@@ -11,8 +11,8 @@ import (
 	"redoubt/internal/datatype/zsettype"
 )
 
-// The data types are implemented in the packages below internal/datatype, which document them. This file keeps the
-// names under which programs know Redis's own types. A new type needs nothing here: its commands use StoreOf.
+// These aliases keep the public names of the built-in Redis types, which are implemented and documented under
+// internal/datatype. A new type needs no alias; its commands use StoreOf.
 
 type (
 	// Packing has the sizes up to which Redis keeps values in their compact encodings.

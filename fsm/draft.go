@@ -19,12 +19,19 @@ import (
 	"redoubt/internal/redis/resp"
 )
 
-// A command that builds a large value from other keys, such as SUNIONSTORE or COPY, would keep all nodes busy, and
-// would do so again at every replay of the log. So only the client's node executes it, as a Draft: on a snapshot and
-// without effects. That node logs the value in pieces under a hidden key, and then one small call that commits it.
-// The commit takes effect only if the keys that the draft has read are unchanged: see draft.go.
+// A command that builds a large value from other keys, such as SUNIONSTORE or COPY, would stall every node, and would
+// do so again on every log replay. Such a command runs as a draft instead, using optimistic concurrency control:
+//
+//  1. The client's node executes it on a snapshot, recording its changes and the versions of the keys that it reads
+//     (Machine.Draft).
+//  2. The node logs the resulting value in pieces under a hidden key (Txn.AddToDraft). Other writes proceed between the
+//     pieces.
+//  3. A final small call moves the value into place (Txn.CommitDraft). It only runs if the source keys are unchanged.
+//
+// After a conflict the node starts over, and eventually locks the source keys (Txn.Hold). Package internal/node/request
+// drives these steps.
 
-// Draft has the reply and the changes of a call that was executed outside of the log.
+// Draft holds the reply and the changes of a call that was executed outside the log.
 type Draft struct {
 	Reply   resp.Reply
 	Watched []Watched // the keys that the call has looked up
@@ -179,8 +186,8 @@ func (d *Draft) send(tx *Txn, collection uint64, page draftPage) {
 	d.unsent = 0
 }
 
-// emitPiece waits until emit has taken a piece, or the machine is interrupted. Otherwise it could deadlock with the
-// log, which waits for all drafts before it replaces the state.
+// emitPiece calls emit, but stops waiting for it if the machine is interrupted. emit waits for the log, and installing
+// a snapshot blocks the log until all drafts have ended, so the two could otherwise deadlock.
 func (d *Draft) emitPiece(interrupted context.Context, piece [][]byte) error {
 	done := make(chan error, 1)
 	go func() { done <- d.emit(d.db, piece) }()
@@ -331,8 +338,8 @@ func (tx *Txn) watchReplaced(key []byte) {
 	}
 }
 
-// The pieces of a Draft are collected in a system row in the database of the value: see layout.PiecesKey. The row
-// expires, so the pieces of a node that has died do not stay.
+// A draft's pieces accumulate in a system row in the target database: see layout.PiecesKey. The row has a TTL, so it is
+// cleaned up if the drafting node dies.
 
 // draftLease is how long the pieces are kept after the last of them has arrived, in milliseconds.
 const draftLease = 60_000

@@ -22,9 +22,9 @@ import (
 	"redoubt/internal/redis/slots"
 )
 
-// Observer learns on its node what the entries of the log have changed and published, in the order of the
-// log. Its methods are called during Apply, after the changes have become visible and before clients get
-// their replies. They must not block, and their arguments are valid until they return.
+// Observer is notified, in log order, of the changes and messages that entries produce. Its methods are called during
+// Apply, after the changes become visible and before clients get their replies. They must not block or retain their
+// arguments.
 type Observer interface {
 	// Wants returns what to collect. If an observer wants the changes of keys before a read begins, it gets
 	// all changes that come after the state of that read.
@@ -59,8 +59,8 @@ type Effects struct {
 	}
 }
 
-// WaitEvent is the outcome of a blocking call at some node: it was served, or it waits. It is not part of
-// the state. All nodes learn from it, at the same log position, which clients wait for which keys.
+// WaitEvent reports that a blocking command on some node was served or has started to wait. It is not part of the
+// state, but lets all nodes learn at the same log position which clients are waiting for which keys.
 type WaitEvent struct {
 	Node, Number uint64 // the waiting client: a number that its node has assigned
 	Index, Turn  uint64 // the entry of the log, and the call in it
@@ -365,13 +365,13 @@ func (l *eventLog) deliver() {
 	*e = Effects{Changed: truncate(e.Changed, 0), Messages: truncate(e.Messages, 0), Waits: truncate(e.Waits, 0)}
 }
 
-// The messages of a unit stay in memory until its entry has been applied, because the unit may be undone. They count
-// against the limits of the unit and of the entry on all nodes alike, although only nodes with subscribers keep them.
+// A unit may be rolled back, so its messages are held in memory until the entry has been applied. Only nodes with
+// subscribers keep them, but for determinism all nodes charge them to the unit and entry limits.
 
 // messageBytes is the memory of a Message besides its channel and text, with the spare capacity of its list.
 const messageBytes = 96
 
-// errUncounted is the failure of a unit that is proposed again with another census. No client gets it.
+// errUncounted aborts a unit that must be proposed again with more subscriber counts. Clients never see it.
 var errUncounted = resp.NewFailure(resp.CauseUncounted,
 	"TRYAGAIN The subscribers have to be counted; nothing was executed")
 
@@ -446,7 +446,7 @@ func (in Internal) Census() []byte {
 	return tx.request.census
 }
 
-// Recount is CutOff for a call that has missed something in its census. The request is postponed: see
+// Recount aborts a call that needs subscriber counts missing from Request.Census. The request is postponed: see
 // Request.Uncounted.
 func (in Internal) Recount(missed []string) {
 	tx := in.tx

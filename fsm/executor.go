@@ -7,8 +7,8 @@ import (
 	"redoubt/internal/redis/resp"
 )
 
-// An executor runs calls on a Txn. It does everything around a command that the command must not do itself: it sets the
-// limits, begins and ends units, recovers from panics, and charges replies to the quota of the request.
+// An executor runs calls on a Txn. It handles everything that surrounds a command: setting limits, beginning and ending
+// units, recovering from panics, and charging replies to the request's quota.
 type executor struct {
 	tx     *Txn
 	start  *savepoint // of the current unit; nil if the executor only reads
@@ -162,8 +162,8 @@ func (x executor) runReads(req *Request) error {
 	return nil
 }
 
-// compareInRead is Txn.anyChanged outside the log. A watched key may have a long row, so it takes the turn as a call
-// does.
+// compareInRead is Txn.anyChanged outside the log. Loading a large watched key may acquire the large-read semaphore,
+// just as a call would.
 func (x executor) compareInRead(watched []Watched) (stale bool) {
 	tx := x.tx
 	x.enter(modeCompare)
@@ -177,8 +177,8 @@ func (x executor) compareInRead(watched []Watched) (stale bool) {
 	return tx.anyChanged(watched)
 }
 
-// readThrottled is readWithinQuota outside the log. If the call has stepped back for a large read, it runs again after
-// that read, on the same state.
+// readThrottled is readWithinQuota outside the log. If the call aborts because the large-read semaphore is taken, it
+// waits for the semaphore and reruns the call on the same state.
 func (x executor) readThrottled(c *Call) resp.Reply {
 	tx := x.tx
 	lookups, misses := tx.lookups, tx.events.keyMisses

@@ -285,7 +285,7 @@ func (s *sweep) sweepFields(d *expiringKey, limit int) int {
 		return 1
 	}
 	if tx.visibilityOf(key, row, tx.dropped()) == droppedRow {
-		// Storing it would count as a write after the drop, which spares a document.
+		// Storing the row would count as a write after the drop, and so resurrect the document.
 		tx.Delete(key)
 		return 1
 	}

@@ -6,10 +6,9 @@ import (
 	"redoubt/internal/redis/resp"
 )
 
-// A cluster that follows a Redis server executes what that server has executed, and nothing else changes its keys. In
-// particular, keys neither expire nor are evicted until the server deletes them. A full copy of the server is loaded
-// into staged databases, which clients do not see until they replace all others at once. See
-// docs/adr/0026-following.md.
+// While a cluster follows a Redis server, only that server's replication stream may change its keys. In particular,
+// keys are not expired or evicted until the server deletes them. A full sync is loaded into staged databases, which
+// stay invisible to clients until they atomically replace the live ones. See docs/adr/0026-following.md.
 
 // Following returns whether the cluster follows a server.
 func (tx *Txn) Following() Following { return tx.ks.Settings.Following }
@@ -116,8 +115,8 @@ func (tx *Txn) Try(run func()) (failure resp.Reply) {
 // for another entry should then do so.
 func (tx *Txn) FillsEntry() bool { return tx.entry.isFullWith(tx.cost.ofCall, tx.changes.Charged()) }
 
-// ExpectNew promises that the current database has never had a key, which saves a lookup in the engine. A wrong
-// promise falsifies the counters of the database permanently.
+// ExpectNew asserts that key has never existed in the current database, which saves a Pebble lookup. A false assertion
+// permanently corrupts the database's counters.
 func (tx *Txn) ExpectNew(key []byte) {
 	if !layout.IsSystemKey(key) {
 		tx.expectInfo(key, &layout.RowInfo{})

@@ -59,8 +59,8 @@ func (tx *Txn) lookup(key []byte, pieces bool) *Row {
 	return row
 }
 
-// LookupLazy is Lookup for commands that get at the bytes of a string by LongString. It does not load a String that is
-// in parts, and too large for the cache: the row has Kind LongString then, and the length as its value.
+// LookupLazy is Lookup for commands that access strings through LongString. A string that is stored in parts and too
+// large for the cache is not loaded; the returned row then has Kind LongString and holds only the length.
 func (tx *Txn) LookupLazy(key []byte) *Row { return tx.lookupAs(key, 0) }
 
 // LookupHeader is LookupLazy for commands that need at most the length of a string. It leaves far shorter strings on
@@ -99,8 +99,8 @@ func (tx *Txn) lookupAs(key []byte, options lookupOptions) *Row {
 	return tx.lookup(key, options&withPieces != 0)
 }
 
-// cleanMax limits the rows that the writer keeps although it has only read them. A call may read a whole collection,
-// and keeping its pages would take as long as searching them.
+// cleanMax limits the bytes of unmodified rows that the writer retains. A call may read an entire collection, and
+// retaining all its pages would cost as much as looking them up.
 const cleanMax = 512 << 10
 
 // find returns the row of a key, whether or not clients see it, or nil.

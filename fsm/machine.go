@@ -48,7 +48,8 @@ type Options struct {
 	Panicked func(cause any, stack []byte)
 	// LongRow is called with the size of a long row before that is read into memory. It may be nil.
 	LongRow func(bytes int)
-	// MemoryShort reports whether the process is short of memory, so that long reads must take turns. It may be nil.
+	// MemoryShort reports whether the process is under memory pressure, in which case long reads run one at a time. It
+	// may be nil.
 	MemoryShort func() bool
 	// Failed is called with the first error that makes the state unreliable, of Apply or of Pebble in the
 	// background. The replica must stop. It must not block, and may be nil.

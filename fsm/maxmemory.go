@@ -74,7 +74,7 @@ func (tx *Txn) victimInfo(key []byte) (info layout.RowInfo) {
 	return info
 }
 
-// Memory has what a node needs to decide whether a write must wait for evictions.
+// Memory holds the statistics that decide whether a write must wait for eviction.
 type Memory struct {
 	Limit
 	Set       bool  // a limit was set explicitly
@@ -109,7 +109,7 @@ func (d *memoryDetails) Database(db int) Memory {
 // Over reports whether the data set exceeds its limit.
 func (m Memory) Over() bool { return m.MaxMemory > 0 && m.DataBytes > m.MaxMemory }
 
-// memoryGauge has the size and the settings of the published state, so that they can be read without a lock.
+// memoryGauge caches the published state's size and settings for lock-free reads.
 type memoryGauge struct {
 	size     atomic.Pointer[dataSize]
 	peak     atomic.Int64 // see PeakDataBytes

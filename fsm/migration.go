@@ -111,7 +111,7 @@ func (tx *Txn) Import(r slots.Range, piece []byte) error {
 	return tx.importPiece(r, piece, slotcopy.OwnCatalog)
 }
 
-// ImportUnited is Txn.Import in a cluster whose home keeps the sessions and libraries.
+// ImportUnited is Txn.Import for a cluster whose sessions and libraries are kept on the home shard.
 func (in Internal) ImportUnited(r slots.Range, piece []byte, atHome bool) error {
 	if atHome {
 		return in.tx.importPiece(r, piece, slotcopy.HomeCatalog)
@@ -140,8 +140,7 @@ func (in Internal) Room() (free int64, lasting bool) {
 	return max(free, 0), expires < keys
 }
 
-// PurgeCursor is the place at which PurgeHidden continues. Without it, each call would pass the rows that the earlier
-// ones have deleted, as long as the engine has not dropped them.
+// PurgeCursor is the position at which PurgeHidden resumes. It avoids rescanning the tombstones left by earlier calls.
 type PurgeCursor uint64
 
 // PurgeCursorAt returns the cursor for the beginning of a slot.

@@ -34,8 +34,8 @@ func (m mode) writes() bool { return m >= modeDraft }
 // isReplicated reports whether all nodes execute the call, so that its changes become the state.
 func (m mode) isReplicated() bool { return m >= modeApply }
 
-// intendsWrite reports whether the command is a write, even if it is only tried. A tried write has to go the way of a
-// real one up to mayChange. Otherwise it could be answered although it would have changed something in the log.
+// intendsWrite reports whether the command is a write, including a tentative one. A tentative write must follow the
+// same code path as a real one up to mayChange, or it could be answered as a no-op when it is not.
 func (m mode) intendsWrite() bool { return m == modeTry || m.writes() }
 
 // isWithin reports whether a part of a call in the mode outer may have the mode m.

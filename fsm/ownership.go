@@ -14,8 +14,8 @@ import (
 	"redoubt/internal/search/index"
 )
 
-// A shard serves only some places: slots, and at the home slots.Home. Every lookup and every change of a key passes
-// CheckSlot, so no command can reach the rows of other places.
+// A shard only serves its own slots, plus slots.Home on the home shard. Every key lookup and change goes through
+// CheckSlot, so no command can reach any other rows.
 
 type (
 	// Ownership says which slots a shard serves.
@@ -172,7 +172,7 @@ func slotsLeft(before, after *Ownership) (*slots.Set, slots.Departure) {
 	return &left, d
 }
 
-// ownershipGauge has the ownership of the published state, so that it can be read without a lock.
+// ownershipGauge caches the published state's slot ownership for lock-free reads.
 type ownershipGauge struct {
 	current atomic.Pointer[publishedOwnership]
 }
@@ -216,7 +216,8 @@ func (m *Machine) Hidden() Size {
 	return state.Keyspace.Hidden
 }
 
-// This file tells spread keys from home keys, and finds out whether the rule may change: see ADR 38.
+// The methods below distinguish spread keys from home keys, and check whether the placement rule can be changed: see
+// ADR 38.
 
 // Placement returns the rule of SHARD SPREAD, or nil.
 func (in Internal) Placement() *slots.Placement { return in.tx.ks.Placement() }
@@ -244,8 +245,9 @@ func (in Internal) OverlappingIndexes(p *slots.Placement) []*index.Definition {
 	})
 }
 
-// Propose searches for a home key that a wider placement would spread, as far as fits into a log entry. The next call
-// with the same placement continues. If done is set and found is not, there is no such key now.
+// Propose scans for an existing home key that the wider placement p would turn into a spread key. It does one log
+// entry's worth of work, and a later call with the same placement resumes the scan. If done is set and found is not, no
+// such key exists.
 func (in Internal) Propose(p *slots.Placement) (found, done bool) {
 	tx := in.tx
 	rule := tx.Ownership().Internal

@@ -10,9 +10,8 @@ import (
 	"redoubt/fsm/internal/store"
 )
 
-// Calls are executed one after the other, so a call that needs a row from the disk delays all calls behind it. If that
-// happens often, many goroutines read the rows of the next entries into the cache while the first calls run. This
-// affects speed only, never a result.
+// Calls execute serially, so one that waits for the disk delays all the others. When that happens often, a pool of
+// goroutines loads the rows for upcoming calls into the cache. Prefetching never affects results.
 
 const (
 	// prefetchReaders is how many rows are read at the same time.
@@ -127,9 +126,9 @@ func (tx *Txn) PrefetchReplaced(key []byte) {
 	}
 }
 
-// Most rows are not in the processor's caches, so each call of a pipeline would wait for memory in turn. A preloader
-// touches the rows of the next calls first, so that the processor fetches them in parallel. It guesses the keys of a
-// call from its name. A wrong guess only costs time.
+// Most rows are not in the CPU cache, so each call in a pipeline would stall on a cache miss in turn. A preloader
+// touches the rows for the next calls up front, so that the misses overlap. It guesses the keys from the command name;
+// a wrong guess only wastes time.
 
 const (
 	// preloadMin is how many keys have to follow each other for preloading to pay.

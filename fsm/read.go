@@ -8,8 +8,8 @@ import (
 	"redoubt/fsm/internal/store"
 )
 
-// readTries is how often a read steps back to let the write buffers be written, before it writes them itself under the
-// lock. Fewer rows are left each time, even under many writes.
+// readTries is how many times a read releases the lock to drain the write buffers before it drains them while holding
+// it. Fewer rows remain each time, even under heavy write load.
 const readTries = 4
 
 // attachedCostMax is what the reads of a request may cost together before they are detached: some tens of
@@ -24,12 +24,12 @@ const (
 	nonBlockingReadsMax = 5 * nonBlockingCostMax
 )
 
-// Read answers read calls from one state. now is the local time in milliseconds since 1970, or 0. The calls
-// see keys as of the later of now and Time.
+// Read executes read calls against one consistent state. now is the caller's estimate of log time in Unix milliseconds,
+// or 0. Keys expire as of the later of now and Time.
 //
-// agree is true if a call met a key that has expired at now, but not yet by the time of the log. Clients of
-// other replicas may still see that key. The caller then has to apply an entry with a later time and to read
-// again. With now = 0 that never happens.
+// agree is true if a call encountered a key that has expired at now, but not as of the last applied entry. Other
+// replicas may still serve that key, so the caller must apply an entry with a later time and read again. This cannot
+// happen if now is 0.
 func (m *Machine) Read(req *Request, now int64) (agree bool, err error) {
 	for tries := 0; ; tries++ {
 		req.Discard() // the replies of the previous try
@@ -139,8 +139,8 @@ func (tx *Txn) detach() {
 	}
 }
 
-// Node is what a call can learn of the node that executes it, besides the state. A call that all nodes execute has no
-// Node, since its results would differ between them.
+// Node gives a call access to node-local information. It is unavailable to replicated calls, whose results must be the
+// same on every node.
 type Node Txn
 
 // Node returns nil in a call that all nodes execute.

@@ -6,8 +6,7 @@ import (
 	"redoubt/internal/datatype"
 )
 
-// This file has the names that a release has exported and that the product does not use. They stay for the programs
-// that were written against that release.
+// Redoubt no longer uses the names in this file. They remain for API compatibility.
 
 // Unfinished is the kind of the rows that the state machine keeps for itself, such as the pieces of a Draft.
 const Unfinished = datatype.System

@@ -11,9 +11,9 @@ import (
 	"redoubt/internal/redis/resp"
 )
 
-// A reply in memory counts against the limits of its unit and of its entry. The count is the same on all nodes,
-// although only the node that answers keeps a long reply. Commands gather elements in a ReplyList, which counts while
-// it grows. Elements that can be read again later are streamed by LongReplyOf, and do not count.
+// Replies held in memory count towards the unit and entry limits. Only the client's node keeps a long reply, but for
+// determinism every node accounts for it. Commands collect elements in a ReplyList, which checks the limit as it grows.
+// Elements that can be reread later are streamed by LongReplyOf instead, and do not count.
 
 const (
 	// The first listWideBytes of a ReplyList are ordinary replies. Further elements are packed, and take
@@ -267,9 +267,8 @@ func unwantedReply(kind resp.Kind, count int64) resp.Reply {
 	})
 }
 
-// The replies to reads are built on one node for one client, and stay in memory until that client takes them. So the
-// client's server decides how much memory they get: see Request.Room. Writes and the state never depend on that
-// quota.
+// Read replies are built on a single node and stay in memory until the client consumes them, so the server sets their
+// quota: see Request.Room. The quota never affects writes or the state.
 
 // RepliesFree is how many bytes the replies to the reads of a request may take before Request.Room is asked.
 const RepliesFree = 64 << 10
@@ -291,9 +290,10 @@ func LackedRoom(reply *resp.Reply) int64 {
 	return reply.Int
 }
 
-// LeaveRest ends a postponed request that has a Room and whose replies are large already, whose last reply has lacked
-// room, or that is Outdated, and reports whether it did. The remaining calls get the error of LackedRoom, so that the
-// server sends the finished replies before it checks and repeats these calls.
+// LeaveRest cuts a postponed request short, and reports whether it did. This applies to a request with a Room whose
+// replies are already large, whose last reply exceeded the quota, or that is Outdated. The remaining calls get the
+// error that LackedRoom recognizes, which makes the server flush the finished replies and then recheck and retry those
+// calls.
 func (r *Request) LeaveRest() bool {
 	if r.Room == nil || len(r.Replies) == 0 {
 		return false
@@ -376,8 +376,8 @@ func (g *Gathered) Add(bytes int64) {
 	}
 }
 
-// A read that keeps more than 1/largeReadShare of the limit in memory is large. It must first acquire the turn, a semaphore
-// that admits one large read per node.
+// A read is large if it holds more than 1/largeReadShare of the limit in memory. It must first acquire a semaphore that
+// admits one large read per node.
 const largeReadShare = 64
 
 // throttleLargeRead lets large reads run one at a time. The limit applies to a single call, and a node does not have enough
@@ -388,8 +388,9 @@ func (tx *Txn) throttleLargeRead(bytes, limit int64) {
 	}
 }
 
-// acquireLargeRead acquires the turn. Any number of reads may wait for it, so a command does not wait with what it has built so
-// far: see executor.readThrottled. Tentative writes and streamed replies cannot begin again, and wait where they are.
+// acquireLargeRead acquires the large-read semaphore. Any number of reads may be waiting for it, so a command must not
+// hold on to its partial result while it waits: it aborts, and executor.readThrottled reruns it. Tentative writes and
+// streamed replies cannot be rerun, and wait in place.
 func (tx *Txn) acquireLargeRead() {
 	if tx.replies.holdsLargeRead {
 		return
@@ -434,8 +435,8 @@ func (tx *Txn) waitForLargeRead() bool {
 	return tx.replies.holdsLargeRead
 }
 
-// willKeep announces memory that a call needs, and that no limit applies to, such as a row that is too long for the
-// cache. A large read waits for its turn. It has no effect in the log.
+// willKeep declares memory that a call needs outside any limit, such as a row too large for the cache. If that makes it
+// a large read, it acquires the semaphore. It has no effect in the log.
 func (tx *Txn) willKeep(bytes int64) {
 	limit := tx.UnitBytes()
 	if tx.mode == modeInspect || tx.InLog() || limit == 0 || bytes <= limit/largeReadShare {
@@ -450,9 +451,9 @@ func (tx *Txn) willKeep(bytes int64) {
 // watchCost is the cost after which a long read looks at the memory of the process again.
 const watchCost = 50_000
 
-// watchMemory bounds the memory that commands do not count. Building anything has a cost, so a command that needs much
-// memory is a long read. While the process is short of memory, all long reads count as large. That leaves out scripts,
-// which measure their own memory, and may never end.
+// watchMemory is a backstop for memory that commands do not account for. A command that allocates a lot also
+// accumulates cost, so under memory pressure every long read is treated as large. Scripts are exempt: they track their
+// own memory, and might never release the semaphore.
 func (tx *Txn) watchMemory() {
 	if tx.env.memoryShort == nil || !tx.mode.isCall() || tx.replies.inScript {
 		return

@@ -17,7 +17,7 @@ import (
 	"redoubt/internal/redis/resp"
 )
 
-// A view keeps the state of one moment until a streamed reply is written.
+// A view pins a point-in-time state until a streamed reply has been written.
 type view struct {
 	mu      sync.Mutex
 	tx      *Txn
@@ -409,10 +409,10 @@ func (tx *Txn) LongText(write func(tx *Txn, out func(part []byte))) resp.Reply {
 	return resp.NewStream(&resp.Stream{Kind: resp.Bulk, Len: -1, Next: next, Close: end})
 }
 
-// A read between the writes of a request runs while the log entry is applied. It cannot wait for memory, because that
-// would block the log. Nor can the server dispatch it again, because the later writes will have changed the state by
-// then. If the reply exceeds the quota of the request, the node therefore keeps a view of the state that the read has
-// seen, and repeats the read on that view when the client is ready for the reply.
+// A read that is pipelined between writes runs while the log entry is being applied. If its reply exceeds the request's
+// quota, it cannot wait for memory without blocking the log, and it cannot be retried later because the following
+// writes will have changed the state. The node therefore keeps a view of the state that the read saw, and reruns the
+// read on that view when the client is ready for the reply.
 
 // overdraftMax limits the memory that the short and the deferred replies of a request take beyond its quota.
 const overdraftMax = 1000 * resp.DeferredBytes

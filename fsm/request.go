@@ -9,8 +9,8 @@ import (
 	"redoubt/internal/redis/resp"
 )
 
-// Request is what a client has sent at once, and what has become of it. The caller sets the fields up to Clock. The
-// fields from Replies on are the result.
+// Request is a batch of calls from one client, together with their results. The caller sets the fields up to Clock; the
+// fields from Replies on are outputs.
 type Request struct {
 	// Input that goes into the log with the writes, because all nodes need it to come to the same result.
 
@@ -92,8 +92,8 @@ type Request struct {
 	Refusal resp.Reply
 	// Uncounted gets what Census has lacked, each time that the request is postponed for that reason.
 	Uncounted []payload.Miss
-	// Unexecuted is how many of the last replies only stand in for those of a repetition, because the users have
-	// changed between two attempts at the request.
+	// Unexecuted is the number of trailing replies that are placeholders for calls to be retried, because the ACL users
+	// changed between two attempts.
 	Unexecuted int
 	Outdated   bool // see Users
 	Stale      bool // see Watched
@@ -120,8 +120,8 @@ func (r *Request) run(calls func()) {
 // Exec runs one command on tx. Its reply is discarded if the command met an I/O error.
 type Exec func(tx *Txn, args [][]byte) resp.Reply
 
-// Batch has the writes of one Request. Local is set on the node that proposed it: there the whole Request
-// runs, with its reads, and gets its Replies.
+// Batch holds the writes of one Request. Local is set on the proposing node, which runs the whole Request, including
+// its reads, and fills in its Replies.
 type Batch struct {
 	Payload []byte // see AppendCalls and AppendRequest
 	Local   *Request
@@ -136,9 +136,8 @@ type Entry struct {
 	Batches []Batch
 	// Meta is what Machine.Meta returns from this entry on; nil: as before. The caller must not change it.
 	Meta []byte
-	// Succeeds marks the first entry of a cluster that succeeds another cluster, and may lack changes which that
-	// cluster has acknowledged. The versions of those changes are not assigned again, and the new cluster follows no
-	// server.
+	// Succeeds marks the first entry of a cluster that takes over from another and may lack some of its acknowledged
+	// changes. The key versions of those changes are never reused, and any following of a Redis server ends.
 	Succeeds bool
 
 	// Internal is not part of the API.
@@ -171,9 +170,9 @@ func (b *Batch) rebind(d *payload.Decoder) {
 	}
 }
 
-// retainableArgument returns the argument that takes most of a long payload, or nil. The memory of an entry is
-// immutable, so the state can keep that argument without a copy. The argument also replaces its equal in a local
-// request, whose memory belongs to a connection.
+// retainableArgument returns the argument that makes up most of a long payload, or nil. Entry data is immutable, so the
+// state can retain that argument without copying it. It is also substituted into a local request, whose own copy
+// belongs to a connection.
 func (b *Batch) retainableArgument(d *payload.Decoder) []byte {
 	if len(b.Payload) < payload.LongArgMin || d.Reset(b.Payload) != nil {
 		return nil

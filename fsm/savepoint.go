@@ -93,8 +93,8 @@ func (tx *Txn) changeDB(db int) *keyspace.Database {
 	return d
 }
 
-// databaseLog has the databases as they were before the running attempts changed them. Most calls change one, and
-// copying all of them would be a good part of a short call.
+// databaseLog is an undo log for database metadata. Most calls change a single database, and copying all of them at
+// every savepoint would be a significant part of a short call's cost.
 type databaseLog struct {
 	records []databaseRecord
 	unsaved databaseSet // those that the innermost attempt has not recorded; empty outside of attempts

@@ -65,8 +65,8 @@ func (s indexStore) DeleteDocument(key []byte) {
 	}
 }
 
-// Scan includes expired and dropped keys, and the hidden ones, which no index covers. A step can't be
-// refused, so it must be able to end among any number of them.
+// Scan includes expired, dropped and hidden keys. An indexing step cannot be aborted for its cost, so it must be able
+// to stop in the middle of a long run of them.
 func (s indexStore) Scan(cursor uint64, fn func(key []byte, row *Row) bool) (next uint64) {
 	s.tx.detach()
 	return s.tx.scanRows(cursor, nil, func(key []byte, row *Row) bool {
@@ -106,7 +106,8 @@ var (
 		"ERR the snapshot of this search is gone: the node is stopping, or has replaced its data to catch up")
 )
 
-// A search outside the log looks at the clock, and for other reasons to end, whenever it has cost so much more.
+// A search outside the log checks its deadline every clockCheckCost units, and checks for cancellation every
+// endCheckCost units.
 const clockCheckCost, endCheckCost = 1 << 11, 1 << 20
 
 // searchWatch is the state of Txn.watchSearch for one call.
@@ -159,7 +160,7 @@ func (in Internal) Searching() index.Database {
 	return &searchReading{indexStore: indexStore{typeStore{tx}}}
 }
 
-// searchReading implements index.Reading. All that a search opens reaches the transaction through it, so Keep moves the
+// searchReading implements index.Reading. A search only accesses the transaction through it, so Keep can move the
 // search to a view by replacing one pointer.
 type searchReading struct {
 	indexStore

@@ -203,8 +203,8 @@ func (st *Stats) Add(before *Stats) {
 // EngineMetrics returns the metrics of Pebble, or nil if the machine is closed.
 func (m *Machine) EngineMetrics() *pebble.Metrics { return m.store.Metrics() }
 
-// hashesKept is the number of entries whose hashes are remembered. Replicas that keep up with each other are
-// less far apart: at the full rate of pipelines, these are the entries of several seconds.
+// hashesKept is the number of recent entries whose state hashes are kept. It covers several seconds at peak throughput,
+// which is more than healthy replicas lag behind each other.
 const hashesKept = 1 << 15
 
 // hashRing remembers the hashes of the state after the latest entries.

@@ -82,18 +82,18 @@ func (x executor) tryWrite(args [][]byte) resp.Reply {
 	return tx.TryWrite(func() resp.Reply { return tx.env.exec(tx, args) })
 }
 
-// A read between writes runs in the log, where all other clients wait for it. Once the writes behind it are committed,
-// it cannot run anywhere else. So a node measures such reads before it proposes a request, in a trial: a short run on
-// its current state, whose replies it drops. A trial only decides where a call runs, so a stale state cannot make a
-// reply wrong.
+// A read that is pipelined between writes runs in the log, where it blocks all other clients, and once the later writes
+// are committed it cannot be moved elsewhere. Before proposing a request, a node therefore measures such reads in a
+// short dry run on its current state, discarding the replies. This only decides where a call runs, so a stale state
+// cannot produce a wrong reply.
 
 // dryRunCostMax is what the reads of one proposal may cost together: a few milliseconds, which is about the price of
 // another round of the log.
 const dryRunCostMax = 50_000
 
-// FirstCostly returns the index of the first of some calls of a request that should not run in the log although it may
-// change nothing, or -1. That is a read or a script that takes long, needs much memory or walks over keys. Unless
-// mayBlock is set, it is also one whose cost is unknown without the disk.
+// FirstCostly returns the index of the first call that should be kept out of the log, or -1. That is a read, or a
+// script that makes no change, which is slow, needs a lot of memory or iterates over keys. Unless mayBlock is set, it
+// includes calls whose cost cannot be determined without disk I/O.
 func (m *Machine) FirstCostly(req *Request, calls []Call, mayBlock bool) int {
 	first := -1
 	_ = m.readers.with(func(tx *Txn) error { // the execution meets the same error
@@ -109,7 +109,7 @@ func (m *Machine) FirstCostly(req *Request, calls []Call, mayBlock bool) int {
 	return first
 }
 
-// A trial measures the calls of one proposal, in their order.
+// A dryRun measures the calls of one proposal, in order.
 type dryRun struct {
 	tx     *Txn
 	writer []byte // the last script that has turned out to write
@@ -133,9 +133,9 @@ func (t *dryRun) isCostly(c Call) bool {
 	return tx.rows.MustRetry() || tx.cost.ofReads > dryRunCostMax
 }
 
-// limitTrailingRead limits the current call of a logged request if it is a slow read behind the last write of a
-// pipeline, and reports whether it is. The writes may have made it costly since its trial, for example by renaming a
-// large key. No other node knows of the rest of the request, so that can still be postponed.
+// limitTrailingRead limits the cost of the current call if it is a slow read after a pipeline's last write, and reports
+// whether it is. The writes may have made it expensive since its dry run, for example by renaming a large key. Other
+// nodes know nothing of trailing reads, so they can still be postponed.
 func (tx *Txn) limitTrailingRead(req *Request, lastWrite int) bool {
 	i := tx.request.call
 	if i <= lastWrite || !req.Calls[i].Slow || req.Atomic || tx.unit.together {

@@ -46,8 +46,8 @@ type Txn struct {
 	pageKeyBuffer [layout.PageKeySize]byte
 }
 
-// Internal has the methods of a Txn that are for Redoubt's own commands. Unlike the other names of this package, they
-// may change in any release.
+// Internal provides the Txn methods reserved for Redoubt's own commands. It is not covered by the compatibility promise
+// and may change in any release.
 type Internal struct{ tx *Txn }
 
 // Internal returns the methods that are no part of the API.

@@ -8,16 +8,15 @@ import (
 	"redoubt/internal/redis/resp"
 )
 
-// A unit is what the log executes as a whole or not at all: one call, or all calls of a transaction. Every node
-// executes it, and executes it again after a restart, so no unit may take a node down. A unit that panics or exceeds
-// its limits is undone, and gets the same error on all nodes.
+// A unit is the scope of atomic execution: one call, or all the calls of a transaction. Every node executes it, and may
+// replay it after a restart, so a unit that crashed one node would take down the cluster. A unit that panics or exceeds
+// its limits is therefore rolled back, with the same error on all nodes.
 //
-// An entry has limits, too. Once its units have reached them, the rest of the entry is postponed, and the nodes that
-// have proposed those requests propose them again. Clients do not notice that, and no entry takes much longer than
-// its largest unit.
+// Entries also have limits. Once they are reached, the remaining requests in the entry are postponed and their nodes
+// propose them again. This is invisible to clients, and ensures that no entry takes much longer than its largest unit.
 //
-// The limits apply from cluster version 2 on. Cost and bytes are computed from what the calls request, which is the
-// same on all nodes. They do not depend on the actual effort, which varies with the contents of a node's caches.
+// The limits apply from cluster version 2 on. They are based on deterministic accounting (see cost.go), not on the
+// actual work, which depends on each node's caches.
 const (
 	// unitCostMax and unitBytesMin limit the cost of a unit (see cost.go) and the bytes of the rows that it changes.
 	// Settings.UnitMB can raise the second limit.
@@ -145,8 +144,8 @@ func (tx *Txn) AddScriptCost(units int64) {
 	}
 }
 
-// mustWait reports whether the last unit was undone because it has written to a locked key, has met a moving slot, or
-// needs another census.
+// mustWait reports whether the last unit was rolled back because it wrote to a locked key, touched a migrating slot, or
+// needs more subscriber counts.
 func (tx *Txn) mustWait() bool {
 	return tx.unit.failure.Cause == resp.CauseKeyLocked || tx.metMovingSlot() || tx.lacksCounts()
 }

@@ -2,10 +2,9 @@ package fsm
 
 import "redoubt/internal/cluster/gate"
 
-// Nodes of several releases execute the same log while a cluster is upgraded, and each node executes old
-// entries again at its start. So whatever a release changes in the result, error text, cost, stored bytes or
-// hash of a logged command begins with a cluster version, and that version is part of the state: see
-// docs/adr/0013-versions.md.
+// During an upgrade, different releases execute the same log, and every node replays old entries at startup. Any change
+// to a logged command's result, error text, cost, stored bytes or hash must therefore be gated on the cluster version,
+// which is part of the state: see docs/adr/0013-versions.md.
 
 // Version returns the cluster version at the current log position. The lowest version is 1.
 func (tx *Txn) Version() uint32 { return max(tx.ks.Settings.Version, 1) }
@@ -24,7 +23,7 @@ func (tx *Txn) SetVersion(version uint32) {
 	}
 	tx.ks.Settings.Version = version
 	if before < gate.IndexStructures && version >= gate.IndexStructures {
-		// A new cluster of several nodes comes from the first version, before any client has written.
+		// A new multi-node cluster starts at the first version, and is raised before any client writes.
 		tx.ks.Settings.Internal.Approximates = before == gate.First && !tx.HasKeys()
 		tx.scheduleIndexSteps()
 	}

@@ -2,8 +2,8 @@ package fsm
 
 import "redoubt/internal/cluster/gate"
 
-// This file has what serves only cluster version 1. It is needed as long as a node may execute entries of that
-// version: in a cluster with a node of the first release, or from an old log or archive.
+// This file collects the special cases for cluster version 1. They are needed as long as a node may execute entries
+// from that version, whether beside a node of the first release or from an old log or archive.
 
 // isUnbounded reports whether units and entries have no limits on their cost and bytes.
 func (tx *Txn) isUnbounded() bool { return tx.Version() < gate.Bounds }

@@ -7,16 +7,16 @@ import (
 	"redoubt/internal/datatype"
 )
 
-// This file decides which rows are keys for a client. Lookups, iterations, random keys and counts all ask here, so that
-// EXISTS, SCAN, KEYS, RANDOMKEY and DBSIZE agree. A stored row is invisible for one of four reasons:
+// This file decides which rows clients see as keys. Lookups, scans, random keys and counts all use it, so that EXISTS,
+// SCAN, KEYS, RANDOMKEY and DBSIZE agree. A stored row is invisible if:
 //
-//   - It is spread and its slot is hidden, because the row is arriving from another shard or has left for one.
-//   - It is a system row.
-//   - It has expired, and no sweep has deleted it yet.
-//   - It is a document of an index that was dropped with its documents, and no step has deleted it yet.
+//   - it is a spread key in a hidden slot, which is migrating in or has migrated away;
+//   - it is a system row;
+//   - it has expired but has not been swept yet; or
+//   - it was dropped along with a search index but has not been deleted yet.
 //
-// The first reason follows from the name, before any row is read. A lookup is redirected (checkKey), since the key may
-// exist elsewhere, and an iterator skips the row (ownershipOf). visibilityOf judges the rows that remain.
+// The first case is decided from the key name, without reading the row: lookups are redirected (checkKey), since the
+// key may exist on another shard, and iterators skip it (ownershipOf). visibilityOf handles the rest.
 
 // visibility says whether clients see a row, or why they do not.
 type visibility uint8
@@ -29,11 +29,10 @@ const (
 	droppedRow
 )
 
-// visibilityOf judges a row of the current database, which may be nil. dropped is the result of Txn.dropped.
+// visibilityOf classifies a row of the current database, which may be nil. dropped is the result of Txn.dropped.
 //
-// Judging has two effects. A search in dropped adds to the cost of the call, so which rows a logged call judges can
-// change only with a cluster version. And a read that meets a row which has expired ahead of the log must run again:
-// see callClock.
+// It has two side effects. Searching dropped adds to the call's cost, so changing which rows a logged call classifies
+// requires a version gate. And a read that sees a row expire ahead of the log is marked for a retry: see callClock.
 func (tx *Txn) visibilityOf(key []byte, row *Row, dropped indexing.Dropped) visibility {
 	switch {
 	case row == nil:
@@ -72,7 +71,7 @@ func (tx *Txn) dropped() indexing.Dropped {
 	return tx.indexes().Hides()
 }
 
-// droppedFor is dropped for a single row, which may be nil. It spares strings the search, since they are no documents.
+// droppedFor is dropped for a single row, which may be nil. It skips the search for strings, which cannot be documents.
 func (tx *Txn) droppedFor(row *Row) indexing.Dropped {
 	if row == nil || row.Kind == String {
 		return noneDropped
@@ -117,8 +116,8 @@ func (tx *Txn) ownershipOf(db int) *Ownership {
 
 // Count returns the number of keys that clients see in a logical database.
 func (tx *Txn) Count(db int) int64 {
-	// Judging every row would take too long, so each reason is subtracted as a whole. The counters leave out hidden
-	// slots and system rows. A document that is both dropped and expired must be subtracted only once.
+	// Classifying every row would be too slow, so subtract each invisible category as a whole. The counters already
+	// exclude hidden slots and system rows. A document that is both dropped and expired must only be subtracted once.
 	defer tx.Use(tx.Use(db))
 	dropped := tx.droppedForCounts()
 	keys, _ := tx.ks.Visible(db)

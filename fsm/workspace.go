@@ -8,13 +8,13 @@ import (
 	"redoubt/internal/datatype"
 )
 
-// A workspace saves the calls of a log entry from repeating each other's work on collections. It has the memory in
-// which commands open their values, and finds the pages that the entry has used by their numbers.
+// A workspace avoids repeated allocations and page lookups among the calls of a log entry. It provides reusable memory
+// for open collections, and a small cache of the pages that the entry has used.
 //
-// Every change still goes to the change set at once. So the workspace has nothing that a lookup could miss or that a
-// rollback must restore, and neither results nor costs depend on it. See docs/adr/0036-workspace.md.
+// Changes still go straight to the change set, so the workspace holds nothing that a lookup could miss or a rollback
+// would have to restore, and it affects neither results nor costs. See docs/adr/0036-workspace.md.
 //
-// Only the applier has a workspace. The methods accept nil, which holds nothing.
+// Only the applier has a workspace. A nil workspace is valid and always empty.
 type workspace struct {
 	values [openValuesMax]*openValue
 	opened int // how many of them the current command uses

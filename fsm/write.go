@@ -46,8 +46,8 @@ func (tx *Txn) deleteRow(key []byte) bool {
 	}
 	tx.watchReplaced(key)
 	changed := tx.result.needsLog
-	// Deleting needs no row, which may be on disk. So the key is judged in two halves: the deletion takes it out of the
-	// dropped documents, and only the deletion tells its expiry time.
+	// Avoid loading the row, which may be on disk. That splits the visibility check in two: whether the key was dropped
+	// must be checked before the deletion clears that mark, while its expiry time is only known afterwards.
 	dropped := tx.isDropped(tx.dropped(), key)
 	before := tx.putRow(key, Row{})
 	tx.result.needsLog = changed || before.Exists
@@ -188,8 +188,8 @@ func (tx *Txn) changeOf(space uint32, hash uint64, key []byte, deletes bool) *ch
 	return c
 }
 
-// expectInfo spares changeOf the lookup of a key whose published row is known to have this info. If that row exists,
-// it must be replaced before the key is looked up.
+// expectInfo saves changeOf a lookup by supplying the known info of a key's published row. If that row exists, it must
+// be replaced before the key is looked up.
 func (tx *Txn) expectInfo(key []byte, stored *layout.RowInfo) {
 	if space, hash := tx.space(), layout.KeyHash(key); tx.changes.Find(space, hash, key) == nil {
 		tx.changes.Add(space, hash, key, nil, stored)

@@ -12,11 +12,10 @@ import (
 	"redoubt/raftnode/transport"
 )
 
-// addressBook has the addresses of the other nodes, and keeps the transport informed of them. It is safe for
-// concurrent use.
+// addressBook tracks the addresses of the other nodes and passes them to the transport. It is safe for concurrent use.
 //
-// Addresses come from the log, unless a node has connected with another address since. So nodes find a member that has
-// moved before the log has its new address, and a new node can answer a leader that its log does not know yet.
+// Addresses normally come from the log, but one advertised in a later handshake takes precedence. This lets nodes reach
+// a member that has moved before the move is logged, and lets a new node reply to a leader that is not in its log yet.
 type addressBook struct {
 	peers *peerSet
 	time  *timing
@@ -27,11 +26,11 @@ type addressBook struct {
 
 	mu    sync.Mutex
 	moved map[uint64]string // addresses from handshakes that differ from those in the log
-	// gone has former members. They stay reachable for a while, so that they learn of their removal. That is
-	// longer than it takes to detect a dead connection, after which they have to repeat the handshake.
+	// gone holds removed members. They stay reachable for a while so that they can learn of their removal. The period
+	// is long enough for them to detect a dead connection and repeat the handshake.
 	gone map[uint64]formerMember
-	// fallback has the members that are being tried at the address in hints. switchAt is when the other address may be
-	// tried.
+	// fallback marks the members that are currently dialled at their hinted address. switchAt is the earliest time to
+	// switch to the other address.
 	fallback map[uint64]bool
 	switchAt map[uint64]time.Duration
 }
@@ -42,7 +41,7 @@ func (b *addressBook) init() {
 	b.clients.Store(&map[uint64]clientAddrs{})
 }
 
-// clientAddrs are the addresses of a node for clients that the log does not have. Each may be empty.
+// clientAddrs holds a node's client addresses that are not recorded in the log. Any of them may be empty.
 type clientAddrs struct{ tls, sentinel, sentinelTLS string }
 
 type formerMember struct {
@@ -109,8 +108,8 @@ func (b *addressBook) noteMoved(id uint64, addr string) {
 	}
 }
 
-// noteClientAddrs records the addresses for clients that a node's hello has. It ignores invalid ones, which would
-// reach clients. The caller holds b.mu.
+// noteClientAddrs records the client addresses from a handshake. They are passed on to clients, so invalid ones are
+// dropped. b.mu must be held.
 func (b *addressBook) noteClientAddrs(h transport.Hello) {
 	said := clientAddrs{sanitizeAddr(h.ClientTLSAddr), sanitizeAddr(h.SentinelAddr), sanitizeAddr(h.SentinelTLSAddr)}
 	if known := *b.clients.Load(); known[h.From] != said {
@@ -137,8 +136,8 @@ func (b *addressBook) clientAddrsOf(id uint64) clientAddrs {
 	return (*b.clients.Load())[id]
 }
 
-// membersChanged gives the transport the addresses of the current members. before has the previous members, or is nil
-// at the start. An address that is new in the log replaces one from a handshake.
+// membersChanged passes the current members' addresses to the transport. before is the previous membership, or nil at
+// startup. A newly logged address overrides one learned from a handshake.
 func (b *addressBook) membersChanged(before *membership) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -156,8 +155,7 @@ func (b *addressBook) membersChanged(before *membership) {
 	}
 	if before != nil {
 		b.keepFormerMembers(before, ms)
-		// End the streams to the former processes of replaced members. New streams begin with a handshake, which
-		// refuses those processes.
+		// Close the streams to replaced members. Reconnecting requires a handshake, which rejects the old incarnation.
 		for _, m := range ms.replacedSince(before) {
 			b.setPeers(m.ID)
 		}
@@ -216,8 +214,9 @@ type endpointTransport interface {
 	HintEndpoints(map[string]string)
 }
 
-// endpointSearch asks the connected members where they reach the others. Two members that have moved at about the same
-// time thus meet without a name server. The loop calls tick, and the transport's goroutines call the other methods.
+// endpointSearch asks connected peers for the IP addresses at which they reach the other members. This lets two members
+// that moved at the same time find each other without waiting for DNS. The loop calls tick; the other methods run on
+// the transport's goroutines.
 type endpointSearch struct {
 	peers     *peerSet
 	time      *timing

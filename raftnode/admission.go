@@ -13,7 +13,7 @@ import (
 	"redoubt/raftnode/transport"
 )
 
-// admission decides in a handshake whether a node may talk to this one. The transport's goroutines call it.
+// admission decides during the handshake whether to accept a peer. It runs on the transport's goroutines.
 type admission struct {
 	peers          *peerSet
 	time           *timing
@@ -48,9 +48,9 @@ func (a *admission) admit(h transport.Hello) error {
 	return nil
 }
 
-// admitSuccessor admits an incarnation whose admission this node has yet to apply. A leader has to apply it first if
-// the former incarnation has acknowledged entries: its heartbeats would commit whatever the successor has at those
-// indexes.
+// admitSuccessor admits a new incarnation whose OpReplace this node has not applied yet. If this node is the leader and
+// the old incarnation has acknowledged entries, the peer must wait: heartbeats would otherwise commit whatever the new
+// incarnation holds at those indexes.
 func (a *admission) admitSuccessor(h transport.Hello) error {
 	a.runs.setCurrent(h) // first, so that the former incarnation acknowledges no more
 	if a.matchOf(h.From, h.Term) > 0 {
@@ -60,7 +60,7 @@ func (a *admission) admitSuccessor(h transport.Hello) error {
 	return nil
 }
 
-// admitMember checks the identity of a node, and returns its standing.
+// admitMember verifies a peer's identity and returns its status.
 func (a *admission) admitMember(h transport.Hello) (peerStatus, error) {
 	if err := a.admitID(h); err != nil {
 		return peerRejected, err
@@ -100,8 +100,8 @@ func (a *admission) admitID(h transport.Hello) error {
 	return nil
 }
 
-// admitVersion refuses a node whose build has no version in common with this build, or does not know the
-// cluster's.
+// admitVersion rejects a peer that shares no cluster version with this binary, or does not support the current cluster
+// version.
 func (a *admission) admitVersion(h transport.Hello) error {
 	switch version := a.peers.version(); {
 	case h.Version < VersionMin || h.VersionMin > VersionMax:
@@ -116,16 +116,17 @@ func (a *admission) admitVersion(h transport.Hello) error {
 	return nil
 }
 
-// Raft allows each id only once, so two incarnations of a member are treated as two nodes. Raft serves the requests of
-// a node that its configuration lacks, because that node may be the leader, but it does not count the responses. ADR 7
-// has the argument.
+// Raft assumes that an ID is never reused, so two incarnations of a member are treated as different nodes. A new
+// incarnation gets the treatment that raft gives any node outside its configuration: its requests are served, since it
+// may be the leader, but its responses are not counted. See ADR 7 for the safety argument.
 
 // peerStatus is how this node treats one incarnation of a peer.
 type peerStatus uint8
 
 const (
 	peerRejected peerStatus = iota
-	// admitted by an entry that this node has yet to apply: its votes and acknowledgements do not count
+	// peerSuccessor was admitted by an entry that this node has not applied yet. Its votes and acknowledgements are
+	// ignored.
 	peerSuccessor
 	peerMember
 )
@@ -141,7 +142,7 @@ type incarnations struct {
 	used     map[uint64]uint64  // by id: the last refused incarnation that has log entries
 }
 
-// listing says that the membership at a committed index has an incarnation.
+// listing records that an incarnation was a member as of a committed index.
 type listing struct{ incarnation, index uint64 }
 
 // describe adds to a hello what this node's membership says about the two nodes.
@@ -153,9 +154,9 @@ func (c *incarnations) describe(h *transport.Hello) {
 	}
 }
 
-// admit returns the standing of the sender of a hello, or an error if it has none.
+// admit returns the status of a connecting peer, or an error if it is rejected.
 func (c *incarnations) admit(h transport.Hello) (peerStatus, error) {
-	// An index of another history means nothing here, and only this cluster's log has this node's incarnation.
+	// Indexes are only comparable within one history. The peer shares ours if it knows this node's incarnation.
 	if h.Knows == c.peers.process.incarnation {
 		c.noteListing(h)
 	}
@@ -176,7 +177,7 @@ func (c *incarnations) admit(h transport.Hello) (peerStatus, error) {
 	return s, refusal
 }
 
-// classify returns the present standing of the sender of a hello, and the latest that this node knows about the member.
+// classify returns a peer's current status, and the latest known listing for its member ID.
 func (c *incarnations) classify(h transport.Hello) (s peerStatus, latest listing, err error) {
 	ms, index := c.peers.membersAsOf(c.index.applied())
 	applied := listing{ms.incarnationOf(h.From), index}
@@ -206,8 +207,9 @@ func (c *incarnations) replaysChanges() bool {
 	return len(changes) > 0 && changes[0] <= c.index.committed()
 }
 
-// checkHistory returns an error if a cluster has admitted this data directory although it has founded another one. The
-// only voter commits every change of its members, so no member of its own cluster can be unknown to it.
+// checkHistory returns an error if another cluster has admitted this data directory although it bootstrapped a cluster
+// of its own. A sole voter commits every membership change itself, so a peer that it has never heard of must belong to
+// a different cluster.
 func (c *incarnations) checkHistory(h transport.Hello) error {
 	applied := c.index.applied()
 	own := c.peers.process.incarnation
@@ -273,24 +275,23 @@ func (ms *membership) incarnationOf(id uint64) uint64 {
 	return m.Incarnation
 }
 
-// Two processes must not be the same member: each would acknowledge entries that the other one lacks. This can happen
-// if a data directory was copied, or replaced by an older copy. Both processes then have the right id and incarnation.
-// Four things tell them apart:
+// Two processes must never act as the same member, since each would acknowledge entries that the other lacks. This can
+// happen when a data directory is cloned or rolled back to an older copy, because the copy has a valid ID and
+// incarnation. Every process therefore draws a random run ID at startup, and a peer rejects a new run if any of the
+// following holds:
 //
-//   - The run id, a random number that each process draws when it starts.
-//   - The start count, which the data directory increments on each start. The log records the run id and the start
-//     count of each member, so all nodes know them. A new run whose start count is not higher than the recorded one
-//     must have been started from an older copy.
-//   - The address of the earlier run. If that run still answers there, the later one uses a copy.
-//   - The end of the log. The leader knows how far the member's log reached.
+//   - Its start count, which the data directory increments at each startup, is not higher than the one recorded in the
+//     log.
+//   - An earlier run still answers at the member's address.
+//   - Its log is shorter than what the member has acknowledged to the leader.
 //
-// Any one of these proofs is enough for a peer to refuse the later run, which then stops permanently. An ordinary
-// restart gives no such proof, because the earlier run has ended, on whatever machine.
+// A rejected run stops permanently. An ordinary restart, even on another machine, meets none of these conditions.
 //
-// A virtual machine that returns to a snapshot with its memory keeps its run, so peers admit it. The end of its log
-// proves nothing to them, because a known run may acknowledge more while its hello is on the way. Such a process stops
-// by itself: if the leader expects entries that it lacks (validator.plausibleHeartbeat), or with errRolledBack. It uses
-// sequence numbers a second time, and would otherwise mistake its forgotten proposals for the new ones.
+// A virtual machine restored from a memory snapshot keeps its run ID, so peers admit it. They cannot check its log
+// length either, because a known run may acknowledge more entries while its handshake is in flight. Such a process has
+// to stop itself: when the leader expects entries that it lacks (validator.plausibleHeartbeat), or with errRolledBack
+// when it finds a proposal that it does not remember making. It reuses sequence numbers, and would otherwise mistake
+// its forgotten proposals for new ones.
 
 var errRolledBack = errors.New("this process has forgotten that it proposed the entry, " +
 	"as after its virtual machine has returned to a snapshot")
@@ -299,8 +300,8 @@ const (
 	// runProbeTimeout is how long a peer waits for an earlier run of a node to answer. An address that is no longer in
 	// use may not even refuse the connection.
 	runProbeTimeout = 500 * time.Millisecond
-	// silentRunTimeout is how long a new run has to wait while a program at the node's address accepts connections and
-	// does not answer, since an earlier run may be very slow or suspended, or while the address is being looked up.
+	// silentRunTimeout is how long a new run is held back if the probe for an earlier run is inconclusive: either the
+	// DNS lookup hangs, or something accepts the connection without answering, as a suspended process would.
 	silentRunTimeout = 10 * time.Second
 )
 
@@ -309,13 +310,13 @@ type asker interface {
 	Ask(id uint64, addr string, limit time.Duration) (transport.Hello, error)
 }
 
-// runs has the processes of other nodes that this node has admitted. It is safe for concurrent use.
+// runs tracks the peer processes that this node has admitted. It is safe for concurrent use.
 type runs struct {
 	mu    sync.Mutex
 	peers map[uint64]*admitted
-	// last has the process of each node that was admitted last. Only its frames are accepted, because an earlier
-	// process may have been frozen and resume with its streams open. switching is held for reading while a frame is
-	// handled, so that no frame of an earlier process follows the first frame of its successor.
+	// last holds each node's most recently admitted process. Only its frames are accepted, because a frozen predecessor
+	// may resume with its connections still open. switching is read-locked while a frame is handled, so that no frame
+	// from the old process is handled after one from the new.
 	last      map[uint64]processID
 	switching sync.RWMutex
 }

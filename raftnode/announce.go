@@ -8,8 +8,8 @@ import (
 	"go.uber.org/zap"
 )
 
-// announcer keeps the log's records of the members up to date: their addresses and versions, and the version of the
-// cluster that follows from those. The loop owns it.
+// announcer keeps the members' addresses and supported versions up to date in the log, and raises the cluster version
+// accordingly. The loop owns it.
 type announcer struct {
 	state                *raftState
 	peers                *peerSet
@@ -70,8 +70,8 @@ func (a *announcer) logMember(m Member) {
 	}
 }
 
-// reportMoved tells the leader about members that have connected from another address than the log has. Two members
-// that moved at the same time cannot find each other, except through a third one that both have reached.
+// reportMoved tells the leader about members whose handshake address differs from the logged one. Two members that move
+// at the same time can only find each other through a third that both have reached.
 func (a *announcer) reportMoved() {
 	if !a.state.followsLeader() || a.time.now() < a.reportAt {
 		return
@@ -97,18 +97,19 @@ func (a *announcer) handleMoved(m Member) {
 	}
 }
 
-// tickVersion raises the version when all members know a newer one, on the leader. Missing founders have no say.
+// tickVersion runs on the leader, and raises the cluster version once all members support a newer one. Initial members
+// that have never started are ignored.
 //
-// Every release applies an entryVersion only if the records of all members allow it, and that rule must stay, because
-// builds that disagreed about it would diverge. So the leader first announces the version in the name of each missing
-// founder. Such a record has no incarnation. It therefore never replaces the founder's own announcement, whereas that
-// replaces it. If the founder gets a lower version into the log before the entryVersion, that entry has no effect.
+// Every release only applies an entryVersion if all member records allow it, and changing that rule would make replicas
+// diverge. The leader therefore first announces the version on behalf of each missing member. Such a record has no
+// incarnation, so it can never overwrite the member's own announcement. If the member announces a lower version before
+// the entryVersion is logged, that entry has no effect.
 func (a *announcer) tickVersion() {
 	ms := a.peers.members()
 	if !a.state.isLeader() || a.time.now() < a.raiseAt || ms.version() >= a.versionLimit {
 		return
 	}
-	// The limit counts on its own, since the log may still have what this node announced in an earlier run.
+	// Apply the limit explicitly: the log may still hold a higher version that this node announced before it restarted.
 	version, missing := ms.agreedVersion(a.versionLimit, a.isSilent)
 	if version <= ms.version() || !a.state.ownTermApplied() {
 		return
@@ -125,8 +126,8 @@ func (a *announcer) tickVersion() {
 	}
 }
 
-// isSilent reports whether a member has had the time to answer this leader, and gives no sign of life. The time is
-// short enough for the first writes of a cluster, which wait for the version for half of the request timeout.
+// isSilent reports whether a member has had time to contact this leader and has not done so. The grace period is short
+// because a new cluster's first writes only wait half a request timeout for the version to rise.
 func (a *announcer) isSilent(id uint64) bool {
 	hadTime := a.time.now()-a.state.leadsSince > min(a.time.election(), a.time.requestTimeout/4)
 	return hadTime && !a.state.isActive(id) && !a.links.get(id).connected

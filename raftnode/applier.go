@@ -17,8 +17,7 @@ import (
 	"redoubt/raftnode/raftlog"
 )
 
-// applyTask is one task of the applier: the entries of a message, or a function that has to run between
-// applies.
+// applyTask is a unit of work for the applier: either committed entries, or a function to run between batches.
 type applyTask struct {
 	message *pb.Message
 	run     func()
@@ -27,8 +26,8 @@ type applyTask struct {
 // wakeLoopBytes is the size of applied entries above which the loop is woken at once.
 const wakeLoopBytes = 64 << 10
 
-// Progress is visible only between batches, and reads give up on a node that shows none. A batch is therefore sized to
-// take about batchTime. batchEntriesMax bounds the error when costly entries follow cheap ones.
+// The applied index only advances between batches, and reads time out if it stands still. Batches are therefore sized
+// to take about batchTime. batchEntriesMax limits the overshoot when expensive entries follow cheap ones.
 const (
 	batchTime       = 100 * time.Millisecond
 	batchEntriesMax = 32
@@ -109,9 +108,9 @@ func (a *applier) applyAll(tasks []applyTask) bool {
 	return true
 }
 
-// mergeApplies returns how many of the tasks can be applied together, with their entries and responses. Entries
-// that arrived while the applier was busy thereby become visible at once, and the state machine can read
-// ahead for all of them. Raft limits their size.
+// mergeApplies combines the leading tasks that carry entries, and returns their number, entries and responses. Entries
+// that queued up while the applier was busy can then be prefetched and published together. Raft bounds their total
+// size.
 func mergeApplies(tasks []applyTask) (n int, entries []*pb.Entry, responses []*pb.Message) {
 	first := tasks[0].message
 	// One message is the common case.
@@ -152,7 +151,7 @@ func (a *applier) apply(entries []*pb.Entry, responses []*pb.Message) error {
 	return nil
 }
 
-// applyDecoded applies the current batch, which has these entries. ms is the membership after them.
+// applyDecoded applies the current batch, which was decoded from entries. ms is the resulting membership.
 func (a *applier) applyDecoded(entries []*pb.Entry, ms membership, changed bool) error {
 	b := &a.batch
 	last, size := b.entries[len(b.entries)-1], entriesSize(entries)
@@ -183,10 +182,12 @@ func (a *applier) applyDecoded(entries []*pb.Entry, ms membership, changed bool)
 		a.log.Applied(last.Index)
 	}
 	a.timeline.noteWrite(a.timeline.lastWriteOf(b.entries...))
+	// This releases waiting reads, so it comes after the state and the membership have been updated.
 	a.index.setApplied(last.Index)
 	if a.index.lag(0)+uint64(len(entries)) > roundEntries {
 		a.mail.wake.notify() // the next round may have waited for these entries
 	}
+	// The durable index is derived from the last barrier, so publish that first.
 	a.index.setLastBarrier(b.mark)
 	a.timeline.noteDurable()
 	b.finish(nil)
@@ -201,10 +202,10 @@ func (a *applier) applyDecoded(entries []*pb.Entry, ms membership, changed bool)
 	return nil
 }
 
-// applyChanges tells raft of the changes of members among the entries up to last.
+// applyChanges passes the batch's membership changes to raft.
 //
-// It first records durably that they are committed. If a crash made this node forget that, it would ask the
-// former members for their votes, and a member that has lost its vote would neither grant one nor campaign.
+// It first persists the fact that they are committed. A node that forgot this in a crash would seek votes from the old
+// configuration, in which a demoted member might neither grant a vote nor campaign.
 func (a *applier) applyChanges(changes []appliedChange, last uint64) error {
 	if len(changes) == 0 {
 		return nil
@@ -305,15 +306,15 @@ type appliedChange struct {
 	conf  *pb.ConfChange
 }
 
-// largeResultsMax is how many entries of a batch may have proposals with Proposal.LargeResult. The state machine bounds
-// the results of each entry, but those of a whole batch stay in memory until its end.
+// largeResultsMax limits the entries per batch that contain a Proposal.LargeResult. The state machine bounds each
+// entry's results, but all of them stay in memory until the batch ends.
 const largeResultsMax = 4
 
 func hasLargeResult(c Committed) bool { return c.Local != nil && c.Local.LargeResult }
 
-// decode starts a new batch with the first of the entries. The batch ends once it has enough calls of this node's
-// clients, whose replies are then written while the next batch is applied. decode returns the membership after the
-// batch, and whether that has changed.
+// decode starts a new batch from a prefix of entries. It stops once the batch contains enough local calls, so that
+// their replies can be written while the next batch is applied. It returns the resulting membership and whether that
+// changed.
 func (b *applyBatch) decode(entries []*pb.Entry, ms membership) (_ membership, changed bool, _ error) {
 	b.entries = b.entries[:0]
 	b.proposals = b.proposals[:0]

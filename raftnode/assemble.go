@@ -12,9 +12,9 @@ import (
 	"redoubt/raftnode/transport"
 )
 
-// assemble creates the parts of a group and connects them. This file is the only place where a part gets access to
-// another one. Nothing runs yet, so parts may refer to each other in any order: a pointer or a method value stays
-// valid when the part behind it is filled in later, because the parts are fields of the Group and never move.
+// assemble creates a group's components and wires them together. No other file gives one component access to another.
+// Order does not matter: nothing is running yet, and components are fields of the Group, so a pointer or method value
+// taken early remains valid when its target is initialized later.
 func assemble(cfg Config, stepped bool) *Group {
 	g := &Group{cfg: cfg}
 	t := &timing{
@@ -113,7 +113,8 @@ func assemble(cfg Config, stepped bool) *Group {
 	g.assembleMaintenance(t)
 	g.assembleHealth(t, stepped)
 	g.assembleHistory(t)
-	// Answers to the previous run of this node may still arrive. Their numbers must mean nothing to this run.
+	// Responses addressed to this node's previous process may still arrive. Start from a random ID so that they do not
+	// match a new request.
 	l.reads.nextID = run
 	g.requests.lastID.Store(run)
 	return g
@@ -596,7 +597,7 @@ func (g *Group) assembleHistory(t *timing) {
 	}
 }
 
-// assembleHealth creates the parts that judge the members, and act on the verdict.
+// assembleHealth creates the components that assess member health and act on the result.
 func (g *Group) assembleHealth(t *timing, stepped bool) {
 	cfg := &g.cfg
 	l := &g.loop

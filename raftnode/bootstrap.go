@@ -9,22 +9,22 @@ import (
 	"redoubt/internal/system/fault"
 )
 
-// A node may have decided to found while some addresses were silent (docs/adr/0033-start.md), or without knowing any.
-// So a founder with an empty log neither campaigns nor votes until the other founders have admitted it in the handshake
-// or have stayed away, and members of another cluster have had the time to reach it.
+// A node may decide to bootstrap while some addresses are unreachable (docs/adr/0033-start.md), or without knowing any,
+// and so risks creating a second cluster beside an existing one. An initial member with an empty log therefore neither
+// campaigns nor votes until the other initial members have either completed a handshake or stayed away, and any
+// existing cluster has had time to contact it.
 
 const (
-	// bootstrapWait is how long a founder listens for members of another cluster, and for founders that cannot be
-	// reached. Nodes look for each other every second. If a machine was away, they may need two more to notice that it
-	// is back.
+	// bootstrapWait is how long an initial member waits for unreachable peers and for contact from an existing cluster.
+	// Nodes redial every second, and may take two more seconds to notice that a machine is back.
 	bootstrapWait      = 3500 * time.Millisecond
 	bootstrapWaitLocal = 1500 * time.Millisecond // if all nodes are on one machine
-	// bootstrapWaitMax is how long a founder waits for another founder that accepts connections but does not answer. That
-	// process may be opening the data of another cluster.
+	// bootstrapWaitMax is how long to wait for a peer that accepts connections but does not answer. It may be opening
+	// an existing cluster's data.
 	bootstrapWaitMax = 15 * time.Second
 )
 
-// bootstrapGuard is what a founder knows about the other founders. It is safe for concurrent use.
+// bootstrapGuard delays a new cluster's first election. It is safe for concurrent use.
 type bootstrapGuard struct {
 	peers *peerSet
 	time  *timing
@@ -37,7 +37,7 @@ type bootstrapGuard struct {
 	others  map[uint64]bootstrapPeerState
 }
 
-// bootstrapPeerState is the state of another founder.
+// bootstrapPeerState is what is known about another initial member.
 type bootstrapPeerState uint8
 
 const (
@@ -46,7 +46,7 @@ const (
 	peerAgrees                           // founds the same cluster
 )
 
-// begin starts the wait, on a founder with an empty log. addr is this node's address.
+// begin starts the wait on an initial member with an empty log. addr is this node's address.
 func (f *bootstrapGuard) begin(addr string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -89,21 +89,22 @@ func (f *bootstrapGuard) isWaiting() bool {
 	return f.waiting
 }
 
-// end is called when the others have founded the cluster. They may need this node to elect the next leader.
+// end ends the wait because the others have bootstrapped the cluster, and may need this node's vote.
 func (f *bootstrapGuard) end() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.waiting = false
 }
 
-// noteAbsent records that a founder is absent, if the error says that nothing listens at its address.
+// noteAbsent marks a peer as absent if err is a dial error.
 func (f *bootstrapGuard) noteAbsent(id uint64, err error) {
 	if dialled := (*net.OpError)(nil); errors.As(err, &dialled) && dialled.Op == "dial" {
 		f.note(id, peerAbsent)
 	}
 }
 
-// failOnForeignCluster stops a founder that has met a node of another cluster. id is the member that the other node looks for.
+// failOnForeignCluster stops a bootstrapping node that has encountered another cluster. id is the member that the peer
+// expected to find.
 func (f *bootstrapGuard) failOnForeignCluster(from, id uint64, why error) {
 	if !f.isWaiting() {
 		return

@@ -9,20 +9,18 @@ import (
 	"redoubt/raftnode/transport"
 )
 
-// Members also exchange messages that are not in the log. Broadcast sends a message to all other members.
-// Each receives it at most once, in the order in which its sender sent it, and lost messages are not
-// repeated.
+// Broadcasts carry messages that bypass the log, such as pub/sub traffic. Each other member receives a message at most
+// once, in the sender's order. Lost messages are not retransmitted, but losses are detected.
 //
-// Receivers do notice losses. The sender numbers its messages. Every frame has the number of its first
-// message, and the run of the sender, which changes with a restart. A frame without messages, the keepalive, goes
-// out with every heartbeat. So the receiver notices what a full queue, a broken stream or a restart has lost.
-// It also reports a member that stays silent, since that member may have sent anything.
+// The sender numbers its messages. Every frame carries the number of its first message and the sender's run ID, which
+// changes on restart, and an empty keepalive frame is sent every heartbeat interval. A receiver can therefore see the
+// gap left by a full queue, a broken connection or a restart. It also reports a loss when a member falls silent, since
+// it cannot know what that member has sent.
 //
-// A node that is stopped, for example for an upgrade, sends a farewell with the number of its messages. A receiver that
-// has all of them has missed nothing, however long the node is away, and reports no loss. There is no farewell after a
-// crash. A farewell does not count either if the receiver misses the whole next run of the node.
+// On a clean shutdown, a node sends a farewell frame with its final message count. A receiver that is up to date then
+// reports no loss, however long the node stays away, unless it misses the node's entire next run.
 //
-// Most losses concern no message that was promised to a client. delivery.go tells those apart.
+// Most losses only affect messages that were never confirmed to a client. delivery.go identifies the ones that matter.
 
 const (
 	// broadcastQueueMax is how many bytes may wait for the next frame. Further messages are lost.
@@ -44,9 +42,9 @@ type BroadcastHandler interface {
 
 // numberedHandler is a BroadcastHandler that also wants the numbers of messages, which are the same at all members.
 type numberedHandler interface {
-	// HeardNumbered follows Heard, and is also called for a keepalive. run identifies the process of the sender, and first
-	// is the number of the first message. No message of that run with a lower number comes later. The node's own pulses
-	// are reported too, though not its messages.
+	// HeardNumbered is called after Heard, and also for keepalives. run identifies the sender's process, and first is
+	// the number of the first message; no lower-numbered message from that run will follow. This node's own keepalives
+	// are reported, but its own messages are not.
 	HeardNumbered(from, run, first uint64, messages [][]byte)
 }
 
@@ -70,7 +68,7 @@ type broadcaster struct {
 	keepalive    bool   // send a frame even if there are no messages
 	wantsReceipt bool   // likewise, and have it answered
 
-	// uncertain means that the group has ended without knowing the outcome of a proposal, which may have had messages.
+	// uncertain is set if the group stopped with unresolved proposals, which might have produced messages.
 	uncertain bool
 }
 
@@ -134,7 +132,7 @@ func (b *broadcaster) notify(message []byte) {
 
 func (b *broadcaster) run() { b.wake.serve(b.life.ctx, b.flush) }
 
-// tick sends a keepalive with every heartbeat, and pursues the missing receipts.
+// tick sends a keepalive every heartbeat interval, and requests missing receipts again.
 func (b *broadcaster) tick(hasLeader bool) {
 	if !b.receiver.isEnabled() || !b.time.heartbeatDue(&b.ticks) {
 		return
@@ -190,7 +188,7 @@ func (b *broadcaster) flush() {
 // withholdFarewell is called if the outcome of a proposal is unknown when the group ends.
 func (b *broadcaster) withholdFarewell() { b.uncertain = true }
 
-// sendFarewell is called when nothing else of the group runs any more.
+// sendFarewell announces the final message count. The group's other goroutines must have stopped.
 func (b *broadcaster) sendFarewell() {
 	if !b.receiver.isEnabled() || !b.peers.supportsFarewell() || b.life.err() != nil || b.uncertain {
 		return
@@ -203,9 +201,9 @@ func (b *broadcaster) sendFarewell() {
 	b.peers.sendAll(transport.Broadcast, frame)
 }
 
-// Two followers may both reach the leader but not each other. The leader then relays their broadcasts: a node that does
-// not hear a member keeps asking the leader for a detour, until it hears that member directly. Both routes may be open
-// for a while, and the numbers in the frames identify duplicates. Builds of the first release ignore these frames.
+// Two followers may both reach the leader but not each other. A node that stops hearing from a member therefore asks
+// the leader for a detour, and the leader passes on that member's broadcasts for as long as the request is renewed.
+// Both routes can be active at once; message numbers identify the duplicates. The first release ignores these frames.
 
 // detourElections is the number of election timeouts without a frame from a member after which a node asks for a
 // detour. A detour lasts for the same time.
@@ -308,8 +306,8 @@ func (b *broadcastReceiver) seemsDown(id uint64) bool {
 		broken && silence > downHeartbeats*b.time.heartbeat()
 }
 
-// membersChanged reports that this node has become absent. A voter that becomes a learner may have been passed over
-// too, by a member whose silence it has taken to be harmless.
+// membersChanged calls Config.Missed if this node has been marked absent. It also does so if this node was demoted
+// while a member was silent, because that member's deliveries no longer wait for it.
 func (b *broadcastReceiver) membersChanged(before *membership) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -326,7 +324,7 @@ func (b *broadcastReceiver) membersChanged(before *membership) {
 	}
 }
 
-// reportOwnKeepalive tells the handler what a keepalive of this node tells the other members.
+// reportOwnKeepalive passes this node's own keepalive to the local handler.
 func (b *broadcastReceiver) reportOwnKeepalive(first uint64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -380,9 +378,9 @@ func (b *broadcastReceiver) reportLoss(from uint64, promised bool) {
 	}
 }
 
-// deliver passes the new messages of a frame to the handler. passedOn means that the frame came through the leader.
-// Frames of a broken stream may arrive after the first frames of its successor. terms is nil if the sender is at a
-// cluster version without receipts, as it may also be while it replays its log.
+// deliver passes a frame's new messages to the handler. passedOn is set if the frame came through the leader. Frames
+// from a broken connection may arrive after those from its replacement. terms is nil if the sender's cluster version
+// predates receipts, which can also happen while it replays its log.
 func (b *broadcastReceiver) deliver(from uint64, terms *deliveryHeader, r reader, passedOn bool) {
 	body := r.b
 	run, first := r.uint64(), r.uint64()

@@ -15,10 +15,10 @@ import (
 	"redoubt/raftnode/transport"
 )
 
-// Members change one at a time. The leader checks a change against the members that it has applied, while no
-// other change is pending, and logs it as a ConfChange entry of raft. The entry's context has what the group
-// itself records. When the entry is committed, every node applies it twice: to the membership in its state,
-// in the same batch as other effects, and to raft.
+// Membership changes one node at a time, without joint consensus. When no other change is pending, the leader validates
+// a change against its applied membership and logs it as a raft ConfChange, with the Change itself as the context. Once
+// the entry commits, every node applies it in two places: to the membership stored in the state machine, atomically
+// with the other effects of the batch, and to raft's configuration.
 
 // Change changes the members. It returns the affected member once this node has applied the change.
 //
@@ -36,7 +36,7 @@ func (g *Group) Change(c Change, timeout time.Duration) (Member, error) {
 	return m, err
 }
 
-// memberChanges checks and proposes changes of members on the leader, and tells raft of applied changes on every
+// memberChanges validates and proposes membership changes on the leader, and passes applied changes to raft on every
 // node. The loop owns it.
 type memberChanges struct {
 	state           *raftState
@@ -100,8 +100,8 @@ func (mc *memberChanges) locate(entries []*pb.Entry) {
 	}
 }
 
-// propose starts a change, on the leader. The requesting node sees the effect in its log. The answer says only whether
-// there will be no effect, and why.
+// propose starts a change on the leader. The answer only reports rejection; the requester learns of success by applying
+// the entry.
 func (mc *memberChanges) propose(by requestID, c Change) answer {
 	return mc.attempt(&requestedChange{c, by, mc.time.now() + mc.time.election()})
 }
@@ -151,6 +151,7 @@ func (mc *memberChanges) attempt(r *requestedChange) answer {
 		}
 		return answer{Again: "the leader transfers leadership first"}
 	}
+	// Before giving up a voter, check that the remaining ones can sync. resume continues when they acknowledge.
 	if after.voters(everyMember) < ms.voters(everyMember) && !mc.proof.hasQuorum(after, mc.stays) {
 		mc.unproven = r
 		return answer{Wait: true}
@@ -169,8 +170,7 @@ func (mc *memberChanges) attempt(r *requestedChange) answer {
 	return answer{Wait: true}
 }
 
-// resolve completes a change with what the leader decides, and refuses invalid ones. done means that
-// there is nothing to do.
+// resolve validates a change and fills in the fields that the leader chooses. done is set if there is nothing to do.
 func (mc *memberChanges) resolve(ms membership, c Change) (_ Change, done bool, err error) {
 	c.Healing = healing.Event{}
 	if c.Claim != nil {
@@ -286,8 +286,8 @@ func (mc *memberChanges) keepsQuorum(before, after membership, c Change) error {
 	return nil
 }
 
-// stays reports whether the members after a change can count on a voter. One whose stop has begun was spared by the
-// members before the change.
+// stays reports whether the new configuration can rely on a voter. It cannot if the voter is shutting down, because
+// that shutdown was only judged safe for the old configuration.
 func (mc *memberChanges) stays(m Member) bool { return mc.isDependable(m.ID) && !mc.isLeaving(m.ID) }
 
 // tick measures the progress of all learners on the leader, and promotes those that have caught up and are to vote.
@@ -316,11 +316,11 @@ func (mc *memberChanges) tick() {
 	}
 }
 
-// apply tells raft of a change that this node has applied.
+// apply passes an applied membership change to raft.
 //
-// Raft adopts the members of a snapshot as soon as it receives one, while this node may still be applying entries
-// from before the snapshot. A change among those entries is part of the newer members already. Applying it again could
-// take the vote from a member that has been promoted since, and raft would count too small majorities.
+// Raft adopts a snapshot's configuration as soon as it receives the snapshot, while the applier may still be working on
+// earlier entries. Changes among those entries must be skipped. Reapplying one could demote a member that has since
+// been promoted, leaving raft with too small a quorum.
 func (mc *memberChanges) apply(c appliedChange) {
 	id := c.Member.ID
 	if c.index > mc.state.restored {
@@ -356,8 +356,8 @@ type learners struct {
 	probedAt time.Duration
 }
 
-// catchUp is one measurement. A learner keeps up if, within an election timeout, it reaches the index at which the log
-// ended when the measurement began. A majority that has to wait for it is then delayed no longer than by an election.
+// catchUp is one catch-up round. A learner has caught up if it reaches the index at which the round started within an
+// election timeout. Promoting it then cannot delay commits for longer than an election would.
 type catchUp struct {
 	goal  uint64
 	since time.Duration

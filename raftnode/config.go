@@ -20,7 +20,8 @@ var (
 	// ErrNoLeader means that no leader was found in the time that the request may wait. The request was not executed
 	// and never will be.
 	ErrNoLeader = errors.New("no leader: the request was not executed")
-	// ErrBehind means that this node has not applied in time what the read has to see. It may catch up soon, or never.
+	// ErrBehind means that this node did not apply the entries that a read requires in time. It may or may not catch up
+	// later.
 	ErrBehind = errors.New("this node does not catch up with the leader")
 	// ErrUncertain means that the proposal may have been applied, or may still be. This node cannot tell.
 	ErrUncertain = errors.New("outcome unknown: the proposal may or may not be applied")
@@ -35,9 +36,8 @@ var (
 type StateMachine interface {
 	// State returns the position of the last applied entry, and the group's own data stored with it.
 	State() (pos Position, meta []byte)
-	// Apply applies entries in order, in one or several pieces. The effects of a piece, the position of its
-	// last entry, and the last Entry.Meta up to there become visible, and later durable, atomically. An error
-	// stops the node.
+	// Apply applies entries in order, in one or more batches. A batch's effects, its last position and the latest
+	// Entry.Meta must become visible atomically, and later durable atomically. An error stops the node.
 	Apply(entries []Entry) error
 	// Time returns the latest time of the applied entries, and Ahead of the last entry with a time.
 	Time() (now, ahead int64)
@@ -80,12 +80,12 @@ type Config struct {
 	NodeID, ClusterID, Incarnation uint64
 	// RaftAddr and ClientAddr are announced to the other nodes.
 	RaftAddr, ClientAddr string
-	// Founder says that this node founds the cluster if its log is empty: see bootstrap.go.
+	// Founder marks an initial member, which bootstraps the cluster if its log is empty: see bootstrap.go.
 	Founder bool
 	// Joined says that this data directory began without a state. The node then takes no part in elections until it has
 	// applied a membership with its incarnation.
 	Joined bool
-	// Hints has addresses at which other members may be found, by id, if they are not at those in the log.
+	// Hints maps member IDs to fallback addresses, which are tried if the logged address does not work.
 	Hints map[uint64]string
 	// ClientTLSAddr is the address for clients that use TLS, "" if there is none. Other nodes learn it from
 	// the handshake.
@@ -114,7 +114,7 @@ type Config struct {
 	SnapshotBurstBytes int64
 	// Lease lets the leader answer reads without a round of messages while its lease holds.
 	Lease bool
-	// Priority is this node's claim to leadership: see transfer.go.
+	// Priority is this node's leadership priority: see transfer.go.
 	Priority uint32
 	// Space returns the level of free disk space on this node. It is called often and must not block. nil means
 	// SpaceOK.
@@ -127,8 +127,8 @@ type Config struct {
 	KeepLog func() (after uint64, limit int64)
 	// Gossip receives what other members pass to Group.Gossip. It must not block or retain message, and may be nil.
 	Gossip func(from uint64, message []byte)
-	// Check refuses payloads, forwarded by another node, that Machine could not apply: in the log they would
-	// stop every node. nil accepts all.
+	// Check validates a payload forwarded by another node. It must reject any that Machine cannot apply, since logging
+	// one would stop every node. If Check is nil, all payloads are accepted.
 	Check func(payload []byte) error
 	// VersionLimit is the highest cluster version that this node agrees to rise to. It has no effect on a cluster that
 	// is past it. Default: VersionMax.
@@ -193,16 +193,16 @@ func (c *Config) setDefaults() {
 	}
 }
 
-// Timings has functions that are called with the duration of each operation as it ends. They must not block,
-// and may be called concurrently.
+// Timings holds callbacks that receive the duration of each completed operation. They may be called concurrently and
+// must not block.
 type Timings struct {
 	LogSync    func(took time.Duration) // one append to the log, with its sync
 	Snapshot   func(took time.Duration) // one snapshot of the state
 	Leaderless func(took time.Duration) // a time without a known leader that has ended
 }
 
-// Program describes what the StateMachine of a node can do. State machines that differ would apply the same
-// log to different states, so nodes compare their programs. This package does not interpret the description.
+// Program describes the capabilities of a node's StateMachine. Incompatible state machines would diverge on the same
+// log, so nodes compare their descriptions, which are opaque to this package.
 type Program struct {
 	// Description is the description that goes with every handshake. It may take one or two kilobytes.
 	Description []byte

@@ -11,14 +11,14 @@ import (
 	"redoubt/raftnode/transport"
 )
 
-// Nodes compare their states. About every two election timeouts the leader takes the last entry that it has
-// applied, and asks all members for the hash of their state right after that entry. The hash must be the same
-// everywhere. A node that differs from a majority is corrupt, even if it is the leader. If states differ and
-// there is no majority after several rounds, all nodes that have answered count as corrupt.
+// Replicas can diverge through a bug or faulty hardware, which Raft does not detect. About every two election timeouts,
+// the leader therefore asks all members for their state hash as of its last applied entry. A node that disagrees with a
+// majority is corrupt, even if it is the leader. If hashes differ without a majority for several rounds in a row, every
+// node that answered is treated as corrupt.
 //
-// A corrupt node records that durably, and its state is no longer served. Its log is still good, so it stores
-// and acknowledges entries and votes. But it campaigns only if no other node is elected (see mayCampaign),
-// transfers leadership, and sends no snapshots.
+// A corrupt node records the fact durably and stops serving its state. Its log is still valid, so it keeps
+// acknowledging entries and voting. However, it gives up leadership, sends no snapshots, and only campaigns if nobody
+// else gets elected (see mayCampaign).
 
 const (
 	// checkElections is the time between two rounds, in election timeouts.
@@ -66,8 +66,8 @@ type stateCheck struct {
 
 	askedBy, asked uint64 // on a follower: the sender and the index of a request that it cannot answer yet
 
-	// suspects has the members that were found corrupt together with this node, without a majority, and the entry that
-	// showed it. This node repeats the verdict until they confirm it, since no other node may know.
+	// suspects maps the members that were declared corrupt along with this node, for lack of a majority, to the index
+	// that was compared. No other node may know the verdict, so this node resends it until they confirm.
 	suspects map[uint64]uint64
 	repeated time.Duration
 }

@@ -13,9 +13,10 @@ import (
 	"redoubt/internal/cluster/gate"
 )
 
-// A delivery is a series of broadcasts whose sender waits for receipts. When it has succeeded, every other voter has
-// its messages, or calls Config.Missed because of a gap or of its absence. So a voter has missed nothing that was
-// promised to anybody if a sender falls silent, crashes or returns. See docs/adr/0016-pubsub.md.
+// A delivery is a sequence of broadcasts for which the sender waits for receipts. If it succeeds, every other voter has
+// either received the messages or will call Config.Missed, because it sees a gap or was marked absent. A voter
+// therefore does not have to assume that it missed confirmed messages merely because a sender falls silent, crashes or
+// restarts. See docs/adr/0016-pubsub.md.
 
 // BeginDelivery begins a delivery of what the caller broadcasts next. The caller must call finish once, which waits for
 // the receipts, and returns nil or ErrUncertain.
@@ -28,7 +29,8 @@ func (g *Internal) BeginDelivery() (finish func() error, err error) {
 	if err := g.ReadBarrier(); err != nil { // an absent member may have returned
 		return nil, err
 	}
-	// A message that is sent before the streams are open would be a gap at healthy nodes, so one receipt comes first.
+	// Wait for one round of receipts first. A message sent before the connections are up would appear as a gap on
+	// healthy nodes.
 	b := &g.broadcaster
 	probe := g.deliveries.newProbe()
 	b.requestReceipts(probe, 0)
@@ -45,7 +47,7 @@ func (g *Internal) BeginDelivery() (finish func() error, err error) {
 // OrderDeliveries makes later deliveries begin only when their receivers have applied what this node has applied now.
 func (g *Internal) OrderDeliveries() { g.deliveries.orderAfter(g.index.applied()) }
 
-// receipt says how far a member has come.
+// receipt reports a member's progress.
 type receipt struct {
 	next    uint64 // the number of the next message that it expects of this node
 	applied uint64 // its index in the log
@@ -61,7 +63,7 @@ type delivery struct {
 	done  chan error
 }
 
-// deliveries has the deliveries of this node that are in progress. It is safe for concurrent use.
+// deliveries tracks this node's deliveries in progress. It is safe for concurrent use.
 type deliveries struct {
 	peers *peerSet
 	time  *timing
@@ -111,7 +113,7 @@ func (s *deliveries) end(d *delivery, next uint64) (waits bool) {
 	return true
 }
 
-// headerFor returns the terms of the frame whose first message has the given number.
+// headerFor returns the header for the frame that starts with message number first.
 func (s *deliveries) headerFor(first uint64, wantsReceipt bool) deliveryHeader {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -155,9 +157,9 @@ func (s *deliveries) settle() {
 	s.waiting = slices.DeleteFunc(s.waiting, s.trySucceed)
 }
 
-// beat is called with every heartbeat. It fails the deliveries that have waited too long, and returns the requests that
-// make the members absent for which the oldest one waits. It counts heartbeats, so that a node which was itself
-// suspended or cut off does not blame the others.
+// beat runs every heartbeat interval. It expires old deliveries, and returns requests to mark absent the members that
+// are blocking the oldest remaining one. Delays are counted in heartbeats rather than elapsed time, so that a node that
+// was itself suspended or partitioned does not blame its peers.
 func (s *deliveries) beat(hasLeader bool) (absences []request, waits bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -223,8 +225,9 @@ func (s *deliveries) hearsMajority() bool {
 	return heard > ms.voters(everyMember)/2
 }
 
-// tryExpire fails a delivery that has waited too long. A node that is cut off gives up its messages before its streams
-// break and lose them. If it still promised them at its return, all healthy nodes would disconnect their subscribers.
+// tryExpire fails a delivery that has waited too long. A partitioned node gives up early, before its connections break
+// and the messages are lost. If the delivery were still open when it reconnected, every healthy node would see a gap
+// and disconnect its subscribers.
 func (s *deliveries) tryExpire(d *delivery) bool {
 	stranded := s.open[d] && d.alone*s.time.heartbeatTicks >= s.time.electionTicks
 	if !stranded && s.time.now()-d.since <= max(s.time.requestTimeout, 2*silenceElections*s.time.election()) {
@@ -235,10 +238,10 @@ func (s *deliveries) tryExpire(d *delivery) bool {
 	return true
 }
 
-// deliveryHeader is what a frameDelivery has before the body of a frameBroadcast.
+// deliveryHeader is the header that a frameDelivery adds to the body of a frameBroadcast.
 type deliveryHeader struct {
-	// promised is the number from which no message before the frame is part of a delivery that has succeeded or still
-	// may.
+	// promised bounds the earlier messages that matter. Those from this number up to the frame belong to no delivery
+	// that has succeeded or still can, so losing them is harmless.
 	promised     uint64
 	applied      uint64 // the index at which the sender wants another receipt
 	wantsReceipt bool
@@ -272,9 +275,9 @@ func readDeliveryHeader(r *reader) *deliveryHeader {
 	return t
 }
 
-// Deliveries wait for every voter, until the log says that it is absent. The voter learns from the same entry that it
-// may have missed messages. It stays absent until it needs messages again, so a node that keeps failing delays the
-// others once.
+// A delivery waits for every voter, so one dead voter would block all deliveries. The sender therefore asks the leader
+// to log that voter as absent, after which nobody waits for it. The same entry tells the voter that it may have missed
+// messages. It stays absent until it needs messages again, so a flapping node only delays the others once.
 
 // attendance counts how often a member has become absent or has returned. It is odd while the member is absent.
 type attendance uint64
@@ -282,8 +285,8 @@ type attendance uint64
 func (a attendance) isAbsent() bool   { return a%2 == 1 }
 func (a attendance) absences() uint64 { return uint64(a+1) / 2 }
 
-// attendanceEntry is the body of an entryAttendance. It takes effect only if Count is the next one of the member, so a
-// request that is repeated or late does no harm.
+// attendanceEntry is the body of an entryAttendance. It only takes effect if Count is the member's next attendance
+// value, which makes duplicate and delayed requests harmless.
 type attendanceEntry struct {
 	ID    uint64     `json:"id"`
 	Count attendance `json:"count"`
@@ -322,8 +325,8 @@ func (ms membership) withAttendance(data []byte) (membership, bool, error) {
 	return ms, true, nil
 }
 
-// logAttendance serves a request for an entryAttendance, on the leader. The fault may be with the node that asks, so a
-// member that the leader still hears becomes absent only when its receipt is overdue.
+// logAttendance handles a request for an entryAttendance on the leader. The requester may itself be at fault, so a
+// member that the leader can still hear is only marked absent once its receipt is overdue.
 func (l *loop) logAttendance(e attendanceEntry, overdue bool) answer {
 	if !l.peers.members().acceptsAttendance(e) {
 		return answer{Again: "the log has another count"}
@@ -334,11 +337,11 @@ func (l *loop) logAttendance(e attendanceEntry, overdue bool) answer {
 	return l.state.proposeControl(encodeJSON(entryAttendance, e))
 }
 
-// Attend passes a read barrier, and ends this node's absence if there is one. The node then gets the messages of all
-// deliveries that begin later and succeed, or Config.Missed is called. That call may come before the caller is prepared
-// for it, which stillAttends reveals.
+// Attend passes a read barrier and, if this node is marked absent, marks it present again. From then on, for every new
+// delivery that succeeds, the node either receives its messages or calls Config.Missed. That callback may fire before
+// the caller is ready for it, which the caller can detect with stillAttends.
 //
-// Errors: those of ReadBarrier.
+// Errors: see ReadBarrier.
 func (g *Internal) Attend() (stillAttends func() bool, err error) {
 	if err := g.ReadBarrier(); err != nil {
 		return nil, err

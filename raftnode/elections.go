@@ -13,9 +13,9 @@ import (
 // its lease.
 const transferContext = "CampaignTransfer"
 
-// maxApplyLag is the backlog of committed entries above which a node delays campaigning. A leader answers nothing
-// before it has applied its whole log, and a node that has just returned may need a minute for that while another
-// node could lead at once. Raft compares only the logs.
+// maxApplyLag is the apply backlog above which a node delays campaigning. Raft only compares logs, but a leader cannot
+// serve anything until it has applied its whole log. A freshly restarted node may need a minute for that, while another
+// could lead immediately.
 const maxApplyLag = time.Second
 
 // elections decides when this node votes and when it campaigns, beyond raft's own rules. The loop owns it.
@@ -65,9 +65,9 @@ func (e *elections) tickRaft() {
 	}
 }
 
-// awaitsDisk reports whether an election waits for this node to store its term or vote, or for a voter that it needs.
-// That time does not count towards the election timeout. An election takes two syncs in series, the candidate's and
-// then a voter's, so on slow disks every election would time out.
+// awaitsDisk reports whether an election is waiting for a sync, on this node or on a voter that it needs. The election
+// timer is paused meanwhile. An election requires two syncs in series, the candidate's and then a voter's, and on slow
+// disks it would otherwise always time out.
 func (e *elections) awaitsDisk() bool {
 	status := e.state.rn.BasicStatus()
 	if status.Lead != raft.None {
@@ -85,9 +85,9 @@ func (e *elections) abstains() bool {
 	return e.bootstrapGuard.isWaiting() || !e.isAdmitted() || e.trust.conflictReason() != ""
 }
 
-// isAdmitted reports whether the applied members include this data directory. Earlier members give their vote to a
-// former incarnation. The role does not matter: a learner must vote, because it may have been promoted without its
-// knowledge.
+// isAdmitted reports whether the applied membership lists this incarnation. Until it does, the member's vote belongs to
+// the previous incarnation. The role is irrelevant: a learner must vote too, because it may have been promoted without
+// knowing it.
 func (e *elections) isAdmitted() bool {
 	applied := e.index.applied()
 	listed := e.peers.members().incarnationOf(e.peers.self)
@@ -99,8 +99,8 @@ func (e *elections) isAdmitted() bool {
 	case !e.peers.isOnlyVoter() || e.state.rn.BasicStatus().HardState.GetVote() == e.peers.self:
 		return true // a founder can announce itself only after the first election, and its peers check its incarnation
 	}
-	// No peer checks the only voter. If it gets entries without having been elected, they are those of a former
-	// incarnation.
+	// A sole voter has no peer to check its incarnation. If it receives entries without having been elected, it must be
+	// replacing an earlier incarnation.
 	return !e.state.followsLeader() && applied >= e.index.committed()
 }
 

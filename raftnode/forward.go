@@ -9,8 +9,8 @@ import (
 	"redoubt/raftnode/transport"
 )
 
-// A follower waits resendTicks for the acknowledgement of forwarded proposals, and one more tick for every
-// resendBytes of them, so that it does not repeat proposals that are still on their way.
+// The retransmission timeout is resendTicks, plus one tick for every resendBytes outstanding so that large proposals
+// are not resent while still in transit.
 const (
 	resendTicks = 6
 	resendBytes = 1 << 20
@@ -103,8 +103,7 @@ func (f *forwarder) send(batch []*Proposal) {
 	}
 }
 
-// tick repeats what the leader has not acknowledged, since broken streams and full queues lose
-// frames. The leader ignores proposals that it has already.
+// tick retransmits unacknowledged proposals once the timeout has passed.
 func (f *forwarder) tick() {
 	if !f.state.followsLeader() || f.base == 0 || f.acked == f.next {
 		return
@@ -161,8 +160,7 @@ func (f *forwarder) handleAck(term, origin, next uint64) {
 // recentForwardWindow is how long a follower is assumed to have writers after it has forwarded a proposal.
 const recentForwardWindow = 50 * time.Millisecond
 
-// forwardReceiver lets a leader take each forwarded proposal once and in order. Its state is that of the current term.
-// The loop owns it.
+// forwardReceiver deduplicates and orders forwarded proposals on the leader: see forwarder. The loop owns it.
 type forwardReceiver struct {
 	state *raftState
 	peers *peerSet
@@ -189,8 +187,8 @@ func (r *forwardReceiver) receive(from uint64, f forward) (first uint64, payload
 	r.unacked[from] = f.origin
 	r.lastAt[from] = r.time.now()
 	first = max(r.next[f.origin], f.base)
-	// Frames of one class arrive in order or not at all, so a gap means a loss. The follower then repeats
-	// everything from the number that the acknowledgement names.
+	// Frames in one class are never reordered, so a gap means that one was lost. Ignore this frame; the follower will
+	// resend everything from the acknowledged sequence number.
 	if f.first <= first && first-f.first < uint64(len(f.payloads)) {
 		payloads = f.payloads[first-f.first:]
 	}

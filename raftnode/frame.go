@@ -56,9 +56,8 @@ const (
 	frameHint = 41 // see Internal.HintLeader
 )
 
-// forward is the body of a frameForward. The leader accepts the proposals of an origin in the order of their
-// sequence numbers, and each one once. The origin needs no proposals before base. If any from base on are
-// missing before first, the leader waits until the origin repeats them.
+// forward is the body of a frameForward: see forwarder. first is the sequence number of payloads[0], and base is the
+// lowest one that the leader should still wait for.
 type forward struct {
 	term, origin, base, first uint64
 	payloads                  [][]byte
@@ -110,8 +109,8 @@ func encodeJSON(kind byte, v any) []byte {
 	return append([]byte{kind}, body...)
 }
 
-// Nodes exchange raft's messages in a format of this package. Raft's own protobuf allocates every field of
-// every message and copies the data of entries, which costs more than sending the message.
+// Raft messages use a custom encoding. Protobuf would allocate every field and copy all entry data, which costs more
+// than sending the message.
 
 // messageHead is the largest size of a message without its context and entries; entryHeadMax is that of an
 // entry without its data.

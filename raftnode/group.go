@@ -187,11 +187,11 @@ func (g *Group) startRaft() (err error) {
 	})
 }
 
-// Close stops the group. Afterwards it proposes, sends and applies nothing.
+// Close stops the group. Once it returns, nothing more is proposed, sent or applied.
 //
-// The order matters. The farewell tells the peers that they have all broadcasts of this node, so it follows the end of
-// every goroutine that could add one, and precedes the end of the transport. The senders of snapshots may be blocked on
-// a stream, so they are awaited only after the transport has closed.
+// The order matters. The farewell frame states the final broadcast count, so it is sent after every goroutine that
+// could broadcast has exited, but before the transport closes. Snapshot senders may be blocked on a connection, so
+// Close only waits for them after closing the transport.
 func (g *Group) Close() error {
 	g.life.beginStop()
 	if g.life.stepped {
@@ -282,11 +282,11 @@ func (l raftLogger) Panicf(format string, v ...any) { panic(fmt.Sprintf(format, 
 
 func (l raftLogger) Warningf(format string, v ...any) { l.Warnf(format, v...) }
 
-// Internal is a Group with the methods for deliveries, healing and orderly stops.
-// It is for Redoubt's own packages. Unlike the other names of this package, its methods may change in any release.
+// Internal extends Group with methods for Redoubt's own packages. It is not covered by the compatibility promise and
+// may change in any release.
 type Internal struct{ *Group }
 
-// Internal returns the methods that are no part of the API.
+// Internal returns the methods that are not part of the public API.
 func (g *Group) Internal() *Internal { return &Internal{Group: g} }
 
 // lifecycle runs the goroutines of a group and stops them, after Close or after a failure. It is safe for

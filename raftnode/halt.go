@@ -22,8 +22,8 @@ import (
 // read barriers pass, so the caller has to refuse reads. Halt does not block.
 func (g *Internal) Halt() *history.Halt { return g.forks.current().halt }
 
-// BackupBarrier is ReadBarrier, except that a halted node waits only for its own durable entries. A witness has no
-// leader.
+// BackupBarrier is like ReadBarrier, but a halted node only waits for its own durable entries, since the node that
+// holds the lost writes has no leader.
 func (g *Internal) BackupBarrier() error {
 	if g.Halt() != nil {
 		return g.WaitApplied(g.OwnReport().Durable)
@@ -86,7 +86,7 @@ type forkMonitor struct {
 	published atomic.Pointer[forkView]
 }
 
-// forkView is the immutable result of a review.
+// forkView is the immutable result of forkMonitor.reevaluate.
 type forkView struct {
 	report history.Report
 	halt   *history.Halt
@@ -98,8 +98,8 @@ func (f *forkMonitor) isHalted() bool     { return f.current().halt != nil }
 
 func (f *forkMonitor) isForked(run uint64) bool { return slices.Contains(f.current().forked, run) }
 
-// isUnsettled reports whether this leader has evidence on which its followers cannot act yet. Until then it serves no
-// proposal and no read.
+// isUnsettled reports whether this leader has evidence of lost writes that its followers cannot act on yet. It serves
+// no proposals or reads in the meantime.
 func (f *forkMonitor) isUnsettled() bool { return f.unsettled }
 
 func (f *forkMonitor) reportOf(id uint64) history.Report { return f.reports[id] }
@@ -187,8 +187,8 @@ func (f *forkMonitor) logEvent(e history.Event) answer {
 	return f.state.proposeControl(encodeJSON(entryHistory, e))
 }
 
-// handleReport handles a fresh report. It stops this node if the cluster serves on another branch, and this one has no writes
-// that anybody wants.
+// handleReport processes a new history report. It stops this node if the cluster is serving on another branch and this
+// node's branch holds no writes worth preserving.
 func (f *forkMonitor) handleReport(r history.Report) {
 	if r.Holder.Node == f.peers.self { // in a refusal by this node
 		return
@@ -273,9 +273,9 @@ const unverifiedNotice = time.Hour
 // leadership identifies a leader. The run matters, because a node on an old copy may lead a term a second time.
 type leadership struct{ id, term, run uint64 }
 
-// leaderTrust keeps this node from following or electing a leader that lacks durable entries. Raft rules out such a
-// leader, and would let it overwrite or outvote the only copy of those entries. The loop owns it; conflictReason and
-// isUnverified may be called from any goroutine.
+// leaderTrust prevents this node from following or electing a leader that lacks durable entries, as can happen when a
+// majority restarts from old volumes. Raft assumes that this is impossible, and would let such a leader overwrite or
+// outvote the only remaining copy. The loop owns it; conflictReason and isUnverified may be called from any goroutine.
 type leaderTrust struct {
 	state  *raftState
 	time   *timing
@@ -325,8 +325,8 @@ func (t *leaderTrust) accepts(m *pb.Message) bool {
 	return true
 }
 
-// check compares the log of a new leader with the durable entries of this node. It asks for another report as long as
-// the result is open. If the leader lacks entries, that exchange proves the fork once the leader has committed its
+// check compares a new leader's log with this node's durable entries, and keeps requesting reports while the result is
+// inconclusive. If the leader lacks entries, the exchange proves the fork as soon as the leader has committed its
 // epoch.
 func (t *leaderTrust) check(leader leadership) bool {
 	t.forks.reevaluate()
@@ -343,7 +343,7 @@ func (t *leaderTrust) check(leader leadership) bool {
 		t.refuse(leader)
 		return false
 	case relation == history.Unknown && epoch != 0:
-		// Almost always this node was merely away for long, and the majority may need it.
+		// Almost certainly this node was just offline for a long time, and the majority may need it.
 		t.unverifiedUntil.Store(int64(t.time.now() + unverifiedNotice))
 	}
 	t.trusted = leader
@@ -362,7 +362,7 @@ func (t *leaderTrust) contradicts(m *pb.Message) bool {
 	return err == nil && own != at.Term
 }
 
-// refuse ends this node's part in Raft for good. Without shared epochs, a later snapshot could not be checked.
+// refuse permanently withdraws this node from Raft. Without epochs in common, it could not verify a later snapshot.
 func (t *leaderTrust) refuse(leader leadership) {
 	t.trusted = leadership{}
 	why := fmt.Sprintf("The log of the leader, node %d, contradicts that of this node, which is durable up to entry "+
@@ -375,9 +375,9 @@ func (t *leaderTrust) refuse(leader leadership) {
 	_ = t.state.rn.ForgetLeader() // it fails only on a leader
 }
 
-// mayElect reports whether this node may help to elect a candidate whose log ends at an index. A log that lacks a
-// durable entry can win only with the votes of old copies, so waiting for a better candidate costs a sound cluster
-// nothing. The wait is bounded, because the entry may be on a learner.
+// mayElect reports whether this node may support a candidate whose log ends at last. A candidate that lacks a durable
+// entry can only win with votes from rolled-back nodes, so a healthy cluster loses nothing by waiting for a better one.
+// The wait is bounded because only a learner may hold the entry.
 func (t *leaderTrust) mayElect(last uint64) bool {
 	return t.time.now()-t.started > tailWaitElections*t.time.election() || last >= t.forks.durableElsewhere()
 }

@@ -49,8 +49,8 @@ import (
 // membership, is written only by the applier, and survives a change of leader. The reservation and the silence timer
 // belong to the leader's loop and are not replicated, so a new leader rejects healings for its first election timeout.
 
-// CheckHealing asks the leader whether it would admit the healing of a member, once that member is silent. The result
-// is nil if so. The leader then refuses the same question about other members for a while: see healingReservation.
+// CheckHealing asks the leader whether a member would be allowed to heal once it has stopped, and returns nil if so.
+// The leader then briefly rejects the same request for other members: see healingReservation.
 func (g *Internal) CheckHealing(id uint64, timeout time.Duration) *healing.Refusal {
 	if refused := g.peers.members().supportsHealing(); refused != nil {
 		return refused
@@ -62,8 +62,8 @@ func (g *Internal) CheckHealing(id uint64, timeout time.Duration) *healing.Refus
 	return claimRefusal(a, err)
 }
 
-// Claim asks the leader to admit a node on its own request. description is that of Change. Claim returns the member
-// once this node has applied the admission. A repeated call has the same result.
+// Claim asks the leader to admit a node at the node's own request, and returns the member once the change is applied
+// locally. It is idempotent. For description, see Change.Description.
 func (g *Internal) Claim(
 	claim healing.Claim, node Member, description []byte, timeout time.Duration,
 ) (Member, *healing.Refusal) {
@@ -174,9 +174,8 @@ func (ms membership) checkSuccessor(node Member, old uint64) error {
 	return nil
 }
 
-// healingReservation names the member that was last told that it may stop in order to heal. Without turns, two members would
-// stop together, each relying on the other. A turn lasts until the silence of the member shows. A new leader refuses
-// for that long anyway.
+// healingReservation records the member that was last allowed to stop for healing. Without it, two members could stop
+// at once, each counting on the other. It lasts long enough for the leader to notice that the member has gone silent.
 type healingReservation struct {
 	member uint64
 	until  time.Duration
@@ -204,12 +203,12 @@ func (mc *memberChanges) serveCheckHealing(id uint64) answer {
 	return answer{}
 }
 
-// healthyExcept selects the members on which the healing of another one can rely.
+// healthyExcept returns a predicate that matches the healthy members other than id.
 func (mc *memberChanges) healthyExcept(id uint64) func(Member) bool {
 	return func(m Member) bool { return m.ID != id && mc.isDependable(m.ID) && !mc.isCorruptMember(m.ID) }
 }
 
-// checkHealing decides whether the cluster can do without the data of a member now, on the leader.
+// checkHealing returns an error unless the cluster can safely discard a member's data now. It runs on the leader.
 func (mc *memberChanges) checkHealing(ms membership, id uint64) error {
 	if refused := ms.supportsHealing(); refused != nil {
 		return refused
@@ -248,8 +247,8 @@ func (mc *memberChanges) checkHealing(ms membership, id uint64) error {
 	return nil
 }
 
-// replacements keeps the leader from replacing a member that still runs, whose data would be given up for nothing. The
-// loop owns it.
+// replacements prevents the leader from replacing a member that is still running, which would needlessly discard its
+// data. The loop owns it.
 type replacements struct {
 	state      *raftState
 	time       *timing

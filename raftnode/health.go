@@ -22,8 +22,9 @@ func (g *Internal) HearsLeader() bool { return g.health.hearsLeader() }
 
 var probePadding [health.LargeFrame]byte
 
-// healthMonitor connects the group to package health, which explains the model. It exchanges reports and probes, and
-// holds the current assessment. The loop drives it; summary and hearsLeader may be called from any goroutine.
+// healthMonitor exchanges health reports and probes with the other members, and holds the current assessment. Package
+// health explains the model, and stepDown acts on the result. The loop drives it; summary and hearsLeader may be called
+// from any goroutine.
 type healthMonitor struct {
 	state       *raftState
 	peers       *peerSet
@@ -58,7 +59,8 @@ func (h *healthMonitor) lacksQuorum() bool                { return h.NoQuorum }
 func (h *healthMonitor) awaitsDisks() bool                { return h.AwaitsDisks }
 func (h *healthMonitor) forget(id uint64)                 { h.tracker.Forget(id) }
 
-// isCutOff reports whether this node is stalled while the others can commit, so that its clients should go there.
+// isCutOff reports whether this node is stalled while the others can still commit, in which case its clients should
+// switch nodes.
 func (h *healthMonitor) isCutOff() bool { return h.own().Stall != "" && !h.NoQuorum }
 
 // isDependable reports whether a quorum can count on a member, on the leader.
@@ -91,7 +93,8 @@ func (h *healthMonitor) refresh() {
 	h.Assessment = health.Assess(facts)
 	h.published.Store(h.debouncer.Summarize(now, facts, &h.Assessment))
 
-	// A follower sends little, so a congested or lossy link would look repaired. It is tested while no quorum needs it.
+	// A follower sends so little that a congested or lossy link would appear to have recovered. Load-test it while the
+	// quorum does not depend on this node.
 	onProbation := !h.state.isLeader() && h.own().Fitness == health.Degraded && h.ShouldYield(h.peers.self)
 	for _, m := range facts.Members {
 		if m.ID == h.peers.self {
@@ -147,8 +150,8 @@ func (s *raftState) matches() map[uint64]uint64 {
 	return all
 }
 
-// syncProbe has members prove that their disks work, before the group gives up another member. In an idle group, a
-// hung disk lacks no entry. The loop owns it.
+// syncProbe verifies that the remaining voters' disks work before the group gives up a member. In an idle group, a
+// member with a hung disk looks fully caught up, so the leader has to log a fresh entry to find out. The loop owns it.
 type syncProbe struct {
 	state *raftState
 	time  *timing
@@ -157,8 +160,8 @@ type syncProbe struct {
 	expires     time.Duration
 }
 
-// probeIndex returns the index of a fresh entry, on the leader. It logs an empty one if necessary, which members sync
-// whatever their settings.
+// probeIndex returns the index of a recent probe entry, proposing one if necessary. The entry is empty, so members sync
+// it regardless of appendfsync. It runs on the leader.
 func (p *syncProbe) probeIndex() uint64 {
 	if now := p.time.now(); p.term != p.state.term || now >= p.expires {
 		if p.state.rn.Propose(nil) != nil { // leadership is being transferred
@@ -185,8 +188,8 @@ func (p *syncProbe) hasQuorum(ms membership, eligible func(Member) bool) bool {
 const (
 	// minWriteRate is the lowest throughput of a working disk that is shared with other programs, in bytes per second.
 	minWriteRate = 2 << 20
-	// longApply is the time from which peers need to know how long an entry took, and longApplyMemory is for how long
-	// the longest such time also stands for later entries.
+	// Apply times of at least longApply are reported to peers, so that they can tell an expensive entry from a stall.
+	// The maximum is carried over to later long entries for longApplyMemory.
 	longApply       = 300 * time.Millisecond
 	longApplyMemory = time.Minute
 	cpuInterval     = 2 * time.Second
@@ -269,7 +272,7 @@ func (v *localHealth) measureApplier(now time.Duration) {
 	v.progressAt = now
 }
 
-// pendingWrite shows other goroutines that a write is taking long.
+// pendingWrite publishes the deadline of the log write in progress, so that the loop can detect a hung disk.
 type pendingWrite struct {
 	due atomic.Int64 // on the monotonic clock, in ns; 0 between writes
 }
@@ -281,7 +284,7 @@ func (w *pendingWrite) begin(now time.Duration, bytes int64) {
 func (w *pendingWrite) suspend() { w.due.Store(math.MaxInt64) }
 func (w *pendingWrite) end()     { w.due.Store(0) }
 
-// queue starts the clock of a write that no other one precedes.
+// queue starts timing a queued write, unless an earlier write is already being timed.
 func (w *pendingWrite) queue(now time.Duration) { w.due.CompareAndSwap(0, int64(now)) }
 
 func (w *pendingWrite) overdue(now time.Duration) time.Duration {

@@ -57,8 +57,8 @@ func (x *logIndexes) lag(index uint64) uint64 {
 	return max(index, x.committed(), applied) - applied
 }
 
-// backlog estimates the time to apply the entries that lag counts. Their number alone says little, since an entry takes
-// from microseconds to a second.
+// backlog estimates how long it will take to apply the entries counted by lag. The count alone is a poor measure, since
+// one entry can take anywhere from microseconds to a second.
 func (x *logIndexes) backlog(index uint64) time.Duration {
 	each := x.entryTime()
 	return time.Duration(min(x.lag(index), uint64(math.MaxInt64/each))) * each

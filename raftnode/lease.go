@@ -76,11 +76,11 @@ type lease struct {
 	notBefore   time.Duration // rounds that began earlier grant no lease, because the members have changed since
 }
 
-// readIndex returns the commit index, and whether the lease allows a read at that index.
+// readIndex returns the commit index, and whether the lease permits a read at that index.
 //
-// It reads the commit index first, then the clock, and then checks that the lease was not ended early. If the lease
-// still holds, no other node had committed anything by then, so the index misses nothing. This is true however long
-// the process or the goroutine is suspended between the steps.
+// The order matters: load the commit index, read the clock, and then check that the lease was not ended in between. If
+// it still holds, no other leader existed when the index was loaded, however long this goroutine was suspended between
+// the steps.
 func (l *lease) readIndex() (uint64, bool) {
 	until := l.until.Load()
 	if until == 0 || !l.forReads {
@@ -111,8 +111,8 @@ func (l *lease) extend(term uint64, start, promise time.Duration, assumed bool) 
 	}
 }
 
-// end ends the lease, because another node may lead from now on. Work that runs only on the leader is notified at
-// once: the new leader may start the same work before the view of this node changes.
+// end ends the lease early. Leader-only work is notified immediately, because a new leader may start the same work
+// before this node's View changes.
 func (l *lease) end() {
 	if max(l.until.Swap(0), l.assumedUntil.Swap(0)) != 0 {
 		l.changed()
@@ -192,8 +192,8 @@ func (p *ownPromise) shorten() (err error) {
 	return p.log.SetPromise(p.time.promise())
 }
 
-// peerPromises has the promises that came with answers to this node's heartbeats. The transport's goroutines call
-// noteAnswer, and the loop calls the other methods.
+// peerPromises records the promise length behind each peer's heartbeat responses. The transport's goroutines call
+// noteAnswer; the loop calls the other methods.
 type peerPromises struct {
 	state  *raftState
 	time   *timing
@@ -227,9 +227,9 @@ func (p *peerPromises) noteAnswer(from transport.Hello) {
 	p.peers[from.From] = peer
 }
 
-// shortest returns how long all answers to the round that began at start are binding, or 0 if that is unknown. It asks
-// raft for the voters, because the applied members may be ahead of those by which raft has counted the answers.
-// assumed reports that a voter has announced no promise.
+// shortest returns the shortest promise behind the round that began at start, or 0 if it is unknown. assumed is set if
+// a voter announced no promise. The voters are taken from raft, whose configuration counted the responses; the applied
+// membership may be ahead of it.
 func (p *peerPromises) shortest(start time.Duration) (shortest time.Duration, assumed bool) {
 	shortest = p.time.promise()
 	p.state.rn.WithProgress(func(id uint64, role raft.ProgressType, _ tracker.Progress) {

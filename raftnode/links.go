@@ -15,8 +15,8 @@ import (
 	"redoubt/raftnode/transport"
 )
 
-// links tracks which peers this node is connected to, and why not to the others. It stops the node if the refusals of
-// its peers prove that it must not run. The transport's goroutines call it.
+// links tracks the connection to each peer, including why it is down. It stops the node if a peer's rejection proves
+// that it must not run. It is called from the transport's goroutines.
 type links struct {
 	peers          *peerSet
 	time           *timing
@@ -110,13 +110,13 @@ func (k *links) refused(id uint64, err *transport.RefusedError) {
 	}
 }
 
-// isFromThisCluster reports whether a refusal proves its origin. The cluster id does not, because it may be derived from
-// names that another installation has too.
+// isFromThisCluster reports whether a rejection provably comes from this node's cluster. The cluster ID is not enough,
+// because it may be derived from names that another installation also uses.
 func (k *links) isFromThisCluster(id uint64, err *transport.RefusedError) bool {
 	return err.Former || err.By != 0 && err.By == k.knownIncarnation(id)
 }
 
-// isFromStranger reports whether a refusal comes from another node than the member that this node knows.
+// isFromStranger reports whether a rejection comes from a different incarnation than the known member.
 func (k *links) isFromStranger(id uint64, err *transport.RefusedError) bool {
 	known := k.knownIncarnation(id)
 	return err.By != 0 && known != 0 && err.By != known
@@ -143,12 +143,12 @@ func (k *links) trustsRemoval(id uint64, err *transport.RefusedError) bool {
 
 func (k *links) hasEntries() bool { return lastIndex(k.log) > raftlog.InitialPosition.Index }
 
-// fatalRefusal returns the error with which this node stops because a peer refuses its incarnation, or nil.
+// fatalRefusal decides whether this node must stop because a peer rejects its incarnation, and returns the error if so.
 //
-// One refusal is proof if it rests on a later membership than one that has this node. Without proof, the peer may be
-// behind with the log or belong to another cluster, so a node that was ever admitted stops only when all members have
-// refused it for some time. A new data directory gives up sooner, above all while it might found a cluster with other
-// nodes that have lost their data.
+// A single rejection is conclusive if it is based on a newer membership than the one that lists this node. Otherwise
+// the peer may be lagging or belong to another cluster, so a previously admitted node only stops after all members have
+// rejected it for some time. A fresh data directory gives up sooner, especially while it could bootstrap a second
+// cluster with other wiped nodes.
 func (k *links) fatalRefusal(id uint64, err *transport.RefusedError, lasted time.Duration) error {
 	self := k.peers.self
 	incarnation := k.peers.process.incarnation
@@ -207,7 +207,7 @@ const (
 	unreachedAgain = time.Hour
 )
 
-// linkStates has the state of the link to each peer. It is safe for concurrent use.
+// linkStates holds the connection state for each peer. It is safe for concurrent use.
 type linkStates struct {
 	mu    sync.Mutex
 	peers map[uint64]linkState
@@ -292,8 +292,8 @@ func (l *linkStates) anyConnected() bool {
 	return false
 }
 
-// ReplacedError reports that this data directory is not that of the member: another one has replaced it, or it has a
-// history of its own. Such a directory must never take the member's place.
+// ReplacedError reports that this data directory no longer represents the member: it was replaced, or its history has
+// diverged. It must never be admitted in the member's place.
 type ReplacedError struct {
 	NodeID, Incarnation uint64
 	Peer                uint64 // the node from which this one has learned it

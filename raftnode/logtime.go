@@ -11,17 +11,17 @@ import (
 	"redoubt/raftnode/transport"
 )
 
-// The time of the log decides which keys have expired. The leader chooses it for each entry. It advances with the
-// leader's monotonic clock, and the wall clocks of the voters correct it slowly: see
-// docs/adr/0002-log-entries-and-time.md. At cluster version 1 it is the leader's wall clock.
+// Key expiry must be identical on all replicas and must survive clock jumps, so it uses log time, which the leader
+// stamps on each entry. Log time advances with the leader's monotonic clock and is slewed towards the voters' wall
+// clocks: see docs/adr/0002-log-entries-and-time.md. At cluster version 1 it is simply the leader's wall clock.
 
 const (
 	// clockErrorMax is the tolerance for wall clocks. If a majority of them is further from the time of the log, the
 	// difference is not corrected, but added to logClock.ahead.
 	clockErrorMax = time.Second
-	// clockSlew limits corrections by wall clocks: the log gains or loses at most one part in clockSlew of the elapsed
-	// time. clockDrift limits how fast a follower slows down, whose monotonic clock may run faster than the leader's. A
-	// delayed frame shows an earlier time, and a node that adopted it would keep keys for too long when it leads.
+	// clockSlew limits wall clock corrections to one part in clockSlew of the elapsed time. clockDrift similarly limits
+	// how quickly a follower with a fast clock falls back to the leader's time. It cannot simply adopt that time: a
+	// delayed frame is out of date, and the follower would expire keys late once it became the leader.
 	clockSlew  = 1000
 	clockDrift = 100
 	// clockErrorBeats is for how many heartbeats a majority of clocks must differ before ahead changes, because a node
@@ -249,8 +249,8 @@ func majorityTime(clocks []time.Duration, voters int, now time.Duration) (t time
 	return min(max(now, first), last), len(clocks) == voters || last-first <= clockErrorMax, true
 }
 
-// preferOwnClock returns this node's wall clock if it is about right. The clocks of others are known only with the delay of
-// their messages.
+// preferOwnClock returns the local wall clock if it is within tolerance of right, and right otherwise. The local clock
+// is more precise because it is not subject to network delay.
 func (c *logClock) preferOwnClock(right time.Duration) time.Duration {
 	if own := sinceEpoch(c.wall()); (own - right).Abs() <= clockErrorMax {
 		return own
@@ -338,8 +338,8 @@ func (c *logClock) logDowntime(passed, last time.Duration) {
 	}
 }
 
-// correctTime lets the time of the log drift towards the time of day, on the leader. If a majority of the clocks was
-// set, the time of the log stays the same, and so do the times to live of all keys.
+// correctTime slews log time towards the time of day, on the leader. If a majority of the wall clocks have jumped, it
+// adjusts the offset between the two instead, so that TTLs are unaffected.
 func (c *logClock) correctTime() {
 	_, now := c.bothTimes()
 	clocks, voters := c.wallClocks()

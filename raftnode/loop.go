@@ -13,8 +13,8 @@ import (
 	"redoubt/internal/system/failpoint"
 )
 
-// loop is the goroutine that drives the RawNode. It decides nothing by itself: it passes messages, ticks and
-// raft's Ready to its parts, in a fixed order.
+// loop is the goroutine that drives the RawNode. It dispatches messages, ticks and raft's Ready to its components in a
+// fixed order, and leaves policy to them.
 type loop struct {
 	// Parts that the loop shares with other goroutines.
 	peers       *peerSet
@@ -174,8 +174,8 @@ func (l *loop) handleMail() {
 	}
 }
 
-// canStore reports whether a message may go to raft. Every append would wait in memory for a stalled disk, even an
-// empty one. The leader repeats what is dropped.
+// canStore reports whether a message may be passed to raft. While the disk is stalled, every append, even an empty one,
+// would pile up in memory. Dropping them is safe because the leader retransmits.
 func (l *loop) canStore(m *pb.Message) bool {
 	return m.GetType() != pb.MsgApp || l.health.own().Stall != health.DiskStalled && l.space.canStore(m)
 }
@@ -242,6 +242,7 @@ func (l *loop) processQueues() {
 	if l.waitLeft <= 0 {
 		l.outbox.flushCommitNotices()
 	}
+	// The empty cases leave the proposals queued until the leader is ready, or has been replaced.
 	switch s := &l.state; {
 	case s.isLeader() && !l.forks.beginEpoch():
 	case l.forks.isHalted():
@@ -320,13 +321,13 @@ func (l *loop) handleReady() {
 	l.dispatch(rd.Messages)
 }
 
-// dispatch routes the messages of a Ready. A message that depends on a write travels with that write, and the appender
-// sends it after the sync.
+// dispatch routes the messages in a Ready. A message that depends on a write is attached to it, and the appender sends
+// it after the sync.
 //
-// Raft arranges that for responses, but not for vote requests, and it lets a candidate win without its own vote. A node
-// could then lead a term that its disk knows nothing of, crash, win the same term again, and log different entries
-// under the same index and term. Holding back the answers would not be enough: a vote for the log that the candidate
-// had in memory could arrive after a crash has shortened that log.
+// Raft does this for responses but not for vote requests, and it lets a candidate win before its own vote is durable. A
+// node could thus lead a term that is not on its disk, crash, win the same term again, and log different entries at the
+// same index and term. Delaying the vote responses instead would not be enough: a vote granted for the candidate's
+// in-memory log could arrive after a crash has shortened that log.
 func (l *loop) dispatch(messages []*pb.Message) {
 	var voteRequests []*pb.Message
 	for _, m := range messages {

@@ -13,16 +13,17 @@ import (
 	"redoubt/raftnode/raftlog"
 )
 
-// If syncs are deferred, a power failure may cut off the tail of a node's log, including entries that the node has
-// acknowledged. Its vote could then elect a leader that lacks those entries as well. So the node neither votes nor
-// campaigns until its log is complete again: see raftlog.Log.Incomplete. That happens soon if the other nodes can elect
-// a leader.
+// With deferred syncs, a power failure can truncate a node's log and lose entries that it has acknowledged. Its vote
+// could then elect a leader that also lacks them. Such a node therefore neither votes nor campaigns until a leader has
+// refilled its log: see raftlog.Log.Incomplete.
 //
-// If they cannot, the node asks all members where their logs end. It then helps to elect the voter with the longest
-// log, provided that no other node can have more, or that a majority has lost power: see losttail.go.
+// If the other nodes cannot elect a leader without it, the node asks all members where their logs end. It then supports
+// the voter with the longest log, provided that no absent node can have more, or that a majority has lost power: see
+// ballot.objectTo.
 //
-// Only a leader tells raft what is committed. So a node without a leader also asks for reports while its log has a
-// change of members that may be in force: the node may be a voter by now, and the only one that can be elected.
+// A leaderless node also requests these reports while its log contains a membership change not known to be committed.
+// Raft only learns of commits from a leader, yet the change may have made this node a voter, and the only electable
+// one.
 
 const (
 	// tailWaitElections is for how many election timeouts a node waits for the other voters after a majority has lost
@@ -261,7 +262,8 @@ func (t *lostTail) learnChanges(r *logReport) {
 	}
 	for _, index := range slices.Backward(t.log.Changes(t.index.committed())) {
 		if r.confirms(index, t.termAt) {
-			// Raft takes a commit index only from a leader, so the member is one for a moment. It ignores the response.
+			// Raft only accepts a commit index from a leader, so fake a heartbeat from the member and then forget it as
+			// leader. The member ignores the response.
 			_ = t.state.rn.Step(&pb.Message{
 				Type:   pb.MsgHeartbeat.Enum(),
 				From:   new(r.id),
@@ -281,8 +283,8 @@ func (t *lostTail) sharesHistory() bool {
 	return !t.log.EverLate() || t.ownEnd().Term == t.state.term
 }
 
-// This file has the rules by which a node takes part in elections, beyond those of raft. They are pure functions,
-// which ballot_test.go checks on all histories of small clusters. lostTail gathers their input.
+// The election rules below are pure functions of the input that lostTail collects. ballot_test.go checks them against
+// all histories of small clusters.
 
 // logReport is what a member reports about its log.
 type logReport struct {
@@ -299,10 +301,11 @@ type logReport struct {
 	unelected bool
 }
 
-// vouch sets end and led. written is the end of the log on the disk, inMemory the end in raft's memory, and led the
-// last term in which this process was the leader. Followers may have acknowledged entries that their leader has yet to
-// write. So a leader counts the entries in memory, and a former leader vouches for its term only when its disk has
-// caught up.
+// vouch sets end and led. written and inMemory are the end of the log on disk and in raft's memory, and led is the last
+// term in which this process was the leader.
+//
+// Followers can acknowledge entries before the leader has written them. A leader therefore reports its in-memory log,
+// and a former leader only claims to hold its whole term once its disk has caught up.
 func (r *logReport) vouch(written, inMemory Position, leads bool, led uint64) {
 	switch {
 	case leads:
@@ -323,7 +326,7 @@ func (r *logReport) confirms(index uint64, termAt func(index uint64) uint64) boo
 	return index <= r.commit.Index && r.commit.Term != 0 && termAt(r.commit.Index) == r.commit.Term
 }
 
-// ballot is what a node knows when it is asked for its vote, or wants to campaign.
+// ballot holds the inputs to a decision about voting or campaigning.
 type ballot struct {
 	own    logReport
 	until  uint64      // the term that completes this node's log, or 0 if it is complete: see raftlog.Log.Incomplete
@@ -340,12 +343,13 @@ type objection struct {
 
 func (o objection) none() bool { return o.longer == 0 && len(o.silent) == 0 }
 
-// objectTo returns why the node must not help to elect a candidate whose log ends at the given position.
+// objectTo returns the reason, if any, why this node must not help elect a candidate whose log ends at the given
+// position.
 //
-// The group's own entries, such as the first entry of a term or a membership change, are always synced, and so is
-// everything before them. Only client entries after the last such entry can be lost. The lost entries therefore belong
-// to the last term in this node's log, and were committed either by the voters of its last committed entry (own.voters)
-// or by those of a pending change (next).
+// Control entries, such as a term's first entry or a membership change, are always synced along with everything before
+// them, so only client entries after the last control entry can be lost. Any lost entries therefore belong to the last
+// term in this node's log, and were committed either by the committed configuration (own.voters) or by a pending one
+// (next).
 func (b *ballot) objectTo(candidate Position) (o objection) {
 	if b.until == 0 || candidate.Term > b.own.end.Term { // a later leader has all that was committed
 		return o
@@ -418,9 +422,9 @@ const (
 	corruptCampaignDelay = 2 * laggingCampaignDelay
 )
 
-// mayCampaign reports whether a node may campaign after the given number of election timeouts without a leader. A corrupt
-// node campaigns last. It may have the longest log, and then no other node can be elected until it has replicated that
-// log.
+// mayCampaign reports whether a node may campaign after the given number of election timeouts without a leader. A
+// corrupt node waits longest but must campaign eventually: if it has the longest log, nobody else can win until it has
+// replicated that log.
 func mayCampaign(corrupt, farBehind bool, timeouts int) bool {
 	return (!corrupt || timeouts >= corruptCampaignDelay) && (!farBehind || timeouts >= laggingCampaignDelay)
 }

@@ -36,8 +36,8 @@ type mailbox struct {
 	fences map[uint64]uint64
 }
 
-// mailMax is the backlog from which frames of peers are dropped. Only a loop that hangs, as on a read of the log, gets
-// that far behind.
+// mailMax is the backlog at which incoming frames are dropped. It is only reached if the loop hangs, for example while
+// reading the log.
 const mailMax = 1 << 16
 
 func (b *mailbox) isFull() bool { return b.size.Load() >= mailMax }
@@ -80,9 +80,8 @@ func (b *mailbox) fence(id, incarnation uint64) {
 	})
 }
 
-// putNoWake adds mail that is not urgent: the loop finds it when something else wakes it, at the latest with
-// the next tick. Wakeups are a large part of what a small entry costs. A finished append that the loop
-// expects wakes it nevertheless.
+// putNoWake adds mail without waking the loop, which will find it by the next tick at the latest. Wakeups are a large
+// part of the cost of a small entry. The loop is still woken for a completed append if it has called expectAppend.
 func (b *mailbox) putNoWake(add func(*mail)) bool { return b.add(add, false) }
 
 func (b *mailbox) add(add func(*mail), wake bool) bool {

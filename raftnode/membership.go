@@ -39,16 +39,14 @@ type Member struct {
 	Starts uint64 `json:"starts,omitempty"`
 }
 
-// membership is the group's own data in the state machine. It is stored in the same batch as the effects of
-// the entries up to the applied index.
+// membership is the group's replicated metadata. The state machine stores it atomically with the applied entries.
 type membership struct {
 	ClusterID uint64   `json:"cluster_id"`
 	Members   []Member `json:"members"` // ascending by ID
 	// LastID is the highest id ever assigned. Ids up to it that belong to no member were removed and are
 	// never assigned again. A higher id belongs to a member that this node has not heard of yet.
 	LastID uint64 `json:"last_id,omitempty"`
-	// Gone has the incarnations of the members removed last, the latest at the end. From gate.Healing on it also has
-	// replaced incarnations.
+	// Gone lists the most recently removed incarnations, oldest first. From gate.Healing on, it includes replaced ones.
 	Gone []uint64 `json:"gone,omitempty"`
 	// Version is the version of the cluster; 0 means 1.
 	Version uint32 `json:"version,omitempty"`
@@ -56,8 +54,8 @@ type membership struct {
 	Attendance map[uint64]attendance `json:"attendance,omitempty"`
 	// Ledger records healings and removals. It is empty before gate.Healing.
 	Ledger healing.Ledger `json:"ledger,omitzero"`
-	// Ancestors has the clusters from which this one descends by restores, its parent first. It lacks those that were
-	// restored before gate.Ancestors.
+	// Ancestors lists the clusters that this one was restored from, most recent first. Restores before gate.Ancestors
+	// are not recorded.
 	Ancestors []uint64 `json:"ancestors,omitempty"`
 	// History is empty before gate.Epochs.
 	History history.State `json:"history,omitzero"`
@@ -122,19 +120,19 @@ func sorted(members []Member) []Member {
 	return slices.SortedFunc(slices.Values(members), func(a, b Member) int { return cmp.Compare(a.ID, b.ID) })
 }
 
-// StateVersion returns the cluster version in the group's own data of a state.
+// StateVersion returns the cluster version from a state's group metadata.
 func StateVersion(meta []byte) (uint32, error) {
 	ms, err := decodeMembership(meta)
 	return ms.version(), err
 }
 
-// StateCluster returns the id of the cluster in the group's own data of a state.
+// StateCluster returns the cluster ID from a state's group metadata.
 func StateCluster(meta []byte) (uint64, error) {
 	ms, err := decodeMembership(meta)
 	return ms.ClusterID, err
 }
 
-// Members returns the members in the group's own data of a state.
+// Members returns the members from a state's group metadata.
 func Members(meta []byte) ([]Member, error) {
 	ms, err := decodeMembership(meta)
 	return ms.Members, err
@@ -184,7 +182,7 @@ func GetsVote(meta []byte, incarnation uint64) (id uint64, votes bool) {
 	return 0, false
 }
 
-// PeersOf returns where the group's own data of a state has the other members than the node itself.
+// PeersOf returns the Raft addresses of all members except self, from a state's group metadata.
 func PeersOf(meta []byte, self uint64) (map[uint64]string, error) {
 	ms, err := decodeMembership(meta)
 	peers := make(map[uint64]string)
@@ -355,7 +353,7 @@ func (ms membership) withGone(incarnation uint64) membership {
 	return ms
 }
 
-// after reports whether the membership is as c would make it, and returns the affected member.
+// after reports whether the membership already reflects c, and returns the affected member.
 func (ms membership) after(c Change) (Member, bool) {
 	if c.Op == OpAdd {
 		for _, m := range ms.Members {

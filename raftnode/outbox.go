@@ -44,13 +44,12 @@ func (o *outbox) send(m *pb.Message) {
 	}
 }
 
-// holdCommitNotice holds back a commit notice, which is a message that only tells a follower of a new commit index,
-// if the next entry will follow soon and carry that index as well. Such notices and their acknowledgements would be
-// half of all messages between busy nodes.
+// holdCommitNotice delays an empty append that only announces a new commit index, if another round is expected soon and
+// will carry that index anyway. Between busy nodes, these notices and their responses would make up half of all
+// messages.
 //
-// It holds at most one notice per follower. A second one means that no entry went to the follower in between: raft
-// may have reached its limit of entries in flight, and all of them may be lost. Only a notice then makes the
-// follower report the loss.
+// At most one notice is held per follower. A second one means that no entries were sent in between, possibly because
+// the in-flight window is full and all of it was lost. Only a notice then prompts the follower to report the gap.
 func (o *outbox) holdCommitNotice(m *pb.Message) bool {
 	if m.GetType() != pb.MsgApp {
 		return false
@@ -100,9 +99,9 @@ func (o *outbox) newTerm() {
 	clear(o.long.last)
 }
 
-// longMessages keeps a leader from sending large entries twice. After each heartbeat, raft sends the next entries
-// again to a follower that has not answered yet. An entry of 64 MB takes longer than a heartbeat to arrive, and each
-// copy would be read from the disk and wait in memory to be sent.
+// longMessages suppresses duplicate transmissions of large entries. After each heartbeat response, raft resends entries
+// that a follower has not acknowledged. A 64 MB entry takes longer than a heartbeat interval to arrive, so copy after
+// copy would be read from disk and queued in memory.
 type longMessages struct {
 	*raftlog.Log                        // raft reads the log through Entries
 	last         map[uint64]sentMessage // by follower: the last long message, unless it was answered

@@ -48,7 +48,7 @@ func (p *peerSet) isOnlyVoter() bool {
 	return !self.Learner && ms.voters(everyMember) == 1
 }
 
-// refuse returns a refusal of the sender of a hello, by which the sender can tell that it comes from its own cluster.
+// refuse builds a handshake rejection that the peer can verify as coming from its own cluster.
 func (p *peerSet) refuse(
 	code transport.RefusedCode, h transport.Hello, format string, args ...any,
 ) *transport.RefusedError {

@@ -16,17 +16,17 @@ import (
 const (
 	// entryMax limits the proposals in one round, in bytes. A larger proposal gets a round of its own.
 	entryMax = 1 << 20
-	// entryCalls is the number of calls among which the fixed cost of an entry no longer matters. A round of that many
-	// does not wait for more, and a larger one is cut into entries, so that its first clients get their replies early.
+	// entryCalls is the number of calls that amortizes an entry's fixed cost. A round of this size does not wait for
+	// more, and a larger one is split into several entries.
 	entryCalls = 250
 	// enoughBytes is the size from which a round does not wait for more.
 	enoughBytes = 256 << 10
-	// roundEntries limits the entries of a round, and the committed entries that may wait for the applier when a round
-	// begins. Each entry has its own budget of cost, and a read waits for all that are committed.
+	// roundEntries limits both the entries in a round and the apply backlog at which a round may start. Each entry has
+	// its own cost budget and reads wait for all committed entries, so this limits read latency.
 	roundEntries = 8
 	// forwardedCallBytes is the assumed size of a call in a forwarded proposal, which does not state their number.
 	forwardedCallBytes = 128
-	// forwardedMax is the size of queued proposals from which the leader takes no more from followers.
+	// forwardedMax limits the bytes of forwarded proposals in the leader's queue.
 	forwardedMax = 64 << 20
 	// abandonedAfter is how long a proposal is queued under one leader before Proposal.Abandoned is consulted.
 	abandonedAfter = time.Second
@@ -117,13 +117,13 @@ func (p *proposer) enqueue(proposals []*Proposal, now time.Duration) {
 	}
 }
 
-// proposeQueued makes log entries of the queued proposals, on the leader, unless they should wait for more.
+// proposeQueued proposes the queue on the leader, unless it is worth waiting for a larger round.
 func (p *proposer) proposeQueued() {
 	if len(p.queue) == 0 || p.shouldWait() {
 		return
 	}
 	p.dropAbandoned()
-	// Cutting helps only a round that the applier is about to begin.
+	// Splitting a round only speeds up replies if the applier can start on it right away.
 	entries := roundEntries - int(min(p.index.lag(0), roundEntries-1))
 	for ; len(p.queue) > 0; entries = 1 {
 		if !p.proposeRound(entries) {
@@ -134,9 +134,9 @@ func (p *proposer) proposeQueued() {
 	p.forwarded = 0
 }
 
-// shouldWait reports whether the next round should wait. Proposals lose nothing while the leader's disk or applier is
-// busy with earlier ones. But the applier holds them for only about a tick: if it hangs, followers can still answer
-// their own clients.
+// shouldWait reports whether to delay the next round. Waiting is free while the leader's disk or applier is busy with
+// earlier rounds. The wait for the applier is limited to about a tick, so that followers can still serve their clients
+// if it hangs.
 func (p *proposer) shouldWait() bool {
 	now := p.time.now()
 	switch {
@@ -225,8 +225,8 @@ func (p *proposer) encode(round []queuedProposal, size, calls, entriesMax int) [
 	return entries
 }
 
-// mayDelayCommit reports whether a follower can wait for the next round to learn of a commit. A follower with clients
-// of its own cannot, because it answers them after the commit.
+// mayDelayCommit reports whether a follower's commit notice can be piggybacked on the next round. It cannot if the
+// follower has recently forwarded writes, because its clients are waiting for that commit.
 func (p *proposer) mayDelayCommit(follower uint64) bool {
 	return p.batching.ExpectsRound(p.time.now()) && !p.forwards.hasWriters(follower)
 }
@@ -259,8 +259,7 @@ func (p *proposer) forwardQueued() {
 	p.forwarder.forward(batch)
 }
 
-// handleForward queues proposals that a follower has forwarded, if this node leads in the term that the
-// follower means.
+// handleForward queues a follower's proposals, provided that this node is the leader for the frame's term.
 func (p *proposer) handleForward(from uint64, f forward) {
 	if !p.state.isLeader() || f.term != p.state.term {
 		return // raft tells the follower of the new term
@@ -299,8 +298,8 @@ func (p *proposer) dropAbandoned() {
 	})
 }
 
-// resolve settles this node's proposals of earlier terms, after an entry of the given term was applied. Those that
-// were in the log have been applied by now. The others never will be, so they are proposed again.
+// resolve requeues pending proposals from earlier terms, once an entry from term has been applied. Had they committed,
+// they would have been applied by now.
 func (p *proposer) resolve(term uint64) {
 	lost := p.pending.takeAll(func(one *Proposal) bool { return one.term < term })
 	if len(lost) == 0 {
@@ -431,8 +430,8 @@ func (g *Group) submit(p *Proposal) {
 	}
 }
 
-// pendingSet holds this node's proposals that may be in the log, ordered by sequence number. The goroutine
-// that takes a proposal out owns it.
+// pendingSet holds the local proposals that may be in the log, in sequence order. Removing a proposal transfers its
+// ownership to the caller.
 type pendingSet struct {
 	mu    sync.Mutex
 	first uint64      // sequence number of list[0]
@@ -452,8 +451,8 @@ func (s *pendingSet) add(p *Proposal) {
 	s.list = append(s.list, p)
 }
 
-// take takes out the proposal that the log has in a term with this payload. It returns nil if that was taken out
-// before. ok is false if it was never added.
+// take removes and returns the proposal that was logged with the given sequence number, term and payload. It returns
+// nil if the proposal was already removed. ok is false if this process never made it: see errRolledBack.
 func (s *pendingSet) take(seq, term uint64, payload []byte) (p *Proposal, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -494,8 +493,8 @@ func (s *pendingSet) abort() bool {
 	return len(all) > 0
 }
 
-// inspect calls f with the list of proposals, in which some are nil. No proposal is taken out, and so none is reused,
-// until f returns.
+// inspect calls f with the pending list, which may contain nils. The lock is held throughout, so no proposal can be
+// finished and reused while f runs.
 func (s *pendingSet) inspect(f func(list []*Proposal)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -42,9 +42,9 @@ func (g *Group) ReadIndex() (uint64, error) {
 	return index, nil
 }
 
-// TryReadBarrier is ReadBarrier without waiting. passed means that the barrier is passed already. soon means
-// that then will be called once, with nil when the barrier is passed; then must not block. If both are false
-// there is no lease, and only ReadBarrier can confirm the leader.
+// TryReadBarrier is a non-blocking ReadBarrier. If passed is true, the read may proceed. If soon is true, then will be
+// called exactly once with the outcome, and must not block. If both are false, the caller must fall back to
+// ReadBarrier.
 func (g *Group) TryReadBarrier(then func(error)) (passed, soon bool) {
 	index, ok := g.lease.readIndex()
 	if !ok {
@@ -75,9 +75,9 @@ func (g *Group) expireWaits() {
 	}
 }
 
-// LeaderLease returns the current term and for how much longer no other node can lead. The time is 0 or
-// negative if this node does not lead or cannot know. It comes from the lease, which is kept up by reads even
-// where reads do not rely on it. Voters of release 0.9.0 or earlier must have the timeouts of the leader.
+// LeaderLease returns the current term and the time left before another node could become the leader. left is not
+// positive if this node is not the leader or holds no lease. If Config.Lease is off, the lease is only renewed by
+// reads. Voters running release 0.9.0 or earlier must use the leader's timeouts.
 func (g *Group) LeaderLease() (term uint64, left time.Duration) {
 	view, left := g.View(), g.lease.remaining()
 	if view.Leader != g.cfg.NodeID {
@@ -180,8 +180,7 @@ func (r *reads) enqueue(waiters []*readWaiter, now time.Duration) {
 	}
 }
 
-// process starts a round for the waiting reads, which cannot use a round that began before them. A follower asks at
-// once, however many of its questions are unanswered.
+// process starts obtaining a read index for the queued reads.
 func (r *reads) process() {
 	if len(r.queue) == 0 {
 		return
@@ -251,7 +250,8 @@ func (r *reads) handleRequest(from, id uint64, byRound bool) {
 	}
 }
 
-// handleResponse completes a question and all earlier ones, whose reads also began before the leader chose the index.
+// handleResponse completes a read index request, and all earlier ones: their reads also began before the leader chose
+// the index.
 func (r *reads) handleResponse(id, index uint64) {
 	answered := 1 + slices.IndexFunc(r.asked, func(round *readRound) bool { return round.id == id })
 	for _, round := range r.asked[:answered] {
@@ -312,7 +312,7 @@ func (r *reads) tick() {
 		last := r.asked[len(r.asked)-1]
 		last.ticks++
 		if last.ticks%readRetryTicks == 0 {
-			// The request keeps its number, so that a late answer counts: the leader may just be far away.
+			// Reuse the request ID so that a late response still counts. The leader may simply be far away.
 			r.peers.send(r.state.lead, encodeNumbers(frameRead, last.id))
 		}
 	}

@@ -1,6 +1,6 @@
 package raftnode
 
-// The names in this file were released, and Redoubt itself no longer uses them.
+// Redoubt no longer uses the names in this file. They remain for API compatibility.
 
 // Awaited returns 0. It remains for programs that were written against an earlier release.
 func (*Group) Awaited() int { return 0 }

@@ -11,11 +11,10 @@ import (
 	"redoubt/internal/cluster/history"
 )
 
-// Some requests can be served only by the leader. A node sends them to the current leader, which may be itself, and
-// repeats them until there is an answer. So every request must be idempotent.
+// Some requests can only be served by the leader. A node sends them to the current leader, possibly itself, and retries
+// until it gets an answer, so every request must be idempotent.
 
-// request asks the leader for one of these things: a change of members, a transfer of leadership, its status, that a
-// majority syncs its logs, an entry about attendance, its opinion of a healing, a readmission, or a history.Event.
+// request is an administrative request to the leader. The field that is set selects the operation.
 type request struct {
 	ID       uint64  `json:"id"` // identifies the request, together with the node that sends it
 	Change   *Change `json:"change,omitempty"`
@@ -40,7 +39,8 @@ type answer struct {
 	ID      uint64 `json:"id"`
 	Refused string `json:"refused,omitempty"` // why the request is refused
 	Again   string `json:"again,omitempty"`   // why it cannot be served right now; the node asks again
-	// It was started: the log, or the new leader, shows when it is done.
+	// Wait means that the operation has started. The requester sees its completion in the log, or as a change of
+	// leader.
 	Wait   bool          `json:"wait,omitempty"`
 	Status *leaderStatus `json:"status,omitempty"`
 
@@ -87,6 +87,8 @@ func (q *requests) ask(r request, timeout time.Duration, done func() bool) (answ
 	defer ticker.Stop()
 	asked := false // a leader may have received the request
 	var sent time.Time
+	// Either the request or the answer may be lost, and the leader may change, so resend every half election timeout.
+	// Completion is not signalled; poll done for it.
 	for {
 		if now := time.Now(); now.Sub(sent) > q.time.election()/2 {
 			sent = now
@@ -214,8 +216,8 @@ func (l *loop) leaderStatus() *leaderStatus {
 	return s
 }
 
-// proposeBarrier logs an empty entry. Nodes sync an entry that is not from clients at once, and with it everything before it.
-// They sync every append until they have applied that entry, because it may follow a change of the sync setting.
+// proposeBarrier logs an empty entry. Like any control entry, it is synced immediately, along with everything before
+// it. Nodes also sync every later append until they have applied it, because it may follow a change to appendfsync.
 func (l *loop) proposeBarrier() answer { return l.state.proposeControl(nil) }
 
 // proposeControl proposes a control entry on the leader, and returns the answer for the node that requested it.
@@ -226,8 +228,8 @@ func (s *raftState) proposeControl(data []byte) answer {
 	return answer{Wait: true}
 }
 
-// refusal returns the answer if a check against the active nodes has failed. A new leader has not heard from
-// every node yet, and is asked again.
+// refusal returns the answer for a failed liveness check. A new leader has not heard from every node yet, so it asks
+// for a retry instead of rejecting the request.
 func refusal(s *raftState, err error) answer {
 	if s.time.now()-s.leadsSince < s.time.election() {
 		return answer{Again: err.Error()}

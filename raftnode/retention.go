@@ -35,13 +35,12 @@ const (
 	keptWhenLow = 16 << 20
 )
 
-// logRetention decides how much of the log is kept for followers that are behind, and for Config.KeepLog. The loop
-// owns it.
+// logRetention decides how much of the log to keep for lagging followers and for Config.KeepLog. The loop owns it.
 //
-// It tracks the receivers of snapshots until they have caught up. A receiver needs all entries after its snapshot,
-// however many are logged during the transfer. Without them it would need the whole state again, and on a busy cluster
-// it would never catch up. The leader reports the receivers to the other nodes, which keep the same entries, because
-// one of them may lead when the transfer ends.
+// A follower that is receiving a snapshot needs every entry logged during the transfer. If those were truncated it
+// would need another snapshot, and on a busy cluster it would never catch up. Snapshot receivers are therefore tracked
+// until they have caught up. The leader also reports them to the other nodes, which retain the same entries in case
+// leadership changes.
 type logRetention struct {
 	state                *raftState
 	peers                *peerSet
@@ -130,8 +129,8 @@ func (r *logRetention) truncationPoint(snapped uint64, size int64) uint64 {
 	return upTo
 }
 
-// readUpTo returns the last index that the reader of Config.KeepLog lets go. The log takes at most half of the disk
-// space that is available to it.
+// readUpTo returns the highest index that Config.KeepLog allows to be truncated. The log may use at most half of the
+// disk space available to it.
 func (r *logRetention) readUpTo() uint64 {
 	if r.keep == nil || r.ownSpace() == SpaceNone {
 		return math.MaxUint64

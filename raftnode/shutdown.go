@@ -12,11 +12,12 @@ import (
 	"redoubt/raftnode/transport"
 )
 
-// leaderlessStopElections is after how many election timeouts without a leader a node no longer delays its stop.
+// leaderlessStopElections is the number of election timeouts without a leader after which a node stops delaying its
+// shutdown.
 const leaderlessStopElections = 5
 
-// RequestStop tells the other members that this node wants to stop, which cannot be taken back. The channel is closed
-// when the group can spare the node, or when waiting cannot help. The node works as before, also afterwards.
+// RequestStop irrevocably announces that this node wants to stop. The returned channel is closed once the node is safe
+// to stop, or when further waiting cannot help. The node keeps working normally until it is closed.
 func (g *Internal) RequestStop() <-chan struct{} {
 	g.mail.call(g.shutdownGuard.begin)
 	return g.shutdownGuard.cleared
@@ -28,9 +29,9 @@ func (g *Internal) StopAwaits() string {
 	return awaits
 }
 
-// shutdownGuard decides when a node that wants to stop may do so. It learns the progress of the voters from the leader,
-// which works with all releases, and the rest from a roll call. The loop drives it; cleared and awaits may be read by
-// any goroutine.
+// shutdownGuard delays a shutdown until the other voters can form a working majority, so that restarting several nodes
+// at once does not cause an outage. It gets replication progress from the leader, which all releases support, and
+// everything else from a rollCall. The loop drives it; cleared and awaits may be read from any goroutine.
 type shutdownGuard struct {
 	peers    *peerSet
 	time     *timing
@@ -72,7 +73,7 @@ func (d *shutdownGuard) begin() {
 
 func (d *shutdownGuard) isCleared() bool { return d.roll.ticket != 0 && !d.waiting }
 
-// isLeaving reports whether a member is known to have ended its wait.
+// isLeaving reports whether a member is known to have begun its shutdown.
 func (d *shutdownGuard) isLeaving(id uint64) bool {
 	if id == d.peers.self {
 		return d.isCleared()
@@ -117,8 +118,8 @@ func (d *shutdownGuard) followProgress() {
 	}
 }
 
-// decide returns the voters of all majorities that work without this node, or what the node waits for, or neither if
-// waiting cannot help.
+// decide returns either the voters that can form a majority without this node, or a description of what it is waiting
+// for. It returns neither if waiting cannot help.
 func (d *shutdownGuard) decide() (majority []uint64, awaits string) {
 	ms := d.peers.members()
 	var others otherVoters
@@ -128,8 +129,7 @@ func (d *shutdownGuard) decide() (majority []uint64, awaits string) {
 		}
 	}
 	self, isMember := ms.find(d.peers.self)
-	// Only the leader's word shows that a silent voter is down. Without that word, this node may just have been
-	// suspended.
+	// Silence only shows that a voter is down if the leader confirms it. This node might itself have been suspended.
 	knowsWhoRuns := d.progress != nil && d.time.now()-d.since > d.time.election()
 	switch {
 	case !isMember, self.Learner, len(others) < 2:
@@ -137,7 +137,7 @@ func (d *shutdownGuard) decide() (majority []uint64, awaits string) {
 	case others.allStop(knowsWhoRuns), d.view.leaderless() > leaderlessStopElections*d.time.election():
 		return nil, ""
 	case knowsWhoRuns && ms.voters(everyMember) == 1 && others.allDown():
-		// members that were added in advance may never come
+		// Members that were added in advance may never start.
 		return nil, ""
 	case d.progress == nil:
 		return nil, "an answer of the leader"
@@ -202,13 +202,13 @@ type rollCallReply struct {
 	Unreached []uint64        `json:"unreached,omitempty"`
 }
 
-// rollCall finds out which members run, reach each other and want to stop. A node that wants to stop calls all members
-// with every heartbeat, and they then call each other. At other times nothing is sent. The loop drives it; noteHello
-// may be called from any goroutine.
+// rollCall discovers which members are running, can reach each other, and want to stop. A node that wants to stop polls
+// all members every heartbeat interval, which prompts them to poll each other. Otherwise nothing is sent. The loop
+// drives it; noteHello may be called from any goroutine.
 //
-// Tickets order the nodes that want to stop, as in the mutual exclusion of Ricart and Agrawala. A node relies only on
-// members that have seen its ticket and have none or a later one. So the node with the last ticket relies only on
-// members that stay.
+// Two nodes must not stop while each relies on the other, so they are ordered by tickets, as in Ricart-Agrawala mutual
+// exclusion. A node only relies on members that have seen its ticket and hold either a later one or none. The node with
+// the last ticket thus relies only on members that keep running.
 type rollCall struct {
 	peers     *peerSet
 	time      *timing
@@ -289,7 +289,8 @@ func (r *rollCall) stopsFirst(id uint64, p rollCallReply) bool {
 	return p.Leaving || p.Ticket != 0 && (p.Ticket < r.ticket || p.Ticket == r.ticket && id > r.peers.self)
 }
 
-// voterCondition says whether a voter can carry the group after this node has stopped. The values complete a sentence.
+// voterCondition describes whether a voter can be relied on after this node stops. The values are used in messages of
+// the form "node N ...".
 type voterCondition string
 
 const (
@@ -315,11 +316,11 @@ func (v otherVoter) isLinkedWith(o otherVoter) bool {
 	return !slices.Contains(v.unreached, o.id) && !slices.Contains(o.unreached, v.id)
 }
 
-// otherVoters decides whether the group can spare this node.
+// otherVoters is the input for deciding whether this node is safe to stop.
 type otherVoters []otherVoter
 
-// inLinkedSets returns the ids of the voters that belong to any set of size ready voters that are all linked with each
-// other. A majority that is linked only through its leader would not survive a transfer of leadership.
+// inLinkedSets returns the voters that belong to some fully connected set of size ready voters. A majority that is only
+// connected through its leader would not survive a leadership transfer.
 func (vs otherVoters) inLinkedSets(size int) (ids []uint64) {
 	for _, v := range vs {
 		if vs.completeSet(v, size) {

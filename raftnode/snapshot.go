@@ -22,9 +22,9 @@ import (
 	"redoubt/snapshot"
 )
 
-// snapshotCooldown is the time after a snapshot in which SnapshotBurstBytes applies. Each snapshot writes all rows that
-// have changed, so several snapshots in one second would write the same rows again. The log of so short a time is
-// quick to replay.
+// snapshotCooldown is the period after a snapshot during which SnapshotBurstBytes applies. Each snapshot flushes all
+// changed rows, so back-to-back snapshots would rewrite the same hot rows, while such a short stretch of log is quick
+// to replay.
 const snapshotCooldown = time.Second
 
 // resultsMax is how many attempts to make a snapshot are remembered.
@@ -72,8 +72,8 @@ func (s *snapshotter) countLog(bytes int64) {
 func (s *snapshotter) resetLogCount() { s.logSinceSnapshot.Store(0) }
 func (s *snapshotter) isMaking() bool { return s.making.Load() }
 
-// reclaim frees disk space: it has the spare files of the log removed, and requests a snapshot if anything was
-// applied since the last one, or if much of the log was kept then.
+// reclaim frees disk space. It triggers the removal of spare log files, and requests a snapshot if entries were applied
+// since the last one or a large log was retained.
 func (s *snapshotter) reclaim() {
 	if id, _ := s.store.Latest(); s.index.applied() > id.Index || s.log.Bytes() > max(s.logBytes, keptWhenLow) {
 		s.logSinceSnapshot.Add(s.logBytes)
@@ -213,8 +213,8 @@ func snapshotPosition(m *pb.Message) Position {
 	return Position{Index: meta.GetIndex(), Term: meta.GetTerm()}
 }
 
-// A failed transfer is reported to raft, and so retried, after retryFactor times its duration, within these limits.
-// A follower without free space for the snapshot then does not keep disks and network busy.
+// A failed transfer is retried after a backoff of retryFactor times its duration, within these limits. This keeps a
+// follower with a full disk from saturating the disks and the network.
 const (
 	snapshotRetry, snapshotRetryMax = time.Second, 15 * time.Second
 	retryFactor                     = 9
@@ -265,8 +265,8 @@ func (s *snapshotSender) send(m *pb.Message) {
 // errUnreadable marks the failure of a transfer whose cause is the snapshot on this node's disk.
 var errUnreadable = errors.New("the snapshot cannot be read")
 
-// renewIfSuspect replaces the snapshot if it may be the cause of a failed transfer. A refusal has no type that would
-// tell damage from other reasons, and a needless snapshot costs little.
+// renewIfSuspect creates a new snapshot if the current one may have caused the failure. Rejections do not distinguish
+// damage from other causes, and an unnecessary snapshot is cheap.
 func (s *snapshotSender) renewIfSuspect(failure error) {
 	if !errors.Is(failure, errUnreadable) && !errors.As(failure, new(transport.SnapshotRefusal)) {
 		return
@@ -533,9 +533,9 @@ func (r *snapshotReceiver) verify(want Position, conf *pb.ConfState) error {
 	return nil
 }
 
-// admit reports whether raft can take a received snapshot now. The sender may have lost its leadership during the
-// transfer. The snapshot holds only committed entries all the same, so raft gets it in the name of the current leader,
-// and the state need not be sent again. Without a leader the snapshot is deferred.
+// admit reports whether a received snapshot can be passed to raft now. The sender may have lost leadership during the
+// transfer. The snapshot still contains only committed state, so it is relabelled as coming from the current leader to
+// avoid a second transfer. If there is no leader, it is deferred.
 func (r *snapshotReceiver) admit(m *pb.Message, status raft.BasicStatus) bool {
 	if !r.dir.renew(snapshotPosition(m)) {
 		return false

@@ -107,7 +107,7 @@ func (g *Group) SentinelAddrs(id uint64) (plain, tls string) {
 	return addrs.sentinel, addrs.sentinelTLS
 }
 
-// Space returns the level of free disk space of the whole group, on the leader has reported it. It does not block.
+// Space returns the group's free disk space level, as reported by the leader. It does not block.
 func (g *Group) Space() Space { return g.space.groupLevel() }
 
 // Corrupt returns why this node's state is corrupt, or "".
@@ -241,11 +241,11 @@ func describe(e *pb.Entry) LoggedEntry {
 	return d
 }
 
-// Stalls returns for how much of a wait that ends now this node was held up by its disk, its applier, or an election.
+// Stalls attributes a wait that has just ended to this node's disk, its applier and elections.
 func (g *Internal) Stalls(wait time.Duration) (t phase.Times) {
 	t[phase.Disk] = g.appender.history.Stalled(wait)
 	t[phase.Applier] = g.applier.history.Stalled(wait)
-	// The former leader was lost some time before this node noticed, so an election explains all that precedes its end.
+	// The old leader was gone before this node noticed, so attribute everything up to the end of the election to it.
 	t[phase.Leader] = max(0, wait-g.view.ledFor()-t[phase.Disk]-t[phase.Applier])
 	return t
 }
@@ -338,7 +338,7 @@ func (v *roleView) ledFor() time.Duration {
 	return v.time.now() - time.Duration(v.ledSince.Load())
 }
 
-// Stats has counters of the group since its start.
+// Stats holds the group's counters since startup.
 type Stats struct {
 	Campaigns, Elections   atomic.Uint64 // elections that this node has called, and won
 	LeaderChanges          atomic.Uint64 // how often this node learned of a new leader

@@ -141,8 +141,8 @@ func (s *stepDown) suppresses(m *pb.Message) bool {
 	return false
 }
 
-// delaysCampaign reports whether this node should leave an election to the others. promiseEnded is how long ago its promise
-// to another leader ran out.
+// delaysCampaign reports whether this node should leave an election to the others. promiseEnded is the time since its
+// promise to the last leader expired.
 func (s *stepDown) delaysCampaign(promiseEnded time.Duration) bool {
 	leaderless := min(promiseEnded, s.time.now()-s.ledAt)
 	return leaderless < laggingCampaignDelay*s.time.election() && s.health.ShouldYield(s.state.self)

@@ -23,7 +23,7 @@ func (g *Internal) Timeline() history.Timeline {
 	}
 }
 
-// upkeepClassifier is a StateMachine that knows proposals whose loss costs nothing.
+// upkeepClassifier is implemented by a StateMachine that can identify maintenance proposals, whose loss is harmless.
 type upkeepClassifier interface{ IsUpkeep(payload []byte) bool }
 
 // ownTimeline derives this node's timeline from its state and from the entries that it has yet to apply. Those matter

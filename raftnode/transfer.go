@@ -14,8 +14,8 @@ import (
 	"redoubt/internal/cluster/health"
 )
 
-// transferBackoff is how many election timeouts pass after a failed transfer before leadership is offered to another
-// member. Nothing can be proposed during a transfer.
+// transferBackoff is the number of election timeouts between a failed leadership transfer and the next attempt. Writes
+// are blocked during each attempt.
 const transferBackoff = 10
 
 // Transfer hands leadership to a member, or with 0 to the best follower. It waits until that has happened. The new
@@ -112,8 +112,8 @@ func (t *leaderTransfer) noteSent(m *pb.Message) {
 	}
 }
 
-// repeatOffer repeats the message that makes the successor campaign. Raft sends it once, and the successor ignores it
-// while it has yet to apply a change of members. Writes would then wait for an election timeout.
+// repeatOffer resends MsgTimeoutNow. Raft only sends it once, and the successor ignores it while it has an unapplied
+// membership change, which would block writes for an election timeout.
 func (t *leaderTransfer) repeatOffer() {
 	if t.offer != nil && t.state.rn.BasicStatus().LeadTransferee == t.offer.GetTo() {
 		t.peers.sendRaft(t.offer)
@@ -132,10 +132,9 @@ func (t *leaderTransfer) tick() {
 	}
 }
 
-// yieldTo transfers leadership because a member refuses the incarnation of this leader. That member was away when
-// this node replaced a former process, and can learn of the replacement only from another leader. The next leader
-// may be refused as well, so each leader picks the voter with the next higher id, and does so only once: there may
-// be no leader that the member accepts.
+// yieldTo transfers leadership because a member rejects this leader's incarnation. That member missed this node's
+// replacement and can only learn of it from another leader. The next leader may be rejected too, so leadership rotates
+// in ID order. Each leader only yields once, since the member might accept none of them.
 func (t *leaderTransfer) yieldTo(id uint64) {
 	if !t.peers.isMember(id) || !t.state.isLeader() || t.links.hasYielded(id) {
 		return
@@ -154,18 +153,18 @@ func (t *leaderTransfer) yieldTo(id uint64) {
 	}
 }
 
-// A voter with a priority above 0 bids for leadership with every heartbeat, as long as it is fit to lead. The leader
-// transfers leadership to the highest bidder above its own priority once that bidder has kept up with the log for a
-// while. Priorities play no part in elections, so they never delay one. Nothing is stored, and builds without
-// priorities ignore the frames.
+// A voter with a nonzero priority bids for leadership every heartbeat interval while it is fit to lead. The leader
+// transfers leadership to the highest bidder that outranks it, once that bidder has kept up with the log for a
+// probation period. Elections ignore priorities and so are never delayed by them. Nothing is persisted, and releases
+// without priorities ignore the bids.
 
 const (
 	// probationElections is for how many election timeouts a voter must bid and keep up before it is offered
 	// leadership. The time doubles with each offer to the same voter, so that one that fails whenever it leads disturbs
 	// the cluster less and less often.
 	probationElections = 5
-	// priorityCooldown is how long priorities do not count after an operator has transferred leadership. It also bounds the
-	// probation.
+	// priorityCooldown is how long priorities are ignored after a manual leadership transfer. It also caps the
+	// probation period.
 	priorityCooldown = 5 * time.Minute
 )
 
@@ -286,7 +285,8 @@ func (p *priorities) handleBid(from, term, priority, applied uint64) {
 	}
 }
 
-// isDue reports whether a bidder is to lead now. It is not if a higher bidder is about to end its probation, too.
+// isDue reports whether to transfer leadership to a bidder now. It holds off if a higher bidder is about to complete
+// its probation.
 func (p *priorities) isDue(id uint64) bool {
 	now, b := p.time.now(), p.bids[id]
 	if b.priority <= uint64(p.own.Load()) || now < b.since+p.probation(id) || p.mustWait() ||
@@ -317,8 +317,8 @@ func (p *priorities) priorityOf(id uint64) uint64 {
 	return 0
 }
 
-// chosen tells a voter that it gets leadership at an operator's request, and so is to keep it. A node that stops makes
-// the same request, but chooses nobody.
+// chosen tells a voter that an operator has picked it as the leader, so that it does not yield to priorities. A leader
+// that is shutting down requests the same kind of transfer, but that does not count as a choice.
 func (p *priorities) chosen(id, requester uint64) {
 	if requester != p.peers.self || !p.hasWithdrawn() {
 		p.peers.send(id, encodeNumbers(frameChosen, p.state.term+1))

@@ -7,14 +7,15 @@ import (
 	"redoubt/internal/cluster/gate"
 )
 
-// The cluster version covers everything that nodes exchange and write: frames, log entries, state. A build
-// knows the versions from VersionMin to VersionMax, and announces VersionMax or a lower Config.VersionLimit. As soon
-// as all members have announced a newer version, the leader raises the cluster version by a log entry. Features of a
-// version are used from that entry on, so that nodes can be upgraded one at a time. The version never goes back: a
-// build that does not know the version of its cluster refuses to work.
+// The cluster version governs everything that nodes exchange or store: frames, log entries and state. A binary supports
+// VersionMin to VersionMax, and announces the latter unless Config.VersionLimit is lower. Once all members have
+// announced a newer version, the leader logs an entry that raises the cluster version. New features are only used from
+// that entry on, which makes rolling upgrades possible. The version never decreases, and a binary that does not support
+// it will not run.
 //
-// The handshake always has VersionMax, because it only decides whether two processes understand each other. Whatever
-// outlives a process must depend on the cluster version, since an older build may take that process's place.
+// The handshake always carries VersionMax, since it only determines whether two processes can communicate. Anything
+// that outlives a process must depend on the cluster version instead, because the node may restart with an older
+// binary.
 
 // VersionMin and VersionMax are the oldest and the newest cluster version that this build supports. Version 1 is
 // that of the first release.
@@ -50,11 +51,11 @@ func (ms membership) commonVersion() uint32 {
 	return version
 }
 
-// agreedVersion returns the newest version up to limit that all members know, apart from the missing founders, which it
-// returns too. A founder is missing if it is silent and has never announced itself. Later members begin as learners, so
-// only a founder can be a voter without an incarnation.
+// agreedVersion returns the newest version, up to limit, that all members except the missing ones support. A missing
+// member is a silent voter that has never announced itself. Only an initial member can be in that state, because later
+// ones join as learners.
 //
-// A missing founder is refused if it comes with an older build. The other voters must therefore be a majority.
+// A missing member is rejected if it turns up with an older binary, so the remaining voters must form a majority.
 func (ms membership) agreedVersion(limit uint32, isSilent func(id uint64) bool) (version uint32, missing []Member) {
 	version = limit
 	for _, m := range ms.Members {

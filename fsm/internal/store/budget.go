@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	// Rows leave blocks a byte for every stateBytesPerBlockByte of the state, and blockBytesPerKey for each key. That
-	// is enough for the indexes and filters of all tables, including their obsolete rows.
+	// The block cache is reserved one byte per stateBytesPerBlockByte of state, plus blockBytesPerKey per key. That
+	// covers the index and filter blocks of all sstables, including obsolete rows.
 	stateBytesPerBlockByte, blockBytesPerKey = 32, 4
 	// uncachedKeyBytes is about what the key index and the usage history take for a key.
 	uncachedKeyBytes = 96
@@ -19,12 +19,13 @@ const (
 	rebalanceSteps = 64
 )
 
-// cacheBudget divides Options.CacheBytes between the cache of rows, Pebble's cache of blocks, and what is kept of the
-// keys that are not cached.
+// cacheBudget divides Options.CacheBytes between the row cache, Pebble's block cache and the metadata for uncached
+// keys.
 //
-// A cached row is worth more than a cached block, which mostly holds cold neighbours and which the kernel caches too.
-// But without indexes and filters in memory, each cold read costs several. So rows leave room for those, and then for
-// the uncached keys, up to half of the budget in all. Blocks get whatever else rows do not take.
+// A cached row is worth more than a cached block, which mostly holds cold neighbours and duplicates the page cache. But
+// unless index and filter blocks are in memory, each cold read takes several I/Os. Up to half of the budget is
+// therefore reserved for those blocks and then for key metadata. The block cache also gets whatever the row cache
+// leaves unused.
 type cacheBudget struct {
 	rows   *cache.Cache
 	blocks *pebble.Cache

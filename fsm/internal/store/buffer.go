@@ -27,8 +27,8 @@ import (
 const (
 	// defaultBufferBytes is the size at which the active buffer is written to the engine.
 	defaultBufferBytes = 32 << 20
-	// A buffer with coldRowsMax rows is also full, unless at least 1/absorbedShare of its changes have replaced
-	// buffered rows. Small rows take twice as much memory here as in the cache, which pays only if it saves writes.
+	// A buffer also counts as full at coldRowsMax rows, unless at least 1/absorbedShare of its changes were overwrites.
+	// Small rows take twice as much memory here as in the cache, which is only worthwhile if it saves writes.
 	coldRowsMax, absorbedShare = 190_000, 16
 	// rangeDeletionsMax fills a buffer too. Pebble keeps all range deletions of a table in one block.
 	rangeDeletionsMax = 1 << 14
@@ -110,7 +110,7 @@ func (s *Store) rotate(urgent bool) {
 		defer s.Leave()
 		defer close(full.written)
 		runtime.Gosched() // with a single processor, the writer and the readers come first
-		// A store of an offline tool gets no ticks.
+		// Rebalance here too, because offline tools never call Tick.
 		s.budget.rebalance(full.state.Keyspace.Keys(), full.state.Keyspace.Bytes())
 		if !s.writer.ingests(full, urgent) {
 			collectBefore(uint64(full.Bytes()))
@@ -179,8 +179,8 @@ func (s *Store) WriteOversized() error {
 	return nil
 }
 
-// WriteSoon does WriteBuffers in the background, for a writer that is going to iterate. Writing a full buffer of small
-// rows would stop that writer for most of a second.
+// WriteSoon runs WriteBuffers in the background, in preparation for a scan by the writer. Writing a full buffer of
+// small rows inline would stall it for most of a second.
 func (s *Store) WriteSoon() {
 	if s.writingSoon.CompareAndSwap(false, true) {
 		go func() {
@@ -211,8 +211,7 @@ func (s *Store) writeActive() error {
 	return nil
 }
 
-// WhileWritten calls fn under the read lock, at a moment when the engine has all published rows. The caller has
-// entered.
+// WhileWritten calls fn with the read lock held and all published rows in Pebble. The caller must have called Enter.
 func (s *Store) WhileWritten(fn func()) error {
 	if err := s.WriteBuffers(true); err != nil {
 		return err
@@ -278,10 +277,10 @@ func (s *Store) Identify(space uint32, hash uint64) (key []byte, info layout.Row
 	return key, info, found
 }
 
-// A small buffer is written as one batch, a large buffer as tables that the engine ingests at once. Either way, a crash
-// leaves all of the buffer or nothing. A batch is a second copy of the buffer in memory, and is limited to 4 GB,
-// whereas an entry of the first release has no limit. Tables must be synced before the engine has them, for which a
-// client should wait only if the buffer has grown far beyond its size.
+// A small buffer is committed as one batch, and a large one is ingested as sstables. Both are atomic. A batch is a
+// second in-memory copy of the buffer and is limited to 4 GB, whereas entries from the first release are unbounded.
+// Ingestion, however, has to sync the sstables first, so when a client is waiting it is only used for greatly oversized
+// buffers.
 const (
 	// backgroundIngestBytes is the size from which a buffer is ingested if no client waits for it.
 	backgroundIngestBytes = 4 << 20

@@ -17,29 +17,31 @@ const (
 	backlogBytesMin, backlogBytesMax, freeSpaceShare = 256 << 20, 1 << 30, 4
 	// lazySublevels leaves room below l0StopSublevels for the writes that arrive during a compaction.
 	lazySublevels = l0StopSublevels * 5 / 8
-	// About so many bytes are compacted in the time that each sublevel adds to a lookup, which asks its filter, and to
-	// a seek, which reads one of its blocks.
+	// The cost that each L0 sublevel adds to a lookup (a filter probe) and to a seek (a block read), expressed as the
+	// bytes that could be compacted in the same time.
 	compactedPerLookup, compactedPerSeek = 768, 3072
-	// debtMax is how many compacted bytes reads have to make up for at most. They may have begun only since.
+	// debtMax caps the past compaction work that reads must outweigh before triggering more, since the read load may
+	// have only just started.
 	debtMax = 64 << 20
 )
 
-// A compactionPacer is a pebble.CompactionScheduler that postpones compactions while nothing gains by them.
+// A compactionPacer is a pebble.CompactionScheduler that delays compactions under heavy write load.
 //
-// Rows are in hash order, so each write buffer overlaps the whole state, and moving level 0 down rewrites much of the
-// state however little level 0 holds. Waiting for more makes that cheaper for each write, and a cache will have
-// replaced or evicted many of the rows by then. But every sublevel slows the reads that reach the engine, and obsolete
-// rows take disk space. So Pebble still chooses the compactions, but they wait as long as all of these hold:
+// Rows are stored in hash order, so every write buffer overlaps the whole keyspace, and compacting L0 rewrites much of
+// the state no matter how small L0 is. Letting L0 grow reduces write amplification, especially in cache workloads,
+// which overwrite or evict many rows in the meantime. On the other hand, each sublevel slows down uncached reads, and
+// obsolete rows take disk space. Pebble still picks the compactions, but they are delayed while all of the following
+// hold:
 //
 //   - Large writes keep arriving. An idle store catches up.
-//   - Level 0 is within its limits of size and depth.
-//   - Reads have lost less time to level 0 than compactions have taken.
-//   - Nobody waits for a manual compaction.
+//   - L0 is within its size and depth limits.
+//   - Reads have lost less time to L0 than compactions have taken.
+//   - No manual compaction is waiting.
 //
-// Until the first call of Store.Tick, nothing is postponed.
+// Nothing is delayed before the first Store.Tick.
 //
-// Pebble calls the pacer with its own locks held, and takes them to start a compaction. So these calls only wake a
-// goroutine, which alone starts compactions.
+// Pebble calls the pacer while holding locks that starting a compaction also needs. Those calls therefore only wake a
+// goroutine, which starts all compactions.
 type compactionPacer struct {
 	wake, stop, stopped chan struct{}
 	running, manual     atomic.Int32
@@ -156,10 +158,9 @@ func (*compactionPacer) Started()                                          {}
 func (*compactionPacer) MeasureCPU(pebble.CompactionGoroutineKind)         {}
 func (*compactionPacer) CumulativeStats(pebble.CompactionGrantHandleStats) {}
 
-// An iteration has to pass the deleted and the overwritten rows that the engine still has. Pebble drops them only when
-// later writes cause a compaction, which may be never. So the store counts the steps that iterations waste, and
-// compacts their range once they have wasted about as much time as that takes. Compactions thus at most double the cost
-// of iterations.
+// Iterators have to step over the tombstones and obsolete versions that Pebble still holds. Only a compaction removes
+// them, and without further writes none may ever run. The store therefore counts wasted steps, and compacts a range
+// once they have cost about as much as the compaction will. This at most doubles the cost of iteration.
 const (
 	// An iteration is wasteful if it passes more than stepsPerMove rows for each of its moves.
 	stepsPerMove = 4

@@ -12,8 +12,8 @@ import (
 // journalNotesMax bounds the memory of a Journal to about 10 MB. A collection takes as much as collectionNotes pages.
 const journalNotesMax, collectionNotes = 1 << 18, 8
 
-// A Journal notes which pages are written, so that two snapshots of a large collection can be compared without reading
-// all of it. Its fields need the lock of the store.
+// A Journal records which pages are written, so that two snapshots of a large collection can be compared without
+// reading all of it. Store.mu protects its fields.
 type Journal struct {
 	store *Store
 	// written has the numbers of pages by collection, and nil for a collection that was dropped. It is nil itself once

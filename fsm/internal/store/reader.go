@@ -26,7 +26,8 @@ func (s *Store) NewSnapshot() *Snapshot {
 	return snap
 }
 
-// Freeze returns a snapshot with all published rows, while the writer and the readers continue. The caller has entered.
+// Freeze returns a snapshot of all published rows, without stopping the writer or readers for long. The caller must
+// have called Enter.
 func (s *Store) Freeze() (snap *Snapshot, err error) {
 	err = s.WhileWritten(func() { snap = s.NewSnapshot() })
 	return snap, err

@@ -12,8 +12,8 @@ import (
 	"redoubt/internal/system/scheduling"
 )
 
-// After a start the caches are empty, and a lookup in the engine takes several times as long as reading the next row of
-// an iteration. So the caches are filled in the engine's order, while the writer and the readers continue.
+// The caches are empty at startup, and a point lookup in Pebble costs several times as much as an iterator step. They
+// are therefore warmed by a sequential scan, which runs concurrently with the writer and the readers.
 
 const (
 	// warmBytes is about how much is read under the read lock at a time.

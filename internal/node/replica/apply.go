@@ -119,15 +119,15 @@ func (r *Replica) Progress() Progress {
 // Executing is fsm.Machine.Executing. The Raft group uses it to tell a long batch from a stuck entry.
 func (r *Replica) Executing() uint64 { return r.machine.Load().Executing() }
 
-// MarkStuck records that the operator is about to be told that an entry is stuck. It returns false if Apply has moved on.
+// MarkStuck records that an entry is about to be reported as stuck. It returns false if Apply has moved on.
 func (r *Replica) MarkStuck(at Progress) bool {
 	r.markedStuck.Store(true) // first, so that clearStuck sees it if the next line finds the entry still running
 	return r.Progress() == at
 }
 
-// clearStuck flushes the state if a blamed entry has finished after all. Apply calls it before any write of the entry
-// is acknowledged. From then on "redoubt skip" refuses the entry, however late the operator follows the advice to skip
-// it.
+// clearStuck flushes the state if an entry that was reported as stuck has finished after all. Apply calls it before any
+// of the entry's writes are acknowledged. From then on "redoubt skip" rejects the entry, so acting on the stale report
+// cannot lose them.
 func (r *Replica) clearStuck() error {
 	if !r.markedStuck.Load() {
 		return nil
@@ -136,13 +136,13 @@ func (r *Replica) clearStuck() error {
 	return r.machine.Load().Flush()
 }
 
-// upkeepMax bounds the size of a proposal with upkeep, so that large writes need not be decoded.
+// upkeepMax is the largest payload that IsUpkeep inspects, which avoids decoding large writes.
 const upkeepMax = 32 << 10
 
 var errWrite = errors.New("the proposal has a write")
 
-// IsUpkeep reports whether a proposal has only calls that any leader would log again, so that their loss costs nothing.
-// Even an idle cluster logs them: to advance its time for a read, or after an election.
+// IsUpkeep reports whether a proposal consists only of maintenance calls that any leader would log again, so that
+// losing it is harmless. Even an idle cluster logs them, to advance log time for a read or after an election.
 func IsUpkeep(payload []byte) bool {
 	return len(payload) <= upkeepMax && fsm.EachCall(payload, func(c fsm.Call) error {
 		if len(c.Args) > 0 && (string(c.Args[0]) == "SWEEPEXPIRED" || string(c.Args[0]) == "SETUNITMB") {

@@ -6,7 +6,7 @@ import (
 	"redoubt/internal/numeric/histogram"
 )
 
-// EngineFigures are the counters and measurements of a Pebble database.
+// EngineFigures holds the metrics of a Pebble database.
 type EngineFigures struct {
 	DiskBytes, Tables    uint64 // gauges from here on
 	MemTables            uint64

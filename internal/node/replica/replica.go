@@ -60,8 +60,8 @@ type Log interface {
 	SyncLate(late bool) error
 }
 
-// machineStats are the statistics of a machine. The counters include those of earlier machines, since counters must only
-// grow.
+// machineStats holds a machine's statistics. The counters include those of replaced machines, so that they never
+// decrease.
 type machineStats struct {
 	stats   fsm.Stats
 	engine  EngineFigures

@@ -127,9 +127,9 @@ func (a *admission) refusals(calls []fsm.Call, l limits) (all []resp.Reply, firs
 	return all, first
 }
 
-// A write needs room within the limit of its database, and within that of the data set. A limit is identified by the
-// number of its database, or by dataSet. That comes last, so that a write which waits for its database takes no room
-// from the other databases meanwhile.
+// A write must fit within both its database's limit and the overall limit. Limits are identified by database number, or
+// by dataSet. The overall limit is reserved last, so that a write waiting on its own database does not tie up memory
+// that other databases could use.
 const (
 	dataSet    = fsm.Databases
 	limitCount = dataSet + 1

@@ -7,9 +7,9 @@ import (
 	"redoubt/fsm"
 )
 
-// The reads of a pipeline with a write run in the log, so that the pipeline needs one sync. A costly read would hold up
-// all other clients there. It gets an attempt of its own instead, after the writes before it were applied, and before
-// those behind it are proposed. The same goes for a costly script that changes nothing.
+// The reads in a pipeline that also writes normally run in the log, so that the pipeline only needs one sync. An
+// expensive read would block all other clients there, so it gets a separate attempt, after the preceding writes are
+// applied and before the following ones are proposed. The same applies to an expensive script that changes nothing.
 
 // firstCostly returns the index of the first of these calls of a request that is to run outside the log, or -1.
 func (e *Executor) firstCostly(req *fsm.Request, calls []fsm.Call, mayBlock bool) int {
@@ -19,7 +19,7 @@ func (e *Executor) firstCostly(req *fsm.Request, calls []fsm.Call, mayBlock bool
 	return e.state.FirstCostly(req, calls, mayBlock)
 }
 
-// needsDryRun reports whether calls would be logged, and include a slow one that only another call brings into the log.
+// needsDryRun reports whether calls include a slow one that would only be logged because another call writes.
 func needsDryRun(req *fsm.Request, calls []fsm.Call) bool {
 	writes := false
 	slowRead := false

@@ -20,8 +20,9 @@ const (
 	// draftBytes is how much a call has to read to run outside the log. A smaller call keeps all nodes busy for some
 	// ten milliseconds at most.
 	draftBytes = 4 << 20
-	// draftTries is how often a call is drafted while other clients write to its keys. From the try lockFrom on, those
-	// clients have to wait, but the call may then read other keys. After the last try the call is logged as it is.
+	// draftTries limits the attempts to draft a call whose source keys keep changing. From attempt lockFrom on, those
+	// keys are locked, though the call may go on to read different ones. After the last attempt, the call is logged
+	// normally.
 	draftTries, lockFrom = 5, 2
 	// lockRenewal is the interval at which a lock is renewed. It is well below the lease of a lock.
 	lockRenewal = 4 * time.Second

@@ -400,8 +400,8 @@ func (e *Executor) isHalted(req *fsm.Request) bool {
 	return e.group.Halt() != nil && slices.ContainsFunc(req.Calls, e.isEmbargoed)
 }
 
-// isEmbargoed reports whether a call has to wait for the end of the embargo. The founders must be able to log in, so
-// the calls with which a node reads and initializes the users pass.
+// isEmbargoed reports whether a call must wait until a restored cluster may serve. Initial members must be able to
+// authenticate, so the internal calls that read and initialize users are exempt.
 func (e *Executor) isEmbargoed(c fsm.Call) bool {
 	const ownUsers = command.WriteSystem | command.Internal
 	spec := e.table.Find(c.Args)

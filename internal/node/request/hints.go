@@ -12,10 +12,10 @@ import (
 )
 
 const (
-	// busyAfter is how many requests of a kind must change something in a row before the next one is logged without a
-	// try. A failed try costs microseconds, and a needless entry a sync of the disk.
+	// busyAfter is the number of consecutive requests of one kind that must change something before the next is logged
+	// without a tentative run. A failed tentative run costs microseconds, whereas an unnecessary entry costs a sync.
 	busyAfter = 7
-	// slowRun is the run time from which a single request that changes something has that effect.
+	// slowRun is the execution time above which a single request that changes something marks its kind as busy.
 	slowRun = 500 * time.Microsecond
 	// hintSlots is the size of the tables of hints.
 	hintSlots = 1 << 12
@@ -54,9 +54,9 @@ func hintOf(table *command.Table, req *fsm.Request) hint {
 // hints predict whether a request will change nothing. A wrong prediction costs time, and never changes a reply. The
 // tables are indexed by hashes, and an entry replaces any other in its slot.
 type hints struct {
-	// busy has kinds, each with the number of its last requests that have all changed something.
+	// busy stores a request kind together with the number of its consecutive requests that changed something.
 	busy [hintSlots]atomic.Uint64
-	// idle has the keys whose last request has changed nothing, so that a busy queue does not hide an empty one.
+	// idle stores the keys whose last request changed nothing, so that a busy queue does not mask an empty one.
 	idle [hintSlots]atomic.Uint64
 }
 

@@ -95,8 +95,8 @@ func (w *Writer) execute(req *fsm.Request, next attempt) error {
 	return w.drive(req, next(req), next)
 }
 
-// drive continues a request whose previous attempt had the outcome out. It is the only function that acts on
-// outcomes. It does not block if out has ended the request.
+// drive makes further attempts until a request is complete, starting from the outcome of the previous one. It is the
+// only function that acts on outcomes, and does not block if out is final.
 func (w *Writer) drive(req *fsm.Request, out outcome, next attempt) error {
 	skipped := false
 	for {
@@ -137,7 +137,7 @@ func (w *Writer) drive(req *fsm.Request, out outcome, next attempt) error {
 				req.LeaveRest()
 			}
 			for range req.Calls[len(req.Replies):] {
-				// returning the error would deny that the earlier calls were executed
+				// Returning the error would wrongly imply that the earlier calls were not executed.
 				req.Replies = append(req.Replies, nodeinfo.ErrorReply(out.err))
 			}
 			out = outcome{kind: answered}
@@ -235,7 +235,7 @@ func (p *part) Called(call, db int, args [][]byte, reply *resp.Reply) {
 	p.tracer.Called(p.indexes[call], db, args, reply)
 }
 
-// blocker is a state of the keyspace that keeps a call from being executed for a while.
+// blocker is a temporary condition that prevents a call from executing.
 type blocker struct {
 	// changed returns a channel that is closed when another attempt may succeed, or nil if one may succeed now. It is
 	// not called before the request waits, because outcomes are also made by callbacks that must not block.

@@ -70,8 +70,8 @@ func (r *reader) isLocal(req *fsm.Request) bool {
 	return (r.local || req.Local) && !req.Latest && req.Tentative == fsm.TryNothing
 }
 
-// wouldWrite reports whether tentative writes would change the state of this node as it is, and sets NeedsLog if so.
-// Such writes go to the log without waiting for a read barrier first.
+// wouldWrite reports whether the tentative writes would change the local state, and sets NeedsLog if so. They can then
+// go straight to the log without a read barrier.
 func (r *reader) wouldWrite(req *fsm.Request) bool {
 	probe := fsm.Request{
 		Calls:     slices.Clone(req.Calls),

@@ -7,9 +7,8 @@ import (
 	"redoubt/internal/redis/slots"
 )
 
-// The state machine refuses or postpones a call on a slot that the shard cannot serve. A node looks at the slots before
-// it logs a request, so that such calls cost no log entries. That also lets a read between writes wait for a slot,
-// which it cannot do in the log.
+// The state machine rejects or postpones calls on slots that the shard cannot serve. Checking before proposing avoids
+// wasting log entries on them. It also lets a read between writes wait for a slot, which is impossible in the log.
 
 // slotState is what becomes of a call because of its slot.
 type slotState uint8
@@ -49,8 +48,8 @@ func (e *Executor) servesAll(calls []fsm.Call) bool {
 	return true
 }
 
-// bindToSlot makes a transaction depend on the slot of its keys. Otherwise its writes without keys would be executed
-// although its reads, of which only this node knows, are redirected.
+// bindToSlot makes a whole transaction conditional on the slot of its keys. Its reads are not logged, so its keyless
+// writes would otherwise execute even though the reads were redirected.
 func (e *Executor) bindToSlot(req *fsm.Request) {
 	req.HasSlot = false
 	o := e.writer.State.Ownership()

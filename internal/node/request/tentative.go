@@ -8,9 +8,9 @@ import (
 	"redoubt/internal/command"
 )
 
-// Workers poll their queues with pops and scripts, most of which change nothing. Such a request is first tried as a
-// linearizable read: see fsm.Tentative. If it reaches its end without a change, the log would have given the same
-// replies at that moment. Otherwise nothing has happened, and the whole request is logged.
+// Workers poll queues with pops and scripts that usually change nothing, so such a request is first tried as a
+// linearizable read: see fsm.Tentative. If it completes without a change, the log would have produced the same replies
+// at that point. Otherwise it has had no effect, and the whole request is logged.
 
 // tryAsRead is Do for a request that may change nothing. Unless done is set, the request has to be logged.
 func (e *Executor) tryAsRead(req *fsm.Request, h hint) (done bool, err error) {

@@ -11,10 +11,11 @@ import (
 	"redoubt/internal/shard"
 )
 
-// tenurePoll is how often a waiting request checks whether the doubt has ended.
+// tenurePoll is how often a waiting request checks whether the shard's ownership has been confirmed.
 const tenurePoll = 10 * time.Millisecond
 
-// Tenure tells whether another cluster may serve the slots of this one. repair.Repairer documents the methods.
+// Tenure reports whether this shard may have been replaced by another cluster that now serves its slots. See
+// repair.Repairer for the methods.
 type Tenure interface {
 	Doubts() bool
 	Awaited() string
@@ -25,12 +26,13 @@ func (e *Executor) lacksTenure() bool {
 	return e.tenure != nil && (e.tenure.Doubts() || e.tenure.Awaited() != "" || e.tenure.IsDownFor(e.writer.Timeout))
 }
 
-// needsTenure exempts the steps of shards, which end the doubt.
+// needsTenure reports whether a call requires confirmed ownership. Shard protocol steps are exempt, since they provide
+// the confirmation.
 func (e *Executor) needsTenure(c fsm.Call) bool {
 	return e.isEmbargoed(c) && (len(c.Args) == 0 || string(c.Args[0]) != shard.StepCommand)
 }
 
-// awaitTenure waits while the node doubts that the slots are still those of its shard.
+// awaitTenure waits until the node is sure that its shard still owns its slots.
 func (e *Executor) awaitTenure(req *fsm.Request) error {
 	if !e.lacksTenure() || !slices.ContainsFunc(req.Calls, e.needsTenure) {
 		return nil
@@ -52,7 +54,8 @@ func (e *Executor) awaitTenure(req *fsm.Request) error {
 	return nil
 }
 
-// isNoACL lets a new home get its users before it passes them on to all shards.
+// isNoACL reports whether a call is anything but an ACL command. ACL commands are let through so that a new home shard
+// can be given its users before it copies them to all shards.
 func (e *Executor) isNoACL(c fsm.Call) bool {
 	spec := e.table.Find(c.Args)
 	return spec == nil || !strings.HasPrefix(spec.Name, "ACL ")
@@ -75,8 +78,8 @@ func (e *Executor) awaitConfirmation() error {
 	return nil
 }
 
-// hadTenure reports whether the replies of an executed request count. Since the request was admitted, the process may
-// have been frozen, or have learned from its log that it is a shard.
+// hadTenure reports whether an executed request's replies may be returned. Since admitting the request, the process may
+// have been suspended, or may have learned from its log that it is a shard.
 func (e *Executor) hadTenure(req *fsm.Request) bool {
 	if e.tenure == nil || !e.tenure.Doubts() || !e.needsConfirmation(req) {
 		return true
@@ -88,7 +91,8 @@ func (e *Executor) hadTenure(req *fsm.Request) bool {
 	return o == nil || !o.Suspended
 }
 
-// needsConfirmation exempts local reads, which may be stale, and work without a leader.
+// needsConfirmation reports whether a request must wait for ownership to be confirmed. Local reads are exempt, since
+// they may be stale and must work without a leader.
 func (e *Executor) needsConfirmation(req *fsm.Request) bool {
 	return (hasWrite(req) || !e.reader.isLocal(req)) && slices.ContainsFunc(req.Calls, e.needsTenure)
 }

@@ -43,8 +43,8 @@ type Writer struct {
 	proposals sync.Pool // of *raftnode.Proposal
 }
 
-// WriteChore executes writes that the node has chosen by looking at its state, such as evictions. A corrupt node may
-// remain the leader for a while, and must not make such choices for the others.
+// WriteChore executes maintenance writes, such as evictions, that the node has derived from its own state. A corrupt
+// node can remain the leader for a while, and must not make such decisions for the cluster.
 func (w *Writer) WriteChore(req *fsm.Request) error {
 	if w.Group.Corrupt() != "" {
 		return nodeinfo.ErrCorrupt

@@ -105,8 +105,9 @@ const (
 	backoffFactor = 32
 )
 
-// closedLoop recognizes a few writers that return as soon as they are answered. Their number stays close below its
-// peak. If calls arrive at their own pace, that number varies more, and any wait for all writers makes it rise.
+// closedLoop detects a small, fixed set of writers that each send the next write as soon as they get a reply. Their
+// number stays close to its peak. With open-loop arrivals it varies more, and waiting for every writer only makes it
+// grow.
 type closedLoop struct {
 	peak         int
 	commits      int           // since the writers were last above the peak, or below half of it
