@@ -2,9 +2,9 @@ package wire
 
 import "slices"
 
-// During a rollover, Secrets also has the secrets that were the first one earlier. The lack of a secret counts as the
-// secret noSecret, so that introducing and removing a secret are rollovers too. The methods in this file accept nil,
-// which stands for a node that has only noSecret.
+// During a rollover, Secrets also retains the previous primary secrets. Having no secret is represented by noSecret, so
+// adding or removing a secret is also a rollover. The methods in this file accept a nil receiver, which represents a
+// node with only noSecret.
 
 // WithRollover makes s keep each replaced secret until Forget, beginning with the result of Used in an earlier process.
 // It returns the Secrets, or new ones if they are nil and a former secret has to be kept.

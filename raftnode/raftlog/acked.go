@@ -37,13 +37,12 @@ type acknowledgement struct {
 	walBytes   int64  // how much of it is durable
 }
 
-// ackFile is a file that records what is durable before the acknowledgement is sent. A write-ahead log alone
-// can't show that its last record is missing: a record that was cut off, overwritten or damaged looks like
-// one that was never completed.
+// ackFile records the durable end of the log before it is acknowledged. A WAL alone cannot reveal the loss of its last
+// record, because a truncated or damaged record looks just like one that was never completed.
 //
-// The file is not synced with each record, which would cost as much as the sync of the log. It loses nothing
-// if the process is killed, and at most the records of ackedSyncInterval in a power failure. It never claims
-// more than the log has on disk. See ADR 10.
+// Syncing this file on every update would double the cost of an append. It survives a process crash, and a power
+// failure loses at most ackedSyncInterval of updates. It may thus lag behind the log, but never claims more than the
+// log has on disk. See ADR 10.
 type ackFile struct {
 	synced func() (wal uint64, bytes int64) // returns how far the write-ahead log is durable
 

@@ -12,9 +12,9 @@ import (
 	"redoubt/internal/cluster/history"
 )
 
-// durableIndex has the last entry that a majority is known to have synced, and the last write up to there. Raft has no
-// need to store them, but after a restart nothing else proves that the entries beyond the state were acknowledged. They
-// are written with the next append.
+// durableIndex tracks the last entry that a majority is known to have synced, and the last client write up to that
+// entry. Raft does not need them, but after a restart they are the only proof that entries beyond the applied state
+// were acknowledged. They are stored with the next append.
 type durableIndex struct {
 	mu        sync.Mutex
 	index     uint64

@@ -101,11 +101,11 @@ func (l *Log) Sync() error {
 	return l.acked.advance(end, nil)
 }
 
-// Incomplete returns 0 if the log has everything that this node has acknowledged. Otherwise a power failure may have
-// cut off its end, and the log is complete as soon as it has an entry of the returned term or a later one.
+// Incomplete returns 0 if the log contains everything that this node has acknowledged. Otherwise a power failure may
+// have truncated it, and it becomes complete once it contains an entry from the returned term or later.
 //
-// The lost entries came from the leader of the term in which the power failed, since a new term is always synced, and
-// with it all that was written before. A later leader has what was committed until then.
+// A new term is always synced along with everything before it, so the lost entries came from the leader at the time of
+// the failure. Any later leader holds those that were committed.
 func (l *Log) Incomplete() (until uint64) {
 	l.mu.Lock()
 	until, last := l.lostUntil, l.last

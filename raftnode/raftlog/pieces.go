@@ -19,13 +19,13 @@ import (
 	"redoubt/internal/system/memory"
 )
 
-// The data of an entry are written once, to Pebble's write-ahead log (WAL), and stay there until the entry is
-// truncated. As part of a row they would be copied to a memtable and written again to a table, only to be deleted soon.
+// Stored in a row, entry data would be written to Pebble's write-ahead log (WAL), copied to a memtable and written
+// again to an sstable, only to be deleted soon afterwards. Instead it is written once, to the WAL, and stays there
+// until the entry is truncated.
 //
-// They are written in pieces. A piece is two records of a batch that Pebble logs and otherwise ignores: a head with
-// index, term and offset, and the bytes. The entry's row follows them, and alone says that the entry exists. Entries
-// with the same index and term have the same data, so pieces that a crash or another leader has left behind mislead
-// nobody.
+// The data is split into pieces. Each piece is a pair of log-only batch records: a header with the index, term and
+// offset, followed by the bytes. The entry's row comes last, and only the row makes the entry exist. Entries with the
+// same index and term are identical, so pieces left behind by a crash or a previous leader are harmless.
 const (
 	// minPiecesBytes is the smallest entry whose data are written in pieces. Smaller entries cost little in tables.
 	minPiecesBytes = 512

@@ -24,10 +24,10 @@ const (
 
 var walZeroes [walFillBytes]byte
 
-// walFS is the file system of the log engine. It overwrites write-ahead logs that were filled with zeroes. A
-// sync then writes only data. If the file grew with each write, a sync would also have to write its size and
-// block map, which is one more disk operation. Pebble treats zeroes as the end of a log, and reuses old logs
-// in the same way. Logs that entries still need are put aside: see keptWALs.
+// walFS is the file system for the log's Pebble database. It fills WAL files with zeroes in advance, so that a sync
+// only has to write data; syncing a growing file takes an extra disk operation for its size and block map. Pebble
+// treats zeroes as the end of a WAL, and recycles old files in the same way. Files that still hold entry data are set
+// aside: see keptWALs.
 type walFS struct {
 	vfs.FS
 	syncs *walSyncs

@@ -28,11 +28,11 @@ func (e *DamageError) Error() string {
 // Is makes the error match redoubt.ErrDamaged.
 func (*DamageError) Is(target error) bool { return target == damage.Err }
 
-// The format of Pebble's write-ahead log, as far as it is needed here. It consists of blocks of 32 KiB, and
-// they of chunks. A chunk has a CRC (4 bytes), a length (2), a type (1), the number of the log (4), with some
-// types a sync offset (8), and data. A remainder of a block that is too short for a header stays empty. A log
-// that was closed ends with a header without data, which has the number of the next log. Behind the end of any other
-// log is what the file had before it was reused: values of clients, which can be any bytes.
+// These constants describe the parts of Pebble's WAL format that this package needs. A WAL consists of 32 KiB blocks,
+// which are divided into chunks. A chunk holds a CRC (4 bytes), a length (2), a type (1), the log number (4), for some
+// types a sync offset (8), and data. Block tails too short for a header are left empty. A closed WAL ends with an empty
+// chunk that carries the next log number. Any other WAL is followed by the recycled file's old contents, which include
+// arbitrary client data.
 const (
 	walBlock        = 32 << 10
 	walLegacyHeader = 7  // of chunks of types 1 to 4, which have no number. Pebble reads them, but writes none here.
@@ -44,11 +44,10 @@ const (
 	walNumberOffset = 7
 )
 
-// checkWALs checks the write-ahead logs before Pebble reads them. Pebble can tell damage from an interrupted
-// write only if a later block shows that there must have been more, and takes some kinds of damage for the
-// regular end. Here a log must reach at least to its acknowledged end.
+// checkWALs verifies that the WALs reach their acknowledged end, before Pebble reads them. Pebble can only distinguish
+// damage from a torn write if a later block proves that more was written, and it mistakes some damage for a clean end.
 //
-// It also makes them durable. Pebble does that for the rows that it reads there, but not for the data of their entries.
+// It also syncs the files. Pebble makes the recovered rows durable, but not the entry data that they refer to.
 func checkWALs(fs vfs.FS, dir string, a acknowledgement) error {
 	names, err := fs.List(dir)
 	if err != nil {

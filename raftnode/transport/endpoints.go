@@ -5,10 +5,9 @@ import (
 	"net"
 )
 
-// A node advertises an address, and listens at an endpoint, which is an IP address with a port. A name server may give
-// the former endpoint of a node for a while, or none. So every stream also tries the endpoint from which the node has
-// connected, and those at which others reach the node. Endpoints are only hints: the handshake decides who has
-// answered.
+// A node advertises an address, which resolves to an endpoint (an IP address and port). After the node moves, DNS may
+// return the old endpoint or nothing for a while. Dialling therefore also tries the endpoint that the node has
+// connected from, and those reported by other nodes. Endpoints are only hints; the handshake verifies who answered.
 
 // Endpoints returns the endpoints of the connected peers, by address.
 func (t Internal) Endpoints() map[string]string {

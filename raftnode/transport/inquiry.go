@@ -28,9 +28,9 @@ type reception struct {
 	called func(Hello)
 }
 
-// SetReception makes the transport answer inquiries, also before Start. called is set while the node runs as no member.
-// It receives the hellos of the members that connect, and their streams are closed at once. If called is nil, the
-// streams wait for Start.
+// SetReception makes the transport answer inquiries, even before Start. While the node is running without being a
+// member, called receives the Hello of each member that connects, and the connection is then closed. If called is nil,
+// such connections wait for Start.
 func (t Internal) SetReception(answer func() ([]byte, error), called func(Hello)) {
 	t.reception.Store(&reception{
 		answer: answer,

@@ -19,9 +19,8 @@ const (
 	linkRetryMax = time.Second
 )
 
-// link sends the frames of one class to one peer. Frames that arrive while one is being sent go out together.
-// Without a stream they are dropped: raft and the other callers repeat what matters, and old messages would
-// only delay new ones.
+// link sends the frames of one class to one peer, batching those that queue up during a write. Frames are dropped while
+// there is no connection: callers retransmit what matters, and stale frames would only delay new ones.
 type link struct {
 	ctx     context.Context // ends when the peer is removed
 	to      target

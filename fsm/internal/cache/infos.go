@@ -39,9 +39,9 @@ type infoShard struct {
 	count int       // of fingerprints
 }
 
-// Fingerprint stands for a key and its space. The first half selects the shard. The second half selects the
-// set in the shard and identifies the key there. With only 64 bits in all, a node that writes new keys all day
-// would confuse two keys within some years.
+// Fingerprint identifies a key and its space. The first word selects the shard; the second selects the set within the
+// shard and identifies the key there. With only 64 bits in total, a node that constantly writes new keys would see a
+// collision within a few years.
 type Fingerprint [2]uint64
 
 // infoSet is one bucket of a shard, and takes two pages of memory. Small buckets would fill unevenly, and drop rows

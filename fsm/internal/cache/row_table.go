@@ -12,21 +12,19 @@ import (
 	"redoubt/internal/datatype"
 )
 
-// A rowTable stores rows where the garbage collector does not look.
+// A rowTable stores rows in memory that the garbage collector does not scan.
 //
-// The collector follows every pointer in every cycle. With an object for each row, marking millions of rows takes
-// longer than serving them. So a row is a cell in a slab, which is one allocation without pointers, and the index
-// refers to cells by number. A cell consists of a header, the key, and the value if that is short. A long value stays
-// in the allocation in which it has arrived, which the collector marks without reading it.
+// With one heap object per row, marking millions of rows would cost more than serving them. Each row is therefore a
+// cell in a pointer-free slab, and the index refers to cells by number. A cell holds a header, the key and, if it is
+// short, the value. A long value stays in its original allocation, which the collector marks without scanning.
 //
-// Cells of the same size form a class. Two invariants keep the memory compact and its readers safe:
+// Cells of the same size form a size class. The invariants are:
 //
-//   - A class has no gaps. Removing a cell moves the last one into its place, and frees the last slab once that is
-//     empty. Nothing has to be defragmented when the sizes of values shift.
-//   - Cells are overwritten and moved, so no slice of a slab may outlive the lock of the shard. Readers get a copy of
-//     a short value (cell.export). They share a long value, which is immutable and is freed by the collector alone.
-//
-// A table has at most one row for an ID.
+//   - A class has no holes. Removing a cell moves the last one into its place, and frees the last slab once it is
+//     empty, so there is never anything to defragment.
+//   - Since cells are overwritten and moved, slices into a slab are only valid while the shard is locked. Readers get a
+//     copy of a short value (cell.export). Long values are immutable and garbage collected, so they are shared.
+//   - A table holds at most one row per ID.
 type rowTable struct {
 	index     IDTable[cellRef]
 	classes   []class // by number

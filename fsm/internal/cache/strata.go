@@ -6,11 +6,12 @@ import (
 	"redoubt/internal/datatype"
 )
 
-// A stratum is one bucket of a shard's history together with the same part of the shard's table. Hashes choose both, so
-// the keys of a stratum are a uniform sample of all that are known, whatever their databases, slots and expiry times.
+// Eviction samples keys by stratum: one bucket of a shard's usage history plus the corresponding part of its row table.
+// Both are selected by hash, so a stratum is a uniform sample of the tracked keys, regardless of database, slot and
+// expiry time.
 //
-// The keys that a search wants may be few among millions. So a visit notes which classes of keys the stratum lacks, and
-// searches for those skip it until it gains a key.
+// Evictable keys may be a handful among millions. Each visit therefore records which classes of key the stratum lacks,
+// and searches for those classes skip it until it gains a key.
 
 // Classes is a set of classes of evictable keys. Its low bits are a keyspace.DatabaseSet.
 type Classes uint32

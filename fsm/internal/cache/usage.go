@@ -119,9 +119,9 @@ func (u *usage) coldness(r *UsageRecord, lfu bool) int64 {
 	return coldness
 }
 
-// dispensability orders keys by how soon a full history forgets them. Under LRU most keys are never used a second
-// time. If such keys displaced the others, a history that holds only some keys would protect far fewer popular keys
-// than Redis does. Databases with different policies share the history, so they are all judged in this way.
+// dispensability ranks the keys that a full history drops first. Under LRU, most keys are only used once. If they
+// displaced the others, a partial history would protect far fewer popular keys than Redis does. The history is shared
+// by databases with different policies, so all use this ranking.
 func (u *usage) dispensability(r *UsageRecord) int64 {
 	if u.policies.Load().onlyLFU {
 		return u.coldness(r, true)

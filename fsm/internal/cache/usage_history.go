@@ -9,12 +9,12 @@ import (
 	"redoubt/internal/datatype"
 )
 
-// usageHistory keeps the usage of the keys of one shard that are not in the cache, so that eviction tells hot keys from
-// cold ones at any ratio of data to cache. A key is in the cache or here, never in both. Only keys that the policy may
-// evict are recorded. The lock of the shard guards the history.
+// usageHistory retains access statistics for a shard's uncached keys, so that eviction can tell hot keys from cold ones
+// however small the cache is. A key is tracked either here or in the cache, never in both, and only evictable keys are
+// recorded. The shard's lock protects the history.
 //
-// While there is room, a record also has the name of its key, so that the key is evicted without a search in the
-// engine. A full bucket drops names first, and then records: see usage.dispensability.
+// Space permitting, a record also stores the key name, which saves a Pebble seek when the key is evicted. A full bucket
+// drops names first, and then records: see usage.dispensability.
 type usageHistory struct {
 	buckets []bucket // nil until the first record
 }

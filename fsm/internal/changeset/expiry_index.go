@@ -9,12 +9,11 @@ import (
 	"redoubt/fsm/internal/layout"
 )
 
-// expiryIndex has the rows of a Set that expire, in the order of the engine. It keeps outdated rows, so every hit
-// must be verified by a lookup. Only the writer uses it.
+// expiryIndex indexes a Set's expiring rows in Pebble's order. Stale entries are not removed, so every hit must be
+// verified by a lookup. Only the writer uses it.
 //
-// Rows are put in order as late as possible, because a write buffer may have half a million of them, and all calls wait
-// while the writer sorts. A search moves the added rows to heaps, and from there to the tree only those that it
-// reaches.
+// Sorting is lazy, because a write buffer can hold half a million such rows and sorting them blocks all writes. A
+// search moves newly added rows into heaps, and only moves those that it reaches into the tree.
 type expiryIndex struct {
 	earliest int64                  // not later than any expiry time in the set
 	added    []addedExpiry          // since the last search

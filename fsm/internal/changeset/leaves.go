@@ -7,9 +7,9 @@ import (
 	"redoubt/internal/datatype/btree"
 )
 
-// Every push to a list or a stream makes a new leaf, which the next push replaces. Such leaves are built in buffers
-// that the set lends. A buffer returns when its leaf is replaced for good, unless somebody may still refer to it:
-// replies, cursors and scripts point into the leaves that they have read.
+// Every push to a list or stream creates a new leaf page, which the next push replaces. To avoid that garbage, such
+// leaves are built in pooled buffers. A buffer returns to the pool when its leaf is irrevocably replaced, unless a
+// reply, cursor or script may still point into it.
 
 // readers counts those who may refer to the bytes of a page.
 type readers uint8
@@ -27,9 +27,9 @@ func (c *Change) ReadPage() *datatype.Row {
 	return c.Row.OrNil()
 }
 
-// Recycle gives up what the last ReadPage has returned, and returns a buffer for the leaf that SetPage stores next. It
-// returns nil for a leaf that is changed for the first time or has other readers, because the buffer would hardly
-// return.
+// Recycle releases the result of the last ReadPage, and returns a buffer for the leaf that SetPage will store next. It
+// returns nil if the leaf is being changed for the first time or has other readers, since the buffer would be unlikely
+// to return to the pool.
 func (s *Set) Recycle(c *Change) []byte {
 	if !c.Dirty || c.readers != oneReader {
 		return nil

@@ -334,9 +334,9 @@ func (d rangeDeletion) ranges() (out []layout.KeyRange) {
 	return out
 }
 
-// Drain moves the changes to a write buffer and resets the set. It calls moved with each dirty change, in the order in
-// which they were added. A large set hands its memory on as it goes, so that one call's keys are never in both sets.
-// A page of a dropped collection counts as deleted.
+// Drain moves the changes into a write buffer and resets the set, calling moved for each dirty change in insertion
+// order. A large set transfers its memory incrementally, so that the keys are never held twice. Pages of dropped
+// collections are treated as deleted.
 func (s *Set) Drain(heir *Set, moved func(*Change)) {
 	heir.dropped = append(heir.dropped, s.dropped...)
 	heir.bytes += int64(len(s.dropped)) * rangeDeletionBytes

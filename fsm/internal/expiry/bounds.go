@@ -88,9 +88,9 @@ func (b *Bounds) Tighten(src Source, ks *keyspace.State) (first Cursors, err err
 	return first, nil
 }
 
-// firstStored returns the first row in the engine's expiry table of a database that the buffers have not changed, or a
-// row with the highest time. From the time enough on it accepts any row, because the buffers may have changed all of
-// them.
+// firstStored returns the first row in a database's stored expiry table that the write buffers have not superseded, or
+// a row with the maximum time. The buffers may have superseded every row, so the search also stops at any row that
+// expires at or after enough.
 func (b *Bounds) firstStored(src Source, db int, space uint32, enough int64) (layout.ExpiryRow, error) {
 	from := b.cursors[db]
 	if bound := b.Earliest(db); from.Space != space || from.At < bound {

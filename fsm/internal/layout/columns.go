@@ -8,11 +8,11 @@ import (
 // slotsPerColumn divides the rows of a space, and their parts, into eight columns.
 const slotsPerColumn = Slots / 8
 
-// ColumnEnd returns the exclusive end of the column that contains an engine key or a bound of a range.
+// ColumnEnd returns the exclusive end of the column that contains a Pebble key or range bound.
 //
-// Columns are fixed ranges of keys, at whose ends Pebble's files should end. A compaction takes all files that overlap
-// each other. If each write buffer were cut at other keys, that would be the whole state, and the disk would need room
-// for a second one. Columns are not part of the stored format.
+// Columns are fixed key ranges at whose boundaries sstables are split. A compaction includes all transitively
+// overlapping files, so if each write buffer were split at different keys, it would cover the whole state and need disk
+// space for a second copy. Columns are not part of the on-disk format.
 func ColumnEnd(key []byte) []byte {
 	var prefix [SpacePrefix + 2]byte
 	copy(prefix[:], key)

@@ -10,9 +10,9 @@ import (
 	"redoubt/internal/redis/slots"
 )
 
-// Fit returns the longest start of a range whose rows and bytes do not exceed those of limit, but at least one slot,
-// and its size. Home keys count as rows without bytes, because each round has to pass them. They count as
-// expiring, so that the size still shows whether all keys that move do.
+// Fit returns the longest prefix of a slot range that fits within limit, but at least one slot, and its size. Home keys
+// count as zero-byte rows, because every round has to scan past them. They also count as expiring, so that the result
+// still shows whether all migrating keys have a TTL.
 func (s *Snapshot) Fit(r slots.Range, limit keyspace.Size) (slots.Range, keyspace.Size, error) {
 	var fitting, size keyspace.Size // without and with the current slot
 	fit, current := r, r.First

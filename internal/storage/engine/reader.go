@@ -41,9 +41,8 @@ func (r Reader) NewIter(options *pebble.IterOptions) (_ *Iterator, err error) {
 	return &Iterator{it: it}, nil
 }
 
-// Iterator is a pebble.Iterator that ends for good at its first error or panic, which Error and Close return. Pebble
-// itself clears an error at each seek, so a caller that seeks again would take unreadable rows for absent ones. The
-// methods are those of pebble.Iterator.
+// Iterator wraps a pebble.Iterator and makes its first error or panic sticky; Error and Close return it. Pebble clears
+// the error on each seek, so a caller that seeks again would mistake unreadable rows for missing ones.
 type Iterator struct {
 	it  *pebble.Iterator
 	err error
