@@ -28,7 +28,7 @@ type (
 	Position = keyspace.Position
 	// Settings are what CONFIG SET changes for the whole cluster. They are part of the state.
 	Settings = keyspace.Settings
-	// Fsync says when the nodes sync their logs.
+	// Fsync indicates when the nodes sync their logs.
 	Fsync = keyspace.Fsync
 	// EventClass is a set of classes of keyspace events, and of the two kinds of channels for them.
 	EventClass = keyspace.EventClass

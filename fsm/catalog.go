@@ -32,7 +32,7 @@ type (
 	UserRow = catalog.UserRow
 )
 
-// Programs has the numbers of scripts and libraries.
+// Programs holds the numbers of scripts and libraries.
 type Programs = catalog.Programs
 
 // Script returns the text of the script with a SHA-1. The text must not be changed.

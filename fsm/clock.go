@@ -9,10 +9,10 @@ import (
 // the time of day, and that offset is part of the state: see docs/adr/0002-log-entries-and-time.md. Rows store log
 // times, which commands convert to and from the times of day that clients use.
 
-// ToClock returns the time of day at a time of the log.
+// ToClock converts a log time to the time of day.
 func (tx *Txn) ToClock(at int64) int64 { return datatype.ShiftTime(at, -tx.ks.Ahead) }
 
-// FromClock returns the time of the log at a time of day.
+// FromClock converts a time of day to log time.
 func (tx *Txn) FromClock(at int64) int64 { return datatype.ShiftTime(at, tx.ks.Ahead) }
 
 // callClock decides which keys have expired for a call.
@@ -55,8 +55,7 @@ func (c *callClock) hasExpired(expireAt int64) bool { return expireAt != 0 && c.
 // docs/adr/0002-log-entries-and-time.md.
 
 // adoptedLeadMax is by how many microseconds the timestamps of another shard may be ahead and still be adopted.
-// Timestamps nearly stand still until the time of the log has caught up, so a shard must not follow clocks that are
-// plainly wrong.
+// Timestamps nearly stand still until log time has caught up, so a shard must not follow clocks that are plainly wrong.
 const adoptedLeadMax = 2_000_000
 
 // Timestamp returns the time of day in microseconds, which is later than that of all calls that ended before. elapsed

@@ -133,7 +133,7 @@ func loadCost(size int64) int64 { return max(size-btree.PageBytes, 0) / loadedBy
 func (tx *Txn) Cost() int64 { return tx.cost.ofCall }
 
 // AddCost adds the cost of work on a value, besides its lookup and storage. When the cost exceeds its limit, a call in
-// the log is refused, and a read continues on a snapshot.
+// the log is rejected, and a read continues on a snapshot.
 func (tx *Txn) AddCost(units int64) {
 	if !tx.cost.add(units) {
 		return

@@ -15,7 +15,7 @@ import (
 // internal/datatype. A new type needs no alias; its commands use StoreOf.
 
 type (
-	// Packing has the sizes up to which Redis keeps values in their compact encodings.
+	// Packing holds the sizes up to which Redis keeps values in their compact encodings.
 	Packing = datatype.Packing
 	// HashValue is the hash at a key.
 	HashValue = hashtype.Value
@@ -37,7 +37,7 @@ type (
 	HashWalk = zsettype.HashWalk
 	// StreamValue is the stream at a key.
 	StreamValue = streamtype.Value
-	// StreamID is the id of a stream entry.
+	// StreamID is the ID of a stream entry.
 	StreamID = streamtype.ID
 	// StreamEntry is an entry of a stream.
 	StreamEntry = streamtype.Entry
@@ -53,14 +53,14 @@ type (
 	ProducedEntry = streamtype.ProducedEntry
 	// StreamReferences finds the entries that consumer groups still need.
 	StreamReferences = streamtype.References
-	// StreamTrim says which entries StreamValue.TrimReferences deletes.
+	// StreamTrim indicates which entries StreamValue.TrimReferences deletes.
 	StreamTrim = streamtype.TrimOptions
 )
 
 // DefaultPacking has Redis's defaults.
 var DefaultPacking = datatype.DefaultPacking
 
-// MaxStreamID is the highest possible id.
+// MaxStreamID is the highest possible ID.
 var MaxStreamID = streamtype.MaxID
 
 // Hash returns the hash at a key. row is its row, of Kind Hash, or nil.

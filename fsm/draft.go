@@ -83,7 +83,7 @@ type draftPage struct {
 }
 
 const (
-	// draftIndex replaces the log index in a Draft, so that the draft's collections get distinct ids.
+	// draftIndex replaces the log index in a Draft, so that the draft's collections get distinct IDs.
 	draftIndex = 1<<(64-collectionCounterBits) - 1
 	// draftWatchedMax is how many keys a Draft may look up. All of them are compared in one call of the log.
 	draftWatchedMax = 10_000
@@ -91,7 +91,7 @@ const (
 	draftCostMax = 10 * unitCostMax
 	// draftInlineMax is the size of a string that needs no pieces.
 	draftInlineMax = 64 << 10
-	// pieceBytes is about the size of a piece. Other calls wait while it is logged and applied.
+	// pieceBytes is roughly the size of a piece. Other calls wait while it is logged and applied.
 	pieceBytes = 1 << 20
 )
 
@@ -102,7 +102,7 @@ const (
 // others. With a nil emit, Pieces returns all of them. An error of emit ends the call, and is returned. If the machine
 // is interrupted, Draft may return while emit is still running.
 //
-// The caller has to send the Reply of the result, or to drop it.
+// The caller must send the Reply of the result, or to drop it.
 func (m *Machine) Draft(req *Request, emit EmitPiece) (made *Draft, _ error) {
 	if err := m.store.Enter(); err != nil {
 		return nil, err
@@ -300,7 +300,7 @@ func (d *Draft) collect(tx *Txn) bool {
 	return collection == 0 || isDraftCollection(collection)
 }
 
-// isDraftCollection reports whether a Draft has made the collection with an id.
+// isDraftCollection reports whether a Draft has made the collection with an ID.
 func isDraftCollection(id uint64) bool { return id>>collectionCounterBits == draftIndex }
 
 // DB returns the database of the large value.
@@ -594,7 +594,7 @@ func (m *Machine) Released() <-chan struct{} {
 	return m.lock.wait()
 }
 
-// lockSignal tells waiters when locked keys are released. The lock of the store guards it.
+// lockSignal tells waiters when locked keys are released. The store's lock guards it.
 type lockSignal struct {
 	released chan struct{} // nil while no keys are locked
 }

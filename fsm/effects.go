@@ -155,7 +155,7 @@ const (
 	EventNew                             // n, not part of A
 )
 
-// Notify publishes an event of a key if the settings of the cluster include its class.
+// Notify publishes an event of a key if the cluster settings include its class.
 func (tx *Txn) Notify(class EventClass, event string, key []byte) {
 	if tx.mode == modeDraft {
 		tx.draft.events = append(tx.draft.events, draftEvent{tx.db, class, event, bytes.Clone(key)})
@@ -246,7 +246,7 @@ func (e keyEvent) appendTo(to []Message) []Message {
 	return to
 }
 
-// size returns about the memory of the messages of the event.
+// size returns roughly the memory of the messages of the event.
 func (e keyEvent) size() int64 {
 	messages := bits.OnesCount64(uint64(e.channels & (EventKeyspace | EventKeyevent)))
 	return int64(messages * (messageBytes + len(e.name) + len(e.key)))

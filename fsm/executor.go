@@ -199,8 +199,8 @@ func (x executor) readThrottled(c *Call) resp.Reply {
 	return x.readWithinQuota(c.Args)
 }
 
-// readWithinQuota is executeRead within the quota of the request. If the reply exceeds the quota and cannot be
-// deferred, this read and all later reads of the request are refused.
+// readWithinQuota is executeRead within the request's quota. If the reply exceeds the quota and cannot be deferred,
+// this read and all later reads of the request are rejected.
 func (x executor) readWithinQuota(args [][]byte) resp.Reply {
 	tx := x.tx
 	q := &tx.request.quota

@@ -65,8 +65,8 @@ func (tx *Txn) walkExpiring(db int, at int64, fn func(at int64, key []byte) bool
 	}
 }
 
-// beginMaintenance exempts a maintenance call of the leader, such as a sweep or an eviction, from the limits of a unit, and
-// reports whether the cluster version allows that. Such a call limits its own size. It must be able to delete a key
+// beginMaintenance exempts a maintenance call of the leader, such as a sweep or an eviction, from the limits of a unit,
+// and reports whether the cluster version allows that. Such a call limits its own size. It must be able to delete a key
 // of any size, because the key may have been written under a higher limit.
 func (tx *Txn) beginMaintenance() bool {
 	if tx.Version() < gate.BoundedChores {
@@ -103,11 +103,11 @@ func (m *Machine) ExpireDue(now int64) bool {
 	return due
 }
 
-// Elements of a value, such as the fields of a hash, may expire. To let sweeps find such a value, its key has a
-// companion row that expires with the first element. The companion is a system row. swapRow keeps it up to date.
+// Elements of a value, such as hash fields, may expire. To let sweeps find such a value, its key has a companion row
+// that expires with the first element. The companion is a system row. swapRow keeps it up to date.
 
-// updateFieldExpiryRow updates the companion row of a key whose first expiry time changes. A time of 0 means that no element
-// expires.
+// updateFieldExpiryRow updates the companion row of a key whose first expiry time changes. A time of 0 means that no
+// element expires.
 func (tx *Txn) updateFieldExpiryRow(key []byte, before, after int64) {
 	if before == after || tx.mode == modeDraft {
 		return
@@ -264,8 +264,8 @@ func (s *sweep) sweepKey(d *expiringKey) {
 	}
 }
 
-// isFieldExpiryRow reports whether a key belongs to the companion row of a hash with expiring fields. That row is missing if
-// the sweep has deleted the whole hash already.
+// isFieldExpiryRow reports whether a key belongs to the companion row of a hash with expiring fields. That row is
+// missing if the sweep has deleted the whole hash already.
 func (s *sweep) isFieldExpiryRow(key []byte) bool {
 	tx := s.tx
 	if !layout.IsTimesKey(key) {
@@ -357,7 +357,7 @@ type task struct {
 	key   []byte // the collection of a freeGarbage, which may have been deleted since
 }
 
-// taskKind says what a task does. The values are part of the stored format.
+// taskKind indicates what a task does. The values are part of the stored format.
 type taskKind byte
 
 const (
@@ -365,7 +365,7 @@ const (
 	stepIndexes taskKind = 'x' // builds and drops the search indexes of a database
 )
 
-// taskOutcome says how a task continues after a step.
+// taskOutcome indicates how a task continues after a step.
 type taskOutcome uint8
 
 const (

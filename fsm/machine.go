@@ -35,14 +35,14 @@ type Options struct {
 	NoCompactions   bool                    // for simulations, which have to be reproducible
 	Version         uint32                  // cluster version of a new state; 0: 1
 	UnitMB          uint32                  // Settings.UnitMB of a new state with a newer version
-	CheckMeta       func(meta []byte) error // may refuse a state by its Meta, before its rows are read
+	CheckMeta       func(meta []byte) error // may reject a state by its Meta, before its rows are read
 	Exec            Exec
 	Prefetcher      Prefetcher   // nil: nothing is read ahead
 	Clock           func() int64 // monotonic, in nanoseconds; measures whether reading ahead pays
 	Observer        Observer     // may be nil
-	// ReadTimestamp returns the time of the log for a read, in microseconds: see Internal.Timestamp. The time is odd,
-	// later than after, and was never returned before. early means that it has not come yet. If it is nil, reads may
-	// get equal times.
+	// ReadTimestamp returns log time for a read, in microseconds: see Internal.Timestamp. The time is odd, later than
+	// after, and was never returned before. early means that it has not come yet. If it is nil, reads may get equal
+	// times.
 	ReadTimestamp func(after int64) (micros int64, early bool)
 	// Panicked is called when a command has panicked. The command is undone and answered with an error. It may be nil.
 	Panicked func(cause any, stack []byte)
@@ -196,8 +196,8 @@ func (m *Machine) Meta() []byte {
 	return state.Meta
 }
 
-// Time returns the time of the log after the last applied entry, in milliseconds since 1970, and by how much
-// that is ahead of the time of day.
+// Time returns log time after the last applied entry, in milliseconds since 1970, and by how much that is ahead of the
+// time of day.
 func (m *Machine) Time() (now, ahead int64) {
 	state := m.store.RLock()
 	defer m.store.RUnlock()
@@ -228,7 +228,7 @@ func (m *Machine) Flush() error { return m.store.Flush() }
 // Durable returns a position whose effects, and all before them, survive a crash.
 func (m *Machine) Durable() (Position, error) { return m.store.Durable() }
 
-// BufferedBytes returns about how many bytes of rows the engine does not have yet.
+// BufferedBytes returns roughly how many bytes of rows the engine does not have yet.
 func (m *Machine) BufferedBytes() int64 { return m.store.BufferedBytes() }
 
 // Compact moves all rows to the last level and removes deleted rows. It reads and writes the whole state, while calls
@@ -254,8 +254,8 @@ func (m *Machine) Digest() (uint64, error) { return m.store.Digest() }
 // when the machine is closed.
 func (m *Machine) WarmCache() { m.store.WarmCache() }
 
-// WarmInfos loads the sizes and hashes of all rows if the rows themselves do not fit into the cache. It returns at once
-// if there is nothing to do, so it can be called periodically. Only one goroutine may call it.
+// WarmInfos loads the sizes and hashes of all rows if the rows themselves do not fit into the cache. It returns
+// immediately if there is nothing to do, so it can be called periodically. Only one goroutine may call it.
 func (m *Machine) WarmInfos() { m.store.WarmInfos() }
 
 // Inspect returns the position and Meta of the state in a directory that no machine has open.
@@ -270,7 +270,7 @@ func Verify(fs vfs.FS, dir string) error { return store.Verify(fs, dir) }
 // VerifyTable checks the blocks of a file of the state if it is a table.
 func VerifyTable(fs vfs.FS, path string) error { return store.VerifyTable(fs, path) }
 
-// Internal returns the methods that are no part of the API.
+// Internal returns the methods that are not part of the API.
 func (m *Machine) Internal() interface {
 	TakeReads(sampling bool) (samples []byte)
 	CountReads(samples []byte)
@@ -282,16 +282,16 @@ func (m *Machine) Internal() interface {
 	}{m.store.Cache(), m.store}
 }
 
-// Settings returns the settings of the cluster.
+// Settings returns the cluster settings.
 func (m *Machine) Settings() Settings { return *m.memory.settings.Load() }
 
-// Settings returns the settings of the cluster.
+// Settings returns the cluster settings.
 func (tx *Txn) Settings() Settings { return tx.ks.Settings }
 
 // Packing returns the Packing of the settings. It must not be changed.
 func (tx *Txn) Packing() *Packing { return &tx.ks.Settings.Packing }
 
-// SetSettings changes the settings of the cluster.
+// SetSettings changes the cluster settings.
 func (tx *Txn) SetSettings(s Settings) {
 	if tx.mayChange() && !s.Valid() {
 		tx.Fail(fmt.Errorf("settings %+v are out of bounds", s))

@@ -80,8 +80,8 @@ type Memory struct {
 	Set       bool  // a limit was set explicitly
 	DataBytes int64 // size of the data set
 	Evictable bool  // there are keys that the policy may evict
-	Evicted   int64 // bytes that were evicted since the start
-	Swept     int64 // keys and fields that sweeps have deleted since the start, and the equivalent of garbage
+	Evicted   int64 // bytes that were evicted since startup
+	Swept     int64 // keys and fields that sweeps have deleted since startup, and the equivalent of garbage
 
 	// Internal is not part of the API.
 	Internal memoryDetails `json:"-"`
@@ -95,7 +95,7 @@ type memoryDetails struct {
 	databases *[Databases]Memory // nil: no database has a limit or a policy
 }
 
-// LimitsDatabases reports whether any database may have a limit of its own.
+// LimitsDatabases reports whether any database may have its own limit.
 func (d *memoryDetails) LimitsDatabases() bool { return d.databases != nil }
 
 // Database describes a database as if it were the data set. The result is zero unless LimitsDatabases.

@@ -18,7 +18,7 @@ import (
 // CheckSlot, so no command can reach any other rows.
 
 type (
-	// Ownership says which slots a shard serves.
+	// Ownership indicates which slots a shard serves.
 	Ownership = keyspace.Ownership
 	// Size is the size of the rows of some slots.
 	Size = keyspace.Size

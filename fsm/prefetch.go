@@ -150,7 +150,7 @@ type preloader struct {
 	withValues bool                // one of the calls reads the value of its key
 }
 
-// preload prepares the lookups of the first calls, and returns for how many it has done so.
+// preload prepares the lookups of the first calls, and returns how many it has done so.
 func (p *preloader) preload(tx *Txn, calls []Call) (n int) {
 	if tooFewKeys(calls) {
 		return len(calls)

@@ -167,7 +167,7 @@ func (n *Node) Yield() bool {
 	return !n.rows.MustRetry() && n.rows.Err() == nil && n.env.interrupted.Err() == nil
 }
 
-// IsReadOnly reports whether this node refuses writes: see Request.NoWrites.
+// IsReadOnly reports whether this node rejects writes: see Request.NoWrites.
 func (n *Node) IsReadOnly() bool { return n.request.noWrites }
 
 // Abandoned reports whether the client of the call has gone.

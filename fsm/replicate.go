@@ -30,7 +30,7 @@ func (in Internal) Replication() *replication.State { return in.tx.replication()
 
 func (tx *Txn) replication() *replication.State { return &tx.ks.Settings.Internal.Replication }
 
-// hasTarget reports whether replicate-for is in effect. What a followed server has executed cannot be refused.
+// hasTarget reports whether replicate-for is in effect. What a followed server has executed cannot be rejected.
 func (tx *Txn) hasTarget() bool {
 	return tx.replication().Target != replication.None && !tx.ks.Settings.Following.Active
 }
@@ -163,7 +163,7 @@ func (tx *Txn) appendExpiry(dst []byte, at int64) []byte {
 	return strconv.AppendInt(dst, tx.ToClock(at), 10)
 }
 
-// replicateValue sends a whole value, in the encoding of a full sync. Redis 7.0 would refuse the payload of DUMP. The
+// replicateValue sends a whole value, in the encoding of a full sync. Redis 7.0 would reject the payload of DUMP. The
 // limit of the encoder bounds the work, so it adds nothing to the cost of the call.
 func (tx *Txn) replicateValue(to *replication.Encoder, key []byte, row *Row) {
 	var digits [20]byte
@@ -192,7 +192,7 @@ func (tx *Txn) payloadOf(key []byte, row *Row) []byte {
 	})
 }
 
-// Replicas is part of datatype.Store.
+// Replicas implements datatype.Store.
 func (s typeStore) Replicas() *replication.Encoder {
 	if s.tx.replicator.style != replication.ByElements {
 		return nil

@@ -22,7 +22,7 @@ const (
 	// listSharedMax is how many short elements of a ReplyList may refer to their pages. Further ones are copied,
 	// because each element may keep a whole page in memory.
 	listSharedMax = 1000
-	// loggedWholeMax is about the largest reply that a call in the log builds in memory if it could stream. It is
+	// loggedWholeMax is roughly the largest reply that a call in the log builds in memory if it could stream. It is
 	// higher than replyWholeMax, because the log has to wait for the write buffers before a reply can be streamed.
 	loggedWholeMax = 4 << 20
 	// loggedReadsMax is how much the reads between writes build in memory during one Apply. After that, every reply of
@@ -43,7 +43,7 @@ type replyBudget struct {
 
 	unwanted       bool // another node answers the request
 	inScript       bool // the replies go to a script
-	needsLargeRead bool // the call was abandoned, and runs again when it has the turn
+	needsLargeRead bool // the call was abandoned, and runs again once it holds the large-read semaphore
 	holdsLargeRead bool // see Txn.throttleLargeRead
 
 	// Of the current read.
@@ -281,7 +281,7 @@ func errNoRoom(bytes int64) resp.Reply {
 	return reply
 }
 
-// LackedRoom returns 0 unless Request.Room has refused this reply. In that case the call counts as not executed, and
+// LackedRoom returns 0 unless Request.Room has rejected this reply. In that case the call counts as not executed, and
 // the result is how many bytes the replies of the request would have taken up to this one.
 func LackedRoom(reply *resp.Reply) int64 {
 	if reply.Cause != resp.CauseReplyQuota {
@@ -380,8 +380,8 @@ func (g *Gathered) Add(bytes int64) {
 // admits one large read per node.
 const largeReadShare = 64
 
-// throttleLargeRead lets large reads run one at a time. The limit applies to a single call, and a node does not have enough
-// memory for several calls that reach it. Logged calls run one at a time anyway.
+// throttleLargeRead lets large reads run one at a time. The limit applies to a single call, and a node does not have
+// enough memory for several calls that reach it. Logged calls run one at a time anyway.
 func (tx *Txn) throttleLargeRead(bytes, limit int64) {
 	if bytes > limit/largeReadShare && !tx.InLog() {
 		tx.acquireLargeRead()
@@ -464,8 +464,8 @@ func (tx *Txn) watchMemory() {
 	}
 }
 
-// releaseLargeRead releases the semaphore for large reads, if the call holds it. It is called when a call has ended. From
-// then on, the reply is charged to the quota of the request (Request.Room).
+// releaseLargeRead releases the semaphore for large reads, if the call holds it. It is called when a call has ended.
+// From then on, the reply is charged to the request's quota (Request.Room).
 func (tx *Txn) releaseLargeRead() {
 	if tx.replies.holdsLargeRead {
 		tx.rows.Idle() // it keeps the last row that was read

@@ -98,7 +98,7 @@ func (v *view) read(fn func(tx *Txn)) (err error) {
 	return v.tx.rows.Err()
 }
 
-// viewSet has all open views of a machine.
+// viewSet holds all open views of a machine.
 type viewSet struct{ open sync.Map }
 
 // closeAll ends all streamed replies. Their clients get a part of the reply and are disconnected.
@@ -113,9 +113,9 @@ func (s *viewSet) closeAll() {
 }
 
 const (
-	// replyWholeMax is about the largest reply that is created at once. Longer ones are streamed.
+	// replyWholeMax is roughly the largest reply that is created at once. Longer ones are streamed.
 	replyWholeMax = 1 << 20
-	// replyPartBytes is about the size of one part of a streamed reply.
+	// replyPartBytes is roughly the size of one part of a streamed reply.
 	replyPartBytes = 64 << 10
 )
 
@@ -123,9 +123,9 @@ const (
 // returns false. Each rank has one element, or two in a Map and in Pairs.
 type Elements func(tx *Txn, from int64, yield func(resp.Reply) bool)
 
-// LongReply replies with an aggregate that has the given number of ranks. If a read outside of the log finds it too
-// large for memory, the reply is streamed: each is called again for every part, on a transaction that sees the same
-// state, and must look up its key itself. In the log, the elements are kept in a ReplyList: see LongReplyOf.
+// LongReply replies with an aggregate that has the given number of ranks. If a read outside the log finds it too large
+// for memory, the reply is streamed: each is called again for every part, on a transaction that sees the same state,
+// and must look up its key itself. In the log, the elements are kept in a ReplyList: see LongReplyOf.
 func (tx *Txn) LongReply(kind resp.Kind, ranks int64, each Elements) resp.Reply {
 	counted := tx.lookups.suspend() // the lookup of the key was counted already
 	if !tx.Streams() {
@@ -369,12 +369,12 @@ func (s *LongStringValue) chargeText(bytes int64) (refusal resp.Reply) {
 }
 
 // LongText replies with a text that write produces from the current state while the client takes the reply, however
-// long that lasts. The length is unknown, so the caller has to take the parts of the Stream itself. Only reads
-// outside of the log can call LongText.
+// long that lasts. The length is unknown, so the caller has to take the parts of the Stream itself. Only reads outside
+// the log can call LongText.
 //
-// write gets a transaction whose time is fixed at the time of the log. It must not call out from within Scan or
-// LongStringValue.Each, because the engine may be closed before out returns. It uses Rows and Parts instead. out
-// panics if the transaction has failed or the reply was dropped.
+// write gets a transaction whose time is fixed at the current log time. It must not call out from within Scan or
+// LongStringValue.Each, because the engine may be closed before out returns. It uses Rows and Parts instead. out panics
+// if the transaction has failed or the reply was dropped.
 func (tx *Txn) LongText(write func(tx *Txn, out func(part []byte))) resp.Reply {
 	if !tx.rows.EnsureWritten() {
 		return resp.Reply{} // the read will run again
@@ -419,7 +419,7 @@ const overdraftMax = 1000 * resp.DeferredBytes
 
 var errDeferred = errors.New("a read has come to another result on the same state")
 
-// readSet has the unpublished changes that a read between writes has seen.
+// readSet holds the unpublished changes that a read between writes has seen.
 type readSet struct {
 	rows []int32 // changes of keys, by their numbers
 	open bool    // another run may see other rows: the read has walked over keys, or is a script

@@ -17,7 +17,7 @@ type Request struct {
 	Calls []Call
 	// Watched are the conditions of a transaction. If one of these keys has changed, no call runs and Stale is set.
 	Watched []Watched
-	// Census has the counts of subscribers that logged scripts see, from cluster version 4 on. It is opaque here.
+	// Census holds the subscriber counts that logged scripts see, from cluster version 4 on. It is opaque here.
 	Census []byte
 	// Caller is the user for whom scripts in the calls run commands, until a call changes it: see Txn.ActAs. The empty
 	// user may do everything.
@@ -25,7 +25,7 @@ type Request struct {
 	// Users is the version of the ACL users by which the calls were permitted, or Unchecked. If the users have changed
 	// since, no call runs and Outdated is set. A postponed request gets the version that its own calls have made.
 	Users uint64
-	// If HasSlot is set, a logged transaction is postponed or refused unless the shard accepts writes to Slot.
+	// If HasSlot is set, a logged transaction is postponed or rejected unless the shard accepts writes to Slot.
 	Slot    uint16
 	HasSlot bool
 	// Atomic marks a transaction. No call runs unless there is memory for all of them.
@@ -39,7 +39,7 @@ type Request struct {
 	Local   bool // reads may be answered by this node's state if it is recent enough
 	Latest  bool // reads see every acknowledged write, also on a node that is set to read locally
 	NoTouch bool // lookups do not count as uses of the keys (CLIENT NO-TOUCH)
-	// NoWrites means that this node refuses writes, so a script that runs as a read cannot be logged instead.
+	// NoWrites means that this node rejects writes, so a script that runs as a read cannot be logged instead.
 	NoWrites bool
 	// SkipHeld means that a write to a locked key does not wait. It has no effect, its reply is Nil, and Held is set.
 	SkipHeld  bool
@@ -83,7 +83,7 @@ type Request struct {
 	Replies []resp.Reply
 	// KeyMisses are the keymiss events of a request that only reads, which the caller has to publish on all nodes.
 	KeyMisses []Message
-	Denied    []Denied // what the Caller was refused
+	Denied    []Denied // what the Caller was denied
 	Ran       int64    // how long the calls have run on this node, without waiting
 
 	// Why calls have not run.
@@ -314,13 +314,13 @@ func (tx *Txn) Login(user string) {
 	tx.request.checked = 0
 }
 
-// Denied records that the caller was refused something.
+// Denied records that the caller was denied something.
 func (tx *Txn) Denied(d Denied) {
 	d.Caller = tx.request.caller
 	tx.result.denied = append(tx.result.denied, d)
 }
 
-// Denied is something that a caller was refused.
+// Denied is something that a caller was denied.
 type Denied struct {
 	Reason uint8  // a reason of package acl
 	Object string // the command, key or channel

@@ -116,7 +116,7 @@ type searchWatch struct {
 	deadline int64 // by Request.Clock; 0: none
 }
 
-// watchSearch ends a long search outside of the log. The work of other reads is limited by their data, but a query can
+// watchSearch ends a long search outside the log. The work of other reads is limited by their data, but a query can
 // multiply it.
 func (tx *Txn) watchSearch() {
 	w := &tx.cost.search

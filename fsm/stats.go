@@ -12,7 +12,7 @@ import (
 	"redoubt/fsm/internal/store"
 )
 
-// DBStats has the number of keys in a logical database, including expired ones that are not deleted yet.
+// DBStats holds the number of keys in a logical database, including expired ones that are not deleted yet.
 type DBStats struct {
 	Keys, Expires int64
 	FieldsExpire  int64 // hashes with fields that expire
@@ -47,7 +47,7 @@ type Stats struct {
 	Internal struct{ DB [Databases]databaseUse } `json:"-"`
 }
 
-// databaseUse has the size and the limit of a database, and its part of the counters of Stats.
+// databaseUse holds the size and the limit of a database, and its part of the counters of Stats.
 type databaseUse struct {
 	Bytes                 int64 // without hidden rows
 	MaxMemory             int64
@@ -126,18 +126,18 @@ func (m *Machine) Stats() Stats {
 	return st
 }
 
-// ttlEstimate keeps the last sample of the times to live, which costs more than all other statistics together.
+// ttlEstimate keeps the last sample of the TTLs, which costs more than all other statistics together.
 type ttlEstimate struct {
 	mu       sync.Mutex
 	until    int64           // the log time at which the sample is outdated
-	expiring [Databases]bool // the databases that had keys with a time to live
+	expiring [Databases]bool // the databases that had keys with a TTL
 	sample   [Databases]DBStats
 }
 
 // ttlSampleLife is in milliseconds. Redis updates its estimate as often.
 const ttlSampleLife = 100
 
-// fill sets AverageTTL. The caller holds the lock of the state.
+// fill sets AverageTTL. The caller holds the state's lock.
 func (e *ttlEstimate) fill(st *Stats, c *cache.Cache, state *store.State) {
 	var expiring [Databases]bool
 	for db := range expiring {
@@ -156,7 +156,7 @@ func (e *ttlEstimate) fill(st *Stats, c *cache.Cache, state *store.State) {
 	}
 }
 
-// ttlSample is how many cached rows are sampled for the average times to live.
+// ttlSample is how many cached rows are sampled for the average TTLs.
 const ttlSample = 2048
 
 // sampleTTLs estimates AverageTTL. The cache is in the order of hashes, so its first rows are as good as random ones.
@@ -200,7 +200,7 @@ func (st *Stats) Add(before *Stats) {
 	}
 }
 
-// EngineMetrics returns the metrics of Pebble, or nil if the machine is closed.
+// EngineMetrics returns the Pebble metrics, or nil if the machine is closed.
 func (m *Machine) EngineMetrics() *pebble.Metrics { return m.store.Metrics() }
 
 // hashesKept is the number of recent entries whose state hashes are kept. It covers several seconds at peak throughput,
@@ -229,6 +229,6 @@ func (r *hashRing) find(index uint64) (uint64, bool) {
 }
 
 // Hash returns the hash of the logical state right after an entry. It covers keys, values, expiry times, versions and
-// the time of the log, and from cluster version 2 on also Meta and the numbers of spaces. It is the same on all
-// replicas. ok is false if the entry was not applied yet, or too long ago.
+// log time, and from cluster version 2 on also Meta and the numbers of spaces. It is the same on all replicas. ok is
+// false if the entry was not applied yet, or too long ago.
 func (m *Machine) Hash(index uint64) (hash uint64, ok bool) { return m.hashes.find(index) }

@@ -13,7 +13,7 @@ import (
 // the writes of a request tentatively. It abandons the request at the first change, before that change is made, and
 // sets Request.NeedsLog. Commands never modify a stored value in place, so there is nothing to undo.
 
-// Tentative says which writes Machine.Read tries.
+// Tentative indicates which writes Machine.Read tries.
 type Tentative uint8
 
 // The values of Tentative.
@@ -42,8 +42,8 @@ func (tx *Txn) hasKey(key []byte) bool {
 // NeedLog records that the request has an effect that only the log can have. That aborts a read.
 func (tx *Txn) NeedLog() { tx.result.needsLog = true }
 
-// TriesWrites reports whether a read may call TryWrite. A write that would be refused is left to the log, which refuses
-// it. So is a write to which a read would apply the restrictions of Redis Cluster, while the log does not yet.
+// TriesWrites reports whether a read may call TryWrite. A write that would be rejected is left to the log, which
+// rejects it. So is a write to which a read would apply the restrictions of Redis Cluster, while the log does not yet.
 func (tx *Txn) TriesWrites() bool {
 	return tx.request.tries == TryWrites && !tx.RefusesWrites() &&
 		(!tx.Clustered() || tx.Version() >= gate.ClusterRules)

@@ -50,7 +50,7 @@ type Txn struct {
 // and may change in any release.
 type Internal struct{ tx *Txn }
 
-// Internal returns the methods that are no part of the API.
+// Internal returns the methods that are not part of the API.
 func (tx *Txn) Internal() Internal { return Internal{tx: tx} }
 
 // setRequest prepares the transaction for the calls of a request. A nil request ends the previous one.

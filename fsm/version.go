@@ -12,7 +12,7 @@ func (tx *Txn) Version() uint32 { return max(tx.ks.Settings.Version, 1) }
 // Version returns the cluster version as of the last applied entry.
 func (m *Machine) Version() uint32 { return max(m.memory.settings.Load().Version, 1) }
 
-// ProgramVersion returns the version of the embedding program's custom commands at the current log position.
+// ProgramVersion returns the version of the embedding application's custom commands at the current log position.
 func (tx *Txn) ProgramVersion() uint32 { return uint32(tx.ks.Settings.Commands) }
 
 // SetVersion raises the cluster version. It does nothing if the version is not higher.

@@ -18,7 +18,7 @@ import (
 // The first case is decided from the key name, without reading the row: lookups are redirected (checkKey), since the
 // key may exist on another shard, and iterators skip it (ownershipOf). visibilityOf handles the rest.
 
-// visibility says whether clients see a row, or why they do not.
+// visibility indicates whether clients see a row, or why they do not.
 type visibility uint8
 
 const (
@@ -95,7 +95,7 @@ func (tx *Txn) findsPieces(key []byte, asked bool) bool {
 
 // survivesDelete reports whether a key has a system row that a client's deletion treats as missing. Without its
 // companion row, no sweep would find the expired fields of a hash. The rows of indexes need no such care, because
-// indexing.Keeper refuses every change of them.
+// indexing.Keeper rejects every change of them.
 func (tx *Txn) survivesDelete(key []byte) bool {
 	if !layout.IsSystemKey(key) || layout.IsIndexKey(key) || tx.Version() < gate.OneVisibility {
 		return false

@@ -72,7 +72,7 @@ func (a *admission) admitMember(h transport.Hello) (peerStatus, error) {
 	return a.incarnations.admit(h)
 }
 
-// admitID refuses a node that cannot be a member, whatever its incarnation. An unknown id may belong to a member whose
+// admitID rejects a node that cannot be a member, whatever its incarnation. An unknown id may belong to a member whose
 // entry this node has not received yet.
 func (a *admission) admitID(h transport.Hello) error {
 	if err := a.admitVersion(h); err != nil {
@@ -139,7 +139,7 @@ type incarnations struct {
 
 	mu       sync.RWMutex
 	listings map[uint64]listing // by id: the latest one that a peer has reported of itself
-	used     map[uint64]uint64  // by id: the last refused incarnation that has log entries
+	used     map[uint64]uint64  // by id: the last rejected incarnation that has log entries
 }
 
 // listing records that an incarnation was a member as of a committed index.
@@ -194,14 +194,14 @@ func (c *incarnations) classify(h transport.Hello) (s peerStatus, latest listing
 	case h.Incarnation == latest.incarnation:
 		return peerSuccessor, latest, nil
 	case h.Version < gate.Healing && own != 0 && own != c.peers.process.incarnation:
-		// An older release reports no listing, and members from before this node's admission are no reason to refuse
+		// An older release reports no listing, and members from before this node's admission are no reason to reject
 		// it.
 		return peerSuccessor, latest, nil
 	}
 	return peerRejected, latest, nil
 }
 
-// replaysChanges reports whether the log has a committed change of members that is not applied yet.
+// replaysChanges reports whether the log has a committed membership change that is not applied yet.
 func (c *incarnations) replaysChanges() bool {
 	changes := c.log.Changes(c.index.applied())
 	return len(changes) > 0 && changes[0] <= c.index.committed()
@@ -261,7 +261,7 @@ func (c *incarnations) noteRefused(h transport.Hello) {
 	}
 }
 
-// hasHistory reports whether an incarnation had log entries when this node refused it. Raft would take those for
+// hasHistory reports whether an incarnation had log entries when this node rejected it. Raft would take those for
 // entries of this cluster if their indexes and terms match.
 func (c *incarnations) hasHistory(m Member) bool {
 	c.mu.RLock()
@@ -380,7 +380,7 @@ func (m Member) outdates(run, starts uint64) bool {
 	return run != m.Run && starts <= m.Starts && m.Starts > 0
 }
 
-// admitRun refuses a process that runs on a copy of the member's data directory.
+// admitRun rejects a process that runs on a copy of the member's data directory.
 func (a *admission) admitRun(h transport.Hello) error {
 	m, _ := a.peers.members().find(h.From)
 	if m.Incarnation != h.Incarnation { // the runs of another data directory prove nothing

@@ -324,7 +324,7 @@ func (s *syncer) noteUnsynced(size int64) {
 	s.unsynced.CompareAndSwap(0, max(1, int64(s.time.now())))
 }
 
-// unsyncedFor returns for how long the log has had entries that are not synced.
+// unsyncedFor returns how long the log has had entries that are not synced.
 func (s *syncer) unsyncedFor() time.Duration {
 	if since := s.unsynced.Load(); since != 0 {
 		return s.time.now() - time.Duration(since)

@@ -299,7 +299,7 @@ type applyBatch struct {
 	mark      uint64 // the last entry so far that is empty or has a history.Event
 }
 
-// appliedChange is a change of members that has taken effect, in the forms for the group and for raft.
+// appliedChange is a membership change that has taken effect, in the forms for the group and for raft.
 type appliedChange struct {
 	Change
 	index uint64

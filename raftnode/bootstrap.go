@@ -43,7 +43,7 @@ type bootstrapPeerState uint8
 const (
 	peerSilent bootstrapPeerState = iota // has not answered
 	peerAbsent                           // does not accept connections
-	peerAgrees                           // founds the same cluster
+	peerAgrees                           // bootstraps the same cluster
 )
 
 // begin starts the wait on an initial member with an empty log. addr is this node's address.

@@ -253,7 +253,7 @@ func (mc *memberChanges) resolveAdd(ms membership, c Change) (_ Change, done boo
 	return c, false, nil
 }
 
-// checkBuild refuses a node whose build or program cannot run in this cluster.
+// checkBuild rejects a node whose build or program cannot run in this cluster.
 func (mc *memberChanges) checkBuild(ms membership, c Change) error {
 	if version := c.Member.Version; version != 0 && version < ms.version() {
 		// A member that an operator adds has version 0.
@@ -265,8 +265,7 @@ func (mc *memberChanges) checkBuild(ms membership, c Change) error {
 	return mc.admitProgram(c.Member.ID, c.Description)
 }
 
-// keepsQuorum refuses a change after which, as far as the leader knows, no majority of voters would be
-// dependable.
+// keepsQuorum rejects a change after which, as far as the leader knows, no majority of voters would be dependable.
 func (mc *memberChanges) keepsQuorum(before, after membership, c Change) error {
 	if c.Op == OpAdd {
 		return nil // learners do not count for the majority

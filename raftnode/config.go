@@ -34,7 +34,7 @@ var (
 // StateMachine is the replicated state that a Group applies entries to. One goroutine calls Apply, Restore
 // and Close; the other methods may be called at any time.
 type StateMachine interface {
-	// State returns the position of the last applied entry, and the group's own data stored with it.
+	// State returns the position of the last applied entry, and the group's metadata stored with it.
 	State() (pos Position, meta []byte)
 	// Apply applies entries in order, in one or more batches. A batch's effects, its last position and the latest
 	// Entry.Meta must become visible atomically, and later durable atomically. An error stops the node.
@@ -67,9 +67,9 @@ type Transport interface {
 	// Send queues a frame, which may come in parts. It never blocks, and drops the frame if the peer cannot
 	// take it. The caller must not change the parts afterwards, but may send them to other nodes as well.
 	Send(to uint64, class transport.Class, frame ...[]byte)
-	// SendSnapshot opens a stream of its own to a peer and calls write with a function that sends one chunk;
-	// the transport does not retain chunks. It returns nil when the peer has received and verified the whole
-	// snapshot, and a transport.SnapshotRefusal if the peer has said why it does not take it.
+	// SendSnapshot opens its own stream to a peer and calls write with a function that sends one chunk; the transport
+	// does not retain chunks. It returns nil when the peer has received and verified the whole snapshot, and a
+	// transport.SnapshotRefusal if the peer has said why it does not take it.
 	SendSnapshot(to uint64, write func(emit func(chunk []byte) error) error) error
 	// Close closes all streams.
 	Close() error
@@ -82,8 +82,8 @@ type Config struct {
 	RaftAddr, ClientAddr string
 	// Founder marks an initial member, which bootstraps the cluster if its log is empty: see bootstrap.go.
 	Founder bool
-	// Joined says that this data directory began without a state. The node then takes no part in elections until it has
-	// applied a membership with its incarnation.
+	// Joined indicates that this data directory began without a state. The node then takes no part in elections until
+	// it has applied a membership with its incarnation.
 	Joined bool
 	// Hints maps member IDs to fallback addresses, which are tried if the logged address does not work.
 	Hints map[uint64]string

@@ -39,15 +39,15 @@ const (
 // the empty one of a new leader, have no proposals, but count as applied.
 type Entry struct {
 	Index, Term uint64
-	// Time is the time of the log, in ms since the epoch, or 0 if the entry has none. It may go back a little
-	// when the leader changes. A StateMachine that needs monotonic time takes the maximum so far, which is the
-	// same on every node. Ahead is by how much Time is ahead of the time of day.
+	// Time is the log time, in ms since the epoch, or 0 if the entry has none. It may go back a little when the leader
+	// changes. A StateMachine that needs monotonic time takes the maximum so far, which is the same on every node.
+	// Ahead is by how much Time is ahead of the time of day.
 	Time, Ahead int64
 	// Seed is a random number that the leader chose. From cluster version 4 on, its last three decimal digits are the
 	// microseconds that Time lacks.
 	Seed      uint64
 	Proposals []Committed
-	// Meta is the group's own data from this entry on, for StateMachine.State. nil means no change.
+	// Meta is the group's metadata from this entry on, for StateMachine.State. nil means no change.
 	Meta []byte
 
 	// Internal is not part of the API.

@@ -10,7 +10,7 @@ import (
 
 // The first byte of a frame between nodes is its kind.
 const (
-	frameRaft       = 1 // a raft message: see frame.go
+	frameRaft       = 1 // a raft message: see encodeRaft
 	frameForward    = 2 // proposals, from a follower to the leader
 	frameForwardAck = 3 // the leader has received them
 	frameRead       = 4 // a follower asks the leader for a read index
@@ -26,7 +26,7 @@ const (
 	frameSpace      = 14 // a level of free space: a follower's own, or the group's from the leader
 	frameBroadcast  = 15 // messages outside the log: see broadcast.go
 	frameWall       = 16 // the wall clock of a follower, for the leader: see logtime.go
-	frameTime       = 17 // the time of the log and the time of day, from the leader, or for a new one
+	frameTime       = 17 // log time and the time of day, from the leader, or for a new one
 	frameReceiver   = 18 // a node to which the leader sends a snapshot: see retention.go
 	frameTail       = 19 // a report about a node's log: see losttail.go
 	frameDetour     = 20 // asks the leader for the broadcasts of a member: see broadcast.go

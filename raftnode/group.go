@@ -122,7 +122,7 @@ func open(cfg Config, stepped bool) (*Group, error) {
 	return g, nil
 }
 
-// recover makes the log, the state and the received snapshots consistent after a start.
+// recover makes the log, the state and the received snapshots consistent after startup.
 func (g *Group) recover() error {
 	if g.cfg.Log.Empty() {
 		return damage.Errorf("the log is empty or missing")
@@ -354,7 +354,7 @@ func (l *lifecycle) onLoop(f func()) bool {
 	return await.Receive(l.ctx, done)
 }
 
-// spawn runs f, which may wait for a peer or the disk, on a goroutine of its own.
+// spawn runs f, which may wait for a peer or the disk, on its own goroutine.
 func (l *lifecycle) spawn(f func()) {
 	if l.stepped {
 		l.tasks = append(l.tasks, f)

@@ -19,7 +19,7 @@ import (
 )
 
 // Halt returns why this node waits for the operator, or nil. A halted group fails all proposals with ErrNoLeader. Its
-// read barriers pass, so the caller has to refuse reads. Halt does not block.
+// read barriers pass, so the caller has to reject reads. Halt does not block.
 func (g *Internal) Halt() *history.Halt { return g.forks.current().halt }
 
 // BackupBarrier is like ReadBarrier, but a halted node only waits for its own durable entries, since the node that
@@ -55,7 +55,7 @@ func (g *Internal) AcceptLoss(fork history.ForkID, timeout time.Duration) error 
 	return err
 }
 
-// refusedFork refuses a member of another branch.
+// refusedFork rejects a member of another branch.
 const refusedFork transport.RefusedCode = 10
 
 // forkMonitor connects the group to package history, which explains the protocol. It logs epochs, compares the reports
@@ -125,7 +125,7 @@ func (f *forkMonitor) start() error {
 	return err
 }
 
-// admit refuses a member of another branch. It precedes all other checks, because the memberships of two branches say
+// admit rejects a member of another branch. It precedes all other checks, because the memberships of two branches say
 // nothing about each other.
 func (f *forkMonitor) admit(h transport.Hello) error {
 	own, other := f.current().report, h.Internal.History
@@ -261,13 +261,13 @@ func (f *forkMonitor) record(found history.Findings) {
 	}
 }
 
-// Conflict returns why this node refuses its leader without proof of a lost write, or "". It does not block.
+// Conflict returns why this node rejects its leader without proof of a lost write, or "". It does not block.
 func (g *Internal) Conflict() string { return g.trust.conflictReason() }
 
 // Unverified reports whether this node has lately followed a leader that no longer lists any of its epochs.
 func (g *Internal) Unverified() bool { return g.trust.isUnverified() }
 
-// unverifiedNotice is for how long Unverified holds.
+// unverifiedNotice is how long Unverified holds.
 const unverifiedNotice = time.Hour
 
 // leadership identifies a leader. The run matters, because a node on an old copy may lead a term a second time.

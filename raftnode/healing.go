@@ -101,7 +101,7 @@ func claimRefusal(a answer, err error) *healing.Refusal {
 	return &healing.Refusal{Reason: cmp.Or(a.Reason, healing.Unavailable), Detail: err.Error()}
 }
 
-// refusedBy returns the answer that refuses a request because of err.
+// refusedBy returns the answer that rejects a request because of err.
 func refusedBy(err error) answer {
 	a := answer{Refused: err.Error()}
 	if refused, ok := errors.AsType[*healing.Refusal](err); ok {
@@ -154,7 +154,7 @@ func (mc *memberChanges) resolveClaim(ms membership, c Change) (_ Change, done b
 	return c, false, nil
 }
 
-// checkSuccessor refuses a node that does not succeed the current incarnation of its member, or collides with another
+// checkSuccessor rejects a node that does not succeed the current incarnation of its member, or collides with another
 // member.
 func (ms membership) checkSuccessor(node Member, old uint64) error {
 	if node.Incarnation == 0 || !dialable(node.RaftAddr) {
@@ -259,7 +259,7 @@ type replacements struct {
 	replacingSince time.Duration
 }
 
-// awaitSilence answers a request to replace a member that may still run, on the leader. It refuses the request if the
+// awaitSilence answers a request to replace a member that may still run, on the leader. It rejects the request if the
 // member is heard from again.
 func (c *replacements) awaitSilence(m Member) answer {
 	now := c.time.now()
@@ -288,7 +288,7 @@ func (ms membership) recorded(c Change, was Member) membership {
 		return ms
 	}
 	switch c.Op {
-	case OpAdd: // the leader has refused claims for a removed address, so an operator wants this member
+	case OpAdd: // the leader has rejected claims for a removed address, so an operator wants this member
 		ms.Ledger = ms.Ledger.WithoutRemovals(c.Member.RaftAddr)
 	case OpRemove:
 		ms.Ledger = ms.Ledger.WithRemoval(healing.Removal{ID: was.ID, RaftAddr: was.RaftAddr})

@@ -12,7 +12,7 @@ import (
 const (
 	// assumedEntryTime is the time to apply an entry, before any was measured.
 	assumedEntryTime = 500 * time.Microsecond
-	// entryTimeWindow is about the number of entries over which that time is averaged.
+	// entryTimeWindow is roughly the number of entries over which that time is averaged.
 	entryTimeWindow = 1024
 )
 

@@ -130,8 +130,8 @@ func (l *lease) isRevoked(term uint64) bool { return l.revokedTerm == term }
 // needsRenewal reports whether the leader should confirm the lease with every heartbeat, even without reads.
 func (l *lease) needsRenewal(term uint64) bool { return l.forReads && !l.isRevoked(term) }
 
-// membersChanged ends the lease. The majority that granted it intersects every majority after one change of
-// members, but not after two.
+// membersChanged ends the lease. The majority that granted it intersects every majority after one membership change,
+// but not after two.
 func (l *lease) membersChanged() {
 	l.end()
 	l.notBefore = l.time.now()

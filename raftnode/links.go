@@ -61,20 +61,20 @@ func (k *links) dialFailed(id uint64, addr string, err error) {
 	k.addresses.tryAlternative(id)
 }
 
-// refused handles a refused handshake, and stops this node if the refusal shows that it must not run.
+// refused handles a rejected handshake, and stops this node if the refusal shows that it must not run.
 func (k *links) refused(id uint64, err *transport.RefusedError) {
 	first, lasted := k.states.noteRefusal(id, k.time.now())
 	k.states.noteFailure(id, err.Detail, k.time.now())
 	switch err.Code {
 	case transport.RefusedCluster:
 		k.bootstrapGuard.failOnForeignCluster(id, k.peers.self, err)
-	case transport.RefusedProgram: // a founder of the same cluster, since the cluster is checked first
+	case transport.RefusedProgram: // an initial member of the same cluster, since the cluster is checked first
 		k.bootstrapGuard.note(id, peerAgrees)
 	}
 	if err.Code == transport.RefusedNode || err.Code == transport.RefusedCluster { // another node has the address
 		k.addresses.tryAlternative(id)
 	}
-	if err.Node != k.peers.self { // this node refuses the peer
+	if err.Node != k.peers.self { // this node rejects the peer
 		if first && err.Code == transport.RefusedIncarnation {
 			k.logger.Warn("peer refused: it has another data directory than before, as after a restore. If all "+
 				"others are refused, it is this node that has to start on an empty one",
@@ -221,9 +221,9 @@ type linkState struct {
 	why        string        // the reason of the last failed attempt to connect
 	logAt      time.Duration // when to log a failed attempt; 0 before the first one
 
-	refused      bool // one of the two nodes has refused the other
+	refused      bool // one of the two nodes has rejected the other
 	refusedSince time.Duration
-	rejects      bool // the last attempt failed because the peer refuses this node's incarnation
+	rejects      bool // the last attempt failed because the peer rejects this node's incarnation
 	yielded      bool // this node has transferred leadership because of the refusal: see leaderTransfer.yieldTo
 }
 
@@ -298,8 +298,8 @@ type ReplacedError struct {
 	NodeID, Incarnation uint64
 	Peer                uint64 // the node from which this one has learned it
 	Detail              string
-	// Presumed says that no refusal was a proof. The addresses may have led to another installation, so a later start
-	// may succeed.
+	// Presumed indicates that no refusal was a proof. The addresses may have led to another installation, so a later
+	// start may succeed.
 	Presumed bool
 }
 
@@ -314,7 +314,7 @@ func (e *ReplacedError) Error() string {
 // WipedError reports that this node has come back under its id without its data.
 type WipedError struct {
 	NodeID, Incarnation uint64
-	Peer                uint64 // the node that refused this one
+	Peer                uint64 // the node that rejected this one
 	Detail              string
 }
 

@@ -16,23 +16,23 @@ import (
 // clocks: see docs/adr/0002-log-entries-and-time.md. At cluster version 1 it is simply the leader's wall clock.
 
 const (
-	// clockErrorMax is the tolerance for wall clocks. If a majority of them is further from the time of the log, the
-	// difference is not corrected, but added to logClock.ahead.
+	// clockErrorMax is the tolerance for wall clocks. If a majority of them is further from log time, the difference is
+	// not corrected, but added to logClock.ahead.
 	clockErrorMax = time.Second
 	// clockSlew limits wall clock corrections to one part in clockSlew of the elapsed time. clockDrift similarly limits
 	// how quickly a follower with a fast clock falls back to the leader's time. It cannot simply adopt that time: a
 	// delayed frame is out of date, and the follower would expire keys late once it became the leader.
 	clockSlew  = 1000
 	clockDrift = 100
-	// clockErrorBeats is for how many heartbeats a majority of clocks must differ before ahead changes, because a node
-	// that was suspended sends old times. After twice as many heartbeats a node reports that its own clock is wrong.
+	// clockErrorBeats is how many heartbeats a majority of clocks must differ before ahead changes, because a node that
+	// was suspended sends old times. After twice as many heartbeats a node reports that its own clock is wrong.
 	clockErrorBeats = 10
 	// longDowntime is the downtime of a cluster above which a warning is logged.
 	longDowntime = 24 * time.Hour
 )
 
-// logClock is this node's estimate of the time of the log. Times are durations since the Unix epoch. The methods up to
-// noteApplied use only the atomic fields, and may be called from any goroutine. The others belong to the loop.
+// logClock is this node's estimate of log time. Times are durations since the Unix epoch. The methods up to noteApplied
+// use only the atomic fields, and may be called from any goroutine. The others belong to the loop.
 type logClock struct {
 	state  *raftState
 	peers  *peerSet
@@ -41,9 +41,9 @@ type logClock struct {
 	wall   func() time.Time
 	rand   func() uint64
 
-	offset atomic.Int64 // the time of the log minus the monotonic clock
-	ahead  atomic.Int64 // the time of the log minus the time of day: see Entry.Ahead
-	// known means that offset includes the time since the last entry. After a start, a follower learns that time from
+	offset atomic.Int64 // log time minus the monotonic clock
+	ahead  atomic.Int64 // log time minus the time of day: see Entry.Ahead
+	// known means that offset includes the time since the last entry. After startup, a follower learns that time from
 	// the leader. A leader learns it from a follower that knows it, or else from the wall clocks of a majority.
 	known atomic.Bool
 	skew  atomic.Int64 // this node's wall clock minus the time of day, at the last heartbeat
@@ -65,7 +65,7 @@ type clockReport struct {
 	at   time.Duration
 }
 
-// estimate is the time of the log according to another node: see the fields of logClock.
+// estimate is log time according to another node: see the fields of logClock.
 type estimate struct{ offset, ahead time.Duration }
 
 // sinceEpoch is the time since 1970.
@@ -80,7 +80,7 @@ func (c *logClock) logTime() (ms int64, known bool) {
 	return now.Milliseconds(), c.known.Load()
 }
 
-// bothTimes returns this node's estimates of the time of the log and of the time of day.
+// bothTimes returns this node's estimates of log time and of the time of day.
 func (c *logClock) bothTimes() (now, day time.Duration) {
 	now = time.Duration(c.offset.Load()) + c.time.now()
 	return now, now - time.Duration(c.ahead.Load())
@@ -134,7 +134,7 @@ func (c *logClock) entryHead(dst []byte) []byte {
 	return entryHead(dst, max(now, 0), ahead, seed)
 }
 
-// moveDay moves the time of day relative to the time of the log.
+// moveDay moves the time of day relative to log time.
 func (c *logClock) moveDay(by time.Duration) {
 	ahead := (time.Duration(c.ahead.Load()) - by).Round(time.Millisecond)
 	if ahead.Abs() <= clockErrorMax {
@@ -258,7 +258,7 @@ func (c *logClock) preferOwnClock(right time.Duration) time.Duration {
 	return right
 }
 
-// canStamp reports whether this leader can stamp entries. After a start it first has to find out how much time has
+// canStamp reports whether this leader can stamp entries. After startup it first has to find out how much time has
 // passed since the last entry.
 func (c *logClock) canStamp() bool {
 	switch {
@@ -316,7 +316,7 @@ func (c *logClock) catchUpWithClocks() bool {
 	return true
 }
 
-// expectsClock reports whether an active member has yet to send its clock. That member may know the time of the log.
+// expectsClock reports whether an active member has yet to send its clock. That member may know log time.
 func (c *logClock) expectsClock() bool {
 	return slices.ContainsFunc(c.peers.members().Members, func(m Member) bool {
 		_, told := c.reports[m.ID]

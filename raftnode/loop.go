@@ -107,7 +107,7 @@ func (l *loop) run() {
 		case <-l.mail.wake:
 		}
 		if l.reads.isAsking() {
-			runtime.Gosched() // clients that are about to read then share one question to the leader
+			runtime.Gosched() // clients that are about to read then share one request to the leader
 		}
 		ok = l.runOnce(tick)
 		if !armed && l.waitLeft > 0 { // a timer that is armed already fires no later
@@ -197,8 +197,8 @@ func (l *loop) step(m *pb.Message, now time.Duration) {
 	case pb.MsgAppResp:
 		l.changes.resume()
 	case pb.MsgSnap:
-		// Raft may have adopted the members of the snapshot. That must be recorded before the applier reports the
-		// next change of members: see memberChanges.apply.
+		// Raft may have adopted the members of the snapshot. That must be recorded before the applier reports the next
+		// membership change: see memberChanges.apply.
 		if rn.HasReady() {
 			l.handleReady()
 		}
@@ -259,11 +259,11 @@ func (l *loop) processQueues() {
 	}
 }
 
-// applyChange tells raft and the parts of a change of members that the applier has applied.
+// applyChange tells raft and the parts of a membership change that the applier has applied.
 func (l *loop) applyChange(c appliedChange) {
 	if c.Op == OpReplace {
-		// Raft knows a member only by its id. A response of the former incarnation that is still on its way would
-		// count for the new one, which has none of the entries that the response acknowledges.
+		// Raft knows a member only by its ID. A response of the former incarnation that is still on its way would count
+		// for the new one, which has none of the entries that the response acknowledges.
 		l.mail.fence(c.Member.ID, c.Member.Incarnation)
 	}
 	l.changes.apply(c)

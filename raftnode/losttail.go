@@ -26,7 +26,7 @@ import (
 // one.
 
 const (
-	// tailWaitElections is for how many election timeouts a node waits for the other voters after a majority has lost
+	// tailWaitElections is how many election timeouts a node waits for the other voters after a majority has lost
 	// power, since an absent voter may have the longest log. A voter that has the longest log but fails to be elected
 	// is waited for twice as long.
 	tailWaitElections = 50
@@ -100,8 +100,8 @@ func (t *lostTail) describeLog() logReport {
 	return r
 }
 
-// ownReport returns this node's report, and the voters after all entries of its log. A change of members counts as soon
-// as it is known to be committed: after a start the node may need long to apply again what it had applied before.
+// ownReport returns this node's report, and the voters after all entries of its log. A membership change counts as soon
+// as it is known to be committed: after startup the node may need long to apply again what it had applied before.
 func (t *lostTail) ownReport() (r logReport, next []uint64) {
 	applied := t.index.applied() // first: the members may then be newer, and a change has no effect the second time
 	ms := *t.peers.members()
@@ -254,7 +254,7 @@ func (t *lostTail) handleReport(r logReport, ask bool) {
 	}
 }
 
-// learnChanges lets a node without a leader commit the changes of members that a report confirms. It commits no later
+// learnChanges lets a node without a leader commit the membership changes that a report confirms. It commits no later
 // entry: a majority has synced a change, but may have lost what came after it.
 func (t *lostTail) learnChanges(r *logReport) {
 	if t.state.hasLeader() || t.state.appending > 0 || t.state.restored > t.index.applied() || t.state.rn.HasReady() {
@@ -356,7 +356,7 @@ func (b *ballot) objectTo(candidate Position) (o objection) {
 	}
 	voters := b.newestVoters()
 	if !slices.Equal(voters, b.own.voters) && !slices.Equal(voters, b.next) {
-		return o // a majority without this node has synced a later change of members, and with it all that came before
+		return o // a majority without this node has synced a later membership change, and with it all that came before
 	}
 	incomplete := 0
 	for _, id := range voters {

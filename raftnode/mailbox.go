@@ -32,7 +32,7 @@ type mailbox struct {
 	// expecting is set while the loop waits for an append to finish.
 	expecting bool
 	closed    bool // the loop has ended
-	// fences has the new incarnations of replaced members.
+	// fences holds the new incarnations of replaced members.
 	fences map[uint64]uint64
 }
 

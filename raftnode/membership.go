@@ -29,8 +29,8 @@ type Member struct {
 	Learner bool `json:"learner,omitempty"`
 	// Promote tells the leader to make this learner a voter once it has caught up.
 	Promote bool `json:"promote,omitempty"`
-	// Version is the newest cluster version that the member agrees to: see version.go. Until it has announced
-	// itself, this is 0, or the version to which the cluster has risen without this founder.
+	// Version is the newest cluster version that the member agrees to: see version.go. Until it has announced itself,
+	// this is 0, or the version to which the cluster has risen without this initial member.
 	Version uint32 `json:"version,omitempty"`
 	// Program is the version of the program on the member: see Program. 0 until it has announced itself.
 	Program uint32 `json:"program,omitempty"`
@@ -48,9 +48,9 @@ type membership struct {
 	LastID uint64 `json:"last_id,omitempty"`
 	// Gone lists the most recently removed incarnations, oldest first. From gate.Healing on, it includes replaced ones.
 	Gone []uint64 `json:"gone,omitempty"`
-	// Version is the version of the cluster; 0 means 1.
+	// Version is the cluster version; 0 means 1.
 	Version uint32 `json:"version,omitempty"`
-	// Attendance has the members that were ever absent: see delivery.go.
+	// Attendance holds the members that were ever absent: see delivery.go.
 	Attendance map[uint64]attendance `json:"attendance,omitempty"`
 	// Ledger records healings and removals. It is empty before gate.Healing.
 	Ledger healing.Ledger `json:"ledger,omitzero"`
@@ -76,7 +76,7 @@ func InitialMembership(clusterID uint64, members []Member) ([]byte, error) {
 	return InitialMembershipUpTo(VersionMax, clusterID, members)
 }
 
-// InitialMembershipUpTo is InitialMembership for a founder with the given Config.VersionLimit.
+// InitialMembershipUpTo is InitialMembership for an initial member with the given Config.VersionLimit.
 func InitialMembershipUpTo(versionLimit uint32, clusterID uint64, members []Member) ([]byte, error) {
 	ms := membership{ClusterID: clusterID, Members: sorted(members)}
 	ms.LastID = ms.Members[len(ms.Members)-1].ID
@@ -171,7 +171,7 @@ func FindMember(meta []byte, incarnation uint64) (clusterID, id uint64, err erro
 }
 
 // GetsVote reports whether the member with this incarnation is a voter or is to become one, according to what
-// Group.Membership has returned. It also returns the id of the member.
+// Group.Membership has returned. It also returns the ID of the member.
 func GetsVote(meta []byte, incarnation uint64) (id uint64, votes bool) {
 	ms, _ := decodeMembership(meta) // FindMember reports the error
 	for _, m := range ms.Members {
@@ -203,8 +203,8 @@ func (ms membership) find(id uint64) (Member, bool) {
 	return Member{}, false
 }
 
-// with returns a copy in which m replaces the member of the same id. An incarnation that is known is never
-// replaced: a node that lost its data must be added or replaced by an operator.
+// with returns a copy in which m replaces the member of the same ID. An incarnation that is known is never replaced: a
+// node that lost its data must be added or replaced by an operator.
 func (ms membership) with(m Member) (membership, bool) {
 	i := slices.IndexFunc(ms.Members, func(o Member) bool { return o.ID == m.ID })
 	if i < 0 {
@@ -259,8 +259,8 @@ type Op string
 
 // The kinds of changes.
 const (
-	// OpAdd adds a learner. ID 0 means the next free id. A node that joins with an incarnation takes over a
-	// member that an operator has added for the same address and that has no incarnation yet.
+	// OpAdd adds a learner. ID 0 means the next free ID. A node that joins with an incarnation takes over a member that
+	// an operator has added for the same address and that has no incarnation yet.
 	OpAdd Op = "add"
 	// OpRemove removes a member permanently.
 	OpRemove Op = "remove"
@@ -273,7 +273,7 @@ const (
 	OpReplace Op = "replace"
 )
 
-// Change is a change of the members. Only those fields of Member count that the Op needs.
+// Change is a membership change. Only those fields of Member count that the Op needs.
 type Change struct {
 	Op     Op     `json:"op"`
 	Member Member `json:"member"`
@@ -289,7 +289,7 @@ type Change struct {
 
 func (c Change) isHealing() bool { return c.Op == OpReplace && c.Healing.Cause != "" }
 
-// IDMax is the highest id, so that an operator cannot use up all ids. Raft reserves the largest values.
+// IDMax is the highest id, so that an operator cannot use up all IDs. Raft reserves the largest values.
 const IDMax = 1 << 32
 
 // change returns the membership after c, the same on every node. It returns false if c has no effect. A
@@ -432,7 +432,7 @@ type Roster struct {
 	LastID    uint64 // the highest id ever assigned
 	Version   uint32 // of the cluster
 	Ledger    healing.Ledger
-	// Internal is no part of the API.
+	// Internal is not part of the API.
 	Internal rosterInternal
 }
 

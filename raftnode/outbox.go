@@ -154,7 +154,7 @@ func (l *longMessages) beforeStep(m *pb.Message, now time.Duration) {
 	}
 }
 
-// Entries is part of raft.Storage.
+// Entries implements raft.Storage.
 func (l *longMessages) Entries(lo, hi, maxSize uint64) ([]*pb.Entry, error) {
 	if lo == l.repeated {
 		return []*pb.Entry{placeholder}, nil

@@ -98,7 +98,7 @@ type proposer struct {
 	pending     *pendingSet
 	forwarder   *forwarder
 	forwards    *forwardReceiver
-	entryHead   func(dst []byte) []byte // starts an entry with the time of the log and a random seed
+	entryHead   func(dst []byte) []byte // starts an entry with log time and a random seed
 	timedOut    func(since time.Duration) bool
 	lacksQuorum func() bool
 
@@ -231,7 +231,7 @@ func (p *proposer) mayDelayCommit(follower uint64) bool {
 	return p.batching.ExpectsRound(p.time.now()) && !p.forwards.hasWriters(follower)
 }
 
-// waitLeft returns for how long proposals and commit notices may still wait for the next round.
+// waitLeft returns how long proposals and commit notices may still wait for the next round.
 func (p *proposer) waitLeft() time.Duration { return p.batching.Deadline() - p.time.now() }
 
 func (p *proposer) hasQueued() bool { return len(p.queue) > 0 }
@@ -363,8 +363,8 @@ type Proposal struct {
 	// Abandoned reports that the client no longer waits for the outcome, and so may send the same request again. A
 	// proposal that is still queued is then not logged. It must not block. nil means that the client always waits.
 	Abandoned func() bool
-	// LargeResult says that the result may take much memory, however short the payload is. Only a few entries with such
-	// proposals are applied before their proposers get the results.
+	// LargeResult indicates that the result may take much memory, however short the payload is. Only a few entries with
+	// such proposals are applied before their proposers get the results.
 	LargeResult bool
 	// Calls is the number of commands in the payload; 0 means one. The leader sizes its entries by calls.
 	Calls int
@@ -415,8 +415,8 @@ func (g *Group) Propose(p *Proposal) error {
 	return p.err
 }
 
-// ProposeAsync is Propose without waiting: it returns at once, and then is called once with the outcome. then
-// must not block.
+// ProposeAsync is Propose without waiting: it returns immediately, and then is called once with the outcome. then must
+// not block.
 func (g *Group) ProposeAsync(p *Proposal, then func(error)) {
 	p.then = then
 	g.submit(p)

@@ -167,7 +167,7 @@ type reads struct {
 
 	queue  []*readWaiter
 	round  *readRound   // the round in progress on a leader, through raft's ReadIndex
-	asked  []*readRound // the questions of a follower that the leader has not answered, the oldest first
+	asked  []*readRound // a follower's requests that the leader has not answered, the oldest first
 	nextID uint64
 	rounds uint64 // the number of ReadIndex rounds begun in this term
 	ticks  int    // since the last renewal of the lease

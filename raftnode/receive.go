@@ -14,7 +14,7 @@ import (
 
 var _ transport.Handler = (*Group)(nil)
 
-// Hello is part of transport.Handler.
+// Hello implements transport.Handler.
 func (g *Group) Hello(to uint64) transport.Hello {
 	last := lastIndex(g.cfg.Log) // read before the term, in which another leader may cut the log
 	h := transport.Hello{
@@ -43,7 +43,7 @@ func (g *Group) Hello(to uint64) transport.Hello {
 	return h
 }
 
-// Admit is part of transport.Handler. A node must come with the incarnation that the log has for it, or until then with
+// Admit implements transport.Handler. A node must come with the incarnation that the log has for it, or until then with
 // that of the first contact. A node with another incarnation has forgotten its votes and the entries that it
 // acknowledged. Admitting it could lose committed entries.
 func (g *Group) Admit(h transport.Hello) error {
@@ -59,37 +59,37 @@ func (g *Group) Admit(h transport.Hello) error {
 	return nil
 }
 
-// AdmitRelay is part of transport.Handler. It does not check for a copied data directory, because a node that relays a
+// AdmitRelay implements transport.Handler. It does not check for a copied data directory, because a node that relays a
 // client executes and acknowledges nothing.
 func (g *Group) AdmitRelay(h transport.Hello) error {
 	_, err := g.admission.admitMember(h)
 	return err
 }
 
-// PeerUp is part of transport.Handler.
+// PeerUp implements transport.Handler.
 func (g *Group) PeerUp(id uint64) { g.links.peerUp(id) }
 
-// PeerDown is part of transport.Handler.
+// PeerDown implements transport.Handler.
 func (g *Group) PeerDown(id uint64, err error) { g.links.peerDown(id, err) }
 
-// Unreached is part of transport.Handler.
+// Unreached implements transport.Handler.
 func (g *Group) Unreached(id uint64, addr string, err error) { g.links.dialFailed(id, addr, err) }
 
-// Refused is part of transport.Handler. This node stops if the refusals show that it was removed, or that its data
+// Refused implements transport.Handler. This node stops if the refusals show that it was removed, or that its data
 // directory is not the original one.
 func (g *Group) Refused(id uint64, err *transport.RefusedError) {
 	g.mail.deliverReport(err.Internal.History)
 	g.links.refused(id, err)
 }
 
-// ReceiveSnapshot is part of transport.Handler. It returns nil only if the snapshot is complete, verified and
-// durable. Then it hands the message to raft.
+// ReceiveSnapshot implements transport.Handler. It returns nil only if the snapshot is complete, verified and durable.
+// Then it hands the message to raft.
 func (g *Group) ReceiveSnapshot(from uint64, next func() ([]byte, error)) error {
 	return g.incoming.receive(from, next)
 }
 
-// Receive is part of transport.Handler. It drops malformed frames, as if the network had lost them, and
-// frames of nodes that were removed after the handshake.
+// Receive implements transport.Handler. It drops malformed frames, as if the network had lost them, and frames of nodes
+// that were removed after the handshake.
 func (g *Group) Receive(from transport.Hello, frame []byte) bool {
 	s, _, _ := g.incarnations.classify(from) // the next handshake reports an error
 	if s == peerRejected || g.forks.isForked(from.Run) {

@@ -47,7 +47,7 @@ type answer struct {
 	Reason healing.Reason `json:"reason,omitempty"` // classifies Refused, for a claim
 }
 
-// RefusalError says why the leader refuses a request. The request had no effect.
+// RefusalError indicates why the leader rejects a request. The request had no effect.
 type RefusalError struct{ Reason string }
 
 func (e *RefusalError) Error() string { return e.Reason }
@@ -65,7 +65,7 @@ type requests struct {
 	waiting sync.Map // a chan answer by request id
 }
 
-// register gives a request its id. The caller must call release when it no longer waits for answers.
+// register gives a request its ID. The caller must call release when it no longer waits for answers.
 func (q *requests) register(r *request) (answers <-chan answer, release func()) {
 	id, c := q.lastID.Add(1), make(chan answer, 1)
 	r.ID = id
@@ -188,7 +188,7 @@ func (l *loop) serve(from uint64, r request) answer {
 	return a
 }
 
-// transferFor begins a transfer of leadership that a node has requested.
+// transferFor begins a leadership transfer that a node has requested.
 func (l *loop) transferFor(requester, to uint64) error {
 	err := l.transfer.start(to)
 	if next := l.state.rn.BasicStatus().LeadTransferee; err == nil && next != raft.None && (to == 0 || to == next) {

@@ -27,7 +27,7 @@ const (
 	// receiverAway is how long the leader keeps the log for the receiver of a snapshot that is unreachable, for example
 	// because it restarts.
 	receiverAway = time.Minute
-	// receiverExpiry is for how many election timeouts a follower keeps the log for a receiver after the leader last
+	// receiverExpiry is how many election timeouts a follower keeps the log for a receiver after the leader last
 	// reported that receiver. By then the next leader has reported it.
 	receiverExpiry = 10
 	// keptWhenLow is how many bytes of log are kept for Config.KeepLog although disk space is low. A reader that keeps
@@ -77,10 +77,10 @@ func (r *logRetention) transferStarted(id, index uint64) {
 
 // transferEnded records the outcome of a transfer, and reports it to raft.
 //
-// If the receiver has refused the snapshot, the next one will be newer, so the log after this one is not needed. A node
-// that refuses all snapshots, for example for lack of free space, would otherwise let the log fill the disks of the
-// others. The log is kept if the receiver is busy with a snapshot from a former leader, and after other errors, when
-// the receiver may have the snapshot after all.
+// If the receiver has rejected the snapshot, the next one will be newer, so the log after this one is not needed. A
+// node that rejects all snapshots, for example for lack of free space, would otherwise let the log fill the disks of
+// the others. The log is kept if the receiver is busy with a snapshot from a former leader, and after other errors,
+// when the receiver may have the snapshot after all.
 func (r *logRetention) transferEnded(id, index uint64, err error) {
 	status := raft.SnapshotFailure
 	switch known, ok := r.receivers[id]; {

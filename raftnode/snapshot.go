@@ -220,7 +220,7 @@ const (
 	retryFactor                     = 9
 )
 
-// snapshotSender streams snapshots to followers, each on a goroutine of its own. The loop calls start.
+// snapshotSender streams snapshots to followers, each on its own goroutine. The loop calls start.
 type snapshotSender struct {
 	peers     *peerSet
 	logger    *zap.Logger
@@ -348,7 +348,7 @@ type incomingDir struct {
 	clock   func() time.Duration
 }
 
-// errBusy refuses a snapshot. Its text tells the sender that the receiver may soon have another snapshot: see
+// errBusy rejects a snapshot. Its text tells the sender that the receiver may soon have another snapshot: see
 // logRetention.transferEnded.
 var errBusy = errors.New("another snapshot is being received or installed")
 

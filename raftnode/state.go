@@ -18,7 +18,7 @@ type timing struct {
 func (t *timing) heartbeat() time.Duration { return time.Duration(t.heartbeatTicks) * t.tick }
 func (t *timing) election() time.Duration  { return time.Duration(t.electionTicks) * t.tick }
 
-// promise is for how long this node withholds its vote after it has answered a heartbeat: see lease.go.
+// promise is how long this node withholds its vote after it has answered a heartbeat: see lease.go.
 func (t *timing) promise() time.Duration { return t.election() - leaseSlackTicks*t.tick }
 
 // heartbeatDue counts a tick in *ticks, and reports whether a heartbeat interval has passed.

@@ -28,7 +28,7 @@ type Progress struct {
 	Match  uint64 `json:"match"` // highest log index known to be durable there
 	Active bool   `json:"active"`
 	State  string `json:"state"`
-	// Corrupt says that the member's state was found to be wrong.
+	// Corrupt indicates that the member's state was found to be wrong.
 	Corrupt bool `json:"corrupt,omitempty"`
 	// Space is the member's level of free disk space, as it last reported; empty if it has not.
 	Space string `json:"space,omitempty"`
@@ -40,7 +40,7 @@ type Status struct {
 	Commit, Applied, FirstIndex, LastIndex uint64
 	LogBytes                               int64
 	Snapshot                               Position
-	// The last attempts since the start, the newest last; read-only.
+	// The last attempts since startup, the newest last; read-only.
 	Snapshots      []SnapshotResult
 	MakingSnapshot bool
 	// Checked is the last entry after which this node and a majority had the same state.
@@ -54,7 +54,7 @@ type Status struct {
 // View returns this node's role and the leader that it knows.
 func (g *Group) View() View { return g.view.get() }
 
-// Leaderless returns for how long this node has known no leader; 0 if it knows one.
+// Leaderless returns how long this node has known no leader; 0 if it knows one.
 func (g *Group) Leaderless() time.Duration { return g.view.leaderless() }
 
 // Lag returns how many entries this node has yet to apply, up to index or the commit index, whichever is higher.
@@ -69,11 +69,11 @@ func (g *Group) Lacks(index uint64) bool {
 	return g.index.applied() == 0 || g.Lag(index) > 0
 }
 
-// Members returns the members, ordered by id. The caller must not change them.
+// Members returns the members, ordered by ID. The caller must not change them.
 func (g *Group) Members() []Member { return g.peers.members().Members }
 
 // Incarnations returns the known incarnations of the members, and of the members that were removed or replaced last.
-// Unlike the id of the cluster, they are random, so no other cluster has any of them.
+// Unlike the ID of the cluster, they are random, so no other cluster has any of them.
 func (g *Group) Incarnations() []uint64 {
 	ms := g.peers.members()
 	all := slices.Clone(ms.Gone)
@@ -94,7 +94,7 @@ func (g *Internal) Applied() uint64 { return g.index.applied() }
 // Version returns the cluster version, as of the last applied entry.
 func (g *Group) Version() uint32 { return g.peers.version() }
 
-// Peers describes the other members, by id. It does not block.
+// Peers describes the other members, by ID. It does not block.
 func (g *Group) Peers() map[uint64]Peer { return g.links.describe() }
 
 // ClientTLSAddr returns the address of a member for clients with TLS, or "" if none is known.
@@ -113,8 +113,8 @@ func (g *Group) Space() Space { return g.space.groupLevel() }
 // Corrupt returns why this node's state is corrupt, or "".
 func (g *Group) Corrupt() string { return g.check.corruptReason() }
 
-// LogTime returns this node's estimate of the time of the log, in milliseconds since the Unix epoch. If known is false,
-// the node has just started, and only the log itself can tell what has expired.
+// LogTime returns this node's estimate of log time, in milliseconds since the Unix epoch. If known is false, the node
+// has just started, and only the log itself can tell what has expired.
 func (g *Group) LogTime() (ms int64, known bool) { return g.clock.logTime() }
 
 // LogMicros is LogTime in microseconds, from cluster version 2 on.
@@ -183,7 +183,7 @@ func (g *Group) Progress(timeout time.Duration) (commit uint64, members map[uint
 // LoggedEntry describes one log entry, for operators.
 type LoggedEntry struct {
 	Position
-	Kind      string // proposals, member, version, election, or the Op of a change of members
+	Kind      string // proposals, member, version, election, or the Op of a membership change
 	Time      int64  // of the log, in ms; 0 if the entry has none
 	Proposals [][]byte
 	Bytes     int
@@ -321,7 +321,7 @@ func (v *roleView) update(view View) {
 	}
 }
 
-// leaderless returns for how long this node has known no leader; 0 if it knows one.
+// leaderless returns how long this node has known no leader; 0 if it knows one.
 func (v *roleView) leaderless() time.Duration {
 	since := v.leaderlessSince.Load()
 	if since == 0 {
@@ -330,7 +330,7 @@ func (v *roleView) leaderless() time.Duration {
 	return max(1, v.time.now()-time.Duration(since))
 }
 
-// ledFor returns for how long this node has known its current leader; 0 if it knows none.
+// ledFor returns how long this node has known its current leader; 0 if it knows none.
 func (v *roleView) ledFor() time.Duration {
 	if v.leaderless() > 0 {
 		return 0
@@ -356,7 +356,7 @@ type Stats struct {
 	SnapshotsMade, SnapshotsFailed       atomic.Uint64
 	SnapshotsSent, SnapshotsUndelivered  atomic.Uint64
 	SnapshotsReceived, SnapshotsRefused  atomic.Uint64
-	SnapshotBytesSent, SnapshotBytesHere atomic.Uint64 // sent and received, including refused ones
+	SnapshotBytesSent, SnapshotBytesHere atomic.Uint64 // sent and received, including rejected ones
 }
 
 // proposed counts the outcome of a proposal.
@@ -383,9 +383,9 @@ type TransportStats interface {
 // Peer describes another member as seen by this node.
 type Peer struct {
 	transport.PeerStats
-	// RoundTrip has the times, in ns, between heartbeats of this node as leader and their answers.
+	// RoundTrip holds the times, in ns, between heartbeats of this node as leader and their answers.
 	RoundTrip histogram.Counts
-	// Unreached says why this node does not reach the member; "" if it does.
+	// Unreached indicates why this node does not reach the member; "" if it does.
 	Unreached string
 }
 

@@ -13,7 +13,7 @@ const (
 	// A leader that yields for slowness doubles the backoff, within these limits.
 	backoffMin = 10 * time.Second
 	backoffMax = 10 * time.Minute
-	// resignElections is for how many election timeouts a transfer is awaited.
+	// resignElections is how many election timeouts a transfer is awaited.
 	resignElections = 2
 )
 

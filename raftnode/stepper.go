@@ -45,8 +45,8 @@ func (s *Stepper) Append() bool { return s.g.appender.step() }
 // Apply applies committed entries.
 func (s *Stepper) Apply() bool { return s.g.applier.step() }
 
-// Counted returns the members by which raft itself counts majorities, ordered by id. They must be those of the
-// state whenever everything that is committed was applied.
+// Counted returns the members by which raft itself counts majorities, ordered by ID. They must be those of the state
+// whenever everything that is committed was applied.
 func (s *Stepper) Counted() (voters, learners []uint64) {
 	conf := s.rn.Status().Config
 	return slices.Sorted(maps.Keys(conf.Voters.IDs())), slices.Sorted(maps.Keys(conf.Learners))
@@ -138,8 +138,8 @@ func (s *Stepper) Campaign() {
 	s.g.loop.runOnce(false)
 }
 
-// Change asks the leader for a change of members. The members show whether it has succeeded. If this node leads
-// and does not begin the change, Change returns why.
+// Change asks the leader for a membership change. The members show whether it has succeeded. If this node leads and
+// does not begin the change, Change returns why.
 func (s *Stepper) Change(c Change) (why string) {
 	r := request{Change: &c}
 	answers, release := s.g.requests.register(&r)

@@ -52,7 +52,7 @@ type leaderTransfer struct {
 	offer      *pb.Message   // raft's MsgTimeoutNow of the last transfer; nil until the member has the whole log
 }
 
-// start begins a transfer of leadership, or returns why it cannot. If to is 0, it chooses among the active voters that
+// start begins a leadership transfer, or returns why it cannot. If to is 0, it chooses among the active voters that
 // stay: the fittest, then the one with the highest priority, and then the one with the longest log.
 //
 // The lease ends first, for the rest of the term, because the message that makes the other node campaign may arrive
@@ -159,9 +159,9 @@ func (t *leaderTransfer) yieldTo(id uint64) {
 // without priorities ignore the bids.
 
 const (
-	// probationElections is for how many election timeouts a voter must bid and keep up before it is offered
-	// leadership. The time doubles with each offer to the same voter, so that one that fails whenever it leads disturbs
-	// the cluster less and less often.
+	// probationElections is how many election timeouts a voter must bid and keep up before it is offered leadership.
+	// The time doubles with each offer to the same voter, so that one that fails whenever it leads disturbs the cluster
+	// less and less often.
 	probationElections = 5
 	// priorityCooldown is how long priorities are ignored after a manual leadership transfer. It also caps the
 	// probation period.

@@ -39,8 +39,8 @@ func wellFormed(m *pb.Message) bool {
 	return true
 }
 
-// validEntry reports whether an entry has a type that nodes log. A change of members must also be one that raft
-// can apply.
+// validEntry reports whether an entry has a type that nodes log. A membership change must also be one that raft can
+// apply.
 func validEntry(e *pb.Entry) bool {
 	if e.GetType() == pb.EntryConfChange {
 		_, _, err := decodeChange(e.GetData())

@@ -66,9 +66,9 @@ func WriteArchive(w io.Writer, fs vfs.FS, dir string, header []byte) error {
 	return err
 }
 
-// ReadArchive reads an archive into the new directory dir. accept gets the header before any file is
-// written, and may refuse it. If ReadArchive returns nil, every byte was checked and the files are durable.
-// Otherwise dir does not exist, and the error is an *ArchiveError.
+// ReadArchive reads an archive into the new directory dir. accept gets the header before any file is written, and may
+// reject it. If ReadArchive returns nil, every byte was checked and the files are durable. Otherwise dir does not
+// exist, and the error is an *ArchiveError.
 func ReadArchive(r io.Reader, fs vfs.FS, dir string, accept func(header []byte) error) error {
 	a := newArchiveReader(r)
 	err := Receive(fs, dir, a.next, accept)

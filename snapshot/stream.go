@@ -109,9 +109,9 @@ func (s *sender) file(path, name string) error {
 	return s.chunk(kindFileEnd, crc)
 }
 
-// Receive reads a stream into the new directory dir. next returns the chunks and then io.EOF. accept gets
-// the header before any file is written, and may refuse it. If Receive returns nil, every byte was checked
-// and is durable. Otherwise dir does not exist.
+// Receive reads a stream into the new directory dir. next returns the chunks and then io.EOF. accept gets the header
+// before any file is written, and may reject it. If Receive returns nil, every byte was checked and is durable.
+// Otherwise dir does not exist.
 func Receive(fs vfs.FS, dir string, next func() ([]byte, error), accept func(header []byte) error) (err error) {
 	if err := fs.RemoveAll(dir); err != nil {
 		return fmt.Errorf("remove old directory: %w", err)

@@ -133,7 +133,7 @@ func checkValidity(cert *x509.Certificate, now time.Time) error {
 	return nil
 }
 
-// ClientAuth says whether clients must present a certificate.
+// ClientAuth indicates whether clients must present a certificate.
 type ClientAuth string
 
 // The values of ClientAuth, named as in Redis.

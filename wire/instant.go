@@ -13,7 +13,7 @@ type Instant struct {
 	once    func(fd uintptr) bool
 }
 
-// Init sets the connection. One without a socket of its own accepts no bytes.
+// Init sets the connection. One without its own socket accepts no bytes.
 func (o *Instant) Init(conn net.Conn) {
 	if c, ok := conn.(syscall.Conn); ok {
 		o.Raw, _ = c.SyscallConn()

@@ -105,9 +105,9 @@ func (k *Keys) MAC(of Side) *MAC {
 	return &MAC{aead: aead}
 }
 
-// MAC authenticates the records of one direction of a connection. The number of a record is its nonce, so
-// records must arrive complete and in order. The algorithm is GMAC: AES-GCM without encrypted data, which
-// processors compute in hardware. Only one goroutine may use a MAC.
+// MAC authenticates the records of one direction of a connection. The number of a record is its nonce, so records must
+// arrive complete and in order. The algorithm is GMAC: AES-GCM without encrypted data, which CPUs compute in hardware.
+// Only one goroutine may use a MAC.
 type MAC struct {
 	aead  cipher.AEAD
 	count uint64

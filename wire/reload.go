@@ -52,7 +52,7 @@ func newSource(log *zap.Logger, names ...string) source {
 }
 
 // load reads the files and passes their content to take, unless that content is already in use. Content that take
-// refuses is offered again the next time, because a certificate may become valid later.
+// rejects is offered again the next time, because a certificate may become valid later.
 func (s *source) load(take func(texts [][]byte) error) (changed bool, err error) {
 	var all [][]byte
 	h := sha256.New()

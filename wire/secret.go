@@ -21,8 +21,8 @@ const (
 	noSecret = "none"
 )
 
-// Secrets has the secrets of a cluster. This node proves that it knows the first one, and accepts a proof of
-// any of them. The methods may be called concurrently.
+// Secrets holds the secrets of a cluster. This node proves that it knows the first one, and accepts a proof of any of
+// them. The methods may be called concurrently.
 type Secrets struct {
 	current atomic.Pointer[secrets]
 	source  source

@@ -29,7 +29,7 @@ const (
 	ackedSyncInterval = 200 * time.Millisecond
 )
 
-// acknowledgement says how far the log is durable, and thus what may have been acknowledged.
+// acknowledgement indicates how far the log is durable, and thus what may have been acknowledged.
 type acknowledgement struct {
 	last       Position // the last entry of the log
 	term, vote uint64

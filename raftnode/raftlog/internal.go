@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Internal has the methods of a Log that are for Redoubt's own packages. Unlike the other names of this package, they
+// Internal holds the methods of a Log that are for Redoubt's own packages. Unlike the other names of this package, they
 // may change in any release.
 type Internal struct {
 	log   *Log
@@ -14,7 +14,7 @@ type Internal struct {
 	notes *notes
 }
 
-// Internal returns the methods that are no part of the API.
+// Internal returns the methods that are not part of the API.
 func (l *Log) Internal() *Internal { return &Internal{log: l, store: l.store, notes: l.notes} }
 
 // Promise returns what SetPromise has recorded, or 0.

@@ -15,7 +15,7 @@ import (
 // as the operating system has the entries. A crash of the process loses nothing, but a power failure may lose
 // everything after the last Sync. See ADR 25.
 
-// unsyncedMarker is a file that exists while the log is synced late, and holds the boot id of the machine. If Open
+// unsyncedMarker is a file that exists while the log is synced late, and holds the boot ID of the machine. If Open
 // finds the marker of an earlier boot, the end of the log may be missing.
 type unsyncedMarker struct {
 	fs   vfs.FS

@@ -36,8 +36,8 @@ const (
 	keyEntry     = 'z' // index -> term, type, data
 )
 
-// logGroup is the id of the only group so far. It begins every key, so that several groups could share one
-// engine and one sync.
+// logGroup is the ID of the only group so far. It begins every key, so that several groups could share one engine and
+// one sync.
 const logGroup = 1
 
 // Position identifies a log entry by its index and term.
@@ -94,11 +94,11 @@ type Options struct {
 	// takes as much as all of them.
 	MemTableBytes uint64
 	Logger        pebble.Logger
-	// Expect says what must exist already.
+	// Expect indicates what must exist already.
 	Expect Expect
 	// AcceptLoss lets Open accept a log that has lost acknowledged entries.
 	AcceptLoss bool
-	// Boot is the boot id of the machine, or "" if there is none. See SyncLate.
+	// Boot is the boot ID of the machine, or "" if there is none. See SyncLate.
 	Boot string
 	// Failed is called when Pebble meets damage or an error in the background. It may be nil.
 	Failed func(error)
@@ -110,7 +110,7 @@ type Options struct {
 	BeforePieces func() error
 }
 
-// Expect says what the log's directory must hold already.
+// Expect indicates what the log's directory must hold already.
 type Expect int
 
 // The values of Expect.

@@ -11,8 +11,8 @@ import (
 	"redoubt/internal/system/await"
 )
 
-// notes holds the facts that a node has to remember beside its entries, each in a row of its own. It is safe for
-// concurrent use, also with Log.Close, because the transport admits peers until the process ends.
+// notes holds the facts that a node has to remember beside its entries, each in its own row. It is safe for concurrent
+// use, also with Log.Close, because the transport admits peers until the process ends.
 type notes struct {
 	store *store
 
@@ -144,7 +144,7 @@ func (l *Log) MarkCopy(why string) error {
 // Copied returns the reason that MarkCopy has recorded, or "".
 func (l *Log) Copied() string { return l.notes.mark(keyCopy) }
 
-// AdmittedPeers returns the incarnations that AdmitPeer has recorded, by node id.
+// AdmittedPeers returns the incarnations that AdmitPeer has recorded, by node ID.
 func (l *Log) AdmittedPeers() map[uint64]uint64 {
 	l.notes.mu.Lock()
 	defer l.notes.mu.Unlock()

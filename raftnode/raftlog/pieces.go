@@ -178,7 +178,7 @@ const (
 	spareWALs, spareWALsMax = 5, 17
 )
 
-// keptWALs keeps Pebble from removing or overwriting write-ahead logs that have the data of entries: see pieces.go.
+// keptWALs keeps Pebble from removing or overwriting write-ahead logs that still hold entry data.
 type keptWALs struct {
 	fs  vfs.FS
 	dir string

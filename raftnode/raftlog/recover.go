@@ -79,10 +79,10 @@ func (l *Log) Reset(pos Position) error {
 	return l.kept.release(math.MaxUint64, 0)
 }
 
-// Recover makes the log and the state machine agree after a start. applied is the position of the state
-// machine, stateDir its directory, for errors. The state machine may be ahead of the log only if a snapshot
-// was being installed, or if a power failure has cut off the end of a log whose syncs were deferred. Otherwise entries
-// are missing that this node may have acknowledged, and Recover fails.
+// Recover makes the log and the state machine agree after startup. applied is the position of the state machine,
+// stateDir its directory, for errors. The state machine may be ahead of the log only if a snapshot was being installed,
+// or if a power failure has cut off the end of a log whose syncs were deferred. Otherwise entries are missing that this
+// node may have acknowledged, and Recover fails.
 func (l *Log) Recover(applied Position, stateDir string) error {
 	if err := l.reconcile(applied); err != nil { // either of them may be damaged
 		return fmt.Errorf("log in %s, state in %s: %w", l.unsynced.dir, stateDir, err)

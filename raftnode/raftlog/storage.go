@@ -13,26 +13,26 @@ import (
 	"redoubt/internal/storage/engine"
 )
 
-// InitialState is part of raft.Storage.
+// InitialState implements raft.Storage.
 func (l *Log) InitialState() (*pb.HardState, *pb.ConfState, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.hard, l.conf, nil
 }
 
-// FirstIndex is part of raft.Storage.
+// FirstIndex implements raft.Storage.
 func (l *Log) FirstIndex() (uint64, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.truncated.Index + 1, nil
 }
 
-// LastIndex is part of raft.Storage.
+// LastIndex implements raft.Storage.
 func (l *Log) LastIndex() (uint64, error) {
 	return l.lastIndex(), nil
 }
 
-// Term is part of raft.Storage.
+// Term implements raft.Storage.
 func (l *Log) Term(index uint64) (uint64, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -55,7 +55,7 @@ func (l *Log) Term(index uint64) (uint64, error) {
 	return term, closer.Close()
 }
 
-// Entries is part of raft.Storage.
+// Entries implements raft.Storage.
 func (l *Log) Entries(lo, hi, maxSize uint64) ([]*pb.Entry, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -71,7 +71,7 @@ func (l *Log) Entries(lo, hi, maxSize uint64) ([]*pb.Entry, error) {
 	return l.read(lo, hi, maxSize)
 }
 
-// read reads entries from Pebble: for a follower that is far behind, and for replay after a start.
+// read reads entries from Pebble: for a follower that is far behind, and for replay after startup.
 func (l *Log) read(lo, hi, maxSize uint64) ([]*pb.Entry, error) {
 	it, err := l.store.db.NewIter(&pebble.IterOptions{LowerBound: entryKey(lo), UpperBound: entryKey(hi)})
 	if err != nil {
@@ -105,7 +105,7 @@ func (l *Log) read(lo, hi, maxSize uint64) ([]*pb.Entry, error) {
 	return out, nil
 }
 
-// Snapshot is part of raft.Storage.
+// Snapshot implements raft.Storage.
 func (l *Log) Snapshot() (*pb.Snapshot, error) {
 	return l.snapshot()
 }

@@ -98,7 +98,7 @@ func (s *walSyncs) sync() error {
 
 func (fs walFS) Unwrap() vfs.FS { return fs.FS }
 
-// Create is part of vfs.FS.
+// Create implements vfs.FS.
 func (fs walFS) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
 	if !strings.HasSuffix(name, walSuffix) {
 		return fs.FS.Create(name, category)
@@ -113,7 +113,7 @@ func (fs walFS) Create(name string, category vfs.DiskWriteCategory) (vfs.File, e
 	return fs.begin(name, f, 0), nil
 }
 
-// ReuseForWrite is part of vfs.FS.
+// ReuseForWrite implements vfs.FS.
 func (fs walFS) ReuseForWrite(from, name string, category vfs.DiskWriteCategory) (vfs.File, error) {
 	switch kept, err := fs.kept.keep(walNumber(fs.PathBase(from))); {
 	case err != nil:
@@ -124,7 +124,7 @@ func (fs walFS) ReuseForWrite(from, name string, category vfs.DiskWriteCategory)
 	return fs.overwrite(from, name, category)
 }
 
-// Remove is part of vfs.FS.
+// Remove implements vfs.FS.
 func (fs walFS) Remove(name string) error {
 	if strings.HasSuffix(name, walSuffix) {
 		if kept, err := fs.kept.keep(walNumber(fs.PathBase(name))); kept {
@@ -172,7 +172,7 @@ type walFile struct {
 	lastSync         atomic.Int64 // bytes that the last sync made durable
 }
 
-// Write is part of vfs.File.
+// Write implements vfs.File.
 func (f *walFile) Write(p []byte) (int, error) {
 	for f.written.Load()+int64(len(p)) > f.filled && max(f.lastSync.Load(), int64(len(p))) < walFillBelow {
 		n, err := f.File.WriteAt(walZeroes[:], f.filled)
@@ -186,7 +186,7 @@ func (f *walFile) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// SyncData is part of vfs.File.
+// SyncData implements vfs.File.
 func (f *walFile) SyncData() error {
 	if f.syncs.late.Load() && f.syncs.urgent.Load() == 0 {
 		return f.syncs.failure(nil)
@@ -210,11 +210,11 @@ func (f *walFile) sync() error {
 	return failpoint.LogSyncAfter.After(err)
 }
 
-// Preallocate is part of vfs.File. It does nothing: Pebble asks for the size of a memtable at once, and the
-// zeroes do the same in small steps.
+// Preallocate implements vfs.File. It does nothing: Pebble asks for the size of a memtable at once, and the zeroes do
+// the same in small steps.
 func (f *walFile) Preallocate(int64, int64) error { return nil }
 
-// Close is part of vfs.File.
+// Close implements vfs.File.
 func (f *walFile) Close() error {
 	f.syncs.syncing.Lock()
 	defer f.syncs.syncing.Unlock()

@@ -14,7 +14,7 @@ import (
 	"redoubt/internal/storage/damage"
 )
 
-// DamageError says where a file is damaged.
+// DamageError indicates where a file is damaged.
 type DamageError struct {
 	Path   string
 	Offset int64 // of the first byte that can't be trusted

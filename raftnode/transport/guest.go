@@ -20,10 +20,10 @@ type Guest struct {
 }
 
 // SetGuests sets the function that serves the streams which other nodes open with Visit. A stream is closed when serve
-// returns. Without the function, guests are refused.
+// returns. Without the function, guests are rejected.
 func (t *TCP) SetGuests(serve func(*Guest)) { t.serveGuest.Store(&serve) }
 
-// admitGuest returns the reason to refuse all guests, or nil.
+// admitGuest returns the reason to reject all guests, or nil.
 func (t *TCP) admitGuest(h Hello) error {
 	if t.serveGuest.Load() == nil {
 		return Refuse(RefusedCluster, h.From, "this node takes no connections from other clusters")
@@ -72,7 +72,7 @@ func (t *TCP) connectAsGuest(ctx context.Context, addr string) (*stream, error) 
 	return s, err
 }
 
-// guestOpening sets Relay too, so that a build without guests refuses the stream and keeps no state about its sender.
+// guestOpening sets Relay too, so that a build without guests rejects the stream and keeps no state about its sender.
 func guestOpening(self Hello) opening { return opening{Hello: self, Relay: true, Guest: true} }
 
 // Send sends one record, whose body may come in parts.

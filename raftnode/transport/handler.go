@@ -7,8 +7,8 @@ import (
 	"redoubt/internal/cluster/history"
 )
 
-// Class is a class of frames. Each has a stream of its own to every peer, which keeps the order, so that
-// urgent frames do not wait behind large ones.
+// Class is a class of frames. Each has its own stream to every peer, which keeps the order, so that urgent frames do
+// not wait behind large ones.
 type Class uint8
 
 const (
@@ -42,7 +42,7 @@ type Handler interface {
 	PeerDown(id uint64, err error)
 	// Unreached reports why an attempt to reach a peer at an address has failed. It is called after each attempt.
 	Unreached(id uint64, addr string, err error)
-	// Refused reports that this node or the peer refuses the other, and why. It is called after each attempt.
+	// Refused reports that this node or the peer rejects the other, and why. It is called after each attempt.
 	Refused(id uint64, err *RefusedError)
 }
 
@@ -77,34 +77,34 @@ type Hello struct {
 	// that this membership has for To. Builds before cluster version 4 send neither.
 	Listed uint64 `json:",omitempty"`
 	Knows  uint64 `json:",omitempty"`
-	// RollCall says that From answers the calls of a node that wants to stop.
+	// RollCall indicates that From answers the calls of a node that wants to stop.
 	RollCall bool `json:",omitempty"`
-	// Internal is no part of the API, but a transport has to carry it. Releases up to 0.9.0 do not send it.
+	// Internal is not part of the API, but a transport has to carry it. Releases up to 0.9.0 do not send it.
 	Internal struct {
-		// Promise is for how long From withholds its vote after it has answered a heartbeat.
+		// Promise is how long From withholds its vote after it has answered a heartbeat.
 		Promise time.Duration `json:",omitempty"`
-		// ReadsByRound says that the reads of From must not rely on the leader's lease.
+		// ReadsByRound indicates that the reads of From must not rely on the leader's lease.
 		ReadsByRound bool `json:",omitempty"`
-		// Monitors says that From sends health reports, and pings and confirms its streams of frames.
+		// Monitors indicates that From sends health reports, and pings and confirms its streams of frames.
 		Monitors bool `json:",omitempty"`
 		// History describes the log of From.
 		History *history.Report `json:",omitempty"`
 	} `json:",omitzero"`
 }
 
-// RefusedError says why a node refuses another one. It is sent between nodes as JSON.
+// RefusedError indicates why a node rejects another one. It is sent between nodes as JSON.
 type RefusedError struct {
 	Code   RefusedCode
-	Node   uint64 // the node that is refused
+	Node   uint64 // the node that is rejected
 	Detail string
 	// What RefusedIncarnation and RefusedRemoved rest on. Builds before cluster version 4 do not send these fields.
 	By     uint64 `json:",omitempty"` // the incarnation of the node that refuses
 	Index  uint64 `json:",omitempty"` // a committed index at which the member has another incarnation
 	Former bool   `json:",omitempty"` // the log has the refused incarnation as that of a former member
 
-	// Internal is no part of the API, but a transport has to carry it.
+	// Internal is not part of the API, but a transport has to carry it.
 	Internal struct {
-		// History describes the log of the node that refuses, if the histories of the two nodes have forked.
+		// History describes the log of the node that rejects, if the histories of the two nodes have forked.
 		History *history.Report `json:",omitempty"`
 	} `json:",omitzero"`
 }
@@ -128,7 +128,7 @@ const (
 
 func (e *RefusedError) Error() string { return e.Detail }
 
-// Refuse returns a RefusedError that refuses a node.
+// Refuse returns a RefusedError that rejects a node.
 func Refuse(code RefusedCode, node uint64, format string, args ...any) error {
 	return &RefusedError{Code: code, Node: node, Detail: fmt.Sprintf(format, args...)}
 }

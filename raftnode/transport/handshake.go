@@ -45,8 +45,7 @@ type opening struct {
 	offer *wire.Secrets // the secret that the opener proves, or nil
 }
 
-// greeting is the answer of the accepter. Refusals are part of it, so that the refused node learns the
-// reason.
+// greeting is the answer of the accepter. Refusals are part of it, so that the rejected node learns the reason.
 type greeting struct {
 	Hello   Hello
 	Refused *RefusedError `json:",omitempty"`

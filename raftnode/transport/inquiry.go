@@ -75,8 +75,8 @@ func (t *TCP) answerInquiry(s *stream, r *reception) error {
 }
 
 // Inquire returns the answer of the node at an address. It works before Start. A node without a reception treats the
-// inquiry as Ask with the hello self: it refuses, or Inquire returns its hello and no answer. self.From must be 0,
-// which the first release refuses before it records anything.
+// inquiry as Ask with the hello self: it rejects it, or Inquire returns its hello and no answer. self.From must be 0,
+// which the first release rejects before it records anything.
 func (t Internal) Inquire(ctx context.Context, addr string, self Hello) ([]byte, Hello, error) {
 	s, hello, err := t.connect(ctx, target{addr: addr}, opening{Hello: self, Ask: true, Inquiry: true})
 	if err != nil {

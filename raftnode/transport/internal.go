@@ -6,7 +6,7 @@ import "redoubt/internal/system/network"
 // It is for Redoubt's own packages. Unlike the other names of this package, its methods may change in any release.
 type Internal struct{ *TCP }
 
-// Internal returns the methods that are no part of the API.
+// Internal returns the methods that are not part of the API.
 func (t *TCP) Internal() Internal { return Internal{TCP: t} }
 
 // SetNetwork replaces the operating system's network. It must precede any other use of the transport.

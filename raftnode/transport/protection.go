@@ -28,20 +28,20 @@ const (
 	TLSRequire TLSMode = "require" // connections without TLS are refused
 )
 
-// Protection says how the streams between nodes are protected. The zero value means no protection.
+// Protection indicates how the streams between nodes are protected. The zero value means no protection.
 type Protection struct {
 	TLS TLSMode // "" means TLSOff
-	// Certs has the node's certificate, which it shows as client and as server, and the CA of all nodes. That
-	// CA must not sign anything else. Certs is required unless TLS is off.
+	// Certs holds the node's certificate, which it shows as client and as server, and the CA of all nodes. That CA must
+	// not sign anything else. Certs is required unless TLS is off.
 	Certs *wire.Certs
-	// Secrets has the secrets of the cluster. If it is nil no proof is required.
+	// Secrets holds the secrets of the cluster. If it is nil no proof is required.
 	Secrets *wire.Secrets
-	// Logger receives refused connections, at a limited rate. It may be nil.
+	// Logger receives rejected connections, at a limited rate. It may be nil.
 	Logger *zap.Logger
 }
 
 const (
-	// Of each kind, refusedLogMax refused connections are logged every refusedLogEvery.
+	// Of each kind, refusedLogMax rejected connections are logged every refusedLogEvery.
 	refusedLogEvery, refusedLogMax = 10 * time.Second, 3
 )
 
@@ -89,7 +89,7 @@ func (t *TCP) secureAccepted(s *stream) error {
 	})
 }
 
-// refuseTLS refuses a peer that has not identified itself.
+// refuseTLS rejects a peer that has not identified itself.
 func (t *TCP) refuseTLS(why string) error {
 	if !await.IsClosed(t.started) {
 		return Refuse(RefusedTLS, 0, "a starting node %s", why)
@@ -97,7 +97,7 @@ func (t *TCP) refuseTLS(why string) error {
 	return Refuse(RefusedTLS, 0, "node %d %s", t.handler.Hello(0).From, why)
 }
 
-// logRefused logs a refused connection.
+// logRefused logs a rejected connection.
 func (t *TCP) logRefused(addr net.Addr, err error) {
 	// Port scans and health checks close without sending anything.
 	if t.ctx.Err() != nil || errors.Is(err, io.EOF) || errors.Is(err, errNotStarted) {

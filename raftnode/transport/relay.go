@@ -63,7 +63,7 @@ type Relay struct {
 	muted  bool // the accepter has sent its last record
 }
 
-// SetRelayed sets the function that serves the clients that other nodes relay. Without it they are refused.
+// SetRelayed sets the function that serves the clients that other nodes relay. Without it they are rejected.
 func (t *TCP) SetRelayed(take TakeRelayed) { t.takeRelayed.Store(&take) }
 
 // LimitRelays sets how many relays there may be, from and to this node. Each takes up to three open files.

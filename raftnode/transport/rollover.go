@@ -12,7 +12,7 @@ import (
 	"redoubt/wire"
 )
 
-// Review asks a node of any cluster for its review.
+// Review fetches the TLS and secret status of a node in any cluster, to decide whether a rollover can end.
 func (t Internal) Review(ctx context.Context, clusterID, nodeID uint64, addr string) (protection.Review, error) {
 	first := opening{Hello: Hello{ClusterID: clusterID}, Ask: true, Inquiry: true, Review: true}
 	s, hello, err := t.connect(ctx, target{id: nodeID, addr: addr}, first)
@@ -60,7 +60,7 @@ func (t *TCP) answerReview(s *stream) error {
 	return s.w.Flush()
 }
 
-// CloseOutdated closes the streams whose handshakes would now be refused. It spares a stream with a former secret if a
+// CloseOutdated closes the streams whose handshakes would now be rejected. It spares a stream with a former secret if a
 // node with the current secret has named it in a review, because closing it would fail the requests in flight.
 func (t Internal) CloseOutdated(reviews []protection.Review) {
 	named := make(map[string]bool)
@@ -96,7 +96,7 @@ func (t *TCP) register(s *stream) error {
 	return nil
 }
 
-// streamSet has the open streams.
+// streamSet holds the open streams.
 type streamSet struct{ all sync.Map }
 
 func (set *streamSet) each(visit func(*stream)) {
@@ -121,7 +121,7 @@ func (t Internal) SetTLSMode(mode TLSMode) { t.tls.setMode(mode) }
 // SettleTLS makes TLSAuto act as TLSRequire.
 func (t Internal) SettleTLS() { t.tls.settle() }
 
-// RequiresTLS reports whether streams without TLS are refused.
+// RequiresTLS reports whether streams without TLS are rejected.
 func (t Internal) RequiresTLS() bool { return t.tls.required() }
 
 func (s *tlsState) currentMode() TLSMode {

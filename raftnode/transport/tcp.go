@@ -80,7 +80,7 @@ func NewTCP(ln net.Listener, protect Protection) *TCP {
 	return t
 }
 
-// Start is part of raftnode.Transport.
+// Start implements raftnode.Transport.
 func (t *TCP) Start(handler Handler) error {
 	t.handler = handler
 	close(t.started)
@@ -109,7 +109,7 @@ func (t *TCP) accept() {
 	}
 }
 
-// SetPeers is part of raftnode.Transport.
+// SetPeers implements raftnode.Transport.
 func (t *TCP) SetPeers(addrs map[uint64]string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -135,14 +135,14 @@ func (t *TCP) peer(id uint64) *peer {
 	return t.peers[id]
 }
 
-// Send is part of raftnode.Transport.
+// Send implements raftnode.Transport.
 func (t *TCP) Send(to uint64, class Class, frame ...[]byte) {
 	if p := t.peer(to); p != nil {
 		p.links[class].send(frame)
 	}
 }
 
-// Peers is part of raftnode.TransportStats.
+// Peers implements raftnode.TransportStats.
 func (t *TCP) Peers() map[uint64]PeerStats {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -153,7 +153,7 @@ func (t *TCP) Peers() map[uint64]PeerStats {
 	return all
 }
 
-// Close is part of raftnode.Transport. It first writes the queued frames, such as a farewell.
+// Close implements raftnode.Transport. It first writes the queued frames, such as a farewell.
 func (t *TCP) Close() error {
 	t.mu.Lock()
 	peers := maps.Clone(t.peers)
@@ -236,12 +236,12 @@ func (t *TCP) serveSnapshot(s *stream, from uint64) error {
 	return errors.Join(s.setTimeout(streamIdle), s.send(reply))
 }
 
-// SnapshotRefusal is the reason for which the receiver of a snapshot has refused it.
+// SnapshotRefusal is the reason for which the receiver of a snapshot has rejected it.
 type SnapshotRefusal string
 
 func (r SnapshotRefusal) Error() string { return "refused by the receiver: " + string(r) }
 
-// SendSnapshot is part of raftnode.Transport.
+// SendSnapshot implements raftnode.Transport.
 func (t *TCP) SendSnapshot(to uint64, write func(emit func([]byte) error) error) error {
 	p := t.peer(to)
 	if p == nil {
@@ -261,8 +261,8 @@ func (t *TCP) SendSnapshot(to uint64, write func(emit func([]byte) error) error)
 	if err == nil {
 		err = s.send(nil)
 	}
-	// If the receiver refuses the snapshot it sends the reason and closes the stream. Writing fails then, but
-	// the reason can still be read.
+	// If the receiver rejects the snapshot it sends the reason and closes the stream. Writing fails then, but the
+	// reason can still be read.
 	if limitErr := s.setTimeout(verifyTimeout); limitErr != nil {
 		return errors.Join(err, limitErr)
 	}
@@ -279,7 +279,7 @@ func (t *TCP) SendSnapshot(to uint64, write func(emit func([]byte) error) error)
 	return err
 }
 
-// PeerStats has the statistics of one peer.
+// PeerStats holds the statistics of one peer.
 type PeerStats struct {
 	Up          bool   // frames can be sent
 	QueuedBytes uint64 // waiting to be sent

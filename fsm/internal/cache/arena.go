@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// An Arena makes many short copies with one allocation. It never reuses memory, so a copy is valid for ever, but it
+// An Arena makes many short copies with one allocation. It never reuses memory, so a copy is valid forever, but it
 // keeps its whole block alive.
 type Arena struct {
 	BlockBytes int // 0: 2 KB

@@ -24,9 +24,9 @@ const (
 // committed rows only: the writer adds them while it publishes, readers add them while they hold the
 // store's read lock.
 //
-// While the cache is complete, it has every row that exists, so a key that is missing here does not exist.
-// That ends with the first row that the cache refuses or evicts. The cache becomes complete again when the state is
-// empty, or when it was filled after a start.
+// While the cache is complete, it has every row that exists, so a key that is missing here does not exist. That ends
+// with the first row that the cache rejects or evicts. The cache becomes complete again when the state is empty, or
+// when it was filled after startup.
 type Cache struct {
 	shards   [shardCount]shard
 	capacity int64         // bytes of all shards
@@ -93,7 +93,7 @@ func New(capacity, historyBytes int64) *Cache {
 
 func (c *Cache) shard(id uint64) *shard { return &c.shards[id%shardCount] }
 
-// Lookup has the options of Get.
+// Lookup holds the options of Get.
 type Lookup struct {
 	Copies  *Arena // for a short value
 	NoCopy  bool   // leave the row unset if its value would have to be copied
@@ -359,7 +359,7 @@ func (c *Cache) MarkFilled() { c.coverage.CompareAndSwap(coversChanged, coversFi
 // BecomeComplete makes a filled cache complete, and reports whether it did. Readers must be excluded meanwhile.
 func (c *Cache) BecomeComplete() bool { return c.coverage.CompareAndSwap(coversFilled, coversAll) }
 
-// Partial reports whether the cache has refused or evicted a row, so that it cannot become complete.
+// Partial reports whether the cache has rejected or evicted a row, so that it cannot become complete.
 func (c *Cache) Partial() bool { return c.coverage.Load() == coversSome }
 
 // Publish gives a key a new row with the given sum. A row of Kind 0 removes the key.

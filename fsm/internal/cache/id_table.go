@@ -27,7 +27,7 @@ const idTableMin = 16 // slots
 // cache.
 func (t *IDTable[V]) place(id uint64) int { return int(id/shardCount) & (len(t.slots) - 1) }
 
-// partOf returns which of n equal parts of the table has the place of an id. That changes only with its size.
+// partOf returns which of n equal parts of the table has the place of an ID. That changes only with its size.
 func (t *IDTable[V]) partOf(id uint64, n int) int { return t.place(id) * n / len(t.slots) }
 
 // eachInPart visits the values of one of n parts, including those that collisions have pushed beyond its end.
@@ -64,7 +64,7 @@ func (t *IDTable[V]) Get(id uint64) (value V) {
 	return t.slots[t.find(id)].value
 }
 
-// Prefetch prefetches the slot of id.
+// Prefetch prefetches the slot for an ID.
 func (t *IDTable[V]) Prefetch(id uint64) {
 	if t.count > 0 {
 		prefetch.Value(&t.slots[t.place(id)])

@@ -22,7 +22,7 @@ type Infos struct {
 	seeds   [2]maphash.Seed // random for each process, so that clients cannot construct keys with equal fingerprints
 	shards  []infoShard
 	setsMax int // of a shard
-	// long has the rows whose size does not fit into a PackedInfo. These rows are the slowest to read.
+	// long holds the rows whose size does not fit into a PackedInfo. These rows are the slowest to read.
 	long map[Fingerprint]layout.RowInfo
 
 	complete   bool   // all keys were added

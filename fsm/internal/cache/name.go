@@ -27,11 +27,11 @@ func (n *Name) Is(space uint32, hash uint64, key []byte) bool {
 	return n.Hash == hash && n.Space == space && bytes.Equal(n.Key, key)
 }
 
-// EntryOverhead is about the memory that a row takes outside the cache, besides its key and value. Calls are charged
+// EntryOverhead is roughly the memory that a row takes outside the cache, besides its key and value. Calls are charged
 // for it, so it can change only with a cluster version.
 const EntryOverhead = 200
 
-// EntryBytes returns about how much memory a row takes outside the cache.
+// EntryBytes returns roughly how much memory a row takes outside the cache.
 func EntryBytes(key []byte, row *datatype.Row) int64 {
 	return EntryOverhead + int64(len(key)+len(row.Value))
 }

@@ -46,7 +46,7 @@ const (
 	headerBytes = int(unsafe.Sizeof(header{}))
 )
 
-// cellRef has the number of a class in its lowest byte, and above that the number of a cell. It is never 0.
+// cellRef holds the number of a class in its lowest byte, and above that the number of a cell. It is never 0.
 type cellRef uint32
 
 // rowsMax is how many cells a cellRef can tell apart.
@@ -132,7 +132,7 @@ func (c cell) setRow(row *datatype.Row, sum uint64) {
 	}
 }
 
-// export is view for a row that is valid for ever.
+// export is view for a row that is valid forever.
 func (c cell) export(row *datatype.Row, copies *Arena) {
 	c.view(row)
 	if c.shared == nil {

@@ -19,7 +19,7 @@ type Classes uint32
 // Prefixed is the class of the spread keys in a database that also has home keys.
 const Prefixed Classes = 1 << keyspace.Databases
 
-// lacking has the classes that each stratum of a shard is known to lack. It is nil until the first search.
+// lacking holds the classes that each stratum of a shard is known to lack. It is nil until the first search.
 type lacking []Classes
 
 func (l lacking) reset(stratum int) {

@@ -30,7 +30,7 @@ const (
 	clockOrigin = 365 * 24 * 60 * ticksPerMinute
 )
 
-// usage has the rules for counting uses. The clock is set from outside.
+// usage holds the rules for counting uses. The clock is set from outside.
 type usage struct {
 	start     atomic.Int64  // the first time passed to SetClock
 	clock     atomic.Uint32 // clockOrigin, plus the ticks since the machine was opened
@@ -39,7 +39,7 @@ type usage struct {
 	decayTime atomic.Uint32 // minutes
 }
 
-// policies has the eviction policy of each space. It is immutable.
+// policies holds the eviction policy of each space. It is immutable.
 type policies struct {
 	inherited keyspace.Policy
 	others    []spacePolicy
@@ -210,8 +210,8 @@ func (b *Batch) PublishInherited() {
 	c.arrivals = nil
 }
 
-// ExportUsage returns the usage of a key for Inherit in another cache. Its counter is that of the last use, since it decays
-// with the idle time there.
+// ExportUsage returns the usage of a key for Inherit in another cache. Its counter is that of the last use, since it
+// decays with the idle time there.
 func (c *Cache) ExportUsage(space uint32, hash uint64) Usage {
 	r, _ := c.Known(ID(space, hash))
 	now := max(c.usage.clock.Load(), r.lastUse)
@@ -229,7 +229,7 @@ const readSize = 8 + 4 + 2 + 1
 // readsMax is how many keys each shard samples between two calls of TakeReads. A hot key takes only one place.
 const readsMax = 128
 
-// sampledReads has the samples of one shard.
+// sampledReads holds the samples of one shard.
 type sampledReads struct {
 	encoded []byte
 	ends    IDTable[int] // of the sample of each id

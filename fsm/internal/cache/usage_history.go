@@ -110,7 +110,7 @@ func (p *policies) slotOf(space uint32, key []byte, row *datatype.Row) uint16 {
 	return slot
 }
 
-// bucketOf returns which of n buckets has an id. The lower half of the id selects the shard and the place in its table.
+// bucketOf returns which of n buckets has an ID. The lower half of the id selects the shard and the place in its table.
 func bucketOf(id uint64, n int) int { return int(id >> 32 * uint64(n) >> 32) }
 
 // find returns the record with an id, or nil.
@@ -224,7 +224,7 @@ func (s *shard) changeUsage(id uint64, space uint32, change func(*header)) bool 
 	return true
 }
 
-// Forget removes the record with an id.
+// Forget removes the record with an ID.
 func (c *Cache) Forget(id uint64) {
 	s := c.shard(id)
 	s.mu.Lock()
@@ -232,7 +232,7 @@ func (c *Cache) Forget(id uint64) {
 	s.history.take(id)
 }
 
-// Known returns what the cache or the history knows of the key with an id. A cached key may have no lastUse.
+// Known returns what the cache or the history knows of the key with an ID. A cached key may have no lastUse.
 func (c *Cache) Known(id uint64) (r UsageRecord, found bool) {
 	s := c.shard(id)
 	s.mu.Lock()

@@ -182,14 +182,14 @@ func MergeLibrary(r Rows, key, value []byte) (valid bool) {
 func scripts(r Rows) table   { return table{r, keyspace.ScriptsDB} }
 func libraries(r Rows) table { return table{r, keyspace.LibrariesDB} }
 
-// Programs has the numbers of scripts and libraries.
+// Programs holds the numbers of scripts and libraries.
 type Programs struct {
 	Scripts, Libraries, Functions int64
 	ScriptBytes, LibraryBytes     int64 // their part of the data set
 }
 
 // CountPrograms returns the numbers of scripts and libraries. It takes copies of their databases, because a lookup may
-// release the lock of the state.
+// release the state's lock.
 func CountPrograms(r Rows, scripts, libraries keyspace.Database) Programs {
 	_, count := scriptCounts(r)
 	p := Programs{

@@ -20,7 +20,7 @@ const (
 	manyReaders
 )
 
-// ReadPage returns the row of a page, or nil if there is none. Its value stays valid for ever, unless the caller gives
+// ReadPage returns the row of a page, or nil if there is none. Its value stays valid forever, unless the caller gives
 // it up by Set.Recycle.
 func (c *Change) ReadPage() *datatype.Row {
 	c.readers = min(c.readers+1, manyReaders)
@@ -41,7 +41,7 @@ func (s *Set) Recycle(c *Change) []byte {
 // spareLeavesMax limits the buffers that a set keeps.
 const spareLeavesMax = 512
 
-// leafBuffers has the buffers that hold no page.
+// leafBuffers holds the buffers that hold no page.
 type leafBuffers struct {
 	spare [][]byte
 	last  []byte // lent, and not stored yet
@@ -71,7 +71,7 @@ func (b *leafBuffers) reclaim(c *changeState) {
 	}
 }
 
-// settle ends the loan of a page's buffer, if it has one. The page keeps the buffer only if it nearly fills it, because
+// settle releases a page's pooled buffer, if it has one. The page keeps the buffer only if it nearly fills it, because
 // the cache counts the length of a page.
 func (b *leafBuffers) settle(c *changeState) {
 	if c.lent && len(c.Row.Value) <= btree.PageBytes*7/8 {

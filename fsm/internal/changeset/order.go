@@ -24,7 +24,7 @@ const (
 type engineOrder struct {
 	space    uint32 // with layout.PageBit inverted, because pages come first
 	number   int32  // of the change
-	position uint64 // of a row; of a page, the id of its collection
+	position uint64 // of a row; of a page, the ID of its collection
 }
 
 // digit returns 8 bits of the number that consists of space and position. It takes all from one of the two.

@@ -15,7 +15,7 @@ import (
 // change updates it, so that calls which alternate iterations with writes pay for each change once.
 type overlay struct {
 	rows *btree.BTreeG[changedRow] // that the set writes, in the order of the engine
-	// skips has the end of each run of stored rows that the set replaces or deletes, by the numbers of their changes.
+	// skips holds the end of each run of stored rows that the set replaces or deletes, by the numbers of their changes.
 	// Without it, a script that keeps deleting the first keys would pass all deleted keys in each iteration.
 	skips map[int32][]byte
 }

@@ -15,7 +15,7 @@ import (
 type pageSums struct {
 	stale       []int32           // numbers of the changes of pages
 	collections []int32           // numbers of the changes of other rows: see isHashedLate
-	deltas      map[uint64]uint64 // by the id of a collection: what to add to the sum over its pages
+	deltas      map[uint64]uint64 // by the ID of a collection: what to add to the sum over its pages
 }
 
 // lateHashBytes is the size from which hashing a packed collection takes longer than deferring that.
@@ -73,7 +73,7 @@ func (s *Set) AddCountInPlace(c *Change, n btree.Node, i int, more, version uint
 	return true
 }
 
-// hashedTogether is how many pages the processor loads at once. Most have left its cache by the end of an entry.
+// hashedTogether is how many pages the CPU loads at once. Most have left its cache by the end of an entry.
 const hashedTogether = 8
 
 // EndEntry makes the changes of a log entry ready to be published. It hashes the changed pages, and updates the sums in

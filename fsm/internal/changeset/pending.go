@@ -14,7 +14,7 @@ import (
 // it on top of a snapshot of the engine.
 type Pending struct {
 	rows  map[spaceKey]*datatype.Row
-	pages map[uint64]*pageLayer // by the id of a collection
+	pages map[uint64]*pageLayer // by the ID of a collection
 }
 
 type spaceKey struct {
@@ -22,7 +22,7 @@ type spaceKey struct {
 	key   string
 }
 
-// pageLayer has the pages of a collection that were changed since the layer below was made. So the streamed replies
+// pageLayer holds the pages of a collection that were changed since the layer below was made. So the streamed replies
 // of one transaction share their unchanged pages.
 type pageLayer struct {
 	pages map[uint64]datatype.Row // by their numbers

@@ -100,7 +100,7 @@ type Set struct {
 	arena    rowArena
 	keys     cache.Arena
 	leaves   leafBuffers
-	layers   map[uint64]*pageLayer // by the id of a collection; a rollback drops them
+	layers   map[uint64]*pageLayer // by the ID of a collection; a rollback drops them
 	overlay  *overlay              // nil until the first iteration
 	client   uint64                // see SetClient
 
@@ -312,7 +312,7 @@ type rangeDeletion struct {
 	collection uint64 // 0: the whole space
 }
 
-// rangeDeletionBytes is about the memory of a rangeDeletion while it is written.
+// rangeDeletionBytes is roughly the memory of a rangeDeletion while it is written.
 const rangeDeletionBytes = 256
 
 // ranges returns the ranges of engine keys that d deletes.

@@ -32,7 +32,7 @@ func Load(rows Rows, id uint64) []byte {
 	return nil
 }
 
-// Store stores the index with an id. A nil value deletes the index with its pages.
+// Store stores the index with an ID. A nil value deletes the index with its pages.
 func Store(rows Rows, id uint64, value []byte) {
 	var row datatype.Row
 	if value != nil {

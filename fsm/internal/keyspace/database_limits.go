@@ -16,8 +16,8 @@ type DatabaseLimit struct {
 	HasPolicy bool // otherwise the policy of the data set applies
 }
 
-// DatabaseLimits has the limits of all databases as they are stored, so that Settings are cheap to copy and to compare.
-// It is empty if all limits are zero. Otherwise each database has:
+// DatabaseLimits holds the limits of all databases as they are stored, so that Settings are cheap to copy and to
+// compare. It is empty if all limits are zero. Otherwise each database has:
 //
 //	maxmemory 8 | policy plus one, or 0 for none 1
 type DatabaseLimits string

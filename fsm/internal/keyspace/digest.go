@@ -41,8 +41,8 @@ func writeNumbers(h *xxhash.Digest, numbers ...uint64) {
 	}
 }
 
-// Hash returns a hash of the whole logical state at a time of the log. An empty database adds nothing, so that
-// this is cheap enough for every entry.
+// Hash returns a hash of the whole logical state at a given log time. An empty database adds nothing, so that this is
+// cheap enough for every entry.
 func (ks *State) Hash(time int64) uint64 {
 	h := layout.Mix(uint64(time)+layout.Golden) + ks.shardSum() + ks.Settings.Internal.Limits.sum()
 	if ks.Settings != (Settings{Packing: datatype.DefaultPacking}) {
@@ -88,7 +88,7 @@ func (ks *State) spacesSum() uint64 {
 	return h
 }
 
-// Digest returns a hash of the logical state at a time of the log, for which it reads all rows from r. Unlike Hash, it
+// Digest returns a hash of the logical state at a given log time, for which it reads all rows from r. Unlike Hash, it
 // does not rely on the sums.
 func (ks *State) Digest(r pebble.Reader, time int64) (uint64, error) {
 	h := xxhash.New()

@@ -9,7 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// Following says whether the cluster replicates from a Redis server. It has a row of its own:
+// Following indicates whether the cluster replicates from a Redis server. It has its own row:
 //
 //	active 1 | number of staged databases 1 | each with its length 1 | record
 type Following struct {

@@ -105,8 +105,8 @@ type Globals struct {
 	Version   uint64 // the highest version of a row: see NextVersion
 	Settings  Settings
 	Users     uint64 // version of the ACL users; stored as the version of a row
-	MetaSum   uint64 // hash of the caller's meta data, which has a row of its own
-	Ahead     int64  // milliseconds by which the time of the log is ahead of the time of day
+	MetaSum   uint64 // hash of the caller's meta data, which has its own row
+	Ahead     int64  // milliseconds by which log time is ahead of the time of day
 	Timestamp int64  // the last time of the log that a write was given, in microseconds
 
 	ownership    *Ownership // nil: sharding is off

@@ -17,7 +17,7 @@ import (
 	"redoubt/internal/system/fault"
 )
 
-// formatVersion is the version of the keys and rows in the engine. A machine refuses all others.
+// formatVersion is the version of the keys and rows in the engine. A machine rejects all others.
 const formatVersion = 4
 
 // Initialize writes the format and the first settings into an empty engine. Otherwise it checks the format.

@@ -14,8 +14,8 @@ import (
 	"redoubt/internal/redis/slots"
 )
 
-// Ownership says which slots a shard serves. Spread keys of the other slots are hidden from commands, counts, sweeps,
-// eviction and events. A stored Ownership is immutable, so a change of it is a change of the pointer.
+// Ownership indicates which slots a shard serves. Spread keys of the other slots are hidden from commands, counts,
+// sweeps, eviction and events. A stored Ownership is immutable, so a change of it is a change of the pointer.
 type Ownership struct {
 	Served  slots.Set
 	Fenced  slots.Set // among Served: reads continue; writes, sweeps and evictions wait
@@ -29,7 +29,7 @@ type Ownership struct {
 	Internal Rule
 }
 
-// Rule says which keys go by slot. It is zero until SHARD SPREAD.
+// Rule indicates which keys go by slot. It is zero until SHARD SPREAD.
 type Rule struct {
 	Placement *slots.Placement
 	IsHome    bool `json:",omitempty"` // the shard serves slots.Home

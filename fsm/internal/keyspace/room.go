@@ -4,7 +4,7 @@ import "redoubt/internal/cluster/gate"
 
 // The data set has a limit, and so may each database: see docs/adr/0015-maxmemory.md.
 
-// ChargedBytes returns the size of the data set that counts against its limit. Hidden rows are no reason to refuse a
+// ChargedBytes returns the size of the data set that counts against its limit. Hidden rows are no reason to reject a
 // call or to evict a key, because their move may still fail.
 func (ks *State) ChargedBytes() int64 {
 	if ks.Settings.Version < gate.UnchargedHiddenRows {

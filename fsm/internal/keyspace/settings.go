@@ -23,7 +23,7 @@ type Settings struct {
 	// Commands is the version of a program's own commands that all nodes know, and that may be used.
 	Commands int64
 
-	// Each of the following fields has a row of its own, which older releases ignore.
+	// Each of the following fields has its own row, which older releases ignore.
 	Version uint32 // of the cluster; 0 means 1: see Txn.Version
 	UnitMB  uint32 // how many megabytes a call or a transaction may change; 0: the default
 	Fsync   Fsync
@@ -42,7 +42,7 @@ type Settings struct {
 	} `json:"-"`
 }
 
-// Fsync says when the nodes sync their logs.
+// Fsync indicates when the nodes sync their logs.
 type Fsync uint32
 
 // The values of Fsync.

@@ -40,7 +40,7 @@ func (ks *State) BeginTerm() {
 // an entry and when a key is deleted and created again, and the holders of a lock can be ordered by them.
 func (ks *State) NextVersion(index uint64, now int64) uint64 {
 	ks.Version = max(ks.Version+1, index)
-	// A restore that lets keys keep their times to live leaves the time of the log behind the time of day.
+	// A restore that lets keys keep their TTLs leaves log time behind the time of day.
 	now -= min(ks.Ahead, 0)
 	if ks.versionsFollowClock() && now > versionsEpoch {
 		ks.Version = max(ks.Version, uint64(now-versionsEpoch)*versionsPerMilli)

@@ -157,7 +157,7 @@ var crcTable = func() (table [256]uint16) {
 // but belong to no key that a client can name.
 const PageBit = 1 << 31
 
-// PageKeySize is the size of the key of a page: the id of its collection and its number.
+// PageKeySize is the size of the key of a page: the ID of its collection and its number.
 const PageKeySize = 8 + 8
 
 // PageHash is for a page what KeyHash is for a row.
@@ -173,7 +173,7 @@ type ExpiryRow struct {
 
 // Compare orders rows as the engine does.
 func (r ExpiryRow) Compare(o ExpiryRow) int {
-	switch { // cmp.Or would always read the keys, which are rarely in the processor's cache
+	switch { // cmp.Or would always read the keys, which are rarely in the CPU's cache
 	case r.Space != o.Space:
 		return cmp.Compare(r.Space, o.Space)
 	case r.At != o.At:

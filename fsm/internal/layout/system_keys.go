@@ -31,7 +31,7 @@ func IsSystemKey(key []byte) bool {
 // PiecesKey returns the key of the pieces of the draft with a name.
 func PiecesKey(name []byte) []byte { return append([]byte(piecesPrefix), name...) }
 
-// IndexKey returns the key of the search index with an id.
+// IndexKey returns the key of the search index with an ID.
 func IndexKey(id uint64) []byte {
 	return binary.BigEndian.AppendUint64(append(make([]byte, 0, len(indexPrefix)+8), indexPrefix...), id)
 }

@@ -36,7 +36,7 @@ const (
 	prefixClustered = 5
 	// prefixSlot precedes the slot that the shard must serve for the unit to be executed. It needs cluster version 3.
 	prefixSlot = 6
-	// prefixCensus precedes the counts of subscribers that scripts see. It needs cluster version 4.
+	// prefixCensus precedes the subscriber counts that scripts see. It needs cluster version 4.
 	prefixCensus = 7
 )
 

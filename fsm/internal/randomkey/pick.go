@@ -33,7 +33,7 @@ const (
 	windowKeys, windowFrom, windowTolerance = 512, 1 << 14, 8
 )
 
-// census has the estimated number of keys in each slot of a space.
+// census holds the estimated number of keys in each slot of a space.
 type census struct {
 	of      keyspace.Database // at the time of the census
 	version uint64            // Picker.Version at that time
@@ -189,9 +189,9 @@ func (p *Picker) Near(r uint64) []byte {
 // Picker picks keys of one database.
 type Picker struct {
 	Iter     Iterator          // over the rows of the database
-	Database keyspace.Database // a copy, because a long read releases the lock of the state while it iterates
+	Database keyspace.Database // a copy, because a long read releases the state's lock while it iterates
 	Version  uint64            // the highest version of a row in the keyspace
-	// Ownership has the slots whose rows Iter passes and Database counts, or is nil for all slots.
+	// Ownership holds the slots whose rows Iter passes and Database counts, or is nil for all slots.
 	Ownership *keyspace.Ownership
 	// Settles enables nearRows. That changes results and costs, so a logged call needs a gate for it.
 	Settles bool

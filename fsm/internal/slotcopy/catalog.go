@@ -13,7 +13,7 @@ import (
 // A call of ONCE may be repeated after its slot has moved, so the target must know all calls that the source has
 // executed. The last round therefore merges the sessions.
 
-// Role says what the sessions and libraries of the target are.
+// Role indicates what the sessions and libraries of the target are.
 type Role uint8
 
 const (

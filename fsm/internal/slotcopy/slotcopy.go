@@ -32,7 +32,7 @@ type Source interface {
 	Leave()
 	// Interrupted reports whether the engine waits for Leave in order to close.
 	Interrupted() bool
-	// Usage returns what the node knows about the use of a key now. That is no part of the state.
+	// Usage returns what the node knows about the use of a key now. That is not part of the state.
 	Usage(key []byte) cache.Usage
 }
 

@@ -109,7 +109,7 @@ func (s *Store) rotate(urgent bool) {
 	go func() {
 		defer s.Leave()
 		defer close(full.written)
-		runtime.Gosched() // with a single processor, the writer and the readers come first
+		runtime.Gosched() // with a single CPU, the writer and the readers come first
 		// Rebalance here too, because offline tools never call Tick.
 		s.budget.rebalance(full.state.Keyspace.Keys(), full.state.Keyspace.Bytes())
 		if !s.writer.ingests(full, urgent) {
@@ -238,7 +238,7 @@ func (s *Store) Buffers(yield func(*changeset.Set) bool) {
 	}
 }
 
-// BufferedBytes returns about how many bytes of rows the engine does not have yet.
+// BufferedBytes returns roughly how many bytes of rows the engine does not have yet.
 func (s *Store) BufferedBytes() (bytes int64) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()

@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	// lazyTicks is for how many calls of Tick a large write keeps the pacer lazy.
+	// lazyTicks is how many calls of Tick a large write keeps the pacer lazy.
 	lazyTicks = 50
 	// Level 0 may grow to the size of the data set within these limits, and to 1/freeSpaceShare of the free disk space.
 	backlogBytesMin, backlogBytesMax, freeSpaceShare = 256 << 20, 1 << 30, 4
@@ -166,7 +166,7 @@ const (
 	stepsPerMove = 4
 	// wastedStepsMin take about as long as the smallest compaction.
 	wastedStepsMin = 50_000
-	// compactedPerStep is about how many bytes are compacted in the time of one step.
+	// compactedPerStep is roughly how many bytes are compacted in the time of one step.
 	compactedPerStep = 32
 	// compactedMax is the size of the largest range that is compacted. A compaction needs as much disk space again, and
 	// cannot be interrupted: Close waits for it, and so does a snapshot that replaces the state.

@@ -84,7 +84,7 @@ func (s *Store) Durable() (keyspace.Position, error) {
 	return keyspace.ReadDurable(s.db)
 }
 
-// Metrics returns the metrics of Pebble, or nil if the store is closed.
+// Metrics returns the Pebble metrics, or nil if the store is closed.
 func (s *Store) Metrics() *pebble.Metrics {
 	if s.Enter() != nil {
 		return nil

@@ -66,7 +66,7 @@ type ReadStats struct {
 }
 
 // A read that takes less than SlowRead nanoseconds was served by the kernel's page cache. A read that takes more than
-// longRead has mostly waited for a processor.
+// longRead has mostly waited for a CPU.
 const (
 	SlowRead = 50_000
 	longRead = 1_000_000

@@ -169,7 +169,7 @@ func (st *State) load(db *pebble.DB, o *Options) (err error) {
 // DB returns the engine. It lacks the rows that are still in the write buffers.
 func (s *Store) DB() *pebble.DB { return s.db }
 
-// Cache returns the cache of rows.
+// Cache returns the row cache.
 func (s *Store) Cache() *cache.Cache { return s.cache }
 
 // Infos returns the cache of row infos. The caller must be the writer or hold the read lock.

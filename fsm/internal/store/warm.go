@@ -16,7 +16,7 @@ import (
 // are therefore warmed by a sequential scan, which runs concurrently with the writer and the readers.
 
 const (
-	// warmBytes is about how much is read under the read lock at a time.
+	// warmBytes is roughly how much is read under the read lock at a time.
 	warmBytes = 256 << 10
 	// warmInfos is how many infos are added at a time, which takes about a millisecond.
 	warmInfos = 8192
@@ -90,8 +90,8 @@ func (s *Store) warm(from []byte, limit int64) (next []byte) {
 	return nil
 }
 
-// WarmInfos loads the infos of all rows if the rows themselves do not fit into the cache. It returns at once if there
-// is nothing to do, so it can be called periodically. Only one goroutine may call it.
+// WarmInfos loads the infos of all rows if the rows themselves do not fit into the cache. It returns immediately if
+// there is nothing to do, so it can be called periodically. Only one goroutine may call it.
 func (s *Store) WarmInfos() {
 	if s.infosDamaged.Load() || s.Enter() != nil {
 		return

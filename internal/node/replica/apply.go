@@ -11,7 +11,7 @@ import (
 	"redoubt/raftnode"
 )
 
-// Apply is part of raftnode.StateMachine.
+// Apply implements raftnode.StateMachine.
 func (r *Replica) Apply(entries []raftnode.Entry) error {
 	for i := range entries {
 		if meta := entries[i].Meta; meta != nil {

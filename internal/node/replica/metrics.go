@@ -33,7 +33,7 @@ type EngineFigures struct {
 	WALWritten       uint64 // bytes
 }
 
-// FiguresOf converts the metrics of Pebble, which are nil after the database was closed.
+// FiguresOf converts the Pebble metrics, which are nil after the database was closed.
 func FiguresOf(m *pebble.Metrics) (f EngineFigures) {
 	if m == nil {
 		return f

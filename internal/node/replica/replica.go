@@ -29,7 +29,7 @@ type Replica struct {
 	dir            *datadir.Dir
 	opts           fsm.Options // for every machine, except for its directory
 	newestCommands uint32      // the newest version of the program's commands that this build knows
-	joinedMembers  []byte      // the membership when the node joined; empty on a founder
+	joinedMembers  []byte      // the membership when the node joined; empty on an initial member
 	timeApply      func(took time.Duration)
 	log            Log // nil until SetLog
 
@@ -42,7 +42,7 @@ type Replica struct {
 	name    string // of the machine's directory
 
 	statsMu   sync.RWMutex
-	replacing bool         // the machine is closed, and before has its final figures
+	replacing bool         // the machine is closed, and before has its final statistics
 	before    machineStats // of the machines that were replaced
 
 	buffer      entryBuffer
@@ -188,7 +188,7 @@ func (r *Replica) OverLimit() <-chan struct{} { return r.overLimit }
 // Cold returns a channel that receives a value when a machine with an empty cache was opened.
 func (r *Replica) Cold() <-chan struct{} { return r.cold }
 
-// State is part of raftnode.StateMachine.
+// State implements raftnode.StateMachine.
 func (r *Replica) State() (raftnode.Position, []byte) {
 	m := r.machine.Load()
 	if m.Applied() == (fsm.Position{}) { // a new member that has yet to receive a snapshot
@@ -197,10 +197,10 @@ func (r *Replica) State() (raftnode.Position, []byte) {
 	return raftnode.Position(m.Applied()), m.Meta()
 }
 
-// Time is part of raftnode.StateMachine.
+// Time implements raftnode.StateMachine.
 func (r *Replica) Time() (now, ahead int64) { return r.machine.Load().Time() }
 
-// Hash is part of raftnode.StateMachine.
+// Hash implements raftnode.StateMachine.
 func (r *Replica) Hash(index uint64) (uint64, bool) { return r.machine.Load().Hash(index) }
 
 // Memory returns the size of the data set and its limit.
@@ -212,7 +212,7 @@ func (r *Replica) PeakDataBytes() int64 { return r.machine.Load().PeakDataBytes(
 // BufferedBytes returns how many bytes of the state exist only in memory.
 func (r *Replica) BufferedBytes() int64 { return r.machine.Load().BufferedBytes() }
 
-// Settings returns the settings of the cluster.
+// Settings returns the cluster settings.
 func (r *Replica) Settings() fsm.Settings { return r.machine.Load().Settings() }
 
 // Version returns the cluster version in the state.
@@ -389,7 +389,7 @@ func (r *Replica) Compact(ctx context.Context) error {
 	return r.machine.Load().Compact(ctx)
 }
 
-// Checkpoint is part of raftnode.StateMachine.
+// Checkpoint implements raftnode.StateMachine.
 func (r *Replica) Checkpoint(dir string) (raftnode.Position, error) {
 	r.swap.Lock()
 	defer r.swap.Unlock()
@@ -400,17 +400,17 @@ func (r *Replica) Checkpoint(dir string) (raftnode.Position, error) {
 	return raftnode.Position(pos), err
 }
 
-// Verify is part of raftnode.StateMachine.
+// Verify implements raftnode.StateMachine.
 func (r *Replica) Verify(dir string) error { return fsm.Verify(r.dir.FS(), dir) }
 
-// Inspect is part of raftnode.StateMachine.
+// Inspect implements raftnode.StateMachine.
 func (r *Replica) Inspect(dir string) (raftnode.Position, []byte, error) {
 	pos, meta, err := fsm.Inspect(r.dir.FS(), dir)
 	return raftnode.Position(pos), meta, err
 }
 
-// Restore is part of raftnode.StateMachine. The commit point is the replacement of the STATE file. After a crash
-// before that point the old state is current, and the next start removes the new one.
+// Restore implements raftnode.StateMachine. The commit point is the replacement of the STATE file. After a crash before
+// that point the old state is current, and the next start removes the new one.
 func (r *Replica) Restore(dir string) error {
 	r.swap.Lock()
 	defer r.swap.Unlock()

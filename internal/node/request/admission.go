@@ -14,7 +14,7 @@ import (
 	"redoubt/raftnode"
 )
 
-// admission decides which calls must be refused before they are logged.
+// admission decides which calls must be rejected before they are logged.
 type admission struct {
 	table    *command.Table
 	settings func() fsm.Settings
@@ -27,7 +27,7 @@ type admission struct {
 	budgets [limitCount]maxmemory.Budget
 }
 
-// limits are the reasons why calls may be refused at the moment.
+// limits are the reasons why calls may be rejected at the moment.
 type limits struct {
 	commands int64 // the version of the custom commands that the cluster has enabled, or everyCommand
 	space    raftnode.Space
@@ -111,7 +111,7 @@ func (a *admission) spaceRefusal(c *fsm.Call) resp.Reply {
 	return a.refusal(c, limits{commands: everyCommand, space: a.space()})
 }
 
-// refusals returns the refusal of each call and the index of the first refused call, or nil if all calls are admitted.
+// refusals returns the refusal of each call and the index of the first rejected call, or nil if all calls are admitted.
 func (a *admission) refusals(calls []fsm.Call, l limits) (all []resp.Reply, first int) {
 	if l == noLimits {
 		return nil, 0
@@ -163,7 +163,7 @@ func (a *admission) reserveRoom(calls []fsm.Call, waited *phase.Times) (reserved
 }
 
 // awaitRoom reserves room, and reports whether there is any. Expired keys and the garbage of trims take room until they
-// are swept, but are no reason to refuse a write.
+// are swept, but are no reason to reject a write.
 func (a *admission) awaitRoom(calls []fsm.Call, r room, waited *phase.Times) bool {
 	memory := func() fsm.Memory { return a.memoryFor(new(a.memory()), r.limit, calls) }
 	if a.budgets[r.limit].TryReserve(memory(), r.bytes) {
@@ -217,7 +217,7 @@ func (a *admission) memoryFor(m *fsm.Memory, limit int, calls []fsm.Call) fsm.Me
 
 func isPiece(c fsm.Call) bool { return len(c.Args) > 0 && string(c.Args[0]) == shard.PieceCommand }
 
-// neededRoom estimates how many bytes calls may add within each limit that is set. The log refuses the commands of a
+// neededRoom estimates how many bytes calls may add within each limit that is set. The log rejects the commands of a
 // script one by one, so a script needs room only in order to wait for evictions.
 func (a *admission) neededRoom(m *fsm.Memory, calls []fsm.Call) (needed []room) {
 	const rowOverhead = 32

@@ -53,8 +53,8 @@ func untilWrite(calls []fsm.Call) []fsm.Call {
 	return calls[:max(end, 1)]
 }
 
-// readSeparately is an attempt at costly calls of a pipeline with writes. If a script turns out to write, all its calls in
-// the pipeline are left to the log, where they share a sync.
+// readSeparately is an attempt at costly calls of a pipeline with writes. If a script turns out to write, all its calls
+// in the pipeline are left to the log, where they share a sync.
 func (e *Executor) readSeparately(pipeline []fsm.Call, req *fsm.Request) outcome {
 	changed, mayWrite := req.NeedsLog, hasWrite(req)
 	if mayWrite {

@@ -105,7 +105,7 @@ func (d *drafter) isLarge(c *fsm.Call) bool {
 // execute drafts and commits the only call of a request. After errDraftStale and errNoDraft nothing has happened, and
 // the call has to be logged as it is.
 func (d *drafter) execute(req *fsm.Request) (err error) {
-	// While the cluster follows a Redis or is fenced, the state machine refuses the call.
+	// While the cluster follows a Redis or is fenced, the state machine rejects the call.
 	if s := d.state.Settings(); s.Following.Active || s.Internal.Replication.IsFenced() || !d.awaitTurn(req) {
 		return errNoDraft
 	}
@@ -180,7 +180,7 @@ func (d *drafter) run(t *draftTry) error {
 
 // draft computes the value, logs its pieces, and commits it.
 func (d *drafter) draft(t *draftTry) error {
-	// The time of the log stands still while there are no entries, and this node may lack the latest entries.
+	// Log time stands still while there are no entries, and this node may lack the latest entries.
 	if d.advanceTime() != nil {
 		return nodeinfo.ErrNoLeader
 	}

@@ -152,7 +152,7 @@ func NewExecutor(c Config) *Executor {
 // If any call is a write, the writes become durable on a majority, and the reads see the state at their position in the
 // log. Otherwise nothing is logged, and neither are most pops and scripts that change nothing: see tentative.go. A
 // write that lacks disk space or memory is answered with command.NoRoom, command.NoRoomToDelete or command.OutOfMemory,
-// and a write on a read-only learner with command.ErrFollowing. An Atomic request is then refused as a whole, with a
+// and a write on a read-only learner with command.ErrFollowing. An Atomic request is then rejected as a whole, with a
 // nodeinfo.Refusal.
 //
 // After nodeinfo.ErrNoLeader, nodeinfo.ErrStale, nodeinfo.ErrClosed and nodeinfo.ErrCorrupt nothing was executed. After
@@ -273,7 +273,7 @@ func (e *Executor) BeginWrite(req *fsm.Request, done func(error)) nodeinfo.Progr
 
 func isScript(c fsm.Call) bool { return c.Script }
 
-// runScriptsAsReads executes a request on a node that refuses writes. Its scripts get an error from the commands that
+// runScriptsAsReads executes a request on a node that rejects writes. Its scripts get an error from the commands that
 // write.
 func (e *Executor) runScriptsAsReads(req *fsm.Request) error {
 	calls := req.Calls
@@ -420,8 +420,8 @@ func (e *Executor) logOrRead(req *fsm.Request) outcome {
 	return outcomeOf(req, e.read(req))
 }
 
-// attachSubscriberCounts gives the scripts of a request their counts of subscribers. release must be called when the proposal has
-// ended.
+// attachSubscriberCounts gives the scripts of a request their subscriber counts. release must be called when the
+// proposal has ended.
 func (e *Executor) attachSubscriberCounts(req *fsm.Request) (release func()) {
 	req.Census, release = e.table.Scripts().TakeCensus(req)
 	if req.Census != nil && e.writer.State.Version() < gate.ScriptSubscribers {
@@ -474,8 +474,8 @@ func (e interrupted) Error() string { return fmt.Sprintf("%s: %s", nodeinfo.ErrU
 
 func (e interrupted) Unwrap() []error { return []error{nodeinfo.ErrUncertain, e.cause} }
 
-// DoContext is Do for the embedding program, which is not subject to ACLs. It returns when ctx ends, and then leaves
-// the request unchanged.
+// DoContext is Do for the embedding application, which is not subject to ACLs. It returns when ctx ends, and then
+// leaves the request unchanged.
 func (e *Executor) DoContext(ctx context.Context, req *fsm.Request) error {
 	req.Users = fsm.Unchecked
 	if err := ctx.Err(); err != nil {

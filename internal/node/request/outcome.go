@@ -227,10 +227,10 @@ func (p *part) mergeInto(whole *fsm.Request, end int, refusals []resp.Reply) {
 	*whole = merged
 }
 
-// Begin is part of fsm.Tracer.
+// Begin implements fsm.Tracer.
 func (p *part) Begin(call int) { p.tracer.Begin(p.indexes[call]) }
 
-// Called is part of fsm.Tracer.
+// Called implements fsm.Tracer.
 func (p *part) Called(call, db int, args [][]byte, reply *resp.Reply) {
 	p.tracer.Called(p.indexes[call], db, args, reply)
 }

@@ -92,8 +92,8 @@ func (r *reader) wouldWrite(req *fsm.Request) bool {
 }
 
 // readLocal answers from the state of this node unless that may be too stale. It reads the clock after the state, so
-// that a process that was suspended in between does not pass off an old state as a new one. Keys expire by the time of
-// the log, because only the leader could confirm a later time.
+// that a process that was suspended in between does not pass off an old state as a new one. Keys expire by log time,
+// because only the leader could confirm a later time.
 func (r *reader) readLocal(req *fsm.Request) error {
 	freshAt := r.freshness.FreshAt()
 	_, err := r.state.Read(req, 0)

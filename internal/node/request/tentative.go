@@ -62,7 +62,7 @@ func (e *Executor) tryAsReadNow(req *fsm.Request, passed bool, ready func(error)
 	return progress
 }
 
-// mayTry returns which writes of a request may run as a read. While writes may be refused, that applies also to those
+// mayTry returns which writes of a request may run as a read. While writes may be rejected, that applies also to those
 // that would change nothing. A script that calls no such command is still answered.
 func (e *Executor) mayTry(req *fsm.Request) fsm.Tentative {
 	switch {

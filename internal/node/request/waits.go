@@ -35,13 +35,13 @@ type Blocking struct {
 	Closing <-chan struct{} // closed when the node closes
 }
 
-// Propose is part of Waits.
+// Propose implements Waits.
 func (w Blocking) Propose(p *raftnode.Proposal) error { return w.Group.Propose(p) }
 
-// ReadBarrier is part of Waits.
+// ReadBarrier implements Waits.
 func (w Blocking) ReadBarrier() error { return w.Group.ReadBarrier() }
 
-// Receive is part of Waits.
+// Receive implements Waits.
 func (w Blocking) Receive(c <-chan struct{}, timeout time.Duration) bool {
 	select {
 	case <-c:
@@ -52,12 +52,12 @@ func (w Blocking) Receive(c <-chan struct{}, timeout time.Duration) bool {
 	return false
 }
 
-// Reserve is part of Waits.
+// Reserve implements Waits.
 func (w Blocking) Reserve(b *maxmemory.Budget, size int64, memory func() fsm.Memory, timeout time.Duration) bool {
 	return b.Reserve(size, memory, timeout, w.Closing)
 }
 
-// Repeat is part of Waits.
+// Repeat implements Waits.
 func (Blocking) Repeat(interval time.Duration, f func()) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup

@@ -16,7 +16,8 @@ var Err = errors.New("the data directory is damaged")
 // ErrForgotten is damage that no check of the files can find, because they are merely older than the node's promises.
 var ErrForgotten = Errorf("the log was damaged, truncated or lost")
 
-// ErrAbandoned says that intact files hold a branch of history which the cluster has given up: see package history.
+// ErrAbandoned indicates that intact files hold a branch of history which the cluster has given up: see package
+// history.
 var ErrAbandoned = Errorf("the cluster has given up the history of this node")
 
 // Errorf is fmt.Errorf for an error that matches Err.

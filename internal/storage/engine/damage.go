@@ -37,7 +37,7 @@ func Corruption(info pebble.DataCorruptionInfo) error {
 	return BlameFiles(fmt.Errorf("%s: %w", info.Path, info.Details))
 }
 
-// BlameFiles makes an error match damage.Err, unless the system has refused an operation: a full disk or a missing
+// BlameFiles makes an error match damage.Err, unless the system has rejected an operation: a full disk or a missing
 // permission says nothing about the content of files.
 func BlameFiles(err error) error {
 	if errno, ok := errors.AsType[syscall.Errno](err); ok && !errno.Is(fs.ErrNotExist) {

@@ -65,7 +65,7 @@ type logger struct {
 	opened <-chan struct{}
 }
 
-// Fatalf is part of pebble.Logger.
+// Fatalf implements pebble.Logger.
 func (l logger) Fatalf(format string, args ...any) {
 	for _, arg := range args {
 		if err, ok := arg.(error); ok && !await.IsClosed(l.opened) {
@@ -79,11 +79,11 @@ func (l logger) Fatalf(format string, args ...any) {
 // Quiet is a pebble.Logger that drops messages. It suits tools, to which all that matters is also returned as an error.
 type Quiet struct{}
 
-// Infof is part of pebble.Logger.
+// Infof implements pebble.Logger.
 func (Quiet) Infof(string, ...any) {}
 
-// Errorf is part of pebble.Logger.
+// Errorf implements pebble.Logger.
 func (Quiet) Errorf(string, ...any) {}
 
-// Fatalf is part of pebble.Logger.
+// Fatalf implements pebble.Logger.
 func (Quiet) Fatalf(format string, args ...any) { panic(fmt.Sprintf(format, args...)) }

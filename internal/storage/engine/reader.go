@@ -8,7 +8,7 @@ import (
 )
 
 // Reader is a pebble.Reader that returns a PanicError where Pebble panics. Commands read through it, because a panic
-// would unwind through the script interpreter and the functions of embedding programs, which might recover it.
+// would unwind through the script interpreter and the functions of embedding applications, which might recover it.
 type Reader struct{ r pebble.Reader }
 
 // NewReader returns a Reader of an engine or a snapshot.

@@ -29,10 +29,10 @@ func New(fs vfs.FS) vfs.FS { return tables{fs} }
 
 type tables struct{ vfs.FS }
 
-// Unwrap is part of vfs.FS.
+// Unwrap implements vfs.FS.
 func (fs tables) Unwrap() vfs.FS { return fs.FS }
 
-// Create is part of vfs.FS.
+// Create implements vfs.FS.
 func (fs tables) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
 	f, err := fs.FS.Create(name, category)
 	if err != nil || !strings.HasSuffix(name, suffix) {
@@ -41,7 +41,7 @@ func (fs tables) Create(name string, category vfs.DiskWriteCategory) (vfs.File, 
 	return &writer{File: f, buffer: buffers.Get().(*[bufferBytes]byte)}, nil
 }
 
-// Open is part of vfs.FS. Compactions and long scans open a table again to read it from end to end.
+// Open implements vfs.FS. Compactions and long scans open a table again to read it from end to end.
 func (fs tables) Open(name string, options ...vfs.OpenOption) (vfs.File, error) {
 	f, err := fs.FS.Open(name, options...)
 	if err != nil || !strings.HasSuffix(name, suffix) || !slices.Contains(options, vfs.SequentialReadsOption) {

@@ -17,8 +17,8 @@ const (
 	WaitMax = 2 * time.Millisecond
 	// groups is the number of rounds among which the writers are divided.
 	groups = 3
-	// peakRounds is about the number of rounds for which a peak of writers is remembered. A writer is invisible between
-	// its reply and its next request.
+	// peakRounds is roughly the number of rounds for which a peak of writers is remembered. A writer is invisible
+	// between its reply and its next request.
 	peakRounds = 8
 	// steadyRounds is the number of rounds in close succession after which another one is expected.
 	steadyRounds = 16
