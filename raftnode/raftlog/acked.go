@@ -20,8 +20,8 @@ import (
 
 const (
 	ackedFile = "ACKED" // in the log's directory
-	// The file has two records, which are written in turn. They share no sector and no page, so that the
-	// older one survives a write that a crash interrupts.
+	// The file has two slots, which are written alternately. They lie in different sectors and pages, so the older one
+	// survives a torn write.
 	ackedSlotBytes = 4096
 	ackedBytes     = 2 * ackedSlotBytes
 	// ackedSyncInterval is how often the file is synced, and so bounds the age of the records that a power failure may
@@ -104,7 +104,7 @@ func createAcked(fs vfs.FS, dir string, now acknowledgement) error {
 	return nil
 }
 
-// openAcked continues an existing file.
+// openAcked opens an existing ACKED file and starts syncing it in the background.
 func openAcked(
 	fs vfs.FS, dir string, now acknowledgement, seq uint64, synced func() (uint64, int64),
 ) (*ackFile, error) {
@@ -131,8 +131,8 @@ func (a *ackFile) advance(end Position, hard *pb.HardState) error {
 	})
 }
 
-// retreat prepares a write that moves the end of the log to end; zero means that the end does not move. If raft
-// replaces the end of the log by older entries, the record must be lowered durably before they are written.
+// retreat must precede a write that moves the end of the log to end; zero means no move. If the end moves backwards,
+// the record is lowered durably first, or a crash in between would look like the loss of acknowledged entries.
 func (a *ackFile) retreat(end Position) error {
 	if end == (Position{}) || !end.Before(a.last()) {
 		return nil
@@ -221,7 +221,7 @@ func appendAcked(dst []byte, a acknowledgement, seq uint64) []byte {
 	return b
 }
 
-// isNewerAcked reports whether a record begins as one of this version does, but with a higher number.
+// isNewerAcked reports whether a record's magic number belongs to a later format version.
 func isNewerAcked(b []byte) bool {
 	last := len(ackedMagic) - 1
 	return string(b[:last]) == ackedMagic[:last] && b[last] > ackedMagic[last] && b[last] <= '9'

@@ -97,7 +97,7 @@ func readParts(it *pebble.Iterator, size uint64) ([]byte, error) {
 	return data, nil
 }
 
-// removeParts removes the parts behind the end of the log. A crash has left them before their entry was written.
+// removeParts deletes orphaned parts beyond the end of the log, left by a crash before their entry was written.
 func (l *Log) removeParts(it *pebble.Iterator) error {
 	end := entryKey(l.last + 1)
 	if !it.SeekGE(end) {

@@ -29,7 +29,7 @@ func (d *durableIndex) load(s *store) error {
 	return err
 }
 
-// set needs mu once the log is in use.
+// set updates the durable index. d.mu must be held once the log is in use.
 func (d *durableIndex) set(index uint64, w history.Write) {
 	d.index = index
 	d.lastWrite = w.UpTo(index)
@@ -51,7 +51,8 @@ func (d *durableIndex) addTo(b *pebble.Batch) error {
 	return b.Set(logKey(keyDurable), row, nil)
 }
 
-// Durable returns a timeline without epochs, and whether it has yet to be stored.
+// Durable returns the durable index and the last write as a Timeline without epochs, and whether they still need to be
+// stored.
 func (l *Internal) Durable() (t history.Timeline, dirty bool) {
 	d := &l.log.durable
 	d.mu.Lock()
@@ -79,7 +80,7 @@ func (l *Internal) StoreDurable() error {
 	return l.store.commit(b)
 }
 
-// AcceptedLoss reports whether Open has needed Options.AcceptLoss. An option that was merely left set gives nothing up.
+// AcceptedLoss reports whether Open actually relied on Options.AcceptLoss, as opposed to the option merely being set.
 func (l *Internal) AcceptedLoss() bool { return l.log.shortened }
 
 func isEvent(e *pb.Entry) bool {

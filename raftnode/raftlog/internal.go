@@ -6,8 +6,7 @@ import (
 	"time"
 )
 
-// Internal holds the methods of a Log that are for Redoubt's own packages. Unlike the other names of this package, they
-// may change in any release.
+// Internal provides the Log methods reserved for Redoubt's own packages. It may change in any release.
 type Internal struct {
 	log   *Log
 	store *store

@@ -72,8 +72,8 @@ func (l *Log) SyncLate(late bool) error {
 // NoteLate records that nodes of the cluster may have synced their logs late at some time. See EverLate.
 func (l *Log) NoteLate() { l.syncs.ever.Store(true) }
 
-// EverLate reports whether the nodes may have synced their logs late, so that a majority may have lost entries that
-// this log has.
+// EverLate reports whether the cluster may ever have used deferred syncs, in which case a majority may have lost
+// entries that this log contains.
 func (l *Log) EverLate() bool { return l.syncs.ever.Load() }
 
 // SyncsLate reports whether Append may leave syncs to Sync.
@@ -134,8 +134,8 @@ func (l *Log) AcceptEnd() error {
 	return nil
 }
 
-// cutEnd removes what follows the end of the newest write-ahead log. A power failure may have kept a later part of it
-// and lost an earlier one. Pebble would report that as damage, since its chunks claim syncs that were skipped.
+// cutEnd truncates the newest WAL after its last valid chunk. A power failure can persist a later block but lose an
+// earlier one, which Pebble would report as corruption because the later chunks record syncs that never happened.
 func cutEnd(fs vfs.FS, dir string) error {
 	names, err := fs.List(dir)
 	if err != nil {

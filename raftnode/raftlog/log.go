@@ -137,7 +137,7 @@ func (l *Log) BootstrapEmpty() error {
 		true)
 }
 
-// Attach provides what raft.Storage has to answer besides entries: the members and the newest snapshot.
+// Attach supplies the parts of raft.Storage that the log does not store: the configuration and the latest snapshot.
 func (l *Log) Attach(conf *pb.ConfState, snapshot func() (*pb.Snapshot, error)) {
 	l.conf = conf
 	l.snapshot = snapshot
@@ -164,8 +164,8 @@ func (l *Log) Clear(index uint64) error {
 // there.
 func (l *Log) AllowPieces() { l.pieces.allowed.Store(true) }
 
-// Append writes entries, and the hard state unless it is empty. The entries replace those with the same and
-// with higher indexes. Without sync, a log that is synced late is durable only after the next Sync.
+// Append writes entries, and the hard state unless it is empty. Existing entries from the first new index on are
+// replaced. If sync is false and syncs are deferred, the write may not be durable until the next Sync.
 func (l *Log) Append(hard *pb.HardState, entries []*pb.Entry, sync bool) error {
 	last, size := l.lastIndex(), int64(0)
 	for _, e := range entries {

@@ -11,8 +11,8 @@ import (
 	"redoubt/internal/system/await"
 )
 
-// notes holds the facts that a node has to remember beside its entries, each in its own row. It is safe for concurrent
-// use, also with Log.Close, because the transport admits peers until the process ends.
+// notes stores node metadata alongside the entries, one row per item. It is safe for concurrent use, even with
+// Log.Close, because the transport keeps admitting peers until the process exits.
 type notes struct {
 	store *store
 

@@ -14,8 +14,8 @@ import (
 	"redoubt/internal/storage/tablefs"
 )
 
-// Open opens or creates a log. If files are damaged it fails and names the file, so that no acknowledged
-// entry is lost silently: see acked. Only an incomplete last write, which was never acknowledged, is dropped.
+// Open opens or creates a log. It drops a torn final write, which was never acknowledged. Any other damage is an error
+// that names the file: see ackFile.
 func Open(opts Options) (_ *Log, err error) {
 	defer engine.Catch(&err)
 	if err := opts.FS.MkdirAll(opts.Dir, 0o755); err != nil {

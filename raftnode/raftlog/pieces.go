@@ -231,7 +231,7 @@ func (k *keptWALs) newestBytes() int64 {
 	return k.newest.written.Load()
 }
 
-// use is called before the data of an entry are written. It returns a position at or before those data.
+// use pins the current WAL for an entry that is about to be written, and returns a position at or before its data.
 func (k *keptWALs) use(index uint64) walPosition {
 	k.mu.Lock()
 	defer k.mu.Unlock()

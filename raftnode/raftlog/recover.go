@@ -94,8 +94,8 @@ func (l *Log) Recover(applied Position, stateDir string) error {
 	return nil
 }
 
-// dropDamaged removes the entries whose data are damaged. If the state has not applied such an entry, all later entries
-// go, too.
+// dropDamaged removes entries whose data is damaged. An applied entry is truncated along with everything before it, and
+// an unapplied one along with everything after it.
 func (l *Log) dropDamaged(applied uint64) error {
 	held, _ := slices.BinarySearch(l.damaged, applied+1)
 	if held < len(l.damaged) {

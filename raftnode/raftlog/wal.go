@@ -34,11 +34,11 @@ type walFS struct {
 	kept  *keptWALs
 }
 
-// walSyncs decides when write-ahead logs are synced, and how far the newest one is durable.
+// walSyncs controls when WALs are synced, and tracks the durable offset of the newest one.
 //
-// Pebble syncs after each write. With late set, such a sync returns as soon as the operating system has the
-// bytes, unless a write is urgent, and Log.Sync does the rest. A log that is closed is always synced: Pebble
-// begins the next one only when the last one is complete.
+// Every append asks Pebble to sync, which forces the bytes out to the operating system. While late is set, the actual
+// fdatasync is skipped unless an urgent write is waiting, and is left to Log.Sync. A WAL is always synced when it is
+// closed, because Pebble assumes that it is complete before starting the next one.
 type walSyncs struct {
 	late   atomic.Bool
 	ever   atomic.Bool  // see Log.EverLate
@@ -69,8 +69,7 @@ func (s *walSyncs) get() (number uint64, bytes int64) {
 	return s.number, s.bytes
 }
 
-// failure returns the first error of a late sync. It first records err, the result of the latest sync, if that is the
-// first error.
+// failure records err if it is the first failure of a deferred sync, and returns that first failure.
 func (s *walSyncs) failure(err error) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

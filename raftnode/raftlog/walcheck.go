@@ -77,8 +77,8 @@ func checkWALs(fs vfs.FS, dir string, a acknowledgement) error {
 	return nil
 }
 
-// writeAgain makes a part of a file durable. A sync alone would not do after one that has failed: Linux then keeps the
-// bytes in its cache, and treats them as written.
+// writeAgain rewrites and syncs a range of a file. Syncing alone is not enough after a failed sync, because Linux keeps
+// the unwritten pages cached but marks them clean.
 func writeAgain(fs vfs.FS, path string, from, to int64) error {
 	f, err := fs.OpenReadWrite(path, vfs.WriteCategoryUnspecified)
 	if err != nil {
@@ -88,8 +88,9 @@ func writeAgain(fs vfs.FS, path string, from, to int64) error {
 	return errors.Join(err, f.Sync(), f.Close())
 }
 
-// eraseLegacyChunk erases the header of a legacy chunk at the end of a log. Such a chunk is part of an old value, and
-// Pebble would replay it. Other bytes stay, since they may show Pebble that the log is damaged.
+// eraseLegacyChunk zeroes what looks like a legacy chunk header after the end of a WAL. It can only be stale client
+// data in a recycled file, but Pebble would replay it. Other bytes are left alone, since they may reveal damage to
+// Pebble.
 func eraseLegacyChunk(fs vfs.FS, path string, end int64) error {
 	f, err := fs.Open(path)
 	if err != nil {

@@ -9,8 +9,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// walReader reads the records of write-ahead logs, from a block on and from one file into the next. walcheck.go has
-// their format. The caller searches for a record that is known to exist, so reaching the end means damage.
+// walReader reads WAL records sequentially, starting at a given block and continuing across files. walcheck.go
+// describes the format. Callers only look for records that are known to exist, so reaching the end indicates damage.
 type walReader struct {
 	files  *keptWALs
 	file   vfs.File

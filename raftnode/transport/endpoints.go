@@ -25,7 +25,7 @@ func (t Internal) Endpoints() map[string]string {
 // LastEndpoints returns the last known endpoints of all nodes, also those of other groups. It works after Close.
 func (t Internal) LastEndpoints() map[string]string { return t.dialer.Endpoints() }
 
-// HintEndpoints adds endpoints at which addresses may be reached. Peers without a stream are tried there at once.
+// HintEndpoints adds candidate endpoints for addresses. Disconnected peers are redialled immediately.
 func (t Internal) HintEndpoints(endpoints map[string]string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -40,8 +40,8 @@ func (t Internal) HintEndpoints(endpoints map[string]string) {
 	}
 }
 
-// dialBack connects to a peer that was just admitted. Streams to a former process end, because they may take seconds to
-// fail.
+// dialBack connects to a peer that was just admitted. It closes any connections to the peer's previous process, which
+// could otherwise take seconds to fail.
 func (t *TCP) dialBack(h Hello) {
 	p := t.peer(h.From)
 	if p == nil {
@@ -64,8 +64,8 @@ type handshakeError struct {
 
 func (e handshakeError) Unwrap() error { return e.error }
 
-// avoid makes the next stream prefer another endpoint than that of a failed handshake. It must follow the last fallback
-// on plaintext or on a former secret, because those are meant for the same endpoint.
+// avoid deprioritizes the endpoint of a failed handshake. Call it only after the fallbacks to plaintext and to earlier
+// secrets, which must go to the same endpoint.
 func (t *TCP) avoid(to target, err error) {
 	failed, ok := errors.AsType[handshakeError](err)
 	if !ok {

@@ -57,8 +57,9 @@ func (t *TCP) Visit(ctx context.Context, addr string) (*Guest, error) {
 	return &Guest{t: t, s: s}, nil
 }
 
-// connectAsGuest tries a second time if the node that answers advertises another address. That node may have inherited
-// the endpoint. It may also just have two names, so the second answer counts.
+// connectAsGuest connects to addr, and retries once if the responder advertises a different address. It may be another
+// node that has inherited the IP address, or the right node under a second name, so the second result is accepted
+// either way.
 func (t *TCP) connectAsGuest(ctx context.Context, addr string) (*stream, error) {
 	first := guestOpening(t.relays.self)
 	first.Hello.Listen = listensAt(t.ln.Addr())

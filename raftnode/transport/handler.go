@@ -7,8 +7,8 @@ import (
 	"redoubt/internal/cluster/history"
 )
 
-// Class is a class of frames. Each has its own stream to every peer, which keeps the order, so that urgent frames do
-// not wait behind large ones.
+// Class is a traffic class. Each class has its own ordered connection to every peer, so that urgent frames do not queue
+// behind large ones.
 type Class uint8
 
 const (
@@ -67,17 +67,17 @@ type Hello struct {
 	// none.
 	SentinelAddr    string `json:",omitempty"`
 	SentinelTLSAddr string `json:",omitempty"`
-	// Run is a random number of the process. Starts counts the starts of its data directory. Last is the last index
-	// of its log, and Term the latest term that it knew then. Nodes of the first release send none of them.
+	// Run is the sending process's random ID, and Starts is its data directory's start count. Last is its last log
+	// index, and Term its term at that time. The first release sends none of them.
 	Run    uint64 `json:",omitempty"`
 	Starts uint64 `json:",omitempty"`
 	Last   uint64 `json:",omitempty"`
 	Term   uint64 `json:",omitempty"`
-	// Listed is the applied index of From, if the membership at that index has Incarnation. Knows is the incarnation
-	// that this membership has for To. Builds before cluster version 4 send neither.
+	// Listed is the sender's applied index, if its membership at that index lists Incarnation. Knows is the receiver's
+	// incarnation according to that membership. Neither is sent before cluster version 4.
 	Listed uint64 `json:",omitempty"`
 	Knows  uint64 `json:",omitempty"`
-	// RollCall indicates that From answers the calls of a node that wants to stop.
+	// RollCall indicates that the sender answers the roll calls of nodes that want to stop.
 	RollCall bool `json:",omitempty"`
 	// Internal is not part of the API, but a transport has to carry it. Releases up to 0.9.0 do not send it.
 	Internal struct {
@@ -85,7 +85,7 @@ type Hello struct {
 		Promise time.Duration `json:",omitempty"`
 		// ReadsByRound indicates that the reads of From must not rely on the leader's lease.
 		ReadsByRound bool `json:",omitempty"`
-		// Monitors indicates that From sends health reports, and pings and confirms its streams of frames.
+		// Monitors indicates that the sender sends health reports, and supports pings on frame streams.
 		Monitors bool `json:",omitempty"`
 		// History describes the log of From.
 		History *history.Report `json:",omitempty"`
@@ -97,7 +97,7 @@ type RefusedError struct {
 	Code   RefusedCode
 	Node   uint64 // the node that is rejected
 	Detail string
-	// What RefusedIncarnation and RefusedRemoved rest on. Builds before cluster version 4 do not send these fields.
+	// The evidence for RefusedIncarnation and RefusedRemoved. Releases before cluster version 4 do not send it.
 	By     uint64 `json:",omitempty"` // the incarnation of the node that refuses
 	Index  uint64 `json:",omitempty"` // a committed index at which the member has another incarnation
 	Former bool   `json:",omitempty"` // the log has the refused incarnation as that of a former member

@@ -39,7 +39,7 @@ type opening struct {
 	Guest    bool   `json:",omitempty"` // the opener need not be of this group: see Guest
 	Nonce    []byte `json:",omitempty"` // the opener has a secret and asks for a proof
 	Review   bool   `json:",omitempty"` // with Inquiry: see Internal.Review
-	// Heartbeats offers them for a Relay on this stream. They are used if the greeting agrees.
+	// Heartbeats offers to exchange heartbeats on a relay stream. They are used if the greeting agrees.
 	Heartbeats bool `json:",omitempty"`
 
 	offer *wire.Secrets // the secret that the opener proves, or nil
@@ -114,7 +114,7 @@ func listensAt(at net.Addr) string {
 	return tcp.String()
 }
 
-// completeListen puts the host from which a node has connected into its Listen, if that has none.
+// completeListen fills in a missing host in h.Listen from the connection's source address.
 func (h *Hello) completeListen(from net.Addr) {
 	host, port, err := net.SplitHostPort(h.Listen)
 	if tcp, ok := from.(*net.TCPAddr); ok && err == nil && host == "" {
@@ -365,8 +365,8 @@ func (to target) prove(s *stream, first opening, hello, msg []byte, reply greeti
 	return reply, err
 }
 
-// ErrSilent means that it is not known yet which node is at an address: the program there accepts connections and does
-// not answer, or no name server does.
+// ErrSilent means that the node at an address could not be identified: either the DNS lookup failed to complete, or
+// something accepted the connection without answering.
 var ErrSilent = errors.New("the program at this address, or the name server, does not answer")
 
 // Ask connects to an address and returns the hello of the node there. Neither side reports the connection

@@ -19,7 +19,7 @@ const (
 	startTimeout = 2 * helloTimeout
 )
 
-// errNotStarted ends a stream without a refusal, because nodes count refusals as reasons to stop.
+// errNotStarted closes a stream without sending a rejection, which the peer might treat as a reason to stop.
 var errNotStarted = errors.New("this node has not started")
 
 // reception serves the streams that need no Handler.

@@ -16,8 +16,8 @@ import (
 	"redoubt/wire"
 )
 
-// TLSMode reports whether nodes use TLS between them. To change it, all nodes must first reach the next mode,
-// off to allow to require or back, before any goes further.
+// TLSMode controls whether nodes use TLS with each other. Change it one step at a time (off, allow, require, or the
+// reverse), and complete each step on all nodes before starting the next.
 type TLSMode string
 
 // The values of TLSMode.
@@ -58,11 +58,12 @@ func (p Protection) withDefaults() Protection {
 	return p
 }
 
-// tlsRecord is the first byte of a TLS connection. As part of a record's length it would mean more than
-// helloMax.
+// tlsRecord is the first byte of a TLS connection. A plaintext stream cannot start with it, since the record length
+// would exceed helloMax.
 const tlsRecord = 0x16
 
-// secureAccepted starts TLS on an incoming connection if the peer has, and checks that against the mode.
+// secureAccepted detects whether an incoming connection uses TLS, checks that against the mode, and performs the TLS
+// handshake if needed.
 func (t *TCP) secureAccepted(s *stream) error {
 	first, err := s.r.Peek(1)
 	if err != nil {

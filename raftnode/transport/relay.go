@@ -186,8 +186,8 @@ func (t *TCP) connectLocally(s *stream, from uint64) (client net.Conn, err error
 	case t.relays.full():
 		return nil, errRelaysMax
 	}
-	// The server gets a socket, since it serves sockets best: it waits for many at once, and learns when a client
-	// leaves while a command waits.
+	// Give the server a real socket, so that it can poll it with its other clients and detect a disconnect during a
+	// blocking command.
 	client, theirs, err := t.dialer.Network.Pair()
 	if err != nil {
 		return nil, err

@@ -60,8 +60,9 @@ func (t *TCP) answerReview(s *stream) error {
 	return s.w.Flush()
 }
 
-// CloseOutdated closes the streams whose handshakes would now be rejected. It spares a stream with a former secret if a
-// node with the current secret has named it in a review, because closing it would fail the requests in flight.
+// CloseOutdated closes the streams whose handshakes would now be rejected. A stream authenticated with an earlier
+// secret stays open if a node with the current secret lists it in reviews, since closing it would fail requests in
+// flight.
 func (t Internal) CloseOutdated(reviews []protection.Review) {
 	named := make(map[string]bool)
 	for _, review := range reviews {

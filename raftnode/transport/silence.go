@@ -27,8 +27,9 @@ func (s *stream) limitSilence(limit time.Duration) {
 	s.r = bufio.NewReaderSize(r, headerRoom)
 }
 
-// silenceReader counts expired deadlines instead of measuring time. So a pause of this process is not mistaken for
-// silence of the peer, and a busy connection reads the clock only once per tick.
+// silenceReader fails a read after a period without input. It counts expired deadlines instead of measuring time, so a
+// suspended process does not mistake its own pause for a silent peer, and a busy connection only reads the clock once
+// per tick.
 type silenceReader struct {
 	r     io.Reader
 	conn  net.Conn

@@ -22,8 +22,7 @@ import (
 const (
 	// helloMax limits records of nodes that are not admitted yet.
 	helloMax = 32 << 10
-	// helloTimeout limits the time for connecting, without that for looking up the host, and then for the
-	// handshake.
+	// helloTimeout applies separately to connecting (excluding the DNS lookup) and to the handshake.
 	helloTimeout = 2 * time.Second
 	// streamIdle is how long a chunk of a snapshot may take, or a write that the peer does not confirm.
 	streamIdle = 30 * time.Second
