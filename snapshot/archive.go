@@ -15,8 +15,9 @@ import (
 	"redoubt/internal/system/fault"
 )
 
-// An archive is a stream in one file: archiveMagic, each chunk after its length (4 bytes), a length of 0,
-// and the SHA-256 of everything before. The first chunk is the caller's header. Nothing may follow.
+// An archive is a snapshot stream stored in a single file. It consists of archiveMagic, the chunks with 4-byte length
+// prefixes, a zero length, and the SHA-256 of all preceding bytes. The first chunk is the caller's header. Trailing
+// data is an error.
 const (
 	archiveMagic  = "redoubt backup 1\n"
 	frameBytes    = 4                  // the length before a chunk
@@ -66,9 +67,9 @@ func WriteArchive(w io.Writer, fs vfs.FS, dir string, header []byte) error {
 	return err
 }
 
-// ReadArchive reads an archive into the new directory dir. accept gets the header before any file is written, and may
-// reject it. If ReadArchive returns nil, every byte was checked and the files are durable. Otherwise dir does not
-// exist, and the error is an *ArchiveError.
+// ReadArchive extracts an archive into the new directory dir. accept is called with the header before any file is
+// written, and may reject it. On success, the files have been verified and synced. On failure, dir does not exist and
+// the error is an *ArchiveError.
 func ReadArchive(r io.Reader, fs vfs.FS, dir string, accept func(header []byte) error) error {
 	a := newArchiveReader(r)
 	err := Receive(fs, dir, a.next, accept)

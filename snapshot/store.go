@@ -16,14 +16,13 @@ const (
 	nameForm = "%020d-%020d" // index-term, so that names sort by index
 )
 
-// ID identifies a snapshot by its position in the log. It has the effects of all entries up to that one, and
-// no others.
+// ID identifies a snapshot by its log position. The snapshot reflects exactly the entries up to that position.
 type ID struct {
 	Index, Term uint64
 }
 
-// Store keeps the newest snapshot of a replica in a directory of its own. It is safe for concurrent use. A
-// snapshot that is being read stays until its last reader releases it.
+// Store keeps a replica's newest snapshot in a dedicated directory. An older snapshot is retained until its last reader
+// releases it. Store is safe for concurrent use.
 type Store struct {
 	fs   vfs.FS
 	root string
@@ -63,9 +62,9 @@ func (s *Store) Latest() (ID, bool) {
 	return s.latest, s.latest != ID{}
 }
 
-// Create creates a snapshot. Calls must not overlap. fill writes it to a directory, which does not exist
-// yet, and returns its position. After a sync, a rename gives the snapshot its final name. Older ones are
-// deleted once they are no longer being read.
+// Create takes a snapshot. fill must create the given directory, write the snapshot to it and return its position. The
+// directory is then synced and renamed into place, and older snapshots are deleted once they have no readers. Create
+// must not be called concurrently.
 func (s *Store) Create(fill func(dir string) (ID, error)) (ID, error) {
 	s.setMaking(true)
 	defer s.setMaking(false)
@@ -111,9 +110,9 @@ func (s *Store) Create(fill func(dir string) (ID, error)) (ID, error) {
 	return id, s.prune()
 }
 
-// removeSuperseded removes the newest snapshot, unless it is being read, so that a new snapshot of the same position
-// can replace it. The state may have fewer files by now, and the old snapshot would keep the deleted ones on the disk.
-// After a crash in between there is no snapshot until the next one is made.
+// removeSuperseded removes the newest snapshot, unless it is being read, to make way for a new one at the same
+// position. The state may have dropped files since, and the old snapshot would pin them on disk. A crash before the
+// replacement leaves no snapshot until the next one is taken.
 func (s *Store) removeSuperseded(id ID) (done bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -141,8 +140,7 @@ func (s *Store) Size(id ID) (bytes int64) {
 	return bytes
 }
 
-// Hold returns the directory of the newest snapshot and keeps it until release is called. ok is false if
-// there is none.
+// Hold returns the newest snapshot's directory and pins it until release is called. ok is false if there is none.
 func (s *Store) Hold() (id ID, dir string, release func(), ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -29,7 +29,7 @@ const (
 	kindFileEnd = 'E' // CRC-32C of the whole file
 	kindEnd     = 'Z' // number of files, CRC-32C over their CRCs in order
 
-	// chunkBytes is the data in one chunk. Large chunks save calls, small ones do not delay the receiver's
+	// chunkBytes is the payload size of a chunk. It balances per-call overhead against delaying the receiver's
 	// heartbeats.
 	chunkBytes = 256 << 10
 
@@ -39,8 +39,8 @@ const (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// Send calls emit with the header and the files of dir as chunks. A chunk is valid until emit returns. Send
-// returns the number of bytes of the files.
+// Send streams the header and the files in dir to emit, and returns the total file size. Each chunk is only valid until
+// emit returns.
 func Send(fs vfs.FS, dir string, header []byte, emit func(chunk []byte) error) (int64, error) {
 	names, err := fs.List(dir)
 	if err != nil {
@@ -109,9 +109,9 @@ func (s *sender) file(path, name string) error {
 	return s.chunk(kindFileEnd, crc)
 }
 
-// Receive reads a stream into the new directory dir. next returns the chunks and then io.EOF. accept gets the header
-// before any file is written, and may reject it. If Receive returns nil, every byte was checked and is durable.
-// Otherwise dir does not exist.
+// Receive reads a stream into the new directory dir. next returns successive chunks and then io.EOF. accept is called
+// with the header before any file is written, and may reject it. On success, the files have been verified and synced.
+// On failure, dir does not exist.
 func Receive(fs vfs.FS, dir string, next func() ([]byte, error), accept func(header []byte) error) (err error) {
 	if err := fs.RemoveAll(dir); err != nil {
 		return fmt.Errorf("remove old directory: %w", err)

@@ -88,8 +88,8 @@ func endsIn(text []byte) (ends []time.Time) {
 	return ends
 }
 
-// firstEnd returns the first of some ascending times that has not passed, or else the last one. An expired certificate
-// thus counts only if there is no other: a new CA may stand beside the old one.
+// firstEnd returns the earliest future time in the sorted list ends, or the last one if all have passed. An expired
+// certificate is thus ignored while another is valid, as when a bundle holds both an old CA and its replacement.
 func firstEnd(ends []time.Time) (end time.Time) {
 	for _, end = range ends {
 		if end.After(time.Now()) {
@@ -143,8 +143,8 @@ const (
 	AuthOptional ClientAuth = "optional" // a certificate is not required, but must be valid
 )
 
-// Server returns the configuration of a TLS server that offers these protocols. Each handshake uses the files
-// as last read.
+// Server returns a TLS server configuration that offers the given protocols. Each handshake uses the most recently
+// loaded files.
 func (c *Certs) Server(auth ClientAuth, minVersion uint16, protocols ...string) *tls.Config {
 	return &tls.Config{MinVersion: minVersion, GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) {
 		m := c.current.Load()
@@ -162,8 +162,8 @@ func (c *Certs) Server(auth ClientAuth, minVersion uint16, protocols ...string) 
 	}}
 }
 
-// Client returns the configuration of a TLS client. Like Redis, it accepts any certificate of the CA,
-// whatever host name is in it. Files.CA is required.
+// Client returns a TLS client configuration. Like Redis, it accepts any certificate signed by the CA without verifying
+// the host name. Files.CA is required.
 func (c *Certs) Client(minVersion uint16) *tls.Config {
 	return &tls.Config{
 		MinVersion:         minVersion,

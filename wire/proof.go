@@ -28,8 +28,8 @@ func NewNonce() []byte {
 	return nonce
 }
 
-// Exchange holds everything that both sides have sent before the first proof, including their nonces. A proof
-// is therefore useless in any other exchange. The first part names the purpose.
+// Exchange is the handshake transcript: everything that both sides sent before the first proof, including their nonces.
+// Proofs are bound to it and so cannot be replayed in another handshake. The first part identifies the purpose.
 type Exchange [][]byte
 
 // digest hashes the exchange. It covers the length of each part, so that different exchanges never hash the
@@ -105,9 +105,9 @@ func (k *Keys) MAC(of Side) *MAC {
 	return &MAC{aead: aead}
 }
 
-// MAC authenticates the records of one direction of a connection. The number of a record is its nonce, so records must
-// arrive complete and in order. The algorithm is GMAC: AES-GCM without encrypted data, which CPUs compute in hardware.
-// Only one goroutine may use a MAC.
+// MAC authenticates the records in one direction of a connection, using GMAC (AES-GCM with no plaintext), which is
+// hardware-accelerated. The nonce is the record's sequence number, so records must arrive in order and without gaps. A
+// MAC is not safe for concurrent use.
 type MAC struct {
 	aead  cipher.AEAD
 	count uint64

@@ -12,8 +12,8 @@ import (
 	"redoubt/internal/system/await"
 )
 
-// ReloadEvery is how often files are checked for changes. They are small, and comparing their content works
-// with renamed files, symbolic links, and file systems that do not report changes.
+// ReloadEvery is the interval at which files are polled for changes. The files are small, and comparing their contents
+// works across renames and symbolic links, and on file systems without change notifications.
 const ReloadEvery = 2 * time.Second
 
 // fileMax limits the size of a file, in bytes.

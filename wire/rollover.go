@@ -6,8 +6,8 @@ import "slices"
 // adding or removing a secret is also a rollover. The methods in this file accept a nil receiver, which represents a
 // node with only noSecret.
 
-// WithRollover makes s keep each replaced secret until Forget, beginning with the result of Used in an earlier process.
-// It returns the Secrets, or new ones if they are nil and a former secret has to be kept.
+// WithRollover makes s retain replaced secrets until Forget is called. used is the result of Used in a previous
+// process. It returns s's Secrets, allocating them if they are nil and a former secret must be retained.
 func (s Internal) WithRollover(used []string) *Secrets {
 	if s.Secrets == nil {
 		if !slices.ContainsFunc(used, func(secret string) bool { return secret != noSecret }) {

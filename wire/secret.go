@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// secretMin is the smallest size of a secret, in bytes. An attacker who has seen a proof can test secrets
-	// offline, and would find a short or guessable one.
+	// secretMin is the minimum secret length in bytes. An attacker who observes a proof can brute-force a short or
+	// guessable secret offline.
 	secretMin = 16
 	// secretsMax is the maximum number of secrets in a file.
 	secretsMax = 8

@@ -38,8 +38,7 @@ func putEntryKey(dst []byte, index uint64) []byte {
 	return dst
 }
 
-// addEntry adds the row of an entry to a batch. The row has the data, unless from says where they are in the
-// write-ahead log.
+// addEntry adds an entry's row to a batch. The data is stored inline unless from gives its position in the WAL.
 func addEntry(b *pebble.Batch, e *pb.Entry, from walPosition) error {
 	var buf [1 + 4*binary.MaxVarintLen64]byte
 	head := binary.AppendUvarint(buf[:0], e.GetTerm())
@@ -57,8 +56,8 @@ func addEntry(b *pebble.Batch, e *pb.Entry, from walPosition) error {
 	return op.Finish()
 }
 
-// readEntry returns a copy of the entry at which an iterator stands, and moves it to the entry's last row. If the data
-// are in a write-ahead log, it also returns their position.
+// readEntry returns a copy of the entry at the iterator's position, and advances to the entry's last row. If the data
+// is stored in a WAL, it also returns that position.
 func readEntry(it *pebble.Iterator, pieces *pieceReader) (e *pb.Entry, from walPosition, err error) {
 	key, value := it.Key(), it.Value()
 	term, n := binary.Uvarint(value)

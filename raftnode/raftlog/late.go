@@ -85,8 +85,7 @@ func (l *Log) Unsynced() bool { return l.syncs.pending() }
 // Synced returns the index of the last entry whose sync is known to have ended.
 func (l *Log) Synced() uint64 { return l.acked.lastIndex.Load() }
 
-// Sync makes durable what was written before the call. It is safe to call concurrently with all other methods but
-// Close.
+// Sync makes all earlier writes durable. It may run concurrently with any method except Close.
 func (l *Log) Sync() error {
 	l.ackMu.Lock()
 	defer l.ackMu.Unlock()

@@ -49,8 +49,8 @@ type Position struct {
 // a node without a state.
 var InitialPosition = Position{Index: 1, Term: 1}
 
-// Log is the durable log of one Raft group: raft.Storage on a Pebble engine of its own. The newest entries
-// are also in memory, for followers and the applier. The appender writes the log while the loop reads it.
+// Log is a Raft group's durable log. It implements raft.Storage on a dedicated Pebble database, and caches the newest
+// entries for followers and the applier. The appender writes to it while the Raft loop reads concurrently.
 type Log struct {
 	store    *store
 	syncs    *walSyncs

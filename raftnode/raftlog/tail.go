@@ -10,8 +10,7 @@ type tailCache struct {
 	entries []*pb.Entry
 }
 
-// from returns the entries from an index on, or nil if the cache does not hold that index. The caller must not change
-// the slice.
+// from returns the entries starting at index, or nil if index is not cached. The caller must not modify the slice.
 func (c *tailCache) from(index uint64) []*pb.Entry {
 	if len(c.entries) == 0 || index < c.entries[0].GetIndex() {
 		return nil
@@ -19,8 +18,8 @@ func (c *tailCache) from(index uint64) []*pb.Entry {
 	return c.entries[index-c.entries[0].GetIndex():]
 }
 
-// append adds entries, which replace those with the same and with higher indexes. The last entry stays even if it
-// exceeds the limit alone, because it is about to be sent and applied.
+// append adds entries, replacing any at the same or higher indexes. The last entry is kept even if it alone exceeds the
+// limit, because it is about to be sent and applied.
 func (c *tailCache) append(entries []*pb.Entry) {
 	keep := len(c.entries)
 	for ; keep > 0 && c.entries[keep-1].GetIndex() >= entries[0].GetIndex(); keep-- {

@@ -17,8 +17,8 @@ const (
 	// walFillBytes is how far a log file is filled with zeroes at a time. It is small enough not to delay the
 	// sync that writes them.
 	walFillBytes = 256 << 10
-	// walFillBelow is the size of a sync below which filling pays. For larger syncs it would double the bytes written
-	// and save little.
+	// walFillBelow is the sync size below which zero-filling is worthwhile. For larger syncs it would double the bytes
+	// written for little gain.
 	walFillBelow = 16 << 10
 )
 
@@ -209,8 +209,8 @@ func (f *walFile) sync() error {
 	return failpoint.LogSyncAfter.After(err)
 }
 
-// Preallocate implements vfs.File. It does nothing: Pebble asks for the size of a memtable at once, and the zeroes do
-// the same in small steps.
+// Preallocate implements vfs.File as a no-op. Pebble requests a memtable's worth of space at once, whereas zero-filling
+// allocates it incrementally.
 func (f *walFile) Preallocate(int64, int64) error { return nil }
 
 // Close implements vfs.File.

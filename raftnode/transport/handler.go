@@ -32,8 +32,8 @@ type Handler interface {
 	// AdmitRelay decides whether to serve clients of another node. That node may not have opened its log yet, so its
 	// hello has no Run, Starts, Last and Term.
 	AdmitRelay(hello Hello) error
-	// Receive handles a frame of the process that sent the hello. The handler owns the frame. It returns false if
-	// another process has replaced the sender. The stream then ends.
+	// Receive handles a frame from the process identified by from, and takes ownership of the frame. It returns false,
+	// which closes the stream, if another process has replaced the sender.
 	Receive(from Hello, frame []byte) bool
 	// ReceiveSnapshot handles a snapshot. next returns its chunks, and io.EOF after the last one.
 	ReceiveSnapshot(from uint64, next func() ([]byte, error)) error

@@ -327,8 +327,8 @@ func (to target) readGreeting(s *stream) (reply greeting, msg []byte, err error)
 	return reply, msg, nil
 }
 
-// prove answers the challenge in msg, checks the peer's proof, and returns its greeting. While a secret is
-// being introduced the answer may be the greeting already.
+// prove answers the challenge in msg, verifies the peer's proof, and returns its greeting. While a secret is being
+// introduced, the peer may skip the challenge and send its greeting directly.
 func (to target) prove(s *stream, first opening, hello, msg []byte, reply greeting) (greeting, error) {
 	secrets, self := first.offer, first.Hello.From
 	switch {

@@ -8,9 +8,9 @@ import (
 	"redoubt/internal/system/await"
 )
 
-// An inquiry comes from a node that does not know yet whether it has a cluster. TLS and the secret protect it like any
-// other stream, and the Handler never learns of it. The greeting has an empty hello, and one record with the answer
-// follows.
+// An inquiry comes from a node that does not yet know whether it belongs to a cluster. It is protected by TLS and the
+// cluster secret like any other stream, but bypasses the Handler. The response is a greeting with an empty hello,
+// followed by one record that holds the answer.
 
 const (
 	// answerMax limits the answer to an inquiry, in bytes.

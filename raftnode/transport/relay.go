@@ -32,18 +32,18 @@ import (
 // is a heartbeat. The accepter sends them until its direction ends, and the opener until it closes the stream. The
 // accepter closes last, because a heartbeat to a closed socket would reset the connection and discard the last replies.
 
-// TakeRelayed serves a client that another node relays, as described by that node. It owns the connection unless
-// it returns an error, and must not wait.
+// TakeRelayed serves a client relayed by another node; about is that node's description of the client. It takes
+// ownership of the connection unless it returns an error, and must not block.
 type TakeRelayed func(from uint64, about []byte, client net.Conn) error
 
 const (
-	// relayBuffer is the size of the buffers of an idle relay, relayPiece that of a busy one. There may be as many
-	// relays as clients.
+	// relayBuffer and relayPiece are the buffer sizes for idle and busy relays. Idle buffers are small because there
+	// may be one relay per client.
 	relayBuffer, relayPiece = 4 << 10, 64 << 10
 	// relayLinger is how long a client may keep sending after the other direction has ended.
 	relayLinger = 5 * time.Second
-	// relayLostAfter is lostAfter for guests, and for the opener of a relay without heartbeats. It is long because the
-	// other node stops reading while a command waits, which looks the same.
+	// relayLostAfter replaces lostAfter for guests and for the opener of a relay without heartbeats. It is long because
+	// the peer stops reading while a command blocks, which is indistinguishable from a lost connection.
 	relayLostAfter = time.Minute
 	// A relay sends a heartbeat every relayHeartbeat, and ends when it has waited relaySilence for the next byte.
 	relayHeartbeat, relaySilence = time.Second, 5 * time.Second

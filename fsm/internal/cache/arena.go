@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// An Arena makes many short copies with one allocation. It never reuses memory, so a copy is valid forever, but it
-// keeps its whole block alive.
+// An Arena packs many short copies into one allocation. Memory is never reused, so a copy stays valid indefinitely, but
+// it pins its whole block.
 type Arena struct {
 	BlockBytes int // 0: 2 KB
 	block      []byte

@@ -20,13 +20,12 @@ const (
 	slabShare, slabBytesMin, slabBytesMax = 256, 1 << 10, 16 << 10
 )
 
-// Cache holds rows that were read or written recently, so that hot keys are answered without Pebble. It holds
-// committed rows only: the writer adds them while it publishes, readers add them while they hold the
-// store's read lock.
+// Cache holds recently read or written rows, so that hot keys are served without a Pebble lookup. It only holds
+// committed rows: the writer adds them while publishing, and readers add them under the store's read lock.
 //
-// While the cache is complete, it has every row that exists, so a key that is missing here does not exist. That ends
-// with the first row that the cache rejects or evicts. The cache becomes complete again when the state is empty, or
-// when it was filled after startup.
+// A miss normally says nothing about whether a key exists. The cache therefore tracks whether it is complete, meaning
+// that it holds every row, in which case a miss is authoritative. Rejecting or evicting a row makes it incomplete. It
+// becomes complete again when the state is empty, or when warming at startup has loaded every row.
 type Cache struct {
 	shards   [shardCount]shard
 	capacity int64         // bytes of all shards
@@ -125,8 +124,8 @@ func (c *Cache) Get(space uint32, hash uint64, key []byte, l Lookup, row *dataty
 	return true
 }
 
-// Identify returns a copy of the key with a hash, or nil if neither the cache nor the history has its name. It also
-// returns the info of the row if that is cached.
+// Identify returns a copy of the key with the given hash, or nil if neither the cache nor the history stores its name.
+// If the row is cached, it also returns the row's info.
 func (c *Cache) Identify(space uint32, hash uint64) (key []byte, info layout.RowInfo) {
 	id := ID(space, hash)
 	s := c.shard(id)
@@ -141,8 +140,8 @@ func (c *Cache) Identify(space uint32, hash uint64) (key []byte, info layout.Row
 	return bytes.Clone(key), info
 }
 
-// A Batch keeps the shards that it has used locked until Close, because locking takes as long as changing a row.
-// Only the writer may have one. It cannot deadlock, since no other goroutine holds two shards.
+// A Batch keeps each shard that it touches locked until Close, because locking costs as much as updating a row. Only
+// the writer may use a Batch. It cannot deadlock, since no other goroutine holds two shard locks at once.
 type Batch struct {
 	cache  *Cache
 	locked uint64 // a bit for each shard
@@ -177,8 +176,8 @@ func (b *Batch) Close() {
 	}
 }
 
-// Offer caches a row that a reader has loaded, unless another reader was faster. That counts as a use of the key
-// unless noTouch is set. An awaited row is going to be used soon.
+// Offer caches a row loaded by a reader, unless another reader has already done so. This counts as an access unless
+// noTouch is set. awaited indicates that the row is about to be used.
 func (c *Cache) Offer(n *Name, row *datatype.Row, noTouch, awaited bool) {
 	s := c.shard(n.ID())
 	s.mu.Lock()
@@ -246,8 +245,8 @@ func (c *Cache) put(s *shard, h *header, key []byte, row *datatype.Row, sum uint
 	c.makeRoom(s, h.id, before, infos)
 }
 
-// makeRoom evicts rows after the one with an ID was stored in a shard that had so many bytes before. infos, which may
-// be nil, gets the infos of these rows.
+// makeRoom evicts rows after row id has been stored in s. before is the shard's previous size in bytes. If infos is not
+// nil, the evicted rows are recorded in it.
 func (c *Cache) makeRoom(s *shard, id uint64, before int64, infos *Infos) {
 	for c.isOverfull(s, 0) && s.rows.bytes > before-shrinkStep && s.rows.index.count > 1 {
 		c.evict(s, s.victim(id), infos)
@@ -259,8 +258,7 @@ func (c *Cache) Admits(size int64) bool {
 	return int64(headerBytes)+size <= c.capacity/shardCount/rowShare
 }
 
-// Reserve sets the part of the capacity that rows must leave to other caches. Each shard makes room gradually, as it
-// gets new rows.
+// Reserve sets aside part of the capacity for other caches. Each shard shrinks gradually as rows are added to it.
 func (c *Cache) Reserve(bytes int64) { c.reserved.Store(bytes) }
 
 // isOverfull reports whether a shard exceeds its limits with so many more bytes.
@@ -327,8 +325,7 @@ func (c *Cache) Clear() {
 	c.coverage.Store(coversAll)
 }
 
-// Expiries iterates over the spaces and expiry times of the rows, apart from system rows, in the order of their hashes.
-// It holds the lock of a shard meanwhile.
+// Expiries yields the space and expiry time of each non-system row, in hash order. yield runs with a shard lock held.
 func (c *Cache) Expiries(yield func(space uint32, at int64) bool) {
 	for i, more := 0, true; i < shardCount && more; i++ {
 		s := &c.shards[i]
@@ -362,8 +359,8 @@ func (c *Cache) BecomeComplete() bool { return c.coverage.CompareAndSwap(coversF
 // Partial reports whether the cache has rejected or evicted a row, so that it cannot become complete.
 func (c *Cache) Partial() bool { return c.coverage.Load() == coversSome }
 
-// Publish gives a key a new row with the given sum. A row of Kind 0 removes the key.
-// Unless the cache is complete, infos gets the info of the row. It also gets the infos of evicted rows that it lacks.
+// Publish stores a key's new row and checksum. A row of Kind 0 removes the key. Unless the cache is complete, the row
+// is also recorded in infos, as are any evicted rows that are missing from it.
 func (b *Batch) Publish(n *Name, row *datatype.Row, sum uint64, infos *Infos) {
 	c, id := b.cache, n.ID()
 	s := b.lock(id)

@@ -6,9 +6,9 @@ import (
 	"redoubt/fsm/internal/prefetch"
 )
 
-// IDTable is a hash table whose keys are hashes already. The bits of an id select its slot, and collisions
-// use the next free one (linear probing, Knuth vol. 3, 6.4). Most lookups read one cache line, where a Go
-// map reads two. The zero value of V stands for a missing value.
+// IDTable is a hash table for keys that are already hashes. An id's bits select its slot directly, and collisions are
+// resolved by linear probing (Knuth vol. 3, 6.4). Most lookups touch one cache line, whereas a Go map touches two. The
+// zero value of V represents a missing entry.
 type IDTable[V comparable] struct {
 	slots []tableSlot[V] // a power of two, at least a quarter of them free
 	count int
@@ -23,8 +23,7 @@ func (s *tableSlot[V]) id() uint64 { return binary.LittleEndian.Uint64(s.packedI
 
 const idTableMin = 16 // slots
 
-// place returns the slot where the search for an id begins. The lowest bits have selected the shard of the
-// cache.
+// place returns the first slot to probe for id. It skips the low bits, which select the cache shard.
 func (t *IDTable[V]) place(id uint64) int { return int(id/shardCount) & (len(t.slots) - 1) }
 
 // partOf returns which of n equal parts of the table has the place of an ID. That changes only with its size.

@@ -96,8 +96,8 @@ func (s *infoShard) set(print Fingerprint) *infoSet {
 // firstSlot returns the slot at which the search for the second half of a fingerprint begins.
 func firstSlot(print uint64) int { return int(print >> 32 % infoSlots) }
 
-// slot returns the slot of the second half of a fingerprint, or the free one where it belongs, or -1 if there is
-// neither.
+// slot returns the slot that holds a fingerprint's second word, or else the free slot in which to insert it. It returns
+// -1 if there is neither.
 func (s *infoSet) slot(print uint64) int {
 	i := firstSlot(print)
 	for range infoSlots {

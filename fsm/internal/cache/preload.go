@@ -2,10 +2,10 @@ package cache
 
 import "redoubt/fsm/internal/prefetch"
 
-// Preload prefetches the rows with these IDs. withValues includes the beginning of long values.
+// Preload prefetches the rows with the given IDs and, if withValues is set, the start of long values.
 //
-// Each pass follows one more reference, so that its cache misses overlap. The writer keeps the shards locked
-// throughout. Readers that did so would contend.
+// Each pass follows one level of indirection for all rows, so that their CPU cache misses overlap. The writer holds the
+// shard locks across passes; readers do not, to avoid contention.
 func (c *Cache) Preload(ids []uint64, isWriter, withValues bool) {
 	b := c.Batch()
 	defer b.Close()

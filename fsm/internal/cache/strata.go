@@ -82,8 +82,8 @@ func (c *Cache) Strata() int { return shardCount * c.buckets }
 // strataAtOnce is how many strata are visited at most under one lock, apart from those that are skipped.
 const strataAtOnce = 64
 
-// AppendStrata passes strata, beginning with number from, until it finds keys of the wanted classes, and appends their
-// records. It may give up earlier. It returns how many strata it has passed.
+// AppendStrata scans strata, starting at from, until it finds keys of the wanted classes, and appends their records to
+// dst. It may give up before finding any. It also returns the number of strata scanned.
 func (c *Cache) AppendStrata(dst []UsageRecord, from int, wanted Classes) (records []UsageRecord, passed int) {
 	s := &c.shards[from/c.buckets]
 	s.mu.Lock()

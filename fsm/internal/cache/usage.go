@@ -11,8 +11,8 @@ import (
 	"redoubt/internal/redis/slots"
 )
 
-// Each node records when a key was last used, and how often according to Redis's LFU counter. It keeps that in the
-// header of the cached row, or in a usageHistory once the key has left the cache.
+// Each node tracks a key's last access time and a Redis-style LFU counter. Both are stored in the cached row's header,
+// or in a usageHistory once the key has left the cache.
 
 const (
 	lfuInitial = 5 // of a new key, so that it is not evicted at once
@@ -21,8 +21,8 @@ const (
 	usedAgain = 1
 	// usedOnceAging is how many times sooner a full history forgets the keys that were used once.
 	usedOnceAging = 16
-	// usageTick is the unit of the clock in milliseconds. Redis uses a second, but a small data set can be
-	// replaced completely within one.
+	// usageTick is the usage clock's resolution in milliseconds. Redis uses one second, but a small data set can turn
+	// over completely in that time.
 	usageTick      = 100
 	ticksPerSecond = 1000 / usageTick
 	ticksPerMinute = 60 * ticksPerSecond
@@ -79,8 +79,8 @@ func (u *usage) policy(space uint32) keyspace.Policy {
 	return p.inherited
 }
 
-// touch records a use of a key. The higher the LFU counter is, the less likely it is to grow. random is the state of a
-// generator.
+// touch records an access. The higher the LFU counter, the less likely it is to be incremented. random is the PRNG
+// state.
 func (u *usage) touch(h *header, random *uint64) {
 	now := max(u.clock.Load(), clockOrigin+1)
 	switch {
@@ -109,8 +109,8 @@ func (u *usage) decayed(frequency uint8, lastUse, now uint32) uint8 {
 	return frequency - uint8(min(minutes, uint32(frequency)))
 }
 
-// coldness orders keys by how soon LRU or LFU evicts them. Among keys with the same counter, LFU takes the one that was
-// used least recently. The coldness of a key falls only by a use.
+// coldness ranks keys for LRU or LFU eviction. LFU breaks ties by evicting the least recently used key. A key's
+// coldness only decreases when it is accessed.
 func (u *usage) coldness(r *UsageRecord, lfu bool) int64 {
 	coldness := int64(math.MaxUint32 - r.lastUse)
 	if lfu {
@@ -210,8 +210,8 @@ func (b *Batch) PublishInherited() {
 	c.arrivals = nil
 }
 
-// ExportUsage returns the usage of a key for Inherit in another cache. Its counter is that of the last use, since it
-// decays with the idle time there.
+// ExportUsage returns a key's usage, to be passed to another cache's Inherit. The LFU counter is exported as of the
+// last access, since the receiver applies the idle-time decay.
 func (c *Cache) ExportUsage(space uint32, hash uint64) Usage {
 	r, _ := c.Known(ID(space, hash))
 	now := max(c.usage.clock.Load(), r.lastUse)
@@ -277,8 +277,8 @@ func (c *Cache) TakeReads(sampling bool) (samples []byte) {
 	return samples
 }
 
-// CountReads counts the samples of another node as uses. It loads no rows. A search forgets the record of a key that
-// turns out to be gone.
+// CountReads records another node's sampled reads as accesses, without loading any rows. If a key no longer exists, an
+// eviction search later discards its record.
 func (c *Cache) CountReads(samples []byte) {
 	for b := samples; len(b) >= readSize; b = b[readSize:] {
 		c.countReads(binary.BigEndian.Uint64(b), binary.BigEndian.Uint32(b[8:]), binary.BigEndian.Uint16(b[12:]), b[14])

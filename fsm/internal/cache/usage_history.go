@@ -201,12 +201,12 @@ func (c *Cache) addRecord(s *shard, r UsageRecord, name []byte) {
 	}
 }
 
-// Losses returns a number that grows whenever an evictable key may have come to be in neither the cache nor the
+// Losses returns a counter that increases whenever an evictable key may have become untracked by both the cache and the
 // history. It is 0 if that has never happened.
 func (c *Cache) Losses() uint64 { return c.losses.Load() }
 
-// changeUsage lets a function change lastUse and frequency of a key in the cache or the history. It returns false if
-// the key is in neither.
+// changeUsage calls change to update a key's lastUse and frequency in the cache or the history. It returns false if the
+// key is in neither.
 func (s *shard) changeUsage(id uint64, space uint32, change func(*header)) bool {
 	if row := s.rows.get(id); row.exists() {
 		change(row.header)

@@ -28,7 +28,7 @@ const (
 	scriptSHABytes = 20
 )
 
-// RanScriptsMax is how many scripts are remembered that were run by EVAL and never loaded. The next such script
+// RanScriptsMax limits the number of scripts cached by EVAL without an explicit load. Beyond the limit, each new script
 // replaces the oldest.
 const RanScriptsMax = 500
 

@@ -13,8 +13,8 @@ import (
 	"redoubt/internal/redis/resp"
 )
 
-// A session remembers which of a client's numbered calls were executed, and their replies, so that a call
-// that is sent twice is executed once. Sessions are rows of SessionDB. Each use extends their expiry time.
+// A session deduplicates retries. It records the sequence numbers and replies of a client's executed calls, so that a
+// call sent twice only runs once. Sessions are stored as rows in SessionDB, and each use extends their TTL.
 
 // Limits of sessions. They are constants, because all nodes must delete the same sessions.
 const (
@@ -24,8 +24,7 @@ const (
 	SessionsDropped = SessionsMax / 64
 	// SessionWindow is how far below the highest sequence number calls are remembered.
 	SessionWindow = 128
-	// SessionReplyMax is the size of the longest reply that is kept, sessionRepliesMax that of all replies
-	// of a session.
+	// SessionReplyMax limits the size of one stored reply, and sessionRepliesMax limits the total per session.
 	SessionReplyMax   = 4 << 10
 	sessionRepliesMax = 64 << 10
 )
@@ -45,8 +44,8 @@ type Session struct {
 	}
 }
 
-// copyTTL marks the copy that a shard has of a session of the home. A copy neither expires nor makes room for others,
-// because its calls would be executed again.
+// copyTTL marks a session as a copy of one on the home shard. Copies neither expire nor are evicted, because losing one
+// would allow its calls to run again.
 const copyTTL = 100 * 365 * 24 * 3600 * 1000
 
 // IsCopy reports whether CopyOf has made a session.
@@ -86,8 +85,8 @@ func (s *Session) place(sequence uint64) (int, bool) {
 // Remembered returns the number of remembered calls.
 func (s *Session) Remembered() int { return len(s.done) }
 
-// Add remembers a call that was not executed before, and its reply unless that is too long. It forgets calls
-// too far below the highest number, and the oldest replies if all take too many bytes.
+// Add records a newly executed call, including its reply unless that is too long. It discards calls that are too far
+// behind the highest sequence number, and drops the oldest replies when their total size exceeds the limit.
 func (s *Session) Add(sequence uint64, reply []byte) {
 	if len(reply) > SessionReplyMax {
 		reply = nil
@@ -175,8 +174,8 @@ func WithoutReplies(stored []byte) ([]byte, error) {
 	return s.encode(), nil
 }
 
-// encode returns the stored session: its numbers and, for each call, the distance from the call before and
-// the reply. All numbers are varints. A birth comes first, after a 0, which is no TTL.
+// encode serializes the session's numeric fields as varints, followed by each call's sequence delta and reply. The
+// birth, if any, comes first and is introduced by a 0, which is not a valid TTL.
 func (s *Session) encode() []byte {
 	var b []byte
 	if s.Internal.Born != 0 {

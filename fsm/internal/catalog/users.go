@@ -26,8 +26,7 @@ import (
 // Users are all users of a state. They are immutable.
 type Users struct {
 	Version uint64 // grows with every change; 0: no user was ever set
-	// Changes lead here from the version Before, in their order, so that nobody has to look at all users after a
-	// change.
+	// Changes lists the updates since version Before, in order, so that consumers need not rescan all users.
 	Changes []UserRow
 	Before  uint64
 

@@ -8,9 +8,10 @@ import (
 	"redoubt/internal/datatype"
 )
 
-// A collection is deleted by a range deletion, which does not name its pages. No other collection ever gets its id, so
-// its pages are unreachable, and correctness does not depend on removing them from memory. But a client that keeps
-// replacing one collection, as ZUNIONSTORE does, would fill the whole cache and the write buffer with them.
+// A collection's pages are removed by a range deletion, which does not enumerate them. Collection IDs are never reused,
+// so pages left in memory are unreachable and do not affect correctness. They still need to be freed: a client that
+// keeps replacing a collection, for example with ZUNIONSTORE, would otherwise fill the cache and the write buffer with
+// dead pages.
 
 const (
 	// The search for the pages of a collection ends after so many consecutive numbers that are not in memory.

@@ -20,8 +20,8 @@ const (
 	manyReaders
 )
 
-// ReadPage returns the row of a page, or nil if there is none. Its value stays valid forever, unless the caller gives
-// it up by Set.Recycle.
+// ReadPage returns a page's row, or nil if there is none. The value stays valid unless the caller releases it with
+// Set.Recycle.
 func (c *Change) ReadPage() *datatype.Row {
 	c.readers = min(c.readers+1, manyReaders)
 	return c.Row.OrNil()
@@ -71,8 +71,8 @@ func (b *leafBuffers) reclaim(c *changeState) {
 	}
 }
 
-// settle releases a page's pooled buffer, if it has one. The page keeps the buffer only if it nearly fills it, because
-// the cache counts the length of a page.
+// settle releases a page's pooled buffer, if any. The cache accounts for a page's length rather than its capacity, so
+// the page only keeps a buffer that it nearly fills.
 func (b *leafBuffers) settle(c *changeState) {
 	if c.lent && len(c.Row.Value) <= btree.PageBytes*7/8 {
 		b.reclaim(c)

@@ -73,8 +73,8 @@ func (s *Set) sorted(step func()) []engineOrder {
 	return order
 }
 
-// radixSort sorts by space and position, in place and from the highest bits on. It leaves to finish the runs that are
-// shorter than radixMin, or in which both are equal.
+// radixSort is an in-place MSD radix sort by space and position. It calls finish to sort runs that are shorter than
+// radixMin or tie on both fields.
 func radixSort(order []engineOrder, step func(), finish func([]engineOrder)) {
 	shift, differ := firstDigit(order)
 	if len(order) < radixMin || !differ {

@@ -11,12 +11,12 @@ import (
 	"redoubt/internal/storage/engine"
 )
 
-// overlay lets an Iterator merge the rows of a Set with those of the engine. The first iteration creates it, and each
-// change updates it, so that calls which alternate iterations with writes pay for each change once.
+// overlay lets an Iterator merge a Set's rows with Pebble's. It is built on the first iteration and then maintained
+// incrementally, so that calls which alternate between iterating and writing only pay once per change.
 type overlay struct {
 	rows *btree.BTreeG[changedRow] // that the set writes, in the order of the engine
-	// skips holds the end of each run of stored rows that the set replaces or deletes, by the numbers of their changes.
-	// Without it, a script that keeps deleting the first keys would pass all deleted keys in each iteration.
+	// skips maps change numbers to the end of a run of stored rows that the set replaces or deletes. Without it, a
+	// script that repeatedly deletes the first keys would step over all deleted keys on every iteration.
 	skips map[int32][]byte
 }
 
@@ -48,8 +48,7 @@ func (o *overlay) update(c *Change) {
 	}
 }
 
-// Iterator iterates over a range of the engine as it will be after the changes of a Set. It is valid until the next
-// change.
+// Iterator iterates over a Pebble key range with a Set's changes applied. Modifying the Set invalidates it.
 type Iterator struct {
 	set          *Set             // nil: there are no changes
 	skips        map[int32][]byte // those of the overlay of set
@@ -121,8 +120,7 @@ func (it *Iterator) choose() bool {
 	return it.atChanged || it.hasStored
 }
 
-// skipReplaced moves on from the stored row, if there is one, to the first that the set leaves unchanged. It reports
-// whether there is such a row.
+// skipReplaced advances past stored rows that the set has changed, and reports whether a stored row remains.
 func (it *Iterator) skipReplaced(ok bool) bool {
 	var passed []int32
 	for ok && it.set != nil {

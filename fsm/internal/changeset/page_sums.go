@@ -10,8 +10,8 @@ import (
 	"redoubt/internal/datatype/btree"
 )
 
-// pageSums defers hashing the pages that a log entry changes, and the rows of their collections, until the entry ends.
-// So each is hashed once.
+// pageSums defers hashing modified pages and their collections' rows until the end of the log entry, so that each is
+// only hashed once.
 type pageSums struct {
 	stale       []int32           // numbers of the changes of pages
 	collections []int32           // numbers of the changes of other rows: see isHashedLate
@@ -47,9 +47,9 @@ func (s *Set) SetPage(c *Change, n btree.Node, version uint64) {
 	s.sums.markStale(c)
 }
 
-// AddCountInPlace adds to the number of entries below child i of the branch n, whose change is c, without copying the
-// branch. That is safe if the branch is unpublished, because no part of a branch is ever handed out. It returns false,
-// and does nothing, if c is nil or not dirty, or if the undo log has no space left.
+// AddCountInPlace increases the entry count for child i of branch n, whose change is c, without copying the branch.
+// This is safe for an unpublished branch, because references into a branch are never handed out. It does nothing and
+// returns false if c is nil or clean, or if the undo log is full.
 func (s *Set) AddCountInPlace(c *Change, n btree.Node, i int, more, version uint64) bool {
 	if c == nil || !c.Dirty {
 		return false

@@ -22,8 +22,8 @@ type spaceKey struct {
 	key   string
 }
 
-// pageLayer holds the pages of a collection that were changed since the layer below was made. So the streamed replies
-// of one transaction share their unchanged pages.
+// pageLayer holds the pages of a collection that have changed since the layer below was created. Layering lets a
+// transaction's streamed replies share unchanged pages.
 type pageLayer struct {
 	pages map[uint64]datatype.Row // by their numbers
 	below *pageLayer

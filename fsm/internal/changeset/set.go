@@ -15,8 +15,8 @@ import (
 type Change struct {
 	cache.Name
 	changeState
-	// A write buffer has the row and a short key here, which saves two cache misses. Other sets cannot, because they
-	// reuse their changes while commands and observers still refer to those.
+	// A write buffer stores the row and a short key inline, which saves two CPU cache misses. Other sets cannot,
+	// because they reuse a Change while commands and observers still reference its row and key.
 	ownRow datatype.Row
 	ownKey [24]byte
 
@@ -50,8 +50,8 @@ type changeMarks struct {
 	readers   readers // of the page since it was stored
 }
 
-// changeList is a list that grows without copying. A write buffer may have half a million changes, and
-// clients wait while it grows.
+// changeList is a list that grows without copying. A write buffer may hold half a million changes, and reallocating
+// them would stall clients.
 type changeList struct {
 	blocks []*[changesBlock]Change
 	count  int32
@@ -88,8 +88,8 @@ func (l *changeList) cut(n int32) {
 	}
 }
 
-// Set holds changed rows, with one row for a key however often it was written. The writer collects the changes of log
-// entries in a Set, through which calls see each other's writes. A write buffer is a Set, too.
+// Set holds the latest row for each modified key. The writer accumulates the effects of log entries in a Set, which
+// lets calls see earlier writes before they are published. Write buffers are also Sets.
 type Set struct {
 	index    cache.IDTable[int32] // from cache.ID to the last change, counted from 1
 	list     changeList
@@ -109,8 +109,8 @@ type Set struct {
 	charged int64 // see Charged
 }
 
-// changesKeepMax is the size up to which memory is reused for the next batch. It is enough for an entry of
-// pipelines whose calls change ten rows each, and keeps about 9 MB.
+// changesKeepMax is the largest set whose memory is reused for the next batch. It covers an entry of pipelined calls
+// that change ten rows each, and retains about 9 MB.
 const changesKeepMax = 1 << 15
 
 // New returns an empty set.
@@ -215,8 +215,8 @@ func (s *Set) Find(space uint32, hash uint64, key []byte) *Change {
 // noRow is the row of the clean changes that have none.
 var noRow datatype.Row
 
-// Add adds a change that is not dirty for a key that has no change yet, and copies the key. stored is the info of its
-// published row. row is nil if there is no such row, and may be nil if it is about to be replaced.
+// Add creates a clean Change for a key that is not yet in the set, copying the key. stored describes the published row.
+// row is nil if there is no such row, and may be nil if it is about to be replaced.
 func (s *Set) Add(space uint32, hash uint64, key []byte, row *datatype.Row, stored *layout.RowInfo) *Change {
 	return s.add(cache.Name{Space: space, Hash: hash, Key: s.keys.Clone(key)}, cmp.Or(row, &noRow), stored)
 }
@@ -402,8 +402,7 @@ func (s *Set) Reset() {
 	s.expiring.earliest = math.MaxInt64
 }
 
-// hasValueOf reports whether the row of c and r are Strings that share the memory of their value, as after a change of
-// the expiry time.
+// hasValueOf reports whether c's row and r are Strings backed by the same memory, as they are after a TTL update.
 func (c *Change) hasValueOf(r *datatype.Row) bool {
 	return r.Kind == datatype.String && c.Row.Kind == datatype.String &&
 		len(r.Value) == len(c.Row.Value) && len(r.Value) > 0 && &r.Value[0] == &c.Row.Value[0]

@@ -216,8 +216,8 @@ func (s *Set) droppedRanges() []layout.KeyRange {
 	return out
 }
 
-// add adds a row or its deletion, unless the last one had the same key, or the set drops its range. Keys must not
-// descend.
+// add writes a row or a tombstone, unless it repeats the previous key or lies in a range that the set drops. Keys must
+// be added in sorted order.
 func (in *ingester) add(key, value []byte, deleted bool) error {
 	if bytes.Equal(key, in.last) {
 		return nil

@@ -34,8 +34,8 @@ func demandOn(ks *keyspace.State, db int, bytes int64) demand {
 	return demand{scope: scope{dbs: keyspace.DatabaseSet(0).With(db), policy: ks.PolicyOf(db)}, bytes: bytes}
 }
 
-// Cursor is where the last search for candidates has ended, so that all limits and keys get their turn. The zero value
-// starts anywhere.
+// Cursor records where the last eviction search stopped, so that successive searches cover all limits and keys. The
+// zero value starts at an arbitrary position.
 type Cursor struct {
 	turn   int
 	places map[scope]*place
@@ -55,8 +55,8 @@ func (c *Cursor) placeIn(s scope, r uint64) *place {
 	return c.places[s]
 }
 
-// demands returns where to search for each exceeded limit, in order. The limits take turns, so that a busy database
-// starves no other. If none is exceeded, that of the data set counts.
+// demands returns an ordered list of places to search for each exceeded limit. Limits are served round-robin, so that a
+// busy database cannot starve the others. If none is exceeded, the data set's limit is used.
 func (c *Cursor) demands(ks *keyspace.State, r uint64) (byLimit [][]demand) {
 	for db := range keyspace.Databases {
 		if excess := ks.ExcessOf(db); excess > 0 {
@@ -74,8 +74,8 @@ func (c *Cursor) demands(ks *keyspace.State, r uint64) (byLimit [][]demand) {
 	return slices.Concat(byLimit[c.turn:], byLimit[:c.turn])
 }
 
-// spreadFirst changes the demands of one limit so that they reach home keys only if no spread key is evictable. The
-// counters tell that for a whole database. With prefixes it takes a search.
+// spreadFirst adjusts one limit's demands so that home keys are only considered when no spread key is evictable. If a
+// whole database is spread, its counters answer that question; placement by prefix requires a search.
 func spreadFirst(ks *keyspace.State, demands ...demand) []demand {
 	db := ks.SpreadDB()
 	if ks.Placement() == nil || ks.EvictableKeys(db) == 0 || ks.Ownership().Served.Empty() ||
@@ -90,8 +90,8 @@ func spreadFirst(ks *keyspace.State, demands ...demand) []demand {
 	return slices.Insert(demands, 0, spread)
 }
 
-// sharedDemands returns the demands for the limit of the data set, one for each policy that has keys to evict. The
-// scores of different policies cannot be compared. So each comes first with a probability in proportion to its bytes.
+// sharedDemands returns the demands for the data set's limit, one per policy with evictable keys. Scores are not
+// comparable across policies, so the first policy is chosen at random, weighted by bytes.
 func sharedDemands(ks *keyspace.State, r uint64, bytes int64) (demands []demand) {
 	dbs := map[keyspace.Policy]keyspace.DatabaseSet{}
 	weights := map[keyspace.Policy]float64{}

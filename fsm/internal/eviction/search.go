@@ -77,8 +77,8 @@ type sample struct {
 
 func (c sample) id() uint64 { return cache.ID(c.space, c.hash) }
 
-// Choose chooses keys by the eviction policy until they have size bytes together, but not more
-// than limit keys, and fewer if their names are long. There may be none. r is a random number.
+// Choose selects eviction candidates by policy until they total size bytes. It returns at most limit keys, fewer if
+// their names are long, and possibly none. r is a random number.
 func Choose(src Source, cursor *Cursor, r uint64, size int64, limit int) (picked []Candidate, err error) {
 	state := src.Store.RLock()
 	byLimit := cursor.demands(&state.Keyspace, r)
@@ -151,8 +151,8 @@ type search struct {
 	maxKeys int             // the limit for picked
 	names   int             // bytes of the names in picked
 
-	// needsOrder is set when VolatileTTL has met an unknown key. The walk is in the order of expiry times, so it yields
-	// no fair samples of such keys, and the exact order has to decide.
+	// needsOrder is set when VolatileTTL encounters an unknown key. The walk proceeds in expiry order and so cannot
+	// sample such keys fairly; they have to be chosen in exact order instead.
 	needsOrder bool
 	// metSpread is set when a prefixed scope has a key that is evictable, at the latest after its move.
 	metSpread bool
@@ -276,8 +276,8 @@ func (s *search) nextKnown() (r cache.UsageRecord, found bool) {
 	return r, true
 }
 
-// addKnown offers a known key to the pool. A record has only the lowest bits of its space, so it may match several
-// databases, or none if its database was flushed. It returns false for a key of another scope, which is no sample.
+// addKnown offers a known key to the pool. A record only stores the low bits of its space, so it may match several
+// databases, or none after a flush. It returns false for an out-of-scope key, which does not count as a sample.
 func (s *search) addKnown(r *cache.UsageRecord) (isSample bool) {
 	matches := false
 	for db := range keyspace.Databases {

@@ -15,8 +15,8 @@ import (
 	"redoubt/internal/datatype"
 )
 
-// view is the state as a search sees it: a snapshot of the engine, and the current contents of the cache and the write
-// buffers. The writer continues meanwhile.
+// view is the state that a search reads: a Pebble snapshot plus the live cache and write buffers. The writer runs
+// concurrently with the search.
 type view struct {
 	Source
 	scope

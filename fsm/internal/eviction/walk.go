@@ -10,8 +10,7 @@ import (
 	"redoubt/fsm/internal/layout"
 )
 
-// tableWalk goes through the table of rows, or through the expiry table for volatile policies, in one database after
-// the other.
+// tableWalk scans the row table, or the expiry table for volatile policies, one database at a time.
 type tableWalk struct {
 	walk      *pebble.Iterator // over the table of the cursor's database; nil: not opened yet
 	stepsLeft int64            // until all keys were visited once
@@ -30,8 +29,8 @@ func (s *search) table(db int) (table byte, keys int64) {
 	return layout.TableRow, d.Keys
 }
 
-// homeStepsMax is how many keys a walk for spread keys passes while there are other ways to find some. They may be few
-// among millions of home keys.
+// homeStepsMax limits how many keys a walk skips in search of spread keys, provided that there are other ways to find
+// them. There may be only a few among millions of home keys.
 const homeStepsMax = 4096
 
 // beginWalk allows one round through all keys, or less in a first attempt.
@@ -74,8 +73,8 @@ func (s *search) nextWalked() (c sample, inScope, found bool) {
 	return c, false, false
 }
 
-// sampleAt returns the sample and the name for a key of the table of rows, or of the expiry table. In the second case
-// it has the score of VolatileTTL.
+// sampleAt decodes a row table or expiry table key into a sample and a key name. Samples from the expiry table are
+// scored for VolatileTTL.
 func sampleAt(engineKey []byte) (sample, []byte, error) {
 	if engineKey[0] == layout.TableExpiry {
 		row, err := layout.SplitExpiryRow(engineKey)
@@ -86,8 +85,7 @@ func sampleAt(engineKey []byte) (sample, []byte, error) {
 	return sample{space: space, slot: layout.Slot(key), hash: hash}, key, err
 }
 
-// openWalk continues in the database of the cursor, where the cursor was. It returns false if there are no
-// candidates.
+// openWalk resumes the walk at the cursor's database and position. It returns false if there are no candidates.
 func (s *search) openWalk() bool {
 	d := &s.ks.DBs[s.cursor.db]
 	table, keys := s.table(s.cursor.db)

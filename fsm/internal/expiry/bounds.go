@@ -19,8 +19,8 @@ type Source interface {
 	Buffered(space uint32, hash uint64, key []byte) *changeset.Change
 }
 
-// Bounds has a lower bound of the expiry times in each database of the published state. Readers raise the bounds, and
-// publishing lowers them. Callers hold the store's read lock, or are its writer.
+// Bounds tracks a lower bound on the expiry times in each database of the published state. Readers raise the bounds,
+// and publishing lowers them. Callers must hold the store's read lock or be the writer.
 type Bounds struct {
 	times   [keyspace.AllDatabases]atomic.Int64
 	cursors Cursors // what the walks of the writer had found at the last publish

@@ -16,8 +16,9 @@ import (
 	"redoubt/internal/storage/engine"
 )
 
-// Cursors has a position in the expiry table for each database, before which the table has no live row. A walk that
-// starts there skips the tombstones of earlier sweeps: a hundred thousand keys may expire in one millisecond.
+// Cursors holds, for each database, an expiry table position before which there are no live rows. Starting there skips
+// the tombstones left by earlier sweeps. A timestamp would be too coarse, since a hundred thousand keys may expire in
+// the same millisecond.
 type Cursors [keyspace.AllDatabases]layout.ExpiryRow
 
 // Lower moves the cursors back so that they cover rows that expire at a time.
@@ -38,16 +39,15 @@ type source struct {
 
 func (s *source) advance() { s.row, s.ok = s.next() }
 
-// staleMax is how many outdated rows a walk passes beyond its end while it searches for the first live row. Under a
-// busy cache workload all rows of the engine may be outdated, and every short-lived key would cause a walk over all of
-// them.
+// staleMax limits how many stale rows a walk skips beyond its end time while looking for the first live row. Under a
+// busy cache workload every row in Pebble may be stale, and each short-lived key would otherwise trigger a full scan.
 const staleMax = 512
 
-// Walk calls fn with the keys of a space that expire until a time, oldest first, until fn returns false. The key is
-// valid until fn returns. sets has the changes that the engine lacks, newest first. Writing them to the engine instead
-// would take longer than applying the entries themselves.
+// Walk calls fn for each key in a space that expires by until, in expiry order, and stops if fn returns false. The key
+// is only valid during the call. sets holds the changes not yet in Pebble, newest first; they are merged on the fly
+// because writing them out would take longer than applying the entries.
 //
-// The walk starts at cursor, and moves it to the first live row, even if that row expires after until.
+// The walk starts at cursor and advances it to the first live row, even if that row expires after until.
 func Walk(db engine.Reader, sets []*changeset.Set, space uint32, cursor *layout.ExpiryRow, until int64,
 	fn func(at int64, key []byte) bool) (err error) {
 	if cursor.Space != space {

@@ -19,8 +19,8 @@ type Catalogs [keyspace.Databases]index.Cache
 // Dropped is the set of the documents of dropped indexes that no step has deleted yet. The zero value is empty.
 type Dropped = index.Dropped
 
-// A Keeper keeps the indexes of a database equal to its keys. It has no state besides the rows, so undoing their
-// changes undoes its work.
+// A Keeper keeps a database's indexes consistent with its keys. All of its state is stored in rows, so rolling back the
+// rows also rolls back the index updates.
 type Keeper struct{ db index.Database }
 
 // Of returns the Keeper of a database.
@@ -39,8 +39,8 @@ func (k Keeper) Changed(key []byte, row datatype.Row, before layout.RowInfo) {
 	}
 }
 
-// Step does a bounded part of building or dropping one index, and reports whether there was any work. Unless grow is
-// set, it only drops, and paused says whether an index waits to be built.
+// Step does a bounded amount of work towards building or dropping one index, and reports whether there was any to do.
+// If grow is false it only drops, and paused reports whether a build is pending.
 func (k Keeper) Step(grow bool) (worked, paused bool) { return index.Step(k.db, grow) }
 
 // Hides returns the keys that count as deleted although their rows exist. The set is valid until the next write.

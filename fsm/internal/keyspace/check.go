@@ -13,8 +13,7 @@ import (
 	"redoubt/internal/storage/engine"
 )
 
-// CorruptError reports rows that differ from what the log has written: they do not add up to the sum that
-// was updated with every write.
+// CorruptError reports that the stored rows do not match the running checksum that every write updates.
 type CorruptError struct {
 	DB     int
 	Detail string

@@ -53,8 +53,8 @@ func (all *DatabaseLimits) Set(db int, l DatabaseLimit) {
 	}
 }
 
-// Policy returns the policy by which the keys of a database are evicted, for its own limit and for that of the data
-// set, whose policy is inherited.
+// Policy returns a database's effective eviction policy, which applies to both its own limit and the data set's.
+// inherited is the data set's policy.
 func (all DatabaseLimits) Policy(db int, inherited Policy) Policy {
 	if l := all.Of(db); l.HasPolicy {
 		return l.Policy

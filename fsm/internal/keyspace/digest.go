@@ -78,8 +78,8 @@ func (ks *State) Hash(time int64) uint64 {
 	return h
 }
 
-// spacesSum returns a hash of the numbers of all spaces. They are only names, but nodes that disagree on them have
-// executed different things, even if all databases are empty.
+// spacesSum hashes all space numbers. The numbers are arbitrary, but nodes that disagree on them have diverged, even if
+// all databases are empty.
 func (ks *State) spacesSum() uint64 {
 	h := uint64(ks.nextSpace)
 	for i := range ks.DBs {
@@ -88,8 +88,8 @@ func (ks *State) spacesSum() uint64 {
 	return h
 }
 
-// Digest returns a hash of the logical state at a given log time, for which it reads all rows from r. Unlike Hash, it
-// does not rely on the sums.
+// Digest hashes the logical state at the given log time by reading every row from r. Unlike Hash, it does not rely on
+// the running checksums.
 func (ks *State) Digest(r pebble.Reader, time int64) (uint64, error) {
 	h := xxhash.New()
 	writeNumbers(h, uint64(time), ks.Version)

@@ -105,8 +105,8 @@ func readFollowing(r pebble.Reader) (f Following, err error) {
 	return f, nil
 }
 
-// KeepsExpired reports whether expired keys stay in a database: until the server that the cluster follows deletes them,
-// or while the shard is suspended.
+// KeepsExpired reports whether a database retains expired keys. It does so while the shard is suspended, and while the
+// cluster follows a server, which is then responsible for deleting them.
 func (ks *State) KeepsExpired(db int) bool {
 	return db < Databases && (ks.Settings.Following.Active || ks.ownership != nil && ks.ownership.Suspended)
 }

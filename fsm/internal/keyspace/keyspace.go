@@ -16,8 +16,8 @@ import (
 // Databases is the number of logical databases that clients can select.
 const Databases = 16
 
-// The internal databases follow those of clients. Clients cannot select them, and FLUSHALL does not empty them. Package
-// catalog has the formats of their rows.
+// The internal databases are numbered after the client databases. Clients cannot select them, and FLUSHALL does not
+// empty them. Package catalog defines their row formats.
 const (
 	SessionDB    = Databases
 	ScriptsDB    = Databases + 1
@@ -54,8 +54,8 @@ func (d *Database) Visible() (keys, expires int64) {
 // VersionOf returns the version that clients see of a row of the database.
 func (d *Database) VersionOf(row *datatype.Row) uint64 { return max(row.Version, d.Arrived) }
 
-// A stored database is its space and then its other fields, 8 bytes each. Zeros at the end are left out down to
-// databaseSize, because older releases know only the shorter form.
+// A database is encoded as its space followed by its other fields, 8 bytes each. Trailing zeros are trimmed down to
+// databaseSize, because older releases only understand the shorter form.
 const databaseSize = 4 + 8 + 8 + 8 + 8
 
 func (d *Database) encode() []byte {

@@ -14,8 +14,8 @@ import (
 	"redoubt/internal/redis/slots"
 )
 
-// Ownership indicates which slots a shard serves. Spread keys of the other slots are hidden from commands, counts,
-// sweeps, eviction and events. A stored Ownership is immutable, so a change of it is a change of the pointer.
+// Ownership records which slots a shard serves. Spread keys in other slots are hidden from commands, counts, sweeps,
+// eviction and events. A stored Ownership is immutable, so changes can be detected by comparing pointers.
 type Ownership struct {
 	Served  slots.Set
 	Fenced  slots.Set // among Served: reads continue; writes, sweeps and evictions wait
@@ -33,8 +33,8 @@ type Ownership struct {
 type Rule struct {
 	Placement *slots.Placement
 	IsHome    bool `json:",omitempty"` // the shard serves slots.Home
-	// Proposed is a wider placement that would spread none of the home keys before the position Searched. The write of
-	// a home key that it would spread withdraws it.
+	// Proposed is a wider placement that has been verified, up to position Searched, not to spread any existing home
+	// key. Writing a home key that it would spread withdraws the proposal.
 	Proposed *slots.Placement `json:",omitempty"`
 	Searched uint64           `json:",omitempty"`
 }

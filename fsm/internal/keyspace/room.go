@@ -4,8 +4,8 @@ import "redoubt/internal/cluster/gate"
 
 // The data set has a limit, and so may each database: see docs/adr/0015-maxmemory.md.
 
-// ChargedBytes returns the size of the data set that counts against its limit. Hidden rows are no reason to reject a
-// call or to evict a key, because their move may still fail.
+// ChargedBytes returns the data set size that counts against the limit. Hidden rows are excluded: their slot move may
+// still fail, so they must not cause rejections or evictions.
 func (ks *State) ChargedBytes() int64 {
 	if ks.Settings.Version < gate.UnchargedHiddenRows {
 		return ks.Bytes()
@@ -68,8 +68,8 @@ func (ks *State) ExcessOf(db int) int64 {
 	return max(ks.BytesOf(db)-limit, 0)
 }
 
-// SharedExcess returns by how many bytes the data set will exceed its limit when each database has evicted its own
-// excess. Only for these bytes does one database give way to another.
+// SharedExcess returns the number of bytes by which the data set will still exceed its limit once each database has
+// evicted its own excess. Only this remainder may be evicted from one database to make room for another.
 func (ks *State) SharedExcess() int64 {
 	limit := ks.Settings.Limit.MaxMemory
 	if limit == 0 {
@@ -94,8 +94,8 @@ func (ks *State) DatabaseIsFull(db int) bool {
 	return limit != 0 && ks.isFull(ks.BytesOf(db), limit, ks.EvictableKeys(db) > 0)
 }
 
-// isFull reports whether a size exceeds its limit with nothing to evict, or by more than an eighth. At a shard, such an
-// excess does not show that evictions are too slow, since the keys of a move count all at once.
+// isFull reports whether size exceeds limit with nothing to evict, or by more than an eighth. On a shard, such an
+// overshoot does not imply that eviction is falling behind, since a slot move adds all its keys at once.
 func (ks *State) isFull(size, limit int64, evictable bool) bool {
 	if size <= limit || ks.Settings.Following.Active {
 		return false
@@ -104,8 +104,8 @@ func (ks *State) isFull(size, limit int64, evictable bool) bool {
 	return !evictable || size-limit > limit/8 && !takesMoves
 }
 
-// HasRoomFor reports whether a shard can serve spread keys of so many more bytes within its limits, if need be by
-// eviction. expiring means that all these keys have an expiry time.
+// HasRoomFor reports whether a shard can take on size more bytes of spread keys within its limits, evicting if
+// necessary. expiring indicates that all of those keys have a TTL.
 func (ks *State) HasRoomFor(size int64, expiring bool) bool {
 	limit := ks.Settings.Limit.MaxMemory
 	if ks.Settings.Version < gate.RoomForMoves {
@@ -166,8 +166,8 @@ func (ks *State) mayEvictLastingHomeKeys(db int) bool {
 	return ks.Placement().HasHomeKeys(db) && ks.EvictableKeys(db) > expires
 }
 
-// surelyEvictable returns how many bytes evictions are certain to free in a database. The size of the keys with an
-// expiry time is known only if all keys have one. A guess could evict them all in vain.
+// surelyEvictable returns a lower bound on the bytes that eviction can free in a database. The total size of the keys
+// with a TTL is only known if every key has one, and an overestimate could evict them all without freeing enough.
 func (ks *State) surelyEvictable(db int) int64 {
 	if keys, _ := ks.Visible(db); keys == 0 || ks.EvictableKeys(db) < keys {
 		return 0

@@ -2,29 +2,29 @@ package keyspace
 
 import "redoubt/internal/cluster/gate"
 
-// The versions of keys are fencing tokens. The version of a key must never decrease, even if the cluster has lost
-// changes that it has acknowledged. See docs/adr/0018-sessions.md.
+// Key versions serve as fencing tokens, so they must never decrease, even if the cluster loses acknowledged writes. See
+// docs/adr/0018-sessions.md.
 const (
 	// lostVersions exceeds the number of changes that a cluster makes in a second.
 	lostVersions = 1 << 30
-	// forgottenVersions exceeds the number of changes between a backup and the loss of its cluster: a million a second
-	// for seven weeks.
+	// forgottenVersions is the assumed upper bound on the writes between a backup and the loss of its cluster. It
+	// allows for a million per second for seven weeks.
 	forgottenVersions = 1 << 42
 
-	// Versions that follow the clock start at versionsEpoch, the beginning of 2020, and grow faster than any cluster
-	// writes. Until 2091 they stay below 2^53, and so are exact as numbers of Lua and JavaScript.
+	// Clock-based versions start at versionsEpoch (the start of 2020) and advance faster than any cluster can write.
+	// They stay below 2^53 until 2091, so Lua and JavaScript numbers represent them exactly.
 	versionsPerMilli = 4000
 	versionsEpoch    = 1_577_836_800_000
 )
 
-// versionsFollowClock reports whether the cluster was restored as the successor of another cluster. Any number of
-// clusters may have been restored from the same backup before, and only the time orders it after them.
+// versionsFollowClock reports whether the cluster was restored as another cluster's successor. The same backup may have
+// been restored any number of times before, and only the clock can order this cluster's versions after theirs.
 func (ks *State) versionsFollowClock() bool {
 	return ks.Version >= forgottenVersions && ks.Settings.Version >= gate.ClockVersions
 }
 
-// BeginTerm is called before the first entry of a new leader. If the nodes sync their logs late, a power failure may
-// have lost changes, so it skips the versions that those changes may have had.
+// BeginTerm is called before a new leader's first entry. With deferred log syncs, a power failure may have lost writes,
+// so it skips any versions that those writes could have used.
 func (ks *State) BeginTerm() {
 	switch {
 	case ks.Settings.Fsync == FsyncDefault: // FsyncAlways is not safe: a later change of the setting may be lost, too
@@ -35,9 +35,9 @@ func (ks *State) BeginTerm() {
 	}
 }
 
-// NextVersion returns the version of a row that the entry with the given index and time writes. The version is the
-// index or, if that was used before, one more than the highest version. So versions grow with every change, even within
-// an entry and when a key is deleted and created again, and the holders of a lock can be ordered by them.
+// NextVersion returns the version for a row written by the entry with the given index and time. This is the index or,
+// if that is already taken, the highest version plus one. Versions thus increase with every change, even within an
+// entry or when a key is deleted and recreated, and can be used to order a lock's successive holders.
 func (ks *State) NextVersion(index uint64, now int64) uint64 {
 	ks.Version = max(ks.Version+1, index)
 	// A restore that lets keys keep their TTLs leaves log time behind the time of day.

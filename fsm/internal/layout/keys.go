@@ -85,8 +85,7 @@ func AppendExpiryKey(dst []byte, space uint32, at int64, position uint64, key []
 	return append(dst, key...)
 }
 
-// AppendExpiryBound appends a bound that is not greater than any expiry key of the space with this time or a
-// later one.
+// AppendExpiryBound appends an inclusive lower bound for the space's expiry keys at or after the given time.
 func AppendExpiryBound(dst []byte, space uint32, at int64) []byte {
 	return binary.BigEndian.AppendUint64(AppendSpace(dst, TableExpiry, space), uint64(at))
 }

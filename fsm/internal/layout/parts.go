@@ -159,8 +159,8 @@ func WholeRow(r Getter, key, stored []byte) ([]byte, error) {
 	return row, err
 }
 
-// HasValue reports whether the parts at an engine key are the value of a String and nothing else. It compares only
-// the size and the hash, so the caller must know that the value has not changed.
+// HasValue reports whether the parts stored for an engine key hold exactly the given String value. It only compares the
+// size and hash, so the caller must know that the value has not changed.
 func HasValue(r Getter, key, value []byte) (bool, error) {
 	stored, closer, err := r.Get(key)
 	if errors.Is(err, pebble.ErrNotFound) {
@@ -173,8 +173,8 @@ func HasValue(r Getter, key, value []byte) (bool, error) {
 	return has, closer.Close()
 }
 
-// ReadPart returns the bytes of the String in parts at an engine key from an offset on, up to the end of a part. They
-// are valid until closer is closed.
+// ReadPart reads a String that is stored in parts, from the given offset to the end of the part that contains it. The
+// result is valid until closer is closed.
 func ReadPart(r Getter, key []byte, row *datatype.Row, from int64) (part []byte, closer io.Closer, err error) {
 	head, closer, err := r.Get(key)
 	if err != nil {
@@ -262,8 +262,8 @@ func StoredInfo(
 	return row, info, cmp.Or(damaged, err)
 }
 
-// LazyString returns a row that stands for the String with a head at an engine key, without its bytes: see
-// Row.IsInParts. For a row of another kind, the result has Kind 0.
+// LazyString returns a placeholder row for the String with the given engine key and head, without loading its value:
+// see Row.IsInParts. If the row is not a String, the result has Kind 0.
 func LazyString(r Getter, key, head []byte) (datatype.Row, error) {
 	row, err := Beginning(r, key, head)
 	if err != nil || row.Kind != datatype.String {

@@ -1,15 +1,15 @@
-// Package payload encodes the writes of a request for the log, and decodes them.
+// Package payload encodes and decodes a request's writes as a Raft log entry payload.
 //
-// All numbers are varints, and a text is its length followed by its bytes. A payload has these parts:
+// Integers are varints unless a size is given, and strings are length-prefixed. A payload consists of, in order:
 //
 //	prefixUnit, optional
 //	prefixSlot and the slot in 2 bytes, optional and only after prefixUnit
 //	prefixClustered, optional
-//	prefixCensus and a text, optional
+//	prefixCensus and a string, optional
 //	the format, 1 byte
-//	in formatChecked: the version of the users plus one (0 if they were not checked), and the caller
-//	in formatChecked and formatWatched: the number of watched keys, and database, space, version and key of each
-//	up to the end, for each call: its database, the number of its arguments, and the arguments
+//	in formatChecked: the user table version plus one (0 if unchecked), and the caller
+//	in formatChecked and formatWatched: the watched key count, then each key's database, space, version and name
+//	the calls, until the end of the payload: database, argument count and arguments
 package payload
 
 import (
@@ -413,11 +413,10 @@ type Call struct {
 	Aside bool // a read that no client has asked for: its lookups are neither hits nor misses
 }
 
-// Watched is a key as a client saw it when it called WATCH. Each write gives the row another Version, even
-// if the value stays the same. SWAPDB gives the key another Space.
+// Watched records a key's state at the time of WATCH. Every write changes Version, even if the value stays the same,
+// and SWAPDB changes Space.
 //
-// Versions distinguish the states after two entries, but not two states within an entry. Therefore a
-// request that calls WATCH must not write.
+// Versions distinguish states between entries but not within one, so a request that calls WATCH must not write.
 type Watched struct {
 	DB      int
 	Key     []byte

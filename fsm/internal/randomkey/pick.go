@@ -28,8 +28,8 @@ const (
 	randomSteps = 32
 	// randomDraws is how often a draw may meet an expired key or an empty slot.
 	randomDraws = 16
-	// A window has windowKeys keys of a database that has at least windowFrom. Its width may differ by
-	// 1/windowTolerance from that of evenly spread keys, which is about three standard deviations.
+	// In a database with at least windowFrom keys, a window spans windowKeys keys. Its width may deviate by
+	// 1/windowTolerance (about three standard deviations) from that expected of uniformly distributed keys.
 	windowKeys, windowFrom, windowTolerance = 512, 1 << 14, 8
 )
 
@@ -241,8 +241,8 @@ func (p *Picker) PickInLog(last *Cached, r uint64) []byte {
 	return p.Pick(last, r)
 }
 
-// drawFromWindow returns one of the keys that follow a random position. That is a fair draw only if the keys are spread
-// evenly over the slots, so it returns nil if the window is not as wide as it would then be, or if the key has expired.
+// drawFromWindow picks one of the keys that follow a random position. This is only unbiased if keys are distributed
+// uniformly over the slots, so it returns nil if the window's width suggests otherwise, or if the key has expired.
 func (p *Picker) drawFromWindow(r uint64) (key []byte) {
 	from := r % layout.PositionEnd
 	chosen := layout.Mix(r) % windowKeys
@@ -283,8 +283,8 @@ type Censuses struct {
 // ForRead returns the census that all reads of a database share.
 func (c *Censuses) ForRead(db int) *Cached { return &c.reads[db] }
 
-// ForWrite returns the census for a call in the log, which is identified by its entry and its number there. The result
-// of such a call must not depend on the earlier work of a node, so it uses only censuses that it has taken itself.
+// ForWrite returns the census for a logged call, identified by its entry index and its number within the entry. The
+// call must produce the same result on every node, so it cannot reuse a census taken by any other call.
 func (c *Censuses) ForWrite(db int, index, number uint64) *Cached {
 	if call := [2]uint64{index, number}; call != c.call {
 		c.call = call

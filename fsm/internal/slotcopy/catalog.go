@@ -10,15 +10,16 @@ import (
 	"redoubt/internal/datatype"
 )
 
-// A call of ONCE may be repeated after its slot has moved, so the target must know all calls that the source has
-// executed. The last round therefore merges the sessions.
+// A ONCE call may be retried after its slot has moved, so the target must know every call that the source has executed.
+// The last round therefore merges the sessions.
 
 // Role indicates what the sessions and libraries of the target are.
 type Role uint8
 
 const (
-	// OwnCatalog is that of a shard before gate.HomeCatalog. A session that either shard lacks may have forgotten calls
-	// there, and so does not exist at the target afterwards. A target without slots takes all sessions.
+	// OwnCatalog is a shard's role before gate.HomeCatalog. If either shard lacks a session, it may have forgotten some
+	// of that session's calls, so the session does not survive on the target. A target without slots accepts all
+	// sessions.
 	OwnCatalog Role = iota
 	// HomeCatalog decides which sessions and libraries exist. A move only adds calls to its sessions.
 	HomeCatalog
@@ -26,9 +27,9 @@ const (
 	CopiedCatalog
 )
 
-// sessions sends the sessions. If they take more than a piece, the earlier rounds send them, too, so that the last
-// round needs only the numbers of the calls of those that have not changed. The target may have opened such a session
-// since.
+// sessions exports the sessions. If they exceed one piece, earlier rounds also send them, so that the last round only
+// has to send the sequence numbers of unchanged sessions. Those are still needed because the target may have opened
+// such a session in the meantime.
 func (e *exporter) sessions() {
 	if !e.round.Last && e.now.Keyspace().DBs[keyspace.SessionDB].Bytes <= int64(e.pieceBytes) {
 		return

@@ -29,10 +29,9 @@ type Tally struct{ Source, Target keyspace.Size }
 // ErrFlushed is the error of an Export whose snapshots have a flush between them.
 var ErrFlushed = errors.New("the database was flushed during the move")
 
-// Export calls send with the pieces that turn the result of the earlier rounds into the slots of this snapshot, with
-// the sessions, scripts and libraries that they need. Each piece fits into a log entry, and is valid until send
-// returns. Export fails if the database was flushed between the two snapshots. After an error the snapshot can only be
-// closed.
+// Export sends the difference between the earlier rounds and this snapshot's slots, along with the sessions, scripts
+// and libraries that they need. Each piece fits in a log entry and is valid until send returns. Export fails if the
+// database was flushed between the two snapshots. After an error, the snapshot can only be closed.
 func (s *Snapshot) Export(r Round, send func(piece []byte) error) (Tally, error) {
 	e := &exporter{walker: walker{since: r.Since, now: s}, round: r, send: send, pieceBytes: int(s.Scaled(PieceBytes))}
 	err := e.run(func() {
@@ -92,8 +91,8 @@ func (e *exporter) flush() {
 	e.opened = false
 }
 
-// pulse follows each row and page. It sends an empty piece when many have passed without one, so that the caller can
-// show that it is alive, or give up. All storedRows become invalid. It reports whether the export continues.
+// pulse is called after each row and page. After a long stretch without output it sends an empty piece, which lets the
+// caller signal liveness or cancel. It invalidates all storedRows, and reports whether the export should continue.
 func (e *exporter) pulse() bool {
 	e.quiet++
 	if e.quiet > pieceRecords && !e.failed() {
@@ -147,8 +146,8 @@ func (e *exporter) translate(row *datatype.Row) {
 	}
 }
 
-// longKey sends a key that may take several pieces. If the key has had the same collection before, the target keeps the
-// pages that have not changed.
+// longKey sends a key that may span several pieces. If the key still refers to the same collection, the target keeps
+// its unchanged pages.
 func (e *exporter) longKey(key []byte, old, row *datatype.Row) {
 	encoded := make([]byte, row.EncodedSize())
 	row.Encode(encoded)

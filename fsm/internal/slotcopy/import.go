@@ -12,11 +12,11 @@ import (
 	"redoubt/internal/redis/slots"
 )
 
-// Import stores a piece of Snapshot.Export as hidden rows of a range. An error means that the piece is malformed,
-// or does not fit the rows that are there. The caller must then undo the call. The move fails, and the node continues.
+// Import stores a piece from Snapshot.Export as hidden rows in a slot range. It returns an error if the piece is
+// malformed or inconsistent with the existing rows, in which case the caller must roll back the call. This fails the
+// slot move but not the node.
 //
-// Import checks what the state machine relies on while rows are hidden. It trusts the source with the contents of a
-// value.
+// Import only validates what the state machine relies on while the rows are hidden. The contents of values are trusted.
 func Import(target Target, r slots.Range, piece []byte, role Role) error {
 	im := importer{
 		target: target,

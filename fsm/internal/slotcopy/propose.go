@@ -9,8 +9,8 @@ import (
 // searchedRows is how many small rows one call of FindHomeKey passes.
 const searchedRows = 8 * PurgedRows
 
-// FindHomeKey searches from a position on for a home key that a wider placement would spread, even an expired one. It
-// returns the position at which to continue, or layout.PositionEnd.
+// FindHomeKey scans from the given position for a home key, expired or not, that the wider placement would spread. It
+// returns the position at which to resume, or layout.PositionEnd.
 func FindHomeKey(target Target, wider *slots.Placement, from uint64) (found bool, next uint64) {
 	it := target.Iterate(from)
 	if it == nil {

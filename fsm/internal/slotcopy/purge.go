@@ -11,15 +11,15 @@ import (
 const (
 	// PurgedRows is how many small rows one call of Purge passes.
 	PurgedRows = 2048
-	// purgedCollection is the effort of deleting the pages of a collection, in rows. It is one range deletion however
-	// many pages there are, but such deletions slow the engine down.
+	// purgedCollection is the cost, in rows, charged for deleting a collection's pages. This takes a single range
+	// deletion regardless of size, but range deletions slow Pebble down.
 	purgedCollection = 16
 	// purgedBytesPerRow is how many bytes of a key and its value count as another row.
 	purgedBytesPerRow = 2 << 10
 )
 
-// Purge deletes as many spread keys of unserved slots as fit into a log entry. rows is how many there are. It
-// begins at a position, wraps around, and returns the position at which the next call should begin.
+// Purge deletes one log entry's worth of spread keys from unserved slots. rows is the number of such keys. The scan
+// starts at from and wraps around, and Purge returns the position at which to resume.
 func Purge(target Target, rows int64, from uint64) (next uint64) {
 	p := purge{
 		target: target,

@@ -24,8 +24,8 @@ type walker struct {
 	cursors    []*rowCursor // of the running comparisons, which may be nested
 }
 
-// storedRow is a row or a page as the engine of a snapshot has it. It is valid until its cursor moves or the walker
-// pauses. The zero value stands for a missing row.
+// storedRow is a row or page in its stored form. It is valid until its cursor moves or the walker pauses. The zero
+// value represents a missing row.
 type storedRow struct {
 	engine      engine.Reader
 	key, stored []byte

@@ -151,8 +151,8 @@ func (s *Store) awaitFull() error {
 	return s.Err()
 }
 
-// WriteBuffers writes everything that is published to the engine, while the writer and the readers continue. The caller
-// must not hold the read lock. urgent means that a client waits for the result.
+// WriteBuffers writes all published rows to Pebble, concurrently with the writer and the readers. The caller must not
+// hold the read lock. urgent indicates that a client is waiting.
 func (s *Store) WriteBuffers(urgent bool) error {
 	if err := s.Enter(); err != nil {
 		return err

@@ -67,8 +67,8 @@ func engineOptions(o Options) *pebble.Options {
 	return p
 }
 
-// openEngine opens Pebble's files. If they must exist and are missing, it leaves the directory unchanged.
-// Pebble would create a new state.
+// openEngine opens the Pebble database. If mustExist is set and the files are missing, it leaves the directory
+// untouched rather than letting Pebble create an empty database.
 func openEngine(dir string, options *pebble.Options, mustExist bool) (*pebble.DB, error) {
 	if mustExist {
 		exists, err := engine.Exists(options.FS, dir)

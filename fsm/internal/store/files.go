@@ -24,8 +24,8 @@ func (s *Store) Flush() error {
 	return s.flushMemTables()
 }
 
-// flushMemTables makes the engine's memtables durable. Pebble retries a failed flush forever. For a store the first
-// failure is final, so that the call always returns.
+// flushMemTables makes the memtables durable. Pebble retries a failed flush indefinitely, so the store treats the first
+// failure as fatal to ensure that the call returns.
 func (s *Store) flushMemTables() error {
 	if err := s.Err(); err != nil {
 		return err
@@ -122,8 +122,8 @@ func (s *Store) checkpoint(dir string) (err error) {
 	return engine.Classify(s.db.Checkpoint(dir))
 }
 
-// Check compares all rows with the sums of their databases, and returns the position that it has checked. It calls
-// pause regularly, and stops if pause returns an error.
+// Check verifies all rows against their databases' checksums, and returns the log position that it verified. It calls
+// pause periodically, and stops if pause returns an error.
 func (s *Store) Check(pause func() error) (at keyspace.Position, err error) {
 	err = s.onSnapshot(func(snap *Snapshot) error {
 		at = snap.Applied

@@ -16,8 +16,8 @@ const journalNotesMax, collectionNotes = 1 << 18, 8
 // reading all of it. Store.mu protects its fields.
 type Journal struct {
 	store *Store
-	// written holds the numbers of pages by collection, and nil for a collection that was dropped. It is nil itself
-	// once the journal is full or closed.
+	// written maps each collection to its written page numbers, or to nil if it was dropped. The map itself is nil once
+	// the journal is full or closed.
 	written map[uint64]map[uint64]struct{}
 	notes   int
 }

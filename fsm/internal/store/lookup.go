@@ -54,8 +54,8 @@ func (r *Reader) copyRow(row *datatype.Row) *datatype.Row {
 	return &r.copies[len(r.copies)-1]
 }
 
-// Release reuses the memory of the last row that Row has returned. It ignores other rows, and those of the writer,
-// whose change set refers to them. The value stays valid.
+// Release recycles the row most recently returned by Row; its value stays valid. It is a no-op for any other row, and
+// for the writer, whose change set still references its rows.
 func (r *Reader) Release(row *datatype.Row) {
 	if last := len(r.copies) - 1; last >= 0 && row == &r.copies[last] && !r.isWriter {
 		row.Value = nil
@@ -86,16 +86,16 @@ func (r *Reader) uncachedRow(space uint32, hash uint64, key []byte, info *layout
 			*info = layout.InfoOf(space, hash, len(key), &row)
 		}
 	}
-	// A damaged page must not get into the cache, where it is not checked again. Nor must a row whose loading has
-	// released the lock.
+	// Do not cache a damaged page, since cached pages are not verified again. Also skip the row if the lock was
+	// released while loading it, since it may be stale.
 	if row.Kind != 0 && r.err == nil && r.snapshot == nil {
 		r.cache.Offer(&cache.Name{Space: space, Hash: hash, Key: key}, &row, r.NoTouch, r.Prefetching)
 	}
 	return row
 }
 
-// Info sets info, which must be zero, to that of the published row of a key. It avoids loading or copying the row, and
-// returns it only if it is at hand.
+// Info fills in info, which must be zero, for a key's published row. It avoids loading or copying the row, and only
+// returns it if it is already available.
 func (r *Reader) Info(space uint32, hash uint64, key []byte, info *layout.RowInfo) *datatype.Row {
 	if r.snapshot != nil {
 		row := r.snapshotRow(space, hash, key)
@@ -173,9 +173,9 @@ func (r *Reader) snapshotRow(space uint32, hash uint64, key []byte) *datatype.Ro
 	return &known.row
 }
 
-// unchangedRow returns the cached row of a page or a document if it has not changed since the snapshot. The versions of
-// other keys can't tell that: a row with pages keeps its version when a sweep frees garbage, and a key from another
-// shard brings its version along.
+// unchangedRow returns a cached page or document row if it has not changed since the snapshot. For other keys the
+// version is not a reliable test: a paged row keeps its version when a sweep frees garbage, and so does a key imported
+// from another shard.
 func (r *Reader) unchangedRow(space uint32, hash uint64, key []byte) (row datatype.Row, unchanged bool) {
 	newest := r.snapshot.Applied.Index
 	if space&layout.PageBit == 0 {

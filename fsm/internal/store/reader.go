@@ -72,7 +72,7 @@ const (
 	longRead = 1_000_000
 )
 
-// A Reader is the view of one goroutine on a store. It is one of three kinds:
+// A Reader is one goroutine's view of a store. It is one of three kinds:
 //
 //   - The writer's Reader sees the latest published state.
 //   - An attached Reader holds the read lock from Begin to End.
@@ -82,8 +82,8 @@ const (
 type Reader struct {
 	ReadOptions
 	Stats ReadStats
-	// BeforeLongRow, if not nil, gets the size of a long row before that is read into memory. It may detach the Reader,
-	// or panic.
+	// BeforeLongRow, if not nil, is called with a long row's size before the row is loaded. It may detach the Reader or
+	// panic.
 	BeforeLongRow func(bytes int64)
 
 	store    *Store
@@ -230,8 +230,8 @@ func (r *Reader) Iterate(changes *changeset.Set, lower, upper []byte) (*changese
 	return changeset.NewIterator(changes, r.Engine(), lower, upper)
 }
 
-// KeepIterator saves an iterator without an error for the next Iterate of a detached Reader. Opening the tables takes
-// longer than a short scan.
+// KeepIterator saves an error-free iterator for reuse by a detached Reader's next Iterate, because opening the sstables
+// costs more than a short scan.
 func (r *Reader) KeepIterator(it *changeset.Iterator) {
 	if r.scan != nil {
 		r.Fail(r.scan.Close())
@@ -252,8 +252,8 @@ func (r *Reader) Err() error { return r.err }
 // MustRetry reports whether the results are incomplete, because the Reader has avoided waiting for the engine.
 func (r *Reader) MustRetry() bool { return r.retry }
 
-// EnsureWritten brings all rows that the Reader may see into the engine, as an iteration requires, and reports whether
-// it has succeeded. An attached Reader that would have to write too much asks for a retry instead.
+// EnsureWritten prepares for iteration by writing all rows visible to the Reader to Pebble, and reports whether it
+// succeeded. An attached Reader that would have to write too much requests a retry instead.
 func (r *Reader) EnsureWritten() bool {
 	s := r.store
 	switch {

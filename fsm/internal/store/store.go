@@ -250,9 +250,8 @@ func (s *Store) Close(release func()) error {
 	return errors.Join(err, s.db.Close())
 }
 
-// Publish makes the changes visible together with the next state, in which a nil Meta means that Meta is unchanged. It
-// calls locked while readers are excluded, before it changes the state and resets changes. The rows reach the engine
-// later.
+// Publish atomically makes changes and next visible. A nil next.Meta leaves Meta unchanged. It calls locked with
+// readers excluded, before updating the state and resetting changes. The rows are written to Pebble later.
 func (s *Store) Publish(changes *changeset.Set, next *State, locked func()) error {
 	if s.activeIsFull() {
 		if err := s.awaitFull(); err != nil {
