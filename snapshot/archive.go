@@ -174,7 +174,7 @@ func (a *archiveReader) next() ([]byte, error) {
 	return chunk, err
 }
 
-// isNewer reports whether a file begins as an archive does, but with a higher number.
+// isNewer reports whether magic identifies an archive in a later format version.
 func isNewer(magic []byte) bool {
 	last := len(archiveMagic) - len("1\n")
 	return string(magic[:last]) == archiveMagic[:last] && magic[last] > archiveMagic[last] && magic[last] <= '9'

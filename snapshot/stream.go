@@ -220,7 +220,7 @@ func (r *receiver) open(body []byte) error {
 	r.left = binary.BigEndian.Uint64(body)
 	r.name = string(body[8:])
 	r.fileSum = 0
-	// The name comes from the network. It must not lead out of the directory.
+	// The name comes from the network, so guard against path traversal.
 	if strings.ContainsAny(r.name, "/\\\x00") || r.name == "." || r.name == ".." {
 		return fmt.Errorf("%w: file name %q", ErrCorrupt, r.name)
 	}

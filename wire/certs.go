@@ -64,7 +64,7 @@ func (c *Certs) Reload() {
 	}
 }
 
-// Expiry returns when the first of the certificates in use expires, by the name of the file that they were read from.
+// Expiry returns the earliest expiry time of the certificates in use, keyed by file name.
 func (c *Certs) Expiry() map[string]time.Time {
 	m := c.current.Load()
 	ends := map[string]time.Time{}
@@ -152,7 +152,7 @@ func (c *Certs) Server(auth ClientAuth, minVersion uint16, protocols ...string) 
 		if auth != AuthNo {
 			cfg.ClientCAs = m.roots
 			cfg.ClientAuth = tls.RequireAndVerifyClientCert
-			// A resumed session could rest on a certificate that is no longer accepted.
+			// A resumed session could rely on a certificate that is no longer accepted.
 			cfg.SessionTicketsDisabled = true
 		}
 		if auth == AuthOptional {

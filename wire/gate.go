@@ -14,7 +14,7 @@ type Gate struct {
 	pending list.List // of io.Closer, the oldest first
 }
 
-// NewGate returns a gate for most handshakes at a time, at least one.
+// NewGate returns a Gate that allows maximum concurrent handshakes, but at least one.
 func NewGate(maximum int) *Gate { return &Gate{maximum: max(maximum, 1)} }
 
 // SetMost sets the maximum number of handshakes, which is at least one. It applies to new handshakes.

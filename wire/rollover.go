@@ -67,7 +67,7 @@ func (s Internal) Offers() []*Secrets {
 	return offers
 }
 
-// IsFirst reports whether keys are derived from the first secret. They are nil if nothing was proven.
+// IsFirst reports whether keys derive from the first secret. keys is nil if no proof was given.
 func (s Internal) IsFirst(keys *Keys) bool {
 	if keys == nil {
 		return s.load().first() == noSecret
@@ -75,7 +75,7 @@ func (s Internal) IsFirst(keys *Keys) bool {
 	return s.load().first() == keys.secret
 }
 
-// Accepts reports whether the proof that has led to keys would still be accepted. They are nil if nothing was proven.
+// Accepts reports whether the proof behind keys would still be accepted. keys is nil if no proof was given.
 func (s Internal) Accepts(keys *Keys) bool {
 	if keys == nil {
 		return s.Optional()

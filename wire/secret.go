@@ -60,7 +60,7 @@ func secretError(err error) error {
 // Reload is part of Reloader. Only one goroutine may call it.
 func (s *Secrets) Reload() { s.source.reload("cluster secret", s.take) }
 
-// take parses the content. Its errors never contain any of it.
+// take parses the file's contents. Errors never quote them, to avoid leaking a secret.
 func (s *Secrets) take(texts [][]byte) error {
 	var now secrets
 	for line := range bytes.Lines(texts[0]) {

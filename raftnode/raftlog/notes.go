@@ -110,12 +110,12 @@ func (l *Log) NoteCommit(index uint64) error {
 	return nil
 }
 
-// AdmitPeer durably records the incarnation that a node has at the first contact. Later calls return that incarnation.
+// AdmitPeer durably records a node's incarnation on first contact. Later calls return the recorded incarnation.
 func (l *Log) AdmitPeer(id, incarnation uint64) (uint64, error) {
 	return l.notes.admitPeer(id, incarnation, l.acked)
 }
 
-// CountStart durably counts a start of the node, and returns the number of starts so far.
+// CountStart durably increments the node's start count and returns it.
 func (l *Log) CountStart() (uint64, error) { return l.notes.countStart(l.acked) }
 
 // MarkCorrupt durably records why the state beside this log is corrupt. The mark is permanent: the log has to be

@@ -85,7 +85,7 @@ func (s *walSyncs) pending() bool {
 	return f != nil && f.durable.Load() < f.written.Load()
 }
 
-// sync makes durable what was written before the call.
+// sync makes all earlier writes durable.
 func (s *walSyncs) sync() error {
 	s.syncing.Lock()
 	defer s.syncing.Unlock()

@@ -36,7 +36,7 @@ func (t *TCP) countersOf(id uint64) *inflowCounters {
 	return t.inflows[id]
 }
 
-// inflow reads from the socket of a stream, and so sees the progress within a record.
+// inflow wraps a stream's socket, so that it can observe progress within a record.
 type inflow struct {
 	socket        io.Reader
 	counters      *inflowCounters // nil if nothing is counted
@@ -62,7 +62,7 @@ func (in *inflow) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// watchInput begins to count what arrives, and to limit the silence of a sender that pings.
+// watchInput starts counting incoming traffic and, if the sender pings, enforcing an idle timeout.
 func (s *stream) watchInput(counters *inflowCounters) {
 	s.inflow.counters = counters
 	if s.heartbeats {
@@ -71,7 +71,7 @@ func (s *stream) watchInput(counters *inflowCounters) {
 	}
 }
 
-// awaitEnd returns why the stream on which this node sends has ended. It closes the stream, which ends a blocked write.
+// awaitEnd waits for an outgoing stream to end and returns the cause. It closes the stream to unblock any write.
 func (s *stream) awaitEnd() error {
 	defer s.close()
 	if s.heartbeats {

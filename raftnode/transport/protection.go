@@ -41,7 +41,7 @@ type Protection struct {
 }
 
 const (
-	// Of each kind, refusedLogMax rejected connections are logged every refusedLogEvery.
+	// At most refusedLogMax rejected connections of each kind are logged per refusedLogEvery.
 	refusedLogEvery, refusedLogMax = 10 * time.Second, 3
 )
 

@@ -198,7 +198,7 @@ func (t *TCP) connectLocally(s *stream, from uint64) (client net.Conn, err error
 	return client, nil
 }
 
-// watch starts the heartbeats and limits the silence of the other node, if that node supports them.
+// watch starts heartbeats and the idle timeout, if the peer supports heartbeats.
 func (r *Relay) watch() {
 	if r.s.heartbeats || r.serving {
 		r.t.Internal().Network().LimitUnacknowledged(r.s.socket, 0) // it would also end a client that is slow to read
@@ -257,7 +257,7 @@ func (r *Relay) Carry(client net.Conn) {
 	sending.Wait()
 }
 
-// sendFrom sends what comes from the client until that ends, or until its read deadline.
+// sendFrom forwards the client's input until it ends or the read deadline passes.
 func (r *Relay) sendFrom(client net.Conn) error {
 	small := make([]byte, relayBuffer)
 	for b := small; ; {

@@ -78,7 +78,7 @@ func (t Internal) CloseOutdated(reviews []protection.Review) {
 	})
 }
 
-// id returns a value that both ends of a stream with a proof know, and that no other stream has.
+// id returns a unique identifier that both ends of an authenticated stream share.
 func (s *stream) id() []byte { return s.keys.Proof(wire.Opener) }
 
 var errOutdated = errors.New("a rollover has ended during the handshake")

@@ -282,7 +282,7 @@ func (t *TCP) SendSnapshot(to uint64, write func(emit func([]byte) error) error)
 type PeerStats struct {
 	Up          bool   // frames can be sent
 	QueuedBytes uint64 // waiting to be sent
-	// Since this node knows the peer's current address.
+	// Totals since this node learned the peer's current address.
 	SentFrames, SentBytes uint64
 	DroppedFrames         uint64 // the peer could not be reached, or too many frames were waiting
 	Connects              uint64 // streams opened

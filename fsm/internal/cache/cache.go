@@ -147,7 +147,7 @@ type Batch struct {
 	locked uint64 // a bit for each shard
 }
 
-// Batch begins a batch. Until it is closed, the caller must use the cache in no other way.
+// Batch starts a batch. The caller must not otherwise use the cache until the batch is closed.
 func (c *Cache) Batch() Batch { return Batch{cache: c} }
 
 func (b *Batch) lock(id uint64) *shard {
@@ -219,7 +219,7 @@ func (c *Cache) InsertWithoutEviction(n *Name, row datatype.Row) bool {
 
 func (s *shard) has(n *Name) bool { return s.rows.get(n.ID()).has(n.Space, n.Key) }
 
-// newHeader returns a header for a key that is not cached. put must follow, because the usage has left the history.
+// newHeader returns a header for an uncached key, moving its usage out of the history. The caller must then call put.
 func (c *Cache) newHeader(s *shard, n *Name) header {
 	id := n.ID()
 	if s.rows.index.Get(id) != 0 { // another key with this ID has to go
@@ -261,7 +261,7 @@ func (c *Cache) Admits(size int64) bool {
 // Reserve sets aside part of the capacity for other caches. Each shard shrinks gradually as rows are added to it.
 func (c *Cache) Reserve(bytes int64) { c.reserved.Store(bytes) }
 
-// isOverfull reports whether a shard exceeds its limits with so many more bytes.
+// isOverfull reports whether adding more bytes would take a shard over its limits.
 func (c *Cache) isOverfull(s *shard, more int64) bool {
 	return s.rows.bytes+more > (c.capacity-c.reserved.Load())/shardCount || s.rows.index.count >= rowsMax
 }
@@ -280,7 +280,7 @@ func (c *Cache) evict(s *shard, victim cell, infos *Infos) {
 }
 
 const (
-	// creditMax is how many rounds of the hand a hot row survives without a use.
+	// creditMax is the number of CLOCK sweeps that a hot row survives without being accessed.
 	creditMax = 15
 	// passedMax bounds the time of an eviction when all rows have credit.
 	passedMax = 16

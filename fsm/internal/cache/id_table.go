@@ -26,7 +26,7 @@ const idTableMin = 16 // slots
 // place returns the first slot to probe for id. It skips the low bits, which select the cache shard.
 func (t *IDTable[V]) place(id uint64) int { return int(id/shardCount) & (len(t.slots) - 1) }
 
-// partOf returns which of n equal parts of the table has the place of an ID. That changes only with its size.
+// partOf returns which of n equal partitions contains id's first probe slot. It is stable until the table is resized.
 func (t *IDTable[V]) partOf(id uint64, n int) int { return t.place(id) * n / len(t.slots) }
 
 // eachInPart visits the values of one of n parts, including those that collisions have pushed beyond its end.

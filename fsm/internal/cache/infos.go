@@ -137,7 +137,7 @@ func (c *Infos) Preload(prints []Fingerprint) {
 	}
 }
 
-// Find returns the info of a row, and whether it is known. A known info may say that the row does not exist.
+// Find returns a row's info and whether it is known. The info may indicate that the row does not exist.
 func (c *Infos) Find(space uint32, key []byte) (layout.RowInfo, bool) {
 	if space&layout.PageBit != 0 {
 		return layout.RowInfo{}, false
@@ -165,7 +165,7 @@ func (c *Infos) Lacks(space uint32, key []byte) bool {
 	return known && !info.Exists
 }
 
-// Pack returns what a set keeps of an existing row.
+// Pack returns the packed form of an existing row's info.
 func Pack(r layout.RowInfo) PackedInfo {
 	if r.Collection != 0 || r.FieldsDue != 0 || r.System || r.Bytes >= 1<<infoBytesBits ||
 		r.ExpireAt >= 1<<(64-infoBytesBits) {

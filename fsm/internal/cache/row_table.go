@@ -49,7 +49,7 @@ const (
 // cellRef holds the number of a class in its lowest byte, and above that the number of a cell. It is never 0.
 type cellRef uint32
 
-// rowsMax is how many cells a cellRef can tell apart.
+// rowsMax is the number of cells that a cellRef can address.
 const rowsMax = 1 << 24
 
 func refOf(class uint8, number uint32) cellRef { return cellRef(number<<8 | uint32(class)) }
@@ -101,12 +101,12 @@ func (c cell) data() []byte {
 
 func (c cell) key() []byte { return c.data()[:c.keySize] }
 
-// has reports whether the cell, which may be missing, belongs to a key with its ID.
+// has reports whether a cell that was looked up by ID exists and holds the given key.
 func (c cell) has(space uint32, key []byte) bool {
 	return c.exists() && c.space == space && bytes.Equal(c.key(), key)
 }
 
-// view sets row to that of the cell. It is valid as long as the cell.
+// view points row at the cell's contents. The row is only valid as long as the cell is.
 func (c cell) view(row *datatype.Row) {
 	row.Kind = c.kind
 	row.ExpireAt = c.expireAt
@@ -132,7 +132,7 @@ func (c cell) setRow(row *datatype.Row, sum uint64) {
 	}
 }
 
-// export is view for a row that is valid forever.
+// export is like view, but the row remains valid after the table changes.
 func (c cell) export(row *datatype.Row, copies *Arena) {
 	c.view(row)
 	if c.shared == nil {
@@ -194,7 +194,7 @@ func (t *rowTable) at(ref cellRef) (c cell) {
 // get returns the cell with an ID.
 func (t *rowTable) get(id uint64) cell { return t.at(t.index.Get(id)) }
 
-// add stores a row in place of the one with the same ID. h has what neither key nor row tell. The sum may be 0.
+// add stores a row, replacing any with the same ID. h supplies the remaining header fields. sum may be 0.
 func (t *rowTable) add(h *header, key []byte, row *datatype.Row, sum uint64) {
 	t.remove(h.id)
 	number, cellBytes := classOf(key, row)
@@ -208,7 +208,7 @@ func (t *rowTable) add(h *header, key []byte, row *datatype.Row, sum uint64) {
 	copy(c.key(), key)
 }
 
-// overwrite gives the cell of a key another row, or returns false if that belongs to another class.
+// overwrite replaces a cell's row in place, or returns false if the new row needs a different size class.
 func (t *rowTable) overwrite(ref cellRef, c cell, row *datatype.Row, sum uint64) bool {
 	if number, _ := classOf(c.key(), row); number != ref.class() {
 		return false

@@ -26,7 +26,7 @@ const (
 	usageTick      = 100
 	ticksPerSecond = 1000 / usageTick
 	ticksPerMinute = 60 * ticksPerSecond
-	// clockOrigin is where the clock begins. Keys from other shards may have been idle for longer than this node runs.
+	// clockOrigin is the clock's initial value. An imported key's idle time may exceed this node's uptime.
 	clockOrigin = 365 * 24 * 60 * ticksPerMinute
 )
 
@@ -99,7 +99,7 @@ func (u *usage) touch(h *header, random *uint64) {
 	h.lastUse = now
 }
 
-// decayed returns an LFU counter at a time. It loses one for each DecayTime without a use.
+// decayed returns an LFU counter's value at now, decremented once per DecayTime of idleness.
 func (u *usage) decayed(frequency uint8, lastUse, now uint32) uint8 {
 	decay := u.decayTime.Load()
 	if decay == 0 {
@@ -133,7 +133,7 @@ func (u *usage) dispensability(r *UsageRecord) int64 {
 	return idle
 }
 
-// Usage is what a node knows about the use of a key.
+// Usage holds a node's access statistics for a key.
 type Usage struct {
 	Idle      int64 // since the last use, in tenths of a second
 	Frequency uint8 // Redis's logarithmic LFU counter
@@ -181,7 +181,7 @@ func (c *Cache) Coldness(r *UsageRecord, p keyspace.Policy) int64 {
 	return c.usage.coldness(r, p.LFU())
 }
 
-// arrival is the usage that a key had in the shard of the cluster from which it has moved here.
+// arrival is the usage that a migrated key had on its source shard.
 type arrival struct {
 	id    uint64
 	space uint32
@@ -193,7 +193,7 @@ func (c *Cache) Inherit(space uint32, hash uint64, u Usage) {
 	c.arrivals = append(c.arrivals, arrival{ID(space, hash), space, u})
 }
 
-// PublishInherited completes the calls of Inherit. It follows Publish, which has counted the arrival of a row as a use.
+// PublishInherited applies pending Inherit calls. It must follow Publish, which counts a row's arrival as an access.
 func (b *Batch) PublishInherited() {
 	c := b.cache
 	if c.arrivals == nil {
@@ -235,7 +235,7 @@ type sampledReads struct {
 	ends    IDTable[int] // of the sample of each id
 }
 
-// SampleRead notes a read that no other node sees, if sampling is on and the eviction of the key depends on its uses.
+// SampleRead records a local read, if sampling is enabled and the key's eviction policy depends on accesses.
 func (c *Cache) SampleRead(space uint32, key []byte, row *datatype.Row) {
 	if !c.sampling.Load() {
 		return

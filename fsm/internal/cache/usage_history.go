@@ -110,7 +110,7 @@ func (p *policies) slotOf(space uint32, key []byte, row *datatype.Row) uint16 {
 	return slot
 }
 
-// bucketOf returns which of n buckets has an ID. The lower half of the id selects the shard and the place in its table.
+// bucketOf maps an ID to one of n buckets by its upper half. The lower half selects the shard and table slot.
 func bucketOf(id uint64, n int) int { return int(id >> 32 * uint64(n) >> 32) }
 
 // find returns the record with an id, or nil.

@@ -18,7 +18,7 @@ import (
 
 // Limits of sessions. They are constants, because all nodes must delete the same sessions.
 const (
-	// SessionsMax is the largest number of sessions. A new one then replaces those that expire first.
+	// SessionsMax limits the number of sessions. At the limit, a new session evicts those closest to expiry.
 	SessionsMax = 1 << 14
 	// SessionsDropped is how many sessions are deleted at a time, so that the search for them is rare.
 	SessionsDropped = SessionsMax / 64
@@ -48,10 +48,10 @@ type Session struct {
 // would allow its calls to run again.
 const copyTTL = 100 * 365 * 24 * 3600 * 1000
 
-// IsCopy reports whether CopyOf has made a session.
+// IsCopy reports whether s was created by CopyOf.
 func IsCopy(s *Session) bool { return s.TTL == copyTTL }
 
-// CopyOf returns the copy of the session with a birth. own is what the shard has under its name, or nil.
+// CopyOf returns a copy of the session identified by born. own is this shard's session of the same name, or nil.
 func CopyOf(own *Session, born uint64) *Session {
 	if own == nil || own.Internal.Born != born {
 		own = new(Session)
@@ -124,7 +124,7 @@ func (s *Session) Forget(sequence uint64) {
 	s.done = slices.Delete(s.done, 0, i)
 }
 
-// Merge adds what the session of the same name at another shard remembers, and reports whether that changes anything.
+// Merge merges in another shard's session of the same name, and reports whether s changed.
 func (s *Session) Merge(other *Session) (changed bool) {
 	changed = other.Floor > s.Floor || other.Highest > s.Highest
 	s.Forget(other.Floor)
@@ -251,7 +251,7 @@ func SessionRow(s *Session, now int64) datatype.Row {
 // DropSession deletes a session and reports whether it existed.
 func DropSession(r Rows, name []byte) bool { return table{r, keyspace.SessionDB}.delete(name) }
 
-// PutSession stores the row of a session, whatever their number is.
+// PutSession stores a session's row without enforcing SessionsMax.
 func PutSession(r Rows, name []byte, row datatype.Row) {
 	defer r.Use(r.Use(keyspace.SessionDB))
 	r.PutShared(name, row)

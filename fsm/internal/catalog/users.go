@@ -23,7 +23,7 @@ import (
 //
 // The state machine keeps rows with other first bytes in that database, too.
 
-// Users are all users of a state. They are immutable.
+// Users is an immutable set of all users in a state.
 type Users struct {
 	Version uint64 // grows with every change; 0: no user was ever set
 	// Changes lists the updates since version Before, in order, so that consumers need not rescan all users.
@@ -132,7 +132,7 @@ func DropUser(r Rows, clusterVersion uint32, name string) (u UserRow, version ui
 	return UserRow{Name: name}, version
 }
 
-// bumpUsers gives the users a new version because of a change to one of them, and returns it.
+// bumpUsers advances the user table version after a change to one user, and returns the new version.
 func bumpUsers(r Rows, clusterVersion uint32, name string, exists bool) uint64 {
 	var list []byte
 	if clusterVersion < gate.UsersApart {

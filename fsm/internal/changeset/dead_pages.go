@@ -14,7 +14,7 @@ import (
 // dead pages.
 
 const (
-	// The search for the pages of a collection ends after so many consecutive numbers that are not in memory.
+	// releaseGapMax is the number of consecutive misses after which probing for a collection's pages stops.
 	releaseGapMax = 4
 	// releaseProbesMax bounds the search to a few milliseconds, during which readers wait.
 	releaseProbesMax = 1 << 13
@@ -34,7 +34,7 @@ func (s *Set) deadCollections() deadCollections {
 	return dead
 }
 
-// has reports whether a change is that of a page of these collections.
+// has reports whether c is a page in one of the collections.
 func (dead deadCollections) has(c *Change) bool {
 	return dead != nil && c.Space&layout.PageBit != 0 &&
 		dead[rangeDeletion{c.Space &^ layout.PageBit, binary.BigEndian.Uint64(c.Key)}]

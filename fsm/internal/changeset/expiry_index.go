@@ -40,7 +40,7 @@ func (h expiryHeap) Len() int           { return len(h) }
 func (h expiryHeap) Less(i, j int) bool { return follows(h[j], h[i]) }
 func (h expiryHeap) Swap(i, j int)      { h[i], h[j] = h[j], h[i] }
 
-// Push and Pop pass no element, which would be allocated. Callers append before heap.Push, and read before heap.Pop.
+// Push and Pop pass no element, to avoid an allocation. Callers append before heap.Push and read before heap.Pop.
 func (h *expiryHeap) Push(any) {}
 
 func (h *expiryHeap) Pop() any {
@@ -134,7 +134,7 @@ func (x *expiryIndex) reset() {
 	x.size = 0
 }
 
-// EarliestExpiry returns a time that is not later than any expiry time in the set.
+// EarliestExpiry returns a lower bound on the set's expiry times.
 func (s *Set) EarliestExpiry() int64 { return s.expiring.earliest }
 
 // EarliestNewExpiry returns the earliest expiry time that was stored since the last call of Expiries.

@@ -11,7 +11,7 @@ import (
 // leaves are built in pooled buffers. A buffer returns to the pool when its leaf is irrevocably replaced, unless a
 // reply, cursor or script may still point into it.
 
-// readers counts those who may refer to the bytes of a page.
+// readers counts the possible references to a page's bytes.
 type readers uint8
 
 const (
@@ -41,7 +41,7 @@ func (s *Set) Recycle(c *Change) []byte {
 // spareLeavesMax limits the buffers that a set keeps.
 const spareLeavesMax = 512
 
-// leafBuffers holds the buffers that hold no page.
+// leafBuffers is a pool of unused leaf buffers.
 type leafBuffers struct {
 	spare [][]byte
 	last  []byte // lent, and not stored yet

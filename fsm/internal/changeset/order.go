@@ -16,7 +16,7 @@ const (
 	preloadBatch = 64
 	// lookAhead is how many changes are processed in the time of a cache miss.
 	lookAhead = 8
-	// radixMin is the number of changes from which a pass of the radix sort is faster than comparisons.
+	// radixMin is the smallest number of changes for which a radix pass beats a comparison sort.
 	radixMin = 16
 )
 
@@ -27,7 +27,7 @@ type engineOrder struct {
 	position uint64 // of a row; of a page, the ID of its collection
 }
 
-// digit returns 8 bits of the number that consists of space and position. It takes all from one of the two.
+// digit returns 8 bits of the concatenated space and position. A digit never straddles the two fields.
 func (o engineOrder) digit(shift int) uint8 {
 	if shift >= 64 {
 		return uint8(o.space >> (shift - 64))
@@ -59,7 +59,7 @@ func (s *Set) sorted(step func()) []engineOrder {
 			byKeys(some)
 			return
 		}
-		// These are pages of one collection. Their numbers stand in for its id meanwhile.
+		// These pages belong to one collection. Temporarily use their page numbers as the sort key in place of its ID.
 		collection := some[0].position
 		for i := range some {
 			step()

@@ -80,14 +80,14 @@ func NewIterator(s *Set, db engine.Reader, lower, upper []byte) (*Iterator, erro
 	return it, nil
 }
 
-// Restart gives the iterator another range, and reports whether it could: the end has to be the same.
+// Restart repositions the iterator on a new range and reports whether it succeeded. The upper bound must match.
 func (it *Iterator) Restart(lower, upper []byte) bool {
 	it.lower = lower
 	it.earlierMoves, it.earlierPassed = it.stored.Steps()
 	return bytes.Equal(upper, it.upper)
 }
 
-// Error returns what has ended the iteration early.
+// Error returns the error that ended the iteration, if any.
 func (it *Iterator) Error() error { return it.stored.Error() }
 
 // First moves to the first row.
@@ -110,7 +110,7 @@ func (it *Iterator) Next() bool {
 	return it.choose()
 }
 
-// choose makes the first of the two next rows the current one, and reports whether there is one.
+// choose selects the smaller of the next stored row and the next changed row, and reports whether there is one.
 func (it *Iterator) choose() bool {
 	limit := it.upper
 	if it.hasStored {
@@ -168,7 +168,7 @@ func (it *Iterator) Value() (changed *datatype.Row, stored []byte, err error) {
 // Range returns the range of the iterator.
 func (it *Iterator) Range() layout.KeyRange { return layout.KeyRange{From: it.lower, To: it.upper} }
 
-// Steps is that of engine.Iterator, since the last Restart.
+// Steps returns the engine.Iterator step counts since the last Restart.
 func (it *Iterator) Steps() (moves, passed int64) {
 	moves, passed = it.stored.Steps()
 	return moves - it.earlierMoves, passed - it.earlierPassed

@@ -18,7 +18,7 @@ type pageSums struct {
 	deltas      map[uint64]uint64 // by the ID of a collection: what to add to the sum over its pages
 }
 
-// lateHashBytes is the size from which hashing a packed collection takes longer than deferring that.
+// lateHashBytes is the packed collection size at which deferring the hash becomes worthwhile.
 const lateHashBytes = 512
 
 // isHashedLate reports whether EndEntry hashes the row of a key.
@@ -73,7 +73,7 @@ func (s *Set) AddCountInPlace(c *Change, n btree.Node, i int, more, version uint
 	return true
 }
 
-// hashedTogether is how many pages the CPU loads at once. Most have left its cache by the end of an entry.
+// hashedTogether is the number of pages prefetched at once. Most have left the CPU cache by the end of an entry.
 const hashedTogether = 8
 
 // EndEntry makes the changes of a log entry ready to be published. It hashes the changed pages, and updates the sums in
@@ -111,7 +111,7 @@ func (s *Set) EndEntry(ks *keyspace.State) {
 	p.stale, p.collections = p.stale[:0], p.collections[:0]
 }
 
-// updateSum hashes the row, and returns by how much Sum has grown.
+// updateSum rehashes the row and returns the change in Sum.
 func (c *Change) updateSum() (delta uint64) {
 	before := c.Sum
 	c.Sum = 0

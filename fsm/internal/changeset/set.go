@@ -11,7 +11,7 @@ import (
 	"redoubt/internal/datatype"
 )
 
-// Change is the change of one key. If it is not dirty, it only records what was read.
+// Change is a pending update to one key. If it is not dirty, it only records a read.
 type Change struct {
 	cache.Name
 	changeState
@@ -199,7 +199,7 @@ func (s *Set) SetRow(c *Change, row *datatype.Row, sum uint64) {
 	}
 }
 
-// FreeReplaced reuses the memory of replaced rows. No command may still refer to them.
+// FreeReplaced recycles replaced rows, which must no longer be referenced by any command.
 func (s *Set) FreeReplaced() { s.arena.freeReplaced() }
 
 // Find returns the change of a key, or nil.

@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	// A table ends where its column does, within these sizes: see layout.ColumnEnd.
+	// Tables are split at column boundaries, subject to these size limits: see layout.ColumnEnd.
 	tableBytesMin, tableBytesMax = 256 << 10, 16 << 20
 	// tablePrefix begins the file names of the tables.
 	tablePrefix = "ingested-"

@@ -32,7 +32,7 @@ type undoRecord struct {
 // countsMax limits the recorded in-place changes, so that a call that changes many elements needs little memory.
 const countsMax = 256
 
-// countRecord is what the attempt has added in place to the number of entries below a child of a branch.
+// countRecord is the undo record for an in-place update to a branch's child entry count.
 type countRecord struct {
 	number, child int32
 	more          uint64

@@ -10,7 +10,7 @@ import (
 	"redoubt/fsm/internal/layout"
 )
 
-// scope names the databases whose keys a search compares. They have one policy.
+// scope identifies the databases whose keys compete in a search. They share an eviction policy.
 type scope struct {
 	dbs      keyspace.DatabaseSet
 	policy   keyspace.Policy
@@ -24,7 +24,7 @@ func (s scope) classes() cache.Classes {
 	return cache.Classes(s.dbs)
 }
 
-// demand asks for up to so many bytes of a scope.
+// demand is a request to evict up to a given number of bytes from a scope.
 type demand struct {
 	scope
 	bytes int64
@@ -41,7 +41,7 @@ type Cursor struct {
 	places map[scope]*place
 }
 
-// placesMax exceeds the number of scopes at one time, of which each database and each policy has one or two.
+// placesMax bounds the number of simultaneous scopes. Each database and each policy accounts for one or two.
 const placesMax = 2 * keyspace.Databases
 
 // placeIn returns where the last search in a scope has ended. r is a random number.
@@ -106,7 +106,7 @@ func sharedDemands(ks *keyspace.State, r uint64, bytes int64) (demands []demand)
 	for policy := range weights {
 		demands = append(demands, demand{scope: scope{dbs: dbs[policy], policy: policy}, bytes: bytes})
 	}
-	// Of several exponentially distributed delays, each is the shortest in proportion to its rate.
+	// Weighted sampling: an exponentially distributed delay is the shortest with probability proportional to its rate.
 	delay := func(d demand) float64 {
 		uniform := float64(layout.Mix(r+uint64(d.policy)*layout.Golden)) / (1 << 64)
 		return -math.Log(uniform) / weights[d.policy]

@@ -101,7 +101,7 @@ func Choose(src Source, cursor *Cursor, r uint64, size int64, limit int) (picked
 	return nil, nil
 }
 
-// choose is Choose for one demand. It returns the search that has decided.
+// choose implements Choose for one demand, and returns the search that produced the result.
 func (d demand) choose(src Source, cursor *place, r uint64, limit int) (s *search, err error) {
 	known := src.Store.Cache()
 	// Try without writing the buffers first: that takes longer than a search, and the buffered keys are in memory.
@@ -137,7 +137,7 @@ func (d demand) choose(src Source, cursor *place, r uint64, limit int) (s *searc
 	return s, nil
 }
 
-// search is one choice of keys.
+// search holds the state of one search for eviction candidates.
 type search struct {
 	*view
 	tableWalk
@@ -154,7 +154,7 @@ type search struct {
 	// needsOrder is set when VolatileTTL encounters an unknown key. The walk proceeds in expiry order and so cannot
 	// sample such keys fairly; they have to be chosen in exact order instead.
 	needsOrder bool
-	// metSpread is set when a prefixed scope has a key that is evictable, at the latest after its move.
+	// metSpread is set when a prefixed scope contains a key that is evictable now or will be after its slot move.
 	metSpread bool
 }
 

@@ -64,12 +64,12 @@ func (v *view) close() error {
 // covers reports whether a database is in the scope, and still has its policy.
 func (v *view) covers(db int) bool { return v.dbs.Has(db) && v.ks.PolicyOf(db) == v.policy }
 
-// includes reports whether the scope has a key of one of its databases.
+// includes reports whether a key from one of the scope's databases is in scope.
 func (v *view) includes(key []byte) bool {
 	return !v.prefixed || v.ks.Placement().Spreads(v.ks.SpreadDB(), key)
 }
 
-// storedKey is what the state says about a sample.
+// storedKey describes the stored key that a sample refers to.
 type storedKey struct {
 	Candidate
 	space     uint32

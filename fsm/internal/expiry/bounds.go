@@ -26,7 +26,7 @@ type Bounds struct {
 	cursors Cursors // what the walks of the writer had found at the last publish
 }
 
-// Earliest returns a time that is not later than any expiry time in a database.
+// Earliest returns a lower bound on a database's expiry times.
 func (b *Bounds) Earliest(db int) int64 { return b.times[db].Load() }
 
 // Cursors returns the cursors that were published last.

@@ -74,7 +74,7 @@ type checker struct {
 	pages     uint64 // sum over the pages themselves; must equal owned
 	stored    int64  // bytes of all tables
 	malformed string // describes a malformed row, if there is one
-	// owners holds the IDs of all collections, to leave out pages that belong to none. nil: all pages count.
+	// owners is the set of collection IDs, used to skip orphaned pages. If it is nil, all pages are counted.
 	owners map[uint64]bool
 
 	hides     func(key []byte) bool // nil: no row is hidden

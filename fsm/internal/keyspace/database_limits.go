@@ -9,7 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// DatabaseLimit limits the size of one database. It belongs to the number of the database, whatever SWAPDB does.
+// DatabaseLimit limits one database's size. It is tied to the database number and is not exchanged by SWAPDB.
 type DatabaseLimit struct {
 	MaxMemory int64 // bytes; 0: only the limit of the data set applies
 	Policy    Policy
@@ -82,7 +82,7 @@ func readDatabaseLimits(r pebble.Reader) (DatabaseLimits, error) {
 	return DatabaseLimits(b), err
 }
 
-// sum returns what the limits add to the hash of the state.
+// sum returns the limits' contribution to the state hash.
 func (all DatabaseLimits) sum() uint64 {
 	if all == "" {
 		return 0

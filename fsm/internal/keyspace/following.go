@@ -68,7 +68,7 @@ func (f *Following) encode() []byte {
 	return append(b, f.Record...)
 }
 
-// sum returns what f adds to the hash of the state. It is 0 in a cluster that has never followed a server.
+// sum returns f's contribution to the state hash. It is 0 if the cluster has never followed a server.
 func (f *Following) sum() uint64 {
 	if *f == (Following{}) {
 		return 0

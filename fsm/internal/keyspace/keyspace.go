@@ -51,7 +51,7 @@ func (d *Database) Visible() (keys, expires int64) {
 	return d.Keys - d.System, d.Expires - d.System
 }
 
-// VersionOf returns the version that clients see of a row of the database.
+// VersionOf returns a row's client-visible version.
 func (d *Database) VersionOf(row *datatype.Row) uint64 { return max(row.Version, d.Arrived) }
 
 // A database is encoded as its space followed by its other fields, 8 bytes each. Trailing zeros are trimmed down to

@@ -29,7 +29,7 @@ type Ownership struct {
 	Internal Rule
 }
 
-// Rule indicates which keys go by slot. It is zero until SHARD SPREAD.
+// Rule determines which keys are sharded by slot. It is zero until SHARD SPREAD.
 type Rule struct {
 	Placement *slots.Placement
 	IsHome    bool `json:",omitempty"` // the shard serves slots.Home
@@ -57,7 +57,7 @@ func (o *Ownership) Freezes(slot uint16) bool {
 	return o != nil && (o.Suspended || o.Hides(slot) || o.Fenced.Has(slot))
 }
 
-// InHandover reports whether some calls wait for the decision about a move.
+// InHandover reports whether some calls must wait for the outcome of a slot move.
 func (o *Ownership) InHandover() bool { return o != nil && (!o.Fenced.Empty() || !o.Awaited.Empty()) }
 
 // Size is the size of the rows of some slots.
@@ -121,7 +121,7 @@ func (ks *State) Visible(db int) (keys, expires int64) {
 	return keys, expires
 }
 
-// shardSum returns what ownership and hidden rows add to the hash of the state. It is 0 while sharding is off.
+// shardSum returns the contribution of ownership and hidden rows to the state hash. It is 0 while sharding is off.
 func (ks *State) shardSum() uint64 {
 	if ks.ownership == nil {
 		return 0

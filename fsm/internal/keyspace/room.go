@@ -59,7 +59,7 @@ func (ks *State) Evictable() bool {
 	return false
 }
 
-// ExcessOf returns how many bytes are to be evicted for the limit of a database.
+// ExcessOf returns the number of bytes to evict in order to meet a database's limit.
 func (ks *State) ExcessOf(db int) int64 {
 	limit := ks.MaxMemoryOf(db)
 	if limit == 0 || ks.EvictableKeys(db) == 0 {
@@ -82,13 +82,13 @@ func (ks *State) SharedExcess() int64 {
 	return max(excess, 0)
 }
 
-// DataSetIsFull reports whether the log refuses to make the data set grow.
+// DataSetIsFull reports whether writes that grow the data set are rejected when they are applied.
 func (ks *State) DataSetIsFull() bool {
 	limit := ks.Settings.Limit.MaxMemory
 	return limit != 0 && ks.isFull(ks.ChargedBytes(), limit, ks.Evictable())
 }
 
-// DatabaseIsFull reports whether the log refuses to make a database grow because of its own limit.
+// DatabaseIsFull is like DataSetIsFull, but for a database's own limit.
 func (ks *State) DatabaseIsFull(db int) bool {
 	limit := ks.MaxMemoryOf(db)
 	return limit != 0 && ks.isFull(ks.BytesOf(db), limit, ks.EvictableKeys(db) > 0)
@@ -119,7 +119,7 @@ func (ks *State) HasRoomFor(size int64, expiring bool) bool {
 		return false
 	}
 	if evictable {
-		// The keys bring as much to evict as they add, but a full shard would evict them all.
+		// Every arriving byte is evictable, but a shard that is already full would evict them all.
 		return !ks.DataSetIsFull() && !ks.DatabaseIsFull(spread)
 	}
 	lasting := ks.ChargedBytes()

@@ -20,7 +20,7 @@ type Settings struct {
 	Events  EventClass // published for subscribers: see Txn.Notify
 	// Instructions limits the instructions of a script in the log.
 	Instructions int64
-	// Commands is the version of a program's own commands that all nodes know, and that may be used.
+	// Commands is the enabled version of the application's custom commands, which all nodes support.
 	Commands int64
 
 	// Each of the following fields has its own row, which older releases ignore.

@@ -50,7 +50,7 @@ func (ks *State) NextVersion(index uint64, now int64) uint64 {
 
 // Succeed skips the versions that a previous cluster may have assigned to changes which this cluster lacks.
 func (ks *State) Succeed(index uint64) {
-	// Versions that follow the clock must not get ahead of it, or the versions of the next successor would be lower.
+	// Clock-based versions must not run ahead of the clock, or the next successor's versions would be lower.
 	if !ks.versionsFollowClock() {
 		ks.Version = max(ks.Version, index) + forgottenVersions
 	}

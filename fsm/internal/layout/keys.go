@@ -159,7 +159,7 @@ const PageBit = 1 << 31
 // PageKeySize is the size of the key of a page: the ID of its collection and its number.
 const PageKeySize = 8 + 8
 
-// PageHash is for a page what KeyHash is for a row.
+// PageHash is the equivalent of KeyHash for pages.
 func PageHash(collection, number uint64) uint64 { return Mix(collection + number*Golden) }
 
 // ExpiryRow is a row of the expiry table.

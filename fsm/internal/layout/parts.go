@@ -17,21 +17,21 @@ import (
 	"redoubt/internal/storage/engine"
 )
 
-// Pebble needs four copies of a row in memory to write it to a table. So the stored form of a long row, or of a page
-// with a long value, is cut into parts. The parts have a table of their own, and the row itself stores only their total
-// length:
+// Pebble holds four copies of a row in memory while writing it to an sstable. Long rows, and pages with long values,
+// are therefore split into parts, which are stored in a separate table:
 //
-//	part  'l' | key of the row | number 4  -> a part
+//	part  'l' | row key | number 4  -> a part
 //
-// From gate.CheapScans on, a String is cut from a far smaller size on, and its header stays in the row, together with
-// the hash of its value. The parts have only the value. They are not read to learn the type, the expiry time or the
-// info of the key, and are not written when only the expiry time changes. What the table of rows has of a row in parts
-// is its head:
+// The row itself is replaced by a head, which records the total length:
 //
-//	inParts 1 | size of the whole row 8 | for such a String: hash of the value 8 | header
+//	inParts 1 | total row size 8 | Strings only, see below: value hash 8 | header
 //
-// Everything above the engine sees the row as a whole. The form of a stored row depends on when a node has written it,
-// so no reply or cost may depend on the form.
+// As of gate.CheapScans, Strings are split at a much smaller size. Their head also holds the header and the value's
+// hash, and the parts hold only the value. Looking up a key's type, expiry time or info then reads no parts, and
+// changing its expiry time rewrites none.
+//
+// Layers above the engine always see whole rows. The stored form depends on when a node wrote the row and can differ
+// between replicas, so it must never affect a reply or a cost.
 const (
 	TablePart = 'l'
 	PartBytes = 256 << 10
@@ -195,7 +195,7 @@ func ReadPart(r Getter, key []byte, row *datatype.Row, from int64) (part []byte,
 	return part[from%size:], closer, nil
 }
 
-// eachPart calls fn with the parts of a row that have this size together.
+// eachPart calls fn for each of a row's parts. size is their total size.
 func eachPart(r Getter, key []byte, size int64, fn func(part []byte)) error {
 	for i := 0; size > 0; i++ {
 		part, closer, err := r.Get(AppendPartKey(nil, key, i))
@@ -214,7 +214,7 @@ func eachPart(r Getter, key []byte, size int64, fn func(part []byte)) error {
 	return nil
 }
 
-// HeadInfo returns the info of a row from its head, which HasHeader. nameSize is the size of the user key.
+// HeadInfo derives a row's info from its head, which must satisfy HasHeader. nameSize is the user key's length.
 func HeadInfo(space uint32, hash uint64, nameSize int, head []byte) (RowInfo, error) {
 	row, err := LazyString(nil, nil, head)
 	if err != nil || row.Kind == 0 {
@@ -274,7 +274,7 @@ func LazyString(r Getter, key, head []byte) (datatype.Row, error) {
 	return row, nil
 }
 
-// Beginning returns the row with a head at an engine key, with at most the first part of its value.
+// Beginning returns the row with the given engine key and head, loading at most the first part of its value.
 func Beginning(r Getter, key, head []byte) (datatype.Row, error) {
 	if WholeSize(head) < LongStringRow {
 		return datatype.Row{}, datatype.ErrRow

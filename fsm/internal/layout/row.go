@@ -74,7 +74,7 @@ func DecodeRow(b []byte) (datatype.Row, error) {
 	return r, nil
 }
 
-// RowSum returns what a row adds to the sum of its database. hash is that of its key.
+// RowSum returns a row's contribution to its database's checksum. hash is the key's hash.
 func RowSum(hash uint64, r *datatype.Row) uint64 { return rowSumOf(hash, r, xxhash.Sum64(r.Value)) }
 
 // rowSumOf is RowSum of a row whose value has this hash.

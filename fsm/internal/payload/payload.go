@@ -78,7 +78,7 @@ func appendRequest(dst []byte, req *Content, long *[]longArg) []byte {
 // LongArgMin is the length of the shortest argument that Split does not copy.
 const LongArgMin = 1 << 20
 
-// longArg is an argument that was left out of a payload, and its place there.
+// longArg is an argument omitted from a payload, and the offset at which it belongs.
 type longArg struct {
 	at  int
 	arg []byte
@@ -111,9 +111,9 @@ func Split(dst []byte, req *Content, together bool) (payload []byte, rest [][]by
 	return payload[:long[0].at], rest
 }
 
-// appendWrites appends the calls that write. If long is not nil, it gets the long arguments, which are left out.
+// appendWrites appends the write calls. If long is not nil, long arguments are collected there instead of copied.
 func appendWrites(dst []byte, calls []Call, long *[]longArg) []byte {
-	// growing step by step would leave four times as much garbage
+	// Preallocate, since growing incrementally would create four times as much garbage.
 	dst = slices.Grow(dst, writesSize(calls, long != nil))
 	for i := range calls {
 		c := &calls[i]
@@ -253,7 +253,7 @@ func (d *Decoder) takeCaller() error {
 	return err
 }
 
-// text reads a length and as many bytes.
+// text reads a length-prefixed string.
 func (d *Decoder) text() ([]byte, error) {
 	size, err := d.Number(uint64(len(d.rest)))
 	if err != nil {
@@ -337,7 +337,7 @@ func (d *Decoder) decodeCall() (db int, args [][]byte, err error) {
 		return 0, nil, fmt.Errorf("%w: a call without a name", errPayload)
 	}
 	first, rest := len(d.args), d.rest
-	// growing step by step would leave four times as much garbage
+	// Preallocate, since growing incrementally would create four times as much garbage.
 	args = slices.Grow(d.args, int(min(count, argsAtOnceMax)))
 	d.argsUsed = max(d.argsUsed, first+int(count))
 	for range count {
@@ -363,7 +363,7 @@ func (d *Decoder) Number(limit uint64) (uint64, error) {
 	return n, nil
 }
 
-// argsAtOnceMax limits what a damaged count of arguments can make a decoder allocate.
+// argsAtOnceMax limits the allocation that a corrupt argument count can cause.
 const argsAtOnceMax = 1 << 20
 
 // argsKeepMax is the largest argument list that a decoder keeps for reuse.
@@ -406,7 +406,7 @@ type Call struct {
 	Args   [][]byte // the name of the command and its arguments
 	Read   bool     // changes nothing; runs on the proposing node only and is not logged
 	Script bool     // runs a script, which may turn out to change nothing; Apply ignores this
-	// often changes nothing, like a removal that finds nothing or a repeated PFADD; the Machine ignores this
+	// Takes marks a call that is often a no-op, such as a removal or a repeated PFADD. The Machine ignores it.
 	Takes bool
 	Makes bool // builds a value from other keys, so that Machine.Draft can execute it; Apply ignores this
 	Slow  bool // a read or a script whose cost may grow with the data: see Machine.FirstCostly
@@ -424,7 +424,7 @@ type Watched struct {
 	Version uint64 // see Txn.VersionOf; 0: the key was missing or had expired
 }
 
-// Fields reads numbers, of which the first is a database, and then texts.
+// Fields reads varints, the first of which is a database number, followed by length-prefixed strings.
 func (d *Decoder) Fields(numbers []uint64, texts ...*[]byte) (err error) {
 	limit := uint64(keyspace.Databases - 1)
 	for i := range numbers {
@@ -441,7 +441,7 @@ func (d *Decoder) Fields(numbers []uint64, texts ...*[]byte) (err error) {
 	return nil
 }
 
-// AppendText appends a text with its length.
+// AppendText appends a length-prefixed string.
 func AppendText(dst, text []byte) []byte {
 	return append(binary.AppendUvarint(dst, uint64(len(text))), text...)
 }
@@ -498,7 +498,7 @@ func (d *Decoder) More() bool { return len(d.rest) > 0 }
 // BatchCalls is the maximum number of calls that NextBatch returns.
 const BatchCalls = 64
 
-// Miss is what a call has lacked in Content.Census.
+// Miss describes what a call needed but did not find in Content.Census.
 type Miss struct {
 	Call      *[]byte // its first argument, whose address identifies it in all parts of a request
 	Questions []string

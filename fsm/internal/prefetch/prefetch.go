@@ -4,7 +4,7 @@ package prefetch
 
 import "unsafe"
 
-// Bytes prefetches so many bytes from p on.
+// Bytes prefetches size bytes starting at p.
 func Bytes[T any](p *T, size uintptr) {
 	const line = 64
 	start := uintptr(unsafe.Pointer(p))
@@ -14,5 +14,5 @@ func Bytes[T any](p *T, size uintptr) {
 // Value prefetches *p.
 func Value[T any](p *T) { Bytes(p, unsafe.Sizeof(*p)) }
 
-// Start prefetches the start of b, from where the CPU continues by itself once b is read.
+// Start prefetches the start of b. The hardware prefetcher takes over once b is being read.
 func Start(b []byte) { Bytes(unsafe.SliceData(b), uintptr(min(len(b), 256))) }

@@ -19,14 +19,14 @@ const (
 	// A census distributes censusKeysShared reads over the slots in proportion to their keys, but reads at least
 	// censusKeysMin and at most censusKeysMax keys of a slot. It estimates the rest from the hash of the last key.
 	censusKeysMin, censusKeysMax, censusKeysShared = 8, 1024, 1 << 16
-	// censusBytesMax ends a census of large values. The slots that are left count as equal.
+	// censusBytesMax limits the bytes that a census reads. Any remaining slots are weighted equally.
 	censusBytesMax = 256 << 20
 	// A census is reused until 1/censusPart of the keys may have changed.
 	censusPart = 8
 	// randomSteps is the number of keys after a random position among which one is chosen. Always taking the first
 	// would favour keys that follow a large gap.
 	randomSteps = 32
-	// randomDraws is how often a draw may meet an expired key or an empty slot.
+	// randomDraws limits the attempts when draws hit expired keys or empty slots.
 	randomDraws = 16
 	// In a database with at least windowFrom keys, a window spans windowKeys keys. Its width may deviate by
 	// 1/windowTolerance (about three standard deviations) from that expected of uniformly distributed keys.

@@ -13,7 +13,7 @@ import (
 // A ONCE call may be retried after its slot has moved, so the target must know every call that the source has executed.
 // The last round therefore merges the sessions.
 
-// Role indicates what the sessions and libraries of the target are.
+// Role determines how the target merges imported sessions and libraries.
 type Role uint8
 
 const (

@@ -26,7 +26,7 @@ type Round struct {
 // Tally is the size of the slots of a Round in the snapshot, and in the target once it has imported the pieces.
 type Tally struct{ Source, Target keyspace.Size }
 
-// ErrFlushed is the error of an Export whose snapshots have a flush between them.
+// ErrFlushed is returned by Export if the database was flushed between its snapshots.
 var ErrFlushed = errors.New("the database was flushed during the move")
 
 // Export sends the difference between the earlier rounds and this snapshot's slots, along with the sessions, scripts
@@ -46,7 +46,7 @@ func (s *Snapshot) Export(r Round, send func(piece []byte) error) (Tally, error)
 	return e.tally, err
 }
 
-// An exporter is one execution of Export.
+// An exporter holds the state of one Export call.
 type exporter struct {
 	walker
 	round      Round
@@ -102,7 +102,7 @@ func (e *exporter) pulse() bool {
 	return !e.failed()
 }
 
-// key counts a key, and sends what has changed of it.
+// key counts a key and sends its changes.
 func (e *exporter) key(before, now storedRow) bool {
 	if e.isHomeKey(before) || e.isHomeKey(now) {
 		return true
@@ -137,7 +137,7 @@ func (e *exporter) key(before, now storedRow) bool {
 	return true
 }
 
-// translate gives a row the version that clients see of it, and the times of the target.
+// translate sets a row's version to the client-visible one, and converts its times to the target's clock.
 func (e *exporter) translate(row *datatype.Row) {
 	if row.Kind != 0 {
 		row.Version = spreadDB(e.now.Keyspace()).VersionOf(row)

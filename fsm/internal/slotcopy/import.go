@@ -32,7 +32,7 @@ func Import(target Target, r slots.Range, piece []byte, role Role) error {
 	return err
 }
 
-// An importer is one execution of Import.
+// An importer holds the state of one Import call.
 type importer struct {
 	target Target
 	role   Role

@@ -65,7 +65,7 @@ func (r *pieceRecord) appendTo(piece []byte) []byte {
 	return payload.AppendText(payload.AppendText(piece, r.key), r.value)
 }
 
-// packUsage returns the number of an opRow. The number 0 says nothing about the use of the key.
+// packUsage encodes usage as an opRow's number field, in which 0 means unknown.
 func packUsage(u cache.Usage) uint64 { return uint64(u.Idle+1)<<8 | uint64(u.Frequency) }
 
 func unpackUsage(number uint64) (u cache.Usage, known bool) {

@@ -6,7 +6,7 @@ import (
 	"redoubt/internal/redis/slots"
 )
 
-// searchedRows is how many small rows one call of FindHomeKey passes.
+// searchedRows is the scan budget for one FindHomeKey call, in small rows.
 const searchedRows = 8 * PurgedRows
 
 // FindHomeKey scans from the given position for a home key, expired or not, that the wider placement would spread. It

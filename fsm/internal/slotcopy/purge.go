@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	// PurgedRows is how many small rows one call of Purge passes.
+	// PurgedRows is the scan budget for one Purge call, in small rows.
 	PurgedRows = 2048
 	// purgedCollection is the cost, in rows, charged for deleting a collection's pages. This takes a single range
 	// deletion regardless of size, but range deletions slow Pebble down.
@@ -37,7 +37,7 @@ func Purge(target Target, rows int64, from uint64) (next uint64) {
 	return p.next
 }
 
-// A purge is one execution of Purge.
+// A purge holds the state of one Purge call.
 type purge struct {
 	target Target
 	hidden slots.Set

@@ -46,7 +46,7 @@ func (s *Snapshot) Size(set slots.Set) (size keyspace.Size, err error) {
 	return size, err
 }
 
-// eachSize calls fn with the size of each key in a range, until fn returns false. home is that of a home key.
+// eachSize calls fn with each key's size in a range until it returns false. home is the size reported for home keys.
 func (s *Snapshot) eachSize(r slots.Range, home keyspace.Size, fn func(slot uint16, row keyspace.Size) bool) error {
 	w := &walker{now: s}
 	return w.run(func() {

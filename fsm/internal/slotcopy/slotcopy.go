@@ -17,7 +17,7 @@ import (
 	"redoubt/internal/storage/engine"
 )
 
-// Source is one unchanging state of a shard.
+// Source is an immutable view of a shard's state.
 type Source interface {
 	// Store is the spread database, as data types see it.
 	datatype.Store
@@ -36,7 +36,7 @@ type Source interface {
 	Usage(key []byte) cache.Usage
 }
 
-// Target is the spread database of a shard, in a call of the log.
+// Target is a shard's spread database, as seen by a call that is being applied.
 type Target interface {
 	datatype.Store
 	// Find returns the row of a key, whether or not clients see it, or nil.
@@ -52,7 +52,7 @@ type Target interface {
 	Iterate(from uint64) Iterator
 	// Served returns the slots that the shard serves.
 	Served() slots.Set
-	// Spreads reports whether a key goes by its slot. All others are home keys, which no move may touch.
+	// Spreads reports whether a key is sharded by slot. All others are home keys, which a slot move must not touch.
 	Spreads(key []byte) bool
 
 	// Catalog returns the rows of sessions, scripts and libraries.
@@ -76,11 +76,11 @@ type Iterator interface {
 	Close()
 }
 
-// Snapshot is a Source that remembers what was exported of it. Only one goroutine may use it.
+// Snapshot is a Source that tracks what has been exported from it. It is not safe for concurrent use.
 type Snapshot struct {
 	Source
 	sentSessions bool
 }
 
-// NewSnapshot returns a Snapshot of which nothing was exported yet.
+// NewSnapshot returns a Snapshot from which nothing has been exported.
 func NewSnapshot(source Source) *Snapshot { return &Snapshot{Source: source} }

@@ -81,7 +81,7 @@ func (w *walker) run(fn func()) error {
 	return w.now.Err()
 }
 
-// pause calls fn, which may wait for long, while the machine is free to close and to delete obsolete tables.
+// pause calls fn, which may block. Meanwhile the state machine is free to close and to delete obsolete tables.
 func (w *walker) pause(fn func() error) {
 	w.leave()
 	w.fail(fn())

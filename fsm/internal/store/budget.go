@@ -46,7 +46,7 @@ func newCacheBudget(rows *cache.Cache, o *pebble.Options) *cacheBudget {
 	return &cacheBudget{rows: rows, blocks: blocks, total: total, release: func() {}}
 }
 
-// rebalance adapts both caches to a state with so many keys and bytes. The engine must be open.
+// rebalance resizes both caches for the given key count and state size. The engine must be open.
 func (b *cacheBudget) rebalance(keys, bytes int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -30,7 +30,7 @@ const (
 	// A buffer also counts as full at coldRowsMax rows, unless at least 1/absorbedShare of its changes were overwrites.
 	// Small rows take twice as much memory here as in the cache, which is only worthwhile if it saves writes.
 	coldRowsMax, absorbedShare = 190_000, 16
-	// rangeDeletionsMax fills a buffer too. Pebble keeps all range deletions of a table in one block.
+	// A buffer is also full at rangeDeletionsMax range deletions, because Pebble stores them in one block per sstable.
 	rangeDeletionsMax = 1 << 14
 	// readerWriteMax is the largest buffer that a reader writes while it holds the read lock, and so blocks the writer.
 	readerWriteMax = 256 << 10
@@ -409,7 +409,7 @@ type throttle struct {
 	failure    *failure
 }
 
-// throttledEngine is what a throttle needs of a pebble.DB.
+// throttledEngine is the subset of pebble.DB that a throttle uses.
 type throttledEngine interface {
 	AsyncFlush() (<-chan struct{}, error)
 	Metrics() *pebble.Metrics

@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	// lazyTicks is how many calls of Tick a large write keeps the pacer lazy.
+	// lazyTicks is the number of ticks for which the pacer stays lazy after a large write.
 	lazyTicks = 50
 	// Level 0 may grow to the size of the data set within these limits, and to 1/freeSpaceShare of the free disk space.
 	backlogBytesMin, backlogBytesMax, freeSpaceShare = 256 << 20, 1 << 30, 4
@@ -71,7 +71,7 @@ func (p *compactionPacer) tick(db *pebble.DB, dataBytes, freeBytes int64) {
 
 func (s *Store) noteLookup() { s.pacer.reads.Add(compactedPerLookup) }
 
-// NoteSeek records that an iterator was positioned in the engine, and has passed so many rows.
+// NoteSeek records a Pebble seek and the number of rows that the iterator stepped over.
 func (s *Store) NoteSeek(passed int64) {
 	s.pacer.reads.Add(compactedPerSeek + passed*compactedPerStep/stepsPerMove)
 }
@@ -173,7 +173,7 @@ const (
 	compactedMax = 512 << 20
 )
 
-// garbageCollector compacts the ranges in which iterations waste their time.
+// garbageCollector compacts ranges in which obsolete rows slow down iteration.
 type garbageCollector struct {
 	ctx     context.Context // ends when the store is closed, or if it must not compact
 	stop    context.CancelFunc
@@ -195,7 +195,7 @@ func (r *Reader) NoteIteration(within layout.KeyRange, moves, passed int64) {
 	}
 }
 
-// collectGarbage compacts a range if that pays. It ignores errors, because the engine reports them to the store itself.
+// collectGarbage compacts a range if worthwhile. Errors are ignored, since Pebble reports them to the store directly.
 func (s *Store) collectGarbage(from, to []byte) {
 	g := &s.garbage
 	defer g.running.Store(false)

@@ -12,7 +12,7 @@ import (
 	"redoubt/internal/system/failpoint"
 )
 
-// Flush makes everything durable that is published at the time of the call.
+// Flush makes everything published before the call durable.
 func (s *Store) Flush() error {
 	if err := s.Enter(); err != nil {
 		return err

@@ -144,7 +144,7 @@ type namedRow struct {
 	row datatype.Row
 }
 
-// recentBytesMax is more than the pages above the leaves of a tree with a million elements.
+// recentBytesMax is large enough for the interior pages of a tree with a million elements.
 const recentBytesMax = 1 << 20
 
 // snapshotRow returns the row of a key in the snapshot, or nil.

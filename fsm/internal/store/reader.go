@@ -204,7 +204,7 @@ func (r *Reader) Close() {
 	r.snapshot.Release()
 }
 
-// Idle releases what only speeds up the next lookups. Pebble cannot delete obsolete tables while an iterator is open.
+// Idle releases resources cached for later lookups. Pebble cannot delete obsolete tables while an iterator is open.
 func (r *Reader) Idle() {
 	r.KeepIterator(nil)
 	r.closeIterator()

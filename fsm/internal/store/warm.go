@@ -20,7 +20,7 @@ const (
 	warmBytes = 256 << 10
 	// warmInfos is how many infos are added at a time, which takes about a millisecond.
 	warmInfos = 8192
-	// warmRowBytes is the largest average size of rows for which reading all of them for their infos pays.
+	// warmRowBytes is the largest average row size at which a full scan to load the infos is worthwhile.
 	warmRowBytes = 2 << 10
 )
 
@@ -126,7 +126,7 @@ type scannedRow struct {
 	info  cache.PackedInfo
 }
 
-// beginInfoScan returns nil if a scan would not pay.
+// beginInfoScan starts a scan, or returns nil if one is not worthwhile.
 func (s *Store) beginInfoScan() *infoScan {
 	ks := &s.RLock().Keyspace
 	useful := s.cache.Partial() && s.infos.MayBecomeComplete() && ks.Bytes() <= ks.Keys()*warmRowBytes
