@@ -10,7 +10,7 @@ import (
 // known lists files that people and programs look for by name.
 var known = []string{
 	".ci/run", ".dockerignore", ".gitignore", ".shellcheckrc", "CHANGELOG.md", "Dockerfile",
-	"LICENSE", "Makefile", "NOTICE", "README.md", "docker-compose.yml", "docs/ARCHITECTURE.md", "go.mod", "go.sum",
+	"LICENSE", "Makefile", "NOTICE", "README.md", "docker-compose.yml", architecturePage, "go.mod", "go.sum",
 }
 
 var fileChecks = []check{

@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-const architecturePage = "docs/ARCHITECTURE.md"
+const architecturePage = "docs/internals/architecture.md"
 
 var (
 	codeSpan = regexp.MustCompile("`([\\w./]+)`")
