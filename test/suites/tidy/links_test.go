@@ -13,7 +13,7 @@ import (
 var (
 	// link matches the target of a Markdown link or an image, without a title.
 	link = regexp.MustCompile(`\]\(([^)\s]+)\)|(?:src|srcset|href)="([^"]+)"`)
-	// mention matches the name of a page in files other than Markdown.
+	// mention matches a manual page's path, at any depth and with an optional anchor, in non-Markdown files.
 	mention = regexp.MustCompile(`\bdocs/[\w/-]+\.md\b(?:#[\w-]+)?`)
 	heading = regexp.MustCompile(`(?m)^#+ +(.+?) *$`)
 	fenced  = regexp.MustCompile("(?ms)^```.*?^```")
@@ -41,6 +41,16 @@ var linkChecks = []check{
 			reject: map[string]string{"a.go": "// Package a: see docs/B.md.\npackage a\n"},
 			reason: "a.go names docs/B.md, which does not exist",
 			accept: map[string]string{"a.go": "// Package a: see docs/B.md.\npackage a\n", "docs/B.md": "text\n"},
+		},
+		{
+			reject: map[string]string{"a.yml": "url: docs/x/y/a-b.md#old-name\n", "docs/x/y/a-b.md": "# New name\n"},
+			reason: "a.yml names docs/x/y/a-b.md#old-name, but that page has no such heading",
+			accept: map[string]string{"a.yml": "url: docs/x/y/a-b.md#new-name\n", "docs/x/y/a-b.md": "# New name\n"},
+		},
+		{
+			reject: map[string]string{"a.md": "[b](docs:b.md)\n"},
+			reason: "a.md links to docs:b.md, which does not exist",
+			accept: map[string]string{"a.md": "[b](mailto:b@example.org)\n"},
 		},
 	}},
 	{"tests in pages", checkTestRuns, []example{
@@ -110,7 +120,7 @@ func checkLinks(source tree) (problems []string) {
 
 // deadEnd describes what is wrong with a link target, which is relative to dir. It returns "" for a good one.
 func deadEnd(source tree, from, dir, target string) string {
-	if strings.Contains(target, ":") {
+	if strings.Contains(target, "://") || strings.HasPrefix(target, "mailto:") {
 		return "" // another site
 	}
 	file, anchor, _ := strings.Cut(target, "#")
