@@ -58,7 +58,7 @@ func advice(t *testing.T, p *harness.Node) []string {
 }
 
 // TestDamagedNode damages the end of a killed node's log, which holds acknowledged entries. The node must not
-// rejoin by itself. The recovery follows docs/CLUSTER.md.
+// rejoin by itself. The recovery follows docs/guides/repair-a-damaged-node.md.
 func TestDamagedNode(t *testing.T) {
 	scenario.Run(t, func(t *testing.T) {
 		c := harness.StartCluster(t)

@@ -19,10 +19,10 @@ import (
 	"redoubt/test/tier"
 )
 
-const firstAid = "docs/FIRST-AID.md"
+const firstAid = "docs/guides/troubleshooting.md"
 
-// TestFirstAid provokes what docs/FIRST-AID.md lists. A node that ends has to name the next step itself, as the page
-// does.
+// TestFirstAid provokes each symptom in the tables of the troubleshooting guide. A node that exits must suggest the
+// same remedy as the guide.
 func TestFirstAid(t *testing.T) {
 	page, err := os.ReadFile(harness.Path(firstAid))
 	if err != nil {
@@ -65,6 +65,7 @@ func TestFirstAid(t *testing.T) {
 
 // namesStep reports whether a message has any command, flag or step of an advice.
 func namesStep(message, advice string) bool {
+	advice = strings.TrimSuffix(advice, ".")
 	steps := regexp.MustCompile("`(?:--[a-z-]+|redoubt [a-z]+)|[^`,:]+").FindAllString(advice, -1)
 	return slices.ContainsFunc(steps, func(step string) bool {
 		step = strings.TrimPrefix(strings.Trim(step, "` "), "and ")

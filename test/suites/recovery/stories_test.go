@@ -19,12 +19,12 @@ import (
 	"redoubt/test/tier"
 )
 
-const recoveryPage = "docs/RECOVERY.md"
+const recoveryPage = "docs/guides/rehearse-recovery.md"
 
 // storyNodes is the highest number of a node in the stories.
 const storyNodes = 4
 
-// story executes the commands of docs/RECOVERY.md in one shell, in an empty directory. PATH has this build as redoubt.
+// story executes the commands of recoveryPage in one shell, in an empty directory. PATH has this build as redoubt.
 // The only changes to the printed text are that the ports 700N and 800N become free ones, and that INDEX is filled in.
 type story struct {
 	t            *testing.T
@@ -66,7 +66,7 @@ func newStory(t *testing.T) *story {
 		close(s.exited)
 	}()
 	t.Cleanup(func() { s.end(shell.Process.Pid) })
-	s.run(s.section("## Four stories")[0])
+	s.run(s.section("## Set up")[0])
 	return s
 }
 
@@ -129,7 +129,7 @@ func (s *story) section(heading string) []string {
 
 // tell is section for a story, whose test must know of all its blocks.
 func (s *story) tell(title string, want int) []string {
-	blocks := s.section("### " + title)
+	blocks := s.section("## " + title)
 	if len(blocks) != want {
 		s.t.Fatalf("%q has %d blocks of commands, and its test executes %d", title, len(blocks), want)
 	}
@@ -186,7 +186,7 @@ func (s *story) awaitVoters() {
 // newArchivedStory starts the cluster of the first three stories.
 func newArchivedStory(t *testing.T) *story {
 	s := newStory(t)
-	s.run(s.section("## Four stories")[1])
+	s.run(s.section("## Set up")[1])
 	s.awaitVoters()
 	s.node(1).AwaitArchive()
 	return s
@@ -195,7 +195,7 @@ func newArchivedStory(t *testing.T) *story {
 func TestStoryOfFlush(t *testing.T) {
 	t.Parallel()
 	s := newArchivedStory(t)
-	blocks := s.tell("Someone flushed", 5)
+	blocks := s.tell("Undo a flush", 5)
 	flush := blocks[0]
 	find := blocks[1]
 	restore := blocks[2]
@@ -225,7 +225,7 @@ func TestStoryOfLostDisk(t *testing.T) {
 	t.Parallel()
 	s := newArchivedStory(t)
 	lost := s.node(2).RaftField("incarnation")
-	s.run(s.tell("One disk is gone", 1)[0])
+	s.run(s.tell("Lose one disk", 1)[0])
 	s.awaitVoters()
 	s.expect("cart:1", "apples")
 	if s.node(2).RaftField("incarnation") == lost {
@@ -236,7 +236,7 @@ func TestStoryOfLostDisk(t *testing.T) {
 func TestStoryOfLostDisks(t *testing.T) {
 	t.Parallel()
 	s := newArchivedStory(t)
-	blocks := s.tell("All disks are gone", 3)
+	blocks := s.tell("Lose all disks", 3)
 	lose := blocks[0]
 	restore := blocks[1]
 	list := blocks[2]
@@ -259,7 +259,7 @@ func TestLongStoryOfBadUpgrade(t *testing.T) {
 	old := firstrelease.Last.Program(t)
 	s := newStory(t)
 	s.install("redoubt-old", old)
-	blocks := s.tell("The upgrade was bad", 4)
+	blocks := s.tell("Roll back an upgrade", 4)
 	found := blocks[0]
 	upgrade := blocks[1]
 	goBack := blocks[2]

@@ -1,5 +1,5 @@
 # shellcheck shell=bash disable=SC2154 # test/deploy/container/run sets the variables
-# Tells the stories of docs/RECOVERY.md for Compose.
+# Tells the stories of docs/guides/recover-with-compose.md.
 
 # tell PAGE HEADING N [PLACEHOLDER VALUE] executes block N under a heading as it is printed, but with the names, ports and
 # directories of this test. It fails at the first command that fails, and bounds the loops that wait.
@@ -21,14 +21,16 @@ tell() {
 	eval "$block"
 }
 
+tell_recovery() { tell guides/recover-with-compose "$@"; }
+
 # cluster_is_back waits for three voters that have all keys and archive them.
 cluster_is_back() {
 	nodes_answer && wait_until has_voters 1 3 && read_keys 2 300 && wait_until status_shows "no write is waiting; last base backup"
 }
 
-lost_volume_heals() { tell RECOVERY "One volume is gone" 1 && cluster_is_back; }
+lost_volume_heals() { tell_recovery "Replace one volume" 1 && cluster_is_back; }
 
-tell_flush() { tell RECOVERY "Someone flushed the containers" "$@"; }
+tell_flush() { tell_recovery "Undo a flush" "$@"; }
 find_flush() { tell_flush 2 | awk 'tolower($4) ~ /^flushall/ { print $1, $2 }' | grep . >"$work/flush"; }
 
 keys_are_copied_back() {
@@ -49,7 +51,7 @@ zone_is_known() {
 	((status == 0)) && grep -E 'JST|\+09' "$work/restored"
 }
 
-cluster_is_taken_back() { tell_flush 4 MOMENT "$before_flush" && cluster_is_back && expect $'\n7' cli 3 MGET later visits; }
+cluster_is_taken_back() { tell_flush 4 TIME "$before_flush" && cluster_is_back && expect $'\n7' cli 3 MGET later visits; }
 
 # The node that has restored the archive loses its volume, while the variables of the restore are still set.
 restore_is_spent() {
@@ -57,26 +59,26 @@ restore_is_spent() {
 		cluster_is_back && expect yes cli 1 GET later
 }
 
-find_cluster_id() { { tell RECOVERY "Two volumes are gone" 2 2>&1 || true; } | grep -oP 'not-copied=\K\w+' >"$work/id"; }
+find_cluster_id() { { tell_recovery "Recover from one surviving volume" 2 2>&1 || true; } | grep -oP 'not-copied=\K\w+' >"$work/id"; }
 
 survivor_is_recovered() {
-	tell RECOVERY "Two volumes are gone" 1 && wait_until find_cluster_id && ! accepts_write 1 &&
-		tell RECOVERY "Two volumes are gone" 3 CLUSTER-ID "$(<"$work/id")" && cluster_is_back && expect yes cli 1 GET later
+	tell_recovery "Recover from one surviving volume" 1 && wait_until find_cluster_id && ! accepts_write 1 &&
+		tell_recovery "Recover from one surviving volume" 3 CLUSTER-ID "$(<"$work/id")" && cluster_is_back && expect yes cli 1 GET later
 }
 
 waits_for_setting() { docker logs "$(container_of "$1")" 2>&1 | grep -e --restore-to; }
 
 lost_volumes_are_restored() {
 	local id
-	tell RECOVERY "All volumes are gone" 1 || return 1
+	tell_recovery "Restore the archive" 1 || return 1
 	for id in 1 2 3; do
 		wait_until waits_for_setting "$id" && ! accepts_write "$id" || return 1
 	done
-	tell RECOVERY "All volumes are gone" 2 && cluster_is_back && expect yes cli 1 GET later
+	tell_recovery "Restore the archive" 2 && cluster_is_back && expect yes cli 1 GET later
 }
 
 backup_is_restored() {
-	tell RECOVERY "Only a backup is left" 1 && remove_project && tell RECOVERY "Only a backup is left" 2 && cluster_is_back
+	tell_recovery "Restore a backup" 1 && remove_project && tell_recovery "Restore a backup" 2 && cluster_is_back
 }
 
 released_commit=6988fce
@@ -98,9 +100,9 @@ upgrade_has_way_back() {
 	local old=$released_version new=$((released_version + 1))
 	build_release && remove_project && REDOUBT_IMAGE=$project:old up && nodes_answer && wait_until has_versions "$old" "$old" &&
 		write_keys 1 1 100 || return 1
-	tell RECOVERY "The new image was bad" 1 && nodes_answer && write_keys 2 101 200 && has_versions "$old" "$new" &&
-		tell RECOVERY "The new image was bad" 2 && nodes_answer && write_keys 3 201 300 && has_versions "$old" "$old" &&
-		tell RECOVERY "The new image was bad" 3 && cluster_is_back && wait_until has_versions "$new" "$new"
+	tell_recovery "Roll back an upgrade" 1 && nodes_answer && write_keys 2 101 200 && has_versions "$old" "$new" &&
+		tell_recovery "Roll back an upgrade" 2 && nodes_answer && write_keys 3 201 300 && has_versions "$old" "$old" &&
+		tell_recovery "Roll back an upgrade" 3 && cluster_is_back && wait_until has_versions "$new" "$new"
 }
 
 check_stories() {
