@@ -42,7 +42,7 @@ edit docs/RELEASING.md "s/^\| $number \| not released .*/| $number | $name | $ve
 for page in rehearse-recovery recover-with-compose; do
 	edit "docs/guides/$page.md" "s/release [0-9.]+, which has cluster version [0-9]+/release $number, which has cluster version $version/"
 done
-for page in guides/rehearse-recovery guides/recover-with-compose COMPOSE KUBERNETES; do
+for page in guides/rehearse-recovery guides/recover-with-compose guides/change-a-helm-release; do
 	edit "docs/$page.md" "s/(REDOUBT_MAX_CLUSTER_VERSION=|NEW,maxClusterVersion=)[0-9]+/\1$version/"
 done
 edit test/suites/deploy/container/stories.sh "s/^(released_commit=).*/\1$name/; s/^(released_version=).*/\1$version/"

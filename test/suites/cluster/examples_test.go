@@ -17,13 +17,13 @@ import (
 
 var exampleBlock = regexp.MustCompile("(?ms)^```redis\n(.*?)^```$")
 
-// TestExamplesOfDocs executes the code blocks of the language "redis" in all pages of docs. Each page gets a new node,
+// TestExamplesOfDocs executes the code blocks of the language "redis" throughout the manual. Each page gets a new node
 // and one connection with RESP2. A line that begins with "> " is a call, quoted as for redis-cli. A backslash at the
 // end of a line continues the call. The lines up to the next call are the reply, as printReply prints it.
 func TestExamplesOfDocs(t *testing.T) {
 	tier.E2E(t)
 	t.Parallel()
-	pages, err := filepath.Glob(harness.Path("docs/*.md"))
+	pages, err := filepath.Glob(harness.Path("docs/*/*.md"))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -26,13 +26,20 @@ import (
 
 var redisShake = flag.String("redis-shake", "", "the program for TestGuideWithRedisShake")
 
-// printed returns the first code block after a heading or the bold title of a step in the migration guide.
+// printed returns the first code block after a heading or a bold step title in the migration and rollback guides.
 func printed(t *testing.T, title string) string {
 	t.Helper()
-	page, err := os.ReadFile(harness.Path("docs/MOVING-IN.md"))
-	block := regexp.MustCompile(`(?s)(?:## |\d\. \*\*\[?)` + title + ".*?```\\w+\n(.*?)```").FindSubmatch(page)
+	var pages []byte
+	for _, path := range []string{"docs/guides/migrate-from-redis.md", "docs/guides/roll-back-to-redis.md"} {
+		page, err := os.ReadFile(harness.Path(path))
+		if err != nil {
+			t.Fatal(err)
+		}
+		pages = append(pages, page...)
+	}
+	block := regexp.MustCompile(`(?s)(?:## |\d\. \*\*\[?)` + title + ".*?```\\w+\n(.*?)```").FindSubmatch(pages)
 	if block == nil {
-		t.Fatalf("the guide has no step %q: %v", title, err)
+		t.Fatalf("the guides have no step %q", title)
 	}
 	return string(block[1])
 }

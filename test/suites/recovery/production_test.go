@@ -36,7 +36,17 @@ func readManual(t *testing.T, path string) string {
 	return string(text)
 }
 
-// onThisMachine replaces the addresses, the paths and the store of docs/PRODUCTION.md with those of a story.
+// codeBlocks returns a page's indented code blocks. It checks their number because callers select them by position.
+func codeBlocks(t *testing.T, path string, want int) []string {
+	t.Helper()
+	blocks := regexp.MustCompile(`(?m)(^    .*\n)+`).FindAllString(readManual(t, path), -1)
+	if len(blocks) != want {
+		t.Fatalf("%s has %d code blocks, want %d", path, len(blocks), want)
+	}
+	return blocks
+}
+
+// onThisMachine replaces the guides' addresses, paths and object store with local ones.
 func onThisMachine(t *testing.T) *strings.Replacer {
 	pairs := []string{"/etc/redoubt", "etc1", "/var/lib/redoubt", "d1", "s3://bucket", "s3://" + s3model.Bucket,
 		"IP:10.0.0.$n", "IP:127.0.0.1", "-g redoubt", "",
@@ -49,7 +59,7 @@ func onThisMachine(t *testing.T) *strings.Replacer {
 	return strings.NewReplacer(pairs...)
 }
 
-// TestProduction runs the settings and the drill of docs/PRODUCTION.md.
+// TestProduction follows the systemd deployment, TLS and recovery drill guides.
 func TestProduction(t *testing.T) {
 	tier.E2E(t) // a shell runs the commands
 	t.Parallel()
@@ -58,19 +68,18 @@ func TestProduction(t *testing.T) {
 }
 
 func runProduction(t *testing.T, withTLS bool) {
-	blocks := regexp.MustCompile(`(?m)(^    .*\n)+`).FindAllString(readManual(t, "docs/PRODUCTION.md"), -1)
-	if len(blocks) != 10 {
-		t.Fatalf("the page has %d blocks, not 3 of settings, 3 of TLS, the formula and 3 steps", len(blocks))
-	}
-	settings := blocks[0]
-	secrets := blocks[1]
-	defineLive := blocks[2]
-	makeCerts := blocks[3]
-	installCerts := blocks[4]
-	tlsSettings := blocks[5]
-	check := blocks[7]
-	loseDisk := blocks[8]
-	restoreCopy := blocks[9]
+	deploy := codeBlocks(t, "docs/guides/deploy-with-systemd.md", 4) // the first installs the unit
+	settings := deploy[1]
+	secrets := deploy[2]
+	defineLive := deploy[3]
+	tls := codeBlocks(t, "docs/guides/enable-tls.md", 5) // the last two are for Compose
+	makeCerts := tls[0]
+	installCerts := tls[1]
+	tlsSettings := tls[2]
+	drill := codeBlocks(t, "docs/guides/run-a-recovery-drill.md", 3)
+	check := drill[0]
+	loseDisk := drill[1]
+	restoreCopy := drill[2]
 	local := onThisMachine(t)
 	s := newStory(t)
 	s.run("mkdir etc1 etc2 etc3; export REDOUBT_TLS_SENTINEL_PORT=0")
@@ -111,7 +120,8 @@ until live call SET drill "in the second line"; do sleep 0.5; done`)
 }
 
 func TestProductionAlertsExist(t *testing.T) {
-	names := regexp.MustCompile(`Redoubt[A-Z]\w+`).FindAllString(readManual(t, "docs/PRODUCTION.md"), -1)
+	steps, _, _ := strings.Cut(readManual(t, "docs/guides/set-up-alerts.md"), "\n## Alerts\n")
+	names := regexp.MustCompile(`Redoubt[A-Z]\w+`).FindAllString(steps, -1)
 	if len(names) != 5 {
 		t.Errorf("the page names the alerts %v, not five", names)
 	}

@@ -1,6 +1,6 @@
 //go:build e2e
 
-// Package tutorial types the commands of docs/TUTORIAL.md into a shell, and compares their outputs with the page.
+// Package tutorial runs the commands in docs/getting-started/tutorial.md and checks their output against the page.
 package tutorial
 
 import (
@@ -14,7 +14,7 @@ import (
 	"redoubt/test/ports"
 )
 
-const page = "../../../docs/TUTORIAL.md"
+const page = "../../../docs/getting-started/tutorial.md"
 
 func TestTutorial(t *testing.T) {
 	text, err := os.ReadFile(page)

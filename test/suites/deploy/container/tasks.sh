@@ -1,5 +1,5 @@
 # shellcheck shell=bash disable=SC2154 # test/deploy/container/run sets the variables
-# Does the tasks of docs/COMPOSE.md.
+# Runs the manual's Compose tasks.
 
 rollout_succeeds() {
 	local container
@@ -16,12 +16,16 @@ profiles_add_nodes() {
 
 nothing_is_removed() { up && ! container_of_service rollout && wait_until has_voters 1 4 && wait_until expect 2 shard_lines 8192; }
 
-cluster_grows() { tell COMPOSE Sizes 1 && rollout_succeeds && wait_until has_voters 1 5 && wait_until has_voters 7 5; }
+cluster_grows() {
+	tell guides/resize-a-compose-cluster Grow 1 && rollout_succeeds &&
+		wait_until has_voters 1 5 && wait_until has_voters 7 5
+}
 
 cluster_shrinks() {
 	local before
 	before=$(container_of 1)
-	tell COMPOSE Sizes 2 && rollout_succeeds && tell COMPOSE Sizes 3 && wait_until has_voters 1 3 && read_keys 2 300 &&
+	tell guides/resize-a-compose-cluster Shrink 1 && rollout_succeeds &&
+		tell guides/resize-a-compose-cluster Shrink 2 && wait_until has_voters 1 3 && read_keys 2 300 &&
 		expect "$before" container_of 1
 }
 
@@ -33,7 +37,7 @@ credentials_change() {
 	REDISCLI_AUTH=second
 	printf '%s\n' REDOUBT_REQUIREPASS=second REDOUBT_RESET_PASSWORD=true "REDOUBT_CLUSTER_SECRET=$(openssl rand -hex 32)" \
 		REDOUBT_MAXCLIENTS=123 >"$work/env"
-	tell COMPOSE Tasks 1 && nodes_answer && is_refused "$project" &&
+	tell getting-started/docker-compose "Change a setting" 1 && nodes_answer && is_refused "$project" &&
 		compose exec -T node3 redoubt call CONFIG GET maxclients | grep 123
 }
 
@@ -50,7 +54,8 @@ tls_cli() { cli "$1" --tls --cacert "$work/mounted/ca.crt" "${@:2}"; }
 
 tls_is_turned_on() {
 	certify peer-ca && certify peer peer-ca && certify ca && certify node ca &&
-		tell COMPOSE TLS 1 && nodes_answer && tell COMPOSE TLS 2 && wait_until expect "value 300" tls_cli 2 GET container:300 &&
+		tell guides/enable-tls "With Docker Compose" 1 && nodes_answer &&
+		tell guides/enable-tls "With Docker Compose" 2 && wait_until expect "value 300" tls_cli 2 GET container:300 &&
 		! answers 2 && wait_until status_shows "led by node" && all_healthy || return 1
 	tls_cli 2 SENTINEL GET-MASTER-ADDR-BY-NAME mymaster | grep -xE "${client_port[1]}|${client_port[2]}|${client_port[3]}"
 }
