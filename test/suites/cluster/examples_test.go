@@ -48,6 +48,21 @@ func TestExamplesOfDocs(t *testing.T) {
 	}
 }
 
+// TestTranscripts replays longer JSON and search sessions, written in the same format as the manual's examples.
+func TestTranscripts(t *testing.T) {
+	tier.E2E(t)
+	t.Parallel()
+	for _, name := range []string{"json.txt", "search.txt"} {
+		t.Run(name, func(t *testing.T) {
+			transcript, err := os.ReadFile(filepath.Join("testdata", name))
+			if err != nil {
+				t.Fatal(err)
+			}
+			runExample(t, connectNew(t)(), string(transcript))
+		})
+	}
+}
+
 // connectNew starts a node, and returns a function that opens a connection to it.
 func connectNew(t *testing.T) func() *nodetest.Conn {
 	p := harness.NewNode(t, 1)
