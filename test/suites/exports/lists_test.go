@@ -65,19 +65,30 @@ func operatorNames(t *testing.T, sources string) []string {
 	names := chart.paths("chart value ")
 	addTable := func(kind, page, prefix string) {
 		firstCell := regexp.MustCompile("(?m)^\\| `" + prefix + "[^|]*")
-		cells := firstCell.FindAllString(readFile(t, sources, "docs", page), -1)
+		cells := firstCell.FindAllString(readReference(t, sources, page), -1)
 		if len(cells) == 0 {
-			t.Fatalf("%s lists no %s", page, kind)
+			t.Fatalf("the %s reference lists no %s", page, kind)
 		}
 		for _, name := range regexp.MustCompile("`"+prefix+"[^`{ ]*").FindAllString(strings.Join(cells, " "), -1) {
 			names = append(names, kind+" "+name[1:])
 		}
 	}
-	addTable("setting", "SETTINGS.md", "--")
-	addTable("metric", "METRICS.md", "redoubt_")
-	addTable("route", "HTTP.md", "/")
+	addTable("setting", "settings", "--")
+	addTable("metric", "metrics", "redoubt_")
+	addTable("route", "http", "/")
 	slices.Sort(names)
 	return slices.Compact(names)
+}
+
+// readReference returns a reference page from a source tree. Releases up to 0.9.0 keep their pages directly in docs,
+// under upper-case names.
+func readReference(t *testing.T, sources, page string) string {
+	t.Helper()
+	dir := filepath.Join(sources, "docs", "reference")
+	if _, err := os.Stat(dir); err != nil {
+		return readFile(t, sources, "docs", strings.ToUpper(page)+".md")
+	}
+	return readFile(t, dir, page+".md")
 }
 
 // valueSchema is the part of a JSON schema that names values.

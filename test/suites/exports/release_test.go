@@ -18,9 +18,9 @@ func TestAPIOfLastRelease(t *testing.T) {
 	for _, line := range breaks(readList(t, apiList), now) {
 		t.Error(line)
 	}
-	manual := readFile(t, nodetest.Root(), "docs", "EMBEDDING.md")
+	manual := readReference(t, nodetest.Root(), "go-api")
 	for _, name := range unoffered(readList(t, surfaceList), now, manual) {
-		t.Errorf("%s is new, and would stay for ever: move it below internal, or offer it in docs/EMBEDDING.md", name)
+		t.Errorf("%s would become permanent API: make it internal, or document it in docs/reference/go-api.md", name)
 	}
 }
 
