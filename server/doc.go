@@ -1,67 +1,72 @@
-// Package server is the front end for Redis clients. It speaks RESP2, RESP3 and the inline protocol, executes
-// the commands of connections and of the node, and passes the commands on the keyspace to an Engine. It knows
-// nothing of Raft.
+// Package server implements the Redis front end. It speaks RESP2, RESP3 and the inline protocol, executes connection
+// and node commands itself, and passes keyspace commands to an Engine. It does not depend on Raft.
 //
 // # The path of a call
 //
+// A call is one invocation of a command. Calls from all sources follow the same path:
+//
 //	connection   event loop   Caller (HTTP)
 //	     |           |           |
-//	     +------ gateway.admit --+     Is the call well formed, and permitted?
+//	     +------ gateway.admit --+     checks arity, cluster version and ACL rules
 //	                 |
-//	          execute.Client           Signs, repeats and records.
+//	          execute.Client           retries, audits and records
 //	                 |
-//	          backend.Backend          Here, at another node (MOVED), or at another shard (router)?
+//	          backend.Backend          runs the call here, redirects it, or routes it to another shard
 //	                 |
-//	        execute.Client.Here        Charges, and calls the Engine.
+//	        execute.Client.Here        charges memory, and calls the Engine
 //
-// For a connection, these are the steps:
+// For a connection, the steps are:
 //
-//  1. connection.Conn.Read validates the input by the protocol rules of Redis, and redcon parses it. serveCommands
-//     collects a whole pipeline (session.go).
-//  2. session.dispatch executes the pipeline in segments, the calls that can be executed together (dispatch.go).
-//  3. session.check asks the gateway, the state of the connection and the backend about each call (admit.go).
-//  4. Calls on the keyspace become one request, which execute.Client.Run executes. Other calls go to their handlers
-//     (handler.go), wait for EXEC (multi.go), or wait for keys (blocking.go). Their requests pass the same Client.
-//  5. The replies are encoded by an output.Writer, which sends them in one write.
+//  1. connection.Conn.Read validates the input, redcon parses it, and serveCommands collects a pipeline (session.go).
+//  2. session.dispatch splits the pipeline into segments: runs of calls that can execute together (dispatch.go).
+//  3. session.check admits each call, consulting the gateway, the connection state and the backend (admit.go).
+//  4. A segment of keyspace calls becomes one request to execute.Client.Run. Other calls go to a handler (handler.go),
+//     are queued for EXEC (multi.go), or block on keys (blocking.go).
+//  5. execute.Client.Answer passes each reply to an output.Writer, which is flushed at the end of the pipeline.
 //
-// An event loop takes the same steps without waiting (quick.go). Relayed clients (package handback), and those that
-// another shard has routed here (package proxied), have ordinary sessions: see clientstate.Class.
+// An event loop performs the same steps without blocking (looprequest.go). Relayed clients (package handback) and
+// clients routed from another shard (package proxied) get ordinary sessions: see clientstate.Class.
 //
-// test/tidy enforces two rules. Only package execute calls Engine.Do, TryRead and BeginWrite. Dispatch, transactions,
-// blocking calls and Caller know nothing of shards.
+// test/tidy enforces two layering rules: only package execute calls Engine.Do, TryRead and BeginWrite; and dispatch,
+// transactions, blocking calls and Caller are unaware of shards.
 //
-// # The parts of a Server
+// # Components
 //
-// New builds the parts and gives each the other parts that it uses (assemble.go). Each declares the methods of Engine
-// that it needs, and none refers to the Server.
+// New builds the components and wires them together (assemble.go). Each declares the subset of Engine that it needs,
+// and none refers back to the Server.
 //
-//	acceptor       accept.go    the listeners; refuses, relays or admits new connections
-//	registry       registry.go  the clients, their IDs, maxclients and the idle timeout
-//	reserve        reserve.go   the connections of operators and joining nodes beyond maxclients
-//	gateway        gateway.go   the checks that every call passes
-//	loopPool       looppool.go  the event loops (eventloop.go)
-//	nodeState      loading.go   whether the node has started, and the version of the cluster
-//	waitingEngine  waiting.go   stands for a node that waits to start
-//	stopStages     stop.go      how far a graceful stop has come
-//	effects        effects.go   passes changes of the log, and broadcasts, to the other parts
+//	acceptor       accept.go    owns the listeners; admits, rejects or relays (relay.go) new connections
+//	registry       registry.go  tracks clients, assigns IDs, and enforces maxclients and the idle timeout
+//	reserve        reserve.go   admits operators and joining nodes beyond maxclients
+//	gateway        gateway.go   performs the checks common to all calls
+//	loopPool       looppool.go  attaches sessions to event loops (eventloop.go)
+//	nodeState      loading.go   tracks startup progress and the cluster version
+//	waitingEngine  waiting.go   substitutes for the engine of a node that is waiting to start
+//	stopStages     stop.go      tracks the progress of a graceful shutdown
+//	effects        effects.go   fans out the effects of applied entries to the other components
 //
-// The other parts are packages below internal, which know neither Server nor session. Command handlers see a session
+// The rest lives in packages under internal, which know neither Server nor session. Command handlers access a session
 // through handlerClient (client.go).
 //
-//	socket      reading and writing connections
-//	clientstate what a connection remembers between commands; transaction has its MULTI queue and watched keys
-//	admission   users, protected mode, CLIENT PAUSE, and the faces of Cluster and Sentinel
-//	execute     the one path to the Engine
-//	backend     where a call runs
-//	commands    the table of commands, and the families of handlers; syntax parses their options
-//	params      the parameters of CONFIG
-//	memory      what clients may use, together and one by one
-//	keywatch    clients that depend on changes of keys: blocking calls, tracking, WATCH
-//	messaging   Pub/Sub
-//	monitoring  statistics, SLOWLOG, LATENCY, MONITOR and CLIENT LIST
-//	remote      other servers: relays, the topology, MIGRATE, the Redis that the cluster follows, and Redis replicas
+//	socket       connection I/O and reply buffering
+//	clientstate  per-connection state
+//	transaction  the MULTI queue and watched keys
+//	admission    ACL users, protected mode, CLIENT PAUSE, and Cluster and Sentinel emulation
+//	execute      the only path to the Engine
+//	backend      local execution, redirection and routing
+//	commands     the command table and handlers; its package comment explains how to add a server command
+//	syntax       argument parsing helpers
+//	params       CONFIG parameters
+//	memory       client memory budgets
+//	keywatch     blocking calls, client-side caching and WATCH
+//	messaging    Pub/Sub
+//	monitoring   statistics, SLOWLOG, LATENCY, MONITOR and CLIENT LIST
+//	remote       relay and handback, proxied sessions, topology, MIGRATE, and replication from and to Redis
 //
-// # Adding a command of the server
+// # Testing
 //
-// See the package comment of server/internal/commands.
+// Use startServer (fake_test.go) by default. It runs a Server on a fake engine, so a test can inspect requests and
+// inject errors or node states; info_test.go is a short example. The fake engine does not run the real keyspace
+// commands. If a test needs those, use startSmallNode (budget_node_test.go, in package server_test), which runs a real
+// single-node cluster. Tests that need elections or replication belong under test/e2e.
 package server

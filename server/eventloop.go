@@ -18,13 +18,46 @@ const (
 	loopReadMax = 32 << 10
 )
 
-// An eventLoop serves many sessions with one goroutine while their clients send quick calls only (see
-// Entry.Quick). This saves the switches between goroutines that a request costs otherwise, and the read that
-// finds the socket empty.
+// An eventLoop serves many connections from one goroutine.
 //
-// While a session is attached to a loop, its own goroutine sits in connection.Conn.Read, and everything that
-// belongs to that goroutine belongs to the loop. A loop waits for nothing but sockets: a session with a
-// request that may have to wait is detached and continues in its own goroutine.
+// # Problem
+//
+// With a goroutine per connection, every request pays for several goroutine switches and for a read that finds the
+// socket empty. For short commands such as GET and SET, that is a large part of the CPU time. An event loop avoids
+// both, and batches socket I/O across connections. But many commands must block, so the loop is only a fast path: every
+// session keeps its goroutine, and falls back to it for anything but quick calls (commands.Entry.Quick).
+//
+// # Invariants
+//
+//   - A session has one owner at a time. While it is attached, its goroutine is parked in loopPool.serve, inside
+//     connection.Conn.Read, and all its state belongs to the loop.
+//   - The loop waits only in the poller, never for a commit, for memory or for a slow client.
+//   - A connection has at most one request in flight, which keeps replies in order.
+//   - Input is returned to the goroutine only if it has had no effect, so no write is executed twice.
+//   - Admission, replies and statistics use the same code as the goroutine does: see loopRequest.
+//
+// # Steps
+//
+//  1. After attachAfterDefault consecutive quick pipelines, the session attaches itself instead of waiting for input.
+//  2. The loop polls, and reads the ready sockets in batches.
+//  3. loopRequest.prepare parses and admits a connection's input, which must form a single request of quick calls.
+//  4. loopRequest.begin submits the request. A read may complete immediately. Otherwise the connection is marked busy,
+//     and the engine posts a loopEvent once the write is applied or the read barrier has passed.
+//  5. attachedConn.answer encodes the replies, and sendReplies writes them in batches. Whatever a socket does not
+//     accept is left in the connection's output queue.
+//  6. attachedConn.replied serves any input that arrived while the connection was busy.
+//
+// # Falling back
+//
+// If the input is incomplete, too long, rejected or not quick, or if the engine would have to block, detach pushes the
+// input back and wakes the goroutine, which starts over. If the request was executed but its replies are too long, the
+// goroutine writes them instead (replyOwed). A connection that is closed while busy is detached only after its request
+// completes, because the engine still refers to the session's memory.
+//
+// # Ownership
+//
+// mu guards conns, last, posted and closed. Other goroutines call only attach and post. Everything else belongs to the
+// goroutine in run, which returns a session by sending on attachedConn.detached.
 type eventLoop struct {
 	ctx    context.Context // done when the server closes
 	poller poller.Poller

@@ -1,21 +1,15 @@
-// Package backend decides where the calls of a client run, so that the code above it need not know of shards.
+// Package backend decides where a client's calls run, which hides sharding from the layers above it.
 //
-// A Client has what is kept for one client, and Client.Choose returns the Backend for its next calls:
+// Client holds the per-client state, and Client.Choose selects one of four backends, each in a file of the same name:
 //
-//	local        local.go        The cluster has no shards, and this node executes everything.
-//	redirecting  redirecting.go  The client speaks Redis Cluster, and is sent to the right node with MOVED.
-//	routing      routing.go      The client knows nothing of shards, and package router forwards its calls.
+//	local        The cluster is not sharded, and this node executes everything.
+//	redirecting  The client speaks Redis Cluster, and is sent to the right node with MOVED.
+//	routing      The client is unaware of shards, and package router forwards its calls.
+//	proxied      The client is another shard's router, and is redirected in the router's own protocol.
 //
-// At the other shard, a forwarded call belongs to a proxied client (proxied.go). That is redirected too, but in the
-// router's own protocol.
+// A backend's view of slot ownership is only a hint, because a slot can move while a call waits to be committed. The
+// engine is authoritative: it answers command.Moved without executing the call, and the backend then redirects or
+// reroutes it.
 //
-// No backend can be sure where a slot is, because it may move while a call waits for the log. The engine has the last
-// word. It answers with command.Moved if it has not executed a call, and the call is then redirected or routed.
-//
-//	client.go   Client, and what it needs of a connection
-//	async.go    segments of event loops
-//	sharded.go  what the backends of a sharded cluster have in common
-//	host.go     the client as the router sees it
-//	home.go     changes of users and settings, which all shards share
-//	scripts.go  the scripts that a routed client has sent
+// Home applies changes to the users and settings that all shards share.
 package backend

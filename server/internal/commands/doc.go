@@ -1,8 +1,8 @@
-// Package commands says how the server executes each command. A Table has an Entry for each command.Spec. If the Spec
-// has a Run function, the engine executes it on the keyspace. Otherwise it is a command of the server, and a Handler
-// executes it on one node, in the goroutine of the client.
+// Package commands defines how the server dispatches commands. A Table holds an Entry per command.Spec. If the Spec
+// has a Run function, the engine executes it on the keyspace. Otherwise it is a server command, and a Handler
+// executes it on one node, on the client's goroutine.
 //
-// Handlers come in families, which are the packages below this one:
+// Handlers are grouped into families, one per subpackage:
 //
 //	caching      CLIENT TRACKING, CACHING, GETREDIR, TRACKINGINFO
 //	channels     SUBSCRIBE, PUBLISH, PUBSUB and their variants
@@ -21,11 +21,11 @@
 //	users        ACL
 //	wait         WAIT, WAITAOF
 //
-// A family has a struct Family with the parts of the server that it uses, and a function Register that lists its
+// Each family defines a Family struct that holds its dependencies, and a Register function that lists its
 // commands. It sees the caller as a Client, or as an interface of its own that embeds Client. Only the handlers of
 // transactions are in package server.
 //
-// # Adding a command of the server
+// # Adding a server command
 //
 // A command has a declaration with a gate, and a handler. The example adds CLIENT GETDB.
 //
@@ -56,8 +56,8 @@
 //
 //	func clientGetDB(c Client, _ [][]byte) resp.Reply { return resp.NewInt(int64(c.DB())) }
 //
-// The arity and the rights of the user have been checked by then. Choose Slow if the handler may wait, and AboutNode
-// if the reply depends on the node; properties.go has the others. A handler that needs a part of the server is a
+// Arity and ACL rules are checked before the handler runs. Choose Slow if the handler may wait, and AboutNode
+// if the reply depends on the node; properties.go lists the others. A handler that needs a server component is a
 // method of Family.
 //
 // Then add a line to CHANGELOG.md and a test, for which server/info_test.go is a short model. Its fake engine is at
@@ -66,6 +66,6 @@
 //	make generate                                        writes docs/COMMANDS.md
 //	go test ./server -run TestEveryCommandHasAHandler    fails if the declaration or the handler is missing
 //
-// If the family lacks a part, add a field to its Family, and set it in server/commands.go, which also registers a new
-// family. If it has to know more of the caller, add a method to its Client, and implement it in server/client.go.
+// If the family lacks a dependency, add it to Family and set it in server/commands.go, which also registers a new
+// family. If it needs more client state, add a method to its Client, and implement it in server/client.go.
 package commands

@@ -1,24 +1,17 @@
-// Package execute executes the calls that the server has admitted. It is the only caller of the engine.
+// Package execute runs admitted calls. It is the only package in the server that submits requests to the engine.
 //
-// Every request of every kind of client passes Client.do:
+// Every client request goes through Client.do:
 //
-//	sign     The request gets the version of the users that has permitted its calls.
-//	         A Backend then decides where the calls run. It passes those for this node to Client.Here.
-//	charge   The copies of the writes, and the replies, are charged to the client's account.
-//	execute  The engine executes the request.
-//	repeat   If memory was lacking, the client waits for it. If the users have changed, the calls are checked again.
-//	record   Denials go to ACL LOG. Once the replies are written, Client.Record adds the calls to the statistics.
+//  1. Sign. The request is tagged with the version of the ACL users that authorized it, so that the engine can reject
+//     it if the users have changed since.
+//  2. Place. A Backend decides where the calls run, and passes the local ones to Client.Here.
+//  3. Charge. Memory for copies of the writes and for the replies is charged to the client's account.
+//  4. Execute. The engine runs the request.
+//  5. Retry. If memory ran short, the client waits for it. If the users changed, the calls are authorized again.
 //
-// An event loop must not wait, so it takes the same steps one at a time, and leaves repeating to the client's
-// goroutine.
+// Client.Answer then emits each reply, and Client.Record updates the statistics. An event loop must not block, so it
+// performs the same steps through Async and leaves retries to the client's goroutine.
 //
-//	client.go      Client, and the steps above
-//	segment.go     the calls that are executed together, and their replies
-//	queued.go      the calls of a transaction
-//	handler.go     the requests that handlers, blocking calls and backends make for a call
-//	async.go       the steps for event loops
-//	cache.go       registering reads for CLIENT TRACKING
-//	standalone.go  clients without a connection, such as HTTP requests
-//	engine.go      the engine, and the node's own requests
-//	errors.go      errors as replies
+// Segment batches the calls of a pipeline or transaction. Standalone adapts clients without a connection, such as HTTP
+// requests, and Engine submits the node's own requests.
 package execute

@@ -1,5 +1,4 @@
-// Package syntax has the helpers that the parts of the server share to parse arguments and to report errors in
-// them.
+// Package syntax provides helpers for parsing command arguments and reporting syntax errors.
 package syntax
 
 import (

@@ -1,5 +1,5 @@
-// Package access decides which calls a client may make. Users has the ACL users of the cluster, an Identity is the
-// user as whom one client acts, and Log has the denied calls. The rules themselves are in internal/redis/acl.
+// Package access authenticates clients and authorizes their calls. Users caches the cluster's ACL users, an Identity
+// records which user a client is logged in as, and Log implements ACL LOG. Package acl evaluates the rules.
 package access
 
 import (

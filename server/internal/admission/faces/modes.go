@@ -1,5 +1,5 @@
-// Package faces decides which kind of Redis a client sees: a single server, a Cluster or a Sentinel, of which version,
-// and with which modules.
+// Package emulation determines how the server presents itself to a client: as standalone Redis, Redis Cluster or a
+// Sentinel, and with which Redis version and modules.
 package faces
 
 import "sync/atomic"

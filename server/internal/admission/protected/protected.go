@@ -1,4 +1,4 @@
-// Package protected keeps clients of other machines away from a server that has no password.
+// Package protected implements protected mode, which rejects remote clients while the default user has no password.
 package protected
 
 import (

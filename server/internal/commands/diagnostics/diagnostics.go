@@ -1,5 +1,4 @@
-// Package diagnostics implements MONITOR, SLOWLOG, COMMANDLOG, LATENCY and HOTKEYS, which show what the recorder has
-// observed.
+// Package diagnostics implements MONITOR, SLOWLOG, COMMANDLOG, LATENCY and HOTKEYS on top of package recorder.
 package diagnostics
 
 import (

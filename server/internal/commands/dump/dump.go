@@ -1,5 +1,4 @@
-// Package dump implements the commands that send keys elsewhere in the formats of Redis: SYNC with its relatives, and
-// MIGRATE.
+// Package dump implements the commands that export data in Redis formats: SYNC, PSYNC, REPLCONF and MIGRATE.
 package dump
 
 import (

@@ -1,5 +1,5 @@
-// Package scripts implements the subcommands of SCRIPT and FUNCTION that concern running scripts, and connects
-// scripts to the process.
+// Package scripts implements the SCRIPT and FUNCTION subcommands that inspect or kill running scripts. It also gives
+// the script runtime its clock and logger.
 package scripts
 
 import (

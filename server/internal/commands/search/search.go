@@ -1,4 +1,4 @@
-// Package search implements FT.CURSOR. The engine executes the other commands of search.
+// Package search implements FT.CURSOR. The engine executes the other search commands.
 package search
 
 import (

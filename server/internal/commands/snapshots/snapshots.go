@@ -1,4 +1,4 @@
-// Package snapshots implements SAVE and its relatives. It takes one snapshot at a time.
+// Package snapshots implements SAVE, BGSAVE, BGREWRITEAOF and LASTSAVE. Only one snapshot runs at a time.
 package snapshots
 
 import (

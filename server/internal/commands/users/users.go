@@ -1,5 +1,5 @@
-// Package users implements the subcommands of ACL that concern this node or its files. The subcommands that read and
-// change users are executed by the log.
+// Package users implements the ACL subcommands that are local to a node or its files. The engine executes those that
+// read or change users.
 package users
 
 import (

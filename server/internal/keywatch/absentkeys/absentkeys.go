@@ -1,6 +1,6 @@
-// Package absentkeys finds out whether a key that did not exist when a client watched it (WATCH) has existed
-// since. The log can't tell: a key that was made and deleted again has the same version as one that never
-// was. So the package observes what this node applies, and EXEC lets the node catch up before it asks.
+// Package absentkeys detects the creation of keys that did not exist when they were WATCHed. Comparing versions is not
+// enough, because a key that was created and deleted again looks like one that never existed. The package therefore
+// observes the entries that this node applies, and EXEC waits for the node to catch up before consulting it.
 package absentkeys
 
 import (

@@ -2,7 +2,7 @@ package blocking
 
 import "redoubt/internal/command"
 
-// CountElsewhere makes Keys include those for which a client of this node waits at another shard, until end is called.
+// CountElsewhere includes the keys of a local client that is blocked on another shard in Keys, until end is called.
 func (q *Queues) CountElsewhere(db int, what command.Waiting) (end func()) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -17,7 +17,7 @@ func (q *Queues) CountElsewhere(db int, what command.Waiting) (end func()) {
 	}
 }
 
-// keysElsewhere is Keys for those clients. The caller holds the lock.
+// keysElsewhere counts the keys registered by CountElsewhere. q.mu must be held.
 func (q *Queues) keysElsewhere() (all, deletions int) {
 	type key struct {
 		db   int

@@ -8,12 +8,12 @@ import (
 	"redoubt/internal/system/await"
 )
 
-// announcedBytesMax is the size of the largest call whose client is announced by a broadcast. Larger calls are logged,
-// because a node that loses broadcasts to a full queue disconnects its subscribers.
+// announcedBytesMax limits the size of a call that is announced by broadcast. Larger calls go through the log, because
+// overflowing the broadcast queue would disconnect subscribers.
 const announcedBytesMax = 8 << 10
 
-// looksIdle reports whether the call finds nothing in the state of this node, which may be outdated. It spares a call
-// that finds an element the question to the leader.
+// looksIdle reports whether the call finds nothing in the local, possibly stale, state. Checking locally first avoids a
+// round trip to the leader when an element is available.
 func (w *Waiter) looksIdle(call fsm.Call) bool {
 	if call.Read || callBytes(&call) > announcedBytesMax {
 		return false
@@ -26,10 +26,9 @@ func (w *Waiter) looksIdle(call fsm.Call) bool {
 	return empty
 }
 
-// announce gives a waiter whose call has found nothing a position without a log entry, and tells the other nodes. The
-// position follows all calls in the log up to that state. Among the waiters that have seen the same state, the time of
-// day decides. It is raised above all turns that this node has heard of, so a wrong clock matters only while a
-// broadcast is under way.
+// announce assigns a position to a waiter without writing to the log, and broadcasts it. The waiter sorts after all
+// calls logged up to the state in which it found its keys empty. Wall-clock time breaks ties. That time is raised above
+// every turn heard so far, so clock skew can only reorder waiters whose broadcasts cross.
 func (q *Queues) announce(w *Waiter, at command.Emptiness) {
 	c := &q.cluster
 	c.index, c.turn = max(c.index, at.Index), max(c.turn+1, uint64(q.node.TimeOfDay().UnixMicro()))
@@ -41,11 +40,10 @@ func (q *Queues) announce(w *Waiter, at command.Emptiness) {
 	}
 }
 
-// seenInterval is the minimum time between two requests with the seen-times of consumers, and so about how far these
-// may lag.
+// seenInterval is the minimum interval between writes of consumer seen-times, and so roughly how stale they can be.
 const seenInterval = 2 * time.Second
 
-// noteSeen has logSeen update the seen-time of a consumer, which is all that its call would have changed.
+// noteSeen queues an update of the consumer's seen-time, the only effect that an empty XREADGROUP would have had.
 func (q *Queues) noteSeen(w *Waiter, at int64) {
 	if q.seen == nil {
 		q.seen = map[command.Consumer]int64{}
@@ -61,8 +59,8 @@ func (q *Queues) noteSeen(w *Waiter, at int64) {
 	}
 }
 
-// logSeen logs the seen-times of all consumers together, as long as there are new ones. A time that cannot be logged is
-// dropped, since the next call of its consumer brings a later one.
+// logSeen writes the queued seen-times in batches until none are left. It ignores failures, since the consumer's next
+// call supplies a newer time.
 func (q *Queues) logSeen() {
 	for q.ctx.Err() == nil {
 		q.node.AwaitUnpaused()

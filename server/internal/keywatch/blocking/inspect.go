@@ -27,11 +27,10 @@ func (q *Queues) Waiters(db int, key string) (all []WaiterInfo) {
 	return all
 }
 
-// SetYieldMax sets how long Yield waits at most. Tests of the order of clients raise it, so that a pause of the machine
-// does not change that order.
+// SetYieldMax sets the timeout of Yield. Ordering tests raise it so that a scheduling stall cannot change the order.
 func (q *Queues) SetYieldMax(d time.Duration) { q.yieldMax.Store(int64(d)) }
 
-// LastNumber returns the number of the client that was the last to wait here.
+// LastNumber returns the number assigned to the most recent local waiter.
 func (q *Queues) LastNumber() uint64 {
 	q.mu.Lock()
 	defer q.mu.Unlock()

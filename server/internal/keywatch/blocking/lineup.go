@@ -9,11 +9,9 @@ import (
 	"redoubt/internal/redis/resp"
 )
 
-// A client must not take the elements that are due to clients which were waiting before it came. It lines up behind
-// those without an attempt, and so may wait for keys that are not empty.
 
-// isAwaited reports whether clients wait for a kind of value at the key. Those whose first attempt has yet to be
-// applied do not count, since a new call is concurrent with theirs. They stand at the end of the queue.
+// isAwaited reports whether any client is waiting for this kind of value. It ignores waiters whose first attempt has
+// not been applied yet, since they are concurrent with a new call. Those are always at the tail.
 func (k *queue) isAwaited(kind fsm.Kind) bool {
 	for at := k.waiters.Front(); at != nil; at = at.Next() {
 		w := at.Value.(*Waiter)
@@ -27,8 +25,7 @@ func (k *queue) isAwaited(kind fsm.Kind) bool {
 	return false
 }
 
-// MayTakeAtOnce reports whether a call would overtake nobody if it were attempted without Enter. Readers of streams
-// never line up.
+// MayTakeAtOnce reports whether a call can bypass Enter without overtaking a waiter. Stream readers always can.
 func (q *Queues) MayTakeAtOnce(db int, what command.Waiting) bool {
 	if what.Kind == fsm.Stream {
 		return true
@@ -57,7 +54,7 @@ func (w *Waiter) peekCalls() (calls []fsm.Call, demands []int64) {
 	return calls, demands
 }
 
-// contentOf decodes a reply of PEEK that is no error.
+// contentOf decodes a successful PEEK reply.
 func contentOf(peeked resp.Reply) content {
 	return content{kind: fsm.Kind(peeked.Elems[0].Int), count: peeked.Elems[1].Int}
 }
@@ -81,9 +78,9 @@ func (w *Waiter) wouldFail(peeked resp.Reply) bool {
 	return kind != 0 && kind != w.what.Kind
 }
 
-// findsPlenty reports whether the key from which the call would take has enough for all of its waiters, in the state of
-// this node. Without this exception the workers of a full queue would line up behind each other for ever, at two
-// entries for each job.
+// hasSurplus reports whether, in the local state, the key that the call would pop holds more than enough elements for
+// all its waiters. Without this exception, workers draining a long list would keep lining up behind each other, at a
+// cost of two log entries per job.
 func (w *Waiter) findsPlenty() bool {
 	calls, demands := w.peekCalls()
 	peeked, err := w.queues.readLocally(calls...)
@@ -94,8 +91,8 @@ func (w *Waiter) findsPlenty() bool {
 	return i >= 0 && contentOf(peeked[i]).count > max(inTurnMax, demands[i])
 }
 
-// lineUp replaces the first attempt, and only gives the client its position in the log. An error is still reported at
-// once.
+// lineUp logs the waiter's position in place of a first attempt, which could steal an element from an earlier waiter.
+// The client may thus block on a non-empty key. Errors such as WRONGTYPE are still reported immediately.
 func (w *Waiter) lineUp(call fsm.Call, permitted bool) (reply resp.Reply, waits bool) {
 	q := w.queues
 	calls, _ := w.peekCalls()
@@ -124,8 +121,7 @@ func (w *Waiter) lineUp(call fsm.Call, permitted bool) (reply resp.Reply, waits 
 	return resp.Reply{}, true
 }
 
-// overdueDelayMin is the first interval at which a client looks at its keys after its deadline. Later ones grow to
-// retryDelay.
+// overdueDelayMin is the initial backoff between checks of an overdue waiter's keys. It grows to retryDelay.
 const overdueDelayMin = 2 * time.Millisecond
 
 // timeOut ends a wait whose deadline has passed, provided that the keys have been empty during the call. Otherwise the

@@ -9,8 +9,7 @@ import (
 	"redoubt/internal/command"
 )
 
-// message is what nodes broadcast about their waiters, outside the log. One of its fields is set, or two
-// with Here and with New.
+// message is a broadcast about the sender's waiters. It is one of four kinds: Left, Ask, Here or Wait.
 type message struct {
 	Left uint64   `json:",omitempty"` // the waiter with this number has left
 	Ask  uint64   `json:",omitempty"` // the node with this id has to list its waiters
@@ -31,7 +30,7 @@ type listed struct {
 	Group               []byte
 }
 
-// isValid reports whether there can be such a waiter.
+// isValid reports whether the decoded fields are in range.
 func (l *listed) isValid() bool {
 	return l.Index > 0 && l.DB >= 0 && l.DB < fsm.Databases && l.Kind <= fsm.Stream && l.Takes > 0
 }
@@ -44,8 +43,7 @@ func (q *Queues) broadcast(m message) {
 	q.node.Broadcast(append([]byte{nodeinfo.MessageAboutQueue}, data...))
 }
 
-// Heard takes messages of another node in their order. It ignores those that it can't read: they are of a
-// later version.
+// Heard processes another node's broadcasts in order. It skips undecodable ones, which may come from a newer release.
 func (q *Queues) Heard(from uint64, messages [][]byte) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -127,7 +125,7 @@ func (k *queue) sort() {
 	}
 }
 
-// listedMax is how many waiters one message has.
+// listedMax is the maximum number of waiters per message.
 const listedMax = 64
 
 // list broadcasts the waiters of this node.
@@ -150,7 +148,7 @@ func (q *Queues) list() {
 	}
 }
 
-// describe returns a waiter of this node as a message has it.
+// describe returns the wire form of a local waiter.
 func (w *Waiter) describe() listed {
 	l := listed{
 		Number: w.number,

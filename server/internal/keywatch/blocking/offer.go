@@ -2,25 +2,27 @@ package blocking
 
 import "time"
 
-// The client of another shard waits here through a proxied session, but only its own node, the router, knows whether
-// it is still there. A pop for a router that is frozen or cut off would lose the element. And a router that loses this
-// node could not tell whether the call has popped, so it would have to answer UNCERTAIN to a worker that only waits.
-//
-// The invariant is that each attempt of a routed call needs a fresh permission from its router. The router treats the
-// call as a write only from its permission until the reply or the next Router.Waits. At all other times it may drop
-// the session, and continue the wait at another node.
-//
-//  1. serve finds an element that is due to a routed waiter, and opens an offer instead of attempting the call. The
-//     waiters behind it get their offers too, but none of them is attempted before it.
-//  2. The waiter's session passes the offer on, and blocks until the router accepts it or is gone.
-//  3. The next round of serve attempts the call, or withdraws the offer if the element is no longer there.
-//  4. Unless the call has a reply now, the session tells the router that it waits again.
-//
-// A router that leaves an offer unanswered for turn-grace is unresponsive until it answers. Its waiters keep their
-// places, but get no further offers, and no element is reserved for them. A first attempt needs a permission too, which
-// a busy worker's router sends along with the call.
 
-// Router is the node of another shard whose client waits here. Only the goroutine of the session calls its methods.
+// Router is the node of another shard on whose behalf a proxied session waits here. Only the session's goroutine calls
+// its methods.
+//
+// Only the router knows whether the client is still connected, so popping for a frozen or partitioned router would lose
+// the element. Conversely, a router that loses its connection to this node could not tell whether the call had popped,
+// and would have to return UNCERTAIN to a worker that was merely idle.
+//
+// Each attempt therefore requires fresh permission from the router. The router treats the call as a write in flight
+// only from granting permission until the reply or the next Waits. At any other time it may drop the session and resume
+// the wait on another node.
+//
+//  1. When an element is due to a routed waiter, serve opens an offer instead of attempting the call. Later waiters
+//     also receive offers, but are not attempted ahead of it.
+//  2. The waiter's session sends the offer, and blocks until the router accepts or disconnects.
+//  3. The next round of serve attempts the call, or withdraws the offer if the element is gone.
+//  4. If the call is still unanswered, the session tells the router that it is waiting again.
+//
+// A router that ignores an offer for turn-grace counts as unresponsive until it answers. Its waiters keep their places,
+// but receive no further offers and reserve no elements. The first attempt also requires permission, which the router
+// of a busy worker sends along with the call.
 type Router interface {
 	// ID identifies the node. It is 0 for a node that expects attempts without offers.
 	ID() uint64
@@ -38,7 +40,7 @@ type offer struct {
 	accepted        bool
 }
 
-// isUnresponsive reports whether no client should wait for the node of the waiter.
+// isUnresponsive reports whether w should be skipped because its node or router has stopped answering.
 func (q *Queues) isUnresponsive(w *Waiter) bool {
 	if w.state == remote {
 		return w.node.unresponsive
@@ -79,7 +81,7 @@ func (q *Queues) withdrawOffers(all bool) {
 	}
 }
 
-// passOffer has the router answer an offer, and returns false if the client has gone.
+// passOffer sends an offer to the router and waits for the answer. It returns false if the client has disconnected.
 func (w *Waiter) passOffer(o *offer) bool {
 	q := w.queues
 	var answered, overdue bool
@@ -123,7 +125,7 @@ func (q *Queues) noteLateAnswer(router uint64) {
 	}
 }
 
-// attendRouter keeps the router informed until there is nothing to tell it. It returns false if the client has gone.
+// updateRouter sends pending offers and wait notices to the router. It returns false if the client has disconnected.
 func (w *Waiter) attendRouter() bool {
 	for q := w.queues; w.router != nil; {
 		q.mu.Lock()

@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// pausesMax is how often one pipeline pauses. Each pause takes two rounds through the log, and workers that come
-	// back at once would otherwise make a pipeline as slow as single calls.
+	// pausesMax limits the pauses per pipeline. Each costs two commit rounds, so workers that block again immediately
+	// would otherwise make a pipeline as slow as separate calls.
 	pausesMax = 8
 	// pauseMax bounds a pause. Only the client of a node that is frozen, or under CLIENT PAUSE, takes that long.
 	pauseMax = time.Second
@@ -20,15 +20,16 @@ const (
 	pauseInterval = time.Millisecond
 )
 
-// Pipeline lets waiters take what a pipeline adds to their keys before the same pipeline removes it, as in RPUSH and
-// DEL. Redis serves waiters after each call. The zero value is for a new pipeline.
+// Pipeline tracks the points at which a client's pipeline must pause for waiters. Redis serves waiters after each
+// command, so they receive the element of an RPUSH even if a DEL follows. If both commands shared a log entry, waiters
+// would never see it. The zero value is ready for a new pipeline.
 type Pipeline struct {
 	pauses int
 	fed    map[*queue]bool // the queues whose waiters are served before the next request
 }
 
-// Cut returns how many of the calls may be executed as one request. If that is not all of them, Pause has to follow the
-// request.
+// Split returns how many of the calls can share one request. If it returns fewer than all, the caller must call Pause
+// after executing them.
 func (p *Pipeline) Cut(q *Queues, calls []fsm.Call, specOf func(call int) *command.Spec) int {
 	if len(calls) < 2 || q.keys.Load() == 0 || p.pauses == pausesMax {
 		return len(calls)
@@ -69,7 +70,7 @@ func (q *Queues) find(db int, key []byte) *queue {
 	return q.queues[db][string(key)]
 }
 
-// Pause waits until the waiters for whom the last request was cut have taken what they can.
+// Pause waits until the waiters that caused the last Split have taken what they can.
 func (p *Pipeline) Pause(ctx context.Context, q *Queues) {
 	if p.fed == nil {
 		return
@@ -89,7 +90,7 @@ func (p *Pipeline) Pause(ctx context.Context, q *Queues) {
 	}
 }
 
-// alert returns the clients that wait for what the key of a queue holds, and has those of XREAD read again.
+// alert returns the waiters that match the key's current type, and wakes the XREAD clients among them.
 func (q *Queues) alert(k *queue) (waiters []*Waiter) {
 	found, err := q.peek([]*queue{k}, [][]string{nil})
 	if err != nil {

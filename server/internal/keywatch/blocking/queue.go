@@ -1,21 +1,5 @@
-// Package blocking serves the clients that wait for a key: BLPOP and its relatives, XREAD and XREADGROUP with
-// BLOCK.
-//
-// A client of this node goes through these steps, all in the goroutine of its session (waiter.go):
-//
-//	Queues.Enter    puts it into the queue of each key, before the first attempt, so that it misses no change
-//	Waiter.Start    attempts the call, or only takes its place if the elements are due to others (lineup.go), or if
-//	                a read shows that there is nothing to take (idle.go)
-//	Waiter.Await    sleeps until there is a reply
-//
-// Queues.Applied learns from the log which keys have changed. For these, the goroutine of serve (serve.go)
-// looks up how many elements there are, attempts the calls of as many waiters together, and wakes those that
-// got a reply. An element leaves its key only in the log, and only for a client that is there when the
-// attempt is proposed.
-//
-// Clients of other nodes stand in the same queues, in the order of the log (remote.go). Their nodes attempt
-// their calls. The calls of clients of other shards are attempted only with the permission of their nodes (offer.go).
-// docs/adr/0019-wait-queue.md has the reasons.
+// Package blocking implements the wait queues behind BLPOP and the other blocking pops, and behind XREAD and XREADGROUP
+// with BLOCK. The comment on Queues describes the protocol; docs/adr/0019-wait-queue.md gives the design rationale.
 package blocking
 
 import (
@@ -38,7 +22,7 @@ import (
 	"redoubt/server/internal/socket/connection"
 )
 
-// Node is what the queues need of the node that they belong to.
+// Node is the queues' interface to the local node.
 type Node interface {
 	// Execute hands a request to the engine and returns one reply for each call.
 	Execute(req *fsm.Request) ([]resp.Reply, error)
@@ -49,14 +33,14 @@ type Node interface {
 	AwaitUnpaused()
 	// CurrentUsers returns the users that calls are checked against.
 	CurrentUsers() *acl.Users
-	// View, Members, Broadcast and TimeOfDay are those of the engine.
+	// These methods are documented in server.Engine.
 	View() nodeinfo.View
 	Members() []nodeinfo.Member
 	Broadcast(message []byte)
 	TimeOfDay() time.Time
 }
 
-// Client is a client of this node with its call.
+// Client is a local client that is executing a blocking call.
 type Client interface {
 	// ID is how fsm.Changed names the client.
 	ID() uint64
@@ -72,7 +56,59 @@ type Client interface {
 	Refusal(call fsm.Call, now *acl.Users) resp.Reply
 }
 
-// Queues has the clients that wait for keys.
+// Queues holds a FIFO queue of blocked clients (waiters) for each key.
+//
+// # Problem
+//
+// Redis serves a blocked client as part of the command that pushes the element. A replicated state machine cannot do
+// that: only one node knows whether the client is still connected, and an element popped for a dead client is lost.
+// Waiting therefore happens outside the state machine. Each node watches the entries that it applies, and when an
+// element is due to one of its own clients, proposes an attempt: a non-blocking form of the client's command. For
+// fairness, each node also tracks the waiters of all other nodes and lets earlier ones go first.
+//
+// # Invariants
+//
+//   - Only a log entry removes an element. The queues merely decide whose call is attempted next, so stale queue state
+//     can cause an unfair or empty attempt, but cannot deliver an element twice.
+//   - A waiter is enqueued before it first looks at its keys, so it cannot miss a wake-up.
+//   - A waiter has at most one attempt in flight. A timeout or CLIENT UNBLOCK during an attempt takes effect only if
+//     the attempt finds nothing.
+//   - A call times out only if its keys were empty at some point during the call, which keeps the null reply
+//     linearizable.
+//
+// # A BLPOP through a follower
+//
+// The steps are the same on the leader, minus the network hops. The client stays on its node throughout.
+//
+//  1. session.blockOn in package server calls Enter, and then Waiter.Start.
+//  2. If the list looks empty locally, Start confirms that with a linearizable read and broadcasts the waiter's
+//     position, so an idle worker writes nothing to the log. If earlier waiters are entitled to the elements, Start
+//     logs only a position (lineUp). Otherwise it makes a first attempt, and returns at once if that succeeds.
+//  3. The session parks in Waiter.Await.
+//  4. Some client's RPUSH commits. When the follower applies it, Applied schedules the key's queue and starts serve.
+//  5. serve reads the list's length from local state and assigns the elements to waiters in queue order, leaving alone
+//     those that are due to remote waiters.
+//  6. attemptBatch submits the chosen calls as one request, which the engine forwards to the leader like any write.
+//  7. Every node applies that entry and pops the element. The follower wakes the session with the reply, and the other
+//     nodes remove the waiter from their queues. If another client got there first, the waiter keeps its place.
+//
+// XREAD consumes nothing and needs no turn: step 5 just wakes the session, which repeats the read. For a client of
+// another shard, step 6 requires permission from the client's node: see Router.
+//
+// # Failures
+//
+//   - If an attempt was certainly not executed, for example during an election, serve retries it. Any other error,
+//     including an uncertain outcome, goes to the client.
+//   - If a node does not serve its waiter within turn-grace, the other nodes skip its waiters until it logs or
+//     announces another call (startGrace).
+//   - After lost broadcasts or a snapshot, a node asks its peers to list their waiters again (askStale).
+//   - If a client disconnects after its attempt was proposed, the element is lost, as when a Redis reply is in transit.
+//
+// # Ownership
+//
+// Queues.mu guards all queues, waiters and offers. The apply path takes it in Applied, so it must never be held across
+// a request to the engine. Enter, Start and Await run on the session's goroutine. At most one goroutine runs serve; it
+// starts on demand and exits when no queue is scheduled.
 type Queues struct {
 	node   Node
 	nodeID uint64
@@ -92,7 +128,7 @@ type Queues struct {
 	changed []*queue // to be examined by serve, in this order
 	serving bool     // serve is running
 	closed  bool
-	// elsewhere has the waits of CountElsewhere, with their databases.
+	// elsewhere maps the waits registered by CountElsewhere to their databases.
 	elsewhere map[*command.Waiting]int
 	rounds    uint64 // the number of the latest round of serve
 	offers    map[*Waiter]*offer
@@ -100,16 +136,16 @@ type Queues struct {
 
 	// producers are clients whose writes have made keys ready: see Yield.
 	producers map[uint64]producer
-	// This round moves an element to a key that others wait for, so its producers wait for another round.
+	// chained is set if this round moves an element to another awaited key, so producers must wait one more round.
 	chained bool
 	round   chan struct{} // closed when the next round of serve begins, or serve ends
 	// targets counts the waiters of this node that move their elements to a key, in any database.
 	targets map[string]int
-	// seen has the seen-times of consumers that have yet to be logged. It is nil unless logSeen is running.
+	// seen holds consumer seen-times that have not been logged yet. It is nil unless logSeen is running.
 	seen map[command.Consumer]int64
 }
 
-// queue has the waiters of a key, first come, first served.
+// queue holds the local and remote waiters of one key, ordered by position.
 type queue struct {
 	db       int
 	key      string
@@ -160,7 +196,7 @@ func (q *Queues) close() {
 	}
 }
 
-// Closed reports whether the node stops, so that no client may wait.
+// Closed reports whether the node is stopping, in which case no client may block.
 func (q *Queues) Closed() bool { return q.ctx.Err() != nil }
 
 // finishAll answers all waiters of a queue whose calls are not being attempted.
@@ -186,13 +222,13 @@ func (q *Queues) dismiss(k *queue, reply resp.Reply) {
 	q.finishAll(k, reply)
 }
 
-// Count returns how many clients of this node stand in queues.
+// Count returns the number of local waiters.
 func (q *Queues) Count() int64 { return q.count.Load() }
 
-// AnyWaiters reports whether clients of any node stand in queues.
+// AnyWaiters reports whether there are any waiters, local or remote.
 func (q *Queues) AnyWaiters() bool { return q.keys.Load() > 0 }
 
-// Attempting reports whether calls of waiters may be executed at the moment.
+// Attempting reports whether serve may have attempts in flight.
 func (q *Queues) Attempting() bool { return q.attempts.Load() }
 
 // Keys counts the keys that clients of this node wait for, and those whose deletion they wait for as well.
@@ -358,7 +394,7 @@ func (q *Queues) scheduleDB(db int) {
 	}
 }
 
-// Applied learns which keys the log has changed, and which clients wait at which nodes.
+// Applied updates the queues from the effects of applied entries, and schedules those whose keys have changed.
 func (q *Queues) Applied(e *fsm.Effects) {
 	if q.count.Load() == 0 && len(e.Waits) == 0 {
 		return
@@ -392,7 +428,7 @@ func (q *Queues) Applied(e *fsm.Effects) {
 	}
 }
 
-// Skipped learns that any key may have changed.
+// Skipped reschedules all queues after a snapshot, which may have changed any key.
 func (q *Queues) Skipped() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -405,8 +441,8 @@ func (q *Queues) Skipped() {
 // yieldMaxDefault limits how long Yield waits.
 const yieldMaxDefault = 50 * time.Millisecond
 
-// producer says what the next call of a client waits for: the end of a round of serve, and of the offers up to that
-// round in one queue. A nil queue stands for all.
+// producer is a client whose write may have unblocked waiters. Its next call is delayed until the given round of serve
+// has finished and the queue's offers up to that round are closed. A nil queue means all queues.
 type producer struct {
 	round uint64
 	queue *queue
@@ -459,9 +495,8 @@ func (q *Queues) MustYield(client uint64) bool {
 	return q.producers[client].round > 0
 }
 
-// Yield briefly delays the next call of a client if MustYield is true. Redis serves the waiting clients before it
-// executes any other call. Redoubt normally serves them before the next call of the client that has written. Yield
-// calls flush before it waits.
+// Yield briefly delays a client's next call while MustYield is true, calling flush first. Redis serves waiters before
+// any other command; Yield approximates that by serving them before the producer's own next command.
 func (q *Queues) Yield(ctx context.Context, client uint64, flush func()) {
 	var end <-chan time.Time
 	for {

@@ -22,25 +22,22 @@ const GraceDefault = 100 * time.Millisecond
 func (q *Queues) SetGrace(d time.Duration) { q.grace.Store(int64(d)) }
 
 const (
-	// askInterval is how often a node is asked again for its waiters. After asksMax questions without an
-	// answer, the waiters that it had at the first one are dropped. A node that has just started needs that
-	// time until it is connected with all others.
+	// askInterval is the interval between requests for a node's waiter list. After asksMax unanswered requests, the
+	// waiters known at the time of the first are dropped. The delay lets a restarted node connect to its peers.
 	askInterval = 250 * time.Millisecond
 	asksMax     = 4
-	// departedMax is how many clients of another node are remembered that wait no more.
+	// departedMax limits the size of remoteNode.departed.
 	departedMax = 1 << 14
 )
 
-// cluster puts the waiters of all nodes into one order. The order is not part of the replicated state. Every node
-// derives it from the log, which records each call that was attempted, and from the messages in which nodes report
-// clients that have begun to wait without an attempt, or have left without a reply from the log. The order only decides
-// whose call is attempted next. If it is wrong, a call is attempted out of turn or finds nothing, but the log alone
-// decides what a call takes. The lock of Queues guards it.
+// cluster orders the waiters of all nodes. The order is not replicated state. Each node derives it from the log, which
+// records every attempt, and from broadcasts about clients that started or stopped waiting without a log entry. Nodes
+// may disagree, which only affects fairness. Queues.mu guards all fields.
 type cluster struct {
 	own        map[uint64]*Waiter // of this node, by number
 	lastNumber uint64
 	nodes      map[uint64]*remoteNode
-	// Of the last entry with the call of a waiter, or of the last position that this node has announced.
+	// index is the log index of the latest waiter's call, or of the latest position announced by this node.
 	index   uint64
 	turn    uint64 // the highest that any node has announced: see announce
 	asked   bool   // the other nodes were asked since a client began to wait here
@@ -52,7 +49,7 @@ type cluster struct {
 type remoteNode struct {
 	id      uint64
 	waiters map[uint64]*Waiter // by number
-	// numbers of clients that wait no more; the log or a broadcast may yet say that they wait
+	// departed holds the numbers of waiters that have left, so that a late entry or broadcast cannot revive them.
 	departed map[uint64]bool
 	newest   uint64 // the highest index in the position of a waiter that it has broadcast
 	listed   uint64 // the log index of its last list of waiters
@@ -65,8 +62,8 @@ type remoteNode struct {
 	unresponsive bool
 }
 
-// position is where the log has the first call of a waiter: the entry, and the call in it. Index 0: nowhere
-// yet. For a call that was not logged, see announce.
+// position orders waiters by the log index of their first call and its offset within the entry. Index 0 means not
+// assigned yet. See announce for calls that are not logged.
 type position struct{ index, turn uint64 }
 
 func (p position) compare(o position) int {
@@ -97,7 +94,7 @@ func (q *Queues) remoteNode(id uint64) *remoteNode {
 	return n
 }
 
-// noteWait learns from the log that a client waits, or was answered.
+// noteWait processes a log event saying that a client is waiting or has been served.
 func (q *Queues) noteWait(e *fsm.WaitEvent) {
 	q.cluster.index = max(q.cluster.index, e.Index)
 	if e.Node == q.nodeID {
@@ -219,8 +216,8 @@ func (q *Queues) startGrace(k *queue, w *Waiter) {
 	})
 }
 
-// probe returns a call that goes through the log and changes nothing. It is nil if no client of this node
-// waits for the other one any more.
+// probe returns a no-op write with which to test that the log is making progress, or nil if no local client is
+// currently waiting behind w.
 func (q *Queues) probe(k *queue, w *Waiter) *fsm.Call {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -256,7 +253,7 @@ func (q *Queues) drop(n *remoteNode, gone func(*Waiter) bool) {
 	clear(n.departed)
 }
 
-// doubt notes that the waiters which a node had at an index may be gone.
+// markStale records that the node's waiters up to index may have left unnoticed.
 func (n *remoteNode) doubt(index uint64) {
 	n.stale = true
 	n.doubted = max(n.doubted, index, n.newest)
@@ -264,8 +261,8 @@ func (n *remoteNode) doubt(index uint64) {
 
 func (n *remoteNode) isDoubted(w *Waiter) bool { return w.position.index <= n.doubted }
 
-// Lost learns that messages of another node were lost, because it is silent, has restarted, or sent too many.
-// Its waiters stay in their queues. If it is dead, startGrace finds out.
+// Lost resynchronizes with a node whose broadcasts were lost to silence, a restart or an overflow. Its waiters keep
+// their places for now; startGrace detects if the node is dead.
 func (q *Queues) Lost(id uint64) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

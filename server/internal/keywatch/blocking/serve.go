@@ -13,8 +13,8 @@ import (
 	"redoubt/internal/system/await"
 )
 
-// serve attempts the calls of waiters as long as there are queues whose keys have changed. Only one goroutine
-// runs it. What changes while a request of it is in progress is collected for the next round.
+// serve runs rounds of attempts until no queue is scheduled. Changes that arrive while a request is in flight are
+// batched into the next round. At most one goroutine runs it.
 func (q *Queues) serve() {
 	for {
 		q.attempts.Store(false)
@@ -89,7 +89,7 @@ type content struct {
 	kind   fsm.Kind
 	count  int64            // elements of a list or a sorted set
 	groups map[string]int64 // new entries that no waiter has been chosen for: see command.PeekCall
-	// released has the groups with an entry that XNACK has released, until a waiter has been chosen to claim it.
+	// released marks the groups with an entry released by XNACK, until a waiter is chosen to claim it.
 	released map[string]bool
 }
 
@@ -160,10 +160,9 @@ func (q *Queues) groupsOf(queues []*queue) [][]string {
 }
 
 const (
-	// inTurnMax is the largest number of elements that are handed out in strict order when the waiters are on
-	// several nodes, so that the first gets the first element. Each change of nodes then takes a round
-	// through the log. With more elements, the calls of as many waiters are attempted at once. They all get
-	// one, but which one depends on whose request is first in the log.
+	// inTurnMax is the largest number of elements that are handed out in strict order across nodes. Strict order costs
+	// a commit round whenever the next waiter is on a different node. Above the limit, nodes attempt their calls
+	// concurrently: the same waiters are served, but log order decides who gets which element.
 	inTurnMax = 32
 	// batchCallsMax and batchBytesMax limit the calls that are attempted in one request.
 	batchCallsMax = 4096
@@ -193,7 +192,8 @@ type batch struct {
 	bytes   int
 }
 
-// addFrom adds waiters of one queue. It returns the first waiter of another node that something is left for.
+// addFrom adds the local waiters of k whose turn has come. It returns the first remote waiter for which it reserved an
+// element.
 func (b *batch) addFrom(k *queue, c *content) (first *Waiter) {
 	q := b.queues
 	k.examined = q.rounds
@@ -277,8 +277,8 @@ func callBytes(c *fsm.Call) (bytes int) {
 	return bytes
 }
 
-// attemptBatch executes the calls of waiters in one request, so that they take their elements at one place in the
-// log. An error means that a later attempt may succeed where nothing was taken.
+// attemptBatch executes the waiters' calls as one request and delivers the replies. It returns only retryable errors;
+// other errors become replies.
 func (q *Queues) attemptBatch(batch []*Waiter) error {
 	users := q.node.CurrentUsers()
 	batch = q.refuse(batch, users)
@@ -290,7 +290,7 @@ func (q *Queues) attemptBatch(batch []*Waiter) error {
 		req.Calls[i] = w.call
 	}
 	req.Abandoned = func() bool { return slices.ContainsFunc(batch, (*Waiter).isOver) }
-	// large replies then end the request early: see fsm.Request.LeaveRest
+	// Setting Room lets large replies end the request early: see fsm.Request.LeaveRest.
 	req.Room = func(_, _ int64) bool { return true }
 	if len(batch) == 1 {
 		req.Client, req.NoTouch = batch[0].client.ID(), batch[0].client.NoTouch()
@@ -331,10 +331,10 @@ func (q *Queues) attemptBatch(batch []*Waiter) error {
 	return nil
 }
 
-// isOver says that the call must not be logged any more, so the remaining waiters have to be attempted again.
+// isOver reports whether the call must no longer be proposed. The rest of its batch is then retried without it.
 func (w *Waiter) isOver() bool { return w.over.Load() }
 
-// refuse answers the waiters that may not make their calls any more, and returns the others.
+// refuse fails the waiters whose ACL permissions were revoked, and returns the rest.
 func (q *Queues) refuse(batch []*Waiter, users *acl.Users) []*Waiter {
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -14,8 +14,7 @@ import (
 	"redoubt/server/internal/socket/connection"
 )
 
-// Waiter is a client that waits, of this node or of another one. The first group of fields never changes; the
-// lock of Queues guards the others.
+// Waiter is a blocked client, local or remote. The first group of fields is immutable; Queues.mu guards the others.
 type Waiter struct {
 	queues   *Queues
 	client   Client // nil if the client belongs to another node
@@ -68,11 +67,11 @@ const (
 // TimedOut is the reply to a client whose wait has timed out.
 var TimedOut = resp.NilArray
 
-// Stopped ends a wait at a node that stops. The call has taken nothing.
+// Stopped is the reply to a waiter whose node is stopping. The call has consumed nothing.
 var Stopped = nodeinfo.ErrorReply(nodeinfo.ErrClosed)
 
-// Start answers the call, or reports that the client has to wait: see Await. busy says that the call is likely to find
-// an element, so that a read before the attempt would be wasted, and that its router has permitted that attempt.
+// Start either answers the call or reports that the caller must Await it. If busy is set, the call is expected to find
+// an element, so Start skips the preliminary read, and the router (if any) has already permitted one attempt.
 func (w *Waiter) Start(call fsm.Call, busy bool) (reply resp.Reply, waits bool) {
 	if !call.Read {
 		call = command.TryCall(call, w.queues.nodeID, w.number)
@@ -105,8 +104,8 @@ func (w *Waiter) leaveWith(reply resp.Reply) resp.Reply {
 	return reply
 }
 
-// startIdle replaces the first attempt if a linearizable read has found nothing. A null reply after a timeout takes
-// effect at that read.
+// startIdle starts waiting without an attempt, after a linearizable read found the keys empty. If the call times out,
+// that read is its linearization point.
 func (w *Waiter) startIdle(call fsm.Call, at command.Emptiness) {
 	q := w.queues
 	q.mu.Lock()
@@ -244,8 +243,7 @@ func sooner(a, b time.Time) time.Time {
 	return a
 }
 
-// readAgain repeats an XREAD. It takes nothing from its streams, so its session does that by itself. The
-// result is false when the call could not be executed.
+// readAgain repeats an XREAD on the session's goroutine. It returns false after a retryable error.
 func (w *Waiter) readAgain() bool {
 	replies, err := w.client.Execute(w.call)
 	q := w.queues
@@ -298,7 +296,7 @@ func (w *Waiter) abandon() {
 	}
 }
 
-// Refused reports whether the reply says that the client may not make the call any more.
+// Refused reports whether the wait ended because the user lost permission for the call.
 func (w *Waiter) Refused() bool { return w.refused }
 
 // retryDelay is the backoff after an attempt that could not be executed.
@@ -351,7 +349,7 @@ func (w *Waiter) nextClaim() time.Time {
 	return at
 }
 
-// claim has serve attempt the call.
+// claim schedules an attempt, and returns when to check again.
 func (w *Waiter) claim() time.Time {
 	q := w.queues
 	q.mu.Lock()

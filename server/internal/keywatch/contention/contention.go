@@ -1,11 +1,11 @@
-// Package contention lets clients take turns at keys on which optimistic transactions conflict.
+// Package contention prevents starvation among optimistic transactions that compete for a key.
 //
-// The client with the shortest time between WATCH and EXEC wins every race, and that is always a client of the leader.
-// So a key counts as contended on all nodes after a transaction that would have written it has failed. A WATCH of such
-// a key then waits until the leader grants it a turn, which lasts until the client stops watching.
+// The client with the shortest delay between WATCH and EXEC wins every race, which favours clients of the leader. Once
+// a transaction fails on a key that it would have written, all nodes therefore treat the key as contended. A WATCH on a
+// contended key waits for the leader to grant it a turn, which lasts until the client stops watching.
 //
-// Turns only delay WATCH, and EXEC compares versions as always. A lost message, a new leader or a client that overstays
-// therefore costs a bounded wait or a failed transaction, and never correctness. See ADR 32.
+// Turns only delay WATCH; EXEC still compares versions. A lost message, a leader change or a client that holds its turn
+// too long can cause a bounded wait or a failed transaction, but cannot affect correctness. See ADR 32.
 package contention
 
 import (

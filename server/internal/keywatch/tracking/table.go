@@ -1,17 +1,14 @@
-// Package tracking is client-side caching: a Table knows which keys clients may have in their caches, and
-// tells the clients when those keys change. As in Redis, keys of different databases are not told apart.
+// Package tracking implements client-side caching (CLIENT TRACKING). A Table records which keys each client may have
+// cached, and sends invalidations when they change. As in Redis, it does not distinguish between databases.
 //
-// What a client keeps is right as long as three rules hold:
-//   - A key is registered before it is read (Begin), so that a change which the read does not see comes after
-//     the registration.
-//   - Applied announces every change on this node, in the order of the log, before any client gets an answer
-//     to it.
-//   - The invalidation of a reply comes after that reply. While replies of a client have yet to be sent,
-//     invalidations of what they are about are held back, and Settle sends them.
+// Three rules keep client caches coherent:
+//   - Begin registers a key before it is read, so any change that the read misses triggers an invalidation.
+//   - Applied invalidates changed keys in log order, before this node replies to the write.
+//   - An invalidation never overtakes the reply that it invalidates. It is held back until the reply has been sent, and
+//     Settle then releases it.
 //
-// A node that is cut off applies nothing, so it has nothing to announce. When its state may be older than
-// MaxLag, the table therefore tells all clients to empty their caches, and invalidates whatever they read
-// meanwhile right after each reply.
+// A partitioned node applies no entries, and so would never invalidate anything. When its state may be older than
+// MaxLag, the table tells all clients to flush their caches, and invalidates each further read right after its reply.
 package tracking
 
 import (

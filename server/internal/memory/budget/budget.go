@@ -1,5 +1,5 @@
-// Package budget sizes the memory and the file descriptors that all clients of a server share, and charges new
-// connections to them.
+// Package budget sizes the memory and file descriptor budgets shared by all clients, and charges new connections
+// against them.
 package budget
 
 import (

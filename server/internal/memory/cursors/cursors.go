@@ -1,4 +1,4 @@
-// Package cursors keeps the aggregations that clients read in pages.
+// Package cursors stores the open FT.AGGREGATE cursors that clients page through with FT.CURSOR.
 package cursors
 
 import (

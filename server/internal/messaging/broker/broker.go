@@ -1,4 +1,4 @@
-// Package broker joins the subscriptions of package pubsub to the connections of this node and to the other nodes.
+// Package broker connects the subscription tables of package pubsub to client connections and to the other nodes.
 package broker
 
 import (
@@ -12,7 +12,7 @@ import (
 	"redoubt/server/internal/messaging/pubsub"
 )
 
-// Broker takes published messages to the subscribers of all nodes. Messages bypass the log: see ADR 16.
+// Broker delivers published messages to the subscribers on all nodes. Most messages bypass the log: see ADR 16.
 type Broker struct {
 	Local  *pubsub.Subscriptions // of the clients on data ports
 	events *pubsub.Subscriptions // of the clients on Sentinel ports, who get Sentinel events and nothing else
@@ -90,8 +90,8 @@ func (b *Broker) PublishEvent(event, text string) {
 	}
 }
 
-// CountLogged turns the engine's reply to a logged message into the count of its receivers. Another shard has done so
-// itself.
+// CountLogged replaces the engine's OK for a logged message with its receiver count. A reply from another shard already
+// contains the count.
 func (b *Broker) CountLogged(m fsm.Message, reply resp.Reply) resp.Reply {
 	if reply.Kind != resp.OK.Kind {
 		return reply

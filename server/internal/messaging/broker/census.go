@@ -28,7 +28,7 @@ func (s censusSource) Names(kind census.Kind, pattern string) []string {
 		relay.CallAll(s.ctx, s.engine, s.Nodes(), relay.Client{Plain: true}, args))
 }
 
-// Census returns what scripts know of subscribers. It asks the other nodes until ctx is done.
+// SubscriberCounts returns the source of subscriber counts for scripts. ctx bounds its requests to other nodes.
 func (b *Broker) Census(ctx context.Context, engine relay.Engine) census.Source {
 	return censusSource{
 		Remote: b.Remote,

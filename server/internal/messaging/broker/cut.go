@@ -6,13 +6,13 @@ import (
 	"redoubt/server/internal/messaging/pubsub"
 )
 
-// cutTimeout is how long a cut may take. The client waits meanwhile.
+// pollTimeout bounds Quiesce and AwaitPosition, during which a client is kept waiting.
 const cutTimeout = 2 * time.Second
 
-// cutInterval is the pause between two attempts to make or to reach a cut.
+// pollInterval is the delay between their attempts.
 const cutInterval = time.Millisecond
 
-// pollCut reports whether an attempt succeeds within cutTimeout.
+// poll retries attempt, and reports whether it succeeded within pollTimeout.
 func pollCut(attempt func() bool) bool {
 	for begun := time.Now(); !attempt(); time.Sleep(cutInterval) {
 		if time.Since(begun) > cutTimeout {
@@ -22,7 +22,7 @@ func pollCut(attempt func() bool) bool {
 	return true
 }
 
-// AtCut calls do between two messages, and reports whether it has.
+// Quiesce calls do with the current position while no delivery is in progress. It returns false on timeout.
 func (b *Broker) AtCut(do func(pubsub.Cut)) bool {
 	return pollCut(func() bool {
 		b.publishing.Lock() // of many publishers, one would always be under way
@@ -31,8 +31,8 @@ func (b *Broker) AtCut(do func(pubsub.Cut)) bool {
 	})
 }
 
-// EndAtCut ends the subscriptions, and returns up to where the client has its messages. It ends the session if that is
-// unknown.
+// EndAtPosition cancels the client's subscriptions, and returns the position up to which it has been sent messages. It
+// kills the connection if that position cannot be determined.
 func (s *Client) EndAtCut() (delivered pubsub.Cut) {
 	ended := s.broker.AtCut(func(now pubsub.Cut) {
 		s.All.UnsubscribeAll(&s.Subscriber)
@@ -44,7 +44,8 @@ func (s *Client) EndAtCut() (delivered pubsub.Cut) {
 	return delivered
 }
 
-// AwaitCut reports whether this node has delivered in time what the other nodes published before a cut.
+// AwaitPosition waits until this node has delivered the other nodes' messages up to a position. It returns false on
+// timeout.
 func (b *Broker) AwaitCut(others []uint64, cut pubsub.Cut) bool {
 	return pollCut(func() bool { return b.Feed.HasHeard(others, cut) })
 }

@@ -10,12 +10,12 @@ import (
 	"redoubt/server/internal/remote/relay"
 )
 
-// VerbComplete is a verb of relay.ControlCommand. It passes a read barrier, and returns 1 if pubsub.Feed.HasHadNone
-// holds for the subscriptions of the session, and otherwise 0. Given an index, it instead returns whether that is the
-// LastMessage of the shard.
+// VerbComplete is a verb of relay.ControlCommand that checks for missed messages, after a read barrier. Without an
+// argument, it returns 1 if pubsub.Feed.NoneMatched holds for the session's subscriptions. Given an index, it returns 1
+// if that is the shard's LastMessage. Otherwise it returns 0.
 const VerbComplete = "COMPLETE"
 
-// HeadStart is how long a new shard delays PUBLISH, so that the subscribers of the others come first.
+// HeadStart is how long a new shard delays PUBLISH to let existing subscribers extend their mirrors to it.
 const HeadStart = 3 * time.Second
 
 var (
@@ -23,9 +23,8 @@ var (
 	errTooFew = errors.New("too few voters have answered")
 )
 
-// Extend subscribes at the shards that have joined since Open. The client is disconnected unless a majority of each
-// confirms afterwards that it has had no message for the client yet, or the client can do with a gap there. Any
-// goroutine may call it.
+// Extend subscribes on the shards that have joined since Open. It disconnects the client unless a majority of each new
+// shard confirms that nothing was missed, or the client tolerates a gap there. Any goroutine may call it.
 func (m *Mirror) Extend() {
 	m.changing.Lock()
 	defer m.changing.Unlock()

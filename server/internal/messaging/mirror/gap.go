@@ -13,21 +13,22 @@ import (
 	"redoubt/server/internal/messaging/pubsub"
 )
 
-// A subscriber should outlive a cache shard, but must not miss a message unawares. A shard with HomeChannels forwards
-// PUBLISH, so its only plain messages are keyspace events and those of scripts and transactions. It stores the index of
-// the last entry with one of the latter, its LastMessage. A client that needs neither its events nor its shard channels
-// can therefore do without its team for a while, and find out later whether that was safe:
+// The outage of a cache shard should not disconnect every subscriber in the cluster. A shard with HomeChannels forwards
+// PUBLISH to the home shard, so apart from shard channels it only emits keyspace events and the messages of scripts and
+// transactions. It records the log index of the latest such script or transaction as LastMessage. A client that needs
+// neither events nor shard channels can therefore tolerate a gap, and verify afterwards that it missed nothing:
 //
-//  1. The team keeps a mark: a LastMessage up to which the client lacks nothing. It starts with the shard's report,
-//     which is older than any subscription, and follows the seals that the lead gets (pubsub.Feed.Seal).
-//  2. A gap begins when the team is lost, or is ended because it holds up the client.
-//  3. When the shard answers again, a new team subscribes and passes a read barrier. If LastMessage equals the mark,
-//     the team opens. Otherwise the client is disconnected, before it has got any later message of that shard.
+//  1. Each group tracks a watermark, the LastMessage up to which the client is complete. It starts from the shard's
+//     report, which predates the subscriptions, and advances with each pubsub.Feed.Seal that the primary receives.
+//  2. A gap begins when the group is lost, or is closed for stalling the client.
+//  3. Once the shard responds again, a new group subscribes and passes a read barrier. If LastMessage equals the
+//     watermark, delivery resumes. Otherwise the client is disconnected before it sees any later message from the
+//     shard.
 //
-// A mark that lags costs a needless disconnect, never a message.
+// A stale watermark can cause a needless disconnect, but never a silent loss.
 
-// How long a client waits for a team that it can do without. At a shard that logs messages, a gap would probably
-// disconnect it, so it waits out the failure of one node.
+// These timeouts limit how long a client waits for a group before it accepts a gap. If the shard has logged messages, a
+// gap would probably end in a disconnect, so busyWait is long enough to ride out a node failure.
 const (
 	quietWait = patience / 2
 	busyWait  = 3 * patience
@@ -38,7 +39,7 @@ func isOptional(v *shard.View, id shard.ID) bool {
 	return v != nil && v.Map.Placement != nil && v.Map.Shard(id) != nil && v.Map.Shard(id).HomeChannels
 }
 
-// reportOf never returns nil. v may be nil.
+// reportOf returns a shard's report, or an empty one. v may be nil.
 func reportOf(v *shard.View, id shard.ID) *shard.Report {
 	if v == nil || v.Report(id) == nil {
 		return &shard.Report{}
@@ -75,7 +76,7 @@ func needsAllShards(kind pubsub.Kind, name string, eventPrefixes []string) bool 
 	})
 }
 
-// isDispensable reports whether the client can do without the team.
+// toleratesGap reports whether the client can stay connected while this group is down.
 func (t *team) isDispensable() bool {
 	v := t.shards.View()
 	if !isOptional(v, t.shard) {
@@ -107,7 +108,7 @@ func (m *Mirror) Admit(kind pubsub.Kind, names [][]byte) error {
 	return nil
 }
 
-// limitWait returns a timer that ends the team if it is dispensable.
+// limitWait starts a timer that closes the group if the client tolerates a gap. The caller stops it after waiting.
 func (t *team) limitWait() *time.Timer {
 	limit := quietWait
 	if reportOf(t.shards.View(), t.shard).LastMessage != 0 {
@@ -152,7 +153,7 @@ func (m *Mirror) supervise(lost *team) {
 	}
 }
 
-// replace makes one attempt to end a gap, and reports whether it has.
+// replace tries once to end a gap with a new group, and reports whether it succeeded.
 func (m *Mirror) replace(lost *team) bool {
 	m.mu.Lock()
 	t := newTeam(&m.subscriber, m.shards, m.about, lost.shard)

@@ -16,9 +16,10 @@ const (
 	redialInterval = 250 * time.Millisecond
 )
 
-// trial is the state of a proxy that has subscribed later than the client. It lacks the messages before its start, so
-// it can become the lead only when the client has those. Its node may not know all their sources. The lead therefore
-// also passes a read barrier, after which it has every acknowledged message, or has been disconnected.
+// probation is the state of a proxy that subscribed late. It lacks the messages before start, so it cannot become
+// primary until the client has received those. Its node may not have heard from every source, which makes start
+// incomplete. The primary must therefore also pass a read barrier, after which it has either received every
+// acknowledged message or been disconnected.
 type trial struct {
 	since   time.Time
 	request int            // after which the proxy has all subscriptions
@@ -36,7 +37,7 @@ func (t *team) askLeadAbout(tr *trial) {
 	}
 }
 
-// endTrials is called when the lead has answered.
+// endProbations makes the proxies that have caught up eligible as primary. It runs after each answer from the primary.
 func (t *team) endTrials() {
 	for _, p := range t.proxies {
 		if tr := p.trial; tr != nil && tr.witness == t.lead && t.lead.answered >= tr.barrier &&
@@ -46,7 +47,7 @@ func (t *team) endTrials() {
 	}
 }
 
-// keep replaces proxies that fail, until the team ends.
+// maintain redials failed proxies and enforces timeouts until the group closes. It polls only while work is pending.
 func (t *team) keep() {
 	s := t.subscriber
 	for await.Sleep(t.ctx, checkInterval) {
@@ -70,7 +71,7 @@ func (t *team) keep() {
 	}
 }
 
-// complete adds proxies at those nodes that have none, and reports whether there are such nodes.
+// dialMissing adds a proxy for each address that lacks one, and reports whether any did.
 func (t *team) complete(addrs []string) (lacks bool) {
 	for _, p := range t.proxies {
 		addrs = slices.DeleteFunc(addrs, func(addr string) bool { return addr == p.addr })
@@ -86,7 +87,7 @@ func (t *team) complete(addrs []string) (lacks bool) {
 	return len(addrs) > 0
 }
 
-// check acts on whatever takes too long.
+// check closes a proxy that has timed out, advances its probation, or fails over from a lagging primary.
 func (t *team) check(p *proxy) {
 	t.trim(p)
 	switch tr := p.trial; {

@@ -1,13 +1,5 @@
-// Package mirror repeats the subscriptions of a client at the other shards. A message then stays in the shard where it
-// was published, which also counts all its receivers.
-//
-// The client has a team of proxied sessions at each shard, one at each voter. All get the same messages with the same
-// stamps. One of them, the lead, delivers to the client. The others keep what it has not delivered yet, so any of them
-// can take over at any time. A shard below gate.AcknowledgedMessages has no stamps, and gets a team of one.
-//
-// A client that may have missed a message is disconnected, as within one shard. That happens when no proxy can take
-// over, and when a new shard cannot show that the client has subscribed there in time: see Mirror.Extend. Most
-// clients outlive a cache shard: see gap.go.
+// Package mirror replicates a client's subscriptions to the other shards, and merges their messages into the client's
+// connection. The comment on Mirror describes the protocol.
 package mirror
 
 import (
@@ -32,13 +24,13 @@ import (
 const (
 	// timeout bounds the opening of a proxied session, and each of its answers.
 	timeout = 10 * time.Second
-	// patience is how long the client waits for one node of a shard if another could serve it.
+	// failoverDelay is how long to wait for a slow node when another could take its place.
 	patience = time.Second
 	// namesPerCall bounds the calls with which a new proxy subscribes.
 	namesPerCall = 1024
 )
 
-// Verbs of relay.ControlCommand. Both return pubsub.Feed.Position, and VerbBarrier passes a read barrier first.
+// Verbs of relay.ControlCommand. Both return pubsub.Feed.EncodePosition; VerbBarrier first passes a read barrier.
 const (
 	VerbPosition = "POSITION"
 	VerbBarrier  = "BARRIER"
@@ -74,7 +66,48 @@ type Client interface {
 // Events returns the setting notify-keyspace-events. It is nil for a client that gets no events of other shards.
 type Events func() fsm.EventClass
 
-// Mirror has the proxied sessions of one subscriber. It belongs to the goroutine of the client, except for Extend.
+// Mirror maintains one client's subscriptions on all other shards.
+//
+// # Problem
+//
+// A subscriber must receive messages published on any shard. Sending every message everywhere would make each PUBLISH
+// depend on all shards, so the subscriptions travel instead: the client's node opens proxied sessions (proxies) on the
+// other shards and subscribes there. Each shard can then deliver a message and count its receivers by itself.
+//
+// With one proxy per shard, a restart of the node behind it would lose messages. A Mirror therefore keeps a proxyGroup
+// for each shard, with a proxy on every live voter. All of them receive the same messages, each identified by a
+// pubsub.Stamp. The primary proxy delivers to the client, and the others buffer what it has not delivered yet.
+//
+// # Invariants
+//
+//   - No message is delivered twice. Stamps increase per source, and proxyGroup.seen records the last one delivered.
+//   - A proxy that is not on probation has buffered, or will receive, every message that the client still needs. Only
+//     such a proxy can become primary.
+//   - A client that may have missed a message is disconnected, because RESP has no other way to report the loss.
+//
+// # Steps
+//
+//  1. Open dials the voters of each other shard. The first proxy to connect becomes the group's primary.
+//  2. Subscribe and Unsubscribe send the change to all groups in parallel, and wait for it: see proxyGroup.change.
+//  3. Messages from the primary are pushed to the client. The standbys trim their buffers as seen advances.
+//  4. If the primary disconnects, or lags by failoverDelay or queueMax, a standby takes over and flushes its buffer.
+//  5. proxyGroup.maintain redials missing voters. A new proxy lacks earlier messages, so it stays on probation until
+//     the primary has delivered everything that precedes its subscription.
+//  6. When a shard joins, Extend adds a group. A majority of the shard's voters must confirm that no matching message
+//     was published before the subscription arrived. HeadStart makes that the usual case.
+//
+// # Failures
+//
+// A group is lost when no proxy is eligible to be primary. Mirror.supervise then disconnects the client, unless the
+// shard was removed, or is a cache shard that can later prove that nothing was missed (gap.go). A shard below
+// gate.AcknowledgedMessages does not stamp messages, so its group has a single proxy and cannot fail over.
+//
+// # Ownership
+//
+// The client's goroutine calls the exported methods, except that any goroutine may call Extend. Each proxy has a reader
+// goroutine (run), and each group has two more (maintain and supervise). subscriber.mu guards the subscription set and
+// every group and proxy, and is released during waits. Mirror.changing serializes changes to the subscriptions and the
+// group list; it is acquired first, and is held across network round trips.
 type Mirror struct {
 	subscriber
 	shards Shards
@@ -98,7 +131,7 @@ func Others(v *shard.View) (ids []shard.ID) {
 	return ids
 }
 
-// voters returns the addresses of the voters of a shard that run, or nil if the shard is not known to have stamps.
+// voters returns the addresses of a shard's live voters, or nil if the shard is not known to stamp its messages.
 func voters(v *shard.View, id shard.ID) (addrs []string) {
 	if reportOf(v, id).Version < gate.AcknowledgedMessages {
 		return nil
@@ -194,7 +227,7 @@ func (m *Mirror) Unsubscribe(kind pubsub.Kind, names [][]byte) {
 	}
 }
 
-// SyncHome waits until the client has the message of each PUBLISH that the home has acknowledged.
+// SyncHome waits until the client has been sent every message that the home shard has acknowledged.
 func (m *Mirror) SyncHome() {
 	m.changing.Lock()
 	defer m.changing.Unlock()

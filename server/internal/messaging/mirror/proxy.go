@@ -63,7 +63,7 @@ func (p *proxy) send(request ...[][]byte) int {
 	return p.asked
 }
 
-// owes reports whether an answer has been due for longer than limit.
+// isOverdue reports whether an answer has been outstanding for longer than limit.
 func (p *proxy) owes(limit time.Duration) bool {
 	return p.answered < p.asked && time.Since(p.waitsSince) > limit
 }
@@ -76,7 +76,7 @@ func (p *proxy) enqueue(m message) {
 	p.queued += m.size()
 }
 
-// readReplies passes on what a session sends, until that ends or is an error.
+// readReplies calls take for each reply until the connection ends or returns an error.
 func readReplies(conn *peer.Conn, take func(resp.Reply)) error {
 	for {
 		reply, err := conn.Receive()
@@ -87,7 +87,7 @@ func readReplies(conn *peer.Conn, take func(resp.Reply)) error {
 	}
 }
 
-// parseMessage returns false for a confirmation.
+// parseMessage decodes a stamped or plain message. It returns false for anything else, such as a confirmation.
 func parseMessage(reply resp.Reply) (m message, ok bool) {
 	words := make([][]byte, 0, 8)
 	for i := range reply.Elems {

@@ -14,18 +14,18 @@ import (
 	"redoubt/server/internal/remote/relay"
 )
 
-// queueMax is by how many bytes a proxy may be ahead of the lead.
+// queueMax limits the bytes that a standby buffers ahead of the primary.
 const queueMax = 1 << 20
 
-// position has the last stamp of each source.
+// position maps each source to its latest stamp.
 type position map[uint64]pubsub.Stamp
 
 func (p position) covers(stamps ...pubsub.Stamp) bool {
 	return !slices.ContainsFunc(stamps, func(s pubsub.Stamp) bool { return s.After(p[s.Source]) })
 }
 
-// team has the proxies at one shard. subscriber.mu guards it, and is held by the callers of all methods but run, take,
-// askLead, change, catchUp, keep and limitWait.
+// proxyGroup holds a subscriber's proxies on one shard. subscriber.mu guards it, and must be held when calling any
+// method except dial, run, take, askPrimary, change, catchUp, maintain and limitWait.
 type team struct {
 	subscriber *subscriber
 	client     Client
@@ -37,7 +37,7 @@ type team struct {
 	stamped    bool // otherwise there is only one proxy
 
 	proxies []*proxy
-	// delivers to the client; nil before the first proxy has connected, and when none is left that could
+	// primary delivers to the client. It is nil while no eligible proxy is connected.
 	lead     *proxy
 	seen     position // the client needs no message up to here
 	failure  error    // of the last proxy that has ended
@@ -76,7 +76,7 @@ func newTeam(s *subscriber, shards Shards, about relay.Client, id shard.ID) *tea
 	return t
 }
 
-// visit opens a session with stamps at a node, or one without them at the leader if addr is empty.
+// dial opens a stamped session on the node at addr, or an unstamped one on the leader if addr is empty.
 func (t *team) visit(ctx context.Context, addr string) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -169,7 +169,8 @@ func (t *team) takeAnswer(p *proxy, at []pubsub.Stamp) {
 		t.advance(at...)
 		t.endTrials()
 	} else if p.trial != nil && p.answered == p.trial.request {
-		// The barrier covers the log, whose last stamp a lead that has started since would never reach.
+		// Ignore the log's stamp. The barrier covers the log, and a primary whose node restarted after that message
+		// would never reach the stamp.
 		p.trial.start = slices.DeleteFunc(at, func(s pubsub.Stamp) bool { return s.Source == 0 })
 		t.askLeadAbout(p.trial)
 	}
@@ -227,7 +228,7 @@ func (t *team) setLead(p *proxy) {
 	await.Notify(t.progress)
 }
 
-// trim drops the first messages of a queue, as far as the client has them.
+// trim drops the buffered messages that the client has already received.
 func (t *team) trim(p *proxy) {
 	before := p.queued
 	for len(p.queue) > 0 && t.seen.covers(p.queue[0].stamp) {
@@ -298,8 +299,8 @@ func (t *team) wait(expired <-chan time.Time, done func() bool) {
 	}
 }
 
-// change has all proxies execute a call. The lead goes first, since it must get every message that counts the client
-// among its receivers. Proxies that take much longer than another are put on trial, and not waited for.
+// change sends a subscribe or unsubscribe call to all proxies. On return, either the group is lost, or every proxy that
+// is eligible as primary has applied the call.
 func (t *team) change(call [][]byte) {
 	t.subscriber.mu.Lock()
 	defer t.subscriber.mu.Unlock()
@@ -308,6 +309,9 @@ func (t *team) change(call [][]byte) {
 	for _, p := range t.proxies {
 		p.change = 0
 	}
+	// Wait for the primary before telling the others. PUBLISH counts the client as soon as any voter reports the
+	// subscription. If a standby subscribed first, the primary could skip a counted message and advance seen past it.
+	// The wait is bounded so that a frozen primary cannot stall the client.
 	if first := t.lead; first != nil {
 		first.change = t.ask(first, call)
 		t.wait(time.After(patience), func() bool { return first.hasChanged() || t.lead != first })
@@ -320,12 +324,15 @@ func (t *team) change(call [][]byte) {
 	ready := func(p *proxy) bool { return p.trial == nil && p.hasChanged() }
 	awaited := func(p *proxy) bool { return !p.hasChanged() && (p.trial == nil || p.conn != nil && !p.owes(patience)) }
 	for again := true; again; again = !t.isLost() && !slices.ContainsFunc(t.proxies, ready) {
+		// At least one eligible proxy must apply the change. This wait needs no timer: maintain closes overdue proxies,
+		// and the group is lost with the last one.
 		t.wait(nil, func() bool { return slices.ContainsFunc(t.proxies, ready) })
+		// Give the others a moment, so that they stay eligible. The ready proxy may fail meanwhile, hence the loop.
 		t.wait(time.After(patience), func() bool { return !slices.ContainsFunc(t.proxies, awaited) })
 	}
 	for _, p := range t.proxies {
 		if !p.hasChanged() {
-			p.beginTrial()
+			p.beginTrial() // it may miss messages for the new subscription
 		}
 	}
 	if t.lead != nil && t.lead.trial != nil {

@@ -2,31 +2,31 @@ package pubsub
 
 import "maps"
 
-// Cut divides all messages into earlier and later ones. It has the last earlier stamp of each node, and at 0 that of
-// the log.
+// Position is a point in a shard's message streams. It maps each node ID, and 0 for the log, to the last stamp before
+// that point.
 type Cut map[uint64]Stamp
 
-// origin identifies a message. It is zero for one without a stamp.
+// messageID identifies a message. It is zero for an unstamped one.
 type origin struct {
 	node  uint64
 	stamp Stamp
 }
 
-// has reports whether a message is known to be an earlier one.
+// has reports whether a message is known to precede the position.
 func (c Cut) has(o origin) bool {
 	last, known := c[o.node]
 	return known && o != origin{} && last.Source == o.stamp.Source && !o.stamp.After(last)
 }
 
-// Expect announces a message that the clients of this node are about to get. The feed gets it after them.
+// Expect records that a message is about to be delivered to local clients, and will reach the feed afterwards.
 func (f *Feed) Expect() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.expected++
 }
 
-// TryCut calls do if the feed and the clients of this node have got the same messages, and reports whether they have.
-// Neither gets another one during the call.
+// TryQuiesce calls do with the current position, and blocks deliveries until it returns. It returns false without
+// calling do if a message is between Expect and the feed.
 func (f *Feed) TryCut(do func(Cut)) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -37,7 +37,7 @@ func (f *Feed) TryCut(do func(Cut)) bool {
 	return true
 }
 
-// HasHeard reports whether all that these nodes have broadcast before a cut has arrived.
+// HasHeard reports whether everything that the given nodes broadcast before a position has arrived.
 func (f *Feed) HasHeard(nodes []uint64, c Cut) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -56,8 +56,21 @@ func (k Key) Kind() Kind { return Kind(k[0]) }
 // Name returns the channel or pattern.
 func (k Key) Name() string { return string(k[1:]) }
 
-// Feed delivers stamped messages to mirrors. A mirror is the subscriber of another shard, which subscribes at several
-// nodes of this one: see package mirror. A StandIn gets its messages from the feed too.
+// Feed is this node's stream of messages, each labelled with a Stamp that is the same on every node of the shard.
+// Ordinary subscribers do not need stamps. The feed exists for subscribers that switch between nodes, and must neither
+// lose nor repeat a message when they do. It has three jobs:
+//
+//   - It delivers stamped messages to mirrors. A mirror subscribes on several nodes, and deduplicates by stamp.
+//   - It lets a mirror prove that it missed nothing while it was not subscribed. NoneMatched covers the first seconds
+//     of a new shard, and Seal covers the outage of a cache shard. See package mirror.
+//   - It fills the StandIn of a relayed subscriber, and provides the Position at which delivery moves from one node to
+//     the other. See package handback.
+//
+// A message reaches local subscribers first, and the feed afterwards through Logged or Heard. In between, the feed's
+// position does not describe what those subscribers have seen. Expect counts such messages, and TryQuiesce succeeds
+// only when there are none.
+//
+// A Feed is safe for concurrent use. mu is held during delivery, and is acquired before any Subscriptions lock.
 type Feed struct {
 	Mirrors *Subscriptions
 
@@ -122,16 +135,16 @@ func (f *Feed) Event(event, text string) {
 	f.standIns.PublishEvent(event, text)
 }
 
-// Passed notes that no more messages of a node will come up to a stamp.
+// Passed advances a node's position to stamp, which may belong to a broadcast other than a message.
 func (f *Feed) Passed(node uint64, stamp Stamp) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if !Cut(f.last).has(origin{node, stamp}) { // this node's own messages may be ahead of its pulse
+	if !Cut(f.last).has(origin{node, stamp}) { // never move backwards: Heard may already be past stamp
 		f.last[node] = stamp
 	}
 }
 
-// Position returns the last stamps of the log and of these nodes, and the last seal.
+// EncodePosition encodes the latest stamps of the log and the given nodes, followed by the latest seal.
 func (f *Feed) Position(nodes []uint64) []byte {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -21,7 +21,7 @@ type message struct {
 	Lacks        bool   `json:",omitempty"` // earlier reports are missing
 }
 
-// counts has the changes to a tally.
+// counts encodes changes to a tally.
 type counts struct {
 	Channels []byte           `json:",omitempty"` // hashes and numbers of subscribers
 	Patterns []patternChanged `json:",omitempty"`
@@ -47,7 +47,7 @@ func (m *message) add(c *change) {
 	to.Channels = binary.BigEndian.AppendUint32(to.Channels, c.count)
 }
 
-// Heard takes a message of another node. It ignores one that it can't read: that is of a later version.
+// Heard processes another node's broadcast. It skips an undecodable one, which may come from a newer release.
 func (r *Remote) Heard(from uint64, data []byte) {
 	var m message
 	if json.Unmarshal(data, &m) != nil || m.Run == 0 {
@@ -77,7 +77,7 @@ func (r *Remote) Heard(from uint64, data []byte) {
 	}
 }
 
-// take enters what a node tells about its subscriptions.
+// take applies a node's report, and detects gaps in the report numbers.
 func (n *remoteNode) take(m *message) {
 	next := n.number
 	if m.Reports {

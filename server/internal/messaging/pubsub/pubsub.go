@@ -1,9 +1,9 @@
-// Package pubsub knows which clients of a node are subscribed to which channels, and delivers messages to
-// them. Publishing never waits for a client: a Client queues what it is given.
+// Package pubsub tracks subscriptions and delivers messages to a node's subscribers. Publishing never blocks on a slow
+// client, because Client.Push only queues the message.
 //
-// Subscriptions are those of all clients, a Subscriber has those of one. The lock of Subscriptions guards
-// both, so that a client gets no message before the confirmation of its subscription, and every message that
-// is published after it.
+// Subscriptions indexes all local subscribers, and a Subscriber holds one client's subscriptions. A single lock guards
+// both, so a client receives no message before its subscription is confirmed, and every message after that. Remote
+// exchanges subscriber counts with the other nodes, and Feed serves subscribers that switch between nodes.
 package pubsub
 
 import (
@@ -236,7 +236,7 @@ func (s *Subscriptions) Receivers(kind Kind, channel string) int {
 	return count
 }
 
-// Subscriber has the subscriptions of one client. Any goroutine may call its methods, except Init.
+// Subscriber holds one client's subscriptions. Its methods, except Init, are safe for concurrent use.
 type Subscriber struct {
 	client Client
 	names  [kinds]map[string]int // in which order they were made
@@ -253,7 +253,7 @@ type Subscriber struct {
 // Init sets the client that gets the messages.
 func (sub *Subscriber) Init(client Client) { sub.client = client }
 
-// TakeEvents has the client's patterns match events of Sentinels, too, whatever else they match.
+// TakeEvents lets general patterns such as * also match Sentinel events.
 func (sub *Subscriber) TakeEvents() { sub.takesEvents.Store(true) }
 
 // FollowSlots says that the client subscribes to a shard channel at the owner of its slot: see EndShardChannels.
@@ -270,8 +270,7 @@ func (sub *Subscriber) Subscribed() bool {
 // Count returns the number of subscriptions of a kind.
 func (sub *Subscriber) Count(kind Kind) int32 { return sub.counts[kind].Load() }
 
-// MayMissMessages reports whether a message that another node has published and that was lost could have been
-// for this client.
+// MayMissMessages reports whether the client could be affected by the loss of another node's messages.
 func (sub *Subscriber) MayMissMessages() bool { return sub.published.Load() > 0 }
 
 // Max is how many subscriptions a client may have.

@@ -78,8 +78,7 @@ type remoteNode struct {
 	clients, mirrors tally
 }
 
-// NewRemote returns what a node with these subscriptions knows of others. broadcast sends a message to all of them, and
-// must not wait. Nothing is sent before Run.
+// NewRemote returns a Remote that reports own to the other nodes once Run is called. broadcast must not block.
 func NewRemote(own *Subscriptions, broadcast func(message []byte)) *Remote {
 	r := &Remote{
 		own:       own,

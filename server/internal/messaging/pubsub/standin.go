@@ -1,6 +1,6 @@
 package pubsub
 
-// Names has the subscriptions of a client by kind, in the order in which they were made.
+// Names lists a client's subscriptions by kind, oldest first.
 type Names [kinds][][]byte
 
 // Of returns the subscriptions of a client.
@@ -100,7 +100,7 @@ func (in *StandIn) Close() {
 	in.all.UnsubscribeAll(&in.placeholder)
 }
 
-// Barrier returns the number of other nodes that answer now. It has them acknowledge a report that changes nothing.
+// Barrier sends a no-op report, and returns the number of nodes that acknowledge it.
 func (r *Remote) Barrier() (nodes int) {
 	r.mu.RLock()
 	before := r.number

@@ -1,9 +1,8 @@
 package pubsub
 
-// tally has the numbers of clients, or of mirrors, that subscribe at one node.
+// tally counts the clients, or the mirrors, that subscribe on one node.
 //
-// The clients of all nodes add up. A mirror subscribes at every voter that runs, so of mirrors the highest number
-// counts.
+// Client counts are summed across nodes. A mirror subscribes on every live voter, so mirror counts use the maximum.
 type tally struct {
 	channels map[uint64]uint32 // by hash
 	patterns map[string]uint32

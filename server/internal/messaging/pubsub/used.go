@@ -28,7 +28,7 @@ func (f *Feed) noteUse(kind Kind, channel []byte) {
 	}
 }
 
-// HasHadNone reports whether it is certain that no message since BeginShard has matched one of the subscriptions.
+// NoneMatched reports whether it is certain that no message since BeginShard matched any of the subscriptions.
 func (f *Feed) HasHadNone(subscriptions Names) bool {
 	f.mu.Lock()
 	used := maps.Clone(f.used)

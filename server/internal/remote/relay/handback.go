@@ -11,17 +11,8 @@ import (
 	"redoubt/server/internal/messaging/pubsub"
 )
 
-// The serving node hands a client back to its own node between two calls:
-//
-//	serving node                          own node
-//	opens a connection with Returns  ->   Socket.Reclaim
-//	keeps the input, unexecuted      <-   ends the input of the relay
-//	ends the output of the relay     ->   writes the last replies to the client
-//	sends the Session                ->   Socket.Returned
-//
-// If a step after the first one fails, the client is disconnected.
 
-// HandbackTimeout bounds each step.
+// HandbackTimeout bounds each step of the protocol described in package handback.
 const HandbackTimeout = 10 * time.Second
 
 // Readiness is the answer of a node to a connection with Client.Probe. It travels as one byte.

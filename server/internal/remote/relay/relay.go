@@ -1,7 +1,9 @@
-// Package relay carries connections and single calls between the servers of two nodes. A node that is behind relays
-// whole connections to a node that is up to date. Single calls are relayed for commands about one node, such as
-// INFO, or about all nodes, such as CLIENT LIST. A client also gets a session at each other shard that its calls
-// concern: see Proxied.
+// Package relay defines the wire format for carrying client connections and single calls between nodes. It has three
+// uses:
+//   - A node that is catching up, the origin, relays whole connections to an up-to-date node. Package handback
+//     describes that protocol.
+//   - Commands about a specific node, such as INFO, or about all nodes, such as CLIENT LIST, are sent as single calls.
+//   - Routers and mirrors open sessions on other shards: see Proxied.
 package relay
 
 import (

@@ -1,9 +1,9 @@
-// Package replicas serves the replication stream to the Redis replicas of one node. Package replication explains the
+// Package replicas streams writes to the Redis replicas attached to this node. Package replication describes the
 // protocol.
 //
-// The applier appends to one backlog and never waits for a replica. Each Link has a cursor in that backlog, and sends
-// from the goroutine of its connection. The backlog keeps repl-backlog-size bytes, and whatever a link has yet to send.
-// A link that falls further behind than client-output-buffer-limit is closed.
+// The applier appends to a shared backlog and never waits for a replica. Each Link keeps a cursor into the backlog, and
+// sends from its connection's goroutine. The backlog retains repl-backlog-size bytes, plus anything that a link has not
+// sent yet. A link that lags by more than client-output-buffer-limit is closed.
 package replicas
 
 import (

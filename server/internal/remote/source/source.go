@@ -1,5 +1,5 @@
-// Package source is the server's view of the foreign Redis server that the cluster follows after REPLICAOF. Package
-// follow has the connection to that server.
+// Package source configures and reports on the external Redis server that the cluster follows after REPLICAOF. Package
+// follow manages the connection to that server.
 package source
 
 import (

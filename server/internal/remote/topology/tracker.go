@@ -1,6 +1,6 @@
-// Package topology presents the Raft group to clients as a shard of a Redis Cluster, or as a master with
-// replicas that Sentinels watch. The leader is the master. A Tracker follows the leader and the health of the
-// members. A Cluster is a snapshot of it, and builds the replies of CLUSTER and SENTINEL.
+// Package topology presents the Raft group to clients as a Redis Cluster shard, or as a master and replicas monitored
+// by Sentinels. The leader appears as the master. A Tracker monitors leadership and member health. A Cluster is a
+// snapshot of that state, from which CLUSTER and SENTINEL replies are built.
 package topology
 
 import (

@@ -1,9 +1,9 @@
-// Package connection is the socket of a client, with Redis's rules for what may come in and for how long
-// replies may wait. A Conn stands between the socket and redcon:
+// Package connection wraps a client's socket, and enforces Redis's protocol rules and output buffer limits. A Conn sits
+// between the socket and redcon:
 //
-//	socket -> Conn.Read (input.go, scanner.go) -> redcon -> session -> Output.Send (output.go, backlog.go) -> socket
+//	socket -> Conn.Read (input.go, scanner.go) -> redcon -> session -> Output.Send (output.go) -> socket
 //
-// The memory for all of that comes from the Budget of the node. The package parses requests, but knows no commands.
+// Buffers are charged to the node's Budget. The package parses request framing, but does not interpret commands.
 package connection
 
 import (

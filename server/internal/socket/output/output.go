@@ -1,5 +1,4 @@
-// Package output encodes the replies to one client, and keeps pushed messages from being sent in the middle of a
-// reply.
+// Package output encodes and buffers a client's replies, and prevents push messages from interleaving with them.
 package output
 
 import (
