@@ -30,7 +30,7 @@ const (
 	keepAliveDefault = 300 // seconds
 	acceptRetryMin   = 5 * time.Millisecond
 	acceptRetryMax   = time.Second
-	// loginTimeout is how long a connection may stay without logging in.
+	// loginTimeout limits how long a connection may remain unauthenticated.
 	loginTimeout = time.Minute
 )
 
@@ -189,7 +189,7 @@ func (a *acceptor) refuse(client *connection.Conn, reply resp.Reply) {
 	client.Refuse(reply.Append(nil, 2))
 }
 
-// closed removes a session. redcon calls it when the goroutine of the connection ends.
+// closed removes a session. redcon calls it when the connection's goroutine exits.
 func (a *acceptor) closed(conn redcon.Conn, _ error) {
 	if c, ok := conn.Context().(*session); ok {
 		if c.reserved != nil {

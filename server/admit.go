@@ -13,8 +13,9 @@ import (
 	"redoubt/server/internal/commands/scripts"
 )
 
-// admitFirst admits the call that begins a segment. A refusal may only mean that this node is not up to date, so the
-// session waits for what could revoke it. If the result is nil, the call has been answered, or the session is over.
+// admitFirst admits the first call of a segment. A rejection may only mean that this node's users, cluster version or
+// slot map are stale, so it refreshes the relevant one and checks again. A nil result means that the call has been
+// answered or the session is closing.
 func (s *session) admitFirst(args [][]byte) *commands.Entry {
 	if s.Login.JoinOnly && !s.Who.IsAdministrator() {
 		spec, _ := s.table.Resolve(args)
@@ -51,15 +52,15 @@ func (s *session) reconsider(refusal resp.Reply) (again bool) {
 	return again
 }
 
-// admit is check for a call that begins a request, or has a handler. The call before it may have changed the users
-// or the settings, so the session renews its identity and chooses its backend first. It does not block.
+// admit refreshes the session's identity and backend, which the previous call may have changed, and then calls check.
+// Use it for a call that starts a request or has a handler. It does not block.
 func (s *session) admit(args [][]byte) (*commands.Entry, resp.Reply) {
 	s.RenewIdentity()
 	s.backend = s.Backends.Choose()
 	return s.check(args)
 }
 
-// check returns the entry of a call. If the call is refused, it returns nil and the error.
+// check returns a call's table entry, or nil and an error reply if the call is rejected.
 func (s *session) check(args [][]byte) (*commands.Entry, resp.Reply) {
 	last := s.Profile.Last.Load()
 	e, refusal := s.gateway.admit(&s.Who, last, s.NextDB(), args)
@@ -89,7 +90,8 @@ func (s *session) check(args [][]byte) (*commands.Entry, resp.Reply) {
 	return e, resp.Reply{}
 }
 
-// isTooEarly reports whether the node knows too little of its cluster for the verdict of the gateway to count.
+// isTooEarly reports whether the gateway's verdict rests on users or a cluster version that the node has not loaded
+// yet.
 func (s *session) isTooEarly(e *commands.Entry, args [][]byte, refusal *resp.Reply) bool {
 	if s.early && e != nil && !s.worksLoading(e, args) {
 		s.Who.ForgetDenial() // whatever the initial users allow, the cluster may have others
@@ -133,8 +135,7 @@ func (s *session) checkConnection(e *commands.Entry, args [][]byte) *resp.Reply 
 	return nil
 }
 
-// refuse answers a call that is not executed. That makes the next EXEC fail, or ends the transaction if the call is
-// EXEC itself.
+// refuse answers a rejected call. Inside MULTI this makes EXEC fail; rejecting EXEC itself discards the transaction.
 func (s *session) refuse(args [][]byte, refusal resp.Reply) {
 	if isWebRequest(args[0]) {
 		s.log.Warn("a web browser was disconnected: its page sends requests to this port",
@@ -161,7 +162,7 @@ func isWebRequest(name []byte) bool {
 	return bytes.EqualFold(name, []byte("POST")) || bytes.EqualFold(name, []byte("Host:"))
 }
 
-// deny ends a session that protected mode excludes.
+// deny disconnects a client that protected mode excludes.
 func (s *session) deny() {
 	s.recorder.Stats.Rejected.Add(1)
 	denial := s.node.denial()

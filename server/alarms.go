@@ -31,7 +31,7 @@ func (s *Server) alarms(status *nodeinfo.Status) alarm.List {
 	})
 }
 
-// presentAlarms is alarms for callers that have no status.
+// presentAlarms fetches the node's status and returns its alarms. It also works before the data is open.
 func (s *Server) presentAlarms() alarm.List {
 	if !s.IsOpen() {
 		return s.openingAlarms()
@@ -56,7 +56,8 @@ func (s *Server) sampleThrottling() {
 	if s.cfg.env().Process != osenv.System.Process { // a simulated machine has no cgroup
 		return
 	}
-	// The kernel counts only periods in which the cgroup runs, so one burst of an idle node would be a large share.
+	// The kernel only counts periods in which the cgroup ran. Without periodsMin, a single burst on an idle node would
+	// look like heavy throttling.
 	const window, periodsMin = 10 * time.Second, 100
 	before := cpu.Read()
 	for range await.Every(s.ctx, window) {

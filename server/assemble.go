@@ -361,7 +361,8 @@ func (s *Server) newSession(conn *connection.Conn, id int64) *session {
 
 func (s *Server) isLeading() bool { return s.engine.View().Role == nodeinfo.RoleLeader }
 
-// selfEngine is the engine for the parts that make requests of the node itself: the users, the source and the feed.
+// selfEngine is the engine as seen by components that make requests on the node's own behalf: the users, the
+// replication source and the replica feed.
 type selfEngine struct {
 	*execute.Engine
 	engineStatus

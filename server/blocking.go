@@ -27,8 +27,8 @@ const blockedKeysMax = 100_000
 
 var errBlockedKeys = syntax.Errorf("a call can wait for %d keys", blockedKeysMax)
 
-// blockOn executes a call that waits if it finds nothing, such as BLPOP. The call is alone in its segment, and the
-// goroutine of the session stays here until there is a reply.
+// blockOn executes a blocking call such as BLPOP, and returns once it has a reply. The call forms a segment of its own.
+// See blocking.Queues for the protocol.
 func (s *session) blockOn(e *commands.Entry, args [][]byte, what command.Waiting) {
 	s.Out.Flush()
 	var deadline time.Time
@@ -77,7 +77,7 @@ func (s *session) blockOn(e *commands.Entry, args [][]byte, what command.Waiting
 	s.exec.AddAnswered(&s.work.Segment, call, reply)
 }
 
-// waitOutcome has what only the wait queues know about a call.
+// waitOutcome reports how the wait queues handled a call.
 type waitOutcome struct {
 	refused bool // see recorder.Call
 	atOnce  bool // it has taken a job without waiting
@@ -121,7 +121,7 @@ func (s *session) awaitReply(w *blocking.Waiter, deadline time.Time, waiting fun
 	return reply
 }
 
-// cutForWaiters shortens the segment if blocked clients have to be served in its middle.
+// splitForWaiters truncates the segment at the first point where blocked clients must be served.
 func (s *session) cutForWaiters() {
 	p := s.work
 	p.Truncate(s.pauses.Cut(s.queues, p.Request.Calls, func(call int) *command.Spec {
@@ -129,8 +129,8 @@ func (s *session) cutForWaiters() {
 	}))
 }
 
-// blockedCall presents a session to the wait queues. It remembers the user that was allowed to make the call,
-// because other goroutines check the call again while the session sleeps.
+// blockedCall adapts a session to blocking.Client. It captures the user that authorized the call, because other
+// goroutines reauthorize the call while the session is parked.
 type blockedCall struct {
 	session *session
 	author  uint64
@@ -187,7 +187,7 @@ func (c *blockedCall) Refusal(call fsm.Call, now *acl.Users) resp.Reply {
 	return refusal
 }
 
-// recheckWaiting checks a call that waits against the new rules of its user. Any goroutine may call it.
+// recheckWaiting authorizes a blocked call against its user's new rules. Any goroutine may call it.
 func (s *session) recheckWaiting(user *acl.User, call fsm.Call) resp.Reply {
 	args := call.Args
 	if !call.Read {

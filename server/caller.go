@@ -22,9 +22,9 @@ import (
 	"redoubt/server/internal/socket/connection"
 )
 
-// Caller makes calls for a client of another listener, such as HTTP. The calls pass the same checks as those of a
-// connection, and count in the same statistics, SLOWLOG and ACL LOG. A Caller is not safe for concurrent use. It is
-// cheap, so create one for each request.
+// Caller executes commands for a client of another front end, such as HTTP. Its calls pass the same checks as a
+// connection's, and appear in the same statistics, SLOWLOG and ACL LOG. A Caller is not safe for concurrent use. It is
+// cheap, so create one per request.
 type Caller struct {
 	client *execute.Standalone
 	share  *connection.Share // see Hold
@@ -55,7 +55,7 @@ func (s *Server) newCaller(from net.Addr) *Caller {
 	}
 }
 
-// Errors of Login and Guest, with Redis's texts.
+// Errors returned by Login and Guest.
 var (
 	ErrWrongPass = errors.New(errWrongPass.Text)
 	ErrNoAuth    = errors.New(access.ErrNoAuth.Text)
@@ -63,9 +63,9 @@ var (
 		"DENIED protected mode: the default user has no password, and only this machine is let in")
 )
 
-// Login returns a Caller for the user with this name and password, at this address. The name "" is the
-// default user. The error is ErrWrongPass, or ErrProtected if the default user has no password and the
-// address is not of this machine. A node that may not know the password yet returns a LOADING error.
+// Login authenticates a client at the given address, and returns a Caller for it. An empty name selects the default
+// user. It returns ErrWrongPass for bad credentials, ErrProtected if protected mode rejects the address, or a LOADING
+// error if the node may not know the password yet.
 func (s *Server) Login(name, password string, from net.Addr) (*Caller, error) {
 	if s.protection.RefusesAddr(from) {
 		return nil, ErrProtected
@@ -84,8 +84,8 @@ func (s *Server) Login(name, password string, from net.Addr) (*Caller, error) {
 	return c, nil
 }
 
-// Guest returns a Caller for the default user, without a password. The error is ErrNoAuth if that user has
-// one, or ErrProtected.
+// Guest returns an unauthenticated Caller for the default user. It returns ErrNoAuth if that user requires a password,
+// or ErrProtected if protected mode rejects the address.
 func (s *Server) Guest(from net.Addr) (*Caller, error) {
 	if s.protection.RefusesAddr(from) {
 		return nil, ErrProtected
@@ -106,15 +106,15 @@ func (c *Caller) Until(ctx context.Context) { c.client.Context = ctx }
 // Name returns the name of the user.
 func (c *Caller) Name() string { return c.client.Who.Name() }
 
-// Proven reports whether the user has given a password, and needs one.
+// Proven reports whether the user requires a password and the client supplied it.
 func (c *Caller) Proven() bool { return c.client.Who.GavePassword() }
 
 // IsLocal reports whether the client is on this machine.
 func (c *Caller) IsLocal() bool { return protected.IsLocal(c.client.Addr) }
 
-// May returns the error with which Redis would refuse a call, of any command: NOPERM, an unknown command, a
-// wrong number of arguments. The reply is of kind None if the user may make the call. Nothing is executed.
-// The right to the database of the call is left to Do.
+// May checks a call of any command without executing it. It returns the error that Redis would, such as NOPERM or a
+// wrong number of arguments, or a reply of kind None if the call is allowed. Database permissions are only checked by
+// Do.
 func (c *Caller) May(args ...[]byte) resp.Reply {
 	_, refusal := c.admit(acl.AnyDatabase, args)
 	return refusal
@@ -128,7 +128,7 @@ func (c *Caller) Sees(args ...[]byte) bool {
 	return spec != nil && !c.users.Permits(c.client.Who, spec, acl.AnyDatabase, args).IsError()
 }
 
-// admit finds the entry of a call, or the error that it is refused with, which is counted.
+// admit returns a call's table entry, or counts and returns its rejection.
 func (c *Caller) admit(db int, args [][]byte) (*commands.Entry, resp.Reply) {
 	c.client.RenewIdentity()
 	e, refusal := c.gateway.admit(c.client.Who, nil, db, args)
@@ -145,15 +145,14 @@ func (c *Caller) admit(db int, args [][]byte) (*commands.Entry, resp.Reply) {
 	return e, refusal
 }
 
-// Do executes a call of the keyspace in a database. The reply is an error if the call was refused or could
-// not be executed. Commands of connections and of the node are refused, and those that block answer at once.
+// Do executes a keyspace command in the given database. Failures are returned as error replies. Connection and node
+// commands are rejected, and blocking commands return immediately.
 func (c *Caller) Do(db int, args ...[]byte) resp.Reply {
 	return c.DoAll(db, false, args)[0]
 }
 
-// DoAll executes one or more calls as one request, with nothing in between, and returns a reply to each. If
-// atomic is set it is a transaction, which is refused as a whole if one of the calls is. A reply may have a
-// Stream, which has to be closed.
+// DoAll executes calls back to back as one request, and returns a reply for each. If atomic is set, they form a
+// transaction, and rejecting one call rejects all. The caller must close any reply that has a Stream.
 func (c *Caller) DoAll(db int, atomic bool, calls ...[][]byte) []resp.Reply {
 	replies, _ := c.execute(&callerRequest{
 		db:     db,
@@ -163,8 +162,7 @@ func (c *Caller) DoAll(db int, atomic bool, calls ...[][]byte) []resp.Reply {
 	return replies
 }
 
-// DoIf is DoAll of a transaction that is executed only if a key has not changed since Watch. If it has, stale
-// is set and there are no replies.
+// DoIf executes a transaction only if a key is unchanged since Watch. Otherwise it sets stale and returns no replies.
 func (c *Caller) DoIf(db int, watched fsm.Watched, calls ...[][]byte) (replies []resp.Reply, stale bool) {
 	return c.execute(&callerRequest{
 		db:      db,
@@ -174,8 +172,8 @@ func (c *Caller) DoIf(db int, watched fsm.Watched, calls ...[][]byte) (replies [
 	})
 }
 
-// Watch returns the state of a key for DoIf, with the version that the command VERSION returns. The reply is
-// an error if there is one, and of kind None otherwise.
+// Watch returns a key's current version, as reported by VERSION, for use with DoIf. The reply is of kind None on
+// success, and an error otherwise.
 func (c *Caller) Watch(db int, key []byte) (fsm.Watched, resp.Reply) {
 	call := command.WatchCall(db, [][]byte{key})
 	replies, _ := c.execute(&callerRequest{
@@ -197,7 +195,7 @@ func (c *Caller) Watch(db int, key []byte) (fsm.Watched, resp.Reply) {
 	}
 }
 
-// callerRequest is what a Caller executes at once.
+// callerRequest is a batch of calls that a Caller executes together.
 type callerRequest struct {
 	db      int
 	calls   [][][]byte
@@ -266,7 +264,7 @@ func (c *Caller) admitAll(b backend.Backend, r *callerRequest) error {
 	return nil
 }
 
-// add puts a call into the segment of a request, or returns the error that it is refused with.
+// add admits a call and appends it to the request's segment, or returns its rejection.
 func (c *Caller) add(b backend.Backend, r *callerRequest, args *[][]byte) resp.Reply {
 	e, refusal := c.admit(r.db, *args)
 	if e == nil {
@@ -298,12 +296,12 @@ func (c *Caller) add(b backend.Backend, r *callerRequest, args *[][]byte) resp.R
 	return resp.Reply{}
 }
 
-// asides are the calls that a front end adds to the call of its client, to describe the key.
+// asides are the commands that a front end adds to a client's call to fetch the key's metadata.
 var asides = map[string]bool{"VERSION": true, "PTTL": true}
 
-// Hold charges the replies that the caller gets, and what it reserves, to maxmemory-clients until release is
-// called. If other clients wait for that memory and Moved has not been called for a while, disconnect is called,
-// and has to end the transfer.
+// Hold charges the caller's replies and reservations to maxmemory-clients until release is called. If other clients are
+// waiting for that memory and Moved has not been called recently, the server calls disconnect, which must abort the
+// request.
 func (c *Caller) Hold(disconnect func()) (release func()) {
 	var evict func(error, int64)
 	if disconnect != nil {
@@ -316,13 +314,13 @@ func (c *Caller) Hold(disconnect func()) (release func()) {
 	return release
 }
 
-// Reserve waits for n more bytes for a request that is being received. It returns false if the memory is not
-// available. Hold has to be called first, as for ReserveReply and Moved.
+// Reserve waits for n more bytes of memory for an incoming request, and reports whether it got them. Reserve,
+// ReserveReply and Moved may only be called after Hold.
 func (c *Caller) Reserve(n int64) bool {
 	return n <= connection.SmallBuffer || c.share.Take(connection.Requests, n)
 }
 
-// ReserveReply waits for n bytes in which a reply with a Stream is gathered. It is false if the client has gone.
+// ReserveReply waits for n bytes of memory to buffer a streamed reply. It returns false if the client has disconnected.
 func (c *Caller) ReserveReply(n int64) bool { return c.client.AwaitMemory(n) }
 
 // Moved notes that the client has sent or received bytes.

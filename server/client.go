@@ -20,9 +20,8 @@ import (
 	"redoubt/server/internal/syntax"
 )
 
-// handlerClient is a session as handlers see it. Each family knows it by an interface with the methods that the
-// family needs, and those interfaces document the methods. It has the shape of a pointer, so converting it to an
-// interface allocates nothing.
+// handlerClient exposes a session to command handlers. Each command family declares and documents the subset of methods
+// that it needs. The struct holds a single pointer, so converting it to an interface does not allocate.
 type handlerClient struct{ *session }
 
 // handle calls the handler of a command.

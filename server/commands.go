@@ -180,7 +180,7 @@ func (s *Server) newHandlers(status nodeinfo.Status) *commands.Handlers[handlerC
 	return h
 }
 
-// Client is a connection as the handlers of a program see it: see Config.Handlers.
+// Client identifies the connection that invoked an application's handler: see Config.Handlers.
 type Client struct{ session *session }
 
 // ID returns the number of the connection, as CLIENT ID does. It is unique on this node while the process
@@ -195,7 +195,7 @@ func (c *Client) DB() int { return int(c.session.Options.DB.Load()) }
 // process dies.
 func (c *Client) OnClose(f func()) { c.session.Life.OnClose = append(c.session.Life.OnClose, f) }
 
-// handlerOfProgram wraps a handler of the embedding program.
+// applicationHandler adapts a handler from Config.Handlers.
 func handlerOfProgram(run func(*Client, [][]byte) redoubt.Reply) commands.Handler[handlerClient] {
 	return func(c handlerClient, args [][]byte) resp.Reply { return run(&Client{session: c.session}, args).Reply() }
 }

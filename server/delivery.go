@@ -12,16 +12,16 @@ import (
 	"redoubt/server/internal/execute"
 )
 
-// PUBLISH is answered when the other nodes have its message. In a transaction that writes, the message is in the entry
-// of the writes instead, so that no crash separates them. See ADR 16.
+// PUBLISH replies only after the other nodes have acknowledged the message. In a transaction that writes, the message
+// travels in the same log entry as the writes instead, so that a crash cannot separate them. See ADR 16.
 
-// delivery has the messages of the current segment that the other nodes have yet to confirm.
+// delivery tracks the current segment's unacknowledged messages.
 type delivery struct {
 	finish func() error // nil before the first message
 	counts []int        // the replies that are held back
 }
 
-// end waits until the other nodes have the messages.
+// end waits for the other nodes to acknowledge the messages.
 func (d *delivery) end() error {
 	finish := d.finish
 	if finish == nil {
@@ -31,7 +31,8 @@ func (d *delivery) end() error {
 	return finish()
 }
 
-// confirm sends the replies that wait for the other nodes: those to publications, and to changes of subscriptions.
+// confirm waits for the other nodes to acknowledge pending messages and subscription changes, and then sends the
+// replies that were held back.
 func (s *session) confirm() {
 	s.Subs.Confirm()
 	s.confirmMessages()
@@ -51,8 +52,8 @@ func (s *session) confirmMessages() {
 	d.counts = d.counts[:0]
 }
 
-// confirmTransaction is called before the last element of the reply to EXEC. The counts of receivers have been written
-// by then, so only the end of the connection can say that the outcome is unknown.
+// confirmTransaction waits for acknowledgements before the last element of an EXEC reply. Receiver counts may already
+// have been written, so closing the connection is the only way left to signal an unknown outcome.
 func (s *session) confirmTransaction() {
 	if s.work.delivery.end() != nil {
 		s.Life.Kill()
@@ -63,7 +64,7 @@ func (s *session) publishesAtHome(e *commands.Entry) bool {
 	return s.Backends.PublishesAtHome(e) && !s.Conn.Sentinel
 }
 
-// forwardMessages sends the adjacent calls of PUBLISH to the home together, and returns how many it has answered.
+// forwardMessages sends consecutive PUBLISH calls to the home shard as a batch, and returns how many it answered.
 func (s *session) forwardMessages(e *commands.Entry, calls []redcon.Command) int {
 	b := s.Backends.Choose() // s.backend may date from before sharding
 	b.Begin(e, s.SelectedDB(), calls[0].Args)
@@ -81,7 +82,7 @@ func (s *session) forwardMessages(e *commands.Entry, calls []redcon.Command) int
 	return s.endRequest(err)
 }
 
-// forwardsTransaction reports whether the router can take a transaction of mere messages to the home as a whole.
+// forwardsTransaction reports whether the transaction only publishes, and can be forwarded whole to the home shard.
 func (s *session) forwardsTransaction() bool {
 	return s.Class != clientstate.Proxied && !s.Backends.WritesHere() && !s.Backends.Watches() &&
 		!slices.ContainsFunc(s.Multi.Queue, func(q execute.Queued) bool { return !s.publishesAtHome(q.Entry) })
@@ -117,8 +118,8 @@ func (s *session) chooseTimedCalls() {
 	}
 }
 
-// awaitCluster calls wait, which needs a leader. It returns the error of wait, or the refusal if the user has lost the
-// right to the call in the meantime.
+// awaitCluster calls wait, which may block until there is a leader. It returns an error reply if wait fails, or if the
+// user lost permission for the call in the meantime.
 func (s *session) awaitCluster(wait func() error) resp.Reply {
 	leaderless := s.engine.View().Leader == 0
 	if leaderless {

@@ -12,18 +12,18 @@ import (
 	"redoubt/server/internal/monitoring/recorder"
 )
 
-// Bounds of a request to the engine, which keep log entries small. A single call may be larger.
+// These limits keep requests, and therefore log entries, small. A single call may exceed them.
 const (
 	requestCallsMax = 4096
 	requestBytesMax = 1 << 20
 	requestScansMax = 16 // they share a snapshot, and each may take long
 )
 
-// dispatch executes the first segment of a pipeline, which is the calls at its start that can be executed together:
-// a bounded number of calls on the keyspace, or short commands with handlers, or one command that may take long.
-// Between MULTI and EXEC it queues calls instead. It returns how many calls it has dealt with. That is 0 if the users
-// have changed, the session has waited for memory, or a blocking call was suspended, so that the calls have to be
-// checked again.
+// dispatch executes the first segment of a pipeline. A segment is a bounded run of keyspace calls, a run of short
+// handler calls, or a single slow call. Between MULTI and EXEC, dispatch queues the calls instead.
+//
+// It returns the number of calls consumed. Zero means that the calls must be admitted again, because the users changed,
+// the session waited for memory, or a blocking call was suspended.
 func (s *session) dispatch(calls []redcon.Command) int {
 	args := calls[0].Args
 	first := s.admitFirst(args)
@@ -124,16 +124,16 @@ func mayFollow(first, next *commands.Entry, n int) bool {
 	return !first.Slow && !next.Slow || next == first && (!first.IsScan() || n < requestScansMax)
 }
 
-// lendArguments marks a request of makeRequest after whose success nothing will refer to its arguments. Only the
-// node's own engine makes that promise, and not a program that wraps it.
+// lendArguments marks the request as not retaining its arguments after it succeeds, so that their memory can be reused.
+// Only the built-in engine guarantees this; an application's wrapper might keep them.
 func (s *session) lendArguments() {
 	p := s.work
 	p.Request.Internal.Borrowed = p.memory.inUse() && s.exec.Config.Encodes && s.Backends.IsDirect() &&
 		!slices.ContainsFunc(p.Calls, func(c recorder.Call) bool { return !c.Entry.Borrows })
 }
 
-// endRequest follows a request of makeRequest that has ended with err, and returns how many calls were answered. The
-// others were not executed, and have to be dispatched again.
+// endRequest cleans up after a request built by makeRequest, and returns how many calls were answered. The rest were
+// not executed and must be dispatched again.
 func (s *session) endRequest(err error) int {
 	s.misplaced = s.misplaced || errors.Is(err, nodeinfo.ErrBehind) ||
 		errors.Is(err, nodeinfo.ErrUncertain) && s.engine.Behind()

@@ -9,10 +9,10 @@ import (
 	"redoubt/internal/command"
 )
 
-// Internal has the methods of a Server that are for the program redoubt, and no part of the API.
+// Internal holds the Server methods reserved for the redoubt binary. It is not part of the supported API.
 type Internal struct{ s *Server }
 
-// Internal is no part of the API.
+// Internal is not part of the supported API.
 func (s *Server) Internal() Internal { return Internal{s} }
 
 // ApplyConfig replaces the users and cluster-wide settings of a single node by the configured ones, as a restart of

@@ -15,7 +15,7 @@ import (
 	"redoubt/server/internal/remote/replicas"
 )
 
-// effects is the node's fsm.Observer. It passes the changes that the log makes to the parts that wait for them.
+// effects is the node's fsm.Observer. It fans out the effects of applied entries to the interested components.
 type effects struct {
 	queues     *blocking.Queues
 	tracking   *tracking.Table
@@ -70,8 +70,7 @@ func (e *effects) Skipped() {
 	go e.users.Refresh() // the state is being replaced during this call, so it cannot be read yet
 }
 
-// broadcasts is the node's nodeinfo.BroadcastHandler. It passes the messages of other nodes to the parts that they
-// are meant for.
+// broadcasts is the node's nodeinfo.BroadcastHandler. It dispatches other nodes' broadcasts by their first byte.
 type broadcasts struct {
 	queues  *blocking.Queues
 	watches *contention.Table

@@ -12,28 +12,28 @@ import (
 
 // Engine is the replicated store behind the server.
 type Engine interface {
-	// Do executes the calls in their order and fills the replies. If one of them is a write, the whole
-	// request is one entry of the log, unless it changes nothing. Otherwise it is a linearizable read, or a local one
-	// if the request or the configuration of the engine allows that. Do blocks for a limited time. After an error no
-	// reply counts:
-	//   - After nodeinfo.ErrNoLeader, ErrStale, ErrClosed, ErrCorrupt and ErrUsersChanged, nothing was executed.
-	//   - After nodeinfo.ErrUncertain, the writes may take effect, and the engine may still use the request.
-	//   - Other errors are those of reading the store.
+	// Do executes the calls in order and fills in the replies. If any call writes, the whole request becomes one log
+	// entry, unless it changes nothing. Otherwise it is a linearizable read, or a local read if the request or the
+	// engine's configuration allows one. Do blocks for a bounded time. On error, the replies are invalid:
+	//   - After nodeinfo.ErrNoLeader, ErrStale, ErrClosed, ErrCorrupt or ErrUsersChanged, nothing was executed.
+	//   - After nodeinfo.ErrUncertain, the writes may still take effect, and the engine may still use the request.
+	//   - Any other error comes from reading the store.
 	Do(req *fsm.Request) error
-	// TryRead and BeginWrite are non-blocking forms of Do, for requests of reads alone and for requests with
-	// a write. After nodeinfo.MustWait nothing was done, and the request has to go to Do. After nodeinfo.Later
-	// the function is called once, and must not block: done with the error of Do; ready when TryRead is to be
-	// called again with passed set, or, with an error, when the request has to go to Do. TryRead also takes
-	// a request for which MayChangeNothing is true. After nodeinfo.MustLog that request has to go to BeginWrite.
+	// TryRead and BeginWrite are non-blocking forms of Do for read-only and writing requests. TryRead also accepts a
+	// request for which MayChangeNothing is true. Unless the result is nodeinfo.Done, the caller continues as follows:
+	//   - nodeinfo.MustWait: nothing was executed. Pass the request to Do.
+	//   - nodeinfo.MustLog: pass the request to BeginWrite.
+	//   - nodeinfo.Later: the callback will be called once, and must not block. done receives the error that Do would
+	//     return. After ready(nil), call TryRead again with passed set; after an error, pass the request to Do.
 	TryRead(req *fsm.Request, passed bool, ready func(error)) nodeinfo.Progress
 	BeginWrite(req *fsm.Request, done func(error)) nodeinfo.Progress
-	// Awaited is not called. It remains for programs that were written against an earlier release.
+	// Awaited is never called. It remains for API compatibility.
 	Awaited() int
-	// Observe registers the observer of what this node applies from now on.
+	// Observe registers an observer for the entries that this node applies from now on.
 	Observe(o fsm.Observer)
 	// Broadcast sends a message to all other nodes, which get it at most once and in order. It must not block.
 	Broadcast(message []byte)
-	// Listen registers the handler of what other nodes broadcast from now on.
+	// Listen registers the handler for other nodes' broadcasts.
 	Listen(h nodeinfo.BroadcastHandler)
 	Status() nodeinfo.Status
 	// Memory returns the size of the data set and its limit. It must not block.
@@ -48,26 +48,25 @@ type Engine interface {
 	View() nodeinfo.View
 	// Members lists the members, without the fields that only the leader knows. It must not block.
 	Members() []nodeinfo.Member
-	// Progress asks the leader how much of the log each member has.
+	// Progress asks the leader for each member's replication progress.
 	Progress(ctx context.Context) ([]nodeinfo.Member, error)
-	// Staleness returns how old the state of this node may be: it has every write that was acknowledged
-	// longer ago. The result is negative while that is unknown. It must not block.
+	// Staleness returns an upper bound on this node's lag: it has applied every write acknowledged longer ago than
+	// that. The result is negative if the bound is unknown. It must not block.
 	Staleness() time.Duration
 	// Opened is closed when the node has opened its data, and never if that fails. Until then a server may only be
 	// created and relay clients, and Status, Users and Staleness describe an empty node.
 	Opened() <-chan struct{}
 	// Started is closed when the node knows whether it is behind, at most a second after Opened.
 	Started() <-chan struct{}
-	// Behind reports whether the node lacks so much of the log that another one should serve its clients, and
-	// Loading whether that has been so ever since it started. Current reports whether the node can serve the clients of
-	// other nodes. None of the three blocks.
+	// Behind reports whether the node lags so far that another node should serve its clients. Loading reports whether
+	// it has been behind ever since startup. Current reports whether it can serve other nodes' clients. None of them
+	// blocks.
 	Behind() bool
 	Loading() bool
 	Current() bool
-	// Relay has the server of another node serve a client while carry runs. to is that node, or 0 for any node that
-	// is up to date. about describes the client to the function that SetRelayed has set on that node. If secret is
-	// set, what the client sends may travel only over TLS. CanRelay reports whether the last relayed client found a
-	// node. It does not block.
+	// Relay connects to another node, which serves a client for as long as carry runs. to is the node's ID, or 0 for
+	// any up-to-date node. about is passed to that node's SetRelayed callback. If secret is set, the client's data must
+	// only travel over TLS. CanRelay reports whether the last relay attempt found a node, and does not block.
 	Relay(to uint64, about []byte, secret bool) (carry func(client net.Conn), err error)
 	CanRelay() bool
 	// SetRelayed sets the function that accepts the clients that other nodes relay. take owns the connection unless it
@@ -75,7 +74,7 @@ type Engine interface {
 	SetRelayed(take func(from uint64, about []byte, client net.Conn) error)
 	// TimeOfDay returns the time of the cluster, even if the clock of this node is wrong. It must not block.
 	TimeOfDay() time.Time
-	// SetMaxStaleness limits the age of what local reads return; 0 is no limit.
+	// SetMaxStaleness limits the staleness of local reads; 0 means no limit.
 	SetMaxStaleness(limit time.Duration)
 	// Time registers a function that receives the durations of the node's background work. note does not block.
 	Time(note func(event nodeinfo.Event, took time.Duration))
@@ -86,7 +85,7 @@ type Engine interface {
 	Raft(ctx context.Context, args [][]byte) resp.Reply
 	// Snapshot makes a snapshot of the state and waits for it.
 	Snapshot(ctx context.Context) error
-	// WaitReplicas waits until n other nodes have everything on disk that was acknowledged so far. It returns
-	// how many nodes have it, even if the context is done first.
+	// WaitReplicas waits until n other nodes have persisted all writes acknowledged so far. It returns how many have,
+	// even if ctx is done first.
 	WaitReplicas(ctx context.Context, n int) (int, error)
 }

@@ -14,8 +14,8 @@ import (
 	"redoubt/server/internal/execute"
 )
 
-// extensions has what the server needs of its engine beyond Engine, which programs implement and which therefore
-// cannot gain methods. A new method goes here, with a substitute in noExtensions.
+// extensions lists the optional engine methods. Applications implement Engine, so adding a method there would break
+// them. Add it here instead, with a fallback in noExtensions.
 type extensions interface {
 	settingsTaker
 	joiner
@@ -33,7 +33,7 @@ var (
 	_ extensions = redoubt.Engine{}
 )
 
-// A program that wraps redoubt.Engine may pass on any of these groups of methods.
+// An application that wraps redoubt.Engine may implement any subset of these interfaces.
 type (
 	settingsTaker interface {
 		// OfferSettings gives the node the configured values of cluster-wide settings.
@@ -44,17 +44,17 @@ type (
 		IsGuest() bool
 	}
 	versionWaiter interface {
-		// AwaitVersions waits if the version of the cluster is about to be raised, as in its first moments and at the
-		// end of an upgrade. Its errors are those of Engine.Do after which nothing was executed.
+		// AwaitVersions waits for an imminent increase of the cluster version, as after bootstrap or at the end of an
+		// upgrade. It returns only those errors of Engine.Do that mean nothing was executed.
 		AwaitVersions(ctx context.Context) error
 	}
 	lateSyncer interface {
-		// Synced returns a function that says whether this node has on disk what it had answered before the call.
-		// Engine.WaitReplicas waits for that, too.
+		// Synced returns a function that reports whether this node has persisted all writes that it acknowledged before
+		// Synced was called. Engine.WaitReplicas also waits for that.
 		Synced() func() bool
 	}
 	sharder interface {
-		// Shards returns the access to the other shards, which may be used before Engine.Opened.
+		// Shards returns the link to the other shards. It may be used before Engine.Opened.
 		Shards() link.Cluster
 	}
 	deliverer interface {
@@ -77,7 +77,7 @@ type (
 	}
 )
 
-// extensionsOf returns the extensions of an engine, with substitutes for those that it lacks.
+// extensionsOf returns an engine's extensions, with fallbacks for those that it does not implement.
 func extensionsOf(engine Engine, substitutes noExtensions) extensions {
 	if all, ok := engine.(extensions); ok {
 		return all
@@ -145,8 +145,8 @@ func (noExtensions) SetLeaderPriority(uint32)             {}
 func (noExtensions) PeerTLS() redoubt.PeerTLS             { return redoubt.TLSOff }
 func (noExtensions) SetPeerTLS(redoubt.PeerTLS)           {}
 
-// noReceipts is the nodeinfo.Deliveries of an Engine that has none. Every loss that it reports disconnects the
-// subscribers.
+// noReceipts is the fallback nodeinfo.Deliveries, which does not acknowledge messages. With it, any lost broadcast
+// disconnects the subscribers.
 type noReceipts struct {
 	ctx    context.Context
 	engine interface {

@@ -4,7 +4,7 @@ import (
 	"redoubt/internal/redis/resp"
 )
 
-// Redis's errors with a fixed text.
+// Fixed error replies.
 var (
 	errWrongPass   = resp.NewError("WRONGPASS invalid username-password pair or user is disabled.")
 	errMaxClients  = resp.NewError("ERR max number of clients reached")

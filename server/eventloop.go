@@ -94,8 +94,7 @@ type attachedConn struct {
 	large     bool // the last input exceeded connection.SmallBuffer
 }
 
-// loopEvent is what other goroutines tell a loop: the engine is done with a connection's request, the
-// connection was closed, or a connection.Stream has input.
+// loopEvent notifies a loop that a request has progressed, a connection was closed, or a connection.Stream is readable.
 type loopEvent struct {
 	conn   *attachedConn
 	err    error
@@ -221,7 +220,7 @@ func (l *eventLoop) execute(c *attachedConn, input []byte) {
 	}
 }
 
-// proceed follows a step of the engine. err is the error of the request if that is done.
+// proceed acts on the progress reported by the engine. err is the request's error if it has completed.
 func (c *attachedConn) proceed(progress nodeinfo.Progress, err error) {
 	switch progress {
 	case nodeinfo.Later:
@@ -291,7 +290,7 @@ func (c *attachedConn) replied() {
 	}
 }
 
-// detach gives a session back to its goroutine, with the input that was received and not executed.
+// detach returns a session to its goroutine, along with any unexecuted input.
 func (l *eventLoop) detach(c *attachedConn, rest []byte) {
 	l.mu.Lock()
 	attached := l.conns[c.number] == c
@@ -429,7 +428,7 @@ const (
 	// loopEventsMax is the number of events that a busy loop handles before it considers yielding. Handling them takes
 	// about a millisecond.
 	loopEventsMax = 64
-	// loopTurnMax bounds the time for which a loop keeps the processor when other goroutines run for long.
+	// loopTurnMax caps the time slice that a loop claims after other goroutines ran for a long time.
 	loopTurnMax = 50 * time.Millisecond
 )
 

@@ -13,7 +13,7 @@ import (
 	"redoubt/server/internal/execute"
 )
 
-// gateway has the checks that every call passes, whether its client is a session or a Caller.
+// gateway performs the admission checks shared by sessions and Callers.
 type gateway struct {
 	table     *command.Table
 	entries   *commands.Table
@@ -23,8 +23,8 @@ type gateway struct {
 	busyAfter atomic.Int64 // busy-reply-threshold in milliseconds
 }
 
-// admit is the check that every call passes. It returns the entry, which is nil for an unknown command, and an error
-// if the call is refused. last is the entry of the client's previous call, which is usually the same command.
+// admit resolves and authorizes a call. It returns the table entry, which is nil for an unknown command, and an error
+// reply if the call is rejected. last is the entry of the client's previous call, and usually saves the lookup.
 func (g *gateway) admit(
 	who *access.Identity, last *commands.Entry, db int, args [][]byte,
 ) (*commands.Entry, resp.Reply) {
@@ -59,7 +59,7 @@ func (g *gateway) admit(
 	return e, resp.Reply{}
 }
 
-// isDiagnostic reports whether a call inspects the node, or belongs to the login by which tools get to do so.
+// isDiagnostic reports whether a call inspects the node, or is part of the login that admin tools perform first.
 func isDiagnostic(e *commands.Entry, args [][]byte) bool {
 	return e.Diagnoses && !e.IsAudited(args) ||
 		e.Spec.Name == "RAFT CHALLENGE" || e.Spec.Name == "RAFT JOIN" && command.LogsIn(args[2:])

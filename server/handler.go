@@ -11,7 +11,7 @@ import (
 	"redoubt/server/internal/commands"
 )
 
-// runHandler executes a command of the connection or of the node, and writes its reply.
+// runHandler executes a connection or node command, and writes its reply.
 func (s *session) runHandler(e *commands.Entry, args *[][]byte) {
 	if e.Slow {
 		s.Out.Flush() // the command may take long
@@ -20,7 +20,7 @@ func (s *session) runHandler(e *commands.Entry, args *[][]byte) {
 	if e.NeverQueued && len(*args) == 1 { // such as MULTI and EXEC, which have nothing to keep
 		s.work.memory.returned++
 	}
-	// The engine does not see such a call, so nothing else notices if it was checked against outdated users.
+	// The engine rejects requests authorized by stale users, but never sees this call, so check here.
 	var reply resp.Reply
 	if e.Guarded && !s.work.usersCurrent && !(e.ShowsNode && s.isLoading()) {
 		timeout := time.Duration(0)
@@ -49,8 +49,8 @@ func (s *session) callHandler(e *commands.Entry, args [][]byte) resp.Reply {
 	return s.exec.Handle(e, args, func() resp.Reply { return s.routeHandler(e, args) })
 }
 
-// routeHandler calls the handler of a command. If the command is about a node and the client is relayed, the node
-// that the client has connected to executes it instead.
+// routeHandler runs a command's handler in the right place. For a relayed client, commands about the node run on the
+// origin.
 func (s *session) routeHandler(e *commands.Entry, args [][]byte) (reply resp.Reply) {
 	defer func() {
 		if cause := recover(); cause != nil {
@@ -70,7 +70,7 @@ func (s *session) routeHandler(e *commands.Entry, args [][]byte) (reply resp.Rep
 // refusesRequests reports whether handlers must not make requests yet.
 func (s *session) refusesRequests() bool { return s.isLoading() && !s.Who.Trusted() }
 
-// executeForHandler has the engine execute a request that a handler has made for its call.
+// executeForHandler executes a request on behalf of the running handler.
 func (s *session) executeForHandler(req *fsm.Request) error {
 	if s.refusesRequests() {
 		return nodeinfo.Refusal{Reply: commands.ErrLoading}
@@ -86,7 +86,7 @@ func (s *session) replyTo(req *fsm.Request) resp.Reply {
 	return s.exec.ReplyFor(s.work.handling, req)
 }
 
-// ChangeEverywhere is replyTo for a call that changes users or common settings.
+// ChangeEverywhere applies a change to the users or settings that all shards share.
 func (c handlerClient) ChangeEverywhere(change fsm.Call) resp.Reply {
 	if c.refusesRequests() {
 		return commands.ErrLoading
@@ -94,7 +94,7 @@ func (c handlerClient) ChangeEverywhere(change fsm.Call) resp.Reply {
 	return c.backend.ChangeUsers(c.work.handling, change)
 }
 
-// StoreSettings is replyTo for names and values of settings.
+// StoreSettings stores cluster-wide settings, given as alternating names and values.
 func (c handlerClient) StoreSettings(pairs []string) resp.Reply {
 	if c.refusesRequests() {
 		return commands.ErrLoading

@@ -56,14 +56,14 @@ func (s *Server) resetPassword(password string) {
 	}
 }
 
-// isLoginBySecret reports whether the reply to a call is for logInBySecret. Only an engine with a secret checks proofs.
+// isLoginBySecret reports whether a call logs in with the cluster secret. An engine without a secret does not verify
+// the proof, so its reply must not count as a login.
 func (s *session) isLoginBySecret(e *commands.Entry, args [][]byte) bool {
-	return e.Spec.Name == "RAFT JOIN" && !e.Spec.OfProgram() && command.LogsIn(args[2:]) && s.Class != clientstate.Peer &&
-		s.engine.HasSecret()
+	return e.Spec.Name == "RAFT JOIN" && !e.Spec.OfProgram() && command.LogsIn(args[2:])  &&
+		s.Class != clientstate.Peer && s.engine.HasSecret()
 }
 
-// LogIn makes the session a user if the password is right, and otherwise returns the error. command is the name by
-// which the client has called AUTH or HELLO.
+// LogIn authenticates the session, and returns OK or an error. command is AUTH or HELLO as the client spelled it.
 func (c handlerClient) LogIn(command []byte, claim hello.Credentials) resp.Reply {
 	users := c.users
 	name := string(claim.User)

@@ -19,10 +19,10 @@ import (
 	"redoubt/server/internal/commands"
 )
 
-// A starting node that finds no other node to serve its clients gives them sessions, and refuses most calls with
-// LOADING. There are two stages. Until the node has started, the engine must not be asked anything and the users of
-// the cluster are unknown. A session is then "early": it executes only INFO and commands about its own connection.
-// Afterwards the node may still lack a part of the log, and executes what Redis executes while it loads its file.
+// If a starting node cannot relay its clients, it serves them itself and answers most calls with LOADING. This happens
+// in two stages. Until Engine.Started, the engine cannot execute requests and the cluster's users are unknown, so
+// sessions are "early": they only execute INFO and connection commands. After that the node may still be catching up
+// with the log, and accepts the commands that Redis accepts while loading its data set.
 
 // stateEngine is the part of Engine that nodeState needs.
 type stateEngine interface {
@@ -35,7 +35,7 @@ type stateEngine interface {
 	Settings() fsm.Settings
 }
 
-// nodeState tells how far the node has come since its start, and at which version its cluster is.
+// nodeState tracks the node's startup progress and the cluster version.
 type nodeState struct {
 	engine     stateEngine
 	desk       command.Desk // nil unless the node waits to start
@@ -58,8 +58,8 @@ func (n *nodeState) isReady() bool { return n.hasStarted() && !n.engine.Behind()
 // isLoading reports whether the node has not been up to date since it started.
 func (n *nodeState) isLoading() bool { return !n.hasStarted() || n.engine.Loading() || n.isJoining() }
 
-// mayLackUsers reports whether the cluster may have had users before this node's start that the node does not know yet.
-// A node without a leader is not loading, but has not even applied the end of its own log.
+// mayLackUsers reports whether this node may still be missing users that were created before it started. Checking
+// isLoading is not enough: a leaderless node is not loading, yet has not even applied the tail of its own log.
 func (n *nodeState) mayLackUsers(users *access.Users) bool {
 	return n.isOpen() && !users.IsConfirmed() && len(n.engine.Members()) > 1
 }
@@ -73,7 +73,8 @@ func (n *nodeState) authenticate(
 	return now, user, unsure && (n.mayLackUsers(users) || users.Current() != now)
 }
 
-// hasStarted reports whether the node has its data and knows whether it is behind. If so, the server has its users.
+// hasStarted reports whether the node has opened its data and knows whether it is behind. It loads the users before it
+// first returns true.
 func (n *nodeState) hasStarted() bool {
 	if !n.started.Load() && await.IsClosed(n.engine.Started()) {
 		n.loadUsers()
@@ -112,8 +113,8 @@ func (s *session) isLoading() bool {
 	return s.early || s.engine.Loading() || s.node.isJoining()
 }
 
-// noteStart ends the early stage if the node has started. Protected mode has admitted the client by the initial
-// users, and the users of the cluster may now exclude it.
+// noteStart ends the early stage once the node has started. It repeats the protected mode check, which was made against
+// the initial users rather than the cluster's.
 func (s *session) noteStart() {
 	s.early = !s.node.hasStarted()
 	if !s.early && !s.Login.JoinOnly && s.protection.Refuses(s.Conn.Conn) {
@@ -121,10 +122,10 @@ func (s *session) noteStart() {
 	}
 }
 
-// worksLoading reports whether a loading node executes a command for this session. A node that knows no users may
-// just have joined a cluster that has some, so nobody may change that node yet.
+// worksLoading reports whether the session may run a command while the node is loading. A node without users may just
+// have joined a cluster that has some, so it does not let anyone reconfigure it yet.
 func (s *session) worksLoading(e *commands.Entry, args [][]byte) bool {
-	if command.Inquires(e.Spec, args) { // a new shard loads until its other founders have had an answer
+	if command.Inquires(e.Spec, args) { // a new shard loads until its other initial members are answered
 		return !s.early || s.node.isWaiting()
 	}
 	if s.early {
@@ -143,8 +144,8 @@ func (n *nodeState) appliedVersion() uint32 {
 	return n.engine.Settings().Version
 }
 
-// refusesWrite reports whether a call is a write, and this node a read-only learner. As in Redis, such a call is
-// refused before it is queued or blocks. The engine would refuse it only when it is executed.
+// refusesWrite reports whether a call is a write to a read-only learner. The engine would also reject it, but Redis
+// does so earlier, before the call is queued or blocks.
 func (n *nodeState) refusesWrite(spec *command.Spec, args [][]byte) bool {
 	if spec.Flags&command.Write == 0 {
 		return false
@@ -153,8 +154,8 @@ func (n *nodeState) refusesWrite(spec *command.Spec, args [][]byte) bool {
 	return refuses && spec.MayWrite(args)
 }
 
-// isJoining reports whether the node was founded as a shard, and lacks the users of its cluster. Such a node counts as
-// loading. The node must have opened its data.
+// isJoining reports whether the node was bootstrapped as a new shard and has not received the cluster's users yet. Such
+// a node counts as loading. The node's data must be open.
 func (n *nodeState) isJoining() bool {
 	if n.joined.Load() {
 		return false
@@ -167,7 +168,7 @@ func (n *nodeState) isJoining() bool {
 	return false
 }
 
-// watchRemoval notes whether the node's shard has left its cluster, and dismisses its clients then, until ctx ends.
+// watchRemoval disconnects the clients when the node's shard is removed from the cluster. It runs until ctx is done.
 func (n *nodeState) watchRemoval(ctx context.Context, clients *registry, log *zap.Logger) {
 	for {
 		changed, v := n.shards.Changed(), n.shards.View()

@@ -16,7 +16,7 @@ const (
 	attachPenalty = 1024
 )
 
-// loopPool has the event loops of a server, and decides when a session is attached to one of them.
+// loopPool owns the server's event loops, and decides when to attach a session to one.
 type loopPool struct {
 	ctx         context.Context // done when the server closes
 	attachAfter int             // attachAfterDefault, unless a test overrides it
@@ -26,7 +26,7 @@ type loopPool struct {
 	next  atomic.Uint32 // assigns the loops round-robin
 }
 
-// loopState is what a session keeps for the loopPool.
+// loopState is the loopPool's per-session state.
 type loopState struct {
 	streak int                          // consecutive quick pipelines; negative after a penalty
 	conn   atomic.Pointer[attachedConn] // nil until the session is first attached
@@ -41,7 +41,7 @@ func (l *loopState) notePipeline(quick bool) {
 
 func (l *loopState) endStreak() { l.streak = min(l.streak, 0) }
 
-// connectionClosed has the event loop, if there is one, detach the session. Any goroutine may call it.
+// connectionClosed tells the session's event loop, if any, to detach it. Any goroutine may call it.
 func (l *loopState) connectionClosed() {
 	if c := l.conn.Load(); c != nil {
 		c.loop.post(loopEvent{conn: c, closed: true})
@@ -69,8 +69,7 @@ func (p *loopPool) adopt(s *session) {
 	s.Conn.Out.OnClose = s.loop.connectionClosed
 }
 
-// serve attaches a session to a loop if that is likely to pay. It returns when there is input that the goroutine of
-// the session has to handle.
+// serve attaches a session to a loop if that is likely to pay off, and blocks until the loop detaches it.
 func (p *loopPool) serve(s *session) {
 	if s.loop.streak < p.attachAfter || len(p.loops) == 0 || !s.fitsLoop() {
 		return

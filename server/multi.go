@@ -46,7 +46,7 @@ func cmdUnwatch(s *session, _ [][]byte) resp.Reply {
 	return resp.OK
 }
 
-// enqueue queues the first commands of a pipeline, up to one that is executed at once, and returns their number.
+// enqueue queues calls until it meets one that cannot be queued, such as EXEC, and returns how many it consumed.
 func (s *session) enqueue(first *commands.Entry, calls []redcon.Command) (n int) {
 	for e := first; ; {
 		var memory fsm.Memory
@@ -70,8 +70,8 @@ func (s *session) enqueue(first *commands.Entry, calls []redcon.Command) (n int)
 	}
 }
 
-// execQueued executes a transaction. The queued calls on the keyspace go to the engine as one request. The handlers of
-// the other calls run afterwards, so that none of them has run if the engine refuses the request.
+// execQueued executes a transaction. The queued keyspace calls go to the engine as one request. Handlers run
+// afterwards, so that they have no effect if the engine rejects the request.
 func (s *session) execQueued(_ [][]byte) resp.Reply {
 	t := &s.Multi
 	if !t.Open {
@@ -97,8 +97,8 @@ func (s *session) execQueued(_ [][]byte) resp.Reply {
 	return s.transact()
 }
 
-// transact executes the queue, together with the transactions that can join it. It returns what remains to be written
-// of the reply to the last EXEC.
+// transact executes the queue, batched with any following transactions that can join it. It returns the last EXEC's
+// reply, or a reply of kind None if that has already been written.
 func (s *session) transact() (reply resp.Reply) {
 	t := &s.Multi
 	end := len(t.Queue)
@@ -142,8 +142,7 @@ func (s *session) transact() (reply resp.Reply) {
 	return reply
 }
 
-// makeTransaction checks the queued calls against the current users, and makes those on the keyspace the request of
-// the segment.
+// makeTransaction reauthorizes the queued calls, and builds the segment's request from the keyspace calls.
 func (s *session) makeTransaction() {
 	s.RenewIdentity()
 	s.Multi.Recheck(&s.Who, s.users, s.SelectedDB(), s.isLoading(), s.ClientInfo)
@@ -159,9 +158,9 @@ func (s *session) makeTransaction() {
 	}
 }
 
-// writeTransaction writes the reply to EXEC, an array with the replies to the queued calls. It takes the replies of the
-// engine from the index next on, and returns the index of the first that is left. The handlers run here. As in Redis, a
-// handler that writes messages, or no reply, confuses clients that count the elements.
+// writeTransaction writes the EXEC reply array, running queued handlers as it goes. It consumes the engine's replies
+// starting at index next, and returns the first unused index. As in Redis, a handler that writes several replies or
+// none breaks the element count.
 func (s *session) writeTransaction(queue []execute.Queued, next int) int {
 	replies := s.work.Request.Replies
 	s.Out.BeginArray(len(queue))
@@ -214,9 +213,8 @@ func (s *session) handleQueued(q *execute.Queued) resp.Reply {
 	return refusal
 }
 
-// settleWatched waits for those effects of acknowledged writes that the versions of the watched keys would not show to
-// EXEC: the move that a push lets a blocked BLMOVE make, and a key that has come and gone in entries that this node has
-// yet to apply.
+// settleWatched waits for effects of acknowledged writes that EXEC's version check would otherwise miss: a blocked
+// BLMOVE that a push has made ready, and a key created and deleted in entries that this node has not applied yet.
 func (s *session) settleWatched() error {
 	t := &s.Multi
 	s.queues.YieldToMoves(s.Life.Ctx, s.AuthorID(), t.Watched, s.Out.Flush)
@@ -244,20 +242,20 @@ func newContention(broadcast func(message []byte), leading func() bool) *content
 	return contention.New(send, leading)
 }
 
-// noteRace records whether the transaction has lost the race for its watched keys. No key becomes contended while the
-// leader may be of a release that grants no turns.
+// noteRace records whether the transaction failed on its watched keys. It does nothing below gate.WatchTurns, where the
+// leader may be unable to grant turns.
 func (s *session) noteRace(lost bool) {
 	if len(s.Multi.Watched) > 0 && s.engine.Version() >= gate.WatchTurns {
 		s.Multi.EndTurn(s.SelectedDB(), lost)
 	}
 }
 
-// Short transactions that follow each other in a pipeline are executed as one, so that they share a round of the log.
-// That is a valid schedule, since nothing has to run in between. If the whole is refused, they run one by one.
+// Consecutive short transactions in a pipeline are joined into one request, so that they share a commit round. That is
+// a valid schedule, since nothing needs to run between them. If the joined request is rejected, they run one by one.
 
-// isJoinable reports whether a call may be part of joined transactions, after the earlier calls of its own. It must be
-// a short write, or a cheap read of the key that was just written. A transaction of other reads would share the
-// failures of its neighbours, and would not be refused if its keys have moved.
+// isJoinable reports whether a call may appear in a joined transaction, given the earlier calls of its own transaction.
+// Only short writes qualify, and cheap reads of the key just written. Other reads would inherit their neighbours'
+// failures, and would not be rejected if their keys had moved.
 func isJoinable(e *commands.Entry, args [][]byte, earlier []execute.Queued) bool {
 	if !e.Borrows || e.IsAudited(args) || e.Spec.Flags&command.NoMulti != 0 {
 		return false
@@ -270,8 +268,8 @@ func isJoinable(e *commands.Entry, args [][]byte, earlier []execute.Queued) bool
 		bytes.Equal(e.Spec.FirstKey(args), last.Entry.Spec.FirstKey(last.Args))
 }
 
-// mayJoin reports whether the transaction at EXEC may take in the following ones. Blocked clients would have to be
-// served in between.
+// mayJoin reports whether the current transaction may be joined with the following ones. Among other things, no client
+// may be blocked, since it would have to be served between them.
 func (s *session) mayJoin() bool {
 	queue := s.Multi.Queue
 	ok := len(s.work.following) > 0 && !s.work.joinRefused && s.Multi.Watched == nil && s.Cache.Tracker == nil &&
@@ -317,7 +315,7 @@ scan:
 	return lengths
 }
 
-// answerJoined ends the previous transaction with the rest of its reply, and answers a joined one up to its EXEC.
+// answerJoined finishes the previous transaction's reply, and writes the OK and QUEUED replies of the next one.
 func (s *session) answerJoined(previous resp.Reply, length int) {
 	calls := s.work.following[:length+2]
 	s.work.following = s.work.following[len(calls):]

@@ -11,7 +11,7 @@ import (
 	"redoubt/server/internal/socket/connection"
 )
 
-// isPaused reports whether CLIENT PAUSE makes a call wait, as far as its command tells: see passesPause.
+// isPaused reports whether CLIENT PAUSE applies to a command. passesPause may still exempt a particular call.
 func (s *session) isPaused(e *commands.Entry) bool {
 	return s.pause.Holds(e.Replicates ||
 		e.Spec.Name == "EXEC" &&

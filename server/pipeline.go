@@ -20,21 +20,21 @@ const (
 	keptWords       = 4 * keptCalls
 )
 
-// pipeline has the commands that a session is executing, and the memory for their request and replies. Pipelines
-// come from a pool, so that idle sessions hold none.
+// pipeline holds the commands that a session is executing, and the buffers for their request and replies. Pipelines are
+// pooled, so idle sessions hold none.
 type pipeline struct {
 	commands []redcon.Command
 	buffer   []byte // lent to the session's output.Writer
 	memory   commandMemory
-	// joinRefused keeps the remaining transactions from being joined: see multi_join.go.
+	// joinRefused prevents the remaining transactions from being joined: see session.transact.
 	joinRefused bool
 
 	// The remaining fields describe the current segment: the calls that are executed together.
 	execute.Segment
 	handling  [][]byte         // the call that a handler is executing
 	following []redcon.Command // the calls behind the first one with a handler; EXEC removes those that it answers
-	// All calls of a segment have arrived before it began, so one question to the leader serves them all. usersCurrent
-	// and stateCurrent say that it was asked for the users, and for the whole state.
+	// All calls of a segment arrived before it began, so one round trip to the leader covers them all. These flags
+	// record that it has been made for the users and for the whole state, respectively.
 	usersCurrent, stateCurrent bool
 	stillAttends               func() bool // see nodeinfo.Deliveries; nil before its first subscription
 	delivery                   delivery
@@ -107,17 +107,17 @@ func (p *pipeline) parse(input []byte) bool {
 	return true
 }
 
-// forgetChecks is called at the end of a segment, since later calls may arrive after what was checked for it.
+// forgetChecks invalidates the segment's freshness checks, since later calls may have arrived after them.
 func (p *pipeline) forgetChecks() {
 	p.usersCurrent = false
 	p.stateCurrent = false
 	p.stillAttends = nil
 }
 
-// commandMemory has the bytes and the argument lists of a pipeline's commands, except for those that redcon has copied.
+// commandMemory backs the bytes and argument slices of a pipeline's commands, except those that redcon copied.
 //
-// By default, any code may keep the arguments of a call, and the memory is left to the garbage collector. It is reused
-// only if each command of the pipeline was counted as returned, which means that nothing refers to it any more.
+// Any code may retain a call's arguments, so by default the memory is left to the garbage collector. It is reused only
+// if every command was counted in returned, which asserts that nothing refers to it any more.
 type commandMemory struct {
 	input    []byte   // from an event loop
 	long     [][]byte // from connection.Input.TakeLong
@@ -139,7 +139,7 @@ func (m *commandMemory) keep(c redcon.Command) [][]byte {
 	return parseLong(bytes.Clone(c.Raw)).Args
 }
 
-// release ends a pipeline with this many commands.
+// release recycles the memory if all of the pipeline's commands were returned, and abandons it otherwise.
 func (m *commandMemory) release(commands int) {
 	if m.inUse() && (commands == 0 || m.returned != commands) {
 		*m = commandMemory{}

@@ -105,8 +105,8 @@ func (r *loopRequest) endPop() {
 	}
 }
 
-// finishPop follows a request that has ended with err. It returns false if that was a blocking call which has taken
-// nothing, and whose outcome is not for the client: it has to wait, its key has moved, or the node stops.
+// finishPop completes beginPop, and reports whether the outcome can be sent to the client. It returns false for a
+// blocking call that took nothing because it must wait, its key has moved, or the node is stopping.
 func (r *loopRequest) finishPop(err error) (answered bool) {
 	s := r.session
 	if !r.popping {

@@ -21,8 +21,7 @@ import (
 	"redoubt/wire"
 )
 
-// registry has the clients of a server: the sessions, and the connections that have no session on this node. It is
-// safe for concurrent use.
+// registry tracks a server's clients, including connections without a local session. It is safe for concurrent use.
 type registry struct {
 	nodeID uint64
 	view   func() *shard.View
@@ -35,7 +34,7 @@ type registry struct {
 
 	mu       sync.Mutex
 	sessions map[int64]*session
-	// unplaced has the connections that wait for this node to start, or that another node serves.
+	// unplaced holds the connections that are relayed, or are waiting for this node to start.
 	unplaced  map[net.Conn]*connection.Share
 	exempt    int           // sessions that do not count towards max
 	lastStamp int64         // the timestamp in the last client ID
@@ -53,14 +52,14 @@ func newRegistry(nodeID uint64, view func() *shard.View, clock clock) *registry 
 	}
 }
 
-// setMax sets maxclients. Half of the clients may be without login.
+// setMax sets maxclients, and allows half that many unauthenticated connections.
 func (r *registry) setMax(n int64) {
 	r.max.Store(n)
 	r.loginGate.SetMost(int(n / 2))
 }
 
-// A client ID consists of the time of the connection in milliseconds, and of the nodeTag. So IDs are unique in the
-// cluster, ascend, and are not reused after a restart. They stay below 2^53, the limit of JavaScript, until 2059.
+// A client ID combines the connection time in milliseconds with the nodeTag. IDs are therefore unique across the
+// cluster, increasing, and not reused after a restart. They fit JavaScript's safe integers (2^53) until 2059.
 const (
 	clientIDBits  = 13
 	clientIDNodes = 1 << clientIDBits
@@ -95,7 +94,7 @@ func (r *registry) add(open func(id int64, full bool) *session) *session {
 	return c
 }
 
-// isExempt reports whether a session takes no place of maxclients. A proxied client has one at its own node.
+// isExempt reports whether a session is exempt from maxclients. A proxied client is already counted on its origin.
 func isExempt(c *session) bool {
 	return c.Login.JoinOnly || c.reserved != nil || c.Class == clientstate.Proxied
 }
@@ -213,8 +212,8 @@ func (r *registry) killAll() {
 // idleCheckInterval is how often closeIdle checks the clients.
 const idleCheckInterval = time.Second
 
-// closeIdle disconnects idle clients until the context is done. It polls, and has no timer for each client, so that
-// a new timeout also applies to clients that are idle already.
+// closeIdle disconnects idle clients until ctx is done. It polls instead of using per-client timers, so that a new
+// timeout also applies to clients that are already idle.
 func (r *registry) closeIdle(ctx context.Context) {
 	for range await.Every(ctx, idleCheckInterval) {
 		if timeout := time.Duration(r.idleTimeout.Load()) * time.Second; timeout > 0 {
@@ -228,8 +227,8 @@ func (r *registry) closeIdle(ctx context.Context) {
 	}
 }
 
-// abandonedAfter is how long the calls of a client that has hung up may run at other shards. A client that has only
-// closed its side of the connection still gets the replies that take less.
+// abandonedAfter is how long a disconnected client's calls may keep running on other shards. The delay lets a client
+// that has only half-closed its connection receive its replies.
 const abandonedAfter = 5 * time.Second
 
 // dropAbandoned closes the proxies of such clients until the context is done. A router that waits for a reply does not
@@ -247,8 +246,8 @@ func (r *registry) dropAbandoned(ctx context.Context) {
 	}
 }
 
-// usersChanged disconnects the clients that have lost their user, or the right to a channel that they subscribe
-// to. by is the client that made the change, which still gets its reply.
+// usersChanged disconnects clients whose user was deleted or lost access to a subscribed channel. by is the client that
+// made the change, which still receives its reply.
 func (r *registry) usersChanged(old, now *acl.Users, by uint64) {
 	for _, c := range r.all() {
 		switch before, after, ok := c.Who.Survives(old, now); {

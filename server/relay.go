@@ -32,8 +32,8 @@ var (
 )
 
 const (
-	// openingTimeout is how long a client waits for this node to open its data before it is relayed. Most nodes are
-	// faster, and a relayed connection is a cost to both nodes for as long as it lasts.
+	// openingTimeout is how long a client waits for this node to open its data before being relayed. Most nodes open
+	// sooner, and relaying costs resources on two nodes.
 	openingTimeout = 400 * time.Millisecond
 	// loadingTimeout is how much longer a client waits for the node to learn whether it is behind.
 	loadingTimeout = time.Second
@@ -129,7 +129,7 @@ func (a *acceptor) await(done <-chan struct{}, timeout time.Duration) bool {
 	return false
 }
 
-// relay has another node serve a client until it returns or disconnects. It returns false if no node takes the client.
+// relay relays a client to another node until it is handed back or disconnects. It returns false if no node accepts it.
 func (a *acceptor) relay(client arrival) bool {
 	knowsRole := a.state.isOpen()
 	if set, refuses := a.placement.ReplicaReadOnly(); (refuses || set && !knowsRole) && !client.sentinel {
@@ -165,8 +165,8 @@ func (a *acceptor) relay(client arrival) bool {
 	return true
 }
 
-// closeIfLeft closes the connection of a client that has given up while it waited. What the client has sent must
-// not be executed, because the client may send it again elsewhere.
+// closeIfLeft closes the connection if the client gave up while waiting. Its input must not be executed, because the
+// client may have resent it elsewhere.
 func closeIfLeft(conn net.Conn) (left bool) {
 	left = connection.HasLeft(conn)
 	if left {
@@ -213,7 +213,7 @@ func (a *acceptor) takeProxied(_ shard.ID, about []byte, conn net.Conn) error {
 	return nil
 }
 
-// readiness is the answer to a probe of a node that serves clients of this one.
+// readiness returns this node's answer to a handback probe.
 func (a *acceptor) readiness() relay.Readiness {
 	switch {
 	case a.stop.isDraining():
@@ -224,7 +224,7 @@ func (a *acceptor) readiness() relay.Readiness {
 	return relay.Behind
 }
 
-// acceptReturned is accept for a client that has been admitted before. It keeps its ID.
+// acceptReturned creates a session, with the original client ID, for a client that was handed back.
 func (a *acceptor) acceptReturned(conn redcon.Conn, returned *handback.Returned) bool {
 	state := returned.Session
 	defer returned.Close()

@@ -13,8 +13,8 @@ import (
 	"redoubt/server/internal/keywatch/blocking"
 )
 
-// A pool keeps a connection for as long as it is open and answers PING, whatever else it answers. So the node of a
-// removed shard ends both. It still takes new connections, for the commands of operators.
+// Connection pools keep any connection that stays open and answers PING, even if every other command fails. A node of a
+// removed shard therefore closes its connections and fails PING. It still accepts new connections, for operators.
 
 // dismissInterval is how often dismissAll looks for connections that have become idle.
 const dismissInterval = 50 * time.Millisecond
@@ -31,8 +31,8 @@ func dismissAll(ctx context.Context, clients *registry) {
 	}
 }
 
-// admitRemoved completes the verdict of the backend at a removed node. A client that is refused gets the replies to
-// the calls that have been read, and is then disconnected.
+// admitRemoved adjusts the backend's verdict on a removed node. A rejected client receives the replies to the calls
+// already read, and is then disconnected.
 func (s *session) admitRemoved(e *commands.Entry, refusal resp.Reply) resp.Reply {
 	if e.Spec.Name == "PING" && s.Class != clientstate.Proxied {
 		refusal = admin.Reply(admin.ErrRemoved).WithCause(resp.CauseRemoved)

@@ -15,10 +15,10 @@ import (
 	"redoubt/server/internal/socket/connection"
 )
 
-// A full node keeps a reserve of connections for operators and joining nodes. The user does not identify those,
-// because many programs log in with all rights, or need no login. So a connection is a candidate until it proves the
-// cluster secret, or an administrator sends a command that connection pools do not send. Each stage has its own gate,
-// so that a pool competes only with other candidates.
+// A node at maxclients keeps a few connections in reserve for operators and joining nodes. The ACL user cannot identify
+// those, because many applications run with full permissions or without a login. A connection is therefore only a
+// candidate until it proves the cluster secret, or an administrator sends a command that connection pools never do.
+// Each stage has its own limit, so a reconnecting pool only competes with other candidates.
 
 const (
 	// reservedMax bounds the operators, and the proofs of the secret in progress.
@@ -29,11 +29,11 @@ const (
 	candidateTimeout = time.Second
 )
 
-// reserve has the gate of each stage.
+// reserve limits the connections in each stage.
 type reserve struct{ candidates, proving, operators *connection.Gate }
 
-// newReserve shrinks the reserve under a low open-file limit. It is outside the budget of clients, and must leave the
-// node most of its own files.
+// newReserve returns a reserve sized to the open-file limit. It is not charged to the client budget, so it must leave
+// the node enough descriptors for its own files.
 func newReserve(cfg *Config) *reserve {
 	places, candidates := reservedMax, candidatesMax
 	if cfg.ClientsPossible > 0 {
@@ -49,7 +49,7 @@ func newReserve(cfg *Config) *reserve {
 	}
 }
 
-// reservation is the place of a session in the reserve.
+// reservation is a session's place in the reserve.
 type reservation struct {
 	*reserve
 	client       *clientstate.State
@@ -71,7 +71,7 @@ func (r *reserve) newReservation(client *clientstate.State, rejected *atomic.Int
 // isPending reports whether the session may yet be refused. r may be nil.
 func (r *reservation) isPending() bool { return r != nil && !r.granted.Load() }
 
-// enter moves the session to a stage, which may take a wait. It is dismissed after timeout, unless that is 0.
+// enter moves the session to a stage, waiting for room if necessary. A non-zero timeout limits its stay there.
 func (r *reservation) enter(stage *connection.Gate, timeout time.Duration) {
 	leave := stage.Enter(func() {
 		r.dismiss()
@@ -126,7 +126,8 @@ func (s *session) refuseCandidate() {
 	s.Leaving = true
 }
 
-// greetings are what libraries send on a new connection. They ignore some errors there, and would miss the refusal.
+// handshakeCommands are sent by client libraries on connect. Libraries ignore some errors from them, and so would miss
+// a rejection.
 var greetings = []string{
 	"CLIENT CAPA", "CLIENT SETINFO", "CLIENT SETNAME", "CLIENT NO-EVICT", "SELECT", "INFO", "CONFIG GET",
 }
@@ -135,7 +136,7 @@ var greetings = []string{
 func (s *session) admitCandidate(args [][]byte) bool {
 	spec, _ := s.table.Resolve(args)
 	switch {
-	case spec == nil, spec.Name == "AUTH", spec.Name == "HELLO": // see logIn
+	case spec == nil, spec.Name == "AUTH", spec.Name == "HELLO": // see handlerClient.LogIn
 	case command.ProvesSecret(spec, args):
 		s.reserved.beginProof()
 	case s.Who.MustLogIn() || !s.mayAdminister(s.Who.User()):

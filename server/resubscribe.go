@@ -9,14 +9,14 @@ import (
 	"redoubt/server/internal/execute"
 )
 
-// Libraries subscribe again after a reconnection, but they ignore a refusal or forget the channel. So a subscription
-// never gets an error that will pass. It waits, and then its connection is closed without a reply, which lets the
-// library repeat the call, perhaps at another node.
+// Client libraries resubscribe after a reconnect, but if SUBSCRIBE returns an error, they ignore it or forget the
+// channel. A subscription therefore never receives a transient error. It waits instead, and if that does not help, the
+// connection is closed without a reply so that the library retries, possibly on another node.
 
 // subscribeLoadingMax is how long a subscription waits for a node that is loading.
 const subscribeLoadingMax = time.Minute
 
-// hangsUpOn reports whether a subscription must not get a refusal, and ends the session if so.
+// hangsUpOn closes the session if a subscription failed with a transient error, and reports whether it did.
 func (s *session) hangsUpOn(refusal *resp.Reply) bool {
 	if !refusal.IsError() || refusal.Cause == resp.CauseRemoved {
 		return false
@@ -29,7 +29,7 @@ func (s *session) hangsUpOn(refusal *resp.Reply) bool {
 	return passes
 }
 
-// execUnlessPassing implements EXEC. A transaction with a subscription gets no error that will pass either.
+// cmdExec implements EXEC. If the transaction subscribes, a transient error closes the connection.
 func (s *session) execUnlessPassing(args [][]byte) resp.Reply {
 	subscribes := slices.ContainsFunc(s.Multi.Queue, func(q execute.Queued) bool { return q.Entry.Subscribes })
 	reply := s.execQueued(args)
@@ -39,8 +39,8 @@ func (s *session) execUnlessPassing(args [][]byte) resp.Reply {
 	return reply
 }
 
-// readmitSubscription is called when admit has refused a call, and returns what admit does. A subscription waits for
-// the node to load, unless another node can serve the client, or this one waits to start.
+// readmitSubscription retries admit for a subscription that was rejected with LOADING. It does not wait if the client
+// could be relayed instead, or if the node is waiting to start. Other rejections are returned as they are.
 func (s *session) readmitSubscription(args [][]byte, refusal resp.Reply) (*commands.Entry, resp.Reply) {
 	e := s.entries.Lookup(args[0])
 	if e == nil || !e.Subscribes {

@@ -36,8 +36,8 @@ import (
 	"redoubt/server/internal/socket/connection"
 )
 
-// Server serves Redis clients from an Engine. It builds its parts, connects them, and starts and stops them. No
-// part refers back to the Server.
+// Server serves Redis clients from an Engine. It builds, starts and stops its components, none of which refers back to
+// it.
 type Server struct {
 	cfg        Config
 	engine     Engine
@@ -149,15 +149,15 @@ func (s *Server) Secure(ln net.Listener, cfg *tls.Config) net.Listener {
 	return connection.NewTLSListener(s.ctx, ln, cfg, s.resources.Limits.Budget, &s.recorder.Stats.Rejected, s.log)
 }
 
-// Sentinel returns a listener for Serve whose clients find a Redis Sentinel and no data. Passwords, protected mode
-// and the limit on clients apply to it as to all listeners.
+// Sentinel wraps a listener for Serve so that its clients see a Redis Sentinel instead of a database. Passwords,
+// protected mode and maxclients still apply.
 func (s *Server) Sentinel(ln net.Listener) net.Listener { return sentinelListener{ln} }
 
 // Plain returns a listener for Serve whose clients are never treated as clients of Redis Cluster, even with
 // Config.ClusterFace. In a sharded cluster the node routes their calls.
 func (s *Server) Plain(ln net.Listener) net.Listener { return plainListener{ln} }
 
-// IsOpen reports whether this node has opened its data. Until then the node can only say that it is alive.
+// IsOpen reports whether this node has opened its data. Until then it can only report that it is alive.
 func (s *Server) IsOpen() bool { return s.state.isOpen() }
 
 // IsReady reports whether this node may serve a client that connects now: it has started, and is not behind.
@@ -166,9 +166,9 @@ func (s *Server) IsReady() bool { return s.state.isReady() }
 // BodyMax returns the maximum size of a value in bytes, which is proto-max-bulk-len.
 func (s *Server) BodyMax() int64 { return s.resources.Limits.BulkMax.Load() }
 
-// AdmitConnection charges a connection of another listener, which takes the given memory while it is idle, to the
-// budget of all clients. If ok is set, the caller must call leave when the connection has ended. A few connections
-// are admitted even if the budget is exhausted, so that health probes are answered.
+// AdmitConnection charges another front end's connection, which uses the given memory while idle, to the client budget.
+// If ok is set, the caller must call leave when the connection closes. A few connections are admitted even when the
+// budget is exhausted, so that health probes keep working.
 func (s *Server) AdmitConnection(bytes int64) (leave func(), ok bool) {
 	share := s.resources.Limits.Budget.NewShare(nil)
 	return share.Close, share.Connect(connection.Footprint{Bytes: bytes, Files: 1, Reserved: true})
@@ -180,8 +180,8 @@ func (s *Server) ConnectionsPossible(bytes int64) int {
 	return s.resources.Limits.Budget.ConnectionsPossible(bytes)
 }
 
-// Reserve takes memory for a large request or reply of another listener from the budget of all clients. It waits
-// briefly for the memory. If ok is set, the caller must call free once to return it.
+// Reserve takes n bytes from the client budget for another front end's large request or reply, waiting briefly if
+// necessary. If ok is set, the caller must call free once.
 func (s *Server) Reserve(n int64) (free func(), ok bool) {
 	share := s.resources.Limits.Budget.NewShare(nil)
 	return share.Close, n <= connection.SmallBuffer || share.Take(connection.Requests, n)

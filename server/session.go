@@ -189,7 +189,7 @@ func (s *session) beginPipeline(calls []redcon.Command) {
 	s.Profile.NotePipeline(calls, s.work.Begun)
 }
 
-// releasePipeline makes the session idle. It keeps nothing of what the client has sent.
+// releasePipeline returns the pipeline to the pool, so that an idle session retains no input.
 func (s *session) releasePipeline() {
 	s.Conn.In.Executed()
 	s.Account.Release()

@@ -65,8 +65,8 @@ func (z sleeper) ShowBlocked(unblock func(resp.Reply) bool) (end func()) {
 	if z.forKeys {
 		stage, reply = z.stop.stopping, commands.ErrUnblocked
 	}
-	// A node that stops unblocks the client, since closing the connection would lose an element that is being taken.
-	// It repeats that, because a request to the other shard takes another connection and may overtake the call.
+	// On shutdown, unblock the client instead of closing the connection, which could lose an element being popped.
+	// Retry until that works, because the unblock request uses another connection and may overtake the call.
 	waiting, endWaiting := context.WithCancel(context.Background())
 	stop := context.AfterFunc(stage, func() {
 		for waiting.Err() == nil && !unblock(reply) {

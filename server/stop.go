@@ -17,27 +17,27 @@ import (
 	"redoubt/server/internal/keywatch/blocking"
 )
 
-// A graceful stop has two stages.
+// A graceful shutdown has two stages.
 //
-// While the server is stopping, it is unready and ends each connection at a blocking call, but serves everything else.
-// Workers thus get no further jobs, and can report those that they have. Some, such as rq's, survive the loss of a
-// connection only while they wait for a job, and open new connections during a job.
+// While stopping, the server reports itself unready and closes any connection that makes a blocking call, but serves
+// all other calls. Workers therefore take no new jobs, but can acknowledge their current ones. This matters for
+// libraries such as RQ, which only survive a disconnect while waiting for a job, and open new connections during one.
 //
-// While the server is draining, it accepts no clients, and ends each connection after its pipeline or transaction.
-// Redis replicas go last, so that they get the writes of all other clients.
+// While draining, the server accepts no connections, and closes each existing one after its current pipeline or
+// transaction. Redis replicas are closed last, so that they receive all writes.
 
 const (
-	// jobGrace is how long a worker has for a job, counted from the blocking call that has delivered it.
+	// jobGrace is how long a worker may take to finish a job, measured from the blocking call that delivered it.
 	jobGrace = 3 * time.Second
 	// drainGrace is how long clients have to finish their pipelines and transactions.
 	drainGrace = 3 * time.Second
 	// drainInterval is how often a stopping server checks its clients.
 	drainInterval = 20 * time.Millisecond
-	// dismissDelay slows down the workers that reconnect to a stopping server without a pause.
+	// dismissDelay throttles workers that reconnect to a stopping server without backoff.
 	dismissDelay = 250 * time.Millisecond
 )
 
-// stopStages tells how far the stop of a server has come. A context is done from the start of its stage on.
+// stopStages tracks the progress of a graceful shutdown. Each context is cancelled when its stage begins.
 type stopStages struct {
 	stopping, draining           context.Context
 	beginStopping, beginDraining context.CancelFunc
@@ -84,7 +84,7 @@ func (s *Server) Drain(ctx context.Context) error {
 	}
 }
 
-// graceWithin shortens a period so that half of the time of ctx is left for what follows it.
+// graceWithin caps a grace period at half of ctx's remaining time, leaving the rest for later stages.
 func graceWithin(ctx context.Context, grace time.Duration) time.Duration {
 	if deadline, ok := ctx.Deadline(); ok {
 		return min(grace, time.Until(deadline)/2)
@@ -92,7 +92,7 @@ func graceWithin(ctx context.Context, grace time.Duration) time.Duration {
 	return grace
 }
 
-// awaitWorkers waits until no client works on a job, and the relayed clients have returned to their own nodes.
+// awaitWorkers waits up to jobGrace for workers to finish their jobs and for relayed clients to be handed back.
 func (s *Server) awaitWorkers(ctx context.Context) {
 	grace := graceWithin(ctx, s.stop.jobGrace)
 	ctx, cancel := context.WithTimeout(ctx, grace)
@@ -122,8 +122,8 @@ func (a *acceptor) drain(force bool) {
 	}
 }
 
-// jobs tells whether workers may be busy with jobs from this node. It does not tell workers apart, because a job is
-// often reported on another connection than the one that has delivered it.
+// jobs tracks whether any worker may still be processing a job from this node. It is not per connection, because
+// workers often acknowledge a job on a different connection from the one that delivered it.
 type jobs struct {
 	taking atomic.Int64 // blocking calls in progress
 	last   atomic.Int64 // when one has last delivered something, on the server's clock
@@ -145,7 +145,7 @@ func (s *session) noteJob(reply *resp.Reply) {
 	}
 }
 
-// blockUnlessStopping reports whether it has executed a blocking call.
+// blockUnlessStopping executes a blocking call, or returns false if the node is stopping.
 func (s *session) blockUnlessStopping(e *commands.Entry, args [][]byte, what command.Waiting) bool {
 	stop := s.stop
 	stop.jobs.taking.Add(1) // first, so that a stop that begins now waits for this call
@@ -157,12 +157,12 @@ func (s *session) blockUnlessStopping(e *commands.Entry, args [][]byte, what com
 	return true
 }
 
-// isStopping reports whether this node stops, or the node that relays the client.
+// isStopping reports whether this node, or a relayed client's origin, is shutting down.
 func (s *session) isStopping() bool { return s.stop.isStopping() || s.Conn.Draining() }
 
-// refusePipeline ends the session of a stopping node before a pipeline with a blocking call. The calls before that one
-// must not be executed, because the client will repeat them. A proxied client is exempt: its router repeats only the
-// blocking call.
+// refusePipeline closes the session during shutdown if the pipeline contains a blocking call. It does so before
+// executing any of it, because the client will resend the whole pipeline. Proxied clients are exempt, since a router
+// only resends the blocking call.
 func (s *session) refusePipeline(commands []redcon.Command) {
 	if s.Class == clientstate.Proxied || !s.mayBlock(commands) {
 		return
@@ -202,9 +202,9 @@ func (s *session) dismissWorker() {
 	s.Leaving = true
 }
 
-// endsWithoutReply reports whether a blocking call has taken nothing because the node stops. Its connection is then
-// closed, as in Redis: libraries reconnect after that, but pass an error on to the program. A proxied client does get
-// the error, which tells its router that the wait can continue at another node.
+// endsWithoutReply reports whether a blocking call was interrupted by shutdown and should end in a disconnect, as in
+// Redis. Libraries reconnect after a disconnect, but would pass an error to the application. A proxied client does
+// receive the error, which tells its router to resume the wait on another node.
 func (s *session) endsWithoutReply(reply *resp.Reply) bool {
 	if !reply.IsError() || s.Class == clientstate.Proxied {
 		return false

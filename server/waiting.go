@@ -63,7 +63,7 @@ func (n *nodeState) denial() resp.Reply {
 	return protected.ErrDenied
 }
 
-// waitingEngine is an Engine that never opens. It has the methods that a server calls before Engine.Opened.
+// waitingEngine is an Engine that never opens. It implements only the methods that are called before Engine.Opened.
 type waitingEngine struct {
 	Engine // nil
 	desk   command.Desk

@@ -7,8 +7,7 @@ import (
 	"redoubt/server/internal/execute"
 )
 
-// An event loop executes a segment with the methods in this file. They are those of execute.Async, and add the calls
-// for other shards.
+// The methods in this file wrap the execute.Async steps of an event loop, and add routing to other shards.
 
 // asyncStage says what a segment of an event loop waits for.
 type asyncStage uint8
@@ -22,7 +21,7 @@ const (
 // IsDirect reports whether the current segment will only be passed to the engine.
 func (c *Client) IsDirect() bool { return c.plan == runHere }
 
-// WasDirect reports whether the segment that has just been executed was kept from the router.
+// WasDirect reports whether the last segment ran without involving the router.
 func (c *Client) WasDirect() bool { return !c.exec.Routed }
 
 // PlanAsync reports whether an event loop can execute a segment. If so, it leaves only the calls for the node's own
@@ -75,7 +74,8 @@ func (c *Client) Resume(a *execute.Async, seg *execute.Segment, err error) nodei
 	return nodeinfo.Done
 }
 
-// afterOwnShard follows a step of the engine. The calls that the engine has declined are left to Finish.
+// afterOwnShard starts waiting for the other shards once the local request is no longer pending. Calls that the engine
+// declined are left to Finish.
 func (c *Client) afterOwnShard(a *execute.Async, seg *execute.Segment, progress nodeinfo.Progress, err error) {
 	if progress == nodeinfo.Later {
 		return

@@ -14,21 +14,20 @@ import (
 type Backend interface {
 	execute.Backend // Run, Transact and Answer
 	Admission
-	// Block executes a call that may wait for keys. next are the arguments that continue the wait, should the reply
-	// say that it was interrupted.
+	// Block executes a blocking call. If the wait was interrupted, next holds the arguments with which to resume it.
 	Block(call Blocking) (reply resp.Reply, next [][]byte)
-	// ChangeUsers makes a change of users or of common settings, for which the client has asked with call.
+	// ChangeUsers applies a change to the users or shared settings. call is the client's original command.
 	ChangeUsers(call [][]byte, change fsm.Call) resp.Reply
 	// Handle executes a call that has a handler, and the property commands.Routed. here calls the handler.
 	Handle(e *commands.Entry, db int, args [][]byte, here func() resp.Reply) resp.Reply
 }
 
-// Admission is what a Backend is asked before it gets calls. Only Reconsider may block.
+// Admission holds the checks and planning that precede execution. Only Reconsider and AdmitTransaction may block.
 type Admission interface {
 	// Admit returns the error with which a call is refused, or a reply of kind None.
 	Admit(e *commands.Entry, db int, args [][]byte) resp.Reply
-	// Reconsider brings this node up to date if that may revoke a refusal. again says that the call has to be admitted
-	// again, and current that no call which has already arrived needs Reconsider any more.
+	// Reconsider catches up with the leader if a rejection may stem from stale state. again reports that the call
+	// should be admitted again. current reports that the node is now fresh enough for all calls received so far.
 	Reconsider(refusal resp.Reply) (again, current bool)
 	// AdmitTransaction is Admit for all calls of a transaction together. It may replace calls by equivalent ones.
 	AdmitTransaction(queue []execute.Queued) resp.Reply
@@ -50,8 +49,8 @@ type Blocking struct {
 	Deadline time.Time // the zero time is none
 	Cached   bool      // the client caches what the call reads
 	Busy     bool      // its last calls have found a job at once
-	// Here executes the call at this node. If the call has to wait, Here first passes to waiting the arguments that
-	// continue it, in which the $ of XREAD is an ID.
+	// Here executes the call on this node. Before blocking, it calls waiting with the arguments that would resume the
+	// call, in which XREAD's $ is resolved to an ID.
 	Here func(args [][]byte, waiting func(next [][]byte)) resp.Reply
 }
 

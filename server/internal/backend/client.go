@@ -26,7 +26,7 @@ type Node interface {
 	Version() uint32
 }
 
-// Config has what the backends of all clients share.
+// Config holds the dependencies shared by all backends.
 type Config struct {
 	Context  context.Context // done when the server closes
 	Node     Node
@@ -44,7 +44,7 @@ type Config struct {
 	Removed                func() bool   // reports whether the node's shard has left its cluster
 }
 
-// Origin is what the router has to know of any client.
+// Origin describes a client to the router.
 type Origin interface {
 	// Introduce describes the client to another shard.
 	Introduce() relay.Client
@@ -65,7 +65,7 @@ type Conn interface {
 	Send(notice []byte)
 	// KeepReply is execute.Frontend.KeepReplies for a reply that is not from the engine.
 	KeepReply(e *commands.Entry, reply *resp.Reply)
-	// NewSleeper returns where the client waits for another shard, for keys or for replicas.
+	// NewSleeper returns a Sleeper for a call that blocks on another shard, either on keys or, for WAIT, on replicas.
 	NewSleeper(forKeys bool) router.Sleeper
 	// Invalidate is router.Host.Invalidate.
 	Invalidate(from shard.ID, keys []string)
@@ -82,7 +82,7 @@ type Traits struct {
 	Proxied bool // the router of another shard has opened it
 }
 
-// Client has what the backends keep for one client. It belongs to the goroutine that serves that client.
+// Client holds the backends' per-client state. It belongs to the goroutine that serves the client.
 type Client struct {
 	cfg    *Config
 	ctx    context.Context // done when the client has gone
@@ -149,7 +149,7 @@ func (c *Client) Choose() Backend {
 	return base
 }
 
-// IsLocal reports whether slots mean nothing to the client.
+// IsLocal reports whether the client uses the local backend, which ignores slots.
 func (c *Client) IsLocal() bool { return c.Choose() == local{Client: c} }
 
 // SpeaksCluster reports whether the client is treated as a client of Redis Cluster.
@@ -169,8 +169,8 @@ func (c *Client) placement() *slots.Placement {
 	return nil
 }
 
-// Complete makes a reply fit for the client: command.Moved gets the owner of its slot. That is the node's own shard
-// if the slot has arrived since the call was refused.
+// Complete turns a command.Moved reply into a redirect that names the slot's owner. The owner may be this shard, if the
+// slot arrived after the call was rejected.
 func (c *Client) Complete(reply *resp.Reply) {
 	if reply.Cause == resp.CauseMoved {
 		c.nameOwner(reply)
@@ -223,8 +223,7 @@ func (c *Client) ForwardMessage(args [][]byte) resp.Reply {
 	return c.openRouter().Forward(callOf(e, 0, args), func() resp.Reply { return resp.Reply{} })
 }
 
-// ReadVersions executes a read such as command.WatchCall, for which the user needs no right.
-// For latest, see fsm.Request.
+// ReadVersions executes an internal read such as command.WatchCall, bypassing ACL rules. See fsm.Request for latest.
 func (c *Client) ReadVersions(call fsm.Call, latest bool) resp.Reply {
 	req := &fsm.Request{
 		Calls:   []fsm.Call{call},
@@ -241,8 +240,7 @@ func (c *Client) ReadVersions(call fsm.Call, latest bool) resp.Reply {
 // WritesHere reports whether all writes of the client go to the data set of this node.
 func (c *Client) WritesHere() bool { return c.cfg.Shards.View() == nil || c.SpeaksCluster() }
 
-// StoreSettings stores the names and values for which the client has asked with call: the settings that each shard has
-// for itself in the node's own, and the others in all.
+// StoreSettings stores name-value pairs on behalf of call. Per-shard settings go to this shard, and the rest to all.
 func (c *Client) StoreSettings(call [][]byte, pairs []string) resp.Reply {
 	var own, common []string
 	for pair := range slices.Chunk(pairs, 2) {
@@ -271,8 +269,8 @@ func (c *Client) Unwatch() {
 	}
 }
 
-// TrackPrefixes has the other shards report the changes of keys with these prefixes, also shards that are added
-// later. A client of Redis Cluster asks each shard itself.
+// TrackPrefixes subscribes to invalidations for the prefixes on all other shards, including future ones. It does
+// nothing for a Cluster client, which connects to each shard itself.
 func (c *Client) TrackPrefixes(prefixes []string) {
 	if !c.SpeaksCluster() {
 		c.openRouter().Listen(prefixes)

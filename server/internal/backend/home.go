@@ -25,7 +25,7 @@ var (
 	errNoFirstUsers = shard.Refusal("ERR the home has no users yet, because its ACL file cannot be used")
 )
 
-// HomeConfig is what a Home is created with.
+// HomeConfig configures a Home.
 type HomeConfig struct {
 	Context context.Context // done when the server closes
 	Execute *execute.Config
@@ -76,7 +76,7 @@ func (h *Home) isElsewhere() bool {
 	return v != nil && v.Self != shard.Home
 }
 
-// Change makes a change for which no client has asked.
+// Change applies a change on the node's own behalf.
 func (h *Home) Change(change admin.Change) resp.Reply {
 	if h.isElsewhere() {
 		return h.copier.Forward(h.cfg.Context, change)
@@ -122,8 +122,8 @@ func (h *Home) storeInitialUsers() error {
 	return nil
 }
 
-// changeHere executes the change of another shard's client. It checks the client's right again, because that shard
-// may not have heard yet that the right was withdrawn.
+// changeHere applies a change on the home shard. It reauthorizes the user, because the forwarding shard may not know
+// yet that the permission was revoked.
 func (h *Home) changeHere(change admin.Change) resp.Reply {
 	spec := h.table.Find(change.Command)
 	if spec == nil {

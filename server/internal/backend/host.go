@@ -66,7 +66,7 @@ type host struct {
 	gathered int64 // the bytes that the router keeps of the replies to the current calls
 }
 
-// serve makes the host that of a client whose next calls begin.
+// serve binds the host to a client for its next calls.
 func (h *host) serve(exec *execute.Client, origin Origin) {
 	h.exec = exec
 	h.origin = origin

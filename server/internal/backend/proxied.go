@@ -14,8 +14,8 @@ import (
 // routed a second time: the engine refuses those for other shards, and that router tries again.
 type proxied struct{ local }
 
-// Admit makes the router try again if it has another placement than this node. The call would otherwise fail, or see
-// one shard in silence.
+// Admit makes the router retry if its placement rule differs from this node's. The call would otherwise fail, or
+// silently cover only one shard.
 func (p proxied) Admit(e *commands.Entry, db int, args [][]byte) resp.Reply {
 	if rule := p.placement(); rule != nil && !p.merged && !e.Subscribes && callOf(e, db, args).IsMisrouted(rule) {
 		return command.Moved(slots.Home)
@@ -53,11 +53,11 @@ func (p proxied) refuse(v *shard.View, slot uint16) resp.Reply {
 	return refusal
 }
 
-// Refusal returns the reply that all calls of a proxied client get once one of them was for another shard, or nil.
-// The router will repeat that call, and the later ones must not overtake it.
+// Refusal returns the pending redirect of a proxied client, or nil. Once one call is redirected, all later calls get
+// the same reply, so that they cannot overtake the router's retry.
 func (c *Client) Refusal() *resp.Reply { return c.refusal }
 
-// EndRefusal is called when the router sends calls that it has chosen after it has seen the Refusal.
+// EndRefusal clears the Refusal when the router begins a new request.
 func (c *Client) EndRefusal() {
 	c.refusal = nil
 	c.merged = false

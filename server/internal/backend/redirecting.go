@@ -127,7 +127,7 @@ func (r redirecting) AdmitTransaction(queue []execute.Queued) resp.Reply {
 	return resp.Reply{}
 }
 
-// Begin routes the few calls that concern other shards, because the client takes them for calls without keys.
+// Begin routes the few calls that involve other shards but that Cluster clients treat as keyless.
 func (r redirecting) Begin(e *commands.Entry, db int, args [][]byte) {
 	if v := r.beginPlan(e); isRouted(v, e, db, args) {
 		r.plan = routeEach
@@ -142,8 +142,8 @@ func isRouted(v *shard.View, e *commands.Entry, db int, args [][]byte) bool {
 	return v != nil && e.MayRoute && router.RoutesForAll(v, callOf(e, db, args))
 }
 
-// excuseRepetition returns the reply to a routed call. A Cluster client sends a change of libraries to each master, and
-// expects all to succeed, but the first has made it for all shards.
+// ignoreRepeated turns the failure of a repeated FUNCTION change into success. A Cluster client sends the change to
+// every master and expects each to succeed, but the first has already applied it to all shards.
 func (r redirecting) excuseRepetition(call router.Call, reply resp.Reply) resp.Reply {
 	args := call.Args
 	wellFormed := len(args) == 3 || len(args) == 4 && syntax.Is(args[1], "RESTORE") && syntax.Is(args[3], "APPEND")

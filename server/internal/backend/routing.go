@@ -79,14 +79,14 @@ func (r routing) Joins(e *commands.Entry, db int, args [][]byte) bool {
 	return r.routable
 }
 
-// isRoutable reports whether a call gains from sharing a segment with calls for other shards. One on home keys would
-// wait for them anyway.
+// isRoutable reports whether a call benefits from sharing a segment with calls for other shards. A local call on home
+// keys does not, since it would have to wait for them anyway.
 func isRoutable(v *shard.View, scope router.Scope, slot uint16) bool {
 	return scope == router.BySlot && (slot != slots.Home || v.Self != shard.Home)
 }
 
-// catchUp precedes a refusal that a later placement may revoke, since a node that lags can lack one which SHARD SPREAD
-// has confirmed.
+// catchUp passes a read barrier before a call is rejected on account of the placement rule. A lagging node may not have
+// applied an acknowledged SHARD SPREAD yet.
 func (r routing) catchUp() {
 	if r.cfg.Node.View().Leader != 0 {
 		_ = r.cfg.Engine.Barrier(true) // after an error, the refusal stands
@@ -128,8 +128,8 @@ func (r routing) Run(seg *execute.Segment) error {
 	return err
 }
 
-// route has the router execute seg.Calls[first:end], and answers them. Each reply is emitted before the next is read,
-// so long ones pass through without being gathered.
+// route executes seg.Calls[first:end] through the router. Each reply is emitted before the next is read, so long
+// replies are streamed rather than buffered.
 func (r routing) route(seg *execute.Segment, first, end int) {
 	calls := make([]router.Call, 0, end-first)
 	for i := first; i < end; i++ {
@@ -166,8 +166,8 @@ func (c *Client) answerRouted(seg *execute.Segment, i int, reply *resp.Reply) {
 	c.exec.Answer(seg, i, reply)
 }
 
-// reroute is Answer for a request of which the engine has refused some calls, because their slots have left, or
-// their keys were spread while it waited.
+// reroute answers a request in which the engine rejected some calls, because their slots moved or their keys were
+// spread in the meantime. It retries those calls through the router.
 func (r routing) reroute(seg *execute.Segment) {
 	r.beginRouting(true)
 	r.plan = routeBySlot

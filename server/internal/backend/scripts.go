@@ -15,13 +15,13 @@ import (
 	"redoubt/server/internal/execute"
 )
 
-// A connection remembers so many scripts, and so many bytes of them. Connections share equal texts.
+// These limit the number and total size of the scripts remembered per connection. The texts are interned.
 const sentScriptsMax, sentBytesMax = 128, 2 << 20
 
-// sentScripts are the scripts that a plain client of several shards has sent with EVAL, which stores a script at one
-// shard only. Libraries such as ioredis send the digest from then on, and cannot mend a NOSCRIPT in the middle of a
-// transaction. So the first transaction on each slot gets the text in place of the digest. A shard can also fetch the
-// script, but not while the shard that has it is down, nor before shard.Map.HomeCatalog.
+// sentScripts remembers the scripts that a routed client has sent with EVAL, which stores a script on only one shard.
+// Libraries such as ioredis switch to EVALSHA afterwards, and cannot recover from NOSCRIPT inside a transaction. The
+// first transaction on each slot therefore carries the text instead of the digest. A shard can also fetch a missing
+// script, but only with shard.Map.HomeCatalog, and not while the shard that holds it is down.
 type sentScripts struct {
 	all   []*sentScript // the oldest first
 	bytes int
@@ -38,7 +38,7 @@ type sentScript struct {
 	atHome bool
 }
 
-// noteScript follows the calls that are admitted.
+// noteScript updates the remembered scripts for an admitted call.
 func (c *Client) noteScript(e *commands.Entry, args [][]byte) {
 	switch e.Spec.Name {
 	case "EVAL", "EVAL_RO":
@@ -131,7 +131,7 @@ func (c *Client) Scripts() (texts [][]byte) {
 // AddScript remembers a script that the client has sent to another node.
 func (c *Client) AddScript(text []byte) { c.scripts.add(text) }
 
-// calledBy returns the script whose digest a call has, or nil.
+// calledBy returns the remembered script that an EVALSHA refers to, or nil.
 func (l *sentScripts) calledBy(q *execute.Queued) *sentScript {
 	if !strings.HasPrefix(q.Entry.Spec.Name, "EVALSHA") {
 		return nil

@@ -11,7 +11,7 @@ import (
 
 var errUsersInMulti = resp.NewError("ERR With shards, users cannot be changed inside a transaction")
 
-// admitSharded refuses what no client of a sharded cluster can do.
+// admitSharded rejects the operations that a sharded cluster does not support.
 func (l local) admitSharded(e *commands.Entry, db int) resp.Reply {
 	var refusal resp.Reply
 	switch {

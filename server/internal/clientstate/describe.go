@@ -13,7 +13,7 @@ import (
 	"redoubt/server/internal/remote/relay"
 )
 
-// Describe puts into a request what the engine needs to know about the client.
+// Describe copies the client's options into a request.
 func (s *State) Describe(req *fsm.Request) {
 	req.Local = s.ReadsLocally()
 	req.NoTouch = s.Profile.Labels.NoTouch
@@ -26,8 +26,7 @@ func (s *State) Describe(req *fsm.Request) {
 // AuthorID identifies the client in the effects of its writes.
 func (s *State) AuthorID() uint64 { return uint64(cmp.Or(s.Author, s.ID)) }
 
-// ReadsLocally reports whether reads may be answered from the state of this node as it is. The leader has no need
-// for that.
+// ReadsLocally reports whether the client accepts stale reads from this node. READONLY has no effect on the leader.
 func (s *State) ReadsLocally() bool {
 	return s.Options.ReadOnly.Load() && s.env.Engine.View().Role != nodeinfo.RoleLeader
 }

@@ -38,7 +38,8 @@ func (s *State) LogDenial(args [][]byte) {
 
 // LoginDeadline ends a connection that does not log in or join in time.
 type LoginDeadline struct {
-	// protected mode admits the client only to prove the secret; constant, because the registry counts by it
+	// JoinOnly is set if protected mode admitted the client only to prove the cluster secret. It must not change once
+	// the session is registered, because the registry's counts depend on it.
 	JoinOnly bool
 	cancel   func() // nil if no deadline is set
 }
@@ -74,7 +75,7 @@ func (s *State) LogInBySecret(args [][]byte, verdict resp.Reply) resp.Reply {
 	return resp.OK
 }
 
-// secretCheckInterval is for how long a login may outlast its secret.
+// secretCheckInterval bounds how long a login outlives the secret that it used.
 const secretCheckInterval = 100 * time.Millisecond
 
 // watchSecret disconnects the client once the node no longer accepts the secret of its login, whose arguments are

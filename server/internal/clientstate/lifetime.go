@@ -7,13 +7,13 @@ import (
 	"redoubt/server/internal/socket/connection"
 )
 
-// Lifetime tells whether a connection is still wanted, and ends it. All its methods are shared.
+// Lifetime tracks whether a connection is alive, and can terminate it. Its methods are safe for concurrent use.
 type Lifetime struct {
 	conn   *connection.Conn
 	Ctx    context.Context // done when the connection ends, or the server drains
 	cancel context.CancelFunc
 	Killed atomic.Bool
-	// abandoned is the method value of hasGivenUp. It is created once, to spare each request an allocation.
+	// abandoned caches the method value of HasGivenUp, which saves an allocation per request.
 	abandoned func() bool
 	OnClose   []func() // see Client.OnClose
 	afterKill atomic.Pointer[func()]
@@ -29,8 +29,8 @@ func (l *Lifetime) init(ctx context.Context, conn *connection.Conn) {
 // not count as a client.
 func (l *Lifetime) Gone() bool { return l.Killed.Load() || l.conn.Ended() }
 
-// HasGivenUp reports whether the client has disconnected while a call waited. Nothing else that the client has sent
-// is executed then, because it may send all of it again.
+// HasGivenUp reports whether the client disconnected while a call was waiting. If so, it also prevents the remaining
+// input from being executed, because the client may resend it.
 func (l *Lifetime) HasGivenUp() bool {
 	if l.conn.HasLeft() {
 		l.Killed.Store(true)
@@ -46,7 +46,7 @@ func (l *Lifetime) Kill() {
 	l.CloseProxies()
 }
 
-// CloseProxies calls the function that the router of the client has passed to onKill.
+// CloseProxies closes the client's connections to other shards, by calling the function registered with State.OnKill.
 func (l *Lifetime) CloseProxies() {
 	if f := l.afterKill.Load(); f != nil {
 		(*f)()

@@ -23,14 +23,14 @@ func (s *State) AwaitRetry(deadline time.Time) bool {
 	return time.Now().Before(deadline) && await.Sleep(s.Life.Ctx, subscribeRetry) && !s.Life.HasGivenUp()
 }
 
-// HasOtherShards reports whether messages may come from shards, for which there is no cut.
+// HasOtherShards reports whether the client may receive messages from other shards, which a pubsub.Position omits.
 func (s *State) HasOtherShards() bool {
 	return !s.Conn.Sentinel && len(mirror.Others(s.env.Shards.View())) > 0
 }
 
-// MirroredNames returns those of some subscriptions that the client also needs at the other shards. A Cluster client
-// goes to the owner of a shard channel, and to each shard for its keyspace events. A plain client has its shard
-// channels at all shards, so that moves do not concern it.
+// MirroredNames returns the subset of names that must also be subscribed on the other shards. A Cluster client connects
+// to a shard channel's owner, and to each shard for keyspace events, so neither is mirrored. A standalone client's
+// shard channels are mirrored everywhere, so that slot moves do not affect it.
 func (s *State) MirroredNames(kind pubsub.Kind, names [][]byte) [][]byte {
 	cluster := s.Backends.SpeaksCluster()
 	if s.Class == Proxied || s.Conn.Sentinel || cluster && kind == pubsub.ShardChannels {

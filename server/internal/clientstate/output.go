@@ -47,9 +47,9 @@ func (s *State) Invalidate(from shard.ID, keys []string) {
 	s.Cache.Table.Forward(s.ID, uint32(from), keys)
 }
 
-// KeepReplies accounts for the replies to a request before they are written. Long replies to writes are spooled, since
-// their client could not get them again after a disconnect. session.record ends the spool. An event loop, which must
-// not wait for that, never writes replies of this length.
+// KeepReplies accounts for a request's replies before they are written. Long replies to writes are spooled, because the
+// client could not fetch them again if it were evicted. Draining the spool blocks, so event loops never handle replies
+// this long.
 func (s *State) KeepReplies(req *fsm.Request) {
 	size := 0
 	for i := range min(len(req.Calls), len(req.Replies)) {
@@ -64,7 +64,7 @@ func (s *State) KeepReplies(req *fsm.Request) {
 	}
 }
 
-// KeepReply spools the reply to a call that is not part of the pipeline's request, as keepReplies does.
+// KeepReply is like KeepReplies for a single reply from outside the segment's request. It only spools.
 func (s *State) KeepReply(e *commands.Entry, reply *resp.Reply) {
 	if (e.Write || e.Script) && ReplyBytes([]resp.Reply{*reply}) > ShortReplyMax {
 		s.Out.Spool(s.env.Spools, reply.Memory())

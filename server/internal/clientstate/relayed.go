@@ -15,7 +15,7 @@ import (
 	"redoubt/server/internal/syntax"
 )
 
-// AskOwnNode has the node that a relayed client has connected to execute a call about that node.
+// AskOrigin executes a call on a relayed client's origin, the node that the client connected to.
 func (s *State) AskOwnNode(args [][]byte) resp.Reply {
 	client := relay.Describe(s.Conn)
 	client.TLS = s.Relayed.TLS
@@ -125,7 +125,7 @@ func (s *State) Resume(state *relay.Session) {
 	s.Conn.In.Unread(state.Input)
 }
 
-// ResumeTracking must not run under the lock of the registry.
+// ResumeTracking restores CLIENT TRACKING after Resume. It must not be called with the registry's lock held.
 func (s *State) ResumeTracking(state *relay.Session) {
 	if state.Tracking == nil {
 		return

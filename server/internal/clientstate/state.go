@@ -143,7 +143,7 @@ func classOf(relayed *relay.Conn) Class {
 	return Relayed
 }
 
-// Options has what a client has chosen for its connection.
+// Options holds the per-connection options that a client can set.
 type Options struct {
 	DB        atomic.Int32 // shared
 	ReadOnly  atomic.Bool  // shared; READONLY lets a follower answer reads from its own state
@@ -152,7 +152,7 @@ type Options struct {
 	Debugging bool // the client has asked for the script debugger
 	// ExpectsSelect is set while writes are refused: see command.ExpectSelect.
 	ExpectsSelect bool
-	// ForeignSentinel is set if the client is a Sentinel of another server: see refuseSentinel.
+	// ForeignSentinel is set if the client is a real Redis Sentinel that monitors another server.
 	ForeignSentinel bool
 }
 
@@ -239,8 +239,8 @@ func (s *State) drained() {
 	}
 }
 
-// IsExecutingSince reports whether the session is executing calls that it began before t. A session that is waiting,
-// for whatever reason, does not count, because it checks the pause afterwards. Any goroutine may call this method.
+// IsExecutingSince reports whether the session is still executing calls that it started before t. A blocked session
+// does not count, because it checks CLIENT PAUSE again when it wakes. Any goroutine may call this method.
 func (s *State) IsExecutingSince(t time.Duration) bool {
 	if !s.Conn.Executing() || s.Wait.Blocked() || time.Duration(s.Profile.LastUse.Load()) > t {
 		return false

@@ -7,8 +7,8 @@ import (
 	"redoubt/internal/redis/resp"
 )
 
-// Wait tells other clients whether a session is blocked in a command, and lets them end the wait. All its
-// methods are shared.
+// Wait records whether a session is blocked in a command, and lets other clients interrupt it. It is safe for
+// concurrent use.
 type Wait struct {
 	total *atomic.Int64 // the blocked clients of the server
 	depth atomic.Int32  // waits may nest
@@ -29,8 +29,8 @@ func (w *Wait) Begin() (end func()) {
 	}
 }
 
-// BeginInterruptible is begin for a wait that CLIENT UNBLOCK can end by calling unblock. That works as soon as the
-// client shows as blocked.
+// BeginInterruptible is like Begin, but lets CLIENT UNBLOCK end the wait by calling unblock. The callback is installed
+// before the client appears blocked.
 func (w *Wait) BeginInterruptible(unblock func(reply resp.Reply) bool) (end func()) {
 	w.setUnblock(unblock)
 	done := w.Begin()
@@ -57,7 +57,7 @@ func (w *Wait) Interrupt(reply resp.Reply) bool {
 	return unblock != nil && unblock(reply)
 }
 
-// JobStreak counts the consecutive blocking calls of a client that have found a job at once, up to busyJobs.
+// JobStreak counts a client's consecutive blocking calls that found a job without waiting, up to BusyJobs.
 type JobStreak uint8
 
 // BusyJobs is the streak after which the next call probably finds a job too. A wrong guess costs a log entry.

@@ -34,8 +34,7 @@ func (c *Client) Prepare(a *Async, seg *Segment, writes bool) bool {
 // ExpectChange sends a prepared write to the log without trying it as a read.
 func (a *Async) ExpectChange() { a.logged = true }
 
-// Advance has the engine begin or continue the request. After nodeinfo.MustWait nothing was executed, and the calls
-// have to go to Run.
+// Advance starts or continues the request. After nodeinfo.MustWait nothing was executed, and the caller must use Run.
 func (c *Client) Advance(a *Async, seg *Segment) nodeinfo.Progress {
 	return c.Config.Engine.advance(a, seg.Request)
 }
@@ -63,15 +62,15 @@ func (c *Client) Resume(a *Async, seg *Segment, err error) nodeinfo.Progress {
 	return c.Advance(a, seg)
 }
 
-// Finish is the rest of Run for a request that has ended with err.
+// Finish emits the replies to a completed request, as Run does. err is the request's error.
 func (c *Client) Finish(b Backend, seg *Segment, err error) error {
 	err = c.settle(seg.Request, checked(seg.Request, err))
 	c.answerAll(b, seg, err)
 	return err
 }
 
-// FinishPart is Finish for a request that has only some calls of its segment. It returns the replies, as DoSome does,
-// which may be none.
+// FinishPart completes a request that holds only some of its segment's calls. Instead of emitting replies, it returns
+// those of the executed calls, which may be none.
 func (c *Client) FinishPart(seg *Segment, err error) []resp.Reply {
 	count := len(seg.Request.Calls)
 	err = c.settle(seg.Request, checked(seg.Request, err))

@@ -35,7 +35,7 @@ func (c *Client) attribute(e auditlog.Event) auditlog.Event {
 	return e
 }
 
-// auditIntent announces a call if it is audited. actAs replaces the user, unless it is empty.
+// auditIntent logs the intent to execute a call, if the call is audited. A non-empty actAs overrides the user.
 func (c *Client) auditIntent(e *commands.Entry, db int, args [][]byte, actAs string) {
 	log := &c.Config.Recorder.Audit
 	if !e.IsAudited(args) || !log.On.Load() || c.IsPeer || c.IsProxied || c.intents[&args[0]] != nil {
@@ -75,7 +75,7 @@ func (c *Client) auditSegment(seg *Segment) {
 	c.syncAudit()
 }
 
-// syncAudit waits until the intents have left the process, which may die as soon as their calls are committed.
+// syncAudit flushes the logged intents, because the process could die as soon as their calls commit.
 func (c *Client) syncAudit() {
 	if len(c.intents) > 0 {
 		_ = c.Config.Recorder.Audit.Logger.Sync() // a broken log must not lock the operators out
@@ -103,7 +103,7 @@ func (c *Client) AuditOutcome(args [][]byte, reply *resp.Reply) {
 	}
 }
 
-// EndAudit gives an outcome to the announced calls that have got no reply of their own.
+// EndAudit logs the given outcome for every intent that is still open.
 func (c *Client) EndAudit(outcome auditlog.Outcome) {
 	if c.intents == nil {
 		return

@@ -38,7 +38,7 @@ func (c *Cache) Wants() bool { return c.Tracker.On() && c.Tracker.Wants() }
 // AppliesToNext reports whether CLIENT CACHING was called for the next call.
 func (c *Cache) AppliesToNext() bool { return c.Tracker.On() && c.Tracker.Caching }
 
-// Defer is Begin for calls at other shards, which register their keys there.
+// Defer holds back invalidations until End, for calls that run and register their keys on other shards.
 func (c *Cache) Defer() {
 	if c.Tracker.On() {
 		c.Table.Begin(c.Tracker, nil)
@@ -113,8 +113,8 @@ func (c *Cache) End(err error) {
 	}
 }
 
-// undo completes Begin for a request that will be repeated, so that invalidations pass meanwhile. caching is what
-// AppliesToNext was before.
+// undo reverts Begin before a retry, so that invalidations can flow in the meantime. caching is the earlier value of
+// AppliesToNext.
 func (c *Cache) undo(caching bool) {
 	c.End(nil)
 	if caching {

@@ -20,7 +20,7 @@ import (
 	"redoubt/server/internal/socket/connection"
 )
 
-// Config has what all clients of a server share.
+// Config holds the dependencies shared by all of a server's clients.
 type Config struct {
 	Engine   *Engine
 	Table    *command.Table
@@ -30,7 +30,8 @@ type Config struct {
 	Budget   *connection.Budget
 	Failures Failures
 	Clock    func() int64 // monotonic, in nanoseconds
-	// Encodes lets the engine encode the elements of replies. A program that wraps the engine may look at them.
+	// Encodes lets the engine return pre-encoded reply elements. It is off for a wrapped engine, whose application may
+	// inspect them.
 	Encodes bool
 	// Measures is set if the engine is known to fill in Request.Ran. Otherwise its whole time may count as busy.
 	Measures bool
@@ -53,7 +54,7 @@ type Frontend interface {
 	LogDenial(args [][]byte)
 	// AwaitMemory waits until memory for replies of this size is reserved. It returns false if the client has gone.
 	AwaitMemory(bytes int64) bool
-	// Dismiss keeps all later calls of the client from being executed.
+	// Dismiss prevents the client's remaining calls from being executed.
 	Dismiss()
 	// KeepReplies accounts for the replies to a request, which are about to be emitted.
 	KeepReplies(req *fsm.Request)
@@ -83,7 +84,8 @@ type Client struct {
 	Waits  phase.Times
 	Routed bool
 	busy   time.Duration // how long the engine has run its requests
-	// Traces has what routed scripts have called. SendTrace is set while the router of a proxied client wants traces.
+	// Traces records the commands called by routed scripts. SendTrace is set while a proxied client's router wants
+	// them.
 	Traces    recorder.Traces
 	SendTrace func(call, trace string)
 
@@ -91,7 +93,7 @@ type Client struct {
 	// identifies a call that is attempted again.
 	intents map[*[]byte]*auditlog.Event
 
-	// Pipelines is set if the client submits again the calls that Run has left unanswered.
+	// Pipelines is set if the client resubmits the calls that Run leaves unanswered.
 	Pipelines bool
 	// IsPeer is set if the client is another node, which shows the calls to MONITOR itself.
 	IsPeer bool
@@ -110,12 +112,12 @@ type target struct {
 	whole   bool // for a request without a segment: see Client.attempt
 }
 
-// do executes a request. Without recheck, the request is not repeated: do obtains what it has lacked, and returns an
-// error for which mustRepeat is true. A pipeline then admits its calls again, since CLIENT PAUSE may have begun during
-// the wait.
+// do executes a request, retrying if memory was short or the users changed. If recheck is nil, it waits for the memory
+// or refreshes the users, but leaves the retry to the caller by returning an error that satisfies mustRepeat. Pipelines
+// use this to admit their calls again, since CLIENT PAUSE may have begun during the wait.
 //
-// The caller must not have renewed the identity since it admitted the first of the calls. The signature would vouch
-// for a check that was never made, and a call could be executed after its right was withdrawn.
+// The caller must not renew the identity between admitting the first call and calling do. The request would be signed
+// with a version of the users that never authorized it, and could run after its permission was revoked.
 func (c *Client) do(req *fsm.Request, to target, recheck Recheck) error {
 	caching := c.Cache.AppliesToNext()
 	for {
@@ -156,13 +158,13 @@ func (c *Client) do(req *fsm.Request, to target, recheck Recheck) error {
 	}
 }
 
-// mustRepeat reports whether no call of a request was executed, because it lacked memory or the current users.
+// mustRepeat reports whether a request was left unexecuted because memory was short or its users were stale.
 func mustRepeat(err error) bool {
 	return err != nil && (quota.Shortfall(err) > 0 || errors.Is(err, nodeinfo.ErrUsersChanged))
 }
 
-// attempt charges a signed request, and has the engine execute it once. Unless whole is set, the calls at its end may
-// be left unanswered: see quota.AnsweredCalls.
+// attempt charges a signed request and executes it once. Unless whole is set, trailing calls may be left unanswered:
+// see quota.AnsweredCalls.
 func (c *Client) attempt(req *fsm.Request, whole bool) error {
 	charge, err := c.Account.Charge(req, whole)
 	if err == nil {
@@ -173,7 +175,7 @@ func (c *Client) attempt(req *fsm.Request, whole bool) error {
 	return c.settle(req, err)
 }
 
-// settle notes what a request has shown about the client and the users, and returns err.
+// settle updates the client's identity, traces and logs from a finished request, and returns err.
 func (c *Client) settle(req *fsm.Request, err error) error {
 	switch {
 	case err == nil:
@@ -198,14 +200,14 @@ func (c *Client) settle(req *fsm.Request, err error) error {
 	return err
 }
 
-// Do executes at this node a request that is not that of a Segment.
+// Do executes a request on this node, outside any Segment.
 func (c *Client) Do(req *fsm.Request, recheck Recheck) error {
 	c.Routed = false
 	return c.do(req, target{whole: true}, recheck)
 }
 
-// Run executes a segment, and emits its replies, also those that stand for an error. It removes from seg.Calls the
-// calls that it has not answered. They were not executed, and have to be admitted again.
+// Run executes a segment and emits its replies, including error replies. It removes unanswered calls from seg.Calls;
+// those were not executed, and must be admitted again.
 func (c *Client) Run(b Backend, seg *Segment, recheck Recheck) error {
 	err := c.do(seg.Request, target{backend: b, segment: seg}, recheck)
 	c.answerAll(b, seg, err)

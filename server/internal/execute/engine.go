@@ -10,7 +10,7 @@ import (
 	"redoubt/internal/system/lastknown"
 )
 
-// Store has the methods of server.Engine that execute requests.
+// Store is the part of server.Engine that executes requests.
 type Store interface {
 	Do(req *fsm.Request) error
 	TryRead(req *fsm.Request, passed bool, ready func(error)) nodeinfo.Progress
@@ -32,7 +32,7 @@ func (e *Engine) ForNode(req *fsm.Request) error { return e.do(req) }
 
 func (e *Engine) do(req *fsm.Request) error { return checked(req, e.store.Do(req)) }
 
-// checked returns the error of the store, or one if the store has not answered each call.
+// checked returns err, or an error if the store returned the wrong number of replies.
 func checked(req *fsm.Request, err error) error {
 	if err == nil && !req.Stale && len(req.Replies) != len(req.Calls) {
 		return fmt.Errorf("the engine answered %d of %d calls", len(req.Replies), len(req.Calls))
@@ -81,7 +81,7 @@ func (e *Engine) CountPrograms(local bool) (fsm.Programs, error) {
 	return command.ReadPrograms(req.Replies[0]), nil
 }
 
-// IndexTotals returns the lines of INFO about the search indexes in the state of this node, or none if it can't tell.
+// IndexTotals returns this node's INFO lines about search indexes, or nil if they are unavailable.
 func (e *Engine) IndexTotals() (lines []string) {
 	req := &fsm.Request{Calls: []fsm.Call{command.IndexTotalsCall()}, Local: true, Users: fsm.Unchecked}
 	if e.readStatistics(req) != nil || req.Stale {

@@ -10,8 +10,8 @@ import (
 	"redoubt/internal/redis/resp"
 )
 
-// ReplyError is the error of a request that has one reply in place of the replies to its calls. Unlike a
-// nodeinfo.Refusal, it reaches the client of a transaction unchanged.
+// ReplyError fails a whole request with a single reply. Unlike a nodeinfo.Refusal, it is not wrapped in EXECABORT when
+// the request is a transaction.
 type ReplyError struct{ Reply resp.Reply }
 
 func (e ReplyError) Error() string { return e.Reply.Text }

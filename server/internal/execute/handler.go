@@ -10,8 +10,8 @@ import (
 	"redoubt/server/internal/memory/quota"
 )
 
-// DoFor executes a request that the server has made to carry out a call of the client, such as the DUMP of a MIGRATE.
-// It is the call that the user must be allowed to make, whatever the request contains.
+// DoFor executes an internal request on behalf of a client's call, such as the DUMP within a MIGRATE. ACL rules apply
+// to call, not to the contents of the request.
 func (c *Client) DoFor(call [][]byte, req *fsm.Request) error {
 	if err := c.Config.Users.ProposeInitial(); err != nil {
 		return err
@@ -58,8 +58,8 @@ func (c *Client) CheckAgain(call [][]byte) resp.Reply {
 	return refusal
 }
 
-// DoAll executes calls at this node that a Backend has made from admitted ones, such as the parts of an
-// MGET, and returns a reply to each. cached says that the client caches what they read.
+// DoAll locally executes calls that a Backend derived from admitted ones, such as the parts of an MGET, and returns a
+// reply for each. If cached is set, their keys are tracked.
 func (c *Client) DoAll(calls []fsm.Call, cached bool) (replies []resp.Reply) {
 	for len(replies) < len(calls) {
 		replies = append(replies, c.repliesTo(calls[len(replies):], cached, true)...)
@@ -67,8 +67,8 @@ func (c *Client) DoAll(calls []fsm.Call, cached bool) (replies []resp.Reply) {
 	return replies
 }
 
-// DoSome is DoAll for a pipeline, whose replies need not be in memory together. It answers at least the first call. The
-// calls without a reply were not executed.
+// DoSome is like DoAll, but may stop early to limit reply memory. It answers at least the first call. Calls without a
+// reply were not executed.
 func (c *Client) DoSome(calls []fsm.Call, cached bool) (replies []resp.Reply) {
 	for len(replies) == 0 {
 		replies = c.repliesTo(calls, cached, !c.Pipelines)
@@ -76,7 +76,7 @@ func (c *Client) DoSome(calls []fsm.Call, cached bool) (replies []resp.Reply) {
 	return replies
 }
 
-// repliesTo makes one request of calls, and returns the replies up to where it has ended. For whole, see attempt.
+// repliesTo executes calls as one request, and returns the replies of those that ran. See attempt for whole.
 func (c *Client) repliesTo(calls []fsm.Call, cached, whole bool) []resp.Reply {
 	req := &fsm.Request{}
 	if err := c.DoCalls(req, calls, cached, whole); err != nil {

@@ -7,7 +7,7 @@ import (
 	"redoubt/server/internal/commands"
 )
 
-// Queued is a call of a transaction.
+// Queued is a call queued by MULTI.
 type Queued struct {
 	Entry *commands.Entry
 	Args  [][]byte
@@ -24,7 +24,7 @@ type Queued struct {
 // IsForEngine reports whether the call is part of the request that EXEC makes.
 func (q *Queued) IsForEngine() bool { return !q.Entry.Handled || q.Logged || q.Timed }
 
-// EngineCall returns that part.
+// EngineCall returns the call to put in EXEC's request.
 func (q *Queued) EngineCall(amongWrites bool) fsm.Call {
 	if q.Timed {
 		return command.TimeCall(!amongWrites)

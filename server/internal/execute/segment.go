@@ -17,7 +17,7 @@ import (
 // keptCalls bounds the memory that a Segment keeps for its next request.
 const keptCalls = 1024
 
-// Segment has calls of one client that are executed and recorded together. It is reused for the next ones.
+// Segment is a run of one client's calls that are executed and recorded together. It is reused for the next run.
 type Segment struct {
 	Request *fsm.Request // has the calls on the keyspace
 	Queue   []Queued     // from which Request was made, if it is a transaction
@@ -44,7 +44,7 @@ func (c *Client) Add(seg *Segment, e *commands.Entry, db int, args *[][]byte) {
 	}
 }
 
-// Trace has the engine report the commands that the scripts of the request call.
+// Trace asks the engine to report the commands called by the request's scripts.
 func (seg *Segment) Trace(r *recorder.Recorder) {
 	if seg.Scripts == nil {
 		seg.Scripts = r.NewScriptCalls()

@@ -29,8 +29,8 @@ var (
 	errQueueBudget  = resp.NewError(connection.TooBusy)
 )
 
-// State is what a session keeps for EXEC: the calls since MULTI, and the keys of WATCH. It belongs to the
-// goroutine of the session, except for the fields that are marked as shared.
+// State holds a session's queued calls and watched keys. It belongs to the session's goroutine, except for the fields
+// marked as shared.
 type State struct {
 	limits     *connection.Limits
 	absentKeys *absentkeys.Table
@@ -52,7 +52,7 @@ type State struct {
 	Absent      absentkeys.Watch // the watched keys that did not exist
 	turn        contention.Client
 
-	// Login is the verdict of the log on the AUTH or HELLO that EXEC is executing.
+	// Login is the result of the logged password check for the AUTH or HELLO that EXEC is running.
 	Login LoginResult
 
 	// Shared.
@@ -60,7 +60,7 @@ type State struct {
 	held  atomic.Int64 // a copy of bytes
 }
 
-// LoginResult is the verdict of the log on a queued AUTH or HELLO.
+// LoginResult is the outcome of checking a queued AUTH or HELLO in the state machine.
 type LoginResult uint8
 
 // The values of LoginResult.
@@ -150,8 +150,7 @@ func (t *State) dropQueue() {
 	t.held.Store(0)
 }
 
-// Add queues a call of size bytes, or returns the error with which the call is refused. memory is the size of the
-// data set.
+// Add queues a call of size bytes, or returns its rejection. memory is used for the maxmemory check.
 func (t *State) Add(e *commands.Entry, args [][]byte, size int, memory *fsm.Memory) resp.Reply {
 	switch {
 	case e.Spec.Flags&command.NoMulti != 0, e.Handled && e.Spec.Flags&command.AtNode != 0:
@@ -173,7 +172,7 @@ func (t *State) Add(e *commands.Entry, args [][]byte, size int, memory *fsm.Memo
 	return resp.Reply{}
 }
 
-// selectedAfter returns the database that is selected after a queued call, if db was before it.
+// selectedAfter returns the selected database after a queued call, given db before it.
 func (t *State) selectedAfter(q *execute.Queued, db int) int {
 	if q.Entry.Spec.Name == "SELECT" && !q.Denied.IsError() {
 		if selected, reply := hello.ParseSelect(q.Args[1], t.backends.HasOneDatabase()); !reply.IsError() {
@@ -207,8 +206,7 @@ func (t *State) reserve(size int64) resp.Reply {
 	return resp.Reply{}
 }
 
-// Watch implements WATCH. read has the engine execute a call. A key that is already watched keeps the version that
-// was seen first.
+// Watch implements WATCH, using read to fetch the keys' versions. A key that is already watched keeps its version.
 func (t *State) Watch(db int, keys [][]byte, read func(call fsm.Call) resp.Reply) resp.Reply {
 	size := int64(0)
 	var added [][]byte
@@ -263,8 +261,9 @@ func (t *State) readVersions(db int, keys [][]byte, read func(call fsm.Call) res
 	return resp.Reply{}
 }
 
-// restartAbsent reports whether a key has come and gone while WATCH read it. A node that lags may have applied writes
-// from before the WATCH then, which must not count. The keys have to be read again, now that it has caught up.
+// restartAbsent reports whether an absent key was created and deleted during WATCH's read. On a lagging node, those
+// writes may predate the WATCH, and must not fail the transaction. The caller reads the keys again, now that the node
+// has caught up.
 func (t *State) restartAbsent(found []fsm.Watched) (again bool) {
 	for _, w := range found {
 		if w.Version == 0 && t.absentKeys.Restart(&t.Absent, w.DB, w.Key) {
@@ -286,7 +285,7 @@ func (t *State) Unwatch() {
 	}
 }
 
-// AwaitTurn lets the clients go first that already compete for some of the keys.
+// AwaitTurn waits behind the clients that are already competing for any of the keys: see package contention.
 func (t *State) AwaitTurn(ctx context.Context, client uint64, db int, keys [][]byte, beforeWait func()) {
 	t.turn.AwaitTurn(ctx, client, db, keys, beforeWait)
 }
@@ -322,9 +321,9 @@ func (t *State) DenialContext() string {
 	return access.TopLevel
 }
 
-// Recheck checks the rights to the queued calls on the keyspace again. The users may have changed since the calls
-// were queued, and the client may log in as another user in the middle of the transaction. db is the database at the
-// start. SELECT is checked here too, since it decides where the following calls run.
+// Recheck reauthorizes the queued keyspace calls. The users may have changed since the calls were queued, and the
+// transaction itself may log in as another user. db is the initially selected database. SELECT is also checked here,
+// since it determines where later calls run.
 func (t *State) Recheck(who *access.Identity, users *access.Users, db int, loading bool, client func() string) {
 	user, switched := who.User(), ""
 	unknown := false // the transaction changes users and logs in, so only the log knows the user
@@ -364,7 +363,7 @@ func (t *State) Recheck(who *access.Identity, users *access.Users, db int, loadi
 	}
 }
 
-// loginIn returns what a queued AUTH or HELLO logs in with.
+// loginIn returns the credentials of a queued AUTH or HELLO.
 func loginIn(q *execute.Queued, users *acl.Users, loading bool) (claim hello.Credentials, ok bool) {
 	var refusal resp.Reply
 	switch q.Entry.Spec.Name {

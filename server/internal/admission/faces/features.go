@@ -7,7 +7,7 @@ import (
 	"redoubt/internal/shard/link"
 )
 
-// Features tells clients which commands work in this cluster, in the terms of Redis.
+// Features reports the cluster's capabilities as a Redis version and module list.
 type Features struct {
 	Version func() uint32 // of the cluster, as far as this node has applied it
 	Shards  link.Cluster

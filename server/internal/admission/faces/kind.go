@@ -5,15 +5,14 @@ import (
 	"redoubt/server/internal/messaging/pubsub"
 )
 
-// Clients of Redis Sentinel are answered on dedicated ports, which behave like those of a real Sentinel, and on the
-// data ports, where many programs ask. On a data port, a client that wants a database must not find a Sentinel:
-// tools that try SENTINEL MASTERS first would not treat the node as a database. So the server infers from the first
-// calls of a connection which kind of client it has.
+// Sentinel commands are served on dedicated ports, which behave like a real Sentinel, and also on the data ports.
+// There, a client looking for a database must not find a Sentinel: some tools probe with SENTINEL MASTERS, and would
+// misclassify the node. The server therefore infers the kind of client from a connection's first calls.
 
-// Kind is what the client of a connection takes the node for.
+// Kind is the kind of server that a client expects.
 type Kind uint8
 
-// The numbers travel between nodes when a relayed client returns.
+// The values are part of the handback wire format.
 const (
 	unknown      Kind = iota // the calls so far are made by both kinds of clients
 	unknownInfo              // likewise, and one of the calls was INFO

@@ -4,7 +4,7 @@ package faces
 
 import "sync/atomic"
 
-// Modes has the switches that decide which kind of Redis deployment the server presents to clients.
+// Modes holds the settings that select which kind of Redis deployment the server emulates.
 type Modes struct {
 	SplitKeys atomic.Bool // split-keys: the router divides calls on keys of several slots
 	Cluster   atomic.Bool // cluster-face: speak Redis Cluster

@@ -169,7 +169,7 @@ func (c *Control) execute(verb string, args [][]byte) resp.Reply {
 	return syntax.ErrSyntax
 }
 
-// begin gives the session the options that its client has now.
+// begin installs the options of the client that the router is now serving.
 func (c *Control) begin(begin router.Begin) {
 	c.client.Backends.EndRefusal()
 	c.client.Author = begin.Author
@@ -229,8 +229,8 @@ func (c *Control) Offer() bool {
 	}
 }
 
-// invalidations receives the invalidations for a proxied client. They are pushes whatever the client speaks, so that the
-// router can tell them from replies.
+// invalidations receives a proxied client's invalidations. It always encodes them as RESP3 pushes, so that the router
+// can distinguish them from replies.
 type invalidations struct{ *broker.Client }
 
 // Protocol is part of tracking.Client.

@@ -37,8 +37,8 @@ func Probe(engine Engine, node uint64) Readiness {
 	return Readiness(answer)
 }
 
-// Session is the state of a client that returns to its own node. It travels as JSON, so the field names are part of the
-// protocol between nodes.
+// Session is the client state transferred in a handback. It is encoded as JSON, so the field names are part of the wire
+// format.
 type Session struct {
 	ID                        int64
 	Age                       time.Duration
@@ -62,8 +62,8 @@ type Session struct {
 	Received int64         // all bytes of input, which shows that none were lost
 }
 
-// BeginHandback asks the client's own node to take it back. If there is no error, the caller has to call finish, with
-// nil if it fails. finish returns when the own node has all output.
+// BeginHandback asks the origin to take the client back. On success the caller must call finish, passing nil to abort.
+// finish returns once the origin has received all output.
 func (c *Conn) BeginHandback(engine Engine) (finish func(*Session), err error) {
 	carry, err := Open(engine, c.From, Client{Ticket: c.Ticket, TLS: c.TLS, Returns: true})
 	if err != nil {
@@ -78,8 +78,8 @@ func (c *Conn) BeginHandback(engine Engine) (finish func(*Session), err error) {
 	}, nil
 }
 
-// SetStandIn has the client's own node collect the messages of these subscriptions; nil ends that. It returns the cut
-// after which that node has all of them, or nil if it collects none.
+// SetStandIn asks the origin to buffer messages for the given subscriptions, or to stop if names is nil. It returns the
+// position from which the buffer is complete, or nil if the origin is not buffering.
 func (c *Conn) SetStandIn(engine Engine, names *pubsub.Names, proto int) (start pubsub.Cut) {
 	carry, err := Open(engine, c.From, Client{Ticket: c.Ticket, TLS: c.TLS, StandIn: true, Proto: int32(proto)})
 	if err != nil {
@@ -94,7 +94,7 @@ func (c *Conn) SetStandIn(engine Engine, names *pubsub.Names, proto int) (start 
 	return start
 }
 
-// ReadNames returns the argument of SetStandIn at the own node, or nil if the connection breaks.
+// ReadNames reads the argument of SetStandIn on the origin. It returns nil if the connection breaks.
 func (c *Conn) ReadNames() (names *pubsub.Names) {
 	_ = c.SetReadDeadline(time.Now().Add(HandbackTimeout))
 	if json.NewDecoder(c).Decode(&names) != nil {

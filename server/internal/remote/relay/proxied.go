@@ -21,17 +21,17 @@ const ControlCommand = router.Command
 // greetingMax bounds the line with which a shard accepts or refuses a session.
 const greetingMax = 1 << 10
 
-// Proxied describes a client of another shard. Its own node has authenticated it, so no password travels. The session
-// is neither redirected nor routed further: a call on a slot of another shard gets command.Moved.
+// Proxied describes a client of another shard. Its origin has already authenticated it, so no password is sent. The
+// session is never routed further: a call for a slot of another shard returns command.Moved.
 type Proxied struct {
 	User string
 	Born uint64 // see acl.User: the session is refused if its user was deleted, also if the name is in use again
 	Name string // of CLIENT SETNAME
-	// Trusted is set if the rules of the user do not apply, because the client's own node checks all calls.
+	// Trusted is set if ACL rules do not apply, because the origin authorizes every call.
 	Trusted bool `json:",omitempty"`
 	// Mirror is set if the session subscribes to the pubsub.Feed.
 	Mirror bool `json:",omitempty"`
-	// Farewell is set if the client's own node understands router.Farewell.
+	// Farewell is set if the origin understands router.Farewell.
 	Farewell bool `json:",omitempty"`
 }
 
@@ -44,7 +44,7 @@ type Shards interface {
 // of that session. The session speaks version client.Proto of RESP. ctx bounds only the opening.
 func Visit(ctx context.Context, shards Shards, to shard.ID, client Client) (conn net.Conn, id int64, err error) {
 	about, _ := json.Marshal(client) // cannot fail: Client has only plain fields
-	// No login travels, so the connection needs no more protection than the log, which has the same data.
+	// No credentials are sent, so the connection needs no more protection than the log, which carries the same data.
 	if conn, err = shards.Connect(ctx, to, about); err != nil {
 		return nil, 0, err
 	}
@@ -77,7 +77,7 @@ func SendTrusted(ctx context.Context, shards Shards, to shard.ID, client Client,
 // greet asks for the ID of the session. A server that refuses the connection sends an error instead, which must not be
 // mistaken for the reply to the client's first call.
 func greet(conn net.Conn) (id int64, err error) {
-	// Nothing follows that the reader could swallow.
+	// The server sends nothing after this reply, so discarding the buffered reader loses no data.
 	reply, err := peer.New(conn, greetingMax).Call(ControlCommand, "ID")
 	if err == nil && reply.Kind != resp.Integer {
 		err = resp.ErrMalformed

@@ -50,8 +50,8 @@ type Client struct {
 	// Plain is set if the client must not be treated as a client of Redis Cluster, whatever the serving node's setting
 	// is.
 	Plain bool `json:",omitempty"`
-	// Ticket identifies the client at its own node. It is 0 if that node cannot take the client back, and then does not
-	// understand the next three fields either.
+	// Ticket identifies the client on its origin. It is 0 if the origin does not support handback, in which case it
+	// does not understand the next three fields either.
 	Ticket uint64 `json:",omitempty"`
 	// Probe is set if the serving node asks for the Readiness of the relaying node.
 	Probe bool `json:",omitempty"`
@@ -118,7 +118,7 @@ func (c *Conn) IsCall() bool { return c != nil && c.Call }
 // nil.
 func (c *Conn) IsClient() bool { return c != nil && !c.Call && c.Proxied == nil }
 
-// IsReturnable reports whether the client's own node can take it back. c may be nil.
+// IsReturnable reports whether the client's origin supports handback. c may be nil.
 func (c *Conn) IsReturnable() bool { return c.IsClient() && c.Ticket != 0 }
 
 // IsProxied reports whether the connection carries calls of another shard's client. c may be nil.
@@ -161,8 +161,8 @@ func (c *Conn) NotifyEnded(engine Engine) {
 	}
 }
 
-// Call has another node execute one call on behalf of a client, and returns the encoded reply. That is empty unless
-// all of it has arrived.
+// Call executes one call on another node on behalf of a client. It returns the encoded reply, or nil if the reply was
+// truncated.
 func Call(engine Engine, node uint64, client Client, args ...[]byte) ([]byte, error) {
 	client.Call = true
 	client.Proto = cmp.Or(client.Proto, 2)

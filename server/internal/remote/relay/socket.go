@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// Socket is a client's connection while its own node relays it. It can end the relay and leave the connection open.
+// Socket wraps a client's connection on the origin, so that the relay can end without closing the connection.
 type Socket struct {
 	net.Conn
 	Ticket uint64 // see Client.Ticket

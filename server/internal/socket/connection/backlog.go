@@ -9,8 +9,9 @@ import (
 	"time"
 )
 
-// Many clients send a whole pipeline before they read. While the session waits for such a client to read replies, the
-// connection keeps receiving, into the backlog. Requests are usually much smaller than their replies.
+// Many clients send a whole pipeline before reading any reply. If the session stopped reading while it waited for such
+// a client, the two would deadlock, so the connection keeps receiving into a backlog. That is usually cheaper than
+// buffering the replies.
 
 // backlogMax bounds the bytes of a backlog. It is the default of client-query-buffer-limit in Redis.
 const backlogMax = 1 << 30
@@ -74,7 +75,7 @@ func (s *source) receiveAhead(drained <-chan struct{}) bool {
 	return true
 }
 
-// ReadByte reads a byte that the client sends as its answer in the middle of a call.
+// ReadByte reads a one-byte answer from the client in the middle of a call.
 func (c *Conn) ReadByte() (byte, error) {
 	var b [1]byte
 	read := c.Conn.Read
@@ -85,7 +86,7 @@ func (c *Conn) ReadByte() (byte, error) {
 	return b[0], err
 }
 
-// seesInput reports whether clientSends can tell.
+// seesInput reports whether clientSends is reliable for this connection and platform.
 func (s *source) seesInput() bool { return s.stream != nil || knowsInput && s.raw != nil }
 
 // clientSends reports whether the socket has unread input and the client may send more, as far as the operating
@@ -100,8 +101,8 @@ func (s *source) clientSends() (sends bool) {
 	return sends
 }
 
-// readBacklog takes bytes from a backlog that is not empty. The backlog ends with the connection, as the bytes in the
-// socket do: the client may send the same requests again.
+// readBacklog reads from a non-empty backlog. It fails once the connection is broken, because the client may resend the
+// same requests.
 func (s *source) readBacklog(p []byte) (n int, err error) {
 	if s.writeFailed() {
 		return 0, net.ErrClosed

@@ -9,11 +9,10 @@ import (
 	"time"
 )
 
-// TooBusy is the error for a request that found no memory. It was not executed.
+// TooBusy is the error for a request that was not executed because no memory was available.
 const TooBusy = "OOM the requests of other clients take all of maxmemory-clients, try again later"
 
-// Use is what a client needs memory for. A client takes memory in this order, so that no two clients wait for each
-// other across uses.
+// Use is a category of client memory. Clients acquire the categories in ascending order, which prevents deadlock.
 type Use int
 
 // The uses of a Budget.
@@ -28,8 +27,8 @@ const (
 const (
 	// stallTimeoutDefault is how long a client may hold memory without moving a byte while others wait for that memory.
 	stallTimeoutDefault = 5 * time.Second
-	// overflowBase is the minimum size from which the limits of replies that can't wait are derived. Within a smaller
-	// one, clients that do read would be disconnected.
+	// overflowBase is the minimum budget size used to derive limits for replies that cannot wait. Smaller limits would
+	// disconnect healthy clients.
 	overflowBase = 32 << 20
 )
 
@@ -61,10 +60,10 @@ type Budget struct {
 // BudgetConfig has the limits of a Budget.
 type BudgetConfig struct {
 	Size int64
-	// Connections is how many bytes connections may take, and Files how many files they may have open. 0 is any number.
+	// Connections limits the memory of idle connections, and Files their file descriptors. 0 means no limit.
 	Connections int64
 	Files       int
-	// Queued is how many bytes of replies may wait for clients before commands wait for them. 0 is a fourth of Size.
+	// Queued is the total size of queued replies above which commands wait. It defaults to a quarter of Size.
 	Queued int64
 }
 
@@ -83,7 +82,7 @@ type waiter struct {
 	granted chan bool
 }
 
-// NewBudget returns a budget of which nothing is taken.
+// NewBudget returns an unused budget.
 func NewBudget(cfg BudgetConfig) *Budget {
 	cfg.Queued = cmp.Or(cfg.Queued, cfg.Size/4)
 	b := &Budget{cfg: cfg, begun: time.Now(), shares: map[*Share]struct{}{}}
@@ -91,10 +90,10 @@ func NewBudget(cfg BudgetConfig) *Budget {
 	return b
 }
 
-// Size returns all bytes of the budget.
+// Size returns the budget's capacity in bytes.
 func (b *Budget) Size() int64 { return b.cfg.Size }
 
-// Taken returns how many bytes these uses have.
+// Taken returns the bytes currently charged to the given uses.
 func (b *Budget) Taken(of ...Use) (bytes int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -231,7 +230,8 @@ func (b *Budget) cancelWait(s *Share) {
 	w.end(false)
 }
 
-// review is called when a client has waited for a while. It returns when to call it again.
+// resolveStall runs when a client has been waiting for a while. If no waiter was served within the stall timeout, it
+// evicts stalled clients or rejects the request. It returns the delay until the next check.
 func (b *Budget) review(s *Share, use Use) time.Duration {
 	p, timeout := &b.pools[use], time.Duration(b.stallTimeout.Load())
 	if left := timeout - time.Since(p.servedAt); left > 0 || s.waiter == nil {

@@ -37,8 +37,7 @@ type Conn struct {
 	// BeforeWait is called when everything received has been executed and Read is about to wait for more.
 	// It may serve the client itself for a while. It may be nil.
 	BeforeWait func()
-	// OnDrained is called when a connection that drains will execute nothing more. It may queue last words, and may be
-	// nil.
+	// OnDrained, if not nil, is called after a draining connection's last request. It may queue a final message.
 	OnDrained func()
 	// ViolationReply replaces the errors about violations of the protocol, unless it is empty.
 	ViolationReply string
@@ -58,7 +57,7 @@ const (
 	ended // nothing that is read will be executed any more
 )
 
-// Limits are bounds that operators may change while the server runs, and what else its connections share.
+// Limits holds the runtime-adjustable limits and other state shared by all connections.
 type Limits struct {
 	Budget  *Budget
 	BulkMax atomic.Int64 // bytes of one argument: proto-max-bulk-len
@@ -176,11 +175,11 @@ func (c *Conn) reject(violation string, scratch []byte) error {
 	}
 }
 
-// BeginExecuting has to be called when requests were read, before they are executed. It is false if Close came first:
-// their client would get no reply.
+// BeginExecuting must be called between reading requests and executing them. It returns false if Close won the race, in
+// which case they must not be executed, since they could not be answered.
 func (c *Conn) BeginExecuting() bool { return c.phase.CompareAndSwap(reading, executing) }
 
-// EndExecuting says that the client has no requests in progress. Read does so by itself.
+// EndExecuting marks the connection as idle. Read does this implicitly.
 func (c *Conn) EndExecuting() { c.phase.Store(reading) }
 
 // Write is for redcon, which has nothing to write: replies go through Output.Send.
@@ -223,7 +222,7 @@ func (c *Conn) Dismiss(reply []byte) {
 // reply does not find its connection alive.
 func (c *Conn) EndAfterReply() { c.ending.Store(true) }
 
-// Ending reports whether the connection ends once what is being executed was answered.
+// Ending reports whether the connection will close after the current requests are answered.
 func (c *Conn) Ending() bool { return c.ending.Load() }
 
 // Ended reports whether nothing will be read any more.
@@ -260,7 +259,7 @@ func IsTLS(conn net.Conn) bool {
 	return ok
 }
 
-// CountRead adds bytes to the traffic that were read from Socket.
+// CountRead records n bytes that the caller read directly from Socket.
 func (c *Conn) CountRead(n int) { c.In.source.count(n) }
 
 // Free releases all memory when nothing will be read any more.
@@ -272,8 +271,7 @@ func (c *Conn) Free() {
 // Share returns what the client holds of the budget.
 func (c *Conn) Share() *Share { return c.Out.share }
 
-// SetKeepAlive sets how often, in seconds, the system checks that the other end of a connection is there. 0
-// turns that off.
+// SetKeepAlive sets the TCP keepalive period in seconds; 0 disables it.
 func SetKeepAlive(conn net.Conn, seconds int64) {
 	if c, ok := conn.(*secureConn); ok {
 		conn = c.socket.Conn

@@ -9,9 +9,8 @@ import (
 	"time"
 )
 
-// Libraries repeat a whole pipeline if a part of its replies is missing, so a connection that drains ends between two
-// pipelines. The protocol does not mark the end of a pipeline. It shows as a pause, because the client waits for its
-// replies.
+// Client libraries resend a whole pipeline if any reply is missing, so a draining connection must close between
+// pipelines. RESP does not mark the end of a pipeline, so it is inferred from the client going quiet.
 
 const (
 	// pipelinePause is the silence after which a pipeline counts as complete.
@@ -30,9 +29,9 @@ type drainState struct {
 	quietSince time.Time
 }
 
-// Drain ends the connection if it is idle, and otherwise has it end after its pipeline or transaction. With force it
-// ends after the requests that are being executed. Any goroutine may call Drain, and has to repeat the call until the
-// session is over.
+// Drain closes the connection if it is idle, and otherwise after its current pipeline or transaction. With force, it
+// only waits for the requests being executed. Any goroutine may call Drain, and must repeat the call until the session
+// ends.
 func (c *Conn) Drain(force bool) {
 	c.drain.on.Store(true)
 	if force {

@@ -2,11 +2,10 @@ package connection
 
 import "golang.org/x/sys/unix"
 
-// hungUp reports whether the other end of a socket has closed it, or will at least send nothing more, even if
-// there is something left to read.
+// hungUp reports whether the peer has closed or half-closed the socket, even if unread data remains.
 func hungUp(fd uintptr) bool { return hasEvent(fd, unix.POLLRDHUP) }
 
-// knowsInput reports whether hasInput can tell.
+// knowsInput reports whether hasInput is implemented on this platform.
 const knowsInput = true
 
 // hasInput reports whether a socket has something to read.

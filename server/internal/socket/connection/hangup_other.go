@@ -2,10 +2,10 @@
 
 package connection
 
-// hungUp does not know: on this system a client that has gone is noticed when it is answered.
+// hungUp is not implemented on this platform, where a disconnect is only noticed when replying.
 func hungUp(uintptr) bool { return false }
 
 const knowsInput = false
 
-// hasInput does not know, either: so the connection has to try.
+// hasInput is not implemented on this platform, so the caller must attempt the read.
 func hasInput(uintptr) bool { return true }

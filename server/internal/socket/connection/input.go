@@ -70,7 +70,7 @@ type Input struct {
 	deep    bool     // the last pipeline was more than the parser takes at once
 	invalid string   // the violation of the protocol that comes after the requests found so far
 
-	// Bytes that the budget has given.
+	// Bytes charged to the budget.
 	reserved int64 // for the present request
 	unpaid   int64 // for requests that were handed on and may not be executed yet
 	copies   int64 // for their copies
@@ -317,9 +317,8 @@ func (in *Input) setAside(request []byte) {
 // HasLong reports whether there are requests for TakeLong.
 func (in *Input) HasLong() bool { return len(in.long) > 0 }
 
-// TakeLong returns the requests that redcon should have got in place of raw, or nil if that is not a placeholder. It is
-// called once for each request, in their order. If the request was refused, it returns the text of the error, which
-// does not begin with an asterisk.
+// TakeLong returns the input that a placeholder stands for, or nil if raw is not a placeholder. It must be called once
+// per request, in order. For a rejected request it returns the error text, which never starts with an asterisk.
 func (in *Input) TakeLong(raw []byte) []byte {
 	if string(raw) != placeholder {
 		return nil
@@ -459,8 +458,7 @@ func (in *Input) fill() error {
 	return err
 }
 
-// chargeLarge asks the budget for a large buffer. Only an inline command that fills the current buffer can't do
-// without.
+// chargeLarge reserves memory for a large buffer. The charge is forced only if an inline command fills the current one.
 func (in *Input) chargeLarge() bool {
 	if in.end-in.next == len(in.buffer) {
 		in.share.Force(Requests, largeCharge)

@@ -23,13 +23,13 @@ const (
 	budgetRetry = 2 * time.Millisecond
 	// TLSBytes is about what TLS adds to the memory of a connection.
 	TLSBytes = 32 << 10
-	// In each failuresInterval, failuresLogged failed handshakes are logged.
+	// At most failuresLogged handshake failures are logged per failuresInterval.
 	failuresInterval = 10 * time.Second
 	failuresLogged   = 3
 )
 
-// NewTLSListener returns a listener whose Accept returns connections that have completed a TLS handshake. It
-// ends with ctx. Until then they count in the budget. rejected counts the handshakes that are aborted or time out.
+// NewTLSListener returns a listener whose Accept yields connections that have completed a TLS handshake, until ctx is
+// done. Handshakes in progress are charged to budget, and rejected counts those that are aborted or time out.
 func NewTLSListener(
 	ctx context.Context, ln net.Listener, cfg *tls.Config, budget *Budget, rejected *atomic.Int64, log *zap.Logger,
 ) net.Listener {
@@ -80,7 +80,7 @@ func (l *tlsListener) Accept() (net.Conn, error) {
 	}
 }
 
-// accept passes errors on to the caller of Accept, who knows what to do about them.
+// accept runs the accept loop, and starts a handshake for each connection. It forwards errors to Accept.
 func (l *tlsListener) accept() {
 	defer l.gate.EvictAll()
 	for l.ctx.Err() == nil {

@@ -46,7 +46,7 @@ func NewParking(ctx context.Context, c *Conn) *Parking {
 	return p
 }
 
-// past is a deadline that is over.
+// past is an expired deadline, used to interrupt a read.
 var past = time.Unix(1, 0)
 
 // Wake ends the current Park, or else the next one.
@@ -63,7 +63,7 @@ func (p *Parking) Wake() {
 	}
 }
 
-// HasLeft reports whether a client that nothing reads from will send nothing more.
+// HasLeft reports whether the peer has closed its side of conn, without reading from it.
 func HasLeft(conn net.Conn) (left bool) {
 	if stream := streamOf(conn); stream != nil {
 		return isClosed(stream.HungUp())
@@ -85,8 +85,8 @@ func (c *Conn) HasLeft() (left bool) {
 	return socket != nil && (socket.Control(func(fd uintptr) { left = hungUp(fd) }) != nil || left)
 }
 
-// Park waits, at the longest until a time; the zero time is no limit. Only the goroutine of the session may
-// call it, or one that the session waits for.
+// Park blocks until Wake, a disconnect or the deadline; a zero time means no deadline. It may only be called by the
+// session's goroutine, or by one that the session is waiting for.
 func (p *Parking) Park(until time.Time) WakeReason {
 	if p.begin(until) {
 		return Woken

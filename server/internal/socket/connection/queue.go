@@ -98,8 +98,8 @@ func releasePiece(b []byte) {
 	}
 }
 
-// PushLimit limits what may wait for a client when messages are pushed to it: the class pubsub of
-// client-output-buffer-limit. A client that is further behind is disconnected. 0 is no limit.
+// PushLimit implements the pubsub class of client-output-buffer-limit. A client that exceeds it is disconnected. 0
+// means no limit.
 type PushLimit struct {
 	Hard, Soft atomic.Int64 // bytes
 	Seconds    atomic.Int64 // that a client may exceed Soft

@@ -42,10 +42,10 @@ const (
 	inBody                 // in the bytes of a bulk string or the CRLF after them
 )
 
-// scanner finds the ends of RESP arrays in a stream that arrives in pieces. It looks at each byte
-// of a header once and jumps over the strings, so it costs little whatever the pieces are. It reads
-// numbers exactly as Redis does. Like Redis it takes the CRLF after a string, and the line feed
-// after a header, for granted; it puts the right bytes there, since redcon insists on them.
+// scanner incrementally finds the boundaries of RESP arrays. It examines each header byte once and skips over bulk
+// strings, so its cost does not depend on how the input is fragmented. It parses numbers exactly as Redis does. Redis
+// does not check the CRLF after a string or the LF after a header, but redcon does, so the scanner overwrites those
+// bytes with the expected ones.
 type scanner struct {
 	state     state
 	first     byte   // of the header line of a bulk string
@@ -118,10 +118,9 @@ type bounds struct {
 	unauthenticated bool
 }
 
-// UsualRequest returns the length of the request at the start of b if all of it is there, it is well-formed,
-// and no number in it has more than five digits, so that none can be too large. In all other cases it returns
-// 0, and the scanner has to handle the request. It exists for speed only. Unless args is nil, the words are appended
-// to it.
+// ScanSimple is the scanner's fast path. It returns the length of the request at the start of b if the request is
+// complete, well formed, and has no number longer than five digits, which rules out oversized arguments. Otherwise it
+// returns 0. If args is not nil, the arguments are appended to it.
 func UsualRequest(b []byte, args *[][]byte) int {
 	words, i := usualNumber(b, 1)
 	if words == 0 {
@@ -143,8 +142,7 @@ func UsualRequest(b []byte, args *[][]byte) int {
 	return i
 }
 
-// usualNumber reads the number at b[i:] and the CRLF after it. It returns where the next line
-// starts, 0 if this is no such number.
+// scanNumber parses the number and CRLF at b[i:]. next is the start of the following line, or 0 on failure.
 func usualNumber(b []byte, i int) (n, next int) {
 	for start := i; i+1 < len(b); i++ {
 		d := b[i] - '0'

@@ -16,7 +16,7 @@ var (
 		"it sends requests without reading replies, and maxmemory-clients has no room for more of either")
 )
 
-// Footprint is what an idle connection takes.
+// Footprint is the resource cost of an idle connection.
 type Footprint struct {
 	Bytes int64
 	Files int
@@ -33,15 +33,15 @@ const (
 
 // Share is what one client holds of a Budget. Any goroutine may call its methods, but only one at a time may call Take.
 type Share struct {
-	// IsServed reports whether the node works for the client, which is then not the one that stalls. It must take no
-	// lock, and must be set before anything is taken. Nil means never.
+	// IsServed reports whether the client is waiting for the node, and so must not be evicted as stalled. It must not
+	// acquire locks, and must be set before any memory is taken. It may be nil.
 	IsServed func() bool
 
 	budget     *Budget
 	disconnect func(reason error, bytes int64)
 	movedAt    atomic.Int64 // since Budget.begun
 
-	// The rest needs the lock of the budget.
+	// Budget.mu guards the remaining fields.
 	held   [uses]int64
 	files  int
 	waiter *waiter // nil unless the client waits

@@ -6,16 +6,15 @@ import (
 	"time"
 )
 
-// CanSurrender reports whether all replies have been sent, and the input that was not delivered is still as it has
-// arrived.
+// CanHandOff reports whether all replies have been sent and the undelivered input is still unmodified.
 func (c *Conn) CanSurrender() bool {
 	in := &c.In
 	return !c.Ending() && !c.Out.IsWriting() && in.inline == nil && !in.HasLong() && in.invalid == "" &&
 		in.scanner.refusal == "" && len(in.source.pieces) <= 1
 }
 
-// Surrender ends a connection whose session continues elsewhere. It reads the input to its end, and then ends the
-// output. It returns the input that was not delivered, and the size of all input.
+// HandOff ends a connection whose session is moving to another node. It reads the input to EOF and then closes the
+// output. It returns the undelivered input and the total number of bytes received.
 func (c *Conn) Surrender(timeout time.Duration) (rest []byte, received int64, err error) {
 	c.ending.Store(true)
 	in, deadline := &c.In, time.Now().Add(timeout)

@@ -10,8 +10,8 @@ import (
 	"redoubt/wire"
 )
 
-// secureConn is a TLS connection that writes everything it is given in one call, not each record by itself. A
-// Conn treats it as any other connection. Only Output and Parking go past TLS, to the socket itself.
+// secureConn is a TLS connection that coalesces the records of one Write into a single socket write. Only Output and
+// Parking bypass it to use the underlying socket.
 type secureConn struct {
 	*tls.Conn
 	socket *secureSocket
@@ -70,8 +70,7 @@ func (c *secureConn) CloseWrite() error {
 }
 
 const (
-	// tryPiece is how many bytes are encrypted before it is known that the socket has taken those before
-	// them.
+	// tryPiece is how many bytes try encrypts before checking that the socket still accepts data.
 	tryPiece = 64 << 10
 	// gatheredKept is the largest buffer for records that an idle connection keeps, in bytes.
 	gatheredKept = 4 << 10

@@ -19,7 +19,7 @@ type writers struct {
 // batchClients is how many clients a writer takes at a time. As long as no more wait, one writer is enough.
 const batchClients = 16
 
-// add has the queue of an Output written.
+// add schedules an Output's queue for writing.
 func (w *writers) add(o *Output) {
 	w.mu.Lock()
 	w.waiting = append(w.waiting, o)
