@@ -202,7 +202,7 @@ func (s *Server) assemblePath(status nodeinfo.Status) {
 		Home:        s.home,
 		Proxies:     router.NewPool(s.ctx),
 		Timeout:     s.cfg.RequestTimeout,
-		ClusterFace: &s.modes.Cluster,
+		ClusterMode: &s.modes.Cluster,
 		SplitKeys:   &s.modes.SplitKeys,
 		ValueMax:    &s.resources.Limits.BulkMax,
 		Removed:     s.state.removed.Load,
@@ -299,7 +299,7 @@ func (s *Server) assembleConnections() {
 // assembleCallbacks lets scripts, the engine and other shards call the parts.
 func (s *Server) assembleCallbacks() {
 	scripts.Connect(s.table, s.clock.now, s.log)
-	s.table.Scripts().Census.SetSource(s.broker.Census(s.ctx, s.engine))
+	s.table.Scripts().Census.SetSource(s.broker.SubscriberCounts(s.ctx, s.engine))
 	s.engine.Observe(&effects{
 		settings:   s.engine.Settings,
 		replicas:   s.replicas,

@@ -93,11 +93,11 @@ func (s *session) blockHere(
 		Read: !e.Write,
 	}
 	client := &blockedCall{
-		session: s,
-		author:  s.AuthorID(),
-		users:   s.Who.Users(),
-		user:    s.Who.Name(),
-		born:    s.Who.Born(),
+		session:    s,
+		author:     s.AuthorID(),
+		users:      s.Who.Users(),
+		user:       s.Who.Name(),
+		generation: s.Who.Generation(),
 	}
 	what, _ := e.Waits(args)
 	w := s.queues.Enter(client, s.proxy.ForQueues(), connection.NewParking(s.Life.Ctx, s.Conn), call.DB, what)
@@ -122,9 +122,9 @@ func (s *session) awaitReply(w *blocking.Waiter, deadline time.Time, waiting fun
 }
 
 // splitForWaiters truncates the segment at the first point where blocked clients must be served.
-func (s *session) cutForWaiters() {
+func (s *session) splitForWaiters() {
 	p := s.work
-	p.Truncate(s.pauses.Cut(s.queues, p.Request.Calls, func(call int) *command.Spec {
+	p.Truncate(s.pauses.Split(s.queues, p.Request.Calls, func(call int) *command.Spec {
 		return p.Calls[call].Entry.Spec
 	}))
 }
@@ -132,11 +132,11 @@ func (s *session) cutForWaiters() {
 // blockedCall adapts a session to blocking.Client. It captures the user that authorized the call, because other
 // goroutines reauthorize the call while the session is parked.
 type blockedCall struct {
-	session *session
-	author  uint64
-	users   *acl.Users
-	user    string
-	born    uint64 // see acl.User
+	session    *session
+	author     uint64
+	users      *acl.Users
+	user       string
+	generation uint64 // see acl.User
 }
 
 // ID is part of blocking.Client.
@@ -176,13 +176,13 @@ func (c *blockedCall) Refusal(call fsm.Call, now *acl.Users) resp.Reply {
 		return resp.Reply{}
 	}
 	user := now.Find(c.user)
-	if !access.IsSameUser(c.users.Find(c.user), user, c.born) {
+	if !access.IsSameUser(c.users.Find(c.user), user, c.generation) {
 		return access.ErrNoAuth
 	}
 	refusal := c.session.recheckWaiting(user, call)
 	if !refusal.IsError() {
 		c.users = now
-		c.born = user.Born
+		c.generation = user.Born
 	}
 	return refusal
 }

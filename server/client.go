@@ -90,18 +90,18 @@ func (c handlerClient) HangsUpOn(refusal resp.Reply) bool { return c.hangsUpOn(&
 
 func (c handlerClient) CheckServed(channel []byte) resp.Reply { return c.Backends.CheckServed(channel) }
 
-func (c handlerClient) Attend() resp.Reply {
-	if c.work.stillAttends != nil {
+func (c handlerClient) AwaitReceiving() resp.Reply {
+	if c.work.stillReceiving != nil {
 		return resp.Reply{}
 	}
 	return c.awaitCluster(func() (err error) {
-		c.work.stillAttends, err = c.broker.Deliveries.Attend()
+		c.work.stillReceiving, err = c.broker.Deliveries.Attend()
 		return err
 	})
 }
 
 func (c handlerClient) HasMissedMessages() bool {
-	return c.work.stillAttends != nil && !c.work.stillAttends()
+	return c.work.stillReceiving != nil && !c.work.stillReceiving()
 }
 
 func (c handlerClient) BeginDelivery() resp.Reply {

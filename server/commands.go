@@ -174,7 +174,7 @@ func (s *Server) newHandlers(status nodeinfo.Status) *commands.Handlers[handlerC
 	registerTransactions(h)
 	for _, e := range s.entries.All() {
 		if own := cfg.Handlers[e.Spec.Name]; own != nil && e.Handled {
-			h.Set(e, handlerOfProgram(own), commands.Slow)
+			h.Set(e, applicationHandler(own), commands.Slow)
 		}
 	}
 	return h
@@ -196,7 +196,7 @@ func (c *Client) DB() int { return int(c.session.Options.DB.Load()) }
 func (c *Client) OnClose(f func()) { c.session.Life.OnClose = append(c.session.Life.OnClose, f) }
 
 // applicationHandler adapts a handler from Config.Handlers.
-func handlerOfProgram(run func(*Client, [][]byte) redoubt.Reply) commands.Handler[handlerClient] {
+func applicationHandler(run func(*Client, [][]byte) redoubt.Reply) commands.Handler[handlerClient] {
 	return func(c handlerClient, args [][]byte) resp.Reply { return run(&Client{session: c.session}, args).Reply() }
 }
 
@@ -204,7 +204,7 @@ func handlerOfProgram(run func(*Client, [][]byte) redoubt.Reply) commands.Handle
 func registerTransactions(handlers *commands.Handlers[handlerClient]) {
 	r := commands.Narrow(handlers, func(c handlerClient) *session { return c.session })
 	r.Add("MULTI", cmdMulti, commands.NeverQueued)
-	r.Add("EXEC", (*session).execUnlessPassing, commands.NeverQueued)
+	r.Add("EXEC", (*session).cmdExec, commands.NeverQueued)
 	r.Add("DISCARD", cmdDiscard, commands.NeverQueued)
 	r.Add("WATCH", (*session).watchKeys, commands.NeverQueued|commands.Routed)
 	r.Add("UNWATCH", cmdUnwatch, commands.Plain)

@@ -112,7 +112,7 @@ func (s *session) makeRequest(first *commands.Entry, calls []redcon.Command) {
 		}
 		s.exec.Add(&s.work.Segment, next, db, &calls[n].Args)
 	}
-	s.cutForWaiters()
+	s.splitForWaiters()
 }
 
 func (s *session) runsAlone(e *commands.Entry, args [][]byte) bool {

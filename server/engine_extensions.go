@@ -168,7 +168,7 @@ func (n noReceipts) Begin() (finish func() error, err error) {
 func (noReceipts) FollowLog() {}
 
 // Attend is part of nodeinfo.Deliveries.
-func (n noReceipts) Attend() (stillAttends func() bool, err error) {
+func (n noReceipts) Attend() (stillReceiving func() bool, err error) {
 	if err := n.awaitLeader(); err != nil {
 		return nil, err
 	}

@@ -59,7 +59,7 @@ func (s *Server) resetPassword(password string) {
 // isLoginBySecret reports whether a call logs in with the cluster secret. An engine without a secret does not verify
 // the proof, so its reply must not count as a login.
 func (s *session) isLoginBySecret(e *commands.Entry, args [][]byte) bool {
-	return e.Spec.Name == "RAFT JOIN" && !e.Spec.OfProgram() && command.LogsIn(args[2:])  &&
+	return e.Spec.Name == "RAFT JOIN" && !e.Spec.OfProgram() && command.LogsIn(args[2:]) &&
 		s.Class != clientstate.Peer && s.engine.HasSecret()
 }
 

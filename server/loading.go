@@ -38,7 +38,7 @@ type stateEngine interface {
 // nodeState tracks the node's startup progress and the cluster version.
 type nodeState struct {
 	engine     stateEngine
-	desk       command.Desk // nil unless the node waits to start
+	startup    command.Desk // nil unless the node waits to start
 	extensions extensions
 	// loadUsers adopts the users of the node once its data is open. Only the first call has an effect.
 	loadUsers func()

@@ -36,7 +36,7 @@ type pipeline struct {
 	// All calls of a segment arrived before it began, so one round trip to the leader covers them all. These flags
 	// record that it has been made for the users and for the whole state, respectively.
 	usersCurrent, stateCurrent bool
-	stillAttends               func() bool // see nodeinfo.Deliveries; nil before its first subscription
+	stillReceiving             func() bool // see nodeinfo.Deliveries; nil before its first subscription
 	delivery                   delivery
 }
 
@@ -97,7 +97,7 @@ func (p *pipeline) parse(input []byte) bool {
 	}
 	for len(input) > 0 {
 		first := len(m.words)
-		size := connection.UsualRequest(input, &m.words)
+		size := connection.ScanSimple(input, &m.words)
 		if input[0] != '*' || size == 0 {
 			return false
 		}
@@ -111,7 +111,7 @@ func (p *pipeline) parse(input []byte) bool {
 func (p *pipeline) forgetChecks() {
 	p.usersCurrent = false
 	p.stateCurrent = false
-	p.stillAttends = nil
+	p.stillReceiving = nil
 }
 
 // commandMemory backs the bytes and argument slices of a pipeline's commands, except those that redcon copied.

@@ -200,7 +200,7 @@ func (a *acceptor) takeProxied(_ shard.ID, about []byte, conn net.Conn) error {
 	case !a.state.isReady():
 		return errNotCurrent
 	}
-	knowsUser := func() bool { return backend.FindUser(a.users.Current(), c.Proxied.User, c.Proxied.Born) != nil }
+	knowsUser := func() bool { return backend.FindUser(a.users.Current(), c.Proxied.User, c.Proxied.Generation) != nil }
 	if !knowsUser() {
 		a.users.CatchUp(access.LoginTimeout)
 		if !knowsUser() {

@@ -91,7 +91,7 @@ func TestRelayedSession(t *testing.T) {
 		t.Errorf("parameters of two owners: %q", got)
 	}
 	if got := c.call("CONFIG", "SET", "maxclients", "none"); !strings.HasPrefix(got, "-ERR CONFIG SET failed") {
-		t.Errorf("an error of the own node: %q", got)
+		t.Errorf("an error of the origin: %q", got)
 	}
 	c.send(request("QUIT"))
 	c.want("+OK\r\n")
@@ -234,7 +234,7 @@ func TestRelayBetweenLockedAndOpenNodes(t *testing.T) {
 		users, want string
 		relayed     int64
 	}{
-		"the own node is locked":   {Config{RequirePass: "sesame"}, Config{}, open, "-NOAUTH", 0},
+		"the origin is locked":     {Config{RequirePass: "sesame"}, Config{}, open, "-NOAUTH", 0},
 		"by a file":                {Config{ACLFile: file}, Config{}, open, "-NOAUTH", 0},
 		"the other node is locked": {Config{}, Config{RequirePass: "sesame"}, open, "-LOADING", 0},
 		"both are locked":          {Config{RequirePass: "sesame"}, Config{RequirePass: "sesame"}, open, "-NOAUTH", 1},

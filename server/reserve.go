@@ -128,7 +128,7 @@ func (s *session) refuseCandidate() {
 
 // handshakeCommands are sent by client libraries on connect. Libraries ignore some errors from them, and so would miss
 // a rejection.
-var greetings = []string{
+var handshakeCommands = []string{
 	"CLIENT CAPA", "CLIENT SETINFO", "CLIENT SETNAME", "CLIENT NO-EVICT", "SELECT", "INFO", "CONFIG GET",
 }
 
@@ -141,7 +141,7 @@ func (s *session) admitCandidate(args [][]byte) bool {
 		s.reserved.beginProof()
 	case s.Who.MustLogIn() || !s.mayAdminister(s.Who.User()):
 		return false
-	case slices.Contains(greetings, spec.Name), spec.Name == "PING" && s.Who.GavePassword():
+	case slices.Contains(handshakeCommands, spec.Name), spec.Name == "PING" && s.Who.GavePassword():
 	case spec.Flags&command.Admin != 0 && spec.Category != command.CategorySentinel,
 		spec.Name == "COMMAND DOCS": // an interactive redis-cli begins with it
 		s.reserved.grant()

@@ -30,7 +30,7 @@ func (s *session) hangsUpOn(refusal *resp.Reply) bool {
 }
 
 // cmdExec implements EXEC. If the transaction subscribes, a transient error closes the connection.
-func (s *session) execUnlessPassing(args [][]byte) resp.Reply {
+func (s *session) cmdExec(args [][]byte) resp.Reply {
 	subscribes := slices.ContainsFunc(s.Multi.Queue, func(q execute.Queued) bool { return q.Entry.Subscribes })
 	reply := s.execQueued(args)
 	if subscribes && s.hangsUpOn(&reply) {

@@ -16,26 +16,26 @@ import (
 
 // NewWaiting returns the server that the redoubt binary runs while its node waits to start. All its sessions are early
 // (see loading.go). They tell clients the reason, and answer the inquiries of other nodes.
-func NewWaiting(cfg Config, desk command.Desk) (*Server, error) {
+func NewWaiting(cfg Config, startup command.Desk) (*Server, error) {
 	table, err := command.NewTable()
 	if err != nil {
 		return nil, err
 	}
-	s := New(cfg, table, waitingEngine{desk: desk})
-	s.state.desk = desk
+	s := New(cfg, table, waitingEngine{startup: startup})
+	s.state.startup = startup
 	return s, nil
 }
 
 // WaitsFor returns what the node waits for, or "" if the server is not from NewWaiting.
 func (s *Server) WaitsFor() string { return s.state.waitsFor() }
 
-func (n *nodeState) isWaiting() bool { return n.desk != nil }
+func (n *nodeState) isWaiting() bool { return n.startup != nil }
 
 func (n *nodeState) waitsFor() string {
 	if !n.isWaiting() {
 		return ""
 	}
-	return cmp.Or(n.desk.WaitsFor(), "it looks for its cluster")
+	return cmp.Or(n.startup.WaitsFor(), "it looks for its cluster")
 }
 
 // loadingError returns the reply to a call that the node cannot execute yet.
@@ -55,7 +55,7 @@ var errWaiting = command.NotStarted(command.HiddenReason)
 // may have a password that admits the client, so the client is told to retry.
 func (n *nodeState) denial() resp.Reply {
 	switch {
-	case n.desk != nil:
+	case n.startup != nil:
 		return errWaiting
 	case n.shards.Joining(): // isJoining may lock the registry, which the caller may hold
 		return commands.ErrLoading
@@ -65,8 +65,8 @@ func (n *nodeState) denial() resp.Reply {
 
 // waitingEngine is an Engine that never opens. It implements only the methods that are called before Engine.Opened.
 type waitingEngine struct {
-	Engine // nil
-	desk   command.Desk
+	Engine  // nil
+	startup command.Desk
 }
 
 func (waitingEngine) Opened() <-chan struct{}  { return nil }
@@ -78,7 +78,7 @@ func (waitingEngine) Staleness() time.Duration { return -1 }
 func (waitingEngine) Status() nodeinfo.Status  { return nodeinfo.Status{} }
 func (waitingEngine) View() nodeinfo.View      { return nodeinfo.View{} }
 func (waitingEngine) Users() *fsm.Users        { return fsm.NewUsers(0) }
-func (e waitingEngine) HasSecret() bool        { return e.desk.HasSecret() }
+func (e waitingEngine) HasSecret() bool        { return e.startup.HasSecret() }
 
 func (waitingEngine) Observe(fsm.Observer)                            {}
 func (waitingEngine) Listen(nodeinfo.BroadcastHandler)                {}
@@ -89,7 +89,7 @@ func (waitingEngine) SetRelayed(func(uint64, []byte, net.Conn) error) {}
 func (waitingEngine) Time(func(nodeinfo.Event, time.Duration))        {}
 
 func (e waitingEngine) Raft(_ context.Context, args [][]byte) resp.Reply {
-	if reply, ok := e.desk.Raft(args); ok {
+	if reply, ok := e.startup.Raft(args); ok {
 		return reply
 	}
 	return errWaiting

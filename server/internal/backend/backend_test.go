@@ -42,9 +42,9 @@ func ownerOfA() *shard.View {
 func newTestClient(view *shard.View, traits Traits) *Client {
 	cfg := &Config{
 		Shards:      fakeShards{view: view},
-		ClusterFace: &atomic.Bool{},
+		ClusterMode: &atomic.Bool{},
 	}
-	cfg.ClusterFace.Store(true)
+	cfg.ClusterMode.Store(true)
 	return NewClient(context.Background(), cfg, &execute.Client{Cache: &execute.Cache{}}, nil, traits)
 }
 

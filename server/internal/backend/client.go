@@ -39,7 +39,7 @@ type Config struct {
 	Proxies  *router.Pool
 	Timeout  time.Duration // how long a call waits for a shard or a slot
 
-	ClusterFace, SplitKeys *atomic.Bool  // the settings cluster-face and split-keys
+	ClusterMode, SplitKeys *atomic.Bool  // the settings cluster-face and split-keys
 	ValueMax               *atomic.Int64 // the setting proto-max-bulk-len
 	Removed                func() bool   // reports whether the node's shard has left its cluster
 }
@@ -153,7 +153,7 @@ func (c *Client) Choose() Backend {
 func (c *Client) IsLocal() bool { return c.Choose() == local{Client: c} }
 
 // SpeaksCluster reports whether the client is treated as a client of Redis Cluster.
-func (c *Client) SpeaksCluster() bool { return c.cfg.ClusterFace.Load() && !c.traits.Plain }
+func (c *Client) SpeaksCluster() bool { return c.cfg.ClusterMode.Load() && !c.traits.Plain }
 
 // HasOneDatabase reports whether the client may use only database 0.
 func (c *Client) HasOneDatabase() bool {

@@ -94,7 +94,7 @@ func (h *Home) changeFor(ctx context.Context, c *execute.Client, id int64, call 
 			Call:          change.Args,
 			Command:       slices.Clone(call[:2]),
 			User:          []byte(c.Who.Name()),
-			Born:          c.Who.Born(),
+			Born:          c.Who.Generation(),
 			Administrator: c.Who.IsAdministrator(),
 		})
 	}
@@ -162,8 +162,8 @@ func (h *Home) changeHere(change admin.Change) resp.Reply {
 
 // FindUser returns the user that another shard has named, or nil. The default user cannot be deleted, so its name
 // identifies it.
-func FindUser(users *acl.Users, name string, born uint64) *acl.User {
-	if user := users.Find(name); user != nil && (user.Born == born || name == acl.DefaultName) {
+func FindUser(users *acl.Users, name string, generation uint64) *acl.User {
+	if user := users.Find(name); user != nil && (user.Born == generation || name == acl.DefaultName) {
 		return user
 	}
 	return nil

@@ -77,7 +77,7 @@ func (h *host) User() router.User {
 	who := h.exec.Who
 	return router.User{
 		Name:          who.Name(),
-		Born:          who.Born(),
+		Born:          who.Generation(),
 		Administrator: who.IsAdministrator(),
 		Standalone:    !h.exec.Pipelines,
 	}
@@ -157,9 +157,9 @@ func (s standalone) Introduce() relay.Client {
 		LocalAddr: addr,
 		Proto:     3,
 		Proxied: &relay.Proxied{
-			User:     s.Who.Name(),
-			Born:     s.Who.Born(),
-			Farewell: true,
+			User:       s.Who.Name(),
+			Generation: s.Who.Generation(),
+			Farewell:   true,
 		},
 	}
 }

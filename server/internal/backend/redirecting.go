@@ -144,7 +144,7 @@ func isRouted(v *shard.View, e *commands.Entry, db int, args [][]byte) bool {
 
 // ignoreRepeated turns the failure of a repeated FUNCTION change into success. A Cluster client sends the change to
 // every master and expects each to succeed, but the first has already applied it to all shards.
-func (r redirecting) excuseRepetition(call router.Call, reply resp.Reply) resp.Reply {
+func (r redirecting) ignoreRepeated(call router.Call, reply resp.Reply) resp.Reply {
 	args := call.Args
 	wellFormed := len(args) == 3 || len(args) == 4 && syntax.Is(args[1], "RESTORE") && syntax.Is(args[3], "APPEND")
 	if !reply.IsError() || reply.Cause != resp.NoCause || !syntax.Is(args[0], "FUNCTION") || !wellFormed {

@@ -146,7 +146,7 @@ func (r routing) route(seg *execute.Segment, first, end int) {
 		}
 		reply := r.router.Do(call)
 		if r.SpeaksCluster() {
-			reply = redirecting(r).excuseRepetition(call, reply)
+			reply = redirecting(r).ignoreRepeated(call, reply)
 		}
 		answer(i, &reply)
 	}

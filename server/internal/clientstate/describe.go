@@ -46,11 +46,11 @@ func (s *State) Introduce() relay.Client {
 	client.TLS = s.Conn.IsTLS()
 	client.Proto = int32(s.Out.Protocol())
 	client.Proxied = &relay.Proxied{
-		User:     s.Who.Name(),
-		Born:     s.Who.Born(),
-		Name:     s.Profile.Get().Name,
-		Farewell: true,
-		Trusted:  s.Who.IsAdministrator(),
+		User:       s.Who.Name(),
+		Generation: s.Who.Generation(),
+		Name:       s.Profile.Get().Name,
+		Farewell:   true,
+		Trusted:    s.Who.IsAdministrator(),
 	}
 	return client
 }

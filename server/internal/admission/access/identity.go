@@ -34,9 +34,9 @@ type Identity struct {
 	denial    acl.Denial // why Users.Permits refused the last call
 	premature bool       // see Users.IsPremature
 
-	mu   sync.Mutex
-	name string // of the user, also after its deletion
-	born uint64 // see acl.User
+	mu         sync.Mutex
+	name       string // of the user, also after its deletion
+	generation uint64 // see acl.User
 }
 
 // Name returns the name of the user.
@@ -46,11 +46,11 @@ func (w *Identity) Name() string {
 	return w.name
 }
 
-// Born returns when the user was created: see acl.User.
-func (w *Identity) Born() uint64 {
+// Generation returns when the user was created: see acl.User.
+func (w *Identity) Generation() uint64 {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.born
+	return w.generation
 }
 
 // Users returns the version of the users by which the calls are checked.
@@ -139,7 +139,7 @@ func (w *Identity) setUser(users *acl.Users, user *acl.User) {
 	if user != nil {
 		w.mu.Lock()
 		w.name = user.Name
-		w.born = user.Born
+		w.generation = user.Born
 		w.mu.Unlock()
 	}
 	w.update()
@@ -160,7 +160,7 @@ func (w *Identity) Renew(now *acl.Users) bool {
 	}
 	user := now.Find(w.name)
 	switch {
-	case !IsSameUser(w.user, user, w.Born()):
+	case !IsSameUser(w.user, user, w.Generation()):
 		user = nil
 	case w.confirmed:
 	case w.byCertificate:
@@ -191,17 +191,17 @@ func (w *Identity) Survives(old, now *acl.Users) (before, after *acl.User, ok bo
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	before, after = old.Find(w.name), now.Find(w.name)
-	ok = IsSameUser(before, after, w.born)
+	ok = IsSameUser(before, after, w.generation)
 	if ok {
-		w.born = after.Born
+		w.generation = after.Born
 	}
 	return before, after, ok
 }
 
-// IsSameUser reports whether now is the user that was created at born, and not a new one with the same name.
+// IsSameUser reports whether now is the user that was created at generation, and not a new one with the same name.
 // Initial users have no time of creation until the log knows them, so they are compared by their rules.
-func IsSameUser(before, now *acl.User, born uint64) bool {
-	return now != nil && (now.Born == born || born == 0 && before != nil && before.String() == now.String())
+func IsSameUser(before, now *acl.User, generation uint64) bool {
+	return now != nil && (now.Born == generation || generation == 0 && before != nil && before.String() == now.String())
 }
 
 // Sign records in a request who makes it, and which version of the users has permitted its calls.

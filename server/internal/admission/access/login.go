@@ -5,7 +5,7 @@ import "redoubt/internal/redis/acl"
 // Login is an Identity as it travels to another node of the cluster.
 type Login struct {
 	User                     []byte
-	Born                     uint64
+	Generation               uint64 `json:"Born"`
 	Password                 *acl.PasswordHash
 	Authenticated, Confirmed bool
 	Administrator            bool     `json:",omitempty"`
@@ -17,7 +17,7 @@ type Login struct {
 func (w *Identity) Login() Login {
 	return Login{
 		User:          []byte(w.Name()),
-		Born:          w.Born(),
+		Generation:    w.Generation(),
 		Password:      w.password,
 		Authenticated: w.authenticated,
 		Confirmed:     w.confirmed,
@@ -30,7 +30,7 @@ func (w *Identity) Login() Login {
 // Resume continues a login that another node has accepted. It returns false if the user does not exist any more.
 func (w *Identity) Resume(users *acl.Users, l Login) bool {
 	user := users.Find(string(l.User))
-	if user == nil || user.Born != l.Born && user.Name != acl.DefaultName {
+	if user == nil || user.Born != l.Generation && user.Name != acl.DefaultName {
 		return false
 	}
 	w.LogIn(users, user, l.Password, l.Confirmed)

@@ -20,9 +20,9 @@ type Client interface {
 	Kind() faces.Kind
 	Subscriptions() *broker.Client
 
-	// Attend waits until this node receives all messages that are published from now on. Adjacent calls share the
+	// AwaitReceiving waits until this node receives all messages that are published from now on. Adjacent calls share the
 	// wait. HasMissedMessages reports whether that has ceased to be so.
-	Attend() (refusal resp.Reply)
+	AwaitReceiving() (refusal resp.Reply)
 	HasMissedMessages() bool
 	// BeginDelivery waits until messages may be published. Adjacent calls share a delivery. ReplyOnDelivery answers
 	// the call once the other nodes have confirmed it.
@@ -96,7 +96,7 @@ func (f *Family) addSubscriptions(c Client, kind pubsub.Kind, word string, names
 		return syntax.Errorf("a client may have %d subscriptions", pubsub.Max)
 	}
 	if c.Kind() != faces.SentinelPort && !pubsub.AreSentinelEvents(kind, names) {
-		refusal = c.Attend()
+		refusal = c.AwaitReceiving()
 	}
 	ofSlot, mirrored := kind == pubsub.ShardChannels && c.SpeaksCluster(), c.MirroredNames(kind, names)
 	switch {

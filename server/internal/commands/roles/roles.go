@@ -56,13 +56,13 @@ type Family struct {
 	MasterName        string   // of the leader, for clients of Sentinel
 	Listeners         []string // the addresses that this node listens on
 
-	census *admin.SharedCensus
+	scan *admin.SharedCensus
 }
 
 // Register adds the commands of the family.
 func Register[C Client](handlers *commands.Handlers[C], f *Family) {
 	r := commands.Narrow(handlers, func(c C) Client { return c })
-	f.census = admin.NewSharedCensus()
+	f.scan = admin.NewSharedCensus()
 	registerCluster(r, f, func(_ Client, args [][]byte) resp.Reply { return handlers.Help(args) })
 	registerSentinel(r, f)
 	registerReplication(r, f)

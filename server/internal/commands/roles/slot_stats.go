@@ -95,7 +95,7 @@ func (f *Family) slotStats(c Client, args [][]byte) resp.Reply {
 	if v := f.Shards.View(); v != nil && c.SpeaksCluster() {
 		wanted = wanted.Intersect(v.Owned)
 	}
-	census, err := f.census.Get(c.Context(), wanted, func() (*shard.Census, error) {
+	scan, err := f.scan.Get(c.Context(), wanted, func() (*shard.Census, error) {
 		if c.SpeaksCluster() {
 			return countHere(c, filter.slots)
 		}
@@ -105,8 +105,8 @@ func (f *Family) slotStats(c Client, args [][]byte) resp.Reply {
 		return shard.Reply(err)
 	}
 	var sizes []shard.SlotSize
-	for slot := range wanted.Intersect(census.Counted).Each() {
-		sizes = append(sizes, census.Sizes[slot])
+	for slot := range wanted.Intersect(scan.Counted).Each() {
+		sizes = append(sizes, scan.Sizes[slot])
 	}
 	if filter.metric != nil {
 		slices.SortStableFunc(sizes, filter.compare)
@@ -128,16 +128,16 @@ func (f *statsFilter) compare(a, b shard.SlotSize) int {
 
 func (f *Family) operator() admin.Operator { return admin.Operator{Cluster: f.Shards} }
 
-// countHere takes a census of the node's own cluster, which need not be a shard.
-func countHere(c Client, r slots.Range) (census *shard.Census, err error) {
+// countHere scans the slots of the node's own cluster, which need not be a shard.
+func countHere(c Client, r slots.Range) (scan *shard.Census, err error) {
 	ask := func(_ shard.ID, q shard.Query) (*shard.Page, error) {
 		return shard.DecodePage(slotCall(c, q.Call().Args...))
 	}
-	census = shard.NewCensus(r, []shard.ID{0})
-	for err == nil && !census.Done() {
-		err = cmp.Or(census.Step(ask), c.Context().Err())
+	scan = shard.NewCensus(r, []shard.ID{0})
+	for err == nil && !scan.Done() {
+		err = cmp.Or(scan.Step(ask), c.Context().Err())
 	}
-	return census, err
+	return scan, err
 }
 
 // seesSlots reports whether a plain client has selected the database whose keys are in slots.
@@ -151,11 +151,11 @@ func (f *Family) countAtOwner(c Client, slot uint16) resp.Reply {
 	if !f.seesSlots(c) {
 		return resp.NewInt(0)
 	}
-	census, err := f.operator().Count(c.Context(), slots.Range{First: slot, Last: slot})
+	scan, err := f.operator().Count(c.Context(), slots.Range{First: slot, Last: slot})
 	if err != nil {
 		return shard.Reply(err)
 	}
-	return resp.NewInt(census.Sizes[slot].Keys)
+	return resp.NewInt(scan.Sizes[slot].Keys)
 }
 
 // keysAtOwner is CLUSTER GETKEYSINSLOT for a plain client.

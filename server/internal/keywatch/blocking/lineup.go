@@ -9,7 +9,6 @@ import (
 	"redoubt/internal/redis/resp"
 )
 
-
 // isAwaited reports whether any client is waiting for this kind of value. It ignores waiters whose first attempt has
 // not been applied yet, since they are concurrent with a new call. Those are always at the tail.
 func (k *queue) isAwaited(kind fsm.Kind) bool {
@@ -81,7 +80,7 @@ func (w *Waiter) wouldFail(peeked resp.Reply) bool {
 // hasSurplus reports whether, in the local state, the key that the call would pop holds more than enough elements for
 // all its waiters. Without this exception, workers draining a long list would keep lining up behind each other, at a
 // cost of two log entries per job.
-func (w *Waiter) findsPlenty() bool {
+func (w *Waiter) hasSurplus() bool {
 	calls, demands := w.peekCalls()
 	peeked, err := w.queues.readLocally(calls...)
 	if err != nil {

@@ -2,7 +2,6 @@ package blocking
 
 import "time"
 
-
 // Router is the node of another shard on whose behalf a proxied session waits here. Only the session's goroutine calls
 // its methods.
 //
@@ -126,7 +125,7 @@ func (q *Queues) noteLateAnswer(router uint64) {
 }
 
 // updateRouter sends pending offers and wait notices to the router. It returns false if the client has disconnected.
-func (w *Waiter) attendRouter() bool {
+func (w *Waiter) updateRouter() bool {
 	for q := w.queues; w.router != nil; {
 		q.mu.Lock()
 		o := q.offers[w]

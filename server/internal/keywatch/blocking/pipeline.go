@@ -30,7 +30,7 @@ type Pipeline struct {
 
 // Split returns how many of the calls can share one request. If it returns fewer than all, the caller must call Pause
 // after executing them.
-func (p *Pipeline) Cut(q *Queues, calls []fsm.Call, specOf func(call int) *command.Spec) int {
+func (p *Pipeline) Split(q *Queues, calls []fsm.Call, specOf func(call int) *command.Spec) int {
 	if len(calls) < 2 || q.keys.Load() == 0 || p.pauses == pausesMax {
 		return len(calls)
 	}

@@ -50,13 +50,13 @@ type remoteNode struct {
 	id      uint64
 	waiters map[uint64]*Waiter // by number
 	// departed holds the numbers of waiters that have left, so that a late entry or broadcast cannot revive them.
-	departed map[uint64]bool
-	newest   uint64 // the highest index in the position of a waiter that it has broadcast
-	listed   uint64 // the log index of its last list of waiters
-	run      uint64 // its current run: see runBits
-	stale    bool   // its waiters may have changed without this node knowing: it is asked
-	doubted  uint64 // waiters up to this index may be gone
-	asks     int    // questions without an answer
+	departed  map[uint64]bool
+	newest    uint64 // the highest index in the position of a waiter that it has broadcast
+	listed    uint64 // the log index of its last list of waiters
+	run       uint64 // its current run: see runBits
+	stale     bool   // its waiters may have changed without this node knowing: it is asked
+	staleUpTo uint64 // waiters up to this index may be gone
+	asks      int    // questions without an answer
 	// unresponsive is set if the node did not serve a client in time, and has logged or announced no call since. No
 	// other client waits for such a node.
 	unresponsive bool
@@ -254,12 +254,12 @@ func (q *Queues) drop(n *remoteNode, gone func(*Waiter) bool) {
 }
 
 // markStale records that the node's waiters up to index may have left unnoticed.
-func (n *remoteNode) doubt(index uint64) {
+func (n *remoteNode) markStale(index uint64) {
 	n.stale = true
-	n.doubted = max(n.doubted, index, n.newest)
+	n.staleUpTo = max(n.staleUpTo, index, n.newest)
 }
 
-func (n *remoteNode) isDoubted(w *Waiter) bool { return w.position.index <= n.doubted }
+func (n *remoteNode) mayHaveLeft(w *Waiter) bool { return w.position.index <= n.staleUpTo }
 
 // Lost resynchronizes with a node whose broadcasts were lost to silence, a restart or an overflow. Its waiters keep
 // their places for now; startGrace detects if the node is dead.
@@ -283,7 +283,7 @@ func (q *Queues) askOnce() {
 func (q *Queues) askAll() {
 	for _, m := range q.node.Members() {
 		if !m.Self {
-			q.remoteNode(m.ID).doubt(q.cluster.index)
+			q.remoteNode(m.ID).markStale(q.cluster.index)
 		}
 	}
 	q.askStale()
@@ -291,7 +291,7 @@ func (q *Queues) askAll() {
 
 // ask asks a node for its waiters until it has answered.
 func (q *Queues) ask(n *remoteNode) {
-	n.doubt(q.cluster.index)
+	n.markStale(q.cluster.index)
 	q.askStale()
 }
 
@@ -313,11 +313,11 @@ func (q *Queues) askStale() {
 	for id, n := range q.cluster.nodes {
 		isMember := slices.ContainsFunc(members, func(m nodeinfo.Member) bool { return m.ID == id })
 		if !isMember {
-			n.doubt(q.cluster.index) // it will never say that its clients have left
+			n.markStale(q.cluster.index) // it will never say that its clients have left
 		}
 		if !isMember || n.asks == asksMax {
-			q.drop(n, n.isDoubted)
-			n.doubt(q.cluster.index) // later waiters are dropped after another asksMax requests
+			q.drop(n, n.mayHaveLeft)
+			n.markStale(q.cluster.index) // later waiters are dropped after another asksMax requests
 		}
 		switch {
 		case !isMember:

@@ -90,7 +90,7 @@ func (w *Waiter) Start(call fsm.Call, busy bool) (reply resp.Reply, waits bool) 
 			return resp.Reply{}, true
 		}
 	}
-	if w.behind && !w.findsPlenty() {
+	if w.behind && !w.hasSurplus() {
 		return w.lineUp(call, busy)
 	}
 	return w.firstAttempt(call, busy)
@@ -200,7 +200,7 @@ func (w *Waiter) Await(deadline time.Time) (reply resp.Reply, gone bool) {
 	q, until := w.queues, deadline
 	var retry time.Time
 	for {
-		if !w.attendRouter() {
+		if !w.updateRouter() {
 			gone = true
 			w.abandon()
 		}

@@ -18,13 +18,13 @@ type Client struct {
 	written []Key
 }
 
-// habit describes the last transactions of a client.
-type habit struct {
+// history describes the last transactions of a client.
+type history struct {
 	slow bool // the last one took longer than a turn, so the client would delay all others and still lose
 	idle int  // consecutive ones that have watched contended keys, and written none
 }
 
-func (h habit) takesTurns() bool { return !h.slow && h.idle < idleWatchesMax }
+func (h history) takesTurns() bool { return !h.slow && h.idle < idleWatchesMax }
 
 // NewClient returns the state of a new connection.
 func (t *Table) NewClient() Client { return Client{table: t} }
@@ -44,7 +44,7 @@ func (c *Client) AwaitTurn(ctx context.Context, client uint64, db int, keys [][]
 			c.watched = withKey(c.watched, key)
 		}
 	}
-	if len(c.watched) == 0 || !c.table.habitOf(client).takesTurns() {
+	if len(c.watched) == 0 || !c.table.historyOf(client).takesTurns() {
 		return
 	}
 	beforeWait()
@@ -79,14 +79,14 @@ func (c *Client) Unwatch() {
 		c.table.send(message{kind: released, ticket: c.ticket, watched: c.watched, written: c.written})
 	}
 	if !c.began.IsZero() {
-		h := c.table.habitOf(c.id)
+		h := c.table.historyOf(c.id)
 		h.slow = time.Since(c.began) > turnMax
 		if len(c.written) > 0 {
 			h.idle = 0
 		} else if len(c.watched) > 0 {
 			h.idle++
 		}
-		c.table.setHabit(c.id, h)
+		c.table.setHistory(c.id, h)
 	}
 	*c = Client{table: c.table}
 }

@@ -28,7 +28,7 @@ const (
 	idleTurnsMax = 4
 	// After idleWatchesMax consecutive transactions that only read, a client takes no turn until it writes.
 	idleWatchesMax = 2
-	// contendedMax bounds the contended keys and the habits of a node, and keysMax the keys of a turn.
+	// contendedMax bounds the contended keys and the histories of a node, and keysMax the keys of a turn.
 	contendedMax = 1 << 14
 	keysMax      = 64
 )
@@ -56,7 +56,7 @@ type Table struct {
 
 	mu        sync.Mutex
 	contended map[Key]*conflict
-	habits    map[uint64]habit // by client, without zero values
+	histories map[uint64]history // by client, without zero values
 	waiting   map[ticket]chan struct{}
 }
 
@@ -66,7 +66,7 @@ func New(broadcast func(message []byte), isLeader func() bool) *Table {
 		broadcast: broadcast,
 		isLeader:  isLeader,
 		contended: map[Key]*conflict{},
-		habits:    map[uint64]habit{},
+		histories: map[uint64]history{},
 		waiting:   map[ticket]chan struct{}{},
 	}
 	t.arbiter = newArbiter(func(id ticket) {
@@ -139,22 +139,22 @@ func (t *Table) isContended(key Key) bool {
 	return c != nil && c.idleTurns < idleTurnsMax && time.Since(c.at) < contendedFor
 }
 
-func (t *Table) habitOf(client uint64) habit {
+func (t *Table) historyOf(client uint64) history {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.habits[client]
+	return t.histories[client]
 }
 
-func (t *Table) setHabit(client uint64, h habit) {
+func (t *Table) setHistory(client uint64, h history) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if len(t.habits) >= contendedMax {
-		clear(t.habits)
+	if len(t.histories) >= contendedMax {
+		clear(t.histories)
 	}
-	if h == (habit{}) {
-		delete(t.habits, client)
+	if h == (history{}) {
+		delete(t.histories, client)
 	} else {
-		t.habits[client] = h
+		t.histories[client] = h
 	}
 }
 

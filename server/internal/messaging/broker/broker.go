@@ -22,18 +22,18 @@ type Broker struct {
 
 	broadcast    func(message []byte)
 	Deliveries   nodeinfo.Deliveries
-	publishing   sync.RWMutex // see AtCut
-	sentinelFace *atomic.Bool // clients on data ports get Sentinel events too
+	publishing   sync.RWMutex // see Quiesce
+	sentinelMode *atomic.Bool // clients on data ports get Sentinel events too
 }
 
 // New returns a broker without subscribers. broadcast sends a message to all other nodes.
-func New(broadcast func(message []byte), deliveries nodeinfo.Deliveries, sentinelFace *atomic.Bool) *Broker {
+func New(broadcast func(message []byte), deliveries nodeinfo.Deliveries, sentinelMode *atomic.Bool) *Broker {
 	b := &Broker{
 		Local:        pubsub.New(),
 		events:       pubsub.New(),
 		broadcast:    broadcast,
 		Deliveries:   deliveries,
-		sentinelFace: sentinelFace,
+		sentinelMode: sentinelMode,
 	}
 	b.Remote = pubsub.NewRemote(b.Local, func(message []byte) {
 		broadcast(append([]byte{nodeinfo.MessageAboutSubscriptions}, message...))
@@ -84,7 +84,7 @@ func (b *Broker) Deliver(m fsm.Message) (receivers int) {
 // PublishEvent publishes an event of Redis Sentinel to the clients of this node.
 func (b *Broker) PublishEvent(event, text string) {
 	b.events.Publish(event, text)
-	if b.sentinelFace.Load() {
+	if b.sentinelMode.Load() {
 		b.Local.PublishEvent(event, text)
 		b.Feed.Event(event, text)
 	}

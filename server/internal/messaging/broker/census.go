@@ -8,8 +8,8 @@ import (
 	"redoubt/server/internal/remote/relay"
 )
 
-// censusSource tells scripts about the subscribers of all nodes. It implements census.Source.
-type censusSource struct {
+// countSource tells scripts about the subscribers of all nodes. It implements census.Source.
+type countSource struct {
 	*pubsub.Remote
 	broker *Broker
 	ctx    context.Context // done when the server closes
@@ -17,7 +17,7 @@ type censusSource struct {
 }
 
 // Names is part of census.Source.
-func (s censusSource) Names(kind census.Kind, pattern string) []string {
+func (s countSource) Names(kind census.Kind, pattern string) []string {
 	own, subcommand := pubsub.Channels, "CHANNELS"
 	if kind == census.ShardChannels {
 		own = pubsub.ShardChannels
@@ -29,8 +29,8 @@ func (s censusSource) Names(kind census.Kind, pattern string) []string {
 }
 
 // SubscriberCounts returns the source of subscriber counts for scripts. ctx bounds its requests to other nodes.
-func (b *Broker) Census(ctx context.Context, engine relay.Engine) census.Source {
-	return censusSource{
+func (b *Broker) SubscriberCounts(ctx context.Context, engine relay.Engine) census.Source {
+	return countSource{
 		Remote: b.Remote,
 		broker: b,
 		ctx:    ctx,

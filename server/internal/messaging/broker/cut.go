@@ -7,15 +7,15 @@ import (
 )
 
 // pollTimeout bounds Quiesce and AwaitPosition, during which a client is kept waiting.
-const cutTimeout = 2 * time.Second
+const pollTimeout = 2 * time.Second
 
 // pollInterval is the delay between their attempts.
-const cutInterval = time.Millisecond
+const pollInterval = time.Millisecond
 
 // poll retries attempt, and reports whether it succeeded within pollTimeout.
-func pollCut(attempt func() bool) bool {
-	for begun := time.Now(); !attempt(); time.Sleep(cutInterval) {
-		if time.Since(begun) > cutTimeout {
+func poll(attempt func() bool) bool {
+	for begun := time.Now(); !attempt(); time.Sleep(pollInterval) {
+		if time.Since(begun) > pollTimeout {
 			return false
 		}
 	}
@@ -23,18 +23,18 @@ func pollCut(attempt func() bool) bool {
 }
 
 // Quiesce calls do with the current position while no delivery is in progress. It returns false on timeout.
-func (b *Broker) AtCut(do func(pubsub.Cut)) bool {
-	return pollCut(func() bool {
+func (b *Broker) Quiesce(do func(pubsub.Position)) bool {
+	return poll(func() bool {
 		b.publishing.Lock() // of many publishers, one would always be under way
 		defer b.publishing.Unlock()
-		return b.Feed.TryCut(do)
+		return b.Feed.TryQuiesce(do)
 	})
 }
 
 // EndAtPosition cancels the client's subscriptions, and returns the position up to which it has been sent messages. It
 // kills the connection if that position cannot be determined.
-func (s *Client) EndAtCut() (delivered pubsub.Cut) {
-	ended := s.broker.AtCut(func(now pubsub.Cut) {
+func (s *Client) EndAtPosition() (delivered pubsub.Position) {
+	ended := s.broker.Quiesce(func(now pubsub.Position) {
 		s.All.UnsubscribeAll(&s.Subscriber)
 		delivered = now
 	})
@@ -46,6 +46,6 @@ func (s *Client) EndAtCut() (delivered pubsub.Cut) {
 
 // AwaitPosition waits until this node has delivered the other nodes' messages up to a position. It returns false on
 // timeout.
-func (b *Broker) AwaitCut(others []uint64, cut pubsub.Cut) bool {
-	return pollCut(func() bool { return b.Feed.HasHeard(others, cut) })
+func (b *Broker) AwaitPosition(others []uint64, position pubsub.Position) bool {
+	return poll(func() bool { return b.Feed.HasHeard(others, position) })
 }

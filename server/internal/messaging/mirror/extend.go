@@ -33,13 +33,13 @@ func (m *Mirror) Extend() {
 
 func (m *Mirror) extend() {
 	for _, id := range Others(m.shards.View()) {
-		if slices.ContainsFunc(m.teams, func(t *team) bool { return t.shard == id }) {
+		if slices.ContainsFunc(m.groups, func(g *proxyGroup) bool { return g.shard == id }) {
 			continue
 		}
 		deadline := time.Now().Add(timeout)
-		err := m.addTeam(id)
+		err := m.addGroup(id)
 		for errors.Is(err, errTooFew) && time.Now().Before(deadline) && await.Sleep(m.ctx, checkInterval) {
-			err = m.addTeam(id)
+			err = m.addGroup(id)
 		}
 		if err != nil {
 			m.fail()
@@ -48,7 +48,7 @@ func (m *Mirror) extend() {
 	}
 }
 
-func (m *Mirror) addTeam(id shard.ID) error {
+func (m *Mirror) addGroup(id shard.ID) error {
 	v := m.shards.View()
 	if voters(v, id) == nil && !isOptional(v, id) {
 		return errTooFew
@@ -60,54 +60,54 @@ func (m *Mirror) addTeam(id shard.ID) error {
 		}
 	}
 	m.mu.Lock()
-	t := newTeam(&m.subscriber, m.shards, m.about, id)
-	defer t.limitWait().Stop()
-	t.wait(nil, func() bool { return t.lead != nil })
+	g := newProxyGroup(&m.subscriber, m.shards, m.about, id)
+	defer g.limitWait().Stop()
+	g.wait(nil, func() bool { return g.primary != nil })
 	calls := m.subscribeAll()
 	m.mu.Unlock()
-	go t.keep()
-	err := t.catchUp(calls, all/2+1)
+	go g.maintain()
+	err := g.catchUp(calls, all/2+1)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if err != nil {
-		t.end()
-		if !t.isDispensable() {
+		g.end()
+		if !g.toleratesGap() {
 			return err
 		}
-		t.mark = 0 // the gap reaches back to the founding of the shard
+		g.watermark = 0 // the gap reaches back to the founding of the shard
 	}
-	m.teams = append(m.teams, t)
-	go m.supervise(t)
+	m.groups = append(m.groups, g)
+	go m.supervise(g)
 	return nil
 }
 
-// catchUp subscribes with calls, and opens the team if the client has missed nothing.
-func (t *team) catchUp(calls [][][]byte, majority int) error {
-	if !t.stamped {
+// catchUp subscribes with calls, and opens the group if the client has missed nothing.
+func (g *proxyGroup) catchUp(calls [][][]byte, majority int) error {
+	if !g.stamped {
 		return errTooFew
 	}
 	for _, call := range calls {
-		t.change(call)
+		g.change(call)
 	}
-	t.subscriber.mu.Lock()
-	defer t.subscriber.mu.Unlock()
-	witnesses := slices.DeleteFunc(slices.Clone(t.proxies), func(p *proxy) bool { return p.trial != nil })
+	g.subscriber.mu.Lock()
+	defer g.subscriber.mu.Unlock()
+	witnesses := slices.DeleteFunc(slices.Clone(g.proxies), func(p *proxy) bool { return p.probation != nil })
 	for _, p := range witnesses {
 		p.change = p.send(newCall(relay.ControlCommand, [][]byte{[]byte(VerbComplete)}))
 	}
-	await.Notify(t.work)
+	await.Notify(g.work)
 	for _, p := range witnesses {
-		t.wait(nil, func() bool { return p.hasChanged() || p.ctx.Err() != nil })
+		g.wait(nil, func() bool { return p.hasChanged() || p.ctx.Err() != nil })
 		if !p.hasChanged() {
 			return errTooFew
 		}
-		if !p.complete || t.withheld {
+		if !p.complete || g.withheld {
 			return errMissed
 		}
 	}
-	if len(witnesses) < majority || t.isLost() {
+	if len(witnesses) < majority || g.isLost() {
 		return errTooFew
 	}
-	t.opened = true
+	g.opened = true
 	return nil
 }

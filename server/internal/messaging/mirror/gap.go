@@ -30,8 +30,8 @@ import (
 // These timeouts limit how long a client waits for a group before it accepts a gap. If the shard has logged messages, a
 // gap would probably end in a disconnect, so busyWait is long enough to ride out a node failure.
 const (
-	quietWait = patience / 2
-	busyWait  = 3 * patience
+	quietWait = failoverDelay / 2
+	busyWait  = 3 * failoverDelay
 )
 
 // isOptional reports whether a shard permits gaps. v may be nil.
@@ -77,13 +77,13 @@ func needsAllShards(kind pubsub.Kind, name string, eventPrefixes []string) bool 
 }
 
 // toleratesGap reports whether the client can stay connected while this group is down.
-func (t *team) isDispensable() bool {
-	v := t.shards.View()
-	if !isOptional(v, t.shard) {
+func (g *proxyGroup) toleratesGap() bool {
+	v := g.shards.View()
+	if !isOptional(v, g.shard) {
 		return false
 	}
-	prefixes := t.subscriber.eventPrefixes(v.Map.Placement)
-	for key := range t.subscriber.subscribed {
+	prefixes := g.subscriber.eventPrefixes(v.Map.Placement)
+	for key := range g.subscriber.subscribed {
 		if needsAllShards(key.Kind(), key.Name(), prefixes) {
 			return false
 		}
@@ -96,51 +96,51 @@ func (m *Mirror) Admit(kind pubsub.Kind, names [][]byte) error {
 	m.changing.Lock()
 	defer m.changing.Unlock()
 	v := m.shards.View()
-	for _, t := range m.teams {
-		if t.ctx.Err() == nil || !isOptional(v, t.shard) {
+	for _, g := range m.groups {
+		if g.ctx.Err() == nil || !isOptional(v, g.shard) {
 			continue
 		}
 		prefixes := m.eventPrefixes(v.Map.Placement)
 		if slices.ContainsFunc(names, func(name []byte) bool { return needsAllShards(kind, string(name), prefixes) }) {
-			return fmt.Errorf("shard %d: %w", t.shard, errTooFew)
+			return fmt.Errorf("shard %d: %w", g.shard, errTooFew)
 		}
 	}
 	return nil
 }
 
 // limitWait starts a timer that closes the group if the client tolerates a gap. The caller stops it after waiting.
-func (t *team) limitWait() *time.Timer {
+func (g *proxyGroup) limitWait() *time.Timer {
 	limit := quietWait
-	if reportOf(t.shards.View(), t.shard).LastMessage != 0 {
+	if reportOf(g.shards.View(), g.shard).LastMessage != 0 {
 		limit = busyWait
 	}
 	return time.AfterFunc(limit, func() {
-		t.subscriber.mu.Lock()
-		defer t.subscriber.mu.Unlock()
-		if t.isDispensable() {
-			t.end()
+		g.subscriber.mu.Lock()
+		defer g.subscriber.mu.Unlock()
+		if g.toleratesGap() {
+			g.end()
 		}
 	})
 }
 
-// supervise waits for the loss of a team. It then replaces the team, drops it with its shard, or disconnects the
+// supervise waits for the loss of a group. It then replaces the group, drops it with its shard, or disconnects the
 // client.
-func (m *Mirror) supervise(lost *team) {
+func (m *Mirror) supervise(lost *proxyGroup) {
 	<-lost.ctx.Done()
 	for hadSlots := false; m.ctx.Err() == nil; {
 		changed, v := m.shards.Changed(), m.shards.View()
 		listed := slices.Contains(Others(v), lost.shard)
 		if !listed && !hadSlots { // otherwise it may have run scripts, and can no longer be asked
 			m.changing.Lock()
-			m.teams = slices.DeleteFunc(m.teams, func(t *team) bool { return t == lost })
+			m.groups = slices.DeleteFunc(m.groups, func(g *proxyGroup) bool { return g == lost })
 			m.changing.Unlock()
 			return
 		}
 		hadSlots = hadSlots || !v.Map.Shard(lost.shard).Slots.Empty()
 		m.mu.Lock()
-		dispensable := listed && lost.isDispensable()
+		tolerable := listed && lost.toleratesGap()
 		m.mu.Unlock()
-		if !dispensable {
+		if !tolerable {
 			m.fail()
 		} else if reportOf(v, lost.shard).Up && m.replace(lost) {
 			return
@@ -154,14 +154,14 @@ func (m *Mirror) supervise(lost *team) {
 }
 
 // replace tries once to end a gap with a new group, and reports whether it succeeded.
-func (m *Mirror) replace(lost *team) bool {
+func (m *Mirror) replace(lost *proxyGroup) bool {
 	m.mu.Lock()
-	t := newTeam(&m.subscriber, m.shards, m.about, lost.shard)
-	mark := strconv.AppendUint(nil, lost.mark, 10)
+	g := newProxyGroup(&m.subscriber, m.shards, m.about, lost.shard)
+	mark := strconv.AppendUint(nil, lost.watermark, 10)
 	m.mu.Unlock()
-	go t.keep()
-	if !t.stamped || t.askLead([]byte(VerbBarrier)) == nil { // only a shard that works may hold up the client
-		t.end()
+	go g.maintain()
+	if !g.stamped || g.askPrimary([]byte(VerbBarrier)) == nil { // only a shard that works may hold up the client
+		g.end()
 		return false
 	}
 	m.changing.Lock()
@@ -170,21 +170,21 @@ func (m *Mirror) replace(lost *team) bool {
 	calls := m.subscribeAll()
 	m.mu.Unlock()
 	for _, call := range calls {
-		t.change(call)
+		g.change(call)
 	}
-	witness := t.askLead([]byte(VerbComplete), mark)
+	witness := g.askPrimary([]byte(VerbComplete), mark)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	switch {
 	case witness == nil:
-		t.end()
-	case len(calls) > 0 && (!witness.complete || t.withheld || !t.isDispensable()):
+		g.end()
+	case len(calls) > 0 && (!witness.complete || g.withheld || !g.toleratesGap()):
 		m.fail()
 	default:
-		t.opened = true
-		t.mark = max(t.mark, lost.mark)
-		m.teams[slices.Index(m.teams, lost)] = t
-		go m.supervise(t)
+		g.opened = true
+		g.watermark = max(g.watermark, lost.watermark)
+		m.groups[slices.Index(m.groups, lost)] = g
+		go m.supervise(g)
 	}
-	return t.opened
+	return g.opened
 }

@@ -25,7 +25,7 @@ const (
 	// timeout bounds the opening of a proxied session, and each of its answers.
 	timeout = 10 * time.Second
 	// failoverDelay is how long to wait for a slow node when another could take its place.
-	patience = time.Second
+	failoverDelay = time.Second
 	// namesPerCall bounds the calls with which a new proxy subscribes.
 	namesPerCall = 1024
 )
@@ -114,8 +114,8 @@ type Mirror struct {
 	about  relay.Client
 	cancel context.CancelFunc
 
-	changing await.Mutex // held while the subscriptions or the list of teams change; taken before subscriber.mu
-	teams    []*team     // one for each shard; a lost one stands for a gap
+	changing await.Mutex   // held while the subscriptions or the list of groups change; taken before subscriber.mu
+	groups   []*proxyGroup // one for each shard; a lost one stands for a gap
 }
 
 // Others returns the shards at which a subscriber needs a proxied session. v may be nil.
@@ -159,25 +159,25 @@ func Open(ctx context.Context, shards Shards, about relay.Client, client Client,
 	defer m.mu.Unlock()
 	v := shards.View()
 	for _, id := range Others(v) {
-		t := newTeam(&m.subscriber, shards, about, id)
+		g := newProxyGroup(&m.subscriber, shards, about, id)
 		if isOptional(v, id) && !reportOf(v, id).Up {
-			t.end()
+			g.end()
 		}
-		defer t.limitWait().Stop()
-		m.teams = append(m.teams, t)
+		defer g.limitWait().Stop()
+		m.groups = append(m.groups, g)
 	}
-	for _, t := range m.teams {
-		t.wait(nil, func() bool { return t.lead != nil })
+	for _, g := range m.groups {
+		g.wait(nil, func() bool { return g.primary != nil })
 	}
-	for _, t := range m.teams {
-		if ctx.Err() != nil || t.isLost() && !t.isDispensable() ||
-			!t.isLost() && !t.stamped && voters(shards.View(), t.shard) != nil {
+	for _, g := range m.groups {
+		if ctx.Err() != nil || g.isLost() && !g.toleratesGap() ||
+			!g.isLost() && !g.stamped && voters(shards.View(), g.shard) != nil {
 			m.Close()
-			return nil, fmt.Errorf("shard %d: %w", t.shard, cmp.Or(t.failure, ctx.Err(), errReportChanged))
+			return nil, fmt.Errorf("shard %d: %w", g.shard, cmp.Or(g.failure, ctx.Err(), errReportChanged))
 		}
-		t.opened = true
-		go t.keep()
-		go m.supervise(t)
+		g.opened = true
+		go g.maintain()
+		go m.supervise(g)
 	}
 	return m, nil
 }
@@ -202,7 +202,7 @@ func (m *Mirror) Subscribe(kind pubsub.Kind, names [][]byte) {
 		m.subscribed[pubsub.KeyOf(kind, string(name))] = true
 	}
 	m.mu.Unlock()
-	m.repeat(newCall(subscribeWords[kind], names))
+	m.changeAll(newCall(subscribeWords[kind], names))
 }
 
 // Unsubscribe ends subscriptions, or all of the kind if there are no names. The client has then been given their last
@@ -215,7 +215,7 @@ func (m *Mirror) Unsubscribe(kind pubsub.Kind, names [][]byte) {
 	m.mu.Lock()
 	m.ending = call
 	m.mu.Unlock()
-	m.repeat(call)
+	m.changeAll(call)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.ending = nil
@@ -231,19 +231,19 @@ func (m *Mirror) Unsubscribe(kind pubsub.Kind, names [][]byte) {
 func (m *Mirror) SyncHome() {
 	m.changing.Lock()
 	defer m.changing.Unlock()
-	for _, t := range m.teams {
-		if t.shard == shard.Home && t.stamped {
-			t.askLead([]byte(VerbPosition))
+	for _, g := range m.groups {
+		if g.shard == shard.Home && g.stamped {
+			g.askPrimary([]byte(VerbPosition))
 		}
 	}
 }
 
-func (m *Mirror) repeat(call [][]byte) {
+func (m *Mirror) changeAll(call [][]byte) {
 	var changing sync.WaitGroup
-	for _, t := range m.teams {
+	for _, g := range m.groups {
 		changing.Go(func() {
-			defer t.limitWait().Stop()
-			t.change(call)
+			defer g.limitWait().Stop()
+			g.change(call)
 		})
 	}
 	changing.Wait()

@@ -98,12 +98,12 @@ func (n *node) serve(conn io.Reader) {
 			if kind := slices.Index(subscribeWords, string(call.Args[0])); kind >= 0 {
 				subscribed[kind] = append(subscribed[kind], bytes.Clone(call.Args[1]))
 			}
-		case string(call.Args[1]) == VerbComplete && !n.feed.HasHadNone(subscribed):
+		case string(call.Args[1]) == VerbComplete && !n.feed.NoneMatched(subscribed):
 			n.Push([]byte(":0\r\n"))
 		case string(call.Args[1]) == "ID", string(call.Args[1]) == VerbComplete:
 			n.Push([]byte(":1\r\n"))
 		default:
-			n.Push(redcon.AppendBulk(nil, n.feed.Position([]uint64{1})))
+			n.Push(redcon.AppendBulk(nil, n.feed.EncodePosition([]uint64{1})))
 		}
 	}
 }
@@ -112,12 +112,12 @@ func (n *node) serve(conn io.Reader) {
 type scene struct {
 	*Mirror
 	recorder
-	t           *testing.T
-	lead, spare *node
-	version     uint32
-	crowded     atomic.Bool
-	reserved    atomic.Int64
-	removed     bool // guarded by recorder.mu
+	t              *testing.T
+	primary, spare *node
+	version        uint32
+	crowded        atomic.Bool
+	reserved       atomic.Int64
+	removed        bool // guarded by recorder.mu
 }
 
 func (*scene) Changed() <-chan struct{} { return nil }
@@ -138,17 +138,17 @@ func (s *scene) View() *shard.View {
 	if s.removed {
 		return nil
 	}
-	members := []shard.Member{{Voter: true, Up: true, PeerAddr: "lead"}, {Voter: true, Up: true, PeerAddr: "spare"}}
+	members := []shard.Member{{Voter: true, Up: true, PeerAddr: "primary"}, {Voter: true, Up: true, PeerAddr: "spare"}}
 	return &shard.View{Record: &shard.Record{Self: 1, Map: shard.Map{Shards: []shard.Shard{{ID: 1}, {ID: 2}}}},
 		Reports: []shard.Report{{ID: 2, Version: s.version, Members: members}}}
 }
 
 func (s *scene) Connect(ctx context.Context, to shard.ID, about []byte) (net.Conn, error) {
-	return s.ConnectAt(ctx, to, "lead", about)
+	return s.ConnectAt(ctx, to, "primary", about)
 }
 
 func (s *scene) ConnectAt(_ context.Context, _ shard.ID, addr string, _ []byte) (net.Conn, error) {
-	n := s.lead
+	n := s.primary
 	if addr == "spare" {
 		n = s.spare
 		time.Sleep(time.Millisecond)
@@ -164,7 +164,7 @@ func (s *scene) ConnectAt(_ context.Context, _ shard.ID, addr string, _ []byte) 
 // want checks the messages since the last call.
 func (s *scene) want(texts string, disconnected bool) {
 	s.t.Helper()
-	time.Sleep(2 * patience)
+	time.Sleep(2 * failoverDelay)
 	s.recorder.mu.Lock()
 	defer s.recorder.mu.Unlock()
 	want := ""
@@ -184,8 +184,8 @@ func encoded(text string) string {
 func play(t *testing.T, name string, version uint32, story func(s *scene)) {
 	t.Run(name, func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			s := &scene{t: t, version: version, lead: &node{}, spare: &node{}}
-			for _, n := range []*node{s.lead, s.spare} {
+			s := &scene{t: t, version: version, primary: &node{}, spare: &node{}}
+			for _, n := range []*node{s.primary, s.spare} {
 				n.feed = pubsub.NewFeed(pubsub.NewRemote(pubsub.New(), nil))
 				n.subscribe()
 			}
@@ -207,23 +207,23 @@ func play(t *testing.T, name string, version uint32, story func(s *scene)) {
 func names(text string) [][]byte { return bytes.Fields([]byte(text)) }
 
 func TestTakeover(t *testing.T) {
-	play(t, "the lead fails", gate.AcknowledgedMessages, func(s *scene) {
+	play(t, "the primary fails", gate.AcknowledgedMessages, func(s *scene) {
 		s.spare.hear(1, 2, 3)
-		s.lead.hear(1)
-		s.lead.hangUp()
+		s.primary.hear(1)
+		s.primary.hangUp()
 		s.want("1 2 3", false)
 		s.spare.hangUp() // the first node has a proxy again
-		s.lead.hear(3, 4)
+		s.primary.hear(3, 4)
 		s.want("4", false)
 	})
-	play(t, "the lead lags", gate.AcknowledgedMessages, func(s *scene) {
+	play(t, "the primary lags", gate.AcknowledgedMessages, func(s *scene) {
 		s.spare.hear(1, 2)
 		s.want("1 2", false)
-		s.lead.hear(1, 2, 3)
+		s.primary.hear(1, 2, 3)
 		s.want("3", false)
 	})
-	play(t, "the lead is frozen during a change", gate.AcknowledgedMessages, func(s *scene) {
-		s.lead.freeze()
+	play(t, "the primary is frozen during a change", gate.AcknowledgedMessages, func(s *scene) {
+		s.primary.freeze()
 		s.spare.hear(1)
 		s.Unsubscribe(pubsub.Channels, nil)
 		s.spare.hear(2)
@@ -239,22 +239,22 @@ func TestNewProxyLeavesNoGap(t *testing.T) {
 		s.spare.hear(2)
 		s.want("", false)
 	}
-	play(t, "the lead delivers what it lacks", gate.AcknowledgedMessages, func(s *scene) {
+	play(t, "the primary delivers what it lacks", gate.AcknowledgedMessages, func(s *scene) {
 		returns(s)
-		s.lead.hear(1)
+		s.primary.hear(1)
 		s.want("1 2", false)
 	})
-	play(t, "the lead has started after the last logged message", gate.AcknowledgedMessages, func(s *scene) {
+	play(t, "the primary has started after the last logged message", gate.AcknowledgedMessages, func(s *scene) {
 		s.spare.feed.Logged(9, pubsub.Channels, []byte("other"), nil)
 		s.spare.hangUp()
 		s.want("", false)
-		s.lead.hangUp()
+		s.primary.hangUp()
 		s.spare.hear(1)
 		s.want("1", false)
 	})
-	play(t, "the lead fails first", gate.AcknowledgedMessages, func(s *scene) {
+	play(t, "the primary fails first", gate.AcknowledgedMessages, func(s *scene) {
 		returns(s)
-		s.lead.hangUp()
+		s.primary.hangUp()
 		s.want("", true)
 	})
 }
@@ -262,7 +262,7 @@ func TestNewProxyLeavesNoGap(t *testing.T) {
 func TestShardWithoutStamps(t *testing.T) {
 	play(t, "an error", gate.AcknowledgedMessages-1, func(s *scene) {
 		long := strings.Repeat("x", 9000)
-		s.lead.Push([]byte("*3\r\n$9\r\nsubscribe\r\n$1\r\nc\r\n:1\r\n*" + encoded(long) + "*" + encoded("y") +
+		s.primary.Push([]byte("*3\r\n$9\r\nsubscribe\r\n$1\r\nc\r\n:1\r\n*" + encoded(long) + "*" + encoded("y") +
 			"-ERR refused\r\n"))
 		s.want(long+" y", true)
 	})
@@ -270,7 +270,7 @@ func TestShardWithoutStamps(t *testing.T) {
 		s.recorder.mu.Lock()
 		s.removed = true
 		s.recorder.mu.Unlock()
-		s.lead.hangUp()
+		s.primary.hangUp()
 		s.want("", false)
 	})
 }
@@ -299,17 +299,17 @@ func TestExtend(t *testing.T) {
 		stays  bool
 	}{
 		{"in time", func(*scene) {}, true},
-		{"other channel", func(s *scene) { s.lead.feed.Logged(1, pubsub.Channels, []byte("d"), nil) }, true},
+		{"other channel", func(s *scene) { s.primary.feed.Logged(1, pubsub.Channels, []byte("d"), nil) }, true},
 		{"missed channel", func(s *scene) { s.spare.hear(1) }, false},
-		{"missed pattern", func(s *scene) { s.lead.feed.Logged(1, pubsub.Channels, []byte("p1"), nil) }, false},
-		{"forgotten", func(s *scene) { s.lead.feed.Logged(1, pubsub.Channels, make([]byte, 1<<20), nil) }, false},
+		{"missed pattern", func(s *scene) { s.primary.feed.Logged(1, pubsub.Channels, []byte("p1"), nil) }, false},
+		{"forgotten", func(s *scene) { s.primary.feed.Logged(1, pubsub.Channels, make([]byte, 1<<20), nil) }, false},
 		{"no majority", func(s *scene) { s.spare.freeze() }, false},
 		{"no stamps", func(s *scene) { s.version = gate.First }, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				s := &scene{t: t, version: gate.AcknowledgedMessages, removed: true, lead: &node{}, spare: &node{}}
-				nodes := []*node{s.lead, s.spare}
+				s := &scene{t: t, version: gate.AcknowledgedMessages, removed: true, primary: &node{}, spare: &node{}}
+				nodes := []*node{s.primary, s.spare}
 				for _, n := range nodes {
 					n.feed = pubsub.NewFeed(pubsub.NewRemote(pubsub.New(), nil))
 					n.feed.BeginShard()
@@ -333,7 +333,7 @@ func TestExtend(t *testing.T) {
 					n.subscribe()
 					n.hear(1, 2)
 				}
-				s.lead.hangUp()
+				s.primary.hangUp()
 				s.spare.hear(3)
 				s.want("1 2 3", false)
 			})

@@ -25,9 +25,9 @@ type proxy struct {
 	change          int  // the request with the latest change of subscriptions; 0 until that is sent
 	complete        bool // it has answered VerbComplete with 1
 
-	queue  []message // what the lead has not delivered yet
-	queued int       // in bytes
-	trial  *trial    // nil if the proxy gets every message that the client lacks
+	queue     []message  // what the primary has not delivered yet
+	queued    int        // in bytes
+	probation *probation // nil if the proxy gets every message that the client lacks
 }
 
 // message is a published message. Its stamp is zero if the shard has none.
@@ -64,7 +64,7 @@ func (p *proxy) send(request ...[][]byte) int {
 }
 
 // isOverdue reports whether an answer has been outstanding for longer than limit.
-func (p *proxy) owes(limit time.Duration) bool {
+func (p *proxy) isOverdue(limit time.Duration) bool {
 	return p.answered < p.asked && time.Since(p.waitsSince) > limit
 }
 

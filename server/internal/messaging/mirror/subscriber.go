@@ -9,13 +9,13 @@ import (
 	"redoubt/server/internal/messaging/pubsub"
 )
 
-// subscriber is what the teams of a Mirror share: the client and its subscriptions.
+// subscriber is what the groups of a Mirror share: the client and its subscriptions.
 type subscriber struct {
 	client Client
 	events Events
 	ctx    context.Context // done when the Mirror is closed
 
-	mu         sync.Mutex // also guards the teams and their proxies
+	mu         sync.Mutex // also guards the groups and their proxies
 	subscribed map[pubsub.Key]bool
 	ending     [][]byte // the call of an Unsubscribe in progress, or nil
 }
@@ -43,7 +43,7 @@ func (s *subscriber) push(msg message) {
 		return
 	}
 	for _, key := range msg.matches {
-		if !s.subscribed[key] { // the proxy has unsubscribed later than an earlier lead
+		if !s.subscribed[key] { // the proxy has unsubscribed later than an earlier primary
 			continue
 		}
 		words := append(make([]resp.Reply, 0, 4), resp.NewBulkString(messageWords[key.Kind()]))

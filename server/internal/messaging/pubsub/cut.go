@@ -4,18 +4,18 @@ import "maps"
 
 // Position is a point in a shard's message streams. It maps each node ID, and 0 for the log, to the last stamp before
 // that point.
-type Cut map[uint64]Stamp
+type Position map[uint64]Stamp
 
 // messageID identifies a message. It is zero for an unstamped one.
-type origin struct {
+type messageID struct {
 	node  uint64
 	stamp Stamp
 }
 
 // has reports whether a message is known to precede the position.
-func (c Cut) has(o origin) bool {
-	last, known := c[o.node]
-	return known && o != origin{} && last.Source == o.stamp.Source && !o.stamp.After(last)
+func (p Position) has(id messageID) bool {
+	last, known := p[id.node]
+	return known && id != messageID{} && last.Source == id.stamp.Source && !id.stamp.After(last)
 }
 
 // Expect records that a message is about to be delivered to local clients, and will reach the feed afterwards.
@@ -27,7 +27,7 @@ func (f *Feed) Expect() {
 
 // TryQuiesce calls do with the current position, and blocks deliveries until it returns. It returns false without
 // calling do if a message is between Expect and the feed.
-func (f *Feed) TryCut(do func(Cut)) bool {
+func (f *Feed) TryQuiesce(do func(Position)) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.expected > 0 {
@@ -38,11 +38,11 @@ func (f *Feed) TryCut(do func(Cut)) bool {
 }
 
 // HasHeard reports whether everything that the given nodes broadcast before a position has arrived.
-func (f *Feed) HasHeard(nodes []uint64, c Cut) bool {
+func (f *Feed) HasHeard(nodes []uint64, p Position) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, node := range nodes {
-		if stamp, known := c[node]; known && !Cut(f.last).has(origin{node, stamp}) {
+		if stamp, known := p[node]; known && !Position(f.last).has(messageID{node, stamp}) {
 			return false
 		}
 	}

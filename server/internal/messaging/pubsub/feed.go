@@ -30,7 +30,7 @@ func (s Stamp) appendTo(b []byte) []byte {
 	return binary.BigEndian.AppendUint64(b, s.Number)
 }
 
-// DecodeStamps decodes the stamp of a message, or the result of Feed.Position.
+// DecodeStamps decodes the stamp of a message, or the result of Feed.EncodePosition.
 func DecodeStamps(b []byte) (stamps []Stamp) {
 	for ; len(b) >= stampBytes; b = b[stampBytes:] {
 		stamps = append(stamps, Stamp{
@@ -79,12 +79,12 @@ type Feed struct {
 	used      map[Key]bool     // the channels of all messages that the shard has had; nil if they are not known
 	usedBytes int
 
-	seal      Stamp // the latest: see Seal
-	sealRests bool  // the mirrors got one within sealInterval
+	seal          Stamp // the latest: see Seal
+	sealThrottled bool  // the mirrors got one within sealInterval
 
 	standIns *Subscriptions
-	current  origin // of the message that standIns are getting
-	expected int    // see Expect
+	current  messageID // of the message that standIns are getting
+	expected int       // see Expect
 }
 
 // NewFeed returns a feed whose mirrors are counted by r.
@@ -117,7 +117,7 @@ func (f *Feed) deliver(node uint64, stamp Stamp, kind Kind, channel, text []byte
 	f.noteUse(kind, channel)
 	f.expected = max(f.expected-1, 0)
 	f.Mirrors.publishStamped(stamp, kind, channel, text)
-	f.current = origin{node, stamp}
+	f.current = messageID{node, stamp}
 	switch {
 	case !f.standIns.Any():
 	case kind == ShardChannels:
@@ -131,7 +131,7 @@ func (f *Feed) deliver(node uint64, stamp Stamp, kind Kind, channel, text []byte
 func (f *Feed) Event(event, text string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.current = origin{}
+	f.current = messageID{}
 	f.standIns.PublishEvent(event, text)
 }
 
@@ -139,13 +139,13 @@ func (f *Feed) Event(event, text string) {
 func (f *Feed) Passed(node uint64, stamp Stamp) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if !Cut(f.last).has(origin{node, stamp}) { // never move backwards: Heard may already be past stamp
+	if !Position(f.last).has(messageID{node, stamp}) { // never move backwards: Heard may already be past stamp
 		f.last[node] = stamp
 	}
 }
 
 // EncodePosition encodes the latest stamps of the log and the given nodes, followed by the latest seal.
-func (f *Feed) Position(nodes []uint64) []byte {
+func (f *Feed) EncodePosition(nodes []uint64) []byte {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	position := f.last[0].appendTo(nil)

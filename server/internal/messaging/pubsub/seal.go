@@ -23,16 +23,16 @@ func (f *Feed) Seal(index uint64) {
 }
 
 func (f *Feed) pushSeal() {
-	if f.sealRests {
+	if f.sealThrottled {
 		return
 	}
 	pushed := f.seal
 	f.Mirrors.pushToAll(appendStamped(nil, pushed, nil, nil, nil))
-	f.sealRests = true
+	f.sealThrottled = true
 	time.AfterFunc(sealInterval, func() {
 		f.mu.Lock()
 		defer f.mu.Unlock()
-		f.sealRests = false
+		f.sealThrottled = false
 		if f.seal != pushed {
 			f.pushSeal()
 		}

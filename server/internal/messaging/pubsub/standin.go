@@ -22,7 +22,7 @@ type StandIn struct {
 	placeholder Subscriber // has the client counted in all
 	source      *Subscriptions
 	collector   Subscriber // in source, whose lock guards the messages
-	current     *origin    // of the message that source is delivering
+	current     *messageID // of the message that source is delivering
 
 	protocol int
 	messages []collected
@@ -30,28 +30,28 @@ type StandIn struct {
 }
 
 type collected struct {
-	origin
+	messageID
 	encoded []byte
 }
 
-// deaf is a Client that drops its messages.
-type deaf struct{}
+// discardClient is a Client that drops its messages.
+type discardClient struct{}
 
 // Protocol is part of Client.
-func (deaf) Protocol() int { return 2 }
+func (discardClient) Protocol() int { return 2 }
 
 // Push is part of Client.
-func (deaf) Push([]byte) {}
+func (discardClient) Push([]byte) {}
 
 // NewStandIn subscribes on behalf of a client that speaks the given version of RESP. feed is nil if s gets only
 // Sentinel events.
 func (s *Subscriptions) NewStandIn(feed *Feed, names Names, protocol int) *StandIn {
-	in := &StandIn{all: s, source: s, current: &origin{}, protocol: min(max(protocol, 2), 3)}
+	in := &StandIn{all: s, source: s, current: &messageID{}, protocol: min(max(protocol, 2), 3)}
 	if feed != nil {
 		in.source = feed.standIns
 		in.current = &feed.current
 	}
-	in.placeholder.Init(deaf{})
+	in.placeholder.Init(discardClient{})
 	in.collector.Init(in)
 	for kind := range kinds {
 		s.Subscribe(&in.placeholder, kind, names[kind], func([]byte, int) {})
@@ -72,8 +72,8 @@ func (in *StandIn) Push(message []byte) {
 }
 
 // PassTo gives the client its subscriptions, and the messages after those that it has received. It must be called
-// within Feed.TryCut. It returns false if messages were dropped.
-func (in *StandIn) PassTo(sub *Subscriber, received Cut) bool {
+// within Feed.TryQuiesce. It returns false if messages were dropped.
+func (in *StandIn) PassTo(sub *Subscriber, received Position) bool {
 	in.source.UnsubscribeAll(&in.collector)
 	if in.bytes > standInMax {
 		return false
@@ -87,7 +87,7 @@ func (in *StandIn) PassTo(sub *Subscriber, received Cut) bool {
 		}
 	}
 	for _, m := range in.messages {
-		if !received.has(m.origin) {
+		if !received.has(m.messageID) {
 			sub.client.Push(m.encoded)
 		}
 	}

@@ -10,23 +10,23 @@ func TestStandInPassesOnWhatFollowsTheCut(t *testing.T) {
 	all := New()
 	feed := NewFeed(NewRemote(all, func([]byte) {}))
 	in := all.NewStandIn(feed, Names{Channels: words("c +sdown")}, 2)
-	received := Cut{0: {Index: 9, Number: 1}, node: {Source: run, Number: 5}}
+	received := Position{0: {Index: 9, Number: 1}, node: {Source: run, Number: 5}}
 	feed.Logged(9, Channels, []byte("c"), []byte("old"))
 	feed.Event("+sdown", "new")
 	feed.Logged(9, Channels, []byte("c"), []byte("new"))
 	feed.Expect()
-	if feed.HasHeard([]uint64{node}, received) || feed.TryCut(func(Cut) {}) {
+	if feed.HasHeard([]uint64{node}, received) || feed.TryQuiesce(func(Position) {}) {
 		t.Error("a message that is under way was overlooked")
 	}
 	feed.Heard(node, Stamp{Source: run, Number: 5}, Channels, []byte("c"), []byte("old"))
 	feed.Passed(node, Stamp{Source: run, Number: 4})
 	if !feed.HasHeard([]uint64{node}, received) {
-		t.Error("the cut was not reached")
+		t.Error("the position was not reached")
 	}
 	feed.Heard(node, Stamp{Source: run, Number: 6}, Channels, []byte("c"), []byte("new"))
 	feed.Heard(node, Stamp{Source: run + 1, Number: 1}, Channels, []byte("c"), []byte("new"))
 	client := newRecorder(2)
-	feed.TryCut(func(Cut) { in.PassTo(&client.Subscriber, received) })
+	feed.TryQuiesce(func(Position) { in.PassTo(&client.Subscriber, received) })
 	receivers := all.Publish("c", "new")
 	got := strings.Join(client.messages, "")
 	if receivers != 1 || strings.Count(got, "new") != 5 || strings.Contains(got, "old") {

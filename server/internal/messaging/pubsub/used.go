@@ -29,7 +29,7 @@ func (f *Feed) noteUse(kind Kind, channel []byte) {
 }
 
 // NoneMatched reports whether it is certain that no message since BeginShard matched any of the subscriptions.
-func (f *Feed) HasHadNone(subscriptions Names) bool {
+func (f *Feed) NoneMatched(subscriptions Names) bool {
 	f.mu.Lock()
 	used := maps.Clone(f.used)
 	f.mu.Unlock()

@@ -85,12 +85,12 @@ type Node struct {
 
 // catchUp waits until this node has applied all committed entries, and has delivered all messages up to another node's
 // position. It returns false if that takes too long.
-func (n *Node) catchUp(position pubsub.Cut) bool {
+func (n *Node) catchUp(position pubsub.Position) bool {
 	var others []uint64
 	for _, m := range n.Engine.Members() {
 		if !m.Self {
 			others = append(others, m.ID)
 		}
 	}
-	return n.Users.ReadLatest() == nil && n.Broker.AwaitCut(others, position)
+	return n.Users.ReadLatest() == nil && n.Broker.AwaitPosition(others, position)
 }

@@ -96,7 +96,7 @@ func (n *Node) setStandIn(r *relayed, request *relay.Conn) {
 	if names == nil {
 		return
 	}
-	attends, err := n.Broker.Deliveries.Attend()
+	stillReceiving, err := n.Broker.Deliveries.Attend()
 	if err != nil || n.Users.ReadLatest() != nil {
 		return
 	}
@@ -108,10 +108,10 @@ func (n *Node) setStandIn(r *relayed, request *relay.Conn) {
 	}
 	r.replaceStandIn(&standIn{
 		StandIn: n.Broker.SubscriptionsFor(r.sentinel).NewStandIn(feed, *names, int(request.Proto)),
-		intact:  func() bool { return attends() && n.Users.Current() == users && n.Losses() == losses },
+		intact:  func() bool { return stillReceiving() && n.Users.Current() == users && n.Losses() == losses },
 	})
-	var start pubsub.Cut
-	if n.Broker.AtCut(func(now pubsub.Cut) { start = now }) {
+	var start pubsub.Position
+	if n.Broker.Quiesce(func(now pubsub.Position) { start = now }) {
 		request.Acknowledge(start)
 	}
 }
@@ -135,7 +135,7 @@ func (r *Returned) ResumeSubscriptions(s *clientstate.State) bool {
 		return false
 	}
 	passed := false
-	r.broker.AtCut(func(pubsub.Cut) { passed = in.PassTo(&s.Subs.Subscriber, r.Session.Delivered) })
+	r.broker.Quiesce(func(pubsub.Position) { passed = in.PassTo(&s.Subs.Subscriber, r.Session.Delivered) })
 	if !passed {
 		return false
 	}

@@ -198,7 +198,7 @@ func (s *Sender) prefersOrigin(args [][]byte) bool {
 func (s *Sender) attempt(calls []redcon.Command) bool {
 	c, n := s.client, s.node
 	switch {
-	case !c.Conn.CanSurrender() || s.mustReconnect():
+	case !c.Conn.CanHandOff() || s.mustReconnect():
 		return false
 	case !c.Subs.Subscribed():
 		return s.send(calls)
@@ -230,11 +230,11 @@ func (s *Sender) send(calls []redcon.Command) bool {
 	state := c.Export()
 	c.Leaving = true
 	if state.Subscribed {
-		state.Delivered = c.Subs.EndAtCut()
+		state.Delivered = c.Subs.EndAtPosition()
 	}
 	c.Subs.End()
 	c.StopTracking()
-	rest, received, err := c.Conn.Surrender(relay.HandbackTimeout)
+	rest, received, err := c.Conn.HandOff(relay.HandbackTimeout)
 	if err != nil || c.Life.Killed.Load() {
 		c.Life.Kill()
 		finish(nil)

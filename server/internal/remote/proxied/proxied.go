@@ -117,7 +117,7 @@ func (c *Control) impersonate() {
 	about, users := c.client.Relayed.Proxied, c.exec.Config.Users.Current()
 	if about.Trusted {
 		c.client.Who.Trust()
-	} else if user := backend.FindUser(users, about.User, about.Born); user != nil {
+	} else if user := backend.FindUser(users, about.User, about.Generation); user != nil {
 		c.client.Who.LogIn(users, user, nil, true)
 	} else { // deleted since takeProxied
 		c.client.Who.LockOut()
@@ -273,7 +273,7 @@ func (c *Control) feedPosition(barrier bool) resp.Reply {
 	for _, m := range c.cfg.Node.Members() {
 		nodes = append(nodes, m.ID)
 	}
-	return resp.NewBulk(b.Feed.Position(nodes))
+	return resp.NewBulk(b.Feed.EncodePosition(nodes))
 }
 
 // isFeedComplete implements mirror.VerbComplete.
@@ -286,5 +286,5 @@ func (c *Control) isFeedComplete(args [][]byte) resp.Reply {
 		return resp.NewInt(int64(syntax.OneIf(string(args[0]) == last)))
 	}
 	names := c.client.Subs.All.Of(&c.client.Subs.Subscriber)
-	return resp.NewInt(int64(syntax.OneIf(c.cfg.Broker.Feed.HasHadNone(names))))
+	return resp.NewInt(int64(syntax.OneIf(c.cfg.Broker.Feed.NoneMatched(names))))
 }

@@ -11,7 +11,6 @@ import (
 	"redoubt/server/internal/messaging/pubsub"
 )
 
-
 // HandbackTimeout bounds each step of the protocol described in package handback.
 const HandbackTimeout = 10 * time.Second
 
@@ -50,10 +49,10 @@ type Session struct {
 	Name, LibName, LibVersion string
 	ReadOnly                  bool
 	NoEvict, NoTouch          bool
-	CapaRedirect              bool           `json:",omitempty"`
-	Subscribed                bool           // the stand-in has its subscriptions
-	Delivered                 pubsub.Cut     // the subscriber has the messages up to here
-	Tracking                  *tracking.Mode // nil while it is off
+	CapaRedirect              bool            `json:",omitempty"`
+	Subscribed                bool            // the stand-in has its subscriptions
+	Delivered                 pubsub.Position // the subscriber has the messages up to here
+	Tracking                  *tracking.Mode  // nil while it is off
 	Prefixes                  [][]byte
 	Scripts                   [][]byte // which it has sent with EVAL, and may call by their digests at any shard
 
@@ -80,7 +79,7 @@ func (c *Conn) BeginHandback(engine Engine) (finish func(*Session), err error) {
 
 // SetStandIn asks the origin to buffer messages for the given subscriptions, or to stop if names is nil. It returns the
 // position from which the buffer is complete, or nil if the origin is not buffering.
-func (c *Conn) SetStandIn(engine Engine, names *pubsub.Names, proto int) (start pubsub.Cut) {
+func (c *Conn) SetStandIn(engine Engine, names *pubsub.Names, proto int) (start pubsub.Position) {
 	carry, err := Open(engine, c.From, Client{Ticket: c.Ticket, TLS: c.TLS, StandIn: true, Proto: int32(proto)})
 	if err != nil {
 		return nil
@@ -104,7 +103,7 @@ func (c *Conn) ReadNames() (names *pubsub.Names) {
 }
 
 // Acknowledge makes SetStandIn succeed.
-func (c *Conn) Acknowledge(start pubsub.Cut) { _ = json.NewEncoder(c).Encode(start) }
+func (c *Conn) Acknowledge(start pubsub.Position) { _ = json.NewEncoder(c).Encode(start) }
 
 func readSession(conn net.Conn) (*Session, error) {
 	_ = conn.SetReadDeadline(time.Now().Add(HandbackTimeout))

@@ -24,9 +24,9 @@ const greetingMax = 1 << 10
 // Proxied describes a client of another shard. Its origin has already authenticated it, so no password is sent. The
 // session is never routed further: a call for a slot of another shard returns command.Moved.
 type Proxied struct {
-	User string
-	Born uint64 // see acl.User: the session is refused if its user was deleted, also if the name is in use again
-	Name string // of CLIENT SETNAME
+	User       string
+	Generation uint64 `json:"Born"` // acl.User.Born; distinguishes a recreated user of the same name
+	Name       string // of CLIENT SETNAME
 	// Trusted is set if ACL rules do not apply, because the origin authorizes every call.
 	Trusted bool `json:",omitempty"`
 	// Mirror is set if the session subscribes to the pubsub.Feed.

@@ -14,8 +14,8 @@ type Socket struct {
 	net.Conn
 	Ticket uint64 // see Client.Ticket
 
-	forwarded atomic.Int64 // bytes of input
-	cut       atomic.Bool  // changes under mu
+	forwarded   atomic.Int64 // bytes of input
+	inputClosed atomic.Bool  // changes under mu
 
 	mu       sync.Mutex
 	answered bool     // the serving node has ended its output, and all of that was written
@@ -27,7 +27,7 @@ func NewSocket(conn net.Conn) *Socket { return &Socket{Conn: conn, Ticket: rand.
 
 // Read is part of net.Conn.
 func (s *Socket) Read(p []byte) (int, error) {
-	if s.cut.Load() {
+	if s.inputClosed.Load() {
 		return 0, io.EOF
 	}
 	n, err := s.Conn.Read(p)
@@ -39,15 +39,15 @@ func (s *Socket) Read(p []byte) (int, error) {
 func (s *Socket) SetReadDeadline(t time.Time) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.cut.Load() {
+	if s.inputClosed.Load() {
 		return nil
 	}
 	return s.Conn.SetReadDeadline(t)
 }
 
-// cutInput ends the input as the serving node sees it. s.mu is held.
-func (s *Socket) cutInput() {
-	if !s.cut.Swap(true) {
+// closeInput ends the input as the serving node sees it. s.mu is held.
+func (s *Socket) closeInput() {
+	if !s.inputClosed.Swap(true) {
 		_ = s.Conn.SetReadDeadline(time.Unix(1, 0))
 	}
 }
@@ -56,7 +56,7 @@ func (s *Socket) cutInput() {
 func (s *Socket) EndInput() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.cutInput()
+	s.closeInput()
 }
 
 // CloseWrite is called at the end of the serving node's output. A client that returns must not notice it.
@@ -64,7 +64,7 @@ func (s *Socket) CloseWrite() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.answered = true
-	s.cutInput()
+	s.closeInput()
 	if half, ok := s.Conn.(interface{ CloseWrite() error }); ok && s.handback == nil {
 		return half.CloseWrite()
 	}
@@ -78,7 +78,7 @@ func (s *Socket) Close() error {
 	if s.answered {
 		return nil
 	}
-	s.cutInput()
+	s.closeInput()
 	return s.Conn.Close()
 }
 
@@ -86,11 +86,11 @@ func (s *Socket) Close() error {
 func (s *Socket) Reclaim(handback net.Conn) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.cut.Load() {
+	if s.inputClosed.Load() {
 		return false
 	}
 	s.handback = handback
-	s.cutInput()
+	s.closeInput()
 	return true
 }
 

@@ -232,7 +232,7 @@ func (b *Budget) cancelWait(s *Share) {
 
 // resolveStall runs when a client has been waiting for a while. If no waiter was served within the stall timeout, it
 // evicts stalled clients or rejects the request. It returns the delay until the next check.
-func (b *Budget) review(s *Share, use Use) time.Duration {
+func (b *Budget) resolveStall(s *Share, use Use) time.Duration {
 	p, timeout := &b.pools[use], time.Duration(b.stallTimeout.Load())
 	if left := timeout - time.Since(p.servedAt); left > 0 || s.waiter == nil {
 		return max(left, timeout/8)

@@ -350,7 +350,7 @@ func (in *Input) find() bool {
 	return in.found
 }
 
-// extendRun adds the requests that follow the one just found, as far as UsualRequest accepts all of them.
+// extendRun adds the requests that follow the one just found, as far as ScanSimple accepts all of them.
 func (in *Input) extendRun() {
 	if !in.found || in.inline != nil || in.Unauthenticated || in.end-in.next <= parsedMax {
 		return
@@ -358,7 +358,7 @@ func (in *Input) extendRun() {
 	rest := in.buffer[in.next:min(in.end, in.next+RunMax)]
 	size, count := 0, 0
 	for ; size < len(rest) && rest[size] == '*'; count++ {
-		n := UsualRequest(rest[size:], nil)
+		n := ScanSimple(rest[size:], nil)
 		if n == 0 {
 			break
 		}

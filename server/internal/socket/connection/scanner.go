@@ -67,7 +67,7 @@ type scanner struct {
 // stands before the next request, which must start with '*'.
 func (s *scanner) scan(b []byte, limits bounds) (int, verdict) {
 	if s.state == inCount && s.line == 0 && !limits.unauthenticated {
-		if n := UsualRequest(b, nil); n > 0 {
+		if n := ScanSimple(b, nil); n > 0 {
 			return n, whole
 		}
 	}
@@ -121,8 +121,8 @@ type bounds struct {
 // ScanSimple is the scanner's fast path. It returns the length of the request at the start of b if the request is
 // complete, well formed, and has no number longer than five digits, which rules out oversized arguments. Otherwise it
 // returns 0. If args is not nil, the arguments are appended to it.
-func UsualRequest(b []byte, args *[][]byte) int {
-	words, i := usualNumber(b, 1)
+func ScanSimple(b []byte, args *[][]byte) int {
+	words, i := scanNumber(b, 1)
 	if words == 0 {
 		return 0
 	}
@@ -130,7 +130,7 @@ func UsualRequest(b []byte, args *[][]byte) int {
 		if i >= len(b) || b[i] != '$' {
 			return 0
 		}
-		length, start := usualNumber(b, i+1)
+		length, start := scanNumber(b, i+1)
 		i = start + length + 2
 		if start == 0 || i > len(b) || b[i-2] != '\r' || b[i-1] != '\n' {
 			return 0
@@ -143,7 +143,7 @@ func UsualRequest(b []byte, args *[][]byte) int {
 }
 
 // scanNumber parses the number and CRLF at b[i:]. next is the start of the following line, or 0 on failure.
-func usualNumber(b []byte, i int) (n, next int) {
+func scanNumber(b []byte, i int) (n, next int) {
 	for start := i; i+1 < len(b); i++ {
 		d := b[i] - '0'
 		if d > 9 {

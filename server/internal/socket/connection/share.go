@@ -90,7 +90,7 @@ func (s *Share) Take(use Use, n int64) bool {
 			return granted
 		case <-timer.C:
 			b.mu.Lock()
-			timer.Reset(b.review(s, use))
+			timer.Reset(b.resolveStall(s, use))
 			b.mu.Unlock()
 		}
 	}

@@ -7,7 +7,7 @@ import (
 )
 
 // CanHandOff reports whether all replies have been sent and the undelivered input is still unmodified.
-func (c *Conn) CanSurrender() bool {
+func (c *Conn) CanHandOff() bool {
 	in := &c.In
 	return !c.Ending() && !c.Out.IsWriting() && in.inline == nil && !in.HasLong() && in.invalid == "" &&
 		in.scanner.refusal == "" && len(in.source.pieces) <= 1
@@ -15,7 +15,7 @@ func (c *Conn) CanSurrender() bool {
 
 // HandOff ends a connection whose session is moving to another node. It reads the input to EOF and then closes the
 // output. It returns the undelivered input and the total number of bytes received.
-func (c *Conn) Surrender(timeout time.Duration) (rest []byte, received int64, err error) {
+func (c *Conn) HandOff(timeout time.Duration) (rest []byte, received int64, err error) {
 	c.ending.Store(true)
 	in, deadline := &c.In, time.Now().Add(timeout)
 	var backlog []byte
