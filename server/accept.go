@@ -45,7 +45,7 @@ type acceptorEngine interface {
 	HasSecret() bool
 }
 
-// acceptor owns the listeners. For each new connection it decides whether the client gets a session, is refused, or
+// acceptor owns the listeners. For each new connection it decides whether the client gets a session, is rejected, or
 // is relayed to another node (see relay.go).
 type acceptor struct {
 	ctx        context.Context // done when the server closes
@@ -81,14 +81,14 @@ type acceptor struct {
 // arrival is a new connection.
 type arrival struct {
 	net.Conn
-	sentinel bool // it was made to a port for clients of Redis Sentinel
-	plain    bool // its client is never treated as a client of Redis Cluster
+	sentinel bool // it was made to a port for Sentinel clients
+	plain    bool // its client is never treated as a Cluster client
 }
 
-// sentinelListener marks a listener for clients of Redis Sentinel.
+// sentinelListener marks a listener for Sentinel clients.
 type sentinelListener struct{ net.Listener }
 
-// plainListener marks a listener whose clients are never treated as clients of Redis Cluster.
+// plainListener marks a listener whose clients are never treated as Cluster clients.
 type plainListener struct{ net.Listener }
 
 // register takes ownership of the listeners. It returns false if it was called before, or the server is closed.
@@ -130,7 +130,7 @@ func (a *acceptor) closeListeners() error {
 	return errors.Join(errs...)
 }
 
-// accept gives a new connection a session, or refuses it.
+// accept gives a new connection a session, or rejects it.
 func (a *acceptor) accept(conn redcon.Conn) bool {
 	client := conn.NetConn().(*connection.Conn)
 	returned, returns := a.returning.LoadAndDelete(client.Conn)

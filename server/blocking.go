@@ -145,12 +145,12 @@ func (c *blockedCall) ID() uint64 { return c.author }
 // NoTouch is part of blocking.Client.
 func (c *blockedCall) NoTouch() bool { return c.session.Profile.Get().NoTouch }
 
-// Execute is part of blocking.Client. The goroutine of the session calls it.
+// Execute is part of blocking.Client. The session's goroutine calls it.
 func (c *blockedCall) Execute(calls ...fsm.Call) ([]resp.Reply, error) {
 	return c.submit(&fsm.Request{Calls: calls})
 }
 
-// ReadLatest is part of blocking.Client. The goroutine of the session calls it.
+// ReadLatest is part of blocking.Client. The session's goroutine calls it.
 func (c *blockedCall) ReadLatest(call fsm.Call) (resp.Reply, error) {
 	replies, err := c.submit(&fsm.Request{Calls: []fsm.Call{call}, Latest: true})
 	if err != nil {

@@ -52,7 +52,7 @@ func (c handlerClient) Subscriptions() *broker.Client { return &c.Subs }
 func (c handlerClient) SyncOptions() *dump.Options    { return &c.Options.ReplConf }
 func (c handlerClient) Tracker() *tracking.Tracker    { return c.Cache.Tracker }
 
-// These methods read and change the state of the connection.
+// These methods read and change the connection's state.
 
 func (c handlerClient) Kind() faces.Kind         { return c.Options.Kind }
 func (c handlerClient) IsEarly() bool            { return c.early }

@@ -40,9 +40,9 @@ type Engine interface {
 	Memory() fsm.Memory
 	// Settings returns the settings of the cluster. It must not block.
 	Settings() fsm.Settings
-	// Users returns the users in the state of this node. It must not block.
+	// Users returns the users in this node's state. It must not block.
 	Users() *fsm.Users
-	// Version returns the version of the cluster: see command.Spec.
+	// Version returns the cluster version: see command.Spec.
 	Version() uint32
 	// View returns which node leads. It is called for each command, and must not block.
 	View() nodeinfo.View

@@ -62,7 +62,7 @@ type (
 		Deliveries() nodeinfo.Deliveries
 	}
 	placement interface {
-		// ReplicaReadOnly returns the setting replica-read-only, and whether the node refuses writes because of it. It
+		// ReplicaReadOnly returns the setting replica-read-only, and whether the node rejects writes because of it. It
 		// must not block.
 		ReplicaReadOnly() (set, refuses bool)
 		SetReplicaReadOnly(on bool)

@@ -250,7 +250,7 @@ func (c *attachedConn) answer(err error) {
 	case answered && c.finish(err) > 0:
 		c.busy = true
 		l.answered = append(l.answered, c)
-	default: // the request has had no effect, and the goroutine of the session has to check the calls again
+	default: // the request has had no effect, and the session's goroutine has to check the calls again
 		c.drop()
 		l.detach(c, c.input)
 	}
@@ -372,7 +372,7 @@ func (l *loopIO) read(conns []*attachedConn) []poller.Transfer {
 func (l *loopIO) readStream(c *attachedConn) (input []byte, complete bool) {
 	l.input = l.input[:0]
 	r := poller.Transfer{Bytes: l.bufferFor(c)}
-	r.Done, _ = c.session.Conn.Stream().Read(r.Bytes) // the goroutine of the session will get the same error
+	r.Done, _ = c.session.Conn.Stream().Read(r.Bytes) // the session's goroutine will get the same error
 	c.noteRead(&r)
 	return r.Bytes[:r.Done], isComplete(&r)
 }
@@ -432,9 +432,9 @@ const (
 	loopTurnMax = 50 * time.Millisecond
 )
 
-// loopTurn decides when a busy event loop yields the processor.
+// loopTurn decides when a busy event loop yields the CPU.
 //
-// Go polls the network only when no goroutine is runnable. On a single processor, a loop that always finds input would
+// Go polls the network only when no goroutine is runnable. On a single CPU, a loop that always finds input would
 // therefore starve all other connections, including those between nodes. The loop yields after loopEventsMax events,
 // but not before it has run for as long as the other goroutines did, so that a compaction cannot starve the loop in
 // turn.

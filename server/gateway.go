@@ -65,7 +65,7 @@ func isDiagnostic(e *commands.Entry, args [][]byte) bool {
 		e.Spec.Name == "RAFT CHALLENGE" || e.Spec.Name == "RAFT JOIN" && command.LogsIn(args[2:])
 }
 
-// awaitVersionAfter waits for the version of the cluster to rise if a call was refused because of it, and reports
+// awaitVersionAfter waits for the cluster version to rise if a call was rejected because of it, and reports
 // whether the call has to be checked again. If the wait fails, its error replaces the refusal.
 func (g *gateway) awaitVersionAfter(ctx context.Context, refusal *resp.Reply) (again bool) {
 	if refusal.Cause != resp.CauseNotEnabled {

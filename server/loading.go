@@ -83,7 +83,7 @@ func (n *nodeState) hasStarted() bool {
 	return n.started.Load()
 }
 
-// Version returns the version of the cluster as far as it is known, for command.Table.Admit.
+// Version returns the cluster version as far as it is known, for command.Table.Admit.
 func (n *nodeState) Version() uint32 {
 	if !n.isOpen() {
 		return gate.First
@@ -136,7 +136,7 @@ func (s *session) worksLoading(e *commands.Entry, args [][]byte) bool {
 	return e.WorksLoading() && (!e.Guarded || e.ShowsNode || users.Version != 0 || !users.Default().NoPass())
 }
 
-// appliedVersion returns the version of the cluster in the state of this node.
+// appliedVersion returns the cluster version in this node's state.
 func (n *nodeState) appliedVersion() uint32 {
 	if !n.isOpen() {
 		return gate.First

@@ -28,7 +28,7 @@ type loopRequest struct {
 func (r *loopRequest) prepare(input []byte) (ok bool) {
 	s := r.session
 	defer func() {
-		if recover() != nil { // the goroutine of the session will panic again, and report it: see survivePanic
+		if recover() != nil { // the session's goroutine will panic again, and report it: see survivePanic
 			r.endPop()
 			s.work = nil
 			s.Out.Buffer = nil
@@ -86,7 +86,7 @@ func (r *loopRequest) makeRequest(input []byte) bool {
 }
 
 // beginPop reports whether the loop may attempt a blocking call. The call is then logged like any write, and never
-// enters the wait queues. If it finds nothing, the goroutine of the session executes it from the start.
+// enters the wait queues. If it finds nothing, the session's goroutine executes it from the start.
 func (r *loopRequest) beginPop(what command.Waiting) bool {
 	s := r.session
 	if !s.JobStreak.IsBusy() || len(s.work.commands) > 1 || s.RemainingWait != 0 {
@@ -173,7 +173,7 @@ func (r *loopRequest) drop() {
 	s.releasePipeline()
 }
 
-// writeOwedReplies writes, in the goroutine of the session, the replies for which hasShortReplies was false.
+// writeOwedReplies writes, in the session's goroutine, the replies for which hasShortReplies was false.
 func (r *loopRequest) writeOwedReplies() {
 	s := r.session
 	defer s.survivePanic()

@@ -68,7 +68,7 @@ func (r *reserve) newReservation(client *clientstate.State, rejected *atomic.Int
 	}
 }
 
-// isPending reports whether the session may yet be refused. r may be nil.
+// isPending reports whether the session may yet be rejected. r may be nil.
 func (r *reservation) isPending() bool { return r != nil && !r.granted.Load() }
 
 // enter moves the session to a stage, waiting for room if necessary. A non-zero timeout limits its stay there.

@@ -153,7 +153,7 @@ func (s *Server) Secure(ln net.Listener, cfg *tls.Config) net.Listener {
 // protected mode and maxclients still apply.
 func (s *Server) Sentinel(ln net.Listener) net.Listener { return sentinelListener{ln} }
 
-// Plain returns a listener for Serve whose clients are never treated as clients of Redis Cluster, even with
+// Plain returns a listener for Serve whose clients are never treated as Cluster clients, even with
 // Config.ClusterFace. In a sharded cluster the node routes their calls.
 func (s *Server) Plain(ln net.Listener) net.Listener { return plainListener{ln} }
 

@@ -24,14 +24,14 @@ type Backend interface {
 
 // Admission holds the checks and planning that precede execution. Only Reconsider and AdmitTransaction may block.
 type Admission interface {
-	// Admit returns the error with which a call is refused, or a reply of kind None.
+	// Admit returns the error with which a call is rejected, or a reply of kind None.
 	Admit(e *commands.Entry, db int, args [][]byte) resp.Reply
 	// Reconsider catches up with the leader if a rejection may stem from stale state. again reports that the call
 	// should be admitted again. current reports that the node is now fresh enough for all calls received so far.
 	Reconsider(refusal resp.Reply) (again, current bool)
 	// AdmitTransaction is Admit for all calls of a transaction together. It may replace calls by equivalent ones.
 	AdmitTransaction(queue []execute.Queued) resp.Reply
-	// Begin begins a segment with a call on the keyspace.
+	// Begin begins a segment with a keyspace call.
 	Begin(e *commands.Entry, db int, args [][]byte)
 	// Joins reports whether a call may be appended to that segment.
 	Joins(e *commands.Entry, db int, args [][]byte) bool

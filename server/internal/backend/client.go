@@ -50,7 +50,7 @@ type Origin interface {
 	Introduce() relay.Client
 	// RouterMode returns the options that the client also has at other shards.
 	RouterMode() router.Mode
-	// HasLeft reports whether the client has gone.
+	// HasLeft reports whether the client has disconnected.
 	HasLeft() bool
 }
 
@@ -85,7 +85,7 @@ type Traits struct {
 // Client holds the backends' per-client state. It belongs to the goroutine that serves the client.
 type Client struct {
 	cfg    *Config
-	ctx    context.Context // done when the client has gone
+	ctx    context.Context // done when the client has disconnected
 	exec   *execute.Client
 	origin Origin
 	conn   Conn // nil for a standalone client
@@ -152,7 +152,7 @@ func (c *Client) Choose() Backend {
 // IsLocal reports whether the client uses the local backend, which ignores slots.
 func (c *Client) IsLocal() bool { return c.Choose() == local{Client: c} }
 
-// SpeaksCluster reports whether the client is treated as a client of Redis Cluster.
+// SpeaksCluster reports whether the client is treated as a Cluster client.
 func (c *Client) SpeaksCluster() bool { return c.cfg.ClusterMode.Load() && !c.traits.Plain }
 
 // HasOneDatabase reports whether the client may use only database 0.
@@ -250,7 +250,7 @@ func (c *Client) StoreSettings(call [][]byte, pairs []string) resp.Reply {
 			common = append(common, pair...)
 		}
 	}
-	if common != nil { // first, because it is the more likely to be refused
+	if common != nil { // first, because it is the more likely to be rejected
 		reply := c.Choose().ChangeUsers(call, command.SetConfigCall(false, common...))
 		if reply.IsError() || own == nil {
 			return reply

@@ -31,7 +31,7 @@ func newRouter(cfg *Config, exec *execute.Client, invalidate func(from shard.ID,
 	return r
 }
 
-// openRouter returns the router of the client, ready for further calls.
+// openRouter returns the client's router, ready for further calls.
 func (c *Client) openRouter() *clientRouter {
 	switch {
 	case c.router != nil:

@@ -11,7 +11,7 @@ import (
 )
 
 // proxied serves the connection that the router of another shard has opened for one of its clients. Calls are never
-// routed a second time: the engine refuses those for other shards, and that router tries again.
+// routed a second time: the engine rejects those for other shards, and that router tries again.
 type proxied struct{ local }
 
 // Admit makes the router retry if its placement rule differs from this node's. The call would otherwise fail, or
@@ -23,7 +23,7 @@ func (p proxied) Admit(e *commands.Entry, db int, args [][]byte) resp.Reply {
 	return p.admitSharded(e, db)
 }
 
-// Transact refuses a transaction if the right to a call was withdrawn since it was queued. The router relies on each
+// Transact rejects a transaction if the right to a call was withdrawn since it was queued. The router relies on each
 // write of a split transaction being logged.
 func (p proxied) Transact(seg *execute.Segment) error {
 	for i := range seg.Queue {

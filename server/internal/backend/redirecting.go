@@ -22,7 +22,7 @@ var errHomeKeys = resp.NewFailure(resp.CauseHomeKeys,
 	"ERR Cluster clients can use only the spread keys of database 0, and this call "+
 		"concerns keys that stay at the home: send it to the port of --plain-listen")
 
-// redirecting serves a client of Redis Cluster, with or without shards. It sends the client to the leader of the
+// redirecting serves a Cluster client, with or without shards. It sends the client to the leader of the
 // shard that has its keys.
 type redirecting struct{ local }
 
@@ -33,7 +33,7 @@ func (r redirecting) Admit(e *commands.Entry, db int, args [][]byte) resp.Reply 
 	return r.redirect(e, args, e.Handled)
 }
 
-// redirect returns the error with which Redis Cluster refuses or redirects a call. anyNode says that every node of
+// redirect returns the error with which Redis Cluster rejects or redirects a call. anyNode says that every node of
 // the shard executes it, as for shard channels.
 //
 // While there is no leader, or the leader may be dead, the call is executed here: the engine waits for the next
@@ -168,7 +168,7 @@ func (r redirecting) Handle(e *commands.Entry, _ int, args [][]byte, here func()
 	return here()
 }
 
-// otherDatabase refuses calls that involve a database other than 0. From gate.ClusterRules on, the log refuses them
+// otherDatabase rejects calls that involve a database other than 0. From gate.ClusterRules on, the log rejects them
 // itself.
 func otherDatabase(spec *command.Spec, args [][]byte) resp.Reply {
 	spec, args = spec.Unwrap(args)

@@ -22,7 +22,7 @@ func (s *State) IdentityChanged() {
 	}
 }
 
-// RenewIdentity looks up the user of the session again if the users have changed. The session ends if its user was
+// RenewIdentity looks up the session's user again if the users have changed. The session ends if its user was
 // deleted.
 func (s *State) RenewIdentity() {
 	if now := s.env.Users.Current(); now != s.Who.Users() {

@@ -150,7 +150,7 @@ type Options struct {
 	Kind      faces.Kind
 	ReplConf  dump.Options
 	Debugging bool // the client has asked for the script debugger
-	// ExpectsSelect is set while writes are refused: see command.ExpectSelect.
+	// ExpectsSelect is set while writes are rejected: see command.ExpectSelect.
 	ExpectsSelect bool
 	// ForeignSentinel is set if the client is a real Redis Sentinel that monitors another server.
 	ForeignSentinel bool

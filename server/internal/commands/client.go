@@ -10,8 +10,8 @@ import (
 	"redoubt/server/internal/socket/connection"
 )
 
-// Client is the caller of a command as every handler sees it. Its methods may be used only during the call. A family
-// that needs more embeds Client in an interface of its own.
+// Client is the interface through which every handler sees its caller. It is only valid during the call. A family that
+// needs more embeds it in its own interface.
 type Client interface {
 	// ID returns the number that CLIENT ID shows.
 	ID() int64
@@ -25,16 +25,16 @@ type Client interface {
 	Identity() *access.Identity
 	// DB returns the selected database.
 	DB() int
-	// SpeaksCluster reports whether the client is treated as a client of Redis Cluster.
+	// SpeaksCluster reports whether the client is treated as a Cluster client.
 	SpeaksCluster() bool
 	// InExec reports whether the call is part of a transaction that is being executed.
 	InExec() bool
 
-	// Execute has the engine execute a request in the name of the client, on the path that all its calls take.
+	// Execute executes a request on the client's behalf, with the usual authorization and accounting.
 	Execute(req *fsm.Request) error
 	// ErrorReply turns an error of the engine into a reply.
 	ErrorReply(err error) resp.Reply
-	// AskOwnNode has the node that a relayed client has connected to execute a call: see RelaysItself.
+	// AskOrigin executes a call on a relayed client's origin: see RelaysItself.
 	AskOwnNode(args [][]byte) resp.Reply
 	// BeginWait shows the client as blocked until end is called. CLIENT PAUSE does not wait for such a client.
 	BeginWait() (end func())

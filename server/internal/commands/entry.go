@@ -9,15 +9,15 @@ import (
 	"redoubt/server/internal/monitoring/stats"
 )
 
-// Entry says how the calls of a command are executed. Only Stats changes once the server runs.
+// Entry describes how the server dispatches a command. Only Stats changes once the server is running.
 type Entry struct {
 	Spec *command.Spec
-	// upper and lower are the name of the command, for Fits. They are empty if a call may be refused even though its
+	// upper and lower are the name of the command, for Fits. They are empty if a call may be rejected even though its
 	// name and its number of arguments are right.
 	upper, lower string
 
 	// These follow from the Spec.
-	Handled    bool // is executed by a handler in the goroutine of the client, not by the engine
+	Handled    bool // is executed by a handler in the client's goroutine, not by the engine
 	Write      bool
 	Replicates bool // waits during CLIENT PAUSE WRITE, like what Redis sends to its replicas
 	Script     bool // runs a script
@@ -65,7 +65,7 @@ func newEntry(spec *command.Spec) *Entry {
 		MayRoute: router.MayRouteForAll(spec),
 	}
 	e.Replicates = e.Write
-	if !spec.OfProgram() { // a program's command may have the name of a built-in one
+	if !spec.OfProgram() { // an application's command may have the name of a built-in one
 		e.Replicates = e.Write && !strings.HasPrefix(spec.Name, "SCRIPT ") || command.MayReplicate(spec.Name)
 	}
 	e.Hidden = !e.Script && spec.Flags&(command.Admin|command.SkipMonitor) != 0
@@ -134,7 +134,7 @@ func (e *Entry) MayWait(args [][]byte) bool {
 	return ok
 }
 
-// NeedsData reports whether Redis refuses a command to clients that monitor.
+// NeedsData reports whether Redis rejects a command to clients that monitor.
 func (e *Entry) NeedsData() bool {
 	return e.Script || e.Spec.Flags&(command.Write|command.ReadOnly) != 0 || e.Publishes
 }

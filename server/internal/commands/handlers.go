@@ -12,7 +12,7 @@ import (
 // declared arity. It is valid only during the call.
 type Handler[C any] func(client C, args [][]byte) resp.Reply
 
-// Handlers has the handlers of the entries of a Table. C is the type of the server's clients.
+// Handlers holds the handlers of the entries of a Table. C is the type of the server's clients.
 type Handlers[C any] struct {
 	table    *Table
 	builtin  map[string]*Entry
@@ -35,7 +35,7 @@ func NewHandlers[C any](table *Table) *Handlers[C] {
 	return h
 }
 
-// Set replaces the handler of an entry, which may be that of a program's command.
+// Set replaces the handler of an entry, which may be that of an application's command.
 func (h *Handlers[C]) Set(e *Entry, handler Handler[C], properties Properties) {
 	h.byEntry[e.index] = handler
 	e.mark(properties)
@@ -58,7 +58,7 @@ func (h *Handlers[C]) Help(args [][]byte) resp.Reply {
 }
 
 // Check returns an error unless the registered handlers and the built-in commands match. It is for tables without
-// commands of a program, since those may replace built-in ones.
+// commands of an application, since those may replace built-in ones.
 func (h *Handlers[C]) Check() error {
 	err := errors.Join(h.mistakes...)
 	for _, e := range h.table.all {

@@ -19,7 +19,7 @@ type Peers struct {
 	Shards link.Cluster
 }
 
-// Ask has the other nodes execute a call, and returns their replies. A call of another node is not passed on.
+// Ask executes a call on the other nodes and returns their replies. A call that came from a peer is not forwarded.
 func (p Peers) Ask(c Client, args [][]byte) []resp.Reply {
 	if c.Relayed().IsCall() {
 		return nil
@@ -39,8 +39,8 @@ func (p Peers) OtherShards(c Client) []shard.ID {
 	return p.Shards.View().OthersUp()
 }
 
-// AskShards has a node of each shard execute a call, which that node passes on within its shard. The replies have the
-// order of the shards, and are empty for those that have not answered in time.
+// AskShards sends a call to one node of each shard, which fans it out within its shard. The replies are in the order of
+// shards, and are empty for any that timed out.
 func (p Peers) AskShards(c Client, shards []shard.ID, args [][]byte) []resp.Reply {
 	if len(shards) == 0 {
 		return nil

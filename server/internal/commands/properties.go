@@ -16,7 +16,7 @@ const (
 	// AboutData exempts a subcommand from the AboutNode of its container.
 	AboutData
 	// RelaysItself marks a command that is AboutNode only with some arguments. Its handler decides whether to call
-	// Client.AskOwnNode.
+	// Client.AskOrigin.
 	RelaysItself
 	// AboutAllNodes marks a command whose handler passes the call on to the other nodes.
 	AboutAllNodes

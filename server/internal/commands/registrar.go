@@ -8,8 +8,8 @@ type Registrar[C, N any] struct {
 	narrow   func(C) N
 }
 
-// Narrow returns the Registrar of a family. narrow only returns its argument: with that conversion the compiler
-// checks that the server's clients have all methods that the family needs.
+// Narrow returns a family's Registrar. narrow must be the identity function; the conversion makes the compiler check
+// that the server's client type implements the family's interface.
 func Narrow[C, N any](handlers *Handlers[C], narrow func(C) N) Registrar[C, N] {
 	return Registrar[C, N]{
 		handlers: handlers,

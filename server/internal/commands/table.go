@@ -5,7 +5,7 @@ import (
 	"redoubt/server/internal/monitoring/stats"
 )
 
-// Table has the entry of every command and subcommand. It does not change once the handlers are registered.
+// Table holds the entry of every command and subcommand. It does not change once the handlers are registered.
 type Table struct {
 	Specs  *command.Table
 	all    []*Entry

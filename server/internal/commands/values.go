@@ -10,7 +10,7 @@ import (
 	"redoubt/internal/redis/resp"
 )
 
-// ParseTimeout parses a number of milliseconds. Times beyond what a Go duration can hold are shortened.
+// ParseTimeout parses a timeout in milliseconds, clamping it to fit a time.Duration.
 func ParseTimeout(arg []byte) (time.Duration, resp.Reply) {
 	ms, bad := command.ParseTimeout(time.Now().UnixMilli(), arg)
 	return Milliseconds(ms), bad

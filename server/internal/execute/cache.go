@@ -63,7 +63,7 @@ func (c *Cache) AppendHeld(replies []byte) []byte { return c.Table.AppendHeld(c.
 // Settle sends the invalidations that had to wait for the replies that were just flushed.
 func (c *Cache) Settle() { c.Table.Settle(c.Tracker) }
 
-// Begin registers the keys that a request is about to read. It has to be called before the engine gets the request,
+// Begin registers the keys that a request is about to read. It must be called before the engine gets the request,
 // and End after the replies are written.
 func (c *Cache) Begin(req *fsm.Request) {
 	tr := c.Tracker
@@ -83,7 +83,7 @@ func (c *Cache) Begin(req *fsm.Request) {
 	c.Table.Begin(tr, keys)
 }
 
-// appendReadKeys appends the keys of a read-only call. Scripts and commands of the embedding program may read keys
+// appendReadKeys appends the keys of a read-only call. Scripts and commands of the embedding application may read keys
 // that are not among their arguments, so those are registered as they are read.
 func (c *Cache) appendReadKeys(keys [][]byte, req *fsm.Request, args [][]byte) [][]byte {
 	spec := c.Commands.Find(args)

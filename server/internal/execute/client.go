@@ -44,15 +44,16 @@ type Frontend interface {
 	recorder.Origin
 	// Describe puts the options of the client into a request.
 	Describe(req *fsm.Request)
-	// Protocol returns the version of RESP in which Emit writes replies, or 0 if it passes on their values.
+	// Protocol returns the RESP version in which Emit writes replies, or 0 if it passes on their values.
 	Protocol() int
 	// SelectedDB returns the database in which the handlers of the client work.
 	SelectedDB() int
-	// RenewIdentity looks up the user of the client again if the users have changed.
+	// RenewIdentity looks up the client's user again if the users have changed.
 	RenewIdentity()
 	// LogDenial adds a call to ACL LOG if the rules of the user have just denied it.
 	LogDenial(args [][]byte)
-	// AwaitMemory waits until memory for replies of this size is reserved. It returns false if the client has gone.
+	// AwaitMemory waits until memory for replies of this size is reserved. It returns false if the client has
+	// disconnected.
 	AwaitMemory(bytes int64) bool
 	// Dismiss prevents the client's remaining calls from being executed.
 	Dismiss()

@@ -64,7 +64,7 @@ func (e *Engine) readStatistics(req *fsm.Request) error {
 	return err
 }
 
-// CountPrograms counts the scripts and libraries of the cluster. With local it reads the state of this node as it is.
+// CountPrograms counts the scripts and libraries of the cluster. With local it reads this node's state as it is.
 func (e *Engine) CountPrograms(local bool) (fsm.Programs, error) {
 	req := &fsm.Request{
 		Calls: []fsm.Call{command.CountProgramsCall()},

@@ -117,7 +117,7 @@ func (c *Client) DoCalls(req *fsm.Request, calls []fsm.Call, cached, whole bool)
 }
 
 // executedReplies returns the replies to the calls that were executed. Even a whole request may end early if it takes
-// several entries of the log: for lack of memory, or after a change of users.
+// several log entries: for lack of memory, or after a change of users.
 func executedReplies(req *fsm.Request) []resp.Reply {
 	executed, _ := quota.AnsweredCalls(req)
 	if req.Outdated {

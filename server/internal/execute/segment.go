@@ -19,7 +19,7 @@ const keptCalls = 1024
 
 // Segment is a run of one client's calls that are executed and recorded together. It is reused for the next run.
 type Segment struct {
-	Request *fsm.Request // has the calls on the keyspace
+	Request *fsm.Request // has the keyspace calls
 	Queue   []Queued     // from which Request was made, if it is a transaction
 	Joined  bool         // Queue has several transactions
 	Calls   []recorder.Call
@@ -29,7 +29,7 @@ type Segment struct {
 	reply resp.Reply // saves AddAnswered an allocation
 }
 
-// Add appends a call on the keyspace to a segment.
+// Add appends a keyspace call to a segment.
 func (c *Client) Add(seg *Segment, e *commands.Entry, db int, args *[][]byte) {
 	req := seg.Request
 	seg.Calls = append(seg.Calls, recorder.Call{})
@@ -142,7 +142,7 @@ func (seg *Segment) ResetRequest(err error) {
 	}
 }
 
-// ShowBlocking shows a blocking call to MONITOR before it is executed, since it may wait for ever.
+// ShowBlocking shows a blocking call to MONITOR before it is executed, since it may wait forever.
 func (c *Client) ShowBlocking(e *commands.Entry, args [][]byte) {
 	if rec := c.Config.Recorder; rec.Monitors.Count() > 0 {
 		call := recorder.Call{Entry: e, Args: new(args), DB: int32(c.Front.SelectedDB())}

@@ -38,7 +38,7 @@ type State struct {
 	backends   *backend.Client
 
 	Open         bool // MULTI was called: calls are queued
-	Failed       bool // a call was refused: EXEC will execute none
+	Failed       bool // a call was rejected: EXEC will execute none
 	Executing    bool // EXEC is being executed: handlers must not wait for anything
 	Queue        []execute.Queued
 	DB           int  // the database that is selected at the end of the queue
@@ -377,7 +377,7 @@ func loginIn(q *execute.Queued, users *acl.Users, loading bool) (claim hello.Cre
 	return claim, claim.User != nil && !refusal.IsError()
 }
 
-// Fill puts the queued calls on the keyspace into a request, and reports whether one of them runs a script.
+// Fill puts the queued keyspace calls into a request, and reports whether one of them runs a script.
 func (t *State) Fill(req *fsm.Request, who *access.Identity, cache *execute.Cache) (hasScripts bool) {
 	for i := range t.Queue {
 		switch q := &t.Queue[i]; {

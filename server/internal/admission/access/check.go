@@ -28,9 +28,9 @@ func (u *Users) Permits(who *Identity, spec *command.Spec, db int, args [][]byte
 	return u.cfg.Table.NoPermission(who.user.Name, spec, args, who.denial)
 }
 
-// IsPremature reports whether a call for the engine has to wait for ProposeInitial, and notes that in who. The log
-// would run the scripts of a limited user by the rules of a cluster without users, and a change of users would prevent
-// the initial users from ever being created.
+// IsPremature reports whether a keyspace call must wait for ProposeInitial, and records that in who. Until then, the
+// state machine would run a restricted user's scripts without restrictions, and any change to the users would prevent
+// the initial users from being created.
 func (u *Users) IsPremature(who *Identity, spec *command.Spec) bool {
 	who.premature = u.areInitial() && !who.trusted &&
 		(who.limited || spec.Flags&(command.WriteSystem|command.ReadSystem) != 0)
@@ -41,7 +41,7 @@ func (u *Users) IsPremature(who *Identity, spec *command.Spec) bool {
 // call has to be checked again, since another node may have granted the right a moment ago.
 func (u *Users) RefreshAfterDenial(who *Identity) bool {
 	if who.premature {
-		// A node that is only starting is worth the wait, unlike one that knows that it is far behind.
+		// Waiting is worthwhile while the node is starting, but not once it knows that it is far behind.
 		return !u.engine.Loading() && u.ProposeInitial() == nil
 	}
 	return who.denial.Reason != acl.NotDenied && u.askLeader(who.users)

@@ -7,8 +7,8 @@ import (
 	"redoubt/internal/redis/acl"
 )
 
-// Identity is the user as whom a client makes its calls. It belongs to the goroutine that makes the calls. Only
-// Name and Survives may be called by other goroutines.
+// Identity records which user a client acts as. It belongs to the client's goroutine; other goroutines may only call
+// Name and Survives.
 type Identity struct {
 	users    *acl.Users        // the version of the users that user belongs to
 	user     *acl.User         // nil after the user was deleted
@@ -16,8 +16,8 @@ type Identity struct {
 	// authenticated is set if the client has logged in, or did not have to when it connected. As in Redis, it
 	// stays set when passwords change.
 	authenticated bool
-	// confirmed is set once the log has had the same users after the login. Until then, this node may have
-	// accepted an outdated password.
+	// confirmed is set once the engine has accepted a request signed with these users. Until then, the login may rest
+	// on an outdated password.
 	confirmed     bool
 	trusted       bool // another node has authorized the call
 	lockedOut     bool // no password gives the client any rights
@@ -46,7 +46,7 @@ func (w *Identity) Name() string {
 	return w.name
 }
 
-// Generation returns when the user was created: see acl.User.
+// Generation distinguishes the user from a deleted one of the same name: see acl.User.Born.
 func (w *Identity) Generation() uint64 {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -86,7 +86,7 @@ func (w *Identity) Premature() bool { return w.premature }
 // ForgetDenial keeps the last call out of ACL LOG.
 func (w *Identity) ForgetDenial() { w.denial = acl.Denial{} }
 
-// BeginCall forgets why the previous call was refused.
+// BeginCall forgets why the previous call was rejected.
 func (w *Identity) BeginCall() {
 	w.denial = acl.Denial{}
 	w.premature = false
@@ -127,7 +127,7 @@ func (w *Identity) Trust() {
 	w.update()
 }
 
-// LockOut treats the client as unauthenticated whenever it is no administrator.
+// LockOut treats the client as unauthenticated unless it becomes an administrator.
 func (w *Identity) LockOut() {
 	w.lockedOut = true
 	w.update()
@@ -198,10 +198,11 @@ func (w *Identity) Survives(old, now *acl.Users) (before, after *acl.User, ok bo
 	return before, after, ok
 }
 
-// IsSameUser reports whether now is the user that was created at generation, and not a new one with the same name.
-// Initial users have no time of creation until the log knows them, so they are compared by their rules.
+// IsSameUser reports whether now is the user of the given generation, rather than a recreated one with the same name.
+// Initial users have no generation until they are logged, so they are compared by their rules.
 func IsSameUser(before, now *acl.User, generation uint64) bool {
-	return now != nil && (now.Born == generation || generation == 0 && before != nil && before.String() == now.String())
+	return now != nil &&
+		(now.Born == generation || generation == 0 && before != nil && before.String() == now.String())
 }
 
 // Sign records in a request who makes it, and which version of the users has permitted its calls.

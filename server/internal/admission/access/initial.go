@@ -15,13 +15,14 @@ import (
 	"redoubt/internal/system/await"
 )
 
-// The configuration of a node may have a password and an ACL file. They have two effects:
+// A node's configuration may include a password and an ACL file, which have two effects:
 //
-//   - A cluster without users gets its first users from them.
-//   - If they protect the default user, they are a lock: the node never admits a client without a password, whatever
-//     the users of the cluster say, until a command removes the password while the node runs.
+//   - They supply the initial users of a cluster that has none.
+//   - If they protect the default user, they lock the node: it requires a password regardless of the cluster's users,
+//     until a command removes the password while the node is running.
 //
-// A founder writes both to the log. A node that has joined changes nothing in the cluster, and only keeps its own lock.
+// An initial member writes both to the log. A node that joined later leaves the cluster unchanged, and only locks
+// itself.
 
 // configured is what the configuration of a node says about users. It does not change after New.
 type configured struct {
@@ -32,8 +33,8 @@ type configured struct {
 	missing  bool              // the ACL file is mandatory, and does not exist
 }
 
-// readConfigured reads the password and the ACL file. The cluster may have users, so an invalid file does not keep the
-// node from starting. It lets nobody log in to a cluster without users instead.
+// readConfigured loads the password and the ACL file. An invalid file does not prevent startup, since the cluster may
+// already have users. If it has none, nobody can log in.
 func (u *Users) readConfigured() (c configured) {
 	table, log := u.cfg.Table, u.cfg.Logger
 	if u.cfg.Password != "" {
@@ -126,8 +127,8 @@ func (u *Users) readLatest() error {
 	return nil
 }
 
-// OfferInitial gives the cluster what it lacks of the configured users, and warns of the rest. It retries until it
-// succeeds or the context is done.
+// OfferInitial calls ProposeInitial until it succeeds or ctx is done, and then warns about configured users that had no
+// effect.
 func (u *Users) OfferInitial(ctx context.Context) {
 	if u.configured.missing && u.lacksUsers(ctx) {
 		u.cfg.FileMissing()
@@ -195,9 +196,9 @@ func (u *Users) lacksUsers(ctx context.Context) bool {
 // areInitial reports whether the current users come from the configuration, and are unknown to the log.
 func (u *Users) areInitial() bool { return u.pending.Load() && u.Current().Version == 0 }
 
-// ProposeInitial writes to the log what the cluster lacks of the configured users. A call that may change users waits
-// for this, or its change could be overwritten. The error is meant for such a call, which has not been executed, so it
-// is never nodeinfo.ErrUncertain.
+// ProposeInitial writes the initial users and the lock to the log if the cluster needs them. A call that may change
+// users must wait for it, or the change could be overwritten. The error is reported for that unexecuted call, so it is
+// never nodeinfo.ErrUncertain.
 func (u *Users) ProposeInitial() error {
 	if err := u.proposeFirst(); err != nil {
 		return err
@@ -220,7 +221,7 @@ func (u *Users) proposeFirst() error {
 	}
 	req := &fsm.Request{Calls: []fsm.Call{command.SetPasswordCall(true, u.configured.password)}, Users: fsm.Unchecked}
 	if len(u.configured.file) > 0 {
-		// refused if any user was ever set
+		// This request is signed with version 0, so the engine rejects it if the users were ever changed.
 		req = &fsm.Request{Calls: []fsm.Call{command.SetUsersCall(u.configured.first(u.cfg.Table))}}
 	}
 	if err := u.propose(req); err != nil && !errors.Is(err, nodeinfo.ErrUsersChanged) {
@@ -263,7 +264,7 @@ func (u *Users) proposeLock() error {
 		Users: cluster.Version,
 	}
 	if u.configured.fileLocks() {
-		req.Calls[0] = command.SetUsersCall(u.Current().All()) // the request is refused if they are newer than cluster
+		req.Calls[0] = command.SetUsersCall(u.Current().All()) // the request is rejected if they are newer than cluster
 	}
 	if err := u.propose(req); err != nil {
 		return err

@@ -28,7 +28,7 @@ const (
 	mergeInterval = time.Minute
 )
 
-// Log has the calls that this node has denied, newest first, for ACL LOG. It is safe for concurrent use.
+// Log holds the calls that this node has denied, newest first, for ACL LOG. It is safe for concurrent use.
 type Log struct {
 	Audit *auditlog.Log // also gets the denials; may be nil
 	max   atomic.Int64  // entries, acllog-max-len

@@ -2,7 +2,7 @@ package access
 
 import "redoubt/internal/redis/acl"
 
-// Login is an Identity as it travels to another node of the cluster.
+// Login is the wire form of an Identity, used in a handback.
 type Login struct {
 	User                     []byte
 	Generation               uint64 `json:"Born"`
@@ -13,7 +13,7 @@ type Login struct {
 	Candidates               []string `json:",omitempty"`
 }
 
-// Login returns what Resume needs.
+// Login exports the identity for Resume on another node.
 func (w *Identity) Login() Login {
 	return Login{
 		User:          []byte(w.Name()),

@@ -21,7 +21,7 @@ import (
 )
 
 const (
-	// maxStaleness is how stale the state of this node may be for commands that bypass the engine, while the
+	// maxStaleness is how stale this node's state may be for commands that bypass the engine, while the
 	// cluster has no users.
 	maxStaleness = time.Second
 	// retryInterval is the time between two attempts to give the initial users to the cluster.
@@ -42,7 +42,7 @@ type Engine interface {
 	Loading() bool
 }
 
-// Config is what Users is created with.
+// Config configures Users.
 type Config struct {
 	Table *command.Table
 	// Password and File are the configured users: see initial.go. Either may be empty.
@@ -63,7 +63,7 @@ type Config struct {
 	Logger *zap.Logger
 }
 
-// Users has the ACL users as of the last entry that this node has applied. Every request carries the version of
+// Users holds the ACL users as of the last entry that this node has applied. Every request carries the version of
 // the users that permitted its calls, and no node executes it if the users have changed since: see fsm.Request.
 // Users is safe for concurrent use.
 type Users struct {
@@ -123,12 +123,12 @@ func (u *Users) Refresh() {
 	u.replace(u.engine.Users(), 0)
 }
 
-// Applied adopts the users that an entry of the log has changed. by is passed on to Config.Changed.
+// Applied adopts the users that a log entry has changed. by is passed on to Config.Changed.
 func (u *Users) Applied(stored *fsm.Users, by uint64) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if by != 0 || u.engine.Staleness() >= 0 {
-		// entries that the node replays at its start are older than its configuration
+		// Entries replayed at startup predate the configuration, and must not release its lock.
 		u.releaseLock()
 	}
 	u.replace(stored, by)
@@ -156,7 +156,7 @@ func (u *Users) adopt(stored *fsm.Users, by uint64) {
 }
 
 // Authenticate returns the user with a name and a password, or nil, and the version of the users that it has
-// consulted. Before it refuses a login it asks the leader for newer users.
+// consulted. Before it rejects a login it asks the leader for newer users.
 func (u *Users) Authenticate(name string, password acl.PasswordHash) (now *acl.Users, user *acl.User) {
 	return u.findCurrent(func(users *acl.Users) *acl.User {
 		if user := users.Find(name); user != nil && user.Accepts(password) {

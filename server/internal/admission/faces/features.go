@@ -52,7 +52,7 @@ func (f *Features) ModuleList() resp.Reply {
 	return resp.ArrayFrom(f.Modules(), func(name string) resp.Reply { return moduleReplies[name] })
 }
 
-// moduleReplies has the elements of ModuleList by name. All clients share them.
+// moduleReplies holds the elements of ModuleList by name. All clients share them.
 var moduleReplies = func() map[string]resp.Reply {
 	replies, text := map[string]resp.Reply{}, resp.NewBulkString
 	for _, m := range command.Modules {

@@ -23,7 +23,7 @@ var ErrDenied = resp.NewError("DENIED Redis is running in protected mode because
 	"NOTE: You only need to do one of the above things in order for the server to start accepting connections from " +
 	"the outside.")
 
-// Mode implements protected mode, which refuses clients on other machines while the default user has no
+// Mode implements protected mode, which rejects clients on other machines while the default user has no
 // password.
 type Mode struct {
 	On    atomic.Bool
@@ -47,7 +47,7 @@ func (p *Mode) NeedsPassword(from net.Addr) bool {
 	return p.IsForeign(from) || p.users.IsLocked() && !p.users.Current().Default().NoPass()
 }
 
-// RefusesAddr reports whether protected mode refuses the clients at an address.
+// RefusesAddr reports whether protected mode rejects the clients at an address.
 func (p *Mode) RefusesAddr(from net.Addr) bool {
 	return p.IsForeign(from) && p.users.Current().Default().NoPass()
 }

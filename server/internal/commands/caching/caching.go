@@ -11,7 +11,7 @@ import (
 	"redoubt/server/internal/syntax"
 )
 
-// Client is the caller as this family sees it.
+// Client is this family's view of the calling client.
 type Client interface {
 	commands.Client
 	// Tracker is nil until the first StartTracking.
@@ -22,7 +22,7 @@ type Client interface {
 	NoteRedirection()
 }
 
-// Family has the parts of the server that the handlers use.
+// Family holds the handlers' dependencies.
 type Family struct {
 	Table *tracking.Table
 	// Exists reports whether this node has a client with an ID.
@@ -31,7 +31,7 @@ type Family struct {
 	PrepareTarget func(id int64) bool
 }
 
-// Register adds the commands of the family.
+// Register registers the family's commands.
 func Register[C Client](handlers *commands.Handlers[C], f *Family) {
 	r := commands.Narrow(handlers, func(c C) Client { return c })
 	r.Add("CLIENT TRACKING", f.tracking, commands.Plain)

@@ -14,22 +14,22 @@ import (
 	"redoubt/server/internal/syntax"
 )
 
-// Client is the caller as this family sees it.
+// Client is this family's view of the calling client.
 type Client interface {
 	commands.Client
 	Kind() faces.Kind
 	Subscriptions() *broker.Client
 
-	// AwaitReceiving waits until this node receives all messages that are published from now on. Adjacent calls share the
-	// wait. HasMissedMessages reports whether that has ceased to be so.
+	// AwaitReceiving waits until this node is guaranteed to receive all messages published from now on. Consecutive
+	// calls share the wait. HasMissedMessages reports whether that guarantee has since been broken.
 	AwaitReceiving() (refusal resp.Reply)
 	HasMissedMessages() bool
 	// BeginDelivery waits until messages may be published. Adjacent calls share a delivery. ReplyOnDelivery answers
 	// the call once the other nodes have confirmed it.
 	BeginDelivery() (refusal resp.Reply)
 	ReplyOnDelivery(receivers int)
-	// ForwardMessage has the home shard execute the call, or returns no reply if this shard has to. It must follow
-	// BeginDelivery, from which a node that lags learns the map.
+	// ForwardMessage executes the call on the home shard, or returns an empty reply if it must run here. Call it after
+	// BeginDelivery, which brings a lagging node's shard map up to date.
 	ForwardMessage(args [][]byte) resp.Reply
 
 	// CheckServed redirects the client unless this shard serves the slot of a shard channel.
@@ -40,14 +40,14 @@ type Client interface {
 
 	// CheckAgain checks the call against users that have changed since it was admitted.
 	CheckAgain() (refusal resp.Reply)
-	// HangsUpOn ends the connection in place of a refusal that will pass, and reports whether it has. Libraries
-	// subscribe again after a reconnection, but not after an error.
+	// HangsUpOn closes the connection if refusal is transient, and reports whether it did. Libraries resubscribe after
+	// a reconnect, but not after an error.
 	HangsUpOn(refusal resp.Reply) bool
 	// Kill ends the connection at once.
 	Kill()
 }
 
-// Family has the parts of the server that the handlers use.
+// Family holds the handlers' dependencies.
 type Family struct {
 	Broker *broker.Broker
 	Peers  commands.Peers
@@ -55,7 +55,7 @@ type Family struct {
 	Users  *access.Users
 }
 
-// Register adds the commands of the family.
+// Register registers the family's commands.
 func Register[C Client](handlers *commands.Handlers[C], f *Family) {
 	r := commands.Narrow(handlers, func(c C) Client { return c })
 	const changes = commands.Subscribes | commands.WhileSubscribed
@@ -76,7 +76,7 @@ func Register[C Client](handlers *commands.Handlers[C], f *Family) {
 	r.Add("PUBSUB NUMPAT", f.countPatterns, commands.Plain)
 }
 
-// subscribe returns the handler of SUBSCRIBE or a variant. A client whose subscription is refused is also
+// subscribe returns the handler of SUBSCRIBE or a variant. A client whose subscription is rejected is also
 // disconnected: see Client.HangsUpOn.
 func (f *Family) subscribe(kind pubsub.Kind, word string) commands.Handler[Client] {
 	return func(c Client, args [][]byte) resp.Reply {

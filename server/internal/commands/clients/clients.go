@@ -14,7 +14,7 @@ import (
 	"redoubt/server/internal/syntax"
 )
 
-// Client is the caller as this family sees it.
+// Client is this family's view of the calling client.
 type Client interface {
 	commands.Client
 	Profile() *clientlist.Profile
@@ -25,7 +25,7 @@ type Client interface {
 	IsForeignSentinel() bool
 }
 
-// Family has the parts of the server that the handlers use.
+// Family holds the handlers' dependencies.
 type Family struct {
 	Clients Registry
 	Peers   commands.Peers
@@ -35,7 +35,7 @@ type Family struct {
 	Now     func() time.Duration // the clock of Other.IsExecutingSince
 }
 
-// Register adds the commands of the family.
+// Register registers the family's commands.
 func Register[C Client](handlers *commands.Handlers[C], f *Family) {
 	r := commands.Narrow(handlers, func(c C) Client { return c })
 	r.Mark("CLIENT", commands.AlsoOnSentinel)

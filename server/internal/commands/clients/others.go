@@ -18,7 +18,7 @@ import (
 	"redoubt/server/internal/syntax"
 )
 
-// Other is any client of this node. It has only methods that are safe while its own goroutine runs.
+// Other is another client of this node. Its methods are safe to call from any goroutine.
 type Other interface {
 	ID() int64
 	FillEntry(e *clientlist.Entry, now time.Duration)
@@ -30,7 +30,7 @@ type Other interface {
 	Kill()
 }
 
-// Registry has the clients of this node.
+// Registry holds the clients of this node.
 type Registry interface {
 	// Find returns the client with an ID, or nil.
 	Find(id int64) Other
@@ -71,8 +71,8 @@ func (f *Family) unblock(c Client, args [][]byte) resp.Reply {
 	return resp.NewInt(unblocked)
 }
 
-// beginPause implements CLIENT PAUSE. It answers when the calls that began before the pause have ended, since in
-// Redis no call is in progress then either.
+// beginPause implements CLIENT PAUSE. It waits for calls already in progress, since single-threaded Redis has none when
+// it replies.
 func (f *Family) beginPause(c Client, args [][]byte) resp.Reply {
 	mode := pause.All
 	switch {
@@ -218,8 +218,8 @@ func (f *Family) hasAll(ids []int64) bool {
 	return ids != nil && !slices.ContainsFunc(ids, func(id int64) bool { return f.Clients.Find(id) == nil })
 }
 
-// actElsewhere has the other nodes execute a call that acts on clients, and adds their counts. If the call names IDs,
-// it looks them up first, so that it cannot hit a second client with the same ID.
+// actElsewhere executes CLIENT KILL or UNBLOCK on the other nodes, and sums their counts. It first looks up any IDs, so
+// that it cannot hit an unrelated client with the same ID on another shard.
 func (f *Family) actElsewhere(c Client, args [][]byte, ids []int64) (count int64, refusal resp.Reply) {
 	if f.hasAll(ids) {
 		return 0, resp.Reply{}

@@ -22,7 +22,7 @@ import (
 	"redoubt/server/internal/syntax"
 )
 
-// Client is the caller as this family sees it.
+// Client is this family's view of the calling client.
 type Client interface {
 	commands.Client
 	Subscriptions() *broker.Client
@@ -31,14 +31,14 @@ type Client interface {
 	ReleasePushes()
 }
 
-// Family has the parts of the server that the handlers use.
+// Family holds the handlers' dependencies.
 type Family struct {
 	Recorder *recorder.Recorder
 	Peers    commands.Peers
 	Shards   link.Cluster
 }
 
-// Register adds the commands of the family.
+// Register registers the family's commands.
 func Register[C Client](handlers *commands.Handlers[C], f *Family) {
 	r := commands.Narrow(handlers, func(c C) Client { return c })
 	r.Add("MONITOR", f.monitor, commands.AboutAllNodes)

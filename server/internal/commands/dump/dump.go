@@ -20,12 +20,12 @@ import (
 	"redoubt/server/internal/socket/output"
 )
 
-// Client is the caller as this family sees it.
+// Client is this family's view of the calling client.
 type Client interface {
 	commands.Client
 	Output() *output.Writer
 	Profile() *clientlist.Profile
-	// SyncOptions returns the options of the connection, which the handlers change in place.
+	// SyncOptions returns the connection's options, which the handlers change in place.
 	SyncOptions() *Options
 	// ClientInfo returns the line of the client for ACL LOG.
 	ClientInfo() string
@@ -41,7 +41,7 @@ type Engine interface {
 	Members() []nodeinfo.Member
 }
 
-// Family has the parts of the server that the handlers use.
+// Family holds the handlers' dependencies.
 type Family struct {
 	Engine     Engine
 	NodeID     uint64
@@ -56,7 +56,7 @@ type Family struct {
 	Log        *zap.Logger
 }
 
-// Register adds the commands of the family.
+// Register registers the family's commands.
 func Register[C Client](handlers *commands.Handlers[C], f *Family) {
 	r := commands.Narrow(handlers, func(c C) Client { return c })
 	r.Add("REPLCONF", replConf, commands.Plain)

@@ -39,7 +39,7 @@ const (
 	syncMarkBytes = 20
 )
 
-// Options is what REPLCONF has said about the next SYNC or PSYNC.
+// Options holds the REPLCONF options for the next SYNC or PSYNC.
 type Options struct {
 	fileOnly      bool   // the client expects no stream of writes after the file
 	functionsOnly bool   // the file has functions but no keys

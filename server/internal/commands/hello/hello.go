@@ -20,7 +20,7 @@ import (
 	"redoubt/server/internal/syntax"
 )
 
-// Client is the caller as this family sees it.
+// Client is this family's view of the calling client.
 type Client interface {
 	commands.Client
 	Kind() faces.Kind
@@ -37,13 +37,13 @@ type Client interface {
 	LogIn(name []byte, claim Credentials) resp.Reply
 	HasOneDatabase() bool
 	Select(db int)
-	// ExpectSelect refuses writes until the next Select: see command.ExpectSelect.
+	// ExpectSelect rejects writes until the next Select: see command.ExpectSelect.
 	ExpectSelect()
 	// Reset gives the connection the state of a new one.
 	Reset()
 }
 
-// Family has the parts of the server that the handlers use.
+// Family holds the handlers' dependencies.
 type Family struct {
 	View     func() nodeinfo.View
 	Features *faces.Features
@@ -53,7 +53,7 @@ type Family struct {
 	Users    *access.Users
 }
 
-// Register adds the commands of the family.
+// Register registers the family's commands.
 func Register[C Client](handlers *commands.Handlers[C], f *Family) {
 	r := commands.Narrow(handlers, func(c C) Client { return c })
 	r.Add("HELLO", f.hello, commands.AlsoOnSentinel)
@@ -129,7 +129,7 @@ func ParseSelect(arg []byte, clustered bool) (int, resp.Reply) {
 // Credentials are a user name and a password that a client sends.
 type Credentials struct{ User, Password []byte }
 
-// Greeting has the arguments of HELLO.
+// Greeting holds the arguments of HELLO.
 type Greeting struct {
 	proto int64
 	Claim Credentials // AUTH; the user is nil if it was not given

@@ -22,7 +22,7 @@ type Engine interface {
 	TimeOfDay() time.Time
 }
 
-// Family has the parts of the server that the handlers use.
+// Family holds the handlers' dependencies.
 type Family struct {
 	Engine   Engine
 	Features *faces.Features
@@ -31,7 +31,7 @@ type Family struct {
 	Log      *zap.Logger
 }
 
-// Register adds the commands of the family.
+// Register registers the family's commands.
 func Register[C commands.Client](handlers *commands.Handlers[C], f *Family) {
 	r := commands.Narrow(handlers, func(c C) commands.Client { return c })
 	r.Add("TIME", f.serverTime, commands.Plain)

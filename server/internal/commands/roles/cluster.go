@@ -41,7 +41,7 @@ func registerCluster[C Client](r commands.Registrar[C, Client], f *Family, help 
 	r.Add("READWRITE", setReadOnly(false), commands.Plain)
 }
 
-// inCluster wraps the handler of a command that is refused unless cluster-face is on. Redis refuses even CLUSTER HELP.
+// inCluster wraps the handler of a command that is rejected unless cluster-face is on. Redis rejects even CLUSTER HELP.
 func inCluster(run commands.Handler[Client]) commands.Handler[Client] {
 	return func(c Client, args [][]byte) resp.Reply {
 		if !c.SpeaksCluster() {
@@ -51,7 +51,7 @@ func inCluster(run commands.Handler[Client]) commands.Handler[Client] {
 	}
 }
 
-// withSlots is inCluster for a command that the plain clients of a sharded cluster have, too.
+// withSlots is like inCluster, but also admits the standalone clients of a sharded cluster.
 func (f *Family) withSlots(run commands.Handler[Client]) commands.Handler[Client] {
 	return func(c Client, args [][]byte) resp.Reply {
 		if !c.SpeaksCluster() && f.Shards.View() == nil {

@@ -46,7 +46,7 @@ var (
 )
 
 // IsForcedCutOver reports whether a call is REPLICAOF NO ONE FORCE. The table of commands does not know the fourth
-// word, so that every other call of that length is refused as Redis refuses it, and at the same stage.
+// word, so that every other call of that length is rejected as Redis rejects it, and at the same stage.
 func IsForcedCutOver(args [][]byte) bool {
 	return len(args) == 4 && syntax.Is(args[3], "FORCE") && syntax.Is(args[1], "NO") && syntax.Is(args[2], "ONE") &&
 		(syntax.Is(args[0], "REPLICAOF") || syntax.Is(args[0], "SLAVEOF"))
@@ -71,7 +71,7 @@ func (f *Family) replicaOf(c Client, args [][]byte) resp.Reply {
 	}
 	switch {
 	case c.Relayed().IsClient():
-		return c.AskOwnNode(args[:3]) // FORCE concerns only following, and an older build refuses it
+		return c.AskOwnNode(args[:3]) // FORCE concerns only following, and an older build rejects it
 	case f.Modes.Cluster.Load():
 		return errReplicaOfCluster
 	case noOne:
@@ -223,7 +223,7 @@ func (f *Family) beginFollowing(c Client, host string, port int64) resp.Reply {
 	if isSentinel(c) && !f.Source.Active() {
 		return refuseSentinel(c)
 	}
-	if f.Shards.View() != nil { // the log refuses it too, but only after the server has been contacted
+	if f.Shards.View() != nil { // the log rejects it too, but only after the server has been contacted
 		return following.ErrSharded
 	}
 	if err := f.Source.Follower.Check(c.Context(), addr); err != nil {
@@ -264,7 +264,7 @@ func isSentinel(c Client) bool {
 	return c.HasQueuedCalls() || strings.HasPrefix(name, "sentinel-") && strings.HasSuffix(name, "-cmd")
 }
 
-// refuseSentinel refuses the REPLICAOF of a Sentinel. It also disables the CLIENT KILL that comes with it, which would
+// refuseSentinel rejects the REPLICAOF of a Sentinel. It also disables the CLIENT KILL that comes with it, which would
 // disconnect the clients every few seconds.
 func refuseSentinel(c Client) resp.Reply {
 	c.MarkForeignSentinel()

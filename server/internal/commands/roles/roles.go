@@ -20,12 +20,12 @@ import (
 	"redoubt/server/internal/remote/topology"
 )
 
-// Client is the caller as this family sees it.
+// Client is this family's view of the calling client.
 type Client interface {
 	commands.Client
 	Kind() faces.Kind
 	Profile() *clientlist.Profile
-	// ReadsLocally reports whether reads may be answered from the state of this node as it is.
+	// ReadsLocally reports whether reads may be answered from this node's state as it is.
 	ReadsLocally() bool
 	SetReadOnly(on bool)
 	// HasQueuedCalls reports whether the client has a transaction with calls.
@@ -42,7 +42,7 @@ type Engine interface {
 	Status() nodeinfo.Status
 }
 
-// Family has the parts of the server that the handlers use.
+// Family holds the handlers' dependencies.
 type Family struct {
 	Network network.Network
 	Engine  Engine
@@ -59,7 +59,7 @@ type Family struct {
 	scan *admin.SharedCensus
 }
 
-// Register adds the commands of the family.
+// Register registers the family's commands.
 func Register[C Client](handlers *commands.Handlers[C], f *Family) {
 	r := commands.Narrow(handlers, func(c C) Client { return c })
 	f.scan = admin.NewSharedCensus()

@@ -19,7 +19,7 @@ var (
 	errFilterTwice = resp.NewError("ERR Multiple filters of the same type are disallowed.")
 )
 
-// statsFilter has the arguments of CLUSTER SLOT-STATS.
+// statsFilter holds the arguments of CLUSTER SLOT-STATS.
 type statsFilter struct {
 	slots     slots.Range
 	metric    func(shard.SlotSize) int64 // nil: in the order of the slots
@@ -140,13 +140,13 @@ func countHere(c Client, r slots.Range) (scan *shard.Census, err error) {
 	return scan, err
 }
 
-// seesSlots reports whether a plain client has selected the database whose keys are in slots.
+// seesSlots reports whether a standalone client has selected the database whose keys are in slots.
 func (f *Family) seesSlots(c Client) bool {
 	v := f.Shards.View()
 	return v != nil && c.DB() == v.Map.Placement.Database()
 }
 
-// countAtOwner is CLUSTER COUNTKEYSINSLOT for a plain client.
+// countAtOwner is CLUSTER COUNTKEYSINSLOT for a standalone client.
 func (f *Family) countAtOwner(c Client, slot uint16) resp.Reply {
 	if !f.seesSlots(c) {
 		return resp.NewInt(0)
@@ -158,7 +158,7 @@ func (f *Family) countAtOwner(c Client, slot uint16) resp.Reply {
 	return resp.NewInt(scan.Sizes[slot].Keys)
 }
 
-// keysAtOwner is CLUSTER GETKEYSINSLOT for a plain client.
+// keysAtOwner is CLUSTER GETKEYSINSLOT for a standalone client.
 func (f *Family) keysAtOwner(c Client, slot uint16, count int64) resp.Reply {
 	if !f.seesSlots(c) {
 		return resp.ArrayOf()

@@ -19,23 +19,23 @@ import (
 	"redoubt/server/internal/syntax"
 )
 
-// Client is the caller as this family sees it.
+// Client is this family's view of the calling client.
 type Client interface {
 	commands.Client
-	// ReadsLocally reports whether reads may be answered from the state of this node as it is.
+	// ReadsLocally reports whether reads may be answered from this node's state as it is.
 	ReadsLocally() bool
-	// SetDebugging says whether the scripts of the client are refused with ErrNotDebugged.
+	// SetDebugging says whether the scripts of the client are rejected with ErrNotDebugged.
 	SetDebugging(on bool)
 }
 
-// Family has the parts of the server that the handlers use.
+// Family holds the handlers' dependencies.
 type Family struct {
 	Peers         commands.Peers
 	Table         *command.Table
 	CountPrograms func(local bool) (fsm.Programs, error)
 }
 
-// Register adds the commands of the family.
+// Register registers the family's commands.
 func Register[C Client](handlers *commands.Handlers[C], f *Family) {
 	r := commands.Narrow(handlers, func(c C) Client { return c })
 	r.Add("SCRIPT DEBUG", scriptDebug, commands.Plain)
@@ -93,13 +93,13 @@ func (f *Family) kill(c Client, args [][]byte) resp.Reply {
 
 var (
 	errNoDebugger = resp.NewError("ERR there is no debugger of scripts")
-	// ErrNotDebugged refuses the scripts of a client that has asked for the debugger.
+	// ErrNotDebugged rejects the scripts of a client that has asked for the debugger.
 	ErrNotDebugged = resp.NewError("ERR the script was not run, since SCRIPT DEBUG asked for a debugger, which " +
 		"there is not: SCRIPT DEBUG NO, and scripts run without it")
 )
 
 // scriptDebug implements SCRIPT DEBUG. Redoubt has no debugger, so only NO is accepted. redis-cli ignores the error
-// and promises its user that all changes will be rolled back, so the scripts of such a client are refused.
+// and promises its user that all changes will be rolled back, so the scripts of such a client are rejected.
 func scriptDebug(c Client, args [][]byte) resp.Reply {
 	switch {
 	case syntax.Is(args[2], "NO"):

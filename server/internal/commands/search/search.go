@@ -17,12 +17,12 @@ type Client interface {
 	Describe(req *fsm.Request)
 }
 
-// Family has the parts of the server that the handlers use.
+// Family holds the handlers' dependencies.
 type Family struct {
 	Cursors *cursors.Table
 }
 
-// Register adds the commands of the family.
+// Register registers the family's commands.
 func Register[C Client](handlers *commands.Handlers[C], f *Family) {
 	r := commands.Narrow(handlers, func(c C) Client { return c })
 	r.Add("FT.CURSOR READ", f.readCursor, commands.Slow|commands.Routed)

@@ -18,12 +18,12 @@ import (
 	"redoubt/server/internal/syntax"
 )
 
-// Family has the parts of the server that the handlers use.
+// Family holds the handlers' dependencies.
 type Family struct {
 	Operator admin.Operator
 }
 
-// Register adds the commands of the family.
+// Register registers the family's commands.
 func Register[C commands.Client](handlers *commands.Handlers[C], f *Family) {
 	r := commands.Narrow(handlers, func(c C) commands.Client { return c })
 	r.Add("SHARD LIST", f.list, commands.Slow|commands.Diagnoses)

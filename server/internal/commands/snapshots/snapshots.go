@@ -21,7 +21,7 @@ type Engine interface {
 	Status() nodeinfo.Status
 }
 
-// Family has the parts of the server that the handlers use.
+// Family holds the handlers' dependencies.
 type Family struct {
 	Ctx     context.Context // done when the server closes
 	Engine  Engine
@@ -31,7 +31,7 @@ type Family struct {
 	running atomic.Bool
 }
 
-// Register adds the commands of the family.
+// Register registers the family's commands.
 func Register[C commands.Client](handlers *commands.Handlers[C], f *Family) {
 	r := commands.Narrow(handlers, func(c C) commands.Client { return c })
 	r.Add("SAVE", f.save, commands.AboutNode|commands.Slow)

@@ -20,14 +20,14 @@ import (
 	"redoubt/server/internal/syntax"
 )
 
-// Client is the caller as this family sees it.
+// Client is this family's view of the calling client.
 type Client interface {
 	commands.Client
 	// ChangeEverywhere executes a call that changes users or common settings, at all shards.
 	ChangeEverywhere(call fsm.Call) resp.Reply
 }
 
-// Family has the parts of the server that the handlers use.
+// Family holds the handlers' dependencies.
 type Family struct {
 	Users *access.Users
 	Table *command.Table
@@ -37,7 +37,7 @@ type Family struct {
 	Version func() uint32
 }
 
-// Register adds the commands of the family.
+// Register registers the family's commands.
 func Register[C Client](handlers *commands.Handlers[C], f *Family) {
 	r := commands.Narrow(handlers, func(c C) Client { return c })
 	r.Mark("ACL", commands.AlsoOnSentinel)

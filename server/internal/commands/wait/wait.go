@@ -14,14 +14,14 @@ import (
 	"redoubt/server/internal/syntax"
 )
 
-// Client is the caller as this family sees it.
+// Client is this family's view of the calling client.
 type Client interface {
 	commands.Client
 	// BeginInterruptibleWait is BeginWait for a wait that CLIENT UNBLOCK can end by calling unblock.
 	BeginInterruptibleWait(unblock func(reply resp.Reply) bool) (end func())
 }
 
-// Family has the parts of the server that the handlers use.
+// Family holds the handlers' dependencies.
 type Family struct {
 	// WaitReplicas waits until n other nodes have all acknowledged writes on disk, and returns how many have them.
 	WaitReplicas func(ctx context.Context, n int) (int, error)
@@ -29,7 +29,7 @@ type Family struct {
 	Synced func() func() bool
 }
 
-// Register adds the commands of the family.
+// Register registers the family's commands.
 func Register[C Client](handlers *commands.Handlers[C], f *Family) {
 	r := commands.Narrow(handlers, func(c C) Client { return c })
 	r.Add("WAIT", f.wait, commands.Slow|commands.Routed)

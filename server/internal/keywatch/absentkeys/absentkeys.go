@@ -10,7 +10,7 @@ import (
 	"redoubt/fsm"
 )
 
-// Table has the absent keys that clients of this node watch.
+// Table holds the absent keys that clients of this node watch.
 type Table struct {
 	count atomic.Int64 // keys of all watches; read while entries are applied
 
@@ -18,8 +18,8 @@ type Table struct {
 	watches [fsm.Databases]map[string]map[*Watch]bool // by key
 }
 
-// Watch has the absent keys of one transaction, and whether each has been created since. The zero Watch has
-// none. The lock of the Table guards it, but its own session may check whether it is empty.
+// Watch records which of a transaction's absent keys have been created. The zero value is empty. Table.mu guards it,
+// except that the owning session may call IsEmpty.
 type Watch struct {
 	made map[key]bool
 	keys int // the length of made, for use without the lock
@@ -36,7 +36,7 @@ func (t *Table) Count() int64 { return t.count.Load() }
 // IsEmpty reports whether the watch has no keys.
 func (w *Watch) IsEmpty() bool { return w.keys == 0 }
 
-// Add puts keys on a watch. It has to be called before the client checks whether they exist.
+// Add puts keys on a watch. It must be called before the client checks whether they exist.
 func (t *Table) Add(w *Watch, db int, names [][]byte) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -123,8 +123,9 @@ func (t *Table) Made(w *Watch) bool {
 	return false
 }
 
-// Applied is called with what entries of the log have changed. Mere deletions do not matter: the key may have
-// expired before it was watched. A key whose slot has left may be made at another shard, before the slot returns.
+// Applied marks the watched keys that applied entries created. It ignores plain deletions, since the key may have
+// expired before it was watched. A key whose slot moves away counts as created, because another shard could create it
+// before the slot returns.
 func (t *Table) Applied(e *fsm.Effects) {
 	if t.count.Load() == 0 {
 		return
@@ -148,7 +149,7 @@ func (t *Table) Applied(e *fsm.Effects) {
 	}
 }
 
-// Skipped is called when entries were not reported: any key may have been made.
+// Skipped marks all keys as created, after entries were applied without being reported.
 func (t *Table) Skipped() {
 	t.mu.Lock()
 	defer t.mu.Unlock()

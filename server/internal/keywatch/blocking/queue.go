@@ -249,7 +249,7 @@ func (q *Queues) Keys() (all, deletions int) {
 	return all, deletions
 }
 
-// Enter puts a client of this node into the queues of its keys. It has to be called before the first attempt. r is
+// Enter puts a client of this node into the queues of its keys. It must be called before the first attempt. r is
 // nil unless the client is proxied.
 func (q *Queues) Enter(c Client, r Router, p *connection.Parking, db int, what command.Waiting) *Waiter {
 	w := &Waiter{queues: q, client: c, router: r, parking: p, what: what}
@@ -549,7 +549,7 @@ func (q *Queues) countTarget(w *Waiter, n int) {
 	}
 }
 
-// readLocally executes reads on the state of this node, which may be outdated.
+// readLocally executes reads on this node's state, which may be outdated.
 func (q *Queues) readLocally(calls ...fsm.Call) ([]resp.Reply, error) {
 	return q.node.Execute(&fsm.Request{
 		Calls:   calls,

@@ -101,7 +101,7 @@ func (c *content) has(w *Waiter, remaining int64) bool {
 	return c.kind == w.what.Kind && remaining >= max(w.what.Needs, 1)
 }
 
-// peek reads the contents of the keys of the queues from the state of this node, which includes all changes
+// peek reads the contents of the keys of the queues from this node's state, which includes all changes
 // reported to Applied. The result is a hint: another client may take an element first, and only the attempt in the
 // log decides. groups has the consumer groups to look at for each queue.
 func (q *Queues) peek(queues []*queue, groups [][]string) ([]content, error) {
@@ -312,7 +312,7 @@ func (q *Queues) attemptBatch(batch []*Waiter) error {
 			q.scheduleAll(w)
 		}
 		switch {
-		case w.state == done: // its client has gone meanwhile
+		case w.state == done: // its client has disconnected meanwhile
 			replies[i].Drop()
 		case !replies[i].IsNull():
 			q.finish(w, replies[i])

@@ -38,7 +38,7 @@ type Waiter struct {
 	claimable  bool        // a pending stream entry may have become claimable: see nextClaim
 	claimAt    time.Time   // when the next pending entry becomes claimable, if that is known
 	expired    bool        // the wait has ended during an attempt; reply is used if that attempt finds nothing
-	over       atomic.Bool // the client has gone, or is expired: its call must not be logged any more
+	over       atomic.Bool // the client has disconnected, or is expired: its call must not be logged any more
 	reply      resp.Reply  // the final reply, once state is done
 	refused    bool        // the reply says that the client may not make the call any more
 
@@ -133,7 +133,7 @@ func (w *Waiter) beginWaiting() {
 	}
 }
 
-// firstAttempt executes the call in the goroutine of the session.
+// firstAttempt executes the call in the session's goroutine.
 func (w *Waiter) firstAttempt(call fsm.Call, permitted bool) (reply resp.Reply, waits bool) {
 	if w.routerID != 0 && !call.Read && !permitted && !w.router.Offer() {
 		return w.leaveWith(resp.Reply{}), false

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// arbiter grants turns in the order of their requests. A turn begins when it is the first in the queues of all its
-// keys. Only the leader's arbiter gets requests, and that of a former leader runs empty by itself.
+// arbiter grants turns in request order. A turn begins when it reaches the head of all its keys' queues. Only the
+// leader's arbiter receives requests; a former leader's drains through timeouts.
 type arbiter struct {
 	grant func(ticket) // called with mu held
 

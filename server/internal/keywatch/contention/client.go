@@ -73,7 +73,7 @@ func (c *Client) Executed(written iter.Seq[Key], lost bool) {
 	}
 }
 
-// Unwatch ends the turn of the client, if it has one.
+// Unwatch ends the client's turn, if it has one.
 func (c *Client) Unwatch() {
 	if c.ticket != 0 {
 		c.table.send(message{kind: released, ticket: c.ticket, watched: c.watched, written: c.written})

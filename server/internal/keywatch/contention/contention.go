@@ -48,7 +48,8 @@ type conflict struct {
 	idleTurns int
 }
 
-// Table has the contended keys that a node knows, and its clients that wait for a turn. It is safe for concurrent use.
+// Table holds the contended keys that a node knows, and its clients that wait for a turn. It is safe for concurrent
+// use.
 type Table struct {
 	broadcast func(message []byte)
 	isLeader  func() bool
@@ -77,7 +78,7 @@ func New(broadcast func(message []byte), isLeader func() bool) *Table {
 	return t
 }
 
-// Heard takes a message of another node. It ignores a message that it cannot read.
+// Heard processes another node's broadcast, unless it cannot be decoded.
 func (t *Table) Heard(data []byte) {
 	if m, ok := decode(data); ok {
 		t.handle(m)

@@ -14,7 +14,7 @@ const (
 	released   kind = 4 // the turn has ended, with these keys written
 )
 
-// message is what nodes tell each other. Its bytes are the kind, the number of watched keys, the ticket, the watched
+// message is a broadcast about turns. It is encoded as the kind, the number of watched keys, the ticket, the watched
 // keys and the written keys.
 type message struct {
 	kind    kind

@@ -76,8 +76,8 @@ func (t *Table) send(tr *Tracker, inv *invalidation) {
 	}
 }
 
-// receiver returns the client that the messages of another one are redirected to. If it has gone, it tells
-// the other one.
+// receiver returns a tracker's REDIRECT target. If the target has disconnected, it notifies the tracker and returns
+// nil.
 func (t *Table) receiver(tr *Tracker) Client {
 	if to := t.find(tr.mode.Redirect); to != nil && !to.Closing() {
 		return to

@@ -34,7 +34,7 @@ const (
 	lagInterval = 20 * time.Millisecond
 )
 
-// Table has what the clients of one node track.
+// Table records the keys and prefixes tracked by a node's clients.
 type Table struct {
 	find      func(id int64) Client
 	staleness func() time.Duration // age of this node's state; negative if unknown
@@ -49,7 +49,7 @@ type Table struct {
 	items    int // holders of all keys
 	prefixes map[string]map[*Tracker]bool
 	sorted   []string // the prefixes in their order
-	stale    bool     // the state of this node may be older than maxLag
+	stale    bool     // this node's state may be older than maxLag
 	// notified collects the receivers of invalidations during expedite, and is nil otherwise.
 	notified map[Client]bool
 }
@@ -69,7 +69,7 @@ func New(maxLag time.Duration, staleness func() time.Duration, find func(id int6
 	return t
 }
 
-// Clients returns how many clients track.
+// Clients returns the number of clients with tracking enabled.
 func (t *Table) Clients() int64 { return t.count.Load() }
 
 // KeysMax returns the maximum number of keys in the table; 0 is no limit.
@@ -83,7 +83,7 @@ func (t *Table) SetKeysMax(n int64) {
 	t.limitKeys()
 }
 
-// MaxLag returns how old the state of this node may be while clients cache it; 0 is no limit.
+// MaxLag returns how old this node's state may be while clients cache it; 0 is no limit.
 func (t *Table) MaxLag() time.Duration { return time.Duration(t.maxLag.Load()) }
 
 // SetMaxLag changes MaxLag.
@@ -156,7 +156,7 @@ func (t *Table) clear() {
 	t.items = 0
 }
 
-// Counts returns the numbers of INFO.
+// Counts returns the table's statistics for INFO.
 func (t *Table) Counts() (keys, items, prefixes int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -198,8 +198,8 @@ func (t *Table) Begin(tr *Tracker, keys [][]byte) {
 	t.limitKeys()
 }
 
-// ReadInside registers a key that a script or a command of the program is about to read, during a call. late:
-// the state that it reads may be older than changes which were announced already.
+// ReadInside registers a key that a script or an application's command is about to read. If late is set, the read may
+// predate changes that were already announced, so the key is invalidated right after the reply.
 func (t *Table) ReadInside(tr *Tracker, key []byte, late bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -306,15 +306,15 @@ func (t *Table) Forward(id int64, from uint32, keys []string) {
 	})
 }
 
-// Applied announces what entries of the log have changed.
+// Applied sends the invalidations for applied entries.
 func (t *Table) Applied(e *fsm.Effects) {
 	if t.count.Load() > 0 {
 		t.expedite(func() { t.announce(e) })
 	}
 }
 
-// expedite calls queue with the lock held, and writes the invalidations that it has queued. A program that writes on
-// one connection and caches on another must have the invalidation when it gets the reply.
+// expedite calls queue with the lock held, and then flushes the invalidations that it queued. An application that
+// writes on one connection and caches on another must see the invalidation no later than the write's reply.
 func (t *Table) expedite(queue func()) {
 	receivers := map[Client]bool{}
 	t.mu.Lock()
@@ -349,9 +349,8 @@ func (t *Table) Skipped() {
 	t.invalidateAll(0)
 }
 
-// invalidate tells all clients that may have a key, and forgets them. A client that does not want to hear of
-// its own changes stays registered. Redis forgets it, too, and then does not tell it of the next change by
-// another client.
+// invalidate notifies and unregisters the clients that may have cached a key. A NOLOOP client that made the change
+// stays registered. Redis unregisters it too, so that it misses the next change by another client.
 func (t *Table) invalidate(key []byte, by uint64) {
 	h := t.keys[string(key)]
 	if h == nil {
@@ -409,9 +408,9 @@ func (t *Table) invalidateAll(by uint64) {
 	t.clear()
 }
 
-// invalidateSlots invalidates the keys of slots that have left, since this node will not hear of their changes. The
-// keys that a client has under its prefixes are not known, so that client has to empty its cache.
-// Keys are tracked without their database, so each is taken for one of the spread database.
+// invalidateSlots invalidates the keys of slots that moved away, since this node will no longer see their changes. A
+// BCAST client's cached keys are unknown, so it must flush its whole cache. The table does not record databases, so it
+// assumes that every key belongs to the spread database.
 func (t *Table) invalidateSlots(left *slots.Set, d slots.Departure) {
 	db := d.Placement.Database()
 	overlaps := func(prefix string) bool { return d.Home || d.Placement.Overlaps(db, []byte(prefix)) }
@@ -487,7 +486,7 @@ func (t *Table) sendPrefix(tr *Tracker, keys []changedKey, everything *invalidat
 	}
 }
 
-// isStale reports whether the state of this node may be older than maxLag.
+// isStale reports whether this node's state may be older than maxLag.
 func (t *Table) isStale() bool {
 	limit, age := t.MaxLag(), t.staleness()
 	return limit > 0 && (age < 0 || age > limit)

@@ -8,7 +8,7 @@ import (
 
 // Client is the connection of a client.
 type Client interface {
-	// Protocol is the version of RESP that the client speaks, 2 or 3.
+	// Protocol is the RESP version that the client speaks, 2 or 3.
 	Protocol() int
 	// Subscribed reports whether the client has subscriptions to channels.
 	Subscribed() bool
@@ -20,7 +20,7 @@ type Client interface {
 	Expedite()
 }
 
-// Mode has the options of CLIENT TRACKING.
+// Mode holds the options of CLIENT TRACKING.
 type Mode struct {
 	Broadcast, OptIn, OptOut, NoLoop bool
 
@@ -31,8 +31,8 @@ type Mode struct {
 	Proxied bool
 }
 
-// Tracker is a client that tracks, or has done so. The goroutine of its session changes it, under the lock of
-// the table where other goroutines read it, and reads what nothing else changes without that lock.
+// Tracker is a client's tracking state. The session's goroutine holds Table.mu to modify the fields that other
+// goroutines read, but may read the fields that only it modifies without the lock.
 type Tracker struct {
 	client Client
 	id     int64
@@ -48,11 +48,10 @@ type Tracker struct {
 	uncertain bool            // a write may be applied after its answer, so the client may not know of its own changes
 
 	pending bool // there are replies that have yet to be sent
-	// reads are the keys that those replies are about. True: the client may have had the key in its cache
-	// before.
+	// reads holds the keys that the pending replies read. The value is true if the key may already have been cached.
 	reads map[string]bool
 	held  []*invalidation // to be sent after the replies
-	// flushedBy has the shards that have invalidated all keys since the client last emptied its cache, unless it has
+	// flushedBy holds the shards that have invalidated all keys since the client last emptied its cache, unless it has
 	// made a call since.
 	flushedBy []uint32
 }

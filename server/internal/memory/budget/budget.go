@@ -28,7 +28,7 @@ const (
 	refusalLogLines    = 10
 )
 
-// Resources has the limits that all connections share, among them the budget of memory and file descriptors, and
+// Resources holds the limits that all connections share, among them the budget of memory and file descriptors, and
 // charges new connections to that budget. A connection itself charges what it receives and queues, and
 // quota.Account charges what the engine uses for it.
 type Resources struct {
@@ -38,7 +38,7 @@ type Resources struct {
 	log    *zap.Logger // rate-limited
 }
 
-// Config has the fields of server.Config with the same names.
+// Config holds the fields of server.Config with the same names.
 type Config struct {
 	MaxMemoryClients int64
 	MaxMemoryReplies int64
@@ -49,7 +49,7 @@ type Config struct {
 	FreeBytes func(dir string) (uint64, error) // see osenv.Env
 }
 
-// New returns resources of which nothing is taken.
+// New returns unused resources.
 func New(cfg Config, stats *stats.Server, log *zap.Logger) *Resources {
 	r := &Resources{stats: stats, log: log.WithOptions(zap.WrapCore(func(core zapcore.Core) zapcore.Core {
 		return zapcore.NewSamplerWithOptions(core, refusalLogInterval, refusalLogLines, 0)

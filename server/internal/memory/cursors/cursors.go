@@ -33,7 +33,7 @@ var (
 	errID = resp.NewError("Bad cursor ID")
 )
 
-// Table has the cursors of a node. It is safe for concurrent use.
+// Table holds the cursors of a node. It is safe for concurrent use.
 type Table struct {
 	// Cursors are charged like idle connections. As replies they would make other clients wait for memory that may not
 	// be released for minutes.
@@ -60,7 +60,7 @@ type cursor struct {
 	id    int64
 	bytes int64 // that are charged
 	idle  time.Duration
-	// timer is nil while a page is made. The goroutine that makes it owns rows, and does not hold the lock.
+	// timer is nil while a page is being built. The goroutine that builds it owns rows, without holding the lock.
 	timer *time.Timer
 }
 
@@ -90,8 +90,8 @@ func (t *Table) open(user string, rows *search.Cursor) resp.Reply {
 	return t.page(c, errLimit)
 }
 
-// add gives a cursor its id, unless there are too many. The id is random, so that a client that comes from another node
-// does not continue someone else's cursor. It fits into the numbers of JavaScript.
+// add registers a cursor, unless there are too many. IDs are random, so that a client arriving from another node does
+// not resume someone else's cursor. They fit JavaScript's safe integers.
 func (t *Table) add(c *cursor) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()

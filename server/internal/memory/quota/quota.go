@@ -24,7 +24,7 @@ const (
 	pipelineReplyBytes = 1 << 20
 )
 
-// Charge is what a request is charged while the engine has it.
+// Charge records the memory charged to a request in flight.
 type Charge struct {
 	copies        int64
 	writes, whole bool
@@ -94,12 +94,12 @@ func Shortfall(err error) int64 {
 	return int64(bytes)
 }
 
-// Account is the memory that one client has reserved for replies. Init has to be called first.
+// Account is the memory that one client has reserved for replies. Init must be called first.
 type Account struct {
 	share    *connection.Share
 	reserved atomic.Int64 // after nodeinfo.ErrUncertain the engine may still add to it
 	expected atomic.Int64 // the size of the replies to the reads in the last request with writes: see ExpectsReplies
-	// The variants of fsm.Request.Room. They are created once, to spare each request an allocation.
+	// The variants of fsm.Request.Room, created once to avoid an allocation per request.
 	forPipeline, forTransaction, forWrites func(before, after int64) bool
 }
 
@@ -162,7 +162,7 @@ func (r *Account) cover(bytes int64, take func(n int64) bool) bool {
 }
 
 // check returns a shortfall if the engine has answered no call of a pipeline, or not all calls of a read-only
-// transaction. It refuses a transaction whose replies exceed the limit of one client.
+// transaction. It rejects a transaction whose replies exceed the limit of one client.
 func (r *Account) check(req *fsm.Request, writes, whole bool) error {
 	answered, missing := AnsweredCalls(req)
 	switch {

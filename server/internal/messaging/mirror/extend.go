@@ -74,7 +74,7 @@ func (m *Mirror) addGroup(id shard.ID) error {
 		if !g.toleratesGap() {
 			return err
 		}
-		g.watermark = 0 // the gap reaches back to the founding of the shard
+		g.watermark = 0 // the gap reaches back to the shard's bootstrap
 	}
 	m.groups = append(m.groups, g)
 	go m.supervise(g)

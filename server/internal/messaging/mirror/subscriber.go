@@ -20,7 +20,7 @@ type subscriber struct {
 	ending     [][]byte // the call of an Unsubscribe in progress, or nil
 }
 
-// subscribeAll returns the calls for a new proxy. The caller has the lock.
+// subscribeAll returns the calls for a new proxy. The caller must hold the lock.
 func (s *subscriber) subscribeAll() (calls [][][]byte) {
 	var all pubsub.Names
 	for key := range s.subscribed {
@@ -37,7 +37,7 @@ func (s *subscriber) subscribeAll() (calls [][][]byte) {
 	return calls
 }
 
-// push gives a message to the client. The caller has the lock.
+// push gives a message to the client. The caller must hold the lock.
 func (s *subscriber) push(msg message) {
 	if s.ctx.Err() != nil || s.events == nil && IsKeyspaceEvent(msg.channel) {
 		return

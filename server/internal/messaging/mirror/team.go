@@ -266,7 +266,8 @@ func (g *proxyGroup) ask(p *proxy, calls ...[][]byte) int {
 	return p.send(append(slices.Clip(calls), newCall(relay.ControlCommand, [][]byte{[]byte(verb)}))...)
 }
 
-// askPrimary makes a call of relay.ControlCommand, and returns the primary that has answered it, or nil if the group is lost.
+// askPrimary makes a call of relay.ControlCommand, and returns the primary that has answered it, or nil if the group is
+// lost.
 func (g *proxyGroup) askPrimary(args ...[]byte) *proxy {
 	g.subscriber.mu.Lock()
 	defer g.subscriber.mu.Unlock()

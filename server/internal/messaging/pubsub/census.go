@@ -115,7 +115,7 @@ func (r *Remote) awaitHolds() {
 	}
 }
 
-// acknowledge sends the answer to a report when the present holds have ended. The caller has the lock.
+// acknowledge sends the answer to a report when the present holds have ended. The caller must hold the lock.
 func (r *Remote) acknowledge(answer *message) {
 	delayed := r.holds.delay(func() {
 		r.mu.Lock()

@@ -29,7 +29,7 @@ const (
 
 // Client receives messages.
 type Client interface {
-	// Protocol is the version of RESP that the client speaks, 2 or 3.
+	// Protocol is the RESP version that the client speaks, 2 or 3.
 	Protocol() int
 	// Push queues a copy of an encoded message. It must not wait.
 	Push(message []byte)

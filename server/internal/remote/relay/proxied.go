@@ -18,7 +18,7 @@ import (
 // ControlCommand begins the calls with which a node controls a proxied session.
 const ControlCommand = router.Command
 
-// greetingMax bounds the line with which a shard accepts or refuses a session.
+// greetingMax bounds the line with which a shard accepts or rejects a session.
 const greetingMax = 1 << 10
 
 // Proxied describes a client of another shard. Its origin has already authenticated it, so no password is sent. The
@@ -74,7 +74,7 @@ func SendTrusted(ctx context.Context, shards Shards, to shard.ID, client Client,
 	return conn, err
 }
 
-// greet asks for the ID of the session. A server that refuses the connection sends an error instead, which must not be
+// greet asks for the ID of the session. A server that rejects the connection sends an error instead, which must not be
 // mistaken for the reply to the client's first call.
 func greet(conn net.Conn) (id int64, err error) {
 	// The server sends nothing after this reply, so discarding the buffered reader loses no data.

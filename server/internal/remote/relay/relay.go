@@ -32,22 +32,22 @@ type Engine interface {
 type Client struct {
 	Network, Addr, LocalAddr string
 	TLS                      bool // the client has connected with TLS
-	Sentinel                 bool // the client has connected to a port for clients of Redis Sentinel
+	Sentinel                 bool // the client has connected to a port for Sentinel clients
 	// CertificateNames are the user names in the client's certificate, which the relaying node has verified.
 	CertificateNames []string `json:",omitempty"`
-	// Foreign is set if the client must be refused, as by protected mode, while the default user has no password.
+	// Foreign is set if the client must be rejected, as by protected mode, while the default user has no password.
 	Foreign bool
 	// Locked is set if the relaying node demands a login even where the cluster does not.
 	Locked bool
 	// Call is set if the connection carries a single call, which the sending node has already authorized.
-	// Proto is the version of RESP for the reply, and DB the selected database.
+	// Proto is the RESP version for the reply, and DB the selected database.
 	Call  bool
 	Proto int32
 	DB    int32 `json:",omitempty"`
 	// Ended is set on a notice from the serving node that it has closed the connection of this client. The
 	// relaying node needs the notice because it may be blocked writing to the client.
 	Ended bool
-	// Plain is set if the client must not be treated as a client of Redis Cluster, whatever the serving node's setting
+	// Plain is set if the client must not be treated as a Cluster client, whatever the serving node's setting
 	// is.
 	Plain bool `json:",omitempty"`
 	// Ticket identifies the client on its origin. It is 0 if the origin does not support handback, in which case it
@@ -59,7 +59,7 @@ type Client struct {
 	Returns bool `json:",omitempty"`
 	// StandIn is set if the connection brings the subscriptions of the client with this Ticket: see Conn.SetStandIn.
 	StandIn bool `json:",omitempty"`
-	// Proxied is set if the client has connected to another shard. Proto is then the version of RESP that it speaks.
+	// Proxied is set if the client has connected to another shard. Proto is then the RESP version that it speaks.
 	Proxied *Proxied `json:"Guest,omitempty"`
 }
 
@@ -77,7 +77,7 @@ func (a remoteAddr) Network() string { return a.network }
 
 func (a remoteAddr) String() string { return a.text }
 
-// RemoteAddr returns the address of the client.
+// RemoteAddr returns the client's address.
 func (c *Conn) RemoteAddr() net.Addr { return remoteAddr{c.Network, c.Addr} }
 
 // LocalAddr returns the address that the client has connected to.
@@ -133,7 +133,7 @@ func Describe(conn net.Conn) Client {
 	}
 }
 
-// certificatePrefix makes a Client invalid JSON, so that a release without logins by certificate refuses it. That
+// certificatePrefix makes a Client invalid JSON, so that a release without logins by certificate rejects it. That
 // release would otherwise serve the client as the default user, who may have more rights.
 const certificatePrefix = "certificate:"
 

@@ -94,7 +94,7 @@ func (f *Feed) Parameters() []params.Parameter {
 // State returns the replication state as this node has applied it.
 func (f *Feed) State() replication.State { return f.Engine.Settings().Internal.Replication }
 
-// Append takes what the state machine has published. It does not block.
+// Append adds a segment from the state machine to the backlog, and wakes the links. It does not block.
 func (f *Feed) Append(s *replication.Segment) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -121,7 +121,7 @@ func (f *Feed) isTooSlow(l *Link) bool {
 	return exceeded && unsent > f.backlogSize.Load()+blockBytes // the backlog keeps that much anyway
 }
 
-// awaitDurable waits until no power failure can take back the present end of the backlog, and returns that end.
+// awaitDurable waits until a majority has synced the backlog's current end, and returns that offset.
 func (f *Feed) awaitDurable(ctx context.Context) (offset int64, _ error) {
 	f.mu.Lock()
 	end, index := f.backlog.end, f.backlog.index
@@ -139,8 +139,8 @@ func (f *Feed) awaitDurable(ctx context.Context) (offset int64, _ error) {
 	return end.Offset, context.Cause(ctx)
 }
 
-// Read returns a copy of up to about a megabyte after a position, for another node. It may be empty. It waits for the
-// bytes to be durable: if a majority has lost them in a power failure, the other node has others at these offsets.
+// Read returns up to about a megabyte of backlog after a position, for another node. It only returns durable bytes:
+// unsynced ones could be lost in a power failure, after which the same offsets would hold different data.
 func (f *Feed) Read(ctx context.Context, at replication.Position) []byte {
 	part, pending := f.readDurable(at)
 	if pending {
@@ -222,7 +222,7 @@ func (f *Feed) Finish(clients int) {
 	}
 }
 
-// NoteRefusal records why a replica was refused, and reports whether the reason is a new one.
+// NoteRefusal records why a replica was rejected, and reports whether the reason is a new one.
 func (f *Feed) NoteRefusal(why string) (isNew bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -23,8 +23,8 @@ const sendInterval = 2 * time.Millisecond
 
 var errKilled = errors.New("the connection was closed at this node")
 
-// Link is the connection to one replica. It uses the socket directly, since the stream is no reply. One goroutine calls
-// Resume or FullSync, then Stream, and finally Close.
+// Link is the connection to one replica. It writes to the socket directly, bypassing the reply buffer. A single
+// goroutine calls Resume or FullSync, then Stream, and finally Close.
 type Link struct {
 	feed     *Feed
 	conn     *connection.Conn
@@ -251,7 +251,7 @@ func (l *Link) noteEnd(offset int64) {
 	}
 }
 
-// describe needs Feed.mu.
+// describe returns the link's status. Feed.mu must be held.
 func (l *Link) describe() nodeinfo.Replica {
 	r := nodeinfo.Replica{Port: l.port, Offset: l.acked}
 	r.Host, _, _ = net.SplitHostPort(l.conn.RemoteAddr().String())

@@ -33,7 +33,7 @@ type Engine interface {
 	TimeOfDay() time.Time
 }
 
-// Config has what a Source is made of.
+// Config configures a Source.
 type Config struct {
 	Engine  Engine
 	NodeID  uint64
@@ -110,7 +110,7 @@ func (s *Source) login() follow.Login {
 	return login
 }
 
-// Status returns which server the cluster follows or has followed, and how far it has come.
+// Status returns the current or most recent source, and the replication progress.
 func (s *Source) Status() *following.Following {
 	return following.RecordOf(s.cfg.Engine.Settings().Following).AsOf(s.cfg.Engine.TimeOfDay().UnixMilli())
 }

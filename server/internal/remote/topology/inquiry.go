@@ -8,8 +8,8 @@ import (
 	"redoubt/server/internal/remote/relay"
 )
 
-// A node that has just started, or that has lost the leader, may not know who leads, while another one does. It asks
-// them all before it answers a client.
+// A node that has just started or lost contact may not know the leader even though its peers do. It asks them before
+// answering a client's topology query.
 
 // inquiryTimeout is how long a node waits for the answers of the others.
 const inquiryTimeout = 200 * time.Millisecond
@@ -21,7 +21,7 @@ type inquiry struct {
 	peers  []uint64
 }
 
-// leadership is who leads, as another node says.
+// leadership is another node's view of the leader.
 type leadership struct {
 	leader, term uint64 // leader is 0 if that node knows no leader either
 	addr         string // for clients

@@ -100,8 +100,8 @@ func (n Nodes) Others() Nodes {
 	return slices.DeleteFunc(slices.Clone(n), func(p Node) bool { return p.Self })
 }
 
-// Cluster is the topology at one moment, as one client sees it. Its methods that take args answer the command
-// with their name.
+// Cluster is a snapshot of the topology as one client sees it. Each method that takes args implements the command that
+// it is named after.
 type Cluster struct {
 	Nodes Nodes // of the node's own shard
 	View  nodeinfo.View

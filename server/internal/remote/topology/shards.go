@@ -19,7 +19,7 @@ type group struct {
 	own    bool
 }
 
-// layout is all that follows from one shard.View, for clients with or without TLS. It is immutable.
+// layout caches the topology derived from one shard.View, for either TLS or plaintext clients. It is immutable.
 type layout struct {
 	view   *shard.View
 	others []group // ordered by ID

@@ -41,7 +41,7 @@ const (
 //     request may be larger than the budget, and half-read requests cannot deadlock.
 //   - If no waiter is served for the stall timeout, clients that hold memory and have stalled are disconnected, the
 //     largest first. If there are none, and the memory is not held by requests that are being executed, the requests
-//     that have yet to be received are refused.
+//     that have yet to be received are rejected.
 //
 // Connections do not wait. They have a limit of their own, and reduce what is left for the other uses. Pushed messages
 // cannot wait either: if they overflow the budget, the client with the largest queue is disconnected at once.
@@ -57,7 +57,7 @@ type Budget struct {
 	shares map[*Share]struct{} // that have held something, and are not closed
 }
 
-// BudgetConfig has the limits of a Budget.
+// BudgetConfig holds the limits of a Budget.
 type BudgetConfig struct {
 	Size int64
 	// Connections limits the memory of idle connections, and Files their file descriptors. 0 means no limit.
@@ -177,7 +177,7 @@ func (b *Budget) add(s *Share, use Use, n int64) {
 	}
 }
 
-// serve gives memory to the waiting clients that may have it now. It has to be called after each change.
+// serve gives memory to the waiting clients that may have it now. It must be called after each change.
 func (b *Budget) serve() {
 	for use := Requests; use < uses; use++ {
 		for p := &b.pools[use]; len(p.waiters) > 0; {

@@ -32,18 +32,18 @@ type Conn struct {
 	listening atomic.Bool // the client waits for messages
 	drain     drainState
 
-	// OnViolation is called with the text of each violation of the protocol.
+	// OnViolation is called with the text of each protocol violation.
 	OnViolation func(text string)
 	// BeforeWait is called when everything received has been executed and Read is about to wait for more.
 	// It may serve the client itself for a while. It may be nil.
 	BeforeWait func()
 	// OnDrained, if not nil, is called after a draining connection's last request. It may queue a final message.
 	OnDrained func()
-	// ViolationReply replaces the errors about violations of the protocol, unless it is empty.
+	// ViolationReply replaces the errors about protocol violations, unless it is empty.
 	ViolationReply string
-	// Sentinel is set if the client has connected to a port for clients of Redis Sentinel.
+	// Sentinel is set if the client has connected to a port for Sentinel clients.
 	Sentinel bool
-	// Plain is set if the client is never treated as a client of Redis Cluster.
+	// Plain is set if the client is never treated as a Cluster client.
 	Plain bool
 	// Silent is set if the client wants no replies, so it gets no errors about the protocol either.
 	Silent bool
@@ -154,7 +154,7 @@ func (c *Conn) read(p []byte) (int, error) {
 	return n, err
 }
 
-// reject answers a violation of the protocol and ends the connection. It reads on for a while without storing
+// reject answers a protocol violation and ends the connection. It reads on for a while without storing
 // anything: closing a socket that has unread bytes resets the connection, and the client would lose the
 // error.
 func (c *Conn) reject(violation string, scratch []byte) error {

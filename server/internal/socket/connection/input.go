@@ -37,7 +37,7 @@ var (
 )
 
 // Input is the reading side of a Conn. It delivers well-formed requests only, as RESP arrays: it enforces
-// Redis's protocol rules, splits inline commands, drops empty requests, and refuses what is too large before
+// Redis's protocol rules, splits inline commands, drops empty requests, and rejects what is too large before
 // that is stored. The requests before a violation are answered first: the error is sent at the next Read.
 //
 // It also makes up for how redcon's reader works:
@@ -68,7 +68,7 @@ type Input struct {
 	long    [][]byte // the requests that placeholders were handed on for
 	full    bool     // the last read from the socket filled the buffer
 	deep    bool     // the last pipeline was more than the parser takes at once
-	invalid string   // the violation of the protocol that comes after the requests found so far
+	invalid string   // the protocol violation that comes after the requests found so far
 
 	// Bytes charged to the budget.
 	reserved int64 // for the present request
@@ -97,7 +97,7 @@ func (in *Input) Unread(b []byte) {
 	}
 }
 
-// protocolError is the text of a violation of the protocol.
+// protocolError is the text of a protocol violation.
 type protocolError string
 
 func (e protocolError) Error() string { return string(e) }

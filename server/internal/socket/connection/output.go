@@ -28,7 +28,7 @@ const (
 )
 
 // Output is the writing side of a Conn. What the socket does not take at once is queued, and written by a goroutine
-// that lives until the queue is empty. Only the goroutine of the session calls Send, AwaitSent and Queue. Any goroutine
+// that lives until the queue is empty. Only the session's goroutine calls Send, AwaitSent and Queue. Any goroutine
 // may call Push, once EnablePush was called.
 type Output struct {
 	// OnClose is called when this side closes the connection. It must not wait.
@@ -220,7 +220,7 @@ func (o *Output) added() {
 	}
 }
 
-// EnablePush has to be called before Push. Afterwards the session does not write to the socket itself any
+// EnablePush must be called before Push. Afterwards the session does not write to the socket itself any
 // more.
 func (o *Output) EnablePush() {
 	o.direct.Lock()
@@ -311,7 +311,7 @@ func (o *Output) drain() {
 }
 
 // nextPiece returns what is to be written next. A nil piece stands for records of TLS that have yet to be
-// flushed. When there is nothing, ok is false, and the caller has to stop writing.
+// flushed. When there is nothing, ok is false, and the caller must stop writing.
 func (o *Output) nextPiece() (piece []byte, ok bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// sendQueue has the bytes that wait to be written to a client, in pieces.
+// sendQueue holds the bytes that wait to be written to a client, in pieces.
 type sendQueue struct {
 	pieces   [][]byte
 	written  int // bytes of the first piece that were written
@@ -64,7 +64,7 @@ func (q *sendQueue) advance(n int) (freed bool) {
 	return true
 }
 
-// heldPushes has the pushes that wait for the end of a reply.
+// heldPushes holds the pushes that wait for the end of a reply.
 type heldPushes struct {
 	active  bool // replies are being built
 	partial bool // a part of those replies has been sent

@@ -75,7 +75,7 @@ func (s *Share) Connect(f Footprint) bool {
 	return true
 }
 
-// Take waits for n bytes. It is false if the connection has ended, and for Requests also if they are refused.
+// Take waits for n bytes. It is false if the connection has ended, and for Requests also if they are rejected.
 func (s *Share) Take(use Use, n int64) bool {
 	w := s.enter(use, n)
 	if w == nil {
@@ -131,7 +131,7 @@ func (s *Share) TakeSpare(use Use, n int64) bool {
 	return s.takeIf(use, n, func(b *Budget) bool { return b.pools[use].overdrawn != s && b.isGuaranteed(use, n) })
 }
 
-// Borrow is TryTake for replies that cannot wait but can be refused. It overtakes waiting clients, and may exceed
+// Borrow is TryTake for replies that cannot wait but can be rejected. It overtakes waiting clients, and may exceed
 // their limit somewhat.
 func (s *Share) Borrow(n int64) bool {
 	return s.takeIf(Replies, n, func(b *Budget) bool {

@@ -48,7 +48,7 @@ type Cache interface {
 // Writer buffers the replies to one client. It belongs to the goroutine that serves the client. Only Protocol may
 // be called by other goroutines.
 type Writer struct {
-	// Buffer has the encoded replies that have not been sent. The owner lends the memory for each pipeline, so that
+	// Buffer holds the encoded replies that have not been sent. The owner lends the memory for each pipeline, so that
 	// idle connections hold none.
 	Buffer []byte
 	// Cache is nil until the client tracks keys.
@@ -80,10 +80,10 @@ func (w *Writer) Init(conn Conn, account *quota.Account, fail func(error)) {
 	w.proto.Store(2)
 }
 
-// Protocol returns the version of RESP, 2 or 3.
+// Protocol returns the RESP version, 2 or 3.
 func (w *Writer) Protocol() int { return int(w.proto.Load()) }
 
-// SetProtocol sets the version of RESP.
+// SetProtocol sets the RESP version.
 func (w *Writer) SetProtocol(version int) { w.proto.Store(int32(version)) }
 
 // Mute implements CLIENT REPLY OFF and ON.
@@ -175,7 +175,7 @@ func textBytes(reply *resp.Reply) int {
 	return size
 }
 
-// longBuffers has the buffers for long replies, which a client holds only until it has sent them.
+// longBuffers holds the buffers for long replies, which a client holds only until it has sent them.
 var longBuffers = sync.Pool{New: func() any { return new([]byte) }}
 
 // useLongBuffer makes room for a little more than size further bytes, until the next call of Sent.
@@ -230,7 +230,7 @@ func (w *Writer) hold() {
 	}
 }
 
-// End ends what Begin or HoldPushes has begun.
+// End completes a Begin or HoldPushes.
 func (w *Writer) End() {
 	w.depth--
 	if w.depth == 0 && w.holding {

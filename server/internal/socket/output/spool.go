@@ -9,16 +9,16 @@ import (
 	"redoubt/server/internal/socket/connection"
 )
 
-// The reply to a pop is the only copy of its elements. It can neither wait for memory before it is built, since its
-// size is known only in the log, nor be given up afterwards. A spool keeps such a reply outside the client's share of
-// the budget, which therefore has no reason to disconnect the client.
+// The reply to a pop holds the only copy of the popped elements. Its memory cannot be reserved in advance, since its
+// size is unknown until the entry is applied, and dropping it would lose data. A spool stores such a reply outside the
+// client's share of the budget, so that memory pressure does not evict the client.
 
 const (
 	// spoolMax bounds one spool, since a streamed reply may have any length.
 	spoolMax = connection.QueuedMax
 	// spoolPiece is how much a connection queues without a charge.
 	spoolPiece = 16 << 10
-	// freePerSpooled is how many bytes of the disk must be free for each byte in the files of all spools.
+	// freePerSpooled is the required ratio of free disk space to spooled bytes.
 	freePerSpooled = 3
 )
 
@@ -29,14 +29,13 @@ type SpoolSpace struct {
 	Budget    *connection.Budget
 	Dir       string
 	FreeBytes func(dir string) (uint64, error)
-	// OnFailure is told why a reply has to stay in the memory of its client.
+	// OnFailure is called when spooling fails, and a reply stays charged to its client.
 	OnFailure func(error)
 
 	onDisk atomic.Int64
 }
 
-// spool is a queue of bytes. It keeps them in memory while the budget has some to spare, and otherwise in a file
-// without a name.
+// spool is a byte queue. It uses memory while the budget has some to spare, and an unlinked file otherwise.
 type spool struct {
 	space *SpoolSpace
 	share *connection.Share // cannot be disconnected
@@ -140,7 +139,7 @@ func (s *spool) close() {
 }
 
 // Spool lets the following output go to a spool, without waiting for the client. replyBytes is the memory of the
-// replies that are about to be written. The caller has to release them, and then to call EndSpool.
+// replies that are about to be written. The caller must release them, and then to call EndSpool.
 func (w *Writer) Spool(space *SpoolSpace, replyBytes int64) {
 	if w.spool == nil {
 		w.HoldPushes()
