@@ -77,7 +77,7 @@ func checkEngineCallers(source tree) (problems []string) {
 
 // aboveBackends lists the files of the server that work alike wherever the calls run.
 var aboveBackends = []string{
-	"blocking.go", "caller.go", "dispatch.go", "eventloop.go", "gateway.go", "multi.go", "quick.go",
+	"blocking.go", "caller.go", "dispatch.go", "eventloop.go", "gateway.go", "multi.go", "looprequest.go",
 	"internal/transaction/transaction.go",
 }
 

@@ -560,3 +560,78 @@ func (q *Queues) readLocally(calls ...fsm.Call) ([]resp.Reply, error) {
 }
 
 func (q *Queues) errorReply(err error) resp.Reply { return q.node.ErrorReply(err) }
+
+// CountElsewhere includes the keys of a local client that is blocked on another shard in Keys, until end is called.
+func (q *Queues) CountElsewhere(db int, what command.Waiting) (end func()) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.elsewhere == nil {
+		q.elsewhere = map[*command.Waiting]int{}
+	}
+	q.elsewhere[&what] = db
+	return func() {
+		q.mu.Lock()
+		defer q.mu.Unlock()
+		delete(q.elsewhere, &what)
+	}
+}
+
+// keysElsewhere counts the keys registered by CountElsewhere. q.mu must be held.
+func (q *Queues) keysElsewhere() (all, deletions int) {
+	type key struct {
+		db   int
+		name string
+	}
+	awaited, grouped := map[key]bool{}, map[key]bool{}
+	for what, db := range q.elsewhere {
+		for _, name := range what.Keys {
+			awaited[key{db, string(name)}] = true
+			if what.Group != nil {
+				grouped[key{db, string(name)}] = true
+			}
+		}
+	}
+	return len(awaited), len(grouped)
+}
+
+// WaiterInfo describes a waiter. Tests of the server inspect queues with it.
+type WaiterInfo struct {
+	Node   uint64 // 0 for this node
+	Number uint64
+}
+
+// Waiters returns the waiters of a key in their order.
+func (q *Queues) Waiters(db int, key string) (all []WaiterInfo) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	k := q.queues[db][key]
+	if k == nil {
+		return nil
+	}
+	for at := k.waiters.Front(); at != nil; at = at.Next() {
+		w := at.Value.(*Waiter)
+		info := WaiterInfo{Number: w.number}
+		if w.node != nil {
+			info.Node = w.node.id
+		}
+		all = append(all, info)
+	}
+	return all
+}
+
+// SetYieldMax sets the timeout of Yield. Ordering tests raise it so that a scheduling stall cannot change the order.
+func (q *Queues) SetYieldMax(d time.Duration) { q.yieldMax.Store(int64(d)) }
+
+// LastNumber returns the number assigned to the most recent local waiter.
+func (q *Queues) LastNumber() uint64 {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.cluster.lastNumber
+}
+
+// IsServing reports whether calls of waiters are being attempted.
+func (q *Queues) IsServing() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.serving
+}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"container/list"
 	"errors"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/command"
 	"redoubt/internal/redis/resp"
+	"redoubt/internal/system/await"
 	"redoubt/server/internal/socket/connection"
 )
 
@@ -360,4 +362,231 @@ func (w *Waiter) claim() time.Time {
 		q.scheduleAll(w)
 	}
 	return time.Now().Add(retryDelay)
+}
+
+// announcedBytesMax limits the size of a call that is announced by broadcast. Larger calls go through the log, because
+// overflowing the broadcast queue would disconnect subscribers.
+const announcedBytesMax = 8 << 10
+
+// looksIdle reports whether the call finds nothing in the local, possibly stale, state. Checking locally first avoids a
+// round trip to the leader when an element is available.
+func (w *Waiter) looksIdle(call fsm.Call) bool {
+	if call.Read || callBytes(&call) > announcedBytesMax {
+		return false
+	}
+	replies, err := w.queues.readLocally(command.WouldWaitCall(call))
+	if err != nil {
+		return false
+	}
+	_, empty := command.ReadEmptiness(replies[0])
+	return empty
+}
+
+// announce assigns a position to a waiter without writing to the log, and broadcasts it. The waiter sorts after all
+// calls logged up to the state in which it found its keys empty. Wall-clock time breaks ties. That time is raised above
+// every turn heard so far, so clock skew can only reorder waiters whose broadcasts cross.
+func (q *Queues) announce(w *Waiter, at command.Emptiness) {
+	c := &q.cluster
+	c.index, c.turn = max(c.index, at.Index), max(c.turn+1, uint64(q.node.TimeOfDay().UnixMicro()))
+	w.position = position{at.Index, c.turn}
+	q.moveIntoPlace(w)
+	q.broadcast(message{New: true, Wait: []listed{w.describe()}})
+	if w.what.Group != nil {
+		q.noteSeen(w, at.Time)
+	}
+}
+
+// seenInterval is the minimum interval between writes of consumer seen-times, and so roughly how stale they can be.
+const seenInterval = 2 * time.Second
+
+// noteSeen queues an update of the consumer's seen-time, the only effect that an empty XREADGROUP would have had.
+func (q *Queues) noteSeen(w *Waiter, at int64) {
+	if q.seen == nil {
+		q.seen = map[command.Consumer]int64{}
+		go q.logSeen()
+	}
+	for _, p := range w.places {
+		q.seen[command.Consumer{
+			DB:    p.queue.db,
+			Key:   p.queue.key,
+			Group: string(w.what.Group),
+			Name:  string(w.what.Consumer),
+		}] = at
+	}
+}
+
+// logSeen writes the queued seen-times in batches until none are left. It ignores failures, since the consumer's next
+// call supplies a newer time.
+func (q *Queues) logSeen() {
+	for q.ctx.Err() == nil {
+		q.node.AwaitUnpaused()
+		calls := q.takeSeen()
+		if calls == nil {
+			return
+		}
+		for len(calls) > 0 {
+			n := 0
+			for bytes := 0; n < min(len(calls), batchCallsMax) && bytes < batchBytesMax; n++ {
+				bytes += callBytes(&calls[n])
+			}
+			_, _ = q.node.Execute(&fsm.Request{Calls: calls[:n], Users: fsm.Unchecked, NoTouch: true, SkipHeld: true})
+			calls = calls[n:]
+		}
+		await.Sleep(q.ctx, seenInterval)
+	}
+}
+
+// takeSeen returns the calls for the seen-times that were noted. A nil result ends logSeen.
+func (q *Queues) takeSeen() (calls []fsm.Call) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for c, at := range q.seen {
+		calls = append(calls, command.SeenCall(c, at))
+	}
+	clear(q.seen)
+	if calls == nil {
+		q.seen = nil
+	}
+	return calls
+}
+
+// isAwaited reports whether any client is waiting for this kind of value. It ignores waiters whose first attempt has
+// not been applied yet, since they are concurrent with a new call. Those are always at the tail.
+func (k *queue) isAwaited(kind fsm.Kind) bool {
+	for at := k.waiters.Front(); at != nil; at = at.Next() {
+		w := at.Value.(*Waiter)
+		if w.state == starting && w.position.index == 0 {
+			return false
+		}
+		if w.what.Kind == kind && !w.answered {
+			return true
+		}
+	}
+	return false
+}
+
+// MayTakeAtOnce reports whether a call can bypass Enter without overtaking a waiter. Stream readers always can.
+func (q *Queues) MayTakeAtOnce(db int, what command.Waiting) bool {
+	if what.Kind == fsm.Stream {
+		return true
+	}
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for _, n := range q.cluster.nodes {
+		if n.stale && !q.cluster.asked { // Enter has to ask for its waiters
+			return false
+		}
+	}
+	return !slices.ContainsFunc(what.Keys, func(key []byte) bool {
+		k := q.queues[db][string(key)]
+		return k != nil && k.isAwaited(what.Kind)
+	})
+}
+
+// peekCalls returns a call of PEEK for each place of the waiter, and the demand in each of these queues.
+func (w *Waiter) peekCalls() (calls []fsm.Call, demands []int64) {
+	w.queues.mu.Lock()
+	defer w.queues.mu.Unlock()
+	for _, p := range w.places {
+		calls = append(calls, command.PeekCall(p.queue.db, p.queue.key, nil))
+		demands = append(demands, p.queue.demand)
+	}
+	return calls, demands
+}
+
+// contentOf decodes a successful PEEK reply.
+func contentOf(peeked resp.Reply) content {
+	return content{kind: fsm.Kind(peeked.Elems[0].Int), count: peeked.Elems[1].Int}
+}
+
+// canTake reports whether a reply of PEEK shows elements for the call.
+func (w *Waiter) canTake(peeked resp.Reply) bool {
+	if peeked.IsError() {
+		return false
+	}
+	c := contentOf(peeked)
+	return c.has(w, c.count)
+}
+
+// wouldFail reports whether a reply of PEEK shows that the call gets an error: the key has another type, or its slot is
+// not served.
+func (w *Waiter) wouldFail(peeked resp.Reply) bool {
+	if peeked.IsError() {
+		return true
+	}
+	kind := contentOf(peeked).kind
+	return kind != 0 && kind != w.what.Kind
+}
+
+// hasSurplus reports whether, in the local state, the key that the call would pop holds more than enough elements for
+// all its waiters. Without this exception, workers draining a long list would keep lining up behind each other, at a
+// cost of two log entries per job.
+func (w *Waiter) hasSurplus() bool {
+	calls, demands := w.peekCalls()
+	peeked, err := w.queues.readLocally(calls...)
+	if err != nil {
+		return false
+	}
+	i := slices.IndexFunc(peeked, w.canTake)
+	return i >= 0 && contentOf(peeked[i]).count > max(inTurnMax, demands[i])
+}
+
+// lineUp logs the waiter's position in place of a first attempt, which could steal an element from an earlier waiter.
+// The client may thus block on a non-empty key. Errors such as WRONGTYPE are still reported immediately.
+func (w *Waiter) lineUp(call fsm.Call, permitted bool) (reply resp.Reply, waits bool) {
+	q := w.queues
+	calls, _ := w.peekCalls()
+	replies, err := w.client.Execute(slices.Insert(calls, 0,
+		command.LineUpCall(command.WaitingCall(call), q.nodeID, w.number))...)
+	if err != nil {
+		return w.leaveWith(q.errorReply(err)), false
+	}
+	if replies[0].IsError() {
+		return w.leaveWith(replies[0]), false
+	}
+	peeked := replies[1:]
+	filled := slices.IndexFunc(peeked, w.canTake)
+	if filled >= 0 {
+		peeked = peeked[:filled]
+	}
+	if slices.ContainsFunc(peeked, w.wouldFail) {
+		return w.firstAttempt(call, permitted)
+	}
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	w.sawEmpty = filled < 0
+	w.keep(call)
+	w.beginWaiting()
+	q.scheduleAll(w)
+	return resp.Reply{}, true
+}
+
+// overdueDelayMin is the initial backoff between checks of an overdue waiter's keys. It grows to retryDelay.
+const overdueDelayMin = 2 * time.Millisecond
+
+// timeOut ends a wait whose deadline has passed, provided that the keys have been empty during the call. Otherwise the
+// client keeps its place until it is served or those ahead of it have taken everything, and the result is when to call
+// timeOut again.
+func (w *Waiter) timeOut(deadline time.Time) (again time.Time) {
+	if w.sawEmpty {
+		w.Unblock(TimedOut)
+		return time.Time{}
+	}
+	calls, _ := w.peekCalls()
+	if calls == nil { // it has just got its reply
+		return time.Time{}
+	}
+	peeked, err := w.client.Execute(calls...)
+	failed := slices.IndexFunc(peeked, func(r resp.Reply) bool { return r.IsError() })
+	switch {
+	case err != nil:
+		w.Unblock(w.queues.errorReply(err))
+	case failed >= 0:
+		w.Unblock(peeked[failed])
+	case slices.ContainsFunc(peeked, w.canTake):
+		return time.Now().Add(min(max(time.Since(deadline), overdueDelayMin), retryDelay))
+	default:
+		w.Unblock(TimedOut)
+	}
+	return time.Time{}
 }

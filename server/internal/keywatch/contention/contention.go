@@ -9,6 +9,9 @@
 package contention
 
 import (
+	"context"
+	"encoding/binary"
+	"iter"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -180,4 +183,209 @@ func (t *Table) wake(id ticket) bool {
 		delete(t.waiting, id)
 	}
 	return ok
+}
+
+// Client is the state of one connection. It belongs to the goroutine of that connection.
+type Client struct {
+	table *Table
+
+	id      uint64    // of the client, since routed clients take turns at one connection
+	began   time.Time // of the first WATCH or of the turn; zero while the client watches nothing
+	ticket  ticket
+	watched []Key // the contended keys of the first WATCH that has any
+	written []Key
+}
+
+// history describes the last transactions of a client.
+type history struct {
+	slow bool // the last one took longer than a turn, so the client would delay all others and still lose
+	idle int  // consecutive ones that have watched contended keys, and written none
+}
+
+func (h history) takesTurns() bool { return !h.slow && h.idle < idleWatchesMax }
+
+// NewClient returns the state of a new connection.
+func (t *Table) NewClient() Client { return Client{table: t} }
+
+// AwaitTurn is called before WATCH reads the versions of keys. If any of them is contended, it calls beforeWait and
+// waits for a turn. A transaction takes at most one turn, so clients never wait for each other in a cycle.
+func (c *Client) AwaitTurn(ctx context.Context, client uint64, db int, keys [][]byte, beforeWait func()) {
+	c.id = client
+	if c.began.IsZero() {
+		c.began = time.Now()
+	}
+	if len(c.watched) > 0 {
+		return
+	}
+	for _, name := range keys {
+		if key := KeyOf(db, name); c.table.isContended(key) {
+			c.watched = withKey(c.watched, key)
+		}
+	}
+	if len(c.watched) == 0 || !c.table.historyOf(client).takesTurns() {
+		return
+	}
+	beforeWait()
+	id, begun := c.table.request(c.watched)
+	select {
+	case <-begun:
+	case <-time.After(waitMax):
+	case <-ctx.Done():
+	}
+	c.table.wake(id)
+	c.ticket = id
+	c.began = time.Now()
+}
+
+// Executed records the outcome of EXEC. written yields the watched keys that the transaction writes, or would have
+// written if it had not lost.
+func (c *Client) Executed(written iter.Seq[Key], lost bool) {
+	if !lost && len(c.watched) == 0 {
+		return
+	}
+	for key := range written {
+		c.written = withKey(c.written, key)
+	}
+	if lost && len(c.written) > 0 {
+		c.table.send(message{kind: conflicted, written: c.written})
+	}
+}
+
+// Unwatch ends the client's turn, if it has one.
+func (c *Client) Unwatch() {
+	if c.ticket != 0 {
+		c.table.send(message{kind: released, ticket: c.ticket, watched: c.watched, written: c.written})
+	}
+	if !c.began.IsZero() {
+		h := c.table.historyOf(c.id)
+		h.slow = time.Since(c.began) > turnMax
+		if len(c.written) > 0 {
+			h.idle = 0
+		} else if len(c.watched) > 0 {
+			h.idle++
+		}
+		c.table.setHistory(c.id, h)
+	}
+	*c = Client{table: c.table}
+}
+
+// withKey adds a key to a set of at most keysMax.
+func withKey(keys []Key, key Key) []Key {
+	if len(keys) == keysMax || slices.Contains(keys, key) {
+		return keys
+	}
+	return append(keys, key)
+}
+
+// arbiter grants turns in request order. A turn begins when it reaches the head of all its keys' queues. Only the
+// leader's arbiter receives requests; a former leader's drains through timeouts.
+type arbiter struct {
+	grant func(ticket) // called with mu held
+
+	mu     sync.Mutex
+	turns  map[ticket]*turn
+	queues map[Key][]*turn
+}
+
+type turn struct {
+	ticket  ticket
+	keys    []Key
+	granted bool
+	timeout *time.Timer // releases the turn of a client that has given up, has overstayed, or has lost its node
+}
+
+func newArbiter(grant func(ticket)) *arbiter {
+	return &arbiter{grant: grant, turns: map[ticket]*turn{}, queues: map[Key][]*turn{}}
+}
+
+func (a *arbiter) enqueue(id ticket, keys []Key) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.turns[id] != nil {
+		return
+	}
+	t := &turn{ticket: id, keys: keys}
+	t.timeout = time.AfterFunc(waitMax, func() { a.release(id) })
+	a.turns[id] = t
+	for _, key := range keys {
+		a.queues[key] = append(a.queues[key], t)
+	}
+	a.grantIfFirst(t)
+}
+
+func (a *arbiter) release(id ticket) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	t := a.turns[id]
+	if t == nil {
+		return
+	}
+	t.timeout.Stop()
+	delete(a.turns, id)
+	for _, key := range t.keys {
+		queue := slices.DeleteFunc(a.queues[key], func(other *turn) bool { return other == t })
+		if len(queue) == 0 {
+			delete(a.queues, key)
+			continue
+		}
+		a.queues[key] = queue
+		a.grantIfFirst(queue[0])
+	}
+}
+
+func (a *arbiter) grantIfFirst(t *turn) {
+	if t.granted || slices.ContainsFunc(t.keys, func(key Key) bool { return a.queues[key][0] != t }) {
+		return
+	}
+	t.granted = true
+	t.timeout.Reset(turnMax)
+	a.grant(t.ticket)
+}
+
+type kind byte
+
+const (
+	conflicted kind = 1 // a transaction that would have written these keys has lost
+	requested  kind = 2 // a client waits for a turn at the watched keys
+	granted    kind = 3 // the leader lets the turn begin
+	released   kind = 4 // the turn has ended, with these keys written
+)
+
+// message is a broadcast about turns. It is encoded as the kind, the number of watched keys, the ticket, the watched
+// keys and the written keys.
+type message struct {
+	kind    kind
+	ticket  ticket
+	watched []Key
+	written []Key
+}
+
+const (
+	headerBytes = 1 + 1 + 8
+	keyBytes    = 8
+)
+
+func (m message) encode() []byte {
+	data := binary.BigEndian.AppendUint64([]byte{byte(m.kind), byte(len(m.watched))}, uint64(m.ticket))
+	for _, key := range slices.Concat(m.watched, m.written) {
+		data = binary.BigEndian.AppendUint64(data, uint64(key))
+	}
+	return data
+}
+
+func decode(data []byte) (m message, ok bool) {
+	size := len(data) - headerBytes
+	if size < 0 || size%keyBytes != 0 || size < int(data[1])*keyBytes {
+		return m, false
+	}
+	var keys []Key
+	for key := range slices.Chunk(data[headerBytes:], keyBytes) {
+		keys = append(keys, Key(binary.BigEndian.Uint64(key)))
+	}
+	return message{
+		kind:    kind(data[0]),
+		ticket:  ticket(binary.BigEndian.Uint64(data[2:])),
+		watched: keys[:data[1]],
+		written: keys[data[1]:],
+	}, true
 }

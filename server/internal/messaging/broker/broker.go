@@ -2,14 +2,18 @@
 package broker
 
 import (
+	"context"
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"redoubt/fsm"
 	"redoubt/internal/cluster/nodeinfo"
+	"redoubt/internal/command/census"
 	"redoubt/internal/redis/resp"
 	"redoubt/server/internal/messaging/pubsub"
+	"redoubt/server/internal/remote/relay"
 )
 
 // Broker delivers published messages to the subscribers on all nodes. Most messages bypass the log: see ADR 16.
@@ -110,4 +114,78 @@ func MergeNames(names []string, answers []resp.Reply) []string {
 	}
 	slices.Sort(names)
 	return slices.Compact(names)
+}
+
+// pollTimeout bounds Quiesce and AwaitPosition, during which a client is kept waiting.
+const pollTimeout = 2 * time.Second
+
+// pollInterval is the delay between their attempts.
+const pollInterval = time.Millisecond
+
+// poll retries attempt, and reports whether it succeeded within pollTimeout.
+func poll(attempt func() bool) bool {
+	for begun := time.Now(); !attempt(); time.Sleep(pollInterval) {
+		if time.Since(begun) > pollTimeout {
+			return false
+		}
+	}
+	return true
+}
+
+// Quiesce calls do with the current position while no delivery is in progress. It returns false on timeout.
+func (b *Broker) Quiesce(do func(pubsub.Position)) bool {
+	return poll(func() bool {
+		b.publishing.Lock() // of many publishers, one would always be under way
+		defer b.publishing.Unlock()
+		return b.Feed.TryQuiesce(do)
+	})
+}
+
+// EndAtPosition cancels the client's subscriptions, and returns the position up to which it has been sent messages. It
+// kills the connection if that position cannot be determined.
+func (s *Client) EndAtPosition() (delivered pubsub.Position) {
+	ended := s.broker.Quiesce(func(now pubsub.Position) {
+		s.All.UnsubscribeAll(&s.Subscriber)
+		delivered = now
+	})
+	if !ended {
+		s.kill()
+	}
+	return delivered
+}
+
+// AwaitPosition waits until this node has delivered the other nodes' messages up to a position. It returns false on
+// timeout.
+func (b *Broker) AwaitPosition(others []uint64, position pubsub.Position) bool {
+	return poll(func() bool { return b.Feed.HasHeard(others, position) })
+}
+
+// countSource tells scripts about the subscribers of all nodes. It implements census.Source.
+type countSource struct {
+	*pubsub.Remote
+	broker *Broker
+	ctx    context.Context // done when the server closes
+	engine relay.Engine
+}
+
+// Names is part of census.Source.
+func (s countSource) Names(kind census.Kind, pattern string) []string {
+	own, subcommand := pubsub.Channels, "CHANNELS"
+	if kind == census.ShardChannels {
+		own = pubsub.ShardChannels
+		subcommand = "SHARDCHANNELS"
+	}
+	args := [][]byte{[]byte("PUBSUB"), []byte(subcommand), []byte(pattern)}
+	return MergeNames(s.broker.Names(own, args[2]),
+		relay.CallAll(s.ctx, s.engine, s.Nodes(), relay.Client{Plain: true}, args))
+}
+
+// SubscriberCounts returns the source of subscriber counts for scripts. ctx bounds its requests to other nodes.
+func (b *Broker) SubscriberCounts(ctx context.Context, engine relay.Engine) census.Source {
+	return countSource{
+		Remote: b.Remote,
+		broker: b,
+		ctx:    ctx,
+		engine: engine,
+	}
 }

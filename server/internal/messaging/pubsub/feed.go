@@ -2,8 +2,11 @@ package pubsub
 
 import (
 	"encoding/binary"
+	"maps"
+	"math"
 	"slices"
 	"sync"
+	"time"
 
 	"redoubt/internal/redis/glob"
 	"redoubt/internal/redis/resp"
@@ -195,4 +198,143 @@ func appendStamped(b []byte, stamp Stamp, channel, text []byte, matches []Key) [
 	}
 	message := resp.NewArray(words)
 	return message.Append(b, 2)
+}
+
+// Position is a point in a shard's message streams. It maps each node ID, and 0 for the log, to the last stamp before
+// that point.
+type Position map[uint64]Stamp
+
+// messageID identifies a message. It is zero for an unstamped one.
+type messageID struct {
+	node  uint64
+	stamp Stamp
+}
+
+// has reports whether a message is known to precede the position.
+func (p Position) has(id messageID) bool {
+	last, known := p[id.node]
+	return known && id != messageID{} && last.Source == id.stamp.Source && !id.stamp.After(last)
+}
+
+// Expect records that a message is about to be delivered to local clients, and will reach the feed afterwards.
+func (f *Feed) Expect() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.expected++
+}
+
+// TryQuiesce calls do with the current position, and blocks deliveries until it returns. It returns false without
+// calling do if a message is between Expect and the feed.
+func (f *Feed) TryQuiesce(do func(Position)) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.expected > 0 {
+		return false
+	}
+	do(maps.Clone(f.last))
+	return true
+}
+
+// HasHeard reports whether everything that the given nodes broadcast before a position has arrived.
+func (f *Feed) HasHeard(nodes []uint64, p Position) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, node := range nodes {
+		if stamp, known := p[node]; known && !Position(f.last).has(messageID{node, stamp}) {
+			return false
+		}
+	}
+	return true
+}
+
+// sealInterval limits how often all mirrors get a seal.
+const sealInterval = 500 * time.Millisecond
+
+// IsSeal reports whether a stamp comes from Feed.Seal.
+func (s Stamp) IsSeal() bool { return s.Number == math.MaxUint64 }
+
+// Seal tells all mirrors, whatever their channels are, that the log's messages up to an index have been delivered. They
+// get it as a message that matches no subscription.
+func (f *Feed) Seal(index uint64) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if index > f.seal.Index {
+		f.seal = Stamp{Index: index, Number: math.MaxUint64}
+		f.pushSeal()
+	}
+}
+
+func (f *Feed) pushSeal() {
+	if f.sealThrottled {
+		return
+	}
+	pushed := f.seal
+	f.Mirrors.pushToAll(appendStamped(nil, pushed, nil, nil, nil))
+	f.sealThrottled = true
+	time.AfterFunc(sealInterval, func() {
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		f.sealThrottled = false
+		if f.seal != pushed {
+			f.pushSeal()
+		}
+	})
+}
+
+func (s *Subscriptions) pushToAll(message []byte) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	all := map[*Subscriber]bool{}
+	for kind := range kinds {
+		for _, subscribers := range s.clients[kind] {
+			for sub := range subscribers.all {
+				all[sub] = true
+			}
+		}
+	}
+	for sub := range all {
+		sub.client.Push(message)
+	}
+}
+
+// usedBytesMax bounds the names in Feed.used, which matter only in the first seconds of a shard.
+const usedBytesMax = 64 << 10
+
+// BeginShard tells the feed that its shard is new, and has had no message.
+func (f *Feed) BeginShard() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.used = map[Key]bool{}
+}
+
+func (f *Feed) noteUse(kind Kind, channel []byte) {
+	if f.used == nil || f.used[KeyOf(kind, string(channel))] {
+		return
+	}
+	f.used[KeyOf(kind, string(channel))] = true
+	f.usedBytes += len(channel)
+	if f.usedBytes > usedBytesMax {
+		f.used = nil
+	}
+}
+
+// NoneMatched reports whether it is certain that no message since BeginShard matched any of the subscriptions.
+func (f *Feed) NoneMatched(subscriptions Names) bool {
+	f.mu.Lock()
+	used := maps.Clone(f.used)
+	f.mu.Unlock()
+	for kind, names := range subscriptions {
+		for _, name := range names {
+			if used == nil || used[KeyOf(Kind(kind), string(name))] {
+				return false
+			}
+		}
+	}
+	for key := range used {
+		matches := func(pattern []byte) bool { return glob.Match(pattern, []byte(key.Name()), false) }
+		if key.Kind() == Channels && slices.ContainsFunc(subscriptions[Patterns], matches) {
+			return false
+		}
+	}
+	return true
 }

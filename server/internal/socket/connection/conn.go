@@ -8,7 +8,9 @@ package connection
 
 import (
 	"bytes"
+	"io"
 	"net"
+	"slices"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -285,4 +287,62 @@ func SetKeepAlive(conn net.Conn, seconds int64) {
 		return
 	}
 	_ = tcp.SetKeepAlivePeriod(time.Duration(seconds) * time.Second)
+}
+
+// CanHandOff reports whether all replies have been sent and the undelivered input is still unmodified.
+func (c *Conn) CanHandOff() bool {
+	in := &c.In
+	return !c.Ending() && !c.Out.IsWriting() && in.inline == nil && !in.HasLong() && in.invalid == "" &&
+		in.scanner.refusal == "" && len(in.source.pieces) <= 1
+}
+
+// HandOff ends a connection whose session is moving to another node. It reads the input to EOF and then closes the
+// output. It returns the undelivered input and the total number of bytes received.
+func (c *Conn) HandOff(timeout time.Duration) (rest []byte, received int64, err error) {
+	c.ending.Store(true)
+	in, deadline := &c.In, time.Now().Add(timeout)
+	var backlog []byte
+	if in.source.hasBacklog() {
+		backlog = in.source.pieces[0][in.source.read:]
+	}
+	_ = c.Conn.SetDeadline(deadline)
+	unread, err := io.ReadAll(c.Conn)
+	for c.Out.IsWriting() { // the last pushes, until the deadline
+		time.Sleep(time.Millisecond)
+	}
+	if c.Out.HasFailed() {
+		err = io.ErrShortWrite
+	}
+	c.Out.halfClose()
+	return slices.Concat(in.buffer[in.next:in.end], backlog, unread), in.source.received.Load() +
+		int64(len(unread)), err
+}
+
+// Stream takes the place of the socket for a connection that has no descriptor of its own: see trunk.Stream.
+type Stream interface {
+	Read(p []byte) (int, error)
+	Readable() bool
+	Notify(f func())
+	HungUp() <-chan struct{}
+	TryWrite(p []byte) int
+}
+
+func streamOf(conn net.Conn) Stream {
+	if c, ok := conn.(interface{ Stream() Stream }); ok {
+		return c.Stream()
+	}
+	stream, _ := conn.(Stream)
+	return stream
+}
+
+// Stream returns the stream below the connection, or nil.
+func (c *Conn) Stream() Stream { return c.Out.stream }
+
+func isClosed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
+	}
 }

@@ -22,7 +22,7 @@ var plantedBugs = []struct {
 }{
 	{
 		mutant: mutant.New("loop-null", "a pop that finds nothing in an event loop goes on to wait",
-			mutant.Replace("server/quick.go", "replies[0].IsNull()", "OLD && !MUTANT")),
+			mutant.Replace("server/looprequest.go", "replies[0].IsNull()", "OLD && !MUTANT")),
 		symptom: `a pop timed out early`,
 	},
 	{

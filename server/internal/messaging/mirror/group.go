@@ -342,3 +342,199 @@ func (g *proxyGroup) change(call [][]byte) {
 		g.replacePrimary()
 	}
 }
+
+const (
+	// checkInterval is how often a group is checked while it waits for anything.
+	checkInterval = 100 * time.Millisecond
+	// redialInterval is how often a voter without a proxy is tried.
+	redialInterval = 250 * time.Millisecond
+)
+
+// probation is the state of a proxy that subscribed late. It lacks the messages before start, so it cannot become
+// primary until the client has received those. Its node may not have heard from every source, which makes start
+// incomplete. The primary must therefore also pass a read barrier, after which it has either received every
+// acknowledged message or been disconnected.
+type probation struct {
+	since   time.Time
+	request int            // after which the proxy has all subscriptions
+	start   []pubsub.Stamp // the answer to that request; nil until then
+	witness *proxy         // the primary that was last asked to pass a barrier
+	barrier int            // that request
+}
+
+func (p *proxy) beginProbation() { p.probation = &probation{since: time.Now(), request: p.change} }
+
+func (g *proxyGroup) requestBarrier(pr *probation) {
+	if g.primary != nil {
+		pr.witness = g.primary
+		pr.barrier = g.primary.send(newCall(relay.ControlCommand, [][]byte{[]byte(VerbBarrier)}))
+	}
+}
+
+// endProbations makes the proxies that have caught up eligible as primary. It runs after each answer from the primary.
+func (g *proxyGroup) endProbations() {
+	for _, p := range g.proxies {
+		if pr := p.probation; pr != nil && pr.witness == g.primary && g.primary.answered >= pr.barrier &&
+			g.seen.covers(pr.start...) {
+			p.probation = nil
+		}
+	}
+}
+
+// maintain redials failed proxies and enforces timeouts until the group closes. It polls only while work is pending.
+func (g *proxyGroup) maintain() {
+	s := g.subscriber
+	for await.Sleep(g.ctx, checkInterval) {
+		changed := g.shards.Changed()
+		addrs := voters(g.shards.View(), g.shard)
+		s.mu.Lock()
+		busy := g.stamped && !g.isLost() && g.dialMissing(addrs)
+		for _, p := range g.proxies {
+			g.check(p)
+			busy = busy || p.answered < p.asked || len(p.queue) > 0 || p.probation != nil
+		}
+		s.mu.Unlock()
+		if busy {
+			continue
+		}
+		select {
+		case <-changed:
+		case <-g.work:
+		case <-g.ctx.Done():
+		}
+	}
+}
+
+// dialMissing adds a proxy for each address that lacks one, and reports whether any did.
+func (g *proxyGroup) dialMissing(addrs []string) (lacks bool) {
+	for _, p := range g.proxies {
+		addrs = slices.DeleteFunc(addrs, func(addr string) bool { return addr == p.addr })
+	}
+	if len(addrs) > 0 && time.Since(g.dialled) > redialInterval {
+		g.dialled = time.Now()
+		for _, addr := range addrs {
+			p := g.add(addr)
+			p.change = g.ask(p, g.subscriber.subscribeAll()...)
+			p.beginProbation()
+		}
+	}
+	return len(addrs) > 0
+}
+
+// check closes a proxy that has timed out, advances its probation, or fails over from a lagging primary.
+func (g *proxyGroup) check(p *proxy) {
+	g.trim(p)
+	switch pr := p.probation; {
+	case p.isOverdue(timeout), pr != nil && time.Since(pr.since) > 2*timeout:
+		p.end()
+	case pr != nil:
+		if pr.start != nil && g.primary != nil && (pr.witness != g.primary || g.primary.answered >= pr.barrier) {
+			g.requestBarrier(pr)
+		}
+	case g.changing:
+	case p == g.primary && p.isOverdue(failoverDelay):
+		g.replacePrimary()
+	case len(p.queue) > 0 && time.Since(p.queue[0].arrived) > failoverDelay:
+		g.setPrimary(p)
+	}
+}
+
+// proxy is the session at one node. subscriber.mu guards its fields.
+type proxy struct {
+	addr string // of the node; empty: the leader
+	ctx  context.Context
+	end  context.CancelFunc
+
+	// Each request ends with a marker, to which the node answers with its position.
+	asked, answered int
+	waitsSince      time.Time     // for the next answer
+	written         chan struct{} // closed when conn is set, and has all requests
+	conn            *peer.Conn
+	change          int  // the request with the latest change of subscriptions; 0 until that is sent
+	complete        bool // it has answered VerbComplete with 1
+
+	queue     []message  // what the primary has not delivered yet
+	queued    int        // in bytes
+	probation *probation // nil if the proxy gets every message that the client lacks
+}
+
+// message is a published message. Its stamp is zero if the shard has none.
+type message struct {
+	stamp         pubsub.Stamp
+	channel, text []byte
+	matches       []pubsub.Key
+	arrived       time.Time // set in a queue
+}
+
+func (m *message) size() int {
+	const overhead = 160
+	return overhead + 2*len(m.channel) + len(m.text)
+}
+
+// send sends a request without waiting, and returns its number.
+func (p *proxy) send(request ...[][]byte) int {
+	if p.asked == p.answered {
+		p.waitsSince = time.Now()
+	}
+	before, written := p.written, make(chan struct{})
+	p.written = written
+	go func() {
+		if !await.Receive(p.ctx, before) {
+			return
+		}
+		if err := p.conn.Send(request...); err != nil {
+			p.end()
+		}
+		close(written)
+	}()
+	p.asked++
+	return p.asked
+}
+
+// isOverdue reports whether an answer has been outstanding for longer than limit.
+func (p *proxy) isOverdue(limit time.Duration) bool {
+	return p.answered < p.asked && time.Since(p.waitsSince) > limit
+}
+
+func (p *proxy) hasChanged() bool { return p.change > 0 && p.answered >= p.change }
+
+func (p *proxy) enqueue(m message) {
+	m.arrived = time.Now()
+	p.queue = append(p.queue, m)
+	p.queued += m.size()
+}
+
+// readReplies calls take for each reply until the connection ends or returns an error.
+func readReplies(conn *peer.Conn, take func(resp.Reply)) error {
+	for {
+		reply, err := conn.Receive()
+		if err != nil {
+			return err
+		}
+		take(reply)
+	}
+}
+
+// parseMessage decodes a stamped or plain message. It returns false for anything else, such as a confirmation.
+func parseMessage(reply resp.Reply) (m message, ok bool) {
+	words := make([][]byte, 0, 8)
+	for i := range reply.Elems {
+		words = append(words, reply.Elems[i].Bytes)
+	}
+	if len(words) < 3 {
+		return m, false
+	}
+	if kind := slices.Index(messageWords, string(words[0])); kind >= 0 {
+		key := pubsub.KeyOf(pubsub.Kind(kind), string(words[1]))
+		return message{channel: words[len(words)-2], text: words[len(words)-1], matches: []pubsub.Key{key}}, true
+	}
+	stamps := pubsub.DecodeStamps(words[1])
+	if string(words[0]) != pubsub.Stamped || len(words) < 4 || len(stamps) != 1 {
+		return m, false
+	}
+	m = message{stamp: stamps[0], channel: words[2], text: words[3]}
+	for _, key := range words[4:] {
+		m.matches = append(m.matches, pubsub.Key(key))
+	}
+	return m, true
+}
