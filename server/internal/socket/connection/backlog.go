@@ -11,7 +11,7 @@ import (
 
 // Many clients send a whole pipeline before reading any reply. If the session stopped reading while it waited for such
 // a client, the two would deadlock, so the connection keeps receiving into a backlog. That is usually cheaper than
-// buffering the replies.
+// buffering replies.
 
 // backlogMax bounds the bytes of a backlog. It is the default of client-query-buffer-limit in Redis.
 const backlogMax = 1 << 30

@@ -175,7 +175,7 @@ func textBytes(reply *resp.Reply) int {
 	return size
 }
 
-// longBuffers holds the buffers for long replies, which a client holds only until it has sent them.
+// longBuffers pools the buffers for long replies, which a client holds only until it has sent them.
 var longBuffers = sync.Pool{New: func() any { return new([]byte) }}
 
 // useLongBuffer makes room for a little more than size further bytes, until the next call of Sent.
