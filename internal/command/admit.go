@@ -7,8 +7,8 @@ import (
 	"redoubt/internal/redis/resp"
 )
 
-// Admit checks a call of a client or a program: the command must exist, the number of arguments must be
-// right, and all nodes of the cluster must know the command. It returns the Spec, or nil and the error reply.
+// Admit validates a call from a client or the embedding application. The command must exist, be supported by every node
+// and have the right arity. Admit returns the Spec, or nil and an error reply.
 func (t *Table) Admit(args [][]byte, cluster interface{ Version() uint32 }) (*Spec, resp.Reply) {
 	spec, refusal := t.Resolve(args)
 	if spec == nil {
@@ -20,7 +20,7 @@ func (t *Table) Admit(args [][]byte, cluster interface{ Version() uint32 }) (*Sp
 	return spec, refusal
 }
 
-// CallOf converts a call that Admit has accepted to one for the state machine.
+// CallOf converts a call accepted by Admit into a state machine call.
 func (s *Spec) CallOf(db int, args [][]byte) fsm.Call {
 	if s.Name == "ACL SETUSER" {
 		args = hashPasswords(args)
@@ -33,13 +33,13 @@ func (s *Spec) CallOf(db int, args [][]byte) fsm.Call {
 	return fsm.Call{DB: db, Args: args, Read: read, Script: script, Slow: slow, Makes: makes, Takes: takes}
 }
 
-// onlyRecords reports whether a command records a fact that its key often has already. Like a pop, it is tried as a
-// read, but it delivers no elements.
+// onlyRecords reports whether a command records something that is often already recorded. Like a pop, it is first tried
+// as a read, but it returns no elements.
 func onlyRecords(name []byte) bool { return isOption(name, "XACK") || isOption(name, "PFADD") }
 
-// mayBeTried reports whether a command that writes can run within a read: see fsm.Txn.TryWrite. That is not so for a
-// command without keys, which changes other parts of the state, nor for one of a program, which may have effects of its
-// own. A large value would be built twice.
+// mayBeTried reports whether a write command can run speculatively as a read (see fsm.Txn.TryWrite). Keyless commands
+// cannot, because they modify other parts of the state. Custom commands may have side effects, and commands that build
+// large values would do the work twice.
 func (s *Spec) mayBeTried() bool {
 	return s.Flags&(Write|Internal|AtNode) == Write && len(s.Keys) > 0 && !s.custom && s.Wrapped == nil &&
 		!s.BuildsLargeValue
@@ -50,8 +50,7 @@ func (s *Spec) removesFromKeys() bool {
 	return slices.ContainsFunc(s.Keys, func(k KeySpec) bool { return k.Flags&KeyDelete != 0 })
 }
 
-// FirstKey returns the first key of a call whose number of words is right, or nil. It does not allocate, and ignores
-// KeysOf.
+// FirstKey returns the first key of a call with valid arity, or nil. It ignores KeysOf and does not allocate.
 func (s *Spec) FirstKey(args [][]byte) []byte {
 	if len(s.Keys) > 0 {
 		if first, last, ok := s.Keys[0].bounds(args); ok && first <= last {

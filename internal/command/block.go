@@ -13,9 +13,9 @@ import (
 	"redoubt/internal/redis/resp"
 )
 
-// Blocking commands never block in this package: in the log, in a transaction and in a script they take what is
-// available or return null. The server blocks the client, and repeats the call when one of its keys may have an
-// element: see Spec.Wait.
+// Blocking commands never block in this package. In the log, a transaction or a script, they take what is available or
+// return null. The server parks the client and retries the call when one of its keys may have become ready. See
+// Spec.Wait.
 
 // lastKeyBeforeTimeout is the KeySpec.Last of keys that are followed by a timeout.
 const lastKeyBeforeTimeout = -2
@@ -165,7 +165,7 @@ var internalBlockingCommands = []Spec{
 type Waiting struct {
 	Keys [][]byte
 	Kind fsm.Kind // the type that one of the keys must have
-	// Needs is the number of elements without which the call takes none. 0 means the same as 1.
+	// Needs is the minimum number of elements that must be available. 0 is treated as 1.
 	Needs int64
 	// Takes is the maximum number of elements that the call removes. It is 0 for a call that only reads, such as XREAD.
 	Takes int64
@@ -175,7 +175,7 @@ type Waiting struct {
 	// other commands, and so is Consumer.
 	Group, Consumer []byte
 	Timeout         int64 // in milliseconds; 0: none
-	// Claims says that the call also returns when an entry has been pending in the group for MinIdle milliseconds.
+	// Claims is set if the call also wakes when an entry has been pending in the group for MinIdle milliseconds.
 	Claims  bool
 	MinIdle int64
 }
@@ -194,7 +194,7 @@ func parseSeconds(arg []byte, now int64) (ms int64, bad resp.Reply) {
 	return parseFloatSeconds(arg, now)
 }
 
-// parseExactSeconds parses the usual timeouts: short decimals that parseFloatSeconds converts without a rounding error.
+// parseExactSeconds is the fast path for short decimals that parseFloatSeconds would convert without rounding error.
 func parseExactSeconds(arg []byte) (ms int64, ok bool) {
 	const wholeDigits, fractionDigits = 9, 3
 	whole, fraction, _ := bytes.Cut(arg, []byte("."))
@@ -215,7 +215,7 @@ func parseExactSeconds(arg []byte) (ms int64, ok bool) {
 	return ms, ms%eighth == 0 || ms<<firstBits>>bits.Len64(uint64(ms)) < 1000
 }
 
-// parseFloatSeconds is parseSeconds with the long double of Redis.
+// parseFloatSeconds implements parseSeconds with Redis's long double arithmetic.
 func parseFloatSeconds(arg []byte, now int64) (ms int64, bad resp.Reply) {
 	f, ok := parseFloat(arg)
 	if !ok {
@@ -305,8 +305,8 @@ func MayDeliver(calls []fsm.Call) bool {
 	return false
 }
 
-// MayRemoveNew reports whether a call is likely to remove some of the n elements that were last added to its keys. A
-// trim to a greater length is not, and neither is a trim by age.
+// MayRemoveNew reports whether a call is likely to remove any of the n elements most recently added to its keys. It
+// returns false for trims by age and trims to a greater length.
 func (s *Spec) MayRemoveNew(args [][]byte, n int) bool {
 	switch s.Name {
 	case "FLUSHALL", "FLUSHDB":
@@ -359,13 +359,12 @@ func cmdXReadFrom(tx *fsm.Txn, args [][]byte) resp.Reply {
 	return resp.ArrayFrom(o.ids, idReply)
 }
 
-// GroupGone is the number of new entries of a consumer group that does not exist. It is enough for all readers, since
-// each of them gets an error.
+// GroupGone is the new-entry count reported for a missing consumer group. It is large enough to wake every reader, so
+// that each receives its error.
 const GroupGone = math.MaxInt64
 
-// PeekCall returns a call whose reply has the type of a key and the number of its elements or, for a consumer
-// group, of its new entries. For a group, a third number is 1 if CLAIM would begin with an entry that XNACK has
-// released.
+// PeekCall returns a call that reports a key's type and its element count or, for a consumer group, its number of
+// undelivered entries. For a group, a third value is 1 if CLAIM would start with an entry released by XNACK.
 func PeekCall(db int, key string, group []byte) fsm.Call {
 	args := [][]byte{[]byte("PEEK"), []byte(key)}
 	if group != nil {
@@ -471,9 +470,9 @@ func cmdBZMPop(tx *fsm.Txn, args [][]byte) resp.Reply {
 	return zpopFirst(tx, keys, highest, count)
 }
 
-// Blocked clients are served in the order of the log, whatever their nodes. To make that order known to all
-// nodes, a blocking call is logged inside TRY or, if other clients wait for the same key, of LINEUP, unless it would
-// find nothing (idle.go). See docs/adr/0019-wait-queue.md.
+// Blocked clients are served in log order, regardless of which node they are connected to. To publish that order, a
+// blocking call is logged wrapped in TRY, or in LINEUP if other clients already wait for the same key. A call that
+// would find nothing skips the log (idle.go). See docs/adr/0019-wait-queue.md.
 
 // queueArgs is the index of the blocking call in a call of TRY or LINEUP.
 const queueArgs = 3
@@ -570,7 +569,7 @@ func (t *versionTable) lineUp(tx *fsm.Txn, args [][]byte) resp.Reply {
 	return resp.Nil
 }
 
-// reportQueue informs the nodes that a client waits, or that it does not wait any more.
+// reportQueue announces that a client has started or stopped waiting.
 func reportQueue(tx *fsm.Txn, spec *Spec, args [][]byte, waits bool) {
 	node, err := strconv.ParseUint(string(args[1]), 10, 64)
 	number, bad := strconv.ParseUint(string(args[2]), 10, 64)

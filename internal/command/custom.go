@@ -24,14 +24,15 @@ var (
 	errTxAgain = resp.NewError("ERR commands call each other without end")
 )
 
-// callsMax bounds the nesting of calls between commands of a program.
+// callsMax bounds the nesting depth of custom commands.
 const callsMax = 16
 
-// ErrTxDone is the error of a call by a Tx that has ended, or that another goroutine is using.
+// ErrTxDone is returned by a Tx that has ended or is in use by another goroutine.
 var ErrTxDone = errors.New("the command's transaction has ended, or another goroutine is using it")
 
-// Tx is the transaction in which the Func of a command runs: the keyspace at one log position. It ends when Func
-// returns. A program may keep it or hand it to a goroutine, so every use checks that it has not ended.
+// Tx is the transaction passed to a custom command's Func: a view of the keyspace at one log position. It ends when
+// Func returns. The application might retain it or pass it to another goroutine, so every use checks that it is still
+// open.
 type Tx struct {
 	now int64
 	db  int
@@ -63,9 +64,9 @@ func (tx *Tx) end() {
 	tx.mu.Unlock()
 }
 
-// Call executes another command, built-in or added, as a script does with redis.call. What it writes is part
-// of the calling command. Commands that scripts can't call are answered with an error, and so are writes if
-// the calling command only reads. The error is ErrTxDone.
+// Call executes a built-in or custom command, like redis.call in a script. Its writes become part of the calling
+// command. It returns an error reply for commands that scripts cannot call, and for writes from a read-only command.
+// The error is ErrTxDone if the transaction is no longer usable.
 func (tx *Tx) Call(args [][]byte) (resp.Reply, error) {
 	if !tx.acquire() {
 		return resp.Reply{}, ErrTxDone
@@ -91,7 +92,7 @@ func (tx *Tx) call(args [][]byte) resp.Reply {
 	spec.trackReads(tx.txn, args)
 	tx.builtin = !spec.custom // see guarded
 	db := tx.txn.DB()
-	// Func may look at the elements, or return them when txn has ended
+	// Materialise the reply: Func may inspect its elements, or return them after txn has ended.
 	reply, err := tx.txn.Whole(spec.runAndReplicate(tx.txn, args))
 	if err != nil {
 		tx.txn.Fail(err)
@@ -154,7 +155,7 @@ func (tx *Tx) Publish(channel, message string) {
 	}
 }
 
-// adopt checks and completes the Spec of a program's command.
+// adopt validates a custom command's Spec and fills in derived fields.
 func (t *versionTable) adopt(spec Spec) (Spec, error) {
 	spec.Category = cmp.Or(spec.Category, CategoryCustom)
 	spec.Sub = slices.Clone(spec.Sub)
@@ -174,7 +175,7 @@ func (t *versionTable) adopt(spec Spec) (Spec, error) {
 		case slices.ContainsFunc(s.Keys, func(k KeySpec) bool {
 			return s.Arity > 0 && k.Keyword == "" && k.First >= s.Arity
 		}):
-			// nobody's rights would be looked at
+			// Such a key would escape ACL checks.
 			return spec, fmt.Errorf("command %q: a key is behind the last argument", s.Name)
 		case s.Func != nil && s.Run != nil:
 			return spec, fmt.Errorf("command %q: both Func and Run", s.Name)
@@ -192,7 +193,7 @@ func (t *versionTable) adopt(spec Spec) (Spec, error) {
 	return spec, nil
 }
 
-// onlyRead returns the keys with flags for reading only, which the rules of users distinguish from writing.
+// onlyRead returns the keys marked as read-only, since ACL rules distinguish read from write access.
 func (k Keys) onlyRead() Keys {
 	keys := slices.Clone(k)
 	for i := range keys {
@@ -210,8 +211,7 @@ func pointers(specs []Spec) (all []*Spec) {
 	return all
 }
 
-// guarded returns the Run of a program's command. It undoes everything that the function has written if that
-// returns an error or panics.
+// guarded wraps a custom command's Func as a Run function that rolls back its writes on an error or panic.
 func (t *versionTable) guarded(spec Spec) func(tx *fsm.Txn, args [][]byte) resp.Reply {
 	return func(txn *fsm.Txn, args [][]byte) (reply resp.Reply) {
 		if txn.Attempts() >= callsMax {
@@ -279,11 +279,11 @@ func NotYet(spec *Spec) resp.Reply {
 	return errorf("'%s' "+NotYetText, spec.fullName).WithCause(resp.CauseNotEnabled)
 }
 
-// Newest returns the highest Added of the program's commands.
+// Newest returns the highest Spec.Added among the custom commands.
 func (t *Table) Newest() uint32 { return t.program }
 
-// Known reports whether all nodes know the command of a call, given the version of the program's commands that the
-// cluster uses. If they do not, refusal is the error reply.
+// Known reports whether every node supports a call's command, given the cluster's custom command version. If not,
+// refusal is the error reply.
 func (t *Table) Known(args [][]byte, version int64) (refusal resp.Reply, ok bool) {
 	spec := t.Find(args)
 	if spec != nil && spec.Wrapped != nil && spec.arityFits(len(args)) {
@@ -295,9 +295,8 @@ func (t *Table) Known(args [][]byte, version int64) (refusal resp.Reply, ok bool
 	return NotYet(spec), false
 }
 
-// Fingerprint returns a hash of the program's commands up to a version, and of the name that the program
-// gives to their behaviour. Nodes with different fingerprints would execute the same log differently, and
-// refuse to talk to each other.
+// Fingerprint hashes the custom commands up to version, together with the name the application gives their behaviour.
+// Nodes with different fingerprints would apply the same log differently, so they reject each other's connections.
 func (t *Table) Fingerprint(name string, version uint32) string {
 	var own []*Spec
 	for spec := range t.byName.all {
@@ -319,7 +318,7 @@ func (t *Table) Fingerprint(name string, version uint32) string {
 	return hex.EncodeToString(h.Sum(nil)[:8])
 }
 
-// customCommands are the commands that nodes log about the program's commands.
+// customCommands returns the internal commands that manage custom commands.
 func customCommands(t *versionTable) []Spec {
 	return []Spec{{
 		Name:     "SETCOMMANDS",
@@ -332,12 +331,12 @@ func customCommands(t *versionTable) []Spec {
 	}}
 }
 
-// SetCommandsCall returns the call that allows the program's commands up to a version.
+// SetCommandsCall returns the call that enables custom commands up to version.
 func SetCommandsCall(version uint32) fsm.Call {
 	return fsm.Call{Args: [][]byte{[]byte("SETCOMMANDS"), formatInt(int64(version))}}
 }
 
-// CommandsTooNew returns the error for a program that does not know all commands that its cluster uses.
+// CommandsTooNew returns the error for a binary that lacks custom commands its cluster has enabled.
 func CommandsTooNew(cluster int64, own uint32) error {
 	return fmt.Errorf("the cluster uses version %d of the commands that its program has added, and the program of "+
 		"this node has version %d: run the newer one", cluster, own)

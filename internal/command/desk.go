@@ -6,19 +6,20 @@ import (
 	"redoubt/internal/redis/resp"
 )
 
-// Desk stands for a node that has no data to run on yet, because it waits for other nodes, its archive or an operator.
-// Its methods do not block.
+// Desk answers requests on behalf of a node that cannot start yet because it is waiting for peers, its archive or an
+// operator. Its methods do not block.
 type Desk interface {
-	// WaitsFor returns the reason of the wait in one line, or "" before the node has found one.
+	// WaitsFor returns a one-line reason for the wait, or "" if it is not yet known.
 	WaitsFor() string
 	// Raft executes a subcommand of RAFT if it is part of another node's inquiry. args[0] is RAFT itself.
 	Raft(args [][]byte) (reply resp.Reply, ok bool)
-	// HasSecret reports whether inquiries prove the cluster secret.
+	// HasSecret reports whether inquiries are authenticated with the cluster secret.
 	HasSecret() bool
 }
 
-// InquiryMark stands for the version in a RAFT JOIN that only asks a node about itself. The inquiry thus needs the same
-// rights and proof as joining. Its addresses are empty, so earlier releases refuse it before they change anything.
+// InquiryMark replaces the version argument of RAFT JOIN to query a node's state without joining. An inquiry therefore
+// requires the same permissions and proof as a join. Its addresses are empty, so older releases reject it before
+// changing anything.
 const InquiryMark = "+ask"
 
 // Inquires reports whether a call may be part of an inquiry. Such a call changes nothing.
@@ -28,13 +29,13 @@ func Inquires(spec *Spec, args [][]byte) bool {
 		spec.Name == "RAFT JOIN" && len(args) > versionAt && string(args[versionAt]) == InquiryMark
 }
 
-// notStarted has the code LOADING, after which client libraries retry because nothing was executed.
+// notStarted uses the LOADING code, which client libraries know is safe to retry.
 const notStarted = "LOADING Redoubt waits to start: "
 
-// HiddenReason replaces the reason of a wait for clients that may not learn the addresses in it.
+// HiddenReason replaces the wait reason for clients that are not allowed to see the addresses it may contain.
 const HiddenReason = "log in, or see its log, for the reason"
 
-// NotStarted returns the reply of a node that waits.
+// NotStarted returns the error reply of a node that is waiting to start.
 func NotStarted(reason string) resp.Reply {
 	return resp.NewFailure(resp.CauseLoading, notStarted+reason)
 }

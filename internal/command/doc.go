@@ -1,21 +1,50 @@
-// Package command implements the commands of Redis. A table has a Spec for each command, which the dispatcher, COMMAND
-// and docs/COMMANDS.md read. Each command that works on the keyspace has a function. The package knows nothing of
-// connections, the log or storage engines.
+// Package command defines the command table and implements the commands that operate on the keyspace.
+//
+// Each command is declared once, as a Spec. Dispatch, ACL checks, COMMAND and docs/COMMANDS.md all derive from it. A
+// keyspace command also has a Run function, which takes a transaction and arguments and returns a reply. The package is
+// independent of connections, the Raft log and the storage engine. Throughout, a "call" is one invocation of a command,
+// and a "logged call" is one that goes through the log and is executed by every node.
+//
+// # Determinism
+//
+// The log replicates calls, not their effects, so every node must compute the same state and the same reply from a
+// logged call. A Run function may therefore depend only on its transaction and arguments:
+//
+//   - Take time and randomness from the transaction (tx.Now, tx.Rand). Never depend on map iteration order.
+//   - Read node-local information through tx.Node, which is nil for logged calls.
+//   - Validate before writing. A call that returns an error must not have changed anything.
+//   - Do not modify a row returned by the transaction, or the bytes of its value.
+//   - Do not handle I/O errors. The transaction records them and returns zero values, and the node then stops.
+//
+// Work is limited by a deterministic cost rather than by elapsed time. Data types charge for their own work, and a Run
+// function must charge for any additional loops or allocations. test/e2e/bounds catches missing charges, as well as
+// work that grows with data the call neither returns nor changes. lookupString assembles chunked strings, so a string
+// command needs a separate code path only if it operates on part of a long string (long_string.go).
+//
+// # Cluster versions
+//
+// During a rolling upgrade, old and new builds apply the same log (docs/adr/0013-versions.md). Spec.Version is the
+// cluster version that introduced a command, or 0 for the first release. Until the cluster reaches that version, the
+// command is rejected for clients and is invisible to scripts, ACL rules, ONCE and COMMAND: there is one table per
+// version, and Table.Exec selects the one that matches the replicated state. New node-internal commands take the prefix
+// NODE| so that they cannot collide with custom commands (custom.go).
+//
+// Changing the effect, reply or cost of an existing command also requires a gate, which Run compares with tx.Version.
+// This applies even to fixing a panic. A call that panics is rolled back and returns an error, and log replay must
+// reproduce that result, so the function has to keep panicking below the gate.
 //
 // # Adding a command
 //
-// A command on an existing type touches five files. The example adds HINCRBYMAX.
+// A command on an existing data type touches five files. For example, to add HINCRBYMAX:
 //
-//  1. internal/cluster/gate/gate.go: add a gate with the value Next. Nodes of older builds can't execute the command,
-//     so it is refused until the whole cluster has been upgraded. Commands that only read need a gate, too: scripts can
-//     call them.
-//  2. The file of the type, here hash.go: add the Spec to the list at the top, and the function below it.
-//  3. The test file of the type, here hash_test.go (create it if there is none): write down the replies, in RESP3.
-//     A score, for example, is ",1.5".
+//  1. internal/cluster/gate/gate.go: add a gate with the value Next. Older builds cannot execute the command, so it is
+//     rejected until the whole cluster is upgraded. Read-only commands also need a gate, because scripts can call them.
+//  2. hash.go: add the Spec to the list at the top of the file, and the Run function below it.
+//  3. hash_test.go (create it if necessary): list the expected replies in RESP3. A score, for example, is ",1.5".
 //  4. docs/COMMANDS.md: run "make generate".
-//  5. CHANGELOG.md: add a line to the section of the unreleased version.
+//  5. CHANGELOG.md: add a line to the unreleased section.
 //
-// The Spec, the function and the test:
+// The Spec, function and test look like this:
 //
 //	{
 //		Name:       "HINCRBYMAX",
@@ -50,100 +79,72 @@
 //		newMachine(t).expect("HINCRBYMAX h f 7 5", ":5", "HGET h f", "$1\r\n5")
 //	}
 //
-// Flags has Write or ReadOnly, DenyOOM if the command can make the data grow, and KeyMisses if a write should report
-// missing keys as a read does. syntax.go explains the notation of Syntax, and keyspec.go that of Keys. args.go has the
-// parsers of arguments, errors.go the common errors, and shared.go the adapters onKey and variant, which some Specs use
-// for Run. Elements is optional, and says which arguments name elements whose pages are worth prefetching: see
-// prefetch.go.
+// Helpers return failures as a resp.Reply, conventionally named bad, which is the zero Reply on success.
 //
-// These tests generate calls of the new command from Syntax:
+// Flags must include Write or ReadOnly. Add DenyOOM if the command can grow the data set, and KeyMisses if a write
+// should report missing keys the way a read does. syntax.go documents Syntax, and keyspec.go documents Keys. The
+// optional Elements field identifies arguments whose pages are worth prefetching (prefetch.go). Argument parsers are in
+// args.go, common errors in errors.go, and the Run adapters onKey and variant in adapters.go.
+//
+// These tests pick up the new command automatically by generating calls from its Syntax:
 //
 //	go test ./internal/command                            arity, keys and options agree with Syntax
 //	go test ./test/compat -run TestReplicasAgree          replicas reach the same state
-//	go test ./test/e2e/bounds -run TestBounds/HINCRBYMAX  memory and work stay within the bounds and the cost
+//	go test ./test/e2e/bounds -run TestBounds/HINCRBYMAX  memory and work stay within the limits and charged cost
 //	go test -tags e2e ./test/e2e/bounds -run TestGrowth   work grows only with what the call returns or changes
 //
-// If the work grows with more, TestGrowth fails until a sixth file, test/e2e/bounds/growths_test.go, names the command
-// beside the reason. HINCRBYMAX needs that entry, since the lookup of a field grows with the size of its neighbours.
-// TestGrowth also fails if Redis replicas get a whole collection for a small change. That is correct but wasteful, so
-// HINCRBYMAX joins HINCRBY in effects.go.
+// If the work legitimately grows with something else, add an exception and its reason to
+// test/e2e/bounds/growths_test.go. HINCRBYMAX needs one, because a field lookup slows down as neighbouring fields grow.
+// TestGrowth also fails if a small change sends a whole collection to Redis replicas, which is correct but wasteful. To
+// avoid that, list HINCRBYMAX next to HINCRBY in effects.go.
 //
-// If Redis has the command, copy flags, keys, ACL categories and tips from its COMMAND INFO and COMMAND DOCS, set
-// Origin and Since, and explain any difference in Differs. If Redis 7.2 has it, step 3 is replaced by recorded replies:
-// add calls to test/compat/testdata/hash.txt and a template to testdata/random/hash.txt, and run go test ./test/compat
-// -record -redis PATH.
+// If the command exists in Redis, copy its flags, keys, ACL categories and tips from COMMAND INFO and COMMAND DOCS, set
+// Origin and Since, and describe any difference in Differs. If it exists in Redis 7.2, recorded replies replace step 3:
+// add calls to test/compat/testdata/hash.txt and a template to testdata/random/hash.txt, then run
 //
-// # What the function of a command may do
-//
-// Every node executes the logged calls, and must reach the same state and the same reply. A function therefore depends
-// on its transaction and its arguments alone:
-//
-//   - Time and random numbers come from the transaction (tx.Now, tx.Rand). Output never depends on the order of a map.
-//   - Facts that only this node knows come from tx.Node, which is nil if all nodes execute the call.
-//   - The function validates first and then writes: a call that is answered with an error has changed nothing.
-//   - It does not modify a row that the transaction has returned, nor the bytes of its value.
-//   - It ignores I/O errors. The transaction records them and returns zero values, and the node stops.
-//
-// The data types charge the cost of their own work. A function that loops or allocates beyond that charges the rest
-// itself; test/e2e/bounds fails if it does not, or if the work of a call grows with data that the call neither returns
-// nor changes. lookupString returns any string as a whole, so a command on strings needs a second path only if it has
-// to work on a part of a long string (long_string.go).
-//
-// # Cluster versions
-//
-// During an upgrade, old and new builds execute the same log (docs/adr/0013-versions.md). Spec.Version is the cluster
-// version that introduced a command; 0 stands for the first release. Until the cluster has reached that version,
-// clients are refused, and scripts, ACL rules, ONCE and COMMAND do not find the command: there is a table for each
-// version, and Table.Exec picks the one of the state. A new call that only nodes make has a name that begins with
-// NODE|: see shadow.go.
-//
-// A change to the effect, the reply or the cost of an existing command needs a gate, too, which its function compares
-// with tx.Version. That includes the repair of a panic. A panic is undone and answered with an error, and a node that
-// replays its log must reach the same result, so the function continues to panic before that version.
+//	go test ./test/compat -record -redis PATH
 //
 // # Adding an option
 //
-// An old node would answer a new option with a syntax error where a new node writes. So the option needs a gate, which
-// Spec.VersionOf returns for calls that use the option. Parse the option in the command's function (option.go has those
-// of SET), extend Syntax, and follow steps 3 to 5. If the option changes how keys are used, update Spec.KeysOf. Below
-// the version of the gate, a script gets a syntax error at once. If an old node would look up keys or find other errors
-// first, set Spec.gatesOptions, and let the parser compare tx.Version.
+// An old node would reject a new option as a syntax error while a new node performed the write, so options need gates
+// too. Return the gate from Spec.VersionOf for calls that use the option, parse the option in the Run function
+// (option.go for SET), extend Syntax, and follow steps 3 to 5. Update Spec.KeysOf if the option changes how keys are
+// used.
 //
-// # Other kinds of commands
+// Below the gate, scripts get a syntax error before Run is called. If an old node would first look up keys or report a
+// different error, set Spec.gatesOptions and check tx.Version in the parser instead.
 //
-//   - A command that writes may also run within a read, up to its first change: see fsm.Txn.TryWrite. It must not
-//     modify the bytes of a row that it has looked up.
-//   - A command that blocks has a Wait, which says what it waits for: see block.go.
-//   - A command that builds a value from whole other keys sets BuildsLargeValue, and BytesNeeded if a call may read
-//     only a part of them.
-//   - A command of the connection or the node has a Spec without Run in connection.go or node.go, and a handler:
-//     server/internal/commands/doc.go has the checklist. If its arguments are channels, it also
-//     needs an entry in channelsOf (acl.go).
-//   - The commands of a new data type have a file of their own, and a place in the list of newVersionTable.
-//     internal/datatype/doc.go has the checklist for the type itself.
+// # Special cases
 //
-// # Where to find what
+//   - A write command may be run speculatively as a read, up to its first mutation. See fsm.Txn.TryWrite.
+//   - A blocking command sets Wait to describe what it waits for. See block.go.
+//   - A command that builds a value from the full contents of other keys sets BuildsLargeValue. It also sets
+//     BytesNeeded if some calls read only part of their inputs.
+//   - A connection or node command has a Spec without Run in connection.go or node.go, and a handler in the server;
+//     follow the checklist in server/internal/commands/doc.go. If it takes channel arguments, add it to channelsOf
+//     (acl.go).
+//   - Commands for a new data type go in their own file and are registered in newVersionTable. Follow the checklist in
+//     internal/datatype/doc.go.
 //
-// spec.go describes one command, table.go holds all of them, and admit.go checks the calls of clients. Each type has
-// a file of its name. The other commands are in:
+// # Files
 //
-//	key.go              DEL, RENAME, COPY and other commands for keys of any type; expire.go, scan.go,
-//	                    cluster_scan.go, sort.go
-//	compare.go          DIGEST, DELEX, VERSION, and the conditions of SET; once.go has ONCE and SESSION
-//	eval.go             EVAL and SCRIPT; scripts.go has the compiled scripts, script_host.go what they may call,
-//	                    script_time.go their TIME, and script_pubsub.go their PUBLISH and PUBSUB
-//	acl.go              ACL and the checks of permissions; acl_compile.go compiles the stored users
-//	custom.go           commands of the embedding program
-//	notify.go           keyspace notifications
-//	settings.go         what CONFIG SET stores in the state
-//	command_info.go     COMMAND
-//	inspect.go          MONITOR, SLOWLOG, COMMANDLOG, LATENCY, whose code is in server/internal/commands
-//	follow.go           the Specs of the calls that follow a Redis server, whose code is in package following
-//	shard_log.go        the Specs of the calls that move slots, whose code is in internal/shard
+// Start with spec.go (the Spec), table.go (lookup and execution) and admit.go (validation of client calls). Each data
+// type's commands are in files named after the type. The other main files are:
 //
-// What does not depend on the table is in other packages:
+//	key.go           DEL, RENAME, COPY and other generic commands; also expire.go, scan.go and sort.go
+//	compare.go       DIGEST, DELEX, VERSION and conditional SET
+//	once.go          ONCE and SESSION
+//	eval.go          EVAL and SCRIPT
+//	scripts.go       the compiled script cache
+//	script_host.go   redis.call; script_time.go and script_pubsub.go make TIME and pub/sub deterministic
+//	acl.go           ACL and permission checks; acl_compile.go compiles stored users
+//	custom.go        custom commands registered by an embedding application
+//	notify.go        keyspace notifications
+//	settings.go      cluster-wide CONFIG settings
+//	command_info.go  COMMAND
+//	inspect.go       Specs for MONITOR, SLOWLOG, COMMANDLOG and LATENCY (see server/internal/commands)
+//	follow.go        Specs for following a Redis server (see package following)
+//	shard_log.go     Specs for slot moves (see internal/shard)
 //
-//	internal/cluster/nodeinfo      the errors of a node, such as ErrNoLeader, and broadcasts between nodes
-//	internal/numeric/geo           geohashes and distances
-//	internal/datatype/hyperloglog  the registers of a HyperLogLog
+// Node errors such as ErrNoLeader are defined in internal/cluster/nodeinfo.
 package command

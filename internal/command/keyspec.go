@@ -20,15 +20,14 @@ type KeySpec struct {
 	// -1 is the last argument.
 	Last int
 	Step int // distance from one key to the next
-	// Limit says, if Last is -1, that only a part of the remaining arguments are keys: 2 stands for the first
-	// half. 0: all.
+	// Limit, when Last is -1, restricts the keys to the first 1/Limit of the remaining arguments. 0 means no limit.
 	Limit int
-	// KeyNum is the index of the argument numkeys, which replaces Last. 0: there is none.
+	// KeyNum is the index of the numkeys argument, which overrides Last, or 0 if there is none.
 	KeyNum int
-	// Keyword precedes the first key. It is searched from First on or, if First is negative, backwards from
-	// there. There are no keys if a call does not have it. It is in upper case.
+	// Keyword is an upper-case token that precedes the first key. The search for it starts at First, and runs backwards
+	// if First is negative. A call without the keyword has no keys in this range.
 	Keyword string
-	// Unknown says that clients can't find out which arguments are keys. Spec.KeysOf does.
+	// Unknown is set if key positions cannot be described to clients. Spec.KeysOf locates them instead.
 	Unknown bool
 	Notes   string
 }
@@ -109,7 +108,7 @@ func (k *KeySpec) validate() bool {
 	return k.Step > 0 && (k.First > 0 || k.Keyword != "" && k.First < 0) && k.KeyNum < max(k.First, 1)
 }
 
-// hidden says that only KeysOf finds all keys.
+// hidden reports whether KeysOf is needed to find all keys.
 func (k *KeySpec) hidden() bool { return k.Unknown || k.Flags&KeyIncomplete != 0 }
 
 // Key is the index of a key in a call, and what the call does with it.
@@ -166,8 +165,7 @@ func (k *KeySpec) afterKeyword(args [][]byte) int {
 	return 0
 }
 
-// CallKeys returns the keys of a call, whose number of words must be right. It returns none for arguments
-// that the command would refuse.
+// CallKeys returns the keys of a call with valid arity. It returns none if the command would reject the arguments.
 func (s *Spec) CallKeys(args [][]byte) []Key {
 	if s.KeysOf != nil {
 		return s.KeysOf(args)

@@ -11,8 +11,8 @@ import (
 
 // This file interprets logged calls for the tools that search a log.
 
-// ClientCalls yields the calls that a logged call stands for: the call itself, the one that it wraps, or those that a
-// followed server has sent. A key of a full copy is yielded as RESTORE without a value.
+// ClientCalls yields the client-level calls in a logged call: the call itself, the call it wraps, or the commands
+// received from a followed server. A key from a full sync is yielded as a RESTORE without a value.
 func (t *Table) ClientCalls(logged fsm.Call) iter.Seq[fsm.Call] {
 	return func(yield func(fsm.Call) bool) {
 		spec := t.Find(logged.Args)

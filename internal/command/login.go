@@ -1,7 +1,7 @@
 package command
 
-// LoginMark stands for the version in a RAFT JOIN with which a client proves the cluster secret to become an
-// administrator. A subcommand of its own would need a new cluster version, because ACL rules can name subcommands.
+// LoginMark replaces the version argument of RAFT JOIN to log in as an administrator using the cluster secret. A
+// dedicated subcommand would require a new cluster version, because ACL rules can name subcommands.
 const LoginMark = "+login"
 
 // LogsIn reports whether the arguments of a RAFT JOIN have LoginMark and a proof.

@@ -10,11 +10,11 @@ import (
 )
 
 const (
-	// unknownCount stands for a count that the census lacks. Programs take 0 for a peer that has died, and delete its
-	// data.
+	// unknownCount is the placeholder for a count missing from the census. It is not 0, because applications take 0 to
+	// mean that a peer has died and delete its data.
 	unknownCount = 1
-	// missedBytesMax is the size of the unanswered questions at which a script is ended, since it may be waiting for a
-	// count of 0. Each takes questionBytes besides its name.
+	// missedBytesMax bounds the total size of unanswered questions. A script that reaches it is aborted, since it may
+	// be looping until a count drops to 0. Each question counts as questionBytes plus its name.
 	missedBytesMax, questionBytes = 4 << 20, 32
 	// pipelineMissesMax is how many misses a pipeline remembers. The calls that had the earlier ones have been
 	// answered.
@@ -27,7 +27,7 @@ const (
 var errScriptChannels = resp.NewError("ERR The channels can't be listed for this script: there are too many, " +
 	"or it is a read-only script between writes")
 
-// missedQuestions are what a logged script has asked and its census lacks.
+// missedQuestions collects the subscriber queries that a logged script's census could not answer.
 type missedQuestions struct {
 	all   []census.Question
 	bytes int

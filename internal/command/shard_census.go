@@ -10,14 +10,14 @@ import (
 	"redoubt/internal/shard"
 )
 
-// A page of a census ends after so many keys, bytes that were read, or bytes of names that it returns.
+// Limits on one page of a slot scan: keys visited, bytes read and bytes of key names returned.
 const (
 	censusKeys      = 1 << 16
 	censusReadBytes = 32 << 20
 	censusNameBytes = 256 << 10
 )
 
-// cmdCensus is the function of shard.CensusCommand.
+// cmdShardScan implements shard.ScanCommand. It returns the shard's memory usage and one page of per-slot statistics.
 func cmdCensus(tx *fsm.Txn, args [][]byte) resp.Reply {
 	var q shard.Query
 	if json.Unmarshal(args[1], &q) != nil || q.Range != nil && !q.Range.Valid() {

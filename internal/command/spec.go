@@ -9,13 +9,12 @@ import (
 	"redoubt/internal/redis/resp"
 )
 
-// Spec is the complete description of one command. The dispatcher, COMMAND and docs/COMMANDS.md are made from
-// it. It must not change once it was given to NewTable. See the package comment for how to add one.
+// Spec declares a command. Dispatch, COMMAND and docs/COMMANDS.md all derive from it. A Spec must not be modified after
+// it is passed to NewTable. The package comment explains how to add one.
 type Spec struct {
-	// Name is in upper case. The name of a subcommand begins with that of its container: "OBJECT FREQ".
+	// Name is the upper-case command name. A subcommand's name includes its parent's, as in "OBJECT FREQ".
 	Name string
-	// Arity is the number of words of a call, including the name (and the subcommand's name).
-	// A negative arity -n means n or more.
+	// Arity is the argument count, including the command and subcommand names. -n means at least n.
 	Arity int
 	// Syntax describes the arguments, for example "key field [NX | XX]": see syntax.go. COMMAND DOCS shows it, and
 	// tests generate calls from it.
@@ -25,14 +24,13 @@ type Spec struct {
 	// Category is the chapter of docs/COMMANDS.md. It implies the ACL category of the same name, if there is one.
 	Category      Category
 	ACLCategories ACLCategories // those that neither Category nor Flags imply
-	// The release of Origin that introduced the command; sinceNextRelease for a new one of Redoubt.
+	// Since is the Origin release that introduced the command. Use sinceNextRelease for a new Redoubt command.
 	Since string
-	// Version is the cluster version that introduced the command. Until all nodes run a build that knows it,
-	// calls are refused, and scripts and rules of users do not find it. 0 means that the first release has the
-	// command. See docs/adr/0013-versions.md.
+	// Version is the cluster version that introduced the command, or 0 for the first release. Until the cluster reaches
+	// it, the command is rejected and is invisible to scripts and ACL rules. See docs/adr/0013-versions.md.
 	Version uint32
-	// VersionOf returns the cluster version that a call needs because of its options, if some are newer than
-	// the command. Until then scripts get a syntax error, which is what older builds answer.
+	// VersionOf returns the cluster version required by a call's options, for commands that gained options later. Below
+	// that version scripts get a syntax error, as they would from an older build.
 	VersionOf func(args [][]byte) uint32
 
 	Summary    string // one sentence
@@ -46,17 +44,17 @@ type Spec struct {
 	Origin Origin
 	// Differs says in one sentence how the command differs from Redis's; empty for most.
 	Differs string
-	// Help has the lines of the HELP subcommand: "NAME <args>" and, indented, what it does.
+	// Help holds the HELP output: a "NAME <args>" line followed by an indented description.
 	Help []string
-	// Sub makes the command a container: each call is a call of one of these.
+	// Sub lists the subcommands. If it is set, the command is a container that dispatches to them.
 	Sub []Spec
 
 	// Run executes the call on the keyspace: see the package comment for its contract. It is nil for commands
 	// that package server executes.
 	Run func(tx *fsm.Txn, args [][]byte) resp.Reply
 
-	// Wait parses what a call blocks on when Run has answered with null outside a transaction. ok is false
-	// for a call that does not block. Wait is nil for commands that never block.
+	// Wait describes what a call blocks on after Run returns null outside a transaction. ok is false if this call does
+	// not block. Wait is nil for commands that never block.
 	Wait func(args [][]byte) (w Waiting, ok bool)
 
 	// WritesWith lists the options that make the command write, such as STORE. A call without any of them only reads,
@@ -66,7 +64,7 @@ type Spec struct {
 	// BuildsLargeValue marks a command that builds a value from other keys or from a payload. If the value is large,
 	// the node builds it outside the log: see fsm.Draft.
 	BuildsLargeValue bool
-	// BuildsLargeValueIf selects the calls that do so, if not all do.
+	// BuildsLargeValueIf, if set, restricts BuildsLargeValue to matching calls.
 	BuildsLargeValueIf func(args [][]byte) bool
 	// BuildsLargeValueUntil is the cluster version from which the command works in place instead, or 0.
 	BuildsLargeValueUntil uint32
@@ -78,25 +76,25 @@ type Spec struct {
 	// optional.
 	Elements elementArgs
 
-	// KeysOf finds the keys of a call, where Keys can't describe their places or how they are used.
+	// KeysOf locates a call's keys when Keys cannot express their positions or access flags.
 	KeysOf func(args [][]byte) []Key
 
 	// anySlot selects the calls that any shard answers, although Keys names one of their arguments.
 	anySlot func(args [][]byte) bool
 
-	// Wrapped finds the command that a call of this one executes, as ONCE does. The call needs the keys and
-	// the rights of both. The reply is the error if there is no such command, or one that can't be wrapped.
+	// Wrapped resolves the inner command of a wrapper such as ONCE. Key and permission checks cover both commands. It
+	// returns an error reply if the inner command is unknown or cannot be wrapped.
 	Wrapped   func(args [][]byte) (*Spec, resp.Reply)
 	wrappedAt int // index of the name of the wrapped command
 
-	// Func is the Run of a command that a program adds: see Tx. An error or a panic undoes everything that the call has
-	// written. Calls of a writing command run one at a time; calls of a reading command may run concurrently.
+	// Func implements a custom command, in place of Run; see Tx. An error or panic rolls back the call's writes. Write
+	// commands run one at a time, while read-only commands may run concurrently.
 	Func func(tx *Tx, args [][]byte) resp.Reply
-	// Added is the version of the program's command set that introduced this command; 0 stands for the first set. It
-	// has the same effect as Version, so that nodes can be upgraded one by one.
+	// Added is the version of the application's command set that introduced this command, starting from 0. Like
+	// Version, it makes rolling upgrades safe.
 	Added uint32
 
-	// gatesOptions says that Run itself refuses the options that VersionOf names, because other errors take precedence.
+	// gatesOptions is set if Run itself rejects options gated by VersionOf, because other errors take precedence.
 	gatesOptions bool
 	// logsNothing admits calls before the cluster has reached Version. Only the ACL rules that name the command have to
 	// wait.
@@ -135,7 +133,7 @@ const sinceNextRelease = "0.10.0"
 // FullName returns the name as Redis prints it: in lower case, with a bar before the subcommand ("object|freq").
 func (s *Spec) FullName() string { return s.fullName }
 
-// CheckArity returns Redis's error if the call has a wrong number of words, and a reply of kind None otherwise.
+// CheckArity returns Redis's wrong-number-of-arguments error, or the zero Reply if the arity is valid.
 func (s *Spec) CheckArity(args [][]byte) resp.Reply {
 	if s.arityFits(len(args)) {
 		return resp.Reply{}
@@ -175,11 +173,11 @@ func (s *Spec) sub(name []byte) *Spec {
 	return nil
 }
 
-// Flags say what a command does and when it may run. The bits are in the order in which COMMAND INFO lists
-// their names, and part of Fingerprint: new ones go to the end.
+// Flags describe what a command does and when it may run. The bit order matches COMMAND INFO and feeds into
+// Fingerprint, so new flags must be appended.
 type Flags uint32
 
-// Redis's flags, then those that only Redoubt has and clients do not see.
+// Redis's flags, followed by Redoubt-specific flags that are hidden from clients.
 const (
 	Write    Flags = 1 << iota // may change the keyspace: goes through the log
 	ReadOnly                   // reads the keyspace
@@ -266,10 +264,10 @@ type Module struct {
 	Category Category
 }
 
-// Modules lists them.
+// Modules lists the built-in modules.
 var Modules = []Module{{"ReJSON", CategoryJSON}, {"search", CategorySearch}, {"bf", CategoryBloom}}
 
-// ACLCategories are those of rules of users such as +@read, in the order in which Redis lists them.
+// ACLCategories is a set of ACL categories such as @read. The bits follow Redis's listing order.
 type ACLCategories uint32
 
 // All of Redis 7.2's ACL categories, and those of the modules of Redis 8.0 whose commands exist here.

@@ -19,11 +19,11 @@ import (
 // nameBytesMax bounds the names of commands, so that Lookup need not read a long word.
 const nameBytesMax = 48
 
-// Table has all commands that a node knows. It does not change and is safe for concurrent use.
+// Table holds every command that a node supports. It is immutable and safe for concurrent use.
 //
-// During an upgrade, nodes with different tables execute the same log. A logged call therefore sees only the commands
-// of the versions that the state has at its position in the log: see Exec. The functions of commands belong to one
-// versionTable and can't reach another one.
+// During a rolling upgrade, nodes with different tables apply the same log. To keep them in agreement, a logged call
+// sees only the commands enabled at its log position (see Exec). Each Run function is bound to one versionTable and
+// cannot reach another.
 type Table struct {
 	*versionTable // the commands of the newest versions, for use outside the log
 	custom        []Spec
@@ -43,7 +43,7 @@ func (v versions) has(s *Spec) bool {
 	return s.Flags&Internal != 0 || s.Version <= v.cluster && s.Added <= v.program
 }
 
-// versionTable has the commands of a cluster at some versions.
+// versionTable holds the commands enabled at one combination of versions.
 type versionTable struct {
 	versions versions
 	byName   nameIndex // including Internal commands
@@ -52,15 +52,15 @@ type versionTable struct {
 	*process
 }
 
-// process holds the state that all tables of a node share. It has no influence on results.
+// sharedState is shared by all of a node's version tables. It never affects command results.
 type process struct {
 	scripts *Scripts
 	program uint32 // the newest version of the embedding program's commands
 	onPanic atomic.Pointer[func(who string, cause any, stack []byte)]
 }
 
-// NewTable returns a table of the built-in commands and those that a program adds. It refuses a Spec that
-// contradicts itself or has the name of another command that it can't shadow: see shadow.go.
+// NewTable returns a table of the built-in commands plus the given custom commands. It rejects a Spec that is
+// inconsistent or that collides with a command it cannot shadow (see versions.shadows).
 func NewTable(custom ...Spec) (*Table, error) {
 	all := versions{math.MaxUint32, math.MaxUint32}
 	table, err := newVersionTable(all, custom, &process{scripts: newScripts()})
@@ -81,7 +81,7 @@ func (t *Table) at(tx *fsm.Txn) *versionTable {
 	return t.of(versions{min(tx.Version(), t.newest.cluster), min(tx.ProgramVersion(), t.newest.program)})
 }
 
-// of returns the commands of versions that are not above the newest ones.
+// of returns the table for v, which must not exceed the newest supported versions.
 func (t *Table) of(v versions) *versionTable {
 	if v == t.newest {
 		return t.versionTable
@@ -211,7 +211,7 @@ func (t *versionTable) add(spec Spec) error {
 	return nil
 }
 
-// validate finds contradictions in a Spec, but not in those of its subcommands.
+// validate checks a Spec for consistency. It does not check subcommands.
 func (s *Spec) validate() error {
 	keyspace := s.Flags & (Write | ReadOnly | WriteSystem | ReadSystem)
 	switch {
@@ -244,8 +244,7 @@ func (s *Spec) validate() error {
 	return nil
 }
 
-// Lookup finds a command, but no subcommand, by its name in any case. It returns nil for an unknown name. It
-// does not allocate.
+// Lookup returns the top-level command with the given case-insensitive name, or nil. It does not allocate.
 func (t *versionTable) Lookup(name []byte) *Spec {
 	if len(name) > nameBytesMax {
 		return nil
@@ -293,8 +292,8 @@ func (t *versionTable) Resolve(args [][]byte) (*Spec, resp.Reply) {
 	return spec, resp.Reply{}
 }
 
-// HasFlag reports whether the command of a call, or the one that it wraps, has one of the flags. Unknown
-// commands have all.
+// HasFlag reports whether a call's command, or the command it wraps, has any of the flags. It returns true for unknown
+// commands.
 func (t *versionTable) HasFlag(args [][]byte, flags Flags) bool {
 	spec := t.Find(args)
 	if spec != nil && spec.Wrapped != nil && spec.arityFits(len(args)) {
@@ -319,7 +318,7 @@ func (s *Spec) Unwrap(args [][]byte) (*Spec, [][]byte) {
 	return wrapped, args[s.wrappedAt:]
 }
 
-// NeedsVersion returns the cluster version that is needed to log a call, whose number of words must be right.
+// NeedsVersion returns the cluster version required to log a call. The call's arity must be valid.
 func (s *Spec) NeedsVersion(args [][]byte) uint32 {
 	version := s.Version
 	if s.VersionOf != nil {
@@ -373,7 +372,7 @@ func (s *Spec) isRefused(tx *fsm.Txn) bool {
 		!(s.passesFence && isFenced(tx))
 }
 
-// run executes a call, whose number of words must be right.
+// run executes a call with valid arity.
 func (s *Spec) run(tx *fsm.Txn, args [][]byte) resp.Reply {
 	if s.isRefused(tx) {
 		return writeRefusal(tx)
@@ -399,7 +398,7 @@ func (s *Spec) trackReads(tx *fsm.Txn, args [][]byte) {
 // CheckWrite returns an error if this node can't execute a call that another node has logged.
 func (t *Table) CheckWrite(args [][]byte) error {
 	writes := func(spec *Spec) bool { return spec != nil && spec.Run != nil && spec.Flags.IsWrite() }
-	// A node with an older program may call a built-in command that the program of this one shadows.
+	// A node running an older binary may log a built-in command that this binary shadows.
 	if !writes(t.Find(args)) && !writes(t.of(versions{cluster: t.newest.cluster}).Find(args)) {
 		return fmt.Errorf("%.100q: not a command that writes to the keyspace", args)
 	}

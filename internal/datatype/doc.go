@@ -1,64 +1,68 @@
-// Package datatype is the base of all data types. It defines the Row that holds the value of a key, the Store through
-// which a type reaches rows, pages, cost, time and the cluster version, and the Type that describes a type to the rest
-// of the program. A data type knows nothing of transactions, caches, the log or the storage engine.
+// Package datatype defines the interface between data types and the state machine.
 //
-//	hashtype, listtype, settype, zsettype, streamtype, stringtype   one package for each type
-//	registry   the table of all types
-//	btree      the counted B+tree that holds large values
-//	dict       the representation that hashes and sets share
+// A Row holds a key's value. A Store gives a type access to rows, pages, cost accounting, log time and the cluster
+// version. A Type describes the type to generic code such as DUMP and COPY. Data types depend only on these, so they
+// can be written and tested without transactions, caches, the Raft log or a storage engine.
 //
-// # How a value is stored
+//	hashtype, listtype, ...  one package per data type
+//	registry                 the table of all types
+//	btree                    the counted B+tree that holds large values
+//	dict                     the representation shared by hashes and sets
 //
-// A small value is packed into its row. A large value has one or two B+trees (Trees), whose pages are rows of their
-// own. The first byte of the row's value, its form, says which representation it has: see form.go. A command looks up
-// the row, opens the value with the Open function of the type, changes it, and calls its Save method.
+// # Storage layout
 //
-// The state machine needs only the row and its form to expire, evict, rename and delete a key with its pages, to hash
-// and check the state, and to answer MEMORY USAGE. Everything else that handles keys of any type calls a function of
-// the Type.
+// A small value is packed into its row. Rewriting a large value on every change would be too expensive, so large values
+// are stored in one or two B+trees (Trees) whose pages are separate rows. The first byte of the row's value, called its
+// form, identifies the representation (form.go). A command looks up the row, passes it to the type's Open function,
+// modifies the result and calls Save.
+//
+// The row and its form are all the state machine needs to expire, evict, rename or delete a key along with its pages,
+// to hash and verify the state, and to answer MEMORY USAGE. Other generic operations go through the Type.
+//
+// # Determinism
+//
+// Every node applies the same calls and must store the same bytes at the same cost. A type must therefore take time and
+// randomness from the Store, never depend on map iteration order, and put any change to its encoding or costs behind a
+// new gate. It must not modify a row value or page that it has read. The Store charges for row and page access; the
+// type accounts for any other work (Meter) or memory (Limits) that grows with its input.
 //
 // # Adding a data type
 //
-// A type is one folder, one line in the registry, and one file of commands. With tests and documentation, that touches
-// about 14 files. registry/toy_test.go is a complete small type to copy from, and registry/registry_test.go shows what
-// a registered type gets without further code. That type is always in pages and accessed by rank. For a packed form,
-// and for entries with keys (Seek, Insert, Set and Build of package btree), see dict/dict.go.
+// A type consists of a package, a registry entry and a file of commands, or about 14 files including tests and
+// documentation. registry/toy_test.go is a small, complete type to copy from, and registry/registry_test.go shows what
+// registration provides. The toy type is always paged and is accessed by rank. See dict/dict.go for a packed form and
+// for keyed entries (btree's Seek, Insert, Set and Build).
 //
-//  1. Add a gate with the value Next to internal/cluster/gate/gate.go. Older builds take a row of an unknown kind for
-//     damage, so no such row may be stored before the whole cluster has been upgraded.
-//  2. Create the folder internal/datatype/NAMEtype. Declare the next free Kind (suggesttype has the last one, 11), a
-//     Value with Open and Save, and a variable Type. Begin each stored value with a form. Keep large values in Trees.
-//  3. Fill in Kind, Name, Since (the gate), Encoding, Shift, Dump and Restore of the Type. A type that Redis has as a
-//     module, or not at all, sets Serialised to rdb.Module and Module to an rdb.ModuleID, and dumps with an
-//     rdb.ModuleWriter. The name in the id must have exactly nine characters. Restore gets payloads from clients, so it
-//     has to check their content. The other functions of Type are optional; without Prefetch, the Elements of a Spec
-//     prefetch no pages.
-//  4. Add the Type to the list in registry/registry.go. From then on TYPE, SCAN with TYPE, OBJECT ENCODING, DUMP,
-//     RESTORE, MIGRATE, COPY, MOVE, backups and redoubt export --dump handle the type. For RDB files, see below.
-//  5. Write the commands in internal/command/NAME.go, as that package's doc.go describes, and add their list to
-//     newVersionTable in table.go. Each Spec has the gate as its Version. A command checks the Kind of the row, answers
-//     errWrongType for another one, and calls Open(fsm.StoreOf(tx), key, row). Package fsm needs no change: keyspace
-//     events of a new type have the class fsm.EventModule. For a chapter of its own in docs/COMMANDS.md, add a Category
+//  1. Add a gate with the value Next to internal/cluster/gate/gate.go. Older builds treat an unknown Kind as
+//     corruption, so no such row may be written until the whole cluster is upgraded.
+//  2. Create internal/datatype/NAMEtype. Declare the next free Kind (the highest in use is suggesttype's, 11), a Value
+//     with Open and Save, and a variable named Type. Start every stored value with a form byte, and keep large values
+//     in Trees.
+//  3. Set the Type's Kind, Name, Since (the gate), Encoding, Shift, Dump and Restore. Unless the type is built into
+//     Redis, set Serialised to rdb.Module and Module to an rdb.ModuleID, whose name must be exactly nine characters
+//     long, and dump with an rdb.ModuleWriter. Restore receives client payloads and must validate them. The remaining
+//     functions are optional, but Spec.Elements has no effect without Prefetch.
+//  4. Add the Type to registry/registry.go. This enables TYPE, SCAN with TYPE, OBJECT ENCODING, DUMP, RESTORE, MIGRATE,
+//     COPY, MOVE, backups and redoubt export --dump. For RDB files, see below.
+//  5. Write the commands in internal/command/NAME.go, following that package's doc.go, and register them in
+//     newVersionTable in table.go. Use the gate as each Spec's Version. A command checks the row's Kind, returns
+//     errWrongType on a mismatch, and calls Open(fsm.StoreOf(tx), key, row). Package fsm needs no changes; use the
+//     class fsm.EventModule for keyspace events. To give the type its own section in docs/COMMANDS.md, add a Category
 //     to spec.go and to the chapters in docs_test.go.
-//  6. Test the type against a model on a memstore.Store (test/memstore), as the other types do. Store.Check finds
-//     leaked pages. Add a command that fills a large value to kinds in test/e2e/bounds/values_test.go, so that the cost
-//     of all commands is checked on it.
-//  7. Describe the stored format in docs/adr/0014-collections.md.
+//  6. Test the type against a model using memstore.Store (test/memstore), whose Check method detects leaked pages. Add
+//     a command that builds a large value to kinds in test/e2e/bounds/values_test.go, so that every command's cost is
+//     checked against the new type.
+//  7. Document the on-disk format in docs/adr/0014-collections.md.
 //
-// Every node executes the same calls and must store the same bytes at the same cost. So a type takes time and random
-// numbers from the Store, never depends on the order of a map, and puts any later change of its bytes or costs behind a
-// new gate. It never modifies the value of a row or a page that it has read. The Store charges for rows and pages. The
-// type charges for other work that grows with its input (Meter), and counts memory that does (Limits).
+// A few optional features do not go through the registry:
 //
-// A few features are outside the registry, and need work only if the type wants them:
-//
-//   - redoubt export in the form of commands, and redoubt compare, are clients that read each type with its own
-//     commands: internal/interop/export/collection.go and internal/interop/compare/summary.go. export leaves out the
-//     keys of other types and fails. compare checks only their types and expiry times, prints their number, and may
-//     succeed although values differ.
-//   - redoubt export --rdb writes the values of all modules, and a Redis that lacks one of the modules refuses the
-//     whole file. redoubt import and following a Redis take only the types that isKnownModule in
-//     internal/redis/rdb/module.go names, and report the others as losses. They restore such a value at once, unless
-//     package rebuild divides it, as it does a large Bloom filter.
-//   - Commands that block on a key need Type.Len, and the Kind in the queues of server/internal/keywatch/blocking.
+//   - redoubt export (in command form) and redoubt compare are clients that read each type with type-specific commands;
+//     see internal/interop/export/collection.go and internal/interop/compare/summary.go. Export skips keys of
+//     unsupported types and fails. Compare checks only their type and expiry time and prints how many there were, so it
+//     can succeed even though their values differ.
+//   - redoubt export --rdb writes all module values, and a Redis that lacks one of the modules rejects the whole file.
+//     Import and following accept only the types listed by isKnownModule in internal/redis/rdb/module.go, and report
+//     the rest as lost. They restore a module value in one step unless package rebuild splits it, as it does for large
+//     Bloom filters.
+//   - Blocking commands need Type.Len, and the Kind must be added to the queues in server/internal/keywatch/blocking.
 package datatype

@@ -8,9 +8,9 @@ import (
 	"math/bits"
 )
 
-// The first byte of every value other than a String is its form, a set of bits. The state machine reads FormTree,
-// FormTimes and FormGarbage of all types. So it accounts for pages, deletes them and schedules sweeps without knowing
-// the type.
+// Every value other than a String starts with a flags byte called its form. The state machine interprets FormTree,
+// FormTimes and FormGarbage itself, which lets it account for pages, delete them and schedule sweeps without knowing
+// the data type.
 const (
 	// FormPacked is the absence of FormTree: the whole value is in the row.
 	FormPacked = 0
@@ -24,7 +24,7 @@ const (
 	FormTimes = 8
 	// FormGarbage means that trims have left pages that are not deleted yet: see Trees.Trim.
 	FormGarbage = 16
-	// FormOffset means that the times in the pages are those of another log: see Trees.Offset.
+	// FormOffset means that timestamps in the pages use another shard's log time. See Trees.Offset.
 	FormOffset = 32
 )
 
@@ -55,8 +55,8 @@ const TimeBytes = 8
 // headSize returns the offset of Trees.Extra in a value with a form.
 func headSize(form byte) int { return TreesHead + 8*bits.OnesCount8(form&(FormGarbage|FormOffset)) }
 
-// HasValidForm reports whether the row has what the state machine reads of a value with its form. It is for rows that
-// come from outside the log.
+// HasValidForm reports whether the row contains the fields that its form implies. It validates rows that arrive from
+// outside the log.
 func (r *Row) HasValidForm() bool {
 	switch {
 	case r.Kind == String:

@@ -27,8 +27,8 @@ const (
 	Page Kind = 0x40
 )
 
-// Row is the value of a key. A Row that was returned or stored never changes. Value may be shared with
-// replies and with the cache, so nobody may write to it.
+// Row is the value stored at a key. It is immutable once stored or returned, because Value may be shared with replies
+// and the cache.
 type Row struct {
 	Kind     Kind
 	ExpireAt int64  // in milliseconds since 1970; 0: never
@@ -44,8 +44,8 @@ func (r *Row) OrNil() *Row {
 	return r
 }
 
-// IsInParts reports whether the row stands for a String that a lookup has left on disk. Its Value is then the length
-// of the string.
+// IsInParts reports whether the row is a placeholder for a String that the lookup left on disk. Value then holds the
+// string's length.
 func (r *Row) IsInParts() bool { return r.Kind == LongString && len(r.Value) == 8 }
 
 // ValueSize returns the length of the value, also if the value was left on disk.

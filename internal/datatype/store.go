@@ -8,11 +8,11 @@ import (
 	"redoubt/internal/redis/resp"
 )
 
-// Store is everything that a data type may use: one logical database, as one call of a command sees it. fsm.StoreOf
-// returns the Store of a transaction, and test/memstore implements Store on maps.
+// Store is a data type's view of one logical database during one call. fsm.StoreOf returns a transaction's Store, and
+// test/memstore provides an in-memory implementation.
 //
-// The methods return no errors. A Store records the first error and behaves as if it were empty from then on. Methods
-// that enforce a limit end the call by a panic, which the state machine catches before it undoes the call.
+// Methods do not return errors. A Store records the first failure and behaves as if it were empty from then on. Methods
+// that enforce a limit abort the call by panicking; the state machine recovers and rolls the call back.
 type Store interface {
 	Rows
 	Pages
@@ -49,7 +49,7 @@ type Pages interface {
 	AddPage(collection, number uint64, n btree.Node) (grown uint64)
 	// AddCount stores the branch n with more entries below child i, modulo 2^64.
 	AddCount(collection, number uint64, n btree.Node, i int, more uint64)
-	// Recycle is that of btree.Pages. It costs nothing.
+	// Recycle implements btree.Pages.Recycle. It is not charged.
 	Recycle(collection, number uint64) []byte
 	// DropPages deletes all pages of a collection.
 	DropPages(collection uint64)
@@ -64,7 +64,7 @@ type Meter interface {
 	AddCost(units int64)
 	// AddByteCost charges for reading or copying bytes.
 	AddByteCost(bytes int64)
-	// AddWork is AddCost for work that is free outside the log, and before gate.CostOfWork.
+	// AddWork is like AddCost, but charges nothing outside the log or below gate.CostOfWork.
 	AddWork(units int64)
 	// WaiveCost makes all work free until resume is called.
 	WaiveCost() (resume func())
@@ -78,9 +78,9 @@ type Limits interface {
 	SizeLimit() int64
 	// CheckSize ends the call if the number of bytes exceeds SizeLimit.
 	CheckSize(bytes int64)
-	// Gather begins to count the memory of elements that the call needs all at once.
+	// Gather returns a Counter for elements that the call must hold in memory at the same time.
 	Gather() Counter
-	// CutOff ends a call that writes with an error reply, and undoes it.
+	// CutOff aborts a write, rolls it back and returns reply to the client.
 	CutOff(reply resp.Reply)
 }
 
@@ -90,8 +90,8 @@ type Counter interface {
 	Add(bytes int64)
 }
 
-// Clock is the time of the log, in milliseconds since 1970. Stored times are times of the log, which may differ from
-// the time of day that clients and payloads use.
+// Clock provides log time, in Unix milliseconds. Stored timestamps use log time, which may differ from the wall-clock
+// time used by clients and in payloads.
 type Clock interface {
 	// Now returns the time of the call.
 	Now() int64
@@ -101,7 +101,7 @@ type Clock interface {
 	// IsPast reports whether an expiry time has passed. A type must call it before it hides an element: a read then
 	// waits until the log has reached that time.
 	IsPast(at int64) bool
-	// ToClock converts a time of the log to the time of day. 0 stays 0.
+	// ToClock converts log time to wall-clock time. 0 is left unchanged.
 	ToClock(at int64) int64
 	// FromClock is the inverse of ToClock.
 	FromClock(at int64) int64

@@ -13,8 +13,8 @@ type Trees struct {
 	Tree    [treeCount]btree.Tree
 	Garbage btree.Garbage // see Trim
 	Extra   []byte        // the type's own bytes in the row
-	// Offset is what turns a time in the pages into a time of the log. With it, a value of any size gets the times of
-	// another log by a change of its row: see Type.Shift.
+	// Offset is added to timestamps in the pages to obtain log time. It lets a value of any size move to another
+	// shard's clock by rewriting only its row. See Type.Shift.
 	Offset int64
 
 	pages collectionPages
@@ -132,13 +132,13 @@ func (t *Trees) CopyTo(s Store) *Trees {
 // TrimEffort is how many bytes of pages a trim deletes by itself, so that ordinary trims leave no garbage.
 const TrimEffort = 1 << 20
 
-// Trim removes the entries of the ranks from to to-1 of one of the trees.
+// Trim removes the entries with ranks in [from, to) from one of the trees.
 //
-// It takes a short time for any number of entries: beyond TrimEffort it cuts subtrees off without reading them. Their
-// pages are garbage. They count in the size and the hash of the collection until sweeps have deleted them: see
-// Type.Free and docs/adr/0014-collections.md.
+// Its running time is bounded regardless of the range: after spending TrimEffort, it detaches whole subtrees without
+// reading them. Their pages become garbage, and count towards the collection's size and hash until a sweep deletes
+// them. See Type.Free and docs/adr/0014-collections.md.
 //
-// gone, which may be nil, is called with the entries that do not become garbage. perEntry is the effort of such a call.
+// gone, if non-nil, is called for each entry that is deleted immediately, at an effort of perEntry per call.
 func (t *Trees) Trim(tree *btree.Tree, from, to uint64, perEntry int64, gone func(key, value []byte)) {
 	effort, bounded := t.pages.trimEffort()
 	if !bounded {

@@ -9,9 +9,9 @@ import (
 	"redoubt/internal/redis/rdb"
 )
 
-// Type describes a data type to the code that handles keys of any type. Package registry lists all of them.
+// Type describes a data type to generic key-handling code. Package registry lists all types.
 //
-// Each function gets the row of a key, which has the Kind of the type.
+// Rows passed to these functions always have the type's Kind.
 type Type struct {
 	// Kind is the kind of the type's rows.
 	Kind Kind
@@ -33,9 +33,9 @@ type Type struct {
 	// value. If the content is invalid, Restore ends the call with Store.CutOff.
 	Restore func(s Store, key []byte, v *rdb.Value)
 
-	// Shift returns the value of the row after adding milliseconds to all times of the log in it, for a key that moves
-	// to another shard. It must not use pages, whose times follow Trees.Offset. A type that stores no such times has
-	// NoTimes.
+	// Shift returns the row's value with every log timestamp moved by the given milliseconds, for a key that is moving
+	// to another shard. It must not access pages; their timestamps are adjusted through Trees.Offset. Types without
+	// timestamps use NoTimes.
 	Shift func(s Store, row *Row, by int64) []byte
 
 	// The remaining functions may be nil.
@@ -48,10 +48,11 @@ type Type struct {
 	Extend func(s Store, key []byte, row *Row, v *rdb.Value) bool
 	// Prefetch reads the page that holds an element, so that the page is cached when a command needs it.
 	Prefetch func(s Store, key []byte, row *Row, element []byte)
-	// Len returns the number of elements that clients can take who block on the key.
+	// Len returns the number of elements available to clients blocked on the key.
 	Len func(s Store, key []byte, row *Row) int64
-	// SweepFields deletes up to limit expired elements of a value with FormTimes. It stops early when enough, which
-	// gets the bytes of their names, returns true. It returns their number, and whether it has deleted the key.
+	// SweepFields deletes up to limit expired elements from a value with FormTimes. It passes the size of their names
+	// to enough, and stops early if that returns true. It returns the number deleted and whether the key was deleted
+	// too.
 	SweepFields func(s Store, key []byte, row *Row, limit int, enough func(bytes int) bool) (swept int, deleted bool)
 	// FreeGarbage replaces the default of Free, for a type whose other state depends on its garbage.
 	FreeGarbage func(s Store, key []byte, row *Row, effort *btree.Effort) []byte
@@ -62,7 +63,7 @@ type Type struct {
 	OtherPages func(t *Trees, fn func(page uint64, n btree.Node))
 }
 
-// NoTimes is the Shift of a type whose values have no times of the log.
+// NoTimes implements Type.Shift for types that store no log timestamps.
 func NoTimes(_ Store, row *Row, _ int64) []byte { return row.Value }
 
 // ShiftTime adds an offset to a time. Values up to 0 mean no time and stay as they are, and a positive time stays

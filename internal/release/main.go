@@ -1,6 +1,6 @@
-// Command release makes what is published: an archive for each platform with a bill of materials, and
-// checksums. The same commit and the same Go make the same bytes, wherever and whenever they are made. It
-// also writes the licences of the modules that are linked, and gives this module another path.
+// Command release builds the release artefacts: an archive and a software bill of materials for each platform, plus
+// checksums. Builds are reproducible given the same commit and Go version. It can also generate the third-party licence
+// notices and change the module path.
 package main
 
 import (

@@ -1,19 +1,30 @@
-// Package script runs Lua 5.1 for EVAL and FUNCTION as Redis 7.2 does, with the same libraries, conversions
-// and error texts. It knows nothing of commands or of the log: calls of a script go to a Host. The result of
-// a run depends only on its program, keys, arguments, seed and the replies of the Host, so that it is the
-// same on all nodes, and a run ends within its Limits.
+// Package script is a deterministic Lua 5.1 interpreter for EVAL and FUNCTION. Its libraries, type conversions and
+// error messages match Redis 7.2.
 //
-// A script is parsed to a syntax tree (lex.go, parse.go), which is compiled to Go functions (compile.go).
-// run.go has the state of a run and calls functions. The files lib_*.go have the libraries. See
-// docs/adr/0017-scripts.md for why this is not a library of others.
+// Every node executes a logged script independently, so all of them must reach the same result, even when the script
+// exceeds a limit. A run therefore depends only on its source, keys, arguments, seed and the replies from its Host.
+// Limits count instructions and reachable Lua values instead of elapsed time and heap size, and tables reproduce Lua
+// 5.1's layout so that iteration order is fixed. The package is independent of the command table and the log;
+// redis.call goes through the Host. docs/adr/0017-scripts.md explains why no existing interpreter is used.
+//
+// There is no bytecode. Source is parsed into a syntax tree, and each node is compiled to a Go closure.
+//
+//	lex.go, parse*.go, ast.go    lexer, parser and syntax tree
+//	compile*.go                  compilation to closures
+//	program.go, library.go       entry points for EVAL scripts and function libraries
+//	run.go                       execution state and function calls
+//	value.go, table.go, meta.go  values, tables and metatables
+//	memory.go, pool.go           memory accounting and reuse
+//	redis.go, convert.go         the redis library and reply conversion
+//	lib_*.go                     the other libraries
 package script
 
 import "redoubt/internal/redis/resp"
 
 // Host is the server as a script sees it.
 type Host interface {
-	// Call runs a command. redis.call raises an error reply, redis.pcall returns it. cost is the price of the
-	// call in instructions, without that of arguments and reply.
+	// Call executes a command. An error reply is raised by redis.call and returned by redis.pcall. cost is measured in
+	// instructions and excludes converting the arguments and reply.
 	Call(args [][]byte) (reply resp.Reply, cost int64)
 	// Allowed reports whether the user of the script may run a command, and whether the command exists.
 	Allowed(args [][]byte) (allowed, known bool)
@@ -64,11 +75,11 @@ func (f Flags) Names() (names []string) {
 
 // Limits bound a run. They must be the same on all nodes. Zero stands for the default.
 type Limits struct {
-	// Instructions is the budget of a run. Work on strings and tables costs more, the larger they are.
+	// Instructions is the run's instruction budget. String and table operations are charged by size.
 	Instructions int64
 	// StringBytes is the length of the longest string.
 	StringBytes int64
-	// Memory is what a script may keep, in bytes. 0: there is no bound.
+	// Memory limits the script's live data, in bytes. 0 means no limit.
 	Memory int64
 }
 
@@ -85,8 +96,8 @@ type Options struct {
 	Name string
 	// Seed seeds math.random, which uses 32 bits of it.
 	Seed uint64
-	// Stop is called regularly, and before the script takes much memory: more bytes. Its error ends the script, which
-	// can't catch it. It may be nil.
+	// Stop, if non-nil, is called periodically and before a large allocation, whose size it receives as more. Returning
+	// an error aborts the script, which cannot catch it.
 	Stop func(more int64) error
 	// Large is called when the script reaches Limits.Memory, after which it continues without that limit. If it is nil,
 	// the script ends there.
@@ -98,11 +109,10 @@ type Options struct {
 	WrapInts bool
 	// ValkeyNames adds the global server, and constants such as SERVER_NAME.
 	ValkeyNames bool
-	// Used gets the number of instructions that the run has taken, with the cost of its calls: before each call, and at
-	// the end. It may be nil.
+	// Used, if non-nil, receives the instructions consumed so far, including command costs. It is updated before each
+	// command and when the run ends.
 	Used *int64
-	// DropsReply gets, before each call, whether that call is a statement, whose result the script never sees. It may
-	// be nil.
+	// DropsReply, if non-nil, is set before each command to whether the script discards the result.
 	DropsReply *bool
 	// ReplyProtocol is the version of RESP in which the elements of the reply may be encoded, or 0: see resp.Builder.
 	ReplyProtocol int

@@ -1,20 +1,22 @@
-// Package search executes the queries and reports of FT.* on an open index. docs/SEARCH.md describes the commands,
-// and docs/adr/0031-search.md the design. Each package uses only packages that are listed before it:
+// Package search executes FT.* queries and reports against an open index. See docs/SEARCH.md for the commands and
+// docs/adr/0031-search.md for the design.
 //
-//	text        terms, stems and patterns
-//	excerpt     marked words and passages, for HIGHLIGHT and SUMMARIZE
-//	vector      distances, and their estimates from codes
-//	top         the first elements of an order
-//	partition   groups of neighbouring vectors, for approximate searches
-//	args        lists of options, and errors in Redis's words
-//	aggregate   the expressions, reducers and stages of FT.AGGREGATE
-//	schema      the definition of an index
-//	query       the query language
-//	index       what is stored, how writes update it, and which documents match a query
+// Scripts can run searches, so a search may execute on every node and must produce the same reply at the same cost. The
+// determinism rules in package command apply here too.
 //
-// In this package, request.go has the options that both kinds of calls share, and load.go reads the values of
-// documents.
+// The subpackages are layered. Each imports only those listed above it:
 //
-// Scripts can search, so all nodes may execute a search and have to get the same reply at the same cost. The rules of
-// package command apply.
+//	text        tokenising, stemming and pattern matching
+//	excerpt     HIGHLIGHT and SUMMARIZE
+//	vector      vector distances and quantisation
+//	top         top-k selection
+//	partition   vector clustering for approximate search
+//	args        option parsing with Redis-compatible errors
+//	aggregate   the FT.AGGREGATE pipeline
+//	schema      index definitions
+//	query       the query parser
+//	index       index storage, maintenance and query evaluation
+//
+// In this package, search.go, aggregate.go and hybrid.go implement the query commands, request.go parses their common
+// options, and load.go loads document fields.
 package search

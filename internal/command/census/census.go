@@ -1,7 +1,22 @@
-// Package census brings counts of subscribers to the scripts in the log. Subscriptions are not part of the state, and
-// each node learns of them at another moment. The proposing node therefore takes a census, which the entry carries, and
-// a logged script sees nothing else. A script that asks what its census lacks is undone, and proposed again with a
-// larger one: see ADR 17.
+// Package census gives logged scripts a deterministic view of pub/sub subscribers.
+//
+// A script can branch on the result of PUBLISH or PUBSUB, so every node that applies it must see the same subscriber
+// counts. Subscriptions are not replicated state, however, and nodes learn of them at different times. The proposing
+// node therefore embeds a snapshot of the counts, called a census, in the log entry (fsm.Request.Census), and the
+// script reads only that snapshot.
+//
+// The proposer cannot know in advance which channels a script will query, and including all of them in every entry
+// would be too expensive. It guesses, and retries when the guess is wrong:
+//
+//  1. Taker.Take builds the census. It is empty unless the script has queried subscribers before. Otherwise it covers
+//     every channel if there are few, or else the channels named by the script's keys and arguments.
+//  2. If the script needs a count that is missing, it continues with a placeholder so that one run discovers as many
+//     misses as possible. The call is then rolled back on every node.
+//  3. The proposer retries with a census that also covers the misses.
+//  4. After a few attempts the census is marked final. Placeholder counts then stand, and a missing channel list is an
+//     error.
+//
+// See ADR 17.
 package census
 
 import (
@@ -16,7 +31,7 @@ import (
 	"redoubt/internal/redis/glob"
 )
 
-// Kind is a kind of question. The numbers are part of the format of the log.
+// Kind identifies what a Question asks for. The values are part of the log format.
 type Kind byte
 
 // The kinds of questions.
@@ -49,8 +64,8 @@ const (
 // countBytes is the size of a hash and its count.
 const countBytes = 8 + 4
 
-// Census is a decoded census. The encoding is a byte of flags and then the other fields, each as a text, which is a
-// varint length followed by as many bytes. Missing or damaged texts are empty.
+// Census is a decoded snapshot of subscriber counts. It is encoded as a flags byte followed by the remaining fields,
+// each as a text: a varint length and that many bytes. Missing or corrupt texts decode as empty.
 type Census struct {
 	flags    byte
 	counts   []byte // hashes in ascending order, each with its count
@@ -58,7 +73,7 @@ type Census struct {
 	lists    []byte // pairs of texts: a Question, and the names of channels as texts
 }
 
-// Decode returns a census that shares the memory of data. Without data, nobody is subscribed.
+// Decode returns a Census that aliases data. Empty data means that there are no subscribers.
 func Decode(data []byte) Census {
 	if len(data) == 0 {
 		return Census{flags: complete | final}
@@ -70,7 +85,7 @@ func Decode(data []byte) Census {
 	return c
 }
 
-// Final reports whether a script has to do without the answers that the census lacks.
+// Final reports whether this is the last attempt, in which case a miss does not cause a retry.
 func (c Census) Final() bool { return c.flags&final != 0 }
 
 // PatternBytes returns the size of the patterns that a question about PatternSubscribers has to match.
@@ -113,7 +128,7 @@ func (c Census) Names(kind Kind, pattern []byte) (names []string, known bool) {
 	return nil, false
 }
 
-// Table has counts of subscribers.
+// Table holds subscriber counts.
 type Table struct {
 	Counts   map[uint64]uint32 // by Hash
 	Patterns map[string]uint32

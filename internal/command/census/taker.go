@@ -8,22 +8,22 @@ import (
 )
 
 const (
-	// smallTable is the number of channels and patterns up to which a census has them all. largeTable applies once a
-	// request has been undone largeAfter times, as happens if its channels change from run to run. For finalAfter, see
-	// Misses.exhausted.
+	// smallTable is the largest number of channels and patterns that a census includes in full. The limit rises to
+	// largeTable after largeAfter rollbacks, which happens when a script uses different channels on each run. For
+	// finalAfter, see Misses.exhausted.
 	smallTable, largeTable = 64, 1 << 16
 	largeAfter, finalAfter = 2, 4
-	// argumentsMax and argumentBytesMax limit the arguments of a request that are counted in case they are channels.
+	// argumentsMax and argumentBytesMax limit which arguments are speculatively treated as channel names.
 	argumentsMax, argumentBytesMax = 4096, 256
 	// listsMax and listBytesMax limit the lists of channels in a census.
 	listsMax, listBytesMax = 64, 8 << 20
 	// scriptTail is how many bytes at the end of a script identify it in a hint.
 	scriptTail = 512
-	// kindBits are the bits of a hint that have a set of kinds.
+	// kindBits is the number of low bits in a hint that hold its set of kinds.
 	kindBits = 8
 )
 
-// Source knows the subscribers of the cluster.
+// Source provides cluster-wide subscriber information.
 type Source interface {
 	// Count answers a question of a kind up to Patterns. It does not block.
 	Count(kind Kind, name string) int
@@ -31,15 +31,15 @@ type Source interface {
 	Names(kind Kind, pattern string) []string
 	// Table returns the subscribers of all channels and patterns, unless there are more than about limit of these.
 	Table(limit int) (t Table, ok bool)
-	// Hold delays the confirmation of new subscriptions until release is called. What a subscriber writes after its
-	// confirmation thus follows every script that has not counted it.
+	// Hold delays confirming new subscriptions until release is called. This ensures that anything a subscriber writes
+	// after its confirmation is ordered after every script that did not count it.
 	Hold() (release func())
 }
 
-// Taker takes the censuses of a node. Its methods are safe for concurrent use.
+// Taker builds the census for each of a node's proposals. It is safe for concurrent use.
 type Taker struct {
 	source atomic.Pointer[Source]
-	// hints have the hashes of scripts, each with the kinds of questions that it has asked. A missing hint costs an
+	// hints caches, by script hash, the kinds of questions each script has asked. A cache miss costs one extra log
 	// entry.
 	hints [1024]atomic.Uint64
 }
@@ -55,7 +55,7 @@ func (t *Taker) Source() Source {
 	return nil
 }
 
-// hint returns the place of the hint about a script, and its present value.
+// hint returns a script's cache slot and its current hint.
 func (t *Taker) hint(script []byte) (place *atomic.Uint64, value uint64) {
 	hash := xxhash.Sum64(script[max(0, len(script)-scriptTail):]) >> kindBits
 	place = &t.hints[hash%uint64(len(t.hints))]
@@ -77,14 +77,15 @@ func (t *Taker) Note(script []byte, kind Kind) {
 // blank is the census for scripts that are expected to ask nothing.
 var blank = []byte{0}
 
-// Misses are the attempts at a request that were undone.
+// Misses describes the earlier, rolled-back attempts at a request.
 type Misses struct {
 	Questions  [][]Question // what each has lacked, the latest first
 	OfLastCall int          // how many were due to the same call as the latest
 }
 
-// exhausted reports whether the next census is final. A count can be guessed, so a request gets only a few attempts for
-// those. A missing list is an error, so each call gets as many, until the census has no room for more lists.
+// exhausted reports whether the next census should be final. A missing count can fall back to a guess, so the whole
+// request gets finalAfter attempts for counts. A missing list is an error, so each call gets that many attempts until
+// the census reaches listsMax.
 func (m Misses) exhausted() bool {
 	ofCounts := 0
 	for _, questions := range m.Questions {

@@ -1,16 +1,18 @@
-// Package following is the replicated part of following a Redis server, the source: the record of the progress, and the
-// logged calls that change it. Every node executes these calls, so they depend on their transaction and arguments
-// alone. Package command declares them, and package follow has the connection that makes them.
+// Package following implements the state machine side of following a Redis server (the source): the replicated progress
+// record and the logged calls that update it. Every node applies these calls, so they may depend only on their
+// transaction and arguments. Package command declares them, and package follow manages the connection and proposes
+// them.
 //
-// One node at a time owns the connection and logs what it receives. The period of ownership is a turn, which works like
-// a Raft term: it ends when another node claims the connection, and the state machine ignores calls of earlier turns.
-// See docs/adr/0026-following.md.
+// One node at a time owns the connection to the source and logs what it receives. Each period of ownership is a
+// numbered turn, which works like a Raft term: claiming the connection starts a new turn, and the state machine ignores
+// calls from earlier ones. A deposed owner therefore cannot interleave its writes with its successor's. See
+// docs/adr/0026-following.md.
 //
-//	record.go  what the state stores
-//	calls.go   the calls that begin and end following, turns and copies
-//	step.go    the items of a master's stream, and their encoding in the log
-//	replay.go  the call that executes them
-//	loss.go    keys and commands that are skipped
-//	search.go  the forms in which Redis replicates commands on search indexes
-//	args.go    parsing and formatting arguments
+//	record.go  the progress record
+//	calls.go   calls that start and stop following, claim a turn and begin a full sync
+//	step.go    replication stream items (steps) and their log encoding
+//	replay.go  the call that applies steps
+//	loss.go    accounting for skipped keys and commands
+//	search.go  translation of Redis's replicated search commands
+//	args.go    argument parsing and formatting
 package following

@@ -1,6 +1,6 @@
-// Package running tracks the scripts and functions that run on a node: for how long they have run, and which of them
-// must be stopped. The clock and the memory of the process are confined to this package, so that code executed from the
-// log can't reach them.
+// Package running tracks the scripts and functions currently executing on a node, and decides which of them must be
+// stopped. Those decisions depend on the wall clock and on process memory usage, which differ between nodes. Confining
+// both to this package keeps them out of reach of code that applies the log.
 package running
 
 import (

@@ -1,8 +1,8 @@
-// Package bloomtype implements scalable Bloom filters (Almeida et al., 2007) with the hash functions and sizes of
-// RedisBloom, so that a filter can move between the two servers.
+// Package bloomtype implements scalable Bloom filters (Almeida et al., 2007). It uses RedisBloom's hash functions and
+// sizing, so filters can be migrated in either direction.
 //
-// A filter is a series of parts, of which only the last one takes items. The value of its row is the form, the encoded
-// Header and the bit array. If the array is in pages, the Header is in Trees.Extra.
+// A filter is a sequence of sub-filters (parts), and new items go into the last one. The row holds the form byte, the
+// encoded Header and the bit array. When the array is stored in pages, the Header moves to Trees.Extra.
 package bloomtype
 
 import (

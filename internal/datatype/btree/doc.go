@@ -1,18 +1,22 @@
-// Package btree is a counted B+tree (Comer, 1979): every branch knows how many entries are below each of
-// its children. Finding an entry by key, finding it by rank and finding the rank of an entry each read one
-// page a level.
+// Package btree implements a counted B+tree (Comer, 1979), which stores collections that are too large for one row.
 //
-// Hashes, sets, lists, sorted sets and streams that are too large for one row live in such trees. Entries
-// are ordered by key. A list has entries without keys, which are found by rank only. Keys that share a prefix
-// may be equal or in any order, if their owner finds them by rank: a search for the prefix itself still ends before
-// them.
+// Redis commands address elements by position as well as by key (LINDEX, ZRANK, SRANDMEMBER), which would take a linear
+// scan in a plain ordered store. Each branch therefore records the number of entries under each child. Lookup by key,
+// lookup by rank and computing an entry's rank all read one page per level.
 //
-// The package knows neither transactions nor disks. Pages stores the nodes, remembers the first error and
-// lets the tree continue as if it were empty, so that methods return no errors.
+// Entries are ordered by key. List entries have no keys and are addressed only by rank. Keys with a common prefix may
+// be duplicated or unordered, provided the caller addresses them by rank; a search for the bare prefix still lands
+// before all of them.
 //
-// Read node.go for the bytes of a page, then descent.go, tree.go and cursor.go for lookups, search.go for searches by
-// value, change.go for insertions and deletions, trim.go for the removal of ranges, and builder.go for trees that are
-// stored as a whole.
+// Nodes are stored through the Pages interface. Methods return no errors: Pages records the first failure, and the tree
+// then behaves as if it were empty.
+//
+//	node.go                         page layout
+//	descent.go, tree.go, cursor.go  lookup and iteration
+//	search.go                       search by value
+//	change.go                       insertion and deletion
+//	trim.go                         range removal
+//	builder.go                      bulk loading
 package btree
 
 import "errors"

@@ -1,4 +1,4 @@
-// Package dict is the representation that hashes and sets share: entries that are found by name.
+// Package dict implements the name-to-value map that underlies both hashes and sets.
 package dict
 
 import (

@@ -1,4 +1,4 @@
-// Package hashtype implements hashes, whose fields may expire.
+// Package hashtype implements the hash data type, including per-field expiry.
 package hashtype
 
 import (

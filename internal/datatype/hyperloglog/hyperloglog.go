@@ -1,4 +1,4 @@
-// Package hyperloglog reads and changes the strings in which Redis estimates the number of different elements.
+// Package hyperloglog implements the HyperLogLog cardinality estimator using Redis's sparse and dense string encodings.
 package hyperloglog
 
 import (

@@ -1,13 +1,14 @@
-// Package jsonpath parses the paths of the JSON commands, and finds their matches in the compact text of a document. It
-// skips through the text and builds no tree, so that reading one member allocates next to nothing.
+// Package jsonpath parses JSONPath expressions and evaluates them against a document's compact text. It scans the text
+// without building a tree, so reading a single member allocates almost nothing.
 //
-//	path.go, parse.go   a Path and its two syntaxes
-//	text.go             the values, children and strings of compact text
-//	walk.go             the Walker, which follows paths and bounds their work
-//	filter.go           comparisons in filters; pattern.go has the regular expressions
+//	path.go, parse.go  Path, in JSONPath and legacy syntax
+//	text.go            scanning primitives for compact text
+//	walk.go            Walker, which evaluates paths within a cost budget
+//	filter.go          filter comparisons
+//	pattern.go         regular expressions in filters
 //
-// The dialect is that of Redis 8.0, not RFC 9535: a filter tests a value without children itself, and a path in a
-// filter has a value only if it matches exactly once.
+// The dialect follows Redis 8.0 rather than RFC 9535: a filter applied to a value without children tests the value
+// itself, and a path inside a filter yields a value only if it matches exactly once.
 package jsonpath
 
 import (

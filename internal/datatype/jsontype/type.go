@@ -1,14 +1,18 @@
-// Package jsontype stores JSON documents. A row has a form byte and the compact text that JSON.GET prints. So reading a
-// whole document costs what GET costs, a path skips through the text (package jsonpath), and a change writes a new row.
+// Package jsontype implements the JSON data type.
 //
-//	parse.go, number.go   turn the JSON of clients into compact text
-//	document.go           a Document, and how values are stored at paths; merge.go has JSON Merge Patch
-//	change.go, delete.go  rewrite the text around the matches of a path
-//	value.go              changes of single arrays and strings
-//	indent.go             text for people
+// A row holds a form byte followed by the document in the compact text that JSON.GET returns. Reading a whole document
+// is therefore as cheap as GET, and paths are evaluated directly on the text (package jsonpath). The trade-off is that
+// every change rewrites the row.
+//
+//	parse.go, number.go   validation and conversion of client JSON to compact text
+//	document.go           Document, and setting values at paths
+//	merge.go              JSON Merge Patch
+//	change.go, delete.go  editing and removing path matches
+//	value.go              array and string operations
+//	indent.go             pretty-printing
 //	type.go               DUMP and RESTORE
 //
-// The text of every error of this package is the reply for the client. Redis gives some of these replies no code.
+// Error messages are sent to clients verbatim. As in Redis, some of them lack an error code.
 package jsontype
 
 import (

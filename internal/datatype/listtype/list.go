@@ -1,4 +1,5 @@
-// Package listtype implements lists.
+// Package listtype implements the list data type. A short list is packed into its row, and a long one is stored in a
+// B+tree indexed by rank.
 package listtype
 
 import (

@@ -1,4 +1,4 @@
-// Package registry is the table of all data types. Code that handles keys of any type finds the type of a row here.
+// Package registry lists all data types, so that generic code can look up the datatype.Type for a row.
 package registry
 
 import (

@@ -1,4 +1,7 @@
-// Package streamtype implements streams with their consumer groups and idempotent producers.
+// Package streamtype implements the stream data type, including consumer groups and idempotent producers.
+//
+// A stream is stored as two B+trees. The first holds the entries in ID order (stream.go). The second holds groups,
+// consumers and pending entries (group.go) and producer state (producer.go), distinguished by a key prefix.
 package streamtype
 
 import (

@@ -1,5 +1,5 @@
-// Package stringtype implements strings that are read or changed in places. An ordinary string is just the value of its
-// row.
+// Package stringtype implements partial reads and writes of strings, as used by GETRANGE, SETBIT and APPEND. Long
+// strings that are modified this way are stored in chunks; an ordinary string is simply its row's value.
 package stringtype
 
 import (

@@ -1,13 +1,14 @@
-// Package suggesttype implements the dictionaries of FT.SUGADD, which complete what a user has begun to type.
+// Package suggesttype implements the autocomplete dictionaries behind FT.SUGADD and FT.SUGGET.
 //
-// A dictionary has each suggestion in two trees. With sizes in bytes, and numbers in big-endian order:
+// Each suggestion is stored in two trees, one for prefix lookup and one for ranking. Sizes below are in bytes, and
+// integers are big-endian:
 //
 //	names    name -> rank
-//	ranking  rank -> the name and the payload, as datatype.AppendPacked joins them
-//	name     the folded text | 0 | the text, if that differs
-//	rank     first byte of the name | characters of the text 1 | weight 4, greatest first | number 8
+//	ranking  rank -> name and payload, joined by datatype.AppendPacked
+//	name     case-folded text | 0 | original text, if different
+//	rank     first byte of the name | character count 1 | weight 4, descending | sequence number 8
 //
-// Suggestions are numbered as they arrive, and Trees.Extra has the last number. An empty dictionary is only a form.
+// Trees.Extra holds the last sequence number assigned. An empty dictionary is stored as just a form byte.
 package suggesttype
 
 import (

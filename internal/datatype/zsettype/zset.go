@@ -1,4 +1,5 @@
-// Package zsettype implements sorted sets, and the merge of sets and sorted sets in hash order.
+// Package zsettype implements the sorted set data type. It also merges sets and sorted sets in hash order for union and
+// intersection commands.
 package zsettype
 
 import (

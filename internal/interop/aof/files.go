@@ -1,6 +1,6 @@
-// Package aof reads what Redis and Valkey keep on disk: a dump, an append-only file with or without a dump as its
-// preamble, or a directory of such files with their manifest. Replay executes the commands in them, and so finds the
-// keys that they leave.
+// Package aof reads Redis and Valkey persistence files: an RDB dump, an append-only file with an optional RDB preamble,
+// or a multi-part AOF directory with its manifest. Replay executes the commands in these files to reconstruct the final
+// keyspace.
 package aof
 
 import (

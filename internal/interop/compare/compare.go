@@ -1,5 +1,6 @@
-// Package compare finds out whether two servers of the Redis protocol have the same keys. Either may be a Redis
-// Cluster. It only reads, in pipelines and in pieces, and keeps a digest of each value.
+// Package compare checks whether two Redis-protocol servers hold the same data. Either may be a Redis Cluster. It reads
+// values incrementally with pipelined commands, keeps only a digest of each, and never writes. Keys that differ are
+// rechecked before being reported, to allow for replication lag.
 package compare
 
 import (

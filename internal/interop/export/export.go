@@ -1,6 +1,6 @@
-// Package export writes the keys, function libraries and search indexes of a running server as commands for redis-cli
-// --pipe. The server may be a node, a Redis or a whole Redis Cluster. The export reads with ordinary commands, so it is
-// not a snapshot.
+// Package export writes a running server's keys, function libraries and search indexes as a command stream for
+// redis-cli --pipe. The source may be a Redoubt node, a Redis server or a Redis Cluster. Data is read with ordinary
+// commands, so the result is not a point-in-time snapshot.
 package export
 
 import (

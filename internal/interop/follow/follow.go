@@ -1,15 +1,28 @@
-// Package follow connects a cluster to a Redis or Valkey server as its replica, and logs what that sends. What the log
-// makes of it is in package following. See docs/adr/0026-following.md.
+// Package follow makes a cluster act as a replica of a Redis or Valkey server (the source), for live migration.
 //
-//	follow.go    which node has the connection
-//	turn.go      what it does then, and what it reports
-//	source.go    log in at a server, and find out what it is; cluster.go finds the masters of a Redis Cluster
-//	link.go      the connection to one master: PSYNC, acknowledgements, lag
-//	load.go      the copy of its keys
-//	commands.go  the commands that follow
-//	cutover.go   the last commands before following ends; fence.go finds out whether more may follow
-//	guard.go     no copy of a source that has lost its keys
-//	batch.go     steps on their way into the log
+// Redis replicates to a single process, but a cluster must keep following when any one node fails. The replication ID
+// and offset are therefore part of the replicated state (package following), and any node can resume from them:
+//
+//  1. A node claims the connection through the log, which starts a new turn and invalidates the previous owner's calls.
+//  2. It sends PSYNC to each of the source's masters. Unless all of them accept a partial resynchronisation, it loads a
+//     full copy, which replaces the cluster's keys only once it is complete.
+//  3. It batches the command stream into logged calls. Each call names the offset it starts from, so retrying a call
+//     with an unknown outcome cannot apply a command twice.
+//  4. It acknowledges to the master only offsets that are durable in the cluster.
+//
+// If the owner stops logging, another node claims the connection after a timeout. See docs/adr/0026-following.md.
+//
+//	follow.go    connection ownership and takeover
+//	turn.go      the owner's main loop and status reports
+//	source.go    authenticating with and identifying a server
+//	cluster.go   discovering the masters of a Redis Cluster
+//	link.go      the connection to one master: PSYNC, acknowledgements and lag
+//	load.go      full sync
+//	commands.go  the command stream
+//	batch.go     batching steps into the log
+//	cutover.go   draining the stream before a cutover
+//	fence.go     checking that the source no longer accepts writes
+//	guard.go     rejecting a full sync from a source that lost its data
 package follow
 
 import (

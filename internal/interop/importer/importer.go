@@ -1,4 +1,5 @@
-// Package importer writes the keys, functions and search indexes in the data files of Redis into a running cluster.
+// Package importer loads keys, function libraries and search indexes from Redis persistence files into a running
+// cluster.
 package importer
 
 import (

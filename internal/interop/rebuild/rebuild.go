@@ -1,5 +1,5 @@
-// Package rebuild turns a value into the ordinary commands that build it, in pieces that any server accepts. Import and
-// export share it.
+// Package rebuild converts a value into the ordinary commands that recreate it, in batches small enough for any server.
+// It is used by both import and export.
 package rebuild
 
 import (

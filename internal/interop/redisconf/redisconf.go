@@ -1,5 +1,5 @@
-// Package redisconf translates the configuration file of a Redis or Valkey server into that of a single node, and
-// reports the result for each line. The node admits no client that the original server would have refused.
+// Package redisconf translates a Redis or Valkey configuration file into a single-node configuration and reports how
+// each line was handled. The result never admits a client that the original server would have rejected.
 package redisconf
 
 import (

@@ -1,16 +1,16 @@
-// Package redisdata keeps track of the data files of a Redis server that a node has replaced.
+// Package redisdata guards against serving stale data when a node takes over a Redis server's directory.
 //
-// The node loads these files at its first start and never changes them, so from its first write on, the directory
-// holds two data sets. Serving the wrong one would silently lose writes. That could happen in two ways: the node's data
-// directory is lost and the old files are loaded again, or Redis runs on the directory for a while and the node then
-// resumes without Redis's writes. A note beside Redis's files rules out both, with these invariants:
+// The node loads Redis's files on first startup and never modifies them, so after its first write the directory holds
+// two diverging data sets. Writes could then be lost silently in two ways: the node's data directory is lost and the
+// old files are loaded again, or Redis runs in the directory for a while and the node later resumes without those
+// writes. A marker file (the note) next to Redis's files detects both cases. It maintains two invariants:
 //
-//   - Before a load is committed, the note has the fingerprints of the files that were read.
-//   - Before the node serves a client, the note says that it has served.
+//   - Before a load is committed, the note records the fingerprints of the files that were read.
+//   - Before the node serves any client, the note records that it has started serving.
 //
-// A first start calls ToLoad, loads the result, calls Record, and commits the data directory. Every start then calls
-// Confirm. A crash before the commit repeats the load, and a crash after it leaves a note that Confirm completes. The
-// operator resolves a conflict by deleting the note together with the data set to give up.
+// On first startup the node calls ToLoad, loads the result, calls Record and commits the data directory. Every startup
+// then calls Confirm. A crash before the commit repeats the load; a crash after it leaves a note for Confirm to
+// complete. To resolve a conflict, the operator deletes the note along with the unwanted data set.
 package redisdata
 
 import (

@@ -1,6 +1,5 @@
-// Package remote finds out what another server of the Redis protocol consists of: its masters, its databases and its
-// commands. Managed services and ACLs withhold many commands, so no function takes a refusal to mean that there is
-// nothing to find.
+// Package remote discovers the masters, databases and commands of another Redis-protocol server. Managed services and
+// ACLs often block introspection commands, so a rejected command is never treated as an empty result.
 package remote
 
 import (

@@ -1,8 +1,11 @@
-// Package detmath has sine, exponential, logarithm and the like with the same result on all processors, so
-// that all nodes store the same numbers. The functions of package math differ in the last digit: some are
-// written in assembly, and compilers fuse operations on some processors. These compute with about twice the
-// precision of a double and round once, as good C libraries nearly always do, so that results are also those
-// of Redis. Products are converted to float64 or fused explicitly, so that no compiler fuses them.
+// Package detmath provides trigonometric, exponential and logarithmic functions that return bit-identical results on
+// every CPU architecture.
+//
+// Package math is unsuitable for replicated state: its results can differ in the last digit, because some functions are
+// written in assembly and the compiler fuses multiply-add on some architectures. These functions compute with about
+// twice the precision of a float64 and round once. Good C libraries nearly always produce the same result, which keeps
+// replies compatible with Redis. Every product is either converted to float64 or fused explicitly, so the compiler has
+// no choice to make.
 package detmath
 
 import "math"

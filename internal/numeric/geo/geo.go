@@ -1,5 +1,5 @@
-// Package geo encodes positions as scores and measures distances on the globe as Redis does, with the same digits on
-// every processor.
+// Package geo implements Redis-compatible geohash scores and great-circle distances. Results are identical on every CPU
+// architecture.
 package geo
 
 import (

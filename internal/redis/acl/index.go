@@ -1,6 +1,6 @@
-// Package acl implements the rules of Redis's ACL SETUSER: users, their passwords, and the commands, keys, channels
-// and databases that each may use. It knows of commands only what rules refer to, and nothing of connections or of
-// the log. A User never changes and may be shared.
+// Package acl parses and evaluates Redis ACL SETUSER rules, which define users, their passwords, and the commands,
+// keys, channels and databases they may access. It sees the command table only through an Index, and is independent of
+// connections and the log. A User is immutable and may be shared between goroutines.
 package acl
 
 import "strings"

@@ -1,5 +1,5 @@
-// Package conffile reads and rewrites settings files in the syntax of redis.conf: a line has a name and a value of one
-// or several words, which may be in quotes. Empty lines and lines that begin with # are comments.
+// Package conffile reads and rewrites configuration files in redis.conf syntax. Each line holds a name followed by one
+// or more optionally quoted words. Blank lines and lines starting with # are ignored.
 package conffile
 
 import (

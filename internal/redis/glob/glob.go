@@ -1,4 +1,4 @@
-// Package glob matches glob patterns as Redis does for KEYS, PSUBSCRIBE and the rules of users.
+// Package glob implements the Redis glob syntax used by KEYS, PSUBSCRIBE and ACL rules.
 package glob
 
 // depthMax bounds the stars in a pattern, as in Redis. A pattern with more of them matches nothing.

@@ -1,6 +1,5 @@
-// Package peer is the client with which a node calls another server in RESP: a node of its own or of another shard, the
-// seed of a cluster that it joins, or the target of MIGRATE. The caller opens and closes the connection, and sets its
-// deadlines.
+// Package peer is a minimal RESP client. Nodes use it to call other nodes, the seed of a cluster they are joining, and
+// MIGRATE targets. The caller owns the connection and sets its deadlines.
 package peer
 
 import (

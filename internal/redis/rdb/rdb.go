@@ -1,7 +1,14 @@
-// Package rdb reads and writes values as Redis serialises them for DUMP, RESTORE and RDB files. It reads the
-// formats of all versions since Redis 2.4, and writes that of Redis 7.2, or of later ones for what they brought.
+// Package rdb implements the Redis serialisation format used by DUMP, RESTORE and RDB files. It reads every format
+// version since Redis 2.4. It writes the Redis 7.2 format by default, and later formats for features that require them.
 //
-// A payload may come from anywhere. Reading one never panics, and takes memory in proportion to its size.
+// Payloads are untrusted. Decoding never panics, and uses memory proportional to the payload size.
+//
+//	rdb.go      payload framing and checksums
+//	value.go    validating and decoding a value; also stream.go and module.go
+//	packed.go   listpack, ziplist, zipmap and intset encodings
+//	file.go     reading a file key by key
+//	pieces.go   reading a file in bounded pieces
+//	encode*.go  writing payloads and files
 package rdb
 
 import (

@@ -1,5 +1,5 @@
-// Package redisreply interprets the replies that a redigo client receives from Redis, Valkey or a node. The tools of
-// internal/operator, the comparison and the follower share it.
+// Package redisreply parses and classifies the replies that a redigo client receives from Redis, Valkey or Redoubt. It
+// is shared by the operator tools and the packages under internal/interop.
 package redisreply
 
 import (

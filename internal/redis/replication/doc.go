@@ -1,32 +1,30 @@
-// Package replication defines the stream of commands by which a Redis or Valkey server replicates from a cluster.
+// Package replication defines the command stream that lets a Redis or Valkey server replicate from a cluster.
 //
-// # The problem
-//
-// A Redis replica loads an RDB file, and then executes a stream of commands. It knows its position as an id and a byte
-// offset, and presents both when it reconnects. The Raft log cannot serve as that stream: its calls depend on the time
-// and the random seed of their entries, and many are unknown to Redis. The replica must also be able to continue at
-// any node, and must survive the mistakes of the cluster, since it is the copy of last resort.
+// A Redis replica loads an RDB file and then applies a stream of commands. It tracks its position as a replication ID
+// and byte offset, and presents both when it reconnects. The Raft log cannot serve as this stream: logged calls depend
+// on their entry's timestamp and random seed, and many are unknown to Redis. The replica must also be able to resume
+// from any node. Finally, as the copy of last resort, it must not be overwritten by a cluster that has lost data.
 //
 // # Invariants
 //
 //   - The stream is a pure function of the log. Every node produces the same bytes, and the position is part of the
-//     replicated State. A change of leader is therefore no event. In return, any change of the bytes needs a version
-//     gate, and even heartbeats go through the log.
-//   - A replica mirrors the stored rows, including keys and fields that have expired but are not deleted yet. It never
-//     expires anything itself, so every deletion is sent, ahead of any command that has found the key missing.
-//   - The stream has only commands that the Target executes. A replica drops a transaction with an unknown command, and
-//     carries on as if nothing had happened.
-//   - A position never stands for two different histories. A node sends only bytes that a majority has synced, and a
-//     cluster that may have lost writes begins a new lineage.
-//   - A replica that may have writes which the cluster lacks is refused, because a full sync would erase them.
+//     replicated State, so leader changes are invisible to replicas. In exchange, any change to the bytes needs a
+//     version gate, and even heartbeats go through the log.
+//   - A replica holds the same rows as the cluster, including expired keys and fields that have not been deleted yet.
+//     It never expires anything itself, so every deletion is sent, ahead of any command that found the key missing.
+//   - The stream contains only commands that the Target supports, because a replica silently drops a transaction that
+//     contains an unknown command.
+//   - A position never identifies two different histories. Nodes send only bytes that a majority has synced, and a
+//     cluster that may have lost writes starts a new lineage.
+//   - A replica that may hold writes missing from the cluster is rejected, because a full sync would erase them.
 //
 // # Steps
 //
-//  1. While a call or transaction is applied, the state machine gives its effects to an Encoder, in the Style of each
-//     command (fsm/replicate.go). A rollback truncates them.
-//  2. Encoder.Commit wraps several commands in MULTI and EXEC, and advances the offset. Effects beyond a size limit are
-//     dropped instead, and a new generation makes all replicas sync in full.
-//  3. When the changes become visible, the server appends the Segment to its backlog (server/internal/remote/replicas).
-//  4. PSYNC logs a call of State.Admit, which thus judges the replica by the latest state. The node then continues from
-//     a backlog, or sends an RDB file first.
+//  1. While applying a call or transaction, the state machine passes its effects to an Encoder, using each command's
+//     Style (fsm/replicate.go). A rollback truncates them.
+//  2. Encoder.Commit wraps multiple commands in MULTI and EXEC and advances the offset. If the effects exceed a size
+//     limit, it drops them and starts a new generation, which forces every replica into a full sync.
+//  3. Once the changes are visible, the server appends the Segment to its backlog (server/internal/remote/replicas).
+//  4. PSYNC runs State.Admit through the log, so the replica is checked against the latest state. The node then resumes
+//     from a backlog or sends an RDB file first.
 package replication

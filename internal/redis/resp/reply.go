@@ -1,6 +1,11 @@
-// Package resp holds the values that commands answer with and writes them as RESP2 or RESP3, byte
-// for byte as Redis 7.2 does. Its Reader reads what other servers send and what files hold. The requests of clients
-// are parsed by the listener.
+// Package resp defines command replies and encodes them as RESP2 or RESP3, byte for byte as Redis 7.2 does.
+//
+// A Reply is normally independent of the protocol version, which is chosen when it is encoded. Holding a Reply for
+// every element of a large aggregate is expensive, so there are cheaper representations: a Builder encodes short
+// elements eagerly, a List keeps elements in compact form, and a Stream produces them while the reply is being written.
+// Reply.Elems therefore does not always hold one entry per element.
+//
+// Reader decodes RESP from other servers and from files. Client requests are parsed by the server, not by this package.
 package resp
 
 // Kind is the RESP type of a Reply. It determines which fields are used.

@@ -1,4 +1,5 @@
-// Package slots has ranges and sets of the hash slots of Redis Cluster.
+// Package slots provides ranges and sets of Redis Cluster hash slots, and the placement rule that decides which keys
+// are spread across shards.
 package slots
 
 import (

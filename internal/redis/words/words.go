@@ -1,4 +1,4 @@
-// Package words reads and writes lines of words as Redis does, in inline commands and in redis.conf.
+// Package words implements the argument splitting and quoting rules of Redis inline commands and redis.conf.
 package words
 
 import (

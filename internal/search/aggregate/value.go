@@ -1,5 +1,5 @@
-// Package aggregate has the rows, expressions and reducers of FT.AGGREGATE, and the stages that rows pass through. It
-// knows nothing of indexes.
+// Package aggregate implements the FT.AGGREGATE pipeline: rows, expressions, reducers and stages. It does not depend on
+// indexes.
 package aggregate
 
 import (

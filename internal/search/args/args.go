@@ -1,4 +1,4 @@
-// Package args reads the arguments of the FT commands, which are long lists of options in any order.
+// Package args parses the arguments of FT.* commands, which take long lists of options in any order.
 package args
 
 import (

@@ -1,5 +1,5 @@
-// Package excerpt marks the words of a text that a query has found, and cuts out the passages around them. Programs
-// compare these passages with Redis's, so they have the same boundaries.
+// Package excerpt highlights matched words in a text and extracts the passages around them. Passage boundaries match
+// Redis's, because applications compare the two.
 package excerpt
 
 import (

@@ -1,39 +1,47 @@
-// Package index stores search indexes in the replicated state, keeps them equal to their documents, and finds the
-// documents that match a query. docs/adr/0031-search.md has the reasons for the design.
+// Package index stores search indexes in the replicated state, keeps them consistent with their documents, and
+// evaluates queries. See docs/adr/0031-search.md for the rationale.
 //
-// A database with indexes has a system row for its catalog (catalog.go), and one for each index (index.go). The row of
-// an index owns the pages of several B+trees. Each document has a number, which it keeps until it leaves the index:
+// # Storage
 //
-//	documents   number -> record: the key, and what the other trees have for the document (record.go)
+// A database with indexes has one system row for its catalog (catalog.go) and one per index (index.go). Each document
+// is assigned a number, which it keeps for as long as it stays in the index. An index row owns these B+trees:
+//
+//	documents   number -> record: the key and the document's entries in other trees (record.go)
 //	keys        key -> number
-//	dues        time | number -> whether the whole key expires then, or only fields of a hash
+//	dues        expiry time | number -> whether the key or only some hash fields expire
 //	missing     field | number, for fields with INDEXMISSING
-//	postings    term | number -> the fields and positions of the term (terms.go)
-//	terms       number -> the terms of the document, and how far its text is settled (outline.go)
-//	lengths     number / 64 -> the lengths of those documents (lengths.go)
-//	impacts     term | number -> bounds for the scores of the postings up to that document (impacts.go)
-//	backlog     place in the scan -> keys that a build has listed and not indexed yet (steps.go)
+//	postings    term | number -> the term's fields and positions (terms.go)
+//	terms       number -> the document's terms and the extent of its settled text (outline.go)
+//	lengths     number / 64 -> document lengths (lengths.go)
+//	impacts     term | number -> score bounds for the block of postings ending there (impacts.go)
+//	backlog     scan position -> keys that a build has listed but not yet indexed (steps.go)
 //	order       field | sort value | number, for most SORTABLE fields (order.go)
-//	synonyms    the groups of each term, and the terms of each group (synonyms.go)
-//	failures    field -> how many documents it has kept out, and the last error and key (failures.go)
-//	origins     field -> the vectors that its codes are relative to (origins.go)
-//	partitions  with places, the groups of neighbouring vectors of large HNSW fields (partitioned.go)
-//	each field  value | number; for vectors: block -> the codes of some documents (codes.go)
+//	synonyms    term -> groups, and group -> terms (synonyms.go)
+//	failures    field -> indexing failure count, last error and last key (failures.go)
+//	origins     field -> reference vectors for quantisation (origins.go)
+//	partitions  together with places, the vector clusters of large HNSW fields (partitioned.go)
+//	per field   value | number; for vectors, block -> quantised vectors (codes.go)
 //
-// Numbers and times have 8 bytes and fields 2, in big-endian order. values.go has the encodings of values.
+// Document numbers and times take 8 bytes and field numbers 2, all big-endian. values.go defines the value encodings.
 //
-// Writing: Update (update.go) is called for every change of a key. It reads the fields of the document (document.go),
-// and changes what differs from the record, within limits (limits.go). Step (steps.go) builds and drops indexes in
-// bounded portions. Until then, the documents of a dropped index count as deleted (dropped.go). Steps also convert
-// indexes of the first format (convert.go).
+// # Writes
 //
-// Reading: Search (search.go) turns a query into matchers (matcher.go, spans.go, text_match.go, vector_match.go), which
-// yield document numbers in ascending order. score.go ranks them, and expiry.go leaves out what has expired.
-// The filters of vectors may use bitmaps (vector_filter.go).
+// Update (update.go) runs on every change to a key. It extracts the document's fields (document.go), compares them with
+// the stored record and writes the differences, subject to per-document limits (limits.go). The settled prefix of a
+// long text field is not tokenised again (text_edit.go).
 //
-// Text: a change splits only what is not settled (text_edit.go). Search.Best (best.go) skips the windows of documents
-// whose bounds are too low (window.go).
+// Building or dropping a large index in one call would stall the log, so Step (steps.go) does that work in bounded
+// increments. Documents awaiting deletion with a dropped index are treated as already deleted (dropped.go). Steps also
+// upgrade indexes from the first storage format (convert.go).
 //
-// Sorting: a Walk (walk.go) yields the hits in the order of a field. Records repeat short fields (copies.go), so other
-// sorts and groupings need no document either.
+// # Queries
+//
+// Search (search.go) compiles a query into a tree of matchers (matcher.go, spans.go, text_match.go, vector_match.go)
+// that yield document numbers in ascending order. score.go ranks the hits, and expiry.go filters out expired data.
+// Several optimisations avoid visiting every hit or loading its document:
+//
+//   - Search.Best (best.go) skips ranges of documents whose score bound is too low (window.go).
+//   - Walk (walk.go) reads hits in field order instead of sorting them.
+//   - Records hold copies of short fields for sorting and grouping (copies.go).
+//   - Vector searches may materialise their filter as bitmaps (vector_filter.go).
 package index

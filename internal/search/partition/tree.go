@@ -1,10 +1,10 @@
-// Package partition groups the codes of vectors into partitions of neighbours, as SPFresh does (Xu et al., 2023). The
-// centres of those partitions are grouped in the same way, up to a single root. docs/adr/0040-vector-partitions.md has
-// the reasons.
+// Package partition clusters quantised vectors for approximate nearest-neighbour search, following SPFresh (Xu et al.,
+// 2023). Nearby vectors share a partition, and partition centres are clustered recursively up to a single root. See
+// docs/adr/0040-vector-partitions.md for the rationale.
 //
-// A full partition is split in two, and one with few members is dissolved into its neighbours. Both are part of the
-// write that causes them, and their work depends on the height of the tree only. storage.go has the format, and walk.go
-// finds the partitions near a vector.
+// A full partition is split in two, and an underfull one is merged into its neighbours. Both happen within the
+// triggering write, at a cost that depends only on the tree height. storage.go defines the format, and walk.go finds
+// the partitions nearest to a vector.
 package partition
 
 import (

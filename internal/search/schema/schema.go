@@ -1,7 +1,7 @@
-// Package schema parses the definition of a search index.
+// Package schema parses search index definitions.
 //
-// The state stores a definition as the arguments of FT.CREATE. So whatever Parse has ever accepted must keep its
-// meaning.
+// A definition is persisted as its FT.CREATE arguments and parsed again when loaded, so any input that Parse has ever
+// accepted must keep its meaning.
 package schema
 
 import (

@@ -1,7 +1,7 @@
-// Package text turns text into the terms of a search index, and compares terms with patterns.
+// Package text tokenises and stems text for search indexes, and matches terms against patterns.
 //
-// Terms are part of the replicated state. Any change of what Terms, Lower or a Stemmer returns needs a new cluster
-// version.
+// Terms are part of the replicated state, so any change to the output of Terms, Lower or a Stemmer requires a new
+// cluster version.
 package text
 
 import (

@@ -1,4 +1,4 @@
-// Package top has a binary heap, and with it selects the first elements of an order.
+// Package top provides a generic binary heap and top-k selection.
 package top
 
 import "slices"

@@ -1,7 +1,7 @@
-// Package vector computes the distances of vectors, exactly and by estimates from compact codes.
+// Package vector computes vector distances, either exactly or as estimates from quantised vectors (codes).
 //
-// All results are the same on every processor: products are rounded before they are added, sums have a fixed order, and
-// the vector instructions work on integers only.
+// Results are identical on every CPU architecture: products are rounded before they are added, sums are evaluated in a
+// fixed order, and SIMD instructions are used only on integers.
 package vector
 
 import (
