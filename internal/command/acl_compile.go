@@ -40,9 +40,9 @@ func (c *userCompiler) addCommand(spec *Spec) {
 	}
 }
 
-// update compiles the users of the state. before is the previous result, or nil; with it, only changed users are
-// compiled. first holds the users that apply until one is set in the cluster. A user that can't be decoded gets no
-// permissions, and is reported by the error.
+// update compiles the stored users. If before is non-nil, only users that changed since that result are recompiled.
+// first holds the initial users, which apply until any user is set in the cluster. A user that cannot be decoded gets
+// no permissions and is reported in the error.
 func (c *userCompiler) update(stored *fsm.Users, before *acl.Users, first []*acl.User) (*acl.Users, error) {
 	if before != nil && stored.Before != 0 && stored.Before == before.Version {
 		changed, gone, err := c.compileUsers(stored.Changes)

@@ -177,8 +177,7 @@ func (t *versionTable) cmdSetPassword(tx *fsm.Txn, args [][]byte) resp.Reply {
 	return resp.OK
 }
 
-// ActAsCall returns the call that changes the user of the rest of a transaction. read says that the
-// transaction does not write.
+// ActAsCall returns the call that switches users for the rest of a transaction. read is set for read-only transactions.
 func ActAsCall(user string, read bool) fsm.Call {
 	return fsm.Call{Args: [][]byte{[]byte("ACTAS"), []byte(user)}, Read: read}
 }
@@ -188,9 +187,8 @@ func cmdActAs(tx *fsm.Txn, args [][]byte) resp.Reply {
 	return resp.OK
 }
 
-// LoginCall returns the call that changes the user of the rest of a transaction if the password is right.
-// Transactions that change users need it, since the password can be checked only when they are executed. The
-// reply is 1, or 0 for a wrong password.
+// LoginCall returns the call that switches users for the rest of a transaction if the password matches. Inside a
+// transaction, the password can only be checked at execution time. The reply is 1, or 0 for a wrong password.
 func LoginCall(user string, proof acl.PasswordHash) fsm.Call {
 	return fsm.Call{Args: [][]byte{[]byte("LOGIN"), []byte(user), proof[:]}}
 }

@@ -115,8 +115,8 @@ func ReadLibraries(reply resp.Reply) (all []shard.Library) {
 	return all
 }
 
-// RepeatedCall returns a call for a FUNCTION LOAD, RESTORE or DELETE that has failed. If the libraries are as that call
-// would have left them, it gets the reply that stands for success, and otherwise nil.
+// RepeatedCall returns a read that checks whether a failed FUNCTION LOAD, RESTORE or DELETE has in fact already taken
+// effect. If so, it replies as the command would on success; otherwise it replies with nil.
 func RepeatedCall(args [][]byte) fsm.Call { return catalogRead(repeatedCommand, args...) }
 
 func (s *Scripts) cmdRepeated(tx *fsm.Txn, args [][]byte) resp.Reply {

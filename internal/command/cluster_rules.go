@@ -9,9 +9,9 @@ import (
 	"redoubt/internal/script"
 )
 
-// A node that runs with --cluster-face gives its clients the refusals of a Redis Cluster: see fsm.Request.Clustered.
-// The server checks that the keys of a call share a slot. Restrictions that depend on scripts or options are checked
-// during execution.
+// With --cluster-face, a node enforces Redis Cluster's restrictions (see fsm.Request.Clustered). The server checks that
+// a call's keys share a slot. This file implements the restrictions that depend on scripts or options, which can only
+// be checked during execution.
 
 var (
 	errScriptNoCluster = resp.NewError("ERR Can not run script on cluster, 'no-cluster' flag is set.")
@@ -40,8 +40,7 @@ func slotOfKeys(keys [][]byte) scriptSlot {
 	return scriptSlot{fsm.Slot(keys[0]), true}
 }
 
-// checkSlot returns the error for a call of a script whose keys are in several slots, or in another one than the script
-// may use.
+// checkSlot returns an error if a command called by a script spans slots or leaves the script's slot.
 func (c *scriptCall) checkSlot(spec *Spec, args [][]byte) resp.Reply {
 	slot, keyed, same := spec.CallSlot(args)
 	switch {
@@ -56,8 +55,8 @@ func (c *scriptCall) checkSlot(spec *Spec, args [][]byte) resp.Reply {
 	return resp.Reply{}
 }
 
-// checkPattern returns the error for a pattern of BY or GET that may make keys of another place than that of
-// the sorted key.
+// checkPattern returns an error if a BY or GET pattern could produce keys outside the sorted key's place (its slot, or
+// the home shard).
 func (l sortLimits) checkPattern(option string, pattern, key []byte) resp.Reply {
 	own := slots.Home
 	if l.placement.Spreads(l.db, key) {
@@ -73,8 +72,8 @@ func (l sortLimits) checkPattern(option string, pattern, key []byte) resp.Reply 
 // wildcards are the characters of a pattern that do not stand for themselves.
 const wildcards = `*?[\`
 
-// slotPart returns the beginning of a pattern that decides the slot of all its keys: up to the end of a tag, or all of
-// it. ok is false if that has a wildcard.
+// slotPart returns the prefix of a pattern that determines its keys' slot: everything through the hash tag, or the
+// whole pattern if there is none. ok is false if the prefix contains a wildcard.
 func slotPart(pattern []byte) (fixed []byte, ok bool) {
 	fixed = pattern
 	if open := bytes.IndexByte(pattern, '{'); open >= 0 {

@@ -13,9 +13,9 @@ import (
 	"redoubt/internal/redis/resp"
 )
 
-// A cursor of CLUSTERSCAN is "0-{tag}-cursor". The tag hashes to the slot at which the scan continues, so clients and
-// nodes route the call as they route a key. The last part is a cursor of SCAN within that slot, or 0 for the beginning
-// of the slot. In the first part Valkey identifies the hash function of a node; here, all nodes have the same.
+// A CLUSTERSCAN cursor has the form "0-{tag}-cursor". The tag hashes to the slot where the scan resumes, so clients and
+// nodes can route the cursor like a key. The last part is a SCAN cursor within that slot, or 0 for its start. Valkey
+// uses the first part to identify a node's hash function; it is constant here because all nodes use the same one.
 
 var clusterScanSpec = Spec{
 	Name:          "CLUSTERSCAN",
@@ -183,8 +183,8 @@ func (o *scanOptions) slot() int {
 	return anySlot
 }
 
-// scanSlots makes a step of CLUSTERSCAN from a cursor in a slot. Unless the scan is confined to that slot, the step may
-// go on through the following slots of this shard.
+// scanSlots performs one CLUSTERSCAN iteration. Unless confined is set, it may continue into the shard's following
+// slots.
 func (o *scanOptions) scanSlots(tx *fsm.Txn, slot int, from uint64, confined bool) resp.Reply {
 	end, next := slot+1, fsm.Slots
 	if !confined && o.slot() == anySlot {

@@ -5,12 +5,11 @@ import (
 	"redoubt/internal/redis/resp"
 )
 
-// Package server executes these commands, which are about the connection or the node. They have no Run and
-// are never logged.
+// Connection and node commands are executed by package server. They have no Run function and are never logged.
 
-// ExpectSelect is an argument of ECHO after which a node refuses writes of the connection until a SELECT succeeds. An
-// export needs it because redis-cli --pipe goes on after an error. The form is an ECHO since every target of that
-// program accepts one.
+// ExpectSelect is a special ECHO argument that makes a node reject the connection's writes until a SELECT succeeds.
+// Exports need it because redis-cli --pipe continues after errors, so a failed SELECT would send keys to the wrong
+// database. It is an ECHO so that other servers accept it harmlessly.
 const ExpectSelect = "redoubt: refuse writes until SELECT succeeds"
 
 var tipsNodes = []string{"request_policy:all_nodes", "response_policy:all_succeeded"}

@@ -70,8 +70,8 @@ func CommitDraftCall(name []byte, d *fsm.Draft, origin ...[]byte) fsm.Call {
 	return fsm.Call{DB: d.DB(), Args: append([][]byte{[]byte("COMMITDRAFT"), name, d.Commit()}, origin...)}
 }
 
-// OriginOf returns the database and the words of a drafted call if Redis replicas can repeat it, and so need not
-// receive the value. Otherwise it returns nil.
+// OriginOf returns a drafted call's database and arguments if Redis replicas can re-execute it instead of receiving the
+// resulting value. Otherwise it returns nil.
 func (t *Table) OriginOf(call fsm.Call, d *fsm.Draft, settings fsm.Settings) [][]byte {
 	spec := t.Find(call.Args)
 	if settings.Internal.Replication.Target == replication.None || !spec.effects.draftsByCall || d.Reply.IsError() ||

@@ -6,13 +6,12 @@ import (
 	"redoubt/internal/redis/resp"
 )
 
-// This file has the functions for Spec.BytesNeeded. They take all elements of a value to be of its mean size, and
-// return 0 for a call that will fail.
+// The functions below implement Spec.BytesNeeded. They assume that every element is of average size, and return 0 for a
+// call that will fail.
 
 type estimateFunc = func(tx *fsm.Txn, args [][]byte) int64
 
-// partBytes returns the size of a part of the count elements at a key, each of which takes at least atLeast bytes to
-// read.
+// partBytes estimates the bytes read to fetch part of a key's count elements, at no less than atLeast bytes each.
 func partBytes(tx *fsm.Txn, key []byte, part, count, atLeast int64) int64 {
 	row := tx.Peek(key)
 	if row == nil || count == 0 {
@@ -84,8 +83,7 @@ func geoBytesNeeded(search func(*fsm.Txn, [][]byte, geoSearch) resp.Reply, sourc
 	}
 }
 
-// sortBytesNeeded is the estimate for SORT with STORE. LIMIT saves work only if the elements keep an order of their
-// own.
+// sortBytesNeeded is the estimate for SORT with STORE. LIMIT saves work only when the elements keep their stored order.
 func sortBytesNeeded(tx *fsm.Txn, args [][]byte) int64 {
 	o, bad := parseSortOptions(args, true, sortLimits{})
 	source, worse := lookupSortable(tx, args[1])

@@ -11,9 +11,9 @@ import (
 	"redoubt/internal/redis/resp"
 )
 
-// effects says how the changes of a command reach Redis replicas. The zero value sends each value that the command
-// stores, which is always correct. The other styles only save bytes, for commands that change a part of a large value.
-// TestGrowth finds the commands that need one. Any change here needs a version gate.
+// effects describes how a command's changes are sent to Redis replicas. The zero value sends every stored value in
+// full, which is always correct. The other styles save bandwidth for commands that modify part of a large value;
+// TestGrowth detects commands that need one. Any change here requires a version gate.
 type effects struct {
 	style replication.Style
 	// rewrite adapts a call that has succeeded to all targets. It may replace elements of args, and may be nil.

@@ -220,8 +220,7 @@ var hashCommands = []Spec{
 	},
 }
 
-// lookupHash returns the hash at a key, which is empty if there is no such key. The reply is the error if the
-// key has another type, and of kind None otherwise.
+// lookupHash returns the hash at key, an empty hash if the key does not exist, or a WRONGTYPE error.
 func lookupHash(tx *fsm.Txn, key []byte) (*fsm.HashValue, resp.Reply) {
 	row := tx.Lookup(key)
 	if row != nil && row.Kind != fsm.Hash {
@@ -357,8 +356,8 @@ func hashReply(tx *fsm.Txn, key []byte, kind resp.Kind, fields, values bool) res
 	})
 }
 
-// bulkWithout replies with a field without its value, or the reverse. Field and value share the memory of a page, which
-// a short reply must not pin.
+// bulkWithout returns text as a bulk reply, where text and other are a field and its value in either order. Both point
+// into the same page, so text is copied if a short reply would otherwise pin a much larger allocation.
 func bulkWithout(text, other []byte) resp.Reply {
 	const short = 256
 	if len(other) > len(text)+short {

@@ -108,8 +108,7 @@ var (
 // fieldTimeMax is the latest time of day at which a field can expire, in milliseconds, as in Redis.
 const fieldTimeMax = 1<<46 - 1
 
-// fieldTime returns the time of the log that an expiry of fields stands for. The reply is the error of the command with
-// this name, or of kind None.
+// fieldTime converts a field expiry option to log time. name is the command name to use in errors.
 func (e expiry) fieldTime(tx *fsm.Txn, name string) (int64, resp.Reply) {
 	at, ok := parseInt(e.amount)
 	base := int64(0)

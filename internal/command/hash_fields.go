@@ -6,8 +6,7 @@ import (
 	"redoubt/internal/redis/resp"
 )
 
-// Commands about fields that expire have FIELDS, the number of fields, and the fields. Options may come before and
-// after.
+// Field expiry commands take "FIELDS numfields field...", with options allowed before and after.
 
 var (
 	errNoFields      = resp.NewError("ERR Mandatory argument FIELDS is missing or not at the right position")

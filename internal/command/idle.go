@@ -10,8 +10,8 @@ import (
 	"redoubt/internal/redis/resp"
 )
 
-// A client whose blocking call would find nothing begins to wait without a log entry. Its node finds that out with a
-// read. See docs/adr/0019-wait-queue.md.
+// A blocking call that would find nothing does not need a log entry. The node detects this case with a read and parks
+// the client directly. See docs/adr/0019-wait-queue.md.
 
 const wouldWaitName = "NODE|WOULDWAIT"
 

@@ -77,8 +77,8 @@ func newJSONText(tx *fsm.Txn, charged, size int64) []byte {
 	return make([]byte, 0, size)
 }
 
-// jsonAtPaths returns the JSON for one path, or an object with the JSON for each of several paths. A path of the old
-// syntax stands for its first match only if all paths have that syntax.
+// jsonAtPaths returns the JSON for one path, or an object keyed by path for several. Legacy paths yield just their
+// first match, but only if every path uses the legacy syntax.
 func jsonAtPaths(tx *fsm.Txn, doc []byte, texts [][]byte) ([]byte, resp.Reply) {
 	w := jsonpath.NewWalker(fsm.StoreOf(tx), doc)
 	legacy := !slices.ContainsFunc(texts, func(text []byte) bool { return !jsonpath.IsLegacy(text) })
@@ -138,8 +138,8 @@ func jsonOfMatches(tx *fsm.Txn, doc []byte, matches []jsonpath.Match, legacy boo
 	return append(array, ']')
 }
 
-// detached copies a small part of a document. A reply counts with its own length, so it must not keep far more in
-// memory.
+// detached copies a small slice of a document. Reply memory is accounted by length, so a reply must not pin a much
+// larger buffer.
 func detached(part, doc []byte) []byte {
 	if len(part) < len(doc)/2 {
 		return slices.Clone(part)

@@ -95,8 +95,8 @@ func indexes(start, size int) resp.Reply {
 	return resp.ArrayOf(resp.NewInt(int64(start)), resp.NewInt(int64(start+size-1)))
 }
 
-// lcsTable says for each pair of prefixes of a and b how to get to their longest common subsequence: a bit for each,
-// since the lengths would take up to 64 MB.
+// lcsTable stores the backtracking direction for each pair of prefixes of a and b. It uses one bit per pair, because
+// the usual table of lengths would take up to 64 MB.
 type lcsTable struct {
 	a, b   []byte
 	length uint32 // of the longest common subsequence of a and b

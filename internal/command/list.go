@@ -227,8 +227,7 @@ var (
 	errMaxLenNegative = resp.NewError("ERR MAXLEN can't be negative")
 )
 
-// lookupList returns the list at a key, which is empty if there is no such key. The reply is the error if the
-// key has another type, and of kind None otherwise.
+// lookupList returns the list at key, an empty list if the key does not exist, or a WRONGTYPE error.
 func lookupList(tx *fsm.Txn, key []byte) (*fsm.ListValue, resp.Reply) {
 	row := tx.Lookup(key)
 	if row != nil && row.Kind != fsm.List {

@@ -132,8 +132,8 @@ func cmdMemoryUsage(tx *fsm.Txn, args [][]byte) resp.Reply {
 	return resp.NewInt(tx.DataSize(args[2], row))
 }
 
-// ServedMemory returns m without the hidden rows of a move, which is how the writes of clients are judged. No policy
-// can evict those rows, so they would make a cache look full.
+// ServedMemory returns m without the rows hidden by a slot move. Client writes are checked against this value: hidden
+// rows cannot be evicted, so counting them would make a cache look full.
 func ServedMemory(m fsm.Memory) fsm.Memory {
 	m.DataBytes -= m.Internal.HiddenBytes
 	m.Internal.HiddenBytes = 0

@@ -38,8 +38,8 @@ func (s *Spec) innerPlace(p *slots.Placement, db int, args [][]byte) (slot uint1
 	return inner.CallPlace(p, db, args[s.wrappedAt:])
 }
 
-// checkOwnership ends a call, or returns its error, unless the shard serves its declared keys. That is decided before
-// the call has any effect, so that ONCE does not store the refusal, and a script does not begin.
+// checkOwnership aborts a call, or returns an error, unless this shard serves its declared keys. It runs before the
+// call has any effect, so that ONCE does not record the rejection and scripts do not start.
 func (s *Spec) checkOwnership(tx *fsm.Txn, args [][]byte) resp.Reply {
 	if tx.Ownership().Suspended && s.Flags&Internal == 0 {
 		return fsm.ErrSuspended

@@ -10,8 +10,9 @@ import (
 	"redoubt/internal/shard"
 )
 
-// With shards, a session lives at the home. Another shard executes a call of ONCE only with a ticket, which it gets
-// when the home logs a claim, and remembers the call in its copy of the session. See docs/adr/0018-sessions.md.
+// In a sharded cluster, sessions live on the home shard. Any other shard executes a ONCE call only with a ticket, which
+// the home shard issues by logging a claim, and then records the call in its own copy of the session. See
+// docs/adr/0018-sessions.md.
 
 // sessionCopiesMax leaves room for the copies of sessions that have ended since the last sweep.
 const sessionCopiesMax = 4 * fsm.SessionsMax
@@ -23,14 +24,15 @@ var (
 		"OOM This shard has not deleted the sessions that have ended yet; nothing was executed")
 )
 
-// ticket takes the place of the acknowledged number in a logged call of ONCE. Its form is ticketMark, the numbers with
-// 8 bytes each, the reply, and the key.
+// ticket replaces the acknowledged sequence number in a logged ONCE call. It is encoded as ticketMark, the 8-byte
+// integer fields, the reply and the key.
 type ticket struct {
 	asked        shard.Moment // of the executing shard, before the claim
 	born, floor  uint64       // of the session, before the claim
 	acknowledged uint64
-	// done is 0, or 1 more than the length of reply if the home remembers the call. A wider rule of placement takes a
-	// deleted key from the home without a move, which would carry the sessions.
+	// done is len(reply)+1 if the home shard has already recorded the call, and otherwise 0. This can happen because
+	// widening the placement rule reassigns a deleted key without a slot move, which is what normally carries sessions
+	// along.
 	done  uint64
 	reply []byte
 	key   []byte // of the session; empty if the home has none
@@ -86,8 +88,9 @@ func ClaimCalls(req *fsm.Request) (claims []fsm.Call) {
 	return claims
 }
 
-// WithTickets returns a copy of calls in which those of ONCE have the replies to ClaimCalls. asked precedes the claims.
-// The argument is always replaced, so no client can bring a ticket of its own.
+// WithTickets returns a copy of calls in which each ONCE carries a ticket built from the replies to ClaimCalls. asked
+// must have been read before the claims were made. The argument is always overwritten, so clients cannot forge a
+// ticket.
 func WithTickets(calls []fsm.Call, asked shard.Moment, replies []resp.Reply) []fsm.Call {
 	calls = slices.Clone(calls)
 	for i, c := range calls {
@@ -101,8 +104,8 @@ func WithTickets(calls []fsm.Call, asked shard.Moment, replies []resp.Reply) []f
 	return calls
 }
 
-// claim does to a session what a call of ONCE does, but for the call itself. It returns the home's part of the ticket.
-// That is empty for bad numbers, so that ONCE refuses them.
+// claim updates a session as ONCE would, without executing the wrapped command, and returns the home shard's part of
+// the ticket. For invalid sequence numbers that part is empty, which makes ONCE reject them.
 func (t *versionTable) claim(tx *fsm.Txn, args [][]byte) resp.Reply {
 	sequence, acknowledged, bad := parseSequence(args)
 	if bad.IsError() {

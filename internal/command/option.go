@@ -23,8 +23,7 @@ type expiry struct {
 	amount []byte
 }
 
-// expireAt returns the time of the log when the key expires, or 0 without an expiry. The reply is
-// the error of the command with this name, or of kind None.
+// expireAt returns the expiry as a log time, or 0 if there is none. name is the command name to use in errors.
 func (e expiry) expireAt(tx *fsm.Txn, name string) (int64, resp.Reply) {
 	if e.mode == expireNone {
 		return 0, resp.Reply{}

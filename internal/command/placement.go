@@ -10,8 +10,9 @@ import (
 	"redoubt/internal/redis/slots"
 )
 
-// Under a rule of SHARD SPREAD, a call of a plain client keeps to one place. The refusals depend only on the rule, and
-// not on where the slots are, so a program that works with one shard works with many.
+// Under a SHARD SPREAD rule, each call from a standalone client must stay within one place: a single slot, or the home
+// keys. The check depends only on the rule and not on the current slot assignment, so an application that works with
+// one shard also works with many.
 
 var (
 	errScriptPlace = resp.NewError("ERR Script attempted to access a non local key in a cluster node: " +
@@ -77,8 +78,8 @@ func (s *Spec) WalkPlace(p *slots.Placement, db int, args [][]byte) (place uint1
 	return place, true, same
 }
 
-// checkPlace reports whether a call keeps to the place of the script. Sharding must be on. The script can catch only
-// errScriptPlace, which does not depend on where the slots are. Any other refusal ends and undoes it.
+// checkPlace reports whether a command stays within its script's place. Sharding must be enabled. The script can catch
+// only errScriptPlace, which is independent of the slot assignment; any other rejection aborts it and rolls it back.
 func (c *scriptCall) checkPlace(spec *Spec, args [][]byte) bool {
 	spec, args = spec.Unwrap(args)
 	if spec == nil || !spec.arityFits(len(args)) || c.tx.Version() < gate.Placement { // a wrapper reports bad calls
@@ -125,8 +126,9 @@ func (c *scriptCall) placeError(spec *Spec, args [][]byte) (bad resp.Reply, catc
 	return unless(same && (!keyed || place == c.slot.slot), errScriptPlace), true
 }
 
-// failsTrial reports whether the script of a plain client leaves the slot of its declared keys while one shard has all
-// slots. That is when operators try their programs, and the script would fail once slots have moved.
+// failsTrial reports whether a standalone client's script leaves the slot of its declared keys while a single shard
+// owns all slots. Operators test their applications in that configuration, so the script should fail then rather than
+// after slots have moved.
 func (c *scriptCall) failsTrial(spec *Spec, args [][]byte) bool {
 	if !c.slot.known || c.tx.Internal().SpeaksCluster() {
 		return false

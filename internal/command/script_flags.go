@@ -21,8 +21,8 @@ func (s *Scripts) cmdNoWrites(tx *fsm.Txn, args [][]byte) resp.Reply {
 	return resp.NewInt(1)
 }
 
-// flagsOf returns the flags of what the first argument of a command names. What is unknown or does not compile has
-// none.
+// flagsOf returns the flags of the script or function identified by a command's first argument, or none if it is
+// unknown or does not compile.
 func (s *Scripts) flagsOf(tx *fsm.Txn, command string, arg []byte) script.Flags {
 	var p *program
 	switch command {

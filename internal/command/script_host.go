@@ -33,8 +33,8 @@ const (
 	// scripts empty queues of some hundred thousand jobs. defaultInstructions1 is that of cluster version 1.
 	defaultInstructions  = 200_000_000
 	defaultInstructions1 = 20_000_000
-	// stopsAttached is the number of calls of stop after which a read-only script releases the lock that
-	// delays the log's entries.
+	// stopsAttached is the number of stop checks after which a read-only script releases the lock that blocks log
+	// application.
 	stopsAttached = 4
 	// leftAfter is the run time in milliseconds after which a read-only script is stopped if its client has
 	// disconnected. A client that has only closed its sending side still gets the replies of quicker scripts.
@@ -232,8 +232,8 @@ func (c *scriptCall) stop(more int64) error {
 	return nil
 }
 
-// becomeLarge makes a read-only script wait for the turn of large reads, which it keeps until it ends. No other large
-// read runs meanwhile, so the growth of the process is a measure of the script's own memory.
+// becomeLarge waits until a read-only script may run as the node's only large read, a right that it holds until it
+// ends. Process memory growth can then be attributed to the script.
 func (c *scriptCall) becomeLarge() {
 	all := c.tx.Gather()
 	all.Add(c.tx.UnitBytes())

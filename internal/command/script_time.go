@@ -6,11 +6,11 @@ import (
 	"redoubt/internal/redis/resp"
 )
 
-// Time passes while a script runs, since some scripts busy-wait or work until a deadline. In the log it passes with the
-// count of instructions, which is the same on all nodes.
+// Some scripts busy-wait or work until a deadline, so TIME has to advance while a script runs. For logged scripts it is
+// derived from the instruction count, which is the same on every node.
 const (
-	// instructionsPerMicrosecond is the speed of a fast script. Later scripts continue from the last time, which
-	// therefore should not get ahead of the clock.
+	// instructionsPerMicrosecond is deliberately that of a fast script. Later scripts continue from the last reported
+	// time, so it should not run ahead of the wall clock.
 	instructionsPerMicrosecond = 50
 	// instructionsPerMicrosecond2 is that of cluster versions 2 and 3.
 	instructionsPerMicrosecond2 = 10
@@ -55,8 +55,8 @@ func timeReply(us int64) resp.Reply {
 	return resp.ArrayOf(resp.NewBulk(formatInt(us/1e6)), resp.NewBulk(formatInt(us%1e6)))
 }
 
-// TimeCall returns the call that answers a TIME at its place in a transaction. It counts as an empty script, so it is
-// logged only if the transaction changes something. read says that the transaction cannot.
+// TimeCall returns the call that evaluates TIME at its position in a transaction. It is treated as an empty script, so
+// it is logged only if the transaction changes something. read is set for read-only transactions.
 func TimeCall(read bool) fsm.Call {
 	return fsm.Call{Args: [][]byte{[]byte("NODE|TIME"), nil}, Read: read, Script: !read}
 }

@@ -16,8 +16,7 @@ import (
 	"redoubt/internal/shard"
 )
 
-// Scripts is what a node keeps about scripts and functions outside of the state: compiled programs and running
-// ones. It has no influence on the state.
+// Scripts holds a node's compiled and currently running scripts and functions. It never affects the replicated state.
 type Scripts struct {
 	mu        sync.RWMutex
 	bySHA     map[[shaBytes]byte]*program

@@ -136,8 +136,8 @@ var (
 // catalogCost is the cost of looking up the indexes of a database.
 const catalogCost = 4
 
-// keepsIndexes reports whether database 0 has indexes that have to stay there, since export and compare look nowhere
-// else. What a followed server has executed can't be refused.
+// keepsIndexes reports whether database 0 has indexes that must not be moved, because export and compare look for
+// indexes only there. Commands from a followed server are exempt, since they have already been executed.
 func keepsIndexes(tx *fsm.Txn) bool {
 	defer tx.Use(tx.Use(0))
 	return tx.HasIndexes() && !tx.Replays()
@@ -167,8 +167,8 @@ func searchArguments(tx *fsm.Txn, call [][]byte) []string {
 	return args.Strings(call)
 }
 
-// mayUse reports whether the user of a transaction has an access to all keys that an index covers. The commands name no
-// keys, so nothing else checks that.
+// mayUse reports whether the transaction's user has the given access to every key that an index covers. FT commands
+// take no key arguments, so the normal ACL check does not cover this.
 func (c indexCommands) mayUse(tx *fsm.Txn, call [][]byte, d *index.Definition, access acl.Access) bool {
 	if tx.Caller() == "" {
 		return true
@@ -177,8 +177,8 @@ func (c indexCommands) mayUse(tx *fsm.Txn, call [][]byte, d *index.Definition, a
 	return u != nil && (&acl.Checker{}).CoversPrefixes(u, c.table.Find(call).rule, tx.DB(), call, d.Prefixes, access)
 }
 
-// findIndex returns the index with a name or an alias, if the user has an access to its keys. unknown is the error if
-// there is none.
+// findIndex looks up an index by name or alias and checks the user's access to its keys. It returns unknown if there is
+// no such index.
 func (c indexCommands) findIndex(
 	tx *fsm.Txn, call [][]byte, name []byte, access acl.Access, unknown resp.Reply,
 ) (*index.Definition, resp.Reply) {

@@ -30,8 +30,8 @@ func (c indexCommands) checkCursorSpec() Spec {
 	}
 }
 
-// CheckCursorCall returns a call that fails if FT.CURSOR READ has to end a cursor, because its index was dropped or the
-// user may no longer read that. named is the index that the client has named.
+// CheckCursorCall returns a call that fails if FT.CURSOR READ must close the cursor because its index was dropped or
+// the user lost read access. named is the index name given by the client.
 func CheckCursorCall(named []byte, c *search.Cursor) fsm.Call {
 	collection := strconv.AppendUint(nil, c.Index.Collection, 10)
 	return fsm.Call{Args: [][]byte{[]byte(checkCursorName), named, []byte(c.Index.Name), collection}, Read: true}

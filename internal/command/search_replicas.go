@@ -10,8 +10,8 @@ import (
 	"redoubt/internal/search/index"
 )
 
-// Indexes are not keys, so their commands report to Redis replicas themselves. They use the forms in which Redis
-// replicates them, which succeed whether or not the replica has the index or the alias already.
+// Indexes are not keys, so index commands emit their own effects for Redis replicas. They use Redis's idempotent
+// replication forms, which succeed whether or not the index or alias already exists.
 
 const searchIndexes = "search indexes"
 

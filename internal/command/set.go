@@ -269,8 +269,7 @@ func storeKeys(to KeyFlags) Keys {
 	return Keys{{Flags: to, First: 1, Step: 1}, {Flags: KeyRO | KeyAccess, First: 2, Last: -1, Step: 1}}
 }
 
-// lookupSet returns the set at a key, which is empty if there is no such key. The reply is the error if the
-// key has another type, and of kind None otherwise.
+// lookupSet returns the set at key, an empty set if the key does not exist, or a WRONGTYPE error.
 func lookupSet(tx *fsm.Txn, key []byte) (*fsm.SetValue, resp.Reply) {
 	row := tx.Lookup(key)
 	if row != nil && row.Kind != fsm.Set {

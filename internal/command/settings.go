@@ -119,15 +119,13 @@ func WasSet(s fsm.Settings, name string) bool {
 // fsyncValues are the values of appendfsync that clients can set.
 var fsyncValues = map[string]fsm.Fsync{"always": fsm.FsyncAlways, "everysec": fsm.FsyncEverySec}
 
-// limitOf returns the limit of the data set for a change. The change also stores the defaults of its other
-// fields.
+// limitOf returns the data set limit for modification. Modifying one field also persists the defaults of the others.
 func limitOf(s *fsm.Settings) *fsm.Limit {
 	s.Limit = s.Limit.OrDefault()
 	return &s.Limit
 }
 
-// SettingValue returns the value of a parameter of CONFIG that is valid for the whole cluster. ok is false
-// for other parameters.
+// SettingValue returns the value of a cluster-wide CONFIG parameter. ok is false for any other name.
 func SettingValue(s fsm.Settings, name string) (value string, ok bool) {
 	if d, found := findDatabaseSetting(name); found {
 		return d.value(&s), true

@@ -14,8 +14,7 @@ type sortable struct {
 	each func(from int64, back bool, fn func(element []byte) bool)
 }
 
-// lookupSortable returns the collection at a key, which is empty if there is no such key. The reply is the
-// error if the key has another type, and of kind None otherwise.
+// lookupSortable returns the collection at key, an empty one if the key does not exist, or a WRONGTYPE error.
 func lookupSortable(tx *fsm.Txn, key []byte) (sortable, resp.Reply) {
 	row := tx.Lookup(key)
 	if row == nil {

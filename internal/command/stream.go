@@ -138,8 +138,7 @@ var (
 	errXSetIDLen   = resp.NewError("ERR The entries_added specified in XSETID is smaller than the target stream length")
 )
 
-// lookupStream returns the stream at a key, or nil if there is no such key. The reply is the error if the key
-// has another type, and of kind None otherwise.
+// lookupStream returns the stream at key, nil if the key does not exist, or a WRONGTYPE error.
 func lookupStream(tx *fsm.Txn, key []byte) (*fsm.StreamValue, resp.Reply) {
 	row := tx.Lookup(key)
 	switch {
@@ -404,8 +403,8 @@ func xrange(tx *fsm.Txn, args [][]byte, from, to []byte, reverse bool) resp.Repl
 // which requires counting the entries first.
 const xrangeAtOnce = 1000
 
-// entryReplies returns an entryReply whose results have to go straight into a list of tx. It reuses the memory of those
-// that the list encodes.
+// entryReplies returns a variant of entryReply that reuses memory. Each result must be added to one of tx's reply lists
+// before the next call.
 func entryReplies(tx *fsm.Txn) func(e fsm.StreamEntry) resp.Reply {
 	if tx.Internal().Protocol() == 0 {
 		return entryReply

@@ -95,8 +95,8 @@ type xgroupOptions struct {
 	clamps   bool // a followed server has limited read
 }
 
-// clampedOption replaces ENTRIESREAD in the commands of a followed server that limits the count. Such a server passes
-// on what its client has sent.
+// clampedOption replaces ENTRIESREAD in commands from a followed server that clamps the count. Such a server replicates
+// its client's original, unclamped value.
 const clampedOption = "ENTRIESREAD-CLAMPED"
 
 // MarkClamped changes a call of XGROUP CREATE or SETID from such a server. It needs gate.ClampingSources.

@@ -80,8 +80,8 @@ func (o *xreadArgs) deliveredReply(e fsm.StreamEntry, idle int64, count uint64) 
 	return reply
 }
 
-// ClaimableInCall returns a call whose reply is the time in milliseconds after which an XREADGROUP with CLAIM may find
-// something pending in a group; 0: at once. It may also be NothingPending.
+// ClaimableInCall returns a call that reports how many milliseconds remain until XREADGROUP with CLAIM may find a
+// claimable entry. The reply is 0 if it may find one now, or NothingPending.
 func ClaimableInCall(db int, key string, group []byte, minIdle int64) fsm.Call {
 	return fsm.Call{DB: db, Args: [][]byte{[]byte("CLAIMABLEIN"), []byte(key), group, formatInt(minIdle)}, Read: true}
 }

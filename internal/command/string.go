@@ -338,8 +338,7 @@ var (
 	errMSetEXPairs = resp.NewError("ERR wrong number of key-value pairs")
 )
 
-// lookupString returns the row of the string at a key, or nil if there is no such key. The reply is the error
-// if the key has another type, and of kind None otherwise.
+// lookupString returns the string's row, nil if the key does not exist, or an error reply such as WRONGTYPE.
 func lookupString(tx *fsm.Txn, key []byte) (*fsm.Row, resp.Reply) {
 	row, bad := anyString(tx, key)
 	if row != nil && row.Kind == fsm.LongString {

@@ -64,9 +64,8 @@ var syncCommands = []Spec{
 
 const syncFlags = Admin | NoScript | NoAsyncLoading | NoMulti
 
-// loaders lists the servers for which an RDB file can be written, each with the oldest format that it gets. Whether any
-// hash field expires is known before the file begins, and selects the format. What the streams need is not known in
-// advance.
+// loaders maps each supported target server to the oldest RDB format written for it. Whether any hash field has a TTL
+// is known up front and selects between two formats. The features that streams need are not known in advance.
 var loaders = map[string]struct{ usual, withFieldTimes rdb.Format }{
 	"redis":     {rdb.Redis70, rdb.Redis74},
 	"redis-7.2": {rdb.Redis72, rdb.Redis74},

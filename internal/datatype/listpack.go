@@ -1,7 +1,7 @@
 package datatype
 
-// Lists and streams are not stored in listpacks here. But the size that a listpack would have in Redis decides what
-// clients see: the encoding of a list, and the blocks that XTRIM deletes.
+// Lists and streams are not stored as listpacks, but Redis's listpack size is visible to clients: it determines a
+// list's reported encoding and the blocks that XTRIM deletes. These functions compute that size.
 
 // ListpackOverhead is the size of an empty listpack.
 const ListpackOverhead = 7

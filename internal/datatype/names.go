@@ -78,12 +78,12 @@ func RemoveNames(from *btree.Tree, all []HashedName, name func(HashedName) []byt
 	}
 }
 
-// Clients keep the cursors of SCAN, HSCAN, SSCAN and ZSCAN as numbers, of which JavaScript and Lua preserve 53 bits. So
-// a cursor consists of a marker bit and the first cursorBits bits of the position at which the scan continues. Entries
-// whose positions share these bits are always returned together.
+// Clients store scan cursors as numbers, and JavaScript and Lua preserve only 53 bits. A cursor therefore consists of a
+// marker bit and the top cursorBits bits of the resume position. Entries whose positions share those bits are always
+// returned together.
 //
-// In cluster version 1 a cursor is the position itself. Such cursors remain valid after an upgrade, except for one in a
-// thousand that happens to look marked.
+// In cluster version 1, the cursor is the full position. Such cursors stay valid across an upgrade, except for about
+// one in a thousand that happens to look marked.
 const (
 	cursorBits = 52
 	cursorMark = 1 << cursorBits

@@ -22,8 +22,8 @@ type file struct {
 	mode int64
 }
 
-// shipped are files and directories of the repository that go into an archive, as git names them. They keep
-// their places, so that what the pages say holds in both.
+// shipped lists the repository paths included in a release archive. The layout is preserved so that paths in the
+// documentation are valid in both.
 var shipped = []string{"CHANGELOG.md", "LICENSE", "NOTICE", noticesFile, "deploy", "docs"}
 
 // readme is the README of archives.

@@ -43,8 +43,8 @@ type property struct {
 	Value string `json:"value"`
 }
 
-// writeBill lists the modules that a built program was linked from, as recorded in the program. CycloneDX has
-// no name for the go.sum hash of a module, which is a hash of hashes: it is a property.
+// writeSBOM writes a bill of materials from the binary's embedded build information. CycloneDX has no algorithm name
+// for go.sum's hash of hashes, so it is recorded as a property.
 func writeBill(to, binary string, s stamp) error {
 	info, err := buildinfo.ReadFile(binary)
 	if err != nil {

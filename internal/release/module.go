@@ -14,8 +14,8 @@ import (
 // moduleLine is the first line of a go.mod.
 var moduleLine = regexp.MustCompile(`(?m)^module (\S+)$`)
 
-// moveModule gives the module in the working directory another path, for an owner who publishes it under an
-// address of their own. It rewrites all files that git knows: go.mod files, imports, commands and pages.
+// moveModule changes the path of the module in the working directory, for publishing under another address. It rewrites
+// go.mod files, imports, scripts and documentation in all files tracked by git.
 func moveModule(to string) error {
 	mod, err := os.ReadFile("go.mod")
 	if err != nil {
@@ -56,8 +56,8 @@ func isDirectory(name string) bool {
 	return err == nil && info.IsDir()
 }
 
-// movePaths replaces the path of a module in a text: where it is imported, declared or required, and where the
-// name of one of its directories follows. The same word elsewhere is the name of the program.
+// movePaths replaces the module path where it is imported, declared, required or followed by one of the module's
+// directories. Other occurrences are the binary's name and are left alone.
 func movePaths(text, from, to string, isDirectory func(name string) bool) string {
 	whole := regexp.MustCompile(`(?m)^(module |\s*(?:import (?:\w+ )?|_ )?")` + regexp.QuoteMeta(from) + `("?)$`)
 	text = whole.ReplaceAllString(text, "${1}"+to+"${2}")

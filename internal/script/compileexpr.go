@@ -54,8 +54,8 @@ func (c *compiler) multi(e expr) evaluates {
 	return nil
 }
 
-// resolved returns what evaluates a name such as tonumber or redis.call without a lookup, as long as a function has a
-// standard environment. For other expressions and environments it uses lookup.
+// resolved returns an evaluator that bypasses the table lookup for names such as tonumber or redis.call while the
+// function uses a standard environment. Otherwise it falls back to lookup.
 func resolved(e expr, lookup evaluate) evaluate {
 	v := extended.constant(e)
 	if v.isNil() {

@@ -2,9 +2,9 @@ package script
 
 import "redoubt/internal/redis/resp"
 
-// A logged script that uses too much memory must end at the same instruction on all nodes. The memory of the process
-// therefore can't be the measure. Instead, the run periodically adds up the values that the script can still reach.
-// What is counted, and when, must be the same in all builds that support a cluster version.
+// A logged script that exceeds its memory limit must fail at the same instruction on every node, so the Go heap size
+// cannot be used. Instead, the run periodically sums the sizes of all reachable Lua values. What is counted, and when,
+// must be identical in every build that supports a given cluster version.
 
 // The sizes of values in bytes, without the text of a string and the slots of a table.
 const (

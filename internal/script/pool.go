@@ -5,8 +5,8 @@ import (
 	"unsafe"
 )
 
-// Runs are frequent and short, so their memory is reused. Only the bytes of strings outlive a run, in its reply and as
-// arguments of commands, and those are never written twice.
+// Runs are frequent and short, so their memory is pooled. Only string bytes outlive a run, in its reply or as command
+// arguments, and those are never overwritten.
 
 var idle = sync.Pool{New: func() any {
 	r := new(run)
@@ -28,8 +28,8 @@ const (
 
 // spares is the memory that a run takes over from the previous one.
 type spares struct {
-	// open says that new objects come from the stocks. These hold on to all that they have handed out, also to what the
-	// script has dropped and the limit of memory no longer counts. So they are only open for the first fuelStep
+	// open is set while new objects are allocated from the object pools. A pool retains everything it hands out,
+	// including garbage that no longer counts towards the memory limit, so pools are used only for the first fuelStep
 	// instructions.
 	open     bool
 	strs     stock[str]

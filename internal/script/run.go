@@ -251,8 +251,8 @@ func (r *run) newThread() *thread {
 	return th
 }
 
-// below returns the parts of the stack below the present one, as far as they are in use. After a return, some of those
-// that were full are no longer below.
+// below returns the in-use stack segments beneath the current one. After a return, previously full segments may no
+// longer be beneath it.
 func (th *thread) below() [][]value {
 	for i, part := range th.full {
 		if unsafe.SliceData(part) == unsafe.SliceData(th.stack) {

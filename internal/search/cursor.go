@@ -41,8 +41,8 @@ func (c *aggregateCall) cursorOption(r *args.Reader) int64 {
 	return r.Int(1, math.MaxInt64)
 }
 
-// Cursor has the rows of an aggregation that were not sent yet. The first of them are in memory, and a paused
-// aggregation computes the others from a snapshot. It is not safe for concurrent use.
+// Cursor holds an aggregation's unsent rows. The first are buffered in memory, and the rest are computed on demand by a
+// suspended aggregation over a snapshot. It is not safe for concurrent use.
 type Cursor struct {
 	CursorOptions
 	Index index.Identity
@@ -142,10 +142,10 @@ func (c *Cursor) Fill(hasRoom func(bytes int64) bool, abandoned func() bool) err
 
 func (l *loader) renewTimeout() { l.reading.SetTimeout(l.timeout) }
 
-// Take removes the rows of a page. Fill has to precede it, except for the first page.
+// Take removes and returns one page of rows. Fill must be called before each page except the first.
 //
-// As in Redis, only a page that is not full is the last, so that one may be empty. Programs rely on that: some read or
-// delete the cursor after a full page without looking at it, and some ignore the rows that come with the cursor 0.
+// As in Redis, only a partial page ends the cursor, so the last page may be empty. Applications rely on this: some read
+// or delete the cursor after a full page without checking it, and some ignore rows returned with cursor 0.
 func (c *Cursor) Take() (rows resp.Reply, last bool) {
 	taken := c.rows[:min(c.Count, int64(len(c.rows)))]
 	if c.countsPage || len(taken) == 0 && c.computed > 0 {
@@ -183,8 +183,8 @@ func (c *Cursor) Close() {
 // Page returns some rows of an aggregation with the cursor for the next ones, or with 0.
 func Page(rows resp.Reply, cursor int64) resp.Reply { return resp.ArrayOf(rows, resp.NewInt(cursor)) }
 
-// reply returns the reply to FT.AGGREGATE. A read may be discarded, so it can't register a cursor. The server does
-// that when it answers: see CursorOf. Anyone else gets a single page with all rows.
+// reply returns the FT.AGGREGATE reply. A read's result may be discarded, so the cursor is not registered here; the
+// server does that when it sends the reply (see CursorOf). Other callers get all rows in a single page.
 func (c *Cursor) reply() resp.Reply {
 	if c.rest == nil && c.computed < c.Count {
 		return Page(rowsReply(c.format, c.total, c.rows), 0)

@@ -129,8 +129,8 @@ func (c *searchCall) stream(l *loader, columns []column, first [][]resp.Reply, r
 // A starter prepares a run of an aggregation. All runs have the same rows.
 type starter func() (*loader, iter.Seq[aggregate.Row])
 
-// stream returns the rows of an aggregation, however many they are. A reply begins with its length and can't end with
-// an error, so rows that have no room are only counted, and a second run computes them for the client.
+// stream returns an aggregation's rows without holding them all in memory. A RESP array starts with its length and
+// cannot end in an error, so rows that do not fit are only counted, and a second run recomputes them as they are sent.
 func (c *aggregateCall) stream(l *loader, rows iter.Seq[aggregate.Row], again starter) resp.Reply {
 	r := &longReply{encoder: encoder{protocol: l.reading.Protocol()}, format: c.format, width: 1}
 	if c.withSortKeys {

@@ -5,8 +5,8 @@ import (
 	"runtime"
 )
 
-// pausable runs an iteration in stretches, in a goroutine that never runs at the same time as its caller. iter.Pull
-// would end the process if one of the callers were locked to its thread, as those of an embedding program may be.
+// pausable is a suspendable iterator, run in a goroutine that alternates with its caller. iter.Pull cannot be used: it
+// crashes the process if a caller is locked to its OS thread, which an embedding application's goroutines may be.
 type pausable[T any] struct {
 	values iter.Seq[T]
 	resume chan func(T) bool // nil until the first stretch

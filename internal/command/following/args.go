@@ -18,8 +18,8 @@ func formatUint(n uint64) []byte { return strconv.AppendUint(nil, n, 10) }
 
 func formatInt(n int64) []byte { return strconv.AppendInt(nil, n, 10) }
 
-// isOption reports whether arg is this name, in any case. As in Redis, an argument ends at a zero byte. Equal lengths
-// rule out the letters beyond ASCII that fold to letters of the name.
+// isOption reports whether arg equals name, ignoring case. As in Redis, an argument ends at a NUL byte. Comparing
+// lengths excludes non-ASCII letters that fold to ASCII ones.
 func isOption(arg []byte, name string) bool {
 	arg, _, _ = bytes.Cut(arg, []byte{0})
 	return len(arg) == len(name) && bytes.EqualFold(arg, []byte(name))

@@ -9,9 +9,9 @@ import (
 	"redoubt/fsm"
 )
 
-// Following says which server the cluster follows or has followed, and how far. It is stored as JSON in
-// fsm.Following. Its strings are printable ASCII, which all builds encode alike. A field that is added later must be
-// omitted while it is zero.
+// Following records which server the cluster follows, or last followed, and its progress. It is stored as JSON in
+// fsm.Following, and every build must encode it identically. Strings are therefore restricted to printable ASCII, and
+// new fields must be omitted when zero.
 type Following struct {
 	Active bool   `json:"-"`
 	Addr   string // as REPLICAOF gave it; empty: the cluster has never followed
@@ -154,8 +154,7 @@ func (rec *Following) AsOf(now int64) *Following {
 // Latest returns the copy that is being loaded, or else the one that clients see.
 func (rec *Following) Latest() *Copy { return cmp.Or(rec.Load, &rec.Copy) }
 
-// Behind returns how many bytes of commands the cluster lacks of what the source had when it was last asked, or -1 if
-// that is not known.
+// Behind returns the replication lag in bytes as of the last poll of the source, or -1 if it is unknown.
 func (rec *Following) Behind() int64 {
 	if !rec.Link.Up || rec.Link.Mute {
 		return -1
@@ -206,8 +205,7 @@ func (rec *Following) takeLoad(tx *fsm.Txn) bool {
 	return true
 }
 
-// HasLostKeys reports whether a source with that many masters lacks more than half of one master's share of the keys
-// that it had.
+// HasLostKeys reports whether the source's key count has dropped by more than half of one master's average share.
 func HasLostKeys(has, had int64, masters int) bool { return has < had-had/int64(2*masters) }
 
 // endTurn ends the present turn, and with it a copy that is not complete.

@@ -58,8 +58,7 @@ func ChangesIndexes(args [][]byte) bool {
 	return ok
 }
 
-// PublicForm returns the call of a client that does what a replicated call does, which for most calls is the call
-// itself.
+// PublicForm translates a replicated command into the equivalent client command. Most commands are returned unchanged.
 func PublicForm(args [][]byte) [][]byte {
 	name, form, ok := searchFormOf(args)
 	if !ok {
@@ -85,8 +84,7 @@ func publicFormAt(version uint32, args [][]byte) [][]byte {
 	return PublicForm(args)
 }
 
-// IsHarmless reports whether the error of the PublicForm of a replicated call only says that the call had nothing to
-// do.
+// IsHarmless reports whether a failure of a replicated command's PublicForm merely means that there was nothing to do.
 func IsHarmless(args [][]byte, failure resp.Reply) bool {
 	_, form, ok := searchFormOf(args)
 	return ok && (form.exists == anyError || failure.Cause == resp.CauseExists)

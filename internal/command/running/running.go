@@ -165,8 +165,8 @@ func (r *Run) End() {
 	}
 }
 
-// WatchGrowth makes MustEnd judge the script by the memory of the process from now on. A small script is not to blame
-// for that.
+// WatchGrowth makes MustEnd attribute further process memory growth to this script. It is called only for large
+// scripts, since a small one is unlikely to be the cause.
 func (r *Run) WatchGrowth() { r.memory, r.most = r.scripts.memory(), r.scripts.memoryMax() }
 
 // MustEnd returns an error if the script was killed or uses too much memory. more is the size of an allocation that it

@@ -179,8 +179,8 @@ func (c *Cursor) EachInLeaf(n uint64, fn func(key, value []byte)) uint64 {
 	return n
 }
 
-// Guess moves by n entries if that leads to a key within the leaf, and reports whether it has moved. It then costs what
-// Advance does, but saves the search.
+// Guess moves n entries if that lands on key within the same leaf, and reports whether it did. It charges the same cost
+// as Advance but skips the search.
 func (c *Cursor) Guess(n int64, key []byte) bool {
 	if c.depth == 0 {
 		return false

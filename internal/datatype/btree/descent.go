@@ -8,14 +8,13 @@ import (
 	"runtime"
 )
 
-// Commands on large collections spend much of their time in these searches. The outcome of each comparison is random,
-// so the searches compute with it instead of branching on it, and most comparisons need only the first bytes of the
-// keys.
+// These searches dominate the cost of many commands on large collections. Comparison results are unpredictable, so the
+// code uses them arithmetically instead of branching on them. Most comparisons need only a short key prefix.
 
 const cacheLine = 64
 
-// Preload reads one byte of each cache line, so that the processor loads a node of the usual size at once. A
-// search would wait for one line after the other.
+// Preload touches every cache line so that the CPU fetches a typical node in parallel. A binary search would otherwise
+// stall on one cache miss after another.
 func (n Node) Preload() {
 	read := byte(0)
 	for i := 0; i < min(len(n), PageBytes); i += cacheLine {

@@ -157,8 +157,8 @@ func (n Node) spliceChildren(i, j int, children []child) Node {
 	return out
 }
 
-// minEntries is how many entries each part of a split node has at least, however long the keys are. With
-// branches of one child each, a tree could grow forever.
+// minEntries is the minimum number of entries in each part of a split node, regardless of key length. Allowing
+// single-child branches would let the tree grow without bound.
 func (n Node) minEntries() int {
 	if n.level() == 0 {
 		return 1
@@ -308,9 +308,9 @@ func (n Node) list(i, j int) [][]byte {
 	return out
 }
 
-// splitPoint returns where the part of an oversized node ends that begins with entry from. grown is the entry
-// that made the node grow. A node that grows at one end gets full parts on the other side, because more
-// entries will follow at that end.
+// splitPoint returns the end of the part that starts at entry from when splitting an oversized node. grown is the entry
+// that caused the overflow. If it is at either end, the parts away from it are filled completely, since further
+// insertions are likely at the same end.
 func (n Node) splitPoint(from, grown int) int {
 	minimum := n.minEntries()
 	last := n.len() - 1

@@ -75,10 +75,10 @@ func (n Node) entriesAt(i int) uint64 {
 	return n.Count(i)
 }
 
-// Garbage has the subtrees that Trim has cut off, until Free has deleted their pages. Its owner stores Top.
+// Garbage tracks the subtrees detached by Trim until Free deletes their pages. The caller persists Top.
 //
-// The root page is a branch whose children are a stack of such subtrees. The bottom of the stack may be an earlier root
-// page, so that no page grows with the number of trims.
+// The root page is a branch whose children form a stack of detached subtrees. The bottom of the stack may be an earlier
+// root page, which keeps page size bounded however many trims occur.
 type Garbage struct {
 	Pages
 	Top uint64 // 0: there is none

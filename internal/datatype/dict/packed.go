@@ -7,8 +7,9 @@ import (
 	"redoubt/internal/datatype"
 )
 
-// A call may change hundreds of entries of a packed collection. The first change copies the entries to Dict.buffer, and
-// further changes are made in place. Whatever lets parts of the entries out, such as Get and Save, gives the buffer up.
+// One call may change hundreds of entries in a packed collection, and copying it each time would be quadratic. The
+// first change therefore copies the entries into Dict.buffer, and later changes are made in place. Methods that expose
+// the underlying bytes, such as Get and Save, relinquish the buffer.
 
 // mark is the beginning of a packed entry, or the end of the last one.
 type mark struct{ offset, rank int }

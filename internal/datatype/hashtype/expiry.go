@@ -14,14 +14,14 @@ import (
 	"redoubt/internal/redis/replication"
 )
 
-// A hash with datatype.FormTimes stores the expiry times of its fields in one of two ways.
+// A hash with datatype.FormTimes stores its field expiry times in one of two layouts.
 //
-// If the hash is packed, the times precede the fields: see datatype.PackedTimes. The fields that expire come first, in
-// the order of their times, as in Redis.
+// In a packed hash, the times precede the fields (see datatype.PackedTimes). As in Redis, fields with a TTL come first,
+// ordered by expiry time.
 //
-// If the hash is in pages, its second tree has two entries for each field that expires. The first half of the tree maps
-// fields to times. The second half lists the fields in the order of their times. The row has the earliest time.
-// The times in the tree lack datatype.Trees.Offset.
+// In a paged hash, the second tree holds two entries for each field with a TTL: the first half of the tree maps fields
+// to times, and the second half orders fields by time. The row stores the earliest time. Times in the tree are relative
+// to datatype.Trees.Offset.
 
 const (
 	// The first byte of an entry in the tree of times.

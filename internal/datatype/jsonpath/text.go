@@ -6,8 +6,8 @@ import (
 	"iter"
 )
 
-// The functions of this file take compact text, which package jsontype makes: valid JSON without white space, in which
-// each string has one spelling only. They check nothing.
+// The functions in this file operate on the compact text produced by package jsontype: valid JSON with no whitespace
+// and canonical string escapes. They do not validate their input.
 
 // Type is the type of a value.
 type Type uint8

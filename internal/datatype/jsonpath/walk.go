@@ -29,9 +29,8 @@ const (
 	workPerValue       = 32
 	workPerVisitedByte = 4
 
-	// A Walker may spend these units of cost, and some more for each byte of the document, up to a maximum. Every path
-	// that visits each value a few times stays below that. Chains of descents, unions and filters multiply their work,
-	// and do not.
+	// A Walker's cost budget is a base amount plus an allowance per document byte, up to a maximum. Paths that visit
+	// each value a few times fit within it. Chained descents, unions and filters multiply the work and can exceed it.
 	unitsBase    = 1 << 20
 	unitsPerByte = 4
 	unitsMax     = 1 << 25

@@ -43,9 +43,9 @@ func checkSize(limits datatype.Limits, size int) error {
 	return nil
 }
 
-// Parse checks JSON and returns its compact text: no white space, one spelling for each string and number, and each
-// name once in its object. It is written here because errors have to name the same causes and places as those of Redis,
-// and because no update of a library may change what is stored.
+// Parse validates JSON and returns its compact text, which has no whitespace, canonical strings and numbers, and no
+// duplicate member names. The parser is hand-written because its errors must match Redis's in cause and position, and
+// because a library upgrade must never change stored bytes.
 func Parse(store datatype.Store, input []byte) ([]byte, error) {
 	store.AddCost(int64(len(input)) / parsedBytesPerUnit)
 	if !utf8.Valid(input) {

@@ -91,8 +91,8 @@ func restore(store datatype.Store, key []byte, v *rdb.Value) {
 	d.Save()
 }
 
-// complete returns a text if the reader has had no error and no further item, and otherwise nothing, which is no valid
-// JSON.
+// complete returns text if the reader consumed all of its input without error. Otherwise it returns an empty result,
+// which is invalid JSON.
 func complete(r *rdb.ModuleReader, text []byte) []byte {
 	if !r.Done() {
 		return nil

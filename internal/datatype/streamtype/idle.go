@@ -6,9 +6,9 @@ import (
 	"iter"
 )
 
-// The idle index lists the pending entries of a group in the order of their last delivery. Only groups whose idle
-// entries are claimed pay for it: the first claims build the index step by step, in the order of the ids. Group.indexed
-// is the highest id that the index covers so far.
+// The idle index orders a group's pending entries by last delivery time. It is built lazily, so that only groups that
+// claim idle entries pay for it: the first claims extend it incrementally in ID order, and Group.indexed is the highest
+// ID covered so far.
 
 // indexedAtOnce is how many pending entries one call adds to the index.
 const indexedAtOnce = 100_000

@@ -55,8 +55,8 @@ type owner struct {
 	index  int
 }
 
-// countEach reports how many entries of a kind each owner has. It may leave out those that have none. It sorts the
-// owners, so that one cursor passes them all, where count descends twice for each.
+// countEach reports each owner's number of entries of a kind, possibly omitting owners with none. It sorts the owners
+// and makes a single cursor pass, whereas count would descend the tree twice per owner.
 func (s *Value) countEach(kind byte, owners []owner, report func(index int, count int64)) {
 	if s.store.Version() < gate.ProportionalCost {
 		for _, o := range owners {

@@ -2,9 +2,9 @@ package streamtype
 
 import "redoubt/internal/cluster/gate"
 
-// An entry that XNACK has released is pending with the group itself: it is stored as if the number of the group were
-// that of its consumer. In place of a time it has a turn, which puts it into the idle index before all delivered
-// entries, and behind those that were released earlier.
+// An entry released by XNACK is pending without a consumer, and is stored with the group's number in place of a
+// consumer number. Its delivery time is replaced by a sequence number (its turn), which orders it in the idle index
+// after earlier releases but before all delivered entries.
 
 // Release makes an entry pending without a consumer, with this number of deliveries.
 func (g *Group) Release(id ID, count uint64) {
@@ -23,6 +23,6 @@ func (g *Group) ReleasedCount() int64 {
 // IsReleased reports whether the entry has no consumer.
 func (p Pending) IsReleased() bool { return p.turn != 0 }
 
-// IsIdle reports whether the entry can be claimed at a time by those who demand that it was not delivered for some
-// milliseconds.
+// IsIdle reports whether the entry is claimable: it has been released, or was last delivered at least minIdle
+// milliseconds ago.
 func (p Pending) IsIdle(now, minIdle int64) bool { return p.IsReleased() || now-p.Time >= minIdle }

@@ -194,8 +194,8 @@ func exportGroup(g *Group) rdb.FileGroup {
 	}
 }
 
-// exportConsumers returns the consumers of a group. The formats of files have no released entries, so these go to the
-// consumer with the empty name, which is added if there is none.
+// exportConsumers returns a group's consumers. The RDB file formats cannot represent released entries, so those are
+// assigned to a consumer with an empty name, which is added if necessary.
 func exportConsumers(g *Group) rdb.Counted[rdb.FileConsumer] {
 	all := datatype.Counted(g.ConsumerCount(), g.Consumers(), exportConsumer)
 	released := g.ReleasedCount()

@@ -9,8 +9,8 @@ import (
 // uniform has a chunk of zeros and a chunk of ones.
 var uniform = [2][]byte{zeros[:], bytes.Repeat([]byte{0xff}, chunkBytes)}
 
-// LeadingBytes returns how many bytes at the beginning of b have only bits of this value. It does not read the gaps of
-// a sparse string, because Each passes the very memory that they are compared with.
+// LeadingBytes returns the number of leading bytes of b whose bits all equal bit. Gaps in a sparse string are not
+// actually read: Each passes the same buffer that they are compared against, so the comparison short-circuits.
 func LeadingBytes(b []byte, bit byte) (n int) {
 	for size := chunkBytes; size > 0; size /= 32 {
 		for bytes.HasPrefix(b[n:], uniform[bit][:size]) {

@@ -141,8 +141,9 @@ func (c *completer) collect(start []byte) {
 	}
 }
 
-// collectRanked is collect for a common beginning. It reads each group of the ranking until the rest of the group
-// cannot win. It gives up after a number of steps, because others may outweigh all the matches.
+// collectRanked is an alternative to collect for prefixes with many matches. It reads each ranking group until no
+// remaining entry can make the result. It gives up after the given number of steps, since non-matching entries may
+// outrank every match.
 func (c *completer) collectRanked(start []byte, steps uint64) (done bool) {
 	var at btree.Cursor
 	initial := start[:min(len(start), 1)]
@@ -163,8 +164,8 @@ func (c *completer) collectRanked(start []byte, steps uint64) (done bool) {
 	return true
 }
 
-// collectTypos calls collect with the beginnings that are one edit away from the prefix. It tries only the characters
-// that some name has in the place of the edit.
+// collectTypos calls collect for each prefix at edit distance 1. It tries only characters that actually occur at the
+// edited position in some name.
 func (c *completer) collectTypos() {
 	for i := range string(c.prefix) {
 		_, size := utf8.DecodeRune(c.prefix[i:])

@@ -12,13 +12,13 @@ import (
 	"redoubt/internal/datatype/btree"
 )
 
-// A long member is stored once, in a page of its own: its text. Its entries in both trees have a reference as their
-// value, which is the score and the number of that page. Their keys have only the beginning of the member.
+// Members normally appear in the keys of both trees, which would double the size of a long member. A long member is
+// instead stored once in its own page, called its text. Its tree entries hold only a prefix of the member as the key,
+// and the score and page number as the value.
 //
-// The entries are still in the order of the whole members, so a tree is no longer sorted by the bytes of its keys. It
-// is sorted by their stems: the hash or the score, and a fixed number of bytes of the member. Entries that share a stem
-// are searched by rank. The key of a long member has one byte more than the stem, so that a search for the stem itself
-// ends before all of them, whatever their order.
+// Entries remain ordered by the full member, so a tree is sorted by key only up to the stem: the hash or score plus a
+// fixed-length member prefix. Entries that share a stem are searched by rank. A long member's key is one byte longer
+// than the stem, so seeking to the bare stem lands before all such entries regardless of their order.
 
 const (
 	// inlineMax is the length up to which a member is stored in the trees.
@@ -158,8 +158,8 @@ func (z *Value) firstByStems(is func(m ScoredMember) bool) int64 {
 	}))
 }
 
-// builtTexts takes the page numbers of texts from the tree of scores to the tree of members while a set is built. The
-// pages cannot be read back, because a draft does not keep them.
+// builtTexts carries the page numbers of long members from the score tree to the member tree while a set is being
+// built. They cannot be read back from the tree, because a draft does not retain its pages.
 type builtTexts []builtText
 
 type builtText struct {

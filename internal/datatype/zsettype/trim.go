@@ -10,9 +10,9 @@ import (
 	"redoubt/internal/datatype/btree"
 )
 
-// A range of a sorted set is contiguous only in the tree of scores. When a trim cuts a range off that tree, its members
-// remain in the tree of members until sweeps delete them. So while a set has garbage, the tree of scores decides which
-// members exist.
+// A sorted set range is contiguous only in the score tree. When a trim detaches a range from that tree, its members
+// stay in the member tree until a sweep deletes them. While a set has garbage, the score tree is therefore the
+// authority on membership.
 
 const (
 	// memberEffort is the effort of trimming one member, which has to be looked up in the other tree.
@@ -153,8 +153,9 @@ func freeGarbage(store datatype.Store, key []byte, row *datatype.Row, effort *bt
 	return z.trees.Value(z.row.Value[0])
 }
 
-// freedTexts deletes the texts of entries that leave the tree of scores or the garbage. The size of a leaf says nothing
-// about its texts, so they take effort of their own. Once that is spent, further entries with texts become new garbage.
+// freedTexts deletes the long-member pages of entries removed from the score tree or the garbage. A leaf's size does
+// not reflect the size of those pages, so they are charged separately. Once the effort is spent, remaining entries with
+// long members become new garbage.
 type freedTexts struct {
 	z      *Value
 	effort *btree.Effort

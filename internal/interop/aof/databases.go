@@ -10,9 +10,9 @@ import (
 	"redoubt/fsm"
 )
 
-// databases maps the databases of the files to those of a replay. A database keeps its number if it can, because a
-// script selects by number. One with a higher number than a replay has borrows a database that the files have not used
-// yet.
+// databases maps database numbers in the files to those of the replay keyspace. Numbers are preserved where possible,
+// because scripts select databases by number. A number beyond the replay's range is mapped to a database that the files
+// have not used yet.
 type databases struct {
 	ofFiles      [fsm.Databases]int // by the database of the replay
 	used         [fsm.Databases]bool

@@ -15,8 +15,8 @@ import (
 
 const manifestSuffix = ".manifest"
 
-// Files returns the files that a path stands for, in the order in which they are read. The path is that of a single
-// file, of a manifest, or of a directory with one manifest.
+// Files returns the files to read for path, in order. path may name a single file, a manifest or a directory containing
+// one manifest.
 func Files(path string) ([]string, error) {
 	info, err := os.Stat(path)
 	switch {
@@ -56,8 +56,8 @@ func manifestIn(dir string) (string, error) {
 	return "", fmt.Errorf("%s has several manifests: name one of %s", dir, strings.Join(found, ", "))
 }
 
-// listedIn returns the base file of a manifest and those that add to it. Files of its history are superseded by the
-// base.
+// listedIn returns a manifest's base file and incremental files. History files are skipped, since the base supersedes
+// them.
 func listedIn(manifest string) ([]string, error) {
 	text, err := os.ReadFile(manifest)
 	if err != nil {
@@ -86,8 +86,8 @@ func listedIn(manifest string) ([]string, error) {
 	return append(base, additions...), nil
 }
 
-// manifestLine returns the name and the type of a file, "" for what is missing. A line has pairs of words, of which
-// later versions may have more.
+// manifestLine returns the file name and type from a manifest line, or "" for either if absent. A line consists of
+// key-value pairs, and later Redis versions may add keys.
 func manifestLine(line string) (name, kind string) {
 	pairs, _ := words.Split([]byte(line))
 	for ; len(pairs) >= 2; pairs = pairs[2:] {

@@ -52,8 +52,8 @@ const (
 	batchBytes = 4 << 20
 )
 
-// indexStep is the replay's own call, which does a step of building and dropping search indexes, and says whether work
-// is left. In a cluster, the sweeps of expired keys do those steps.
+// indexStep is a replay-only command that performs one step of building or dropping search indexes and reports whether
+// work remains. In a cluster, expiry sweeps perform these steps.
 const indexStep = "index step"
 
 // NewReplay makes a keyspace in an empty directory. refused learns of the commands that fail.
@@ -157,8 +157,8 @@ func (r *Replay) Command(db int, args [][]byte) error {
 	return nil
 }
 
-// finishIndexes does what a command on an index has left to the background, so that the documents of a dropped index
-// are gone before the next command.
+// finishIndexes completes an index command's background work, so that a dropped index's documents are gone before the
+// next command runs.
 func (r *Replay) finishIndexes() error {
 	for {
 		req := fsm.Request{Calls: []fsm.Call{{Args: [][]byte{[]byte(indexStep)}}}, Users: fsm.Unchecked}

@@ -10,8 +10,8 @@ import (
 	"redoubt/internal/redis/resp"
 )
 
-// Result gives the search indexes, keys and libraries that the commands have left to a handler, as a dump would. End
-// comes first.
+// Result passes the final search indexes, keys and libraries to h as if they had been read from a dump. End must be
+// called first.
 func (r *Replay) Result(h Handler) error {
 	if err := r.indexes(h); err != nil {
 		return err

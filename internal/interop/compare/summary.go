@@ -159,8 +159,8 @@ func (r *reading) list(p page) {
 	}, "LRANGE", r.key, r.length, r.length+int64(p.count)-1)
 }
 
-// scan reads a collection in which group items are an element. Redis repeats elements only while the collection
-// shrinks, and then the key is looked at again.
+// scan reads a collection whose elements each span group reply items. Redis returns duplicates only while a collection
+// is shrinking, in which case the key is rechecked.
 func (r *reading) scan(command, cursor string, p page, group int, take func(items [][]byte) error) {
 	r.call(p.bytes, func(reply any) error {
 		cursor, items, err := scanned(reply, group)

@@ -161,8 +161,8 @@ func (x *export) survey(addr string, conn redis.Conn) (err error) {
 var errSlotsMove = errors.New(
 	"slots of the cluster are moving between masters, so keys could be missed: export again when that has ended")
 
-// checkSettled fails if a cluster has moved slots since it had the given ones, or is moving any. A key that moves to a
-// master which has been read already would be left out.
+// checkSettled fails if the cluster's slot assignment differs from slots or a migration is in progress. A key that
+// moved to an already exported master would be missed.
 func (x *export) checkSettled(slots remote.Slots) error {
 	if slots == nil {
 		return nil
@@ -202,8 +202,8 @@ func (x *export) libraries() error {
 	return nil
 }
 
-// keys exports databases of a master, the highest target first. A Redis that lacks some databases puts their keys into
-// database 0, and in this order they do not replace the exported keys that belong there.
+// keys exports a master's databases in descending target order. A destination Redis with too few databases writes the
+// surplus keys to database 0; exporting that database last keeps them from overwriting its own keys.
 func (x *export) keys(conn redis.Conn, dbs []int, targets map[int]int) (err error) {
 	m := &master{Options: &x.Options, conn: conn, out: x.out}
 	if m.hasExpireTime, err = remote.Knows(conn, "PEXPIRETIME"); err != nil {

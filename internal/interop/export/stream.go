@@ -14,8 +14,8 @@ import (
 	"redoubt/internal/redis/redisreply"
 )
 
-// stream reads the groups, then the last id, and then the entries up to that id. In this order the parts fit together
-// while clients add and read entries.
+// stream reads the groups, then the last ID, then the entries up to that ID. This order yields a consistent result
+// while clients concurrently add and consume entries.
 func (m *master) stream(key []byte, to rebuild.Send) error {
 	info, err := m.streamInfo(key)
 	if redisreply.Is(err, redisreply.NoSuchKey) {

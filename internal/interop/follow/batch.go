@@ -24,8 +24,7 @@ type batch struct {
 	args  [][]byte
 	stops []stop
 	bytes int
-	// mayMigrate is set if a step may be a part of the migration of a key to another master, or of a key that has
-	// migrated.
+	// mayMigrate is set if any step could belong to a key migration between masters or touch a migrated key.
 	mayMigrate bool
 }
 

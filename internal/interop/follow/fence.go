@@ -18,8 +18,8 @@ import (
 	"redoubt/internal/redis/replication"
 )
 
-// A server is fenced if it demands more replicas for a write than it will ever have. It then refuses writes with
-// NOREPLICAS, but answers reads, Sentinels and the other nodes of its cluster, so that nothing fails over.
+// A source is fenced by requiring more replicas for a write than it can ever have. It then rejects writes with
+// NOREPLICAS but keeps answering reads, Sentinels and its cluster peers, so no failover is triggered.
 
 const (
 	// pauseTimeout is the time after which a server that does not execute an empty script counts as paused.
@@ -39,9 +39,9 @@ type standing struct {
 	unfenced string   // why writes may follow the offset; "": they are refused
 }
 
-// inspect returns the standing of a master. If the master is a replica itself, the result is that of the server that
-// takes the writes, which has the same stream. With an error, the result is that of the last server that has told its
-// offset in that stream.
+// inspect returns a master's status. If the master is itself a replica, inspect follows the chain to the server that
+// accepts writes, which shares the same replication stream. On error it returns the status of the last server that
+// reported an offset in that stream.
 func (f *Follower) inspect(ctx context.Context, m following.Master) (standing, error) {
 	var below standing // of the last replica
 	for range chainMax {
@@ -99,8 +99,8 @@ func (f *Follower) inspectOne(ctx context.Context, m *following.Master) (now sta
 	return now, master, err
 }
 
-// inspectWithReplicas is inspect for a master and the replicas that could take its place. It passes over replicas that
-// can't be asked, since the nodes of this cluster are among them, and so are servers that are gone.
+// inspectWithReplicas inspects a master and the replicas that could be promoted in its place. It skips replicas that
+// cannot be queried, since those include this cluster's own nodes and servers that no longer exist.
 func (f *Follower) inspectWithReplicas(ctx context.Context, m following.Master) (standing, error) {
 	now, err := f.inspect(ctx, m)
 	if err != nil {
@@ -134,8 +134,7 @@ func (f *Follower) inspectWithReplicas(ctx context.Context, m following.Master) 
 	return now, err
 }
 
-// unfenced returns why the server, which is at an address, may accept writes as a master. The result is "" if it is
-// fenced.
+// unfenced explains why the server at addr could accept writes as a master, or returns "" if it is fenced.
 func (s *source) unfenced(addr string) string {
 	config, err := redisreply.ToFields(s.ask("CONFIG", "GET", "min-replicas-*"))
 	switch {

@@ -74,8 +74,8 @@ type Follower struct {
 const (
 	// watchInterval is the interval at which a node checks whether it should take over the connection.
 	watchInterval = 50 * time.Millisecond
-	// silenceMax is the time for which the owner of the connection may log nothing while there is a leader. The timeout
-	// is longer during a full copy, since another node would have to start over.
+	// silenceMax is how long the connection's owner may go without logging anything, while there is a leader, before
+	// another node takes over. The timeout is longer during a full sync, which a new owner would have to restart.
 	silenceMax, silenceMaxLoading = time.Second, 10 * time.Second
 	// takeoverJitter is the jitter of that timeout, so that every node eventually gets a turn. It may be that only one
 	// node knows the password or can reach the source.

@@ -253,8 +253,7 @@ func (l *link) ask(ctx context.Context, question func(s *source) error) (err err
 	return err
 }
 
-// checkSlots returns an error if the master is one of a cluster, and may have sent something about other slots than it
-// had.
+// checkSlots returns an error if a Redis Cluster master may have sent data for slots other than its original ones.
 func (l *link) checkSlots(ctx context.Context) error {
 	if l.slots == nil {
 		return nil

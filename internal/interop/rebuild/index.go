@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// Index is the definition of a search index. It has all options of the source, also those that a target may refuse, so
-// that the target names what it lacks.
+// Index is a search index definition. It keeps all of the source's options, even those a target may not support, so
+// that the target reports them instead of losing them silently.
 type Index struct {
 	Name string
 	// Definition has the arguments of FT.CREATE behind the name. It is nil if the index could not be read.

@@ -87,8 +87,8 @@ func IndexesInFile(data *rdb.ModuleReader) (all []Index) {
 	return all
 }
 
-// indexReader reads definitions. Nothing marks the end of one, so a definition that is not understood hides the later
-// ones.
+// indexReader decodes index definitions. They are not delimited, so one unrecognised definition makes the rest
+// unreadable.
 type indexReader struct {
 	*rdb.ModuleReader
 	encoding uint64

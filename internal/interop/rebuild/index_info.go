@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// IndexOfInfo makes an Index of the reply to FT.INFO in RESP2, as redigo represents it. hasAliases is false for a
-// server that does not list aliases, such as Redis. Redis does not tell of TEMPORARY and PHONETIC either.
+// IndexOfInfo builds an Index from a RESP2 FT.INFO reply as returned by redigo. hasAliases is false for servers that do
+// not list aliases, such as Redis. Redis also omits TEMPORARY and PHONETIC.
 func IndexOfInfo(name string, reply any) (x Index, hasAliases bool) {
 	info := pairsOf(reply)
 	rule := pairsOf(info["index_definition"])

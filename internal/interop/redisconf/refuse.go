@@ -9,8 +9,8 @@ import (
 	"redoubt/server"
 )
 
-// otherNames has the settings of Redis and Valkey that isKnown lacks. The patterns of whyNotNeeded cannot stand in for
-// it, because they also match misspelt names.
+// otherNames lists the Redis and Valkey settings that isKnown does not cover. The patterns in whyNotNeeded are no
+// substitute, because they also match misspelt names.
 var otherNames = setOf(`active-defrag-cycle-us aof-disable-auto-gc aof-load-corrupt-tail-max-size availability-zone
 	cluster-announce-client-ipv4 cluster-announce-client-ipv6 cluster-announce-client-port
 	cluster-announce-client-tls-port cluster-blacklist-ttl cluster-config-save-behavior cluster-databases

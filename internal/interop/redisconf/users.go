@@ -163,8 +163,7 @@ func deniedCommands(table *command.Table, renames []*line) (rules []string) {
 	return rules
 }
 
-// The subcommands of RAFT that hand out all data, which a new member gets too, and those that stop nodes or change
-// their roles.
+// RAFT subcommands that expose the whole data set (as joining does), and those that stop nodes or change their roles.
 var (
 	raftCopies = strings.Fields("-raft|backup -raft|log -raft|add -raft|join -raft|replace")
 	raftStops  = strings.Fields("-raft|remove -raft|replace")
@@ -172,8 +171,7 @@ var (
 		"-raft|add -raft|join -raft|remove -raft|replace -raft|promote -raft|demote -raft|transfer")
 )
 
-// likeRaft has, for a rule that denies a command of Redis, the rules that deny the subcommands of RAFT with the same
-// power.
+// likeRaft maps a rule that denies a Redis command to the rules that deny equally powerful RAFT subcommands.
 var likeRaft = map[string][]string{
 	"-sync": raftCopies, "-psync": raftCopies, "-shutdown": raftStops,
 	"-replicaof": raftRoles, "-slaveof": raftRoles, "-cluster": raftRoles, "-failover": raftRoles,

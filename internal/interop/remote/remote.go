@@ -26,8 +26,8 @@ type Server struct {
 // Slots has the address of the master of each slot. It is nil for a server that is not in cluster mode.
 type Slots []string
 
-// ReadSlots asks the server at addr, to which conn leads, for the masters of its cluster. The server itself appears as
-// addr, because the address that it announces may not be reachable from here.
+// ReadSlots queries the server at addr, over conn, for its cluster's masters. The server itself is listed as addr,
+// because its advertised address may be unreachable from here.
 func ReadSlots(conn redis.Conn, addr string) (Slots, error) {
 	ranges, err := redis.Values(conn.Do("CLUSTER", "SLOTS"))
 	if redisreply.Is(err, redisreply.Any) {

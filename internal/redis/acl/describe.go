@@ -115,8 +115,9 @@ type (
 		Channels    [][]byte        `json:"channels,omitempty"`
 		Rules       [][]byte        `json:"rules,omitempty"`
 
-		// Confined has the permissions of a selector that is confined to Databases, and the fields above are empty
-		// then. A node or a shard that lacks such rules thus grants nothing instead of all databases.
+		// Confined holds the permissions of a selector restricted to Databases, in which case the fields above are
+		// empty. A node or shard that predates database rules then fails closed instead of granting access to every
+		// database.
 		Confined  *storedSelector `json:"confined,omitempty"`
 		Databases []int           `json:"databases,omitempty"`
 	}

@@ -52,8 +52,7 @@ type Index struct {
 	databases  bool
 }
 
-// NewIndex returns an empty index. The names of the categories have no "@". databases says that there are rules about
-// databases.
+// NewIndex returns an empty index. Category names omit the "@". databases enables database rules.
 func NewIndex(categories []string, databases bool) *Index {
 	return &Index{categories: categories, byName: map[string]*Command{}, databases: databases}
 }

@@ -13,8 +13,8 @@ type Setting struct {
 	Lines []string
 }
 
-// Rewrite returns a file with these settings. They replace the lines that set them so far; the others follow at the
-// end. All other lines stay as they are.
+// Rewrite returns the file updated with settings. Existing lines for a setting are replaced, new settings are appended,
+// and all other lines are preserved.
 func Rewrite(file []byte, settings []Setting) (string, error) {
 	text, err := decode(file)
 	if err != nil {

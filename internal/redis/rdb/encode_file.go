@@ -134,8 +134,8 @@ func (w *Writer) ZSet(key Key, members Counted[Scored]) {
 	})
 }
 
-// Hash writes a hash whose first field expires at a time, which is 0 if none does. If one does, the format must hold
-// that.
+// Hash writes a hash. first is the earliest field expiry time, or 0 if no field has a TTL. A non-zero value requires a
+// format that supports field expiry.
 func (w *Writer) Hash(key Key, first int64, fields Counted[HashField]) {
 	pair := func(f HashField) {
 		w.string(f.Name)

@@ -53,9 +53,9 @@ func (w *Writer) Stream(key Key, s *FileStream) {
 // fileNodeBytes is the size of fields and values at which a listpack in a file is closed.
 const fileNodeBytes = 64 << 10
 
-// nodes packs the entries into listpacks. A file has the number of listpacks first, and counting them would take as
-// long as writing them. nodes therefore announces an upper bound, and fills each surplus listpack with one of the last
-// entries.
+// nodes packs the entries into listpacks. The format requires the listpack count up front, but computing it would cost
+// as much as encoding them. nodes therefore declares an upper bound and puts one of the final entries in each surplus
+// listpack.
 func (s *FileStream) nodes() Counted[*streamNode] {
 	count := min(s.Entries.Len, (s.Entries.Len+streamNodeEntries-1)/streamNodeEntries+s.Bytes/fileNodeBytes)
 	return Counted[*streamNode]{count, func(yield func(*streamNode) bool) {

@@ -17,11 +17,11 @@ type File struct {
 	Functions, Modules int
 	// Libraries has the sources of those libraries.
 	Libraries [][]byte
-	// Indexes has the data of IndexType so far, which Modules does not count. The caller may remove what it has
-	// handled.
+	// Indexes holds the IndexType data read so far, which is not counted in Modules. The caller may remove entries it
+	// has handled.
 	Indexes []*ModuleReader
-	// Preamble says that anything may follow the end, as commands do in an append-only file. It stays in the reader if
-	// that is a bufio.Reader of at least BufferSize bytes.
+	// Preamble allows trailing data, such as the commands in an append-only file. The data is left unread if the input
+	// is a bufio.Reader of at least BufferSize bytes.
 	Preamble bool
 
 	in      *bufio.Reader

@@ -16,8 +16,8 @@ type HashField struct {
 // hashTimeMax is above every time that Redis has for a field.
 const hashTimeMax = 1 << 48
 
-// AppendExpiringHash is AppendHash for a hash some of whose fields expire, the first one at a time, which is 0 if none
-// does. Redis 7.4 and later can read it.
+// AppendExpiringHash is AppendHash with field expiry, readable by Redis 7.4 and later. first is the earliest expiry
+// time, or 0 if there is none.
 func AppendExpiringHash(dst []byte, packed bool, n int, first int64, fields iter.Seq[HashField]) []byte {
 	form := byte(typeHashTimes)
 	if packed {

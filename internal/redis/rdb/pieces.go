@@ -11,12 +11,11 @@ import (
 	"strings"
 )
 
-// Piece is a part of a file of bounded size: a key, some elements of a large one, or what a file has besides keys. Its
-// bytes are valid until the next piece is read.
+// Piece is a size-bounded unit of an RDB file: a whole key, some elements of a large key, or non-key data. Its bytes
+// are valid until the next piece is read.
 type Piece struct {
-	// Entry has a Value that is complete in itself. That of a large key has some of its elements, or some bytes of a
-	// string. Only the last piece of a stream has its true StreamInfo. The value of a module is one piece, whatever its
-	// size.
+	// Entry holds a self-contained Value. For a large key, that is a subset of the elements or a byte range of the
+	// string. Only a stream's last piece carries the real StreamInfo. Module values are never split.
 	Entry
 	// Continues says that the piece belongs to the same key as the one before.
 	Continues bool
@@ -269,8 +268,8 @@ func (r *pieceReader) element(layout string) (size int) {
 	return size
 }
 
-// Resealed returns a payload of RESTORE or FUNCTION RESTORE that any version of Redis or Valkey has written as this
-// package would have. If it can't, it returns the payload as it is.
+// Resealed converts a RESTORE or FUNCTION RESTORE payload from any Redis or Valkey version to the form this package
+// writes. A payload that cannot be converted is returned unchanged.
 func Resealed(payload []byte) []byte {
 	value, err := unseal(payload, math.MaxUint16)
 	if err != nil || len(value) == 0 || !IsLater(payload) {

@@ -127,8 +127,7 @@ func Seal(value []byte) []byte {
 	return binary.LittleEndian.AppendUint64(value, checksum(value))
 }
 
-// PlainString makes the payload of a string that is not compressed, while the parts of the string pass. The zero value
-// is ready for the head.
+// PlainString incrementally builds the payload for an uncompressed string. The zero value is ready to write the header.
 type PlainString struct{ crc uint64 }
 
 // Head returns what comes before a string of this length.

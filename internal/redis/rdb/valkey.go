@@ -6,8 +6,8 @@ import (
 	"encoding/binary"
 )
 
-// Valkey went its own way after version 11 of the format. Its numbers from ownFirst to ownLast mean something else than
-// Redis's, so File adds valkey to them.
+// Valkey's format diverged from Redis's after version 11. Type numbers from ownFirst to ownLast have different meanings
+// in the two, so File offsets Valkey's by valkey.
 const (
 	ownFirst = 22
 	ownLast  = 243

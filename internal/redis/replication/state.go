@@ -43,14 +43,14 @@ type State struct {
 	Position
 	FenceOffset int64 // the offset when the fence was raised; only deletions and heartbeats follow it
 	Heartbeat   int64 // the time of day in milliseconds when a replica was last online, or the target was set
-	// Lost has the offsets of the latest replicas that were ahead of the cluster. They stay refused when other writes
-	// take these offsets.
+	// Lost holds the offsets of the most recent replicas found to be ahead of the cluster. They must still be rejected
+	// after new writes have reused those offsets.
 	Lost        [4]int64
 	MinReplicas int32 // the setting min-replicas-to-write
 	Target      Target
 	DB          uint8 // the database that the stream has selected
-	// Confirmed says that an operator has set the target since the cluster was founded or has lost writes. A settings
-	// file confirms nothing, because it applies to an empty cluster just as well.
+	// Confirmed is set once an operator has set the target after the cluster was bootstrapped or last lost writes. A
+	// configuration file does not count, because it would apply equally to an empty cluster.
 	Confirmed bool
 }
 
@@ -96,8 +96,8 @@ func (s *State) EndLineage() {
 	s.Confirmed = false
 }
 
-// EnsureLineage begins a lineage if there is none. EndLineage cannot do that: the founders of a restored cluster have
-// no common random number before their first log entry.
+// EnsureLineage starts a lineage if there is none. EndLineage cannot do so itself, because the initial members of a
+// restored cluster share no random seed until their first log entry.
 func (s *State) EnsureLineage(random uint64) {
 	if s.ID.Lineage == 0 {
 		s.ID.Lineage = random | 1
@@ -114,9 +114,9 @@ var (
 		"To overwrite such replicas, send CONFIG SET replicate-for to a node")
 )
 
-// Admit returns why the cluster must not overwrite a replica that presents an id and an offset, or nil. The id of a
-// Redis shows that an operator has sent REPLICAOF to a master. The id "?" shows nothing, since a replica that restarts
-// may forget its position and keep its data.
+// Admit returns an error if the cluster must not overwrite a replica that presents this ID and offset. An ID generated
+// by Redis shows that an operator deliberately sent REPLICAOF to a master. The ID "?" proves nothing, since a restarted
+// replica may forget its position but keep its data.
 func (s *State) Admit(id string, offset int64) error {
 	switch lineage := ParseID(id).Lineage; {
 	case id == "?" && !s.Confirmed:

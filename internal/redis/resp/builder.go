@@ -7,8 +7,8 @@ import (
 )
 
 const (
-	// A short reply has texts of up to shortText bytes, and up to shortDepth levels of shortElems elements each. For a
-	// longer text, a Reply that refers to it is cheaper than a copy.
+	// A reply counts as short if its strings are at most shortText bytes and it nests at most shortDepth levels of
+	// shortElems elements. Longer strings are cheaper to reference than to copy.
 	shortText, shortDepth, shortElems = 256, 2, 64
 	// pieceBytes is the size of the buffer of a piece. It is full when a short string may no longer fit.
 	pieceBytes = 8 << 10
@@ -28,12 +28,12 @@ func recycle(buffer []byte) {
 	}
 }
 
-// Builder collects the elements of an aggregate. If it knows the version of RESP in which they will be sent, it encodes
-// short elements at once, which takes a fraction of the time and memory of a Reply for each. The aggregate then
-// consists of pieces: a reply of kind Encoded for each run of short elements, and the other elements as they are. Such
-// an aggregate can only be written: once, and in that version.
+// Builder collects the elements of an aggregate reply. If the RESP version is known, it encodes short elements
+// immediately, which takes far less time and memory than keeping a Reply for each. The result then consists of pieces:
+// one Encoded reply per run of short elements, interleaved with the remaining elements. Such an aggregate can only be
+// written, exactly once and in that RESP version.
 //
-// The zero value keeps all elements as they are.
+// The zero value encodes nothing.
 type Builder struct {
 	proto  int
 	nested bool // see isNested

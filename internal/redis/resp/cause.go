@@ -2,12 +2,12 @@ package resp
 
 import "strings"
 
-// Cause says why a call has failed, for the code that acts on the failure. The text of an error is for clients only,
-// because a script can return any text.
+// Cause classifies a failure for code that must react to it. Error text is unsuitable for this, because a script can
+// return any text.
 //
-// A cause exists only in memory. It is not encoded, not stored and not converted to Lua, so an error that ONCE repeats
-// or that has passed through a script has none. That is intended: most causes claim that the call had no effect, which
-// says nothing about the script that made the call.
+// A Cause exists only in memory. It is never encoded, stored or converted to Lua, so errors replayed by ONCE or passed
+// through a script have none. This is deliberate: most causes imply that the call had no effect, which need not be true
+// of the enclosing script.
 type Cause uint8
 
 // The causes. An error on which no code acts has NoCause.
@@ -107,9 +107,8 @@ var causeOfCode = map[string]Cause{
 	"UNCERTAIN":   CauseUncertain,
 }
 
-// DecodeError returns the reply for an error that another server has sent, with the cause that its text stands for.
-// If the call has run a script, the script may have chosen the text. So no text yields a cause for which the router or
-// the state machine would execute a script again.
+// DecodeError converts another server's error text to a reply and infers its Cause. A script may have chosen the text,
+// so no text maps to a cause that would make the router or the state machine re-execute a script.
 func DecodeError(text string) Reply {
 	if text == Closing.Text {
 		return Closing

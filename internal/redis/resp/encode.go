@@ -11,8 +11,7 @@ const (
 	pairHead = "*2\r\n"
 )
 
-// Append writes the reply at the end of dst for protocol version 2 or 3 and returns the longer
-// slice. It allocates only to make dst longer.
+// Append appends the reply's RESP2 or RESP3 encoding to dst. It allocates only to grow dst.
 func (r Reply) Append(dst []byte, proto int) []byte {
 	if r.Kind == None {
 		return dst
@@ -61,8 +60,7 @@ func (r *Reply) append(dst []byte, proto int) []byte {
 	return append(dst, "$-1\r\n"...)
 }
 
-// appendLine writes s and the end of the line. A line break inside s would let a client's bytes
-// pass for another reply, so it becomes a space.
+// appendLine appends s and CRLF. Line breaks in s are replaced by spaces to prevent reply injection.
 func appendLine(dst []byte, s string) []byte {
 	start := len(dst)
 	dst = append(dst, s...)

@@ -25,7 +25,7 @@ type List struct {
 	buffer []byte // for pack
 }
 
-// pack is a part of a List. It has stored forms one after the other, or else pieces, or replies of which one has a
+// pack is a segment of a List. It holds either concatenated stored forms, Builder pieces, or replies that include a
 // Stream.
 type pack struct {
 	stored []byte

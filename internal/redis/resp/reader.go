@@ -343,8 +343,8 @@ func (r *Reader) readArgument(alloc func(size int64) ([]byte, error)) ([]byte, e
 	return cutLineEnd(arg)
 }
 
-// Frame is the unread rest of a value that is read in parts. Nesting needs no stack, because the value ends when no
-// announced element is missing, whichever aggregate has announced it. The zero Frame is done.
+// Frame tracks the unread remainder of a value that is read incrementally. No stack is needed for nesting: the value
+// ends when the total number of outstanding elements reaches zero. The zero Frame is complete.
 type Frame struct {
 	values int64 // whose first line is unread
 	text   int64 // bytes of the current string, with the end of its line

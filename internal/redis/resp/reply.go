@@ -34,8 +34,7 @@ const (
 	Encoded               // Bytes: RESP in the right version, from another server or a Builder
 )
 
-// Reply is the answer to a command. The zero value sends nothing. Bytes may be stored data: the holder of a
-// Reply must not change them.
+// Reply is a command's result. The zero value encodes to nothing. Bytes may alias stored data and must not be modified.
 type Reply struct {
 	Kind   Kind
 	Cause  Cause  // of an Error
@@ -128,8 +127,7 @@ func NewVerbatim(format, text string) Reply {
 	return Reply{Kind: Verbatim, Text: format + ":" + text}
 }
 
-// NewEither answers with replies whose shapes differ between the versions of RESP by more than their kinds say. Neither
-// may contain a Stream.
+// NewEither returns a reply with structurally different RESP2 and RESP3 forms. Neither may contain a Stream.
 func NewEither(resp2, resp3 Reply) Reply { return Reply{Kind: Either, Elems: []Reply{resp2, resp3}} }
 
 // In returns the reply for a version of RESP, which is the reply itself unless its kind is Either.

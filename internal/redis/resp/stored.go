@@ -6,9 +6,9 @@ import (
 	"math"
 )
 
-// storedKinds are the letters of replies in their stored form. It is not RESP, since the client may want
-// another version of that later. The letter is followed by a number as a varint, by bytes after their length, or
-// by elements after their count.
+// storedKinds maps each Kind to its tag in the stored form. Replies are not stored as RESP, because the client may
+// later use a different protocol version. The tag is followed by a varint, a length-prefixed string or a count-prefixed
+// list of elements.
 var storedKinds = [...]byte{
 	None:      '0',
 	Null:      '_',

@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// Home is the place of the keys that stay at the home shard. The place of any other key is its slot. No Range or Set
-// has Home.
+// Home is the pseudo-slot of keys that stay on the home shard. A key's "place" is either Home or its slot. Ranges and
+// Sets never contain Home.
 const Home uint16 = Count
 
 // Placement names the keys that are spread over the shards. It is immutable. A nil Placement spreads all of database 0,

@@ -6,10 +6,9 @@ import (
 	"strconv"
 )
 
-// Split splits a line that a person has typed into words, as Redis's sdssplitargs does: words
-// in double quotes know \n \r \t \b \a \xHH and \" , words in single quotes know \' only. It
-// returns false when a quote is not closed or when something follows it at once. A zero byte
-// belongs to its word. (Redis stops at it and waits for a line that never ends.)
+// Split splits a line into words like Redis's sdssplitargs. Double quotes support the escapes \n \r \t \b \a \xHH and
+// \", and single quotes support only \'. ok is false if a quote is unterminated or a closing quote is not followed by
+// whitespace or the end of the line. Unlike in Redis, a NUL byte is an ordinary character.
 func Split(line []byte) (words [][]byte, ok bool) {
 	for {
 		for len(line) > 0 && isSpace(line[0]) {

@@ -11,9 +11,8 @@ import (
 // CanSkip reports whether Best can be called instead of Hits.
 func (s *Search) CanSkip() bool { return s.scorer != nil && s.Ranked() && s.converted }
 
-// Best returns the n hits with the highest scores, in that order and then in the order of Hits, and the number of all
-// hits if counts is set. It scores no document of a window whose ceiling is too low, and visits those only if it has to
-// count them one by one.
+// Best returns the n highest-scoring hits, with ties in Hits order, and the total hit count if counts is set. Documents
+// in windows whose score bound is too low are never scored, and are visited only if needed for the count.
 func (s *Search) Best(n int64, counts bool) (hits []Hit, total int64) {
 	first := top.NewFirst(n, func(a, b Hit) int {
 		return cmp.Or(cmp.Compare(b.Score, a.Score), cmp.Compare(a.Doc, b.Doc))

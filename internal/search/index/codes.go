@@ -109,8 +109,8 @@ func (c *codeCursor) next(from uint64) uint64 {
 
 // nextBlock moves to the next block that may have a document from a number on, and reports whether there is one.
 func (c *codeCursor) nextBlock(from uint64) bool {
-	// The usual price of a page assumes that it comes from the disk. At that price a scan of 25,000 vectors would leave
-	// the cache for a snapshot. Outside of the log, a block therefore costs what it takes to scan it.
+	// The normal page cost assumes a disk read, and would push a scan of 25,000 vectors off the cache and onto a
+	// snapshot. Outside the log, charge only for the CPU time of scanning each block.
 	resume := func() {}
 	if !c.store.InLog() {
 		resume = c.store.WaiveCost()

@@ -9,8 +9,8 @@ import (
 	"redoubt/internal/search/text"
 )
 
-// A pattern may match thousands of rare words, for which cursors would cost far more than their postings. So the
-// postings of a word are copied if they take less memory than a cursor, once there are too many words for bounds.
+// A pattern can match thousands of rare words, and a cursor for each would take far more memory than their postings.
+// Once there are too many words to use score bounds, short posting lists are copied instead.
 const copiedBytesMax, copyBytes = 2 * cursorBytes, 80
 
 // A copiedPosting is a posting of a term that count documents have.

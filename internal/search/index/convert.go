@@ -7,9 +7,9 @@ import (
 	"redoubt/internal/datatype/btree"
 )
 
-// An index of the first format is converted one document at a time, by a step or by the next write to the document.
-// The document loses all its entries and is indexed again under the same number. Queries use the structures of the
-// second format once those have all documents.
+// An index in the first storage format is upgraded one document at a time, either by a background step or by the next
+// write to that document. The document's entries are removed and it is reindexed under the same number. Queries use the
+// second format's structures once they cover all documents.
 
 // hasSecondFormat reports whether writes use the second format.
 func (x *Index) hasSecondFormat() bool { return x.db.Version() >= gate.IndexStructures }
@@ -36,8 +36,8 @@ func (x *Index) convert(until int64) {
 	x.save()
 }
 
-// slots returns how many fields a record has. A step must not add those that FT.ALTER has skipped, since a wrong value
-// there would take the document out of the index.
+// slots returns the number of fields in a record. A background step must not add fields that FT.ALTER skipped, since an
+// invalid value in one would remove the document from the index.
 func (r *record) slots() (n int) {
 	for d := decoder(r.fields); len(d) > 0; d.slot() {
 		n++

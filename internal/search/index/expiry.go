@@ -9,9 +9,8 @@ import (
 // duesPerRecord is how many entries of the tree of dues can be listed in the time that it takes to test one record.
 const duesPerRecord = 4
 
-// expiry is what a search knows about the documents and fields that have expired, which sweeps delete only after a
-// while. A search lists them if they are few. Otherwise it tests the records of its candidates, until that has taken as
-// long as the list would.
+// expiry hides documents and fields that have expired but have not been swept yet. If there are few, the search lists
+// them up front. Otherwise it checks each candidate's record, until that has cost as much as building the list would.
 type expiry struct {
 	gone     map[uint64]bool // false: only some fields have expired
 	expired  map[docField]bool

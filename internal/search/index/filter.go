@@ -53,8 +53,8 @@ func (x *Index) screen(key []byte, d *Document) (err error) {
 	return nil
 }
 
-// filterBudget ends the evaluation of a filter by a panic, as the limits of a call would. Those do not apply to steps
-// and expiries, and must not fail the write.
+// filterBudget aborts filter evaluation by panicking. The normal call limits cannot be used: they do not apply to
+// background steps or expiry, and an expensive filter must not fail the write.
 type filterBudget struct {
 	datatype.Meter
 	until, bytes int64

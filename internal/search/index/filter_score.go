@@ -8,8 +8,8 @@ import (
 	"redoubt/internal/search/text"
 )
 
-// A filterScore gives the scores of a clause that is not about text. As in Redis, a tag counts like a term that occurs
-// once, and * like such a term with a rarity of 1. So does a range, except that BM25STD ignores it.
+// A filterScore scores a non-text clause. As in Redis, a tag scores like a term that occurs once, and * like such a
+// term with an inverse document frequency of 1. Ranges do too, except that BM25STD ignores them.
 type filterScore struct {
 	search *Search
 	rarity float64     // of a clause without tags
@@ -45,8 +45,9 @@ func (s *Search) scored(node query.Node, m *matcher) *matcher {
 	return m
 }
 
-// RankFilters is for a caller that shows the scores. Without it, hits whose scores differ only by the lengths of their
-// documents, or by the tags of an index without text, do not count as ranked, so that the first matches are enough.
+// RankFilters enables ranking by non-text clauses, for callers that return scores. By default, hits whose scores differ
+// only by document length, or by tags in an index without text, are treated as unranked so that the search can stop at
+// the first matches.
 func (s *Search) RankFilters() { s.ranked = s.ranked || s.byFilters }
 
 func (f *filterScore) prepare() {

@@ -11,12 +11,13 @@ import (
 	"redoubt/internal/datatype/btree"
 )
 
-// The tree of impacts bounds the scores of common terms. Its entry "term | number" stands for a block: the postings of
-// the term after the previous block, up to that document. The postings after the last block are the tail.
+// Scoring every posting of a common term is expensive, so the impacts tree stores score bounds that let top-k queries
+// skip whole blocks. The entry "term | number" covers the term's postings after the previous block, up to that
+// document. Postings after the last block form the tail.
 //
-// A new document only joins tails. Now and then a write looks at one, and makes a block of it if it is long enough. A
-// changed document widens the bounds of its blocks if it has to. Nothing narrows them at once. Instead, each change
-// pays for a part of a round that computes all blocks afresh, and splits and joins them.
+// New documents only extend tails. A write occasionally checks a tail and turns it into a block if it is long enough.
+// Updating a document widens its blocks' bounds when necessary but never tightens them. Instead, each update pays for
+// part of a continuous pass that recomputes, splits and merges blocks.
 const (
 	blockPostings = 128
 	looksPerBlock = 4   // at the tail, while it grows by one block
@@ -32,8 +33,8 @@ type impact struct{ length, frequency uint64 }
 // Below frequencyMax, one step adds more to a score than its rounding can take. From there on a score has no bound.
 const frequencySteps, frequencyMax = 16, 1 << 20
 
-// impacts are those of some postings, without each one that another equals or beats in both respects. They ascend in
-// both.
+// impacts is the Pareto frontier of a set of postings: it omits any impact that another matches or beats in both
+// frequency and length. It is ascending in both.
 type impacts []impact
 
 const impactsMax = 16

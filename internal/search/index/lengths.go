@@ -7,8 +7,9 @@ import (
 	"redoubt/internal/datatype/btree"
 )
 
-// The tree of lengths repeats record.length in two bytes, so that one page is enough to score hundreds of documents. An
-// entry has the lengths of lengthsPerEntry consecutive numbers. Only the record has a length of lengthMax or more.
+// The lengths tree duplicates record.length in two bytes, so that one page read suffices to score hundreds of
+// documents. Each entry covers lengthsPerEntry consecutive documents. Lengths of lengthMax or more must be read from
+// the record.
 const lengthsPerEntry, lengthMax = 64, math.MaxUint16
 
 type lengthEntry [2 * lengthsPerEntry]byte

@@ -5,8 +5,8 @@ import (
 	"redoubt/internal/search/schema"
 )
 
-// The limits of what an index takes from one document. They bound the time of a step and of an expiry, which can't be
-// refused. A document beyond them is left out, like one with a field of the wrong type.
+// Per-document indexing limits. They bound the duration of background steps and expiry, neither of which can be
+// rejected. A document that exceeds them is not indexed, just like one with a wrongly typed field.
 const (
 	SourceBytesMax = 8 << 20 // of all fields of the schema
 	EntriesMax     = 100_000 // different terms, tags, numbers and positions
@@ -19,8 +19,8 @@ const entriesPerVector = 40
 // The cost of reading the fields of a document is limited, too, in proportion to its size.
 const workMin, workPerByte, workMax = 100_000, 64, 8_000_000
 
-// fullShares is how many indexes can cover a key with the full limits. More indexes share as much, since a change of
-// the key changes them all in one entry of the log.
+// fullShares is the number of indexes that can cover a key at the full limits. Any more must divide the same total
+// budget, because a write updates all of them in one log entry.
 const fullShares = 8
 
 // limits are those of one document in one index.

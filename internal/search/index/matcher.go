@@ -252,8 +252,8 @@ func (u *union) positions(dst []uint64, doc uint64) []uint64 {
 	return dst
 }
 
-// intersection matches what all children match. The child with the fewest matches proposes documents, and the others
-// test them.
+// intersection matches documents that all children match. The most selective child drives the iteration, and the others
+// check its candidates.
 type intersection struct {
 	search   *Search
 	children []*matcher // in the order of the query

@@ -10,15 +10,16 @@ import (
 	"redoubt/internal/search/text"
 )
 
-// The sort value of a field is an encoded number or word that orders the documents as SORTBY does. The tree of a field
-// has that order by itself as long as each document's only entry is its sort value. For a SORTABLE field where that is
-// not certain, the order tree has the sort values.
+// A field's sort value is an encoded number or word that orders documents as SORTBY does. The field's own tree already
+// provides that order if each document's only entry is its sort value. For SORTABLE fields where this is not
+// guaranteed, sort values are stored in the order tree.
 
 // sortBytesMax is the length at which the text in a sort value is cut.
 const sortBytesMax = 128
 
-// traits describe a field of one document. An index counts the documents with each of the first talliedTraits, and so
-// knows what holds for all. A record without a copy of the field has no traits.
+// traits are flags describing one field of one document. The index counts documents with each of the first
+// talliedTraits flags, so it can tell when a trait holds for all of them. A record with no copy of the field has no
+// traits.
 type traits uint8
 
 const (

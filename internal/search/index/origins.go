@@ -34,8 +34,8 @@ func (x *Index) coderOf(f *schema.Field) *vector.Coder {
 	return coder
 }
 
-// learnOrigin follows a write of the vectors of a document. Now and then it checks whether the vectors up to that
-// document need another origin, as they do when a program changes its model.
+// learnOrigin runs after a document's vectors are written. It periodically checks whether the vectors up to that
+// document need a new origin, for example because the application switched embedding models.
 func (x *Index) learnOrigin(f *schema.Field, doc uint64) {
 	tree := &x.added[originsTree]
 	prefix := fieldPrefix(f.Number)

@@ -10,14 +10,15 @@ import (
 	"redoubt/internal/search/text"
 )
 
-// An outline describes the text of a document of the second format, so that a change need not split all of it again.
+// An outline summarises a document's text in the second storage format, so that an update such as an append does not
+// have to tokenise all of it again.
 //
-// The beginning of a long field is settled: an update only checks that it is still there. The rest of the text is
-// loose, and is indexed again with each change. That is the last word of a long field, which an append may continue,
-// and all of a short field. The tree of terms has:
+// The prefix of a long field is "settled": an update only verifies that it is unchanged. The remaining text is "loose"
+// and is reindexed on every change. Loose text comprises short fields and the last word of each long field, which an
+// append may extend. The terms tree stores:
 //
-//	number      -> length | frequency | terms | the list of loose terms | an extent for each text field
-//	number | n  -> a list of settled terms, which brought their number to n
+//	number      -> length | frequency | terms | list of loose terms | one extent per text field
+//	number | n  -> a list of settled terms that brought the total to n
 type outline struct {
 	length, frequency, terms uint64   // of the settled text: see record
 	loose                    list     // the terms that occur in loose text

@@ -35,8 +35,8 @@ func (x *Index) wantsPartitions(f *schema.Field) bool {
 
 func (x *Index) isFew(documents uint64) bool { return documents <= uint64(x.db.Scaled(exactMax)) }
 
-// updatePartitions gives a document other rows of codes, or none. Partitions that exist are kept up to date even while
-// searches do not use them.
+// updatePartitions replaces or removes a document's codes. Existing partitions are maintained even while searches do
+// not use them.
 func (x *Index) updatePartitions(f *schema.Field, doc uint64, rows []byte) {
 	if f.Algorithm != schema.HNSW {
 		return

@@ -13,9 +13,9 @@ import (
 	"redoubt/internal/search/vector"
 )
 
-// Collections differ too much for a fixed number of probes: random vectors need nearly all partitions, and embeddings a
-// few in a hundred. So a search probes in rounds, nearest partition first. If the later half of its probes has added
-// few of the nearest documents, the remaining partitions would add about as few, and the search ends.
+// No fixed probe count suits all data: random vectors need nearly every partition, while real embeddings need only a
+// few percent. A search therefore probes in rounds, nearest partition first. It stops when the most recent half of its
+// probes contributed few of the nearest documents, since the remaining partitions are unlikely to do better.
 const (
 	// witnessesMin is how many of the nearest documents decide, if K is less. A few would often agree by chance.
 	witnessesMin = 25
@@ -23,15 +23,15 @@ const (
 	firstProbes = 3
 	// wholeProbe is the progress that a probe usually makes, and 1 is the least: see probing.advance.
 	wholeProbe = 8
-	// deviations is how many standard deviations an estimate is taken to be wrong at most. Rounding errors mostly
-	// cancel out, so one deviation is the worst case divided by the root of the number of elements.
+	// deviations is the assumed maximum estimation error, in standard deviations. Rounding errors mostly cancel, so one
+	// standard deviation is the worst-case error divided by the square root of the dimension.
 	deviations = 5
 	// samples is how many documents are tested to estimate the matches of a filter.
 	samples = 192
 )
 
-// leastProbes returns how many partitions a search probes in any case. For an equal recall among embeddings, that
-// number grows about as the cube root of their number.
+// leastProbes returns the minimum number of partitions to probe. For constant recall on embeddings, it grows roughly
+// with the cube root of the number of vectors.
 func leastProbes(vectors uint64, effort int64) int64 {
 	const divisor = 600
 	tenths := uint64(10) // of the root
@@ -182,8 +182,8 @@ func (s *Search) probePartitions(n *query.Nearest) (hits []Hit, ok bool) {
 	}
 }
 
-// advance follows a probe. Near copies fill many partitions, which come in a row and say little about the remaining
-// ones. So a partition counts for less if its members are much nearer to each other than to the target.
+// advance records progress after a probe. Near-duplicate vectors fill many consecutive partitions that reveal little
+// about the rest, so a partition is discounted if its members are much closer to each other than to the target.
 func (p *probing) advance() {
 	const usual = 0.5
 	breadth := usual

@@ -5,8 +5,8 @@ import "redoubt/internal/datatype"
 // DefaultTimeout makes Database.SetTimeout use the setting of the node.
 const DefaultTimeout = -1
 
-// Reading is the Database of a search whose reply goes straight to a client. Only one node executes such a search, so
-// it may depend on the memory of that node.
+// Reading is the Database for a search whose reply goes directly to a client. Such a search runs on only one node, so
+// its behaviour may depend on that node's memory.
 type Reading interface {
 	Database
 	// Protocol returns the version of RESP in which the reply may be encoded, or 0 if it has to consist of values.
@@ -17,9 +17,9 @@ type Reading interface {
 	HasRoom(bytes int64) bool
 	// Gathered returns the bytes that a result of Gather has counted.
 	Gathered(c datatype.Counter) int64
-	// Keep lets the Reading, and all that was opened on it, outlive the call. From then on they may be used only within
-	// Snapshot.Resume, and Rand repeats its numbers from the first. Keep must not be called in the log. It ends the
-	// call if that has to run again. closed is called once, when the snapshot is released for any reason.
+	// Keep lets the Reading and everything opened on it outlive the call. Afterwards they may be used only inside
+	// Snapshot.Resume, and Rand restarts its sequence. Keep must not be used by a logged call, and aborts the call if
+	// it has to be rerun. closed is called exactly once, when the snapshot is released.
 	Keep(closed func()) Snapshot
 }
 
@@ -27,8 +27,8 @@ type Reading interface {
 type Snapshot interface {
 	// Resume calls fn, which may use the Reading, and has the limits of a call. The error is a text for the client.
 	Resume(fn func()) error
-	// SetClient replaces the function that tells Resume whether its client has gone. At first that is the client of the
-	// call. nil stands for none.
+	// SetClient replaces the function that Resume uses to detect a disconnected client. It initially refers to the
+	// original call's client; nil disables the check.
 	SetClient(abandoned func() bool)
 	// Close releases the state. It may be called more than once.
 	Close()

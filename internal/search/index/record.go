@@ -6,14 +6,14 @@ import (
 	"math/bits"
 )
 
-// A record has what it takes to remove a document from the other trees, to score it, and to test it against a clause.
-// An update therefore never needs the previous version of a document.
+// A record holds everything needed to remove a document from the other trees, score it and test it against a clause, so
+// an update never has to read the document's previous version.
 //
-//	key | due | flags | length | frequency | score | if it is converted: the size of the copies, and the copies |
-//	for each field: 0 if the document lacks it, or 1 + the size of a list, and the list
+//	key | due | flags | length | frequency | score | if converted: size of the copies, copies |
+//	per field: 0 if absent, or 1 + list size, followed by the list
 //
-// The list of a tag, a number or a position has the encoded values. That of a text or a vector has one checksum of the
-// source, by which an update knows that the field is unchanged. A record from before FT.ALTER ends early.
+// For tag, numeric and geo fields, the list holds the encoded values. For text and vector fields it holds a checksum of
+// the source, which lets updates skip unchanged fields. Records written before an FT.ALTER lack the added fields.
 type record struct {
 	key       []byte
 	due       int64 // when the key or the first of its fields expires; 0: never

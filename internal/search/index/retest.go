@@ -7,8 +7,8 @@ import (
 	"redoubt/internal/search/query"
 )
 
-// A retester tests documents against a node apart from the pass over the hits, in any order. Matchers move only
-// forward, so it compiles the node again for each step back.
+// A retester tests documents against a query node in any order, independently of the main pass. Matchers only move
+// forward, so it recompiles the node whenever it has to go back.
 type retester struct {
 	search  *Search
 	node    query.Node

@@ -234,8 +234,8 @@ func (s *Search) highestScore() float64 {
 	return s.highest
 }
 
-// spread returns the length of the vector of the distances between the neighbouring children of a matcher that a
-// document matches, rounded down, and at least 1. Without any distance, Redis takes the number of those pairs.
+// spread returns the Euclidean norm of the position gaps between adjacent matching children, rounded down and at least
+// 1. If there are no gaps, Redis uses the number of adjacent pairs.
 func (s *Search) spread(m *matcher, doc uint64) float64 {
 	var children []*matcher
 	switch c := m.clause.(type) {

@@ -35,9 +35,9 @@ func (s span) seek(t *btree.Tree, c *btree.Cursor) uint64 {
 // recordsPerEntry is how many entries can be collected in the time that it takes to test one record.
 const recordsPerEntry = 8
 
-// spanned matches the documents that have a value in some spans. Those entries are not in the order of their documents,
-// so there are two ways to find the matches: to collect and sort the entries, or to test records. It tests records
-// until that has taken as long as collecting would, and if the spans have a large part of all documents.
+// spanned matches documents with a value in any of its spans. Entries are ordered by value rather than by document, so
+// it must either collect and sort them or test each candidate's record. It tests records if the spans cover a large
+// share of all documents, and otherwise only until that has cost as much as collecting would.
 type spanned struct {
 	unscored
 	search    *Search
@@ -236,8 +236,8 @@ func (s *Search) circle(n *query.Circle) *matcher {
 	})
 }
 
-// countWithinRange makes the size of the root exact if it joins a counted clause with a range that leaves out few
-// documents, as the first pages by a key do. It visits only those documents.
+// countWithinRange computes an exact hit count when the root intersects a counted clause with a range that excludes few
+// documents, as on the first pages of keyset pagination. It visits only the excluded documents.
 func (s *Search) countWithinRange() {
 	and, isAnd := s.query.Root.(*query.And)
 	n, ok := clauseAs[*intersection](s.root)

@@ -57,8 +57,8 @@ func Step(db Database, grow bool) (worked, paused bool) {
 	return true, false
 }
 
-// nextImprovement returns what steps can do to make the index faster, or nil. The function works until the call has
-// reached a cost, and saves the index.
+// nextImprovement returns the next background optimisation for the index, or nil. The returned function works until the
+// call's cost reaches until, then saves the index.
 func (x *Index) nextImprovement() func(until int64) {
 	switch {
 	case x.hasSecondFormat() && !x.isConverted():
@@ -100,11 +100,11 @@ func (x *Index) begin(scan bool) {
 
 func (x *Index) isBuilding() bool { return x.scanning != 0 || x.backlog().Count != 0 }
 
-// build works until the call has reached a cost. A key that changes in the meantime is indexed by Update, and indexing
-// a key twice changes nothing.
+// build indexes existing keys until the call's cost reaches until. Keys that change during a build are handled by
+// Update, and indexing a key twice is harmless.
 //
-// It lists all keys before it indexes the first one. A scan makes the node write its buffers while the log waits, and
-// indexing would fill them with scattered pages.
+// All keys are listed before any is indexed. A scan forces a write buffer flush that stalls the log, and interleaved
+// indexing would keep refilling the buffer with scattered pages.
 func (x *Index) build(until int64) {
 	if x.scanning != 0 {
 		x.scan(until)
@@ -182,8 +182,8 @@ func (x *Index) covers(key []byte) bool {
 	})
 }
 
-// deleteDocuments deletes documents of a dropped index until the call has reached a cost, and reports whether some are
-// left. Otherwise it removes the index.
+// deleteDocuments deletes a dropped index's documents until the call's cost reaches until, and reports whether any
+// remain. If none do, it removes the index.
 func deleteDocuments(db Database, d *Definition, until int64) (more bool) {
 	for {
 		x := Open(db, d)

@@ -10,8 +10,8 @@ import (
 	"redoubt/internal/search/schema"
 )
 
-// A field is settled from settledBytesMin bytes on. A change of settled text makes the index split the whole document,
-// so after one the field also has to have a share of all text.
+// A field's text is settled once it reaches settledBytesMin bytes. Changing settled text forces the whole document to
+// be tokenised again, so after that happens the field must also make up a minimum share of the document's text.
 const settledBytesMin, rewrittenShare = 512, 4
 
 // A textEdit is the change of the text of a document of the second format.

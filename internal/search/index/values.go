@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// The key of an entry is an encoded value and the number of a document. No encoded value begins with another one, so
-// the entries of a value are adjacent and in the order of their documents.
+// An entry's key is an encoded value followed by a document number. The encoding is prefix-free, so a value's entries
+// are adjacent and in document order.
 
 const docBytes = 8
 

@@ -8,8 +8,8 @@ import (
 	"redoubt/internal/search/query"
 )
 
-// A search for vectors asks its filter about many documents, and an approximate one does so in several passes. A leaf
-// of the filter therefore reads its entries into a bitmap if that is cheaper than the tests that the search expects.
+// A vector search evaluates its filter on many documents, over several passes if it is approximate. A filter leaf
+// therefore loads its entries into a bitmap when that is cheaper than the expected number of individual tests.
 const (
 	// entriesPerTest is how many entries go into a bitmap in the time that it takes to test one document.
 	entriesPerTest = 16

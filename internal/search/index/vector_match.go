@@ -11,8 +11,9 @@ import (
 	"redoubt/internal/search/vector"
 )
 
-// Searches for vectors scan codes, and read a document only if the bounds from its code leave a doubt. An exact search
-// scans the codes of all matches, and an approximate one those of some partitions (probing.go).
+// Vector searches scan quantised codes and read a document's full vector only when the code's distance bounds are
+// inconclusive. An exact search scans the codes of all matches; an approximate one scans selected partitions
+// (probing.go).
 
 // knownDistance is the distance from a target of all fields with a checksum. It spares reading the copies of a vector.
 type knownDistance struct {

@@ -10,8 +10,8 @@ import (
 	"redoubt/internal/search/schema"
 )
 
-// Order is an order of the hits by a field. Those without a value come last. Equal ones are in the order of their
-// numbers, in the same direction.
+// Order sorts hits by a field. Hits without a value come last, and ties are broken by document number in the same
+// direction.
 type Order struct {
 	Field      *schema.Field
 	Descending bool
@@ -37,9 +37,10 @@ const (
 	candidateBytes             = 64 + sortBytesMax
 )
 
-// A Walk finds the first hits of an Order by reading an ordered tree. It tests the documents there in batches. Once
-// that has cost as much as finding all hits, it uses their set. Once it has cost as much as sorting them, it gives up.
-// So a filter whose hits all come late costs a small multiple of the sort.
+// A Walk finds the first hits in an Order without sorting, by scanning an ordered tree and testing its documents in
+// batches. That is slow if the matches come late, so it adapts: after spending the cost of finding all hits it switches
+// to a set of them, and after spending the cost of sorting them it gives up. The worst case is a small multiple of a
+// sort.
 type Walk struct {
 	Order
 	search   *Search
@@ -65,8 +66,8 @@ type walkCandidate struct {
 	isHit bool
 }
 
-// Walk returns a walk for so many hits, or nil if the caller has to sort Hits. With counted set, Count succeeds for a
-// search that has a walk.
+// Walk returns a Walk for the first wanted hits, or nil if the caller must sort Hits. If counted is set and a Walk is
+// returned, Count is guaranteed to succeed.
 func (s *Search) Walk(o Order, wanted uint64, counted bool) *Walk {
 	x, needed := s.index, placedTrait
 	if o.Loaded {

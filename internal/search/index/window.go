@@ -16,11 +16,11 @@ const (
 	sparseMax   = 4096 // of such postings in a window that are listed
 )
 
-// A window is a range of documents with a ceiling for their scores. It moves forward by the blocks of the most common
-// term of a query.
+// A window is a range of documents with an upper bound on their scores. It advances along the blocks of the query's
+// most common term.
 //
-// The ceiling is computed by the same operations as a score, in the same order. So it is exact to the bit, and a window
-// whose best document would only tie is skipped, too.
+// The bound uses the same floating-point operations as a real score, in the same order. It is therefore bit-exact, so a
+// window can be skipped even when its best document would tie.
 type window struct {
 	search  *Search
 	index   *Index

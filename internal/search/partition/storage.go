@@ -30,8 +30,8 @@ type Storage struct {
 
 const (
 	numberBytes = 8
-	// Each chunk costs a probe a lookup, so a split stores large ones. An insertion stores its chunk again, so it
-	// extends only a small one.
+	// A probe does one lookup per chunk, so splits write large chunks. An insertion rewrites its chunk, so it appends
+	// only to small ones.
 	largeChunkBytes = 40 << 10
 	smallChunkBytes = 12 << 10
 	chunkCost       = 16
@@ -60,8 +60,8 @@ func (s *Storage) key(numbers ...uint64) []byte {
 	return key
 }
 
-// chunks moves a cursor over the chunks of a partition, and yields their rows. A chunk costs what it takes to estimate
-// its distances: the usual price of a long page would make a write ten times as dear as it is.
+// chunks iterates over a partition's rows. Each chunk is charged the cost of estimating its distances, because the
+// normal cost of a large page would overcharge writes tenfold.
 func (s *Storage) chunks(c *btree.Cursor, partition uint64) iter.Seq[row] {
 	return func(yield func(row) bool) {
 		prefix := s.key(partition)

@@ -123,8 +123,8 @@ func (p *parser) fuzzy() Node {
 	return &Or{[]Node{t, p.newTerm(text.Pattern{})}} // no pattern visits the term of empty fields
 }
 
-// phrase returns the node of a text in quotes. Programs compare a field with a value in this way, so the clause must
-// not vanish for lack of terms.
+// phrase returns the node for quoted text. Applications use phrases as equality tests, so the clause must not be
+// dropped when it contains no terms.
 func (p *parser) phrase(raw string) Node {
 	if raw == "" {
 		p.checkEmpty(p.Fields...)

@@ -142,8 +142,8 @@ func (f *Field) parseOption(r *args.Reader) bool {
 	return true
 }
 
-// beginsField reports whether the name of an option with a value is the name of a field, since no such value follows.
-// FT.ALTER appends its fields to the stored definition, so a field "weight" may come to follow a text.
+// beginsField reports whether a word that looks like an option is really a field name, because no option value follows
+// it. FT.ALTER appends to the stored definition, so a field named "weight" can end up right after a TEXT field.
 func beginsField(r *args.Reader) bool {
 	return slices.Contains([]string{"WEIGHT", "SEPARATOR", "PHONETIC"}, r.Peek()) &&
 		slices.Contains([]Type{"AS", Text, Tag, Numeric, Geo, Vector}, Type(r.PeekAt(1)))

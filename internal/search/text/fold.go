@@ -2,8 +2,8 @@ package text
 
 import "unicode/utf8"
 
-// AppendFolded appends a text without its differences of case, so that Maße and MASSE become the same. Bytes that are
-// not UTF-8 stay as they are. Indexes store the result, so any change needs a new cluster version.
+// AppendFolded appends the case-folded text, so that Maße and MASSE compare equal. Invalid UTF-8 is copied unchanged.
+// Indexes store the result, so any change requires a new cluster version.
 func AppendFolded(dst, text []byte) []byte {
 	for len(text) > 0 {
 		r, size := utf8.DecodeRune(text)

@@ -8,8 +8,8 @@ import (
 // BisectRounds is how often Bisect assigns the vectors to two centres at most.
 const BisectRounds = 6
 
-// Bisect divides vectors into two groups of neighbours by 2-means. Each group gets at least three tenths of them, even
-// if all are equal. It returns the places of their codes, of which there must be four or more, and the centres.
+// Bisect splits four or more vectors into two clusters using 2-means. Each cluster gets at least 30% of them, even if
+// all are equal. It returns each cluster's indexes into codes, and its centre.
 func (c *Coder) Bisect(codes [][]byte) (groups [2][]int, centres [2][]float64) {
 	centres[0] = c.farthest(codes, c.centre(codes...))
 	centres[1] = c.farthest(codes, centres[0])
@@ -30,8 +30,9 @@ func (c *Coder) Bisect(codes [][]byte) (groups [2][]int, centres [2][]float64) {
 	return groups, centres
 }
 
-// centre returns the vector that stands for a group. For inner products it is as long as the longest member, which a
-// search must not underrate. With the lengths of their means, narrow groups would attract the vectors of wide ones.
+// centre returns a cluster's representative vector. For inner products it is scaled to the norm of the longest member,
+// which a search must not underestimate. Using the norm of the mean would let tight clusters attract the vectors of
+// diffuse ones.
 func (c *Coder) centre(codes ...[]byte) []float64 {
 	mean := c.Mean(codes...)
 	if c.Metric != L2 && lengthOf(mean) > 0 {

@@ -1,13 +1,14 @@
 package vector
 
-// With L2 and COSINE, the distance of a centre says both where a vector belongs and where its nearest vectors are.
-// With IP these differ, unless all vectors have one length: the greatest products are those with the longest vectors.
+// With L2 and COSINE, distance to a centre determines both which cluster a vector belongs to and where to look for its
+// neighbours. With IP the two differ unless all vectors have the same norm, because the longest vectors give the
+// largest products.
 
 // lengthWeight makes a tenth more length separate as much as an angle of 22 degrees.
 const lengthWeight = 32
 
-// Separation returns how badly the vector with a code fits into one group with that of the Probe. For IP it grows
-// with the angle and with the difference of the lengths, so that the longest vectors gather in few groups.
+// Separation measures how poorly the encoded vector would cluster with the Probe's. For IP it grows with both the angle
+// and the difference in norms, which concentrates the longest vectors in a few clusters.
 func (p *Probe) Separation(code []byte) float64 {
 	distance, _ := p.Estimate(code)
 	if !p.byProduct {
@@ -19,8 +20,9 @@ func (p *Probe) Separation(code []byte) float64 {
 	return (distance-1)/(a*b) + float64(lengthWeight*difference*difference)
 }
 
-// Prospect orders centres for a search by IP, the least first. Long vectors are few, so a group of them has members in
-// all directions. The greatest product that the length allows therefore counts as much as that with the centre.
+// Prospect ranks a centre for an IP search; lower is better. Long vectors are rare, so their clusters contain members
+// pointing in all directions. The largest product that the norm allows is therefore weighted equally with the product
+// with the centre.
 func (p *Probe) Prospect(centre []byte) float64 {
 	distance, _ := p.Estimate(centre)
 	return distance - float64(p.length*headNumber(centre, 1))

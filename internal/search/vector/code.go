@@ -5,13 +5,12 @@ import (
 	"math"
 )
 
-// A code is a vector whose elements are rounded to bytes. It yields bounds for a distance at a fraction of the work:
+// A code is a vector quantised to one byte per element. It gives distance bounds at a fraction of the exact cost:
 //
-//	scale 4 | length of the vector 4 | length of the rounding error 4 |
-//	elements, padded with zeros to a multiple of lanes
+//	scale 4 | vector norm 4 | quantisation error norm 4 | elements, zero-padded to a multiple of lanes
 //
-// The first three are float32 in little-endian order. An element times the scale is about the element of the vector.
-// origin.go has a second form of the same size.
+// The first three fields are little-endian float32s. Multiplying an element by the scale approximates the original.
+// origin.go defines a second layout of the same size.
 const (
 	codeHead = 12
 	lanes    = 16 // elements that the vector instructions take at once
@@ -159,8 +158,8 @@ func (c *Coder) NewProbe(v []float64) *Probe {
 	return p
 }
 
-// Estimate returns about the Distance of the vector with a code, and by how much that may be wrong. A vector that is
-// not tame counts as zero, and makes the doubt infinite.
+// Estimate returns the approximate Distance to the encoded vector and an error bound. A vector outside the range from
+// tameMin to tameMax is treated as zero, with an infinite error bound.
 func (p *Probe) Estimate(code []byte) (estimate, doubt float64) {
 	f := &p.factor
 	scale := headNumber(code, 0)
@@ -194,8 +193,8 @@ func (p *Probe) Estimate(code []byte) (estimate, doubt float64) {
 	return estimate, doubt + float64(p.noise*(magnitude+doubt))
 }
 
-// Bounds returns two numbers between which the Distance of the vector with a code lies. They are infinite if the
-// distance may be NaN.
+// Bounds returns lower and upper bounds on the Distance to the encoded vector. They are infinite if the distance could
+// be NaN.
 func (p *Probe) Bounds(code []byte) (low, high float64) {
 	estimate, doubt := p.Estimate(code)
 	return estimate - doubt, estimate + doubt

@@ -2,16 +2,16 @@ package vector
 
 import "math"
 
-// The embeddings of many models share a large component, and differ only by a small rest. Rounding such a vector as a
-// whole makes an error as large as those differences. A shifted code therefore has the elements of the rest: the vector
-// less an origin, which is the mean of some earlier vectors. The rest is never longer than the vector.
+// Embeddings from many models share a large common component and differ only by a small residual. Quantising such a
+// vector directly introduces an error as large as those differences. A shifted code therefore quantises the residual:
+// the vector minus an origin, which is the mean of some earlier vectors. The residual is never longer than the vector.
 //
-//	number of the origin 1 | length of the rounding error 1 | negated scale 2 |
-//	length of the vector 4 | inner product of the origin and the rest 4 | elements
+//	origin number 1 | quantisation error norm 1 | negated scale 2 |
+//	vector norm 4 | inner product of origin and residual 4 | elements
 //
-// The scale is the upper half of a float32, so its sign tells the two forms apart. The error is rounded up to a
-// multiple of errUnit times the scale. L2 does not depend on the origin, so its codes have the length of the rest,
-// and 0 for the product.
+// The scale is the upper half of a float32, and its sign distinguishes the two layouts. The error is rounded up to a
+// multiple of errUnit times the scale. L2 distance is independent of the origin, so L2 codes store the residual's norm
+// and a zero product.
 
 // OriginsMax is how many origins a Coder can have.
 const OriginsMax = 8
@@ -59,8 +59,8 @@ func (c *Coder) appendShiftedHead(dst []byte, elements []int8, v []float64, orig
 	return AppendFloat32s(dst, lengthOf(v), inner(c.Origins[origin], rest))
 }
 
-// A shiftedFactor divides the vector of a Probe into a multiple of an origin and a factor at right angles to the
-// origin. Only the product of that factor with a code has to be estimated. For L2 the multiple is 1.
+// A shiftedFactor decomposes a Probe's vector into a multiple of an origin plus an orthogonal factor. Only the product
+// of that factor with a code has to be estimated. For L2 the multiple is 1.
 type shiftedFactor struct {
 	factor
 	along      float64 // the multiple
@@ -85,8 +85,8 @@ func (p *Probe) shift(number int) *shiftedFactor {
 	return s
 }
 
-// NewOrigin returns an origin that would halve the doubt about the vectors with these codes, or nil. Its elements fit
-// into float32.
+// NewOrigin returns an origin that would halve the quantisation error of these vectors, or nil. Its elements are
+// representable as float32.
 func (c *Coder) NewOrigin(codes [][]byte) []float64 {
 	if len(c.Origins) == OriginsMax {
 		return nil
