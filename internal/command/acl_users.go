@@ -83,7 +83,7 @@ func (t *versionTable) cmdGetUser(tx *fsm.Txn, args [][]byte) resp.Reply {
 	return resp.NewMap(append(fields, resp.NewBulkString("selectors"), selectors))
 }
 
-// selectorFields has the fields of Redis, and for a user with rules about databases those of Valkey.
+// selectorFields returns Redis's selector fields, plus Valkey's if the user has database rules.
 func selectorFields(p acl.Selector, confined bool) []resp.Reply {
 	fields := []resp.Reply{
 		resp.NewBulkString("commands"), resp.NewBulkString(p.Commands),

@@ -62,7 +62,7 @@ const (
 	numKeysTooMany // more than there are arguments
 )
 
-// splitKeys divides the arguments from numkeys on into the keys that it announces and what follows them.
+// splitKeys splits "numkeys key... rest..." into the keys and the remaining arguments.
 func splitKeys(args [][]byte) (keys, rest [][]byte, problem numKeysProblem) {
 	n, ok := parseInt(args[0])
 	switch {

@@ -25,7 +25,7 @@ const (
 	fieldIncrBy
 )
 
-// fieldOverflow says what to do with a number that does not fit: the option OVERFLOW.
+// fieldOverflow is the behaviour selected by BITFIELD's OVERFLOW option.
 type fieldOverflow uint8
 
 const (

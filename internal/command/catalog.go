@@ -47,7 +47,7 @@ func (t *versionTable) catalogCommands() []Spec {
 	}
 }
 
-// atHome returns a command that shards refuse if they have only copies of what it changes.
+// atHome wraps a command so that it is rejected on shards that hold only a copy of the data it changes.
 func (s *Scripts) atHome(run runFunc) runFunc {
 	return func(tx *fsm.Txn, args [][]byte) resp.Reply {
 		if s.records.Of(tx).HasCopies() {
@@ -156,7 +156,7 @@ func cmdScriptText(tx *fsm.Txn, args [][]byte) resp.Reply {
 	return resp.Nil
 }
 
-// executedArgs returns the words of a call without those of ONCE.
+// executedArgs returns a call's arguments with any ONCE wrapper removed.
 func executedArgs(c fsm.Call) [][]byte {
 	if IsOnce(c) {
 		return c.Args[onceArgs:]

@@ -67,7 +67,7 @@ func CursorOfSlot(slot int) uint64 {
 	return datatype.CursorOf(uint64(slot%fsm.Slots)<<hashBits, hidden)
 }
 
-// slotTags has for each slot the first of the shortest words of digits and letters that hash to it.
+// slotTags maps each slot to a shortest alphanumeric hash tag for it.
 var slotTags = sync.OnceValue(func() *[fsm.Slots]string {
 	const letters = "0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ"
 	var tags [fsm.Slots]string

@@ -166,7 +166,7 @@ func (k KeySpec) reply() resp.Reply {
 		field("begin_search", k.search()), field("find_keys", k.find()))
 }
 
-// search says where the keys begin, as COMMAND INFO does.
+// search returns the begin_search part of a COMMAND INFO key specification.
 func (k KeySpec) search() resp.Reply {
 	switch {
 	case k.Unknown:
@@ -180,7 +180,7 @@ func (k KeySpec) search() resp.Reply {
 	return specReply("index", field("index", resp.NewInt(int64(k.First))))
 }
 
-// find says which arguments from there on are keys, as COMMAND INFO does.
+// find returns the find_keys part of a COMMAND INFO key specification.
 func (k KeySpec) find() resp.Reply {
 	switch {
 	case k.Unknown:

@@ -16,7 +16,7 @@ func DatabaseLimitNames(db int) (maxMemory, policy string) {
 	return prefix + "maxmemory", prefix + policyName
 }
 
-// databaseNames has the DatabaseLimitNames of one database after the other.
+// databaseNames concatenates the DatabaseLimitNames of all databases.
 var databaseNames = func() (names []string) {
 	for db := range fsm.Databases {
 		maxMemory, policy := DatabaseLimitNames(db)

@@ -18,7 +18,7 @@ type effects struct {
 	style replication.Style
 	// rewrite adapts a call that has succeeded to all targets. It may replace elements of args, and may be nil.
 	rewrite func(args [][]byte) [][]byte
-	// draftsByCall has a replica repeat the call if its value is so large that it was built outside the log.
+	// draftsByCall makes replicas re-execute the call when its value was large enough to be built outside the log.
 	draftsByCall bool
 }
 
@@ -30,7 +30,7 @@ func (e *effects) callFor(args [][]byte) [][]byte {
 	return e.rewrite(slices.Clone(args))
 }
 
-// builtinEffects has the effects by the name of the command.
+// builtinEffects maps command names to their effects.
 var builtinEffects = func() map[string]effects {
 	all := map[string]effects{}
 	add := func(e effects, names string) {

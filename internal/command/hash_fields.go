@@ -18,7 +18,7 @@ var (
 	errNoFieldTime   = resp.NewError("ERR missing expire time")
 )
 
-// fieldSyntax has what differs between these commands.
+// fieldSyntax describes the syntax differences between the field expiry commands.
 type fieldSyntax struct {
 	words         int        // for each field: 2 with its value
 	number, arity resp.Reply // errors of the number of fields

@@ -85,7 +85,8 @@ func (t *versionTable) wouldWait(tx *fsm.Txn, args [][]byte) resp.Reply {
 	return resp.ArrayOf(resp.NewInt(int64(index)), resp.NewInt(tx.Now()))
 }
 
-// answers reports whether a key would give elements, or an error, to a call that needs so many elements of a list.
+// answers reports whether a blocking call on key would return immediately, with elements or an error. needs is the
+// minimum list length.
 func answers(tx *fsm.Txn, key []byte, needs int64) bool {
 	row := tx.Peek(key)
 	return row != nil && (needs <= 1 || row.Kind != fsm.List || tx.List(key, row).Len() >= needs)

@@ -14,7 +14,7 @@ const (
 	differsTime = "Times are those from reading a call to its reply, including consensus and the sync of the log."
 )
 
-// inspectCommands show what a node does and has done.
+// inspectCommands are the monitoring and diagnostic commands.
 var inspectCommands = []Spec{
 	{
 		Name:       "SLOWLOG",

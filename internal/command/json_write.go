@@ -156,7 +156,7 @@ type jsonChange struct {
 	edit func(value []byte) (text []byte, reply resp.Reply, err error)
 }
 
-// jsonWrongTypes has the ends of the errors for a path of the old syntax that matches no value of a type.
+// jsonWrongTypes holds, by expected type, the error suffix for a legacy path that matches no such value.
 var jsonWrongTypes = [...]string{
 	jsonpath.Boolean: "not a bool", jsonpath.Float: "does not contains a number", jsonpath.String: "not a string",
 	jsonpath.Array: "not an array",

@@ -47,7 +47,7 @@ var blmovemSpec = Spec{
 	Origin:     LaterRedis,
 }
 
-// listMove is what LMOVEM and BLMOVEM are asked to do.
+// listMove holds the parsed arguments of LMOVEM or BLMOVEM.
 type listMove struct {
 	fromHead, toHead bool
 	least, most      int64 // elements

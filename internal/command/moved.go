@@ -26,7 +26,7 @@ func (t *Table) PlaceOf(p *slots.Placement, db int, args [][]byte) (slot uint16,
 	return slot, keyed && same
 }
 
-// innerPlace is CallPlace, but for a wrapper such as TRY that of the wrapped call.
+// innerPlace is like CallPlace, but looks through wrappers such as TRY.
 func (s *Spec) innerPlace(p *slots.Placement, db int, args [][]byte) (slot uint16, keyed, same bool) {
 	if s.Wrapped == nil {
 		return s.CallPlace(p, db, args)

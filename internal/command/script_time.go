@@ -12,7 +12,7 @@ const (
 	// instructionsPerMicrosecond is deliberately that of a fast script. Later scripts continue from the last reported
 	// time, so it should not run ahead of the wall clock.
 	instructionsPerMicrosecond = 50
-	// instructionsPerMicrosecond2 is that of cluster versions 2 and 3.
+	// instructionsPerMicrosecond2 is the rate in cluster versions 2 and 3.
 	instructionsPerMicrosecond2 = 10
 	// tickInstructions is for how long the time stands still. A short script sees one time, as all scripts do in Redis.
 	tickInstructions = 1000 * instructionsPerMicrosecond

@@ -30,7 +30,7 @@ type Scripts struct {
 	Census census.Taker
 }
 
-// Outside has the functions of the process that scripts need for limits and logging.
+// Outside holds the process-level hooks used for script limits and logging.
 type Outside = running.Outside
 
 const (
@@ -72,7 +72,7 @@ func newScripts() *Scripts {
 	}
 }
 
-// Scripts returns what the node keeps about scripts outside of the state.
+// Scripts returns the node-local script state.
 func (t *Table) Scripts() *Scripts { return t.scripts }
 
 // known returns a compiled script by its source or its SHA-1, or nil if it is not in the cache.

@@ -6,7 +6,7 @@ import (
 	"redoubt/internal/redis/resp"
 )
 
-// unsupportedSearch has the commands of Redis's search module that do not exist here, and what to use instead.
+// unsupportedSearch maps unsupported Redis search commands to a suggested alternative.
 var unsupportedSearch = map[string]string{
 	"FT.ADD": "HSET", "FT.SAFEADD": "HSET", "FT.DEL": "DEL", "FT.GET": "HGETALL", "FT.MGET": "HGETALL",
 	"FT.CONFIG": "CONFIG", "FT.DEBUG": "",

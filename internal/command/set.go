@@ -371,7 +371,7 @@ func membersAt(tx *fsm.Txn, kind resp.Kind, s *fsm.SetValue, ranks []int64) resp
 	})
 }
 
-// membersExcept returns the members of a stored set without those of these ranks, which ascend.
+// membersExcept returns a stored set's members, skipping the given ascending ranks.
 func membersExcept(tx *fsm.Txn, s *fsm.SetValue, ranks []int64) resp.Reply {
 	key := bytes.Clone(s.Key())
 	return tx.LongReplyOf(key, resp.Set, s.Len()-int64(len(ranks)),
@@ -474,7 +474,7 @@ func popMembers(tx *fsm.Txn, s *fsm.SetValue, count int64) resp.Reply {
 // outside the log. Updating the old pages in place would make all nodes wait for the disk page by page.
 const popShare = 64
 
-// popsMany reports whether an SPOP may move what it leaves to new pages.
+// popsMany reports whether an SPOP may move the remaining members to new pages.
 func popsMany(args [][]byte) bool {
 	if len(args) != 3 {
 		return false

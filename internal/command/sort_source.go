@@ -50,7 +50,7 @@ func lookupSortable(tx *fsm.Txn, key []byte) (sortable, resp.Reply) {
 	return sortable{}, errWrongType
 }
 
-// sliceBytes is what a slice takes besides its elements.
+// sliceBytes is the size of a slice header.
 const sliceBytes = 24
 
 // slice returns copies of the elements [from, to).

@@ -43,7 +43,7 @@ var (
 	errIDsNone    = resp.NewError("ERR IDS option is required")
 )
 
-// references says what happens to the references of consumer groups to entries that are deleted.
+// references selects how consumer group references to deleted entries are handled.
 type references uint8
 
 const (

@@ -42,7 +42,7 @@ func (o *xreadArgs) parseClaim(arg []byte, grouped bool) resp.Reply {
 	return resp.Reply{}
 }
 
-// claimIdle gives a consumer what has been pending for too long, and adds it to the reply.
+// claimIdle assigns idle pending entries to a consumer and adds them to the reply.
 func (o *xreadArgs) claimIdle(
 	tx *fsm.Txn, s *fsm.StreamValue, g *fsm.StreamGroup, c *fsm.StreamConsumer, entries *fsm.ReplyList,
 ) {

@@ -50,7 +50,7 @@ const (
 	keyType   = "key"
 )
 
-// namesOfTypes has the names of arguments that imply a type. All others are strings.
+// namesOfTypes lists the argument names that imply a type. Other arguments are strings.
 var namesOfTypes = map[string]string{
 	"string":    "",
 	keyType:     "key key1 key2 newkey source sourcekey src destination destkey dst",

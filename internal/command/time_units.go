@@ -31,7 +31,7 @@ var timeUnits = map[string]TimeUnit{
 	"unix-time-seconds": UnixSeconds, "unix-time-milliseconds": UnixMilliseconds,
 }
 
-// builtinTimeUnits has further names that Redis uses. In the commands of a program they may mean anything.
+// builtinTimeUnits lists further argument names used by Redis. They imply nothing in custom commands.
 var builtinTimeUnits = map[string]TimeUnit{
 	"duration": Seconds, "maxage": Seconds,
 	"min-idle-time": Milliseconds, "ms": Milliseconds, "timeout": Milliseconds, "ttl": Milliseconds,

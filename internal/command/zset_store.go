@@ -305,7 +305,7 @@ func (c *combination) diff(fn func(m fsm.ScoredMember) bool) {
 	})
 }
 
-// scoredBytes is what an element of fsm.ScoredMembers takes besides its member.
+// scoredBytes is the per-element overhead of fsm.ScoredMembers.
 const scoredBytes = 25
 
 // combine returns the result of a combination.

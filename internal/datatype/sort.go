@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// Keyed stands for an element while elements are sorted.
+// Keyed pairs an element with its sort key.
 type Keyed[T any] struct {
 	Key uint64
 	At  T // locates the element

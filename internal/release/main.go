@@ -46,7 +46,7 @@ type stamp struct {
 	date            time.Time // of the commit, and of all files in archives
 }
 
-// newStamp asks git for what it is not given.
+// newBuildVersion fills in missing version information from git.
 func newStamp(version string) (s stamp, err error) {
 	s.version = version
 	if version == "" {

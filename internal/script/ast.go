@@ -131,7 +131,7 @@ type scope struct {
 	loop         bool
 }
 
-// upvalue says where a closure gets a cell from: from the enclosing frame, or from the closure of that.
+// upvalue locates a captured variable, either in the enclosing frame or in that frame's closure.
 type upvalue struct {
 	name  string
 	local *local

@@ -10,7 +10,7 @@ type environment struct {
 	stringMeta *table
 }
 
-// base has the names of Redis, and extended adds those of Valkey: see Options.ValkeyNames.
+// base defines Redis's globals, and extended adds Valkey's. See Options.ValkeyNames.
 var base, extended *environment
 
 func init() {

@@ -15,13 +15,13 @@ const (
 	closureBytes = 64
 	cellBytes    = 24
 
-	// unitBytes is about what a script may take for one instruction.
+	// unitBytes is roughly how much a script can allocate per instruction.
 	unitBytes = 48
 	// markedText is the length from which a string is counted only once, however many references it has.
 	markedText = 64
 )
 
-// memory is what a run knows of its memory.
+// memory is a run's memory accounting state.
 type memory struct {
 	maximum int64 // what the script may take; 0: there is no bound
 	kept    int64 // what it could reach when that was counted last
@@ -86,7 +86,7 @@ func (r *run) built() value {
 	return value{o: t}
 }
 
-// counter adds up what a run can reach.
+// counter sums the sizes of the values reachable from a run.
 type counter struct {
 	round uint16
 	bytes int64

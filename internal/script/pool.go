@@ -40,7 +40,7 @@ type spares struct {
 	list     [][]byte // the arguments of a command
 }
 
-// stock has the objects of one type that runs have created, for the next run to use again.
+// objectPool retains objects of one type for reuse by the next run.
 type stock[T any] struct {
 	all  []*T
 	used int

@@ -118,7 +118,7 @@ const (
 	callbackCost  = 8
 )
 
-// IsLimit reports whether a reply with this cause is that of a script that was ended by its Limits.
+// IsLimit reports whether cause means that a script exceeded its Limits.
 func IsLimit(cause resp.Cause) bool {
 	return cause == resp.CauseScriptWork || cause == resp.CauseScriptMemory
 }

@@ -272,7 +272,7 @@ func (t *table) resize(r *run, array, hash int) {
 	t.refill(r, rest, nodes)
 }
 
-// refill inserts what a resized table had behind its present array part, and in its hash part.
+// refill reinserts a resized table's hash entries and the array elements that no longer fit.
 func (t *table) refill(r *run, rest []value, nodes []node) {
 	behind := len(t.array) + 1
 	for i, v := range rest {

@@ -223,7 +223,7 @@ func (p *plan) load(c column) {
 	}
 }
 
-// Redis has another text for an unknown property in each kind of step.
+// Redis words the unknown-property error differently for each kind of step.
 const (
 	unknownInExpression = "Property `%s` not loaded nor in pipeline"
 	unknownInSort       = "Property `%s` not loaded nor in schema"

@@ -18,7 +18,7 @@ const (
 	pageBytesMax = 32 << 20
 	// aheadBytes is how much a cursor computes at least at a time. A shorter result needs no snapshot.
 	aheadBytes = 256 << 10
-	// pausedBytes is about the memory of a paused aggregation besides what it counts, mostly a stack.
+	// pausedBytes estimates the untracked memory of a suspended aggregation, mostly its goroutine stack.
 	pausedBytes = 64 << 10
 	// wrapperBytes is the memory that a page adds to each row.
 	wrapperBytes = 640
@@ -168,7 +168,7 @@ func (c *Cursor) Memory() int64 {
 	if c.rest == nil {
 		return c.bytes
 	}
-	// It includes what the next Fill may leave, so that a cursor which was admitted rarely needs more.
+	// Include the next Fill's read-ahead, so that an admitted cursor rarely needs more memory.
 	return max(c.bytes, aheadBytes) + pausedBytes + c.rest.loader.held()
 }
 

@@ -17,7 +17,8 @@ type fieldLoader struct {
 	*schema.Field
 	use use
 
-	// known has the first values by their sources. Fields that are grouped by have few, which are then made only once.
+	// known caches the first values seen, keyed by source. Grouping fields have few distinct values, so each is built
+	// only once.
 	known map[string]*aggregate.Value
 	loads int
 }

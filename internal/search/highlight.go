@@ -20,7 +20,7 @@ type style struct {
 	summary *excerpt.Summary
 }
 
-// over returns a style whose missing parts are those of another.
+// over returns the style with its missing parts filled in from other.
 func (s style) over(other style) style {
 	if s.tags == nil {
 		s.tags = other.tags
@@ -93,7 +93,7 @@ func parseSummary(r *args.Reader) *excerpt.Summary {
 	}
 }
 
-// prepare follows the parsing of a call. The highlighter may be nil.
+// prepare must be called after the call is parsed. The receiver may be nil.
 func (h *highlighter) prepare(db index.Database, c *searchCall, q *query.Query) error {
 	switch {
 	case h == nil:

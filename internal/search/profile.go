@@ -92,7 +92,7 @@ func (r *profiledRun) lap() int64 {
 	return nanos
 }
 
-// beginRun follows the parsing of a query. It returns nil unless the call is profiled.
+// beginRun is called after a query is parsed. It returns nil unless the call is being profiled.
 func beginRun(db index.Database) *profiledRun {
 	p, ok := db.(*profile)
 	if !ok {
@@ -144,7 +144,7 @@ func (r *profiledRun) activate(s *profiledStep) (previous *profiledStep) {
 	return previous
 }
 
-// measure adds a step that yields rows. Its time is without that of the steps before and after it.
+// measure adds a profiled step that yields rows. Its time excludes upstream and downstream steps.
 func measure[T any](r *profiledRun, name string, rows iter.Seq[T]) iter.Seq[T] {
 	if r == nil {
 		return rows

@@ -22,7 +22,7 @@ const (
 // defaultCount is the number of results without LIMIT.
 const defaultCount = 10
 
-// request has what FT.SEARCH and FT.AGGREGATE share.
+// request holds the options common to FT.SEARCH and FT.AGGREGATE.
 type request struct {
 	index *index.Index
 	query.Options

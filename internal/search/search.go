@@ -130,7 +130,7 @@ func (c *searchCall) sortColumn(q *query.Query) (*column, error) {
 	return new(c.columnOf(name, forSorting)), nil
 }
 
-// result is a hit with what orders it.
+// result is a hit together with its sort key.
 type result struct {
 	index.Hit
 	key    *aggregate.Value // may be nil, unless the reply shows it

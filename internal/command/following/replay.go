@@ -12,7 +12,7 @@ import (
 	"redoubt/internal/redis/resp"
 )
 
-// Table has the commands of the cluster version at which steps are executed.
+// Table provides the commands enabled at the cluster version under which steps are applied.
 type Table interface {
 	// Resolve returns the command of a call that a master has sent, or nil and the reason why it can't be executed.
 	Resolve(args [][]byte) (Command, resp.Reply)

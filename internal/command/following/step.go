@@ -44,7 +44,7 @@ func (s *Step) AppendHead(dst []byte) []byte {
 	return dst
 }
 
-// stepArgs has the least number of arguments of each kind.
+// stepArgs is the minimum argument count for each StepKind.
 var stepArgs = [...]int64{
 	StepCommand: 1,
 	StepKey:     2,

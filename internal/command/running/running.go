@@ -24,7 +24,7 @@ const (
 	availablePart = 85
 )
 
-// Outside has the functions of the process that the limits of scripts, and their log, need.
+// Outside holds the process-level hooks used for script limits and logging.
 type Outside struct {
 	Now     func() int64 // milliseconds
 	Log     func(level int, text string)
@@ -58,7 +58,7 @@ type Run struct {
 	most    int64    // what memory may grow by; 0: any amount
 }
 
-// listing is what other goroutines see of a Run.
+// listing is the part of a Run that is visible to other goroutines.
 type listing struct {
 	eval   bool
 	start  int64

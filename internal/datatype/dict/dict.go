@@ -50,7 +50,7 @@ func (d *Dict) Init(store datatype.Store, key []byte, kind datatype.Kind, maxEnt
 	d.Position = datatype.NameHash
 }
 
-// Open follows Init, and decodes the row of the key unless that is nil. For trees see datatype.OpenTreesIn.
+// Open decodes row, which may be nil. Init must be called first. For trees, see datatype.OpenTreesIn.
 func (d *Dict) Open(trees *datatype.Trees, row *datatype.Row) {
 	if row == nil {
 		return

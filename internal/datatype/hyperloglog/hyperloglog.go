@@ -270,7 +270,7 @@ func Estimate(histogram *[64]int, version uint32) uint64 {
 	const alpha = 0.721347520444481703680 // 0.5/ln(2)
 	estimate := math.Round(alpha * m * m / z)
 	if estimate >= 1<<64 && version >= gate.SaturatedCount {
-		// Go leaves a conversion that overflows to the processor. This is the result on amd64, and that of Redis.
+		// An overflowing conversion is architecture-dependent in Go. Return what Redis does on amd64.
 		return 1 << 63
 	}
 	return uint64(estimate)

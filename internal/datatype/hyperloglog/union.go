@@ -84,7 +84,7 @@ func (u *Union) Raise(b []byte, sparseMax int64) ([]byte, error) {
 		}
 		return dense[:denseSize], nil
 	}
-	// The runs are those of Redis only if the registers are added one at a time.
+	// The run encoding matches Redis's only if registers are added one at a time.
 	var old Union
 	err := old.Merge(b)
 	b = bytes.Clone(b)

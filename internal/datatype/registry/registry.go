@@ -31,7 +31,7 @@ var all = []*datatype.Type{
 	&suggesttype.Type,
 }
 
-// byKind has the types at the index of their kinds, and unknown elsewhere.
+// byKind indexes the types by Kind. Unused entries point to unknown.
 var byKind = index(all)
 
 func index(types []*datatype.Type) (table [1 << 8]*datatype.Type) {
@@ -54,7 +54,7 @@ var unknown = datatype.Type{
 	},
 }
 
-// Has reports whether a kind is that of a data type.
+// Has reports whether kind belongs to a registered data type.
 func Has(kind datatype.Kind) bool { return byKind[kind] != &unknown }
 
 // Of returns the type with a kind. If there is none, it returns a type with the name "unknown".

@@ -67,7 +67,7 @@ func (r *References) first(unread bool) ID {
 
 // TrimOptions says which entries TrimReferences deletes from the beginning of a stream.
 type TrimOptions struct {
-	// Below, Length and Limit are those of TrimBlocks.
+	// Below, Length and Limit have the same meaning as in TrimBlocks.
 	Below         ID
 	Length, Limit int64
 	// Acked keeps the entries that a group still needs. Without it, deleted entries also cease to be pending.

@@ -26,14 +26,14 @@ func (s *Value) replicateDelete(id ID) {
 	}
 }
 
-// replicateTrim follows the removal of the first n entries.
+// replicateTrim tells Redis replicas that the first n entries were removed.
 func (s *Value) replicateTrim(n int64) {
 	if to := s.store.Replicas(); to != nil && n > 0 {
 		to.Add("XTRIM", s.key, []byte("MAXLEN"), replication.Int(s.Len()))
 	}
 }
 
-// replicateRemoval follows a trim that may have passed over entries. The ids ascend.
+// replicateRemoval tells Redis replicas about a trim that may have skipped entries. ids must be ascending.
 func (s *Value) replicateRemoval(ids []ID) {
 	to := s.store.Replicas()
 	if to == nil || len(ids) == 0 {

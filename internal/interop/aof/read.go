@@ -62,7 +62,7 @@ type reader struct {
 	db          int
 }
 
-// Write counts what has come into the buffer.
+// Write counts the bytes read into the buffer.
 func (r *reader) Write(b []byte) (int, error) {
 	r.taken += int64(len(b))
 	return r.progress.Write(b)

@@ -5,7 +5,7 @@ import (
 	"redoubt/internal/redis/rdb"
 )
 
-// translate returns the command for Replay that does what a command of a file does, or nil if there is nothing to do.
+// translate converts a command from a file to its Replay equivalent, or returns nil for a no-op.
 func translate(args [][]byte) [][]byte {
 	switch name := args[0]; {
 	case is(name, "XADD"):

@@ -15,7 +15,7 @@ import (
 	"redoubt/internal/interop/remote"
 )
 
-// Options say what is compared.
+// Options configure a comparison.
 type Options struct {
 	Here, There remote.Server
 	Moved       map[int]int   // the databases here, by those there, unless they are the same
@@ -35,13 +35,13 @@ type Difference struct {
 	Changes bool // both sides changed it all the time, so that it may well be the same
 }
 
-// The Difference.DB of what is no key.
+// Values of Difference.DB for differences that do not concern a key.
 const (
 	OfLibrary = -1
 	OfIndex   = -2
 )
 
-// Counts are what has been compared.
+// Counts tallies the items compared.
 type Counts struct {
 	Keys, Libraries, Indexes int
 	IndexesErr               error // why a side did not list its search indexes

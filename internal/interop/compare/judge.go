@@ -143,7 +143,7 @@ func (c *comparison) standsFor(before *seen, has *summary, now time.Time) time.D
 	return now.Sub(before.since)
 }
 
-// difference says how two keys differ, but for the times of fields.
+// difference describes how two keys differ, ignoring field expiry times.
 func (c *comparison) difference(here, there *summary) string {
 	switch {
 	case here.torn || there.torn:

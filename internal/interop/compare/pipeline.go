@@ -9,7 +9,7 @@ import (
 	"redoubt/internal/redis/redisreply"
 )
 
-// call is a command on a key, with what is done with its reply.
+// call is a command on a key, together with its reply handler.
 type call struct {
 	key   string
 	args  []any

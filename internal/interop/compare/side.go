@@ -44,7 +44,7 @@ func (s *side) close() {
 	}
 }
 
-// named says which side has an error.
+// named annotates err with the side on which it occurred.
 func (s *side) named(err error) error {
 	if err == nil {
 		return nil

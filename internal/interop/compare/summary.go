@@ -35,7 +35,7 @@ const (
 	fieldTimes
 )
 
-// partNames says what it means that a part differs.
+// partNames describes a mismatch in each part of a summary.
 var partNames = [fieldTimes]string{
 	content: "another value",
 	lastID:  "another last id",

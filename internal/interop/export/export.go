@@ -26,7 +26,7 @@ import (
 // Databases is the number of databases that a node has, and Redis by default.
 const Databases = fsm.Databases
 
-// Options say what is exported.
+// Options configure an export.
 type Options struct {
 	From          remote.Server
 	DB            int    // only this database; negative: all

@@ -134,7 +134,7 @@ func (m *master) consumers(key []byte, g *rdb.Group) error {
 	return nil
 }
 
-// now returns the time of the server in milliseconds, or that of this machine if the server does not tell.
+// now returns the server's time in milliseconds, falling back to the local clock.
 func (m *master) now() int64 {
 	parts, err := redis.Int64s(m.conn.Do("TIME"))
 	if err != nil || len(parts) != 2 {

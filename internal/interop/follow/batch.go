@@ -12,7 +12,7 @@ import (
 const (
 	// batchBytes is the size from which a batch is logged. Reads wait while it is applied.
 	batchBytes = 512 << 10
-	// argBytes is what an argument takes in memory besides its bytes.
+	// argBytes is the memory overhead per argument.
 	argBytes = 24
 	// chunkBytes is how much memory a batch gets at a time for short arguments.
 	chunkBytes = 16 << 10

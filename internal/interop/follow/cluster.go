@@ -134,7 +134,7 @@ func (s *source) checkSlots(slots string) error {
 	return nil
 }
 
-// slotSet has slots of a cluster.
+// slotSet is a set of hash slots.
 type slotSet [fsm.Slots]bool
 
 // add adds slots as CLUSTER NODES lists them. The set must have none of them.

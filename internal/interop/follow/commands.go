@@ -24,7 +24,7 @@ var errTooLarge = fmt.Errorf("a command or a transaction of the source has more 
 type stream struct {
 	in    *resp.Reader
 	table *command.Table
-	// index is that of this master among all masters, and slots are its slots; nil if the source is no Redis Cluster.
+	// index is this master's position among all masters. slots is nil unless the source is a Redis Cluster.
 	index, masters int
 	slots          *slotSet
 	clamps         func() bool // see command.MarkClamped

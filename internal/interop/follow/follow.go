@@ -128,7 +128,7 @@ func takeoverTimeout(now *following.Following) time.Duration {
 	return silenceMax
 }
 
-// state returns what the cluster follows, as far as this node has applied the log.
+// state returns the progress record as of this node's applied index.
 func (f *Follower) state() *following.Following {
 	return following.RecordOf(f.Engine.Settings().Following)
 }

@@ -26,7 +26,7 @@ const (
 	// readTimeout is the read timeout of the connection, like Redis's repl-timeout. A master sends a PING every ten
 	// seconds.
 	readTimeout = time.Minute
-	// readBytes is the size of the buffer for what it sends.
+	// readBytes is the read buffer size.
 	readBytes = 256 << 10
 	// valkeyVersion tells Valkey which files the replica can read. Without it, it refuses to send hashes whose fields
 	// expire.

@@ -167,7 +167,7 @@ func (s *source) logInIfAsked(login Login) error {
 	return s.client.Err()
 }
 
-// identify finds out what kind of server it is.
+// identify detects the server's type.
 func (s *source) identify() error {
 	info, err := redisreply.ToInfo(s.ask("INFO", "server"))
 	mode, version := info.Text("redis_mode")+info.Text("server_mode"), info.Text("redis_version")

@@ -14,7 +14,7 @@ import (
 	"redoubt/internal/redis/rdb"
 )
 
-// leftOut names and counts what an import leaves out.
+// skipReport counts and prints the items that an import skips.
 type leftOut struct {
 	out     io.Writer
 	counts  map[string]int // by kind
@@ -24,7 +24,7 @@ type leftOut struct {
 	lacks map[string]bool // the types of modules that the version of the cluster does not have
 }
 
-// moduleData is the kind of what modules store outside of keys.
+// moduleData is the category for auxiliary module data, which is stored outside keys.
 const moduleData = "pieces of data of modules"
 
 // namedKeys is the maximum number of items of one kind that are reported individually.

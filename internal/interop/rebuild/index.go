@@ -11,11 +11,11 @@ import (
 // that the target reports them instead of losing them silently.
 type Index struct {
 	Name string
-	// Definition has the arguments of FT.CREATE behind the name. It is nil if the index could not be read.
+	// Definition holds the FT.CREATE arguments after the index name, or nil if the index could not be read.
 	Definition []string
 	Aliases    []string
 	Synonyms   map[string][]string // the terms of each group
-	// Lost describes what the commands lack, with the name of the index. It is empty if they lack nothing.
+	// Lost names the index and describes any part of it that the commands cannot recreate. It is normally empty.
 	Lost string
 }
 

@@ -54,7 +54,7 @@ var fieldFlags = map[string]uint64{
 	"INDEXEMPTY": 0x100, "INDEXMISSING": 0x200, "CASESENSITIVE": isCaseSensitive,
 }
 
-// The names of what a file has as numbers.
+// Names for the enumerations that a file stores as numbers.
 var (
 	languages = strings.Fields(`english arabic basque catalan chinese danish dutch finnish french german greek hindi hungarian
 		italian indonesian irish lithuanian nepali norwegian portuguese romanian russian spanish swedish tamil turkish armenian

@@ -133,7 +133,7 @@ func (c *converter) advertise(port int) {
 	}
 }
 
-// checkTLS finds what keeps a node from serving clients with TLS as Redis did.
+// checkTLS reports anything that would prevent the node from serving TLS clients as Redis did.
 func (c *converter) checkTLS(port *line) {
 	if c.value("tls-cert-file", "") == "" || c.value("tls-key-file", "") == "" {
 		port.blocks("it needs tls-cert-file and tls-key-file")

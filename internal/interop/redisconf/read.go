@@ -85,12 +85,12 @@ func splitAgain(l *conffile.Line) {
 	}
 }
 
-// isSingle has the settings with one value that are translated, not only checked.
+// isSingle is the set of single-valued settings that are translated rather than just checked.
 var isSingle = setOf(`aclfile acl-pubsub-default appendfsync cluster-announce-hostname cluster-announce-ip cluster-announce-port
 	cluster-enabled databases dir include log-format maxmemory-clients port protected-mode replica-announce-ip replica-announce-port
 	requirepass tls-auth-clients tls-ca-cert-file tls-cert-file tls-key-file tls-port unixsocket unixsocketperm`)
 
-// isRepeated has the settings of which every line counts.
+// isRepeated is the set of settings whose lines accumulate instead of overriding each other.
 var isRepeated = setOf("include loadmodule rename-command save sentinel user")
 
 func setOf(names string) map[string]bool {
@@ -101,13 +101,13 @@ func setOf(names string) map[string]bool {
 	return set
 }
 
-// isKnown reports whether a name is that of a setting of Redis for sure.
+// isKnown reports whether name is definitely a Redis setting.
 func isKnown(name string) bool {
 	present, _, _ := server.DescribeParameter(name)
 	return present != "" || isSingle[name] || isRepeated[name] || name == "unixsocketgroup"
 }
 
-// IsOfRedis reports whether a name is that of a setting of Redis or Valkey.
+// IsOfRedis reports whether name is a Redis or Valkey setting.
 func IsOfRedis(name string) bool { return isKnown(name) || whyNotNeeded(name) != "" }
 
 // keyOf returns the present name of a setting, with the class of clients if each has a line.

@@ -28,7 +28,7 @@ type Finding struct {
 	Verdict Verdict
 	Ours    string // what stands for it here
 	Remark  string
-	// Overridden says that a later line sets the same.
+	// Overridden is set if a later line sets the same option.
 	Overridden bool
 }
 
@@ -147,7 +147,7 @@ func (c *converter) same(ours, remark string, theirs ...*line) {
 	}
 }
 
-// judge gives a verdict, unless there is a worse one.
+// setVerdict records a verdict unless the line already has a more severe one.
 func (l *line) judge(v Verdict, ours, remark string) {
 	if v > l.Verdict {
 		l.Verdict = v

@@ -75,5 +75,5 @@ func (c *converter) refuseUnsafe(l *line) {
 	}
 }
 
-// hasNarrowerRange has the settings for which Redis accepts more values than a node, whose default is safe.
+// hasNarrowerRange lists settings that accept fewer values than in Redis, but whose default is a safe fallback.
 var hasNarrowerRange = setOf("appendfsync client-output-buffer-limit maxmemory-clients proto-max-bulk-len")

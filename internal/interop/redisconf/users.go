@@ -177,7 +177,7 @@ var likeRaft = map[string][]string{
 	"-replicaof": raftRoles, "-slaveof": raftRoles, "-cluster": raftRoles, "-failover": raftRoles,
 }
 
-// neededBy has the subcommands of redoubt that fail if no user may call a command.
+// neededBy maps a deny rule to the redoubt subcommands that fail if it applies to every user.
 var neededBy = map[string]string{"-sync": "backup", "-psync": "backup", "-ping": "health", "-raft": "status"}
 
 // addUser adds the line of a user to the ACL file.

@@ -35,7 +35,7 @@ import (
 	"redoubt/internal/system/fault"
 )
 
-// Warning is what every operator of such a node has to know.
+// Warning is shown to operators of a node that has taken over Redis's files.
 const Warning = "Redis's files are never updated, not even by SAVE or BGSAVE: switching the image back serves the " +
 	`old data. "redoubt export --rdb" writes a current dump`
 
@@ -53,7 +53,7 @@ type note struct {
 	Files   Files  `json:"files"`
 }
 
-// Files has the fingerprints of files by their paths within the directory.
+// Files maps paths relative to the directory to their fingerprints.
 type Files map[string]fingerprint
 
 type fingerprint struct {

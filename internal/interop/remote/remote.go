@@ -23,7 +23,7 @@ type Server struct {
 	Dial func(addr string) (redis.Conn, error) // also connects to the other nodes of the cluster
 }
 
-// Slots has the address of the master of each slot. It is nil for a server that is not in cluster mode.
+// Slots maps each slot to its master's address. It is nil if the server is not in cluster mode.
 type Slots []string
 
 // ReadSlots queries the server at addr, over conn, for its cluster's masters. The server itself is listed as addr,

@@ -21,7 +21,7 @@ const (
 	LatitudeMax = 85.05112878
 )
 
-// Metres has the length of each unit.
+// Metres maps each distance unit to its length in metres.
 var Metres = map[string]float64{"M": 1, "KM": 1000, "FT": 0.3048, "MI": 1609.34}
 
 // Parse parses a longitude and a latitude with a comma or a space between them.

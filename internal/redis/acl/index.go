@@ -5,7 +5,7 @@ package acl
 
 import "strings"
 
-// Access is what a call does to a key, as far as rules distinguish it.
+// Access is the kind of key access that a call requires.
 type Access uint8
 
 // The kinds of access.
@@ -26,7 +26,7 @@ type Channels struct {
 	Patterns   bool // the arguments are patterns
 }
 
-// Command is what rules need to know of a command or a subcommand.
+// Command describes a command or subcommand for the purposes of rule matching.
 type Command struct {
 	Name       string // in lower case, "config|get" for a subcommand
 	Categories uint32 // bits in the order of the names given to NewIndex

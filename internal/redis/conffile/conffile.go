@@ -18,7 +18,7 @@ type Line struct {
 	Number int    // from 1 on
 	Name   string // in lower case
 	Words  []string
-	// Fault says why the line can't be read, "" if it can.
+	// Fault describes the line's syntax error, if any.
 	Fault string
 	// Plain is all that follows the name, with quotes and comments as they stand there.
 	Plain string

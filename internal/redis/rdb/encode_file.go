@@ -177,7 +177,7 @@ func (w *Writer) End() {
 	w.out(w.b)
 }
 
-// begin writes what stands before a value.
+// begin writes the header that precedes a value.
 func (w *Writer) begin(key Key, form byte) {
 	w.expiry(key.ExpireAt)
 	w.b = append(w.b, form)
@@ -241,5 +241,5 @@ func (w *Writer) flushIfFull() {
 	}
 }
 
-// sumWith returns the checksum of what was given out and b.
+// sumWith returns the checksum of all flushed output followed by b.
 func (w *Writer) sumWith(b []byte) uint64 { return updateCRC(w.sum, b) }

@@ -29,7 +29,7 @@ type FileConsumer struct {
 	Pending Counted[StreamID]
 }
 
-// Stream writes a stream, without what the format does not hold. Only Redis86 may have producers.
+// Stream writes a stream, omitting anything the format cannot represent. Only Redis86 supports producers.
 func (w *Writer) Stream(key Key, s *FileStream) {
 	switch {
 	case s.Info.Producers != nil:

@@ -52,7 +52,7 @@ func AppendStream(dst []byte, s *StreamInfo, entries iter.Seq2[StreamID, [][]byt
 	return dst
 }
 
-// appendCounters appends what stands between the entries and the groups.
+// appendCounters appends the stream metadata that lies between the entries and the groups.
 func (s *StreamInfo) appendCounters(dst []byte, entries uint64) []byte {
 	dst = appendLength(dst, entries)
 	for _, id := range []StreamID{s.LastID, s.FirstID, s.MaxDeletedID} {

@@ -30,7 +30,7 @@ const (
 // moduleVersionBits is the number of low bits of an id that hold the version.
 const moduleVersionBits = 10
 
-// alphabet has the characters of the names of modules' types.
+// alphabet is the character set of module type names.
 const alphabet = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_"
 
 // ModuleID returns the id of a module's type. The name has nine letters, digits, hyphens or underscores, such as

@@ -130,7 +130,7 @@ func Seal(value []byte) []byte {
 // PlainString incrementally builds the payload for an uncompressed string. The zero value is ready to write the header.
 type PlainString struct{ crc uint64 }
 
-// Head returns what comes before a string of this length.
+// Head returns the payload header for a string of the given size.
 func (p *PlainString) Head(size int64) []byte {
 	head := appendLength([]byte{typeString}, uint64(size))
 	p.crc = checksum(head)
@@ -140,7 +140,7 @@ func (p *PlainString) Head(size int64) []byte {
 // Add notes a part of the string.
 func (p *PlainString) Add(part []byte) { p.crc = updateCRC(p.crc, part) }
 
-// Tail returns what comes behind the string.
+// Tail returns the payload footer.
 func (p *PlainString) Tail() []byte {
 	tail := binary.LittleEndian.AppendUint16(nil, version)
 	p.Add(tail)
@@ -153,7 +153,7 @@ const TailSize = footerSize
 // IsCompressible reports whether AppendString would compress a string.
 func IsCompressible(value []byte) bool { return len(value) > worthwhile && compress(value) != nil }
 
-// IsLater reports whether a payload is of a later version than that of Redis 7.2.
+// IsLater reports whether a payload's format is newer than Redis 7.2's.
 func IsLater(payload []byte) bool {
 	end := len(payload) - footerSize
 	return end >= 0 && binary.LittleEndian.Uint16(payload[end:]) > version

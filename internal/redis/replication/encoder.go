@@ -5,7 +5,7 @@ import (
 	"strconv"
 )
 
-// Style says who reports the effects of a command.
+// Style selects how a command's effects are sent to replicas.
 type Style uint8
 
 const (

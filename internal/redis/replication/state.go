@@ -9,7 +9,7 @@ import (
 
 // ID identifies a stream.
 type ID struct {
-	// Lineage stands for a history in which no write was lost. It is 0 until State.EnsureLineage has chosen one.
+	// Lineage identifies a history in which no write was lost. It is 0 until State.EnsureLineage assigns one.
 	Lineage uint64
 	// Generation changes whenever the stream omits a change, so that replicas need a full sync.
 	Generation uint64

@@ -12,7 +12,7 @@ type Target uint8
 // None turns replication off.
 const None Target = 0
 
-// Features are what a server can hold beyond the data of Redis 7.0.
+// Features is a set of data features added after Redis 7.0.
 type Features uint8
 
 // The features.

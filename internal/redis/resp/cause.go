@@ -90,7 +90,7 @@ func ExecAborted(why Reply) Reply {
 	return reply
 }
 
-// causeOfCode has the error codes that tell the state of another server.
+// causeOfCode maps the error codes that describe another server's state to their causes.
 var causeOfCode = map[string]Cause{
 	"NOAUTH":      CauseNoLogin,
 	"WRONGPASS":   CauseNoLogin,

@@ -141,7 +141,7 @@ func (r *Reply) In(proto int) *Reply {
 	return &r.Elems[0]
 }
 
-// NewEncoded answers with what another server has answered.
+// NewEncoded returns a reply that is already RESP-encoded, such as one received from another server.
 func NewEncoded(b []byte) Reply { return Reply{Kind: Encoded, Bytes: b} }
 
 // Field returns the value for a name in a Map, or in the Array that stands for one in RESP2. The result has the kind

@@ -16,7 +16,7 @@ type Stream struct {
 	Held int64
 	// Deferred is set if the reply takes almost no memory until its first part is requested.
 	Deferred bool
-	// Source may be what produces the elements, for a receiver that knows another way to read it.
+	// Source optionally exposes the underlying producer, for receivers that can read it directly.
 	Source interface{ Close() }
 }
 
@@ -54,7 +54,7 @@ func (r *Reply) AsStream() *Stream {
 	return &Stream{Kind: r.Kind, Len: int64(count), Next: next, Close: whole.Drop}
 }
 
-// AppendHead appends what stands before the elements.
+// AppendHead appends the RESP header that precedes the elements.
 func (s *Stream) AppendHead(dst []byte, proto int) []byte {
 	mark, count := aggregateMark(s.Kind, int(s.Len), proto)
 	return appendNumber(dst, mark, int64(count))

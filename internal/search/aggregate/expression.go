@@ -71,8 +71,7 @@ func (p *expressionParser) word() (word string) {
 	return text.Unescape(word)
 }
 
-// levels has the binary operators from the weakest to the strongest. Of two that begin alike, the longer one comes
-// first.
+// levels lists the binary operators by increasing precedence. An operator precedes any that is its prefix.
 var levels = [][]string{{"||"}, {"&&"}, {"==", "!=", "<=", ">=", "<", ">"}, {"+", "-"}, {"*", "/", "%"}}
 
 func (p *expressionParser) binary(level int) Expression {

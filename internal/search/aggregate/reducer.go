@@ -109,7 +109,7 @@ type counter float64
 func (c *counter) add(*Env, *Value, Row) { *c++ }
 func (c *counter) result() Value         { return NewNumber(float64(*c)) }
 
-// moments has all that is known of numbers after one pass. The deviations are summed by Welford's method.
+// moments accumulates single-pass statistics. It computes variance with Welford's algorithm.
 type moments struct {
 	wanted                                        string
 	count, sum, least, greatest, mean, deviations float64

@@ -13,7 +13,7 @@ import (
 // textBytesPerUnit is how many bytes are compared, parsed or copied for one unit of cost.
 const textBytesPerUnit = 32
 
-// Env is what the stages of one aggregation share.
+// Env is the state shared by the stages of one aggregation.
 type Env struct {
 	Meter  datatype.Meter
 	Memory datatype.Counter

@@ -162,7 +162,7 @@ type Property struct {
 	Value Value
 }
 
-// Row has properties in the order in which they were set.
+// Row is a list of properties in insertion order.
 type Row []Property
 
 // Get returns a property, which may be Missing.

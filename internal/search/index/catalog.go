@@ -51,7 +51,7 @@ type Database interface {
 	Nanos() int64
 }
 
-// Definition is what the catalog has of an index. It is immutable.
+// Definition is an index's catalog entry. It is immutable.
 type Definition struct {
 	*schema.Schema
 	Name    string

@@ -43,7 +43,7 @@ func (x *Index) addCodes(u *revision, d *Document, f *schema.Field, raw [][]byte
 	return err
 }
 
-// replaceVectors gives a document other rows, or none.
+// replaceVectors replaces or removes a document's vector rows.
 func (x *Index) replaceVectors(f *schema.Field, doc uint64, rows []byte) {
 	replaceCodes(x.fieldTree(f.Number), f, doc, rows)
 	if !x.hasSecondFormat() {
@@ -63,7 +63,7 @@ func skipRows(rows []byte, size int, doc uint64) []byte {
 	return rows
 }
 
-// replaceCodes gives a document other rows, or none.
+// replaceCodes replaces or removes a document's rows in the code tree.
 func replaceCodes(t *btree.Tree, f *schema.Field, doc uint64, rows []byte) {
 	var c btree.Cursor
 	key := appendDoc(nil, blockOf(f, doc))

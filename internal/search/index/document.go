@@ -111,7 +111,7 @@ func (d *Document) scalars(f *schema.Field, raw [][]byte) (all []string, err err
 	return all, err
 }
 
-// listOf returns what a record has for a field with these raw values, and the number of its entries.
+// listOf returns the record list for a field's raw values, and its entry count.
 func (d *Document) listOf(f *schema.Field, raw [][]byte) (l list, entries int, err error) {
 	defer blame(f, &err)
 	if f.Type == schema.Text || f.Type == schema.Vector {

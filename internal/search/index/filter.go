@@ -14,7 +14,8 @@ var errFiltered = errors.New("the key does not pass the filter")
 
 var errFilterWork = args.Error("The FILTER takes too much work or memory for this document")
 
-// A filter may take this fraction of the work for a document, and hold so many copies of the largest source.
+// A filter may use 1/filterWorkDivisor of a document's work limit, and memory for filterCopies copies of the largest
+// source.
 const filterWorkDivisor, filterCopies = 8, 4
 
 // screen returns nil if a document passes the FILTER of the index. It does not pass if the expression fails.

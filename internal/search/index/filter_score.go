@@ -22,7 +22,7 @@ type filterScore struct {
 	others   map[string]float64 // the rarities of other tags that were met; 0: no pattern matches
 }
 
-// scored gives the matcher of a node its scores, if that has neither terms nor children.
+// scored attaches scoring to the matcher of a node that has neither terms nor children.
 func (s *Search) scored(node query.Node, m *matcher) *matcher {
 	if _, isTerm := node.(*query.Term); isTerm || s.scorer == nil || !s.hasRedisScores {
 		return m

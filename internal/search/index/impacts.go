@@ -24,10 +24,10 @@ const (
 	postingBytes  = 256 // a long posting counts once more for each so many bytes
 )
 
-// anyTerm stands for a term that each document has once. No encoded word begins like it.
+// anyTerm is a pseudo-term that occurs once in every document. It is not a prefix of any encoded word.
 const anyTerm = "\x00\x01"
 
-// An impact is what the score of a posting depends on. The frequency is in steps of 1/frequencySteps, rounded up.
+// An impact holds the inputs to a posting's score. frequency is in units of 1/frequencySteps, rounded up.
 type impact struct{ length, frequency uint64 }
 
 // Below frequencyMax, one step adds more to a score than its rounding can take. From there on a score has no bound.
@@ -110,7 +110,7 @@ func runFrom(t *btree.Tree, value []byte, doc uint64) *run {
 
 func (x *Index) blockSize() uint64 { return uint64(max(x.db.Scaled(blockPostings), looksPerBlock)) }
 
-// updateImpacts follows the change of a text, which has concerned so many postings.
+// updateImpacts maintains score bounds after a text update that changed the given number of postings.
 func (x *Index) updateImpacts(u *revision, changes int) {
 	const costMin, costPerChange = 2000, 16                                // what does not fit is left to later writes
 	if blocks := &x.added[impactsTree]; x.trees[postingsTree].Count == 0 { // no change may come to finish the round

@@ -57,14 +57,14 @@ type state struct {
 	length    uint64 // of all documents: see record.length
 	termCount uint64 // different terms and stems
 	failures  uint64
-	// While scanning is 1, steps continue at a cursor. They have passed so many keys.
+	// scanning is 1 during a build scan. cursor is where the scan resumes, and scanned counts the keys visited.
 	scanning, cursor, scanned uint64
 
 	lastError, lastErrorKey []byte
 
 	unconverted uint64 // all documents with higher numbers are converted
 	tallies     []byte // for each field and trait, the number of documents with it: see order.go
-	// The round of impacts.go has renewed so many blocks, and is behind by so many postings.
+	// Progress of the renewal pass in impacts.go: blocks renewed, and postings still owed.
 	renewed, owed uint64
 }
 

@@ -23,10 +23,10 @@ const workMin, workPerByte, workMax = 100_000, 64, 8_000_000
 // budget, because a write updates all of them in one log entry.
 const fullShares = 8
 
-// limits are those of one document in one index.
+// limits bounds the indexing of one document in one index.
 type limits struct{ sourceBytes, entries, work, fields int }
 
-// limitsFor returns the limits of a document whose key so many indexes cover.
+// limitsFor returns the limits for a document covered by the given number of indexes.
 func limitsFor(indexes int) limits {
 	share := func(limit int) int { return limit * fullShares / max(indexes, fullShares) }
 	return limits{share(SourceBytesMax), share(EntriesMax), share(workMax), schema.FieldsMax}

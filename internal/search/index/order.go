@@ -156,7 +156,7 @@ func (x *Index) reorder(u *revision) {
 	}
 }
 
-// tally counts the traits of a document's new copies in place of those of its old ones.
+// tally updates the trait counts when a document's field copies change.
 func (x *Index) tally(before, after decoder) {
 	old := decoder(x.tallies)
 	x.tallies = make([]byte, 0, len(old)+talliedTraits)

@@ -25,7 +25,7 @@ type outline struct {
 	extents                  []extent // by field
 }
 
-// An extent is what an outline has for one field: positions | flags | the mark, if there is one.
+// An extent is one field's part of an outline: positions | flags | optional mark.
 type extent struct {
 	positions uint64 // that the field takes
 	rewritten bool   // its settled text has changed once, and so may change again

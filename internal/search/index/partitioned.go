@@ -12,7 +12,7 @@ import (
 // long as probing partitions.
 const exactMax = 10_000
 
-// In partitions, the number of a vector is that of its document, followed by so many bits for its place in the field.
+// In partitions, a vector is identified by its document number followed by placeBits bits for its index in the field.
 const placeBits = 10
 
 var _ [1<<placeBits - VectorsMax]struct{}

@@ -64,7 +64,7 @@ func (r *record) decode(d decoder) {
 	r.fields = d
 }
 
-// slot is what a record has for one field.
+// slot is one field's part of a record.
 type slot struct {
 	values  list
 	missing bool

@@ -29,7 +29,7 @@ type Scorer struct {
 	stretch     float64 // each score is divided by it and mapped by tanh, unless it is 0
 }
 
-// standing is what a score depends on besides the terms.
+// docStats holds the scoring inputs that do not depend on the query terms.
 type standing struct {
 	score             float64 // see record
 	length, frequency uint64
@@ -47,7 +47,7 @@ func (s *Search) either(a, b float64) float64 {
 // DefaultScorer is the name of the scorer of Redis 8.
 const DefaultScorer = "BM25STD"
 
-// k1 limits what the repetitions of a term add to its score. Redis has it as a float32.
+// k1 is BM25's term frequency saturation parameter. Redis stores it as a float32.
 const k1 = float64(float32(1.2))
 
 // standardScore is the score of a term for BM25STD, rounded as in Redis.
@@ -263,7 +263,7 @@ func (s *Search) spread(m *matcher, doc uint64) float64 {
 	return max(math.Floor(math.Sqrt(float64(squares))), 1)
 }
 
-// rarity is Scorer.rarity for a term that so many documents of the index have.
+// rarity returns the inverse document frequency of a term that occurs in count documents.
 func (s *Search) rarity(count uint64) float64 {
 	if s.rarities == nil {
 		s.rarities = map[uint64]float64{}

@@ -163,7 +163,7 @@ func (s *Search) seekRecord(doc uint64) bool {
 	binary.BigEndian.PutUint64(key[:], doc)
 	last := s.recordsAt
 	s.recordsAt = doc
-	// Unless documents between the two have left, their distance in the tree is that of their numbers.
+	// Unless documents in between were removed, the difference in numbers is also the distance in the tree.
 	return (doc > last || s.index.hasSecondFormat()) && s.records.Guess(int64(doc-last), key[:]) ||
 		doc > last && s.records.Advance(key[:]) || s.index.documents().Seek(&s.records, key[:])
 }

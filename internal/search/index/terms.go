@@ -133,7 +133,7 @@ func (o *occurrences) add(field int, position uint64, byField bool) {
 type placeReader struct {
 	rest  decoder
 	field int
-	// position is that of the second format, and running that of the first.
+	// position is the per-field position (second format), and running the document-wide one (first format).
 	position, running uint64
 }
 
@@ -152,7 +152,7 @@ func (r *placeReader) next() bool {
 	return true
 }
 
-// replaceTerms gives a document of the first format other postings. The set may be nil.
+// replaceTerms replaces the postings of a first-format document. set may be nil.
 func (x *Index) replaceTerms(doc uint64, set *termSet) {
 	var terms []string
 	var before, after list

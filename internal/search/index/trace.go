@@ -12,7 +12,7 @@ type Trace struct {
 	tallies map[query.Node]*Tally
 }
 
-// Tally is the work of a clause, with that of the clauses below it.
+// Tally records the work done by a clause, including its children.
 type Tally struct {
 	trace   *Trace
 	Matches uint64 // that the search has visited

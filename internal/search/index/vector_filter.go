@@ -17,7 +17,7 @@ const (
 	positionWeight = 8
 )
 
-// A sharedLeaf is what all passes know about a leaf of the filter.
+// A sharedLeaf is the state of a filter leaf that is shared between passes.
 type sharedLeaf struct {
 	node      query.Node
 	compiled  clause // of the first pass

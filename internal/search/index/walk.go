@@ -130,7 +130,7 @@ func (w *Walk) expected(entries uint64) uint64 {
 	return min(w.wanted, hits) * entries / hits
 }
 
-// losesAfter reports whether a sort is better than passing so many entries.
+// losesAfter reports whether sorting is cheaper than scanning the given number of entries.
 func (w *Walk) losesAfter(entries uint64) bool {
 	hits := w.search.hitsAtMost()
 	return entries > hits*entriesPerSort && min(w.wanted, hits) <= sortedMax

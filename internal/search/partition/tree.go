@@ -95,7 +95,7 @@ func (t *Tree) RemoveRange(from, to uint64) {
 	}
 }
 
-// chargePasses charges for work in floating point on so many vectors.
+// chargePasses charges for floating-point work on the given number of vectors.
 func (t *Tree) chargePasses(vectors int) {
 	coder := t.storage.Coder
 	t.storage.Meter.AddCost(int64(vectors * (1 + coder.Dimensions/64)))
@@ -158,7 +158,7 @@ func (t *Tree) split(partition, level uint64) {
 	}
 	t.saveHead()
 	for side, half := range halves {
-		// The centre is what its code stands for. Otherwise the length in the code would not fit its elements.
+		// Round-trip the centre through its code, so that the stored norm is consistent with the stored elements.
 		centre := s.Coder.Mean(s.Coder.AppendCode(nil, centres[side]))
 		t.insert(newRow(half, s.Coder.AppendCode(nil, centre)), level+1)
 	}

@@ -8,7 +8,8 @@ import (
 	"redoubt/internal/search/vector"
 )
 
-// A Walk reads so many parents before it chooses the first partition of a level, and one more for every few partitions.
+// A Walk reads firstParents parents before choosing a level's first partition, then one more for every
+// partitionsPerParent partitions.
 const firstParents, partitionsPerParent = 8, 3
 
 // A Walk visits all partitions of one level, about in the order of the distances of their centres from a vector.

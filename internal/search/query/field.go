@@ -74,7 +74,8 @@ func (p *parser) textClause(names []string) Node {
 	fields := []*schema.Field{}
 	for _, name := range names {
 		f := p.field(name, schema.Text)
-		// Redis has no field inside another after dialect 1. Programs for earlier releases may rely on it.
+		// Redis rejects nested field clauses after dialect 1, but applications written for earlier releases may use
+		// them.
 		allowed := outer == nil || !p.isRevised() || p.inField && p.Dialect > 1 || slices.Contains(outer, f)
 		if f != nil && allowed && !slices.Contains(fields, f) {
 			fields = append(fields, f)

@@ -5,7 +5,7 @@ import (
 	"redoubt/internal/search/text"
 )
 
-// spelling has what FT.EXPLAIN shows of a node beyond its meaning.
+// spelling records how a node was written, for FT.EXPLAIN.
 type spelling struct {
 	Proximity                 // from attributes alone
 	fields    []*schema.Field // that an operator is restricted to; nil: all

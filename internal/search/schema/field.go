@@ -57,7 +57,7 @@ func (f *Field) Tag(tag string) string {
 // HNSW is the algorithm by which a program allows approximate searches.
 const HNSW = "HNSW"
 
-// Tuning has the parameters of an HNSW graph. Only Runtime has an effect, but clients expect FT.INFO to repeat all.
+// Tuning holds the HNSW parameters. Only Runtime has any effect, but clients expect FT.INFO to report them all.
 type Tuning struct {
 	M, Construction, Runtime int64
 	Epsilon                  float64

@@ -29,7 +29,7 @@ type Pattern struct {
 	Edits int // the largest Levenshtein distance of a Fuzzy pattern
 }
 
-// Start returns what all matching terms begin with.
+// Start returns the prefix shared by all matching terms.
 func (p Pattern) Start() string {
 	switch p.Shape {
 	case Whole, Prefix:

@@ -32,7 +32,7 @@ func WordEnd(text string) (n int) {
 	return n
 }
 
-// Unescape removes the backslashes before other characters than those of words.
+// Unescape removes backslashes that precede non-word characters.
 func Unescape(word string) string {
 	if !strings.Contains(word, `\`) {
 		return word
