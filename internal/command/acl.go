@@ -128,13 +128,13 @@ func aclSpec(name string, arity int, flags Flags, summary string, run func(*fsm.
 	return s
 }
 
-// channelsOf says which arguments of commands are channels.
+// channelsOf describes which arguments of commands are channels.
 var channelsOf = map[string]acl.Channels{
 	"SUBSCRIBE": {All: true}, "SSUBSCRIBE": {All: true}, "PSUBSCRIBE": {All: true, Patterns: true},
 	"PUBLISH": {First: true}, "SPUBLISH": {First: true},
 }
 
-// ruleKeys appends the keys of a call to dst, as rules of users distinguish them.
+// ruleKeys appends the keys of a call to dst, as ACL rules distinguish them.
 func (s *Spec) ruleKeys(dst []acl.Key, args [][]byte) []acl.Key {
 	add := func(at int, flags KeyFlags) {
 		k := acl.Key{Index: at}

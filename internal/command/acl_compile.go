@@ -11,13 +11,13 @@ import (
 	"redoubt/internal/redis/acl"
 )
 
-// userCompiler compiles the stored rules of users against the commands of one versionTable, and caches the results.
+// userCompiler compiles the stored ACL rules against the commands of one versionTable, and caches the results.
 type userCompiler struct {
 	rules *acl.Index // the commands and subcommands that rules can name
 	cache sync.Map   // user name -> *compiledUser
 }
 
-// addCommand adds a command and its subcommands to those that rules of users can refer to.
+// addCommand adds a command and its subcommands to those that ACL rules can refer to.
 func (c *userCompiler) addCommand(spec *Spec) {
 	add := func(s *Spec, parent *acl.Command) *acl.Command {
 		s.rule = &acl.Command{

@@ -19,7 +19,7 @@ func cString(arg []byte) []byte {
 	return arg
 }
 
-// isOption reports whether arg is the option with this name, in any case. The name is given in upper case.
+// isOption reports whether arg is the option with this name, ignoring case. The name is given in upper case.
 func isOption(arg []byte, name string) bool {
 	if len(arg) < len(name) || len(arg) > len(name) && arg[len(name)] != 0 {
 		return false
@@ -51,7 +51,7 @@ func addInts(a, b int64) (sum int64, ok bool) {
 	return a + b, true
 }
 
-// numKeysProblem is the reason for which splitKeys refuses a call. Each command maps it to its own error text.
+// numKeysProblem is the reason for which splitKeys rejects a call. Each command maps it to its own error text.
 type numKeysProblem uint8
 
 const (
@@ -78,7 +78,7 @@ func splitKeys(args [][]byte) (keys, rest [][]byte, problem numKeysProblem) {
 	return args[1 : 1+n], args[1+n:], numKeysOK
 }
 
-// parseInt32 parses an integer of 32 bits, where Redis has a C int. The reply is the error, or of kind None.
+// parseInt32 parses an integer of 32 bits, where Redis has a C int. The reply is the error, or the zero Reply.
 func parseInt32(b []byte) (int, resp.Reply) {
 	n, ok := parseInt(b)
 	switch {
@@ -90,7 +90,7 @@ func parseInt32(b []byte) (int, resp.Reply) {
 	return int(n), resp.Reply{}
 }
 
-// ParseDB parses the number of a database. The reply is the error, or of kind None.
+// ParseDB parses the number of a database. The reply is the error, or the zero Reply.
 func ParseDB(arg []byte) (int, resp.Reply) {
 	db, bad := parseInt32(arg)
 	if bad.IsError() {
@@ -111,9 +111,8 @@ const (
 	decimalExponentAt = 4960   // powers of ten at least this far from 0 are out of range
 )
 
-// parseFloat parses a number as C's strtold does: decimal or hexadecimal digits with an exponent, or an
-// infinity. It refuses NaN, leading spaces, trailing text, and numbers that are out of the range of a long
-// double.
+// parseFloat parses a number as C's strtold does: decimal or hexadecimal digits with an exponent, or an infinity. It
+// rejects NaN, leading spaces, trailing text, and numbers that are out of the range of a long double.
 func parseFloat(b []byte) (*big.Float, bool) {
 	if len(b) == 0 || len(b) > floatBytesMax {
 		return nil, false

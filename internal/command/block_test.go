@@ -10,8 +10,8 @@ import (
 	"redoubt/fsm"
 )
 
-// TRY and LINEUP report the same waiting clients on the node that proposed them and on the others, and TRY
-// changes what the call inside of it changes.
+// TRY and LINEUP report the same waiting clients on the node that proposed them and on the others, and TRY changes what
+// the call inside it changes.
 func TestQueue(t *testing.T) {
 	m, other := newMachine(t), newMachine(t)
 	m.db, other.db = 3, 3

@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// TestTimeOfDay has a log whose time is ten days ahead of the clocks, or behind them. Times to live count from
-// the time of the log; what clients give or get as a time of day is that of the clocks.
+// TestTimeOfDay has a log whose time is ten days ahead of the clocks, or behind them. Times to live count from the log
+// time; what clients give or get as a wall-clock time is that of the clocks.
 func TestTimeOfDay(t *testing.T) {
 	const days10 = 10 * 24 * 3600 * 1000
 	for _, ahead := range []int64{0, days10, -days10} {

@@ -11,7 +11,7 @@ import (
 
 const clusterAdmin = Admin | Stale | NoAsyncLoading
 
-// notForClusters is the remark on commands that change slots or nodes, which are refused.
+// notForClusters is the remark on commands that change slots or nodes, which are rejected.
 const notForClusters = "Always returns an error. Use RAFT to administer the cluster."
 
 var clusterCommands = []Spec{

@@ -98,8 +98,8 @@ func (t *versionTable) CommandReply(args [][]byte) resp.Reply {
 	return t.Lookup(args[0]).HelpReply()
 }
 
-// Named finds a command by its name in COMMAND LIST, such as "object|freq", in any case. It returns nil if
-// there is none.
+// Named finds a command by its name in COMMAND LIST, such as "object|freq", ignoring case. It returns nil if there is
+// none.
 func (t *versionTable) Named(name []byte) *Spec {
 	name, subName, isSub := bytes.Cut(name, []byte("|"))
 	spec := t.Lookup(name)
@@ -222,7 +222,7 @@ func (s *Spec) DocsReply(withArguments bool) resp.Reply {
 	for _, f := range []struct{ name, value string }{
 		{"summary", s.Summary}, {"since", s.Since}, {"group", string(s.Category)}, {"complexity", s.Complexity},
 	} {
-		if f.value != "" { // commands of programs may lack some
+		if f.value != "" { // custom commands may lack some
 			all = append(all, field(f.name, resp.NewBulkString(f.value)))
 		}
 	}

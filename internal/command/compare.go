@@ -112,8 +112,8 @@ func toCompare(tx *fsm.Txn, key []byte, row *fsm.Row) (*fsm.Row, resp.Reply) {
 
 func isString(row *fsm.Row) bool { return row.Kind == fsm.String || row.Kind == fsm.LongString }
 
-// holds reports whether the condition holds for a row, which is nil if there is no such key. The reply is the
-// error if the value can't be compared, and of kind None otherwise.
+// holds reports whether the condition holds for a row, which is nil if there is no such key. The reply is the error if
+// the value cannot be compared, and the zero Reply otherwise.
 func (c *condition) holds(tx *fsm.Txn, key []byte, row *fsm.Row) (bool, resp.Reply) {
 	switch {
 	case !c.given:

@@ -11,7 +11,7 @@ import (
 	"redoubt/internal/redis/resp"
 )
 
-// ownCommands are the commands of a program.
+// ownCommands are custom commands.
 func ownCommands() []Spec {
 	one := oneKey(KeyRW | KeyUpdate)
 	return []Spec{
@@ -106,8 +106,8 @@ func randomLine(r *rand.Rand) string {
 	return line
 }
 
-// Calls that fail after they have written must leave nothing behind, also inside of successful ones: the
-// state is the same as without them.
+// Calls that fail after they have written must leave nothing behind, also inside successful ones: the state is the same
+// as without them.
 func TestAttemptsLeaveNothing(t *testing.T) {
 	for seed := range uint64(6) {
 		r := rand.New(rand.NewPCG(seed, 1))
@@ -153,7 +153,7 @@ func (m *machine) calls(calls []fsm.Call) {
 	}
 }
 
-// TestArgumentsOfOwnCommands: a program that changes the arguments of its command does not change the log.
+// TestArgumentsOfOwnCommands: an application that changes the arguments of its command does not change the log.
 func TestArgumentsOfOwnCommands(t *testing.T) {
 	m := newMachine(t, Spec{Name: "OWN.SHOUT", Arity: 2, Flags: Write, Func: func(_ *Tx, args [][]byte) resp.Reply {
 		args[1][0] = 'X'

@@ -12,8 +12,8 @@ import (
 	"redoubt/internal/cluster/gate"
 )
 
-// TestDigits computes with random numbers. The sums over all replies and over the state were made on amd64, and have
-// to be the same on every processor: see make arm.
+// TestDigits computes with random numbers. The sums over all replies and over the state were made on amd64, and have to
+// be the same on every CPU: see make arm.
 func TestDigits(t *testing.T) {
 	m := newFirstMachine(t)
 	rnd := rand.New(rand.NewPCG(7, 7))

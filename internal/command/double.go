@@ -8,8 +8,7 @@ import (
 
 // Scores, weights and coordinates are parsed as C's strtod does.
 
-// parseDouble parses a number or an infinity. It refuses NaN, leading spaces, and numbers out of the range of
-// a double.
+// parseDouble parses a number or an infinity. It rejects NaN, leading spaces, and numbers out of the range of a double.
 func parseDouble(b []byte) (float64, bool) {
 	if n, ok := parseInt(b); ok { // most scores are integers, and the conversion rounds as strtod does
 		return float64(n), true

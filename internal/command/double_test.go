@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// NaN stands for texts that are refused.
+// NaN stands for texts that are rejected.
 func TestParseDouble(t *testing.T) {
 	for text, want := range map[string]float64{"1": 1, "-1.5e3": -1500, "+.5": .5, "5.": 5, "0x1p-3": .125, "0X.8": .5,
 		"inf": math.Inf(1), "-INFINITY": math.Inf(-1), "1e-400": math.NaN(), "1e400": math.NaN(),

@@ -6,7 +6,7 @@ import (
 	"redoubt/internal/redis/rdb"
 )
 
-// exportLibraries writes the libraries of functions to an RDB file.
+// exportLibraries writes the function libraries to an RDB file.
 func exportLibraries(tx *fsm.Txn, w *rdb.Writer) {
 	for _, name := range tx.Libraries() {
 		text, _, _ := tx.Library(name)

@@ -100,7 +100,7 @@ func withoutTimeout(at int) func(args [][]byte) [][]byte {
 	return func(args [][]byte) [][]byte { return slices.Concat([][]byte{args[0][1:]}, args[1:at], args[at+1:]) }
 }
 
-// asCStrings cuts the arguments after the key at a zero byte. Redis ignores the rest of a type, and Valkey refuses it.
+// asCStrings cuts the arguments after the key at a zero byte. Redis ignores the rest of a type, and Valkey rejects it.
 func asCStrings(args [][]byte) [][]byte {
 	for i := 2; i < len(args); i++ {
 		args[i] = cString(args[i])
@@ -108,7 +108,7 @@ func asCStrings(args [][]byte) [][]byte {
 	return args
 }
 
-// withoutLowestCount rewrites the one count of LREM that Redis 8 and Valkey refuse.
+// withoutLowestCount rewrites the one count of LREM that Redis 8 and Valkey reject.
 func withoutLowestCount(args [][]byte) [][]byte {
 	if count, _ := parseInt(args[2]); count == math.MinInt64 {
 		args[2] = []byte("0")

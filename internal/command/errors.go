@@ -8,7 +8,7 @@ import (
 	"redoubt/internal/redis/resp"
 )
 
-// NoRoom is the error for a write that was refused because too many nodes are short of disk space.
+// NoRoom is the error for a write that was rejected because too many nodes are short of disk space.
 var NoRoom = resp.NewFailure(resp.CauseDiskFull,
 	"MISCONF Not enough free disk space for this write, which was not executed; "+
 		"reads and deletes go on")

@@ -41,7 +41,7 @@ func (t *versionTable) followCommands() []Spec {
 	}
 }
 
-// Replayed returns the Spec of a call that a master has sent, or nil and the reason why it can't be executed. A master
+// Replayed returns the Spec of a call that a master has sent, or nil and the reason why it cannot be executed. A master
 // may change keys and libraries only; it may not change users, for example.
 func (t *versionTable) Replayed(args [][]byte) (*Spec, resp.Reply) {
 	spec, bad := t.Resolve(args)

@@ -273,7 +273,7 @@ func (s *geoSearch) shapeOption(args [][]byte, is func(name string, values int) 
 	return 0, errSyntax
 }
 
-// check returns an error for options that can't be combined.
+// check returns an error for options that cannot be combined.
 func (s *geoSearch) check() resp.Reply {
 	switch {
 	case s.stores && (s.withDist || s.withHash || s.withCoord):

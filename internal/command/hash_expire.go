@@ -105,7 +105,7 @@ var (
 	errFieldCondition = resp.NewError("ERR Multiple condition flags specified")
 )
 
-// fieldTimeMax is the latest time of day at which a field can expire, in milliseconds, as in Redis.
+// fieldTimeMax is the latest wall-clock time at which a field can expire, in milliseconds, as in Redis.
 const fieldTimeMax = 1<<46 - 1
 
 // fieldTime converts a field expiry option to log time. name is the command name to use in errors.

@@ -52,7 +52,7 @@ func TestSweepDeletesFields(t *testing.T) {
 	}
 }
 
-// TestPayloadsHaveTimesOfFields restores hashes while the log and the time of day differ.
+// TestPayloadsHaveTimesOfFields restores hashes while the log and the wall-clock time differ.
 func TestPayloadsHaveTimesOfFields(t *testing.T) {
 	m := newFirstMachine(t)
 	m.expect("SETVERSION 2", "+OK")

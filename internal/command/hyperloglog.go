@@ -147,7 +147,7 @@ func cmdPFAdd(tx *fsm.Txn, args [][]byte, row *fsm.Row) resp.Reply {
 	return resp.NewInt(1)
 }
 
-// mergeHLLs adds the HyperLogLogs at the keys to a union. The reply is the error, or of kind None.
+// mergeHLLs adds the HyperLogLogs at the keys to a union. The reply is the error, or the zero Reply.
 func mergeHLLs(tx *fsm.Txn, keys [][]byte, union *hyperloglog.Union) resp.Reply {
 	for _, key := range keys {
 		row, bad := lookupHLL(tx, key)

@@ -49,7 +49,7 @@ func WouldWaitCall(try fsm.Call) fsm.Call {
 	return fsm.Call{DB: try.DB, Args: append([][]byte{[]byte(wouldWaitName)}, try.Args[1:]...), Read: true, Aside: true}
 }
 
-// StandsForWrite reports whether a call is a read that has to be refused whenever the write that it checks would be.
+// StandsForWrite reports whether a call is a read that has to be rejected whenever the write that it checks would be.
 func StandsForWrite(c *fsm.Call) bool { return c.Aside && string(c.Args[0]) == wouldWaitName }
 
 // Emptiness describes a state in which a blocking call finds nothing.
@@ -118,7 +118,7 @@ type Consumer struct {
 	Key, Group, Name string
 }
 
-// SeenCall returns the call that records that a consumer has called XREADGROUP at a time of the log.
+// SeenCall returns the call that records that a consumer has called XREADGROUP at a log time.
 func SeenCall(c Consumer, at int64) fsm.Call {
 	return fsm.Call{
 		DB: c.DB,
@@ -130,7 +130,7 @@ func SeenCall(c Consumer, at int64) fsm.Call {
 
 func cmdSeen(tx *fsm.Txn, args [][]byte) resp.Reply {
 	at, _ := parseInt(args[4])
-	at = min(at, tx.Now()) // a follower only estimates the time of the log
+	at = min(at, tx.Now()) // a follower only estimates the log time
 	if s, g, _ := lookupGroup(tx, args[1], args[2]); g != nil {
 		if c := g.Consumer(args[3]); c != nil && c.Seen < at {
 			c.Seen = at

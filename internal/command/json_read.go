@@ -10,7 +10,7 @@ import (
 	"redoubt/internal/redis/resp"
 )
 
-// jsonGet has the arguments of JSON.GET.
+// jsonGet holds the arguments of JSON.GET.
 type jsonGet struct {
 	layout jsontype.Layout
 	paths  [][]byte
@@ -119,7 +119,7 @@ func jsonAtPaths(tx *fsm.Txn, doc []byte, texts [][]byte) ([]byte, resp.Reply) {
 	return append(object, '}'), resp.Reply{}
 }
 
-// jsonOfMatches returns the first of some matches for a path of the old syntax, and otherwise an array of all.
+// jsonOfMatches returns the first of some matches for a legacy path, and otherwise an array of all.
 func jsonOfMatches(tx *fsm.Txn, doc []byte, matches []jsonpath.Match, legacy bool, charged int64) []byte {
 	if legacy {
 		return detached(matches[0].Value(doc), doc)
@@ -176,12 +176,12 @@ type jsonReading struct {
 	of func(m jsonpath.Match, value []byte) resp.Reply
 	// noKey is the reply for a missing key and a path that begins with $.
 	noKey resp.Reply
-	// The replies for a path of the old syntax. wrongType may be nil if every type is right.
+	// The replies for a legacy path. wrongType may be nil if every type is right.
 	legacyNoKey, legacyNoPath resp.Reply
 	wrongType                 func(found jsonpath.Type) resp.Reply
 }
 
-// read answers with a list, or about the first match of a path of the old syntax.
+// read answers with a list, or about the first match of a legacy path.
 func (c *jsonCall) read(r jsonReading) resp.Reply {
 	switch legacy := c.path.Legacy(); {
 	case !c.doc.Exists() && legacy:

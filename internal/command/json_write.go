@@ -189,7 +189,7 @@ func (c *jsonCall) changeAll(change jsonChange) (replies []resp.Reply, last int,
 	return replies, last, resp.Reply{}
 }
 
-// change answers with a list, or about the last changed value for a path of the old syntax.
+// change answers with a list, or about the last changed value for a legacy path.
 func (c *jsonCall) change(change jsonChange) resp.Reply {
 	replies, last, bad := c.changeAll(change)
 	switch {

@@ -7,7 +7,7 @@ import (
 	"redoubt/internal/redis/slots"
 )
 
-// Keys says which arguments of a command are keys.
+// Keys describes which arguments of a command are keys.
 type Keys []KeySpec
 
 // KeySpec describes a range of arguments that are keys, as Redis's key specifications do. The names of the
@@ -59,20 +59,20 @@ var keyFlagNames = []string{
 // Names returns Redis's names of the flags.
 func (f KeyFlags) Names() []string { return names(uint32(f), keyFlagNames) }
 
-// oneKey says that the first argument is the only key.
+// oneKey indicates that the first argument is the only key.
 func oneKey(flags KeyFlags) Keys { return Keys{{Flags: flags, First: 1, Last: 0, Step: 1}} }
 
-// allKeys says that all arguments are keys or, with step 2, every other one.
+// allKeys indicates that all arguments are keys or, with step 2, every other one.
 func allKeys(flags KeyFlags, step int) Keys {
 	return Keys{{Flags: flags, First: 1, Last: -1, Step: step}}
 }
 
-// countedKeys says that the argument with the index numKeys is the number of keys, which follow it.
+// countedKeys indicates that the argument with the index numKeys is the number of keys, which follow it.
 func countedKeys(numKeys int, flags KeyFlags) Keys {
 	return Keys{{Flags: flags, First: numKeys + 1, Step: 1, KeyNum: numKeys}}
 }
 
-// twoKeys says that the first two arguments are keys, such as a source and a destination.
+// twoKeys indicates that the first two arguments are keys, such as a source and a destination.
 func twoKeys(from, to KeyFlags) Keys {
 	return Keys{{Flags: from, First: 1, Step: 1}, {Flags: to, First: 2, Step: 1}}
 }
@@ -117,8 +117,8 @@ type Key struct {
 	Flags KeyFlags
 }
 
-// bounds returns the indexes of the first and the last key of the range in a call. first > last means that
-// there are none. ok is false for arguments that the command would refuse.
+// bounds returns the indexes of the first and the last key of the range in a call. first > last means that there are
+// none. ok is false for arguments that the command would reject.
 func (k *KeySpec) bounds(args [][]byte) (first, last int, ok bool) {
 	first = k.First
 	if k.Keyword != "" {
@@ -128,7 +128,7 @@ func (k *KeySpec) bounds(args [][]byte) (first, last int, ok bool) {
 		}
 	}
 	switch {
-	case k.KeyNum == 0 && first >= len(args): // an optional argument of a program's command
+	case k.KeyNum == 0 && first >= len(args): // an optional argument of a custom command
 		return 1, 0, true
 	case k.KeyNum > 0:
 		n, ok := parseInt(args[k.KeyNum])
@@ -173,7 +173,7 @@ func (s *Spec) CallKeys(args [][]byte) []Key {
 	return s.Keys.of(args)
 }
 
-// of returns the keys of a call, or none for arguments that the command would refuse.
+// of returns the keys of a call, or none for arguments that the command would reject.
 func (k Keys) of(args [][]byte) (keys []Key) {
 	for i := range k {
 		first, last, ok := k[i].bounds(args)
@@ -187,9 +187,8 @@ func (k Keys) of(args [][]byte) (keys []Key) {
 	return keys
 }
 
-// CallSlot returns the hash slot of the keys of a call. keyed is false if there are no keys, or if the
-// command would refuse the arguments. same is false if the keys are in several slots. It does not allocate,
-// for most commands.
+// CallSlot returns the hash slot of the keys of a call. keyed is false if there are no keys, or if the command would
+// reject the arguments. same is false if the keys are in several slots. It does not allocate, for most commands.
 func (s *Spec) CallSlot(args [][]byte) (slot uint16, keyed, same bool) {
 	return s.CallPlace(nil, 0, args)
 }

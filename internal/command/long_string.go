@@ -65,7 +65,7 @@ func wholeMax(tx *fsm.Txn) int64 {
 }
 
 // whole assembles a chunked string into a row of Kind String, and returns all other rows unchanged. The reply is an
-// error if the string is too long to assemble. A row of Kind String is never refused, however this node stores it,
+// error if the string is too long to assemble. A row of Kind String is never rejected, however this node stores it,
 // because proto-max-bulk-len may allow longer values.
 func whole(tx *fsm.Txn, key []byte, row *fsm.Row) (*fsm.Row, resp.Reply) {
 	if row == nil || row.Kind != fsm.LongString {
@@ -93,7 +93,7 @@ func textReply(tx *fsm.Txn, key []byte, row *fsm.Row) resp.Reply {
 }
 
 // rangeReply replies with the bytes [from, to) of a string. It returns an error if the range is too long to hold in
-// memory and can't be streamed. As in whole, the limit applies to chunked strings only.
+// memory and cannot be streamed. As in whole, the limit applies to chunked strings only.
 func rangeReply(tx *fsm.Txn, s *fsm.LongStringValue, from, to int64) resp.Reply {
 	if to-from > wholeMax(tx) && s.InChunks() && !s.Streams() {
 		return errTooLong

@@ -44,7 +44,7 @@ func longMachine(t *testing.T) *machine {
 	return m
 }
 
-// isStreamed reports whether a reply, or one inside of it, is made while it is sent.
+// isStreamed reports whether a reply, or one inside it, is made while it is sent.
 func isStreamed(r *resp.Reply) bool {
 	return r.Stream != nil || slices.ContainsFunc(r.Elems, func(e resp.Reply) bool { return isStreamed(&e) })
 }

@@ -9,8 +9,8 @@ import (
 
 var (
 	tipsMemory = []string{"nondeterministic_output", "request_policy:all_shards", "response_policy:special"}
-	// OutOfMemory is the error for a write that was refused because the data set is above maxmemory and no
-	// key can be evicted.
+	// OutOfMemory is the error for a write that was rejected because the data set is above maxmemory and no key can be
+	// evicted.
 	OutOfMemory = resp.NewFailure(resp.CauseMaxMemory, "OOM command not allowed when used memory > 'maxmemory'.")
 )
 

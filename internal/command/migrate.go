@@ -49,7 +49,7 @@ var migrateCommands = []Spec{
 	},
 }
 
-// Migration has the arguments of MIGRATE.
+// Migration holds the arguments of MIGRATE.
 type Migration struct {
 	Host, Port    string
 	DB            int64

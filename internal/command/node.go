@@ -319,8 +319,8 @@ func (s Spec) unlogged() Spec {
 // joinWords is the lowest number of words of a RAFT JOIN with a proof.
 const joinWords = 9
 
-// ProvesSecret reports whether a call is part of the proof of the cluster secret, with which a new node
-// authenticates instead of with a password. A node without a secret refuses it.
+// ProvesSecret reports whether a call is part of the proof of the cluster secret, with which a new node authenticates
+// instead of with a password. A node without a secret rejects it.
 func ProvesSecret(spec *Spec, args [][]byte) bool {
 	return spec.Name == "RAFT CHALLENGE" || spec.Name == "RAFT JOIN" && len(args) >= joinWords
 }

@@ -17,7 +17,7 @@ type nodes struct {
 	other *machine
 }
 
-// newNodes returns nodes at the newest cluster version, whose programs have different commands.
+// newNodes returns nodes at the newest cluster version, whose applications have different commands.
 func newNodes(t *testing.T, version uint32, asked, other []Spec) *nodes {
 	n := &nodes{t: t, asked: newFirstMachine(t, asked...), other: newFirstMachine(t, other...)}
 	if version > 1 {
@@ -84,7 +84,7 @@ func TestBudgetOfScriptThatCounts(t *testing.T) {
 	}
 }
 
-// TestNewerCommandsAreUnknown upgrades one of two nodes, of the program or of its build. Until the cluster has the
+// TestNewerCommandsAreUnknown upgrades one of two nodes, of the application or of its build. Until the cluster has the
 // new version, everything in the log has to find the same commands on both.
 func TestNewerCommandsAreUnknown(t *testing.T) {
 	fn := func(*Tx, [][]byte) resp.Reply { return resp.OK }

@@ -101,7 +101,7 @@ var objectCommands = []Spec{
 	},
 }
 
-// objectKey says that the key follows the name of the subcommand.
+// objectKey indicates that the key follows the name of the subcommand.
 var objectKey = Keys{{Flags: KeyRO, First: 2, Step: 1}}
 
 const (

@@ -121,7 +121,7 @@ func onceCommands(t *versionTable) []Spec {
 	}
 }
 
-// wrappedInONCE finds the command that a call of ONCE executes. The reply is the error if ONCE can't execute it.
+// wrappedInONCE finds the command that a call of ONCE executes. The reply is the error if ONCE cannot execute it.
 func (t *versionTable) wrappedInONCE(args [][]byte) (*Spec, resp.Reply) {
 	call := args[onceArgs:]
 	if spec := t.Lookup(call[0]); spec != nil && (spec.Wrapped != nil || spec.Name == "SESSION") {

@@ -7,7 +7,7 @@ import (
 	"redoubt/internal/redis/resp"
 )
 
-// expiryMode says what the number of an expiry option counts from.
+// expiryMode describes what the number of an expiry option counts from.
 type expiryMode uint8
 
 const (
@@ -54,7 +54,7 @@ type stringOptions struct {
 	match condition
 }
 
-// optionsOf says which command's options are accepted besides the four expiry options.
+// optionsOf describes which command's options are accepted besides the four expiry options.
 type optionsOf uint8
 
 const (

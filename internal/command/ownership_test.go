@@ -161,7 +161,7 @@ func TestNoCommandReachesFrozenRows(t *testing.T) {
 	}
 }
 
-// checkFrozen makes a call in all its forms, and returns 1 if the call had to be refused.
+// checkFrozen makes a call in all its forms, and returns 1 if the call had to be rejected.
 func (m *machine) checkFrozen(state string, c *randomCall) (refused int) {
 	m.t.Helper()
 	direct := [][]string{c.words}

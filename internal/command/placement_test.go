@@ -93,7 +93,7 @@ func TestPlacementHomeKeysAmongHiddenRows(t *testing.T) {
 	m.wantPart(":40\r\n", words("FT.SEARCH i * LIMIT 0 0"))
 }
 
-// TestPlacementRefusals has one shard with all slots, which must refuse whatever would fail with more.
+// TestPlacementRefusals has one shard with all slots, which must reject whatever would fail with more.
 func TestPlacementRefusals(t *testing.T) {
 	m := newHome(t)
 	const script = "EVAL redis.call('incr',KEYS[1]or'n');return(redis.pcall(unpack(ARGV))) "

@@ -47,7 +47,7 @@ func writeRefusal(tx *fsm.Txn) resp.Reply {
 	return ErrFollowing
 }
 
-// isFenced reports whether the write fence is the reason why the cluster refuses writes.
+// isFenced reports whether the write fence is the reason why the cluster rejects writes.
 func isFenced(tx *fsm.Txn) bool {
 	return tx.Internal().Replication().IsFenced() && !tx.Following().Active
 }

@@ -198,7 +198,7 @@ func (o *scanOptions) match(key []byte, row *fsm.Row) bool {
 		(o.typeName == nil || isType(o.typeName, row.Kind))
 }
 
-// isType reports whether this is the name of a type, in any case.
+// isType reports whether this is the name of a type, ignoring case.
 func isType(name []byte, kind fsm.Kind) bool {
 	return strings.EqualFold(registry.Of(kind).Name, string(cString(name)))
 }

@@ -267,7 +267,7 @@ func (c *scriptCall) lacksRoom(spec *Spec, args [][]byte) bool {
 	return c.full && spec.Flags&DenyOOM != 0 || grows && c.tx.Internal().DatabaseIsFull(db)
 }
 
-// admit returns the error for a command that the script must not call, and a reply of kind None otherwise.
+// admit returns the error for a command that the script must not call, and the zero Reply otherwise.
 func (c *scriptCall) admit(spec *Spec, args [][]byte) resp.Reply {
 	if c.tx.Aborted() {
 		return errAborted

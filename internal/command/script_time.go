@@ -36,7 +36,7 @@ func (c *scriptClock) read(tx *fsm.Txn, instructions int64) int64 {
 	return c.micros
 }
 
-// microseconds returns the time of day for scripts.
+// microseconds returns the wall-clock time for scripts.
 func (c *scriptCall) microseconds() int64 {
 	if c.tx.Version() >= gate.RisingTime {
 		return c.clock.read(c.tx, c.used)

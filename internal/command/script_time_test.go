@@ -7,7 +7,7 @@ import (
 	"redoubt/internal/command/running"
 )
 
-// Scripts that wait for a time in a loop end, in the log and outside of it.
+// Scripts that wait for a time in a loop end, in the log and outside it.
 func TestTimePassesInScripts(t *testing.T) {
 	m := newFirstMachine(t)
 	entry, _ := m.entry(SetVersionCall(2).Args, false)

@@ -40,7 +40,7 @@ func searchSpec(
 	}
 }
 
-// indexCommands implements the FT commands. They need the table for the rules of users.
+// indexCommands implements the FT commands. They need the table for ACL rules.
 type indexCommands struct{ table *versionTable }
 
 func (c indexCommands) specs() []Spec {

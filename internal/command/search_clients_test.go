@@ -40,7 +40,7 @@ func TestSearchHasNullPayloads(t *testing.T) {
 		FT.SEARCH i sandal PAYLOAD x NOCONTENT => *2 :1 s:3`)
 }
 
-// TestAggregationCountsAllGroups checks the number by which programs find out how many pages of groups there are.
+// TestAggregationCountsAllGroups checks the number by which applications find out how many pages of groups there are.
 func TestAggregationCountsAllGroups(t *testing.T) {
 	newShop(t).expectSearch(`
 		FT.AGGREGATE i * GROUPBY 1 @price LIMIT 0 1 => *2 :3 *2 price 80.5

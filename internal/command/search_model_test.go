@@ -325,7 +325,7 @@ func TestSearchAgreesWithData(t *testing.T) {
 	}
 }
 
-// The sum was made on amd64, and has to be the same on every processor: see make arm.
+// The sum was made on amd64, and has to be the same on every CPU: see make arm.
 func TestDigitsOfSearch(t *testing.T) {
 	if got := runSearchModel(t, gate.Documents, 1) + runSearchModel(t, gate.Documents, 2); got != 0xc6045550f62789bf {
 		t.Errorf("scores and state add up to %#x", got)

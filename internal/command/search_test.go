@@ -374,7 +374,7 @@ func TestDocumentsBeyondTheLimitsStayOut(t *testing.T) {
 	}
 }
 
-// The expiry of a key changes all its indexes in one entry, which can't be refused.
+// The expiry of a key changes all its indexes in one entry, which cannot be rejected.
 func TestManyIndexesShareTheLimitsOfADocument(t *testing.T) {
 	m := newMachine(t)
 	var tags strings.Builder

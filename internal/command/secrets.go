@@ -10,7 +10,7 @@ import (
 const Redacted = "(redacted)"
 
 var (
-	// secretParameter also matches parameters that only other servers have, since a refused call is shown too.
+	// secretParameter also matches parameters that only other servers have, since a rejected call is shown too.
 	secretParameter = regexp.MustCompile(`(?i)(pass|password|auth|secret|token|masteruser)$`)
 	// publicRule matches one word of the ACL rules that are not about a password. An invalid rule may be a password
 	// whose ">" was forgotten.

@@ -264,7 +264,7 @@ var setCommands = []Spec{
 	},
 }
 
-// storeKeys says that the first argument is the destination, and that all others are sources.
+// storeKeys indicates that the first argument is the destination, and that all others are sources.
 func storeKeys(to KeyFlags) Keys {
 	return Keys{{Flags: to, First: 1, Step: 1}, {Flags: KeyRO | KeyAccess, First: 2, Last: -1, Step: 1}}
 }

@@ -148,9 +148,9 @@ func gathering(tx *fsm.Txn, all iter.Seq[[]byte]) iter.Seq[[]byte] {
 	}
 }
 
-// diffByRemoval says which algorithm Redis uses for SDIFF: removing the members of the other sets from a copy
-// of the first one, or looking up the members of the first one in the others. The order and the encoding of
-// the result may depend on it.
+// diffByRemoval describes which algorithm Redis uses for SDIFF: removing the members of the other sets from a copy of
+// the first one, or looking up the members of the first one in the others. The order and the encoding of the result may
+// depend on it.
 func diffByRemoval(sets []*fsm.SetValue) bool {
 	lookups, steps := int64(0), int64(0)
 	for i, s := range sets {

@@ -250,7 +250,7 @@ func TestPopMany(t *testing.T) {
 	}
 }
 
-// TestSPopInPlaces pops a small part of a set. That changes the set in places, so it can't be made beside the log,
+// TestSPopInPlaces pops a small part of a set. That changes the set in places, so it cannot be made beside the log,
 // which Draft notices at once.
 func TestSPopInPlaces(t *testing.T) {
 	const all, some = popShare*manyRanks + 1000, manyRanks + 1

@@ -81,7 +81,7 @@ func SettingGroups() [][]string {
 // IsOfOneShard reports whether each shard has a value of its own for a cluster-wide setting.
 func IsOfOneShard(name string) bool { return slices.Contains(limitNames, name) || IsForReplicas(name) }
 
-// HasSetting reports whether the version of the cluster allows changes of a cluster-wide setting.
+// HasSetting reports whether the cluster version allows changes of a cluster-wide setting.
 func HasSetting(s fsm.Settings, name string) bool {
 	if IsDatabaseLimit(name) {
 		return s.Version >= gate.DatabaseLimits

@@ -11,7 +11,7 @@ import (
 	"redoubt/internal/redis/resp"
 )
 
-// counter is a program's command that counts its calls in a key.
+// counter is a custom command that counts its calls in a key.
 func counter(name string, added uint32) Spec {
 	return Spec{Name: name, Arity: 2, Flags: Write, Keys: oneKey(KeyRW | KeyUpdate), Added: added,
 		Func: func(tx *Tx, args [][]byte) resp.Reply {
@@ -20,8 +20,8 @@ func counter(name string, added uint32) Spec {
 		}}
 }
 
-// TestProgramShadowsLaterCommands gives a program's command the name of each command that came after the first release.
-// At each cluster version it has to do what it does under a name that nobody else has.
+// TestProgramShadowsLaterCommands gives a custom command the name of each command that came after the first release. At
+// each cluster version it has to do what it does under a name that nobody else has.
 func TestProgramShadowsLaterCommands(t *testing.T) {
 	const unique = "OWN.UNIQUE"
 	transcript := func(name string) (lines []string) {
@@ -71,8 +71,8 @@ func TestProgramShadowsLaterCommands(t *testing.T) {
 	}
 }
 
-// TestProgramAddsNameOfBuiltIn upgrades one of two nodes to a program with a command whose name the cluster already
-// uses.
+// TestProgramAddsNameOfBuiltIn upgrades one of two nodes to an application with a command whose name the cluster
+// already uses.
 func TestProgramAddsNameOfBuiltIn(t *testing.T) {
 	reading := Spec{
 		Name:  "MSETEX",
@@ -94,8 +94,8 @@ func TestProgramAddsNameOfBuiltIn(t *testing.T) {
 	upgraded.expect("MSETEX", ":7")
 }
 
-// TestNamesOfNodesCalls demands that a program can't have the name of a call that nodes make, unless release 870e2c1
-// has refused it.
+// TestNamesOfNodesCalls demands that an application cannot have the name of a call that nodes make, unless release
+// 870e2c1 has rejected it.
 func TestNamesOfNodesCalls(t *testing.T) {
 	refused :=
 		strings.Fields(`ACTAS ADDTODRAFT CLAIMABLEIN COMMITDRAFT COUNTPROGRAMS EVICT FOLLOWBEGIN FOLLOWCLAIM FOLLOWEND FOLLOWLOAD
@@ -114,8 +114,8 @@ func TestNamesOfNodesCalls(t *testing.T) {
 	}
 }
 
-// TestFingerprintOfRelease pins what nodes of a program compare while it is upgraded from one release of Redoubt to the
-// next. It depends on the numbers of the flags and on the fields of KeySpec.
+// TestFingerprintOfRelease pins what nodes of an application compare while it is upgraded from one release of Redoubt
+// to the next. It depends on the numbers of the flags and on the fields of KeySpec.
 func TestFingerprintOfRelease(t *testing.T) {
 	fn := func(*Tx, [][]byte) resp.Reply { return resp.OK }
 	table, err := NewTable(

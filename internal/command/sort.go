@@ -298,8 +298,8 @@ func (o *sortOptions) values(tx *fsm.Txn, elements [][]byte) iter.Seq[[]byte] {
 	}
 }
 
-// referred returns the value that a pattern of BY or GET stands for. An element replaces the first star. The
-// pattern "key->field" stands for a field of a hash, "#" for the element itself.
+// referred returns the value that a pattern of BY or GET stands for. An element replaces the first star. The pattern
+// "key->field" stands for a hash field, "#" for the element itself.
 func referred(tx *fsm.Txn, pattern, element []byte) (value []byte, found bool) {
 	text := cString(pattern)
 	if string(text) == "#" {
@@ -330,7 +330,7 @@ func referred(tx *fsm.Txn, pattern, element []byte) (value []byte, found bool) {
 	return nil, false
 }
 
-// sortPlace has the index of an element. Its key is the score, or the first bytes of the weight for ALPHA.
+// sortPlace holds the index of an element. Its key is the score, or the first bytes of the weight for ALPHA.
 type sortPlace = datatype.Keyed[uint32]
 
 // sort returns the elements in their new order, or false if a weight should be a number and is none.

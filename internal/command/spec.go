@@ -40,7 +40,7 @@ type Spec struct {
 	DeprecatedSince string
 	ReplacedBy      string // what the documentation recommends instead
 
-	// Origin says which server defines the command. Subcommands inherit it.
+	// Origin describes which server defines the command. Subcommands inherit it.
 	Origin Origin
 	// Differs says in one sentence how the command differs from Redis's; empty for most.
 	Differs string
@@ -99,10 +99,10 @@ type Spec struct {
 	// logsNothing admits calls before the cluster has reached Version. Only the ACL rules that name the command have to
 	// wait.
 	logsNothing bool
-	// passesFence exempts a write from the write fence, although it is refused while the cluster follows a server.
+	// passesFence exempts a write from the write fence, although it is rejected while the cluster follows a server.
 	passesFence bool
 
-	custom   bool   // a program has added it
+	custom   bool   // registered by the embedding application
 	records  bool   // see onlyRecords
 	takes    bool   // see fsm.Call.Takes
 	fullName string // as Redis prints it: "object|freq"
@@ -162,7 +162,7 @@ func (s *Spec) limitOptions() {
 	}
 }
 
-// sub finds a subcommand by its own name, in any case. It returns nil if there is none.
+// sub finds a subcommand by its own name, ignoring case. It returns nil if there is none.
 func (s *Spec) sub(name []byte) *Spec {
 	for i := range s.Sub {
 		own := s.Sub[i].Name[len(s.Name)+1:]
@@ -255,7 +255,7 @@ const (
 	CategoryPubSub       Category = "pubsub"
 	CategoryScripting    Category = "scripting"
 	CategoryTransactions Category = "transactions"
-	CategoryCustom       Category = "custom" // commands that a program has added, unless it names another one
+	CategoryCustom       Category = "custom" // the default for custom commands
 )
 
 // Module is a module of Redis whose commands are built in here.

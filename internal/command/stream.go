@@ -150,7 +150,7 @@ func lookupStream(tx *fsm.Txn, key []byte) (*fsm.StreamValue, resp.Reply) {
 	return tx.Stream(key, row), resp.Reply{}
 }
 
-// idForm says which special forms of a stream id are accepted.
+// idForm describes which special forms of a stream id are accepted.
 type idForm uint8
 
 const (
@@ -162,8 +162,8 @@ const (
 // streamIDBytesMax bounds the length of an id in a call.
 const streamIDBytesMax = 127
 
-// parseStreamID parses an id. seq is used if the call has only the milliseconds. auto says that the id was
-// "<ms>-*". The reply is the error, or of kind None.
+// parseStreamID parses an id. seq is used if the call has only the milliseconds. auto says that the id was "<ms>-*".
+// The reply is the error, or the zero Reply.
 func parseStreamID(arg []byte, form idForm, seq uint64) (id fsm.StreamID, auto bool, bad resp.Reply) {
 	if len(arg) > streamIDBytesMax {
 		return id, false, errStreamID
@@ -216,8 +216,8 @@ func parseIDs(args [][]byte) ([]fsm.StreamID, resp.Reply) {
 	return ids, resp.Reply{}
 }
 
-// parseUnsigned parses an unsigned integer as Redis does: it refuses what parseInt reads as a negative
-// number, and reads everything else like C's strtoull, which accepts leading spaces, zeros and a sign.
+// parseUnsigned parses an unsigned integer as Redis does: it rejects what parseInt reads as a negative number, and
+// reads everything else like C's strtoull, which accepts leading spaces, zeros and a sign.
 func parseUnsigned(b []byte) (uint64, bool) {
 	if n, ok := parseInt(b); ok {
 		return uint64(n), n >= 0

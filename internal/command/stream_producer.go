@@ -185,7 +185,7 @@ func producerFields(s *fsm.StreamValue) [][]resp.Reply {
 }
 
 // WithoutProducer removes IDMP or IDMPAUTO from an XADD that Redis has sent to a replica or written to its append-only
-// file, because XADD refuses these options together with an id. It returns nil for a call that has added nothing: Redis
+// file, because XADD rejects these options together with an id. It returns nil for a call that has added nothing: Redis
 // passes on a duplicate unchanged, whereas it replaces the "*" of a new entry with the id.
 func WithoutProducer(args [][]byte) [][]byte {
 	hadProducer := false

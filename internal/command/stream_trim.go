@@ -17,7 +17,7 @@ var (
 	errTrimExact  = resp.NewError("ERR syntax error, LIMIT cannot be used without the special ~ option")
 )
 
-// trimStrategy says how XADD and XTRIM choose the entries to remove from the beginning of a stream.
+// trimStrategy describes how XADD and XTRIM choose the entries to remove from the beginning of a stream.
 type trimStrategy uint8
 
 const (
@@ -143,7 +143,7 @@ func (o *xaddArgs) addTrim(args [][]byte) (taken int, bad resp.Reply) {
 	return taken, resp.Reply{}
 }
 
-// check returns an error for options that can't be combined.
+// check returns an error for options that cannot be combined.
 func (o *xaddArgs) check(xadd bool) resp.Reply {
 	switch {
 	case o.limit > 0 && o.strategy == trimNone:

@@ -73,7 +73,7 @@ var typeByName = sync.OnceValue(func() map[string]string {
 	return all
 })
 
-// errNotation is the error of a Syntax that can't be parsed.
+// errNotation is the error of a Syntax that cannot be parsed.
 var errNotation = errors.New("a bracket or a bar of the syntax is in a wrong place")
 
 var syntaxMarks = strings.NewReplacer("[", " [ ", "]", " ] ", "(", " ( ", ")", " ) ", "|", " | ", "...", " ... ")

@@ -38,7 +38,7 @@ type versions struct {
 }
 
 // has reports whether a cluster of these versions knows a command. Internal commands are always included, because
-// clients, scripts and ACL rules can't name them.
+// clients, scripts and ACL rules cannot name them.
 func (v versions) has(s *Spec) bool {
 	return s.Flags&Internal != 0 || s.Version <= v.cluster && s.Added <= v.program
 }
@@ -55,7 +55,7 @@ type versionTable struct {
 // sharedState is shared by all of a node's version tables. It never affects command results.
 type process struct {
 	scripts *Scripts
-	program uint32 // the newest version of the embedding program's commands
+	program uint32 // the newest custom command version
 	onPanic atomic.Pointer[func(who string, cause any, stack []byte)]
 }
 
@@ -97,7 +97,7 @@ func (t *Table) of(v versions) *versionTable {
 	return table
 }
 
-// summariesOfVersion1 has the original text of summaries that have changed since the first release. Scripts may have
+// summariesOfVersion1 holds the original text of summaries that have changed since the first release. Scripts may have
 // stored the reply of COMMAND DOCS, so a replayed log needs the same text.
 var summariesOfVersion1 = map[string]string{
 	"BITOP":          "Combines strings bit by bit (AND, OR, XOR, NOT) and stores the result.",
@@ -303,7 +303,7 @@ func (t *versionTable) HasFlag(args [][]byte, flags Flags) bool {
 }
 
 // IsClientWrite reports whether a logged call writes on behalf of a client, as opposed to administration and the work
-// of the nodes themselves. A replica refuses such calls.
+// of the nodes themselves. A replica rejects such calls.
 func (t *versionTable) IsClientWrite(args [][]byte) bool {
 	spec := t.Find(args)
 	return spec != nil && (spec.Wrapped != nil || spec.Flags&(Write|WhileFollowing) == Write)
@@ -395,7 +395,7 @@ func (s *Spec) trackReads(tx *fsm.Txn, args [][]byte) {
 	})
 }
 
-// CheckWrite returns an error if this node can't execute a call that another node has logged.
+// CheckWrite returns an error if this node cannot execute a call that another node has logged.
 func (t *Table) CheckWrite(args [][]byte) error {
 	writes := func(spec *Spec) bool { return spec != nil && spec.Run != nil && spec.Flags.IsWrite() }
 	// A node running an older binary may log a built-in command that this binary shadows.

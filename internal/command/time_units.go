@@ -8,8 +8,8 @@ import (
 	"redoubt/internal/cluster/gate"
 )
 
-// Programs pass times to commands as Go values. What such a value stands for follows from the name of its argument in
-// Spec.Syntax. An argument whose name is not known here takes no duration, so a new command cannot misread one.
+// Applications pass times to commands as Go values. What such a value stands for follows from the name of its argument
+// in Spec.Syntax. An argument whose name is not known here takes no duration, so a new command cannot misread one.
 
 // TimeUnit is how an argument expresses a time. The zero value describes an argument that takes none.
 type TimeUnit uint8
@@ -25,7 +25,7 @@ const (
 	UnixMilliseconds
 )
 
-// timeUnits has the arguments whose names state their units.
+// timeUnits holds the arguments whose names state their units.
 var timeUnits = map[string]TimeUnit{
 	"seconds": Seconds, "milliseconds": Milliseconds,
 	"unix-time-seconds": UnixSeconds, "unix-time-milliseconds": UnixMilliseconds,
@@ -57,7 +57,7 @@ func (s *Spec) TimeUnits(args [][]byte) []TimeUnit {
 }
 
 // TimeUnits is Spec.TimeUnits for a call of Tx.Call. It returns nil if all words count as data, as in older builds, and
-// for a call that Tx.Call will refuse.
+// for a call that Tx.Call will reject.
 func (tx *Tx) TimeUnits(args [][]byte) []TimeUnit {
 	if !tx.acquire() {
 		return nil
@@ -94,7 +94,7 @@ func (s *Spec) unitOf(a *Argument) TimeUnit {
 // argumentsOf returns the argument of the syntax that each word of a call stands for. It is nil for the name of the
 // command, and for words that the syntax does not explain.
 func (s *Spec) argumentsOf(args [][]byte) []*Argument {
-	all, _ := s.Arguments() // a command of a program need not have a syntax
+	all, _ := s.Arguments() // a custom command need not have a syntax
 	m := matcher{words: args, found: make([]*Argument, len(args)), at: strings.Count(s.Name, " ") + 1}
 	m.sequence(all, 0)
 	return m.found

@@ -22,7 +22,7 @@ func smallNodes(t *testing.T, custom ...Spec) *nodes {
 	return &nodes{t: t, asked: newMachineWith(t, o, custom...), other: other}
 }
 
-// send executes lines, as a transaction if there are several. A refused transaction has one reply.
+// send executes lines, as a transaction if there are several. A rejected transaction has one reply.
 func (n *nodes) send(lines ...string) []resp.Reply {
 	n.t.Helper()
 	req := &fsm.Request{Users: fsm.Unchecked, Atomic: len(lines) > 1}
@@ -61,7 +61,7 @@ func (n *nodes) check() {
 	}
 }
 
-// series returns a format filled with the numbers from to to-1, one after the other.
+// series returns a format filled with the numbers [from, to), one after the other.
 func series(format string, from, to int) string {
 	var b strings.Builder
 	for i := from; i < to; i++ {
@@ -274,7 +274,7 @@ func TestTrimOfAnySize(t *testing.T) {
 	}
 }
 
-// TestViewsOfOneTransaction streams a list between changes, each time as it was. A refused read leaves no snapshot
+// TestViewsOfOneTransaction streams a list between changes, each time as it was. A rejected read leaves no snapshot
 // behind, or the state could not be compacted.
 func TestViewsOfOneTransaction(t *testing.T) {
 	n := smallNodes(t)
@@ -313,7 +313,7 @@ func TestScanOfTrimmedSet(t *testing.T) {
 	}
 }
 
-// TestRepliesAboveTheBound: a reply is streamed or cut short where that is possible, and refused on all nodes
+// TestRepliesAboveTheBound: a reply is streamed or cut short where that is possible, and rejected on all nodes
 // elsewhere.
 func TestRepliesAboveTheBound(t *testing.T) {
 	n := smallNodes(t, Spec{Name: "DRAIN", Arity: 2, Flags: Write, Func: func(tx *Tx, args [][]byte) resp.Reply {

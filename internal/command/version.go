@@ -6,7 +6,7 @@ import (
 	"redoubt/internal/redis/resp"
 )
 
-// versionCommands are the commands that nodes log about the version of the cluster.
+// versionCommands are the commands that nodes log about the cluster version.
 var versionCommands = []Spec{
 	{
 		Name:     "SETVERSION",

@@ -461,8 +461,8 @@ var (
 	errScoreNaN = resp.NewError("ERR resulting score is not a number (NaN)")
 )
 
-// lookupZSet returns the sorted set at a key, which is empty if there is no such key. The reply is the error
-// if the key has another type, and of kind None otherwise.
+// lookupZSet returns the sorted set at a key, which is empty if there is no such key. The reply is the error if the key
+// has another type, and the zero Reply otherwise.
 func lookupZSet(tx *fsm.Txn, key []byte) (*fsm.ZSetValue, resp.Reply) {
 	return zsetOf(tx, key, tx.Lookup(key))
 }

@@ -17,8 +17,7 @@ func popScored(tx *fsm.Txn, key []byte, z *fsm.ZSetValue, highest bool) (popped 
 	return popped
 }
 
-// eachAtEnd calls fn with the members from to to-1, counted from the lowest or the highest score, until fn returns
-// false.
+// eachAtEnd calls fn with the members [from, to), counted from the lowest or the highest score, until fn returns false.
 func eachAtEnd(z *fsm.ZSetValue, highest bool, from, to int64, fn func(m fsm.ScoredMember) bool) {
 	if highest {
 		from, to = z.Len()-to, z.Len()-from

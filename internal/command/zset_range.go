@@ -17,7 +17,7 @@ var (
 	errLexWithScores = resp.NewError("ERR syntax error, WITHSCORES not supported in combination with BYLEX")
 )
 
-// rangeBy says what the limits of a range are.
+// rangeBy describes what the limits of a range are.
 type rangeBy uint8
 
 const (
@@ -40,7 +40,7 @@ type zrange struct {
 	above, below    bool
 }
 
-// parseZRange parses the limits of a range. The reply is the error, or of kind None.
+// parseZRange parses the limits of a range. The reply is the error, or the zero Reply.
 func parseZRange(by rangeBy, from, to []byte) (zrange, resp.Reply) {
 	r := zrange{by: by}
 	ok := true
@@ -59,7 +59,7 @@ func parseZRange(by rangeBy, from, to []byte) (zrange, resp.Reply) {
 	return r, unless(ok, errNotInteger)
 }
 
-// unless returns the error bad, or a reply of kind None if ok is true.
+// unless returns the error bad, or the zero Reply if ok is true.
 func unless(ok bool, bad resp.Reply) resp.Reply {
 	if ok {
 		return resp.Reply{}
@@ -182,7 +182,7 @@ type zrangeCall struct {
 	offset, limit int64 // a negative limit means none
 }
 
-// parse parses the arguments after the key. The reply is the error, or of kind None.
+// parse parses the arguments after the key. The reply is the error, or the zero Reply.
 func (c *zrangeCall) parse(args [][]byte) resp.Reply {
 	if bad := c.parseOptions(args[2:]); bad.IsError() {
 		return bad

@@ -58,7 +58,7 @@ func lookupScoredSet(tx *fsm.Txn, key []byte) (scoredSet, resp.Reply) {
 	return zsetOf(tx, key, row)
 }
 
-// setOperation says how to combine the inputs.
+// setOperation describes how to combine the inputs.
 type setOperation uint8
 
 const (

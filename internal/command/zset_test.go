@@ -114,8 +114,8 @@ func TestRandomElements(t *testing.T) {
 	m.expect("ZRANDMEMBER z -2000000", "-"+errRange.Text)
 }
 
-// TestLongMembersInDrafts builds sorted sets outside of the log, where the pages of long members cannot be read back.
-// The results must be those of the last release, which keeps the members in the trees.
+// TestLongMembersInDrafts builds sorted sets outside the log, where the pages of long members cannot be read back. The
+// results must be those of the last release, which keeps the members in the trees.
 func TestLongMembersInDrafts(t *testing.T) {
 	m, released := newMachine(t), newFirstMachine(t)
 	released.expect("SETVERSION 2", "+OK")

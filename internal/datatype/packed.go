@@ -5,7 +5,7 @@ import (
 	"encoding/binary"
 )
 
-// Packing has the thresholds up to which Redis keeps values in their compact encodings. OBJECT ENCODING and the order
+// Packing holds the thresholds up to which Redis keeps values in their compact encodings. OBJECT ENCODING and the order
 // of elements depend on them. After a change of these settings, a value keeps its encoding until it is written.
 type Packing struct {
 	HashEntries, HashValue int64 // fields of a hash; bytes of a field or value

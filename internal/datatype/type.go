@@ -58,7 +58,7 @@ type Type struct {
 	FreeGarbage func(s Store, key []byte, row *Row, effort *btree.Effort) []byte
 	// CopyTrimmed replaces the default of Copy for a value that has garbage, for the same reason.
 	CopyTrimmed func(from, to Store, key []byte, row *Row) []byte
-	// OtherPages calls fn with the pages that entries of the trees refer to, for a type that has pages outside of its
+	// OtherPages calls fn with the pages that entries of the trees refer to, for a type that has pages outside its
 	// trees.
 	OtherPages func(t *Trees, fn func(page uint64, n btree.Node))
 }

@@ -40,7 +40,7 @@ func main() {
 	}
 }
 
-// stamp is the version that is linked into the program.
+// stamp is the version that is linked into the binary.
 type stamp struct {
 	version, commit string
 	date            time.Time // of the commit, and of all files in archives
@@ -116,7 +116,7 @@ func (s stamp) publish(target, out, work string, generated []file) error {
 	return writeBill(filepath.Join(out, name+".cdx.json"), binary, s)
 }
 
-// build builds the program. The result does not depend on the directory, the time or the environment.
+// build builds the binary. The result does not depend on the directory, the time or the environment.
 func (s stamp) build(binary string, env ...string) error {
 	flags := fmt.Sprintf("-s -w -buildid= -X main.version=%s -X main.commit=%s -X main.date=%s", s.version, s.commit,
 		s.date.Format(time.RFC3339))
@@ -125,7 +125,7 @@ func (s stamp) build(binary string, env ...string) error {
 	return err
 }
 
-// generate returns the manual page and the completion scripts, which the program prints.
+// generate returns the manual page and the completion scripts, which the binary prints.
 func generate(binary string, s stamp) (files []file, err error) {
 	if err := s.build(binary); err != nil {
 		return nil, err

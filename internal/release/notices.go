@@ -12,7 +12,7 @@ import (
 	"strings"
 )
 
-// noticesFile has the licences of all modules that are linked into the program on any platform.
+// noticesFile holds the licences of all modules that are linked into the binary on any platform.
 const noticesFile = "THIRD-PARTY.txt"
 
 // licensed is a linked module with its licences.

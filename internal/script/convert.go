@@ -131,7 +131,7 @@ func eachElement(reply *resp.Reply, fn func(e *resp.Reply)) {
 	_ = part(reply.Elems)
 }
 
-// eachPair is eachElement for an aggregate of pairs. A last element without another is left out.
+// eachPair is eachElement for an aggregate of pairs. A last element without another is omitted.
 func eachPair(reply *resp.Reply, fn func(k, v *resp.Reply)) {
 	var key resp.Reply
 	odd := false

@@ -2,7 +2,7 @@ package script
 
 import "slices"
 
-// environment has the tables of the libraries, which are read-only and shared by all runs.
+// environment holds the tables of the libraries, which are read-only and shared by all runs.
 type environment struct {
 	globals    *table // for EVAL
 	functions  *table // for functions of libraries

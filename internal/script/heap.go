@@ -19,7 +19,7 @@ const (
 	heapValueBytes = 64
 )
 
-// keepHeap returns the heap of a library that was just loaded, or nil if it can't be kept.
+// keepHeap returns the heap of a library that was just loaded, or nil if it cannot be kept.
 func keepHeap(r *run, cost int64) *heap {
 	h := &heap{env: r.loading.env, callbacks: r.loading.callbacks, cost: cost, lastID: r.lastID}
 	c := copier{}

@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// jsonConfig has the settings of cjson, which last for a run.
+// jsonConfig holds the settings of cjson, which last for a run.
 type jsonConfig struct {
 	convertSparse bool
 	sparseRatio   int

@@ -24,7 +24,7 @@ type Library struct {
 	heap      *heap // nil: each call loads the library anew
 }
 
-// loading has the functions that a library registers while it is loaded.
+// loading holds the functions that a library registers while it is loaded.
 type loading struct {
 	env       *table
 	open      bool

@@ -2,8 +2,8 @@ package script
 
 import "math"
 
-// notNumber returns the NaN that amd64 processors produce for an operation: the first operand that is a NaN, or else a
-// negative NaN. Other processors produce a positive NaN or take the second operand, and scripts can store those bits.
+// notNumber returns the NaN that amd64 CPUs produce for an operation: the first operand that is a NaN, or else a
+// negative NaN. Other CPUs produce a positive NaN or take the second operand, and scripts can store those bits.
 func notNumber(first, second float64) float64 {
 	const quiet, negative = 1 << 51, 0xfff8 << 48
 	switch {
@@ -45,7 +45,7 @@ func squareRoot(a float64) float64 {
 	return notNumber(a, a)
 }
 
-// numberOr returns a version of f that passes a NaN through unchanged. Some processors would change one of its bits.
+// numberOr returns a version of f that passes a NaN through unchanged. Some CPUs would change one of its bits.
 func numberOr(f func(float64) float64) func(float64) float64 {
 	return func(a float64) float64 {
 		if a != a {

@@ -25,7 +25,7 @@ func bytesOfScript(t *testing.T, script string) string {
 	return string(r.Bytes) + r.Text
 }
 
-// TestNotANumber packs results that are no numbers. Their bits differ between processors: scripts get those of amd64.
+// TestNotANumber packs results that are no numbers. Their bits differ between CPUs: scripts get those of amd64.
 func TestNotANumber(t *testing.T) {
 	for value, want := range map[string]string{
 		"0/0": "fff8000000000000", "-(0/0)": "7ff8000000000000", "math.huge-math.huge": "fff8000000000000",

@@ -104,7 +104,7 @@ func flagNamed(name string, anyCase bool) (Flags, bool) {
 	return 0, false
 }
 
-// splitArgs splits a line at spaces outside of quotes, as inline commands are split.
+// splitArgs splits a line at spaces outside quotes, as inline commands are split.
 func splitArgs(line string) (parts []string, ok bool) {
 	for i := 0; ; {
 		for i < len(line) && strings.IndexByte(spaces, line[i]) >= 0 {

@@ -53,7 +53,7 @@ const (
 	maxDepth  = 20000
 )
 
-// abort is the panic that ends a run. Scripts can't catch it.
+// abort is the panic that ends a run. Scripts cannot catch it.
 type abort struct{ reply resp.Reply }
 
 // luaError is the panic of a Lua error, with the position where it was raised.

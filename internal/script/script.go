@@ -114,7 +114,7 @@ type Options struct {
 	Used *int64
 	// DropsReply, if non-nil, is set before each command to whether the script discards the result.
 	DropsReply *bool
-	// ReplyProtocol is the version of RESP in which the elements of the reply may be encoded, or 0: see resp.Builder.
+	// ReplyProtocol is the RESP version in which the elements of the reply may be encoded, or 0: see resp.Builder.
 	ReplyProtocol int
 }
 

@@ -191,8 +191,8 @@ func formatNumber(n float64) string {
 	return string(appendG(make([]byte, 0, numberRoom), n, numberDigits))
 }
 
-// appendG prints a number as C's %.*g does. Whether a NaN has a sign depends on the processor: here it is
-// always "-nan", as for 0/0 on x86.
+// appendG prints a number as C's %.*g does. Whether a NaN has a sign depends on the CPU: here it is always "-nan", as
+// for 0/0 on x86.
 func appendG(dst []byte, n float64, precision int) []byte {
 	switch {
 	case math.IsNaN(n):

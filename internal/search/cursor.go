@@ -121,7 +121,7 @@ func (c *Cursor) compute(rest *pausedRows, hasRoom func(bytes int64) bool) (more
 	return more
 }
 
-// Fill computes the rows of the next page, or fewer if hasRoom refuses their memory. abandoned reports whether the
+// Fill computes the rows of the next page, or fewer if hasRoom rejects their memory. abandoned reports whether the
 // reader has gone, and may be nil. After an error the cursor has to be closed.
 func (c *Cursor) Fill(hasRoom func(bytes int64) bool, abandoned func() bool) error {
 	if c.rest == nil || int64(len(c.rows)) >= c.Count {

@@ -51,7 +51,7 @@ func (q *request) checkFormat(db index.Database, r *args.Reader) {
 	}
 }
 
-// either returns results for a client whose version of RESP is not known. flat has the elements for RESP2.
+// either returns results for a client whose RESP version is not known. flat has the elements for RESP2.
 func (f format) either(total int64, flat []resp.Reply, maps resp.Reply) resp.Reply {
 	resp2 := resp.NewArray(flat)
 	if f == expandedFormat {

@@ -240,8 +240,8 @@ func (c *hybridCall) parseSteps(r *args.Reader) {
 	}
 }
 
-// checkMarks refuses a property without @ or $ in the next step, although FT.AGGREGATE may take it. It reads ahead in
-// a copy of the reader.
+// checkMarks rejects a property without @ or $ in the next step, although FT.AGGREGATE may take it. It reads ahead in a
+// copy of the reader.
 func checkMarks(r args.Reader) (err error) {
 	check := func(name, place string) {
 		if err == nil && strings.IndexAny(name, "@$") != 0 {

@@ -188,7 +188,7 @@ func TestIndexFilterOrdersNoTextAmongNumbers(t *testing.T) {
 	db.mustMatch("20", "*")
 }
 
-// TestReleasedCallsStillWork has calls that Redis refuses or rounds, and that the last release answered.
+// TestReleasedCallsStillWork has calls that Redis rejects or rounds, and that the last release answered.
 func TestReleasedCallsStillWork(t *testing.T) {
 	const precise = "1700000000.123456789"
 	db := newDatabase(t)

@@ -26,7 +26,7 @@ func (l *loader) streams() bool {
 // held returns the memory that a search on an index.Reading has needed so far.
 func (l *loader) held() int64 { return l.reading.Gathered(l.search.Memory()) }
 
-// encoder collects results in one version of RESP.
+// encoder collects results in one RESP version.
 type encoder struct {
 	protocol int
 	parts    []resp.Reply

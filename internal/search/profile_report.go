@@ -26,7 +26,7 @@ func (r *profiledRun) report() (p pairs) {
 	p.millis("Total profile time", r.total)
 	p.millis("Parsing time", r.parsing)
 	p.millis("Pipeline creation time", r.creation)
-	p.millis("Total GIL time", 0) // a search takes no lock, but programs find the later entries by their places
+	p.millis("Total GIL time", 0) // a search takes no lock, but clients index later entries by position
 	p.text("Warning", "None")
 	if r.parsed != nil {
 		p.add("Iterators profile", r.reportClause(r.root()))

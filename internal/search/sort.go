@@ -50,7 +50,7 @@ func (s *sorter) newWalk() *index.Walk {
 }
 
 // walk yields the results of a walk, and reports whether more are wanted. It sorts each run of hits that the index
-// can't tell apart.
+// cannot tell apart.
 func (s *sorter) walk(w *index.Walk, yield func(result) bool) bool {
 	if !s.omitsCount() {
 		n, _ := s.search.Count()

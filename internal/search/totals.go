@@ -58,7 +58,7 @@ func Totals(db index.Database) (lines []string) {
 	return lines
 }
 
-// fieldTotals counts the fields of a type and their options. It leaves out the counts of zero.
+// fieldTotals counts the fields of a type and their options. It omits the counts of zero.
 func fieldTotals(all []*index.Definition, typeName string) string {
 	names := []string{typeName, "Sortable", "NoIndex", "CaseSensitive", "Flat", "HNSW"}
 	counts, kind := make([]int, len(names)), schema.Type(strings.ToUpper(typeName))

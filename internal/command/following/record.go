@@ -26,7 +26,7 @@ type Following struct {
 	Copy Copy
 	Load *Copy
 
-	// Halted is set when a full copy was refused; no node connects again until an operator asks for it. Asked is set
+	// Halted is set when a full copy was rejected; no node connects again until an operator asks for it. Asked is set
 	// when an operator has done so; the next full copy is then accepted even if it is empty.
 	Halted, Asked bool
 
@@ -65,7 +65,7 @@ type Master struct {
 	Slots string   // as CLUSTER NODES lists them; empty if it is no node of a cluster
 	Peers []string // addresses of its replicas, which may take its place
 	// ID is the master's replication id, and Offset the replication offset up to which its commands were executed. DB
-	// is the database selected at that offset. Without an ID replication can't resume. While the master's keys are
+	// is the database selected at that offset. Without an ID replication cannot resume. While the master's keys are
 	// being loaded, Offset counts their pieces downwards from -1.
 	ID     string
 	Offset int64
@@ -140,7 +140,7 @@ func (rec *Following) State() string {
 // reportTTL is the time in milliseconds for which a report of the link stays valid.
 const reportTTL = 3000
 
-// AsOf marks the link as down if its last report has expired at the given time. The owner of the link can't report a
+// AsOf marks the link as down if its last report has expired at the given time. The owner of the link cannot report a
 // failure while the log is unavailable.
 func (rec *Following) AsOf(now int64) *Following {
 	if rec.Active && rec.Link.Up && now-rec.Link.At > reportTTL {

@@ -14,7 +14,7 @@ import (
 
 // Table provides the commands enabled at the cluster version under which steps are applied.
 type Table interface {
-	// Resolve returns the command of a call that a master has sent, or nil and the reason why it can't be executed.
+	// Resolve returns the command of a call that a master has sent, or nil and the reason why it cannot be executed.
 	Resolve(args [][]byte) (Command, resp.Reply)
 	// Append extends a string as APPEND does, but within the current command.
 	Append(tx *fsm.Txn, key, piece []byte) resp.Reply

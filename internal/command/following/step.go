@@ -17,7 +17,7 @@ type Step struct {
 	Args     [][]byte
 }
 
-// StepKind says what a Step does, and what its arguments are. The numbers are part of the log.
+// StepKind describes what a Step does, and what its arguments are. The numbers are part of the log.
 type StepKind uint8
 
 // The kinds.

@@ -212,8 +212,8 @@ func (l *listing) busy() resp.Reply {
 	return errBusyFunction
 }
 
-// Busy returns the error for all calls if a script in the log has been running for longer than after, in
-// milliseconds, and a reply of kind None otherwise.
+// Busy returns the error for all calls if a script in the log has been running for longer than after, in milliseconds,
+// and the zero Reply otherwise.
 func (s *Scripts) Busy(after int64) resp.Reply {
 	r := s.inLog.Load()
 	if r == nil || s.now()-r.start < after {

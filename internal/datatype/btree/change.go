@@ -196,8 +196,8 @@ func (c *Cursor) keepsPlace(d int, n Node) bool {
 	return other == nil
 }
 
-// replaceChildren returns the branch of step d with new children in place of the children from to to-1, and the index
-// of the last new child.
+// replaceChildren returns the branch of step d with new children in place of the children [from, to), and the index of
+// the last new child.
 func (c *Cursor) replaceChildren(d int, children []child, from, to int) (_ Node, grown int) {
 	n := c.steps[d].n
 	if len(children) > 0 { // the old bound stays valid even if the first key is greater now

@@ -72,10 +72,10 @@ func (n Node) start(i int) int {
 	return n.end(i - 1)
 }
 
-// size is the size of a node with the entries i to j-1.
+// size is the size of a node with the entries [i, j).
 func (n Node) size(i, j int) int { return nodeHead + 4*(j-i) + n.end(j-1) - n.start(i) }
 
-// entries returns the bytes of the entries i to j-1.
+// entries returns the bytes of the entries [i, j).
 func (n Node) entries(i, j int) []byte {
 	if i == j {
 		return nil
@@ -213,7 +213,7 @@ func (n Node) AddCount(i int, more uint64) {
 	binary.BigEndian.PutUint64(count, binary.BigEndian.Uint64(count)+more)
 }
 
-// splice returns the node with the given entries in place of the entries i to j-1.
+// splice returns the node with the given entries in place of the entries [i, j).
 func (n Node) splice(i, j int, entries ...[]byte) Node {
 	size := 0
 	for _, e := range entries {
@@ -245,7 +245,7 @@ func (n Node) without(buffer []byte, i int) Node {
 
 func entrySize(key, value []byte) int { return LengthBytes(len(key)) + len(key) + len(value) }
 
-// gap returns a copy of the node with space for a number of entries in place of the entries i to j-1, and the offset of
+// gap returns a copy of the node with space for a number of entries in place of the entries [i, j), and the offset of
 // that space. The caller writes the entries and their ends. The copy is made in buffer if that has the capacity.
 func (n Node) gap(buffer []byte, i, j, entries, size int) (_ Node, at int) {
 	body := n.body()
@@ -291,7 +291,7 @@ func appendEnds(out Node, ends []byte, shift int) Node {
 // emptyNode returns a node without entries, which is never stored.
 func emptyNode(level int) Node { return Node{byte(level), 0, 0, 0, 0} }
 
-// cut returns a node with the entries i to j-1.
+// cut returns a node with the entries [i, j).
 func (n Node) cut(i, j int) Node {
 	out := make(Node, 0, n.size(i, j))
 	out = append(out, n[0])

@@ -9,8 +9,8 @@ import (
 // every copy takes that much memory on all nodes of a cluster.
 const longNode = 1 << 20
 
-// spliced is a leaf with one entry in place of the entries i to j-1 of another leaf, as Node.spliceEntry would return
-// it. It shares the memory of that leaf.
+// spliced is a leaf with one entry in place of the entries [i, j) of another leaf, as Node.spliceEntry would return it.
+// It shares the memory of that leaf.
 type spliced struct {
 	Node      // only the header and the end offsets of the entries
 	old       Node
@@ -56,7 +56,7 @@ func (t *Tree) splitLong(page uint64, s spliced) []child {
 	return []child{{page, s.old.count(), s.old.bound()}, n}
 }
 
-// cut returns a node with the entries i to j-1. If these are exactly the entries of old or of added, cut returns that
+// cut returns a node with the entries [i, j). If these are exactly the entries of old or of added, cut returns that
 // leaf.
 func (s spliced) cut(i, j int) Node {
 	behind := s.after - s.at - 1 // converts an index after the new entry to an index in the old leaf

@@ -7,8 +7,8 @@ type Effort struct{ Left, PerEntry int64 }
 
 func (e *Effort) spend(n Node, entries int) { e.Left -= int64(len(n)) + int64(entries)*e.PerEntry }
 
-// RemoveRange removes the entries of the ranks from to to-1, one page at a time. It calls gone with each of
-// them before, unless gone is nil.
+// RemoveRange removes the entries of the ranks [from, to), one page at a time. It calls gone with each of them before,
+// unless gone is nil.
 func (t *Tree) RemoveRange(from, to uint64, gone func(key, value []byte)) {
 	t.Trim(from, to, Effort{Left: math.MaxInt64}, gone)
 }

@@ -24,7 +24,7 @@ import (
 // to datatype.Trees.Offset.
 
 const (
-	// The first byte of an entry in the tree of times.
+	// The first byte of an entry in the expiry tree.
 	timeByField = 'f' // then the datatype.NameKey; the value is the time
 	fieldByTime = 't' // then the time and the name
 )
@@ -37,7 +37,7 @@ func timeByFieldKey(field []byte) []byte {
 	return append([]byte{timeByField}, datatype.NameKey(field)...)
 }
 
-// appendPageTime appends a time of the log as the tree of times stores it. pageTimeAt is the reverse.
+// appendPageTime appends a log time as the expiry tree stores it. pageTimeAt is the reverse.
 func (h *Value) appendPageTime(dst []byte, at int64) []byte {
 	return appendTime(dst, at-h.dict.Trees.Offset)
 }
@@ -79,7 +79,7 @@ func (h *Value) openTimes(row *datatype.Row) {
 	}
 }
 
-// timesTree is the tree of times of a hash in pages.
+// timesTree is the expiry tree of a hash in pages.
 func (h *Value) timesTree() *btree.Tree { return &h.dict.Trees.Tree[1] }
 
 // expired returns the number of fields that have expired but are still stored.
@@ -366,7 +366,7 @@ func (h *Value) FillExpiring(fields iter.Seq[Field]) {
 	}
 }
 
-// timesToTree builds the tree of times after the hash has moved to pages. packed has its former entries.
+// timesToTree builds the expiry tree after the hash has moved to pages. packed has its former entries.
 func (h *Value) timesToTree(packed []byte) {
 	fields := make([]Field, 0, len(h.times))
 	for _, kv := range datatype.PackedEntries(packed) {
@@ -379,7 +379,7 @@ func (h *Value) timesToTree(packed []byte) {
 	h.buildTimes(fields)
 }
 
-// buildTimes stores the tree of times for fields that all expire. It reorders the slice.
+// buildTimes stores the expiry tree for fields that all expire. It reorders the slice.
 func (h *Value) buildTimes(fields []Field) {
 	if len(fields) == 0 {
 		return

@@ -12,7 +12,7 @@ import (
 	"redoubt/test/memstore"
 )
 
-// timedField is what the model knows about a field of a hash.
+// timedField is what the model knows about a hash field.
 type timedField struct {
 	value string
 	at    int64 // 0: it does not expire

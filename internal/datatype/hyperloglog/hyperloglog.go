@@ -256,10 +256,9 @@ func sparseLength(b []byte) (registers int) {
 	return registers
 }
 
-// Estimate estimates the number of elements from the number of registers with each value (O. Ertl, New
-// cardinality estimation algorithms for HyperLogLog sketches, 2017). It computes in the same order as Redis.
-// The conversions to float64 keep the compiler from fusing two operations, which would round differently on
-// some processors.
+// Estimate estimates the number of elements from the number of registers with each value (O. Ertl, New cardinality
+// estimation algorithms for HyperLogLog sketches, 2017). It computes in the same order as Redis. The conversions to
+// float64 keep the compiler from fusing two operations, which would round differently on some CPUs.
 func Estimate(histogram *[64]int, version uint32) uint64 {
 	const m = float64(Registers)
 	z := m * tau(float64((m-float64(histogram[runMax]))/m))

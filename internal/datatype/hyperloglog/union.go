@@ -27,7 +27,7 @@ func groupMax(a, b uint64) uint64 {
 	return b ^ (a^b)&(notLess<<1-notLess>>5)
 }
 
-// Union has the maximum of each register of several HyperLogLogs. The zero value is empty.
+// Union holds the maximum of each register of several HyperLogLogs. The zero value is empty.
 type Union struct {
 	groups [groups]uint64
 	dense  bool // one of the inputs is dense

@@ -138,7 +138,7 @@ func TestCaseFoldingIsFrozen(t *testing.T) {
 	}
 }
 
-// checkAnyPath demands that a text is refused, or has whole values as its matches, which its other syntax has as well.
+// checkAnyPath demands that a text is rejected, or has whole values as its matches, which its other syntax has as well.
 func checkAnyPath(t *testing.T, text []byte) (valid bool) {
 	p, err := Parse(text)
 	if err != nil {

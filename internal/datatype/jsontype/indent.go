@@ -5,7 +5,7 @@ import (
 	"iter"
 )
 
-// Layout has the options INDENT, NEWLINE and SPACE of JSON.GET.
+// Layout holds the options INDENT, NEWLINE and SPACE of JSON.GET.
 type Layout struct{ Indent, Newline, Space []byte }
 
 // IsCompact reports whether the layout adds nothing to compact text.

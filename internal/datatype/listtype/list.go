@@ -167,8 +167,8 @@ func (l *Value) place(index uint64) int {
 	return len(l.packed())
 }
 
-// splice replaces the bytes i to j-1 of a packed list with values. If the list would get too large, it does
-// nothing and returns false.
+// splice replaces the bytes [i, j) of a packed list with values. If the list would get too large, it does nothing and
+// returns false.
 func (l *Value) splice(i, j int, values ...[]byte) bool {
 	old := l.packed()
 	size := len(old) - (j - i)
@@ -425,7 +425,7 @@ func (l *Value) Pop(head bool) (value []byte) {
 // Touch makes an existing list count as changed, for clients that watch its key.
 func (l *Value) Touch() { l.dirty = l.dirty || l.count > 0 }
 
-// Trim keeps the elements from to to-1. Both are at most Len.
+// Trim keeps the elements [from, to). Both are at most Len.
 func (l *Value) Trim(from, to int64) {
 	kept := uint64(to - from)
 	l.dirty = l.dirty || kept < l.count

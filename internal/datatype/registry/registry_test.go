@@ -204,8 +204,8 @@ var journalTests = map[string]func(t *testing.T, n *node, lines [][]byte){
 	"RDB export":      testExport,
 }
 
-// TestNewType registers a type that nothing else in the program knows, and applies everything to it that handles keys
-// of any type.
+// TestNewType registers a type that nothing else in the application knows, and applies everything to it that handles
+// keys of any type.
 func TestNewType(t *testing.T) {
 	registry.Register(t, &journalType)
 	var lines [][]byte

@@ -12,7 +12,7 @@ import (
 	"redoubt/internal/redis/resp"
 )
 
-// This file is a complete data type: a journal, to which lines are appended. The first part is what the folder of a
+// This file is a complete data type: a journal, to which lines are appended. The first part is what the directory of a
 // type has.
 
 const journalKind = datatype.KindMax
@@ -89,7 +89,7 @@ func restoreJournal(store datatype.Store, key []byte, v *rdb.Value) {
 }
 
 // The second part is what the type's file in internal/command has. The Specs are as short as those of embedding
-// programs may be.
+// applications may be.
 
 var journalKey = command.Keys{{Flags: command.KeyRW, First: 1, Step: 1}}
 

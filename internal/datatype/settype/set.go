@@ -137,7 +137,7 @@ func (s *Value) Add(member []byte) bool {
 	return true
 }
 
-// spliceInts replaces the members i to j-1 of a packed intset.
+// spliceInts replaces the members [i, j) of a packed intset.
 func (s *Value) spliceInts(i, j int, ints []byte) {
 	if s.shared {
 		s.ints = append(make([]byte, 0, len(s.ints)+len(ints)), s.ints...)

@@ -289,7 +289,7 @@ func (c *Consumer) Save() {
 	s.put(c.g.consumerName(c.Name), appendUvarints(c.number, s.pageTime(c.Seen), active))
 }
 
-// pageTime returns a time of the log as the second tree stores it.
+// pageTime returns a log time as the second tree stores it.
 func (s *Value) pageTime(at int64) uint64 { return uint64(at - s.trees.Offset) }
 
 // shift is the Shift of Type. The ids of entries are times of day, and stay as they are.

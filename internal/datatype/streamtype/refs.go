@@ -7,7 +7,7 @@ import (
 	"redoubt/internal/datatype/btree"
 )
 
-// References finds out which entries the consumer groups of a stream still need. A query takes one lookup in each
+// References determines which entries the consumer groups of a stream still need. A query takes one lookup in each
 // group, however many entries are pending.
 type References struct {
 	groups []*Group
@@ -65,7 +65,7 @@ func (r *References) first(unread bool) ID {
 	return first
 }
 
-// TrimOptions says which entries TrimReferences deletes from the beginning of a stream.
+// TrimOptions describes which entries TrimReferences deletes from the beginning of a stream.
 type TrimOptions struct {
 	// Below, Length and Limit have the same meaning as in TrimBlocks.
 	Below         ID

@@ -6,7 +6,7 @@ import (
 	"math/bits"
 )
 
-// uniform has a chunk of zeros and a chunk of ones.
+// uniform holds a chunk of zeros and a chunk of ones.
 var uniform = [2][]byte{zeros[:], bytes.Repeat([]byte{0xff}, chunkBytes)}
 
 // LeadingBytes returns the number of leading bytes of b whose bits all equal bit. Gaps in a sparse string are not

@@ -68,8 +68,8 @@ func (s *Value) InChunks() bool { return s.trees != nil }
 
 var zeros [chunkBytes]byte
 
-// Each calls fn with consecutive parts of the bytes from to to-1, until fn returns false. to is at most Len. fn must
-// not change or keep a part.
+// Each calls fn with consecutive parts of the bytes [from, to), until fn returns false. to is at most Len. fn must not
+// change or keep a part.
 func (s *Value) Each(from, to int64, fn func(part []byte) bool) {
 	if s.inParts {
 		s.eachPart(from, to, fn)
@@ -113,7 +113,7 @@ func (s *Value) eachPart(from, to int64, fn func(part []byte) bool) {
 	}
 }
 
-// Read returns a copy of the bytes from to to-1. to is at most Len. In the log only chunks have a cost, because a node
+// Read returns a copy of the bytes [from, to). to is at most Len. In the log only chunks have a cost, because a node
 // that has an ordinary string in memory does not call Read, and all nodes must charge the same.
 func (s *Value) Read(from, to int64) []byte {
 	b := make([]byte, 0, max(0, to-from))
@@ -127,8 +127,8 @@ func (s *Value) Read(from, to int64) []byte {
 	return b
 }
 
-// AppendPart appends the next part of the bytes from to to-1. A part has about partBytes. If the string was left on
-// disk, the part ends where a stored part ends, so that no stored part is read twice.
+// AppendPart appends the next part of the bytes [from, to). A part has about partBytes. If the string was left on disk,
+// the part ends where a stored part ends, so that no stored part is read twice.
 func (s *Value) AppendPart(dst []byte, from, to int64) []byte {
 	if !s.inParts {
 		to = min(to, from+partBytes)

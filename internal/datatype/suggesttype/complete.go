@@ -48,8 +48,8 @@ type completer struct {
 	memory datatype.Counter
 }
 
-// Complete returns up to n suggestions that begin with a prefix in any case, the best first. With fuzzy, one character
-// of the prefix may be wrong, missing or superfluous. The prefix comes from TextOf.
+// Complete returns up to n suggestions that begin with a prefix, ignoring case, the best first. With fuzzy, one
+// character of the prefix may be wrong, missing or superfluous. The prefix comes from TextOf.
 func (d *Dictionary) Complete(prefix string, fuzzy bool, n int64) (found []Completion) {
 	c := &completer{
 		Dictionary: d,

@@ -164,7 +164,7 @@ func TestLongMembersOfReleases(t *testing.T) {
 	}
 }
 
-// TestEqualHashes mixes short and long members of one hash, which the keys in the tree of members do not order.
+// TestEqualHashes mixes short and long members of one hash, which the keys in the member tree do not order.
 func TestEqualHashes(t *testing.T) {
 	store, want := memstore.New(t, &Type), zsetModel{}
 	z := open(store, "k")

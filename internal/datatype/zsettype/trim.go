@@ -23,7 +23,7 @@ const (
 	rebuiltMax = datatype.TrimEffort / memberEffort
 )
 
-// DeleteRange deletes the members of the ranks from to to-1.
+// DeleteRange deletes the members of the ranks [from, to).
 func (z *Value) DeleteRange(from, to int64) {
 	if from >= to {
 		return
@@ -77,8 +77,8 @@ func (z *Value) rebuild() {
 	}
 }
 
-// copyTrimmed builds new trees from the members. A copy of the pages would need the garbage, because the tree of
-// members still has its entries.
+// copyTrimmed builds new trees from the members. A copy of the pages would need the garbage, because the member tree
+// still has its entries.
 func copyTrimmed(from, to datatype.Store, key []byte, row *datatype.Row) []byte {
 	z := Open(from, key, row)
 	next := Value{store: to, large: z.large}
@@ -86,7 +86,7 @@ func copyTrimmed(from, to datatype.Store, key []byte, row *datatype.Row) []byte 
 	return next.trees.Value(row.Value[0])
 }
 
-// moveRest moves all members but those of the ranks from to to-1 to new trees, because a draft cannot change existing
+// moveRest moves all members but those of the ranks [from, to) to new trees, because a draft cannot change existing
 // trees.
 func (z *Value) moveRest(from, to int64) {
 	old := *z
@@ -120,7 +120,7 @@ func (z *Value) moveRest(from, to int64) {
 	names.End()
 }
 
-// isTrimmed reports whether an entry of the tree of members is garbage.
+// isTrimmed reports whether an entry of the member tree is garbage.
 func (z *Value) isTrimmed(m ScoredMember) bool {
 	return z.trees.HasGarbage() && !z.hasScored(m)
 }
@@ -130,8 +130,8 @@ func (z *Value) hasScored(m ScoredMember) bool {
 	return z.seek(&c, orderOfScores, m)
 }
 
-// freeGarbage also deletes the freed members from the tree of members. A member of the garbage may have been added
-// again since the trim, and may even have been deleted again.
+// freeGarbage also deletes the freed members from the member tree. A member of the garbage may have been added again
+// since the trim, and may even have been deleted again.
 func freeGarbage(store datatype.Store, key []byte, row *datatype.Row, effort *btree.Effort) []byte {
 	z := Open(store, key, row)
 	var members [][]byte
@@ -183,7 +183,7 @@ func (f *freedTexts) take(key, value []byte) (member []byte, ok bool) {
 	return member, true
 }
 
-// end must be called when the tree of members no longer refers to the texts.
+// end must be called when the member tree no longer refers to the texts.
 func (f *freedTexts) end() {
 	for _, text := range f.pages {
 		f.z.deleteText(text)
@@ -194,7 +194,7 @@ func (f *freedTexts) end() {
 	}
 }
 
-// removedMembers collects the members that have left the tree of scores but not yet the tree of members. Before
+// removedMembers collects the members that have left the score tree but not yet the member tree. Before
 // gate.BoundedCalls their number is unlimited, so long members are not kept in memory but looked up again.
 type removedMembers struct {
 	z            *Value
@@ -208,7 +208,7 @@ const keptMemberMax = btree.PageBytes
 
 var fingerprintSeed = maphash.MakeSeed()
 
-// add adds the member of an entry of the tree of scores.
+// add adds the member of an entry of the score tree.
 func (r *removedMembers) add(key, _ []byte) {
 	member, at := key[scoreBytes:], len(r.members)
 	r.hashes = append(r.hashes, datatype.Hashed(member, at))

@@ -40,9 +40,9 @@ func (m ScoredMember) Compare(other ScoredMember) int {
 
 // Value is the sorted set at a key. Save stores changes.
 //
-// A packed set has its members in order, each with the bits of its score. A set in pages has two trees. The tree of
-// members is in hash order and maps members to scores. The tree of scores is ordered by score and member. Long members
-// are stored outside of the trees: see long.go.
+// A packed set has its members in order, each with the bits of its score. A set in pages has two trees. The member tree
+// is in hash order and maps members to scores. The score tree is ordered by score and member. Long members are stored
+// outside the trees: see long.go.
 type Value struct {
 	store  datatype.Store
 	key    []byte
@@ -156,7 +156,7 @@ func (b *entryBuffer) entry(by int, m ScoredMember, text uint64) (key, value []b
 	return appendKey(b.key[:0], by, m, text), appendValue(b.value[:0], by, m.Score, text)
 }
 
-// scored returns the element of an entry in the tree of scores.
+// scored returns the element of an entry in the score tree.
 func (z *Value) scored(key, value []byte) ScoredMember {
 	m := scoredKey(key)
 	switch {
@@ -168,7 +168,7 @@ func (z *Value) scored(key, value []byte) ScoredMember {
 	return m
 }
 
-// scoredKey returns the element for a key in the tree of scores, without the sign of zero. The bound in a branch may be
+// scoredKey returns the element for a key in the score tree, without the sign of zero. The bound in a branch may be
 // only a prefix of a key. It then stands for the first element that can have this prefix.
 func scoredKey(key []byte) ScoredMember {
 	var score [scoreBytes]byte
@@ -224,13 +224,13 @@ func (z *Value) Score(member []byte) (float64, bool) {
 	return z.memberScoreAt(&c, member)
 }
 
-// seekMember moves c to the place of a member in the tree of members, and reports whether it has an entry, which may be
+// seekMember moves c to the place of a member in the member tree, and reports whether it has an entry, which may be
 // garbage.
 func (z *Value) seekMember(c *btree.Cursor, member []byte) bool {
 	return z.seek(c, orderOfHashes, ScoredMember{Member: member})
 }
 
-// memberScoreAt returns the score at a cursor in the tree of members, and false if the entry is garbage.
+// memberScoreAt returns the score at a cursor in the member tree, and false if the entry is garbage.
 func (z *Value) memberScoreAt(c *btree.Cursor, member []byte) (float64, bool) {
 	score := z.treeScoreAt(c)
 	if z.isTrimmed(ScoredMember{member, score}) {
@@ -239,7 +239,7 @@ func (z *Value) memberScoreAt(c *btree.Cursor, member []byte) (float64, bool) {
 	return score, true
 }
 
-// treeScoreAt returns the score at a cursor in the tree of members.
+// treeScoreAt returns the score at a cursor in the member tree.
 func (z *Value) treeScoreAt(c *btree.Cursor) float64 {
 	value := c.Value()
 	if len(value) != scoreBytes && len(value) != referenceBytes {
@@ -386,7 +386,7 @@ func (z *Value) updateTrees(member []byte, change func(old float64, found bool) 
 	}
 }
 
-// add adds a new member. c is at its place in the tree of members, and listed says that garbage of the member is there.
+// add adds a new member. c is at its place in the member tree, and listed says that garbage of the member is there.
 func (z *Value) add(c *btree.Cursor, listed bool, m ScoredMember) {
 	long := isLong(z.store, m.Member)
 	if listed { // the entry keeps its key, but a text belongs to the garbage
@@ -409,7 +409,7 @@ func (z *Value) add(c *btree.Cursor, listed bool, m ScoredMember) {
 	z.insertScore(c, m, text)
 }
 
-// insertScore inserts an element into the tree of scores. It uses c for the search.
+// insertScore inserts an element into the score tree. It uses c for the search.
 func (z *Value) insertScore(c *btree.Cursor, m ScoredMember, text uint64) {
 	z.seek(c, orderOfScores, m)
 	var buffer entryBuffer

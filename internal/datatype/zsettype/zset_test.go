@@ -286,7 +286,7 @@ func (c *zsetCase) deleteRange(z *Value, key string) {
 	z.DeleteRange(int64(from), int64(to))
 }
 
-// TestZSetOrder: the keys of the tree of scores are in the order of the scores, and give them back.
+// TestZSetOrder: the keys of the score tree are in the order of the scores, and give them back.
 func TestZSetOrder(t *testing.T) {
 	scores := []float64{math.Inf(-1), -math.MaxFloat64, -1, -5e-324, 0, 5e-324, 1, math.MaxFloat64, math.Inf(1)}
 	treeScore := func(m ScoredMember) []byte { return appendKey(nil, orderOfScores, m, 0) }

@@ -129,7 +129,7 @@ func TestFiles(t *testing.T) {
 	}
 }
 
-// replayed returns what a file leaves, and the commands that were refused.
+// replayed returns what a file leaves, and the commands that were rejected.
 func replayed(t *testing.T, content string) (left notes) {
 	r, err := NewReplay(t.TempDir(), func(r Refusal) {
 		left = append(left, fmt.Sprintf("%s unknown=%v", r.Args[0], r.Unknown))

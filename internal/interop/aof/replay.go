@@ -56,7 +56,7 @@ const (
 // work remains. In a cluster, expiry sweeps perform these steps.
 const indexStep = "index step"
 
-// NewReplay makes a keyspace in an empty directory. refused learns of the commands that fail.
+// NewReplay makes a keyspace in an empty directory. rejected learns of the commands that fail.
 func NewReplay(dir string, refused func(Refusal)) (*Replay, error) {
 	table, err := command.NewTable()
 	if err != nil {

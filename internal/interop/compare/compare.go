@@ -60,7 +60,7 @@ type comparison struct {
 	suspectBytes int
 }
 
-// Compare compares all databases, the libraries of functions and the names of the search indexes.
+// Compare compares all databases, the function libraries and the names of the search indexes.
 func Compare(ctx context.Context, o Options) (Counts, error) {
 	c := &comparison{Options: o, here: newSide(o.Here), there: newSide(o.There)}
 	defer c.here.close()

@@ -167,7 +167,7 @@ func (c *comparison) difference(here, there *summary) string {
 	return c.timeDifference(here.expireAt, there.expireAt)
 }
 
-// timeDifference says how two expiry times differ. -1 is never.
+// timeDifference describes how two expiry times differ. -1 is never.
 func (c *comparison) timeDifference(here, there int64) string {
 	if (here < 0) == (there < 0) && max(here, there)-min(here, there) <= c.Tolerance.Milliseconds() {
 		return ""

@@ -189,7 +189,7 @@ func (s *side) missing(keys []string) (missing []string, err error) {
 	return missing, err
 }
 
-// libraries returns the sources of the libraries of functions, by their names.
+// libraries returns the sources of the function libraries, by their names.
 func (s *side) libraries() (map[string]string, error) {
 	sources := make(map[string]string)
 	for _, addr := range s.masters {

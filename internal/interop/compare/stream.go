@@ -10,7 +10,7 @@ import (
 )
 
 // stream reads a stream with its groups. Times and counts of deliveries, consumers without pending entries and the
-// counters of XINFO are left out: they differ between a Redis and its own replicas or files.
+// counters of XINFO are omitted: they differ between a Redis and its own replicas or files.
 func (r *reading) stream() {
 	r.entries("-", firstPage)
 	r.call(firstPage.bytes, func(reply any) error {

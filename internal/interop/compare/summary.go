@@ -84,7 +84,7 @@ func (r *reading) add(part int, place int64, items ...[]byte) {
 	r.parts[part] += h.Sum64()
 }
 
-// begin receives the type of the key. Values of other modules can't be read, so only their types are compared.
+// begin receives the type of the key. Values of other modules cannot be read, so only their types are compared.
 func (r *reading) begin(reply any) (err error) {
 	if r.kind, err = redis.String(reply, nil); err != nil || r.kind == "none" {
 		return err

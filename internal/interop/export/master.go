@@ -75,7 +75,7 @@ type key struct {
 	retyped int // how often the key was read in vain because its type had changed
 }
 
-// page exports keys. Keys that were deleted in the meantime are left out.
+// page exports keys. Keys that were deleted in the meantime are omitted.
 func (m *master) page(names [][]byte, retyped int) error {
 	keys, err := m.describe(names)
 	if err != nil {

@@ -68,7 +68,7 @@ func (b *batcher) add(s following.Step) {
 	}
 }
 
-// loss returns the step that records a key or a command that can't be replicated.
+// loss returns the step that records a key or a command that cannot be replicated.
 func (b *batcher) loss(what string) following.Step {
 	return following.Step{Kind: following.StepLoss, Args: [][]byte{b.keep([]byte(what))}}
 }

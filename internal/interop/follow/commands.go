@@ -124,7 +124,7 @@ func (s *stream) alloc(size int64) ([]byte, error) {
 	return s.out.alloc(int(size)), nil
 }
 
-// errFlushed triggers a new full copy when one of several masters is flushed. The log can't cheaply find the keys of
+// errFlushed triggers a new full copy when one of several masters is flushed. The log cannot cheaply find the keys of
 // that one master.
 var errFlushed = errors.New("a master of the Redis Cluster was flushed")
 

@@ -38,7 +38,7 @@ func (g Goal) Missing(c *following.Copy) (bytes int64) {
 	return bytes
 }
 
-// Unfenced returns why the source may acknowledge writes beyond the goal, or "" if the source is known to refuse them.
+// Unfenced returns why the source may acknowledge writes beyond the goal, or "" if the source is known to reject them.
 func (g Goal) Unfenced() (why string) {
 	for i := range g {
 		why = cmp.Or(why, g[i].unfenced)

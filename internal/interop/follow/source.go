@@ -34,7 +34,7 @@ type source struct {
 	clamps   bool // it limits ENTRIESREAD of XGROUP, as Redis does since 8.2.2
 }
 
-// Check returns why the server at an address can't be followed by this node.
+// Check returns why the server at an address cannot be followed by this node.
 func (f *Follower) Check(ctx context.Context, addr string) error {
 	masters, err := f.masters(ctx, addr)
 	for i := 0; err == nil && i < len(masters); i++ {
@@ -43,7 +43,7 @@ func (f *Follower) Check(ctx context.Context, addr string) error {
 	return err
 }
 
-// checkTakesReplica returns an error if the server would refuse the commands of a replica, as managed services do. It
+// checkTakesReplica returns an error if the server would reject the commands of a replica, as managed services do. It
 // sends them with arguments that have no effect.
 func (s *source) checkTakesReplica() error {
 	var psync []any

@@ -56,7 +56,7 @@ func (l *leftOut) library(source []byte, why string) {
 	l.name("libraries of functions", "library %.100q is refused: %s", first, why)
 }
 
-// index reports a search index that is left out, or a part of one.
+// index reports a search index that is omitted, or a part of one.
 func (l *leftOut) index(format string, args ...any) {
 	l.unknown++
 	l.name("search indexes or parts of them", format, args...)
@@ -78,8 +78,8 @@ func (l *leftOut) command(r aof.Refusal) {
 	}
 }
 
-// valueOf returns the value of a key, or false if the key is left out. The value is nil for a string that is longer
-// than an argument may be.
+// valueOf returns the value of a key, or false if the key is omitted. The value is nil for a string that is longer than
+// an argument may be.
 func (l *leftOut) valueOf(e *rdb.Entry) (v *rdb.Value, ok bool) {
 	if e.Unknown != "" || l.lacks[rdb.ModuleType(e.Value)] {
 		l.unknown++
@@ -103,7 +103,7 @@ func (l *leftOut) valueOf(e *rdb.Entry) (v *rdb.Value, ok bool) {
 	return v, true
 }
 
-// report lists what was left out, and returns an error if the import is incomplete. With skip, unknown items are no
+// report lists what was omitted, and returns an error if the import is incomplete. With skip, unknown items are no
 // error.
 func (l *leftOut) report(skip bool) error {
 	for _, what := range slices.Sorted(maps.Keys(l.counts)) {

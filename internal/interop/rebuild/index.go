@@ -76,8 +76,7 @@ func (w *words) addList(option string, values []string) {
 }
 
 // addSource adds an option that names a field of the documents, unless the name is empty. RediSearch 2.0 filled in
-// names of its own for the language and the payload, which are left out, because documents hardly ever have such
-// fields.
+// names of its own for the language and the payload, which are omitted, because documents hardly ever have such fields.
 func (w *words) addSource(option, name string) {
 	w.addIf(name != "" && name != "__language" && name != "__payload", option, name)
 }
@@ -88,7 +87,7 @@ func (w *words) addPlace(identifier, name string) {
 	w.addIf(name != identifier, "AS", name)
 }
 
-// flagOrder has the options of fields that have no value, in an order that Redis accepts.
+// flagOrder holds the options of fields that have no value, in an order that Redis accepts.
 var flagOrder = []string{
 	"NOSTEM", "CASESENSITIVE", "WITHSUFFIXTRIE", "INDEXEMPTY", "INDEXMISSING", "SORTABLE", "UNF", "NOINDEX",
 }

@@ -65,7 +65,7 @@ var (
 	coordinates = []string{"FLAT", "SPHERICAL"}
 )
 
-// IndexesInFile reads the data of rdb.IndexType in an RDB file. If some of the data can't be read, the last Index says
+// IndexesInFile reads the data of rdb.IndexType in an RDB file. If some of the data cannot be read, the last Index says
 // so.
 func IndexesInFile(data *rdb.ModuleReader) (all []Index) {
 	r := indexReader{ModuleReader: data, encoding: data.Version()}

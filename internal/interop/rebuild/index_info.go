@@ -51,7 +51,7 @@ func (x *Index) AddSynonyms(reply any) {
 	}
 }
 
-// vectorOptions has the options of a vector field, each with its name in FT.INFO. The first three are mandatory.
+// vectorOptions holds the options of a vector field, each with its name in FT.INFO. The first three are mandatory.
 var vectorOptions = [][2]string{
 	{"TYPE", "data_type"}, {"DIM", "dim"}, {"DISTANCE_METRIC", "distance_metric"}, {"M", "M"},
 	{"EF_CONSTRUCTION", "ef_construction"}, {"EF_RUNTIME", "ef_runtime"}, {"EPSILON", "epsilon"},

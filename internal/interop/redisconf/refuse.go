@@ -24,7 +24,7 @@ var otherNames = setOf(`active-defrag-cycle-us aof-disable-auto-gc aof-load-corr
 	tls-auto-reload-interval vset-force-single-threaded-execution watchdog-period cluster-ping-interval debug-context
 	enable-debug-assert loading-process-events-interval-bytes use-exit-on-panic`)
 
-// takesWords has the settings whose value may have several words.
+// takesWords holds the settings whose value may have several words.
 var takesWords = setOf(`bind client-output-buffer-limit latency-tracking-info-percentiles loadmodule
 	oom-score-adj-values rdma-bind rename-command replicaof save shutdown-on-sigint shutdown-on-sigterm user`)
 

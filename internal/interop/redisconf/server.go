@@ -23,7 +23,7 @@ type Server struct {
 	userLines []line // the lines that define users, without verdicts
 }
 
-// Persistence says where Redis keeps its data. All paths are absolute.
+// Persistence describes where Redis keeps its data. All paths are absolute.
 type Persistence struct {
 	Dir        string
 	Dump       string

@@ -15,7 +15,7 @@ const (
 	tunes       = "it tunes what a node does not have, or asks for what it does anyway"
 )
 
-// unneeded has patterns for the names of settings that a node does not need, whatever their value.
+// unneeded holds patterns for the names of settings that a node does not need, whatever their value.
 var unneeded = []struct{ why, patterns string }{
 	{
 		"every write is in the log of the node before it is answered",
@@ -51,7 +51,7 @@ func whyNotNeeded(name string) string {
 	return ""
 }
 
-// missing has advice for each setting that a node lacks.
+// missing holds advice for each setting that a node lacks.
 var missing = map[string]string{
 	"loadmodule":        "there are no modules",
 	"replicaof":         "further nodes start with join; REPLICAOF follows a Redis until the move is done",

@@ -33,7 +33,7 @@ func (c *converter) hasUsers() bool { return c.value("aclfile", "") != "" || c.a
 
 // users translates who may log in and what they may do. Users and renamed commands become an ACL file.
 func (c *converter) users() {
-	table, _ := command.NewTable() // only commands of programs can be wrong
+	table, _ := command.NewTable() // only custom commands can be wrong
 	denied := deniedCommands(table, c.all("rename-command"))
 	if c.dropIn && denied != nil { // it would write these rules into the ACL file of Redis
 		denied = append(denied, "-acl|save")
@@ -227,7 +227,7 @@ func (c *converter) addUser(table *command.Table, u user, denied []string) {
 	u.from.judge(Same, inACLFile(u.name), remark)
 }
 
-// firstFault describes the first rule that can't be converted, or returns "".
+// firstFault describes the first rule that cannot be converted, or returns "".
 func firstFault(table *command.Table, rules []string) string {
 	merged, err := acl.MergeSelectors(rules)
 	if err != nil {
@@ -253,7 +253,7 @@ func firstFault(table *command.Table, rules []string) string {
 
 func isPassword(rule string) bool { return strings.IndexAny(rule, "><#!") == 0 }
 
-// faultOf says what is wrong with one rule or selector by itself, or returns "".
+// faultOf describes what is wrong with one rule or selector by itself, or returns "".
 func faultOf(table *command.Table, rule string) string {
 	text := strings.Join(ownRules(table, []string{rule}), " ")
 	switch inner, isSelector := strings.CutPrefix(rule, "("); {

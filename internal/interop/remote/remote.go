@@ -85,7 +85,7 @@ const probedMax = 1 << 14
 
 // Databases returns the databases that have keys, in order. It leaves database 0 selected.
 //
-// Neither source suffices alone: a server may refuse INFO or leave out its keyspace section, and one in cluster mode
+// Neither source suffices alone: a server may reject INFO or leave out its keyspace section, and one in cluster mode
 // refuses to select the other databases.
 func Databases(conn redis.Conn) ([]int, error) {
 	info, infoErr := redis.String(conn.Do("INFO", "keyspace"))

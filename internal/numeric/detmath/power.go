@@ -75,7 +75,7 @@ func Log10(x float64) float64 { return logarithm(x, ln10) }
 func Pow(x, y float64) float64 {
 	a := math.Abs(x)
 	if x < 0 && math.Abs(y) == 0.5 && !endless(x) {
-		return math.Float64frombits(0xfff8 << 48) // math.Pow takes the root, whose sign depends on the processor
+		return math.Float64frombits(0xfff8 << 48) // math.Pow takes the root, whose sign depends on the CPU
 	}
 	if a == 0 || a == 1 || y == 0 || endless(a) || endless(y) || x < 0 && math.Trunc(y) != y {
 		return math.Pow(x, y) // 0, 1, -1, infinite or NaN

@@ -95,7 +95,7 @@ func Position(score float64) (lon, lat float64) {
 	return min(max(lon, -LongitudeMax), LongitudeMax), min(max(lat, -LatitudeMax), LatitudeMax)
 }
 
-// scoreBits converts a score to an unsigned integer, as x86 processors do for numbers out of range.
+// scoreBits converts a score to an unsigned integer, as x86 CPUs do for numbers out of range.
 func scoreBits(score float64) uint64 {
 	if score < 1<<63 {
 		return uint64(Truncate(score))

@@ -50,8 +50,8 @@ type Distribution struct {
 	Buckets []Bucket // ordered by time
 }
 
-// Bucket is a part of a Distribution: Count calls took at most UpTo, and longer than the UpTo of the bucket
-// before it. Empty buckets are left out.
+// Bucket is a part of a Distribution: Count calls took at most UpTo, and longer than the UpTo of the bucket before it.
+// Empty buckets are omitted.
 type Bucket struct {
 	UpTo  time.Duration
 	Count int64
@@ -138,8 +138,8 @@ func (d *Distribution) Cumulative(bounds []time.Duration) []int64 {
 	return counts
 }
 
-// Octaves returns the cumulative distribution at the powers of two from 1024 ns on, as LATENCY HISTOGRAM shows it.
-// Each Count includes the earlier buckets. Bounds at which the count does not grow are left out.
+// Octaves returns the cumulative distribution at the powers of two from 1024 ns on, as LATENCY HISTOGRAM shows it. Each
+// Count includes the earlier buckets. Bounds at which the count does not grow are omitted.
 func Octaves(d *Distribution) (octaves []Bucket) {
 	var bounds []time.Duration
 	for bits := 10; bits <= longestBits; bits++ {

@@ -98,7 +98,7 @@ func TestRulesAndWhatTheyAllow(t *testing.T) {
 	}
 }
 
-// splitRules splits rules at spaces outside of parentheses.
+// splitRules splits rules at spaces outside parentheses.
 func splitRules(rules string) []string {
 	merged, err := MergeSelectors(strings.Fields(rules))
 	if err != nil {

@@ -36,7 +36,7 @@ func (r Reason) rank() int {
 	return int(r)
 }
 
-// Denial says why a call is denied. Index is the argument with the key, channel or database that the user must not
+// Denial describes why a call is denied. Index is the argument with the key, channel or database that the user must not
 // use, or else the name of the command.
 type Denial struct {
 	Reason Reason

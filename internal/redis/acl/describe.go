@@ -30,7 +30,7 @@ type Selector struct {
 	Commands, Keys, Channels, Databases string
 }
 
-// Selectors describes the permissions. The first element has the rules outside of parentheses.
+// Selectors describes the permissions. The first element has the rules outside parentheses.
 func (u *User) Selectors() []Selector {
 	all := make([]Selector, len(u.selectors))
 	for i, s := range u.selectors {

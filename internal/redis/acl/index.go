@@ -20,7 +20,7 @@ type Key struct {
 	Access Access
 }
 
-// Channels says which arguments of a command are channels.
+// Channels describes which arguments of a command are channels.
 type Channels struct {
 	First, All bool // the first argument, or all of them
 	Patterns   bool // the arguments are patterns
@@ -34,7 +34,7 @@ type Command struct {
 	// Keys appends the keys of a call to dst. It is nil for a command without keys.
 	Keys     func(dst []Key, args [][]byte) []Key
 	Channels Channels
-	// UsesSelected says that a call uses the selected database.
+	// UsesSelected indicates that a call uses the selected database.
 	UsesSelected bool
 	// Databases appends the other databases of a call to dst. It is nil for most commands.
 	Databases func(dst []Database, args [][]byte) []Database
@@ -68,7 +68,7 @@ func (b *Index) Add(c *Command, parent *Command) {
 	b.byName[c.Name] = c
 }
 
-// find looks up a command by its name, in any case. It returns nil if there is none.
+// find looks up a command by its name, ignoring case. It returns nil if there is none.
 func (b *Index) find(name string) *Command { return b.byName[strings.ToLower(name)] }
 
 // Category returns the bit of a category, or 0 if there is none of this name.

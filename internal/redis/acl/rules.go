@@ -25,7 +25,7 @@ var (
 	ErrDatabase = errors.New("The provided database ID is out of range")
 )
 
-// RuleError says which rule is wrong, and why.
+// RuleError describes which rule is wrong, and why.
 type RuleError struct {
 	Rule string
 	Err  error // one of those above
@@ -45,8 +45,8 @@ func (e *ParenthesisError) Error() string {
 	return fmt.Sprintf("Unmatched parenthesis in acl selector starting at '%s'.", e.Rule)
 }
 
-// HashPasswords replaces the passwords in rules by their hashes, which have the same effect, so that no
-// password gets into the log. Passwords inside of parentheses are a mistake, and are hashed, too.
+// HashPasswords replaces the passwords in rules by their hashes, which have the same effect, so that no password gets
+// into the log. Passwords inside parentheses are a mistake, and are hashed, too.
 func HashPasswords(rules [][]byte) [][]byte {
 	hashed := make([][]byte, len(rules))
 	inside := false
@@ -223,8 +223,7 @@ func (u *User) addSelector(index *Index, rules string) error {
 	return nil
 }
 
-// splitWords splits the rules inside of parentheses at spaces. Quotes have no meaning: a pattern can't
-// contain spaces.
+// splitWords splits the rules inside parentheses at spaces. Quotes have no meaning: a pattern cannot contain spaces.
 func splitWords(text string) (words []string, ok bool) {
 	if strings.IndexByte(text, 0) >= 0 {
 		return nil, false

@@ -51,7 +51,7 @@ type keyPattern struct {
 
 const both = Reads | Writes
 
-// New returns a user without permissions and passwords who can't log in.
+// New returns a user without permissions and passwords who cannot log in.
 func New(index *Index, name string, born uint64) *User {
 	return &User{Name: name, Born: born, selectors: []*selector{newSelector(index)}}
 }
@@ -166,7 +166,7 @@ func (s *Users) Next(version uint64, changed []*User, gone []string) *Users {
 	return next
 }
 
-// Default returns the default user, which can't be deleted.
+// Default returns the default user, which cannot be deleted.
 func (s *Users) Default() *User { return s.Find(DefaultName) }
 
 // All returns the users, ordered by name.

@@ -37,8 +37,8 @@ func EndsWithStar(pattern []byte) (star bool) {
 // matcher is the state of one match.
 type matcher struct {
 	fold bool
-	// failed is set if the pattern after some star matches nowhere in the rest of s. A longer match of an
-	// earlier star can't help then. Without this the time would grow exponentially.
+	// failed is set if the pattern after some star matches nowhere in the rest of s. A longer match of an earlier star
+	// cannot help then. Without this the time would grow exponentially.
 	failed bool
 }
 

@@ -80,7 +80,7 @@ func (w *Writer) Aux(name string, value []byte) {
 // Format returns the format of the file.
 func (w *Writer) Format() Format { return w.format }
 
-// Library writes the source of a library of functions.
+// Library writes the source of a function library.
 func (w *Writer) Library(text []byte) {
 	w.b = append(w.b, opFunction)
 	w.string(text)

@@ -13,9 +13,9 @@ import (
 
 // File reads the keys of an RDB file.
 type File struct {
-	// Functions and Modules count the libraries of functions and the metadata of modules that the file had so far.
+	// Functions and Modules count the function libraries and the metadata of modules that the file had so far.
 	Functions, Modules int
-	// Libraries has the sources of those libraries.
+	// Libraries holds the sources of those libraries.
 	Libraries [][]byte
 	// Indexes holds the IndexType data read so far, which is not counted in Modules. The caller may remove entries it
 	// has handled.
@@ -211,7 +211,7 @@ func expiry(at int64) int64 {
 	return max(at, 1)
 }
 
-// unknown returns the error for a type or an opcode without a layout, whose end can't be found. It names the key if
+// unknown returns the error for a type or an opcode without a layout, whose end cannot be found. It names the key if
 // there seems to be one.
 func (f *File) unknown(op int) error {
 	what := fmt.Sprintf("something of type %d", op%valkey)

@@ -6,7 +6,7 @@ import (
 	"fmt"
 )
 
-// Opcodes of libraries of functions, in files and in payloads of FUNCTION DUMP.
+// Opcodes of function libraries, in files and in payloads of FUNCTION DUMP.
 const (
 	opcodeFunction    = 245
 	opcodeFunctionOld = 246 // of a release candidate of Redis 7.0

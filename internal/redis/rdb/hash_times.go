@@ -7,7 +7,7 @@ import (
 	"strconv"
 )
 
-// HashField is a field of a hash with its value. It may expire at a time of day, in milliseconds; 0: never.
+// HashField is a hash field with its value. It may expire at a wall-clock time, in milliseconds; 0: never.
 type HashField struct {
 	Name, Value []byte
 	ExpireAt    int64

@@ -68,7 +68,7 @@ func isKnownModule(body []byte) bool {
 	return name == JSONType || name == BloomType || name == SuggestionsType
 }
 
-// moduleAux reads the beginning of what a module stores outside of keys. It returns the name of the type, and for
+// moduleAux reads the beginning of what a module stores outside keys. It returns the name of the type, and for
 // IndexType a reader of a copy of the items.
 func (r *reader) moduleAux() (name string, indexes *ModuleReader) {
 	id := r.length()

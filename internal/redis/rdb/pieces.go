@@ -17,7 +17,7 @@ type Piece struct {
 	// Entry holds a self-contained Value. For a large key, that is a subset of the elements or a byte range of the
 	// string. Only a stream's last piece carries the real StreamInfo. Module values are never split.
 	Entry
-	// Continues says that the piece belongs to the same key as the one before.
+	// Continues indicates that the piece belongs to the same key as the one before.
 	Continues bool
 
 	// A piece without a key has one of these.

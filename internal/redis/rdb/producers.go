@@ -8,7 +8,7 @@ type Producers struct {
 	All                 []Producer
 }
 
-// Producer has the entries that a producer has added, oldest first.
+// Producer holds the entries that a producer has added, oldest first.
 type Producer struct {
 	Name    []byte
 	Entries []Produced

@@ -17,7 +17,7 @@ func (id StreamID) Compare(other StreamID) int {
 
 func (id StreamID) less(other StreamID) bool { return id.Compare(other) < 0 }
 
-// StreamInfo has everything about a stream but its entries.
+// StreamInfo holds everything about a stream but its entries.
 type StreamInfo struct {
 	LastID, FirstID, MaxDeletedID StreamID
 	EntriesAdded                  uint64

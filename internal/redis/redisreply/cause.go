@@ -42,7 +42,7 @@ var (
 	Protocol       = Cause{prefix: "ERR Protocol error"}
 )
 
-// These causes are also Generic, and come from a node that refuses a login by the cluster secret.
+// These causes are also Generic, and come from a node that rejects a login by the cluster secret.
 var (
 	NoSecret       = Cause{prefix: "ERR this node has no cluster secret"}
 	OtherSecret    = Cause{prefix: "ERR the cluster secret"}

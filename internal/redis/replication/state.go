@@ -68,7 +68,7 @@ func Decode(b []byte) (s State, err error) {
 	return s, nil
 }
 
-// IsFenced reports whether the cluster refuses the writes of clients.
+// IsFenced reports whether the cluster rejects the writes of clients.
 func (s State) IsFenced() bool { return s.MinReplicas >= FenceReplicas }
 
 // IsInUse reports whether there is a target or a fence. Both exclude sharding.

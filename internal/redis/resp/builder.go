@@ -42,13 +42,13 @@ type Builder struct {
 	open   []byte // what follows elems; may be nil
 }
 
-// NewBuilder returns a Builder for a version of RESP, or for 0 if the elements have to remain values. kind matters only
+// NewBuilder returns a Builder for a RESP version, or for 0 if the elements have to remain values. kind matters only
 // for Pairs and PairMap.
 func NewBuilder(kind Kind, proto int) Builder {
 	return Builder{proto: proto, nested: proto != 0 && isNested(kind, proto)}
 }
 
-// IsShort reports whether a Builder with a version of RESP encodes the reply, and so keeps none of its memory.
+// IsShort reports whether a Builder with a RESP version encodes the reply, and so keeps none of its memory.
 func (r *Reply) IsShort() bool {
 	return r.hasShortText() && (r.Elems == nil || areShort(r.Elems, shortDepth))
 }

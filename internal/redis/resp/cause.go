@@ -14,7 +14,7 @@ type Cause uint8
 const (
 	NoCause Cause = iota
 
-	// The call was refused before it began.
+	// The call was rejected before it began.
 
 	CauseUnknownCommand // there is no such command or subcommand
 	CauseNotEnabled     // some node of the cluster does not know the command yet
@@ -80,7 +80,7 @@ var Closing = NewFailure(CauseClosing, "ERR Server is shutting down")
 
 const abortedBecause = "EXECABORT Transaction discarded because of: "
 
-// ExecAborted returns the reply to EXEC for a transaction that was refused. It inherits only a transient cause, since
+// ExecAborted returns the reply to EXEC for a transaction that was rejected. It inherits only a transient cause, since
 // the others concern a single call.
 func ExecAborted(why Reply) Reply {
 	reply := NewError(abortedBecause + strings.TrimPrefix(why.Text, "ERR "))

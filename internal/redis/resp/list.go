@@ -15,8 +15,8 @@ const (
 )
 
 // List collects the elements of a reply whose length is not known in advance. A Reply takes a hundred bytes besides its
-// text, and often pins the much larger value that the text points into. A long list therefore keeps its elements in
-// a compact form until the reply is written: encoded if it knows the version of RESP, and stored otherwise.
+// text, and often pins the much larger value that the text points into. A long list therefore keeps its elements in a
+// compact form until the reply is written: encoded if it knows the RESP version, and stored otherwise.
 type List struct {
 	few    Builder
 	packed []pack // the elements before few

@@ -72,7 +72,7 @@ func TestLongLists(t *testing.T) {
 	}
 }
 
-// TestStreamsInReplies has long replies inside of others. After an error all of them have to be closed.
+// TestStreamsInReplies has long replies inside others. After an error all of them have to be closed.
 func TestStreamsInReplies(t *testing.T) {
 	open := 0
 	long := func(int) Reply {

@@ -18,7 +18,7 @@ var encodedValues = []string{
 	"*2\r\n$3\r\nGET\r\n$1\r\nk\r\n",
 }
 
-// badValues are refused by a Reader with a limit of 1000 bytes.
+// badValues are rejected by a Reader with a limit of 1000 bytes.
 var badValues = map[string]error{
 	"\r\n":                       ErrMalformed,
 	"HTTP/1.1 400\r\n":           ErrMalformed,

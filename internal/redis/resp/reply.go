@@ -130,7 +130,7 @@ func NewVerbatim(format, text string) Reply {
 // NewEither returns a reply with structurally different RESP2 and RESP3 forms. Neither may contain a Stream.
 func NewEither(resp2, resp3 Reply) Reply { return Reply{Kind: Either, Elems: []Reply{resp2, resp3}} }
 
-// In returns the reply for a version of RESP, which is the reply itself unless its kind is Either.
+// In returns the reply for a RESP version, which is the reply itself unless its kind is Either.
 func (r *Reply) In(proto int) *Reply {
 	switch {
 	case r.Kind != Either:

@@ -44,8 +44,8 @@ var kindsStored = func() (kinds [256]struct {
 
 var errStored = errors.New("damaged stored reply")
 
-// AppendStored appends the stored form of a reply to dst. ok is false if the result would be longer than
-// limit, or if the reply can't be stored.
+// AppendStored appends the stored form of a reply to dst. ok is false if the result would be longer than limit, or if
+// the reply cannot be stored.
 func AppendStored(dst []byte, r *Reply, limit int) (out []byte, ok bool) {
 	if len(dst)+len(r.Text)+len(r.Bytes)+len(r.Elems) > limit || r.Stream != nil || int(r.Kind) >= len(storedKinds) {
 		return dst, false

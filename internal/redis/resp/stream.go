@@ -6,8 +6,8 @@ type Stream struct {
 	Len  int64 // of elements, as in Reply.Elems; of a Bulk, in bytes
 	// Next returns the next elements, or the pieces of a Builder, and none after the last one. For a Map or Pairs it
 	// returns whole pairs. The slice is valid until Next is called again, and so are the elements of a Bulk, which are
-	// the parts of its text, in their Bytes.
-	// After an error the reply can't be completed, and the client has to be disconnected.
+	// the parts of its text, in their Bytes. After an error the reply cannot be completed, and the client has to be
+	// disconnected.
 	Next func() ([]Reply, error)
 	// Close releases the source of the elements. It may be called more than once.
 	Close func()
@@ -205,8 +205,8 @@ func (r Reply) Whole() (Reply, error) {
 	return r, err
 }
 
-// gather replaces streams by their elements. It modifies nothing else, because a program may give the same reply to
-// many concurrent callers.
+// gather replaces streams by their elements. It modifies nothing else, because an application may give the same reply
+// to many concurrent callers.
 func (r *Reply) gather() error {
 	if s := r.Stream; s != nil && s.Kind == Bulk {
 		defer s.Close()

@@ -112,7 +112,7 @@ func (p *Placement) String() string {
 	return strings.Join(words, " ")
 }
 
-// Departure says which keys a shard stops serving when slots leave it.
+// Departure describes which keys a shard stops serving when slots leave it.
 type Departure struct {
 	Placement *Placement
 	Home      bool // the home keys are no longer served either

@@ -93,8 +93,8 @@ func isSpace(c byte) bool {
 	return c == ' ' || '\t' <= c && c <= '\r'
 }
 
-// endsWord reports whether a byte outside of quotes ends a word. Vertical tabs and form feeds
-// separate words but do not end one, as in Redis.
+// endsWord reports whether a byte outside quotes ends a word. Vertical tabs and form feeds separate words but do not
+// end one, as in Redis.
 func endsWord(c byte) bool {
 	return c == ' ' || c == '\t' || c == '\n' || c == '\r'
 }

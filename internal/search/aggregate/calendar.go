@@ -41,7 +41,7 @@ func dayOfYear(t time.Time) int64   { return int64(t.YearDay() - 1) }
 func monthOfYear(t time.Time) int64 { return int64(t.Month() - 1) }
 func year(t time.Time) int64        { return int64(t.Year()) }
 
-// layouts has the conversions of strftime that timefmt knows.
+// layouts holds the conversions of strftime that timefmt knows.
 var layouts = map[byte]string{
 	'F': time.DateOnly, 'T': time.TimeOnly, 'D': "01/02/06", 'R': "15:04", 'Y': "2006", 'y': "06", 'm': "01",
 	'B': "January", 'b': "Jan",

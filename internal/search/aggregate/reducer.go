@@ -84,7 +84,7 @@ func (red *Reducer) parse(name string, r *args.Reader) {
 	}
 }
 
-// eachElement calls fn with the elements of a list, or with any other value itself. It leaves out null.
+// eachElement calls fn with the elements of a list, or with any other value itself. It omits null.
 func eachElement(v *Value, fn func(*Value)) {
 	for i := range v.List {
 		eachElement(&v.List[i], fn)
@@ -214,7 +214,7 @@ func (s *sample) add(e *Env, v *Value, _ Row) {
 
 func (s *sample) result() Value { return Value{Kind: List, List: s.list} }
 
-// firstValue has the value of the first row, or of the row that is first by another property.
+// firstValue holds the value of the first row, or of the row that is first by another property.
 type firstValue struct {
 	sorted, descending, started bool
 	by                          string

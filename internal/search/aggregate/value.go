@@ -145,7 +145,7 @@ func appendIdentity(dst []byte, v *Value) []byte {
 	if v.Kind == Number {
 		n := v.Number + 0 // without the sign of zero
 		if math.IsNaN(n) {
-			n = math.NaN() // the bits of a computed NaN differ between processors
+			n = math.NaN() // the bits of a computed NaN differ between CPUs
 		}
 		return binary.BigEndian.AppendUint64(dst, math.Float64bits(n))
 	}

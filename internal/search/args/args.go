@@ -105,7 +105,7 @@ func (r *Reader) Option() string {
 	return r.option
 }
 
-// Take takes the next argument if it is this option, in any case.
+// Take takes the next argument if it is this option, ignoring case.
 func (r *Reader) Take(option string) bool { return r.Peek() == option && r.Option() != "" }
 
 // Next takes an argument.

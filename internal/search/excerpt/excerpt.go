@@ -45,7 +45,7 @@ func (t Tags) markFrom(from int, s string, matches []Match) string {
 	return b.String()
 }
 
-// Summary says how a text is shortened.
+// Summary describes how a text is shortened.
 type Summary struct {
 	Passages  int
 	Words     int    // of a passage, besides its matches

@@ -66,7 +66,7 @@ type Definition struct {
 // Arguments returns the arguments of an FT.CREATE for the index after its name. They must not be changed.
 func (d *Definition) Arguments() []string { return d.arguments }
 
-// catalog has the definitions of a database. It is immutable. Its row is a form and then, for each index:
+// catalog holds the definitions of a database. It is immutable. Its row is a form and then, for each index:
 //
 //	id | flags | name | number of aliases | aliases | number of arguments | arguments
 //
@@ -167,7 +167,7 @@ func (c *catalog) covering(dst []*Definition, key []byte) []*Definition {
 	return dst
 }
 
-// define stores the catalog with another definition for an id, or without any if d is nil. It refuses growth beyond the
+// define stores the catalog with another definition for an id, or without any if d is nil. It rejects growth beyond the
 // limit.
 func define(db Database, id uint64, d *Definition) error {
 	c := catalogOf(db)

@@ -56,7 +56,7 @@ func (d *Document) source(f *schema.Field) ([][]byte, error) {
 	return raw, nil
 }
 
-// At returns the value of a field of a hash, or the text of each match of a path. It returns nil if there is none.
+// At returns the value of a hash field, or the text of each match of a path. It returns nil if there is none.
 func (d *Document) At(p *schema.Place) (raw [][]byte) {
 	if d.Hash == nil {
 		matches, err := jsonpath.NewWalker(d.meter, d.JSON).Find(p.Path)

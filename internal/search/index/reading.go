@@ -9,7 +9,7 @@ const DefaultTimeout = -1
 // its behaviour may depend on that node's memory.
 type Reading interface {
 	Database
-	// Protocol returns the version of RESP in which the reply may be encoded, or 0 if it has to consist of values.
+	// Protocol returns the RESP version in which the reply may be encoded, or 0 if it has to consist of values.
 	Protocol() int
 	// InTransaction reports whether the reply is a part of the reply to EXEC.
 	InTransaction() bool

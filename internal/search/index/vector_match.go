@@ -15,7 +15,7 @@ import (
 // inconclusive. An exact search scans the codes of all matches; an approximate one scans selected partitions
 // (probing.go).
 
-// knownDistance is the distance from a target of all fields with a checksum. It spares reading the copies of a vector.
+// knownDistance is the distance from a target of all fields with a checksum. It avoids reading the copies of a vector.
 type knownDistance struct {
 	target   *query.Target
 	checksum list

@@ -198,7 +198,7 @@ func (w *Walk) read(c *btree.Cursor, batch []walkCandidate) []walkCandidate {
 
 func (s *Search) hitsAtMost() uint64 { return s.root.size }
 
-// testBatch finds out which candidates match the query, and returns what it has spent on the retester. spent is that
+// testBatch determines which candidates match the query, and returns what it has spent on the retester. spent is that
 // sum for the earlier batches.
 func (s *Search) testBatch(batch []walkCandidate, r *retester, spent int64) int64 {
 	if s.settled == nil && uint64(spent) > s.root.size {

@@ -24,7 +24,7 @@ const (
 // firstPartition is greater than the numbers of all vectors.
 const firstPartition = 1 << 63
 
-// Tree has the partitions of one field. Its methods change the B+trees of the Storage, whose roots the caller stores.
+// Tree holds the partitions of one field. Its methods change the B+trees of the Storage, whose roots the caller stores.
 type Tree struct {
 	storage Storage
 	exists  bool
@@ -88,7 +88,7 @@ func (t *Tree) Has(number uint64) bool { return t.storage.between(number, number
 // Insert adds a vector with a new number. The first probe of a Walk from that vector then finds it.
 func (t *Tree) Insert(number uint64, code []byte) { t.insert(newRow(number, code), 0) }
 
-// RemoveRange removes the vectors with numbers from from to to-1.
+// RemoveRange removes the vectors with numbers from [from, to).
 func (t *Tree) RemoveRange(from, to uint64) {
 	for _, number := range t.storage.between(from, to) {
 		t.shrink(t.storage.remove(number), 0)

@@ -77,7 +77,7 @@ func driftingVector(r *rand.Rand, space vector.Space, number uint64) []float64 {
 }
 
 // TestGrowthAndDecay fills a tree to three levels and empties it. It also pins the stored bytes and the cost, which
-// make arm compares on another processor.
+// make arm compares on another CPU.
 func TestGrowthAndDecay(t *testing.T) {
 	sum := sha256.New()
 	for _, metric := range []vector.Metric{vector.L2, vector.Cosine, vector.IP} {

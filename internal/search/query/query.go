@@ -130,7 +130,7 @@ type Options struct {
 	Proximity                     // of an And that has none
 }
 
-// A Thesaurus has the groups of synonyms of an index.
+// A Thesaurus holds the groups of synonyms of an index.
 type Thesaurus interface {
 	// GroupsOf returns the names of the groups that have a term.
 	GroupsOf(term string) []string

@@ -54,7 +54,7 @@ func (f *Field) Tag(tag string) string {
 	return f.schema.Lower(tag)
 }
 
-// HNSW is the algorithm by which a program allows approximate searches.
+// HNSW is the algorithm by which an application allows approximate searches.
 const HNSW = "HNSW"
 
 // Tuning holds the HNSW parameters. Only Runtime has any effect, but clients expect FT.INFO to report them all.

@@ -49,7 +49,7 @@ type Place struct {
 	Path       *jsonpath.Path // nil for a hash
 }
 
-// PlaceOf parses the name of a field of a hash, or a path in a JSON document.
+// PlaceOf parses the name of a hash field, or a path in a JSON document.
 func (s *Schema) PlaceOf(identifier string) (p Place, err error) {
 	p.Identifier = identifier
 	if !s.JSON {
@@ -158,7 +158,7 @@ func (s *Schema) parseOption(r *args.Reader) {
 	}
 }
 
-// parseLaterOption parses the options that need gate.SearchLanguage, and refuses all others.
+// parseLaterOption parses the options that need gate.SearchLanguage, and rejects all others.
 func (s *Schema) parseLaterOption(option string, r *args.Reader) {
 	switch known := s.Version >= gate.SearchLanguage; {
 	case known && option == "FILTER":

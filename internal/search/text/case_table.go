@@ -1,9 +1,9 @@
 package text
 
-// caseRun says that every stride-th character from first to last becomes lower case by adding delta.
+// caseRun indicates that every stride-th character from first to last becomes lower case by adding delta.
 type caseRun struct{ first, last, stride, delta rune }
 
-// caseRuns has the simple lower-case mappings of Unicode 15.0.0 beyond ASCII. Terms are part of the replicated state,
+// caseRuns holds the simple lower-case mappings of Unicode 15.0.0 beyond ASCII. Terms are part of the replicated state,
 // so they must not depend on package unicode, whose tables change with the release of Go.
 var caseRuns = []caseRun{
 	{0xc0, 0xd6, 1, 32}, {0xd8, 0xde, 1, 32}, {0x100, 0x12e, 2, 1}, {0x130, 0x130, 1, -199},

@@ -22,8 +22,8 @@ func AppendFolded(dst, text []byte) []byte {
 	return dst
 }
 
-// foldings has the full case foldings of Unicode 14.0.0 that differ from caseRuns. It leaves out Cherokee, whose
-// folding to upper case joins the same pairs of letters.
+// foldings holds the full case foldings of Unicode 14.0.0 that differ from caseRuns. It omits Cherokee, whose folding
+// to upper case joins the same pairs of letters.
 var foldings = map[rune]string{
 	0xb5: "\u03bc", 0xdf: "ss", 0x130: "i\u0307", 0x149: "\u02bcn", 0x17f: "s", 0x1f0: "j\u030c", 0x345: "\u03b9",
 	0x390: "\u03b9\u0308\u0301", 0x3b0: "\u03c5\u0308\u0301", 0x3c2: "\u03c3", 0x3d0: "\u03b2", 0x3d1: "\u03b8",

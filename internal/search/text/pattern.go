@@ -9,7 +9,7 @@ import (
 // PatternBytesMax is the length of the longest wildcard or fuzzy pattern. A comparison takes time in proportion to it.
 const PatternBytesMax = 256
 
-// Shape says how a Pattern is compared with a term.
+// Shape describes how a Pattern is compared with a term.
 type Shape uint8
 
 // The shapes of patterns.

@@ -108,6 +108,6 @@ func UpperASCII(text string) string {
 	return string(upper)
 }
 
-// DefaultStopWords are the words that an index leaves out unless it has a list of its own.
+// DefaultStopWords are the words that an index omits unless it has a list of its own.
 var DefaultStopWords = strings.Fields("a an and are as at be but by for if in into is it no not of on or such " +
 	"that the their then there these they this to was will with")

@@ -16,8 +16,8 @@ const (
 	lanes    = 16 // elements that the vector instructions take at once
 )
 
-// Vectors whose largest element is outside of this range, unless it is 0, get no estimates, because float32 may
-// overflow or underflow in their distances. Their error is infinite.
+// Vectors whose largest element is outside this range, unless it is 0, get no estimates, because float32 may overflow
+// or underflow in their distances. Their error is infinite.
 const tameMin, tameMax = 1e-12, 1e12
 
 func padded(dimensions int) int { return (dimensions + lanes - 1) / lanes * lanes }

@@ -74,7 +74,7 @@ func (t Type) DecodeInto(v []float64, blob []byte) []float64 {
 	return v
 }
 
-// Round returns the element that stands for a number of a JSON document. ok is false if an integer type can't hold the
+// Round returns the element that stands for a number of a JSON document. ok is false if an integer type cannot hold the
 // number.
 func (t Type) Round(n float64) (element float64, ok bool) {
 	switch t {

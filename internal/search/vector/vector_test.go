@@ -40,7 +40,7 @@ func randomVector(random *rand.Rand, s Space) []float64 {
 	return s.Prepare(v)
 }
 
-// TestBounds also pins the digits of all results, which make arm compares on another processor.
+// TestBounds also pins the digits of all results, which make arm compares on another CPU.
 func TestBounds(t *testing.T) {
 	random, sum := rand.New(rand.NewPCG(1, 1)), sha256.New()
 	for i := range 6000 {
