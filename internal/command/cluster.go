@@ -148,7 +148,7 @@ var clusterCommands = []Spec{
 		Category: CategoryCluster,
 		Since:    "0.9.0",
 		Summary:  "Returns the sizes of some slots, and the room for more.",
-		Run:      cmdCensus,
+		Run:      cmdShardScan,
 	},
 	{
 		Name:       "SLOTCOUNT",

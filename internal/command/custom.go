@@ -183,8 +183,8 @@ func (t *versionTable) adopt(spec Spec) (Spec, error) {
 		if !s.Flags.IsWrite() {
 			s.Keys = s.Keys.onlyRead()
 		}
-		if s.Added > t.program {
-			t.program = s.Added
+		if s.Added > t.appVersion {
+			t.appVersion = s.Added
 		}
 		if s.Func != nil || s.Run != nil {
 			s.Run = t.guarded(*s)
@@ -280,7 +280,7 @@ func NotYet(spec *Spec) resp.Reply {
 }
 
 // Newest returns the highest Spec.Added among the custom commands.
-func (t *Table) Newest() uint32 { return t.program }
+func (t *Table) Newest() uint32 { return t.appVersion }
 
 // Known reports whether every node supports a call's command, given the cluster's custom command version. If not,
 // refusal is the error reply.
@@ -348,8 +348,8 @@ func (t *versionTable) cmdSetCommands(tx *fsm.Txn, args [][]byte) resp.Reply {
 	switch {
 	case !ok || bytes.HasPrefix(args[1], []byte("-")):
 		return errNotInteger
-	case version > int64(t.program):
-		tx.Fail(CommandsTooNew(version, t.program))
+	case version > int64(t.appVersion):
+		tx.Fail(CommandsTooNew(version, t.appVersion))
 	case version > s.Commands:
 		s.Commands = version
 		tx.SetSettings(s)

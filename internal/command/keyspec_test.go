@@ -125,7 +125,7 @@ func TestMissingKeysInVersion1(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	old, err := newVersionTable(versions{1, newest.program}, specs, newest.process)
+	old, err := newVersionTable(versions{1, newest.appVersion}, specs, newest.sharedState)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -12,13 +12,13 @@ import (
 
 // Limits on one page of a slot scan: keys visited, bytes read and bytes of key names returned.
 const (
-	censusKeys      = 1 << 16
-	censusReadBytes = 32 << 20
-	censusNameBytes = 256 << 10
+	shardScanKeys      = 1 << 16
+	shardScanReadBytes = 32 << 20
+	shardScanNameBytes = 256 << 10
 )
 
 // cmdShardScan implements shard.ScanCommand. It returns the shard's memory usage and one page of per-slot statistics.
-func cmdCensus(tx *fsm.Txn, args [][]byte) resp.Reply {
+func cmdShardScan(tx *fsm.Txn, args [][]byte) resp.Reply {
 	var q shard.Query
 	if json.Unmarshal(args[1], &q) != nil || q.Range != nil && !q.Range.Valid() {
 		return errSyntax
@@ -59,14 +59,14 @@ func usageOf(tx *fsm.Txn) shard.Usage {
 func countSlots(tx *fsm.Txn, placement *slots.Placement, q shard.Query, page *shard.Page) {
 	read, named := 0, 0
 	from := max(q.Cursor, CursorOfSlot(int(q.Range.First)))
-	page.Next = tx.ScanSome(from, censusKeys, func(key []byte, row *fsm.Row) bool {
+	page.Next = tx.ScanSome(from, shardScanKeys, func(key []byte, row *fsm.Row) bool {
 		slot := fsm.Slot(key)
 		if slot > q.Range.Last {
 			return false
 		}
 		read += len(key) + len(row.Value)
 		if !placement.Spreads(placement.Database(), key) {
-			return read < censusReadBytes
+			return read < shardScanReadBytes
 		}
 		if n := len(page.Sizes); n == 0 || page.Sizes[n-1].Slot != slot {
 			page.Sizes = append(page.Sizes, shard.SlotSize{Slot: slot})
@@ -78,7 +78,7 @@ func countSlots(tx *fsm.Txn, placement *slots.Placement, q shard.Query, page *sh
 			page.Names = append(page.Names, bytes.Clone(key))
 			named += len(key)
 		}
-		return read < censusReadBytes && named < censusNameBytes && (q.Names == 0 || int64(len(page.Names)) < q.Names)
+		return read < shardScanReadBytes && named < shardScanNameBytes && (q.Names == 0 || int64(len(page.Names)) < q.Names)
 	})
 	if SlotOfCursor(page.Next) > int(q.Range.Last) {
 		page.Next = 0

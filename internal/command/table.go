@@ -34,13 +34,13 @@ type Table struct {
 // versions selects a set of commands on which all nodes of a cluster agree.
 type versions struct {
 	cluster uint32 // see Spec.Version
-	program uint32 // see Spec.Added
+	app     uint32 // see Spec.Added
 }
 
 // has reports whether a cluster of these versions knows a command. Internal commands are always included, because
 // clients, scripts and ACL rules cannot name them.
 func (v versions) has(s *Spec) bool {
-	return s.Flags&Internal != 0 || s.Version <= v.cluster && s.Added <= v.program
+	return s.Flags&Internal != 0 || s.Version <= v.cluster && s.Added <= v.app
 }
 
 // versionTable holds the commands enabled at one combination of versions.
@@ -49,25 +49,25 @@ type versionTable struct {
 	byName   nameIndex // including Internal commands
 	public   []*Spec   // the commands for clients, ordered by name
 	users    userCompiler
-	*process
+	*sharedState
 }
 
 // sharedState is shared by all of a node's version tables. It never affects command results.
-type process struct {
-	scripts *Scripts
-	program uint32 // the newest custom command version
-	onPanic atomic.Pointer[func(who string, cause any, stack []byte)]
+type sharedState struct {
+	scripts    *Scripts
+	appVersion uint32 // the newest custom command version
+	onPanic    atomic.Pointer[func(who string, cause any, stack []byte)]
 }
 
 // NewTable returns a table of the built-in commands plus the given custom commands. It rejects a Spec that is
 // inconsistent or that collides with a command it cannot shadow (see versions.shadows).
 func NewTable(custom ...Spec) (*Table, error) {
 	all := versions{math.MaxUint32, math.MaxUint32}
-	table, err := newVersionTable(all, custom, &process{scripts: newScripts()})
+	table, err := newVersionTable(all, custom, &sharedState{scripts: newScripts()})
 	if err != nil {
 		return nil, err
 	}
-	t := &Table{versionTable: table, custom: custom, newest: versions{cluster: gate.Next, program: table.program}}
+	t := &Table{versionTable: table, custom: custom, newest: versions{cluster: gate.Next, app: table.appVersion}}
 	for _, spec := range t.public {
 		for _, s := range append(pointers(spec.Sub), spec) {
 			t.newest.cluster = max(t.newest.cluster, s.Version)
@@ -78,7 +78,7 @@ func NewTable(custom ...Spec) (*Table, error) {
 
 // at returns the commands that the cluster has at the transaction's log position.
 func (t *Table) at(tx *fsm.Txn) *versionTable {
-	return t.of(versions{min(tx.Version(), t.newest.cluster), min(tx.ProgramVersion(), t.newest.program)})
+	return t.of(versions{min(tx.Version(), t.newest.cluster), min(tx.ProgramVersion(), t.newest.app)})
 }
 
 // of returns the table for v, which must not exceed the newest supported versions.
@@ -89,7 +89,7 @@ func (t *Table) of(v versions) *versionTable {
 	if table, ok := t.older.Load(v); ok {
 		return table.(*versionTable)
 	}
-	table, err := newVersionTable(v, t.custom, t.process)
+	table, err := newVersionTable(v, t.custom, t.sharedState)
 	if err != nil {
 		panic(err) // NewTable has accepted these commands and more
 	}
@@ -107,11 +107,11 @@ var summariesOfVersion1 = map[string]string{
 	"CONFIG REWRITE": "Would write the configuration to its file.",
 }
 
-func newVersionTable(v versions, custom []Spec, p *process) (*versionTable, error) {
+func newVersionTable(v versions, custom []Spec, p *sharedState) (*versionTable, error) {
 	t := &versionTable{
-		versions: v,
-		users:    userCompiler{rules: acl.NewIndex(v.aclCategories(), v.cluster >= gate.DatabaseRules)},
-		process:  p,
+		versions:    v,
+		users:       userCompiler{rules: acl.NewIndex(v.aclCategories(), v.cluster >= gate.DatabaseRules)},
+		sharedState: p,
 	}
 	families := [][]Spec{
 		stringCommands, compareCommands, bitmapCommands, hyperLogLogCommands, hashCommands,

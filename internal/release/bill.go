@@ -8,16 +8,16 @@ import (
 	"time"
 )
 
-// bill is a software bill of materials in the form of CycloneDX 1.5.
-type bill struct {
+// sbom is a software bill of materials in the form of CycloneDX 1.5.
+type sbom struct {
 	Format     string       `json:"bomFormat"`
 	Spec       string       `json:"specVersion"`
 	Version    int          `json:"version"`
-	Metadata   billMetadata `json:"metadata"`
+	Metadata   sbomMetadata `json:"metadata"`
 	Components []component  `json:"components"`
 }
 
-type billMetadata struct {
+type sbomMetadata struct {
 	Timestamp string    `json:"timestamp"`
 	Component component `json:"component"`
 }
@@ -45,7 +45,7 @@ type property struct {
 
 // writeSBOM writes a bill of materials from the binary's embedded build information. CycloneDX has no algorithm name
 // for go.sum's hash of hashes, so it is recorded as a property.
-func writeBill(to, binary string, s stamp) error {
+func writeSBOM(to, binary string, s buildVersion) error {
 	info, err := buildinfo.ReadFile(binary)
 	if err != nil {
 		return err
@@ -58,7 +58,7 @@ func writeBill(to, binary string, s stamp) error {
 	for _, m := range modules {
 		licences[m.path] = m.ids()
 	}
-	b := bill{Format: "CycloneDX", Spec: "1.5", Version: 1, Metadata: billMetadata{
+	b := sbom{Format: "CycloneDX", Spec: "1.5", Version: 1, Metadata: sbomMetadata{
 		Timestamp: s.date.Format(time.RFC3339),
 		Component: newComponent("application", info.Main.Path, s.version, []string{"Apache-2.0"}),
 	}}

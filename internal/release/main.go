@@ -40,14 +40,14 @@ func main() {
 	}
 }
 
-// stamp is the version that is linked into the binary.
-type stamp struct {
+// buildVersion is the version that is linked into the binary.
+type buildVersion struct {
 	version, commit string
 	date            time.Time // of the commit, and of all files in archives
 }
 
 // newBuildVersion fills in missing version information from git.
-func newStamp(version string) (s stamp, err error) {
+func newBuildVersion(version string) (s buildVersion, err error) {
 	s.version = version
 	if version == "" {
 		if s.version, err = run(nil, "git", "describe", "--tags", "--always", "--dirty"); err != nil {
@@ -68,7 +68,7 @@ func newStamp(version string) (s stamp, err error) {
 
 // publish writes a release to the directory out.
 func publish(out, version string, targets []string) error {
-	s, err := newStamp(version)
+	s, err := newBuildVersion(version)
 	if err != nil {
 		return err
 	}
@@ -96,7 +96,7 @@ func publish(out, version string, targets []string) error {
 }
 
 // publish writes the archive and the bill of materials for a platform.
-func (s stamp) publish(target, out, work string, generated []file) error {
+func (s buildVersion) publish(target, out, work string, generated []file) error {
 	system, arch, ok := strings.Cut(target, "/")
 	if !ok {
 		return errors.New("the platform is not of the form system/architecture")
@@ -113,11 +113,11 @@ func (s stamp) publish(target, out, work string, generated []file) error {
 	if err := writeArchive(filepath.Join(out, name+".tar.gz"), name, s.date, files); err != nil {
 		return err
 	}
-	return writeBill(filepath.Join(out, name+".cdx.json"), binary, s)
+	return writeSBOM(filepath.Join(out, name+".cdx.json"), binary, s)
 }
 
 // build builds the binary. The result does not depend on the directory, the time or the environment.
-func (s stamp) build(binary string, env ...string) error {
+func (s buildVersion) build(binary string, env ...string) error {
 	flags := fmt.Sprintf("-s -w -buildid= -X main.version=%s -X main.commit=%s -X main.date=%s", s.version, s.commit,
 		s.date.Format(time.RFC3339))
 	env = append(env, "CGO_ENABLED=0", "GOFLAGS=", "GOAMD64=v1", "GOARM64=v8.0", "GOEXPERIMENT=")
@@ -126,7 +126,7 @@ func (s stamp) build(binary string, env ...string) error {
 }
 
 // generate returns the manual page and the completion scripts, which the binary prints.
-func generate(binary string, s stamp) (files []file, err error) {
+func generate(binary string, s buildVersion) (files []file, err error) {
 	if err := s.build(binary); err != nil {
 		return nil, err
 	}

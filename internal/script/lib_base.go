@@ -11,13 +11,13 @@ var baseFunctions = map[string]func(*thread, []value) []value{
 	"next":       next, "pairs": pairs, "pcall": pcall, "xpcall": xpcall, "rawequal": luaRawEqual, "rawget": rawGet,
 	"rawset": rawSet,
 	"select": luaSelect, "tonumber": luaToNumber, "tostring": luaToString, "type": luaType, "unpack": unpack,
-	"gcinfo":   func(th *thread, _ []value) []value { return th.ret(number(memoryFigure)) },
+	"gcinfo":   func(th *thread, _ []value) []value { return th.ret(number(reportedMemoryKB)) },
 	"newproxy": newProxy,
 }
 
-// memoryFigure is the result of collectgarbage("count"), in KB. It is constant, since the memory in use
+// reportedMemoryKB is the result of collectgarbage("count"), in KB. It is constant, since the memory in use
 // differs between nodes.
-const memoryFigure = 64
+const reportedMemoryKB = 64
 
 // Functions that check arguments as Lua's C library does.
 
@@ -117,7 +117,7 @@ func luaAssert(th *thread, args []value) []value {
 func collectGarbage(th *thread, args []value) []value {
 	switch option := th.optString(args, 0, "collect"); option {
 	case "count":
-		return th.ret(number(memoryFigure))
+		return th.ret(number(reportedMemoryKB))
 	case "step":
 		return th.ret(falseValue)
 	case "collect", "stop", "restart", "setpause", "setstepmul":

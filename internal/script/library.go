@@ -47,7 +47,7 @@ func Load(source []byte, o Options) (*Library, error) {
 		return nil, refuse("Error compiling function: %v", err)
 	}
 	l := &Library{Name: name, proto: p}
-	host := &silent{}
+	host := &loadHost{}
 	r := newRun(host, &o)
 	r.spares.close() // the heap outlives the run
 	var found *loading
@@ -80,17 +80,17 @@ func Load(source []byte, o Options) (*Library, error) {
 	return l, nil
 }
 
-// silent is the Host while a library is loaded, which must not call commands.
-type silent struct {
+// loadHost is the Host while a library is loaded, which must not call commands.
+type loadHost struct {
 	spoke bool // there was a message, which each call is to repeat
 }
 
-func (*silent) Call([][]byte) (resp.Reply, int64) {
+func (*loadHost) Call([][]byte) (resp.Reply, int64) {
 	return resp.NewError("ERR no command can be called here"), 0
 }
-func (*silent) Allowed([][]byte) (allowed, known bool) { return false, false }
-func (s *silent) Log(int, string)                      { s.spoke = true }
-func (*silent) SetRESP(int)                            {}
+func (*loadHost) Allowed([][]byte) (allowed, known bool) { return false, false }
+func (s *loadHost) Log(int, string)                      { s.spoke = true }
+func (*loadHost) SetRESP(int)                            {}
 
 // header parses "#!lua name=x".
 func header(source string) (name, body string, err error) {

@@ -32,22 +32,22 @@ type spares struct {
 	// including garbage that no longer counts towards the memory limit, so pools are used only for the first fuelStep
 	// instructions.
 	open     bool
-	strs     stock[str]
-	tables   stock[table]
-	closures stock[closure]
-	cells    stock[cell]
+	strs     objectPool[str]
+	tables   objectPool[table]
+	closures objectPool[closure]
+	cells    objectPool[cell]
 	chunk    []byte   // the unused rest of the bytes for short strings
 	list     [][]byte // the arguments of a command
 }
 
 // objectPool retains objects of one type for reuse by the next run.
-type stock[T any] struct {
+type objectPool[T any] struct {
 	all  []*T
 	used int
 }
 
 // take returns an object that is empty but for the capacity of its slices.
-func (s *stock[T]) take(open bool) *T {
+func (s *objectPool[T]) take(open bool) *T {
 	if s.used == len(s.all) {
 		if !open || s.used == keptValues {
 			return new(T)
@@ -59,7 +59,7 @@ func (s *stock[T]) take(open bool) *T {
 }
 
 // takeBack returns the objects that are in use, which the caller has to empty.
-func (s *stock[T]) takeBack() []*T {
+func (s *objectPool[T]) takeBack() []*T {
 	used := s.all[:s.used]
 	s.used = 0
 	return used

@@ -16,12 +16,12 @@ func sortedNames(m map[string]func(*thread, []value) []value) []string {
 	return slices.Sorted(maps.Keys(m))
 }
 
-// refusal is an error with a text of Redis.
-type refusal string
+// redisError is an error with a text of Redis.
+type redisError string
 
-func (r refusal) Error() string { return string(r) }
+func (r redisError) Error() string { return string(r) }
 
-func refuse(format string, args ...any) error { return refusal(fmt.Sprintf(format, args...)) }
+func refuse(format string, args ...any) error { return redisError(fmt.Sprintf(format, args...)) }
 
 // Program is a compiled script. It is safe for concurrent use.
 type Program struct {

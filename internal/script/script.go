@@ -119,4 +119,4 @@ type Options struct {
 }
 
 // ErrKilled is the error that Stop returns after SCRIPT KILL and FUNCTION KILL.
-var ErrKilled error = refusal("ERR Script killed by user with SCRIPT KILL...")
+var ErrKilled error = redisError("ERR Script killed by user with SCRIPT KILL...")

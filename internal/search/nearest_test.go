@@ -68,7 +68,7 @@ func vectorIndex(t *testing.T, algorithm string, dimensions int, metric vector.M
 	return db
 }
 
-// fillVectors writes the documents from [from, to), with few steps between them.
+// fillVectors writes the documents in [from, to), with few steps between them.
 func (db *database) fillVectors(from, to int, draw func() string) {
 	for i := from; i < to; i++ {
 		db.hset(strconv.Itoa(i), "v", draw(), "g", strconv.Itoa(i%2), "n", strconv.Itoa(i))

@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// appendMatches appends the places of those entries from [i, j) of a leaf that have a value and no key.
+// appendMatches appends the places of those entries in [i, j) of a leaf that have a value and no key.
 func (n Node) appendMatches(places []int, i, j int, value []byte) []int {
 	ends := n[nodeHead+4*i : nodeHead+4*j]
 	body := n[n.body():]

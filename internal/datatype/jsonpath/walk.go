@@ -12,8 +12,8 @@ type Meter interface {
 	AddCost(units int64)
 }
 
-// A keeper is a Meter that also wants to know how much memory the matches of a path take.
-type keeper interface {
+// A memoryMeter is a Meter that also wants to know how much memory the matches of a path take.
+type memoryMeter interface {
 	WillKeep(bytes int64)
 }
 
@@ -70,7 +70,7 @@ func (w *Walker) Grow(size int) { w.workMax = max(w.workMax, workMaxFor(size)) }
 // Find returns the matches of a path in the order of Redis. A union may match a value several times. The text of an
 // error is the reply for the client.
 func (w *Walker) Find(p *Path) (matches []Match, err error) {
-	memory, counts := w.meter.(keeper)
+	memory, counts := w.meter.(memoryMeter)
 	w.walk(p.steps, Root(w.doc), func(m Match) bool {
 		if counts && len(matches) == cap(matches) {
 			memory.WillKeep(matchBytes * int64(len(matches)))

@@ -22,7 +22,7 @@ const (
 )
 
 // Goal is the state of the source's masters at a cut-over, in the order of Copy.Masters.
-type Goal []standing
+type Goal []masterStatus
 
 // Missing returns how many bytes of commands a copy lacks, or -1 if that is not known.
 func (g Goal) Missing(c *following.Copy) (bytes int64) {
@@ -75,7 +75,7 @@ func (f *Follower) CatchUp(ctx context.Context) (Goal, error) {
 // reach inspects all masters, and waits until the cluster is at their offsets. It also waits if an inspection fails, so
 // that a forced cut-over loses no write that the source can still send.
 func (f *Follower) reach(
-	ctx context.Context, inspect func(context.Context, following.Master) (standing, error),
+	ctx context.Context, inspect func(context.Context, following.Master) (masterStatus, error),
 ) (Goal, error) {
 	now := f.state()
 	switch masters := now.Copy.Masters; {
@@ -90,7 +90,7 @@ func (f *Follower) reach(
 		asking.Go(func() (err error) {
 			goal[i], err = inspect(ctx, m)
 			if goal[i].id != m.ID { // the offset is unknown, or in another stream
-				goal[i] = standing{id: m.ID, offset: m.Offset}
+				goal[i] = masterStatus{id: m.ID, offset: m.Offset}
 			}
 			return err
 		})

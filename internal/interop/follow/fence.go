@@ -30,8 +30,8 @@ const (
 	peersMax = 16
 )
 
-// standing is the state of one master of the source.
-type standing struct {
+// masterStatus is the state of one master of the source.
+type masterStatus struct {
 	id       string   // of the replication stream
 	offset   int64    // in that stream
 	changes  int64    // of keys since the last save
@@ -42,8 +42,8 @@ type standing struct {
 // inspect returns a master's status. If the master is itself a replica, inspect follows the chain to the server that
 // accepts writes, which shares the same replication stream. On error it returns the status of the last server that
 // reported an offset in that stream.
-func (f *Follower) inspect(ctx context.Context, m following.Master) (standing, error) {
-	var below standing // of the last replica
+func (f *Follower) inspect(ctx context.Context, m following.Master) (masterStatus, error) {
+	var below masterStatus // of the last replica
 	for range chainMax {
 		now, above, err := f.inspectOne(ctx, &m)
 		switch {
@@ -64,8 +64,8 @@ func (f *Follower) inspect(ctx context.Context, m following.Master) (standing, e
 
 var errNoAnswer = errors.New("it does not say how far it is")
 
-// inspectOne returns the standing of a server, and the address of its master if the server is a replica.
-func (f *Follower) inspectOne(ctx context.Context, m *following.Master) (now standing, master string, err error) {
+// inspectOne returns the status of a server, and the address of its master if the server is a replica.
+func (f *Follower) inspectOne(ctx context.Context, m *following.Master) (now masterStatus, master string, err error) {
 	ctx, hangUp := context.WithTimeout(ctx, cutOverPatience)
 	defer hangUp()
 	s, err := f.open(ctx, m.Addr)
@@ -101,7 +101,7 @@ func (f *Follower) inspectOne(ctx context.Context, m *following.Master) (now sta
 
 // inspectWithReplicas inspects a master and the replicas that could be promoted in its place. It skips replicas that
 // cannot be queried, since those include this cluster's own nodes and servers that no longer exist.
-func (f *Follower) inspectWithReplicas(ctx context.Context, m following.Master) (standing, error) {
+func (f *Follower) inspectWithReplicas(ctx context.Context, m following.Master) (masterStatus, error) {
 	now, err := f.inspect(ctx, m)
 	if err != nil {
 		return now, err

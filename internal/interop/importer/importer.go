@@ -50,7 +50,7 @@ func Run(ctx context.Context, o Options) error {
 	if o.RefuseTruncated && ignored.CutOff > 0 {
 		return fmt.Errorf("%s ends within a command, and aof-load-truncated is off", files[len(files)-1])
 	}
-	left := newLeftOut(o.Process.Stderr(), ignored)
+	left := newSkipReport(o.Process.Stderr(), ignored)
 	if found.hasCommands {
 		err = o.replay(ctx, files, left)
 	} else {
@@ -123,7 +123,7 @@ func (w progressUntil) Write(b []byte) (int, error) {
 }
 
 // replay executes the commands of the files in a temporary directory, and writes the resulting keys.
-func (o *Options) replay(ctx context.Context, files []string, left *leftOut) (err error) {
+func (o *Options) replay(ctx context.Context, files []string, left *skipReport) (err error) {
 	conn, err := o.connect(nil) // report a wrong address or password before the long replay
 	if err != nil {
 		return err
@@ -152,7 +152,7 @@ func (o *Options) replay(ctx context.Context, files []string, left *leftOut) (er
 // usableKeys wraps a handler, and filters out the keys that cannot be imported.
 type usableKeys struct {
 	aof.Handler
-	left *leftOut
+	left *skipReport
 }
 
 func (u usableKeys) Key(e *rdb.Entry) error {
@@ -170,7 +170,7 @@ func (u usableKeys) Index(x *rebuild.Index) error {
 }
 
 // write sends everything that source produces to the node. dbs lists the databases that the source uses.
-func (o *Options) write(ctx context.Context, dbs []int, left *leftOut, source func(aof.Handler) error) error {
+func (o *Options) write(ctx context.Context, dbs []int, left *skipReport, source func(aof.Handler) error) error {
 	conn, err := o.connect(dbs)
 	if err != nil {
 		return nothingWritten(err)

@@ -15,7 +15,7 @@ import (
 )
 
 // skipReport counts and prints the items that an import skips.
-type leftOut struct {
+type skipReport struct {
 	out     io.Writer
 	counts  map[string]int // by kind
 	unknown int            // items that --skip-unknown accepts
@@ -30,8 +30,8 @@ const moduleData = "pieces of data of modules"
 // namedKeys is the maximum number of items of one kind that are reported individually.
 const namedKeys = 20
 
-func newLeftOut(out io.Writer, ignored aof.Ignored) *leftOut {
-	return &leftOut{out: out, counts: map[string]int{
+func newSkipReport(out io.Writer, ignored aof.Ignored) *skipReport {
+	return &skipReport{out: out, counts: map[string]int{
 		moduleData: ignored.Modules,
 		"bytes of a last command or transaction that is not complete": int(ignored.CutOff),
 		"bytes behind the end of the dump":                            int(ignored.Trailer),
@@ -39,30 +39,30 @@ func newLeftOut(out io.Writer, ignored aof.Ignored) *leftOut {
 }
 
 // name counts an omitted item, and prints a line for it unless namedKeys of its kind were printed already.
-func (l *leftOut) name(kind, format string, args ...any) {
+func (l *skipReport) name(kind, format string, args ...any) {
 	l.counts[kind]++
 	if l.counts[kind] <= namedKeys {
 		fmt.Fprintf(l.out, format+"\n", args...)
 	}
 }
 
-func (l *leftOut) key(db int, key []byte, what, detail string) {
+func (l *skipReport) key(db int, key []byte, what, detail string) {
 	l.name("keys that are "+what, "key %.100q of database %d is %s%s", key, db, what, detail)
 }
 
-func (l *leftOut) library(source []byte, why string) {
+func (l *skipReport) library(source []byte, why string) {
 	first, _, _ := bytes.Cut(source, []byte("\n"))
 	l.unknown++
 	l.name("libraries of functions", "library %.100q is refused: %s", first, why)
 }
 
 // index reports a search index that is omitted, or a part of one.
-func (l *leftOut) index(format string, args ...any) {
+func (l *skipReport) index(format string, args ...any) {
 	l.unknown++
 	l.name("search indexes or parts of them", format, args...)
 }
 
-func (l *leftOut) command(r aof.Refusal) {
+func (l *skipReport) command(r aof.Refusal) {
 	call := r.Args[:min(len(r.Args), 2)] // for most commands, the name and the key
 	switch {
 	case r.Unknown:
@@ -80,7 +80,7 @@ func (l *leftOut) command(r aof.Refusal) {
 
 // valueOf returns the value of a key, or false if the key is omitted. The value is nil for a string that is longer than
 // an argument may be.
-func (l *leftOut) valueOf(e *rdb.Entry) (v *rdb.Value, ok bool) {
+func (l *skipReport) valueOf(e *rdb.Entry) (v *rdb.Value, ok bool) {
 	if e.Unknown != "" || l.lacks[rdb.ModuleType(e.Value)] {
 		l.unknown++
 		l.key(e.DB, e.Key, "of type "+cmp.Or(e.Unknown, "module"), "")
@@ -105,7 +105,7 @@ func (l *leftOut) valueOf(e *rdb.Entry) (v *rdb.Value, ok bool) {
 
 // report lists what was omitted, and returns an error if the import is incomplete. With skip, unknown items are no
 // error.
-func (l *leftOut) report(skip bool) error {
+func (l *skipReport) report(skip bool) error {
 	for _, what := range slices.Sorted(maps.Keys(l.counts)) {
 		if l.counts[what] > 0 {
 			fmt.Fprintf(l.out, "%d %s were left out\n", l.counts[what], what)

@@ -32,7 +32,7 @@ type importer struct {
 	ctx   context.Context
 	conn  redis.Conn
 	moved remote.MovedDatabases
-	left  *leftOut
+	left  *skipReport
 
 	db      int
 	key     *sentKey   // the key that is being written

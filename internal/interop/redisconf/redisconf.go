@@ -139,7 +139,7 @@ func (c *converter) same(ours, remark string, theirs ...*line) {
 	for _, l := range theirs {
 		if l != nil {
 			found = true
-			l.judge(Same, ours, remark)
+			l.setVerdict(Same, ours, remark)
 		}
 	}
 	if !found {
@@ -148,7 +148,7 @@ func (c *converter) same(ours, remark string, theirs ...*line) {
 }
 
 // setVerdict records a verdict unless the line already has a more severe one.
-func (l *line) judge(v Verdict, ours, remark string) {
+func (l *line) setVerdict(v Verdict, ours, remark string) {
 	if v > l.Verdict {
 		l.Verdict = v
 		l.Ours = ours
@@ -156,6 +156,6 @@ func (l *line) judge(v Verdict, ours, remark string) {
 	}
 }
 
-func (l *line) notNeeded(why string)    { l.judge(NotNeeded, "", why) }
-func (l *line) noEquivalent(why string) { l.judge(NoEquivalent, "", why) }
-func (l *line) blocks(why string)       { l.judge(Blocks, "", why) }
+func (l *line) notNeeded(why string)    { l.setVerdict(NotNeeded, "", why) }
+func (l *line) noEquivalent(why string) { l.setVerdict(NoEquivalent, "", why) }
+func (l *line) blocks(why string)       { l.setVerdict(Blocks, "", why) }

@@ -54,7 +54,7 @@ func (c *converter) users() {
 		login := "nopass"
 		if password != nil {
 			login = ">" + password.Value()
-			password.judge(Same, inACLFile(acl.DefaultName), "")
+			password.setVerdict(Same, inACLFile(acl.DefaultName), "")
 		}
 		from := &line{} // it is listed as an addition
 		c.lines = append(c.lines, from)
@@ -68,7 +68,7 @@ func (c *converter) users() {
 		c.addUser(table, u, denied)
 	}
 	if l := c.last["acl-pubsub-default"]; l != nil {
-		l.judge(Same, "rules in the ACL file", "users that are made later begin without channels")
+		l.setVerdict(Same, "rules in the ACL file", "users that are made later begin without channels")
 	}
 	if !c.dropIn { // there the users stay in memory, and cannot go missing
 		c.settings = append(c.settings, fallbackComment)
@@ -116,7 +116,7 @@ func (c *converter) definedUsers() (users []user) {
 		return users
 	}
 	c.Sources = append(c.Sources, c.path(l.Value()))
-	l.judge(Same, "aclfile, with a copy", "")
+	l.setVerdict(Same, "aclfile, with a copy", "")
 	for i, text := range strings.Split(string(text), "\n") {
 		switch words := strings.Fields(text); {
 		case len(words) == 0 || words[0][0] == '#':
@@ -142,7 +142,7 @@ func deniedCommands(table *command.Table, renames []*line) (rules []string) {
 			rule := "-" + strings.ToLower(l.Words[0])
 			rules = append(rules, rule)
 			ours := strings.Join(append([]string{rule}, likeRaft[rule]...), " ")
-			l.judge(Same, ours+" for all users in the ACL file", "and -acl|setuser: change that file, then ACL LOAD")
+			l.setVerdict(Same, ours+" for all users in the ACL file", "and -acl|setuser: change that file, then ACL LOAD")
 			var lost []string
 			if l.Words[1] != "" {
 				lost = append(lost, "commands have one name: "+ours+" in the ACL file takes this one from all users")
@@ -224,7 +224,7 @@ func (c *converter) addUser(table *command.Table, u user, denied []string) {
 		func(rule string) bool { return !isUnknownCommand(table, rule) }); len(unknown) > 0 {
 		remark = "without the rules for commands that are not known here: " + strings.Join(unknown, " ")
 	}
-	u.from.judge(Same, inACLFile(u.name), remark)
+	u.from.setVerdict(Same, inACLFile(u.name), remark)
 }
 
 // firstFault describes the first rule that cannot be converted, or returns "".
@@ -237,7 +237,7 @@ func firstFault(table *command.Table, rules []string) string {
 		return isPassword(rule) || strings.EqualFold(rule, "nopass")
 	})
 	for i, rule := range merged {
-		why := faultOf(table, rule)
+		why := ruleError(table, rule)
 		if why == "" {
 			continue
 		}
@@ -253,8 +253,8 @@ func firstFault(table *command.Table, rules []string) string {
 
 func isPassword(rule string) bool { return strings.IndexAny(rule, "><#!") == 0 }
 
-// faultOf describes what is wrong with one rule or selector by itself, or returns "".
-func faultOf(table *command.Table, rule string) string {
+// ruleError describes what is wrong with one rule or selector by itself, or returns "".
+func ruleError(table *command.Table, rule string) string {
 	text := strings.Join(ownRules(table, []string{rule}), " ")
 	switch inner, isSelector := strings.CutPrefix(rule, "("); {
 	case strings.IndexAny(rule, "><!") == 0: // any text is a password, and a removal depends on the rules before it

@@ -324,15 +324,15 @@ func (s *selector) addPattern(rule string) error {
 	return nil
 }
 
-// places maps each string of an append-only list to its index. It avoids linear searches, since a user may have
+// stringIndex maps each string of an append-only list to its index. It avoids linear searches, since a user may have
 // thousands of patterns.
-type places map[string]int
+type stringIndex map[string]int
 
 // of returns the index of a string in a list of the given length. For a new string that is the end of the list, where
 // the caller appends it.
-func (p *places) of(wanted string, length int, text func(i int) []byte) int {
+func (p *stringIndex) of(wanted string, length int, text func(i int) []byte) int {
 	if len(*p) != length || length == 0 {
-		*p = make(places, length+1)
+		*p = make(stringIndex, length+1)
 		for i := range length {
 			(*p)[string(text(i))] = i
 		}

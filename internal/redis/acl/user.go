@@ -40,7 +40,7 @@ type selector struct {
 	databases []int // in order; rules replace the slice, so copies share it
 
 	// Only while rules are applied:
-	patternPlaces, channelPlaces places
+	patternPlaces, channelPlaces stringIndex
 	noted                        map[string]int // how many rules there are for a command, a part of it, or a category
 }
 

@@ -110,15 +110,15 @@ func (s *Search) rewind() { s.root = s.recompile(s.query.Root) }
 
 func (s *Search) isMatch(doc uint64) bool { return s.root.has(doc) }
 
-// A sighting is a vector in a probed partition, with the bounds of its distance.
-type sighting struct {
+// A probedVector is a vector in a probed partition, with the bounds of its distance.
+type probedVector struct {
 	doc       uint64
 	low, high float64
 	progress  int64 // of the earlier probes
 }
 
-// sightingBytes includes the places of a sighting in the map and in the hits.
-const sightingBytes = 128
+// probedVectorBytes includes the entries for a probedVector in the map and in the hits.
+const probedVectorBytes = 128
 
 // probing is the state of an approximate search.
 type probing struct {
@@ -131,9 +131,9 @@ type probing struct {
 	progress  int64
 	recent    [4][]byte // the last codes that were scanned
 	scanned   uint64
-	untested  []sighting          // until the round ends, since a filter takes documents in ascending order
+	untested  []probedVector      // until the round ends, since a filter takes documents in ascending order
 	hits      []Hit               // with the lower bounds of their distances
-	foundBy   []int64             // for each hit, sighting.progress
+	foundBy   []int64             // for each hit, probedVector.progress
 	places    map[uint64]int      // in hits, by document
 	witnesses *top.First[float64] // the least upper bounds
 	limit     float64             // the witnesses are no farther
@@ -212,7 +212,7 @@ func (p *probing) sight(number uint64, code []byte) {
 		return
 	}
 	p.search.keepSighting()
-	if v := (sighting{number >> placeBits, low, high, p.progress}); p.filtered {
+	if v := (probedVector{number >> placeBits, low, high, p.progress}); p.filtered {
 		p.untested = append(p.untested, v)
 	} else {
 		p.admit(v)
@@ -220,11 +220,11 @@ func (p *probing) sight(number uint64, code []byte) {
 }
 
 func (s *Search) keepSighting() {
-	s.memory.Add(sightingBytes)
+	s.memory.Add(probedVectorBytes)
 	s.db.AddCost(4)
 }
 
-// applyFilter tests the sightings of a round. The nearest come first, since their matches exclude most of the others.
+// applyFilter tests the vectors of a round. The nearest come first, since their matches exclude most of the others.
 func (p *probing) applyFilter() {
 	s, rest := p.search, p.untested
 	size := len(rest)
@@ -247,14 +247,14 @@ func (p *probing) applyFilter() {
 	p.untested = p.untested[:0]
 }
 
-func byLowerBound(a, b sighting) int {
+func byLowerBound(a, b probedVector) int {
 	if a.low != b.low {
 		return cmp.Compare(a.low, b.low)
 	}
 	return byDocument(a, b)
 }
 
-func byDocument(a, b sighting) int {
+func byDocument(a, b probedVector) int {
 	if a.doc != b.doc {
 		return cmp.Compare(a.doc, b.doc)
 	}
@@ -262,7 +262,7 @@ func byDocument(a, b sighting) int {
 }
 
 // admit takes a vector of the current match.
-func (p *probing) admit(v sighting) {
+func (p *probing) admit(v probedVector) {
 	s := p.search
 	if i, seen := p.places[v.doc]; seen {
 		p.hits[i].Distance = min(p.hits[i].Distance, v.low)

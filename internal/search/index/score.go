@@ -19,18 +19,18 @@ type Scorer struct {
 	// Its result must not fall with the frequency, nor rise with the length.
 	saturate func(frequency, length, average float64) float64
 	// finish turns the sum over the terms into the score.
-	finish func(sum float64, d standing) float64
+	finish func(sum float64, d docStats) float64
 
 	best        bool    // the best alternative of a union counts alone
 	standard    bool    // it is a kind of BM25STD
-	bySpread    bool    // finish needs standing.spread
-	byFrequency bool    // finish needs standing.frequency
+	bySpread    bool    // finish needs docStats.spread
+	byFrequency bool    // finish needs docStats.frequency
 	relative    bool    // each score is divided by the highest
 	stretch     float64 // each score is divided by it and mapped by tanh, unless it is 0
 }
 
 // docStats holds the scoring inputs that do not depend on the query terms.
-type standing struct {
+type docStats struct {
 	score             float64 // see record
 	length, frequency uint64
 	spread            float64 // how far apart the terms are
@@ -78,7 +78,7 @@ var scorers = map[string]*Scorer{
 		saturate: func(frequency, length, average float64) float64 {
 			return standardScore(1, frequency, length, average)
 		},
-		finish: func(sum float64, d standing) float64 { return sum * d.score },
+		finish: func(sum float64, d docStats) float64 { return sum * d.score },
 	},
 	"BM25": {
 		bySpread: true,
@@ -86,14 +86,14 @@ var scorers = map[string]*Scorer{
 		saturate: func(frequency, _, average float64) float64 {
 			return frequency / (frequency + float64(k1*(0.5+float64(0.5*average))))
 		},
-		finish: func(sum float64, d standing) float64 { return sum * d.score / d.spread },
+		finish: func(sum float64, d docStats) float64 { return sum * d.score / d.spread },
 	},
 	"TFIDF": {
 		bySpread:    true,
 		byFrequency: true,
 		rarity:      binaryRarity,
 		saturate:    unsaturated,
-		finish: func(sum float64, d standing) float64 {
+		finish: func(sum float64, d docStats) float64 {
 			return sum * d.score / float64(max(d.frequency, 1)) / d.spread
 		},
 	},
@@ -101,7 +101,7 @@ var scorers = map[string]*Scorer{
 		bySpread: true,
 		rarity:   binaryRarity,
 		saturate: unsaturated,
-		finish: func(sum float64, d standing) float64 {
+		finish: func(sum float64, d docStats) float64 {
 			return sum * d.score / float64(max(d.length, 1)) / d.spread
 		},
 	},
@@ -109,12 +109,12 @@ var scorers = map[string]*Scorer{
 		rarity:   noRarity,
 		saturate: unsaturated,
 		best:     true,
-		finish:   func(sum float64, _ standing) float64 { return sum },
+		finish:   func(sum float64, _ docStats) float64 { return sum },
 	},
 	"DOCSCORE": {
 		rarity:   noRarity,
 		saturate: unsaturated,
-		finish:   func(_ float64, d standing) float64 { return d.score },
+		finish:   func(_ float64, d docStats) float64 { return d.score },
 	},
 }
 
@@ -184,7 +184,7 @@ func (s *Search) scoreOf(doc uint64) float64 {
 		return 0
 	}
 	sum := s.root.score(doc)
-	d := standing{score: s.index.Score, length: s.lengthOf(doc)}
+	d := docStats{score: s.index.Score, length: s.lengthOf(doc)}
 	if s.index.ScoreField != nil || s.scorer.byFrequency {
 		d.score = s.record(doc).score
 		d.frequency = s.record(doc).frequency
@@ -200,7 +200,7 @@ func (s *Search) scoreOf(doc uint64) float64 {
 }
 
 // finish turns the sum over the terms of a document into its score.
-func (s *Search) finish(sum float64, d standing) float64 {
+func (s *Search) finish(sum float64, d docStats) float64 {
 	score := s.scorer.finish(sum, d)
 	switch {
 	case s.scorer.relative:

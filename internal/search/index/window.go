@@ -126,7 +126,7 @@ func (w *window) highest() (score float64) {
 	slices.Sort(w.candidates)
 	for _, length := range slices.Compact(w.candidates) {
 		if sum, ok := w.limit(w.root, length); ok {
-			score = max(score, w.search.finish(sum, standing{w.index.Score, length, 1, 1}))
+			score = max(score, w.search.finish(sum, docStats{w.index.Score, length, 1, 1}))
 		}
 	}
 	if math.IsNaN(score) { // from an infinite weight

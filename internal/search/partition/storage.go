@@ -176,7 +176,7 @@ func (s *Storage) dropPlace(member uint64) (partition uint64) {
 	return partition
 }
 
-// between returns the members with numbers from [from, to).
+// between returns the members with numbers in [from, to).
 func (s *Storage) between(from, to uint64) (members []uint64) {
 	end := s.key(to)
 	var c btree.Cursor

@@ -88,7 +88,7 @@ func (t *Tree) Has(number uint64) bool { return t.storage.between(number, number
 // Insert adds a vector with a new number. The first probe of a Walk from that vector then finds it.
 func (t *Tree) Insert(number uint64, code []byte) { t.insert(newRow(number, code), 0) }
 
-// RemoveRange removes the vectors with numbers from [from, to).
+// RemoveRange removes the vectors with numbers in [from, to).
 func (t *Tree) RemoveRange(from, to uint64) {
 	for _, number := range t.storage.between(from, to) {
 		t.shrink(t.storage.remove(number), 0)
