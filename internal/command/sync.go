@@ -6,6 +6,7 @@ import (
 
 	"redoubt/fsm"
 	"redoubt/internal/cluster/gate"
+	"redoubt/internal/datatype/registry"
 	"redoubt/internal/redis/acl"
 	"redoubt/internal/redis/rdb"
 	"redoubt/internal/redis/resp"
@@ -96,4 +97,28 @@ func cmdSyncDump(tx *fsm.Txn, args [][]byte) resp.Reply {
 // ReadsAll reports whether a user may make a call that needs no selected database, and read all keys.
 func (t *versionTable) ReadsAll(u *acl.User, args [][]byte) bool {
 	return (&acl.Checker{}).ReadsAll(u, t.Find(args).rule, acl.AnyDatabase, args)
+}
+
+// exportLibraries writes the function libraries to an RDB file.
+func exportLibraries(tx *fsm.Txn, w *rdb.Writer) {
+	for _, name := range tx.Libraries() {
+		text, _, _ := tx.Library(name)
+		w.Library(text)
+	}
+}
+
+// exportDatabases writes all keys to an RDB file.
+func exportDatabases(tx *fsm.Txn, w *rdb.Writer) {
+	for db := range fsm.Databases {
+		tx.Use(db)
+		keys, expires := tx.Stored()
+		if keys == 0 {
+			continue
+		}
+		w.Database(db, keys, expires)
+		for name, row := range tx.Rows() {
+			key := rdb.Key{Name: name, ExpireAt: tx.ToClock(row.ExpireAt)}
+			registry.Of(row.Kind).Write(fsm.StoreOf(tx), w, key, row)
+		}
+	}
 }

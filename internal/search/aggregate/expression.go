@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"redoubt/internal/datatype"
 	"redoubt/internal/numeric/detmath"
 	"redoubt/internal/search/args"
 	"redoubt/internal/search/text"
@@ -266,4 +267,10 @@ var arithmetic = map[string]func(a, b float64) float64{
 	"/": func(a, b float64) float64 { return a / b },
 	"%": math.Mod,
 	"^": detmath.Pow,
+}
+
+// Admits evaluates the FILTER of an index. A row for which it fails is not admitted.
+func (x Expression) Admits(meter datatype.Meter, memory datatype.Counter, row Row) bool {
+	e := &Env{Meter: meter, Memory: memory, allowsMissing: true}
+	return x(e, row).isTrue() && e.Err() == nil
 }
