@@ -106,12 +106,10 @@ func cmdXPending(tx *fsm.Txn, args [][]byte) resp.Reply {
 			return bad
 		}
 	}
-	_, g, bad := lookupGroup(tx, args[1], args[2])
+	_, g, bad := requireGroup(tx, args[1], args[2])
 	switch {
 	case bad.IsError():
 		return bad
-	case g == nil:
-		return noKeyOrGroup(args[1], args[2])
 	case len(args) == 3:
 		return pendingSummary(g)
 	}
@@ -231,12 +229,9 @@ func parseXClaim(tx *fsm.Txn, args [][]byte) (o xclaimArgs, bad resp.Reply) {
 }
 
 func cmdXClaim(tx *fsm.Txn, args [][]byte) resp.Reply {
-	s, g, bad := lookupGroup(tx, args[1], args[2])
-	switch {
-	case bad.IsError():
+	s, g, bad := requireGroup(tx, args[1], args[2])
+	if bad.IsError() {
 		return bad
-	case g == nil:
-		return noKeyOrGroup(args[1], args[2])
 	}
 	o, bad := parseXClaim(tx, args)
 	if bad.IsError() {
@@ -347,12 +342,9 @@ func cmdXAutoClaim(tx *fsm.Txn, args [][]byte) resp.Reply {
 	if bad.IsError() {
 		return bad
 	}
-	s, g, bad := lookupGroup(tx, args[1], args[2])
-	switch {
-	case bad.IsError():
+	s, g, bad := requireGroup(tx, args[1], args[2])
+	if bad.IsError() {
 		return bad
-	case g == nil:
-		return noKeyOrGroup(args[1], args[2])
 	}
 	c := seenConsumer(tx, args[1], g, args[3])
 	claimed, deleted, next := o.claim(tx, s, g, c)

@@ -279,6 +279,15 @@ func lookupGroup(tx *fsm.Txn, key, group []byte) (*fsm.StreamValue, *fsm.StreamG
 	return s, s.Group(group), resp.Reply{}
 }
 
+// requireGroup is like lookupGroup, but treats a missing stream or group as an error.
+func requireGroup(tx *fsm.Txn, key, group []byte) (*fsm.StreamValue, *fsm.StreamGroup, resp.Reply) {
+	s, g, bad := lookupGroup(tx, key, group)
+	if g == nil && !bad.IsError() {
+		bad = noKeyOrGroup(key, group)
+	}
+	return s, g, bad
+}
+
 func cmdXAck(tx *fsm.Txn, args [][]byte) resp.Reply {
 	s, g, bad := lookupGroup(tx, args[1], args[2])
 	switch {

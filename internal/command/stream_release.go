@@ -81,12 +81,9 @@ func parseXNack(args [][]byte) (o xnackArgs, bad resp.Reply) {
 }
 
 func cmdXNack(tx *fsm.Txn, args [][]byte) resp.Reply {
-	s, g, bad := lookupGroup(tx, args[1], args[2])
-	switch {
-	case bad.IsError():
+	s, g, bad := requireGroup(tx, args[1], args[2])
+	if bad.IsError() {
 		return bad
-	case g == nil:
-		return noKeyOrGroup(args[1], args[2])
 	}
 	o, bad := parseXNack(args[3:])
 	if bad.IsError() {
