@@ -375,6 +375,6 @@ func (v versions) shadows(custom []Spec, builtin *Spec) bool {
 	return slices.ContainsFunc(custom, func(own Spec) bool { return own.Name == builtin.Name && v.has(&own) })
 }
 
-// IsCustom reports whether the command was registered by the embedding application. A custom command may shadow a
+// OfProgram reports whether the command was added by the embedding application. A custom command may shadow a
 // built-in one, so callers must not infer its behaviour from its name.
 func (s *Spec) OfProgram() bool { return s.custom }

@@ -78,7 +78,8 @@ func countSlots(tx *fsm.Txn, placement *slots.Placement, q shard.Query, page *sh
 			page.Names = append(page.Names, bytes.Clone(key))
 			named += len(key)
 		}
-		return read < shardScanReadBytes && named < shardScanNameBytes && (q.Names == 0 || int64(len(page.Names)) < q.Names)
+		return read < shardScanReadBytes && named < shardScanNameBytes &&
+			(q.Names == 0 || int64(len(page.Names)) < q.Names)
 	})
 	if SlotOfCursor(page.Next) > int(q.Range.Last) {
 		page.Next = 0

@@ -142,7 +142,8 @@ func deniedCommands(table *command.Table, renames []*line) (rules []string) {
 			rule := "-" + strings.ToLower(l.Words[0])
 			rules = append(rules, rule)
 			ours := strings.Join(append([]string{rule}, likeRaft[rule]...), " ")
-			l.setVerdict(Same, ours+" for all users in the ACL file", "and -acl|setuser: change that file, then ACL LOAD")
+			l.setVerdict(Same, ours+" for all users in the ACL file",
+				"and -acl|setuser: change that file, then ACL LOAD")
 			var lost []string
 			if l.Words[1] != "" {
 				lost = append(lost, "commands have one name: "+ours+" in the ACL file takes this one from all users")
