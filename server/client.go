@@ -42,7 +42,6 @@ func (c handlerClient) InExec() bool                    { return c.Multi.Executi
 func (c handlerClient) Execute(req *fsm.Request) error  { return c.executeForHandler(req) }
 func (c handlerClient) ErrorReply(err error) resp.Reply { return c.failures.Reply(err) }
 func (c handlerClient) BeginWait() (end func())         { return c.Wait.Begin() }
-func (c handlerClient) Leave()                          { c.Leaving = true }
 
 // These methods give a family one part of the connection.
 

@@ -191,6 +191,7 @@ func (s *session) writeTransaction(queue []execute.Queued, next int) int {
 			next++
 		}
 		if i == len(queue)-1 {
+			s.exec.AuditOutcome(args, &reply) // now, because the node may crash during the wait
 			s.confirmTransaction()
 		}
 		s.exec.AddAnswered(&s.work.Segment, call, reply)

@@ -38,8 +38,8 @@ type Client interface {
 	AskOwnNode(args [][]byte) resp.Reply
 	// BeginWait shows the client as blocked until end is called. CLIENT PAUSE does not wait for such a client.
 	BeginWait() (end func())
-	// Leave ends the connection after the reply.
-	Leave()
+	// Dismiss ends the connection after the reply.
+	Dismiss()
 }
 
 // ReplyTo executes a request of one call. It returns the reply to the call, or the error of the engine.

@@ -105,9 +105,9 @@ func (c *Client) AddAnswered(seg *Segment, call recorder.Call, reply resp.Reply)
 
 // Answer counts, audits and emits the reply to call i of a segment. Calls must be answered in order.
 //
-// This is the reply path for all executed calls, whether they come from a pipeline, EXEC, an event loop, a handler, a
-// blocking call or HTTP. Only PUBLISH and the subscription commands pass an empty reply here, because theirs is held
-// back until the other nodes have acknowledged the call.
+// This is the reply path for executed calls, whether they come from a pipeline, EXEC, an event loop, a handler, a
+// blocking call or HTTP. The reply is empty if the command has none, or writes its own: PUBLISH and SUBSCRIBE, for
+// example, delay theirs until the other nodes have acknowledged the call.
 func (c *Client) Answer(seg *Segment, i int, reply *resp.Reply) {
 	call := &seg.Calls[i]
 	if reply.Stream != nil {
@@ -116,7 +116,8 @@ func (c *Client) Answer(seg *Segment, i int, reply *resp.Reply) {
 	// A router unblocks its proxied calls with an error, and only the router knows whether the client will see it.
 	if reply.IsError() && !(c.IsProxied && reply.Cause == resp.CauseUnblocked) {
 		call.Failed = true
-		call.Refused = call.Refused || call.Index != recorder.NoIndex && seg.Queue == nil && isRefusal(reply)
+		inExec := seg.Queue != nil && c.Pipelines // a queued call has been accepted, so it can only fail
+		call.Refused = call.Refused || call.Index != recorder.NoIndex && !inExec && isRefusal(reply)
 		c.Config.Recorder.CountFailure(seg.Scripts, int(call.Index), reply.Text)
 	}
 	if len(c.intents) > 0 {

@@ -82,7 +82,7 @@ func (f *Family) subscribe(kind pubsub.Kind, word string) commands.Handler[Clien
 	return func(c Client, args [][]byte) resp.Reply {
 		refusal := f.addSubscriptions(c, kind, word, args[1:])
 		if _, moved := command.MovedSlot(&refusal); refusal.IsError() && !moved {
-			c.Leave()
+			c.Dismiss()
 		}
 		if c.HangsUpOn(refusal) {
 			return resp.Reply{}

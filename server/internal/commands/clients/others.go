@@ -199,7 +199,7 @@ func (f *Family) kill(c Client, args [][]byte) resp.Reply {
 	for other := range f.selected(&filter, c.ID()) {
 		killed++
 		if other.ID() == c.ID() {
-			c.Leave()
+			c.Dismiss()
 		} else {
 			other.Kill()
 		}

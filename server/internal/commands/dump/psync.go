@@ -92,7 +92,7 @@ func (f *Family) refuse(c Client, err error) resp.Reply {
 }
 
 func (f *Family) serveReplica(c Client, at replication.Position) resp.Reply {
-	c.Leave()
+	c.Dismiss()
 	c.Output().Begin() // never ended: no push may be sent inside the stream
 	if err := c.Output().Drain(c.Context(), 0, syncStallTimeout); err != nil {
 		return f.refuse(c, err)

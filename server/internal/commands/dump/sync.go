@@ -120,7 +120,7 @@ func (f *Family) fullSync(c Client, args [][]byte) resp.Reply {
 	if file.Stream == nil {
 		return file
 	}
-	c.Leave()
+	c.Dismiss()
 	c.Output().Begin() // never ended: no push may be sent inside or after the file
 	begun, client := time.Now(), zap.Stringer("client", c.Conn().RemoteAddr())
 	if err := c.SyncOptions().send(c.Context(), c.Output(), file.Stream); err != nil {

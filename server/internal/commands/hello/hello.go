@@ -98,7 +98,7 @@ func reset(c Client, _ [][]byte) resp.Reply {
 }
 
 func quit(c Client, _ [][]byte) resp.Reply {
-	c.Leave()
+	c.Dismiss()
 	return resp.OK
 }
 

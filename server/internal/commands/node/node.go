@@ -117,7 +117,7 @@ func (f *Family) shutdown(c commands.Client, args [][]byte) resp.Reply {
 	if abort {
 		return errNoShutdown
 	}
-	c.Leave()
+	c.Dismiss()
 	f.Log.Info("a client asks this node to shut down",
 		zap.Stringer("client", c.Conn().RemoteAddr()))
 	if f.Stop != nil {

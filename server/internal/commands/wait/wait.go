@@ -109,7 +109,7 @@ func (f *Family) awaitReplicas(c Client, n int64, timeoutArg []byte) resp.Reply 
 	end()
 	parking.Wake()
 	if <-left {
-		c.Leave()
+		c.Dismiss()
 	}
 	switch u := (unblocked{}); {
 	case errors.As(context.Cause(ctx), &u) && u.reply.IsError():

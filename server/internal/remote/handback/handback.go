@@ -25,7 +25,7 @@
 // # Steps
 //
 //  1. The serving node probes the origin until it reports relay.Ready. It then interrupts the blocking calls of the
-//     origin's clients, and puts each call back into its pipeline with the remaining timeout.
+//     clients that can move, and puts each call back into its pipeline with the remaining timeout.
 //  2. The serving node opens a second connection that carries the client's ticket. If the origin accepts, it stops
 //     forwarding input. If it declines, nothing has changed and the serving node tries again later.
 //  3. The serving node reads the relayed input to its end without executing it, flushes its replies, and sends the

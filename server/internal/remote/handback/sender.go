@@ -198,11 +198,11 @@ func (s *Sender) prefersOrigin(args [][]byte) bool {
 func (s *Sender) attempt(calls []redcon.Command) bool {
 	c, n := s.client, s.node
 	switch {
-	case !c.Conn.CanHandOff() || s.mustReconnect():
+	case !c.Conn.CanHandOff() || s.redirects.Load():
 		return false
 	case !c.Subs.Subscribed():
 		return s.send(calls)
-	case time.Now().Before(s.retryAt):
+	case time.Now().Before(s.retryAt) || s.mustReconnect():
 		return false
 	}
 	s.attempts++

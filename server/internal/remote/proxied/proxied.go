@@ -6,7 +6,7 @@
 // the current client's database, protocol, name and tracking mode. Other verbs of router.Command carry what RESP cannot
 // express, such as the expected version of a watched key or the position in the Pub/Sub feed.
 //
-// A call is never routed twice. If its slot has moved, the session rejects it and all later calls up to the next
+// A call is never routed twice. If its slot has moved, the session rejects it and all later client calls up to the next
 // VerbBegin, so that the router can retry them elsewhere in their original order.
 package proxied
 
