@@ -8,6 +8,7 @@ import (
 	"go.uber.org/zap"
 
 	"redoubt"
+	"redoubt/internal/settings/dynamic"
 	"redoubt/internal/system/osenv"
 	"redoubt/wire"
 )
@@ -93,18 +94,14 @@ type Config struct {
 	Internal *osenv.Env
 }
 
-const (
-	maxClientsDefault     = 10000
-	bulkMaxDefault        = 64 << 20
-	sentinelMasterDefault = "mymaster"
-)
+const sentinelMasterDefault = "mymaster"
 
 func (cfg *Config) env() *osenv.Env { return cmp.Or(cfg.Internal, osenv.System) }
 
 // withDefaults replaces zero values by the defaults.
 func (cfg Config) withDefaults() Config {
-	cfg.MaxClients = cmp.Or(cfg.MaxClients, maxClientsDefault)
-	cfg.ProtoMaxBulkLen = max(cmp.Or(cfg.ProtoMaxBulkLen, bulkMaxDefault), BulkMaxMin)
+	cfg.MaxClients = cmp.Or(cfg.MaxClients, int(dynamic.MaxClients.Default))
+	cfg.ProtoMaxBulkLen = max(cmp.Or(cfg.ProtoMaxBulkLen, dynamic.ProtoMaxBulkLen.Default), BulkMaxMin)
 	cfg.TLS.Advertise = cmp.Or(cfg.TLS.Advertise, cfg.TLS.Listen)
 	cfg.Advertise = cmp.Or(cfg.Advertise, cfg.Listen, cfg.TLS.Advertise)
 	cfg.SentinelMaster = cmp.Or(cfg.SentinelMaster, sentinelMasterDefault)

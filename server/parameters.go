@@ -2,9 +2,11 @@ package server
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
-	"math"
+	"net"
+	"slices"
 	"strconv"
 	"sync"
 	"time"
@@ -12,131 +14,111 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 
+	"redoubt"
 	"redoubt/fsm"
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/command"
 	"redoubt/internal/redis/acl"
+	"redoubt/internal/redis/resp"
+	"redoubt/internal/settings/dynamic"
+	"redoubt/internal/shard/admin"
 	"redoubt/server/internal/admission/access"
 	"redoubt/server/internal/admission/faces"
-	"redoubt/server/internal/admission/protected"
-	"redoubt/server/internal/keywatch/blocking"
-	"redoubt/server/internal/keywatch/tracking"
-	"redoubt/server/internal/monitoring/latency"
+	"redoubt/server/internal/memory/budget"
 	"redoubt/server/internal/monitoring/recorder"
-	"redoubt/server/internal/monitoring/slowlog"
 	"redoubt/server/internal/params"
 	"redoubt/server/internal/remote/replicas"
 	"redoubt/server/internal/remote/source"
 	"redoubt/server/internal/syntax"
 )
 
-// EvictionPolicies are the values of maxmemory-policy, in the order in which the errors of Redis list them.
-var EvictionPolicies = params.EvictionPolicies
+// EvictionPolicies are the values of maxmemory-policy, in the order of Redis's error message.
+var EvictionPolicies = dynamic.EvictionPolicies
 
-// newParameters builds the table of CONFIG, and binds each parameter to the part of the server that it controls.
+// newSettings returns the initial values of the dynamic settings. Only those with a field in Config appear here; the
+// others are set through Config.Parameters.
+func newSettings(cfg *Config, log *zap.Logger) dynamic.Values {
+	v := dynamic.NewValues()
+	dynamic.ClusterMode.Set(v, cfg.ClusterFace)
+	dynamic.SplitKeys.Set(v, cfg.SplitKeys)
+	dynamic.MasterMode.Set(v, cfg.MasterFace)
+	dynamic.SentinelMode.Set(v, !cfg.NoSentinelFace)
+	dynamic.ProtectedMode.Set(v, !cfg.Unprotected)
+	dynamic.MaxClients.Set(v, int64(budget.LimitClients(cfg.MaxClients, cfg.ClientsPossible, log)))
+	dynamic.ProtoMaxBulkLen.Set(v, cfg.ProtoMaxBulkLen)
+	dynamic.TrackingMaxLag.Set(v, cmp.Or(cfg.TrackingMaxLag, dynamic.TrackingMaxLag.Default))
+	dynamic.MasterUser.Set(v, cfg.MasterUser)
+	dynamic.MasterAuth.Set(v, cfg.MasterAuth)
+	dynamic.TLSReplication.Set(v, cfg.TLS.Replication)
+	return v
+}
+
+// watchSettings pushes settings into the components that keep their own copy or must react to a change. A setting that
+// is read with Get needs no entry.
+func (s *Server) watchSettings() {
+	v := s.settings
+	dynamic.ClusterMode.Watch(v, s.modes.Cluster.Store)
+	dynamic.SplitKeys.Watch(v, s.modes.SplitKeys.Store)
+	dynamic.MasterMode.Watch(v, s.modes.Master.Store)
+	dynamic.SentinelMode.Watch(v, s.modes.Sentinel.Store)
+	dynamic.ProtectedMode.Watch(v, s.protection.On.Store)
+	dynamic.ACLLogMaxLen.Watch(v, s.users.Denials.SetMaxLen)
+	dynamic.TLSAuthClientsUser.Watch(v, s.users.SetCertificateField)
+	dynamic.MaxClients.Watch(v, s.clients.setMax)
+	dynamic.IdleTimeout.Watch(v, s.clients.idleTimeout.Store)
+	dynamic.TCPKeepAlive.Watch(v, s.acceptor.keepAlive.Store)
+	dynamic.ProtoMaxBulkLen.Watch(v, s.resources.Limits.BulkMax.Store)
+	dynamic.BusyReplyThreshold.Watch(v, s.gateway.busyAfter.Store)
+	dynamic.TrackingMaxLag.Watch(v, s.tracking.SetMaxLag)
+	dynamic.TrackingMaxKeys.Watch(v, s.tracking.SetKeysMax)
+	dynamic.TurnGrace.Watch(v, s.queues.SetGrace)
+}
+
+// newParameters builds the CONFIG table. Every setting in package dynamic gets a row automatically; only those with an
+// unusual check, or whose value is stored elsewhere, are mentioned here.
 func (s *Server) newParameters() *params.Table {
 	var members func() []nodeinfo.Member
 	if s.engine != nil {
 		members = func() []nodeinfo.Member { return s.engine.Status().Members }
 	}
-	settings := func() fsm.Settings { return s.engine.Settings() }
-	return params.New(params.BufferLimits(&s.replicas.Limit, &s.resources.Limits.Pushed), s.liveParameters(),
-		s.placementParameters(), commandLogParameters(s.recorder), s.replicas.Parameters(),
-		s.source.Parameters(), []params.Parameter{s.peerTLSParameter(), params.Fence(settings, members)},
-		params.Settings(settings), s.shardParameters(), s.fixedParameters(),
-		declaredParameters(&s.cfg), params.Tuning(), params.Unsupported())
-}
+	replicated := func() fsm.Settings { return s.engine.Settings() }
+	shards := admin.Operator{Cluster: s.extensions.Shards()}
+	declared := params.Declared(s.settings, replicated, map[*dynamic.Setting]params.Parameter{
+		dynamic.MaxClients.Setting:         {Check: maxClientsCheck(s.cfg.ClientsPossible)},
+		dynamic.LatencyPercentiles.Setting: {Check: recorder.CheckPercentiles},
 
-// liveParameters returns the parameters that change how this server works.
-func (s *Server) liveParameters() []params.Parameter {
-	rec := s.recorder
-	limits := &s.resources.Limits
-	level := s.cfg.LogLevel
-	duration := func(name string, value time.Duration, apply func(time.Duration)) params.Parameter {
-		return params.Parameter{
-			Name:  name,
-			Value: value.String(),
-			Check: params.Duration,
-			Apply: func(v string) { apply(params.MustDuration(v)) },
-		}
-	}
-	bulkMax := params.Number("proto-max-bulk-len", limits.BulkMax.Load(), 0, 0, limits.BulkMax.Store)
-	bulkMax.Check = params.Bytes(BulkMaxMin, BulkMaxMax)
-	maxClients := params.Number("maxclients", s.clients.max.Load(), 0, 0, s.clients.setMax)
-	maxClients.Check = maxClientsCheck(s.cfg.ClientsPossible)
-	busy := params.Number("busy-reply-threshold", busyDefault, 0, math.MaxInt64, s.gateway.busyAfter.Store)
-	busy.Alias = "lua-time-limit"
-	staleness := duration("max-staleness", 0, func(d time.Duration) { s.engine.SetMaxStaleness(d) })
-	staleness.Get = func() string {
-		return (time.Duration(s.engine.Status().MaxStalenessMS) * time.Millisecond).String()
-	}
-	return []params.Parameter{
-		params.Number("acllog-max-len", access.DefaultLogLen, 0, math.MaxInt64, s.users.Denials.SetMaxLen),
-		params.Switch("audit-log", &rec.Audit.On),
-		params.Number("search-timeout", 0, 0, math.MaxInt64, func(ms int64) { s.execution.SearchTimeout.Store(ms) }),
-		params.Switch("protected-mode", &s.protection.On),
-		requirePass(s.users),
-		{
-			Name:  "tls-auth-clients-user",
-			Value: "off",
-			Check: params.OneOf("CN", "URI", "off"),
-			Apply: s.users.SetCertificateField,
+		dynamic.RequirePass:     requirePass(s.users),
+		dynamic.ReplicaReadOnly: s.readOnlyParameter(),
+		dynamic.PeerTLS:         s.peerTLSParameter(),
+		dynamic.WriteFence:      params.Fence(replicated, members),
+		dynamic.LogLevel: {
+			Get:   func() string { return levelName(s.cfg.LogLevel.Level()) },
+			Apply: func(v string) { s.cfg.LogLevel.SetLevel(levels[v]) },
 		},
-		params.Switch("cluster-face", &s.modes.Cluster),
-		params.Switch("split-keys", &s.modes.SplitKeys),
-		params.Switch("master-face", &s.modes.Master),
-		params.Switch("sentinel-face", &s.modes.Sentinel),
-		params.Number("latency-monitor-threshold", latency.ThresholdDefault, 0, math.MaxInt64, func(ms int64) {
-			rec.Latency.SetThreshold(ms)
-			rec.UpdateThreshold()
-		}),
-		params.Switch("latency-tracking", &rec.LatencyTracking),
-		{
-			Name:  "latency-tracking-info-percentiles",
-			Value: recorder.PercentilesDefault,
-			Check: recorder.CheckPercentiles,
-			Apply: rec.SetPercentiles,
+		dynamic.MaxStaleness: {
+			Get:   func() string { return fmt.Sprint(time.Duration(s.engine.Status().MaxStalenessMS) * time.Millisecond) },
+			Apply: func(v string) { s.engine.SetMaxStaleness(params.MustDuration(v)) },
 		},
-		staleness,
-		{
-			Name:  "loglevel",
-			Check: params.OneOf(levelNames...),
-			Get:   func() string { return levelName(level.Level()) },
-			Apply: func(v string) { level.SetLevel(levels[v]) },
+		dynamic.LeaderPriority: {
+			Get:   func() string { return fmt.Sprint(s.engine.Status().LeaderPriority) },
+			Apply: func(v string) { s.extensions.SetLeaderPriority(uint32(params.MustInt(v))) },
 		},
-		maxClients, bulkMax, busy,
-		params.Number("tcp-keepalive", keepAliveDefault, 0, math.MaxInt32, s.acceptor.keepAlive.Store),
-		duration("tracking-max-lag", s.tracking.MaxLag(), s.tracking.SetMaxLag),
-		params.Number("tracking-table-max-keys", s.tracking.KeysMax(), 0, math.MaxInt64, s.tracking.SetKeysMax),
-		duration("turn-grace", blocking.GraceDefault, s.queues.SetGrace),
-		params.Number("timeout", 0, 0, math.MaxInt32, s.clients.idleTimeout.Store),
-	}
-}
-
-// commandLogParameters configure the logs of COMMANDLOG. Those of the slow log have the names of both Redis and Valkey.
-func commandLogParameters(rec *recorder.Recorder) []params.Parameter {
-	slower := params.Number("slowlog-log-slower-than", slowlog.ThresholdDefault, -1, math.MaxInt64, func(us int64) {
-		rec.SlowLog.SetThreshold(us)
-		rec.UpdateThreshold()
+		dynamic.Sharding: {
+			Get: func() string { return params.YesNo(shards.Cluster.View() != nil) },
+			Store: func(ctx context.Context, v string) resp.Reply {
+				return admin.Reply(shards.SetSharding(ctx, v == "yes"))
+			},
+		},
+		dynamic.MovePause: {
+			Check: checkMovePause,
+			Get:   func() string { return shards.Pause().String() },
+			Store: func(ctx context.Context, v string) resp.Reply {
+				return admin.Reply(shards.SetPause(ctx, params.MustDuration(v)))
+			},
+		},
 	})
-	length := params.Number("slowlog-max-len", slowlog.MaxDefault, 0, math.MaxInt64, rec.SlowLog.SetMax)
-	slower.Alias = "commandlog-execution-slower-than"
-	length.Alias = "commandlog-slow-execution-max-len"
-	return []params.Parameter{
-		slower, length,
-		params.Number("commandlog-wait-slower-than", slowlog.WaitDefault, -1, math.MaxInt64, func(us int64) {
-			rec.SlowWaits.SetThreshold(us)
-			rec.UpdateThreshold()
-		}),
-		params.Number("commandlog-slow-wait-max-len", slowlog.MaxDefault, 0, math.MaxInt64, rec.SlowWaits.SetMax),
-		params.Number("commandlog-request-larger-than", slowlog.BytesDefault, -1, math.MaxInt64,
-			rec.LargeRequests.SetThreshold),
-		params.Number("commandlog-large-request-max-len", slowlog.MaxDefault, 0, math.MaxInt64,
-			rec.LargeRequests.SetMax),
-		params.Number("commandlog-reply-larger-than", slowlog.BytesDefault, -1, math.MaxInt64,
-			rec.LargeReplies.SetThreshold),
-		params.Number("commandlog-large-reply-max-len", slowlog.MaxDefault, 0, math.MaxInt64, rec.LargeReplies.SetMax),
-	}
+	return params.New(params.BufferLimits(&s.replicas.Limit, &s.resources.Limits.Pushed), declared,
+		s.fixedParameters(), declaredParameters(&s.cfg), params.Tuning(), params.Unsupported())
 }
 
 // fixedParameters tell clients how the server works, in the terms of Redis.
@@ -167,7 +149,7 @@ func (s *Server) fixedParameters() []params.Parameter {
 // maxClientsCheck returns the check of maxclients. possible is Config.ClientsPossible.
 func maxClientsCheck(possible int) func(string) (string, error) {
 	return func(value string) (string, error) {
-		n, err := params.Int(1, math.MaxUint32)(value)
+		n, err := params.Int(dynamic.MaxClients.Min, dynamic.MaxClients.Max)(value)
 		if err == nil && possible > 0 && params.MustInt(n) > int64(possible) {
 			return "",
 				params.RedisError(fmt.Sprintf("The operating system is not able to handle the specified number of "+
@@ -180,7 +162,6 @@ func maxClientsCheck(possible int) func(string) (string, error) {
 // requirePass returns the parameter that sets or removes the password of the cluster's default user.
 func requirePass(users *access.Users) params.Parameter {
 	return params.Parameter{
-		Name:  "requirepass",
 		Check: checkPassword,
 		Get: func() string {
 			if users.Current().Default().NoPass() {
@@ -198,11 +179,10 @@ func requirePass(users *access.Users) params.Parameter {
 	}
 }
 
-// BulkMaxMin and BulkMaxMax are the limits of proto-max-bulk-len. The lower one is that of Redis. The upper
-// one exists because a value is a log entry, of which a node keeps several copies in memory for a moment.
+// BulkMaxMin and BulkMaxMax bound proto-max-bulk-len: 1 MiB and 512 MiB.
 const (
-	BulkMaxMin = 1 << 20
-	BulkMaxMax = 512 << 20
+	BulkMaxMin = dynamic.BulkMaxMin
+	BulkMaxMax = dynamic.BulkMaxMax
 )
 
 // passwordHidden is what CONFIG GET shows instead of a password. The state has only its hash.
@@ -215,14 +195,11 @@ func checkPassword(value string) (string, error) {
 	return value, nil
 }
 
-// The log levels of Redis, and the levels of zap that they map to.
-var (
-	levelNames = []string{"debug", "verbose", "notice", "warning", "nothing"}
-	levels     = map[string]zapcore.Level{
-		"debug": zapcore.DebugLevel, "verbose": zapcore.DebugLevel,
-		"notice": zapcore.InfoLevel, "warning": zapcore.WarnLevel, "nothing": zapcore.FatalLevel,
-	}
-)
+// levels maps Redis's log levels to zap's.
+var levels = map[string]zapcore.Level{
+	"debug": zapcore.DebugLevel, "verbose": zapcore.DebugLevel,
+	"notice": zapcore.InfoLevel, "warning": zapcore.WarnLevel, "nothing": zapcore.FatalLevel,
+}
 
 func levelName(level zapcore.Level) string {
 	switch {
@@ -236,22 +213,83 @@ func levelName(level zapcore.Level) string {
 	return "nothing"
 }
 
+var errVoterReadOnly = errors.New(
+	"this node is a voter, and forwards writes to the leader: only a learner can refuse them")
+
+// readOnlyParameter connects replica-read-only to the engine.
+func (s *Server) readOnlyParameter() params.Parameter {
+	engine := s.extensions
+	// A voter takes writes whatever the setting says. That agrees with Redis only for a voter that is always the
+	// master.
+	mayFollow := func() bool {
+		if s.engine == nil {
+			return false
+		}
+		voters := slices.DeleteFunc(slices.Clone(s.engine.Status().Members), func(m nodeinfo.Member) bool {
+			return !m.Voter
+		})
+		return len(voters) > 1 && slices.ContainsFunc(voters, func(m nodeinfo.Member) bool { return m.Self })
+	}
+	return params.Parameter{
+		Get: func() string {
+			set, _ := engine.ReplicaReadOnly()
+			return params.YesNo(set && !mayFollow())
+		},
+		Check: func(value string) (string, error) {
+			value, err := params.Bool(value)
+			if value == "yes" && mayFollow() {
+				return "", errVoterReadOnly
+			}
+			return value, err
+		},
+		Apply: func(value string) {
+			engine.SetReplicaReadOnly(value == "yes")
+			if _, refuses := engine.ReplicaReadOnly(); refuses {
+				// The nodes that serve relayed clients would take their writes.
+				s.clients.eachUnplaced(func(conn net.Conn) { _ = conn.Close() })
+			}
+		},
+	}
+}
+
+// movePauseMax is the highest move-pause.
+const movePauseMax = time.Hour
+
+func checkMovePause(value string) (string, error) {
+	value, err := params.Duration(value)
+	if err != nil {
+		return "", err
+	}
+	pause := params.MustDuration(value)
+	if pause < time.Millisecond || pause > movePauseMax {
+		return "", errors.New("argument must be between 1ms and 1h")
+	}
+	return value, nil
+}
+
+var errPeerTLSRestart = errors.New("turning TLS between nodes on or off takes a restart")
+
+// peerTLSParameter connects peer-tls to the engine.
+func (s *Server) peerTLSParameter() params.Parameter {
+	current := s.extensions.PeerTLS
+	return params.Parameter{
+		Get: func() string { return string(current()) },
+		Check: func(value string) (string, error) {
+			mode, err := params.OneOf(dynamic.PeerTLS.Choices...)(value)
+			if err == nil && (redoubt.PeerTLS(mode) == redoubt.TLSOff) != (current() == redoubt.TLSOff) {
+				return "", errPeerTLSRestart
+			}
+			return mode, err
+		},
+		Apply: func(value string) { s.extensions.SetPeerTLS(redoubt.PeerTLS(value)) },
+	}
+}
+
 // detachedParameters returns the parameters of a server that has no node. They can be described and checked, but not
 // applied.
 var detachedParameters = sync.OnceValue(func() *params.Table {
 	s := &Server{
-		extensions: noExtensions{},
-		cfg:        Config{LogLevel: zap.NewAtomicLevel()},
-		clients:    &registry{},
-		acceptor:   &acceptor{},
-		recorder:   &recorder.Recorder{},
-		source:     &source.Source{},
-		replicas:   &replicas.Feed{},
-		tracking:   tracking.New(0, nil, nil),
-		gateway:    &gateway{},
-		users:      &access.Users{},
-		modes:      &faces.Modes{},
-		protection: &protected.Mode{},
+		extensions: noExtensions{}, source: &source.Source{}, replicas: &replicas.Feed{}, modes: &faces.Modes{},
 	}
 	s.resources = newResources(&s.cfg, nil, zap.NewNop())
 	return s.newParameters()
@@ -287,6 +325,3 @@ func CheckParameter(name, value string) (known bool, err error) {
 
 // TakesLines reports whether several lines of a settings file may set a parameter together.
 func TakesLines(name string) bool { return name == "client-output-buffer-limit" || name == "save" }
-
-// busyDefault is Redis's busy-reply-threshold, in milliseconds.
-const busyDefault = 5000

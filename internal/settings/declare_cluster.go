@@ -1,5 +1,7 @@
 package settings
 
+import "redoubt/internal/settings/dynamic"
+
 func (n *Node) clusterSettings() []Setting {
 	return []Setting{
 		{
@@ -47,20 +49,8 @@ func (n *Node) clusterSettings() []Setting {
 				" PROMOTE.",
 			More: "See [learners](CLUSTER.md#learners).",
 		},
-		{
-			Name:  "replica-read-only",
-			Value: yesNo(&n.Config.ReplicaReadOnly),
-			Help:  "Refuse writes with READONLY while this node is a learner.",
-			More:  "See [learners](CLUSTER.md#learners).",
-		},
-		{
-			Name:    "leader-priority",
-			Value:   number(&n.Config.LeaderPriority),
-			Default: "0",
-			PerNode: true,
-			Help:    "Leadership moves to the healthy voter with the highest priority.",
-			More:    "See [where the leader is](CLUSTER.md#where-the-leader-is).",
-		},
+		flagFor(dynamic.ReplicaReadOnly, yesNo(&n.Config.ReplicaReadOnly)),
+		flagFor(dynamic.LeaderPriority, number(&n.Config.LeaderPriority)),
 		{
 			Name:        "machine",
 			Value:       text(&n.Config.Machine),
@@ -77,13 +67,7 @@ func (n *Node) clusterSettings() []Setting {
 				"majority without this node.",
 			More: "See [stopping a node](CLUSTER.md#waiting-until-the-node-can-be-spared).",
 		},
-		{
-			Name:  "sharding",
-			Value: yesNo(&n.Sharding),
-			Help: "Turn sharding on at the start, if it is off. This cluster becomes the home shard, or with " +
-				"--shard-of, the cluster named there.",
-			More: "Remove the flag before `CONFIG SET sharding no`. See [sharding](SHARDING.md).",
-		},
+		flagFor(dynamic.Sharding, yesNo(&n.Sharding)),
 		{
 			Name:        "spread",
 			Value:       list(&n.Spread),

@@ -1,10 +1,6 @@
 package settings
 
-import (
-	"math"
-
-	"redoubt/server"
-)
+import "redoubt/internal/settings/dynamic"
 
 func (n *Node) startSettings() []Setting {
 	return []Setting{
@@ -157,61 +153,18 @@ func (n *Node) clientsSettings() []Setting {
 			Help:    "Consistency of reads: linearizable, lease or local.",
 			More:    "See [read modes](GUARANTEES.md#read-modes).",
 		},
-		{
-			Name:    "max-staleness",
-			Value:   duration(&n.Config.MaxStaleness, notNegative, zeroIsNone),
-			Default: "10s",
-			Help:    "Maximum age of the data that a local read returns; 0 means no limit.",
-			More:    "See [local reads](GUARANTEES.md#local-reads).",
-		},
+		flagFor(dynamic.MaxStaleness, duration(&n.Config.MaxStaleness, notNegative, zeroIsNone)),
 		{
 			Name:    "request-timeout",
 			Value:   duration(&n.Config.RequestTimeout, positive),
 			Default: "5s",
 			Help:    "How long a command waits for a leader.",
 		},
-		{
-			Name:    "maxclients",
-			Value:   number(&n.Server.MaxClients, between(1, math.MaxUint32)),
-			Default: "10000",
-			Help:    "Maximum number of client connections.",
-			More:    "It is lowered if the open-file limit requires that.",
-		},
-		{
-			Name:    "proto-max-bulk-len",
-			Value:   size(&n.Server.ProtoMaxBulkLen, between(server.BulkMaxMin, server.BulkMaxMax)),
-			Default: "64mb",
-			Help:    "Largest key, value or other argument.",
-		},
-		{
-			Name:  "cluster-face",
-			Value: yesNo(&n.Server.ClusterFace),
-			Help:  "Speak the Redis Cluster protocol: slots, MOVED, and the leader of each shard as its master.",
-			More:  "Set it on all nodes: see [Cluster clients](CLIENTS.md#cluster-clients).",
-		},
-		{
-			Name:     "split-keys",
-			Value:    yesNo(new(bool)),
-			InConfig: live,
-			Help: "With shards, let plain clients use keys of several slots in MGET, MSET, MSETEX, DEL, UNLINK, " +
-				"EXISTS and TOUCH, without atomicity.",
-			More: "That includes transactions without `WATCH` that have only these and `SET`, `SETEX`, `PSETEX`, " +
-				"`EXPIRE` and `PEXPIRE`. **Such calls and transactions are not atomic.** " +
-				"[`SHARD SPLIT-KEYS ON`](SHARDING.md#calls-on-several-slots) splits more, at all nodes.",
-		},
-		{
-			Name:  "master-face",
-			Value: yesNo(&n.Server.MasterFace),
-			Help:  "ROLE and INFO report every node as a master, for clients that refuse a replica.",
-			More:  "See [standalone clients](CLIENTS.md#standalone-clients).",
-		},
-		{
-			Name:    "sentinel-face",
-			Value:   negated(&n.Server.NoSentinelFace),
-			Default: "yes",
-			Help:    "Answer clients of Redis Sentinel on the regular client ports as well.",
-			More:    "See [Sentinel clients](CLIENTS.md#sentinel-clients).",
-		},
+		flagFor(dynamic.MaxClients.Setting, number(&n.Server.MaxClients, within(dynamic.MaxClients.Type))),
+		flagFor(dynamic.ProtoMaxBulkLen.Setting, size(&n.Server.ProtoMaxBulkLen, within(dynamic.ProtoMaxBulkLen.Type))),
+		flagFor(dynamic.ClusterMode.Setting, yesNo(&n.Server.ClusterFace)),
+		flagFor(dynamic.MasterMode.Setting, yesNo(&n.Server.MasterFace)),
+		flagFor(dynamic.SentinelMode.Setting, negated(&n.Server.NoSentinelFace)),
 		{
 			Name:    "sentinel-master",
 			Value:   text(&n.Server.SentinelMaster),

@@ -1,22 +1,7 @@
 package settings
 
-import (
-	"math"
-	"strconv"
-
-	"redoubt/server"
-)
-
 func (n *Node) storageSettings() []Setting {
 	return []Setting{
-		{
-			Name:     "appendfsync",
-			Value:    oneOf(new(string), "always", "everysec"),
-			Default:  "always",
-			InConfig: clusterWide,
-			Help:     "When writes are synced: always (before the reply) or everysec.",
-			More:     "See [the guarantees](GUARANTEES.md#appendfsync).",
-		},
 		{
 			Name:        "snapshot-log-bytes",
 			Value:       size(&n.Config.SnapshotLogBytes, positive),
@@ -55,42 +40,6 @@ func (n *Node) memorySettings() []Setting {
 			More:        "The other caches and buffers scale with it.",
 		},
 		{
-			Name:     "maxmemory",
-			Value:    size(new(int64)),
-			Default:  "0",
-			InConfig: clusterWide,
-			Help:     "Size of the data above which keys are evicted or writes are refused; 0 means no limit.",
-			More:     "See [maxmemory](#maxmemory).",
-		},
-		{
-			Name:     "maxmemory-policy",
-			Value:    oneOf(new(string), server.EvictionPolicies...).lenient(),
-			Default:  "noeviction",
-			InConfig: clusterWide,
-			Help:     "Which keys are evicted: allkeys-lru, volatile-ttl... or noeviction.",
-		},
-		{
-			Name:     "maxmemory-samples",
-			Value:    number(new(int64), between(1, math.MaxInt32)),
-			Default:  "5",
-			InConfig: clusterWide,
-			Help:     "Number of keys sampled for each eviction.",
-		},
-		{
-			Name:     "lfu-log-factor",
-			Value:    number(new(int64), between(0, math.MaxInt32)),
-			Default:  "10",
-			InConfig: clusterWide,
-			Help:     "How slowly the counters of the lfu policies grow.",
-		},
-		{
-			Name:     "lfu-decay-time",
-			Value:    number(new(int64), between(0, math.MaxInt32)),
-			Default:  "1",
-			InConfig: clusterWide,
-			Help:     "Minutes after which an lfu counter is decremented; 0 means never.",
-		},
-		{
 			Name:        "maxmemory-clients",
 			Value:       size(&n.Server.MaxMemoryClients, positive),
 			Otherwise:   "a quarter of the memory that the process may use",
@@ -101,32 +50,7 @@ func (n *Node) memorySettings() []Setting {
 	}
 }
 
-func databaseSettings() (all []Setting) {
-	const databases = 16
-	policies := append([]string{"inherit"}, server.EvictionPolicies...)
-	for db := range databases {
-		maxMemory := "db" + strconv.Itoa(db) + "-maxmemory"
-		all = append(all, Setting{
-			Name:     maxMemory,
-			Value:    size(new(int64)),
-			Default:  "0",
-			InConfig: clusterWide,
-			Unlisted: db > 0,
-			Help:     "Like --maxmemory, but for database 0 alone. The same exists for db1 to db15.",
-			More:     "See [limits of databases](#limits-of-databases).",
-		}, Setting{
-			Name:     maxMemory + "-policy",
-			Value:    oneOf(new(string), policies...).lenient(),
-			Default:  "inherit",
-			InConfig: clusterWide,
-			Unlisted: db > 0,
-			Help:     "Replaces --maxmemory-policy for database 0. The same exists for db1 to db15.",
-		})
-	}
-	return all
-}
-
-func (n *Node) processorsSettings() []Setting {
+func (n *Node) cpuSettings() []Setting {
 	return []Setting{
 		{
 			Name:    "scheduling",

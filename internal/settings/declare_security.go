@@ -1,15 +1,10 @@
 package settings
 
+import "redoubt/internal/settings/dynamic"
+
 func (n *Node) usersSettings() []Setting {
 	return []Setting{
-		{
-			Name:        "requirepass",
-			Value:       text(&n.Server.RequirePass),
-			Placeholder: "PASSWORD",
-			Help: "Password of the default user, if that user has none yet. Use CONFIG SET or ACL SETUSER to " +
-				"change it later.",
-			More: "See [users](SECURITY.md#users).",
-		},
+		flagFor(dynamic.RequirePass, text(&n.Server.RequirePass)).shownAs("PASSWORD", ""),
 		{
 			Name:  "reset-password",
 			Value: yesNo(&n.Server.ResetPassword),
@@ -25,12 +20,7 @@ func (n *Node) usersSettings() []Setting {
 			Help:        "File for ACL LOAD and ACL SAVE. A cluster without users loads its initial users from it.",
 			More:        "Each node has its own.",
 		},
-		{
-			Name:    "protected-mode",
-			Value:   negated(&n.Server.Unprotected),
-			Default: "yes",
-			Help:    "Accept only clients of this machine while the default user has no password.",
-		},
+		flagFor(dynamic.ProtectedMode.Setting, negated(&n.Server.Unprotected)),
 		{
 			Name:        "join-user",
 			Value:       text(&n.JoinLogin.User),
@@ -54,21 +44,8 @@ func (n *Node) usersSettings() []Setting {
 			Placeholder: "FILE",
 			Help:        "File with the password of --join-user in its first line.",
 		},
-		{
-			Name:        "masteruser",
-			Value:       text(&n.Server.MasterUser),
-			Otherwise:   "the default user",
-			Placeholder: "NAME",
-			Help:        "User to log in as at a Redis that the cluster follows.",
-			More:        "Set it on all nodes: see [following](FOLLOWING.md).",
-		},
-		{
-			Name:        "masterauth",
-			Value:       text(&n.Server.MasterAuth),
-			Placeholder: "PASSWORD",
-			Help:        "Password of --masteruser; REDOUBT_MASTERAUTH hides it from other users of this machine.",
-			More:        "So does the settings file. Set it on all nodes.",
-		},
+		flagFor(dynamic.MasterUser.Setting, text(&n.Server.MasterUser)).shownAs("NAME", "the default user"),
+		flagFor(dynamic.MasterAuth.Setting, text(&n.Server.MasterAuth)).shownAs("PASSWORD", ""),
 	}
 }
 
@@ -119,38 +96,17 @@ func (n *Node) tlsSettings() []Setting {
 			Help:     "Whether clients must present a certificate: yes, no or optional.",
 		},
 		{
-			Name:     "tls-auth-clients-user",
-			Value:    oneOf(new(string), "CN", "URI", "off"),
-			Default:  "off",
-			InConfig: live,
-			Help:     "Log a client in as the user that this field of its certificate names: CN, URI or off.",
-		},
-		{
 			Name:  "tls-cluster",
 			Value: yesNo(&n.TLSCluster),
 			Help:  "MIGRATE uses TLS, with the certificate for clients.",
 		},
-		{
-			Name:  "tls-replication",
-			Value: yesNo(&n.Server.TLS.Replication),
-			Help: "Connect with TLS to a Redis that the cluster follows. Its certificate must be signed by " +
-				"--tls-ca-cert-file; without that setting, it must match the host name and be trusted by the " +
-				"system.",
-		},
+		flagFor(dynamic.TLSReplication.Setting, yesNo(&n.Server.TLS.Replication)),
 		{
 			Name:  "http-tls",
 			Value: yesNo(&n.HTTPTLS),
 			Help:  "Use TLS for HTTP, with --tls-cert-file and --tls-key-file.",
 		},
-		{
-			Name:    "peer-tls",
-			Value:   oneOf(&n.PeerTLS, "off", "allow", "auto", "require"),
-			Default: "off",
-			Help: "TLS between nodes: off, allow (with nodes that support it), auto (allow until all nodes use " +
-				"it, then require) or require.",
-			More: "See [TLS between nodes](SECURITY.md#between-nodes) and [turning it " +
-				"on](SECURITY.md#turning-tls-on-and-off). `CONFIG SET` switches among the last three.",
-		},
+		flagFor(dynamic.PeerTLS, oneOf(&n.PeerTLS, dynamic.PeerTLS.Choices...)),
 		{
 			Name:        "peer-tls-cert-file",
 			Value:       path(&n.peerFiles.Cert),

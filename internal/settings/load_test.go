@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"redoubt/internal/settings/dynamic"
 	"redoubt/internal/system/osenv"
 	"redoubt/server"
 )
@@ -73,9 +74,13 @@ func TestDeclarations(t *testing.T) {
 		if _, err := s.Value.set(s.Default); s.Default != "" && err != nil {
 			t.Errorf("the default of %s: %v", s.Name, err)
 		}
-		_, hasEffect, _ := server.DescribeParameter(s.Name)
-		if (s.InConfig == live || s.InConfig == clusterWide) && !hasEffect {
-			t.Errorf("the server binds no parameter %s: see doc.go", s.Name)
+	}
+	for _, d := range dynamic.All {
+		if _, hasEffect, _ := server.DescribeParameter(d.Name); !hasEffect {
+			t.Errorf("the server binds no parameter %s: see doc.go", d.Name)
+		}
+		if d.FlagGroup != "" && !seen[d.Name] {
+			t.Errorf("%s: there is no group %q", d.Name, d.FlagGroup)
 		}
 	}
 }

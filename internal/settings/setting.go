@@ -1,6 +1,11 @@
 package settings
 
-import "strings"
+import (
+	"strconv"
+	"strings"
+
+	"redoubt/internal/settings/dynamic"
+)
 
 // Setting is the declaration of a setting.
 type Setting struct {
@@ -71,7 +76,7 @@ func Groups() []Group { return new(Node).groups() }
 
 // groups returns all declarations, with values that point into n.
 func (n *Node) groups() []Group {
-	return []Group{
+	groups := []Group{
 		{Title: "Getting started", Settings: n.startSettings()},
 		{Title: "Network", Settings: n.networkSettings()},
 		{Title: "Users", Settings: n.usersSettings()},
@@ -79,11 +84,52 @@ func (n *Node) groups() []Group {
 		{Title: "Clients", Settings: n.clientsSettings()},
 		{Title: "Storage", Settings: n.storageSettings()},
 		{Title: "Archive", Settings: n.archiveSettings()},
-		{Title: "Memory", Settings: append(n.memorySettings(), databaseSettings()...)},
-		{Title: "Processors", Settings: n.processorsSettings()},
+		{Title: "Memory", Settings: n.memorySettings()},
+		{Title: "CPU", Settings: n.cpuSettings()},
 		{Title: "Cluster", Settings: n.clusterSettings()},
 		{Title: "Logging", Settings: n.loggingSettings()},
 	}
+	for i, group := range groups {
+		groups[i].Settings = append(group.Settings, dynamicFlags(group.Title)...)
+	}
+	return groups
+}
+
+// dynamicFlags returns the flags that dynamic settings have requested in a group.
+func dynamicFlags(group string) (flags []Setting) {
+	for _, d := range dynamic.All {
+		if d.FlagGroup != group {
+			continue
+		}
+		s := flagFor(d, valueOf(d))
+		s.InConfig = live
+		if d.Scope == dynamic.Replicated {
+			s.InConfig = clusterWide
+		}
+		if d.Lenient {
+			s.Value = s.Value.lenient()
+		}
+		flags = append(flags, s)
+	}
+	return flags
+}
+
+// flagFor derives a flag from a dynamic setting. The declare_*.go files call it for the settings that also have a field
+// in a public Config struct.
+func flagFor(d *dynamic.Setting, value Value) Setting {
+	s := Setting{Name: d.Name, Value: value, PerNode: d.PerNode, Unlisted: d.Unlisted, Help: d.Help, More: d.More}
+	switch n, _ := strconv.ParseInt(d.DefaultText, 10, 64); {
+	case d.Kind == dynamic.Size && n > 0 && n%(1<<20) == 0:
+		s.Default = strconv.FormatInt(n>>20, 10) + "mb"
+	case d.Kind != dynamic.Switch || d.DefaultText == "yes": // the help does not mention that a switch is off
+		s.Default = d.DefaultText
+	}
+	return s
+}
+
+func (s Setting) shownAs(placeholder, otherwise string) Setting {
+	s.Placeholder, s.Otherwise = placeholder, otherwise
+	return s
 }
 
 func (n *Node) all() (all []Setting) {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"redoubt/internal/operator/moment"
+	"redoubt/internal/settings/dynamic"
 )
 
 // Kind is what parsers and completion need to know about the type of a value.
@@ -43,6 +44,24 @@ func text(field *string) Value {
 }
 
 func path(field *string) Value { return Value{Kind: Path, set: text(field).set} }
+
+// valueOf returns a Value that only validates and normalises. The result reaches the server through
+// server.Config.Parameters rather than through a field.
+func valueOf(d *dynamic.Setting) Value {
+	switch d.Kind {
+	case dynamic.Enum:
+		return oneOf(new(string), d.Choices...)
+	case dynamic.Switch:
+		return yesNo(new(bool))
+	case dynamic.Integer:
+		return number(new(int64), within(d.Type))
+	case dynamic.Size:
+		return size(new(int64), within(d.Type))
+	case dynamic.Duration:
+		return duration(new(time.Duration), notNegative)
+	}
+	return text(new(string))
+}
 
 // listItem matches an item of a list and its comma. A backslash escapes a comma.
 var listItem = regexp.MustCompile(`((?:\\.|[^,])+),?|,`)
@@ -210,10 +229,10 @@ type rule func(n *int64) error
 // rangeError refuses a value that is well formed. See Node.outOfRange.
 type rangeError struct{ error }
 
-func between(low, high int64) rule {
+func within(t dynamic.Type) rule {
 	return func(n *int64) error {
-		if *n < low || *n > high {
-			return fmt.Errorf("argument must be between %d and %d inclusive", low, high)
+		if *n < t.Min || *n > t.Max {
+			return fmt.Errorf("argument must be between %d and %d inclusive", t.Min, t.Max)
 		}
 		return nil
 	}

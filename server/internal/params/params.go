@@ -9,9 +9,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
-	"sync/atomic"
 
 	"go.uber.org/zap"
 
@@ -76,26 +74,6 @@ func (p *Parameter) validate(value string) (string, error) {
 		return "", fmt.Errorf("%w: %s", errFixed, p.why)
 	}
 	return "", errFixed
-}
-
-// Number returns a live parameter with an integer value from low to high.
-func Number(name string, value, low, high int64, apply func(int64)) Parameter {
-	return Parameter{
-		Name:  name,
-		Value: strconv.FormatInt(value, 10),
-		Check: Int(low, high),
-		Apply: func(v string) { apply(MustInt(v)) },
-	}
-}
-
-// Switch returns a live parameter with the value yes or no, which is kept in on.
-func Switch(name string, on *atomic.Bool) Parameter {
-	return Parameter{
-		Name:  name,
-		Check: Bool,
-		Get:   func() string { return YesNo(on.Load()) },
-		Apply: func(v string) { on.Store(v == "yes") },
-	}
 }
 
 // Table has all parameters of a server. It is safe for concurrent use.

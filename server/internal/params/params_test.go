@@ -10,6 +10,7 @@ import (
 
 	"redoubt/fsm"
 	"redoubt/internal/redis/resp"
+	"redoubt/internal/settings/dynamic"
 	"redoubt/server/internal/socket/connection"
 )
 
@@ -18,8 +19,9 @@ func split(line string) [][]byte { return bytes.Fields([]byte(line)) }
 func TestSetChangesAllOrNothing(t *testing.T) {
 	var applied int64
 	var stored []string
-	table := New([]Parameter{Number("n", 1, 0, 9, func(n int64) { applied = n }), {Name: "fixed", Value: "yes"}},
-		Settings(func() fsm.Settings { return fsm.Settings{} }))
+	n := Parameter{Name: "n", Value: "1", Check: Int(0, 9), Apply: func(v string) { applied = MustInt(v) }}
+	table := New([]Parameter{n, {Name: "fixed", Value: "yes"}},
+		Declared(dynamic.NewValues(), func() fsm.Settings { return fsm.Settings{} }, nil))
 	logReply := resp.NewError("CLUSTERDOWN no leader")
 	set := func(line string) resp.Reply {
 		return table.Set(t.Context(), split(line), func(pairs []string) resp.Reply {
@@ -57,5 +59,28 @@ func TestBufferLimitsKeepTheLastValue(t *testing.T) {
 			t.Errorf("after %q the limits are %d, %d and %d",
 				value, limit.Hard.Load(), limit.Soft.Load(), limit.Seconds.Load())
 		}
+	}
+}
+
+func TestDefaultsAreValid(t *testing.T) {
+	table := New(Declared(dynamic.NewValues(), nil, nil))
+	for i, s := range dynamic.All {
+		if table.byName[s.Name] != table.all[i] {
+			t.Errorf("%s is declared twice", s.Name)
+		}
+		if got, err := table.all[i].Check(s.DefaultText); err != nil || got != s.DefaultText {
+			t.Errorf("%s: the default %q becomes %q: %v", s.Name, s.DefaultText, got, err)
+		}
+	}
+}
+
+func TestChangesReachOnlyTheirOwnValues(t *testing.T) {
+	values, other := dynamic.NewValues(), dynamic.NewValues()
+	setting := dynamic.ReplBacklogSize
+	var seen []int64
+	setting.Watch(values, func(n int64) { seen = append(seen, n) })
+	New(Declared(values, nil, nil)).Load(map[string]string{setting.Name: "1kb"}, zap.NewNop())
+	if !slices.Equal(seen, []int64{setting.Default, 1024}) || setting.Get(other) != setting.Default {
+		t.Errorf("the watcher saw %v, and the other server has %d", seen, setting.Get(other))
 	}
 }

@@ -1,7 +1,6 @@
 package params
 
 import (
-	"math"
 	"slices"
 
 	"go.uber.org/zap"
@@ -9,68 +8,58 @@ import (
 	"redoubt/fsm"
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/command"
-	"redoubt/internal/redis/replication"
+	"redoubt/internal/settings/dynamic"
 )
 
-// EvictionPolicies are the values of maxmemory-policy, in the order in which the errors of Redis list them.
-var EvictionPolicies = []string{
-	"volatile-lru", "volatile-lfu", "volatile-random", "volatile-ttl",
-	"allkeys-lru", "allkeys-lfu", "allkeys-random", "noeviction",
-}
-
-// Settings returns the parameters that are stored in the replicated state, which current reads.
-func Settings(current func() fsm.Settings) []Parameter {
-	setting := func(name, alias string, check func(string) (string, error)) Parameter {
-		return Parameter{
-			Name:    name,
-			Alias:   alias,
-			Check:   check,
-			setting: true,
-			Get:     func() string { return settingValue(current(), name) },
+// Declared returns a parameter for each setting in package dynamic. Local settings are stored in values, and replicated
+// ones are read from current. custom supplies the accessors of External settings, and any Check that is stricter than
+// the declared type.
+func Declared(values dynamic.Values, current func() fsm.Settings, custom map[*dynamic.Setting]Parameter) []Parameter {
+	var all []Parameter
+	for _, s := range dynamic.All {
+		p := custom[s]
+		p.Name, p.Alias, p.setting = s.Name, s.Alias, s.Scope == dynamic.Replicated
+		if p.Check == nil {
+			p.Check = checkOf(s)
 		}
-	}
-	count := Int(0, math.MaxInt64)
-	size := Bytes(0, math.MaxInt64)
-	all := []Parameter{
-		setting("appendfsync", "", fsyncMode),
-		setting("hash-max-listpack-entries", "hash-max-ziplist-entries", count),
-		setting("hash-max-listpack-value", "hash-max-ziplist-value", size),
-		setting("hll-sparse-max-bytes", "", size),
-		setting("lfu-decay-time", "", Int(0, math.MaxInt32)),
-		setting("lfu-log-factor", "", Int(0, math.MaxInt32)),
-		setting("list-max-listpack-size", "list-max-ziplist-size", Int(math.MinInt32, math.MaxInt32)),
-		setting("lua-instruction-limit", "", Int(1000, instructionsMax)),
-		setting("maxmemory", "", Bytes(0, math.MaxInt64)),
-		setting("maxmemory-policy", "", OneOf(EvictionPolicies...)),
-		setting("maxmemory-samples", "", Int(1, math.MaxInt32)),
-		setting("notify-keyspace-events", "", eventClasses),
-		setting(command.TargetName, "", OneOf(replication.TargetNames()...)),
-		setting(command.ApproximationName, "", Bool),
-		setting("set-max-intset-entries", "", count),
-		setting("set-max-listpack-entries", "", count),
-		setting("set-max-listpack-value", "", count),
-		setting("stream-node-max-bytes", "", size),
-		setting("stream-node-max-entries", "", count),
-		setting("zset-max-listpack-entries", "zset-max-ziplist-entries", count),
-		setting("zset-max-listpack-value", "zset-max-ziplist-value", size),
-	}
-	policies := OneOf(append([]string{command.InheritedPolicy}, EvictionPolicies...)...)
-	for db := range fsm.Databases {
-		maxMemory, policy := command.DatabaseLimitNames(db)
-		all = append(all, setting(maxMemory, "", size), setting(policy, "", policies))
+		switch {
+		case s.Scope == dynamic.Local:
+			p.Get = func() string { return values.Text(s) }
+			p.Apply = func(value string) { values.SetText(s, value) }
+		case p.setting && p.Get == nil:
+			p.Get = func() string { return settingValue(current(), s.Name) }
+		}
+		all = append(all, p)
 	}
 	return all
+}
+
+func checkOf(s *dynamic.Setting) func(string) (string, error) {
+	switch {
+	case s == dynamic.AppendFsync:
+		return fsyncMode
+	case s == dynamic.KeyspaceEvents:
+		return eventClasses
+	case s.Kind == dynamic.Enum:
+		return OneOf(s.Choices...)
+	case s.Kind == dynamic.Switch:
+		return Bool
+	case s.Kind == dynamic.Integer:
+		return Int(s.Min, s.Max)
+	case s.Kind == dynamic.Size:
+		return Bytes(s.Min, s.Max)
+	case s.Kind == dynamic.Duration:
+		return Duration
+	}
+	return AnyText
 }
 
 // Fence returns the setting min-replicas-to-write. members is nil if there is no node yet.
 func Fence(current func() fsm.Settings, members func() []nodeinfo.Member) Parameter {
 	own := "0" // each node remembers its value until the cluster version allows storing one
 	return Parameter{
-		Name:    command.FenceName,
-		Alias:   "min-slaves-to-write",
-		Check:   func(value string) (string, error) { return checkReplicasToWrite(value, members) },
-		Apply:   func(value string) { own = value },
-		setting: true,
+		Check: func(value string) (string, error) { return checkReplicasToWrite(value, members) },
+		Apply: func(value string) { own = value },
 		Get: func() string {
 			if s := current(); command.WasSet(s, command.FenceName) {
 				return settingValue(s, command.FenceName)
@@ -79,10 +68,6 @@ func Fence(current func() fsm.Settings, members func() []nodeinfo.Member) Parame
 		},
 	}
 }
-
-// instructionsMax is the highest lua-instruction-limit. A script takes several minutes for that many instructions,
-// during which no node applies anything else.
-const instructionsMax = 10_000_000_000
 
 func settingValue(settings fsm.Settings, name string) string {
 	value, _ := command.SettingValue(settings, name)

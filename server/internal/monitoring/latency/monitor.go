@@ -17,9 +17,6 @@ import (
 // one.
 const samplesMax = 160
 
-// ThresholdDefault is the default of latency-monitor-threshold, in milliseconds.
-const ThresholdDefault = 100
-
 // Monitor has what took longer than a threshold, by event. The zero value notes nothing.
 type Monitor struct {
 	threshold atomic.Int64 // milliseconds

@@ -9,9 +9,6 @@ import (
 	"redoubt/server/internal/params"
 )
 
-// PercentilesDefault is the default of latency-tracking-info-percentiles, as in Redis.
-const PercentilesDefault = "50 99 99.9"
-
 // Percentiles returns the percentiles that INFO shows, from 0 to 100.
 func (rec *Recorder) Percentiles() []float64 { return *rec.percentiles.Load() }
 

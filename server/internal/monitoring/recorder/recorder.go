@@ -14,6 +14,7 @@ import (
 	"redoubt/internal/cluster/phase"
 	"redoubt/internal/command"
 	"redoubt/internal/redis/resp"
+	"redoubt/internal/settings/dynamic"
 	"redoubt/server/internal/commands"
 	"redoubt/server/internal/monitoring/auditlog"
 	"redoubt/server/internal/monitoring/hotkeys"
@@ -48,23 +49,28 @@ type Recorder struct {
 	mu              sync.Mutex // serializes UpdateThreshold
 }
 
-// New returns a recorder with the default thresholds.
-func New(counters *stats.Server, entries *commands.Table, limits *connection.Limits) *Recorder {
+// New returns a recorder that follows the given settings.
+func New(counters *stats.Server, entries *commands.Table, limits *connection.Limits, settings dynamic.Values) *Recorder {
 	rec := &Recorder{Stats: counters, Entries: entries, limits: limits}
 	rec.Stats.Reset(&fsm.Stats{})
-	rec.LatencyTracking.Store(true)
-	rec.SetPercentiles(PercentilesDefault)
-	rec.SlowLog.SetThreshold(slowlog.ThresholdDefault)
-	rec.SlowLog.SetMax(slowlog.MaxDefault)
-	rec.SlowWaits.SetThreshold(slowlog.WaitDefault)
-	rec.SlowWaits.SetMax(slowlog.MaxDefault)
-	rec.Latency.SetThreshold(latency.ThresholdDefault)
-	rec.Audit.On.Store(true)
-	for _, log := range []*slowlog.Log{&rec.LargeRequests, &rec.LargeReplies} {
-		log.SetThreshold(slowlog.BytesDefault)
-		log.SetMax(slowlog.MaxDefault)
+	thenUpdate := func(setThreshold func(int64)) func(int64) {
+		return func(n int64) {
+			setThreshold(n)
+			rec.UpdateThreshold()
+		}
 	}
-	rec.UpdateThreshold()
+	dynamic.AuditLog.Watch(settings, rec.Audit.On.Store)
+	dynamic.LatencyTracking.Watch(settings, rec.LatencyTracking.Store)
+	dynamic.LatencyPercentiles.Watch(settings, rec.SetPercentiles)
+	dynamic.LatencyThreshold.Watch(settings, thenUpdate(rec.Latency.SetThreshold))
+	dynamic.SlowLogThreshold.Watch(settings, thenUpdate(rec.SlowLog.SetThreshold))
+	dynamic.SlowLogMaxLen.Watch(settings, rec.SlowLog.SetMax)
+	dynamic.SlowWaitThreshold.Watch(settings, thenUpdate(rec.SlowWaits.SetThreshold))
+	dynamic.SlowWaitMaxLen.Watch(settings, rec.SlowWaits.SetMax)
+	dynamic.LargeRequestThreshold.Watch(settings, rec.LargeRequests.SetThreshold)
+	dynamic.LargeRequestMaxLen.Watch(settings, rec.LargeRequests.SetMax)
+	dynamic.LargeReplyThreshold.Watch(settings, rec.LargeReplies.SetThreshold)
+	dynamic.LargeReplyMaxLen.Watch(settings, rec.LargeReplies.SetMax)
 	return rec
 }
 

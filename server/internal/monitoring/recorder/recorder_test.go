@@ -9,13 +9,14 @@ import (
 
 	"redoubt/internal/command"
 	"redoubt/internal/redis/resp"
+	"redoubt/internal/settings/dynamic"
 	"redoubt/server/internal/commands"
 	"redoubt/server/internal/monitoring/stats"
 	"redoubt/server/internal/socket/connection"
 )
 
 func TestRecorderThreshold(t *testing.T) {
-	rec := New(&stats.Server{}, nil, nil)
+	rec := New(&stats.Server{}, nil, nil, dynamic.NewValues())
 	want := func(what string, threshold time.Duration) {
 		t.Helper()
 		if got := time.Duration(rec.reportThreshold.Load()); got != threshold {
@@ -36,7 +37,7 @@ func TestCallsOfDiscardedScripts(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	rec := New(&stats.Server{}, commands.NewTable(specs), nil)
+	rec := New(&stats.Server{}, commands.NewTable(specs), nil, dynamic.NewValues())
 	n := &ScriptCalls{entries: rec.Entries, shown: true}
 	bad, ok := resp.NewError("WRONGTYPE no"), resp.OK
 	called := func(call int, word string, reply *resp.Reply) {

@@ -10,18 +10,11 @@ import (
 	"time"
 )
 
-// The defaults that Redis and Valkey have for the settings, and their limits of an entry.
+// Size limits for an entry, as in Redis.
 const (
-	ThresholdDefault = 10000   // microseconds
-	BytesDefault     = 1 << 20 // the threshold of requests and replies
-	MaxDefault       = 128
-
 	wordsMax     = 32
 	wordBytesMax = 128
 )
-
-// WaitDefault is the default threshold of slow waits, in microseconds.
-const WaitDefault = 100_000
 
 // Log has entries up to a limit. The zero value has a limit of 0.
 type Log struct {
