@@ -27,9 +27,8 @@ import (
 )
 
 const (
-	keepAliveDefault = 300 // seconds
-	acceptRetryMin   = 5 * time.Millisecond
-	acceptRetryMax   = time.Second
+	acceptRetryMin = 5 * time.Millisecond
+	acceptRetryMax = time.Second
 	// loginTimeout is how long a connection may stay without logging in.
 	loginTimeout = time.Minute
 )

@@ -53,10 +53,7 @@ func New(cfg Config, table *command.Table, engine Engine) *Server {
 		absentKeys: &absentkeys.Table{},
 	}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
-	s.modes.Cluster.Store(cfg.ClusterFace)
-	s.modes.SplitKeys.Store(cfg.SplitKeys)
-	s.modes.Master.Store(cfg.MasterFace)
-	s.modes.Sentinel.Store(!cfg.NoSentinelFace)
+	s.settings = newSettings(&cfg, s.log)
 	s.stop = newStopStages(s.ctx)
 
 	status := engine.Status()
@@ -64,6 +61,7 @@ func New(cfg Config, table *command.Table, engine Engine) *Server {
 	s.assemblePath(status)
 	s.assembleConnections()
 
+	s.watchSettings()
 	s.params = s.newParameters()
 	s.params.Load(cfg.Parameters, s.log)
 	if cfg.env().DropIn == nil { // see Internal.ApplyConfig
@@ -111,15 +109,14 @@ func (s *Server) assembleState(status nodeinfo.Status) {
 
 	counters := &stats.Server{}
 	s.resources = newResources(cfg, counters, s.log)
-	s.recorder = recorder.New(counters, s.entries, &s.resources.Limits)
+	s.recorder = recorder.New(counters, s.entries, &s.resources.Limits, s.settings)
 	s.recorder.Stalls = s.extensions.Internal().Stalls
 	s.recorder.Audit.Logger = cfg.Logger.Named("audit")
 	s.users.Denials.Audit = &s.recorder.Audit
 	s.cursors = cursors.New(s.resources.Limits.Budget)
 	s.broker = broker.New(engine.Broadcast, s.extensions.Deliveries(), &s.modes.Sentinel)
 	s.contention = newContention(engine.Broadcast, s.isLeading)
-	maxLag := cmp.Or(cfg.TrackingMaxLag, tracking.MaxLagDefault)
-	s.tracking = tracking.New(maxLag, engine.Staleness, s.clients.trackingClient)
+	s.tracking = tracking.New(engine.Staleness, s.clients.trackingClient)
 	s.topology = topology.New(topology.Config{
 		ClusterID:    status.ClusterID,
 		Advertise:    cfg.Advertise,
@@ -139,14 +136,13 @@ func (s *Server) assembleState(status nodeinfo.Status) {
 		Advertise:    cfg.Advertise,
 		AdvertiseTLS: cfg.TLS.Advertise,
 		TLS:          cfg.TLS.Source,
-		Secure:       cfg.TLS.Replication,
-		User:         cfg.MasterUser,
-		Password:     cfg.MasterAuth,
+		Settings:     s.settings,
 	})
 	s.replicas = &replicas.Feed{
 		Context:      s.ctx,
 		Engine:       s.selfEngine(),
 		Durable:      s.extensions.Internal().Durable,
+		Settings:     s.settings,
 		DefaultLimit: s.resources.Limits.Budget.Size(),
 	}
 }
@@ -164,7 +160,6 @@ func (s *Server) assemblePath(status nodeinfo.Status) {
 		users:    s.users,
 		failures: failures,
 	}
-	s.gateway.busyAfter.Store(busyDefault)
 	_, unwrapped := s.engine.(redoubt.Engine)
 	_, measures := s.engine.(internals)
 	s.execution = &execute.Config{
@@ -178,6 +173,7 @@ func (s *Server) assemblePath(status nodeinfo.Status) {
 		Clock:    s.clock.nanoseconds,
 		Encodes:  unwrapped,
 		Measures: measures,
+		Settings: s.settings,
 	}
 	s.home = backend.NewHome(backend.HomeConfig{
 		Context:    s.ctx,
@@ -269,8 +265,6 @@ func (s *Server) assembleConnections() {
 		loginTimeout:   loginTimeout,
 		loadingTimeout: loadingTimeout,
 	}
-	s.acceptor.keepAlive.Store(keepAliveDefault)
-	s.clients.setMax(int64(budget.LimitClients(s.cfg.MaxClients, s.cfg.ClientsPossible, s.log)))
 }
 
 // assembleCallbacks lets scripts, the engine and other shards call the parts.

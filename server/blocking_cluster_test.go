@@ -10,7 +10,7 @@ import (
 	"redoubt/fsm"
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/command"
-	"redoubt/server/internal/keywatch/blocking"
+	"redoubt/internal/settings/dynamic"
 )
 
 // logFromNode2 writes a call to the log as node 2 does for a client that waits there.
@@ -78,7 +78,7 @@ func (s *blockServer) pushAfterGrace(c *client, element string) {
 	begun := time.Now()
 	s.do("RPUSH q " + element)
 	c.want(array("q", element))
-	if took := time.Since(begun); took < blocking.GraceDefault {
+	if took := time.Since(begun); took < dynamic.TurnGrace.Default {
 		s.t.Errorf("the element %q was left to the other node for only %v", element, took)
 	}
 	s.receive(noDepartures)

@@ -10,6 +10,7 @@ import (
 
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/cluster/phase"
+	"redoubt/internal/settings/dynamic"
 	"redoubt/server/internal/monitoring/recorder"
 	"redoubt/server/internal/monitoring/slowlog"
 )
@@ -233,7 +234,7 @@ func TestMonitor(t *testing.T) {
 	if n := s.recorder.Monitors.Count(); n != 0 {
 		t.Errorf("%d clients monitor after RESET", n)
 	}
-	if got := s.recorder.ReportThreshold(); got != slowlog.ThresholdDefault*1000 {
+	if got := s.recorder.ReportThreshold(); got.Nanoseconds() != dynamic.SlowLogThreshold.Default*1000 {
 		t.Errorf("the threshold is %d ns after the last MONITOR has ended", got)
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	"redoubt/internal/command"
+	"redoubt/internal/settings/dynamic"
 	"redoubt/internal/shard/link"
 	"redoubt/server/internal/admission/access"
 	"redoubt/server/internal/admission/faces"
@@ -53,6 +54,8 @@ type Server struct {
 	shards  link.Cluster
 	state   *nodeState
 	stop    *stopStages
+
+	settings dynamic.Values
 
 	throttled atomic.Int64 // see alarm.Facts
 

@@ -41,6 +41,10 @@ var everywhere = []string{
 	"internal/cluster/history",
 }
 
+// declarations lists the packages that declare settings and metrics. Any part of the server may import them, so that
+// adding a setting or a metric needs no new rule.
+var declarations = []string{"internal/settings/dynamic", "internal/cluster/metric"}
+
 // impure lists packages that are not allowed in code whose results must be the same on every replica.
 var impure = []string{"time", "math/rand", "crypto/rand", "os", "net", "syscall"}
 
@@ -484,6 +488,10 @@ var rules = map[string]rule{
 		},
 		outside: []string{"github.com/coreos/go-systemd", "go.uber.org/zap", "golang.org/x/sync"},
 	},
+	"internal/settings/dynamic": {
+		inside: []string{"fsm", "internal/command", "internal/redis/replication", "internal/shard"},
+	},
+	"internal/cluster/metric": {inside: []string{"internal/cluster/nodeinfo"}},
 	"internal/settings": {
 		inside: []string{
 			".", "internal/archive/objectstore", "internal/interop/redisconf", "internal/operator/advice",
@@ -641,7 +649,8 @@ func (r rule) allows(top, name string) bool {
 		return under(".", append([]string{top}, r.inside...))
 	}
 	if dir, ok := strings.CutPrefix(name, module+"/"); ok {
-		return under(dir, slices.Concat([]string{top}, everywhere, r.inside))
+		return under(dir, slices.Concat([]string{top}, everywhere, r.inside)) ||
+			under(top, []string{"server", "metrics"}) && under(dir, declarations)
 	}
 	first, _, _ := strings.Cut(name, "/")
 	return !strings.Contains(first, ".") || under(name, r.outside)

@@ -3,7 +3,6 @@ package execute
 import (
 	"context"
 	"errors"
-	"sync/atomic"
 	"time"
 
 	"redoubt/fsm"
@@ -11,6 +10,7 @@ import (
 	"redoubt/internal/cluster/phase"
 	"redoubt/internal/command"
 	"redoubt/internal/redis/resp"
+	"redoubt/internal/settings/dynamic"
 	"redoubt/internal/system/failpoint"
 	"redoubt/server/internal/admission/access"
 	"redoubt/server/internal/memory/cursors"
@@ -34,8 +34,8 @@ type Config struct {
 	Encodes bool
 	// Measures is set if the engine is known to fill in Request.Ran. Otherwise its whole time may count as busy.
 	Measures bool
-	// SearchTimeout is the parameter search-timeout.
-	SearchTimeout atomic.Int64
+	// Settings holds this node's dynamic settings.
+	Settings dynamic.Values
 }
 
 // Frontend is where the calls of a Client come from, and where its replies go.
@@ -224,7 +224,7 @@ func (c *Client) Transact(b Backend, seg *Segment, recheck Recheck) error {
 // unless a handler such as that of HELLO runs between them.
 func (c *Client) describe(seg *Segment) {
 	c.Front.Describe(seg.Request)
-	seg.Request.Internal.SearchTimeout = c.Config.SearchTimeout.Load()
+	seg.Request.Internal.SearchTimeout = dynamic.SearchTimeout.Get(c.Config.Settings)
 	seg.Request.Internal.Timer = startTimer
 	if !c.Config.Encodes {
 		return

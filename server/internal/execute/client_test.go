@@ -14,6 +14,7 @@ import (
 	"redoubt/internal/command"
 	"redoubt/internal/redis/acl"
 	"redoubt/internal/redis/resp"
+	"redoubt/internal/settings/dynamic"
 	"redoubt/server/internal/admission/access"
 	"redoubt/server/internal/socket/connection"
 )
@@ -41,10 +42,11 @@ func newClient(t *testing.T) (*Standalone, *fakeStore) {
 		Logger:  zap.NewNop(),
 	}, store)
 	c := NewStandalone(&Config{
-		Engine: NewEngine(store),
-		Table:  table,
-		Users:  users,
-		Budget: connection.NewBudget(connection.BudgetConfig{Size: 64 << 20}),
+		Settings: dynamic.NewValues(),
+		Engine:   NewEngine(store),
+		Table:    table,
+		Users:    users,
+		Budget:   connection.NewBudget(connection.BudgetConfig{Size: 64 << 20}),
 	}, &net.TCPAddr{})
 	c.Who.BeDefault(users.Current())
 	_, release := c.OpenAccount(nil)

@@ -20,8 +20,6 @@ const (
 )
 
 const (
-	// DefaultLogLen is the default of acllog-max-len.
-	DefaultLogLen = 128
 	// A denial is merged into an equal entry if that entry is among the newest mergeDepth ones and is not older
 	// than mergeInterval.
 	mergeDepth    = 10

@@ -17,6 +17,7 @@ import (
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/command"
 	"redoubt/internal/redis/acl"
+	"redoubt/internal/settings/dynamic"
 	"redoubt/internal/system/osenv"
 )
 
@@ -92,7 +93,7 @@ func New(cfg Config, engine Engine) *Users {
 	u.initial = u.configured.first(cfg.Table)
 	u.pending.Store(len(u.initial) > 0 && !u.configured.unusable)
 	u.locked.Store(u.configured.lock != nil)
-	u.Denials.SetMaxLen(DefaultLogLen)
+	u.Denials.SetMaxLen(dynamic.ACLLogMaxLen.Default)
 	u.Refresh()
 	return u
 }

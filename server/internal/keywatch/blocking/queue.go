@@ -35,6 +35,7 @@ import (
 	"redoubt/internal/command"
 	"redoubt/internal/redis/acl"
 	"redoubt/internal/redis/resp"
+	"redoubt/internal/settings/dynamic"
 	"redoubt/server/internal/socket/connection"
 )
 
@@ -83,7 +84,7 @@ type Queues struct {
 	keys      atomic.Int64 // queues, with those that only have waiters of other nodes
 	producing atomic.Int64 // len(producers)
 	attempts  atomic.Bool  // see Attempting
-	grace     atomic.Int64 // ns: see GraceDefault
+	grace     atomic.Int64 // ns: see SetGrace
 	yieldMax  atomic.Int64 // ns: see yieldMaxDefault
 
 	mu      sync.Mutex
@@ -139,7 +140,7 @@ func New(ctx context.Context, node Node, nodeID uint64, log *zap.Logger) *Queues
 		round:     make(chan struct{}),
 		targets:   map[string]int{},
 	}
-	q.SetGrace(GraceDefault)
+	q.SetGrace(dynamic.TurnGrace.Default)
 	q.SetYieldMax(yieldMaxDefault)
 	for i := range q.queues {
 		q.queues[i] = map[string]*queue{}

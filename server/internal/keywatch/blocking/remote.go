@@ -12,13 +12,10 @@ import (
 	"redoubt/internal/command"
 )
 
-// GraceDefault is the default of turn-grace: how long another node has to serve the client whose turn it is, before
+// SetGrace sets turn-grace: how long another node has to serve the client whose turn it is, before
 // this node serves its own clients. A live node needs one round trip through the log, which takes a few
 // milliseconds; the rest is a margin for a busy processor or disk. After the grace period this node first completes
 // a round trip of its own, so that a slow log is not mistaken for a dead node.
-const GraceDefault = 100 * time.Millisecond
-
-// SetGrace sets turn-grace: see GraceDefault.
 func (q *Queues) SetGrace(d time.Duration) { q.grace.Store(int64(d)) }
 
 const (

@@ -29,10 +29,6 @@ import (
 )
 
 const (
-	// KeysMaxDefault is Redis's default of tracking-table-max-keys.
-	KeysMaxDefault = 1000000
-	// MaxLagDefault is twice the default election timeout of nodes.
-	MaxLagDefault = 1200 * time.Millisecond
 	// lagInterval is how often the age of this node's state is checked.
 	lagInterval = 20 * time.Millisecond
 )
@@ -59,26 +55,20 @@ type Table struct {
 
 // New returns an empty table. find returns the client with an id, or nil, and staleness the age of the state
 // that clients read here.
-func New(maxLag time.Duration, staleness func() time.Duration, find func(id int64) Client) *Table {
-	t := &Table{
+func New(staleness func() time.Duration, find func(id int64) Client) *Table {
+	return &Table{
 		find:      find,
 		staleness: staleness,
 		clients:   map[int64]*Tracker{},
 		keys:      map[string]*holders{},
 		prefixes:  map[string]map[*Tracker]bool{},
 	}
-	t.keysMax.Store(KeysMaxDefault)
-	t.maxLag.Store(int64(maxLag))
-	return t
 }
 
 // Clients returns how many clients track.
 func (t *Table) Clients() int64 { return t.count.Load() }
 
-// KeysMax returns the maximum number of keys in the table; 0 is no limit.
-func (t *Table) KeysMax() int64 { return t.keysMax.Load() }
-
-// SetKeysMax changes KeysMax. Keys beyond it are invalidated.
+// SetKeysMax limits the number of keys in the table; 0 means no limit. Excess keys are invalidated.
 func (t *Table) SetKeysMax(n int64) {
 	t.keysMax.Store(n)
 	t.mu.Lock()

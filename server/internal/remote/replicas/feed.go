@@ -10,9 +10,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"math"
 	"slices"
-	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -21,13 +19,12 @@ import (
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/command"
 	"redoubt/internal/redis/replication"
+	"redoubt/internal/settings/dynamic"
 	"redoubt/internal/system/await"
-	"redoubt/server/internal/params"
 	"redoubt/server/internal/socket/connection"
 )
 
 const (
-	backlogDefault = 32 << 20
 	// pingSecondsMax caps repl-ping-replica-period, because heartbeats also tell all nodes that a replica is online.
 	pingSecondsMax = 10
 	missingAfter   = 3 * pingSecondsMax * time.Second
@@ -53,42 +50,23 @@ type Engine interface {
 
 // Feed owns the backlog and the links of a node. It is safe for concurrent use.
 type Feed struct {
-	Context context.Context // done when the server closes
-	Engine  Engine
+	Context  context.Context // done when the server closes
+	Engine   Engine
+	Settings dynamic.Values
 	// Durable returns the index of the last applied entry that a majority has synced.
 	Durable func() uint64
 	// Limit is the class replica of client-output-buffer-limit. A hard limit of 0 stands for DefaultLimit.
 	Limit        connection.PushLimit
 	DefaultLimit int64
 
-	backlogSize, pingSeconds, timeoutSeconds atomic.Int64
-	fullSyncs, partialSyncs                  atomic.Int64
-	finishing                                atomic.Bool
+	fullSyncs, partialSyncs atomic.Int64
+	finishing               atomic.Bool
 
 	mu      sync.Mutex
 	backlog backlog
 	durable replication.Position // no power failure can take it back
 	links   []*Link
 	refusal string // the last one since a replica was accepted
-}
-
-// Parameters returns the settings of the feed, and applies their defaults.
-func (f *Feed) Parameters() []params.Parameter {
-	all := []params.Parameter{
-		{
-			Name:  "repl-backlog-size",
-			Value: strconv.Itoa(backlogDefault),
-			Check: params.Bytes(0, math.MaxInt64),
-			Apply: func(value string) { f.backlogSize.Store(params.MustInt(value)) },
-		},
-		params.Number("repl-ping-replica-period", pingSecondsMax, 1, math.MaxInt32, f.pingSeconds.Store),
-		params.Number("repl-timeout", 60, 1, math.MaxInt32, f.timeoutSeconds.Store),
-	}
-	all[1].Alias = "repl-ping-slave-period"
-	for _, p := range all {
-		p.Apply(p.Value)
-	}
-	return all
 }
 
 // State returns the replication state as this node has applied it.
@@ -100,7 +78,7 @@ func (f *Feed) Append(s *replication.Segment) {
 	defer f.mu.Unlock()
 	continues := f.backlog.continues(s)
 	f.backlog.append(s)
-	keep := s.End.Offset - f.backlogSize.Load()
+	keep := s.End.Offset - dynamic.ReplBacklogSize.Get(f.Settings)
 	for _, l := range f.links {
 		switch {
 		case !continues:
@@ -118,7 +96,8 @@ func (f *Feed) Append(s *replication.Segment) {
 func (f *Feed) isTooSlow(l *Link) bool {
 	unsent := f.backlog.end.Offset - l.sent.Offset
 	exceeded := f.Limit.Exceeded(int(unsent), &l.slowSince) || unsent > cmp.Or(f.Limit.Hard.Load(), f.DefaultLimit)
-	return exceeded && unsent > f.backlogSize.Load()+blockBytes // the backlog keeps that much anyway
+	// The backlog keeps this much anyway.
+	return exceeded && unsent > dynamic.ReplBacklogSize.Get(f.Settings)+blockBytes
 }
 
 // awaitDurable waits until no power failure can take back the present end of the backlog, and returns that end.
@@ -174,7 +153,7 @@ func (f *Feed) Run() {
 			current = time.Now()
 		}
 		// Ticks are not exact, and a heartbeat should be early rather than late.
-		period := time.Duration(min(f.pingSeconds.Load(), pingSecondsMax))*time.Second - time.Second/2
+		period := time.Duration(min(dynamic.ReplPingPeriod.Get(f.Settings), pingSecondsMax))*time.Second - time.Second/2
 		if f.checkLinks(time.Since(current) > isolatedMax) && f.silence().Abs() >= period {
 			_ = f.Log(command.PingReplicasCall()) // the next tick tries again
 		}

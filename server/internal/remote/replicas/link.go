@@ -14,6 +14,7 @@ import (
 	"redoubt/internal/command"
 	"redoubt/internal/redis/replication"
 	"redoubt/internal/redis/resp"
+	"redoubt/internal/settings/dynamic"
 	"redoubt/internal/system/await"
 	"redoubt/server/internal/socket/connection"
 )
@@ -200,7 +201,7 @@ func (l *Link) advance(offset int64) {
 }
 
 func (l *Link) deadline() time.Time {
-	return time.Now().Add(time.Duration(l.feed.timeoutSeconds.Load()) * time.Second)
+	return time.Now().Add(time.Duration(dynamic.ReplTimeout.Get(l.feed.Settings)) * time.Second)
 }
 
 func (l *Link) write(b []byte) error {

@@ -9,8 +9,6 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
@@ -20,10 +18,10 @@ import (
 	"redoubt/internal/command/following"
 	"redoubt/internal/interop/follow"
 	"redoubt/internal/redis/resp"
+	"redoubt/internal/settings/dynamic"
 	"redoubt/internal/system/dial"
 	"redoubt/internal/system/network"
 	"redoubt/server/internal/admission/faces"
-	"redoubt/server/internal/params"
 	"redoubt/server/internal/syntax"
 )
 
@@ -45,30 +43,18 @@ type Config struct {
 	Advertise, AdvertiseTLS string      // the addresses of this node for clients
 	TLS                     *tls.Config // for the connection to the source; nil trusts what the system trusts
 
-	// These are the initial values of tls-replication, masteruser and masterauth.
-	Secure         bool
-	User, Password string
+	Settings dynamic.Values
 }
 
 // Source is the server that the cluster follows or has followed. It is safe for concurrent use.
 type Source struct {
 	cfg      Config
 	Follower *follow.Follower
-
-	// The credentials are parameters of the node and not of the cluster, because the log must not contain passwords.
-	secure         atomic.Bool
-	mu             sync.Mutex
-	user, password string
 }
 
 // New returns a source whose Follower is not running yet.
 func New(cfg Config) *Source {
-	s := &Source{
-		cfg:      cfg,
-		user:     cfg.User,
-		password: cfg.Password,
-	}
-	s.secure.Store(cfg.Secure)
+	s := &Source{cfg: cfg}
 	s.Follower = &follow.Follower{
 		Node:   cfg.NodeID,
 		Engine: cfg.Engine,
@@ -80,27 +66,12 @@ func New(cfg Config) *Source {
 	return s
 }
 
-// Parameters returns the parameters of CONFIG with which this node logs in at the source.
-func (s *Source) Parameters() []params.Parameter {
-	text := func(name string, value *string) params.Parameter {
-		return params.Parameter{Name: name, Value: *value, Check: params.AnyText, Apply: func(v string) {
-			s.mu.Lock()
-			defer s.mu.Unlock()
-			*value = v
-		}}
-	}
-	return []params.Parameter{
-		text("masterauth", &s.password), text("masteruser", &s.user), params.Switch("tls-replication", &s.secure),
-	}
-}
-
 // login returns how this node connects to the source.
 func (s *Source) login() follow.Login {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	login := follow.Login{User: s.user, Password: s.password}
+	settings := s.cfg.Settings
+	login := follow.Login{User: dynamic.MasterUser.Get(settings), Password: dynamic.MasterAuth.Get(settings)}
 	addr := s.cfg.Advertise
-	if s.secure.Load() {
+	if dynamic.TLSReplication.Get(settings) {
 		login.TLS = cmp.Or(s.cfg.TLS, &tls.Config{MinVersion: tls.VersionTLS12})
 		addr = s.cfg.AdvertiseTLS
 	}
