@@ -8,6 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"redoubt"
+	"redoubt/internal/cluster/metric"
 	"redoubt/internal/numeric/histogram"
 	"redoubt/server"
 )
@@ -39,8 +40,45 @@ type family struct {
 
 // allFamilies has all metrics, except those of the Go runtime and the process.
 var allFamilies = slices.Concat([]family{waitingFamily, alarmFamily}, nodeFamilies, commandFamilies, clientFamilies,
-	keyFamilies, raftFamilies, readFamilies, peerFamilies,
+	declaredFamilies(), keyFamilies, raftFamilies, readFamilies, peerFamilies,
 	healingFamilies, snapshotFamilies, archiveFamilies, replicaFamilies, shardFamilies, engineFamilies, workFamilies)
+
+// declaredFamilies exports the declarations in package metric.
+func declaredFamilies() (all []family) {
+	for _, m := range metric.All {
+		k := gauge
+		if m.IsCounter() {
+			k = counter
+		}
+		switch {
+		case m.Name == "":
+		case m.FromStatus != nil:
+			all = append(all, single(k, m.Name, m.Help, func(s *sample) uint64 { return m.FromStatus(&s.node.Status) }))
+		default:
+			all = append(all, single(k, m.Name, m.Help, func(s *sample) int64 { return serverValue(&s.server, m.ID) }))
+		}
+	}
+	return all
+}
+
+// serverValue returns a counter or gauge. A public field of Figures takes precedence, because an application may
+// implement Server itself. New metrics have no such field.
+func serverValue(f *server.Figures, id metric.ID) int64 {
+	value, isPublic := map[metric.ID]int64{
+		metric.Connections:         f.Connections,
+		metric.RejectedConnections: f.Rejected,
+		metric.Commands:            f.Commands,
+		metric.BytesIn:             f.In,
+		metric.BytesOut:            f.Out,
+		metric.RelayedClients:      f.Relayed,
+		metric.BlockedClients:      f.Blocked,
+		metric.EvictedClients:      f.Stalled,
+	}[id]
+	if isPublic || f.Internal.Metrics == nil {
+		return value
+	}
+	return f.Internal.Metrics.Load(id)
+}
 
 // out receives the metrics of a family.
 type out struct {

@@ -27,20 +27,8 @@ var nodeFamilies = []family{
 	single(gauge, "redoubt_uptime_seconds", "Time since the process started.", func(s *sample) float64 {
 		return s.server.Uptime.Seconds()
 	}),
-	single(gauge, "redoubt_cluster_version", "Cluster version in effect.", func(s *sample) uint64 {
-		return uint64(s.node.Status.Version)
-	}),
-	single(gauge, "redoubt_node_version", "Newest cluster version that this build supports.", func(s *sample) uint64 {
-		return uint64(s.node.Status.VersionMax)
-	}),
 	single(gauge, "redoubt_corrupt", "1 if the state of this node is corrupt. It then serves no keys.",
 		func(s *sample) int { return boolToInt(s.node.Status.Corrupt != "") }),
-	single(gauge, "redoubt_checked_index", "Last log index at which this node had the same state hash as a majority.",
-		func(s *sample) uint64 { return s.node.Status.CheckedIndex }),
-	single(gauge, "redoubt_disk_free_bytes", "Free space on the file system of the data directory.",
-		func(s *sample) uint64 { return s.node.Status.FreeDisk }),
-	single(gauge, "redoubt_disk_reserve_bytes", "Disk space that is kept in reserve (--min-free-disk).",
-		func(s *sample) uint64 { return s.node.Status.MinFreeDisk }),
 	single(gauge, "redoubt_disk_space_level", "Disk space level of this node: 0 sufficient, 1 low, 2 exhausted.",
 		func(s *sample) int { return spaceLevel(s.node.Status.NodeSpace) }),
 	single(gauge, "redoubt_cluster_space_level",
@@ -120,37 +108,15 @@ func perCommand(k kind, name, help string, read func(c *server.CommandStat) floa
 // clientFamilies describe the clients of this node.
 var clientFamilies = []family{
 	single(gauge, "redoubt_clients", "Connected clients.", func(s *sample) int64 { return s.server.Clients }),
-	single(gauge, "redoubt_clients_relayed",
-		"Clients that are relayed to another node, because this node was behind when they connected.",
-		func(s *sample) int64 { return s.server.Relayed }),
 	single(gauge, "redoubt_clients_max", "Maximum number of connected clients (maxclients).", func(s *sample) int64 {
 		return s.server.MaxClients
 	}),
-	single(gauge, "redoubt_clients_blocked", "Clients waiting in a blocking command or for the end of CLIENT PAUSE.",
-		func(s *sample) int64 { return s.server.Blocked }),
 	single(gauge, "redoubt_clients_tracking", "Clients with CLIENT TRACKING on.", func(s *sample) int64 {
 		return s.server.Tracking
 	}),
 	single(gauge, "redoubt_clients_monitor", "Clients in MONITOR.", func(s *sample) int64 { return s.server.Monitor }),
-	single(counter, "redoubt_connections_total", "Accepted connections, including those that were then rejected.",
-		func(s *sample) int64 { return s.server.Connections }),
-	single(counter, "redoubt_connections_rejected_total", "Connections or TLS handshakes rejected at a limit.",
-		func(s *sample) int64 { return s.server.Rejected }),
-	single(counter, "redoubt_clients_stalled_total",
-		"Clients disconnected to enforce --maxmemory-clients. The process log has the reasons.", func(s *sample) int64 {
-			return s.server.Stalled
-		}),
-	single(counter, "redoubt_commands_processed_total", "Executed commands of all kinds.", func(s *sample) int64 {
-		return s.server.Commands
-	}),
 	single(counter, "redoubt_slow_calls_total", "Commands recorded in SLOWLOG.", func(s *sample) int64 {
 		return s.server.SlowCalls
-	}),
-	single(counter, "redoubt_net_input_bytes_total", "Bytes received from clients.", func(s *sample) int64 {
-		return s.server.In
-	}),
-	single(counter, "redoubt_net_output_bytes_total", "Bytes sent to clients.", func(s *sample) int64 {
-		return s.server.Out
 	}),
 	single(gauge, "redoubt_client_memory_bytes", "Memory used by the connections, requests and replies of all clients.",
 		func(s *sample) int64 { return s.server.ClientBytes }),
@@ -222,22 +188,6 @@ var keyFamilies = []family{
 		func(s *sample, db int) uint64 { return s.node.Status.FSM.Internal.DB[db].Misses }),
 	byDatabase(counter, "redoubt_database_evicted_keys_total", "Keys evicted from a database.",
 		func(s *sample, db int) uint64 { return s.node.Status.FSM.Internal.DB[db].Evicted }),
-	single(gauge, "redoubt_cache_keys", "Rows in the cache.", func(s *sample) int64 {
-		return s.node.Status.FSM.CacheKeys
-	}),
-	single(gauge, "redoubt_cache_bytes", "Memory used by the cache.", func(s *sample) int64 {
-		return s.node.Status.FSM.CacheBytes
-	}),
-	single(gauge, "redoubt_cache_max_bytes",
-		"Current capacity of the cache, which adapts to the amount of data being read.", func(s *sample) int64 {
-			return s.node.Status.FSM.CacheCapacity
-		}),
-	single(counter, "redoubt_cache_hits_total", "Lookups answered by the cache.", func(s *sample) uint64 {
-		return s.node.Status.FSM.CacheHits
-	}),
-	single(counter, "redoubt_cache_misses_total", "Lookups that had to read from the engine.", func(s *sample) uint64 {
-		return s.node.Status.FSM.CacheMisses
-	}),
 	single(gauge, "redoubt_sessions", "Open sessions for exactly-once retries (SESSION OPEN and ONCE).",
 		func(s *sample) int64 { return s.node.Status.FSM.Sessions }),
 	programMetric(gauge, "redoubt_scripts", "Scripts available to EVALSHA.", func(s *sample) int64 {

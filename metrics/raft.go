@@ -10,9 +10,6 @@ import (
 
 // raftFamilies describe this node's part in the Raft group.
 var raftFamilies = []family{
-	single(gauge, "redoubt_raft_term", "Current term of this node.", func(s *sample) uint64 {
-		return s.node.Status.Term
-	}),
 	single(gauge, "redoubt_raft_leader_id", "Id of the leader as known to this node, or 0 if there is none.",
 		func(s *sample) uint64 { return s.node.Status.Leader }),
 	single(gauge, "redoubt_raft_is_leader", "1 if this node is the leader, as far as it knows.", func(s *sample) int {
@@ -24,29 +21,10 @@ var raftFamilies = []family{
 				to.add(float64(boolToInt(s.node.Status.Role == role)), role)
 			}
 		}),
-	single(gauge, "redoubt_raft_members", "Members of the cluster, including learners.", func(s *sample) int {
-		return len(s.node.Status.Members)
-	}),
-	single(gauge, "redoubt_raft_commit_index", "Index of the last log entry that this node knows to be committed.",
-		func(s *sample) uint64 { return s.node.Status.Commit }),
-	single(gauge, "redoubt_raft_applied_index", "Index of the last log entry that this node has applied.",
-		func(s *sample) uint64 { return s.node.Status.Applied }),
 	single(gauge, "redoubt_raft_apply_lag_entries", "Committed log entries that this node has not applied yet.",
 		func(s *sample) uint64 {
 			return max(s.node.Status.Commit, s.node.Status.Applied) - s.node.Status.Applied
 		}),
-	single(gauge, "redoubt_raft_durable_index",
-		"Index of the last log entry whose effects have been flushed to the state on disk.", func(s *sample) uint64 {
-			return s.node.Status.DurableIndex
-		}),
-	single(gauge, "redoubt_raft_first_index", "Index of the first entry that is still in the log.",
-		func(s *sample) uint64 { return s.node.Status.FirstIndex }),
-	single(gauge, "redoubt_raft_last_index", "Index of the last entry in this node's log.", func(s *sample) uint64 {
-		return s.node.Status.LastIndex
-	}),
-	single(gauge, "redoubt_raft_log_bytes", "Size of the entries in the log.", func(s *sample) int64 {
-		return s.node.Status.LogBytes
-	}),
 	labelled(gauge, "redoubt_raft_staleness_seconds", "",
 		"Upper bound on the staleness of this node's state. Absent while it is unknown.", func(s *sample, to *out) {
 			if ms := s.node.Status.StalenessMS; ms >= 0 {
@@ -181,8 +159,6 @@ func perPeer(k kind, name, help string, read func(p *redoubt.Peer) float64) fami
 
 // snapshotFamilies describe snapshots of the state.
 var snapshotFamilies = []family{
-	single(gauge, "redoubt_snapshot_index", "Index of the last log entry in the newest snapshot of this node.",
-		func(s *sample) uint64 { return s.node.Status.SnapshotIndex }),
 	single(gauge, "redoubt_snapshot_in_progress", "1 while a snapshot is in progress.", func(s *sample) int {
 		return boolToInt(s.node.Status.SnapshotInProgress)
 	}),

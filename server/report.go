@@ -6,6 +6,7 @@ import (
 
 	"redoubt/fsm"
 	"redoubt/internal/cluster/alarm"
+	"redoubt/internal/cluster/metric"
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/command"
 	"redoubt/internal/command/following"
@@ -62,8 +63,8 @@ func (s *Server) Report() Report {
 		Uptime:       s.clock.now(),
 		Clients:      s.clients.count(),
 		MaxClients:   s.clients.max.Load(),
-		Blocked:      s.recorder.Stats.Blocked.Load(),
-		Commands:     s.recorder.Stats.Commands.Load(),
+		Blocked:      s.recorder.Stats.Load(metric.BlockedClients),
+		Commands:     s.recorder.Stats.Load(metric.Commands),
 		CommandRate:  s.recorder.Stats.CommandRate.Load(),
 		InRate:       s.recorder.Stats.InRate.Load(),
 		OutRate:      s.recorder.Stats.OutRate.Load(),
@@ -141,6 +142,7 @@ type Figures struct {
 	Internal struct {
 		Alarms      *alarm.List           // nil without alarms
 		Replication *nodeinfo.Replication // nil without replicate-for
+		Metrics     *metric.Values        // live values, not a snapshot
 	}
 }
 
@@ -152,16 +154,16 @@ func (s *Server) Figures() Figures {
 		Uptime:           s.clock.now(),
 		Clients:          int64(s.clients.count()),
 		MaxClients:       s.clients.max.Load(),
-		Relayed:          st.Relayed.Load(),
-		Blocked:          st.Blocked.Load(),
+		Relayed:          st.Load(metric.RelayedClients),
+		Blocked:          st.Load(metric.BlockedClients),
 		Tracking:         s.tracking.Clients(),
 		Monitor:          s.recorder.Monitors.Count(),
-		Connections:      st.Connections.Load(),
-		Rejected:         st.Rejected.Load(),
-		Stalled:          st.Evicted.Load(),
-		Commands:         st.Commands.Load(),
-		In:               st.Traffic.In.Load(),
-		Out:              st.Traffic.Out.Load(),
+		Connections:      st.Load(metric.Connections),
+		Rejected:         st.Load(metric.RejectedConnections),
+		Stalled:          st.Load(metric.EvictedClients),
+		Commands:         st.Load(metric.Commands),
+		In:               st.Load(metric.BytesIn),
+		Out:              st.Load(metric.BytesOut),
 		Channels:         s.broker.Local.Count(pubsub.Channels),
 		Patterns:         s.broker.Local.Count(pubsub.Patterns),
 		ShardChannels:    s.broker.Local.Count(pubsub.ShardChannels),
@@ -171,6 +173,7 @@ func (s *Server) Figures() Figures {
 		ClientBytes:      s.resources.ClientBytes(),
 		WaitingForMemory: int64(s.resources.Limits.Budget.Waiting()),
 	}
+	f.Internal.Metrics = &st.Values
 	keys, items, _ := s.tracking.Counts()
 	f.TrackedKeys = int64(keys)
 	f.TrackedItems = int64(items)

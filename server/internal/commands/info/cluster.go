@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"redoubt/internal/cluster/alarm"
+	"redoubt/internal/cluster/metric"
 	"redoubt/internal/shard"
 	"redoubt/server/internal/syntax"
 )
@@ -17,25 +18,19 @@ func infoRaft(t *infoText) {
 	t.line("raft_node_id", st.NodeID)
 	t.line("raft_incarnation", fmt.Sprintf("%016x", st.Incarnation))
 	t.line("raft_role", st.Role)
-	t.line("raft_term", st.Term)
+	t.metrics(metric.Term)
 	t.line("raft_leader_id", st.Leader)
 	t.line("raft_leader_addr", st.LeaderClientAddr)
 	t.line("raft_leader_priority", st.LeaderPriority)
-	t.line("raft_commit_index", st.Commit)
-	t.line("raft_applied_index", st.Applied)
+	t.metrics(metric.CommitIndex, metric.AppliedIndex)
 	t.line("raft_applied_term", st.AppliedTerm)
-	t.line("raft_first_index", st.FirstIndex)
-	t.line("raft_last_index", st.LastIndex)
-	t.line("raft_snapshot_index", st.SnapshotIndex)
-	t.line("raft_durable_index", st.DurableIndex)
-	t.line("raft_checked_index", st.CheckedIndex)
-	t.line("raft_version", st.Version)
-	t.line("raft_version_max", st.VersionMax)
+	t.metrics(metric.FirstIndex, metric.LastIndex, metric.SnapshotIndex, metric.DurableIndex, metric.CheckedIndex)
+	t.metrics(metric.ClusterVersion, metric.NodeVersion)
 	t.line("raft_version_limit", st.VersionLimit)
 	t.line("raft_version_held_by", st.VersionHeldBy)
 	t.line("raft_corrupt", syntax.OneIf(st.Corrupt != ""))
 	t.line("raft_corrupt_reason", st.Corrupt)
-	t.line("raft_log_bytes", st.LogBytes)
+	t.metrics(metric.LogBytes)
 	t.line("raft_snapshot_in_progress", syntax.OneIf(st.SnapshotInProgress))
 	t.line("raft_elections", st.Elections)
 	t.line("raft_lease_reads", st.LeaseReads)
@@ -45,9 +40,7 @@ func infoRaft(t *infoText) {
 	t.line("raft_clock_skew_ms", st.ClockSkewMS)
 	t.line("raft_space", st.Space)
 	t.line("raft_node_space", st.NodeSpace)
-	t.line("raft_free_disk_bytes", st.FreeDisk)
-	t.line("raft_min_free_disk_bytes", st.MinFreeDisk)
-	t.line("raft_members", len(st.Members))
+	t.metrics(metric.FreeDisk, metric.MinFreeDisk, metric.Members)
 	for i, m := range st.Members {
 		t.line("raft_member"+strconv.Itoa(i), fmt.Sprintf(
 			"id=%d,raft_addr=%s,client_addr=%s,voter=%d,leader=%d,self=%d,"+

@@ -13,6 +13,7 @@ import (
 
 	"redoubt/fsm"
 	"redoubt/internal/cluster/alarm"
+	"redoubt/internal/cluster/metric"
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/command"
 	"redoubt/internal/redis/resp"
@@ -130,6 +131,7 @@ type infoText struct {
 	status  nodeinfo.Status
 	entries []*commands.Entry // see called
 	text    []byte
+	written [metric.Max]bool
 }
 
 var infoTexts = sync.Pool{New: func() any { return new(infoText) }}
@@ -184,6 +186,27 @@ func (t *infoText) lines(value any, names ...string) {
 	}
 }
 
+// metrics writes declared metrics at a fixed position, to preserve the field order that clients know.
+func (t *infoText) metrics(ids ...metric.ID) {
+	for _, id := range ids {
+		t.written[id] = true
+		if m := &metric.All[id]; m.FromStatus != nil {
+			t.line(m.Field, m.FromStatus(&t.status))
+		} else {
+			t.line(m.Field, t.Recorder.Stats.Load(id))
+		}
+	}
+}
+
+// remainingMetrics ends a section with the declared metrics that have no fixed position.
+func (t *infoText) remainingMetrics(section string) {
+	for i := range metric.All {
+		if m := &metric.All[i]; !t.written[i] && m.Section == section {
+			t.metrics(m.ID)
+		}
+	}
+}
+
 var sections = []section{
 	{title: "Server", ofSentinel: true, write: infoServer},
 	{title: "Clients", ofSentinel: true, write: infoClients},
@@ -228,6 +251,7 @@ func (f *Family) info(c Client, args [][]byte) resp.Reply {
 		if sec.isWanted(wanted, c.Kind()) {
 			t.beginSection(sec.title)
 			sec.write(t)
+			t.remainingMetrics(sec.title)
 		}
 	}
 	return t.reply()

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"time"
 
+	"redoubt/internal/cluster/metric"
 	"redoubt/internal/system/cpu"
 	"redoubt/server/internal/admission/faces"
 	"redoubt/server/internal/syntax"
@@ -59,11 +60,11 @@ func infoClients(t *infoText) {
 	clients := t.Clients()
 	t.line("connected_clients", clients.Count)
 	t.line("cluster_connections", 0)
-	t.line("relayed_clients", t.Recorder.Stats.Relayed.Load())
+	t.metrics(metric.RelayedClients)
 	t.line("maxclients", clients.Max)
 	t.line("client_recent_max_input_buffer", clients.LargestInput)
 	t.line("client_recent_max_output_buffer", clients.LargestOutput)
-	t.line("blocked_clients", t.Recorder.Stats.Blocked.Load())
+	t.metrics(metric.BlockedClients)
 	t.line("tracking_clients", t.Tracking.Clients())
 	t.line("pubsub_clients", clients.Subscribers)
 	t.line("clients_in_timeout_table", 0) // each waiting client has a deadline of its own

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"redoubt/internal/cluster/metric"
 	"redoubt/internal/redis/acl"
 	"redoubt/server/internal/messaging/pubsub"
 	"redoubt/server/internal/monitoring/recorder"
@@ -18,14 +19,12 @@ func infoStats(t *infoText) {
 	for _, n := range s.Errors() {
 		total += n
 	}
-	t.line("total_connections_received", s.Connections.Load())
-	t.line("total_commands_processed", s.Commands.Load())
+	t.metrics(metric.Connections, metric.Commands)
 	t.line("instantaneous_ops_per_sec", s.CommandRate.Load())
-	t.line("total_net_input_bytes", s.Traffic.In.Load())
-	t.line("total_net_output_bytes", s.Traffic.Out.Load())
+	t.metrics(metric.BytesIn, metric.BytesOut)
 	t.line("instantaneous_input_kbps", kib(s.InRate.Load()))
 	t.line("instantaneous_output_kbps", kib(s.OutRate.Load()))
-	t.line("rejected_connections", s.Rejected.Load())
+	t.metrics(metric.RejectedConnections)
 	replication := t.Replication()
 	t.line("sync_full", int64(t.status.SnapshotsSent)+replication.FullSyncs)
 	t.line("sync_partial_ok", replication.PartialSyncs)
@@ -50,8 +49,7 @@ func infoStats(t *infoText) {
 	t.line("acl_access_denied_db", t.Denials.Count(acl.DeniedDatabase))
 	t.line("total_error_replies", total)
 	t.lines(0, "dump_payload_sanitizations")
-	t.line("total_reads_processed", s.Traffic.Reads.Load())
-	t.line("total_writes_processed", s.Traffic.Writes.Load())
+	t.metrics(metric.SocketReads, metric.SocketWrites)
 	t.lines(0, "io_threaded_reads_processed", "io_threaded_writes_processed")
 }
 
@@ -66,15 +64,11 @@ func infoStoreStats(t *infoText) {
 	t.line("expired_stale_perc", "0.00")
 	t.lines(0, "expired_time_cap_reached_count", "expire_cycle_cpu_milliseconds")
 	t.line("evicted_keys", st.EvictedKeys-before.EvictedKeys)
-	t.line("evicted_clients", t.Recorder.Stats.Evicted.Load())
+	t.metrics(metric.EvictedClients)
 	t.lines(0, "total_eviction_exceeded_time", "current_eviction_exceeded_time")
 	t.line("keyspace_hits", st.KeyHits-before.KeyHits)
 	t.line("keyspace_misses", st.KeyMisses-before.KeyMisses)
-	t.line("cache_keys", st.CacheKeys)
-	t.line("cache_bytes", st.CacheBytes)
-	t.line("cache_capacity_bytes", st.CacheCapacity)
-	t.line("cache_hits", st.CacheHits)
-	t.line("cache_misses", st.CacheMisses)
+	t.metrics(metric.CacheKeys, metric.CacheBytes, metric.CacheCapacity, metric.CacheHits, metric.CacheMisses)
 	t.line("disk_bytes", st.DiskBytes)
 	t.line("memtable_bytes", st.MemTableBytes)
 	t.line("block_cache_bytes", st.BlockCacheBytes)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"redoubt/fsm"
+	"redoubt/internal/cluster/metric"
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/cluster/phase"
 	"redoubt/internal/command"
@@ -158,7 +159,7 @@ type Segment struct {
 
 // Record adds a segment to the statistics, and reports it if it has reached reportThreshold.
 func (rec *Recorder) Record(e *Segment) {
-	rec.Stats.Commands.Add(int64(len(e.Ran)))
+	rec.Stats.Add(metric.Commands, int64(len(e.Ran)))
 	if e.Scripts != nil {
 		rec.recordScripts(e.Scripts)
 	}
@@ -349,7 +350,7 @@ func (rec *Recorder) recordScripts(scripts *ScriptCalls) {
 	for i := range scripts.counts {
 		c := &scripts.counts[i]
 		failed := int64(0)
-		rec.Stats.Commands.Add(c.calls)
+		rec.Stats.Add(metric.Commands, c.calls)
 		if c.code != "" {
 			failed = c.calls
 			rec.Stats.CountErrors(c.code, c.calls)

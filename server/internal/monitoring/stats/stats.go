@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"redoubt/fsm"
+	"redoubt/internal/cluster/metric"
 	"redoubt/internal/numeric/histogram"
 	"redoubt/internal/system/await"
-	"redoubt/server/internal/socket/connection"
 )
 
 // sampleInterval is how often the rates of INFO are measured.
@@ -30,13 +30,7 @@ var infoSafe = strings.NewReplacer("#", "_", ":", "_", "\r", "_", "\n", "_")
 
 // Server has the counters of a whole server. It is safe for concurrent use, once Reset has been called.
 type Server struct {
-	Traffic     connection.Traffic
-	Connections atomic.Int64 // accepted, refused ones included
-	Rejected    atomic.Int64 // connections refused because of maxclients or protected mode
-	Evicted     atomic.Int64 // clients that were disconnected for the memory that they held
-	Relayed     atomic.Int64 // clients that another node is serving
-	Commands    atomic.Int64
-	Blocked     atomic.Int64 // clients that wait in a command or for the end of a pause
+	metric.Values
 
 	CommandRate, InRate, OutRate atomic.Int64 // per second; the latter two in bytes
 	memoryPeak                   atomic.Int64 // the largest size of the data set, in bytes
@@ -51,12 +45,7 @@ type Server struct {
 // as a baseline.
 func (s *Server) Reset(store *fsm.Stats) {
 	s.storeBaseline.Store(store)
-	for _, counter := range []*atomic.Int64{
-		&s.Traffic.In, &s.Traffic.Out, &s.Traffic.Reads,
-		&s.Traffic.Writes, &s.Connections, &s.Rejected, &s.Commands,
-	} {
-		counter.Store(0)
-	}
+	s.ResetCounters()
 	s.mu.Lock()
 	s.errors = map[string]int64{}
 	s.mu.Unlock()
@@ -83,21 +72,21 @@ func (s *Server) Errors() map[string]int64 {
 // Sample measures the rates and the peak size of the data set, which used returns, until the context is done.
 func (s *Server) Sample(ctx context.Context, used func() int64) {
 	last := time.Now()
-	commands := s.Commands.Load()
-	in := s.Traffic.In.Load()
-	out := s.Traffic.Out.Load()
+	commands := s.Load(metric.Commands)
+	in := s.Load(metric.BytesIn)
+	out := s.Load(metric.BytesOut)
 	for range await.Every(ctx, sampleInterval) {
 		now := time.Now()
 		seconds := max(now.Sub(last).Seconds(), 1e-3)
 		last = now
-		rate := func(counter, result *atomic.Int64, before *int64) {
-			count := counter.Load()
+		rate := func(counter metric.ID, result *atomic.Int64, before *int64) {
+			count := s.Load(counter)
 			result.Store(int64(float64(max(0, count-*before)) / seconds))
 			*before = count
 		}
-		rate(&s.Commands, &s.CommandRate, &commands)
-		rate(&s.Traffic.In, &s.InRate, &in)
-		rate(&s.Traffic.Out, &s.OutRate, &out)
+		rate(metric.Commands, &s.CommandRate, &commands)
+		rate(metric.BytesIn, &s.InRate, &in)
+		rate(metric.BytesOut, &s.OutRate, &out)
 		s.NotePeak(used())
 	}
 }

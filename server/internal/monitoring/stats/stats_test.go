@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"redoubt/fsm"
+	"redoubt/internal/cluster/metric"
 )
 
 func TestErrorCodesAreBounded(t *testing.T) {
@@ -28,7 +29,7 @@ func TestSample(t *testing.T) {
 		var s Server
 		go s.Sample(t.Context(), func() int64 { return 500 })
 		synctest.Wait()
-		s.Commands.Add(7)
+		s.Add(metric.Commands, 7)
 		time.Sleep(sampleInterval)
 		synctest.Wait()
 		if s.CommandRate.Load() != 7 || s.NotePeak(100) != 500 {
