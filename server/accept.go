@@ -11,6 +11,7 @@ import (
 	"github.com/tidwall/redcon"
 	"go.uber.org/zap"
 
+	"redoubt/internal/cluster/metric"
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/redis/resp"
 	"redoubt/internal/shard/link"
@@ -138,7 +139,7 @@ func (a *acceptor) accept(conn redcon.Conn) bool {
 	if returns {
 		return a.acceptReturned(conn, returned.(*relayedClient))
 	}
-	a.stats.Connections.Add(1)
+	a.stats.Add(metric.Connections, 1)
 	c := a.clients.add(func(id int64, full bool) *session {
 		relayed, _ := client.Conn.(*relay.Conn)
 		if a.stop.isDraining() && !relayed.IsCall() {
@@ -165,7 +166,7 @@ func (a *acceptor) accept(conn redcon.Conn) bool {
 		}
 		switch {
 		case full:
-			c.reserved = a.reserve.newReservation(&c.life, &a.stats.Rejected)
+			c.reserved = a.reserve.newReservation(&c.life, &a.stats.Values[metric.RejectedConnections])
 			client.BeforeWait = nil // an event loop would bypass dispatchCandidate
 		case joinOnly:
 			c.login.start(&c.life, joiningTimeout, a.joiningGate)
@@ -186,7 +187,7 @@ func (a *acceptor) accept(conn redcon.Conn) bool {
 
 // refuse sends the only reply that a refused client gets.
 func (a *acceptor) refuse(client *connection.Conn, reply resp.Reply) {
-	a.stats.Rejected.Add(1)
+	a.stats.Add(metric.RejectedConnections, 1)
 	client.Refuse(reply.Append(nil, 2))
 }
 

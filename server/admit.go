@@ -5,6 +5,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"redoubt/internal/cluster/metric"
 	"redoubt/internal/command"
 	"redoubt/internal/redis/resp"
 	"redoubt/server/internal/admission/faces"
@@ -173,7 +174,7 @@ func isWebRequest(name []byte) bool {
 
 // deny ends a session that protected mode excludes.
 func (s *session) deny() {
-	s.recorder.Stats.Rejected.Add(1)
+	s.recorder.Stats.Add(metric.RejectedConnections, 1)
 	denial := s.state.denial()
 	s.out.Emit(&denial)
 	s.leaving = true

@@ -10,6 +10,7 @@ import (
 
 	"redoubt"
 	"redoubt/fsm"
+	"redoubt/internal/cluster/metric"
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/command"
 	"redoubt/internal/shard/router"
@@ -292,7 +293,7 @@ func (s *Server) assembleCallbacks() {
 	s.engine.SetRelayed(s.acceptor.takeRelayed)
 	s.engine.Time(s.recorder.Latency.Note)
 	s.shards.AcceptProxied(s.acceptor.takeProxied)
-	s.shards.SetCommands(func() uint64 { return uint64(s.recorder.Stats.Commands.Load()) })
+	s.shards.SetCommands(func() uint64 { return uint64(s.recorder.Stats.Load(metric.Commands)) })
 }
 
 // newSession builds the session of a new connection.
@@ -341,7 +342,7 @@ func (s *Server) newSession(conn *connection.Conn, id int64) *session {
 		absentKeys: s.absentKeys,
 		turn:       s.contention.NewClient(),
 	}
-	c.wait.total = &s.recorder.Stats.Blocked
+	c.wait.total = &s.recorder.Stats.Values[metric.BlockedClients]
 	c.options.kind = faces.InitialKind(conn.Sentinel, s.modes)
 	c.who.BeDefault(s.users.Current())
 	switch c.class {

@@ -11,6 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	"redoubt/fsm"
+	"redoubt/internal/cluster/metric"
 	"redoubt/internal/command"
 	"redoubt/internal/redis/resp"
 	"redoubt/server/internal/socket/connection"
@@ -93,7 +94,7 @@ func dispatch(t testing.TB, raw string, depth int) func() {
 		t.Fatal(len(commands), err)
 	}
 	s.state.hasStarted()
-	session := s.newSession(connection.New(nil, testLimits(), &connection.Traffic{}), 1)
+	session := s.newSession(connection.New(nil, testLimits(), &metric.Values{}), 1)
 	session.acquirePipeline()
 	s.recorder.SlowLog.SetThreshold(-1) // off: it would need the address of a connection
 	s.recorder.UpdateThreshold()

@@ -33,7 +33,7 @@ func startBusyWorker(t *testing.T) (*blockServer, *client) {
 // awaitBlockedWorker waits until the worker of startBusyWorker is blocked, beside the client that always is.
 func (s *blockServer) awaitBlockedWorker() {
 	s.t.Helper()
-	eventually(s.t, "the worker waits", func() bool { return s.recorder.Stats.Blocked.Load() == 2 })
+	eventually(s.t, "the worker waits", func() bool { return s.blockedClients() == 2 })
 }
 
 func TestBusyWorkerStaysInLoop(t *testing.T) {

@@ -177,10 +177,10 @@ func startBlockServer(t *testing.T) *blockServer {
 // waiter connects a client and sends a call that blocks.
 func (s *blockServer) waiter(call string) *client {
 	s.t.Helper()
-	before := s.recorder.Stats.Blocked.Load()
+	before := s.blockedClients()
 	c := s.dial(s.t)
 	c.send(request(strings.Fields(call)...))
-	eventually(s.t, call+" waits", func() bool { return s.recorder.Stats.Blocked.Load() == before+1 })
+	eventually(s.t, call+" waits", func() bool { return s.blockedClients() == before+1 })
 	return c
 }
 
@@ -358,7 +358,7 @@ func TestBlockTimeouts(t *testing.T) {
 	if got := c.call("PING"); got != "+PONG\r\n" { // the deadlines of the waits are cleared
 		t.Errorf("%q", got)
 	}
-	if s.queues.Count() != 0 || s.recorder.Stats.Blocked.Load() != 0 {
+	if s.queues.Count() != 0 || s.blockedClients() != 0 {
 		t.Error("there are still waiters")
 	}
 }
@@ -368,11 +368,11 @@ func TestBlockClientGone(t *testing.T) {
 	s := startBlockServer(t)
 	gone, stays := s.dial(t), (*client)(nil)
 	gone.send(request("BLPOP", "q", "0") + strings.Repeat(request("PING"), 2000))
-	eventually(t, "the call waits", func() bool { return s.recorder.Stats.Blocked.Load() == 1 })
+	eventually(t, "the call waits", func() bool { return s.blockedClients() == 1 })
 	stays = s.waiter("BLPOP q 0")
 	gone.send(request("PING"))
 	gone.Close()
-	eventually(t, "the server notices the disconnect", func() bool { return s.recorder.Stats.Blocked.Load() == 1 })
+	eventually(t, "the server notices the disconnect", func() bool { return s.blockedClients() == 1 })
 	s.do("RPUSH q 1")
 	stays.want(array("q", "1"))
 
@@ -381,7 +381,7 @@ func TestBlockClientGone(t *testing.T) {
 		t.Errorf("CLIENT KILL: %q", got)
 	}
 	killed.wantClosed()
-	eventually(t, "the wait ends", func() bool { return s.recorder.Stats.Blocked.Load() == 0 })
+	eventually(t, "the wait ends", func() bool { return s.blockedClients() == 0 })
 }
 
 func TestClientUnblock(t *testing.T) {

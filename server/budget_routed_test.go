@@ -126,7 +126,7 @@ func TestBlockedClientKeepsNoMemoryForReplies(t *testing.T) {
 		return one.answer(args)
 	})
 	one.dial(t).send(request("BLPOP", "{a}list", "0"))
-	eventually(t, "the client is blocked", func() bool { return one.recorder.Stats.Blocked.Load() == 1 })
+	eventually(t, "the client is blocked", func() bool { return one.blockedClients() == 1 })
 	if charged := one.resources.Limits.Budget.Taken(connection.Replies); charged != 0 {
 		t.Errorf("%d bytes are charged", charged)
 	}

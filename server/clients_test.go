@@ -110,14 +110,14 @@ func TestClientKillBusy(t *testing.T) {
 	s := startServer(t, Config{})
 	busy, killer := s.dial(t), s.dial(t)
 	busy.send(request("DEBUG", "SLEEP", "1000") + request("PING"))
-	eventually(t, "the client sleeps", func() bool { return s.recorder.Stats.Blocked.Load() == 1 })
+	eventually(t, "the client sleeps", func() bool { return s.blockedClients() == 1 })
 	if got := killer.call("CLIENT", "KILL", "ADDR", busy.LocalAddr().String()); got != ":1\r\n" {
 		t.Fatalf("got %q", got)
 	}
 	if b, err := busy.in.ReadByte(); err == nil {
 		t.Fatalf("got %q", b)
 	}
-	eventually(t, "the command ends", func() bool { return s.recorder.Stats.Blocked.Load() == 0 })
+	eventually(t, "the command ends", func() bool { return s.blockedClients() == 0 })
 }
 
 func TestClientPause(t *testing.T) {
@@ -126,7 +126,7 @@ func TestClientPause(t *testing.T) {
 	admin.call("CLIENT", "PAUSE", "1000000", "WRITE")
 	other.send(request("GET", "a") + request("SET", "a", "1") + request("GET", "a"))
 	other.want("$-1\r\n") // reads go on
-	eventually(t, "the write waits", func() bool { return s.recorder.Stats.Blocked.Load() == 1 })
+	eventually(t, "the write waits", func() bool { return s.blockedClients() == 1 })
 	admin.call("CLIENT", "PAUSE", "1", "WRITE") // does not shorten the pause
 	if got := admin.call("GET", "a"); got != "$-1\r\n" {
 		t.Fatalf("got %q", got)

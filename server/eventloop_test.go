@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"redoubt/internal/cluster/metric"
 	"redoubt/internal/redis/resp"
 	"redoubt/server/internal/socket/connection"
 )
@@ -209,12 +210,12 @@ func TestFullSocketsAmongOthers(t *testing.T) {
 		return n
 	}
 	for writing() < len(clients) {
-		want := s.recorder.Stats.Traffic.Writes.Load() + int64(len(clients))
+		want := s.recorder.Stats.Load(metric.SocketWrites) + int64(len(clients))
 		for i, c := range clients {
 			c.send(request("GET", fmt.Sprint("key", i)))
 			calls[i]++
 		}
-		eventually(t, "all are answered", func() bool { return s.recorder.Stats.Traffic.Writes.Load() >= want })
+		eventually(t, "all are answered", func() bool { return s.recorder.Stats.Load(metric.SocketWrites) >= want })
 	}
 	for i, c := range clients {
 		for range calls[i] {

@@ -237,7 +237,7 @@ func TestPausedTransactions(t *testing.T) {
 	writer.send(request("EXEC"))
 	reader.send(request("EXEC"))
 	reader.want("*1\r\n$-1\r\n")
-	eventually(t, "the writer waits", func() bool { return s.recorder.Stats.Blocked.Load() == 1 })
+	eventually(t, "the writer waits", func() bool { return s.blockedClients() == 1 })
 	other.call("CLIENT", "UNPAUSE")
 	writer.want("*2\r\n$-1\r\n+OK\r\n")
 }

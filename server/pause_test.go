@@ -22,7 +22,7 @@ func TestPauseAwaitsWrites(t *testing.T) {
 	<-s.engine.entered
 	operator.send(request("CLIENT", "PAUSE", "100000", "WRITE"))
 	eventually(t, "the pause has begun", func() bool { return s.pause.Mode() == pause.Writes })
-	if s.recorder.Stats.Blocked.Load() != 1 {
+	if s.blockedClients() != 1 {
 		t.Error("the pause does not wait for the write")
 	}
 	close(s.engine.hold)
@@ -42,7 +42,7 @@ func TestPauseAwaitsWritesDuringStop(t *testing.T) {
 	eventually(t, "the pause has begun", func() bool { return s.pause.Mode() == pause.Writes })
 	s.stop.beginDraining()
 	time.Sleep(50 * time.Millisecond) // gives a premature reply its chance
-	if s.recorder.Stats.Blocked.Load() != 1 {
+	if s.blockedClients() != 1 {
 		t.Error("the pause does not wait for the write")
 	}
 	finishWrite()
@@ -71,7 +71,7 @@ func TestPausedClientsThatLeave(t *testing.T) {
 	if err := c.Send("SET", "a", "1"); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the write waits", func() bool { return s.recorder.Stats.Blocked.Load() == 1 })
+	eventually(t, "the write waits", func() bool { return s.blockedClients() == 1 })
 	c.Close()
 	eventually(t, "the client has gone", func() bool { return len(s.clients.all()) == 1 })
 	operator.call("CLIENT", "UNPAUSE")
@@ -93,7 +93,7 @@ func TestShutdownEndsPause(t *testing.T) {
 		_, cancel := context.WithCancel(s.stop.draining)
 		defer cancel()
 	}
-	eventually(t, "the clients wait", func() bool { return s.recorder.Stats.Blocked.Load() == int64(len(clients)) })
+	eventually(t, "the clients wait", func() bool { return s.blockedClients() == int64(len(clients)) })
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
 	if err := s.Shutdown(ctx); err != nil {
@@ -147,7 +147,7 @@ func TestWhatAPauseOfWritesHolds(t *testing.T) {
 		s.dial(t).send(request(call...))
 	}
 	publisher.send(request("EXEC"))
-	eventually(t, "all calls wait", func() bool { return s.recorder.Stats.Blocked.Load() == int64(len(held)+1) })
+	eventually(t, "all calls wait", func() bool { return s.blockedClients() == int64(len(held)+1) })
 	c.call("CLIENT", "UNPAUSE")
 	publisher.want("*1\r\n:0\r\n")
 }

@@ -10,6 +10,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"redoubt/internal/cluster/metric"
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/redis/resp"
 	"redoubt/server/internal/commands"
@@ -82,7 +83,7 @@ func (a *acceptor) place(client arrival) {
 	conn, share := client.Conn, a.resources.Limits.Budget.NewShare(nil)
 	if !a.clients.addUnplaced(conn, share,
 		func() bool { return a.resources.Connect(share, conn, budget.RelayFootprint) }) {
-		a.stats.Connections.Add(1)
+		a.stats.Add(metric.Connections, 1)
 		refused := a.resources.NewConn(client.Conn, client.sentinel, client.plain)
 		a.refuse(refused, errMaxClients)
 		_ = refused.Close()
@@ -152,9 +153,9 @@ func (a *acceptor) relay(client arrival) bool {
 	if time.Since(asked) > lastReplyTimeout {
 		closeIfLeft(conn) // carry then returns at once
 	}
-	a.stats.Connections.Add(1)
-	a.stats.Relayed.Add(1)
-	defer a.stats.Relayed.Add(-1)
+	a.stats.Add(metric.Connections, 1)
+	a.stats.Add(metric.RelayedClients, 1)
+	defer a.stats.Add(metric.RelayedClients, -1)
 	relayed := &relayedClient{arrival: client, socket: socket}
 	a.relays.Store(socket.Ticket, relayed)
 	defer a.relays.Delete(socket.Ticket)

@@ -10,6 +10,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"redoubt/internal/cluster/metric"
 	"redoubt/internal/command"
 	"redoubt/internal/settings/dynamic"
 	"redoubt/internal/shard/link"
@@ -145,7 +146,8 @@ func (s *Server) Close() error {
 // Secure returns a listener for Serve whose clients speak TLS. Connections that fail the TLS handshake are
 // not counted as clients.
 func (s *Server) Secure(ln net.Listener, cfg *tls.Config) net.Listener {
-	return connection.NewTLSListener(s.ctx, ln, cfg, s.resources.Limits.Budget, &s.recorder.Stats.Rejected, s.log)
+	rejected := &s.recorder.Stats.Values[metric.RejectedConnections]
+	return connection.NewTLSListener(s.ctx, ln, cfg, s.resources.Limits.Budget, rejected, s.log)
 }
 
 // Sentinel returns a listener for Serve whose clients find a Redis Sentinel and no data. Passwords, protected mode

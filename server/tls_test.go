@@ -17,6 +17,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
+	"redoubt/internal/cluster/metric"
 	"redoubt/internal/command"
 	"redoubt/test/certs"
 	"redoubt/test/tier"
@@ -189,11 +190,11 @@ func TestTLSClientWhoLeaves(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			c := dialSecure(t, addr)
 			c.send(request("WAIT", "2", "0") + request("PING"))
-			eventually(t, "the call waits", func() bool { return s.recorder.Stats.Blocked.Load() == 1 })
+			eventually(t, "the call waits", func() bool { return s.blockedClients() == 1 })
 			c.send(request("PING"))
 			leave(c)
 			eventually(t, "the server notices the disconnect", func() bool {
-				return s.recorder.Stats.Blocked.Load() == 0 && s.clients.count() == 0
+				return s.blockedClients() == 0 && s.clients.count() == 0
 			})
 		})
 	}
@@ -201,7 +202,7 @@ func TestTLSClientWhoLeaves(t *testing.T) {
 	c.send(request("WAIT", "2", "50") + request("PING"))
 	c.want(":1\r\n+PONG\r\n")
 	c.send(request("WAIT", "2", "0"))
-	eventually(t, "the call waits", func() bool { return s.recorder.Stats.Blocked.Load() == 1 })
+	eventually(t, "the call waits", func() bool { return s.blockedClients() == 1 })
 	other := dialSecure(t, addr)
 	if got := other.call("CLIENT", "KILL", "TYPE", "normal", "SKIPME", "yes"); got != ":1\r\n" {
 		t.Errorf("CLIENT KILL: %q", got)
@@ -287,7 +288,7 @@ func TestTLSIntruders(t *testing.T) {
 			t.Errorf("%s: the connection is accepted", name)
 		}
 	}
-	if s.clients.count() != 0 || s.recorder.Stats.Connections.Load() != 0 {
+	if s.clients.count() != 0 || s.recorder.Stats.Load(metric.Connections) != 0 {
 		t.Error("failed connections are counted as clients")
 	}
 	if n := logged.Len(); n == 0 || n > 20 {
@@ -330,7 +331,7 @@ func TestTLSSlowHandshakes(t *testing.T) {
 		t.Error(got)
 	}
 	all.Wait()
-	if s.recorder.Stats.Rejected.Load() == 0 {
+	if s.recorder.Stats.Load(metric.RejectedConnections) == 0 {
 		t.Error("the aborted handshakes are not counted")
 	}
 	if ended.Load() != hanging {

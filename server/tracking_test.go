@@ -320,7 +320,7 @@ func TestInvalidationsAfterARoutedWait(t *testing.T) {
 	c.exchange("GET {a}", "$1\r\n1\r\n")
 	c.send(request("WAIT", "1", "0"))
 	eventually(t, "both shards wait", func() bool {
-		return one.recorder.Stats.Blocked.Load() == 1 && two.recorder.Stats.Blocked.Load() == 1
+		return one.blockedClients() == 1 && two.blockedClients() == 1
 	})
 	close(replicated)
 	c.want(":1\r\n")

@@ -11,6 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	"redoubt/fsm"
+	"redoubt/internal/cluster/metric"
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/command"
 	"redoubt/internal/redis/acl"
@@ -119,7 +120,7 @@ func (n *lists) enter(t *testing.T, c Client, takes int64, words ...string) (*Wa
 		there.Close()
 	})
 	conn := connection.New(here, &connection.Limits{Budget: connection.NewBudget(connection.BudgetConfig{})},
-		&connection.Traffic{})
+		&metric.Values{})
 	args := make([][]byte, len(words))
 	for i, word := range words {
 		args[i] = []byte(word)

@@ -11,6 +11,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 
+	"redoubt/internal/cluster/metric"
 	"redoubt/internal/system/memory"
 	"redoubt/server/internal/monitoring/stats"
 	"redoubt/server/internal/remote/relay"
@@ -78,7 +79,7 @@ func New(cfg Config, stats *stats.Server, log *zap.Logger) *Resources {
 
 // NewConn returns the connection from which redcon reads.
 func (r *Resources) NewConn(conn net.Conn, sentinel, plain bool) *connection.Conn {
-	c := connection.New(conn, &r.Limits, &r.stats.Traffic)
+	c := connection.New(conn, &r.Limits, &r.stats.Values)
 	c.Sentinel = sentinel
 	c.Plain = plain
 	c.OnViolation = func(string) { r.stats.CountErrors("ERR", 1) }
@@ -87,7 +88,7 @@ func (r *Resources) NewConn(conn net.Conn, sentinel, plain bool) *connection.Con
 
 // NoteEviction reports a client that is disconnected because of the memory that it holds.
 func (r *Resources) NoteEviction(client net.Addr, reason error, bytes int64) {
-	r.stats.Evicted.Add(1)
+	r.stats.Add(metric.EvictedClients, 1)
 	r.log.Warn("a client is disconnected", zap.Stringer("client", client), zap.String("reason", reason.Error()),
 		zap.Int64("bytes", bytes))
 }

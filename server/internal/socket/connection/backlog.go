@@ -7,6 +7,8 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
+
+	"redoubt/internal/cluster/metric"
 )
 
 // Many clients send a whole pipeline before they read. While the session waits for such a client to read replies, the
@@ -21,7 +23,7 @@ type source struct {
 	raw         syscall.RawConn // below conn; nil if there is no socket
 	stream      Stream          // below conn, or nil
 	share       *Share
-	traffic     *Traffic
+	traffic     *metric.Values
 	writeFailed func() bool // Output.HasFailed
 
 	received atomic.Int64 // bytes
@@ -35,8 +37,8 @@ func (s *source) hasBacklog() bool { return len(s.pieces) > 0 }
 // count adds a read from the socket to the traffic.
 func (s *source) count(n int) {
 	s.received.Add(int64(n))
-	s.traffic.In.Add(int64(n))
-	s.traffic.Reads.Add(1)
+	s.traffic.Add(metric.BytesIn, int64(n))
+	s.traffic.Add(metric.SocketReads, 1)
 }
 
 // receiveAhead reads into the backlog until the client stops sending, or drained signals that it has started reading.

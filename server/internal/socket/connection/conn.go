@@ -13,6 +13,7 @@ import (
 	"syscall"
 	"time"
 
+	"redoubt/internal/cluster/metric"
 	"redoubt/internal/system/network"
 )
 
@@ -69,14 +70,8 @@ type Limits struct {
 	writers writers
 }
 
-// Traffic counts what all connections receive and send.
-type Traffic struct {
-	In, Out       atomic.Int64 // bytes
-	Reads, Writes atomic.Int64
-}
-
 // New returns a connection that is in use, so that Close waits for its first Read.
-func New(conn net.Conn, l *Limits, t *Traffic) *Conn {
+func New(conn net.Conn, l *Limits, t *metric.Values) *Conn {
 	c := &Conn{Conn: conn}
 	share := l.Budget.NewShare(c.Out.evict)
 	share.IsServed = c.isServed

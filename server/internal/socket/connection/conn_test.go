@@ -3,6 +3,8 @@ package connection
 import (
 	"net"
 	"testing"
+
+	"redoubt/internal/cluster/metric"
 )
 
 // closingConn has input for a client whose connection is closed at the moment when that is read.
@@ -28,7 +30,7 @@ func (c *closingConn) Close() error {
 // request must not be delivered.
 func TestCloseAsRequestArrives(t *testing.T) {
 	socket := &closingConn{input: request("LPOP", "jobs")}
-	c := New(socket, &Limits{Budget: NewBudget(BudgetConfig{Size: 1 << 30})}, &Traffic{})
+	c := New(socket, &Limits{Budget: NewBudget(BudgetConfig{Size: 1 << 30})}, &metric.Values{})
 	socket.onRead = func() { _ = c.Close() }
 	n, err := c.Read(make([]byte, 4096))
 	if socket.closed && err == nil {

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/tidwall/redcon"
+
+	"redoubt/internal/cluster/metric"
 )
 
 // scriptConn is a connection that delivers its input in pieces of given sizes and records what is written to it.
@@ -50,7 +52,7 @@ func parse(t testing.TB, input []byte, sizes func() int, bulkMax int64) parsed {
 	conn := &scriptConn{input: bytes.Clone(input), sizes: sizes}
 	l := &Limits{Budget: NewBudget(BudgetConfig{Size: 1 << 30})}
 	l.BulkMax.Store(bulkMax)
-	g := New(conn, l, &Traffic{})
+	g := New(conn, l, &metric.Values{})
 	var p parsed
 	g.OnViolation = func(text string) { p.invalid = text }
 	reader := redcon.NewReader(g)
@@ -217,7 +219,7 @@ func TestInputGathersLongRequests(t *testing.T) {
 	conn := &scriptConn{input: []byte(request(words...)), sizes: func() int { return 7 }}
 	l := &Limits{Budget: NewBudget(BudgetConfig{Size: 1 << 30})}
 	l.BulkMax.Store(testBulkMax)
-	input := New(conn, l, &Traffic{})
+	input := New(conn, l, &metric.Values{})
 	counter := &countingReader{r: input}
 	commands, err := redcon.NewReader(counter).ReadCommands()
 	if err != nil || len(commands) != 1 || counter.reads > 1 {
@@ -268,7 +270,7 @@ func BenchmarkInput(b *testing.B) {
 			l := &Limits{Budget: NewBudget(BudgetConfig{Size: 1 << 30})}
 			l.BulkMax.Store(testBulkMax)
 			conn := &loopConn{input: []byte(bench.input)}
-			g := New(conn, l, &Traffic{})
+			g := New(conn, l, &metric.Values{})
 			p := make([]byte, parserBuffer)
 			commands := strings.Count(bench.input, "*")
 			b.ReportAllocs()
@@ -309,7 +311,7 @@ func TestInputKeepsLongRequestsFromTheParser(t *testing.T) {
 		conn := &scriptConn{input: []byte(long + request("PING")), sizes: atOnce}
 		l := &Limits{Budget: NewBudget(BudgetConfig{Size: 1 << 30})}
 		l.BulkMax.Store(testBulkMax)
-		input := New(conn, l, &Traffic{})
+		input := New(conn, l, &metric.Values{})
 		lengths := &lengthReader{r: input}
 		reader := redcon.NewReader(lengths)
 		for {
@@ -326,7 +328,7 @@ func TestInputKeepsLongRequestsFromTheParser(t *testing.T) {
 	}
 	l := &Limits{Budget: NewBudget(BudgetConfig{Size: 1 << 30})}
 	l.BulkMax.Store(testBulkMax)
-	input := New(&scriptConn{input: []byte(request("SET", "k", big)), sizes: atOnce}, l, &Traffic{})
+	input := New(&scriptConn{input: []byte(request("SET", "k", big)), sizes: atOnce}, l, &metric.Values{})
 	if _, err := input.Read(make([]byte, parserBuffer)); err != nil {
 		t.Fatal(err)
 	}
@@ -357,7 +359,7 @@ func BenchmarkParse(b *testing.B) {
 			l := &Limits{Budget: NewBudget(BudgetConfig{Size: 1 << 30})}
 			l.BulkMax.Store(testBulkMax)
 			conn := &loopConn{input: []byte(strings.Repeat(bench.request, depth))}
-			reader := redcon.NewReader(New(conn, l, &Traffic{}))
+			reader := redcon.NewReader(New(conn, l, &metric.Values{}))
 			b.ReportAllocs()
 			for b.Loop() {
 				conn.at = 0

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"redoubt/internal/cluster/metric"
 	"redoubt/wire"
 )
 
@@ -38,7 +39,7 @@ type Output struct {
 	instant wire.Instant // to the socket
 	secure  *secureConn  // conn, if it is one
 	stream  Stream       // below conn, or nil
-	traffic *Traffic
+	traffic *metric.Values
 	share   *Share
 	limits  *Limits
 	// receiveAhead is called while the client reads nothing: see source.receiveAhead.
@@ -161,8 +162,8 @@ func (o *Output) EndDirect(b []byte, written int) (kept bool) {
 
 // queueRest counts replies, and queues those bytes that were not written. o.mu is held.
 func (o *Output) queueRest(b []byte, written int) (kept bool) {
-	o.traffic.Out.Add(int64(len(b)))
-	o.traffic.Writes.Add(1)
+	o.traffic.Add(metric.BytesOut, int64(len(b)))
+	o.traffic.Add(metric.SocketWrites, 1)
 	o.held.partial = o.held.active
 	return written < len(b) && o.enqueue(b, written)
 }
@@ -269,7 +270,7 @@ func (o *Output) PushReply(b []byte) { o.push(b, 0, true) }
 func (o *Output) PushWithin(b []byte, limit int) { o.push(b, limit, false) }
 
 func (o *Output) push(b []byte, limit int, isReply bool) {
-	o.traffic.Out.Add(int64(len(b)))
+	o.traffic.Add(metric.BytesOut, int64(len(b)))
 	o.mu.Lock()
 	waiting := o.queue.bytes + len(o.held.bytes) + len(b)
 	behind := o.failed == nil &&

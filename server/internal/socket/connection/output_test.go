@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"redoubt/internal/cluster/metric"
 	"redoubt/test/nodetest"
 )
 
@@ -19,7 +20,7 @@ func pair(t *testing.T) (*Conn, net.Conn) { return pairWithin(t, limitsOf(8*Queu
 func pairWithin(t *testing.T, l *Limits) (*Conn, net.Conn) {
 	t.Helper()
 	conn, client := nodetest.Sockets(t)
-	c := New(conn, l, &Traffic{})
+	c := New(conn, l, &metric.Values{})
 	t.Cleanup(c.Kill)
 	return c, client
 }
@@ -123,7 +124,7 @@ func TestOutputIsBounded(t *testing.T) {
 func TestOutputOfOtherConnections(t *testing.T) {
 	client, conn := net.Pipe()
 	defer client.Close()
-	c := New(conn, limitsOf(long), &Traffic{})
+	c := New(conn, limitsOf(long), &metric.Values{})
 	c.Out.Send([]byte("hello"))
 	if err := c.Out.finish(); err != nil {
 		t.Fatal(err)
