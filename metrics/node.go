@@ -30,10 +30,10 @@ var nodeFamilies = []family{
 	single(gauge, "redoubt_corrupt", "1 if the state of this node is corrupt. It then serves no keys.",
 		func(s *sample) int { return boolToInt(s.node.Status.Corrupt != "") }),
 	single(gauge, "redoubt_disk_space_level", "Disk space level of this node: 0 sufficient, 1 low, 2 exhausted.",
-		func(s *sample) int { return spaceLevel(s.node.Status.NodeSpace) }),
+		func(s *sample) int { return spaceLevels[s.node.Status.NodeSpace] }),
 	single(gauge, "redoubt_cluster_space_level",
 		"Disk space level of the cluster: 0 sufficient, 1 low (writes that grow the data set are rejected), 2 "+
-			"exhausted (all writes are rejected).", func(s *sample) int { return spaceLevel(s.node.Status.Space) }),
+			"exhausted (all writes are rejected).", func(s *sample) int { return spaceLevels[s.node.Status.Space] }),
 	single(counter, "redoubt_command_panics_total",
 		"Commands that failed with a panic, which indicates a bug in Redoubt or in a custom command. "+
 			"The process log has the stack trace.", func(s *sample) uint64 { return s.node.Panics }),
@@ -52,15 +52,7 @@ var nodeFamilies = []family{
 		}),
 }
 
-func spaceLevel(space string) int {
-	switch space {
-	case "low":
-		return 1
-	case "none":
-		return 2
-	}
-	return 0
-}
+var spaceLevels = map[string]int{"low": 1, "none": 2}
 
 func number(n uint64) string { return strconv.FormatUint(n, 10) }
 

@@ -1,10 +1,8 @@
 package metrics
 
 import (
-	"maps"
-	"slices"
-
 	"redoubt"
+	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/numeric/histogram"
 )
 
@@ -71,15 +69,8 @@ var raftFamilies = []family{
 		func(s *sample) histogram.Counts { return s.node.Raft.Batches.Read() }),
 }
 
-func durations(event string) func(s *sample) histogram.Counts {
-	return func(s *sample) histogram.Counts {
-		for e, c := range s.node.Took {
-			if string(e) == event {
-				return c
-			}
-		}
-		return histogram.Counts{}
-	}
+func durations(event redoubt.Event) func(s *sample) histogram.Counts {
+	return func(s *sample) histogram.Counts { return s.node.Took[event] }
 }
 
 // readFamilies describe the confirmation of reads.
@@ -118,35 +109,27 @@ var peerFamilies = []family{
 		}),
 	labelled(buckets, "redoubt_peer_round_trip_seconds", "peer",
 		"Round-trip time of the heartbeats that this node sends as leader.", func(s *sample, to *out) {
-			for _, id := range slices.Sorted(maps.Keys(s.node.Peers)) {
-				to.histogram(s.node.Peers[id].RoundTrip, shortTimes, number(id))
+			for id, p := range s.node.Peers {
+				to.histogram(p.RoundTrip, shortTimes, number(id))
 			}
 		}),
-	labelled(gauge, "redoubt_peer_match_index", "peer",
-		"Index of the last log entry known to be durable on the peer. Reported by the leader only.",
-		func(s *sample, to *out) {
-			for _, m := range s.node.Status.Members {
-				if s.node.Progress && !m.Self {
-					to.add(float64(m.Match), number(m.ID))
-				}
-			}
-		}),
-	labelled(gauge, "redoubt_peer_lag_entries", "peer", "Committed log entries that the peer does not have yet. "+
-		"Reported by the leader only.", func(s *sample, to *out) {
+	perFollower("redoubt_peer_match_index", "Last log index known to be durable on the peer.",
+		func(m nodeinfo.Member) float64 { return float64(m.Match) }),
+	perFollower("redoubt_peer_lag_entries", "Committed log entries that the peer lacks.",
+		func(m nodeinfo.Member) float64 { return float64(m.Lag) }),
+	perFollower("redoubt_peer_active", "1 if the peer has responded recently.",
+		func(m nodeinfo.Member) float64 { return float64(boolToInt(m.Active)) }),
+}
+
+// perFollower returns a replication progress gauge, which only the leader can report.
+func perFollower(name, help string, read func(m nodeinfo.Member) float64) family {
+	return labelled(gauge, name, "peer", help+" Leader only.", func(s *sample, to *out) {
 		for _, m := range s.node.Status.Members {
 			if s.node.Progress && !m.Self {
-				to.add(float64(m.Lag), number(m.ID))
+				to.add(read(m), number(m.ID))
 			}
 		}
-	}),
-	labelled(gauge, "redoubt_peer_active", "peer",
-		"1 if the leader has heard from the peer recently. Reported by the leader only.", func(s *sample, to *out) {
-			for _, m := range s.node.Status.Members {
-				if s.node.Progress && !m.Self {
-					to.add(float64(boolToInt(m.Active)), number(m.ID))
-				}
-			}
-		}),
+	})
 }
 
 func perPeer(k kind, name, help string, read func(p *redoubt.Peer) float64) family {

@@ -125,24 +125,20 @@ func (s *Server) newParameters() *params.Table {
 func (s *Server) fixedParameters() []params.Parameter {
 	host, port := syntax.SplitAddr(s.cfg.Listen)
 	secureHost, securePort := syntax.SplitAddr(s.cfg.TLS.Listen)
-	fixed := func(name, value string) params.Parameter { return params.Parameter{Name: name, Value: value} }
-	immutable := func(name, value string) params.Parameter {
-		return params.Parameter{Name: name, Value: value, Immutable: true}
-	}
 	return []params.Parameter{
-		fixed("acl-pubsub-default", "resetchannels"),
-		fixed("appendonly", "yes"),
-		fixed("bind", cmp.Or(host, secureHost)),
+		params.Fixed("acl-pubsub-default", "resetchannels"),
+		params.Fixed("appendonly", "yes"),
+		params.Fixed("bind", cmp.Or(host, secureHost)),
 		{Name: "cluster-enabled", Immutable: true, Get: func() string { return params.YesNo(s.modes.Cluster.Load()) }},
-		immutable("daemonize", "no"),
-		immutable("databases", strconv.Itoa(fsm.Databases)),
-		fixed("dir", s.cfg.DataDir),
-		immutable("maxmemory-clients", strconv.FormatInt(s.resources.Limits.Budget.Size(), 10)),
-		fixed("port", strconv.Itoa(port)),
+		params.Immutable("daemonize", "no"),
+		params.Immutable("databases", strconv.Itoa(fsm.Databases)),
+		params.Fixed("dir", s.cfg.DataDir),
+		params.Immutable("maxmemory-clients", strconv.FormatInt(s.resources.Limits.Budget.Size(), 10)),
+		params.Fixed("port", strconv.Itoa(port)),
 		{Name: "replicaof", Alias: "slaveof", Immutable: true, Get: s.source.ReplicaOf},
-		fixed("save", ""),
-		fixed("tls-cluster", params.YesNo(s.cfg.TLS.Migrate != nil)),
-		fixed("tls-port", strconv.Itoa(securePort)),
+		params.Fixed("save", ""),
+		params.Fixed("tls-cluster", params.YesNo(s.cfg.TLS.Migrate != nil)),
+		params.Fixed("tls-port", strconv.Itoa(securePort)),
 	}
 }
 

@@ -11,40 +11,12 @@ import (
 // declaredParameters returns the rows of CONFIG for settings that cannot change.
 func declaredParameters(cfg *Config) []params.Parameter {
 	return []params.Parameter{
-		{
-			Name:      "unixsocket",
-			Value:     cfg.UnixSocket,
-			Immutable: true,
-		},
-		{
-			Name:      "unixsocketperm",
-			Value:     cmp.Or(cfg.UnixSocketPerm, "0"),
-			Immutable: true,
-		},
-		{
-			Name:      "aclfile",
-			Value:     cfg.ACLFile,
-			Immutable: true,
-		},
-		{
-			Name:      "tls-cert-file",
-			Value:     cfg.TLS.Files.Cert,
-			Immutable: false,
-		},
-		{
-			Name:      "tls-key-file",
-			Value:     cfg.TLS.Files.Key,
-			Immutable: false,
-		},
-		{
-			Name:      "tls-ca-cert-file",
-			Value:     cfg.TLS.Files.CA,
-			Immutable: false,
-		},
-		{
-			Name:      "tls-auth-clients",
-			Value:     cmp.Or(string(cfg.TLS.Auth), "yes"),
-			Immutable: false,
-		},
+		params.Immutable("unixsocket", cfg.UnixSocket),
+		params.Immutable("unixsocketperm", cmp.Or(cfg.UnixSocketPerm, "0")),
+		params.Immutable("aclfile", cfg.ACLFile),
+		params.Fixed("tls-cert-file", cfg.TLS.Files.Cert),
+		params.Fixed("tls-key-file", cfg.TLS.Files.Key),
+		params.Fixed("tls-ca-cert-file", cfg.TLS.Files.CA),
+		params.Fixed("tls-auth-clients", cmp.Or(string(cfg.TLS.Auth), "yes")),
 	}
 }

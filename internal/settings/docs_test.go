@@ -147,7 +147,8 @@ return []params.Parameter{
 		if writtenDefault(s) != "" {
 			value = fmt.Sprintf("cmp.Or(%s, %q)", value, spelled)
 		}
-		code += fmt.Sprintf("{\nName: %q,\nValue: %s,\nImmutable: %t,\n},\n", s.Name, value, s.InConfig == immutable)
+		constructor := map[ConfigRole]string{fixed: "Fixed", immutable: "Immutable"}[s.InConfig]
+		code += fmt.Sprintf("params.%s(%q, %s),\n", constructor, s.Name, value)
 	}
 	formatted, err := format.Source([]byte(code + "}\n}\n"))
 	if err != nil {

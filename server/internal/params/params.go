@@ -76,6 +76,14 @@ func (p *Parameter) validate(value string) (string, error) {
 	return "", errFixed
 }
 
+// Fixed returns a parameter for which CONFIG SET accepts only the current value.
+func Fixed(name, value string) Parameter { return Parameter{Name: name, Value: value} }
+
+// Immutable returns a parameter that CONFIG SET always rejects.
+func Immutable(name, value string) Parameter {
+	return Parameter{Name: name, Value: value, Immutable: true}
+}
+
 // Table has all parameters of a server. It is safe for concurrent use.
 type Table struct {
 	mu     await.Mutex // guards the values, and serializes calls of Check and Apply
