@@ -22,7 +22,7 @@ import (
 	"redoubt/server"
 )
 
-var write = flag.Bool("write", false, "write docs/METRICS.md anew")
+var write = flag.Bool("write", false, "write docs/reference/metrics.md anew")
 
 // fake is a node and a server with given figures.
 type fake struct {
@@ -148,8 +148,8 @@ func (c *counting) Figures() redoubt.Figures {
 }
 
 const (
-	metricsPage = "../docs/METRICS.md"
-	alertsPage  = "../docs/MONITORING.md"
+	metricsPage = "../docs/reference/metrics.md"
+	alertsPage  = "../docs/guides/set-up-alerts.md"
 )
 
 const pageHead = `# Metrics

@@ -11,9 +11,9 @@ import (
 	"testing"
 )
 
-var write = flag.Bool("write", false, "write docs/COMMANDS.md anew")
+var write = flag.Bool("write", false, "write docs/reference/commands.md anew")
 
-const docsFile = "../../docs/COMMANDS.md"
+const docsFile = "../../docs/reference/commands.md"
 
 const docsHead = `# Commands
 
@@ -46,7 +46,7 @@ var unsupported = []struct{ names, why string }{
 	{"module|load module|loadex module|unload", "No module can be loaded."},
 }
 
-// docs/COMMANDS.md must match the table.
+// docs/reference/commands.md must match the table.
 func TestDocs(t *testing.T) {
 	want := docs(t, newTable(t))
 	if *write {

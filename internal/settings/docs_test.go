@@ -20,7 +20,7 @@ var write = flag.Bool("write", false, "write the files that follow from the decl
 // TestDocs compares the generated files with the declarations. With -write, it is their generator.
 func TestDocs(t *testing.T) {
 	for name, generate := range map[string]func(t *testing.T, old string) string{
-		"docs/SETTINGS.md":               manual,
+		"docs/reference/settings.md":     manual,
 		"deploy/redoubt.conf":            exampleFile,
 		"docker-compose.yml":             composeFile,
 		"server/parameters_generated.go": configRows,

@@ -15,7 +15,7 @@ var write = flag.Bool("write", false, "write the table of alarms and the alertin
 
 const (
 	rulesFile = "../../../deploy/prometheus/alerts.yml"
-	tableFile = "../../../docs/ALARMS.md"
+	tableFile = "../../../docs/reference/alarms.md"
 	noAlert   = "none"
 )
 
