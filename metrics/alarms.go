@@ -7,7 +7,7 @@ import (
 )
 
 var alarmFamily = labelled(gauge, "redoubt_alarm", "name level node_id peer shard",
-	"1 for each present alarm, with the node, the link to a peer or the shard at fault; 0 in a label means none.",
+	"1 for each active alarm. The labels locate the fault; 0 means not applicable.",
 	func(s *sample, to *out) {
 		if alarms := s.server.Internal.Alarms; alarms != nil {
 			for _, a := range *alarms {

@@ -10,8 +10,8 @@ var archiveStates = []nodeinfo.ArchiveState{
 // archiveFamilies describe the archive. A node without one has none of them.
 var archiveFamilies = []family{
 	labelled(gauge, "redoubt_archive_state", "state",
-		"1 for what this node does for the archive, 0 for the other states: standby, shipping, failing, refused, "+
-			"waiting, incomplete.", func(s *sample, to *out) {
+		"1 for the current state: standby, shipping, failing, refused, waiting or incomplete.",
+		func(s *sample, to *out) {
 			if now := s.node.Status.Archive.State; now != "" {
 				for _, state := range archiveStates {
 					to.add(float64(boolToInt(state == now)), string(state))
@@ -19,38 +19,38 @@ var archiveFamilies = []family{
 			}
 		}),
 	ofArchive(gauge, "redoubt_archive_last_ok",
-		"0 if this node may not write to the archive, or its last attempt to ship, make a base backup or prune has "+
-			"failed, otherwise 1.", func(a *nodeinfo.Archive) float64 { return float64(boolToInt(a.Error == "")) }),
-	ofArchive(counter, "redoubt_archive_gaps_total", "Ranges of the log that were dropped before they were archived.",
+		"0 if this node may not write to the archive or its last upload or prune failed, otherwise 1.",
+		func(a *nodeinfo.Archive) float64 { return float64(boolToInt(a.Error == "")) }),
+	ofArchive(counter, "redoubt_archive_gaps_total", "Log ranges dropped before being archived.",
 		func(a *nodeinfo.Archive) float64 { return float64(a.Gaps) }),
 	ofArchive(gauge, "redoubt_archive_lag_seconds",
-		"Age of the oldest write that is not archived yet, or 0 if there is none.", func(a *nodeinfo.Archive) float64 {
+		"Age of the oldest unarchived write, or 0.", func(a *nodeinfo.Archive) float64 {
 			return a.Lag.Seconds()
 		}),
-	ofArchive(gauge, "redoubt_archive_pending_bytes", "Size of the log entries that are not archived yet.",
+	ofArchive(gauge, "redoubt_archive_pending_bytes", "Size of the unarchived log entries.",
 		func(a *nodeinfo.Archive) float64 { return float64(a.PendingBytes) }),
-	ofArchive(gauge, "redoubt_archive_index", "Index of the last log entry in the archive.",
+	ofArchive(gauge, "redoubt_archive_index", "Last archived log index.",
 		func(a *nodeinfo.Archive) float64 { return float64(a.Index) }),
-	ofArchive(gauge, "redoubt_archive_base_index", "Index of the last log entry in the newest base backup.",
+	ofArchive(gauge, "redoubt_archive_base_index", "Log index of the newest base snapshot.",
 		func(a *nodeinfo.Archive) float64 { return float64(a.BaseIndex) }),
 	ofArchive(gauge, "redoubt_archive_base_timestamp_seconds",
-		"Unix time of the newest base backup, or 0 if there is none.", func(a *nodeinfo.Archive) float64 {
+		"Unix time of the newest base snapshot, or 0.", func(a *nodeinfo.Archive) float64 {
 			return float64(max(a.BaseAt.Unix(), 0))
 		}),
-	ofArchive(gauge, "redoubt_archive_bytes", "Size of this cluster's line in the archive.",
+	ofArchive(gauge, "redoubt_archive_bytes", "Size of this cluster's timeline.",
 		func(a *nodeinfo.Archive) float64 { return float64(a.Bytes) }),
-	ofArchive(gauge, "redoubt_archive_objects", "Number of objects in this cluster's line in the archive.",
+	ofArchive(gauge, "redoubt_archive_objects", "Objects in this cluster's timeline.",
 		func(a *nodeinfo.Archive) float64 { return float64(a.Objects) }),
 	ofArchive(gauge, "redoubt_archive_max_bytes",
-		"Limit of the size of the archive (--archive-max-bytes), or 0 if there is none.",
+		"Archive size limit (--archive-max-bytes), or 0.",
 		func(a *nodeinfo.Archive) float64 { return float64(a.MaxBytes) }),
 	ofArchive(gauge, "redoubt_archive_oldest_timestamp_seconds",
-		"Unix time of the oldest moment that can be restored, or 0 if there is none.",
+		"Earliest restorable Unix time, or 0.",
 		func(a *nodeinfo.Archive) float64 { return float64(max(a.OldestAt.Unix(), 0)) }),
 	ofArchive(gauge, "redoubt_archive_shortened",
-		"1 if the archive has given up moments within --archive-keep for lack of room, otherwise 0.",
+		"1 if lack of space has cut retention below --archive-keep.",
 		func(a *nodeinfo.Archive) float64 { return float64(boolToInt(a.Shortened)) }),
-	ofArchive(gauge, "redoubt_archive_encrypted", "1 if this node encrypts what it archives, otherwise 0.",
+	ofArchive(gauge, "redoubt_archive_encrypted", "1 if this node encrypts its uploads.",
 		func(a *nodeinfo.Archive) float64 { return float64(boolToInt(a.Encrypted)) }),
 }
 

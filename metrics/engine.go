@@ -22,7 +22,7 @@ var engineFamilies = []family{
 	perEngine(gauge, "redoubt_engine_l0_tables", "Tables in level 0.", func(e *redoubt.EngineFigures) uint64 {
 		return e.L0Tables
 	}),
-	perEngine(gauge, "redoubt_engine_l0_sublevels", "Sublevels of level 0. If there are too many, writes are stalled.",
+	perEngine(gauge, "redoubt_engine_l0_sublevels", "L0 sublevels. Too many cause write stalls.",
 		func(e *redoubt.EngineFigures) uint64 { return e.L0Sublevels }),
 	labelled(gauge, "redoubt_engine_level_bytes", "engine level", "Size of the tables in a level.",
 		func(s *sample, to *out) {
@@ -44,7 +44,7 @@ var engineFamilies = []family{
 		func(e *redoubt.EngineFigures) uint64 { return e.Compactions }),
 	perEngine(gauge, "redoubt_engine_compactions_running", "Compactions in progress.",
 		func(e *redoubt.EngineFigures) uint64 { return e.CompactionsRunning }),
-	perEngine(gauge, "redoubt_engine_compaction_debt_bytes", "Estimate of the data that still has to be compacted.",
+	perEngine(gauge, "redoubt_engine_compaction_debt_bytes", "Estimated compaction debt.",
 		func(e *redoubt.EngineFigures) uint64 { return e.CompactionDebtBytes }),
 	perEngine(counter, "redoubt_engine_compaction_read_bytes_total", "Bytes read by compactions.",
 		func(e *redoubt.EngineFigures) uint64 { return e.CompactedIn }),
@@ -63,7 +63,7 @@ var engineFamilies = []family{
 	perEngine(gauge, "redoubt_engine_iterators", "Open table iterators.", func(e *redoubt.EngineFigures) uint64 {
 		return e.TableIterators
 	}),
-	perEngine(gauge, "redoubt_engine_wal_files", "Files of the write-ahead log. The state engine has none.",
+	perEngine(gauge, "redoubt_engine_wal_files", "WAL files. The state engine has none.",
 		func(e *redoubt.EngineFigures) uint64 { return e.WALFiles }),
 	perEngine(gauge, "redoubt_engine_wal_bytes", "Size of the write-ahead log.", func(e *redoubt.EngineFigures) uint64 {
 		return e.WALBytes
@@ -71,7 +71,7 @@ var engineFamilies = []family{
 	perEngine(counter, "redoubt_engine_wal_written_bytes_total", "Bytes written to the write-ahead log.",
 		func(e *redoubt.EngineFigures) uint64 { return e.WALWritten }),
 	labelled(buckets, "redoubt_engine_stall_duration_seconds", "engine",
-		"Duration of write stalls, in which writes wait for flushes or compactions.", func(s *sample, to *out) {
+		"Duration of write stalls.", func(s *sample, to *out) {
 			s.eachEngine(func(name string, e *redoubt.EngineFigures) { to.histogram(e.Stalls, longTimes, name) })
 		}),
 }
@@ -89,10 +89,10 @@ func (s *sample) eachEngine(do func(name string, e *redoubt.EngineFigures)) {
 
 // workFamilies describe background work.
 var workFamilies = []family{
-	histogramOf("redoubt_flush_duration_seconds", "Duration of flushing a memtable of the state.", longTimes,
+	histogramOf("redoubt_flush_duration_seconds", "Time to flush a state memtable.", longTimes,
 		durations("flush")),
-	histogramOf("redoubt_expire_cycle_duration_seconds", "Duration of one round of active expiry on the leader.",
+	histogramOf("redoubt_expire_cycle_duration_seconds", "Duration of the leader's active expiry cycles.",
 		shortTimes, durations("expire-cycle")),
-	histogramOf("redoubt_eviction_cycle_duration_seconds", "Duration of one round of eviction on the leader.",
+	histogramOf("redoubt_eviction_cycle_duration_seconds", "Duration of the leader's eviction cycles.",
 		shortTimes, durations("eviction-cycle")),
 }

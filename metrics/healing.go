@@ -11,24 +11,24 @@ import (
 // that is down.
 var healingFamilies = []family{
 	ofMembers(counter, "redoubt_healings_total", "member cause",
-		"Healings of a member since it was added, by cause: lost, damaged or corrupt.",
+		"Times a member has healed, by cause: lost, damaged or corrupt.",
 		func(member string, h nodeinfo.Healings, to *out) {
 			for _, cause := range healing.Causes {
 				to.add(float64(h.Counts[cause]), member, string(cause))
 			}
 		}),
 	ofMembers(gauge, "redoubt_last_healing_timestamp_seconds", "member cause",
-		"Unix time of the last healing of a member. Absent if it has never healed.",
+		"Unix time at which a member last healed. Absent if it never has.",
 		func(member string, h nodeinfo.Healings, to *out) {
 			if h.Total() > 0 {
 				to.add(float64(h.Last.At/1000), member, string(h.Last.Cause))
 			}
 		}),
 	ofMembers(gauge, "redoubt_healing_underway", "member",
-		"1 if the member has healed and has not regained its vote yet. No other member can heal meanwhile.",
+		"1 until a healed member regains its vote. No other member can heal meanwhile.",
 		func(member string, h nodeinfo.Healings, to *out) { to.add(float64(boolToInt(h.Underway)), member) }),
 	ofMembers(gauge, "redoubt_healing_limit_reached", "member",
-		"1 if the member has healed so often that its next healing is refused.",
+		"1 if the member has healed too often to heal again.",
 		func(member string, h nodeinfo.Healings, to *out) { to.add(float64(boolToInt(h.LimitReached)), member) }),
 }
 

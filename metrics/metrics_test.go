@@ -8,6 +8,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -154,13 +155,13 @@ const (
 
 const pageHead = `# Metrics
 
-A node serves these metrics at /metrics, beside the standard ones of the Go runtime and of the process.
-[MONITORING.md](MONITORING.md#prometheus) shows how to scrape them, and explains the alerts.
+Each node serves these metrics at /metrics, along with the standard Go runtime and process metrics. See
+[monitoring](MONITORING.md#prometheus) for how to scrape them.
 
-Names that end in _total are counters. Those that end in _duration_seconds, _round_trip_seconds or _batch_size are
-histograms, and all others are gauges.
+Names ending in _total are counters. Those ending in _duration_seconds, _round_trip_seconds or _batch_size are
+histograms. The rest are gauges.
 
-This page is generated from the declarations of the metrics: make generate
+<!-- Generated from the metric declarations by "make generate". -->
 
 | Metric | Meaning |
 |---|---|
@@ -184,7 +185,8 @@ func TestDocs(t *testing.T) {
 
 func generatePage() []byte {
 	b := []byte(pageHead)
-	for _, f := range allFamilies {
+	byName := func(a, b family) int { return strings.Compare(a.name, b.name) }
+	for _, f := range slices.SortedFunc(slices.Values(allFamilies), byName) {
 		name := f.name
 		if len(f.labels) > 0 {
 			name += "{" + strings.Join(f.labels, ",") + "}"

@@ -10,12 +10,12 @@ import (
 
 // nodeFamilies describe the node and its health.
 var nodeFamilies = []family{
-	labelled(gauge, "redoubt_build_info", "version goversion", "Always 1, labelled with the version of this build.",
+	labelled(gauge, "redoubt_build_info", "version goversion", "Always 1, labelled with the build version.",
 		func(s *sample, to *out) {
 			to.add(1, s.server.Version, runtime.Version())
 		}),
 	labelled(gauge, "redoubt_node_info", "cluster_id node_id",
-		"Always 1, labelled with the ids of the cluster and of this node.", func(s *sample, to *out) {
+		"Always 1, labelled with the cluster and node IDs.", func(s *sample, to *out) {
 			to.add(1, strconv.FormatUint(s.node.Status.ClusterID, 16), number(s.node.Status.NodeID))
 		}),
 	labelled(gauge, "redoubt_voter_info", "machine",
@@ -27,16 +27,15 @@ var nodeFamilies = []family{
 	single(gauge, "redoubt_uptime_seconds", "Time since the process started.", func(s *sample) float64 {
 		return s.server.Uptime.Seconds()
 	}),
-	single(gauge, "redoubt_corrupt", "1 if the state of this node is corrupt. It then serves no keys.",
+	single(gauge, "redoubt_corrupt", "1 if this node's state is corrupt. It then serves no keys.",
 		func(s *sample) int { return boolToInt(s.node.Status.Corrupt != "") }),
-	single(gauge, "redoubt_disk_space_level", "Disk space level of this node: 0 sufficient, 1 low, 2 exhausted.",
+	single(gauge, "redoubt_disk_space_level", "Node disk space: 0 sufficient, 1 low, 2 exhausted.",
 		func(s *sample) int { return spaceLevels[s.node.Status.NodeSpace] }),
 	single(gauge, "redoubt_cluster_space_level",
-		"Disk space level of the cluster: 0 sufficient, 1 low (writes that grow the data set are rejected), 2 "+
-			"exhausted (all writes are rejected).", func(s *sample) int { return spaceLevels[s.node.Status.Space] }),
+		"Cluster disk space: 0 sufficient, 1 low (the data set cannot grow), 2 exhausted (no writes).",
+		func(s *sample) int { return spaceLevels[s.node.Status.Space] }),
 	single(counter, "redoubt_command_panics_total",
-		"Commands that failed with a panic, which indicates a bug in Redoubt or in a custom command. "+
-			"The process log has the stack trace.", func(s *sample) uint64 { return s.node.Panics }),
+		"Commands that panicked. The stack trace is logged.", func(s *sample) uint64 { return s.node.Panics }),
 	single(gauge, "redoubt_backups_running", "Backups being read from this node.", func(s *sample) int {
 		return s.node.BackupsRunning
 	}),
@@ -44,8 +43,7 @@ var nodeFamilies = []family{
 		return s.node.BackupsBegun
 	}),
 	labelled(gauge, "redoubt_certificate_expiry_timestamp_seconds", "file",
-		"Unix time at which the first of the certificates expires that this node has loaded from a file, "+
-			"for clients or for other nodes.", func(s *sample, to *out) {
+		"Unix time of the earliest certificate expiry in a loaded file.", func(s *sample, to *out) {
 			for file, end := range s.expiry {
 				to.add(float64(end.Unix()), file)
 			}
@@ -65,11 +63,10 @@ var commandFamilies = []family{
 	perCommand(counter, "redoubt_commands_rejected_total", "Commands rejected before execution.",
 		func(c *server.CommandStat) float64 { return float64(c.Rejected) }),
 	perCommand(counter, "redoubt_commands_busy_seconds_total",
-		"Time spent executing commands. The time of a batch is divided among its commands.",
+		"Command execution time. A batch's time is divided among its commands.",
 		func(c *server.CommandStat) float64 { return c.Busy.Seconds() }),
 	labelled(buckets, "redoubt_command_duration_seconds", "command family",
-		"Latency from receiving a command to its reply, including consensus and sync, "+
-			"but excluding the wait of blocking commands.", func(s *sample, to *out) {
+		"Command latency, including consensus and sync but not time spent blocked.", func(s *sample, to *out) {
 			for i := range s.stats.Commands {
 				if c := &s.stats.Commands[i]; c.Took.Count > 0 {
 					to.distribution(&c.Took, c.Name, string(c.Group))
@@ -100,7 +97,7 @@ func perCommand(k kind, name, help string, read func(c *server.CommandStat) floa
 // clientFamilies describe the clients of this node.
 var clientFamilies = []family{
 	single(gauge, "redoubt_clients", "Connected clients.", func(s *sample) int64 { return s.server.Clients }),
-	single(gauge, "redoubt_clients_max", "Maximum number of connected clients (maxclients).", func(s *sample) int64 {
+	single(gauge, "redoubt_clients_max", "Connection limit (maxclients).", func(s *sample) int64 {
 		return s.server.MaxClients
 	}),
 	single(gauge, "redoubt_clients_tracking", "Clients with CLIENT TRACKING on.", func(s *sample) int64 {
@@ -110,15 +107,15 @@ var clientFamilies = []family{
 	single(counter, "redoubt_slow_calls_total", "Commands recorded in SLOWLOG.", func(s *sample) int64 {
 		return s.server.SlowCalls
 	}),
-	single(gauge, "redoubt_client_memory_bytes", "Memory used by the connections, requests and replies of all clients.",
+	single(gauge, "redoubt_client_memory_bytes", "Memory used by client connections, requests and replies.",
 		func(s *sample) int64 { return s.server.ClientBytes }),
 	single(gauge, "redoubt_clients_waiting_for_memory",
-		"Clients that are waiting for memory because --maxmemory-clients is exhausted.", func(s *sample) int64 {
+		"Clients waiting because --maxmemory-clients is exhausted.", func(s *sample) int64 {
 			return s.server.WaitingForMemory
 		}),
-	single(gauge, "redoubt_request_memory_bytes", "Memory used by large requests of all clients, and their copies.",
+	single(gauge, "redoubt_request_memory_bytes", "Memory used by large requests and their copies.",
 		func(s *sample) int64 { return s.server.RequestBytes }),
-	single(gauge, "redoubt_request_memory_max_bytes", "Memory budget of all clients (--maxmemory-clients).",
+	single(gauge, "redoubt_request_memory_max_bytes", "Client memory budget (--maxmemory-clients).",
 		func(s *sample) int64 { return s.server.RequestBytesMax }),
 	labelled(gauge, "redoubt_pubsub_subscribed", "kind",
 		"Channels, patterns and shard channels with subscribers on this node.", func(s *sample, to *out) {
@@ -126,10 +123,10 @@ var clientFamilies = []family{
 			to.add(float64(s.server.Patterns), "pattern")
 			to.add(float64(s.server.ShardChannels), "shard")
 		}),
-	single(gauge, "redoubt_tracking_keys", "Keys that are tracked for client-side caching.", func(s *sample) int64 {
+	single(gauge, "redoubt_tracking_keys", "Keys tracked for client-side caching.", func(s *sample) int64 {
 		return s.server.TrackedKeys
 	}),
-	single(gauge, "redoubt_tracking_items", "Pairs of a client and a key that are tracked for client-side caching.",
+	single(gauge, "redoubt_tracking_items", "Client-key pairs tracked for client-side caching.",
 		func(s *sample) int64 { return s.server.TrackedItems }),
 }
 
@@ -153,14 +150,14 @@ var keyFamilies = []family{
 			}
 		}
 	}),
-	labelled(gauge, "redoubt_keys_expiring", "db", "Keys in a database with an expiry time.", func(s *sample, to *out) {
+	labelled(gauge, "redoubt_keys_expiring", "db", "Keys with a TTL.", func(s *sample, to *out) {
 		for db, count := range s.node.Status.FSM.DB {
 			if count.Keys > 0 || db == 0 {
 				to.add(float64(count.Expires), strconv.Itoa(db))
 			}
 		}
 	}),
-	single(counter, "redoubt_keys_expired_total", "Keys deleted because they had expired.", func(s *sample) uint64 {
+	single(counter, "redoubt_keys_expired_total", "Keys deleted on expiry.", func(s *sample) uint64 {
 		return s.node.Status.FSM.ExpiredKeys
 	}),
 	single(counter, "redoubt_keys_evicted_total", "Keys evicted because the data set or a database was full.",
@@ -168,15 +165,15 @@ var keyFamilies = []family{
 	single(gauge, "redoubt_data_bytes", "Size of the data set.", func(s *sample) int64 {
 		return s.node.Status.FSM.Memory.DataBytes
 	}),
-	single(gauge, "redoubt_data_max_bytes", "Size limit of the data set (maxmemory), or 0 if there is no limit.",
+	single(gauge, "redoubt_data_max_bytes", "Data set size limit (maxmemory), or 0.",
 		func(s *sample) int64 { return s.node.Status.FSM.Memory.MaxMemory }),
 	byDatabase(gauge, "redoubt_database_bytes", "Size of a database.",
 		func(s *sample, db int) int64 { return s.node.Status.FSM.Internal.DB[db].Bytes }),
-	byDatabase(gauge, "redoubt_database_max_bytes", "Size limit of a database (dbN-maxmemory), or 0 if it has none.",
+	byDatabase(gauge, "redoubt_database_max_bytes", "Database size limit (dbN-maxmemory), or 0.",
 		func(s *sample, db int) int64 { return s.node.Status.FSM.Internal.DB[db].MaxMemory }),
-	byDatabase(counter, "redoubt_database_hits_total", "Reads on this node that found their key in a database.",
+	byDatabase(counter, "redoubt_database_hits_total", "Keyspace hits on this node.",
 		func(s *sample, db int) uint64 { return s.node.Status.FSM.Internal.DB[db].Hits }),
-	byDatabase(counter, "redoubt_database_misses_total", "Reads on this node that missed their key in a database.",
+	byDatabase(counter, "redoubt_database_misses_total", "Keyspace misses on this node.",
 		func(s *sample, db int) uint64 { return s.node.Status.FSM.Internal.DB[db].Misses }),
 	byDatabase(counter, "redoubt_database_evicted_keys_total", "Keys evicted from a database.",
 		func(s *sample, db int) uint64 { return s.node.Status.FSM.Internal.DB[db].Evicted }),

@@ -8,29 +8,29 @@ import (
 
 // raftFamilies describe this node's part in the Raft group.
 var raftFamilies = []family{
-	single(gauge, "redoubt_raft_leader_id", "Id of the leader as known to this node, or 0 if there is none.",
+	single(gauge, "redoubt_raft_leader_id", "ID of the known leader, or 0.",
 		func(s *sample) uint64 { return s.node.Status.Leader }),
-	single(gauge, "redoubt_raft_is_leader", "1 if this node is the leader, as far as it knows.", func(s *sample) int {
+	single(gauge, "redoubt_raft_is_leader", "1 if this node considers itself the leader.", func(s *sample) int {
 		return boolToInt(s.node.Status.Role == "leader")
 	}),
-	labelled(gauge, "redoubt_raft_role", "role", "1 for the role of this node, 0 for the others.",
+	labelled(gauge, "redoubt_raft_role", "role", "1 for this node's current role.",
 		func(s *sample, to *out) {
 			for _, role := range []string{"leader", "follower", "candidate", "learner"} {
 				to.add(float64(boolToInt(s.node.Status.Role == role)), role)
 			}
 		}),
-	single(gauge, "redoubt_raft_apply_lag_entries", "Committed log entries that this node has not applied yet.",
+	single(gauge, "redoubt_raft_apply_lag_entries", "Log entries committed but not yet applied.",
 		func(s *sample) uint64 {
 			return max(s.node.Status.Commit, s.node.Status.Applied) - s.node.Status.Applied
 		}),
 	labelled(gauge, "redoubt_raft_staleness_seconds", "",
-		"Upper bound on the staleness of this node's state. Absent while it is unknown.", func(s *sample, to *out) {
+		"Upper bound on this node's staleness. Absent while unknown.", func(s *sample, to *out) {
 			if ms := s.node.Status.StalenessMS; ms >= 0 {
 				to.add(float64(ms) / 1e3)
 			}
 		}),
 	single(gauge, "redoubt_clock_skew_seconds",
-		"Offset of this node's wall clock from the cluster's time of day. Positive if the node is ahead.",
+		"How far this node's wall clock is ahead of the cluster's.",
 		func(s *sample) float64 { return float64(s.node.Status.ClockSkewMS) / 1e3 }),
 	single(counter, "redoubt_raft_campaigns_total", "Elections started by this node.", func(s *sample) uint64 {
 		return s.node.Raft.Campaigns.Load()
@@ -42,28 +42,28 @@ var raftFamilies = []family{
 		"Leader changes seen by this node, including the first leader.", func(s *sample) uint64 {
 			return s.node.Raft.LeaderChanges.Load()
 		}),
-	single(gauge, "redoubt_raft_leaderless_seconds", "Time since this node last knew a leader, or 0 if it knows one.",
+	single(gauge, "redoubt_raft_leaderless_seconds", "Current time without a known leader, or 0.",
 		func(s *sample) float64 { return s.node.Leaderless.Seconds() }),
 	histogramOf("redoubt_raft_leaderless_duration_seconds",
-		"Duration of past periods without a leader, not counting the one before the first leader.", longTimes,
+		"Duration of past leaderless periods, excluding startup.", longTimes,
 		durations("election")),
 	labelled(counter, "redoubt_raft_proposals_total", "result",
-		"Writes of this node's clients by outcome: committed, failed (certainly not executed) or uncertain.",
+		"Proposed writes by outcome: committed, failed (definitely not executed) or uncertain.",
 		func(s *sample, to *out) {
 			to.add(float64(s.node.Raft.Committed.Load()), "committed")
 			to.add(float64(s.node.Raft.Failed.Load()), "failed")
 			to.add(float64(s.node.Raft.Uncertain.Load()), "uncertain")
 		}),
-	single(gauge, "redoubt_raft_proposals_pending", "Writes of this node's clients that are not applied yet.",
+	single(gauge, "redoubt_raft_proposals_pending", "Proposed writes not yet applied.",
 		func(s *sample) int { return s.node.Pending }),
 	single(counter, "redoubt_raft_appended_entries_total", "Log entries written by this node.", func(s *sample) uint64 {
 		return s.node.Raft.AppendedEntries.Load()
 	}),
 	single(counter, "redoubt_raft_appended_bytes_total", "Bytes of log entries written by this node.",
 		func(s *sample) uint64 { return s.node.Raft.AppendedBytes.Load() }),
-	histogramOf("redoubt_raft_log_sync_duration_seconds", "Duration of an append to the log, including its sync.",
+	histogramOf("redoubt_raft_log_sync_duration_seconds", "Log append latency, including the sync.",
 		shortTimes, durations("log-sync")),
-	histogramOf("redoubt_raft_apply_duration_seconds", "Duration of applying one batch of committed entries.",
+	histogramOf("redoubt_raft_apply_duration_seconds", "Time to apply a batch of committed entries.",
 		shortTimes, durations("apply")),
 	histogramOf("redoubt_raft_apply_batch_size", "Writes applied in one batch.", counts,
 		func(s *sample) histogram.Counts { return s.node.Raft.Batches.Read() }),
@@ -76,8 +76,7 @@ func durations(event redoubt.Event) func(s *sample) histogram.Counts {
 // readFamilies describe the confirmation of reads.
 var readFamilies = []family{
 	labelled(counter, "redoubt_raft_reads_total", "how",
-		"Linearizable reads by how they were confirmed: by the leader's lease, "+
-			"or by a round trip to the leader or a majority. A pipeline counts once.", func(s *sample, to *out) {
+		"Linearizable reads, confirmed by lease or by round trip. A pipeline counts once.", func(s *sample, to *out) {
 			to.add(float64(s.node.Raft.LeaseReads.Load()), "lease")
 			to.add(float64(s.node.Raft.RoundReads.Load()), "round")
 		}),
@@ -100,7 +99,7 @@ var peerFamilies = []family{
 		return float64(p.SentBytes)
 	}),
 	perPeer(counter, "redoubt_peer_dropped_frames_total",
-		"Messages dropped because the peer was not connected or its queue was full.", func(p *redoubt.Peer) float64 {
+		"Messages dropped because of a lost connection or a full queue.", func(p *redoubt.Peer) float64 {
 			return float64(p.DroppedFrames)
 		}),
 	perPeer(counter, "redoubt_peer_connects_total",
@@ -108,7 +107,7 @@ var peerFamilies = []family{
 			return float64(p.Connects)
 		}),
 	labelled(buckets, "redoubt_peer_round_trip_seconds", "peer",
-		"Round-trip time of the heartbeats that this node sends as leader.", func(s *sample, to *out) {
+		"Heartbeat round-trip time, measured while leader.", func(s *sample, to *out) {
 			for id, p := range s.node.Peers {
 				to.histogram(p.RoundTrip, shortTimes, number(id))
 			}
@@ -148,7 +147,7 @@ var snapshotFamilies = []family{
 	single(gauge, "redoubt_snapshot_last_ok", "0 if the last snapshot attempt failed, otherwise 1.",
 		func(s *sample) int { return boolToInt(s.node.Status.LastSnapshotOK) }),
 	single(gauge, "redoubt_snapshot_last_timestamp_seconds",
-		"Unix time of the last snapshot, or 0 if there was none since the process started.", func(s *sample) float64 {
+		"Unix time of the last snapshot since startup, or 0.", func(s *sample) float64 {
 			return s.node.Raft.SnapshotTime()
 		}),
 	labelled(counter, "redoubt_snapshots_total", "what",
@@ -161,10 +160,10 @@ var snapshotFamilies = []family{
 			to.add(float64(st.SnapshotsReceived.Load()), "received")
 			to.add(float64(st.SnapshotsRefused.Load()), "refused")
 		}),
-	single(counter, "redoubt_snapshot_sent_bytes_total", "Bytes of snapshots sent to other members.",
+	single(counter, "redoubt_snapshot_sent_bytes_total", "Snapshot bytes sent.",
 		func(s *sample) uint64 { return s.node.Raft.SnapshotBytesSent.Load() }),
-	single(counter, "redoubt_snapshot_received_bytes_total", "Bytes of snapshots received from a leader.",
+	single(counter, "redoubt_snapshot_received_bytes_total", "Snapshot bytes received.",
 		func(s *sample) uint64 { return s.node.Raft.SnapshotBytesHere.Load() }),
-	histogramOf("redoubt_snapshot_duration_seconds", "Duration of taking a snapshot.", longTimes,
+	histogramOf("redoubt_snapshot_duration_seconds", "Time to take a snapshot.", longTimes,
 		durations("snapshot")),
 }

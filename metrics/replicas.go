@@ -4,17 +4,16 @@ import "redoubt/internal/cluster/nodeinfo"
 
 // replicaFamilies describe the Redis replicas. A cluster without replicate-for has none of them.
 var replicaFamilies = []family{
-	ofReplicas(gauge, "redoubt_replicas", "Redis replicas that are connected to this node.",
+	ofReplicas(gauge, "redoubt_replicas", "Redis replicas connected to this node.",
 		func(r *nodeinfo.Replication) float64 { return float64(len(r.Replicas)) }),
 	ofReplicas(gauge, "redoubt_replica_lag_seconds",
-		"Age of the oldest write that a Redis replica of this node has not acknowledged. "+
-			"During the alarm replica-missing, the time since a replica was online at any node.",
+		"Age of the oldest write unacknowledged by a Redis replica. During replica-missing, time since any was online.",
 		func(r *nodeinfo.Replication) float64 { return r.Lag().Seconds() }),
-	ofReplicas(gauge, "redoubt_replica_backlog_bytes", "Bytes of the replication stream in the memory of this node.",
+	ofReplicas(gauge, "redoubt_replica_backlog_bytes", "Size of the in-memory replication backlog.",
 		func(r *nodeinfo.Replication) float64 { return float64(r.BacklogBytes) }),
-	ofReplicas(counter, "redoubt_replica_full_syncs_total", "Full syncs of Redis replicas that this node has begun.",
+	ofReplicas(counter, "redoubt_replica_full_syncs_total", "Full syncs started for Redis replicas.",
 		func(r *nodeinfo.Replication) float64 { return float64(r.FullSyncs) }),
-	ofReplicas(counter, "redoubt_replica_partial_syncs_total", "Times that a Redis replica has resumed at this node.",
+	ofReplicas(counter, "redoubt_replica_partial_syncs_total", "Partial resyncs by Redis replicas.",
 		func(r *nodeinfo.Replication) float64 { return float64(r.PartialSyncs) }),
 }
 

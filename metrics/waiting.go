@@ -12,7 +12,7 @@ import (
 var waitingFamily = family{
 	name: "redoubt_waiting",
 	kind: gauge,
-	help: "1 while the node waits to start, and then its only metric beside the alarm. /readyz has the reason.",
+	help: "1 while the node is waiting to start; /readyz gives the reason. Only redoubt_alarm accompanies it.",
 	read: func(_ *sample, to *out) { to.add(0) },
 }
 

@@ -118,9 +118,9 @@ func aclSpec(name string, arity int, flags Flags, summary string, run func(*fsm.
 		s.VersionOf = versionOfSetUser
 		s.gatesOptions = true
 	case "LOG":
-		s.Differs = "Each node has a log of its own."
+		s.Differs = "Each node keeps its own log."
 	case "LOAD", "SAVE":
-		s.Differs = "The file belongs to this node, the users to the whole cluster."
+		s.Differs = "The file is local to this node, but users are cluster-wide."
 	}
 	if name == "DELUSER" || name == "SAVE" || name == "SETUSER" {
 		s.Tips = tipsNodes // the same, though one node would do

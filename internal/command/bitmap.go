@@ -79,7 +79,7 @@ var bitmapCommands = []Spec{
 		Run:              cmdBitOp,
 		BuildsLargeValue: true,
 		VersionOf:        versionOfBITOP,
-		Differs:          "Also has the operations of Redis 8.2.",
+		Differs:          "Supports the Redis 8.2 operations.",
 	},
 	{
 		Name:  "BITFIELD",

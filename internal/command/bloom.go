@@ -98,7 +98,7 @@ var bloomCommands = asBloomCommands([]Spec{
 		Complexity: "O(1)",
 		Summary:    "Describes a Bloom filter.",
 		Run:        cmdBloomInfo,
-		Differs:    "Size is what the filter would take in Redis. MEMORY USAGE tells what it takes here.",
+		Differs:    "Size is the filter's size in Redis. MEMORY USAGE reports its actual size.",
 	},
 	{
 		Name:       "BF.DEBUG",

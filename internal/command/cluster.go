@@ -101,8 +101,8 @@ var clusterCommands = []Spec{
 				Complexity: "O(N), N keys of the slots",
 				Tips:       []string{"nondeterministic_output", "request_policy:all_shards"},
 				Summary:    "Returns the number of keys and their bytes for each slot.",
-				Differs: "Has only key-count and memory-bytes. Walks the keys in bounded reads. Beyond 65,536 keys " +
-					"or 32 MB in a shard, the result is reused for 20 times as long as that took.",
+				Differs: "Reports only key-count and memory-bytes. Above 65,536 keys or 32 MB in a shard, the result " +
+					"is cached for 20 times the scan's duration.",
 			},
 			deprecated(clusterSpec("SLOTS", 2, Loading|Stale, "3.0.0", tipsTime,
 				"Returns the addresses of the leader and its followers."), "7.0.0", "`CLUSTER SHARDS`"),
@@ -127,7 +127,7 @@ var clusterCommands = []Spec{
 		Since:         "3.0.0",
 		Complexity:    "O(1)",
 		Summary:       "Lets a follower answer reads of this connection from what it has, up to max-staleness old.",
-		Differs:       "Works without cluster-face, too.",
+		Differs:       "Also works without cluster-face.",
 	},
 	{
 		Name:          "READWRITE",
@@ -138,7 +138,7 @@ var clusterCommands = []Spec{
 		Since:         "3.0.0",
 		Complexity:    "O(1)",
 		Summary:       "Undoes READONLY.",
-		Differs:       "Works without cluster-face, too.",
+		Differs:       "Also works without cluster-face.",
 	},
 	{
 		Name:     shard.CensusCommand,

@@ -34,8 +34,8 @@ var clusterScanSpec = Spec{
 		"and a cursor that hashes to the slot of the next ones.",
 	Run:    cmdClusterScan,
 	Origin: OtherServer,
-	Differs: "A command of Valkey 9.1. It needs cluster-face or shards. No key is returned twice, " +
-		"also after a failover or a move of its slot.",
+	Differs: "From Valkey 9.1. Requires cluster-face or sharding. No key is returned twice, even across a failover " +
+		"or slot move.",
 }
 
 var (

@@ -60,7 +60,7 @@ func commandSpec(name string, arity int, since string, tips []string, summary st
 		Summary:       summary,
 	}
 	if name == "DOCS" {
-		s.Differs = "Has summaries of its own."
+		s.Differs = "The summaries differ."
 	}
 	return s
 }

@@ -40,7 +40,7 @@ var compareCommands = []Spec{
 		Summary:    "Deletes a key only when it has this string.",
 		Run:        cmdDelIfEq,
 		Origin:     OtherServer,
-		Differs:    "Valkey 9.0.0 has it.",
+		Differs:    "From Valkey 9.0.",
 	},
 	{
 		Name:       "DIGEST",

@@ -151,7 +151,7 @@ var clientCommands = []Spec{
 				"Does not count what the connection does as use of the keys.").withSyntax("(enabled: ON | OFF)"),
 			differing(clientSpec("PAUSE", -3, clientAdminFlags, "3.0.0", nil,
 				"Stops the calls of all clients for a time."),
-				"Only clients of this node. Keys still expire.").withSyntax("timeout:integer [mode: WRITE | ALL]"),
+				"Pauses only this node's clients. Keys still expire.").withSyntax("timeout:integer [mode: WRITE | ALL]"),
 			clientSpec("REPLY", 3, clientFlags, "3.2.0", nil,
 				"Turns the replies to the connection on or off.").withSyntax("(action: ON | OFF | SKIP)"),
 			clientSpec("SETINFO", 4, clientFlags, "7.2.0", tipsNodes,
@@ -186,7 +186,7 @@ func differing(s Spec, how string) Spec {
 	return s
 }
 
-const allClients = "Has the clients of all nodes that answer within half a second. Also takes the filters of Valkey 9."
+const allClients = "Covers all nodes that respond within half a second. Supports the Valkey 9 filters."
 
 func capaSpec() Spec {
 	s := clientSpec("CAPA", -3, clientFlags|AllowBusy, "8.0.0", nil, "Declares the capabilities of the client.")
@@ -194,7 +194,7 @@ func capaSpec() Spec {
 	s.Origin = OtherServer
 	s.Version = gate.ValkeyCommands
 	s.logsNothing = true
-	s.Differs = "A command of Valkey 8.0. No client gets REDIRECT, since followers accept writes. " +
+	s.Differs = "From Valkey 8.0. No client gets REDIRECT, since followers accept writes. " +
 		"CLIENT LIST can filter by CAPA, but has no such field."
 	return s
 }

@@ -17,23 +17,21 @@ const docsFile = "../../docs/reference/commands.md"
 
 const docsHead = `# Commands
 
-Redoubt has the commands of Redis 8.0 with the same replies and errors, in RESP2 and RESP3, and some more. This page
-says what differs and, in the last chapter, what is missing. COMMAND DOCS describes every command.
+Redoubt implements the Redis 8.0 commands, with the same replies and errors in RESP2 and RESP3, plus some from later
+releases and from Valkey. This page lists them and describes those that differ. COMMAND DOCS describes every command.
 
-INFO and HELLO name version 8.0.6, so that clients use what is new since 7.2. Of that version these are missing:
+INFO and HELLO report version 8.0.6 (7.2.6 at cluster version 1). These parts of Redis 8.0 are missing:
 
 | Missing | Instead |
 | --- | --- |
 | Vector sets: VADD, VSIM and others | |
-| Time series, cuckoo filters, count-min sketches, top-k and t-digest | [Commands of your own](EMBEDDING.md) |
+| Time series, cuckoo filters, count-min sketches, top-k and t-digest | [Custom commands](EMBEDDING.md) |
 | [Parts of search](SEARCH.md#differences-from-redis), such as shapes and spelling | |
 | os.clock in scripts | redis.call("TIME") |
-| Errors for wrong ranges in BITCOUNT and BITPOS of a missing key | The reply is that for an empty string, as in 7.2 |
-| redis.REDIS_VERSION of 8 in scripts | It is 7.2.6, the same on nodes of all releases |
+| Errors for invalid BITCOUNT and BITPOS ranges on a missing key | The key is treated as an empty string, as in 7.2 |
+| redis.REDIS_VERSION of 8 in scripts | It is always 7.2.6, so that all nodes agree |
 
-While nodes of the first release take part, the version is 7.2.6.
-
-This page is generated from the command table: make generate
+<!-- Generated from the command table by "make generate". -->
 
 `
 
@@ -63,8 +61,8 @@ func TestDocs(t *testing.T) {
 	}
 }
 
-// chapters has the families of commands. Of some the page shows the whole: their summaries say what the commands do in
-// a cluster.
+// chapters lists the command categories. A whole chapter prints every summary, because those commands mean something
+// different in a Raft cluster.
 var chapters = []struct {
 	category Category
 	title    string
@@ -75,7 +73,7 @@ var chapters = []struct {
 	{CategoryZSet, "Sorted sets", false}, {CategoryGeo, "Geo", false}, {CategoryStream, "Streams", false},
 	{CategoryJSON, "JSON", false}, {CategorySearch, "Search", false}, {CategoryBloom, "Bloom filters", false},
 	{CategoryGeneric, "Keys", false}, {CategoryTransactions, "Transactions", false},
-	{CategoryConnection, "Connection", false}, {CategoryServer, "Server", true},
+	{CategoryConnection, "Connection", false}, {CategoryServer, "Server", false},
 	{CategoryCluster, "Redis Cluster clients", true}, {CategorySentinel, "Redis Sentinel clients", true},
 	{CategoryPubSub, "Publish and subscribe", false}, {CategoryScripting, "Scripts and functions", false},
 }
@@ -98,7 +96,7 @@ func docs(t *testing.T, table *Table) []byte {
 			fmt.Fprintf(&out, "As in Redis: %s.\n\n", strings.Join(same, ", "))
 		}
 		if rows.Len() > 0 {
-			fmt.Fprintf(&out, "| Command | Summary | Differences |\n| --- | --- | --- |\n%s\n", &rows)
+			fmt.Fprintf(&out, "| Command | Notes |\n|---|---|\n%s\n", &rows)
 		}
 	}
 	out.WriteString("## Not supported\n\n| Commands | Reason |\n| --- | --- |\n")
@@ -172,22 +170,29 @@ func TestUnsupported(t *testing.T) {
 	}
 }
 
-// docsRows writes a row for a command and each of its subcommands, and returns the names of those that need none, since
-// they do not differ from Redis's. remarks has the command that each remark was written for: others refer to it.
+// adapted lists the commands in other chapters whose summaries describe behaviour that is specific to Redoubt.
+var adapted = []string{"BGREWRITEAOF", "BGSAVE", "FAILOVER", "MODULE", "REPLICAOF", "SAVE", "SLAVEOF"}
+
+// docsRows writes a row for a command and each of its subcommands, and returns the names of those that need none because
+// they match Redis 8.0. remarks maps each remark to the first command that has it, so that others can refer to that row.
 func docsRows(out *bytes.Buffer, s *Spec, whole bool, remarks map[string]string) (same []string) {
 	const short = 30
-	differs := s.Differs
-	if first := remarks[differs]; first != "" && len(differs) > short {
-		differs = "See " + first + "."
+	notes := s.Differs
+	if first := remarks[notes]; first != "" && len(notes) > short {
+		notes = "See " + first + "."
 	} else {
-		remarks[differs] = s.Name
+		remarks[notes] = s.Name
 	}
-	if s.Origin != Redis72 {
-		differs = strings.TrimSpace(origin(s) + " " + differs)
+	inRedis80 := s.Origin == Redis72 || s.Origin == LaterRedis && (s.Since[0] == '7' || s.Since == "8.0.0")
+	if !inRedis80 {
+		notes = strings.TrimSpace(origin(s) + " " + notes)
 	}
-	whole = whole || s.Origin != Redis72
-	if whole || differs != "" {
-		fmt.Fprintf(out, "| %s | %s | %s |\n", s.Name, s.Summary, differs)
+	whole = whole || !inRedis80 || slices.Contains(adapted, s.Name)
+	if whole {
+		notes = strings.TrimSpace(s.Summary + " " + notes)
+	}
+	if notes != "" {
+		fmt.Fprintf(out, "| %s | %s |\n", s.Name, notes)
 	} else {
 		same = append(same, s.Name)
 	}
@@ -202,13 +207,13 @@ func docsRows(out *bytes.Buffer, s *Spec, whole bool, remarks map[string]string)
 	return same
 }
 
-// origin says where a command comes from that Redis 7.2 does not have.
+// origin names the source of a command that is not in Redis 8.0.
 func origin(s *Spec) string {
 	switch {
 	case s.Origin == OtherServer: // Differs names it
-		return "Not in Redis 7.2."
+		return ""
 	case s.Origin == LaterRedis:
-		return "Since Redis " + s.Since + "."
+		return "From Redis " + s.Since + "."
 	}
 	return "Only in Redoubt."
 }

@@ -163,7 +163,7 @@ func scriptSub(name string, arity int, flags Flags, since, complexity string, ti
 	case "SHOW":
 		s.Origin = OtherServer
 		s.Version = gate.ValkeyCommands
-		s.Differs = "A command of Valkey 8.0."
+		s.Differs = "From Valkey 8.0."
 	}
 	return s
 }

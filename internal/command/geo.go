@@ -168,8 +168,8 @@ var geoCommands = []Spec{
 	},
 }
 
-const differsStoredDistance = "The last digit of a stored distance may differ: it is rounded correctly, " +
-	"so that all nodes store the same."
+const differsStoredDistance = "Stored distances are rounded correctly so that all nodes agree. The last digit may " +
+	"differ."
 
 // Errors of geo commands.
 var (

@@ -216,7 +216,7 @@ var hashCommands = []Spec{
 		Tips:       []string{"nondeterministic_output"},
 		Summary:    "Returns some fields and values of a hash, and the cursor to get the next ones with.",
 		Run:        cmdHScan,
-		Differs:    "A cursor stays valid, on all nodes, and no field is returned twice.",
+		Differs:    "Cursors stay valid on all nodes, and no field is returned twice.",
 	},
 }
 

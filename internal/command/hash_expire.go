@@ -56,7 +56,7 @@ func hSetExSpec() Spec {
 		"unix-time-seconds | PXAT unix-time-milliseconds | KEEPTTL] FIELDS (numfields (data: field value)...)"
 	s.VersionOf = versionOfHSetEx
 	s.gatesOptions = true
-	s.Differs = "Also has Valkey's options NX and XX, which test whether the key exists."
+	s.Differs = "Supports Valkey's NX and XX, which test whether the key exists."
 	return s
 }
 

@@ -11,7 +11,7 @@ const (
 	slowLogFlags = Admin | Loading | Stale
 	latencyFlags = slowLogFlags | NoScript
 
-	differsTime = "Times are those from reading a call to its reply, including consensus and the sync of the log."
+	differsTime = "Latencies include consensus and the log sync."
 )
 
 // inspectCommands show what a node does and has done.
@@ -75,7 +75,7 @@ var inspectCommands = []Spec{
 		Complexity: "as the subcommand",
 		Summary:    "Looks at the calls that took long, or had a large request or reply.",
 		Origin:     OtherServer,
-		Differs:    "A command of Valkey 8.1. The log `slow` is that of SLOWLOG. Only Redoubt has `slow-wait`.",
+		Differs:    "From Valkey 8.1. The `slow` log is SLOWLOG; `slow-wait` is specific to Redoubt.",
 		Help: []string{
 			"GET <count> <type>",
 			"    Returns the newest entries of the log slow, slow-wait, large-request or large-reply, -1 for all:",
@@ -110,7 +110,7 @@ var inspectCommands = []Spec{
 		},
 		Sub: []Spec{
 			latencySpec("DOCTOR", 2, "2.8.13", tipsLatency, "Returns what took long, and advice.",
-				"The text and the events are other ones: see [MONITORING.md](MONITORING.md)."),
+				"The text and the events differ: see [monitoring](MONITORING.md)."),
 			latencySpec("GRAPH", 3, "2.8.13", tipsLatency, "Returns the samples of an event as a drawing.",
 				"").withSyntax("event"),
 			helpSpec("LATENCY", CategoryServer, "2.8.13"),
@@ -133,8 +133,8 @@ var inspectCommands = []Spec{
 		Since:      "1.0.0",
 		Complexity: "O(N), N clients that monitor, for each call",
 		Summary:    "Shows all calls that clients make, as they are executed.",
-		Differs: "Shows calls after they were executed. Concurrent calls are shown in any order, and none to nodes " +
-			"that can't be reached. A client that reads too slowly is disconnected, like a subscriber.",
+		Differs: "Shows commands after execution, and concurrent ones in any order. Unreachable nodes are omitted. " +
+			"Slow readers are disconnected.",
 	},
 }
 

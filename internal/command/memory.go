@@ -38,7 +38,7 @@ var memoryCommands = []Spec{
 				Complexity: "O(1)",
 				Tips:       tipsMemory,
 				Summary:    "Returns advice about memory.",
-				Differs:    "The text is another one.",
+				Differs:    "The text differs.",
 			},
 			helpSpec("MEMORY", CategoryServer, "4.0.0"),
 			{
@@ -49,7 +49,7 @@ var memoryCommands = []Spec{
 				Complexity: "O(1)",
 				Tips:       tipsMemory,
 				Summary:    "Returns the figures of the allocator.",
-				Differs:    "The allocator is that of Go.",
+				Differs:    "Describes the Go allocator.",
 			},
 			{
 				Name:       "MEMORY PURGE",
@@ -68,8 +68,8 @@ var memoryCommands = []Spec{
 				Complexity: "O(1)",
 				Tips:       tipsMemory,
 				Summary:    "Returns the use of memory of this node.",
-				Differs: "dataset.bytes is the size of all data, as for maxmemory, " +
-					"whether it is in memory or not. The allocator is that of Go.",
+				Differs: "dataset.bytes includes data on disk, as maxmemory does. Allocator fields describe Go's " +
+					"allocator.",
 			},
 			{
 				Name:       "MEMORY USAGE",

@@ -24,8 +24,8 @@ var migrateCommands = []Spec{
 		Complexity:    "O(N), N bytes of the values",
 		Tips:          []string{"nondeterministic_output"},
 		Summary:       "Moves keys to another server, or copies them (COPY), over what is there (REPLACE).",
-		Differs: "Does not block other clients. A key that they change meanwhile is sent again, up to three times. " +
-			"If it changes again, it stays here and the reply is TRYAGAIN.",
+		Differs: "Does not block other clients. A concurrently modified key is resent up to three times; after that " +
+			"it stays here and the reply is TRYAGAIN.",
 	},
 	{
 		Name:       "MIGRATEDUMP",

@@ -59,13 +59,8 @@ var serverCommands = []Spec{
 				Complexity: "O(N), N parameters",
 				Tips:       tipsNodes,
 				Summary:    "Changes configuration parameters.",
-				Differs: "Changes this node until it stops. These parameters are changed for all nodes and for good: " +
-					"`requirepass`, `appendfsync`, `maxmemory`, `maxmemory-policy`, `maxmemory-samples`, `lfu-*`, " +
-					"`dbN-maxmemory`, `dbN-maxmemory-policy`, `search-approximate-vectors`, " +
-					"`lua-instruction-limit`, `notify-keyspace-events`, and the limits of encodings " +
-					"(`*-max-listpack-*`, `set-max-intset-entries`, `stream-node-max-*`, `hll-sparse-max-bytes`). " +
-					"With shards, `maxmemory*` and `lfu-*` concern the node's shard, and the others, " +
-					"`sharding` and `move-pause` all shards.",
+				Differs: "Affects this node until it stops, except for `requirepass` and the [cluster-wide " +
+					"settings](SETTINGS.md#cluster-wide-settings).",
 			},
 		},
 	},
@@ -83,8 +78,8 @@ var serverCommands = []Spec{
 			"response_policy:special",
 		},
 		Summary: "Returns the state and the counters of the node.",
-		Differs: "Has a section `raft`, and lacks fields about Redis's event loop and its replication. " +
-			"rdb_changes_since_last_save counts log entries. Fields for what can't happen here are 0.",
+		Differs: "Adds a `raft` section, and omits fields about Redis's event loop and replication. " +
+			"rdb_changes_since_last_save counts log entries. Inapplicable fields are 0.",
 	},
 	{
 		Name:          "ROLE",
@@ -116,7 +111,7 @@ var serverCommands = []Spec{
 		Complexity:    "O(1)",
 		Tips:          []string{"request_policy:all_shards", "response_policy:agg_min"},
 		Summary:       "Waits until so many other nodes have the connection's writes.",
-		Differs:       "Works on every node. It is not needed for safety: a write is answered when a majority has it.",
+		Differs:       "Works on every node. Not needed for safety, as writes are acknowledged by a majority.",
 	},
 	{
 		Name:          "WAITAOF",
@@ -129,7 +124,7 @@ var serverCommands = []Spec{
 		Complexity:    "O(1)",
 		Tips:          []string{"request_policy:all_shards", "response_policy:agg_min"},
 		Summary:       "Waits until so many nodes have the connection's writes on disk.",
-		Differs:       "Works on every node. Only with `appendfsync everysec` it makes a write safer.",
+		Differs:       "Works on every node. Only adds safety with `appendfsync everysec`.",
 	},
 	{
 		Name:          "LASTSAVE",
@@ -183,7 +178,7 @@ var serverCommands = []Spec{
 		Since:         "5.0.0",
 		Complexity:    "O(1)",
 		Summary:       "Draws something, and tells the version of Redis.",
-		Differs:       "The picture is another one.",
+		Differs:       "The picture differs.",
 	},
 	{
 		Name:       "MODULE",
@@ -229,7 +224,7 @@ var serverCommands = []Spec{
 		Since:      "1.0.0",
 		Complexity: "as the subcommand",
 		Summary:    "Helps with tests.",
-		Differs:    "Has only a few subcommands.",
+		Differs:    "Supports only a few subcommands.",
 	},
 	{
 		Name:       "RAFT",

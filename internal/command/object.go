@@ -36,8 +36,8 @@ var objectCommands = []Spec{
 				Tips:          tipsTime,
 				Summary:       "Names the representation that Redis gives to such a value.",
 				Run:           cmdObjectEncoding,
-				Differs: "Depends on the value, not on the commands that made it: a string has the encoding that it " +
-					"gets from SET, and a list that has become small is a listpack again.",
+				Differs: "Depends only on the current value: a string is encoded as if by SET, and a list that " +
+					"shrinks becomes a listpack again.",
 			},
 			{
 				Name:          "OBJECT FREQ",
@@ -52,8 +52,8 @@ var objectCommands = []Spec{
 				Tips:          tipsTime,
 				Summary:       "Returns how often a key is used.",
 				Run:           cmdObjectFreq,
-				Differs: "Each node has its own count: of all writes, and of the reads that it has answered. It is 0 " +
-					"for a key whose uses the node does not remember. Scripts and commands that write can't use it.",
+				Differs: "Counts all writes, but only this node's reads; 0 for a key without access history. Not " +
+					"available to scripts or commands that write.",
 			},
 			{
 				Name:          "OBJECT IDLETIME",
@@ -68,9 +68,8 @@ var objectCommands = []Spec{
 				Tips:          tipsTime,
 				Summary:       "Returns the seconds since a key was last used.",
 				Run:           cmdObjectIdleTime,
-				Differs: "Each node has its own time: since the last write, or the last read that it has answered. " +
-					"For a key whose uses the node does not remember it is the time since the start of the node. " +
-					"Scripts and commands that write can't use it.",
+				Differs: "Time since the last write or this node's last read; the uptime for a key without access " +
+					"history. Not available to scripts or commands that write.",
 			},
 			{
 				Name:          "OBJECT REFCOUNT",

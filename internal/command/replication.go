@@ -14,10 +14,10 @@ var replicationCommands = []Spec{
 		Version:    gate.Following,
 		Complexity: "O(1)",
 		Summary:    "Makes the cluster follow a Redis or Valkey server, or ends that with NO ONE.",
-		Differs: "Concerns the whole cluster, and fails unless the server answers. NO ONE waits for the last writes " +
-			"of the server, fails if some would be lost unless the word FORCE follows, and says after OK how far the " +
-			"cluster was. If it follows nobody, NO ONE makes this node the leader. " +
-			"The address of the leader has no effect.",
+		Differs: "Applies to the whole cluster, and fails if the server does not respond. NO ONE waits for the " +
+			"server's last writes and reports the position reached; without FORCE, it fails rather than lose any. If " +
+			"the cluster is not following, NO ONE makes this node the leader. Naming the leader's address has no " +
+			"effect.",
 	},
 	{
 		Name:            "SLAVEOF",
@@ -42,7 +42,7 @@ var replicationCommands = []Spec{
 		Version:    gate.Following,
 		Complexity: "O(1)",
 		Summary:    "Hands leadership to another node.",
-		Differs:    "Answers when the other node leads. FORCE and TIMEOUT have no effect, since no write is lost.",
+		Differs:    "Replies once the other node is leader. FORCE and TIMEOUT have no effect, as no write is lost.",
 	},
 }
 

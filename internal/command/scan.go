@@ -41,7 +41,7 @@ var scanCommands = []Spec{
 		},
 		Summary: "Returns some keys, and the cursor to get the next ones with.",
 		Run:     cmdScan,
-		Differs: "A cursor stays valid, on all nodes, and no key is returned twice.",
+		Differs: "Cursors stay valid on all nodes, and no key is returned twice.",
 	},
 	clusterScanSpec,
 	{

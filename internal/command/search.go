@@ -47,7 +47,7 @@ func (c indexCommands) specs() []Spec {
 	drop := searchSpec("FT.DROPINDEX", -2, Write, "index:string [DD]", "O(1); the documents are deleted in steps",
 		"Deletes an index, and with DD its documents.", c.dropIndex("DD", false))
 	drop.ACLCategories = ACLDangerous
-	drop.Differs = "With DD, INFO counts the documents until steps in the background have deleted them."
+	drop.Differs = "With DD, INFO counts the documents until background deletion finishes."
 	oldDrop := searchSpec("FT.DROP", -2, Write, "index:string [KEEPDOCS]", drop.Complexity,
 		"Deletes an index, and without KEEPDOCS its documents.", c.dropIndex("KEEPDOCS", true))
 	oldDrop.ACLCategories = ACLDangerous
@@ -55,7 +55,7 @@ func (c indexCommands) specs() []Spec {
 		c.cmdListIndexes)
 	list.ACLCategories = ACLAdmin
 	cursor := searchSpec("FT.CURSOR", -2, 0, "", "as the subcommand", "Continues an aggregation.", nil)
-	cursor.Differs = "A cursor belongs to the node that has answered FT.AGGREGATE."
+	cursor.Differs = "A cursor is local to the node that ran FT.AGGREGATE."
 	cursor.Sub = []Spec{
 		searchSpec("FT.CURSOR DEL", 4, NoScript, "index:string cursor-id:integer", "O(1)", "Deletes a cursor.", nil),
 		searchSpec("FT.CURSOR READ", -4, NoScript, "index:string cursor-id:integer [COUNT count]", "O(N), N rows",

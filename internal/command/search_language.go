@@ -18,7 +18,7 @@ func (c indexCommands) languageSpecs() []Spec {
 	update := searchSpec("FT.SYNUPDATE", -4, Write|DenyOOM, "index:string group [SKIPINITIALSCAN] term...",
 		"O(N), N terms", "Adds terms to a group of synonyms.",
 		replicatedAs("FT.SYNUPDATE", c.onOpenIndex(cmdUpdateSynonyms)))
-	update.Differs = "Synonyms apply to all documents at once, also with SKIPINITIALSCAN."
+	update.Differs = "Synonyms apply to all documents immediately, even with SKIPINITIALSCAN."
 	all := []Spec{
 		update,
 		searchSpec("FT.SYNDUMP", 2, ReadOnly, "index:string", "O(N), N terms",

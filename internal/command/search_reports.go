@@ -15,7 +15,7 @@ func (c indexCommands) reportSpecs() []Spec {
 		"index:string (SEARCH | AGGREGATE | HYBRID) [LIMITED] QUERY query [option...]", "as the query",
 		"Executes a query, and reports the work of its clauses and steps.", c.onQuery(search.Profile))
 	profile.Version = gate.SearchLanguage
-	profile.Differs = "The steps and counts are those of Redoubt's own plan."
+	profile.Differs = "Reports Redoubt's own query plan."
 	return []Spec{profile, {
 		Name:     indexTotalsName,
 		Arity:    1,

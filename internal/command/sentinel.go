@@ -9,7 +9,7 @@ var sentinelCommands = []Spec{
 		Since:      "2.8.4",
 		Complexity: "as the subcommand",
 		Origin:     OtherServer,
-		Differs:    "redis-sentinel has it.",
+		Differs:    "From redis-sentinel.",
 		Summary:    "Shows the nodes to clients of Redis Sentinel: the leader as the master, every node as a Sentinel.",
 		Help: []string{
 			"CKQUORUM <master-name>", "    Says whether enough nodes are there to elect a leader.",

@@ -139,7 +139,7 @@ var setCommands = []Spec{
 		Tips:       []string{"nondeterministic_output"},
 		Summary:    "Returns some members of a set, and the cursor to get the next ones with.",
 		Run:        cmdSScan,
-		Differs:    "A cursor stays valid, on all nodes, and no member is returned twice.",
+		Differs:    "Cursors stay valid on all nodes, and no member is returned twice.",
 	},
 	{
 		Name:       "SINTER",
@@ -179,7 +179,7 @@ var setCommands = []Spec{
 		Summary:    "Counts the members that any of several sets has, or up to a limit of them.",
 		Run:        variant(countMembers, opUnion),
 		Origin:     LaterRedis,
-		Differs:    "The count is exact with APPROX, too.",
+		Differs:    "The count is exact even with APPROX.",
 	},
 	{
 		Name:       "SDIFFCARD",

@@ -31,8 +31,8 @@ var streamCommands = []Spec{
 		Tips:       tipsTime,
 		Summary:    "Appends an entry to a stream and returns its id.",
 		Run:        cmdXAdd,
-		Differs: "Also has the options of Redis 8.6. With ACKED, a call passes over 1,000 needed entries, " +
-			"and the next one goes on there.",
+		Differs: "Supports the Redis 8.6 options. With ACKED, each command skips up to 1,000 entries that are still " +
+			"needed, and the next resumes there.",
 	},
 	{
 		Name:       "XLEN",
@@ -95,7 +95,7 @@ var streamCommands = []Spec{
 		Tips:       tipsTime,
 		Summary:    "Deletes entries from the beginning of a stream and returns how many.",
 		Run:        cmdXTrim,
-		Differs: "MINID ~ ignores entries that XDEL has deleted at the end of a block. Also has the options of Redis " +
+		Differs: "MINID ~ ignores entries that XDEL has deleted at the end of a block. Supports the options from Redis " +
 			"8.2. With them, a call deletes, or passes over, at most 100,000 entries.",
 	},
 	{

@@ -27,7 +27,7 @@ var xreadSpec = Spec{
 	Wait:         waitXRead,
 	VersionOf:    versionOfXREAD,
 	gatesOptions: true,
-	Differs:      "Also has MAXCOUNT and MAXSIZE of Redis 8.10. MAXSIZE counts the bytes of RESP3.",
+	Differs:      "Supports MAXCOUNT and MAXSIZE from Redis 8.10. MAXSIZE counts RESP3 bytes.",
 }
 
 var xreadGroupSpec = Spec{
@@ -44,8 +44,8 @@ var xreadGroupSpec = Spec{
 	Summary: "Returns entries of streams that no consumer of the group got before, " +
 		"or what is pending with the consumer.",
 	Differs: "Returns at most 100,000 entries of a stream, and one entry of each further stream once the reply has 8 " +
-		"MB. The next call returns those that follow. Also has CLAIM of Redis 8.4, " +
-		"and MAXCOUNT and MAXSIZE as XREAD has them.",
+		"MB. The next call returns those that follow. Supports CLAIM from Redis 8.4, " +
+		"and MAXCOUNT and MAXSIZE as for XREAD.",
 	Run:          cmdXReadGroup,
 	Wait:         waitXRead,
 	VersionOf:    versionOfXREAD,

@@ -49,7 +49,7 @@ var stringCommands = []Spec{
 			"value (GET).",
 		Run:     cmdSet,
 		KeysOf:  keysOfSET,
-		Differs: "Also has the conditions of Redis 8.4.",
+		Differs: "Supports the Redis 8.4 conditions.",
 	},
 	{
 		Name:            "SETNX",

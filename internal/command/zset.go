@@ -342,8 +342,8 @@ var zsetCommands = []Spec{
 		Tips:       []string{"nondeterministic_output"},
 		Summary:    "Returns some members and scores of a sorted set, and the cursor to get the next ones with.",
 		Run:        cmdZScan,
-		Differs: "A cursor stays valid, on all nodes, and no member is returned twice. " +
-			"Also has the option NOSCORES of Valkey 9.",
+		Differs: "Cursors stay valid on all nodes, and no member is returned twice. " +
+			"Supports NOSCORES from Valkey 9.",
 	},
 	{
 		Name:         "ZUNION",
@@ -450,8 +450,7 @@ var zsetCommands = []Spec{
 	},
 }
 
-const differsLex = "Redis leaves the result undefined if the members do not all have the same score. " +
-	"For a large set, Redoubt's result then differs."
+const differsLex = "With unequal scores the result is undefined, and differs from Redis's for large sets."
 
 // Errors of sorted sets.
 var (

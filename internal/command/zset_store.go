@@ -16,7 +16,7 @@ var (
 	errWeight = resp.NewError("ERR weight value is not a float")
 )
 
-const differsAggregate = "Also has AGGREGATE COUNT of Redis 8.8."
+const differsAggregate = "Supports AGGREGATE COUNT from Redis 8.8."
 
 // versionOfAggregate returns the VersionOf of a union or an intersection that has numkeys at this index.
 func versionOfAggregate(numKeys int) func(args [][]byte) uint32 {

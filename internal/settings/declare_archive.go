@@ -7,55 +7,55 @@ func (n *Node) archiveSettings() []Setting {
 			Value:       text(&n.Config.Archive),
 			Otherwise:   "no archive",
 			Placeholder: "LOCATION",
-			Help:        "Continuously archive the log and base backups to s3://bucket/prefix or to a directory.",
+			Help:        "Continuously archive the log and base snapshots to s3://bucket/prefix or a directory.",
 			More:        "See [the archive](ARCHIVE.md).",
 		},
 		{
 			Name:    "archive-keep",
 			Value:   retention(&n.Config.ArchiveKeep, zeroIsNone),
 			Default: "7d",
-			Help:    "For how long every moment stays restorable, such as 36h or 30d; 0 means forever.",
+			Help:    "Retention period for point-in-time restores, such as 36h or 30d; 0 means forever.",
 		},
 		{
 			Name:    "archive-max-bytes",
 			Value:   size(&n.Config.ArchiveMaxBytes),
 			Default: "0",
-			Help:    "The archive gives up its oldest moments to stay below this size; 0 means no limit.",
-			More:    "See [its size](ARCHIVE.md#size).",
+			Help:    "Archive size limit, enforced by pruning the oldest history; 0 means no limit.",
+			More:    "See [archive size](ARCHIVE.md#size).",
 		},
 		{
 			Name:    "archive-log-bytes",
 			Value:   size(&n.Config.ArchiveLogBytes, positive),
 			Default: "1gb",
-			Help:    "How much of the log is kept while the archive is down. Beyond that, the archive gets a gap.",
+			Help:    "Log to retain while the archive is unavailable. Exceeding it leaves a gap in the archive.",
 		},
 		{
 			Name:        "archive-recipient",
 			Value:       list(&n.Config.ArchiveRecipients),
 			Otherwise:   "no encryption",
 			Placeholder: "KEY",
-			Help:        "Encrypt the archive to these public keys of age: age1...,...",
+			Help:        "Encrypt the archive to these age public keys.",
 		},
 		{
 			Name:  "archive-new-line",
 			Value: yesNo(&n.Config.ArchiveNewLine),
-			Help: "Let a restored cluster begin its own line of history in the archive of its parent, or any " +
-				"cluster begin again in an emptied directory. Needed once, on one node.",
+			Help: "Start a new timeline, either for a restored cluster in its parent's archive or for any cluster in " +
+				"an emptied directory. Needed once, on one node.",
 		},
 		{
 			Name:        "restore-to",
 			Value:       text(&n.restoreTo),
-			Placeholder: "MOMENT",
-			Help: "If all founders are empty, restore the last state of --archive at or before this moment, such " +
-				"as 2026-12-24T18:00:00Z. It may stay set.",
-			More: "The moment needs a date and a zone.",
+			Placeholder: "TIME",
+			Help: "If all initial members are empty, restore --archive to this point in time, such as " +
+				"2026-12-24T18:00:00Z. Safe to leave set.",
+			More: "The date and time zone are required.",
 		},
 		{
 			Name:        "overwrite-to",
 			Value:       text(&n.overwriteTo),
-			Placeholder: "MOMENT",
-			Help: "Like --restore-to, but also on nodes with data: once all were restarted with this moment, they " +
-				"set their data aside. It may stay set.",
+			Placeholder: "TIME",
+			Help: "Like --restore-to, but nodes with data set it aside once all have restarted with the same value. " +
+				"Safe to leave set.",
 			More: "See [restoring over data](ARCHIVE.md#restoring-over-data).",
 		},
 		{
@@ -67,29 +67,29 @@ func (n *Node) archiveSettings() []Setting {
 			Name:        "restore-without",
 			Value:       list(&n.Config.RestoreWithout),
 			Placeholder: "FROM/TO",
-			Help: "Let a restore give up these writes, which a node has and the archive lacks. The waiting nodes " +
-				"print the value. It may stay set.",
-			More: "See [writes that the archive lacks](ARCHIVE.md#writes-that-the-archive-lacks).",
+			Help: "Let a restore discard this range of unarchived writes. The waiting nodes print the value to use. " +
+				"Safe to leave set.",
+			More: "See [unarchived writes](ARCHIVE.md#writes-that-the-archive-lacks).",
 		},
 		{
 			Name:        "restore-identity",
 			Value:       list(&n.restoreKeyFiles),
 			Placeholder: "FILE",
-			Help:        "Files with private keys of age, for a restore from an encrypted archive.",
+			Help:        "Files of age private keys, for restoring an encrypted archive.",
 		},
 		{
 			Name:    "s3-endpoint",
 			Value:   text(&n.Config.S3Endpoint),
 			Default: "https://s3.amazonaws.com",
 			AlsoEnv: []string{"AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"},
-			Help:    "URL of the S3-compatible storage.",
+			Help:    "URL of the S3-compatible object store.",
 		},
 		{
 			Name:        "s3-region",
 			Value:       text(&n.Config.S3Region),
 			Otherwise:   "the region that the service reports, or else AWS_REGION",
 			Placeholder: "NAME",
-			Help:        "Region of the bucket.",
+			Help:        "Bucket region.",
 		},
 	}
 }

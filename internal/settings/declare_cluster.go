@@ -15,22 +15,21 @@ func (n *Node) clusterSettings() []Setting {
 			Value:   duration(&n.Config.HeartbeatInterval, positive),
 			Default: "100ms",
 			Help:    "How often the leader sends heartbeats.",
-			More:    "It is at most a quarter of the election timeout.",
+			More:    "At most a quarter of the election timeout.",
 		},
 		{
 			Name:        "max-cluster-version",
 			Value:       number(&n.Config.MaxClusterVersion),
 			Otherwise:   "no limit",
 			Placeholder: "N",
-			Help: "Keep the cluster version from rising above N, so that nodes can return to the release with " +
-				"that version.",
-			More: "See [upgrading](UPGRADING.md).",
+			Help:        "Cap the cluster version at N, so that nodes can be rolled back to the matching release.",
+			More:        "See [upgrading](UPGRADING.md).",
 		},
 		{
 			Name:  "self-heal",
 			Value: yesNo(&n.Config.SelfHeal),
-			Help: "Return to the cluster without any command after the data directory was lost or damaged. A new " +
-				"cluster is founded only when all founders have met.",
+			Help: "Rejoin the cluster automatically if the data directory is lost or damaged. Bootstrapping a new " +
+				"cluster then requires all initial members.",
 			More: "See [healing](CLUSTER.md#healing).",
 		},
 		{
@@ -38,16 +37,15 @@ func (n *Node) clusterSettings() []Setting {
 			Value:       text(&n.Config.Installation),
 			Placeholder: "NAME",
 			PerNode:     true,
-			Help: "Name that tells this cluster from others with the same --cluster or --archive. All founders " +
-				"need the same name.",
+			Help: "Name that distinguishes this cluster from others with the same --cluster or --archive. It must " +
+				"match on all initial members.",
 		},
 		{
 			Name:    "learner",
 			Value:   yesNo(&n.Config.Learner),
 			PerNode: true,
-			Help: "With --join: join as a learner, which receives all writes but never votes or leads, until RAFT" +
-				" PROMOTE.",
-			More: "See [learners](CLUSTER.md#learners).",
+			Help:    "Make --join add a learner, which replicates but does not vote or lead until RAFT PROMOTE.",
+			More:    "See [learners](CLUSTER.md#learners).",
 		},
 		flagFor(dynamic.ReplicaReadOnly, yesNo(&n.Config.ReplicaReadOnly)),
 		flagFor(dynamic.LeaderPriority, number(&n.Config.LeaderPriority)),
@@ -55,15 +53,14 @@ func (n *Node) clusterSettings() []Setting {
 			Name:        "machine",
 			Value:       text(&n.Config.Machine),
 			Placeholder: "NAME",
-			Help: "Name of the machine on which this node runs. The status and an alert name voters that share a " +
-				"machine.",
-			More: "The chart sets it. See [alerts](MONITORING.md#alerts).",
+			Help:        "Name of this node's machine, used to warn about voters that share one.",
+			More:        "The Helm chart sets it.",
 		},
 		{
 			Name:    "stop-wait",
 			Value:   duration(&n.StopWait, notNegative),
 			Default: "0s",
-			Help: "After SIGTERM or SIGINT, keep serving for up to this long, until the other voters are a " +
+			Help: "After SIGTERM or SIGINT, keep serving for up to this long, until the other voters can form a " +
 				"majority without this node.",
 			More: "See [stopping a node](CLUSTER.md#waiting-until-the-node-can-be-spared).",
 		},
@@ -72,19 +69,18 @@ func (n *Node) clusterSettings() []Setting {
 			Name:        "spread",
 			Value:       list(&n.Spread),
 			Placeholder: "DB,PREFIX",
-			Help: "Like --sharding, but divide only one database among the shards, or some prefixes in it: " +
-				"db,prefix,... All other keys stay at the home. Ignored once sharding is on.",
-			More: "`--spread 0,cache:` is `SHARD SPREAD 0 cache:`. Give it to every node that has `--sharding`.",
+			Help: "Like --sharding, but spread only one database, or some key prefixes in it. All other keys stay on " +
+				"the home shard. Ignored once sharding is on.",
+			More: "`--spread 0,cache:` equals `SHARD SPREAD 0 cache:`. Set it wherever `--sharding` is set.",
 		},
 		{
 			Name:        "shard-of",
 			Value:       list(&n.ShardOf),
 			Placeholder: "HOST:PORT",
 			PerNode:     true,
-			Help: "Make this empty cluster a shard of the cluster whose nodes have these client addresses: " +
-				"host:port,... It logs in like --join. Ignored once it is a shard.",
-			More: "The addresses may be those of any shards. Until it has become a shard, the nodes of this " +
-				"cluster answer `LOADING`, and log what they wait for.",
+			Help: "Add this empty cluster as a shard to the cluster at these client addresses, authenticating as for " +
+				"--join. Ignored once it is a shard.",
+			More: "Any shard's addresses work. Nodes reply `LOADING` until the shard has been added.",
 		},
 	}
 }

@@ -8,21 +8,21 @@ func (n *Node) startSettings() []Setting {
 			Name:        "config",
 			Value:       path(new(string)),
 			Placeholder: "FILE",
-			Help:        "Read settings from this file, one per line: name value.",
+			Help:        "Settings file, with one name and value per line.",
 		},
 		{
 			Name:        "id",
 			Value:       number(&n.Config.ID),
-			Otherwise:   "the id whose address is --raft-advertise",
+			Otherwise:   "the ID whose address is --raft-advertise",
 			Placeholder: "N",
 			PerNode:     true,
-			Help:        "Id of this node in --cluster.",
+			Help:        "This node's ID in --cluster.",
 		},
 		{
 			Name:    "listen",
 			Value:   text(&n.Server.Listen),
 			Default: "127.0.0.1:6379",
-			Help:    "Address for clients. Empty: clients connect to --tls-listen only.",
+			Help:    "Address to listen on for clients. Leave it empty to serve only --tls-listen.",
 			More:    "The host `*` means all IPv4 addresses; `0.0.0.0` also includes IPv6.",
 		},
 		{
@@ -30,25 +30,24 @@ func (n *Node) startSettings() []Setting {
 			Value:   path(&n.Config.DataDir),
 			Default: "./redoubt-data",
 			PerNode: true,
-			Help:    "Directory for all data.",
+			Help:    "Data directory.",
 		},
 		{
 			Name:        "cluster",
 			Value:       text(&n.cluster),
 			Placeholder: "ID=HOST:PORT,...",
 			PerNode:     true,
-			Help:        "All nodes of a new cluster: 1=host:port,2=host:port,... (their ids and Raft addresses).",
-			More:        "On later starts the list only tells the node where to look for the members.",
+			Help:        "IDs and Raft addresses of a new cluster's initial members: 1=host:port,2=host:port,...",
+			More:        "After bootstrap, the list is only used to locate members.",
 		},
 		{
 			Name:        "join",
 			Value:       list(&n.Config.Join),
 			Placeholder: "HOST:PORT",
 			PerNode:     true,
-			Help: "Join the cluster of the nodes at these client addresses: host:port,... Used only by a node " +
-				"without data. A node that is listed in --cluster asks there before it founds a cluster.",
-			More: "See [growing a cluster](CLUSTER.md#growing-and-shrinking) and [the start of a " +
-				"node](CLUSTER.md#what-a-node-does-at-its-start).",
+			Help: "Client addresses of a cluster to join. Only used by a node without data. A node listed in " +
+				"--cluster checks them before it bootstraps a new cluster.",
+			More: "See [adding nodes](CLUSTER.md#growing-and-shrinking).",
 		},
 	}
 }
@@ -61,7 +60,7 @@ func (n *Node) networkSettings() []Setting {
 			Otherwise:   "this node's address in --cluster, or the client port + 10000",
 			Placeholder: "HOST:PORT",
 			PerNode:     true,
-			Help:        "Address for the other nodes.",
+			Help:        "Address to listen on for other nodes.",
 		},
 		{
 			Name:        "advertise",
@@ -84,31 +83,30 @@ func (n *Node) networkSettings() []Setting {
 			Name:        "listen-also",
 			Value:       list(&n.ListenAlso),
 			Placeholder: "HOST",
-			Help: "Further addresses of this machine on which the ports of --listen and --tls-listen are opened: " +
-				"host,... One that begins with - is skipped if the machine lacks it.",
+			Help: "Additional local addresses on which to open the --listen and --tls-listen ports. An address " +
+				"prefixed with - is skipped if it is unavailable.",
 		},
 		{
 			Name:        "plain-listen",
 			Value:       text(&n.PlainListen),
 			Placeholder: "HOST:PORT",
-			Help: "Further address for clients that know nothing of shards or of Redis Cluster, beside " +
-				"--cluster-face: the node routes their calls.",
-			More: "It has no TLS.",
+			Help:        "Additional address that routes commands for standalone clients, even with --cluster-face.",
+			More:        "It does not support TLS.",
 		},
 		{
 			Name:        "sentinel-port",
 			Value:       port(&n.SentinelPort),
-			Otherwise:   "the port of --listen + 20000, if it is free",
+			Otherwise:   "the --listen port + 20000, if free",
 			Placeholder: "PORT",
-			Help:        "Port for clients of Redis Sentinel, on the host of --listen; 0 disables it.",
+			Help:        "Port for Redis Sentinel clients, on the --listen host; 0 disables it.",
 			More:        "See [Sentinel clients](CLIENTS.md#sentinel-clients).",
 		},
 		{
 			Name:        "tls-sentinel-port",
 			Value:       port(&n.TLSSentinelPort),
-			Otherwise:   "the port of --tls-listen + 20000, if it is free",
+			Otherwise:   "the --tls-listen port + 20000, if free",
 			Placeholder: "PORT",
-			Help:        "Like --sentinel-port, but with TLS and on the host of --tls-listen.",
+			Help:        "TLS port for Redis Sentinel clients, on the --tls-listen host.",
 		},
 		{
 			Name:        "unixsocket",
@@ -116,30 +114,30 @@ func (n *Node) networkSettings() []Setting {
 			Otherwise:   "none",
 			Placeholder: "PATH",
 			InConfig:    immutable,
-			Help:        "Unix socket for clients on this machine. Protected mode admits them.",
+			Help:        "Unix socket to listen on. Its clients are exempt from protected mode.",
 		},
 		{
 			Name:     "unixsocketperm",
 			Value:    text(&n.Server.UnixSocketPerm),
 			Default:  "0",
 			InConfig: immutable,
-			Help:     "Permissions of the Unix socket, such as 770; 0 keeps the system's default.",
+			Help:     "Unix socket permissions, such as 770; 0 uses the system default.",
 		},
 		{
 			Name:        "http-listen",
 			Value:       text(&n.HTTPListen),
 			Otherwise:   "none",
 			Placeholder: "HOST:PORT",
-			Help:        "Address for HTTP: keys, probes, metrics and the status page.",
+			Help:        "Address for the HTTP API, health probes, metrics and status page.",
 			More:        "See [HTTP](HTTP.md).",
 		},
 		{
 			Name:        "http-hosts",
 			Value:       list(&n.HTTPHosts),
 			Placeholder: "NAME",
-			Help: "Host names under which the node answers HTTP requests without a password: name,... Addresses, " +
-				"localhost and the hosts of --advertise always work.",
-			More: "See [who may do what](HTTP.md#who-may-do-what).",
+			Help: "Host names accepted in unauthenticated HTTP requests, in addition to IP addresses, localhost and " +
+				"the --advertise hosts.",
+			More: "See [HTTP access control](HTTP.md#who-may-do-what).",
 		},
 	}
 }
@@ -150,7 +148,7 @@ func (n *Node) clientsSettings() []Setting {
 			Name:    "reads",
 			Value:   oneOf(&n.Config.Reads, "linearizable", "lease", "local"),
 			Default: "lease",
-			Help:    "Consistency of reads: linearizable, lease or local.",
+			Help:    "Read consistency: linearizable, lease or local.",
 			More:    "See [read modes](GUARANTEES.md#read-modes).",
 		},
 		flagFor(dynamic.MaxStaleness, duration(&n.Config.MaxStaleness, notNegative, zeroIsNone)),
@@ -169,7 +167,7 @@ func (n *Node) clientsSettings() []Setting {
 			Name:    "sentinel-master",
 			Value:   text(&n.Server.SentinelMaster),
 			Default: "mymaster",
-			Help:    "Name of the leader in SENTINEL commands.",
+			Help:    "Master name used in SENTINEL commands.",
 		},
 	}
 }

@@ -5,7 +5,7 @@ import "redoubt/internal/cluster/nodeinfo"
 // Metrics that the server updates.
 var (
 	Connections = counter("Stats", "total_connections_received", "redoubt_connections_total",
-		"Accepted connections, including those that were then rejected.")
+		"Incoming connections, including rejected ones.")
 	RejectedConnections = counter("Stats", "rejected_connections", "redoubt_connections_rejected_total",
 		"Connections or TLS handshakes rejected at a limit.")
 	Commands = counter("Stats", "total_commands_processed", "redoubt_commands_processed_total",
@@ -17,13 +17,13 @@ var (
 	SocketReads    = counter("Stats", "total_reads_processed", "", "")
 	SocketWrites   = counter("Stats", "total_writes_processed", "", "")
 	RelayedClients = gauge("Clients", "relayed_clients", "redoubt_clients_relayed",
-		"Clients that are relayed to another node, because this node was behind when they connected.")
+		"Clients relayed to another node because this one was behind.")
 	BlockedClients = gauge("Clients", "blocked_clients", "redoubt_clients_blocked",
-		"Clients waiting in a blocking command or for the end of CLIENT PAUSE.")
+		"Clients blocked by a command or by CLIENT PAUSE.")
 	// EvictedClients is a counter that survives CONFIG RESETSTAT.
 	EvictedClients = declare(Metric{
 		Section: "Stats", Field: "evicted_clients", Name: "redoubt_clients_stalled_total",
-		Help: "Clients disconnected to enforce --maxmemory-clients. The process log has the reasons.",
+		Help: "Clients disconnected to enforce --maxmemory-clients.",
 	})
 )
 
@@ -66,8 +66,8 @@ var (
 	CacheCapacity = fromStatus("Stats", "cache_capacity_bytes", "redoubt_cache_max_bytes",
 		"Cache capacity, which adapts to the working set.",
 		func(s *nodeinfo.Status) uint64 { return uint64(s.FSM.CacheCapacity) })
-	CacheHits = fromStatus("Stats", "cache_hits", "redoubt_cache_hits_total", "Lookups answered by the cache.",
+	CacheHits = fromStatus("Stats", "cache_hits", "redoubt_cache_hits_total", "Cache hits.",
 		func(s *nodeinfo.Status) uint64 { return s.FSM.CacheHits })
 	CacheMisses = fromStatus("Stats", "cache_misses", "redoubt_cache_misses_total",
-		"Lookups that had to read from the engine.", func(s *nodeinfo.Status) uint64 { return s.FSM.CacheMisses })
+		"Cache misses.", func(s *nodeinfo.Status) uint64 { return s.FSM.CacheMisses })
 )
