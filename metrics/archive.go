@@ -7,7 +7,7 @@ var archiveStates = []nodeinfo.ArchiveState{
 	nodeinfo.ArchiveRefused, nodeinfo.ArchiveWaiting, nodeinfo.ArchiveIncomplete,
 }
 
-// archiveFamilies describe the archive. A node without one has none of them.
+// archiveFamilies describe the archive. They are absent unless one is configured.
 var archiveFamilies = []family{
 	labelled(gauge, "redoubt_archive_state", "state",
 		"1 for the current state: standby, shipping, failing, refused, waiting or incomplete.",

@@ -6,7 +6,7 @@ import (
 	"redoubt"
 )
 
-// engineFamilies describe the two Pebble engines, of the state and of the log.
+// engineFamilies describe the two Pebble databases, which store the state and the log.
 var engineFamilies = []family{
 	perEngine(gauge, "redoubt_engine_disk_bytes", "Disk space used by the engine.",
 		func(e *redoubt.EngineFigures) uint64 { return e.DiskBytes }),

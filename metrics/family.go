@@ -21,7 +21,7 @@ type sample struct {
 	expiry map[string]time.Time // of certificates, by file
 }
 
-// kind is the kind of a family, named as in Prometheus.
+// kind is a Prometheus metric type.
 type kind string
 
 const (
@@ -30,7 +30,7 @@ const (
 	buckets kind = "histogram"
 )
 
-// family is one metric, with all values of its labels.
+// family is a metric with all its label combinations.
 type family struct {
 	name, help string
 	kind       kind
@@ -38,7 +38,7 @@ type family struct {
 	read       func(s *sample, to *out)
 }
 
-// allFamilies has all metrics, except those of the Go runtime and the process.
+// allFamilies lists all metrics except the Go runtime and process metrics.
 var allFamilies = slices.Concat([]family{waitingFamily, alarmFamily}, nodeFamilies, commandFamilies, clientFamilies,
 	declaredFamilies(), keyFamilies, raftFamilies, readFamilies, peerFamilies,
 	healingFamilies, snapshotFamilies, archiveFamilies, replicaFamilies, shardFamilies, engineFamilies, workFamilies)

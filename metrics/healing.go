@@ -7,8 +7,8 @@ import (
 	"redoubt/internal/cluster/nodeinfo"
 )
 
-// healingFamilies come from the replicated ledger, so every member reports the healings of all members, also of one
-// that is down.
+// healingFamilies come from the replicated ledger, so every member reports on all members, including those that are
+// down.
 var healingFamilies = []family{
 	ofMembers(counter, "redoubt_healings_total", "member cause",
 		"Times a member has healed, by cause: lost, damaged or corrupt.",

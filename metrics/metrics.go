@@ -1,5 +1,9 @@
-// Package metrics exports the metrics of a node to Prometheus. The list of all metrics is allFamilies. The
-// package counts nothing itself: it reads the counters of the other packages at each scrape.
+// Package metrics exports a node's metrics to Prometheus. It counts nothing itself: each scrape reads the counters that
+// other packages maintain.
+//
+// To add a plain counter or gauge, follow the checklist in internal/cluster/metric, which also adds it to INFO. To add
+// a histogram or a labelled metric, append a family to one of the lists in allFamilies and run "make generate". Pass
+// any new input in an Internal field of server.Figures or of the node's status, so that it does not become public API.
 package metrics
 
 import (

@@ -2,7 +2,7 @@ package metrics
 
 import "redoubt/internal/cluster/nodeinfo"
 
-// replicaFamilies describe the Redis replicas. A cluster without replicate-for has none of them.
+// replicaFamilies describe the Redis replicas. They are absent unless replicate-for is set.
 var replicaFamilies = []family{
 	ofReplicas(gauge, "redoubt_replicas", "Redis replicas connected to this node.",
 		func(r *nodeinfo.Replication) float64 { return float64(len(r.Replicas)) }),

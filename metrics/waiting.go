@@ -16,7 +16,7 @@ var waitingFamily = family{
 	read: func(_ *sample, to *out) { to.add(0) },
 }
 
-// WaitingHandler is Handler for a node that waits to start.
+// WaitingHandler serves metrics while a node is waiting to start.
 func WaitingHandler(logger *zap.Logger) http.Handler {
 	waiting := prometheus.NewGauge(prometheus.GaugeOpts{Name: waitingFamily.name, Help: waitingFamily.help})
 	waiting.Set(1)

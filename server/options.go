@@ -13,7 +13,7 @@ import (
 	"redoubt/wire"
 )
 
-// Config is what a server is started with. Zero values stand for the defaults.
+// Config configures a server. Zero values select the defaults.
 type Config struct {
 	Listen    string // host:port, for CONFIG GET and INFO; empty if there is only a TLS listener
 	Advertise string // host:port that clients can connect to; Listen if empty, or TLS.Listen
@@ -23,30 +23,30 @@ type Config struct {
 	Certificates []*wire.Certs
 
 	MaxClients int // concurrent connections; 10000 if 0
-	// ClientsPossible is the number of clients for which the process may open files: see redoubt.ClientsPossible.
-	// 0 means no limit.
+	// ClientsPossible is the number of clients that the open-file limit allows: see redoubt.ClientsPossible. 0 means no
+	// limit.
 	ClientsPossible int
-	// ProtoMaxBulkLen is the largest size of an argument in bytes: 64 MiB if 0, at least 1 MiB. A whole
-	// request may have 1 MiB more.
+	// ProtoMaxBulkLen is the maximum argument size in bytes: 64 MiB by default, and at least 1 MiB. A whole request may
+	// be 1 MiB larger.
 	ProtoMaxBulkLen int64
-	// MaxMemoryClients bounds the memory of all clients together: connections, requests and their copies, replies and
-	// messages. Beyond it clients wait, or the largest is disconnected. 0 is a fourth of the memory of the machine or
-	// container.
+	// MaxMemoryClients bounds the total memory for client connections, requests, replies and messages. When it is
+	// exhausted, clients wait or the largest is disconnected. It defaults to a quarter of the machine's or container's
+	// memory.
 	MaxMemoryClients int64
 	// MaxMemoryReplies is the part of MaxMemoryClients for replies that are queued while commands continue. Beyond it,
 	// commands wait for their clients, and a client that reads nothing for a minute is disconnected. 0 is a fourth.
 	MaxMemoryReplies int64
 
 	ClusterFace bool // speak Redis Cluster; changed by CONFIG SET cluster-face
-	// MasterFace makes ROLE and INFO call this node a master whoever leads; changed by CONFIG SET master-face.
+	// MasterFace makes ROLE and INFO always report this node as a master; changed by CONFIG SET master-face.
 	MasterFace bool
 	// NoSentinelFace answers clients of Redis Sentinel only on the listeners of Server.Sentinel; changed by CONFIG SET
 	// sentinel-face.
 	NoSentinelFace bool
 	SentinelMaster string // name of the leader in SENTINEL commands, mymaster if empty
 
-	// SplitKeys lets clients that know nothing of shards use keys of several slots in MGET, MSET, DEL, UNLINK, EXISTS
-	// and TOUCH, without atomicity; changed by CONFIG SET split-keys.
+	// SplitKeys lets standalone clients run MGET, MSET, DEL, UNLINK, EXISTS and TOUCH across slots, without atomicity;
+	// changed by CONFIG SET split-keys.
 	SplitKeys bool
 	// RequestTimeout is how long a call waits for another shard: 5 s if 0.
 	RequestTimeout time.Duration
@@ -57,24 +57,24 @@ type Config struct {
 
 	// RequirePass is the password of the default user unless the cluster has another one. It may be empty.
 	RequirePass string
-	// ResetPassword makes RequirePass the only password of the default user at the start, and turns that user on.
+	// ResetPassword enables the default user at startup, and replaces its passwords with RequirePass.
 	ResetPassword bool
-	// UnixSocket and UnixSocketPerm are what CONFIG GET shows of a socket that the program listens on.
+	// UnixSocket and UnixSocketPerm are only reported by CONFIG GET. The application opens the socket.
 	UnixSocket, UnixSocketPerm string
-	// The file of ACL LOAD and ACL SAVE, which also has the initial users; may be empty.
+	// ACLFile is the file for ACL LOAD and ACL SAVE. It also provides the initial users, and may be empty.
 	ACLFile string
 	// ACLFileMissing makes ACLFile mandatory for a cluster without users. If the file does not exist, nobody can log in
 	// to such a cluster, and the function is called once the leader has confirmed that there are no users. If nil, the
 	// file is optional.
 	ACLFileMissing func()
-	// Unprotected accepts connections from other machines although the default user has no password.
+	// Unprotected accepts remote connections even if the default user has no password.
 	Unprotected bool
 
-	// MasterUser and MasterAuth log this node in at a server that the cluster follows; changed by CONFIG SET.
+	// MasterUser and MasterAuth are the credentials for a server that the cluster follows; changed by CONFIG SET.
 	MasterUser, MasterAuth string
 
-	// Parameters are the initial values of parameters of CONFIG SET: see CheckParameter. A parameter of the whole
-	// cluster takes its value from here only if it was never set, and all nodes were started with that value.
+	// Parameters holds initial values for CONFIG SET parameters, by name: see CheckParameter. A cluster-wide value only
+	// applies if the parameter has never been set and all nodes were started with the same value.
 	Parameters map[string]string
 	File       string // the settings file that CONFIG REWRITE changes; may be empty
 
@@ -83,14 +83,14 @@ type Config struct {
 	DataDir  string
 	Version  string // of Redoubt
 
-	// Handlers execute commands of the program that have no function on the keyspace (redoubt.AtNode), by
-	// their names in the table. They run on the node that serves the client, and may block.
+	// Handlers implements the application's node-local commands (redoubt.AtNode), by command name. Handlers run on the
+	// node that serves the client, and may block.
 	Handlers map[string]func(c *Client, args [][]byte) redoubt.Reply
 
 	// Shutdown is called by SHUTDOWN, in a goroutine of its own. It should stop the process.
 	Shutdown func()
 
-	// Internal is for the program redoubt, and no part of the API.
+	// Internal is reserved for the redoubt binary. It is not part of the API.
 	Internal *osenv.Env
 }
 

@@ -121,7 +121,7 @@ func (s *Server) newParameters() *params.Table {
 		s.fixedParameters(), declaredParameters(&s.cfg), params.Tuning(), params.Unsupported())
 }
 
-// fixedParameters tell clients how the server works, in the terms of Redis.
+// fixedParameters returns read-only parameters that describe the server in Redis's terms.
 func (s *Server) fixedParameters() []params.Parameter {
 	host, port := syntax.SplitAddr(s.cfg.Listen)
 	secureHost, securePort := syntax.SplitAddr(s.cfg.TLS.Listen)
@@ -181,7 +181,7 @@ const (
 	BulkMaxMax = dynamic.BulkMaxMax
 )
 
-// passwordHidden is what CONFIG GET shows instead of a password. The state has only its hash.
+// passwordHidden is what CONFIG GET shows instead of a password. Only the hash is stored.
 const passwordHidden = "(set)"
 
 func checkPassword(value string) (string, error) {
@@ -215,8 +215,7 @@ var errVoterReadOnly = errors.New(
 // readOnlyParameter connects replica-read-only to the engine.
 func (s *Server) readOnlyParameter() params.Parameter {
 	engine := s.extensions
-	// A voter takes writes whatever the setting says. That agrees with Redis only for a voter that is always the
-	// master.
+	// A voter accepts writes regardless of this setting. That only matches Redis if the voter is always the master.
 	mayFollow := func() bool {
 		if s.engine == nil {
 			return false
@@ -241,7 +240,7 @@ func (s *Server) readOnlyParameter() params.Parameter {
 		Apply: func(value string) {
 			engine.SetReplicaReadOnly(value == "yes")
 			if _, refuses := engine.ReplicaReadOnly(); refuses {
-				// The nodes that serve relayed clients would take their writes.
+				// Disconnect relayed clients, or the nodes that serve them would keep accepting their writes.
 				s.clients.eachUnplaced(func(conn net.Conn) { _ = conn.Close() })
 			}
 		},
@@ -291,16 +290,16 @@ var detachedParameters = sync.OnceValue(func() *params.Table {
 	return s.newParameters()
 })
 
-// DescribeParameter returns the current name of a parameter of CONFIG SET, or "" if it is unknown, and whether the
-// parameter changes how the server works. For a parameter that has to keep its value it may return the reason.
+// DescribeParameter returns the canonical name of a CONFIG parameter, or "" if it is unknown, and whether setting it
+// has any effect. For a fixed parameter, whyFixed may explain why it cannot change.
 func DescribeParameter(name string) (present string, hasEffect bool, whyFixed string) {
 	return detachedParameters().Describe(name)
 }
 
-// replacingFlags has the flags that replace parameters of Redis in a settings file.
+// replacingFlags maps Redis parameters to the flags that replace them in a settings file.
 var replacingFlags = map[string]string{"port": "listen", "bind": "listen", "tls-port": "tls-listen", "dir": "data-dir"}
 
-// CheckParameter reports whether CONFIG SET knows a parameter, and what is wrong with a value in a settings file.
+// CheckParameter reports whether a CONFIG parameter exists, and validates a settings file's value for it.
 func CheckParameter(name, value string) (known bool, err error) {
 	table := detachedParameters()
 	name, _, _ = table.Describe(name)

@@ -17,14 +17,14 @@ import (
 	"redoubt/server/internal/monitoring/stats"
 )
 
-// Report describes a node and its cluster. All of it is of about the same moment.
+// Report is an approximate point-in-time view of a node and its cluster.
 type Report struct {
 	View      nodeinfo.View
 	Status    nodeinfo.Status
 	Staleness time.Duration // see Engine
 	Stopping  bool          // see Server.BeginShutdown
-	// Members are those of Status with the leader's last report about them, which is MembersAge old. That is
-	// negative if there was none yet.
+	// Members combines Status.Members with the leader's latest report on them. MembersAge is the age of that report, or
+	// negative if there has been none.
 	Members           []MemberReport
 	MembersAge        time.Duration
 	Following         *following.Following // nil before the node has opened its data
@@ -43,7 +43,7 @@ type Report struct {
 	DataBytes    int64 // of the data set
 	ProcessBytes int64 // of memory that the process holds
 
-	// Internal is no part of the API.
+	// Internal is not part of the API.
 	Internal struct{ Alarms alarm.List }
 }
 
@@ -93,7 +93,7 @@ func (s *Server) shardSummary() *shard.Summary {
 	return v.Summary(&v.Map)
 }
 
-// CertificateExpiry returns when the first of the certificates in use expires, for each file of Config.Certificates.
+// CertificateExpiry returns the earliest expiry time in each file of Config.Certificates.
 func (s *Server) CertificateExpiry() map[string]time.Time {
 	ends := map[string]time.Time{}
 	for _, certs := range s.cfg.Certificates {
@@ -109,8 +109,8 @@ type MemberReport struct {
 	Down  bool          // Heard is so long that the member counts as down
 }
 
-// Figures has the gauges and counters of a server, for monitoring. Statistics has those of single commands.
-// Counters begin at 0 when the server starts. CONFIG RESETSTAT resets the counters that INFO of Redis also has.
+// Figures holds a server's gauges and counters; see Statistics for per-command ones. Counters start at 0. CONFIG
+// RESETSTAT resets those that Redis also reports in INFO.
 type Figures struct {
 	Version string // of Redoubt
 	Uptime  time.Duration
@@ -138,7 +138,7 @@ type Figures struct {
 	HasPrograms bool
 	Shards      *shard.Summary // nil while sharding is off
 
-	// Internal is no part of the API. The pointers keep Figures comparable.
+	// Internal is not part of the API. The pointers keep Figures comparable.
 	Internal struct {
 		Alarms      *alarm.List           // nil without alarms
 		Replication *nodeinfo.Replication // nil without replicate-for
@@ -146,7 +146,7 @@ type Figures struct {
 	}
 }
 
-// Figures returns the current figures. It does not wait for other nodes.
+// Figures returns the current metrics. It does not wait for other nodes.
 func (s *Server) Figures() Figures {
 	st := s.recorder.Stats
 	f := Figures{
@@ -195,17 +195,15 @@ type SlowCall struct {
 	ID   int64     // entries are numbered from 0
 	At   time.Time // when it was answered, to a second
 	Took time.Duration
-	// Args are the words of the call without passwords. Long ones are shortened: an entry has at most 32
-	// words of 128 bytes each, and a remark about what is missing. They may be any bytes, and must not be
-	// changed.
+	// Args are the command's arguments, with passwords redacted. They are truncated to 32 arguments of 128 bytes, with
+	// a note about the omission. They may contain arbitrary bytes, and must not be modified.
 	Args [][]byte
 	Addr string // of the client
 	Name string // that the client has given itself, or ""
 }
 
-// SlowCalls returns the last entries of SLOWLOG, at most count, the newest first, and the threshold in
-// microseconds, which is negative if SLOWLOG is disabled. The words may be any user's data, so show them
-// only to users that may call SLOWLOG.
+// SlowCalls returns up to count SLOWLOG entries, newest first, and the threshold in microseconds, which is negative if
+// SLOWLOG is disabled. The arguments may contain any user's data, so only show them to users who may run SLOWLOG.
 func (s *Server) SlowCalls(count int) (calls []SlowCall, above int64) {
 	for _, e := range s.recorder.SlowLog.Newest(int64(count)) {
 		calls = append(calls, SlowCall{
@@ -220,8 +218,7 @@ func (s *Server) SlowCalls(count int) (calls []SlowCall, above int64) {
 	return calls, s.recorder.SlowLog.Threshold()
 }
 
-// CommandStat has the counters of a command or subcommand since the start of the server, or the last CONFIG
-// RESETSTAT.
+// CommandStat holds a command's or subcommand's counters since startup or the last CONFIG RESETSTAT.
 type CommandStat struct {
 	Name  string // as Redis prints it: "get", "config|set"
 	Group command.Category
@@ -233,14 +230,13 @@ type CommandStat struct {
 	// Busy is the total time of the calls, INFO's usec. Calls that were executed together share their time
 	// evenly, so that the sum over all commands is the time that the sessions were busy.
 	Busy time.Duration
-	// Took is the latency of the calls inside the server. For a write it includes consensus and the sync of
-	// the log. Calls of a pipeline that were executed together all have the latency of the whole. The time
-	// that BLPOP and the like are blocked does not count. Took is empty while latency-tracking is off, and
-	// for commands that only scripts have called.
+	// Took is the server-side latency. It includes consensus and the log sync, but not time spent blocked in commands
+	// such as BLPOP. Pipelined calls that execute together each report the latency of the whole batch. Took is empty
+	// while latency-tracking is off, and for commands that only scripts have called.
 	Took Distribution
 }
 
-// Statistics has counters since the start of the server, or the last CONFIG RESETSTAT.
+// Statistics holds command and error counters since startup or the last CONFIG RESETSTAT.
 type Statistics struct {
 	Commands []CommandStat    // of the commands that were called, ordered by name
 	Errors   map[string]int64 // the number of error replies by their code, the first word: at most 129 codes
@@ -265,7 +261,7 @@ func (s *Server) Statistics() Statistics {
 	return st
 }
 
-// Distribution describes the latencies of the calls of a command.
+// Distribution is a command's latency histogram.
 type Distribution = histogram.Distribution
 
 // Bucket is a part of a Distribution.

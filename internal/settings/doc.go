@@ -1,26 +1,56 @@
-// Package settings declares each setting of a node once, and loads the values from flags, the environment and the
-// settings file, in this order of precedence. It knows nothing of the flag library.
+// Package settings loads a node's settings from flags, the environment and the settings file, in that order of
+// precedence. It is independent of the flag library.
 //
-// The flag, the variable, the line of the file, the help, the manual page and the completion follow from a declaration
-// at run time. "make generate" writes the rest: the tables of docs/SETTINGS.md, deploy/redoubt.conf, the variables of
-// docker-compose.yml, and the read-only rows of CONFIG in server/parameters_generated.go. TestDocs fails while any of
-// them is stale.
+// Each setting is declared once: in dynamic/declare.go if CONFIG SET can change it, and otherwise in one of this
+// package's declare_*.go files. The flag, environment variable, settings file entry, help and shell completion are
+// derived from the declaration at run time. "make generate" writes the rest: docs/SETTINGS.md, deploy/redoubt.conf,
+// docker-compose.yml and server/parameters_generated.go. TestDocs fails while any of them is stale.
 //
-// # Adding a setting
+// After following one of the checklists below, run "make generate" and add a line to CHANGELOG.md. Do not add a field
+// to server.Config or redoubt.Config, where it would become permanent public API. Applications that embed a server pass
+// dynamic settings by name, in server.Config.Parameters. To add a counter, see package internal/cluster/metric.
 //
-//  1. Add a [Setting] to its group in one of the files declare_*.go. value.go has the types and the ranges.
-//  2. Point its Value at the field that gets it, as the list below says.
-//  3. Run "make generate", and add a line to CHANGELOG.md.
+// # Adding a per-node setting
 //
-// The field depends on who reads the setting:
+// Declare it in dynamic/declare.go. That provides CONFIG GET, SET and REWRITE, and the flag option adds a flag:
 //
-//   - The program, as with stop-wait: a field of [Node], which package daemon reads.
-//   - The server, as with split-keys: no field, so the Value is like yesNo(new(bool)). Set InConfig to live. In
-//     liveParameters (server/parameters.go), bind a parameter of the same name, default and range to its effect.
-//     CONFIG GET, SET and REWRITE then know it too.
-//   - The node, as with machine: a field of the same name in redoubt.Config and in the Config of internal/node, which
-//     Config.resolve copies. It is public for ever, so docs/EMBEDDING.md has to offer it.
+//	LongPipeline = local("long-pipeline-threshold", integer(1, noMax), 1000,
+//		"Number of commands at which a pipeline counts as long.", flag("Clients"))
 //
-// To let CONFIG GET show a setting that cannot change, set InConfig to immutable. If the value differs between the
-// nodes of a cluster, set PerNode, so that Compose does not pass one value to all.
+// Then read it where it is needed. The values are in Server.settings, which the command path reaches as
+// execute.Config.Settings:
+//
+//	threshold := dynamic.LongPipeline.Get(c.Config.Settings)
+//
+// If a component must react to a change, add a Watch to watchSettings in server/parameters.go. To reach a component
+// below the server, let the Watch call a new method of redoubt.Internal, which is not public API.
+//
+// # Adding a startup-only setting
+//
+//  1. Add a [Setting] to its group in a declare_*.go file. The value types and ranges are in value.go.
+//  2. Point its Value at a new field of [Node], and read that field in package daemon (see stop-wait). If the node needs
+//     the value while it opens, pass it in the osenv.Env that redoubt.Config.Internal carries (see Env.DropIn).
+//  3. Set InConfig to immutable if CONFIG GET should show it, and PerNode if its value differs between nodes.
+//
+// # Adding a setting that affects a logged command
+//
+// Every replica executes a write, and may execute it again when it replays the log or restores an archive. If the
+// outcome depended on a per-node setting, replicas with different values would diverge. This also applies to read
+// commands, because they are logged when they run in a transaction or script that writes. Code in internal/command and
+// fsm must therefore never use a per-node value while it applies an entry.
+//
+// The simple solution is to enforce the setting in server/internal/execute, before the command is proposed or after its
+// reply returns. It can then stay per-node, but it does not cover the commands that a script calls. Otherwise the value
+// must be replicated, which changes the state machine. Follow search-approximate-vectors:
+//
+//  1. Add a gate in internal/cluster/gate. Older nodes cannot apply the setting, so it must be rejected below that
+//     cluster version, both in command.HasSetting and in storeSettings (server/internal/commands/config).
+//  2. Add a field to Settings.Internal in fsm/internal/keyspace. Persist it (meta.go, keyspace.go) and hash it
+//     (digest.go). Its zero value must leave behaviour and the hash unchanged, so that old logs replay identically.
+//  3. Handle its name in SettingValue, setSetting, WasSet and SettingGroups (internal/command/settings.go). Do not
+//     append it to chosenNames: Settings.Chosen has no free bit. Named settings use the low 16 bits and the databases
+//     the high 16, so another name would collide with database 15. Reserve the zero value for "never set" instead, as
+//     appendfsync does.
+//  4. If all shards share the value, add it to internal/shard/common.go; otherwise to command.IsOfOneShard.
+//  5. Declare it with replicated in dynamic/declare.go, and read it from Txn.Settings.
 package settings

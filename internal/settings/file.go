@@ -14,8 +14,7 @@ import (
 	"redoubt/internal/redis/conffile"
 )
 
-// file is the content of the file that --config names. It may have the settings of a node, the flags of subcommands,
-// and the parameters of CONFIG SET.
+// file is a parsed --config file. It may contain node settings, subcommand flags and CONFIG SET parameters.
 type file struct {
 	name       string // "" without a file
 	values     map[string]string
@@ -45,7 +44,7 @@ func (e *FileError) Error() string {
 	return e.File + ": " + text
 }
 
-// AdviceForRedis says what to do with the settings file of a Redis.
+// AdviceForRedis explains how to convert a redis.conf.
 func AdviceForRedis(file string) string {
 	return fmt.Sprintf(`If this is a Redis or Valkey configuration: "redoubt check-config %s" shows how each line is converted, `+
 		`and "redoubt convert-config %[1]s" writes one for --config`, file)
@@ -122,7 +121,7 @@ func findsData(dataDir Setting, in Input, lines []conffile.Line) bool {
 	return redoubt.HasData(dataDir.Default)
 }
 
-// fileFlag is a flag that a line may set. Its Value points to no field in use, so setting it only checks a text.
+// fileFlag is a flag that may appear in the file. Its Value points to a scratch field, so setting it only validates.
 type fileFlag struct {
 	Setting
 	envs   []string

@@ -57,8 +57,8 @@ func (r *fileReader) take(l *conffile.Line) error {
 	return r.once(l)
 }
 
-// sizesInBytes rewrites the sizes in a value for CONFIG SET, which knows only the units of Redis. They keep a unit, so
-// that "5m" does not pass for a number of seconds.
+// sizesInBytes converts sizes to bytes, because CONFIG SET only knows Redis's units. The result keeps the suffix b, so
+// that "5m" cannot be mistaken for a number of seconds.
 func sizesInBytes(value string) string {
 	fields := strings.Split(value, " ")
 	for i, field := range fields {
@@ -82,7 +82,7 @@ func unknown(l *conffile.Line) error {
 	return fmt.Errorf(`unknown setting %s; "redoubt serve --help" lists the names, without the --`, l.Name)
 }
 
-// once refuses a second line for a setting.
+// once rejects duplicate lines for a setting.
 func (r *fileReader) once(l *conffile.Line) error {
 	if before := r.first[conffile.Key(l.Name)]; before != 0 {
 		return fmt.Errorf("%s is already in line %d", l.Name, before)
@@ -91,7 +91,7 @@ func (r *fileReader) once(l *conffile.Line) error {
 	return nil
 }
 
-// takeFlag reads a line that has the value of a flag.
+// takeFlag parses a line that sets a flag.
 func (r *fileReader) takeFlag(flag *fileFlag, l *conffile.Line) error {
 	if flag.Name == "user" && strings.Contains(l.Plain, " ") {
 		const noUser = "this does not make users: ACL SETUSER does, for the whole cluster"

@@ -15,7 +15,7 @@ type Input struct {
 	ToolFlags []ToolFlag
 }
 
-// ToolFlag is a flag of a subcommand. It is no setting of a node, but may stand in the same file.
+// ToolFlag is a subcommand flag. It is not a node setting, but may appear in the same file.
 type ToolFlag struct {
 	Name    string
 	Envs    []string
@@ -24,8 +24,8 @@ type ToolFlag struct {
 	Check   func(value string) error // its error must not repeat the value
 }
 
-// lookup returns the values that the command line or else the environment has for a setting. variable is "" in the
-// first case.
+// lookup returns a setting's values from the command line or, failing that, from the environment variable that it
+// names.
 func (in Input) lookup(s Setting) (values []string, variable string) {
 	if given := in.Flags[s.Name]; len(given) > 0 {
 		if s.Value.Kind == List {
@@ -96,7 +96,7 @@ func (n *Node) load(s Setting, in Input) error {
 	return nil
 }
 
-// ToolValue returns the value that the file has for the flag of a subcommand.
+// ToolValue returns the settings file's value for a subcommand flag.
 func (n *Node) ToolValue(name string) (value string, ok bool) {
 	value, ok = n.file.toolValues[name]
 	return value, ok

@@ -20,15 +20,15 @@ import (
 	"redoubt/wire"
 )
 
-// Node has the values of all settings. Their declarations say what they mean.
+// Node holds the loaded settings. See the declarations for their meanings.
 type Node struct {
 	// Env is the environment of the process that has loaded the settings.
 	Env *osenv.Env
 	// Redis is nil unless the program runs as redis-server.
 	Redis *redisconf.Server
 
-	// Config and Server have the values that the library takes as they are. NodeConfig and ServerConfig add those that
-	// are derived.
+	// Config and Server hold the values that are passed to the library unchanged. NodeConfig and ServerConfig add the
+	// derived ones.
 	Config redoubt.Config
 	Server server.Config
 
@@ -63,8 +63,8 @@ type Node struct {
 
 	file      file
 	toolFlags []ToolFlag
-	// outOfRange is reported by NodeConfig and not by Load, so that tools work in the environment of a node that does
-	// not start.
+	// outOfRange is reported by NodeConfig rather than Load, so that tools still work in the environment of a
+	// misconfigured node.
 	outOfRange error
 }
 
@@ -160,7 +160,7 @@ func (n *Node) addresses(cfg *redoubt.Config) error {
 	return nil
 }
 
-// ServerConfig returns the configuration of the server, as far as it follows from the settings.
+// ServerConfig returns the part of the server's configuration that derives from the settings.
 func (n *Node) ServerConfig() server.Config {
 	cfg := n.Server
 	cfg.DataDir = n.Config.DataDir
@@ -173,9 +173,9 @@ func (n *Node) ServerConfig() server.Config {
 	return cfg
 }
 
-// defaultPassword returns the password for the default user. Nobody knows the random one that convert-config has
-// written, so it counts only at a first start whose settings name no ACL file. A file that is named but missing keeps
-// clients out by itself.
+// defaultPassword returns the default user's password. convert-config may have written a random password that nobody
+// knows, so that one is only used on first startup, and only without an ACL file. A configured but missing ACL file
+// already locks clients out.
 func (n *Node) defaultPassword() string {
 	if !n.Server.ResetPassword && n.Server.RequirePass == n.file.fallback &&
 		(n.Server.ACLFile != "" || redoubt.NodeIn(n.Config.DataDir) != 0) {

@@ -92,7 +92,7 @@ func (n *Node) implausible() (notes []string) {
 	return notes
 }
 
-// minPlausibleLimit is above the numbers that people mean as megabytes.
+// minPlausibleLimit catches limits that were meant as megabytes but lack the unit.
 const minPlausibleLimit = 100_000
 
 // hasMoved reports whether the node listens on a specific address that differs from its advertised address.

@@ -9,47 +9,47 @@ import (
 
 // Setting is the declaration of a setting.
 type Setting struct {
-	Name  string // of the flag and of the line in the file
-	Value Value  // its type, its range, and the field that gets it
+	Name  string // as a flag and in the settings file
+	Value Value  // its type, its range, and the field that receives it
 
 	Default     string   // as a user would write it; without one, the field stays zero
-	Otherwise   string   // what applies without a value, in words, if there is no Default
+	Otherwise   string   // describes the default in words, if there is no Default
 	Placeholder string   // stands for the value in the help, if there is no Default
-	AlsoEnv     []string // variables of other programs that count if that of the setting is not set
+	AlsoEnv     []string // fallback variables, such as the AWS SDK's
 
 	InConfig ConfigRole
 	// PerNode is set if docker-compose.yml must not pass the variable on to all nodes, because the value differs
 	// between them or follows from the layout of that file.
 	PerNode bool
-	// Unlisted leaves the setting out of the help and the manuals, where a similar one stands for it.
+	// Unlisted hides the setting from the help and the reference, because a similar one represents it.
 	Unlisted bool
 
 	Help string // plain sentences, for the help and the manual
 	More string // further sentences in Markdown, for the manual only
 }
 
-// ConfigRole says what a declaration contributes to the command CONFIG. With any role, a value that was given also
-// goes to server.Config.Parameters. With the zero value, CONFIG shows only what the server derives from its Config.
+// ConfigRole says how a flag relates to CONFIG. With any non-zero role, an explicit value is also passed in
+// server.Config.Parameters. The roles live and clusterWide are assigned by dynamicFlags.
 type ConfigRole int
 
 const (
-	// fixed adds a row, for which CONFIG SET accepts only the present value.
+	// fixed adds a row for which CONFIG SET accepts only the current value.
 	fixed ConfigRole = iota + 1
 	// immutable adds a row that CONFIG SET refuses.
 	immutable
-	// live gives a parameter of this server its first value.
+	// live sets the initial value of a per-node dynamic setting.
 	live
-	// clusterWide offers the value to the cluster. A value counts as given even if it is the default, so that the node
-	// can warn if the cluster has another one.
+	// clusterWide offers the value to the cluster. An explicit value is offered even if it equals the default, so that
+	// the node can warn when the cluster's value differs.
 	clusterWide
 )
 
-// Envs returns the environment variables of the setting. The first one that is set counts.
+// Envs returns the setting's environment variables, in order of precedence.
 func (s Setting) Envs() []string {
 	return append([]string{"REDOUBT_" + strings.ToUpper(strings.ReplaceAll(s.Name, "-", "_"))}, s.AlsoEnv...)
 }
 
-// Usage returns the text of the help.
+// Usage returns the help text.
 func (s Setting) Usage() string {
 	usage := s.Help
 	if s.InConfig == clusterWide {
@@ -65,13 +65,13 @@ func (s Setting) Usage() string {
 	return usage
 }
 
-// Group is a heading of the help and of the manual, with its settings.
+// Group is a section of the help and the reference.
 type Group struct {
 	Title    string
 	Settings []Setting
 }
 
-// Groups returns all declarations. The first group has what a newcomer needs.
+// Groups returns all flags. The first group contains the ones that a new user needs.
 func Groups() []Group { return new(Node).groups() }
 
 // groups returns all declarations, with values that point into n.

@@ -26,13 +26,13 @@ const (
 	List // of texts between commas; a repeated flag adds to it
 )
 
-// Value binds a setting to a field. The functions of this file make one for each type.
+// Value binds a setting to a field. This file provides a constructor for each type.
 type Value struct {
 	Kind    Kind
 	Choices []string // the valid words, or nil
 
-	// set stores a value in the field, and returns it as CONFIG spells it. An error never repeats the value, which may
-	// be a misplaced password.
+	// set stores a value in the field and returns it in CONFIG's format. Errors never include the value, which may be a
+	// misplaced password.
 	set func(text string) (string, error)
 }
 
@@ -222,11 +222,11 @@ func numeric[T integer](field *T, rules []rule, expected string, parse func(stri
 	}}
 }
 
-// rule checks or translates a number before it is stored. The library takes 0 for its default, so a setting whose
-// default is not 0 needs a rule that refuses or translates 0.
+// rule validates or translates a number before it is stored. The library treats 0 as "use the default", so a setting
+// with a non-zero default needs a rule that rejects or translates 0.
 type rule func(n *int64) error
 
-// rangeError refuses a value that is well formed. See Node.outOfRange.
+// rangeError reports a well-formed value that is out of range. See Node.outOfRange.
 type rangeError struct{ error }
 
 func within(t dynamic.Type) rule {

@@ -32,7 +32,7 @@ type ID struct {
 	Peer  uint64   `json:"peer"`  // the other end of a faulty link, or 0
 }
 
-// Alarm is a present problem.
+// Alarm is an active problem.
 type Alarm struct {
 	ID
 	Level    Level  `json:"level"`

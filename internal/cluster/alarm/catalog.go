@@ -63,7 +63,7 @@ func warning(meaning, remedy string) Kind {
 	return Kind{Level: Warning, Meaning: meaning, Remedy: remedy}
 }
 
-// Catalog has all kinds of alarms.
+// Catalog describes every kind of alarm.
 var Catalog = map[Name]Kind{
 	Name(health.NodeDown): warning("No member has heard from the node.",
 		"Read its log and restart it. If it runs then check its network. Replace it if its disk is lost."),

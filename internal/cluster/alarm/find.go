@@ -26,7 +26,7 @@ const (
 	throttledMax      = 25 // percent
 )
 
-// Facts are what a node knows without asking its disk or another node.
+// Facts are the inputs to Find. Collecting them must not involve disk or network I/O.
 type Facts struct {
 	Now          time.Time
 	Status       *nodeinfo.Status

@@ -14,7 +14,7 @@ type Log struct {
 	previous, raised List
 }
 
-// Update is called periodically with the present alarms.
+// Update is called periodically with the active alarms.
 func (l *Log) Update(present List) {
 	var raised List
 	for _, a := range l.raised {

@@ -2,7 +2,7 @@ package nodeinfo
 
 import "time"
 
-// ArchiveState says what a node does for the archive of its cluster.
+// ArchiveState is a node's current role in archiving.
 type ArchiveState string
 
 // The values of ArchiveState. The zero value means that the node has no archive.
@@ -13,12 +13,12 @@ const (
 	ArchiveRefused  ArchiveState = "refused"  // the location holds the archive of an unrelated cluster
 	ArchiveWaiting  ArchiveState = "waiting"  // the cluster was restored, and ships only when it is told to
 
-	// ArchiveIncomplete means that this node ships the log, but that a restore of the newest moment needs the next
-	// base.
+	// ArchiveIncomplete means that this node is shipping the log, but recent writes cannot be restored until the next
+	// base snapshot.
 	ArchiveIncomplete ArchiveState = "incomplete"
 )
 
-// Archive is what a node knows about the archive of its cluster.
+// Archive is a node's view of its cluster's archive.
 type Archive struct {
 	State    ArchiveState
 	Location string // a directory or an s3:// address, without credentials
@@ -40,7 +40,7 @@ type Archive struct {
 	Gaps  int    // ranges of the log that were dropped before they were archived, since this node started
 	Error string // why the last attempt to ship the log or a base backup failed, or why the archive is incomplete
 
-	// Internal is no part of the API.
+	// Internal is not part of the API.
 	Internal struct {
 		Superseded string // describes a line that has replaced this cluster, or is ""
 	}

@@ -6,12 +6,12 @@ import (
 	"redoubt/fsm"
 )
 
-// BroadcastHandler receives what other nodes broadcast, outside the log. One goroutine at a time calls its
-// methods, which must not block.
+// BroadcastHandler receives broadcasts from other nodes, which bypass the log. Its methods are never called
+// concurrently, and must not block.
 type BroadcastHandler interface {
-	// Heard receives messages of a node, in their order.
+	// Heard delivers a node's messages in order.
 	Heard(from uint64, messages [][]byte)
-	// Lost reports that messages of a node may have been lost; 0: of any node.
+	// Lost reports that messages from a node may have been lost. Node 0 means any node.
 	Lost(from uint64)
 }
 

@@ -22,7 +22,7 @@ var (
 	ErrUncertain = errors.New("outcome unknown")
 	// ErrClosed means that this node is stopping; the request was not executed.
 	ErrClosed = errors.New("node is closing")
-	// ErrCorrupt means that this node's state differs from what the log should have led to; nothing was executed.
+	// ErrCorrupt means that this node's state has diverged from the log; nothing was executed.
 	ErrCorrupt = errors.New("the state of this node is corrupt")
 	// ErrUsersChanged means that nothing was executed, since the users were changed after the permissions for
 	// the calls had been checked: see fsm.Request.
@@ -39,14 +39,13 @@ func (e RestoringError) Error() string { return "the restored cluster waits for 
 
 func (RestoringError) Unwrap() error { return ErrNoLeader }
 
-// Refusal is the error for an atomic request of which nothing was executed, since one of its calls was
-// refused with this reply.
+// Refusal reports that an atomic request was not executed, because one of its calls was rejected with this reply.
 type Refusal struct{ Reply resp.Reply }
 
 func (r Refusal) Error() string { return r.Reply.Text }
 
-// ErrorReply converts an engine's error to a reply. UNCERTAIN is a code after which no client library retries
-// on its own: a retry could execute the write twice.
+// ErrorReply converts an engine error to a reply. Retrying a write whose outcome is unknown could execute it twice, so
+// such errors use the code UNCERTAIN, which client libraries do not retry automatically.
 func ErrorReply(err error) resp.Reply {
 	var refusal Refusal
 	var restoring RestoringError

@@ -30,7 +30,7 @@ type Member struct {
 	SentinelAddr, SentinelTLSAddr string
 }
 
-// Healings is what the cluster has recorded about the healings of one member.
+// Healings is a member's recorded self-healing history.
 type Healings struct {
 	healing.History
 	Underway     bool // the member has not regained its vote yet
@@ -124,14 +124,14 @@ type Status struct {
 	Members   []Member
 	Unreached []uint64 // members to which the last attempt of this node to connect has failed
 
-	// Internal is no part of the API.
+	// Internal is not part of the API.
 	Internal struct {
 		Health     health.Summary
 		StuckEntry uint64 // the log entry whose execution does not finish, or 0
 		Halt       string // see history.Halt.Describe
 		Conflict   string // why this node refuses its leader without being halted, or ""
 		Unverified bool   // this node was away for too long to check the history of its leader
-		Outdated   bool   // the state did not answer in time, so FSM has the last known figures
+		Outdated   bool   // the state did not answer in time, so FSM has the last known statistics
 		Restore    RestoreSettings
 	}
 
@@ -160,7 +160,7 @@ type Status struct {
 // RoleLeader is the Role of the leader in Status and View.
 const RoleLeader = "leader"
 
-// RestoreSettings says what is wrong with a node's settings for a restore over data.
+// RestoreSettings describes problems with the settings for restoring over existing data.
 type RestoreSettings struct {
 	Armed   bool // the deprecated switch is set
 	Refused bool // the moment was in the future

@@ -6,10 +6,10 @@ import (
 	"redoubt/internal/redis/replication"
 )
 
-// Replication is what a node knows of the Redis replicas of its cluster.
+// Replication is a node's view of its cluster's Redis replicas.
 type Replication struct {
 	replication.State
-	// Missing is for how long no replica has been online at any node although one is expected, or 0.
+	// Missing is how long an expected replica has been absent from all nodes, or 0.
 	Missing time.Duration
 
 	// The other fields concern this node alone.

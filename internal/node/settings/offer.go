@@ -1,10 +1,12 @@
-// Package settings gives the cluster the values that its nodes were started with. There is one rule: a value from the
-// configuration of a node takes effect if the cluster has never had a value for that setting, and all nodes were
-// started with the same one.
+// Package settings initialises cluster-wide settings from the nodes' startup configuration.
 //
-// Each node applies the rule once per start, so the last node of a rolling restart is the one that finds the agreement.
-// Elections play no part. The nodes compare their values outside the log, which works at every cluster version. A node
-// of a release that does not answer counts as not having agreed yet.
+// Flags belong to one node, but these settings affect all. If any node's flags could set them, a single misconfigured
+// node could make the whole cluster evict keys, and a restart could undo a CONFIG SET. A configured value therefore
+// only takes effect if the setting has never been set and all nodes were started with the same value.
+//
+// Each node checks this once per startup, whether or not it is the leader, so the last node of a rolling restart is the
+// one that finds agreement. Nodes compare values outside the log, which works at every cluster version. A node that
+// does not answer, because it is down or runs an older release, has not agreed yet.
 package settings
 
 import (
@@ -16,7 +18,7 @@ import (
 	"redoubt/internal/system/await"
 )
 
-// Values has the values of cluster-wide settings by name, spelled as CONFIG GET shows them.
+// Values maps cluster-wide setting names to values, in CONFIG GET's format.
 type Values map[string]string
 
 // message tells the other nodes the values of its sender. With Ask, they answer with their own.
@@ -30,8 +32,7 @@ func (m message) encode() []byte {
 	return append([]byte{nodeinfo.MessageAboutSettings}, text...)
 }
 
-// Offer has the values that this node was started with, and those that other nodes have reported. It is safe for
-// concurrent use.
+// Offer holds this node's startup values and those reported by other nodes. It is safe for concurrent use.
 type Offer struct {
 	added chan struct{} // signals that own has changed
 

@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	// retryInterval is the pause after an attempt that has left settings undecided.
+	// retryInterval is the backoff after an attempt that leaves settings undecided.
 	retryInterval = 50 * time.Millisecond
 	// An attempt checks for the answers of the other nodes answerPolls times, at intervals of answerPoll.
 	answerPoll, answerPolls = 5 * time.Millisecond, 100
@@ -25,7 +25,7 @@ const (
 	quietAttempts = 4
 )
 
-// Reconciler applies the rule of this package to the values of one node. It warns of each value that has no effect.
+// Reconciler applies the package's rule to one node's values, and warns about each value that has no effect.
 type Reconciler struct {
 	Offer *Offer
 	// CatchUp waits until Settings and Others are current.
@@ -85,7 +85,8 @@ func (r *Reconciler) reconcile(ctx context.Context) {
 	}
 }
 
-// isDecided reports whether the cluster has this node's values for a group of settings, or has other values for good.
+// isDecided reports whether a group of settings needs no further action: it either matches this node's values or has
+// already been set.
 func (r *Reconciler) isDecided(group []string, own Values, cluster fsm.Settings) bool {
 	wasSet := command.WasSet(cluster, group[0])
 	differs := false
@@ -118,8 +119,8 @@ func (r *Reconciler) ask(ctx context.Context, nodes []uint64) (answers map[uint6
 	}
 }
 
-// isDisputed reports whether another node was started with other values for a group of settings. The cluster still has
-// the defaults of the group, which stand for the values that a node was not given.
+// isDisputed reports whether another node was started with different values for a group of settings. The group has
+// never been set, so the cluster's current values serve as the defaults for anything that a node omits.
 func (r *Reconciler) isDisputed(group []string, own Values, answers map[uint64]Values, cluster fsm.Settings) bool {
 	for _, id := range slices.Sorted(maps.Keys(answers)) {
 		for _, name := range group {
@@ -136,7 +137,7 @@ func (r *Reconciler) isDisputed(group []string, own Values, answers map[uint64]V
 	return false
 }
 
-// adopt logs this node's values for a group of settings.
+// adopt proposes this node's values for a group of settings.
 func (r *Reconciler) adopt(group []string, own Values, cluster fsm.Settings) {
 	// Older versions can make the call conditional only for the settings whose changes they record.
 	once := cluster.Version >= gate.ChosenSettings || group[0] == "maxmemory" || group[0] == "appendfsync"

@@ -128,7 +128,7 @@ func YesNo(b bool) string {
 	return "no"
 }
 
-// RedisError is an error whose text is that of Redis, with its capitals and punctuation.
+// RedisError reproduces a Redis error message, including its capitalisation and punctuation.
 type RedisError string
 
 func (e RedisError) Error() string { return string(e) }

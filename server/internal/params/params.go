@@ -1,5 +1,6 @@
-// Package params has the parameters of CONFIG GET, SET and REWRITE. It knows their syntax and the settings file.
-// The server supplies the functions through which a parameter takes effect.
+// Package params implements the table behind CONFIG GET, SET and REWRITE. Redoubt's own settings are declared in
+// package dynamic, and Declared turns them into rows. This package adds the Redis parameters that are only accepted for
+// compatibility.
 package params
 
 import (
@@ -33,15 +34,15 @@ type Parameter struct {
 	Value string // as Redis spells it
 	// Get returns the current value, if it is kept elsewhere than in Value.
 	Get func() string
-	// Check validates a new value, and returns it as Redis spells it.
+	// Check validates a new value and normalises it as Redis does.
 	Check func(value string) (string, error)
 	// Apply puts a checked value into effect.
 	Apply func(value string)
 	// Call returns the call that stores a checked value in the replicated state.
 	Call func(value string) fsm.Call
-	// Store stores a checked value in the cluster by other means than one call.
+	// Store replicates a checked value when a single Call is not enough.
 	Store func(ctx context.Context, value string) resp.Reply
-	// Immutable is set for parameters that CONFIG SET refuses in Redis too.
+	// Immutable marks parameters that Redis's CONFIG SET also rejects.
 	Immutable bool
 
 	setting bool   // the parameter is one of fsm.Settings
@@ -63,7 +64,7 @@ var (
 	errFixed     = errors.New("this server works with the present value only")
 )
 
-// validate checks a new value, and returns it as Redis spells it.
+// validate checks a new value and normalises it as Redis does.
 func (p *Parameter) validate(value string) (string, error) {
 	switch {
 	case p.Check != nil:
@@ -84,7 +85,7 @@ func Immutable(name, value string) Parameter {
 	return Parameter{Name: name, Value: value, Immutable: true}
 }
 
-// Table has all parameters of a server. It is safe for concurrent use.
+// Table holds a server's parameters. It is safe for concurrent use.
 type Table struct {
 	mu     await.Mutex // guards the values, and serializes calls of Check and Apply
 	all    []*Parameter
@@ -114,7 +115,7 @@ func (t *Table) Describe(name string) (current string, hasEffect bool, whyFixed 
 	return p.Name, p.Apply != nil || p.ofCluster(), p.why
 }
 
-// CheckLine returns what is wrong with the value of a known parameter in a settings file.
+// CheckLine validates a settings file's value for a known parameter.
 func (t *Table) CheckLine(name, value string) error {
 	p := t.byName[name]
 	_, err := p.validate(value)
@@ -124,7 +125,7 @@ func (t *Table) CheckLine(name, value string) error {
 	return err
 }
 
-// Load applies those parameters of a settings file that concern this node. It is called before the server starts.
+// Load applies a settings file's per-node parameters. It must be called before the server starts.
 func (t *Table) Load(file map[string]string, log *zap.Logger) {
 	var unused []string
 	for _, name := range slices.Sorted(maps.Keys(file)) {
@@ -257,7 +258,7 @@ func Failed(name string, err error) resp.Reply {
 	return syntax.Errorf("CONFIG SET failed (possibly related to argument '%s') - %s", name, err)
 }
 
-// Scope reports whether the arguments of CONFIG SET name parameters of the cluster, and of a single node.
+// Scope reports whether a CONFIG SET names any cluster-wide parameters, and any per-node ones.
 func (t *Table) Scope(pairs [][]byte) (cluster, node bool) {
 	for i := 0; i < len(pairs); i += 2 {
 		p := t.byName[strings.ToLower(string(pairs[i]))]

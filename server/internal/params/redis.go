@@ -9,7 +9,7 @@ import (
 	"redoubt/internal/redis/replication"
 )
 
-// This file has the parameters of Redis features that Redoubt lacks. Programs and settings files set them anyway.
+// This file lists parameters for Redis features that Redoubt lacks. Applications and settings files set them anyway.
 
 func yesNo(name, value string) Parameter {
 	return Parameter{Name: name, Value: value, Check: Bool}
@@ -119,7 +119,7 @@ func withOldNames(list []Parameter) []Parameter {
 	return list
 }
 
-// isNewer has the parameters that never had such an alias.
+// isNewer lists the parameters that never had such an alias.
 var isNewer = map[string]bool{
 	"cluster-allow-replica-migration": true, "repl-diskless-sync-max-replicas": true, "replica-announced": true,
 	"replica-full-sync-buffer-limit": true, "replica-ignore-disk-write-errors": true,

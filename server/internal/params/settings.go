@@ -54,7 +54,7 @@ func checkOf(s *dynamic.Setting) func(string) (string, error) {
 	return AnyText
 }
 
-// Fence returns the setting min-replicas-to-write. members is nil if there is no node yet.
+// Fence returns the accessors for min-replicas-to-write. members is nil if there is no node yet.
 func Fence(current func() fsm.Settings, members func() []nodeinfo.Member) Parameter {
 	own := "0" // each node remembers its value until the cluster version allows storing one
 	return Parameter{
@@ -86,8 +86,8 @@ func defaultValue(settings fsm.Settings, name string) string {
 	return settingValue(fsm.Settings{Version: settings.Version, Packing: fsm.DefaultPacking}, name)
 }
 
-// SettingChanges returns the names and values that give the cluster the settings among the parameters of a
-// configuration, and the defaults of all others.
+// SettingChanges returns the name-value pairs that make the cluster-wide settings match a configuration. Settings that
+// it omits revert to their defaults.
 func (t *Table) SettingChanges(parameters map[string]string, current fsm.Settings, log *zap.Logger) (pairs []string) {
 	configured := t.SettingsIn(parameters, log)
 	for _, name := range slices.Concat(command.SettingGroups()...) {
@@ -113,8 +113,7 @@ func (t *Table) SettingChanges(parameters map[string]string, current fsm.Setting
 	return pairs
 }
 
-// SettingsIn returns the settings of the cluster among the parameters of a configuration, by their current names and
-// with their values as CONFIG GET shows them.
+// SettingsIn extracts the cluster-wide settings from a configuration, with canonical names and normalised values.
 func (t *Table) SettingsIn(parameters map[string]string, log *zap.Logger) map[string]string {
 	settings := make(map[string]string)
 	for name, value := range parameters {

@@ -1,4 +1,4 @@
-// Package config implements CONFIG. Package params has the parameters.
+// Package config implements the CONFIG command on top of the table in package params.
 package config
 
 import (
@@ -37,7 +37,7 @@ type Engine interface {
 	Settings() fsm.Settings
 }
 
-// Family has the parts of the server that the handlers use.
+// Family holds the handlers' dependencies.
 type Family struct {
 	Engine   Engine
 	Params   *params.Table
@@ -63,7 +63,7 @@ var errNoConfigFile = resp.NewError("ERR The server is running without a config 
 
 func (f *Family) get(_ Client, args [][]byte) resp.Reply { return f.Params.Get(args[2:]) }
 
-// errMixedScopes is the reply to a CONFIG SET of a relayed client that two nodes would have to execute.
+// errMixedScopes rejects a relayed client's CONFIG SET that would have to run on two different nodes.
 var errMixedScopes = resp.NewError("ERR CONFIG SET failed - this node is behind: set the parameters of the cluster " +
 	"and those of the node in calls of their own")
 
@@ -80,7 +80,9 @@ func (f *Family) set(c Client, args [][]byte) resp.Reply {
 		c.ChangeEverywhere)
 }
 
-// storeSettings writes the names and values of settings of the cluster to the log.
+// storeSettings proposes changes to cluster-wide settings, given as name-value pairs. Older nodes cannot apply a
+// setting that the cluster version does not support yet, so it is rejected, or skipped if the value would change
+// nothing.
 func (f *Family) storeSettings(c Client, settings []string) resp.Reply {
 	var pairs []string
 	mustSync := false // earlier writes may not be synced yet

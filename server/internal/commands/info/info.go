@@ -1,4 +1,4 @@
-// Package info implements INFO and MEMORY. They describe the whole server, so they read from many parts.
+// Package info implements INFO and MEMORY. To add a numeric INFO field, declare it in package internal/cluster/metric.
 package info
 
 import (
@@ -66,7 +66,7 @@ type ClientTotals struct {
 // runIDBytes is the size of the random number that identifies one run of a server.
 const runIDBytes = 20
 
-// Family has the parts of the server that the handlers use.
+// Family holds the handlers' dependencies.
 type Family struct {
 	Engine    Engine
 	Broker    *broker.Broker
@@ -119,12 +119,12 @@ type section struct {
 	title string // its first line; the argument of INFO is the same in lower case
 	// extra sections are shown only when they are named, and with "all" and "everything".
 	extra bool
-	// ofSentinel sections are those of a Sentinel.
+	// ofSentinel sections are also shown on the Sentinel port.
 	ofSentinel bool
 	write      func(t *infoText)
 }
 
-// infoText is the text of INFO while it is being written.
+// infoText accumulates an INFO reply.
 type infoText struct {
 	*Family
 	client  Client

@@ -114,8 +114,7 @@ func human(n int64) string {
 	return fmt.Sprintf("%.2f%s", v, units[0])
 }
 
-// What a key takes in the data set beside its name and its value, in bytes, and what it takes if it has a
-// time to live.
+// The per-key and per-TTL overheads in the data set, in bytes.
 const (
 	keyOverhead    = 22
 	expiryOverhead = 29
@@ -235,7 +234,7 @@ func (f *Family) memoryDoctor(Client, [][]byte) resp.Reply {
 	return resp.NewVerbatim("txt", text.String())
 }
 
-// memoryMallocStats lists all metrics of memory that Go has.
+// memoryMallocStats lists the Go runtime's memory metrics.
 func memoryMallocStats(Client, [][]byte) resp.Reply {
 	var out strings.Builder
 	for _, d := range metrics.All() {

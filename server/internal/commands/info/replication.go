@@ -46,7 +46,7 @@ func infoReplication(t *infoText) {
 	t.line("repl_backlog_histlen", max(st.LastIndex+1, st.FirstIndex)-st.FirstIndex)
 }
 
-// infoReplicas has a line for each follower that is up. The lag is in seconds.
+// infoReplicas writes a line for each live follower. The lag is in seconds.
 func infoReplicas(t *infoText, followers topology.Nodes) {
 	followers = slices.DeleteFunc(followers, func(p topology.Node) bool { return p.Down })
 	t.line("role", "master")

@@ -78,7 +78,8 @@ func infoStoreStats(t *infoText) {
 	t.line("read_amplification", st.ReadAmp)
 }
 
-// infoKeyspace covers all shards for a plain client under a rule of placement, since tools find the databases by it.
+// infoKeyspace sums all shards for a standalone client when a placement rule is set, because tools use this section to
+// discover databases.
 func infoKeyspace(t *infoText) {
 	counts := t.status.FSM.DB
 	if v := t.Shards.View(); v != nil && v.Map.Placement != nil && !t.client.SpeaksCluster() {
@@ -93,8 +94,8 @@ func infoKeyspace(t *infoText) {
 	}
 }
 
-// infoDatabases has lines of its own, whose names do not begin with "db": tools take all such lines for those of
-// Keyspace, and some count their fields.
+// infoDatabases avoids field names that start with "db": tools parse all such lines as Keyspace entries, and some count
+// their fields.
 func infoDatabases(t *infoText) {
 	baseline := t.Recorder.Stats.StoreBaseline()
 	for db, use := range t.status.FSM.Internal.DB {

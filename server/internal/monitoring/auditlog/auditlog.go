@@ -1,5 +1,5 @@
-// Package auditlog writes the lines of the process log that say who has administered the node, and who was denied.
-// docs/SECURITY.md describes them.
+// Package auditlog records administrative commands and access denials in the process log. See docs/SECURITY.md for the
+// format.
 package auditlog
 
 import (
@@ -24,7 +24,7 @@ const (
 	eventsMax = 100
 )
 
-// Outcome says what has become of a call.
+// Outcome is the result of an audited call.
 type Outcome string
 
 // The outcomes.
@@ -91,8 +91,8 @@ func unlessZero[T comparable](field func(string, T) zap.Field, key string, value
 	return field(key, value)
 }
 
-// Aggregate writes an event that clients may repeat without end. Its repetitions from the same host share one line at
-// the end of the interval.
+// Aggregate logs an event that clients could use to flood the log. Repeats from the same host are summarised in one
+// line at the end of the interval.
 func (l *Log) Aggregate(e Event) {
 	if !l.On.Load() {
 		return

@@ -1,4 +1,4 @@
-// Package clientlist has the lines of CLIENT LIST, and the filters that CLIENT LIST and CLIENT KILL share.
+// Package clientlist formats CLIENT LIST output, and implements the filters that it shares with CLIENT KILL.
 package clientlist
 
 import (
@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// Entry describes a client at one moment.
+// Entry is a snapshot of a client's state.
 type Entry struct {
 	ID                              int64
 	Addr, LocalAddr                 string

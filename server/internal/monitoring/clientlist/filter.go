@@ -32,8 +32,7 @@ type Filter struct {
 // optionParser parses the value of an option, and returns the predicate that it stands for.
 type optionParser func(users *acl.Users, name string, value []byte) (test func(c *Entry) bool, refusal resp.Reply)
 
-// options has the options of Redis and Valkey that take one value. All except MAXAGE and IDLE may be prefixed with
-// NOT-.
+// options lists the Redis and Valkey options that take one value. All but MAXAGE and IDLE accept the prefix NOT-.
 var options = map[string]optionParser{
 	"TYPE": func(_ *acl.Users, _ string, value []byte) (func(c *Entry) bool, resp.Reply) {
 		if !slices.Contains(clientTypes, strings.ToUpper(string(value))) {

@@ -13,7 +13,7 @@ import (
 	"redoubt/server/internal/socket/connection"
 )
 
-// Profile has what a client says about itself and what it has been doing, for CLIENT LIST and the idle timeout.
+// Profile tracks a client's labels and recent activity, for CLIENT LIST and the idle timeout.
 type Profile struct {
 	Opened   time.Duration // on the server's clock
 	fd       int           // -1 if the connection has no socket

@@ -9,8 +9,7 @@ import (
 	"redoubt/internal/redis/slots"
 )
 
-// Report has the results of a collection. It travels as JSON, so the field names are part of the protocol between
-// nodes.
+// Report holds the results of a collection. It is sent between nodes as JSON, so its field names must not change.
 type Report struct {
 	Options
 	Active                bool
@@ -18,7 +17,8 @@ type Report struct {
 	CPU, Net              Metric // in nanoseconds and in bytes
 }
 
-// Metric has the cost of all calls with keys, of those in the selected slots, and of the sample of the latter.
+// Metric holds three totals: for all calls with keys, for those in the selected slots, and for the sampled subset of
+// those.
 type Metric struct {
 	All, Selected, Sampled int64
 	Keys                   []Key // of the sample, by descending weight

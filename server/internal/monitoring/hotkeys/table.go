@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// A table has fewer than tableKeys keys, which are cut to keyBytes.
+// A table holds fewer than tableKeys keys, each truncated to keyBytes.
 const tableKeys, keyBytes = 2048, 1024
 
 // table finds the heavy keys of a stream by the algorithm of Misra and Gries. It underestimates a key by at most

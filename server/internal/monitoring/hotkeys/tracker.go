@@ -16,7 +16,7 @@ import (
 // reportedKeys is well above countMax, because a key that is heavy in the sum may rank low on some nodes.
 const reportedKeys = 256
 
-// Tracker has the current or the last collection of a node. It is safe for concurrent use.
+// Tracker holds a node's current or most recent collection. It is safe for concurrent use.
 type Tracker struct {
 	active atomic.Bool
 

@@ -67,7 +67,7 @@ var advice = []struct {
 	},
 }
 
-// Doctor describes what took long, and what can be done about it. slowLogOff says that SLOWLOG is disabled.
+// Doctor reports latency spikes and suggests remedies. slowLogOff indicates that SLOWLOG is disabled.
 func (m *Monitor) Doctor(slowLogOff bool) string {
 	events := m.Events()
 	if len(events) == 0 {
@@ -102,7 +102,7 @@ func (m *Monitor) Doctor(slowLogOff bool) string {
 	return text.String()
 }
 
-// mean returns the average of the samples and how far they are from it on average, in milliseconds.
+// mean returns the samples' mean and mean absolute deviation, in milliseconds.
 func (s *Series) mean() (mean, deviation int64) {
 	n := int64(len(s.Samples))
 	for _, sample := range s.Samples {

@@ -1,5 +1,4 @@
-// Package latency is Redis's latency monitor: it keeps samples of events that took long, for the LATENCY
-// commands.
+// Package latency implements Redis's latency monitor, which samples slow events for the LATENCY commands.
 package latency
 
 import (
@@ -13,11 +12,10 @@ import (
 	"redoubt/internal/cluster/nodeinfo"
 )
 
-// samplesMax is how many samples of an event are kept, as in Redis: one for each second in which there was
-// one.
+// samplesMax is the number of samples kept per event, as in Redis. There is at most one per second.
 const samplesMax = 160
 
-// Monitor has what took longer than a threshold, by event. The zero value notes nothing.
+// Monitor records events that reach a latency threshold. The zero value is disabled.
 type Monitor struct {
 	threshold atomic.Int64 // milliseconds
 
@@ -25,7 +23,7 @@ type Monitor struct {
 	series map[nodeinfo.Event]*Series
 }
 
-// Series has the samples of an event.
+// Series holds an event's samples.
 type Series struct {
 	Samples []Sample // the newest is the last
 	Longest int64    // milliseconds, since the last reset

@@ -19,7 +19,7 @@ import (
 // redialInterval is how often feeds are opened to nodes that have started or could not be reached.
 const redialInterval = 250 * time.Millisecond
 
-// feed is the client's end of a connection by which another node shows its calls.
+// feed is the receiving end of another node's MONITOR stream.
 type feed struct {
 	net.Conn // nil: the engine uses only the methods below
 	show     func(context.Context, []byte)
@@ -70,8 +70,8 @@ func (f *feed) Close() error {
 // SetReadDeadline is part of net.Conn.
 func (f *feed) SetReadDeadline(time.Time) error { return nil }
 
-// Feeds shows one client the calls on the other nodes. It calls MONITOR on each node of this shard and on one node of
-// each other shard, which has feeds of its own, and forwards the lines. So it costs nothing while nobody monitors.
+// Feeds streams the other nodes' commands to one client. It runs MONITOR on every node in this shard and on one node in
+// each other shard, which opens its own feeds in turn. There is no cost while nobody is monitoring.
 type Feeds struct {
 	Engine relay.Engine
 	Nodes  func() []uint64 // returns the other nodes that are up

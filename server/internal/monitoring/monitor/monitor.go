@@ -18,7 +18,7 @@ type Client interface {
 	Disconnect(reason error)
 }
 
-// Set has the monitoring clients of one server. The zero value is empty. It is safe for concurrent use.
+// Set tracks a server's MONITOR clients. The zero value is empty and safe for concurrent use.
 type Set struct {
 	count   atomic.Int64 // len(clients), which every request reads
 	mu      sync.Mutex

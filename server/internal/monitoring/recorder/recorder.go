@@ -114,10 +114,9 @@ func (rec *Recorder) AddMonitor(client monitor.Client, oneShard bool) (remove fu
 
 // Origin is where calls come from: a session, or a Caller of another listener.
 type Origin interface {
-	// ShownAs returns what SLOWLOG and MONITOR show of it: its address, and the name that it has given
-	// itself, or "".
+	// ShownAs returns the address and optional client name that SLOWLOG and MONITOR display.
 	ShownAs() (addr, name string)
-	// ClientInfo returns what ACL LOG shows of it: a line as in CLIENT LIST.
+	// ClientInfo returns the CLIENT LIST line that ACL LOG displays.
 	ClientInfo() string
 }
 
@@ -142,8 +141,8 @@ func lacksFastFlag(c Call) bool { return !hasFastFlag(c) }
 // NoIndex is the index of a call that is not part of the pipeline's request.
 const NoIndex = -1
 
-// Segment is a segment: calls of one client that were executed together. Only their total time is known. In the
-// statistics, each call has an equal share of the busy time as its cost, and the whole time as its latency.
+// Segment is a batch of one client's calls that were executed together. Only the total time is known, so each call is
+// charged an equal share of the busy time, and reports the total as its latency.
 type Segment struct {
 	From    Origin
 	Ran     []Call       // at least one

@@ -26,7 +26,7 @@ type ScriptCalls struct {
 	failed  []scriptFailure // the last failure in each script
 }
 
-// idleScriptCalls spares the applier the growing of counts in each script.
+// idleScriptCalls pools tracers, so that the applier does not reallocate counts for each script.
 var idleScriptCalls = sync.Pool{New: func() any { return new(ScriptCalls) }}
 
 // keptCounts bounds the memory of an idle ScriptCalls.

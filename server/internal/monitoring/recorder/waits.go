@@ -27,7 +27,7 @@ func (e *Segment) busyTime() time.Duration {
 	return e.Took
 }
 
-// noteWait adds a segment that has waited long to COMMANDLOG. Its first write stands for it, or else its first call.
+// noteWait records a slow wait in COMMANDLOG, under the segment's first write or, failing that, its first call.
 func (rec *Recorder) noteWait(e *Segment) {
 	waited := e.Took - e.Busy
 	if waited < 0 || !rec.SlowWaits.Wants(waited.Microseconds()) || slices.ContainsFunc(e.Ran, isSlowHandler) {

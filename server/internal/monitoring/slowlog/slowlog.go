@@ -1,4 +1,4 @@
-// Package slowlog keeps the last calls that took long or were large, for SLOWLOG and COMMANDLOG.
+// Package slowlog keeps the most recent slow or large commands, for SLOWLOG and COMMANDLOG.
 package slowlog
 
 import (
@@ -16,7 +16,7 @@ const (
 	wordBytesMax = 128
 )
 
-// Log has entries up to a limit. The zero value has a limit of 0.
+// Log is a bounded list of entries. The zero value keeps none.
 type Log struct {
 	threshold atomic.Int64 // in the unit of Entry.Amount
 	max       atomic.Int64 // entries
@@ -105,7 +105,7 @@ func (l *Log) Newest(count int64) []Entry {
 	return list
 }
 
-// shorten copies the words of a call as far as an entry has them.
+// shorten copies a call's arguments, truncated to the entry limits.
 func shorten(args [][]byte) [][]byte {
 	kept := make([][]byte, 0, min(len(args), wordsMax))
 	for i, arg := range args {

@@ -1,4 +1,5 @@
-// Package stats has the counters of a server and of its commands, which INFO and the metrics report.
+// Package stats maintains the server-wide and per-command statistics behind INFO and Prometheus. Plain counters and
+// gauges are declared in package internal/cluster/metric.
 package stats
 
 import (
@@ -28,7 +29,7 @@ const errorCodeBytesMax = 64
 // infoSafe replaces the characters that have a meaning in INFO, as Redis does.
 var infoSafe = strings.NewReplacer("#", "_", ":", "_", "\r", "_", "\n", "_")
 
-// Server has the counters of a whole server. It is safe for concurrent use, once Reset has been called.
+// Server holds the server-wide statistics. It is safe for concurrent use once Reset has been called.
 type Server struct {
 	metric.Values
 
@@ -153,7 +154,7 @@ func (c *Command) Add(calls, failed int64, share, took time.Duration) {
 // Reject counts a call that was refused before it was executed.
 func (c *Command) Reject() { c.rejected.Add(1) }
 
-// Totals are the counters of a Command at one moment.
+// Totals is a snapshot of a Command's counters.
 type Totals struct {
 	Calls, Failed, Rejected int64
 	Busy                    time.Duration
