@@ -96,7 +96,9 @@ func (s *Server) newParameters() *params.Table {
 			Apply: func(v string) { s.cfg.LogLevel.SetLevel(levels[v]) },
 		},
 		dynamic.MaxStaleness: {
-			Get:   func() string { return fmt.Sprint(time.Duration(s.engine.Status().MaxStalenessMS) * time.Millisecond) },
+			Get: func() string {
+				return fmt.Sprint(time.Duration(s.engine.Status().MaxStalenessMS) * time.Millisecond)
+			},
 			Apply: func(v string) { s.engine.SetMaxStaleness(params.MustDuration(v)) },
 		},
 		dynamic.LeaderPriority: {

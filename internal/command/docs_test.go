@@ -173,8 +173,8 @@ func TestUnsupported(t *testing.T) {
 // adapted lists the commands in other chapters whose summaries describe behaviour that is specific to Redoubt.
 var adapted = []string{"BGREWRITEAOF", "BGSAVE", "FAILOVER", "MODULE", "REPLICAOF", "SAVE", "SLAVEOF"}
 
-// docsRows writes a row for a command and each of its subcommands, and returns the names of those that need none because
-// they match Redis 8.0. remarks maps each remark to the first command that has it, so that others can refer to that row.
+// docsRows writes a row for a command and each of its subcommands, and returns the names of those that match Redis 8.0
+// and need none. remarks maps each remark to its first command, so that others can refer to that row.
 func docsRows(out *bytes.Buffer, s *Spec, whole bool, remarks map[string]string) (same []string) {
 	const short = 30
 	notes := s.Differs

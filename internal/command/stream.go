@@ -95,7 +95,7 @@ var streamCommands = []Spec{
 		Tips:       tipsTime,
 		Summary:    "Deletes entries from the beginning of a stream and returns how many.",
 		Run:        cmdXTrim,
-		Differs: "MINID ~ ignores entries that XDEL has deleted at the end of a block. Supports the options from Redis " +
+		Differs: "MINID ~ ignores entries that XDEL has deleted at the end of a block. Supports options from Redis " +
 			"8.2. With them, a call deletes, or passes over, at most 100,000 entries.",
 	},
 	{

@@ -63,7 +63,8 @@ var (
 		"Maximum size of a key, value or other argument.")
 	BusyReplyThreshold = local("busy-reply-threshold", integer(0, noMax), 5000,
 		"Milliseconds after which a running script counts as busy.", alias("lua-time-limit"))
-	TCPKeepAlive   = local("tcp-keepalive", integer(0, math.MaxInt32), 300, "Keepalive period in seconds; 0 disables it.")
+	TCPKeepAlive = local("tcp-keepalive", integer(0, math.MaxInt32), 300,
+		"Keepalive period in seconds; 0 disables it.")
 	TrackingMaxLag = local("tracking-max-lag", duration(), 1200*time.Millisecond,
 		"Node staleness at which client-side caches are flushed. Defaults to twice --election-timeout.")
 	TrackingMaxKeys = local("tracking-table-max-keys", integer(0, noMax), 1_000_000,
@@ -88,8 +89,10 @@ var (
 		"SLOWLOG threshold in µs; -1 disables the log.", alias("commandlog-execution-slower-than"))
 	SlowLogMaxLen = local("slowlog-max-len", integer(0, noMax), 128, "Length of SLOWLOG.",
 		alias("commandlog-slow-execution-max-len"))
-	SlowWaitThreshold     = local("commandlog-wait-slower-than", integer(-1, noMax), 100_000, "Slow-wait threshold in µs.")
-	SlowWaitMaxLen        = local("commandlog-slow-wait-max-len", integer(0, noMax), 128, "Length of the slow-wait log.")
+	SlowWaitThreshold = local("commandlog-wait-slower-than", integer(-1, noMax), 100_000,
+		"Slow-wait threshold in µs.")
+	SlowWaitMaxLen = local("commandlog-slow-wait-max-len", integer(0, noMax), 128,
+		"Length of the slow-wait log.")
 	LargeRequestThreshold = local("commandlog-request-larger-than", integer(-1, noMax), 1<<20,
 		"Large-request threshold in bytes.")
 	LargeRequestMaxLen = local("commandlog-large-request-max-len", integer(0, noMax), 128,

@@ -51,7 +51,7 @@ type Recorder struct {
 }
 
 // New returns a recorder that follows the given settings.
-func New(counters *stats.Server, entries *commands.Table, limits *connection.Limits, settings dynamic.Values) *Recorder {
+func New(counters *stats.Server, entries *commands.Table, limits *connection.Limits, values dynamic.Values) *Recorder {
 	rec := &Recorder{Stats: counters, Entries: entries, limits: limits}
 	rec.Stats.Reset(&fsm.Stats{})
 	thenUpdate := func(setThreshold func(int64)) func(int64) {
@@ -60,18 +60,18 @@ func New(counters *stats.Server, entries *commands.Table, limits *connection.Lim
 			rec.UpdateThreshold()
 		}
 	}
-	dynamic.AuditLog.Watch(settings, rec.Audit.On.Store)
-	dynamic.LatencyTracking.Watch(settings, rec.LatencyTracking.Store)
-	dynamic.LatencyPercentiles.Watch(settings, rec.SetPercentiles)
-	dynamic.LatencyThreshold.Watch(settings, thenUpdate(rec.Latency.SetThreshold))
-	dynamic.SlowLogThreshold.Watch(settings, thenUpdate(rec.SlowLog.SetThreshold))
-	dynamic.SlowLogMaxLen.Watch(settings, rec.SlowLog.SetMax)
-	dynamic.SlowWaitThreshold.Watch(settings, thenUpdate(rec.SlowWaits.SetThreshold))
-	dynamic.SlowWaitMaxLen.Watch(settings, rec.SlowWaits.SetMax)
-	dynamic.LargeRequestThreshold.Watch(settings, rec.LargeRequests.SetThreshold)
-	dynamic.LargeRequestMaxLen.Watch(settings, rec.LargeRequests.SetMax)
-	dynamic.LargeReplyThreshold.Watch(settings, rec.LargeReplies.SetThreshold)
-	dynamic.LargeReplyMaxLen.Watch(settings, rec.LargeReplies.SetMax)
+	dynamic.AuditLog.Watch(values, rec.Audit.On.Store)
+	dynamic.LatencyTracking.Watch(values, rec.LatencyTracking.Store)
+	dynamic.LatencyPercentiles.Watch(values, rec.SetPercentiles)
+	dynamic.LatencyThreshold.Watch(values, thenUpdate(rec.Latency.SetThreshold))
+	dynamic.SlowLogThreshold.Watch(values, thenUpdate(rec.SlowLog.SetThreshold))
+	dynamic.SlowLogMaxLen.Watch(values, rec.SlowLog.SetMax)
+	dynamic.SlowWaitThreshold.Watch(values, thenUpdate(rec.SlowWaits.SetThreshold))
+	dynamic.SlowWaitMaxLen.Watch(values, rec.SlowWaits.SetMax)
+	dynamic.LargeRequestThreshold.Watch(values, rec.LargeRequests.SetThreshold)
+	dynamic.LargeRequestMaxLen.Watch(values, rec.LargeRequests.SetMax)
+	dynamic.LargeReplyThreshold.Watch(values, rec.LargeReplies.SetThreshold)
+	dynamic.LargeReplyMaxLen.Watch(values, rec.LargeReplies.SetMax)
 	return rec
 }
 
