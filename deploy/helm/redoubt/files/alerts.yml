@@ -222,21 +222,21 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: The node does not finish an entry that its peers have applied."
+          summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: The node is stuck on an entry that its peers have applied."
           description: "Check its disk and its memory. Then restart the node."
       - alert: RedoubtCpuStarved
         expr: max by (job, shard, node_id, peer) (redoubt_alarm{name="cpu-starved"})
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: The node waits for a CPU, although it uses little CPU time."
+          summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: The node is waiting for a CPU despite using little CPU time."
           description: "Raise its CPU limit or move other work off its machine."
       - alert: RedoubtCpuThrottled
         expr: max by (job, shard, node_id, peer) (redoubt_alarm{name="cpu-throttled"}) unless on (job) ALERTS{alertname="RedoubtCpuStarved"}
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: The CPU limit of the node's cgroup throttles it in a quarter of all periods, or more."
+          summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: The node's cgroup is throttled in at least a quarter of its CPU periods."
           description: "Raise or remove the CPU limit of its container."
       - alert: RedoubtDatabaseFull
         expr: max by (job, shard, node_id, peer) (redoubt_alarm{name="database-full"})
@@ -250,14 +250,14 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: The node's syncs take much longer than those of its peers."
+          summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: The node syncs much more slowly than its peers."
           description: "Look for other writers and for an IOPS limit on its disk. Otherwise replace the disk."
       - alert: RedoubtDiskStalled
         expr: max by (job, shard, node_id, peer) (redoubt_alarm{name="disk-stalled"})
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: A write to the node's disk does not finish."
+          summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: A disk write is hanging."
           description: "Check its volume and the kernel's log. Replace the node if the disk does not recover."
       - alert: RedoubtEntryStuck
         expr: max by (job, shard, node_id, peer) (redoubt_alarm{name="entry-stuck"})
@@ -271,21 +271,21 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: Keys or commands of that Redis were not copied."
+          summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: Some keys or commands from the followed server were skipped."
           description: "Review them in INFO replication before you cut over."
       - alert: RedoubtFollowStalled
         expr: max by (job, shard, node_id, peer) (redoubt_alarm{name="follow-stalled"})
         for: 15s
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: Replication from that Redis makes no progress."
+          summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: Replication from the followed server has stalled."
           description: "Correct the reported problem."
       - alert: RedoubtHalted
         expr: max by (job, shard, node_id, peer) (redoubt_alarm{name="halted"})
         for: 15s
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: The cluster has lost acknowledged writes that a member or the archive has. It serves no keys."
+          summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: The cluster is missing acknowledged writes found on a member or in the archive. It serves no keys."
           description: "Keep all volumes. Run the command for one of the choices that redoubt status lists: see RECOVERY.md."
       - alert: RedoubtHistoryConflict
         expr: max by (job, shard, node_id, peer) (redoubt_alarm{name="history-conflict"})
@@ -299,14 +299,14 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: The node has missed too many elections to check that the cluster has its writes."
+          summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: The node missed too many elections to verify that its writes survived."
           description: "Look for missing writes if volumes were rolled back. The alarm ends after an hour."
       - alert: RedoubtLinkDown
         expr: max by (job, shard, node_id, peer) (redoubt_alarm{name="link-down"}) unless on (job) ALERTS{alertname="RedoubtPeerLost"}
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: Nothing arrives over a link, in at least one direction."
+          summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: A link is down in at least one direction."
           description: "Check firewalls and routes to the Raft ports in both directions."
       - alert: RedoubtLinkSlow
         expr: max by (job, shard, node_id, peer) (redoubt_alarm{name="link-slow"})
@@ -320,21 +320,21 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: Heartbeats arrive over a link, but large frames do not."
+          summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: A link delivers heartbeats but not large frames."
           description: "Check the MTU along the path with ping -M do -s 1472. Otherwise look for heavy congestion or packet loss."
       - alert: RedoubtNoQuorum
         expr: max by (job, shard, node_id, peer) (redoubt_alarm{name="no-quorum"})
         for: 15s
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: There is a leader, but no majority can store its entries."
+          summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: The leader cannot replicate to a majority."
           description: "Repair the nodes or links that the other alarms name."
       - alert: RedoubtReplicaBehind
         expr: max by (job, shard, node_id, peer) (redoubt_alarm{name="replica-behind"})
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: A Redis replica has not acknowledged the writes of the last 10 s."
+          summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: A Redis replica is at least 10 s behind."
           description: "Check the load of the replica and its network. It is disconnected if it falls further behind."
       - alert: RedoubtReplicaMissing
         expr: max by (job, shard, node_id, peer) (redoubt_alarm{name="replica-missing"})
@@ -355,35 +355,35 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: Nothing was restored, because the moment was in the future."
+          summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: Nothing was restored, because the requested time was in the future."
           description: "Check the zone of the moment. Correct or remove --overwrite-to."
       - alert: RedoubtRestoreWaiting
         expr: max by (job, shard, node_id, peer) (redoubt_alarm{name="restore-waiting"})
         for: 15s
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: A restored cluster serves no keys yet."
+          summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: A restored cluster is not serving keys yet."
           description: "Provide what it waits for: see RECOVERY.md."
       - alert: RedoubtScriptStuck
         expr: max by (job, shard, node_id, peer) (redoubt_alarm{name="script-stuck"})
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: A script that has not written has been running for a minute."
+          summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: A script has run for a minute without writing."
           description: "Send SCRIPT KILL or FUNCTION KILL to the node. SLOWLOG GET then names the client."
       - alert: RedoubtShardLinkStalled
         expr: max by (job, shard, node_id, peer) (redoubt_alarm{name="shard-link-stalled"})
         for: 15s
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: The node hears another shard, but its requests to that shard get no answer."
+          summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: The node hears from another shard, but its requests go unanswered."
           description: "Check firewalls and the MTU between the node and the reported address in both directions."
       - alert: RedoubtSuperseded
         expr: max by (job, shard, node_id, peer) (redoubt_alarm{name="superseded"})
         for: 15s
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: The cluster runs on volumes from before a restore or a recovery. It lacks the later writes."
+          summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: The cluster's volumes predate a restore or recovery, so later writes are missing."
           description: "Restore the newer line of the archive. To give its writes up delete that line and restart the nodes."
       - alert: RedoubtWriteFence
         expr: max by (job, shard, node_id, peer) (redoubt_alarm{name="write-fence"})
