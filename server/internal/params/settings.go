@@ -18,7 +18,8 @@ func Declared(values dynamic.Values, current func() fsm.Settings, custom map[*dy
 	var all []Parameter
 	for _, s := range dynamic.All {
 		p := custom[s]
-		p.Name, p.Alias, p.setting = s.Name, s.Alias, s.Scope == dynamic.Replicated
+		p.Name, p.Alias = s.Name, s.Alias
+		p.setting = s.Scope == dynamic.Replicated
 		if p.Check == nil {
 			p.Check = checkOf(s)
 		}
