@@ -5,6 +5,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"redoubt/internal/cluster/metric"
 	"redoubt/internal/command"
 	"redoubt/internal/redis/resp"
 	"redoubt/server/internal/admission/faces"
@@ -164,7 +165,7 @@ func isWebRequest(name []byte) bool {
 
 // deny disconnects a client that protected mode excludes.
 func (s *session) deny() {
-	s.recorder.Stats.Rejected.Add(1)
+	s.recorder.Stats.Add(metric.RejectedConnections, 1)
 	denial := s.node.denial()
 	s.Out.Emit(&denial)
 	s.Leaving = true

@@ -10,6 +10,7 @@ import (
 
 	"redoubt"
 	"redoubt/fsm"
+	"redoubt/internal/cluster/metric"
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/command"
 	"redoubt/internal/shard/router"
@@ -55,10 +56,7 @@ func New(cfg Config, table *command.Table, engine Engine) *Server {
 		absentKeys: &absentkeys.Table{},
 	}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
-	s.modes.Cluster.Store(cfg.ClusterFace)
-	s.modes.SplitKeys.Store(cfg.SplitKeys)
-	s.modes.Master.Store(cfg.MasterFace)
-	s.modes.Sentinel.Store(!cfg.NoSentinelFace)
+	s.settings = newSettings(&cfg, s.log)
 	s.stop = newStopStages(s.ctx)
 
 	status := engine.Status()
@@ -66,6 +64,7 @@ func New(cfg Config, table *command.Table, engine Engine) *Server {
 	s.assemblePath(status)
 	s.assembleConnections()
 
+	s.watchSettings()
 	s.params = s.newParameters()
 	s.params.Load(cfg.Parameters, s.log)
 	if cfg.env().DropIn == nil { // see Internal.ApplyConfig
@@ -113,15 +112,14 @@ func (s *Server) assembleState(status nodeinfo.Status) {
 
 	counters := &stats.Server{}
 	s.resources = newResources(cfg, counters, s.log)
-	s.recorder = recorder.New(counters, s.entries, &s.resources.Limits)
+	s.recorder = recorder.New(counters, s.entries, &s.resources.Limits, s.settings)
 	s.recorder.Stalls = s.extensions.Internal().Stalls
 	s.recorder.Audit.Logger = cfg.Logger.Named("audit")
 	s.users.Denials.Audit = &s.recorder.Audit
 	s.cursors = cursors.New(s.resources.Limits.Budget)
 	s.broker = broker.New(engine.Broadcast, s.extensions.Deliveries(), &s.modes.Sentinel)
 	s.contention = newContention(engine.Broadcast, s.isLeading)
-	maxLag := cmp.Or(cfg.TrackingMaxLag, tracking.MaxLagDefault)
-	s.tracking = tracking.New(maxLag, engine.Staleness, s.clients.trackingClient)
+	s.tracking = tracking.New(engine.Staleness, s.clients.trackingClient)
 	s.topology = topology.New(topology.Config{
 		ClusterID:    status.ClusterID,
 		Advertise:    cfg.Advertise,
@@ -141,14 +139,13 @@ func (s *Server) assembleState(status nodeinfo.Status) {
 		Advertise:    cfg.Advertise,
 		AdvertiseTLS: cfg.TLS.Advertise,
 		TLS:          cfg.TLS.Source,
-		Secure:       cfg.TLS.Replication,
-		User:         cfg.MasterUser,
-		Password:     cfg.MasterAuth,
+		Settings:     s.settings,
 	})
 	s.replicas = &replicas.Feed{
 		Context:      s.ctx,
 		Engine:       s.selfEngine(),
 		Durable:      s.extensions.Internal().Durable,
+		Settings:     s.settings,
 		DefaultLimit: s.resources.Limits.Budget.Size(),
 	}
 }
@@ -166,7 +163,6 @@ func (s *Server) assemblePath(status nodeinfo.Status) {
 		users:    s.users,
 		failures: failures,
 	}
-	s.gateway.busyAfter.Store(busyDefault)
 	_, unwrapped := s.engine.(redoubt.Engine)
 	_, measures := s.engine.(internals)
 	s.execution = &execute.Config{
@@ -180,6 +176,7 @@ func (s *Server) assemblePath(status nodeinfo.Status) {
 		Clock:    s.clock.nanoseconds,
 		Encodes:  unwrapped,
 		Measures: measures,
+		Settings: s.settings,
 	}
 	s.home = backend.NewHome(backend.HomeConfig{
 		Context:    s.ctx,
@@ -224,7 +221,7 @@ func (s *Server) assembleConnections() {
 		Now:          s.clock.now,
 		Nanoseconds:  s.clock.nanoseconds,
 		RouteTimeout: s.cfg.RequestTimeout,
-		Blocked:      &s.recorder.Stats.Blocked,
+		Blocked:      &s.recorder.Stats.Values[metric.BlockedClients],
 		Engine:       s.engine,
 		Shards:       s.shards,
 		Modes:        s.modes,
@@ -292,8 +289,6 @@ func (s *Server) assembleConnections() {
 			Losses:   s.clients.losses.Load,
 		},
 	}
-	s.acceptor.keepAlive.Store(keepAliveDefault)
-	s.clients.setMax(int64(budget.LimitClients(s.cfg.MaxClients, s.cfg.ClientsPossible, s.log)))
 }
 
 // assembleCallbacks lets scripts, the engine and other shards call the parts.
@@ -321,7 +316,7 @@ func (s *Server) assembleCallbacks() {
 	s.engine.SetRelayed(s.acceptor.takeRelayed)
 	s.engine.Time(s.recorder.Latency.Note)
 	s.shards.AcceptProxied(s.acceptor.takeProxied)
-	s.shards.SetCommands(func() uint64 { return uint64(s.recorder.Stats.Commands.Load()) })
+	s.shards.SetCommands(func() uint64 { return uint64(s.recorder.Stats.Load(metric.Commands)) })
 }
 
 // newSession builds the session of a new connection.

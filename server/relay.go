@@ -9,6 +9,7 @@ import (
 	"github.com/tidwall/redcon"
 	"go.uber.org/zap"
 
+	"redoubt/internal/cluster/metric"
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/shard"
 	"redoubt/server/internal/admission/access"
@@ -84,7 +85,7 @@ func (a *acceptor) place(client arrival) {
 	conn, share := client.Conn, a.resources.Limits.Budget.NewShare(nil)
 	if !a.clients.addUnplaced(conn, share,
 		func() bool { return a.resources.Connect(share, conn, budget.RelayFootprint) }) {
-		a.stats.Connections.Add(1)
+		a.stats.Add(metric.Connections, 1)
 		refused := a.resources.NewConn(client.Conn, client.sentinel, client.plain)
 		a.refuse(refused, errMaxClients)
 		_ = refused.Close()
@@ -154,9 +155,9 @@ func (a *acceptor) relay(client arrival) bool {
 	if time.Since(asked) > lastReplyTimeout {
 		closeIfLeft(conn) // carry then returns at once
 	}
-	a.stats.Connections.Add(1)
-	a.stats.Relayed.Add(1)
-	defer a.stats.Relayed.Add(-1)
+	a.stats.Add(metric.Connections, 1)
+	a.stats.Add(metric.RelayedClients, 1)
+	defer a.stats.Add(metric.RelayedClients, -1)
 	if returned := a.handbacks.Carry(socket, client.sentinel, carry); returned != nil {
 		a.clients.removeUnplaced(conn)
 		a.returning.Store(conn, returned)

@@ -10,7 +10,9 @@ import (
 
 	"go.uber.org/zap"
 
+	"redoubt/internal/cluster/metric"
 	"redoubt/internal/command"
+	"redoubt/internal/settings/dynamic"
 	"redoubt/internal/shard/link"
 	"redoubt/server/internal/admission/access"
 	"redoubt/server/internal/admission/faces"
@@ -55,6 +57,8 @@ type Server struct {
 	shards  link.Cluster
 	state   *nodeState
 	stop    *stopStages
+
+	settings dynamic.Values
 
 	throttled atomic.Int64 // see alarm.Facts
 
@@ -146,7 +150,8 @@ func (s *Server) Close() error {
 // Secure returns a listener for Serve whose clients speak TLS. Connections that fail the TLS handshake are
 // not counted as clients.
 func (s *Server) Secure(ln net.Listener, cfg *tls.Config) net.Listener {
-	return connection.NewTLSListener(s.ctx, ln, cfg, s.resources.Limits.Budget, &s.recorder.Stats.Rejected, s.log)
+	rejected := &s.recorder.Stats.Values[metric.RejectedConnections]
+	return connection.NewTLSListener(s.ctx, ln, cfg, s.resources.Limits.Budget, rejected, s.log)
 }
 
 // Sentinel wraps a listener for Serve so that its clients see a Redis Sentinel instead of a database. Passwords,

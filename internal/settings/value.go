@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"redoubt/internal/operator/moment"
+	"redoubt/internal/settings/dynamic"
 )
 
 // Kind is what parsers and completion need to know about the type of a value.
@@ -25,13 +26,13 @@ const (
 	List // of texts between commas; a repeated flag adds to it
 )
 
-// Value binds a setting to a field. The functions of this file make one for each type.
+// Value binds a setting to a field. This file provides a constructor for each type.
 type Value struct {
 	Kind    Kind
 	Choices []string // the valid words, or nil
 
-	// set stores a value in the field, and returns it as CONFIG spells it. An error never repeats the value, which may
-	// be a misplaced password.
+	// set stores a value in the field and returns it in CONFIG's format. Errors never include the value, which may be a
+	// misplaced password.
 	set func(text string) (string, error)
 }
 
@@ -43,6 +44,24 @@ func text(field *string) Value {
 }
 
 func path(field *string) Value { return Value{Kind: Path, set: text(field).set} }
+
+// valueOf returns a Value that only validates and normalises. The result reaches the server through
+// server.Config.Parameters rather than through a field.
+func valueOf(d *dynamic.Setting) Value {
+	switch d.Kind {
+	case dynamic.Enum:
+		return oneOf(new(string), d.Choices...)
+	case dynamic.Switch:
+		return yesNo(new(bool))
+	case dynamic.Integer:
+		return number(new(int64), within(d.Type))
+	case dynamic.Size:
+		return size(new(int64), within(d.Type))
+	case dynamic.Duration:
+		return duration(new(time.Duration), notNegative)
+	}
+	return text(new(string))
+}
 
 // listItem matches an item of a list and its comma. A backslash escapes a comma.
 var listItem = regexp.MustCompile(`((?:\\.|[^,])+),?|,`)
@@ -203,17 +222,17 @@ func numeric[T integer](field *T, rules []rule, expected string, parse func(stri
 	}}
 }
 
-// rule checks or translates a number before it is stored. The library takes 0 for its default, so a setting whose
-// default is not 0 needs a rule that refuses or translates 0.
+// rule validates or translates a number before it is stored. The library treats 0 as "use the default", so a setting
+// with a non-zero default needs a rule that rejects or translates 0.
 type rule func(n *int64) error
 
-// rangeError refuses a value that is well formed. See Node.outOfRange.
+// rangeError reports a well-formed value that is out of range. See Node.outOfRange.
 type rangeError struct{ error }
 
-func between(low, high int64) rule {
+func within(t dynamic.Type) rule {
 	return func(n *int64) error {
-		if *n < low || *n > high {
-			return fmt.Errorf("argument must be between %d and %d inclusive", low, high)
+		if *n < t.Min || *n > t.Max {
+			return fmt.Errorf("argument must be between %d and %d inclusive", t.Min, t.Max)
 		}
 		return nil
 	}

@@ -1,4 +1,4 @@
-// Package info implements INFO and MEMORY. They describe the whole server, so they read from many parts.
+// Package info implements INFO and MEMORY. To add a numeric INFO field, declare it in package internal/cluster/metric.
 package info
 
 import (
@@ -13,6 +13,7 @@ import (
 
 	"redoubt/fsm"
 	"redoubt/internal/cluster/alarm"
+	"redoubt/internal/cluster/metric"
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/command"
 	"redoubt/internal/redis/resp"
@@ -65,7 +66,7 @@ type ClientTotals struct {
 // runIDBytes is the size of the random number that identifies one run of a server.
 const runIDBytes = 20
 
-// Family has the parts of the server that the handlers use.
+// Family holds the handlers' dependencies.
 type Family struct {
 	Engine    Engine
 	Broker    *broker.Broker
@@ -118,18 +119,19 @@ type section struct {
 	title string // its first line; the argument of INFO is the same in lower case
 	// extra sections are shown only when they are named, and with "all" and "everything".
 	extra bool
-	// ofSentinel sections are those of a Sentinel.
+	// ofSentinel sections are also shown on the Sentinel port.
 	ofSentinel bool
 	write      func(t *infoText)
 }
 
-// infoText is the text of INFO while it is being written.
+// infoText accumulates an INFO reply.
 type infoText struct {
 	*Family
 	client  Client
 	status  nodeinfo.Status
 	entries []*commands.Entry // see called
 	text    []byte
+	written [metric.Max]bool
 }
 
 var infoTexts = sync.Pool{New: func() any { return new(infoText) }}
@@ -184,6 +186,27 @@ func (t *infoText) lines(value any, names ...string) {
 	}
 }
 
+// metrics writes declared metrics at a fixed position, to preserve the field order that clients know.
+func (t *infoText) metrics(ids ...metric.ID) {
+	for _, id := range ids {
+		t.written[id] = true
+		if m := &metric.All[id]; m.FromStatus != nil {
+			t.line(m.Field, m.FromStatus(&t.status))
+		} else {
+			t.line(m.Field, t.Recorder.Stats.Load(id))
+		}
+	}
+}
+
+// remainingMetrics ends a section with the declared metrics that have no fixed position.
+func (t *infoText) remainingMetrics(section string) {
+	for i := range metric.All {
+		if m := &metric.All[i]; !t.written[i] && m.Section == section {
+			t.metrics(m.ID)
+		}
+	}
+}
+
 var sections = []section{
 	{title: "Server", ofSentinel: true, write: infoServer},
 	{title: "Clients", ofSentinel: true, write: infoClients},
@@ -228,6 +251,7 @@ func (f *Family) info(c Client, args [][]byte) resp.Reply {
 		if sec.isWanted(wanted, c.Kind()) {
 			t.beginSection(sec.title)
 			sec.write(t)
+			t.remainingMetrics(sec.title)
 		}
 	}
 	return t.reply()

@@ -10,9 +10,11 @@ import (
 	"time"
 
 	"redoubt/fsm"
+	"redoubt/internal/cluster/metric"
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/cluster/phase"
 	"redoubt/internal/command"
+	"redoubt/internal/settings/dynamic"
 	"redoubt/server/internal/commands"
 	"redoubt/server/internal/monitoring/auditlog"
 	"redoubt/server/internal/monitoring/hotkeys"
@@ -47,23 +49,28 @@ type Recorder struct {
 	mu              sync.Mutex // serializes UpdateThreshold
 }
 
-// New returns a recorder with the default thresholds.
-func New(counters *stats.Server, entries *commands.Table, limits *connection.Limits) *Recorder {
+// New returns a recorder that follows the given settings.
+func New(counters *stats.Server, entries *commands.Table, limits *connection.Limits, values dynamic.Values) *Recorder {
 	rec := &Recorder{Stats: counters, Entries: entries, limits: limits}
 	rec.Stats.Reset(&fsm.Stats{})
-	rec.LatencyTracking.Store(true)
-	rec.SetPercentiles(PercentilesDefault)
-	rec.SlowLog.SetThreshold(slowlog.ThresholdDefault)
-	rec.SlowLog.SetMax(slowlog.MaxDefault)
-	rec.SlowWaits.SetThreshold(slowlog.WaitDefault)
-	rec.SlowWaits.SetMax(slowlog.MaxDefault)
-	rec.Latency.SetThreshold(latency.ThresholdDefault)
-	rec.Audit.On.Store(true)
-	for _, log := range []*slowlog.Log{&rec.LargeRequests, &rec.LargeReplies} {
-		log.SetThreshold(slowlog.BytesDefault)
-		log.SetMax(slowlog.MaxDefault)
+	thenUpdate := func(setThreshold func(int64)) func(int64) {
+		return func(n int64) {
+			setThreshold(n)
+			rec.UpdateThreshold()
+		}
 	}
-	rec.UpdateThreshold()
+	dynamic.AuditLog.Watch(values, rec.Audit.On.Store)
+	dynamic.LatencyTracking.Watch(values, rec.LatencyTracking.Store)
+	dynamic.LatencyPercentiles.Watch(values, rec.SetPercentiles)
+	dynamic.LatencyThreshold.Watch(values, thenUpdate(rec.Latency.SetThreshold))
+	dynamic.SlowLogThreshold.Watch(values, thenUpdate(rec.SlowLog.SetThreshold))
+	dynamic.SlowLogMaxLen.Watch(values, rec.SlowLog.SetMax)
+	dynamic.SlowWaitThreshold.Watch(values, thenUpdate(rec.SlowWaits.SetThreshold))
+	dynamic.SlowWaitMaxLen.Watch(values, rec.SlowWaits.SetMax)
+	dynamic.LargeRequestThreshold.Watch(values, rec.LargeRequests.SetThreshold)
+	dynamic.LargeRequestMaxLen.Watch(values, rec.LargeRequests.SetMax)
+	dynamic.LargeReplyThreshold.Watch(values, rec.LargeReplies.SetThreshold)
+	dynamic.LargeReplyMaxLen.Watch(values, rec.LargeReplies.SetMax)
 	return rec
 }
 
@@ -106,10 +113,9 @@ func (rec *Recorder) AddMonitor(client monitor.Client, oneShard bool) (remove fu
 
 // Origin is where calls come from: a session, or a Caller of another listener.
 type Origin interface {
-	// ShownAs returns what SLOWLOG and MONITOR show of it: its address, and the name that it has given
-	// itself, or "".
+	// ShownAs returns the address and optional client name that SLOWLOG and MONITOR display.
 	ShownAs() (addr, name string)
-	// ClientInfo returns what ACL LOG shows of it: a line as in CLIENT LIST.
+	// ClientInfo returns the CLIENT LIST line that ACL LOG displays.
 	ClientInfo() string
 }
 
@@ -134,8 +140,8 @@ func lacksFastFlag(c Call) bool { return !hasFastFlag(c) }
 // NoIndex is the index of a call that is not part of the pipeline's request.
 const NoIndex = -1
 
-// Segment is a segment: calls of one client that were executed together. Only their total time is known. In the
-// statistics, each call has an equal share of the busy time as its cost, and the whole time as its latency.
+// Segment is a batch of one client's calls that were executed together. Only the total time is known, so each call is
+// charged an equal share of the busy time, and reports the total as its latency.
 type Segment struct {
 	From    Origin
 	Ran     []Call       // at least one
@@ -151,7 +157,7 @@ type Segment struct {
 
 // Record adds a segment to the statistics, and reports it if it has reached reportThreshold.
 func (rec *Recorder) Record(e *Segment) {
-	rec.Stats.Commands.Add(int64(len(e.Ran)))
+	rec.Stats.Add(metric.Commands, int64(len(e.Ran)))
 	if e.Scripts != nil {
 		rec.recordScripts(e.Scripts)
 	}
@@ -317,7 +323,7 @@ func (rec *Recorder) recordScripts(scripts *ScriptCalls) {
 	for i := range scripts.counts {
 		c := &scripts.counts[i]
 		failed := int64(0)
-		rec.Stats.Commands.Add(c.calls)
+		rec.Stats.Add(metric.Commands, c.calls)
 		if c.code != "" {
 			failed = c.calls
 			rec.Stats.CountErrors(c.code, c.calls)
