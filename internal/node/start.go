@@ -189,7 +189,8 @@ func (s *starter) run(ctx context.Context, peers raftnode.Transport) error {
 	if err := s.openDesk(peers.(*transport.TCP)); err != nil {
 		return err
 	}
-	for pause := startPauseMin; ; pause = min(2*pause, startPauseMax) {
+	var backoff await.Backoff
+	for {
 		err := s.step(ctx)
 		why, waits := errors.AsType[notYet](err)
 		if !waits {
@@ -199,12 +200,12 @@ func (s *starter) run(ctx context.Context, peers raftnode.Transport) error {
 			s.report(why.error)
 		}
 		if s.announced != 0 {
-			pause = startPauseMin
+			backoff = await.Backoff{}
 		}
 		if s.settings.BoundedWait && time.Since(s.began) > s.cfg.RequestTimeout {
 			return fmt.Errorf("nothing was founded: %w", why.error)
 		}
-		if !await.Sleep(ctx, pause) {
+		if !await.Sleep(ctx, backoff.Next(startPauseMin, startPauseMax)) {
 			return fmt.Errorf("not started (%w): %s", context.Cause(ctx), s.waitsFor)
 		}
 	}

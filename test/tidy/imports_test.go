@@ -390,6 +390,7 @@ var rules = map[string]rule{
 	"internal/shard/trunk": {inside: []string{"internal/system/await"}},
 	"internal/shard/mover": {inside: []string{
 		"fsm", "internal/system/failpoint", "internal/redis/resp", "internal/shard", "internal/redis/slots",
+		"internal/system/await",
 	}, outside: []string{"go.uber.org/zap"}},
 
 	"internal/cluster/protection": {},

@@ -50,7 +50,7 @@ func (d *download) begin() error {
 }
 
 func (d *download) Read(b []byte) (n int, err error) {
-	wait := downloadWait
+	var backoff await.Backoff
 	for range downloadTries {
 		if d.at == d.size {
 			return 0, io.EOF
@@ -62,8 +62,7 @@ func (d *download) Read(b []byte) (n int, err error) {
 		if status := minio.ToErrorResponse(err).StatusCode; d.ctx.Err() != nil || status >= 400 && status < 500 {
 			break // such as an object that was replaced
 		}
-		await.Sleep(d.ctx, wait)
-		wait *= 2
+		await.Sleep(d.ctx, backoff.Next(downloadWait, downloadWait<<downloadTries))
 	}
 	return 0, fmt.Errorf("the download broke after %d of %d bytes, try again: %v", d.at, d.size, err)
 }

@@ -295,11 +295,3 @@ func (a *Archiver) Status() nodeinfo.Archive {
 func isMember(s raftnode.Status, id uint64) bool {
 	return slices.ContainsFunc(s.Members, func(m raftnode.Member) bool { return m.ID == id })
 }
-
-// backoff spaces the attempts after failures.
-type backoff struct{ pause, until time.Duration }
-
-func (b *backoff) fail(now, least, most time.Duration) {
-	b.pause = min(max(2*b.pause, least), most)
-	b.until = now + b.pause
-}

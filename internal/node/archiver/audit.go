@@ -7,6 +7,7 @@ import (
 	"go.uber.org/zap"
 
 	"redoubt/internal/archive"
+	"redoubt/internal/system/await"
 )
 
 // auditShare is the ratio of the pause after an audit to its duration. A large state may have a day of log after its
@@ -21,7 +22,7 @@ type auditor struct {
 
 	audited   progress      // as of the last audit that has reached a result
 	at, pause time.Duration // when that audit ended, and how long the next one has to wait at least
-	retry     backoff
+	retry     await.Backoff
 }
 
 func (a *auditor) step(ctx context.Context) {
@@ -41,10 +42,10 @@ func (a *auditor) step(ctx context.Context) {
 		a.audited = own.progress
 		a.at = now
 		a.pause = auditShare * (now - began)
-		a.retry = backoff{}
+		a.retry = await.Backoff{}
 	case ctx.Err() == nil:
 		text = "audit: " + err.Error()
-		a.retry.fail(now, baseRetryMin, baseRetryMax)
+		a.retry.Fail(now, baseRetryMin, baseRetryMax)
 		a.cfg.Logger.Warn("failed to audit the archive: retrying", zap.Error(err))
 	}
 	a.board.update(func(_ *report, t *troubles) { t.audit = text })
@@ -53,7 +54,7 @@ func (a *auditor) step(ctx context.Context) {
 func (a *auditor) isDue(p progress) bool {
 	now := a.cfg.Clock()
 	switch {
-	case p.Index == 0 || p.Base.Index == 0 || now < a.retry.until:
+	case p.Index == 0 || p.Base.Index == 0 || now < a.retry.RetryAt:
 		return false
 	case p.Base.compare(a.audited.Base) != 0: // it may have borrowed a file that was lost meanwhile
 		return true

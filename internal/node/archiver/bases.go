@@ -13,6 +13,7 @@ import (
 	"redoubt/internal/archive"
 	"redoubt/internal/archive/objectstore"
 	"redoubt/internal/node/datadir"
+	"redoubt/internal/system/await"
 )
 
 const (
@@ -43,8 +44,8 @@ type baseMaker struct {
 	board     *board
 	witnesses *witnesses
 
-	retry   backoff
-	repairs backoff
+	retry   await.Backoff
+	repairs await.Backoff
 	madeAt  time.Duration       // when pending was made
 	dueAt   time.Duration       // when to begin the base that is up to this node; 0 if there is none
 	pending *archive.Checkpoint // waits until the archive has the log up to its last entry
@@ -93,7 +94,7 @@ func (b *baseMaker) isDue() bool {
 	s, now := b.cfg.Group.Status(), b.cfg.Clock()
 	needed := own.Urgent && own.Index != 0 || b.isNeeded(own.progress) || own.isOutgrown()
 	if !needed && trouble.base != "" { // another node has made it
-		b.retry = backoff{}
+		b.retry = await.Backoff{}
 		b.board.update(func(_ *report, t *troubles) { t.base = "" })
 	}
 	able := writer != nil && !trouble.storeDown() && own.gainsFrom(s)
@@ -104,10 +105,10 @@ func (b *baseMaker) isDue() bool {
 	case b.dueAt == 0 && len(s.Members) > 1:
 		b.dueAt = now + agreeAfter
 	}
-	if own.Base.Flaw != "" && !own.Base.Outdated && now < b.repairs.until {
+	if own.Base.Flaw != "" && !own.Base.Outdated && now < b.repairs.RetryAt {
 		return false
 	}
-	return now >= max(b.dueAt, b.retry.until)
+	return now >= max(b.dueAt, b.retry.RetryAt)
 }
 
 // isNeeded reports whether the archive needs a base.
@@ -180,9 +181,9 @@ func (b *baseMaker) write(ctx context.Context, writer *archive.Writer) error {
 		return cmp.Or(context.Cause(ctx), err)
 	}
 	if b.board.report().Base.Flaw == "" {
-		b.repairs = backoff{}
+		b.repairs = await.Backoff{}
 	} else {
-		b.repairs.fail(b.cfg.Clock(), baseRetryMin, repairPauseMax)
+		b.repairs.Fail(b.cfg.Clock(), baseRetryMin, repairPauseMax)
 	}
 	b.board.advance(progress{Base: baseOf(m), Replay: max(b.board.report().Replay-b.replay, 0)})
 	b.cfg.Logger.Info("base archived", zap.Uint64("index", m.Index), zap.Int64("bytes", m.Bytes()),
@@ -197,13 +198,13 @@ func (b *baseMaker) finish(ctx context.Context, err error) {
 	text := ""
 	switch err = errors.Join(err, b.cfg.Dir.FS().RemoveAll(b.dir())); {
 	case err == nil:
-		b.retry = backoff{}
+		b.retry = await.Backoff{}
 	case errors.Is(err, archive.ErrOvertaken):
 		// The other base counts when its maker reports it, since it may be withdrawn too.
-		b.retry.fail(b.cfg.Clock(), baseRetryMin, baseRetryMax)
+		b.retry.Fail(b.cfg.Clock(), baseRetryMin, baseRetryMax)
 	case ctx.Err() == nil:
 		text = "base: " + err.Error()
-		b.retry.fail(b.cfg.Clock(), baseRetryMin, baseRetryMax)
+		b.retry.Fail(b.cfg.Clock(), baseRetryMin, baseRetryMax)
 		b.cfg.Logger.Warn("failed to archive a base: retrying", zap.Error(err))
 	}
 	b.board.update(func(own *report, t *troubles) {

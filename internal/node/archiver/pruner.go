@@ -36,7 +36,7 @@ type pruner struct {
 	swept     bool          // since then
 	sweepErr  error
 	quota     quota
-	retry     backoff
+	retry     await.Backoff
 	last      round
 }
 
@@ -63,7 +63,7 @@ func (p *pruner) step(ctx context.Context) {
 	defer p.mu.Unlock()
 	s, able := p.cfg.Group.Status(), p.mayPrune()
 	p.board.update(func(own *report, t *troubles) {
-		own.CanPrune = able && !t.storeDown() && p.cfg.deletes() && s.Corrupt == "" && p.retry.pause < baseRetryMax
+		own.CanPrune = able && !t.storeDown() && p.cfg.deletes() && s.Corrupt == "" && p.retry.Delay < baseRetryMax
 	})
 	if !p.board.prunes(s, p.cfg.deletes()) {
 		p.board.update(func(own *report, t *troubles) {
@@ -104,7 +104,7 @@ func (p *pruner) isDue(ctx context.Context) bool {
 	own, now := p.board.report(), p.cfg.Clock()
 	written := own.Index != p.last.began.Index
 	switch {
-	case now < p.retry.until:
+	case now < p.retry.RetryAt:
 		return false
 	case p.isOutdated(own), p.last.failed, p.last.unsettled, own.Base != p.last.began.Base,
 		written && now-p.last.at >= roundInterval:
@@ -154,12 +154,12 @@ func (p *pruner) run(ctx context.Context, keep time.Duration) (archive.Size, err
 	}
 	switch _, _, trouble := p.board.state(); {
 	case err == nil:
-		p.retry = backoff{}
+		p.retry = await.Backoff{}
 	case trouble.storeDown(): // the shipper reports the outage, and no error may outlast it
-		p.retry.fail(p.cfg.Clock(), baseRetryMin, retryMax)
+		p.retry.Fail(p.cfg.Clock(), baseRetryMin, retryMax)
 		return removed, err
 	default:
-		p.retry.fail(p.cfg.Clock(), baseRetryMin, baseRetryMax)
+		p.retry.Fail(p.cfg.Clock(), baseRetryMin, baseRetryMax)
 	}
 	if ctx.Err() == nil {
 		p.noteOutcome(cmp.Or(err, p.sweepErr))

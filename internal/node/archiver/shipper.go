@@ -45,7 +45,7 @@ type shipper struct {
 	backlog *backlog
 	opener  opener
 
-	retry     backoff
+	retry     await.Backoff
 	next      time.Duration // when the next segment may begin
 	stuckAt   uint64        // the archived index that this node's log does not continue, or 0
 	stuckFrom time.Duration // since when the store has answered with that index
@@ -53,7 +53,7 @@ type shipper struct {
 
 // step does the next piece of work, and reports whether more is due at once.
 func (s *shipper) step(ctx context.Context) bool {
-	if s.cfg.Clock() < s.retry.until {
+	if s.cfg.Clock() < s.retry.RetryAt {
 		return false
 	}
 	status := s.cfg.Group.Status()
@@ -78,7 +78,7 @@ func (s *shipper) noteOutcome(ctx context.Context, err error) {
 			err)
 	}
 	text := ""
-	switch failing := s.retry != (backoff{}); {
+	switch failing := s.retry.Delay != 0; {
 	case err != nil && !failing:
 		s.cfg.Logger.Warn("the archive is failing: keeping the log, and retrying",
 			zap.Stringer("archive", s.cfg.Store), zap.Error(err))
@@ -86,12 +86,12 @@ func (s *shipper) noteOutcome(ctx context.Context, err error) {
 		s.cfg.Logger.Info("the archive answers again", zap.Stringer("archive", s.cfg.Store))
 	}
 	if err == nil {
-		s.retry = backoff{}
+		s.retry = await.Backoff{}
 	} else {
 		text = err.Error()
 		s.stuckAt = 0
 		s.opener.listed = 0 // another branch may reach the store first
-		s.retry.fail(s.cfg.Clock(), retryMin, retryMax)
+		s.retry.Fail(s.cfg.Clock(), retryMin, retryMax)
 	}
 	s.board.update(func(_ *report, t *troubles) {
 		t.ship = text
@@ -235,7 +235,7 @@ func (s *shipper) reread(ctx context.Context) error {
 
 // flush ships the remaining writes of a node that stops, unless the store is known to fail.
 func (s *shipper) flush(ctx context.Context) {
-	for s.retry == (backoff{}) {
+	for s.retry.Delay == 0 {
 		status := s.cfg.Group.Status()
 		more, err := s.opener.step(ctx, status, s.backlog.oldest().index != 0)
 		if own, writer, _ := s.board.state(); !more && err == nil {

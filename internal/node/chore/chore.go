@@ -10,6 +10,7 @@ import (
 
 	"redoubt/fsm"
 	"redoubt/internal/redis/resp"
+	"redoubt/internal/system/await"
 )
 
 // The pause after a refusal doubles from pauseMin to pauseMax.
@@ -28,14 +29,12 @@ type Proposer struct {
 	logger *zap.Logger
 
 	mu     sync.Mutex
-	pauses map[string]pause // by command name
+	pauses map[string]await.Backoff // by command name
 }
-
-type pause struct{ length, end time.Duration }
 
 // NewProposer returns a proposer that executes its requests with write. clock must be monotonic.
 func NewProposer(write func(*fsm.Request) error, clock func() time.Duration, logger *zap.Logger) *Proposer {
-	return &Proposer{write: write, clock: clock, logger: logger, pauses: map[string]pause{}}
+	return &Proposer{write: write, clock: clock, logger: logger, pauses: map[string]await.Backoff{}}
 }
 
 // Log logs calls of one command, and returns the reply to the last call. If the state machine refuses one of them, Log
@@ -66,14 +65,15 @@ func (p *Proposer) isPaused(name string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	last, found := p.pauses[name]
-	return found && p.clock() < last.end
+	return found && p.clock() < last.RetryAt
 }
 
 // backOff begins the next pause of a command, and returns its length.
 func (p *Proposer) backOff(name string) time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	length := min(max(2*p.pauses[name].length, pauseMin), pauseMax)
-	p.pauses[name] = pause{length, p.clock() + length}
-	return length
+	backoff := p.pauses[name]
+	backoff.Fail(p.clock(), pauseMin, pauseMax)
+	p.pauses[name] = backoff
+	return backoff.Delay
 }

@@ -86,12 +86,7 @@ func isUp(cluster link.Cluster, id shard.ID) bool {
 func awaitUp(ctx context.Context, cluster link.Cluster, id shard.ID) bool {
 	ctx, cancel := context.WithTimeout(ctx, downAfter)
 	defer cancel()
-	for !isUp(cluster, id) {
-		if !await.Sleep(ctx, retryInterval) {
-			return false
-		}
-	}
-	return true
+	return await.Until(ctx, retryInterval, func() bool { return isUp(cluster, id) })
 }
 
 func submit(

@@ -168,7 +168,8 @@ func (l *Link) found(ctx context.Context) {
 	}
 	defer l.checkRule()
 	logged := ""
-	for pause := foundRetryMin; ; pause = min(2*pause, foundRetryMax) {
+	var backoff await.Backoff
+	for {
 		changed, err := l.Changed(), l.cfg.Node.Barrier() // after a start, the record may still be in the log
 		if l.View() != nil {
 			l.checkCluster(ctx)
@@ -193,7 +194,7 @@ func (l *Link) found(ctx context.Context) {
 		}
 		select {
 		case <-changed:
-		case <-time.After(pause):
+		case <-time.After(backoff.Next(foundRetryMin, foundRetryMax)):
 		case <-ctx.Done():
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"redoubt/internal/cluster/gate"
 	"redoubt/internal/redis/slots"
 	"redoubt/internal/shard"
+	"redoubt/internal/system/await"
 )
 
 const (
@@ -77,7 +78,7 @@ func New(cfg Config) *Agent {
 	c := caller{cfg.Node, cfg.Peers, cfg.Logger}
 	return &Agent{
 		caller:  c,
-		planner: planner{caller: c, weigher: weigher{caller: c}, failures: map[direction]failure{}},
+		planner: planner{caller: c, weigher: weigher{caller: c}, failures: map[direction]await.Backoff{}},
 		source:  source{caller: c, limit: cfg.Limit, overruns: map[slots.Range]int{}},
 	}
 }

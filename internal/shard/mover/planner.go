@@ -6,6 +6,7 @@ import (
 	"go.uber.org/zap"
 
 	"redoubt/internal/shard"
+	"redoubt/internal/system/await"
 )
 
 // After a failed move, the pause before the next move between the same shards doubles from backoffMin to backoffMax.
@@ -22,14 +23,12 @@ const (
 type planner struct {
 	caller
 	weigher  weigher
-	failures map[direction]failure
+	failures map[direction]await.Backoff
 	begun    time.Duration // when this node has logged the last Begin
 	rested   time.Duration // when the balancer may begin the next move
 }
 
 type direction struct{ from, to shard.ID }
-
-type failure struct{ backoff, until time.Duration }
 
 func (p *planner) step(v *shard.View) error {
 	switch {
@@ -48,7 +47,7 @@ func (p *planner) step(v *shard.View) error {
 		return err
 	}
 	move := v.Map.Next(func(from, to shard.ID) bool {
-		return isUp(v, from) && isUp(v, to) && p.node.Clock() >= p.failures[direction{from, to}].until
+		return isUp(v, from) && isUp(v, to) && p.node.Clock() >= p.failures[direction{from, to}].RetryAt
 	})
 	if move == nil {
 		return nil
@@ -115,7 +114,8 @@ func (p *planner) note(move *shard.Move, out *shard.Outgoing) {
 		return
 	}
 	r := direction{move.From, move.To}
-	backoff := min(max(2*p.failures[r].backoff, backoffMin), backoffMax)
-	p.failures[r] = failure{backoff, p.node.Clock() + backoff}
+	backoff := p.failures[r]
+	backoff.Fail(p.node.Clock(), backoffMin, backoffMax)
+	p.failures[r] = backoff
 	logger.Warn("a move was given up, and the slots stay where they are", zap.String("reason", out.Problem.Text))
 }
