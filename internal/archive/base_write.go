@@ -50,7 +50,7 @@ func (w *Writer) WriteBase(ctx context.Context, c Checkpoint) (_ Manifest, sent 
 		Node:       c.Node,
 		Recipients: w.to.text,
 	}
-	predecessor, stored, err := w.stock(ctx)
+	predecessor, stored, err := w.indexFiles(ctx)
 	if err != nil {
 		return m, 0, err
 	}
@@ -68,13 +68,13 @@ func (w *Writer) WriteBase(ctx context.Context, c Checkpoint) (_ Manifest, sent 
 			return m, sent, err
 		}
 		content := f.SHA256 + "-" + w.to.ID()
-		s, found := stored.borrowable[content]
+		s, found := stored.reusable[content]
 		if !found || s.bytes < f.Bytes {
 			s.object = stored.newName(content, c.Index)
 			if s.bytes, err = w.upload(ctx, c, f, s.object); err != nil {
 				return m, sent, fmt.Errorf("upload %s: %w", name, err)
 			}
-			stored.borrowable[content] = s
+			stored.reusable[content] = s
 			sent += s.bytes
 		}
 		f.Object = s.object
@@ -84,23 +84,23 @@ func (w *Writer) WriteBase(ctx context.Context, c Checkpoint) (_ Manifest, sent 
 	return m, sent, w.publish(ctx, m, predecessor)
 }
 
-// stock describes the files of a line for its next base.
-type stock struct {
-	borrowable map[string]storedFile // by content
-	taken      map[string]bool       // the names of all objects
+// fileIndex describes the files of a line for its next base.
+type fileIndex struct {
+	reusable map[string]storedFile // by content
+	taken    map[string]bool       // the names of all objects
 }
 
 // newName returns a name for a file of the base at an index. An earlier base at that index may have left a cold or
 // damaged object, which a store may refuse to replace. A higher index only delays the pruning of the file.
-func (s stock) newName(content string, index uint64) string {
+func (s fileIndex) newName(content string, index uint64) string {
 	for s.taken[fmt.Sprint(content, "-", index)] {
 		index++
 	}
 	return fmt.Sprint(content, "-", index)
 }
 
-// stock returns the newest base, which is zero if there is none, and the files for its successor.
-func (w *Writer) stock(ctx context.Context) (predecessor Base, s stock, _ error) {
+// indexFiles returns the newest base, which is zero if there is none, and the files for its successor.
+func (w *Writer) indexFiles(ctx context.Context) (predecessor Base, s fileIndex, _ error) {
 	bases, err := w.Bases(ctx)
 	if err != nil {
 		return Base{}, s, err
@@ -117,13 +117,13 @@ func (w *Writer) stock(ctx context.Context) (predecessor Base, s stock, _ error)
 		}
 	}
 	files, err := listFiles(ctx, w.store, w.line)
-	s = stock{map[string]storedFile{}, map[string]bool{}}
+	s = fileIndex{map[string]storedFile{}, map[string]bool{}}
 	for _, f := range files {
 		s.taken[f.object] = true
 		size, isListed := listed[f.object]
-		_, hasOther := s.borrowable[f.content]
+		_, hasOther := s.reusable[f.content]
 		if !f.cold && (isListed && size == f.bytes || !isListed && !hasOther && f.index >= predecessor.Index) {
-			s.borrowable[f.content] = f
+			s.reusable[f.content] = f
 		}
 	}
 	return predecessor, s, err

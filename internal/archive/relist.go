@@ -110,7 +110,7 @@ func (h *History) Read(ctx context.Context, first, last uint64) iter.Seq2[Chunk,
 			if failure == nil || isAbsence(failure) && next > last {
 				return
 			}
-			view, failure = view.detour(ctx, failure, next, last)
+			view, failure = view.relistAfterMiss(ctx, failure, next, last)
 			if failure != nil {
 				yield(Chunk{}, failure)
 				return
@@ -119,8 +119,8 @@ func (h *History) Read(ctx context.Context, first, last uint64) iter.Seq2[Chunk,
 	}
 }
 
-// detour returns a history with other segments for the entries whose reading has failed, or else the error to report.
-func (h *History) detour(ctx context.Context, failure error, first, last uint64) (*History, error) {
+// relistAfterMiss returns a history with other segments for the entries whose reading has failed, or else the error to report.
+func (h *History) relistAfterMiss(ctx context.Context, failure error, first, last uint64) (*History, error) {
 	if !isAbsence(failure) {
 		return nil, failure
 	}

@@ -35,8 +35,8 @@ type Survey struct {
 	Writers   []WriterID  // of the node's own line
 }
 
-// Look surveys an archive for the nodes of a cluster. It writes nothing.
-func Look(ctx context.Context, store objectstore.Store, line ClusterID) (s Survey, _ error) {
+// ReadSurvey surveys an archive for the nodes of a cluster. It writes nothing.
+func ReadSurvey(ctx context.Context, store objectstore.Store, line ClusterID) (s Survey, _ error) {
 	for o, err := range store.List(ctx, writersDir(line), "") {
 		if err != nil {
 			return Survey{}, fmt.Errorf("list the writers: %w", err)
@@ -72,8 +72,8 @@ func Look(ctx context.Context, store objectstore.Store, line ClusterID) (s Surve
 	return s, nil
 }
 
-// Enlist records that a node writes to the line, and removes the node's earlier records among known.
-func (w *Writer) Enlist(ctx context.Context, id WriterID, known []WriterID) error {
+// Register records that a node writes to the line, and removes the node's earlier records among known.
+func (w *Writer) Register(ctx context.Context, id WriterID, known []WriterID) error {
 	if err := put(ctx, w.store, id.name(w.line), nil); err != nil {
 		return err
 	}

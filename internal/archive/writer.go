@@ -52,10 +52,10 @@ func OpenWriter(ctx context.Context, store objectstore.Store, line Line, to Reci
 	if err != nil {
 		return nil, err
 	}
-	if _, err := w.mendEssentials(ctx); err != nil {
+	if _, err := w.repairEssentials(ctx); err != nil {
 		return nil, err
 	}
-	_, _ = w.mendLine(ctx, spareLineName(w.line)) // Mend tries again, and a full store has to be opened to be pruned
+	_, _ = w.repairLine(ctx, spareLineName(w.line)) // Mend tries again, and a full store has to be opened to be pruned
 	w.encoder, err = zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1),
 		zstd.WithWindowSize(1<<20))
 	return w, err
@@ -84,19 +84,19 @@ func (w *Writer) beginLine(ctx context.Context, line Line) (Line, error) {
 	return line, nil
 }
 
-// Mend writes the small objects that describe the archive and the line, where they are lost. It reports whether any
+// Repair writes the small objects that describe the archive and the line, where they are lost. It reports whether any
 // was.
-func (w *Writer) Mend(ctx context.Context) (lost bool, _ error) {
-	lost, err := w.mendEssentials(ctx)
+func (w *Writer) Repair(ctx context.Context) (lost bool, _ error) {
+	lost, err := w.repairEssentials(ctx)
 	if err != nil {
 		return lost, err
 	}
-	lostSpare, err := w.mendLine(ctx, spareLineName(w.line))
+	lostSpare, err := w.repairLine(ctx, spareLineName(w.line))
 	return lost || lostSpare, err
 }
 
-// mendEssentials is Mend for the objects without which a node must not write.
-func (w *Writer) mendEssentials(ctx context.Context) (lost bool, _ error) {
+// repairEssentials is Mend for the objects without which a node must not write.
+func (w *Writer) repairEssentials(ctx context.Context) (lost bool, _ error) {
 	err := getManifest(ctx, w.store, rootName, &root{})
 	lost = IsLoss(err)
 	if lost {
@@ -105,7 +105,7 @@ func (w *Writer) mendEssentials(ctx context.Context) (lost bool, _ error) {
 	if err != nil {
 		return lost, err
 	}
-	lostLine, err := w.mendLine(ctx, lineName(w.line))
+	lostLine, err := w.repairLine(ctx, lineName(w.line))
 	lost = lost || lostLine
 	if err != nil || !w.to.Encrypts() {
 		return lost, err
@@ -117,7 +117,7 @@ func (w *Writer) mendEssentials(ctx context.Context) (lost bool, _ error) {
 	return true, put(ctx, w.store, EncryptionMark(w.line), nil)
 }
 
-func (w *Writer) mendLine(ctx context.Context, name string) (lost bool, _ error) {
+func (w *Writer) repairLine(ctx context.Context, name string) (lost bool, _ error) {
 	if _, err := getLineAt(ctx, w.store, name, w.line); !IsLoss(err) {
 		return false, err
 	}

@@ -40,7 +40,7 @@ func (n *Node) answer() inquiry.Answer {
 	a.ClusterID = id.ClusterID
 	a.Parent = id.Parent
 	a.Restored = id.Restored
-	a.Embargo = id.Embargo
+	a.Quarantine = id.Quarantine
 	a.RefusedMoment = id.RefusedMoment
 	if !await.IsClosed(n.Opened()) {
 		if !id.Initialized && !id.Restored && id.Members == nil {

@@ -96,7 +96,7 @@ func (n *Node) connectArchiver(group *raftnode.Config) error {
 	begin := group.Begin
 	group.Begin = func(g *raftnode.Group) {
 		cfg.Group = g.Internal()
-		cfg.LacksMajority = n.embargo.LacksMajority
+		cfg.LacksMajority = n.quarantine.LacksMajority
 		n.archiver = archiver.New(cfg)
 		begin(g)
 	}

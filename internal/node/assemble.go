@@ -67,7 +67,7 @@ func prepareOn(p platform, cfg Config) (*Node, error) {
 		timings:  newTimings(cfg.Logger),
 		catchUp:  catchup.NewTracker(p.clock, cfg.RequestTimeout),
 	}
-	n.marker = &marker{
+	n.marker = &damageMarker{
 		dir:      dir,
 		selfHeal: cfg.SelfHeal,
 	}
@@ -138,7 +138,7 @@ func (n *Node) load() ([]task, error) {
 	if err := n.state.SetLog(n.log); err != nil {
 		return nil, err
 	}
-	if err := n.cfg.adjustEmbargo(n.dir); err != nil {
+	if err := n.cfg.adjustQuarantine(n.dir); err != nil {
 		return nil, err
 	}
 	return n.openGroup()
@@ -310,7 +310,7 @@ func (n *Node) openGroup() (tasks []task, err error) {
 	if err := n.connectArchiver(&group); err != nil {
 		return nil, err
 	}
-	n.connectEmbargo(&group)
+	n.connectQuarantine(&group)
 	if _, err = n.platform.group(group); err != nil {
 		n.group = nil // it does not run
 	}
@@ -385,7 +385,7 @@ func (n *Node) assemble(g *raftnode.Internal, space *disk.Monitor, snapshots *sn
 		Publish:       func(m fsm.Message) { n.hub.publish(m) },
 		LocalReads:    cfg.Reads == ReadsLocal,
 		RefusesWrites: n.refusesWrites,
-		Embargo:       n.embargo,
+		Embargo:       n.quarantine,
 		Tenure:        n.connectRepairer(g),
 		DraftBytes:    p.draftBytes,
 		Logger:        cfg.Logger,
@@ -443,7 +443,7 @@ func (n *Node) assemble(g *raftnode.Internal, space *disk.Monitor, snapshots *sn
 			timeout: cfg.RequestTimeout,
 		},
 	}
-	endRollovers, rolloverAwaits := n.newKeeper()
+	endRollovers, rolloverAwaits := n.newRollover()
 	n.raft.rolloverAwaits = rolloverAwaits
 	n.shard.group = g
 	n.shard.log = n.log

@@ -13,8 +13,8 @@ import (
 	"redoubt/raftnode"
 )
 
-// hurryPause is the pause after an unpaced check of all files, as a multiple of its duration.
-const hurryPause = 20
+// fullCheckSpacing is the pause after an unpaced check of all files, as a multiple of its duration.
+const fullCheckSpacing = 20
 
 // auditor has what a self-healing node needs to check its files. It is zero on other nodes.
 type auditor struct {
@@ -79,7 +79,7 @@ func (a auditor) run(ctx context.Context, stats *raftnode.Stats, found func(erro
 		explained = failures
 		if files.Finding() == nil {
 			files.CheckAll(ctx)
-			restsUntil = time.Now().Add(hurryPause * time.Since(start))
+			restsUntil = time.Now().Add(fullCheckSpacing * time.Since(start))
 		}
 		found(files.Finding())
 	}

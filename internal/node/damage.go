@@ -20,8 +20,8 @@ import (
 // errCorruptState stops a corrupt node whose healing the cluster would admit.
 var errCorruptState = damage.Errorf("the state of this node is corrupt")
 
-// marker records damage or a removal in the directory of a self-healing node, so that the next start can act on it.
-type marker struct {
+// damageMarker records damage or a removal in the directory of a self-healing node, so that the next start can act on it.
+type damageMarker struct {
 	dir      *datadir.Dir
 	selfHeal bool
 
@@ -32,27 +32,27 @@ type marker struct {
 }
 
 // attach lets marks describe the log.
-func (m *marker) attach(report func() history.Report) {
+func (m *damageMarker) attach(report func() history.Report) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.report = report
 }
 
 // heals reports whether the node may heal. A single node has nobody to get its data from.
-func (m *marker) heals() bool { return m.selfHeal && m.dir.Identity().Others }
+func (m *damageMarker) heals() bool { return m.selfHeal && m.dir.Identity().Others }
 
 // loadFailed records why the directory does not open. It returns err, as a *damage.Marked if it has left a mark.
-func (m *marker) loadFailed(err error) error { return m.record(err, true) }
+func (m *damageMarker) loadFailed(err error) error { return m.record(err, true) }
 
 // runFailed is loadFailed for the error that has stopped a running node.
-func (m *marker) runFailed(err error) error {
+func (m *damageMarker) runFailed(err error) error {
 	if errors.Is(err, fs.ErrNotExist) { // only the files of the data directory are vital to a running node
 		err = damage.Wrap(err)
 	}
 	return m.record(err, errors.Is(err, damage.ErrForgotten))
 }
 
-func (m *marker) record(err error, unusable bool) error {
+func (m *damageMarker) record(err error, unusable bool) error {
 	if m.selfHeal && audit.IsUnreadable(m.dir.FS(), err) {
 		// The disk may recover without any change of the files, so the node has to remain free to resume.
 		err, unusable = damage.Wrap(err), false
@@ -86,7 +86,7 @@ func (m *marker) record(err error, unusable bool) error {
 }
 
 // close ties the mark to the files, which must be closed.
-func (m *marker) close() error {
+func (m *damageMarker) close() error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.closed = true
@@ -99,7 +99,7 @@ func (m *marker) close() error {
 // pebbleLogger passes Pebble's messages to zap.
 type pebbleLogger struct {
 	*zap.SugaredLogger
-	marker *marker
+	marker *damageMarker
 }
 
 func (l pebbleLogger) Infof(format string, args ...any) { l.Debugf(format, args...) }

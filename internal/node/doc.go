@@ -11,7 +11,7 @@
 //	chore      logs the node's own commands, and sweeps expired keys
 //	maxmemory  evicts keys, and throttles writes meanwhile
 //	disk       measures free disk space, and reclaims the space of deleted data
-//	embargo    keeps a restored cluster from serving while it has one copy
+//	quarantine    keeps a restored cluster from serving while it has one copy
 //	catchup    tracks how stale the state is, and whether the node is behind
 //	join       joins a cluster, and checks the proofs of nodes that join
 //	backup     makes and reads backups

@@ -15,7 +15,7 @@ import (
 
 // watchLineage returns the watch of a starting node over its archive and its home shard. c must have its defaults.
 // peers are the members that the data directory names.
-func (c Config) watchLineage(desk *inquiry.Desk, peers map[uint64]string, hasData bool) (*lineage.Watch, error) {
+func (c Config) watchLineage(agent *inquiry.Agent, peers map[uint64]string, hasData bool) (*lineage.Watch, error) {
 	a, err := c.archiveConfig()
 	if err != nil {
 		return nil, err
@@ -28,7 +28,7 @@ func (c Config) watchLineage(desk *inquiry.Desk, peers map[uint64]string, hasDat
 		HasData:      hasData,
 		Armed:        c.RestoreOver,
 		Founders:     append(slices.Collect(maps.Values(c.Cluster)), c.RaftAdvertise),
-		Ask:          askForData(desk),
+		Ask:          askForData(agent),
 		Clock:        clock.Steady(),
 		Logger:       c.Logger.Named("archive"),
 	}
@@ -58,23 +58,23 @@ func (n *Node) succession() *lineage.Succession {
 	if !n.cfg.SelfHeal {
 		return nil
 	}
-	var desk *inquiry.Desk
+	var agent *inquiry.Agent
 	if tcp, ok := n.peers.(*transport.TCP); ok {
-		desk = inquiry.NewAsker(tcp)
+		agent = inquiry.NewAsker(tcp)
 	}
-	return &lineage.Succession{Installation: n.cfg.Installation, Ask: askForData(desk)}
+	return &lineage.Succession{Installation: n.cfg.Installation, Ask: askForData(agent)}
 }
 
-// askForData returns a function that looks for nodes with data. desk is nil for a node without a port for peers, which
+// askForData returns a function that looks for nodes with data. agent is nil for a node without a port for peers, which
 // cannot ask.
-func askForData(desk *inquiry.Desk) lineage.Ask {
+func askForData(agent *inquiry.Agent) lineage.Ask {
 	return func(ctx context.Context, addrs []string) (found []lineage.Sighting) {
-		if desk == nil {
+		if agent == nil {
 			return nil
 		}
-		for _, a := range desk.Ask(ctx, inquiry.Round{Raft: addrs}) {
-			restores := a.State == inquiry.Loading && a.Desk != "" && a.ClusterID == 0
-			if restores || a.Desk != "" && a.Self {
+		for _, a := range agent.Ask(ctx, inquiry.Round{Raft: addrs}) {
+			restores := a.State == inquiry.Loading && a.AgentID != "" && a.ClusterID == 0
+			if restores || a.AgentID != "" && a.Self {
 				continue
 			}
 			switch a.State {

@@ -49,7 +49,7 @@ type Node struct {
 
 	// Prepare creates these parts.
 	dir      *datadir.Dir
-	marker   *marker
+	marker   *damageMarker
 	auditor  auditor
 	peers    raftnode.Transport
 	state    *replica.Replica
@@ -65,16 +65,16 @@ type Node struct {
 	link     *link.Link // nil if the node can never be a shard
 
 	// Load creates these parts. They are nil until then.
-	log      *raftlog.Log
-	group    *raftnode.Internal
-	versions *versions
-	requests *request.Executor
-	backups  *backup.Manager
-	archiver *archiver.Archiver
-	embargo  *embargo.Keeper
-	repairer *repair.Repairer // nil if link is
-	reporter *reporter
-	raft     *raftCommand
+	log        *raftlog.Log
+	group      *raftnode.Internal
+	versions   *versions
+	requests   *request.Executor
+	backups    *backup.Manager
+	archiver   *archiver.Archiver
+	quarantine *embargo.Keeper
+	repairer   *repair.Repairer // nil if link is
+	reporter   *reporter
+	raft       *raftCommand
 
 	// Prepare hands these parts out, and Load connects them to the group.
 	timestamps readTimestamps
@@ -133,7 +133,7 @@ func (n *Node) Load() error {
 			n.link.Start(n.life.ctx)
 			tasks = append(tasks, n.link.Run)
 		}
-		return append(tasks, n.patrol()...), nil
+		return append(tasks, n.healingTasks()...), nil
 	})
 	if err != nil {
 		return oneline.Error(errors.Join(err, n.Close()))

@@ -16,19 +16,19 @@ import (
 )
 
 const (
-	patrolInterval = time.Second
+	damageCheckInterval = time.Second
 	// healAgainAfter is how long a node keeps voting after an attempt to heal that has failed for no visible reason.
 	healAgainAfter = time.Minute
-	// loginPauseMax bounds the growing pause after a failed login, which the other members record in ACL LOG.
-	loginPauseMax = 30 * time.Second
+	// loginBackoffMax bounds the growing delay after a failed login, which the other members record in ACL LOG.
+	loginBackoffMax = 30 * time.Second
 )
 
-// patrol returns the tasks that look for damage which no request meets, and that lead a node into healing.
-func (n *Node) patrol() []task {
-	tasks := []task{every(patrolInterval, n.checkInPlace)}
+// healingTasks returns the tasks that look for damage which no request meets, and that lead a node into healing.
+func (n *Node) healingTasks() []task {
+	tasks := []task{every(damageCheckInterval, n.checkInPlace)}
 	if n.cfg.SelfHeal {
 		auditFiles := func(ctx context.Context) { n.auditor.run(ctx, n.group.Stats(), n.yieldToHealing) }
-		tasks = append(tasks, n.markFailure, auditFiles, n.healWhenAdmissible, n.rehearseLogins)
+		tasks = append(tasks, n.markFailure, auditFiles, n.healWhenAdmissible, n.probeLogins)
 	}
 	return tasks
 }
@@ -66,8 +66,8 @@ func (n *Node) healWhenAdmissible(ctx context.Context) {
 		notBefore = notBefore.Add(healAgainAfter)
 	}
 	var logged string
-	var loginPause time.Duration
-	for range await.Every(ctx, patrolInterval/4) {
+	var loginBackoff time.Duration
+	for range await.Every(ctx, damageCheckInterval/4) {
 		if n.defect() == nil {
 			logged = ""
 			continue
@@ -92,11 +92,11 @@ func (n *Node) healWhenAdmissible(ctx context.Context) {
 				zap.NamedError("defect", oneline.Error(defect)), zap.Error(obstacle))
 		}
 		if !errors.Is(obstacle, errLoginFails) {
-			loginPause = 0
+			loginBackoff = 0
 			continue
 		}
-		loginPause = min(2*loginPause+patrolInterval, loginPauseMax)
-		await.Sleep(ctx, loginPause)
+		loginBackoff = min(2*loginBackoff+damageCheckInterval, loginBackoffMax)
+		await.Sleep(ctx, loginBackoff)
 	}
 }
 
@@ -122,11 +122,11 @@ func (n *Node) obstacleToHealing(ctx context.Context) error {
 	if err := datadir.CheckRoom(n.dir.FS(), n.cfg.DataDir, uint64(max(n.cfg.MinFreeDisk, 0))); err != nil {
 		return err
 	}
-	if err := n.rehearseLogin(ctx); err != nil && !errors.Is(err, errNobodyToAsk) {
+	if err := n.probeLogin(ctx); err != nil && !errors.Is(err, errNobodyToAsk) {
 		return err
 	}
-	for _, pause := range []time.Duration{0, n.cfg.ElectionTimeout * 3 / 2} {
-		if !await.Sleep(ctx, pause) {
+	for _, delay := range []time.Duration{0, n.cfg.ElectionTimeout * 3 / 2} {
+		if !await.Sleep(ctx, delay) {
 			return ctx.Err()
 		}
 		if refusal := n.group.CheckHealing(n.id.NodeID, n.cfg.RequestTimeout); refusal != nil {

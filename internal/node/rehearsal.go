@@ -15,31 +15,31 @@ import (
 	"redoubt/raftnode/transport"
 )
 
-// rehearsalsMax is how many rehearsals must fail before a warning. A single one may meet members that start or stop.
-const rehearsalsMax = 3
+// loginProbesMax is how many rehearsals must fail before a warning. A single one may meet members that start or stop.
+const loginProbesMax = 3
 
 var (
 	errNobodyToAsk = errors.New("no other member with a port for clients answers")
 	errLoginFails  = errors.New("no other member lets this node in on its port for clients")
 )
 
-// rehearseLogins warns while the node still has its data if the other members would not let it ask for a healing. It
+// probeLogins warns while the node still has its data if the other members would not let it ask for a healing. It
 // checks after the start, and after each change of the users.
-func (n *Node) rehearseLogins(ctx context.Context) {
+func (n *Node) probeLogins(ctx context.Context) {
 	var checked *fsm.Users
 	failures := 0
-	for range await.Every(ctx, patrolInterval) {
+	for range await.Every(ctx, damageCheckInterval) {
 		users := n.Users()
-		if users == checked || n.group.View().Leader == 0 || n.embargo.Awaited() != "" {
+		if users == checked || n.group.View().Leader == 0 || n.quarantine.Awaited() != "" {
 			continue
 		}
-		switch err := n.rehearseLogin(ctx); {
+		switch err := n.probeLogin(ctx); {
 		case ctx.Err() != nil:
 			return
 		case err == nil:
 		case errors.Is(err, join.ErrLoading):
 			continue
-		case failures+1 < rehearsalsMax:
+		case failures+1 < loginProbesMax:
 			failures++
 			continue
 		case !errors.Is(err, errNobodyToAsk):
@@ -54,9 +54,9 @@ func (n *Node) rehearseLogins(ctx context.Context) {
 	}
 }
 
-// rehearseLogin sends an inquiry to the addresses at which a start would claim the place of this node. Both need the
+// probeLogin sends an inquiry to the addresses at which a start would claim the place of this node. Both need the
 // same rights.
-func (n *Node) rehearseLogin(ctx context.Context) error {
+func (n *Node) probeLogin(ctx context.Context) error {
 	tcp, ok := n.peers.(*transport.TCP)
 	members := n.group.Members()
 	if !ok || len(members) == 1 {
@@ -68,8 +68,8 @@ func (n *Node) rehearseLogin(ctx context.Context) error {
 			others = append(others, m.RaftAddr)
 		}
 	}
-	desk := inquiry.NewAsker(tcp)
-	v := survey{cfg: &n.cfg, answers: desk.Ask(ctx, inquiry.Round{Raft: others})}
+	agent := inquiry.NewAsker(tcp)
+	v := survey{cfg: &n.cfg, answers: agent.Ask(ctx, inquiry.Round{Raft: others})}
 	seeds := v.seeds(&start.Peer{State: start.Running, ClusterID: n.id.ClusterID})
 	if len(seeds) == 0 {
 		return errNobodyToAsk
@@ -82,7 +82,7 @@ func (n *Node) rehearseLogin(ctx context.Context) error {
 	// The addresses are tried in turn, since those that are advertised or were once joined may lead the password to
 	// other servers.
 	for _, seed := range append(seeds, n.cfg.Join...) {
-		for _, a := range desk.Ask(ctx, inquiry.Round{Clients: []string{seed}, Client: client}) {
+		for _, a := range agent.Ask(ctx, inquiry.Round{Clients: []string{seed}, Client: client}) {
 			if a.State == inquiry.Member && a.ClusterID == n.id.ClusterID && a.NodeID != n.id.NodeID {
 				return nil
 			}

@@ -40,28 +40,28 @@ func (c Config) reserveFounders(othersEmpty bool) error {
 	return err
 }
 
-// adjustEmbargo lets the restored node decide by its settings what its cluster awaits. A start without an archive ends
+// adjustQuarantine lets the restored node decide by its settings what its cluster awaits. A start without an archive ends
 // the wait for a base. A recovered cluster awaits no base: its source cannot be used twice, and the store may have
 // failed together with the majority.
-func (c Config) adjustEmbargo(dir *datadir.Dir) error {
+func (c Config) adjustQuarantine(dir *datadir.Dir) error {
 	id := dir.Identity()
 	voters := c.podMajority()
-	if id.Embargo == nil && id.RestoredAlone() && voters > 1 {
-		id.Embargo = new(datadir.Embargo)
+	if id.Quarantine == nil && id.RestoredAlone() && voters > 1 {
+		id.Quarantine = new(datadir.Quarantine)
 	}
-	if !id.Restored || id.Embargo == nil {
+	if !id.Restored || id.Quarantine == nil {
 		return nil
 	}
-	beginsLine := id.Embargo.Base || c.ArchiveNewLine || c.SelfHeal
+	beginsLine := id.Quarantine.Base || c.ArchiveNewLine || c.SelfHeal
 	isRecovered := !dir.Missing(datadir.BeforeRecovery)
-	return dir.RecordEmbargo(&datadir.Embargo{
-		Founders: id.Embargo.Founders,
+	return dir.RecordQuarantine(&datadir.Quarantine{
+		Founders: id.Quarantine.Founders,
 		Voters:   voters,
 		Base:     c.Archive != "" && beginsLine && !isRecovered,
 	})
 }
 
-// podMajority returns the value of datadir.Embargo.Voters. Only the pods of the node's own StatefulSet count, because
+// podMajority returns the value of datadir.Quarantine.Voters. Only the pods of the node's own StatefulSet count, because
 // other seeds may be aliases.
 func (c Config) podMajority() int {
 	if !c.SelfHeal || len(c.Cluster) > 1 {
@@ -76,20 +76,20 @@ func (c Config) podMajority() int {
 	return pods/2 + 1
 }
 
-// connectEmbargo creates the keeper of the embargo, and lets the keeper hear the gossip of the Raft group.
-func (n *Node) connectEmbargo(group *raftnode.Config) {
-	n.embargo = embargo.NewKeeper(embargo.Config{
-		Embargo:   n.dir.Identity().Embargo,
-		MayBeCopy: n.id.Restored && n.id.Parent.RestoredTo == 0,
-		Record:    n.dir.RecordEmbargo,
-		Members:   func() []raftnode.Member { return n.group.Members() },
-		Gossip:    func(message []byte) { n.group.Gossip(message) },
-		Archive:   func() nodeinfo.Archive { return n.archiver.Status() },
-		Logger:    n.cfg.Logger,
+// connectQuarantine creates the keeper of the quarantine, and lets the keeper hear the gossip of the Raft group.
+func (n *Node) connectQuarantine(group *raftnode.Config) {
+	n.quarantine = embargo.NewKeeper(embargo.Config{
+		Quarantine: n.dir.Identity().Quarantine,
+		MayBeCopy:  n.id.Restored && n.id.Parent.RestoredTo == 0,
+		Record:     n.dir.RecordQuarantine,
+		Members:    func() []raftnode.Member { return n.group.Members() },
+		Gossip:     func(message []byte) { n.group.Gossip(message) },
+		Archive:    func() nodeinfo.Archive { return n.archiver.Status() },
+		Logger:     n.cfg.Logger,
 	})
 	hear := group.Gossip
 	group.Gossip = func(from uint64, message []byte) {
-		n.embargo.Hear(message)
+		n.quarantine.Hear(message)
 		hear(from, message)
 	}
 }

@@ -51,10 +51,10 @@ func TestReservationSurvivesPowerCuts(t *testing.T) {
 			t.Fatal(err)
 		}
 		err = d.ReadIdentity()
-		if id := d.Identity(); err != nil || id.NodeID != 2 || id.Embargo == nil || d.Missing(datadir.BeforeRecovery) {
+		if id := d.Identity(); err != nil || id.NodeID != 2 || id.Quarantine == nil || d.Missing(datadir.BeforeRecovery) {
 			t.Fatalf("cut %d: %+v, %v", i, id, err)
 		}
-		if err := errors.Join(d.RecordEmbargo(nil), d.Close()); err != nil {
+		if err := errors.Join(d.RecordQuarantine(nil), d.Close()); err != nil {
 			t.Fatal(err)
 		}
 		if got, _ := aloneOn(t, opts.FS, "GET", "key"); string(got.Bytes)+got.Text != "recovered and used" {

@@ -24,7 +24,7 @@ const (
 // watchRivals repeats checkRivals while the cluster does not serve.
 func (n *Node) watchRivals(ctx context.Context) {
 	for range await.Every(ctx, rivalInterval) {
-		if n.liveLeader() != 0 && n.embargo.Awaited() == "" && n.group.Halt() == nil {
+		if n.liveLeader() != 0 && n.quarantine.Awaited() == "" && n.group.Halt() == nil {
 			continue
 		}
 		if err := n.checkRivals(ctx, rivalInterval); err != nil {
@@ -39,7 +39,7 @@ func (n *Node) watchRivals(ctx context.Context) {
 func (n *Node) checkRivals(ctx context.Context, limit time.Duration) error {
 	id := n.dir.Identity()
 	tcp, ok := n.peers.(*transport.TCP)
-	if !ok || !n.cfg.SelfHeal && id.Embargo == nil {
+	if !ok || !n.cfg.SelfHeal && id.Quarantine == nil {
 		return nil
 	}
 	round := inquiry.Round{Raft: slices.Collect(maps.Values(id.Peers)), Limit: limit}
@@ -61,7 +61,7 @@ func (n *Node) checkRivals(ctx context.Context, limit time.Duration) error {
 // descendant that has served, and a cluster that has never served yields to one that serves. A copy at other addresses
 // displaces nobody.
 func displaces(a inquiry.Answer, id datadir.Identity, addr string) bool {
-	if a.State != inquiry.Member || a.ClusterID == id.ClusterID || a.Embargo != nil {
+	if a.State != inquiry.Member || a.ClusterID == id.ClusterID || a.Quarantine != nil {
 		return false
 	}
 	roster, err := raftnode.DecodeRoster(a.Membership)
@@ -69,11 +69,11 @@ func displaces(a inquiry.Answer, id datadir.Identity, addr string) bool {
 		return false
 	}
 	claimsAddr := slices.ContainsFunc(roster.Members, func(m raftnode.Member) bool { return m.RaftAddr == addr })
-	// Founders that were each restored have no embargo. Their membership gets its first incarnation from a majority.
+	// Founders that were each restored have no quarantine. Their membership gets its first incarnation from a majority.
 	hasServed := slices.ContainsFunc(roster.Members, func(m raftnode.Member) bool { return m.Incarnation != 0 })
 	descends := a.Parent.ClusterID == id.ClusterID || a.Parent.Supersedes == id.ClusterID ||
 		slices.Contains(roster.Internal.Ancestors, id.ClusterID)
-	return claimsAddr && hasServed && (descends || id.Embargo != nil && a.Leader != 0)
+	return claimsAddr && hasServed && (descends || id.Quarantine != nil && a.Leader != 0)
 }
 
 // checkSeeds refuses a restored directory if the node was told to join a cluster that serves, because both would take
@@ -88,8 +88,8 @@ func (s *starter) checkSeeds(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	desk := inquiry.NewClientAsker(s.cfg.env().Network)
-	for _, a := range desk.Ask(ctx, inquiry.Round{Clients: s.cfg.Join, Client: client}) {
+	agent := inquiry.NewClientAsker(s.cfg.env().Network)
+	for _, a := range agent.Ask(ctx, inquiry.Round{Clients: s.cfg.Join, Client: client}) {
 		if a.State == inquiry.Member && a.Leader != 0 && a.ClusterID != id.ClusterID {
 			return fmt.Errorf("the data directory was restored as a cluster of its own, but cluster %s serves at %s. "+
 				"To join that cluster, use an empty directory. To run the restored one, "+

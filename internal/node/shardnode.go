@@ -139,9 +139,9 @@ func (s *shardNode) Describe() shard.Report {
 	return r
 }
 
-func (s *shardNode) Measure() link.Figures {
+func (s *shardNode) Measure() link.Stats {
 	stats := s.state.Stats()
-	f := link.Figures{
+	f := link.Stats{
 		Databases: map[int]fsm.DBStats{},
 		Bytes:     stats.Memory.DataBytes,
 		MaxMemory: stats.Memory.MaxMemory,

@@ -22,7 +22,7 @@ type repairNode struct {
 	parent      datadir.Parent
 	state       *replica.Replica
 	group       *raftnode.Internal
-	embargo     *embargo.Keeper
+	quarantine  *embargo.Keeper
 	rand        func() uint64
 }
 
@@ -43,7 +43,7 @@ func (r repairNode) Placement() *slots.Placement {
 // RestoredTo hides a partial restore. The restored map may lack the shard that still runs, which a repair would then
 // displace.
 func (r repairNode) RestoredTo() int64 {
-	if r.embargo.Awaited() != "" || r.parent.Partial {
+	if r.quarantine.Awaited() != "" || r.parent.Partial {
 		return 0
 	}
 	return r.parent.RestoredTo
@@ -78,7 +78,7 @@ func (n *Node) connectRepairer(group *raftnode.Internal) request.Tenure {
 		parent:      n.id.Parent,
 		state:       n.state,
 		group:       group,
-		embargo:     n.embargo,
+		quarantine:  n.quarantine,
 		rand:        n.platform.rand,
 	}, n.cfg.Logger.Named("shard"))
 	n.link.Handle(link.RepairService, n.repairer.Serve)
@@ -87,7 +87,7 @@ func (n *Node) connectRepairer(group *raftnode.Internal) request.Tenure {
 
 // restoreAwaits returns nodeinfo.Status.RestoreAwaits.
 func (n *Node) restoreAwaits() string {
-	if what := n.embargo.Awaited(); what != "" || n.repairer == nil {
+	if what := n.quarantine.Awaited(); what != "" || n.repairer == nil {
 		return what
 	}
 	return n.repairer.Awaited()

@@ -24,8 +24,8 @@ import (
 )
 
 const (
-	// startPauseMin and startPauseMax bound the pause between two decisions.
-	startPauseMin, startPauseMax = 50 * time.Millisecond, 500 * time.Millisecond
+	// startBackoffMin and startPauseMax bound the pause between two decisions.
+	startBackoffMin, startBackoffMax = 50 * time.Millisecond, 500 * time.Millisecond
 	// startReminder is how often an unchanged reason to wait is logged.
 	startReminder = time.Minute
 	// routineWait is how long the steps of a founding may take before they are logged.
@@ -85,7 +85,7 @@ type starter struct {
 	settings start.Settings
 	began    time.Time
 
-	desk    *inquiry.Desk
+	agent   *inquiry.Agent
 	client  *join.Client
 	survey  *survey
 	lineage *lineage.Watch
@@ -118,7 +118,7 @@ func newStarter(given Config) (*starter, error) {
 	if err != nil {
 		return nil, err
 	}
-	cfg.recallProtection()
+	cfg.loadRollover()
 	s := &starter{given: given, cfg: cfg, began: time.Now(), newID: rand.Uint64() | 1}
 	s.settings = start.Settings{
 		HasSeeds: len(cfg.Join) > 0,
@@ -145,7 +145,7 @@ func (s *starter) prepare(ctx context.Context) (*Node, error) {
 		}
 		return prepareOn(s.cfg.platform(), s.cfg)
 	}
-	if s.mayGiveUp() {
+	if s.mayOverwrite() {
 		s.adoptRestoredRole(s.found.Identity)
 	}
 	p := s.cfg.platform()
@@ -180,13 +180,13 @@ func (s *starter) needsAnswers() bool {
 	if s.settings.Future && dir.Condition != start.Empty && dir.Spent != s.settings.Over {
 		s.refuseMoment()
 	}
-	dir.Borrowed = s.isBorrowed()
+	dir.Requested = s.isDirRequested()
 	return err == nil && start.NeedsAnswers(dir, s.settings)
 }
 
 // run returns nil when the data directory is ready to be opened.
 func (s *starter) run(ctx context.Context, peers raftnode.Transport) error {
-	if err := s.openDesk(peers.(*transport.TCP)); err != nil {
+	if err := s.openAgent(peers.(*transport.TCP)); err != nil {
 		return err
 	}
 	var backoff await.Backoff
@@ -205,13 +205,13 @@ func (s *starter) run(ctx context.Context, peers raftnode.Transport) error {
 		if s.settings.BoundedWait && time.Since(s.began) > s.cfg.RequestTimeout {
 			return fmt.Errorf("nothing was founded: %w", why.error)
 		}
-		if !await.Sleep(ctx, backoff.Next(startPauseMin, startPauseMax)) {
+		if !await.Sleep(ctx, backoff.Next(startBackoffMin, startBackoffMax)) {
 			return fmt.Errorf("not started (%w): %s", context.Cause(ctx), s.waitsFor)
 		}
 	}
 }
 
-func (s *starter) openDesk(peers *transport.TCP) (err error) {
+func (s *starter) openAgent(peers *transport.TCP) (err error) {
 	s.settings.Addr = s.cfg.RaftAdvertise
 	s.waitsFor = "the node asks the other nodes and its archive"
 	s.client, err = s.cfg.joinClient()
@@ -219,15 +219,15 @@ func (s *starter) openDesk(peers *transport.TCP) (err error) {
 		return err
 	}
 	s.history.At = s.cfg.moment()
-	s.desk = inquiry.NewDesk(peers, s.cfg.Secrets, s.answer())
+	s.agent = inquiry.NewAgent(peers, s.cfg.Secrets, s.answer())
 	if s.cfg.Starting != nil {
-		s.cfg.Starting(s.desk)
+		s.cfg.Starting(s.agent)
 	}
-	s.survey = &survey{cfg: &s.cfg, founders: s.given.Cluster, settings: s.settings, desk: s.desk, client: s.client}
+	s.survey = &survey{cfg: &s.cfg, founders: s.given.Cluster, settings: s.settings, agent: s.agent, client: s.client}
 	s.survey.moment = s.history.At
 	s.survey.add(slices.Sorted(maps.Values(s.given.Cluster))...)
 	s.survey.add(slices.Sorted(maps.Values(s.found.Identity.Peers))...)
-	s.lineage, err = s.cfg.watchLineage(s.desk, s.found.Identity.Peers, s.mayGiveUp())
+	s.lineage, err = s.cfg.watchLineage(s.agent, s.found.Identity.Peers, s.mayOverwrite())
 	return err
 }
 
@@ -242,7 +242,7 @@ func (s *starter) step(ctx context.Context) error {
 	}
 	d := start.Decide(facts)
 	s.announced = d.ClusterID
-	s.desk.Set(s.answer())
+	s.agent.Set(s.answer())
 	return s.act(ctx, d)
 }
 
@@ -258,7 +258,7 @@ func (s *starter) answer() inquiry.Answer {
 		a.Members = s.members()
 	}
 	switch dir := directoryFacts(s.found); {
-	case s.mayGiveUp() && s.fate() == start.GivenUp:
+	case s.mayOverwrite() && s.fate() == start.Overwritten:
 	case dir.Condition != start.Empty, dir.Pending != 0 && s.settings.FounderID != 0 && !s.settings.Restore:
 		a.State = inquiry.Bad
 	case s.announced != 0:
@@ -271,11 +271,11 @@ func (s *starter) answer() inquiry.Answer {
 // report publishes what the node waits for.
 func (s *starter) report(why error) {
 	s.waitsFor = why.Error()
-	if s.mayGiveUp() {
+	if s.mayOverwrite() {
 		s.waitsFor += " (the data of this node is untouched, and a start without " + s.cfg.overSettings() +
 			" resumes it)"
 	}
-	s.desk.Set(s.answer())
+	s.agent.Set(s.answer())
 	if errors.As(why, new(routine)) && time.Since(s.began) < routineWait {
 		return
 	}

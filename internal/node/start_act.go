@@ -57,7 +57,7 @@ func (s *starter) loadRedis(ctx context.Context) error {
 		return nil
 	}
 	s.waitsFor = "this node loads the files of Redis"
-	s.desk.Set(s.answer())
+	s.agent.Set(s.answer())
 	defer s.logProgress(ctx, "still loading the files of Redis")()
 	return dropIn.Found(ctx)
 }
@@ -67,7 +67,7 @@ func (s *starter) restore(ctx context.Context) error {
 	s.report(errors.New("this node restores the archive: " + s.history.Why))
 	busy := s.answer()
 	busy.State = inquiry.Loading
-	s.desk.Set(busy)
+	s.agent.Set(busy)
 	defer s.logProgress(ctx, "still restoring the archive")()
 	if err := s.lineage.Restore(ctx); err != nil {
 		return notYet{err}
@@ -107,11 +107,11 @@ func (s *starter) enter(ctx context.Context, d start.Decision) (err error) {
 		return err
 	}
 	witness := s.survey.answerOf(d.Peer)
-	if d.Peer.State == start.Unclear { // a node without the embargo would serve, and release all others
+	if d.Peer.State == start.Unclear { // a node without the quarantine would serve, and release all others
 		cluster, _ := raftnode.StateCluster(place.Members) // TakePlace reports the error
 		witness = s.survey.memberOf(ctx, cluster)
 	}
-	place.Embargo = witness.Embargo
+	place.Quarantine = witness.Quarantine
 	place.Parent = witness.Parent
 	setAside, err := dir.TakePlace(place, s.cfg.env().Wall())
 	if err != nil {

@@ -22,8 +22,8 @@ const (
 	// resumeWait is how long a node that could resume waits for something better, in addition to the time of an
 	// election.
 	resumeWait = 5 * time.Second
-	// briefLook bounds the wait for an archive whose silence does not keep the node from founding.
-	briefLook = 2 * time.Second
+	// archiveCheckTimeout bounds the wait for an archive whose silence does not keep the node from founding.
+	archiveCheckTimeout = 2 * time.Second
 	// progressInterval is how often a node logs that it is busy with its archive.
 	progressInterval = 10 * time.Second
 )
@@ -36,8 +36,8 @@ var archiveNames = []string{
 
 // gather returns the facts for one decision. It writes nothing.
 func (s *starter) gather(ctx context.Context) (f start.Facts, err error) {
-	if s.isBorrowed() {
-		f.Dir.Borrowed = true
+	if s.isDirRequested() {
+		f.Dir.Requested = true
 		return f, nil
 	}
 	s.found, err = datadir.Inspect(s.cfg.env().FS, s.cfg.DataDir)
@@ -60,9 +60,9 @@ func (s *starter) gather(ctx context.Context) (f start.Facts, err error) {
 	f.Peers = s.survey.ask(ctx, s.roundLimit(waited))
 	f.Incumbent = s.findIncumbent(ctx, f)
 	hasCluster := slices.ContainsFunc(f.Peers, func(p start.Peer) bool { return p.State == start.Running })
-	mayGiveUp := s.mayGiveUp() && !start.IsRefused(f.Dir.ClusterID, f.Peers)
-	if mayGiveUp || !hasCluster && f.Dir.Condition == start.Empty && (s.settings.FounderID != 0 || s.settings.Restore) {
-		s.lookAtArchive(ctx)
+	mayOverwrite := s.mayOverwrite() && !start.IsRefused(f.Dir.ClusterID, f.Peers)
+	if mayOverwrite || !hasCluster && f.Dir.Condition == start.Empty && (s.settings.FounderID != 0 || s.settings.Restore) {
+		s.inspectArchive(ctx)
 		f.Settings.Restore = s.history.Moment != lineage.Unset // a new shard ignores the moment
 	}
 	f.Archive = s.archive
@@ -80,7 +80,7 @@ func (s *starter) gather(ctx context.Context) (f start.Facts, err error) {
 	return f, err
 }
 
-func (s *starter) isBorrowed() bool { return s.cfg.SelfHeal && loan.IsBorrowed(s.cfg.DataDir) }
+func (s *starter) isDirRequested() bool { return s.cfg.SelfHeal && loan.IsBorrowed(s.cfg.DataDir) }
 
 // roundLimit returns for how long the node waits for answers. The limit grows, so that a slow network delays a start
 // but does not prevent it.
@@ -96,10 +96,10 @@ func (s *starter) roundLimit(waited time.Duration) time.Duration {
 	return min(first+waited/4, 5*time.Second)
 }
 
-func (s *starter) lookAtArchive(ctx context.Context) {
+func (s *starter) inspectArchive(ctx context.Context) {
 	if !s.settings.Strict() && s.cfg.env().DropIn == nil {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, briefLook)
+		ctx, cancel = context.WithTimeout(ctx, archiveCheckTimeout)
 		defer cancel()
 	}
 	defer s.logProgress(ctx, "still reading the archive")()

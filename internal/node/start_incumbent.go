@@ -36,7 +36,7 @@ func (s *starter) findIncumbent(ctx context.Context, f start.Facts) string {
 		}
 	}
 	round := inquiry.Round{Raft: slices.Sorted(maps.Keys(clusterAt)), Limit: s.cfg.ElectionTimeout}
-	for _, a := range s.desk.Ask(ctx, round) {
+	for _, a := range s.agent.Ask(ctx, round) {
 		hasData := a.State == inquiry.Member || a.State == inquiry.Loading
 		if hasData && a.ClusterID == clusterAt[a.Addr] && a.NodeID == id {
 			s.incumbent = sighting{a.Addr, time.Now()}

@@ -43,7 +43,7 @@ func (c Config) acceptedLosses() (spans []start.Span, _ error) {
 // logIsUnread reports whether the node has a log that the restore may replace, and has yet to read it. The
 // writes of an abandoned directory were given up before.
 func (s *starter) logIsUnread() bool {
-	return s.mayGiveUp() && !s.found.Abandoned && s.log.dir != directoryFacts(s.found)
+	return s.mayOverwrite() && !s.found.Abandoned && s.log.dir != directoryFacts(s.found)
 }
 
 func (s *starter) readLog() error {
@@ -96,7 +96,7 @@ func (s *starter) askHolders(ctx context.Context, limit time.Duration) {
 			known[h.Addr] = h
 		}
 	}
-	for _, a := range slices.Concat(s.survey.answers, s.desk.Ask(ctx, round)) {
+	for _, a := range slices.Concat(s.survey.answers, s.agent.Ask(ctx, round)) {
 		delete(known, a.RaftAddr)
 		if a.Holding != nil && a.Installation == s.cfg.Installation &&
 			(!a.Holding.Read || a.RestoreTo.Equal(s.history.At)) {

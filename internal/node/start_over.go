@@ -65,7 +65,7 @@ func (s *starter) inheritMoment(witness inquiry.Answer) {
 	}
 }
 
-func (s *starter) mayGiveUp() bool { return start.MayGiveUp(directoryFacts(s.found), s.settings) }
+func (s *starter) mayOverwrite() bool { return start.MayOverwrite(directoryFacts(s.found), s.settings) }
 
 // fate returns the value of start.Facts.Fate.
 func (s *starter) fate() start.Fate {
@@ -77,8 +77,8 @@ func (s *starter) fate() start.Fate {
 		return start.FateUnknown
 	case h.Moment == lineage.Spent && !slices.Contains(h.Replaced, id.ClusterID):
 		return start.Kept
-	case id.ClusterID == 0, id.Embargo != nil, slices.Contains(h.Clusters, id.ClusterID):
-		return start.GivenUp
+	case id.ClusterID == 0, id.Quarantine != nil, slices.Contains(h.Clusters, id.ClusterID):
+		return start.Overwritten
 	}
 	return start.Unarchived
 }
@@ -99,7 +99,7 @@ func (s *starter) adoptRestoredRole(stored datadir.Identity) {
 // resume prepares the start on a directory that may have been restored or recovered while the node waited.
 func (s *starter) resume(alone bool) error {
 	switch {
-	case !s.mayGiveUp():
+	case !s.mayOverwrite():
 	case s.history.Refused, start.IsRefused(s.found.Identity.ClusterID, s.survey.peers):
 		s.refuseMoment()
 	default:

@@ -23,7 +23,7 @@ type survey struct {
 	founders map[uint64]string // also on a node that only joins, unlike cfg.Cluster
 	settings start.Settings
 	moment   time.Time // see lineage.Facts.At
-	desk     *inquiry.Desk
+	agent    *inquiry.Agent
 	client   *join.Client
 
 	known   []string        // the Raft addresses of founders, and of members that the directory or an answer has named
@@ -76,7 +76,7 @@ func (v *survey) round(ctx context.Context, limit time.Duration) {
 		return addr == v.cfg.ClientAdvertise
 	})
 	called := map[string]bool{}
-	for _, h := range v.desk.Callers() {
+	for _, h := range v.agent.Callers() {
 		if inquiry.StateOf(h) == inquiry.Unborn || v.settings.FounderID == 0 {
 			continue
 		}
@@ -85,7 +85,7 @@ func (v *survey) round(ctx context.Context, limit time.Duration) {
 			r.Raft = append(r.Raft, h.Addr)
 		}
 	}
-	v.answers = v.desk.Ask(ctx, r)
+	v.answers = v.agent.Ask(ctx, r)
 	for i, a := range v.answers {
 		if v.isMisdirected(a) {
 			v.answers[i] = inquiry.Answer{
@@ -159,20 +159,20 @@ var peerStates = map[inquiry.State]start.State{
 	inquiry.Unclear: start.Unclear,
 	inquiry.Earlier: start.Earlier, inquiry.Empty: start.Blank, inquiry.Bad: start.HasData,
 	inquiry.Loading: start.HasData,
-	inquiry.Unborn:  start.Unborn, inquiry.Member: start.Running,
+	inquiry.Unborn:  start.Bootstrapping, inquiry.Member: start.Running,
 }
 
 func (v *survey) describe(a inquiry.Answer) start.Peer {
 	p := start.Peer{
-		Addr:      a.Addr,
-		Seed:      a.ClientPort,
-		State:     peerStates[a.State],
-		ClusterID: a.ClusterID,
-		Parent:    a.Parent.ClusterID,
-		Branch:    a.Parent.Index,
-		Embargoed: a.Embargo != nil,
-		Met:       slices.Collect(maps.Keys(a.Met)),
-		Archive:   start.Archive(max(slices.Index(archiveNames, a.Archive), 0)),
+		Addr:        a.Addr,
+		Seed:        a.ClientPort,
+		State:       peerStates[a.State],
+		ClusterID:   a.ClusterID,
+		Parent:      a.Parent.ClusterID,
+		Branch:      a.Parent.Index,
+		Quarantined: a.Quarantine != nil,
+		Met:         slices.Collect(maps.Keys(a.Met)),
+		Archive:     start.Archive(max(slices.Index(archiveNames, a.Archive), 0)),
 	}
 	p.FounderID = v.founderAt(a)
 	p.SameMoment = a.RestoreTo.Equal(v.moment)

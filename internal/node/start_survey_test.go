@@ -12,7 +12,7 @@ import (
 	"redoubt/raftnode/transport"
 )
 
-func listenWithDesk(t *testing.T, a inquiry.Answer) (*inquiry.Desk, *transport.TCP) {
+func listenWithDesk(t *testing.T, a inquiry.Answer) (*inquiry.Agent, *transport.TCP) {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -20,14 +20,14 @@ func listenWithDesk(t *testing.T, a inquiry.Answer) (*inquiry.Desk, *transport.T
 	}
 	peers := transport.NewTCP(ln, transport.Protection{})
 	t.Cleanup(func() { _ = peers.Close() })
-	return inquiry.NewDesk(peers, nil, a), peers
+	return inquiry.NewAgent(peers, nil, a), peers
 }
 
 func TestSilenceDoesNotUndoWhatAPeerHasShown(t *testing.T) {
 	t.Parallel()
-	desk, _ := listenWithDesk(t, inquiry.Answer{State: inquiry.Empty})
+	agent, _ := listenWithDesk(t, inquiry.Answer{State: inquiry.Empty})
 	peer, port := listenWithDesk(t, inquiry.Answer{State: inquiry.Bad})
-	v := &survey{cfg: &Config{}, settings: start.Settings{FounderID: 1}, desk: desk}
+	v := &survey{cfg: &Config{}, settings: start.Settings{FounderID: 1}, agent: agent}
 	v.add(port.Addr().String())
 	for i, c := range []struct {
 		says inquiry.State
@@ -89,10 +89,10 @@ func TestEmptyPodAnswersOnlyForItsOwnNames(t *testing.T) {
 
 func TestWaitNamesNewerVersion(t *testing.T) {
 	t.Parallel()
-	desk, _ := listenWithDesk(t, inquiry.Answer{State: inquiry.Empty})
+	agent, _ := listenWithDesk(t, inquiry.Answer{State: inquiry.Empty})
 	_, port := listenWithDesk(t, inquiry.Answer{State: inquiry.Member, Membership: []byte(`{"version":99}`)})
 	var s starter
-	s.survey = &survey{cfg: &Config{}, settings: start.Settings{FounderID: 1}, desk: desk}
+	s.survey = &survey{cfg: &Config{}, settings: start.Settings{FounderID: 1}, agent: agent}
 	s.survey.add(port.Addr().String())
 	peers := s.survey.ask(t.Context(), time.Minute)
 	reason := s.explain(start.Decision{Reason: start.PeerHasData, Peer: &peers[0]}).Error()

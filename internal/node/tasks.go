@@ -69,7 +69,7 @@ func (n *Node) backgroundTasks(sweeper *chore.Sweeper, scrub *scrubber, space *d
 			n.catchUp.AwaitLoaded(ctx) // a node that is behind may get another state
 			scrub.runOnce()
 		}),
-		every(cfg.HeartbeatInterval, n.embargo.Tick),
+		every(cfg.HeartbeatInterval, n.quarantine.Tick),
 		every(expireInterval, func() { n.expire(sweeper) }),
 		every(expireInterval, func() {
 			state.SetClock(p.clock().Milliseconds())

@@ -86,7 +86,7 @@ func (v *View) Summary(m *Map) *Summary {
 		State:     StateRemoved,
 		Epoch:     m.Epoch,
 		Balance:   !m.Manual,
-		Balanced:  m.Balanced() && !v.awaitsCensus(m),
+		Balanced:  m.Balanced() && !v.awaitsScan(m),
 		PauseMS:   m.Pause(),
 		Spread:    m.Placement.String(),
 		SplitKeys: m.SplitKeys,
@@ -114,8 +114,8 @@ func (v *View) Summary(m *Map) *Summary {
 	return s
 }
 
-// awaitsCensus reports whether the sizes of the shards are far apart, and the balancer has yet to find out why.
-func (v *View) awaitsCensus(m *Map) bool {
+// awaitsScan reports whether the sizes of the shards are far apart, and the balancer has yet to find out why.
+func (v *View) awaitsScan(m *Map) bool {
 	isOld := func(r Report) bool { return r.Version < gate.BalancedBytes }
 	return !m.Manual && v.Uneven() && (!m.HasGoal() || !m.Goal.Uneven) && !slices.ContainsFunc(v.Reports, isOld)
 }

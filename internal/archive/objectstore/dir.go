@@ -33,7 +33,7 @@ func (d Dir) path(name string) string { return filepath.Join(string(d), filepath
 // Put is part of Store.
 func (d Dir) Put(ctx context.Context, name string, r io.Reader, _ int64) error {
 	file := d.path(name)
-	source := &lentReader{ctx: ctx, r: r}
+	source := &revocableReader{ctx: ctx, r: r}
 	defer source.reclaim()
 	err := fileChange(ctx, file, func() error {
 		if err := makeDir(filepath.Dir(file)); err != nil {

@@ -85,14 +85,14 @@ func (r *fileReader) Read(b []byte) (int, error) {
 
 func (r *fileReader) Close() error { return r.file.Close() }
 
-// lentReader lends a reader to a call that may be abandoned. It fails when its context has ended.
-type lentReader struct {
+// revocableReader lends a reader to a call that may be abandoned. It fails when its context has ended.
+type revocableReader struct {
 	ctx context.Context
 	mu  await.Mutex
 	r   io.Reader
 }
 
-func (l *lentReader) Read(b []byte) (int, error) {
+func (l *revocableReader) Read(b []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if err := l.ctx.Err(); err != nil {
@@ -102,7 +102,7 @@ func (l *lentReader) Read(b []byte) (int, error) {
 }
 
 // reclaim waits for a Read in progress. The call must have returned, or the context must have ended.
-func (l *lentReader) reclaim() {
+func (l *revocableReader) reclaim() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.r = nil

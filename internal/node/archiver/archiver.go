@@ -104,7 +104,7 @@ type State interface {
 // which may run concurrently with itself. The other methods are safe for concurrent use.
 type Archiver struct {
 	cfg     *Config
-	board   *board
+	tracker *tracker
 	backlog *backlog
 	shipper *shipper
 	bases   *baseMaker
@@ -112,7 +112,7 @@ type Archiver struct {
 	merger  merger
 	pruner  *pruner
 
-	witnesses  *witnesses
+	verifier   *hashVerifier
 	disowned   bool // the others were told that this node is corrupt
 	reported   report
 	reportedAt time.Duration
@@ -123,15 +123,15 @@ type Archiver struct {
 // New returns an archiver. It makes no request.
 func New(cfg Config) *Archiver {
 	id := cfg.Dir.Identity()
-	b := &board{
+	b := &tracker{
 		self:  id.NodeID,
 		clock: cfg.Clock,
 		peers: map[uint64]*peer{},
 		own:   report{Parent: id.Parent, Key: cfg.Recipients.ID()},
 	}
-	seen := &witnesses{self: id.NodeID, state: cfg.State, peers: map[uint64]witness{}}
-	pending := &backlog{cfg: &cfg, witnesses: seen, started: cfg.Group.Status().Applied}
-	placed := &placedStore{
+	seen := &hashVerifier{self: id.NodeID, state: cfg.State, peers: map[uint64]peerHashes{}}
+	pending := &backlog{cfg: &cfg, verifier: seen, started: cfg.Group.Status().Applied}
+	placed := &shardStore{
 		location: cfg.Store,
 		existed:  func(dir string) bool { return id.ArchiveDir == dir && !cfg.NewLine },
 	}
@@ -144,21 +144,21 @@ func New(cfg Config) *Archiver {
 		backlog: pending,
 	}
 	return &Archiver{
-		cfg:       &cfg,
-		board:     b,
-		backlog:   pending,
-		witnesses: seen,
-		stopped:   make(chan struct{}),
+		cfg:      &cfg,
+		tracker:  b,
+		backlog:  pending,
+		verifier: seen,
+		stopped:  make(chan struct{}),
 		shipper: &shipper{
 			cfg:     &cfg,
-			board:   b,
+			tracker: b,
 			backlog: pending,
-			opener:  opener{cfg: &cfg, board: b, id: id, placed: placed},
+			opener:  opener{cfg: &cfg, tracker: b, id: id, placed: placed},
 		},
 		merger:  merges,
-		pruner:  &pruner{cfg: &cfg, board: b, merger: merges},
-		auditor: &auditor{cfg: &cfg, board: b},
-		bases:   &baseMaker{cfg: &cfg, board: b, witnesses: seen},
+		pruner:  &pruner{cfg: &cfg, tracker: b, merger: merges},
+		auditor: &auditor{cfg: &cfg, tracker: b},
+		bases:   &baseMaker{cfg: &cfg, tracker: b, verifier: seen},
 	}
 }
 
@@ -204,13 +204,13 @@ func (a *Archiver) Wait() {
 
 // Tick exchanges reports with the other nodes, and samples the state hash. It never waits for the store.
 func (a *Archiver) Tick() {
-	own := a.board.report()
+	own := a.tracker.report()
 	if own.Parent != a.reported.Parent {
 		if err := a.cfg.Dir.RecordParent(own.Parent); err != nil {
 			a.cfg.Logger.Warn("failed to record the parent of the cluster", zap.Error(err))
 		}
 	}
-	if a.cfg.Store == nil && own.Parent == (datadir.Parent{}) && !a.board.hearsWriter() {
+	if a.cfg.Store == nil && own.Parent == (datadir.Parent{}) && !a.tracker.hearsWriter() {
 		return
 	}
 	s := a.cfg.Group.Status()
@@ -220,11 +220,11 @@ func (a *Archiver) Tick() {
 	}
 	if s.Corrupt != "" && own.Index != 0 && !a.disowned {
 		a.disowned = true
-		a.board.disown()
+		a.tracker.distrustOwnBase()
 	}
-	hash := a.witnesses.own(s)
-	a.board.update(func(own *report, _ *troubles) { own.State = hash })
-	own = a.board.observe(s)
+	hash := a.verifier.own(s)
+	a.tracker.update(func(own *report, _ *problemSet) { own.State = hash })
+	own = a.tracker.observe(s)
 	if now := a.cfg.Clock(); own != a.reported || now-a.reportedAt >= reportInterval {
 		a.reported = own
 		a.reportedAt = now
@@ -234,7 +234,7 @@ func (a *Archiver) Tick() {
 
 // report sends this node's report to the other members.
 func (a *Archiver) report(s raftnode.Status) {
-	if message, err := json.Marshal(a.board.observe(s)); err == nil {
+	if message, err := json.Marshal(a.tracker.observe(s)); err == nil {
 		a.cfg.Group.Gossip(message)
 	}
 }
@@ -265,15 +265,15 @@ func (a *Archiver) AbortBase() { a.bases.abort() }
 func (a *Archiver) Hear(from uint64, message []byte) {
 	var r report
 	if json.Unmarshal(message, &r) == nil {
-		a.board.hear(from, r)
-		a.witnesses.hear(from, r.State)
+		a.tracker.hear(from, r)
+		a.verifier.hear(from, r.State)
 	}
 }
 
 // KeepLog is raftnode.Config.KeepLog. The last archived entry stays too, so that a restart can compare it with the
 // archive.
 func (a *Archiver) KeepLog() (after uint64, limit int64) {
-	return max(a.merger.needsAfter(a.board.report()), 1) - 1, a.cfg.LogBytes
+	return max(a.merger.needsAfter(a.tracker.report()), 1) - 1, a.cfg.LogBytes
 }
 
 // Status describes the archive. It does not block.
@@ -282,7 +282,7 @@ func (a *Archiver) Status() nodeinfo.Archive {
 		return nodeinfo.Archive{}
 	}
 	s := a.cfg.Group.Status()
-	status := a.board.status(s)
+	status := a.tracker.status(s)
 	if status.State == nodeinfo.ArchiveShipping && a.cfg.isHalted() {
 		status.State = nodeinfo.ArchiveStandby
 	}

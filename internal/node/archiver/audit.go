@@ -17,17 +17,17 @@ const auditShare = 50
 // auditor checks that the store still has what a restore of the newest moment needs. It works on the node that ships,
 // and shares the goroutine of the baseMaker, so that a long listing does not delay the log.
 type auditor struct {
-	cfg   *Config
-	board *board
+	cfg     *Config
+	tracker *tracker
 
-	audited   progress      // as of the last audit that has reached a result
-	at, pause time.Duration // when that audit ended, and how long the next one has to wait at least
-	retry     await.Backoff
+	audited         progress      // as of the last audit that has reached a result
+	at, minInterval time.Duration // when that audit ended, and how long the next one has to wait at least
+	retry           await.Backoff
 }
 
 func (a *auditor) step(ctx context.Context) {
-	own, writer, trouble := a.board.state()
-	if writer == nil || trouble.ship != "" || !a.isDue(own.progress) || !a.board.shipsFirst(a.cfg.Group.Status()) {
+	own, writer, problems := a.tracker.state()
+	if writer == nil || problems.ship != "" || !a.isDue(own.progress) || !a.tracker.shipsFirst(a.cfg.Group.Status()) {
 		return
 	}
 	began := a.cfg.Clock()
@@ -41,14 +41,14 @@ func (a *auditor) step(ctx context.Context) {
 	case err == nil:
 		a.audited = own.progress
 		a.at = now
-		a.pause = auditShare * (now - began)
+		a.minInterval = auditShare * (now - began)
 		a.retry = await.Backoff{}
 	case ctx.Err() == nil:
 		text = "audit: " + err.Error()
 		a.retry.Fail(now, baseRetryMin, baseRetryMax)
 		a.cfg.Logger.Warn("failed to audit the archive: retrying", zap.Error(err))
 	}
-	a.board.update(func(_ *report, t *troubles) { t.audit = text })
+	a.tracker.update(func(_ *report, t *problemSet) { t.audit = text })
 }
 
 func (a *auditor) isDue(p progress) bool {
@@ -59,9 +59,9 @@ func (a *auditor) isDue(p progress) bool {
 	case p.Base.compare(a.audited.Base) != 0: // it may have borrowed a file that was lost meanwhile
 		return true
 	case p.Index == a.audited.Index:
-		return now-a.at >= max(a.pause, idleSurveyInterval)
+		return now-a.at >= max(a.minInterval, idleSurveyInterval)
 	}
-	return now-a.at >= max(a.pause, surveyInterval)
+	return now-a.at >= max(a.minInterval, surveyInterval)
 }
 
 // auditBase condemns the newest base if it has a flaw.
@@ -75,7 +75,7 @@ func (a *auditor) auditBase(ctx context.Context, w *archive.Writer, newest base)
 		return err
 	}
 	a.cfg.Logger.Error("the newest base of the archive cannot be restored: a new one follows", zap.Error(err))
-	a.board.condemn(newest, err.Error())
+	a.tracker.markFlawed(newest, err.Error())
 	return nil
 }
 
@@ -108,7 +108,7 @@ func (a *auditor) auditLog(ctx context.Context, w *archive.Writer, p progress) e
 	if lost > from && ctx.Err() == nil {
 		a.cfg.Logger.Error("the archive has a gap: segments are lost or in cold storage. Moments from there to the "+
 			"next base cannot be restored", zap.Uint64("last", lost))
-		a.board.loseLog(lost)
+		a.tracker.loseLog(lost)
 	}
 	return nil
 }
@@ -129,9 +129,9 @@ func (a *auditor) reship(ctx context.Context, w *archive.Writer, first, last uin
 }
 
 // loseLog records a gap that ends with an archived entry.
-func (b *board) loseLog(last uint64) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.own.Since = max(b.own.Since, last)
-	b.gaps++
+func (tr *tracker) loseLog(last uint64) {
+	tr.mu.Lock()
+	defer tr.mu.Unlock()
+	tr.own.Since = max(tr.own.Since, last)
+	tr.gaps++
 }

@@ -24,11 +24,11 @@ type write struct {
 
 // backlog tracks the writes that the archive lacks. It is safe for concurrent use.
 type backlog struct {
-	cfg       *Config
-	witnesses *witnesses
-	started   uint64 // the applied index when the node started
-	first     atomic.Pointer[write]
-	clean     atomic.Uint64 // the archive lacks no write up to this entry
+	cfg      *Config
+	verifier *hashVerifier
+	started  uint64 // the applied index when the node started
+	first    atomic.Pointer[write]
+	clean    atomic.Uint64 // the archive lacks no write up to this entry
 
 	mu       await.Mutex
 	archived uint64 // as of the last update
@@ -93,7 +93,7 @@ func (b *backlog) sampleHash(s raftnode.Status, archived uint64) uint64 {
 		}
 		b.hashes = b.hashes[:hashesMax/2]
 	}
-	h, _ := b.witnesses.confirmed(s)
+	h, _ := b.verifier.confirmed(s)
 	if n := len(b.hashes); h.Index != 0 && (n == 0 || b.hashes[n-1].Index < h.Index) {
 		b.hashes = append(b.hashes, h)
 	}

@@ -31,7 +31,7 @@ const (
 	confirmWait = 8 * time.Second
 	// The pause between bases that replace flawed ones doubles up to repairPauseMax, because a store may spoil every
 	// base.
-	repairPauseMax = time.Hour
+	repairBackoffMax = time.Hour
 	// The pause after a failure doubles from baseRetryMin to baseRetryMax.
 	baseRetryMin, baseRetryMax = time.Second, time.Minute
 )
@@ -40,9 +40,9 @@ var errDiskLow = errors.New("the base was aborted: it keeps obsolete files, and 
 
 // baseMaker writes bases. One goroutine uses it; abort may be called from any.
 type baseMaker struct {
-	cfg       *Config
-	board     *board
-	witnesses *witnesses
+	cfg      *Config
+	tracker  *tracker
+	verifier *hashVerifier
 
 	retry   await.Backoff
 	repairs await.Backoff
@@ -67,16 +67,16 @@ func (b *baseMaker) step(ctx context.Context) {
 			b.finish(ctx, err)
 		}
 	}
-	switch own, writer, trouble := b.board.state(); {
+	switch own, writer, problems := b.tracker.state(); {
 	case b.pending == nil:
-	case writer == nil || trouble.storeDown(): // the checkpoint must not keep obsolete files throughout an outage
+	case writer == nil || problems.storeDown(): // the checkpoint must not keep obsolete files throughout an outage
 		b.finish(ctx, nil)
 	case b.cfg.Group.Status().Corrupt != "":
 		b.finish(ctx, nil)
 	case !b.isConfirmed():
 	case b.pending.Index > b.cfg.Group.Durable():
 	// A base beyond the end of the log follows a gap. But a full archive takes no more log until a base lets it shrink.
-	case b.pending.Index <= own.Index, b.board.isFull(b.cfg.Group.Status()):
+	case b.pending.Index <= own.Index, b.tracker.isFull(b.cfg.Group.Status()):
 		b.finish(ctx, b.write(ctx, writer))
 	}
 }
@@ -84,22 +84,22 @@ func (b *baseMaker) step(ctx context.Context) {
 // isConfirmed reports whether the pending checkpoint has the state of the cluster.
 func (b *baseMaker) isConfirmed() bool {
 	s := b.cfg.Group.Status()
-	confirmed, disputed := b.witnesses.confirmed(s)
+	confirmed, disputed := b.verifier.confirmed(s)
 	return confirmed.Index >= b.pending.Index || !disputed && s.Leader != 0 && b.cfg.Clock()-b.madeAt >= confirmWait
 }
 
 // isDue reports whether this node has to make a base now.
 func (b *baseMaker) isDue() bool {
-	own, writer, trouble := b.board.state()
+	own, writer, problems := b.tracker.state()
 	s, now := b.cfg.Group.Status(), b.cfg.Clock()
 	needed := own.Urgent && own.Index != 0 || b.isNeeded(own.progress) || own.isOutgrown()
-	if !needed && trouble.base != "" { // another node has made it
+	if !needed && problems.base != "" { // another node has made it
 		b.retry = await.Backoff{}
-		b.board.update(func(_ *report, t *troubles) { t.base = "" })
+		b.tracker.update(func(_ *report, t *problemSet) { t.base = "" })
 	}
-	able := writer != nil && !trouble.storeDown() && own.gainsFrom(s)
+	able := writer != nil && !problems.storeDown() && own.gainsFrom(s)
 	switch {
-	case !needed || !able || !b.board.makesBase(s):
+	case !needed || !able || !b.tracker.makesBase(s):
 		b.dueAt = 0
 		return false
 	case b.dueAt == 0 && len(s.Members) > 1:
@@ -137,8 +137,8 @@ func (b *baseMaker) checkpoint(ctx context.Context) error {
 		return err
 	}
 	fs := b.cfg.Dir.FS()
-	b.board.update(func(own *report, _ *troubles) {
-		own.Basing = true
+	b.tracker.update(func(own *report, _ *problemSet) {
+		own.WritingBase = true
 		b.replay = own.Replay
 	})
 	if err := fs.MkdirAll(b.cfg.Dir.Path(datadir.BackupDir), 0o755); err != nil {
@@ -149,7 +149,7 @@ func (b *baseMaker) checkpoint(ctx context.Context) error {
 		return err
 	}
 	now := b.cfg.Group.TimeOfDay()
-	if last := b.board.report().Base; last.Index == at.Index && last.Time >= now.UnixMilli() {
+	if last := b.tracker.report().Base; last.Index == at.Index && last.Time >= now.UnixMilli() {
 		now = time.UnixMilli(last.Time + 1) // only the time orders the bases of one index
 	}
 	b.pending = &archive.Checkpoint{
@@ -157,7 +157,7 @@ func (b *baseMaker) checkpoint(ctx context.Context) error {
 		Dir:    b.dir(),
 		Index:  at.Index,
 		Term:   at.Term,
-		Node:   b.board.self,
+		Node:   b.tracker.self,
 		Time:   now,
 		Verify: b.verify,
 	}
@@ -167,7 +167,7 @@ func (b *baseMaker) checkpoint(ctx context.Context) error {
 
 // write makes a base of the pending checkpoint.
 func (b *baseMaker) write(ctx context.Context, writer *archive.Writer) error {
-	if b.board.report().Base.Index != 0 { // a restored cluster serves nobody before its first base
+	if b.tracker.report().Base.Index != 0 { // a restored cluster serves nobody before its first base
 		if err := b.cfg.admitBase(b.pending); err != nil {
 			return err
 		}
@@ -180,12 +180,12 @@ func (b *baseMaker) write(ctx context.Context, writer *archive.Writer) error {
 	if err != nil {
 		return cmp.Or(context.Cause(ctx), err)
 	}
-	if b.board.report().Base.Flaw == "" {
+	if b.tracker.report().Base.Flaw == "" {
 		b.repairs = await.Backoff{}
 	} else {
-		b.repairs.Fail(b.cfg.Clock(), baseRetryMin, repairPauseMax)
+		b.repairs.Fail(b.cfg.Clock(), baseRetryMin, repairBackoffMax)
 	}
-	b.board.advance(progress{Base: baseOf(m), Replay: max(b.board.report().Replay-b.replay, 0)})
+	b.tracker.advance(progress{Base: baseOf(m), Replay: max(b.tracker.report().Replay-b.replay, 0)})
 	b.cfg.Logger.Info("base archived", zap.Uint64("index", m.Index), zap.Int64("bytes", m.Bytes()),
 		zap.Int64("sent_bytes", sent))
 	return nil
@@ -207,8 +207,8 @@ func (b *baseMaker) finish(ctx context.Context, err error) {
 		b.retry.Fail(b.cfg.Clock(), baseRetryMin, baseRetryMax)
 		b.cfg.Logger.Warn("failed to archive a base: retrying", zap.Error(err))
 	}
-	b.board.update(func(own *report, t *troubles) {
-		own.Basing = false
+	b.tracker.update(func(own *report, t *problemSet) {
+		own.WritingBase = false
 		t.base = text
 		t.baseFull = errors.Is(err, objectstore.ErrFull)
 	})

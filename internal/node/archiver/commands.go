@@ -17,7 +17,7 @@ const baseTimeout = 2 * retryMax
 
 // MakeBase has one of the nodes make a base, waits for that base, and returns its index.
 func (a *Archiver) MakeBase(ctx context.Context) (uint64, error) {
-	if _, writer, _ := a.board.state(); writer == nil {
+	if _, writer, _ := a.tracker.state(); writer == nil {
 		return 0, a.whyUnable()
 	}
 	done := a.RequestBase()
@@ -27,8 +27,8 @@ func (a *Archiver) MakeBase(ctx context.Context) (uint64, error) {
 		s := a.Status()
 		switch {
 		case done():
-			return a.board.report().Base.Index, nil
-		case a.board.anyone(a.cfg.Group.Status(), func(r report) bool { return r.Basing }):
+			return a.tracker.report().Base.Index, nil
+		case a.tracker.anyone(a.cfg.Group.Status(), func(r report) bool { return r.WritingBase }):
 			busyAt = a.cfg.Clock()
 		case s.State == nodeinfo.ArchiveFailing && a.cfg.Clock()-began > baseTimeout,
 			a.cfg.Clock()-busyAt > 2*baseRetryMax:

@@ -10,19 +10,19 @@ import (
 	"redoubt/raftnode"
 )
 
-// witnesses compares the state hashes in the reports of the other nodes with the hashes of this node. The leader's
+// hashVerifier compares the state hashes in the reports of the other nodes with the hashes of this node. The leader's
 // comparison finds a corrupt node only after seconds, and by then a wrong hash or base would be in the archive. It is
 // safe for concurrent use.
-type witnesses struct {
+type hashVerifier struct {
 	self  uint64
 	state State
 
 	mu    sync.Mutex
-	peers map[uint64]witness
+	peers map[uint64]peerHashes
 }
 
-// witness is what the reports of one node have shown.
-type witness struct {
+// peerHashes is what the reports of one node have shown.
+type peerHashes struct {
 	// latest is the hash in the last report. awaited is an earlier one, which stays until this node has applied its
 	// entry. A node that lags would otherwise never find a hash to compare.
 	latest, awaited archive.Hash
@@ -30,7 +30,7 @@ type witness struct {
 	differs         bool         // the last comparison has failed
 }
 
-func (w *witnesses) hear(from uint64, h archive.Hash) {
+func (w *hashVerifier) hear(from uint64, h archive.Hash) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	p := w.peers[from]
@@ -39,7 +39,7 @@ func (w *witnesses) hear(from uint64, h archive.Hash) {
 }
 
 // own returns the hash of this node's state, or the zero Hash if the node cannot vouch for one.
-func (w *witnesses) own(s raftnode.Status) archive.Hash {
+func (w *hashVerifier) own(s raftnode.Status) archive.Hash {
 	sum, ok := w.state.Hash(s.Applied)
 	if !ok || s.Corrupt != "" {
 		return archive.Hash{}
@@ -49,10 +49,10 @@ func (w *witnesses) own(s raftnode.Status) archive.Hash {
 
 // confirmed returns the last hash of this node at or after which a majority of the voters had the same state, or the
 // zero Hash. disputed reports that the state of some voter differs.
-func (w *witnesses) confirmed(s raftnode.Status) (last archive.Hash, disputed bool) {
+func (w *hashVerifier) confirmed(s raftnode.Status) (last archive.Hash, disputed bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	maps.DeleteFunc(w.peers, func(id uint64, _ witness) bool { return !isMember(s, id) })
+	maps.DeleteFunc(w.peers, func(id uint64, _ peerHashes) bool { return !isMember(s, id) })
 	var agreed []archive.Hash
 	for _, m := range s.Members {
 		switch {
@@ -73,7 +73,7 @@ func (w *witnesses) confirmed(s raftnode.Status) (last archive.Hash, disputed bo
 	return agreed[len(agreed)/2], disputed
 }
 
-func (w *witnesses) compare(p witness, applied uint64) witness {
+func (w *hashVerifier) compare(p peerHashes, applied uint64) peerHashes {
 	for _, h := range []archive.Hash{p.awaited, p.latest} {
 		sum, ok := w.state.Hash(h.Index)
 		if !ok {

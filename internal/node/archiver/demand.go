@@ -13,43 +13,43 @@ import (
 // RequestBase has one of the nodes make a base, even if nothing was written since the last one. done reports whether
 // that base exists. The request is lost if this node has not opened the archive.
 func (a *Archiver) RequestBase() (done func() bool) {
-	asked := a.board.askForBase()
+	asked := a.tracker.askForBase()
 	return func() bool {
-		newest := a.board.report().Base
+		newest := a.tracker.report().Base
 		return newest.compare(asked.Base) > 0 && newest.Index >= asked.Wanted
 	}
 }
 
 // askForBase makes a base due that has all archived entries, and returns the progress at that time.
-func (b *board) askForBase() progress {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.own.Base.Outdated = true
-	b.own.Wanted = b.own.Index
-	return b.own.progress
+func (tr *tracker) askForBase() progress {
+	tr.mu.Lock()
+	defer tr.mu.Unlock()
+	tr.own.Base.Outdated = true
+	tr.own.Wanted = tr.own.Index
+	return tr.own.progress
 }
 
-// condemn records why a base cannot be restored. It has no effect once that base has a successor.
-func (b *board) condemn(flawed base, why string) {
+// markFlawed records why a base cannot be restored. It has no effect once that base has a successor.
+func (tr *tracker) markFlawed(flawed base, why string) {
 	flawed.Flaw = why
-	b.advance(progress{Base: flawed})
+	tr.advance(progress{Base: flawed})
 }
 
-// disown has another node make a base, because this node is corrupt. Equal hashes do not prove that the rows in a base
+// distrustOwnBase has another node make a base, because this node is corrupt. Equal hashes do not prove that the rows in a base
 // of this node were intact.
-func (b *board) disown() {
-	if p := b.askForBase(); p.Base.Node == b.self {
-		b.condemn(p.Base, fmt.Sprintf("node %d has made the newest base, and is corrupt", b.self))
+func (tr *tracker) distrustOwnBase() {
+	if p := tr.askForBase(); p.Base.Node == tr.self {
+		tr.markFlawed(p.Base, fmt.Sprintf("node %d has made the newest base, and is corrupt", tr.self))
 	}
 }
 
 // refreshDemand decides whether a base is due at once. A base for new recipients waits until all nodes have them,
 // because any node may ship the log after that base.
-func (b *board) refreshDemand() {
-	own := &b.own
+func (tr *tracker) refreshDemand() {
+	own := &tr.own
 	sameKey := true
-	for _, p := range b.peers {
-		if !b.isFresh(p) || !b.trusts(p) || p.Key == own.Key {
+	for _, p := range tr.peers {
+		if !tr.isFresh(p) || !tr.trusts(p) || p.Key == own.Key {
 			continue
 		}
 		sameKey = false

@@ -5,7 +5,7 @@
 // the archive has come, which only avoids duplicate work: no report is needed for safety.
 //
 //	Archiver    archiver.go   the goroutines, the reports to other nodes, and the status
-//	board       board.go      what this node knows of the archive and of the other nodes
+//	tracker       tracker.go      what this node knows of the archive and of the other nodes
 //	backlog     backlog.go    the writes that the archive lacks, and the state hashes for them
 //	opener      opener.go     decides whether the cluster may write to the archive, and reads how far it has come
 //	            fork.go       checks that the line and the cluster have the same history

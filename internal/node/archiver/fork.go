@@ -36,7 +36,7 @@ func (o *opener) refuseFork(own history.Timeline) bool {
 func (o *opener) diverge() {
 	o.refuse(nodeinfo.ArchiveRefused, o.describeLoss())
 	o.stage = stageDiverged
-	o.board.open(0, progress{})
+	o.tracker.open(0, progress{})
 }
 
 func (o *opener) describeLoss() string {
@@ -71,7 +71,7 @@ func (o *opener) compare(ctx context.Context, s raftnode.Status) error {
 	default:
 		o.findSuccessor(ctx)
 		o.proceed(stageOpen)
-		o.board.permit(o.writer)
+		o.tracker.permit(o.writer)
 		o.cfg.Logger.Info("archive opened", zap.Stringer("archive", o.cfg.Store), zap.Uint64("index", last))
 	}
 	return err
@@ -86,7 +86,7 @@ func (o *opener) findSuccessor(ctx context.Context) {
 	lines, _ := lineage.ReadOutlines(ctx, o.cfg.Store) // a notice must not hold up the log
 	if next, found := lines.Successor(archive.ClusterID(o.id.ClusterID)); found {
 		last := history.FormatTime(next.Newest().UnixMilli())
-		o.board.update(func(_ *report, t *troubles) {
+		o.tracker.update(func(_ *report, t *problemSet) {
 			t.superseded = fmt.Sprintf("Cluster %v has replaced this one in the archive, and has served until %s. "+
 				"This cluster lacks its writes. To return to it, restart all members with `--overwrite-to %[2]s`.",
 				next.Cluster, last)

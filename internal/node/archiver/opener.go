@@ -34,7 +34,7 @@ type stage int
 const (
 	stageSurvey stage = iota
 	stageAdmit
-	stageEnlist
+	stageRegister
 	stageRead
 	stageCompare
 	stageOpen
@@ -44,10 +44,10 @@ const (
 // opener decides whether the cluster may write to the archive, and finds out how far the archive has come. The shipper
 // owns it.
 type opener struct {
-	cfg    *Config
-	board  *board
-	id     datadir.Identity
-	placed *placedStore
+	cfg     *Config
+	tracker *tracker
+	id      datadir.Identity
+	placed  *shardStore
 
 	stage      stage
 	survey     archive.Survey
@@ -81,16 +81,16 @@ func (o *opener) step(ctx context.Context, s raftnode.Status, hasWrites bool) (w
 	}
 	age := o.cfg.Clock() - o.surveyedAt
 	outdated := o.wasAway || hasWrites && age >= surveyInterval && s.Applied != o.surveyedTo ||
-		age >= idleSurveyInterval && o.board.shipsFirst(s)
-	if sought := o.board.unchecked(); o.stage == stageSurvey || outdated || len(sought) > 0 {
-		return true, o.look(ctx, s, sought)
+		age >= idleSurveyInterval && o.tracker.shipsFirst(s)
+	if sought := o.tracker.unchecked(); o.stage == stageSurvey || outdated || len(sought) > 0 {
+		return true, o.runSurvey(ctx, s, sought)
 	}
 	before := o.stage
 	switch o.stage {
 	case stageAdmit:
 		err = o.admit(ctx, s)
-	case stageEnlist:
-		if err = o.enlist(ctx); err == nil {
+	case stageRegister:
+		if err = o.register(ctx); err == nil {
 			o.stage = stageRead
 			o.survey.Writers = nil
 		}
@@ -98,7 +98,7 @@ func (o *opener) step(ctx context.Context, s raftnode.Status, hasWrites bool) (w
 		var p progress
 		if o.end, p, err = readProgress(ctx, o.writer); err == nil {
 			o.stage = stageCompare
-			o.board.open(o.token, p)
+			o.tracker.open(o.token, p)
 		}
 	case stageCompare:
 		o.roster = nil
@@ -109,9 +109,9 @@ func (o *opener) step(ctx context.Context, s raftnode.Status, hasWrites bool) (w
 	return o.stage != before, err
 }
 
-// look reads which lines the archive has, and which nodes write to that of this cluster.
-func (o *opener) look(ctx context.Context, s raftnode.Status, sought []uint64) error {
-	survey, err := archive.Look(ctx, o.cfg.Store, archive.ClusterID(o.id.ClusterID))
+// runSurvey reads which lines the archive has, and which nodes write to that of this cluster.
+func (o *opener) runSurvey(ctx context.Context, s raftnode.Status, sought []uint64) error {
+	survey, err := archive.ReadSurvey(ctx, o.cfg.Store, archive.ClusterID(o.id.ClusterID))
 	if err != nil {
 		return err
 	}
@@ -130,29 +130,29 @@ func (o *opener) look(ctx context.Context, s raftnode.Status, sought []uint64) e
 	o.surveyedAt = o.cfg.Clock()
 	o.surveyedTo = s.Applied
 	o.wasAway = false
-	o.board.setTokens(tokens, sought)
-	if o.stage > stageEnlist && !slices.Contains(tokens, o.token) {
+	o.tracker.setTokens(tokens, sought)
+	if o.stage > stageRegister && !slices.Contains(tokens, o.token) {
 		o.cfg.Logger.Warn("the archive was emptied or replaced: opening it again", zap.Stringer("archive", o.cfg.Store))
-		o.board.open(0, progress{})
+		o.tracker.open(0, progress{})
 		o.stage = stageSurvey
 		o.archived = history.Timeline{}
 	}
 	if o.stage > stageAdmit && o.wouldExpose(archive.ClusterID(o.id.ClusterID)) {
-		o.board.open(0, progress{})
+		o.tracker.open(0, progress{})
 		o.stage = stageAdmit
 	}
 	o.stage = max(o.stage, stageAdmit)
-	if o.stage == stageOpen && o.board.shipsFirst(s) {
-		o.mend(ctx)
+	if o.stage == stageOpen && o.tracker.shipsFirst(s) {
+		o.repair(ctx)
 	}
 	return nil
 }
 
-// mend replaces lost small objects. The node has just found its token, so the location has not become that of another
+// repair replaces lost small objects. The node has just found its token, so the location has not become that of another
 // cluster. A failure does not hold up the log.
-func (o *opener) mend(ctx context.Context) {
+func (o *opener) repair(ctx context.Context) {
 	o.roster = nil
-	lost, err := o.writer.Mend(ctx)
+	lost, err := o.writer.Repair(ctx)
 	if lost {
 		o.cfg.Logger.Warn("the archive has lost a manifest or a mark: writing it again",
 			zap.Stringer("archive", o.cfg.Store), zap.Error(err))
@@ -161,7 +161,7 @@ func (o *opener) mend(ctx context.Context) {
 
 // admit opens the line of the cluster, or begins it, unless the cluster must not write to the archive.
 func (o *opener) admit(ctx context.Context, s raftnode.Status) (err error) {
-	parent := o.board.report().Parent
+	parent := o.tracker.report().Parent
 	if o.needsClaim(parent) {
 		if err := o.pursueClaim(ctx); err != nil || errors.Is(o.claim.objection, lineage.ErrWatching) {
 			return err
@@ -189,7 +189,7 @@ func (o *opener) admit(ctx context.Context, s raftnode.Status) (err error) {
 			"the cluster has its line in the archive: remove --archive-new-line, or a restored copy may inherit it")
 	}
 	o.token = o.cfg.Rand() | 1
-	o.proceed(stageEnlist)
+	o.proceed(stageRegister)
 	return nil
 }
 
@@ -237,14 +237,14 @@ func (o *opener) wouldExpose(line archive.ClusterID) bool {
 // that, because it follows from the addresses of the founders.
 func (o *opener) knowsWriter() bool {
 	known := o.cfg.Group.Incarnations()
-	return len(o.survey.Writers) == 0 || o.board.hasCompany() ||
+	return len(o.survey.Writers) == 0 || o.tracker.sharesStore() ||
 		slices.ContainsFunc(o.survey.Writers, func(w archive.WriterID) bool {
 			return slices.Contains(known, w.Incarnation)
 		})
 }
 
-func (o *opener) enlist(ctx context.Context) error {
-	return o.writer.Enlist(ctx, archive.WriterID{Incarnation: o.id.Incarnation, Token: o.token}, o.survey.Writers)
+func (o *opener) register(ctx context.Context) error {
+	return o.writer.Register(ctx, archive.WriterID{Incarnation: o.id.Incarnation, Token: o.token}, o.survey.Writers)
 }
 
 // probe checks that the store takes writes.
@@ -256,7 +256,7 @@ func (o *opener) probe(ctx context.Context) error {
 func (o *opener) proceed(next stage) {
 	o.stage = next
 	o.doubts = 0
-	o.board.update(func(_ *report, t *troubles) {
+	o.tracker.update(func(_ *report, t *problemSet) {
 		t.refusal = ""
 		t.why = ""
 	})
@@ -273,10 +273,10 @@ func (o *opener) refuseIfLasting(evident bool, state nodeinfo.ArchiveState, why 
 }
 
 func (o *opener) refuse(state nodeinfo.ArchiveState, why string) {
-	if _, _, t := o.board.state(); t.why == why {
+	if _, _, t := o.tracker.state(); t.why == why {
 		return
 	}
-	o.board.update(func(_ *report, t *troubles) {
+	o.tracker.update(func(_ *report, t *problemSet) {
 		t.refusal = state
 		t.why = why
 	})

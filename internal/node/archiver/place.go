@@ -10,9 +10,9 @@ import (
 	"redoubt/internal/archive/objectstore"
 )
 
-// placedStore is the part of the configured location that belongs to the node's shard. A new shard learns its number
+// shardStore is the part of the configured location that belongs to the node's shard. A new shard learns its number
 // only after the archiver has started.
-type placedStore struct {
+type shardStore struct {
 	location objectstore.Store
 	existed  func(dir string) bool // reports whether a directory is known to have held an archive
 	current  atomic.Pointer[place]
@@ -25,7 +25,7 @@ type place struct {
 }
 
 // moveTo selects the part of a shard, and reports whether that is a change.
-func (s *placedStore) moveTo(shard uint32) bool {
+func (s *shardStore) moveTo(shard uint32) bool {
 	shard = max(shard, 1)
 	if old := s.current.Load(); old != nil && old.shard == shard {
 		return false
@@ -38,24 +38,24 @@ func (s *placedStore) moveTo(shard uint32) bool {
 	return true
 }
 
-func (s *placedStore) String() string { return s.current.Load().String() }
+func (s *shardStore) String() string { return s.current.Load().String() }
 
-func (s *placedStore) Put(ctx context.Context, name string, r io.Reader, size int64) error {
+func (s *shardStore) Put(ctx context.Context, name string, r io.Reader, size int64) error {
 	return s.current.Load().Put(ctx, name, r, size)
 }
 
-func (s *placedStore) Get(ctx context.Context, name string) (io.ReadCloser, int64, error) {
+func (s *shardStore) Get(ctx context.Context, name string) (io.ReadCloser, int64, error) {
 	return s.current.Load().Get(ctx, name)
 }
 
-func (s *placedStore) List(ctx context.Context, prefix, after string) iter.Seq2[objectstore.Object, error] {
+func (s *shardStore) List(ctx context.Context, prefix, after string) iter.Seq2[objectstore.Object, error] {
 	return s.current.Load().List(ctx, prefix, after)
 }
 
-func (s *placedStore) Delete(ctx context.Context, name string) error {
+func (s *shardStore) Delete(ctx context.Context, name string) error {
 	return s.current.Load().Delete(ctx, name)
 }
 
-func (s *placedStore) Sweep(ctx context.Context, name string) error {
+func (s *shardStore) Sweep(ctx context.Context, name string) error {
 	return s.current.Load().Sweep(ctx, name)
 }

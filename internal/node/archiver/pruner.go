@@ -17,8 +17,8 @@ import (
 const (
 	// roundInterval is the longest time between two rounds while there are writes.
 	roundInterval = time.Minute
-	// roundPause follows a round that has deleted nothing, unless there is a new base.
-	roundPause = 2 * time.Second
+	// idleRoundDelay follows a round that has deleted nothing, unless there is a new base.
+	idleRoundDelay = 2 * time.Second
 	// recountInterval is how often the whole line is listed, to find what others have added or deleted.
 	recountInterval = 24 * time.Hour
 )
@@ -26,9 +26,9 @@ const (
 // pruner keeps the line within its retention and its room. It works in rounds, each of which measures, deletes and
 // merges. It is safe for concurrent use.
 type pruner struct {
-	cfg    *Config
-	board  *board
-	merger merger
+	cfg     *Config
+	tracker *tracker
+	merger  merger
 
 	mu        await.Mutex
 	inventory *archive.Inventory
@@ -54,19 +54,19 @@ type round struct {
 // mayPrune reports whether the line is this cluster's. A full store may keep a node from opening the archive, and may
 // not say that it is full, but only a node that was admitted to the line writes at all.
 func (p *pruner) mayPrune() bool {
-	_, writer, trouble := p.board.state()
-	return trouble.refusal == "" && (trouble.putFailed || writer != nil && trouble.ship == "")
+	_, writer, problems := p.tracker.state()
+	return problems.refusal == "" && (problems.putFailed || writer != nil && problems.ship == "")
 }
 
 func (p *pruner) step(ctx context.Context) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	s, able := p.cfg.Group.Status(), p.mayPrune()
-	p.board.update(func(own *report, t *troubles) {
+	p.tracker.update(func(own *report, t *problemSet) {
 		own.CanPrune = able && !t.storeDown() && p.cfg.deletes() && s.Corrupt == "" && p.retry.Delay < baseRetryMax
 	})
-	if !p.board.prunes(s, p.cfg.deletes()) {
-		p.board.update(func(own *report, t *troubles) {
+	if !p.tracker.prunes(s, p.cfg.deletes()) {
+		p.tracker.update(func(own *report, t *problemSet) {
 			own.Pruning = false
 			t.prune = ""
 		})
@@ -89,7 +89,7 @@ func (p *pruner) command(ctx context.Context, keep time.Duration) (archive.Size,
 	defer p.mu.Unlock()
 	p.inventory = nil
 	removed, err := p.run(ctx, keep)
-	p.board.update(func(own *report, _ *troubles) { own.Commands++ })
+	p.tracker.update(func(own *report, _ *problemSet) { own.Commands++ })
 	return removed, cmp.Or(err, p.sweepErr)
 }
 
@@ -101,7 +101,7 @@ func (p *pruner) isOutdated(own report) bool {
 }
 
 func (p *pruner) isDue(ctx context.Context) bool {
-	own, now := p.board.report(), p.cfg.Clock()
+	own, now := p.tracker.report(), p.cfg.Clock()
 	written := own.Index != p.last.began.Index
 	switch {
 	case now < p.retry.RetryAt:
@@ -111,7 +111,7 @@ func (p *pruner) isDue(ctx context.Context) bool {
 		return true
 	case written && p.last.began.Index < own.Base.Index: // the former end of the log may go
 		return true
-	case !p.cfg.deletes(), !p.last.deleted && now-p.last.at < roundPause:
+	case !p.cfg.deletes(), !p.last.deleted && now-p.last.at < idleRoundDelay:
 		return false
 	}
 	since, covered := p.inventory.CoveredSince()
@@ -129,20 +129,20 @@ func (p *pruner) isDue(ctx context.Context) bool {
 
 // hasSurplus reports whether something has expired, or has to make room.
 func (p *pruner) hasSurplus(ctx context.Context) bool {
-	size := p.board.report().Usage.Size
+	size := p.tracker.report().Usage.Size
 	_, covered := p.inventory.CoveredSince()
 	return p.expired(p.cfg.Keep) > 0 || (covered || p.droppable() > 0) && size.Exceeds(p.target(ctx, size))
 }
 
 // run makes a round, publishes its outcome, and returns the size of what it has deleted.
 func (p *pruner) run(ctx context.Context, keep time.Duration) (archive.Size, error) {
-	own, now := p.board.report(), p.cfg.Clock()
+	own, now := p.tracker.report(), p.cfg.Clock()
 	if p.isOutdated(own) || now-p.countedAt >= recountInterval {
 		p.inventory = archive.NewInventory(p.cfg.Store, archive.ClusterID(p.cfg.Dir.Identity().ClusterID))
 		p.countedAt = now
 		p.swept = false
 	}
-	p.board.update(func(own *report, _ *troubles) { own.Pruning = true })
+	p.tracker.update(func(own *report, _ *problemSet) { own.Pruning = true })
 	p.last = round{at: now, began: own}
 	before := p.inventory.Removed()
 	err := p.work(ctx, keep)
@@ -152,10 +152,10 @@ func (p *pruner) run(ctx context.Context, keep time.Duration) (archive.Size, err
 	if p.last.deleted {
 		p.cfg.Logger.Info("archive pruned", zap.Int64("objects", removed.Objects), zap.Int64("bytes", removed.Bytes))
 	}
-	switch _, _, trouble := p.board.state(); {
+	switch _, _, problems := p.tracker.state(); {
 	case err == nil:
 		p.retry = await.Backoff{}
-	case trouble.storeDown(): // the shipper reports the outage, and no error may outlast it
+	case problems.storeDown(): // the shipper reports the outage, and no error may outlast it
 		p.retry.Fail(p.cfg.Clock(), baseRetryMin, retryMax)
 		return removed, err
 	default:
@@ -172,10 +172,10 @@ func (p *pruner) noteOutcome(err error) {
 	if err != nil {
 		text = "prune: " + err.Error()
 	}
-	if _, _, trouble := p.board.state(); err != nil && trouble.prune == "" {
+	if _, _, problems := p.tracker.state(); err != nil && problems.prune == "" {
 		p.cfg.Logger.Warn("failed to prune the archive", zap.Error(err))
 	}
-	p.board.update(func(_ *report, t *troubles) { t.prune = text })
+	p.tracker.update(func(_ *report, t *problemSet) { t.prune = text })
 }
 
 // work measures even if deleting fails, and prunes the files even if the log cannot be listed. It merges only if
@@ -210,15 +210,15 @@ func (p *pruner) work(ctx context.Context, keep time.Duration) error {
 }
 
 func (p *pruner) noteCatchingUp(is bool) {
-	p.board.update(func(own *report, _ *troubles) { own.Usage.CatchingUp = is })
+	p.tracker.update(func(own *report, _ *problemSet) { own.Usage.CatchingUp = is })
 }
 
 // skipGivenUp spares the shipper the entries before the oldest base, which a full archive has made ahead of its log.
 func (p *pruner) skipGivenUp() {
 	bases := p.inventory.Bases()
-	own := p.board.report()
-	if len(bases) > 0 && own.Index != 0 && bases[0].Index <= own.Base.Index && p.board.isFull(p.cfg.Group.Status()) {
-		p.board.advance(progress{Index: bases[0].Index - 1})
+	own := p.tracker.report()
+	if len(bases) > 0 && own.Index != 0 && bases[0].Index <= own.Base.Index && p.tracker.isFull(p.cfg.Group.Status()) {
+		p.tracker.advance(progress{Index: bases[0].Index - 1})
 	}
 }
 
@@ -226,7 +226,7 @@ func (p *pruner) skipGivenUp() {
 // withdrawn.
 func (p *pruner) droppable() int {
 	bases := p.inventory.Bases()
-	reported := p.board.report().Base
+	reported := p.tracker.report().Base
 	isSound := func(b archive.Base) bool {
 		order := base{Index: b.Index, Time: b.Time.UnixMilli()}.compare(reported)
 		return order < 0 || order == 0 && reported.Flaw == ""
@@ -261,7 +261,7 @@ func (p *pruner) expire(ctx context.Context, keep time.Duration) error {
 }
 
 func (p *pruner) measure(ctx context.Context) error {
-	own := p.board.report()
+	own := p.tracker.report()
 	settled := max(own.Usage.Merged+1, p.cfg.Group.Status().FirstIndex) - 1
 	if !p.cfg.deletes() {
 		settled = own.Index
@@ -281,7 +281,7 @@ func (p *pruner) publish(earlier archive.Size) {
 		oldest = bases[0].Time.UnixMilli()
 	}
 	young := p.cfg.Group.TimeOfDay().Sub(time.UnixMilli(oldest)) < p.cfg.Keep
-	p.board.update(func(own *report, _ *troubles) {
+	p.tracker.update(func(own *report, _ *problemSet) {
 		own.Usage.Size = own.Usage.Minus(earlier).Plus(p.last.size)
 		own.Usage.Oldest = oldest
 		own.Usage.Quota = p.quota.bytes
@@ -328,7 +328,7 @@ func (p *pruner) shrink(ctx context.Context) error {
 // pruneOrphans deletes the files of the bases before an index that have failed.
 func (p *pruner) pruneOrphans(ctx context.Context, before uint64) error {
 	return p.inventory.PruneOrphans(ctx, before, func() bool {
-		return p.board.restsAt(p.cfg.Group.Status(), p.last.began.Base)
+		return p.tracker.isIdleAt(p.cfg.Group.Status(), p.last.began.Base)
 	})
 }
 
@@ -341,21 +341,21 @@ func (p *pruner) dropOldest(ctx context.Context) (dropped bool, err error) {
 		p.last.blocked = p.droppable() > 0
 		return false, err
 	}
-	if p.cfg.Keep > 0 && !p.board.report().Usage.Shortened {
+	if p.cfg.Keep > 0 && !p.tracker.report().Usage.Shortened {
 		p.cfg.Logger.Warn("the archive lacks the room for --archive-keep: giving up its oldest moments")
 	}
-	p.board.update(func(own *report, _ *troubles) { own.Usage.Shortened = true })
+	p.tracker.update(func(own *report, _ *problemSet) { own.Usage.Shortened = true })
 	return true, err
 }
 
 func (p *pruner) merge(ctx context.Context) error {
-	own, writer, trouble := p.board.state()
-	if writer == nil || trouble.ship != "" || !p.cfg.deletes() {
+	own, writer, problems := p.tracker.state()
+	if writer == nil || problems.ship != "" || !p.cfg.deletes() {
 		return nil
 	}
 	done, err := p.merger.merge(ctx, writer, p.inventory.Recent())
 	p.last.unsettled = done > own.Usage.Merged
-	p.board.update(func(own *report, _ *troubles) { own.Usage.Merged = max(own.Usage.Merged, done) })
+	p.tracker.update(func(own *report, _ *problemSet) { own.Usage.Merged = max(own.Usage.Merged, done) })
 	return err
 }
 
@@ -373,14 +373,14 @@ func (p *pruner) capacity(ctx context.Context, size archive.Size) archive.Size {
 func (p *pruner) target(ctx context.Context, size archive.Size) archive.Size {
 	capacity := p.capacity(ctx, size)
 	free := capacity.Over(shares)
-	free.Bytes = min(free.Bytes, freeShareMax) + p.board.report().Base.Bytes
+	free.Bytes = min(free.Bytes, freeShareMax) + p.tracker.report().Base.Bytes
 	return capacity.Minus(free)
 }
 
 // watchRoom notes whether the store is full, and asks for a base in time, since only a base lets the log before it go.
 func (p *pruner) watchRoom(ctx context.Context, s raftnode.Status) {
-	own := p.board.report()
-	full := p.board.isFull(s) && !errors.Is(p.sweepErr, objectstore.ErrRetained)
+	own := p.tracker.report()
+	full := p.tracker.isFull(s) && !errors.Is(p.sweepErr, objectstore.ErrRetained)
 	p.quota.observe(p.cfg.Clock(), own.Usage.Bytes, full)
 	if own.Base != p.last.began.Base || own.Index <= own.Base.Index && !full {
 		return
@@ -394,6 +394,6 @@ func (p *pruner) watchRoom(ctx context.Context, s raftnode.Status) {
 	stuck := full && p.droppable() == 0
 	old := p.cfg.Group.TimeOfDay().Sub(time.UnixMilli(own.Base.Time)) >= baseInterval
 	if long && 2*own.Base.Bytes <= capacity.Bytes || stuck && (long || old) {
-		p.board.update(func(r *report, _ *troubles) { r.Usage.Outgrown = own.Base.Index })
+		p.tracker.update(func(r *report, _ *problemSet) { r.Usage.Outgrown = own.Base.Index })
 	}
 }

@@ -199,7 +199,7 @@ func TestKeepForeverDeletesNothing(t *testing.T) {
 	if size := c.stored(); size.Bytes > 700_000 {
 		t.Errorf("600 KB of writes take %+v", size)
 	}
-	if c.nodes[1].board.report().Pruning {
+	if c.nodes[1].tracker.report().Pruning {
 		t.Error("both nodes list the line")
 	}
 }
@@ -344,7 +344,7 @@ func TestOrphansGoBeforeMoments(t *testing.T) {
 	c.load(5*time.Second, nil)
 	c.nodes[0].RequestBase()
 	c.settle()
-	c.nodes[0].board.peers[2].Basing = true
+	c.nodes[0].tracker.peers[2].WritingBase = true
 	must(0, c.nodes[0].pruner.pruneOrphans(t.Context(), Unlimited))
 	if c.stored().Bytes < 1<<20 {
 		t.Fatal("a file was deleted during a base")
@@ -375,12 +375,12 @@ func TestNewLimitKeepsShipping(t *testing.T) {
 	a, refusal := c.nodes[0], errors.New("no segment was deleted")
 	c.memory.SetFault(func(op objectstore.Op, name string) error {
 		if op == objectstore.OpDelete && archive.IsSegment(name) {
-			refusal = meteredStore{cfg: a.cfg, board: a.board}.admit(t.Context(), name, archive.Size{})
+			refusal = meteredStore{cfg: a.cfg, tracker: a.tracker}.admit(t.Context(), name, archive.Size{})
 		}
 		return nil
 	})
 	c.step()
-	if refusal != nil || a.board.report().Usage.CatchingUp {
-		t.Errorf("the usage is %+v: %v", a.board.report().Usage, refusal)
+	if refusal != nil || a.tracker.report().Usage.CatchingUp {
+		t.Errorf("the usage is %+v: %v", a.tracker.report().Usage, refusal)
 	}
 }

@@ -89,8 +89,8 @@ func (e putError) Unwrap() error { return e.error }
 // meteredStore counts what this node writes, and refuses the objects for which there is no room.
 type meteredStore struct {
 	objectstore.Store
-	cfg   *Config
-	board *board
+	cfg     *Config
+	tracker *tracker
 }
 
 func (s meteredStore) Put(ctx context.Context, name string, r io.Reader, size int64) error {
@@ -101,7 +101,7 @@ func (s meteredStore) Put(ctx context.Context, name string, r io.Reader, size in
 	if err := s.Store.Put(ctx, name, counted, size); err != nil {
 		return putError{err}
 	}
-	s.board.wrote(archive.Size{Bytes: Unlimited - counted.N, Objects: 1})
+	s.tracker.wrote(archive.Size{Bytes: Unlimited - counted.N, Objects: 1})
 	return nil
 }
 
@@ -109,7 +109,7 @@ func (s meteredStore) admit(ctx context.Context, name string, size archive.Size)
 	margin := int64(baseMargin)
 	if archive.IsSegment(name) {
 		margin = logMargin
-		own := s.board.report()
+		own := s.tracker.report()
 		// The end of the log is pruned only once it has a successor, and may be what fills the archive.
 		resumes := own.Index < own.Base.Index && own.Usage.Oldest == own.Base.Time
 		if limit := s.cfg.MaxBytes; limit > 0 && own.Usage.Bytes >= limit && !resumes && !own.Usage.CatchingUp {

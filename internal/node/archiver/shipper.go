@@ -41,7 +41,7 @@ const (
 // shipper writes the applied entries that nobody has reported as archived. One goroutine uses it.
 type shipper struct {
 	cfg     *Config
-	board   *board
+	tracker *tracker
 	backlog *backlog
 	opener  opener
 
@@ -93,7 +93,7 @@ func (s *shipper) noteOutcome(ctx context.Context, err error) {
 		s.opener.listed = 0 // another branch may reach the store first
 		s.retry.Fail(s.cfg.Clock(), retryMin, retryMax)
 	}
-	s.board.update(func(_ *report, t *troubles) {
+	s.tracker.update(func(_ *report, t *problemSet) {
 		t.ship = text
 		t.shipFull = errors.Is(err, objectstore.ErrFull)
 		t.putFailed = errors.As(err, new(putError))
@@ -101,18 +101,18 @@ func (s *shipper) noteOutcome(ctx context.Context, err error) {
 }
 
 func (s *shipper) shipIfDue(ctx context.Context, status raftnode.Status) (more bool, err error) {
-	own, writer, trouble := s.board.state()
+	own, writer, problems := s.tracker.state()
 	switch {
 	case writer == nil, s.cfg.isHalted():
 		return false, nil
 	case own.Index != 0 && status.FirstIndex > own.Index+1:
-		return s.awaitGap(ctx, status, own.Index, trouble.ship != "")
+		return s.awaitGap(ctx, status, own.Index, problems.ship != "")
 	}
 	oldest := s.backlog.update(status, own.Index)
 	now := s.cfg.Clock()
 	// Entries without writes are shipped in three cases. A line begins with a segment. A base waits for the log up to
 	// its last entry. And a node that has skipped entries by a snapshot cannot know that they were no writes.
-	if own.Index == 0 || oldest.index == 0 && (own.Basing || s.board.someoneLacks(status)) {
+	if own.Index == 0 || oldest.index == 0 && (own.WritingBase || s.tracker.someoneLacks(status)) {
 		oldest = write{index: max(own.Index+1, status.FirstIndex), noticed: s.opener.surveyedAt}
 	}
 	// The nodes take over in turn, and a failing node tries at once to find out whether it still fails.
@@ -120,9 +120,9 @@ func (s *shipper) shipIfDue(ctx context.Context, status raftnode.Status) (more b
 	confirmed := s.backlog.sampleHash(status, own.Index)
 	due := now >= s.next && (confirmed >= oldest.index || now-oldest.noticed >= hashWait)
 	switch ready := oldest.index != 0 && oldest.index <= s.cfg.Group.Durable(); {
-	case ready && (trouble.ship != "" || due && (overdue || s.board.shipsFirst(status))):
+	case ready && (problems.ship != "" || due && (overdue || s.tracker.shipsFirst(status))):
 		return s.ship(ctx, status)
-	case trouble.ship != "":
+	case problems.ship != "":
 		return false, s.opener.probe(ctx)
 	}
 	return false, nil
@@ -130,7 +130,7 @@ func (s *shipper) shipIfDue(ctx context.Context, status raftnode.Status) (more b
 
 // ship writes the next segment, and reports whether it was cut off at its limit.
 func (s *shipper) ship(ctx context.Context, status raftnode.Status) (more bool, err error) {
-	own, writer, _ := s.board.state()
+	own, writer, _ := s.tracker.state()
 	began := s.cfg.Clock()
 	first := own.Index + 1
 	durable, err := s.opener.shippable(ctx, status)
@@ -139,7 +139,7 @@ func (s *shipper) ship(ctx context.Context, status raftnode.Status) (more bool, 
 	}
 	var since uint64
 	if own.Index == 0 { // another node may have begun the line, and this node's log may not continue it
-		if err := s.reread(ctx); err != nil || s.board.report().Index != 0 {
+		if err := s.reread(ctx); err != nil || s.tracker.report().Index != 0 {
 			return true, err
 		}
 		first = status.FirstIndex
@@ -159,7 +159,7 @@ func (s *shipper) ship(ctx context.Context, status raftnode.Status) (more bool, 
 	if _, err := writer.Append(ctx, entries, hashes); err != nil {
 		return false, err
 	}
-	s.board.update(func(own *report, t *troubles) {
+	s.tracker.update(func(own *report, t *problemSet) {
 		if !s.cfg.deletes() || t.prune != "" { // otherwise small segments are merged
 			size += segmentCost
 		}
@@ -204,7 +204,7 @@ func (s *shipper) awaitGap(
 		s.stuckAt = archived
 		s.stuckFrom = now
 	}
-	due := s.cfg.Group.Durable() >= resume && (now-s.stuckFrom >= gapAfter || !s.board.othersMayShip(status))
+	due := s.cfg.Group.Durable() >= resume && (now-s.stuckFrom >= gapAfter || !s.tracker.othersMayShip(status))
 	if !due && !failing {
 		return false, nil
 	}
@@ -215,11 +215,11 @@ func (s *shipper) awaitGap(
 	if err := s.reread(ctx); err != nil {
 		return false, err
 	}
-	if s.board.report().Index == archived {
+	if s.tracker.report().Index == archived {
 		s.cfg.Logger.Error("the archive has a gap: these entries left the log before they were archived. Moments "+
 			"from there to the next base cannot be restored", zap.Uint64("first", archived+1),
 			zap.Uint64("last", resume))
-		s.board.advance(progress{Index: resume, Since: resume})
+		s.tracker.advance(progress{Index: resume, Since: resume})
 	}
 	return true, nil
 }
@@ -228,7 +228,7 @@ func (s *shipper) awaitGap(
 func (s *shipper) reread(ctx context.Context) error {
 	stored, err := s.opener.storedProgress(ctx)
 	if err == nil {
-		s.board.advance(stored)
+		s.tracker.advance(stored)
 	}
 	return err
 }
@@ -238,7 +238,7 @@ func (s *shipper) flush(ctx context.Context) {
 	for s.retry.Delay == 0 {
 		status := s.cfg.Group.Status()
 		more, err := s.opener.step(ctx, status, s.backlog.oldest().index != 0)
-		if own, writer, _ := s.board.state(); !more && err == nil {
+		if own, writer, _ := s.tracker.state(); !more && err == nil {
 			oldest := s.backlog.update(status, own.Index)
 			if writer == nil || s.cfg.isHalted() || oldest.index < status.FirstIndex {
 				return

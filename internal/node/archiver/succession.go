@@ -78,7 +78,7 @@ func (o *opener) recordRoster(ctx context.Context, s raftnode.Status) error {
 		}
 	}
 	slices.Sort(members)
-	if !o.board.shipsFirst(s) || s.Leader == 0 {
+	if !o.tracker.shipsFirst(s) || s.Leader == 0 {
 		o.roster = nil
 		return nil
 	}

@@ -20,8 +20,8 @@ type usage struct {
 	CatchingUp bool `json:"catching_up"`
 }
 
-// upkeep is the part of a report that concerns the size of the archive.
-type upkeep struct {
+// spaceReport is the part of a report that concerns the size of the archive.
+type spaceReport struct {
 	Usage    usage        `json:"usage"`
 	Written  archive.Size `json:"written"` // by the node since its start
 	Full     bool         `json:"full"`    // a write of the node fails for lack of room
@@ -33,62 +33,62 @@ type upkeep struct {
 func (r *report) isOutgrown() bool { return r.Base.Index != 0 && r.Usage.Outgrown == r.Base.Index }
 
 // storeDown reports whether shipping fails for another reason than a lack of room.
-func (t troubles) storeDown() bool { return t.ship != "" && !t.shipFull }
+func (t problemSet) storeDown() bool { return t.ship != "" && !t.shipFull }
 
 // wrote records an object that this node has written.
-func (b *board) wrote(size archive.Size) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.own.Written = b.own.Written.Plus(size)
-	b.own.Usage.Size = b.own.Usage.Plus(size)
+func (tr *tracker) wrote(size archive.Size) {
+	tr.mu.Lock()
+	defer tr.mu.Unlock()
+	tr.own.Written = tr.own.Written.Plus(size)
+	tr.own.Usage.Size = tr.own.Usage.Plus(size)
 }
 
 // hearUsage follows the size of the archive from one report of a node to the next, which needs no request.
-func (b *board) hearUsage(p *peer, r report) {
-	if !b.trusts(p) || r.Token != p.Token {
+func (tr *tracker) hearUsage(p *peer, r report) {
+	if !tr.trusts(p) || r.Token != p.Token {
 		return
 	}
 	switch {
-	case r.Pruning && !b.own.Pruning:
-		b.own.Usage = r.Usage
-	case b.own.Pruning:
-		b.own.Usage.Size = b.own.Usage.Plus(r.Written.Minus(p.Written))
+	case r.Pruning && !tr.own.Pruning:
+		tr.own.Usage = r.Usage
+	case tr.own.Pruning:
+		tr.own.Usage.Size = tr.own.Usage.Plus(r.Written.Minus(p.Written))
 	}
 	if r.Commands != p.Commands {
-		b.own.Pruning = false // the line has to be measured again
+		tr.own.Pruning = false // the line has to be measured again
 	}
 }
 
 // prunes reports whether pruning is up to this node. The choice ignores the leader, because a new pruner lists the
 // whole line.
-func (b *board) prunes(s raftnode.Status, deletes bool) bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	ids := b.able(s, func(r report) bool { return r.CanPrune })
+func (tr *tracker) prunes(s raftnode.Status, deletes bool) bool {
+	tr.mu.Lock()
+	defer tr.mu.Unlock()
+	ids := tr.able(s, func(r report) bool { return r.CanPrune })
 	if len(ids) == 0 && !deletes { // one node measures for all; a node of release 0.8.0, which reports no key, cannot
-		ids = b.able(s, func(r report) bool { return r.CanShip && r.Key != "" })
+		ids = tr.able(s, func(r report) bool { return r.CanShip && r.Key != "" })
 	}
-	return len(ids) == 0 || ids[0] == b.self
+	return len(ids) == 0 || ids[0] == tr.self
 }
 
-// restsAt reports whether all members are known to write no base, and to have written none after the given one.
-func (b *board) restsAt(s raftnode.Status, newest base) bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	isBusy := func(r report) bool { return r.Basing || r.Base.compare(newest) > 0 }
-	return !isBusy(b.own) && !slices.ContainsFunc(s.Members, func(m raftnode.Member) bool {
-		p := b.peers[m.ID]
-		return m.ID != b.self && (p == nil || !b.isFresh(p) || isBusy(p.report))
+// isIdleAt reports whether all members are known to write no base, and to have written none after the given one.
+func (tr *tracker) isIdleAt(s raftnode.Status, newest base) bool {
+	tr.mu.Lock()
+	defer tr.mu.Unlock()
+	isBusy := func(r report) bool { return r.WritingBase || r.Base.compare(newest) > 0 }
+	return !isBusy(tr.own) && !slices.ContainsFunc(s.Members, func(m raftnode.Member) bool {
+		p := tr.peers[m.ID]
+		return m.ID != tr.self && (p == nil || !tr.isFresh(p) || isBusy(p.report))
 	})
 }
 
 // isFull reports whether any node fails to write for lack of room.
-func (b *board) isFull(s raftnode.Status) bool {
-	return b.anyone(s, func(r report) bool { return r.Full })
+func (tr *tracker) isFull(s raftnode.Status) bool {
+	return tr.anyone(s, func(r report) bool { return r.Full })
 }
 
-func (b *board) anyone(s raftnode.Status, match func(report) bool) bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return len(b.able(s, match)) > 0
+func (tr *tracker) anyone(s raftnode.Status, match func(report) bool) bool {
+	tr.mu.Lock()
+	defer tr.mu.Unlock()
+	return len(tr.able(s, match)) > 0
 }

@@ -86,7 +86,7 @@ func (s *Sweeper) AdvanceTime() error {
 	switch {
 	case errors.Is(err, errRefused):
 		return nil
-	case errors.Is(err, errPaused):
+	case errors.Is(err, errBackingOff):
 		return s.Proposer.write(&fsm.Request{Calls: []fsm.Call{SweepCall(0)}, Users: fsm.Unchecked})
 	}
 	return err

@@ -75,8 +75,8 @@ type Identity struct {
 	// Parent is the cluster from whose state this node's cluster was restored or recovered. A node that joins learns it
 	// from the other members.
 	Parent Parent `json:"parent,omitzero"`
-	// Embargo is what the restored cluster awaits before it serves keys, or nil.
-	Embargo *Embargo `json:"hold,omitempty"`
+	// Quarantine is what the restored cluster awaits before it serves keys, or nil.
+	Quarantine *Quarantine `json:"hold,omitempty"`
 	// HasLine is set once a restored node has opened the line of its cluster in an archive.
 	HasLine bool `json:"has_line,omitempty"`
 	// SpentMoment is the last moment, in ms since the epoch, with which the node has run although it was allowed to

@@ -7,8 +7,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// Embargo is what a cluster that was restored from one directory awaits before it serves keys: see package embargo.
-type Embargo struct {
+// Quarantine is what a cluster that was restored from one directory awaits before it serves keys: see package quarantine.
+type Quarantine struct {
 	// Founders are the ids of the members of which a majority has to vote.
 	Founders []uint64 `json:"founders,omitempty"`
 	// Voters is the number of members that have to vote. It stands in for Founders if the settings name no other
@@ -25,9 +25,9 @@ func (id Identity) RestoredAlone() bool { return id.Restored && !id.hasPeers() }
 // announcement of a member. Such a node needs other founders that were restored to the same state.
 func (id Identity) RestoredJointly() bool { return id.Restored && id.Others && len(id.Peers) == 0 }
 
-// RecordEmbargo stores what the cluster awaits. With nil, it stores that the cluster serves.
-func (d *Dir) RecordEmbargo(embargo *Embargo) error {
-	return d.amend(func(id *Identity) { id.Embargo = embargo })
+// RecordQuarantine stores what the cluster awaits. With nil, it stores that the cluster serves.
+func (d *Dir) RecordQuarantine(quarantine *Quarantine) error {
+	return d.amend(func(id *Identity) { id.Quarantine = quarantine })
 }
 
 // RecordLine stores that the cluster of a restored node has a line in an archive.
@@ -51,8 +51,8 @@ func (d *Dir) amend(change func(*Identity)) error {
 	return err
 }
 
-// SetEmbargo adds an embargo to the identity that BeginRestore has begun.
-func (d *Dir) SetEmbargo(embargo *Embargo) { d.id.Embargo = embargo }
+// SetQuarantine adds a quarantine to the identity that BeginRestore has begun.
+func (d *Dir) SetQuarantine(quarantine *Quarantine) { d.id.Quarantine = quarantine }
 
 // ReplaceAs is Replace for a replacement that has only its log and FirstState. The directory gets the given identity,
 // and keeps BeforeRecovery.

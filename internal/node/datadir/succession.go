@@ -77,10 +77,10 @@ func (d *Dir) HasPendingIncarnation() bool { return !d.Missing(successionFile) }
 
 // Place is a place in a cluster.
 type Place struct {
-	Members []byte   // a committed membership
-	Vacant  uint64   // the member to become, if Members does not have the pending incarnation yet
-	Embargo *Embargo // see Identity
-	Parent  Parent   // see Identity
+	Members    []byte      // a committed membership
+	Vacant     uint64      // the member to become, if Members does not have the pending incarnation yet
+	Quarantine *Quarantine // see Identity
+	Parent     Parent      // see Identity
 
 	Founders  map[uint64]string // from the settings of the node
 	FounderID uint64            // the id of the node in Founders, or 0
@@ -95,7 +95,7 @@ func (p Place) identity(incarnation uint64) (id *Identity, err error) {
 		Cluster:     FormatCluster(p.Founders),
 		Others:      true,
 		Members:     p.Members,
-		Embargo:     p.Embargo,
+		Quarantine:  p.Quarantine,
 		Parent:      p.Parent,
 	}
 	if p.Vacant != 0 {

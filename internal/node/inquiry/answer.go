@@ -48,8 +48,8 @@ type Answer struct {
 	Old        bool   `json:"-"` // the node runs an earlier release, which reveals only its identity
 	Err        error  `json:"-"` // why there is no answer
 
-	State State  `json:"state"`
-	Desk  string `json:"desk,omitempty"` // identifies the Desk that has answered
+	State   State  `json:"state"`
+	AgentID string `json:"desk,omitempty"` // identifies the Desk that has answered
 
 	// The settings of the node.
 	RaftAddr      string            `json:"raft_addr,omitempty"`
@@ -64,12 +64,12 @@ type Answer struct {
 	ClientTLSListen string `json:"client_tls_listen,omitempty"`
 
 	// The identity of its data directory. A founder without one reports its id in Founders.
-	NodeID      uint64           `json:"node_id,omitempty"`
-	Incarnation uint64           `json:"incarnation,omitempty"`
-	ClusterID   uint64           `json:"cluster_id,omitempty"`
-	Parent      datadir.Parent   `json:"parent,omitzero"`    // the cluster from which ClusterID was restored
-	Restored    bool             `json:"restored,omitempty"` // the directory itself was restored or recovered
-	Embargo     *datadir.Embargo `json:"hold,omitempty"`     // which a node that joins has to store
+	NodeID      uint64              `json:"node_id,omitempty"`
+	Incarnation uint64              `json:"incarnation,omitempty"`
+	ClusterID   uint64              `json:"cluster_id,omitempty"`
+	Parent      datadir.Parent      `json:"parent,omitzero"`    // the cluster from which ClusterID was restored
+	Restored    bool                `json:"restored,omitempty"` // the directory itself was restored or recovered
+	Quarantine  *datadir.Quarantine `json:"hold,omitempty"`     // which a node that joins has to store
 
 	RefusedMoment int64 `json:"refused_moment,omitempty"` // see datadir.Identity
 

@@ -27,7 +27,7 @@ type Round struct {
 }
 
 // Ask asks all addresses concurrently. It returns at least one answer for each, in their order.
-func (d *Desk) Ask(ctx context.Context, r Round) []Answer {
+func (d *Agent) Ask(ctx context.Context, r Round) []Answer {
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(r.Limit, defaultLimit))
 	defer cancel()
 	addrs := slices.Concat(r.Raft, r.Clients)
@@ -45,12 +45,12 @@ func (d *Desk) Ask(ctx context.Context, r Round) []Answer {
 }
 
 // askName asks everything that addr resolves to. client is nil if addr is an address for peers.
-func (d *Desk) askName(ctx context.Context, addr string, client *join.Client) []Answer {
+func (d *Agent) askName(ctx context.Context, addr string, client *join.Client) []Answer {
 	complete := func(a Answer, at string) Answer {
 		a.Addr = addr
 		a.At = at
 		a.ClientPort = client != nil
-		a.Self = a.Desk == d.id
+		a.Self = a.AgentID == d.id
 		return a
 	}
 	resolved, err := d.names.Resolve(ctx, addr)
@@ -91,8 +91,8 @@ func withoutAliases(answers []Answer) []Answer {
 	})
 }
 
-func (d *Desk) askPeer(ctx context.Context, at string) Answer {
-	encoded, _, err := d.peers.Internal().Inquire(ctx, at, stranger(0))
+func (d *Agent) askPeer(ctx context.Context, at string) Answer {
+	encoded, _, err := d.peers.Internal().Inquire(ctx, at, probeHello(0))
 	if clusterID, ok := refusingCluster(err); ok {
 		return d.askEarlier(ctx, at, clusterID)
 	}

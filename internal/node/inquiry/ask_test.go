@@ -37,9 +37,9 @@ func newTCP(t *testing.T, protect transport.Protection) *transport.TCP {
 	return tcp
 }
 
-func newDesk(t *testing.T, protect transport.Protection, a Answer) (*Desk, string) {
+func newDesk(t *testing.T, protect transport.Protection, a Answer) (*Agent, string) {
 	tcp := newTCP(t, protect)
-	return NewDesk(tcp, protect.Secrets, a), tcp.Addr().String()
+	return NewAgent(tcp, protect.Secrets, a), tcp.Addr().String()
 }
 
 func secrets(t *testing.T, letter string) *wire.Secrets {
@@ -194,7 +194,7 @@ func TestWaitingNodeNotesMembersAndRefusesNone(t *testing.T) {
 
 func TestCallersAreBoundedAndForgotten(t *testing.T) {
 	var now time.Duration
-	d := &Desk{clock: func() time.Duration { return now }}
+	d := &Agent{clock: func() time.Duration { return now }}
 	for id := range uint64(2 * callersMax) {
 		d.noteCaller(transport.Hello{From: id})
 	}

@@ -13,8 +13,8 @@ import (
 // Releases up to 0.8.0 know no inquiries, and refuse the asker as a node of another cluster. Asked again in the name of
 // their own cluster, 0.7.0 and 0.8.0 send their hello, and 0.5.0 refuses the node id 0.
 
-// stranger returns the hello of an asker.
-func stranger(clusterID uint64) transport.Hello {
+// probeHello returns the hello of an asker.
+func probeHello(clusterID uint64) transport.Hello {
 	return transport.Hello{Version: raftnode.VersionMax, VersionMin: raftnode.VersionMin, ClusterID: clusterID}
 }
 
@@ -29,8 +29,8 @@ func refusingCluster(err error) (guess uint64, ok bool) {
 	return guess, true
 }
 
-func (d *Desk) askEarlier(ctx context.Context, at string, clusterID uint64) Answer {
-	_, h, err := d.peers.Internal().Inquire(ctx, at, stranger(clusterID))
+func (d *Agent) askEarlier(ctx context.Context, at string, clusterID uint64) Answer {
+	_, h, err := d.peers.Internal().Inquire(ctx, at, probeHello(clusterID))
 	var refused *transport.RefusedError
 	switch {
 	case err == nil && h.ClusterID != 0:

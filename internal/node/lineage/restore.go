@@ -165,7 +165,7 @@ func (w *Watch) findTarget(ctx context.Context, chain archive.Outlines) (none re
 
 // checkKeys returns an error if the node could not read a line, or would not be allowed to write its successor.
 func (w *Watch) checkKeys(ctx context.Context, line archive.ClusterID) error {
-	survey, err := archive.Look(ctx, objectstore.Timed(w.own.store), line)
+	survey, err := archive.ReadSurvey(ctx, objectstore.Timed(w.own.store), line)
 	switch {
 	case err != nil || !slices.Contains(survey.Encrypted, line):
 		return err
@@ -237,7 +237,7 @@ func (w *Watch) build(ctx context.Context, root string) (none recovery.Restored,
 	opts := w.cfg.Recovery
 	opts.Root = root
 	opts.Cluster = nil
-	opts.Embargo = &datadir.Embargo{Base: true}
+	opts.Quarantine = &datadir.Quarantine{Base: true}
 	opts.KeepTTL = false
 	opts.Now = func() time.Time { return w.cfg.RestoreTo } // a moment in the future selects the newest state
 	target, err := w.agreedTarget(ctx, opts)

@@ -52,18 +52,18 @@ func checkOwner(lines archive.Outlines, installation string) error {
 	return nil
 }
 
-// stillness measures for how long an archive has not changed. It compares readings, because the clocks of the cluster
+// idleTimer measures for how long an archive has not changed. It compares readings, because the clocks of the cluster
 // that wrote the archive may differ from the local one.
-type stillness struct {
+type idleTimer struct {
 	last    archive.Outlines
 	since   time.Duration
 	written bool
 }
 
 // observe takes a reading, and returns nil once the archive is quiet.
-func (s *stillness) observe(lines archive.Outlines, now time.Duration) error {
+func (s *idleTimer) observe(lines archive.Outlines, now time.Duration) error {
 	if !lines.EndLike(s.last) {
-		*s = stillness{last: lines, since: now, written: s.last != nil}
+		*s = idleTimer{last: lines, since: now, written: s.last != nil}
 	}
 	switch {
 	case now-s.since >= QuietPeriod:
@@ -89,7 +89,7 @@ type Succession struct {
 	Installation string
 	Ask          Ask
 
-	still  stillness
+	still  idleTimer
 	isCopy error
 }
 

@@ -57,7 +57,7 @@ type Watch struct {
 	nextLook time.Duration
 	own      part
 	others   []part
-	still    stillness
+	still    idleTimer
 	target   recovery.Target // zero until it is known for the lines of own
 	archived start.Write     // the last write up to target
 	listed   bool            // the store has answered
@@ -91,7 +91,7 @@ func (w *Watch) refresh(ctx context.Context) {
 	switch {
 	case err != nil:
 		f.Why = oneline.Error(err).Error()
-		w.still = stillness{} // the writers may not have reached the store either
+		w.still = idleTimer{} // the writers may not have reached the store either
 	case state == History:
 		f = w.describeHistory(ctx)
 	case f.Moment == Blocked:

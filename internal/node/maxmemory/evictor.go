@@ -49,7 +49,7 @@ func (e *Evictor) Run(ctx context.Context) {
 	ticker := time.NewTicker(checkInterval)
 	defer ticker.Stop()
 	var cursor fsm.EvictionCursor
-	for noticed := false; ctx.Err() == nil; noticed = e.pause(ctx) {
+	for noticed := false; ctx.Err() == nil; noticed = e.wait(ctx) {
 		if !noticed {
 			select {
 			case <-ticker.C:
@@ -64,9 +64,9 @@ func (e *Evictor) Run(ctx context.Context) {
 	}
 }
 
-// pause waits for evictPause, or until the excess is no longer slight. It reports whether it has consumed a notice that
+// wait waits for evictPause, or until the excess is no longer slight. It reports whether it has consumed a notice that
 // still applies.
-func (e *Evictor) pause(ctx context.Context) (noticed bool) {
+func (e *Evictor) wait(ctx context.Context) (noticed bool) {
 	end := time.NewTimer(evictPause)
 	defer end.Stop()
 	for {

@@ -89,7 +89,7 @@ func (s *Survivor) reserve(r Reservation) error {
 // plan returns the new identity of a directory, and the members of its cluster.
 func (r Reservation) plan(id datadir.Identity, opts Options) (datadir.Identity, []raftnode.Member) {
 	founders := slices.Sorted(maps.Keys(r.Founders))
-	id.Embargo = &datadir.Embargo{Founders: founders, Base: id.Embargo != nil && id.Embargo.Base}
+	id.Quarantine = &datadir.Quarantine{Founders: founders, Base: id.Quarantine != nil && id.Quarantine.Base}
 	if r.Self != 0 {
 		id.NodeID = r.Self
 	} else if slices.Contains(founders, id.NodeID) {

@@ -40,8 +40,8 @@ type Options struct {
 	Name    string
 	// KeepTTL lets keys keep the time to live that they had left at the restored moment.
 	KeepTTL bool
-	// Embargo is what the restored node awaits before it serves keys, or nil.
-	Embargo *datadir.Embargo
+	// Quarantine is what the restored node awaits before it serves keys, or nil.
+	Quarantine *datadir.Quarantine
 }
 
 // Restore creates the data directory of a node of a new cluster from a backup. Every node of opts.Cluster has to be
@@ -130,7 +130,7 @@ func finish(d *datadir.Dir, opts Options, o origin) error {
 		clusterID, members = o.clusterID(opts), datadir.Founders(opts.Cluster)
 	}
 	d.BeginRestore(clusterID, opts.NodeID, opts.Cluster)
-	d.SetEmbargo(opts.Embargo)
+	d.SetQuarantine(opts.Quarantine)
 	prepare := func(m *fsm.Machine, first *fsm.Entry) (err error) {
 		if opts.KeepTTL {
 			first.Time, first.Ahead, err = resumeTime(m, o.at, opts.Now())

@@ -66,7 +66,7 @@ func hasFreshRecovery(d *datadir.Dir) bool {
 		return false
 	}
 	err := d.ReadIdentity()
-	return err != nil || !d.HasPeers() || d.Identity().Embargo != nil
+	return err != nil || !d.HasPeers() || d.Identity().Quarantine != nil
 }
 
 func (s *Survivor) open() error {
@@ -267,7 +267,7 @@ func undo(d *datadir.Dir, boot string) error {
 	if err != nil {
 		return err
 	}
-	if ran || d.Identity().Embargo != nil { // Reserve has replaced the log that would tell
+	if ran || d.Identity().Quarantine != nil { // Reserve has replaced the log that would tell
 		return errors.New(
 			"nothing was changed: the node has run since it was recovered, and what it has taken would be lost")
 	}

@@ -1,7 +1,7 @@
 package start
 
-// begin decides for an empty founder to which no running member has answered.
-func (f Facts) begin() Decision {
+// bootstrap decides for an empty founder to which no running member has answered.
+func (f Facts) bootstrap() Decision {
 	if f.Settings.Learner {
 		return refuse(LearnerAlone, nil)
 	}
@@ -9,7 +9,7 @@ func (f Facts) begin() Decision {
 		return wait(why, p)
 	}
 	id := f.NewClusterID
-	unborn := f.find(func(p *Peer) bool { return p.State == Unborn })
+	unborn := f.find(func(p *Peer) bool { return p.State == Bootstrapping })
 	if unborn != nil {
 		id = unborn.ClusterID
 	}
@@ -72,7 +72,7 @@ func (f Facts) objectionOf(p *Peer) (Reason, *Peer) {
 		return NoAnswer, p
 	case p.State == Earlier && mustKnow:
 		return PeerIsEarlier, p
-	case p.State == Unborn && (p.Differs || s.Restore), p.State == Blank && p.FounderID != 0 && p.Differs:
+	case p.State == Bootstrapping && (p.Differs || s.Restore), p.State == Blank && p.FounderID != 0 && p.Differs:
 		return PeerDiffers, p
 	case p.State != Blank || p.FounderID == 0:
 		return "", nil

@@ -20,7 +20,7 @@ import (
 // NeedsAnswers reports whether Decide looks at more than the directory and the settings. A sound member asks nobody:
 // its peers refuse it in the handshake if it is stale. Without SelfHeal, opening a bad directory reports the damage.
 func NeedsAnswers(dir Directory, s Settings) bool {
-	if dir.Borrowed || MayGiveUp(dir, s) {
+	if dir.Requested || MayOverwrite(dir, s) {
 		return true
 	}
 	switch dir.Condition {
@@ -35,9 +35,9 @@ func NeedsAnswers(dir Directory, s Settings) bool {
 // Decide returns what a node with these facts does.
 func Decide(f Facts) Decision {
 	switch {
-	case f.Dir.Borrowed:
-		return wait(Borrowed, nil)
-	case MayGiveUp(f.Dir, f.Settings):
+	case f.Dir.Requested:
+		return wait(DirRequested, nil)
+	case MayOverwrite(f.Dir, f.Settings):
 		return f.restoreOver()
 	case !NeedsAnswers(f.Dir, f.Settings):
 		return Decision{Action: Resume}
@@ -87,7 +87,7 @@ func (f Facts) withoutWitness() Decision {
 	case f.Dir.Pending != 0: // the node has seen a cluster before
 		return wait(NotEmpty, nil)
 	}
-	return f.begin()
+	return f.bootstrap()
 }
 
 // lacksMajority reports whether the other members have no leader, and are too few to elect one.
@@ -120,7 +120,7 @@ func (f Facts) enter(witness *Peer) Decision {
 	case !view.HasLeader && !(isMember && s.BoundedWait):
 		return wait(NoLeader, witness)
 	case !isMember:
-		return f.enterAsStranger(witness)
+		return f.enterAsNonMember(witness)
 	case f.Dir.Incarnation != 0 && m.Incarnation != 0 && f.Dir.Incarnation != m.Incarnation:
 		return refuse(Stale, witness)
 	case isVacant && s.FounderID == 0: // added by RAFT ADD
@@ -137,8 +137,8 @@ func (f Facts) enter(witness *Peer) Decision {
 	return takePlace(m, ByLeader, witness)
 }
 
-// enterAsStranger decides for a node that has no place in the membership.
-func (f Facts) enterAsStranger(witness *Peer) Decision {
+// enterAsNonMember decides for a node that has no place in the membership.
+func (f Facts) enterAsNonMember(witness *Peer) Decision {
 	s, view := f.Settings, witness.View
 	wasFounder := s.FounderID != 0 && s.FounderID <= view.LastID
 	mayBeReadmitted := s.SelfHeal && view.Heals
@@ -239,7 +239,7 @@ func (f Facts) find(match func(*Peer) bool) *Peer {
 // succeeds reports whether the cluster of p has replaced that of a running member. A parent may have returned to
 // service after the restore, so only a person can give up its later entries in favor of a child that has yet to serve.
 func (p *Peer) succeeds(parent *Peer) bool {
-	return p.Parent == parent.ClusterID && (!p.Embargoed || parent.View.Index <= p.Branch)
+	return p.Parent == parent.ClusterID && (!p.Quarantined || parent.View.Index <= p.Branch)
 }
 
 func (p *Peer) isSilent() bool { return p.State == Absent || p.State == Unclear }

@@ -45,9 +45,9 @@ func answers(id uint64) []Peer {
 		{State: Blank, Archive: ArchiveUnknown}, {State: Blank, Archive: ArchiveClean},
 		{State: Blank, Archive: ArchiveUsed},
 		{State: Blank, Archive: ArchiveClean, Differs: true},
-		{State: Unborn, ClusterID: ours}, {State: Unborn, ClusterID: theirs},
-		{State: Unborn, ClusterID: ours, Differs: true},
-		{State: Unborn, ClusterID: ours, Met: []uint64{id}}, {State: Unborn, ClusterID: ours, Met: []uint64{3}},
+		{State: Bootstrapping, ClusterID: ours}, {State: Bootstrapping, ClusterID: theirs},
+		{State: Bootstrapping, ClusterID: ours, Differs: true},
+		{State: Bootstrapping, ClusterID: ours, Met: []uint64{id}}, {State: Bootstrapping, ClusterID: ours, Met: []uint64{3}},
 	}
 	barred := running()
 	barred.View.Bars = true
@@ -208,7 +208,7 @@ func brokenRuleOfBeginning(f Facts, d Decision) string {
 			return "a peer has another cluster"
 		case p.FounderID != 0 && p.Differs:
 			return "the founders disagree"
-		case s.Strict() && p.State != Blank && p.State != Unborn:
+		case s.Strict() && p.State != Blank && p.State != Bootstrapping:
 			return "not all have met"
 		case p.Seed && f.Peers[0].Seed && (p.State == Unclear || p.State == Earlier):
 			return "a single founder passes over a seed"
@@ -262,7 +262,7 @@ func TestWaysIntoARunningCluster(t *testing.T) {
 	child := running(Member{ID: 2, Addr: self})
 	child.ClusterID, child.Parent = theirs, ours
 	held := child
-	held.Embargoed = true
+	held.Quarantined = true
 	held.Branch = running().View.Index
 	ahead := running(me)
 	ahead.View.Index++

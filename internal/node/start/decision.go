@@ -72,7 +72,7 @@ const (
 	NotFirst      Reason = "the first founder, {peer}, has to begin"
 	Listening     Reason = "members of an earlier cluster may still call"
 	Announcing    Reason = "the other founders have to agree on the id of the cluster"
-	Borrowed      Reason = "a command such as `redoubt recover` has locked the data directory"
+	DirRequested  Reason = "a command such as `redoubt recover` has locked the data directory"
 	HasLostWrites Reason = "this data directory has acknowledged writes that the cluster of {peer} lacks: repair " +
 		"and recover it, or empty it to give them up"
 	Occupied Reason = "two processes have the same id, so stop one of them"

@@ -40,8 +40,8 @@ type Directory struct {
 	Spent int64
 	// Refused is the last value of Settings.Over that the node has refused.
 	Refused int64
-	// Borrowed says that a tool is working on the directory.
-	Borrowed bool
+	// Requested says that a tool is working on the directory.
+	Requested bool
 }
 
 // Condition is what a directory shows by itself. Only the cluster can tell that a directory is stale.
@@ -96,7 +96,7 @@ type Peer struct {
 
 	ClusterID, Parent uint64  // 0 if unknown
 	Branch            uint64  // the last entry that its cluster has from Parent
-	Embargoed         bool    // its cluster was restored, and has yet to serve
+	Quarantined       bool    // its cluster was restored, and has yet to serve
 	Differs           bool    // it has other founders, another installation or another moment to restore
 	SameMoment        bool    // it has the same moment to restore
 	Refused           bool    // it has refused the moment in Settings.Over
@@ -116,7 +116,7 @@ const (
 	Earlier                     // a node of a release that does not tell its membership
 	EarlierFounder              // like Earlier, but known to be a fellow founder with history
 	Blank                       // a node that waits with an empty directory
-	Unborn                      // a founder that has neither voted nor logged an entry
+	Bootstrapping               // a founder that has neither voted nor logged an entry
 	HasData                     // a node that shows an earlier cluster, but cannot speak for it
 	Running                     // a member with history
 )

@@ -75,7 +75,7 @@ func (m *model) answer(n *modelNode) Peer {
 	switch {
 	case n.proc == nil:
 	case n.proc.runs:
-		p.State = Unborn
+		p.State = Bootstrapping
 		p.ClusterID = n.disk.ClusterID
 		p.Met = slices.Collect(maps.Keys(n.disk.met))
 		if n.disk.view.Index != 0 {
@@ -85,7 +85,7 @@ func (m *model) answer(n *modelNode) Peer {
 	case n.disk.Pending != 0:
 		p.State = HasData
 	case n.proc.facts.Announced != 0:
-		p.State, p.ClusterID = Unborn, n.proc.facts.Announced
+		p.State, p.ClusterID = Bootstrapping, n.proc.facts.Announced
 	default:
 		p.State = Blank
 	}

@@ -13,7 +13,7 @@ type Fate int
 const (
 	FateUnknown Fate = iota // the archive cannot be read, or has no history
 	Kept                    // the moment is spent, and no restore of it has replaced the cluster of the directory
-	GivenUp                 // the restore replaces that cluster, or has replaced it
+	Overwritten             // the restore replaces that cluster, or has replaced it
 	Unarchived              // the moment is not spent, and the archive has no line of that cluster
 )
 
@@ -25,9 +25,9 @@ const (
 		"or use an empty directory"
 )
 
-// MayGiveUp reports whether a restore may replace the content of a directory. Only the archive can tell whether it
+// MayOverwrite reports whether a restore may replace the content of a directory. Only the archive can tell whether it
 // does.
-func MayGiveUp(dir Directory, s Settings) bool {
+func MayOverwrite(dir Directory, s Settings) bool {
 	return s.Over != 0 && !s.Future && dir.Condition != Empty && dir.Spent != s.Over && dir.Refused != s.Over
 }
 

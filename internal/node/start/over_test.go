@@ -25,7 +25,7 @@ func TestRestoreOverForAllInputs(t *testing.T) {
 				f.Settings = Settings{Addr: self, FounderID: founder, SelfHeal: bits&2 == 0, Restore: true, Over: 5}
 				for _, f.Dir = range dirs {
 					d := Decide(f)
-					if f.Fate == GivenUp {
+					if f.Fate == Overwritten {
 						seen[d.Action]++
 					}
 					if broken := brokenOverRule(f, d); broken != "" {
@@ -55,12 +55,12 @@ func brokenOverRule(f Facts, d Decision) string {
 	switch {
 	case Decide(spent) != usual, f.Fate == Kept && d != usual:
 		return "a spent moment has an effect"
-	case f.Fate == GivenUp && (Decide(future) != usual || Decide(refused) != usual):
+	case f.Fate == Overwritten && (Decide(future) != usual || Decide(refused) != usual):
 		return "a future moment has an effect"
 	case d.Action == Restore && (Decide(unread).Reason != PeerReads || Decide(lossy).Reason != LosesWrites):
 		return "the node restores although writes may be lost"
 	case f.Fate == Kept, d.Action == Wait:
-	case f.Fate != GivenUp:
+	case f.Fate != Overwritten:
 		return "the node acts without the archive"
 	case d.Action == Resume, d.Action == Found:
 		return "the node serves another state than that of the moment"

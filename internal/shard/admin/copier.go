@@ -96,7 +96,7 @@ func (c *Copier) Run(ctx context.Context) {
 	succeeded, warned := time.Now(), false
 	for ctx.Err() == nil {
 		changed := c.cfg.Cluster.Changed()
-		pause := compareInterval
+		delay := compareInterval
 		v := c.cfg.Cluster.View()
 		if v == nil || v.Self == shard.Home || !v.Listed() {
 			await.Receive(ctx, changed)
@@ -114,9 +114,9 @@ func (c *Copier) Run(ctx context.Context) {
 			warned = true
 		}
 		if !v.Prepared() {
-			pause = retryInterval
+			delay = retryInterval
 		}
-		await.Sleep(ctx, pause)
+		await.Sleep(ctx, delay)
 	}
 }
 
@@ -226,7 +226,7 @@ func Spread(ctx context.Context, cluster link.Cluster, reply resp.Reply) resp.Re
 	for i := range home.Map.Shards {
 		if id := home.Map.Shards[i].ID; id != shard.Home {
 			all.Go(func() {
-				if !urge(ctx, cluster, id) {
+				if !requestFetch(ctx, cluster, id) {
 					lacking[i] = id
 				}
 			})
@@ -241,8 +241,8 @@ func Spread(ctx context.Context, cluster link.Cluster, reply resp.Reply) resp.Re
 	return reply
 }
 
-// urge has a shard fetch from the home, and reports whether the shard has done so or has left the cluster.
-func urge(ctx context.Context, cluster link.Cluster, id shard.ID) bool {
+// requestFetch has a shard fetch from the home, and reports whether the shard has done so or has left the cluster.
+func requestFetch(ctx context.Context, cluster link.Cluster, id shard.ID) bool {
 	begun := time.Now()
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()

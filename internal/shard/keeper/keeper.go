@@ -27,12 +27,12 @@ import (
 )
 
 const (
-	// interval is the pause between two rounds of the work that no request waits for.
+	// interval is the delay between two rounds of the work that no request waits for.
 	interval = time.Second
-	// retryInterval is the pause before a call to the home is repeated.
+	// retryInterval is the delay before a call to the home is repeated.
 	retryInterval = 50 * time.Millisecond
-	// glanceTimeout bounds a call to a shard that seems to be down.
-	glanceTimeout = 250 * time.Millisecond
+	// downTimeout bounds a call to a shard that seems to be down.
+	downTimeout = 250 * time.Millisecond
 )
 
 // Node is the part of a node that this package uses.
@@ -86,7 +86,7 @@ func (k *Keeper) Concerns(req *fsm.Request) bool {
 		case once && v.Self != shard.Home, command.ChangesLibraries(c):
 			return true
 		case !once && !c.Script, !v.Map.HomeCatalog:
-		case command.CallsFunction(c) && k.doubtsLibraries(v):
+		case command.CallsFunction(c) && k.librariesMayBeStale(v):
 			return true
 		case !req.Clustered:
 			if digest := command.SoughtScript(c); digest != nil && !slices.Equal(digest, stored) {
@@ -107,7 +107,7 @@ func (k *Keeper) Do(req *fsm.Request) error {
 	if v == nil || !v.Map.HomeCatalog || !v.Listed() {
 		return k.Node.DoHere(req)
 	}
-	if k.doubtsLibraries(v) && slices.ContainsFunc(req.Calls, command.CallsFunction) {
+	if k.librariesMayBeStale(v) && slices.ContainsFunc(req.Calls, command.CallsFunction) {
 		k.compareLibraries()
 	}
 	if err := k.fetchScripts(v, req); err != nil {
@@ -121,15 +121,15 @@ func (k *Keeper) Do(req *fsm.Request) error {
 
 // Run unites the catalog after an upgrade, and keeps the libraries up to date, until the node closes.
 func (k *Keeper) Run() {
-	for pause := interval; k.Node.Sleep(pause); {
-		pause = interval
+	for delay := interval; k.Node.Sleep(delay); {
+		delay = interval
 		switch v := k.Node.View(); {
 		case v == nil || v.Suspended || !v.Listed():
 		case v.HasCopies() && isUp(v, shard.Home):
 			k.compareLibraries()
 		case v.Self == shard.Home && k.Node.Leading() && mayUnite(v):
 			if v.Map.Move != nil {
-				pause = retryInterval
+				delay = retryInterval
 			} else if err := k.log(&shard.Unite{}); err != nil {
 				k.Logger.Debug("the home has not taken over sessions and libraries yet", zap.Error(err))
 			}
@@ -149,7 +149,7 @@ func (k *Keeper) learnUnion() {
 	if v == nil || v.Self == shard.Home || !mayUnite(v) {
 		return
 	}
-	if home, err := k.Record(shard.Home, k.patience(v, shard.Home)); err == nil && home.Map.HomeCatalog {
+	if home, err := k.Record(shard.Home, k.timeoutFor(v, shard.Home)); err == nil && home.Map.HomeCatalog {
 		_ = k.log(&shard.Learn{Map: &home.Map}) // the request meets the same error
 	}
 }
@@ -169,10 +169,10 @@ func isUp(v *shard.View, id shard.ID) bool {
 	return r != nil && r.Up
 }
 
-// patience returns the timeout of a call without which a request can do.
-func (k *Keeper) patience(v *shard.View, id shard.ID) time.Duration {
+// timeoutFor returns the timeout of a call without which a request can do.
+func (k *Keeper) timeoutFor(v *shard.View, id shard.ID) time.Duration {
 	if isUp(v, id) {
 		return k.Timeout / 2
 	}
-	return glanceTimeout
+	return downTimeout
 }

@@ -42,7 +42,7 @@ func (k *Keeper) doAndSpread(req *fsm.Request) error {
 	return nil
 }
 
-func (k *Keeper) doubtsLibraries(v *shard.View) bool {
+func (k *Keeper) librariesMayBeStale(v *shard.View) bool {
 	return v.HasCopies() && int64(k.Node.Clock()) >= k.trustedUntil.Load() &&
 		(isUp(v, shard.Home) || k.trustedUntil.Load() == 0)
 }
@@ -82,7 +82,7 @@ func (k *Keeper) copyLibraries(forced bool) error {
 				return err
 			}
 		}
-		home, err := k.ask(shard.Home, k.patience(v, shard.Home), own, command.LibrariesCall())
+		home, err := k.ask(shard.Home, k.timeoutFor(v, shard.Home), own, command.LibrariesCall())
 		if err != nil {
 			return err
 		}
@@ -105,7 +105,7 @@ func (k *Keeper) copyLibraries(forced bool) error {
 func (k *Keeper) offer(v *shard.View, libraries []shard.Library) error {
 	for _, l := range libraries {
 		load := fsm.Call{Args: [][]byte{[]byte("FUNCTION"), []byte("LOAD"), l.Text}}
-		if _, err := k.ask(shard.Home, k.patience(v, shard.Home), nil, load); err != nil {
+		if _, err := k.ask(shard.Home, k.timeoutFor(v, shard.Home), nil, load); err != nil {
 			return err
 		}
 	}

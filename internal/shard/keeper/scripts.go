@@ -35,18 +35,18 @@ func (k *Keeper) fetchScripts(v *shard.View, req *fsm.Request) error {
 	if err != nil {
 		return nil // the request meets the same error, unless it may read locally
 	}
-	missing, _ = sortOut(missing, own)
+	missing, _ = partitionScripts(missing, own)
 	failed := false
 	for _, id := range othersByHealth(v) {
 		if missing == nil {
 			break
 		}
-		texts, err := k.ask(id, k.patience(v, id), slices.Repeat([]resp.Reply{resp.Nil}, len(missing)), missing...)
+		texts, err := k.ask(id, k.timeoutFor(v, id), slices.Repeat([]resp.Reply{resp.Nil}, len(missing)), missing...)
 		if err != nil {
 			failed = true
 			continue
 		}
-		rest, store := sortOut(missing, texts)
+		rest, store := partitionScripts(missing, texts)
 		for _, call := range store {
 			if err == nil {
 				_, err = k.here(call)
@@ -79,8 +79,8 @@ func (k *Keeper) missingScripts(calls []fsm.Call) (missing []fsm.Call) {
 	return missing
 }
 
-// sortOut returns the calls that have found no text, and calls that store the texts of the others.
-func sortOut(calls []fsm.Call, texts []resp.Reply) (rest, store []fsm.Call) {
+// partitionScripts returns the calls that have found no text, and calls that store the texts of the others.
+func partitionScripts(calls []fsm.Call, texts []resp.Reply) (rest, store []fsm.Call) {
 	for i, text := range texts {
 		if text.IsNull() {
 			rest = append(rest, calls[i])

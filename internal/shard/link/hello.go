@@ -198,7 +198,7 @@ func (l *Link) Connect(ctx context.Context, to shard.ID, about []byte) (net.Conn
 	if err != nil {
 		return nil, err
 	}
-	if c == nil || c.life == p.own {
+	if c == nil || c.remoteNode == p.own {
 		return nil, unreachable(errors.New("it is the shard of this node"))
 	}
 	return p.connect(ctx, c, about)
@@ -211,13 +211,13 @@ func (l *Link) ConnectAt(ctx context.Context, to shard.ID, addr string, about []
 		return nil, ErrUnreachable
 	}
 	p := l.peerOf(v, to)
-	c := &contact{addr: addr, life: p.lifeOf(addr)}
+	c := &contact{addr: addr, remoteNode: p.nodeAt(addr)}
 	if refusal := c.refusal.Load(); refusal != nil {
 		return nil, *refusal
 	}
 	conn, err := p.connect(ctx, c, about)
 	if err != nil && ctx.Err() == nil && c.refusal.CompareAndSwap(nil, &err) {
-		time.AfterFunc(refusalRest, func() { c.refusal.Store(nil) })
+		time.AfterFunc(redialDelay, func() { c.refusal.Store(nil) })
 	}
 	return conn, err
 }

@@ -29,13 +29,13 @@ type Node interface {
 	// Describe returns the fields Up, Leader, Term, Members and Version of the shard's report.
 	Describe() shard.Report
 	// Measure returns the sizes of the shard's data, and the node's counters.
-	Measure() Figures
+	Measure() Stats
 	// AwaitVersion waits while the cluster version is about to be raised.
 	AwaitVersion(ctx context.Context) error
 }
 
-// Figures are the measurements in a report.
-type Figures struct {
+// Stats are the measurements in a report.
+type Stats struct {
 	Keys, Bytes, MaxMemory int64
 	Full                   bool
 	Databases              map[int]fsm.DBStats
@@ -83,7 +83,7 @@ type Link struct {
 	proxied  atomic.Pointer[func(shard.ID, []byte, net.Conn) error]
 	commands atomic.Pointer[func() uint64]
 	orphan   atomic.Pointer[Orphan] // the last one that has called
-	herald   herald
+	herald   broadcaster
 	ctx      context.Context // ends when the node closes; set by Start
 
 	mu        sync.Mutex // orders the changes of state
@@ -146,7 +146,7 @@ func (l *Link) Run(ctx context.Context) {
 		l.follow(v, &running)
 		if v == nil {
 			node = nil
-			l.herald.announce(bulletin{}) // ends the watches
+			l.herald.announce(update{}) // ends the watches
 		} else {
 			tick = time.After(l.report(v, &meter))
 		}

@@ -37,7 +37,7 @@ func (n *fakeNode) OwnershipChanged() <-chan struct{} { return n.changed }
 func (*fakeNode) Changed() <-chan struct{}            { return nil }
 func (*fakeNode) Leading() bool                       { return false }
 func (*fakeNode) Hidden() fsm.Size                    { return fsm.Size{} }
-func (*fakeNode) Measure() Figures                    { return Figures{Keys: 7} }
+func (*fakeNode) Measure() Stats                      { return Stats{Keys: 7} }
 func (*fakeNode) Barrier() error                      { return nil }
 func (*fakeNode) Sync() error                         { return nil }
 
@@ -266,8 +266,8 @@ func BenchmarkRecord(b *testing.B) {
 	}
 }
 
-// BenchmarkBulletin measures what a report with new figures costs its receiver, apart from the network.
-func BenchmarkBulletin(b *testing.B) {
+// BenchmarkUpdate measures what a report with new figures costs its receiver, apart from the network.
+func BenchmarkUpdate(b *testing.B) {
 	for _, shards := range []int{2, 100, 1000} {
 		b.Run(fmt.Sprint(shards), func(b *testing.B) {
 			m := typicalMap(shards)
@@ -288,9 +288,9 @@ func BenchmarkBulletin(b *testing.B) {
 				l.reports[s.ID] = r
 			}
 			l.publish(nil, &shard.Record{Self: 1, Map: m}, false)
-			encoded, _ := json.Marshal(bulletin{Node: 1, Report: r})
+			encoded, _ := json.Marshal(update{Node: 1, Report: r})
 			for b.Loop() {
-				var got bulletin
+				var got update
 				_ = json.Unmarshal(encoded, &got)
 				l.note(r.ID, func(r *shard.Report) { *r = got.Report })
 			}

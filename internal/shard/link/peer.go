@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	// retryMin and retryMax bound the pause after no node of a shard could be reached.
+	// retryMin and retryMax bound the delay after no node of a shard could be reached.
 	retryMin, retryMax = 25 * time.Millisecond, time.Second
 	// contactWait is how long a request waits for the first contact to a shard, or for the next one.
 	contactWait = time.Second
@@ -47,21 +47,21 @@ type peer struct {
 	ctx     context.Context
 	cancel  context.CancelFunc
 	wake    chan struct{}
-	own     *life // of all nodes, if the shard is this node's own
-	watched bool  // guarded by Link.mu
+	own     *remoteNode // of all nodes, if the shard is this node's own
+	watched bool        // guarded by Link.mu
 
 	failedProbes atomic.Int64 // consecutive ones
 
 	mu      sync.Mutex
-	lives   map[string]*life // by address
-	contact *contact         // nil: none
-	made    chan struct{}    // closed when contact changes
-	hint    string           // the address of the last node that has connected from there
+	nodes   map[string]*remoteNode // by address
+	contact *contact               // nil: none
+	made    chan struct{}          // closed when contact changes
+	hint    string                 // the address of the last node that has connected from there
 }
 
 // contact is a node of another shard that is known to run.
 type contact struct {
-	*life
+	*remoteNode
 	addr string
 	term uint64       // only for the node's own shard
 	idle []idleStream // guarded by peer.mu; the oldest first
@@ -82,10 +82,10 @@ func newPeer(l *Link, id identity) *peer {
 		logger:       l.cfg.Logger,
 		wake:         make(chan struct{}, 1),
 		made:         make(chan struct{}),
-		lives:        map[string]*life{},
+		nodes:        map[string]*remoteNode{},
 	}
 	p.ctx, p.cancel = context.WithCancel(l.ctx)
-	p.own = newLife(p.ctx)
+	p.own = newRemoteNode(p.ctx)
 	context.AfterFunc(p.ctx, func() { p.setContact(nil) })
 	return p
 }
@@ -157,7 +157,7 @@ func (p *peer) followLeader(r *shard.Report, self uint64) {
 	switch c, _ := p.current(); {
 	case r.Up && r.Leader != self && r.Master() != nil:
 		if addr := r.Master().PeerAddr; c == nil || c.addr != addr || c.term != r.Term {
-			p.setContact(&contact{addr: addr, term: r.Term, life: p.own})
+			p.setContact(&contact{addr: addr, term: r.Term, remoteNode: p.own})
 		}
 	case c != nil:
 		p.setContact(nil)
@@ -203,7 +203,7 @@ func (p *peer) addresses() (addrs []string) {
 type watch struct {
 	*transport.Guest
 	addr string
-	last bulletin
+	last update
 }
 
 // receive waits for the next record, and reports whether it has news.
@@ -211,7 +211,7 @@ func (w *watch) receive() (news bool, err error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	go func() {
-		// If a pause of this process has used up the first period, the second leaves time to read what has arrived.
+		// If a delay of this process has used up the first period, the second leaves time to read what has arrived.
 		if await.Sleep(ctx, silenceMax-reportInterval) && await.Sleep(ctx, reportInterval) {
 			w.Close()
 		}
@@ -220,7 +220,7 @@ func (w *watch) receive() (news bool, err error) {
 	if err != nil || len(record) == 0 {
 		return false, err
 	}
-	w.last = bulletin{}
+	w.last = update{}
 	return true, json.Unmarshal(record, &w.last)
 }
 
@@ -244,7 +244,7 @@ func (p *peer) watch() {
 	warned := false
 	lost := ""
 	p.note(func(r *shard.Report) { r.Up = false })
-	for pause := retryMin; p.ctx.Err() == nil; pause = min(2*pause, retryMax) {
+	for delay := retryMin; p.ctx.Err() == nil; delay = min(2*delay, retryMax) {
 		w, err := p.find(lost)
 		if err == nil {
 			logger.Info("shard connected", zap.String("address", w.addr))
@@ -256,14 +256,14 @@ func (p *peer) watch() {
 			lostAt = time.Now()
 			warned = false
 			lost = w.addr
-			pause = retryMin / 2
+			delay = retryMin / 2
 		} else if !warned && time.Since(lostAt) > warnAfter && p.ctx.Err() == nil {
 			warned = true
 			logger.Warn("shard not reached", zap.Error(err))
 		}
 		select {
 		case <-p.wake:
-		case <-time.After(pause):
+		case <-time.After(delay):
 		case <-p.ctx.Done():
 		}
 	}
@@ -291,9 +291,9 @@ func (p *peer) find(lost string) (*watch, error) {
 // listen follows a watch, and closes it. It returns a better one, or nil if the node has fallen silent.
 func (p *peer) listen(w *watch) (better *watch) {
 	defer w.Close()
-	life := p.lifeOf(w.addr)
+	life := p.nodeAt(w.addr)
 	defer context.AfterFunc(life.ctx, w.Close)()
-	p.setContact(&contact{addr: w.addr, life: life})
+	p.setContact(&contact{addr: w.addr, remoteNode: life})
 	for news, turn := true, 0; ; turn++ {
 		if news {
 			p.network.HintEndpoints(w.last.Endpoints)

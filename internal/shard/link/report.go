@@ -21,8 +21,8 @@ const (
 	evictingFor = 10 * time.Minute
 )
 
-// bulletin is a record of a watch. An empty record says that the last one still holds.
-type bulletin struct {
+// update is a record of a watch. An empty record says that the last one still holds.
+type update struct {
 	Node   uint64 // the sender
 	Report shard.Report
 	// Endpoints says where the sender reaches the other nodes of its shard, whose names may be stale.
@@ -72,7 +72,7 @@ func (l *Link) report(v *shard.View, m *meter) (due time.Duration) {
 	m.report = r
 	l.note(v.Self, func(own *shard.Report) { *own = r })
 	if measured || isUrgent(&r, &old) {
-		l.herald.announce(bulletin{l.cfg.NodeID, r, l.cfg.Network.Endpoints()})
+		l.herald.announce(update{l.cfg.NodeID, r, l.cfg.Network.Endpoints()})
 	}
 	l.peerOf(v, v.Self).followLeader(&r, l.cfg.NodeID)
 	if measured {
@@ -110,14 +110,14 @@ func (l *Link) measure(r *shard.Report, m *meter) {
 	m.commands = commands
 }
 
-// herald hands the latest bulletin to all watchers. It is encoded once, however many there are.
-type herald struct {
+// broadcaster hands the latest bulletin to all watchers. It is encoded once, however many there are.
+type broadcaster struct {
 	mu      sync.Mutex
 	encoded []byte        // nil before the first bulletin
 	next    chan struct{} // closed by the next announce
 }
 
-func (h *herald) announce(b bulletin) {
+func (h *broadcaster) announce(b update) {
 	encoded, _ := json.Marshal(b) // cannot fail: a bulletin has only plain fields
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -128,7 +128,7 @@ func (h *herald) announce(b bulletin) {
 	}
 }
 
-func (h *herald) latest() (encoded []byte, next <-chan struct{}) {
+func (h *broadcaster) latest() (encoded []byte, next <-chan struct{}) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.next == nil {

@@ -75,7 +75,7 @@ func (set *trunkSet) next(ctx context.Context, open func() (*trunk.Trunk, error)
 // clientStream implements router.Stream.
 type clientStream struct {
 	*trunk.Stream
-	node *life
+	node *remoteNode
 	via  *trunk.Trunk
 }
 
@@ -113,7 +113,7 @@ func (p *peer) connect(ctx context.Context, c *contact, about []byte) (net.Conn,
 	if err != nil {
 		return nil, unreachable(err)
 	}
-	return clientStream{Stream: s, node: c.life, via: t}, nil
+	return clientStream{Stream: s, node: c.remoteNode, via: t}, nil
 }
 
 // lacksTrunks reports whether the shard may have nodes that know no trunks.

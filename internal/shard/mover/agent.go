@@ -78,7 +78,7 @@ func New(cfg Config) *Agent {
 	c := caller{cfg.Node, cfg.Peers, cfg.Logger}
 	return &Agent{
 		caller:  c,
-		planner: planner{caller: c, weigher: weigher{caller: c}, failures: map[direction]await.Backoff{}},
+		planner: planner{caller: c, balancer: balancer{caller: c}, failures: map[direction]await.Backoff{}},
 		source:  source{caller: c, limit: cfg.Limit, overruns: map[slots.Range]int{}},
 	}
 }
@@ -90,8 +90,8 @@ func (a *Agent) Run() {
 }
 
 // Step does what is due, and returns how long to wait before the next step. At the source, one step makes a whole move.
-func (a *Agent) Step() (pause time.Duration) {
-	pause = idleInterval
+func (a *Agent) Step() (delay time.Duration) {
+	delay = idleInterval
 	for _, duty := range []func(*shard.View) error{
 		a.learn, a.announce, a.planner.step, a.source.step, a.settle, a.purge,
 	} {
@@ -103,10 +103,10 @@ func (a *Agent) Step() (pause time.Duration) {
 			a.logger.Debug("a step of the mover has failed, and will be repeated", zap.Error(err))
 		}
 		if view.Map.Move != nil || a.node.Hidden().Rows > 0 {
-			pause = busyInterval
+			delay = busyInterval
 		}
 	}
-	return pause
+	return delay
 }
 
 func isUp(v *shard.View, id shard.ID) bool {

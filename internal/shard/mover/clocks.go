@@ -30,25 +30,25 @@ func (c logClock) timeOfDay() int64 { return c.Time - c.Ahead }
 
 // exactShift returns the shift that keeps all times of day. It returns nil unless a message has proved that the clock
 // of the target is at most agreementMS ahead.
-func (t *transfer) exactShift() (*int64, error) {
-	if t.node.Version() < gate.ExactTimes {
+func (m *migration) exactShift() (*int64, error) {
+	if m.node.Version() < gate.ExactTimes {
 		return nil, nil
 	}
-	end := t.node.Clock() + max(t.pause(), openTimeout)
-	for i := 0; i < comparisonsMax && t.node.Clock() < end; i++ {
-		sent := readLogClock(t.node)
-		target, err := t.call(nil)
+	end := m.node.Clock() + max(m.fenceTimeout(), openTimeout)
+	for i := 0; i < comparisonsMax && m.node.Clock() < end; i++ {
+		sent := readLogClock(m.node)
+		target, err := m.call(nil)
 		if err != nil {
 			return nil, err
 		}
-		answered := readLogClock(t.node)
+		answered := readLogClock(m.node)
 		leadMax := target.Arrival.timeOfDay() - sent.timeOfDay()
 		leadMin := target.Arrival.timeOfDay() - answered.timeOfDay()
 		switch {
 		case sent.Time == 0 || answered.Time == 0:
-			return nil, errSucceeded
+			return nil, errLeaderChanged
 		case target.Arrival.Time == 0:
-			t.node.Sleep(retryInterval)
+			m.node.Sleep(retryInterval)
 		case leadMax < -agreementMS || leadMin > agreementMS:
 			return nil, nil
 		case leadMax <= agreementMS:

@@ -22,7 +22,7 @@ const (
 // planner begins and ends the moves, at the home.
 type planner struct {
 	caller
-	weigher  weigher
+	balancer balancer
 	failures map[direction]await.Backoff
 	begun    time.Duration // when this node has logged the last Begin
 	rested   time.Duration // when the balancer may begin the next move
@@ -43,7 +43,7 @@ func (p *planner) step(v *shard.View) error {
 	if v.Map.Problem == (shard.Problem{}) { // an operator has acted, or the cause has passed
 		clear(p.failures)
 	}
-	if busy, err := p.weigher.step(v); busy {
+	if busy, err := p.balancer.step(v); busy {
 		return err
 	}
 	move := v.Map.Next(func(from, to shard.ID) bool {

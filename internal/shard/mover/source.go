@@ -45,51 +45,51 @@ func (s *source) step(v *shard.View) error {
 	if move == nil || move.From != r.Self || r.Out.Decided(move.Number) {
 		return nil
 	}
-	t := &transfer{caller: s.caller, home: &r.Map, move: *move, token: s.node.Rand() | 1}
-	err = errSucceeded
+	m := &migration{caller: s.caller, home: &r.Map, move: *move, token: s.node.Rand() | 1}
+	err = errLeaderChanged
 	if r.Out.Move != move.Number {
-		err = t.run(fsm.Size{Rows: max(s.limit.Rows>>s.halvings, 1), Bytes: max(s.limit.Bytes>>s.halvings, 1)})
+		err = m.run(fsm.Size{Rows: max(s.limit.Rows>>s.halvings, 1), Bytes: max(s.limit.Bytes>>s.halvings, 1)})
 	}
-	s.adapt(t, err)
-	err = s.judge(t, err)
+	s.adapt(m, err)
+	err = s.classify(m, err)
 	var keep shard.Step
 	if err != nil { // it has no effect if Leave was logged after all
-		keep = &shard.Keep{Move: move.Number, Range: t.move.Range, Problem: problemOf(t, err)}
+		keep = &shard.Keep{Move: move.Number, Range: m.move.Range, Problem: problemOf(m, err)}
 	}
 	if own, err = s.submit(r.Self, keep); err != nil {
 		return err
 	}
-	return s.tell(move.Number, &own.Record.Out)
+	return s.sendDecision(move.Number, &own.Record.Out)
 }
 
 // adapt makes the next move smaller if the fence was too short for this one, and larger if it was ample.
-func (s *source) adapt(t *transfer, err error) {
+func (s *source) adapt(m *migration, err error) {
 	switch {
 	case errors.Is(err, errFenceOver):
 		s.halvings = min(s.halvings+1, halvingsMax)
-	case err == nil && t.left() > t.pause()*3/4:
+	case err == nil && m.left() > m.fenceTimeout()*3/4:
 		s.halvings = max(s.halvings-1, 0)
 	}
 }
 
-// judge returns the error of a transfer. No halving helps a single slot, which must not be copied again for ever.
-func (s *source) judge(t *transfer, err error) error {
+// classify returns the error of a transfer. No halving helps a single slot, which must not be copied again for ever.
+func (s *source) classify(m *migration, err error) error {
 	if err == nil {
 		clear(s.overruns)
 	}
-	if !errors.Is(err, errFenceOver) || !exceeds(t.size, s.limit) || !isUp(s.node.View(), t.move.To) {
+	if !errors.Is(err, errFenceOver) || !exceeds(m.size, s.limit) || !isUp(s.node.View(), m.move.To) {
 		return err
 	}
-	s.overruns[t.move.Range]++
-	if s.overruns[t.move.Range] < overrunsMax {
+	s.overruns[m.move.Range]++
+	if s.overruns[m.move.Range] < overrunsMax {
 		return err
 	}
-	delete(s.overruns, t.move.Range)
+	delete(s.overruns, m.move.Range)
 	return fmt.Errorf("%w: its last round has taken too long %d times", errTooLarge, overrunsMax)
 }
 
-// tell gives the target the decision from a synced record.
-func (s *source) tell(move uint64, out *shard.Outgoing) (err error) {
+// sendDecision gives the target the decision from a synced record.
+func (s *source) sendDecision(move uint64, out *shard.Outgoing) (err error) {
 	if out.Move != move || !out.Decided(move) || !isUp(s.node.View(), out.To) {
 		return nil
 	}
@@ -103,7 +103,7 @@ func (s *source) tell(move uint64, out *shard.Outgoing) (err error) {
 }
 
 // problemOf describes why a transfer has failed.
-func problemOf(t *transfer, err error) shard.Problem {
+func problemOf(m *migration, err error) shard.Problem {
 	p := shard.Problem{Cause: shard.CausePassing}
 	text := err.Error()
 	if refusal, ok := errors.AsType[shard.Refusal](err); ok {
@@ -119,6 +119,6 @@ func problemOf(t *transfer, err error) shard.Problem {
 		p.Cause = shard.CauseVersion
 	}
 	p.Text = fmt.Sprintf("slots %s did not move from shard %d to shard %d: %.300s",
-		t.move.Range, t.move.From, t.move.To, text)
+		m.move.Range, m.move.From, m.move.To, text)
 	return p
 }

@@ -74,7 +74,7 @@ type Repairer struct {
 	logger *zap.Logger
 	// listened is closed when every shard that misses this node has had the time to call.
 	listened chan struct{}
-	vigil    vigil
+	stalls   stallDetector
 	// awaitsOrphans is set after a start, until a shard that misses its home at this address would have called.
 	awaitsOrphans atomic.Bool
 	successor     atomic.Pointer[shard.Map] // the last map that was found to supersede this shard
@@ -87,7 +87,7 @@ type Repairer struct {
 // New returns the repairer of a node.
 func New(node Node, logger *zap.Logger) *Repairer {
 	r := &Repairer{node: node, logger: logger, listened: make(chan struct{}), callers: map[shard.ID][]string{}}
-	r.vigil.origin = time.Now()
+	r.stalls.origin = time.Now()
 	r.awaitsOrphans.Store(node.MayDisplaceHome())
 	return r
 }

@@ -39,7 +39,7 @@ func (r *Repairer) Run(ctx context.Context) {
 		if !r.awaitSharding(ctx) {
 			return
 		}
-		if stretch, confirmed := r.vigil.beat(); !confirmed {
+		if stretch, confirmed := r.stalls.beat(); !confirmed {
 			unlessBusy("inquiry", func() { r.inquire(ctx, stretch) })
 		}
 		if r.isSuperseded() {

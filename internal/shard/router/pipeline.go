@@ -134,15 +134,15 @@ func (p *pipeline) finish() {
 			p.receive()
 			p.stalled = p.next == first
 			if p.stalled {
-				p.pauseOrGiveUp(&retry)
+				p.backOffOrGiveUp(&retry)
 			}
 		}
 	}
 	p.recycle()
 }
 
-// pauseOrGiveUp follows a stretch whose first call has failed.
-func (p *pipeline) pauseOrGiveUp(retry *backoff) {
+// backOffOrGiveUp follows a stretch whose first call has failed.
+func (p *pipeline) backOffOrGiveUp(retry *backoff) {
 	if s := &p.steps[p.next]; s.slot == nowhere {
 		s.reply = p.client.Do(s.Call)
 		p.emitDue()

@@ -46,8 +46,8 @@ func final(reply resp.Reply) resp.Reply { return reply.WithCause(resp.CauseTryAg
 // Bounds of the attempts of one call.
 const (
 	promptRetries = 2 // a slot that has just moved is found without a pause
-	pauseMin      = 2 * time.Millisecond
-	pauseMax      = 100 * time.Millisecond
+	backoffMin    = 2 * time.Millisecond
+	backoffMax    = 100 * time.Millisecond
 	// downFor is how long calls for a shard fail at once after one of them has waited in vain. Otherwise each call of a
 	// pipeline would wait.
 	downFor = time.Second
@@ -74,7 +74,7 @@ func (c *Client) again(retry *backoff, to shard.ID, reply *resp.Reply) bool {
 		clear(c.hints)
 	}
 	if time.Since(retry.begun) < c.timeout {
-		await.Sleep(c.ctx, min(pauseMin<<min(retry.retries-1, 8), pauseMax))
+		await.Sleep(c.ctx, min(backoffMin<<min(retry.retries-1, 8), backoffMax))
 		if c.ctx.Err() == nil && !c.host.Abandoned() {
 			return true
 		}

@@ -27,7 +27,7 @@ func awaitInquiry(t *testing.T, round inquiry.Round, want inquiry.State) (a inqu
 	tcp := transport.NewTCP(ln, transport.Protection{})
 	tcp.Internal().SetNetwork(network)
 	defer tcp.Close()
-	desk := inquiry.NewDesk(tcp, nil, inquiry.Answer{State: inquiry.Empty})
+	desk := inquiry.NewAgent(tcp, nil, inquiry.Answer{State: inquiry.Empty})
 	round.Client = &join.Client{Network: network, Timeout: nodetest.Patience}
 	nodetest.Eventually(t, fmt.Sprint(round.Raft, round.Clients, " is ", want), func() bool {
 		a = desk.Ask(t.Context(), round)[0]

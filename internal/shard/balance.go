@@ -47,58 +47,58 @@ func (v *View) Uneven() bool {
 
 // Plan returns the goal for the sizes in a census of all shards.
 func (v *View) Plan(c *Census) *Goal {
-	fresh := v.newScales(c, v.Map.withEqualShares(), true)
+	fresh := v.newLayout(c, v.Map.withEqualShares(), true)
 	if !v.Map.HasGoal() {
 		fresh.level()
 		return fresh.goal()
 	}
-	corrected := v.newScales(c, &v.Map, false)
-	if corrected.level() && !fresh.level() && !slices.ContainsFunc(fresh.pans, (*pan).isCrowded) {
+	corrected := v.newLayout(c, &v.Map, false)
+	if corrected.level() && !fresh.level() && !slices.ContainsFunc(fresh.shards, (*shardLoad).isCrowded) {
 		return fresh.goal()
 	}
 	return corrected.goal()
 }
 
-// scales shift slots between shards, on paper.
-type scales struct {
-	census *Census
+// layout shift slots between shards, on paper.
+type layout struct {
+	scan   *Census
 	pinned slots.Set // may not move
 	fresh  bool
-	pans   []*pan
+	shards []*shardLoad
 }
 
-// pan is a shard on the scales.
-type pan struct {
-	id       ID
-	owned    slots.Set // now
-	slots    slots.Set // as planned
-	home     int64     // the bytes of home keys
-	bytes    int64     // of those and the planned slots
-	bulk     int64     // the part of bytes that only a fresh plan counts against the shard
-	comfort  int64     // up to which the balancer fills the shard
-	capacity int64     // beyond which the shard refuses slots
-	evicting bool      // its size is that of its limit, and says nothing about its slots
+// shardLoad is a shard on the scales.
+type shardLoad struct {
+	id        ID
+	owned     slots.Set // now
+	slots     slots.Set // as planned
+	home      int64     // the bytes of home keys
+	bytes     int64     // of those and the planned slots
+	bulk      int64     // the part of bytes that only a fresh plan counts against the shard
+	softLimit int64     // up to which the balancer fills the shard
+	capacity  int64     // beyond which the shard refuses slots
+	evicting  bool      // its size is that of its limit, and says nothing about its slots
 }
 
-func (p *pan) isCrowded() bool { return p.bytes > p.comfort }
+func (p *shardLoad) isCrowded() bool { return p.bytes > p.softLimit }
 
-func (v *View) newScales(c *Census, start *Map, fresh bool) *scales {
-	s := &scales{census: c, pinned: v.Map.Stuck, fresh: fresh}
+func (v *View) newLayout(c *Census, start *Map, fresh bool) *layout {
+	s := &layout{scan: c, pinned: v.Map.Stuck, fresh: fresh}
 	lasting := false
 	for _, usage := range c.Usage {
 		lasting = lasting || usage.Lasting
 	}
 	for _, id := range v.Map.takers() {
-		p := &pan{id: id, owned: v.Map.Shard(id).Slots, slots: start.Shard(id).Slots, evicting: v.Report(id).Evicting}
+		p := &shardLoad{id: id, owned: v.Map.Shard(id).Slots, slots: start.Shard(id).Slots, evicting: v.Report(id).Evicting}
 		usage := c.Usage[id]
 		spread, _ := c.Weigh(p.owned)
 		if id == Home && v.Map.Placement != nil {
 			p.home = max(usage.Bytes-spread, 0)
 		}
 		p.capacity = p.home + spread + usage.Free
-		p.comfort = p.home + spread
+		p.softLimit = p.home + spread
 		if !p.evicting {
-			p.comfort = max(p.comfort, p.capacity-(spread+usage.Free)/4)
+			p.softLimit = max(p.softLimit, p.capacity-(spread+usage.Free)/4)
 		}
 		if usage.Absorbs(lasting) {
 			p.capacity = Unlimited
@@ -106,43 +106,43 @@ func (v *View) newScales(c *Census, start *Map, fresh bool) *scales {
 		if v.Map.Manual {
 			s.pinned = s.pinned.Union(p.owned)
 		}
-		s.pans = append(s.pans, p)
+		s.shards = append(s.shards, p)
 	}
-	s.weigh(s.pans...)
+	s.weigh(s.shards...)
 	return s
 }
 
-func (s *scales) weigh(pans ...*pan) {
+func (s *layout) weigh(pans ...*shardLoad) {
 	for _, p := range pans {
-		pinned, _ := s.census.Weigh(p.slots.Intersect(s.pinned))
-		loose, largest := s.census.Weigh(p.slots.Without(s.pinned))
+		pinned, _ := s.scan.Weigh(p.slots.Intersect(s.pinned))
+		loose, largest := s.scan.Weigh(p.slots.Without(s.pinned))
 		p.bytes = p.home + pinned + loose
 		p.bulk = p.home + pinned + largest
 	}
 }
 
-func (s *scales) goal() *Goal {
+func (s *layout) goal() *Goal {
 	g := &Goal{Slots: map[ID]slots.Set{}}
 	s.sort()
-	for _, p := range s.pans {
+	for _, p := range s.shards {
 		g.Slots[p.id] = p.slots
 	}
-	g.Uneven = farApart(s.pans[len(s.pans)-1].bytes, s.pans[0].bytes)
+	g.Uneven = farApart(s.shards[len(s.shards)-1].bytes, s.shards[0].bytes)
 	return g
 }
 
 // sort puts the lightest shard first.
-func (s *scales) sort() {
-	slices.SortStableFunc(s.pans, func(a, b *pan) int { return cmp.Compare(a.bytes, b.bytes) })
+func (s *layout) sort() {
+	slices.SortStableFunc(s.shards, func(a, b *shardLoad) int { return cmp.Compare(a.bytes, b.bytes) })
 }
 
 // level shifts slots until the shards are about equally large, and reports whether it has shifted any.
-func (s *scales) level() bool {
+func (s *layout) level() bool {
 	relieved := s.relieve()
 	if !s.levelPair(farApart) {
 		return relieved
 	}
-	for range shiftsPerShard * len(s.pans) {
+	for range shiftsPerShard * len(s.shards) {
 		if !s.levelPair(apart) {
 			break
 		}
@@ -151,12 +151,12 @@ func (s *scales) level() bool {
 }
 
 // relieve takes slots from the shards that could not hold theirs.
-func (s *scales) relieve() (shifted bool) {
+func (s *layout) relieve() (shifted bool) {
 	s.sort()
-	for _, from := range s.pans {
-		for _, to := range s.pans {
+	for _, from := range s.shards {
+		for _, to := range s.shards {
 			if from.bytes > from.capacity && to != from {
-				shifted = s.shift(from, to, from.bytes-from.comfort, to.capacity) || shifted
+				shifted = s.shift(from, to, from.bytes-from.softLimit, to.capacity) || shifted
 			}
 		}
 	}
@@ -164,30 +164,30 @@ func (s *scales) relieve() (shifted bool) {
 }
 
 // levelPair shifts slots between the most unequal pair for which that helps, and reports whether there was one.
-func (s *scales) levelPair(differ func(more, less int64) bool) bool {
+func (s *layout) levelPair(differ func(more, less int64) bool) bool {
 	s.sort()
 	var mean int64
-	for _, p := range s.pans {
-		mean += p.bytes / int64(len(s.pans))
+	for _, p := range s.shards {
+		mean += p.bytes / int64(len(s.shards))
 	}
-	for _, from := range slices.Backward(s.pans) {
+	for _, from := range slices.Backward(s.shards) {
 		loose := from.bytes - from.bulk
 		weight := loose
 		if s.fresh && !from.evicting {
 			weight = from.bytes
 		}
-		for _, to := range s.pans {
+		for _, to := range s.shards {
 			if !differ(weight, to.bytes) || !differ(2*loose, 0) {
 				break
 			}
-			if !differ(2*(to.comfort-to.bytes), 0) {
+			if !differ(2*(to.softLimit-to.bytes), 0) {
 				continue
 			}
 			amount := (weight - to.bytes) / 2
 			if toMean := min(from.bytes-mean, mean-to.bytes); toMean > amount/4 { // spares a second shift
 				amount = min(amount, toMean)
 			}
-			if s.shift(from, to, amount, min(to.comfort, from.bytes-slackBytes/8)) {
+			if s.shift(from, to, amount, min(to.softLimit, from.bytes-slackBytes/8)) {
 				return true
 			}
 		}
@@ -197,7 +197,7 @@ func (s *scales) levelPair(differ func(more, less int64) bool) bool {
 
 // shift passes on slots until they have amount bytes, but none that would fill the taker beyond a limit. It reports
 // whether there were any.
-func (s *scales) shift(from, to *pan, amount, limit int64) bool {
+func (s *layout) shift(from, to *shardLoad, amount, limit int64) bool {
 	var picked slots.Set
 	var sum int64
 	loose := from.slots.Without(s.pinned)
@@ -206,7 +206,7 @@ func (s *scales) shift(from, to *pan, amount, limit int64) bool {
 		list := slices.Collect(set.Each())
 		empty := 0
 		for i := len(list) - 1; i >= 0 && sum < amount; i-- {
-			size := s.census.Sizes[list[i]].Bytes
+			size := s.scan.Sizes[list[i]].Bytes
 			if size == 0 {
 				empty++
 				continue

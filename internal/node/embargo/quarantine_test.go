@@ -12,7 +12,7 @@ import (
 )
 
 // keeperOf returns a keeper whose members 1, 2 and so on are voters (v) or learners (l), or were removed (-).
-func keeperOf(embargo *datadir.Embargo, roles string) *Keeper {
+func keeperOf(quarantine *datadir.Quarantine, roles string) *Keeper {
 	var members []raftnode.Member
 	for i, role := range roles {
 		if role != '-' {
@@ -20,12 +20,12 @@ func keeperOf(embargo *datadir.Embargo, roles string) *Keeper {
 		}
 	}
 	return NewKeeper(Config{
-		Embargo: embargo,
-		Record:  func(*datadir.Embargo) error { return nil },
-		Members: func() []raftnode.Member { return members },
-		Gossip:  func([]byte) {},
-		Archive: func() nodeinfo.Archive { return nodeinfo.Archive{} },
-		Logger:  zap.NewNop(),
+		Quarantine: quarantine,
+		Record:     func(*datadir.Quarantine) error { return nil },
+		Members:    func() []raftnode.Member { return members },
+		Gossip:     func([]byte) {},
+		Archive:    func() nodeinfo.Archive { return nodeinfo.Archive{} },
+		Logger:     zap.NewNop(),
 	})
 }
 
@@ -33,7 +33,7 @@ func TestOnlyFoundersMakeTheMajority(t *testing.T) {
 	for roles, serves := range map[string]bool{
 		"vlll": false, "vvll": false, "vvvl": true, "vlllvvv": false, "vvl-": true, "----v": true,
 	} {
-		k := keeperOf(&datadir.Embargo{Founders: []uint64{1, 2, 3, 4}}, roles)
+		k := keeperOf(&datadir.Quarantine{Founders: []uint64{1, 2, 3, 4}}, roles)
 		k.Tick()
 		if (k.Awaited() == "") != serves {
 			t.Errorf("%s awaits %q", roles, k.Awaited())
@@ -42,21 +42,21 @@ func TestOnlyFoundersMakeTheMajority(t *testing.T) {
 }
 
 func TestMemberThatMissedTheEndHearsOfIt(t *testing.T) {
-	for other, serves := range map[*datadir.Embargo]bool{nil: true, {Base: true}: false} {
-		late, peer := keeperOf(&datadir.Embargo{Base: true}, "vv"), keeperOf(other, "vv")
+	for other, serves := range map[*datadir.Quarantine]bool{nil: true, {Base: true}: false} {
+		late, peer := keeperOf(&datadir.Quarantine{Base: true}, "vv"), keeperOf(other, "vv")
 		late.cfg.Gossip, peer.cfg.Gossip = peer.Hear, late.Hear
 		late.Tick()
 		peer.Tick()
 		late.Tick()
 		if (late.Awaited() == "") != serves {
-			t.Errorf("beside a member with the embargo %v, the node awaits %q", other, late.Awaited())
+			t.Errorf("beside a member with the quarantine %v, the node awaits %q", other, late.Awaited())
 		}
 	}
 }
 
 func TestOnlyCopyServesWithoutLine(t *testing.T) {
 	for _, mayBeCopy := range []bool{false, true} {
-		k := keeperOf(&datadir.Embargo{Base: true}, "v")
+		k := keeperOf(&datadir.Quarantine{Base: true}, "v")
 		k.cfg.MayBeCopy = mayBeCopy
 		k.cfg.Archive = func() nodeinfo.Archive { return nodeinfo.Archive{State: nodeinfo.ArchiveWaiting} }
 		k.Tick()
@@ -66,10 +66,10 @@ func TestOnlyCopyServesWithoutLine(t *testing.T) {
 	}
 }
 
-func TestEmbargoLastsUntilItsEndIsStored(t *testing.T) {
-	k := keeperOf(&datadir.Embargo{}, "v")
+func TestQuarantineLastsUntilItsEndIsStored(t *testing.T) {
+	k := keeperOf(&datadir.Quarantine{}, "v")
 	for _, err := range []error{errors.New("disk full"), nil} {
-		k.cfg.Record = func(*datadir.Embargo) error { return err }
+		k.cfg.Record = func(*datadir.Quarantine) error { return err }
 		k.Tick()
 		if (k.Awaited() == "") != (err == nil) {
 			t.Errorf("after the error %v, the node awaits %q", err, k.Awaited())
@@ -77,9 +77,9 @@ func TestEmbargoLastsUntilItsEndIsStored(t *testing.T) {
 	}
 }
 
-func TestEmbargoAwaitsVoters(t *testing.T) {
+func TestQuarantineAwaitsVoters(t *testing.T) {
 	for roles, serves := range map[string]bool{"v": false, "vll": false, "vlv": true} {
-		k := keeperOf(&datadir.Embargo{Founders: []uint64{1}, Voters: 2}, roles)
+		k := keeperOf(&datadir.Quarantine{Founders: []uint64{1}, Voters: 2}, roles)
 		k.Tick()
 		if (k.Awaited() == "") != serves || k.LacksMajority() == serves {
 			t.Errorf("%s awaits %q", roles, k.Awaited())

@@ -14,11 +14,11 @@ import (
 )
 
 // The pause after a refusal doubles from pauseMin to pauseMax.
-const pauseMin, pauseMax = 100 * time.Millisecond, time.Minute
+const backoffMin, backoffMax = 100 * time.Millisecond, time.Minute
 
 var (
-	errRefused = errors.New("the log has refused the call")
-	errPaused  = errors.New("the log has recently refused this command")
+	errRefused    = errors.New("the log has refused the call")
+	errBackingOff = errors.New("the log has recently refused this command")
 )
 
 // Proposer logs internal commands. No client sees their errors, and the cause of a refusal usually persists. Without a
@@ -28,21 +28,21 @@ type Proposer struct {
 	clock  func() time.Duration
 	logger *zap.Logger
 
-	mu     sync.Mutex
-	pauses map[string]await.Backoff // by command name
+	mu       sync.Mutex
+	backoffs map[string]await.Backoff // by command name
 }
 
 // NewProposer returns a proposer that executes its requests with write. clock must be monotonic.
 func NewProposer(write func(*fsm.Request) error, clock func() time.Duration, logger *zap.Logger) *Proposer {
-	return &Proposer{write: write, clock: clock, logger: logger, pauses: map[string]await.Backoff{}}
+	return &Proposer{write: write, clock: clock, logger: logger, backoffs: map[string]await.Backoff{}}
 }
 
 // Log logs calls of one command, and returns the reply to the last call. If the state machine refuses one of them, Log
 // warns the operator, and does not log that command for a while.
 func (p *Proposer) Log(calls ...fsm.Call) (reply resp.Reply, err error) {
 	name := string(calls[0].Args[0])
-	if p.isPaused(name) {
-		return reply, errPaused
+	if p.isBackingOff(name) {
+		return reply, errBackingOff
 	}
 	req := &fsm.Request{Calls: calls, Users: fsm.Unchecked}
 	if err := p.write(req); err != nil {
@@ -57,14 +57,14 @@ func (p *Proposer) Log(calls ...fsm.Call) (reply resp.Reply, err error) {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	delete(p.pauses, name)
+	delete(p.backoffs, name)
 	return reply, nil
 }
 
-func (p *Proposer) isPaused(name string) bool {
+func (p *Proposer) isBackingOff(name string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	last, found := p.pauses[name]
+	last, found := p.backoffs[name]
 	return found && p.clock() < last.RetryAt
 }
 
@@ -72,8 +72,8 @@ func (p *Proposer) isPaused(name string) bool {
 func (p *Proposer) backOff(name string) time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	backoff := p.pauses[name]
-	backoff.Fail(p.clock(), pauseMin, pauseMax)
-	p.pauses[name] = backoff
+	backoff := p.backoffs[name]
+	backoff.Fail(p.clock(), backoffMin, backoffMax)
+	p.backoffs[name] = backoff
 	return backoff.Delay
 }

@@ -1,9 +1,9 @@
-// Package embargo keeps a cluster that was restored from one directory from serving keys while that directory is the
+// Package quarantine keeps a cluster that was restored from one directory from serving keys while that directory is the
 // only copy. Otherwise the restored node could acknowledge writes, lose its disk, and be restored again without them.
 // And since a founder joins only one cluster, at most one of two restored directories ever serves.
 //
-// The embargo is no part of the replicated state, so it works at every cluster version. Each node stores the embargo in
-// its identity. A node that joins copies the embargo of the members. The embargo of a node ends for good when the node
+// The quarantine is no part of the replicated state, so it works at every cluster version. Each node stores the quarantine in
+// its identity. A node that joins copies the quarantine of the members. The quarantine of a node ends for good when the node
 // sees its conditions met, or hears that another member has seen that.
 package embargo
 
@@ -24,36 +24,36 @@ import (
 // The messages between members. They are no JSON, so builds that take all gossip for reports on the archive ignore
 // them.
 const (
-	messageEmbargoed = "held"
-	messageReleased  = "released"
+	messageQuarantined = "held"
+	messageReleased    = "released"
 )
 
 // Config is what a Keeper uses of its node.
 type Config struct {
-	Embargo *datadir.Embargo // nil: the node serves
-	Record  func(*datadir.Embargo) error
-	Members func() []raftnode.Member
-	Gossip  func(message []byte)
-	Archive func() nodeinfo.Archive
-	Logger  *zap.Logger
+	Quarantine *datadir.Quarantine // nil: the node serves
+	Record     func(*datadir.Quarantine) error
+	Members    func() []raftnode.Member
+	Gossip     func(message []byte)
+	Archive    func() nodeinfo.Archive
+	Logger     *zap.Logger
 	// MayBeCopy is set on a node that a person has restored. If the archive grants its cluster no line, no base is
 	// awaited.
 	MayBeCopy bool
 }
 
-// Keeper keeps the embargo of one node. Its methods are safe for concurrent use, but Tick must not run concurrently
+// Keeper keeps the quarantine of one node. Its methods are safe for concurrent use, but Tick must not run concurrently
 // with itself.
 type Keeper struct {
 	cfg      Config
 	awaited  atomic.Pointer[string] // nil once the node serves
-	asked    atomic.Bool            // another member is under the embargo
+	asked    atomic.Bool            // another member is under the quarantine
 	released atomic.Bool            // another member serves
 }
 
 // NewKeeper returns the keeper of a node that starts.
 func NewKeeper(cfg Config) *Keeper {
 	k := &Keeper{cfg: cfg}
-	if cfg.Embargo != nil {
+	if cfg.Quarantine != nil {
 		k.awaited.Store(new("a majority of its founders"))
 	}
 	return k
@@ -73,20 +73,20 @@ func (k *Keeper) Awaited() string {
 // Hear receives the gossip of another member. It does not block.
 func (k *Keeper) Hear(message []byte) {
 	switch string(message) {
-	case messageEmbargoed:
+	case messageQuarantined:
 		k.asked.Store(true)
 	case messageReleased:
 		k.released.Store(true)
 	}
 }
 
-// Tick ends the embargo if that is due, and answers the members that are still under the embargo.
+// Tick ends the quarantine if that is due, and answers the members that are still under the quarantine.
 func (k *Keeper) Tick() {
 	if k.Awaited() != "" {
 		k.check()
 	}
 	if k.Awaited() != "" {
-		k.cfg.Gossip([]byte(messageEmbargoed))
+		k.cfg.Gossip([]byte(messageQuarantined))
 	} else if k.asked.Load() {
 		k.asked.Store(false)
 		k.cfg.Gossip([]byte(messageReleased))
@@ -122,7 +122,7 @@ func (k *Keeper) lacksVoters() bool {
 			voters++
 		}
 	}
-	return voters < k.cfg.Embargo.Voters
+	return voters < k.cfg.Quarantine.Voters
 }
 
 // awaitedFounders returns the founders that do not vote, unless a majority does. Removed founders do not count.
@@ -130,7 +130,7 @@ func (k *Keeper) awaitedFounders() (absent []string) {
 	voters := 0
 	for _, m := range k.cfg.Members() {
 		switch {
-		case !slices.Contains(k.cfg.Embargo.Founders, m.ID):
+		case !slices.Contains(k.cfg.Quarantine.Founders, m.ID):
 		case m.Learner:
 			absent = append(absent, strconv.FormatUint(m.ID, 10))
 		default:
@@ -149,10 +149,10 @@ func (k *Keeper) lacking() string {
 		return fmt.Sprintf("a majority of its founders (not voting yet: %s)", strings.Join(absent, ", "))
 	}
 	if k.lacksVoters() {
-		return fmt.Sprintf("a majority of its pods (%d voters)", k.cfg.Embargo.Voters)
+		return fmt.Sprintf("a majority of its pods (%d voters)", k.cfg.Quarantine.Voters)
 	}
 	switch archive := k.cfg.Archive(); {
-	case !k.cfg.Embargo.Base || archive.BaseIndex != 0:
+	case !k.cfg.Quarantine.Base || archive.BaseIndex != 0:
 		return ""
 	case k.cfg.MayBeCopy && (archive.State == nodeinfo.ArchiveWaiting || archive.State == nodeinfo.ArchiveRefused):
 		return ""

@@ -8,10 +8,10 @@ import (
 
 func TestVigilNoticesLapses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		v := vigil{origin: time.Now()}
+		v := stallDetector{origin: time.Now()}
 		want := func(sure bool, when string) {
 			t.Helper()
-			if v.isSure() != sure {
+			if v.isConfirmed() != sure {
 				t.Fatalf("%s: sure is %v", when, !sure)
 			}
 		}
@@ -23,7 +23,7 @@ func TestVigilNoticesLapses(t *testing.T) {
 			want(true, "while the process runs")
 			v.beat()
 		}
-		time.Sleep(lapseMax)
+		time.Sleep(stallMax)
 		want(false, "after a lapse")
 		v.confirm(first)
 		want(false, "after questions from before the lapse")

@@ -23,8 +23,8 @@ const (
 	callersMax = 64
 )
 
-// Desk asks and answers for a node that has not started. It is safe for concurrent use.
-type Desk struct {
+// Agent asks and answers for a node that has not started. It is safe for concurrent use.
+type Agent struct {
 	id        string
 	peers     *transport.TCP
 	gate      *join.Gate
@@ -42,9 +42,9 @@ type caller struct {
 	at    time.Duration
 }
 
-// NewDesk answers inquiries on a transport that has not been started, until the node takes the transport over. secrets
+// NewAgent answers inquiries on a transport that has not been started, until the node takes the transport over. secrets
 // is nil if the cluster has none.
-func NewDesk(peers *transport.TCP, secrets *wire.Secrets, first Answer) *Desk {
+func NewAgent(peers *transport.TCP, secrets *wire.Secrets, first Answer) *Agent {
 	d := NewAsker(peers)
 	d.clock = clock.Steady()
 	d.gate = join.NewGate(secrets, d.clock)
@@ -54,39 +54,39 @@ func NewDesk(peers *transport.TCP, secrets *wire.Secrets, first Answer) *Desk {
 	return d
 }
 
-// NewAsker returns a desk that only asks, for a running node that answers by itself.
-func NewAsker(peers *transport.TCP) *Desk {
-	return &Desk{id: rand.Text(), peers: peers, names: dial.Dialer{Network: peers.Internal().Network()}}
+// NewAsker returns a agent that only asks, for a running node that answers by itself.
+func NewAsker(peers *transport.TCP) *Agent {
+	return &Agent{id: rand.Text(), peers: peers, names: dial.Dialer{Network: peers.Internal().Network()}}
 }
 
-// NewClientAsker returns a desk without a transport, which can ask only client ports.
-func NewClientAsker(via network.Network) *Desk {
-	return &Desk{id: rand.Text(), names: dial.Dialer{Network: via}}
+// NewClientAsker returns a agent without a transport, which can ask only client ports.
+func NewClientAsker(via network.Network) *Agent {
+	return &Agent{id: rand.Text(), names: dial.Dialer{Network: via}}
 }
 
 // Set replaces the answer of this node.
-func (d *Desk) Set(a Answer) {
+func (d *Agent) Set(a Answer) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	a.Desk = d.id
+	a.AgentID = d.id
 	d.answer = a
 }
 
 // Answer returns the answer of this node.
-func (d *Desk) Answer() Answer {
+func (d *Agent) Answer() Answer {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.answer
 }
 
 // WaitsFor is part of command.Desk.
-func (d *Desk) WaitsFor() string { return strings.Join(strings.Fields(d.Answer().Waiting), " ") }
+func (d *Agent) WaitsFor() string { return strings.Join(strings.Fields(d.Answer().Waiting), " ") }
 
 // HasSecret is part of command.Desk.
-func (d *Desk) HasSecret() bool { return d.hasSecret }
+func (d *Agent) HasSecret() bool { return d.hasSecret }
 
 // Raft is part of command.Desk.
-func (d *Desk) Raft(args [][]byte) (reply resp.Reply, ok bool) {
+func (d *Agent) Raft(args [][]byte) (reply resp.Reply, ok bool) {
 	switch sub := strings.ToUpper(string(args[1])); {
 	case sub == "CHALLENGE" && len(args) == 3:
 		return d.gate.Challenge(args[2]), true
@@ -96,7 +96,7 @@ func (d *Desk) Raft(args [][]byte) (reply resp.Reply, ok bool) {
 	return reply, false
 }
 
-func (d *Desk) noteCaller(h transport.Hello) {
+func (d *Agent) noteCaller(h transport.Hello) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.callers = slices.DeleteFunc(d.callers, func(c caller) bool {
@@ -110,7 +110,7 @@ func (d *Desk) noteCaller(h transport.Hello) {
 
 // Callers returns the hellos of the nodes that have lately looked for a member at the address of this node. StateOf
 // tells whether their cluster has a history.
-func (d *Desk) Callers() []transport.Hello {
+func (d *Agent) Callers() []transport.Hello {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	var hellos []transport.Hello

@@ -22,48 +22,48 @@ const (
 	pagesPerStep = 4
 )
 
-// weigher counts the bytes of the slots, and sets the goal of the balancer. It works while no move is under way.
-type weigher struct {
+// balancer counts the bytes of the slots, and sets the goal of the balancer. It works while no move is under way.
+type balancer struct {
 	caller
-	census *shard.Census // under way, or nil
-	of     censusBasis   // of that census, or of the last one
+	scan   *shard.Census // under way, or nil
+	of     scanBasis     // of that census, or of the last one
 	even   time.Duration // when the shards were last seen even, or moving
 	rested time.Duration
 }
 
-// censusBasis is the state of the cluster at the start of a census.
-type censusBasis struct {
+// scanBasis is the state of the cluster at the start of a census.
+type scanBasis struct {
 	begun time.Duration
 	moves uint64
 	bytes map[shard.ID]int64
 }
 
 // step does some of the work that is due, and reports whether the next move has to wait for it.
-func (w *weigher) step(v *shard.View) (busy bool, err error) {
-	ids := weighable(v)
+func (w *balancer) step(v *shard.View) (busy bool, err error) {
+	ids := scannable(v)
 	if len(ids) < 2 || !w.isDue(v) {
-		w.census = nil
+		w.scan = nil
 		return false, nil
 	}
-	if w.census == nil || !w.of.covers(v, ids) {
-		w.census = shard.NewCensus(slots.All, ids)
-		w.of = censusBasis{begun: w.node.Clock(), moves: v.Map.Moves, bytes: map[shard.ID]int64{}}
+	if w.scan == nil || !w.of.covers(v, ids) {
+		w.scan = shard.NewCensus(slots.All, ids)
+		w.of = scanBasis{begun: w.node.Clock(), moves: v.Map.Moves, bytes: map[shard.ID]int64{}}
 		for _, id := range ids {
 			w.of.bytes[id] = v.Report(id).Bytes
 		}
 	}
-	for i := 0; i < pagesPerStep && err == nil && !w.census.Done(); i++ {
-		err = w.census.Step(w.ask)
+	for i := 0; i < pagesPerStep && err == nil && !w.scan.Done(); i++ {
+		err = w.scan.Step(w.ask)
 	}
-	if !w.census.Done() {
+	if !w.scan.Done() {
 		return true, err
 	}
-	goal := v.Plan(w.census)
+	goal := v.Plan(w.scan)
 	w.rested = w.node.Clock() + unevenFor
-	if w.census.Long {
+	if w.scan.Long {
 		w.rested += restFactor * (w.node.Clock() - w.of.begun)
 	}
-	w.census = nil
+	w.scan = nil
 	if v.Map.HasGoal() && maps.Equal(goal.Slots, v.Map.Goal.Slots) {
 		if v.Map.Goal.Uneven {
 			return false, nil
@@ -71,13 +71,13 @@ func (w *weigher) step(v *shard.View) (busy bool, err error) {
 		goal.Uneven = true
 	}
 	if err = logStep(w.node, &shard.Aim{Epoch: v.Map.Epoch, Goal: goal}); err != nil {
-		w.of = censusBasis{}
+		w.of = scanBasis{}
 	}
 	return true, err
 }
 
-// weighable returns the shards that have or get slots, or nil unless all of them can answer a query.
-func weighable(v *shard.View) (ids []shard.ID) {
+// scannable returns the shards that have or get slots, or nil unless all of them can answer a query.
+func scannable(v *shard.View) (ids []shard.ID) {
 	for i := range v.Map.Shards {
 		switch s := &v.Map.Shards[i]; {
 		case s.Joining:
@@ -91,7 +91,7 @@ func weighable(v *shard.View) (ids []shard.ID) {
 }
 
 // isDue reports whether a census should begin or continue.
-func (w *weigher) isDue(v *shard.View) bool {
+func (w *balancer) isDue(v *shard.View) bool {
 	m, now := &v.Map, w.node.Clock()
 	switch {
 	case m.Order != nil:
@@ -99,17 +99,17 @@ func (w *weigher) isDue(v *shard.View) bool {
 	case !m.HasGoal():
 		return !m.Manual || !m.Balanced()
 	case m.Problem.Cause == shard.CauseFull && !m.Balanced(): // another shard may have room
-		return w.census != nil || now >= w.rested
+		return w.scan != nil || now >= w.rested
 	case m.Manual || !v.Uneven() || !m.Balanced():
 		w.even = now
 		return false
 	}
-	return w.census != nil || now >= max(w.even+unevenFor, w.rested) &&
+	return w.scan != nil || now >= max(w.even+unevenFor, w.rested) &&
 		(!m.Goal.Uneven || now >= w.rested+recountAfter || w.of.hasDrifted(v))
 }
 
 // covers reports whether the same shards still have the same slots.
-func (b *censusBasis) covers(v *shard.View, ids []shard.ID) bool {
+func (b *scanBasis) covers(v *shard.View, ids []shard.ID) bool {
 	for _, id := range ids {
 		if _, ok := b.bytes[id]; !ok {
 			return false
@@ -118,7 +118,7 @@ func (b *censusBasis) covers(v *shard.View, ids []shard.ID) bool {
 	return len(ids) == len(b.bytes) && b.moves == v.Map.Moves
 }
 
-func (b *censusBasis) hasDrifted(v *shard.View) bool {
+func (b *scanBasis) hasDrifted(v *shard.View) bool {
 	for i := range v.Reports {
 		now, then := v.Reports[i].Bytes, b.bytes[v.Reports[i].ID]
 		if max(now-then, then-now) > then/driftedParts {
@@ -128,6 +128,6 @@ func (b *censusBasis) hasDrifted(v *shard.View) bool {
 	return false
 }
 
-func (w *weigher) ask(to shard.ID, q shard.Query) (*shard.Page, error) {
+func (w *balancer) ask(to shard.ID, q shard.Query) (*shard.Page, error) {
 	return Ask(w.node, w.peers, to, q, callTimeout)
 }

@@ -34,7 +34,7 @@ func TestRefusedChoreIsToldAndPaused(t *testing.T) {
 	for ; now < 10*time.Minute; now += tick {
 		if _, err := c.Log(call("SWEEPEXPIRED", "many")); errors.Is(err, errRefused) {
 			attempts++
-		} else if !errors.Is(err, errPaused) {
+		} else if !errors.Is(err, errBackingOff) {
 			t.Fatal(err)
 		}
 	}
@@ -44,9 +44,9 @@ func TestRefusedChoreIsToldAndPaused(t *testing.T) {
 	if _, err := c.Log(call("SET", "k", "v")); err != nil {
 		t.Errorf("another command: %v", err)
 	}
-	now += pauseMax
-	if _, err := c.Log(SweepCall(1)); err != nil || len(c.pauses) != 0 {
-		t.Errorf("after the pause: %v, %v", err, c.pauses)
+	now += backoffMax
+	if _, err := c.Log(SweepCall(1)); err != nil || len(c.backoffs) != 0 {
+		t.Errorf("after the pause: %v, %v", err, c.backoffs)
 	}
 }
 

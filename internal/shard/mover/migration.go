@@ -13,8 +13,8 @@ import (
 const (
 	// roundsMax is the number of rounds before the fence. A large slot, whose first round is long, gets largeRoundsMax.
 	roundsMax, largeRoundsMax = 3, 6
-	// pulseInterval is the silence after which the target gets an empty piece, so that it does not abandon the move.
-	pulseInterval = abandonAfterMS * time.Millisecond / 10
+	// keepaliveInterval is the silence after which the target gets an empty piece, so that it does not abandon the move.
+	keepaliveInterval = abandonAfterMS * time.Millisecond / 10
 	// emptyPieceBytes is the size of a piece without records.
 	emptyPieceBytes = 8
 	// smallRound is the size of a round, in bytes, after which another one would hardly shorten the fence.
@@ -31,16 +31,16 @@ const (
 )
 
 var (
-	errSucceeded = errors.New("the source has changed its leader")
-	errFenceOver = errors.New("the last round did not end within move-pause")
-	errTooLarge  = errors.New("the slot is too large to move within move-pause")
-	errFlushed   = errors.New("the source was flushed a moment ago")
-	errCancelled = errors.New("the move was cancelled")
-	errLost      = errors.New("a step was lost in a failure")
+	errLeaderChanged = errors.New("the source has changed its leader")
+	errFenceOver     = errors.New("the last round did not end within move-pause")
+	errTooLarge      = errors.New("the slot is too large to move within move-pause")
+	errFlushed       = errors.New("the source was flushed a moment ago")
+	errCancelled     = errors.New("the move was cancelled")
+	errLost          = errors.New("a step was lost in a failure")
 )
 
-// transfer is one attempt of one mover to copy slots and give them away.
-type transfer struct {
+// migration is one attempt of one mover to copy slots and give them away.
+type migration struct {
 	caller
 	home  *shard.Map
 	move  shard.Move // its range is shortened before Open
@@ -55,66 +55,68 @@ type transfer struct {
 	deadline time.Duration     // the end of the fence; 0 before it
 }
 
-func (t *transfer) pause() time.Duration { return time.Duration(t.home.Pause()) * time.Millisecond }
+func (m *migration) fenceTimeout() time.Duration {
+	return time.Duration(m.home.Pause()) * time.Millisecond
+}
 
 // left returns how long the fence may still last.
-func (t *transfer) left() time.Duration { return t.deadline - t.node.Clock() }
+func (m *migration) left() time.Duration { return m.deadline - m.node.Clock() }
 
 // run returns nil if the source has logged Leave. After an error it has not, or that is unknown.
-func (t *transfer) run(limit fsm.Size) error {
-	defer t.advance(nil)
-	if err := t.copy(limit); err != nil {
+func (m *migration) run(limit fsm.Size) error {
+	defer m.advance(nil)
+	if err := m.copy(limit); err != nil {
 		return err
 	}
-	t.deadline = t.node.Clock() + t.pause()
-	if err := logStep(t.node, &shard.Fence{Move: t.move.Number, Range: t.move.Range}); err != nil {
+	m.deadline = m.node.Clock() + m.fenceTimeout()
+	if err := logStep(m.node, &shard.Fence{Move: m.move.Number, Range: m.move.Range}); err != nil {
 		return err
 	}
-	tally, err := t.lastRound()
+	tally, err := m.lastRound()
 	if err != nil {
 		return err
 	}
-	target, err := t.call(&shard.Ready{Move: t.move.Number, Token: t.token, Pieces: t.pieces, Size: tally.Target})
+	target, err := m.call(&shard.Ready{Move: m.move.Number, Token: m.token, Pieces: m.pieces, Size: tally.Target})
 	if err != nil {
 		return err
 	}
 	in := &target.Record.In
-	if in.Move != t.move.Number || in.Phase != shard.Readied || in.Token != t.token {
+	if in.Move != m.move.Number || in.Phase != shard.Readied || in.Token != m.token {
 		return errLost
 	}
-	return logStep(t.node, &shard.Leave{
-		Move:      t.move.Number,
-		Range:     t.move.Range,
+	return logStep(m.node, &shard.Leave{
+		Move:      m.move.Number,
+		Range:     m.move.Range,
 		Size:      tally.Source,
-		NotBefore: in.Heard - in.Shift - t.slack - (in.Heard-in.Begun)/driftParts,
+		NotBefore: in.Heard - in.Shift - m.slack - (in.Heard-in.Begun)/driftParts,
 	})
 }
 
 // copy opens the move, and copies the slots while clients write to them.
-func (t *transfer) copy(limit fsm.Size) error {
-	snapshot, err := t.node.Snapshot()
+func (m *migration) copy(limit fsm.Size) error {
+	snapshot, err := m.node.Snapshot()
 	if err != nil {
 		return err
 	}
-	size, err := t.open(snapshot, limit)
+	size, err := m.open(snapshot, limit)
 	if err != nil {
 		snapshot.Close()
 		return err
 	}
-	t.size = size
+	m.size = size
 	oversized := exceeds(size, limit) // a single slot
 	for n := 1; ; n++ {
-		r, err := t.round(snapshot, false)
+		r, err := m.round(snapshot, false)
 		switch {
 		case err != nil:
 			return err
-		case n == largeRoundsMax && r.walked > t.pause():
+		case n == largeRoundsMax && r.walked > m.fenceTimeout():
 			return tooLarge(size, r.walked)
 		case n == largeRoundsMax, n == roundsMax && !oversized,
-			r.bytes <= smallRound && (!oversized || n > 1 && r.walked <= t.pause()):
+			r.bytes <= smallRound && (!oversized || n > 1 && r.walked <= m.fenceTimeout()):
 			return nil
 		}
-		if snapshot, err = t.node.Snapshot(); err != nil {
+		if snapshot, err = m.node.Snapshot(); err != nil {
 			return err
 		}
 	}
@@ -128,63 +130,63 @@ func tooLarge(size fsm.Size, pass time.Duration) error {
 }
 
 // shorten cuts the range down to a limit, and returns the size of its slots.
-func (t *transfer) shorten(snapshot *fsm.SlotSnapshot, limit fsm.Size) (fsm.Size, error) {
-	fit, size, err := snapshot.Fit(t.move.Range, limit)
-	t.move.Range = fit
+func (m *migration) shorten(snapshot *fsm.SlotSnapshot, limit fsm.Size) (fsm.Size, error) {
+	fit, size, err := snapshot.Fit(m.move.Range, limit)
+	m.move.Range = fit
 	if err != nil || size.Rows <= limit.Rows {
 		return size, err
 	}
 	// The last round passes all keys in two snapshots. If that cannot end in time, the copy would be in vain.
-	begun := t.node.Clock()
+	begun := m.node.Clock()
 	_, err = snapshot.Size(fit.Set())
-	if pass := 2 * (t.node.Clock() - begun); err == nil && pass > t.pause() {
+	if pass := 2 * (m.node.Clock() - begun); err == nil && pass > m.fenceTimeout() {
 		err = tooLarge(size, pass)
 	}
 	return size, err
 }
 
 // open shortens the range to a limit, and opens the move at the target. It returns the size of the slots.
-func (t *transfer) open(snapshot *fsm.SlotSnapshot, limit fsm.Size) (fsm.Size, error) {
-	if now, _ := t.node.LogTime(); snapshot.Ownership().Flushed != 0 &&
+func (m *migration) open(snapshot *fsm.SlotSnapshot, limit fsm.Size) (fsm.Size, error) {
+	if now, _ := m.node.LogTime(); snapshot.Ownership().Flushed != 0 &&
 		now < snapshot.Ownership().Flushed+shard.FlushQuietMS {
 		return fsm.Size{}, errFlushed // Fence would be refused after all the work
 	}
-	size, err := t.shorten(snapshot, limit)
+	size, err := m.shorten(snapshot, limit)
 	if err != nil {
 		return size, err
 	}
-	if _, err := t.call(&shard.Learn{Map: t.home}); err != nil {
+	if _, err := m.call(&shard.Learn{Map: m.home}); err != nil {
 		return size, err
 	}
-	exact, err := t.exactShift()
+	exact, err := m.exactShift()
 	if err != nil {
 		return size, err
 	}
 	if exact != nil {
-		t.slack = agreementMS + 1 // times are rounded down
+		m.slack = agreementMS + 1 // times are rounded down
 	}
-	now, known := t.node.LogTime()
+	now, known := m.node.LogTime()
 	if !known {
-		return size, errSucceeded
+		return size, errLeaderChanged
 	}
 	// Unless the shift is exact, the delay of Open adds to the life of the keys, and to the time for which the target
 	// waits before it serves them. So Open is not repeated, and has little time.
-	target, err := t.submitWithin(t.move.To, &shard.Open{
-		Move:    t.move.Number,
-		Token:   t.token,
-		Range:   t.move.Range,
+	target, err := m.submitWithin(m.move.To, &shard.Open{
+		Move:    m.move.Number,
+		Token:   m.token,
+		Range:   m.move.Range,
 		Bytes:   size.Bytes,
 		Time:    now,
 		Shift:   exact,
-		Version: t.node.Version(),
+		Version: m.node.Version(),
 
-		Expiring: size.Expires == size.Rows && t.node.Version() >= gate.RoomForMoves,
-	}, max(t.pause(), openTimeout))
+		Expiring: size.Expires == size.Rows && m.node.Version() >= gate.RoomForMoves,
+	}, max(m.fenceTimeout(), openTimeout))
 	if err != nil {
 		return size, err
 	}
-	t.shift = target.Record.In.Shift
-	if target.Record.In.Token != t.token {
+	m.shift = target.Record.In.Shift
+	if target.Record.In.Token != m.token {
 		return size, errLost
 	}
 	return size, nil
@@ -192,23 +194,23 @@ func (t *transfer) open(snapshot *fsm.SlotSnapshot, limit fsm.Size) (fsm.Size, e
 
 // lastRound sends the state at the fence. A snapshot without the fence might lack writes, and one that is not synced
 // might have writes that the source loses.
-func (t *transfer) lastRound() (fsm.Tally, error) {
-	snapshot, err := t.node.Snapshot()
+func (m *migration) lastRound() (fsm.Tally, error) {
+	snapshot, err := m.node.Snapshot()
 	if err != nil {
 		return fsm.Tally{}, err
 	}
 	r, err := shard.Decode(snapshot.Ownership())
-	if err == nil && (r == nil || r.Out.Move != t.move.Number || r.Out.Phase != shard.Fenced) {
+	if err == nil && (r == nil || r.Out.Move != m.move.Number || r.Out.Phase != shard.Fenced) {
 		err = errLost
 	}
 	if err == nil {
-		err = t.node.Sync()
+		err = m.node.Sync()
 	}
 	if err != nil {
 		snapshot.Close()
 		return fsm.Tally{}, err
 	}
-	last, err := t.round(snapshot, true)
+	last, err := m.round(snapshot, true)
 	return last.tally, err
 }
 
@@ -220,63 +222,63 @@ type round struct {
 }
 
 // round sends the difference between a snapshot and what the target has. It takes ownership of the snapshot.
-func (t *transfer) round(snapshot *fsm.SlotSnapshot, last bool) (r round, err error) {
-	defer t.advance(snapshot)
-	begun, sending := t.node.Clock(), time.Duration(0)
-	r.tally, err = snapshot.Export(fsm.Round{Range: t.move.Range, Since: t.sent, Shift: t.shift, Last: last},
+func (m *migration) round(snapshot *fsm.SlotSnapshot, last bool) (r round, err error) {
+	defer m.advance(snapshot)
+	begun, sending := m.node.Clock(), time.Duration(0)
+	r.tally, err = snapshot.Export(fsm.Round{Range: m.move.Range, Since: m.sent, Shift: m.shift, Last: last},
 		func(piece []byte) error {
-			start := t.node.Clock()
-			if len(piece) == emptyPieceBytes && start < t.called+pulseInterval {
-				return t.interruption()
+			start := m.node.Clock()
+			if len(piece) == emptyPieceBytes && start < m.called+keepaliveInterval {
+				return m.interruption()
 			}
-			_, err := t.call(&shard.Piece{Move: t.move.Number, Token: t.token, Number: t.pieces, Data: piece})
-			t.pieces = t.pieces + 1
+			_, err := m.call(&shard.Piece{Move: m.move.Number, Token: m.token, Number: m.pieces, Data: piece})
+			m.pieces = m.pieces + 1
 			r.bytes = r.bytes + len(piece)
-			sending = sending + t.node.Clock() - start
+			sending = sending + m.node.Clock() - start
 			return err
 		})
-	r.walked = t.node.Clock() - begun - sending
+	r.walked = m.node.Clock() - begun - sending
 	return r, err
 }
 
 // advance notes that the target has the rows of a snapshot, and releases the previous one.
-func (t *transfer) advance(snapshot *fsm.SlotSnapshot) {
-	if t.sent != nil {
-		t.sent.Close()
+func (m *migration) advance(snapshot *fsm.SlotSnapshot) {
+	if m.sent != nil {
+		m.sent.Close()
 	}
-	t.sent = snapshot
+	m.sent = snapshot
 }
 
 // interruption returns the reason why further work would be in vain, or nil.
-func (t *transfer) interruption() error {
-	switch v := t.node.View(); {
-	case !t.node.Leading():
-		return errSucceeded
-	case t.deadline != 0 && t.left() <= 0:
+func (m *migration) interruption() error {
+	switch v := m.node.View(); {
+	case !m.node.Leading():
+		return errLeaderChanged
+	case m.deadline != 0 && m.left() <= 0:
 		return errFenceOver
-	case t.deadline == 0 && (v == nil || v.Out.Decided(t.move.Number)):
+	case m.deadline == 0 && (v == nil || v.Out.Decided(m.move.Number)):
 		return errCancelled
 	}
 	return nil
 }
 
 // call submits a step to the target, and repeats it while its outcome is unknown.
-func (t *transfer) call(step shard.Step) (answer Answer, err error) {
-	end := t.deadline
+func (m *migration) call(step shard.Step) (answer Answer, err error) {
+	end := m.deadline
 	if end == 0 {
-		end = t.node.Clock() + retryTimeout
+		end = m.node.Clock() + retryTimeout
 	}
-	for left := end - t.node.Clock(); left > 0; left = end - t.node.Clock() {
-		if err := t.interruption(); err != nil {
+	for left := end - m.node.Clock(); left > 0; left = end - m.node.Clock() {
+		if err := m.interruption(); err != nil {
 			return answer, err
 		}
-		t.called = t.node.Clock()
-		if answer, err = t.submitWithin(t.move.To, step, min(left, callTimeout)); err == nil || isRefusal(err) ||
-			!t.node.Sleep(retryInterval) {
+		m.called = m.node.Clock()
+		if answer, err = m.submitWithin(m.move.To, step, min(left, callTimeout)); err == nil || isRefusal(err) ||
+			!m.node.Sleep(retryInterval) {
 			return answer, err
 		}
 	}
-	if t.deadline != 0 {
+	if m.deadline != 0 {
 		err = errFenceOver
 	}
 	return answer, err

@@ -13,8 +13,8 @@ import (
 	"redoubt/raftnode"
 )
 
-// reportLife is for how long the report of a node counts in the division of the work.
-const reportLife = 5 * reportInterval / 2
+// reportTTL is for how long the report of a node counts in the division of the work.
+const reportTTL = 5 * reportInterval / 2
 
 // progress is how far the archive has come.
 type progress struct {
@@ -76,17 +76,17 @@ type report struct {
 	// that both stores are the same, and only then believes the rest. It is 0 until the node has opened the archive.
 	Token uint64 `json:"token"`
 	progress
-	First   uint64         `json:"first"` // of the entries in the node's log
-	CanShip bool           `json:"can_ship"`
-	CanBase bool           `json:"can_base"`
-	Basing  bool           `json:"basing"`
-	Parent  datadir.Parent `json:"parent,omitzero"`
+	First       uint64         `json:"first"` // of the entries in the node's log
+	CanShip     bool           `json:"can_ship"`
+	CanBase     bool           `json:"can_base"`
+	WritingBase bool           `json:"basing"`
+	Parent      datadir.Parent `json:"parent,omitzero"`
 
 	// Release 0.8.0 reports none of the following.
 	Key    string       `json:"key,omitempty"`    // identifies the node's recipients
 	Urgent bool         `json:"urgent,omitempty"` // a base is due at once
 	State  archive.Hash `json:"state,omitzero"`   // see witnesses
-	upkeep
+	spaceReport
 }
 
 // peer is the last report of another node.
@@ -96,8 +96,8 @@ type peer struct {
 	foreign uint64 // a token that this node's store lacks
 }
 
-// troubles are the reasons why this node does not do its work. They are empty if there is none.
-type troubles struct {
+// problems are the reasons why this node does not do its work. They are empty if there is none.
+type problemSet struct {
 	refusal                  nodeinfo.ArchiveState // ArchiveRefused or ArchiveWaiting
 	why                      string                // for the refusal
 	ship, base, prune, audit string                // the last errors
@@ -108,101 +108,101 @@ type troubles struct {
 	superseded string // see nodeinfo.Archive
 }
 
-// board holds what this node knows of the archive and of the other nodes, and divides the work among them. It is safe
+// tracker holds what this node knows of the archive and of the other nodes, and divides the work among them. It is safe
 // for concurrent use.
-type board struct {
+type tracker struct {
 	self  uint64
 	clock func() time.Duration
 
-	mu      sync.Mutex
-	own     report
-	writer  *archive.Writer // nil unless this node may write
-	trouble troubles
-	tokens  []uint64 // in this node's store
-	peers   map[uint64]*peer
-	gaps    int
+	mu       sync.Mutex
+	own      report
+	writer   *archive.Writer // nil unless this node may write
+	problems problemSet
+	tokens   []uint64 // in this node's store
+	peers    map[uint64]*peer
+	gaps     int
 }
 
-func (b *board) report() report {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.own
+func (tr *tracker) report() report {
+	tr.mu.Lock()
+	defer tr.mu.Unlock()
+	return tr.own
 }
 
 // state returns this node's report, writer and troubles.
-func (b *board) state() (report, *archive.Writer, troubles) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.own, b.writer, b.trouble
+func (tr *tracker) state() (report, *archive.Writer, problemSet) {
+	tr.mu.Lock()
+	defer tr.mu.Unlock()
+	return tr.own, tr.writer, tr.problems
 }
 
 // update calls change with the lock held.
-func (b *board) update(change func(own *report, t *troubles)) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	change(&b.own, &b.trouble)
+func (tr *tracker) update(change func(own *report, t *problemSet)) {
+	tr.mu.Lock()
+	defer tr.mu.Unlock()
+	change(&tr.own, &tr.problems)
 }
 
 // open records what the store holds. With a zero token, this node forgets the archive.
-func (b *board) open(token uint64, p progress) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.own.Token = token
-	b.own.progress = p
-	b.writer = nil
-	b.mergeReports()
+func (tr *tracker) open(token uint64, p progress) {
+	tr.mu.Lock()
+	defer tr.mu.Unlock()
+	tr.own.Token = token
+	tr.own.progress = p
+	tr.writer = nil
+	tr.mergeReports()
 }
 
 // permit lets this node write.
-func (b *board) permit(w *archive.Writer) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.writer = w
+func (tr *tracker) permit(w *archive.Writer) {
+	tr.mu.Lock()
+	defer tr.mu.Unlock()
+	tr.writer = w
 }
 
 // advance records progress, and counts a gap in it.
-func (b *board) advance(p progress) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.merge(p)
+func (tr *tracker) advance(p progress) {
+	tr.mu.Lock()
+	defer tr.mu.Unlock()
+	tr.merge(p)
 }
 
-func (b *board) merge(p progress) {
-	if b.own.Index != 0 && p.Since > b.own.Index {
-		b.gaps++
+func (tr *tracker) merge(p progress) {
+	if tr.own.Index != 0 && p.Since > tr.own.Index {
+		tr.gaps++
 	}
-	b.own.merge(p)
-	b.refreshDemand()
+	tr.own.merge(p)
+	tr.refreshDemand()
 }
 
-func (b *board) mergeReports() {
-	for _, id := range slices.Sorted(maps.Keys(b.peers)) {
-		if p := b.peers[id]; b.own.Token != 0 && b.trusts(p) {
-			b.merge(p.progress)
+func (tr *tracker) mergeReports() {
+	for _, id := range slices.Sorted(maps.Keys(tr.peers)) {
+		if p := tr.peers[id]; tr.own.Token != 0 && tr.trusts(p) {
+			tr.merge(p.progress)
 		}
 	}
 }
 
-func (b *board) trusts(p *peer) bool { return slices.Contains(b.tokens, p.Token) }
+func (tr *tracker) trusts(p *peer) bool { return slices.Contains(tr.tokens, p.Token) }
 
-func (b *board) hear(from uint64, r report) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.peers[from] == nil {
-		b.peers[from] = &peer{}
+func (tr *tracker) hear(from uint64, r report) {
+	tr.mu.Lock()
+	defer tr.mu.Unlock()
+	if tr.peers[from] == nil {
+		tr.peers[from] = &peer{}
 	}
-	b.hearUsage(b.peers[from], r)
-	b.peers[from].report, b.peers[from].at = r, b.clock()
-	b.own.Parent = cmp.Or(b.own.Parent, r.Parent)
-	b.mergeReports()
+	tr.hearUsage(tr.peers[from], r)
+	tr.peers[from].report, tr.peers[from].at = r, tr.clock()
+	tr.own.Parent = cmp.Or(tr.own.Parent, r.Parent)
+	tr.mergeReports()
 }
 
 // unchecked returns the reported tokens that this node has yet to look for in its store.
-func (b *board) unchecked() (tokens []uint64) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	for _, p := range b.peers {
-		if p.Token != 0 && p.Token != p.foreign && !b.trusts(p) {
+func (tr *tracker) unchecked() (tokens []uint64) {
+	tr.mu.Lock()
+	defer tr.mu.Unlock()
+	for _, p := range tr.peers {
+		if p.Token != 0 && p.Token != p.foreign && !tr.trusts(p) {
 			tokens = append(tokens, p.Token)
 		}
 	}
@@ -210,63 +210,63 @@ func (b *board) unchecked() (tokens []uint64) {
 }
 
 // setTokens records the tokens in the store. sought is what unchecked had returned before the store was read.
-func (b *board) setTokens(found, sought []uint64) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.tokens = found
-	for _, p := range b.peers {
-		if slices.Contains(sought, p.Token) && !b.trusts(p) {
+func (tr *tracker) setTokens(found, sought []uint64) {
+	tr.mu.Lock()
+	defer tr.mu.Unlock()
+	tr.tokens = found
+	for _, p := range tr.peers {
+		if slices.Contains(sought, p.Token) && !tr.trusts(p) {
 			p.foreign = p.Token
 		}
 	}
-	b.mergeReports()
+	tr.mergeReports()
 }
 
 // observe completes this node's report from the state of its group, and returns it.
-func (b *board) observe(s raftnode.Status) report {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	maps.DeleteFunc(b.peers, func(id uint64, _ *peer) bool { return !isMember(s, id) })
-	b.refresh(s)
-	return b.own
+func (tr *tracker) observe(s raftnode.Status) report {
+	tr.mu.Lock()
+	defer tr.mu.Unlock()
+	maps.DeleteFunc(tr.peers, func(id uint64, _ *peer) bool { return !isMember(s, id) })
+	tr.refresh(s)
+	return tr.own
 }
 
-func (b *board) refresh(s raftnode.Status) {
-	able := b.writer != nil && !b.trouble.storeDown() && s.Leader != 0
-	b.refreshDemand()
-	b.own.First = s.FirstIndex
-	b.own.Full = b.trouble.shipFull || b.trouble.base != "" && b.trouble.baseFull
-	b.own.CanShip = able && !b.trouble.shipFull && (b.own.Index == 0 || s.FirstIndex <= b.own.Index+1)
-	b.own.CanBase = able && b.trouble.base == "" && b.own.gainsFrom(s)
+func (tr *tracker) refresh(s raftnode.Status) {
+	able := tr.writer != nil && !tr.problems.storeDown() && s.Leader != 0
+	tr.refreshDemand()
+	tr.own.First = s.FirstIndex
+	tr.own.Full = tr.problems.shipFull || tr.problems.base != "" && tr.problems.baseFull
+	tr.own.CanShip = able && !tr.problems.shipFull && (tr.own.Index == 0 || s.FirstIndex <= tr.own.Index+1)
+	tr.own.CanBase = able && tr.problems.base == "" && tr.own.gainsFrom(s)
 }
 
 // able returns the members that use this node's store and whose current report matches, in ascending order.
-func (b *board) able(s raftnode.Status, match func(report) bool) (ids []uint64) {
-	b.refresh(s)
+func (tr *tracker) able(s raftnode.Status, match func(report) bool) (ids []uint64) {
+	tr.refresh(s)
 	for _, m := range s.Members {
-		p := b.peers[m.ID]
-		if m.ID == b.self && match(b.own) || p != nil && b.isFresh(p) && b.trusts(p) && match(p.report) {
+		p := tr.peers[m.ID]
+		if m.ID == tr.self && match(tr.own) || p != nil && tr.isFresh(p) && tr.trusts(p) && match(p.report) {
 			ids = append(ids, m.ID)
 		}
 	}
 	return ids
 }
 
-func (b *board) isFresh(p *peer) bool { return b.clock()-p.at <= reportLife }
+func (tr *tracker) isFresh(p *peer) bool { return tr.clock()-p.at <= reportTTL }
 
-// hasCompany reports whether another member is known to use this node's store.
-func (b *board) hasCompany() bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return slices.ContainsFunc(slices.Collect(maps.Values(b.peers)), b.trusts)
+// sharesStore reports whether another member is known to use this node's store.
+func (tr *tracker) sharesStore() bool {
+	tr.mu.Lock()
+	defer tr.mu.Unlock()
+	return slices.ContainsFunc(slices.Collect(maps.Values(tr.peers)), tr.trusts)
 }
 
 // hearsWriter reports whether another member has opened an archive.
-func (b *board) hearsWriter() bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	for _, p := range b.peers {
-		if p.Token != 0 && b.isFresh(p) {
+func (tr *tracker) hearsWriter() bool {
+	tr.mu.Lock()
+	defer tr.mu.Unlock()
+	for _, p := range tr.peers {
+		if p.Token != 0 && tr.isFresh(p) {
 			return true
 		}
 	}
@@ -275,16 +275,16 @@ func (b *board) hearsWriter() bool {
 
 // shipsFirst reports whether this node is the one that ships without delay: the leader if it can, or else the first
 // node that can.
-func (b *board) shipsFirst(s raftnode.Status) bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.shipper(s) == b.self
+func (tr *tracker) shipsFirst(s raftnode.Status) bool {
+	tr.mu.Lock()
+	defer tr.mu.Unlock()
+	return tr.shipper(s) == tr.self
 }
 
-func (b *board) shipper(s raftnode.Status) uint64 {
-	switch ids := b.able(s, func(r report) bool { return r.CanShip }); {
+func (tr *tracker) shipper(s raftnode.Status) uint64 {
+	switch ids := tr.able(s, func(r report) bool { return r.CanShip }); {
 	case len(ids) == 0:
-		return b.self
+		return tr.self
 	case slices.Contains(ids, s.Leader):
 		return s.Leader
 	default:
@@ -294,54 +294,54 @@ func (b *board) shipper(s raftnode.Status) uint64 {
 
 // makesBase reports whether the next base is up to this node. Followers come before the leader. Among them the maker of
 // the last base comes first, because the archive has most of its tables.
-func (b *board) makesBase(s raftnode.Status) bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if len(b.able(s, func(r report) bool { return r.Basing })) > 0 {
+func (tr *tracker) makesBase(s raftnode.Status) bool {
+	tr.mu.Lock()
+	defer tr.mu.Unlock()
+	if len(tr.able(s, func(r report) bool { return r.WritingBase })) > 0 {
 		return false
 	}
-	ids := b.able(s, func(r report) bool { return r.CanBase && (r.Urgent || !b.own.Urgent) })
+	ids := tr.able(s, func(r report) bool { return r.CanBase && (r.Urgent || !tr.own.Urgent) })
 	if len(ids) > 1 {
 		ids = slices.DeleteFunc(ids, func(id uint64) bool { return id == s.Leader })
 	}
-	if slices.Contains(ids, b.own.Base.Node) {
-		return b.own.Base.Node == b.self
+	if slices.Contains(ids, tr.own.Base.Node) {
+		return tr.own.Base.Node == tr.self
 	}
-	return len(ids) == 0 || ids[0] == b.self
+	return len(ids) == 0 || ids[0] == tr.self
 }
 
 // someoneLacks reports whether the log of another node begins after the next entry to be archived.
-func (b *board) someoneLacks(s raftnode.Status) bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return len(b.able(s, func(r report) bool { return r.First > b.own.Index+1 })) > 0
+func (tr *tracker) someoneLacks(s raftnode.Status) bool {
+	tr.mu.Lock()
+	defer tr.mu.Unlock()
+	return len(tr.able(s, func(r report) bool { return r.First > tr.own.Index+1 })) > 0
 }
 
 // othersMayShip reports whether another member may be able to ship the next entry to this node's store. A silent member
 // may be about to return.
-func (b *board) othersMayShip(s raftnode.Status) bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.othersMayHave(s)
+func (tr *tracker) othersMayShip(s raftnode.Status) bool {
+	tr.mu.Lock()
+	defer tr.mu.Unlock()
+	return tr.othersMayHave(s)
 }
 
-func (b *board) othersMayHave(s raftnode.Status) bool {
+func (tr *tracker) othersMayHave(s raftnode.Status) bool {
 	return slices.ContainsFunc(s.Members, func(m raftnode.Member) bool {
-		p := b.peers[m.ID]
-		return m.ID != b.self && (p == nil || p.First <= b.own.Index+1 && (p.Token == 0 || p.Token != p.foreign))
+		p := tr.peers[m.ID]
+		return m.ID != tr.self && (p == nil || p.First <= tr.own.Index+1 && (p.Token == 0 || p.Token != p.foreign))
 	})
 }
 
-// status returns the part of the status that the board knows.
-func (b *board) status(s raftnode.Status) nodeinfo.Archive {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	own, t := b.own, b.trouble
+// status returns the part of the status that the tracker knows.
+func (tr *tracker) status(s raftnode.Status) nodeinfo.Archive {
+	tr.mu.Lock()
+	defer tr.mu.Unlock()
+	own, t := tr.own, tr.problems
 	a := nodeinfo.Archive{
 		State:     nodeinfo.ArchiveStandby,
 		Index:     own.Index,
 		BaseIndex: own.Base.Index,
-		Gaps:      b.gaps,
+		Gaps:      tr.gaps,
 		Error:     cmp.Or(t.why, t.ship, t.base, t.prune),
 	}
 	a.Internal.Superseded = t.superseded
@@ -351,13 +351,13 @@ func (b *board) status(s raftnode.Status) nodeinfo.Archive {
 	if own.Usage.Oldest != 0 {
 		a.OldestAt = time.UnixMilli(own.Usage.Oldest)
 	}
-	if id := b.shipper(s); id != b.self || b.own.CanShip {
+	if id := tr.shipper(s); id != tr.self || tr.own.CanShip {
 		a.Shipper = id
 	}
 	if own.Base.Index != 0 {
 		a.BaseAt = time.UnixMilli(own.Base.Time)
 	}
-	if own.Index != 0 && s.FirstIndex > own.Index+1 && !b.othersMayHave(s) {
+	if own.Index != 0 && s.FirstIndex > own.Index+1 && !tr.othersMayHave(s) {
 		// It is declared when the store answers again.
 		a.Gaps++
 	}
@@ -366,7 +366,7 @@ func (b *board) status(s raftnode.Status) nodeinfo.Archive {
 		a.State = t.refusal
 	case t.ship != "" || t.base != "":
 		a.State = nodeinfo.ArchiveFailing
-	case b.writer == nil || b.shipper(s) != b.self:
+	case tr.writer == nil || tr.shipper(s) != tr.self:
 	case own.Base.Index == 0 || own.obstacle(s) != "":
 		a.State = nodeinfo.ArchiveIncomplete
 		a.Error = cmp.Or(own.obstacle(s), a.Error)

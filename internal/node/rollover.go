@@ -11,8 +11,8 @@ import (
 	"redoubt/raftnode/transport"
 )
 
-// recallProtection continues the rollovers of an earlier process.
-func (c *Config) recallProtection() {
+// loadRollover continues the rollovers of an earlier process.
+func (c *Config) loadRollover() {
 	if !c.SecretRollover && c.PeerTLS != transport.TLSAuto {
 		return
 	}
@@ -26,8 +26,8 @@ func (c *Config) recallProtection() {
 	}
 }
 
-// newKeeper returns the task that ends rollovers, and a function that tells what they wait for.
-func (n *Node) newKeeper() (run task, awaited func() string) {
+// newRollover returns the task that ends rollovers, and a function that tells what they wait for.
+func (n *Node) newRollover() (run task, awaited func() string) {
 	tcp, ok := n.peers.(*transport.TCP)
 	if !ok {
 		return func(context.Context) {}, func() string { return "" }

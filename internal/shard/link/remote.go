@@ -8,11 +8,11 @@ import (
 	"redoubt/internal/system/await"
 )
 
-// refusalRest is how long ConnectAt leaves a node alone after a failure. Thousands of subscribers may keep trying it.
-const refusalRest = 100 * time.Millisecond
+// redialDelay is how long ConnectAt leaves a node alone after a failure. Thousands of subscribers may keep trying it.
+const redialDelay = 100 * time.Millisecond
 
-// life is what the streams to one node share.
-type life struct {
+// remoteNode is what the streams to one node share.
+type remoteNode struct {
 	ctx        context.Context // ends when the node falls silent
 	cancel     context.CancelFunc
 	handshakes chan struct{}         // a semaphore
@@ -22,26 +22,26 @@ type life struct {
 	trunks     trunkSet
 }
 
-func newLife(ctx context.Context) *life {
-	l := &life{handshakes: make(chan struct{}, handshakesMax)}
+func newRemoteNode(ctx context.Context) *remoteNode {
+	l := &remoteNode{handshakes: make(chan struct{}, handshakesMax)}
 	l.ctx, l.cancel = context.WithCancel(ctx)
 	return l
 }
 
-// lifeOf returns the life of a node of another shard.
-func (p *peer) lifeOf(addr string) *life {
+// nodeAt returns the life of a node of another shard.
+func (p *peer) nodeAt(addr string) *remoteNode {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if l := p.lives[addr]; l == nil || l.ctx.Err() != nil {
-		p.lives[addr] = newLife(p.ctx)
-		go p.guard(addr, p.lives[addr])
+	if l := p.nodes[addr]; l == nil || l.ctx.Err() != nil {
+		p.nodes[addr] = newRemoteNode(p.ctx)
+		go p.guard(addr, p.nodes[addr])
 	}
-	return p.lives[addr]
+	return p.nodes[addr]
 }
 
 // guard ends a life when its node has been silent for silenceMax. Subscribers and client caches only listen, so nothing
 // else tells them of a follower that is frozen.
-func (p *peer) guard(addr string, l *life) {
+func (p *peer) guard(addr string, l *remoteNode) {
 	defer l.cancel()
 	heard := time.Now()
 	if w, err := p.openWatch(p.ctx, addr); err == nil {
@@ -53,8 +53,8 @@ func (p *peer) guard(addr string, l *life) {
 		}
 	}
 	p.mu.Lock()
-	if p.lives[addr] == l {
-		delete(p.lives, addr)
+	if p.nodes[addr] == l {
+		delete(p.nodes, addr)
 	}
 	p.mu.Unlock()
 	await.Sleep(l.ctx, silenceMax-time.Since(heard)) // the last replies of a node that has stopped may be under way

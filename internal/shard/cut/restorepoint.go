@@ -76,7 +76,7 @@ var ErrNoSharding = errors.New("sharding was off at that time")
 // Find returns the cut. After SHARD REPAIR, every slot then has one owner and its keys. logs has the home, and may have
 // shards that were not in the cluster at the time.
 func Find(logs map[shard.ID]Log) (Result, error) {
-	c := cutter{logs: logs, lines: map[shard.ID]*timeline{}}
+	c := finder{logs: logs, lines: map[shard.ID]*timeline{}}
 	for _, id := range slices.Sorted(maps.Keys(logs)) {
 		if !logs[id].Later {
 			if err := c.include(id); err != nil {
@@ -86,7 +86,7 @@ func Find(logs map[shard.ID]Log) (Result, error) {
 	}
 	for changed := true; changed; {
 		var err error
-		if changed, err = c.takeOn(); err != nil {
+		if changed, err = c.rollForward(); err != nil {
 			return Result{}, err
 		}
 	}
@@ -94,7 +94,7 @@ func Find(logs map[shard.ID]Log) (Result, error) {
 		return Result{}, ErrNoSharding
 	}
 	for lacking := c.lacking(); !lacking.Empty(); lacking = c.lacking() {
-		if err := c.takeBack(lacking); err != nil {
+		if err := c.rollBack(lacking); err != nil {
 			return Result{}, err
 		}
 	}
@@ -109,12 +109,12 @@ func Find(logs map[shard.ID]Log) (Result, error) {
 	return r, nil
 }
 
-type cutter struct {
+type finder struct {
 	logs  map[shard.ID]Log
 	lines map[shard.ID]*timeline // the shards that are restored
 }
 
-func (c *cutter) include(id shard.ID) error {
+func (c *finder) include(id shard.ID) error {
 	log, ok := c.logs[id]
 	if !ok {
 		return fmt.Errorf("shard %d has slots, and its archive is missing", id)
@@ -130,9 +130,9 @@ func wrap(id shard.ID, err error) error {
 	return nil
 }
 
-func (c *cutter) ids() []shard.ID { return slices.Sorted(maps.Keys(c.lines)) }
+func (c *finder) ids() []shard.ID { return slices.Sorted(maps.Keys(c.lines)) }
 
-func (c *cutter) records() (all []*shard.Record) {
+func (c *finder) records() (all []*shard.Record) {
 	for _, id := range c.ids() {
 		if r := c.lines[id].record(); r != nil {
 			all = append(all, r)
@@ -141,7 +141,7 @@ func (c *cutter) records() (all []*shard.Record) {
 	return all
 }
 
-func (c *cutter) newestMap() (m *shard.Map) {
+func (c *finder) newestMap() (m *shard.Map) {
 	for _, r := range c.records() {
 		if m == nil || r.Map.Epoch > m.Epoch {
 			m = &r.Map
@@ -191,9 +191,9 @@ func given(before, after *shard.Record) (set slots.Set) {
 	return before.Owned.Without(after.Owned)
 }
 
-// takeOn lets all shards do their part in the moves up to the frontier. It reports whether the frontier may have moved,
+// rollForward lets all shards do their part in the moves up to the frontier. It reports whether the frontier may have moved,
 // which happens when an archive begins after it.
-func (c *cutter) takeOn() (changed bool, _ error) {
+func (c *finder) rollForward() (changed bool, _ error) {
 	m := c.newestMap()
 	if m == nil {
 		return false, nil
@@ -230,14 +230,14 @@ func (c *cutter) takeOn() (changed bool, _ error) {
 }
 
 // lacking returns the slots whose keys no shard of the newest map has.
-func (c *cutter) lacking() slots.Set {
+func (c *finder) lacking() slots.Set {
 	m := c.newestMap()
 	listed := slices.DeleteFunc(c.records(), func(r *shard.Record) bool { return m.Shard(r.Self) == nil })
 	return repair.Weigh(listed, func(*shard.Record) bool { return false }).Lacking
 }
 
-// takeBack cuts a log before the last move that has given any of the lacking slots away.
-func (c *cutter) takeBack(lacking slots.Set) error {
+// rollBack cuts a log before the last move that has given any of the lacking slots away.
+func (c *finder) rollBack(lacking slots.Set) error {
 	for {
 		var source *timeline
 		var move, index uint64
@@ -267,7 +267,7 @@ func (c *cutter) takeBack(lacking slots.Set) error {
 }
 
 // readBackTo extends the timelines that begin after a move by one base, and reports whether there was any.
-func (c *cutter) readBackTo(move uint64) (found bool, _ error) {
+func (c *finder) readBackTo(move uint64) (found bool, _ error) {
 	for _, id := range c.ids() {
 		t := c.lines[id]
 		if first := t.states[0]; first.Record != nil && first.Record.Out.Move > move {

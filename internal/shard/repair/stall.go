@@ -14,16 +14,16 @@ import (
 // or was frozen for nearly that long, asks the other shards before it serves. If they do not answer, it serves.
 
 const (
-	// lapseMax is the longest time for which a process may stand still without asking.
-	lapseMax = lookTimeout - 2*watchInterval
+	// stallMax is the longest time for which a process may stand still without asking.
+	stallMax = lookTimeout - 2*watchInterval
 	// orphanTime is how long a shard takes to find a node that has started at the address of its home.
 	orphanTime = 3 * watchInterval
 )
 
-// vigil tells whether the process has run without a lapse since it has last asked the other shards.
-type vigil struct {
-	origin    time.Time
-	sureUntil atomic.Int64 // a time.Duration since origin
+// stallDetector tells whether the process has run without a lapse since it has last asked the other shards.
+type stallDetector struct {
+	origin         time.Time
+	confirmedUntil atomic.Int64 // a time.Duration since origin
 
 	mu    sync.Mutex
 	end   time.Duration // a later beat begins a new stretch
@@ -31,31 +31,33 @@ type vigil struct {
 	asked bool          // within this stretch
 }
 
-func (v *vigil) isSure() bool { return time.Since(v.origin) < time.Duration(v.sureUntil.Load()) }
+func (d *stallDetector) isConfirmed() bool {
+	return time.Since(d.origin) < time.Duration(d.confirmedUntil.Load())
+}
 
 // beat notes that the process runs. It returns the current stretch, and whether that has been confirmed.
-func (v *vigil) beat() (stretch time.Duration, confirmed bool) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	now := time.Since(v.origin)
-	if now >= v.end {
-		v.began = now
-		v.asked = false
+func (d *stallDetector) beat() (stretch time.Duration, confirmed bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	now := time.Since(d.origin)
+	if now >= d.end {
+		d.began = now
+		d.asked = false
 	}
-	v.end = now + lapseMax
-	if v.asked {
-		v.sureUntil.Store(int64(v.end))
+	d.end = now + stallMax
+	if d.asked {
+		d.confirmedUntil.Store(int64(d.end))
 	}
-	return v.began, v.asked
+	return d.began, d.asked
 }
 
 // confirm notes the end of questions that began in a stretch. After a lapse, their timeouts have proved nothing.
-func (v *vigil) confirm(stretch time.Duration) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	if stretch == v.began {
-		v.asked = true
-		v.sureUntil.Store(int64(v.end))
+func (d *stallDetector) confirm(stretch time.Duration) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if stretch == d.began {
+		d.asked = true
+		d.confirmedUntil.Store(int64(d.end))
 	}
 }
 
@@ -69,7 +71,7 @@ func (r *Repairer) Doubts() bool {
 	case v.Suspended: // the state machine refuses the calls
 		return false
 	}
-	return !r.vigil.isSure() || r.isSuperseded()
+	return !r.stalls.isConfirmed() || r.isSuperseded()
 }
 
 // IsDownFor reports whether the node's shard is one of several, and has had no leader for at least d.
@@ -96,7 +98,7 @@ func (r *Repairer) inquire(ctx context.Context, stretch time.Duration) {
 		}
 	}
 	questions.Wait()
-	r.vigil.confirm(stretch)
+	r.stalls.confirm(stretch)
 }
 
 // askMajority returns when most nodes of a shard have answered, or the others have failed. A minority may have missed
