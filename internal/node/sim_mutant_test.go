@@ -14,7 +14,7 @@ var simMoveMutants = []mutant.Mutant{
 	mutant.New("open-once", "the target logs Open once",
 		mutant.Replace("internal/shard/move.go", "case r.In.Move >= s.Move", "OLD && !MUTANT")),
 	mutant.New("token", "pieces carry the token of their mover",
-		mutant.Replace("internal/shard/mover/source.go", "err = errLeaderChanged", "if MUTANT { m.token = 1 }; OLD")),
+		mutant.Replace("internal/shard/mover/migration.go", "err = errLeaderChanged", "if MUTANT { m.token = 1 }; OLD")),
 	mutant.New("fence-undecided", "the source logs Fence unless the move is decided",
 		mutant.Replace("internal/shard/move.go", "case r.Out.Decided(s.Move):\n\t\treturn errDecided",
 			"case r.Out.Decided(s.Move) && !MUTANT:\n\t\treturn errDecided")),

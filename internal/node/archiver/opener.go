@@ -1,15 +1,20 @@
 package archiver
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"iter"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
 
 	"redoubt/internal/archive"
+	"redoubt/internal/archive/objectstore"
 	"redoubt/internal/cluster/history"
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/node/datadir"
@@ -324,4 +329,245 @@ func readProgress(ctx context.Context, w *archive.Writer) (end archive.Segment, 
 func (o *opener) storedProgress(ctx context.Context) (progress, error) {
 	_, stored, err := readProgress(ctx, o.writer)
 	return stored, err
+}
+
+// readTimeline reads which history the line holds. The group decides whether that proves a lost write.
+func (o *opener) readTimeline(ctx context.Context) error {
+	t, err := archive.ReadTimeline(ctx, o.cfg.Store, archive.ClusterID(o.id.ClusterID))
+	if err == nil {
+		o.archived = t
+		o.cfg.Group.ReportArchive(o.cfg.Store.String(), t)
+	}
+	return err
+}
+
+// refuseFork closes the archive if the line holds another history than own, and reports whether it does.
+func (o *opener) refuseFork(own history.Timeline) bool {
+	relation := history.Compare(own, o.archived).Relation
+	if relation != history.Forked && relation != history.Unrelated {
+		return false
+	}
+	o.diverge()
+	return true
+}
+
+func (o *opener) diverge() {
+	o.refuse(nodeinfo.ArchiveRefused, o.describeLoss())
+	o.stage = stageDiverged
+	o.tracker.open(0, progress{})
+}
+
+func (o *opener) describeLoss() string {
+	return fmt.Sprintf("%s has entries up to %d that this cluster has lost, as after a start from old files. Restore "+
+		"the cluster from the archive, or give it an empty prefix", o.cfg.Store, max(o.end.Last, o.archived.Durable))
+}
+
+// compare checks that the log of this node continues the archive. A node that is behind has to wait. The last archived
+// entry decides where epochs cannot: before gate.Epochs, and after virtual machines have returned to snapshots of their
+// memory.
+func (o *opener) compare(ctx context.Context, s raftnode.Status) error {
+	own, last := o.cfg.Group.Timeline(), o.end.Last
+	if o.refuseFork(own) {
+		return nil
+	}
+	if own.Durable < last {
+		evident := s.Leader == o.id.NodeID && max(s.Commit, s.LastIndex) < last
+		o.refuseIfLasting(evident, nodeinfo.ArchiveRefused, o.describeLoss())
+		return nil
+	}
+	var diverged bool
+	entries, err := o.cfg.Log.Entries(last, last+1, 0)
+	if err != nil {
+		diverged, err = o.writer.IsDeadEnd(ctx, o.end)
+	} else if !o.end.EndsWith(entries[0]) {
+		diverged, err = true, o.writer.MarkDeadEnd(ctx, o.end)
+	}
+	switch {
+	case err != nil:
+	case diverged:
+		o.diverge()
+	default:
+		o.findSuccessor(ctx)
+		o.proceed(stageOpen)
+		o.tracker.permit(o.writer)
+		o.cfg.Logger.Info("archive opened", zap.Stringer("archive", o.cfg.Store), zap.Uint64("index", last))
+	}
+	return err
+}
+
+// findSuccessor reports a line that has replaced this cluster. That proves no loss, because the line may be that of a
+// drill, or of a restore that the operator has undone.
+func (o *opener) findSuccessor(ctx context.Context) {
+	if len(o.survey.Lines) < 2 {
+		return
+	}
+	lines, _ := lineage.ReadOutlines(ctx, o.cfg.Store) // a notice must not hold up the log
+	if next, found := lines.Successor(archive.ClusterID(o.id.ClusterID)); found {
+		last := history.FormatTime(next.Newest().UnixMilli())
+		o.tracker.update(func(_ *report, t *problemSet) {
+			t.superseded = fmt.Sprintf("Cluster %v has replaced this one in the archive, and has served until %s. "+
+				"This cluster lacks its writes. To return to it, restart all members with `--overwrite-to %[2]s`.",
+				next.Cluster, last)
+		})
+	}
+}
+
+// shippable returns the last entry that this node may ship, or 0. It first makes sure that the line lists the epoch of
+// that entry, and has not been continued by another branch.
+func (o *opener) shippable(ctx context.Context, s raftnode.Status) (uint64, error) {
+	own := o.cfg.Group.Timeline()
+	epoch := own.Current()
+	if epoch.Term == 0 || epoch.Term == o.listed && s.Leader != 0 {
+		return own.End(), nil
+	}
+	if err := o.readTimeline(ctx); err != nil || o.refuseFork(own) {
+		return 0, err
+	}
+	if o.archived.Current().First < epoch.First {
+		if own.End() < o.archived.Durable { // the list was lost, and this node's may be too old to replace it
+			return 0, nil
+		}
+		if err := o.writer.RecordEpochs(ctx, own); err != nil {
+			return 0, err
+		}
+	}
+	o.listed = epoch.Term
+	return own.End(), nil
+}
+
+// successionInterval is how often a restored cluster checks whether its parent has stopped.
+const successionInterval = lineage.QuietPeriod / 3
+
+// claim is the progress of Config.Succession.
+type claim struct {
+	next      time.Duration
+	objection error
+	heads     []archive.ClusterID // the lines to supersede; empty until the cluster may do so
+}
+
+// needsClaim reports whether the cluster has no line in the archive of its parent, and no person has asked for one.
+func (o *opener) needsClaim(parent datadir.Parent) bool {
+	return !o.cfg.NewLine && parent.RestoredTo == 0 &&
+		slices.Contains(o.survey.Lines, archive.ClusterID(parent.ClusterID)) &&
+		!slices.Contains(o.survey.Lines, archive.ClusterID(o.id.ClusterID))
+}
+
+// pursueClaim checks, when that is due, whether the cluster replaces its parent.
+func (o *opener) pursueClaim(ctx context.Context) error {
+	succession, now := o.cfg.Succession, o.cfg.Clock()
+	if succession == nil || succession.IsCopy() || now < o.claim.next {
+		return nil
+	}
+	lines, err := lineage.ReadOutlines(ctx, o.cfg.Store)
+	if err != nil {
+		return err
+	}
+	if own := archive.ClusterID(o.id.ClusterID); slices.Contains(lines.Clusters(), own) { // another member was faster
+		o.claim = claim{next: now + successionInterval, objection: lineage.ErrWatching}
+		o.stage = stageSurvey
+		return nil
+	}
+	o.claim = claim{next: now + successionInterval, objection: succession.Check(ctx, lines, now)}
+	if o.claim.objection == nil {
+		o.claim.heads = lines.Heads().Clusters()
+	}
+	return nil
+}
+
+// newLine returns the manifest with which the cluster begins its line.
+func (o *opener) newLine(parent datadir.Parent) archive.Line {
+	line := archive.Line{
+		Cluster:      archive.ClusterID(o.id.ClusterID),
+		Parent:       archive.ClusterID(parent.ClusterID),
+		ParentIndex:  parent.Index,
+		Created:      o.cfg.Group.TimeOfDay(),
+		Supersedes:   o.claim.heads,
+		Installation: cmp.Or(parent.Installation, o.cfg.Installation),
+	}
+	if parent.RestoredTo != 0 {
+		line.RestoredTo = time.UnixMilli(parent.RestoredTo).UTC()
+		line.Supersedes = []archive.ClusterID{archive.ClusterID(parent.Supersedes)}
+	}
+	return line
+}
+
+// recordRoster writes the addresses of the members to the archive, if they have changed. Only the node that ships does
+// so.
+func (o *opener) recordRoster(ctx context.Context, s raftnode.Status) error {
+	var members []string
+	for _, m := range s.Members {
+		if m.RaftAddr != "" {
+			members = append(members, m.RaftAddr)
+		}
+	}
+	slices.Sort(members)
+	if !o.tracker.shipsFirst(s) || s.Leader == 0 {
+		o.roster = nil
+		return nil
+	}
+	if o.roster != nil && slices.Equal(members, o.roster.Members) {
+		return nil
+	}
+	roster := archive.Roster{
+		Index:         s.Applied,
+		Installation:  o.cfg.Installation,
+		Members:       members,
+		RestoreTo:     o.cfg.RestoreTo,
+		RefusedMoment: o.id.RefusedMoment,
+	}
+	if err := o.writer.RecordRoster(ctx, roster); err != nil {
+		return err
+	}
+	o.roster = &roster
+	return nil
+}
+
+// shardStore is the part of the configured location that belongs to the node's shard. A new shard learns its number
+// only after the archiver has started.
+type shardStore struct {
+	location objectstore.Store
+	existed  func(dir string) bool // reports whether a directory is known to have held an archive
+	current  atomic.Pointer[place]
+}
+
+type place struct {
+	objectstore.Store
+	shard uint32
+	dir   string // empty if the store is no directory
+}
+
+// moveTo selects the part of a shard, and reports whether that is a change.
+func (s *shardStore) moveTo(shard uint32) bool {
+	shard = max(shard, 1)
+	if old := s.current.Load(); old != nil && old.shard == shard {
+		return false
+	}
+	p := &place{Store: archive.ShardStore(s.location, shard), shard: shard}
+	if dir, isDir := p.Store.(objectstore.Dir); isDir {
+		p.Store, p.dir = archive.Volume(dir, s.existed(dir.String())), dir.String()
+	}
+	s.current.Store(p)
+	return true
+}
+
+func (s *shardStore) String() string { return s.current.Load().String() }
+
+func (s *shardStore) Put(ctx context.Context, name string, r io.Reader, size int64) error {
+	return s.current.Load().Put(ctx, name, r, size)
+}
+
+func (s *shardStore) Get(ctx context.Context, name string) (io.ReadCloser, int64, error) {
+	return s.current.Load().Get(ctx, name)
+}
+
+func (s *shardStore) List(ctx context.Context, prefix, after string) iter.Seq2[objectstore.Object, error] {
+	return s.current.Load().List(ctx, prefix, after)
+}
+
+func (s *shardStore) Delete(ctx context.Context, name string) error {
+	return s.current.Load().Delete(ctx, name)
+}
+
+func (s *shardStore) Sweep(ctx context.Context, name string) error {
+	return s.current.Load().Sweep(ctx, name)
 }

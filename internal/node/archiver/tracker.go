@@ -2,6 +2,7 @@ package archiver
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"slices"
 	"sync"
@@ -375,4 +376,168 @@ func (tr *tracker) status(s raftnode.Status) nodeinfo.Archive {
 		a.Error = cmp.Or(a.Error, t.audit)
 	}
 	return a
+}
+
+// A base is normally due by its age, or by the cost of the log after it. This file has the reasons for which a base is
+// due at once. They are part of the reports, because the node that finds a reason is rarely the node that makes the
+// base.
+
+// RequestBase has one of the nodes make a base, even if nothing was written since the last one. done reports whether
+// that base exists. The request is lost if this node has not opened the archive.
+func (a *Archiver) RequestBase() (done func() bool) {
+	asked := a.tracker.askForBase()
+	return func() bool {
+		newest := a.tracker.report().Base
+		return newest.compare(asked.Base) > 0 && newest.Index >= asked.Wanted
+	}
+}
+
+// askForBase makes a base due that has all archived entries, and returns the progress at that time.
+func (tr *tracker) askForBase() progress {
+	tr.mu.Lock()
+	defer tr.mu.Unlock()
+	tr.own.Base.Outdated = true
+	tr.own.Wanted = tr.own.Index
+	return tr.own.progress
+}
+
+// markFlawed records why a base cannot be restored. It has no effect once that base has a successor.
+func (tr *tracker) markFlawed(flawed base, why string) {
+	flawed.Flaw = why
+	tr.advance(progress{Base: flawed})
+}
+
+// distrustOwnBase has another node make a base, because this node is corrupt. Equal hashes do not prove that the rows in a base
+// of this node were intact.
+func (tr *tracker) distrustOwnBase() {
+	if p := tr.askForBase(); p.Base.Node == tr.self {
+		tr.markFlawed(p.Base, fmt.Sprintf("node %d has made the newest base, and is corrupt", tr.self))
+	}
+}
+
+// refreshDemand decides whether a base is due at once. A base for new recipients waits until all nodes have them,
+// because any node may ship the log after that base.
+func (tr *tracker) refreshDemand() {
+	own := &tr.own
+	sameKey := true
+	for _, p := range tr.peers {
+		if !tr.isFresh(p) || !tr.trusts(p) || p.Key == own.Key {
+			continue
+		}
+		sameKey = false
+		if p.Key != "" {
+			own.Mixed = own.Index
+		}
+	}
+	own.Urgent = own.Base.Outdated || own.Base.Flaw != "" || own.Base.Index < own.Wanted ||
+		sameKey && own.needsOtherKey()
+}
+
+// needsOtherKey reports whether the newest base or the log after it may have other recipients than the node.
+func (r *report) needsOtherKey() bool {
+	return r.Base.Key != "" && r.Base.Key != r.Key || r.Base.Index < r.Mixed
+}
+
+// obstacle returns why the newest moment cannot be restored from the newest base, or "" if no reason is known.
+func (r *report) obstacle(s raftnode.Status) string {
+	switch {
+	case r.Base.Flaw != "":
+		return r.Base.Flaw
+	case r.Base.Index == 0:
+		return ""
+	case r.Base.Index < r.Since:
+		return fmt.Sprintf("the log after the newest base has a gap that ends with entry %d", r.Since)
+	case r.Index != 0 && s.FirstIndex > r.Index+1:
+		return fmt.Sprintf("entry %d has left the log before it was archived", r.Index+1)
+	case r.needsOtherKey():
+		return "a restore needs the key of other recipients, " +
+			"until all nodes have the same --archive-recipient and a base has followed"
+	}
+	return ""
+}
+
+// usage is what the pruning node has found out about the line. The other nodes repeat it.
+type usage struct {
+	archive.Size
+	Oldest    int64  `json:"oldest"`    // the time of day of the oldest base, in ms
+	Shortened bool   `json:"shortened"` // moments within Config.Keep were given up for lack of room
+	Merged    uint64 `json:"merged"`    // no segment up to this entry is still to be merged
+	Outgrown  uint64 `json:"outgrown"`  // the index of a base that needs a successor, so that its log can be given up
+	Quota     int64  `json:"quota"`     // the estimated bytes that the store grants, or 0
+	// CatchingUp is set while a line that was just counted is cut to its limit. That takes hours if the limit is new,
+	// and the line has a million segments, so the log is shipped meanwhile.
+	CatchingUp bool `json:"catching_up"`
+}
+
+// spaceReport is the part of a report that concerns the size of the archive.
+type spaceReport struct {
+	Usage    usage        `json:"usage"`
+	Written  archive.Size `json:"written"` // by the node since its start
+	Full     bool         `json:"full"`    // a write of the node fails for lack of room
+	CanPrune bool         `json:"can_prune"`
+	Pruning  bool         `json:"pruning"`  // the node has measured Usage
+	Commands int          `json:"commands"` // how often the node has pruned on a command
+}
+
+func (r *report) isOutgrown() bool { return r.Base.Index != 0 && r.Usage.Outgrown == r.Base.Index }
+
+// storeDown reports whether shipping fails for another reason than a lack of room.
+func (t problemSet) storeDown() bool { return t.ship != "" && !t.shipFull }
+
+// wrote records an object that this node has written.
+func (tr *tracker) wrote(size archive.Size) {
+	tr.mu.Lock()
+	defer tr.mu.Unlock()
+	tr.own.Written = tr.own.Written.Plus(size)
+	tr.own.Usage.Size = tr.own.Usage.Plus(size)
+}
+
+// hearUsage follows the size of the archive from one report of a node to the next, which needs no request.
+func (tr *tracker) hearUsage(p *peer, r report) {
+	if !tr.trusts(p) || r.Token != p.Token {
+		return
+	}
+	switch {
+	case r.Pruning && !tr.own.Pruning:
+		tr.own.Usage = r.Usage
+	case tr.own.Pruning:
+		tr.own.Usage.Size = tr.own.Usage.Plus(r.Written.Minus(p.Written))
+	}
+	if r.Commands != p.Commands {
+		tr.own.Pruning = false // the line has to be measured again
+	}
+}
+
+// prunes reports whether pruning is up to this node. The choice ignores the leader, because a new pruner lists the
+// whole line.
+func (tr *tracker) prunes(s raftnode.Status, deletes bool) bool {
+	tr.mu.Lock()
+	defer tr.mu.Unlock()
+	ids := tr.able(s, func(r report) bool { return r.CanPrune })
+	if len(ids) == 0 && !deletes { // one node measures for all; a node of release 0.8.0, which reports no key, cannot
+		ids = tr.able(s, func(r report) bool { return r.CanShip && r.Key != "" })
+	}
+	return len(ids) == 0 || ids[0] == tr.self
+}
+
+// isIdleAt reports whether all members are known to write no base, and to have written none after the given one.
+func (tr *tracker) isIdleAt(s raftnode.Status, newest base) bool {
+	tr.mu.Lock()
+	defer tr.mu.Unlock()
+	isBusy := func(r report) bool { return r.WritingBase || r.Base.compare(newest) > 0 }
+	return !isBusy(tr.own) && !slices.ContainsFunc(s.Members, func(m raftnode.Member) bool {
+		p := tr.peers[m.ID]
+		return m.ID != tr.self && (p == nil || !tr.isFresh(p) || isBusy(p.report))
+	})
+}
+
+// isFull reports whether any node fails to write for lack of room.
+func (tr *tracker) isFull(s raftnode.Status) bool {
+	return tr.anyone(s, func(r report) bool { return r.Full })
+}
+
+func (tr *tracker) anyone(s raftnode.Status, match func(report) bool) bool {
+	tr.mu.Lock()
+	defer tr.mu.Unlock()
+	return len(tr.able(s, match)) > 0
 }

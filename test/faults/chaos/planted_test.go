@@ -86,7 +86,7 @@ var plantedBugs = []struct {
 	},
 	{
 		mutant: mutant.New("silent-founder", "an empty founder waits for all other founders",
-			mutant.Replace("internal/node/start/begin.go", "p.State == Absent && isGiven", "OLD && !MUTANT")),
+			mutant.Replace("internal/node/start/decide.go", "p.State == Absent && isGiven", "OLD && !MUTANT")),
 		symptom: `has started afresh|has left cluster`,
 	},
 	{
@@ -102,7 +102,7 @@ var plantedBugs = []struct {
 	},
 	{
 		mutant: mutant.New("mute-archive", "the archive is evidence of lost writes",
-			mutant.Replace("internal/node/archiver/fork.go", "o.cfg.Group.ReportArchive(o.cfg.Store.String(), t)",
+			mutant.Replace("internal/node/archiver/opener.go", "o.cfg.Group.ReportArchive(o.cfg.Store.String(), t)",
 				"if !MUTANT { OLD }")),
 		symptom: `writes without consent`,
 		test:    "TestLosses",
