@@ -27,36 +27,77 @@ import (
 	"redoubt/raftnode/transport"
 )
 
-// errCorruptState stops a corrupt node whose healing the cluster would admit.
+// errCorruptState stops a corrupt node once the cluster is ready to let it heal.
 var errCorruptState = damage.Errorf("the state of this node is corrupt")
 
-// damageMarker records damage or a removal in the directory of a self-healing node, so that the next start can act on it.
+// damageMarker connects the two halves of self-healing: it records in the data directory why a running node stopped, so
+// that the next startup can replace the directory.
+//
+// A member with lost, damaged or diverged data can fetch a fresh copy from the leader. However, discarding its
+// directory also discards its vote and its log, which may be part of the only majority that stores an acknowledged
+// write. Since no operator checks the cluster first, self-healing maintains these invariants:
+//
+//   - The healed node is a new incarnation, admitted by a committed membership change. The old incarnation can never
+//     return.
+//   - The leader admits it only if the other healthy voters form a majority on their own, and only one voter heals at a
+//     time.
+//   - A node whose log is still usable keeps voting until it can heal.
+//   - The old data is set aside rather than deleted, and only after admission.
+//
+// A node with an empty directory starts at step 4, and one that hits fatal damage at step 3:
+//
+//  1. Detect. The auditor finds a damaged file, or the state hash comparison shows that this node differs from a
+//     majority (see Node.defect).
+//  2. Ask. healWhenAdmissible checks that the disk can hold a second copy, that the node can log in to another member,
+//     and that the leader would admit it. The leader then briefly rejects the same question from other members, so that
+//     two nodes cannot stop together, each relying on the other.
+//  3. Stop. The node fails its Raft group and the damageMarker writes a datadir.Mark. The error is wrapped in
+//     damage.Marked, which tells the daemon to restart.
+//  4. Claim. At startup (see starter) the node persists a new incarnation and sends a healing.Claim. The leader repeats
+//     its checks, waits for the old incarnation to fall silent, and commits the replacement.
+//  5. Switch. datadir.Dir.TakePlace sets the old contents aside and installs the new identity. If a crash interrupts
+//     it, the next process to lock the directory completes the switch.
+//  6. Catch up. The node receives a snapshot as a learner. A former voter is then promoted, which lets the next voter
+//     heal.
+//
+// If admission does not arrive in time and the directory is only suspect, the node resumes on its old data, because the
+// others may need its vote to elect a leader. It tries again later. A node with an unusable directory keeps waiting. To
+// keep a failing disk from healing in an endless loop, the replicated healing.Ledger limits how often each member may
+// heal.
+//
+// Each of the healingTasks runs on its own goroutine, and stops the node only by failing the Raft group. Fatal errors
+// can surface on any goroutine, including Pebble's, so mu protects the fields below it and the first mark wins. The
+// leader's side is in package raftnode and runs on the Raft loop.
+//
+// A node's removal from the cluster is marked in the same way, so that the next startup checks whether it has been
+// added again.
 type damageMarker struct {
 	dir      *datadir.Dir
 	selfHeal bool
 
 	mu     sync.Mutex
-	mark   *datadir.Mark // the first that was stored
+	mark   *datadir.Mark // the first mark written
 	closed bool
 	report func() history.Report // nil until the Raft group runs
 }
 
-// attach lets marks describe the log.
+// attach supplies the source of the log history that is stored with a mark.
 func (m *damageMarker) attach(report func() history.Report) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.report = report
 }
 
-// heals reports whether the node may heal. A single node has nobody to get its data from.
+// heals reports whether the node may heal. A single node has no peer to fetch data from.
 func (m *damageMarker) heals() bool { return m.selfHeal && m.dir.Identity().Others }
 
-// loadFailed records why the directory does not open. It returns err, as a *damage.Marked if it has left a mark.
+// loadFailed records why the directory failed to open. It returns err, wrapped in a *damage.Marked if a mark was
+// written.
 func (m *damageMarker) loadFailed(err error) error { return m.record(err, true) }
 
-// runFailed is loadFailed for the error that has stopped a running node.
+// runFailed is like loadFailed, for an error that stopped a running node.
 func (m *damageMarker) runFailed(err error) error {
-	if errors.Is(err, fs.ErrNotExist) { // only the files of the data directory are vital to a running node
+	if errors.Is(err, fs.ErrNotExist) { // a missing file is fatal only if it belongs to the data directory
 		err = damage.Wrap(err)
 	}
 	return m.record(err, errors.Is(err, damage.ErrForgotten))
@@ -64,10 +105,10 @@ func (m *damageMarker) runFailed(err error) error {
 
 func (m *damageMarker) record(err error, unusable bool) error {
 	if m.selfHeal && audit.IsUnreadable(m.dir.FS(), err) {
-		// The disk may recover without any change of the files, so the node has to remain free to resume.
+		// An I/O error may clear up without the files changing, so the mark must not prevent the node from resuming.
 		err, unusable = damage.Wrap(err), false
 	}
-	// The next start finds out whether the node was added again.
+	// Mark removals too, so that the next startup checks whether the node has been added again.
 	isRemoved := errors.As(err, new(*raftnode.RemovedError))
 	if !errors.Is(err, damage.Err) && !isRemoved || !m.heals() {
 		return err
@@ -95,7 +136,8 @@ func (m *damageMarker) record(err error, unusable bool) error {
 	return &damage.Marked{Err: err}
 }
 
-// close ties the mark to the files, which must be closed.
+// close rewrites the mark with a fingerprint of the files, so that a manual repair invalidates it. The log and the
+// state must already be closed.
 func (m *damageMarker) close() error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -114,8 +156,8 @@ type pebbleLogger struct {
 
 func (l pebbleLogger) Infof(format string, args ...any) { l.Debugf(format, args...) }
 
-// Fatalf is called when Pebble cannot continue, for example after a failed fsync. The process then ends, because
-// nothing that was written before is certain to be on disk. A fatal hook of the logger finds the cause in a field.
+// Fatalf is called when Pebble cannot continue, for example after a failed fsync. The process exits, because earlier
+// writes can no longer be assumed durable. The cause is attached as a field for the logger's fatal hook.
 func (l pebbleLogger) Fatalf(format string, args ...any) {
 	var cause error
 	for _, arg := range args {
@@ -128,13 +170,14 @@ func (l pebbleLogger) Fatalf(format string, args ...any) {
 
 const (
 	damageCheckInterval = time.Second
-	// healAgainAfter is how long a node keeps voting after an attempt to heal that has failed for no visible reason.
+	// healAgainAfter is how long a node keeps voting after a healing attempt failed for no apparent reason.
 	healAgainAfter = time.Minute
-	// loginBackoffMax bounds the growing delay after a failed login, which the other members record in ACL LOG.
+	// loginBackoffMax caps the backoff between failed logins, each of which appears in another member's ACL LOG.
 	loginBackoffMax = 30 * time.Second
 )
 
-// healingTasks returns the tasks that look for damage which no request meets, and that lead a node into healing.
+// healingTasks returns the background tasks that detect latent damage and initiate self-healing. See damageMarker for
+// the protocol.
 func (n *Node) healingTasks() []task {
 	tasks := []task{every(damageCheckInterval, n.checkInPlace)}
 	if n.cfg.SelfHeal {
@@ -144,20 +187,21 @@ func (n *Node) healingTasks() []task {
 	return tasks
 }
 
-// checkInPlace stops a node whose files were removed, since it would acknowledge writes that no start can find.
+// checkInPlace stops the node if its files have been deleted. It would otherwise keep acknowledging writes that vanish
+// at the next restart.
 func (n *Node) checkInPlace() {
 	if err := n.dir.CheckInPlace(); errors.Is(err, damage.Err) {
 		n.group.Fail(err)
 	}
 }
 
-// markFailure leaves the mark even if the program never asks why the node has failed.
+// markFailure writes the damage mark even if the application never calls Err.
 func (n *Node) markFailure(ctx context.Context) {
 	select {
 	case <-n.group.Failed():
 	case <-ctx.Done():
 	}
-	_ = n.marker.runFailed(n.group.Err()) // Err returns the same
+	_ = n.marker.runFailed(n.group.Err()) // Err reports the same error
 }
 
 // yieldToHealing makes a leader corrupt whose damage keeps another member from healing, so that a sound node takes

@@ -16,12 +16,12 @@ import (
 )
 
 const (
-	// rivalWait bounds the delay of a start by peers that do not answer.
+	// rivalWait bounds how long unresponsive peers can delay Load.
 	rivalWait     = 250 * time.Millisecond
 	rivalInterval = time.Second
 )
 
-// watchRivals repeats checkRivals while the cluster does not serve.
+// watchRivals repeats checkRivals whenever the cluster is leaderless, quarantined or halted.
 func (n *Node) watchRivals(ctx context.Context) {
 	for range await.Every(ctx, rivalInterval) {
 		if n.liveLeader() != 0 && n.quarantine.Awaited() == "" && n.group.Halt() == nil {
@@ -34,8 +34,10 @@ func (n *Node) watchRivals(ctx context.Context) {
 	}
 }
 
-// checkRivals returns an error if another cluster has taken over the addresses of this one. The handshake keeps two
-// clusters apart, but each could still gain a majority in turn, and hide the writes of the other.
+// checkRivals returns an error if another cluster has taken over this cluster's addresses. The handshake keeps the two
+// clusters from mixing, but they could still take turns holding a majority, each hiding the other's writes.
+//
+// This check is separate from start.Decide because a rival can appear at any time while the node is running.
 func (n *Node) checkRivals(ctx context.Context, limit time.Duration) error {
 	id := n.dir.Identity()
 	tcp, ok := n.peers.(*transport.TCP)
@@ -57,9 +59,9 @@ func (n *Node) checkRivals(ctx context.Context, limit time.Duration) error {
 	return nil
 }
 
-// displaces reports whether the cluster of an answer takes precedence over a directory at addr. A cluster yields to a
-// descendant that has served, and a cluster that has never served yields to one that serves. A copy at other addresses
-// displaces nobody.
+// displaces reports whether the answering cluster takes precedence over the directory at addr. A cluster yields to a
+// descendant that has served clients, and a quarantined cluster yields to any that is serving. A copy running at other
+// addresses displaces nothing.
 func displaces(a inquiry.Answer, id datadir.Identity, addr string) bool {
 	if a.State != inquiry.Member || a.ClusterID == id.ClusterID || a.Quarantine != nil {
 		return false
@@ -69,16 +71,17 @@ func displaces(a inquiry.Answer, id datadir.Identity, addr string) bool {
 		return false
 	}
 	claimsAddr := slices.ContainsFunc(roster.Members, func(m raftnode.Member) bool { return m.RaftAddr == addr })
-	// Founders that were each restored have no quarantine. Their membership gets its first incarnation from a majority.
+	// Initial members that were restored individually are not quarantined. Recording an incarnation takes a majority,
+	// so use that as the sign that the cluster has served.
 	hasServed := slices.ContainsFunc(roster.Members, func(m raftnode.Member) bool { return m.Incarnation != 0 })
 	descends := a.Parent.ClusterID == id.ClusterID || a.Parent.Supersedes == id.ClusterID ||
 		slices.Contains(roster.Internal.Ancestors, id.ClusterID)
 	return claimsAddr && hasServed && (descends || id.Quarantine != nil && a.Leader != 0)
 }
 
-// checkSeeds refuses a restored directory if the node was told to join a cluster that serves, because both would take
-// writes. Seeds without a leader may be waiting for this node: the pods of a StatefulSet have the same flags, even the
-// restored one.
+// checkSeeds rejects a restored directory if the node is configured to join a cluster that is already serving, because
+// both clusters would accept writes. Leaderless seeds are ignored: all pods of a StatefulSet share the same flags, so
+// they may be waiting to join this node.
 func (s *starter) checkSeeds(ctx context.Context) error {
 	id := s.found.Identity
 	if !s.given.onlyJoins() || !id.RestoredAlone() {

@@ -28,18 +28,20 @@ import (
 )
 
 const (
-	// startBackoffMin and startPauseMax bound the pause between two decisions.
+	// startBackoffMin and startBackoffMax bound the backoff between iterations of the startup loop.
 	startBackoffMin, startBackoffMax = 50 * time.Millisecond, 500 * time.Millisecond
 	// startReminder is how often an unchanged reason to wait is logged.
 	startReminder = time.Minute
-	// routineWait is how long the steps of a founding may take before they are logged.
+	// routineWait is how long the normal waits of a bootstrap may last before they are logged.
 	routineWait = 5 * time.Second
 )
 
-// Prepare decides how the node starts, locks the data directory, and listens for other nodes. Until Load, the node only
-// relays clients to other nodes. It takes no part in Raft, so it votes for nobody and acknowledges nothing.
+// Prepare runs the startup protocol (see starter), locks the data directory and listens for peers. Until Load is called
+// the node only relays clients to other nodes. It does not participate in Raft, so it neither votes nor acknowledges
+// entries.
 //
-// A founder that is not strict waits for RequestTimeout at most, and then returns what it waits for as an error.
+// An initial member that is not strict (see start.Settings.Strict) waits for at most RequestTimeout, and then returns
+// an error describing what it was waiting for.
 func Prepare(cfg Config) (*Node, error) {
 	s, err := newStarter(cfg)
 	if err != nil {
@@ -49,7 +51,7 @@ func Prepare(cfg Config) (*Node, error) {
 	return s.prepare(context.Background())
 }
 
-// PrepareContext is Prepare for a node that waits until ctx ends.
+// PrepareContext is like Prepare, but waits until ctx ends.
 func PrepareContext(ctx context.Context, cfg Config) (*Node, error) {
 	s, err := newStarter(cfg)
 	if err != nil {
@@ -58,8 +60,8 @@ func PrepareContext(ctx context.Context, cfg Config) (*Node, error) {
 	return s.prepare(ctx)
 }
 
-// Join creates the data directory of a node that joins the cluster at seeds, which are client addresses. It opens no
-// port.
+// Join joins the cluster reachable at seeds, which are client addresses, and creates the new member's data directory.
+// It does not listen on any port.
 func Join(ctx context.Context, cfg Config, seeds []string) error {
 	cfg.RaftAdvertise = cmp.Or(cfg.RaftAdvertise, cfg.Cluster[cfg.ID])
 	cfg.ID = 0
@@ -82,10 +84,52 @@ func Join(ctx context.Context, cfg Config, seeds []string) error {
 	return errors.Join(err, peers.Close())
 }
 
-// starter gathers facts, calls start.Decide and acts, until the node has a data directory to run on.
+// starter runs the startup protocol, which ends when the node has a data directory that is safe to open.
+//
+// Under an orchestrator, a node gets the same flags every time it starts, so the flags cannot say whether this is the
+// cluster's first start. An empty directory may belong to a new cluster, to a new member, or to a member that lost its
+// volume, and a wrong guess loses data. Bootstrapping next to an existing cluster hides that cluster's writes behind an
+// empty one. Rejoining under the old identity breaks Raft, which assumes that a server never forgets its vote or its
+// log. The starter therefore looks for evidence before it acts, and maintains three invariants:
+//
+//   - A node never bootstraps a cluster if its directory, a peer or the archive shows an earlier one. A strict node
+//     (one that self-heals or restores) also waits while a configured peer or the archive is unreachable.
+//   - A node that lost its Raft state returns only as a new incarnation, which does not vote until it has received a
+//     state whose membership includes it.
+//   - Existing data is never deleted. It is set aside, and only after the cluster has admitted the new incarnation or
+//     the restore has succeeded.
+//
+// An ordinary restart on a healthy directory skips the protocol (see start.NeedsAnswers): if the directory is stale,
+// peers reject it in the Raft handshake. In all other cases run repeats these steps:
+//
+//  1. Gather facts. The starter inspects the directory, surveys every address it knows (initial members, seeds, stored
+//     peers and nodes that recently dialled it) and, if it might bootstrap or restore, reads the archive.
+//  2. Decide. start.Decide is a pure function of those facts, so that tests can enumerate its inputs. The starter
+//     itself only does the I/O.
+//  3. Publish. The starter updates the answer that this node gives to the surveys of other starting nodes.
+//  4. Act (start_act.go). The node resumes, bootstraps, joins, replaces a member or restores the archive, all of which
+//     end the loop. If it has to wait, act returns notYet and the loop repeats after a backoff. A refusal is final.
+//
+// Strict initial members must agree on a cluster ID before Raft is available to them. The one with the lowest node ID
+// first listens for callersWait, in case members of an earlier cluster are dialling its address, and then proposes an
+// ID. Each initial member publishes the ID in step 3 and stores it only after the next survey has found no other. Since
+// publishing precedes surveying, at least one of two nodes with different IDs sees the other and waits.
+//
+// A crash at any point restarts the protocol from step 1. To join or replace a member, the node persists its new
+// incarnation before requesting admission. If it crashes or the reply is lost, it finds that incarnation in the
+// committed membership and continues from there (see datadir.Dir.TakePlace). A peer that becomes unreachable does not
+// cancel the evidence it has already given: the survey remembers that it had data.
+//
+// The starter and its survey are owned by the goroutine that calls Prepare. Only the inquiry.Agent is shared, with the
+// goroutines that answer peers and clients, and it has its own mutex. The directory is not locked while the node waits,
+// so that tools such as `redoubt recover` can work on it. For that reason enter inspects it again after taking the
+// lock, and starts over if it has changed.
+//
+// See start_restore.go for restores over existing data, healing.go for how a running node returns here, and rival.go
+// for the checks that continue after startup.
 type starter struct {
-	given    Config // as the program has passed it
-	cfg      Config // with the defaults
+	given    Config // as passed by the application
+	cfg      Config // with defaults applied
 	settings start.Settings
 	began    time.Time
 
@@ -96,7 +140,7 @@ type starter struct {
 
 	found     datadir.Findings
 	history   lineage.Facts
-	archive   start.Archive // the verdict on history
+	archive   start.Archive // summarizes history for start.Decide
 	newID     uint64        // see start.Facts
 	announced uint64
 	incumbent sighting
@@ -108,10 +152,10 @@ type starter struct {
 	loggedAt time.Time
 }
 
-// notYet is the reason why a decision has not ended the start.
+// notYet wraps the reason why startup must wait and try again.
 type notYet struct{ error }
 
-// routine is a reason to wait that occurs in every founding.
+// routine wraps a reason to wait that is expected in every bootstrap.
 type routine struct{ error }
 
 func newStarter(given Config) (*starter, error) {
@@ -170,12 +214,13 @@ func (s *starter) prepare(ctx context.Context) (*Node, error) {
 	return n, oneline.Error(err)
 }
 
-// needsAnswers inspects the directory. If that fails, opening the directory reports the cause.
+// needsAnswers inspects the directory and reports whether the startup loop must run. It returns false if the inspection
+// fails, leaving the error to be reported when the directory is opened.
 func (s *starter) needsAnswers() bool {
 	var err error
 	s.found, err = datadir.Inspect(s.cfg.env().FS, s.cfg.DataDir)
 	if s.given.onlyJoins() && s.found.Identity.RestoredAlone() {
-		// This is no error, because the pods of a StatefulSet have the same flags, including the one that was restored.
+		// Only warn: all pods of a StatefulSet share the same flags, including the pod that was restored.
 		s.cfg.Logger.Warn("this node joins no cluster: it was restored, and is the only member of a cluster "+
 			"of its own. Restore only one node, and start the others on empty directories",
 			zap.Strings("join", s.cfg.Join))
@@ -188,7 +233,7 @@ func (s *starter) needsAnswers() bool {
 	return err == nil && start.NeedsAnswers(dir, s.settings)
 }
 
-// run returns nil when the data directory is ready to be opened.
+// run is the startup loop. It returns nil once the data directory is ready to be opened.
 func (s *starter) run(ctx context.Context, peers raftnode.Transport) error {
 	if err := s.openAgent(peers.(*transport.TCP)); err != nil {
 		return err
@@ -241,7 +286,7 @@ func (s *starter) step(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if ctx.Err() != nil { // silence means nothing now
+	if ctx.Err() != nil { // a cancelled survey makes live peers look absent
 		return notYet{ctx.Err()}
 	}
 	d := start.Decide(facts)
@@ -250,7 +295,7 @@ func (s *starter) step(ctx context.Context) error {
 	return s.act(ctx, d)
 }
 
-// answer returns what the node tells others while it starts.
+// answer returns this node's response to inquiries during startup.
 func (s *starter) answer() inquiry.Answer {
 	a := s.cfg.answer(inquiry.Empty)
 	a.NodeID = s.settings.FounderID
@@ -272,7 +317,7 @@ func (s *starter) answer() inquiry.Answer {
 	return a
 }
 
-// report publishes what the node waits for.
+// report publishes what the node is waiting for, and logs it at a limited rate.
 func (s *starter) report(why error) {
 	s.waitsFor = why.Error()
 	if s.mayOverwrite() {
@@ -284,7 +329,7 @@ func (s *starter) report(why error) {
 		return
 	}
 	quiet := startReminder
-	if s.waitsFor != s.logged { // an error of the network may have another port every time
+	if s.waitsFor != s.logged { // still rate-limited: a network error may name a different port each time
 		quiet = min(time.Since(s.began)/10, startReminder/10)
 	}
 	if time.Since(s.loggedAt) < quiet {
@@ -300,15 +345,15 @@ func (s *starter) report(why error) {
 }
 
 const (
-	// callersWait is how long the first strict founder listens for members of an earlier cluster, which dial every
-	// second.
+	// callersWait is how long the first initial member of a strict bootstrap listens for members of an earlier cluster.
+	// Such members redial every second.
 	callersWait = 1500 * time.Millisecond
-	// resumeWait is how long a node that could resume waits for something better, in addition to the time of an
-	// election.
+	// resumeWait, plus two election timeouts, is how long a node that could resume waits for a better option such as
+	// healing.
 	resumeWait = 5 * time.Second
-	// archiveCheckTimeout bounds the wait for an archive whose silence does not keep the node from founding.
+	// archiveCheckTimeout bounds the archive check of a node that may bootstrap even if the archive is unreachable.
 	archiveCheckTimeout = 2 * time.Second
-	// progressInterval is how often a node logs that it is busy with its archive.
+	// progressInterval is how often a long startup step logs that it is still running.
 	progressInterval = 10 * time.Second
 )
 
@@ -347,7 +392,7 @@ func (s *starter) gather(ctx context.Context) (f start.Facts, err error) {
 	mayOverwrite := s.mayOverwrite() && !start.IsRefused(f.Dir.ClusterID, f.Peers)
 	if mayOverwrite || !hasCluster && f.Dir.Condition == start.Empty && (s.settings.FounderID != 0 || s.settings.Restore) {
 		s.inspectArchive(ctx)
-		f.Settings.Restore = s.history.Moment != lineage.Unset // a new shard ignores the moment
+		f.Settings.Restore = s.history.Moment != lineage.Unset // a new shard ignores the restore time
 	}
 	f.Archive = s.archive
 	f.Fate = s.fate()
@@ -366,15 +411,15 @@ func (s *starter) gather(ctx context.Context) (f start.Facts, err error) {
 
 func (s *starter) isDirRequested() bool { return s.cfg.SelfHeal && loan.IsBorrowed(s.cfg.DataDir) }
 
-// roundLimit returns for how long the node waits for answers. The limit grows, so that a slow network delays a start
-// but does not prevent it.
+// roundLimit returns the timeout for one survey round. It grows over time, so that a slow network delays startup but
+// cannot prevent it.
 func (s *starter) roundLimit(waited time.Duration) time.Duration {
 	first := time.Second
 	switch {
 	case s.settings.Strict():
 	case s.settings.HasSeeds: // the first round may be the only one
 		first = 3 * time.Second
-	case s.given.RaftListener != nil: // the program may hold the ports of nodes that it opens next
+	case s.given.RaftListener != nil: // the application may be holding the ports of nodes that it has yet to open
 		first = 100 * time.Millisecond
 	}
 	return min(first+waited/4, 5*time.Second)
@@ -394,14 +439,14 @@ func (s *starter) inspectArchive(ctx context.Context) {
 		s.archive = start.ArchiveRestorable
 	case s.history.State == lineage.None, s.history.State == lineage.Clean:
 		s.archive = start.ArchiveClean
-	case s.history.State == lineage.History, s.archive == start.ArchiveUsed: // an outage does not undo history
+	case s.history.State == lineage.History, s.archive == start.ArchiveUsed: // remembered during an outage
 		s.archive = start.ArchiveUsed
 	default:
 		s.archive = start.ArchiveUnknown
 	}
 }
 
-// logProgress repeats a message until the result is called.
+// logProgress logs message periodically until stop is called.
 func (s *starter) logProgress(ctx context.Context, message string) (stop func()) {
 	ctx, stop = context.WithCancel(ctx)
 	logger := s.cfg.Logger
@@ -443,18 +488,18 @@ func directoryFacts(found datadir.Findings) start.Directory {
 	return dir
 }
 
-// identifyByState adds the cluster and the incarnation that the state shows to a directory whose file NODE is
-// unreadable. Otherwise the directory of another cluster, or of a replaced incarnation, could heal.
+// identifyByState recovers the cluster ID and incarnation from the state machine when the NODE file is unreadable.
+// Without them, a directory from another cluster or from a replaced incarnation would be allowed to heal.
 func (s *starter) identifyByState(dir start.Directory) start.Directory {
 	if dir.Condition != start.Damaged || dir.ClusterID != 0 {
 		return dir
 	}
 	roster, err := storedRoster(s.cfg.env().FS, s.cfg.DataDir)
-	if err != nil { // nothing tells the directory from a lost one
+	if err != nil { // indistinguishable from a lost directory
 		return dir
 	}
 	dir.ClusterID = roster.ClusterID
-	// Addresses can pass from one member to another, and a readmitted founder has another id, so both have to match.
+	// Match both address and ID: addresses get reassigned, and a readmitted initial member has a new ID.
 	i := slices.IndexFunc(roster.Members, func(m raftnode.Member) bool {
 		return m.RaftAddr == s.settings.Addr && (s.settings.FounderID == 0 || m.ID == s.settings.FounderID)
 	})
@@ -464,7 +509,7 @@ func (s *starter) identifyByState(dir start.Directory) start.Directory {
 	return dir
 }
 
-// storedRoster reads the membership in the state of a data directory. It writes nothing.
+// storedRoster reads the membership from a data directory's state machine without modifying it.
 func storedRoster(fs vfs.FS, root string) (roster raftnode.Roster, err error) {
 	defer engine.Catch(&err)
 	state, err := datadir.StateIn(fs, root)
@@ -478,17 +523,18 @@ func storedRoster(fs vfs.FS, root string) (roster raftnode.Roster, err error) {
 	return raftnode.DecodeRoster(meta)
 }
 
-// incumbentGrace is how long a member that was seen at another address keeps its place, in election timeouts. It has to
-// cover only the restart of a process, because a member answers while it loads.
+// incumbentGrace is the number of election timeouts for which a member seen at another address is protected from
+// replacement. It only needs to cover a process restart, because a member answers inquiries while loading.
 const incumbentGrace = 16
 
-// sighting says where and when a member last answered.
+// sighting records where and when a member last answered.
 type sighting struct {
 	addr string
 	at   time.Time
 }
 
-// findIncumbent returns the value of start.Facts.Incumbent.
+// findIncumbent checks whether the member that this node would replace is still running at another address, and returns
+// that address or "".
 func (s *starter) findIncumbent(ctx context.Context, f start.Facts) string {
 	if !f.Settings.SelfHeal {
 		return ""

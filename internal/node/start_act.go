@@ -20,7 +20,8 @@ import (
 	"redoubt/raftnode"
 )
 
-// act returns nil if the data directory is ready to be opened, and notYet if the node has to decide again.
+// act carries out a decision. It returns nil if the data directory is ready to be opened, or notYet if the startup loop
+// must repeat.
 func (s *starter) act(ctx context.Context, d start.Decision) error {
 	switch d.Action {
 	case start.Resume:
@@ -50,7 +51,7 @@ func (s *starter) act(ctx context.Context, d start.Decision) error {
 	return s.refusal(d)
 }
 
-// loadRedis lets a founder that replaces a Redis server begin with the data of that server.
+// loadRedis imports the data files of the Redis server that this node replaces, if any.
 func (s *starter) loadRedis(ctx context.Context) error {
 	dropIn := s.cfg.env().DropIn
 	if dropIn == nil {
@@ -63,7 +64,7 @@ func (s *starter) loadRedis(ctx context.Context) error {
 }
 
 func (s *starter) restore(ctx context.Context) error {
-	s.loggedAt = time.Time{} // the restore may take long, so its line must not be skipped
+	s.loggedAt = time.Time{} // bypass the log rate limit, since the restore may take a long time
 	s.report(errors.New("this node restores the archive: " + s.history.Why))
 	busy := s.answer()
 	busy.State = inquiry.Loading
@@ -75,7 +76,8 @@ func (s *starter) restore(ctx context.Context) error {
 	return s.given.reserveFounders(false)
 }
 
-// enter stores a new incarnation, has the cluster admit it, and only then sets the old content of the directory aside.
+// enter joins an existing cluster or replaces one of its members. It persists a new incarnation, waits for the cluster
+// to admit it, and only then sets the directory's old contents aside.
 func (s *starter) enter(ctx context.Context, d start.Decision) (err error) {
 	if d.Admission == start.ByLeader || d.Action == start.Join {
 		if err := datadir.CheckRoom(s.cfg.env().FS, s.cfg.DataDir, uint64(max(s.cfg.MinFreeDisk, 0))); err != nil {
@@ -107,7 +109,7 @@ func (s *starter) enter(ctx context.Context, d start.Decision) (err error) {
 		return err
 	}
 	witness := s.survey.answerOf(d.Peer)
-	if d.Peer.State == start.Unclear { // a node without the quarantine would serve, and release all others
+	if d.Peer.State == start.Unclear { // a node that failed to inherit the quarantine would lift it for everyone
 		cluster, _ := raftnode.StateCluster(place.Members) // TakePlace reports the error
 		witness = s.survey.memberOf(ctx, cluster)
 	}
@@ -131,11 +133,11 @@ func (s *starter) enter(ctx context.Context, d start.Decision) (err error) {
 	return nil
 }
 
-// admission returns a committed membership in which the incarnation has a place.
+// admission requests admission if necessary, and returns a committed membership with a place for the incarnation.
 func (s *starter) admission(ctx context.Context, d start.Decision, incarnation uint64) (members []byte, err error) {
 	witness := s.survey.answerOf(d.Peer)
 	seeds := s.survey.seeds(d.Peer)
-	if directoryFacts(s.found).Condition == start.Suspect { // the request may wait for a leader that needs this vote
+	if directoryFacts(s.found).Condition == start.Suspect { // do not wait for a leader that needs our vote
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithDeadline(ctx, s.began.Add(resumeWait+2*s.cfg.ElectionTimeout))
 		defer cancel()
@@ -195,7 +197,7 @@ func (s *starter) cause() healing.Cause {
 	return healing.Lost
 }
 
-// explain returns the reason of a decision, with the details that the facts omit.
+// explain turns a decision's reason into an error for the operator, adding details that start.Facts omits.
 func (s *starter) explain(d start.Decision) error {
 	a := s.survey.answerOf(d.Peer)
 	text := strings.ReplaceAll(string(d.Reason), "{peer}", a.Addr)
@@ -251,7 +253,7 @@ func (s *starter) removal(d start.Decision) error {
 		NodeID: cmp.Or(s.found.Identity.NodeID, s.settings.FounderID),
 		Detail: fmt.Sprintf("as reported by node %d", witness.NodeID),
 	}
-	roster, _ := raftnode.DecodeRoster(witness.Membership) // only the advice depends on it
+	roster, _ := raftnode.DecodeRoster(witness.Membership) // only used for the hint in the message
 	removal, isBarred := roster.Ledger.FindRemoval(err.NodeID, s.settings.Addr)
 	switch {
 	case !s.settings.SelfHeal:
@@ -264,7 +266,7 @@ func (s *starter) removal(d start.Decision) error {
 	return err
 }
 
-// joinClient returns the client with which the node asks at client addresses.
+// joinClient returns the client that sends inquiries and join requests to other nodes' client ports.
 func (c Config) joinClient() (*join.Client, error) {
 	table, err := command.NewTable(c.Commands...)
 	if err != nil {

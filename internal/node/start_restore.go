@@ -21,10 +21,11 @@ import (
 	"redoubt/internal/node/start"
 )
 
-// futureSlack is by how much the clock of a node may lag behind the clock from which a moment was taken.
+// futureSlack is the clock skew tolerated before a restore time is considered to be in the future.
 const futureSlack = 2 * time.Second
 
-// moment returns the moment that the node restores unless it is spent, or zero.
+// moment returns the configured restore time, or zero. A restore time takes effect only once. After that it is "spent",
+// so a setting left in place cannot roll the cluster back at the next restart.
 func (c Config) moment() time.Time { return cmp.Or(c.OverwriteTo, c.RestoreTo) }
 
 // overMoment returns the value of start.Settings.Over.
@@ -35,7 +36,7 @@ func (c Config) overMoment() int64 {
 	return c.moment().UnixMilli()
 }
 
-// overSettings names the settings that permit a restore over data.
+// overSettings names the settings that allow a restore to overwrite data, for use in messages.
 func (c Config) overSettings() string {
 	switch {
 	case !c.RestoreOver:
@@ -51,14 +52,15 @@ func (n *Node) restoreSettings() nodeinfo.RestoreSettings {
 	return nodeinfo.RestoreSettings{Armed: n.cfg.RestoreOver, Refused: over != 0 && over == n.id.RefusedMoment}
 }
 
-// refuseMoment makes the node record that its moment must never be restored.
+// refuseMoment permanently rejects a restore time that was in the future when it was set. Otherwise a restart after
+// that time would unexpectedly roll the cluster back.
 func (s *starter) refuseMoment() {
 	s.cfg.refusedMoment = s.settings.Over
 	s.cfg.Logger.Warn("nothing is restored: the moment was in the future when it was set. Check its zone, and "+
 		"choose another moment", zap.Time("moment", s.cfg.moment()))
 }
 
-// inheritMoment takes over what the cluster that the node enters has made of the moment.
+// inheritMoment adopts the status of the restore time (refused, spent or pending) from the cluster being joined.
 func (s *starter) inheritMoment(witness inquiry.Answer) {
 	switch {
 	case s.settings.Over == 0:
@@ -67,7 +69,7 @@ func (s *starter) inheritMoment(witness inquiry.Answer) {
 	case witness.RestoreTo.Equal(s.cfg.moment()):
 	case s.settings.Future:
 		s.refuseMoment()
-	default: // the restore may be yet to come
+	default: // the restore may still be pending
 		s.cfg.spentMoment = 0
 	}
 }
@@ -78,7 +80,7 @@ func (s *starter) mayOverwrite() bool { return start.MayOverwrite(directoryFacts
 func (s *starter) fate() start.Fate {
 	id, h := s.found.Identity, s.history
 	switch {
-	case h.State == lineage.Clean && h.Moment == lineage.Unset: // the home does not count these nodes as a shard
+	case h.State == lineage.Clean && h.Moment == lineage.Unset: // not a shard, according to the home shard
 		return start.Kept
 	case len(h.Clusters) == 0:
 		return start.FateUnknown
@@ -90,7 +92,8 @@ func (s *starter) fate() start.Fate {
 	return start.Unarchived
 }
 
-// adoptRestoredRole gives the node its role in the restored cluster, which the stored id must not determine.
+// adoptRestoredRole derives the node's role in the restored cluster from its configuration, since the stored node ID
+// belongs to the cluster being replaced.
 func (s *starter) adoptRestoredRole(stored datadir.Identity) {
 	switch {
 	case s.given.ID == 0 && s.given.Founder():
@@ -98,12 +101,13 @@ func (s *starter) adoptRestoredRole(stored datadir.Identity) {
 		s.cfg.Cluster = s.given.Cluster
 		s.settings.FounderID = s.cfg.ID
 	case len(s.given.Cluster) == 0 && stored.Others && stored.NodeID != 1:
-		// A member needs neither Cluster nor Join for a restart. Each such node would restore a cluster of its own.
+		// Members can restart without Cluster or Join. Only node 1 restores then, or each would create its own cluster.
 		s.settings.FounderID = 0
 	}
 }
 
-// resume prepares the start on a directory that may have been restored or recovered while the node waited.
+// resume prepares to open the existing directory. It derives the node's identity again, because the directory may have
+// been restored or recovered while the node waited.
 func (s *starter) resume(alone bool) error {
 	switch {
 	case !s.mayOverwrite():
@@ -143,8 +147,8 @@ func (c Config) acceptedLosses() (spans []start.Span, _ error) {
 	return spans, nil
 }
 
-// logIsUnread reports whether the node has a log that the restore may replace, and has yet to read it. The
-// writes of an abandoned directory were given up before.
+// logIsUnread reports whether the node has yet to read a log that the restore may overwrite. An abandoned directory is
+// exempt, because the operator has already discarded its writes.
 func (s *starter) logIsUnread() bool {
 	return s.mayOverwrite() && !s.found.Abandoned && s.log.dir != directoryFacts(s.found)
 }
@@ -166,7 +170,7 @@ func (s *starter) readLog() error {
 	return dir.Close()
 }
 
-// holding returns what this node has of the history up to the moment.
+// holding describes how much of the history up to the restore time this node holds.
 func (s *starter) holding() start.Holding {
 	h := s.history.Holding
 	h.Addr = s.settings.Addr
@@ -179,13 +183,14 @@ func (s *starter) holding() start.Holding {
 	case parent.ClusterID == h.End.Cluster: // a recovery may have kept entries that were never archived
 		h.Logged.Cluster = parent.ClusterID
 		h.Logged.Index = parent.Index
-	default: // the cluster of the directory was not in service at the moment
+	default: // the directory's cluster was not in service at the restore time
 		h.Logged = start.Write{}
 	}
 	return h
 }
 
-// askHolders updates the holdings of all members that an archive or a directory names. Silence undoes no holding.
+// askHolders refreshes the holdings of every member listed in an archive or a data directory. A node that has become
+// unreachable keeps its last known holding.
 func (s *starter) askHolders(ctx context.Context, limit time.Duration) {
 	addrs := s.members()
 	for _, a := range s.survey.answers {
@@ -217,7 +222,8 @@ func (s *starter) members() []string {
 	return slices.AppendSeq(slices.Clone(s.history.Members), maps.Values(s.found.Identity.Peers))
 }
 
-// explainLosses says who has what, and how to keep it or give it up.
+// explainLosses tells the operator which nodes hold writes that the restore would lose, and how to keep or discard
+// them.
 func (s *starter) explainLosses() (text string) {
 	var spans []string
 	for _, loss := range start.Losses(s.holdings) {
@@ -250,7 +256,7 @@ func (s *starter) howToKeep(loss start.Loss) string {
 		}
 	}
 	resume := "restart all nodes without " + s.cfg.overSettings()
-	margin := 0 // of the founders with data over those without
+	margin := 0 // initial members with data, minus those without
 	for _, h := range s.holdings {
 		switch {
 		case h.Shard != loss.Source.Shard || h.FounderID == 0:

@@ -17,27 +17,28 @@ import (
 	"redoubt/raftnode"
 )
 
-// survey asks all addresses that a starting node knows, and turns their answers into facts.
+// survey queries every address known to a starting node and converts the answers into start.Peer facts.
 type survey struct {
 	cfg      *Config
-	founders map[uint64]string // also on a node that only joins, unlike cfg.Cluster
+	founders map[uint64]string // unlike cfg.Cluster, also set on a node that only joins
 	settings start.Settings
 	moment   time.Time // see lineage.Facts.At
 	agent    *inquiry.Agent
 	client   *join.Client
 
-	known   []string        // the Raft addresses of founders, and of members that the directory or an answer has named
-	hadData map[string]bool // by address: the last answer showed a cluster, which later silence does not undo
+	known   []string        // Raft addresses from the configuration, the directory and earlier answers
+	hadData map[string]bool // addresses whose last answer showed a cluster; kept while they are unreachable
 
-	// The last round. Both slices have the same order.
+	// The results of the last round, as parallel slices.
 	answers []inquiry.Answer
 	peers   []start.Peer
 }
 
-// reliesOnSeeds reports whether the node neither founds nor heals, and so joins whatever cluster its seeds have.
+// reliesOnSeeds reports whether the node neither bootstraps nor heals, and so joins whichever cluster its seeds belong
+// to.
 func (v *survey) reliesOnSeeds() bool { return v.settings.FounderID == 0 && !v.settings.SelfHeal }
 
-// add makes later rounds ask these Raft addresses.
+// add includes Raft addresses in later rounds.
 func (v *survey) add(addrs ...string) {
 	if v.reliesOnSeeds() {
 		return
@@ -50,7 +51,8 @@ func (v *survey) add(addrs ...string) {
 	}
 }
 
-// ask also asks the members that the answers name, because the leader has the newest membership.
+// ask runs a survey round. If the answers name further members, it runs a second round that includes them, because one
+// of them may be the leader and know a newer membership.
 func (v *survey) ask(ctx context.Context, limit time.Duration) []start.Peer {
 	v.round(ctx, limit)
 	before := len(v.known)
@@ -102,8 +104,8 @@ func (v *survey) round(ctx context.Context, limit time.Duration) {
 	for i, a := range v.answers {
 		p := v.describe(a)
 		isSilent := p.State == start.Absent || p.State == start.Unclear
-		// A caller may have dialled an address that has changed hands. It speaks for this node's cluster only if it
-		// lists this node.
+		// A node that dialled us may have been looking for the previous owner of our address. It represents our cluster
+		// only if its membership lists us.
 		isStranger := !p.Seed && !slices.Contains(v.known, a.Addr) && !slices.ContainsFunc(p.View.Members, v.isSelf)
 		remembers := v.settings.FounderID != 0 && (v.hadData[a.Addr] || called[a.Addr])
 		if isSilent && remembers || isStranger && p.State != start.Blank {
@@ -116,8 +118,8 @@ func (v *survey) round(ctx context.Context, limit time.Duration) {
 	v.hadData = hasData
 }
 
-// isMisdirected reports whether a node without a history has answered in the place of another node, which may have one.
-// The name of a node that is down may still resolve to an address that has changed hands.
+// isMisdirected reports whether an empty node answered in place of the intended one, which may have data. This happens
+// when the DNS name of a node that is down still resolves to a reassigned IP address.
 func (v *survey) isMisdirected(a inquiry.Answer) bool {
 	switch {
 	case a.State != inquiry.Empty && a.State != inquiry.Unborn:
@@ -126,7 +128,7 @@ func (v *survey) isMisdirected(a inquiry.Answer) bool {
 		return v.isOfOtherInstallation(a) || areSiblings(a.Addr, a.RaftAddr)
 	}
 	id := v.founderAt(a)
-	// Other founders are an objection of their own.
+	// A different list of initial members is reported separately, as start.PeerDiffers.
 	return id != 0 && id != a.NodeID && maps.Equal(a.Founders, v.cfg.Cluster)
 }
 
@@ -140,7 +142,7 @@ func areSiblings(a, b string) bool {
 	return podA != podB && strings.HasSuffix(set, "-") && set == strings.TrimRight(podB, digits)
 }
 
-// founderAt returns the id under which the settings list the address that was asked, or 0.
+// founderAt returns the ID of the initial member configured at the queried address, or 0.
 func (v *survey) founderAt(a inquiry.Answer) uint64 {
 	for id, addr := range v.cfg.Cluster {
 		if addr == a.Addr && !a.ClientPort {
@@ -199,8 +201,8 @@ func (v *survey) describe(a inquiry.Answer) start.Peer {
 	return p
 }
 
-// isForeign reports whether a running member belongs to another installation, or to another shard of this one. The
-// settings of a running cluster change node by node, so a mere difference proves nothing.
+// isForeign reports whether a running member belongs to another installation, or to another shard of this one.
+// Configuration changes roll out node by node, so lists of initial members count as foreign only if they are disjoint.
 func (v *survey) isForeign(a inquiry.Answer, view start.View) bool {
 	if v.isOfOtherInstallation(a) {
 		return true
@@ -236,7 +238,7 @@ func (v *survey) view(a inquiry.Answer) (start.View, error) {
 	return view, nil
 }
 
-// answerOf returns the answer behind a peer of the last round, or zero if p is nil.
+// answerOf returns the answer from which p was derived in the last round, or zero if p is nil.
 func (v *survey) answerOf(p *start.Peer) inquiry.Answer {
 	for i := range v.peers {
 		if p == &v.peers[i] {
@@ -246,7 +248,7 @@ func (v *survey) answerOf(p *start.Peer) inquiry.Answer {
 	return inquiry.Answer{}
 }
 
-// memberOf returns the answer of a node of a cluster from a new round, or zero.
+// memberOf runs a new round and returns an answer from any node of the given cluster, or zero.
 func (v *survey) memberOf(ctx context.Context, cluster uint64) inquiry.Answer {
 	v.round(ctx, v.cfg.RequestTimeout)
 	for _, a := range v.answers {
@@ -257,8 +259,8 @@ func (v *survey) memberOf(ctx context.Context, cluster uint64) inquiry.Answer {
 	return inquiry.Answer{}
 }
 
-// seeds returns client addresses of the cluster of a peer. Those that members advertise come last, because they may be
-// meant for another network.
+// seeds returns client addresses for a peer's cluster. Advertised addresses come last, because they may only be
+// reachable from another network.
 func (v *survey) seeds(of *start.Peer) []string {
 	if of.State != start.Running {
 		return v.cfg.Join

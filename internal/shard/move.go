@@ -20,8 +20,8 @@ var _ = register(new(Begin), new(Open), new(Piece), new(Fence), new(Ready), new(
 	new(Settle), new(Abandon),
 	new(Purge), new(End))
 
-// FlushQuietMS is for how long after a flush a shard takes part in no move. A client flushes the shards one after the
-// other, and keys that moved from a later to an earlier shard in between would survive.
+// FlushQuietMS is how long a shard stays out of moves after a flush. Clients flush shards one at a time, so keys moving
+// from an unflushed shard to a flushed one would survive.
 const FlushQuietMS = 10_000
 
 const (
@@ -38,7 +38,7 @@ const (
 	errDrift      Refusal = "ERR the times of the two logs have drifted apart, so keys would expire early"
 )
 
-// Begin plans a move.
+// Begin records a new move in the map. See mover.Agent for the protocol.
 type Begin Move
 
 func (s *Begin) apply(r *Record, tx *fsm.Txn) error {
@@ -72,17 +72,18 @@ func checkQuiet(tx *fsm.Txn) error {
 	return nil
 }
 
-// Open lets the target take the pieces of one mover.
+// Open prepares the target to receive pieces from the mover identified by Token.
 type Open struct {
 	Move    uint64
 	Token   uint64
 	Range   slots.Range
 	Bytes   int64  // the size of the slots
-	Time    int64  // of the source's log, read before this step was sent
+	Time    int64  // the source's log time, read before this step was sent
 	Version uint32 // the cluster version of the source
-	// Shift keeps all times of day. It is nil unless the clocks of the two shards agree: see gate.ExactTimes.
+	// Shift is the log time offset that preserves wall-clock expiry times. It is nil unless the two shards' clocks
+	// agree: see gate.ExactTimes.
 	Shift *int64 `json:",omitempty"`
-	// Expiring means that all keys of the slots have an expiry time.
+	// Expiring is set if every key in the slots has a TTL.
 	Expiring bool `json:",omitempty"`
 }
 
@@ -114,14 +115,14 @@ func (s *Open) apply(r *Record, tx *fsm.Txn) error {
 		Shift: tx.Now() - s.Time + 1,
 		Begun: tx.Now(),
 		Heard: tx.Now(),
-	} // both times are rounded down
+	} // Shift adds 1 because both times are rounded down
 	if s.Shift != nil {
 		r.In.Shift = *s.Shift
 	}
 	return nil
 }
 
-// checkOpen returns an error unless the target takes pieces from this mover.
+// checkOpen returns an error unless the target is accepting pieces from this mover.
 func (in *Incoming) checkOpen(tx *fsm.Txn, move, token uint64) error {
 	switch {
 	case in.Move != move || in.Phase != Opened:
@@ -158,7 +159,7 @@ func (s *Piece) apply(r *Record, tx *fsm.Txn) error {
 	return nil
 }
 
-// Fence makes the writes to the slots of a move wait at the source.
+// Fence blocks writes to the moving slots on the source.
 type Fence struct {
 	Move  uint64
 	Range slots.Range
@@ -181,12 +182,12 @@ func (s *Fence) apply(r *Record, tx *fsm.Txn) error {
 	return nil
 }
 
-// Ready is the promise of the target to keep the rows until the source decides.
+// Ready is the target's promise to keep the copied rows until the source decides.
 type Ready struct {
 	Move   uint64
 	Token  uint64
 	Pieces int64
-	Size   fsm.Size // that the rows must have at the target
+	Size   fsm.Size // the expected size of the rows on the target
 }
 
 func (s *Ready) apply(r *Record, tx *fsm.Txn) error {
@@ -207,13 +208,13 @@ func (s *Ready) apply(r *Record, tx *fsm.Txn) error {
 	return nil
 }
 
-// Leave is the decision of the source that the slots are gone.
+// Leave commits a move: the source stops serving the slots.
 type Leave struct {
 	Move  uint64
 	Range slots.Range
-	Size  fsm.Size // of the rows at the source
-	// NotBefore is the time of the target's log at Ready, less the shift and a tolerance. If the source's log has not
-	// reached it, the shift has become too small.
+	Size  fsm.Size // the size of the rows on the source
+	// NotBefore is the target's log time at Ready, minus the shift and a tolerance. If the source's log time is
+	// earlier, the clocks have drifted and keys would expire early on the target.
 	NotBefore int64
 }
 

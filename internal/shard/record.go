@@ -59,23 +59,23 @@ type Outgoing struct {
 	Phase     Phase
 	To        ID
 	Range     slots.Range
-	Time      int64   `json:",omitempty"` // of the source's log at Gone
-	Version   uint64  `json:",omitempty"` // the highest version of a key at Gone
+	Time      int64   `json:",omitempty"` // the source's log time at Gone
+	Version   uint64  `json:",omitempty"` // the highest key version at Gone
 	Timestamp int64   `json:",omitempty"` // at Gone: see fsm.Internal.Timestamp
 	Problem   Problem `json:",omitzero"`  // the reason for Kept
 }
 
-// Incoming is the part of the target in a move.
+// Incoming is the target's state in a move.
 type Incoming struct {
 	Move   uint64
 	Phase  Phase
 	From   ID
 	Range  slots.Range
-	Token  uint64 // of the mover that has opened the move
+	Token  uint64 // identifies the mover that opened the move
 	Pieces int64  // stored so far
-	Shift  int64  // by how many milliseconds the time of this log is taken to be ahead of the source's
-	Begun  int64  // the time of this log at Opened
-	Heard  int64  // the time of this log at the last step of the mover
+	Shift  int64  // the assumed lead of this shard's log time over the source's, in ms
+	Begun  int64  // the log time at Open
+	Heard  int64  // the log time of the mover's last step
 	Total  int64  // the bytes that the mover has announced, for status reports
 }
 
@@ -92,8 +92,8 @@ func (r *Record) Serves(place uint16) bool {
 	return r.Owned.Has(place) || place == slots.Home && r.Self == Home
 }
 
-// ForwardsMessages reports whether the clients of this shard publish plain messages at the home. Without a rule, that
-// concerns a shard that has given its slots away: subscribers stop listening there before it learns of its removal.
+// ForwardsMessages reports whether this shard forwards PUBLISH to the home shard. Without a placement rule, only a
+// drained shard does, because subscribers stop listening to it before it learns of its removal.
 func (r *Record) ForwardsMessages() bool {
 	return r.Self != Home && (r.Map.Placement != nil || r.Out.Phase == Gone && r.Owned.Empty())
 }
@@ -133,8 +133,8 @@ func (r *Record) Slots(id ID) (set slots.Set) {
 	return set.Without(r.Owned)
 }
 
-// Listed reports whether the map has this shard. It does not after SHARD REMOVE, or after a restored copy has taken its
-// place.
+// Listed reports whether this shard is in the map. It is false after SHARD REMOVE, or once a restored copy has replaced
+// the shard.
 func (r *Record) Listed() bool {
 	s := r.Map.Shard(r.Self)
 	return s != nil && s.Group == r.Group
@@ -153,7 +153,7 @@ func Decode(o *fsm.Ownership) (*Record, error) {
 	return r, nil
 }
 
-// store stores the record, and tells the state machine which slots follow from it.
+// store persists the record, along with the served, fenced and awaited slots derived from it.
 func (r *Record) store(tx *fsm.Txn) {
 	o := &fsm.Ownership{Served: r.Owned, Suspended: r.Suspended}
 	if old := tx.Ownership(); old != nil {

@@ -9,16 +9,17 @@ import (
 	"redoubt/internal/redis/slots"
 )
 
-// No write keeps count of the size of its slot. Whoever needs such sizes walks the keys, in reads of bounded cost.
+// Writes do not maintain per-slot sizes. They are computed on demand by scanning the keys in pages of bounded cost.
 
 // CensusCommand is the internal read that answers a Query with a Page, both as JSON.
 const CensusCommand = "NODE|CENSUS"
 
-// Query asks a shard for the next Page about its spread keys. The zero value asks only for what takes no walk.
+// Query requests the next Page of statistics about a shard's spread keys. The zero value requests only the fields that
+// need no scan.
 type Query struct {
 	Range  *slots.Range `json:",omitempty"`
 	Cursor uint64       `json:",omitempty"` // Page.Next; 0: the start of the range
-	Names  int64        `json:",omitempty"` // return up to so many keys, and stop there
+	Names  int64        `json:",omitempty"` // stop after returning this many key names
 }
 
 // Call returns the call that asks the query.
@@ -31,7 +32,7 @@ func (q Query) Call() fsm.Call {
 type Page struct {
 	Served slots.Set
 	Usage  Usage
-	Sizes  []SlotSize // of the slots with keys; the first and the last may have more in other pages
+	Sizes  []SlotSize // non-empty slots; the first and last may continue in adjacent pages
 	Names  [][]byte
 	Next   uint64 // 0: the range is done
 }
@@ -51,35 +52,35 @@ type SlotSize struct {
 	Keys, Bytes int64
 }
 
-// Unlimited is the room of a shard without a limit. That of all shards can be added up.
+// Unlimited is the free space of a shard without a limit. It can be summed over all shards without overflow.
 const Unlimited = math.MaxInt64 / (4 * ShardsMax)
 
 // Usage says how full a shard is.
 type Usage struct {
-	Bytes    int64 // of the data set, without hidden rows
-	Lasting  bool  // the spread database has keys without a time to live
+	Bytes    int64 // the data set size, excluding hidden rows
+	Lasting  bool  // the spread database contains keys without a TTL
 	Free     int64 // the bytes of spread keys that fit without an eviction
-	Evicts   bool  // the shard takes any amount of spread keys, if need be by eviction
-	Volatile bool  // but only those with a time to live
+	Evicts   bool  // the shard accepts any amount of spread keys, evicting if necessary
+	Volatile bool  // only keys with a TTL can be evicted
 }
 
-// Absorbs reports whether the shard takes any amount of keys, given whether some of them lack a time to live.
+// Absorbs reports whether the shard can accept any amount of keys. lasting says whether some of them have no TTL.
 func (u Usage) Absorbs(lasting bool) bool { return u.Evicts && (!u.Volatile || !lasting) }
 
-// Census adds up the pages of some shards. It is no snapshot.
+// Census accumulates slot sizes from several shards, one page at a time. The result is not a consistent snapshot.
 type Census struct {
 	Sizes   []SlotSize // by slot
-	Counted slots.Set  // the slots that a shard has served during its whole walk
+	Counted slots.Set  // the slots that one shard served throughout its scan
 	Usage   map[ID]Usage
 	Long    bool // a shard has needed several pages
 
-	left   []ID // the first one is being walked
+	left   []ID // the remaining shards, starting with the current one
 	query  Query
-	served slots.Set  // in all of its pages
-	found  []SlotSize // in them
+	served slots.Set  // the slots served in every page of the current shard
+	found  []SlotSize // the sizes in those pages
 }
 
-// NewCensus returns a census of a range of slots that has not begun.
+// NewCensus prepares a scan of a slot range on the given shards.
 func NewCensus(r slots.Range, shards []ID) *Census {
 	return &Census{
 		Sizes: make([]SlotSize, slots.Count),
@@ -89,7 +90,7 @@ func NewCensus(r slots.Range, shards []ID) *Census {
 	}
 }
 
-// Done reports whether all shards were walked.
+// Done reports whether all shards have been scanned.
 func (c *Census) Done() bool { return len(c.left) == 0 }
 
 // Step adds one page. It may be repeated after an error.
@@ -124,13 +125,13 @@ func (c *Census) Step(ask func(ID, Query) (*Page, error)) error {
 	return nil
 }
 
-// Extend lets a census that is done walk another range, for the slots that have moved meanwhile.
+// Extend continues a finished scan with another range, to pick up slots that moved while it ran.
 func (c *Census) Extend(r slots.Range, shards []ID) {
 	c.left = shards
 	c.query = Query{Range: &r}
 }
 
-// Weigh returns the bytes of some slots, and those of the largest one.
+// Weigh returns the total size of a set of slots and the size of the largest, in bytes.
 func (c *Census) Weigh(set slots.Set) (sum, largest int64) {
 	for slot := range set.Each() {
 		sum += c.Sizes[slot].Bytes

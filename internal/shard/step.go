@@ -11,23 +11,22 @@ import (
 	"redoubt/internal/redis/resp"
 )
 
-// The internal commands that carry steps. A piece has a command of its own, because a full shard refuses it.
+// The internal commands that carry steps. Pieces use a separate command so that a full shard can reject them.
 const (
 	StepCommand  = "NODE|SHARD"
 	PieceCommand = "NODE|PIECE"
 )
 
-// A Step is a change of a Record. Every step may be repeated, delayed or lost. A step that is refused changes nothing.
+// A Step is a logged change to a Record. Any step may be duplicated, delayed or lost. A rejected step changes nothing.
 type Step interface {
 	// apply checks the step, and then changes the record and the transaction.
 	apply(r *Record, tx *fsm.Txn) error
 }
 
-// steps has all steps by the names that they have in the log.
+// steps maps the name under which a step is logged to its type.
 var steps = map[string]reflect.Type{}
 
-// register adds steps to the table. The name of a step's type, and the names of its fields, are part of the log's
-// format.
+// register adds steps to the table. A step's type name and field names are part of the log format and must not change.
 func register(all ...Step) bool {
 	for _, s := range all {
 		steps[nameOf(s)] = reflect.TypeOf(s).Elem()
@@ -63,7 +62,7 @@ func Parse(args [][]byte) (Step, error) {
 	return s, nil
 }
 
-// Execute is the function of StepCommand and PieceCommand.
+// Execute implements StepCommand and PieceCommand.
 func Execute(tx *fsm.Txn, args [][]byte) resp.Reply {
 	step, err := Parse(args)
 	if err == nil {
@@ -109,12 +108,12 @@ func execute(tx *fsm.Txn, step Step) error {
 	return nil
 }
 
-// Refusal is the error of a step that was certainly not executed. Its text begins with an error code, as replies do.
+// Refusal is the error for a step that was definitely not executed. Like an error reply, it starts with an error code.
 type Refusal string
 
 func (r Refusal) Error() string { return string(r) }
 
-// Reply returns the refusal as an error reply. A refusal travels between shards as its text, so that gives the cause.
+// Reply converts the refusal to an error reply. Refusals cross shards as text, so the cause is decoded from the text.
 func (r Refusal) Reply() resp.Reply { return resp.DecodeError(string(r)) }
 
 // Refusals that callers tell apart.
@@ -131,7 +130,7 @@ const (
 
 func refusef(format string, args ...any) error { return Refusal("ERR " + fmt.Sprintf(format, args...)) }
 
-// Reply returns the reply for an error of a step.
+// Reply converts a step's error to an error reply.
 func Reply(err error) resp.Reply {
 	if refusal, ok := errors.AsType[Refusal](err); ok {
 		return refusal.Reply()

@@ -1,5 +1,5 @@
-// Package healing defines what a node that heals itself asks of its cluster, the refusals that it may get, and the
-// ledger in which the cluster counts healings and remembers removed members.
+// Package healing defines the types that a self-healing node and its leader share: the node's Claim, the leader's
+// Refusal, and the replicated Ledger of healings and removals. The protocol is described in internal/node/healing.go.
 package healing
 
 import "fmt"
@@ -17,13 +17,13 @@ const (
 // Causes lists all causes.
 var Causes = []Cause{Lost, Damaged, Corrupt}
 
-// Claim is a request for a place in a cluster that no operator has approved. A claim with a Cause asks for the place of
-// an existing member. A claim without a Cause asks for a new place, which a removed node does not get.
+// Claim is a node's request for admission without operator approval. With a Cause, it asks to replace an existing
+// member. Without one it asks to join as a new member, which is denied to removed nodes.
 type Claim struct {
-	// Cluster is the id of the cluster. An address may belong to another cluster by the time that the claim arrives. A
-	// new node may pass 0, because the members of an earlier release do not tell their cluster in advance.
+	// Cluster is the intended cluster's ID, in case the address has been reassigned by the time the claim arrives. A
+	// new node may pass 0, because older releases do not report their cluster ID in advance.
 	Cluster uint64 `json:"cluster"`
-	// Member is the member to heal. Without a Cause, it is the id that the node had as a founder, or 0.
+	// Member is the member to heal. Without a Cause, it is the node's ID as an initial member, or 0.
 	Member uint64 `json:"member,omitempty"`
 	// Old is the incarnation to replace, so that a late claim cannot displace a successor.
 	Old   uint64 `json:"old,omitempty"`
@@ -33,7 +33,7 @@ type Claim struct {
 // Reason classifies a Refusal.
 type Reason string
 
-// The reasons of refusals that may end without an operator.
+// Reasons that may clear up without operator action.
 const (
 	Unavailable  Reason = "unavailable"   // no leader has decided, or no other reason applies
 	NoMajority   Reason = "no-majority"   // the healthy other voters are not a majority
@@ -44,14 +44,14 @@ const (
 	OtherCluster Reason = "other-cluster" // the claim has reached a node of another cluster
 )
 
-// The reasons of final refusals.
+// Reasons that are final.
 const (
 	Removed  Reason = "removed"  // an operator has removed the member
 	Replaced Reason = "replaced" // the new incarnation was a member before
 	Limit    Reason = "limit"    // the member has healed too often
 )
 
-// Refusal is the negative answer to a Claim. Unless the refusal is final, an earlier attempt may still take effect.
+// Refusal is the rejection of a Claim. Unless it is final, an earlier attempt may still take effect.
 type Refusal struct {
 	Reason Reason `json:"reason"`
 	Detail string `json:"detail"`

@@ -17,11 +17,12 @@ const (
 // removalsMax is how many removals a ledger remembers.
 const removalsMax = 256
 
-// Ledger is part of the replicated membership, because a node loses its own records with its volume. Its encoding
-// enters the state hash. A Ledger is immutable: methods return modified copies.
+// Ledger records healings and removals. It is part of the replicated membership, because a node's own records vanish
+// with its volume, and its encoding is covered by the state hash. A Ledger is immutable: methods return modified
+// copies.
 type Ledger struct {
 	Members  map[uint64]History `json:"members,omitempty"`
-	Removals []Removal          `json:"removals,omitempty"` // the latest at the end
+	Removals []Removal          `json:"removals,omitempty"` // oldest first
 	// Underway is the healed voter that has not regained its vote, or 0.
 	Underway uint64 `json:"underway,omitempty"`
 }
@@ -29,14 +30,14 @@ type Ledger struct {
 // Event is one healing.
 type Event struct {
 	Cause Cause `json:"cause"`
-	At    int64 `json:"at"` // the leader's time of day, in milliseconds since the Unix epoch
+	At    int64 `json:"at"` // the leader's wall-clock time in Unix milliseconds
 }
 
-// History has the healings of one member.
+// History records one member's healings.
 type History struct {
 	Counts map[Cause]uint64 `json:"counts"`
 	Last   Event            `json:"last"`
-	// Recent has the times of the healings that count toward the limit, the latest at the end.
+	// Recent holds the times of the healings that count towards the limit, oldest first.
 	Recent []int64 `json:"recent,omitempty"`
 }
 
@@ -110,12 +111,12 @@ func (l Ledger) WithoutRemovals(raftAddr string) Ledger {
 	return l
 }
 
-// Readmission lifts a removal and resets a member's limit. It names exactly what the operator saw, so a late copy
-// affects neither a later removal nor later healings.
+// Readmission lifts a removal and resets a member's healing limit. It identifies the exact state that the operator saw,
+// so a delayed duplicate cannot affect a later removal or later healings.
 type Readmission struct {
 	Removal Removal `json:"removal,omitzero"`
 	Member  uint64  `json:"member,omitempty"`
-	Total   uint64  `json:"total,omitempty"` // of the member's healings
+	Total   uint64  `json:"total,omitempty"` // the member's healing count
 }
 
 // Readmission returns the readmission of an address. member is the id of the member at that address, or 0.

@@ -25,40 +25,42 @@ import (
 )
 
 const (
-	// StepInterval is how often Tick, Ship, Base and Prune are called. They make no request unless there is work.
+	// StepInterval is how often Tick, Ship, Base and Prune are called. They access the object store only if there is
+	// work to do.
 	StepInterval = 100 * time.Millisecond
 	// reportInterval is how often an unchanged report is repeated.
 	reportInterval = time.Second
-	// flushTimeout bounds the last attempt of a node that stops. It covers a deferred sync of the log.
+	// flushTimeout bounds the final upload at shutdown. It allows for one deferred WAL sync.
 	flushTimeout = 1500 * time.Millisecond
 )
 
-// Config is what an Archiver uses of its node.
+// Config holds an Archiver's settings and dependencies.
 type Config struct {
-	// nil: the node has no archive, and only reports its state hash and the parent of its cluster
+	// Store is nil if the node has no archive. It then only reports its state hash and its cluster's parent.
 	Store      objectstore.Store
 	Mount      func(objectstore.Store) objectstore.Store // see osenv.Env
 	Recipients archive.Recipients
-	Keep       time.Duration // for how long moments stay restorable; 0 or less: forever
-	// A restored cluster may begin a line in the archive of its parent, and any cluster in an emptied directory.
+	Keep       time.Duration // the retention period; 0 or less means forever
+	// NewLine allows a restored cluster to start a timeline in its parent's archive, and any cluster to start one in an
+	// emptied directory.
 	NewLine  bool
-	LogBytes int64 // how much of the log is kept while it is not archived
-	// ReplayBytes and BaseInterval are the least log and the least time between two bases, unless there is a gap. 0
-	// selects the defaults.
+	LogBytes int64 // how much unarchived log to retain
+	// ReplayBytes and BaseInterval are the minimum log size and time between base snapshots, unless there is a gap.
+	// Zero selects the default.
 	ReplayBytes  int64
 	BaseInterval time.Duration
-	MaxBytes     int64 // limits the size of the line; 0: no limit
+	MaxBytes     int64 // limits the size of the timeline; 0 means unlimited
 	MergeParts   int   // how many segments are merged into one; 0 selects the default
 	// Disk measures the file system of Store. It is nil unless Store is a directory.
 	Disk func(context.Context) (Disk, error)
 
 	Installation string
 	RestoreTo    time.Time // see archive.Roster
-	// Succession lets a restored cluster begin a line without NewLine, once its parent has stopped. It may be nil.
+	// Succession lets a restored cluster start a timeline without NewLine once its parent has stopped. It may be nil.
 	Succession *lineage.Succession
 
-	// LacksMajority reports that a restored cluster still waits for its founders. Such a cluster may never serve, so
-	// its line could fork the history, or spend the moment of a restore in vain. It may be nil.
+	// LacksMajority reports whether a restored cluster is still waiting for its initial members. Such a cluster may
+	// never serve, so it must not fork the archive or spend the restore time yet. It may be nil.
 	LacksMajority func() bool
 	// Shard returns the number of the node's shard, which selects a part of Store, or 0 without sharding. It may be
 	// nil.
@@ -68,17 +70,18 @@ type Config struct {
 	Group Group
 	Log   Log
 	State State
-	// Verify checks a table of a checkpoint.
+	// Verify checks one sstable of a checkpoint.
 	Verify func(fs vfs.FS, path string) error
 	Clock  func() time.Duration // monotonic
 	Rand   func() uint64
 	Logger *zap.Logger
 }
 
-// isHalted reports whether the archive has to stay as it is until the operator has chosen a history.
+// isHalted reports whether the cluster has detected a fork. The archive must then stay untouched until the operator
+// chooses a branch.
 func (c *Config) isHalted() bool { return c.Group.Halt() != nil }
 
-// Group is what an Archiver uses of raftnode.Group.
+// Group is the subset of raftnode.Group that an Archiver uses.
 type Group interface {
 	Status() raftnode.Status
 	Durable() uint64
@@ -90,20 +93,59 @@ type Group interface {
 	TimeOfDay() time.Time
 }
 
-// Log is what an Archiver uses of the Raft log.
+// Log is the subset of the Raft log that an Archiver uses.
 type Log interface {
 	Entries(lo, hi, maxSize uint64) ([]*pb.Entry, error)
 	BytesAfter(index uint64) int64
 }
 
-// State is what an Archiver uses of the state machine.
+// State is the subset of the state machine that an Archiver uses.
 type State interface {
 	Hash(index uint64) (hash uint64, ok bool)
 	Checkpoint(dir string) (raftnode.Position, error)
 }
 
-// Archiver keeps the archive up to date. Run drives it. A simulation calls Tick, Ship, Base and Prune instead, none of
-// which may run concurrently with itself. The other methods are safe for concurrent use.
+// Archiver copies the cluster's history to an object store for point-in-time recovery. A restore loads a base snapshot
+// and replays the log segments that follow it.
+//
+// Archiving must survive the failure of any node and must not block clients, and the object store offers neither locks
+// nor conditional writes. Instead of electing an exclusive writer, the design relies on the committed log being
+// identical everywhere: any node may upload any part of it, and overlapping segments are harmless. Nodes gossip their
+// progress to avoid duplicate uploads. The invariants are:
+//
+//   - Only entries that are durable on a majority are shipped, so a power failure cannot leave the archive ahead of the
+//     cluster.
+//   - A cluster writes only to its own timeline, and only while its log continues what is stored there.
+//   - A peer's report is trusted only after its token has been found in this node's object store. Nodes configured with
+//     different stores therefore each maintain a complete archive.
+//   - A state hash is archived only after a majority of voters have confirmed it. Base snapshots wait for the same
+//     confirmation, or for confirmWait if no voter disagrees.
+//   - A base snapshot is pruned only when a complete successor exists.
+//
+// Every node goes through these steps:
+//
+//  1. Open (opener). List the archive, check that the cluster may write to it, register a token, read the stored
+//     progress, and compare the end of the archive with the local log.
+//  2. Ship (shipper). The leader, or else the first capable member, uploads new writes every segmentInterval. Any other
+//     node steps in once a write has waited for takeOverAfter.
+//  3. Snapshot (baseMaker). When replay becomes too expensive or the last base snapshot too old, one node, preferably a
+//     follower, takes a checkpoint. It uploads the checkpoint once the archived log has caught up with it.
+//  4. Audit (auditor). The shipping node periodically checks that the newest base snapshot and the log after it still
+//     exist, and arranges for lost objects to be replaced.
+//  5. Prune (pruner). One node deletes what the retention and size limits exclude, and merges small segments.
+//
+// While the object store is failing, each step retries with backoff, and KeepLog holds back Raft log truncation by up
+// to Config.LogBytes. If no node has the next entry any more, the shipper declares a gap and a new base snapshot
+// becomes due. Times between the gap and that snapshot cannot be restored. If the archive holds a different branch of
+// history, the node stops writing to it and passes the evidence to the Raft group (see package history).
+//
+// Run uses four goroutines, so that a slow upload or listing delays nothing else. Ship owns the shipper and the opener,
+// and Base owns the baseMaker and the auditor. Prune shares the pruner with PruneNow under pruner.mu. Tick sends
+// reports and never accesses the object store. They communicate through the tracker, the backlog and the hashVerifier,
+// whose mutexes are never held during an object store request.
+//
+// A simulation calls Tick, Ship, Base and Prune directly instead of Run. None of the four may run concurrently with
+// itself. All other methods are safe for concurrent use.
 type Archiver struct {
 	cfg     *Config
 	tracker *tracker
@@ -115,14 +157,14 @@ type Archiver struct {
 	pruner  *pruner
 
 	verifier   *hashVerifier
-	disowned   bool // the others were told that this node is corrupt
+	disowned   bool // distrustOwnBase has been called
 	reported   report
 	reportedAt time.Duration
 	running    atomic.Bool
 	stopped    chan struct{}
 }
 
-// New returns an archiver. It makes no request.
+// New returns an Archiver. It does not access the object store.
 func New(cfg Config) *Archiver {
 	id := cfg.Dir.Identity()
 	b := &tracker{
@@ -164,7 +206,7 @@ func New(cfg Config) *Archiver {
 	}
 }
 
-// Run works until ctx ends, and then makes one short attempt to ship the rest of the log.
+// Run archives until ctx ends, and then makes one brief attempt to ship the rest of the log.
 func (a *Archiver) Run(ctx context.Context) {
 	a.running.Store(true)
 	defer close(a.stopped)
@@ -197,7 +239,7 @@ func (a *Archiver) Run(ctx context.Context) {
 	}
 }
 
-// Wait waits until Run has returned, if it has begun.
+// Wait blocks until Run has returned. It returns immediately if Run has not been called.
 func (a *Archiver) Wait() {
 	if a.running.Load() {
 		<-a.stopped
@@ -241,10 +283,10 @@ func (a *Archiver) report(s raftnode.Status) {
 	}
 }
 
-// Ship does the next piece of the work on the log, and reports whether more is due at once.
+// Ship performs one step of log shipping, and reports whether it should be called again immediately.
 func (a *Archiver) Ship(ctx context.Context) bool { return a.shipper.step(ctx) }
 
-// Base does the next piece of the work on bases.
+// Base performs one step of base snapshot creation and auditing.
 func (a *Archiver) Base(ctx context.Context) {
 	if a.cfg.isHalted() {
 		return
@@ -260,10 +302,10 @@ func (a *Archiver) Prune(ctx context.Context) {
 	}
 }
 
-// AbortBase ends the base that is being written, which releases its files.
+// AbortBase cancels the base snapshot in progress, releasing the files that its checkpoint pins.
 func (a *Archiver) AbortBase() { a.bases.abort() }
 
-// Hear receives the report of another member.
+// Hear processes another member's report.
 func (a *Archiver) Hear(from uint64, message []byte) {
 	var r report
 	if json.Unmarshal(message, &r) == nil {
@@ -272,8 +314,8 @@ func (a *Archiver) Hear(from uint64, message []byte) {
 	}
 }
 
-// KeepLog is raftnode.Config.KeepLog. The last archived entry stays too, so that a restart can compare it with the
-// archive.
+// KeepLog implements raftnode.Config.KeepLog. It also retains the last archived entry, so that the node can compare it
+// with the archive after a restart.
 func (a *Archiver) KeepLog() (after uint64, limit int64) {
 	return max(a.merger.needsAfter(a.tracker.report()), 1) - 1, a.cfg.LogBytes
 }
@@ -298,11 +340,11 @@ func isMember(s raftnode.Status, id uint64) bool {
 	return slices.ContainsFunc(s.Members, func(m raftnode.Member) bool { return m.ID == id })
 }
 
-// baseTimeout is how long MakeBase waits while this node fails and no node writes a base. It covers the longest pause
-// of the shipper, after which a repaired store is used again.
+// baseTimeout is how long MakeBase tolerates a failing archive while no node is writing a base snapshot. It exceeds the
+// shipper's maximum backoff, so an object store that has just recovered gets another try.
 const baseTimeout = 2 * retryMax
 
-// MakeBase has one of the nodes make a base, waits for that base, and returns its index.
+// MakeBase requests a base snapshot, waits until some node has uploaded it, and returns its index.
 func (a *Archiver) MakeBase(ctx context.Context) (uint64, error) {
 	if _, writer, _ := a.tracker.state(); writer == nil {
 		return 0, a.whyUnable()
@@ -325,8 +367,7 @@ func (a *Archiver) MakeBase(ctx context.Context) (uint64, error) {
 	return 0, ctx.Err()
 }
 
-// PruneNow prunes the line at once, and returns the size of what it has deleted. Unless keep is 0, it replaces
-// Config.Keep.
+// PruneNow prunes the timeline immediately and returns the amount deleted. A non-zero keep overrides Config.Keep.
 func (a *Archiver) PruneNow(ctx context.Context, keep time.Duration) (archive.Size, error) {
 	if !a.pruner.mayPrune() {
 		return archive.Size{}, a.whyUnable()

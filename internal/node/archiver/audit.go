@@ -10,18 +10,18 @@ import (
 	"redoubt/internal/system/await"
 )
 
-// auditShare is the ratio of the pause after an audit to its duration. A large state may have a day of log after its
-// base.
+// auditShare is the minimum ratio of the time between audits to an audit's duration. An audit may have to list a whole
+// day of log.
 const auditShare = 50
 
-// auditor checks that the store still has what a restore of the newest moment needs. It works on the node that ships,
-// and shares the goroutine of the baseMaker, so that a long listing does not delay the log.
+// auditor checks that the object store still holds everything needed to restore the latest state. It runs on the
+// preferred shipper, but on the baseMaker's goroutine, so that a long listing does not delay shipping.
 type auditor struct {
 	cfg     *Config
 	tracker *tracker
 
-	audited         progress      // as of the last audit that has reached a result
-	at, minInterval time.Duration // when that audit ended, and how long the next one has to wait at least
+	audited         progress      // as of the last completed audit
+	at, minInterval time.Duration // when that audit ended, and the minimum delay until the next
 	retry           await.Backoff
 }
 
@@ -56,7 +56,7 @@ func (a *auditor) isDue(p progress) bool {
 	switch {
 	case p.Index == 0 || p.Base.Index == 0 || now < a.retry.RetryAt:
 		return false
-	case p.Base.compare(a.audited.Base) != 0: // it may have borrowed a file that was lost meanwhile
+	case p.Base.compare(a.audited.Base) != 0: // a new snapshot may reuse a file that has since been lost
 		return true
 	case p.Index == a.audited.Index:
 		return now-a.at >= max(a.minInterval, idleSurveyInterval)
@@ -64,7 +64,7 @@ func (a *auditor) isDue(p progress) bool {
 	return now-a.at >= max(a.minInterval, surveyInterval)
 }
 
-// auditBase condemns the newest base if it has a flaw.
+// auditBase checks the newest base snapshot, and marks it as flawed if it cannot be restored.
 func (a *auditor) auditBase(ctx context.Context, w *archive.Writer, newest base) error {
 	known := archive.Base{Index: newest.Index, Time: time.UnixMilli(newest.Time)}
 	err := w.AuditBase(ctx, known)
@@ -79,14 +79,14 @@ func (a *auditor) auditBase(ctx context.Context, w *archive.Writer, newest base)
 	return nil
 }
 
-// auditLog ships lost entries again, or else declares a gap, after which a base is due.
+// auditLog ships lost entries again. If that is impossible it declares a gap, which triggers a base snapshot.
 func (a *auditor) auditLog(ctx context.Context, w *archive.Writer, p progress) error {
 	from := max(p.Base.Index, p.Since)
 	found, err := w.AuditLog(ctx, from, p.Index)
 	if err != nil || found == (archive.LogAudit{}) {
 		return err
 	}
-	// Another node may have merged segments, or have pruned them after a base that it has yet to report.
+	// Check again: another node may have merged the segments, or pruned them after a snapshot it has not yet reported.
 	bases, err := w.Bases(ctx)
 	if err != nil || len(bases) > 0 && bases[0].Index > p.Index {
 		return err

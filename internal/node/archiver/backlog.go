@@ -13,24 +13,24 @@ import (
 	"redoubt/raftnode"
 )
 
-// hashesMax limits the sampled hashes. A longer backlog has them at longer intervals.
+// hashesMax limits the number of sampled hashes. The samples of a longer backlog are thinned out.
 const hashesMax = 8192
 
-// write is an applied entry that has proposals. Other entries, such as those of elections, change no data. They wait
-// for the next write, so that an idle cluster writes nothing.
+// write is an applied entry that contains proposals. Other entries, such as a new leader's, change no data and are
+// shipped with the next write, so that an idle cluster uploads nothing.
 type write struct {
 	index   uint64        // 0: there is none
 	at      time.Duration // when it was logged, on the monotonic clock
-	noticed time.Duration // when it became the oldest write that the archive lacks
+	noticed time.Duration // when it became the oldest unarchived write
 }
 
-// backlog tracks the writes that the archive lacks. It is safe for concurrent use.
+// backlog tracks unarchived writes. It is safe for concurrent use.
 type backlog struct {
 	cfg      *Config
 	verifier *hashVerifier
 	started  uint64 // the applied index when the node started
 	first    atomic.Pointer[write]
-	clean    atomic.Uint64 // the archive lacks no write up to this entry
+	clean    atomic.Uint64 // all writes up to this entry are archived
 
 	mu       await.Mutex
 	archived uint64 // as of the last update
@@ -40,8 +40,8 @@ type backlog struct {
 // oldest returns the result of the last update. It does not block.
 func (b *backlog) oldest() write { return *cmp.Or(b.first.Load(), &write{}) }
 
-// size returns the age of the oldest write that the archive lacks, and the size of the log from there on. Entries since
-// the last update count as writes, so that 0 proves a complete archive. It does not block.
+// size returns the age of the oldest unarchived write and the log size from there on. Entries that update has not yet
+// examined count as writes, so zero guarantees a complete archive. It does not block.
 func (b *backlog) size(applied, archived uint64) (age time.Duration, bytes int64) {
 	clean := max(b.clean.Load(), archived)
 	if applied <= clean {
@@ -53,8 +53,8 @@ func (b *backlog) size(applied, archived uint64) (age time.Duration, bytes int64
 	return max(age, time.Millisecond), b.cfg.Log.BytesAfter(clean)
 }
 
-// update returns the oldest applied write after the archived entries. If the archive is unknown, the writes since the
-// start count. An entry that has left the log may have been a write.
+// update finds the oldest unarchived write. Until the archive has been read, it considers the entries applied since
+// startup. A truncated entry is assumed to have been a write.
 func (b *backlog) update(s raftnode.Status, archived uint64) write {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -80,14 +80,14 @@ func (b *backlog) update(s raftnode.Status, archived uint64) write {
 	return w
 }
 
-// sampleHash remembers the last confirmed state hash, and returns its index. The state machine forgets its hashes long
-// before an outage ends.
+// sampleHash saves the latest confirmed state hash and returns its index. The state machine keeps only recent hashes,
+// which would not outlast an object store outage.
 func (b *backlog) sampleHash(s raftnode.Status, archived uint64) uint64 {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	switch {
 	case len(b.hashes) < hashesMax:
-	case b.hashes[hashesMax/2].Index <= archived: // the later half stays for the merger
+	case b.hashes[hashesMax/2].Index <= archived: // keep the newer half for the merger
 		b.hashes = slices.Delete(b.hashes, 0, hashesMax/2)
 	default:
 		for i := range hashesMax / 2 {
@@ -114,9 +114,9 @@ func (b *backlog) hashesOf(first, last uint64) (hashes []archive.Hash) {
 	return hashes
 }
 
-// hashVerifier compares the state hashes in the reports of the other nodes with the hashes of this node. The leader's
-// comparison finds a corrupt node only after seconds, and by then a wrong hash or base would be in the archive. It is
-// safe for concurrent use.
+// hashVerifier compares this node's state hashes with those that its peers report. The leader also detects corrupt
+// nodes, but takes seconds, by which time a bad hash or base snapshot would already be archived. It is safe for
+// concurrent use.
 type hashVerifier struct {
 	self  uint64
 	state State
@@ -125,13 +125,13 @@ type hashVerifier struct {
 	peers map[uint64]peerHashes
 }
 
-// peerHashes is what the reports of one node have shown.
+// peerHashes is the comparison state for one peer.
 type peerHashes struct {
-	// latest is the hash in the last report. awaited is an earlier one, which stays until this node has applied its
-	// entry. A node that lags would otherwise never find a hash to compare.
+	// latest is the most recently reported hash. awaited is an older one, kept until this node has applied its entry.
+	// Without it, a lagging node would never have a hash to compare.
 	latest, awaited archive.Hash
-	agreed          archive.Hash // the last hash that both nodes had
-	differs         bool         // the last comparison has failed
+	agreed          archive.Hash // the last hash that matched
+	differs         bool         // the last comparison found a mismatch
 }
 
 func (w *hashVerifier) hear(from uint64, h archive.Hash) {
@@ -151,8 +151,8 @@ func (w *hashVerifier) own(s raftnode.Status) archive.Hash {
 	return archive.Hash{Index: s.Applied, Sum: sum}
 }
 
-// confirmed returns the last hash of this node at or after which a majority of the voters had the same state, or the
-// zero Hash. disputed reports that the state of some voter differs.
+// confirmed returns this node's latest hash that a majority of voters have matched, at that index or a later one. It
+// returns the zero Hash if there is none. disputed reports whether any voter's state differs.
 func (w *hashVerifier) confirmed(s raftnode.Status) (last archive.Hash, disputed bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

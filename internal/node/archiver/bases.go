@@ -17,28 +17,28 @@ import (
 )
 
 const (
-	// A base is due when the log since the last one costs more to replay than that base is large, but not before these
-	// two minimums. A node under full load would otherwise spend its time on bases of a small state.
+	// A base snapshot is due when the replay cost of the log exceeds the size of the previous snapshot. These minimums
+	// keep a busy node with a small data set from taking snapshots continuously.
 	replayBytes, baseInterval = 256 << 20, time.Minute
-	// baseAge is the age at which a base is replaced if there were writes. The log before it can then be pruned in
-	// time.
+	// baseAge is the age at which a base snapshot is replaced if there have been writes, so that older log can be
+	// pruned on schedule.
 	baseAge = 24 * time.Hour
-	// agreeAfter is for how long a node must find that a base is up to it. By then it has the reports of the other
-	// nodes.
+	// agreeAfter is how long a node must remain the chosen snapshot maker before it starts. This gives the other nodes'
+	// reports time to arrive.
 	agreeAfter = 3 * reportInterval / 2
-	// confirmWait is how long a checkpoint waits for voters that report no hashes, such as those of release 0.8.0. The
-	// leader compares the states several times meanwhile.
+	// confirmWait bounds how long a checkpoint waits for voters that do not report hashes, such as release 0.8.0. The
+	// leader's own corruption check runs several times in that period.
 	confirmWait = 8 * time.Second
-	// The pause between bases that replace flawed ones doubles up to repairPauseMax, because a store may spoil every
-	// base.
+	// repairBackoffMax caps the backoff between replacements of flawed base snapshots. A faulty object store may damage
+	// every one of them.
 	repairBackoffMax = time.Hour
-	// The pause after a failure doubles from baseRetryMin to baseRetryMax.
+	// baseRetryMin and baseRetryMax bound the backoff after a failure.
 	baseRetryMin, baseRetryMax = time.Second, time.Minute
 )
 
 var errDiskLow = errors.New("the base was aborted: it keeps obsolete files, and disk space is running low")
 
-// baseMaker writes bases. One goroutine uses it; abort may be called from any.
+// baseMaker creates and uploads base snapshots. Only abort is safe for concurrent use.
 type baseMaker struct {
 	cfg      *Config
 	tracker  *tracker
@@ -47,8 +47,8 @@ type baseMaker struct {
 	retry   await.Backoff
 	repairs await.Backoff
 	madeAt  time.Duration       // when pending was made
-	dueAt   time.Duration       // when to begin the base that is up to this node; 0 if there is none
-	pending *archive.Checkpoint // waits until the archive has the log up to its last entry
+	dueAt   time.Duration       // when this node is to start a snapshot, or 0
+	pending *archive.Checkpoint // waiting for the archived log to reach its index
 	replay  int64               // progress.Replay when pending was made
 	aborted atomic.Bool
 	cancel  atomic.Pointer[context.CancelCauseFunc]
@@ -69,26 +69,27 @@ func (b *baseMaker) step(ctx context.Context) {
 	}
 	switch own, writer, problems := b.tracker.state(); {
 	case b.pending == nil:
-	case writer == nil || problems.storeDown(): // the checkpoint must not keep obsolete files throughout an outage
+	case writer == nil || problems.storeDown(): // do not pin obsolete sstables throughout an outage
 		b.finish(ctx, nil)
 	case b.cfg.Group.Status().Corrupt != "":
 		b.finish(ctx, nil)
 	case !b.isConfirmed():
 	case b.pending.Index > b.cfg.Group.Durable():
-	// A base beyond the end of the log follows a gap. But a full archive takes no more log until a base lets it shrink.
+	// Wait for the archived log to catch up, or the snapshot would follow a gap. A full archive is the exception: it
+	// accepts no more log until a new snapshot allows pruning.
 	case b.pending.Index <= own.Index, b.tracker.isFull(b.cfg.Group.Status()):
 		b.finish(ctx, b.write(ctx, writer))
 	}
 }
 
-// isConfirmed reports whether the pending checkpoint has the state of the cluster.
+// isConfirmed reports whether the pending checkpoint can be trusted to match the other voters' state.
 func (b *baseMaker) isConfirmed() bool {
 	s := b.cfg.Group.Status()
 	confirmed, disputed := b.verifier.confirmed(s)
 	return confirmed.Index >= b.pending.Index || !disputed && s.Leader != 0 && b.cfg.Clock()-b.madeAt >= confirmWait
 }
 
-// isDue reports whether this node has to make a base now.
+// isDue reports whether this node should start a base snapshot now.
 func (b *baseMaker) isDue() bool {
 	own, writer, problems := b.tracker.state()
 	s, now := b.cfg.Group.Status(), b.cfg.Clock()
@@ -111,7 +112,7 @@ func (b *baseMaker) isDue() bool {
 	return now >= max(b.dueAt, b.retry.RetryAt)
 }
 
-// isNeeded reports whether the archive needs a base.
+// isNeeded reports whether the archive needs a new base snapshot.
 func (b *baseMaker) isNeeded(p progress) bool {
 	if p.Base.Index == 0 || p.Base.Index < p.Since {
 		return p.Index != 0
@@ -126,13 +127,13 @@ func (b *baseMaker) isNeeded(p progress) bool {
 	return p.Index > p.Base.Index && (costly || age >= oldAt)
 }
 
-// dir returns the directory of the checkpoint. A start removes what a killed process has left there.
+// dir returns the checkpoint directory. Leftovers from a crash are removed at startup.
 func (b *baseMaker) dir() string {
 	return b.cfg.Dir.FS().PathJoin(b.cfg.Dir.Path(datadir.BackupDir), "base")
 }
 
 func (b *baseMaker) checkpoint(ctx context.Context) error {
-	// Each checkpoint adds a table to the state, so attempts that cannot succeed would use up the data's reserve.
+	// Check for space first. Each checkpoint adds an sstable, so repeated failures would eat into the disk reserve.
 	if err := b.cfg.disk(ctx).admit(archive.Size{Objects: baseInodesMin}, baseMargin); err != nil {
 		return err
 	}
@@ -150,7 +151,7 @@ func (b *baseMaker) checkpoint(ctx context.Context) error {
 	}
 	now := b.cfg.Group.TimeOfDay()
 	if last := b.tracker.report().Base; last.Index == at.Index && last.Time >= now.UnixMilli() {
-		now = time.UnixMilli(last.Time + 1) // only the time orders the bases of one index
+		now = time.UnixMilli(last.Time + 1) // snapshots at the same index are ordered by time
 	}
 	b.pending = &archive.Checkpoint{
 		FS:     fs,
@@ -165,9 +166,9 @@ func (b *baseMaker) checkpoint(ctx context.Context) error {
 	return nil
 }
 
-// write makes a base of the pending checkpoint.
+// write uploads the pending checkpoint as a base snapshot.
 func (b *baseMaker) write(ctx context.Context, writer *archive.Writer) error {
-	if b.tracker.report().Base.Index != 0 { // a restored cluster serves nobody before its first base
+	if b.tracker.report().Base.Index != 0 { // always allow the first one: a restored cluster needs it to serve
 		if err := b.cfg.admitBase(b.pending); err != nil {
 			return err
 		}
@@ -200,7 +201,7 @@ func (b *baseMaker) finish(ctx context.Context, err error) {
 	case err == nil:
 		b.retry = await.Backoff{}
 	case errors.Is(err, archive.ErrOvertaken):
-		// The other base counts when its maker reports it, since it may be withdrawn too.
+		// The competing snapshot may also be withdrawn, so keep retrying until its maker reports it.
 		b.retry.Fail(b.cfg.Clock(), baseRetryMin, baseRetryMax)
 	case ctx.Err() == nil:
 		text = "base: " + err.Error()

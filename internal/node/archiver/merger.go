@@ -12,16 +12,16 @@ import (
 )
 
 const (
-	// mergeParts segments are merged into one. A cluster that is written without a pause ships as many in five minutes.
+	// mergeParts is the number of segments merged into one. It equals five minutes of continuous writes.
 	mergeParts = 600
-	// mergePartsMin is the least number of segments that are worth a second upload, if they fill a segment.
+	// mergePartsMin is the shortest run of segments that is worth uploading again.
 	mergePartsMin = 16
 	// mergeLogBytes limits the archived log that a node keeps for merging.
 	mergeLogBytes = segmentBytes * 3 / 2
 )
 
-// merger writes the entries of many small segments again as one segment. It takes them from the node's log, because a
-// node cannot decrypt the archive. The pruner owns the merger, and deletes the parts.
+// merger replaces runs of small segments with one large segment. It reads the entries from the local log, because nodes
+// cannot decrypt the archive. The pruner owns the merger and deletes the originals.
 type merger struct {
 	cfg     *Config
 	backlog *backlog
@@ -29,10 +29,10 @@ type merger struct {
 
 func (m merger) parts() int { return cmp.Or(m.cfg.MergeParts, mergeParts) }
 
-// grace is for how long the parts of a merged segment stay, for the readers that have listed only the parts.
+// grace returns how long the original segments outlive a merge, for readers that listed the archive before it.
 func (m merger) grace() time.Duration { return time.Duration(m.parts()) * segmentInterval }
 
-// merge merges the complete runs among some segments. It returns the last entry that it is done with, or 0.
+// merge merges each complete run in segments. It returns the last entry that needs no further merging, or 0.
 func (m merger) merge(ctx context.Context, writer *archive.Writer, segments []archive.Segment) (done uint64, _ error) {
 	for {
 		run := m.nextRun(segments)
@@ -52,7 +52,7 @@ func (m merger) merge(ctx context.Context, writer *archive.Writer, segments []ar
 	}
 }
 
-// nextRun returns the first segments that belong together, or none if later segments may still join them.
+// nextRun returns the leading run of segments to merge, or nil if that run may still grow.
 func (m merger) nextRun(segments []archive.Segment) []archive.Segment {
 	first, durable := m.cfg.Group.Status().FirstIndex, m.cfg.Group.Durable()
 	for i, s := range segments {
@@ -86,8 +86,8 @@ func (m merger) write(ctx context.Context, writer *archive.Writer, run []archive
 	return err
 }
 
-// needsAfter returns the entry after which this node needs its log, for shipping or for merging. The part for merging
-// stays well below Config.LogBytes, beyond which the unarchived entries would be truncated too.
+// needsAfter returns the index after which the local log is needed for shipping or merging. The share for merging is
+// kept well below Config.LogBytes, because exceeding that limit also truncates unarchived entries.
 func (m merger) needsAfter(own report) uint64 {
 	if m.cfg.deletes() && m.cfg.Log.BytesAfter(own.Usage.Merged) <= min(mergeLogBytes, m.cfg.LogBytes/2) {
 		return min(own.Index, own.Usage.Merged)

@@ -23,17 +23,18 @@ import (
 )
 
 const (
-	// surveyInterval is how often a node that has writes to ship checks that the archive still is what it was.
+	// surveyInterval is how often a node with writes to ship checks that the archive has not been emptied or replaced.
 	surveyInterval = time.Minute
-	// idleSurveyInterval is how often the node that would ship does so without writes. Objects expire or turn cold by
-	// their age.
+	// idleSurveyInterval is how often the preferred shipper checks when there are no writes. Lifecycle rules may delete
+	// objects or move them to cold storage at any time.
 	idleSurveyInterval = 10 * time.Minute
-	// A refusal counts when its reason has lasted for this many steps. A node that has just started may not know all
-	// members yet, or the parent of its cluster, and a leader may not know that it was deposed.
+	// refusalSteps is how many consecutive steps an objection must last before it is reported. Objections can be
+	// transient: a new node may not know all members or its cluster's parent yet, and a leader may have been deposed.
 	refusalSteps = 30
 )
 
-// stage is how far an opener has come. A failed stage is repeated alone, so that an unreliable store can be opened.
+// stage is an opener's progress. Each stage is retried on its own, so that even a flaky object store is eventually
+// opened.
 type stage int
 
 const (
@@ -46,8 +47,7 @@ const (
 	stageDiverged
 )
 
-// opener decides whether the cluster may write to the archive, and finds out how far the archive has come. The shipper
-// owns it.
+// opener checks that the cluster may write to the archive and reads the stored progress. It is owned by the shipper.
 type opener struct {
 	cfg     *Config
 	tracker *tracker
@@ -58,21 +58,21 @@ type opener struct {
 	survey     archive.Survey
 	surveyedAt time.Duration
 	surveyedTo uint64 // the applied index at that time
-	wasAway    bool   // the directory was away after that time, and another one may have taken its place
-	doubts     int    // steps for which a refusal has been due
+	wasAway    bool   // the directory has since been unavailable, and may have been replaced
+	doubts     int    // consecutive steps with an objection
 	writer     *archive.Writer
 	token      uint64
 	end        archive.Segment  // as of stageRead
 	archived   history.Timeline // as of the last readTimeline
-	listed     uint64           // the term of an epoch that the line is known to list, or 0
+	listed     uint64           // the term of an epoch known to be archived, or 0
 	claim      claim
-	roster     *archive.Roster // what the line is known to have, or nil
+	roster     *archive.Roster // the roster known to be archived, or nil
 }
 
-// step does the next piece of work, if there is one, and reports whether it has succeeded at one.
+// step runs the current stage, and reports whether it made progress.
 func (o *opener) step(ctx context.Context, s raftnode.Status, hasWrites bool) (worked bool, err error) {
 	if o.stage == stageDiverged || s.Applied == 0 || !slices.Contains(o.cfg.Group.Incarnations(), o.id.Incarnation) {
-		return false, nil // the other nodes could not recognize what this node writes
+		return false, nil // peers only recognize writers whose incarnation is in the membership
 	}
 	if o.cfg.LacksMajority != nil && o.cfg.LacksMajority() {
 		return false, nil
@@ -114,14 +114,14 @@ func (o *opener) step(ctx context.Context, s raftnode.Status, hasWrites bool) (w
 	return o.stage != before, err
 }
 
-// runSurvey reads which lines the archive has, and which nodes write to that of this cluster.
+// runSurvey lists the archive's timelines and the writers registered for this cluster's timeline.
 func (o *opener) runSurvey(ctx context.Context, s raftnode.Status, sought []uint64) error {
 	survey, err := archive.ReadSurvey(ctx, o.cfg.Store, archive.ClusterID(o.id.ClusterID))
 	if err != nil {
 		return err
 	}
 	if o.stage < stageOpen && slices.Contains(survey.Lines, archive.ClusterID(o.id.ClusterID)) {
-		// The evidence must not depend on the admission of this node, or on a store that takes writes.
+		// Look for a fork now, so that it is detected even if this node is never admitted or cannot write.
 		if err := o.readTimeline(ctx); err != nil {
 			return err
 		}
@@ -153,8 +153,8 @@ func (o *opener) runSurvey(ctx context.Context, s raftnode.Status, sought []uint
 	return nil
 }
 
-// repair replaces lost small objects. The node has just found its token, so the location has not become that of another
-// cluster. A failure does not hold up the log.
+// repair rewrites lost metadata objects. The caller has just found this node's token, which proves that the location
+// still belongs to this cluster. A failure does not block log shipping.
 func (o *opener) repair(ctx context.Context) {
 	o.roster = nil
 	lost, err := o.writer.Repair(ctx)
@@ -164,7 +164,7 @@ func (o *opener) repair(ctx context.Context) {
 	}
 }
 
-// admit opens the line of the cluster, or begins it, unless the cluster must not write to the archive.
+// admit opens or creates the cluster's timeline, unless there is an objection.
 func (o *opener) admit(ctx context.Context, s raftnode.Status) (err error) {
 	parent := o.tracker.report().Parent
 	if o.needsClaim(parent) {
@@ -198,7 +198,7 @@ func (o *opener) admit(ctx context.Context, s raftnode.Status) (err error) {
 	return nil
 }
 
-// objection returns why the cluster must not write to the archive, or nothing.
+// objection returns why the cluster must not write to the archive, or empty values if it may.
 func (o *opener) objection(parent datadir.Parent) (nodeinfo.ArchiveState, string) {
 	lines, store := o.survey.Lines, o.cfg.Store
 	const unencrypted = "%s is encrypted, and this node has no --archive-recipient. Add that flag, " +
@@ -233,13 +233,13 @@ func (o *opener) objection(parent datadir.Parent) (nodeinfo.ArchiveState, string
 	return "", ""
 }
 
-// wouldExpose reports whether this node would write the data of an encrypted line without encryption.
+// wouldExpose reports whether this node would upload an encrypted timeline's data in plaintext.
 func (o *opener) wouldExpose(line archive.ClusterID) bool {
 	return !o.cfg.Recipients.Encrypts() && slices.Contains(o.survey.Encrypted, line)
 }
 
-// knowsWriter reports whether a node of this cluster has written the line with its id. The id alone does not prove
-// that, because it follows from the addresses of the founders.
+// knowsWriter reports whether the timeline with this cluster's ID really was written by this cluster. The ID alone is
+// not proof, because it may be derived from the initial members' addresses.
 func (o *opener) knowsWriter() bool {
 	known := o.cfg.Group.Incarnations()
 	return len(o.survey.Writers) == 0 || o.tracker.sharesStore() ||
@@ -252,12 +252,12 @@ func (o *opener) register(ctx context.Context) error {
 	return o.writer.Register(ctx, archive.WriterID{Incarnation: o.id.Incarnation, Token: o.token}, o.survey.Writers)
 }
 
-// probe checks that the store takes writes.
+// probe checks that the object store accepts writes.
 func (o *opener) probe(ctx context.Context) error {
 	return o.writer.Probe(ctx, archive.WriterID{Incarnation: o.id.Incarnation, Token: o.cfg.Rand()})
 }
 
-// proceed begins the next stage, and withdraws a refusal.
+// proceed advances to the given stage and clears any refusal.
 func (o *opener) proceed(next stage) {
 	o.stage = next
 	o.doubts = 0
@@ -292,10 +292,10 @@ func (o *opener) refuse(state nodeinfo.ArchiveState, why string) {
 	}
 }
 
-// compression estimates the size of the entries in a segment from the size of its object.
+// compression is the assumed compression ratio of a segment.
 const compression = 4
 
-// readProgress returns the last segment of a line, and how far the line has come.
+// readProgress returns a timeline's last segment and its progress.
 func readProgress(ctx context.Context, w *archive.Writer) (end archive.Segment, p progress, _ error) {
 	m, err := w.NewestBase(ctx)
 	if err != nil && !archive.IsLoss(err) { // a new base replaces a damaged one
@@ -325,13 +325,13 @@ func readProgress(ctx context.Context, w *archive.Writer) (end archive.Segment, 
 	return end, p, nil
 }
 
-// storedProgress reads from the store how far the open line reaches.
+// storedProgress reads the open timeline's progress from the object store.
 func (o *opener) storedProgress(ctx context.Context) (progress, error) {
 	_, stored, err := readProgress(ctx, o.writer)
 	return stored, err
 }
 
-// readTimeline reads which history the line holds. The group decides whether that proves a lost write.
+// readTimeline reads the archived epoch history and passes it to the Raft group, which checks it for lost writes.
 func (o *opener) readTimeline(ctx context.Context) error {
 	t, err := archive.ReadTimeline(ctx, o.cfg.Store, archive.ClusterID(o.id.ClusterID))
 	if err == nil {
@@ -341,7 +341,7 @@ func (o *opener) readTimeline(ctx context.Context) error {
 	return err
 }
 
-// refuseFork closes the archive if the line holds another history than own, and reports whether it does.
+// refuseFork reports whether the archived history has diverged from own, and closes the archive if so.
 func (o *opener) refuseFork(own history.Timeline) bool {
 	relation := history.Compare(own, o.archived).Relation
 	if relation != history.Forked && relation != history.Unrelated {
@@ -362,9 +362,9 @@ func (o *opener) describeLoss() string {
 		"the cluster from the archive, or give it an empty prefix", o.cfg.Store, max(o.end.Last, o.archived.Durable))
 }
 
-// compare checks that the log of this node continues the archive. A node that is behind has to wait. The last archived
-// entry decides where epochs cannot: before gate.Epochs, and after virtual machines have returned to snapshots of their
-// memory.
+// compare checks that the local log continues the archive. A lagging node waits until it has caught up. Epochs do not
+// reveal forks before gate.Epochs or after a rollback to VM memory snapshots, so the last archived entry is compared
+// too.
 func (o *opener) compare(ctx context.Context, s raftnode.Status) error {
 	own, last := o.cfg.Group.Timeline(), o.end.Last
 	if o.refuseFork(own) {
@@ -395,13 +395,13 @@ func (o *opener) compare(ctx context.Context, s raftnode.Status) error {
 	return err
 }
 
-// findSuccessor reports a line that has replaced this cluster. That proves no loss, because the line may be that of a
-// drill, or of a restore that the operator has undone.
+// findSuccessor adds a notice to the status if another timeline has superseded this cluster. That does not prove data
+// loss: the timeline may come from a drill, or from a restore that the operator has undone.
 func (o *opener) findSuccessor(ctx context.Context) {
 	if len(o.survey.Lines) < 2 {
 		return
 	}
-	lines, _ := lineage.ReadOutlines(ctx, o.cfg.Store) // a notice must not hold up the log
+	lines, _ := lineage.ReadOutlines(ctx, o.cfg.Store) // best effort: must not block shipping
 	if next, found := lines.Successor(archive.ClusterID(o.id.ClusterID)); found {
 		last := history.FormatTime(next.Newest().UnixMilli())
 		o.tracker.update(func(_ *report, t *problemSet) {
@@ -412,8 +412,8 @@ func (o *opener) findSuccessor(ctx context.Context) {
 	}
 }
 
-// shippable returns the last entry that this node may ship, or 0. It first makes sure that the line lists the epoch of
-// that entry, and has not been continued by another branch.
+// shippable returns the last entry that this node may ship, or 0. It first ensures that the entry's epoch is archived
+// and that no other branch has extended the timeline.
 func (o *opener) shippable(ctx context.Context, s raftnode.Status) (uint64, error) {
 	own := o.cfg.Group.Timeline()
 	epoch := own.Current()
@@ -424,7 +424,7 @@ func (o *opener) shippable(ctx context.Context, s raftnode.Status) (uint64, erro
 		return 0, err
 	}
 	if o.archived.Current().First < epoch.First {
-		if own.End() < o.archived.Durable { // the list was lost, and this node's may be too old to replace it
+		if own.End() < o.archived.Durable { // the epoch list was lost, and ours may be too old to replace it
 			return 0, nil
 		}
 		if err := o.writer.RecordEpochs(ctx, own); err != nil {
@@ -438,21 +438,22 @@ func (o *opener) shippable(ctx context.Context, s raftnode.Status) (uint64, erro
 // successionInterval is how often a restored cluster checks whether its parent has stopped.
 const successionInterval = lineage.QuietPeriod / 3
 
-// claim is the progress of Config.Succession.
+// claim tracks a restored cluster's attempt to succeed its parent: see Config.Succession.
 type claim struct {
 	next      time.Duration
 	objection error
-	heads     []archive.ClusterID // the lines to supersede; empty until the cluster may do so
+	heads     []archive.ClusterID // the timelines to supersede; empty until that is allowed
 }
 
-// needsClaim reports whether the cluster has no line in the archive of its parent, and no person has asked for one.
+// needsClaim reports whether the cluster has no timeline in its parent's archive, and the operator has not requested
+// one.
 func (o *opener) needsClaim(parent datadir.Parent) bool {
 	return !o.cfg.NewLine && parent.RestoredTo == 0 &&
 		slices.Contains(o.survey.Lines, archive.ClusterID(parent.ClusterID)) &&
 		!slices.Contains(o.survey.Lines, archive.ClusterID(o.id.ClusterID))
 }
 
-// pursueClaim checks, when that is due, whether the cluster replaces its parent.
+// pursueClaim periodically checks whether the cluster may succeed its parent.
 func (o *opener) pursueClaim(ctx context.Context) error {
 	succession, now := o.cfg.Succession, o.cfg.Clock()
 	if succession == nil || succession.IsCopy() || now < o.claim.next {
@@ -474,7 +475,7 @@ func (o *opener) pursueClaim(ctx context.Context) error {
 	return nil
 }
 
-// newLine returns the manifest with which the cluster begins its line.
+// newLine returns the manifest for the cluster's new timeline.
 func (o *opener) newLine(parent datadir.Parent) archive.Line {
 	line := archive.Line{
 		Cluster:      archive.ClusterID(o.id.ClusterID),
@@ -491,8 +492,7 @@ func (o *opener) newLine(parent datadir.Parent) archive.Line {
 	return line
 }
 
-// recordRoster writes the addresses of the members to the archive, if they have changed. Only the node that ships does
-// so.
+// recordRoster archives the members' addresses when they change. Only the preferred shipper does this.
 func (o *opener) recordRoster(ctx context.Context, s raftnode.Status) error {
 	var members []string
 	for _, m := range s.Members {
@@ -533,10 +533,10 @@ type shardStore struct {
 type place struct {
 	objectstore.Store
 	shard uint32
-	dir   string // empty if the store is no directory
+	dir   string // empty unless the object store is a directory
 }
 
-// moveTo selects the part of a shard, and reports whether that is a change.
+// moveTo switches to the given shard's prefix, and reports whether the prefix changed.
 func (s *shardStore) moveTo(shard uint32) bool {
 	shard = max(shard, 1)
 	if old := s.current.Load(); old != nil && old.shard == shard {

@@ -17,13 +17,13 @@ import (
 const (
 	// roundInterval is the longest time between two rounds while there are writes.
 	roundInterval = time.Minute
-	// idleRoundDelay follows a round that has deleted nothing, unless there is a new base.
+	// idleRoundDelay is the minimum delay after a round that deleted nothing, unless a new base snapshot appears.
 	idleRoundDelay = 2 * time.Second
-	// recountInterval is how often the whole line is listed, to find what others have added or deleted.
+	// recountInterval is how often the whole timeline is relisted to pick up external changes.
 	recountInterval = 24 * time.Hour
 )
 
-// pruner keeps the line within its retention and its room. It works in rounds, each of which measures, deletes and
+// pruner enforces the timeline's retention and size limits. It works in rounds, each of which measures, deletes and
 // merges. It is safe for concurrent use.
 type pruner struct {
 	cfg     *Config
@@ -32,15 +32,15 @@ type pruner struct {
 
 	mu        await.Mutex
 	inventory *archive.Inventory
-	countedAt time.Duration // when the inventory was new
-	swept     bool          // since then
+	countedAt time.Duration // when the inventory was created
+	swept     bool          // Sweep has succeeded since then
 	sweepErr  error
 	quota     quota
 	retry     await.Backoff
 	last      round
 }
 
-// round describes the line after a round.
+// round is the outcome of a pruning round.
 type round struct {
 	at        time.Duration
 	began     report
@@ -48,11 +48,11 @@ type round struct {
 	unsettled bool // segments were merged, and are not listed yet
 	deleted   bool
 	failed    bool
-	blocked   bool // a base has to stay, because its successor is not whole
+	blocked   bool // a base snapshot was kept because its successor is incomplete
 }
 
-// mayPrune reports whether the line is this cluster's. A full store may keep a node from opening the archive, and may
-// not say that it is full, but only a node that was admitted to the line writes at all.
+// mayPrune reports whether the timeline is known to belong to this cluster. A full object store can keep the node from
+// opening the archive, without saying why. A failed upload therefore also counts, since only an admitted node uploads.
 func (p *pruner) mayPrune() bool {
 	_, writer, problems := p.tracker.state()
 	return problems.refusal == "" && (problems.putFailed || writer != nil && problems.ship == "")
@@ -83,7 +83,7 @@ func (p *pruner) step(ctx context.Context) {
 	}
 }
 
-// command prunes now, whether or not that is up to this node, and returns the size of what it has deleted.
+// command prunes immediately, even if this node is not the pruner, and returns the amount deleted.
 func (p *pruner) command(ctx context.Context, keep time.Duration) (archive.Size, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -93,9 +93,8 @@ func (p *pruner) command(ctx context.Context, keep time.Duration) (archive.Size,
 	return removed, cmp.Or(err, p.sweepErr)
 }
 
-// isOutdated reports whether the inventory may describe another content than the line has. After a failure the
-// inventory stays, so that the next round repeats the failed request, and nodes that all fail do not list the line in
-// turns.
+// isOutdated reports whether the inventory must be rebuilt. It is kept after a failure, so that the next round retries
+// the failed request and failing nodes do not take turns listing the whole timeline.
 func (p *pruner) isOutdated(own report) bool {
 	return p.inventory == nil || !own.Pruning && !p.last.failed || own.Token != p.last.began.Token
 }
@@ -109,7 +108,7 @@ func (p *pruner) isDue(ctx context.Context) bool {
 	case p.isOutdated(own), p.last.failed, p.last.unsettled, own.Base != p.last.began.Base,
 		written && now-p.last.at >= roundInterval:
 		return true
-	case written && p.last.began.Index < own.Base.Index: // the former end of the log may go
+	case written && p.last.began.Index < own.Base.Index: // the previous last segment may now be prunable
 		return true
 	case !p.cfg.deletes(), !p.last.deleted && now-p.last.at < idleRoundDelay:
 		return false
@@ -127,14 +126,14 @@ func (p *pruner) isDue(ctx context.Context) bool {
 	return (!p.last.blocked || now-p.last.at >= roundInterval) && p.hasSurplus(ctx)
 }
 
-// hasSurplus reports whether something has expired, or has to make room.
+// hasSurplus reports whether anything has expired or must be deleted to free space.
 func (p *pruner) hasSurplus(ctx context.Context) bool {
 	size := p.tracker.report().Usage.Size
 	_, covered := p.inventory.CoveredSince()
 	return p.expired(p.cfg.Keep) > 0 || (covered || p.droppable() > 0) && size.Exceeds(p.target(ctx, size))
 }
 
-// run makes a round, publishes its outcome, and returns the size of what it has deleted.
+// run performs one round, publishes its outcome and returns the amount deleted.
 func (p *pruner) run(ctx context.Context, keep time.Duration) (archive.Size, error) {
 	own, now := p.tracker.report(), p.cfg.Clock()
 	if p.isOutdated(own) || now-p.countedAt >= recountInterval {
@@ -155,7 +154,7 @@ func (p *pruner) run(ctx context.Context, keep time.Duration) (archive.Size, err
 	switch _, _, problems := p.tracker.state(); {
 	case err == nil:
 		p.retry = await.Backoff{}
-	case problems.storeDown(): // the shipper reports the outage, and no error may outlast it
+	case problems.storeDown(): // the shipper reports the outage; an error recorded here would linger after it
 		p.retry.Fail(p.cfg.Clock(), baseRetryMin, retryMax)
 		return removed, err
 	default:
@@ -178,8 +177,8 @@ func (p *pruner) noteOutcome(err error) {
 	p.tracker.update(func(_ *report, t *problemSet) { t.prune = text })
 }
 
-// work measures even if deleting fails, and prunes the files even if the log cannot be listed. It merges only if
-// deleting works.
+// work is the body of a round. It measures even if deletion fails, and prunes files even if the log cannot be listed.
+// It merges only if deletion works, since merging would otherwise grow the archive.
 func (p *pruner) work(ctx context.Context, keep time.Duration) error {
 	if err := p.inventory.ListBases(ctx); err != nil {
 		return err
@@ -213,7 +212,8 @@ func (p *pruner) noteCatchingUp(is bool) {
 	p.tracker.update(func(own *report, _ *problemSet) { own.Usage.CatchingUp = is })
 }
 
-// skipGivenUp spares the shipper the entries before the oldest base, which a full archive has made ahead of its log.
+// skipGivenUp lets the shipper skip entries that precede the oldest base snapshot. This happens when a full archive
+// receives a snapshot ahead of its log.
 func (p *pruner) skipGivenUp() {
 	bases := p.inventory.Bases()
 	own := p.tracker.report()
@@ -222,8 +222,8 @@ func (p *pruner) skipGivenUp() {
 	}
 }
 
-// droppable returns the number of bases that have a sound successor. A base that its maker has not reported may be
-// withdrawn.
+// droppable returns the number of base snapshots with a sound successor. A snapshot that its maker has not yet reported
+// does not count as one, because it may be withdrawn.
 func (p *pruner) droppable() int {
 	bases := p.inventory.Bases()
 	reported := p.tracker.report().Base
@@ -245,7 +245,7 @@ func (p *pruner) expired(keep time.Duration) int {
 	return min(p.inventory.Expired(p.cfg.Group.TimeOfDay().Add(-keep)), p.droppable())
 }
 
-// expire deletes the bases that no moment within the retention needs.
+// expire deletes the base snapshots that are not needed to restore any time within the retention period.
 func (p *pruner) expire(ctx context.Context, keep time.Duration) error {
 	for n := p.expired(keep); n > 0; n-- {
 		dropped, err := p.inventory.DropBases(ctx, n)
@@ -273,7 +273,7 @@ func (p *pruner) measure(ctx context.Context) error {
 	return nil
 }
 
-// publish puts the size of the inventory in the place of an earlier size, and keeps what was written since.
+// publish replaces the earlier size estimate with the inventory's size, preserving uploads counted in the meantime.
 func (p *pruner) publish(earlier archive.Size) {
 	p.last.size = p.inventory.Size()
 	var oldest int64
@@ -289,8 +289,7 @@ func (p *pruner) publish(earlier archive.Size) {
 	})
 }
 
-// shrink deletes the segments that are not needed, and then gives up the oldest moments until the line has room to
-// grow.
+// shrink deletes unneeded segments, and then drops the oldest history until the timeline has room to grow.
 func (p *pruner) shrink(ctx context.Context) error {
 	v := p.inventory
 	target := p.target(ctx, v.Size())
@@ -315,7 +314,8 @@ func (p *pruner) shrink(ctx context.Context) error {
 		case err != nil, !dropped && !p.quota.reached:
 			return err
 		case !dropped:
-			// The next attempt could use its own files, but those of several nodes may leave no room for any base.
+			// A retry could reuse the files of a failed snapshot, but leftovers from several nodes may leave no space
+			// for any snapshot to complete.
 			return p.pruneOrphans(ctx, Unlimited)
 		}
 		if err := cmp.Or(v.PruneFiles(ctx), v.PruneLog(ctx)); err != nil {
@@ -325,14 +325,14 @@ func (p *pruner) shrink(ctx context.Context) error {
 	return nil
 }
 
-// pruneOrphans deletes the files of the bases before an index that have failed.
+// pruneOrphans deletes the files of failed base snapshots before the given index.
 func (p *pruner) pruneOrphans(ctx context.Context, before uint64) error {
 	return p.inventory.PruneOrphans(ctx, before, func() bool {
 		return p.tracker.isIdleAt(p.cfg.Group.Status(), p.last.began.Base)
 	})
 }
 
-// dropOldest gives up the moments before the next whole base, if there is one.
+// dropOldest drops the history before the next complete base snapshot, if there is one.
 func (p *pruner) dropOldest(ctx context.Context) (dropped bool, err error) {
 	for n := 1; n <= p.droppable() && !dropped && err == nil; n++ {
 		dropped, err = p.inventory.DropBases(ctx, n)
@@ -359,7 +359,7 @@ func (p *pruner) merge(ctx context.Context) error {
 	return err
 }
 
-// capacity returns the size at which a line of the given size will take no more segments.
+// capacity returns the size at which the timeline will reject further segments, given its current size.
 func (p *pruner) capacity(ctx context.Context, size archive.Size) archive.Size {
 	capacity := size.Plus(p.cfg.disk(ctx).room(logMargin))
 	capacity.Bytes = min(capacity.Bytes, cmp.Or(p.cfg.MaxBytes, Unlimited))
@@ -377,7 +377,8 @@ func (p *pruner) target(ctx context.Context, size archive.Size) archive.Size {
 	return capacity.Minus(free)
 }
 
-// watchRoom notes whether the store is full, and asks for a base in time, since only a base lets the log before it go.
+// watchRoom updates the quota estimate and requests a base snapshot before space runs out, since log can only be pruned
+// up to a snapshot.
 func (p *pruner) watchRoom(ctx context.Context, s raftnode.Status) {
 	own := p.tracker.report()
 	full := p.tracker.isFull(s) && !errors.Is(p.sweepErr, objectstore.ErrRetained)
@@ -389,8 +390,7 @@ func (p *pruner) watchRoom(ctx context.Context, s raftnode.Status) {
 	capacity.Bytes = min(capacity.Bytes, cmp.Or(p.quota.bytes, Unlimited))
 	tail := p.inventory.Tail().Plus(own.Usage.Minus(p.last.size))
 	long := own.Index > own.Base.Index && tail.Exceeds(capacity.Over(shares))
-	// With room for less than two bases, a new base costs all earlier moments, and therefore waits until nothing else
-	// helps.
+	// If two base snapshots do not fit, a new one displaces all earlier history, so it is a last resort.
 	stuck := full && p.droppable() == 0
 	old := p.cfg.Group.TimeOfDay().Sub(time.UnixMilli(own.Base.Time)) >= baseInterval
 	if long && 2*own.Base.Bytes <= capacity.Bytes || stuck && (long || old) {

@@ -18,27 +18,26 @@ import (
 )
 
 const (
-	// segmentInterval is the least time between two segments of a node that keeps up.
+	// segmentInterval is the minimum time between segments when there is no backlog.
 	segmentInterval = 500 * time.Millisecond
-	// hashWait is how long a write waits for a confirmed hash, so that the segment of a single write has one too.
+	// hashWait is how long shipping waits for a confirmed state hash, so that even a lone write is archived with one.
 	hashWait = 3 * StepInterval
-	// takeOverAfter is how long the other nodes leave a write to the node that ships first.
+	// takeOverAfter is how long other nodes wait for the preferred shipper before shipping a write themselves.
 	takeOverAfter = 3 * time.Second
 	// gapAfter is how long a node that lacks the next entry waits for a node that may have it.
 	gapAfter = 30 * time.Second
-	// The pause after a failure doubles from retryMin to retryMax.
+	// retryMin and retryMax bound the backoff after a failure.
 	retryMin, retryMax = 200 * time.Millisecond, 5 * time.Second
 
-	// segmentBytes limits the entries of a segment, and thereby the memory of the shipper. The last entry may exceed
-	// it.
+	// segmentBytes limits the size of a segment, and thereby the shipper's memory. The last entry may exceed it.
 	segmentBytes = 8 << 20
-	// readBytes limits one read of the log, which delays appends.
+	// readBytes limits the size of one log read, because reads delay appends.
 	readBytes = 512 << 10
-	// segmentCost is the size of entries whose replay takes about as long as the request for a segment.
+	// segmentCost expresses the latency of fetching a segment as the log size that takes equally long to replay.
 	segmentCost = 64 << 10
 )
 
-// shipper writes the applied entries that nobody has reported as archived. One goroutine uses it.
+// shipper uploads the applied entries that no node has reported as archived. It is not safe for concurrent use.
 type shipper struct {
 	cfg     *Config
 	tracker *tracker
@@ -47,11 +46,11 @@ type shipper struct {
 
 	retry     await.Backoff
 	next      time.Duration // when the next segment may begin
-	stuckAt   uint64        // the archived index that this node's log does not continue, or 0
-	stuckFrom time.Duration // since when the store has answered with that index
+	stuckAt   uint64        // the archived index, if the local log no longer holds the next entry; otherwise 0
+	stuckFrom time.Duration // when stuckAt was set
 }
 
-// step does the next piece of work, and reports whether more is due at once.
+// step implements Archiver.Ship.
 func (s *shipper) step(ctx context.Context) bool {
 	if s.cfg.Clock() < s.retry.RetryAt {
 		return false
@@ -67,7 +66,7 @@ func (s *shipper) step(ctx context.Context) bool {
 	return more && err == nil
 }
 
-// noteOutcome records whether the store works, and logs a change.
+// noteOutcome updates the backoff and the status after an attempt, and logs transitions between failing and healthy.
 func (s *shipper) noteOutcome(ctx context.Context, err error) {
 	if errors.Is(ctx.Err(), context.Canceled) {
 		return
@@ -90,7 +89,7 @@ func (s *shipper) noteOutcome(ctx context.Context, err error) {
 	} else {
 		text = err.Error()
 		s.stuckAt = 0
-		s.opener.listed = 0 // another branch may reach the store first
+		s.opener.listed = 0 // recheck for a fork: another branch may reach the object store first
 		s.retry.Fail(s.cfg.Clock(), retryMin, retryMax)
 	}
 	s.tracker.update(func(_ *report, t *problemSet) {
@@ -110,12 +109,13 @@ func (s *shipper) shipIfDue(ctx context.Context, status raftnode.Status) (more b
 	}
 	oldest := s.backlog.update(status, own.Index)
 	now := s.cfg.Clock()
-	// Entries without writes are shipped in three cases. A line begins with a segment. A base waits for the log up to
-	// its last entry. And a node that has skipped entries by a snapshot cannot know that they were no writes.
+	// Entries without writes normally wait for the next write. They are shipped anyway if the timeline has no segment
+	// yet, if a base snapshot is waiting for them, or if a peer skipped them via a Raft snapshot and cannot tell that
+	// they held no writes.
 	if own.Index == 0 || oldest.index == 0 && (own.WritingBase || s.tracker.someoneLacks(status)) {
 		oldest = write{index: max(own.Index+1, status.FirstIndex), noticed: s.opener.surveyedAt}
 	}
-	// The nodes take over in turn, and a failing node tries at once to find out whether it still fails.
+	// Takeovers are staggered by node ID. A failing node does not wait its turn, so that it notices a recovery.
 	overdue := now-oldest.noticed >= takeOverAfter+time.Duration(s.opener.id.NodeID%3)*segmentInterval
 	confirmed := s.backlog.sampleHash(status, own.Index)
 	due := now >= s.next && (confirmed >= oldest.index || now-oldest.noticed >= hashWait)
@@ -128,7 +128,7 @@ func (s *shipper) shipIfDue(ctx context.Context, status raftnode.Status) (more b
 	return false, nil
 }
 
-// ship writes the next segment, and reports whether it was cut off at its limit.
+// ship uploads the next segment, and reports whether more entries are waiting.
 func (s *shipper) ship(ctx context.Context, status raftnode.Status) (more bool, err error) {
 	own, writer, _ := s.tracker.state()
 	began := s.cfg.Clock()
@@ -138,7 +138,7 @@ func (s *shipper) ship(ctx context.Context, status raftnode.Status) (more bool, 
 		return false, err
 	}
 	var since uint64
-	if own.Index == 0 { // another node may have begun the line, and this node's log may not continue it
+	if own.Index == 0 { // check whether another node has started the timeline in the meantime
 		if err := s.reread(ctx); err != nil || s.tracker.report().Index != 0 {
 			return true, err
 		}
@@ -175,8 +175,8 @@ func (s *shipper) ship(ctx context.Context, status raftnode.Status) (more bool, 
 	return last < durable, nil
 }
 
-// readLog returns the entries from first to last, or about limit bytes of them. It returns none if they have just been
-// truncated.
+// readLog returns the entries in [first, last], stopping after about limit bytes. It returns fewer, or none, if the log
+// has just been truncated.
 func readLog(log Log, first, last uint64, limit int64) (entries []*pb.Entry, size int64, _ error) {
 	for next := first; next <= last && size < limit; next = first + uint64(len(entries)) {
 		part, err := log.Entries(next, last+1, uint64(min(readBytes, limit)))
@@ -194,8 +194,8 @@ func readLog(log Log, first, last uint64, limit int64) (entries []*pb.Entry, siz
 	return entries, size, nil
 }
 
-// awaitGap is the step of a node whose log begins after the next entry to be archived. It declares a gap when no other
-// node can close it, and reports whether the archive has moved on.
+// awaitGap handles a local log that no longer holds the next entry to archive. It gives other nodes time to ship that
+// entry, and otherwise declares a gap. It reports whether the archive has advanced.
 func (s *shipper) awaitGap(
 	ctx context.Context, status raftnode.Status, archived uint64, failing bool,
 ) (more bool, _ error) {
@@ -209,7 +209,7 @@ func (s *shipper) awaitGap(
 		return false, nil
 	}
 	if err := s.opener.probe(ctx); err != nil || !due {
-		// While the store takes no writes, no other node has had its chance.
+		// Never declare a gap during an outage: the other nodes have had no chance to ship.
 		return false, err
 	}
 	if err := s.reread(ctx); err != nil {
@@ -224,7 +224,7 @@ func (s *shipper) awaitGap(
 	return true, nil
 }
 
-// reread takes the progress from the store, since a report may have been lost.
+// reread reloads the progress from the object store, in case a report was lost.
 func (s *shipper) reread(ctx context.Context) error {
 	stored, err := s.opener.storedProgress(ctx)
 	if err == nil {
@@ -233,7 +233,7 @@ func (s *shipper) reread(ctx context.Context) error {
 	return err
 }
 
-// flush ships the remaining writes of a node that stops, unless the store is known to fail.
+// flush ships the remaining writes at shutdown, unless the object store is already failing.
 func (s *shipper) flush(ctx context.Context) {
 	for s.retry.Delay == 0 {
 		status := s.cfg.Group.Status()

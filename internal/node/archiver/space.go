@@ -16,30 +16,30 @@ import (
 const (
 	// Unlimited is a size that no archive reaches, and that does not overflow in sums.
 	Unlimited = 1 << 60
-	// shares is the number of parts in which a limited archive gives up its history. A base is due when the log after
-	// the last one fills a share, and pruning keeps a share free.
+	// shares is the granularity at which a size-limited archive drops history. A base snapshot is due when the log
+	// since the last one fills a share, and pruning keeps one share free.
 	shares = 8
 	// freeShareMax limits the bytes of that free share, which only has to last until the next prune.
 	freeShareMax = 256 << 20
-	// Segments stop 1/logMargin of the data's reserve above that reserve, and bases stop 1/baseMargin above it. The
-	// difference leaves room for the base that lets a full archive shrink.
+	// On a disk shared with the data, segments leave the data's reserve plus 1/logMargin of it free, and base snapshots
+	// the reserve plus 1/baseMargin. The difference makes room for the snapshot that lets a full archive be pruned.
 	logMargin, baseMargin = 2, 4
-	// baseInodesMin is what the smallest base takes, together with its checkpoint.
+	// baseInodesMin is the number of inodes needed by the smallest base snapshot and its checkpoint.
 	baseInodesMin = 20
 )
 
 // Disk describes the file system of an archive in a directory. Objects are inodes.
 type Disk struct {
 	Free    archive.Size
-	Reserve archive.Size // of the node's data; zero if the data is on another file system
+	Reserve archive.Size // reserved for the node's data; zero if that is on another file system
 }
 
-// room returns what the archive may still take.
+// room returns the space still available to the archive.
 func (d Disk) room(margin int64) archive.Size {
 	return d.Free.Minus(d.Reserve).Minus(d.Reserve.Over(margin))
 }
 
-// disk measures the file system of the archive. Without a measurement, only the store itself refuses writes.
+// disk measures the archive's file system. If that is not possible, it reports unlimited space.
 func (c *Config) disk(ctx context.Context) Disk {
 	if c.Disk != nil {
 		if d, err := c.Disk(ctx); err == nil {
@@ -52,7 +52,7 @@ func (c *Config) disk(ctx context.Context) Disk {
 // deletes reports whether the node may delete from the archive.
 func (c *Config) deletes() bool { return c.Keep > 0 || c.MaxBytes > 0 }
 
-// segmentLimit returns the most bytes of entries in a segment. One segment must not fill a small archive.
+// segmentLimit returns the maximum segment size, reduced so that one segment cannot fill a small archive.
 func (c *Config) segmentLimit() int64 { return min(segmentBytes, cmp.Or(c.MaxBytes, Unlimited)/shares) }
 
 // admitBase returns an error if a checkpoint would leave no room for the log, even with all else pruned.
@@ -82,12 +82,12 @@ func (c *Config) admitBase(checkpoint *archive.Checkpoint) error {
 
 func inBytes(n int64) string { return humanize.IBytes(uint64(n)) }
 
-// putError is the error of a write.
+// putError wraps the error of an upload.
 type putError struct{ error }
 
 func (e putError) Unwrap() error { return e.error }
 
-// meteredStore counts what this node writes, and refuses the objects for which there is no room.
+// meteredStore counts this node's uploads and rejects those that would exceed a space limit.
 type meteredStore struct {
 	objectstore.Store
 	cfg     *Config
@@ -111,7 +111,8 @@ func (s meteredStore) admit(ctx context.Context, name string, size archive.Size)
 	if archive.IsSegment(name) {
 		margin = logMargin
 		own := s.tracker.report()
-		// The end of the log is pruned only once it has a successor, and may be what fills the archive.
+		// The last segment cannot be pruned until it has a successor, yet may be what fills the archive. Let that
+		// successor through.
 		resumes := own.Index < own.Base.Index && own.Usage.Oldest == own.Base.Time
 		if limit := s.cfg.MaxBytes; limit > 0 && own.Usage.Bytes >= limit && !resumes && !own.Usage.CatchingUp {
 			return fmt.Errorf("%w: the archive has reached --archive-max-bytes (%s)",
@@ -131,30 +132,30 @@ func (d Disk) admit(size archive.Size, margin int64) error {
 }
 
 const (
-	// fullAfter is for how long writes must fail for lack of room before moments are given up.
+	// fullAfter is how long uploads must fail for lack of space before history is dropped.
 	fullAfter = 3 * time.Second
-	// quotaLife is the least time before an estimate is replaced. A store may take minutes to notice deletions.
+	// quotaLife is the minimum lifetime of a quota estimate. An object store may take minutes to account for deletions.
 	quotaLife = 10 * time.Minute
-	// retriedAfter is when the nodes have repeated a refused segment, and have reported the outcome.
+	// retriedAfter is the time that nodes need to retry a rejected segment and report the outcome.
 	retriedAfter = retryMax + 2*time.Second
 )
 
-// reductionDelays says for how long a store must stay full after a deletion before each further share is given up. Its quota
-// may be far below its size, or it may not have noticed the deletion. The refusals are the same, so the newer half of
-// the history goes slowly, and the last share stays.
+// reductionDelays lists how long the object store must stay full after a deletion before each further share is dropped.
+// A quota far below the current size looks the same as delayed accounting, so the newer half of the history is dropped
+// slowly and the last share never.
 var reductionDelays = [shares - 1]time.Duration{
 	retriedAfter, retriedAfter, retriedAfter, quotaLife, quotaLife, quotaLife, time.Hour,
 }
 
-// quota estimates the bytes that a store grants to the line. It begins with the size at which the store was full, and
-// cuts that by shares while the store remains full.
+// quota estimates how many bytes the object store allows the timeline. The estimate starts at the size at which the
+// store became full, and drops one share at a time while it stays full.
 type quota struct {
 	bytes      int64 // 0: the store was never full
 	reductions int
 	reached    bool
-	size       int64         // of the line, when it was last observed
+	size       int64         // the last observed size of the timeline
 	roomAt     time.Duration // when the store last had room, or was first observed
-	changedAt  time.Duration // when the estimate was learned or cut, or the full line has shrunk
+	changedAt  time.Duration // when the estimate was set or reduced, or the full timeline shrank
 }
 
 func (q *quota) observe(now time.Duration, bytes int64, full bool) {

@@ -14,28 +14,28 @@ import (
 	"redoubt/raftnode"
 )
 
-// reportTTL is for how long the report of a node counts in the division of the work.
+// reportTTL is how long a peer's report is considered when work is assigned.
 const reportTTL = 5 * reportInterval / 2
 
-// progress is how far the archive has come.
+// progress describes what the archive contains.
 type progress struct {
-	// Of the last archived entry; 0 if there is none, or if the store was not read yet.
+	// Index is the last archived entry. It is 0 if there is none, or if the archive has not been read yet.
 	Index  uint64 `json:"index"`
-	Since  uint64 `json:"since"`            // the log after this entry has no gap, so a base must not be older
+	Since  uint64 `json:"since"`            // the log is contiguous after this entry, so Base must not be older
 	Replay int64  `json:"replay"`           // the cost of replaying the log after Base, in bytes
-	Base   base   `json:"base"`             // the newest
-	Wanted uint64 `json:"wanted,omitempty"` // a base with this entry was asked for
+	Base   base   `json:"base"`             // the newest base snapshot
+	Wanted uint64 `json:"wanted,omitempty"` // a base snapshot covering this entry was requested
 	Mixed  uint64 `json:"mixed,omitempty"`  // up to this entry, the nodes had different recipients
 }
 
 type base struct {
 	Index uint64 `json:"index"`
-	Time  int64  `json:"time"` // of day, in ms
-	Node  uint64 `json:"node"` // that made it
+	Time  int64  `json:"time"` // in Unix milliseconds
+	Node  uint64 `json:"node"` // the node that uploaded it
 	Bytes int64  `json:"bytes"`
 
 	Key      string `json:"key,omitempty"`      // identifies its recipients; empty if they are unknown
-	Outdated bool   `json:"outdated,omitempty"` // a successor was asked for
+	Outdated bool   `json:"outdated,omitempty"` // a replacement was requested
 	Flaw     string `json:"flaw,omitempty"`     // why it cannot be restored
 }
 
@@ -43,7 +43,7 @@ func (b base) compare(other base) int {
 	return cmp.Or(cmp.Compare(b.Index, other.Index), cmp.Compare(b.Time, other.Time))
 }
 
-// gainsFrom reports whether the state of a node would make a useful base.
+// gainsFrom reports whether a base snapshot of a node with status s would improve the archive.
 func (r *report) gainsFrom(s raftnode.Status) bool {
 	if r.Urgent {
 		return s.Corrupt == "" && s.Applied >= max(r.Since, r.Wanted, r.Base.Index)
@@ -51,7 +51,7 @@ func (r *report) gainsFrom(s raftnode.Status) bool {
 	return s.Corrupt == "" && s.Applied >= r.Since && s.Applied > r.Base.Index
 }
 
-// merge adds what another node knows.
+// merge incorporates another node's view of the progress.
 func (p *progress) merge(q progress) {
 	switch q.Base.compare(p.Base) {
 	case 1:
@@ -71,13 +71,13 @@ func (p *progress) merge(q progress) {
 	p.Since = max(p.Since, q.Since)
 }
 
-// report is what a node tells the others.
+// report is the state that a node gossips to its peers.
 type report struct {
-	// Token names an object that the node has written to its store. A node that finds the object in its own store knows
-	// that both stores are the same, and only then believes the rest. It is 0 until the node has opened the archive.
+	// Token identifies an object that the sender wrote to its object store. A receiver trusts the report only after
+	// finding that object, which proves that both use the same store. It is 0 until the sender opens the archive.
 	Token uint64 `json:"token"`
 	progress
-	First       uint64         `json:"first"` // of the entries in the node's log
+	First       uint64         `json:"first"` // the first index in the sender's log
 	CanShip     bool           `json:"can_ship"`
 	CanBase     bool           `json:"can_base"`
 	WritingBase bool           `json:"basing"`
@@ -85,8 +85,8 @@ type report struct {
 
 	// Release 0.8.0 reports none of the following.
 	Key    string       `json:"key,omitempty"`    // identifies the node's recipients
-	Urgent bool         `json:"urgent,omitempty"` // a base is due at once
-	State  archive.Hash `json:"state,omitzero"`   // see witnesses
+	Urgent bool         `json:"urgent,omitempty"` // a base snapshot is needed immediately
+	State  archive.Hash `json:"state,omitzero"`   // see hashVerifier
 	spaceReport
 }
 
@@ -94,23 +94,23 @@ type report struct {
 type peer struct {
 	report
 	at      time.Duration
-	foreign uint64 // a token that this node's store lacks
+	foreign uint64 // a token that was not found in this node's object store
 }
 
-// problems are the reasons why this node does not do its work. They are empty if there is none.
+// problemSet records what keeps this node from archiving. The zero value means healthy.
 type problemSet struct {
 	refusal                  nodeinfo.ArchiveState // ArchiveRefused or ArchiveWaiting
-	why                      string                // for the refusal
+	why                      string                // the reason for the refusal
 	ship, base, prune, audit string                // the last errors
-	shipFull, baseFull       bool                  // the error is a lack of room
-	// ship is the error of a write, so the store may still list and delete
+	shipFull, baseFull       bool                  // the error is objectstore.ErrFull
+	// putFailed is set if the ship error came from an upload, in which case listing and deleting may still work.
 	putFailed bool
 
 	superseded string // see nodeinfo.Archive
 }
 
-// tracker holds what this node knows of the archive and of the other nodes, and divides the work among them. It is safe
-// for concurrent use.
+// tracker combines this node's view of the archive with its peers' reports, and assigns the work. All nodes apply the
+// same rules to the reports, so they normally agree without further coordination. It is safe for concurrent use.
 type tracker struct {
 	self  uint64
 	clock func() time.Duration
@@ -119,7 +119,7 @@ type tracker struct {
 	own      report
 	writer   *archive.Writer // nil unless this node may write
 	problems problemSet
-	tokens   []uint64 // in this node's store
+	tokens   []uint64 // the tokens found in this node's object store
 	peers    map[uint64]*peer
 	gaps     int
 }
@@ -130,7 +130,7 @@ func (tr *tracker) report() report {
 	return tr.own
 }
 
-// state returns this node's report, writer and troubles.
+// state returns this node's report, writer and problems.
 func (tr *tracker) state() (report, *archive.Writer, problemSet) {
 	tr.mu.Lock()
 	defer tr.mu.Unlock()
@@ -144,7 +144,7 @@ func (tr *tracker) update(change func(own *report, t *problemSet)) {
 	change(&tr.own, &tr.problems)
 }
 
-// open records what the store holds. With a zero token, this node forgets the archive.
+// open resets the progress to what was read from the object store. A zero token closes the archive.
 func (tr *tracker) open(token uint64, p progress) {
 	tr.mu.Lock()
 	defer tr.mu.Unlock()
@@ -161,7 +161,7 @@ func (tr *tracker) permit(w *archive.Writer) {
 	tr.writer = w
 }
 
-// advance records progress, and counts a gap in it.
+// advance merges new progress, counting any gap that it introduces.
 func (tr *tracker) advance(p progress) {
 	tr.mu.Lock()
 	defer tr.mu.Unlock()
@@ -210,7 +210,8 @@ func (tr *tracker) unchecked() (tokens []uint64) {
 	return tokens
 }
 
-// setTokens records the tokens in the store. sought is what unchecked had returned before the store was read.
+// setTokens records the tokens found in the object store. sought is the result of unchecked from before the listing.
+// Only those tokens can be declared foreign, because newer ones may have been written since.
 func (tr *tracker) setTokens(found, sought []uint64) {
 	tr.mu.Lock()
 	defer tr.mu.Unlock()
@@ -274,8 +275,8 @@ func (tr *tracker) hearsWriter() bool {
 	return false
 }
 
-// shipsFirst reports whether this node is the one that ships without delay: the leader if it can, or else the first
-// node that can.
+// shipsFirst reports whether this node is the preferred shipper: the leader if it is able to ship, or else the first
+// member that is.
 func (tr *tracker) shipsFirst(s raftnode.Status) bool {
 	tr.mu.Lock()
 	defer tr.mu.Unlock()
@@ -293,8 +294,8 @@ func (tr *tracker) shipper(s raftnode.Status) uint64 {
 	}
 }
 
-// makesBase reports whether the next base is up to this node. Followers come before the leader. Among them the maker of
-// the last base comes first, because the archive has most of its tables.
+// makesBase reports whether this node should take the next base snapshot. Followers are preferred to the leader, and
+// among them the previous maker, because most of its sstables are already archived.
 func (tr *tracker) makesBase(s raftnode.Status) bool {
 	tr.mu.Lock()
 	defer tr.mu.Unlock()
@@ -311,7 +312,7 @@ func (tr *tracker) makesBase(s raftnode.Status) bool {
 	return len(ids) == 0 || ids[0] == tr.self
 }
 
-// someoneLacks reports whether the log of another node begins after the next entry to be archived.
+// someoneLacks reports whether any member's log no longer holds the next entry to archive.
 func (tr *tracker) someoneLacks(s raftnode.Status) bool {
 	tr.mu.Lock()
 	defer tr.mu.Unlock()
@@ -359,7 +360,7 @@ func (tr *tracker) status(s raftnode.Status) nodeinfo.Archive {
 		a.BaseAt = time.UnixMilli(own.Base.Time)
 	}
 	if own.Index != 0 && s.FirstIndex > own.Index+1 && !tr.othersMayHave(s) {
-		// It is declared when the store answers again.
+		// Count the gap now, although it is only declared once the object store recovers.
 		a.Gaps++
 	}
 	switch {
@@ -378,12 +379,11 @@ func (tr *tracker) status(s raftnode.Status) nodeinfo.Archive {
 	return a
 }
 
-// A base is normally due by its age, or by the cost of the log after it. This file has the reasons for which a base is
-// due at once. They are part of the reports, because the node that finds a reason is rarely the node that makes the
-// base.
+// A base snapshot normally becomes due through age or replay cost. The functions below request one immediately. The
+// request travels in the reports, because the node that detects the need is rarely the one that takes the snapshot.
 
-// RequestBase has one of the nodes make a base, even if nothing was written since the last one. done reports whether
-// that base exists. The request is lost if this node has not opened the archive.
+// RequestBase requests a base snapshot even if nothing has been written since the last one. done reports whether it has
+// been uploaded. The request is dropped if this node has not opened the archive.
 func (a *Archiver) RequestBase() (done func() bool) {
 	asked := a.tracker.askForBase()
 	return func() bool {
@@ -392,7 +392,7 @@ func (a *Archiver) RequestBase() (done func() bool) {
 	}
 }
 
-// askForBase makes a base due that has all archived entries, and returns the progress at that time.
+// askForBase requests a base snapshot covering all archived entries, and returns the current progress.
 func (tr *tracker) askForBase() progress {
 	tr.mu.Lock()
 	defer tr.mu.Unlock()
@@ -401,22 +401,22 @@ func (tr *tracker) askForBase() progress {
 	return tr.own.progress
 }
 
-// markFlawed records why a base cannot be restored. It has no effect once that base has a successor.
+// markFlawed records why a base snapshot cannot be restored. It is a no-op if a newer one exists.
 func (tr *tracker) markFlawed(flawed base, why string) {
 	flawed.Flaw = why
 	tr.advance(progress{Base: flawed})
 }
 
-// distrustOwnBase has another node make a base, because this node is corrupt. Equal hashes do not prove that the rows in a base
-// of this node were intact.
+// distrustOwnBase requests a base snapshot from another node after this one has turned out to be corrupt. Matching
+// state hashes do not prove that the rows in this node's earlier snapshot were intact.
 func (tr *tracker) distrustOwnBase() {
 	if p := tr.askForBase(); p.Base.Node == tr.self {
 		tr.markFlawed(p.Base, fmt.Sprintf("node %d has made the newest base, and is corrupt", tr.self))
 	}
 }
 
-// refreshDemand decides whether a base is due at once. A base for new recipients waits until all nodes have them,
-// because any node may ship the log after that base.
+// refreshDemand recomputes report.Urgent. After a change of encryption recipients, the new base snapshot waits until
+// all nodes use them, because any node may ship the log that follows it.
 func (tr *tracker) refreshDemand() {
 	own := &tr.own
 	sameKey := true
@@ -433,12 +433,12 @@ func (tr *tracker) refreshDemand() {
 		sameKey && own.needsOtherKey()
 }
 
-// needsOtherKey reports whether the newest base or the log after it may have other recipients than the node.
+// needsOtherKey reports whether the newest base snapshot or the log after it may be encrypted to different recipients.
 func (r *report) needsOtherKey() bool {
 	return r.Base.Key != "" && r.Base.Key != r.Key || r.Base.Index < r.Mixed
 }
 
-// obstacle returns why the newest moment cannot be restored from the newest base, or "" if no reason is known.
+// obstacle returns why the latest state cannot be restored from the newest base snapshot, or "".
 func (r *report) obstacle(s raftnode.Status) string {
 	switch {
 	case r.Base.Flaw != "":
@@ -456,32 +456,32 @@ func (r *report) obstacle(s raftnode.Status) string {
 	return ""
 }
 
-// usage is what the pruning node has found out about the line. The other nodes repeat it.
+// usage holds the pruning node's measurements of the timeline. Other nodes copy it from that node's reports.
 type usage struct {
 	archive.Size
-	Oldest    int64  `json:"oldest"`    // the time of day of the oldest base, in ms
-	Shortened bool   `json:"shortened"` // moments within Config.Keep were given up for lack of room
-	Merged    uint64 `json:"merged"`    // no segment up to this entry is still to be merged
-	Outgrown  uint64 `json:"outgrown"`  // the index of a base that needs a successor, so that its log can be given up
-	Quota     int64  `json:"quota"`     // the estimated bytes that the store grants, or 0
-	// CatchingUp is set while a line that was just counted is cut to its limit. That takes hours if the limit is new,
-	// and the line has a million segments, so the log is shipped meanwhile.
+	Oldest    int64  `json:"oldest"`    // the time of the oldest base snapshot, in Unix milliseconds
+	Shortened bool   `json:"shortened"` // history within Config.Keep was pruned for lack of space
+	Merged    uint64 `json:"merged"`    // merging is complete up to this entry
+	Outgrown  uint64 `json:"outgrown"`  // a base snapshot that must be replaced so that its log can be pruned
+	Quota     int64  `json:"quota"`     // the object store's estimated quota in bytes, or 0
+	// CatchingUp is set while a newly measured timeline is being pruned down to its limit. With a new limit and a
+	// million segments that takes hours, so shipping continues meanwhile.
 	CatchingUp bool `json:"catching_up"`
 }
 
 // spaceReport is the part of a report that concerns the size of the archive.
 type spaceReport struct {
 	Usage    usage        `json:"usage"`
-	Written  archive.Size `json:"written"` // by the node since its start
-	Full     bool         `json:"full"`    // a write of the node fails for lack of room
+	Written  archive.Size `json:"written"` // uploaded by the sender since startup
+	Full     bool         `json:"full"`    // the sender's uploads are failing for lack of space
 	CanPrune bool         `json:"can_prune"`
 	Pruning  bool         `json:"pruning"`  // the node has measured Usage
-	Commands int          `json:"commands"` // how often the node has pruned on a command
+	Commands int          `json:"commands"` // the number of PruneNow calls on the sender
 }
 
 func (r *report) isOutgrown() bool { return r.Base.Index != 0 && r.Usage.Outgrown == r.Base.Index }
 
-// storeDown reports whether shipping fails for another reason than a lack of room.
+// storeDown reports whether shipping is failing for a reason other than lack of space.
 func (t problemSet) storeDown() bool { return t.ship != "" && !t.shipFull }
 
 // wrote records an object that this node has written.
@@ -492,7 +492,7 @@ func (tr *tracker) wrote(size archive.Size) {
 	tr.own.Usage.Size = tr.own.Usage.Plus(size)
 }
 
-// hearUsage follows the size of the archive from one report of a node to the next, which needs no request.
+// hearUsage updates the archive's size from consecutive reports of a peer, which avoids listing the object store.
 func (tr *tracker) hearUsage(p *peer, r report) {
 	if !tr.trusts(p) || r.Token != p.Token {
 		return
@@ -504,23 +504,23 @@ func (tr *tracker) hearUsage(p *peer, r report) {
 		tr.own.Usage.Size = tr.own.Usage.Plus(r.Written.Minus(p.Written))
 	}
 	if r.Commands != p.Commands {
-		tr.own.Pruning = false // the line has to be measured again
+		tr.own.Pruning = false // the peer has pruned, so measure again
 	}
 }
 
-// prunes reports whether pruning is up to this node. The choice ignores the leader, because a new pruner lists the
-// whole line.
+// prunes reports whether this node is the pruner. The role does not follow leadership, because each new pruner must
+// list the whole timeline.
 func (tr *tracker) prunes(s raftnode.Status, deletes bool) bool {
 	tr.mu.Lock()
 	defer tr.mu.Unlock()
 	ids := tr.able(s, func(r report) bool { return r.CanPrune })
-	if len(ids) == 0 && !deletes { // one node measures for all; a node of release 0.8.0, which reports no key, cannot
+	if len(ids) == 0 && !deletes { // one node still measures; release 0.8.0, which reports no key, cannot
 		ids = tr.able(s, func(r report) bool { return r.CanShip && r.Key != "" })
 	}
 	return len(ids) == 0 || ids[0] == tr.self
 }
 
-// isIdleAt reports whether all members are known to write no base, and to have written none after the given one.
+// isIdleAt reports whether it is known that no member is writing a base snapshot or has written one after newest.
 func (tr *tracker) isIdleAt(s raftnode.Status, newest base) bool {
 	tr.mu.Lock()
 	defer tr.mu.Unlock()
@@ -531,7 +531,7 @@ func (tr *tracker) isIdleAt(s raftnode.Status, newest base) bool {
 	})
 }
 
-// isFull reports whether any node fails to write for lack of room.
+// isFull reports whether any node's uploads are failing for lack of space.
 func (tr *tracker) isFull(s raftnode.Status) bool {
 	return tr.anyone(s, func(r report) bool { return r.Full })
 }

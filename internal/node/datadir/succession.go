@@ -15,15 +15,19 @@ import (
 	"redoubt/raftnode"
 )
 
-// A node takes the place of a member in two steps. It stores a new incarnation in successionFile, and asks the cluster
-// to admit that incarnation. The old content remains valid meanwhile. After the admission the node adds its new
-// identity to the file, which is the commit point: from then on, whoever locks the directory sets the old content
-// aside, writes NODE, and removes the file. No node runs before that removal, so a pending incarnation has never
-// promised anything.
+// Replacing a member must survive a crash at any point, so the node journals it in successionFile:
+//
+//  1. The node writes a new incarnation to the file and asks the cluster to admit it. The old contents remain valid.
+//  2. Once admitted, the node adds its new identity to the file. This is the commit point.
+//  3. Whichever process holds or next takes the directory lock sets the old contents aside, writes NODE and removes the
+//     file.
+//
+// The new incarnation does not run until the file is gone, so a pending incarnation has never voted or acknowledged an
+// entry.
 
 const (
 	successionFile = "SUCCESSOR"
-	// SetAsideDir has a subdirectory for each content that was set aside, which is a data directory itself.
+	// SetAsideDir holds replaced contents. Each of its subdirectories is a data directory in its own right.
 	SetAsideDir = "set-aside"
 )
 
@@ -43,7 +47,7 @@ func (d *Dir) storedIdentity() Identity {
 	return stored.id
 }
 
-// readSuccession returns zero if there is no succession, or if a restore or a recovery has overtaken it.
+// readSuccession reads successionFile. It returns zero if there is none, or if a restore or recovery has superseded it.
 func (d *Dir) readSuccession() (succession, error) {
 	var s succession
 	err := d.readJSON(successionFile, &s)
@@ -58,8 +62,8 @@ func (d *Dir) readSuccession() (succession, error) {
 	return s, err
 }
 
-// PendingIncarnation returns the incarnation with which the node asks for the place of a member. The first call stores
-// it, so that a node that crashes after its admission recognizes itself in the membership.
+// PendingIncarnation returns the incarnation with which the node requests admission. The first call persists it, so
+// that a node that crashes after being admitted can find itself in the membership.
 func (d *Dir) PendingIncarnation() (uint64, error) {
 	s, err := d.readSuccession()
 	if err != nil || s.Incarnation != 0 {
@@ -72,10 +76,10 @@ func (d *Dir) PendingIncarnation() (uint64, error) {
 	return s.Incarnation, atomicfile.SyncDir(d.fs, d.parent())
 }
 
-// HasPendingIncarnation reports whether the node has asked for a place that it has not taken.
+// HasPendingIncarnation reports whether the node has an unfinished request for admission.
 func (d *Dir) HasPendingIncarnation() bool { return !d.Missing(successionFile) }
 
-// Place is a place in a cluster.
+// Place describes the membership slot that a node has been admitted to.
 type Place struct {
 	Members    []byte      // a committed membership
 	Vacant     uint64      // the member to become, if Members does not have the pending incarnation yet
@@ -109,8 +113,8 @@ func (p Place) identity(incarnation uint64) (id *Identity, err error) {
 	return id, err
 }
 
-// TakePlace makes the directory that of the member with the pending incarnation. It returns
-// the path at which the old content was set aside, or "" if there was none.
+// TakePlace switches the directory to the pending incarnation. It returns the path to which the old contents were
+// moved, or "" if there were none.
 func (d *Dir) TakePlace(place Place, now time.Time) (setAside string, err error) {
 	s, err := d.readSuccession()
 	if err != nil {
@@ -154,7 +158,7 @@ func (d *Dir) chooseSetAside(now time.Time) (string, error) {
 	return d.fs.PathJoin(SetAsideDir, now.UTC().Format(layout)), err
 }
 
-// lastingContent returns the names of the node's files, without those that every start removes. NODE comes last.
+// lastingContent lists the node's files, excluding the temporary ones that are removed at startup. NODE comes last.
 func (d *Dir) lastingContent() ([]string, error) {
 	names, err := d.content()
 	names = slices.DeleteFunc(names, func(name string) bool { return name == IncomingDir || name == BackupDir })
@@ -241,7 +245,7 @@ func (d *Dir) moveDir(name string, to *Dir) error {
 	if err := d.Sub(name).moveAll(children, to.Sub(name)); err != nil {
 		return err
 	}
-	if name == LogDir || name == SnapshotDir { // the operator may have chosen their disks
+	if name == LogDir || name == SnapshotDir { // keep these: they may be mounts of other disks
 		return nil
 	}
 	return d.empty(name)
@@ -261,8 +265,7 @@ func (d *Dir) moveFile(name string, to *Dir) error {
 	return d.fs.Remove(d.Path(name))
 }
 
-// CheckRoom returns an error if the disk cannot hold a second state and log of the present size, and reserve more
-// bytes.
+// CheckRoom returns an error unless the disk can hold a second copy of the state and log, plus reserve bytes.
 func CheckRoom(fs vfs.FS, root string, reserve uint64) error {
 	d := Dir{fs: fs, root: root}
 	names, err := d.list("")

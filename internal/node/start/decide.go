@@ -167,7 +167,8 @@ func (f Facts) enterEarlier(earlier *Peer) Decision {
 	return takePlace(Member{ID: f.Settings.FounderID}, ByHandshake, earlier)
 }
 
-// joinUnseen decides for a node that may only join, and has seen no membership. A seed may admit it all the same.
+// joinUnseen decides for a join-only node that has not seen a membership. A seed that does not answer inquiries may
+// still accept a join request.
 func (f Facts) joinUnseen() Decision {
 	seed := f.find(func(p *Peer) bool { return p.State == Earlier || p.State == Unclear && !f.Settings.SelfHeal })
 	if seed == nil {
@@ -176,8 +177,8 @@ func (f Facts) joinUnseen() Decision {
 	return Decision{Action: Join, Peer: seed}
 }
 
-// resumeRestored finds out whether the other founders were restored too. Founders without a state could never elect
-// this node.
+// resumeRestored checks whether the other initial members were also restored. If they are all empty they could never
+// elect this node, so it starts as the only voter.
 func (f Facts) resumeRestored() Decision {
 	used := f.find(func(p *Peer) bool { return p.FounderID != 0 && p.State != Blank && !p.isSilent() })
 	silent := f.find(func(p *Peer) bool { return p.FounderID != 0 && p.isSilent() })
@@ -187,8 +188,8 @@ func (f Facts) resumeRestored() Decision {
 	return Decision{Action: Resume, Alone: used == nil && silent == nil}
 }
 
-// witnesses returns the running member with the newest membership, and a running member of another cluster. Each may be
-// nil. A cluster that an answering one succeeds has been abandoned, and does not count.
+// witnesses returns the running member with the newest membership and, as rival, a running member of a different
+// cluster. Either may be nil. A cluster whose successor has also answered is considered abandoned and is ignored.
 func (f Facts) witnesses() (witness, rival *Peer) {
 	for i := range f.Peers {
 		p := &f.Peers[i]
@@ -206,8 +207,8 @@ func (f Facts) witnesses() (witness, rival *Peer) {
 	return witness, rival
 }
 
-// place returns the member that this node is: the one that its directory names, or else the one with its address, or
-// else the one with its id as a founder.
+// place finds this node in the witness's membership. It matches by the directory's node ID if there is one, and
+// otherwise by address and then by configured ID.
 func (f Facts) place(witness *Peer) (Member, bool) {
 	if f.Dir.NodeID != 0 {
 		return witness.member(func(m Member) bool { return m.ID == f.Dir.NodeID })
@@ -218,7 +219,8 @@ func (f Facts) place(witness *Peer) (Member, bool) {
 	return witness.member(func(m Member) bool { return m.ID == f.Settings.FounderID })
 }
 
-// whoMet returns a peer to which the member may have made a promise, or nil. An abandoned cluster has other members.
+// whoMet returns a peer that may have received a vote or an acknowledgement from the given member, or nil. Peers from
+// an abandoned cluster are ignored, because their IDs refer to different members.
 func (f Facts) whoMet(id uint64) *Peer {
 	witness, _ := f.witnesses()
 	return f.find(func(p *Peer) bool {
@@ -236,8 +238,8 @@ func (f Facts) find(match func(*Peer) bool) *Peer {
 	return nil
 }
 
-// succeeds reports whether the cluster of p has replaced that of a running member. A parent may have returned to
-// service after the restore, so only a person can give up its later entries in favor of a child that has yet to serve.
+// succeeds reports whether p's cluster has replaced parent's. The parent may have returned to service after the
+// restore. In that case only an operator may discard its newer entries in favour of a child that has not yet served.
 func (p *Peer) succeeds(parent *Peer) bool {
 	return p.Parent == parent.ClusterID && (!p.Quarantined || parent.View.Index <= p.Branch)
 }
@@ -256,7 +258,7 @@ func (p *Peer) member(match func(Member) bool) (Member, bool) {
 	return p.View.Members[i], true
 }
 
-// bootstrap decides for an empty founder to which no running member has answered.
+// bootstrap decides for an initial member that has an empty directory and has found no running member.
 func (f Facts) bootstrap() Decision {
 	if f.Settings.Learner {
 		return refuse(LearnerAlone, nil)
@@ -285,14 +287,16 @@ func (f Facts) bootstrap() Decision {
 	case f.Settings.Restore:
 		return Decision{Action: Restore}
 	case f.Announced != id:
-		// A first founder that loses its directory draws another id. Every founder therefore announces an id, then asks
-		// all others, and only then stores the id. Of two founders with different ids, at least one sees the other.
+		// If the first member loses its directory during bootstrap, it picks a new cluster ID. Every member therefore
+		// announces the ID, then surveys the others, and only then stores it. Of two members with different IDs, at
+		// least one sees the other.
 		return Decision{Action: Wait, Reason: Announcing, ClusterID: id}
 	}
 	return Decision{Action: Found, ClusterID: id}
 }
 
-// objection returns what shows an earlier cluster or may hide one, or "".
+// objection returns a reason not to bootstrap, or "". That is either evidence of an earlier cluster, or an unknown that
+// could be hiding one.
 func (f Facts) objection() (Reason, *Peer) {
 	if p := f.whoMet(f.Settings.FounderID); p != nil {
 		return FounderLost, p
@@ -302,7 +306,7 @@ func (f Facts) objection() (Reason, *Peer) {
 	}
 	earlier := f.find(func(p *Peer) bool { return p.State == Earlier })
 	switch {
-	case earlier != nil && f.Archive == ArchiveUsed: // the advice to restore would be wrong beside a running cluster
+	case earlier != nil && f.Archive == ArchiveUsed: // its cluster may be running, so do not suggest a restore
 		return PeerIsEarlier, earlier
 	case f.Settings.Restore && f.Archive == ArchiveClean:
 		return NothingToRestore, nil
@@ -320,8 +324,8 @@ func (f Facts) objection() (Reason, *Peer) {
 func (f Facts) objectionOf(p *Peer) (Reason, *Peer) {
 	s := f.Settings
 	isGiven := p.FounderID != 0 || p.Seed
-	// Unless the node is strict, it leaves doubts to the handshake with the other founders, which precedes its first
-	// vote.
+	// A non-strict node can leave unclear cases to the handshake with the other initial members, which precedes its
+	// first vote.
 	mustKnow := s.Strict() || f.find(func(o *Peer) bool { return o.FounderID != 0 && o.State != Absent }) == nil
 	switch {
 	case p.State == Absent && isGiven && s.Strict(), p.State == Unclear && mustKnow:

@@ -4,23 +4,23 @@ package start
 type Decision struct {
 	Action Action
 	Reason Reason // for Wait and Refuse
-	// Peer is the answer on which the decision rests, or nil. It points into Facts.Peers, except for PeerReads.
+	// Peer is the peer whose answer led to the decision, or nil. It points into Facts.Peers, except for PeerReads.
 	Peer *Peer
 
-	// ClusterID is the cluster to found. With Wait, it is the cluster to announce.
+	// ClusterID is the ID to bootstrap with or, for Wait, the ID to announce.
 	ClusterID uint64
-	// Member and Admission say whose place the node takes, and on whose word.
+	// Member is the member to replace, and Admission is what authorizes the replacement.
 	Member    Member
 	Admission Admission
-	// Alone makes a Restored directory the only voter, from which the other founders get their state.
+	// Alone makes a Restored directory the only voter. The other initial members then receive their state from it.
 	Alone bool
 }
 
 // Action is the kind of a Decision.
 type Action string
 
-// The actions. After Join and TakePlace a node has no state, and takes no part in elections until it has received one
-// that contains its own incarnation.
+// The actions. After Join or TakePlace the node has no state, and stays out of elections until it has received a state
+// that includes its incarnation.
 const (
 	Resume    Action = "resume"
 	Found     Action = "found"
@@ -31,20 +31,20 @@ const (
 	Refuse    Action = "refuse"
 )
 
-// Admission says what entitles a node to the place of a member.
+// Admission identifies what authorizes a node to replace a member.
 type Admission int
 
 // The kinds of admission.
 const (
-	Committed  Admission = iota + 1 // the membership already has the pending incarnation
+	Committed  Admission = iota + 1 // the membership already includes the pending incarnation
 	Vacant                          // no process has ever been known as that member
 	ByLeader                        // the node has to ask the leader
-	ByOperator                      // a person has to send RAFT REPLACE
-	// peers of an earlier release refuse the node if they have known another incarnation
+	ByOperator                      // an operator has to send RAFT REPLACE
+	// ByHandshake relies on peers of an older release to reject the node if they knew a different incarnation.
 	ByHandshake
 )
 
-// Reason says why a node waits or refuses to start. The address of Decision.Peer takes the place of {peer}.
+// Reason explains why a node waits or refuses to start. {peer} is a placeholder for the address of Decision.Peer.
 type Reason string
 
 // The reasons to wait.
@@ -78,7 +78,7 @@ const (
 	Occupied Reason = "two processes have the same id, so stop one of them"
 )
 
-// IsRoutine reports whether founders wait for this reason even if all of them run and nothing is wrong.
+// IsRoutine reports whether this wait is a normal part of a healthy bootstrap.
 func (r Reason) IsRoutine() bool {
 	return r == PeerArchiveUnknown || r == NotFirst || r == Listening || r == Announcing
 }

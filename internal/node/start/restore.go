@@ -7,18 +7,18 @@ import (
 	"redoubt/internal/cluster/history"
 )
 
-// Fate is what a restore over data means for a directory, according to the archive.
+// Fate describes what an overwriting restore does to a directory, according to the archive.
 type Fate int
 
 // The fates of a directory.
 const (
 	FateUnknown Fate = iota // the archive cannot be read, or has no history
-	Kept                    // the moment is spent, and no restore of it has replaced the cluster of the directory
+	Kept                    // the restore time is spent, and did not replace the directory's cluster
 	Overwritten             // the restore replaces that cluster, or has replaced it
-	Unarchived              // the moment is not spent, and the archive has no line of that cluster
+	Unarchived              // the restore time is not spent, and that cluster is not in the archive
 )
 
-// The reasons to wait that only a restore over data has.
+// Reasons to wait that are specific to an overwriting restore.
 const (
 	OldClusterRuns Reason = "{peer} still runs the cluster that the restore replaces: " +
 		"restart all nodes with the same settings"
@@ -26,20 +26,21 @@ const (
 		"or use an empty directory"
 )
 
-// MayOverwrite reports whether a restore may replace the content of a directory. Only the archive can tell whether it
-// does.
+// MayOverwrite reports whether the settings allow a restore to replace the directory's contents. Whether it actually
+// does depends on the archive: see Fate.
 func MayOverwrite(dir Directory, s Settings) bool {
 	return s.Over != 0 && !s.Future && dir.Condition != Empty && dir.Spent != s.Over && dir.Refused != s.Over
 }
 
-// IsRefused reports whether a member of a cluster has refused the moment, which may have passed since.
+// IsRefused reports whether a member of the cluster rejected the restore time for being in the future. The rejection
+// stands even after that time has passed.
 func IsRefused(cluster uint64, peers []Peer) bool {
 	return slices.ContainsFunc(peers, func(p Peer) bool { return p.Refused && p.ClusterID == cluster })
 }
 
-// restoreOver decides for a directory for which MayGiveUp holds. A directory that is given up counts as empty, but only
-// toward the restored cluster. Its content stays in place until the node has restored that cluster, or is admitted by
-// it.
+// restoreOver decides for a directory for which MayOverwrite is true. A directory that is to be overwritten is treated
+// as empty, but may only become part of the restored cluster. Its contents stay in place until the node has restored
+// that cluster or been admitted to it.
 func (f Facts) restoreOver() Decision {
 	f.Settings.Over = 0
 	switch {
@@ -58,13 +59,13 @@ func (f Facts) restoreOver() Decision {
 	f.Timeline = history.Timeline{}
 	f.Settings.Restore = true
 	d := Decide(f)
-	if witness == nil && (d.Action == Join || d.Action == TakePlace) { // an earlier release does not tell its settings
+	if witness == nil && (d.Action == Join || d.Action == TakePlace) { // older releases do not report settings
 		return wait(OldClusterRuns, d.Peer)
 	}
 	return d
 }
 
-// The reasons to wait that concern the writes before the moment.
+// Reasons to wait that protect writes made before the restore time.
 const (
 	PeerReads   Reason = "{peer} has yet to read its log and its archive, which may have more writes"
 	LosesWrites Reason = "the restore would lose writes from before its moment"
@@ -74,13 +75,13 @@ const (
 type Write struct {
 	Cluster uint64 `json:"cluster"`
 	Index   uint64 `json:"index"` // 0 if unknown
-	Time    int64  `json:"time"`  // the time of day, in ms since the epoch
-	// AtMost says that Index and Time are only upper bounds.
+	Time    int64  `json:"time"`  // wall-clock time in Unix milliseconds
+	// AtMost is set if Index and Time are only upper bounds.
 	AtMost bool `json:"at_most,omitempty"`
 }
 
-// Exceeds reports whether a history that ends at end lacks the write, or may lack it. The index alone would miss a
-// fork, and the time alone would miss the writes of the same millisecond.
+// Exceeds reports whether w may be missing from a history that stops at end. Comparing only indexes would miss a fork,
+// and comparing only times would miss writes within the same millisecond.
 func (w Write) Exceeds(end Write) bool {
 	switch {
 	case w.Cluster != end.Cluster:
@@ -91,37 +92,37 @@ func (w Write) Exceeds(end Write) bool {
 	return w.Time > end.Time || w.Index > end.Index
 }
 
-// Holding is what a node has of the history up to the moment to restore. Nodes exchange it as JSON.
+// Holding describes how much of the history up to the restore time a node holds. Nodes exchange it as JSON.
 type Holding struct {
 	Addr      string `json:"addr"`
 	FounderID uint64 `json:"founder_id"`
 	Shard     uint32 `json:"shard"`
-	// Read says that the node has read its log and its archive.
+	// Read is set once the node has read its log and its archive.
 	Read bool `json:"read"`
-	// End is where the node's archive ends, in the line that was in service at the moment.
+	// End is the end of the node's archive, on the timeline that was in service at the restore time.
 	End Write `json:"end,omitzero"`
-	// Archived and Logged are the last writes at or before the moment in its archive and in its data directory.
+	// Archived and Logged are the last writes up to the restore time in the node's archive and data directory.
 	Archived Write `json:"archived,omitzero"`
 	Logged   Write `json:"logged,omitzero"`
 	// Truncated is the last entry that the node can no longer ship.
 	Truncated uint64 `json:"truncated"`
 }
 
-// Span names the writes from the end of an archive to a later time, in ms since the epoch.
+// Span is the interval from the end of an archive to a later write, in Unix milliseconds.
 type Span struct{ From, To int64 }
 
-// String returns the span as an interval of ISO 8601.
+// String formats the span as an ISO 8601 interval.
 func (s Span) String() string { return history.FormatTime(s.From) + "/" + history.FormatTime(s.To) }
 
 // Loss is what the restore of one shard would lose.
 type Loss struct {
 	Span
-	Source  Holding   // the founder that restores its archive
-	Holders []Holding // the nodes that have more
+	Source  Holding   // the initial member whose archive is restored
+	Holders []Holding // the nodes that hold later writes
 }
 
-// Losses returns the loss of each shard that has one. The end of a log counts although it may be uncommitted, because
-// it may as well have been acknowledged.
+// Losses returns a Loss for each shard that would lose writes. The tail of a log counts even though it may be
+// uncommitted, because it may equally have been acknowledged.
 func Losses(all []Holding) (losses []Loss) {
 	for _, source := range all {
 		precedes := func(h Holding) bool {
@@ -145,8 +146,8 @@ func Losses(all []Holding) (losses []Loss) {
 	return losses
 }
 
-// lossObjection returns why a restore has to wait for the sake of earlier writes, or "". It covers all shards, because
-// a shard that went ahead would spend the moment for those that resume to ship their writes.
+// lossObjection returns why the restore must wait to avoid losing writes, or "". All shards wait together: if one went
+// ahead, the restore time would be spent for those that first resume to archive their remaining writes.
 func (f Facts) lossObjection() (Reason, *Peer) {
 	for _, h := range f.Holdings {
 		if !h.Read {
@@ -154,7 +155,7 @@ func (f Facts) lossObjection() (Reason, *Peer) {
 		}
 	}
 	for _, loss := range Losses(f.Holdings) {
-		// The loss shrinks if a holder stays down after the restart that brings the consent.
+		// Accepting a loss takes a restart. If a holder stays down afterwards the loss shrinks, and is still accepted.
 		if !slices.ContainsFunc(f.Accepted, func(s Span) bool { return s.From == loss.From && s.To >= loss.To }) {
 			return LosesWrites, nil
 		}

@@ -1,10 +1,15 @@
-// Package mover does the work of a shard's leader: it plans moves at the home, copies slots at the source, settles
-// moves at the target, and deletes the rows that a move has left.
+// Package mover migrates slots between shards. It runs on each shard's leader: the home shard plans moves, the source
+// copies the slots, the target applies the source's decision, and both delete leftover rows. See Agent for the
+// protocol.
 //
-// Safety does not depend on who runs this code, or how often. It rests on the checks of the logged steps, and on one
-// rule that this package keeps: a record is synced before another shard hears of it.
+//	agent.go      the leader's loop, and the target's duties
+//	planner.go    begins and ends moves on the home shard
+//	balancer.go   measures slot sizes and sets the balancing goal
+//	migration.go  copies slots and decides the move on the source
+//	serve.go      submits steps to a shard, and serves such requests
 //
-// The package starts no goroutine and waits only in the methods of Node and Peers, so a simulation can step it.
+// The package starts no goroutines and blocks only in the methods of Node and Peers, so a simulation can drive it
+// deterministically.
 package mover
 
 import (
@@ -26,30 +31,30 @@ import (
 type Node interface {
 	// View is link.Cluster.View.
 	View() *shard.View
-	// Hidden returns the size of the hidden rows, as the node has applied it.
+	// Hidden returns the size of the rows that are stored locally for slots that the shard does not serve.
 	Hidden() fsm.Size
-	// Leading reports whether the node believes that it leads.
+	// Leading reports whether the node believes it is the leader.
 	Leading() bool
-	// Prepared reports whether the shard has the users and the settings of the home.
+	// Prepared reports whether the shard has copied the home shard's users and settings.
 	Prepared() bool
 	// Version returns the cluster version.
 	Version() uint32
 
-	// Log logs a call, and returns its reply once this node has applied it. A call that needs memory or disk space
-	// which the shard lacks gets the same error reply as a client's. After an error the call may still be executed.
+	// Log proposes a call and returns its reply once this node has applied it. The call is subject to the same memory
+	// and disk limits as a client's. After an error it may still be executed.
 	Log(call fsm.Call) (resp.Reply, error)
-	// Read executes a read that sees everything that was committed before the call.
+	// Read executes a linearizable read.
 	Read(call fsm.Call) (resp.Reply, error)
 	// Barrier returns when this node has applied everything that was committed before the call.
 	Barrier() error
-	// Sync returns when a majority has on disk what this node had applied before the call.
+	// Sync blocks until everything this node had applied at the time of the call is durable on a majority.
 	Sync() error
 	// Snapshot returns the state that this node has applied.
 	Snapshot() (*fsm.SlotSnapshot, error)
 
-	// LogTime returns the time that the next entry would have, in milliseconds. Only the leader is sure to know it.
+	// LogTime returns the log time that the next entry would get, in milliseconds. Followers may not know it.
 	LogTime() (now int64, known bool)
-	// LogAhead returns by how many milliseconds the time of the log is ahead of the time of day.
+	// LogAhead returns how far log time is ahead of the wall clock, in milliseconds.
 	LogAhead() int64
 	// Clock returns the time of a monotonic clock.
 	Clock() time.Duration
@@ -66,38 +71,75 @@ type Peers interface {
 }
 
 const (
-	// idleInterval and busyInterval are the pauses between steps without and with a move under way.
+	// idleInterval is the delay between steps, and busyInterval replaces it while a move is in progress.
 	idleInterval, busyInterval = 100 * time.Millisecond, 25 * time.Millisecond
 	// callTimeout bounds a call to another shard.
 	callTimeout = 5 * time.Second
-	// askAfterMS is how long a target waits to be told the decision before it asks for it.
+	// askAfterMS is how long a target waits for the source's decision before polling for it.
 	askAfterMS = 200
-	// abandonAfterMS is how long a target keeps pieces of a source that is silent.
+	// abandonAfterMS is how long a target keeps a partial copy after the source has gone silent.
 	abandonAfterMS = 30_000
-	// readyVoters is the number of voters with which a new shard gets slots, unless the home has fewer.
+	// readyVoters is how many voters a new shard needs before it receives slots, unless the home shard has fewer.
 	readyVoters = 3
 )
 
-// DefaultLimit bounds the size of one move, and with it the time for which writes wait.
+// DefaultLimit bounds the size of one move, and thereby how long writes are fenced.
 var DefaultLimit = fsm.Size{Rows: 50_000, Bytes: 16 << 20}
 
-// Config is what an Agent works with.
+// Config holds an Agent's dependencies.
 type Config struct {
 	Node   Node
 	Peers  Peers
-	Limit  fsm.Size // of one move; zero: DefaultLimit
+	Limit  fsm.Size // the maximum size of one move; zero selects DefaultLimit
 	Logger *zap.Logger
 }
 
-// Agent does the work of a leader. Every node of a shard has one, which rests while the node does not lead. It keeps no
-// state that a later leader would need.
+// Agent drives slot moves on behalf of its shard. Every node has one, but it is idle unless the node is the leader.
+//
+// A move passes a range of slots from one Raft group to another while clients keep writing to them. The groups share
+// neither a log nor a clock, either may change leaders at any time, and requests between them may be lost, delayed or
+// duplicated. The move is therefore a two-phase commit that the source coordinates. Every transition is a shard.Step in
+// the log of one shard, and is validated against that shard's shard.Record when applied. The invariants are:
+//
+//   - At most one shard serves a slot. The source stops at Leave, and the target starts only after learning of Leave.
+//   - The source decides each move exactly once. After Ready, the target keeps its copy until it learns the decision.
+//   - A record is synced to a majority before another shard sees it (see execute). Otherwise a power failure could undo
+//     a promise or a decision on which the other shard has already acted.
+//   - Only one move is in progress in the cluster, and moves are numbered, so a stale step is recognizable.
+//
+// The steps of a move are:
+//
+//  1. The home shard logs Begin and sends the new map to the source (planner.step).
+//  2. The source trims the range to the size limit and submits Open to the target. Open carries a random token, which
+//     keeps the target from mixing data sent by different leaders of the source.
+//  3. The source sends a snapshot of the slots as a sequence of Piece steps, followed by a few rounds of changes
+//     (migration.copy). The target stores them as hidden rows, which clients cannot see.
+//  4. The source logs Fence, which blocks writes to the slots. It takes a snapshot that includes the fence, syncs it,
+//     and sends the remaining changes (migration.lastRound).
+//  5. The target checks the piece count and the total size, and logs Ready.
+//  6. The source logs Leave. This is the commit point.
+//  7. The target logs Settle and starts serving the slots.
+//  8. The source deletes its copy with Purge steps, and the home shard logs End, which updates the map.
+//
+// If anything fails before step 6, or steps 4 and 5 exceed the move-pause setting, the source logs Keep, which lifts
+// the fence. Keep is a no-op if Leave was committed after all. The target then purges its copy, and the planner backs
+// off. A new source leader never resumes its predecessor's copy; it aborts the move in the same way. A target that
+// hears nothing logs Abandon if it has not yet logged Ready, and otherwise polls the source for the decision.
+//
+// Expiry times are in log time, which differs between shards. Open fixes an offset (the shift) by which the source
+// translates them. Leave fails if the logs have since drifted so far that keys would expire early, and Settle is
+// rejected until the target's log time has reached that of Leave, so that an expired key cannot reappear.
+//
+// All protocol state lives in the replicated records, so safety does not depend on which node runs an Agent, or on how
+// many believe they lead. The Agent's own fields hold only pacing and sizing state, and are owned by the goroutine that
+// calls Step. Serve handles requests from other shards concurrently and does not touch the Agent.
 type Agent struct {
 	caller
 	planner planner
 	source  source
 }
 
-// caller makes the calls of an agent.
+// caller submits steps on behalf of an Agent and its components.
 type caller struct {
 	node   Node
 	peers  Peers
@@ -108,7 +150,7 @@ func (c caller) submit(to shard.ID, step shard.Step) (Answer, error) {
 	return c.submitWithin(to, step, callTimeout)
 }
 
-// submitWithin is Submit for a caller that needs the record of a shard in service.
+// submitWithin is like Submit, but fails if the shard is suspended or has sharding turned off.
 func (c caller) submitWithin(to shard.ID, step shard.Step, timeout time.Duration) (Answer, error) {
 	answer, err := Submit(c.node, c.peers, to, step, timeout)
 	switch _, isPiece := step.(*shard.Piece); {
@@ -134,13 +176,14 @@ func New(cfg Config) *Agent {
 	}
 }
 
-// Run takes steps until the node closes.
+// Run calls Step repeatedly until the node closes.
 func (a *Agent) Run() {
 	for a.node.Sleep(a.Step()) {
 	}
 }
 
-// Step does what is due, and returns how long to wait before the next step. At the source, one step makes a whole move.
+// Step performs any pending work and returns the delay before the next call. On the source, a single call runs an
+// entire migration.
 func (a *Agent) Step() (delay time.Duration) {
 	delay = idleInterval
 	for _, duty := range []func(*shard.View) error{
@@ -165,7 +208,8 @@ func isUp(v *shard.View, id shard.ID) bool {
 	return r != nil && r.Up && !r.Suspended
 }
 
-// learn fetches the map if the home has a newer one, or if this shard may have stripped its copy before an upgrade.
+// learn fetches the map if the home shard has a newer one, or if the local copy may be missing fields that were
+// stripped before an upgrade.
 func (a *Agent) learn(v *shard.View) error {
 	if v.Self == shard.Home || !isUp(v, shard.Home) {
 		return nil
@@ -183,7 +227,7 @@ func (a *Agent) learn(v *shard.View) error {
 	return logStep(a.node, &shard.Learn{Map: &home.Record.Map})
 }
 
-// announce tells the home when the entry of this shard is outdated, or when the shard is ready for slots.
+// announce updates this shard's entry in the map when it is outdated, or when the shard becomes ready to receive slots.
 func (a *Agent) announce(v *shard.View) error {
 	own := v.Report(v.Self)
 	if !v.Listed() || !isUp(v, shard.Home) || own == nil || len(own.Members) == 0 {
@@ -220,13 +264,13 @@ func voters(r *shard.Report) (n int) {
 	return n
 }
 
-// settle ends an incoming move about which the source has said nothing for a while.
+// settle resolves an incoming move whose source has gone quiet.
 func (a *Agent) settle(v *shard.View) error {
 	now, known := a.node.LogTime()
 	if !v.In.Pending() || !known || now < v.In.Heard+askAfterMS {
 		return nil
 	}
-	if v.In.Phase == shard.Opened { // the home's next map ends such a move, unless the source is silent
+	if v.In.Phase == shard.Opened { // normally the next map ends such a move
 		if now < v.In.Heard+abandonAfterMS {
 			return nil
 		}
@@ -239,10 +283,10 @@ func (a *Agent) settle(v *shard.View) error {
 	return logStep(a.node, (*shard.Settle)(&source.Record.Out))
 }
 
-// purgesPerStep bounds the entries of one step, so that the other duties do not wait for long.
+// purgesPerStep bounds the Purge entries per Step, so that purging does not starve the other duties.
 const purgesPerStep = 16
 
-// purge deletes the rows that a move has left.
+// purge deletes the hidden rows left behind by a move.
 func (a *Agent) purge(v *shard.View) (err error) {
 	for i := 0; i < purgesPerStep && err == nil && !v.In.Pending() && a.node.Hidden().Rows > 0; i++ {
 		err = logStep(a.node, &shard.Purge{})

@@ -10,35 +10,35 @@ import (
 )
 
 const (
-	// unevenFor is how long the sizes of the shards must be apart before a census. It outlasts the age of a report.
+	// unevenFor is how long an imbalance must last before it triggers a scan. It exceeds the age of a shard report.
 	unevenFor = 3 * time.Second
-	// restFactor is how many times as long as a long census has taken the balancer waits before it repeats it.
+	// restFactor is the ratio of the delay after a multi-page scan to that scan's duration.
 	restFactor = 20
-	// driftedParts says that a census is outdated when the size of a shard has changed by one part in so many.
+	// driftedParts invalidates a scan once a shard's size has changed by 1/driftedParts.
 	driftedParts = 32
-	// recountAfter is when it is outdated anyway, since limits change, and keys replace others.
+	// recountAfter invalidates a scan regardless of sizes, since limits change and keys turn over.
 	recountAfter = 10 * time.Minute
-	// pagesPerStep bounds the reads of one step, so that the other duties do not wait for long.
+	// pagesPerStep bounds the reads per step, so that scanning does not starve the other duties.
 	pagesPerStep = 4
 )
 
-// balancer counts the bytes of the slots, and sets the goal of the balancer. It works while no move is under way.
+// balancer measures slot sizes and logs the slot assignment that the planner works towards. It runs between moves.
 type balancer struct {
 	caller
-	scan   *shard.Census // under way, or nil
-	of     scanBasis     // of that census, or of the last one
+	scan   *shard.Census // the scan in progress, or nil
+	of     scanBasis     // the basis of the current or last scan
 	even   time.Duration // when the shards were last seen even, or moving
 	rested time.Duration
 }
 
-// scanBasis is the state of the cluster at the start of a census.
+// scanBasis is the state of the cluster at the start of a scan.
 type scanBasis struct {
 	begun time.Duration
 	moves uint64
 	bytes map[shard.ID]int64
 }
 
-// step does some of the work that is due, and reports whether the next move has to wait for it.
+// step advances the scan, if one is due, and reports whether the next move must wait for it.
 func (w *balancer) step(v *shard.View) (busy bool, err error) {
 	ids := scannable(v)
 	if len(ids) < 2 || !w.isDue(v) {
@@ -76,7 +76,7 @@ func (w *balancer) step(v *shard.View) (busy bool, err error) {
 	return true, err
 }
 
-// scannable returns the shards that have or get slots, or nil unless all of them can answer a query.
+// scannable returns the shards that may own slots, or nil if any of them cannot answer a query.
 func scannable(v *shard.View) (ids []shard.ID) {
 	for i := range v.Map.Shards {
 		switch s := &v.Map.Shards[i]; {
@@ -90,7 +90,7 @@ func scannable(v *shard.View) (ids []shard.ID) {
 	return ids
 }
 
-// isDue reports whether a census should begin or continue.
+// isDue reports whether a scan should begin or continue.
 func (w *balancer) isDue(v *shard.View) bool {
 	m, now := &v.Map, w.node.Clock()
 	switch {

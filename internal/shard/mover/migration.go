@@ -14,22 +14,24 @@ import (
 )
 
 const (
-	// roundsMax is the number of rounds before the fence. A large slot, whose first round is long, gets largeRoundsMax.
+	// roundsMax limits the copy rounds before the fence. An oversized slot accumulates more changes during its first
+	// round, and gets largeRoundsMax.
 	roundsMax, largeRoundsMax = 3, 6
-	// keepaliveInterval is the silence after which the target gets an empty piece, so that it does not abandon the move.
+	// keepaliveInterval is how often an otherwise idle source sends an empty piece, so that the target does not abandon
+	// the move.
 	keepaliveInterval = abandonAfterMS * time.Millisecond / 10
 	// emptyPieceBytes is the size of a piece without records.
 	emptyPieceBytes = 8
-	// smallRound is the size of a round, in bytes, after which another one would hardly shorten the fence.
+	// smallRound is the round size, in bytes, below which another round would barely shorten the fence.
 	smallRound = 256 << 10
-	// retryTimeout is how long the mover repeats a call before the fence. It outlasts an election at the target.
+	// retryTimeout bounds the retries of one request before the fence. It allows for an election on the target.
 	retryTimeout = 10 * time.Second
-	// retryInterval is the pause before a call is repeated.
+	// retryInterval is the delay between retries.
 	retryInterval = 20 * time.Millisecond
 	// openTimeout is how long Open may take, unless move-pause is longer.
 	openTimeout = time.Second
-	// driftParts says that the times of two logs may drift apart by one part in so many. Clocks differ a little in
-	// speed, so a long move would fail again and again without a tolerance.
+	// driftParts allows the two log clocks to drift apart by 1/driftParts of the move's duration. Clock rates differ
+	// slightly, so without a tolerance a long move would never succeed.
 	driftParts = 100
 )
 
@@ -42,7 +44,8 @@ var (
 	errLost          = errors.New("a step was lost in a failure")
 )
 
-// migration is one attempt of one mover to copy slots and give them away.
+// migration is one leader's attempt to copy slots to the target and hand them over: steps 2 to 6 of the protocol
+// described at Agent.
 type migration struct {
 	caller
 	home  *shard.Map
@@ -50,22 +53,23 @@ type migration struct {
 	token uint64
 
 	shift    int64
-	slack    int64 // by how much the time of the target may be further ahead than shift
+	slack    int64 // how far the target's log time may lead beyond shift, in ms
 	pieces   int64
-	size     fsm.Size          // of the slots at Open
+	size     fsm.Size          // the size of the slots at Open
 	called   time.Duration     // when the target was last called
-	sent     *fsm.SlotSnapshot // what the target has
-	deadline time.Duration     // the end of the fence; 0 before it
+	sent     *fsm.SlotSnapshot // the last snapshot copied to the target
+	deadline time.Duration     // when the fence times out; 0 until it is logged
 }
 
 func (m *migration) fenceTimeout() time.Duration {
 	return time.Duration(m.home.Pause()) * time.Millisecond
 }
 
-// left returns how long the fence may still last.
+// left returns the time remaining until the fence times out.
 func (m *migration) left() time.Duration { return m.deadline - m.node.Clock() }
 
-// run returns nil if the source has logged Leave. After an error it has not, or that is unknown.
+// run performs the migration and returns nil once the source has logged Leave. After an error, Leave may or may not
+// have been logged.
 func (m *migration) run(limit fsm.Size) error {
 	defer m.advance(nil)
 	if err := m.copy(limit); err != nil {
@@ -107,7 +111,7 @@ func (m *migration) copy(limit fsm.Size) error {
 		return err
 	}
 	m.size = size
-	oversized := exceeds(size, limit) // a single slot
+	oversized := exceeds(size, limit) // only possible for a single slot
 	for n := 1; ; n++ {
 		r, err := m.round(snapshot, false)
 		switch {
@@ -132,14 +136,14 @@ func tooLarge(size fsm.Size, pass time.Duration) error {
 		errTooLarge, size.Rows, size.Bytes>>20, pass.Round(time.Millisecond))
 }
 
-// shorten cuts the range down to a limit, and returns the size of its slots.
+// shorten trims the range to fit limit and returns the size of the remaining slots.
 func (m *migration) shorten(snapshot *fsm.SlotSnapshot, limit fsm.Size) (fsm.Size, error) {
 	fit, size, err := snapshot.Fit(m.move.Range, limit)
 	m.move.Range = fit
 	if err != nil || size.Rows <= limit.Rows {
 		return size, err
 	}
-	// The last round passes all keys in two snapshots. If that cannot end in time, the copy would be in vain.
+	// The fenced round scans every key in two snapshots. Time one scan, and fail early if two would take too long.
 	begun := m.node.Clock()
 	_, err = snapshot.Size(fit.Set())
 	if pass := 2 * (m.node.Clock() - begun); err == nil && pass > m.fenceTimeout() {
@@ -152,7 +156,7 @@ func (m *migration) shorten(snapshot *fsm.SlotSnapshot, limit fsm.Size) (fsm.Siz
 func (m *migration) open(snapshot *fsm.SlotSnapshot, limit fsm.Size) (fsm.Size, error) {
 	if now, _ := m.node.LogTime(); snapshot.Ownership().Flushed != 0 &&
 		now < snapshot.Ownership().Flushed+shard.FlushQuietMS {
-		return fsm.Size{}, errFlushed // Fence would be refused after all the work
+		return fsm.Size{}, errFlushed // fail now rather than at Fence, after copying everything
 	}
 	size, err := m.shorten(snapshot, limit)
 	if err != nil {
@@ -172,8 +176,8 @@ func (m *migration) open(snapshot *fsm.SlotSnapshot, limit fsm.Size) (fsm.Size, 
 	if !known {
 		return size, errLeaderChanged
 	}
-	// Unless the shift is exact, the delay of Open adds to the life of the keys, and to the time for which the target
-	// waits before it serves them. So Open is not repeated, and has little time.
+	// Unless the shift is exact, Open's latency extends both the keys' TTLs and the time the target waits before
+	// serving them. Open therefore gets a short timeout and is not retried.
 	target, err := m.submitWithin(m.move.To, &shard.Open{
 		Move:    m.move.Number,
 		Token:   m.token,
@@ -195,8 +199,8 @@ func (m *migration) open(snapshot *fsm.SlotSnapshot, limit fsm.Size) (fsm.Size, 
 	return size, nil
 }
 
-// lastRound sends the state at the fence. A snapshot without the fence might lack writes, and one that is not synced
-// might have writes that the source loses.
+// lastRound sends the final changes. Its snapshot must include the fence, or it could miss writes, and must be synced,
+// or it could contain writes that the source later loses.
 func (m *migration) lastRound() (fsm.Tally, error) {
 	snapshot, err := m.node.Snapshot()
 	if err != nil {
@@ -220,11 +224,11 @@ func (m *migration) lastRound() (fsm.Tally, error) {
 // round is the result of a pass over the slots.
 type round struct {
 	tally  fsm.Tally
-	bytes  int           // that were sent
-	walked time.Duration // without the time for sending
+	bytes  int           // bytes sent
+	walked time.Duration // scan time, excluding time spent sending
 }
 
-// round sends the difference between a snapshot and what the target has. It takes ownership of the snapshot.
+// round sends the changes between the previous snapshot and this one. It takes ownership of the snapshot.
 func (m *migration) round(snapshot *fsm.SlotSnapshot, last bool) (r round, err error) {
 	defer m.advance(snapshot)
 	begun, sending := m.node.Clock(), time.Duration(0)
@@ -244,7 +248,7 @@ func (m *migration) round(snapshot *fsm.SlotSnapshot, last bool) (r round, err e
 	return r, err
 }
 
-// advance notes that the target has the rows of a snapshot, and releases the previous one.
+// advance makes snapshot the baseline for the next round and releases the previous one.
 func (m *migration) advance(snapshot *fsm.SlotSnapshot) {
 	if m.sent != nil {
 		m.sent.Close()
@@ -252,7 +256,7 @@ func (m *migration) advance(snapshot *fsm.SlotSnapshot) {
 	m.sent = snapshot
 }
 
-// interruption returns the reason why further work would be in vain, or nil.
+// interruption returns an error if the migration can no longer succeed.
 func (m *migration) interruption() error {
 	switch v := m.node.View(); {
 	case !m.node.Leading():
@@ -265,7 +269,7 @@ func (m *migration) interruption() error {
 	return nil
 }
 
-// call submits a step to the target, and repeats it while its outcome is unknown.
+// call submits a step to the target, retrying while the outcome is unknown.
 func (m *migration) call(step shard.Step) (answer Answer, err error) {
 	end := m.deadline
 	if end == 0 {
@@ -288,13 +292,13 @@ func (m *migration) call(step shard.Step) (answer Answer, err error) {
 }
 
 const (
-	// agreementMS is by how much the times of day of two shards may differ and still count as one clock.
+	// agreementMS is the largest wall-clock skew at which two shards are considered synchronized.
 	agreementMS = 10
-	// comparisonsMax is how often the clocks are compared. A message that is delayed proves nothing.
+	// comparisonsMax limits the attempts to measure the skew. A slow round trip is inconclusive.
 	comparisonsMax = 32
 )
 
-// logClock is a reading of the time of a log. The zero value means that it is unknown.
+// logClock is a reading of log time. The zero value means unknown.
 type logClock struct {
 	Time  int64
 	Ahead int64 // see Node.LogAhead
@@ -313,8 +317,8 @@ func readLogClock(n Node) logClock {
 
 func (c logClock) timeOfDay() int64 { return c.Time - c.Ahead }
 
-// exactShift returns the shift that keeps all times of day. It returns nil unless a message has proved that the clock
-// of the target is at most agreementMS ahead.
+// exactShift returns the shift that preserves wall-clock expiry times. It returns nil unless a round trip proves that
+// the target's clock is at most agreementMS ahead.
 func (m *migration) exactShift() (*int64, error) {
 	if m.node.Version() < gate.ExactTimes {
 		return nil, nil
@@ -344,27 +348,27 @@ func (m *migration) exactShift() (*int64, error) {
 }
 
 const (
-	// halvingsMax is how often the size of moves is halved when fences run out.
+	// halvingsMax limits how many times fence timeouts can halve the move size.
 	halvingsMax = 8
-	// overrunsMax is how often the fence may run out for a large slot before it counts as stuck.
+	// overrunsMax is the number of fence timeouts after which an oversized slot is declared stuck.
 	overrunsMax = 2
-	// tellAttempts and tellInterval bound how long the source offers its decision. The target asks for it afterwards.
+	// tellAttempts and tellInterval bound the source's attempts to deliver its decision. After that the target polls.
 	tellAttempts, tellInterval = 20, 5 * time.Millisecond
 )
 
-// source makes the moves from this shard.
+// source runs this shard's outgoing moves.
 type source struct {
 	caller
 	limit    fsm.Size
-	overruns map[slots.Range]int // how often the fence has run out for a slot beyond limit, since the last success
-	halvings int                 // of limit, for a shard that is too slow or too busy for it
+	overruns map[slots.Range]int // fence timeouts per oversized slot since the last successful move
+	halvings int                 // how many times limit is halved, because the shard is slow or busy
 }
 
 func (s *source) step(v *shard.View) error {
 	if move := v.Map.Move; move == nil || move.From != v.Self || v.Out.Decided(move.Number) {
 		return nil
 	}
-	if v.Out.Phase != shard.Fenced && s.node.Hidden().Rows > 0 { // Fence would be refused, so the purge comes first
+	if v.Out.Phase != shard.Fenced && s.node.Hidden().Rows > 0 { // Fence is rejected until the purge has finished
 		return nil
 	}
 	own, err := s.submit(v.Self, nil)
@@ -384,7 +388,7 @@ func (s *source) step(v *shard.View) error {
 	s.adapt(m, err)
 	err = s.classify(m, err)
 	var keep shard.Step
-	if err != nil { // it has no effect if Leave was logged after all
+	if err != nil { // Keep is a no-op if Leave was committed after all
 		keep = &shard.Keep{Move: move.Number, Range: m.move.Range, Problem: problemOf(m, err)}
 	}
 	if own, err = s.submit(r.Self, keep); err != nil {
@@ -393,7 +397,7 @@ func (s *source) step(v *shard.View) error {
 	return s.sendDecision(move.Number, &own.Record.Out)
 }
 
-// adapt makes the next move smaller if the fence was too short for this one, and larger if it was ample.
+// adapt shrinks the next move if the fence timed out, and grows it if most of the time was left.
 func (s *source) adapt(m *migration, err error) {
 	switch {
 	case errors.Is(err, errFenceOver):
@@ -403,7 +407,8 @@ func (s *source) adapt(m *migration, err error) {
 	}
 }
 
-// classify returns the error of a transfer. No halving helps a single slot, which must not be copied again for ever.
+// classify turns repeated fence timeouts on an oversized slot into errTooLarge. A single slot cannot be split, so it
+// would otherwise be retried forever.
 func (s *source) classify(m *migration, err error) error {
 	if err == nil {
 		clear(s.overruns)
@@ -419,7 +424,7 @@ func (s *source) classify(m *migration, err error) error {
 	return fmt.Errorf("%w: its last round has taken too long %d times", errTooLarge, overrunsMax)
 }
 
-// sendDecision gives the target the decision from a synced record.
+// sendDecision delivers the decision to the target. out must come from a synced record.
 func (s *source) sendDecision(move uint64, out *shard.Outgoing) (err error) {
 	if out.Move != move || !out.Decided(move) || !isUp(s.node.View(), out.To) {
 		return nil
@@ -433,12 +438,12 @@ func (s *source) sendDecision(move uint64, out *shard.Outgoing) (err error) {
 	return err
 }
 
-// problemOf describes why a transfer has failed.
+// problemOf describes why a migration failed.
 func problemOf(m *migration, err error) shard.Problem {
 	p := shard.Problem{Cause: shard.CausePassing}
 	text := err.Error()
 	if refusal, ok := errors.AsType[shard.Refusal](err); ok {
-		_, text, _ = strings.Cut(text, " ") // without the code
+		_, text, _ = strings.Cut(text, " ") // strip the error code
 		if cause := refusal.Reply().Cause; cause == resp.CauseMaxMemory || cause == resp.CauseDiskFull {
 			p.Cause = shard.CauseFull
 			text = "the target is full: " + text

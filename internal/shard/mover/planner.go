@@ -9,22 +9,22 @@ import (
 	"redoubt/internal/system/await"
 )
 
-// After a failed move, the pause before the next move between the same shards doubles from backoffMin to backoffMax.
+// backoffMin and backoffMax bound the backoff after a failed move between the same two shards.
 const backoffMin, backoffMax = 250 * time.Millisecond, 16 * time.Second
 
-// A move takes about half of the throughput of a source that is saturated. So after a move that has lasted restAbove,
-// the balancer rests for as long, up to restMax, if the source logs at least busyWrites requests a second.
+// A move costs a saturated source about half its throughput. If a move took at least restAbove and the source logs at
+// least busyWrites requests per second, balancing rests for as long as the move took, up to restMax.
 const (
 	restAbove, restMax = time.Second, 10 * time.Second
 	busyWrites         = 500
 )
 
-// planner begins and ends the moves, at the home.
+// planner begins and ends moves. It is active only on the home shard.
 type planner struct {
 	caller
 	balancer balancer
 	failures map[direction]await.Backoff
-	begun    time.Duration // when this node has logged the last Begin
+	begun    time.Duration // when this node last logged Begin
 	rested   time.Duration // when the balancer may begin the next move
 }
 
@@ -59,7 +59,8 @@ func (p *planner) step(v *shard.View) error {
 	return p.publish(move.From)
 }
 
-// publish gives shards the map. A map that the home may still lose must not leave it, or a number would name two moves.
+// publish syncs the map and sends it to the given shards. If the home shard lost a map after publishing it, it could
+// reuse the number for a different move.
 func (p *planner) publish(to ...shard.ID) error {
 	own, err := p.submit(shard.Home, nil)
 	for _, id := range to {
@@ -70,7 +71,7 @@ func (p *planner) publish(to ...shard.ID) error {
 	return err
 }
 
-// follow ends the move under way once its source has decided it, and both shards have cleaned up.
+// follow logs End once the source has decided and purged, and the target has taken over any moved slots.
 func (p *planner) follow(v *shard.View) error {
 	move := v.Map.Move
 	if !isUp(v, move.From) {
@@ -84,7 +85,7 @@ func (p *planner) follow(v *shard.View) error {
 	if out.Move != move.Number || !out.Decided(move.Number) || source.Hidden > 0 {
 		return nil
 	}
-	if out.Phase == shard.Gone { // a target that misses the decision to keep learns it from the map
+	if out.Phase == shard.Gone { // after Keep there is no need to wait: the target learns it from the map
 		target, err := p.submit(move.To, nil)
 		if err != nil || target.Record.In.Move != move.Number || target.Record.In.Phase != shard.Mine {
 			return err
@@ -100,7 +101,7 @@ func (p *planner) follow(v *shard.View) error {
 	return p.publish(move.From, move.To)
 }
 
-// note logs how a move has ended, and delays the next attempt after a failure.
+// note logs the outcome of a move, and backs off if it failed.
 func (p *planner) note(move *shard.Move, out *shard.Outgoing) {
 	logger := p.logger.With(zap.Uint64("move", move.Number), zap.Stringer("slots", out.Range),
 		zap.Uint32("from", uint32(move.From)),

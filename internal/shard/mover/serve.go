@@ -14,13 +14,13 @@ import (
 // Answer is the state of a shard after a request.
 type Answer struct {
 	Record  *shard.Record `json:",omitempty"` // synced; nil after a piece, and if sharding is off
-	Hidden  int64         `json:",omitempty"` // rows
+	Hidden  int64         `json:",omitempty"` // the number of hidden rows
 	Page    *shard.Page   `json:",omitempty"` // only after Ask
 	Refusal shard.Refusal `json:",omitempty"`
-	Arrival logClock      `json:",omitzero"` // when the request arrived; only a leader tells
+	Arrival logClock      `json:",omitzero"` // when the request arrived; set only by a leader
 }
 
-// Serve answers a request of Submit or Ask.
+// Serve handles a request that another shard sent with Submit or Ask.
 func Serve(n Node, request []byte) ([]byte, error) {
 	arrival := readLogClock(n)
 	var step shard.Step
@@ -51,7 +51,8 @@ func Serve(n Node, request []byte) ([]byte, error) {
 // OnlyReads reports whether a request of Submit has no step.
 func OnlyReads(request []byte) bool { return string(request) == string(fsm.AppendCalls(nil, nil)) }
 
-// execute logs a step in the node's own shard, unless it is nil, and returns the state of the shard afterwards.
+// execute logs step, if not nil, in the local shard and returns the resulting state. It reads the record before
+// syncing, so that the returned record is durable.
 func execute(n Node, step shard.Step) (answer Answer, err error) {
 	if step == nil {
 		err = n.Barrier()
@@ -61,7 +62,7 @@ func execute(n Node, step shard.Step) (answer Answer, err error) {
 	if refusal, ok := errors.AsType[shard.Refusal](err); ok {
 		return Answer{Refusal: refusal}, nil
 	}
-	if _, isPiece := step.(*shard.Piece); err != nil || isPiece { // Ready finds out whether a piece was lost
+	if _, isPiece := step.(*shard.Piece); err != nil || isPiece { // no sync: Ready detects lost pieces
 		return answer, err
 	}
 	if view := n.View(); view != nil {
