@@ -9,7 +9,7 @@ import (
 	"redoubt/raftnode/transport"
 )
 
-// answer returns what a node with these settings tells other nodes in any state.
+// answer returns the part of an inquiry response that comes from the configuration.
 func (c *Config) answer(state inquiry.State) inquiry.Answer {
 	return inquiry.Answer{
 		State:           state,
@@ -24,14 +24,14 @@ func (c *Config) answer(state inquiry.State) inquiry.Answer {
 	}
 }
 
-// answerInquiries makes the node answer on its port for peers, also while it loads.
+// answerInquiries starts answering inquiries on the peer port, even while the node is loading.
 func (n *Node) answerInquiries() {
 	if tcp, ok := n.peers.(*transport.TCP); ok {
 		tcp.Internal().SetReception(func() ([]byte, error) { return n.answer().Encode() }, nil)
 	}
 }
 
-// answer describes this node to a node that starts. It does not block.
+// answer describes this node to a starting node. It does not block.
 func (n *Node) answer() inquiry.Answer {
 	id := n.dir.Identity()
 	a := n.cfg.answer(inquiry.Loading)
@@ -69,7 +69,7 @@ func (n *Node) answer() inquiry.Answer {
 	return a
 }
 
-// liveLeader returns the leader, or 0. A learner holds no elections, so its view never forgets a leader that is gone.
+// liveLeader returns the leader, or 0. A learner never campaigns, so Raft would report a dead leader indefinitely.
 func (n *Node) liveLeader() uint64 {
 	votes := func(m raftnode.Member) bool { return m.ID == n.id.NodeID && !m.Learner }
 	if !n.group.HearsLeader() && !slices.ContainsFunc(n.group.Members(), votes) {

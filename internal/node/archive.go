@@ -18,14 +18,14 @@ import (
 	"redoubt/raftnode"
 )
 
-// archiveLogMin is the least ArchiveLogBytes. The size of the log is known only roughly.
+// archiveLogMin is the minimum ArchiveLogBytes. The log size is only approximate.
 const archiveLogMin = 1 << 20
 
-// archiveBytesMin is the least ArchiveMaxBytes. A smaller number most likely lacks its unit, and would cost the whole
-// history.
+// archiveBytesMin is the minimum ArchiveMaxBytes. A smaller value is probably missing its unit, and would prune the
+// entire history.
 const archiveBytesMin = 1 << 20
 
-// archiveConfig returns the settings of the archiver, or what is wrong with them. It does not access the store.
+// archiveConfig validates and returns the archiver's settings. It does not access the object store.
 func (c Config) archiveConfig() (a archiver.Config, err error) {
 	a = archiver.Config{
 		Keep:         c.ArchiveKeep,
@@ -72,8 +72,8 @@ func isInside(path, dir string) bool {
 	return errors.Join(pathErr, dirErr, err) == nil && filepath.IsLocal(relative)
 }
 
-// connectArchiver adds the archiver to the configuration of the Raft group. The archiver is created when the group
-// begins, which is before the group calls it.
+// connectArchiver hooks the archiver into the Raft group's configuration. The archiver is created in the Begin
+// callback, which runs before the other hooks.
 func (n *Node) connectArchiver(group *raftnode.Config) error {
 	cfg, err := n.cfg.archiveConfig()
 	if err != nil {
@@ -114,10 +114,10 @@ func (n *Node) connectArchiver(group *raftnode.Config) error {
 }
 
 const (
-	// Two directories draw on the same space if their free bytes differ by less than sameSpaceBytes. Device numbers
-	// would miss overlays, subvolumes and the datasets of one pool.
+	// Two directories are assumed to share a disk if their free space differs by less than sameSpaceBytes. Comparing
+	// device numbers would miss overlays, subvolumes and datasets in one pool.
 	sameSpaceBytes = 8 << 20
-	// measureTimeout ends the wait for a mount that hangs.
+	// measureTimeout bounds the wait for a hung mount.
 	measureTimeout = time.Second
 )
 
@@ -126,7 +126,7 @@ type archiveDisk struct {
 	env          *osenv.Env
 	dir, dataDir string
 	reserve      int64
-	calls        singleflight.Group // so a mount that hangs holds only one thread
+	calls        singleflight.Group // limits a hung mount to one blocked thread
 }
 
 func (a *archiveDisk) measure(ctx context.Context) (archiver.Disk, error) {
@@ -155,8 +155,8 @@ func (a *archiveDisk) ask() (d archiver.Disk, _ error) {
 	return d, nil
 }
 
-// knownFree takes 0 for unknown, which is what many network file systems mean by it. A disk that is full refuses writes
-// itself.
+// knownFree treats 0 as unlimited, because many network file systems report 0 for unknown. A disk that really is full
+// fails the writes anyway.
 func knownFree(n uint64) int64 {
 	if n == 0 {
 		return archiver.Unlimited

@@ -30,14 +30,13 @@ import (
 )
 
 const (
-	// stateMemTable is small, so that the top of the memtable's skip list stays in the processor's caches. With 8 to 16
-	// MiB, pipelined SETs were 5 to 8 % faster than with 64 MiB.
+	// stateMemTable is kept small so that the top of the memtable's skiplist stays in the CPU caches.
 	stateMemTable = 16 << 20
-	// logMemTable holds only the rows of entries. Their data stay in the write-ahead log.
+	// logMemTable can be small because entry payloads stay in the WAL rather than the memtable.
 	logMemTable = 4 << 20
 )
 
-// prepareOn opens the data directory, and creates the parts that a node has before Load.
+// prepareOn opens the data directory and creates the components that exist before Load.
 func prepareOn(p platform, cfg Config) (*Node, error) {
 	table, err := command.NewTable(cfg.Commands...)
 	if err != nil {
@@ -215,8 +214,8 @@ func (n *Node) openLog() (err error) {
 	return n.log.AcceptEnd()
 }
 
-// initializeLog completes the first start, after which the log and the state must exist. It also replaces a lost log if
-// the operator has accepted the loss.
+// initializeLog bootstraps the log on first startup. From then on a missing log or state counts as damage, and the log
+// is only recreated if the operator has accepted the loss.
 func (n *Node) initializeLog() error {
 	id := n.dir.Identity()
 	dir := n.dir.Path(datadir.LogDir)
@@ -299,12 +298,12 @@ func (n *Node) openGroup() (tasks []task, err error) {
 		VersionLimit:       cfg.MaxClusterVersion,
 		Changed:            n.changed.fire,
 		Timings:            n.timings.group(),
-		// A write that a peer forwards is checked before it is logged: in the log, an invalid one would stop every
-		// node.
+		// Validate forwarded writes before logging them, because an invalid entry would stop every node.
 		Check: func(payload []byte) error {
 			return fsm.EachCall(payload, func(c fsm.Call) error { return table.CheckWrite(c.Args) })
 		},
-		// The group calls the server as soon as it runs, and the server may then use the node.
+		// The node must be fully assembled before the group runs, because the group calls into the server, which may
+		// use the node.
 		Begin: func(g *raftnode.Group) { tasks = n.assemble(g.Internal(), space, snapshots) },
 	}
 	if err := n.connectArchiver(&group); err != nil {
@@ -312,12 +311,12 @@ func (n *Node) openGroup() (tasks []task, err error) {
 	}
 	n.connectQuarantine(&group)
 	if _, err = n.platform.group(group); err != nil {
-		n.group = nil // it does not run
+		n.group = nil // Begin may have set it, but the group is not running
 	}
 	return tasks, err
 }
 
-// assemble creates the parts that need the Raft group, and returns the background tasks.
+// assemble creates the components that depend on the Raft group, and returns the background tasks.
 func (n *Node) assemble(g *raftnode.Internal, space *disk.Monitor, snapshots *snapshot.Store) []task {
 	cfg := &n.cfg
 	p := n.platform

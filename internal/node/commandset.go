@@ -9,7 +9,7 @@ import (
 	"redoubt/raftnode"
 )
 
-// commandSet describes the commands that the program has added. Nodes exchange it when they connect, as JSON.
+// commandSet describes the application's custom commands. Nodes exchange it as JSON when they connect.
 type commandSet struct {
 	Name   string   `json:"name,omitempty"` // Config.CommandSet
 	Prints []string `json:"prints"`         // command.Table.Fingerprint of each version from 0 on
@@ -25,7 +25,7 @@ func commandSetOf(t *command.Table, name string) commandSet {
 
 func (p commandSet) encode() ([]byte, error) { return json.Marshal(p) }
 
-// describeCommands returns what the raft group needs to compare the commands of nodes.
+// describeCommands returns the description and the compatibility check that the Raft group uses for custom commands.
 func describeCommands(
 	table *command.Table, name string, self uint64, settings func() fsm.Settings,
 ) (raftnode.Program, error) {
@@ -40,16 +40,15 @@ func describeCommands(
 	}, err
 }
 
-// admit returns why this node must not work with a peer. from is 0 if the peer has yet to join. Both nodes must have
-// the same commands up to the older of their versions, and the version of the peer must not be older than the one that
-// the cluster uses.
+// admit returns an error if a peer's custom commands are incompatible with ours. They must match up to the older of the
+// two versions, and the peer must support the version in use. from is 0 if the peer has not joined yet.
 func (p commandSet) admit(self, from uint64, description []byte, used int64) error {
 	var other commandSet
 	peer := fmt.Sprintf("node %d", from)
 	if from == 0 {
 		peer = "the node that joins"
 	}
-	if len(description) == 0 { // the peer's program has added no commands
+	if len(description) == 0 { // the peer has no custom commands
 		table, err := command.NewTable()
 		if err != nil {
 			return err

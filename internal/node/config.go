@@ -109,17 +109,17 @@ type Config struct {
 
 func (c Config) env() *osenv.Env { return cmp.Or(c.Env, osenv.System) }
 
-// Reads says what a read waits for.
+// Reads is the consistency mode for reads.
 type Reads string
 
-// The modes of reading.
+// The read modes.
 const (
 	ReadsLease        Reads = "lease"
 	ReadsLinearizable Reads = "linearizable"
 	ReadsLocal        Reads = "local"
 )
 
-// dirOptions says which node is expected in the data directory.
+// dirOptions returns the identity expected in the data directory.
 func (c Config) dirOptions() datadir.Options {
 	return datadir.Options{
 		Root:          c.DataDir,
@@ -154,7 +154,8 @@ func (c Config) Check() error {
 	return err
 }
 
-// forStart returns the complete configuration of a starting node. Only the decision to found lets it create a cluster.
+// forStart returns the complete configuration for startup. It forbids creating a cluster until the starter decides to
+// bootstrap.
 func (c Config) forStart() (Config, error) {
 	if c.onlyJoins() {
 		c.ID = 0
@@ -166,8 +167,8 @@ func (c Config) forStart() (Config, error) {
 
 func (c Config) onlyJoins() bool { return len(c.Join) > 0 && !c.Founder() }
 
-// withStoredID completes ID and Cluster for a node that was started before, and whose address may have changed since.
-// The data directory identifies the node. Cluster only says where the other nodes may be found.
+// withStoredID fills in ID and Cluster for a restarting node, whose address may have changed. The data directory
+// determines the node's identity, and Cluster is then only a hint for finding peers.
 func (c Config) withStoredID() Config {
 	stored := datadir.IdentityIn(cmp.Or(c.DataDir, dataDirDefault))
 	id := cmp.Or(stored.FounderID, stored.NodeID)
@@ -182,7 +183,7 @@ func (c Config) withStoredID() Config {
 	return c
 }
 
-// withDefaults returns the configuration with all defaults filled in, or what is wrong with it.
+// withDefaults fills in all defaults and validates the result.
 func (c Config) withDefaults() (Config, error) {
 	def := func(s *string, value string) { *s = cmp.Or(*s, value) }
 	switch {
@@ -300,8 +301,7 @@ func (c Config) validate() error {
 	return nil
 }
 
-// validateAddresses finds addresses that no node could connect to. The host may be missing where that means
-// all addresses of this machine.
+// validateAddresses rejects malformed and duplicate addresses. An empty host is allowed, and means all interfaces.
 func (c Config) validateAddresses() error {
 	listen := c.RaftListen
 	if c.RaftListener != nil {

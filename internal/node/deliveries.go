@@ -31,8 +31,8 @@ func (n *Node) Subscribe(ctx context.Context, s Subscriber) error {
 // Unsubscribe ends a subscription with nodeinfo.ErrClosed, unless it has already ended.
 func (n *Node) Unsubscribe(s Subscriber) { n.hub.subscribers.end(s, nodeinfo.ErrClosed) }
 
-// Publish sends a message to the subscribers at all nodes, and waits until those nodes have it. It returns how many
-// subscribers in this program received it.
+// Publish sends a message to the subscribers on all nodes and waits for those nodes to receive it. It returns the
+// number of embedded subscribers on this node that received it.
 func (n *Node) Publish(ctx context.Context, m fsm.Message) (received int, err error) {
 	m.Channel = bytes.Clone(m.Channel)
 	m.Text = bytes.Clone(m.Text)
@@ -54,7 +54,7 @@ func (n *Node) Publish(ctx context.Context, m fsm.Message) (received int, err er
 	return received, err
 }
 
-// untilDone returns the result of wait, which takes a bounded time, unless ctx ends first.
+// untilDone returns the result of wait, unless ctx ends first. wait must return eventually.
 func untilDone[T any](ctx context.Context, wait func() (T, error)) (none T, _ error) {
 	if ctx.Done() == nil {
 		return wait()
@@ -77,7 +77,7 @@ func untilDone[T any](ctx context.Context, wait func() (T, error)) (none T, _ er
 // deliveries implements nodeinfo.Deliveries.
 type deliveries struct{ group *raftnode.Internal }
 
-// Deliveries returns the node's means to confirm messages. They may be used after Load.
+// Deliveries returns the interface for confirming message delivery. It may only be used after Load.
 func (n *Node) Deliveries() nodeinfo.Deliveries { return &n.deliveries }
 
 // Begin is part of nodeinfo.Deliveries.

@@ -1,37 +1,44 @@
-// Package node is the inside of a redoubt.Node: one replica, from its data directory to its Raft group. Node opens the
-// parts, connects them (assemble.go), runs their background work (tasks.go), and forwards calls to them. No part knows
-// the Node, which test/tidy checks.
+// Package node implements redoubt.Node: one replica, from its data directory to its Raft group.
 //
-// The larger parts are packages:
+// A node starts in two phases. Prepare runs the startup protocol, locks the data directory and listens for peers. Load
+// opens the log and the state machine, joins the Raft group and starts the background tasks. Node wires the components
+// together and delegates to them. No component refers back to the Node, which test/tidy enforces.
 //
-//	datadir    the lock, the identity and the files of the data directory
-//	start      decides whether the node resumes, founds, joins, heals, restores, waits or refuses
-//	replica    the state machine that Raft drives, its replacement by a snapshot, and the watchdog of apply
-//	request    executes requests: admission, attempts, reads, writes, large values
-//	chore      logs the node's own commands, and sweeps expired keys
-//	maxmemory  evicts keys, and throttles writes meanwhile
-//	disk       measures free disk space, and reclaims the space of deleted data
-//	quarantine    keeps a restored cluster from serving while it has one copy
-//	catchup    tracks how stale the state is, and whether the node is behind
-//	join       joins a cluster, and checks the proofs of nodes that join
-//	backup     makes and reads backups
-//	archiver   ships the log and bases to the archive
-//	recovery   restores a backup, recovers a survivor, and skips an entry, while no node runs
+// # Files
 //
-// The smaller parts are types of this package:
+//	node.go, lifecycle.go  Node, and the ordering of Load, background tasks and Close
+//	config.go, memory.go   configuration defaults, validation and memory budgets
+//	assemble.go            constructs and connects the components
+//	tasks.go               the list of background tasks
+//	start*.go, rival.go    the startup protocol: see starter
+//	healing.go             self-healing: see damageMarker
+//	versions.go            raises the cluster version, and holds requests that depend on it
+//	hub.go, subscribe.go   dispatch messages to peers, the server and embedded subscribers
+//	relay.go               relays clients to another node while this one is behind
+//	scrub.go               verifies row checksums
+//	report.go, timings.go  status and metrics
+//	raft*.go               the RAFT command
+//	shard*.go              adapters for the packages in internal/shard
+//	sim_test.go            runs clusters on simulated clocks, disks and networks
 //
-//	starter      gathers the facts for that decision, with a survey of other nodes, and acts on it
-//	lifecycle    orders Load, background tasks and Close
-//	versions     raises the versions of the cluster, and delays requests that depend on them
-//	settings     offers the node's configuration to a cluster that has none
-//	hub          passes messages between other nodes, the server and the program's subscribers
-//	relays       connects clients to another node while this one is behind
-//	scrubber     verifies the checksums of all rows
-//	reporter     assembles the status, the members and the view
-//	raftCommand  executes the RAFT command
-//	auditor      checks the files of a node that heals itself
-//	shardNode    is what the link to other shards and the mover use of a node
-//	timings      measures background work
+// # Subpackages
 //
-// sim_test.go runs clusters of these nodes on simulated clocks, disks and networks.
+//	request      executes reads and writes
+//	replica      the state machine as driven by Raft
+//	catchup      tracks replication lag
+//	maintenance  proposes internal commands and deletes expired keys
+//	maxmemory    evicts keys and throttles writes
+//	settings     offers the node's settings to the cluster
+//	datadir      the data directory's lock, identity and files
+//	disk         monitors and reclaims disk space
+//	audit        detects damaged files
+//	start        the startup decision, as a pure function
+//	inquiry      queries other nodes during startup
+//	join         the join handshake
+//	lineage      finds and restores earlier clusters in the archive
+//	quarantine   keeps a restored cluster from serving until it is replicated
+//	rollover     completes secret rotation and the switch to TLS
+//	backup       creates and reads backups
+//	archiver     ships the log and base snapshots to the archive
+//	recovery     offline restore and recovery
 package node

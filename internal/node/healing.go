@@ -204,17 +204,17 @@ func (n *Node) markFailure(ctx context.Context) {
 	_ = n.marker.runFailed(n.group.Err()) // Err reports the same error
 }
 
-// yieldToHealing makes a leader corrupt whose damage keeps another member from healing, so that a sound node takes
-// over. In all other cases a node with damaged files stays a healthy member: two corrupt nodes of three could not admit
-// each other.
+// yieldToHealing marks this leader as corrupt if its damaged files block another member's healing, so that a healthy
+// node takes over. Otherwise file damage does not mark a node as corrupt, because two corrupt nodes out of three could
+// never admit each other.
 func (n *Node) yieldToHealing(finding error) {
 	if finding != nil && n.Leading() && n.group.Ledger().Underway != 0 {
 		n.group.MarkCorrupt(oneline.Error(finding).Error())
 	}
 }
 
-// healWhenAdmissible stops a corrupt or damaged node once the cluster would admit its healing. Until then its log and
-// its vote count.
+// healWhenAdmissible stops a corrupt or damaged node once the cluster would let it heal. Until then the node keeps
+// replicating and voting.
 func (n *Node) healWhenAdmissible(ctx context.Context) {
 	notBefore := time.Now()
 	if n.dir.HasPendingIncarnation() {
@@ -230,7 +230,7 @@ func (n *Node) healWhenAdmissible(ctx context.Context) {
 		obstacle := n.obstacleToHealing(ctx)
 		refusal, isRefusal := errors.AsType[*healing.Refusal](obstacle)
 		if isRefusal && (refusal.Reason == healing.NoMajority || refusal.Reason == healing.Busy) {
-			notBefore = time.Time{} // this explains the failure of the last attempt
+			notBefore = time.Time{} // that explains why the last attempt failed, so drop the extra delay
 		}
 		if obstacle == nil && time.Now().Before(notBefore) {
 			await.Sleep(ctx, time.Until(notBefore))
@@ -255,8 +255,8 @@ func (n *Node) healWhenAdmissible(ctx context.Context) {
 	}
 }
 
-// defect returns why the node should heal, or nil. After a comparison without a majority its state may be the only
-// right one.
+// defect returns the reason why the node should heal, or nil. A hash mismatch without a majority is not a reason,
+// because this node's state may be the only correct one.
 func (n *Node) defect() error {
 	switch {
 	case n.group.ProvenCorrupt():
@@ -267,9 +267,9 @@ func (n *Node) defect() error {
 	return n.auditor.finding()
 }
 
-// obstacleToHealing asks the leader twice, because a member that has failed together with this node counts as active
-// for an election timeout. A damaged directory may never open again, so stopping in vain could cost the majority for
-// good.
+// obstacleToHealing returns why the node must not stop to heal yet, or nil. A damaged directory may never open again,
+// so stopping without being admitted could cost the cluster its majority permanently. It asks the leader twice, because
+// a member that failed together with this node still looks active for an election timeout.
 func (n *Node) obstacleToHealing(ctx context.Context) error {
 	if !n.marker.heals() {
 		return errors.New("a single node cannot heal: make a backup while it runs")
@@ -291,7 +291,7 @@ func (n *Node) obstacleToHealing(ctx context.Context) error {
 	return nil
 }
 
-// loginProbesMax is how many rehearsals must fail before a warning. A single one may meet members that start or stop.
+// loginProbesMax is how many consecutive probes must fail before a warning. A single failure may just be a restart.
 const loginProbesMax = 3
 
 var (
@@ -299,8 +299,8 @@ var (
 	errLoginFails  = errors.New("no other member lets this node in on its port for clients")
 )
 
-// probeLogins warns while the node still has its data if the other members would not let it ask for a healing. It
-// checks after the start, and after each change of the users.
+// probeLogins warns in advance if the other members would reject the login that this node needs in order to heal. It
+// checks after startup and whenever the ACL users change.
 func (n *Node) probeLogins(ctx context.Context) {
 	var checked *fsm.Users
 	failures := 0
@@ -330,8 +330,7 @@ func (n *Node) probeLogins(ctx context.Context) {
 	}
 }
 
-// probeLogin sends an inquiry to the addresses at which a start would claim the place of this node. Both need the
-// same rights.
+// probeLogin sends an inquiry to the addresses to which a healing claim would go. Both require the same permissions.
 func (n *Node) probeLogin(ctx context.Context) error {
 	tcp, ok := n.peers.(*transport.TCP)
 	members := n.group.Members()
@@ -355,8 +354,8 @@ func (n *Node) probeLogin(ctx context.Context) error {
 		return err
 	}
 	err = errNobodyToAsk
-	// The addresses are tried in turn, since those that are advertised or were once joined may lead the password to
-	// other servers.
+	// Try one address at a time. Advertised addresses and old seeds may now belong to unrelated servers, which should
+	// not see the password unnecessarily.
 	for _, seed := range append(seeds, n.cfg.Join...) {
 		for _, a := range agent.Ask(ctx, inquiry.Round{Clients: []string{seed}, Client: client}) {
 			if a.State == inquiry.Member && a.ClusterID == n.id.ClusterID && a.NodeID != n.id.NodeID {
@@ -373,23 +372,23 @@ func (n *Node) probeLogin(ctx context.Context) error {
 	return err
 }
 
-// fullCheckSpacing is the pause after an unpaced check of all files, as a multiple of its duration.
+// fullCheckSpacing is the delay after an unthrottled check of all files, as a multiple of its duration.
 const fullCheckSpacing = 20
 
-// auditor has what a self-healing node needs to check its files. It is zero on other nodes.
+// auditor checks a self-healing node's files for damage. It is the zero value on other nodes.
 type auditor struct {
 	files *audit.FS
 	// cleared is nil unless the node has resumed after damage. It is closed when all files have passed a check.
 	cleared chan struct{}
 }
 
-// openAudited opens the data directory, on a file system that watches the files if the node heals itself.
+// openAudited opens the data directory, wrapping the file system in an audit.FS if self-healing is on.
 func openAudited(fs vfs.FS, rand func() uint64, cfg Config) (dir *datadir.Dir, a auditor, err error) {
 	if !cfg.SelfHeal {
 		dir, err = datadir.Open(fs, rand, cfg.dirOptions())
 		return dir, a, err
 	}
-	found, _ := datadir.Inspect(fs, cfg.DataDir) // Open meets the same error
+	found, _ := datadir.Inspect(fs, cfg.DataDir) // Open reports the same error
 	if found.Condition == datadir.Suspect {
 		a.cleared = make(chan struct{})
 	}
@@ -398,15 +397,15 @@ func openAudited(fs vfs.FS, rand func() uint64, cfg Config) (dir *datadir.Dir, a
 	if err != nil {
 		return nil, a, err
 	}
-	state, _ := dir.CurrentState() // Load meets the same error
+	state, _ := dir.CurrentState() // Load reports the same error
 	for _, name := range []string{"", datadir.LogDir, state} {
 		a.files.Adopt(dir.Path(name))
 	}
 	return dir, a, nil
 }
 
-// onceCleared delays a task that reads the whole state. A node that has resumed in order to vote would stop at the same
-// damage again.
+// onceCleared holds back a task that reads the whole state until all files have passed a check. Otherwise a node that
+// resumed only to vote would hit the same damage and stop again.
 func (a auditor) onceCleared(t task) task {
 	return func(ctx context.Context) {
 		if a.cleared == nil || await.Receive(ctx, a.cleared) {
@@ -415,9 +414,9 @@ func (a auditor) onceCleared(t task) task {
 	}
 }
 
-// run checks the files in the background. It reads them all at once if the node has resumed after damage, or if
-// snapshots fail: caches can hide a damaged table from its own node, while every snapshot inherits it. The result of
-// such a search goes to found.
+// run checks the files at a throttled pace. It checks them all at full speed after resuming from damage, and when Raft
+// snapshots fail: caches can hide a damaged sstable locally, while every snapshot includes it. The result of the latter
+// check is passed to found.
 func (a auditor) run(ctx context.Context, stats *raftnode.Stats, found func(error)) {
 	files, cleared := a.files, a.cleared
 	if cleared != nil {

@@ -9,23 +9,23 @@ import (
 	"redoubt/internal/node/settings"
 )
 
-// hub connects the sources of messages and effects, which are the state machine and the other nodes, with their
-// receivers, which are the server and the subscribers in the program.
+// hub dispatches messages and effects from the state machine and from other nodes to the server and to embedded
+// subscribers.
 type hub struct {
 	self  uint64
 	group interface { // set before the first message
 		BroadcastNumbered(message []byte) (run, number uint64)
 		Notify(message []byte)
 	}
-	sending     sync.Mutex // keeps published messages in the order of their numbers
+	sending     sync.Mutex // keeps published messages in sequence number order
 	subscribers subscribers
 	settings    *settings.Offer
 	observer    atomic.Pointer[fsm.Observer]              // the server; nil: none
 	listener    atomic.Pointer[nodeinfo.BroadcastHandler] // the server; nil: none
 }
 
-// broadcast is Node.Broadcast. Messages about subscriptions and watches may be lost without notice to the receiver: the
-// nodes recover from such a loss themselves, and no subscriber misses anything.
+// broadcast implements Node.Broadcast. Control messages about subscriptions and watches are sent without loss
+// detection, because nodes recover from such a loss on their own and no subscriber misses anything.
 func (h *hub) broadcast(message []byte) {
 	if len(message) > 0 &&
 		(message[0] == nodeinfo.MessageAboutSubscriptions || message[0] == nodeinfo.MessageAboutWatches) {
@@ -35,8 +35,8 @@ func (h *hub) broadcast(message []byte) {
 	}
 }
 
-// send broadcasts a message, and tells the server its number if it is a published one. The senders of other messages
-// may hold locks of the server.
+// send broadcasts a message and, for a pub/sub message, reports its sequence number to the server. Other messages skip
+// that callback because their senders may hold server locks.
 func (h *hub) send(message []byte) {
 	if _, published := nodeinfo.DecodeMessage(message); !published {
 		h.group.BroadcastNumbered(message)
@@ -48,14 +48,14 @@ func (h *hub) send(message []byte) {
 	h.passNumbered(h.self, run, number, [][]byte{message})
 }
 
-// numberedHandler is a handler of broadcasts that also wants their numbers.
+// numberedHandler is a broadcast handler that also tracks sequence numbers.
 type numberedHandler interface {
 	HeardNumbered(from, run, first uint64, messages [][]byte)
 }
 
-// HeardNumbered receives the numbers of messages from the group: see raftnode/broadcast.go.
+// HeardNumbered receives message sequence numbers from the Raft group.
 func (h *hub) HeardNumbered(from, run, first uint64, messages [][]byte) {
-	if from == h.self { // a pulse must not overtake a message that send has numbered
+	if from == h.self { // our own heartbeat must not overtake a message that send has just numbered
 		h.sending.Lock()
 		defer h.sending.Unlock()
 	}
@@ -70,8 +70,8 @@ func (h *hub) passNumbered(from, run, first uint64, messages [][]byte) {
 	}
 }
 
-// publish sends a message to all subscribers at all nodes, and returns how many subscribers in this program received
-// it. The bytes of the message must not change afterwards.
+// publish sends a message to the subscribers on all nodes, and returns how many embedded subscribers on this node
+// received it. The caller must not modify the message afterwards.
 func (h *hub) publish(m fsm.Message) (received int) {
 	message := nodeinfo.EncodeMessage(m)
 	received = h.subscribers.publish(m)
@@ -143,18 +143,18 @@ func (h *hub) Skipped() {
 	h.subscribers.endAll(ErrMissed)
 }
 
-// Observe sets the observer of what this node applies.
+// Observe sets the observer of applied entries.
 func (n *Node) Observe(o fsm.Observer) { n.hub.observer.Store(&o) }
 
-// Listen sets the receiver of what other nodes broadcast.
+// Listen sets the handler for other nodes' broadcasts.
 func (n *Node) Listen(h nodeinfo.BroadcastHandler) { n.hub.listener.Store(&h) }
 
 // Broadcast sends a message to all other nodes outside the log, without waiting. Each node receives the message at most
 // once, and receives the messages of one sender in order.
 func (n *Node) Broadcast(message []byte) { n.hub.broadcast(message) }
 
-// BroadcastFromClient is Broadcast for a message that a client of this node has published. The subscribers in this
-// program receive it too.
+// BroadcastFromClient is like Broadcast for a message published by a local client. It also delivers the message to
+// embedded subscribers.
 func (n *Node) BroadcastFromClient(message []byte) {
 	n.hub.subscribers.publishEncoded(message)
 	n.hub.send(message)

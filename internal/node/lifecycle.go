@@ -21,7 +21,7 @@ func every(interval time.Duration, f func()) task {
 	}
 }
 
-// lifecycle orders the start of a node, its background tasks, and its end.
+// lifecycle serializes a node's startup and shutdown, and tracks its background tasks.
 type lifecycle struct {
 	ctx    context.Context // ends when the node begins to close
 	cancel context.CancelFunc
@@ -35,14 +35,14 @@ type lifecycle struct {
 	failure chan error
 }
 
-// newLifecycle returns the lifecycle of a node whose resources release frees.
+// newLifecycle returns a lifecycle that calls release once, on close.
 func newLifecycle(release func() error) *lifecycle {
 	l := &lifecycle{failure: make(chan error, 1)}
 	l.ctx, l.cancel = context.WithCancel(context.Background())
 	l.opened, l.markOpened = context.WithCancel(context.Background())
 	release = sync.OnceValue(release)
 	l.close = func() error {
-		l.mu.Lock() // start notices the end of ctx, but cannot stop while it opens a database
+		l.mu.Lock() // wait for start, which cannot be interrupted while it opens a database
 		defer l.mu.Unlock()
 		return release()
 	}
@@ -76,8 +76,7 @@ func (l *lifecycle) run(f func()) {
 	}
 }
 
-// fail records an error of the log or the state that no call returns, such as that of a compaction. The first error
-// counts.
+// fail records a background error from the log or the state, such as a failed compaction. Only the first is kept.
 func (l *lifecycle) fail(err error) {
 	select {
 	case l.failure <- err:

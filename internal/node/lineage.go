@@ -13,8 +13,8 @@ import (
 	"redoubt/raftnode/transport"
 )
 
-// watchLineage returns the watch of a starting node over its archive and its home shard. c must have its defaults.
-// peers are the members that the data directory names.
+// watchLineage returns the lineage.Watch with which a starting node examines its archive and its home shard. c must
+// have defaults applied. peers are the members recorded in the data directory.
 func (c Config) watchLineage(agent *inquiry.Agent, peers map[uint64]string, hasData bool) (*lineage.Watch, error) {
 	a, err := c.archiveConfig()
 	if err != nil {
@@ -65,8 +65,8 @@ func (n *Node) succession() *lineage.Succession {
 	return &lineage.Succession{Installation: n.cfg.Installation, Ask: askForData(agent)}
 }
 
-// askForData returns a function that looks for nodes with data. agent is nil for a node without a port for peers, which
-// cannot ask.
+// askForData returns a function that looks for nodes with data. If agent is nil the node has no peer port, and the
+// function finds nothing.
 func askForData(agent *inquiry.Agent) lineage.Ask {
 	return func(ctx context.Context, addrs []string) (found []lineage.Sighting) {
 		if agent == nil {

@@ -12,10 +12,10 @@ import (
 	"redoubt/raftnode/transport"
 )
 
-// defaultRaftListen is the address for peers of a node that was configured without one.
+// defaultRaftListen is the default peer address.
 var defaultRaftListen = net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 16379}
 
-// listenTCP is the transport of real nodes.
+// listenTCP opens the transport that is used outside of simulations.
 func listenTCP(cfg Config) (raftnode.Transport, error) {
 	via := cfg.env().Network
 	ln, err := cfg.RaftListener, error(nil)
@@ -60,8 +60,8 @@ func hasFixedAddress(peers raftnode.Transport, cfg *Config) bool {
 	return tcp && !late && err == nil && port != "0"
 }
 
-// lateListener opens its port when the first other node is about to become a member. Until then a single node takes no
-// port, so that several programs on one machine can each embed a node.
+// lateListener defers binding its port until a second member is about to be added. A single node thus uses no port, so
+// several applications on one machine can each embed one.
 type lateListener struct {
 	via   network.Network
 	addr  net.TCPAddr
@@ -76,7 +76,7 @@ func newLateListener(via network.Network, addr net.TCPAddr) *lateListener {
 	return &lateListener{via: via, addr: addr, ready: make(chan struct{})}
 }
 
-// open opens the port, unless it is open.
+// open binds the port. It is idempotent.
 func (l *lateListener) open() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()

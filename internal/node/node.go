@@ -47,7 +47,7 @@ type Node struct {
 	changed  signal      // fires when the leader or the members change
 	readOnly atomic.Bool // see Config.ReplicaReadOnly
 
-	// Prepare creates these parts.
+	// Created by Prepare.
 	dir      *datadir.Dir
 	marker   *damageMarker
 	auditor  auditor
@@ -64,7 +64,7 @@ type Node struct {
 	keeper   *keeper.Keeper
 	link     *link.Link // nil if the node can never be a shard
 
-	// Load creates these parts. They are nil until then.
+	// Created by Load, and nil until then.
 	log        *raftlog.Log
 	group      *raftnode.Internal
 	versions   *versions
@@ -72,22 +72,22 @@ type Node struct {
 	backups    *backup.Manager
 	archiver   *archiver.Archiver
 	quarantine *embargo.Keeper
-	repairer   *repair.Repairer // nil if link is
+	repairer   *repair.Repairer // nil if link is nil
 	reporter   *reporter
 	raft       *raftCommand
 
-	// Prepare hands these parts out, and Load connects them to the group.
+	// Referenced from Prepare on, and connected to the group by Load.
 	timestamps readTimestamps
 	deliveries deliveries
 }
 
-// platform has the dependencies that the stepped simulation replaces, so that it can drive a node from one goroutine.
-// All other nodes derive theirs from Config.Env.
+// platform holds the dependencies that the deterministic simulation replaces in order to drive a node from one
+// goroutine. Real nodes derive them from Config.Env.
 type platform struct {
 	fs      vfs.FS
 	rand    func() uint64        // for ids and seeds
-	wall    func() time.Time     // the time of day
-	clock   func() time.Duration // monotonic; nil: that of the system
+	wall    func() time.Time     // the wall clock
+	clock   func() time.Duration // monotonic; nil selects the system clock
 	boot    func() string        // identifies the current boot of the machine
 	listen  func(Config) (raftnode.Transport, error)
 	group   func(raftnode.Config) (*raftnode.Group, error)
@@ -111,9 +111,8 @@ func (c Config) platform() platform {
 	}
 }
 
-// Load opens the data and starts the node. It returns before there is a leader; requests wait for one. After an error
-// the node is closed. A concurrent Close waits for Load, because the lock of the data directory must outlast every use
-// of the directory.
+// Load opens the data and starts the node. It does not wait for a leader; requests do. If it fails, the node is closed.
+// A concurrent Close waits for Load, so that the directory is not unlocked while in use.
 func (n *Node) Load() error {
 	err := n.life.start(func() ([]task, error) {
 		if err := n.checkRivals(n.life.ctx, rivalWait); err != nil {
@@ -149,9 +148,9 @@ func (n *Node) Close() error {
 	return n.life.close()
 }
 
-// close releases the parts in the reverse order of their use. The group ends before the tasks are awaited, because its
-// end fails the proposals that they wait for. The state and the log outlast all their users, and the directory comes
-// last, since another process may open the files as soon as its lock is released.
+// close shuts the components down in dependency order. The group stops before the tasks are awaited, because that fails
+// the proposals on which they are blocked. The state and the log close after all their users. The directory comes last,
+// since another process may open the files as soon as it is unlocked.
 func (n *Node) close() error {
 	stop := n.peers.Close
 	if n.group != nil {
@@ -187,23 +186,23 @@ func (n *Node) Failed() <-chan struct{} { return n.group.Failed() }
 // Err returns why the node has failed, or nil.
 func (n *Node) Err() error { return oneline.Error(n.marker.runFailed(n.group.Err())) }
 
-// Requests returns the executor of requests. It is nil before Load.
+// Requests returns the request executor. It is nil before Load.
 func (n *Node) Requests() *request.Executor { return n.requests }
 
 // CatchUp returns the tracker that knows how far the node lags behind its cluster.
 func (n *Node) CatchUp() *catchup.Tracker { return n.catchUp }
 
-// Current reports whether the node can serve the clients of a node that is behind.
+// Current reports whether the node is up to date and healthy, and so can accept relayed clients.
 func (n *Node) Current() bool {
 	return n.catchUp.Current() && n.group.Corrupt() == "" && !n.IsClosing()
 }
 
-// AwaitVersions waits while the version of the cluster, or that of the program's commands, is about to be raised.
+// AwaitVersions blocks while the cluster version or the custom command version is about to be raised.
 func (n *Node) AwaitVersions(ctx context.Context) error {
 	if err := n.versions.Await(ctx); err != nil || n.catchUp.Staleness() >= 0 {
 		return err
 	}
-	// A node that has not caught up since its start may have yet to apply the entry that has raised the version.
+	// A node that has not caught up since startup may not have applied the version change yet.
 	return request.ClientError(n.group.ReadBarrier())
 }
 
@@ -218,13 +217,13 @@ func (n *Node) Raft(ctx context.Context, args [][]byte) resp.Reply {
 	return n.raft.execute(ctx, args)
 }
 
-// Table returns the commands of the node.
+// Table returns the node's command table.
 func (n *Node) Table() *command.Table { return n.table }
 
 // HasSecret reports whether the cluster has a secret that joining nodes must prove.
 func (n *Node) HasSecret() bool { return n.cfg.Secrets != nil }
 
-// Version returns the version of the cluster, which all nodes support and by which the state machine executes calls.
+// Version returns the cluster version, which determines how the state machine executes commands.
 func (n *Node) Version() uint32 { return n.state.Version() }
 
 // Memory returns the size of the data set and its limit.
@@ -236,22 +235,23 @@ func (n *Node) Users() *fsm.Users { return n.state.Users() }
 // Settings returns the settings of the cluster, as of the last applied entry.
 func (n *Node) Settings() fsm.Settings { return n.state.Settings() }
 
-// TimeOfDay returns the time that the cluster goes by: see raftnode.Group.TimeOfDay.
+// TimeOfDay returns the cluster's wall-clock time: see raftnode.Group.TimeOfDay.
 func (n *Node) TimeOfDay() time.Time { return n.group.TimeOfDay() }
 
 // Changed returns a channel that is closed at the next change of the leader, of this node's role, or of the members.
 func (n *Node) Changed() <-chan struct{} { return n.changed.next() }
 
-// Leading reports whether this node believes that it leads. A closed node does not lead.
+// Leading reports whether this node believes it is the leader. It is false once the node is closing.
 func (n *Node) Leading() bool { return !n.IsClosing() && n.group.View().Leader == n.id.NodeID }
 
-// Lease returns for how long no other node can lead. It is 0 unless this node leads and holds a lease.
+// Lease returns the time left on this node's leader lease, or 0 if it holds none.
 func (n *Node) Lease() time.Duration {
 	_, left := n.group.LeaderLease()
 	return left
 }
 
-// HandOver transfers the leadership, if this node leads and there is another voter. The node ceases to ask for it.
+// HandOver transfers leadership if this node is the leader and there is another voter. The node stops asking for
+// leadership afterwards.
 func (n *Node) HandOver() {
 	if err := n.group.Resign(resignTimeout); err != nil {
 		n.cfg.Logger.Warn("failed to hand over leadership", zap.Error(err))
@@ -276,7 +276,7 @@ func (n *Node) Snapshot(context.Context) error {
 	return request.ClientError(err)
 }
 
-// Backup writes a backup to w. It has every write that any node had acknowledged before the call.
+// Backup writes a backup to w. It contains every write that any node acknowledged before the call.
 func (n *Node) Backup(ctx context.Context, w io.Writer) (h backup.Header, err error) {
 	if ctx.Err() != nil {
 		return h, context.Cause(ctx)

@@ -7,8 +7,7 @@ import (
 	"redoubt/internal/node/recovery"
 )
 
-// RecoveryOptions returns the options of package recovery for this configuration, or what is wrong with the
-// configuration.
+// RecoveryOptions validates the configuration and converts it to recovery.Options.
 func (c Config) RecoveryOptions() (recovery.Options, error) {
 	c, err := c.withDefaults()
 	return recovery.Options{

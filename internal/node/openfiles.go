@@ -2,8 +2,8 @@ package node
 
 import "math"
 
-// Limits for the number of tables that a state has open. Seven gigabytes have a thousand tables. Beyond the limit,
-// tables are closed and opened again all the time.
+// Limits on the number of open sstables. Seven gigabytes of data take about a thousand. Beyond the limit, the table
+// cache thrashes.
 const (
 	openTablesMin = 1000
 	openTablesMax = 50_000
@@ -24,8 +24,8 @@ func openTables(files uint64) int {
 	return int(min(max(files/openTablesDivisor, min(openTablesMin, files/openTablesMinDivisor)), openTablesMax))
 }
 
-// ClientsPossible returns how many clients fit into the open file limit beside the files of the node, or 0 if the
-// limit is unknown.
+// ClientsPossible returns how many client connections the open file limit leaves room for, or 0 if the limit is
+// unknown.
 func ClientsPossible() int { return clientsPossible(openFilesMax()) }
 
 func clientsPossible(files uint64) int {

@@ -14,7 +14,7 @@ func (n *Node) isLearner() bool {
 	})
 }
 
-// refusesWrites is for requests, which exist only after Load.
+// refusesWrites reports whether the node is a read-only learner. It may only be called after Load.
 func (n *Node) refusesWrites() bool { return n.readOnly.Load() && n.isLearner() }
 
 // ReplicaReadOnly returns Config.ReplicaReadOnly as it was last set, and whether the node refuses writes because of it.
@@ -33,7 +33,7 @@ func (n *Node) SetLeaderPriority(priority uint32) {
 	}
 }
 
-// checkPlacement warns of settings that do not fit the role of the node, once the node knows that role.
+// checkPlacement waits until the node knows its role, and then warns about settings that have no effect in that role.
 func (n *Node) checkPlacement(ctx context.Context) {
 	if !n.catchUp.AwaitLoaded(ctx) {
 		return

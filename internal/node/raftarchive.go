@@ -39,7 +39,7 @@ func (c *raftCommand) prune(ctx context.Context, keep time.Duration) resp.Reply 
 	return resp.NewArray([]resp.Reply{resp.NewInt(removed.Objects), resp.NewInt(removed.Bytes)})
 }
 
-// archiveError returns an error of the archiver as one line. A store may answer with a whole page.
+// archiveError converts an archiver error to a single-line reply. Object stores may return whole HTML pages.
 func archiveError(err error) resp.Reply {
 	return resp.NewError("ERR " + strings.Join(strings.Fields(err.Error()), " "))
 }

@@ -36,7 +36,7 @@ type memberCommands struct {
 		Version() uint32
 	}
 	gate    *join.Gate
-	late    *lateListener // nil if the node has listened from its start
+	late    *lateListener // nil if the port was bound at startup
 	link    *link.Link    // nil if the node can never be a shard
 	timeout time.Duration
 }
@@ -97,7 +97,7 @@ func (c *memberCommands) add(change raftnode.Change) (raftnode.Member, error) {
 	return c.group.Change(change, c.timeout)
 }
 
-// readmitCommand is READMIT raft-address.
+// readmitCommand implements RAFT READMIT raft-address.
 func (c *memberCommands) readmitCommand(raftAddr string) resp.Reply {
 	if !isAddress(raftAddr) {
 		return errAddress
@@ -109,7 +109,7 @@ func (c *memberCommands) readmitCommand(raftAddr string) resp.Reply {
 	return resp.NewInt(boolInt(cleared))
 }
 
-// addCommand is ADD id|* raft-address [client-address] [LEARNER|VOTER].
+// addCommand implements RAFT ADD id|* raft-address [client-address] [LEARNER|VOTER].
 func (c *memberCommands) addCommand(id []byte, args [][]byte) resp.Reply {
 	m := raftnode.Member{RaftAddr: string(args[0]), Promote: true}
 	if string(id) != "*" {
@@ -143,8 +143,8 @@ func (c *memberCommands) addCommand(id []byte, args [][]byte) resp.Reply {
 	return resp.NewInt(int64(added.ID))
 }
 
-// joinCommand is JOIN raft-address client-address incarnation version [commands] [nonce challenge proof]. A joining
-// node sends it, and gets the same id if it repeats the call.
+// joinCommand implements RAFT JOIN raft-address client-address incarnation version [commands] [nonce challenge proof].
+// It is idempotent: a joining node that retries gets the same ID.
 func (c *memberCommands) joinCommand(args [][]byte) resp.Reply {
 	description, ok := join.CommandsIn(args)
 	if !ok {
@@ -154,7 +154,7 @@ func (c *memberCommands) joinCommand(args [][]byte) resp.Reply {
 	if refusal.IsError() {
 		return refusal
 	}
-	if command.LogsIn(args) { // the server does the rest
+	if command.LogsIn(args) { // only a login, which the server completes
 		return join.Answer(keys, nil)
 	}
 	if strings.HasSuffix(string(args[3]), join.ShardSuffix) {

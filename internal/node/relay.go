@@ -31,7 +31,7 @@ type relayer interface {
 type relays struct {
 	transport relayer // nil if the transport cannot relay
 	self      uint64
-	// The other members as the data directory remembers them, for use before Load.
+	// known lists the peers from the configuration and the data directory, for use before Load.
 	known   []uint64
 	members func() map[uint64]raftnode.Peer // the other members after Load
 	health  func() health.Summary           // likewise
@@ -103,7 +103,7 @@ func (r *relays) relay(to uint64, about []byte, secret bool) (carry func(client 
 	}
 	select {
 	case r.handshakes <- struct{}{}:
-	case <-time.After(r.timeout): // calls to a frozen node may arrive faster than they fail
+	case <-time.After(r.timeout): // requests to a frozen node can pile up faster than they time out
 		return nil, os.ErrDeadlineExceeded
 	}
 	defer func() { <-r.handshakes }()
@@ -129,8 +129,8 @@ func (r *relays) relay(to uint64, about []byte, secret bool) (carry func(client 
 	return nil, errors.Join(errs...)
 }
 
-// relayTo is relay for a given node. It retries after a timeout, because a node that is opening its data accepts
-// connections but does not answer yet.
+// relayTo relays to a specific node. It retries on timeout, because a node that is still loading accepts connections
+// but does not answer.
 func (r *relays) relayTo(
 	ctx context.Context, to uint64, about []byte, secret bool,
 ) (carry func(client net.Conn), err error) {
@@ -145,9 +145,9 @@ func (r *relays) relayTo(
 	}
 }
 
-// substitutes returns the reachable members in the order in which to ask them. The node that served the latest client
-// comes first, because the connections of one program belong together, for example for client-side caching. The others
-// follow in the cyclic order of their ids, so that each node prefers a different substitute.
+// substitutes returns the reachable members in order of preference. The node that took the last client comes first,
+// because features such as client-side caching need an application's connections on one node. The rest follow in cyclic
+// ID order, so that different nodes prefer different substitutes.
 func (r *relays) substitutes() (ids []uint64) {
 	if r.opened.Err() == nil {
 		ids = slices.Clone(r.known)
@@ -170,9 +170,9 @@ func (r *relays) substitutes() (ids []uint64) {
 	return ids
 }
 
-// Relay has another node serve a client for as long as carry runs. about describes the client to the server there. If
-// to is 0, any node that is up to date will do. If secret is set, the client's bytes may only travel over TLS. A call
-// made before Load fails when Load has opened the data, since this node may then serve the client itself.
+// Relay connects to another node, which serves a client for as long as carry runs. about describes the client to that
+// node's server. If to is 0, any up-to-date node is chosen. If secret is set, the connection must use TLS. A call still
+// pending when Load completes fails, since this node can then serve the client itself.
 func (n *Node) Relay(to uint64, about []byte, secret bool) (carry func(client net.Conn), err error) {
 	return n.relays.relay(to, about, secret)
 }

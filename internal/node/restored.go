@@ -10,9 +10,9 @@ import (
 	"redoubt/raftnode"
 )
 
-// reserveFounders gives a restored directory the id that the configuration names, and makes room in its cluster for the
-// other founders. It leaves all other directories alone. c must lack the defaults and the stored id. For othersEmpty,
-// see recovery.Reservation.
+// reserveFounders assigns the configured node ID to a restored directory, and reserves places in its membership for the
+// other initial members. It ignores all other directories. c must not have defaults or the stored ID applied. For
+// othersEmpty, see recovery.Reservation.
 func (c Config) reserveFounders(othersEmpty bool) error {
 	found, err := datadir.Inspect(c.env().FS, cmp.Or(c.DataDir, dataDirDefault))
 	if err != nil || len(c.Cluster) == 0 || !found.Identity.Restored {
@@ -40,9 +40,9 @@ func (c Config) reserveFounders(othersEmpty bool) error {
 	return err
 }
 
-// adjustQuarantine lets the restored node decide by its settings what its cluster awaits. A start without an archive ends
-// the wait for a base. A recovered cluster awaits no base: its source cannot be used twice, and the store may have
-// failed together with the majority.
+// adjustQuarantine updates a restored node's quarantine conditions from its configuration. Starting without an archive
+// drops the wait for a base snapshot. A recovered cluster never waits for one: its source cannot be recovered twice,
+// and the object store may have failed along with the majority.
 func (c Config) adjustQuarantine(dir *datadir.Dir) error {
 	id := dir.Identity()
 	voters := c.podMajority()
@@ -76,7 +76,7 @@ func (c Config) podMajority() int {
 	return pods/2 + 1
 }
 
-// connectQuarantine creates the keeper of the quarantine, and lets the keeper hear the gossip of the Raft group.
+// connectQuarantine creates the quarantine keeper and subscribes it to the Raft group's gossip.
 func (n *Node) connectQuarantine(group *raftnode.Config) {
 	n.quarantine = embargo.NewKeeper(embargo.Config{
 		Quarantine: n.dir.Identity().Quarantine,

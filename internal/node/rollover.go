@@ -11,7 +11,7 @@ import (
 	"redoubt/raftnode/transport"
 )
 
-// loadRollover continues the rollovers of an earlier process.
+// loadRollover restores the secret and TLS rollover state saved by the previous process.
 func (c *Config) loadRollover() {
 	if !c.SecretRollover && c.PeerTLS != transport.TLSAuto {
 		return
@@ -26,7 +26,7 @@ func (c *Config) loadRollover() {
 	}
 }
 
-// newRollover returns the task that ends rollovers, and a function that tells what they wait for.
+// newRollover returns the task that completes rollovers, and a function that describes what it is waiting for.
 func (n *Node) newRollover() (run task, awaited func() string) {
 	tcp, ok := n.peers.(*transport.TCP)
 	if !ok {
@@ -79,7 +79,7 @@ func (n *Node) PeerTLS() transport.TLSMode {
 	return transport.TLSOff
 }
 
-// SetPeerTLS changes Config.PeerTLS. It turns TLS neither on nor off.
+// SetPeerTLS changes Config.PeerTLS. It cannot turn TLS on or off.
 func (n *Node) SetPeerTLS(mode transport.TLSMode) {
 	if mode != transport.TLSOff && n.PeerTLS() != transport.TLSOff {
 		n.peers.(*transport.TCP).Internal().SetTLSMode(mode)

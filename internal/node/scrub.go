@@ -14,9 +14,8 @@ import (
 	"redoubt/internal/system/await"
 )
 
-// scrubber verifies the checksums of all rows. Replicas compare hashes that they update with each entry, so damage to
-// rows on disk shows only when the rows are read and hashed again. That happens once after each start, and on RAFT
-// VERIFY.
+// scrubber verifies the checksums of all rows, once after startup and on RAFT VERIFY. The state hashes that replicas
+// compare are updated incrementally, so they do not reveal rows that were later damaged on disk.
 type scrubber struct {
 	check func(pause func() error) (fsm.Position, error)
 	group interface {
@@ -27,8 +26,7 @@ type scrubber struct {
 	logger  *zap.Logger
 }
 
-// runOnce verifies the state in the background. It pauses for as long as it works, and so takes at most half of a
-// processor.
+// runOnce verifies the state in the background. It sleeps for as long as it works, and so uses at most half a CPU.
 func (s *scrubber) runOnce() {
 	start := time.Now()
 	worked := start
@@ -44,9 +42,8 @@ func (s *scrubber) runOnce() {
 	}
 }
 
-// verify compares all rows with their checksums. A wrong row stops the node from serving, and an unreadable row stops
-// the node. If a snapshot replaces the state meanwhile, verify ends early; the new state was verified when it was
-// received.
+// verify checks all rows against their checksums. A mismatch marks the node as corrupt, and a read error stops it.
+// verify returns early if a snapshot replaces the state, since snapshots are verified on receipt.
 func (s *scrubber) verify(pause func() error) (fsm.Position, error) {
 	pos, err := s.check(pause)
 	var corrupt *fsm.CorruptError
@@ -61,7 +58,7 @@ func (s *scrubber) verify(pause func() error) (fsm.Position, error) {
 	return pos, err
 }
 
-// command answers RAFT VERIFY, which verifies the state without pauses.
+// command implements RAFT VERIFY, which is not throttled.
 func (s *scrubber) command(ctx context.Context) resp.Reply {
 	pos, err := s.verify(func() error { return errors.Join(ctx.Err(), s.closing.Err()) })
 	var corrupt *fsm.CorruptError

@@ -19,7 +19,7 @@ func (s *shardNode) Peek(req *fsm.Request) bool {
 	return done && err == nil
 }
 
-// keeperPeers are the other shards as the keeper sees them.
+// keeperPeers adapts link.Cluster for the keeper.
 type keeperPeers struct {
 	ctx    context.Context
 	shards link.Cluster

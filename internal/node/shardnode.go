@@ -17,8 +17,8 @@ import (
 	"redoubt/raftnode/raftlog"
 )
 
-// shardNode is a node as the mover and the link see it. It blocks only in request.Waits and in syncAll, so the
-// simulation can step it. The node must have opened its data.
+// shardNode adapts a loaded node for the mover and the link. It blocks only in request.Waits and syncAll, so the
+// simulation can drive it.
 type shardNode struct {
 	self    uint64
 	state   *replica.Replica
@@ -29,7 +29,7 @@ type shardNode struct {
 	timeout time.Duration
 	view    func() *shard.View
 
-	// The link exists before Load, which sets these fields before it starts the link.
+	// Set by Load before it starts the link.
 	group    *raftnode.Internal
 	log      *raftlog.Log
 	waits    request.Waits
@@ -93,8 +93,8 @@ func (s *shardNode) Barrier() error {
 	return request.ClientError(s.waits.ReadBarrier())
 }
 
-// Sync may need several rounds: the machine publishes a batch before the group counts it as applied, so one round can
-// end at an earlier entry of that batch.
+// Sync implements mover.Node. It may need several rounds: the state machine publishes a batch before the group counts
+// it as applied, so a round can end at an earlier entry of that batch.
 func (s *shardNode) Sync() error {
 	pos, _ := s.state.State()
 	end := s.Clock() + s.timeout

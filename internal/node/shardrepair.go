@@ -13,7 +13,7 @@ import (
 	"redoubt/raftnode"
 )
 
-// repairNode is a node as SHARD REPAIR sees it.
+// repairNode adapts a node for package repair.
 type repairNode struct {
 	*link.Link
 	shard       *shardNode
@@ -40,8 +40,8 @@ func (r repairNode) Placement() *slots.Placement {
 	return nil
 }
 
-// RestoredTo hides a partial restore. The restored map may lack the shard that still runs, which a repair would then
-// displace.
+// RestoredTo returns 0 after a partial restore, to prevent an automatic repair. The restored map may be missing a shard
+// that is still running, which the repair would displace.
 func (r repairNode) RestoredTo() int64 {
 	if r.quarantine.Awaited() != "" || r.parent.Partial {
 		return 0

@@ -35,7 +35,7 @@ func (n *Node) newLink() *link.Link {
 	})
 }
 
-// Shards returns the node's access to the other shards.
+// Shards returns the interface to the other shards.
 func (n *Node) Shards() link.Cluster {
 	if n.link == nil {
 		return link.Off{}
@@ -43,11 +43,11 @@ func (n *Node) Shards() link.Cluster {
 	return n.link
 }
 
-// anyCluster takes the place of the cluster in an application with link.Application.Enables. The rule, if there is
-// one, follows it as JSON.
+// anyCluster replaces the cluster ID in an application with link.Application.Enables. It is followed by the placement
+// rule as JSON, if there is one.
 const anyCluster = "any"
 
-// applyAsShard sends an application as a RAFT JOIN, whose proof of the secret covers it.
+// applyAsShard sends an application in the form of a RAFT JOIN, so that it is authenticated with the cluster secret.
 func (n *Node) applyAsShard(ctx context.Context, a link.Application) ([]byte, error) {
 	cluster := hex(a.Cluster)
 	if a.Enables {
@@ -63,7 +63,7 @@ func (n *Node) applyAsShard(ctx context.Context, a link.Application) ([]byte, er
 	})
 }
 
-// mapRequest takes the place of the cluster in a request that only reads the map. Release 0.8.0 refuses it.
+// mapRequest replaces the cluster ID in a request that only reads the map. Release 0.8.0 rejects it.
 const mapRequest = "map"
 
 // askHome is lineage.Config.AskHome.
@@ -76,7 +76,7 @@ func (c *Config) askHome(ctx context.Context) (m shard.Map, _ error) {
 	return m, err
 }
 
-// sendHome sends a RAFT JOIN to the cluster of which this node's cluster is to be a shard.
+// sendHome sends a RAFT JOIN to the cluster named by --shard-of.
 func (c *Config) sendHome(ctx context.Context, request []string) ([]byte, error) {
 	client := join.Client{
 		Network:  c.env().Network,

@@ -11,7 +11,7 @@ import (
 	"redoubt/raftnode/transport"
 )
 
-// AwaitSpare tells the other members that this node is about to stop, and waits until the cluster can spare it.
+// AwaitSpare announces that this node is about to stop, and waits until it is safe to stop.
 func (n *Node) AwaitSpare(ctx context.Context) error {
 	cleared := n.group.RequestStop()
 	ticker := time.NewTicker(time.Second)
@@ -35,7 +35,7 @@ func (n *Node) AwaitSpare(ctx context.Context) error {
 	}
 }
 
-// leaveEndpoints lets the next process find the other nodes even if all of their names are stale.
+// leaveEndpoints saves the peers' resolved addresses, so that the next process can reach them even if DNS is stale.
 func (n *Node) leaveEndpoints() {
 	tcp, ok := n.peers.(*transport.TCP)
 	if !ok || n.group.Err() != nil {
@@ -46,7 +46,7 @@ func (n *Node) leaveEndpoints() {
 	}
 }
 
-// takeEndpoints gives the transport what the last process has left.
+// takeEndpoints passes the addresses saved by leaveEndpoints to the transport.
 func (n *Node) takeEndpoints() {
 	if tcp, ok := n.peers.(*transport.TCP); ok {
 		tcp.Internal().HintEndpoints(n.dir.TakeEndpoints(n.platform.wall()))

@@ -10,19 +10,19 @@ import (
 	"redoubt/internal/cluster/nodeinfo"
 )
 
-// ErrMissed ends subscriptions when messages of another node may have been lost.
+// ErrMissed ends a subscription when messages from another node may have been lost.
 var ErrMissed = errors.New("messages may have been missed")
 
-// Subscriber is a part of the program that receives messages. Its methods are called one at a time.
+// Subscriber receives messages in the embedding application. Its methods are never called concurrently.
 type Subscriber interface {
-	// Receive is called with every message that is published at any node. It must not wait. An error ends the
+	// Receive is called for every message published on any node. It must not block. Returning an error ends the
 	// subscription.
 	Receive(m fsm.Message) (wanted bool, err error)
 	// End is called once, when the subscription ends.
 	End(why error)
 }
 
-// subscribers are the subscribers in the embedding program. The server keeps the subscriptions of its clients itself.
+// subscribers is the set of embedded subscribers. The server tracks its clients' subscriptions separately.
 type subscribers struct {
 	count  atomic.Int32
 	mu     sync.Mutex
@@ -99,7 +99,7 @@ func (l *subscribers) publish(m fsm.Message) (received int) {
 	return received
 }
 
-// publishEncoded is publish for a message in the encoding that nodes exchange.
+// publishEncoded is like publish, for a message in wire format.
 func (l *subscribers) publishEncoded(message []byte) {
 	if l.count.Load() == 0 {
 		return

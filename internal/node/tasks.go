@@ -23,12 +23,11 @@ const (
 	expireInterval = 100 * time.Millisecond
 	// readsInterval is how often a follower reports its reads. It equals the resolution of idle times.
 	readsInterval = 100 * time.Millisecond
-	// spaceInterval is how often the free disk space is measured. What a fast disk writes in that time fits into the
-	// reserve.
+	// spaceInterval is how often free disk space is measured. Even a fast disk cannot fill the reserve in that time.
 	spaceInterval = 200 * time.Millisecond
 )
 
-// backgroundTasks returns the work that a node does for as long as it runs.
+// backgroundTasks returns the tasks that run for the lifetime of the node.
 func (n *Node) backgroundTasks(sweeper *chore.Sweeper, scrub *scrubber, space *disk.Monitor,
 	snapshots *snapshot.Store, watchdog *replica.Watchdog) []task {
 	cfg := &n.cfg
@@ -66,7 +65,7 @@ func (n *Node) backgroundTasks(sweeper *chore.Sweeper, scrub *scrubber, space *d
 		func(context.Context) { n.life.awaitFailure(g.Fail) },
 		func(ctx context.Context) { n.catchUp.Run(ctx, g.Internal(), cfg.HeartbeatInterval) },
 		n.auditor.onceCleared(func(ctx context.Context) {
-			n.catchUp.AwaitLoaded(ctx) // a node that is behind may get another state
+			n.catchUp.AwaitLoaded(ctx) // a snapshot may be about to replace the state
 			scrub.runOnce()
 		}),
 		every(cfg.HeartbeatInterval, n.quarantine.Tick),
@@ -80,7 +79,7 @@ func (n *Node) backgroundTasks(sweeper *chore.Sweeper, scrub *scrubber, space *d
 		every(time.Second, func() { watchdog.Check(p.clock()) }),
 		every(time.Second, func() {
 			if err := state.FlushIfDue(); err != nil && !errors.Is(err, fsm.ErrClosed) {
-				// The machine reports the cause as a failure.
+				// Only log it here. The state machine fails the node itself.
 				cfg.Logger.Warn("flushing the state has failed", zap.Error(err))
 			}
 		}),
@@ -90,9 +89,8 @@ func (n *Node) backgroundTasks(sweeper *chore.Sweeper, scrub *scrubber, space *d
 	}
 }
 
-// releaseCheckpoints ends backups and bases if their files keep needed space. A node that is low on space crosses that
-// threshold again and again, and its operator needs a backup before deleting keys. Those that make progress therefore
-// continue until the disk becomes full.
+// releaseCheckpoints aborts backups and base snapshots whose checkpoints pin needed disk space. An operator will want a
+// backup before deleting keys to free space, so those that are making progress continue until the disk is full.
 func (n *Node) releaseCheckpoints(before, now raftnode.Space) {
 	ended := now != raftnode.SpaceOK && n.backups.EndStalled()
 	if now == raftnode.SpaceNone && before != now {
@@ -104,14 +102,14 @@ func (n *Node) releaseCheckpoints(before, now raftnode.Space) {
 	}
 }
 
-// expire deletes expired keys if this node leads. After an error the next tick continues, or the next leader.
+// expire deletes expired keys if this node is the leader. Errors are left to the next tick or the next leader.
 func (n *Node) expire(sweeper *chore.Sweeper) {
 	start := time.Now()
 	sweeper.CatchUp(n.Leading)
 	n.timings.record(nodeinfo.EventExpire, time.Since(start))
 }
 
-// reportReads lets the reads at a follower count in the leader's choice of keys to evict.
+// reportReads sends a follower's read samples to the leader, which uses them to choose keys to evict.
 func (n *Node) reportReads() {
 	if samples := n.state.Machine().Internal().TakeReads(!n.Leading()); len(samples) > 0 {
 		n.group.HintLeader(samples)
@@ -123,9 +121,9 @@ func (n *Node) expireDue() bool {
 	return known && n.state.ExpireDue(now)
 }
 
-// warmCache fills the cache of each new machine, and keeps the machine's index of keys complete. It waits until the
-// node has caught up, because reading would compete with the log for the disk. Close does not wait for the reading,
-// which ends when the machine is closed.
+// warmCache warms the cache whenever a state machine is opened, and keeps its key index complete. It waits until the
+// node has caught up, to avoid competing with the log for disk I/O. Close does not wait for the reads, which stop when
+// the state machine closes.
 func (n *Node) warmCache(ctx context.Context) {
 	go every(time.Second, func() {
 		if n.catchUp.CaughtUp() {

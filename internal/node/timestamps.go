@@ -7,11 +7,11 @@ import (
 	"redoubt/raftnode"
 )
 
-// clockPollsMax bounds the wait for a timestamp to about 100 µs, also where the clock stands still.
+// clockPollsMax bounds the spin for a timestamp to about 100 µs, even if the clock is frozen.
 const clockPollsMax = 2000
 
-// readTimestamps gives out the times of scripts that run as reads. The members divide the odd microseconds among them,
-// so that no two give out the same one.
+// readTimestamps issues timestamps to read-only scripts. The odd microseconds are partitioned among the members, so
+// that no two issue the same timestamp.
 type readTimestamps struct {
 	self  uint64
 	group interface { // set before the first read
@@ -21,8 +21,8 @@ type readTimestamps struct {
 	last atomic.Int64
 }
 
-// next implements fsm.Options.ReadTimestamp. It waits until the time has come, which takes microseconds, so that later
-// entries and the reads of other nodes get later times.
+// next implements fsm.Options.ReadTimestamp. It spins for a few microseconds until the clock reaches the timestamp, so
+// that later entries and reads on other nodes get later ones.
 func (t *readTimestamps) next(after int64) (micros int64, early bool) {
 	micros = t.take(max(after, t.group.LogMicros()))
 	for range clockPollsMax {
@@ -33,7 +33,7 @@ func (t *readTimestamps) next(after int64) (micros int64, early bool) {
 	return micros, true
 }
 
-// take returns the first unused microsecond of this node after a time.
+// take returns this node's first unused microsecond after the given time.
 func (t *readTimestamps) take(after int64) int64 {
 	members := t.group.Members()
 	rank := slices.IndexFunc(members, func(m raftnode.Member) bool { return m.ID == t.self })

@@ -21,8 +21,7 @@ var timedEvents = []nodeinfo.Event{
 	nodeinfo.EventSnapshot, nodeinfo.EventEvict, nodeinfo.EventExpire, nodeinfo.EventElection,
 }
 
-// timings keeps histograms of the durations of background work, and passes each duration on to the server. It also
-// counts panics.
+// timings records latency histograms for background work and forwards each sample to the server. It also counts panics.
 type timings struct {
 	to    atomic.Pointer[func(event nodeinfo.Event, took time.Duration)] // the server; nil: none
 	start time.Time
@@ -71,7 +70,7 @@ func (n *Node) Stalls(wait time.Duration) phase.Times {
 	return n.group.Stalls(wait)
 }
 
-// OpeningStall returns the id of the node, and how long the writes of Load have made no progress.
+// OpeningStall returns the node ID and how long Load's disk writes have been stalled.
 func (n *Node) OpeningStall() (id uint64, stalled time.Duration) {
 	return n.hub.self, n.watchdog.Stalled()
 }
@@ -96,7 +95,7 @@ func (t *timings) group() raftnode.Timings {
 	}
 }
 
-// engine returns the listener for the events of the state's engine.
+// engine returns the Pebble event listener for the state database.
 func (t *timings) engine() *pebble.EventListener {
 	return &pebble.EventListener{
 		FlushEnd:        func(info pebble.FlushInfo) { t.record(nodeinfo.EventFlush, info.TotalDuration) },

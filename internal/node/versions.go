@@ -21,13 +21,13 @@ import (
 	"redoubt/raftnode"
 )
 
-// versions raises the two versions that the state stores: the cluster version, and the version of the embedding
-// program's custom commands. It raises each of them once the builds of all members support ("know") a higher one.
+// versions raises the cluster version and the version of the application's custom commands, each as soon as all members
+// support a higher one.
 //
-// The log of several founders begins at version 1, since one of them may run the first release. The first writes wait
-// until the cluster has the versions that the running founders know. Otherwise they would be executed by older rules;
-// for example, the wall clock of the leader would expire their keys. A call that would be refused for its version waits
-// too, both then and at the end of an upgrade, when all members know the version and the leader is about to raise it.
+// A cluster with several initial members starts at version 1, because one of them may be running the first release. Its
+// first writes wait until the versions have been raised, or they would execute under old rules (for example, with
+// expiry based on the leader's wall clock). A command that would be rejected as too new also waits, both then and at
+// the end of an upgrade, when the leader is about to raise the version.
 type versions struct {
 	id    datadir.Identity
 	limit uint32 // Config.MaxClusterVersion
@@ -57,8 +57,8 @@ type versions struct {
 	loggedPast     bool
 }
 
-// raise is the task that raises the versions while this node leads. It ends when both are the newest that this build
-// knows.
+// raise is the task that raises the versions while this node is the leader. It returns once both have reached the
+// maximum that this build supports.
 func (v *versions) raise(ctx context.Context) {
 	for range await.Every(ctx, v.heartbeat/4) {
 		if v.state.Version() >= raftnode.VersionMax && !v.lacksCommands() {
@@ -91,8 +91,8 @@ func (v *versions) log(calls ...fsm.Call) {
 	}
 }
 
-// cappedBy returns the ids of the members that keep the cluster from a version that this build knows, separated by
-// commas. Such a member has a limit, runs an older build, or was added and has not announced itself.
+// cappedBy returns the comma-separated IDs of the members that hold the cluster version back. Such a member has a
+// version limit, runs an older build, or was added but has not announced itself.
 func (v *versions) cappedBy() string {
 	var ids []string
 	version := v.group.Version()
@@ -105,8 +105,7 @@ func (v *versions) cappedBy() string {
 	return strings.Join(ids, ",")
 }
 
-// logCap is called periodically, and logs changes in who caps the cluster version. upToDate says that the node knows
-// the current members.
+// logCap is called periodically and logs changes to cappedBy. upToDate says whether the node's membership is current.
 func (v *versions) logCap(upToDate bool) {
 	version := v.group.Version()
 	if version > v.limit && !v.loggedPast {
@@ -127,11 +126,11 @@ func (v *versions) logCap(upToDate bool) {
 	}
 }
 
-// lacksCommands reports whether the cluster has yet to enable some commands of the program.
+// lacksCommands reports whether some custom commands are not enabled yet.
 func (v *versions) lacksCommands() bool { return int64(v.table.Newest()) > v.state.Settings().Commands }
 
-// lacksKnownVersions reports whether all members know a newer version than the state has. A member that has not
-// announced itself is assumed to know the same versions as this node.
+// lacksKnownVersions reports whether all members support a newer version than the one in effect. An unannounced member
+// is assumed to support the same versions as this node.
 func (v *versions) lacksKnownVersions() bool {
 	cluster, commands := v.limit, v.table.Newest()
 	for _, m := range v.group.Members() {
@@ -143,7 +142,7 @@ func (v *versions) lacksKnownVersions() bool {
 	return v.state.Version() < cluster || v.state.Settings().Commands < int64(commands)
 }
 
-// unannounced reports whether the log lacks another member's own word on its versions.
+// unannounced reports whether another member has yet to log which versions it supports.
 func (v *versions) unannounced(m raftnode.Member) bool {
 	return (m.Version == 0 || m.Incarnation == 0) && m.ID != v.id.NodeID
 }
@@ -153,7 +152,7 @@ func (v *versions) rising() bool {
 	return v.founding.Load() || v.lacksKnownVersions() && !slices.ContainsFunc(v.group.Members(), v.unannounced)
 }
 
-// Await waits while a version is about to be raised. It fails like a proposal that waits for a leader.
+// Await blocks while a version is about to be raised. It returns the same errors as a proposal waiting for a leader.
 func (v *versions) Await(ctx context.Context) error {
 	for begun := v.clock(); v.rising(); v.waits.Receive(nil, v.heartbeat/8) {
 		switch late := v.clock()-begun > v.timeout; {

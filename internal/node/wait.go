@@ -11,8 +11,8 @@ import (
 	"redoubt/raftnode"
 )
 
-// WaitReplicas waits until at least count other members have on disk what was committed before the call, or
-// until ctx ends. It returns how many have it.
+// WaitReplicas waits until everything committed before the call is durable on at least count other members, or until
+// ctx ends. It returns the number of such members.
 func (n *Node) WaitReplicas(ctx context.Context, count int) (int, error) {
 	goal := uint64(0)
 	if n.state.Settings().Fsync != fsm.FsyncDefault { // writes may have been acknowledged before they were on disk
@@ -43,8 +43,8 @@ func (n *Node) WaitReplicas(ctx context.Context, count int) (int, error) {
 	}
 }
 
-// Synced returns a function that reports whether this node has on disk what it had applied before the call. That is
-// the case once WaitReplicas has returned before the end of its context.
+// Synced returns a function that reports whether everything applied before the call is durable on this node. That is
+// guaranteed once WaitReplicas has returned without its context ending.
 func (n *Node) Synced() func() bool {
 	applied, _ := n.state.State()
 	return func() bool { return n.log.Synced() >= applied.Index }
@@ -53,8 +53,8 @@ func (n *Node) Synced() func() bool {
 // Durable is raftnode.Group.Durable.
 func (n *Node) Durable() uint64 { return n.group.Durable() }
 
-// syncAll waits until a majority has on disk what was acknowledged before the call. It returns the log index at which
-// a member has all of that, or 0 if ctx ends first.
+// syncAll waits until everything acknowledged before the call is durable on a majority. It returns a log index that
+// covers those writes, or 0 if ctx ends first.
 func (n *Node) syncAll(ctx context.Context) (index uint64, err error) {
 	for ctx.Err() == nil {
 		index, err = n.group.SyncAll(timeoutOf(ctx, n.cfg.RequestTimeout))

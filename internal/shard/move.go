@@ -238,10 +238,10 @@ func (s *Leave) apply(r *Record, tx *fsm.Txn) error {
 	return nil
 }
 
-// Keep is the decision of the source that the slots stay.
+// Keep aborts a move: the source keeps the slots and lifts the fence.
 type Keep struct {
 	Move    uint64
-	Range   slots.Range // as far as the mover has shortened it
+	Range   slots.Range // as trimmed by the mover
 	Problem Problem
 }
 
@@ -257,7 +257,7 @@ func (s *Keep) apply(r *Record, _ *fsm.Txn) error {
 	}
 }
 
-// Settle brings the decision of the source to the target.
+// Settle applies the source's decision on the target.
 type Settle Outgoing
 
 func (s *Settle) apply(r *Record, tx *fsm.Txn) error {
@@ -270,7 +270,7 @@ func (s *Settle) apply(r *Record, tx *fsm.Txn) error {
 		*in = Incoming{Move: s.Move, Phase: Dropped}
 	case s.Phase != Gone || in.Move != s.Move || in.Phase != Readied || in.Range != s.Range:
 		return errNotPlanned
-	case tx.Now() < s.Time+in.Shift: // a key that has expired at the source would return
+	case tx.Now() < s.Time+in.Shift: // a key that expired on the source would reappear
 		return ErrEarly
 	default:
 		in.Phase, r.Owned = Mine, r.Owned.Union(in.Range.Set())
@@ -281,7 +281,7 @@ func (s *Settle) apply(r *Record, tx *fsm.Txn) error {
 	return nil
 }
 
-// Abandon ends a move at a target whose source has fallen silent.
+// Abandon aborts a move on a target whose source has gone silent. It is rejected after Ready.
 type Abandon struct{ Move uint64 }
 
 func (s *Abandon) apply(r *Record, _ *fsm.Txn) error {
@@ -306,7 +306,7 @@ func (*Purge) apply(r *Record, tx *fsm.Txn) error {
 	return nil
 }
 
-// End records the decision of the source in the map. If the slots are gone, the target must have taken them.
+// End records the source's decision in the map. After Leave, it must only be logged once the target has settled.
 type End Outgoing
 
 func (s *End) apply(r *Record, tx *fsm.Txn) error {
@@ -323,7 +323,7 @@ func (s *End) apply(r *Record, tx *fsm.Txn) error {
 		} else if s.Problem.Cause == CauseLarge {
 			m.Stuck = m.Stuck.Union(moved)
 		}
-		// An order that exists at the end of a cancelled move is newer than that move.
+		// Cancelling a move also cancels its order, so any order present now is newer and must be kept.
 		cancelled := s.Phase == Kept && s.Problem.Cause == "" && tx.Version() >= gate.BalancedBytes
 		if s.Phase == Kept && s.Problem.Cause != CausePassing && !cancelled {
 			m.Order = nil

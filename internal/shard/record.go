@@ -8,22 +8,22 @@ import (
 	"redoubt/internal/redis/slots"
 )
 
-// Record is what the log of one shard says about sharding. It is stored as JSON, in fsm.Ownership.Note. A Record that
-// was stored or received is immutable.
+// Record is one shard's replicated sharding state. It is stored as JSON in fsm.Ownership.Note, and is immutable once
+// stored or received.
 type Record struct {
 	Self  ID
-	Group uint64 // the cluster id under which this shard is in the map
+	Group uint64 // the cluster ID under which this shard is listed in the map
 	Map   Map
 	Owned slots.Set
 	Out   Outgoing `json:",omitzero"` // the last move from this shard
 	In    Incoming `json:",omitzero"` // the last move to this shard
 	// Purged is where the deletion of hidden rows continues.
 	Purged fsm.PurgeCursor `json:",omitempty"`
-	// Copied is how often the shard has taken the users and the settings of the home.
+	// Copied counts the times the shard has copied the home shard's users and settings.
 	Copied uint64 `json:",omitempty"`
-	// CopiedLibraries is how often it has taken the libraries of the home.
+	// CopiedLibraries counts the times it has copied the home shard's function libraries.
 	CopiedLibraries uint64 `json:",omitempty"`
-	// Sweeps is the number of the last sweep of sessions that was announced, and Swept that of the last one to delete.
+	// Sweeps is the number of the last announced session sweep, and Swept of the last one that deleted sessions.
 	Sweeps, Swept uint64 `json:",omitempty"`
 	// Suspended is fsm.Ownership.Suspended: the shard serves nothing until SHARD REPAIR.
 	Suspended bool `json:",omitempty"`
@@ -31,11 +31,11 @@ type Record struct {
 	Halted uint64 `json:",omitempty"`
 	// Uncounted means that Respread may have hidden rows, which the next Narrow counts.
 	Uncounted bool `json:",omitempty"`
-	// PausedUntil is the time of the home's log before which no move begins.
+	// PausedUntil is the home shard's log time before which no move may begin.
 	PausedUntil int64 `json:"HeldUntil,omitempty"`
 }
 
-// Phase is how far a shard has come in a move.
+// Phase is a shard's progress in a move.
 type Phase string
 
 // The phases of the source. Gone and Kept are its decision, which is final.
@@ -53,7 +53,7 @@ const (
 	Dropped Phase = "dropped"
 )
 
-// Outgoing is the part of the source in a move. Before the fence, the source has logged nothing about the move.
+// Outgoing is the source's state in a move. The source logs nothing about a move before the fence.
 type Outgoing struct {
 	Move      uint64
 	Phase     Phase

@@ -1,14 +1,15 @@
-// Package start decides what a node does when it starts. Decide is a pure function: package node gathers the facts,
-// acts on the decision, and repeats both for as long as the decision is to wait. Two rules hold for all inputs.
+// Package start decides what a node does at startup: resume, bootstrap a cluster, join one, replace a member, restore
+// the archive, wait or refuse. Decide is a pure function. Package node gathers the Facts and acts on the Decision, and
+// its starter type describes the protocol.
 //
-// No node founds a cluster where its directory, a peer or an archive shows an earlier one.
+// Two rules hold for all inputs:
 //
-// No node votes with forgotten promises. Raft relies on every server to remember its term, its vote and its log, so a
-// server that has lost them can only return as a new server, through a change of the membership. Here a server is an
-// incarnation of a member. Only Resume keeps an incarnation, and only Found and Restore let a new one vote without a
-// committed admission.
+//   - No node bootstraps a cluster if its directory, a peer or an archive shows an earlier one.
+//   - No node votes after forgetting its Raft state. Raft requires every server to remember its term, vote and log, so
+//     a member that loses them can return only as a new server, which we call an incarnation. Only Resume keeps an
+//     incarnation, and only Found and Restore let a new one vote without a committed admission.
 //
-// docs/adr/0033-start.md has the argument.
+// See docs/adr/0033-start.md for the safety argument.
 package start
 
 import (
@@ -17,8 +18,9 @@ import (
 	"redoubt/internal/cluster/history"
 )
 
-// NeedsAnswers reports whether Decide looks at more than the directory and the settings. A sound member asks nobody:
-// its peers refuse it in the handshake if it is stale. Without SelfHeal, opening a bad directory reports the damage.
+// NeedsAnswers reports whether Decide needs more facts than the directory and the settings. A healthy member needs
+// none, because peers reject a stale directory in the handshake. Neither does a damaged one without SelfHeal: opening
+// the directory reports the damage.
 func NeedsAnswers(dir Directory, s Settings) bool {
 	if dir.Requested || MayOverwrite(dir, s) {
 		return true
@@ -32,7 +34,7 @@ func NeedsAnswers(dir Directory, s Settings) bool {
 	return true
 }
 
-// Decide returns what a node with these facts does.
+// Decide returns the action for a node with the given facts.
 func Decide(f Facts) Decision {
 	switch {
 	case f.Dir.Requested:
@@ -69,7 +71,7 @@ func Decide(f Facts) Decision {
 	return f.withoutWitness()
 }
 
-// withoutWitness decides for a node without a usable directory that has learned no membership.
+// withoutWitness decides for a node that has no usable directory and has found no running member.
 func (f Facts) withoutWitness() Decision {
 	earlier := f.find(func(p *Peer) bool { return p.State == EarlierFounder })
 	switch {
@@ -81,7 +83,7 @@ func (f Facts) withoutWitness() Decision {
 		return wait(NotEmpty, nil)
 	case f.Settings.FounderID == 0:
 		return f.joinUnseen()
-	case f.Settings.Restore: // a request for a place has stored nothing that a restore could lose
+	case f.Settings.Restore: // a pending incarnation has no data that a restore could lose
 	case f.Dir.Pending != 0 && len(f.Peers) == 0:
 		return refuse(HalfJoined, nil)
 	case f.Dir.Pending != 0: // the node has seen a cluster before
@@ -94,14 +96,14 @@ func (f Facts) withoutWitness() Decision {
 func (f Facts) lacksMajority(witness *Peer) bool {
 	running := 0
 	for _, p := range f.Peers {
-		if p.State == Running && !p.Seed { // a seed is a second address of a member
+		if p.State == Running && !p.Seed { // seeds would count members twice
 			running++
 		}
 	}
 	return !witness.View.HasLeader && running <= len(witness.View.Members)/2
 }
 
-// enter decides for a node without a usable directory whose cluster exists.
+// enter decides for a node that has no usable directory and has found a running cluster.
 func (f Facts) enter(witness *Peer) Decision {
 	s, view := f.Settings, witness.View
 	m, isMember := f.place(witness)
@@ -113,7 +115,7 @@ func (f Facts) enter(witness *Peer) Decision {
 		return refuse(NotListed, witness)
 	case witness.Differs:
 		return wait(PeerDiffers, witness)
-	case s.FounderID == 0 && !s.SelfHeal: // the leader refuses the address of a member
+	case s.FounderID == 0 && !s.SelfHeal: // the leader rejects an address that is already a member's
 		return Decision{Action: Join, Peer: witness}
 	case isMember && !isVacant && !s.SelfHeal:
 		return takePlace(m, ByOperator, witness)
@@ -130,14 +132,14 @@ func (f Facts) enter(witness *Peer) Decision {
 	case !view.Heals:
 		return takePlace(m, ByOperator, witness)
 	case f.Incumbent != "" && m.Addr != s.Addr:
-		// The leader waits for only one election timeout of silence, so a node with a mistaken id would displace a
-		// sound member at its first pause or restart.
+		// The leader requires only one election timeout of silence, so a node with a misconfigured ID would replace a
+		// healthy member the first time that member stalls or restarts.
 		return Decision{Action: Wait, Reason: Occupied, Member: m}
 	}
 	return takePlace(m, ByLeader, witness)
 }
 
-// enterAsNonMember decides for a node that has no place in the membership.
+// enterAsNonMember decides for a node that is not in the membership.
 func (f Facts) enterAsNonMember(witness *Peer) Decision {
 	s, view := f.Settings, witness.View
 	wasFounder := s.FounderID != 0 && s.FounderID <= view.LastID
@@ -146,7 +148,7 @@ func (f Facts) enterAsNonMember(witness *Peer) Decision {
 	switch {
 	case f.Dir.NodeID > view.LastID: // the witness is behind
 		return wait(NoCluster, nil)
-	case isAwaited && s.SelfHeal && !view.Bars: // RAFT ADD has named the address of this removed directory
+	case isAwaited && s.SelfHeal && !view.Bars: // removed, but added again with RAFT ADD
 	case view.Bars, f.Dir.NodeID != 0, wasFounder && !mayBeReadmitted:
 		return refuse(Removed, witness)
 	case !s.SelfHeal && !s.HasSeeds:
@@ -155,7 +157,7 @@ func (f Facts) enterAsNonMember(witness *Peer) Decision {
 	return Decision{Action: Join, Peer: witness}
 }
 
-// enterEarlier decides for a founder whose cluster answers only through an earlier release.
+// enterEarlier decides for an initial member that has only reached members running an older release.
 func (f Facts) enterEarlier(earlier *Peer) Decision {
 	rival := f.find(func(p *Peer) bool { return p.ClusterID != 0 && p.ClusterID != earlier.ClusterID })
 	switch {
