@@ -20,27 +20,27 @@ import (
 )
 
 const (
-	// roundBytes is how much a round reads on average, of tables and again of other files. With a common budget, either
-	// a large state or a busy log would keep the other from being read.
+	// roundBytes is the average number of bytes read per round. Sstables and other files each get this budget, so that
+	// a large state and a busy log cannot starve each other.
 	roundBytes = 4 << 20
-	// roundFiles is how many files justify another second between two rounds.
+	// roundFiles is the number of files that adds one second to the interval between rounds.
 	roundFiles = 1000
-	// readAgainAfter is the time after which a file is read although it shows no change.
+	// readAgainAfter is how often an apparently unchanged file is reread.
 	readAgainAfter = time.Hour
 )
 
-// Interval returns the pause that belongs between two calls of Check.
+// Interval returns how long to wait between calls to Check.
 func (fs *FS) Interval() time.Duration {
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
 	return time.Duration(1+len(fs.records)/roundFiles) * time.Second
 }
 
-// Check does one round. It looks at the size and time of every file, reads the closed files that have changed, and
-// reads some of the files that are due. One goroutine at a time may call it.
+// Check runs one round. It stats every file, reads closed files that have changed, and reads some of the files that are
+// due. It must not be called concurrently.
 func (fs *FS) Check(ctx context.Context) { fs.check(ctx, false) }
 
-// CheckAll is a Check that reads all files.
+// CheckAll is like Check, but reads every file.
 func (fs *FS) CheckAll(ctx context.Context) { fs.check(ctx, true) }
 
 func (fs *FS) check(ctx context.Context, all bool) {
@@ -76,7 +76,7 @@ func (fs *FS) longestUnread() []string {
 	return slices.SortedFunc(maps.Keys(readAt), func(a, b string) int { return readAt[a].Compare(readAt[b]) })
 }
 
-// checkFile examines a copy of the record, so that no writer waits for the disk.
+// checkFile checks one file. It works on a copy of the record, so that writers are not blocked during the read.
 func (fs *FS) checkFile(path string, now bool) {
 	fs.mu.Lock()
 	r := fs.records[path]
@@ -101,8 +101,8 @@ func (fs *FS) checkFile(path string, now bool) {
 	}
 }
 
-// examine returns the record with what the file shows. An error of the system that says nothing about the content is no
-// finding.
+// examine checks a file against its record and returns the updated record. System errors that say nothing about the
+// file's contents are not treated as damage.
 func (fs *FS) examine(path string, r record, now bool) record {
 	info, err := fs.Stat(path)
 	switch {
@@ -124,7 +124,7 @@ func (fs *FS) examine(path string, r record, now bool) record {
 		credit = &fs.tableCredit
 	}
 	changed := !info.ModTime().Equal(r.modified)
-	// An adopted log is known to be sound only right after the start has read it.
+	// Checksum an adopted log file immediately. It is only known to be intact just after startup has read it.
 	urgent := now || changed && !r.growing || !r.hasSum && !isTable(path)
 	due := r.due || changed || r.finding != nil || time.Since(r.readAt) > readAgainAfter
 	switch {
@@ -147,7 +147,7 @@ func (fs *FS) examine(path string, r record, now bool) record {
 	return r
 }
 
-// compare reads a file, and gives the record a sum if it has none.
+// compare verifies a file's checksum, or records it if there is none yet.
 func (fs *FS) compare(path string, r *record) error {
 	found, err := read(fs.FS, path, r.length)
 	if err == nil && !r.hasSum && isTable(path) {
@@ -165,7 +165,7 @@ func (fs *FS) compare(path string, r *record) error {
 	return nil
 }
 
-// read returns the content of a file, up to a limit.
+// read returns the length and checksum of a file's first limit bytes.
 func read(fs vfs.FS, path string, limit int64) (c content, err error) {
 	f, err := fs.Open(path)
 	if err != nil {
@@ -184,8 +184,7 @@ func read(fs vfs.FS, path string, limit int64) (c content, err error) {
 	return c, cmp.Or(err, f.Close())
 }
 
-// IsUnreadable reports whether err is an I/O error in reading a file that a second attempt meets too, as with a bad
-// sector.
+// IsUnreadable reports whether err is a read error that recurs on a second attempt, as with a bad sector.
 func IsUnreadable(fs vfs.FS, err error) bool {
 	failed, ok := errors.AsType[*os.PathError](err)
 	if !ok || failed.Op != "read" || !errors.Is(failed, syscall.EIO) {

@@ -1,7 +1,8 @@
-// Package audit finds damage in files that a running node does not read again. A file system records the length and the
-// checksum of what the node writes, and a background check compares the files with these records. The node's own
-// renames and removals pass through the same file system, so the check needs no knowledge of file formats, compactions
-// or the recycling of logs.
+// Package audit detects damage in files that a running node would not read until its next restart.
+//
+// FS wraps the node's file system and records the length and checksum of everything written. A background check
+// compares the files against those records. Because renames and removals pass through the same wrapper, the check needs
+// no knowledge of file formats, compactions or WAL recycling.
 package audit
 
 import (
@@ -21,21 +22,21 @@ const smallBytes = 64 << 10
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// FS is a file system that knows what its vital files must hold.
+// FS is a vfs.FS that tracks the expected contents of the files needed for a restart.
 type FS struct {
 	vfs.FS
 	isVital     func(path string) bool
 	verifyTable func(fs vfs.FS, path string) error
 
-	// A record leaves the map before its name changes on disk, and enters it afterwards. A finding therefore counts
-	// only if the record is still in the map after the file was read.
+	// A record is removed before its file is renamed or deleted, and reinserted afterwards. To avoid racing with those
+	// operations, a finding only counts if the record is still in the map after the file has been read.
 	mu      sync.Mutex
 	records map[string]*record
 
-	tableCredit, restCredit int64 // bytes that Check may read; it owns them
+	tableCredit, restCredit int64 // remaining read budgets, owned by Check
 }
 
-// content describes the beginning of a file. A recycled log has old bytes after it.
+// content describes a prefix of a file. A recycled WAL has stale bytes after that prefix.
 type content struct {
 	length int64
 	sum    uint32
@@ -48,11 +49,11 @@ type record struct {
 	growing bool // the file is open for appending
 	inPlace bool // the file is open for overwriting, so only its size is known
 
-	size     int64 // unless the file is growing
+	size     int64 // not valid while the file is growing
 	modified time.Time
 	readAt   time.Time
 	due      bool  // the file has to be read, whatever readAt is
-	finding  error // of the last check
+	finding  error // the result of the last check
 }
 
 // New returns a file system that watches the files of fs which isVital selects. verifyTable checks a table that was
@@ -61,8 +62,8 @@ func New(fs vfs.FS, isVital func(path string) bool, verifyTable func(fs vfs.FS, 
 	return &FS{FS: fs, isVital: isVital, verifyTable: verifyTable, records: map[string]*record{}}
 }
 
-// Adopt begins to watch an existing file, or the files of a directory. Nothing may change them during the call. Files
-// that cannot be examined are left out, since whoever opens them reports the cause.
+// Adopt starts tracking an existing file, or the files in a directory. They must not change during the call. Files that
+// cannot be examined are skipped, since whoever opens them will report the error.
 func (fs *FS) Adopt(path string) {
 	fs.adoptFile(path)
 	names, _ := fs.List(path)
@@ -96,7 +97,7 @@ func (fs *FS) put(path string, r *record) {
 	fs.records[filepath.Clean(path)] = r
 }
 
-// take ends the watch of a file, and returns its record or nil.
+// take stops tracking a file and returns its record, or nil.
 func (fs *FS) take(path string) *record {
 	path = filepath.Clean(path)
 	fs.mu.Lock()
@@ -106,7 +107,7 @@ func (fs *FS) take(path string) *record {
 	return r
 }
 
-// forgetBelow ends the watch of the files in a directory.
+// forgetBelow stops tracking the files in a directory.
 func (fs *FS) forgetBelow(dir string) {
 	prefix := filepath.Clean(dir) + string(os.PathSeparator)
 	fs.mu.Lock()
@@ -218,10 +219,10 @@ type growingFile struct {
 }
 
 func (f *growingFile) Write(p []byte) (int, error) {
-	// The sum comes first, because a vfs.File may overwrite p.
+	// Compute the checksum first, because vfs.File.Write may modify p.
 	f.written = content{f.written.length + int64(len(p)), crc32.Update(f.written.sum, castagnoli, p)}
 	n, err := f.File.Write(p)
-	if err != nil { // the content is unknown, and a full disk is no damage
+	if err != nil { // the contents are now unknown, but a full disk is not damage
 		f.fs.take(f.path)
 		return n, err
 	}

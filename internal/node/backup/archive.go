@@ -1,5 +1,5 @@
-// Package backup makes backups of a running node (Manager), and reads them back. A backup is an archive of a
-// checkpoint of the state, with a Header.
+// Package backup streams backups from a running node (see Manager), and verifies and unpacks them. A backup is a
+// checkpoint of the state machine packed into a single file, preceded by a Header.
 package backup
 
 import (
@@ -26,10 +26,10 @@ const format = 1
 // Header describes a backup. It is stored as JSON at the start of the archive.
 type Header struct {
 	Format    int       `json:"format"`
-	ID        uint64    `json:"id"` // of this backup
+	ID        uint64    `json:"id"` // identifies this backup
 	ClusterID uint64    `json:"cluster_id"`
-	NodeID    uint64    `json:"node_id"` // of the node that made it
-	Index     uint64    `json:"index"`   // of the last log entry in it
+	NodeID    uint64    `json:"node_id"` // the node that made it
+	Index     uint64    `json:"index"`   // the last log entry that it includes
 	Term      uint64    `json:"term"`
 	Time      time.Time `json:"time"`
 }
@@ -78,15 +78,15 @@ func Unpack(fs vfs.FS, r io.Reader, dir string, h *Header) error {
 	if err != nil {
 		return err
 	}
-	// The rows of an unknown cluster version may have formats that look like damage.
+	// Check the version first: rows from an unknown cluster version could look like damage.
 	if _, err := raftnode.StateVersion(meta); err != nil {
 		return err
 	}
 	return fsm.Verify(fs, dir)
 }
 
-// checkedFS refuses to open a damaged table. The checksums of an archive cover the bytes as they were read, so they
-// would not reveal damage that the source had.
+// checkedFS verifies each sstable before opening it. A backup's checksums cover the bytes as read, so they would not
+// reveal damage that was already on disk.
 type checkedFS struct{ vfs.FS }
 
 func (fs checkedFS) Open(name string, options ...vfs.OpenOption) (vfs.File, error) {

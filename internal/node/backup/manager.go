@@ -25,7 +25,7 @@ const (
 	// beginTimeout and stallTimeout take the place of idleTimeout while the disk is low on space. They apply to the
 	// first read and to later reads.
 	beginTimeout, stallTimeout = 3 * time.Second, time.Minute
-	// runningMax limits the concurrent backups of a node. Each keeps obsolete files on the disk.
+	// runningMax limits a node's concurrent backups, since each pins obsolete sstables.
 	runningMax = 4
 	// chunkBytes limits the reply to one RAFT BACKUP READ.
 	chunkBytes = 1 << 20
@@ -37,7 +37,7 @@ var (
 		"ERR no such backup: it has ended, or nobody read from it for too long, or the disk of the node has run short")
 )
 
-// Env is what a Manager uses of its node.
+// Env holds a Manager's dependencies.
 type Env struct {
 	// Shards returns the number of shards that can be backed up together, or 0 without sharding. A suspended shard
 	// waits for SHARD REPAIR, and cannot speak for the others. Shards may be nil.
@@ -52,9 +52,8 @@ type Env struct {
 	Logger    *zap.Logger
 }
 
-// Manager owns the backups that are being read from a node. Each is a checkpoint in a directory of its own, whose files
-// survive whatever happens to the state. A goroutine writes the archive into a pipe, and removes the directory at the
-// end.
+// Manager owns a node's running backups. Each has its own checkpoint directory, so it is unaffected by later changes to
+// the state. A goroutine per backup writes the checkpoint to a pipe and removes the directory when done.
 type Manager struct {
 	env     Env
 	writers sync.WaitGroup
@@ -71,7 +70,7 @@ type stream struct {
 	pipe *io.PipeReader
 	size int64
 	idle *time.Timer
-	// stalls is when the backup counts as stalled, unless it is read before. The mutex of the Manager guards it.
+	// stalls is the deadline for the next read, after which the backup counts as stalled. Protected by Manager.mu.
 	stalls time.Time
 
 	mu     await.Mutex // held during a read
@@ -260,8 +259,7 @@ func (m *Manager) endLocked(handle string) {
 // EndAll ends all backups that clients are reading, which releases their files. It reports whether there were any.
 func (m *Manager) EndAll() bool { return m.endIf(func(*stream) bool { return true }) }
 
-// EndStalled is EndAll for the backups that are not being read. A backup that makes progress releases its files by
-// itself.
+// EndStalled is like EndAll, but spares backups that are making progress.
 func (m *Manager) EndStalled() bool {
 	return m.endIf(func(s *stream) bool { return time.Now().After(s.stalls) })
 }

@@ -1,5 +1,5 @@
-// Package catchup tracks how far a node lags behind its cluster. That decides whether the node may answer local reads,
-// and whether it serves its clients itself or has another node serve them.
+// Package catchup tracks how far a node lags behind its cluster. The lag determines whether the node may serve local
+// reads, and whether it relays its clients to another node.
 package catchup
 
 import (
@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// startGrace is how long a node that has started may take to catch up before another node serves its clients.
+	// startGrace is how long a node may take to catch up after startup before its clients are relayed.
 	startGrace = time.Second
 	// startPoll and loadingPoll are the intervals at which awaitStart and AwaitLoaded check the progress.
 	startPoll, loadingPoll = 5 * time.Millisecond, 100 * time.Millisecond
@@ -31,21 +31,21 @@ type Group interface {
 	Peers() map[uint64]raftnode.Peer
 }
 
-// Tracker knows how stale the state of a node may be. Its methods are safe for concurrent use.
+// Tracker maintains an upper bound on the staleness of a node's state. It is safe for concurrent use.
 type Tracker struct {
 	clock   func() time.Duration
 	timeout time.Duration // how long a request may wait
 	group   Group         // nil until Run
 	started chan struct{}
 
-	commit atomic.Uint64 // the commit index in the latest answer of the leader
-	// catchingUp means that the node has lacked such an index, and that the leader has answered ever since.
+	commit atomic.Uint64 // the commit index last reported by the leader
+	// catchingUp is set when the node is found behind that index, and cleared when the leader stops answering.
 	catchingUp atomic.Bool
-	// graceEnd is the time of clock until which the node does not count as behind. A node that starts without a leader
-	// lacks nothing and accepts clients, but lacks an entry right after the election. Its startGrace therefore begins
-	// when confirm first finds that it lags.
+	// graceEnd is the time until which the node does not count as behind. A node that starts without a leader is
+	// missing nothing, but falls one entry behind right after the election. Its startGrace therefore only begins when
+	// confirm first finds it lagging.
 	graceEnd atomic.Int64
-	// The state has all writes that were acknowledged before this time of clock; 0: never confirmed.
+	// The state includes all writes acknowledged before freshAt. It is 0 until the first confirmation.
 	freshAt      atomic.Int64
 	caughtUp     atomic.Bool  // the node has been up to date at least once
 	maxStaleness atomic.Int64 // in nanoseconds; 0: no limit
@@ -58,7 +58,7 @@ func NewTracker(clock func() time.Duration, requestTimeout time.Duration) *Track
 	return t
 }
 
-// Run measures how current the state is, by a read barrier once per interval, until ctx ends. It must be called once.
+// Run issues a read barrier every interval until ctx ends. It must be called exactly once.
 func (t *Tracker) Run(ctx context.Context, g Group, interval time.Duration) {
 	t.group = g
 	var starting sync.WaitGroup
@@ -101,7 +101,7 @@ func (t *Tracker) confirm() {
 	}
 }
 
-// limitGrace sets graceEnd if the node lacks entries, up to index or its own commit index.
+// limitGrace starts the grace period if the node is missing entries, and ends it if the backlog is too long for it.
 func (t *Tracker) limitGrace(index uint64) {
 	switch {
 	case t.group.Backlog(index) > startGrace:
@@ -142,8 +142,8 @@ func reachesAny(peers map[uint64]raftnode.Peer) (reached, known bool) {
 	return reached, known || reached
 }
 
-// Started returns a channel that is closed when the node has caught up for the first time, or knows that it will take
-// longer. That is a second after the start at the latest.
+// Started returns a channel that is closed once the node has caught up or knows that it will not do so quickly. That
+// takes at most startGrace.
 func (t *Tracker) Started() <-chan struct{} { return t.started }
 
 // Behind reports whether another node should serve the clients. That is the case if this node lacks acknowledged writes
@@ -160,8 +160,8 @@ func (t *Tracker) Behind() bool {
 	if int64(t.clock()) < t.graceEnd.Load() {
 		return false
 	}
-	// A node that has applied a long backlog lacks nothing until it hears of the writes that were made meanwhile. A
-	// client that it accepted in that moment would get LOADING.
+	// After applying a long backlog, a node looks current until it hears about the writes made in the meantime. A
+	// client accepted in that window would get LOADING.
 	return lacks || t.catchingUp.Load()
 }
 
@@ -171,7 +171,7 @@ func (t *Tracker) Loading() bool { return !t.caughtUp.Load() && t.Behind() }
 // CaughtUp reports whether the node has been up to date at least once since its start.
 func (t *Tracker) CaughtUp() bool { return t.caughtUp.Load() }
 
-// Current reports whether the node has caught up, and is no staler than a request may wait.
+// Current reports whether the node has caught up and its staleness is within the request timeout.
 func (t *Tracker) Current() bool { return t.caughtUp.Load() && t.Staleness() <= t.timeout }
 
 // AwaitLoaded waits until the node has started and is not Loading. It returns false if ctx has ended.

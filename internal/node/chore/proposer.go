@@ -1,4 +1,4 @@
-// Package chore logs the commands that a node issues on its own, such as expiry sweeps and evictions.
+// Package maintenance proposes the commands that a node issues on its own, such as expiry sweeps and evictions.
 package chore
 
 import (
@@ -13,7 +13,7 @@ import (
 	"redoubt/internal/system/await"
 )
 
-// The pause after a refusal doubles from pauseMin to pauseMax.
+// backoffMin and backoffMax bound the backoff after a rejected command.
 const backoffMin, backoffMax = 100 * time.Millisecond, time.Minute
 
 var (
@@ -21,8 +21,8 @@ var (
 	errBackingOff = errors.New("the log has recently refused this command")
 )
 
-// Proposer logs internal commands. No client sees their errors, and the cause of a refusal usually persists. Without a
-// backoff the node would log a refused command again at once, and keep all nodes busy.
+// Proposer proposes internal commands, backing off when one is rejected. No client sees these errors and their cause
+// usually persists, so immediate retries would only keep every node busy.
 type Proposer struct {
 	write  func(*fsm.Request) error
 	clock  func() time.Duration
@@ -37,8 +37,8 @@ func NewProposer(write func(*fsm.Request) error, clock func() time.Duration, log
 	return &Proposer{write: write, clock: clock, logger: logger, backoffs: map[string]await.Backoff{}}
 }
 
-// Log logs calls of one command, and returns the reply to the last call. If the state machine refuses one of them, Log
-// warns the operator, and does not log that command for a while.
+// Log proposes calls of a single command and returns the last reply. If the state machine rejects any of them, Log logs
+// a warning and backs off for that command.
 func (p *Proposer) Log(calls ...fsm.Call) (reply resp.Reply, err error) {
 	name := string(calls[0].Args[0])
 	if p.isBackingOff(name) {
@@ -68,7 +68,7 @@ func (p *Proposer) isBackingOff(name string) bool {
 	return found && p.clock() < last.RetryAt
 }
 
-// backOff begins the next pause of a command, and returns its length.
+// backOff starts the next backoff period for a command and returns its length.
 func (p *Proposer) backOff(name string) time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -13,7 +13,7 @@ import (
 const (
 	// SweepMax limits the expired keys that one sweep deletes.
 	SweepMax = 512
-	// sweepsMax limits the sweeps of one proposal. They delete more keys than a log entry can write.
+	// sweepsMax limits the sweeps per proposal. That many sweeps delete more keys than one log entry can create.
 	sweepsMax = 512
 )
 
@@ -33,11 +33,11 @@ type Sweeper struct {
 	reduction atomic.Int64 // how far the limit of the next sweep is below SweepMax
 }
 
-// CatchUp sweeps until nothing is due, as long as its node leads.
+// CatchUp sweeps until nothing is due or the node loses leadership.
 //
-// Clients wait for sweeps, so a round of the log has only one if that makes the data set shrink, however many keys have
-// expired. But pipelines may add far more keys in a round. The number of sweeps doubles until they keep up, and falls
-// when they run empty.
+// Sweeps delay clients, so it proposes one per commit round as long as the data set is shrinking. Pipelined writers can
+// add far more keys per round than that. The number of sweeps then doubles until it keeps up, and falls again when
+// sweeps come back empty.
 func (s *Sweeper) CatchUp(leading func() bool) {
 	sweeps, before := int64(1), s.Memory()
 	for leading() && s.Due() {
@@ -55,8 +55,8 @@ func (s *Sweeper) CatchUp(leading func() bool) {
 	}
 }
 
-// Reclaim sweeps for a write that would be refused, until that is no longer needed, the backlog is gone or the timeout
-// has passed. Any node may call it.
+// Reclaim frees memory for a write that would otherwise be rejected. It sweeps until needed returns false, the backlog
+// is gone or the timeout expires. Any node may call it.
 func (s *Sweeper) Reclaim(needed func() bool, timeout time.Duration) {
 	deadline := s.Proposer.clock() + timeout
 	for needed() && s.Due() && s.Proposer.clock() < deadline {
@@ -79,8 +79,8 @@ func (s *Sweeper) sweep(count int) (last int64, err error) {
 	return reply.Int, err
 }
 
-// AdvanceTime logs an entry, which brings the time of the state up to the present. The entry is a sweep, or an empty
-// one while sweeps are paused.
+// AdvanceTime proposes an entry in order to bring log time up to date. The entry is a sweep, with a limit of zero while
+// sweeps are backing off.
 func (s *Sweeper) AdvanceTime() error {
 	_, err := s.sweep(1)
 	switch {

@@ -51,8 +51,8 @@ func FormatCluster(cluster map[uint64]string) string {
 	return strings.Join(parts, ",")
 }
 
-// DerivedClusterID returns the id at which the founders of a cluster arrive without talking to each other. Without an
-// installation, it is the same in all releases.
+// DerivedClusterID returns a cluster ID that the initial members can compute independently. Without an installation
+// name, it is the same in all releases.
 func DerivedClusterID(cluster map[uint64]string, installation string) uint64 {
 	name := FormatCluster(cluster)
 	if installation != "" {

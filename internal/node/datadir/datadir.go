@@ -1,6 +1,15 @@
-// Package datadir manages the data directory of a node: its lock, the identity of the node, and the name of the
-// current state. Every change is atomic, so a crash leaves either the old or the new content. docs/CLUSTER.md lists
-// the files.
+// Package datadir manages a node's data directory: its lock, the node's identity, and the pointer to the current state.
+// Every change is atomic, so a crash leaves either the old or the new contents. docs/CLUSTER.md lists the files.
+//
+//	datadir.go      Dir, Identity and the directory layout
+//	inspect.go      classifies a directory without locking it
+//	mark.go         records damage for the next startup
+//	succession.go   switches to a new incarnation, setting the old contents aside
+//	replacement.go  replaces all contents atomically, for recovery
+//	fill.go         installs a restore in the same way
+//	restored.go     the identity of a restored node
+//	manifest.go     verifies Pebble's MANIFEST before Pebble opens it
+//	endpoints.go    saves the peers' addresses across a restart
 package datadir
 
 import (
@@ -47,7 +56,7 @@ const (
 	IncomingDir  = "incoming"  // a snapshot that is being received
 	BackupDir    = "backups"   // checkpoints that backups are read from
 	statePrefix  = "state-"    // followed by a number that grows with each installed snapshot
-	// RolloverFile has the protection between nodes. It outlasts a replacement of the content.
+	// RolloverFile holds the secret and TLS rollover state. It survives a replacement of the contents.
 	RolloverFile = "ROLLOVER"
 	// FirstState is the name of the state in a new directory.
 	FirstState = statePrefix + "1"
@@ -77,12 +86,12 @@ type Identity struct {
 	Parent Parent `json:"parent,omitzero"`
 	// Quarantine is what the restored cluster awaits before it serves keys, or nil.
 	Quarantine *Quarantine `json:"hold,omitempty"`
-	// HasLine is set once a restored node has opened the line of its cluster in an archive.
+	// HasLine is set once a restored node has opened its cluster's timeline in an archive.
 	HasLine bool `json:"has_line,omitempty"`
-	// SpentMoment is the last moment, in ms since the epoch, with which the node has run although it was allowed to
-	// restore over its data. Later starts with that moment need no archive.
+	// SpentMoment is the last overwriting restore time, in Unix milliseconds, with which the node has run. Later
+	// startups with the same setting ignore it without consulting the archive.
 	SpentMoment int64 `json:"spent_moment,omitempty"`
-	// RefusedMoment is the last moment that was not restored over the data of the cluster because it was in the future.
+	// RefusedMoment is the last overwriting restore time that was rejected for being in the future.
 	RefusedMoment int64 `json:"refused_moment,omitempty"`
 	// ArchiveDir is the last directory in which the node has opened an archive. If that directory is empty, its volume
 	// is probably not mounted.
@@ -95,11 +104,11 @@ type Identity struct {
 	Members json.RawMessage `json:"members,omitempty"`
 }
 
-// Parent says where the history of a cluster branches off from that of another. It is zero if there is no such cluster.
+// Parent identifies the cluster from which this one was restored or recovered. It is zero if there is none.
 type Parent struct {
 	ClusterID uint64 `json:"cluster_id"`
-	Index     uint64 `json:"index"` // of the last entry that the two clusters share
-	// Fork is the halt that the operator has ended by this recovery, or 0.
+	Index     uint64 `json:"index"` // the last entry that the two clusters share
+	// Fork identifies the history fork that the operator resolved with this recovery, or is 0.
 	Fork history.ForkID `json:"fork,omitempty"`
 	Restoration
 }
@@ -111,7 +120,7 @@ func (id Identity) UpToDate() bool { return id.Initialized && id.Format >= dirFo
 type Options struct {
 	Root      string
 	NodeID    uint64
-	Cluster   map[uint64]string // the founders; empty for a single node and for one that has joined
+	Cluster   map[uint64]string // the initial members; empty for a single or joined node
 	Existing  bool              // the directory must have an identity
 	ClusterID uint64            // for a new identity; 0: derived from Cluster, or random without one
 
@@ -319,7 +328,7 @@ func (d *Dir) RecordArchiveDir(dir string) error {
 	return d.amend(func(id *Identity) { id.ArchiveDir = dir })
 }
 
-// RecordPieces raises the format, which keeps the first release away from a log that it would destroy.
+// RecordPieces raises the directory format, to lock out the first release, which would destroy the log.
 func (d *Dir) RecordPieces() error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -428,7 +437,7 @@ func (d *Dir) write(name string, body []byte) error {
 	return nil
 }
 
-// Sync makes the names of the files in the directory durable.
+// Sync fsyncs the directory.
 func (d *Dir) Sync() error { return atomicfile.SyncDir(d.fs, d.root) }
 
 func checksum(body []byte) string {

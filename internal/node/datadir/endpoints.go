@@ -5,8 +5,8 @@ import "time"
 const (
 	// endpointsFile tells the next process where the other nodes were when this one stopped.
 	endpointsFile = "ENDPOINTS"
-	// endpointsAge is how long the file counts. Caches of names expire sooner, and a copy of the directory that is
-	// started in another network must not find the original cluster.
+	// endpointsAge is how long the file stays valid. DNS caches expire sooner, and a copy of the directory started
+	// elsewhere must not find the original cluster.
 	endpointsAge = 2 * time.Minute
 )
 

@@ -10,14 +10,13 @@ import (
 	"redoubt/internal/storage/atomicfile"
 )
 
-// Restoration is what a cluster that has restored itself records in its line of the archive. It is zero for other
-// clusters.
+// Restoration is what an automatically restored cluster records in its archive timeline. It is zero for other clusters.
 type Restoration struct {
-	RestoredTo int64 `json:"restored_to,omitempty"` // the chosen moment, in ms since the epoch
+	RestoredTo int64 `json:"restored_to,omitempty"` // the restore time in Unix milliseconds
 	// The cluster that was in service last, which need not be the parent.
 	Supersedes   uint64 `json:"supersedes,omitempty"`
 	Installation string `json:"installation,omitempty"`
-	// Partial says that another shard was still running. It is no part of the line.
+	// Partial is set if another shard was still running. It is not archived.
 	Partial bool `json:"partial,omitempty"`
 }
 
@@ -31,8 +30,8 @@ func RecordRestoration(fs vfs.FS, root string, s Restoration) error {
 	return d.saveIdentity()
 }
 
-// Fill gives a directory without data the content of the data directory that build creates at the path that it is
-// given. The content appears atomically, and a later call removes what a crash has left.
+// Fill atomically populates an unused directory. build must create a data directory at the path it is given. Leftovers
+// from a crash are removed by the next call.
 func Fill(fs vfs.FS, rand func() uint64, root string, build func(root string) error) (err error) {
 	d, err := Lock(fs, rand, root)
 	if err != nil {

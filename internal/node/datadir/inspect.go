@@ -13,7 +13,7 @@ import (
 	"redoubt/internal/storage/damage"
 )
 
-// Condition says what a data directory is good for.
+// Condition classifies a data directory.
 type Condition int
 
 // The conditions of a data directory.
@@ -22,7 +22,8 @@ const (
 	Empty Condition = iota
 	// Sound means that the directory has an identity, and that no damage is known.
 	Sound
-	// Suspect means that a running node has found damage or corruption. Its log may still count, so it may resume.
+	// Suspect means that a running node found damage or corruption. The node may still resume, in case its log is
+	// needed.
 	Suspect
 	// Damaged means that no node may run on the directory.
 	Damaged

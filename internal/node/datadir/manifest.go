@@ -15,9 +15,8 @@ import (
 	"redoubt/raftnode/raftlog"
 )
 
-// A manifest is Pebble's list of tables. It has blocks of 32 KiB with chunks in them: a CRC (4 bytes), a
-// length (2), a type (1) and data. If less than a chunk's header is left at the end of a block, it stays
-// empty.
+// Pebble's MANIFEST consists of 32 KiB blocks of chunks. A chunk has a CRC (4 bytes), a length (2), a type (1) and
+// data. Space at the end of a block that is too small for a header is left empty.
 const (
 	manifestBlock  = 32 << 10
 	manifestHeader = 7

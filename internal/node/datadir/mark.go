@@ -12,33 +12,34 @@ import (
 	"redoubt/internal/storage/damage"
 )
 
-// markFile carries a Mark to the next start. Open removes it: a node that resumes finds lasting damage again.
+// markFile passes a Mark to the next startup. Open removes it, since a node that resumes will rediscover any remaining
+// damage.
 const markFile = "DAMAGE"
 
-// Mark is what a node has found to be wrong with its directory.
+// Mark describes damage that a node found in its directory.
 type Mark struct {
 	Why      string `json:"why"`
 	Corrupt  bool   `json:"corrupt,omitempty"`  // see Findings.Corrupt
 	Unusable bool   `json:"unusable,omitempty"` // the node must not resume
 
 	Abandoned bool             `json:"abandoned,omitempty"` // see damage.ErrAbandoned
-	Timeline  history.Timeline `json:"timeline,omitzero"`   // of the log, if it was open
+	Timeline  history.Timeline `json:"timeline,omitzero"`   // the log's epoch history, if the log was open
 }
 
 type storedMark struct {
 	Mark
 	Incarnation uint64 `json:"incarnation"`
-	Fingerprint string `json:"fingerprint,omitempty"` // of the files, if they were closed
+	Fingerprint string `json:"fingerprint,omitempty"` // set only if the files were closed
 }
 
-// MarkOpen stores a mark while the files may still change. A later repair could not be recognized, so the mark makes
-// the directory no worse than Suspect.
+// MarkOpen stores a mark while the files may still change. Without a fingerprint a later repair cannot be detected, so
+// this mark only ever makes the directory Suspect.
 func (d *Dir) MarkOpen(m Mark) error {
 	m.Unusable = false
 	return d.writeMark(m, "")
 }
 
-// MarkClosed stores a mark after the log and the state were closed. The mark is void as soon as anybody changes a file.
+// MarkClosed stores a mark after the log and the state have been closed. Changing any file invalidates it.
 func (d *Dir) MarkClosed(m Mark) error {
 	fingerprint, err := d.fingerprint()
 	if err != nil {
@@ -92,7 +93,7 @@ func (d *Dir) fingerprint() (string, error) {
 	return hex.EncodeToString(sum.Sum(nil)), err
 }
 
-// readJSON reads a small file that the node can do without. If the file is missing or damaged, v stays unchanged.
+// readJSON reads a small optional file. If the file is missing or damaged, v is left unchanged.
 func (d *Dir) readJSON(name string, v any) error {
 	body, err := d.read(name)
 	if errors.Is(err, os.ErrNotExist) || errors.Is(err, damage.Err) {

@@ -35,7 +35,7 @@ func (d *Dir) Replacement() (*Dir, error) {
 // Replace replaces the content of the directory by that of Replacement. No file in either may be open.
 func (d *Dir) Replace() error {
 	body, err := json.Marshal(Identity{Format: replacingFormat})
-	if err = errors.Join(err, d.Sync()); err != nil { // the new content must be there if the write is
+	if err = errors.Join(err, d.Sync()); err != nil { // the new contents must be durable before the commit point
 		return err
 	}
 	if err := d.write(identityFile, body); err != nil {
@@ -172,7 +172,7 @@ func (d *Dir) BeginRestore(clusterID, nodeID uint64, founders map[uint64]string)
 // SetParent adds the parent to the identity that BeginRestore has begun.
 func (d *Dir) SetParent(parent Parent) { d.id.Parent = parent }
 
-// SetSpentMoment adds a spent moment to the identity that BeginRestore has begun.
+// SetSpentMoment sets Identity.SpentMoment during a restore.
 func (d *Dir) SetSpentMoment(moment int64) { d.id.SpentMoment = moment }
 
 // FinishRestore makes the directory usable. It writes the identity last, so no node starts on a partial directory.

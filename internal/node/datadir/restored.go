@@ -7,14 +7,13 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// Quarantine is what a cluster that was restored from one directory awaits before it serves keys: see package quarantine.
+// Quarantine lists the conditions that a restored cluster must meet before it serves keys: see package quarantine.
 type Quarantine struct {
-	// Founders are the ids of the members of which a majority has to vote.
+	// Founders are the IDs of the initial members, a majority of which must be voters.
 	Founders []uint64 `json:"founders,omitempty"`
-	// Voters is the number of members that have to vote. It stands in for Founders if the settings name no other
-	// founder.
+	// Voters is the required number of voters. It is used when no other initial member is configured.
 	Voters int `json:"voters,omitempty"`
-	// Base is set if the cluster begins a line in an archive, and that line has to have a base.
+	// Base is set if the cluster must first archive a base snapshot.
 	Base bool `json:"base,omitempty"`
 }
 
@@ -25,7 +24,7 @@ func (id Identity) RestoredAlone() bool { return id.Restored && !id.hasPeers() }
 // announcement of a member. Such a node needs other founders that were restored to the same state.
 func (id Identity) RestoredJointly() bool { return id.Restored && id.Others && len(id.Peers) == 0 }
 
-// RecordQuarantine stores what the cluster awaits. With nil, it stores that the cluster serves.
+// RecordQuarantine persists the quarantine conditions. nil lifts the quarantine.
 func (d *Dir) RecordQuarantine(quarantine *Quarantine) error {
 	return d.amend(func(id *Identity) { id.Quarantine = quarantine })
 }
@@ -72,8 +71,8 @@ func (d *Dir) ReplaceAs(id Identity) error {
 	return d.Replace()
 }
 
-// Discard deletes the files of a node that has never held an entry. NODE goes last, and says until then that the first
-// start is incomplete, so that an interruption does not look like damage.
+// Discard deletes the files of a node that has never held an entry. It first clears Initialized and deletes NODE last,
+// so that an interruption does not look like damage.
 func (d *Dir) Discard() error {
 	if err := d.amend(func(id *Identity) { id.Initialized = false }); err != nil {
 		return err

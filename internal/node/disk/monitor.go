@@ -1,5 +1,5 @@
-// Package disk looks after the disk space of a node. Monitor measures the free space, and Reclaimer frees the space of
-// deleted data.
+// Package disk manages a node's disk space. Monitor measures free space, Reclaimer frees the space used by deleted
+// data, and Watchdog detects a disk that hangs during startup.
 package disk
 
 import (
@@ -28,7 +28,7 @@ type Monitor struct {
 	logger  *zap.Logger
 
 	mu        sync.Mutex // held while measuring
-	hadInodes bool       // a file system that never reports a free inode does not count them
+	hadInodes bool       // some file systems always report zero free inodes
 	free      atomic.Uint64
 	buffered  atomic.Uint64 // bytes of the state that are not on the disk yet
 	level     atomic.Uint32
@@ -46,8 +46,8 @@ func NewMonitor(dir string, reserve uint64, usage func(dir string) (uint64, erro
 // Bytes returns the free bytes as of the last measurement, and the bytes to keep free.
 func (m *Monitor) Bytes() (free, reserve uint64) { return m.free.Load(), m.reserve }
 
-// Update is Measure with a new count of the bytes that the state has yet to write. It returns the level after the
-// previous Update, and the present one. Only one goroutine may call it.
+// Update records how many bytes the state has yet to flush, and calls Measure. It returns the levels after the previous
+// Update and after this one. Only one goroutine may call it.
 func (m *Monitor) Update(buffered int64) (before, now raftnode.Space) {
 	m.buffered.Store(uint64(buffered))
 	m.Measure()

@@ -62,9 +62,8 @@ func (r *Reclaimer) Run(ctx context.Context) {
 	}
 }
 
-// RenewSnapshot replaces a snapshot that is much larger than the state, and so keeps files that the state has dropped.
-// Pebble may drop them long after Run has made its snapshot, because deleted rows remain while a scan or a check of the
-// state can still read them.
+// RenewSnapshot replaces a snapshot that is much larger than the state, and therefore pins obsolete sstables. They may
+// become obsolete long after Run's snapshot, because Pebble keeps deleted rows while a scan can still read them.
 func (r *Reclaimer) RenewSnapshot() {
 	if !worthReclaiming(r.SnapshotBytes(), r.State.DiskBytes()) {
 		return
@@ -83,10 +82,9 @@ func worthReclaiming(before, now int64) bool {
 // diskBytes returns the size of the state on disk, or that of the latest snapshot, which shares files with the state.
 func (r *Reclaimer) diskBytes() int64 { return max(r.State.DiskBytes(), r.SnapshotBytes()) }
 
-// reclaim waits for Pebble to delete files after the data has shrunk from peak to size. Pebble does so on its own soon
-// after it has flushed the deletion of a database or a collection. But it flushes only when its buffers are full, and
-// it keeps files that it has yet to compact. The latest snapshot links to the same files, so a new snapshot must
-// follow.
+// reclaim frees disk space after the data has shrunk from peak to size. Pebble drops sstables soon after flushing a
+// range deletion, but flushes only when its buffers fill, and keeps files that it has not compacted. reclaim therefore
+// forces a flush and waits. It then takes a new snapshot, because the old one hard-links the same files.
 func (r *Reclaimer) reclaim(ctx context.Context, size, peak int64) error {
 	// Half of the expected gain is enough, since files that also hold other rows remain. A compaction of the whole
 	// state must precede the snapshot, which would keep the old files.

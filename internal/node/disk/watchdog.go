@@ -7,8 +7,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// Watchdog is a file system that notices when writes stop finishing. It covers the start of a node, before the Raft
-// group times its own writes.
+// Watchdog is a vfs.FS that detects stalled writes. It covers startup, before the Raft group monitors its own writes.
 type Watchdog struct {
 	vfs.FS
 	stopped  atomic.Bool

@@ -1,10 +1,11 @@
 // Package quarantine keeps a cluster that was restored from one directory from serving keys while that directory is the
-// only copy. Otherwise the restored node could acknowledge writes, lose its disk, and be restored again without them.
-// And since a founder joins only one cluster, at most one of two restored directories ever serves.
+// only copy. Otherwise the node could acknowledge writes, lose its disk, and be restored again without them. The
+// quarantine also ensures that at most one of two restored directories ever serves, because each needs a majority of
+// the same initial members.
 //
-// The quarantine is no part of the replicated state, so it works at every cluster version. Each node stores the quarantine in
-// its identity. A node that joins copies the quarantine of the members. The quarantine of a node ends for good when the node
-// sees its conditions met, or hears that another member has seen that.
+// The quarantine is not part of the replicated state, so it works at every cluster version. Each node stores it in its
+// identity, and joining nodes inherit it. A node lifts it permanently when it sees the conditions met, or hears that
+// another member has.
 package embargo
 
 import (
@@ -21,28 +22,27 @@ import (
 	"redoubt/raftnode"
 )
 
-// The messages between members. They are no JSON, so builds that take all gossip for reports on the archive ignore
-// them.
+// Gossip messages. They are deliberately not JSON, so builds that parse all gossip as archive reports ignore them.
 const (
 	messageQuarantined = "held"
 	messageReleased    = "released"
 )
 
-// Config is what a Keeper uses of its node.
+// Config holds a Keeper's dependencies.
 type Config struct {
-	Quarantine *datadir.Quarantine // nil: the node serves
+	Quarantine *datadir.Quarantine // nil if the node is not quarantined
 	Record     func(*datadir.Quarantine) error
 	Members    func() []raftnode.Member
 	Gossip     func(message []byte)
 	Archive    func() nodeinfo.Archive
 	Logger     *zap.Logger
-	// MayBeCopy is set on a node that a person has restored. If the archive grants its cluster no line, no base is
-	// awaited.
+	// MayBeCopy is set after a manual restore. If the cluster is denied a timeline in the archive, it then does not
+	// wait for a base snapshot.
 	MayBeCopy bool
 }
 
-// Keeper keeps the quarantine of one node. Its methods are safe for concurrent use, but Tick must not run concurrently
-// with itself.
+// Keeper tracks one node's quarantine. It is safe for concurrent use, except that Tick must not run concurrently with
+// itself.
 type Keeper struct {
 	cfg      Config
 	awaited  atomic.Pointer[string] // nil once the node serves
@@ -50,7 +50,7 @@ type Keeper struct {
 	released atomic.Bool            // another member serves
 }
 
-// NewKeeper returns the keeper of a node that starts.
+// NewKeeper returns a Keeper for a starting node.
 func NewKeeper(cfg Config) *Keeper {
 	k := &Keeper{cfg: cfg}
 	if cfg.Quarantine != nil {
@@ -80,7 +80,7 @@ func (k *Keeper) Hear(message []byte) {
 	}
 }
 
-// Tick ends the quarantine if that is due, and answers the members that are still under the quarantine.
+// Tick lifts the quarantine if its conditions are met, and notifies members that are still quarantined.
 func (k *Keeper) Tick() {
 	if k.Awaited() != "" {
 		k.check()
@@ -125,7 +125,8 @@ func (k *Keeper) lacksVoters() bool {
 	return voters < k.cfg.Quarantine.Voters
 }
 
-// awaitedFounders returns the founders that do not vote, unless a majority does. Removed founders do not count.
+// awaitedFounders returns the initial members that are not voters yet, or nil once a majority are. Removed members do
+// not count.
 func (k *Keeper) awaitedFounders() (absent []string) {
 	voters := 0
 	for _, m := range k.cfg.Members() {

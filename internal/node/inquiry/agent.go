@@ -17,13 +17,13 @@ import (
 )
 
 const (
-	// callerTTL is how long a caller is remembered. Members dial every second. A member of an unrelated cluster may
-	// dial an address that has changed hands, and must not hold this node back for ever.
+	// callerTTL is how long an incoming dial is remembered. Members redial every second. Entries expire so that a stray
+	// dial from an unrelated cluster cannot block startup forever.
 	callerTTL  = 30 * time.Second
 	callersMax = 64
 )
 
-// Agent asks and answers for a node that has not started. It is safe for concurrent use.
+// Agent sends and answers inquiries for a node that has not started yet. It is safe for concurrent use.
 type Agent struct {
 	id        string
 	peers     *transport.TCP
@@ -34,7 +34,7 @@ type Agent struct {
 
 	mu      sync.Mutex
 	answer  Answer
-	callers []caller // the latest at the end
+	callers []caller // oldest first
 }
 
 type caller struct {
@@ -42,8 +42,8 @@ type caller struct {
 	at    time.Duration
 }
 
-// NewAgent answers inquiries on a transport that has not been started, until the node takes the transport over. secrets
-// is nil if the cluster has none.
+// NewAgent returns an Agent that answers inquiries on an unstarted transport until the node takes it over. secrets is
+// nil if the cluster has no secret.
 func NewAgent(peers *transport.TCP, secrets *wire.Secrets, first Answer) *Agent {
 	d := NewAsker(peers)
 	d.clock = clock.Steady()
@@ -54,12 +54,12 @@ func NewAgent(peers *transport.TCP, secrets *wire.Secrets, first Answer) *Agent 
 	return d
 }
 
-// NewAsker returns a agent that only asks, for a running node that answers by itself.
+// NewAsker returns an Agent that only sends inquiries, for a running node.
 func NewAsker(peers *transport.TCP) *Agent {
 	return &Agent{id: rand.Text(), peers: peers, names: dial.Dialer{Network: peers.Internal().Network()}}
 }
 
-// NewClientAsker returns a agent without a transport, which can ask only client ports.
+// NewClientAsker returns an Agent without a transport, which can only query client ports.
 func NewClientAsker(via network.Network) *Agent {
 	return &Agent{id: rand.Text(), names: dial.Dialer{Network: via}}
 }
@@ -108,8 +108,8 @@ func (d *Agent) noteCaller(h transport.Hello) {
 	d.callers = append(d.callers, caller{h, d.clock()})
 }
 
-// Callers returns the hellos of the nodes that have lately looked for a member at the address of this node. StateOf
-// tells whether their cluster has a history.
+// Callers returns the handshakes of the nodes that recently dialled this address. Use StateOf to tell whether their
+// cluster has any history.
 func (d *Agent) Callers() []transport.Hello {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -1,6 +1,6 @@
-// Package inquiry lets a starting node learn what runs at the addresses that it was given. A Desk asks, and answers for
-// its node until the node has a data directory to run on. An inquiry changes nothing in the node that is asked,
-// whatever its release.
+// Package inquiry lets a starting node discover what is running at the addresses it knows. An Agent sends the
+// inquiries, and answers those of other nodes until its own node has a data directory. An inquiry has no side effects
+// on the node that receives it, whichever release that node runs.
 package inquiry
 
 import (
@@ -17,28 +17,28 @@ import (
 	"redoubt/raftnode/transport"
 )
 
-// State says what is at an address.
+// State classifies what is running at an address.
 type State string
 
 // The states that the asker infers.
 const (
 	Absent      State = "absent"      // the port is closed, or the name does not exist
 	Unreachable State = "unreachable" // the machine or the name server does not respond
-	Silent      State = "silent"      // a program accepts the connection, and sends no answer
-	Unclear     State = "unclear"     // a program refuses the inquiry, or its answer is not understood
-	Earlier     State = "earlier"     // a node of an earlier release runs, and does not tell whether it has a history
+	Silent      State = "silent"      // the connection is accepted, but there is no answer
+	Unclear     State = "unclear"     // the inquiry is rejected, or the answer is not understood
+	Earlier     State = "earlier"     // an older release that does not report whether it has history
 )
 
 // The states that nodes report.
 const (
 	Empty   State = "empty"   // the node has no data
-	Bad     State = "bad"     // the node has data on which it cannot run
+	Bad     State = "bad"     // the node's data is unusable
 	Loading State = "loading" // the node is opening its data
-	Unborn  State = "unborn"  // the node has founded a cluster, and has neither voted nor logged anything
+	Unborn  State = "unborn"  // the node has bootstrapped, but has neither voted nor logged anything
 	Member  State = "member"  // the node runs as a member of a cluster with a history
 )
 
-// Answer is what one address has revealed. Fields that are not known are zero. Nodes send it as JSON.
+// Answer is the result of querying one address. Unknown fields are zero. Nodes exchange it as JSON.
 type Answer struct {
 	// The asker sets these fields.
 	Addr       string `json:"-"` // as given in the Round
@@ -49,7 +49,7 @@ type Answer struct {
 	Err        error  `json:"-"` // why there is no answer
 
 	State   State  `json:"state"`
-	AgentID string `json:"desk,omitempty"` // identifies the Desk that has answered
+	AgentID string `json:"desk,omitempty"` // identifies the answering Agent
 
 	// The settings of the node.
 	RaftAddr      string            `json:"raft_addr,omitempty"`
@@ -63,13 +63,13 @@ type Answer struct {
 	ClientListen    string `json:"client_listen,omitempty"`
 	ClientTLSListen string `json:"client_tls_listen,omitempty"`
 
-	// The identity of its data directory. A founder without one reports its id in Founders.
+	// The identity of its data directory. An initial member without one reports its configured ID.
 	NodeID      uint64              `json:"node_id,omitempty"`
 	Incarnation uint64              `json:"incarnation,omitempty"`
 	ClusterID   uint64              `json:"cluster_id,omitempty"`
 	Parent      datadir.Parent      `json:"parent,omitzero"`    // the cluster from which ClusterID was restored
 	Restored    bool                `json:"restored,omitempty"` // the directory itself was restored or recovered
-	Quarantine  *datadir.Quarantine `json:"hold,omitempty"`     // which a node that joins has to store
+	Quarantine  *datadir.Quarantine `json:"hold,omitempty"`     // inherited by joining nodes
 
 	RefusedMoment int64 `json:"refused_moment,omitempty"` // see datadir.Identity
 
@@ -79,14 +79,15 @@ type Answer struct {
 	Leader     uint64 `json:"leader,omitempty"` // 0 while the node is halted
 
 	Timeline history.Timeline `json:"timeline,omitzero"`
-	// By node id, the incarnations that connected before Membership had any.
+	// Met maps node IDs to the incarnations that connected before Membership recorded any.
 	Met map[uint64]uint64 `json:"met,omitempty"`
 
-	// What a node that has not started has found in its archive, and what it waits for.
+	// A starting node's archive state, and what it is waiting for.
 	Archive string `json:"archive,omitempty"`
 	Waiting string `json:"waiting,omitempty"`
 
-	// What a node that waits for a restore has, and the Raft addresses that its archive and its directory name.
+	// Set while waiting for a restore: the history that the node holds, and the Raft addresses found in its archive and
+	// its directory.
 	Holding *start.Holding `json:"holding,omitempty"`
 	Members []string       `json:"members,omitempty"`
 }

@@ -15,7 +15,7 @@ import (
 	"redoubt/internal/node/join"
 )
 
-// defaultLimit covers the 2 s for which a client port holds a client while its node starts.
+// defaultLimit allows for the 2 s that a starting node may keep a client waiting.
 const defaultLimit = 3 * time.Second
 
 // Round names the addresses to ask.
@@ -72,8 +72,8 @@ func (d *Agent) askName(ctx context.Context, addr string, client *join.Client) [
 	return withoutAliases(answers)
 }
 
-// withoutAliases drops the addresses of one name that take no connection and stand for no node of their own. Those are
-// the further addresses of a peer that was reached, and those of an IP version on which no node listens.
+// withoutAliases drops unreachable addresses of one name that do not represent a separate node: the other addresses of
+// a peer that was reached, and addresses of an IP version on which no node listens.
 func withoutAliases(answers []Answer) []Answer {
 	isIPv6 := func(a Answer) bool { return strings.HasPrefix(a.At, "[") }
 	connects := func(a Answer) bool { return a.State != Absent && a.State != Unreachable }

@@ -10,16 +10,16 @@ import (
 	"redoubt/raftnode/transport"
 )
 
-// Releases up to 0.8.0 know no inquiries, and refuse the asker as a node of another cluster. Asked again in the name of
-// their own cluster, 0.7.0 and 0.8.0 send their hello, and 0.5.0 refuses the node id 0.
+// Releases up to 0.8.0 do not support inquiries, and reject the sender as belonging to another cluster. When asked
+// again with their own cluster ID, 0.7.0 and 0.8.0 send their hello, and 0.5.0 rejects node ID 0.
 
 // probeHello returns the hello of an asker.
 func probeHello(clusterID uint64) transport.Hello {
 	return transport.Hello{Version: raftnode.VersionMax, VersionMin: raftnode.VersionMin, ClusterID: clusterID}
 }
 
-// refusingCluster reports whether err refuses a node of another cluster. The releases end that refusal with the id of
-// their own cluster, which is only a guess until askEarlier has confirmed it.
+// refusingCluster reports whether err is a cluster ID mismatch. Older releases end that message with their own cluster
+// ID, which is only a guess until askEarlier confirms it.
 func refusingCluster(err error) (guess uint64, ok bool) {
 	var refused *transport.RefusedError
 	if !errors.As(err, &refused) || refused.Code != transport.RefusedCluster {

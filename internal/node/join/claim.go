@@ -21,13 +21,13 @@ const claimMark = "+claim"
 type Terms struct {
 	healing.Claim
 	Learner bool `json:"learner,omitempty"` // for a new member; a healed member keeps its role
-	// VersionMax is the newest cluster version that the build knows. The limit of a node has no effect on a cluster
-	// beyond it.
+	// VersionMax is the newest cluster version that the build supports. It applies if the cluster is already past the
+	// node's configured limit.
 	VersionMax uint32 `json:"version_max"`
 }
 
-// Verdict is the answer to a claim, and has one of its fields set. A refusal is not an error reply, because it can stop
-// the node, and so needs the proof of the secret.
+// Verdict is the response to a claim. Exactly one field is set. A refusal can stop the node, so it must be
+// authenticated with the cluster secret and cannot be a plain error reply.
 type Verdict struct {
 	Members json.RawMessage  `json:"members,omitempty"`
 	Refusal *healing.Refusal `json:"refusal,omitempty"`

@@ -32,8 +32,8 @@ const (
 
 // Client asks a running cluster to admit a node.
 type Client struct {
-	RaftAddr, ClientAddr string // that the node advertises
-	Commands             []byte // the description of the program's commands
+	RaftAddr, ClientAddr string // the advertised addresses
+	Commands             []byte // describes the application's custom commands
 	Learner              bool   // the node is to remain a learner
 	VersionLimit         uint32 // see raftnode.Config
 
@@ -100,8 +100,8 @@ func (c *Client) resolve(ctx context.Context, seeds []string) iter.Seq2[target, 
 	}
 }
 
-// reachableFirst yields the IP addresses with the port, and those that accept no connection last. The name of a service
-// may still list pods that are gone, and each would cost dialTimeout.
+// reachableFirst yields host:port addresses, with unreachable ones last. A service name may still resolve to deleted
+// pods, each of which would cost dialTimeout.
 func (c *Client) reachableFirst(ctx context.Context, ips []string, port string) iter.Seq[string] {
 	return func(yield func(string) bool) {
 		var rest []string
@@ -109,7 +109,8 @@ func (c *Client) reachableFirst(ctx context.Context, ips []string, port string) 
 			rest = append(rest, net.JoinHostPort(ip, port))
 		}
 		for len(rest) > 1 {
-			conn, i, _ := dial.First(ctx, c.network(), rest, dialTimeout) // the caller meets the errors again
+			// The caller will see the errors when it dials.
+			conn, i, _ := dial.First(ctx, c.network(), rest, dialTimeout)
 			if i < 0 {
 				break
 			}
@@ -123,7 +124,7 @@ func (c *Client) reachableFirst(ctx context.Context, ips []string, port string) 
 	}
 }
 
-// Ask sends the arguments of a RAFT JOIN to each address of the seeds, and returns the first answer that is no error.
+// Ask sends a RAFT JOIN to each address of the seeds in turn, and returns the first successful answer.
 func (c *Client) Ask(ctx context.Context, seeds []string, request []string) ([]byte, error) {
 	var errs []error
 	for to, err := range c.resolve(ctx, seeds) {
@@ -173,8 +174,8 @@ func (c *Client) askNode(ctx context.Context, host, addr string, request []strin
 	return join(request)
 }
 
-// talkWithAnyRight is talk with a second attempt without the password. The secret suffices if the password is outdated,
-// and a node that has no users yet refuses every password.
+// talkWithAnyRight is like talk, but retries without the password. The cluster secret suffices if the password is
+// outdated, and a node that has no users yet rejects every password.
 func (c *Client) talkWithAnyRight(
 	ctx context.Context, host, addr string, ask func(seed) ([]byte, error),
 ) ([]byte, error) {

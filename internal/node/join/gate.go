@@ -1,14 +1,14 @@
-// Package join implements both sides of adding a node to a running cluster: Client asks for admission, and Gate checks
-// the request on the member that receives it.
+// Package join implements both sides of adding a node to a running cluster. Client requests admission, and Gate
+// authenticates the request on the member that receives it.
 //
-// If the cluster has a secret, the joining node proves that it knows the secret without sending it. That takes two
-// calls to the client port:
+// If the cluster has a secret, the two sides authenticate each other with a challenge-response exchange on the client
+// port, without sending the secret:
 //
 //	RAFT CHALLENGE nonce                                                          -> challenge
-//	RAFT JOIN address address incarnation version program nonce challenge proof   -> tag and members
+//	RAFT JOIN address address incarnation version commands nonce challenge proof  -> tag and members
 //
-// The proof is valid once, and for this request only. The tag proves that the answer comes from a node with the secret.
-// Without the tag, another server could name members of its own.
+// The proof covers the whole request and is valid only once. The tag authenticates the reply, so that an impostor
+// cannot hand the node a membership of its own.
 package join
 
 import (
@@ -154,8 +154,8 @@ func (g *Gate) keysOf(request [][]byte) *wire.Keys {
 // the commands. A proof adds proofArgs arguments.
 const joinArgs, proofArgs = 5, 3
 
-// LearnerSuffix follows the version in the RAFT JOIN of a node that is to remain a learner. It is not an argument of
-// its own, because a call with a proof already has as many words as a client may send before it has logged in.
+// LearnerSuffix follows the version in the RAFT JOIN of a node that is to remain a learner. It is not a separate
+// argument because a request with a proof is already at the argument limit for unauthenticated clients.
 const LearnerSuffix = "+learner"
 
 // ShardSuffix follows the version in the RAFT JOIN of a cluster that is to become a shard. The arguments before it are

@@ -7,7 +7,7 @@ import (
 	"redoubt/internal/command"
 )
 
-// The errors of Inquire for a node that has replied, but not with an answer.
+// Errors that Inquire returns when a node replies without answering the inquiry.
 var (
 	ErrEarlierRelease = errors.New("it runs an earlier release")
 	ErrLoading        = errors.New("it is loading its data")

@@ -19,7 +19,7 @@ var (
 	errInvalidVersion = errors.New("the seed does not understand what follows the version")
 )
 
-// refusal is an error reply of a seed, or another answer that is of no use.
+// refusal is an error reply or an unexpected reply from a seed.
 type refusal struct {
 	text  string
 	cause error // nil if no caller acts on it

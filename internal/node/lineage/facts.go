@@ -1,6 +1,13 @@
-// Package lineage tells an empty node whether its archive or its home shard knows an earlier cluster, and restores that
-// cluster when a person has chosen a moment. It also decides whether a restored cluster may succeed its parent in the
-// archive. ADR 28 explains the rules.
+// Package lineage relates a node to the earlier clusters recorded in its archive. It tells a starting node whether such
+// a cluster existed, restores it once the operator has chosen a restore time, and decides whether a restored cluster
+// may succeed its parent in the archive. See ADR 28 for the rules.
+//
+//	facts.go       what a starting node learns
+//	watch.go       reads the archive and derives those facts
+//	restore.go     checks and performs a restore
+//	shards.go      identifies the node's shard, and aligns the restore points of all shards
+//	succession.go  distinguishes a cluster's successor from a copy
+//	plan.go        checks a restore in advance, while the cluster is still running
 package lineage
 
 import (
@@ -21,35 +28,35 @@ const (
 	History              // there was an earlier cluster
 )
 
-// Moment says whether Config.RestoreTo can be restored.
+// Moment is the status of the restore time, Config.RestoreTo.
 type Moment int
 
 // The values of Moment.
 const (
 	Unset      Moment = iota
 	Restorable        // Watch.Restore may be called
-	Spent             // a cluster has served with the moment in its settings
+	Spent             // a cluster has already served with this restore time
 	Pending           // the archive is being watched for writes, which takes QuietPeriod
-	Blocked           // something has to change first, usually by the hand of a person
+	Blocked           // something has to change first, usually by operator action
 )
 
 // Facts are the result of Watch.Look.
 type Facts struct {
 	State  State
 	Moment Moment
-	// At is the moment in effect: Config.RestoreTo or Config.Fallback.
+	// At is the effective restore time: Config.RestoreTo or Config.Fallback.
 	At time.Time
-	// Refused says that the moment is spent because it was in the future.
+	// Refused is set if the restore time is spent because it was in the future when it was set.
 	Refused bool
-	// Why explains the facts to a person. It is empty if nothing speaks against founding a cluster.
+	// Why explains the facts to the operator. It is empty if nothing prevents bootstrapping.
 	Why string
-	// LastWrite is a moment that includes the last write of the archive.
+	// LastWrite is a restore time that includes the archive's last write.
 	LastWrite time.Time
-	// Clusters are the ids of all lines.
+	// Clusters are the IDs of all timelines.
 	Clusters []uint64
-	// Replaced are the ids of the lines that were in service before a restore of the moment.
+	// Replaced are the IDs of the timelines that an earlier restore to this time replaced.
 	Replaced []uint64
-	// Holding has the fields that concern the archive.
+	// Holding has only its archive-related fields set.
 	Holding start.Holding
 	// Members are the Raft addresses of the last members of all shards.
 	Members []string

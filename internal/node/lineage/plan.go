@@ -9,18 +9,18 @@ import (
 	"redoubt/internal/shard"
 )
 
-// Plan says what a restore of Config.RestoreTo would do once the cluster has stopped.
+// Plan describes what a restore to Config.RestoreTo would do once the cluster has stopped.
 type Plan struct {
 	At        time.Time // see Facts.At
 	Over      bool      // At may replace data
 	Spent     bool      // nothing would be restored
-	Shards    int       // the number of shards whose archives began before the moment
+	Shards    int       // the number of shards whose archives began before At
 	LastWrite time.Time
 }
 
-// Foresee checks, while the cluster may still run, that the archives of all shards have the moment and that the keys
-// fit. It replays nothing, and needs only the fields of cfg that describe the archive and the moment. Plan.At and
-// Plan.Over are valid even after an error.
+// Foresee checks that every shard's archive covers the restore time and can be decrypted. It may run while the cluster
+// is up. It replays nothing, and only uses the fields of cfg that describe the archive and the restore time. Plan.At
+// and Plan.Over are valid even after an error.
 func Foresee(ctx context.Context, cfg Config) (Plan, error) {
 	plan := Plan{At: cfg.RestoreTo, Over: cfg.Over}
 	all := NewWatch(cfg)

@@ -18,7 +18,7 @@ import (
 
 var errIdentity = errors.New("the archive is encrypted: give its private key with Config.RestoreIdentities")
 
-// checkRestore returns what speaks against restoring the moment now. If nothing does, the target is known.
+// checkRestore returns why the restore cannot proceed yet. If it returns nil, w.target is set.
 func (w *Watch) checkRestore(ctx context.Context) error {
 	unrest := w.still.observe(w.own.lines, w.cfg.Clock())
 	head, served, err := w.chain()
@@ -30,7 +30,7 @@ func (w *Watch) checkRestore(ctx context.Context) error {
 		return err
 	}
 	switch {
-	case ctx.Err() != nil: // the members were not heard
+	case ctx.Err() != nil: // cancelled, so the members' silence proves nothing
 		return ctx.Err()
 	case errors.Is(unrest, errWritten):
 		return unrest
@@ -47,7 +47,7 @@ func (w *Watch) checkRestore(ctx context.Context) error {
 	return unrest
 }
 
-// chain returns the line at which the history ends, and the lines of that history that have served, the newest first.
+// chain returns the newest timeline, and those in its chain that have served clients, newest first.
 func (w *Watch) chain() (head archive.Outline, served archive.Outlines, _ error) {
 	heads := w.own.lines.Heads()
 	if err := checkOwner(heads, w.cfg.Installation); err != nil {
@@ -71,7 +71,7 @@ func (w *Watch) chain() (head archive.Outline, served archive.Outlines, _ error)
 	return heads[0], served, nil
 }
 
-// checkStopped returns an error if a node still runs whose data the restore would replace.
+// checkStopped returns an error if a node whose data the restore would replace is still running.
 func (w *Watch) checkStopped(ctx context.Context, members []string) error {
 	advice := "Use `redoubt recover` on that node, or stop it"
 	if w.cfg.Over {
@@ -101,7 +101,7 @@ func (w *Watch) history(ctx context.Context, line archive.ClusterID, index uint6
 	return reader.HistoryFor(ctx, line, index)
 }
 
-// inService returns the line of a chain that was in service at a time, or else the oldest.
+// inService returns the timeline that was in service at the given time, or else the oldest.
 func inService(chain archive.Outlines, at time.Time) archive.Outline {
 	for len(chain) > 1 && chain[0].Created.UnixMilli() > at.UnixMilli() {
 		chain = chain[1:]
@@ -134,7 +134,7 @@ func (w *Watch) holding() start.Holding {
 	return h
 }
 
-// findTarget returns the last state at or before the moment, in the line of the chain that was in service then.
+// findTarget returns the last state at or before the restore time, on the timeline that was then in service.
 func (w *Watch) findTarget(ctx context.Context, chain archive.Outlines) (none recovery.Target, _ error) {
 	at := w.cfg.RestoreTo
 	line := inService(chain, at)
@@ -149,7 +149,7 @@ func (w *Watch) findTarget(ctx context.Context, chain archive.Outlines) (none re
 	if err != nil {
 		return none, err
 	}
-	if len(h.Segments) == 0 { // a line begins with a segment, and pruning keeps the last one
+	if len(h.Segments) == 0 { // every timeline starts with a segment, and pruning keeps the last one
 		return none, fmt.Errorf("line %s has no log", line.Cluster)
 	}
 	index := h.End()
@@ -163,7 +163,7 @@ func (w *Watch) findTarget(ctx context.Context, chain archive.Outlines) (none re
 	return recovery.Target{Line: line.Cluster, Before: index + 1}, err
 }
 
-// checkKeys returns an error if the node could not read a line, or would not be allowed to write its successor.
+// checkKeys returns an error if the node cannot decrypt a timeline, or could not encrypt its successor.
 func (w *Watch) checkKeys(ctx context.Context, line archive.ClusterID) error {
 	survey, err := archive.ReadSurvey(ctx, objectstore.Timed(w.own.store), line)
 	switch {
@@ -190,8 +190,8 @@ func (w *Watch) fail(err error) error {
 	return err
 }
 
-// Restore makes the data directory that of the only member of a restored cluster. After a failure or a crash, the
-// directory is either unchanged or complete. Look reports a failure until the next attempt is due.
+// Restore restores the archive into the data directory, as the only member of a new cluster. After a failure or a
+// crash, the directory is either unchanged or complete. Look reports the failure until the next attempt is due.
 func (w *Watch) Restore(ctx context.Context) error {
 	if err := w.confirm(ctx); err != nil {
 		return err
@@ -223,7 +223,7 @@ func (w *Watch) fill(build func(root string) error) error {
 	return err
 }
 
-// confirm returns an error unless the moment is restorable according to a new reading.
+// confirm rereads the archive, and returns an error unless the restore may still proceed.
 func (w *Watch) confirm(ctx context.Context) error {
 	w.refresh(ctx)
 	if w.facts.Moment != Restorable {
@@ -232,14 +232,14 @@ func (w *Watch) confirm(ctx context.Context) error {
 	return nil
 }
 
-// build restores the moment into a new data directory at root.
+// build restores into a new data directory at root.
 func (w *Watch) build(ctx context.Context, root string) (none recovery.Restored, _ error) {
 	opts := w.cfg.Recovery
 	opts.Root = root
 	opts.Cluster = nil
 	opts.Quarantine = &datadir.Quarantine{Base: true}
 	opts.KeepTTL = false
-	opts.Now = func() time.Time { return w.cfg.RestoreTo } // a moment in the future selects the newest state
+	opts.Now = func() time.Time { return w.cfg.RestoreTo } // a future time selects the newest state
 	target, err := w.agreedTarget(ctx, opts)
 	if err != nil {
 		return none, err

@@ -19,11 +19,11 @@ type part struct {
 	store objectstore.Store
 	lines archive.Outlines
 	lost  bool // no member of the shard answers
-	// unrestored is the address of a member that answers for a line that did not begin with the moment, or "".
+	// unrestored is the address of a member that is still running on a timeline from before the restore, or "".
 	unrestored string
 }
 
-// readParts returns the archives of all shards that have lines.
+// readParts returns the archives of all shards that have a timeline.
 func (w *Watch) readParts(ctx context.Context) (parts []part, _ error) {
 	if w.cfg.Location == nil {
 		return nil, nil
@@ -49,7 +49,8 @@ func (w *Watch) readParts(ctx context.Context) (parts []part, _ error) {
 	return parts, nil
 }
 
-// identifyShard is identify for the founders of a shard, whose number was lost with their state.
+// identifyShard implements identify for a shard other than the home shard. Its number was lost with its state, so it is
+// matched by address.
 func (w *Watch) identifyShard(ctx context.Context) (shard.ID, State, error) {
 	home, silence := w.cfg.AskHome(ctx)
 	if silence != nil {
@@ -108,8 +109,8 @@ func (w *Watch) findLostShards(ctx context.Context) {
 	}
 }
 
-// agreedTarget moves the target to a state that agrees with the other shards about all moves of slots, if other shards
-// are restored too. Every shard computes the same states, in whichever order the shards are restored.
+// agreedTarget adjusts the target so that all restored shards agree on the outcome of every slot move. Each shard
+// computes the same restore points, regardless of the order in which they are restored.
 func (w *Watch) agreedTarget(ctx context.Context, opts recovery.Options) (recovery.Target, error) {
 	isNew := func(line archive.Outline) bool { return records(line, w.cfg.RestoreTo) }
 	if !slices.ContainsFunc(w.others, func(p part) bool { return p.lost || slices.ContainsFunc(p.lines, isNew) }) {

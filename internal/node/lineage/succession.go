@@ -11,8 +11,8 @@ import (
 	"redoubt/internal/archive/objectstore"
 )
 
-// QuietPeriod is for how long an archive must stay unchanged before its cluster counts as stopped. It exceeds the
-// longest pause of a node that has writes to ship.
+// QuietPeriod is how long an archive must stay unchanged before its cluster is considered stopped. It exceeds the
+// shipper's maximum backoff.
 const QuietPeriod = 6 * time.Second
 
 // ErrWatching means that the archive has not been watched for QuietPeriod yet.
@@ -23,15 +23,15 @@ var errWritten = errors.New("a cluster still writes to the archive")
 // Sighting is a node that may have data.
 type Sighting struct {
 	Addr      string
-	Cluster   archive.ClusterID // 0 if the node does not tell
+	Cluster   archive.ClusterID // 0 if not reported
 	HasLeader bool
-	Reads     bool // it has a moment to restore, and has yet to find its cluster in the archive
+	Reads     bool // it is waiting to restore, and has yet to find its cluster in the archive
 }
 
-// Ask asks the nodes at some raft addresses, and leaves out those that are absent or empty.
+// Ask queries the nodes at the given Raft addresses, omitting those that are absent or empty.
 type Ask func(ctx context.Context, addrs []string) []Sighting
 
-// survivors returns the nodes at addrs that may have the data of one of the lines.
+// survivors returns the nodes at addrs that may hold data from one of the timelines.
 func (ask Ask) survivors(ctx context.Context, lines archive.Outlines, addrs []string) []Sighting {
 	return slices.DeleteFunc(ask(ctx, addrs), func(s Sighting) bool {
 		return s.Cluster != 0 && !slices.Contains(lines.Clusters(), s.Cluster)
@@ -52,15 +52,15 @@ func checkOwner(lines archive.Outlines, installation string) error {
 	return nil
 }
 
-// idleTimer measures for how long an archive has not changed. It compares readings, because the clocks of the cluster
-// that wrote the archive may differ from the local one.
+// idleTimer measures how long an archive has been unchanged. It compares successive listings rather than timestamps,
+// because the writer's clock may differ from ours.
 type idleTimer struct {
 	last    archive.Outlines
 	since   time.Duration
 	written bool
 }
 
-// observe takes a reading, and returns nil once the archive is quiet.
+// observe records a listing, and returns nil once the archive has been idle for QuietPeriod.
 func (s *idleTimer) observe(lines archive.Outlines, now time.Duration) error {
 	if !lines.EndLike(s.last) {
 		*s = idleTimer{last: lines, since: now, written: s.last != nil}
@@ -83,8 +83,8 @@ func ReadOutlines(ctx context.Context, store objectstore.Store) (archive.Outline
 	return reader.Outlines(ctx)
 }
 
-// Succession decides whether a cluster that a person has restored or recovered replaces the cluster of an archive, or
-// is a copy.
+// Succession decides whether a manually restored or recovered cluster replaces the archived cluster or is only a copy
+// of it.
 type Succession struct {
 	Installation string
 	Ask          Ask
@@ -93,11 +93,11 @@ type Succession struct {
 	isCopy error
 }
 
-// IsCopy reports whether the objection of Check is final. A copy must not take the line during a later outage of the
-// original.
+// IsCopy reports whether Check has concluded that the cluster is a copy. That is final, so that a copy cannot take over
+// the archive during a later outage of the original.
 func (s *Succession) IsCopy() bool { return s.isCopy != nil }
 
-// Check takes a reading of the archive, and returns nil if the cluster may supersede its heads.
+// Check records a listing of the archive, and returns nil if the cluster may supersede its newest timelines.
 func (s *Succession) Check(ctx context.Context, lines archive.Outlines, now time.Duration) error {
 	heads := lines.Heads()
 	if s.isCopy == nil {

@@ -19,10 +19,9 @@ import (
 )
 
 const (
-	// lookInterval is the least time between two readings of an archive that has lines. Stores charge for each request.
+	// lookInterval is the minimum time between reads of a non-empty archive. Object stores charge per request.
 	lookInterval = 2 * time.Second
-	// The pause after a failed restore doubles from retryMin to retryMax, because each attempt may download the whole
-	// state.
+	// retryMin and retryMax bound the backoff after a failed restore. Each attempt may download the whole state.
 	retryMin, retryMax = 5 * time.Second, 10 * time.Minute
 )
 
@@ -34,12 +33,12 @@ type Config struct {
 	RestoreTo    time.Time
 	Over         bool      // the restore may replace data, and covers all shards
 	Fallback     time.Time // replaces a RestoreTo that is left from an earlier restore, and turns Over off
-	Armed        bool      // the deprecated switch is set, with which any new moment replaces data
+	Armed        bool      // the deprecated RestoreOver is set, so any new restore time overwrites data
 	HasData      bool      // the node has a directory that the restore may replace
 	Identities   archive.Identities
 	Recovery     recovery.Options
 
-	// Founders are the raft addresses of the founders, or that of a single node.
+	// Founders are the Raft addresses of the initial members, or of the single node.
 	Founders []string
 	// AskHome returns the map of the home shard, which is zero while sharding is off. It is nil unless the node is to
 	// be part of another shard.
@@ -58,16 +57,16 @@ type Watch struct {
 	own      part
 	others   []part
 	still    idleTimer
-	target   recovery.Target // zero until it is known for the lines of own
+	target   recovery.Target // zero until computed for the current own.lines
 	archived start.Write     // the last write up to target
 	listed   bool            // the store has answered
-	members  []string        // found by a replay, for a line without a roster
+	members  []string        // found by replay, for a timeline without a roster
 
 	failure        error
 	pause, retryAt time.Duration
 }
 
-// NewWatch returns a watch. It makes no request.
+// NewWatch returns a Watch. It does not access the object store.
 func NewWatch(cfg Config) *Watch { return &Watch{cfg: cfg} }
 
 // Look returns the current facts. It writes nothing, and may be called as often as the caller likes.
@@ -82,8 +81,8 @@ func (w *Watch) refresh(ctx context.Context) {
 	state, err := w.read(ctx)
 	w.fallBack(w.isSpent(w.cfg.RestoreTo))
 	f := Facts{State: state}
-	// A new shard may have the setting of an earlier restore. The home vouches that such a shard has nothing to
-	// restore.
+	// A new shard may have inherited the setting from an earlier restore. The home shard has confirmed that it has
+	// nothing to restore.
 	isNewShard := w.cfg.AskHome != nil && state == Clean
 	if !w.cfg.RestoreTo.IsZero() && !isNewShard {
 		f.Moment = Blocked
@@ -91,7 +90,7 @@ func (w *Watch) refresh(ctx context.Context) {
 	switch {
 	case err != nil:
 		f.Why = oneline.Error(err).Error()
-		w.still = idleTimer{} // the writers may not have reached the store either
+		w.still = idleTimer{} // an outage may also have silenced the writers
 	case state == History:
 		f = w.describeHistory(ctx)
 	case f.Moment == Blocked:
@@ -106,7 +105,8 @@ func (w *Watch) refresh(ctx context.Context) {
 	w.nextLook = w.cfg.Clock() + lookInterval
 }
 
-// fallBack puts Fallback into effect if RestoreTo is spent, or is older than all lines that could tell.
+// fallBack switches to Config.Fallback if RestoreTo is spent, or predates every timeline so that this cannot be
+// checked.
 func (w *Watch) fallBack(spent bool) {
 	lines := w.allLines()
 	covers := func(line archive.Outline) bool { return !line.Created.After(w.cfg.RestoreTo) }
@@ -126,7 +126,7 @@ func (w *Watch) read(ctx context.Context) (State, error) {
 	if state != History {
 		return state, err
 	}
-	// A shard reads its archive even while its home is silent, since the restore of the home waits for its holdings.
+	// Read the archive even if the home shard is unreachable, because its restore waits for this shard's holdings.
 	return History, cmp.Or(err, w.readShard(ctx, id))
 }
 
@@ -231,7 +231,7 @@ func (w *Watch) describeHistory(ctx context.Context) Facts {
 	return f
 }
 
-// lastWrite returns an unspent moment that includes the last writes of all lost shards, which need the same moment.
+// lastWrite returns an unspent restore time that covers the last writes of all lost shards, since they must share one.
 func (w *Watch) lastWrite() time.Time {
 	lines := slices.Clone(w.own.lines)
 	for _, p := range w.others {
@@ -246,8 +246,8 @@ func (w *Watch) lastWrite() time.Time {
 	return last
 }
 
-// isSpent reports whether a moment was restored before, or was set while the cluster ran. A restore of another shard
-// counts if this shard has outlived it, since all shards usually have the same settings.
+// isSpent reports whether a restore time has already been used, or was set while the cluster was running. Shards
+// usually share their settings, so another shard's restore also counts if this shard has written since.
 func (w *Watch) isSpent(moment time.Time) bool {
 	for _, p := range w.others {
 		for _, line := range p.lines {
@@ -262,7 +262,7 @@ func (w *Watch) isSpent(moment time.Time) bool {
 	return w.cfg.hasSpent(w.own.lines, moment) || w.isRefused(moment)
 }
 
-// isRefused reports whether any shard has refused to restore a moment over its data.
+// isRefused reports whether any shard has rejected the restore time.
 func (w *Watch) isRefused(moment time.Time) bool {
 	return slices.ContainsFunc(w.allLines(), func(line archive.Outline) bool {
 		return line.Roster.RefusedMoment != 0 && line.Roster.RefusedMoment == moment.UnixMilli()
@@ -278,9 +278,9 @@ func (w *Watch) allLines() archive.Outlines {
 	return lines
 }
 
-// hasSpent reports whether the cluster of any line has served after restoring a moment, or with the moment in its
-// settings. The settings do not count against Over: a person who has forgotten that setting adds it, and keeps the
-// moment.
+// hasSpent reports whether any archived cluster has served after a restore to the given time, or with that time
+// configured. The latter is ignored with Over, so that an operator who forgot that setting can add it and keep the same
+// time.
 func (c Config) hasSpent(lines archive.Outlines, moment time.Time) bool {
 	return slices.ContainsFunc(lines, func(line archive.Outline) bool {
 		wasSet := !c.Over && !line.Roster.RestoreTo.IsZero() && line.Roster.RestoreTo.Equal(moment)
@@ -301,7 +301,7 @@ func (w *Watch) replaced() (ids []uint64) {
 	return ids
 }
 
-// records reports whether a line began with a restore to a moment.
+// records reports whether a timeline began with a restore to the given time.
 func records(line archive.Outline, moment time.Time) bool {
 	return !line.RestoredTo.IsZero() && line.RestoredTo.UnixMilli() == moment.UnixMilli()
 }

@@ -1,5 +1,5 @@
-// Package maxmemory keeps the data set and each database within its limit. Evictor deletes keys on the leader, and a
-// Budget for each limit delays or refuses writes on every node.
+// Package maxmemory enforces the memory limits of the data set and of each database. On the leader, an Evictor deletes
+// keys. On every node, one Budget per limit throttles or rejects writes while eviction catches up.
 package maxmemory
 
 import (
@@ -26,12 +26,12 @@ const (
 	creditDivisor = 8
 )
 
-// margin returns by how much writes may exceed the limit of the data set before they wait for evictions. It
-// also bounds the bytes of writes that one node has in flight.
+// margin returns how far the data set may exceed its limit before writes wait for eviction. It also bounds one node's
+// in-flight write bytes.
 func margin(l fsm.Limit) int64 { return min(max(l.MaxMemory/marginDivisor, marginMin), marginMax) }
 
-// Budget decides when writes may add data. The size of the data set includes a write only after it was applied, so the
-// budget counts the bytes of writes in flight. The zero value is ready for use.
+// Budget is the admission control for writes that add data. The data set size only reflects applied writes, so the
+// budget also counts those in flight. The zero value is ready for use.
 type Budget struct {
 	turn    await.Mutex // held by the write that has waited longest
 	waiting atomic.Int32
@@ -42,8 +42,8 @@ type Budget struct {
 	credit   int64 // bytes that may be written above the margin
 }
 
-// Reserve waits until a write of size bytes fits, and counts it. It returns false if the write must be refused,
-// because nothing can be evicted or nothing was evicted or deleted within the timeout.
+// Reserve waits until a write of size bytes fits, and reserves them. It returns false if the write must be rejected,
+// because nothing is evictable or no memory was freed within the timeout.
 func (b *Budget) Reserve(size int64, memory func() fsm.Memory, timeout time.Duration, closing <-chan struct{}) bool {
 	b.waiting.Add(1)
 	defer b.waiting.Add(-1)
@@ -58,7 +58,8 @@ func (b *Budget) Reserve(size int64, memory func() fsm.Memory, timeout time.Dura
 		if ok || !wait {
 			return ok
 		}
-		if m.DataBytes < smallest || m.Evicted > evicted { // arriving slots may outweigh the evictions
+		// Evictions are progress even if incoming slots outweigh them.
+		if m.DataBytes < smallest || m.Evicted > evicted {
 			smallest = m.DataBytes
 			evicted = m.Evicted
 			deadline = time.Now().Add(timeout)

@@ -14,18 +14,17 @@ import (
 const (
 	// batchMax limits the keys that one log entry evicts. The search limits the bytes of their names.
 	batchMax = 512
-	// An excess below margin/slightDivisor is evicted only once per evictPause. Otherwise an eviction would follow each
-	// entry of clients, and they would wait for twice as many syncs.
+	// An excess below margin/slightDivisor is evicted at most once per evictInterval. Otherwise every client entry
+	// would be followed by an eviction entry, doubling the syncs that clients wait for.
 	evictPause, slightDivisor = 10 * time.Millisecond, 8
-	// After fruitlessMax batches that free nothing, the next ignores the versions of its keys. The last spread keys may
-	// be written too often ever to keep theirs, and no home key is evicted before them.
+	// After fruitlessMax batches that free nothing, the next batch skips the key version check. Otherwise a few
+	// frequently written spread keys could block eviction forever, since home keys are only evicted after them.
 	fruitlessMax = 8
-	// checkInterval is how often the size is checked without a notice, for example by a node that has become the
-	// leader.
+	// checkInterval is how often the size is polled. Polling covers cases without a notification, such as a new leader.
 	checkInterval = 100 * time.Millisecond
 )
 
-// Evictor keeps the data set and the databases within their limits while its node leads.
+// Evictor evicts keys to keep the data set and the databases within their limits. It is active only on the leader.
 type Evictor struct {
 	State interface {
 		Memory() fsm.Memory
@@ -33,7 +32,7 @@ type Evictor struct {
 			cursor *fsm.EvictionCursor, random uint64, wanted int64, limit int,
 		) ([]fsm.EvictionCandidate, error)
 	}
-	OverLimit <-chan struct{} // receives a notice when entries leave something to evict
+	OverLimit <-chan struct{} // signalled when applied entries exceed a limit
 	Leading   func() bool
 	Log       func(calls ...fsm.Call) (resp.Reply, error)
 	Rand      func() uint64
@@ -41,7 +40,7 @@ type Evictor struct {
 	TimeCycle func(took time.Duration)
 
 	evicted   int64 // Memory.Evicted at the last batch
-	fruitless int   // the batches since that has changed
+	fruitless int   // batches since evicted last changed
 }
 
 // Run evicts keys until ctx ends.
@@ -64,8 +63,8 @@ func (e *Evictor) Run(ctx context.Context) {
 	}
 }
 
-// wait waits for evictPause, or until the excess is no longer slight. It reports whether it has consumed a notice that
-// still applies.
+// wait waits for evictInterval, or until the excess is no longer slight. It reports whether it consumed a notification
+// that still applies.
 func (e *Evictor) wait(ctx context.Context) (noticed bool) {
 	end := time.NewTimer(evictPause)
 	defer end.Stop()

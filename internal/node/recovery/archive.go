@@ -16,7 +16,7 @@ import (
 	"redoubt/raftnode"
 )
 
-// Target selects a moment of an archive. The zero value is the newest moment of the only line.
+// Target selects a restore point in an archive. The zero value is the end of the only timeline.
 type Target struct {
 	Line   archive.ClusterID
 	At     time.Time
@@ -27,25 +27,25 @@ type Target struct {
 type Restored struct {
 	Line      archive.ClusterID
 	Moment    archive.Moment
-	Newest    bool // the line has no later entry
+	Newest    bool // the timeline has no later entry
 	ClusterID uint64
-	// BadBases says why newer bases could not be used. The state is the same as it would have been with them.
+	// BadBases explains why newer base snapshots were skipped. That does not affect the restored state.
 	BadBases []error
-	// Overruled counts the stretches of the log whose hashes differed from the replay, although later hashes agreed.
+	// Overruled counts the runs of hash mismatches that were followed by a matching hash.
 	Overruled int
-	// Members are the raft addresses of the members at the moment.
+	// Members are the members' Raft addresses at the restore point.
 	Members []string
 }
 
-// attemptsMax is how often a restore or a verification begins if pruning overtakes it.
+// attemptsMax limits the attempts of a restore or verification that races with pruning.
 const attemptsMax = 3
 
-// baseError means that all listed bases for a moment are bad.
+// baseError means that none of the listed base snapshots for a restore point is usable.
 type baseError struct{ error }
 
 func (e baseError) Unwrap() error { return e.error }
 
-// RestoreArchive is Restore for a moment of an archive. report may be nil.
+// RestoreArchive is like Restore, but restores a point in time from an archive. report may be nil.
 func RestoreArchive(
 	ctx context.Context, opts Options, from *archive.Reader, t Target, report func(done, total int64),
 ) (Restored, error) {
@@ -54,7 +54,7 @@ func RestoreArchive(
 		return Restored{}, err
 	}
 	r, err := restoreFrom(ctx, opts, h, t, report)
-	// The whole line may have an earlier base in the place of a bad one, or a later base in the place of a pruned one.
+	// A full listing may offer an earlier base snapshot to replace a bad one, or a later one to replace a pruned one.
 	for attempt := 1; attempt < attemptsMax &&
 		(errors.Is(err, archive.ErrExpired) || errors.As(err, new(baseError))); attempt++ {
 		whole, listErr := h.Relist(ctx)
@@ -70,8 +70,8 @@ func RestoreArchive(
 	return r, err
 }
 
-// history lists as little of the line as the target needs. A time needs all of it, because it may have occurred twice,
-// and so does an error, which names all moments that can be restored.
+// history lists only as much of the timeline as the target needs. A time needs a full listing, because it may occur
+// twice if the clock was set back. So does an unreachable target, whose error lists all restorable ranges.
 func (t Target) history(ctx context.Context, from *archive.Reader) (*archive.History, error) {
 	if t.At.IsZero() {
 		h, err := from.HistoryFor(ctx, t.Line, cmp.Or(t.Before, archive.Newest)-1)
@@ -82,7 +82,7 @@ func (t Target) history(ctx context.Context, from *archive.Reader) (*archive.His
 	return from.History(ctx, t.Line)
 }
 
-// isIn reports whether a base of the history leads to the target.
+// isIn reports whether the target is reachable from one of the history's base snapshots.
 func (t Target) isIn(ctx context.Context, h *archive.History, now time.Time) bool {
 	index, err := t.index(ctx, h, now)
 	if err == nil {
@@ -116,7 +116,7 @@ func restoreFrom(
 		r.Moment = replay.moment()
 		r.Overruled = replay.overruled
 		if t.Before != 0 && r.Moment.Index == index && archive.IsLoss(err) && !errors.As(err, new(*archive.ForkError)) {
-			err = nil // this is the last good moment: the lost segment only repeats some of its entries
+			err = nil // the target was reached: the lost segment only overlaps it
 		}
 		members, membersErr := raftnode.Members(replay.machine.Meta())
 		for _, m := range members {
@@ -125,7 +125,7 @@ func restoreFrom(
 			}
 		}
 		hash, _ := replay.machine.Hash(index)
-		// The base is left out, because the nodes of a cluster may be restored from different ones.
+		// The name omits the base snapshot, because the nodes of one cluster may restore from different ones.
 		return origin{
 			fmt.Sprintf("%d %d %d", h.Line.Cluster, index, hash), t.At,
 		}, errors.Join(err, membersErr, replay.close())
@@ -148,8 +148,8 @@ func (t Target) index(ctx context.Context, h *archive.History, now time.Time) (u
 	return h.End(), nil
 }
 
-// openNewestBase opens the first of the bases that is intact, for a replay up to an index. It also returns what is
-// wrong with those before.
+// openNewestBase opens the first intact base snapshot in bases, for replay up to index. It also returns the errors of
+// those it skipped.
 func openNewestBase(
 	ctx context.Context, opts Options, h *archive.History, bases []archive.Base, index uint64, dir string,
 	report func(done, total int64),
@@ -176,16 +176,16 @@ func openNewestBase(
 	return nil, nil, err
 }
 
-// Verified is a range of moments that VerifyArchive has replayed.
+// Verified is a range of restore points that VerifyArchive has replayed.
 type Verified struct {
 	From, To      archive.Moment
 	Bases, Hashes int
 	Overruled     int // see Restored
 }
 
-// VerifyArchive replays a line in a temporary directory, and checks that every base and every hash agrees with the
-// replay. After a fault, and after moments that are pruned meanwhile, it continues with the next base. The error names
-// all faults. report may be nil.
+// VerifyArchive replays a timeline in a temporary directory, and checks every base snapshot and state hash against the
+// replay. After a fault or concurrent pruning, it continues from the next base snapshot. The error lists all faults.
+// report may be nil.
 func VerifyArchive(
 	ctx context.Context, opts Options, h *archive.History, report func(done, total int64),
 ) ([]Verified, error) {
@@ -263,7 +263,7 @@ func (v *verifier) note(err error) error {
 	return err
 }
 
-// replayTo continues the range, if there is one. Before the end, a dispute is left to the base at the index.
+// replayTo extends the current range, if any. Except at the end, the base snapshot at index settles any hash mismatch.
 func (v *verifier) replayTo(ctx context.Context, index uint64, isEnd bool) error {
 	if v.replay == nil {
 		return nil
@@ -280,14 +280,15 @@ func (v *verifier) replayTo(ctx context.Context, index uint64, isEnd bool) error
 	return nil
 }
 
-// breakRange ends the range at its last checked moment.
+// breakRange ends the current range at its last verified point.
 func (v *verifier) breakRange(why error) error {
 	v.good[len(v.good)-1].To = v.replay.checked
 	err := v.endRange()
 	return errors.Join(v.note(why), err)
 }
 
-// checkBase compares a base with the replay, which has reached its index. Without a replay, the base begins one.
+// checkBase compares a base snapshot with the replay, which must have reached its index. If no replay is running, it
+// starts one from the snapshot.
 func (v *verifier) checkBase(ctx context.Context, m archive.Manifest, dir string) error {
 	opts := v.opts
 	if v.replay != nil {

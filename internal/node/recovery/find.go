@@ -34,9 +34,9 @@ type Match struct {
 	Args  [][]byte
 }
 
-// Find calls found for the calls in a line that a query selects, in order, until found returns false. It continues
-// after entries that are missing or damaged, and names them in its error. A command that neither the table nor the log
-// knows is an error. report may be nil.
+// Find calls found, in order, for each logged call that matches the query, until found returns false. It skips missing
+// or damaged entries and lists them in its error. It is also an error if the command is neither in the table nor in the
+// log. report may be nil.
 func Find(
 	ctx context.Context,
 	opts Options,
@@ -114,10 +114,10 @@ type finder struct {
 	Query
 	table *command.Table
 	words [][]byte // of Command, in upper case
-	known bool     // Command exists. Only the log knows the commands of another program.
+	known bool     // Command exists in the table or, for custom commands, in the log
 	found func(Match) bool
-	// scripts has the scripts so far that mention the command or the key, by their SHA-1. libraries has the text of
-	// such libraries of functions.
+	// scripts holds the scripts seen so far that mention the command or the key, by SHA-1. libraries holds the source
+	// of such function libraries.
 	scripts   map[string]mentions
 	libraries [][]byte
 }
@@ -197,7 +197,7 @@ func (f *finder) inText(script []byte) mentions {
 	}
 }
 
-// hasLiteral reports whether a script has a text in quotes.
+// hasLiteral reports whether a script contains text as a quoted string.
 func hasLiteral(script, text []byte) bool {
 	return slices.ContainsFunc([][]byte{{'"'}, {'\''}}, func(quote []byte) bool {
 		return bytes.Contains(script, slices.Concat(quote, text, quote))

@@ -15,8 +15,8 @@ import (
 	"redoubt/raftnode"
 )
 
-// LastWrite returns the last write of a directory at or before a time of day, in ms since the epoch, and the last
-// entry that has left its log. If the directory is damaged, the results cover what could be read.
+// LastWrite returns a directory's last write at or before at, in Unix milliseconds, and the last entry truncated from
+// its log. If the directory is damaged, the results cover what could be read.
 func LastWrite(d *datadir.Dir, boot string, at int64) (w start.Write, truncated uint64, err error) {
 	defer engine.Catch(&err)
 	s := &Survivor{opts: Options{Boot: boot}, dir: d}
@@ -56,8 +56,8 @@ func LastWrite(d *datadir.Dir, boot string, at int64) (w start.Write, truncated 
 	return w, truncated, m.Close()
 }
 
-// LastArchived returns the last write of a line up to an index, whose time of day is no later than at. If it cannot
-// read that write, it returns a bound.
+// LastArchived returns a timeline's last write up to index, which must not be later than at. If that write cannot be
+// read, it returns an upper bound.
 func LastArchived(ctx context.Context, h *archive.History, index uint64, at int64) start.Write {
 	w := start.Write{Cluster: uint64(h.Line.Cluster), Index: index, Time: at, AtMost: true}
 	for _, s := range slices.Backward(h.Segments) {

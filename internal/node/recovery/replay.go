@@ -20,7 +20,7 @@ import (
 	"redoubt/raftnode"
 )
 
-// replayBatch is the number of entries that are applied at once. A machine remembers the hashes of more than these.
+// replayBatch is the number of entries applied at once. It must not exceed the state machine's hash history.
 const replayBatch = 1024
 
 // errCommands explains why a replay can fail although the archive is intact.
@@ -34,14 +34,14 @@ type replayer struct {
 	machine  *fsm.Machine
 	decoder  *raftnode.Decoder
 	warming  sync.WaitGroup
-	unknown  []byte // the name of a logged command that this program lacks
+	unknown  []byte // a logged command that this binary does not know
 	hashes   int    // how many were checked
 	checked  archive.Moment
-	// dispute is about the first of the hashes that have differed since the last one that agreed. A corrupt node of
-	// release 0.8.0 may have shipped them, so the replay goes on, and a later hash that agrees overrules them.
+	// dispute is the first hash mismatch since the last match. A corrupt node running release 0.8.0 may have archived
+	// wrong hashes, so the replay continues, and a later match overrules the mismatch.
 	dispute   error
-	overruled int          // disputes
-	observe   func() error // is called after every entry, unless it is nil; its error ends the replay
+	overruled int          // the number of overruled disputes
+	observe   func() error // if not nil, called after every entry; an error ends the replay
 }
 
 // progress counts the bytes of an archive that were processed.
@@ -73,7 +73,7 @@ func openBase(
 	}
 	pos, meta, err := fsm.Inspect(opts.FS, dir)
 	if err == nil {
-		// The rows of an unknown cluster version may have formats that look like damage.
+		// Check the version first: rows from an unknown cluster version could look like damage.
 		if _, err := raftnode.StateVersion(meta); err != nil {
 			return nil, fmt.Errorf("base %s: %w", m.Name(), err)
 		}
@@ -130,7 +130,7 @@ func (r *replayer) close() error {
 	return r.machine.Close()
 }
 
-// moment returns the moment of the state.
+// moment returns the state's current index and time.
 func (r *replayer) moment() archive.Moment {
 	m := archive.Moment{Index: r.machine.Applied().Index}
 	if now, ahead := r.machine.Time(); now != 0 {
@@ -148,7 +148,7 @@ func (r *replayer) replay(ctx context.Context, last uint64) error {
 	return err
 }
 
-// advance is replay, but leaves a dispute open.
+// advance is like replay, but does not fail on an unresolved hash mismatch.
 func (r *replayer) advance(ctx context.Context, last uint64) error {
 	for chunk, err := range r.history.Read(ctx, r.machine.Applied().Index+1, last) {
 		if fork, ok := errors.AsType[*archive.ForkError](err); ok {
@@ -202,10 +202,10 @@ func (r *replayer) applyChunk(chunk archive.Chunk) error {
 	return nil
 }
 
-// errDiverged means that a replay has led to another state than the cluster had.
+// errDiverged means that replay produced a different state from the cluster's.
 var errDiverged = errors.New("the replay does not lead to the state that the cluster had")
 
-// check compares the hash of the state after a recent entry with the one that an object of the archive has.
+// check compares the state hash at a recent entry with the hash stored in the named object.
 func (r *replayer) check(want archive.Hash, name string) error {
 	if got, _ := r.machine.Hash(want.Index); got != want.Sum {
 		return archive.WithLastGood(fmt.Errorf("%w after entry %d, according to %s (%w)",

@@ -16,10 +16,10 @@ import (
 // Reservation describes the cluster that a restored directory is started for.
 type Reservation struct {
 	Founders map[uint64]string
-	// Self is the id of the node. With 0, the node gets an id that no founder has.
+	// Self is the node's ID. If it is 0, the node gets an ID that no initial member uses.
 	Self uint64
-	// OthersEmpty says that all other founders have answered, and are empty. A directory that was restored as one of
-	// several voters is rewritten only then.
+	// OthersEmpty is set if all other initial members have answered and are empty. Only then is a directory that was
+	// restored as one of several voters rewritten.
 	OthersEmpty bool
 }
 
@@ -95,8 +95,8 @@ func (r Reservation) plan(id datadir.Identity, opts Options) (datadir.Identity, 
 	} else if slices.Contains(founders, id.NodeID) {
 		id.NodeID = slices.Max(founders) + 1
 	}
-	// Copies of one restored directory must become different clusters, since each copy elects itself. Only a cluster
-	// that an archive knows by its id keeps the id.
+	// Copies of one restored directory each elect themselves, so they must get different cluster IDs. The ID is kept
+	// only if an archive already refers to it.
 	if !id.HasLine {
 		id.ClusterID = opts.Rand() | 1
 		id.Incarnation = opts.Rand() | 1
@@ -110,7 +110,7 @@ func (r Reservation) plan(id datadir.Identity, opts Options) (datadir.Identity, 
 	}
 	id.Cluster = datadir.FormatCluster(all)
 
-	// The incarnation keeps an empty directory from passing for a founder that has yet to come.
+	// Record our incarnation, so that an empty directory cannot pose as this member starting for the first time.
 	members := []raftnode.Member{{ID: id.NodeID, RaftAddr: opts.RaftAddr, Incarnation: id.Incarnation}}
 	for peer, addr := range id.Peers {
 		members = append(members, raftnode.Member{ID: peer, RaftAddr: addr, Learner: true, Promote: true})

@@ -1,5 +1,14 @@
-// Package recovery works on the data directory of a node that is not running. It restores a backup, makes a new
-// cluster of the last surviving node, and skips a log entry that no node can execute.
+// Package recovery operates on the data directory of a stopped node.
+//
+//	restore.go    restores a backup, and turns any state into a new cluster
+//	archive.go    restores and verifies an archive
+//	replay.go     replays archived log onto a base snapshot
+//	shards.go     finds consistent restore points for all shards
+//	find.go       searches the archived log for a command or key
+//	lastwrite.go  finds the last write before a given time
+//	survivor.go   turns a surviving node into a new cluster, and undoes that
+//	reserve.go    adds the other initial members to a restored cluster
+//	skip.go       skips a log entry that no node can execute
 package recovery
 
 import (
@@ -29,7 +38,7 @@ type Options struct {
 	Rand     func() uint64 // for ids
 	Boot     string        // identifies the current boot of the machine
 	Root     string
-	Commands []command.Spec // of the embedding program
+	Commands []command.Spec // the application's custom commands
 	RaftAddr string
 	Now      func() time.Time
 	Memory   fsm.Options // only the sizes of caches and buffers, for a replay
@@ -38,7 +47,7 @@ type Options struct {
 	NodeID  uint64
 	Cluster map[uint64]string
 	Name    string
-	// KeepTTL lets keys keep the time to live that they had left at the restored moment.
+	// KeepTTL gives keys the TTL that they had left at the restore point.
 	KeepTTL bool
 	// Quarantine is what the restored node awaits before it serves keys, or nil.
 	Quarantine *datadir.Quarantine
@@ -56,8 +65,8 @@ func Restore(opts Options, r io.Reader) (h backup.Header, clusterID uint64, err 
 
 // origin describes a restored state.
 type origin struct {
-	name string    // differs between different states
-	at   time.Time // the restored moment, if it is later than the last entry
+	name string    // uniquely identifies the state
+	at   time.Time // the restore time, if it is later than the last entry
 }
 
 // clusterID derives the id of the restored cluster. All of its nodes arrive at the same id. Another cluster has the
@@ -67,10 +76,10 @@ func (o origin) clusterID(opts Options) uint64 {
 	return binary.BigEndian.Uint64(sum[:]) | 1
 }
 
-// create makes a data directory from the first state, which fill writes. If it fails, the directory is as it was
-// before.
+// create builds a data directory around the initial state that fill writes. On failure it restores the directory's
+// previous condition.
 func create(opts Options, fill func(*datadir.Dir) (origin, error)) (clusterID uint64, err error) {
-	if opts.KeepTTL && len(opts.Cluster) > 1 { // each node would resume the time of the log at another time of day
+	if opts.KeepTTL && len(opts.Cluster) > 1 { // each node would resume log time with a different offset
 		return 0, errors.New("keys can keep their times to live (Config.RestoreKeepTTL) only without Config.Cluster: " +
 			"restore one node, and add the others with redoubt.Join")
 	}
@@ -122,7 +131,7 @@ func vacate(d *datadir.Dir, opts Options) error {
 	return d.CheckEmpty()
 }
 
-// finish makes a node of a directory that has only its first state.
+// finish adds a log and an identity to a directory that contains only its initial state.
 func finish(d *datadir.Dir, opts Options, o origin) error {
 	clusterID := opts.Rand() | 1
 	members := []raftnode.Member{{ID: opts.NodeID, RaftAddr: opts.RaftAddr}}
@@ -226,8 +235,8 @@ func openState(d *datadir.Dir, name string, commands []command.Spec) (*fsm.Machi
 	})
 }
 
-// resumeTime returns the times for an entry from which the time of the log continues at the restored moment, as if the
-// clocks had been set from then to now. Keys expire by the time of the log: see ADR 2.
+// resumeTime returns entry times that make log time continue from the restore point, as if the wall clock had jumped
+// from then to now. This preserves TTLs, because keys expire by log time: see ADR 2.
 func resumeTime(m *fsm.Machine, moment, now time.Time) (logTime, ahead int64, _ error) {
 	if err := checkLogTime(m); err != nil {
 		return 0, 0, err

@@ -15,7 +15,7 @@ import (
 	"redoubt/internal/shard/cut"
 )
 
-// ShardCut says where the archive of one shard is restored.
+// ShardCut is the position to which one shard's archive is restored.
 type ShardCut struct {
 	Line archive.ClusterID
 	// Last is the last entry to restore. Start is the last one at the chosen time, or the first one that the archive
@@ -23,8 +23,8 @@ type ShardCut struct {
 	Last, Start uint64
 }
 
-// CutShards finds the entries at which the archives of all shards agree about their slots, at a time of day or else at
-// their ends. It replays each archive in a temporary directory. absent is cut.Result.Absent.
+// CutShards finds restore points at which all shards agree on slot ownership, near the given time or else near the ends
+// of their archives. It replays each archive in a temporary directory. absent is restorepoint.Result.Absent.
 func CutShards(
 	ctx context.Context, opts Options, from map[shard.ID]*archive.Reader, at time.Time,
 ) (_ map[shard.ID]ShardCut,
@@ -37,7 +37,7 @@ func CutShards(
 	return CutShardsIn(ctx, opts, dir, from, at)
 }
 
-// CutShardsIn is CutShards with a given directory for the replays.
+// CutShardsIn is like FindRestorePoints, but replays in the given directory.
 func CutShardsIn(
 	ctx context.Context, opts Options, dir string, from map[shard.ID]*archive.Reader, at time.Time,
 ) (_ map[shard.ID]ShardCut,
@@ -77,8 +77,8 @@ func CutShardsIn(
 	return cuts, found.Absent, err
 }
 
-// lineAt returns the newest line that can be restored from a time on, since each line replaces its parent. If all lines
-// begin later, it returns the oldest. It returns nil if no line has a base.
+// lineAt returns the newest timeline with a base snapshot at or before the given time, since each timeline replaces its
+// parent. If all begin later it returns the oldest, and if none has a base snapshot, nil.
 func lineAt(ctx context.Context, from *archive.Reader, at time.Time) (oldest *archive.History, later bool, _ error) {
 	for _, line := range slices.Backward(from.Lines()) {
 		h, err := from.History(ctx, line.Cluster)
@@ -97,7 +97,7 @@ func lineAt(ctx context.Context, from *archive.Reader, at time.Time) (oldest *ar
 	return oldest, true, nil
 }
 
-// replayRecords is cut.Log.Replay.
+// replayRecords implements restorepoint.Log.Replay.
 func replayRecords(ctx context.Context, opts Options, h *archive.History, dir string, index uint64,
 	enough func(*shard.Record) bool) (states []cut.State, _ error) {
 	ranges := h.Ranges()

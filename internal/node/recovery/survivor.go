@@ -58,9 +58,9 @@ func OpenSurvivor(opts Options) (_ *Survivor, err error) {
 	return s, nil
 }
 
-// hasFreshRecovery reports whether the directory was recovered, and its cluster has yet to serve with other members.
-// Later, what that recovery has replaced moves into the next BeforeRecovery, since a container may have no tool to
-// remove it.
+// hasFreshRecovery reports whether the directory was recovered and has not yet served with other members. Once it has,
+// another recovery is allowed, and nests the old BeforeRecovery inside the new one, since a container may have no tool
+// to delete it.
 func hasFreshRecovery(d *datadir.Dir) bool {
 	if d.Missing(datadir.BeforeRecovery) {
 		return false
@@ -200,7 +200,7 @@ func (s *Survivor) fill(next *datadir.Dir) error {
 	return next.FinishRestore()
 }
 
-// succeed is foundCluster on a copy of the state. It closes the log.
+// succeed runs foundCluster on a copy of the state, and closes the log.
 func (s *Survivor) succeed(
 	next *datadir.Dir, members []raftnode.Member, prepare func(*fsm.Machine, *fsm.Entry) error,
 ) error {
@@ -236,7 +236,7 @@ func (s *Survivor) copyState(to string) error {
 	return errors.Join(m.Checkpoint(to), m.Close())
 }
 
-// Undo makes a directory what it was before Recover. The node must not have been started since.
+// Undo reverts Recover. The node must not have been started since.
 func Undo(opts Options) error {
 	if _, err := opts.FS.Stat(opts.FS.PathJoin(opts.Root, datadir.BeforeRecovery)); err != nil {
 		return fmt.Errorf("%s has no recovery to undo: %w", opts.Root, err)

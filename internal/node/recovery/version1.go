@@ -7,11 +7,11 @@ import (
 	"redoubt/internal/cluster/gate"
 )
 
-// foundersMayJump reports whether several founders may continue a state with far higher versions of keys. Each restores
-// the state on its own. At cluster version 1, one of them may do so with the first release, which makes no such jump.
+// foundersMayJump reports whether a restore onto several initial members may jump key versions forward. Each member
+// restores independently, and at cluster version 1 one of them may run the first release, which does not jump.
 func foundersMayJump(m *fsm.Machine) bool { return m.Version() >= gate.RestoreJump }
 
-// checkLogTime refuses a state of cluster version 1, whose log has no time of its own that could be resumed.
+// checkLogTime rejects a state at cluster version 1, which has no log time to resume.
 func checkLogTime(m *fsm.Machine) error {
 	if m.Version() < gate.LogTime {
 		return fmt.Errorf("at cluster version %d keys expire by the wall clock, "+

@@ -11,20 +11,20 @@ import (
 	"redoubt/internal/storage/atomicfile"
 )
 
-// Record is what a node remembers of its protection across restarts.
+// Record is the rollover state that a node persists across restarts.
 type Record struct {
 	Secrets    []string // see wire.Secrets.Used
 	TLSSettled bool     // see transport.Internal.SettleTLS
 }
 
-// storedRecord is the content of the file. Secrets need not be UTF-8, which the strings of JSON are.
+// storedRecord is the file format. Secrets are byte slices because they need not be valid UTF-8.
 type storedRecord struct {
 	Secrets    [][]byte `json:"secrets,omitempty"`
 	TLSSettled bool     `json:"tls_settled,omitempty"`
 }
 
-// Read returns the record in a file, which may be missing. With an error it returns the record that admits the fewest
-// nodes.
+// Read loads a record, treating a missing file as empty. On error it fails closed: the returned record requires TLS and
+// accepts no old secret.
 func Read(file string) (Record, error) {
 	text, err := os.ReadFile(file)
 	if errors.Is(err, fs.ErrNotExist) {

@@ -1,6 +1,6 @@
-// Package rollover ends the transitions between two cluster secrets, and from plaintext to TLS. A node accepts the
-// former protection until it has seen every other node with the new one. Each node decides for itself, and nothing is
-// logged, so a rollover works at every cluster version.
+// Package rollover completes cluster secret rotations and the switch from plaintext to TLS. A node keeps accepting the
+// old secret, or plaintext, until it has confirmed that every other node has switched. Each node decides locally and
+// nothing is logged, so rollovers work at every cluster version.
 package rollover
 
 import (
@@ -29,7 +29,7 @@ type Node struct {
 	Addr          string
 }
 
-// Keeper stores the Record of a node, and ends its rollovers.
+// Keeper persists a node's Record and completes its rollovers.
 type Keeper struct {
 	Transport transport.Internal
 	Secrets   wire.Internal
@@ -51,7 +51,7 @@ func (k *Keeper) Awaited() string {
 	return awaited
 }
 
-// Run works until ctx ends.
+// Run polls the other nodes during a rollover, until ctx ends.
 func (k *Keeper) Run(ctx context.Context) {
 	defer k.store()
 	for ctx.Err() == nil {
@@ -83,7 +83,7 @@ func (k *Keeper) store() {
 	k.failing = err != nil
 }
 
-// advance ends the rollovers that all nodes have completed, and returns what the others wait for.
+// advance finishes the rollovers that all nodes have completed, and returns what the remaining ones are waiting for.
 func (k *Keeper) advance(ctx context.Context) (awaited []string) {
 	used := k.Secrets.Used()
 	changesSecret := len(used) > 1
@@ -128,7 +128,7 @@ func (k *Keeper) forget(used []string, reviews []protection.Review) {
 	}
 }
 
-// review returns the review of each node. The review of a node that does not answer allows nothing.
+// review fetches each node's rollover status. An unresponsive node yields the zero value, which blocks the rollover.
 func (k *Keeper) review(ctx context.Context, nodes []Node) []protection.Review {
 	ctx, cancel := context.WithTimeout(ctx, reviewTimeout)
 	defer cancel()
