@@ -20,7 +20,7 @@ var errIdentity = errors.New("the archive is encrypted: give its private key wit
 
 // checkRestore returns why the restore cannot proceed yet. If it returns nil, w.target is set.
 func (w *Watch) checkRestore(ctx context.Context) error {
-	unrest := w.still.observe(w.own.lines, w.cfg.Clock())
+	idleErr := w.idle.observe(w.own.lines, w.cfg.Clock())
 	head, served, err := w.chain()
 	if err != nil {
 		return err
@@ -32,19 +32,19 @@ func (w *Watch) checkRestore(ctx context.Context) error {
 	switch {
 	case ctx.Err() != nil: // cancelled, so the members' silence proves nothing
 		return ctx.Err()
-	case errors.Is(unrest, errWritten):
-		return unrest
+	case errors.Is(idleErr, errWritten):
+		return idleErr
 	case w.cfg.Clock() < w.retryAt:
 		return w.failure
 	case w.target.Line != 0:
-		return unrest
+		return idleErr
 	}
 	target, err := w.findTarget(ctx, served)
 	if err != nil {
 		return w.fail(err)
 	}
 	w.target = target
-	return unrest
+	return idleErr
 }
 
 // chain returns the newest timeline, and those in its chain that have served clients, newest first.

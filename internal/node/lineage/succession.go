@@ -89,7 +89,7 @@ type Succession struct {
 	Installation string
 	Ask          Ask
 
-	still  idleTimer
+	idle   idleTimer
 	isCopy error
 }
 
@@ -106,9 +106,9 @@ func (s *Succession) Check(ctx context.Context, lines archive.Outlines, now time
 	if s.isCopy != nil {
 		return s.isCopy
 	}
-	unrest := s.still.observe(lines, now)
-	if errors.Is(unrest, errWritten) {
-		s.isCopy = unrest
+	idleErr := s.idle.observe(lines, now)
+	if errors.Is(idleErr, errWritten) {
+		s.isCopy = idleErr
 		return s.isCopy
 	}
 	survivors := s.Ask.survivors(ctx, lines, heads.Members())
@@ -119,5 +119,5 @@ func (s *Succession) Check(ctx context.Context, lines archive.Outlines, now time
 	if len(survivors) > 0 {
 		return survivorError(survivors[0])
 	}
-	return errors.Join(unrest, ctx.Err())
+	return errors.Join(idleErr, ctx.Err())
 }

@@ -56,7 +56,7 @@ type Watch struct {
 	nextLook time.Duration
 	own      part
 	others   []part
-	still    idleTimer
+	idle     idleTimer
 	target   recovery.Target // zero until computed for the current own.lines
 	archived start.Write     // the last write up to target
 	listed   bool            // the store has answered
@@ -90,7 +90,7 @@ func (w *Watch) refresh(ctx context.Context) {
 	switch {
 	case err != nil:
 		f.Why = oneline.Error(err).Error()
-		w.still = idleTimer{} // an outage may also have silenced the writers
+		w.idle = idleTimer{} // an outage may also have silenced the writers
 	case state == History:
 		f = w.describeHistory(ctx)
 	case f.Moment == Blocked:

@@ -16,7 +16,7 @@ const (
 	batchMax = 512
 	// An excess below margin/slightDivisor is evicted at most once per evictInterval. Otherwise every client entry
 	// would be followed by an eviction entry, doubling the syncs that clients wait for.
-	evictPause, slightDivisor = 10 * time.Millisecond, 8
+	evictInterval, slightDivisor = 10 * time.Millisecond, 8
 	// After fruitlessMax batches that free nothing, the next batch skips the key version check. Otherwise a few
 	// frequently written spread keys could block eviction forever, since home keys are only evicted after them.
 	fruitlessMax = 8
@@ -66,7 +66,7 @@ func (e *Evictor) Run(ctx context.Context) {
 // wait waits for evictInterval, or until the excess is no longer slight. It reports whether it consumed a notification
 // that still applies.
 func (e *Evictor) wait(ctx context.Context) (noticed bool) {
-	end := time.NewTimer(evictPause)
+	end := time.NewTimer(evictInterval)
 	defer end.Stop()
 	for {
 		select {
