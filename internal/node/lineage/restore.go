@@ -34,7 +34,7 @@ func (w *Watch) checkRestore(ctx context.Context) error {
 		return ctx.Err()
 	case errors.Is(idleErr, errWritten):
 		return idleErr
-	case w.cfg.Clock() < w.retryAt:
+	case w.cfg.Clock() < w.backoff.RetryAt:
 		return w.failure
 	case w.target.Line != 0:
 		return idleErr
@@ -184,8 +184,7 @@ func (w *Watch) fail(err error) error {
 	}
 	w.failure = err
 	w.target = recovery.Target{}
-	w.pause = min(max(2*w.pause, retryMin), retryMax)
-	w.retryAt = w.cfg.Clock() + w.pause
+	w.backoff.Fail(w.cfg.Clock(), retryMin, retryMax)
 	w.nextLook = 0
 	return err
 }

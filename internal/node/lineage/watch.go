@@ -16,6 +16,7 @@ import (
 	"redoubt/internal/node/recovery"
 	"redoubt/internal/node/start"
 	"redoubt/internal/shard"
+	"redoubt/internal/system/await"
 )
 
 const (
@@ -62,8 +63,8 @@ type Watch struct {
 	listed   bool            // the store has answered
 	members  []string        // found by replay, for a timeline without a roster
 
-	failure        error
-	pause, retryAt time.Duration
+	failure error
+	backoff await.Backoff
 }
 
 // NewWatch returns a Watch. It does not access the object store.
@@ -146,7 +147,7 @@ func (w *Watch) readShard(ctx context.Context, id shard.ID) error {
 	}
 	if !parts[i].lines.EndLike(w.own.lines) {
 		w.target = recovery.Target{}
-		w.retryAt = 0
+		w.backoff.RetryAt = 0
 	}
 	w.own = parts[i]
 	w.others = slices.Delete(parts, i, i+1)
