@@ -7,29 +7,29 @@ import (
 	"redoubt/internal/redis/slots"
 )
 
-// The balancer plans afresh when a shard joins or leaves, and after SHARD BALANCE. It then gives all shards equally
-// many slots, and corrects that where their bytes would be far apart.
+// The balancer makes a fresh plan when a shard joins or leaves, and after SHARD BALANCE. It starts from equal slot
+// counts, and adjusts them where the sizes in bytes would differ widely.
 //
-// At other times it only corrects, and judges a shard that would give by its bytes without its bulk: the home keys, the
-// stuck slots and the largest other slot. A shard that would take is judged by all its bytes. So a queue that swells
-// pushes no slots away, and none have to return when it drains.
+// At other times it only adjusts the current assignment. A donor is then measured without its "bulk": its home keys,
+// its stuck slots and its largest other slot. A recipient is measured in full. This way one growing queue does not push
+// other slots off its shard, only for them to move back when it drains.
 
 const (
-	// slackBytes is a difference between shards that is not worth a move, however small they are.
+	// slackBytes is a size difference that never justifies a move, however small the shards are.
 	slackBytes = 2 << 20
-	// emptyRunMax is the number of empty slots that go along with their neighbours, to keep the ranges few.
+	// emptyRunMax is the longest run of empty slots that moves along with a neighbour, to limit range fragmentation.
 	emptyRunMax = 64
 	// shiftsPerShard bounds the work of a plan.
 	shiftsPerShard = 16
 )
 
-// farApart reports whether two sizes are a reason to move slots.
+// farApart reports whether two sizes differ enough to start moving slots.
 func farApart(more, less int64) bool { return more > less+less/5+slackBytes }
 
-// apart reports whether two sizes are worth levelling once slots move anyway.
+// apart reports whether two sizes differ enough to keep moving slots once balancing has started.
 func apart(more, less int64) bool { return more > less+less/20+slackBytes/8 }
 
-// Uneven reports whether the sizes in the reports are far apart. Only a census shows whether a move would help.
+// Uneven reports whether the reported shard sizes differ widely. Only a scan can tell whether a move would help.
 func (v *View) Uneven() bool {
 	most, least := int64(0), int64(Unlimited)
 	for _, id := range v.Map.takers() {
@@ -45,7 +45,7 @@ func (v *View) Uneven() bool {
 	return farApart(most, least)
 }
 
-// Plan returns the goal for the sizes in a census of all shards.
+// Plan computes the balancer's goal from a scan of all shards.
 func (v *View) Plan(c *Census) *Goal {
 	fresh := v.newLayout(c, v.Map.withEqualShares(), true)
 	if !v.Map.HasGoal() {
@@ -59,7 +59,7 @@ func (v *View) Plan(c *Census) *Goal {
 	return corrected.goal()
 }
 
-// layout shift slots between shards, on paper.
+// layout is a hypothetical slot assignment that the balancer improves step by step.
 type layout struct {
 	scan   *Census
 	pinned slots.Set // may not move
@@ -67,17 +67,17 @@ type layout struct {
 	shards []*shardLoad
 }
 
-// shardLoad is a shard on the scales.
+// shardLoad is one shard in a layout.
 type shardLoad struct {
 	id        ID
-	owned     slots.Set // now
-	slots     slots.Set // as planned
+	owned     slots.Set // the current slots
+	slots     slots.Set // the planned slots
 	home      int64     // the bytes of home keys
-	bytes     int64     // of those and the planned slots
+	bytes     int64     // home, plus the bytes of the planned slots
 	bulk      int64     // the part of bytes that only a fresh plan counts against the shard
-	softLimit int64     // up to which the balancer fills the shard
-	capacity  int64     // beyond which the shard refuses slots
-	evicting  bool      // its size is that of its limit, and says nothing about its slots
+	softLimit int64     // the balancer fills the shard up to this size
+	capacity  int64     // the shard rejects slots beyond this size
+	evicting  bool      // its size reflects its memory limit rather than its slots
 }
 
 func (p *shardLoad) isCrowded() bool { return p.bytes > p.softLimit }
@@ -150,7 +150,7 @@ func (s *layout) level() bool {
 	return true
 }
 
-// relieve takes slots from the shards that could not hold theirs.
+// relieve takes slots away from shards that are over capacity.
 func (s *layout) relieve() (shifted bool) {
 	s.sort()
 	for _, from := range s.shards {
@@ -184,7 +184,7 @@ func (s *layout) levelPair(differ func(more, less int64) bool) bool {
 				continue
 			}
 			amount := (weight - to.bytes) / 2
-			if toMean := min(from.bytes-mean, mean-to.bytes); toMean > amount/4 { // spares a second shift
+			if toMean := min(from.bytes-mean, mean-to.bytes); toMean > amount/4 { // avoid overshooting the mean
 				amount = min(amount, toMean)
 			}
 			if s.shift(from, to, amount, min(to.softLimit, from.bytes-slackBytes/8)) {
@@ -195,13 +195,13 @@ func (s *layout) levelPair(differ func(more, less int64) bool) bool {
 	return false
 }
 
-// shift passes on slots until they have amount bytes, but none that would fill the taker beyond a limit. It reports
-// whether there were any.
+// shift reassigns about amount bytes of slots, without growing the recipient beyond limit. It reports whether it
+// reassigned any.
 func (s *layout) shift(from, to *shardLoad, amount, limit int64) bool {
 	var picked slots.Set
 	var sum int64
 	loose := from.slots.Without(s.pinned)
-	// The slots that the taker has now come first, because they need no move.
+	// Prefer slots that the recipient already owns, because they need no move.
 	for _, set := range []slots.Set{loose.Intersect(to.owned), loose.Without(to.owned)} {
 		list := slices.Collect(set.Each())
 		empty := 0
@@ -215,7 +215,7 @@ func (s *layout) shift(from, to *shardLoad, amount, limit int64) bool {
 				empty = 0
 			}
 			grown := to.bytes + sum + size
-			// A slot that outweighs all others stays, since it is cheaper to move those.
+			// Leave a slot that outweighs all the others combined, since moving those is cheaper.
 			helps := grown < from.bytes-sum && size <= from.bytes-from.bulk
 			if grown <= limit && (helps || from.bytes > from.capacity) {
 				sum += size
@@ -226,7 +226,8 @@ func (s *layout) shift(from, to *shardLoad, amount, limit int64) bool {
 			empty = 0
 		}
 	}
-	if sum > 0 && from.bytes-sum == from.home && from.home > 0 { // new spread keys belong elsewhere, too
+	// Move the empty slots too, so that new keys go elsewhere.
+	if sum > 0 && from.bytes-sum == from.home && from.home > 0 {
 		picked = loose
 	}
 	from.slots = from.slots.Without(picked)

@@ -8,10 +8,11 @@ import (
 	"redoubt/internal/redis/slots"
 )
 
-// The steps by which the other shards follow the sessions and the libraries of the home. Package keeper makes them.
+// Steps that keep the other shards' sessions and function libraries in sync with the home shard. Package keeper issues
+// them.
 var _ = register(new(Unite), new(Sweep), new(CopyLibraries))
 
-// errNotUnited has the text with which releases that lack these steps refuse them.
+// errNotUnited matches the error returned by releases that do not know these steps.
 const errNotUnited Refusal = "ERR unknown step"
 
 // Unite sets Map.HomeCatalog in a cluster that was sharded before gate.HomeCatalog.
@@ -33,21 +34,21 @@ func (*Unite) apply(r *Record, tx *fsm.Txn) error {
 	})
 }
 
-// endSessions is for a home that does not know which calls the other shards have executed or forgotten. If its sessions
-// went on, a new call could get the reply of an old one, and an old call could be executed again.
+// endSessions ends all sessions on a home shard that cannot know which calls the other shards have executed or
+// forgotten. Otherwise a new call could get an old call's reply, or an old call could execute twice.
 func endSessions(tx *fsm.Txn) { tx.FlushDB(fsm.SessionDB) }
 
 // HasCopies reports whether the sessions and libraries of this shard are copies of the home's. r may be nil.
 func (r *Record) HasCopies() bool { return r != nil && r.Map.HomeCatalog && r.Self != Home }
 
-// SessionID identifies a session. Once the home lacks that session, it never has it again.
+// SessionID identifies a session. An ID is never reused once the home shard has dropped it.
 type SessionID struct {
 	Key  []byte
 	Born uint64
 }
 
-// Sweep deletes the copies of sessions that have ended. An empty Sweep announces that, and must have been logged since
-// the home has said so: see Moment.
+// Sweep deletes the local copies of ended sessions. It must be preceded by an empty Sweep, logged after the home shard
+// reported those sessions as ended: see Moment.
 type Sweep struct {
 	Ended []SessionID `json:",omitempty"`
 }
@@ -69,12 +70,12 @@ func (s *Sweep) apply(r *Record, tx *fsm.Txn) error {
 	return nil
 }
 
-// Moment is a place in the log of a shard. Shards forget only the calls of sessions that have ended. So if the home had
-// a session after some moment, the shard lacked none of its calls then. It may lack some after a sweep, or for a slot
-// that has arrived from a shard which has swept.
+// Moment is a position in a shard's history, used to validate ONCE tickets. Shards only forget the calls of ended
+// sessions, so if a session was alive on the home shard after some Moment, this shard had all its calls at that point.
+// That may no longer hold after a sweep, or for a slot received from a shard that has swept.
 type Moment struct {
 	Sweeps uint64
-	Moves  uint64 // the moves up to this one bring no further pieces
+	Moves  uint64 // all pieces of moves up to this one have arrived
 }
 
 // Moment returns the moment of this record.
@@ -101,7 +102,8 @@ type Library struct {
 	Functions []string `json:",omitempty"`
 }
 
-// CopyLibraries gives a shard libraries of the home. After orders the copies, as it does for Copy.
+// CopyLibraries applies the home shard's function libraries to another shard. After orders concurrent copies, as in
+// Copy.
 type CopyLibraries struct {
 	After   uint64    // Record.CopiedLibraries
 	Changes []Library `json:",omitempty"`
@@ -116,7 +118,7 @@ func (s *CopyLibraries) apply(r *Record, tx *fsm.Txn) error {
 	}
 	for _, l := range s.Changes {
 		tx.DropLibrary(l.Name)
-		for _, f := range l.Functions { // it may come from a library whose own change follows
+		for _, f := range l.Functions { // the function may have moved here from a library that is updated later
 			tx.DropLibrary(tx.LibraryOf([]byte(f)))
 		}
 		if l.Text != nil {
@@ -135,7 +137,7 @@ func (r *Record) importPiece(tx *fsm.Txn, arriving slots.Range, piece []byte) er
 	return tx.Import(arriving, piece)
 }
 
-// RecordCache spares commands the decoding of the record. It is safe for concurrent use.
+// RecordCache avoids decoding the record for every command. It is safe for concurrent use.
 type RecordCache struct{ last atomic.Pointer[decodedRecord] }
 
 type decodedRecord struct {

@@ -4,13 +4,13 @@ import "redoubt/fsm"
 
 var _ = register(new(Copy))
 
-// Settings are those of fsm.Settings that all shards have in common. The limit of the data set is not among them.
+// Settings is the subset of fsm.Settings that all shards share. It excludes maxmemory.
 type Settings struct {
 	Packing      fsm.Packing
 	Events       fsm.EventClass
 	Instructions int64
 	EverySec     bool // appendfsync
-	// The other fields are left out while they are zero, so that shards of older versions compute the same sum.
+	// These fields are omitted when zero, so that shards at older versions compute the same digest.
 	Databases    [fsm.Databases]DatabaseLimit `json:",omitzero"`
 	Approximates bool                         `json:",omitzero"`
 }
@@ -37,8 +37,7 @@ func CommonSettings(s fsm.Settings) Settings {
 	return c
 }
 
-// into returns the settings of a shard with the common ones. All of these count as chosen, so that the configurations
-// of the shard's nodes do not override them.
+// into overlays the shared settings onto s. It marks them as chosen, so that node configurations do not override them.
 func (c Settings) into(s fsm.Settings) fsm.Settings {
 	s.Packing = c.Packing
 	s.Events = c.Events
@@ -62,9 +61,9 @@ type User struct {
 	Rules []byte // nil: the user is deleted
 }
 
-// Copy gives a shard the users and the settings of the home. After and Users are read before the home is asked. Each
-// copy that is executed is therefore newer than the one before it, however long a step is delayed, and the home needs
-// no counter that a restore could set back.
+// Copy applies the home shard's users and settings to another shard. It is a compare-and-swap: After and Users are read
+// before the home shard is queried. Each applied copy is therefore newer than the last, however long a step is delayed,
+// and the home shard needs no counter that a restore could roll back.
 type Copy struct {
 	After    uint64 // Record.Copied
 	Users    uint64 // the version of the shard's users, to which Changes apply
@@ -73,7 +72,7 @@ type Copy struct {
 	Version  uint32 // the cluster version of the home, whose rules may name commands of that version
 }
 
-// ErrOvertaken is the refusal of a Copy that has to be made again.
+// ErrOvertaken means that a concurrent copy won, and this one must be recomputed.
 const ErrOvertaken Refusal = "TRYAGAIN another copy of the users came first"
 
 func (s *Copy) apply(r *Record, tx *fsm.Txn) error {
@@ -98,5 +97,5 @@ func (s *Copy) apply(r *Record, tx *fsm.Txn) error {
 	return nil
 }
 
-// Prepared reports whether the shard has the users and the settings of the home.
+// Prepared reports whether the shard has copied the home shard's users and settings.
 func (r *Record) Prepared() bool { return r.Self == Home || r.Copied > 0 }

@@ -1,30 +1,36 @@
-// Package shard divides the 16384 slots among several Raft groups. docs/adr/0030-shards.md explains the protocol.
+// Package shard partitions the 16384 hash slots among several Raft groups. See mover.Agent for the slot move protocol
+// and docs/adr/0030-shards.md for the design.
 //
-// A shard is one Raft group. Its log says which slots it serves. The first shard is the home, which also stores the
-// Map. The map only routes: every other shard logs a copy of it, and its own Record overrides that copy.
+// A shard is one Raft group, and its own log is the authority on which slots it serves. The first shard, called the
+// home shard, also stores the Map of the whole cluster. Every other shard keeps a copy of the map for routing, but its
+// own Record takes precedence over that copy.
 //
-// This package is the deterministic part, which all nodes of a shard execute. Everything that changes a Record is a
-// Step in the shard's log.
+// This package is the deterministic part, which runs on every node as log entries are applied. A Record changes only
+// through a logged Step.
 //
-//	map.go        the Map
-//	record.go     the Record, and how it is stored in the state machine
-//	step.go       the encoding and execution of steps
-//	members.go    the steps that change the shards and the settings of the map
-//	common.go     the step that copies users and settings from the home
-//	catalog.go    the steps that copy libraries, and delete the copies of sessions
-//	move.go       the steps of a move
-//	repair.go     the steps of SHARD REPAIR and SHARD HOLD
-//	plan.go       the choice of the next move
-//	view.go       what a node knows of all shards
-//	summary.go    the same for operators
+//	map.go       the Map
+//	record.go    the Record and its storage in the state machine
+//	step.go      step encoding and execution
+//	members.go   steps that add and remove shards, and change map settings
+//	move.go      the steps of a slot move
+//	spread.go    steps that set the placement rule
+//	common.go    the step that copies users and settings from the home shard
+//	catalog.go   steps that copy function libraries and delete ended sessions
+//	repair*.go   the steps of SHARD REPAIR and SHARD HOLD
+//	scan.go      measures slot sizes
+//	balance.go   computes a balanced slot assignment
+//	plan.go      chooses the next move
+//	view.go      a node's view of all shards
+//	summary.go   that view, summarized for operators
 //
-// The packages below it run on single nodes:
+// The subpackages run outside the state machine:
 //
-//	mover    the leader's work: plans moves, copies slots, and settles what other shards have decided
-//	keeper   gives all shards the same sessions, libraries and scripts
-//	link     the connections between shards, and the leaders and members of each
-//	repair   brings restored shards back into service, and fences the shards that they replace
-//	cut      chooses the log entries at which the archives of all shards are restored
-//	router   serves clients that know nothing of shards
-//	admin    the commands of operators, and the copying of users and settings
+//	mover         plans and performs slot moves on the leaders
+//	keeper        shares sessions, function libraries and scripts across shards
+//	admin         operator commands, and the copying of users and settings
+//	router        routes the commands of standalone clients
+//	link          connections between shards
+//	trunk         multiplexes client streams over one connection
+//	repair        returns restored shards to service, and fences those they replace
+//	restorepoint  chooses mutually consistent restore points
 package shard

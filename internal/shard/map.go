@@ -8,7 +8,7 @@ import (
 	"redoubt/internal/redis/slots"
 )
 
-// ID is the number of a shard. It is never used again. 0 stands for no shard.
+// ID identifies a shard. IDs are never reused, and 0 means no shard.
 type ID uint32
 
 // Home is the shard that stores the map, the users and the settings.
@@ -20,11 +20,11 @@ const ShardsMax = 1024
 // DefaultPauseMS is the default of the setting move-pause.
 const DefaultPauseMS = 1000
 
-// Map says which shards there are, and where the slots were when the last move ended. Only the home changes it. A Map
-// that was stored or received is immutable.
+// Map lists the shards and their slots as of the last completed move. Only the home shard changes it. A Map is
+// immutable once stored or received.
 type Map struct {
-	Cluster uint64  // identifies the sharded cluster, also after a restore
-	Epoch   uint64  // rises with every change
+	Cluster uint64  // identifies the sharded cluster, and survives a restore
+	Epoch   uint64  // increases with every change
 	Shards  []Shard // ordered by ID
 	LastID  ID
 	Moves   uint64 // the number of the latest move, which may be under way
@@ -33,13 +33,14 @@ type Map struct {
 	Placement *slots.Placement `json:",omitempty"` // SHARD SPREAD
 	SplitKeys bool             `json:",omitempty"` // SHARD SPLIT-KEYS
 
-	// HomeCatalog is set once all shards have gate.HomeCatalog. Before, each has sessions and libraries of its own.
+	// HomeCatalog is set once all shards have reached gate.HomeCatalog. Until then each has its own sessions and
+	// function libraries.
 	HomeCatalog bool `json:",omitempty"`
 
 	Manual  bool      `json:",omitempty"` // SHARD BALANCE OFF
 	PauseMS int64     `json:",omitempty"` // move-pause; 0: the default
-	Goal    *Goal     `json:",omitempty"` // of the balancer: see HasGoal
-	Order   *Order    `json:",omitempty"` // what SHARD MOVE has asked for, until it is done or has failed
+	Goal    *Goal     `json:",omitempty"` // the balancer's goal: see HasGoal
+	Order   *Order    `json:",omitempty"` // the pending SHARD MOVE request
 	Stuck   slots.Set `json:",omitzero"`  // slots that are too large to move within move-pause
 	Problem Problem   `json:",omitzero"`  // why the last move has failed
 	Emptied slots.Set `json:",omitzero"`  // the slots whose keys no shard had at the last SHARD REPAIR
@@ -49,11 +50,12 @@ type Map struct {
 type Shard struct {
 	ID       ID
 	Group    uint64   // the cluster id of its Raft group
-	Peers    []string // the addresses at which its members listen for nodes
+	Peers    []string // its members' peer addresses
 	Slots    slots.Set
 	Joining  bool `json:",omitempty"` // it lacks voters, users or settings, and gets no slots yet
 	Draining bool `json:",omitempty"` // SHARD REMOVE: it leaves the map once it has no slots
-	// HomeChannels says that the shard has a rule and gate.HomeChannels. Its nodes then forward PUBLISH to the home.
+	// HomeChannels is set once the shard has a placement rule and gate.HomeChannels. Its nodes then forward PUBLISH to
+	// the home shard.
 	HomeChannels bool `json:",omitempty"`
 }
 
@@ -64,7 +66,7 @@ type Move struct {
 	Range    slots.Range
 }
 
-// Goal says which slots the balancer wants each shard to have.
+// Goal is the slot assignment that the balancer is working towards.
 type Goal struct {
 	Slots  map[ID]slots.Set
 	Uneven bool `json:",omitempty"` // the sizes of the shards stay far apart, because no move would help
@@ -85,7 +87,7 @@ type Problem struct {
 // Cause is the kind of a Problem.
 type Cause string
 
-// The values of Cause. After CausePassing the next attempt may succeed. The others last until an operator acts.
+// The values of Cause. CausePassing is transient. The others persist until an operator acts.
 const (
 	CausePassing Cause = "passing" // an election, a timeout, a flush
 	CauseFull    Cause = "full"    // the target lacks memory or disk space
@@ -112,10 +114,11 @@ func (m *Map) Owner(slot uint16) ID {
 	return 0
 }
 
-// Pause returns for how many milliseconds a move may fence slots.
+// Pause returns the move-pause setting: how long a move may fence slots, in milliseconds.
 func (m *Map) Pause() int64 { return cmp.Or(m.PauseMS, DefaultPauseMS) }
 
-// strip clears the fields that some builds of a cluster version do not decode, so that all store the same bytes.
+// strip clears the fields that not every build at the given cluster version can decode, so that all replicas store
+// identical bytes.
 func (m *Map) strip(version uint32) {
 	if version < gate.HomeChannels {
 		for i := range m.Shards {

@@ -105,15 +105,15 @@ func (s *Learn) apply(r *Record, tx *fsm.Txn) error {
 	return nil
 }
 
-// forgetEndedMove gives up an incoming move that the map no longer has. The home ends a move whose slots are gone only
-// after the target has taken them, so the source has kept these.
+// forgetEndedMove drops a pending incoming move that is no longer in the map. The home shard ends a committed move only
+// after the target has settled, so this one must have been aborted.
 func (r *Record) forgetEndedMove() {
 	if r.In.Pending() && r.Map.moveNumbered(r.In.Move) == nil {
 		r.In.Phase = Dropped
 	}
 }
 
-// changeMap runs a change of the map, which only the home may make.
+// changeMap applies a change to the map and increments its epoch. It fails except on the home shard.
 func (r *Record) changeMap(change func(m *Map) error) error {
 	if r.Self != Home {
 		return ErrNotHome
@@ -149,7 +149,7 @@ func (s *Admit) apply(r *Record, _ *fsm.Txn) error {
 	})
 }
 
-// Announce updates the addresses of a shard, and ends its joining if Ready is set.
+// Announce updates a shard's addresses, and clears Shard.Joining if Ready is set.
 type Announce struct {
 	ID    ID
 	Group uint64
@@ -174,7 +174,7 @@ func (s *Announce) apply(r *Record, _ *fsm.Txn) error {
 
 func errNoShard(id ID) error { return refusef("there is no shard %d", id) }
 
-// Remove drains a shard. Down says that the shard does not answer.
+// Remove starts draining a shard. Down is set if the shard is unreachable.
 type Remove struct {
 	ID   ID
 	Down bool
@@ -233,7 +233,7 @@ func (s *Aim) apply(r *Record, _ *fsm.Txn) error {
 	})
 }
 
-// Cancel turns the balancer off, and lets the draining shards stay.
+// Cancel turns the balancer off and stops all draining.
 type Cancel struct{}
 
 func (*Cancel) since() uint32 { return gate.BalancedBytes }

@@ -8,11 +8,11 @@ import (
 	"redoubt/internal/redis/slots"
 )
 
-// Next returns the move that should begin, or nil. An order comes first, then the draining of shards, and then the
-// balance. usable reports whether a shard can take part in a move now.
+// Next returns the next move to begin, or nil. An operator's order has priority, then draining, then balancing. usable
+// reports whether a move between two shards is currently possible.
 //
-// Without a goal, all shards get equally many slots. Those with the lowest IDs are chosen until they have their share,
-// so that the slots of a shard stay in few ranges.
+// Without a goal, it aims for equal slot counts. Shards are filled in ID order, which keeps each shard's slots in few
+// ranges.
 func (m *Map) Next(usable func(from, to ID) bool) *Move {
 	if m.Move != nil {
 		return nil
@@ -44,8 +44,8 @@ func (m *Map) Next(usable func(from, to ID) bool) *Move {
 	return nil
 }
 
-// takers returns the shards among which the slots are divided. A home that an operator has left to its home keys is one
-// only if there is no other.
+// takers returns the shards eligible for slots. If an operator has dedicated the home shard to home keys, it is
+// included only when there is no other.
 func (m *Map) takers() (ids []ID) {
 	for i := range m.Shards {
 		if s := &m.Shards[i]; !s.Joining && !s.Draining {
@@ -58,8 +58,7 @@ func (m *Map) takers() (ids []ID) {
 	return ids
 }
 
-// HasGoal reports whether the map has a goal that still applies: it divides all slots that can move among the shards
-// that take slots.
+// HasGoal reports whether the map's goal is still valid: it must assign every movable slot to an eligible shard.
 func (m *Map) HasGoal() bool { return m.Goal != nil && m.fits(m.Goal) }
 
 func (m *Map) fits(g *Goal) bool {

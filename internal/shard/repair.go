@@ -6,15 +6,15 @@ import (
 	"redoubt/internal/redis/slots"
 )
 
-// The steps of SHARD REPAIR, in their order:
+// The steps of SHARD REPAIR, in order:
 //
-//	every shard                  Halt
-//	every shard, the home first  Narrow, Clear..., Resume
+//	every shard                        Halt
+//	every shard, the home shard first  Narrow, Clear..., Resume
 //
-// A restored home with an outdated rule of SHARD SPREAD first clears its hidden rows, and logs Respread.
+// A restored home shard with an outdated placement rule first clears its hidden rows and logs Respread.
 //
-// A halted record changes only by steps with the token of the halt. So the records from which a repair has computed its
-// result are still those that it changes, and a later repair makes the remaining steps of an earlier one fail.
+// Halt acts as a lock: the remaining steps must carry its token. The records therefore cannot change between computing
+// a repair and installing it, and a newer repair makes the remaining steps of an older one fail.
 var _ = register(new(Halt), new(Narrow), new(Clear), new(Resume), new(Supersede), new(Hold))
 
 const (
@@ -22,7 +22,7 @@ const (
 	errPaused    Refusal = "ERR moves are on hold"
 )
 
-// Halt freezes the record of a shard. It decides a fenced move, so that no write waits for the repair.
+// Halt freezes a shard's record. It aborts a fenced move, so that no write has to wait for the repair.
 type Halt struct{ Token uint64 }
 
 func (*Halt) repairs() {}
@@ -42,12 +42,12 @@ func (r *Record) checkHalted(token uint64) error {
 	return nil
 }
 
-// Narrow ends the incoming move of a halted shard, and hides the rows of outdated claims.
+// Narrow resolves a halted shard's incoming move, and hides the rows of slots for which another shard has newer data.
 type Narrow struct {
 	Token uint64
-	Take  bool      // the shard takes the slots for which it is ready
-	Drop  slots.Set // all among Record.Owned
-	Size  fsm.Size  // of the rows of Drop; with Record.Uncounted, of all slots that the shard does not keep
+	Take  bool      // take over the slots of a move in the Readied phase
+	Drop  slots.Set // the slots to give up; a subset of Record.Owned
+	Size  fsm.Size  // the size of Drop or, with Record.Uncounted, of all slots not kept
 }
 
 func (*Narrow) repairs() {}
@@ -61,7 +61,7 @@ func (s *Narrow) apply(r *Record, tx *fsm.Txn) error {
 	case s.Take && r.In.Phase == Readied:
 		r.In.Phase, r.Owned = Mine, r.Owned.Union(r.In.Range.Set())
 		tx.SetHidden(fsm.Size{})
-		tx.Succeed() // the highest version at the source may be lost
+		tx.Succeed() // jump key versions, since the source's highest version may be unknown
 	case r.In.Pending():
 		r.In.Phase = Dropped
 	}
@@ -119,7 +119,7 @@ func (s *Resume) apply(r *Record, tx *fsm.Txn) error {
 		endSessions(tx)
 	}
 	if entry.Slots != r.Owned {
-		tx.Succeed() // the keys that were lost had versions, too
+		tx.Succeed() // jump key versions past those of the lost keys
 	}
 	if before, now := r.Map.Shard(Home), s.Map.Shard(Home); before != nil && now != nil && before.Group != now.Group {
 		r.CopiedLibraries = 0 // the shard offers the libraries that the home may have lost
@@ -133,7 +133,7 @@ func (s *Resume) apply(r *Record, tx *fsm.Txn) error {
 	return nil
 }
 
-// Supersede suspends a shard for good if a newer map has given its slots, or its place as the home, to another Raft
+// Supersede permanently suspends a shard if a newer map assigns its slots, or its role as home shard, to another Raft
 // group.
 type Supersede struct{ Map *Map }
 
@@ -151,7 +151,7 @@ func (s *Supersede) apply(r *Record, _ *fsm.Txn) error {
 	return nil
 }
 
-// SupersededBy reports whether a map shows that this shard must not serve, although it does.
+// SupersededBy reports whether this shard is in service although m shows that it has been replaced.
 func (r *Record) SupersededBy(m *Map) bool {
 	if r.Suspended || m.Cluster != r.Map.Cluster || m.Epoch <= r.Map.Epoch {
 		return false
@@ -165,8 +165,7 @@ func (r *Record) SupersededBy(m *Map) bool {
 // PauseMaxMS is the longest Hold.
 const PauseMaxMS = 600_000
 
-// Hold pauses moves: none begins for some time. It replaces an earlier pause, so 0 ends one. The name is that of the
-// step in the log, and of SHARD HOLD.
+// Hold implements SHARD HOLD: no move begins for MS milliseconds. It replaces any earlier hold, so 0 ends one.
 type Hold struct{ MS int64 }
 
 func (s *Hold) apply(r *Record, tx *fsm.Txn) error {

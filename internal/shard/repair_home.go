@@ -10,8 +10,8 @@ import (
 
 var _ = register(new(Adopt), new(Respread))
 
-// Adopt makes a cluster without other shards look like the home of a map that was restored from before the first move.
-// It deletes nothing. A repair does the rest.
+// Adopt turns a standalone cluster into a map's home shard, as if restored from a backup that predates the first move.
+// It deletes nothing. A subsequent repair completes the change.
 type Adopt struct{ Map *Map }
 
 func (*Adopt) founds()       {}
@@ -49,8 +49,8 @@ func (s *Adopt) apply(r *Record, tx *fsm.Txn) error {
 // Solitary reports whether the shard is a home without other shards.
 func (r *Record) Solitary() bool { return r.Self == Home && len(r.Map.Shards) == 1 }
 
-// Respread gives a restored home the rule that its cluster has now. By the rule of its backup, the repair would delete
-// keys that have become home keys since.
+// Respread updates a restored home shard to the cluster's current placement rule. Under the backup's rule, the repair
+// would delete keys that have since become home keys.
 type Respread struct {
 	Token     uint64
 	Placement *slots.Placement
@@ -76,7 +76,7 @@ func (s *Respread) apply(r *Record, tx *fsm.Txn) error {
 	return nil
 }
 
-// misfit describes the data of the home that a rule does not permit, or returns "".
+// misfit describes data on the home shard that conflicts with a placement rule, or returns "".
 func misfit(tx *fsm.Txn, p *slots.Placement) string {
 	if p == nil && tx.UsesOtherDatabases() {
 		return "the shards use only database 0, and this home has keys in others"

@@ -8,20 +8,20 @@ import (
 
 var _ = register(new(Spread), new(SplitKeys))
 
-// Refusals of Spread that pass.
+// Transient errors from Spread.
 const (
 	ErrMoveUnderWay Refusal = "TRYAGAIN the rule cannot change while slots move: wait, or send SHARD HOLD first"
 	ErrNewShard     Refusal = "TRYAGAIN a shard has joined meanwhile"
 )
 
-// Spread sets the rule that says which keys go by slot. No stored key changes its shard by that: either the home has
-// all slots, or the rule only adds prefixes without keys. The search for such keys may take several steps, so the
-// sender repeats the step until the map has the rule.
+// Spread sets the placement rule, which determines the keys that are distributed by slot. It never changes the shard of
+// an existing key: either the home shard owns all slots, or the rule only adds prefixes that have no keys. Checking
+// that may take several steps, so the sender repeats the step until the rule appears in the map.
 type Spread struct {
 	Placement slots.Placement
 	// Enable, if set, makes the step turn sharding on. It then does nothing if sharding is on already.
 	Enable *Enable `json:",omitempty"`
-	// LastID is that of the map whose shards all have gate.Placement, as the sender has made sure.
+	// LastID is the Map.LastID at which the sender verified that all shards have reached gate.Placement.
 	LastID ID `json:",omitempty"`
 }
 
@@ -110,14 +110,15 @@ func CheckVersion(command string, needed uint32, id ID, version uint32) error {
 		command, needed, id, version)
 }
 
-// storePlacement gives the rule of the map to an ownership that has the former rule.
+// storePlacement updates an ownership to the map's placement rule, once that is safe.
 func (r *Record) storePlacement(tx *fsm.Txn, o *fsm.Ownership) {
 	rule := &o.Internal
 	switch p := r.Map.Placement; {
 	case p.Equal(rule.Placement):
 	case r.Suspended: // the map may be that of a successor, and says nothing about these rows
 	case tx.Hidden().Rows != 0 && !p.Covers(rule.Placement):
-		// The shard has given all slots back, and needs the former rule to purge them. It gets none before that.
+		// The shard has returned all its slots and needs the old rule to purge them. It receives no new slots until
+		// then.
 	default:
 		r.setRule(o, p)
 	}

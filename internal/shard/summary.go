@@ -39,7 +39,7 @@ const (
 	StateRemoved   State = "removed"   // the map no longer lists it, and its nodes can be stopped
 )
 
-// ShardSummary describes one shard. The figures of a shard that is down are the last ones that were heard.
+// ShardSummary describes one shard. For a shard that is down, the statistics are the last ones reported.
 type ShardSummary struct {
 	ID        ID        `json:"id"`
 	State     State     `json:"state"`
@@ -114,7 +114,7 @@ func (v *View) Summary(m *Map) *Summary {
 	return s
 }
 
-// awaitsScan reports whether the sizes of the shards are far apart, and the balancer has yet to find out why.
+// awaitsScan reports whether the shard sizes differ widely and the balancer has not yet scanned them.
 func (v *View) awaitsScan(m *Map) bool {
 	isOld := func(r Report) bool { return r.Version < gate.BalancedBytes }
 	return !m.Manual && v.Uneven() && (!m.HasGoal() || !m.Goal.Uneven) && !slices.ContainsFunc(v.Reports, isOld)

@@ -2,13 +2,13 @@ package shard
 
 import "redoubt/fsm"
 
-// View is what a node knows of all shards at one moment. It is immutable.
+// View is an immutable snapshot of what a node knows about all shards.
 type View struct {
-	*Record          // of the node's own shard, as the node has applied it
+	*Record          // the local shard's record, as applied by this node
 	Reports []Report // one for each of Map.Shards, in that order
 }
 
-// Report is the latest that a node has heard of a shard. A shard that is down keeps its last members and leader.
+// Report is the latest status received from a shard. A shard that is down retains its last known members and leader.
 type Report struct {
 	ID      ID
 	Group   uint64
@@ -17,14 +17,14 @@ type Report struct {
 	Term    uint64
 	Members []Member
 
-	Epoch     uint64 // of the shard's copy of the map
+	Epoch     uint64 // the epoch of the shard's copy of the map
 	Version   uint32 // its cluster version
 	Suspended bool
 	In        Incoming // its last incoming move
 
 	LastMessage uint64 `json:",omitempty"` // see fsm.Settings
 
-	Keys      int64    // that clients see
+	Keys      int64    // excluding hidden rows
 	Bytes     int64    // the size of its data set
 	MaxMemory int64    // 0: no limit
 	Full      bool     // it refuses writes because of maxmemory, or of the limit of a database
@@ -68,7 +68,7 @@ func (v *View) OthersUp() (ids []ID) {
 	return ids
 }
 
-// Master returns the member that leads, or has led last. It is nil if none is known.
+// Master returns the current or most recent leader, or nil if none is known.
 func (r *Report) Master() *Member {
 	for i := range r.Members {
 		if r.Members[i].ID == r.Leader {

@@ -1,5 +1,5 @@
-// Package admin executes the commands with which operators change a sharded cluster, and gives all shards the users and
-// the settings of the home. It works on any node of any shard.
+// Package admin implements the operator commands that change a sharded cluster (see Operator), and copies the home
+// shard's users and settings to the other shards (see Copier). It works on any node of any shard.
 package admin
 
 import (
@@ -18,11 +18,11 @@ import (
 const (
 	// callTimeout bounds a call to a shard.
 	callTimeout = 5 * time.Second
-	// glanceTimeout bounds a call without which a command can do.
+	// glanceTimeout bounds a best-effort call.
 	glanceTimeout = time.Second
-	// downAfter is how long a shard must be out of reach before a command treats it as down. It outlasts an election.
+	// downAfter is how long a shard must be unreachable before a command treats it as down. It allows for an election.
 	downAfter = 3 * time.Second
-	// retryInterval is the pause before a call is repeated, or a state is looked at again.
+	// retryInterval is the delay between retries and between polls.
 	retryInterval = 50 * time.Millisecond
 )
 
@@ -32,7 +32,7 @@ const ErrRemoved shard.Refusal = "CLUSTERDOWN This shard was removed from its cl
 
 const errHomeDown shard.Refusal = "CLUSTERDOWN The home shard is unreachable; nothing was changed"
 
-// Reply returns the reply to a command that has ended with an error of this package, or without one.
+// Reply converts an error from this package, or nil, to a command's reply.
 func Reply(err error) resp.Reply {
 	if err == nil {
 		return resp.OK
@@ -49,7 +49,7 @@ func Reply(err error) resp.Reply {
 	return nodeinfo.ErrorReply(nodeinfo.ErrUncertain)
 }
 
-// unfinished is the error of a change that is stored, and has not reached its end yet.
+// unfinished is the error for a change that has been stored but has not yet taken full effect.
 type unfinished string
 
 func (u unfinished) Error() string { return string(u) }
@@ -62,7 +62,7 @@ func notExecuted(err error) bool {
 
 func refusef(format string, args ...any) error { return shard.Refusal(fmt.Sprintf(format, args...)) }
 
-// Operator changes the map.
+// Operator executes the SHARD subcommands.
 type Operator struct{ Cluster link.Cluster }
 
 // view returns the view of a node whose shard is part of a cluster.
@@ -126,8 +126,8 @@ func (o Operator) change(ctx context.Context, step shard.Step) (*shard.Map, erro
 	return m, err
 }
 
-// learn gives the node's own shard a map, so that the next command of the operator sees it. After a failure the shard
-// fetches the map by itself.
+// learn installs a map in the local shard, so that the operator's next command sees it. It is best effort: the shard
+// also fetches the map on its own.
 func (o Operator) learn(ctx context.Context, m *shard.Map) {
 	if v := o.Cluster.View(); v != nil && v.Map.Epoch < m.Epoch {
 		_, _ = submit(ctx, o.Cluster, v.Self, &shard.Learn{Map: m}, glanceTimeout)

@@ -11,17 +11,17 @@ import (
 	"redoubt/internal/shard"
 )
 
-// common is what all shards have in common. It is immutable.
+// common holds the users and settings that all shards share. It is immutable.
 type common struct {
 	Users    []shard.User
 	Settings shard.Settings
-	Version  uint32 // of the cluster; not part of the digest
+	Version  uint32 // the cluster version; not part of the digest
 
 	digest       []byte
 	usersVersion uint64
 }
 
-// commonCache keeps the common state of a node, whose digest is asked for far more often than it changes.
+// commonCache caches a node's common state, whose digest is requested far more often than it changes.
 type commonCache struct {
 	mu   sync.Mutex
 	last *common

@@ -27,7 +27,7 @@ const (
 	serviceFetch  = "users-fetch"  // at the other shards: copies from the home now
 )
 
-// LibrariesService has a shard copy the libraries of the home now: see keeper.Keeper.FetchLibraries.
+// LibrariesService makes a shard copy the home shard's function libraries now: see keeper.Keeper.FetchLibraries.
 const LibrariesService = "libraries-fetch"
 
 const (
@@ -43,38 +43,39 @@ type Node interface {
 	Settings() fsm.Settings
 }
 
-// Change is a call that changes users or settings, with what the home needs to check the caller's right to it.
+// Change is a command that changes users or settings, with the information that the home shard needs to authorize it.
 type Change struct {
 	Call    [][]byte // as it is logged, so without passwords
 	Command [][]byte // the name of the client's command and of its subcommand
 	User    []byte
 	Born    uint64
-	// Administrator is set if the rules of User do not apply, because the change comes from a holder of the secret or
-	// of a disk.
+	// Administrator is set if the caller bypasses ACL rules, having proved access to the cluster secret or a data
+	// directory.
 	Administrator bool `json:",omitempty"`
 }
 
-// Config is what a Copier works with.
+// Config holds a Copier's dependencies.
 type Config struct {
 	Cluster link.Cluster
 	Node    Node
 	// OpenDefault has the stored rules of a default user that was never changed.
 	OpenDefault []byte
-	// Leading reports whether the node believes that it leads.
+	// Leading reports whether the node believes it is the leader.
 	Leading func() bool
-	// StoreInitial makes sure, at the home, that the log has the users with which the node was started.
+	// StoreInitial ensures, on the home shard, that the users from the node's configuration have been logged.
 	StoreInitial func() error
 	// Execute executes a Change at the home. The reply is an integer, a simple string or an error.
 	Execute func(c Change) resp.Reply
 	Logger  *zap.Logger
 }
 
-// Copier gives all shards the users and the settings of the home. Shards only ever fetch: at intervals, which mends
-// every difference whatever its cause, and at once when the home asks them to after a change.
+// Copier replicates the home shard's users and settings to the other shards. Replication is pull-based. Each shard
+// polls periodically, which fixes any difference regardless of its cause, and also fetches immediately when the home
+// shard notifies it of a change.
 type Copier struct {
 	cfg      Config
 	cache    commonCache
-	fetching await.Mutex // concurrent copies would overtake each other
+	fetching await.Mutex // serializes fetches, which would otherwise conflict
 }
 
 // NewCopier returns a Copier, and registers its services.
@@ -126,8 +127,8 @@ type question struct {
 	Latest bool // otherwise the home may compare the digest with a state that is slightly behind
 }
 
-// fetch copies from the home. If forced, it logs a step even without a difference, which makes older steps that are
-// still under way fail.
+// fetch copies the users and settings from the home shard. If forced, it logs a step even when nothing differs, to
+// invalidate older steps that are still in flight.
 func (c *Copier) fetch(ctx context.Context, forced bool) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
@@ -138,7 +139,7 @@ func (c *Copier) fetch(ctx context.Context, forced bool) error {
 		if err != nil {
 			return err
 		}
-		if !v.Prepared() { // the shard serves clients once it has the users
+		if !v.Prepared() { // libraries come first, because copying the users lets the shard serve clients
 			if err := c.fetchLibraries(ctx); err != nil {
 				return err
 			}
@@ -170,7 +171,7 @@ func (c *Copier) fetchLibraries(ctx context.Context) error {
 	return err
 }
 
-// readHome passes a read barrier at the home, and returns its record once all that the node has applied is synced.
+// readHome runs a read barrier on the home shard, and returns its record once everything applied is durable.
 func readHome(ctx context.Context, cluster link.Cluster) (*shard.Record, error) {
 	if v := cluster.View(); v == nil || v.Self != shard.Home {
 		return nil, shard.ErrNotHome
@@ -203,19 +204,19 @@ func (c *Copier) serveExport(ctx context.Context, _ shard.ID, request []byte) ([
 	}
 	state := c.cache.of(c.cfg.Node, c.cfg.OpenDefault)
 	if _, err := readHome(ctx, c.cfg.Cluster); err != nil || bytes.Equal(q.Digest, state.digest) {
-		// The home must not lose what it has given out.
+		// The second readHome syncs the state, so that the home shard cannot lose what it hands out.
 		return nil, err
 	}
 	return encode(state), nil
 }
 
-// Spread takes the reply to a change that this node of the home has executed. It returns that reply once all shards
-// have the change, and UNCERTAIN if some do not take it in time.
+// Spread propagates a change that this node has executed on the home shard. It returns the change's reply once all
+// shards have applied it, or UNCERTAIN if some have not in time.
 func Spread(ctx context.Context, cluster link.Cluster, reply resp.Reply) resp.Reply {
 	if reply.IsError() {
 		return reply
 	}
-	home, err := readHome(ctx, cluster) // a shard that is admitted later begins with the change
+	home, err := readHome(ctx, cluster) // shards admitted after this point start with the change
 	if errors.Is(err, shard.ErrOff) {
 		return reply
 	} else if err != nil {
@@ -241,7 +242,7 @@ func Spread(ctx context.Context, cluster link.Cluster, reply resp.Reply) resp.Re
 	return reply
 }
 
-// requestFetch has a shard fetch from the home, and reports whether the shard has done so or has left the cluster.
+// requestFetch asks a shard to fetch from the home shard, and reports whether it did so or has left the cluster.
 func requestFetch(ctx context.Context, cluster link.Cluster, id shard.ID) bool {
 	begun := time.Now()
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
@@ -264,7 +265,7 @@ type outcome struct {
 	Int  int64
 }
 
-// Forward has the home execute and spread a change, and returns the reply for the client.
+// Forward sends a change to the home shard, which executes and propagates it, and returns the reply for the client.
 func (c *Copier) Forward(ctx context.Context, change Change) resp.Reply {
 	if _, err := view(c.cfg.Cluster); err != nil {
 		return Reply(err)

@@ -9,17 +9,17 @@ import (
 	"redoubt/internal/system/await"
 )
 
-// stallMax is how long Move waits for an order that has stalled. It outlasts the quiet time after a flush, and the
-// longest pause between two attempts.
+// stallMax is how long Move waits for a stalled order. It exceeds shard.FlushQuietMS and the planner's maximum backoff.
 const stallMax = 45 * time.Second
 
-// Move gives the home an order, and waits until the order is done or has failed. The order outlives the call.
+// Move submits an order to the home shard and waits until it completes or fails. The order stays in effect if Move
+// returns early.
 func (o Operator) Move(ctx context.Context, order shard.Order) error {
 	m, err := o.change(ctx, nil)
 	if err != nil {
 		return err
 	}
-	if m.Manual && m.Shard(order.To) != nil { // the step has the errors for the other cases
+	if m.Manual && m.Shard(order.To) != nil { // otherwise Place returns the appropriate error
 		for _, id := range parties(m, order) {
 			if !awaitUp(ctx, o.Cluster, id) {
 				return refusef("CLUSTERDOWN Shard %d is down; no slot was moved", id)
@@ -57,8 +57,7 @@ func parties(m *shard.Map, order shard.Order) (ids []shard.ID) {
 	return ids
 }
 
-// awaitEnd returns the first map without an order that m has. A move that a cancelled order has left behind still
-// counts.
+// awaitEnd polls the map until the order has ended, including any move still in progress after a cancellation.
 func (o Operator) awaitEnd(ctx context.Context, m *shard.Map, order shard.Order) (*shard.Map, error) {
 	advanced := time.Now()
 	for isPursued(m, order) {

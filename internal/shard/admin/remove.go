@@ -26,8 +26,8 @@ func (o Operator) Remove(ctx context.Context, id shard.ID) error {
 	return err
 }
 
-// checkRoom returns an error if the keys of a shard, and of those that are draining already, are known not to fit into
-// the others. A shard that cannot tell may have room.
+// checkRoom returns an error if the keys of this shard and of those already draining are known not to fit on the
+// remaining shards. If any shard fails to report its usage, the check passes.
 func (o Operator) checkRoom(ctx context.Context, m *shard.Map, id shard.ID) error {
 	var staying []shard.Usage
 	var leaving slots.Set
@@ -72,7 +72,7 @@ func (o Operator) checkRoom(ctx context.Context, m *shard.Map, id shard.ID) erro
 	return nil
 }
 
-// Cancel ends all plans to move slots, and gives up the move under way unless its source has decided it.
+// Cancel cancels all planned moves, and aborts the current one unless its source has already decided.
 func (o Operator) Cancel(ctx context.Context) error {
 	if err := o.checkVersion(shard.Home); err != nil {
 		return err

@@ -12,8 +12,8 @@ import (
 	"redoubt/internal/system/await"
 )
 
-// reuseFactor is how many times as long as a long census has taken its result is used again. That bounds the share of
-// time which the shards spend on clients that ask again and again.
+// reuseFactor is how long a multi-page scan stays cached, as a multiple of its duration. It bounds the load that
+// polling clients can cause.
 const reuseFactor = 20
 
 var errMoving = shard.Refusal(fsm.ErrMoving.Text)
@@ -62,7 +62,7 @@ func holders(v *shard.View, set slots.Set) (ids []shard.ID) {
 	return ids
 }
 
-// untilFound repeats a search for slots that are moving.
+// untilFound retries a search that may miss slots while they are moving.
 func (o Operator) untilFound(ctx context.Context, search func(v *shard.View) (found bool, err error)) error {
 	for range callTimeout / retryInterval {
 		v, err := view(o.Cluster)
@@ -121,17 +121,17 @@ func (o Operator) Keys(ctx context.Context, slot uint16, count int64) (keys [][]
 	return keys, err
 }
 
-// SharedCensus lets the clients of a node take one census at a time, and share the result of a long one.
+// SharedCensus serializes the scans requested by a node's clients, and caches the result of an expensive one.
 type SharedCensus struct {
-	turn  chan struct{} // whoever has filled it may use the other fields
+	turn  chan struct{} // a cancellable lock that protects the other fields
 	last  *shard.Census
 	until time.Time
 }
 
-// NewSharedCensus returns a SharedCensus without a result.
+// NewSharedCensus returns an empty cache.
 func NewSharedCensus() *SharedCensus { return &SharedCensus{turn: make(chan struct{}, 1)} }
 
-// Get returns a recent census that has counted some slots, or else the result of count.
+// Get returns the cached scan if it is recent and covers the wanted slots, and otherwise calls count.
 func (s *SharedCensus) Get(
 	ctx context.Context, wanted slots.Set, count func() (*shard.Census, error),
 ) (*shard.Census, error) {

@@ -12,7 +12,7 @@ import (
 	"redoubt/internal/system/await"
 )
 
-// searchTimeout bounds the search for keys of a new prefix, which each write of such a key makes begin anew.
+// searchTimeout bounds the search for keys with a new prefix, which restarts whenever such a key is written.
 const searchTimeout = time.Minute
 
 const errSearching shard.Refusal = "TRYAGAIN the home still searches for keys of the new prefixes: " +

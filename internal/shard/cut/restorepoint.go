@@ -1,10 +1,10 @@
-// Package cut chooses the log entries at which the archives of all shards are restored.
+// Package restorepoint chooses a mutually consistent restore point for each shard's archive.
 //
-// Each log has its own clock, so at one time of day the source of a move may have given slots away that the target has
-// not received yet. Moves are made one after the other, so their numbers are a clock that all shards share. The
-// frontier is the last move that has ended in any shard at the chosen time. Every shard is taken on until it has done
-// its part in all moves up to the frontier. If an archive ends before that, the shards that have given the slots away
-// are taken back instead.
+// Each shard has its own clock, so restoring all of them to the same wall-clock time can catch a slot move halfway: the
+// source has given the slots away, but the target has not received them. Moves are sequential, however, so their
+// numbers form a logical clock that all shards share. The frontier is the last move that has ended on any shard at the
+// chosen time. Every shard is rolled forward until it has completed its part in all moves up to the frontier. If an
+// archive ends too early for that, the shards that gave the slots away are rolled back instead.
 package cut
 
 import (
@@ -35,14 +35,14 @@ type Log struct {
 	Replay func(index uint64, enough func(*shard.Record) bool) ([]State, error)
 }
 
-// timeline is what is known of a Log, and where it is cut.
+// timeline holds the replayed part of a Log and its current restore point.
 type timeline struct {
 	Log
 	states []State
 	cut    uint64
 }
 
-// at returns the position of the state at the cut.
+// at returns the index in states of the state at the restore point.
 func (t *timeline) at() int {
 	after := slices.IndexFunc(t.states, func(s State) bool { return s.Index > t.cut })
 	if after < 0 {
@@ -53,7 +53,7 @@ func (t *timeline) at() int {
 
 func (t *timeline) record() *shard.Record { return t.states[t.at()].Record }
 
-// replay reads the log around the cut.
+// replay reads the log around the restore point.
 func (t *timeline) replay(enough func(*shard.Record) bool) (err error) {
 	if t.states, err = t.Replay(t.cut, enough); err == nil && len(t.states) == 0 {
 		err = fmt.Errorf("the archive does not go back to index %d", t.cut)
@@ -73,8 +73,8 @@ type Result struct {
 // ErrNoSharding means that no shard has a map at the chosen time.
 var ErrNoSharding = errors.New("sharding was off at that time")
 
-// Find returns the cut. After SHARD REPAIR, every slot then has one owner and its keys. logs has the home, and may have
-// shards that were not in the cluster at the time.
+// Find returns restore points from which SHARD REPAIR can give every slot one owner, with its data. logs must include
+// the home shard, and may include shards that were not in the cluster at the time.
 func Find(logs map[shard.ID]Log) (Result, error) {
 	c := finder{logs: logs, lines: map[shard.ID]*timeline{}}
 	for _, id := range slices.Sorted(maps.Keys(logs)) {
@@ -150,7 +150,7 @@ func (c *finder) newestMap() (m *shard.Map) {
 	return m
 }
 
-// ended returns the last move of which a record knows that it has ended, or that its slots are gone.
+// ended returns the last move that a record knows to have ended or committed.
 func ended(r *shard.Record) uint64 {
 	m := r.Map.Moves
 	if r.Map.Move == nil || r.Out.Move == m && r.Out.Phase == shard.Gone || r.In.Move == m && r.In.Phase == shard.Mine {
@@ -191,8 +191,8 @@ func given(before, after *shard.Record) (set slots.Set) {
 	return before.Owned.Without(after.Owned)
 }
 
-// rollForward lets all shards do their part in the moves up to the frontier. It reports whether the frontier may have moved,
-// which happens when an archive begins after it.
+// rollForward advances each shard through its part in the moves up to the frontier. It reports whether the frontier may
+// have changed, which happens when an archive begins after it.
 func (c *finder) rollForward() (changed bool, _ error) {
 	m := c.newestMap()
 	if m == nil {
@@ -236,7 +236,7 @@ func (c *finder) lacking() slots.Set {
 	return repair.Weigh(listed, func(*shard.Record) bool { return false }).Lacking
 }
 
-// rollBack cuts a log before the last move that has given any of the lacking slots away.
+// rollBack moves a restore point to just before the last move that gave away any of the missing slots.
 func (c *finder) rollBack(lacking slots.Set) error {
 	for {
 		var source *timeline

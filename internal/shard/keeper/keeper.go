@@ -1,14 +1,15 @@
-// Package keeper gives all shards the sessions, libraries and scripts of one Redis.
+// Package keeper makes sessions, function libraries and scripts behave as if all shards were a single server.
 //
-// It works at the node that executes a request, so it serves all kinds of clients alike, also in transactions.
+// It runs on the node that executes a request, so it covers every kind of client, including transactions.
 //
-//	keeper.go      what happens around a request, and at intervals
-//	remote.go      executes internal calls at any shard
-//	sessions.go    tickets for ONCE, and the sweep of copies whose sessions have ended
-//	libraries.go   copies the libraries of the home
-//	scripts.go     fetches a missing script from any shard that has it
+//	keeper.go     hooks around a request, and periodic work
+//	remote.go     executes internal commands on any shard
+//	sessions.go   obtains tickets for ONCE, and deletes ended sessions
+//	libraries.go  copies the home shard's function libraries
+//	scripts.go    fetches a missing script from any shard that has it
 //
-// The package starts no goroutine and waits only in what its Config has, so a simulation can step it.
+// The package starts no goroutines and blocks only in its Config's functions, so a simulation can drive it
+// deterministically.
 package keeper
 
 import (
@@ -27,7 +28,7 @@ import (
 )
 
 const (
-	// interval is the delay between two rounds of the work that no request waits for.
+	// interval is the period of the background work.
 	interval = time.Second
 	// retryInterval is the delay before a call to the home is repeated.
 	retryInterval = 50 * time.Millisecond
@@ -44,23 +45,23 @@ type Node interface {
 	Peek(req *fsm.Request) bool
 }
 
-// Config is what a Keeper works with.
+// Config holds a Keeper's dependencies.
 type Config struct {
 	Node   Node
 	Peers  mover.Peers // reaches Keeper.Serve
 	Record func(of shard.ID, timeout time.Duration) (*shard.Record, error)
-	// Spread has all other shards call FetchLibraries. It returns UNCERTAIN if some do not.
+	// Spread makes all other shards call FetchLibraries. It returns UNCERTAIN if any of them fails to.
 	Spread  func() resp.Reply
 	Timeout time.Duration // how long a request waits for another shard
 	Logger  *zap.Logger
 }
 
-// Keeper is the part of one node. It is safe for concurrent use.
+// Keeper coordinates one node's requests with the other shards. It is safe for concurrent use.
 type Keeper struct {
 	Config
-	// trustedUntil is the time of Node.Clock until which functions run without a look at the home's libraries.
+	// trustedUntil is the Node.Clock time until which functions may run without checking the home shard's libraries.
 	trustedUntil atomic.Int64
-	// gathered is set once a node of the home has had the other shards offer their libraries.
+	// gathered is set once this node, on the home shard, has asked the other shards to offer their libraries.
 	gathered atomic.Bool
 }
 
@@ -100,7 +101,7 @@ func (k *Keeper) Concerns(req *fsm.Request) bool {
 	return false
 }
 
-// Do executes a request, with all that it needs from other shards, or owes them.
+// Do executes a request, first fetching what it needs from other shards and afterwards propagating library changes.
 func (k *Keeper) Do(req *fsm.Request) error {
 	k.learnUnion()
 	v := k.view()
@@ -143,14 +144,15 @@ func mayUnite(v *shard.View) bool {
 		!slices.ContainsFunc(v.Reports, func(r shard.Report) bool { return r.Version < gate.HomeCatalog })
 }
 
-// learnUnion fetches the map if the home may have logged shard.Unite. Sessions that were opened since exist only there.
+// learnUnion fetches the map if the home shard may have logged shard.Unite, because sessions opened since then exist
+// only there.
 func (k *Keeper) learnUnion() {
 	v := k.view()
 	if v == nil || v.Self == shard.Home || !mayUnite(v) {
 		return
 	}
 	if home, err := k.Record(shard.Home, k.timeoutFor(v, shard.Home)); err == nil && home.Map.HomeCatalog {
-		_ = k.log(&shard.Learn{Map: &home.Map}) // the request meets the same error
+		_ = k.log(&shard.Learn{Map: &home.Map}) // the request will hit the same error
 	}
 }
 
@@ -169,7 +171,7 @@ func isUp(v *shard.View, id shard.ID) bool {
 	return r != nil && r.Up
 }
 
-// timeoutFor returns the timeout of a call without which a request can do.
+// timeoutFor returns the timeout for a best-effort call to a shard.
 func (k *Keeper) timeoutFor(v *shard.View, id shard.ID) time.Duration {
 	if isUp(v, id) {
 		return k.Timeout / 2

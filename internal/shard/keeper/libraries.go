@@ -13,15 +13,15 @@ import (
 )
 
 const (
-	// trustFor is shorter than the time after which the home gives up on a shard that does not take a change. So a
-	// node that was away for that long compares before it runs a function.
+	// trustFor is how long a library comparison stays valid. It is shorter than the time for which the home shard tries
+	// to deliver a change, so a node that missed one compares again before it runs a function.
 	trustFor = 5 * interval / 2
 	// copyBytesMax bounds the libraries of one step. A single library may be larger.
 	copyBytesMax = 1 << 20
 )
 
-// doAndSpread executes a request at the home. A change of libraries is acknowledged once all shards have it. One that
-// is refused waits for them too, because the refusal tells of an earlier change.
+// doAndSpread executes a request on the home shard, and acknowledges a library change only once all shards have it. A
+// rejected change also waits, because the error may reveal an earlier change.
 func (k *Keeper) doAndSpread(req *fsm.Request) error {
 	if !slices.ContainsFunc(req.Calls, command.ChangesLibraries) {
 		return k.Node.DoHere(req)
@@ -47,7 +47,8 @@ func (k *Keeper) librariesMayBeStale(v *shard.View) bool {
 		(isUp(v, shard.Home) || k.trustedUntil.Load() == 0)
 }
 
-// compareLibraries mends any difference to the home. If that fails, the shard runs the functions that it has.
+// compareLibraries brings the local libraries in line with the home shard's. If that fails, the shard keeps using the
+// ones it has.
 func (k *Keeper) compareLibraries() {
 	if err := k.copyLibraries(false); err != nil {
 		k.Logger.Debug("this shard cannot copy the libraries of the home", zap.Error(err))
@@ -55,14 +56,15 @@ func (k *Keeper) compareLibraries() {
 	k.trustedUntil.Store(int64(k.Node.Clock() + trustFor))
 }
 
-// FetchLibraries returns when the shard has the libraries that the home had at the call, or later ones.
+// FetchLibraries blocks until this shard's libraries are at least as new as the home shard's were at the time of the
+// call.
 func (k *Keeper) FetchLibraries() error {
 	k.learnUnion()
 	return k.copyLibraries(true)
 }
 
-// copyLibraries logs steps until there is no difference. If forced, it logs at least one, which makes older steps that
-// are still under way fail.
+// copyLibraries logs steps until the libraries match the home shard's. If forced, it logs at least one, to invalidate
+// older steps that are still in flight.
 func (k *Keeper) copyLibraries(forced bool) error {
 	for {
 		v := k.view()
@@ -100,8 +102,8 @@ func (k *Keeper) copyLibraries(forced bool) error {
 	}
 }
 
-// offer loads libraries at the home, which refuses those whose names it has. Before shard.Unite, clients could load a
-// library at one shard alone.
+// offer loads local libraries into the home shard, which rejects names that it already has. Before shard.Unite, clients
+// could load a library on a single shard.
 func (k *Keeper) offer(v *shard.View, libraries []shard.Library) error {
 	for _, l := range libraries {
 		load := fsm.Call{Args: [][]byte{[]byte("FUNCTION"), []byte("LOAD"), l.Text}}
@@ -120,7 +122,7 @@ func (k *Keeper) warnOfConflicts(own, changes []shard.Library) {
 	}
 }
 
-// difference returns the first changes that turn own into home, and whether these are all.
+// difference returns up to copyBytesMax of the changes that turn own into home, and whether that is all of them.
 func difference(own, home []shard.Library) (changes []shard.Library, whole bool) {
 	unmatched := make(map[string][]byte, len(own))
 	for _, l := range own {

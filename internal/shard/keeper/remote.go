@@ -18,14 +18,14 @@ const Service = "catalog"
 
 var errMalformed = errors.New("malformed message of another shard")
 
-// question has calls for another shard, all of which may be repeated.
+// question is a batch of idempotent calls for another shard.
 type question struct {
 	Calls [][][]byte
 	Read  bool   `json:",omitempty"`
 	Known []byte `json:",omitempty"` // the digest of the replies that the sender expects
 }
 
-// here executes calls at the node's own shard. A reply that says nothing about the call itself becomes the error.
+// here executes calls on the local shard. Failures that are not specific to a call are returned as the error.
 func (k *Keeper) here(calls ...fsm.Call) ([]resp.Reply, error) {
 	req := &fsm.Request{
 		Calls:   calls,
@@ -44,8 +44,8 @@ func (k *Keeper) here(calls ...fsm.Call) ([]resp.Reply, error) {
 	return req.Replies, nil
 }
 
-// ask is here at another shard. The calls all read, or all write. expected may be nil, and saves the transfer of
-// replies that are equal to it.
+// ask executes calls on another shard. They must be all reads or all writes. If the replies equal expected, which may
+// be nil, they are not sent back.
 func (k *Keeper) ask(
 	to shard.ID, timeout time.Duration, expected []resp.Reply, calls ...fsm.Call,
 ) ([]resp.Reply, error) {
@@ -71,7 +71,8 @@ func (k *Keeper) ask(
 	return replies.Elems, nil
 }
 
-// Serve answers another shard. What is news to that shard is synced first, so that this one cannot lose it.
+// Serve handles a request from another shard. It syncs before revealing anything new, so that this shard cannot lose
+// state that the other has copied.
 func (k *Keeper) Serve(request []byte) ([]byte, error) {
 	var q question
 	if json.Unmarshal(request, &q) != nil {

@@ -20,9 +20,10 @@ func (k *Keeper) hasScript(digest []byte) bool {
 	return k.Node.Peek(req) && req.Replies[0].Kind == resp.Bulk && !req.Replies[0].IsNull()
 }
 
-// fetchScripts stores the scripts that a request calls by their digests, and that only other shards have. Libraries
-// such as ioredis send the text once, and cannot mend a NOSCRIPT in the middle of a transaction. So a transaction is
-// refused as a whole if its script may exist. Cluster clients expect each shard to have its own scripts.
+// fetchScripts fetches scripts that a request invokes by digest and that only other shards have. Client libraries such
+// as ioredis send the source once and cannot recover from NOSCRIPT inside a transaction, so a transaction is rejected
+// up front if its script may be on an unreachable shard. Cluster clients are exempt, since they expect per-shard
+// scripts.
 func (k *Keeper) fetchScripts(v *shard.View, req *fsm.Request) error {
 	if req.Clustered {
 		return nil
@@ -33,7 +34,7 @@ func (k *Keeper) fetchScripts(v *shard.View, req *fsm.Request) error {
 	}
 	own, err := k.here(missing...)
 	if err != nil {
-		return nil // the request meets the same error, unless it may read locally
+		return nil // the request will hit the same error, unless it can read locally
 	}
 	missing, _ = partitionScripts(missing, own)
 	failed := false
@@ -79,7 +80,7 @@ func (k *Keeper) missingScripts(calls []fsm.Call) (missing []fsm.Call) {
 	return missing
 }
 
-// partitionScripts returns the calls that have found no text, and calls that store the texts of the others.
+// partitionScripts returns the lookups that found nothing, and calls that store the scripts that were found.
 func partitionScripts(calls []fsm.Call, texts []resp.Reply) (rest, store []fsm.Call) {
 	for i, text := range texts {
 		if text.IsNull() {
@@ -91,7 +92,7 @@ func partitionScripts(calls []fsm.Call, texts []resp.Reply) (rest, store []fsm.C
 	return rest, store
 }
 
-// othersByHealth returns the other shards, and first those that are up.
+// othersByHealth returns the other shards, with those that are up first.
 func othersByHealth(v *shard.View) []shard.ID {
 	var up, down []shard.ID
 	for i := range v.Map.Shards {

@@ -17,7 +17,8 @@ import (
 const (
 	// sessionsAtOnce bounds the sessions of one call or step of a sweep.
 	sessionsAtOnce = 256
-	// restPerSession prolongs the pause between two sweeps, so that many sessions do not keep the leader busy.
+	// restPerSession lengthens the interval between sweeps, so that a large number of sessions does not keep the leader
+	// busy.
 	restPerSession = 250 * time.Microsecond
 )
 
@@ -43,8 +44,8 @@ func (k *Keeper) doWithTickets(req *fsm.Request) error {
 	return err
 }
 
-// claim has the home log claims, and waits for it through an election. The rest of the timeout is left for the request,
-// so that a router gets a certain reply.
+// claim logs claims on the home shard, retrying through an election. It leaves a quarter of the timeout for the request
+// itself, so that a router gets a definite reply.
 func (k *Keeper) claim(claims []fsm.Call) (asked shard.Moment, replies []resp.Reply, err error) {
 	if err := k.Node.Barrier(); err != nil { // the tickets of a node that lags would be too old
 		return asked, nil, err
@@ -79,7 +80,8 @@ func (k *Keeper) Sweep() {
 	}
 }
 
-// endedSessions reads the copies before it asks the home, so it cannot take a new session for one that has ended.
+// endedSessions returns the local session copies that the home shard no longer has. It reads the copies first, so that
+// it cannot mistake a new session for an ended one.
 func (k *Keeper) endedSessions() (ended []shard.SessionID, all int, err error) {
 	list, err := k.here(command.SessionKeysCall())
 	if err != nil {
@@ -108,7 +110,8 @@ func (k *Keeper) endedSessions() (ended []shard.SessionID, all int, err error) {
 	return ended, len(list[0].Elems), nil
 }
 
-// forget deletes copies. That voids all tickets from before its announcement, so it gives their calls time to end.
+// forget deletes session copies. That invalidates all tickets issued before the sweep was announced, so it first gives
+// their calls time to finish.
 func (k *Keeper) forget(ended []shard.SessionID) error {
 	if err := k.log(&shard.Sweep{}); err != nil {
 		return err

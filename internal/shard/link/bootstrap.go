@@ -21,7 +21,7 @@ import (
 	"redoubt/internal/system/await"
 )
 
-// foundRetryMin and foundRetryMax bound the pause between attempts to become a shard.
+// foundRetryMin and foundRetryMax bound the backoff between attempts to become a shard.
 const foundRetryMin, foundRetryMax = 50 * time.Millisecond, 2 * time.Second
 
 const (
@@ -38,12 +38,12 @@ type Application struct {
 	Group   uint64
 	Peers   []string
 	Version uint32           // its cluster version
-	Cluster uint64           // if it is a shard already, which then only asks whether this is its cluster
+	Cluster uint64           // set if it is already a shard, and is only checking that this is its cluster
 	Enables bool             // the applicant has Options.Sharding, so the cluster may turn sharding on for it
 	Spread  *slots.Placement // its Options.Spread
 }
 
-// Admit adds an applicant to the map, and returns the encoded map. The call may be repeated.
+// Admit adds an applicant to the map and returns the encoded map. It is idempotent.
 func (l *Link) Admit(ctx context.Context, a Application) ([]byte, error) {
 	if l.Orphan() != nil { // with a second shard, this cluster would serve the slots of the orphan for good
 		return nil, errOrphan
@@ -154,8 +154,8 @@ func (l *Link) ownPeers() (addrs []string) {
 	return addrs
 }
 
-// found does what the options ask for. Every node with the options tries, since the leader may lack them, and the steps
-// may be repeated.
+// found turns sharding on or joins a sharded cluster, as the options require. Every node with those options tries,
+// because the leader may not have them. The steps are idempotent.
 func (l *Link) found(ctx context.Context) {
 	attempt := l.enter
 	failure := "this cluster is not a shard yet"
@@ -242,7 +242,7 @@ func ParseSpread(items []string) (*slots.Placement, error) {
 	return rule, rule.CheckPrefixes()
 }
 
-// checkRule tells the operator if the cluster has another rule than the options.
+// checkRule warns if the cluster's placement rule differs from the configured one.
 func (l *Link) checkRule() {
 	if v := l.View(); v != nil && l.cfg.Spread != nil && !l.cfg.Spread.Equal(v.Map.Placement) {
 		l.cfg.Logger.Warn("--spread is ignored, because sharding is on already: change the rule with SHARD SPREAD",
@@ -250,7 +250,7 @@ func (l *Link) checkRule() {
 	}
 }
 
-// checkCluster tells the operator if ShardOf names another cluster than the one that this shard belongs to.
+// checkCluster logs an error if ShardOf points to a cluster other than the one this shard belongs to.
 func (l *Link) checkCluster(ctx context.Context) {
 	for tries := 0; tries < 5 && len(l.cfg.ShardOf) > 0; tries++ {
 		v := l.View()

@@ -12,8 +12,8 @@ import (
 	"redoubt/raftnode/transport"
 )
 
-// A request is the time that is left, in 4 bytes of milliseconds, the name of the service, a space, and the body. A
-// reply is one of the following bytes and the body, or the text of the error.
+// A request consists of a 4-byte timeout in milliseconds, the service name, a space and the body. A reply is one of
+// these bytes followed by the body or the error text.
 const (
 	replyOK byte = iota
 	replyRefusal
@@ -39,7 +39,7 @@ func (l *Link) handle(ctx context.Context, from shard.ID, service string, reques
 	return h.(Handler)(ctx, from, request)
 }
 
-// reach returns the node that takes the requests to a shard. That is this node if the contact is nil.
+// reach returns the node that handles requests for a shard. A nil contact means this node.
 func (l *Link) reach(ctx context.Context, to shard.ID) (*peer, *contact, error) {
 	v := l.View()
 	switch {
@@ -153,8 +153,8 @@ func (l *Link) serveCalls(g *transport.Guest, h *hello) {
 	}
 }
 
-// answer checks the sender for each request, since the map may have changed. A sender that the map lacks may still read
-// the record, from which it learns of its removal.
+// answer handles one request, rechecking the sender because the map may have changed. An unlisted sender may still read
+// the record, which is how it learns of its removal.
 func (l *Link) answer(ctx context.Context, h *hello, service string, request []byte) ([]byte, error) {
 	listed, err := l.check(h)
 	switch {

@@ -1,19 +1,18 @@
-// Package link connects a node to the other shards, at their ports for nodes.
+// Package link connects a node to the other shards through their peer ports.
 //
-// A node watches one node of every other shard, the leader if it can be reached. The watch brings the shard's report,
-// and shows that the node runs. Calls and routed clients go to that node.
+// Each node keeps a watch stream open to one node of every other shard, preferably the leader. The stream delivers that
+// shard's status reports and doubles as a failure detector. Requests and routed clients go to the watched node.
 //
-//	cluster.go   the interface; off.go has it for nodes that cannot be shards
-//	link.go      Link, and the view
-//	report.go    the report of the own shard, and its watchers
-//	peer.go      the watch of another shard
-//	probe.go     finds shards that are heard, but do not answer
-//	life.go      ends the streams to a node that falls silent
-//	hello.go     how a stream begins, and who may open one; the streams of clients
-//	trunks.go    the connections that clients share
-//	call.go      requests and their handlers
-//	found.go     how a cluster becomes the home, or a shard
-//	orphan.go    how a cluster hears of shards whose home it has displaced, and adopts them
+//	cluster.go    the Cluster interface
+//	off.go        its implementation for nodes that cannot be shards
+//	link.go       Link, which maintains the view of all shards
+//	report.go     publishes this shard's status to watchers
+//	peer.go       watches another shard and detects failures
+//	hello.go      the stream handshake and authorization
+//	trunks.go     shared connections for routed clients
+//	call.go       requests and their handlers
+//	bootstrap.go  turns a cluster into the home shard, or joins it to one
+//	orphan.go     detects and adopts shards that have lost their home shard
 package link
 
 import (
@@ -29,22 +28,22 @@ import (
 // ErrUnreachable means that a request was not sent, because no node of the shard could be reached.
 var ErrUnreachable = errors.New("the shard is unreachable")
 
-// Handler answers a request of another shard. from is the sender. The text of an error goes back to the sender, which
-// gets it as a shard.Refusal if it is one.
+// Handler handles a request from another shard. The text of an error is returned to the sender, and a shard.Refusal
+// keeps its type.
 type Handler func(ctx context.Context, from shard.ID, request []byte) (reply []byte, err error)
 
-// Cluster is a node's access to the sharded cluster. Its methods are safe for concurrent use.
+// Cluster is a node's interface to the sharded cluster. It is safe for concurrent use.
 type Cluster interface {
-	// View returns what the node knows of all shards. It is nil while sharding is off, and before the node has opened
-	// its data. It is called for each command, so it neither blocks nor allocates. Its Record is never older than what
-	// a request that has already returned on this node has seen.
+	// View returns the node's view of all shards, or nil if sharding is off or the node has not loaded yet. It is
+	// called for every command, so it neither blocks nor allocates. Its Record is at least as new as the state seen by
+	// any request that has completed on this node.
 	View() *shard.View
 	// Changed returns a channel that is closed when the record, a leader, a member or Report.Up changes.
 	Changed() <-chan struct{}
 	// IsDownFor reports whether Report.Up of a shard has been false for at least d.
 	IsDownFor(id shard.ID, d time.Duration) bool
-	// Joining reports whether the node was founded as a shard of another cluster, and is not in its map yet, or lacks
-	// the users and settings of the home.
+	// Joining reports whether the node was started as a new shard, and is not yet in the map or has not yet copied the
+	// home shard's users and settings.
 	Joining() bool
 	// Stalled returns the shards whose reports arrive although requests to them fail, with the address in use.
 	Stalled() map[shard.ID]string
@@ -65,20 +64,19 @@ type Cluster interface {
 	// ErrUnreachable and shard.Refusal, the request may have been executed.
 	Handle(service string, h Handler)
 	Call(ctx context.Context, to shard.ID, service string, request []byte) (reply []byte, err error)
-	// CallAt sends a request to RepairService at the node that listens for nodes at addr. The node must be of the same
-	// sharded cluster, but neither side need be in the other's map. The handler gets the sender 0.
+	// CallAt sends a request to RepairService at a peer address. The node there must belong to the same sharded
+	// cluster, but neither side needs to be in the other's map. The handler sees sender 0.
 	CallAt(ctx context.Context, addr, service string, request []byte) (reply []byte, err error)
-	// CallHere passes a request to a service of this node, also while sharding is off.
+	// CallHere calls a service on this node, even if sharding is off.
 	CallHere(ctx context.Context, service string, request []byte) (reply []byte, err error)
 	// Group returns the cluster id of the node's Raft group. After a restore it differs from Record.Group.
 	Group() uint64
 
-	// Connect returns a connection that the server of another shard serves as a client: the server of the leader, or of
-	// another member while no leader is known. about describes the client to the function that AcceptProxied has set
-	// there. The connection is closed when contact to the node is lost. From cluster version 4 on, it is a
-	// router.Stream.
+	// Connect opens a client connection to another shard's leader, or to any member while no leader is known. about is
+	// passed to the function set there with AcceptProxied. The connection closes when contact with the node is lost.
+	// From cluster version 4 on, it is a router.Stream.
 	Connect(ctx context.Context, to shard.ID, about []byte) (net.Conn, error)
-	// ConnectAt is Connect to the member that listens for nodes at addr.
+	// ConnectAt is like Connect, but connects to the member with the given peer address.
 	ConnectAt(ctx context.Context, to shard.ID, addr string, about []byte) (net.Conn, error)
 	// AcceptProxied sets the function that accepts such clients. take owns the connection unless it returns an error.
 	AcceptProxied(take func(from shard.ID, about []byte, client net.Conn) error)

@@ -18,7 +18,7 @@ import (
 // helloTimeout bounds the exchange of a hello and its answer.
 const helloTimeout = 3 * time.Second
 
-// identity tells a shard from those of other clusters, and from its own restored copies.
+// identity distinguishes a shard from shards of other clusters, and from restored copies of itself.
 type identity struct {
 	Cluster uint64
 	Shard   shard.ID // 0 in hello.To: any shard of the cluster
@@ -27,8 +27,8 @@ type identity struct {
 
 // The kinds of streams.
 const (
-	kindWatch  = "watch"  // carries bulletins to the opener
-	kindView   = "view"   // carries the view of the receiver to a cluster that is no shard yet
+	kindWatch  = "watch"  // carries status updates to the opener
+	kindView   = "view"   // carries the receiver's view to a cluster that is not yet a shard
 	kindCall   = "call"   // carries requests and replies in turn
 	kindTrunk  = "trunk"  // carries the connections of many clients
 	kindClient = "client" // carries the connection of one client, to or from a node without trunks
@@ -37,8 +37,8 @@ const (
 type hello struct {
 	From, To identity
 	Kind     string
-	Addr     string     // at which the opener listens for nodes
-	Epoch    uint64     // of the opener's map
+	Addr     string     // the opener's peer address
+	Epoch    uint64     // the epoch of the opener's map
 	Seeks    soughtHome `json:",omitzero"`
 	Listed   bool       // that map lists From
 	About    []byte     `json:",omitempty"` // describes the client
@@ -46,7 +46,7 @@ type hello struct {
 
 var errUnlisted = errors.New("the map does not list the sender: it was removed, or a restored copy has taken its place")
 
-// opener opens streams in the name of this node.
+// opener opens streams on behalf of this node.
 type opener struct {
 	network    Network
 	addr       string // see Config

@@ -18,7 +18,7 @@ import (
 	"redoubt/raftnode/transport"
 )
 
-// Node is what a Link needs of its node. No method is called before Link.Start.
+// Node is the subset of a node that a Link uses. No method is called before Link.Start.
 type Node interface {
 	mover.Node
 	// Ownership and OwnershipChanged are those of the current fsm.Machine.
@@ -43,7 +43,7 @@ type Stats struct {
 	Evicted                int64  // bytes, likewise
 }
 
-// Network opens and accepts streams at the ports for nodes: see transport.TCP.
+// Network opens and accepts streams on peer ports: see transport.TCP.
 type Network interface {
 	Visit(ctx context.Context, addr string) (*transport.Guest, error)
 	SetGuests(serve func(*transport.Guest))
@@ -55,25 +55,26 @@ type Network interface {
 // Options are the settings of a node that can be a shard.
 type Options struct {
 	Sharding bool // make this cluster the home of a sharded cluster
-	// make it a shard of the cluster that has these addresses for clients; Sharding then concerns that one
+	// ShardOf makes this cluster a shard of the cluster at these client addresses. Sharding then applies to that
+	// cluster.
 	ShardOf []string
 	Spread  *slots.Placement // the rule with which Sharding turns sharding on, or nil
 }
 
-// Config is what a Link works with.
+// Config holds a Link's settings and dependencies.
 type Config struct {
 	Options
 	Node    Node
 	Network Network
 	NodeID  uint64
 	Group   uint64 // the cluster id of the node's Raft group
-	Addr    string // at which the node listens for nodes
+	Addr    string // the node's peer address
 	// Apply asks the nodes at Options.ShardOf to pass an application to their Link.Admit, and returns the answer.
 	Apply  func(ctx context.Context, a Application) ([]byte, error)
 	Logger *zap.Logger
 }
 
-// Link is the Cluster of a real node.
+// Link implements Cluster.
 type Link struct {
 	cfg      Config
 	opener   opener
@@ -86,7 +87,7 @@ type Link struct {
 	herald   broadcaster
 	ctx      context.Context // ends when the node closes; set by Start
 
-	mu        sync.Mutex // orders the changes of state
+	mu        sync.Mutex // serializes updates to state, and protects the fields below
 	reports   map[shard.ID]shard.Report
 	downSince map[shard.ID]time.Time
 	peers     map[shard.ID]*peer
@@ -101,7 +102,7 @@ type state struct {
 
 var _ Cluster = (*Link)(nil)
 
-// New returns a link that knows nothing until Start.
+// New returns a Link. Its view is nil until Start is called.
 func New(cfg Config) *Link {
 	l := &Link{
 		cfg:       cfg,
@@ -156,7 +157,7 @@ func (l *Link) Run(ctx context.Context) {
 		case <-tick:
 		case <-ctx.Done():
 		}
-		if !await.Sleep(ctx, time.Millisecond) { // the channel of a machine that has failed stays closed
+		if !await.Sleep(ctx, time.Millisecond) { // do not spin: a failed state machine's channel stays closed
 			return
 		}
 	}
@@ -249,13 +250,13 @@ func (l *Link) note(id shard.ID, change func(r *shard.Report)) {
 		l.downSince[id] = time.Now()
 	}
 	l.reports[id] = r
-	if id == s.view.Self || isUrgent(&r, &old) { // a view for each report would cost the square of the number of shards
+	if id == s.view.Self || isUrgent(&r, &old) { // publishing on every report would be quadratic in the shard count
 		l.publish(s.ownership, s.view.Record, !sameTopology(&r, &old))
 	}
 }
 
-// isUrgent reports whether a report has news that nodes act on. Figures, and the progress of a move, wait for the next
-// reportInterval.
+// isUrgent reports whether a report contains changes that nodes act on. Statistics and copy progress can wait for the
+// next reportInterval.
 func isUrgent(r, old *shard.Report) bool {
 	return !sameTopology(r, old) || r.ID != old.ID || r.Epoch != old.Epoch || r.Version != old.Version ||
 		r.In.Move != old.In.Move ||
@@ -277,7 +278,7 @@ func (l *Link) Changed() <-chan struct{} {
 
 // IsDownFor is part of Cluster.
 func (l *Link) IsDownFor(id shard.ID, d time.Duration) bool {
-	if v := l.View(); v == nil || v.Report(id) == nil || v.Report(id).Up { // spares most calls the lock
+	if v := l.View(); v == nil || v.Report(id) == nil || v.Report(id).Up { // lock-free fast path
 		return false
 	}
 	l.mu.Lock()

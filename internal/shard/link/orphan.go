@@ -13,7 +13,8 @@ import (
 	"redoubt/raftnode/transport"
 )
 
-// orphanSilence is for how long an orphan counts after its last call. It calls several times a second.
+// orphanSilence is how long an orphan is remembered after its last connection attempt. It tries several times per
+// second.
 const orphanSilence = 10 * time.Second
 
 const errOrphan shard.Refusal = "TRYAGAIN another shard looks for its home here: see SHARD REPAIR HOME"
@@ -24,7 +25,8 @@ type soughtHome struct {
 	Group uint64
 }
 
-// seekHome returns the zero value unless the shard of a view serves slots, and its map has the home at an address.
+// seekHome returns the home shard expected at addr. It returns zero unless this shard serves slots and its map lists
+// addr for the home shard.
 func seekHome(v *shard.View, addr string) soughtHome {
 	if v == nil || v.Self == shard.Home || v.Suspended || v.Owned.Empty() {
 		return soughtHome{}
@@ -36,22 +38,23 @@ func seekHome(v *shard.View, addr string) soughtHome {
 	return soughtHome{Addr: addr, Group: home.Group}
 }
 
-// Orphan is a shard that serves slots, and looks for its home at the address of this node.
+// Orphan is a shard that serves slots and expects to find its home shard at this node's address.
 type Orphan struct {
 	Cluster uint64
 	Shard   shard.ID
-	Addr    string // of one of its nodes
+	Addr    string // the address of one of its nodes
 	heard   time.Time
 }
 
-// noteOrphan compares the advertised address, since a stale name may lead to a node of any cluster.
+// noteOrphan records a sender that expected its home shard here. It compares advertised addresses, because stale DNS
+// can lead to a node of any cluster.
 func (l *Link) noteOrphan(h *hello) {
 	if h.Listed && h.Seeks.Addr != "" && h.Seeks.Addr == l.cfg.Addr && h.Seeks.Group != l.cfg.Group {
 		l.orphan.Store(&Orphan{Cluster: h.From.Cluster, Shard: h.From.Shard, Addr: h.Addr, heard: time.Now()})
 	}
 }
 
-// Orphan returns a shard that has called lately, and whose slots this cluster takes for its own, or nil.
+// Orphan returns a recently seen orphan whose slots this cluster also claims, or nil.
 func (l *Link) Orphan() *Orphan {
 	o := l.orphan.Load()
 	if o == nil {

@@ -47,7 +47,7 @@ type peer struct {
 	ctx     context.Context
 	cancel  context.CancelFunc
 	wake    chan struct{}
-	own     *remoteNode // of all nodes, if the shard is this node's own
+	own     *remoteNode // stands for all nodes, if this is the local shard
 	watched bool        // guarded by Link.mu
 
 	failedProbes atomic.Int64 // consecutive ones
@@ -59,7 +59,7 @@ type peer struct {
 	hint    string                 // the address of the last node that has connected from there
 }
 
-// contact is a node of another shard that is known to run.
+// contact is the live node of a shard to which requests are sent.
 type contact struct {
 	*remoteNode
 	addr string
@@ -152,7 +152,8 @@ func (p *peer) open(ctx context.Context, c *contact, h hello) (*transport.Guest,
 	return g, nil
 }
 
-// followLeader sends the requests to the node's own shard to its leader. There is no contact if self leads, or nobody.
+// followLeader directs requests for the local shard to its leader. There is no contact if this node is the leader or
+// there is none.
 func (p *peer) followLeader(r *shard.Report, self uint64) {
 	switch c, _ := p.current(); {
 	case r.Up && r.Leader != self && r.Master() != nil:
@@ -164,7 +165,8 @@ func (p *peer) followLeader(r *shard.Report, self uint64) {
 	}
 }
 
-// heardFrom notes that a node of the shard has connected. That finds a shard whose members have all been replaced.
+// heardFrom records the address of an incoming connection, so that a shard can be found after all its members have been
+// replaced.
 func (p *peer) heardFrom(addr string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -199,19 +201,19 @@ func (p *peer) addresses() (addrs []string) {
 	return addrs
 }
 
-// watch is an open stream of bulletins.
+// watch is an open stream of status updates.
 type watch struct {
 	*transport.Guest
 	addr string
 	last update
 }
 
-// receive waits for the next record, and reports whether it has news.
+// receive waits for the next record, and reports whether it was an update rather than a heartbeat.
 func (w *watch) receive() (news bool, err error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	go func() {
-		// If a delay of this process has used up the first period, the second leaves time to read what has arrived.
+		// Wait in two stages. If a process stall consumes the first, the second leaves time to read what has arrived.
 		if await.Sleep(ctx, silenceMax-reportInterval) && await.Sleep(ctx, reportInterval) {
 			w.Close()
 		}
@@ -288,7 +290,7 @@ func (p *peer) find(lost string) (*watch, error) {
 	return w, nil
 }
 
-// listen follows a watch, and closes it. It returns a better one, or nil if the node has fallen silent.
+// listen reads a watch until it finds a better one, which it returns, or until the node falls silent. It closes w.
 func (p *peer) listen(w *watch) (better *watch) {
 	defer w.Close()
 	life := p.nodeAt(w.addr)
@@ -311,13 +313,12 @@ func (p *peer) listen(w *watch) (better *watch) {
 	}
 }
 
-// improve tries to replace the watch of a node that does not lead: by one of the leader, or of a node that knows a
-// leader.
+// improve tries to switch from watching a follower to watching the leader, or at least a node that knows a leader.
 func (p *peer) improve(w *watch, news bool, turn int) *watch {
 	r, addr := &w.last.Report, ""
 	if r.Up && r.Leader != w.last.Node && r.Master() != nil {
 		addr = r.Master().PeerAddr
-	} else if !r.Up && !news { // an election takes less than an interval
+	} else if !r.Up && !news { // still leaderless after an interval, so not just an election
 		addrs := append(p.addresses(), w.addr)
 		addr = addrs[turn%len(addrs)]
 	}
@@ -377,7 +378,8 @@ const (
 	probeFailures = 3               // in a row, which outlasts an election or a restart
 )
 
-// probe tests the path of requests until the peer is stopped. A watch proves only that small records arrive from there.
+// probe tests the request path until the peer is stopped. A working watch only proves that small records arrive in one
+// direction.
 func (l *Link) probe(p *peer) {
 	for range await.Every(p.ctx, probeInterval) {
 		ctx, cancel := context.WithTimeout(p.ctx, probeInterval)
@@ -405,15 +407,15 @@ func (l *Link) Stalled() map[shard.ID]string {
 	return stalled
 }
 
-// redialDelay is how long ConnectAt leaves a node alone after a failure. Thousands of subscribers may keep trying it.
+// redialDelay is how long ConnectAt caches a failure, since thousands of subscribers may be retrying.
 const redialDelay = 100 * time.Millisecond
 
-// remoteNode is what the streams to one node share.
+// remoteNode is the state shared by all streams to one node.
 type remoteNode struct {
 	ctx        context.Context // ends when the node falls silent
 	cancel     context.CancelFunc
 	handshakes chan struct{}         // a semaphore
-	refusal    atomic.Pointer[error] // of ConnectAt within the last refusalRest, or nil
+	refusal    atomic.Pointer[error] // ConnectAt's cached error, or nil
 	contacted  atomic.Bool           // the node is the contact of its shard
 	leaderless atomic.Bool           // by its last report
 	trunks     trunkSet
@@ -425,7 +427,7 @@ func newRemoteNode(ctx context.Context) *remoteNode {
 	return l
 }
 
-// nodeAt returns the life of a node of another shard.
+// nodeAt returns the remoteNode for an address, creating it if necessary.
 func (p *peer) nodeAt(addr string) *remoteNode {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -436,8 +438,8 @@ func (p *peer) nodeAt(addr string) *remoteNode {
 	return p.nodes[addr]
 }
 
-// guard ends a life when its node has been silent for silenceMax. Subscribers and client caches only listen, so nothing
-// else tells them of a follower that is frozen.
+// guard cancels a remoteNode once it has been silent for silenceMax. Subscribers and client caches only listen, so they
+// could not otherwise detect a frozen follower.
 func (p *peer) guard(addr string, l *remoteNode) {
 	defer l.cancel()
 	heard := time.Now()
@@ -454,5 +456,5 @@ func (p *peer) guard(addr string, l *remoteNode) {
 		delete(p.nodes, addr)
 	}
 	p.mu.Unlock()
-	await.Sleep(l.ctx, silenceMax-time.Since(heard)) // the last replies of a node that has stopped may be under way
+	await.Sleep(l.ctx, silenceMax-time.Since(heard)) // a stopped node's last replies may still be in flight
 }

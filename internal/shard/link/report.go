@@ -14,18 +14,18 @@ import (
 const (
 	// reportInterval is how often sizes and rates are measured, and how often a watcher hears from the node.
 	reportInterval = time.Second
-	// silenceMax is the silence after which a watcher gives up a node.
+	// silenceMax is how long a watched node may be silent before it is considered dead.
 	silenceMax = 3 * reportInterval
-	// evictingFor is how long a shard counts as a full cache after an eviction. Room that it has meanwhile, as when a
-	// queue has drained, it will soon fill by itself.
+	// evictingFor is how long after an eviction a shard is treated as a full cache. Any space that frees up in that
+	// time, such as from a drained queue, will soon be refilled.
 	evictingFor = 10 * time.Minute
 )
 
-// update is a record of a watch. An empty record says that the last one still holds.
+// update is a record on a watch stream. An empty record is a heartbeat, meaning that nothing has changed.
 type update struct {
 	Node   uint64 // the sender
 	Report shard.Report
-	// Endpoints says where the sender reaches the other nodes of its shard, whose names may be stale.
+	// Endpoints holds the resolved addresses of the sender's peers, in case their DNS names are stale.
 	Endpoints map[string]string `json:",omitempty"`
 }
 
@@ -41,7 +41,7 @@ type meter struct {
 	report           shard.Report // the latest
 }
 
-// describe returns the report of the node's own shard, with the figures of an earlier one.
+// describe returns the local shard's report, reusing the statistics from an earlier one.
 func (l *Link) describe(record *shard.Record, earlier shard.Report) shard.Report {
 	r := l.cfg.Node.Describe()
 	r.ID = record.Self
@@ -110,15 +110,15 @@ func (l *Link) measure(r *shard.Report, m *meter) {
 	m.commands = commands
 }
 
-// broadcaster hands the latest bulletin to all watchers. It is encoded once, however many there are.
+// broadcaster distributes the latest update to all watchers, encoding it only once.
 type broadcaster struct {
 	mu      sync.Mutex
-	encoded []byte        // nil before the first bulletin
+	encoded []byte        // nil before the first update
 	next    chan struct{} // closed by the next announce
 }
 
 func (h *broadcaster) announce(b update) {
-	encoded, _ := json.Marshal(b) // cannot fail: a bulletin has only plain fields
+	encoded, _ := json.Marshal(b) // cannot fail: an update has only plain fields
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.encoded = encoded
@@ -137,7 +137,7 @@ func (h *broadcaster) latest() (encoded []byte, next <-chan struct{}) {
 	return h.encoded, h.next
 }
 
-// serveWatch sends bulletins until the stream breaks.
+// serveWatch sends updates until the stream breaks.
 func (l *Link) serveWatch(g *transport.Guest, h *hello) {
 	var sent []byte
 	for {

@@ -28,7 +28,8 @@ const (
 type trunkSet struct {
 	turn  atomic.Uint32
 	slots [trunksMax]trunkSlot
-	// only is the trunk for all further streams, once one is synchronous. Frames of different trunks have no order.
+	// only pins all new streams to one trunk once any stream is synchronous, because frames on different trunks are
+	// unordered.
 	only atomic.Pointer[trunk.Trunk]
 }
 
@@ -116,7 +117,7 @@ func (p *peer) connect(ctx context.Context, c *contact, about []byte) (net.Conn,
 	return clientStream{Stream: s, node: c.remoteNode, via: t}, nil
 }
 
-// lacksTrunks reports whether the shard may have nodes that know no trunks.
+// lacksTrunks reports whether the shard may have nodes that do not support trunks.
 func (p *peer) lacksTrunks() bool {
 	v := p.view()
 	if v == nil || v.Report(p.Shard) == nil {

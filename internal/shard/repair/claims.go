@@ -8,18 +8,18 @@ import (
 	"redoubt/internal/shard"
 )
 
-// A claim is a set of slots whose keys a shard has.
+// A claim is a set of slots for which a shard holds data.
 type claim struct {
 	shard shard.ID
 	slots slots.Set
 	live  bool // the shard serves the slots
-	// move and stage tell the age of the keys. Moves are made one after the other, so their numbers order the records
-	// of all shards, whatever the clocks show.
+	// move and stage date the claim. Moves are sequential, so their numbers order the records of all shards without
+	// relying on clocks.
 	move  uint64
 	stage stage
 }
 
-// stage is how far a record has come in the last move that it knows.
+// stage is a record's progress in the last move that it knows about.
 type stage int
 
 const (
@@ -45,12 +45,12 @@ func claimsOf(r *shard.Record, live bool) []claim {
 // Inventory says which shard has the most recent keys of each slot.
 type Inventory struct {
 	Slots   map[shard.ID]slots.Set
-	Lacking slots.Set // that no shard has
+	Lacking slots.Set // slots for which no shard holds data
 }
 
-// Weigh settles the claims of the records of different shards. A shard in service keeps its slots. Any other slot goes
-// to the most recent claim. The copy at the target of a move counts as a claim, unless a better claim to any of its
-// slots shows that the source has kept them.
+// Weigh resolves conflicting claims. A shard in service keeps its slots, and any other slot goes to the most recent
+// claim. A complete copy on a move's target also counts, unless a better claim to any of its slots shows that the move
+// was aborted.
 func Weigh(records []*shard.Record, inService func(*shard.Record) bool) Inventory {
 	var claims []claim
 	for _, r := range records {

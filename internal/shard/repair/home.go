@@ -7,8 +7,8 @@ import (
 	"redoubt/internal/shard"
 )
 
-// Awaited returns what the node waits for because it has displaced the home of running shards, or "". That is not
-// logged: a cluster that has only inherited the address serves again once those shards are stopped.
+// Awaited returns what the node is waiting for if it has taken the address of another cluster's home shard, or "". This
+// state is not logged, so a cluster that merely inherited the address serves again once those shards stop.
 func (r *Repairer) Awaited() string {
 	o := r.node.Orphan()
 	if o == nil || o.Cluster == r.left.Load() {

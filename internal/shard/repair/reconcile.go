@@ -9,17 +9,17 @@ import (
 	"redoubt/internal/shard"
 )
 
-// forgottenEpochs exceeds the changes of the map that a replaced home has made unheard. If that home returns, its map
-// must not pass for the newer one.
+// forgottenEpochs is added to the epoch when the home shard is replaced. The old home shard may have made changes that
+// nobody saw, and its map must not look newer if it comes back.
 const forgottenEpochs = 1_000_000
 
-// Standing is what a Raft group says about itself.
+// Standing is a Raft group's description of itself.
 type Standing struct {
 	Record *shard.Record
 	Group  uint64   // its cluster id
-	Peers  []string // the addresses at which its members listen for nodes, in order
-	// RestoredTo is the moment to which the group has restored itself, in ms since the epoch. It is 0 until the group
-	// could serve, and if another shard was running during the restore.
+	Peers  []string // its members' peer addresses, sorted
+	// RestoredTo is the time to which the group was automatically restored, in Unix milliseconds. It is 0 while the
+	// group is quarantined, or if another shard was running during the restore.
 	RestoredTo int64 `json:",omitempty"`
 }
 
@@ -48,8 +48,8 @@ func newestMap(all []Standing) *shard.Map {
 	return newest
 }
 
-// choose returns one group for each shard of the newest map, in the order of their IDs, but none for the lost shards.
-// It refuses if a shard has no group or several. all has each group once, and is not empty.
+// choose returns one group for each shard in the newest map, in ID order, skipping lost shards. It fails if a shard has
+// no group or more than one. all must be non-empty and free of duplicates.
 func choose(all []Standing, lost []shard.ID) (chosen []Standing, _ error) {
 	m := newestMap(all)
 	for _, id := range lost {
@@ -102,14 +102,14 @@ func errSilent(s *shard.Shard) error {
 		"If it is down, start it, or %s", s.ID, strings.Join(s.Peers, ","), advice)
 }
 
-// Result is what a repair makes of a cluster.
+// Result is the outcome of a repair.
 type Result struct {
 	Map  *shard.Map
 	Kept map[shard.ID]slots.Set // the slots whose keys each shard keeps; Map may give it empty ones besides
 }
 
-// Reconcile gives every slot one owner. It is a pure function of the halted records of all groups, and of the shards
-// that the operator has given up. Weigh decides the slots whose keys exist, and the others become empty slots.
+// Reconcile assigns every slot to exactly one shard. It is a pure function of the groups' halted records and the shards
+// declared lost. Weigh assigns the slots whose data survives, and the rest start empty.
 func Reconcile(all []Standing, lost []shard.ID) (Result, error) {
 	chosen, err := choose(all, lost)
 	if err != nil {
@@ -136,7 +136,8 @@ func Reconcile(all []Standing, lost []shard.ID) (Result, error) {
 	return Result{m, h.Slots}, nil
 }
 
-// succeed returns the map after old, without slots. None of its numbers has been used by any of the shards.
+// succeed returns the successor of the old map, with no slots assigned. Its counters are past any that a shard has
+// used.
 func succeed(old *shard.Map, chosen []Standing) *shard.Map {
 	m := *old
 	m.Epoch = old.Epoch + 1
@@ -164,8 +165,8 @@ func succeed(old *shard.Map, chosen []Standing) *shard.Map {
 	return &m
 }
 
-// giveAway adds empty slots to a map. A restored shard gets those that were last its own, then those that were on their
-// way to it, and then all others. The home takes what no restored shard can.
+// giveAway assigns the slots whose data is lost. A restored shard gets those it last owned, then those that were moving
+// to it, and then any others. Without a restored shard they go to the home shard.
 func giveAway(m *shard.Map, empty slots.Set, old *shard.Map, chosen []Standing) {
 	give := func(id shard.ID, set slots.Set) {
 		entry := m.Shard(id)

@@ -19,7 +19,7 @@ func relist(all []Standing, group uint64) []Standing {
 	m.Epoch++
 	m.LastID = max(m.LastID, record.Map.LastID)
 	m.Moves = max(m.Moves, record.Map.Moves)
-	// The entry lacks the addresses, so the repair cannot take the map for one that is installed already.
+	// Leave out the addresses, so that the repair does not mistake this map for one that is already installed.
 	m.Shards = append(slices.Clone(m.Shards), shard.Shard{ID: record.Self, Group: group, Joining: true})
 	slices.SortFunc(m.Shards, func(a, b shard.Shard) int { return cmp.Compare(a.ID, b.ID) })
 	record.Map = m

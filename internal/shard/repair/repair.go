@@ -1,18 +1,17 @@
-// Package repair brings restored shards back into service, and fences the shards that they replace.
+// Package repair returns restored shards to service, and fences the shards that they replace.
 //
-// A restored shard has a new cluster id, perhaps new addresses, and claims to slots that may have moved since. SHARD
-// REPAIR finds all shards by their addresses, halts their records, computes one map from them, and installs it in every
-// shard.
+// A restored shard has a new cluster ID, possibly new addresses, and data for slots that may have moved since its
+// backup. SHARD REPAIR finds all shards by address, freezes their records, computes a single map from them, and
+// installs it on every shard. It can be interrupted and repeated at any point.
 //
-//	claims.go     which shard has the most recent keys of a slot
-//	doubt.go      when a node must hear from the other shards before it serves
-//	home.go       how shards get a new home
-//	reconcile.go  the repaired map, as a pure function of all records
-//	rejoin.go     how a removed shard returns
-//	repair.go     the node that leads a repair
-//	restored.go   the repair that follows a restore of all shards by itself
-//	serve.go      what every node does for that node
-//	watch.go      how a shard finds out that it was replaced
+//	repair.go     coordinates a repair
+//	serve.go      handles the coordinator's requests on each shard
+//	claims.go     determines which shard has the newest data for a slot
+//	reconcile.go  computes the repaired map, as a pure function of all records
+//	restored.go   repairs automatically after all shards have been restored together
+//	home.go       replaces a lost home shard
+//	rejoin.go     readmits a removed shard
+//	watch.go      detects that this shard has been replaced
 package repair
 
 import (
@@ -35,7 +34,7 @@ import (
 )
 
 const (
-	// lookTimeout bounds a question that a node answers from its memory, and stepTimeout a request that logs steps.
+	// lookTimeout bounds a request that is answered from memory, and stepTimeout one that logs steps.
 	lookTimeout, stepTimeout = 2 * time.Second, 20 * time.Second
 	// repairTimeout bounds a whole repair, which may delete most keys of a shard.
 	repairTimeout = time.Hour
@@ -43,15 +42,14 @@ const (
 	looksMax = 64
 )
 
-// Node is what a Repairer uses of its node.
+// Node is the subset of a node that a Repairer uses.
 type Node interface {
 	link.Cluster
-	// Hidden returns the size of the hidden rows, and Measure that of the rows of some slots, as the node has applied
-	// them.
+	// Hidden returns the size of the hidden rows, and Measure the size of the given slots, in the local state.
 	Hidden() fsm.Size
 	Measure(slots.Set) (fsm.Size, error)
 	Rand() uint64
-	// Peers returns the addresses at which the members listen for nodes. The view lacks them if the shard was removed.
+	// Peers returns the members' peer addresses, which are missing from the view of a removed shard.
 	Peers() []string
 	// RestoredTo returns the value of Standing.RestoredTo.
 	RestoredTo() int64
@@ -68,14 +66,15 @@ type Node interface {
 	Adopt(ctx context.Context, addr string) error
 }
 
-// Repairer is the part of one node in repairs. It is safe for concurrent use.
+// Repairer coordinates and participates in repairs on one node. It is safe for concurrent use.
 type Repairer struct {
 	node   Node
 	logger *zap.Logger
-	// listened is closed when every shard that misses this node has had the time to call.
+	// listened is closed once every shard that is looking for this node has had time to reach it.
 	listened chan struct{}
 	stalls   stallDetector
-	// awaitsOrphans is set after a start, until a shard that misses its home at this address would have called.
+	// awaitsOrphans is set at startup, until any shard that expects its home shard at this address would have
+	// connected.
 	awaitsOrphans atomic.Bool
 	successor     atomic.Pointer[shard.Map] // the last map that was found to supersede this shard
 	left          atomic.Uint64             // the sharded cluster whose orphans SHARD REPAIR ALONE has dismissed
@@ -94,7 +93,7 @@ func New(node Node, logger *zap.Logger) *Repairer {
 
 // Request has the arguments of SHARD REPAIR.
 type Request struct {
-	Addrs  []string   // for nodes, of shards that are not where the map says
+	Addrs  []string   // the peer addresses of shards that are not where the map says
 	Lost   []shard.ID // shards whose keys are gone for good
 	Alone  bool       // the shard leaves its cluster instead
 	Rejoin bool       // the shard was removed, and becomes part of its cluster again
@@ -168,10 +167,10 @@ func groupsOf(chosen []Standing, groups []*group) (parties []*group) {
 	return parties
 }
 
-// reconcile changes the records of all shards. The home comes first in both rounds, so that it orders concurrent
-// repairs.
+// reconcile halts all shards and then installs the result. The home shard goes first in both rounds, which serializes
+// concurrent repairs.
 func (r *Repairer) reconcile(ctx context.Context, parties []*group, req Request) (*shard.Map, error) {
-	for _, g := range parties { // a shard without a leader must not leave the others halted
+	for _, g := range parties { // check for leaders first, so that a failure does not leave the others halted
 		if err := r.ask(ctx, g, request{Op: opRead}); err != nil {
 			return nil, err
 		}
@@ -200,8 +199,7 @@ func (r *Repairer) reconcile(ctx context.Context, parties []*group, req Request)
 	return result.Map, nil
 }
 
-// leave makes the suspended shard of this node a cluster without sharding, which has the keys of the shard. It asks no
-// other shard.
+// leave turns this suspended shard into an unsharded cluster that keeps its keys. It contacts no other shard.
 func (r *Repairer) leave(ctx context.Context) error {
 	if o := r.node.Orphan(); o != nil {
 		r.left.Store(o.Cluster)
@@ -254,7 +252,7 @@ func (r *Repairer) survey(ctx context.Context, given []string) (groups []*group,
 	if err != nil {
 		return nil, err
 	}
-	if own.restored() && own.Record.Self == shard.Home { // its map may lack shards, which only they can tell
+	if own.restored() && own.Record.Self == shard.Home { // its map may be missing shards, so wait for them to connect
 		if !await.Receive(ctx, r.listened) {
 			return nil, ctx.Err()
 		}

@@ -17,8 +17,8 @@ import (
 // restoreInterval is how often a restored shard checks whether all other shards are restored too.
 const restoreInterval = time.Second
 
-// completeRestore repairs a cluster whose shards have all restored themselves to one moment. Their states agree, so the
-// repair leaves nothing for a person to decide. It returns when the node's shard needs no repair, or when ctx ends.
+// completeRestore automatically repairs a cluster whose shards have all been restored to the same time. Their states
+// are consistent, so the operator has nothing to decide. It returns when this shard needs no repair or ctx ends.
 func (r *Repairer) completeRestore(ctx context.Context) {
 	logged := ""
 	for r.awaitSharding(ctx) && await.Sleep(ctx, restoreInterval) {
@@ -32,7 +32,7 @@ func (r *Repairer) completeRestore(ctx context.Context) {
 		err = r.repairRestored(ctx)
 		if err != nil && err.Error() != logged && ctx.Err() == nil {
 			logged = err.Error()
-			cause, _, _ := strings.Cut(logged, ". ") // the rest advises the sender of a SHARD REPAIR
+			cause, _, _ := strings.Cut(logged, ". ") // the rest is advice for a manual SHARD REPAIR
 			r.logger.Info("this shard serves once all shards are restored to its moment", zap.String("cause", cause))
 		}
 	}
@@ -54,8 +54,8 @@ func (r *Repairer) repairRestored(ctx context.Context) error {
 	return err
 }
 
-// checkRestoredTogether returns nil if the shard own may repair the cluster unasked. Concurrent repairs would interrupt
-// each other, so the first shard that still needs the repair leads it.
+// checkRestoredTogether returns nil if own may start an automatic repair. Concurrent repairs would abort each other, so
+// only the first shard that still needs one may.
 func checkRestoredTogether(own Standing, all []Standing) error {
 	var records []*shard.Record
 	for _, s := range all {

@@ -28,7 +28,7 @@ const clearsPerRequest = 32
 
 type request struct {
 	Op     op
-	Group  uint64     `json:",omitempty"` // that the request is meant for; any for opLook and opRepair
+	Group  uint64     `json:",omitempty"` // the intended group; ignored for opLook and opRepair
 	Repair Request    `json:",omitzero"`
 	Token  uint64     `json:",omitempty"`
 	Map    *shard.Map `json:",omitempty"`
@@ -111,7 +111,7 @@ func (r *Repairer) noteCaller(from shard.ID, peers []string) (all []string) {
 	return all
 }
 
-// takeResult brings the own shard closer to the result of a repair, and returns its record.
+// takeResult performs a bounded part of installing a repair's result on this shard, and returns the record.
 func (r *Repairer) takeResult(ctx context.Context, self shard.ID, req request) (*shard.Record, error) {
 	record, err := r.node.Submit(ctx, self, nil)
 	if err != nil || record == nil || record.Halted != req.Token {
@@ -132,7 +132,7 @@ func (r *Repairer) takeResult(ctx context.Context, self shard.ID, req request) (
 		measured = measured.Union(slots.All.Set().Without(record.Owned))
 	}
 	if record.In.Pending() || !narrow.Drop.Empty() || record.Uncounted {
-		// Only a suspended shard drops slots, so the rows stay as they are measured.
+		// Only a suspended shard drops slots, so the rows cannot change after being measured.
 		if narrow.Size, err = r.node.Measure(measured); err == nil {
 			record, err = r.node.Submit(ctx, self, narrow)
 		}

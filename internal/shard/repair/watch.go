@@ -11,15 +11,14 @@ import (
 )
 
 const (
-	// watchInterval is how often a node looks for the shards that it misses.
+	// watchInterval is how often a node probes unreachable shards.
 	watchInterval = 250 * time.Millisecond
-	// listenTime is for how long a restored home waits for the shards that look for it.
+	// listenTime is how long a restored home shard waits for other shards to contact it.
 	listenTime = lookTimeout + 2*watchInterval
 )
 
-// Run looks for the shards with which the node has no contact, until ctx ends. The links of a shard that was replaced
-// are refused, so this is how it gets the map that fences it. It is also how a restored home hears of shards that
-// joined after its backup.
+// Run probes unreachable shards until ctx ends. A replaced shard's regular connections are rejected, so this is how it
+// obtains the map that fences it. The probes also tell a restored home shard about shards that joined after its backup.
 func (r *Repairer) Run(ctx context.Context) {
 	listening := time.AfterFunc(listenTime, func() { close(r.listened) })
 	defer listening.Stop()
@@ -27,7 +26,7 @@ func (r *Repairer) Run(ctx context.Context) {
 	defer looks.Wait()
 	looks.Go(func() { r.completeRestore(ctx) })
 	looks.Go(func() { r.awaitOrphans(ctx) })
-	var busy sync.Map // so that an address that does not answer delays nothing else
+	var busy sync.Map // probes in flight; an unresponsive address must not delay the others
 	unlessBusy := func(name string, task func()) {
 		if _, taken := busy.LoadOrStore(name, true); !taken {
 			looks.Go(func() {
@@ -61,8 +60,8 @@ func (r *Repairer) awaitSharding(ctx context.Context) bool {
 	return r.node.View() != nil || await.Receive(ctx, changed)
 }
 
-// missedMax is the number of missed shards that a node looks for. A shard that was replaced misses all, and any can
-// tell it.
+// missedMax limits how many unreachable shards are probed. A replaced shard can reach none, but any one can tell it
+// why.
 const missedMax = 4
 
 // missed returns the addresses of shards that are out of contact or suspended.
@@ -114,32 +113,34 @@ func (r *Repairer) retire(ctx context.Context) {
 	}
 }
 
-// A repair replaces only a shard that has been silent for lookTimeout, or is not running. So a node that has started,
-// or was frozen for nearly that long, asks the other shards before it serves. If they do not answer, it serves.
+// A repair only replaces a shard that is down or has been silent for lookTimeout. A node that has just started, or
+// whose process stalled for nearly that long, may therefore have been replaced, and checks with the other shards before
+// serving. If they do not answer, it serves anyway.
 
 const (
-	// stallMax is the longest time for which a process may stand still without asking.
+	// stallMax is the longest process stall that does not require such a check.
 	stallMax = lookTimeout - 2*watchInterval
 	// orphanTime is how long a shard takes to find a node that has started at the address of its home.
 	orphanTime = 3 * watchInterval
 )
 
-// stallDetector tells whether the process has run without a lapse since it has last asked the other shards.
+// stallDetector tracks whether the process has run without a stall since it last checked with the other shards. A
+// stretch is a period without a stall.
 type stallDetector struct {
 	origin         time.Time
 	confirmedUntil atomic.Int64 // a time.Duration since origin
 
 	mu    sync.Mutex
 	end   time.Duration // a later beat begins a new stretch
-	began time.Duration // identifies the stretch without a lapse
-	asked bool          // within this stretch
+	began time.Duration // the start of the current stretch, which identifies it
+	asked bool          // a check has completed within this stretch
 }
 
 func (d *stallDetector) isConfirmed() bool {
 	return time.Since(d.origin) < time.Duration(d.confirmedUntil.Load())
 }
 
-// beat notes that the process runs. It returns the current stretch, and whether that has been confirmed.
+// beat records that the process is running. It returns the current stretch and whether it has been confirmed.
 func (d *stallDetector) beat() (stretch time.Duration, confirmed bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -155,7 +156,8 @@ func (d *stallDetector) beat() (stretch time.Duration, confirmed bool) {
 	return d.began, d.asked
 }
 
-// confirm notes the end of questions that began in a stretch. After a lapse, their timeouts have proved nothing.
+// confirm records that a check begun in the given stretch has completed. It is ignored after a stall, which may have
+// caused the check to time out.
 func (d *stallDetector) confirm(stretch time.Duration) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -165,8 +167,8 @@ func (d *stallDetector) confirm(stretch time.Duration) {
 	}
 }
 
-// Doubts reports whether calls on keys must wait, because another cluster may serve their slots. It is called for each
-// request, and does not block.
+// Doubts reports whether key commands must wait because another cluster may be serving their slots. It is called for
+// every request and does not block.
 func (r *Repairer) Doubts() bool {
 	v := r.node.View()
 	switch {
@@ -205,8 +207,8 @@ func (r *Repairer) inquire(ctx context.Context, stretch time.Duration) {
 	r.stalls.confirm(stretch)
 }
 
-// askMajority returns when most nodes of a shard have answered, or the others have failed. A minority may have missed
-// the repair.
+// askMajority returns once a majority of a shard's nodes have answered, or the rest have failed. A minority may not
+// know about the repair.
 func (r *Repairer) askMajority(ctx context.Context, s *shard.Shard) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

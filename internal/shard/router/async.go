@@ -6,17 +6,17 @@ import (
 	"redoubt/internal/redis/resp"
 )
 
-// Async is Client.Run in steps that do not block, for an event loop. The loop calls Plan, Send, AnswerOwn, Notify,
-// Collect and Finish, in this order. The calls must be much smaller than the window of a Stream.
+// Async splits Client.Run into non-blocking steps for an event loop. The loop calls Plan, Send, AnswerOwn, Notify,
+// Collect and Finish, in that order. The calls must be much smaller than a Stream's flow control window.
 type Async struct {
 	pipeline *pipeline
 	awaited  atomic.Int32
 	done     func(error)
-	arrive   func() // the method value of noteArrival, which is created once
+	arrive   func() // noteArrival, cached to avoid allocating a method value
 }
 
-// Plan reports whether calls form one stretch for which proxies are at hand. own has the indexes of the calls that the
-// caller should execute at the node's own shard.
+// Plan reports whether the calls form a single stretch for which idle proxies are available. own holds the indexes of
+// the calls that the caller should execute on the local shard.
 func (a *Async) Plan(c *Client, count int, call func(i int) Call) (own []int, ok bool) {
 	p := c.newPipeline(count, call)
 	p.plan(c.idleProxyAt)

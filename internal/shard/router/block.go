@@ -13,19 +13,20 @@ import (
 )
 
 const (
-	// offerAgeMax is the age up to which an offer is accepted. An older one may have waited out a pause of this
-	// process, during which the other node has closed the trunk. Accepting it would make the call UNCERTAIN.
+	// offerAgeMax is the maximum age of an acceptable offer. An older one may have arrived during a process stall,
+	// after which the other node has closed the trunk. Accepting it would make the call UNCERTAIN.
 	offerAgeMax = 2 * time.Second
-	// timeoutSlack is how long after its deadline a call times out although its proxy has not said so.
+	// timeoutSlack is how long past its deadline a call waits for the proxy before timing out on its own.
 	timeoutSlack = 250 * time.Millisecond
-	// checkInterval is how often a call that waits checks whether its proxy is stranded, or its shard is back.
+	// checkInterval is how often a blocked call checks whether its proxy is stranded or its shard has recovered.
 	checkInterval = time.Second
 )
 
-// Sleeper is where the goroutine of a client waits for a proxy.
+// Sleeper parks a client's goroutine while it waits for a proxy.
 type Sleeper interface {
-	// Sleep waits until a time, or until Wake is called, or has been called since Sleep last returned. It returns false
-	// if the client has gone. Invalidations pass meanwhile, unless replyDue says that they must follow a reply.
+	// Sleep blocks until the given time or until Wake is called, including any Wake since the last Sleep returned. It
+	// returns false if the client has disconnected. Invalidations are delivered meanwhile, unless replyDue requires
+	// them to follow a reply.
 	Sleep(until time.Time, replyDue bool) bool
 	// Wake may be called by any goroutine.
 	Wake()
@@ -34,8 +35,8 @@ type Sleeper interface {
 	ShowBlocked(unblock func(resp.Reply) bool) (end func())
 }
 
-// wait is a blocking call on its way through proxies. It is the router's half of the protocol that package blocking
-// describes in offer.go. Once the call has begun to wait, it outlasts the loss of any proxy, unless it is in flight.
+// wait is the state of a routed blocking call. It is the router's half of the offer protocol described in package
+// blocking. Once the call has started to wait, it survives the loss of a proxy unless a pop is in flight.
 type wait struct {
 	client    *Client
 	sleeper   Sleeper
@@ -47,9 +48,9 @@ type wait struct {
 
 	busy     bool
 	waited   bool
-	sawEmpty bool      // the keys were empty at some moment of the call, so it may time out
+	sawEmpty bool      // the keys have been empty at some point, so the call may time out
 	inFlight bool      // the proxy may take an element
-	sent     time.Time // of the last call or answer, which any offer has followed
+	sent     time.Time // when we last sent anything, which bounds the age of an offer
 
 	hide      func()                     // nil unless the client shows as blocked
 	unblocked atomic.Pointer[resp.Reply] // ends the call as soon as it is not in flight
@@ -101,14 +102,14 @@ func (w *wait) runAt(to shard.ID) resp.Reply {
 	if p != nil {
 		reply = w.runThrough(p)
 	}
-	if reply.Cause == resp.CauseReplyLost && w.retry.retries == 0 { // a frozen node takes seconds to be given up
+	if reply.Cause == resp.CauseReplyLost && w.retry.retries == 0 { // detecting a frozen node has used up seconds
 		w.retry.begun = time.Now()
 	}
 	if !w.waited || w.isOverdue() && !w.sawEmpty {
 		return reply
 	}
 	until := time.Now()
-	if reply.Cause.IsTransient() { // thousands of workers may have to sit out an outage
+	if reply.Cause.IsTransient() { // retry slowly: thousands of workers may be waiting out an outage
 		until = w.nextCheck()
 		reply = errLost
 	}
@@ -126,7 +127,7 @@ func (w *wait) runThrough(p *proxy) resp.Reply {
 	if !w.deadline.IsZero() {
 		begin.Wait = max(time.Until(w.deadline), 1)
 	}
-	offers := c.hasVersion(p.shard, gate.Offers) && p.stream != nil // a proxy may be older than the version
+	offers := c.hasVersion(p.shard, gate.Offers) && p.stream != nil // the proxy may predate the upgrade
 	busy := w.busy && !w.waited
 	if offers {
 		begin.Router = w.node
@@ -151,7 +152,7 @@ func (w *wait) runThrough(p *proxy) resp.Reply {
 		w.takeNotice(p)
 	}
 	reply := c.settle(p.shard, w.inFlight, p.read())
-	// In the second case, only the entry that gives the call its place in the queue is uncertain.
+	// With no pop in flight, UNCERTAIN only concerns the call's place in the queue, so it is safe to retry.
 	if reply.Cause == resp.CauseClosing || reply.Cause == resp.CauseUncertain && !w.inFlight {
 		p.close()
 		return errLost
@@ -159,11 +160,11 @@ func (w *wait) runThrough(p *proxy) resp.Reply {
 	return reply
 }
 
-// awaitOffers answers the offers of a proxy until its reply begins. If ended is set, the proxy is to be given up.
+// awaitOffers answers a proxy's offers until its reply begins. If ended is true, the caller must close the proxy.
 func (w *wait) awaitOffers(p *proxy) (_ resp.Reply, ended bool) {
 	defer p.watchFor(w.sleeper)()
 	for {
-		// A notice that has preceded the reply or the offer must not be seen after it.
+		// Read these before takeNotice, so that a notice sent ahead of the reply or offer is never processed after it.
 		replied, offered := p.hasReply(), p.offered.Swap(false)
 		if w.takeNotice(p) {
 			w.inFlight = false
@@ -246,7 +247,7 @@ func (w *wait) hideBlocked() {
 	}
 }
 
-// watchFor has the notices and the reply of the proxy wake a sleeper, until end is called.
+// watchFor makes the proxy's notices and reply wake s, until end is called.
 func (p *proxy) watchFor(s Sleeper) (end func()) {
 	wake := s.Wake
 	p.wake.Store(&wake)
@@ -254,11 +255,11 @@ func (p *proxy) watchFor(s Sleeper) (end func()) {
 	return func() { p.wake.Store(nil) }
 }
 
-// sleep waits until the reply begins to a call that only the proxy can end: WAIT, or a blocking call at a shard without
-// gate.Offers. If the client goes first, it closes the proxy and returns false.
+// sleep waits for the reply to a call that only the proxy can end: WAIT, or a blocking call on a shard without
+// gate.Offers. If the client disconnects first, it closes the proxy and returns false.
 func (c *Client) sleep(p *proxy, s Sleeper) bool {
 	defer p.watchFor(s)()
-	// An attempt to unblock the session must not meet the call of its next client.
+	// Keep the proxy out of the pool after an unblock attempt, which could otherwise hit the next client's call.
 	var unblocked, ended atomic.Bool
 	defer func() {
 		ended.Store(true)
@@ -283,8 +284,8 @@ func (c *Client) sleep(p *proxy, s Sleeper) bool {
 	return true
 }
 
-// unblock ends the wait of a proxy. Only the proxy's shard knows whether the call is being served at this moment, and
-// the proxy reads nothing while it waits, so a second proxy asks. Any goroutine may call it.
+// unblock ends a proxy's blocking call. Only the remote shard knows whether the call is already being served, and a
+// blocked proxy reads no commands, so the request goes through a second proxy. Any goroutine may call it.
 func (d dialer) unblock(ctx context.Context, at shard.ID, id int64, fail bool) bool {
 	p := d.open(ctx, at)
 	if p == nil {

@@ -13,8 +13,8 @@ func MayRouteForAll(spec *command.Spec) bool {
 	return commands[spec.Name].atHome || spec.Name == "ONCE"
 }
 
-// RoutesForAll reports whether a call is routed even if its client speaks Cluster. Such a client sends a call without
-// keys to any shard.
+// RoutesForAll reports whether a call is routed even for Cluster clients, which send keyless commands to an arbitrary
+// shard.
 func RoutesForAll(v *shard.View, call Call) bool {
 	if !v.Map.HomeCatalog {
 		return commands[call.Spec.Name].forClusterClients
@@ -24,8 +24,8 @@ func RoutesForAll(v *shard.View, call Call) bool {
 	return len(v.Map.Shards) > 1 && (how.atHome || !keyed && how.merge == nil)
 }
 
-// keepsPlace reports whether a call of a pipeline must not run beside calls at other shards. All shards share the
-// numbers of a session, and a later call may have only the digest of a script.
+// keepsPlace reports whether a pipelined call must not run concurrently with calls on other shards. Session sequence
+// numbers are shared by all shards, and a later EVALSHA may depend on an EVAL.
 func (c Call) keepsPlace() bool {
 	return c.Spec.Name == "ONCE" || c.Spec.Name == "EVAL" || c.Spec.Name == "EVAL_RO"
 }

@@ -12,7 +12,7 @@ import (
 	"redoubt/internal/shard"
 )
 
-// Shards is what the router needs of link.Cluster.
+// Shards is the subset of link.Cluster that the router uses.
 type Shards interface {
 	View() *shard.View
 	Changed() <-chan struct{}
@@ -29,7 +29,7 @@ type User struct {
 	Born uint64
 	// Administrator is set if the rules of the user do not apply to the client.
 	Administrator bool
-	// Standalone is set if the client lives for one request. It shares even the proxies that are no Stream.
+	// Standalone is set if the client lasts for a single request. It then pools even proxies that are not on a trunk.
 	Standalone bool
 }
 
@@ -47,18 +47,18 @@ type Host interface {
 	Do(calls []Call) []resp.Reply
 	// DoSome is like Do, but may end after any call once the replies are large. The other calls were not executed.
 	DoSome(calls []Call) []resp.Reply
-	// Transact is Do for a transaction. It returns the replies, or the error of the whole.
+	// Transact is like Do, but runs the calls as a transaction. It returns either the replies or the transaction's
+	// error.
 	Transact(calls []Call) (replies []resp.Reply, failure resp.Reply)
-	// Reserve charges the client for bytes of replies that the router keeps in memory, and reports whether they have
-	// room.
+	// Reserve charges buffered reply bytes to the client, and reports whether they fit its budget.
 	Reserve(bytes int64) bool
-	// Abandoned reports whether the client has gone. A call that had to wait is not executed then.
+	// Abandoned reports whether the client has disconnected, in which case a delayed call is not executed.
 	Abandoned() bool
 	// Invalidate tells the client that tracked keys have changed; nil stands for all keys. Any goroutine may call it.
 	Invalidate(from shard.ID, keys []string)
 }
 
-// Client routes the calls of one client. It belongs to the goroutine of that client.
+// Client routes one client's commands. It is owned by that client's goroutine.
 type Client struct {
 	// OnTrace gets the arguments of each TraceNotice, in any goroutine.
 	OnTrace func(call, trace string)
@@ -76,7 +76,7 @@ type Client struct {
 	down    map[shard.ID]time.Time // until when a shard counts as unreachable
 	written map[shard.ID]bool      // the other shards to which the client has sent writes
 
-	// hints are the owners that other shards have named. They last until the node has a new map.
+	// hints are slot owners learned from redirects. They are discarded when the map changes.
 	hints map[uint16]shard.ID
 	epoch uint64
 
@@ -112,7 +112,7 @@ func (c *Client) Close() {
 	c.proxies.close()
 }
 
-// Release gives up the proxies whose sessions have no state of the client. All replies must have been consumed.
+// Release returns the proxies that hold no client state to the pool. All replies must have been consumed.
 func (c *Client) Release() {
 	if len(c.proxies.list) == 0 {
 		return
@@ -165,7 +165,7 @@ func (c *Client) owner(v *shard.View, slot uint16) shard.ID {
 
 // proxyAt returns the proxy at a shard, or nil and the error.
 func (c *Client) proxyAt(id shard.ID) (*proxy, resp.Reply) {
-	if c.shards.IsDownFor(id, c.timeout) { // the link notices its return
+	if c.shards.IsDownFor(id, c.timeout) { // fail fast; the link will notice when it recovers
 		return nil, final(errUnreachable(id))
 	}
 	if p := c.findProxy(id); p != nil {
@@ -204,7 +204,7 @@ func (c *Client) findProxy(id shard.ID) *proxy {
 	return nil
 }
 
-// adopt makes a proxy the client's, unless the client is closed.
+// adopt assigns a proxy to the client. It returns false if the client is closed.
 func (c *Client) adopt(p *proxy) bool {
 	p.hints = c.hints
 	p.onTrace = c.OnTrace
@@ -214,7 +214,7 @@ func (c *Client) adopt(p *proxy) bool {
 	return c.proxies.add(p)
 }
 
-// renewUser closes the proxies of an earlier user.
+// renewUser closes the client's proxies if its user has changed.
 func (c *Client) renewUser() {
 	if user := c.host.User(); user != c.user || c.dialer.visit == nil {
 		c.user = user
@@ -229,7 +229,7 @@ func (c *Client) renewUser() {
 	}
 }
 
-// send sends calls that travel together, each of which has a reply. It adds the client's options to begin.
+// send sends a batch of calls, each of which gets a reply. It adds the client's options to begin.
 func (c *Client) send(p *proxy, begin Begin, calls ...[][]byte) {
 	begin.Mode |= c.host.Mode()
 	begin.Addr, begin.Name = c.host.ShownAs()
@@ -263,7 +263,7 @@ func (c *Client) ask(to shard.ID, call Call) resp.Reply {
 	return withoutForgedCause(call, c.settle(to, call.writes(), p.read()))
 }
 
-// settle returns the reply to a call that was sent to another shard.
+// settle finalizes the reply from another shard, turning the lost reply of a write into UNCERTAIN.
 func (c *Client) settle(to shard.ID, writes bool, reply resp.Reply) resp.Reply {
 	if !writes {
 		return reply
@@ -287,7 +287,7 @@ func (c *Client) Forward(call Call, here func() resp.Reply) resp.Reply {
 	})
 }
 
-// Do executes a call of the keyspace, whatever its scope is.
+// Do executes a keyspace command of any scope.
 func (c *Client) Do(call Call) (reply resp.Reply) {
 	defer c.NoteOutcome(&call, &reply)
 	scope, _ := c.scope(call)

@@ -5,29 +5,28 @@ import (
 	"redoubt/internal/shard"
 )
 
-// properties says how the router executes a command. With the zero value, a call goes to the one slot of its keys.
+// properties describes how a command is routed. The zero value sends it to the single slot of its keys.
 type properties struct {
-	// merge is set if all shards execute the call, and makes one reply of theirs.
+	// merge is set for commands that run on all shards, and combines their replies.
 	merge func(v *shard.View, answers []answer) resp.Reply
-	// exact means that such a call is repeated until each slot was in exactly one shard while that shard executed it.
+	// exact retries such a command until every slot was covered by exactly one shard.
 	exact bool
-	// forClusterClients means that it goes to all shards for Cluster clients too, which take it for a call without
-	// keys.
+	// forClusterClients also fans the command out for Cluster clients, which treat it as keyless.
 	forClusterClients bool
-	// oneShardSuffices means that it may be part of a transaction, which only one shard executes. With
-	// shard.Map.HomeCatalog it also passes over shards that are down, since shards fetch the scripts that they lack.
+	// oneShardSuffices allows the command in a transaction, which runs on only one shard. With shard.Map.HomeCatalog it
+	// also skips shards that are down, since they fetch missing scripts on demand.
 	oneShardSuffices bool
-	// atHome means that only the home executes it once shard.Map.HomeCatalog is set, for all kinds of clients.
+	// atHome runs the command only on the home shard, for all clients, once shard.Map.HomeCatalog is set.
 	atHome bool
 
-	// join is set if splitting divides the call by slot, and makes one reply of those to the parts.
+	// join is set for commands that can be split by slot, and combines the replies to the parts.
 	join func(parts []*part, keys int) resp.Reply
 	// keyWords is the number of arguments for each key of such a call.
 	keyWords int
-	// counted means that the number of keys precedes them, and that options follow them.
+	// counted is set if a key count precedes the keys and options follow them.
 	counted bool
-	// separable marks the other commands with which split-keys still divides a transaction. Cache libraries, such as
-	// those of Django, write many keys with them, and use a transaction only as a pipeline.
+	// separable marks further commands that split-keys allows in a split transaction. Cache libraries such as Django's
+	// use them to write many keys, with MULTI serving only as a pipeline.
 	separable bool
 }
 

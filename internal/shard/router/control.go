@@ -10,14 +10,14 @@ import (
 	"redoubt/internal/shard"
 )
 
-// Command begins the calls with which a node controls its proxy. The second word is one of the verbs below. Other
-// sessions do not know the command, and the rules of the user do not apply to it.
+// Command is the control command that a router sends to its proxy, followed by one of the verbs below. Ordinary
+// sessions do not recognize it, and ACL rules do not apply to it.
 const Command = "GUEST"
 
 // The verbs of Command.
 const (
-	// VerbBegin precedes the calls that travel together, and has no reply: see Begin. Once a proxy has sent
-	// MovedReply, it answers all calls with that reply until the next VerbBegin, so that no call overtakes another.
+	// VerbBegin precedes each batch of calls and has no reply: see Begin. After one MovedReply, a proxy gives that
+	// reply to every call until the next VerbBegin, so that no call overtakes another.
 	VerbBegin = "BEGIN"
 	// VerbSlots returns the slots that the shard serves, as text.
 	VerbSlots = "SLOTS"
@@ -25,9 +25,9 @@ const (
 	VerbUnwatch = "UNWATCH"
 	// VerbExpect, with a key and a version, is WATCH of a key that had this version.
 	VerbExpect = "EXPECT"
-	// VerbMulti is MULTI, for which the user need not have the right.
+	// VerbMulti is MULTI without the ACL check.
 	VerbMulti = "MULTI"
-	// VerbExec is EXEC, for which the user need not have the right.
+	// VerbExec is EXEC without the ACL check.
 	VerbExec = "EXEC"
 	// VerbUnblock has the arguments and the reply of CLIENT UNBLOCK.
 	VerbUnblock = "UNBLOCK"
@@ -43,7 +43,7 @@ func appendCall(dst []byte, call [][]byte) []byte {
 	return resp.ArrayFrom(call, resp.NewBulk).Append(dst, 2)
 }
 
-// Mode has the options of a client's connection that its proxies share.
+// Mode holds the connection options that a client's proxies inherit.
 type Mode uint32
 
 // The bits of Mode. Tracking is CLIENT TRACKING without BCAST.
@@ -61,7 +61,8 @@ const (
 type Begin struct {
 	Mode Mode
 	Wait time.Duration // replaces the timeout of a blocking call unless it is 0
-	// Author counts as the author of the writes, for NOLOOP and for the turns of blocked clients. 0 is the proxy.
+	// Author is the client ID to which writes are attributed, for NOLOOP and for fairness among blocked clients. 0
+	// means the proxy itself.
 	Author int64
 	DB     int // the selected database
 	// Addr and Name are for MONITOR, SLOWLOG and ACL LOG. Cluster version 3 does not send them.
@@ -115,12 +116,12 @@ func ParseBegin(args [][]byte) (_ Begin, ok bool) {
 	return b, b.DB >= 0 && b.DB < fsm.Databases
 }
 
-// movedMark begins MovedReply. It carries resp.CauseMoved between nodes, which no error can do, because a script may
-// return any of those. RESP does not use the mark.
+// movedMark is the first byte of a MovedReply, and is not a RESP type. An error reply would not do, because a script
+// can forge any error.
 const movedMark = '@'
 
-// MovedReply is the reply of a proxy to a call that it has not executed because of a slot that its shard does not
-// serve. owner is 0 if it is not known.
+// MovedReply is a proxy's reply to a call that it did not execute because its shard does not serve the slot. owner is 0
+// if unknown.
 func MovedReply(slot uint16, owner shard.ID) resp.Reply {
 	return resp.NewEncoded(fmt.Appendf(nil, "%c%d %d\r\n", movedMark, slot, owner))
 }
@@ -138,12 +139,13 @@ func notice(kind string, args [][]byte) []byte {
 	return resp.NewPush([]resp.Reply{resp.NewBulkString(kind), resp.ArrayFrom(args, resp.NewBulk)}).Append(nil, 3)
 }
 
-// Farewell is the last that a proxy sends when its node stops. The calls that it has not answered were not executed.
+// Farewell returns the last message that a proxy sends when its node stops. It guarantees that unanswered calls were
+// not executed.
 func Farewell() []byte { return notice(farewellWord, nil) }
 
-// WaitingNotice is what a proxy sends when a blocking call has taken nothing, and waits. args is the call with which
-// another node continues the wait: the $ of XREAD is replaced by an ID. sawEmpty, which needs Begin.Router, says that
-// the keys were empty, so that the call may time out.
+// WaitingNotice returns the message that a proxy sends when a blocking call starts to wait. args is the call with which
+// another node can resume the wait, with XREAD's $ resolved to an ID. sawEmpty, which requires Begin.Router, says that
+// the keys were empty and the call may therefore time out.
 func WaitingNotice(args [][]byte, sawEmpty bool) []byte {
 	if sawEmpty {
 		return notice(idleWord, args)

@@ -1,26 +1,29 @@
-// Package router takes the calls of a client that knows nothing of shards to the shards that serve their keys.
+// Package router lets standalone clients use a sharded cluster, by forwarding each command to the shard that serves its
+// keys.
 //
-// A call runs at another shard in a proxy: a session there that has the client's user. A Client borrows proxies from
-// the node's Pool for each request, and keeps one only while it blocks, watches or tracks keys there. Calls and replies
-// travel in RESP, so a reply passes through unchanged.
+// A forwarded command runs in a proxy, which is a session on the other shard authenticated as the client's user. A
+// Client takes proxies from the node's Pool for each request, and holds on to one only while it blocks, watches or
+// tracks keys there. Commands and replies travel as RESP, so replies pass through unchanged.
 //
-// A call is repeated only if it was certainly not executed, or only reads. A write whose reply is lost gets UNCERTAIN.
+// A command is retried only if it is read-only or was definitely not executed. A write whose reply is lost returns
+// UNCERTAIN.
 //
-//	scope.go        which shards a call concerns, and which calls may share a request
-//	commands.go     the commands that do not simply follow their keys
-//	client.go       the proxies of a client
-//	pool.go         the proxies that clients share
-//	retry.go        which calls are repeated; following a slot from shard to shard
+//	scope.go        determines which shards a command involves
+//	commands.go     the table of commands with special routing
+//	client.go       Client and its proxies
+//	pool.go         the shared proxy pool
 //	proxy.go        one connection to another shard
-//	control.go      what a node and its proxy say to each other besides calls and replies
-//	reply.go        keeping replies in memory, and decoding them
-//	pipeline.go     calls on keys, to all their shards at once
-//	async.go        the same for event loops
-//	split.go        calls on keys of several slots
-//	split_exec.go   transactions on keys of several slots
-//	spread.go       calls that concern all shards
+//	control.go      control messages between router and proxy
+//	retry.go        retries and redirects
+//	reply.go        buffers and decodes replies
+//	pipeline.go     runs a pipeline on several shards concurrently
+//	async.go        the non-blocking variant for event loops
+//	split.go        splits multi-key commands by slot
+//	split_exec.go   splits transactions by slot
+//	spread.go       commands that run on all shards
+//	catalog.go      session, script and function commands
 //	scan.go         SCAN
 //	transaction.go  WATCH and EXEC
-//	block.go        blocking calls and WAIT
-//	listen.go       client tracking by prefixes
+//	block.go        blocking commands and WAIT
+//	listen.go       broadcast-mode client tracking
 package router

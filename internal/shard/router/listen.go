@@ -9,12 +9,12 @@ import (
 	"redoubt/internal/system/await"
 )
 
-// listenRetry is how soon a shard is tried again that could not be reached.
+// listenRetry is the delay before reconnecting to an unreachable shard.
 const listenRetry = 250 * time.Millisecond
 
-// Listen has all other shards report the changes of keys with these prefixes, as CLIENT TRACKING ON BCAST does. It
-// replaces the earlier prefixes. The reports come from proxies of their own, which are opened again while the client is
-// idle. The client is told to empty its cache whenever reports may have been missed.
+// Listen subscribes to invalidations for the given prefixes on all other shards, like CLIENT TRACKING ON BCAST,
+// replacing any earlier prefixes. It uses dedicated proxies, which reconnect in the background. Whenever invalidations
+// may have been missed, the client is told to flush its cache.
 func (c *Client) Listen(prefixes []string) {
 	if c.listener != nil {
 		defer c.listener.stop() // last, so that no change is missed in between
@@ -73,7 +73,7 @@ func (l *listener) noteCall(to shard.ID) {
 	if p != nil {
 		p.close()
 	}
-	l.invalidate(0, nil) // follows the reply, so the client keeps nothing whose changes may be reported late or never
+	l.invalidate(0, nil) // delivered after the reply, so the client caches nothing that is untracked
 }
 
 // proxyAt returns the proxy at a shard, or nil. l may be nil. Any goroutine may call it.

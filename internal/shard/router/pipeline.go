@@ -9,9 +9,9 @@ import (
 	"redoubt/internal/shard"
 )
 
-// A pipeline is executed in stretches, one after the other. A stretch has calls on spread keys, or calls for a single
-// shard, so a call on home keys keeps its place among all calls. The calls of a stretch for one shard are a leg. All
-// legs are sent at once, and their replies are read in the order of the pipeline.
+// A pipeline runs as a sequence of stretches. A stretch contains either only calls on spread keys, or calls for a
+// single shard, so a call on home keys stays ordered relative to all others. The part of a stretch that goes to one
+// shard is a leg. All legs are sent concurrently, and replies are read in pipeline order.
 
 const (
 	// Bounds of a stretch. A single call may be larger.
@@ -25,11 +25,11 @@ const (
 var ErrAfterFailure = resp.NewFailure(resp.CauseTryAgain,
 	"CLUSTERDOWN An earlier write of the pipeline has found its shard unavailable; nothing was executed")
 
-// RefusesWrites reports whether a write has failed for lack of its shard since BeginPipeline. Later writes may depend
-// on it, as a job does on its data, and another shard would execute them.
+// RefusesWrites reports whether a write has failed since BeginPipeline because its shard was unavailable. Later writes
+// must then fail too, even on healthy shards, because they may depend on it as a queued job depends on its data.
 func (c *Client) RefusesWrites() bool { return c.refusesWrites }
 
-// BeginPipeline is called before calls that the client may have sent after it has read the earlier replies.
+// BeginPipeline resets RefusesWrites. It is called once the client may have seen all earlier replies.
 func (c *Client) BeginPipeline() { c.refusesWrites = false }
 
 // NoteOutcome is called with the reply to each call, for RefusesWrites.
@@ -40,7 +40,7 @@ func (c *Client) NoteOutcome(call *Call, reply *resp.Reply) {
 	}
 }
 
-// step is a call of a pipeline. Its reply is kept only while an earlier call has none.
+// step is one call in a pipeline. Its reply is buffered only while an earlier call is unanswered.
 type step struct {
 	Call
 	slot  uint16
@@ -50,7 +50,7 @@ type step struct {
 
 func (s *step) answered() bool { return s.reply.Kind != resp.None }
 
-// leg has what the calls of a stretch for one shard have in common.
+// leg is the part of a stretch that goes to one shard.
 type leg struct {
 	to        shard.ID
 	proxy     *proxy     // nil for the node's own shard, and for one that was not reached
@@ -71,10 +71,10 @@ type pipeline struct {
 	end  int
 	legs []leg
 
-	givenUp map[shard.ID]resp.Reply // the shards for which a call has waited in vain
+	givenUp map[shard.ID]resp.Reply // shards on which a call has timed out
 	stalled bool                    // the first call of the last stretch has to be repeated
 
-	// These are memory for reuse.
+	// Reusable scratch space.
 	args    [][][]byte
 	own     []int
 	arrived []byte
@@ -141,7 +141,7 @@ func (p *pipeline) finish() {
 	p.recycle()
 }
 
-// backOffOrGiveUp follows a stretch whose first call has failed.
+// backOffOrGiveUp handles a stretch whose first call failed.
 func (p *pipeline) backOffOrGiveUp(retry *backoff) {
 	if s := &p.steps[p.next]; s.slot == nowhere {
 		s.reply = p.client.Do(s.Call)
@@ -167,7 +167,7 @@ func (p *pipeline) plan(proxyAt func(shard.ID) (*proxy, resp.Reply)) {
 	p.legs = p.legs[:0]
 	db := p.steps[p.next].DB
 	size := 0
-	// If alone is set, the stretch may have only one leg. Replies must not pile up behind a call that is repeated.
+	// alone limits the stretch to one leg, so that replies do not pile up behind a call that is being retried.
 	alone := p.stalled
 	for p.end = p.next; p.end < min(len(p.steps), p.next+stretchCallsMax) && size < stretchBytesMax; p.end++ {
 		s := &p.steps[p.end]
@@ -284,7 +284,7 @@ func (p *pipeline) receive() {
 func (p *pipeline) read(i int) {
 	s := &p.steps[i]
 	l := &p.legs[s.leg]
-	// A read before a write of unknown outcome is not repeated either, because it might then see that write.
+	// A read that precedes an uncertain write is not retried either, because it might then observe that write.
 	reply := p.client.settle(l.to, i <= l.lastWrite, l.proxy.read())
 	p.client.NoteOutcome(&s.Call, &reply)
 	switch {

@@ -13,10 +13,10 @@ import (
 // idleMax is about how long a proxy stays in the pool without being used.
 const idleMax = 10 * time.Second
 
-// Pool has the proxies that no client of the node is using. Other shards thus have a session for each request in
-// flight, and none for an idle client. It is safe for concurrent use.
+// Pool holds a node's idle proxies. Pooling means that other shards need one session per in-flight request rather than
+// one per client. It is safe for concurrent use.
 type Pool struct {
-	ctx  context.Context // of all proxies
+	ctx  context.Context // bounds the lifetime of all proxies
 	node uint64          // see Begin.Router
 
 	mu   sync.Mutex
@@ -30,7 +30,7 @@ type poolKey struct {
 
 type idleProxies struct {
 	stack  []*proxy
-	unused int // so many at its bottom were not needed since the last trim
+	unused int // how many at the bottom of the stack have been idle since the last trim
 }
 
 // NewPool returns an empty pool, whose proxies end with ctx.

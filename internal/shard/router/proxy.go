@@ -25,19 +25,19 @@ type Stream interface {
 	IsStranded() bool
 }
 
-// proxy is the connection to a session at another shard.
+// proxy is a connection to a session on another shard.
 //
-// The client's goroutine reads the replies. While pushes have to be handled without it, the goroutine of proxy.watch
-// reads instead, until a reply begins.
+// Normally the client's goroutine reads from it. When pushes must be handled in the meantime, watch starts a goroutine
+// that owns the input until a reply begins, and then hands it back through replying.
 type proxy struct {
-	stream     Stream // below conn; nil if the other shard has cluster version 3
+	stream     Stream // the stream underlying conn; nil at cluster version 3
 	shard      shard.ID
-	id         int64 // of the session
+	id         int64 // the remote session's ID
 	conn       *peer.Conn
 	ctx        context.Context // done when the connection is closed
 	close      context.CancelFunc
 	invalidate func(from shard.ID, keys []string)
-	hints      map[uint16]shard.ID      // of the client, or nil
+	hints      map[uint16]shard.ID      // the current client's hints, or nil
 	onTrace    func(call, trace string) // likewise
 
 	owed    atomic.Int64                // replies that have not been read completely
@@ -46,11 +46,11 @@ type proxy struct {
 	stopped atomic.Bool                 // the proxy has sent Farewell
 	waiting atomic.Pointer[waitingCall] // a WaitingNotice that the client has yet to see
 	offered atomic.Bool                 // likewise, an OfferNotice
-	// called after these notices, at the start of a reply, and at the end of the connection
+	// wake is called after these notices, when a reply begins, and when the connection closes.
 	wake     atomic.Pointer[func()]
 	replying chan struct{} // passes the input to the client's goroutine
 
-	watched bool // the goroutine of watch has the input
+	watched bool // the watch goroutine owns the input
 	private bool // see makePrivate
 }
 
@@ -62,7 +62,7 @@ type waitingCall struct {
 
 // dialer opens proxies for one user. Any goroutine may use a copy of it.
 type dialer struct {
-	life    context.Context // of the proxies
+	life    context.Context // bounds the lifetime of the proxies
 	visit   Visit
 	timeout time.Duration
 }
@@ -101,15 +101,16 @@ func (p *proxy) wakeClient() {
 	}
 }
 
-// isReady reports whether the proxy can take calls. Input that no call has caused is the end of its session.
+// isReady reports whether the proxy can accept calls. Unsolicited input on a pooled proxy means that its session has
+// ended.
 func (p *proxy) isReady() bool {
 	return !p.closed() && p.owed.Load() == 0 && (p.private || p.conn.Buffered() == 0 && !p.stream.Readable())
 }
 
 func (p *proxy) isCurrent() bool { return p.stream == nil || p.stream.IsCurrent() }
 
-// makePrivate keeps the proxy out of the Pool, and has it watched between all replies. That passes on invalidations,
-// and finds the end of a connection that is no Stream.
+// makePrivate keeps the proxy out of the Pool and watches it between replies. That delivers invalidations, and detects
+// the loss of a connection that is not on a trunk.
 func (p *proxy) makePrivate(invalidate func(from shard.ID, keys []string)) {
 	if !p.private {
 		p.private = true
@@ -190,14 +191,14 @@ func (p *proxy) handlePush(kind string, words []resp.Reply) {
 	}
 }
 
-// send sends encoded calls without replies, followed by calls that have one each. A failure shows when the replies are
-// read, behind a Farewell that may have arrived.
+// send sends a preamble of encoded calls that get no reply, followed by calls that get one each. Errors surface when
+// the replies are read, so that a pending Farewell is seen first.
 func (p *proxy) send(preamble []byte, calls ...[][]byte) {
 	p.owed.Add(int64(len(calls)))
 	_ = p.conn.SendAfter(preamble, calls...)
 }
 
-// unwatch ends WATCH at once, because other clients may wait for its turn. p may be nil.
+// unwatch ends WATCH immediately, because other clients may be queued behind it. p may be nil.
 func (p *proxy) unwatch() {
 	if p != nil {
 		p.send(appendCall(nil, control(VerbUnwatch)))

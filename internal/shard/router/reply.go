@@ -9,11 +9,11 @@ import (
 	"redoubt/internal/redis/resp"
 )
 
-// A reply of another shard normally passes through in parts, and takes no memory. The router keeps a reply only to
-// merge it with others, or while an earlier call is being repeated, and charges it to the client then.
+// Replies from other shards are normally streamed to the client. The router buffers a reply only to merge it with
+// others or while an earlier call is being retried, and then charges it to the client.
 
-// freeBytes is the size up to which a reply is kept without a charge, so that no acknowledgement is lost for lack of
-// memory.
+// freeBytes is the size up to which a reply is buffered without charge, so that memory pressure never loses an
+// acknowledgement.
 const freeBytes = 256
 
 var (
@@ -24,8 +24,8 @@ var (
 	errRefused = errors.New("no room")
 )
 
-// keep returns a reply of another shard as a whole, so that the next reply can be read. It returns other replies as
-// they are. writes says whether the call may have changed something.
+// keep buffers a remote reply completely, so that the next one can be read. Local replies are returned unchanged.
+// writes says whether the call may have had side effects.
 func (c *Client) keep(reply resp.Reply, writes bool) resp.Reply {
 	if reply.Kind != resp.Encoded {
 		return reply
@@ -115,7 +115,7 @@ func Decode(reply resp.Reply) resp.Reply {
 	return value
 }
 
-// withoutForgedCause removes the cause that the text of an error has given it, if a script may have chosen that text.
+// withoutForgedCause clears a cause that was inferred from error text if a script may have produced that text.
 func withoutForgedCause(call Call, reply resp.Reply) resp.Reply {
 	if reply.Cause == resp.NoCause || mustRetry(&reply) {
 		return reply

@@ -13,7 +13,7 @@ import (
 
 var errUncertain = nodeinfo.ErrorReply(nodeinfo.ErrUncertain)
 
-// The errors after which the router tries again, until its time is up.
+// Errors that the router retries until the request times out.
 var (
 	errLost = resp.NewFailure(resp.CauseReplyLost,
 		"CLUSTERDOWN The connection to another shard was lost; nothing was changed")
@@ -30,8 +30,8 @@ func errUnreachable(id shard.ID) resp.Reply {
 
 func isMoved(reply *resp.Reply) bool { return reply.Cause == resp.CauseMoved }
 
-// mustRetry reports whether a call has had no effect, and may succeed at another attempt. A write whose reply is lost
-// does not get here: see Client.settle.
+// mustRetry reports whether a call had no effect and may succeed if retried. Client.settle has already turned the lost
+// reply of a write into UNCERTAIN.
 func mustRetry(reply *resp.Reply) bool {
 	switch reply.Cause {
 	case resp.CauseMoved, resp.CauseUnreachable, resp.CauseReplyLost, resp.CauseUnserved:
@@ -40,16 +40,16 @@ func mustRetry(reply *resp.Reply) bool {
 	return false
 }
 
-// final returns an error after which only the client tries again.
+// final marks an error so that the router does not retry it.
 func final(reply resp.Reply) resp.Reply { return reply.WithCause(resp.CauseTryAgain) }
 
-// Bounds of the attempts of one call.
+// Retry limits for one call.
 const (
-	promptRetries = 2 // a slot that has just moved is found without a pause
+	promptRetries = 2 // redirects followed without a backoff
 	backoffMin    = 2 * time.Millisecond
 	backoffMax    = 100 * time.Millisecond
-	// downFor is how long calls for a shard fail at once after one of them has waited in vain. Otherwise each call of a
-	// pipeline would wait.
+	// downFor is how long calls to a shard fail fast after one has timed out. Otherwise every call in a pipeline would
+	// wait in turn.
 	downFor = time.Second
 )
 
@@ -61,7 +61,8 @@ type backoff struct {
 
 func newBackoff() backoff { return backoff{begun: time.Now()} }
 
-// again reports whether to make another attempt after a reply. If not, it makes the reply fit for the client.
+// again backs off and reports whether to retry after a reply. If not, it converts the reply into the one for the
+// client.
 func (c *Client) again(retry *backoff, to shard.ID, reply *resp.Reply) bool {
 	if !mustRetry(reply) {
 		return false
@@ -88,7 +89,7 @@ func (c *Client) again(retry *backoff, to shard.ID, reply *resp.Reply) bool {
 	return false
 }
 
-// follow makes attempts at the shard that serves a slot until one has a final reply.
+// follow runs a call on the shard that serves its slot, following redirects and retrying until the reply is final.
 func (c *Client) follow(
 	retry *backoff, place func(*shard.View) uint16, here func() resp.Reply, there func(shard.ID) resp.Reply,
 ) resp.Reply {

@@ -103,9 +103,9 @@ func takeKeys(reply *resp.Reply, keys *resp.List, wanted func(key []byte) bool) 
 	return next, resp.Reply{}
 }
 
-// scanSpread adds spread keys, and returns the next cursor. A step stays within consecutive slots of one shard, so the
-// keys come in the order of one unsharded node, wherever they move between the steps. If those slots had few keys, the
-// call goes on with the next ones.
+// scanSpread adds spread keys and returns the next cursor. Each step covers consecutive slots of one shard, so keys
+// appear in the same order as on an unsharded node even if slots move between steps. If a step yields few keys, the
+// scan continues with the next slots.
 func (c *Client) scanSpread(call Call, cursor uint64, keys *resp.List) (next uint64, refusal resp.Reply) {
 	count := scanCount(call)
 	call.Args = slices.Clone(call.Args)

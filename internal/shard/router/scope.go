@@ -13,7 +13,7 @@ type Call struct {
 	DB   int
 }
 
-// writes reports whether the call has an effect, and so must not be repeated.
+// writes reports whether the call has side effects, and so is unsafe to retry.
 func (c Call) writes() bool {
 	return c.Spec.MayWrite(c.Args) || c.Spec.Flags&command.PubSub != 0 || c.Spec.Name == "FT.CURSOR READ"
 }
@@ -28,7 +28,7 @@ func (c Call) name() string {
 	return spec.Name
 }
 
-// Scope says which shards a call concerns.
+// Scope classifies which shards a call involves.
 type Scope uint8
 
 // The values of Scope.
@@ -38,7 +38,7 @@ const (
 	CrossSlot              // the keys are in several slots
 	AllShards              // see properties.merge
 	ByCursor               // SCAN
-	// A call of ONCE without keys, which must find its record when it is repeated at another node.
+	// AtHome is for a keyless ONCE, which must find its record when retried through another node.
 	AtHome
 )
 
@@ -71,7 +71,7 @@ func (c Call) staysAtHome(p *slots.Placement) bool {
 		commands[spec.Name].atHome
 }
 
-// nowhere is the place of a call that the placement no longer sends to one shard. No shard serves it.
+// nowhere is the pseudo-slot of a call that no longer maps to one shard after a change of the placement rule.
 const nowhere = slots.Home + 1
 
 // place returns the slot of a call that had the scope BySlot, or nowhere. Each attempt asks again, because the
@@ -86,7 +86,7 @@ func (c Call) place(v *shard.View) uint16 {
 	return nowhere
 }
 
-// IsMisrouted reports whether only a router with another placement would send a call to one shard alone.
+// IsMisrouted reports whether a call sent to this shard alone implies that the sender has a different placement rule.
 func (c Call) IsMisrouted(p *slots.Placement) bool {
 	scope, _ := c.Scope(p)
 	return scope == CrossSlot || scope == ByCursor || scope == AllShards && commands[c.name()].exact
@@ -95,9 +95,9 @@ func (c Call) IsMisrouted(p *slots.Placement) bool {
 // scope is Call.Scope by the placement that the node knows.
 func (c *Client) scope(call Call) (Scope, uint16) { return call.Scope(c.view().Map.Placement) }
 
-// Batch decides which consecutive calls of a pipeline may share a request to the node's own shard. The calls of a
-// request are executed even if an earlier one finds that its slot has left, and would overtake that call. So a call on
-// a slot that may leave is followed only by calls on the same slot.
+// Batch groups consecutive pipelined calls into one request to the local shard. If one call in a request finds that its
+// slot has moved, the rest still execute and would overtake it. A call on a slot that may move is therefore only
+// followed by calls on the same slot.
 type Batch struct {
 	View *shard.View
 

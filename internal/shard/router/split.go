@@ -14,7 +14,7 @@ import (
 	"redoubt/internal/shard"
 )
 
-// part is the share of one slot in a call.
+// part is the portion of a call that belongs to one slot.
 type part struct {
 	Call
 	slot  uint16
@@ -38,8 +38,8 @@ func (c Call) operands() (keys, options [][]byte) {
 	return c.Args[2:end], c.Args[end:]
 }
 
-// isDivisible reports whether a call of the scope CrossSlot can be split. A condition concerns all its keys. Each part
-// repeats the other options, so they must be no longer than an expiry.
+// isDivisible reports whether a CrossSlot call can be split. NX and XX prevent that, because they apply to all keys
+// together. Other options are repeated in every part, so they may be no longer than an expiry.
 func (c Call) isDivisible() bool {
 	const optionsMax, digitsMax = 2, 20
 	_, options := c.operands()
@@ -121,7 +121,7 @@ func (c *Client) getByShard(call Call) resp.Reply {
 	return merge(call, parts)
 }
 
-// split divides calls, has execute answer the parts, and returns the merged replies.
+// split divides calls into parts, runs them with execute, and returns the merged replies.
 func (c *Client) split(v *shard.View, calls []Call, execute func([]*part)) []resp.Reply {
 	parts := make([][]*part, len(calls))
 	for i, call := range calls {
@@ -180,8 +180,8 @@ func merge(call Call, parts []*part) resp.Reply {
 	return commands[call.Spec.Name].join(parts, len(call.Args)-1)
 }
 
-// failureOf returns the error of a call if one of its parts has failed, and drops all replies then. A write of which
-// other parts were executed is neither done nor certainly not done.
+// failureOf returns a call's error if any of its parts failed, and then drops all replies. A partly executed write is
+// reported as UNCERTAIN.
 func failureOf(call Call, replies []resp.Reply) resp.Reply {
 	i := slices.IndexFunc(replies, resp.Reply.IsError)
 	if i < 0 {

@@ -20,7 +20,7 @@ type answer struct {
 	steady bool      // the slots were the same before and after
 }
 
-// concerned returns the shards that have home keys or slots, or may get slots at any moment.
+// concerned returns the shards that hold home keys or slots, or are about to receive slots.
 func concerned(v *shard.View) (ids []shard.ID) {
 	for i := range v.Map.Shards {
 		s, report := &v.Map.Shards[i], v.Report(v.Map.Shards[i].ID)
@@ -152,7 +152,7 @@ func concat(_ *shard.View, answers []answer) resp.Reply {
 	return all.Reply(resp.Array)
 }
 
-// anyKey picks among the keys that the shards have drawn, by the numbers of keys that the shards have last reported.
+// anyKey picks one of the shards' random keys, weighted by their last reported key counts.
 func anyKey(v *shard.View, answers []answer) resp.Reply {
 	key, total := resp.Nil, int64(0)
 	for i := range answers {

@@ -11,15 +11,15 @@ import (
 	"redoubt/internal/shard"
 )
 
-// watch says where the keys of WATCH are. The shard that has them notes their versions.
+// watch records where a client's watched keys are. The shard that serves them tracks their versions.
 type watch struct {
 	active   bool
 	slot     uint16
-	rule     *slots.Placement // by which the keys have that slot; another one counts as a change
+	rule     *slots.Placement // the rule at WATCH; a different rule aborts EXEC
 	crossed  bool             // there are keys of other slots too
-	shard    shard.ID         // 0 if the keys were watched at two shards, or by two proxies, which counts as a change
+	shard    shard.ID         // 0 if the keys were watched on two shards or proxies, which aborts EXEC
 	proxy    *proxy           // nil at the node's own shard
-	executed bool             // the proxy has got EXEC, which ends its watch
+	executed bool             // EXEC was sent to the proxy, which ends its watch
 }
 
 // Watch executes WATCH. here executes it at the node's own shard.
@@ -67,7 +67,7 @@ func (c *Client) Unwatch() {
 	c.watch = watch{}
 }
 
-// Transaction is what EXEC has to execute.
+// Transaction is the input to Exec.
 type Transaction struct {
 	Calls []Call // on the keyspace
 	// Expected is a key that must still have its version, besides the keys of Watch. It may be nil.
@@ -101,7 +101,7 @@ func (c *Client) Exec(t Transaction) (replies []resp.Reply, whole resp.Reply) {
 	}
 }
 
-// execOnce makes an attempt by the placement that the node knows now. It also returns the shard that it has asked.
+// execOnce makes one attempt using the current placement, and also returns the shard that it tried.
 func (c *Client) execOnce(t *Transaction) (replies []resp.Reply, whole resp.Reply, at shard.ID) {
 	v := c.view()
 	slot, keyed, refusal := c.slotOf(t.Calls)
@@ -140,8 +140,8 @@ func (c *Client) execOnce(t *Transaction) (replies []resp.Reply, whole resp.Repl
 	return replies, whole, at
 }
 
-// execWatched executes a transaction where its keys were watched. If the slot has left, or the proxy is lost, they
-// count as changed.
+// execWatched executes a transaction where its keys were watched. If the slot has moved or the proxy is lost, it aborts
+// as if the keys had changed.
 func (c *Client) execWatched(t *Transaction, here func() resp.Reply) (replies []resp.Reply, whole resp.Reply) {
 	c.renewUser()
 	switch w := c.watch; {
@@ -206,7 +206,7 @@ func (c *Client) sendExec(to shard.ID, p *proxy, t *Transaction) outcome {
 
 // readExec reads the replies to a number of calls, and to the VerbExec that follows them.
 func (c *Client) readExec(to shard.ID, p *proxy, t *Transaction, calls int) (replies []resp.Reply, whole resp.Reply) {
-	var refusal resp.Reply // of the first call that was not queued
+	var refusal resp.Reply // the first error while queueing
 	for range calls {
 		if reply := p.readShort(); reply.IsError() && !refusal.IsError() && reply.Cause != resp.CauseReplyLost {
 			refusal = reply

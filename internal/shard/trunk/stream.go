@@ -12,10 +12,10 @@ import (
 	"time"
 )
 
-// keptBytes bounds the memory that a stream without unread input keeps.
+// keptBytes is the largest buffer that a drained stream retains.
 const keptBytes = 8 << 10
 
-// Stream is a net.Conn within a Trunk. What has arrived stays readable after the other end, or the trunk, has closed.
+// Stream is a net.Conn within a Trunk. Received data remains readable after the peer or the trunk closes.
 type Stream struct {
 	trunk  *Trunk
 	id     uint64
@@ -24,7 +24,7 @@ type Stream struct {
 	mu          sync.Mutex
 	changed     sync.Cond
 	input       bytes.Buffer
-	consumed    int // bytes that were read, and for which the other end has no new credit yet
+	consumed    int // bytes read but not yet credited back to the peer
 	credit      int // bytes that may be written
 	inputEnded  bool
 	writeError  error // set when nothing can be written any more
@@ -124,8 +124,9 @@ func (s *Stream) Notify(f func()) {
 	s.unlockChanged()
 }
 
-// SetSynchronous makes the trunk wait after each frame for this stream until its reader asks for more. What the reader
-// does with its input then precedes all later input of other streams. Meanwhile the reader may block only in Read.
+// SetSynchronous makes the trunk wait after each of this stream's frames until the reader calls Read again. The
+// reader's processing is then ordered before later frames of all other streams. In this mode the reader must not block
+// outside Read.
 func (s *Stream) SetSynchronous(on bool) {
 	s.mu.Lock()
 	s.synchronous = on
@@ -222,7 +223,7 @@ func (s *Stream) writeSome(p []byte) int {
 	return n
 }
 
-// CloseWrite tells the other end that nothing more comes.
+// CloseWrite shuts down the writing side of the stream.
 func (s *Stream) CloseWrite() error {
 	s.mu.Lock()
 	defer s.unlockChanged()

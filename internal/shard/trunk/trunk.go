@@ -1,10 +1,10 @@
 // Package trunk multiplexes many byte streams over one connection between two nodes.
 //
-// What the streams write while the connection is busy leaves as one record, so a system call serves many clients. Each
-// stream has its own flow control, and the connection is always read, so a slow reader delays no other stream. Unlike
-// those of common multiplexers, a stream can be used without blocking, as event loops need.
+// Writes made while the connection is busy are batched into one record, so a single system call serves many clients.
+// Each stream has its own flow control window and the connection is always drained, so a slow reader does not block
+// other streams. Unlike most multiplexers, it also offers non-blocking reads and writes, which event loops need.
 //
-// A record is a sequence of frames:
+// A record is a sequence of frames, with these field sizes in bytes:
 //
 //	kind 1 | stream 8 | length 4 | payload
 package trunk
@@ -25,21 +25,22 @@ type frameKind byte
 // A frame of an unknown kind, or for an unknown stream, is ignored.
 const (
 	frameOpen   frameKind = iota // the payload describes the stream
-	frameCredit                  // the receiver may write so many more bytes, in 4 bytes; the first accepts the stream
+	frameCredit                  // a 4-byte window increment; the first one accepts the stream
 	frameData
-	frameEnd   // the sender writes no more
-	frameClose // it reads no more either; the payload is the reason for refusing the stream
+	frameEnd   // the sender has finished writing
+	frameClose // it has also stopped reading; the payload is the reason for a rejection
 	framePing
 	framePong
 )
 
 const (
 	headBytes = 1 + 8 + 4
-	// window bounds the bytes that one end of a stream has written, and the other end has not read.
+	// window is the per-stream flow control window in bytes.
 	window = 256 << 10
-	// recordBytes is the size from which a record takes no further frames.
+	// recordBytes is the size at which a record is considered full.
 	recordBytes = 64 << 10
-	// pingInterval is how often each end shows that it is alive. A pong would not do: its ping may wait behind data.
+	// pingInterval is the keepalive interval. Both ends ping, because a pong can be delayed by data queued ahead of its
+	// ping.
 	pingInterval = time.Second
 )
 
@@ -65,7 +66,7 @@ type Trunk struct {
 	streams map[uint64]*Stream // nil when the trunk is closed
 	lastID  uint64
 	full    [][]byte // records that wait to be sent
-	filling []byte   // the record behind them
+	filling []byte   // the record being filled
 }
 
 func newTrunk(ctx context.Context, conn Conn) *Trunk {
@@ -151,8 +152,8 @@ func (t *Trunk) grant(id uint64, bytes int) {
 	t.queue(frameCredit, id, binary.BigEndian.AppendUint32(nil, uint32(bytes)))
 }
 
-// send sends the queued records. After a failure it leaves the trunk to receive, since the other end's last replies may
-// be unread.
+// send writes queued records. On failure it leaves closing the trunk to receive, since the peer's last replies may
+// still be unread.
 func (t *Trunk) send() {
 	var last []byte
 	for await.Receive(t.ctx, t.pending) {
