@@ -337,9 +337,9 @@ func (n *Node) assemble(g *raftnode.Internal, space *disk.Monitor, snapshots *sn
 		Timeout:      cfg.RequestTimeout,
 		MeasureSpace: space.Measure,
 	}
-	chores := chore.NewProposer(writer.WriteChore, p.clock, cfg.Logger)
+	proposer := chore.NewProposer(writer.WriteChore, p.clock, cfg.Logger)
 	sweeper := &chore.Sweeper{
-		Proposer: chores,
+		Proposer: proposer,
 		Memory:   state.Memory,
 		Due:      n.expireDue,
 	}
@@ -362,7 +362,7 @@ func (n *Node) assemble(g *raftnode.Internal, space *disk.Monitor, snapshots *sn
 		table:     n.table,
 		group:     g,
 		state:     state,
-		chores:    chores,
+		proposer:  proposer,
 		leading:   n.Leading,
 		waits:     p.waits,
 		clock:     p.clock,

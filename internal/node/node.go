@@ -123,8 +123,8 @@ func (n *Node) Load() error {
 			return nil, n.marker.loadFailed(err)
 		}
 		tasks = append(tasks, n.watchRivals)
-		if n.versions.beginFounding() {
-			tasks = append(tasks, n.versions.endFounding)
+		if n.versions.beginBootstrap() {
+			tasks = append(tasks, n.versions.endBootstrap)
 		}
 		if n.link != nil {
 			tasks = append(tasks, n.repairer.Run)

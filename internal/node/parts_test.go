@@ -148,7 +148,7 @@ func TestRequestsThatAwaitVersions(t *testing.T) {
 			cluster.members[1].Incarnation = 2
 		}
 		v := &versions{id: datadir.Identity{NodeID: 1}, limit: newest, table: table, group: cluster, state: cluster}
-		v.founding.Store(c.founding)
+		v.bootstrapping.Store(c.founding)
 		if got := v.MustAwait(&fsm.Request{Atomic: c.atomic, Calls: []fsm.Call{call(c.command, "k")}}); got != c.want {
 			t.Errorf("%s: %v", name, got)
 		}

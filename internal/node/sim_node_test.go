@@ -460,7 +460,7 @@ func (n *simNode) sweep() {
 func (n *simNode) expire() {
 	node := n.node
 	if n.expiry == nil && node.Leading() && node.expireDue() {
-		sweeper := &chore.Sweeper{Proposer: node.versions.chores, Due: node.expireDue,
+		sweeper := &chore.Sweeper{Proposer: node.versions.proposer, Due: node.expireDue,
 			Memory: func() fsm.Memory { return fsm.Memory{Swept: node.state.Memory().Swept} }}
 		n.expiry = new(simTask)
 		n.expiry.launch(n, func() { sweeper.CatchUp(node.Leading) })

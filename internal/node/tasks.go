@@ -34,12 +34,12 @@ func (n *Node) backgroundTasks(sweeper *chore.Sweeper, scrub *scrubber, space *d
 	p := n.platform
 	g := n.group
 	state := n.state
-	chores := sweeper.Proposer
+	proposer := sweeper.Proposer
 	evictor := &maxmemory.Evictor{
 		State:     state,
 		OverLimit: state.OverLimit(),
 		Leading:   n.Leading,
-		Log:       chores.Log,
+		Log:       proposer.Log,
 		Rand:      p.rand,
 		Fail:      g.Fail,
 		TimeCycle: n.timings.recorder(nodeinfo.EventEvict),
@@ -56,7 +56,7 @@ func (n *Node) backgroundTasks(sweeper *chore.Sweeper, scrub *scrubber, space *d
 	}
 	return []task{
 		n.versions.raise,
-		n.newReconciler(chores).Run,
+		n.newReconciler(proposer).Run,
 		evictor.Run,
 		reclaimer.Run,
 		n.archiver.Run,
@@ -72,7 +72,7 @@ func (n *Node) backgroundTasks(sweeper *chore.Sweeper, scrub *scrubber, space *d
 		every(expireInterval, func() { n.expire(sweeper) }),
 		every(expireInterval, func() {
 			state.SetClock(p.clock().Milliseconds())
-			n.offerUnit(chores)
+			n.offerUnit(proposer)
 		}),
 		every(readsInterval, n.reportReads),
 		every(time.Second, func() { n.versions.logCap(n.Current()) }),

@@ -12,22 +12,22 @@ import (
 // A cluster with several initial members starts at cluster version 1. This file keeps requests from executing under
 // that version's rules: see docs/adr/0013-versions.md.
 
-// foundingPoll is the interval at which a new cluster checks whether its first writes may proceed.
-const foundingPoll = 5 * time.Millisecond
+// bootstrapPoll is the interval at which a new cluster checks whether its first writes may proceed.
+const bootstrapPoll = 5 * time.Millisecond
 
-// beginFounding holds back writes if the cluster is new, and reports whether it did. That includes a restored cluster:
+// beginBootstrap holds back writes if the cluster is new, and reports whether it did. That includes a restored cluster:
 // under an older backup's rules, its keys would get versions that the parent cluster has already used.
-func (v *versions) beginFounding() bool {
+func (v *versions) beginBootstrap() bool {
 	isNew := v.group.Status().LastIndex == raftlog.InitialPosition.Index || v.id.Restored
-	v.founding.Store(isNew && v.lacksKnownVersions())
-	return v.founding.Load()
+	v.bootstrapping.Store(isNew && v.lacksKnownVersions())
+	return v.bootstrapping.Load()
 }
 
-// endFounding is the task that releases the first writes.
-func (v *versions) endFounding(ctx context.Context) {
-	defer v.founding.Store(false)
+// endBootstrap is the task that releases the first writes.
+func (v *versions) endBootstrap(ctx context.Context) {
+	defer v.bootstrapping.Store(false)
 	leaderless, elected := v.clock(), false
-	for range await.Every(ctx, foundingPoll) {
+	for range await.Every(ctx, bootstrapPoll) {
 		elected = elected || v.group.View().Leader != 0
 		if !elected {
 			leaderless = v.clock()

@@ -43,7 +43,7 @@ type versions struct {
 		Version() uint32
 		Settings() fsm.Settings
 	}
-	chores             *chore.Proposer
+	proposer           *chore.Proposer
 	leading            func() bool
 	waits              request.Waits
 	clock              func() time.Duration
@@ -51,7 +51,7 @@ type versions struct {
 	heartbeat, timeout time.Duration
 	logger             *zap.Logger
 
-	founding atomic.Bool // the first writes of a new cluster have to wait
+	bootstrapping atomic.Bool // the first writes of a new cluster have to wait
 
 	loggedCappedBy string // owned by logCap
 	loggedPast     bool
@@ -86,7 +86,7 @@ func (v *versions) raise(ctx context.Context) {
 }
 
 func (v *versions) log(calls ...fsm.Call) {
-	if _, err := v.chores.Log(calls...); err != nil {
+	if _, err := v.proposer.Log(calls...); err != nil {
 		v.logger.Debug("failed to raise the cluster version", zap.Error(err)) // the next tick tries again
 	}
 }
@@ -149,7 +149,7 @@ func (v *versions) unannounced(m raftnode.Member) bool {
 
 // rising reports whether a version is about to be raised.
 func (v *versions) rising() bool {
-	return v.founding.Load() || v.lacksKnownVersions() && !slices.ContainsFunc(v.group.Members(), v.unannounced)
+	return v.bootstrapping.Load() || v.lacksKnownVersions() && !slices.ContainsFunc(v.group.Members(), v.unannounced)
 }
 
 // Await blocks while a version is about to be raised. It returns the same errors as a proposal waiting for a leader.
@@ -162,7 +162,7 @@ func (v *versions) Await(ctx context.Context) error {
 			return context.Cause(ctx)
 		case late && v.group.View().Leader == 0:
 			return nodeinfo.ErrNoLeader
-		case late && !v.founding.Load():
+		case late && !v.bootstrapping.Load():
 			return nil
 		}
 	}
@@ -171,9 +171,9 @@ func (v *versions) Await(ctx context.Context) error {
 
 // MustAwait reports whether a request depends on a version that is about to be raised.
 func (v *versions) MustAwait(req *fsm.Request) bool {
-	founding := v.founding.Load()
+	bootstrapping := v.bootstrapping.Load()
 	lacksCommands := v.lacksCommands()
-	if !founding && !lacksCommands && !req.Atomic {
+	if !bootstrapping && !lacksCommands && !req.Atomic {
 		return false
 	}
 	divisible := req.Atomic && v.mayDivideTransactions()
@@ -182,7 +182,7 @@ func (v *versions) MustAwait(req *fsm.Request) bool {
 		if lacksCommands {
 			_, known = v.table.Known(c.Args, v.state.Settings().Commands)
 		}
-		if !known || founding && (c.Script || !c.Read) || divisible && !c.Read {
+		if !known || bootstrapping && (c.Script || !c.Read) || divisible && !c.Read {
 			return v.rising()
 		}
 	}

@@ -112,8 +112,8 @@ func (v *View) newLayout(c *Census, start *Map, fresh bool) *layout {
 	return s
 }
 
-func (s *layout) weigh(pans ...*shardLoad) {
-	for _, p := range pans {
+func (s *layout) weigh(shards ...*shardLoad) {
+	for _, p := range shards {
 		pinned, _ := s.scan.Weigh(p.slots.Intersect(s.pinned))
 		loose, largest := s.scan.Weigh(p.slots.Without(s.pinned))
 		p.bytes = p.home + pinned + loose

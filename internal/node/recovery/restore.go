@@ -146,16 +146,16 @@ func finish(d *datadir.Dir, opts Options, o origin) error {
 		}
 		return err
 	}
-	if err := foundCluster(d, opts.Commands, members, prepare); err != nil {
+	if err := bootstrapCluster(d, opts.Commands, members, prepare); err != nil {
 		return err
 	}
 	return d.FinishRestore()
 }
 
-// foundCluster turns the first state of a directory into that of a new cluster with the given members, and creates an
+// bootstrapCluster turns the first state of a directory into that of a new cluster with the given members, and creates an
 // empty log that continues from it. prepare may apply more entries first, and may change the first entry of the new
 // cluster. The result is the same on every node.
-func foundCluster(
+func bootstrapCluster(
 	d *datadir.Dir,
 	commands []command.Spec,
 	members []raftnode.Member,

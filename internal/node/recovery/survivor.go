@@ -200,14 +200,14 @@ func (s *Survivor) fill(next *datadir.Dir) error {
 	return next.FinishRestore()
 }
 
-// succeed runs foundCluster on a copy of the state, and closes the log.
+// succeed runs bootstrapCluster on a copy of the state, and closes the log.
 func (s *Survivor) succeed(
 	next *datadir.Dir, members []raftnode.Member, prepare func(*fsm.Machine, *fsm.Entry) error,
 ) error {
 	if err := s.copyState(next.Path(datadir.FirstState)); err != nil {
 		return err
 	}
-	if err := foundCluster(next, s.opts.Commands, members, prepare); err != nil {
+	if err := bootstrapCluster(next, s.opts.Commands, members, prepare); err != nil {
 		return err
 	}
 	err := s.log.Close()

@@ -18,8 +18,8 @@ import (
 const (
 	// callTimeout bounds a call to a shard.
 	callTimeout = 5 * time.Second
-	// glanceTimeout bounds a best-effort call.
-	glanceTimeout = time.Second
+	// bestEffortTimeout bounds a best-effort call.
+	bestEffortTimeout = time.Second
 	// downAfter is how long a shard must be unreachable before a command treats it as down. It allows for an election.
 	downAfter = 3 * time.Second
 	// retryInterval is the delay between retries and between polls.
@@ -130,7 +130,7 @@ func (o Operator) change(ctx context.Context, step shard.Step) (*shard.Map, erro
 // also fetches the map on its own.
 func (o Operator) learn(ctx context.Context, m *shard.Map) {
 	if v := o.Cluster.View(); v != nil && v.Map.Epoch < m.Epoch {
-		_, _ = submit(ctx, o.Cluster, v.Self, &shard.Learn{Map: m}, glanceTimeout)
+		_, _ = submit(ctx, o.Cluster, v.Self, &shard.Learn{Map: m}, bestEffortTimeout)
 	}
 }
 
@@ -186,7 +186,7 @@ func (o Operator) Balance(ctx context.Context, on bool) error {
 func (o Operator) Summary(ctx context.Context) (*shard.Summary, error) {
 	var newest *shard.Map
 	if isUp(o.Cluster, shard.Home) {
-		newest, _ = o.homeMap(ctx, nil, glanceTimeout)
+		newest, _ = o.homeMap(ctx, nil, bestEffortTimeout)
 	}
 	v := o.Cluster.View()
 	if v == nil {

@@ -39,12 +39,12 @@ type Log struct {
 type timeline struct {
 	Log
 	states []State
-	cut    uint64
+	last   uint64
 }
 
 // at returns the index in states of the state at the restore point.
 func (t *timeline) at() int {
-	after := slices.IndexFunc(t.states, func(s State) bool { return s.Index > t.cut })
+	after := slices.IndexFunc(t.states, func(s State) bool { return s.Index > t.last })
 	if after < 0 {
 		after = len(t.states)
 	}
@@ -55,8 +55,8 @@ func (t *timeline) record() *shard.Record { return t.states[t.at()].Record }
 
 // replay reads the log around the restore point.
 func (t *timeline) replay(enough func(*shard.Record) bool) (err error) {
-	if t.states, err = t.Replay(t.cut, enough); err == nil && len(t.states) == 0 {
-		err = fmt.Errorf("the archive does not go back to index %d", t.cut)
+	if t.states, err = t.Replay(t.last, enough); err == nil && len(t.states) == 0 {
+		err = fmt.Errorf("the archive does not go back to index %d", t.last)
 	}
 	return err
 }
@@ -101,7 +101,7 @@ func Find(logs map[shard.ID]Log) (Result, error) {
 	r := Result{Last: map[shard.ID]uint64{}}
 	for _, entry := range c.newestMap().Shards {
 		if t := c.lines[entry.ID]; t != nil && t.record() != nil {
-			r.Last[entry.ID] = t.cut
+			r.Last[entry.ID] = t.last
 		} else {
 			r.Absent = append(r.Absent, entry.ID)
 		}
@@ -119,7 +119,7 @@ func (c *finder) include(id shard.ID) error {
 	if !ok {
 		return fmt.Errorf("shard %d has slots, and its archive is missing", id)
 	}
-	c.lines[id] = &timeline{Log: log, cut: log.Start}
+	c.lines[id] = &timeline{Log: log, last: log.Start}
 	return wrap(id, c.lines[id].replay(always))
 }
 
@@ -221,7 +221,7 @@ func (c *finder) rollForward() (changed bool, _ error) {
 			after := t.states[i].Record
 			if moved := stored(after).Without(stored(before)).Union(given(before, after)); !moved.Empty() &&
 				after.Map.Moves <= frontier {
-				t.cut = t.states[i].Index
+				t.last = t.states[i].Index
 				changed = true
 			}
 		}
@@ -260,7 +260,7 @@ func (c *finder) rollBack(lacking slots.Set) error {
 		case source == nil:
 			return fmt.Errorf("no archive has the keys of the slots %s", lacking)
 		default:
-			source.cut = index - 1
+			source.last = index - 1
 			return nil
 		}
 	}

@@ -21,8 +21,8 @@ import (
 	"redoubt/internal/system/await"
 )
 
-// foundRetryMin and foundRetryMax bound the backoff between attempts to become a shard.
-const foundRetryMin, foundRetryMax = 50 * time.Millisecond, 2 * time.Second
+// bootstrapRetryMin and bootstrapRetryMax bound the backoff between attempts to become a shard.
+const bootstrapRetryMin, bootstrapRetryMax = 50 * time.Millisecond, 2 * time.Second
 
 const (
 	errLoading    shard.Refusal = "LOADING Redis is loading the dataset in memory"
@@ -154,9 +154,9 @@ func (l *Link) ownPeers() (addrs []string) {
 	return addrs
 }
 
-// found turns sharding on or joins a sharded cluster, as the options require. Every node with those options tries,
+// bootstrap turns sharding on or joins a sharded cluster, as the options require. Every node with those options tries,
 // because the leader may not have them. The steps are idempotent.
-func (l *Link) found(ctx context.Context) {
+func (l *Link) bootstrap(ctx context.Context) {
 	attempt := l.enter
 	failure := "this cluster is not a shard yet"
 	if len(l.cfg.ShardOf) == 0 {
@@ -194,7 +194,7 @@ func (l *Link) found(ctx context.Context) {
 		}
 		select {
 		case <-changed:
-		case <-time.After(backoff.Next(foundRetryMin, foundRetryMax)):
+		case <-time.After(backoff.Next(bootstrapRetryMin, bootstrapRetryMax)):
 		case <-ctx.Done():
 		}
 	}
@@ -269,7 +269,7 @@ func (l *Link) checkCluster(ctx context.Context) {
 				zap.Uint32("shard", uint32(v.Self)), zap.Strings("shard-of", l.cfg.ShardOf))
 			return
 		}
-		if err == nil || !await.Sleep(ctx, foundRetryMax) {
+		if err == nil || !await.Sleep(ctx, bootstrapRetryMax) {
 			return
 		}
 	}

@@ -84,7 +84,7 @@ type Link struct {
 	proxied  atomic.Pointer[func(shard.ID, []byte, net.Conn) error]
 	commands atomic.Pointer[func() uint64]
 	orphan   atomic.Pointer[Orphan] // the last one that has called
-	herald   broadcaster
+	updates  broadcaster
 	ctx      context.Context // ends when the node closes; set by Start
 
 	mu        sync.Mutex // serializes updates to state, and protects the fields below
@@ -136,7 +136,7 @@ func (l *Link) Start(ctx context.Context) {
 func (l *Link) Run(ctx context.Context) {
 	var running sync.WaitGroup
 	defer running.Wait()
-	running.Go(func() { l.found(ctx) })
+	running.Go(func() { l.bootstrap(ctx) })
 	running.Go(func() { l.move(ctx) })
 	var meter meter
 	for {
@@ -147,7 +147,7 @@ func (l *Link) Run(ctx context.Context) {
 		l.follow(v, &running)
 		if v == nil {
 			node = nil
-			l.herald.announce(update{}) // ends the watches
+			l.updates.announce(update{}) // ends the watches
 		} else {
 			tick = time.After(l.report(v, &meter))
 		}

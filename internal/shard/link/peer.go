@@ -293,9 +293,9 @@ func (p *peer) find(lost string) (*watch, error) {
 // listen reads a watch until it finds a better one, which it returns, or until the node falls silent. It closes w.
 func (p *peer) listen(w *watch) (better *watch) {
 	defer w.Close()
-	life := p.nodeAt(w.addr)
-	defer context.AfterFunc(life.ctx, w.Close)()
-	p.setContact(&contact{addr: w.addr, remoteNode: life})
+	node := p.nodeAt(w.addr)
+	defer context.AfterFunc(node.ctx, w.Close)()
+	p.setContact(&contact{addr: w.addr, remoteNode: node})
 	for news, turn := true, 0; ; turn++ {
 		if news {
 			p.network.HintEndpoints(w.last.Endpoints)
@@ -307,7 +307,7 @@ func (p *peer) listen(w *watch) (better *watch) {
 		}
 		var err error
 		if news, err = w.receive(); err != nil {
-			life.cancel()
+			node.cancel()
 			return nil
 		}
 	}

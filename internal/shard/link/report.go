@@ -72,7 +72,7 @@ func (l *Link) report(v *shard.View, m *meter) (due time.Duration) {
 	m.report = r
 	l.note(v.Self, func(own *shard.Report) { *own = r })
 	if measured || isUrgent(&r, &old) {
-		l.herald.announce(update{l.cfg.NodeID, r, l.cfg.Network.Endpoints()})
+		l.updates.announce(update{l.cfg.NodeID, r, l.cfg.Network.Endpoints()})
 	}
 	l.peerOf(v, v.Self).followLeader(&r, l.cfg.NodeID)
 	if measured {
@@ -141,7 +141,7 @@ func (h *broadcaster) latest() (encoded []byte, next <-chan struct{}) {
 func (l *Link) serveWatch(g *transport.Guest, h *hello) {
 	var sent []byte
 	for {
-		encoded, next := l.herald.latest()
+		encoded, next := l.updates.latest()
 		if _, err := l.check(h); err != nil {
 			return
 		}

@@ -39,39 +39,39 @@ type scanBasis struct {
 }
 
 // step advances the scan, if one is due, and reports whether the next move must wait for it.
-func (w *balancer) step(v *shard.View) (busy bool, err error) {
+func (b *balancer) step(v *shard.View) (busy bool, err error) {
 	ids := scannable(v)
-	if len(ids) < 2 || !w.isDue(v) {
-		w.scan = nil
+	if len(ids) < 2 || !b.isDue(v) {
+		b.scan = nil
 		return false, nil
 	}
-	if w.scan == nil || !w.of.covers(v, ids) {
-		w.scan = shard.NewCensus(slots.All, ids)
-		w.of = scanBasis{begun: w.node.Clock(), moves: v.Map.Moves, bytes: map[shard.ID]int64{}}
+	if b.scan == nil || !b.of.covers(v, ids) {
+		b.scan = shard.NewCensus(slots.All, ids)
+		b.of = scanBasis{begun: b.node.Clock(), moves: v.Map.Moves, bytes: map[shard.ID]int64{}}
 		for _, id := range ids {
-			w.of.bytes[id] = v.Report(id).Bytes
+			b.of.bytes[id] = v.Report(id).Bytes
 		}
 	}
-	for i := 0; i < pagesPerStep && err == nil && !w.scan.Done(); i++ {
-		err = w.scan.Step(w.ask)
+	for i := 0; i < pagesPerStep && err == nil && !b.scan.Done(); i++ {
+		err = b.scan.Step(b.ask)
 	}
-	if !w.scan.Done() {
+	if !b.scan.Done() {
 		return true, err
 	}
-	goal := v.Plan(w.scan)
-	w.rested = w.node.Clock() + unevenFor
-	if w.scan.Long {
-		w.rested += restFactor * (w.node.Clock() - w.of.begun)
+	goal := v.Plan(b.scan)
+	b.rested = b.node.Clock() + unevenFor
+	if b.scan.Long {
+		b.rested += restFactor * (b.node.Clock() - b.of.begun)
 	}
-	w.scan = nil
+	b.scan = nil
 	if v.Map.HasGoal() && maps.Equal(goal.Slots, v.Map.Goal.Slots) {
 		if v.Map.Goal.Uneven {
 			return false, nil
 		}
 		goal.Uneven = true
 	}
-	if err = logStep(w.node, &shard.Aim{Epoch: v.Map.Epoch, Goal: goal}); err != nil {
-		w.of = scanBasis{}
+	if err = logStep(b.node, &shard.Aim{Epoch: v.Map.Epoch, Goal: goal}); err != nil {
+		b.of = scanBasis{}
 	}
 	return true, err
 }
@@ -91,21 +91,21 @@ func scannable(v *shard.View) (ids []shard.ID) {
 }
 
 // isDue reports whether a scan should begin or continue.
-func (w *balancer) isDue(v *shard.View) bool {
-	m, now := &v.Map, w.node.Clock()
+func (b *balancer) isDue(v *shard.View) bool {
+	m, now := &v.Map, b.node.Clock()
 	switch {
 	case m.Order != nil:
 		return false
 	case !m.HasGoal():
 		return !m.Manual || !m.Balanced()
 	case m.Problem.Cause == shard.CauseFull && !m.Balanced(): // another shard may have room
-		return w.scan != nil || now >= w.rested
+		return b.scan != nil || now >= b.rested
 	case m.Manual || !v.Uneven() || !m.Balanced():
-		w.even = now
+		b.even = now
 		return false
 	}
-	return w.scan != nil || now >= max(w.even+unevenFor, w.rested) &&
-		(!m.Goal.Uneven || now >= w.rested+recountAfter || w.of.hasDrifted(v))
+	return b.scan != nil || now >= max(b.even+unevenFor, b.rested) &&
+		(!m.Goal.Uneven || now >= b.rested+recountAfter || b.of.hasDrifted(v))
 }
 
 // covers reports whether the same shards still have the same slots.
@@ -128,6 +128,6 @@ func (b *scanBasis) hasDrifted(v *shard.View) bool {
 	return false
 }
 
-func (w *balancer) ask(to shard.ID, q shard.Query) (*shard.Page, error) {
-	return Ask(w.node, w.peers, to, q, callTimeout)
+func (b *balancer) ask(to shard.ID, q shard.Query) (*shard.Page, error) {
+	return Ask(b.node, b.peers, to, q, callTimeout)
 }

@@ -109,12 +109,12 @@ func takeKeys(reply *resp.Reply, keys *resp.List, wanted func(key []byte) bool) 
 func (c *Client) scanSpread(call Call, cursor uint64, keys *resp.List) (next uint64, refusal resp.Reply) {
 	count := scanCount(call)
 	call.Args = slices.Clone(call.Args)
-	for goOn := true; goOn; goOn = goOn && cursor != 0 && keys.Len() < count {
+	for more := true; more; more = more && cursor != 0 && keys.Len() < count {
 		call.Args[1] = strconv.AppendUint(nil, cursor, 10)
 		retry := newBackoff()
 		place := func(*shard.View) uint16 { return uint16(command.SlotOfCursor(cursor)) }
 		step := func(to shard.ID) (refusal resp.Reply) {
-			cursor, goOn, refusal = c.scanAt(to, call, cursor, keys)
+			cursor, more, refusal = c.scanAt(to, call, cursor, keys)
 			return refusal
 		}
 		if refusal := c.follow(&retry, place, func() resp.Reply { return step(c.view().Self) },
