@@ -7,8 +7,8 @@ import (
 	"redoubt/internal/archive/objectstore"
 )
 
-// AuditBase checks that the newest base is at least as new as a known one, and that a restore would find all of its
-// files. It reads only names and the manifest. IsLoss tells a flaw of the base from a failure of the store.
+// AuditBase checks that the newest base snapshot is no older than known, and that all of its files exist. It reads only
+// listings and the manifest. Use IsLoss to distinguish a broken snapshot from an object store failure.
 func (w *Writer) AuditBase(ctx context.Context, known Base) error {
 	m, err := w.NewestBase(ctx)
 	if err != nil {
@@ -49,16 +49,16 @@ func checkFiles(ctx context.Context, store objectstore.Store, m Manifest, checkC
 	return nil
 }
 
-// LogAudit is what a listing shows to be wrong with a part of the log. The zero value means nothing.
+// LogAudit describes the defects that a listing reveals in part of the log. The zero value means none.
 type LogAudit struct {
-	// FirstMissing and LastMissing bound the entries that no segment has.
+	// FirstMissing and LastMissing bound the entries that are in no segment.
 	FirstMissing, LastMissing uint64
 	// LastUnreadable is the last entry of the segments that are empty or in cold storage.
 	LastUnreadable uint64
 }
 
-// AuditLog lists the segments that a replay from the state at index base up to the entry last would read. That entry
-// counts as missing even if the base has it, because a reader doubts a line without a log.
+// AuditLog checks the segments that a replay from index base up to last would read. The entry last must be in a segment
+// even if the base snapshot covers it, because readers distrust a timeline without a log.
 func (w *Writer) AuditLog(ctx context.Context, base, last uint64) (a LogAudit, _ error) {
 	first := min(base+1, last)
 	sought := last // the highest entry that is not accounted for

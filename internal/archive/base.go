@@ -12,20 +12,20 @@ import (
 	"redoubt/internal/archive/objectstore"
 )
 
-// Base is a copy of the state after one log entry. Both fields are known from a listing.
+// Base identifies a base snapshot: a copy of the state as of one log entry. Both fields are encoded in its object name.
 type Base struct {
 	Index uint64 `json:"index"`
-	// Time is the cluster's time of day when the copy was made. No entry in the base is later.
+	// Time is the cluster's wall-clock time when the snapshot was taken. It contains no later entry.
 	Time time.Time `json:"time"`
 }
 
-// Manifest lists the files of a base. It is written after them.
+// Manifest lists the files of a base snapshot. It is uploaded after them, and so commits the snapshot.
 type Manifest struct {
 	Format  int       `json:"format"`
 	Cluster ClusterID `json:"cluster"`
 	Base
 	Term uint64 `json:"term"`
-	Node uint64 `json:"node"` // that made the base
+	Node uint64 `json:"node"` // the node that took the snapshot
 	// Recipients are the public keys to which the files are encrypted.
 	Recipients []string `json:"recipients,omitempty"`
 	Files      []File   `json:"files"`
@@ -33,11 +33,11 @@ type Manifest struct {
 
 // File is a file of a base.
 type File struct {
-	Name   string `json:"name"` // in the directory of the state
+	Name   string `json:"name"` // the name within the state directory
 	Bytes  int64  `json:"bytes"`
 	SHA256 string `json:"sha256"`
-	// Object is the name in the directory "files" of the line: SHA256-RECIPIENTS-INDEX. The index is that of the base
-	// for which the file was uploaded.
+	// Object is the name under the timeline's files/ prefix: SHA256-RECIPIENTS-INDEX, where INDEX belongs to the
+	// snapshot for which the file was first uploaded.
 	Object      string `json:"object"`
 	ObjectBytes int64  `json:"object_bytes"`
 }

@@ -13,19 +13,20 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// A base borrows the files that the archive has already, while another node may be pruning. Three rules make that safe:
+// A new base snapshot reuses files that are already archived, while another node may be pruning them. The object store
+// has no locks, so three rules keep the reused files alive:
 //
-//   - A base uses only files that its predecessor, the newest base, lists, and files that were uploaded for an index at
-//     or after the predecessor's.
-//   - Prune deletes manifests first, and then lists those that remain. It deletes a file only if none of them lists the
-//     file, and the file was uploaded for an index before all of them.
-//   - After the manifest is written, the predecessor must still exist. Every Prune that deletes the predecessor later
-//     sees the new manifest. Otherwise the new base is withdrawn.
+//   - A snapshot only uses files listed by its predecessor (the newest snapshot), or uploaded for an index at or after
+//     the predecessor's.
+//   - Pruning deletes manifests first and then lists the remaining ones. It deletes a file only if none of them lists
+//     it and it was uploaded for an index before all of them.
+//   - After writing its manifest, the writer checks that the predecessor still exists. If so, any pruning that deletes
+//     the predecessor later will see the new manifest. If not, the new snapshot is withdrawn.
 
-// ErrOvertaken means that a base was not kept, because another node has written a base in the meantime.
+// ErrOvertaken means that a base snapshot was withdrawn because another node wrote one concurrently.
 var ErrOvertaken = errors.New("another node has written a base in the meantime")
 
-// Checkpoint is a copy of the state, which becomes a base.
+// Checkpoint is a local copy of the state, to be uploaded as a base snapshot.
 type Checkpoint struct {
 	FS          vfs.FS
 	Dir         string
@@ -38,9 +39,9 @@ type Checkpoint struct {
 	Verify func(fs vfs.FS, path string) error
 }
 
-// WriteBase writes a base, and returns its manifest and the number of bytes that it has uploaded. It reads all files,
-// but does not upload those that the newest base has, or that a failed attempt has left. The tables of two nodes
-// differ, so successive bases should come from the same node.
+// WriteBase uploads a base snapshot, and returns its manifest and the number of bytes sent. It reads every file, but
+// skips uploading those that belong to the previous snapshot or were left by a failed attempt. Each node has different
+// sstables, so successive snapshots should come from the same node.
 func (w *Writer) WriteBase(ctx context.Context, c Checkpoint) (_ Manifest, sent int64, _ error) {
 	m := Manifest{
 		Format:     format,
@@ -84,14 +85,14 @@ func (w *Writer) WriteBase(ctx context.Context, c Checkpoint) (_ Manifest, sent 
 	return m, sent, w.publish(ctx, m, predecessor)
 }
 
-// fileIndex describes the files of a line for its next base.
+// fileIndex lists the archived files that matter to the next base snapshot.
 type fileIndex struct {
 	reusable map[string]storedFile // by content
 	taken    map[string]bool       // the names of all objects
 }
 
-// newName returns a name for a file of the base at an index. An earlier base at that index may have left a cold or
-// damaged object, which a store may refuse to replace. A higher index only delays the pruning of the file.
+// newName returns an unused object name for a file. An earlier snapshot at the same index may have left a cold or
+// damaged object that the store refuses to overwrite. Using a higher index merely delays pruning the file.
 func (s fileIndex) newName(content string, index uint64) string {
 	for s.taken[fmt.Sprint(content, "-", index)] {
 		index++
@@ -144,8 +145,8 @@ func (w *Writer) publish(ctx context.Context, m Manifest, predecessor Base) erro
 	return err
 }
 
-// checkPredecessor returns ErrOvertaken if the predecessor of a base is gone, and there is another base. Without
-// another base, only a Prune that has seen the new one can have deleted the predecessor.
+// checkPredecessor returns ErrOvertaken if the predecessor is gone and a different snapshot exists. If there is none,
+// whoever pruned the predecessor must have seen the new snapshot.
 func (w *Writer) checkPredecessor(ctx context.Context, base, predecessor Base) error {
 	bases, err := w.Bases(ctx)
 	if err != nil || slices.ContainsFunc(bases, predecessor.equal) {

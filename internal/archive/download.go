@@ -22,8 +22,8 @@ import (
 )
 
 const (
-	// aheadSegments and aheadBytes limit the downloads that run ahead of a replay. Many small segments are needed to
-	// hide the latency of the store.
+	// aheadSegments and aheadBytes limit a replay's read-ahead. Segments can be small, so hiding the object store's
+	// latency takes many in flight.
 	aheadSegments = 16
 	aheadBytes    = 32 << 20
 	// parallelFiles is the number of files of a base that are downloaded at once.
@@ -40,20 +40,21 @@ func (e *ForkError) Error() string {
 	return fmt.Sprintf("the log forks: entry %d differs between %s and %s", e.Index, e.First, e.Second)
 }
 
-// GapError reports log entries that no segment has.
+// GapError reports log entries that are in no segment.
 type GapError struct{ First, Last uint64 }
 
 func (e *GapError) Error() string {
 	return fmt.Sprintf("the segment with log entries %d-%d is missing", e.First, e.Last)
 }
 
-// IsLoss reports whether an error is about the content of the archive, as opposed to the access to it.
+// IsLoss reports whether err means that archive contents are missing, damaged or inconsistent, as opposed to a failure
+// to access the object store.
 func IsLoss(err error) bool {
 	return errors.Is(err, ErrDamaged) || errors.Is(err, objectstore.ErrCold) || isAbsence(err) ||
 		errors.As(err, new(*ForkError))
 }
 
-// missingObject is the name of an object that was listed, or that a manifest lists.
+// missingObject is the error for an object that should exist according to a listing or a manifest.
 type missingObject string
 
 func (m missingObject) Error() string { return string(m) + " is missing" }
@@ -69,10 +70,10 @@ func getError(name string, err error) error {
 	return nil
 }
 
-// Chunk is what one segment adds to the log. It has no entries if earlier segments had all of them.
+// Chunk is the part of a segment that earlier segments did not cover. It may have no entries.
 type Chunk struct {
 	Name    string
-	Bytes   int64 // of the object
+	Bytes   int64 // the object's size
 	Entries []*pb.Entry
 	Hashes  []Hash // after some of the entries
 }
@@ -174,7 +175,8 @@ func (h *History) fetchAll(
 	}
 }
 
-// splicer joins segments, which come in the order of their first indexes, to one log.
+// splicer joins overlapping segments into one log, checking that they agree. Segments must be added in order of their
+// first index.
 type splicer struct {
 	next, last uint64
 	seen       []seenEntry // the entries before next that later segments may repeat
@@ -226,7 +228,7 @@ func (h *History) Download(ctx context.Context, m Manifest, to vfs.FS, dir strin
 	for _, f := range m.Files {
 		group.Go(func() error {
 			if strings.ContainsAny(f.Name+f.Object, "/\\\x00") || strings.Trim(f.Name, ".") == "" {
-				// It must stay in the directory.
+				// Reject names that could escape the directory.
 				return fmt.Errorf("%s is %w: it lists the file %q", m.Name(), ErrDamaged, f.Name)
 			}
 			file, err := to.Create(to.PathJoin(dir, f.Name), vfs.WriteCategoryUnspecified)
@@ -279,7 +281,7 @@ func (h *History) downloadFile(ctx context.Context, f File, to io.Writer, progre
 	return nil
 }
 
-// sourceReader remembers an error of the store, which is no sign of damage.
+// sourceReader records errors from the object store, so that they are not mistaken for damage.
 type sourceReader struct {
 	r   io.Reader
 	err error

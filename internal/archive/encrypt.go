@@ -18,7 +18,7 @@ type Recipients struct {
 	text []string // sorted
 }
 
-// ParseRecipients parses public keys of age, which begin with "age1".
+// ParseRecipients parses age public keys, which begin with "age1".
 func ParseRecipients(keys []string) (Recipients, error) {
 	r := Recipients{text: slices.Compact(slices.Sorted(slices.Values(keys)))}
 	for _, key := range r.text {

@@ -9,8 +9,8 @@ import (
 	"redoubt/internal/cluster/history"
 )
 
-// epochList says to which branch of history the log of a line belongs. It is never encrypted. A writer stores it before
-// the first segment of each epoch, so the newest list covers the end of the log.
+// epochList identifies the branch of history that a timeline's log belongs to. It is never encrypted. Writers store it
+// before the first segment of each epoch, so the newest list always covers the end of the log.
 type epochList struct {
 	Format int             `json:"format"`
 	Epochs []history.Epoch `json:"epochs"`
@@ -18,8 +18,8 @@ type epochList struct {
 
 func epochsDir(line ClusterID) string { return line.String() + "/epochs/" }
 
-// ReadTimeline describes the log of a line. The result has no epochs if their list is missing, damaged or outdated. It
-// writes nothing.
+// ReadTimeline returns the epoch history of an archived log. It has no epochs if their list is missing, damaged or
+// outdated.
 func ReadTimeline(ctx context.Context, store objectstore.Store, line ClusterID) (t history.Timeline, _ error) {
 	var end Segment
 	for s, err := range listSegments(ctx, store, line, "") {
@@ -48,7 +48,7 @@ func ReadTimeline(ctx context.Context, store objectstore.Store, line ClusterID) 
 		t.LastWrite = t.LastWrite.UpTo(h.lastWrite)
 	}
 	t.Epochs = list.Epochs
-	t.Durable = max(t.Durable, last.First) // the list claims the line, even if the segments have yet to follow
+	t.Durable = max(t.Durable, last.First) // the list claims the timeline even before its segments arrive
 	return t, nil
 }
 
@@ -83,8 +83,8 @@ func (w *Writer) RecordEpochs(ctx context.Context, t history.Timeline) error {
 	return nil
 }
 
-// deadEndName names an empty object, which says that the cluster has another entry than the end of a segment. Without
-// epochs, only that tells the members whose logs begin later.
+// deadEndName names the marker that records that the cluster's log disagrees with the end of a segment. Without epochs,
+// this is the only way for members that have truncated that entry to find out.
 func deadEndName(line ClusterID, end Segment) string {
 	return fmt.Sprintf("%s/dead-end-%d.mark", line, end.Last)
 }

@@ -57,8 +57,8 @@ func HasLines(ctx context.Context, store objectstore.Store) (bool, error) {
 	return len(ids) > 0, err
 }
 
-// listLines returns the clusters that have a manifest or a directory. A line that has lost its manifest must not be
-// overlooked, or an older line would pass for the only one.
+// listLines returns the clusters that have a manifest or a directory. If a timeline that lost its manifest were
+// overlooked, an older one would be mistaken for the only one.
 func listLines(ctx context.Context, store objectstore.Store) (ids []ClusterID, _ error) {
 	add := func(text string) {
 		if id := new(ClusterID); id.UnmarshalText([]byte(text)) == nil && id.String() == text {
@@ -71,7 +71,8 @@ func listLines(ctx context.Context, store objectstore.Store) (ids []ClusterID, _
 		}
 		add(strings.TrimSuffix(strings.TrimPrefix(o.Name, linesDir), ".json"))
 	}
-	// Ids sort between "0" and "g". Each listing skips the last directory, since "0" is the character after the slash.
+	// Cluster IDs sort between "0" and "g". Each listing resumes past the previous directory, since "0" follows "/" in
+	// ASCII.
 	for after := "0"; after != ""; {
 		objects := store.List(ctx, "", after)
 		after = ""
@@ -111,8 +112,8 @@ func (r *Reader) History(ctx context.Context, id ClusterID) (*History, error) {
 // Newest stands for the last entry of a line in a call of HistoryFor.
 const Newest = math.MaxUint64
 
-// HistoryFor is History without what precedes the last base at or before an index. Its cost does not grow with the
-// retention.
+// HistoryFor is like History, but omits everything before the last base snapshot at or before index. Its cost does not
+// grow with the retention period.
 func (r *Reader) HistoryFor(ctx context.Context, id ClusterID, index uint64) (*History, error) {
 	i := slices.IndexFunc(r.lines, func(l Line) bool { return l.Cluster == id || id == 0 && len(r.lines) == 1 })
 	if i < 0 {
@@ -148,7 +149,7 @@ func (l Line) Origin() string {
 	return fmt.Sprintf("begun %s, restored from index %d of %s", FormatTime(l.Created), l.ParentIndex, l.Parent)
 }
 
-// History is what a line held when it was listed.
+// History is a listing of a timeline's contents.
 type History struct {
 	Line     Line
 	Bases    []Base    // in the order of their indexes
@@ -160,7 +161,7 @@ type History struct {
 	ids   Identities
 }
 
-// Moment is the state after a log entry.
+// Moment is a restore point: the state after a log entry.
 type Moment struct {
 	Index uint64
 	// Time is a time of day at which this state was current. It is zero if it is not known.
@@ -177,7 +178,7 @@ func (m Moment) String() string {
 // FormatTime returns a time in the local zone, with the precision of the log.
 func FormatTime(t time.Time) string { return t.Local().Format("2006-01-02T15:04:05.000Z07:00") }
 
-// Range is a sequence of moments that can all be restored: a base and the log that follows it without a gap.
+// Range is a contiguous run of restore points: a base snapshot and the gapless log that follows it.
 type Range struct {
 	From, To Moment
 	// Missing is the number of entries after To that the archive lacks. It is 0 if the line ends at To.
@@ -218,7 +219,7 @@ func (h *History) Ranges() (ranges []Range) {
 	return ranges
 }
 
-// after returns the moment at the end of a segment, unless m is later.
+// after returns the restore point at the end of a segment, or m if that is later.
 func (m Moment) after(s Segment) Moment {
 	if s.Last > m.Index {
 		m.Index = s.Last

@@ -35,15 +35,15 @@ func IsSegment(name string) bool { return strings.HasSuffix(name, ".seg") }
 
 func (s Segment) size() Size { return Size{s.Bytes, 1} }
 
-// covers reports whether s has all entries of another segment, and more. No two segments cover each other, so nodes
-// that delete covered segments at the same time lose no entry.
+// covers reports whether s is a strict superset of o. Two segments never cover each other, so nodes can delete covered
+// segments concurrently without losing an entry.
 func (s Segment) covers(o Segment) bool {
 	return s.First <= o.First && o.Last <= s.Last && s.Last-s.First > o.Last-o.First
 }
 
-// Inventory measures and prunes one line. It lists the whole log once, and afterwards only the recent segments, so its
-// requests do not grow with the retention. An outdated Inventory has a wrong size, but deletes nothing that is needed.
-// It is not safe for concurrent use.
+// Inventory measures and prunes one timeline. It lists the whole log once and only recent segments after that, so its
+// request rate does not grow with the retention period. A stale Inventory reports a wrong size, but never deletes
+// anything that is needed. It is not safe for concurrent use.
 type Inventory struct {
 	store   objectstore.Store
 	line    ClusterID
@@ -60,18 +60,18 @@ type Inventory struct {
 // logTally describes the segments of a line. Each segment is settled, recent or covered.
 type logTally struct {
 	horizon     uint64                    // segments that end at or before this entry are not listed again
-	settled     Size                      // of those segments
-	settledTail Size                      // of those that follow the newest base
+	settled     Size                      // the total size of those segments
+	settledTail Size                      // the part of settled after the newest base snapshot
 	recent      []Segment                 // in ascending order
 	covered     map[Segment]time.Duration // with the time at which each was first seen to be covered
-	floor, end  uint64                    // bound the last indexes
+	floor, end  uint64                    // the lowest and highest Segment.Last
 }
 
 func newLogTally() logTally {
 	return logTally{covered: map[Segment]time.Duration{}, floor: math.MaxUint64}
 }
 
-// NewInventory returns an empty inventory of a line. It makes no request.
+// NewInventory returns an empty inventory. It does not access the object store.
 func NewInventory(store objectstore.Store, line ClusterID) *Inventory {
 	return &Inventory{store: store, line: line, read: map[Base]bool{}, lastUse: map[string]uint64{}, log: newLogTally()}
 }
@@ -106,8 +106,8 @@ func (v *Inventory) ListBases(ctx context.Context) error {
 	return nil
 }
 
-// ListLog reads the recent segments. Later calls pass over those that end at or before the entry settled. now is a
-// monotonic time.
+// ListLog lists the recent segments. Later calls skip those that end at or before the index settled. now is a monotonic
+// time.
 func (v *Inventory) ListLog(ctx context.Context, settled uint64, now time.Duration) error {
 	t := v.log
 	t.recent = nil

@@ -5,8 +5,8 @@ import (
 	"unicode"
 )
 
-// plainKeyFile undoes what editors and shells do to a file of keys: byte order marks, UTF-16, and spaces around lines.
-// Keys are ASCII, so UTF-16 only adds a zero byte to each of their characters.
+// plainKeyFile normalizes a key file that an editor or shell may have altered with a byte order mark, UTF-16 or
+// surrounding whitespace. Keys are ASCII, so UTF-16 only adds zero bytes.
 func plainKeyFile(text string) string {
 	text = strings.ToValidUTF8(strings.ReplaceAll(text, "\x00", ""), "")
 	lines := strings.Split(text, "\n")

@@ -21,13 +21,13 @@ const (
 	linesDir = "lines/"
 )
 
-// Volume returns a store for the archive in a directory, which fails while the archive is not in its place. existed
-// says that the directory is known to have held an archive.
+// Volume returns an object store for an archive in a directory. It fails while the directory is unmounted or moved.
+// existed says that the directory is known to have held an archive.
 func Volume(dir objectstore.Dir, existed bool) objectstore.Store {
 	return objectstore.NewVolume(dir, existed, rootName, linesDir)
 }
 
-// Errors that retrying does not cure.
+// Permanent errors.
 var (
 	ErrUnrelated = errors.New("the archive belongs to another cluster")
 	ErrNewer     = fmt.Errorf("%w", fault.ErrNewerCopy)
@@ -58,7 +58,7 @@ type root struct {
 	Founder ClusterID `json:"founder"` // the cluster that wrote first
 }
 
-// Line is the manifest of the history of one cluster.
+// Line is the manifest of a timeline, which is the archived history of one cluster.
 type Line struct {
 	Format  int       `json:"format"`
 	Cluster ClusterID `json:"cluster"`
@@ -69,7 +69,7 @@ type Line struct {
 	// Supersedes are the lines that were in service until this one began. After a restore to an earlier line, the
 	// parent is not among them.
 	Supersedes []ClusterID `json:"supersedes,omitempty"`
-	// RestoredTo is the moment to which the cluster has restored itself, or zero.
+	// RestoredTo is the time to which the cluster was automatically restored, or zero.
 	RestoredTo   time.Time `json:"restored_to,omitzero"`
 	Installation string    `json:"installation,omitempty"`
 }
@@ -79,8 +79,8 @@ func logDir(id ClusterID) string   { return id.String() + "/log/" }
 func basesDir(id ClusterID) string { return id.String() + "/bases/" }
 func filesDir(id ClusterID) string { return id.String() + "/files/" }
 
-// spareLineName names a copy of the manifest of a line. No node could reconstruct when the line began, or what it
-// supersedes.
+// spareLineName names the backup copy of a timeline's manifest. No node could reconstruct the creation time or the
+// superseded timelines.
 func spareLineName(id ClusterID) string { return id.String() + "/line.json" }
 
 // getLine reads the manifest of a line, or else its copy.
@@ -104,7 +104,7 @@ func getLineAt(ctx context.Context, store objectstore.Store, name string, id Clu
 	return line, err
 }
 
-// EncryptionMark returns the name of an empty object, which exists once a writer of the line has had recipients.
+// EncryptionMark returns the name of the marker object that exists once any writer has encrypted to the timeline.
 func EncryptionMark(id ClusterID) string { return linesDir + id.String() + ".encrypted" }
 
 // getManifest reads a JSON object that has the field "format".
@@ -143,8 +143,8 @@ func exists(ctx context.Context, store objectstore.Store, name string) (bool, er
 	return false, nil
 }
 
-// unlessStored returns the error of a write, unless the object exists. A protected bucket refuses to replace the object
-// of another node, or of an attempt whose reply was lost.
+// unlessStored ignores a write error if the object exists. A write-protected bucket refuses to overwrite an object
+// stored by another node, or by an attempt whose reply was lost.
 func unlessStored(ctx context.Context, store objectstore.Store, name string, failure error) error {
 	if failure == nil || errors.Is(failure, context.DeadlineExceeded) {
 		return failure

@@ -33,12 +33,12 @@ func (h *History) BasesFor(index uint64) ([]Base, error) {
 	return nil, h.refusal(why)
 }
 
-// WithLastGood adds to the error of a replay how far a replay can get.
+// WithLastGood annotates a replay error with the last reachable restore point.
 func WithLastGood(err error, good Moment) error {
 	return fmt.Errorf("%w. The last good moment is %s: restore it with --before %d", err, good, good.Index+1)
 }
 
-// refusal adds to an error what can be restored.
+// refusal annotates an error with the restorable ranges.
 func (h *History) refusal(why error) error {
 	ranges := h.Ranges()
 	switch {
@@ -56,13 +56,12 @@ func (h *History) refusal(why error) error {
 	return fmt.Errorf("%w. These moments can be restored:%s", why, &list)
 }
 
-// clockNoise is how far the time of day may go back without counting as set back, in ms. It goes back a little when the
-// leader changes.
+// clockNoise is the largest backwards step of the wall clock, in milliseconds, that is not treated as a clock reset.
+// Small steps occur when the leader changes.
 const clockNoise = 1000
 
-// IndexAt returns the index of the state that was current at a time of day. A time between the last entry and now
-// yields the last entry, because an idle cluster ships nothing. IndexAt refuses a time that has occurred more than
-// once.
+// IndexAt returns the index of the state that was current at the given time. A time between the last entry and now maps
+// to the last entry, because an idle cluster ships nothing. It fails if a clock reset makes the time ambiguous.
 func (h *History) IndexAt(ctx context.Context, at, now time.Time) (uint64, error) {
 	search := timeSearch{at: at.UnixMilli()}
 	why := fmt.Errorf("the archive does not go back to %s", FormatTime(at))
@@ -94,7 +93,7 @@ func (h *History) IndexAt(ctx context.Context, at, now time.Time) (uint64, error
 	return 0, errors.New(text)
 }
 
-// search passes the times of a range to s. It downloads only the segments that have both earlier and later entries.
+// search feeds a range's entry times to s. It only downloads segments that straddle the target time.
 func (h *History) search(ctx context.Context, r Range, s *timeSearch) error {
 	s.last = r.From
 	s.open = r.From.Time.UnixMilli() <= s.at
@@ -122,7 +121,7 @@ func (h *History) search(ctx context.Context, r Range, s *timeSearch) error {
 	return nil
 }
 
-// timeSearch finds the places in a log where the time of day passes a given one. Times are in ms since the epoch.
+// timeSearch finds every position at which a log's wall-clock time crosses a target. Times are in Unix milliseconds.
 type timeSearch struct {
 	at    int64
 	found []Moment
@@ -131,7 +130,7 @@ type timeSearch struct {
 	peak  int64  // the latest time since the last place that was found, or 0
 }
 
-// pass takes the entries up to an index, which are either all later than the time or all not.
+// pass consumes the entries up to index, which must all be on the same side of the target time.
 func (s *timeSearch) pass(index uint64, earliest, latest int64) {
 	switch {
 	case latest == 0:

@@ -7,11 +7,12 @@ import (
 	"time"
 )
 
-// outlineSegments is how many of the last segments with writes are searched for the latest time, which goes back a
-// little when the leader changes.
+// outlineSegments is how many trailing segments with writes are searched for the latest time, since time can step back
+// slightly when the leader changes.
 const outlineSegments = 64
 
-// Outline describes the end of a line. Unlike a History, it takes a few requests however long the line is.
+// Outline summarizes the end of a timeline. Unlike a History, it takes only a few requests regardless of the timeline's
+// length.
 type Outline struct {
 	Line
 	Fault     error // see History.Fault
@@ -24,14 +25,14 @@ type Outline struct {
 // Owner returns the installation that writes the line, or "" if the line names none.
 func (o Outline) Owner() string { return cmp.Or(o.Roster.Installation, o.Installation) }
 
-// Newest returns a time of day that selects the last state of the line.
+// Newest returns a restore time that selects the timeline's last state.
 func (o Outline) Newest() time.Time {
 	return slices.MaxFunc([]time.Time{o.Created.Truncate(time.Millisecond), o.LastWrite, o.Base.Time},
 		time.Time.Compare)
 }
 
-// NeverServed reports whether the cluster of the line has added nothing to the state of its parent. A cluster that has
-// restored itself serves no client before its line has a base.
+// NeverServed reports whether the timeline's cluster added nothing to its parent's state. An automatically restored
+// cluster serves no clients until it has archived a base snapshot.
 func (o Outline) NeverServed() bool {
 	return o.Parent != 0 && o.Base.Index == 0 && (!o.RestoredTo.IsZero() || o.LastWrite.IsZero())
 }
@@ -140,7 +141,7 @@ func (all Outlines) Members() (addrs []string) {
 	return slices.Compact(addrs)
 }
 
-// Newest returns a time of day that selects the last state of all lines that have served.
+// Newest returns a restore time that selects the last state of every timeline that has served.
 func (all Outlines) Newest() (newest time.Time) {
 	for _, o := range all {
 		if !o.NeverServed() && o.Newest().After(newest) {
@@ -150,7 +151,7 @@ func (all Outlines) Newest() (newest time.Time) {
 	return newest
 }
 
-// EndLike reports whether nothing was written between two readings.
+// EndLike reports whether nothing was written between two listings.
 func (all Outlines) EndLike(other Outlines) bool {
 	return slices.EqualFunc(all, other, func(a, b Outline) bool {
 		return a.Cluster == b.Cluster && a.End == b.End && a.Base.equal(b.Base) && a.Roster.Index == b.Roster.Index

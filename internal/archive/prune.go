@@ -13,7 +13,7 @@ import (
 	"redoubt/internal/archive/objectstore"
 )
 
-// Expired returns the number of bases that no moment from the given time of day on needs.
+// Expired returns the number of base snapshots that are not needed to restore the given time or any later one.
 func (v *Inventory) Expired(from time.Time) (n int) {
 	// If clocks were set back, an old time may follow a recent one. The first recent time ends the search.
 	for n+1 < len(v.bases) && !v.bases[n].Time.After(from) && !v.bases[n+1].Time.After(from) {
@@ -22,8 +22,8 @@ func (v *Inventory) Expired(from time.Time) (n int) {
 	return n
 }
 
-// DropBases deletes the manifests of the n oldest bases, and reports whether it has. It deletes none unless the next
-// base is whole, so the newest whole base always stays.
+// DropBases deletes the manifests of the n oldest base snapshots, and reports whether it did. It deletes nothing unless
+// the next snapshot is complete, so the newest complete snapshot always survives.
 func (v *Inventory) DropBases(ctx context.Context, n int) (bool, error) {
 	if n >= len(v.bases) {
 		return false, nil
@@ -42,8 +42,8 @@ func (v *Inventory) DropBases(ctx context.Context, n int) (bool, error) {
 	return true, v.ListBases(ctx) // see base_write.go for why they are listed again
 }
 
-// isWhole reports whether the manifest of a base and all of its files are there. An older base may be cold, or a rule
-// that moves objects by their age would end all pruning.
+// isWhole reports whether a base snapshot's manifest and files all exist. Only the newest must be out of cold storage,
+// or an age-based lifecycle rule would stop all pruning.
 func (v *Inventory) isWhole(ctx context.Context, b Base) (bool, error) {
 	m, err := getBase(ctx, v.store, v.line, b)
 	if isUnreadable(err) {
@@ -74,8 +74,8 @@ func (v *Inventory) PruneFiles(ctx context.Context) error {
 		return nil
 	}
 	for i, b := range v.bases {
-		// An unreadable manifest must not stop the pruning for a week. A base has its old files from its predecessor,
-		// so only the oldest base has files for which no other manifest speaks.
+		// An unreadable manifest must not block pruning until it expires. A snapshot inherits its old files from its
+		// predecessor, so only the oldest manifest is indispensable.
 		switch err := v.noteFiles(ctx, b); {
 		case errors.Is(err, fs.ErrNotExist), isUnreadable(err) && i == 0:
 			return nil
@@ -86,9 +86,9 @@ func (v *Inventory) PruneFiles(ctx context.Context) error {
 	return v.removeFiles(ctx, unused)
 }
 
-// PruneOrphans deletes the files that were uploaded for an index before the given one, and that no manifest lists. The
-// rules in base_write.go do not protect such files, so resting must report that no base is being written, or was since
-// its first call. A base that loses a file nevertheless is not whole, and DropBases keeps its predecessor.
+// PruneOrphans deletes files that were uploaded for an index below before and that no manifest lists. The rules in
+// base_write.go do not protect them, so resting must report that no snapshot has been in progress since its first call.
+// Should a snapshot lose a file anyway, it is incomplete and DropBases keeps its predecessor.
 func (v *Inventory) PruneOrphans(ctx context.Context, before uint64, resting func() bool) error {
 	isOrphan := func(f storedFile) bool { return f.index < before && v.lastUse[f.object] == 0 && resting() }
 	if !slices.ContainsFunc(v.files, isOrphan) {
@@ -169,7 +169,8 @@ func (v *Inventory) PruneLog(ctx context.Context) error {
 	return nil
 }
 
-// PruneCovered deletes the segments that another has covered since the given time, and still covers.
+// PruneCovered deletes segments that have been covered by a merged segment since the given time, after checking that it
+// still exists.
 func (v *Inventory) PruneCovered(ctx context.Context, since time.Duration) error {
 	parts := v.covered(func(_ Segment, at time.Duration) bool { return at <= since })
 	if len(parts) == 0 {

@@ -9,11 +9,10 @@ import (
 	"slices"
 )
 
-// A cluster merges and prunes while its archive is read. A listing may then miss both a merged segment and its parts,
-// and an object may vanish after it was listed. A reader therefore reports a loss only when another listing has
-// confirmed it.
+// The cluster keeps merging and pruning while its archive is being read. A listing may therefore miss both a merged
+// segment and its parts, and a listed object may vanish. Readers report a loss only after a second listing confirms it.
 
-// ErrExpired means that the cluster has pruned a moment while it was being read. It is no sign of damage.
+// ErrExpired means that a restore point was pruned while it was being read. It does not indicate damage.
 var ErrExpired = errors.New("the moment has expired: the cluster has pruned it in the meantime")
 
 // listingsMax limits the listings of a line whose gaps keep changing.
@@ -40,7 +39,7 @@ func (h *History) list(ctx context.Context, index uint64) (*History, error) {
 }
 
 func (h *History) listOnce(ctx context.Context, index uint64) error {
-	// The bases come first. A base that is written meanwhile would look like one after a gap.
+	// List the base snapshots first. Otherwise one written in between would appear to follow a gap.
 	bases, err := listBases(ctx, h.store, h.Line.Cluster)
 	if err != nil {
 		return err
@@ -119,7 +118,8 @@ func (h *History) Read(ctx context.Context, first, last uint64) iter.Seq2[Chunk,
 	}
 }
 
-// relistAfterMiss returns a history with other segments for the entries whose reading has failed, or else the error to report.
+// relistAfterMiss relists the log after a failed read. It returns the new history if different segments now hold the
+// entries, and otherwise the error to report.
 func (h *History) relistAfterMiss(ctx context.Context, failure error, first, last uint64) (*History, error) {
 	if !isAbsence(failure) {
 		return nil, failure
@@ -140,7 +140,7 @@ func isAbsence(err error) bool {
 	return errors.As(err, new(missingObject)) || errors.As(err, new(*GapError))
 }
 
-// unlessExpired returns failure, unless it is about an absent object at a place before the oldest base.
+// unlessExpired turns a missing object into ErrExpired if it precedes the oldest remaining base snapshot.
 func (h *History) unlessExpired(ctx context.Context, failure error, at Base) error {
 	if !isAbsence(failure) {
 		return failure

@@ -14,13 +14,14 @@ import (
 // of release 0.8.0 have no roster.
 type Roster struct {
 	Format int `json:"format"`
-	// Index orders the rosters of a line. It is about the log entry at which the roster was written.
+	// Index orders a timeline's rosters. It approximates the log index at which the roster was written.
 	Index        uint64   `json:"index"`
 	Installation string   `json:"installation,omitempty"`
 	Members      []string `json:"members"` // the raft addresses, sorted
-	// RestoreTo is the moment in the settings of the running cluster. Such a moment was not chosen for a later loss.
+	// RestoreTo is the restore time in the running cluster's settings. It predates any later data loss, so it must not
+	// trigger a restore then.
 	RestoreTo time.Time `json:"restore_to,omitzero"`
-	// RefusedMoment is the last moment, in ms since the epoch, that the cluster has refused to restore over its data.
+	// RefusedMoment is the last overwriting restore time that the cluster rejected, in Unix milliseconds.
 	RefusedMoment int64 `json:"refused_moment,omitempty"`
 }
 
@@ -40,8 +41,8 @@ func newestRoster(ctx context.Context, store objectstore.Store, line ClusterID) 
 	return Roster{}, nil
 }
 
-// RecordRoster adds a roster to the line, unless the line has an equal or a later one. A roster without an installation
-// or a refused moment keeps that of the previous roster. The caller need not set r.Format.
+// RecordRoster stores a roster unless an equal or newer one exists. An empty Installation or RefusedMoment is inherited
+// from the previous roster. The caller need not set r.Format.
 func (w *Writer) RecordRoster(ctx context.Context, r Roster) error {
 	stored, err := newestRoster(ctx, w.store, w.line)
 	if err != nil || stored.Index > r.Index {

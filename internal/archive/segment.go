@@ -20,9 +20,9 @@ import (
 	"redoubt/raftnode"
 )
 
-// The object of a segment is the line "redoubt segment 1 TERM WRITE", a body, and the CRC-32C of both. For TERM and
-// WRITE, which releases up to 0.9.0 omit and ignore, see head. The body is compressed with zstd and then optionally
-// encrypted. It consists of uvarints and data:
+// A segment object consists of the header line "redoubt segment 1 TERM WRITE", a body, and the CRC-32C of both. TERM
+// and WRITE are described at head; releases up to 0.9.0 omit and ignore them. The body is compressed with zstd and then
+// optionally encrypted. It is a sequence of uvarints and data:
 //
 //	cluster, first index, last index
 //	for each entry: term, type, length, data
@@ -34,23 +34,21 @@ const entryMax = 4 << 30
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// Segment describes an object with consecutive committed log entries. All of it is known from a listing.
+// Segment describes an object that holds consecutive committed log entries. All fields are available from a listing.
 type Segment struct {
 	First, Last uint64
-	// Earliest and Latest bound the times of day of the entries, in ms since the epoch. They are 0 if no entry has a
-	// time.
+	// Earliest and Latest bound the entries' wall-clock times, in Unix milliseconds. They are 0 if no entry has a time.
 	Earliest, Latest int64
 	Bytes            int64
-	mark             uint32 // of the last entry
+	mark             uint32 // the last entry's term
 	cold             bool
 }
 
 // Hash is the hash of the state right after an entry: see ADR 9.
 type Hash struct{ Index, Sum uint64 }
 
-// EndsWith reports whether e is the last entry of the segment. An entry with proposals has a random seed, so this tells
-// apart the logs of two clusters that have the same id, such as a cluster and the empty one that was founded in its
-// place.
+// EndsWith reports whether e is the segment's last entry. Entries with proposals contain a random seed, so this
+// distinguishes clusters that share an ID, such as a lost cluster and an empty one bootstrapped in its place.
 func (s Segment) EndsWith(e *pb.Entry) bool { return e.GetIndex() == s.Last && markOf(e) == s.mark }
 
 func markOf(e *pb.Entry) uint32 { return crc32.Update(uint32(e.GetTerm()), castagnoli, e.GetData()) }
@@ -70,8 +68,8 @@ func describe(entries []*pb.Entry) Segment {
 	return s
 }
 
-// sortKey begins the name of a segment. It is the complement of the last index, because S3 lists only in ascending
-// order, and a node needs the end of the log. The slash limits the number of files in a directory.
+// sortKey returns the prefix of a segment's name. It is the complement of the last index, so that the newest segment
+// sorts first: S3 only lists in ascending order. The slash limits the number of files per directory.
 func sortKey(last uint64) string { return fmt.Sprintf("%012x/%04x", ^last>>16, ^last&0xffff) }
 
 // name returns the name of the segment's object in a line.
@@ -87,7 +85,7 @@ func parseSegment(line ClusterID, name string, size int64) (Segment, bool) {
 	if len(parts) != 5 {
 		return Segment{}, false
 	}
-	// A part that can't be parsed gives another name.
+	// Ignore parse errors: they make the round-trip check below fail.
 	s := Segment{Bytes: size, Earliest: parseTime(parts[2])}
 	first, last, _ := strings.Cut(parts[1], "-")
 	s.First, _ = strconv.ParseUint(first, 10, 64)
@@ -150,7 +148,7 @@ func encodeSegment(
 // head is the first line of a segment. A missing number is 0.
 type head struct {
 	format    int
-	term      uint64 // of the last entry
+	term      uint64 // the last entry's term
 	lastWrite uint64 // see history.Timeline
 }
 
@@ -159,7 +157,7 @@ func parseHead(line []byte) (h head) {
 	return h
 }
 
-// readHead needs no key, and does not download the rest of the segment.
+// readHead reads a segment's header line, which is not encrypted, without downloading the rest.
 func readHead(ctx context.Context, store objectstore.Store, name string) (head, error) {
 	const headMax = 64
 	r, _, err := store.Get(ctx, name)

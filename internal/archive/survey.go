@@ -12,11 +12,11 @@ import (
 
 // WriterID identifies a node that writes to a line. Each has an empty object, whose name holds both numbers.
 type WriterID struct {
-	// Incarnation is that of the node. It tells apart clusters that have the same id, because they were founded with
-	// the same addresses.
+	// Incarnation is the node's incarnation. It distinguishes clusters that share an ID because they were bootstrapped
+	// at the same addresses.
 	Incarnation uint64
-	// Token is drawn whenever the node opens the line. Another node that finds the token knows that it uses the same
-	// store.
+	// Token is chosen at random whenever the node opens the timeline. A peer that finds it knows that both use the same
+	// object store.
 	Token uint64
 }
 
@@ -32,7 +32,7 @@ func (id WriterID) name(line ClusterID) string {
 type Survey struct {
 	Lines     []ClusterID
 	Encrypted []ClusterID // the lines that have an EncryptionMark
-	Writers   []WriterID  // of the node's own line
+	Writers   []WriterID  // the writers of the node's own timeline
 }
 
 // ReadSurvey surveys an archive for the nodes of a cluster. It writes nothing.
@@ -47,7 +47,7 @@ func ReadSurvey(ctx context.Context, store objectstore.Store, line ClusterID) (s
 			s.Writers = append(s.Writers, id)
 		}
 	}
-	// The lines come second, because a writer leaves its EncryptionMark before it enlists.
+	// List the timelines second, because a writer stores its EncryptionMark before it registers.
 	for o, err := range store.List(ctx, linesDir, "") {
 		if err != nil {
 			return Survey{}, fmt.Errorf("list the lines of history: %w", err)
@@ -90,7 +90,7 @@ func (w *Writer) Probe(ctx context.Context, id WriterID) error {
 	if err := put(ctx, w.store, id.name(w.line), nil); err != nil {
 		return err
 	}
-	_ = w.store.Delete(ctx, id.name(w.line)) // the next Enlist tries again
+	_ = w.store.Delete(ctx, id.name(w.line)) // the next Register tries again
 	return nil
 }
 

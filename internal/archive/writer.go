@@ -16,8 +16,8 @@ import (
 	"redoubt/internal/system/await"
 )
 
-// Writer writes the line of one cluster. It is safe for concurrent use, and reads no clock. Any method
-// may be repeated after an error, and a kill at any point leaves a valid archive.
+// Writer writes one cluster's timeline. It is safe for concurrent use and reads no clock. Every method may be retried
+// after an error, and a crash at any point leaves a valid archive.
 type Writer struct {
 	// LastWrite returns the index of the last durable write of the cluster. If it is nil, every entry counts as a
 	// write.
@@ -26,7 +26,7 @@ type Writer struct {
 	store objectstore.Store
 	line  ClusterID
 	to    Recipients
-	// root and manifest are kept so that Mend can write them again.
+	// root and manifest are kept so that Repair can rewrite them.
 	root     root
 	manifest Line
 
@@ -55,7 +55,8 @@ func OpenWriter(ctx context.Context, store objectstore.Store, line Line, to Reci
 	if _, err := w.repairEssentials(ctx); err != nil {
 		return nil, err
 	}
-	_, _ = w.repairLine(ctx, spareLineName(w.line)) // Mend tries again, and a full store has to be opened to be pruned
+	// Best effort: a full archive must still open, so that it can be pruned.
+	_, _ = w.repairLine(ctx, spareLineName(w.line))
 	w.encoder, err = zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1),
 		zstd.WithWindowSize(1<<20))
 	return w, err
@@ -84,8 +85,7 @@ func (w *Writer) beginLine(ctx context.Context, line Line) (Line, error) {
 	return line, nil
 }
 
-// Repair writes the small objects that describe the archive and the line, where they are lost. It reports whether any
-// was.
+// Repair rewrites any lost metadata objects of the archive and the timeline, and reports whether there were any.
 func (w *Writer) Repair(ctx context.Context) (lost bool, _ error) {
 	lost, err := w.repairEssentials(ctx)
 	if err != nil {
@@ -95,7 +95,7 @@ func (w *Writer) Repair(ctx context.Context) (lost bool, _ error) {
 	return lost || lostSpare, err
 }
 
-// repairEssentials is Mend for the objects without which a node must not write.
+// repairEssentials repairs the objects that must exist before a node may write.
 func (w *Writer) repairEssentials(ctx context.Context) (lost bool, _ error) {
 	err := getManifest(ctx, w.store, rootName, &root{})
 	lost = IsLoss(err)
@@ -124,11 +124,11 @@ func (w *Writer) repairLine(ctx context.Context, name string) (lost bool, _ erro
 	return true, putManifest(ctx, w.store, name, w.manifest)
 }
 
-// End returns the segment with the highest last index, or the zero Segment if the line has none. It takes one request.
+// End returns the segment with the highest last index, or the zero Segment if there is none. It takes one request.
 //
-// The id of a cluster is derived from its founders, so a cluster that was founded again on empty disks, or restored
-// twice in the same way, opens the line of its namesake. Before a node continues a line, it has to check that its own
-// log agrees with the end: see Segment.EndsWith.
+// Cluster IDs can be derived from the initial members, so a cluster that is bootstrapped again on empty disks, or
+// restored twice in the same way, opens its predecessor's timeline. Before appending, a node must check that its log
+// agrees with the end: see Segment.EndsWith.
 func (w *Writer) End(ctx context.Context) (Segment, error) {
 	for s, err := range listSegments(ctx, w.store, w.line, "") {
 		return s, err

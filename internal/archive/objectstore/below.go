@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// Below returns the store of the objects in a directory of another store.
+// Below returns a Store for the objects under a prefix of another Store.
 func Below(s Store, dir string) Store {
 	if d, ok := s.(Dir); ok {
 		return Dir(d.path(dir))

@@ -13,17 +13,18 @@ import (
 )
 
 const (
-	// fileCallGrace is how long a file call may outlast its context. A healthy call cleans up in that time.
+	// fileCallGrace is how long a file system call may outlive its context, which lets a healthy call clean up.
 	fileCallGrace = time.Second
-	// hangingCallsMax limits the abandoned file calls. Each holds a thread, and Go ends a process that has 10,000.
+	// hangingCallsMax limits the number of abandoned calls. Each blocks a thread, and the Go runtime aborts at 10,000
+	// threads.
 	hangingCallsMax = 1000
 )
 
 // hangingCalls counts the abandoned file calls of the process that have not returned.
 var hangingCalls atomic.Int64
 
-// fileCall returns the result of call, or abandons it once the context has ended. Nothing interrupts a system call on a
-// mount that hangs. An abandoned call may take effect later, like a request whose reply has timed out.
+// fileCall runs call, and abandons it if ctx ends, because a system call on a hung mount cannot be interrupted. Like a
+// timed-out request, an abandoned call may still take effect later.
 func fileCall[T any](ctx context.Context, path string, call func() (T, error)) (T, error) {
 	var none, result T
 	if ctx.Err() != nil {
@@ -85,7 +86,8 @@ func (r *fileReader) Read(b []byte) (int, error) {
 
 func (r *fileReader) Close() error { return r.file.Close() }
 
-// revocableReader lends a reader to a call that may be abandoned. It fails when its context has ended.
+// revocableReader guards a reader that is passed to a call that may be abandoned. Reads fail once its context has
+// ended.
 type revocableReader struct {
 	ctx context.Context
 	mu  await.Mutex

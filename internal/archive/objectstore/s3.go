@@ -81,10 +81,10 @@ func (s *s3Store) client(ctx context.Context) (*minio.Client, error) {
 		return c, nil
 	}
 	c, err := s.newClient(s.options.Region)
-	// AWS_REGION is where programs run. The bucket may be elsewhere.
+	// AWS_REGION is the region in which this process runs. The bucket may be in another.
 	if fallback := os.Getenv("AWS_REGION"); err == nil && s.options.Region == "" && fallback != "" {
 		if _, err = c.GetBucketLocation(ctx, s.bucket); minio.ToErrorResponse(err).StatusCode != 0 {
-			// The service does not tell.
+			// The service does not report the bucket's region.
 			c, err = s.newClient(fallback)
 		}
 	}

@@ -10,7 +10,8 @@ import (
 	"github.com/minio/minio-go/v7"
 )
 
-// versioning is what deletions have shown of a bucket. Asking for its configuration would need another permission.
+// versioning records what deletions have revealed about a bucket's versioning. Querying its configuration would require
+// another permission.
 type versioning struct {
 	enabled atomic.Bool
 	refusal atomic.Pointer[error] // why the last Delete has left versions

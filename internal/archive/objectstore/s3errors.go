@@ -30,8 +30,8 @@ func (s *s3Store) explain(ctx context.Context, err error) error {
 	return err
 }
 
-// saysFull reports whether a reply means a lack of space. S3 has no code for that, so each service has its own. A quota
-// of requests must not count, because the archive gives up moments to make room.
+// saysFull reports whether an error response means that the store is out of space. S3 defines no code for that, so each
+// service has its own. Rate limits must not match, because the archiver responds by deleting history.
 func saysFull(reply minio.ErrorResponse) bool {
 	switch reply.StatusCode {
 	case http.StatusInsufficientStorage:

@@ -17,7 +17,7 @@ import (
 //
 // credentials.Credentials serializes the calls of a provider.
 type keyChain struct {
-	client  *http.Client // for the services of roles, whose requests must not be adapted like those to the store
+	client  *http.Client // for credential services, whose requests must bypass the adapter
 	file    credentials.FileAWSCredentials
 	role    credentials.IAM
 	current credentials.Provider   // nil: there are no keys

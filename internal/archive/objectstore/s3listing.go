@@ -38,7 +38,7 @@ func (s *s3Store) list(ctx context.Context, prefix, after string, visit func(Obj
 		switch {
 		case o.Err != nil:
 			return o.Err
-		case strings.HasSuffix(o.Key, "/"): // a folder, as consoles and file gateways make them
+		case strings.HasSuffix(o.Key, "/"): // a directory placeholder from a web console or file gateway
 			continue
 		case o.Key <= previous:
 			return errors.New(
@@ -58,8 +58,8 @@ func (s *s3Store) list(ctx context.Context, prefix, after string, visit func(Obj
 // isCold reports whether a storage class needs a thaw. GLACIER_IR and the cold classes of Google do not.
 func isCold(class string) bool { return class == "GLACIER" || class == "DEEP_ARCHIVE" }
 
-// checkPage turns a reply with status 200 into an error reply, unless it advances a listing. The MinIO client takes any
-// XML document for an empty listing, including an error of the service and the page of a proxy.
+// checkPage turns a 200 response into an error unless it is a listing that makes progress. The MinIO client treats any
+// XML document as an empty listing, including service errors and proxy pages.
 func checkPage(r *http.Request, reply *http.Response) error {
 	page, err := io.ReadAll(reply.Body)
 	_ = reply.Body.Close() // the page is complete, or err says why it is not
@@ -67,7 +67,7 @@ func checkPage(r *http.Request, reply *http.Response) error {
 		return err
 	}
 	root := rootElement(page)
-	// services differ in the rest
+	// Match only a prefix, because the root element's full name varies between services.
 	isListing := strings.HasPrefix(root, "ListBucket") || strings.HasPrefix(root, "ListObjects")
 	switch {
 	case root == "Error":

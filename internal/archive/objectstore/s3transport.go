@@ -46,7 +46,7 @@ func (c idleConn) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-// adapter stands between the MinIO client and the store, and does what the client has no option for.
+// adapter is an http.RoundTripper that makes the adjustments for which the MinIO client has no options.
 type adapter struct {
 	basePath   string // of an endpoint such as https://host/storage/v1/s3; the client accepts only a host
 	keys       *credentials.Credentials
@@ -80,7 +80,7 @@ func (a *adapter) rewrite(r *http.Request) (*http.Request, error) {
 	if target.RawPath != "" {
 		target.RawPath = a.basePath + target.RawPath
 	}
-	// The client repeats start-after for each page. Some services refuse it beside a token.
+	// The client repeats start-after on every page, but some services reject it together with a continuation token.
 	if query := target.Query(); query.Has("continuation-token") && query.Has("start-after") {
 		query.Del("start-after")
 		target.RawQuery = s3utils.QueryEncode(query)

@@ -1,8 +1,16 @@
-// Package objectstore stores named objects in a directory, in S3-compatible storage, or in memory. Backups and archives
-// use it.
+// Package objectstore stores named objects in a directory, in S3-compatible storage or in memory. Backups and the
+// archive use it.
 //
-// The interface is the part of S3 that all compatible services have. It has no conditional writes and no renames. Its
-// users rely on one property: a Get or a List that begins after a Put or a Delete has returned sees the effect.
+// Store is limited to the operations that every S3-compatible service supports, so there are no conditional writes and
+// no renames. Callers rely on read-after-write consistency: a Get or List sees every Put or Delete that returned before
+// it began.
+//
+//	store.go             the Store interface
+//	dir.go, filecall.go  a directory, which may be on a mount that hangs
+//	volume.go            detects that such a directory has been unmounted
+//	s3*.go               S3, with workarounds for individual services
+//	memory.go            an in-memory store with fault injection
+//	below.go, timed.go   wrappers that add a prefix or timeouts
 package objectstore
 
 import (
@@ -14,22 +22,22 @@ import (
 	"time"
 )
 
-// Store holds objects. A name is a path with slashes. A Store is safe for concurrent use, also by several processes.
-// A call returns soon after its context has ended. TestContract checks these rules.
+// Store is an object store. Names are slash-separated paths. It is safe for concurrent use, including by multiple
+// processes, and every call returns promptly once its context ends. TestContract checks these rules.
 type Store interface {
-	// Put creates or replaces an object with the content of r, whose approximate length is size. The object appears
-	// whole and durable, or not at all. An error of r discards it. After any other error, the object may exist.
+	// Put atomically and durably creates or replaces an object with the contents of r, whose approximate length is
+	// size. If r fails, nothing is stored. After any other error the object may exist.
 	Put(ctx context.Context, name string, r io.Reader, size int64) error
-	// Get returns the content and the size of an object. The error for a missing object matches fs.ErrNotExist. A
-	// prefix of other names is no object.
+	// Get returns an object's contents and size. The error for a missing object matches fs.ErrNotExist. A mere prefix
+	// of other names counts as missing.
 	Get(ctx context.Context, name string) (io.ReadCloser, int64, error)
 	// List yields the objects whose names begin with prefix and sort after the name after, in the order of their names.
 	// It ends with the first error.
 	List(ctx context.Context, prefix, after string) iter.Seq2[Object, error]
 	// Delete removes an object, with all its versions if that is allowed. A missing object is not an error.
 	Delete(ctx context.Context, name string) error
-	// Sweep removes what killed calls of Put have left of an object, once it is 12 hours old. A name that is empty or
-	// ends with a slash stands for all objects below it. A Sweep that has succeeded may return ErrRetained.
+	// Sweep removes the remains of interrupted uploads of an object once they are 12 hours old. An empty name, or one
+	// ending in a slash, covers all objects under it. An otherwise successful Sweep may return ErrRetained.
 	Sweep(ctx context.Context, name string) error
 	// String returns the location of the store, for messages.
 	String() string

@@ -11,12 +11,12 @@ import (
 	"sync/atomic"
 )
 
-// ErrAway means that the directory of a Volume is not in its place.
+// ErrAway means that a Volume's directory has been unmounted, moved or emptied.
 var ErrAway = errors.New("the volume is not mounted, or the directory was moved or emptied")
 
-// Volume is a Dir that may be unmounted or moved for a while. Its place then looks like an empty store, and would take
-// objects that are lost when the directory returns. Markers, which are files or directories that are never deleted,
-// tell the two apart: once a marker has existed, every operation fails with ErrAway while all of them are missing.
+// Volume is a Dir that may be temporarily unmounted or moved. The path then looks like an empty store, and objects
+// written there would be lost when the directory returns. Volume detects this with markers, which are files or
+// directories that are never deleted: once one has been seen, all operations fail with ErrAway while none exists.
 type Volume struct {
 	dir     Dir
 	markers []string
@@ -50,7 +50,7 @@ func (v *Volume) check() error {
 	return nil
 }
 
-// do runs an operation. Its result counts only if the directory is in its place both before and after it.
+// do runs an operation, checking both before and after it that the directory is present.
 func (v *Volume) do(ctx context.Context, operation func() error) error {
 	if err := fileChange(ctx, v.String(), v.check); err != nil {
 		return err

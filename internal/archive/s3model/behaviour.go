@@ -1,4 +1,5 @@
-// Package s3model is an S3 server with one bucket in memory, which imitates the ways in which real services differ.
+// Package s3model is an in-memory, single-bucket S3 server for tests. It can emulate the quirks of real S3-compatible
+// services.
 package s3model
 
 // Behaviour is how a service differs from a plain bucket of Amazon.

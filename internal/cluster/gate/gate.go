@@ -1,7 +1,8 @@
-// Package gate names everything that begins with a cluster version. Code compares the version at its place of the
-// log with one of these names, never with a number: see docs/adr/0013-versions.md.
+// Package gate defines a named constant for each behaviour that is enabled by a cluster version. Code compares the
+// version in effect at its log position with one of these gates, never with a literal number: see
+// docs/adr/0013-versions.md.
 //
-// A gate of a released version never changes. A new gate has the value Next.
+// A released gate never changes. A new gate has the value Next.
 package gate
 
 const (

@@ -27,8 +27,8 @@ type Member struct {
 
 	// Match is the last entry that it has acknowledged to the observer, if the observer leads.
 	Match uint64
-	// StoreLag is how long ago the first entry that it has not stored was committed. ApplyLag is how long ago a peer
-	// applied the first entry that it has not.
+	// StoreLag is the time since the first entry that it has not stored was committed. ApplyLag is the time since a
+	// peer applied the first entry that it has not applied.
 	StoreLag, ApplyLag time.Duration
 }
 
@@ -42,7 +42,7 @@ const (
 	Fit
 )
 
-// LiveHeartbeats is for how many heartbeat intervals a message shows that its sender runs.
+// LiveHeartbeats is the number of heartbeat intervals for which a message proves its sender alive.
 const LiveHeartbeats = 3
 
 // Verdict is the judgement of one member.
@@ -60,7 +60,7 @@ type Assessment struct {
 	Verdicts map[uint64]Verdict
 	Findings []Finding
 	NoQuorum bool // see Summary
-	// AwaitsDisks means that every majority of the live voters has a member that is in the middle of a write.
+	// AwaitsDisks means that every majority of live voters includes a member with a WAL write in progress.
 	AwaitsDisks bool
 
 	quorum int
@@ -178,7 +178,8 @@ func (a *assessor) acknowledges(m *Member) bool {
 func (a *assessor) judge(m *Member) Verdict {
 	cause := a.causes[m.ID]
 	stalled := cause == DiskStalled || cause == ApplierStalled
-	// A shortage that a majority shares is no fault of one member. Otherwise nobody could lead while keys are deleted.
+	// Low disk space only counts against a member if a majority has more. Otherwise nobody could lead the cluster while
+	// keys are being deleted.
 	lacksRoom := countVoters(a.alive, func(o *Member) bool { return o.Space < m.Space }) >= a.quorum
 	v := Verdict{
 		Alive:      true,
@@ -200,8 +201,8 @@ func (a *assessor) judge(m *Member) Verdict {
 	return v
 }
 
-// reachesQuorum reports whether m has links to a majority with working disks. A disk is discounted well before it
-// counts as stalled, so that a stall of all disks leaves no member looking better for a moment.
+// reachesQuorum reports whether m can reach a majority with working disks. A disk stops counting well before it is
+// declared stalled, so that no member briefly looks healthier when all disks stall together.
 func (a *assessor) reachesQuorum(m *Member, promptly bool) bool {
 	return countVoters(a.alive, func(o *Member) bool {
 		if o.Report != nil && o.Report.Writing > StallTime(a.Election)/2 {

@@ -8,11 +8,11 @@ import (
 )
 
 const (
-	// A fault is reported when it has lasted for raiseAfter, so that a restart or an election raises no alarm. Slowness
-	// has to outlast a compaction or a burst of load.
+	// A fault is reported once it has lasted for raiseAfter, so that restarts and elections raise no alarm. Slowness
+	// must last longer, to rule out a compaction or a load spike.
 	raiseAfter     = 2 * time.Second
 	raiseSlowAfter = 10 * time.Second
-	// The same fault continues after a gap, such as a few missing reports.
+	// A fault that recurs within these gaps, such as after a few lost reports, counts as the same episode.
 	briefGap = time.Second
 	longGap  = 4 * time.Second
 )

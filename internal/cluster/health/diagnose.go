@@ -11,7 +11,7 @@ const (
 	// A member is slow if it takes slowRatio times as long as its peers, plus slowFloor.
 	slowRatio = 3
 	slowFloor = 15 * time.Millisecond
-	// handoffs is about how often a sync or a round trip has to wait for a CPU in one process.
+	// handoffs approximates how many times a sync or a round trip waits for a CPU within one process.
 	handoffs = 6
 	// The limits of diagnoseAlone.
 	slowSync     = 250 * time.Millisecond
@@ -53,8 +53,8 @@ func describeApplier(r *Report) string {
 	return fmt.Sprintf("it has applied nothing for %v, after entry %d", round(r.Applying), r.Applied)
 }
 
-// diagnoseAlone applies absolute limits, for single nodes and for faults that all members share. The result must not
-// affect verdicts, because members cross a limit one after another.
+// diagnoseAlone applies absolute thresholds, which catch faults on single nodes and faults shared by all members. It
+// must not affect verdicts, because members cross a threshold at different times.
 func diagnoseAlone(r *Report) (_ Cause, evidence string) {
 	switch {
 	case r == nil:
@@ -113,8 +113,8 @@ func (f *Facts) diagnoseSlowness(m *Member) (_ Cause, evidence string) {
 	return "", ""
 }
 
-// trailsOlderFollowers judges a leader's disk without reports: the followers have committed an entry in a fraction of
-// the time that its own write usually takes.
+// trailsOlderFollowers detects a slow leader disk when the followers send no reports: they have committed an entry in a
+// fraction of the leader's usual WAL sync latency.
 func (f *Facts) trailsOlderFollowers(m *Member) bool {
 	r := m.Report
 	return m.ID == f.Leader && r.Commit > r.Stored && r.Writing > 0 &&

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// Report is what a member tells the others about itself. Its encoding is the fields of Vitals and of each Link, in
-// order and at their full width, so a change of these types needs a new kind of frame.
+// Report is a member's self-assessment. It is encoded as the fixed-width fields of Vitals and of each Link, in order,
+// so changing those types requires a new frame kind.
 type Report struct {
 	Vitals
 	Links []Link
@@ -28,13 +28,13 @@ type Vitals struct {
 	LongApply time.Duration
 	LongIndex uint64
 
-	Sync   Latency // of the log
+	Sync   Latency // WAL sync latency
 	Apply  Latency // per entry
 	Wakeup Latency // how late the Raft loop gets its ticks
 
 	CPUUsed, CPULimit float32 // in cores; a limit of 0 means none
 
-	// Backoff is how long a leader keeps its office although it is slow. Followers inherit it from their leader.
+	// Backoff is how long a slow leader stays in office before yielding. Followers inherit it from their leader.
 	Backoff time.Duration
 	// Resigned is the last term whose leader is known to have resigned.
 	Resigned uint64

@@ -12,12 +12,12 @@ const (
 	Interval = 200 * time.Millisecond
 	// LargeFrame is a size that does not fit into one packet, not even into a jumbo frame.
 	LargeFrame = 10 << 10
-	// suspectAfter is the stall from which a link must pass a large frame. It is shorter than the time after which the
-	// transport reconnects, since small frames pass on a new connection.
+	// suspectAfter is the stall duration after which only a large frame proves a link healthy. It is shorter than the
+	// transport's reconnect timeout, because small frames get through on any new connection.
 	suspectAfter = time.Second
-	// busyRate is the traffic, in bytes per second, from which queueing explains a long round trip.
+	// busyRate is the throughput, in bytes per second, above which a long round trip is attributed to queueing.
 	busyRate = 512 << 10
-	// baselineExpiry is how long the best round trip counts as the usual one. Members may move.
+	// baselineExpiry is how long the best round-trip time remains the baseline, since members may be relocated.
 	baselineExpiry = 24 * time.Hour
 )
 
@@ -40,7 +40,7 @@ type Tracker struct {
 // peer is the state of the link from one member.
 type peer struct {
 	since   time.Duration // when the tracking began
-	heardAt time.Duration // since, until something arrives
+	heardAt time.Duration // initially equal to since
 	report  *Report
 	// reportAt is when the report arrived.
 	reportAt time.Duration
@@ -194,8 +194,8 @@ func (t *Tracker) BeginLoadTest(now time.Duration, to uint64) bool {
 	return true
 }
 
-// NeedsPadding reports whether the observer's probes to a member have to be large, because a link from the former or
-// to the latter is suspect.
+// NeedsPadding reports whether probes to a member must be padded, because a link from the observer or to that member is
+// suspect.
 func (f *Facts) NeedsPadding(to uint64) bool {
 	return slices.ContainsFunc(f.Members, func(m *Member) bool {
 		return m.Report != nil && slices.ContainsFunc(m.Report.Links, func(l Link) bool {

@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// Report is what a member says about its copy of the log, or what an archiver has read.
+// Report describes one copy of the log, held by a member or an archive.
 type Report struct {
 	Holder Holder `json:"holder"`
 	Timeline
@@ -35,13 +35,13 @@ type Evidence struct {
 type Findings struct {
 	Evidence
 	Unlogged []Loss
-	Forked   []Report // of members
-	// Suspect says that a loss may be proven once the member, as a leader, has committed its epoch.
+	Forked   []Report // the reports of members on another branch
+	// Suspect is set if a loss may become provable once this member, as leader, commits its epoch.
 	Suspect bool
 }
 
-// Examine decides whether a member halts. logged are the losses in its log, and reports has the last report of each
-// holder. timeAt returns the time of the member's last write up to an index.
+// Examine decides whether a member must halt. logged are the losses recorded in its log, and reports holds each
+// holder's latest report. timeAt returns the time of the member's last write up to an index.
 func Examine(own Report, logged []Loss, reports map[uint64]Report, timeAt func(index uint64) int64) (f Findings) {
 	state := State{Epochs: own.Epochs, Losses: logged}
 	var witness *Halt
@@ -65,7 +65,7 @@ func Examine(own Report, logged []Loss, reports map[uint64]Report, timeAt func(i
 			loss.Holder = own.Holder
 			loss.LastWrite = own.LastWrite
 			witness = &Halt{Losses: []Loss{loss}, LastWrite: other.LastWrite, Member: other.Holder}
-		case !own.Led && !c.Holds: // the other branch may be the cluster, which has lost nothing of this one
+		case !own.Led && !c.Holds: // the other branch may be the live cluster, and is missing nothing of ours
 			continue
 		case c.Lacks && !state.Knows(loss):
 			state = state.Apply(0, 0, Event{Loss: &loss})

@@ -8,10 +8,10 @@ import (
 	"time"
 )
 
-// Halt says why a member waits for the operator.
+// Halt describes why a member has stopped serving and is waiting for the operator.
 type Halt struct {
 	Losses []Loss // not empty
-	// LastWrite is that of the branch that lacks the writes.
+	// LastWrite is the last write on the branch that is missing the lost writes.
 	LastWrite Write
 	// Member is on that branch. It is this member, unless this member is a witness.
 	Member Holder
@@ -27,8 +27,8 @@ func (h *Halt) Concerns(id ForkID) bool {
 	return h != nil && slices.ContainsFunc(h.Losses, func(l Loss) bool { return l.Fork == id })
 }
 
-// Describe says who has what, and gives the command for each choice. Of several forks it describes the first. It
-// returns "" if h is nil.
+// Describe tells the operator where the lost writes are, and gives the command for each option. It describes only the
+// first fork, and returns "" if h is nil.
 func (h *Halt) Describe(cluster uint64) string {
 	if h == nil {
 		return ""

@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// ForkID names the point at which two branches part. Both sides compute the same id.
+// ForkID identifies the point at which two branches diverge. Both sides compute the same ID.
 type ForkID uint64
 
 func (id ForkID) String() string { return fmt.Sprintf("%016x", uint64(id)) }
@@ -16,25 +16,25 @@ type Holder struct {
 	Addr string `json:"addr"`           // the Raft address, or the location of the archive
 }
 
-// Loss says that a holder has writes which the cluster lacks.
+// Loss records that a holder has writes that are missing from the cluster.
 type Loss struct {
 	Fork      ForkID `json:"fork"`
-	Term      uint64 `json:"term"`   // of the last shared epoch
+	Term      uint64 `json:"term"`   // the term of the last shared epoch
 	Shared    Write  `json:"shared"` // the last shared entry, with the time of the last write up to there
 	Holder    Holder `json:"holder"`
 	LastWrite Write  `json:"last_write"`
 }
 
-// Waiver is the operator's consent to the losses at a fork.
+// Waiver records that the operator has accepted the losses at a fork.
 type Waiver struct {
 	Fork ForkID `json:"fork"`
 	Time int64  `json:"time"`
 }
 
-// Beginning begins an epoch.
+// Beginning is the event that starts an epoch.
 type Beginning struct {
 	Nonce uint64 `json:"nonce"`
-	// Waived is for the previous epoch, whose end a single node has lost with the consent of the operator.
+	// Waived applies to the previous epoch, if the operator has accepted that a single node lost its tail.
 	Waived int64 `json:"waived,omitempty"`
 }
 
@@ -110,7 +110,7 @@ func (s State) waive(w Waiver) State {
 		if l.Fork != w.Fork {
 			next.Losses = append(next.Losses, l)
 		} else if i := indexOf(s.Epochs, l.Term); i >= 0 {
-			// The clocks may have returned to the past together with the volumes.
+			// The clocks may have been rolled back along with the volumes.
 			next.Epochs[i].Waived = max(next.Epochs[i].Waived, w.Time, l.LastWrite.Time)
 		}
 	}

@@ -1,34 +1,33 @@
-// Package history detects that a cluster has lost acknowledged writes. All its functions are pure.
+// Package history detects that a cluster has lost acknowledged writes. All of its functions are pure.
 //
-// # The problem
-//
-// Raft assumes that no disk forgets. If a majority starts from old copies of its volumes, it elects a leader that lacks
-// committed entries, and may reuse their indexes and even their terms. The history has then forked. A member or an
-// archive on the other branch has the only copy of the lost writes, but to Raft it merely looks corrupt.
+// Raft assumes that disks never forget. If a majority restarts from old copies of its volumes, it elects a leader that
+// is missing committed entries, and may reuse their indexes and even their terms. The history has forked. A member or
+// an archive on the other branch holds the only copy of the lost writes, but to Raft it merely looks corrupt.
 //
 // # Epochs
 //
 // From gate.Epochs on, each leader logs a random nonce before the first write of its term. The entries from there to
-// the end of the term are an Epoch. The replicated State lists the latest epochs, and the archive gets a copy of the
-// list. A Timeline is such a list, together with the last entry that a majority is known to have synced. Compare
-// relates two timelines, and is the only rule: the handshake, followers, the archiver and starting nodes all use it.
+// the end of the term form an Epoch. The replicated State lists the latest epochs, and the archive stores a copy of
+// that list. A Timeline is such a list plus the last entry known to be durable on a majority. The handshake, followers,
+// the archiver and starting nodes all use the same function, Compare, to relate two Timelines.
 //
 // # Invariants
 //
-//   - Only durable entries count. Neither an uncommitted tail nor a loss that appendfsync everysec permits is a fork.
-//   - Being behind is no fork. One side must have continued with a durable epoch of its own, which shows that a
-//     majority has confirmed its leader. A deposed leader therefore proves nothing, and evidence never goes stale.
-//   - Only timelines that share an epoch can fork. A foreign cluster with the same id has other nonces.
-//   - Hashes and checksums play no part, so damage is never evidence.
+//   - Only durable entries count. Losing an uncommitted tail, or writes that appendfsync everysec may lose, is not a
+//     fork.
+//   - Lagging is not a fork. One side must have continued with a durable epoch of its own, which shows that a majority
+//     confirmed its leader. A deposed leader therefore proves nothing, and evidence never goes stale.
+//   - Only histories that share an epoch can fork. An unrelated cluster with the same ID has different nonces.
+//   - Hashes and checksums are not used, so damage is never mistaken for a fork.
 //
-// # From evidence to consent
+// # Resolving a fork
 //
-//  1. A member finds that another member or the archive has writes that its own branch lacks. It stores the evidence
-//     and halts. So does the member that has the writes, the witness.
-//  2. The leader logs the Loss, which halts all members of its branch, whether or not the witness stays.
-//  3. The operator chooses a branch: see Halt.Describe. A recovery of the witness or a restore of the archive makes a
-//     new cluster. Otherwise the leader logs a Waiver, which marks the last shared epoch.
-//  4. The mark travels in the timeline. A witness that sees it gives up its directory, however late it returns.
+//  1. A member discovers that another member or the archive holds writes that its own branch lacks. It persists the
+//     evidence and halts. So does the member with those writes, called the witness.
+//  2. The leader logs the Loss, which halts every member of its branch even if the witness goes away.
+//  3. The operator chooses a branch: see Halt.Describe. Recovering the witness or restoring the archive creates a new
+//     cluster. Otherwise the leader logs a Waiver, which marks the last shared epoch.
+//  4. The mark is part of the Timeline. A witness that sees it abandons its directory, however late it returns.
 package history
 
 import "slices"
@@ -42,7 +41,8 @@ type Epoch struct {
 	Nonce uint64 `json:"nonce"`
 	First uint64 `json:"first"`
 	Last  uint64 `json:"last,omitempty"` // 0 until an entry of a later term follows
-	// Waived is the time up to which the operator has given up the writes of branches that part in this epoch, or 0.
+	// Waived is the time up to which the operator has discarded the writes of branches that diverge in this epoch, or
+	// 0.
 	Waived int64 `json:"waived,omitempty"`
 }
 
@@ -51,7 +51,7 @@ func (e Epoch) waives(w Write) bool { return e.Waived != 0 && w.Time <= e.Waived
 // Write locates an entry whose loss would matter to a client.
 type Write struct {
 	Index uint64 `json:"index"`
-	Time  int64  `json:"time,omitempty"` // of day, in Unix milliseconds; 0 if it is unknown
+	Time  int64  `json:"time,omitempty"` // wall-clock time in Unix milliseconds; 0 if unknown
 }
 
 // UpTo returns a bound of the last write up to an index, given that w is the last write of a longer log.
@@ -95,7 +95,7 @@ func (t Timeline) hasForgotten(other Timeline) bool {
 	return len(t.Epochs) >= EpochsMax && other.End() < t.Epochs[0].First && other.Current().Term < t.Epochs[0].Term
 }
 
-// Relation says where another timeline stands.
+// Relation describes another Timeline relative to the caller's.
 type Relation int
 
 // The relations.
@@ -107,13 +107,13 @@ const (
 	Unrelated                 // they share no epoch, although they would if they were one history
 )
 
-// Comparison is the result of Compare. Only Forked has the fields after Relation.
+// Comparison is the result of Compare. The fields after Relation are set only for Forked.
 type Comparison struct {
 	Relation Relation
 	Fork     ForkID
 	Index    uint64 // the last shared entry
 	Term     uint64 // of the last shared epoch
-	// Lacks says that the other branch has writes which nobody has given up. Holds says the same of this branch.
+	// Lacks is set if the other branch has writes that have not been waived. Holds is the same for this branch.
 	Lacks, Holds bool
 }
 
@@ -151,8 +151,8 @@ func compareFrom(own, other Timeline, ours, theirs []Epoch) Comparison {
 	}
 }
 
-// ReusesTerm reports whether two logs have different epochs in one term, committed or not. Raft would take the entries
-// of one for those of the other.
+// ReusesTerm reports whether two logs have different epochs in the same term, committed or not. Raft would mistake the
+// entries of one for those of the other.
 func ReusesTerm(a, b []Epoch) bool {
 	return slices.ContainsFunc(a, func(x Epoch) bool {
 		i := indexOf(b, x.Term)

@@ -1,7 +1,7 @@
-// Package phase names what a call can wait for, and measures those waits for the log of slow waits.
+// Package phase attributes a slow command's latency to what it was waiting for, such as the disk or the leader.
 //
-// Reading a clock at each step of each call would slow down the fast ones. So a call times only its rare waits. The
-// goroutines that serve all calls keep a [History] of their long batches, which a slow call consults afterwards.
+// Reading the clock at every step would slow down fast commands, so a command times only its uncommon waits. Shared
+// goroutines keep a [History] of their long batches instead, which a slow command consults afterwards.
 package phase
 
 import (
@@ -43,7 +43,7 @@ func (t *Times) AddSince(p Phase, begun time.Time) {
 	}
 }
 
-// Longest returns the longest phase of a wait. The part of the total that t does not explain counts for rest.
+// Longest returns the longest phase of a wait. Time that t does not account for is attributed to rest.
 func (t *Times) Longest(total time.Duration, rest Phase) Phase {
 	all := *t
 	for _, d := range all {
@@ -88,8 +88,9 @@ func (h *History) End() {
 	h.begun = time.Time{}
 }
 
-// Stalled returns how much of a wait that ends now is explained by long batches, including an unfinished one. Under
-// load the goroutine is never idle, but a call waits for only two of its batches, so much shorter ones do not count.
+// Stalled returns how much of a wait ending now overlaps with long batches, including the current one. Under load the
+// goroutine is always busy, but a command waits for only two batches, so batches much shorter than the wait are
+// ignored.
 func (h *History) Stalled(wait time.Duration) (total time.Duration) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -1,10 +1,10 @@
-// Package protection has what nodes tell each other while they change their secret or begin to use TLS.
+// Package protection defines the status that nodes exchange during a secret rotation or a switch to TLS.
 package protection
 
-// Review is what a node reveals about its protection. A rollover ends when the reviews of all other nodes allow it.
+// Review is a peer's rollover status. A rollover completes once every other node reports that it has switched.
 type Review struct {
 	SameSecret bool // both nodes have the same first secret
 	KeepsTLS   bool // both nodes use TLS, and the other one has TLSAuto or TLSRequire
-	// Streams identifies the streams of the node that were opened with another secret than its first.
+	// Streams identifies the peer's streams that were opened with a secret other than its first.
 	Streams [][]byte `json:",omitempty"`
 }

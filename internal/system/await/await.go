@@ -1,4 +1,5 @@
-// Package await has the ways in which background work waits for a channel or for time to pass.
+// Package await provides context-aware helpers for sleeping, polling and backing off, and a mutex that works under
+// testing/synctest.
 package await
 
 import (
@@ -66,7 +67,7 @@ func IsClosed(c <-chan struct{}) bool {
 	}
 }
 
-// Notify wakes the receiver of c, which has a capacity of one. It never waits: a pending wakeup is enough.
+// Notify sends a non-blocking wakeup on c, which must have a capacity of one. Pending wakeups are coalesced.
 func Notify(c chan<- struct{}) {
 	select {
 	case c <- struct{}{}:

@@ -5,9 +5,9 @@ import (
 	"sync/atomic"
 )
 
-// Mutex is a first-come, first-served lock for critical sections that wait for a disk, the network or a timer. Its
-// waiters block on a channel. Those of a sync.Mutex count as running under testing/synctest, so the fake clock would
-// never reach the event that the holder waits for. The zero value is unlocked.
+// Mutex is a FIFO lock for critical sections that wait for a disk, the network or a timer. testing/synctest treats
+// goroutines blocked on a sync.Mutex as running, so its fake clock would never advance to the event that the holder is
+// waiting for. This lock blocks on a channel instead. The zero value is unlocked.
 type Mutex struct {
 	users atomic.Int32 // the holder and the waiters
 	init  sync.Once

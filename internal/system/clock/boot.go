@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// sinceBoot returns the time since the start of the machine, or 0 if the system does not tell.
+// sinceBoot returns the system uptime, or 0 if it is unavailable.
 func sinceBoot() time.Duration {
 	var ts unix.Timespec
 	if unix.ClockGettime(bootClock, &ts) != nil {

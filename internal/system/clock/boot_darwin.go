@@ -2,11 +2,10 @@ package clock
 
 import "golang.org/x/sys/unix"
 
-// bootClock counts from the start of the machine, suspensions included. Go's monotonic clock is another one.
+// bootClock measures uptime including time spent suspended, unlike Go's monotonic clock.
 const bootClock = unix.CLOCK_MONOTONIC
 
-// Boot identifies the time since the machine has started: it changes when the machine starts again. It is "" if the
-// system does not tell.
+// Boot returns an ID that changes on every reboot, or "" if it is unavailable.
 func Boot() string {
 	id, err := unix.Sysctl("kern.bootsessionuuid")
 	if err != nil {

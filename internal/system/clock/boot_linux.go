@@ -7,11 +7,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// bootClock counts from the start of the machine, suspensions included.
+// bootClock measures uptime including time spent suspended.
 const bootClock = unix.CLOCK_BOOTTIME
 
-// Boot identifies the time since the machine has started: it changes when the machine starts again. It is "" if the
-// system does not tell.
+// Boot returns an ID that changes on every reboot, or "" if it is unavailable.
 func Boot() string {
 	id, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
 	if err != nil {

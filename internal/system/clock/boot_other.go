@@ -4,8 +4,8 @@ package clock
 
 import "time"
 
-// sinceBoot does not know a clock that counts suspensions on this system.
+// sinceBoot is not supported on this platform.
 func sinceBoot() time.Duration { return 0 }
 
-// Boot does not know when a machine starts again on this system.
+// Boot is not supported on this platform, and returns "".
 func Boot() string { return "" }

@@ -1,5 +1,5 @@
-// Package clock has the two clocks of a node: the time of day, which jumps when somebody sets it, and a steady
-// clock that also runs while the machine is suspended.
+// Package clock provides a node's two clocks: the wall clock, which can jump, and a monotonic clock that keeps running
+// while the machine is suspended.
 package clock
 
 import (
@@ -22,15 +22,14 @@ const suspendedMin = time.Millisecond
 type steady struct {
 	start  time.Time
 	system time.Duration        // total at start
-	total  func() time.Duration // 0: the system does not tell
+	total  func() time.Duration // returns 0 if unsupported
 
 	mu     sync.Mutex
 	gap    atomic.Int64 // time of day less the monotonic clock when asleep was read
 	asleep atomic.Int64
 }
 
-// Steady returns a clock that starts at 0, never goes back, and counts the time in which the machine is
-// suspended, where the system tells it.
+// Steady returns a monotonic clock that starts at 0. Where the platform allows, it includes time spent suspended.
 func Steady() func() time.Duration { return newSteady(sinceBoot).now }
 
 func newSteady(total func() time.Duration) *steady {
@@ -58,7 +57,7 @@ func (c *steady) measure(gap int64) {
 	if asleep := total - c.system - awake; asleep-time.Duration(c.asleep.Load()) >= suspendedMin {
 		c.asleep.Store(int64(asleep))
 	}
-	c.gap.Store(gap) // after asleep: who sees the new gap must add the new time
+	c.gap.Store(gap) // stored after asleep, so that a reader of the new gap also sees the new asleep
 }
 
 // both reads the two clocks at the same moment. If the goroutine is preempted in every attempt, the suspension is

@@ -1,4 +1,4 @@
-// Package console has what tools need of a terminal: progress bars, and interruption by a signal.
+// Package console provides progress bars and signal handling for command-line tools.
 package console
 
 import (

@@ -1,6 +1,5 @@
-// Package dial connects to addresses whose host may be a name. A name server may take seconds to answer, for
-// example if the first of several is down, so the look-up has a limit of its own. Its answer may also be stale, so a
-// caller can give hints.
+// Package dial opens TCP connections in spite of slow or stale DNS. Lookups have their own timeout and fall back to the
+// last known addresses, and callers can supply likely IP addresses as hints.
 package dial
 
 import (
@@ -18,12 +17,12 @@ import (
 const (
 	// lookupMax limits a look-up. Resolvers ask each of their servers a few times, for some seconds each.
 	lookupMax = 30 * time.Second
-	// lookupPatience is how long a host's last addresses wait for newer ones.
+	// lookupPatience is how long a lookup may take before the cached addresses are used.
 	lookupPatience = 250 * time.Millisecond
 )
 
-// Dialer opens connections, and remembers the addresses of hosts. If the name server is slow or fails, it uses
-// the last ones. The zero value is ready for use.
+// Dialer opens connections and caches DNS results, which it uses when the name server is slow or failing. The zero
+// value is ready for use.
 type Dialer struct {
 	Network network.Network // nil: network.System
 
@@ -62,7 +61,8 @@ func (d *Dialer) Dial(ctx context.Context, addr string, connect time.Duration) (
 	}
 }
 
-// dialOnce is Dial with the present hints. Its error is that of the name, which the operator knows.
+// dialOnce makes one attempt with the current hints. It returns the error for the configured name, which the operator
+// will recognize, rather than for a hint.
 func (d *Dialer) dialOnce(ctx context.Context, addr string, hinted bool, connect time.Duration) (net.Conn, error) {
 	named, err := d.resolve(ctx, addr, hinted)
 	endpoints := d.candidates(addr, named)
@@ -141,7 +141,7 @@ func late(name string) error {
 	return &net.DNSError{Err: os.ErrDeadlineExceeded.Error(), Name: name, IsTimeout: true}
 }
 
-// ask looks a host up, for all that wait for it.
+// ask performs a lookup on behalf of all waiters.
 func (d *Dialer) ask(name string, h *host) {
 	ctx, cancel := context.WithTimeout(context.Background(), lookupMax)
 	defer cancel()

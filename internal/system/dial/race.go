@@ -8,8 +8,8 @@ import (
 	"redoubt/internal/system/network"
 )
 
-// connectHeadStart is how long an attempt to connect runs alone. An address that is no longer in use often drops
-// packets, so its failure cannot be awaited.
+// connectHeadStart is the delay before the next address is tried in parallel. Dead addresses often drop packets instead
+// of failing quickly.
 const connectHeadStart = 100 * time.Millisecond
 
 // First is Race for TCP connections, each of which may take up to limit.

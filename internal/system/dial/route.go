@@ -11,7 +11,7 @@ const (
 	// hintsMax is the number of hints that an address keeps. With only one, a late report could displace the current
 	// endpoint.
 	hintsMax = 3
-	// rankTime is how long an endpoint keeps the first or the last place. Afterwards the name counts first again.
+	// rankTime is how long an endpoint stays preferred or demoted. After that the DNS result comes first again.
 	rankTime = 30 * time.Second
 )
 
@@ -80,7 +80,7 @@ func (d *Dialer) Hint(addr, endpoint string) bool {
 	return true
 }
 
-// Demote gives the last place to an endpoint that accepts connections but does not serve them.
+// Demote moves an endpoint that accepts connections but does not serve them to the end of the dial order.
 func (d *Dialer) Demote(addr, endpoint string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -137,7 +137,7 @@ func (d *Dialer) candidates(addr string, named []string) []string {
 	return all
 }
 
-// prefer gives the first place to an endpoint that has accepted a connection, unless the endpoint has a place.
+// prefer moves an endpoint that accepted a connection to the front of the dial order, unless it is already ranked.
 func (d *Dialer) prefer(addr, endpoint string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

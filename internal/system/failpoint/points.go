@@ -1,19 +1,18 @@
-// Package failpoint names places in the code where tests can make a node crash, fail or pause.
+// Package failpoint defines named points at which tests can make a node crash, fail or stall.
 //
-// This works only in programs built with the tag failpoints. In all other builds a point is an empty value
-// with empty methods, which the compiler removes.
+// Failpoints are active only in binaries built with the failpoints tag. In other builds a point is an empty value whose
+// methods compile to nothing.
 //
-// The environment variable REDOUBT_FAILPOINTS="name=action,name=action" arms points at the start, and Arm
-// does while the program runs. The actions are
+// Set REDOUBT_FAILPOINTS="name=action,name=action" to arm points at startup, or call Arm at run time. The actions are:
 //
-//	crash            kill the process, as kill -9 does
-//	error            return an error; only for an ErrPoint
-//	delay DURATION   pause
-//	shift DURATION   let a clock be wrong; only for a ClockPoint
+//	crash            kill the process, like kill -9
+//	error            return an error (ErrPoint only)
+//	delay DURATION   sleep
+//	shift DURATION   skew a clock (ClockPoint only)
 //	off              do nothing
 //
-// An action may be followed by a condition: "after N" skips the first N hits, "1 in N [seed S]" chooses one
-// hit in N at random.
+// An action may be followed by a condition: "after N" skips the first N hits, and "1 in N [seed S]" fires at random
+// with probability 1/N.
 package failpoint
 
 // All points. "before" and "after" in a name say on which side of the named step the point is.

@@ -1,5 +1,5 @@
-// Package fault has the causes of failure, apart from damage, for which an operator has a remedy. Any package may wrap
-// them, and package advice names the remedies.
+// Package fault defines sentinel errors, other than data damage, that an operator can remedy. Any package may wrap
+// them, and package advice maps them to remedies.
 package fault
 
 import (

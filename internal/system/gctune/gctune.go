@@ -1,4 +1,4 @@
-// Package gctune fits Go's garbage collector to the memory that a node has planned: see ADR 11.
+// Package gctune tunes Go's garbage collector to a node's memory budget: see ADR 11.
 package gctune
 
 import (
@@ -55,7 +55,7 @@ func Run(ctx context.Context, budget int64) {
 	for {
 		metrics.Read(sample)
 		live := sample[0].Value.Uint64()
-		// A change stops all goroutines for a moment.
+		// Changing GOGC briefly stops the world, so ignore small differences.
 		if p := gcPercent(live, available); !percentIsSet && (p*10 < percent*9 || p*10 > percent*11) {
 			debug.SetGCPercent(p)
 			percent = p

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// A read is overdue after this many ticks. Unlike a deadline, a count of ticks survives a pause of the process.
+// A read is overdue after this many ticks. Unlike a deadline, a tick count is not exhausted by a process stall.
 const (
 	ticks        = 4
 	tickInterval = 100 * time.Millisecond

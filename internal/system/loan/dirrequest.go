@@ -1,6 +1,6 @@
-// Package loan lets a tool ask a self-healing node for its data directory. A tool that runs in the container of a node
-// cannot stop that node without ending the container. The request is an advisory lock on the directory itself, which
-// leaves no file, and ends with the process of the tool.
+// Package dirrequest lets a tool ask a running self-healing node to release its data directory. A tool inside the
+// node's container cannot stop the node without terminating the container. The request is an advisory lock on the
+// directory itself, so it leaves no file behind and ends when the tool exits.
 package loan
 
 import (
@@ -17,8 +17,8 @@ import (
 // pollInterval is how often a running node looks for a request.
 const pollInterval = 500 * time.Millisecond
 
-// Borrow asks the node to keep away from its directory until the result is closed. The caller still needs the usual
-// lock.
+// Borrow asks the node to release its directory until the result is closed. The caller must still take the regular
+// directory lock.
 func Borrow(root string) (io.Closer, error) {
 	dir, err := os.Open(root)
 	if err != nil {
@@ -32,7 +32,7 @@ func Borrow(root string) (io.Closer, error) {
 	return loan, nil
 }
 
-// IsBorrowed reports whether a tool asks for the directory.
+// IsBorrowed reports whether a tool is requesting the directory.
 func IsBorrowed(root string) bool {
 	dir, err := os.Open(root)
 	if err != nil {
@@ -42,8 +42,8 @@ func IsBorrowed(root string) bool {
 	return isLockedExclusively(dir)
 }
 
-// Watch returns a channel that is closed when a tool asks for the directory, and isUseless has held throughout the time
-// of patience. It watches until ctx ends.
+// Watch returns a channel that is closed once the directory has been requested, and canRelease has been true,
+// continuously for the grace period. It watches until ctx ends.
 func Watch(ctx context.Context, root string, isUseless func() bool, patience time.Duration) <-chan struct{} {
 	wanted := make(chan struct{})
 	go func() {
@@ -60,5 +60,5 @@ func Watch(ctx context.Context, root string, isUseless func() bool, patience tim
 	return wanted
 }
 
-// After returns for how long a node has to be without a leader before it lends its directory. An election takes less.
+// After returns how long a node must be leaderless before it releases its directory. It is longer than an election.
 func After(electionTimeout time.Duration) time.Duration { return 3 * electionTimeout }

@@ -1,4 +1,4 @@
-// Package memory knows how much memory a process may take.
+// Package memory determines how much memory the process may use, and whether it is running short.
 package memory
 
 import (

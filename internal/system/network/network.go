@@ -1,4 +1,4 @@
-// Package network is the interface through which a node or a tool listens, dials and resolves names.
+// Package network abstracts listening, dialling and name resolution, so that tests can simulate the network.
 package network
 
 import (

@@ -1,5 +1,5 @@
-// Package osenv bundles what a node or a tool takes from its machine. Programs run on System. Tests supply simulated
-// machines, so that whole clusters run in one process on a fake clock: see docs/TESTING.md.
+// Package osenv bundles the operating system facilities that a node or tool uses. Production code uses System. Tests
+// substitute simulated machines, so that whole clusters can run in one process on a fake clock: see docs/TESTING.md.
 package osenv
 
 import (
@@ -25,7 +25,7 @@ type Env struct {
 	// FS holds the data directory. Its paths are those of the operating system, from which the operator's own files,
 	// such as settings and certificates, are read directly.
 	FS vfs.FS
-	// Mount returns the store of an archive as this machine reaches it.
+	// Mount wraps an archive's object store, so that tests can simulate this machine's access to it.
 	Mount func(objectstore.Store) objectstore.Store
 	// Wall returns the time of day.
 	Wall func() time.Time
@@ -37,7 +37,7 @@ type Env struct {
 
 // DropIn is what a node inherits from the Redis server that it replaces.
 type DropIn struct {
-	// Found is called when the node has decided to found a cluster. It may fill the data directory.
+	// Found is called when the node has decided to bootstrap a cluster. It may populate the data directory.
 	Found func(context.Context) error
 	// Users has the configured users in the syntax of an ACL file, and ReloadUsers reads them again.
 	Users       string

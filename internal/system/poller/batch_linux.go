@@ -5,11 +5,11 @@ import (
 	"unsafe"
 )
 
-// batchMin is the number of transfers from which the two system calls of an aioContext pay.
+// batchMin is the smallest batch for which an aioContext's two system calls pay off.
 const batchMin = 3
 
-// batch reads or writes many sockets at once, because entering the kernel is up to a fifth of what a short request
-// costs. What the aioContext leaves undone gets an ordinary system call.
+// batch reads or writes many sockets at once, because system call overhead is up to a fifth of the cost of a short
+// request. Operations that the aioContext does not complete fall back to ordinary system calls.
 type batch struct {
 	aio  aioContext
 	hold func(fd uintptr) // add, bound once so that run does not allocate

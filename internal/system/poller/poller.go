@@ -1,6 +1,5 @@
-// Package poller tells one goroutine which of many sockets are readable. Go's own poller instead wakes one goroutine
-// per socket, and that goroutine must attempt a read that fails before it can wait again. The package works on Linux
-// only.
+// Package poller lets one goroutine wait for many sockets, using epoll. Go's netpoller instead wakes one goroutine per
+// socket, which must attempt a failing read before it can wait again. The package works only on Linux.
 package poller
 
 import "syscall"
@@ -17,9 +16,9 @@ type Poller interface {
 	Poll(wait bool) int
 	// Event returns the number of a socket that Poll has found, and whether the peer has closed its side.
 	Event(i int) (number int32, ended bool)
-	// Read fills up to BatchMax transfers with what their sockets have.
+	// Read performs up to BatchMax non-blocking reads.
 	Read(transfers []Transfer)
-	// Write writes as much of up to BatchMax transfers as their sockets take.
+	// Write performs up to BatchMax non-blocking writes, each of which may be partial.
 	Write(transfers []Transfer)
 	// Wake interrupts the Poll that is waiting, or else the next Poll that waits. Any goroutine may call it.
 	Wake()
@@ -30,10 +29,10 @@ type Poller interface {
 	Close() error
 }
 
-// BatchMax is the largest number of transfers in a batch.
+// BatchMax is the maximum number of operations in a batch.
 const BatchMax = 64
 
-// A Transfer is a read or a write of one socket that does not block.
+// Transfer is one non-blocking socket read or write.
 type Transfer struct {
 	Socket syscall.RawConn
 	Bytes  []byte // must not be empty

@@ -1,5 +1,5 @@
-// Package predecessor lets a node start right after its last process was killed. The kernel needs some time to end a
-// process, and until then its ports and the lock of its directory are in use.
+// Package predecessor lets a node restart immediately after its previous process was killed. Until the kernel has torn
+// that process down, its ports and its directory lock remain in use.
 package predecessor
 
 import (
@@ -8,11 +8,10 @@ import (
 	"time"
 )
 
-// exitTimeout is the time that the kernel may need for this on a busy machine, if a thread of the process waits for the
-// disk.
+// exitTimeout allows for the teardown of a process that is blocked on disk I/O on a busy machine.
 const exitTimeout = 2 * time.Second
 
-// Await calls open, and calls it again for a short while as long as it finds a port or a lock in use.
+// Await calls open, retrying for up to exitTimeout while it fails because a port or lock is in use.
 func Await[T any](open func() (T, error)) (T, error) {
 	for end := time.Now().Add(exitTimeout); ; time.Sleep(10 * time.Millisecond) {
 		opened, err := open()

@@ -1,4 +1,4 @@
-// Package privilege lets a process that a container has started as root continue as an ordinary user.
+// Package privilege drops root privileges in a process that a container runtime started as root.
 package privilege
 
 import (

@@ -1,5 +1,5 @@
-// Package process is the interface through which a node or a tool uses its own process: standard streams, environment
-// variables, signals and its exit.
+// Package process abstracts a process's standard streams, environment variables, signals and exit, so that tests can
+// run nodes and tools in-process.
 package process
 
 import (

@@ -1,32 +1,30 @@
-// Package scheduling adapts Go's scheduler to a node that has a slow disk, or that shares a few cores with other
-// programs. The redoubt program calls Start unless --scheduling is "no". Programs that embed a node keep control of
-// their scheduler; without Start, the other functions of this package cost almost nothing. test/bench/README.md has the
-// measured effects.
+// Package scheduling tunes Go's scheduler for a node that has a slow disk or shares a few cores with other processes.
+// The redoubt binary calls Start unless --scheduling is "no". Embedding applications keep control of their scheduler:
+// without Start, the other functions cost almost nothing. See test/bench/README.md for measurements.
 //
-// A "processor" in this package is one of the GOMAXPROCS slots on which Go runs goroutines.
+// In this package a "processor" is one of the runtime's GOMAXPROCS slots (a P).
 //
 // # The monitor thread
 //
-// While a program is busy, the runtime's monitor thread wakes up every 20 microseconds. Where nodes and clients share a
-// few cores, those wakeups take a large part of the CPU time. Start lets the kernel delay them by up to 10 ms.
+// In a busy process, the runtime's monitor thread (sysmon) wakes every 20 microseconds. When nodes and clients share a
+// few cores, those wakeups consume much of the CPU time. Start allows the kernel to delay them by up to 10 ms.
 //
 // # Disk waits
 //
-// A goroutine that blocks in a system call keeps its processor until the runtime's monitor thread takes the processor
-// away. With a slow disk and few processors, reads of cold keys then overlap very little. Files opened through
-// CountDiskWaits measure the time spent in reads and syncs, and GOMAXPROCS grows by the average number of blocked
-// goroutines. Large syncs earn a processor sooner, so that a node can receive large values while it syncs earlier ones.
+// A goroutine blocked in a system call keeps its processor until sysmon retakes it, so with a slow disk and few
+// processors, reads of cold keys barely overlap. Files opened through CountDiskWaits measure the time spent in reads
+// and syncs, and GOMAXPROCS grows by the average number of blocked goroutines. Large syncs add a processor sooner, so
+// that a node can receive large values while syncing earlier ones.
 //
 // # Shared cores
 //
-// When other programs keep cores busy, waking a second thread for a goroutine takes longer than running the goroutine
-// on the current thread. Five times a second, the package therefore compares GOMAXPROCS with the number of cores that
-// other programs leave idle, and changes it if they differ. During flushes and compactions it keeps two processors,
-// unless the other programs leave it only one core.
+// When other processes keep the cores busy, waking a second thread takes longer than running the goroutine on the
+// current one. Five times per second, the package therefore adjusts GOMAXPROCS to the number of cores that other
+// processes leave idle. It keeps two processors during flushes and compactions, unless only one core is available.
 //
 // # Yielding
 //
 // Go preempts a goroutine only after 10 ms, and polls the network only when no goroutine is runnable. On a single
-// processor, a flush or a compaction would therefore stall all clients. Background work calls Yield, which also runs
-// the goroutines that wait for a socket.
+// processor, a flush or compaction would therefore stall all clients. Background work calls Yield, which also runs
+// goroutines that are waiting for a socket.
 package scheduling
