@@ -17,8 +17,8 @@ import (
 const (
 	// lookupMax limits a look-up. Resolvers ask each of their servers a few times, for some seconds each.
 	lookupMax = 30 * time.Second
-	// lookupPatience is how long a lookup may take before the cached addresses are used.
-	lookupPatience = 250 * time.Millisecond
+	// cachedLookupMax is how long a lookup may take before the cached addresses are used.
+	cachedLookupMax = 250 * time.Millisecond
 )
 
 // Dialer opens connections and caches DNS results, which it uses when the name server is slow or failing. The zero
@@ -114,7 +114,7 @@ func (d *Dialer) lookup(ctx context.Context, name string, hinted bool) ([]string
 	}
 	asked, limit := h.asked, lookupMax
 	if len(h.addrs) > 0 || hinted {
-		limit = lookupPatience
+		limit = cachedLookupMax
 	}
 	d.mu.Unlock()
 	timer := time.NewTimer(limit)

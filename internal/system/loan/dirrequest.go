@@ -24,12 +24,12 @@ func Borrow(root string) (io.Closer, error) {
 	if err != nil {
 		return nil, err
 	}
-	loan, err := predecessor.Await(func() (io.Closer, error) { return dir, lockExclusively(dir) })
+	request, err := predecessor.Await(func() (io.Closer, error) { return dir, lockExclusively(dir) })
 	if err != nil {
 		_ = dir.Close() // nothing was written
 		return nil, fmt.Errorf("ask for the data directory %s: %w", root, err)
 	}
-	return loan, nil
+	return request, nil
 }
 
 // IsBorrowed reports whether a tool is requesting the directory.
@@ -44,14 +44,14 @@ func IsBorrowed(root string) bool {
 
 // Watch returns a channel that is closed once the directory has been requested, and canRelease has been true,
 // continuously for the grace period. It watches until ctx ends.
-func Watch(ctx context.Context, root string, isUseless func() bool, patience time.Duration) <-chan struct{} {
+func Watch(ctx context.Context, root string, canRelease func() bool, grace time.Duration) <-chan struct{} {
 	wanted := make(chan struct{})
 	go func() {
 		since := time.Now()
 		for range await.Every(ctx, pollInterval) {
-			if !IsBorrowed(root) || !isUseless() {
+			if !IsBorrowed(root) || !canRelease() {
 				since = time.Now()
-			} else if time.Since(since) > pollInterval+patience {
+			} else if time.Since(since) > pollInterval+grace {
 				close(wanted)
 				return
 			}

@@ -20,12 +20,12 @@ type batch struct {
 	requests []aioRequest // for held; the tag is the index
 }
 
-func (b *batch) run(op aioOp, transfers []Transfer) {
+func (b *batch) run(op aioOp, ops []Transfer) {
 	if b.hold == nil {
 		b.hold = b.add
 	}
 	b.op = op
-	b.rest = transfers
+	b.rest = ops
 	b.held = b.held[:0]
 	b.requests = b.requests[:0]
 	b.holdRest()
@@ -81,12 +81,12 @@ func (b *batch) execute() {
 }
 
 func (b *batch) executeOne(i int) {
-	transfer := syscall.Read
+	call := syscall.Read
 	if b.op == aioWrite {
-		transfer = syscall.Write
+		call = syscall.Write
 	}
 	for t := b.held[i]; ; {
-		if n, err := transfer(int(b.requests[i].fd), t.Bytes); err != syscall.EINTR {
+		if n, err := call(int(b.requests[i].fd), t.Bytes); err != syscall.EINTR {
 			t.Done = max(n, 0)
 			t.Blocked = err == syscall.EAGAIN
 			return

@@ -17,9 +17,9 @@ type Poller interface {
 	// Event returns the number of a socket that Poll has found, and whether the peer has closed its side.
 	Event(i int) (number int32, ended bool)
 	// Read performs up to BatchMax non-blocking reads.
-	Read(transfers []Transfer)
+	Read(ops []Transfer)
 	// Write performs up to BatchMax non-blocking writes, each of which may be partial.
-	Write(transfers []Transfer)
+	Write(ops []Transfer)
 	// Wake interrupts the Poll that is waiting, or else the next Poll that waits. Any goroutine may call it.
 	Wake()
 	// Yield lets other goroutines run, including those that wait for a socket. Go polls the network only when no
