@@ -22,8 +22,8 @@ func (w *Writer) AuditBase(ctx context.Context, known Base) error {
 	})
 }
 
-// checkFiles checks that a listing shows all files of a base with their sizes. It calls checkCold for those in cold
-// storage.
+// checkFiles checks that a listing shows all files of a base snapshot with their sizes. It calls checkCold for those in
+// cold storage.
 func checkFiles(ctx context.Context, store objectstore.Store, m Manifest, checkCold func(name string) error) error {
 	files, err := listFiles(ctx, store, m.Cluster)
 	if err != nil {

@@ -31,7 +31,7 @@ type Manifest struct {
 	Files      []File   `json:"files"`
 }
 
-// File is a file of a base.
+// File is a file of a base snapshot.
 type File struct {
 	Name   string `json:"name"` // the name within the state directory
 	Bytes  int64  `json:"bytes"`
@@ -50,7 +50,7 @@ func (m Manifest) Bytes() (total int64) {
 	return total
 }
 
-// RecipientsID returns the Recipients.ID of the node that made the base.
+// RecipientsID returns the Recipients.ID of the node that made the base snapshot.
 func (m Manifest) RecipientsID() string { return Recipients{text: m.Recipients}.ID() }
 
 func (b Base) name(line ClusterID) string {
@@ -71,7 +71,7 @@ func (b Base) compare(other Base) int {
 	return cmp.Or(cmp.Compare(b.Index, other.Index), b.Time.Compare(other.Time))
 }
 
-// listBases returns the bases of a line in the order of their indexes.
+// listBases returns the base snapshots of a timeline in the order of their indexes.
 func listBases(ctx context.Context, store objectstore.Store, line ClusterID) (bases []Base, _ error) {
 	for o, err := range store.List(ctx, basesDir(line), "") {
 		if err != nil {
@@ -95,7 +95,7 @@ func getBase(ctx context.Context, store objectstore.Store, line ClusterID, b Bas
 	return m, nil
 }
 
-// storedFile is an object in the directory "files" of a line.
+// storedFile is an object in the directory "files" of a timeline.
 type storedFile struct {
 	object  string
 	content string // the name without the index

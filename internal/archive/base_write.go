@@ -32,7 +32,7 @@ type Checkpoint struct {
 	Dir         string
 	Index, Term uint64
 	Node        uint64
-	// Time is the cluster's time of day, read after the checkpoint was made.
+	// Time is the cluster's wall-clock time, read after the checkpoint was made.
 	Time time.Time
 	// Verify checks a file of the checkpoint, so that a damaged table does not get a valid checksum: see
 	// fsm.VerifyTable.
@@ -100,7 +100,7 @@ func (s fileIndex) newName(content string, index uint64) string {
 	return fmt.Sprint(content, "-", index)
 }
 
-// indexFiles returns the newest base, which is zero if there is none, and the files for its successor.
+// indexFiles returns the newest base snapshot, which is zero if there is none, and the files for its successor.
 func (w *Writer) indexFiles(ctx context.Context) (predecessor Base, s fileIndex, _ error) {
 	bases, err := w.Bases(ctx)
 	if err != nil {
@@ -130,7 +130,7 @@ func (w *Writer) indexFiles(ctx context.Context) (predecessor Base, s fileIndex,
 	return predecessor, s, err
 }
 
-// publish writes the manifest of a base, unless its files may have been pruned.
+// publish writes the manifest of a base snapshot, unless its files may have been pruned.
 func (w *Writer) publish(ctx context.Context, m Manifest, predecessor Base) error {
 	if err := w.checkPredecessor(ctx, m.Base, predecessor); err != nil {
 		return err

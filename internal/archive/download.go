@@ -26,7 +26,7 @@ const (
 	// latency takes many in flight.
 	aheadSegments = 16
 	aheadBytes    = 32 << 20
-	// parallelFiles is the number of files of a base that are downloaded at once.
+	// parallelFiles is the number of files of a base snapshot that are downloaded at once.
 	parallelFiles = 4
 )
 
@@ -78,7 +78,7 @@ type Chunk struct {
 	Hashes  []Hash // after some of the entries
 }
 
-// readListed is Read for the segments that were listed.
+// readListed is like Read, but for the segments that were listed.
 func (h *History) readListed(ctx context.Context, first, last uint64) iter.Seq2[Chunk, error] {
 	return func(yield func(Chunk, error) bool) {
 		ctx, cancel := context.WithCancel(ctx)
@@ -208,7 +208,7 @@ func (s *splicer) add(c Chunk) (Chunk, error) {
 	return c, nil
 }
 
-// Manifest reads the manifest of a base.
+// Manifest reads the manifest of a base snapshot.
 func (h *History) Manifest(ctx context.Context, b Base) (Manifest, error) {
 	m, err := getBase(ctx, h.store, h.Line.Cluster, b)
 	return m, h.unlessExpired(ctx, err, b)
@@ -217,8 +217,8 @@ func (h *History) Manifest(ctx context.Context, b Base) (Manifest, error) {
 // Name returns the name of the manifest in the archive.
 func (m Manifest) Name() string { return m.name(m.Cluster) }
 
-// Download writes the files of a base into a new directory, durably. It calls progress, from several goroutines, with
-// the number of bytes that it has just written.
+// Download writes the files of a base snapshot into a new directory, durably. It calls progress, from several
+// goroutines, with the number of bytes that it has just written.
 func (h *History) Download(ctx context.Context, m Manifest, to vfs.FS, dir string, progress func(bytes int64)) error {
 	if err := to.MkdirAll(dir, 0o755); err != nil {
 		return err

@@ -21,10 +21,10 @@ type Reader struct {
 	store objectstore.Store
 	ids   Identities
 	lines []Line
-	lost  map[ClusterID]error // why the manifests of some lines can't be read
+	lost  map[ClusterID]error // why the manifests of some timelines can't be read
 }
 
-// OpenReader reads the manifests of an archive and of its lines.
+// OpenReader reads the manifests of an archive and of its timelines.
 func OpenReader(ctx context.Context, store objectstore.Store, ids Identities) (*Reader, error) {
 	rootErr := getManifest(ctx, store, rootName, &root{})
 	if rootErr != nil && !IsLoss(rootErr) { // a restore needs nothing from this manifest
@@ -51,7 +51,8 @@ func OpenReader(ctx context.Context, store objectstore.Store, ids Identities) (*
 	return r, nil
 }
 
-// HasLines reports whether a store has any trace of a line, even if the manifests are lost or a later request fails.
+// HasLines reports whether a store has any trace of a timeline, even if the manifests are lost or a later request
+// fails.
 func HasLines(ctx context.Context, store objectstore.Store) (bool, error) {
 	ids, err := listLines(ctx, store)
 	return len(ids) > 0, err
@@ -94,22 +95,23 @@ func listLines(ctx context.Context, store objectstore.Store) (ids []ClusterID, _
 	return slices.Compact(ids), nil
 }
 
-// Lines returns the lines of the archive, the oldest first. A line that has lost its manifest has only its Cluster.
+// Lines returns the timelines of the archive, the oldest first. A timeline that has lost its manifest has only its
+// Cluster.
 func (r *Reader) Lines() []Line { return r.lines }
 
-// Only returns a reader that sees only some of the lines.
+// Only returns a reader that sees only some of the timelines.
 func (r *Reader) Only(ids []ClusterID) *Reader {
 	only := *r
 	only.lines = slices.DeleteFunc(slices.Clone(r.lines), func(l Line) bool { return !slices.Contains(ids, l.Cluster) })
 	return &only
 }
 
-// History lists the objects of a line. If id is 0, the archive must have only one line.
+// History lists the objects of a timeline. If id is 0, the archive must have only one timeline.
 func (r *Reader) History(ctx context.Context, id ClusterID) (*History, error) {
 	return r.HistoryFor(ctx, id, 0)
 }
 
-// Newest stands for the last entry of a line in a call of HistoryFor.
+// Newest stands for the last entry of a timeline in a call of HistoryFor.
 const Newest = math.MaxUint64
 
 // HistoryFor is like History, but omits everything before the last base snapshot at or before index. Its cost does not
@@ -138,7 +140,7 @@ func (r *Reader) askForLine(id ClusterID) error {
 	return errors.New(text)
 }
 
-// Origin says when and how the line began.
+// Origin says when and how the timeline began.
 func (l Line) Origin() string {
 	if l.Created.IsZero() && l.Parent == 0 {
 		return "of unknown age and origin, because " + lineName(l.Cluster) + " is missing or damaged"
@@ -154,7 +156,7 @@ type History struct {
 	Line     Line
 	Bases    []Base    // in the order of their indexes
 	Segments []Segment // in the order of their first indexes
-	// Fault is not nil if the manifest of the line is missing or damaged. A restore does not need the manifest.
+	// Fault is not nil if the manifest of the timeline is missing or damaged. A restore does not need the manifest.
 	Fault error
 
 	store objectstore.Store
@@ -164,7 +166,7 @@ type History struct {
 // Moment is a restore point: the state after a log entry.
 type Moment struct {
 	Index uint64
-	// Time is a time of day at which this state was current. It is zero if it is not known.
+	// Time is a wall-clock time at which this state was current. It is zero if it is not known.
 	Time time.Time
 }
 
@@ -181,7 +183,7 @@ func FormatTime(t time.Time) string { return t.Local().Format("2006-01-02T15:04:
 // Range is a contiguous run of restore points: a base snapshot and the gapless log that follows it.
 type Range struct {
 	From, To Moment
-	// Missing is the number of entries after To that the archive lacks. It is 0 if the line ends at To.
+	// Missing is the number of entries after To that the archive lacks. It is 0 if the timeline ends at To.
 	Missing uint64
 }
 
@@ -230,7 +232,7 @@ func (m Moment) after(s Segment) Moment {
 	return m
 }
 
-// End returns the highest index in the line.
+// End returns the highest index in the timeline.
 func (h *History) End() (index uint64) {
 	for _, s := range h.Segments {
 		index = max(index, s.Last)

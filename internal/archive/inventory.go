@@ -53,11 +53,11 @@ type Inventory struct {
 	manifests Size
 	files     []storedFile
 	read      map[Base]bool     // the manifests that lastUse accounts for
-	lastUse   map[string]uint64 // for each file, the index of the newest base that lists the file
+	lastUse   map[string]uint64 // for each file, the index of the newest base snapshot that lists the file
 	log       logTally
 }
 
-// logTally describes the segments of a line. Each segment is settled, recent or covered.
+// logTally describes the segments of a timeline. Each segment is settled, recent or covered.
 type logTally struct {
 	horizon     uint64                    // segments that end at or before this entry are not listed again
 	settled     Size                      // the total size of those segments
@@ -76,7 +76,7 @@ func NewInventory(store objectstore.Store, line ClusterID) *Inventory {
 	return &Inventory{store: store, line: line, read: map[Base]bool{}, lastUse: map[string]uint64{}, log: newLogTally()}
 }
 
-// ListBases reads which bases and files the line has.
+// ListBases reads which base snapshots and files the timeline has.
 func (v *Inventory) ListBases(ctx context.Context) error {
 	var bases []Base
 	var manifests Size
@@ -179,7 +179,7 @@ func (v *Inventory) newestBase() uint64 {
 	return v.bases[len(v.bases)-1].Index
 }
 
-// Bases returns the bases in the order of their indexes.
+// Bases returns the base snapshots in the order of their indexes.
 func (v *Inventory) Bases() []Base { return v.bases }
 
 // Recent returns the segments that are neither settled nor covered by another, in ascending order.
@@ -194,7 +194,7 @@ func (v *Inventory) CoveredSince() (_ time.Duration, found bool) {
 	return since, len(v.log.covered) > 0
 }
 
-// Size returns the size of the bases and the log.
+// Size returns the size of the base snapshots and the log.
 func (v *Inventory) Size() Size {
 	total := v.manifests.Plus(v.log.settled)
 	for _, f := range v.files {
@@ -209,7 +209,7 @@ func (v *Inventory) Size() Size {
 	return total
 }
 
-// Tail returns the approximate size of the log after the newest base.
+// Tail returns the approximate size of the log after the newest base snapshot.
 func (v *Inventory) Tail() Size {
 	total := v.log.settledTail
 	for _, s := range v.log.recent {

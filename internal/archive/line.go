@@ -13,7 +13,7 @@ import (
 	"redoubt/internal/system/fault"
 )
 
-// format is the version of the layout, the manifests and the segments. Newer versions are refused.
+// format is the version of the layout, the manifests and the segments. Newer versions are rejected.
 const format = 1
 
 const (
@@ -34,15 +34,15 @@ var (
 	ErrDamaged   = errors.New("damaged")
 )
 
-// ClusterID is the id of a cluster. Its text is hexadecimal, as in INFO.
+// ClusterID is the ID of a cluster. Its text is hexadecimal, as in INFO.
 type ClusterID uint64
 
 func (id ClusterID) String() string { return fmt.Sprintf("%016x", uint64(id)) }
 
-// MarshalText is part of encoding.TextMarshaler.
+// MarshalText implements encoding.TextMarshaler.
 func (id ClusterID) MarshalText() ([]byte, error) { return []byte(id.String()), nil }
 
-// UnmarshalText is part of encoding.TextUnmarshaler.
+// UnmarshalText implements encoding.TextUnmarshaler.
 func (id *ClusterID) UnmarshalText(text []byte) error {
 	n, err := strconv.ParseUint(string(text), 16, 64)
 	if err != nil {
@@ -66,8 +66,8 @@ type Line struct {
 	Parent      ClusterID `json:"parent,omitempty"`
 	ParentIndex uint64    `json:"parent_index,omitempty"`
 	Created     time.Time `json:"created"`
-	// Supersedes are the lines that were in service until this one began. After a restore to an earlier line, the
-	// parent is not among them.
+	// Supersedes are the timelines that were in service until this one began. After a restore to an earlier timeline,
+	// the parent is not among them.
 	Supersedes []ClusterID `json:"supersedes,omitempty"`
 	// RestoredTo is the time to which the cluster was automatically restored, or zero.
 	RestoredTo   time.Time `json:"restored_to,omitzero"`
@@ -83,7 +83,7 @@ func filesDir(id ClusterID) string { return id.String() + "/files/" }
 // superseded timelines.
 func spareLineName(id ClusterID) string { return id.String() + "/line.json" }
 
-// getLine reads the manifest of a line, or else its copy.
+// getLine reads the manifest of a timeline, or else its copy.
 func getLine(ctx context.Context, store objectstore.Store, id ClusterID) (Line, error) {
 	line, err := getLineAt(ctx, store, lineName(id), id)
 	if !IsLoss(err) {

@@ -11,8 +11,8 @@ import (
 	"redoubt/raftnode"
 )
 
-// BasesFor returns the bases from which the state at an index can be replayed, the newest first. If there is none, the
-// error says what can be restored instead.
+// BasesFor returns the base snapshots from which the state at an index can be replayed, the newest first. If there is
+// none, the error says what can be restored instead.
 func (h *History) BasesFor(index uint64) ([]Base, error) {
 	why := fmt.Errorf("the archive does not go back to index %d", index)
 	for _, r := range h.Ranges() {

@@ -22,7 +22,7 @@ type Outline struct {
 	Base      Base      // the newest, or zero
 }
 
-// Owner returns the installation that writes the line, or "" if the line names none.
+// Owner returns the installation that writes the timeline, or "" if the timeline names none.
 func (o Outline) Owner() string { return cmp.Or(o.Roster.Installation, o.Installation) }
 
 // Newest returns a restore time that selects the timeline's last state.
@@ -37,15 +37,15 @@ func (o Outline) NeverServed() bool {
 	return o.Parent != 0 && o.Base.Index == 0 && (!o.RestoredTo.IsZero() || o.LastWrite.IsZero())
 }
 
-// follows reports whether the line was begun as the successor of another.
+// follows reports whether the timeline was begun as the successor of another.
 func (o Outline) follows(earlier Outline) bool {
 	return o.Parent == earlier.Cluster || slices.Contains(o.Supersedes, earlier.Cluster)
 }
 
-// Outlines describe all lines of an archive, the oldest first.
+// Outlines describe all timelines of an archive, the oldest first.
 type Outlines []Outline
 
-// Outlines reads the ends of all lines.
+// Outlines reads the ends of all timelines.
 func (r *Reader) Outlines(ctx context.Context) (Outlines, error) {
 	var all Outlines
 	for _, line := range r.lines {
@@ -87,8 +87,8 @@ func (r *Reader) outline(ctx context.Context, line Line) (Outline, error) {
 	return o, err
 }
 
-// Heads returns the lines at which the history ends. More than one head is a fork. A line that took writes after its
-// successor had begun is a head, because both clusters were in use.
+// Heads returns the timelines at which the history ends. More than one head is a fork. A timeline that took writes
+// after its successor had begun is a head, because both clusters were in use.
 func (all Outlines) Heads() Outlines {
 	return slices.DeleteFunc(slices.Clone(all), func(o Outline) bool {
 		return slices.ContainsFunc(all, func(next Outline) bool {
@@ -97,7 +97,7 @@ func (all Outlines) Heads() Outlines {
 	})
 }
 
-// Successor returns the newest line that has served in the place of a cluster, directly or not.
+// Successor returns the newest timeline that has served in the place of a cluster, directly or not.
 func (all Outlines) Successor(of ClusterID) (Outline, bool) {
 	for _, o := range slices.Backward(all) {
 		if o.Cluster != of && !o.NeverServed() && slices.Contains(all.Chain(o).Clusters(), of) {
@@ -107,7 +107,7 @@ func (all Outlines) Successor(of ClusterID) (Outline, bool) {
 	return Outline{}, false
 }
 
-// Chain returns a line and the lines that were in service before it, the newest first.
+// Chain returns a timeline and the timelines that were in service before it, the newest first.
 func (all Outlines) Chain(head Outline) Outlines {
 	chain := Outlines{head}
 	for {
@@ -124,7 +124,7 @@ func (all Outlines) Chain(head Outline) Outlines {
 	}
 }
 
-// Clusters returns the ids of the lines.
+// Clusters returns the IDs of the timelines.
 func (all Outlines) Clusters() (ids []ClusterID) {
 	for _, o := range all {
 		ids = append(ids, o.Cluster)
@@ -132,7 +132,7 @@ func (all Outlines) Clusters() (ids []ClusterID) {
 	return ids
 }
 
-// Members returns the raft addresses of the last members of the lines.
+// Members returns the Raft addresses of the last members of the timelines.
 func (all Outlines) Members() (addrs []string) {
 	for _, o := range all {
 		addrs = append(addrs, o.Roster.Members...)

@@ -67,7 +67,7 @@ func isUnreadable(err error) bool {
 	return errors.Is(err, ErrDamaged) || errors.Is(err, objectstore.ErrCold)
 }
 
-// PruneFiles deletes the files that no base needs. It reads each manifest only once.
+// PruneFiles deletes the files that no base snapshot needs. It reads each manifest only once.
 func (v *Inventory) PruneFiles(ctx context.Context) error {
 	unused := func(f storedFile) bool { return max(f.index, v.lastUse[f.object]) < v.bases[0].Index }
 	if len(v.bases) == 0 || !slices.ContainsFunc(v.files, unused) {
@@ -139,8 +139,8 @@ func (v *Inventory) noteFiles(ctx context.Context, b Base) error {
 	return nil
 }
 
-// PruneLog deletes the segments that end before the oldest base, except for the end of the log, which Writer.End must
-// find.
+// PruneLog deletes the segments that end before the oldest base snapshot, except for the end of the log, which
+// Writer.End must find.
 func (v *Inventory) PruneLog(ctx context.Context) error {
 	if len(v.bases) == 0 {
 		return nil
@@ -205,7 +205,7 @@ func (v *Inventory) covered(match func(s Segment, since time.Duration) bool) []S
 	return slices.DeleteFunc(all, func(s Segment) bool { return !match(s, v.log.covered[s]) })
 }
 
-// Sweep removes what killed uploads have left in the line, and the versions of deleted objects.
+// Sweep removes what killed uploads have left in the timeline, and the versions of deleted objects.
 func (v *Inventory) Sweep(ctx context.Context) error { return v.store.Sweep(ctx, v.line.String()+"/") }
 
 func (v *Inventory) removeSegment(ctx context.Context, s Segment) error {

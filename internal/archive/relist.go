@@ -15,13 +15,14 @@ import (
 // ErrExpired means that a restore point was pruned while it was being read. It does not indicate damage.
 var ErrExpired = errors.New("the moment has expired: the cluster has pruned it in the meantime")
 
-// listingsMax limits the listings of a line whose gaps keep changing.
+// listingsMax limits the listings of a timeline whose gaps keep changing.
 const listingsMax = 4
 
-// Relist returns what the whole line holds now.
+// Relist returns what the whole timeline holds now.
 func (h *History) Relist(ctx context.Context) (*History, error) { return h.list(ctx, 0) }
 
-// list lists the line from the last base at or before an index, or all of it if there is no such base.
+// list lists the timeline from the last base snapshot at or before an index, or all of it if there is no such base
+// snapshot.
 func (h *History) list(ctx context.Context, index uint64) (*History, error) {
 	fresh := *h
 	var before []error
@@ -83,8 +84,8 @@ func (h *History) gaps() (gaps []error) {
 	return gaps
 }
 
-// CheckLog returns an error if the line has a base but no segment. A line begins with a segment, and pruning keeps the
-// last one, so the end of such a line is unknown.
+// CheckLog returns an error if the timeline has a base snapshot but no segment. A timeline begins with a segment, and
+// pruning keeps the last one, so the end of such a timeline is unknown.
 func (h *History) CheckLog() error {
 	if len(h.Segments) > 0 || len(h.Bases) == 0 {
 		return nil

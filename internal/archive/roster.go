@@ -10,14 +10,14 @@ import (
 	"redoubt/internal/archive/objectstore"
 )
 
-// Roster names the members of a cluster, so that a node can look for them without reading or decrypting a base. Lines
-// of release 0.8.0 have no roster.
+// Roster names the members of a cluster, so that a node can look for them without reading or decrypting a base
+// snapshot. Lines of release 0.8.0 have no roster.
 type Roster struct {
 	Format int `json:"format"`
 	// Index orders a timeline's rosters. It approximates the log index at which the roster was written.
 	Index        uint64   `json:"index"`
 	Installation string   `json:"installation,omitempty"`
-	Members      []string `json:"members"` // the raft addresses, sorted
+	Members      []string `json:"members"` // the Raft addresses, sorted
 	// RestoreTo is the restore time in the running cluster's settings. It predates any later data loss, so it must not
 	// trigger a restore then.
 	RestoreTo time.Time `json:"restore_to,omitzero"`
@@ -27,7 +27,7 @@ type Roster struct {
 
 func rostersDir(line ClusterID) string { return line.String() + "/members/" }
 
-// newestRoster returns the newest intact roster of a line, or the zero Roster.
+// newestRoster returns the newest intact roster of a timeline, or the zero Roster.
 func newestRoster(ctx context.Context, store objectstore.Store, line ClusterID) (Roster, error) {
 	for o, err := range store.List(ctx, rostersDir(line), "") {
 		if err != nil {

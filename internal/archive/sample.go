@@ -7,8 +7,8 @@ import (
 	"slices"
 )
 
-// Sample checks with a few small downloads that the state at an index can be restored: that a base has all of its
-// files, and that the private keys open both that base and the log after it.
+// Sample checks with a few small downloads that the state at an index can be restored: that a base snapshot has all of
+// its files, and that the private keys open both that base snapshot and the log after it.
 func (h *History) Sample(ctx context.Context, index uint64) error {
 	bases, err := h.BasesFor(index)
 	for _, b := range bases {

@@ -72,7 +72,7 @@ func describe(entries []*pb.Entry) Segment {
 // sorts first: S3 only lists in ascending order. The slash limits the number of files per directory.
 func sortKey(last uint64) string { return fmt.Sprintf("%012x/%04x", ^last>>16, ^last&0xffff) }
 
-// name returns the name of the segment's object in a line.
+// name returns the name of the segment's object in a timeline.
 func (s Segment) name(line ClusterID) string {
 	return fmt.Sprintf("%s%s_%d-%d_%s_%d_%08x.seg",
 		logDir(line), sortKey(s.Last), s.First, s.Last, formatTime(s.Earliest),

@@ -11,8 +11,8 @@ import (
 
 const shardPrefix = "shard-"
 
-// ShardStore returns the part of a location that holds the archive of a shard. The home, which is shard 1, keeps the
-// archive that it had before sharding was turned on. So does a cluster without shards, which is shard 0.
+// ShardStore returns the part of a location that holds the archive of a shard. The home shard, which is shard 1, keeps
+// the archive that it had before sharding was turned on. So does a cluster without shards, which is shard 0.
 func ShardStore(location objectstore.Store, shard uint32) objectstore.Store {
 	if shard <= 1 {
 		return location
@@ -20,7 +20,7 @@ func ShardStore(location objectstore.Store, shard uint32) objectstore.Store {
 	return objectstore.Below(location, fmt.Sprint(shardPrefix, shard))
 }
 
-// ListShards returns the shards other than the home that have objects at a location.
+// ListShards returns the shards other than the home shard that have objects at a location.
 func ListShards(ctx context.Context, location objectstore.Store) (shards []uint32, _ error) {
 	// Each listing skips the last directory, since "0" is the character after the slash. No name is "shard-N0" itself.
 	for after := shardPrefix; after != ""; {

@@ -10,7 +10,7 @@ import (
 	"redoubt/internal/archive/objectstore"
 )
 
-// WriterID identifies a node that writes to a line. Each has an empty object, whose name holds both numbers.
+// WriterID identifies a node that writes to a timeline. Each has an empty object, whose name holds both numbers.
 type WriterID struct {
 	// Incarnation is the node's incarnation. It distinguishes clusters that share an ID because they were bootstrapped
 	// at the same addresses.
@@ -31,7 +31,7 @@ func (id WriterID) name(line ClusterID) string {
 // Survey is what a node has to know before it writes to an archive.
 type Survey struct {
 	Lines     []ClusterID
-	Encrypted []ClusterID // the lines that have an EncryptionMark
+	Encrypted []ClusterID // the timelines that have an EncryptionMark
 	Writers   []WriterID  // the writers of the node's own timeline
 }
 
@@ -64,7 +64,7 @@ func ReadSurvey(ctx context.Context, store objectstore.Store, line ClusterID) (s
 	if slices.Contains(s.Lines, line) {
 		return s, nil
 	}
-	lines, err := listLines(ctx, store) // a line may have lost its manifest
+	lines, err := listLines(ctx, store) // a timeline may have lost its manifest
 	if err != nil {
 		return Survey{}, fmt.Errorf("list the lines of history: %w", err)
 	}
@@ -72,7 +72,7 @@ func ReadSurvey(ctx context.Context, store objectstore.Store, line ClusterID) (s
 	return s, nil
 }
 
-// Register records that a node writes to the line, and removes the node's earlier records among known.
+// Register records that a node writes to the timeline, and removes the node's earlier records among known.
 func (w *Writer) Register(ctx context.Context, id WriterID, known []WriterID) error {
 	if err := put(ctx, w.store, id.name(w.line), nil); err != nil {
 		return err
@@ -94,12 +94,12 @@ func (w *Writer) Probe(ctx context.Context, id WriterID) error {
 	return nil
 }
 
-// Segments yields the segments of the line in descending order of their last indexes.
+// Segments yields the segments of the timeline in descending order of their last indexes.
 func (w *Writer) Segments(ctx context.Context) iter.Seq2[Segment, error] {
 	return listSegments(ctx, w.store, w.line, "")
 }
 
-// NewestBase returns the manifest of the base with the highest index. It is zero if the line has none.
+// NewestBase returns the manifest of the base snapshot with the highest index. It is zero if the timeline has none.
 func (w *Writer) NewestBase(ctx context.Context) (Manifest, error) {
 	bases, err := w.Bases(ctx)
 	if err != nil || len(bases) == 0 {

@@ -34,13 +34,13 @@ type Writer struct {
 	encoder *zstd.Encoder
 }
 
-// OpenWriter returns the writer of a line, and creates the archive and the line if they are missing. It fails with
-// ErrUnrelated if the archive knows neither the cluster nor its parent. The caller need not set line.Format.
+// OpenWriter returns the writer of a timeline, and creates the archive and the timeline if they are missing. It fails
+// with ErrUnrelated if the archive knows neither the cluster nor its parent. The caller need not set line.Format.
 func OpenWriter(ctx context.Context, store objectstore.Store, line Line, to Recipients) (*Writer, error) {
 	w := &Writer{store: store, line: line.Cluster, to: to}
 	err := getManifest(ctx, store, rootName, &w.root)
 	if IsLoss(err) {
-		// If two clusters get here at once, both may be admitted. Each still has a line of its own.
+		// If two clusters get here at once, both may be admitted. Each still has a timeline of its own.
 		w.root = root{format, line.Cluster}
 	} else if err != nil {
 		return nil, err
@@ -62,7 +62,7 @@ func OpenWriter(ctx context.Context, store objectstore.Store, line Line, to Reci
 	return w, err
 }
 
-// beginLine returns the manifest for a line that has none.
+// beginLine returns the manifest for a timeline that has none.
 func (w *Writer) beginLine(ctx context.Context, line Line) (Line, error) {
 	bases, err := w.Bases(ctx)
 	switch {
@@ -136,7 +136,7 @@ func (w *Writer) End(ctx context.Context) (Segment, error) {
 	return Segment{}, nil
 }
 
-// listSegments yields the segments of a line in descending order of their last indexes, after the given name.
+// listSegments yields the segments of a timeline in descending order of their last indexes, after the given name.
 func listSegments(
 	ctx context.Context, store objectstore.Store, line ClusterID, after string,
 ) iter.Seq2[Segment, error] {
@@ -190,5 +190,5 @@ func (w *Writer) Append(ctx context.Context, entries []*pb.Entry, hashes []Hash)
 	return s, nil
 }
 
-// Bases returns the bases of the line in the order of their indexes.
+// Bases returns the base snapshots of the timeline in the order of their indexes.
 func (w *Writer) Bases(ctx context.Context) ([]Base, error) { return listBases(ctx, w.store, w.line) }

@@ -145,7 +145,7 @@ func (c Config) closeListener() error {
 
 const dataDirDefault = "redoubt-data"
 
-// ticksPerHeartbeat is the resolution of raft's clock.
+// ticksPerHeartbeat is the resolution of Raft's clock.
 const ticksPerHeartbeat = 2
 
 // Check returns the error that Prepare would find in the configuration. It opens nothing.

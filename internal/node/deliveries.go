@@ -80,7 +80,7 @@ type deliveries struct{ group *raftnode.Internal }
 // Deliveries returns the interface for confirming message delivery. It may only be used after Load.
 func (n *Node) Deliveries() nodeinfo.Deliveries { return &n.deliveries }
 
-// Begin is part of nodeinfo.Deliveries.
+// Begin implements nodeinfo.Deliveries.
 func (d *deliveries) Begin() (finish func() error, err error) {
 	wait, err := d.group.BeginDelivery()
 	if err != nil {
@@ -89,10 +89,10 @@ func (d *deliveries) Begin() (finish func() error, err error) {
 	return func() error { return request.ClientError(wait()) }, nil
 }
 
-// FollowLog is part of nodeinfo.Deliveries.
+// FollowLog implements nodeinfo.Deliveries.
 func (d *deliveries) FollowLog() { d.group.OrderDeliveries() }
 
-// Attend is part of nodeinfo.Deliveries.
+// Attend implements nodeinfo.Deliveries.
 func (d *deliveries) Attend() (stillAttends func() bool, err error) {
 	if d.group.Corrupt() != "" {
 		return nil, nodeinfo.ErrCorrupt

@@ -82,7 +82,7 @@ func (h *hub) publish(m fsm.Message) (received int) {
 	return received
 }
 
-// Heard is part of raftnode.BroadcastHandler.
+// Heard implements raftnode.BroadcastHandler.
 func (h *hub) Heard(from uint64, messages [][]byte) {
 	if l := h.listener.Load(); l != nil {
 		(*l).Heard(from, messages)
@@ -96,14 +96,14 @@ func (h *hub) Heard(from uint64, messages [][]byte) {
 	}
 }
 
-// Lost is part of raftnode.BroadcastHandler.
+// Lost implements raftnode.BroadcastHandler.
 func (h *hub) Lost(from uint64) {
 	if l := h.listener.Load(); l != nil {
 		(*l).Lost(from)
 	}
 }
 
-// missed is raftnode.Config.Missed.
+// missed implements raftnode.Config.Missed.
 func (h *hub) missed(from uint64) {
 	if l := h.listener.Load(); l != nil {
 		if handler, ok := (*l).(nodeinfo.MissHandler); ok {
@@ -113,7 +113,7 @@ func (h *hub) missed(from uint64) {
 	h.subscribers.endAll(ErrMissed)
 }
 
-// Wants is part of fsm.Observer. It combines what the server and the subscribers need.
+// Wants implements fsm.Observer. It combines what the server and the subscribers need.
 func (h *hub) Wants() (w fsm.Wants) {
 	if o := h.observer.Load(); o != nil {
 		w = (*o).Wants()
@@ -122,7 +122,7 @@ func (h *hub) Wants() (w fsm.Wants) {
 	return w
 }
 
-// Applied is part of fsm.Observer.
+// Applied implements fsm.Observer.
 func (h *hub) Applied(e *fsm.Effects) {
 	if o := h.observer.Load(); o != nil {
 		(*o).Applied(e)
@@ -135,7 +135,7 @@ func (h *hub) Applied(e *fsm.Effects) {
 	}
 }
 
-// Skipped is part of fsm.Observer.
+// Skipped implements fsm.Observer.
 func (h *hub) Skipped() {
 	if o := h.observer.Load(); o != nil {
 		(*o).Skipped()

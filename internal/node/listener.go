@@ -92,7 +92,7 @@ func (l *lateListener) open() error {
 	return nil
 }
 
-// Accept is part of net.Listener.
+// Accept implements net.Listener.
 func (l *lateListener) Accept() (net.Conn, error) {
 	<-l.ready
 	l.mu.Lock()
@@ -104,7 +104,7 @@ func (l *lateListener) Accept() (net.Conn, error) {
 	return ln.Accept()
 }
 
-// Close is part of net.Listener.
+// Close implements net.Listener.
 func (l *lateListener) Close() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -119,5 +119,5 @@ func (l *lateListener) Close() error {
 	return nil
 }
 
-// Addr is part of net.Listener.
+// Addr implements net.Listener.
 func (l *lateListener) Addr() net.Addr { return &l.addr }

@@ -85,7 +85,7 @@ type Node struct {
 // goroutine. Real nodes derive them from Config.Env.
 type platform struct {
 	fs      vfs.FS
-	rand    func() uint64        // for ids and seeds
+	rand    func() uint64        // for IDs and seeds
 	wall    func() time.Time     // the wall clock
 	clock   func() time.Duration // monotonic; nil selects the system clock
 	boot    func() string        // identifies the current boot of the machine

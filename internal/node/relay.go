@@ -96,7 +96,7 @@ func (r *relays) setReceiver(take transport.TakeRelayed) {
 	}
 }
 
-// relay is Node.Relay.
+// relay implements Node.Relay.
 func (r *relays) relay(to uint64, about []byte, secret bool) (carry func(client net.Conn), err error) {
 	if r.transport == nil {
 		return nil, errNoRelay
@@ -164,7 +164,7 @@ func (r *relays) substitutes() (ids []uint64) {
 		if id == last {
 			return 0
 		}
-		return id - self // wraps around for lower ids
+		return id - self // wraps around for lower IDs
 	}
 	slices.SortFunc(ids, func(a, b uint64) int { return cmp.Compare(rank(a), rank(b)) })
 	return ids

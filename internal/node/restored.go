@@ -19,7 +19,7 @@ func (c Config) reserveFounders(othersEmpty bool) error {
 		return nil // opening the directory reports the error
 	}
 	r := recovery.Reservation{Founders: c.Cluster, Self: cmp.Or(c.ID, c.founderID()), OthersEmpty: othersEmpty}
-	if r.Self == 0 && (len(c.Join) == 0 || othersEmpty) { // the configuration relies on the stored id
+	if r.Self == 0 && (len(c.Join) == 0 || othersEmpty) { // the configuration relies on the stored ID
 		r.Self = found.Identity.NodeID
 	}
 	if !r.Concerns(found.Identity) {
@@ -61,8 +61,8 @@ func (c Config) adjustQuarantine(dir *datadir.Dir) error {
 	})
 }
 
-// podMajority returns the value of datadir.Quarantine.Voters. Only the pods of the node's own StatefulSet count, because
-// other seeds may be aliases.
+// podMajority returns the value of datadir.Quarantine.Voters. Only the pods of the node's own StatefulSet count,
+// because other seeds may be aliases.
 func (c Config) podMajority() int {
 	if !c.SelfHeal || len(c.Cluster) > 1 {
 		return 0

@@ -43,7 +43,7 @@ func (n *Node) newRollover() (run task, awaited func() string) {
 	return keeper.Run, keeper.Awaited
 }
 
-// otherNodes is rollover.Keeper.Others.
+// otherNodes implements rollover.Keeper.Others.
 func (n *Node) otherNodes() (others []rollover.Node, known bool) {
 	if !n.Current() || n.Shards().Joining() {
 		return nil, false

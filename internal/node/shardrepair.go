@@ -93,7 +93,7 @@ func (n *Node) restoreAwaits() string {
 	return n.repairer.Awaited()
 }
 
-// shardCount is backup.Env.Shards.
+// shardCount implements backup.Env.Shards.
 func (n *Node) shardCount() (count int, suspended bool) {
 	v := n.Shards().View()
 	if v != nil && v.Listed() && !v.Suspended {

@@ -38,7 +38,7 @@ func (*Unite) apply(r *Record, tx *fsm.Txn) error {
 // forgotten. Otherwise a new call could get an old call's reply, or an old call could execute twice.
 func endSessions(tx *fsm.Txn) { tx.FlushDB(fsm.SessionDB) }
 
-// HasCopies reports whether the sessions and libraries of this shard are copies of the home's. r may be nil.
+// HasCopies reports whether the sessions and libraries of this shard are copies of the home shard's. r may be nil.
 func (r *Record) HasCopies() bool { return r != nil && r.Map.HomeCatalog && r.Self != Home }
 
 // SessionID identifies a session. An ID is never reused once the home shard has dropped it.

@@ -69,7 +69,7 @@ type Copy struct {
 	Users    uint64 // the version of the shard's users, to which Changes apply
 	Changes  []User `json:",omitempty"`
 	Settings Settings
-	Version  uint32 // the cluster version of the home, whose rules may name commands of that version
+	Version  uint32 // the cluster version of the home shard, whose rules may name commands of that version
 }
 
 // ErrOvertaken means that a concurrent copy won, and this one must be recomputed.

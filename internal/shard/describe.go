@@ -2,7 +2,7 @@ package shard
 
 import "fmt"
 
-// Activity returns a sentence about the move under way, or about why there is none.
+// Activity returns a sentence about the move in progress, or about why there is none.
 func (s *Summary) Activity() string {
 	switch m := s.Move; {
 	case m != nil && m.Total > 0:

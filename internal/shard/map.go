@@ -27,8 +27,8 @@ type Map struct {
 	Epoch   uint64  // increases with every change
 	Shards  []Shard // ordered by ID
 	LastID  ID
-	Moves   uint64 // the number of the latest move, which may be under way
-	Move    *Move  `json:",omitempty"` // the one move under way
+	Moves   uint64 // the number of the latest move, which may be in progress
+	Move    *Move  `json:",omitempty"` // the one move in progress
 
 	Placement *slots.Placement `json:",omitempty"` // SHARD SPREAD
 	SplitKeys bool             `json:",omitempty"` // SHARD SPLIT-KEYS
@@ -49,7 +49,7 @@ type Map struct {
 // Shard is the entry of a shard in the map.
 type Shard struct {
 	ID       ID
-	Group    uint64   // the cluster id of its Raft group
+	Group    uint64   // the cluster ID of its Raft group
 	Peers    []string // its members' peer addresses
 	Slots    slots.Set
 	Joining  bool `json:",omitempty"` // it lacks voters, users or settings, and gets no slots yet
@@ -146,7 +146,7 @@ func (m *Map) Completes(other *Map) bool {
 			m.SplitKeys && !other.SplitKeys)
 }
 
-// moveNumbered returns the move under way if it has this number, or nil.
+// moveNumbered returns the move in progress if it has this number, or nil.
 func (m *Map) moveNumbered(number uint64) *Move {
 	if m.Move == nil || m.Move.Number != number {
 		return nil

@@ -12,7 +12,7 @@ var _ = register(new(Enable), new(Disable), new(Enter), new(Learn), new(Admit), 
 	new(Remove), new(Balance), new(Aim), new(Cancel),
 	new(SetPause), new(Place))
 
-// Enable makes a cluster the home of a sharded cluster, with all slots.
+// Enable makes a cluster the home shard of a sharded cluster, with all slots.
 type Enable struct {
 	Group uint64
 	Peers []string
@@ -45,7 +45,7 @@ func (s *Enable) found(r *Record, tx *fsm.Txn) {
 	r.Map.HomeCatalog = tx.Version() >= gate.HomeCatalog
 }
 
-// Disable turns sharding off, which is possible while the home is the only shard.
+// Disable turns sharding off, which is possible while the home shard is the only shard.
 type Disable struct{}
 
 func (*Disable) apply(r *Record, _ *fsm.Txn) error {
@@ -56,7 +56,7 @@ func (*Disable) apply(r *Record, _ *fsm.Txn) error {
 	return nil
 }
 
-// Enter makes an empty cluster the shard that a map of the home lists with its group.
+// Enter makes an empty cluster the shard that a map of the home shard lists with its group.
 type Enter struct {
 	Group uint64
 	Map   *Map
@@ -84,7 +84,7 @@ func (s *Enter) apply(r *Record, tx *fsm.Txn) error {
 
 const errNoMap Refusal = "ERR the step lacks a map"
 
-// Learn stores a copy of the home's map, unless the shard has a newer one.
+// Learn stores a copy of the home shard's map, unless the shard has a newer one.
 type Learn struct{ Map *Map }
 
 func (s *Learn) apply(r *Record, tx *fsm.Txn) error {

@@ -156,7 +156,7 @@ func lastSlots(set slots.Set, count int) (last slots.Range, ok bool) {
 	return last, ok
 }
 
-// Balanced reports whether no move is under way, and none would begin if all shards were up.
+// Balanced reports whether no move is in progress, and none would begin if all shards were up.
 func (m *Map) Balanced() bool {
 	return m.Move == nil && m.Next(anyPair) == nil
 }

@@ -77,7 +77,7 @@ func (s *Narrow) apply(r *Record, tx *fsm.Txn) error {
 	return nil
 }
 
-// Clear is Purge for a halted shard.
+// Clear is like Purge, but for a halted shard.
 type Clear struct{ Token uint64 }
 
 func (*Clear) repairs() {}
@@ -122,7 +122,7 @@ func (s *Resume) apply(r *Record, tx *fsm.Txn) error {
 		tx.Succeed() // jump key versions past those of the lost keys
 	}
 	if before, now := r.Map.Shard(Home), s.Map.Shard(Home); before != nil && now != nil && before.Group != now.Group {
-		r.CopiedLibraries = 0 // the shard offers the libraries that the home may have lost
+		r.CopiedLibraries = 0 // the shard offers the libraries that the home shard may have lost
 	}
 	r.Group = entry.Group
 	r.Map = *s.Map

@@ -46,7 +46,7 @@ func (s *Adopt) apply(r *Record, tx *fsm.Txn) error {
 	return nil
 }
 
-// Solitary reports whether the shard is a home without other shards.
+// Solitary reports whether the shard is a home shard without other shards.
 func (r *Record) Solitary() bool { return r.Self == Home && len(r.Map.Shards) == 1 }
 
 // Respread updates a restored home shard to the cluster's current placement rule. Under the backup's rule, the repair

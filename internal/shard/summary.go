@@ -13,7 +13,7 @@ type Summary struct {
 	State     State  `json:"state"` // of that shard
 	Epoch     uint64 `json:"epoch"`
 	Balance   bool   `json:"balance"`  // the balancer is on
-	Balanced  bool   `json:"balanced"` // no move is under way or due
+	Balanced  bool   `json:"balanced"` // no move is in progress or due
 	PauseMS   int64  `json:"move_pause_ms"`
 	Spread    string `json:"spread,omitempty"` // the arguments of SHARD SPREAD
 	SplitKeys bool   `json:"split_keys,omitempty"`
@@ -55,7 +55,7 @@ type ShardSummary struct {
 	Commands  int64     `json:"commands_per_sec"`
 }
 
-// MoveSummary describes the move under way.
+// MoveSummary describes the move in progress.
 type MoveSummary struct {
 	Number uint64      `json:"number"`
 	From   ID          `json:"from"`

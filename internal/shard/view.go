@@ -13,7 +13,7 @@ type Report struct {
 	ID      ID
 	Group   uint64
 	Up      bool   // the node is in contact with the shard, and the shard has a leader
-	Leader  uint64 // the node id of the leader, or of the last one; 0 if none was ever known
+	Leader  uint64 // the node ID of the leader, or of the last one; 0 if none was ever known
 	Term    uint64
 	Members []Member
 

@@ -30,7 +30,7 @@ func (d Dir) String() string { return string(d) }
 
 func (d Dir) path(name string) string { return filepath.Join(string(d), filepath.FromSlash(name)) }
 
-// Put is part of Store.
+// Put implements Store.
 func (d Dir) Put(ctx context.Context, name string, r io.Reader, _ int64) error {
 	file := d.path(name)
 	source := &revocableReader{ctx: ctx, r: r}
@@ -61,7 +61,7 @@ func makeDir(dir string) error {
 	return atomicfile.SyncDir(vfs.Default, filepath.Dir(dir))
 }
 
-// Get is part of Store.
+// Get implements Store.
 func (d Dir) Get(ctx context.Context, name string) (io.ReadCloser, int64, error) {
 	file := d.path(name)
 	f, err := fileCall(ctx, file, func() (*os.File, error) { return os.Open(file) })
@@ -79,7 +79,7 @@ func (d Dir) Get(ctx context.Context, name string) (io.ReadCloser, int64, error)
 	return &fileReader{ctx: ctx, file: f, buffer: make([]byte, min(info.Size()+1, readBytes))}, info.Size(), nil
 }
 
-// List is part of Store.
+// List implements Store.
 func (d Dir) List(ctx context.Context, prefix, after string) iter.Seq2[Object, error] {
 	return func(yield func(Object, error) bool) {
 		err := d.walk(ctx, prefix, after, func(name string) error {
@@ -140,7 +140,7 @@ func (d Dir) readDir(dir string) ([]string, error) {
 	return names, nil
 }
 
-// Delete is part of Store. It also removes the object's directory if that becomes empty.
+// Delete implements Store. It also removes the object's directory if that becomes empty.
 func (d Dir) Delete(ctx context.Context, name string) error {
 	return fileChange(ctx, d.path(name), func() error { return d.remove(name) })
 }
@@ -161,7 +161,7 @@ func (d Dir) remove(name string) error {
 	return err
 }
 
-// Sweep is part of Store. It reads only the names of complete files, of which there may be millions.
+// Sweep implements Store. It reads only the names of complete files, of which there may be millions.
 func (d Dir) Sweep(ctx context.Context, name string) error {
 	return d.walk(ctx, name, "", func(file string) error {
 		if object, _, is := strings.Cut(file, incomplete); !is || !covers(name, object) {

@@ -61,7 +61,7 @@ func fileCall[T any](ctx context.Context, path string, call func() (T, error)) (
 	return none, fmt.Errorf("%s: the file system does not answer: %w", path, context.Cause(ctx))
 }
 
-// fileChange is fileCall for a call without a result.
+// fileChange is like fileCall, but for a call without a result.
 func fileChange(ctx context.Context, path string, change func() error) error {
 	_, err := fileCall(ctx, path, func() (struct{}, error) { return struct{}{}, change() })
 	return err

@@ -75,7 +75,7 @@ func (m *Memory) do(ctx context.Context, op Op, name string, effect func()) erro
 	return err
 }
 
-// Put is part of Store.
+// Put implements Store.
 func (m *Memory) Put(ctx context.Context, name string, r io.Reader, _ int64) error {
 	content, err := io.ReadAll(r)
 	if err != nil {
@@ -90,7 +90,7 @@ func (m *Memory) Put(ctx context.Context, name string, r io.Reader, _ int64) err
 	})
 }
 
-// Get is part of Store.
+// Get implements Store.
 func (m *Memory) Get(ctx context.Context, name string) (io.ReadCloser, int64, error) {
 	var content []byte
 	var found, cold bool
@@ -110,7 +110,7 @@ func (m *Memory) Get(ctx context.Context, name string) (io.ReadCloser, int64, er
 	return io.NopCloser(bytes.NewReader(content)), int64(len(content)), nil
 }
 
-// List is part of Store.
+// List implements Store.
 func (m *Memory) List(ctx context.Context, prefix, after string) iter.Seq2[Object, error] {
 	return func(yield func(Object, error) bool) {
 		var found []Object
@@ -134,10 +134,10 @@ func (m *Memory) List(ctx context.Context, prefix, after string) iter.Seq2[Objec
 	}
 }
 
-// Delete is part of Store.
+// Delete implements Store.
 func (m *Memory) Delete(ctx context.Context, name string) error {
 	return m.do(ctx, OpDelete, name, func() { delete(m.objects, name) })
 }
 
-// Sweep is part of Store. A Put leaves nothing behind.
+// Sweep implements Store. A Put leaves nothing behind.
 func (m *Memory) Sweep(context.Context, string) error { return nil }

@@ -107,7 +107,7 @@ func (s *s3Store) newClient(region string) (*minio.Client, error) {
 	return c, nil
 }
 
-// Sweep is part of Store. The parts of killed uploads are billed as storage. One call looks at up to 1,000 uploads.
+// Sweep implements Store. The parts of killed uploads are billed as storage. One call looks at up to 1,000 uploads.
 // Sweep ignores a refusal, because not every service or policy supports these requests.
 func (s *s3Store) Sweep(ctx context.Context, name string) error {
 	c, err := s.client(ctx)
@@ -127,7 +127,7 @@ func (s *s3Store) Sweep(ctx context.Context, name string) error {
 	return s.versioning.retained()
 }
 
-// Get is part of Store.
+// Get implements Store.
 func (s *s3Store) Get(ctx context.Context, name string) (io.ReadCloser, int64, error) {
 	c, err := s.client(ctx)
 	if err != nil {

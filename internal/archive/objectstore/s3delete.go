@@ -34,7 +34,7 @@ func (v *versioning) retained() error {
 		"expire noncurrent versions and delete markers, which Object Lock requires", ErrRetained, *refusal)
 }
 
-// Delete is part of Store. In a versioned bucket, it removes all versions of the object, or else hides them behind a
+// Delete implements Store. In a versioned bucket, it removes all versions of the object, or else hides them behind a
 // marker.
 func (s *s3Store) Delete(ctx context.Context, name string) error {
 	c, err := s.client(ctx)

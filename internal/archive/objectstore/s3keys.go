@@ -24,7 +24,7 @@ type keyChain struct {
 	lack    atomic.Pointer[string] // why there are no keys
 }
 
-// RetrieveWithCredContext is part of credentials.Provider.
+// RetrieveWithCredContext implements credentials.Provider.
 func (k *keyChain) RetrieveWithCredContext(caller *credentials.CredContext) (credentials.Value, error) {
 	own := *caller
 	own.Client = k.client
@@ -53,12 +53,12 @@ func (k *keyChain) RetrieveWithCredContext(caller *credentials.CredContext) (cre
 	return credentials.Value{SignerType: credentials.SignatureAnonymous}, nil
 }
 
-// Retrieve is part of credentials.Provider.
+// Retrieve implements credentials.Provider.
 func (k *keyChain) Retrieve() (credentials.Value, error) {
 	return k.RetrieveWithCredContext(&credentials.CredContext{})
 }
 
-// IsExpired is part of credentials.Provider.
+// IsExpired implements credentials.Provider.
 func (k *keyChain) IsExpired() bool { return k.current == nil || k.current.IsExpired() }
 
 // roleSource names the service that credentials.IAM asks.

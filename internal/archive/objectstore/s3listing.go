@@ -13,7 +13,7 @@ import (
 	"github.com/minio/minio-go/v7"
 )
 
-// List is part of Store.
+// List implements Store.
 func (s *s3Store) List(ctx context.Context, prefix, after string) iter.Seq2[Object, error] {
 	return func(yield func(Object, error) bool) {
 		err := s.list(ctx, prefix, after, func(o Object) bool { return yield(o, nil) })

@@ -54,7 +54,7 @@ type adapter struct {
 	next       http.RoundTripper
 }
 
-// RoundTrip is part of http.RoundTripper.
+// RoundTrip implements http.RoundTripper.
 func (a *adapter) RoundTrip(r *http.Request) (*http.Response, error) {
 	r, err := a.rewrite(r)
 	if err != nil {

@@ -15,7 +15,7 @@ import (
 const (
 	uploadPart  = 16 << 20 // bytes of a part of an object, which is held in memory
 	uploadParts = 10000    // the maximum number of parts that S3 accepts
-	// uploadMark is the metadata key that holds the random id of the upload that created an object.
+	// uploadMark is the metadata key that holds the random ID of the upload that created an object.
 	uploadMark = "Redoubt-Upload"
 	// abortTimeout bounds the attempt to discard the parts of a failed upload.
 	abortTimeout = time.Second
@@ -34,7 +34,7 @@ type upload struct {
 	part        bytes.Buffer
 }
 
-// Put is part of Store. An object that is smaller than a part takes one request.
+// Put implements Store. An object that is smaller than a part takes one request.
 func (s *s3Store) Put(ctx context.Context, name string, r io.Reader, size int64) error {
 	c, err := s.client(ctx)
 	if err != nil {

@@ -65,12 +65,12 @@ func (v *Volume) do(ctx context.Context, operation func() error) error {
 	return err
 }
 
-// Put is part of Store.
+// Put implements Store.
 func (v *Volume) Put(ctx context.Context, name string, r io.Reader, size int64) error {
 	return v.do(ctx, func() error { return v.dir.Put(ctx, name, r, size) })
 }
 
-// Get is part of Store.
+// Get implements Store.
 func (v *Volume) Get(ctx context.Context, name string) (r io.ReadCloser, size int64, err error) {
 	err = v.do(ctx, func() error {
 		r, size, err = v.dir.Get(ctx, name)
@@ -82,7 +82,7 @@ func (v *Volume) Get(ctx context.Context, name string) (r io.ReadCloser, size in
 	return r, size, err
 }
 
-// List is part of Store.
+// List implements Store.
 func (v *Volume) List(ctx context.Context, prefix, after string) iter.Seq2[Object, error] {
 	return func(yield func(Object, error) bool) {
 		wanted := true
@@ -104,12 +104,12 @@ func (v *Volume) List(ctx context.Context, prefix, after string) iter.Seq2[Objec
 	}
 }
 
-// Delete is part of Store.
+// Delete implements Store.
 func (v *Volume) Delete(ctx context.Context, name string) error {
 	return v.do(ctx, func() error { return v.dir.Delete(ctx, name) })
 }
 
-// Sweep is part of Store.
+// Sweep implements Store.
 func (v *Volume) Sweep(ctx context.Context, name string) error {
 	return v.do(ctx, func() error { return v.dir.Sweep(ctx, name) })
 }

@@ -7,7 +7,7 @@ type Behaviour struct {
 	BasePath           string // the API is below this path
 	PrefixIsObject     bool   // a GET of a prefix gives status 200 and no bytes, as in SeaweedFS
 	MissingIsDenied    bool   // a GET of a missing object is denied, as for a user who may list only a prefix
-	TokenExcludesStart bool   // a listing with both start-after and a continuation token is refused, as in S3Proxy
+	TokenExcludesStart bool   // a listing with both start-after and a continuation token is rejected, as in S3Proxy
 	BreaksDownloads    bool   // a download that begins at the first byte ends halfway
 	NoOverwrite        bool   // an existing object cannot be replaced, as in protected buckets of GCS and R2
 	NoDelete           bool

@@ -112,7 +112,7 @@ func (s *Server) usage() Usage {
 	return u
 }
 
-// ServeHTTP is part of http.Handler.
+// ServeHTTP implements http.Handler.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	body, err := io.ReadAll(r.Body)
 	sum := md5.Sum(body)

@@ -241,8 +241,8 @@ const (
 	// Offers lets a router wait for its client's turn at this shard before it sends a blocking call that may pop.
 	Offers = Next
 
-	// HomeChannels lets the map say that plain messages are published at the home, and stores the index of a shard's
-	// last logged plain message.
+	// HomeChannels lets the map say that plain messages are published at the home shard, and stores the index of a
+	// shard's last logged plain message.
 	HomeChannels = Next
 
 	// ThriftySearch lets searches skip work on expired documents, equal vectors and the filters of vectors, and probe

@@ -119,7 +119,7 @@ type Readmission struct {
 	Total   uint64  `json:"total,omitempty"` // the member's healing count
 }
 
-// Readmission returns the readmission of an address. member is the id of the member at that address, or 0.
+// Readmission returns the readmission of an address. member is the ID of the member at that address, or 0.
 func (l Ledger) Readmission(member uint64, raftAddr string) Readmission {
 	removal, _ := l.FindRemoval(0, raftAddr)
 	return Readmission{removal, member, l.Members[member].Total()}

@@ -10,7 +10,7 @@ import (
 type Facts struct {
 	Self, Leader uint64        // Leader is 0 if none is known
 	Election     time.Duration // the election timeout
-	Members      []*Member     // ordered by id
+	Members      []*Member     // ordered by ID
 }
 
 // Member is what the observer knows about one member.
@@ -71,7 +71,7 @@ type assessor struct {
 	*Facts
 	quorum int
 	leader *Member          // nil unless it is alive
-	alive  []*Member        // ordered by id
+	alive  []*Member        // ordered by ID
 	causes map[uint64]Cause // by member: the result of diagnoseNode
 }
 

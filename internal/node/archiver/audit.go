@@ -68,7 +68,7 @@ func (a *auditor) isDue(p progress) bool {
 func (a *auditor) auditBase(ctx context.Context, w *archive.Writer, newest base) error {
 	known := archive.Base{Index: newest.Index, Time: time.UnixMilli(newest.Time)}
 	err := w.AuditBase(ctx, known)
-	if archive.IsLoss(err) { // another node may have replaced and pruned the base meanwhile
+	if archive.IsLoss(err) { // another node may have replaced and pruned the base snapshot meanwhile
 		err = w.AuditBase(ctx, known)
 	}
 	if !archive.IsLoss(err) {

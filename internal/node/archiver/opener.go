@@ -298,7 +298,7 @@ const compression = 4
 // readProgress returns a timeline's last segment and its progress.
 func readProgress(ctx context.Context, w *archive.Writer) (end archive.Segment, p progress, _ error) {
 	m, err := w.NewestBase(ctx)
-	if err != nil && !archive.IsLoss(err) { // a new base replaces a damaged one
+	if err != nil && !archive.IsLoss(err) { // a new base snapshot replaces a damaged one
 		return end, p, err
 	}
 	if m.Index != 0 {
@@ -320,7 +320,7 @@ func readProgress(ctx context.Context, w *archive.Writer) (end archive.Segment, 
 		p.Replay = p.Replay + compression*s.Bytes + segmentCost
 	}
 	if p.Since <= p.Base.Index {
-		p.Since = 0 // the search has ended at the base, not at a gap
+		p.Since = 0 // the search has ended at the base snapshot, not at a gap
 	}
 	return end, p, nil
 }

@@ -369,7 +369,7 @@ func (p *pruner) capacity(ctx context.Context, size archive.Size) archive.Size {
 	return capacity
 }
 
-// target returns the size that leaves room for more log and for the next base.
+// target returns the size that leaves room for more log and for the next base snapshot.
 func (p *pruner) target(ctx context.Context, size archive.Size) archive.Size {
 	capacity := p.capacity(ctx, size)
 	free := capacity.Over(shares)

@@ -115,10 +115,10 @@ func (fs *FS) forgetBelow(dir string) {
 	maps.DeleteFunc(fs.records, func(path string, _ *record) bool { return strings.HasPrefix(path, prefix) })
 }
 
-// Unwrap is part of vfs.FS.
+// Unwrap implements vfs.FS.
 func (fs *FS) Unwrap() vfs.FS { return fs.FS }
 
-// Create is part of vfs.FS.
+// Create implements vfs.FS.
 func (fs *FS) Create(path string, category vfs.DiskWriteCategory) (vfs.File, error) {
 	fs.take(path)
 	f, err := fs.FS.Create(path, category)
@@ -128,7 +128,7 @@ func (fs *FS) Create(path string, category vfs.DiskWriteCategory) (vfs.File, err
 	return fs.begin(path, f), nil
 }
 
-// ReuseForWrite is part of vfs.FS.
+// ReuseForWrite implements vfs.FS.
 func (fs *FS) ReuseForWrite(from, path string, category vfs.DiskWriteCategory) (vfs.File, error) {
 	fs.take(from)
 	fs.take(path)
@@ -148,7 +148,7 @@ func (fs *FS) begin(path string, f vfs.File) vfs.File {
 	return &growingFile{File: f, fs: fs, path: path, record: r}
 }
 
-// OpenReadWrite is part of vfs.FS. The caller must not change the size of a vital file.
+// OpenReadWrite implements vfs.FS. The caller must not change the size of a vital file.
 func (fs *FS) OpenReadWrite(path string, category vfs.DiskWriteCategory, options ...vfs.OpenOption) (vfs.File, error) {
 	watched := fs.take(path) != nil
 	f, err := fs.FS.OpenReadWrite(path, category, options...)
@@ -161,7 +161,7 @@ func (fs *FS) OpenReadWrite(path string, category vfs.DiskWriteCategory, options
 	return overwrittenFile{f, fs, path}, nil
 }
 
-// Link is part of vfs.FS.
+// Link implements vfs.FS.
 func (fs *FS) Link(from, path string) error {
 	if err := fs.FS.Link(from, path); err != nil || !fs.isVital(path) {
 		return err
@@ -178,7 +178,7 @@ func (fs *FS) Link(from, path string) error {
 	return nil
 }
 
-// Rename is part of vfs.FS.
+// Rename implements vfs.FS.
 func (fs *FS) Rename(from, path string) error {
 	r := fs.take(from)
 	if r == nil {
@@ -196,13 +196,13 @@ func (fs *FS) Rename(from, path string) error {
 	return nil
 }
 
-// Remove is part of vfs.FS.
+// Remove implements vfs.FS.
 func (fs *FS) Remove(path string) error {
 	fs.take(path)
 	return fs.FS.Remove(path)
 }
 
-// RemoveAll is part of vfs.FS.
+// RemoveAll implements vfs.FS.
 func (fs *FS) RemoveAll(path string) error {
 	fs.take(path)
 	fs.forgetBelow(path)

@@ -20,7 +20,7 @@ import (
 	"redoubt/snapshot"
 )
 
-// format is the version of Header. Newer versions are refused.
+// format is the version of Header. Newer versions are rejected.
 const format = 1
 
 // Header describes a backup. It is stored as JSON at the start of the archive.

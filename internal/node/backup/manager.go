@@ -47,7 +47,7 @@ type Env struct {
 	Dir string // holds a checkpoint for each running backup
 	// Checkpoint links the files of the state into a new directory.
 	Checkpoint func(dir string) (raftnode.Position, error)
-	// NewHeader returns a header with the ids and the time of a new backup.
+	// NewHeader returns a header with the IDs and the time of a new backup.
 	NewHeader func() Header
 	Logger    *zap.Logger
 }

@@ -165,10 +165,10 @@ func (t *Tracker) Behind() bool {
 	return lacks || t.catchingUp.Load()
 }
 
-// Loading reports whether the node is behind and has not caught up since its start.
+// Loading reports whether the node is behind and has not caught up since startup.
 func (t *Tracker) Loading() bool { return !t.caughtUp.Load() && t.Behind() }
 
-// CaughtUp reports whether the node has been up to date at least once since its start.
+// CaughtUp reports whether the node has been up to date at least once since startup.
 func (t *Tracker) CaughtUp() bool { return t.caughtUp.Load() }
 
 // Current reports whether the node has caught up and its staleness is within the request timeout.

@@ -42,7 +42,7 @@ func ParseCluster(s string) (map[uint64]string, error) {
 	return cluster, nil
 }
 
-// FormatCluster is the inverse of ParseCluster. It lists the nodes by ascending id.
+// FormatCluster is the inverse of ParseCluster. It lists the nodes by ascending ID.
 func FormatCluster(cluster map[uint64]string) string {
 	var parts []string
 	for _, id := range slices.Sorted(maps.Keys(cluster)) {

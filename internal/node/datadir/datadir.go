@@ -37,7 +37,7 @@ import (
 	"redoubt/raftnode"
 )
 
-// Formats of the data directory. A directory with a newer format is refused.
+// Formats of the data directory. A directory with a newer format is rejected.
 const (
 	// dirFormat is the format of a new directory. Its log records what was acknowledged. Opening a directory of format
 	// 1 upgrades it.
@@ -64,7 +64,7 @@ const (
 	BeforeRecovery = "before-recovery"
 )
 
-// Identity says which node a directory belongs to. It is the content of the file NODE. Only the ids identify the node;
+// Identity says which node a directory belongs to. It is the content of the file NODE. Only the IDs identify the node;
 // its addresses may change between starts. Initialized is set once the log and the state exist, so a log or state that
 // is missing after that was lost.
 type Identity struct {
@@ -74,7 +74,7 @@ type Identity struct {
 	Incarnation uint64 `json:"incarnation"`
 	Cluster     string `json:"cluster"` // Config.Cluster of the first start
 	Initialized bool   `json:"initialized"`
-	// FounderID is the id under which Config.Cluster lists the node, if the cluster has given it another one.
+	// FounderID is the ID under which Config.Cluster lists the node, if the cluster has given it another one.
 	FounderID uint64 `json:"founder_id,omitempty"`
 	// Others is set if the cluster has other members, which may remember what this node has lost.
 	Others bool `json:"others,omitempty"`
@@ -147,7 +147,7 @@ func Check(fs vfs.FS, root string) error {
 	return err
 }
 
-// NodeIn returns the id of the node that a directory belongs to, or 0 if it has none yet.
+// NodeIn returns the ID of the node that a directory belongs to, or 0 if it has none yet.
 func NodeIn(dir string) uint64 { return IdentityIn(dir).NodeID }
 
 // IdentityIn returns the identity of a directory on which a node has started, or else zero.
@@ -339,7 +339,7 @@ func (d *Dir) RecordPieces() error {
 	return d.saveIdentity()
 }
 
-// HasPeers reports whether the cluster has other members, or was founded with other members.
+// HasPeers reports whether the cluster has other members, or was bootstrapped with other members.
 func (d *Dir) HasPeers() bool { return d.id.hasPeers() }
 
 func (id Identity) hasPeers() bool {

@@ -44,8 +44,8 @@ func Fill(fs vfs.FS, rand func() uint64, root string, build func(root string) er
 	return d.fill(build)
 }
 
-// FillOver is Fill for a directory that may have data, which remains valid until the new content appears. It returns
-// the path at which the data was set aside, or "" if there was none.
+// FillOver is like Fill, but for a directory that may have data, which remains valid until the new content appears. It
+// returns the path at which the data was set aside, or "" if there was none.
 func FillOver(
 	fs vfs.FS, rand func() uint64, root string, now time.Time, build func(root string) error,
 ) (setAside string, err error) {
@@ -72,8 +72,8 @@ func FillOver(
 	})
 }
 
-// linkAside is setAside for content that has to stay in place. It copies NODE as it is, because the file may be
-// damaged.
+// linkAside is like setAside, but for content that has to stay in place. It copies NODE as it is, because the file may
+// be damaged.
 func (d *Dir) linkAside(to *Dir) error {
 	if err := errors.Join(d.Sub(SetAsideDir).makeRoot(), to.makeRoot()); err != nil {
 		return err

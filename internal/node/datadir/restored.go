@@ -21,7 +21,7 @@ type Quarantine struct {
 func (id Identity) RestoredAlone() bool { return id.Restored && !id.hasPeers() }
 
 // RestoredJointly reports whether the directory was restored as one of several voters, and has yet to apply the first
-// announcement of a member. Such a node needs other founders that were restored to the same state.
+// announcement of a member. Such a node needs other initial members that were restored to the same state.
 func (id Identity) RestoredJointly() bool { return id.Restored && id.Others && len(id.Peers) == 0 }
 
 // RecordQuarantine persists the quarantine conditions. nil lifts the quarantine.
@@ -29,7 +29,7 @@ func (d *Dir) RecordQuarantine(quarantine *Quarantine) error {
 	return d.amend(func(id *Identity) { id.Quarantine = quarantine })
 }
 
-// RecordLine stores that the cluster of a restored node has a line in an archive.
+// RecordLine stores that the cluster of a restored node has a timeline in an archive.
 func (d *Dir) RecordLine() error {
 	if id := d.Identity(); id.HasLine || !id.Restored {
 		return nil
@@ -53,8 +53,8 @@ func (d *Dir) amend(change func(*Identity)) error {
 // SetQuarantine adds a quarantine to the identity that BeginRestore has begun.
 func (d *Dir) SetQuarantine(quarantine *Quarantine) { d.id.Quarantine = quarantine }
 
-// ReplaceAs is Replace for a replacement that has only its log and FirstState. The directory gets the given identity,
-// and keeps BeforeRecovery.
+// ReplaceAs is like Replace, but for a replacement that has only its log and FirstState. The directory gets the given
+// identity, and keeps BeforeRecovery.
 func (d *Dir) ReplaceAs(id Identity) error {
 	next := d.Sub(replacementDir)
 	next.id = id

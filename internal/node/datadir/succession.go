@@ -87,7 +87,7 @@ type Place struct {
 	Parent     Parent      // see Identity
 
 	Founders  map[uint64]string // from the settings of the node
-	FounderID uint64            // the id of the node in Founders, or 0
+	FounderID uint64            // the ID of the node in Founders, or 0
 }
 
 // identity returns the identity of the node that takes the place.

@@ -15,7 +15,7 @@ const (
 	// compactionDivisor sets aside reserve/compactionDivisor for compactions. Not even deletes may use that space.
 	compactionDivisor = 4
 	// hysteresisDivisor sets the hysteresis. After the free space has fallen below a threshold, it must exceed the
-	// threshold by this fraction to recover. Otherwise writes would be refused and accepted in turns.
+	// threshold by this fraction to recover. Otherwise writes would be rejected and accepted in turns.
 	hysteresisDivisor = 8
 )
 

@@ -43,25 +43,25 @@ func (w *Watchdog) open(open func() (vfs.File, error)) (vfs.File, error) {
 	return watchedFile{File: f, watchdog: w}, nil
 }
 
-// Unwrap is part of vfs.FS.
+// Unwrap implements vfs.FS.
 func (w *Watchdog) Unwrap() vfs.FS { return w.FS }
 
-// Create is part of vfs.FS.
+// Create implements vfs.FS.
 func (w *Watchdog) Create(path string, category vfs.DiskWriteCategory) (vfs.File, error) {
 	return w.open(func() (vfs.File, error) { return w.FS.Create(path, category) })
 }
 
-// ReuseForWrite is part of vfs.FS.
+// ReuseForWrite implements vfs.FS.
 func (w *Watchdog) ReuseForWrite(from, path string, category vfs.DiskWriteCategory) (vfs.File, error) {
 	return w.open(func() (vfs.File, error) { return w.FS.ReuseForWrite(from, path, category) })
 }
 
-// OpenReadWrite is part of vfs.FS.
+// OpenReadWrite implements vfs.FS.
 func (w *Watchdog) OpenReadWrite(path string, c vfs.DiskWriteCategory, options ...vfs.OpenOption) (vfs.File, error) {
 	return w.open(func() (vfs.File, error) { return w.FS.OpenReadWrite(path, c, options...) })
 }
 
-// OpenDir is part of vfs.FS.
+// OpenDir implements vfs.FS.
 func (w *Watchdog) OpenDir(path string) (vfs.File, error) {
 	return w.open(func() (vfs.File, error) { return w.FS.OpenDir(path) })
 }

@@ -79,13 +79,13 @@ func (d *Agent) Answer() Answer {
 	return d.answer
 }
 
-// WaitsFor is part of command.Desk.
+// WaitsFor implements command.Desk.
 func (d *Agent) WaitsFor() string { return strings.Join(strings.Fields(d.Answer().Waiting), " ") }
 
-// HasSecret is part of command.Desk.
+// HasSecret implements command.Desk.
 func (d *Agent) HasSecret() bool { return d.hasSecret }
 
-// Raft is part of command.Desk.
+// Raft implements command.Desk.
 func (d *Agent) Raft(args [][]byte) (reply resp.Reply, ok bool) {
 	switch sub := strings.ToUpper(string(args[1])); {
 	case sub == "CHALLENGE" && len(args) == 3:

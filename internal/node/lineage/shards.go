@@ -13,7 +13,7 @@ import (
 	"redoubt/internal/shard/cut"
 )
 
-// part is the archive of one shard. A cluster without shards counts as the home.
+// part is the archive of one shard. A cluster without shards counts as the home shard.
 type part struct {
 	shard shard.ID
 	store objectstore.Store
@@ -72,7 +72,7 @@ func (w *Watch) identifyShard(ctx context.Context) (shard.ID, State, error) {
 				fmt.Errorf("these nodes were shard %d, which the home does not know, as after a restore to an "+
 					"earlier moment. To found a new shard, move %s away, and leave Config.RestoreTo out",
 					p.shard, p.store)
-		case listed != nil && !listed.Joining: // the map of a restored home may have older addresses
+		case listed != nil && !listed.Joining: // the map of a restored home shard may have older addresses
 			return p.shard, History, nil
 		}
 	}

@@ -42,7 +42,7 @@ func survivorError(s Sighting) error {
 	return fmt.Errorf("%s, a member of the archived cluster, still answers and may have newer data", s.Addr)
 }
 
-// checkOwner returns an error if a line belongs to another installation.
+// checkOwner returns an error if a timeline belongs to another installation.
 func checkOwner(lines archive.Outlines, installation string) error {
 	for _, line := range lines {
 		if owner := line.Owner(); owner != "" && owner != installation {

@@ -270,7 +270,7 @@ func (w *Watch) isRefused(moment time.Time) bool {
 	})
 }
 
-// allLines returns the lines of all shards.
+// allLines returns the timelines of all shards.
 func (w *Watch) allLines() archive.Outlines {
 	lines := slices.Clone(w.own.lines)
 	for _, p := range w.others {

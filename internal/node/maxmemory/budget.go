@@ -74,7 +74,7 @@ func (b *Budget) Reserve(size int64, memory func() fsm.Memory, timeout time.Dura
 	}
 }
 
-// TryReserve is Reserve without waiting. It does not overtake writes that wait.
+// TryReserve is like Reserve, but without waiting. It does not overtake writes that wait.
 func (b *Budget) TryReserve(m fsm.Memory, size int64) bool {
 	if b.waiting.Load() > 0 {
 		return false

@@ -148,8 +148,8 @@ func (t Target) index(ctx context.Context, h *archive.History, now time.Time) (u
 	return h.End(), nil
 }
 
-// openNewestBase opens the first intact base snapshot in bases, for replay up to index. It also returns the errors of
-// those it skipped.
+// openNewestBase opens the first intact base snapshot in base snapshots, for replay up to index. It also returns the
+// errors of those it skipped.
 func openNewestBase(
 	ctx context.Context, opts Options, h *archive.History, bases []archive.Base, index uint64, dir string,
 	report func(done, total int64),
@@ -214,11 +214,11 @@ type verifier struct {
 	history  *archive.History
 	dir      string
 	progress progress
-	replay   *replayer // nil: the next intact base begins a range
+	replay   *replayer // nil: the next intact base snapshot begins a range
 	state    string    // the directory of replay
 	good     []Verified
 	faults   []error
-	expired  error // pruning has overtaken the replay, and no base has begun another
+	expired  error // pruning has overtaken the replay, and no base snapshot has begun another
 }
 
 func (v *verifier) run(ctx context.Context) error {
@@ -314,7 +314,7 @@ func (v *verifier) checkBase(ctx context.Context, m archive.Manifest, dir string
 	if v.replay.dispute == nil || closeErr != nil {
 		return errors.Join(err, closeErr)
 	}
-	if err := v.breakRange(v.replay.dispute); err != nil { // both the log and the base contradict the replay
+	if err := v.breakRange(v.replay.dispute); err != nil { // both the log and the base snapshot contradict the replay
 		return err
 	}
 	return v.checkBase(ctx, m, dir)

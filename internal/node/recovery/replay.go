@@ -27,7 +27,7 @@ const replayBatch = 1024
 var errCommands = errors.New("if the cluster belongs to a program with commands of its own, only that program can " +
 	"replay its log, with Archive.Restore of package redoubt")
 
-// replayer applies the archived log to the state of a base.
+// replayer applies the archived log to the state of a base snapshot.
 type replayer struct {
 	history  *archive.History
 	progress *progress
@@ -61,7 +61,7 @@ func (p *progress) add(bytes int64) {
 	}
 }
 
-// openBase downloads a base into dir, which it replaces, verifies it, and returns its replayer.
+// openBase downloads a base snapshot into dir, which it replaces, verifies it, and returns its replayer.
 func openBase(
 	ctx context.Context, opts Options, h *archive.History, m archive.Manifest, dir string, p *progress,
 ) (*replayer, error) {
@@ -116,7 +116,7 @@ func (r *replayer) openState(opts Options, dir string) error {
 	return err
 }
 
-// warm loads the caches in the background, as a node does after its start.
+// warm loads the caches in the background, as a node does at startup.
 func (r *replayer) warm() {
 	r.warming.Go(func() {
 		r.machine.WarmCache()

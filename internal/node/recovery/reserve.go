@@ -31,9 +31,9 @@ func (r Reservation) Concerns(id datadir.Identity) bool {
 	return id.RestoredJointly() && r.OthersEmpty
 }
 
-// Reserve makes a restored directory the only voter of a cluster in which all other founders are learners that await
-// their promotion. If Reserve is interrupted, the directory is either unchanged, or the next process that locks it
-// completes the work.
+// Reserve makes a restored directory the only voter of a cluster in which all other initial members are learners that
+// await their promotion. If Reserve is interrupted, the directory is either unchanged, or the next process that locks
+// it completes the work.
 func Reserve(opts Options, r Reservation) (err error) {
 	d, err := datadir.Lock(opts.FS, opts.Rand, opts.Root)
 	if err != nil {

@@ -35,7 +35,7 @@ import (
 // Options describe the data directory to work on, and the node that it is for.
 type Options struct {
 	FS       vfs.FS
-	Rand     func() uint64 // for ids
+	Rand     func() uint64 // for IDs
 	Boot     string        // identifies the current boot of the machine
 	Root     string
 	Commands []command.Spec // the application's custom commands
@@ -69,8 +69,8 @@ type origin struct {
 	at   time.Time // the restore time, if it is later than the last entry
 }
 
-// clusterID derives the id of the restored cluster. All of its nodes arrive at the same id. Another cluster has the
-// same id only if it was restored from the same state with the same Cluster and Name.
+// clusterID derives the ID of the restored cluster. All of its nodes arrive at the same ID. Another cluster has the
+// same ID only if it was restored from the same state with the same Cluster and Name.
 func (o origin) clusterID(opts Options) uint64 {
 	sum := sha256.Sum256([]byte(o.name + " " + datadir.FormatCluster(opts.Cluster) + opts.Name))
 	return binary.BigEndian.Uint64(sum[:]) | 1
@@ -152,8 +152,8 @@ func finish(d *datadir.Dir, opts Options, o origin) error {
 	return d.FinishRestore()
 }
 
-// bootstrapCluster turns the first state of a directory into that of a new cluster with the given members, and creates an
-// empty log that continues from it. prepare may apply more entries first, and may change the first entry of the new
+// bootstrapCluster turns the first state of a directory into that of a new cluster with the given members, and creates
+// an empty log that continues from it. prepare may apply more entries first, and may change the first entry of the new
 // cluster. The result is the same on every node.
 func bootstrapCluster(
 	d *datadir.Dir,

@@ -63,7 +63,7 @@ func CutShardsIn(
 		log.Replay = func(index uint64, enough func(*shard.Record) bool) ([]cut.State, error) {
 			return replayRecords(ctx, opts, h, state, index, enough)
 		}
-		if later && id == shard.Home { // its first base may be long after the time
+		if later && id == shard.Home { // its first base snapshot may be long after the time
 			_, err := h.IndexAt(ctx, at, opts.Now())
 			return nil, nil, fmt.Errorf("shard %d: %w", id, err)
 		}

@@ -54,7 +54,7 @@ type oneByOne struct {
 	failed error
 }
 
-// Apply is part of raftnode.StateMachine.
+// Apply implements raftnode.StateMachine.
 func (o *oneByOne) Apply(entries []raftnode.Entry) error {
 	for i := range entries {
 		o.index = entries[i].Index

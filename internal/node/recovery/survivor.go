@@ -128,8 +128,8 @@ func (s *Survivor) open() error {
 	return err
 }
 
-// errBlank marks the directory of a founder that has never had a leader, or of a node that has yet to receive its first
-// state.
+// errBlank marks the directory of an initial member that has never had a leader, or of a node that has yet to receive
+// its first state.
 var errBlank = errors.New("has never held an acknowledged entry")
 
 func (s *Survivor) blank() error {
@@ -155,9 +155,9 @@ func (s *Survivor) replay(r *replica.Replica) error {
 	return err
 }
 
-// Recover turns the directory into that of a new cluster whose only node has the given id, and returns the id of the
-// cluster. It applies all entries of the log, including those that were never acknowledged. The old files remain in
-// the subdirectory before-recovery, and Undo can put them back until the node is started. If Recover fails or is
+// Recover turns the directory into that of a new cluster whose only node has the given ID, and returns the ID of the
+// cluster. It applies all entries of the log, including those that were never acknowledged. The old files remain in the
+// subdirectory before-recovery, and Undo can put them back until the node is started. If Recover fails or is
 // interrupted, the directory is either unchanged, or the next process that uses it completes the recovery.
 func (s *Survivor) Recover(nodeID uint64) (clusterID uint64, err error) {
 	if s.Corrupt != "" && !s.trusted {

@@ -45,7 +45,7 @@ type Keeper struct {
 	awaited atomic.Value
 }
 
-// Awaited returns what a rollover waits for, or "" if none is under way. Any goroutine may call it.
+// Awaited returns what a rollover waits for, or "" if none is in progress. Any goroutine may call it.
 func (k *Keeper) Awaited() string {
 	awaited, _ := k.awaited.Load().(string)
 	return awaited

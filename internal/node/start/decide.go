@@ -45,7 +45,7 @@ func Decide(f Facts) Decision {
 		return Decision{Action: Resume}
 	}
 	witness, rival := f.witnesses()
-	if f.Dir.Condition == Abandoned && witness != nil { // its ids mean nothing on the other branch
+	if f.Dir.Condition == Abandoned && witness != nil { // its IDs mean nothing on the other branch
 		f.Dir = Directory{Condition: Empty, Pending: f.Dir.Pending}
 		f.Timeline = history.Timeline{}
 	}

@@ -28,7 +28,7 @@ type Facts struct {
 	Incumbent string
 }
 
-// Directory describes the data directory. The ids are 0 if the directory has no readable identity.
+// Directory describes the data directory. The IDs are 0 if the directory has no readable identity.
 type Directory struct {
 	Condition                      Condition
 	ClusterID, NodeID, Incarnation uint64
@@ -127,7 +127,7 @@ type View struct {
 	Index     uint64
 	Members   []Member
 	Timeline  history.Timeline
-	LastID    uint64 // the highest id ever assigned
+	LastID    uint64 // the highest ID ever assigned
 	HasLeader bool
 	Heals     bool // the cluster version permits healing
 	Bars      bool // the cluster remembers that it has removed the asking node

@@ -55,7 +55,7 @@ func userOf(row fsm.UserRow) shard.User {
 	return shard.User{Name: []byte(row.Name), Born: row.Born, Rules: row.Rules}
 }
 
-// stepTo returns the step that turns c into the state of the home.
+// stepTo returns the step that turns c into the state of the home shard.
 func (c *common) stepTo(home *common, copied uint64) *shard.Copy {
 	step := &shard.Copy{After: copied, Users: c.usersVersion, Settings: home.Settings, Version: home.Version}
 	unmatched := make(map[string]shard.User, len(c.Users))

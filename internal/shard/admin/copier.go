@@ -22,16 +22,16 @@ import (
 
 // The services of a Copier.
 const (
-	serviceChange = "users-change" // at the home: executes a Change, and spreads the result
-	serviceExport = "users-export" // at the home: answers a question
-	serviceFetch  = "users-fetch"  // at the other shards: copies from the home now
+	serviceChange = "users-change" // at the home shard: executes a Change, and spreads the result
+	serviceExport = "users-export" // at the home shard: answers a question
+	serviceFetch  = "users-fetch"  // at the other shards: copies from the home shard now
 )
 
 // LibrariesService makes a shard copy the home shard's function libraries now: see keeper.Keeper.FetchLibraries.
 const LibrariesService = "libraries-fetch"
 
 const (
-	// compareInterval is how often the leader of a shard compares its users and settings with those of the home.
+	// compareInterval is how often the leader of a shard compares its users and settings with those of the home shard.
 	compareInterval = time.Second
 	// warnAfter is how long copies may fail before the operator is warned.
 	warnAfter = 10 * time.Second
@@ -64,7 +64,7 @@ type Config struct {
 	Leading func() bool
 	// StoreInitial ensures, on the home shard, that the users from the node's configuration have been logged.
 	StoreInitial func() error
-	// Execute executes a Change at the home. The reply is an integer, a simple string or an error.
+	// Execute executes a Change at the home shard. The reply is an integer, a simple string or an error.
 	Execute func(c Change) resp.Reply
 	Logger  *zap.Logger
 }
@@ -121,10 +121,10 @@ func (c *Copier) Run(ctx context.Context) {
 	}
 }
 
-// question asks the home for its common state, unless that has the given digest.
+// question asks the home shard for its common state, unless that has the given digest.
 type question struct {
 	Digest []byte
-	Latest bool // otherwise the home may compare the digest with a state that is slightly behind
+	Latest bool // otherwise the home shard may compare the digest with a state that is slightly behind
 }
 
 // fetch copies the users and settings from the home shard. If forced, it logs a step even when nothing differs, to

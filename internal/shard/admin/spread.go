@@ -52,7 +52,7 @@ func (o Operator) SplitKeys(ctx context.Context, on bool) error {
 	return o.distribute(ctx, m)
 }
 
-// distribute gives the map of the home to the other shards.
+// distribute gives the map of the home shard to the other shards.
 func (o Operator) distribute(ctx context.Context, m *shard.Map) (err error) {
 	for _, s := range m.Shards[1:] {
 		if _, failure := submit(ctx, o.Cluster, s.ID, &shard.Learn{Map: m}, callTimeout); failure != nil {
@@ -62,7 +62,7 @@ func (o Operator) distribute(ctx context.Context, m *shard.Map) (err error) {
 	return err
 }
 
-// setRule repeats the step at the home until the map has the rule.
+// setRule repeats the step at the home shard until the map has the rule.
 func (o Operator) setRule(ctx context.Context, rule *slots.Placement) (*shard.Map, error) {
 	begun := time.Now()
 	m, err := o.change(ctx, nil)

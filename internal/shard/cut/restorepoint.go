@@ -29,9 +29,9 @@ type Log struct {
 	// Start is the last entry at the chosen time. If Later is set, the archive begins after that time, with this entry.
 	Start uint64
 	Later bool
-	// Replay returns the states from the newest base at or before an index on: first that of the base, and then one for
-	// each change of the record. Once it has reached the index, it stops when enough returns true or the archive ends.
-	// It returns nothing if there is no such base.
+	// Replay returns the states from the newest base snapshot at or before an index on: first that of the base
+	// snapshot, and then one for each change of the record. Once it has reached the index, it stops when enough returns
+	// true or the archive ends. It returns nothing if there is no such base snapshot.
 	Replay func(index uint64, enough func(*shard.Record) bool) ([]State, error)
 }
 
@@ -266,7 +266,7 @@ func (c *finder) rollBack(lacking slots.Set) error {
 	}
 }
 
-// readBackTo extends the timelines that begin after a move by one base, and reports whether there was any.
+// readBackTo extends the timelines that begin after a move by one base snapshot, and reports whether there was any.
 func (c *finder) readBackTo(move uint64) (found bool, _ error) {
 	for _, id := range c.ids() {
 		t := c.lines[id]

@@ -30,7 +30,7 @@ import (
 const (
 	// interval is the period of the background work.
 	interval = time.Second
-	// retryInterval is the delay before a call to the home is repeated.
+	// retryInterval is the delay before a call to the home shard is repeated.
 	retryInterval = 50 * time.Millisecond
 	// downTimeout bounds a call to a shard that seems to be down.
 	downTimeout = 250 * time.Millisecond

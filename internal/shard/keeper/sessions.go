@@ -25,7 +25,7 @@ const (
 var errHomeDown = nodeinfo.Refusal{Reply: resp.NewFailure(resp.CauseClusterDown,
 	"CLUSTERDOWN The home shard, which keeps the sessions, is unavailable; nothing was executed")}
 
-// doWithTickets executes a request at a shard other than the home.
+// doWithTickets executes a request at a shard other than the home shard.
 func (k *Keeper) doWithTickets(req *fsm.Request) error {
 	claims := command.ClaimCalls(req)
 	if claims == nil {
@@ -62,7 +62,7 @@ func (k *Keeper) claim(claims []fsm.Call) (asked shard.Moment, replies []resp.Re
 	}
 }
 
-// Sweep deletes the copies of sessions that the home no longer has, until the node closes.
+// Sweep deletes the copies of sessions that the home shard no longer has, until the node closes.
 func (k *Keeper) Sweep() {
 	for alive := 0; k.Node.Sleep(interval + time.Duration(alive)*restPerSession); {
 		v := k.view()

@@ -99,7 +99,7 @@ func (l *Link) self() shard.ID {
 	return shard.Home
 }
 
-// Joining is part of Cluster.
+// Joining implements Cluster.
 func (l *Link) Joining() bool {
 	v := l.View()
 	if v == nil {
@@ -108,7 +108,7 @@ func (l *Link) Joining() bool {
 	return !l.cfg.Node.Prepared()
 }
 
-// Enable is part of Cluster.
+// Enable implements Cluster.
 func (l *Link) Enable(ctx context.Context, rule *slots.Placement) error {
 	if l.View() == nil && l.Joining() {
 		return errJoining

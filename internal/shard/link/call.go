@@ -28,7 +28,7 @@ const (
 	callTimeout = time.Minute
 )
 
-// Handle is part of Cluster.
+// Handle implements Cluster.
 func (l *Link) Handle(service string, h Handler) { l.services.Store(service, h) }
 
 func (l *Link) handle(ctx context.Context, from shard.ID, service string, request []byte) ([]byte, error) {
@@ -57,7 +57,7 @@ func (l *Link) reach(ctx context.Context, to shard.ID) (*peer, *contact, error) 
 	return p, c, err
 }
 
-// Call is part of Cluster.
+// Call implements Cluster.
 func (l *Link) Call(ctx context.Context, to shard.ID, service string, request []byte) ([]byte, error) {
 	p, c, err := l.reach(ctx, to)
 	if err != nil {
@@ -82,7 +82,7 @@ func (l *Link) Call(ctx context.Context, to shard.ID, service string, request []
 	return decodeReply(reply, err)
 }
 
-// CallHere is part of Cluster.
+// CallHere implements Cluster.
 func (l *Link) CallHere(ctx context.Context, service string, request []byte) ([]byte, error) {
 	if l.state.Load() == nil {
 		return nil, errLoading
@@ -90,7 +90,7 @@ func (l *Link) CallHere(ctx context.Context, service string, request []byte) ([]
 	return l.handle(ctx, 0, service, request)
 }
 
-// CallAt is part of Cluster.
+// CallAt implements Cluster.
 func (l *Link) CallAt(ctx context.Context, addr, service string, request []byte) ([]byte, error) {
 	g, err := l.opener.open(ctx, addr, hello{Kind: kindCall})
 	if err != nil {
@@ -182,14 +182,14 @@ func (l *Link) moverPeers(ctx context.Context) moverPeers {
 	}
 }
 
-// Call is part of mover.Peers.
+// Call implements mover.Peers.
 func (p moverPeers) Call(to shard.ID, request []byte, timeout time.Duration) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(p.ctx, timeout)
 	defer cancel()
 	return p.call(ctx, to, moverService, request)
 }
 
-// Ask is part of Cluster.
+// Ask implements Cluster.
 func (l *Link) Ask(ctx context.Context, to shard.ID, q shard.Query) (*shard.Page, error) {
 	if l.View() == nil {
 		return nil, shard.ErrOff
@@ -197,7 +197,7 @@ func (l *Link) Ask(ctx context.Context, to shard.ID, q shard.Query) (*shard.Page
 	return mover.Ask(l.cfg.Node, l.moverPeers(ctx), to, q, callTimeout)
 }
 
-// Submit is part of Cluster.
+// Submit implements Cluster.
 func (l *Link) Submit(ctx context.Context, to shard.ID, step shard.Step) (*shard.Record, error) {
 	if l.state.Load() != nil && l.View() == nil { // the node may lag behind the entry that has turned sharding on
 		if err := l.cfg.Node.Barrier(); err != nil {

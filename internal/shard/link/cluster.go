@@ -69,7 +69,7 @@ type Cluster interface {
 	CallAt(ctx context.Context, addr, service string, request []byte) (reply []byte, err error)
 	// CallHere calls a service on this node, even if sharding is off.
 	CallHere(ctx context.Context, service string, request []byte) (reply []byte, err error)
-	// Group returns the cluster id of the node's Raft group. After a restore it differs from Record.Group.
+	// Group returns the cluster ID of the node's Raft group. After a restore it differs from Record.Group.
 	Group() uint64
 
 	// Connect opens a client connection to another shard's leader, or to any member while no leader is known. about is

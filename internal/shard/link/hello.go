@@ -12,7 +12,7 @@ import (
 	"redoubt/raftnode/transport"
 )
 
-// A stream begins with a hello. The answer is an empty record, or the reason why the stream is refused. By then the
+// A stream begins with a hello. The answer is an empty record, or the reason why the stream is rejected. By then the
 // transport has checked the certificates and the secret.
 
 // helloTimeout bounds the exchange of a hello and its answer.
@@ -165,7 +165,7 @@ func (l *Link) serve(g *transport.Guest) {
 	}
 }
 
-// AcceptProxied is part of Cluster.
+// AcceptProxied implements Cluster.
 func (l *Link) AcceptProxied(take func(from shard.ID, about []byte, client net.Conn) error) {
 	l.proxied.Store(&take)
 }
@@ -192,7 +192,7 @@ func (l *Link) serveClient(g *transport.Guest, h *hello) error {
 	return nil
 }
 
-// Connect is part of Cluster.
+// Connect implements Cluster.
 func (l *Link) Connect(ctx context.Context, to shard.ID, about []byte) (net.Conn, error) {
 	p, c, err := l.reach(ctx, to)
 	if err != nil {
@@ -204,7 +204,7 @@ func (l *Link) Connect(ctx context.Context, to shard.ID, about []byte) (net.Conn
 	return p.connect(ctx, c, about)
 }
 
-// ConnectAt is part of Cluster.
+// ConnectAt implements Cluster.
 func (l *Link) ConnectAt(ctx context.Context, to shard.ID, addr string, about []byte) (net.Conn, error) {
 	v := l.View()
 	if v == nil || v.Map.Shard(to) == nil {

@@ -54,7 +54,7 @@ type Network interface {
 
 // Options are the settings of a node that can be a shard.
 type Options struct {
-	Sharding bool // make this cluster the home of a sharded cluster
+	Sharding bool // make this cluster the home shard of a sharded cluster
 	// ShardOf makes this cluster a shard of the cluster at these client addresses. Sharding then applies to that
 	// cluster.
 	ShardOf []string
@@ -67,7 +67,7 @@ type Config struct {
 	Node    Node
 	Network Network
 	NodeID  uint64
-	Group   uint64 // the cluster id of the node's Raft group
+	Group   uint64 // the cluster ID of the node's Raft group
 	Addr    string // the node's peer address
 	// Apply asks the nodes at Options.ShardOf to pass an application to their Link.Admit, and returns the answer.
 	Apply  func(ctx context.Context, a Application) ([]byte, error)
@@ -175,7 +175,7 @@ func (l *Link) move(ctx context.Context) {
 	}
 }
 
-// View is part of Cluster.
+// View implements Cluster.
 func (l *Link) View() *shard.View {
 	s := l.state.Load()
 	if s == nil {
@@ -269,14 +269,14 @@ func sameTopology(a, b *shard.Report) bool {
 		slices.Equal(a.Members, b.Members)
 }
 
-// Changed is part of Cluster.
+// Changed implements Cluster.
 func (l *Link) Changed() <-chan struct{} {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.changed
 }
 
-// IsDownFor is part of Cluster.
+// IsDownFor implements Cluster.
 func (l *Link) IsDownFor(id shard.ID, d time.Duration) bool {
 	if v := l.View(); v == nil || v.Report(id) == nil || v.Report(id).Up { // lock-free fast path
 		return false
@@ -287,7 +287,7 @@ func (l *Link) IsDownFor(id shard.ID, d time.Duration) bool {
 	return down && time.Since(since) >= d
 }
 
-// Group is part of Cluster.
+// Group implements Cluster.
 func (l *Link) Group() uint64 { return l.cfg.Group }
 
 // follow starts and stops peers, so that there is one for each shard of a view.

@@ -19,7 +19,7 @@ const orphanSilence = 10 * time.Second
 
 const errOrphan shard.Refusal = "TRYAGAIN another shard looks for its home here: see SHARD REPAIR HOME"
 
-// soughtHome is the home that the opener of a stream expects to find.
+// soughtHome is the home shard that the opener of a stream expects to find.
 type soughtHome struct {
 	Addr  string
 	Group uint64

@@ -394,7 +394,7 @@ func (l *Link) probe(p *peer) {
 	}
 }
 
-// Stalled is part of Cluster.
+// Stalled implements Cluster.
 func (l *Link) Stalled() map[shard.ID]string {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -29,7 +29,7 @@ type update struct {
 	Endpoints map[string]string `json:",omitempty"`
 }
 
-// SetCommands is part of Cluster.
+// SetCommands implements Cluster.
 func (l *Link) SetCommands(count func() uint64) { l.commands.Store(&count) }
 
 // meter turns the counters of a node into rates.

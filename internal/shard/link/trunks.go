@@ -80,18 +80,18 @@ type clientStream struct {
 	via  *trunk.Trunk
 }
 
-// SetSynchronous is part of router.Stream.
+// SetSynchronous implements router.Stream.
 func (s clientStream) SetSynchronous(on bool) {
 	s.node.trunks.only.CompareAndSwap(nil, s.via)
 	s.Stream.SetSynchronous(on)
 }
 
-// IsCurrent is part of router.Stream.
+// IsCurrent implements router.Stream.
 func (s clientStream) IsCurrent() bool {
 	return s.node.contacted.Load() && cmp.Or(s.node.trunks.pinned(), s.via) == s.via
 }
 
-// IsStranded is part of router.Stream.
+// IsStranded implements router.Stream.
 func (s clientStream) IsStranded() bool { return !s.node.contacted.Load() && s.node.leaderless.Load() }
 
 // connect opens the connection of a client to a node.

@@ -17,7 +17,7 @@ func (r *Repairer) Awaited() string {
 	return fmt.Sprintf("SHARD REPAIR HOME, because shard %d at %s looks for its home here", o.Shard, o.Addr)
 }
 
-// adopt makes the node's cluster the restored home of other shards, if the request says so.
+// adopt makes the node's cluster the restored home shard of other shards, if the request says so.
 func (r *Repairer) adopt(ctx context.Context, req Request) error {
 	v := r.node.View()
 	orphan := r.node.Orphan()

@@ -16,7 +16,7 @@ const forgottenEpochs = 1_000_000
 // Standing is a Raft group's description of itself.
 type Standing struct {
 	Record *shard.Record
-	Group  uint64   // its cluster id
+	Group  uint64   // its cluster ID
 	Peers  []string // its members' peer addresses, sorted
 	// RestoredTo is the time to which the group was automatically restored, in Unix milliseconds. It is 0 while the
 	// group is quarantined, or if another shard was running during the restore.

@@ -59,7 +59,7 @@ type Node interface {
 	Placement() *slots.Placement
 	// Barrier returns when the node has applied everything that was committed before the call.
 	Barrier() error
-	// MayDisplaceHome reports whether the cluster was restored, or the node was started as a home.
+	// MayDisplaceHome reports whether the cluster was restored, or the node was started as a home shard.
 	MayDisplaceHome() bool
 	// Orphan and Adopt are those of link.Link.
 	Orphan() *link.Orphan
@@ -97,7 +97,7 @@ type Request struct {
 	Lost   []shard.ID // shards whose keys are gone for good
 	Alone  bool       // the shard leaves its cluster instead
 	Rejoin bool       // the shard was removed, and becomes part of its cluster again
-	Home   bool       // this cluster takes the place of a home that was lost
+	Home   bool       // this cluster takes the place of a home shard that was lost
 }
 
 // Send runs SHARD REPAIR in the node's own cluster. It returns the map afterwards, or nil for Request.Alone. A repair

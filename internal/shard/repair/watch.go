@@ -120,7 +120,7 @@ func (r *Repairer) retire(ctx context.Context) {
 const (
 	// stallMax is the longest process stall that does not require such a check.
 	stallMax = lookTimeout - 2*watchInterval
-	// orphanTime is how long a shard takes to find a node that has started at the address of its home.
+	// orphanTime is how long a shard takes to find a node that has started at the address of its home shard.
 	orphanTime = 3 * watchInterval
 )
 
@@ -224,7 +224,7 @@ func (r *Repairer) askMajority(ctx context.Context, s *shard.Shard) {
 	looks.Wait()
 }
 
-// awaitOrphans ends the wait of a node that may have displaced a home.
+// awaitOrphans ends the wait of a node that may have displaced a home shard.
 func (r *Repairer) awaitOrphans(ctx context.Context) {
 	if !r.awaitsOrphans.Load() || !await.Sleep(ctx, orphanTime) {
 		return

@@ -30,7 +30,7 @@ func (c Call) keepsPlace() bool {
 	return c.Spec.Name == "ONCE" || c.Spec.Name == "EVAL" || c.Spec.Name == "EVAL_RO"
 }
 
-// doAtHome executes a call at the home.
+// doAtHome executes a call at the home shard.
 func (c *Client) doAtHome(call Call) resp.Reply {
 	if c.view().Self == shard.Home {
 		return c.host.Do([]Call{call})[0]

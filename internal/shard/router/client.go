@@ -181,7 +181,7 @@ func (c *Client) proxyAt(id shard.ID) (*proxy, resp.Reply) {
 	return p, resp.Reply{}
 }
 
-// idleProxyAt is proxyAt for Async. It opens no proxy.
+// idleProxyAt is like proxyAt, but for Async. It opens no proxy.
 func (c *Client) idleProxyAt(id shard.ID) (*proxy, resp.Reply) {
 	if p := c.findProxy(id); p != nil && !p.private && !isDown(c.view(), id) {
 		return p, resp.Reply{}

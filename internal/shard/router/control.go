@@ -21,13 +21,13 @@ const (
 	VerbBegin = "BEGIN"
 	// VerbSlots returns the slots that the shard serves, as text.
 	VerbSlots = "SLOTS"
-	// VerbUnwatch is UNWATCH without a reply.
+	// VerbUnwatch is like UNWATCH, but without a reply.
 	VerbUnwatch = "UNWATCH"
 	// VerbExpect, with a key and a version, is WATCH of a key that had this version.
 	VerbExpect = "EXPECT"
-	// VerbMulti is MULTI without the ACL check.
+	// VerbMulti is like MULTI, but without the ACL check.
 	VerbMulti = "MULTI"
-	// VerbExec is EXEC without the ACL check.
+	// VerbExec is like EXEC, but without the ACL check.
 	VerbExec = "EXEC"
 	// VerbUnblock has the arguments and the reply of CLIENT UNBLOCK.
 	VerbUnblock = "UNBLOCK"

@@ -114,8 +114,8 @@ func (c *Client) Run(calls []Call, emit func(i int, reply *resp.Reply)) {
 	c.run(calls, c.host.DoSome, emit)
 }
 
-// run is Run with a function that executes calls at the node's own shard. A caller that keeps all replies passes
-// Host.Do, which charges them together.
+// run is like Run, but with a function that executes calls at the node's own shard. A caller that keeps all replies
+// passes Host.Do, which charges them together.
 func (c *Client) run(calls []Call, here func([]Call) []resp.Reply, emit func(i int, reply *resp.Reply)) {
 	p := c.newPipeline(len(calls), func(i int) Call { return calls[i] })
 	p.here = here

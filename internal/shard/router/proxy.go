@@ -311,7 +311,7 @@ func (p *proxy) readInParts(first []byte, rest resp.Frame) resp.Reply {
 	return resp.NewStream(s)
 }
 
-// readArray is read for a reply that may be an array, whose elements it returns instead. keep gathers each of
+// readArray is like read, but for a reply that may be an array, whose elements it returns instead. keep gathers each of
 // them. If it is nil, the elements beyond the first resp.PartBytes have a Stream, and have to be consumed or closed in
 // their order.
 func (p *proxy) readArray(keep func(resp.Reply) resp.Reply) (elems []resp.Reply, other resp.Reply) {

@@ -66,7 +66,8 @@ func (c *Client) charge(bytes int64) error {
 	return nil
 }
 
-// keepValues is keep for an array of strings from the node's own shard, which may stream the array and each string.
+// keepValues is like keep, but for an array of strings from the node's own shard, which may stream the array and each
+// string.
 func (c *Client) keepValues(reply resp.Reply) resp.Reply {
 	var values []resp.Reply
 	defer reply.Drop()

@@ -23,8 +23,8 @@ const cursorMark = 1 << 52
 // firstSpread is the cursor that follows the last home key.
 const firstSpread = 1
 
-// scan executes SCAN. If the database has home keys, they come first, with the cursors of the home, so that a scan
-// from before SHARD SPREAD misses none. The cursors for the spread keys then lack cursorMark.
+// scan executes SCAN. If the database has home keys, they come first, with the cursors of the home shard, so that a
+// scan from before SHARD SPREAD misses none. The cursors for the spread keys then lack cursorMark.
 func (c *Client) scan(call Call) resp.Reply {
 	cursor, err := strconv.ParseUint(string(call.Args[1]), 10, 64)
 	if err != nil && len(call.Args[1]) > 0 || command.SlotOfCursor(cursor) >= slots.Count {

@@ -19,7 +19,7 @@ func (c Call) writes() bool {
 }
 
 // IsPublish reports whether the call publishes a plain message. Its scope is Anywhere, so that it can share a
-// transaction with any keys. Routed without keys, it goes to the home.
+// transaction with any keys. Routed without keys, it goes to the home shard.
 func (c Call) IsPublish() bool { return c.Spec.Name == "PUBLISH" }
 
 // name returns the name of the command that the call executes.

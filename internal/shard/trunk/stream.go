@@ -143,7 +143,7 @@ func (s *Stream) Readable() bool {
 // HungUp returns a channel that is closed when no further input will arrive.
 func (s *Stream) HungUp() <-chan struct{} { return s.hungUp }
 
-// Read is part of net.Conn.
+// Read implements net.Conn.
 func (s *Stream) Read(p []byte) (int, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -192,7 +192,7 @@ func (s *Stream) consume(n int) {
 	}
 }
 
-// Write is part of net.Conn.
+// Write implements net.Conn.
 func (s *Stream) Write(p []byte) (n int, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -232,7 +232,7 @@ func (s *Stream) CloseWrite() error {
 	return nil
 }
 
-// Close is part of net.Conn. What was written is still delivered.
+// Close implements net.Conn. What was written is still delivered.
 func (s *Stream) Close() error {
 	s.close("")
 	return nil
@@ -250,15 +250,15 @@ func (s *Stream) close(reason string) {
 	}
 }
 
-// SetDeadline is part of net.Conn.
+// SetDeadline implements net.Conn.
 func (s *Stream) SetDeadline(t time.Time) error {
 	return errors.Join(s.SetReadDeadline(t), s.SetWriteDeadline(t))
 }
 
-// SetReadDeadline is part of net.Conn.
+// SetReadDeadline implements net.Conn.
 func (s *Stream) SetReadDeadline(t time.Time) error { return s.setDeadline(&s.readDeadline, t) }
 
-// SetWriteDeadline is part of net.Conn.
+// SetWriteDeadline implements net.Conn.
 func (s *Stream) SetWriteDeadline(t time.Time) error { return s.setDeadline(&s.writeDeadline, t) }
 
 func (s *Stream) setDeadline(d *deadline, t time.Time) error {
@@ -277,8 +277,8 @@ func (s *Stream) setDeadline(d *deadline, t time.Time) error {
 	return nil
 }
 
-// LocalAddr is part of net.Conn. A stream has no address.
+// LocalAddr implements net.Conn. A stream has no address.
 func (*Stream) LocalAddr() net.Addr { return &net.UnixAddr{} }
 
-// RemoteAddr is part of net.Conn. A stream has no address.
+// RemoteAddr implements net.Conn. A stream has no address.
 func (*Stream) RemoteAddr() net.Addr { return &net.UnixAddr{} }

@@ -10,7 +10,7 @@ import (
 	"redoubt/internal/system/failpoint"
 )
 
-// Wall returns the time of day.
+// Wall returns the wall-clock time.
 func Wall() time.Time { return time.Now().Add(failpoint.WallClock.Shift()) }
 
 // suspendedMin is the shortest time for which a machine counts as suspended.
@@ -25,7 +25,7 @@ type steady struct {
 	total  func() time.Duration // returns 0 if unsupported
 
 	mu     sync.Mutex
-	gap    atomic.Int64 // time of day less the monotonic clock when asleep was read
+	gap    atomic.Int64 // wall-clock time less the monotonic clock when asleep was read
 	asleep atomic.Int64
 }
 

@@ -27,7 +27,7 @@ func UntilSignal(p process.Process) context.Context {
 	return ctx
 }
 
-// NotifyContext is signal.NotifyContext for a Process. It receives from c until stop has returned.
+// NotifyContext is like signal.NotifyContext, but for a Process. It receives from c until stop has returned.
 func NotifyContext(p process.Process, c chan os.Signal, signals ...os.Signal) (_ context.Context, stop func()) {
 	ctx, cancel := context.WithCancelCause(context.Background())
 	p.Notify(c, signals...)

@@ -25,7 +25,7 @@ func NewProgress(stderr io.Writer, bytes int64, what string) *progressbar.Progre
 	return progressbar.DefaultBytes(bytes, what)
 }
 
-// NewCounter is NewProgress for an unknown number of keys.
+// NewCounter is like NewProgress, but for an unknown number of keys.
 func NewCounter(stderr io.Writer, what string) *progressbar.ProgressBar {
 	if !IsTerminal(stderr) {
 		return newSilentProgress(-1)

@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	// lookupMax limits a look-up. Resolvers ask each of their servers a few times, for some seconds each.
+	// lookupMax limits a lookup. Resolvers ask each of their servers a few times, for some seconds each.
 	lookupMax = 30 * time.Second
 	// cachedLookupMax is how long a lookup may take before the cached addresses are used.
 	cachedLookupMax = 250 * time.Millisecond
@@ -35,9 +35,9 @@ func (d *Dialer) network() network.Network { return cmp.Or(d.Network, network.Sy
 
 // host is what is known about a name. Dialer.mu guards it.
 type host struct {
-	addrs []string      // of the last successful look-up
-	err   error         // of the last look-up
-	asked chan struct{} // closed when the present look-up ends; nil if there is none
+	addrs []string      // of the last successful lookup
+	err   error         // of the last lookup
+	asked chan struct{} // closed when the present lookup ends; nil if there is none
 }
 
 // Dial connects to addr, as host:port, by TCP. It races the addresses of the host and the hints. connect limits the

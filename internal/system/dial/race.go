@@ -12,7 +12,7 @@ import (
 // of failing quickly.
 const connectHeadStart = 100 * time.Millisecond
 
-// First is Race for TCP connections, each of which may take up to limit.
+// First is like Race, but for TCP connections, each of which may take up to limit.
 func First(
 	ctx context.Context, via network.Network, endpoints []string, limit time.Duration,
 ) (conn net.Conn, index int, errs []error) {

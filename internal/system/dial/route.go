@@ -87,7 +87,7 @@ func (d *Dialer) Demote(addr, endpoint string) {
 	d.routeTo(addr).last = rank{endpoint, time.Now()}
 }
 
-// Reject is Demote for an endpoint that belongs to another server. It also drops the hint.
+// Reject is like Demote, but for an endpoint that belongs to another server. It also drops the hint.
 func (d *Dialer) Reject(addr, endpoint string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

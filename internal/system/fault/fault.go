@@ -25,5 +25,5 @@ type WithRemedy struct{ error }
 // Unwrap returns the error that has the text.
 func (e WithRemedy) Unwrap() error { return e.error }
 
-// Remedyf is fmt.Errorf for a WithRemedy.
+// Remedyf is like fmt.Errorf, but for a WithRemedy.
 func Remedyf(format string, args ...any) error { return WithRemedy{fmt.Errorf(format, args...)} }

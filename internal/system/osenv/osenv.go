@@ -27,7 +27,7 @@ type Env struct {
 	FS vfs.FS
 	// Mount wraps an archive's object store, so that tests can simulate this machine's access to it.
 	Mount func(objectstore.Store) objectstore.Store
-	// Wall returns the time of day.
+	// Wall returns the wall-clock time.
 	Wall func() time.Time
 	// Boot identifies the current boot of the machine.
 	Boot func() string
@@ -61,14 +61,14 @@ func (e *Env) FreeBytes(dir string) (uint64, error) {
 }
 
 // LinkingFS makes Pebble copy files where a file system has no hard links. Pebble falls back to copying after most
-// errors, but takes EPERM to mean that a copy would be refused too. exFAT and some network volumes answer every link
+// errors, but takes EPERM to mean that a copy would be rejected too. exFAT and some network volumes answer every link
 // with EPERM.
 type LinkingFS struct{ vfs.FS }
 
-// Unwrap is part of vfs.FS.
+// Unwrap implements vfs.FS.
 func (fs LinkingFS) Unwrap() vfs.FS { return fs.FS }
 
-// Link is part of vfs.FS.
+// Link implements vfs.FS.
 func (fs LinkingFS) Link(from, to string) error {
 	err := fs.FS.Link(from, to)
 	if errors.Is(err, syscall.EPERM) {

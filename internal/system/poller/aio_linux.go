@@ -80,6 +80,6 @@ func (c *aioContext) run(requests []aioRequest) []aioResult {
 
 func (c *aioContext) close() {
 	if c.id != 0 {
-		_, _, _ = unix.Syscall(unix.SYS_IO_DESTROY, c.id, 0, 0) // it fails only for a wrong id
+		_, _, _ = unix.Syscall(unix.SYS_IO_DESTROY, c.id, 0, 0) // it fails only for a wrong ID
 	}
 }

@@ -35,7 +35,7 @@ func countWaits(f vfs.File, err error) (vfs.File, error) {
 	return &countingFile{File: f}, nil
 }
 
-// Unwrap is part of vfs.FS.
+// Unwrap implements vfs.FS.
 func (fs countingFS) Unwrap() vfs.FS { return fs.FS }
 
 func (fs countingFS) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
