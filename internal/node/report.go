@@ -62,7 +62,7 @@ type reporter struct {
 	awaited       func() string
 	stuckEntry    func() uint64
 
-	// These figures need the disk, or locks that are held during I/O.
+	// Reading these statistics can block on the disk, or on locks that are held during I/O.
 	ofLog     lastknown.Value[logFigures]
 	ofState   lastknown.Value[stateFigures]
 	ofEngines lastknown.Value[engineFigures]
@@ -80,7 +80,7 @@ type stateFigures struct {
 
 type engineFigures struct{ state, log replica.EngineFigures }
 
-// status adds the figures of the state to localStatus, and the progress of the members if this node leads.
+// status extends localStatus with the state machine's statistics and, on the leader, the members' progress.
 func (r *reporter) status(timeout time.Duration) (s nodeinfo.Status, hasProgress bool) {
 	s = r.localStatus()
 	state, fresh := r.ofState.Get(func() stateFigures {
@@ -94,7 +94,7 @@ func (r *reporter) status(timeout time.Duration) (s nodeinfo.Status, hasProgress
 	return s, r.leading() && r.addProgress(s.Members, timeout) == nil
 }
 
-// localStatus returns the status without the figures of the state, and the fields that only the leader knows.
+// localStatus returns the status without the state machine's statistics or the leader-only fields.
 func (r *reporter) localStatus() nodeinfo.Status {
 	g, fresh := r.ofLog.Get(func() logFigures { return logFigures{Status: r.group.Status(), archive: r.archive()} })
 	if !fresh {
@@ -262,7 +262,7 @@ func (n *Node) Status() nodeinfo.Status {
 	return s
 }
 
-// BriefStatus is Status without the figures of the state and the members' progress. It needs Load.
+// BriefStatus is like Status, but omits the state machine's statistics and the members' progress. It requires Load.
 func (n *Node) BriefStatus() nodeinfo.Status { return n.reporter.localStatus() }
 
 // View returns who leads, as far as this node knows.

@@ -51,7 +51,8 @@ func TestReservationSurvivesPowerCuts(t *testing.T) {
 			t.Fatal(err)
 		}
 		err = d.ReadIdentity()
-		if id := d.Identity(); err != nil || id.NodeID != 2 || id.Quarantine == nil || d.Missing(datadir.BeforeRecovery) {
+		if id := d.Identity(); err != nil || id.NodeID != 2 || id.Quarantine == nil ||
+			d.Missing(datadir.BeforeRecovery) {
 			t.Fatalf("cut %d: %+v, %v", i, id, err)
 		}
 		if err := errors.Join(d.RecordQuarantine(nil), d.Close()); err != nil {

@@ -390,7 +390,8 @@ func (s *starter) gather(ctx context.Context) (f start.Facts, err error) {
 	f.Incumbent = s.findIncumbent(ctx, f)
 	hasCluster := slices.ContainsFunc(f.Peers, func(p start.Peer) bool { return p.State == start.Running })
 	mayOverwrite := s.mayOverwrite() && !start.IsRefused(f.Dir.ClusterID, f.Peers)
-	if mayOverwrite || !hasCluster && f.Dir.Condition == start.Empty && (s.settings.FounderID != 0 || s.settings.Restore) {
+	if mayOverwrite ||
+		!hasCluster && f.Dir.Condition == start.Empty && (s.settings.FounderID != 0 || s.settings.Restore) {
 		s.inspectArchive(ctx)
 		f.Settings.Restore = s.history.Moment != lineage.Unset // a new shard ignores the restore time
 	}

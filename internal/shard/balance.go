@@ -89,7 +89,12 @@ func (v *View) newLayout(c *Census, start *Map, fresh bool) *layout {
 		lasting = lasting || usage.Lasting
 	}
 	for _, id := range v.Map.takers() {
-		p := &shardLoad{id: id, owned: v.Map.Shard(id).Slots, slots: start.Shard(id).Slots, evicting: v.Report(id).Evicting}
+		p := &shardLoad{
+			id:       id,
+			owned:    v.Map.Shard(id).Slots,
+			slots:    start.Shard(id).Slots,
+			evicting: v.Report(id).Evicting,
+		}
 		usage := c.Usage[id]
 		spread, _ := c.Weigh(p.owned)
 		if id == Home && v.Map.Placement != nil {

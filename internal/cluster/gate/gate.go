@@ -41,7 +41,7 @@ const (
 	UsersApart = 2
 	// FieldExpiry lets fields of hashes expire.
 	FieldExpiry = 2
-	// Redis8 has the commands, options, replies and payloads of Redis 7.4 to 8.6.
+	// Redis8 adds the commands, options, replies and payloads of Redis 7.4 to 8.6.
 	Redis8 = 2
 	// ScriptRules gives scripts C's conversion to int, a TIME that passes, and a cost for loading.
 	ScriptRules = 2
@@ -53,11 +53,11 @@ const (
 	ArgumentDocs = 2
 	// Following lets the cluster follow a Redis, and be copied by one.
 	Following = 2
-	// AppendFsync has the setting appendfsync.
+	// AppendFsync adds the setting appendfsync.
 	AppendFsync = 2
-	// LogPieces leaves the data of log entries in the write-ahead log.
+	// LogPieces keeps log entry payloads in the WAL.
 	LogPieces = 2
-	// LogTime gives the log a time of its own, which no single clock moves.
+	// LogTime introduces log time, which is unaffected by changes to any single node's clock.
 	LogTime = 2
 	// MemberRuns logs the run and the starts of each member.
 	MemberRuns = 2
@@ -81,7 +81,7 @@ const (
 	// CostOfWork charges for long rows that are read or replaced, for payloads, distances and the count of expired
 	// keys.
 	CostOfWork = 3
-	// ShortBounds keeps whole members and fields out of the branches of trees.
+	// ShortBounds keeps full members and fields out of B-tree interior nodes.
 	ShortBounds = 3
 	// ReportedVoters requires a member that reports the end of its log to report the voters that it knows, too.
 	ReportedVoters = 3
@@ -119,9 +119,9 @@ const (
 	UnloggedWaits = 3
 	// Shards lets several Raft groups divide the slots.
 	Shards = 3
-	// Documents has the JSON type, Bloom filters and search indexes, with their ACL categories.
+	// Documents adds the JSON type, Bloom filters and search indexes, with their ACL categories.
 	Documents = 3
-	// Redis810 has the core commands and options of Redis 8.8 and 8.10.
+	// Redis810 adds the core commands and options of Redis 8.8 and 8.10.
 	Redis810 = 3
 )
 
@@ -185,28 +185,28 @@ const (
 	// NewHome lets a cluster take the place of a home shard that was lost.
 	NewHome = 4
 
-	// DatabaseLimits has the settings dbN-maxmemory and dbN-maxmemory-policy.
+	// DatabaseLimits adds the settings dbN-maxmemory and dbN-maxmemory-policy.
 	DatabaseLimits = 4
 
 	// Healing records in the membership when members were admitted and healed, and the addresses of removed members.
 	Healing = 4
 
-	// BalancedBytes has the census of slots, the goal of the balancer in the map, and SHARD CANCEL.
+	// BalancedBytes adds slot size scans, the balancer's goal in the map, and SHARD CANCEL.
 	BalancedBytes = 4
 
 	// IndexStructures gives search indexes their second format, to which steps convert the existing ones, and lets
 	// queries use its structures.
 	IndexStructures = 4
 
-	// SearchLanguage has the commands, options, syntax, scores and replies of search that Documents lacks, or has
-	// otherwise than Redis.
+	// SearchLanguage adds the search commands, options, syntax, scores and replies in which Documents differed from
+	// Redis.
 	SearchLanguage = 4
 
-	// SaturatedCount gives PFCOUNT of a saturated HyperLogLog the same result on all processors.
+	// SaturatedCount gives PFCOUNT of a saturated HyperLogLog the same result on all CPU architectures.
 	SaturatedCount = 4
 
-	// Causes treats an error that only reads like a limit of scripts, or like a duplicate in a followed search index,
-	// as any other error.
+	// Causes stops special-casing errors whose text merely resembles a script limit, or a duplicate in a followed
+	// search index.
 	Causes = 4
 )
 
@@ -218,7 +218,7 @@ const (
 	// ValkeyNames gives scripts the table server, and the constants that identify Valkey.
 	ValkeyNames = Next
 
-	// ValkeyCommands has SCRIPT SHOW, HSETEX with NX or XX, and BITCOUNT without an end. It also lets the rules of
+	// ValkeyCommands adds SCRIPT SHOW, HSETEX with NX or XX, and BITCOUNT without an end. It also lets the rules of
 	// users name CLIENT CAPA.
 	ValkeyCommands = Next
 
@@ -258,7 +258,7 @@ const (
 	// CaughtRefusals lets a script catch the refusal of a key outside the place of its declared keys.
 	CaughtRefusals = Next
 
-	// Replicas has the setting replicate-for with its replication stream, and the write fence. It also lets FUNCTION
-	// RESTORE drop all replaced libraries before it stores any.
+	// Replicas adds the replicate-for setting with its replication stream, and the write fence. It also makes FUNCTION
+	// RESTORE drop all replaced libraries before storing any.
 	Replicas = Next
 )

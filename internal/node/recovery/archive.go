@@ -148,7 +148,7 @@ func (t Target) index(ctx context.Context, h *archive.History, now time.Time) (u
 	return h.End(), nil
 }
 
-// openNewestBase opens the first intact base snapshot in base snapshots, for replay up to index. It also returns the
+// openNewestBase opens the first intact base snapshot in bases, for replay up to index. It also returns the
 // errors of those it skipped.
 func openNewestBase(
 	ctx context.Context, opts Options, h *archive.History, bases []archive.Base, index uint64, dir string,

@@ -47,7 +47,8 @@ func answers(id uint64) []Peer {
 		{State: Blank, Archive: ArchiveClean, Differs: true},
 		{State: Bootstrapping, ClusterID: ours}, {State: Bootstrapping, ClusterID: theirs},
 		{State: Bootstrapping, ClusterID: ours, Differs: true},
-		{State: Bootstrapping, ClusterID: ours, Met: []uint64{id}}, {State: Bootstrapping, ClusterID: ours, Met: []uint64{3}},
+		{State: Bootstrapping, ClusterID: ours, Met: []uint64{id}},
+		{State: Bootstrapping, ClusterID: ours, Met: []uint64{3}},
 	}
 	barred := running()
 	barred.View.Bars = true

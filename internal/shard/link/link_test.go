@@ -266,7 +266,7 @@ func BenchmarkRecord(b *testing.B) {
 	}
 }
 
-// BenchmarkUpdate measures what a report with new figures costs its receiver, apart from the network.
+// BenchmarkUpdate measures what a report with new statistics costs its receiver, apart from the network.
 func BenchmarkUpdate(b *testing.B) {
 	for _, shards := range []int{2, 100, 1000} {
 		b.Run(fmt.Sprint(shards), func(b *testing.B) {
