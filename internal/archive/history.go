@@ -21,10 +21,10 @@ type Reader struct {
 	store objectstore.Store
 	ids   Identities
 	lines []Line
-	lost  map[ClusterID]error // why the manifests of some lines can't be read
+	lost  map[ClusterID]error // why the manifests of some timelines can't be read
 }
 
-// OpenReader reads the manifests of an archive and of its lines.
+// OpenReader reads the manifests of an archive and of its timelines.
 func OpenReader(ctx context.Context, store objectstore.Store, ids Identities) (*Reader, error) {
 	rootErr := getManifest(ctx, store, rootName, &root{})
 	if rootErr != nil && !IsLoss(rootErr) { // a restore needs nothing from this manifest
@@ -51,14 +51,15 @@ func OpenReader(ctx context.Context, store objectstore.Store, ids Identities) (*
 	return r, nil
 }
 
-// HasLines reports whether a store has any trace of a line, even if the manifests are lost or a later request fails.
+// HasLines reports whether a store has any trace of a timeline, even if the manifests are lost or a later request
+// fails.
 func HasLines(ctx context.Context, store objectstore.Store) (bool, error) {
 	ids, err := listLines(ctx, store)
 	return len(ids) > 0, err
 }
 
-// listLines returns the clusters that have a manifest or a directory. A line that has lost its manifest must not be
-// overlooked, or an older line would pass for the only one.
+// listLines returns the clusters that have a manifest or a directory. If a timeline that lost its manifest were
+// overlooked, an older one would be mistaken for the only one.
 func listLines(ctx context.Context, store objectstore.Store) (ids []ClusterID, _ error) {
 	add := func(text string) {
 		if id := new(ClusterID); id.UnmarshalText([]byte(text)) == nil && id.String() == text {
@@ -71,7 +72,8 @@ func listLines(ctx context.Context, store objectstore.Store) (ids []ClusterID, _
 		}
 		add(strings.TrimSuffix(strings.TrimPrefix(o.Name, linesDir), ".json"))
 	}
-	// Ids sort between "0" and "g". Each listing skips the last directory, since "0" is the character after the slash.
+	// Cluster IDs sort between "0" and "g". Each listing resumes past the previous directory, since "0" follows "/" in
+	// ASCII.
 	for after := "0"; after != ""; {
 		objects := store.List(ctx, "", after)
 		after = ""
@@ -93,26 +95,27 @@ func listLines(ctx context.Context, store objectstore.Store) (ids []ClusterID, _
 	return slices.Compact(ids), nil
 }
 
-// Lines returns the lines of the archive, the oldest first. A line that has lost its manifest has only its Cluster.
+// Lines returns the timelines of the archive, the oldest first. A timeline that has lost its manifest has only its
+// Cluster.
 func (r *Reader) Lines() []Line { return r.lines }
 
-// Only returns a reader that sees only some of the lines.
+// Only returns a reader that sees only some of the timelines.
 func (r *Reader) Only(ids []ClusterID) *Reader {
 	only := *r
 	only.lines = slices.DeleteFunc(slices.Clone(r.lines), func(l Line) bool { return !slices.Contains(ids, l.Cluster) })
 	return &only
 }
 
-// History lists the objects of a line. If id is 0, the archive must have only one line.
+// History lists the objects of a timeline. If id is 0, the archive must have only one timeline.
 func (r *Reader) History(ctx context.Context, id ClusterID) (*History, error) {
 	return r.HistoryFor(ctx, id, 0)
 }
 
-// Newest stands for the last entry of a line in a call of HistoryFor.
+// Newest stands for the last entry of a timeline in a call of HistoryFor.
 const Newest = math.MaxUint64
 
-// HistoryFor is History without what precedes the last base at or before an index. Its cost does not grow with the
-// retention.
+// HistoryFor is like History, but omits everything before the last base snapshot at or before index. Its cost does not
+// grow with the retention period.
 func (r *Reader) HistoryFor(ctx context.Context, id ClusterID, index uint64) (*History, error) {
 	i := slices.IndexFunc(r.lines, func(l Line) bool { return l.Cluster == id || id == 0 && len(r.lines) == 1 })
 	if i < 0 {
@@ -137,7 +140,7 @@ func (r *Reader) askForLine(id ClusterID) error {
 	return errors.New(text)
 }
 
-// Origin says when and how the line began.
+// Origin says when and how the timeline began.
 func (l Line) Origin() string {
 	if l.Created.IsZero() && l.Parent == 0 {
 		return "of unknown age and origin, because " + lineName(l.Cluster) + " is missing or damaged"
@@ -148,22 +151,22 @@ func (l Line) Origin() string {
 	return fmt.Sprintf("begun %s, restored from index %d of %s", FormatTime(l.Created), l.ParentIndex, l.Parent)
 }
 
-// History is what a line held when it was listed.
+// History is a listing of a timeline's contents.
 type History struct {
 	Line     Line
 	Bases    []Base    // in the order of their indexes
 	Segments []Segment // in the order of their first indexes
-	// Fault is not nil if the manifest of the line is missing or damaged. A restore does not need the manifest.
+	// Fault is not nil if the manifest of the timeline is missing or damaged. A restore does not need the manifest.
 	Fault error
 
 	store objectstore.Store
 	ids   Identities
 }
 
-// Moment is the state after a log entry.
+// Moment is a restore point: the state after a log entry.
 type Moment struct {
 	Index uint64
-	// Time is a time of day at which this state was current. It is zero if it is not known.
+	// Time is a wall-clock time at which this state was current. It is zero if it is not known.
 	Time time.Time
 }
 
@@ -177,10 +180,10 @@ func (m Moment) String() string {
 // FormatTime returns a time in the local zone, with the precision of the log.
 func FormatTime(t time.Time) string { return t.Local().Format("2006-01-02T15:04:05.000Z07:00") }
 
-// Range is a sequence of moments that can all be restored: a base and the log that follows it without a gap.
+// Range is a contiguous run of restore points: a base snapshot and the gapless log that follows it.
 type Range struct {
 	From, To Moment
-	// Missing is the number of entries after To that the archive lacks. It is 0 if the line ends at To.
+	// Missing is the number of entries after To that the archive lacks. It is 0 if the timeline ends at To.
 	Missing uint64
 }
 
@@ -218,7 +221,7 @@ func (h *History) Ranges() (ranges []Range) {
 	return ranges
 }
 
-// after returns the moment at the end of a segment, unless m is later.
+// after returns the restore point at the end of a segment, or m if that is later.
 func (m Moment) after(s Segment) Moment {
 	if s.Last > m.Index {
 		m.Index = s.Last
@@ -229,7 +232,7 @@ func (m Moment) after(s Segment) Moment {
 	return m
 }
 
-// End returns the highest index in the line.
+// End returns the highest index in the timeline.
 func (h *History) End() (index uint64) {
 	for _, s := range h.Segments {
 		index = max(index, s.Last)

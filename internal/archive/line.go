@@ -13,7 +13,7 @@ import (
 	"redoubt/internal/system/fault"
 )
 
-// format is the version of the layout, the manifests and the segments. Newer versions are refused.
+// format is the version of the layout, the manifests and the segments. Newer versions are rejected.
 const format = 1
 
 const (
@@ -21,28 +21,28 @@ const (
 	linesDir = "lines/"
 )
 
-// Volume returns a store for the archive in a directory, which fails while the archive is not in its place. existed
-// says that the directory is known to have held an archive.
+// Volume returns an object store for an archive in a directory. It fails while the directory is unmounted or moved.
+// existed says that the directory is known to have held an archive.
 func Volume(dir objectstore.Dir, existed bool) objectstore.Store {
 	return objectstore.NewVolume(dir, existed, rootName, linesDir)
 }
 
-// Errors that retrying does not cure.
+// Permanent errors.
 var (
 	ErrUnrelated = errors.New("the archive belongs to another cluster")
 	ErrNewer     = fmt.Errorf("%w", fault.ErrNewerCopy)
 	ErrDamaged   = errors.New("damaged")
 )
 
-// ClusterID is the id of a cluster. Its text is hexadecimal, as in INFO.
+// ClusterID is the ID of a cluster. Its text is hexadecimal, as in INFO.
 type ClusterID uint64
 
 func (id ClusterID) String() string { return fmt.Sprintf("%016x", uint64(id)) }
 
-// MarshalText is part of encoding.TextMarshaler.
+// MarshalText implements encoding.TextMarshaler.
 func (id ClusterID) MarshalText() ([]byte, error) { return []byte(id.String()), nil }
 
-// UnmarshalText is part of encoding.TextUnmarshaler.
+// UnmarshalText implements encoding.TextUnmarshaler.
 func (id *ClusterID) UnmarshalText(text []byte) error {
 	n, err := strconv.ParseUint(string(text), 16, 64)
 	if err != nil {
@@ -58,7 +58,7 @@ type root struct {
 	Founder ClusterID `json:"founder"` // the cluster that wrote first
 }
 
-// Line is the manifest of the history of one cluster.
+// Line is the manifest of a timeline, which is the archived history of one cluster.
 type Line struct {
 	Format  int       `json:"format"`
 	Cluster ClusterID `json:"cluster"`
@@ -66,10 +66,10 @@ type Line struct {
 	Parent      ClusterID `json:"parent,omitempty"`
 	ParentIndex uint64    `json:"parent_index,omitempty"`
 	Created     time.Time `json:"created"`
-	// Supersedes are the lines that were in service until this one began. After a restore to an earlier line, the
-	// parent is not among them.
+	// Supersedes are the timelines that were in service until this one began. After a restore to an earlier timeline,
+	// the parent is not among them.
 	Supersedes []ClusterID `json:"supersedes,omitempty"`
-	// RestoredTo is the moment to which the cluster has restored itself, or zero.
+	// RestoredTo is the time to which the cluster was automatically restored, or zero.
 	RestoredTo   time.Time `json:"restored_to,omitzero"`
 	Installation string    `json:"installation,omitempty"`
 }
@@ -79,11 +79,11 @@ func logDir(id ClusterID) string   { return id.String() + "/log/" }
 func basesDir(id ClusterID) string { return id.String() + "/bases/" }
 func filesDir(id ClusterID) string { return id.String() + "/files/" }
 
-// spareLineName names a copy of the manifest of a line. No node could reconstruct when the line began, or what it
-// supersedes.
+// spareLineName names the backup copy of a timeline's manifest. No node could reconstruct the creation time or the
+// superseded timelines.
 func spareLineName(id ClusterID) string { return id.String() + "/line.json" }
 
-// getLine reads the manifest of a line, or else its copy.
+// getLine reads the manifest of a timeline, or else its copy.
 func getLine(ctx context.Context, store objectstore.Store, id ClusterID) (Line, error) {
 	line, err := getLineAt(ctx, store, lineName(id), id)
 	if !IsLoss(err) {
@@ -104,7 +104,7 @@ func getLineAt(ctx context.Context, store objectstore.Store, name string, id Clu
 	return line, err
 }
 
-// EncryptionMark returns the name of an empty object, which exists once a writer of the line has had recipients.
+// EncryptionMark returns the name of the marker object that exists once any writer has encrypted to the timeline.
 func EncryptionMark(id ClusterID) string { return linesDir + id.String() + ".encrypted" }
 
 // getManifest reads a JSON object that has the field "format".
@@ -143,8 +143,8 @@ func exists(ctx context.Context, store objectstore.Store, name string) (bool, er
 	return false, nil
 }
 
-// unlessStored returns the error of a write, unless the object exists. A protected bucket refuses to replace the object
-// of another node, or of an attempt whose reply was lost.
+// unlessStored ignores a write error if the object exists. A write-protected bucket refuses to overwrite an object
+// stored by another node, or by an attempt whose reply was lost.
 func unlessStored(ctx context.Context, store objectstore.Store, name string, failure error) error {
 	if failure == nil || errors.Is(failure, context.DeadlineExceeded) {
 		return failure

@@ -7,11 +7,12 @@ import (
 	"time"
 )
 
-// outlineSegments is how many of the last segments with writes are searched for the latest time, which goes back a
-// little when the leader changes.
+// outlineSegments is how many trailing segments with writes are searched for the latest time, since time can step back
+// slightly when the leader changes.
 const outlineSegments = 64
 
-// Outline describes the end of a line. Unlike a History, it takes a few requests however long the line is.
+// Outline summarizes the end of a timeline. Unlike a History, it takes only a few requests regardless of the timeline's
+// length.
 type Outline struct {
 	Line
 	Fault     error // see History.Fault
@@ -21,30 +22,30 @@ type Outline struct {
 	Base      Base      // the newest, or zero
 }
 
-// Owner returns the installation that writes the line, or "" if the line names none.
+// Owner returns the installation that writes the timeline, or "" if the timeline names none.
 func (o Outline) Owner() string { return cmp.Or(o.Roster.Installation, o.Installation) }
 
-// Newest returns a time of day that selects the last state of the line.
+// Newest returns a restore time that selects the timeline's last state.
 func (o Outline) Newest() time.Time {
 	return slices.MaxFunc([]time.Time{o.Created.Truncate(time.Millisecond), o.LastWrite, o.Base.Time},
 		time.Time.Compare)
 }
 
-// NeverServed reports whether the cluster of the line has added nothing to the state of its parent. A cluster that has
-// restored itself serves no client before its line has a base.
+// NeverServed reports whether the timeline's cluster added nothing to its parent's state. An automatically restored
+// cluster serves no clients until it has archived a base snapshot.
 func (o Outline) NeverServed() bool {
 	return o.Parent != 0 && o.Base.Index == 0 && (!o.RestoredTo.IsZero() || o.LastWrite.IsZero())
 }
 
-// follows reports whether the line was begun as the successor of another.
+// follows reports whether the timeline was begun as the successor of another.
 func (o Outline) follows(earlier Outline) bool {
 	return o.Parent == earlier.Cluster || slices.Contains(o.Supersedes, earlier.Cluster)
 }
 
-// Outlines describe all lines of an archive, the oldest first.
+// Outlines describe all timelines of an archive, the oldest first.
 type Outlines []Outline
 
-// Outlines reads the ends of all lines.
+// Outlines reads the ends of all timelines.
 func (r *Reader) Outlines(ctx context.Context) (Outlines, error) {
 	var all Outlines
 	for _, line := range r.lines {
@@ -86,8 +87,8 @@ func (r *Reader) outline(ctx context.Context, line Line) (Outline, error) {
 	return o, err
 }
 
-// Heads returns the lines at which the history ends. More than one head is a fork. A line that took writes after its
-// successor had begun is a head, because both clusters were in use.
+// Heads returns the timelines at which the history ends. More than one head is a fork. A timeline that took writes
+// after its successor had begun is a head, because both clusters were in use.
 func (all Outlines) Heads() Outlines {
 	return slices.DeleteFunc(slices.Clone(all), func(o Outline) bool {
 		return slices.ContainsFunc(all, func(next Outline) bool {
@@ -96,7 +97,7 @@ func (all Outlines) Heads() Outlines {
 	})
 }
 
-// Successor returns the newest line that has served in the place of a cluster, directly or not.
+// Successor returns the newest timeline that has served in the place of a cluster, directly or not.
 func (all Outlines) Successor(of ClusterID) (Outline, bool) {
 	for _, o := range slices.Backward(all) {
 		if o.Cluster != of && !o.NeverServed() && slices.Contains(all.Chain(o).Clusters(), of) {
@@ -106,7 +107,7 @@ func (all Outlines) Successor(of ClusterID) (Outline, bool) {
 	return Outline{}, false
 }
 
-// Chain returns a line and the lines that were in service before it, the newest first.
+// Chain returns a timeline and the timelines that were in service before it, the newest first.
 func (all Outlines) Chain(head Outline) Outlines {
 	chain := Outlines{head}
 	for {
@@ -123,7 +124,7 @@ func (all Outlines) Chain(head Outline) Outlines {
 	}
 }
 
-// Clusters returns the ids of the lines.
+// Clusters returns the IDs of the timelines.
 func (all Outlines) Clusters() (ids []ClusterID) {
 	for _, o := range all {
 		ids = append(ids, o.Cluster)
@@ -131,7 +132,7 @@ func (all Outlines) Clusters() (ids []ClusterID) {
 	return ids
 }
 
-// Members returns the raft addresses of the last members of the lines.
+// Members returns the Raft addresses of the last members of the timelines.
 func (all Outlines) Members() (addrs []string) {
 	for _, o := range all {
 		addrs = append(addrs, o.Roster.Members...)
@@ -140,7 +141,7 @@ func (all Outlines) Members() (addrs []string) {
 	return slices.Compact(addrs)
 }
 
-// Newest returns a time of day that selects the last state of all lines that have served.
+// Newest returns a restore time that selects the last state of every timeline that has served.
 func (all Outlines) Newest() (newest time.Time) {
 	for _, o := range all {
 		if !o.NeverServed() && o.Newest().After(newest) {
@@ -150,7 +151,7 @@ func (all Outlines) Newest() (newest time.Time) {
 	return newest
 }
 
-// EndLike reports whether nothing was written between two readings.
+// EndLike reports whether nothing was written between two listings.
 func (all Outlines) EndLike(other Outlines) bool {
 	return slices.EqualFunc(all, other, func(a, b Outline) bool {
 		return a.Cluster == b.Cluster && a.End == b.End && a.Base.equal(b.Base) && a.Roster.Index == b.Roster.Index

@@ -9,20 +9,20 @@ import (
 	"slices"
 )
 
-// A cluster merges and prunes while its archive is read. A listing may then miss both a merged segment and its parts,
-// and an object may vanish after it was listed. A reader therefore reports a loss only when another listing has
-// confirmed it.
+// The cluster keeps merging and pruning while its archive is being read. A listing may therefore miss both a merged
+// segment and its parts, and a listed object may vanish. Readers report a loss only after a second listing confirms it.
 
-// ErrExpired means that the cluster has pruned a moment while it was being read. It is no sign of damage.
+// ErrExpired means that a restore point was pruned while it was being read. It does not indicate damage.
 var ErrExpired = errors.New("the moment has expired: the cluster has pruned it in the meantime")
 
-// listingsMax limits the listings of a line whose gaps keep changing.
+// listingsMax limits the listings of a timeline whose gaps keep changing.
 const listingsMax = 4
 
-// Relist returns what the whole line holds now.
+// Relist returns what the whole timeline holds now.
 func (h *History) Relist(ctx context.Context) (*History, error) { return h.list(ctx, 0) }
 
-// list lists the line from the last base at or before an index, or all of it if there is no such base.
+// list lists the timeline from the last base snapshot at or before an index, or all of it if there is no such base
+// snapshot.
 func (h *History) list(ctx context.Context, index uint64) (*History, error) {
 	fresh := *h
 	var before []error
@@ -40,7 +40,7 @@ func (h *History) list(ctx context.Context, index uint64) (*History, error) {
 }
 
 func (h *History) listOnce(ctx context.Context, index uint64) error {
-	// The bases come first. A base that is written meanwhile would look like one after a gap.
+	// List the base snapshots first. Otherwise one written in between would appear to follow a gap.
 	bases, err := listBases(ctx, h.store, h.Line.Cluster)
 	if err != nil {
 		return err
@@ -84,8 +84,8 @@ func (h *History) gaps() (gaps []error) {
 	return gaps
 }
 
-// CheckLog returns an error if the line has a base but no segment. A line begins with a segment, and pruning keeps the
-// last one, so the end of such a line is unknown.
+// CheckLog returns an error if the timeline has a base snapshot but no segment. A timeline begins with a segment, and
+// pruning keeps the last one, so the end of such a timeline is unknown.
 func (h *History) CheckLog() error {
 	if len(h.Segments) > 0 || len(h.Bases) == 0 {
 		return nil
@@ -110,7 +110,7 @@ func (h *History) Read(ctx context.Context, first, last uint64) iter.Seq2[Chunk,
 			if failure == nil || isAbsence(failure) && next > last {
 				return
 			}
-			view, failure = view.detour(ctx, failure, next, last)
+			view, failure = view.relistAfterMiss(ctx, failure, next, last)
 			if failure != nil {
 				yield(Chunk{}, failure)
 				return
@@ -119,8 +119,9 @@ func (h *History) Read(ctx context.Context, first, last uint64) iter.Seq2[Chunk,
 	}
 }
 
-// detour returns a history with other segments for the entries whose reading has failed, or else the error to report.
-func (h *History) detour(ctx context.Context, failure error, first, last uint64) (*History, error) {
+// relistAfterMiss relists the log after a failed read. It returns the new history if different segments now hold the
+// entries, and otherwise the error to report.
+func (h *History) relistAfterMiss(ctx context.Context, failure error, first, last uint64) (*History, error) {
 	if !isAbsence(failure) {
 		return nil, failure
 	}
@@ -140,7 +141,7 @@ func isAbsence(err error) bool {
 	return errors.As(err, new(missingObject)) || errors.As(err, new(*GapError))
 }
 
-// unlessExpired returns failure, unless it is about an absent object at a place before the oldest base.
+// unlessExpired turns a missing object into ErrExpired if it precedes the oldest remaining base snapshot.
 func (h *History) unlessExpired(ctx context.Context, failure error, at Base) error {
 	if !isAbsence(failure) {
 		return failure

@@ -10,13 +10,13 @@ import (
 	"redoubt/internal/archive/objectstore"
 )
 
-// WriterID identifies a node that writes to a line. Each has an empty object, whose name holds both numbers.
+// WriterID identifies a node that writes to a timeline. Each has an empty object, whose name holds both numbers.
 type WriterID struct {
-	// Incarnation is that of the node. It tells apart clusters that have the same id, because they were founded with
-	// the same addresses.
+	// Incarnation is the node's incarnation. It distinguishes clusters that share an ID because they were bootstrapped
+	// at the same addresses.
 	Incarnation uint64
-	// Token is drawn whenever the node opens the line. Another node that finds the token knows that it uses the same
-	// store.
+	// Token is chosen at random whenever the node opens the timeline. A peer that finds it knows that both use the same
+	// object store.
 	Token uint64
 }
 
@@ -31,12 +31,12 @@ func (id WriterID) name(line ClusterID) string {
 // Survey is what a node has to know before it writes to an archive.
 type Survey struct {
 	Lines     []ClusterID
-	Encrypted []ClusterID // the lines that have an EncryptionMark
-	Writers   []WriterID  // of the node's own line
+	Encrypted []ClusterID // the timelines that have an EncryptionMark
+	Writers   []WriterID  // the writers of the node's own timeline
 }
 
-// Look surveys an archive for the nodes of a cluster. It writes nothing.
-func Look(ctx context.Context, store objectstore.Store, line ClusterID) (s Survey, _ error) {
+// ReadSurvey surveys an archive for the nodes of a cluster. It writes nothing.
+func ReadSurvey(ctx context.Context, store objectstore.Store, line ClusterID) (s Survey, _ error) {
 	for o, err := range store.List(ctx, writersDir(line), "") {
 		if err != nil {
 			return Survey{}, fmt.Errorf("list the writers: %w", err)
@@ -47,7 +47,7 @@ func Look(ctx context.Context, store objectstore.Store, line ClusterID) (s Surve
 			s.Writers = append(s.Writers, id)
 		}
 	}
-	// The lines come second, because a writer leaves its EncryptionMark before it enlists.
+	// List the timelines second, because a writer stores its EncryptionMark before it registers.
 	for o, err := range store.List(ctx, linesDir, "") {
 		if err != nil {
 			return Survey{}, fmt.Errorf("list the lines of history: %w", err)
@@ -64,7 +64,7 @@ func Look(ctx context.Context, store objectstore.Store, line ClusterID) (s Surve
 	if slices.Contains(s.Lines, line) {
 		return s, nil
 	}
-	lines, err := listLines(ctx, store) // a line may have lost its manifest
+	lines, err := listLines(ctx, store) // a timeline may have lost its manifest
 	if err != nil {
 		return Survey{}, fmt.Errorf("list the lines of history: %w", err)
 	}
@@ -72,8 +72,8 @@ func Look(ctx context.Context, store objectstore.Store, line ClusterID) (s Surve
 	return s, nil
 }
 
-// Enlist records that a node writes to the line, and removes the node's earlier records among known.
-func (w *Writer) Enlist(ctx context.Context, id WriterID, known []WriterID) error {
+// Register records that a node writes to the timeline, and removes the node's earlier records among known.
+func (w *Writer) Register(ctx context.Context, id WriterID, known []WriterID) error {
 	if err := put(ctx, w.store, id.name(w.line), nil); err != nil {
 		return err
 	}
@@ -90,16 +90,16 @@ func (w *Writer) Probe(ctx context.Context, id WriterID) error {
 	if err := put(ctx, w.store, id.name(w.line), nil); err != nil {
 		return err
 	}
-	_ = w.store.Delete(ctx, id.name(w.line)) // the next Enlist tries again
+	_ = w.store.Delete(ctx, id.name(w.line)) // the next Register tries again
 	return nil
 }
 
-// Segments yields the segments of the line in descending order of their last indexes.
+// Segments yields the segments of the timeline in descending order of their last indexes.
 func (w *Writer) Segments(ctx context.Context) iter.Seq2[Segment, error] {
 	return listSegments(ctx, w.store, w.line, "")
 }
 
-// NewestBase returns the manifest of the base with the highest index. It is zero if the line has none.
+// NewestBase returns the manifest of the base snapshot with the highest index. It is zero if the timeline has none.
 func (w *Writer) NewestBase(ctx context.Context) (Manifest, error) {
 	bases, err := w.Bases(ctx)
 	if err != nil || len(bases) == 0 {

@@ -16,8 +16,8 @@ import (
 	"redoubt/internal/system/await"
 )
 
-// Writer writes the line of one cluster. It is safe for concurrent use, and reads no clock. Any method
-// may be repeated after an error, and a kill at any point leaves a valid archive.
+// Writer writes one cluster's timeline. It is safe for concurrent use and reads no clock. Every method may be retried
+// after an error, and a crash at any point leaves a valid archive.
 type Writer struct {
 	// LastWrite returns the index of the last durable write of the cluster. If it is nil, every entry counts as a
 	// write.
@@ -26,7 +26,7 @@ type Writer struct {
 	store objectstore.Store
 	line  ClusterID
 	to    Recipients
-	// root and manifest are kept so that Mend can write them again.
+	// root and manifest are kept so that Repair can rewrite them.
 	root     root
 	manifest Line
 
@@ -34,13 +34,13 @@ type Writer struct {
 	encoder *zstd.Encoder
 }
 
-// OpenWriter returns the writer of a line, and creates the archive and the line if they are missing. It fails with
-// ErrUnrelated if the archive knows neither the cluster nor its parent. The caller need not set line.Format.
+// OpenWriter returns the writer of a timeline, and creates the archive and the timeline if they are missing. It fails
+// with ErrUnrelated if the archive knows neither the cluster nor its parent. The caller need not set line.Format.
 func OpenWriter(ctx context.Context, store objectstore.Store, line Line, to Recipients) (*Writer, error) {
 	w := &Writer{store: store, line: line.Cluster, to: to}
 	err := getManifest(ctx, store, rootName, &w.root)
 	if IsLoss(err) {
-		// If two clusters get here at once, both may be admitted. Each still has a line of its own.
+		// If two clusters get here at once, both may be admitted. Each still has a timeline of its own.
 		w.root = root{format, line.Cluster}
 	} else if err != nil {
 		return nil, err
@@ -52,16 +52,17 @@ func OpenWriter(ctx context.Context, store objectstore.Store, line Line, to Reci
 	if err != nil {
 		return nil, err
 	}
-	if _, err := w.mendEssentials(ctx); err != nil {
+	if _, err := w.repairEssentials(ctx); err != nil {
 		return nil, err
 	}
-	_, _ = w.mendLine(ctx, spareLineName(w.line)) // Mend tries again, and a full store has to be opened to be pruned
+	// Best effort: a full archive must still open, so that it can be pruned.
+	_, _ = w.repairLine(ctx, spareLineName(w.line))
 	w.encoder, err = zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1),
 		zstd.WithWindowSize(1<<20))
 	return w, err
 }
 
-// beginLine returns the manifest for a line that has none.
+// beginLine returns the manifest for a timeline that has none.
 func (w *Writer) beginLine(ctx context.Context, line Line) (Line, error) {
 	bases, err := w.Bases(ctx)
 	switch {
@@ -84,19 +85,18 @@ func (w *Writer) beginLine(ctx context.Context, line Line) (Line, error) {
 	return line, nil
 }
 
-// Mend writes the small objects that describe the archive and the line, where they are lost. It reports whether any
-// was.
-func (w *Writer) Mend(ctx context.Context) (lost bool, _ error) {
-	lost, err := w.mendEssentials(ctx)
+// Repair rewrites any lost metadata objects of the archive and the timeline, and reports whether there were any.
+func (w *Writer) Repair(ctx context.Context) (lost bool, _ error) {
+	lost, err := w.repairEssentials(ctx)
 	if err != nil {
 		return lost, err
 	}
-	lostSpare, err := w.mendLine(ctx, spareLineName(w.line))
+	lostSpare, err := w.repairLine(ctx, spareLineName(w.line))
 	return lost || lostSpare, err
 }
 
-// mendEssentials is Mend for the objects without which a node must not write.
-func (w *Writer) mendEssentials(ctx context.Context) (lost bool, _ error) {
+// repairEssentials repairs the objects that must exist before a node may write.
+func (w *Writer) repairEssentials(ctx context.Context) (lost bool, _ error) {
 	err := getManifest(ctx, w.store, rootName, &root{})
 	lost = IsLoss(err)
 	if lost {
@@ -105,7 +105,7 @@ func (w *Writer) mendEssentials(ctx context.Context) (lost bool, _ error) {
 	if err != nil {
 		return lost, err
 	}
-	lostLine, err := w.mendLine(ctx, lineName(w.line))
+	lostLine, err := w.repairLine(ctx, lineName(w.line))
 	lost = lost || lostLine
 	if err != nil || !w.to.Encrypts() {
 		return lost, err
@@ -117,18 +117,18 @@ func (w *Writer) mendEssentials(ctx context.Context) (lost bool, _ error) {
 	return true, put(ctx, w.store, EncryptionMark(w.line), nil)
 }
 
-func (w *Writer) mendLine(ctx context.Context, name string) (lost bool, _ error) {
+func (w *Writer) repairLine(ctx context.Context, name string) (lost bool, _ error) {
 	if _, err := getLineAt(ctx, w.store, name, w.line); !IsLoss(err) {
 		return false, err
 	}
 	return true, putManifest(ctx, w.store, name, w.manifest)
 }
 
-// End returns the segment with the highest last index, or the zero Segment if the line has none. It takes one request.
+// End returns the segment with the highest last index, or the zero Segment if there is none. It takes one request.
 //
-// The id of a cluster is derived from its founders, so a cluster that was founded again on empty disks, or restored
-// twice in the same way, opens the line of its namesake. Before a node continues a line, it has to check that its own
-// log agrees with the end: see Segment.EndsWith.
+// Cluster IDs can be derived from the initial members, so a cluster that is bootstrapped again on empty disks, or
+// restored twice in the same way, opens its predecessor's timeline. Before appending, a node must check that its log
+// agrees with the end: see Segment.EndsWith.
 func (w *Writer) End(ctx context.Context) (Segment, error) {
 	for s, err := range listSegments(ctx, w.store, w.line, "") {
 		return s, err
@@ -136,7 +136,7 @@ func (w *Writer) End(ctx context.Context) (Segment, error) {
 	return Segment{}, nil
 }
 
-// listSegments yields the segments of a line in descending order of their last indexes, after the given name.
+// listSegments yields the segments of a timeline in descending order of their last indexes, after the given name.
 func listSegments(
 	ctx context.Context, store objectstore.Store, line ClusterID, after string,
 ) iter.Seq2[Segment, error] {
@@ -190,5 +190,5 @@ func (w *Writer) Append(ctx context.Context, entries []*pb.Entry, hashes []Hash)
 	return s, nil
 }
 
-// Bases returns the bases of the line in the order of their indexes.
+// Bases returns the base snapshots of the timeline in the order of their indexes.
 func (w *Writer) Bases(ctx context.Context) ([]Base, error) { return listBases(ctx, w.store, w.line) }

@@ -1,25 +1,31 @@
 package node
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"path/filepath"
+	"time"
+
+	"golang.org/x/sync/singleflight"
 
 	"redoubt/fsm"
 	"redoubt/internal/archive"
 	"redoubt/internal/archive/objectstore"
 	"redoubt/internal/node/archiver"
+	"redoubt/internal/node/disk"
+	"redoubt/internal/system/osenv"
 	"redoubt/raftnode"
 )
 
-// archiveLogMin is the least ArchiveLogBytes. The size of the log is known only roughly.
+// archiveLogMin is the minimum ArchiveLogBytes. The log size is only approximate.
 const archiveLogMin = 1 << 20
 
-// archiveBytesMin is the least ArchiveMaxBytes. A smaller number most likely lacks its unit, and would cost the whole
-// history.
+// archiveBytesMin is the minimum ArchiveMaxBytes. A smaller value is probably missing its unit, and would prune the
+// entire history.
 const archiveBytesMin = 1 << 20
 
-// archiveConfig returns the settings of the archiver, or what is wrong with them. It does not access the store.
+// archiveConfig validates and returns the archiver's settings. It does not access the object store.
 func (c Config) archiveConfig() (a archiver.Config, err error) {
 	a = archiver.Config{
 		Keep:         c.ArchiveKeep,
@@ -66,8 +72,8 @@ func isInside(path, dir string) bool {
 	return errors.Join(pathErr, dirErr, err) == nil && filepath.IsLocal(relative)
 }
 
-// connectArchiver adds the archiver to the configuration of the Raft group. The archiver is created when the group
-// begins, which is before the group calls it.
+// connectArchiver hooks the archiver into the Raft group's configuration. The archiver is created in the Begin
+// callback, which runs before the other hooks.
 func (n *Node) connectArchiver(group *raftnode.Config) error {
 	cfg, err := n.cfg.archiveConfig()
 	if err != nil {
@@ -96,7 +102,7 @@ func (n *Node) connectArchiver(group *raftnode.Config) error {
 	begin := group.Begin
 	group.Begin = func(g *raftnode.Group) {
 		cfg.Group = g.Internal()
-		cfg.LacksMajority = n.embargo.LacksMajority
+		cfg.LacksMajority = n.quarantine.LacksMajority
 		n.archiver = archiver.New(cfg)
 		begin(g)
 	}
@@ -105,4 +111,55 @@ func (n *Node) connectArchiver(group *raftnode.Config) error {
 		group.KeepLog = func() (after uint64, limit int64) { return n.archiver.KeepLog() }
 	}
 	return nil
+}
+
+const (
+	// Two directories are assumed to share a disk if their free space differs by less than sameSpaceBytes. Comparing
+	// device numbers would miss overlays, subvolumes and datasets in one pool.
+	sameSpaceBytes = 8 << 20
+	// measureTimeout bounds the wait for a hung mount.
+	measureTimeout = time.Second
+)
+
+// archiveDisk measures the file system of an archive in a directory.
+type archiveDisk struct {
+	env          *osenv.Env
+	dir, dataDir string
+	reserve      int64
+	calls        singleflight.Group // limits a hung mount to one blocked thread
+}
+
+func (a *archiveDisk) measure(ctx context.Context) (archiver.Disk, error) {
+	ctx, cancel := context.WithTimeout(ctx, measureTimeout)
+	defer cancel()
+	select {
+	case result := <-a.calls.DoChan("", func() (any, error) { return a.ask() }):
+		d, _ := result.Val.(archiver.Disk)
+		return d, result.Err
+	case <-ctx.Done():
+		return archiver.Disk{}, ctx.Err()
+	}
+}
+
+func (a *archiveDisk) ask() (d archiver.Disk, _ error) {
+	free, err := a.env.FreeBytes(a.dir)
+	dataFree, dataErr := a.env.FreeBytes(a.dataDir)
+	if err != nil || dataErr != nil {
+		return d, errors.Join(err, dataErr)
+	}
+	inodes := disk.CountInodes(a.dir)
+	d.Free.Bytes, d.Free.Objects = knownFree(free), knownFree(inodes.Free)
+	if a.reserve > 0 && max(free, dataFree)-min(free, dataFree) < sameSpaceBytes {
+		d.Reserve.Bytes, d.Reserve.Objects = a.reserve, int64(inodes.Reserve())
+	}
+	return d, nil
+}
+
+// knownFree treats 0 as unlimited, because many network file systems report 0 for unknown. A disk that really is full
+// fails the writes anyway.
+func knownFree(n uint64) int64 {
+	if n == 0 {
+		return archiver.Unlimited
+	}
+	return int64(min(n, archiver.Unlimited))
 }

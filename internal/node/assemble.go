@@ -30,14 +30,13 @@ import (
 )
 
 const (
-	// stateMemTable is small, so that the top of the memtable's skip list stays in the processor's caches. With 8 to 16
-	// MiB, pipelined SETs were 5 to 8 % faster than with 64 MiB.
+	// stateMemTable is kept small so that the top of the memtable's skiplist stays in the CPU caches.
 	stateMemTable = 16 << 20
-	// logMemTable holds only the rows of entries. Their data stay in the write-ahead log.
+	// logMemTable can be small because entry payloads stay in the WAL rather than the memtable.
 	logMemTable = 4 << 20
 )
 
-// prepareOn opens the data directory, and creates the parts that a node has before Load.
+// prepareOn opens the data directory and creates the components that exist before Load.
 func prepareOn(p platform, cfg Config) (*Node, error) {
 	table, err := command.NewTable(cfg.Commands...)
 	if err != nil {
@@ -67,7 +66,7 @@ func prepareOn(p platform, cfg Config) (*Node, error) {
 		timings:  newTimings(cfg.Logger),
 		catchUp:  catchup.NewTracker(p.clock, cfg.RequestTimeout),
 	}
-	n.marker = &marker{
+	n.marker = &damageMarker{
 		dir:      dir,
 		selfHeal: cfg.SelfHeal,
 	}
@@ -138,7 +137,7 @@ func (n *Node) load() ([]task, error) {
 	if err := n.state.SetLog(n.log); err != nil {
 		return nil, err
 	}
-	if err := n.cfg.adjustEmbargo(n.dir); err != nil {
+	if err := n.cfg.adjustQuarantine(n.dir); err != nil {
 		return nil, err
 	}
 	return n.openGroup()
@@ -215,8 +214,8 @@ func (n *Node) openLog() (err error) {
 	return n.log.AcceptEnd()
 }
 
-// initializeLog completes the first start, after which the log and the state must exist. It also replaces a lost log if
-// the operator has accepted the loss.
+// initializeLog bootstraps the log on first startup. From then on a missing log or state counts as damage, and the log
+// is only recreated if the operator has accepted the loss.
 func (n *Node) initializeLog() error {
 	id := n.dir.Identity()
 	dir := n.dir.Path(datadir.LogDir)
@@ -299,25 +298,25 @@ func (n *Node) openGroup() (tasks []task, err error) {
 		VersionLimit:       cfg.MaxClusterVersion,
 		Changed:            n.changed.fire,
 		Timings:            n.timings.group(),
-		// A write that a peer forwards is checked before it is logged: in the log, an invalid one would stop every
-		// node.
+		// Validate forwarded writes before logging them, because an invalid entry would stop every node.
 		Check: func(payload []byte) error {
 			return fsm.EachCall(payload, func(c fsm.Call) error { return table.CheckWrite(c.Args) })
 		},
-		// The group calls the server as soon as it runs, and the server may then use the node.
+		// The node must be fully assembled before the group runs, because the group calls into the server, which may
+		// use the node.
 		Begin: func(g *raftnode.Group) { tasks = n.assemble(g.Internal(), space, snapshots) },
 	}
 	if err := n.connectArchiver(&group); err != nil {
 		return nil, err
 	}
-	n.connectEmbargo(&group)
+	n.connectQuarantine(&group)
 	if _, err = n.platform.group(group); err != nil {
-		n.group = nil // it does not run
+		n.group = nil // Begin may have set it, but the group is not running
 	}
 	return tasks, err
 }
 
-// assemble creates the parts that need the Raft group, and returns the background tasks.
+// assemble creates the components that depend on the Raft group, and returns the background tasks.
 func (n *Node) assemble(g *raftnode.Internal, space *disk.Monitor, snapshots *snapshot.Store) []task {
 	cfg := &n.cfg
 	p := n.platform
@@ -338,9 +337,9 @@ func (n *Node) assemble(g *raftnode.Internal, space *disk.Monitor, snapshots *sn
 		Timeout:      cfg.RequestTimeout,
 		MeasureSpace: space.Measure,
 	}
-	chores := chore.NewProposer(writer.WriteChore, p.clock, cfg.Logger)
+	proposer := chore.NewProposer(writer.WriteChore, p.clock, cfg.Logger)
 	sweeper := &chore.Sweeper{
-		Proposer: chores,
+		Proposer: proposer,
 		Memory:   state.Memory,
 		Due:      n.expireDue,
 	}
@@ -363,7 +362,7 @@ func (n *Node) assemble(g *raftnode.Internal, space *disk.Monitor, snapshots *sn
 		table:     n.table,
 		group:     g,
 		state:     state,
-		chores:    chores,
+		proposer:  proposer,
 		leading:   n.Leading,
 		waits:     p.waits,
 		clock:     p.clock,
@@ -385,7 +384,7 @@ func (n *Node) assemble(g *raftnode.Internal, space *disk.Monitor, snapshots *sn
 		Publish:       func(m fsm.Message) { n.hub.publish(m) },
 		LocalReads:    cfg.Reads == ReadsLocal,
 		RefusesWrites: n.refusesWrites,
-		Embargo:       n.embargo,
+		Embargo:       n.quarantine,
 		Tenure:        n.connectRepairer(g),
 		DraftBytes:    p.draftBytes,
 		Logger:        cfg.Logger,
@@ -443,7 +442,7 @@ func (n *Node) assemble(g *raftnode.Internal, space *disk.Monitor, snapshots *sn
 			timeout: cfg.RequestTimeout,
 		},
 	}
-	endRollovers, rolloverAwaits := n.newKeeper()
+	endRollovers, rolloverAwaits := n.newRollover()
 	n.raft.rolloverAwaits = rolloverAwaits
 	n.shard.group = g
 	n.shard.log = n.log

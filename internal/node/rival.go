@@ -16,15 +16,15 @@ import (
 )
 
 const (
-	// rivalWait bounds the delay of a start by peers that do not answer.
+	// rivalWait bounds how long unresponsive peers can delay Load.
 	rivalWait     = 250 * time.Millisecond
 	rivalInterval = time.Second
 )
 
-// watchRivals repeats checkRivals while the cluster does not serve.
+// watchRivals repeats checkRivals whenever the cluster is leaderless, quarantined or halted.
 func (n *Node) watchRivals(ctx context.Context) {
 	for range await.Every(ctx, rivalInterval) {
-		if n.liveLeader() != 0 && n.embargo.Awaited() == "" && n.group.Halt() == nil {
+		if n.liveLeader() != 0 && n.quarantine.Awaited() == "" && n.group.Halt() == nil {
 			continue
 		}
 		if err := n.checkRivals(ctx, rivalInterval); err != nil {
@@ -34,12 +34,14 @@ func (n *Node) watchRivals(ctx context.Context) {
 	}
 }
 
-// checkRivals returns an error if another cluster has taken over the addresses of this one. The handshake keeps two
-// clusters apart, but each could still gain a majority in turn, and hide the writes of the other.
+// checkRivals returns an error if another cluster has taken over this cluster's addresses. The handshake keeps the two
+// clusters from mixing, but they could still take turns holding a majority, each hiding the other's writes.
+//
+// This check is separate from start.Decide because a rival can appear at any time while the node is running.
 func (n *Node) checkRivals(ctx context.Context, limit time.Duration) error {
 	id := n.dir.Identity()
 	tcp, ok := n.peers.(*transport.TCP)
-	if !ok || !n.cfg.SelfHeal && id.Embargo == nil {
+	if !ok || !n.cfg.SelfHeal && id.Quarantine == nil {
 		return nil
 	}
 	round := inquiry.Round{Raft: slices.Collect(maps.Values(id.Peers)), Limit: limit}
@@ -57,11 +59,11 @@ func (n *Node) checkRivals(ctx context.Context, limit time.Duration) error {
 	return nil
 }
 
-// displaces reports whether the cluster of an answer takes precedence over a directory at addr. A cluster yields to a
-// descendant that has served, and a cluster that has never served yields to one that serves. A copy at other addresses
-// displaces nobody.
+// displaces reports whether the answering cluster takes precedence over the directory at addr. A cluster yields to a
+// descendant that has served clients, and a quarantined cluster yields to any that is serving. A copy running at other
+// addresses displaces nothing.
 func displaces(a inquiry.Answer, id datadir.Identity, addr string) bool {
-	if a.State != inquiry.Member || a.ClusterID == id.ClusterID || a.Embargo != nil {
+	if a.State != inquiry.Member || a.ClusterID == id.ClusterID || a.Quarantine != nil {
 		return false
 	}
 	roster, err := raftnode.DecodeRoster(a.Membership)
@@ -69,16 +71,17 @@ func displaces(a inquiry.Answer, id datadir.Identity, addr string) bool {
 		return false
 	}
 	claimsAddr := slices.ContainsFunc(roster.Members, func(m raftnode.Member) bool { return m.RaftAddr == addr })
-	// Founders that were each restored have no embargo. Their membership gets its first incarnation from a majority.
+	// Initial members that were restored individually are not quarantined. Recording an incarnation takes a majority,
+	// so use that as the sign that the cluster has served.
 	hasServed := slices.ContainsFunc(roster.Members, func(m raftnode.Member) bool { return m.Incarnation != 0 })
 	descends := a.Parent.ClusterID == id.ClusterID || a.Parent.Supersedes == id.ClusterID ||
 		slices.Contains(roster.Internal.Ancestors, id.ClusterID)
-	return claimsAddr && hasServed && (descends || id.Embargo != nil && a.Leader != 0)
+	return claimsAddr && hasServed && (descends || id.Quarantine != nil && a.Leader != 0)
 }
 
-// checkSeeds refuses a restored directory if the node was told to join a cluster that serves, because both would take
-// writes. Seeds without a leader may be waiting for this node: the pods of a StatefulSet have the same flags, even the
-// restored one.
+// checkSeeds rejects a restored directory if the node is configured to join a cluster that is already serving, because
+// both clusters would accept writes. Leaderless seeds are ignored: all pods of a StatefulSet share the same flags, so
+// they may be waiting to join this node.
 func (s *starter) checkSeeds(ctx context.Context) error {
 	id := s.found.Identity
 	if !s.given.onlyJoins() || !id.RestoredAlone() {
@@ -88,8 +91,8 @@ func (s *starter) checkSeeds(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	desk := inquiry.NewClientAsker(s.cfg.env().Network)
-	for _, a := range desk.Ask(ctx, inquiry.Round{Clients: s.cfg.Join, Client: client}) {
+	agent := inquiry.NewClientAsker(s.cfg.env().Network)
+	for _, a := range agent.Ask(ctx, inquiry.Round{Clients: s.cfg.Join, Client: client}) {
 		if a.State == inquiry.Member && a.Leader != 0 && a.ClusterID != id.ClusterID {
 			return fmt.Errorf("the data directory was restored as a cluster of its own, but cluster %s serves at %s. "+
 				"To join that cluster, use an empty directory. To run the restored one, "+

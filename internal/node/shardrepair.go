@@ -13,7 +13,7 @@ import (
 	"redoubt/raftnode"
 )
 
-// repairNode is a node as SHARD REPAIR sees it.
+// repairNode adapts a node for package repair.
 type repairNode struct {
 	*link.Link
 	shard       *shardNode
@@ -22,7 +22,7 @@ type repairNode struct {
 	parent      datadir.Parent
 	state       *replica.Replica
 	group       *raftnode.Internal
-	embargo     *embargo.Keeper
+	quarantine  *embargo.Keeper
 	rand        func() uint64
 }
 
@@ -40,10 +40,10 @@ func (r repairNode) Placement() *slots.Placement {
 	return nil
 }
 
-// RestoredTo hides a partial restore. The restored map may lack the shard that still runs, which a repair would then
-// displace.
+// RestoredTo returns 0 after a partial restore, to prevent an automatic repair. The restored map may be missing a shard
+// that is still running, which the repair would displace.
 func (r repairNode) RestoredTo() int64 {
-	if r.embargo.Awaited() != "" || r.parent.Partial {
+	if r.quarantine.Awaited() != "" || r.parent.Partial {
 		return 0
 	}
 	return r.parent.RestoredTo
@@ -78,7 +78,7 @@ func (n *Node) connectRepairer(group *raftnode.Internal) request.Tenure {
 		parent:      n.id.Parent,
 		state:       n.state,
 		group:       group,
-		embargo:     n.embargo,
+		quarantine:  n.quarantine,
 		rand:        n.platform.rand,
 	}, n.cfg.Logger.Named("shard"))
 	n.link.Handle(link.RepairService, n.repairer.Serve)
@@ -87,13 +87,13 @@ func (n *Node) connectRepairer(group *raftnode.Internal) request.Tenure {
 
 // restoreAwaits returns nodeinfo.Status.RestoreAwaits.
 func (n *Node) restoreAwaits() string {
-	if what := n.embargo.Awaited(); what != "" || n.repairer == nil {
+	if what := n.quarantine.Awaited(); what != "" || n.repairer == nil {
 		return what
 	}
 	return n.repairer.Awaited()
 }
 
-// shardCount is backup.Env.Shards.
+// shardCount implements backup.Env.Shards.
 func (n *Node) shardCount() (count int, suspended bool) {
 	v := n.Shards().View()
 	if v != nil && v.Listed() && !v.Suspended {

@@ -10,32 +10,38 @@ import (
 	"slices"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
 	"go.uber.org/zap"
 
+	"redoubt/fsm"
 	"redoubt/internal/node/datadir"
 	"redoubt/internal/node/inquiry"
 	"redoubt/internal/node/join"
 	"redoubt/internal/node/lineage"
 	"redoubt/internal/node/oneline"
 	"redoubt/internal/node/start"
+	"redoubt/internal/storage/engine"
 	"redoubt/internal/system/await"
+	"redoubt/internal/system/loan"
 	"redoubt/raftnode"
 	"redoubt/raftnode/transport"
 )
 
 const (
-	// startPauseMin and startPauseMax bound the pause between two decisions.
-	startPauseMin, startPauseMax = 50 * time.Millisecond, 500 * time.Millisecond
+	// startBackoffMin and startBackoffMax bound the backoff between iterations of the startup loop.
+	startBackoffMin, startBackoffMax = 50 * time.Millisecond, 500 * time.Millisecond
 	// startReminder is how often an unchanged reason to wait is logged.
 	startReminder = time.Minute
-	// routineWait is how long the steps of a founding may take before they are logged.
+	// routineWait is how long the normal waits of a bootstrap may last before they are logged.
 	routineWait = 5 * time.Second
 )
 
-// Prepare decides how the node starts, locks the data directory, and listens for other nodes. Until Load, the node only
-// relays clients to other nodes. It takes no part in Raft, so it votes for nobody and acknowledges nothing.
+// Prepare runs the startup protocol (see starter), locks the data directory and listens for peers. Until Load is called
+// the node only relays clients to other nodes. It does not participate in Raft, so it neither votes nor acknowledges
+// entries.
 //
-// A founder that is not strict waits for RequestTimeout at most, and then returns what it waits for as an error.
+// An initial member that is not strict (see start.Settings.Strict) waits for at most RequestTimeout, and then returns
+// an error describing what it was waiting for.
 func Prepare(cfg Config) (*Node, error) {
 	s, err := newStarter(cfg)
 	if err != nil {
@@ -45,7 +51,7 @@ func Prepare(cfg Config) (*Node, error) {
 	return s.prepare(context.Background())
 }
 
-// PrepareContext is Prepare for a node that waits until ctx ends.
+// PrepareContext is like Prepare, but waits until ctx ends.
 func PrepareContext(ctx context.Context, cfg Config) (*Node, error) {
 	s, err := newStarter(cfg)
 	if err != nil {
@@ -54,8 +60,8 @@ func PrepareContext(ctx context.Context, cfg Config) (*Node, error) {
 	return s.prepare(ctx)
 }
 
-// Join creates the data directory of a node that joins the cluster at seeds, which are client addresses. It opens no
-// port.
+// Join joins the cluster reachable at seeds, which are client addresses, and creates the new member's data directory.
+// It does not listen on any port.
 func Join(ctx context.Context, cfg Config, seeds []string) error {
 	cfg.RaftAdvertise = cmp.Or(cfg.RaftAdvertise, cfg.Cluster[cfg.ID])
 	cfg.ID = 0
@@ -78,21 +84,63 @@ func Join(ctx context.Context, cfg Config, seeds []string) error {
 	return errors.Join(err, peers.Close())
 }
 
-// starter gathers facts, calls start.Decide and acts, until the node has a data directory to run on.
+// starter runs the startup protocol, which ends when the node has a data directory that is safe to open.
+//
+// Under an orchestrator, a node gets the same flags every time it starts, so the flags cannot say whether this is the
+// cluster's first start. An empty directory may belong to a new cluster, to a new member, or to a member that lost its
+// volume, and a wrong guess loses data. Bootstrapping next to an existing cluster hides that cluster's writes behind an
+// empty one. Rejoining under the old identity breaks Raft, which assumes that a server never forgets its vote or its
+// log. The starter therefore looks for evidence before it acts, and maintains three invariants:
+//
+//   - A node never bootstraps a cluster if its directory, a peer or the archive shows an earlier one. A strict node
+//     (one that self-heals or restores) also waits while a configured peer or the archive is unreachable.
+//   - A node that lost its Raft state returns only as a new incarnation, which does not vote until it has received a
+//     state whose membership includes it.
+//   - Existing data is never deleted. It is set aside, and only after the cluster has admitted the new incarnation or
+//     the restore has succeeded.
+//
+// An ordinary restart on a healthy directory skips the protocol (see start.NeedsAnswers): if the directory is stale,
+// peers reject it in the Raft handshake. In all other cases run repeats these steps:
+//
+//  1. Gather facts. The starter inspects the directory, surveys every address it knows (initial members, seeds, stored
+//     peers and nodes that recently dialled it) and, if it might bootstrap or restore, reads the archive.
+//  2. Decide. start.Decide is a pure function of those facts, so that tests can enumerate its inputs. The starter
+//     itself only does the I/O.
+//  3. Publish. The starter updates the answer that this node gives to the surveys of other starting nodes.
+//  4. Act (start_act.go). The node resumes, bootstraps, joins, replaces a member or restores the archive, all of which
+//     end the loop. If it has to wait, act returns notYet and the loop repeats after a backoff. A refusal is final.
+//
+// Strict initial members must agree on a cluster ID before Raft is available to them. The one with the lowest node ID
+// first listens for callersWait, in case members of an earlier cluster are dialling its address, and then proposes an
+// ID. Each initial member publishes the ID in step 3 and stores it only after the next survey has found no other. Since
+// publishing precedes surveying, at least one of two nodes with different IDs sees the other and waits.
+//
+// A crash at any point restarts the protocol from step 1. To join or replace a member, the node persists its new
+// incarnation before requesting admission. If it crashes or the reply is lost, it finds that incarnation in the
+// committed membership and continues from there (see datadir.Dir.TakePlace). A peer that becomes unreachable does not
+// cancel the evidence it has already given: the survey remembers that it had data.
+//
+// The starter and its survey are owned by the goroutine that calls Prepare. Only the inquiry.Agent is shared, with the
+// goroutines that answer peers and clients, and it has its own mutex. The directory is not locked while the node waits,
+// so that tools such as `redoubt recover` can work on it. For that reason enter inspects it again after taking the
+// lock, and starts over if it has changed.
+//
+// See start_restore.go for restores over existing data, healing.go for how a running node returns here, and rival.go
+// for the checks that continue after startup.
 type starter struct {
-	given    Config // as the program has passed it
-	cfg      Config // with the defaults
+	given    Config // as passed by the application
+	cfg      Config // with defaults applied
 	settings start.Settings
 	began    time.Time
 
-	desk    *inquiry.Desk
+	agent   *inquiry.Agent
 	client  *join.Client
 	survey  *survey
 	lineage *lineage.Watch
 
 	found     datadir.Findings
 	history   lineage.Facts
-	archive   start.Archive // the verdict on history
+	archive   start.Archive // summarizes history for start.Decide
 	newID     uint64        // see start.Facts
 	announced uint64
 	incumbent sighting
@@ -104,10 +152,10 @@ type starter struct {
 	loggedAt time.Time
 }
 
-// notYet is the reason why a decision has not ended the start.
+// notYet wraps the reason why startup must wait and try again.
 type notYet struct{ error }
 
-// routine is a reason to wait that occurs in every founding.
+// routine wraps a reason to wait that is expected in every bootstrap.
 type routine struct{ error }
 
 func newStarter(given Config) (*starter, error) {
@@ -118,7 +166,7 @@ func newStarter(given Config) (*starter, error) {
 	if err != nil {
 		return nil, err
 	}
-	cfg.recallProtection()
+	cfg.loadRollover()
 	s := &starter{given: given, cfg: cfg, began: time.Now(), newID: rand.Uint64() | 1}
 	s.settings = start.Settings{
 		HasSeeds: len(cfg.Join) > 0,
@@ -145,7 +193,7 @@ func (s *starter) prepare(ctx context.Context) (*Node, error) {
 		}
 		return prepareOn(s.cfg.platform(), s.cfg)
 	}
-	if s.mayGiveUp() {
+	if s.mayOverwrite() {
 		s.adoptRestoredRole(s.found.Identity)
 	}
 	p := s.cfg.platform()
@@ -166,12 +214,13 @@ func (s *starter) prepare(ctx context.Context) (*Node, error) {
 	return n, oneline.Error(err)
 }
 
-// needsAnswers inspects the directory. If that fails, opening the directory reports the cause.
+// needsAnswers inspects the directory and reports whether the startup loop must run. It returns false if the inspection
+// fails, leaving the error to be reported when the directory is opened.
 func (s *starter) needsAnswers() bool {
 	var err error
 	s.found, err = datadir.Inspect(s.cfg.env().FS, s.cfg.DataDir)
 	if s.given.onlyJoins() && s.found.Identity.RestoredAlone() {
-		// This is no error, because the pods of a StatefulSet have the same flags, including the one that was restored.
+		// Only warn: all pods of a StatefulSet share the same flags, including the pod that was restored.
 		s.cfg.Logger.Warn("this node joins no cluster: it was restored, and is the only member of a cluster "+
 			"of its own. Restore only one node, and start the others on empty directories",
 			zap.Strings("join", s.cfg.Join))
@@ -180,16 +229,17 @@ func (s *starter) needsAnswers() bool {
 	if s.settings.Future && dir.Condition != start.Empty && dir.Spent != s.settings.Over {
 		s.refuseMoment()
 	}
-	dir.Borrowed = s.isBorrowed()
+	dir.Requested = s.isDirRequested()
 	return err == nil && start.NeedsAnswers(dir, s.settings)
 }
 
-// run returns nil when the data directory is ready to be opened.
+// run is the startup loop. It returns nil once the data directory is ready to be opened.
 func (s *starter) run(ctx context.Context, peers raftnode.Transport) error {
-	if err := s.openDesk(peers.(*transport.TCP)); err != nil {
+	if err := s.openAgent(peers.(*transport.TCP)); err != nil {
 		return err
 	}
-	for pause := startPauseMin; ; pause = min(2*pause, startPauseMax) {
+	var backoff await.Backoff
+	for {
 		err := s.step(ctx)
 		why, waits := errors.AsType[notYet](err)
 		if !waits {
@@ -199,18 +249,18 @@ func (s *starter) run(ctx context.Context, peers raftnode.Transport) error {
 			s.report(why.error)
 		}
 		if s.announced != 0 {
-			pause = startPauseMin
+			backoff = await.Backoff{}
 		}
 		if s.settings.BoundedWait && time.Since(s.began) > s.cfg.RequestTimeout {
 			return fmt.Errorf("nothing was founded: %w", why.error)
 		}
-		if !await.Sleep(ctx, pause) {
+		if !await.Sleep(ctx, backoff.Next(startBackoffMin, startBackoffMax)) {
 			return fmt.Errorf("not started (%w): %s", context.Cause(ctx), s.waitsFor)
 		}
 	}
 }
 
-func (s *starter) openDesk(peers *transport.TCP) (err error) {
+func (s *starter) openAgent(peers *transport.TCP) (err error) {
 	s.settings.Addr = s.cfg.RaftAdvertise
 	s.waitsFor = "the node asks the other nodes and its archive"
 	s.client, err = s.cfg.joinClient()
@@ -218,15 +268,15 @@ func (s *starter) openDesk(peers *transport.TCP) (err error) {
 		return err
 	}
 	s.history.At = s.cfg.moment()
-	s.desk = inquiry.NewDesk(peers, s.cfg.Secrets, s.answer())
+	s.agent = inquiry.NewAgent(peers, s.cfg.Secrets, s.answer())
 	if s.cfg.Starting != nil {
-		s.cfg.Starting(s.desk)
+		s.cfg.Starting(s.agent)
 	}
-	s.survey = &survey{cfg: &s.cfg, founders: s.given.Cluster, settings: s.settings, desk: s.desk, client: s.client}
+	s.survey = &survey{cfg: &s.cfg, founders: s.given.Cluster, settings: s.settings, agent: s.agent, client: s.client}
 	s.survey.moment = s.history.At
 	s.survey.add(slices.Sorted(maps.Values(s.given.Cluster))...)
 	s.survey.add(slices.Sorted(maps.Values(s.found.Identity.Peers))...)
-	s.lineage, err = s.cfg.watchLineage(s.desk, s.found.Identity.Peers, s.mayGiveUp())
+	s.lineage, err = s.cfg.watchLineage(s.agent, s.found.Identity.Peers, s.mayOverwrite())
 	return err
 }
 
@@ -236,16 +286,16 @@ func (s *starter) step(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if ctx.Err() != nil { // silence means nothing now
+	if ctx.Err() != nil { // a cancelled survey makes live peers look absent
 		return notYet{ctx.Err()}
 	}
 	d := start.Decide(facts)
 	s.announced = d.ClusterID
-	s.desk.Set(s.answer())
+	s.agent.Set(s.answer())
 	return s.act(ctx, d)
 }
 
-// answer returns what the node tells others while it starts.
+// answer returns this node's response to inquiries during startup.
 func (s *starter) answer() inquiry.Answer {
 	a := s.cfg.answer(inquiry.Empty)
 	a.NodeID = s.settings.FounderID
@@ -257,7 +307,7 @@ func (s *starter) answer() inquiry.Answer {
 		a.Members = s.members()
 	}
 	switch dir := directoryFacts(s.found); {
-	case s.mayGiveUp() && s.fate() == start.GivenUp:
+	case s.mayOverwrite() && s.fate() == start.Overwritten:
 	case dir.Condition != start.Empty, dir.Pending != 0 && s.settings.FounderID != 0 && !s.settings.Restore:
 		a.State = inquiry.Bad
 	case s.announced != 0:
@@ -267,19 +317,19 @@ func (s *starter) answer() inquiry.Answer {
 	return a
 }
 
-// report publishes what the node waits for.
+// report publishes what the node is waiting for, and logs it at a limited rate.
 func (s *starter) report(why error) {
 	s.waitsFor = why.Error()
-	if s.mayGiveUp() {
+	if s.mayOverwrite() {
 		s.waitsFor += " (the data of this node is untouched, and a start without " + s.cfg.overSettings() +
 			" resumes it)"
 	}
-	s.desk.Set(s.answer())
+	s.agent.Set(s.answer())
 	if errors.As(why, new(routine)) && time.Since(s.began) < routineWait {
 		return
 	}
 	quiet := startReminder
-	if s.waitsFor != s.logged { // an error of the network may have another port every time
+	if s.waitsFor != s.logged { // still rate-limited: a network error may name a different port each time
 		quiet = min(time.Since(s.began)/10, startReminder/10)
 	}
 	if time.Since(s.loggedAt) < quiet {
@@ -292,4 +342,222 @@ func (s *starter) report(why error) {
 		message = "not joined yet"
 	}
 	s.cfg.Logger.Warn(message, zap.Error(why))
+}
+
+const (
+	// callersWait is how long the first initial member of a strict bootstrap listens for members of an earlier cluster.
+	// Such members redial every second.
+	callersWait = 1500 * time.Millisecond
+	// resumeWait, plus two election timeouts, is how long a node that could resume waits for a better option such as
+	// healing.
+	resumeWait = 5 * time.Second
+	// archiveCheckTimeout bounds the archive check of a node that may bootstrap even if the archive is unreachable.
+	archiveCheckTimeout = 2 * time.Second
+	// progressInterval is how often a long startup step logs that it is still running.
+	progressInterval = 10 * time.Second
+)
+
+// archiveNames are the values of inquiry.Answer.Archive.
+var archiveNames = []string{
+	start.ArchiveUnknown: "", start.ArchiveClean: "clean", start.ArchiveUsed: "used",
+	start.ArchiveRestorable: "restorable",
+}
+
+// gather returns the facts for one decision. It writes nothing.
+func (s *starter) gather(ctx context.Context) (f start.Facts, err error) {
+	if s.isDirRequested() {
+		f.Dir.Requested = true
+		return f, nil
+	}
+	s.found, err = datadir.Inspect(s.cfg.env().FS, s.cfg.DataDir)
+	if err != nil {
+		return f, err
+	}
+	waited := time.Since(s.began)
+	f = start.Facts{
+		Dir:          s.identifyByState(directoryFacts(s.found)),
+		Timeline:     s.found.Timeline,
+		Settings:     s.settings,
+		NewClusterID: s.newID,
+		Announced:    s.announced,
+	}
+	f.Listened = waited > callersWait
+	f.Overdue = s.settings.BoundedWait || waited > resumeWait+2*s.cfg.ElectionTimeout
+	if f.Dir.Condition == start.Restored && s.settings.Strict() {
+		f.Overdue = false
+	}
+	f.Peers = s.survey.ask(ctx, s.roundLimit(waited))
+	f.Incumbent = s.findIncumbent(ctx, f)
+	hasCluster := slices.ContainsFunc(f.Peers, func(p start.Peer) bool { return p.State == start.Running })
+	mayOverwrite := s.mayOverwrite() && !start.IsRefused(f.Dir.ClusterID, f.Peers)
+	if mayOverwrite ||
+		!hasCluster && f.Dir.Condition == start.Empty && (s.settings.FounderID != 0 || s.settings.Restore) {
+		s.inspectArchive(ctx)
+		f.Settings.Restore = s.history.Moment != lineage.Unset // a new shard ignores the restore time
+	}
+	f.Archive = s.archive
+	f.Fate = s.fate()
+	if s.logIsUnread() && f.Fate != start.Kept && !hasCluster {
+		if err := s.readLog(); err != nil {
+			return f, err
+		}
+	}
+	if s.archive == start.ArchiveRestorable && s.settings.FounderID != 0 {
+		s.askHolders(ctx, s.roundLimit(waited))
+		f.Holdings = s.holdings
+		f.Accepted, err = s.cfg.acceptedLosses()
+	}
+	return f, err
+}
+
+func (s *starter) isDirRequested() bool { return s.cfg.SelfHeal && loan.IsBorrowed(s.cfg.DataDir) }
+
+// roundLimit returns the timeout for one survey round. It grows over time, so that a slow network delays startup but
+// cannot prevent it.
+func (s *starter) roundLimit(waited time.Duration) time.Duration {
+	first := time.Second
+	switch {
+	case s.settings.Strict():
+	case s.settings.HasSeeds: // the first round may be the only one
+		first = 3 * time.Second
+	case s.given.RaftListener != nil: // the application may be holding the ports of nodes that it has yet to open
+		first = 100 * time.Millisecond
+	}
+	return min(first+waited/4, 5*time.Second)
+}
+
+func (s *starter) inspectArchive(ctx context.Context) {
+	if !s.settings.Strict() && s.cfg.env().DropIn == nil {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, archiveCheckTimeout)
+		defer cancel()
+	}
+	defer s.logProgress(ctx, "still reading the archive")()
+	s.history = s.lineage.Look(ctx)
+	s.survey.moment = s.history.At
+	switch {
+	case s.history.Moment == lineage.Restorable:
+		s.archive = start.ArchiveRestorable
+	case s.history.State == lineage.None, s.history.State == lineage.Clean:
+		s.archive = start.ArchiveClean
+	case s.history.State == lineage.History, s.archive == start.ArchiveUsed: // remembered during an outage
+		s.archive = start.ArchiveUsed
+	default:
+		s.archive = start.ArchiveUnknown
+	}
+}
+
+// logProgress logs message periodically until stop is called.
+func (s *starter) logProgress(ctx context.Context, message string) (stop func()) {
+	ctx, stop = context.WithCancel(ctx)
+	logger := s.cfg.Logger
+	began := time.Now()
+	go func() {
+		for await.Sleep(ctx, progressInterval) {
+			logger.Info(message, zap.Duration("elapsed", time.Since(began).Round(time.Second)))
+		}
+	}()
+	return stop
+}
+
+func directoryFacts(found datadir.Findings) start.Directory {
+	id := found.Identity
+	dir := start.Directory{
+		ClusterID:   id.ClusterID,
+		NodeID:      id.NodeID,
+		Incarnation: id.Incarnation,
+		Pending:     found.Pending,
+		Refused:     id.RefusedMoment,
+	}
+	dir.Spent = cmp.Or(id.SpentMoment, id.Parent.RestoredTo)
+	switch {
+	case found.Abandoned:
+		dir.Condition = start.Abandoned
+	case found.Condition == datadir.Suspect:
+		dir.Condition = start.Suspect
+	case found.Condition == datadir.Damaged:
+		dir.Condition = start.Damaged
+	case found.Condition == datadir.OnlySetAside:
+		dir.Condition = start.SetAside
+	case id.NodeID == 0:
+		return start.Directory{Condition: start.Empty, Pending: found.Pending}
+	case id.RestoredJointly():
+		dir.Condition = start.Restored
+	default:
+		dir.Condition = start.Sound
+	}
+	return dir
+}
+
+// identifyByState recovers the cluster ID and incarnation from the state machine when the NODE file is unreadable.
+// Without them, a directory from another cluster or from a replaced incarnation would be allowed to heal.
+func (s *starter) identifyByState(dir start.Directory) start.Directory {
+	if dir.Condition != start.Damaged || dir.ClusterID != 0 {
+		return dir
+	}
+	roster, err := storedRoster(s.cfg.env().FS, s.cfg.DataDir)
+	if err != nil { // indistinguishable from a lost directory
+		return dir
+	}
+	dir.ClusterID = roster.ClusterID
+	// Match both address and ID: addresses get reassigned, and a readmitted initial member has a new ID.
+	i := slices.IndexFunc(roster.Members, func(m raftnode.Member) bool {
+		return m.RaftAddr == s.settings.Addr && (s.settings.FounderID == 0 || m.ID == s.settings.FounderID)
+	})
+	if i >= 0 {
+		dir.Incarnation = roster.Members[i].Incarnation
+	}
+	return dir
+}
+
+// storedRoster reads the membership from a data directory's state machine without modifying it.
+func storedRoster(fs vfs.FS, root string) (roster raftnode.Roster, err error) {
+	defer engine.Catch(&err)
+	state, err := datadir.StateIn(fs, root)
+	if err != nil {
+		return roster, err
+	}
+	_, meta, err := fsm.Inspect(fs, state)
+	if err != nil {
+		return roster, err
+	}
+	return raftnode.DecodeRoster(meta)
+}
+
+// incumbentGrace is the number of election timeouts for which a member seen at another address is protected from
+// replacement. It only needs to cover a process restart, because a member answers inquiries while loading.
+const incumbentGrace = 16
+
+// sighting records where and when a member last answered.
+type sighting struct {
+	addr string
+	at   time.Time
+}
+
+// findIncumbent checks whether the member that this node would replace is still running at another address, and returns
+// that address or "".
+func (s *starter) findIncumbent(ctx context.Context, f start.Facts) string {
+	if !f.Settings.SelfHeal {
+		return ""
+	}
+	id := cmp.Or(f.Dir.NodeID, f.Settings.FounderID)
+	clusterAt := map[string]uint64{}
+	for _, p := range f.Peers {
+		for _, m := range p.View.Members {
+			if m.ID == id && m.Addr != f.Settings.Addr {
+				clusterAt[m.Addr] = p.ClusterID
+			}
+		}
+	}
+	round := inquiry.Round{Raft: slices.Sorted(maps.Keys(clusterAt)), Limit: s.cfg.ElectionTimeout}
+	for _, a := range s.agent.Ask(ctx, round) {
+		hasData := a.State == inquiry.Member || a.State == inquiry.Loading
+		if hasData && a.ClusterID == clusterAt[a.Addr] && a.NodeID == id {
+			s.incumbent = sighting{a.Addr, time.Now()}
+		}
+	}
+	if time.Since(s.incumbent.at) > incumbentGrace*s.cfg.ElectionTimeout {
+		return ""
+	}
+	return s.incumbent.addr
 }

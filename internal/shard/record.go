@@ -8,22 +8,22 @@ import (
 	"redoubt/internal/redis/slots"
 )
 
-// Record is what the log of one shard says about sharding. It is stored as JSON, in fsm.Ownership.Note. A Record that
-// was stored or received is immutable.
+// Record is one shard's replicated sharding state. It is stored as JSON in fsm.Ownership.Note, and is immutable once
+// stored or received.
 type Record struct {
 	Self  ID
-	Group uint64 // the cluster id under which this shard is in the map
+	Group uint64 // the cluster ID under which this shard is listed in the map
 	Map   Map
 	Owned slots.Set
 	Out   Outgoing `json:",omitzero"` // the last move from this shard
 	In    Incoming `json:",omitzero"` // the last move to this shard
 	// Purged is where the deletion of hidden rows continues.
 	Purged fsm.PurgeCursor `json:",omitempty"`
-	// Copied is how often the shard has taken the users and the settings of the home.
+	// Copied counts the times the shard has copied the home shard's users and settings.
 	Copied uint64 `json:",omitempty"`
-	// CopiedLibraries is how often it has taken the libraries of the home.
+	// CopiedLibraries counts the times it has copied the home shard's function libraries.
 	CopiedLibraries uint64 `json:",omitempty"`
-	// Sweeps is the number of the last sweep of sessions that was announced, and Swept that of the last one to delete.
+	// Sweeps is the number of the last announced session sweep, and Swept of the last one that deleted sessions.
 	Sweeps, Swept uint64 `json:",omitempty"`
 	// Suspended is fsm.Ownership.Suspended: the shard serves nothing until SHARD REPAIR.
 	Suspended bool `json:",omitempty"`
@@ -31,11 +31,11 @@ type Record struct {
 	Halted uint64 `json:",omitempty"`
 	// Uncounted means that Respread may have hidden rows, which the next Narrow counts.
 	Uncounted bool `json:",omitempty"`
-	// PausedUntil is the time of the home's log before which no move begins.
+	// PausedUntil is the home shard's log time before which no move may begin.
 	PausedUntil int64 `json:"HeldUntil,omitempty"`
 }
 
-// Phase is how far a shard has come in a move.
+// Phase is a shard's progress in a move.
 type Phase string
 
 // The phases of the source. Gone and Kept are its decision, which is final.
@@ -53,29 +53,29 @@ const (
 	Dropped Phase = "dropped"
 )
 
-// Outgoing is the part of the source in a move. Before the fence, the source has logged nothing about the move.
+// Outgoing is the source's state in a move. The source logs nothing about a move before the fence.
 type Outgoing struct {
 	Move      uint64
 	Phase     Phase
 	To        ID
 	Range     slots.Range
-	Time      int64   `json:",omitempty"` // of the source's log at Gone
-	Version   uint64  `json:",omitempty"` // the highest version of a key at Gone
+	Time      int64   `json:",omitempty"` // the source's log time at Gone
+	Version   uint64  `json:",omitempty"` // the highest key version at Gone
 	Timestamp int64   `json:",omitempty"` // at Gone: see fsm.Internal.Timestamp
 	Problem   Problem `json:",omitzero"`  // the reason for Kept
 }
 
-// Incoming is the part of the target in a move.
+// Incoming is the target's state in a move.
 type Incoming struct {
 	Move   uint64
 	Phase  Phase
 	From   ID
 	Range  slots.Range
-	Token  uint64 // of the mover that has opened the move
+	Token  uint64 // identifies the mover that opened the move
 	Pieces int64  // stored so far
-	Shift  int64  // by how many milliseconds the time of this log is taken to be ahead of the source's
-	Begun  int64  // the time of this log at Opened
-	Heard  int64  // the time of this log at the last step of the mover
+	Shift  int64  // the assumed lead of this shard's log time over the source's, in ms
+	Begun  int64  // the log time at Open
+	Heard  int64  // the log time of the mover's last step
 	Total  int64  // the bytes that the mover has announced, for status reports
 }
 
@@ -92,8 +92,8 @@ func (r *Record) Serves(place uint16) bool {
 	return r.Owned.Has(place) || place == slots.Home && r.Self == Home
 }
 
-// ForwardsMessages reports whether the clients of this shard publish plain messages at the home. Without a rule, that
-// concerns a shard that has given its slots away: subscribers stop listening there before it learns of its removal.
+// ForwardsMessages reports whether this shard forwards PUBLISH to the home shard. Without a placement rule, only a
+// drained shard does, because subscribers stop listening to it before it learns of its removal.
 func (r *Record) ForwardsMessages() bool {
 	return r.Self != Home && (r.Map.Placement != nil || r.Out.Phase == Gone && r.Owned.Empty())
 }
@@ -133,8 +133,8 @@ func (r *Record) Slots(id ID) (set slots.Set) {
 	return set.Without(r.Owned)
 }
 
-// Listed reports whether the map has this shard. It does not after SHARD REMOVE, or after a restored copy has taken its
-// place.
+// Listed reports whether this shard is in the map. It is false after SHARD REMOVE, or once a restored copy has replaced
+// the shard.
 func (r *Record) Listed() bool {
 	s := r.Map.Shard(r.Self)
 	return s != nil && s.Group == r.Group
@@ -153,7 +153,7 @@ func Decode(o *fsm.Ownership) (*Record, error) {
 	return r, nil
 }
 
-// store stores the record, and tells the state machine which slots follow from it.
+// store persists the record, along with the served, fenced and awaited slots derived from it.
 func (r *Record) store(tx *fsm.Txn) {
 	o := &fsm.Ownership{Served: r.Owned, Suspended: r.Suspended}
 	if old := tx.Ownership(); old != nil {

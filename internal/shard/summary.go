@@ -13,7 +13,7 @@ type Summary struct {
 	State     State  `json:"state"` // of that shard
 	Epoch     uint64 `json:"epoch"`
 	Balance   bool   `json:"balance"`  // the balancer is on
-	Balanced  bool   `json:"balanced"` // no move is under way or due
+	Balanced  bool   `json:"balanced"` // no move is in progress or due
 	PauseMS   int64  `json:"move_pause_ms"`
 	Spread    string `json:"spread,omitempty"` // the arguments of SHARD SPREAD
 	SplitKeys bool   `json:"split_keys,omitempty"`
@@ -39,7 +39,7 @@ const (
 	StateRemoved   State = "removed"   // the map no longer lists it, and its nodes can be stopped
 )
 
-// ShardSummary describes one shard. The figures of a shard that is down are the last ones that were heard.
+// ShardSummary describes one shard. For a shard that is down, the statistics are the last ones reported.
 type ShardSummary struct {
 	ID        ID        `json:"id"`
 	State     State     `json:"state"`
@@ -55,7 +55,7 @@ type ShardSummary struct {
 	Commands  int64     `json:"commands_per_sec"`
 }
 
-// MoveSummary describes the move under way.
+// MoveSummary describes the move in progress.
 type MoveSummary struct {
 	Number uint64      `json:"number"`
 	From   ID          `json:"from"`
@@ -86,7 +86,7 @@ func (v *View) Summary(m *Map) *Summary {
 		State:     StateRemoved,
 		Epoch:     m.Epoch,
 		Balance:   !m.Manual,
-		Balanced:  m.Balanced() && !v.awaitsCensus(m),
+		Balanced:  m.Balanced() && !v.awaitsScan(m),
 		PauseMS:   m.Pause(),
 		Spread:    m.Placement.String(),
 		SplitKeys: m.SplitKeys,
@@ -114,8 +114,8 @@ func (v *View) Summary(m *Map) *Summary {
 	return s
 }
 
-// awaitsCensus reports whether the sizes of the shards are far apart, and the balancer has yet to find out why.
-func (v *View) awaitsCensus(m *Map) bool {
+// awaitsScan reports whether the shard sizes differ widely and the balancer has not yet scanned them.
+func (v *View) awaitsScan(m *Map) bool {
 	isOld := func(r Report) bool { return r.Version < gate.BalancedBytes }
 	return !m.Manual && v.Uneven() && (!m.HasGoal() || !m.Goal.Uneven) && !slices.ContainsFunc(v.Reports, isOld)
 }

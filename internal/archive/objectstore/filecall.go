@@ -13,17 +13,18 @@ import (
 )
 
 const (
-	// fileCallGrace is how long a file call may outlast its context. A healthy call cleans up in that time.
+	// fileCallGrace is how long a file system call may outlive its context, which lets a healthy call clean up.
 	fileCallGrace = time.Second
-	// hangingCallsMax limits the abandoned file calls. Each holds a thread, and Go ends a process that has 10,000.
+	// hangingCallsMax limits the number of abandoned calls. Each blocks a thread, and the Go runtime aborts at 10,000
+	// threads.
 	hangingCallsMax = 1000
 )
 
 // hangingCalls counts the abandoned file calls of the process that have not returned.
 var hangingCalls atomic.Int64
 
-// fileCall returns the result of call, or abandons it once the context has ended. Nothing interrupts a system call on a
-// mount that hangs. An abandoned call may take effect later, like a request whose reply has timed out.
+// fileCall runs call, and abandons it if ctx ends, because a system call on a hung mount cannot be interrupted. Like a
+// timed-out request, an abandoned call may still take effect later.
 func fileCall[T any](ctx context.Context, path string, call func() (T, error)) (T, error) {
 	var none, result T
 	if ctx.Err() != nil {
@@ -60,7 +61,7 @@ func fileCall[T any](ctx context.Context, path string, call func() (T, error)) (
 	return none, fmt.Errorf("%s: the file system does not answer: %w", path, context.Cause(ctx))
 }
 
-// fileChange is fileCall for a call without a result.
+// fileChange is like fileCall, but for a call without a result.
 func fileChange(ctx context.Context, path string, change func() error) error {
 	_, err := fileCall(ctx, path, func() (struct{}, error) { return struct{}{}, change() })
 	return err
@@ -85,14 +86,15 @@ func (r *fileReader) Read(b []byte) (int, error) {
 
 func (r *fileReader) Close() error { return r.file.Close() }
 
-// lentReader lends a reader to a call that may be abandoned. It fails when its context has ended.
-type lentReader struct {
+// revocableReader guards a reader that is passed to a call that may be abandoned. Reads fail once its context has
+// ended.
+type revocableReader struct {
 	ctx context.Context
 	mu  await.Mutex
 	r   io.Reader
 }
 
-func (l *lentReader) Read(b []byte) (int, error) {
+func (l *revocableReader) Read(b []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if err := l.ctx.Err(); err != nil {
@@ -102,7 +104,7 @@ func (l *lentReader) Read(b []byte) (int, error) {
 }
 
 // reclaim waits for a Read in progress. The call must have returned, or the context must have ended.
-func (l *lentReader) reclaim() {
+func (l *revocableReader) reclaim() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.r = nil

@@ -81,10 +81,10 @@ func (s *s3Store) client(ctx context.Context) (*minio.Client, error) {
 		return c, nil
 	}
 	c, err := s.newClient(s.options.Region)
-	// AWS_REGION is where programs run. The bucket may be elsewhere.
+	// AWS_REGION is the region in which this process runs. The bucket may be in another.
 	if fallback := os.Getenv("AWS_REGION"); err == nil && s.options.Region == "" && fallback != "" {
 		if _, err = c.GetBucketLocation(ctx, s.bucket); minio.ToErrorResponse(err).StatusCode != 0 {
-			// The service does not tell.
+			// The service does not report the bucket's region.
 			c, err = s.newClient(fallback)
 		}
 	}
@@ -107,7 +107,7 @@ func (s *s3Store) newClient(region string) (*minio.Client, error) {
 	return c, nil
 }
 
-// Sweep is part of Store. The parts of killed uploads are billed as storage. One call looks at up to 1,000 uploads.
+// Sweep implements Store. The parts of killed uploads are billed as storage. One call looks at up to 1,000 uploads.
 // Sweep ignores a refusal, because not every service or policy supports these requests.
 func (s *s3Store) Sweep(ctx context.Context, name string) error {
 	c, err := s.client(ctx)
@@ -127,7 +127,7 @@ func (s *s3Store) Sweep(ctx context.Context, name string) error {
 	return s.versioning.retained()
 }
 
-// Get is part of Store.
+// Get implements Store.
 func (s *s3Store) Get(ctx context.Context, name string) (io.ReadCloser, int64, error) {
 	c, err := s.client(ctx)
 	if err != nil {

@@ -10,7 +10,8 @@ import (
 	"github.com/minio/minio-go/v7"
 )
 
-// versioning is what deletions have shown of a bucket. Asking for its configuration would need another permission.
+// versioning records what deletions have revealed about a bucket's versioning. Querying its configuration would require
+// another permission.
 type versioning struct {
 	enabled atomic.Bool
 	refusal atomic.Pointer[error] // why the last Delete has left versions
@@ -33,7 +34,7 @@ func (v *versioning) retained() error {
 		"expire noncurrent versions and delete markers, which Object Lock requires", ErrRetained, *refusal)
 }
 
-// Delete is part of Store. In a versioned bucket, it removes all versions of the object, or else hides them behind a
+// Delete implements Store. In a versioned bucket, it removes all versions of the object, or else hides them behind a
 // marker.
 func (s *s3Store) Delete(ctx context.Context, name string) error {
 	c, err := s.client(ctx)

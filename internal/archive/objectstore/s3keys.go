@@ -17,14 +17,14 @@ import (
 //
 // credentials.Credentials serializes the calls of a provider.
 type keyChain struct {
-	client  *http.Client // for the services of roles, whose requests must not be adapted like those to the store
+	client  *http.Client // for credential services, whose requests must bypass the adapter
 	file    credentials.FileAWSCredentials
 	role    credentials.IAM
 	current credentials.Provider   // nil: there are no keys
 	lack    atomic.Pointer[string] // why there are no keys
 }
 
-// RetrieveWithCredContext is part of credentials.Provider.
+// RetrieveWithCredContext implements credentials.Provider.
 func (k *keyChain) RetrieveWithCredContext(caller *credentials.CredContext) (credentials.Value, error) {
 	own := *caller
 	own.Client = k.client
@@ -53,12 +53,12 @@ func (k *keyChain) RetrieveWithCredContext(caller *credentials.CredContext) (cre
 	return credentials.Value{SignerType: credentials.SignatureAnonymous}, nil
 }
 
-// Retrieve is part of credentials.Provider.
+// Retrieve implements credentials.Provider.
 func (k *keyChain) Retrieve() (credentials.Value, error) {
 	return k.RetrieveWithCredContext(&credentials.CredContext{})
 }
 
-// IsExpired is part of credentials.Provider.
+// IsExpired implements credentials.Provider.
 func (k *keyChain) IsExpired() bool { return k.current == nil || k.current.IsExpired() }
 
 // roleSource names the service that credentials.IAM asks.

@@ -11,12 +11,12 @@ import (
 	"sync/atomic"
 )
 
-// ErrAway means that the directory of a Volume is not in its place.
+// ErrAway means that a Volume's directory has been unmounted, moved or emptied.
 var ErrAway = errors.New("the volume is not mounted, or the directory was moved or emptied")
 
-// Volume is a Dir that may be unmounted or moved for a while. Its place then looks like an empty store, and would take
-// objects that are lost when the directory returns. Markers, which are files or directories that are never deleted,
-// tell the two apart: once a marker has existed, every operation fails with ErrAway while all of them are missing.
+// Volume is a Dir that may be temporarily unmounted or moved. The path then looks like an empty store, and objects
+// written there would be lost when the directory returns. Volume detects this with markers, which are files or
+// directories that are never deleted: once one has been seen, all operations fail with ErrAway while none exists.
 type Volume struct {
 	dir     Dir
 	markers []string
@@ -50,7 +50,7 @@ func (v *Volume) check() error {
 	return nil
 }
 
-// do runs an operation. Its result counts only if the directory is in its place both before and after it.
+// do runs an operation, checking both before and after it that the directory is present.
 func (v *Volume) do(ctx context.Context, operation func() error) error {
 	if err := fileChange(ctx, v.String(), v.check); err != nil {
 		return err
@@ -65,12 +65,12 @@ func (v *Volume) do(ctx context.Context, operation func() error) error {
 	return err
 }
 
-// Put is part of Store.
+// Put implements Store.
 func (v *Volume) Put(ctx context.Context, name string, r io.Reader, size int64) error {
 	return v.do(ctx, func() error { return v.dir.Put(ctx, name, r, size) })
 }
 
-// Get is part of Store.
+// Get implements Store.
 func (v *Volume) Get(ctx context.Context, name string) (r io.ReadCloser, size int64, err error) {
 	err = v.do(ctx, func() error {
 		r, size, err = v.dir.Get(ctx, name)
@@ -82,7 +82,7 @@ func (v *Volume) Get(ctx context.Context, name string) (r io.ReadCloser, size in
 	return r, size, err
 }
 
-// List is part of Store.
+// List implements Store.
 func (v *Volume) List(ctx context.Context, prefix, after string) iter.Seq2[Object, error] {
 	return func(yield func(Object, error) bool) {
 		wanted := true
@@ -104,12 +104,12 @@ func (v *Volume) List(ctx context.Context, prefix, after string) iter.Seq2[Objec
 	}
 }
 
-// Delete is part of Store.
+// Delete implements Store.
 func (v *Volume) Delete(ctx context.Context, name string) error {
 	return v.do(ctx, func() error { return v.dir.Delete(ctx, name) })
 }
 
-// Sweep is part of Store.
+// Sweep implements Store.
 func (v *Volume) Sweep(ctx context.Context, name string) error {
 	return v.do(ctx, func() error { return v.dir.Sweep(ctx, name) })
 }

@@ -7,26 +7,27 @@ import (
 	"go.uber.org/zap"
 
 	"redoubt/internal/archive"
+	"redoubt/internal/system/await"
 )
 
-// auditShare is the ratio of the pause after an audit to its duration. A large state may have a day of log after its
-// base.
+// auditShare is the minimum ratio of the time between audits to an audit's duration. An audit may have to list a whole
+// day of log.
 const auditShare = 50
 
-// auditor checks that the store still has what a restore of the newest moment needs. It works on the node that ships,
-// and shares the goroutine of the baseMaker, so that a long listing does not delay the log.
+// auditor checks that the object store still holds everything needed to restore the latest state. It runs on the
+// preferred shipper, but on the baseMaker's goroutine, so that a long listing does not delay shipping.
 type auditor struct {
-	cfg   *Config
-	board *board
+	cfg     *Config
+	tracker *tracker
 
-	audited   progress      // as of the last audit that has reached a result
-	at, pause time.Duration // when that audit ended, and how long the next one has to wait at least
-	retry     backoff
+	audited         progress      // as of the last completed audit
+	at, minInterval time.Duration // when that audit ended, and the minimum delay until the next
+	retry           await.Backoff
 }
 
 func (a *auditor) step(ctx context.Context) {
-	own, writer, trouble := a.board.state()
-	if writer == nil || trouble.ship != "" || !a.isDue(own.progress) || !a.board.shipsFirst(a.cfg.Group.Status()) {
+	own, writer, problems := a.tracker.state()
+	if writer == nil || problems.ship != "" || !a.isDue(own.progress) || !a.tracker.shipsFirst(a.cfg.Group.Status()) {
 		return
 	}
 	began := a.cfg.Clock()
@@ -40,52 +41,52 @@ func (a *auditor) step(ctx context.Context) {
 	case err == nil:
 		a.audited = own.progress
 		a.at = now
-		a.pause = auditShare * (now - began)
-		a.retry = backoff{}
+		a.minInterval = auditShare * (now - began)
+		a.retry = await.Backoff{}
 	case ctx.Err() == nil:
 		text = "audit: " + err.Error()
-		a.retry.fail(now, baseRetryMin, baseRetryMax)
+		a.retry.Fail(now, baseRetryMin, baseRetryMax)
 		a.cfg.Logger.Warn("failed to audit the archive: retrying", zap.Error(err))
 	}
-	a.board.update(func(_ *report, t *troubles) { t.audit = text })
+	a.tracker.update(func(_ *report, t *problemSet) { t.audit = text })
 }
 
 func (a *auditor) isDue(p progress) bool {
 	now := a.cfg.Clock()
 	switch {
-	case p.Index == 0 || p.Base.Index == 0 || now < a.retry.until:
+	case p.Index == 0 || p.Base.Index == 0 || now < a.retry.RetryAt:
 		return false
-	case p.Base.compare(a.audited.Base) != 0: // it may have borrowed a file that was lost meanwhile
+	case p.Base.compare(a.audited.Base) != 0: // a new snapshot may reuse a file that has since been lost
 		return true
 	case p.Index == a.audited.Index:
-		return now-a.at >= max(a.pause, idleSurveyInterval)
+		return now-a.at >= max(a.minInterval, idleSurveyInterval)
 	}
-	return now-a.at >= max(a.pause, surveyInterval)
+	return now-a.at >= max(a.minInterval, surveyInterval)
 }
 
-// auditBase condemns the newest base if it has a flaw.
+// auditBase checks the newest base snapshot, and marks it as flawed if it cannot be restored.
 func (a *auditor) auditBase(ctx context.Context, w *archive.Writer, newest base) error {
 	known := archive.Base{Index: newest.Index, Time: time.UnixMilli(newest.Time)}
 	err := w.AuditBase(ctx, known)
-	if archive.IsLoss(err) { // another node may have replaced and pruned the base meanwhile
+	if archive.IsLoss(err) { // another node may have replaced and pruned the base snapshot meanwhile
 		err = w.AuditBase(ctx, known)
 	}
 	if !archive.IsLoss(err) {
 		return err
 	}
 	a.cfg.Logger.Error("the newest base of the archive cannot be restored: a new one follows", zap.Error(err))
-	a.board.condemn(newest, err.Error())
+	a.tracker.markFlawed(newest, err.Error())
 	return nil
 }
 
-// auditLog ships lost entries again, or else declares a gap, after which a base is due.
+// auditLog ships lost entries again. If that is impossible it declares a gap, which triggers a base snapshot.
 func (a *auditor) auditLog(ctx context.Context, w *archive.Writer, p progress) error {
 	from := max(p.Base.Index, p.Since)
 	found, err := w.AuditLog(ctx, from, p.Index)
 	if err != nil || found == (archive.LogAudit{}) {
 		return err
 	}
-	// Another node may have merged segments, or have pruned them after a base that it has yet to report.
+	// Check again: another node may have merged the segments, or pruned them after a snapshot it has not yet reported.
 	bases, err := w.Bases(ctx)
 	if err != nil || len(bases) > 0 && bases[0].Index > p.Index {
 		return err
@@ -107,7 +108,7 @@ func (a *auditor) auditLog(ctx context.Context, w *archive.Writer, p progress) e
 	if lost > from && ctx.Err() == nil {
 		a.cfg.Logger.Error("the archive has a gap: segments are lost or in cold storage. Moments from there to the "+
 			"next base cannot be restored", zap.Uint64("last", lost))
-		a.board.loseLog(lost)
+		a.tracker.loseLog(lost)
 	}
 	return nil
 }
@@ -128,9 +129,9 @@ func (a *auditor) reship(ctx context.Context, w *archive.Writer, first, last uin
 }
 
 // loseLog records a gap that ends with an archived entry.
-func (b *board) loseLog(last uint64) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.own.Since = max(b.own.Since, last)
-	b.gaps++
+func (tr *tracker) loseLog(last uint64) {
+	tr.mu.Lock()
+	defer tr.mu.Unlock()
+	tr.own.Since = max(tr.own.Since, last)
+	tr.gaps++
 }

@@ -2,7 +2,9 @@ package archiver
 
 import (
 	"cmp"
+	"maps"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -11,24 +13,24 @@ import (
 	"redoubt/raftnode"
 )
 
-// hashesMax limits the sampled hashes. A longer backlog has them at longer intervals.
+// hashesMax limits the number of sampled hashes. The samples of a longer backlog are thinned out.
 const hashesMax = 8192
 
-// write is an applied entry that has proposals. Other entries, such as those of elections, change no data. They wait
-// for the next write, so that an idle cluster writes nothing.
+// write is an applied entry that contains proposals. Other entries, such as a new leader's, change no data and are
+// shipped with the next write, so that an idle cluster uploads nothing.
 type write struct {
 	index   uint64        // 0: there is none
 	at      time.Duration // when it was logged, on the monotonic clock
-	noticed time.Duration // when it became the oldest write that the archive lacks
+	noticed time.Duration // when it became the oldest unarchived write
 }
 
-// backlog tracks the writes that the archive lacks. It is safe for concurrent use.
+// backlog tracks unarchived writes. It is safe for concurrent use.
 type backlog struct {
-	cfg       *Config
-	witnesses *witnesses
-	started   uint64 // the applied index when the node started
-	first     atomic.Pointer[write]
-	clean     atomic.Uint64 // the archive lacks no write up to this entry
+	cfg      *Config
+	verifier *hashVerifier
+	started  uint64 // the applied index when the node started
+	first    atomic.Pointer[write]
+	clean    atomic.Uint64 // all writes up to this entry are archived
 
 	mu       await.Mutex
 	archived uint64 // as of the last update
@@ -38,8 +40,8 @@ type backlog struct {
 // oldest returns the result of the last update. It does not block.
 func (b *backlog) oldest() write { return *cmp.Or(b.first.Load(), &write{}) }
 
-// size returns the age of the oldest write that the archive lacks, and the size of the log from there on. Entries since
-// the last update count as writes, so that 0 proves a complete archive. It does not block.
+// size returns the age of the oldest unarchived write and the log size from there on. Entries that update has not yet
+// examined count as writes, so zero guarantees a complete archive. It does not block.
 func (b *backlog) size(applied, archived uint64) (age time.Duration, bytes int64) {
 	clean := max(b.clean.Load(), archived)
 	if applied <= clean {
@@ -51,8 +53,8 @@ func (b *backlog) size(applied, archived uint64) (age time.Duration, bytes int64
 	return max(age, time.Millisecond), b.cfg.Log.BytesAfter(clean)
 }
 
-// update returns the oldest applied write after the archived entries. If the archive is unknown, the writes since the
-// start count. An entry that has left the log may have been a write.
+// update finds the oldest unarchived write. Until the archive has been read, it considers the entries applied since
+// startup. A truncated entry is assumed to have been a write.
 func (b *backlog) update(s raftnode.Status, archived uint64) write {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -78,14 +80,14 @@ func (b *backlog) update(s raftnode.Status, archived uint64) write {
 	return w
 }
 
-// sampleHash remembers the last confirmed state hash, and returns its index. The state machine forgets its hashes long
-// before an outage ends.
+// sampleHash saves the latest confirmed state hash and returns its index. The state machine keeps only recent hashes,
+// which would not outlast an object store outage.
 func (b *backlog) sampleHash(s raftnode.Status, archived uint64) uint64 {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	switch {
 	case len(b.hashes) < hashesMax:
-	case b.hashes[hashesMax/2].Index <= archived: // the later half stays for the merger
+	case b.hashes[hashesMax/2].Index <= archived: // keep the newer half for the merger
 		b.hashes = slices.Delete(b.hashes, 0, hashesMax/2)
 	default:
 		for i := range hashesMax / 2 {
@@ -93,7 +95,7 @@ func (b *backlog) sampleHash(s raftnode.Status, archived uint64) uint64 {
 		}
 		b.hashes = b.hashes[:hashesMax/2]
 	}
-	h, _ := b.witnesses.confirmed(s)
+	h, _ := b.verifier.confirmed(s)
 	if n := len(b.hashes); h.Index != 0 && (n == 0 || b.hashes[n-1].Index < h.Index) {
 		b.hashes = append(b.hashes, h)
 	}
@@ -110,4 +112,84 @@ func (b *backlog) hashesOf(first, last uint64) (hashes []archive.Hash) {
 		}
 	}
 	return hashes
+}
+
+// hashVerifier compares this node's state hashes with those that its peers report. The leader also detects corrupt
+// nodes, but takes seconds, by which time a bad hash or base snapshot would already be archived. It is safe for
+// concurrent use.
+type hashVerifier struct {
+	self  uint64
+	state State
+
+	mu    sync.Mutex
+	peers map[uint64]peerHashes
+}
+
+// peerHashes is the comparison state for one peer.
+type peerHashes struct {
+	// latest is the most recently reported hash. awaited is an older one, kept until this node has applied its entry.
+	// Without it, a lagging node would never have a hash to compare.
+	latest, awaited archive.Hash
+	agreed          archive.Hash // the last hash that matched
+	differs         bool         // the last comparison found a mismatch
+}
+
+func (w *hashVerifier) hear(from uint64, h archive.Hash) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	p := w.peers[from]
+	p.latest = h
+	w.peers[from] = p
+}
+
+// own returns the hash of this node's state, or the zero Hash if the node cannot vouch for one.
+func (w *hashVerifier) own(s raftnode.Status) archive.Hash {
+	sum, ok := w.state.Hash(s.Applied)
+	if !ok || s.Corrupt != "" {
+		return archive.Hash{}
+	}
+	return archive.Hash{Index: s.Applied, Sum: sum}
+}
+
+// confirmed returns this node's latest hash that a majority of voters have matched, at that index or a later one. It
+// returns the zero Hash if there is none. disputed reports whether any voter's state differs.
+func (w *hashVerifier) confirmed(s raftnode.Status) (last archive.Hash, disputed bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	maps.DeleteFunc(w.peers, func(id uint64, _ peerHashes) bool { return !isMember(s, id) })
+	var agreed []archive.Hash
+	for _, m := range s.Members {
+		switch {
+		case m.Learner:
+		case m.ID == w.self:
+			agreed = append(agreed, w.own(s))
+		default:
+			p := w.compare(w.peers[m.ID], s.Applied)
+			w.peers[m.ID] = p
+			agreed = append(agreed, p.agreed)
+			disputed = disputed || p.differs
+		}
+	}
+	if len(agreed) == 0 {
+		return archive.Hash{}, false
+	}
+	slices.SortFunc(agreed, func(a, b archive.Hash) int { return cmp.Compare(b.Index, a.Index) })
+	return agreed[len(agreed)/2], disputed
+}
+
+func (w *hashVerifier) compare(p peerHashes, applied uint64) peerHashes {
+	for _, h := range []archive.Hash{p.awaited, p.latest} {
+		sum, ok := w.state.Hash(h.Index)
+		if !ok {
+			continue
+		}
+		p.differs = sum != h.Sum
+		if !p.differs {
+			p.agreed = h
+		}
+	}
+	if p.awaited.Index <= applied {
+		p.awaited = p.latest
+	}
+	return p
 }

@@ -1,15 +1,20 @@
 package archiver
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"iter"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
 
 	"redoubt/internal/archive"
+	"redoubt/internal/archive/objectstore"
 	"redoubt/internal/cluster/history"
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/node/datadir"
@@ -18,56 +23,56 @@ import (
 )
 
 const (
-	// surveyInterval is how often a node that has writes to ship checks that the archive still is what it was.
+	// surveyInterval is how often a node with writes to ship checks that the archive has not been emptied or replaced.
 	surveyInterval = time.Minute
-	// idleSurveyInterval is how often the node that would ship does so without writes. Objects expire or turn cold by
-	// their age.
+	// idleSurveyInterval is how often the preferred shipper checks when there are no writes. Lifecycle rules may delete
+	// objects or move them to cold storage at any time.
 	idleSurveyInterval = 10 * time.Minute
-	// A refusal counts when its reason has lasted for this many steps. A node that has just started may not know all
-	// members yet, or the parent of its cluster, and a leader may not know that it was deposed.
+	// refusalSteps is how many consecutive steps an objection must last before it is reported. Objections can be
+	// transient: a new node may not know all members or its cluster's parent yet, and a leader may have been deposed.
 	refusalSteps = 30
 )
 
-// stage is how far an opener has come. A failed stage is repeated alone, so that an unreliable store can be opened.
+// stage is an opener's progress. Each stage is retried on its own, so that even a flaky object store is eventually
+// opened.
 type stage int
 
 const (
 	stageSurvey stage = iota
 	stageAdmit
-	stageEnlist
+	stageRegister
 	stageRead
 	stageCompare
 	stageOpen
 	stageDiverged
 )
 
-// opener decides whether the cluster may write to the archive, and finds out how far the archive has come. The shipper
-// owns it.
+// opener checks that the cluster may write to the archive and reads the stored progress. It is owned by the shipper.
 type opener struct {
-	cfg    *Config
-	board  *board
-	id     datadir.Identity
-	placed *placedStore
+	cfg     *Config
+	tracker *tracker
+	id      datadir.Identity
+	placed  *shardStore
 
 	stage      stage
 	survey     archive.Survey
 	surveyedAt time.Duration
 	surveyedTo uint64 // the applied index at that time
-	wasAway    bool   // the directory was away after that time, and another one may have taken its place
-	doubts     int    // steps for which a refusal has been due
+	wasAway    bool   // the directory has since been unavailable, and may have been replaced
+	doubts     int    // consecutive steps with an objection
 	writer     *archive.Writer
 	token      uint64
 	end        archive.Segment  // as of stageRead
 	archived   history.Timeline // as of the last readTimeline
-	listed     uint64           // the term of an epoch that the line is known to list, or 0
+	listed     uint64           // the term of an epoch known to be archived, or 0
 	claim      claim
-	roster     *archive.Roster // what the line is known to have, or nil
+	roster     *archive.Roster // the roster known to be archived, or nil
 }
 
-// step does the next piece of work, if there is one, and reports whether it has succeeded at one.
+// step runs the current stage, and reports whether it made progress.
 func (o *opener) step(ctx context.Context, s raftnode.Status, hasWrites bool) (worked bool, err error) {
 	if o.stage == stageDiverged || s.Applied == 0 || !slices.Contains(o.cfg.Group.Incarnations(), o.id.Incarnation) {
-		return false, nil // the other nodes could not recognize what this node writes
+		return false, nil // peers only recognize writers whose incarnation is in the membership
 	}
 	if o.cfg.LacksMajority != nil && o.cfg.LacksMajority() {
 		return false, nil
@@ -81,16 +86,16 @@ func (o *opener) step(ctx context.Context, s raftnode.Status, hasWrites bool) (w
 	}
 	age := o.cfg.Clock() - o.surveyedAt
 	outdated := o.wasAway || hasWrites && age >= surveyInterval && s.Applied != o.surveyedTo ||
-		age >= idleSurveyInterval && o.board.shipsFirst(s)
-	if sought := o.board.unchecked(); o.stage == stageSurvey || outdated || len(sought) > 0 {
-		return true, o.look(ctx, s, sought)
+		age >= idleSurveyInterval && o.tracker.shipsFirst(s)
+	if sought := o.tracker.unchecked(); o.stage == stageSurvey || outdated || len(sought) > 0 {
+		return true, o.runSurvey(ctx, s, sought)
 	}
 	before := o.stage
 	switch o.stage {
 	case stageAdmit:
 		err = o.admit(ctx, s)
-	case stageEnlist:
-		if err = o.enlist(ctx); err == nil {
+	case stageRegister:
+		if err = o.register(ctx); err == nil {
 			o.stage = stageRead
 			o.survey.Writers = nil
 		}
@@ -98,7 +103,7 @@ func (o *opener) step(ctx context.Context, s raftnode.Status, hasWrites bool) (w
 		var p progress
 		if o.end, p, err = readProgress(ctx, o.writer); err == nil {
 			o.stage = stageCompare
-			o.board.open(o.token, p)
+			o.tracker.open(o.token, p)
 		}
 	case stageCompare:
 		o.roster = nil
@@ -109,14 +114,14 @@ func (o *opener) step(ctx context.Context, s raftnode.Status, hasWrites bool) (w
 	return o.stage != before, err
 }
 
-// look reads which lines the archive has, and which nodes write to that of this cluster.
-func (o *opener) look(ctx context.Context, s raftnode.Status, sought []uint64) error {
-	survey, err := archive.Look(ctx, o.cfg.Store, archive.ClusterID(o.id.ClusterID))
+// runSurvey lists the archive's timelines and the writers registered for this cluster's timeline.
+func (o *opener) runSurvey(ctx context.Context, s raftnode.Status, sought []uint64) error {
+	survey, err := archive.ReadSurvey(ctx, o.cfg.Store, archive.ClusterID(o.id.ClusterID))
 	if err != nil {
 		return err
 	}
 	if o.stage < stageOpen && slices.Contains(survey.Lines, archive.ClusterID(o.id.ClusterID)) {
-		// The evidence must not depend on the admission of this node, or on a store that takes writes.
+		// Look for a fork now, so that it is detected even if this node is never admitted or cannot write.
 		if err := o.readTimeline(ctx); err != nil {
 			return err
 		}
@@ -130,38 +135,38 @@ func (o *opener) look(ctx context.Context, s raftnode.Status, sought []uint64) e
 	o.surveyedAt = o.cfg.Clock()
 	o.surveyedTo = s.Applied
 	o.wasAway = false
-	o.board.setTokens(tokens, sought)
-	if o.stage > stageEnlist && !slices.Contains(tokens, o.token) {
+	o.tracker.setTokens(tokens, sought)
+	if o.stage > stageRegister && !slices.Contains(tokens, o.token) {
 		o.cfg.Logger.Warn("the archive was emptied or replaced: opening it again", zap.Stringer("archive", o.cfg.Store))
-		o.board.open(0, progress{})
+		o.tracker.open(0, progress{})
 		o.stage = stageSurvey
 		o.archived = history.Timeline{}
 	}
 	if o.stage > stageAdmit && o.wouldExpose(archive.ClusterID(o.id.ClusterID)) {
-		o.board.open(0, progress{})
+		o.tracker.open(0, progress{})
 		o.stage = stageAdmit
 	}
 	o.stage = max(o.stage, stageAdmit)
-	if o.stage == stageOpen && o.board.shipsFirst(s) {
-		o.mend(ctx)
+	if o.stage == stageOpen && o.tracker.shipsFirst(s) {
+		o.repair(ctx)
 	}
 	return nil
 }
 
-// mend replaces lost small objects. The node has just found its token, so the location has not become that of another
-// cluster. A failure does not hold up the log.
-func (o *opener) mend(ctx context.Context) {
+// repair rewrites lost metadata objects. The caller has just found this node's token, which proves that the location
+// still belongs to this cluster. A failure does not block log shipping.
+func (o *opener) repair(ctx context.Context) {
 	o.roster = nil
-	lost, err := o.writer.Mend(ctx)
+	lost, err := o.writer.Repair(ctx)
 	if lost {
 		o.cfg.Logger.Warn("the archive has lost a manifest or a mark: writing it again",
 			zap.Stringer("archive", o.cfg.Store), zap.Error(err))
 	}
 }
 
-// admit opens the line of the cluster, or begins it, unless the cluster must not write to the archive.
+// admit opens or creates the cluster's timeline, unless there is an objection.
 func (o *opener) admit(ctx context.Context, s raftnode.Status) (err error) {
-	parent := o.board.report().Parent
+	parent := o.tracker.report().Parent
 	if o.needsClaim(parent) {
 		if err := o.pursueClaim(ctx); err != nil || errors.Is(o.claim.objection, lineage.ErrWatching) {
 			return err
@@ -189,11 +194,11 @@ func (o *opener) admit(ctx context.Context, s raftnode.Status) (err error) {
 			"the cluster has its line in the archive: remove --archive-new-line, or a restored copy may inherit it")
 	}
 	o.token = o.cfg.Rand() | 1
-	o.proceed(stageEnlist)
+	o.proceed(stageRegister)
 	return nil
 }
 
-// objection returns why the cluster must not write to the archive, or nothing.
+// objection returns why the cluster must not write to the archive, or empty values if it may.
 func (o *opener) objection(parent datadir.Parent) (nodeinfo.ArchiveState, string) {
 	lines, store := o.survey.Lines, o.cfg.Store
 	const unencrypted = "%s is encrypted, and this node has no --archive-recipient. Add that flag, " +
@@ -228,35 +233,35 @@ func (o *opener) objection(parent datadir.Parent) (nodeinfo.ArchiveState, string
 	return "", ""
 }
 
-// wouldExpose reports whether this node would write the data of an encrypted line without encryption.
+// wouldExpose reports whether this node would upload an encrypted timeline's data in plaintext.
 func (o *opener) wouldExpose(line archive.ClusterID) bool {
 	return !o.cfg.Recipients.Encrypts() && slices.Contains(o.survey.Encrypted, line)
 }
 
-// knowsWriter reports whether a node of this cluster has written the line with its id. The id alone does not prove
-// that, because it follows from the addresses of the founders.
+// knowsWriter reports whether the timeline with this cluster's ID really was written by this cluster. The ID alone is
+// not proof, because it may be derived from the initial members' addresses.
 func (o *opener) knowsWriter() bool {
 	known := o.cfg.Group.Incarnations()
-	return len(o.survey.Writers) == 0 || o.board.hasCompany() ||
+	return len(o.survey.Writers) == 0 || o.tracker.sharesStore() ||
 		slices.ContainsFunc(o.survey.Writers, func(w archive.WriterID) bool {
 			return slices.Contains(known, w.Incarnation)
 		})
 }
 
-func (o *opener) enlist(ctx context.Context) error {
-	return o.writer.Enlist(ctx, archive.WriterID{Incarnation: o.id.Incarnation, Token: o.token}, o.survey.Writers)
+func (o *opener) register(ctx context.Context) error {
+	return o.writer.Register(ctx, archive.WriterID{Incarnation: o.id.Incarnation, Token: o.token}, o.survey.Writers)
 }
 
-// probe checks that the store takes writes.
+// probe checks that the object store accepts writes.
 func (o *opener) probe(ctx context.Context) error {
 	return o.writer.Probe(ctx, archive.WriterID{Incarnation: o.id.Incarnation, Token: o.cfg.Rand()})
 }
 
-// proceed begins the next stage, and withdraws a refusal.
+// proceed advances to the given stage and clears any refusal.
 func (o *opener) proceed(next stage) {
 	o.stage = next
 	o.doubts = 0
-	o.board.update(func(_ *report, t *troubles) {
+	o.tracker.update(func(_ *report, t *problemSet) {
 		t.refusal = ""
 		t.why = ""
 	})
@@ -273,10 +278,10 @@ func (o *opener) refuseIfLasting(evident bool, state nodeinfo.ArchiveState, why 
 }
 
 func (o *opener) refuse(state nodeinfo.ArchiveState, why string) {
-	if _, _, t := o.board.state(); t.why == why {
+	if _, _, t := o.tracker.state(); t.why == why {
 		return
 	}
-	o.board.update(func(_ *report, t *troubles) {
+	o.tracker.update(func(_ *report, t *problemSet) {
 		t.refusal = state
 		t.why = why
 	})
@@ -287,13 +292,13 @@ func (o *opener) refuse(state nodeinfo.ArchiveState, why string) {
 	}
 }
 
-// compression estimates the size of the entries in a segment from the size of its object.
+// compression is the assumed compression ratio of a segment.
 const compression = 4
 
-// readProgress returns the last segment of a line, and how far the line has come.
+// readProgress returns a timeline's last segment and its progress.
 func readProgress(ctx context.Context, w *archive.Writer) (end archive.Segment, p progress, _ error) {
 	m, err := w.NewestBase(ctx)
-	if err != nil && !archive.IsLoss(err) { // a new base replaces a damaged one
+	if err != nil && !archive.IsLoss(err) { // a new base snapshot replaces a damaged one
 		return end, p, err
 	}
 	if m.Index != 0 {
@@ -315,13 +320,254 @@ func readProgress(ctx context.Context, w *archive.Writer) (end archive.Segment, 
 		p.Replay = p.Replay + compression*s.Bytes + segmentCost
 	}
 	if p.Since <= p.Base.Index {
-		p.Since = 0 // the search has ended at the base, not at a gap
+		p.Since = 0 // the search has ended at the base snapshot, not at a gap
 	}
 	return end, p, nil
 }
 
-// storedProgress reads from the store how far the open line reaches.
+// storedProgress reads the open timeline's progress from the object store.
 func (o *opener) storedProgress(ctx context.Context) (progress, error) {
 	_, stored, err := readProgress(ctx, o.writer)
 	return stored, err
+}
+
+// readTimeline reads the archived epoch history and passes it to the Raft group, which checks it for lost writes.
+func (o *opener) readTimeline(ctx context.Context) error {
+	t, err := archive.ReadTimeline(ctx, o.cfg.Store, archive.ClusterID(o.id.ClusterID))
+	if err == nil {
+		o.archived = t
+		o.cfg.Group.ReportArchive(o.cfg.Store.String(), t)
+	}
+	return err
+}
+
+// refuseFork reports whether the archived history has diverged from own, and closes the archive if so.
+func (o *opener) refuseFork(own history.Timeline) bool {
+	relation := history.Compare(own, o.archived).Relation
+	if relation != history.Forked && relation != history.Unrelated {
+		return false
+	}
+	o.diverge()
+	return true
+}
+
+func (o *opener) diverge() {
+	o.refuse(nodeinfo.ArchiveRefused, o.describeLoss())
+	o.stage = stageDiverged
+	o.tracker.open(0, progress{})
+}
+
+func (o *opener) describeLoss() string {
+	return fmt.Sprintf("%s has entries up to %d that this cluster has lost, as after a start from old files. Restore "+
+		"the cluster from the archive, or give it an empty prefix", o.cfg.Store, max(o.end.Last, o.archived.Durable))
+}
+
+// compare checks that the local log continues the archive. A lagging node waits until it has caught up. Epochs do not
+// reveal forks before gate.Epochs or after a rollback to VM memory snapshots, so the last archived entry is compared
+// too.
+func (o *opener) compare(ctx context.Context, s raftnode.Status) error {
+	own, last := o.cfg.Group.Timeline(), o.end.Last
+	if o.refuseFork(own) {
+		return nil
+	}
+	if own.Durable < last {
+		evident := s.Leader == o.id.NodeID && max(s.Commit, s.LastIndex) < last
+		o.refuseIfLasting(evident, nodeinfo.ArchiveRefused, o.describeLoss())
+		return nil
+	}
+	var diverged bool
+	entries, err := o.cfg.Log.Entries(last, last+1, 0)
+	if err != nil {
+		diverged, err = o.writer.IsDeadEnd(ctx, o.end)
+	} else if !o.end.EndsWith(entries[0]) {
+		diverged, err = true, o.writer.MarkDeadEnd(ctx, o.end)
+	}
+	switch {
+	case err != nil:
+	case diverged:
+		o.diverge()
+	default:
+		o.findSuccessor(ctx)
+		o.proceed(stageOpen)
+		o.tracker.permit(o.writer)
+		o.cfg.Logger.Info("archive opened", zap.Stringer("archive", o.cfg.Store), zap.Uint64("index", last))
+	}
+	return err
+}
+
+// findSuccessor adds a notice to the status if another timeline has superseded this cluster. That does not prove data
+// loss: the timeline may come from a drill, or from a restore that the operator has undone.
+func (o *opener) findSuccessor(ctx context.Context) {
+	if len(o.survey.Lines) < 2 {
+		return
+	}
+	lines, _ := lineage.ReadOutlines(ctx, o.cfg.Store) // best effort: must not block shipping
+	if next, found := lines.Successor(archive.ClusterID(o.id.ClusterID)); found {
+		last := history.FormatTime(next.Newest().UnixMilli())
+		o.tracker.update(func(_ *report, t *problemSet) {
+			t.superseded = fmt.Sprintf("Cluster %v has replaced this one in the archive, and has served until %s. "+
+				"This cluster lacks its writes. To return to it, restart all members with `--overwrite-to %[2]s`.",
+				next.Cluster, last)
+		})
+	}
+}
+
+// shippable returns the last entry that this node may ship, or 0. It first ensures that the entry's epoch is archived
+// and that no other branch has extended the timeline.
+func (o *opener) shippable(ctx context.Context, s raftnode.Status) (uint64, error) {
+	own := o.cfg.Group.Timeline()
+	epoch := own.Current()
+	if epoch.Term == 0 || epoch.Term == o.listed && s.Leader != 0 {
+		return own.End(), nil
+	}
+	if err := o.readTimeline(ctx); err != nil || o.refuseFork(own) {
+		return 0, err
+	}
+	if o.archived.Current().First < epoch.First {
+		if own.End() < o.archived.Durable { // the epoch list was lost, and ours may be too old to replace it
+			return 0, nil
+		}
+		if err := o.writer.RecordEpochs(ctx, own); err != nil {
+			return 0, err
+		}
+	}
+	o.listed = epoch.Term
+	return own.End(), nil
+}
+
+// successionInterval is how often a restored cluster checks whether its parent has stopped.
+const successionInterval = lineage.QuietPeriod / 3
+
+// claim tracks a restored cluster's attempt to succeed its parent: see Config.Succession.
+type claim struct {
+	next      time.Duration
+	objection error
+	heads     []archive.ClusterID // the timelines to supersede; empty until that is allowed
+}
+
+// needsClaim reports whether the cluster has no timeline in its parent's archive, and the operator has not requested
+// one.
+func (o *opener) needsClaim(parent datadir.Parent) bool {
+	return !o.cfg.NewLine && parent.RestoredTo == 0 &&
+		slices.Contains(o.survey.Lines, archive.ClusterID(parent.ClusterID)) &&
+		!slices.Contains(o.survey.Lines, archive.ClusterID(o.id.ClusterID))
+}
+
+// pursueClaim periodically checks whether the cluster may succeed its parent.
+func (o *opener) pursueClaim(ctx context.Context) error {
+	succession, now := o.cfg.Succession, o.cfg.Clock()
+	if succession == nil || succession.IsCopy() || now < o.claim.next {
+		return nil
+	}
+	lines, err := lineage.ReadOutlines(ctx, o.cfg.Store)
+	if err != nil {
+		return err
+	}
+	if own := archive.ClusterID(o.id.ClusterID); slices.Contains(lines.Clusters(), own) { // another member was faster
+		o.claim = claim{next: now + successionInterval, objection: lineage.ErrWatching}
+		o.stage = stageSurvey
+		return nil
+	}
+	o.claim = claim{next: now + successionInterval, objection: succession.Check(ctx, lines, now)}
+	if o.claim.objection == nil {
+		o.claim.heads = lines.Heads().Clusters()
+	}
+	return nil
+}
+
+// newLine returns the manifest for the cluster's new timeline.
+func (o *opener) newLine(parent datadir.Parent) archive.Line {
+	line := archive.Line{
+		Cluster:      archive.ClusterID(o.id.ClusterID),
+		Parent:       archive.ClusterID(parent.ClusterID),
+		ParentIndex:  parent.Index,
+		Created:      o.cfg.Group.TimeOfDay(),
+		Supersedes:   o.claim.heads,
+		Installation: cmp.Or(parent.Installation, o.cfg.Installation),
+	}
+	if parent.RestoredTo != 0 {
+		line.RestoredTo = time.UnixMilli(parent.RestoredTo).UTC()
+		line.Supersedes = []archive.ClusterID{archive.ClusterID(parent.Supersedes)}
+	}
+	return line
+}
+
+// recordRoster archives the members' addresses when they change. Only the preferred shipper does this.
+func (o *opener) recordRoster(ctx context.Context, s raftnode.Status) error {
+	var members []string
+	for _, m := range s.Members {
+		if m.RaftAddr != "" {
+			members = append(members, m.RaftAddr)
+		}
+	}
+	slices.Sort(members)
+	if !o.tracker.shipsFirst(s) || s.Leader == 0 {
+		o.roster = nil
+		return nil
+	}
+	if o.roster != nil && slices.Equal(members, o.roster.Members) {
+		return nil
+	}
+	roster := archive.Roster{
+		Index:         s.Applied,
+		Installation:  o.cfg.Installation,
+		Members:       members,
+		RestoreTo:     o.cfg.RestoreTo,
+		RefusedMoment: o.id.RefusedMoment,
+	}
+	if err := o.writer.RecordRoster(ctx, roster); err != nil {
+		return err
+	}
+	o.roster = &roster
+	return nil
+}
+
+// shardStore is the part of the configured location that belongs to the node's shard. A new shard learns its number
+// only after the archiver has started.
+type shardStore struct {
+	location objectstore.Store
+	existed  func(dir string) bool // reports whether a directory is known to have held an archive
+	current  atomic.Pointer[place]
+}
+
+type place struct {
+	objectstore.Store
+	shard uint32
+	dir   string // empty unless the object store is a directory
+}
+
+// moveTo switches to the given shard's prefix, and reports whether the prefix changed.
+func (s *shardStore) moveTo(shard uint32) bool {
+	shard = max(shard, 1)
+	if old := s.current.Load(); old != nil && old.shard == shard {
+		return false
+	}
+	p := &place{Store: archive.ShardStore(s.location, shard), shard: shard}
+	if dir, isDir := p.Store.(objectstore.Dir); isDir {
+		p.Store, p.dir = archive.Volume(dir, s.existed(dir.String())), dir.String()
+	}
+	s.current.Store(p)
+	return true
+}
+
+func (s *shardStore) String() string { return s.current.Load().String() }
+
+func (s *shardStore) Put(ctx context.Context, name string, r io.Reader, size int64) error {
+	return s.current.Load().Put(ctx, name, r, size)
+}
+
+func (s *shardStore) Get(ctx context.Context, name string) (io.ReadCloser, int64, error) {
+	return s.current.Load().Get(ctx, name)
+}
+
+func (s *shardStore) List(ctx context.Context, prefix, after string) iter.Seq2[objectstore.Object, error] {
+	return s.current.Load().List(ctx, prefix, after)
+}
+
+func (s *shardStore) Delete(ctx context.Context, name string) error {
+	return s.current.Load().Delete(ctx, name)
+}
+
+func (s *shardStore) Sweep(ctx context.Context, name string) error {
+	return s.current.Load().Sweep(ctx, name)
 }

@@ -17,30 +17,30 @@ import (
 const (
 	// roundInterval is the longest time between two rounds while there are writes.
 	roundInterval = time.Minute
-	// roundPause follows a round that has deleted nothing, unless there is a new base.
-	roundPause = 2 * time.Second
-	// recountInterval is how often the whole line is listed, to find what others have added or deleted.
+	// idleRoundDelay is the minimum delay after a round that deleted nothing, unless a new base snapshot appears.
+	idleRoundDelay = 2 * time.Second
+	// recountInterval is how often the whole timeline is relisted to pick up external changes.
 	recountInterval = 24 * time.Hour
 )
 
-// pruner keeps the line within its retention and its room. It works in rounds, each of which measures, deletes and
+// pruner enforces the timeline's retention and size limits. It works in rounds, each of which measures, deletes and
 // merges. It is safe for concurrent use.
 type pruner struct {
-	cfg    *Config
-	board  *board
-	merger merger
+	cfg     *Config
+	tracker *tracker
+	merger  merger
 
 	mu        await.Mutex
 	inventory *archive.Inventory
-	countedAt time.Duration // when the inventory was new
-	swept     bool          // since then
+	countedAt time.Duration // when the inventory was created
+	swept     bool          // Sweep has succeeded since then
 	sweepErr  error
 	quota     quota
-	retry     backoff
+	retry     await.Backoff
 	last      round
 }
 
-// round describes the line after a round.
+// round is the outcome of a pruning round.
 type round struct {
 	at        time.Duration
 	began     report
@@ -48,25 +48,25 @@ type round struct {
 	unsettled bool // segments were merged, and are not listed yet
 	deleted   bool
 	failed    bool
-	blocked   bool // a base has to stay, because its successor is not whole
+	blocked   bool // a base snapshot was kept because its successor is incomplete
 }
 
-// mayPrune reports whether the line is this cluster's. A full store may keep a node from opening the archive, and may
-// not say that it is full, but only a node that was admitted to the line writes at all.
+// mayPrune reports whether the timeline is known to belong to this cluster. A full object store can keep the node from
+// opening the archive, without saying why. A failed upload therefore also counts, since only an admitted node uploads.
 func (p *pruner) mayPrune() bool {
-	_, writer, trouble := p.board.state()
-	return trouble.refusal == "" && (trouble.putFailed || writer != nil && trouble.ship == "")
+	_, writer, problems := p.tracker.state()
+	return problems.refusal == "" && (problems.putFailed || writer != nil && problems.ship == "")
 }
 
 func (p *pruner) step(ctx context.Context) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	s, able := p.cfg.Group.Status(), p.mayPrune()
-	p.board.update(func(own *report, t *troubles) {
-		own.CanPrune = able && !t.storeDown() && p.cfg.deletes() && s.Corrupt == "" && p.retry.pause < baseRetryMax
+	p.tracker.update(func(own *report, t *problemSet) {
+		own.CanPrune = able && !t.storeDown() && p.cfg.deletes() && s.Corrupt == "" && p.retry.Delay < baseRetryMax
 	})
-	if !p.board.prunes(s, p.cfg.deletes()) {
-		p.board.update(func(own *report, t *troubles) {
+	if !p.tracker.prunes(s, p.cfg.deletes()) {
+		p.tracker.update(func(own *report, t *problemSet) {
 			own.Pruning = false
 			t.prune = ""
 		})
@@ -83,35 +83,34 @@ func (p *pruner) step(ctx context.Context) {
 	}
 }
 
-// command prunes now, whether or not that is up to this node, and returns the size of what it has deleted.
+// command prunes immediately, even if this node is not the pruner, and returns the amount deleted.
 func (p *pruner) command(ctx context.Context, keep time.Duration) (archive.Size, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.inventory = nil
 	removed, err := p.run(ctx, keep)
-	p.board.update(func(own *report, _ *troubles) { own.Commands++ })
+	p.tracker.update(func(own *report, _ *problemSet) { own.Commands++ })
 	return removed, cmp.Or(err, p.sweepErr)
 }
 
-// isOutdated reports whether the inventory may describe another content than the line has. After a failure the
-// inventory stays, so that the next round repeats the failed request, and nodes that all fail do not list the line in
-// turns.
+// isOutdated reports whether the inventory must be rebuilt. It is kept after a failure, so that the next round retries
+// the failed request and failing nodes do not take turns listing the whole timeline.
 func (p *pruner) isOutdated(own report) bool {
 	return p.inventory == nil || !own.Pruning && !p.last.failed || own.Token != p.last.began.Token
 }
 
 func (p *pruner) isDue(ctx context.Context) bool {
-	own, now := p.board.report(), p.cfg.Clock()
+	own, now := p.tracker.report(), p.cfg.Clock()
 	written := own.Index != p.last.began.Index
 	switch {
-	case now < p.retry.until:
+	case now < p.retry.RetryAt:
 		return false
 	case p.isOutdated(own), p.last.failed, p.last.unsettled, own.Base != p.last.began.Base,
 		written && now-p.last.at >= roundInterval:
 		return true
-	case written && p.last.began.Index < own.Base.Index: // the former end of the log may go
+	case written && p.last.began.Index < own.Base.Index: // the previous last segment may now be prunable
 		return true
-	case !p.cfg.deletes(), !p.last.deleted && now-p.last.at < roundPause:
+	case !p.cfg.deletes(), !p.last.deleted && now-p.last.at < idleRoundDelay:
 		return false
 	}
 	since, covered := p.inventory.CoveredSince()
@@ -127,22 +126,22 @@ func (p *pruner) isDue(ctx context.Context) bool {
 	return (!p.last.blocked || now-p.last.at >= roundInterval) && p.hasSurplus(ctx)
 }
 
-// hasSurplus reports whether something has expired, or has to make room.
+// hasSurplus reports whether anything has expired or must be deleted to free space.
 func (p *pruner) hasSurplus(ctx context.Context) bool {
-	size := p.board.report().Usage.Size
+	size := p.tracker.report().Usage.Size
 	_, covered := p.inventory.CoveredSince()
 	return p.expired(p.cfg.Keep) > 0 || (covered || p.droppable() > 0) && size.Exceeds(p.target(ctx, size))
 }
 
-// run makes a round, publishes its outcome, and returns the size of what it has deleted.
+// run performs one round, publishes its outcome and returns the amount deleted.
 func (p *pruner) run(ctx context.Context, keep time.Duration) (archive.Size, error) {
-	own, now := p.board.report(), p.cfg.Clock()
+	own, now := p.tracker.report(), p.cfg.Clock()
 	if p.isOutdated(own) || now-p.countedAt >= recountInterval {
 		p.inventory = archive.NewInventory(p.cfg.Store, archive.ClusterID(p.cfg.Dir.Identity().ClusterID))
 		p.countedAt = now
 		p.swept = false
 	}
-	p.board.update(func(own *report, _ *troubles) { own.Pruning = true })
+	p.tracker.update(func(own *report, _ *problemSet) { own.Pruning = true })
 	p.last = round{at: now, began: own}
 	before := p.inventory.Removed()
 	err := p.work(ctx, keep)
@@ -152,14 +151,14 @@ func (p *pruner) run(ctx context.Context, keep time.Duration) (archive.Size, err
 	if p.last.deleted {
 		p.cfg.Logger.Info("archive pruned", zap.Int64("objects", removed.Objects), zap.Int64("bytes", removed.Bytes))
 	}
-	switch _, _, trouble := p.board.state(); {
+	switch _, _, problems := p.tracker.state(); {
 	case err == nil:
-		p.retry = backoff{}
-	case trouble.storeDown(): // the shipper reports the outage, and no error may outlast it
-		p.retry.fail(p.cfg.Clock(), baseRetryMin, retryMax)
+		p.retry = await.Backoff{}
+	case problems.storeDown(): // the shipper reports the outage; an error recorded here would linger after it
+		p.retry.Fail(p.cfg.Clock(), baseRetryMin, retryMax)
 		return removed, err
 	default:
-		p.retry.fail(p.cfg.Clock(), baseRetryMin, baseRetryMax)
+		p.retry.Fail(p.cfg.Clock(), baseRetryMin, baseRetryMax)
 	}
 	if ctx.Err() == nil {
 		p.noteOutcome(cmp.Or(err, p.sweepErr))
@@ -172,14 +171,14 @@ func (p *pruner) noteOutcome(err error) {
 	if err != nil {
 		text = "prune: " + err.Error()
 	}
-	if _, _, trouble := p.board.state(); err != nil && trouble.prune == "" {
+	if _, _, problems := p.tracker.state(); err != nil && problems.prune == "" {
 		p.cfg.Logger.Warn("failed to prune the archive", zap.Error(err))
 	}
-	p.board.update(func(_ *report, t *troubles) { t.prune = text })
+	p.tracker.update(func(_ *report, t *problemSet) { t.prune = text })
 }
 
-// work measures even if deleting fails, and prunes the files even if the log cannot be listed. It merges only if
-// deleting works.
+// work is the body of a round. It measures even if deletion fails, and prunes files even if the log cannot be listed.
+// It merges only if deletion works, since merging would otherwise grow the archive.
 func (p *pruner) work(ctx context.Context, keep time.Duration) error {
 	if err := p.inventory.ListBases(ctx); err != nil {
 		return err
@@ -210,23 +209,24 @@ func (p *pruner) work(ctx context.Context, keep time.Duration) error {
 }
 
 func (p *pruner) noteCatchingUp(is bool) {
-	p.board.update(func(own *report, _ *troubles) { own.Usage.CatchingUp = is })
+	p.tracker.update(func(own *report, _ *problemSet) { own.Usage.CatchingUp = is })
 }
 
-// skipGivenUp spares the shipper the entries before the oldest base, which a full archive has made ahead of its log.
+// skipGivenUp lets the shipper skip entries that precede the oldest base snapshot. This happens when a full archive
+// receives a snapshot ahead of its log.
 func (p *pruner) skipGivenUp() {
 	bases := p.inventory.Bases()
-	own := p.board.report()
-	if len(bases) > 0 && own.Index != 0 && bases[0].Index <= own.Base.Index && p.board.isFull(p.cfg.Group.Status()) {
-		p.board.advance(progress{Index: bases[0].Index - 1})
+	own := p.tracker.report()
+	if len(bases) > 0 && own.Index != 0 && bases[0].Index <= own.Base.Index && p.tracker.isFull(p.cfg.Group.Status()) {
+		p.tracker.advance(progress{Index: bases[0].Index - 1})
 	}
 }
 
-// droppable returns the number of bases that have a sound successor. A base that its maker has not reported may be
-// withdrawn.
+// droppable returns the number of base snapshots with a sound successor. A snapshot that its maker has not yet reported
+// does not count as one, because it may be withdrawn.
 func (p *pruner) droppable() int {
 	bases := p.inventory.Bases()
-	reported := p.board.report().Base
+	reported := p.tracker.report().Base
 	isSound := func(b archive.Base) bool {
 		order := base{Index: b.Index, Time: b.Time.UnixMilli()}.compare(reported)
 		return order < 0 || order == 0 && reported.Flaw == ""
@@ -245,7 +245,7 @@ func (p *pruner) expired(keep time.Duration) int {
 	return min(p.inventory.Expired(p.cfg.Group.TimeOfDay().Add(-keep)), p.droppable())
 }
 
-// expire deletes the bases that no moment within the retention needs.
+// expire deletes the base snapshots that are not needed to restore any time within the retention period.
 func (p *pruner) expire(ctx context.Context, keep time.Duration) error {
 	for n := p.expired(keep); n > 0; n-- {
 		dropped, err := p.inventory.DropBases(ctx, n)
@@ -261,7 +261,7 @@ func (p *pruner) expire(ctx context.Context, keep time.Duration) error {
 }
 
 func (p *pruner) measure(ctx context.Context) error {
-	own := p.board.report()
+	own := p.tracker.report()
 	settled := max(own.Usage.Merged+1, p.cfg.Group.Status().FirstIndex) - 1
 	if !p.cfg.deletes() {
 		settled = own.Index
@@ -273,7 +273,7 @@ func (p *pruner) measure(ctx context.Context) error {
 	return nil
 }
 
-// publish puts the size of the inventory in the place of an earlier size, and keeps what was written since.
+// publish replaces the earlier size estimate with the inventory's size, preserving uploads counted in the meantime.
 func (p *pruner) publish(earlier archive.Size) {
 	p.last.size = p.inventory.Size()
 	var oldest int64
@@ -281,7 +281,7 @@ func (p *pruner) publish(earlier archive.Size) {
 		oldest = bases[0].Time.UnixMilli()
 	}
 	young := p.cfg.Group.TimeOfDay().Sub(time.UnixMilli(oldest)) < p.cfg.Keep
-	p.board.update(func(own *report, _ *troubles) {
+	p.tracker.update(func(own *report, _ *problemSet) {
 		own.Usage.Size = own.Usage.Minus(earlier).Plus(p.last.size)
 		own.Usage.Oldest = oldest
 		own.Usage.Quota = p.quota.bytes
@@ -289,8 +289,7 @@ func (p *pruner) publish(earlier archive.Size) {
 	})
 }
 
-// shrink deletes the segments that are not needed, and then gives up the oldest moments until the line has room to
-// grow.
+// shrink deletes unneeded segments, and then drops the oldest history until the timeline has room to grow.
 func (p *pruner) shrink(ctx context.Context) error {
 	v := p.inventory
 	target := p.target(ctx, v.Size())
@@ -315,7 +314,8 @@ func (p *pruner) shrink(ctx context.Context) error {
 		case err != nil, !dropped && !p.quota.reached:
 			return err
 		case !dropped:
-			// The next attempt could use its own files, but those of several nodes may leave no room for any base.
+			// A retry could reuse the files of a failed snapshot, but leftovers from several nodes may leave no space
+			// for any snapshot to complete.
 			return p.pruneOrphans(ctx, Unlimited)
 		}
 		if err := cmp.Or(v.PruneFiles(ctx), v.PruneLog(ctx)); err != nil {
@@ -325,14 +325,14 @@ func (p *pruner) shrink(ctx context.Context) error {
 	return nil
 }
 
-// pruneOrphans deletes the files of the bases before an index that have failed.
+// pruneOrphans deletes the files of failed base snapshots before the given index.
 func (p *pruner) pruneOrphans(ctx context.Context, before uint64) error {
 	return p.inventory.PruneOrphans(ctx, before, func() bool {
-		return p.board.restsAt(p.cfg.Group.Status(), p.last.began.Base)
+		return p.tracker.isIdleAt(p.cfg.Group.Status(), p.last.began.Base)
 	})
 }
 
-// dropOldest gives up the moments before the next whole base, if there is one.
+// dropOldest drops the history before the next complete base snapshot, if there is one.
 func (p *pruner) dropOldest(ctx context.Context) (dropped bool, err error) {
 	for n := 1; n <= p.droppable() && !dropped && err == nil; n++ {
 		dropped, err = p.inventory.DropBases(ctx, n)
@@ -341,25 +341,25 @@ func (p *pruner) dropOldest(ctx context.Context) (dropped bool, err error) {
 		p.last.blocked = p.droppable() > 0
 		return false, err
 	}
-	if p.cfg.Keep > 0 && !p.board.report().Usage.Shortened {
+	if p.cfg.Keep > 0 && !p.tracker.report().Usage.Shortened {
 		p.cfg.Logger.Warn("the archive lacks the room for --archive-keep: giving up its oldest moments")
 	}
-	p.board.update(func(own *report, _ *troubles) { own.Usage.Shortened = true })
+	p.tracker.update(func(own *report, _ *problemSet) { own.Usage.Shortened = true })
 	return true, err
 }
 
 func (p *pruner) merge(ctx context.Context) error {
-	own, writer, trouble := p.board.state()
-	if writer == nil || trouble.ship != "" || !p.cfg.deletes() {
+	own, writer, problems := p.tracker.state()
+	if writer == nil || problems.ship != "" || !p.cfg.deletes() {
 		return nil
 	}
 	done, err := p.merger.merge(ctx, writer, p.inventory.Recent())
 	p.last.unsettled = done > own.Usage.Merged
-	p.board.update(func(own *report, _ *troubles) { own.Usage.Merged = max(own.Usage.Merged, done) })
+	p.tracker.update(func(own *report, _ *problemSet) { own.Usage.Merged = max(own.Usage.Merged, done) })
 	return err
 }
 
-// capacity returns the size at which a line of the given size will take no more segments.
+// capacity returns the size at which the timeline will reject further segments, given its current size.
 func (p *pruner) capacity(ctx context.Context, size archive.Size) archive.Size {
 	capacity := size.Plus(p.cfg.disk(ctx).room(logMargin))
 	capacity.Bytes = min(capacity.Bytes, cmp.Or(p.cfg.MaxBytes, Unlimited))
@@ -369,18 +369,19 @@ func (p *pruner) capacity(ctx context.Context, size archive.Size) archive.Size {
 	return capacity
 }
 
-// target returns the size that leaves room for more log and for the next base.
+// target returns the size that leaves room for more log and for the next base snapshot.
 func (p *pruner) target(ctx context.Context, size archive.Size) archive.Size {
 	capacity := p.capacity(ctx, size)
 	free := capacity.Over(shares)
-	free.Bytes = min(free.Bytes, freeShareMax) + p.board.report().Base.Bytes
+	free.Bytes = min(free.Bytes, freeShareMax) + p.tracker.report().Base.Bytes
 	return capacity.Minus(free)
 }
 
-// watchRoom notes whether the store is full, and asks for a base in time, since only a base lets the log before it go.
+// watchRoom updates the quota estimate and requests a base snapshot before space runs out, since log can only be pruned
+// up to a snapshot.
 func (p *pruner) watchRoom(ctx context.Context, s raftnode.Status) {
-	own := p.board.report()
-	full := p.board.isFull(s) && !errors.Is(p.sweepErr, objectstore.ErrRetained)
+	own := p.tracker.report()
+	full := p.tracker.isFull(s) && !errors.Is(p.sweepErr, objectstore.ErrRetained)
 	p.quota.observe(p.cfg.Clock(), own.Usage.Bytes, full)
 	if own.Base != p.last.began.Base || own.Index <= own.Base.Index && !full {
 		return
@@ -389,11 +390,10 @@ func (p *pruner) watchRoom(ctx context.Context, s raftnode.Status) {
 	capacity.Bytes = min(capacity.Bytes, cmp.Or(p.quota.bytes, Unlimited))
 	tail := p.inventory.Tail().Plus(own.Usage.Minus(p.last.size))
 	long := own.Index > own.Base.Index && tail.Exceeds(capacity.Over(shares))
-	// With room for less than two bases, a new base costs all earlier moments, and therefore waits until nothing else
-	// helps.
+	// If two base snapshots do not fit, a new one displaces all earlier history, so it is a last resort.
 	stuck := full && p.droppable() == 0
 	old := p.cfg.Group.TimeOfDay().Sub(time.UnixMilli(own.Base.Time)) >= baseInterval
 	if long && 2*own.Base.Bytes <= capacity.Bytes || stuck && (long || old) {
-		p.board.update(func(r *report, _ *troubles) { r.Usage.Outgrown = own.Base.Index })
+		p.tracker.update(func(r *report, _ *problemSet) { r.Usage.Outgrown = own.Base.Index })
 	}
 }

@@ -7,14 +7,13 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// Embargo is what a cluster that was restored from one directory awaits before it serves keys: see package embargo.
-type Embargo struct {
-	// Founders are the ids of the members of which a majority has to vote.
+// Quarantine lists the conditions that a restored cluster must meet before it serves keys: see package quarantine.
+type Quarantine struct {
+	// Founders are the IDs of the initial members, a majority of which must be voters.
 	Founders []uint64 `json:"founders,omitempty"`
-	// Voters is the number of members that have to vote. It stands in for Founders if the settings name no other
-	// founder.
+	// Voters is the required number of voters. It is used when no other initial member is configured.
 	Voters int `json:"voters,omitempty"`
-	// Base is set if the cluster begins a line in an archive, and that line has to have a base.
+	// Base is set if the cluster must first archive a base snapshot.
 	Base bool `json:"base,omitempty"`
 }
 
@@ -22,15 +21,15 @@ type Embargo struct {
 func (id Identity) RestoredAlone() bool { return id.Restored && !id.hasPeers() }
 
 // RestoredJointly reports whether the directory was restored as one of several voters, and has yet to apply the first
-// announcement of a member. Such a node needs other founders that were restored to the same state.
+// announcement of a member. Such a node needs other initial members that were restored to the same state.
 func (id Identity) RestoredJointly() bool { return id.Restored && id.Others && len(id.Peers) == 0 }
 
-// RecordEmbargo stores what the cluster awaits. With nil, it stores that the cluster serves.
-func (d *Dir) RecordEmbargo(embargo *Embargo) error {
-	return d.amend(func(id *Identity) { id.Embargo = embargo })
+// RecordQuarantine persists the quarantine conditions. nil lifts the quarantine.
+func (d *Dir) RecordQuarantine(quarantine *Quarantine) error {
+	return d.amend(func(id *Identity) { id.Quarantine = quarantine })
 }
 
-// RecordLine stores that the cluster of a restored node has a line in an archive.
+// RecordLine stores that the cluster of a restored node has a timeline in an archive.
 func (d *Dir) RecordLine() error {
 	if id := d.Identity(); id.HasLine || !id.Restored {
 		return nil
@@ -51,11 +50,11 @@ func (d *Dir) amend(change func(*Identity)) error {
 	return err
 }
 
-// SetEmbargo adds an embargo to the identity that BeginRestore has begun.
-func (d *Dir) SetEmbargo(embargo *Embargo) { d.id.Embargo = embargo }
+// SetQuarantine adds a quarantine to the identity that BeginRestore has begun.
+func (d *Dir) SetQuarantine(quarantine *Quarantine) { d.id.Quarantine = quarantine }
 
-// ReplaceAs is Replace for a replacement that has only its log and FirstState. The directory gets the given identity,
-// and keeps BeforeRecovery.
+// ReplaceAs is like Replace, but for a replacement that has only its log and FirstState. The directory gets the given
+// identity, and keeps BeforeRecovery.
 func (d *Dir) ReplaceAs(id Identity) error {
 	next := d.Sub(replacementDir)
 	next.id = id
@@ -72,8 +71,8 @@ func (d *Dir) ReplaceAs(id Identity) error {
 	return d.Replace()
 }
 
-// Discard deletes the files of a node that has never held an entry. NODE goes last, and says until then that the first
-// start is incomplete, so that an interruption does not look like damage.
+// Discard deletes the files of a node that has never held an entry. It first clears Initialized and deletes NODE last,
+// so that an interruption does not look like damage.
 func (d *Dir) Discard() error {
 	if err := d.amend(func(id *Identity) { id.Initialized = false }); err != nil {
 		return err

@@ -7,8 +7,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// Watchdog is a file system that notices when writes stop finishing. It covers the start of a node, before the Raft
-// group times its own writes.
+// Watchdog is a vfs.FS that detects stalled writes. It covers startup, before the Raft group monitors its own writes.
 type Watchdog struct {
 	vfs.FS
 	stopped  atomic.Bool
@@ -44,25 +43,25 @@ func (w *Watchdog) open(open func() (vfs.File, error)) (vfs.File, error) {
 	return watchedFile{File: f, watchdog: w}, nil
 }
 
-// Unwrap is part of vfs.FS.
+// Unwrap implements vfs.FS.
 func (w *Watchdog) Unwrap() vfs.FS { return w.FS }
 
-// Create is part of vfs.FS.
+// Create implements vfs.FS.
 func (w *Watchdog) Create(path string, category vfs.DiskWriteCategory) (vfs.File, error) {
 	return w.open(func() (vfs.File, error) { return w.FS.Create(path, category) })
 }
 
-// ReuseForWrite is part of vfs.FS.
+// ReuseForWrite implements vfs.FS.
 func (w *Watchdog) ReuseForWrite(from, path string, category vfs.DiskWriteCategory) (vfs.File, error) {
 	return w.open(func() (vfs.File, error) { return w.FS.ReuseForWrite(from, path, category) })
 }
 
-// OpenReadWrite is part of vfs.FS.
+// OpenReadWrite implements vfs.FS.
 func (w *Watchdog) OpenReadWrite(path string, c vfs.DiskWriteCategory, options ...vfs.OpenOption) (vfs.File, error) {
 	return w.open(func() (vfs.File, error) { return w.FS.OpenReadWrite(path, c, options...) })
 }
 
-// OpenDir is part of vfs.FS.
+// OpenDir implements vfs.FS.
 func (w *Watchdog) OpenDir(path string) (vfs.File, error) {
 	return w.open(func() (vfs.File, error) { return w.FS.OpenDir(path) })
 }

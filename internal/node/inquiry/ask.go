@@ -15,7 +15,7 @@ import (
 	"redoubt/internal/node/join"
 )
 
-// defaultLimit covers the 2 s for which a client port holds a client while its node starts.
+// defaultLimit allows for the 2 s that a starting node may keep a client waiting.
 const defaultLimit = 3 * time.Second
 
 // Round names the addresses to ask.
@@ -27,7 +27,7 @@ type Round struct {
 }
 
 // Ask asks all addresses concurrently. It returns at least one answer for each, in their order.
-func (d *Desk) Ask(ctx context.Context, r Round) []Answer {
+func (d *Agent) Ask(ctx context.Context, r Round) []Answer {
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(r.Limit, defaultLimit))
 	defer cancel()
 	addrs := slices.Concat(r.Raft, r.Clients)
@@ -45,12 +45,12 @@ func (d *Desk) Ask(ctx context.Context, r Round) []Answer {
 }
 
 // askName asks everything that addr resolves to. client is nil if addr is an address for peers.
-func (d *Desk) askName(ctx context.Context, addr string, client *join.Client) []Answer {
+func (d *Agent) askName(ctx context.Context, addr string, client *join.Client) []Answer {
 	complete := func(a Answer, at string) Answer {
 		a.Addr = addr
 		a.At = at
 		a.ClientPort = client != nil
-		a.Self = a.Desk == d.id
+		a.Self = a.AgentID == d.id
 		return a
 	}
 	resolved, err := d.names.Resolve(ctx, addr)
@@ -72,8 +72,8 @@ func (d *Desk) askName(ctx context.Context, addr string, client *join.Client) []
 	return withoutAliases(answers)
 }
 
-// withoutAliases drops the addresses of one name that take no connection and stand for no node of their own. Those are
-// the further addresses of a peer that was reached, and those of an IP version on which no node listens.
+// withoutAliases drops unreachable addresses of one name that do not represent a separate node: the other addresses of
+// a peer that was reached, and addresses of an IP version on which no node listens.
 func withoutAliases(answers []Answer) []Answer {
 	isIPv6 := func(a Answer) bool { return strings.HasPrefix(a.At, "[") }
 	connects := func(a Answer) bool { return a.State != Absent && a.State != Unreachable }
@@ -91,8 +91,8 @@ func withoutAliases(answers []Answer) []Answer {
 	})
 }
 
-func (d *Desk) askPeer(ctx context.Context, at string) Answer {
-	encoded, _, err := d.peers.Internal().Inquire(ctx, at, stranger(0))
+func (d *Agent) askPeer(ctx context.Context, at string) Answer {
+	encoded, _, err := d.peers.Internal().Inquire(ctx, at, probeHello(0))
 	if clusterID, ok := refusingCluster(err); ok {
 		return d.askEarlier(ctx, at, clusterID)
 	}

@@ -58,15 +58,15 @@ func OpenSurvivor(opts Options) (_ *Survivor, err error) {
 	return s, nil
 }
 
-// hasFreshRecovery reports whether the directory was recovered, and its cluster has yet to serve with other members.
-// Later, what that recovery has replaced moves into the next BeforeRecovery, since a container may have no tool to
-// remove it.
+// hasFreshRecovery reports whether the directory was recovered and has not yet served with other members. Once it has,
+// another recovery is allowed, and nests the old BeforeRecovery inside the new one, since a container may have no tool
+// to delete it.
 func hasFreshRecovery(d *datadir.Dir) bool {
 	if d.Missing(datadir.BeforeRecovery) {
 		return false
 	}
 	err := d.ReadIdentity()
-	return err != nil || !d.HasPeers() || d.Identity().Embargo != nil
+	return err != nil || !d.HasPeers() || d.Identity().Quarantine != nil
 }
 
 func (s *Survivor) open() error {
@@ -128,8 +128,8 @@ func (s *Survivor) open() error {
 	return err
 }
 
-// errBlank marks the directory of a founder that has never had a leader, or of a node that has yet to receive its first
-// state.
+// errBlank marks the directory of an initial member that has never had a leader, or of a node that has yet to receive
+// its first state.
 var errBlank = errors.New("has never held an acknowledged entry")
 
 func (s *Survivor) blank() error {
@@ -155,9 +155,9 @@ func (s *Survivor) replay(r *replica.Replica) error {
 	return err
 }
 
-// Recover turns the directory into that of a new cluster whose only node has the given id, and returns the id of the
-// cluster. It applies all entries of the log, including those that were never acknowledged. The old files remain in
-// the subdirectory before-recovery, and Undo can put them back until the node is started. If Recover fails or is
+// Recover turns the directory into that of a new cluster whose only node has the given ID, and returns the ID of the
+// cluster. It applies all entries of the log, including those that were never acknowledged. The old files remain in the
+// subdirectory before-recovery, and Undo can put them back until the node is started. If Recover fails or is
 // interrupted, the directory is either unchanged, or the next process that uses it completes the recovery.
 func (s *Survivor) Recover(nodeID uint64) (clusterID uint64, err error) {
 	if s.Corrupt != "" && !s.trusted {
@@ -200,14 +200,14 @@ func (s *Survivor) fill(next *datadir.Dir) error {
 	return next.FinishRestore()
 }
 
-// succeed is foundCluster on a copy of the state. It closes the log.
+// succeed runs bootstrapCluster on a copy of the state, and closes the log.
 func (s *Survivor) succeed(
 	next *datadir.Dir, members []raftnode.Member, prepare func(*fsm.Machine, *fsm.Entry) error,
 ) error {
 	if err := s.copyState(next.Path(datadir.FirstState)); err != nil {
 		return err
 	}
-	if err := foundCluster(next, s.opts.Commands, members, prepare); err != nil {
+	if err := bootstrapCluster(next, s.opts.Commands, members, prepare); err != nil {
 		return err
 	}
 	err := s.log.Close()
@@ -236,7 +236,7 @@ func (s *Survivor) copyState(to string) error {
 	return errors.Join(m.Checkpoint(to), m.Close())
 }
 
-// Undo makes a directory what it was before Recover. The node must not have been started since.
+// Undo reverts Recover. The node must not have been started since.
 func Undo(opts Options) error {
 	if _, err := opts.FS.Stat(opts.FS.PathJoin(opts.Root, datadir.BeforeRecovery)); err != nil {
 		return fmt.Errorf("%s has no recovery to undo: %w", opts.Root, err)
@@ -267,7 +267,7 @@ func undo(d *datadir.Dir, boot string) error {
 	if err != nil {
 		return err
 	}
-	if ran || d.Identity().Embargo != nil { // Reserve has replaced the log that would tell
+	if ran || d.Identity().Quarantine != nil { // Reserve has replaced the log that would tell
 		return errors.New(
 			"nothing was changed: the node has run since it was recovered, and what it has taken would be lost")
 	}

@@ -1,14 +1,15 @@
-// Package start decides what a node does when it starts. Decide is a pure function: package node gathers the facts,
-// acts on the decision, and repeats both for as long as the decision is to wait. Two rules hold for all inputs.
+// Package start decides what a node does at startup: resume, bootstrap a cluster, join one, replace a member, restore
+// the archive, wait or refuse. Decide is a pure function. Package node gathers the Facts and acts on the Decision, and
+// its starter type describes the protocol.
 //
-// No node founds a cluster where its directory, a peer or an archive shows an earlier one.
+// Two rules hold for all inputs:
 //
-// No node votes with forgotten promises. Raft relies on every server to remember its term, its vote and its log, so a
-// server that has lost them can only return as a new server, through a change of the membership. Here a server is an
-// incarnation of a member. Only Resume keeps an incarnation, and only Found and Restore let a new one vote without a
-// committed admission.
+//   - No node bootstraps a cluster if its directory, a peer or an archive shows an earlier one.
+//   - No node votes after forgetting its Raft state. Raft requires every server to remember its term, vote and log, so
+//     a member that loses them can return only as a new server, which we call an incarnation. Only Resume keeps an
+//     incarnation, and only Found and Restore let a new one vote without a committed admission.
 //
-// docs/adr/0033-start.md has the argument.
+// See docs/adr/0033-start.md for the safety argument.
 package start
 
 import (
@@ -17,10 +18,11 @@ import (
 	"redoubt/internal/cluster/history"
 )
 
-// NeedsAnswers reports whether Decide looks at more than the directory and the settings. A sound member asks nobody:
-// its peers refuse it in the handshake if it is stale. Without SelfHeal, opening a bad directory reports the damage.
+// NeedsAnswers reports whether Decide needs more facts than the directory and the settings. A healthy member needs
+// none, because peers reject a stale directory in the handshake. Neither does a damaged one without SelfHeal: opening
+// the directory reports the damage.
 func NeedsAnswers(dir Directory, s Settings) bool {
-	if dir.Borrowed || MayGiveUp(dir, s) {
+	if dir.Requested || MayOverwrite(dir, s) {
 		return true
 	}
 	switch dir.Condition {
@@ -32,18 +34,18 @@ func NeedsAnswers(dir Directory, s Settings) bool {
 	return true
 }
 
-// Decide returns what a node with these facts does.
+// Decide returns the action for a node with the given facts.
 func Decide(f Facts) Decision {
 	switch {
-	case f.Dir.Borrowed:
-		return wait(Borrowed, nil)
-	case MayGiveUp(f.Dir, f.Settings):
+	case f.Dir.Requested:
+		return wait(DirRequested, nil)
+	case MayOverwrite(f.Dir, f.Settings):
 		return f.restoreOver()
 	case !NeedsAnswers(f.Dir, f.Settings):
 		return Decision{Action: Resume}
 	}
 	witness, rival := f.witnesses()
-	if f.Dir.Condition == Abandoned && witness != nil { // its ids mean nothing on the other branch
+	if f.Dir.Condition == Abandoned && witness != nil { // its IDs mean nothing on the other branch
 		f.Dir = Directory{Condition: Empty, Pending: f.Dir.Pending}
 		f.Timeline = history.Timeline{}
 	}
@@ -69,7 +71,7 @@ func Decide(f Facts) Decision {
 	return f.withoutWitness()
 }
 
-// withoutWitness decides for a node without a usable directory that has learned no membership.
+// withoutWitness decides for a node that has no usable directory and has found no running member.
 func (f Facts) withoutWitness() Decision {
 	earlier := f.find(func(p *Peer) bool { return p.State == EarlierFounder })
 	switch {
@@ -81,27 +83,27 @@ func (f Facts) withoutWitness() Decision {
 		return wait(NotEmpty, nil)
 	case f.Settings.FounderID == 0:
 		return f.joinUnseen()
-	case f.Settings.Restore: // a request for a place has stored nothing that a restore could lose
+	case f.Settings.Restore: // a pending incarnation has no data that a restore could lose
 	case f.Dir.Pending != 0 && len(f.Peers) == 0:
 		return refuse(HalfJoined, nil)
 	case f.Dir.Pending != 0: // the node has seen a cluster before
 		return wait(NotEmpty, nil)
 	}
-	return f.begin()
+	return f.bootstrap()
 }
 
 // lacksMajority reports whether the other members have no leader, and are too few to elect one.
 func (f Facts) lacksMajority(witness *Peer) bool {
 	running := 0
 	for _, p := range f.Peers {
-		if p.State == Running && !p.Seed { // a seed is a second address of a member
+		if p.State == Running && !p.Seed { // seeds would count members twice
 			running++
 		}
 	}
 	return !witness.View.HasLeader && running <= len(witness.View.Members)/2
 }
 
-// enter decides for a node without a usable directory whose cluster exists.
+// enter decides for a node that has no usable directory and has found a running cluster.
 func (f Facts) enter(witness *Peer) Decision {
 	s, view := f.Settings, witness.View
 	m, isMember := f.place(witness)
@@ -113,14 +115,14 @@ func (f Facts) enter(witness *Peer) Decision {
 		return refuse(NotListed, witness)
 	case witness.Differs:
 		return wait(PeerDiffers, witness)
-	case s.FounderID == 0 && !s.SelfHeal: // the leader refuses the address of a member
+	case s.FounderID == 0 && !s.SelfHeal: // the leader rejects an address that is already a member's
 		return Decision{Action: Join, Peer: witness}
 	case isMember && !isVacant && !s.SelfHeal:
 		return takePlace(m, ByOperator, witness)
 	case !view.HasLeader && !(isMember && s.BoundedWait):
 		return wait(NoLeader, witness)
 	case !isMember:
-		return f.enterAsStranger(witness)
+		return f.enterAsNonMember(witness)
 	case f.Dir.Incarnation != 0 && m.Incarnation != 0 && f.Dir.Incarnation != m.Incarnation:
 		return refuse(Stale, witness)
 	case isVacant && s.FounderID == 0: // added by RAFT ADD
@@ -130,15 +132,15 @@ func (f Facts) enter(witness *Peer) Decision {
 	case !view.Heals:
 		return takePlace(m, ByOperator, witness)
 	case f.Incumbent != "" && m.Addr != s.Addr:
-		// The leader waits for only one election timeout of silence, so a node with a mistaken id would displace a
-		// sound member at its first pause or restart.
+		// The leader requires only one election timeout of silence, so a node with a misconfigured ID would replace a
+		// healthy member the first time that member stalls or restarts.
 		return Decision{Action: Wait, Reason: Occupied, Member: m}
 	}
 	return takePlace(m, ByLeader, witness)
 }
 
-// enterAsStranger decides for a node that has no place in the membership.
-func (f Facts) enterAsStranger(witness *Peer) Decision {
+// enterAsNonMember decides for a node that is not in the membership.
+func (f Facts) enterAsNonMember(witness *Peer) Decision {
 	s, view := f.Settings, witness.View
 	wasFounder := s.FounderID != 0 && s.FounderID <= view.LastID
 	mayBeReadmitted := s.SelfHeal && view.Heals
@@ -146,7 +148,7 @@ func (f Facts) enterAsStranger(witness *Peer) Decision {
 	switch {
 	case f.Dir.NodeID > view.LastID: // the witness is behind
 		return wait(NoCluster, nil)
-	case isAwaited && s.SelfHeal && !view.Bars: // RAFT ADD has named the address of this removed directory
+	case isAwaited && s.SelfHeal && !view.Bars: // removed, but added again with RAFT ADD
 	case view.Bars, f.Dir.NodeID != 0, wasFounder && !mayBeReadmitted:
 		return refuse(Removed, witness)
 	case !s.SelfHeal && !s.HasSeeds:
@@ -155,7 +157,7 @@ func (f Facts) enterAsStranger(witness *Peer) Decision {
 	return Decision{Action: Join, Peer: witness}
 }
 
-// enterEarlier decides for a founder whose cluster answers only through an earlier release.
+// enterEarlier decides for an initial member that has only reached members running an older release.
 func (f Facts) enterEarlier(earlier *Peer) Decision {
 	rival := f.find(func(p *Peer) bool { return p.ClusterID != 0 && p.ClusterID != earlier.ClusterID })
 	switch {
@@ -167,7 +169,8 @@ func (f Facts) enterEarlier(earlier *Peer) Decision {
 	return takePlace(Member{ID: f.Settings.FounderID}, ByHandshake, earlier)
 }
 
-// joinUnseen decides for a node that may only join, and has seen no membership. A seed may admit it all the same.
+// joinUnseen decides for a join-only node that has not seen a membership. A seed that does not answer inquiries may
+// still accept a join request.
 func (f Facts) joinUnseen() Decision {
 	seed := f.find(func(p *Peer) bool { return p.State == Earlier || p.State == Unclear && !f.Settings.SelfHeal })
 	if seed == nil {
@@ -176,8 +179,8 @@ func (f Facts) joinUnseen() Decision {
 	return Decision{Action: Join, Peer: seed}
 }
 
-// resumeRestored finds out whether the other founders were restored too. Founders without a state could never elect
-// this node.
+// resumeRestored checks whether the other initial members were also restored. If they are all empty they could never
+// elect this node, so it starts as the only voter.
 func (f Facts) resumeRestored() Decision {
 	used := f.find(func(p *Peer) bool { return p.FounderID != 0 && p.State != Blank && !p.isSilent() })
 	silent := f.find(func(p *Peer) bool { return p.FounderID != 0 && p.isSilent() })
@@ -187,8 +190,8 @@ func (f Facts) resumeRestored() Decision {
 	return Decision{Action: Resume, Alone: used == nil && silent == nil}
 }
 
-// witnesses returns the running member with the newest membership, and a running member of another cluster. Each may be
-// nil. A cluster that an answering one succeeds has been abandoned, and does not count.
+// witnesses returns the running member with the newest membership and, as rival, a running member of a different
+// cluster. Either may be nil. A cluster whose successor has also answered is considered abandoned and is ignored.
 func (f Facts) witnesses() (witness, rival *Peer) {
 	for i := range f.Peers {
 		p := &f.Peers[i]
@@ -206,8 +209,8 @@ func (f Facts) witnesses() (witness, rival *Peer) {
 	return witness, rival
 }
 
-// place returns the member that this node is: the one that its directory names, or else the one with its address, or
-// else the one with its id as a founder.
+// place finds this node in the witness's membership. It matches by the directory's node ID if there is one, and
+// otherwise by address and then by configured ID.
 func (f Facts) place(witness *Peer) (Member, bool) {
 	if f.Dir.NodeID != 0 {
 		return witness.member(func(m Member) bool { return m.ID == f.Dir.NodeID })
@@ -218,7 +221,8 @@ func (f Facts) place(witness *Peer) (Member, bool) {
 	return witness.member(func(m Member) bool { return m.ID == f.Settings.FounderID })
 }
 
-// whoMet returns a peer to which the member may have made a promise, or nil. An abandoned cluster has other members.
+// whoMet returns a peer that may have received a vote or an acknowledgement from the given member, or nil. Peers from
+// an abandoned cluster are ignored, because their IDs refer to different members.
 func (f Facts) whoMet(id uint64) *Peer {
 	witness, _ := f.witnesses()
 	return f.find(func(p *Peer) bool {
@@ -236,10 +240,10 @@ func (f Facts) find(match func(*Peer) bool) *Peer {
 	return nil
 }
 
-// succeeds reports whether the cluster of p has replaced that of a running member. A parent may have returned to
-// service after the restore, so only a person can give up its later entries in favor of a child that has yet to serve.
+// succeeds reports whether p's cluster has replaced parent's. The parent may have returned to service after the
+// restore. In that case only an operator may discard its newer entries in favour of a child that has not yet served.
 func (p *Peer) succeeds(parent *Peer) bool {
-	return p.Parent == parent.ClusterID && (!p.Embargoed || parent.View.Index <= p.Branch)
+	return p.Parent == parent.ClusterID && (!p.Quarantined || parent.View.Index <= p.Branch)
 }
 
 func (p *Peer) isSilent() bool { return p.State == Absent || p.State == Unclear }
@@ -254,4 +258,96 @@ func (p *Peer) member(match func(Member) bool) (Member, bool) {
 		return Member{}, false
 	}
 	return p.View.Members[i], true
+}
+
+// bootstrap decides for an initial member that has an empty directory and has found no running member.
+func (f Facts) bootstrap() Decision {
+	if f.Settings.Learner {
+		return refuse(LearnerAlone, nil)
+	}
+	if why, p := f.objection(); why != "" {
+		return wait(why, p)
+	}
+	id := f.NewClusterID
+	unborn := f.find(func(p *Peer) bool { return p.State == Bootstrapping })
+	if unborn != nil {
+		id = unborn.ClusterID
+	}
+	rival := f.find(func(p *Peer) bool { return p.ClusterID != 0 && p.ClusterID != id })
+	lower := f.find(func(p *Peer) bool { return p.FounderID != 0 && p.FounderID < f.Settings.FounderID })
+	switch {
+	case rival != nil && unborn == nil:
+		return refuse(NotListed, rival)
+	case rival != nil:
+		return wait(TwoClusters, rival)
+	case !f.Settings.Strict():
+		return Decision{Action: Found, ClusterID: id}
+	case unborn == nil && lower != nil:
+		return wait(NotFirst, lower)
+	case unborn == nil && !f.Listened:
+		return wait(Listening, nil)
+	case f.Settings.Restore:
+		return Decision{Action: Restore}
+	case f.Announced != id:
+		// If the first member loses its directory during bootstrap, it picks a new cluster ID. Every member therefore
+		// announces the ID, then surveys the others, and only then stores it. Of two members with different IDs, at
+		// least one sees the other.
+		return Decision{Action: Wait, Reason: Announcing, ClusterID: id}
+	}
+	return Decision{Action: Found, ClusterID: id}
+}
+
+// objection returns a reason not to bootstrap, or "". That is either evidence of an earlier cluster, or an unknown that
+// could be hiding one.
+func (f Facts) objection() (Reason, *Peer) {
+	if p := f.whoMet(f.Settings.FounderID); p != nil {
+		return FounderLost, p
+	}
+	if p := f.find(func(p *Peer) bool { return p.State == HasData || p.State == Running }); p != nil {
+		return PeerHasData, p
+	}
+	earlier := f.find(func(p *Peer) bool { return p.State == Earlier })
+	switch {
+	case earlier != nil && f.Archive == ArchiveUsed: // its cluster may be running, so do not suggest a restore
+		return PeerIsEarlier, earlier
+	case f.Settings.Restore && f.Archive == ArchiveClean:
+		return NothingToRestore, nil
+	case f.Settings.Restore && f.Archive != ArchiveRestorable, !f.Settings.Restore && f.forbidsFounding(f.Archive):
+		return ArchiveObjects, nil
+	}
+	for i := range f.Peers {
+		if why, p := f.objectionOf(&f.Peers[i]); why != "" {
+			return why, p
+		}
+	}
+	return f.lossObjection()
+}
+
+func (f Facts) objectionOf(p *Peer) (Reason, *Peer) {
+	s := f.Settings
+	isGiven := p.FounderID != 0 || p.Seed
+	// A non-strict node can leave unclear cases to the handshake with the other initial members, which precedes its
+	// first vote.
+	mustKnow := s.Strict() || f.find(func(o *Peer) bool { return o.FounderID != 0 && o.State != Absent }) == nil
+	switch {
+	case p.State == Absent && isGiven && s.Strict(), p.State == Unclear && mustKnow:
+		return NoAnswer, p
+	case p.State == Earlier && mustKnow:
+		return PeerIsEarlier, p
+	case p.State == Bootstrapping && (p.Differs || s.Restore), p.State == Blank && p.FounderID != 0 && p.Differs:
+		return PeerDiffers, p
+	case p.State != Blank || p.FounderID == 0:
+		return "", nil
+	case f.whoMet(p.FounderID) != nil:
+		return FounderLost, f.whoMet(p.FounderID)
+	case s.Restore || !f.forbidsFounding(p.Archive):
+		return "", nil
+	case p.Archive == ArchiveUnknown:
+		return PeerArchiveUnknown, p
+	}
+	return PeerArchiveObjects, p
+}
+
+func (f Facts) forbidsFounding(a Archive) bool {
+	return a != ArchiveClean && (a != ArchiveUnknown || f.Settings.Strict())
 }

@@ -1,14 +1,15 @@
-// Package keeper gives all shards the sessions, libraries and scripts of one Redis.
+// Package keeper makes sessions, function libraries and scripts behave as if all shards were a single server.
 //
-// It works at the node that executes a request, so it serves all kinds of clients alike, also in transactions.
+// It runs on the node that executes a request, so it covers every kind of client, including transactions.
 //
-//	keeper.go      what happens around a request, and at intervals
-//	remote.go      executes internal calls at any shard
-//	sessions.go    tickets for ONCE, and the sweep of copies whose sessions have ended
-//	libraries.go   copies the libraries of the home
-//	scripts.go     fetches a missing script from any shard that has it
+//	keeper.go     hooks around a request, and periodic work
+//	remote.go     executes internal commands on any shard
+//	sessions.go   obtains tickets for ONCE, and deletes ended sessions
+//	libraries.go  copies the home shard's function libraries
+//	scripts.go    fetches a missing script from any shard that has it
 //
-// The package starts no goroutine and waits only in what its Config has, so a simulation can step it.
+// The package starts no goroutines and blocks only in its Config's functions, so a simulation can drive it
+// deterministically.
 package keeper
 
 import (
@@ -27,12 +28,12 @@ import (
 )
 
 const (
-	// interval is the pause between two rounds of the work that no request waits for.
+	// interval is the period of the background work.
 	interval = time.Second
-	// retryInterval is the pause before a call to the home is repeated.
+	// retryInterval is the delay before a call to the home shard is repeated.
 	retryInterval = 50 * time.Millisecond
-	// glanceTimeout bounds a call to a shard that seems to be down.
-	glanceTimeout = 250 * time.Millisecond
+	// downTimeout bounds a call to a shard that seems to be down.
+	downTimeout = 250 * time.Millisecond
 )
 
 // Node is the part of a node that this package uses.
@@ -44,23 +45,23 @@ type Node interface {
 	Peek(req *fsm.Request) bool
 }
 
-// Config is what a Keeper works with.
+// Config holds a Keeper's dependencies.
 type Config struct {
 	Node   Node
 	Peers  mover.Peers // reaches Keeper.Serve
 	Record func(of shard.ID, timeout time.Duration) (*shard.Record, error)
-	// Spread has all other shards call FetchLibraries. It returns UNCERTAIN if some do not.
+	// Spread makes all other shards call FetchLibraries. It returns UNCERTAIN if any of them fails to.
 	Spread  func() resp.Reply
 	Timeout time.Duration // how long a request waits for another shard
 	Logger  *zap.Logger
 }
 
-// Keeper is the part of one node. It is safe for concurrent use.
+// Keeper coordinates one node's requests with the other shards. It is safe for concurrent use.
 type Keeper struct {
 	Config
-	// trustedUntil is the time of Node.Clock until which functions run without a look at the home's libraries.
+	// trustedUntil is the Node.Clock time until which functions may run without checking the home shard's libraries.
 	trustedUntil atomic.Int64
-	// gathered is set once a node of the home has had the other shards offer their libraries.
+	// gathered is set once this node, on the home shard, has asked the other shards to offer their libraries.
 	gathered atomic.Bool
 }
 
@@ -86,7 +87,7 @@ func (k *Keeper) Concerns(req *fsm.Request) bool {
 		case once && v.Self != shard.Home, command.ChangesLibraries(c):
 			return true
 		case !once && !c.Script, !v.Map.HomeCatalog:
-		case command.CallsFunction(c) && k.doubtsLibraries(v):
+		case command.CallsFunction(c) && k.librariesMayBeStale(v):
 			return true
 		case !req.Clustered:
 			if digest := command.SoughtScript(c); digest != nil && !slices.Equal(digest, stored) {
@@ -100,14 +101,14 @@ func (k *Keeper) Concerns(req *fsm.Request) bool {
 	return false
 }
 
-// Do executes a request, with all that it needs from other shards, or owes them.
+// Do executes a request, first fetching what it needs from other shards and afterwards propagating library changes.
 func (k *Keeper) Do(req *fsm.Request) error {
 	k.learnUnion()
 	v := k.view()
 	if v == nil || !v.Map.HomeCatalog || !v.Listed() {
 		return k.Node.DoHere(req)
 	}
-	if k.doubtsLibraries(v) && slices.ContainsFunc(req.Calls, command.CallsFunction) {
+	if k.librariesMayBeStale(v) && slices.ContainsFunc(req.Calls, command.CallsFunction) {
 		k.compareLibraries()
 	}
 	if err := k.fetchScripts(v, req); err != nil {
@@ -121,15 +122,15 @@ func (k *Keeper) Do(req *fsm.Request) error {
 
 // Run unites the catalog after an upgrade, and keeps the libraries up to date, until the node closes.
 func (k *Keeper) Run() {
-	for pause := interval; k.Node.Sleep(pause); {
-		pause = interval
+	for delay := interval; k.Node.Sleep(delay); {
+		delay = interval
 		switch v := k.Node.View(); {
 		case v == nil || v.Suspended || !v.Listed():
 		case v.HasCopies() && isUp(v, shard.Home):
 			k.compareLibraries()
 		case v.Self == shard.Home && k.Node.Leading() && mayUnite(v):
 			if v.Map.Move != nil {
-				pause = retryInterval
+				delay = retryInterval
 			} else if err := k.log(&shard.Unite{}); err != nil {
 				k.Logger.Debug("the home has not taken over sessions and libraries yet", zap.Error(err))
 			}
@@ -143,14 +144,15 @@ func mayUnite(v *shard.View) bool {
 		!slices.ContainsFunc(v.Reports, func(r shard.Report) bool { return r.Version < gate.HomeCatalog })
 }
 
-// learnUnion fetches the map if the home may have logged shard.Unite. Sessions that were opened since exist only there.
+// learnUnion fetches the map if the home shard may have logged shard.Unite, because sessions opened since then exist
+// only there.
 func (k *Keeper) learnUnion() {
 	v := k.view()
 	if v == nil || v.Self == shard.Home || !mayUnite(v) {
 		return
 	}
-	if home, err := k.Record(shard.Home, k.patience(v, shard.Home)); err == nil && home.Map.HomeCatalog {
-		_ = k.log(&shard.Learn{Map: &home.Map}) // the request meets the same error
+	if home, err := k.Record(shard.Home, k.timeoutFor(v, shard.Home)); err == nil && home.Map.HomeCatalog {
+		_ = k.log(&shard.Learn{Map: &home.Map}) // the request will hit the same error
 	}
 }
 
@@ -169,10 +171,10 @@ func isUp(v *shard.View, id shard.ID) bool {
 	return r != nil && r.Up
 }
 
-// patience returns the timeout of a call without which a request can do.
-func (k *Keeper) patience(v *shard.View, id shard.ID) time.Duration {
+// timeoutFor returns the timeout for a best-effort call to a shard.
+func (k *Keeper) timeoutFor(v *shard.View, id shard.ID) time.Duration {
 	if isUp(v, id) {
 		return k.Timeout / 2
 	}
-	return glanceTimeout
+	return downTimeout
 }

@@ -12,8 +12,8 @@ import (
 	"redoubt/raftnode/transport"
 )
 
-// A request is the time that is left, in 4 bytes of milliseconds, the name of the service, a space, and the body. A
-// reply is one of the following bytes and the body, or the text of the error.
+// A request consists of a 4-byte timeout in milliseconds, the service name, a space and the body. A reply is one of
+// these bytes followed by the body or the error text.
 const (
 	replyOK byte = iota
 	replyRefusal
@@ -28,7 +28,7 @@ const (
 	callTimeout = time.Minute
 )
 
-// Handle is part of Cluster.
+// Handle implements Cluster.
 func (l *Link) Handle(service string, h Handler) { l.services.Store(service, h) }
 
 func (l *Link) handle(ctx context.Context, from shard.ID, service string, request []byte) ([]byte, error) {
@@ -39,7 +39,7 @@ func (l *Link) handle(ctx context.Context, from shard.ID, service string, reques
 	return h.(Handler)(ctx, from, request)
 }
 
-// reach returns the node that takes the requests to a shard. That is this node if the contact is nil.
+// reach returns the node that handles requests for a shard. A nil contact means this node.
 func (l *Link) reach(ctx context.Context, to shard.ID) (*peer, *contact, error) {
 	v := l.View()
 	switch {
@@ -57,7 +57,7 @@ func (l *Link) reach(ctx context.Context, to shard.ID) (*peer, *contact, error) 
 	return p, c, err
 }
 
-// Call is part of Cluster.
+// Call implements Cluster.
 func (l *Link) Call(ctx context.Context, to shard.ID, service string, request []byte) ([]byte, error) {
 	p, c, err := l.reach(ctx, to)
 	if err != nil {
@@ -82,7 +82,7 @@ func (l *Link) Call(ctx context.Context, to shard.ID, service string, request []
 	return decodeReply(reply, err)
 }
 
-// CallHere is part of Cluster.
+// CallHere implements Cluster.
 func (l *Link) CallHere(ctx context.Context, service string, request []byte) ([]byte, error) {
 	if l.state.Load() == nil {
 		return nil, errLoading
@@ -90,7 +90,7 @@ func (l *Link) CallHere(ctx context.Context, service string, request []byte) ([]
 	return l.handle(ctx, 0, service, request)
 }
 
-// CallAt is part of Cluster.
+// CallAt implements Cluster.
 func (l *Link) CallAt(ctx context.Context, addr, service string, request []byte) ([]byte, error) {
 	g, err := l.opener.open(ctx, addr, hello{Kind: kindCall})
 	if err != nil {
@@ -153,8 +153,8 @@ func (l *Link) serveCalls(g *transport.Guest, h *hello) {
 	}
 }
 
-// answer checks the sender for each request, since the map may have changed. A sender that the map lacks may still read
-// the record, from which it learns of its removal.
+// answer handles one request, rechecking the sender because the map may have changed. An unlisted sender may still read
+// the record, which is how it learns of its removal.
 func (l *Link) answer(ctx context.Context, h *hello, service string, request []byte) ([]byte, error) {
 	listed, err := l.check(h)
 	switch {
@@ -182,14 +182,14 @@ func (l *Link) moverPeers(ctx context.Context) moverPeers {
 	}
 }
 
-// Call is part of mover.Peers.
+// Call implements mover.Peers.
 func (p moverPeers) Call(to shard.ID, request []byte, timeout time.Duration) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(p.ctx, timeout)
 	defer cancel()
 	return p.call(ctx, to, moverService, request)
 }
 
-// Ask is part of Cluster.
+// Ask implements Cluster.
 func (l *Link) Ask(ctx context.Context, to shard.ID, q shard.Query) (*shard.Page, error) {
 	if l.View() == nil {
 		return nil, shard.ErrOff
@@ -197,7 +197,7 @@ func (l *Link) Ask(ctx context.Context, to shard.ID, q shard.Query) (*shard.Page
 	return mover.Ask(l.cfg.Node, l.moverPeers(ctx), to, q, callTimeout)
 }
 
-// Submit is part of Cluster.
+// Submit implements Cluster.
 func (l *Link) Submit(ctx context.Context, to shard.ID, step shard.Step) (*shard.Record, error) {
 	if l.state.Load() != nil && l.View() == nil { // the node may lag behind the entry that has turned sharding on
 		if err := l.cfg.Node.Barrier(); err != nil {

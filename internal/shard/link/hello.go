@@ -12,13 +12,13 @@ import (
 	"redoubt/raftnode/transport"
 )
 
-// A stream begins with a hello. The answer is an empty record, or the reason why the stream is refused. By then the
+// A stream begins with a hello. The answer is an empty record, or the reason why the stream is rejected. By then the
 // transport has checked the certificates and the secret.
 
 // helloTimeout bounds the exchange of a hello and its answer.
 const helloTimeout = 3 * time.Second
 
-// identity tells a shard from those of other clusters, and from its own restored copies.
+// identity distinguishes a shard from shards of other clusters, and from restored copies of itself.
 type identity struct {
 	Cluster uint64
 	Shard   shard.ID // 0 in hello.To: any shard of the cluster
@@ -27,8 +27,8 @@ type identity struct {
 
 // The kinds of streams.
 const (
-	kindWatch  = "watch"  // carries bulletins to the opener
-	kindView   = "view"   // carries the view of the receiver to a cluster that is no shard yet
+	kindWatch  = "watch"  // carries status updates to the opener
+	kindView   = "view"   // carries the receiver's view to a cluster that is not yet a shard
 	kindCall   = "call"   // carries requests and replies in turn
 	kindTrunk  = "trunk"  // carries the connections of many clients
 	kindClient = "client" // carries the connection of one client, to or from a node without trunks
@@ -37,8 +37,8 @@ const (
 type hello struct {
 	From, To identity
 	Kind     string
-	Addr     string     // at which the opener listens for nodes
-	Epoch    uint64     // of the opener's map
+	Addr     string     // the opener's peer address
+	Epoch    uint64     // the epoch of the opener's map
 	Seeks    soughtHome `json:",omitzero"`
 	Listed   bool       // that map lists From
 	About    []byte     `json:",omitempty"` // describes the client
@@ -46,7 +46,7 @@ type hello struct {
 
 var errUnlisted = errors.New("the map does not list the sender: it was removed, or a restored copy has taken its place")
 
-// opener opens streams in the name of this node.
+// opener opens streams on behalf of this node.
 type opener struct {
 	network    Network
 	addr       string // see Config
@@ -165,7 +165,7 @@ func (l *Link) serve(g *transport.Guest) {
 	}
 }
 
-// AcceptProxied is part of Cluster.
+// AcceptProxied implements Cluster.
 func (l *Link) AcceptProxied(take func(from shard.ID, about []byte, client net.Conn) error) {
 	l.proxied.Store(&take)
 }
@@ -192,32 +192,32 @@ func (l *Link) serveClient(g *transport.Guest, h *hello) error {
 	return nil
 }
 
-// Connect is part of Cluster.
+// Connect implements Cluster.
 func (l *Link) Connect(ctx context.Context, to shard.ID, about []byte) (net.Conn, error) {
 	p, c, err := l.reach(ctx, to)
 	if err != nil {
 		return nil, err
 	}
-	if c == nil || c.life == p.own {
+	if c == nil || c.remoteNode == p.own {
 		return nil, unreachable(errors.New("it is the shard of this node"))
 	}
 	return p.connect(ctx, c, about)
 }
 
-// ConnectAt is part of Cluster.
+// ConnectAt implements Cluster.
 func (l *Link) ConnectAt(ctx context.Context, to shard.ID, addr string, about []byte) (net.Conn, error) {
 	v := l.View()
 	if v == nil || v.Map.Shard(to) == nil {
 		return nil, ErrUnreachable
 	}
 	p := l.peerOf(v, to)
-	c := &contact{addr: addr, life: p.lifeOf(addr)}
+	c := &contact{addr: addr, remoteNode: p.nodeAt(addr)}
 	if refusal := c.refusal.Load(); refusal != nil {
 		return nil, *refusal
 	}
 	conn, err := p.connect(ctx, c, about)
 	if err != nil && ctx.Err() == nil && c.refusal.CompareAndSwap(nil, &err) {
-		time.AfterFunc(refusalRest, func() { c.refusal.Store(nil) })
+		time.AfterFunc(redialDelay, func() { c.refusal.Store(nil) })
 	}
 	return conn, err
 }

@@ -18,7 +18,7 @@ import (
 	"redoubt/raftnode/transport"
 )
 
-// Node is what a Link needs of its node. No method is called before Link.Start.
+// Node is the subset of a node that a Link uses. No method is called before Link.Start.
 type Node interface {
 	mover.Node
 	// Ownership and OwnershipChanged are those of the current fsm.Machine.
@@ -29,13 +29,13 @@ type Node interface {
 	// Describe returns the fields Up, Leader, Term, Members and Version of the shard's report.
 	Describe() shard.Report
 	// Measure returns the sizes of the shard's data, and the node's counters.
-	Measure() Figures
+	Measure() Stats
 	// AwaitVersion waits while the cluster version is about to be raised.
 	AwaitVersion(ctx context.Context) error
 }
 
-// Figures are the measurements in a report.
-type Figures struct {
+// Stats are the measurements in a report.
+type Stats struct {
 	Keys, Bytes, MaxMemory int64
 	Full                   bool
 	Databases              map[int]fsm.DBStats
@@ -43,7 +43,7 @@ type Figures struct {
 	Evicted                int64  // bytes, likewise
 }
 
-// Network opens and accepts streams at the ports for nodes: see transport.TCP.
+// Network opens and accepts streams on peer ports: see transport.TCP.
 type Network interface {
 	Visit(ctx context.Context, addr string) (*transport.Guest, error)
 	SetGuests(serve func(*transport.Guest))
@@ -54,26 +54,27 @@ type Network interface {
 
 // Options are the settings of a node that can be a shard.
 type Options struct {
-	Sharding bool // make this cluster the home of a sharded cluster
-	// make it a shard of the cluster that has these addresses for clients; Sharding then concerns that one
+	Sharding bool // make this cluster the home shard of a sharded cluster
+	// ShardOf makes this cluster a shard of the cluster at these client addresses. Sharding then applies to that
+	// cluster.
 	ShardOf []string
 	Spread  *slots.Placement // the rule with which Sharding turns sharding on, or nil
 }
 
-// Config is what a Link works with.
+// Config holds a Link's settings and dependencies.
 type Config struct {
 	Options
 	Node    Node
 	Network Network
 	NodeID  uint64
-	Group   uint64 // the cluster id of the node's Raft group
-	Addr    string // at which the node listens for nodes
+	Group   uint64 // the cluster ID of the node's Raft group
+	Addr    string // the node's peer address
 	// Apply asks the nodes at Options.ShardOf to pass an application to their Link.Admit, and returns the answer.
 	Apply  func(ctx context.Context, a Application) ([]byte, error)
 	Logger *zap.Logger
 }
 
-// Link is the Cluster of a real node.
+// Link implements Cluster.
 type Link struct {
 	cfg      Config
 	opener   opener
@@ -83,10 +84,10 @@ type Link struct {
 	proxied  atomic.Pointer[func(shard.ID, []byte, net.Conn) error]
 	commands atomic.Pointer[func() uint64]
 	orphan   atomic.Pointer[Orphan] // the last one that has called
-	herald   herald
+	updates  broadcaster
 	ctx      context.Context // ends when the node closes; set by Start
 
-	mu        sync.Mutex // orders the changes of state
+	mu        sync.Mutex // serializes updates to state, and protects the fields below
 	reports   map[shard.ID]shard.Report
 	downSince map[shard.ID]time.Time
 	peers     map[shard.ID]*peer
@@ -101,7 +102,7 @@ type state struct {
 
 var _ Cluster = (*Link)(nil)
 
-// New returns a link that knows nothing until Start.
+// New returns a Link. Its view is nil until Start is called.
 func New(cfg Config) *Link {
 	l := &Link{
 		cfg:       cfg,
@@ -135,7 +136,7 @@ func (l *Link) Start(ctx context.Context) {
 func (l *Link) Run(ctx context.Context) {
 	var running sync.WaitGroup
 	defer running.Wait()
-	running.Go(func() { l.found(ctx) })
+	running.Go(func() { l.bootstrap(ctx) })
 	running.Go(func() { l.move(ctx) })
 	var meter meter
 	for {
@@ -146,7 +147,7 @@ func (l *Link) Run(ctx context.Context) {
 		l.follow(v, &running)
 		if v == nil {
 			node = nil
-			l.herald.announce(bulletin{}) // ends the watches
+			l.updates.announce(update{}) // ends the watches
 		} else {
 			tick = time.After(l.report(v, &meter))
 		}
@@ -156,7 +157,7 @@ func (l *Link) Run(ctx context.Context) {
 		case <-tick:
 		case <-ctx.Done():
 		}
-		if !await.Sleep(ctx, time.Millisecond) { // the channel of a machine that has failed stays closed
+		if !await.Sleep(ctx, time.Millisecond) { // do not spin: a failed state machine's channel stays closed
 			return
 		}
 	}
@@ -174,7 +175,7 @@ func (l *Link) move(ctx context.Context) {
 	}
 }
 
-// View is part of Cluster.
+// View implements Cluster.
 func (l *Link) View() *shard.View {
 	s := l.state.Load()
 	if s == nil {
@@ -249,13 +250,13 @@ func (l *Link) note(id shard.ID, change func(r *shard.Report)) {
 		l.downSince[id] = time.Now()
 	}
 	l.reports[id] = r
-	if id == s.view.Self || isUrgent(&r, &old) { // a view for each report would cost the square of the number of shards
+	if id == s.view.Self || isUrgent(&r, &old) { // publishing on every report would be quadratic in the shard count
 		l.publish(s.ownership, s.view.Record, !sameTopology(&r, &old))
 	}
 }
 
-// isUrgent reports whether a report has news that nodes act on. Figures, and the progress of a move, wait for the next
-// reportInterval.
+// isUrgent reports whether a report contains changes that nodes act on. Statistics and copy progress can wait for the
+// next reportInterval.
 func isUrgent(r, old *shard.Report) bool {
 	return !sameTopology(r, old) || r.ID != old.ID || r.Epoch != old.Epoch || r.Version != old.Version ||
 		r.In.Move != old.In.Move ||
@@ -268,16 +269,16 @@ func sameTopology(a, b *shard.Report) bool {
 		slices.Equal(a.Members, b.Members)
 }
 
-// Changed is part of Cluster.
+// Changed implements Cluster.
 func (l *Link) Changed() <-chan struct{} {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.changed
 }
 
-// IsDownFor is part of Cluster.
+// IsDownFor implements Cluster.
 func (l *Link) IsDownFor(id shard.ID, d time.Duration) bool {
-	if v := l.View(); v == nil || v.Report(id) == nil || v.Report(id).Up { // spares most calls the lock
+	if v := l.View(); v == nil || v.Report(id) == nil || v.Report(id).Up { // lock-free fast path
 		return false
 	}
 	l.mu.Lock()
@@ -286,7 +287,7 @@ func (l *Link) IsDownFor(id shard.ID, d time.Duration) bool {
 	return down && time.Since(since) >= d
 }
 
-// Group is part of Cluster.
+// Group implements Cluster.
 func (l *Link) Group() uint64 { return l.cfg.Group }
 
 // follow starts and stops peers, so that there is one for each shard of a view.

@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	// retryMin and retryMax bound the pause after no node of a shard could be reached.
+	// retryMin and retryMax bound the delay after no node of a shard could be reached.
 	retryMin, retryMax = 25 * time.Millisecond, time.Second
 	// contactWait is how long a request waits for the first contact to a shard, or for the next one.
 	contactWait = time.Second
@@ -47,21 +47,21 @@ type peer struct {
 	ctx     context.Context
 	cancel  context.CancelFunc
 	wake    chan struct{}
-	own     *life // of all nodes, if the shard is this node's own
-	watched bool  // guarded by Link.mu
+	own     *remoteNode // stands for all nodes, if this is the local shard
+	watched bool        // guarded by Link.mu
 
 	failedProbes atomic.Int64 // consecutive ones
 
 	mu      sync.Mutex
-	lives   map[string]*life // by address
-	contact *contact         // nil: none
-	made    chan struct{}    // closed when contact changes
-	hint    string           // the address of the last node that has connected from there
+	nodes   map[string]*remoteNode // by address
+	contact *contact               // nil: none
+	made    chan struct{}          // closed when contact changes
+	hint    string                 // the address of the last node that has connected from there
 }
 
-// contact is a node of another shard that is known to run.
+// contact is the live node of a shard to which requests are sent.
 type contact struct {
-	*life
+	*remoteNode
 	addr string
 	term uint64       // only for the node's own shard
 	idle []idleStream // guarded by peer.mu; the oldest first
@@ -82,10 +82,10 @@ func newPeer(l *Link, id identity) *peer {
 		logger:       l.cfg.Logger,
 		wake:         make(chan struct{}, 1),
 		made:         make(chan struct{}),
-		lives:        map[string]*life{},
+		nodes:        map[string]*remoteNode{},
 	}
 	p.ctx, p.cancel = context.WithCancel(l.ctx)
-	p.own = newLife(p.ctx)
+	p.own = newRemoteNode(p.ctx)
 	context.AfterFunc(p.ctx, func() { p.setContact(nil) })
 	return p
 }
@@ -152,19 +152,21 @@ func (p *peer) open(ctx context.Context, c *contact, h hello) (*transport.Guest,
 	return g, nil
 }
 
-// followLeader sends the requests to the node's own shard to its leader. There is no contact if self leads, or nobody.
+// followLeader directs requests for the local shard to its leader. There is no contact if this node is the leader or
+// there is none.
 func (p *peer) followLeader(r *shard.Report, self uint64) {
 	switch c, _ := p.current(); {
 	case r.Up && r.Leader != self && r.Master() != nil:
 		if addr := r.Master().PeerAddr; c == nil || c.addr != addr || c.term != r.Term {
-			p.setContact(&contact{addr: addr, term: r.Term, life: p.own})
+			p.setContact(&contact{addr: addr, term: r.Term, remoteNode: p.own})
 		}
 	case c != nil:
 		p.setContact(nil)
 	}
 }
 
-// heardFrom notes that a node of the shard has connected. That finds a shard whose members have all been replaced.
+// heardFrom records the address of an incoming connection, so that a shard can be found after all its members have been
+// replaced.
 func (p *peer) heardFrom(addr string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -199,19 +201,19 @@ func (p *peer) addresses() (addrs []string) {
 	return addrs
 }
 
-// watch is an open stream of bulletins.
+// watch is an open stream of status updates.
 type watch struct {
 	*transport.Guest
 	addr string
-	last bulletin
+	last update
 }
 
-// receive waits for the next record, and reports whether it has news.
+// receive waits for the next record, and reports whether it was an update rather than a heartbeat.
 func (w *watch) receive() (news bool, err error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	go func() {
-		// If a pause of this process has used up the first period, the second leaves time to read what has arrived.
+		// Wait in two stages. If a process stall consumes the first, the second leaves time to read what has arrived.
 		if await.Sleep(ctx, silenceMax-reportInterval) && await.Sleep(ctx, reportInterval) {
 			w.Close()
 		}
@@ -220,7 +222,7 @@ func (w *watch) receive() (news bool, err error) {
 	if err != nil || len(record) == 0 {
 		return false, err
 	}
-	w.last = bulletin{}
+	w.last = update{}
 	return true, json.Unmarshal(record, &w.last)
 }
 
@@ -244,7 +246,7 @@ func (p *peer) watch() {
 	warned := false
 	lost := ""
 	p.note(func(r *shard.Report) { r.Up = false })
-	for pause := retryMin; p.ctx.Err() == nil; pause = min(2*pause, retryMax) {
+	for delay := retryMin; p.ctx.Err() == nil; delay = min(2*delay, retryMax) {
 		w, err := p.find(lost)
 		if err == nil {
 			logger.Info("shard connected", zap.String("address", w.addr))
@@ -256,14 +258,14 @@ func (p *peer) watch() {
 			lostAt = time.Now()
 			warned = false
 			lost = w.addr
-			pause = retryMin / 2
+			delay = retryMin / 2
 		} else if !warned && time.Since(lostAt) > warnAfter && p.ctx.Err() == nil {
 			warned = true
 			logger.Warn("shard not reached", zap.Error(err))
 		}
 		select {
 		case <-p.wake:
-		case <-time.After(pause):
+		case <-time.After(delay):
 		case <-p.ctx.Done():
 		}
 	}
@@ -288,12 +290,12 @@ func (p *peer) find(lost string) (*watch, error) {
 	return w, nil
 }
 
-// listen follows a watch, and closes it. It returns a better one, or nil if the node has fallen silent.
+// listen reads a watch until it finds a better one, which it returns, or until the node falls silent. It closes w.
 func (p *peer) listen(w *watch) (better *watch) {
 	defer w.Close()
-	life := p.lifeOf(w.addr)
-	defer context.AfterFunc(life.ctx, w.Close)()
-	p.setContact(&contact{addr: w.addr, life: life})
+	node := p.nodeAt(w.addr)
+	defer context.AfterFunc(node.ctx, w.Close)()
+	p.setContact(&contact{addr: w.addr, remoteNode: node})
 	for news, turn := true, 0; ; turn++ {
 		if news {
 			p.network.HintEndpoints(w.last.Endpoints)
@@ -305,19 +307,18 @@ func (p *peer) listen(w *watch) (better *watch) {
 		}
 		var err error
 		if news, err = w.receive(); err != nil {
-			life.cancel()
+			node.cancel()
 			return nil
 		}
 	}
 }
 
-// improve tries to replace the watch of a node that does not lead: by one of the leader, or of a node that knows a
-// leader.
+// improve tries to switch from watching a follower to watching the leader, or at least a node that knows a leader.
 func (p *peer) improve(w *watch, news bool, turn int) *watch {
 	r, addr := &w.last.Report, ""
 	if r.Up && r.Leader != w.last.Node && r.Master() != nil {
 		addr = r.Master().PeerAddr
-	} else if !r.Up && !news { // an election takes less than an interval
+	} else if !r.Up && !news { // still leaderless after an interval, so not just an election
 		addrs := append(p.addresses(), w.addr)
 		addr = addrs[turn%len(addrs)]
 	}
@@ -368,4 +369,92 @@ func (l *Link) closeIdle() {
 		}
 		p.mu.Unlock()
 	}
+}
+
+const (
+	echoService   = "echo"
+	probeInterval = 5 * time.Second // also the timeout of a probe
+	probeBytes    = 2 << 10         // more than an Ethernet frame holds
+	probeFailures = 3               // in a row, which outlasts an election or a restart
+)
+
+// probe tests the request path until the peer is stopped. A working watch only proves that small records arrive in one
+// direction.
+func (l *Link) probe(p *peer) {
+	for range await.Every(p.ctx, probeInterval) {
+		ctx, cancel := context.WithTimeout(p.ctx, probeInterval)
+		_, err := l.Call(ctx, p.Shard, echoService, make([]byte, probeBytes))
+		cancel()
+		answered := err == nil || errors.As(err, new(shard.Refusal)) // earlier releases lack the service
+		if c, _ := p.current(); answered || c == nil {
+			p.failedProbes.Store(0)
+		} else {
+			p.failedProbes.Add(1)
+		}
+	}
+}
+
+// Stalled implements Cluster.
+func (l *Link) Stalled() map[shard.ID]string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	stalled := map[shard.ID]string{}
+	for id, p := range l.peers {
+		if c, _ := p.current(); c != nil && p.failedProbes.Load() >= probeFailures {
+			stalled[id] = c.addr
+		}
+	}
+	return stalled
+}
+
+// redialDelay is how long ConnectAt caches a failure, since thousands of subscribers may be retrying.
+const redialDelay = 100 * time.Millisecond
+
+// remoteNode is the state shared by all streams to one node.
+type remoteNode struct {
+	ctx        context.Context // ends when the node falls silent
+	cancel     context.CancelFunc
+	handshakes chan struct{}         // a semaphore
+	refusal    atomic.Pointer[error] // ConnectAt's cached error, or nil
+	contacted  atomic.Bool           // the node is the contact of its shard
+	leaderless atomic.Bool           // by its last report
+	trunks     trunkSet
+}
+
+func newRemoteNode(ctx context.Context) *remoteNode {
+	l := &remoteNode{handshakes: make(chan struct{}, handshakesMax)}
+	l.ctx, l.cancel = context.WithCancel(ctx)
+	return l
+}
+
+// nodeAt returns the remoteNode for an address, creating it if necessary.
+func (p *peer) nodeAt(addr string) *remoteNode {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if l := p.nodes[addr]; l == nil || l.ctx.Err() != nil {
+		p.nodes[addr] = newRemoteNode(p.ctx)
+		go p.guard(addr, p.nodes[addr])
+	}
+	return p.nodes[addr]
+}
+
+// guard cancels a remoteNode once it has been silent for silenceMax. Subscribers and client caches only listen, so they
+// could not otherwise detect a frozen follower.
+func (p *peer) guard(addr string, l *remoteNode) {
+	defer l.cancel()
+	heard := time.Now()
+	if w, err := p.openWatch(p.ctx, addr); err == nil {
+		context.AfterFunc(l.ctx, w.Close)
+		for err == nil {
+			heard = time.Now()
+			l.leaderless.Store(!w.last.Report.Up)
+			_, err = w.receive()
+		}
+	}
+	p.mu.Lock()
+	if p.nodes[addr] == l {
+		delete(p.nodes, addr)
+	}
+	p.mu.Unlock()
+	await.Sleep(l.ctx, silenceMax-time.Since(heard)) // a stopped node's last replies may still be in flight
 }

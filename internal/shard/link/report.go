@@ -14,22 +14,22 @@ import (
 const (
 	// reportInterval is how often sizes and rates are measured, and how often a watcher hears from the node.
 	reportInterval = time.Second
-	// silenceMax is the silence after which a watcher gives up a node.
+	// silenceMax is how long a watched node may be silent before it is considered dead.
 	silenceMax = 3 * reportInterval
-	// evictingFor is how long a shard counts as a full cache after an eviction. Room that it has meanwhile, as when a
-	// queue has drained, it will soon fill by itself.
+	// evictingFor is how long after an eviction a shard is treated as a full cache. Any space that frees up in that
+	// time, such as from a drained queue, will soon be refilled.
 	evictingFor = 10 * time.Minute
 )
 
-// bulletin is a record of a watch. An empty record says that the last one still holds.
-type bulletin struct {
+// update is a record on a watch stream. An empty record is a heartbeat, meaning that nothing has changed.
+type update struct {
 	Node   uint64 // the sender
 	Report shard.Report
-	// Endpoints says where the sender reaches the other nodes of its shard, whose names may be stale.
+	// Endpoints holds the resolved addresses of the sender's peers, in case their DNS names are stale.
 	Endpoints map[string]string `json:",omitempty"`
 }
 
-// SetCommands is part of Cluster.
+// SetCommands implements Cluster.
 func (l *Link) SetCommands(count func() uint64) { l.commands.Store(&count) }
 
 // meter turns the counters of a node into rates.
@@ -41,7 +41,7 @@ type meter struct {
 	report           shard.Report // the latest
 }
 
-// describe returns the report of the node's own shard, with the figures of an earlier one.
+// describe returns the local shard's report, reusing the statistics from an earlier one.
 func (l *Link) describe(record *shard.Record, earlier shard.Report) shard.Report {
 	r := l.cfg.Node.Describe()
 	r.ID = record.Self
@@ -72,7 +72,7 @@ func (l *Link) report(v *shard.View, m *meter) (due time.Duration) {
 	m.report = r
 	l.note(v.Self, func(own *shard.Report) { *own = r })
 	if measured || isUrgent(&r, &old) {
-		l.herald.announce(bulletin{l.cfg.NodeID, r, l.cfg.Network.Endpoints()})
+		l.updates.announce(update{l.cfg.NodeID, r, l.cfg.Network.Endpoints()})
 	}
 	l.peerOf(v, v.Self).followLeader(&r, l.cfg.NodeID)
 	if measured {
@@ -110,15 +110,15 @@ func (l *Link) measure(r *shard.Report, m *meter) {
 	m.commands = commands
 }
 
-// herald hands the latest bulletin to all watchers. It is encoded once, however many there are.
-type herald struct {
+// broadcaster distributes the latest update to all watchers, encoding it only once.
+type broadcaster struct {
 	mu      sync.Mutex
-	encoded []byte        // nil before the first bulletin
+	encoded []byte        // nil before the first update
 	next    chan struct{} // closed by the next announce
 }
 
-func (h *herald) announce(b bulletin) {
-	encoded, _ := json.Marshal(b) // cannot fail: a bulletin has only plain fields
+func (h *broadcaster) announce(b update) {
+	encoded, _ := json.Marshal(b) // cannot fail: an update has only plain fields
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.encoded = encoded
@@ -128,7 +128,7 @@ func (h *herald) announce(b bulletin) {
 	}
 }
 
-func (h *herald) latest() (encoded []byte, next <-chan struct{}) {
+func (h *broadcaster) latest() (encoded []byte, next <-chan struct{}) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.next == nil {
@@ -137,11 +137,11 @@ func (h *herald) latest() (encoded []byte, next <-chan struct{}) {
 	return h.encoded, h.next
 }
 
-// serveWatch sends bulletins until the stream breaks.
+// serveWatch sends updates until the stream breaks.
 func (l *Link) serveWatch(g *transport.Guest, h *hello) {
 	var sent []byte
 	for {
-		encoded, next := l.herald.latest()
+		encoded, next := l.updates.latest()
 		if _, err := l.check(h); err != nil {
 			return
 		}

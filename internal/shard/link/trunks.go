@@ -28,7 +28,8 @@ const (
 type trunkSet struct {
 	turn  atomic.Uint32
 	slots [trunksMax]trunkSlot
-	// only is the trunk for all further streams, once one is synchronous. Frames of different trunks have no order.
+	// only pins all new streams to one trunk once any stream is synchronous, because frames on different trunks are
+	// unordered.
 	only atomic.Pointer[trunk.Trunk]
 }
 
@@ -75,22 +76,22 @@ func (set *trunkSet) next(ctx context.Context, open func() (*trunk.Trunk, error)
 // clientStream implements router.Stream.
 type clientStream struct {
 	*trunk.Stream
-	node *life
+	node *remoteNode
 	via  *trunk.Trunk
 }
 
-// SetSynchronous is part of router.Stream.
+// SetSynchronous implements router.Stream.
 func (s clientStream) SetSynchronous(on bool) {
 	s.node.trunks.only.CompareAndSwap(nil, s.via)
 	s.Stream.SetSynchronous(on)
 }
 
-// IsCurrent is part of router.Stream.
+// IsCurrent implements router.Stream.
 func (s clientStream) IsCurrent() bool {
 	return s.node.contacted.Load() && cmp.Or(s.node.trunks.pinned(), s.via) == s.via
 }
 
-// IsStranded is part of router.Stream.
+// IsStranded implements router.Stream.
 func (s clientStream) IsStranded() bool { return !s.node.contacted.Load() && s.node.leaderless.Load() }
 
 // connect opens the connection of a client to a node.
@@ -113,10 +114,10 @@ func (p *peer) connect(ctx context.Context, c *contact, about []byte) (net.Conn,
 	if err != nil {
 		return nil, unreachable(err)
 	}
-	return clientStream{Stream: s, node: c.life, via: t}, nil
+	return clientStream{Stream: s, node: c.remoteNode, via: t}, nil
 }
 
-// lacksTrunks reports whether the shard may have nodes that know no trunks.
+// lacksTrunks reports whether the shard may have nodes that do not support trunks.
 func (p *peer) lacksTrunks() bool {
 	v := p.view()
 	if v == nil || v.Report(p.Shard) == nil {

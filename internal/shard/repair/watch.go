@@ -3,6 +3,7 @@ package repair
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"redoubt/internal/shard"
@@ -10,15 +11,14 @@ import (
 )
 
 const (
-	// watchInterval is how often a node looks for the shards that it misses.
+	// watchInterval is how often a node probes unreachable shards.
 	watchInterval = 250 * time.Millisecond
-	// listenTime is for how long a restored home waits for the shards that look for it.
+	// listenTime is how long a restored home shard waits for other shards to contact it.
 	listenTime = lookTimeout + 2*watchInterval
 )
 
-// Run looks for the shards with which the node has no contact, until ctx ends. The links of a shard that was replaced
-// are refused, so this is how it gets the map that fences it. It is also how a restored home hears of shards that
-// joined after its backup.
+// Run probes unreachable shards until ctx ends. A replaced shard's regular connections are rejected, so this is how it
+// obtains the map that fences it. The probes also tell a restored home shard about shards that joined after its backup.
 func (r *Repairer) Run(ctx context.Context) {
 	listening := time.AfterFunc(listenTime, func() { close(r.listened) })
 	defer listening.Stop()
@@ -26,7 +26,7 @@ func (r *Repairer) Run(ctx context.Context) {
 	defer looks.Wait()
 	looks.Go(func() { r.completeRestore(ctx) })
 	looks.Go(func() { r.awaitOrphans(ctx) })
-	var busy sync.Map // so that an address that does not answer delays nothing else
+	var busy sync.Map // probes in flight; an unresponsive address must not delay the others
 	unlessBusy := func(name string, task func()) {
 		if _, taken := busy.LoadOrStore(name, true); !taken {
 			looks.Go(func() {
@@ -39,7 +39,7 @@ func (r *Repairer) Run(ctx context.Context) {
 		if !r.awaitSharding(ctx) {
 			return
 		}
-		if stretch, confirmed := r.vigil.beat(); !confirmed {
+		if stretch, confirmed := r.stalls.beat(); !confirmed {
 			unlessBusy("inquiry", func() { r.inquire(ctx, stretch) })
 		}
 		if r.isSuperseded() {
@@ -60,8 +60,8 @@ func (r *Repairer) awaitSharding(ctx context.Context) bool {
 	return r.node.View() != nil || await.Receive(ctx, changed)
 }
 
-// missedMax is the number of missed shards that a node looks for. A shard that was replaced misses all, and any can
-// tell it.
+// missedMax limits how many unreachable shards are probed. A replaced shard can reach none, but any one can tell it
+// why.
 const missedMax = 4
 
 // missed returns the addresses of shards that are out of contact or suspended.
@@ -110,5 +110,127 @@ func (r *Repairer) retire(ctx context.Context) {
 	if err == nil {
 		r.logger.Error("SHARD REPAIR has given the slots of this shard to another cluster: this node serves no keys, " +
 			"and must be stopped")
+	}
+}
+
+// A repair only replaces a shard that is down or has been silent for lookTimeout. A node that has just started, or
+// whose process stalled for nearly that long, may therefore have been replaced, and checks with the other shards before
+// serving. If they do not answer, it serves anyway.
+
+const (
+	// stallMax is the longest process stall that does not require such a check.
+	stallMax = lookTimeout - 2*watchInterval
+	// orphanTime is how long a shard takes to find a node that has started at the address of its home shard.
+	orphanTime = 3 * watchInterval
+)
+
+// stallDetector tracks whether the process has run without a stall since it last checked with the other shards. A
+// stretch is a period without a stall.
+type stallDetector struct {
+	origin         time.Time
+	confirmedUntil atomic.Int64 // a time.Duration since origin
+
+	mu    sync.Mutex
+	end   time.Duration // a later beat begins a new stretch
+	began time.Duration // the start of the current stretch, which identifies it
+	asked bool          // a check has completed within this stretch
+}
+
+func (d *stallDetector) isConfirmed() bool {
+	return time.Since(d.origin) < time.Duration(d.confirmedUntil.Load())
+}
+
+// beat records that the process is running. It returns the current stretch and whether it has been confirmed.
+func (d *stallDetector) beat() (stretch time.Duration, confirmed bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	now := time.Since(d.origin)
+	if now >= d.end {
+		d.began = now
+		d.asked = false
+	}
+	d.end = now + stallMax
+	if d.asked {
+		d.confirmedUntil.Store(int64(d.end))
+	}
+	return d.began, d.asked
+}
+
+// confirm records that a check begun in the given stretch has completed. It is ignored after a stall, which may have
+// caused the check to time out.
+func (d *stallDetector) confirm(stretch time.Duration) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if stretch == d.began {
+		d.asked = true
+		d.confirmedUntil.Store(int64(d.end))
+	}
+}
+
+// Doubts reports whether key commands must wait because another cluster may be serving their slots. It is called for
+// every request and does not block.
+func (r *Repairer) Doubts() bool {
+	v := r.node.View()
+	switch {
+	case v == nil || v.Solitary():
+		return r.awaitsOrphans.Load()
+	case v.Suspended: // the state machine refuses the calls
+		return false
+	}
+	return !r.stalls.isConfirmed() || r.isSuperseded()
+}
+
+// IsDownFor reports whether the node's shard is one of several, and has had no leader for at least d.
+func (r *Repairer) IsDownFor(d time.Duration) bool {
+	v := r.node.View()
+	return v != nil && !v.Solitary() && r.node.IsDownFor(v.Self, d)
+}
+
+// inquire asks all other shards whether this one was replaced, and confirms a stretch.
+func (r *Repairer) inquire(ctx context.Context, stretch time.Duration) {
+	if r.node.Barrier() != nil { // after a start, the latest map may still be in the log
+		return
+	}
+	v := r.node.View()
+	if v == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, lookTimeout)
+	defer cancel()
+	var questions sync.WaitGroup
+	for _, entry := range v.Map.Shards {
+		if entry.ID != v.Self {
+			questions.Go(func() { r.askMajority(ctx, &entry) })
+		}
+	}
+	questions.Wait()
+	r.stalls.confirm(stretch)
+}
+
+// askMajority returns once a majority of a shard's nodes have answered, or the rest have failed. A minority may not
+// know about the repair.
+func (r *Repairer) askMajority(ctx context.Context, s *shard.Shard) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	var looks sync.WaitGroup
+	var answers atomic.Int64
+	for _, addr := range s.Peers {
+		looks.Go(func() {
+			if r.lookFor(ctx, addr) && int(answers.Add(1)) > len(s.Peers)/2 {
+				cancel()
+			}
+		})
+	}
+	looks.Wait()
+}
+
+// awaitOrphans ends the wait of a node that may have displaced a home shard.
+func (r *Repairer) awaitOrphans(ctx context.Context) {
+	if !r.awaitsOrphans.Load() || !await.Sleep(ctx, orphanTime) {
+		return
+	}
+	r.awaitsOrphans.Store(false)
+	if what := r.Awaited(); what != "" {
+		r.logger.Error("this node serves no keys: it waits for " + what)
 	}
 }

@@ -23,8 +23,8 @@ const cursorMark = 1 << 52
 // firstSpread is the cursor that follows the last home key.
 const firstSpread = 1
 
-// scan executes SCAN. If the database has home keys, they come first, with the cursors of the home, so that a scan
-// from before SHARD SPREAD misses none. The cursors for the spread keys then lack cursorMark.
+// scan executes SCAN. If the database has home keys, they come first, with the cursors of the home shard, so that a
+// scan from before SHARD SPREAD misses none. The cursors for the spread keys then lack cursorMark.
 func (c *Client) scan(call Call) resp.Reply {
 	cursor, err := strconv.ParseUint(string(call.Args[1]), 10, 64)
 	if err != nil && len(call.Args[1]) > 0 || command.SlotOfCursor(cursor) >= slots.Count {
@@ -103,18 +103,18 @@ func takeKeys(reply *resp.Reply, keys *resp.List, wanted func(key []byte) bool) 
 	return next, resp.Reply{}
 }
 
-// scanSpread adds spread keys, and returns the next cursor. A step stays within consecutive slots of one shard, so the
-// keys come in the order of one unsharded node, wherever they move between the steps. If those slots had few keys, the
-// call goes on with the next ones.
+// scanSpread adds spread keys and returns the next cursor. Each step covers consecutive slots of one shard, so keys
+// appear in the same order as on an unsharded node even if slots move between steps. If a step yields few keys, the
+// scan continues with the next slots.
 func (c *Client) scanSpread(call Call, cursor uint64, keys *resp.List) (next uint64, refusal resp.Reply) {
 	count := scanCount(call)
 	call.Args = slices.Clone(call.Args)
-	for goOn := true; goOn; goOn = goOn && cursor != 0 && keys.Len() < count {
+	for more := true; more; more = more && cursor != 0 && keys.Len() < count {
 		call.Args[1] = strconv.AppendUint(nil, cursor, 10)
 		retry := newBackoff()
 		place := func(*shard.View) uint16 { return uint16(command.SlotOfCursor(cursor)) }
 		step := func(to shard.ID) (refusal resp.Reply) {
-			cursor, goOn, refusal = c.scanAt(to, call, cursor, keys)
+			cursor, more, refusal = c.scanAt(to, call, cursor, keys)
 			return refusal
 		}
 		if refusal := c.follow(&retry, place, func() resp.Reply { return step(c.view().Self) },

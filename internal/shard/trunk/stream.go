@@ -12,10 +12,10 @@ import (
 	"time"
 )
 
-// keptBytes bounds the memory that a stream without unread input keeps.
+// keptBytes is the largest buffer that a drained stream retains.
 const keptBytes = 8 << 10
 
-// Stream is a net.Conn within a Trunk. What has arrived stays readable after the other end, or the trunk, has closed.
+// Stream is a net.Conn within a Trunk. Received data remains readable after the peer or the trunk closes.
 type Stream struct {
 	trunk  *Trunk
 	id     uint64
@@ -24,7 +24,7 @@ type Stream struct {
 	mu          sync.Mutex
 	changed     sync.Cond
 	input       bytes.Buffer
-	consumed    int // bytes that were read, and for which the other end has no new credit yet
+	consumed    int // bytes read but not yet credited back to the peer
 	credit      int // bytes that may be written
 	inputEnded  bool
 	writeError  error // set when nothing can be written any more
@@ -124,8 +124,9 @@ func (s *Stream) Notify(f func()) {
 	s.unlockChanged()
 }
 
-// SetSynchronous makes the trunk wait after each frame for this stream until its reader asks for more. What the reader
-// does with its input then precedes all later input of other streams. Meanwhile the reader may block only in Read.
+// SetSynchronous makes the trunk wait after each of this stream's frames until the reader calls Read again. The
+// reader's processing is then ordered before later frames of all other streams. In this mode the reader must not block
+// outside Read.
 func (s *Stream) SetSynchronous(on bool) {
 	s.mu.Lock()
 	s.synchronous = on
@@ -142,7 +143,7 @@ func (s *Stream) Readable() bool {
 // HungUp returns a channel that is closed when no further input will arrive.
 func (s *Stream) HungUp() <-chan struct{} { return s.hungUp }
 
-// Read is part of net.Conn.
+// Read implements net.Conn.
 func (s *Stream) Read(p []byte) (int, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -191,7 +192,7 @@ func (s *Stream) consume(n int) {
 	}
 }
 
-// Write is part of net.Conn.
+// Write implements net.Conn.
 func (s *Stream) Write(p []byte) (n int, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -222,7 +223,7 @@ func (s *Stream) writeSome(p []byte) int {
 	return n
 }
 
-// CloseWrite tells the other end that nothing more comes.
+// CloseWrite shuts down the writing side of the stream.
 func (s *Stream) CloseWrite() error {
 	s.mu.Lock()
 	defer s.unlockChanged()
@@ -231,7 +232,7 @@ func (s *Stream) CloseWrite() error {
 	return nil
 }
 
-// Close is part of net.Conn. What was written is still delivered.
+// Close implements net.Conn. What was written is still delivered.
 func (s *Stream) Close() error {
 	s.close("")
 	return nil
@@ -249,15 +250,15 @@ func (s *Stream) close(reason string) {
 	}
 }
 
-// SetDeadline is part of net.Conn.
+// SetDeadline implements net.Conn.
 func (s *Stream) SetDeadline(t time.Time) error {
 	return errors.Join(s.SetReadDeadline(t), s.SetWriteDeadline(t))
 }
 
-// SetReadDeadline is part of net.Conn.
+// SetReadDeadline implements net.Conn.
 func (s *Stream) SetReadDeadline(t time.Time) error { return s.setDeadline(&s.readDeadline, t) }
 
-// SetWriteDeadline is part of net.Conn.
+// SetWriteDeadline implements net.Conn.
 func (s *Stream) SetWriteDeadline(t time.Time) error { return s.setDeadline(&s.writeDeadline, t) }
 
 func (s *Stream) setDeadline(d *deadline, t time.Time) error {
@@ -276,8 +277,8 @@ func (s *Stream) setDeadline(d *deadline, t time.Time) error {
 	return nil
 }
 
-// LocalAddr is part of net.Conn. A stream has no address.
+// LocalAddr implements net.Conn. A stream has no address.
 func (*Stream) LocalAddr() net.Addr { return &net.UnixAddr{} }
 
-// RemoteAddr is part of net.Conn. A stream has no address.
+// RemoteAddr implements net.Conn. A stream has no address.
 func (*Stream) RemoteAddr() net.Addr { return &net.UnixAddr{} }

@@ -1,5 +1,5 @@
-// Package fault has the causes of failure, apart from damage, for which an operator has a remedy. Any package may wrap
-// them, and package advice names the remedies.
+// Package fault defines sentinel errors, other than data damage, that an operator can remedy. Any package may wrap
+// them, and package advice maps them to remedies.
 package fault
 
 import (
@@ -25,5 +25,5 @@ type WithRemedy struct{ error }
 // Unwrap returns the error that has the text.
 func (e WithRemedy) Unwrap() error { return e.error }
 
-// Remedyf is fmt.Errorf for a WithRemedy.
+// Remedyf is like fmt.Errorf, but for a WithRemedy.
 func Remedyf(format string, args ...any) error { return WithRemedy{fmt.Errorf(format, args...)} }

@@ -5,11 +5,11 @@ import (
 	"unsafe"
 )
 
-// batchMin is the number of transfers from which the two system calls of an aioContext pay.
+// batchMin is the smallest batch for which an aioContext's two system calls pay off.
 const batchMin = 3
 
-// batch reads or writes many sockets at once, because entering the kernel is up to a fifth of what a short request
-// costs. What the aioContext leaves undone gets an ordinary system call.
+// batch reads or writes many sockets at once, because system call overhead is up to a fifth of the cost of a short
+// request. Operations that the aioContext does not complete fall back to ordinary system calls.
 type batch struct {
 	aio  aioContext
 	hold func(fd uintptr) // add, bound once so that run does not allocate
@@ -20,12 +20,12 @@ type batch struct {
 	requests []aioRequest // for held; the tag is the index
 }
 
-func (b *batch) run(op aioOp, transfers []Transfer) {
+func (b *batch) run(op aioOp, ops []Transfer) {
 	if b.hold == nil {
 		b.hold = b.add
 	}
 	b.op = op
-	b.rest = transfers
+	b.rest = ops
 	b.held = b.held[:0]
 	b.requests = b.requests[:0]
 	b.holdRest()
@@ -81,12 +81,12 @@ func (b *batch) execute() {
 }
 
 func (b *batch) executeOne(i int) {
-	transfer := syscall.Read
+	call := syscall.Read
 	if b.op == aioWrite {
-		transfer = syscall.Write
+		call = syscall.Write
 	}
 	for t := b.held[i]; ; {
-		if n, err := transfer(int(b.requests[i].fd), t.Bytes); err != syscall.EINTR {
+		if n, err := call(int(b.requests[i].fd), t.Bytes); err != syscall.EINTR {
 			t.Done = max(n, 0)
 			t.Blocked = err == syscall.EAGAIN
 			return

@@ -1,6 +1,5 @@
-// Package poller tells one goroutine which of many sockets are readable. Go's own poller instead wakes one goroutine
-// per socket, and that goroutine must attempt a read that fails before it can wait again. The package works on Linux
-// only.
+// Package poller lets one goroutine wait for many sockets, using epoll. Go's netpoller instead wakes one goroutine per
+// socket, which must attempt a failing read before it can wait again. The package works only on Linux.
 package poller
 
 import "syscall"
@@ -17,10 +16,10 @@ type Poller interface {
 	Poll(wait bool) int
 	// Event returns the number of a socket that Poll has found, and whether the peer has closed its side.
 	Event(i int) (number int32, ended bool)
-	// Read fills up to BatchMax transfers with what their sockets have.
-	Read(transfers []Transfer)
-	// Write writes as much of up to BatchMax transfers as their sockets take.
-	Write(transfers []Transfer)
+	// Read performs up to BatchMax non-blocking reads.
+	Read(ops []Transfer)
+	// Write performs up to BatchMax non-blocking writes, each of which may be partial.
+	Write(ops []Transfer)
 	// Wake interrupts the Poll that is waiting, or else the next Poll that waits. Any goroutine may call it.
 	Wake()
 	// Yield lets other goroutines run, including those that wait for a socket. Go polls the network only when no
@@ -28,4 +27,16 @@ type Poller interface {
 	Yield()
 	// Close releases the poller. No Poll may be in progress.
 	Close() error
+}
+
+// BatchMax is the maximum number of operations in a batch.
+const BatchMax = 64
+
+// Transfer is one non-blocking socket read or write.
+type Transfer struct {
+	Socket syscall.RawConn
+	Bytes  []byte // must not be empty
+
+	Done    int  // the bytes that were transferred
+	Blocked bool // the socket had no data, or no space. Otherwise 0 bytes mean that the connection has ended.
 }

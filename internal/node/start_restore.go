@@ -13,11 +13,118 @@ import (
 	"go.uber.org/zap"
 
 	"redoubt/internal/cluster/history"
+	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/node/datadir"
 	"redoubt/internal/node/inquiry"
+	"redoubt/internal/node/lineage"
 	"redoubt/internal/node/recovery"
 	"redoubt/internal/node/start"
 )
+
+// futureSlack is the clock skew tolerated before a restore time is considered to be in the future.
+const futureSlack = 2 * time.Second
+
+// moment returns the configured restore time, or zero. A restore time takes effect only once. After that it is "spent",
+// so a setting left in place cannot roll the cluster back at the next restart.
+func (c Config) moment() time.Time { return cmp.Or(c.OverwriteTo, c.RestoreTo) }
+
+// overMoment returns the value of start.Settings.Over.
+func (c Config) overMoment() int64 {
+	if c.OverwriteTo.IsZero() && (!c.RestoreOver || c.RestoreTo.IsZero()) {
+		return 0
+	}
+	return c.moment().UnixMilli()
+}
+
+// overSettings names the settings that allow a restore to overwrite data, for use in messages.
+func (c Config) overSettings() string {
+	switch {
+	case !c.RestoreOver:
+		return "Config.OverwriteTo"
+	case c.OverwriteTo.IsZero():
+		return "Config.RestoreOver"
+	}
+	return "Config.OverwriteTo and Config.RestoreOver"
+}
+
+func (n *Node) restoreSettings() nodeinfo.RestoreSettings {
+	over := n.cfg.overMoment()
+	return nodeinfo.RestoreSettings{Armed: n.cfg.RestoreOver, Refused: over != 0 && over == n.id.RefusedMoment}
+}
+
+// refuseMoment permanently rejects a restore time that was in the future when it was set. Otherwise a restart after
+// that time would unexpectedly roll the cluster back.
+func (s *starter) refuseMoment() {
+	s.cfg.refusedMoment = s.settings.Over
+	s.cfg.Logger.Warn("nothing is restored: the moment was in the future when it was set. Check its zone, and "+
+		"choose another moment", zap.Time("moment", s.cfg.moment()))
+}
+
+// inheritMoment adopts the status of the restore time (refused, spent or pending) from the cluster being joined.
+func (s *starter) inheritMoment(witness inquiry.Answer) {
+	switch {
+	case s.settings.Over == 0:
+	case start.IsRefused(witness.ClusterID, s.survey.peers):
+		s.refuseMoment()
+	case witness.RestoreTo.Equal(s.cfg.moment()):
+	case s.settings.Future:
+		s.refuseMoment()
+	default: // the restore may still be pending
+		s.cfg.spentMoment = 0
+	}
+}
+
+func (s *starter) mayOverwrite() bool { return start.MayOverwrite(directoryFacts(s.found), s.settings) }
+
+// fate returns the value of start.Facts.Fate.
+func (s *starter) fate() start.Fate {
+	id, h := s.found.Identity, s.history
+	switch {
+	case h.State == lineage.Clean && h.Moment == lineage.Unset: // not a shard, according to the home shard
+		return start.Kept
+	case len(h.Clusters) == 0:
+		return start.FateUnknown
+	case h.Moment == lineage.Spent && !slices.Contains(h.Replaced, id.ClusterID):
+		return start.Kept
+	case id.ClusterID == 0, id.Quarantine != nil, slices.Contains(h.Clusters, id.ClusterID):
+		return start.Overwritten
+	}
+	return start.Unarchived
+}
+
+// adoptRestoredRole derives the node's role in the restored cluster from its configuration, since the stored node ID
+// belongs to the cluster being replaced.
+func (s *starter) adoptRestoredRole(stored datadir.Identity) {
+	switch {
+	case s.given.ID == 0 && s.given.Founder():
+		s.cfg.ID = s.given.founderID()
+		s.cfg.Cluster = s.given.Cluster
+		s.settings.FounderID = s.cfg.ID
+	case len(s.given.Cluster) == 0 && stored.Others && stored.NodeID != 1:
+		// Members can restart without Cluster or Join. Only node 1 restores then, or each would create its own cluster.
+		s.settings.FounderID = 0
+	}
+}
+
+// resume prepares to open the existing directory. It derives the node's identity again, because the directory may have
+// been restored or recovered while the node waited.
+func (s *starter) resume(alone bool) error {
+	switch {
+	case !s.mayOverwrite():
+	case s.history.Refused, start.IsRefused(s.found.Identity.ClusterID, s.survey.peers):
+		s.refuseMoment()
+	default:
+		s.cfg.Logger.Warn("nothing is restored over this node's data: the moment was restored before. To restore, " +
+			"choose another moment")
+	}
+	if err := s.given.reserveFounders(alone); err != nil {
+		return err
+	}
+	cfg, err := s.given.forStart()
+	s.cfg.ID = cfg.ID
+	s.cfg.Cluster = cfg.Cluster
+	return err
+}
 
 // logReading is the result of recovery.LastWrite for a directory.
 type logReading struct {
@@ -40,10 +147,10 @@ func (c Config) acceptedLosses() (spans []start.Span, _ error) {
 	return spans, nil
 }
 
-// logIsUnread reports whether the node has a log that the restore may replace, and has yet to read it. The
-// writes of an abandoned directory were given up before.
+// logIsUnread reports whether the node has yet to read a log that the restore may overwrite. An abandoned directory is
+// exempt, because the operator has already discarded its writes.
 func (s *starter) logIsUnread() bool {
-	return s.mayGiveUp() && !s.found.Abandoned && s.log.dir != directoryFacts(s.found)
+	return s.mayOverwrite() && !s.found.Abandoned && s.log.dir != directoryFacts(s.found)
 }
 
 func (s *starter) readLog() error {
@@ -63,7 +170,7 @@ func (s *starter) readLog() error {
 	return dir.Close()
 }
 
-// holding returns what this node has of the history up to the moment.
+// holding describes how much of the history up to the restore time this node holds.
 func (s *starter) holding() start.Holding {
 	h := s.history.Holding
 	h.Addr = s.settings.Addr
@@ -76,13 +183,14 @@ func (s *starter) holding() start.Holding {
 	case parent.ClusterID == h.End.Cluster: // a recovery may have kept entries that were never archived
 		h.Logged.Cluster = parent.ClusterID
 		h.Logged.Index = parent.Index
-	default: // the cluster of the directory was not in service at the moment
+	default: // the directory's cluster was not in service at the restore time
 		h.Logged = start.Write{}
 	}
 	return h
 }
 
-// askHolders updates the holdings of all members that an archive or a directory names. Silence undoes no holding.
+// askHolders refreshes the holdings of every member listed in an archive or a data directory. A node that has become
+// unreachable keeps its last known holding.
 func (s *starter) askHolders(ctx context.Context, limit time.Duration) {
 	addrs := s.members()
 	for _, a := range s.survey.answers {
@@ -96,7 +204,7 @@ func (s *starter) askHolders(ctx context.Context, limit time.Duration) {
 			known[h.Addr] = h
 		}
 	}
-	for _, a := range slices.Concat(s.survey.answers, s.desk.Ask(ctx, round)) {
+	for _, a := range slices.Concat(s.survey.answers, s.agent.Ask(ctx, round)) {
 		delete(known, a.RaftAddr)
 		if a.Holding != nil && a.Installation == s.cfg.Installation &&
 			(!a.Holding.Read || a.RestoreTo.Equal(s.history.At)) {
@@ -114,7 +222,8 @@ func (s *starter) members() []string {
 	return slices.AppendSeq(slices.Clone(s.history.Members), maps.Values(s.found.Identity.Peers))
 }
 
-// explainLosses says who has what, and how to keep it or give it up.
+// explainLosses tells the operator which nodes hold writes that the restore would lose, and how to keep or discard
+// them.
 func (s *starter) explainLosses() (text string) {
 	var spans []string
 	for _, loss := range start.Losses(s.holdings) {
@@ -147,7 +256,7 @@ func (s *starter) howToKeep(loss start.Loss) string {
 		}
 	}
 	resume := "restart all nodes without " + s.cfg.overSettings()
-	margin := 0 // of the founders with data over those without
+	margin := 0 // initial members with data, minus those without
 	for _, h := range s.holdings {
 		switch {
 		case h.Shard != loss.Source.Shard || h.FounderID == 0:

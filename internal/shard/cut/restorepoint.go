@@ -1,10 +1,10 @@
-// Package cut chooses the log entries at which the archives of all shards are restored.
+// Package restorepoint chooses a mutually consistent restore point for each shard's archive.
 //
-// Each log has its own clock, so at one time of day the source of a move may have given slots away that the target has
-// not received yet. Moves are made one after the other, so their numbers are a clock that all shards share. The
-// frontier is the last move that has ended in any shard at the chosen time. Every shard is taken on until it has done
-// its part in all moves up to the frontier. If an archive ends before that, the shards that have given the slots away
-// are taken back instead.
+// Each shard has its own clock, so restoring all of them to the same wall-clock time can catch a slot move halfway: the
+// source has given the slots away, but the target has not received them. Moves are sequential, however, so their
+// numbers form a logical clock that all shards share. The frontier is the last move that has ended on any shard at the
+// chosen time. Every shard is rolled forward until it has completed its part in all moves up to the frontier. If an
+// archive ends too early for that, the shards that gave the slots away are rolled back instead.
 package cut
 
 import (
@@ -29,22 +29,22 @@ type Log struct {
 	// Start is the last entry at the chosen time. If Later is set, the archive begins after that time, with this entry.
 	Start uint64
 	Later bool
-	// Replay returns the states from the newest base at or before an index on: first that of the base, and then one for
-	// each change of the record. Once it has reached the index, it stops when enough returns true or the archive ends.
-	// It returns nothing if there is no such base.
+	// Replay returns the states from the newest base snapshot at or before an index on: first that of the base
+	// snapshot, and then one for each change of the record. Once it has reached the index, it stops when enough returns
+	// true or the archive ends. It returns nothing if there is no such base snapshot.
 	Replay func(index uint64, enough func(*shard.Record) bool) ([]State, error)
 }
 
-// timeline is what is known of a Log, and where it is cut.
+// timeline holds the replayed part of a Log and its current restore point.
 type timeline struct {
 	Log
 	states []State
-	cut    uint64
+	last   uint64
 }
 
-// at returns the position of the state at the cut.
+// at returns the index in states of the state at the restore point.
 func (t *timeline) at() int {
-	after := slices.IndexFunc(t.states, func(s State) bool { return s.Index > t.cut })
+	after := slices.IndexFunc(t.states, func(s State) bool { return s.Index > t.last })
 	if after < 0 {
 		after = len(t.states)
 	}
@@ -53,10 +53,10 @@ func (t *timeline) at() int {
 
 func (t *timeline) record() *shard.Record { return t.states[t.at()].Record }
 
-// replay reads the log around the cut.
+// replay reads the log around the restore point.
 func (t *timeline) replay(enough func(*shard.Record) bool) (err error) {
-	if t.states, err = t.Replay(t.cut, enough); err == nil && len(t.states) == 0 {
-		err = fmt.Errorf("the archive does not go back to index %d", t.cut)
+	if t.states, err = t.Replay(t.last, enough); err == nil && len(t.states) == 0 {
+		err = fmt.Errorf("the archive does not go back to index %d", t.last)
 	}
 	return err
 }
@@ -73,10 +73,10 @@ type Result struct {
 // ErrNoSharding means that no shard has a map at the chosen time.
 var ErrNoSharding = errors.New("sharding was off at that time")
 
-// Find returns the cut. After SHARD REPAIR, every slot then has one owner and its keys. logs has the home, and may have
-// shards that were not in the cluster at the time.
+// Find returns restore points from which SHARD REPAIR can give every slot one owner, with its data. logs must include
+// the home shard, and may include shards that were not in the cluster at the time.
 func Find(logs map[shard.ID]Log) (Result, error) {
-	c := cutter{logs: logs, lines: map[shard.ID]*timeline{}}
+	c := finder{logs: logs, lines: map[shard.ID]*timeline{}}
 	for _, id := range slices.Sorted(maps.Keys(logs)) {
 		if !logs[id].Later {
 			if err := c.include(id); err != nil {
@@ -86,7 +86,7 @@ func Find(logs map[shard.ID]Log) (Result, error) {
 	}
 	for changed := true; changed; {
 		var err error
-		if changed, err = c.takeOn(); err != nil {
+		if changed, err = c.rollForward(); err != nil {
 			return Result{}, err
 		}
 	}
@@ -94,14 +94,14 @@ func Find(logs map[shard.ID]Log) (Result, error) {
 		return Result{}, ErrNoSharding
 	}
 	for lacking := c.lacking(); !lacking.Empty(); lacking = c.lacking() {
-		if err := c.takeBack(lacking); err != nil {
+		if err := c.rollBack(lacking); err != nil {
 			return Result{}, err
 		}
 	}
 	r := Result{Last: map[shard.ID]uint64{}}
 	for _, entry := range c.newestMap().Shards {
 		if t := c.lines[entry.ID]; t != nil && t.record() != nil {
-			r.Last[entry.ID] = t.cut
+			r.Last[entry.ID] = t.last
 		} else {
 			r.Absent = append(r.Absent, entry.ID)
 		}
@@ -109,17 +109,17 @@ func Find(logs map[shard.ID]Log) (Result, error) {
 	return r, nil
 }
 
-type cutter struct {
+type finder struct {
 	logs  map[shard.ID]Log
 	lines map[shard.ID]*timeline // the shards that are restored
 }
 
-func (c *cutter) include(id shard.ID) error {
+func (c *finder) include(id shard.ID) error {
 	log, ok := c.logs[id]
 	if !ok {
 		return fmt.Errorf("shard %d has slots, and its archive is missing", id)
 	}
-	c.lines[id] = &timeline{Log: log, cut: log.Start}
+	c.lines[id] = &timeline{Log: log, last: log.Start}
 	return wrap(id, c.lines[id].replay(always))
 }
 
@@ -130,9 +130,9 @@ func wrap(id shard.ID, err error) error {
 	return nil
 }
 
-func (c *cutter) ids() []shard.ID { return slices.Sorted(maps.Keys(c.lines)) }
+func (c *finder) ids() []shard.ID { return slices.Sorted(maps.Keys(c.lines)) }
 
-func (c *cutter) records() (all []*shard.Record) {
+func (c *finder) records() (all []*shard.Record) {
 	for _, id := range c.ids() {
 		if r := c.lines[id].record(); r != nil {
 			all = append(all, r)
@@ -141,7 +141,7 @@ func (c *cutter) records() (all []*shard.Record) {
 	return all
 }
 
-func (c *cutter) newestMap() (m *shard.Map) {
+func (c *finder) newestMap() (m *shard.Map) {
 	for _, r := range c.records() {
 		if m == nil || r.Map.Epoch > m.Epoch {
 			m = &r.Map
@@ -150,7 +150,7 @@ func (c *cutter) newestMap() (m *shard.Map) {
 	return m
 }
 
-// ended returns the last move of which a record knows that it has ended, or that its slots are gone.
+// ended returns the last move that a record knows to have ended or committed.
 func ended(r *shard.Record) uint64 {
 	m := r.Map.Moves
 	if r.Map.Move == nil || r.Out.Move == m && r.Out.Phase == shard.Gone || r.In.Move == m && r.In.Phase == shard.Mine {
@@ -191,9 +191,9 @@ func given(before, after *shard.Record) (set slots.Set) {
 	return before.Owned.Without(after.Owned)
 }
 
-// takeOn lets all shards do their part in the moves up to the frontier. It reports whether the frontier may have moved,
-// which happens when an archive begins after it.
-func (c *cutter) takeOn() (changed bool, _ error) {
+// rollForward advances each shard through its part in the moves up to the frontier. It reports whether the frontier may
+// have changed, which happens when an archive begins after it.
+func (c *finder) rollForward() (changed bool, _ error) {
 	m := c.newestMap()
 	if m == nil {
 		return false, nil
@@ -221,7 +221,7 @@ func (c *cutter) takeOn() (changed bool, _ error) {
 			after := t.states[i].Record
 			if moved := stored(after).Without(stored(before)).Union(given(before, after)); !moved.Empty() &&
 				after.Map.Moves <= frontier {
-				t.cut = t.states[i].Index
+				t.last = t.states[i].Index
 				changed = true
 			}
 		}
@@ -230,14 +230,14 @@ func (c *cutter) takeOn() (changed bool, _ error) {
 }
 
 // lacking returns the slots whose keys no shard of the newest map has.
-func (c *cutter) lacking() slots.Set {
+func (c *finder) lacking() slots.Set {
 	m := c.newestMap()
 	listed := slices.DeleteFunc(c.records(), func(r *shard.Record) bool { return m.Shard(r.Self) == nil })
 	return repair.Weigh(listed, func(*shard.Record) bool { return false }).Lacking
 }
 
-// takeBack cuts a log before the last move that has given any of the lacking slots away.
-func (c *cutter) takeBack(lacking slots.Set) error {
+// rollBack moves a restore point to just before the last move that gave away any of the missing slots.
+func (c *finder) rollBack(lacking slots.Set) error {
 	for {
 		var source *timeline
 		var move, index uint64
@@ -260,14 +260,14 @@ func (c *cutter) takeBack(lacking slots.Set) error {
 		case source == nil:
 			return fmt.Errorf("no archive has the keys of the slots %s", lacking)
 		default:
-			source.cut = index - 1
+			source.last = index - 1
 			return nil
 		}
 	}
 }
 
-// readBackTo extends the timelines that begin after a move by one base, and reports whether there was any.
-func (c *cutter) readBackTo(move uint64) (found bool, _ error) {
+// readBackTo extends the timelines that begin after a move by one base snapshot, and reports whether there was any.
+func (c *finder) readBackTo(move uint64) (found bool, _ error) {
 	for _, id := range c.ids() {
 		t := c.lines[id]
 		if first := t.states[0]; first.Record != nil && first.Record.Out.Move > move {

@@ -1,10 +1,11 @@
-// Package embargo keeps a cluster that was restored from one directory from serving keys while that directory is the
-// only copy. Otherwise the restored node could acknowledge writes, lose its disk, and be restored again without them.
-// And since a founder joins only one cluster, at most one of two restored directories ever serves.
+// Package quarantine keeps a cluster that was restored from one directory from serving keys while that directory is the
+// only copy. Otherwise the node could acknowledge writes, lose its disk, and be restored again without them. The
+// quarantine also ensures that at most one of two restored directories ever serves, because each needs a majority of
+// the same initial members.
 //
-// The embargo is no part of the replicated state, so it works at every cluster version. Each node stores the embargo in
-// its identity. A node that joins copies the embargo of the members. The embargo of a node ends for good when the node
-// sees its conditions met, or hears that another member has seen that.
+// The quarantine is not part of the replicated state, so it works at every cluster version. Each node stores it in its
+// identity, and joining nodes inherit it. A node lifts it permanently when it sees the conditions met, or hears that
+// another member has.
 package embargo
 
 import (
@@ -21,39 +22,38 @@ import (
 	"redoubt/raftnode"
 )
 
-// The messages between members. They are no JSON, so builds that take all gossip for reports on the archive ignore
-// them.
+// Gossip messages. They are deliberately not JSON, so builds that parse all gossip as archive reports ignore them.
 const (
-	messageEmbargoed = "held"
-	messageReleased  = "released"
+	messageQuarantined = "held"
+	messageReleased    = "released"
 )
 
-// Config is what a Keeper uses of its node.
+// Config holds a Keeper's dependencies.
 type Config struct {
-	Embargo *datadir.Embargo // nil: the node serves
-	Record  func(*datadir.Embargo) error
-	Members func() []raftnode.Member
-	Gossip  func(message []byte)
-	Archive func() nodeinfo.Archive
-	Logger  *zap.Logger
-	// MayBeCopy is set on a node that a person has restored. If the archive grants its cluster no line, no base is
-	// awaited.
+	Quarantine *datadir.Quarantine // nil if the node is not quarantined
+	Record     func(*datadir.Quarantine) error
+	Members    func() []raftnode.Member
+	Gossip     func(message []byte)
+	Archive    func() nodeinfo.Archive
+	Logger     *zap.Logger
+	// MayBeCopy is set after a manual restore. If the cluster is denied a timeline in the archive, it then does not
+	// wait for a base snapshot.
 	MayBeCopy bool
 }
 
-// Keeper keeps the embargo of one node. Its methods are safe for concurrent use, but Tick must not run concurrently
-// with itself.
+// Keeper tracks one node's quarantine. It is safe for concurrent use, except that Tick must not run concurrently with
+// itself.
 type Keeper struct {
 	cfg      Config
 	awaited  atomic.Pointer[string] // nil once the node serves
-	asked    atomic.Bool            // another member is under the embargo
+	asked    atomic.Bool            // another member is under the quarantine
 	released atomic.Bool            // another member serves
 }
 
-// NewKeeper returns the keeper of a node that starts.
+// NewKeeper returns a Keeper for a starting node.
 func NewKeeper(cfg Config) *Keeper {
 	k := &Keeper{cfg: cfg}
-	if cfg.Embargo != nil {
+	if cfg.Quarantine != nil {
 		k.awaited.Store(new("a majority of its founders"))
 	}
 	return k
@@ -73,20 +73,20 @@ func (k *Keeper) Awaited() string {
 // Hear receives the gossip of another member. It does not block.
 func (k *Keeper) Hear(message []byte) {
 	switch string(message) {
-	case messageEmbargoed:
+	case messageQuarantined:
 		k.asked.Store(true)
 	case messageReleased:
 		k.released.Store(true)
 	}
 }
 
-// Tick ends the embargo if that is due, and answers the members that are still under the embargo.
+// Tick lifts the quarantine if its conditions are met, and notifies members that are still quarantined.
 func (k *Keeper) Tick() {
 	if k.Awaited() != "" {
 		k.check()
 	}
 	if k.Awaited() != "" {
-		k.cfg.Gossip([]byte(messageEmbargoed))
+		k.cfg.Gossip([]byte(messageQuarantined))
 	} else if k.asked.Load() {
 		k.asked.Store(false)
 		k.cfg.Gossip([]byte(messageReleased))
@@ -122,15 +122,16 @@ func (k *Keeper) lacksVoters() bool {
 			voters++
 		}
 	}
-	return voters < k.cfg.Embargo.Voters
+	return voters < k.cfg.Quarantine.Voters
 }
 
-// awaitedFounders returns the founders that do not vote, unless a majority does. Removed founders do not count.
+// awaitedFounders returns the initial members that are not voters yet, or nil once a majority are. Removed members do
+// not count.
 func (k *Keeper) awaitedFounders() (absent []string) {
 	voters := 0
 	for _, m := range k.cfg.Members() {
 		switch {
-		case !slices.Contains(k.cfg.Embargo.Founders, m.ID):
+		case !slices.Contains(k.cfg.Quarantine.Founders, m.ID):
 		case m.Learner:
 			absent = append(absent, strconv.FormatUint(m.ID, 10))
 		default:
@@ -149,10 +150,10 @@ func (k *Keeper) lacking() string {
 		return fmt.Sprintf("a majority of its founders (not voting yet: %s)", strings.Join(absent, ", "))
 	}
 	if k.lacksVoters() {
-		return fmt.Sprintf("a majority of its pods (%d voters)", k.cfg.Embargo.Voters)
+		return fmt.Sprintf("a majority of its pods (%d voters)", k.cfg.Quarantine.Voters)
 	}
 	switch archive := k.cfg.Archive(); {
-	case !k.cfg.Embargo.Base || archive.BaseIndex != 0:
+	case !k.cfg.Quarantine.Base || archive.BaseIndex != 0:
 		return ""
 	case k.cfg.MayBeCopy && (archive.State == nodeinfo.ArchiveWaiting || archive.State == nodeinfo.ArchiveRefused):
 		return ""

@@ -17,14 +17,14 @@ import (
 )
 
 const (
-	// callerTTL is how long a caller is remembered. Members dial every second. A member of an unrelated cluster may
-	// dial an address that has changed hands, and must not hold this node back for ever.
+	// callerTTL is how long an incoming dial is remembered. Members redial every second. Entries expire so that a stray
+	// dial from an unrelated cluster cannot block startup forever.
 	callerTTL  = 30 * time.Second
 	callersMax = 64
 )
 
-// Desk asks and answers for a node that has not started. It is safe for concurrent use.
-type Desk struct {
+// Agent sends and answers inquiries for a node that has not started yet. It is safe for concurrent use.
+type Agent struct {
 	id        string
 	peers     *transport.TCP
 	gate      *join.Gate
@@ -34,7 +34,7 @@ type Desk struct {
 
 	mu      sync.Mutex
 	answer  Answer
-	callers []caller // the latest at the end
+	callers []caller // oldest first
 }
 
 type caller struct {
@@ -42,9 +42,9 @@ type caller struct {
 	at    time.Duration
 }
 
-// NewDesk answers inquiries on a transport that has not been started, until the node takes the transport over. secrets
-// is nil if the cluster has none.
-func NewDesk(peers *transport.TCP, secrets *wire.Secrets, first Answer) *Desk {
+// NewAgent returns an Agent that answers inquiries on an unstarted transport until the node takes it over. secrets is
+// nil if the cluster has no secret.
+func NewAgent(peers *transport.TCP, secrets *wire.Secrets, first Answer) *Agent {
 	d := NewAsker(peers)
 	d.clock = clock.Steady()
 	d.gate = join.NewGate(secrets, d.clock)
@@ -54,39 +54,39 @@ func NewDesk(peers *transport.TCP, secrets *wire.Secrets, first Answer) *Desk {
 	return d
 }
 
-// NewAsker returns a desk that only asks, for a running node that answers by itself.
-func NewAsker(peers *transport.TCP) *Desk {
-	return &Desk{id: rand.Text(), peers: peers, names: dial.Dialer{Network: peers.Internal().Network()}}
+// NewAsker returns an Agent that only sends inquiries, for a running node.
+func NewAsker(peers *transport.TCP) *Agent {
+	return &Agent{id: rand.Text(), peers: peers, names: dial.Dialer{Network: peers.Internal().Network()}}
 }
 
-// NewClientAsker returns a desk without a transport, which can ask only client ports.
-func NewClientAsker(via network.Network) *Desk {
-	return &Desk{id: rand.Text(), names: dial.Dialer{Network: via}}
+// NewClientAsker returns an Agent without a transport, which can only query client ports.
+func NewClientAsker(via network.Network) *Agent {
+	return &Agent{id: rand.Text(), names: dial.Dialer{Network: via}}
 }
 
 // Set replaces the answer of this node.
-func (d *Desk) Set(a Answer) {
+func (d *Agent) Set(a Answer) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	a.Desk = d.id
+	a.AgentID = d.id
 	d.answer = a
 }
 
 // Answer returns the answer of this node.
-func (d *Desk) Answer() Answer {
+func (d *Agent) Answer() Answer {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.answer
 }
 
-// WaitsFor is part of command.Desk.
-func (d *Desk) WaitsFor() string { return strings.Join(strings.Fields(d.Answer().Waiting), " ") }
+// WaitsFor implements command.Desk.
+func (d *Agent) WaitsFor() string { return strings.Join(strings.Fields(d.Answer().Waiting), " ") }
 
-// HasSecret is part of command.Desk.
-func (d *Desk) HasSecret() bool { return d.hasSecret }
+// HasSecret implements command.Desk.
+func (d *Agent) HasSecret() bool { return d.hasSecret }
 
-// Raft is part of command.Desk.
-func (d *Desk) Raft(args [][]byte) (reply resp.Reply, ok bool) {
+// Raft implements command.Desk.
+func (d *Agent) Raft(args [][]byte) (reply resp.Reply, ok bool) {
 	switch sub := strings.ToUpper(string(args[1])); {
 	case sub == "CHALLENGE" && len(args) == 3:
 		return d.gate.Challenge(args[2]), true
@@ -96,7 +96,7 @@ func (d *Desk) Raft(args [][]byte) (reply resp.Reply, ok bool) {
 	return reply, false
 }
 
-func (d *Desk) noteCaller(h transport.Hello) {
+func (d *Agent) noteCaller(h transport.Hello) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.callers = slices.DeleteFunc(d.callers, func(c caller) bool {
@@ -108,9 +108,9 @@ func (d *Desk) noteCaller(h transport.Hello) {
 	d.callers = append(d.callers, caller{h, d.clock()})
 }
 
-// Callers returns the hellos of the nodes that have lately looked for a member at the address of this node. StateOf
-// tells whether their cluster has a history.
-func (d *Desk) Callers() []transport.Hello {
+// Callers returns the handshakes of the nodes that recently dialled this address. Use StateOf to tell whether their
+// cluster has any history.
+func (d *Agent) Callers() []transport.Hello {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	var hellos []transport.Hello

@@ -11,8 +11,8 @@ import (
 	"redoubt/raftnode/transport"
 )
 
-// recallProtection continues the rollovers of an earlier process.
-func (c *Config) recallProtection() {
+// loadRollover restores the secret and TLS rollover state saved by the previous process.
+func (c *Config) loadRollover() {
 	if !c.SecretRollover && c.PeerTLS != transport.TLSAuto {
 		return
 	}
@@ -26,8 +26,8 @@ func (c *Config) recallProtection() {
 	}
 }
 
-// newKeeper returns the task that ends rollovers, and a function that tells what they wait for.
-func (n *Node) newKeeper() (run task, awaited func() string) {
+// newRollover returns the task that completes rollovers, and a function that describes what it is waiting for.
+func (n *Node) newRollover() (run task, awaited func() string) {
 	tcp, ok := n.peers.(*transport.TCP)
 	if !ok {
 		return func(context.Context) {}, func() string { return "" }
@@ -43,7 +43,7 @@ func (n *Node) newKeeper() (run task, awaited func() string) {
 	return keeper.Run, keeper.Awaited
 }
 
-// otherNodes is rollover.Keeper.Others.
+// otherNodes implements rollover.Keeper.Others.
 func (n *Node) otherNodes() (others []rollover.Node, known bool) {
 	if !n.Current() || n.Shards().Joining() {
 		return nil, false
@@ -79,7 +79,7 @@ func (n *Node) PeerTLS() transport.TLSMode {
 	return transport.TLSOff
 }
 
-// SetPeerTLS changes Config.PeerTLS. It turns TLS neither on nor off.
+// SetPeerTLS changes Config.PeerTLS. It cannot turn TLS on or off.
 func (n *Node) SetPeerTLS(mode transport.TLSMode) {
 	if mode != transport.TLSOff && n.PeerTLS() != transport.TLSOff {
 		n.peers.(*transport.TCP).Internal().SetTLSMode(mode)
