@@ -335,7 +335,7 @@ func ShardTargets(
 			return nil, err
 		}
 	}
-	cuts, absent, err := recovery.CutShards(ctx, opts, readers, at)
+	cuts, absent, err := recovery.FindRestorePoints(ctx, opts, readers, at)
 	for id, c := range cuts {
 		targets = append(targets, ShardTarget{
 			uint32(id), stores[id].String(), RestoreTarget{Line: uint64(c.Line), Before: c.Last + 1},

@@ -17,7 +17,7 @@ import (
 	"redoubt/internal/shard/link"
 	"redoubt/internal/system/await"
 	"redoubt/server/internal/admission/access"
-	"redoubt/server/internal/admission/faces"
+	"redoubt/server/internal/admission/emulation"
 	"redoubt/server/internal/admission/protected"
 	"redoubt/server/internal/memory/budget"
 	"redoubt/server/internal/monitoring/stats"
@@ -52,7 +52,7 @@ type acceptor struct {
 	engine     acceptorEngine
 	log        *zap.Logger
 	state      *nodeState
-	modes      *faces.Modes
+	modes      *emulation.Modes
 	clients    *registry
 	resources  *budget.Resources
 	protection *protected.Mode

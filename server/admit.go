@@ -8,7 +8,7 @@ import (
 	"redoubt/internal/cluster/metric"
 	"redoubt/internal/command"
 	"redoubt/internal/redis/resp"
-	"redoubt/server/internal/admission/faces"
+	"redoubt/server/internal/admission/emulation"
 	"redoubt/server/internal/clientstate"
 	"redoubt/server/internal/commands"
 	"redoubt/server/internal/commands/scripts"
@@ -107,7 +107,7 @@ func (s *session) isTooEarly(e *commands.Entry, args [][]byte, refusal *resp.Rep
 // checkConnection returns the error for a call that this connection cannot make in its present state, or nil.
 func (s *session) checkConnection(e *commands.Entry, args [][]byte) *resp.Reply {
 	// A Sentinel and a database know different commands.
-	mayConcernSentinel := s.Options.Kind != faces.Data || e.Audience == commands.ForSentinel
+	mayConcernSentinel := s.Options.Kind != emulation.Data || e.Audience == commands.ForSentinel
 	if mayConcernSentinel && !s.Options.Kind.Observe(e, &s.Subs.Subscriber) {
 		unknown := command.Unknown(args)
 		return &unknown

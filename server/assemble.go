@@ -15,7 +15,7 @@ import (
 	"redoubt/internal/command"
 	"redoubt/internal/shard/router"
 	"redoubt/server/internal/admission/access"
-	"redoubt/server/internal/admission/faces"
+	"redoubt/server/internal/admission/emulation"
 	"redoubt/server/internal/admission/pause"
 	"redoubt/server/internal/admission/protected"
 	"redoubt/server/internal/backend"
@@ -51,7 +51,7 @@ func New(cfg Config, table *command.Table, engine Engine) *Server {
 		clock:      clock{started: time.Now()},
 		table:      table,
 		entries:    commands.NewTable(table),
-		modes:      &faces.Modes{},
+		modes:      &emulation.Modes{},
 		pause:      &pause.State{},
 		absentKeys: &absentkeys.Table{},
 	}

@@ -6,7 +6,7 @@ import (
 	"redoubt/fsm"
 	"redoubt/internal/redis/resp"
 	"redoubt/server/internal/admission/access"
-	"redoubt/server/internal/admission/faces"
+	"redoubt/server/internal/admission/emulation"
 	"redoubt/server/internal/commands"
 	"redoubt/server/internal/commands/clients"
 	"redoubt/server/internal/commands/dump"
@@ -53,7 +53,7 @@ func (c handlerClient) Tracker() *tracking.Tracker    { return c.Cache.Tracker }
 
 // These methods read and change the connection's state.
 
-func (c handlerClient) Kind() faces.Kind         { return c.Options.Kind }
+func (c handlerClient) Kind() emulation.Kind     { return c.Options.Kind }
 func (c handlerClient) IsEarly() bool            { return c.early }
 func (c handlerClient) IsLoading() bool          { return c.isLoading() }
 func (c handlerClient) LoadingError() resp.Reply { return c.loadingError() }

@@ -7,7 +7,7 @@ import (
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/redis/resp"
 	"redoubt/internal/shard/admin"
-	"redoubt/server/internal/admission/faces"
+	"redoubt/server/internal/admission/emulation"
 	"redoubt/server/internal/commands"
 	"redoubt/server/internal/commands/caching"
 	"redoubt/server/internal/commands/channels"
@@ -38,7 +38,7 @@ func (s *Server) newHandlers(status nodeinfo.Status) *commands.Handlers[handlerC
 		Nodes:  s.broker.Remote.Nodes,
 		Shards: cluster,
 	}
-	features := &faces.Features{
+	features := &emulation.Features{
 		Version: s.state.appliedVersion,
 		Shards:  cluster,
 	}

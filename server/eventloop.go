@@ -349,17 +349,17 @@ func (l *eventLoop) attach(c *attachedConn) bool {
 type loopIO struct {
 	poller  poller.Poller
 	input   []byte
-	reads   []poller.Transfer
-	writes  []poller.Transfer
+	reads   []poller.Op
+	writes  []poller.Op
 	writers []*session // of writes
 }
 
 // read returns the input of each connection, which is valid until the next read.
-func (l *loopIO) read(conns []*attachedConn) []poller.Transfer {
+func (l *loopIO) read(conns []*attachedConn) []poller.Op {
 	l.input = l.input[:0]
 	l.reads = l.reads[:0]
 	for _, c := range conns {
-		l.reads = append(l.reads, poller.Transfer{Socket: c.session.Conn.Socket(), Bytes: l.bufferFor(c)})
+		l.reads = append(l.reads, poller.Op{Socket: c.session.Conn.Socket(), Bytes: l.bufferFor(c)})
 	}
 	l.poller.Read(l.reads)
 	for i, c := range conns {
@@ -371,7 +371,7 @@ func (l *loopIO) read(conns []*attachedConn) []poller.Transfer {
 // readStream is read for a connection.Stream that is readable.
 func (l *loopIO) readStream(c *attachedConn) (input []byte, complete bool) {
 	l.input = l.input[:0]
-	r := poller.Transfer{Bytes: l.bufferFor(c)}
+	r := poller.Op{Bytes: l.bufferFor(c)}
 	r.Done, _ = c.session.Conn.Stream().Read(r.Bytes) // the session's goroutine will get the same error
 	c.noteRead(&r)
 	return r.Bytes[:r.Done], isComplete(&r)
@@ -391,7 +391,7 @@ func (l *loopIO) bufferFor(c *attachedConn) []byte {
 	return l.input[start:]
 }
 
-func (c *attachedConn) noteRead(r *poller.Transfer) {
+func (c *attachedConn) noteRead(r *poller.Op) {
 	conn := c.session.Conn
 	if !isComplete(r) {
 		conn.In.Executed() // release the charge, for which the session's goroutine might otherwise wait
@@ -401,13 +401,13 @@ func (c *attachedConn) noteRead(r *poller.Transfer) {
 }
 
 // isComplete is false if a read has found nothing, or if it has filled its buffer and more input may follow.
-func isComplete(r *poller.Transfer) bool { return 0 < r.Done && r.Done < len(r.Bytes) }
+func isComplete(r *poller.Op) bool { return 0 < r.Done && r.Done < len(r.Bytes) }
 
 // write sends or queues the replies that loopRequest.finish has written.
 func (l *loopIO) write(conns []*attachedConn) {
 	for _, c := range conns {
 		if s := c.session; len(s.Out.Buffer) > 0 && s.Conn.Out.BeginDirect() {
-			l.writes = append(l.writes, poller.Transfer{Socket: s.Conn.Socket(), Bytes: s.Out.Buffer})
+			l.writes = append(l.writes, poller.Op{Socket: s.Conn.Socket(), Bytes: s.Out.Buffer})
 			l.writers = append(l.writers, s)
 		} else {
 			kept, _ := s.Conn.Out.Queue(s.Out.Buffer)

@@ -15,7 +15,7 @@ import (
 	"redoubt/internal/shard/link"
 	"redoubt/internal/system/await"
 	"redoubt/server/internal/admission/access"
-	"redoubt/server/internal/admission/faces"
+	"redoubt/server/internal/admission/emulation"
 	"redoubt/server/internal/commands"
 )
 
@@ -130,7 +130,7 @@ func (s *session) worksLoading(e *commands.Entry, args [][]byte) bool {
 	}
 	if s.early {
 		return e.WorksLoading() && !e.Guarded && !e.Slow && e.ConcernsConnection() ||
-			e.Spec.Name == "INFO" && s.Options.Kind != faces.SentinelPort
+			e.Spec.Name == "INFO" && s.Options.Kind != emulation.SentinelPort
 	}
 	users := s.Who.Users()
 	return e.WorksLoading() && (!e.Guarded || e.ShowsNode || users.Version != 0 || !users.Default().NoPass())

@@ -23,7 +23,7 @@ import (
 	"redoubt/internal/settings/dynamic"
 	"redoubt/internal/shard/admin"
 	"redoubt/server/internal/admission/access"
-	"redoubt/server/internal/admission/faces"
+	"redoubt/server/internal/admission/emulation"
 	"redoubt/server/internal/memory/budget"
 	"redoubt/server/internal/monitoring/recorder"
 	"redoubt/server/internal/params"
@@ -286,7 +286,7 @@ func (s *Server) peerTLSParameter() params.Parameter {
 // applied.
 var detachedParameters = sync.OnceValue(func() *params.Table {
 	s := &Server{
-		extensions: noExtensions{}, source: &source.Source{}, replicas: &replicas.Feed{}, modes: &faces.Modes{},
+		extensions: noExtensions{}, source: &source.Source{}, replicas: &replicas.Feed{}, modes: &emulation.Modes{},
 	}
 	s.resources = newResources(&s.cfg, nil, zap.NewNop())
 	return s.newParameters()

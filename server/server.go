@@ -15,7 +15,7 @@ import (
 	"redoubt/internal/settings/dynamic"
 	"redoubt/internal/shard/link"
 	"redoubt/server/internal/admission/access"
-	"redoubt/server/internal/admission/faces"
+	"redoubt/server/internal/admission/emulation"
 	"redoubt/server/internal/admission/pause"
 	"redoubt/server/internal/admission/protected"
 	"redoubt/server/internal/backend"
@@ -52,7 +52,7 @@ type Server struct {
 
 	table   *command.Table
 	entries *commands.Table
-	modes   *faces.Modes
+	modes   *emulation.Modes
 	params  *params.Table
 	shards  link.Cluster
 	state   *nodeState

@@ -141,7 +141,7 @@ var clusterCommands = []Spec{
 		Differs:       "Also works without cluster-face.",
 	},
 	{
-		Name:     shard.CensusCommand,
+		Name:     shard.ScanCommand,
 		Arity:    2,
 		Flags:    ReadOnly | Scan | Internal,
 		Version:  gate.BalancedBytes,

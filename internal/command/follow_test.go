@@ -47,7 +47,7 @@ func (m follower) stepsCall(steps ...following.Step) fsm.Call {
 	var args [][]byte
 	for i, s := range steps {
 		s.Offset = from + int64(i) + 1
-		if from < 0 && s.Kind == following.StepGoOn {
+		if from < 0 && s.Kind == following.StepResume {
 			s.Offset = 100
 		} else if from < 0 {
 			s.Offset = from - int64(i) - 1
@@ -59,7 +59,7 @@ func (m follower) stepsCall(steps ...following.Step) fsm.Call {
 
 func (m follower) steps(steps ...following.Step) resp.Reply { return m.log(m.stepsCall(steps...)) }
 
-func (m follower) loaded() { m.steps(following.GoOnStep(following.Master{ID: "id"})) }
+func (m follower) loaded() { m.steps(following.ResumeStep(following.Master{ID: "id"})) }
 
 func keyStep(kind following.StepKind, key, value string) following.Step {
 	return following.Step{Kind: kind, Args: [][]byte{[]byte(key), rdb.AppendString(nil, []byte(value))}}
@@ -112,7 +112,7 @@ func TestCopyThatIsNotWholeIsDropped(t *testing.T) {
 		m := newFollower(t)
 		before := m.fsm.Memory().DataBytes
 		m.steps(keyStep(following.StepNewKey, "a", "1"))
-		late := m.stepsCall(following.GoOnStep(following.Master{ID: "id"}))
+		late := m.stepsCall(following.ResumeStep(following.Master{ID: "id"}))
 		end(m)
 		if reply := m.log(late); reply.Text != following.ErrTurnOver.Text || m.fsm.Memory().DataBytes != before {
 			t.Errorf("%s: %v, and %d bytes in place of %d", name, reply, m.fsm.Memory().DataBytes, before)
@@ -296,7 +296,7 @@ func TestCopyOfRestartedSource(t *testing.T) {
 			for _, key := range c.keys {
 				m.steps(keyStep(following.StepNewKey, key, "1"))
 			}
-			m.steps(following.GoOnStep(following.Master{ID: c.id}))
+			m.steps(following.ResumeStep(following.Master{ID: c.id}))
 		}
 		load()
 		if m.state().Halted != c.halts {
@@ -322,7 +322,7 @@ func TestRestartIsNoticedAfterNewCopyWasNeeded(t *testing.T) {
 		m.loaded()
 		m.steps(append(sent("MSET a 1 b 2 c 3"), following.Step{Kind: following.StepRestart, Args: words("why")})...)
 		m.log(following.LoadCall(m.state().Turn, []following.Master{{Addr: "source:6379"}}))
-		m.steps(following.GoOnStep(following.Master{ID: id}))
+		m.steps(following.ResumeStep(following.Master{ID: id}))
 		if m.state().Halted != halts {
 			t.Errorf("an empty copy with the id %q: %+v", id, m.state())
 		}

@@ -44,7 +44,7 @@ func (n *Node) answer() inquiry.Answer {
 	a.RefusedMoment = id.RefusedMoment
 	if !await.IsClosed(n.Opened()) {
 		if !id.Initialized && !id.Restored && id.Members == nil {
-			a.State = inquiry.Unborn
+			a.State = inquiry.Bootstrapping
 		}
 		return a
 	}
@@ -54,8 +54,8 @@ func (n *Node) answer() inquiry.Answer {
 		a.Waiting = "it has entered a cluster, and has yet to receive the data. Start the other members; if they " +
 			"are lost for good, stop that node and empty its data directory"
 	}
-	if !id.Restored && inquiry.StateOf(hello) == inquiry.Unborn {
-		a.State = inquiry.Unborn
+	if !id.Restored && inquiry.StateOf(hello) == inquiry.Bootstrapping {
+		a.State = inquiry.Bootstrapping
 	}
 	a.Index = n.group.Applied()
 	a.Membership, _ = n.group.Membership() // numbers and strings can always be encoded

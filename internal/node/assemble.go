@@ -12,10 +12,10 @@ import (
 	"redoubt/internal/command"
 	"redoubt/internal/node/backup"
 	"redoubt/internal/node/catchup"
-	"redoubt/internal/node/chore"
 	"redoubt/internal/node/datadir"
 	"redoubt/internal/node/disk"
 	"redoubt/internal/node/join"
+	"redoubt/internal/node/maintenance"
 	"redoubt/internal/node/oneline"
 	"redoubt/internal/node/replica"
 	"redoubt/internal/node/request"
@@ -337,8 +337,8 @@ func (n *Node) assemble(g *raftnode.Internal, space *disk.Monitor, snapshots *sn
 		Timeout:      cfg.RequestTimeout,
 		MeasureSpace: space.Measure,
 	}
-	proposer := chore.NewProposer(writer.WriteChore, p.clock, cfg.Logger)
-	sweeper := &chore.Sweeper{
+	proposer := maintenance.NewProposer(writer.WriteChore, p.clock, cfg.Logger)
+	sweeper := &maintenance.Sweeper{
 		Proposer: proposer,
 		Memory:   state.Memory,
 		Due:      n.expireDue,
@@ -384,7 +384,7 @@ func (n *Node) assemble(g *raftnode.Internal, space *disk.Monitor, snapshots *sn
 		Publish:       func(m fsm.Message) { n.hub.publish(m) },
 		LocalReads:    cfg.Reads == ReadsLocal,
 		RefusesWrites: n.refusesWrites,
-		Embargo:       n.quarantine,
+		Quarantine:    n.quarantine,
 		Tenure:        n.connectRepairer(g),
 		DraftBytes:    p.draftBytes,
 		Logger:        cfg.Logger,

@@ -78,7 +78,7 @@ func askForData(agent *inquiry.Agent) lineage.Ask {
 				continue
 			}
 			switch a.State {
-			case inquiry.Absent, inquiry.Unreachable, inquiry.Empty, inquiry.Unborn:
+			case inquiry.Absent, inquiry.Unreachable, inquiry.Empty, inquiry.Bootstrapping:
 			default:
 				found = append(found, lineage.Sighting{
 					Addr:      a.Addr,

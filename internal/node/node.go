@@ -20,9 +20,9 @@ import (
 	"redoubt/internal/node/catchup"
 	"redoubt/internal/node/datadir"
 	"redoubt/internal/node/disk"
-	"redoubt/internal/node/embargo"
 	"redoubt/internal/node/join"
 	"redoubt/internal/node/oneline"
+	"redoubt/internal/node/quarantine"
 	"redoubt/internal/node/replica"
 	"redoubt/internal/node/request"
 	"redoubt/internal/node/settings"
@@ -71,7 +71,7 @@ type Node struct {
 	requests   *request.Executor
 	backups    *backup.Manager
 	archiver   *archiver.Archiver
-	quarantine *embargo.Keeper
+	quarantine *quarantine.Keeper
 	repairer   *repair.Repairer // nil if link is nil
 	reporter   *reporter
 	raft       *raftCommand

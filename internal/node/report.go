@@ -311,7 +311,7 @@ const figuresTimeout = 200 * time.Millisecond
 // Figures returns the current figures. It asks no other node.
 func (n *Node) Figures() Figures {
 	engines, _ := n.reporter.ofEngines.Get(func() engineFigures {
-		log := replica.FiguresOf(n.log.Engine())
+		log := replica.MetricsOf(n.log.Engine())
 		log.DiskBytes += uint64(n.log.KeptBytes())
 		return engineFigures{state: n.state.Engine(), log: log}
 	})

@@ -5,7 +5,7 @@ import (
 
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/node/datadir"
-	"redoubt/internal/node/embargo"
+	"redoubt/internal/node/quarantine"
 	"redoubt/internal/node/recovery"
 	"redoubt/raftnode"
 )
@@ -78,7 +78,7 @@ func (c Config) podMajority() int {
 
 // connectQuarantine creates the quarantine keeper and subscribes it to the Raft group's gossip.
 func (n *Node) connectQuarantine(group *raftnode.Config) {
-	n.quarantine = embargo.NewKeeper(embargo.Config{
+	n.quarantine = quarantine.NewKeeper(quarantine.Config{
 		Quarantine: n.dir.Identity().Quarantine,
 		MayBeCopy:  n.id.Restored && n.id.Parent.RestoredTo == 0,
 		Record:     n.dir.RecordQuarantine,

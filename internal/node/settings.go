@@ -8,7 +8,7 @@ import (
 
 	"redoubt/internal/cluster/gate"
 	"redoubt/internal/command"
-	"redoubt/internal/node/chore"
+	"redoubt/internal/node/maintenance"
 	"redoubt/internal/node/settings"
 )
 
@@ -39,7 +39,7 @@ func (n *Node) OfferSettings(values map[string]string) { n.offer.Add(values) }
 func (n *Node) HasJoined() bool { return len(n.id.Members) > 0 && len(n.group.Members()) != 1 }
 
 // newReconciler returns the part that gives the cluster the settings of this node.
-func (n *Node) newReconciler(chores *chore.Proposer) *settings.Reconciler {
+func (n *Node) newReconciler(chores *maintenance.Proposer) *settings.Reconciler {
 	group := n.group
 	versions := n.versions
 	self := n.id.NodeID
@@ -70,7 +70,7 @@ func (n *Node) newReconciler(chores *chore.Proposer) *settings.Reconciler {
 
 // offerUnit lets the limit on what one call may change follow the memory of the leader. The next tick repeats a failed
 // attempt.
-func (n *Node) offerUnit(chores *chore.Proposer) {
+func (n *Node) offerUnit(chores *maintenance.Proposer) {
 	if cluster, mb := n.state.Settings(), n.cfg.unitMB(); n.Leading() && cluster.Version >= gate.Bounds &&
 		cluster.UnitMB != mb {
 		if _, err := chores.Log(command.SetUnitMBCall(mb)); err != nil {

@@ -3,7 +3,7 @@ package node
 import (
 	"redoubt/fsm"
 	"redoubt/internal/node/datadir"
-	"redoubt/internal/node/embargo"
+	"redoubt/internal/node/quarantine"
 	"redoubt/internal/node/replica"
 	"redoubt/internal/node/request"
 	"redoubt/internal/redis/slots"
@@ -22,7 +22,7 @@ type repairNode struct {
 	parent      datadir.Parent
 	state       *replica.Replica
 	group       *raftnode.Internal
-	quarantine  *embargo.Keeper
+	quarantine  *quarantine.Keeper
 	rand        func() uint64
 }
 

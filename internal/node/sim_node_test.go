@@ -17,8 +17,8 @@ import (
 	"redoubt/fsm"
 	"redoubt/internal/command"
 	"redoubt/internal/node/archiver"
-	"redoubt/internal/node/chore"
 	"redoubt/internal/node/datadir"
+	"redoubt/internal/node/maintenance"
 	"redoubt/internal/redis/resp"
 	"redoubt/internal/storage/atomicfile"
 	"redoubt/raftnode"
@@ -460,7 +460,7 @@ func (n *simNode) sweep() {
 func (n *simNode) expire() {
 	node := n.node
 	if n.expiry == nil && node.Leading() && node.expireDue() {
-		sweeper := &chore.Sweeper{Proposer: node.versions.proposer, Due: node.expireDue,
+		sweeper := &maintenance.Sweeper{Proposer: node.versions.proposer, Due: node.expireDue,
 			Memory: func() fsm.Memory { return fsm.Memory{Swept: node.state.Memory().Swept} }}
 		n.expiry = new(simTask)
 		n.expiry.launch(n, func() { sweeper.CatchUp(node.Leading) })

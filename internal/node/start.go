@@ -22,7 +22,7 @@ import (
 	"redoubt/internal/node/start"
 	"redoubt/internal/storage/engine"
 	"redoubt/internal/system/await"
-	"redoubt/internal/system/loan"
+	"redoubt/internal/system/dirrequest"
 	"redoubt/raftnode"
 	"redoubt/raftnode/transport"
 )
@@ -311,7 +311,7 @@ func (s *starter) answer() inquiry.Answer {
 	case dir.Condition != start.Empty, dir.Pending != 0 && s.settings.FounderID != 0 && !s.settings.Restore:
 		a.State = inquiry.Bad
 	case s.announced != 0:
-		a.State = inquiry.Unborn
+		a.State = inquiry.Bootstrapping
 		a.ClusterID = s.announced
 	}
 	return a
@@ -410,7 +410,9 @@ func (s *starter) gather(ctx context.Context) (f start.Facts, err error) {
 	return f, err
 }
 
-func (s *starter) isDirRequested() bool { return s.cfg.SelfHeal && loan.IsBorrowed(s.cfg.DataDir) }
+func (s *starter) isDirRequested() bool {
+	return s.cfg.SelfHeal && dirrequest.IsRequested(s.cfg.DataDir)
+}
 
 // roundLimit returns the timeout for one survey round. It grows over time, so that a slow network delays startup but
 // cannot prevent it.

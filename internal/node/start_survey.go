@@ -79,7 +79,7 @@ func (v *survey) round(ctx context.Context, limit time.Duration) {
 	})
 	called := map[string]bool{}
 	for _, h := range v.agent.Callers() {
-		if inquiry.StateOf(h) == inquiry.Unborn || v.settings.FounderID == 0 {
+		if inquiry.StateOf(h) == inquiry.Bootstrapping || v.settings.FounderID == 0 {
 			continue
 		}
 		called[h.Addr] = true
@@ -122,7 +122,7 @@ func (v *survey) round(ctx context.Context, limit time.Duration) {
 // when the DNS name of a node that is down still resolves to a reassigned IP address.
 func (v *survey) isMisdirected(a inquiry.Answer) bool {
 	switch {
-	case a.State != inquiry.Empty && a.State != inquiry.Unborn:
+	case a.State != inquiry.Empty && a.State != inquiry.Bootstrapping:
 		return false
 	case a.ClientPort:
 		return v.isOfOtherInstallation(a) || areSiblings(a.Addr, a.RaftAddr)
@@ -160,8 +160,8 @@ var peerStates = map[inquiry.State]start.State{
 	inquiry.Absent: start.Absent, inquiry.Unreachable: start.Absent, inquiry.Silent: start.Unclear,
 	inquiry.Unclear: start.Unclear,
 	inquiry.Earlier: start.Earlier, inquiry.Empty: start.Blank, inquiry.Bad: start.HasData,
-	inquiry.Loading: start.HasData,
-	inquiry.Unborn:  start.Bootstrapping, inquiry.Member: start.Running,
+	inquiry.Loading:       start.HasData,
+	inquiry.Bootstrapping: start.Bootstrapping, inquiry.Member: start.Running,
 }
 
 func (v *survey) describe(a inquiry.Answer) start.Peer {

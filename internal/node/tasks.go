@@ -9,8 +9,8 @@ import (
 
 	"redoubt/fsm"
 	"redoubt/internal/cluster/nodeinfo"
-	"redoubt/internal/node/chore"
 	"redoubt/internal/node/disk"
+	"redoubt/internal/node/maintenance"
 	"redoubt/internal/node/maxmemory"
 	"redoubt/internal/node/replica"
 	"redoubt/internal/system/await"
@@ -28,7 +28,7 @@ const (
 )
 
 // backgroundTasks returns the tasks that run for the lifetime of the node.
-func (n *Node) backgroundTasks(sweeper *chore.Sweeper, scrub *scrubber, space *disk.Monitor,
+func (n *Node) backgroundTasks(sweeper *maintenance.Sweeper, scrub *scrubber, space *disk.Monitor,
 	snapshots *snapshot.Store, watchdog *replica.Watchdog) []task {
 	cfg := &n.cfg
 	p := n.platform
@@ -103,7 +103,7 @@ func (n *Node) releaseCheckpoints(before, now raftnode.Space) {
 }
 
 // expire deletes expired keys if this node is the leader. Errors are left to the next tick or the next leader.
-func (n *Node) expire(sweeper *chore.Sweeper) {
+func (n *Node) expire(sweeper *maintenance.Sweeper) {
 	start := time.Now()
 	sweeper.CatchUp(n.Leading)
 	n.timings.record(nodeinfo.EventExpire, time.Since(start))

@@ -14,8 +14,8 @@ import (
 	"redoubt/internal/cluster/gate"
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/command"
-	"redoubt/internal/node/chore"
 	"redoubt/internal/node/datadir"
+	"redoubt/internal/node/maintenance"
 	"redoubt/internal/node/request"
 	"redoubt/internal/system/await"
 	"redoubt/raftnode"
@@ -43,7 +43,7 @@ type versions struct {
 		Version() uint32
 		Settings() fsm.Settings
 	}
-	proposer           *chore.Proposer
+	proposer           *maintenance.Proposer
 	leading            func() bool
 	waits              request.Waits
 	clock              func() time.Duration

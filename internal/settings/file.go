@@ -55,7 +55,7 @@ func readFile(name string, in Input) (file, error) {
 	name = absolute(name)
 	text, err := os.ReadFile(name)
 	if err != nil {
-		return file{}, advice.OfTool(fmt.Errorf("--config: %w", err))
+		return file{}, advice.ToolError(fmt.Errorf("--config: %w", err))
 	}
 	return parseFile(name, text, in)
 }

@@ -46,7 +46,7 @@ func (v *View) Uneven() bool {
 }
 
 // Plan computes the balancer's goal from a scan of all shards.
-func (v *View) Plan(c *Census) *Goal {
+func (v *View) Plan(c *Scan) *Goal {
 	fresh := v.newLayout(c, v.Map.withEqualShares(), true)
 	if !v.Map.HasGoal() {
 		fresh.level()
@@ -61,7 +61,7 @@ func (v *View) Plan(c *Census) *Goal {
 
 // layout is a hypothetical slot assignment that the balancer improves step by step.
 type layout struct {
-	scan   *Census
+	scan   *Scan
 	pinned slots.Set // may not move
 	fresh  bool
 	shards []*shardLoad
@@ -82,7 +82,7 @@ type shardLoad struct {
 
 func (p *shardLoad) isCrowded() bool { return p.bytes > p.softLimit }
 
-func (v *View) newLayout(c *Census, start *Map, fresh bool) *layout {
+func (v *View) newLayout(c *Scan, start *Map, fresh bool) *layout {
 	s := &layout{scan: c, pinned: v.Map.Stuck, fresh: fresh}
 	lasting := false
 	for _, usage := range c.Usage {

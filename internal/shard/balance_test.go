@@ -41,7 +41,7 @@ func (h *weighedHome) bytes(id ID) (sum int64) {
 }
 
 func (h *weighedHome) plan() *Goal {
-	v, c := &View{Record: &h.Record}, NewCensus(slots.All, nil)
+	v, c := &View{Record: &h.Record}, NewScan(slots.All, nil)
 	for i := range h.Map.Shards {
 		s := &h.Map.Shards[i]
 		wanted := h.bytes(s.ID)

@@ -11,8 +11,8 @@ import (
 
 // Writes do not maintain per-slot sizes. They are computed on demand by scanning the keys in pages of bounded cost.
 
-// CensusCommand is the internal read that answers a Query with a Page, both as JSON.
-const CensusCommand = "NODE|CENSUS"
+// ScanCommand is the internal read that answers a Query with a Page, both as JSON.
+const ScanCommand = "NODE|CENSUS"
 
 // Query requests the next Page of statistics about a shard's spread keys. The zero value requests only the fields that
 // need no scan.
@@ -25,7 +25,7 @@ type Query struct {
 // Call returns the call that asks the query.
 func (q Query) Call() fsm.Call {
 	body, _ := json.Marshal(q) // cannot fail: a Query has only plain fields
-	return fsm.Call{Args: [][]byte{[]byte(CensusCommand), body}, Read: true}
+	return fsm.Call{Args: [][]byte{[]byte(ScanCommand), body}, Read: true}
 }
 
 // Page is the answer to a Query.
@@ -67,8 +67,8 @@ type Usage struct {
 // Absorbs reports whether the shard can accept any amount of keys. lasting says whether some of them have no TTL.
 func (u Usage) Absorbs(lasting bool) bool { return u.Evicts && (!u.Volatile || !lasting) }
 
-// Census accumulates slot sizes from several shards, one page at a time. The result is not a consistent snapshot.
-type Census struct {
+// Scan accumulates slot sizes from several shards, one page at a time. The result is not a consistent snapshot.
+type Scan struct {
 	Sizes   []SlotSize // by slot
 	Counted slots.Set  // the slots that one shard served throughout its scan
 	Usage   map[ID]Usage
@@ -80,9 +80,9 @@ type Census struct {
 	found  []SlotSize // the sizes in those pages
 }
 
-// NewCensus prepares a scan of a slot range on the given shards.
-func NewCensus(r slots.Range, shards []ID) *Census {
-	return &Census{
+// NewScan prepares a scan of a slot range on the given shards.
+func NewScan(r slots.Range, shards []ID) *Scan {
+	return &Scan{
 		Sizes: make([]SlotSize, slots.Count),
 		Usage: map[ID]Usage{},
 		left:  shards,
@@ -91,10 +91,10 @@ func NewCensus(r slots.Range, shards []ID) *Census {
 }
 
 // Done reports whether all shards have been scanned.
-func (c *Census) Done() bool { return len(c.left) == 0 }
+func (c *Scan) Done() bool { return len(c.left) == 0 }
 
 // Step adds one page. It may be repeated after an error.
-func (c *Census) Step(ask func(ID, Query) (*Page, error)) error {
+func (c *Scan) Step(ask func(ID, Query) (*Page, error)) error {
 	page, err := ask(c.left[0], c.query)
 	if err != nil {
 		return err
@@ -126,13 +126,13 @@ func (c *Census) Step(ask func(ID, Query) (*Page, error)) error {
 }
 
 // Extend continues a finished scan with another range, to pick up slots that moved while it ran.
-func (c *Census) Extend(r slots.Range, shards []ID) {
+func (c *Scan) Extend(r slots.Range, shards []ID) {
 	c.left = shards
 	c.query = Query{Range: &r}
 }
 
 // Weigh returns the total size of a set of slots and the size of the largest, in bytes.
-func (c *Census) Weigh(set slots.Set) (sum, largest int64) {
+func (c *Scan) Weigh(set slots.Set) (sum, largest int64) {
 	for slot := range set.Each() {
 		sum += c.Sizes[slot].Bytes
 		largest = max(largest, c.Sizes[slot].Bytes)

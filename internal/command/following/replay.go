@@ -143,7 +143,7 @@ func (r *replay) execute(s *Step) {
 		r.key(s)
 	case StepLoss:
 		r.lose(string(s.Args[0]))
-	case StepGoOn:
+	case StepResume:
 		var m Master
 		r.goesOn = json.Unmarshal(s.Args[0], &m) == nil
 		if r.goesOn {

@@ -28,7 +28,7 @@ const (
 	StepNewKey                  // as StepKey, for a key that the full sync has certainly not stored yet
 	StepMore                    // a key and the next piece of its value
 	StepLoss                    // the description of an item that was skipped
-	StepGoOn                    // a Master, as JSON: its full sync is complete, or it resumes at the cluster's offset
+	StepResume                  // a Master, as JSON: its full sync is complete, or it resumes at the cluster's offset
 	StepRestart                 // replication can continue only with a new full sync
 )
 
@@ -51,7 +51,7 @@ var stepArgs = [...]int64{
 	StepNewKey:  2,
 	StepMore:    2,
 	StepLoss:    1,
-	StepGoOn:    1,
+	StepResume:  1,
 	StepRestart: 1,
 }
 
@@ -86,7 +86,7 @@ func NextStep(args [][]byte) (s Step, rest [][]byte, ok bool) {
 	}, args[1+count:], true
 }
 
-// GoOnStep returns the step that sets the replication id, the offset and the database of a master.
-func GoOnStep(m Master) Step {
-	return Step{Kind: StepGoOn, Offset: m.Offset, DB: m.DB, Args: [][]byte{asJSON(m)}}
+// ResumeStep returns the step that sets the replication id, the offset and the database of a master.
+func ResumeStep(m Master) Step {
+	return Step{Kind: StepResume, Offset: m.Offset, DB: m.DB, Args: [][]byte{asJSON(m)}}
 }

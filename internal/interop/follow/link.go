@@ -209,7 +209,7 @@ func (l *link) readAll(out *batcher) error {
 		l.Log.Info("a master has sent all its keys", zap.String("master", l.master.Addr),
 			zap.Int64("bytes", l.read.Load()))
 	}
-	out.add(following.GoOnStep(l.master))
+	out.add(following.ResumeStep(l.master))
 	out.mayMigrate = true // the file may lack keys that have migrated
 	if err := out.flush(); err != nil {
 		return err

@@ -31,11 +31,11 @@ const (
 
 // The states that nodes report.
 const (
-	Empty   State = "empty"   // the node has no data
-	Bad     State = "bad"     // the node's data is unusable
-	Loading State = "loading" // the node is opening its data
-	Unborn  State = "unborn"  // the node has bootstrapped, but has neither voted nor logged anything
-	Member  State = "member"  // the node runs as a member of a cluster with a history
+	Empty         State = "empty"   // the node has no data
+	Bad           State = "bad"     // the node's data is unusable
+	Loading       State = "loading" // the node is opening its data
+	Bootstrapping State = "unborn"  // the node has bootstrapped, but has neither voted nor logged anything
+	Member        State = "member"  // the node runs as a member of a cluster with a history
 )
 
 // Answer is the result of querying one address. Unknown fields are zero. Nodes exchange it as JSON.
@@ -114,7 +114,7 @@ func decode(encoded []byte) Answer {
 		return Answer{State: Unclear, Err: fmt.Errorf("malformed answer: %w", err)}
 	}
 	switch a.State {
-	case Empty, Bad, Loading, Unborn, Member:
+	case Empty, Bad, Loading, Bootstrapping, Member:
 		return a
 	}
 	return Answer{State: Unclear, Err: fmt.Errorf("it reports the unknown state %.40q", a.State)}
@@ -126,7 +126,7 @@ func StateOf(h transport.Hello) State {
 	case h.Run == 0: // the first release does not describe its log
 		return Earlier
 	case h.Last == raftlog.InitialPosition.Index && h.Term <= raftlog.InitialPosition.Term:
-		return Unborn
+		return Bootstrapping
 	}
 	return Member
 }

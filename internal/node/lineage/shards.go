@@ -10,7 +10,7 @@ import (
 	"redoubt/internal/archive/objectstore"
 	"redoubt/internal/node/recovery"
 	"redoubt/internal/shard"
-	"redoubt/internal/shard/cut"
+	"redoubt/internal/shard/restorepoint"
 )
 
 // part is the archive of one shard. A cluster without shards counts as the home shard.
@@ -124,10 +124,10 @@ func (w *Watch) agreedTarget(ctx context.Context, opts recovery.Options) (recove
 		}
 		readers[p.shard] = reader.Only(slices.DeleteFunc(slices.Clone(p.lines), isNew).Clusters())
 	}
-	cuts, _, err := recovery.CutShardsIn(ctx, opts, opts.Root, readers, w.cfg.RestoreTo)
+	cuts, _, err := recovery.FindRestorePointsIn(ctx, opts, opts.Root, readers, w.cfg.RestoreTo)
 	own, isPart := cuts[w.own.shard]
 	switch {
-	case errors.Is(err, cut.ErrNoSharding) && w.own.shard == shard.Home:
+	case errors.Is(err, restorepoint.ErrNoSharding) && w.own.shard == shard.Home:
 		return w.target, nil
 	case err != nil:
 		return recovery.Target{}, fmt.Errorf("find states of all shards that agree: %w", err)

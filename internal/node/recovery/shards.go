@@ -12,46 +12,46 @@ import (
 	"redoubt/fsm"
 	"redoubt/internal/archive"
 	"redoubt/internal/shard"
-	"redoubt/internal/shard/cut"
+	"redoubt/internal/shard/restorepoint"
 )
 
-// ShardCut is the position to which one shard's archive is restored.
-type ShardCut struct {
+// RestorePoint is the position to which one shard's archive is restored.
+type RestorePoint struct {
 	Line archive.ClusterID
 	// Last is the last entry to restore. Start is the last one at the chosen time, or the first one that the archive
 	// has.
 	Last, Start uint64
 }
 
-// CutShards finds restore points at which all shards agree on slot ownership, near the given time or else near the ends
+// FindRestorePoints finds restore points at which all shards agree on slot ownership, near the given time or else near the ends
 // of their archives. It replays each archive in a temporary directory. absent is restorepoint.Result.Absent.
-func CutShards(
+func FindRestorePoints(
 	ctx context.Context, opts Options, from map[shard.ID]*archive.Reader, at time.Time,
-) (_ map[shard.ID]ShardCut,
+) (_ map[shard.ID]RestorePoint,
 	absent []shard.ID, _ error) {
 	dir, err := os.MkdirTemp("", "redoubt-shards-*")
 	if err != nil {
 		return nil, nil, fmt.Errorf("no room to replay the archives, set TMPDIR: %w", err)
 	}
 	defer os.RemoveAll(dir)
-	return CutShardsIn(ctx, opts, dir, from, at)
+	return FindRestorePointsIn(ctx, opts, dir, from, at)
 }
 
-// CutShardsIn is like FindRestorePoints, but replays in the given directory.
-func CutShardsIn(
+// FindRestorePointsIn is like FindRestorePoints, but replays in the given directory.
+func FindRestorePointsIn(
 	ctx context.Context, opts Options, dir string, from map[shard.ID]*archive.Reader, at time.Time,
-) (_ map[shard.ID]ShardCut,
+) (_ map[shard.ID]RestorePoint,
 	absent []shard.ID, err error) {
 	state := filepath.Join(dir, "state")
 	defer func() { err = errors.Join(err, opts.FS.RemoveAll(state)) }()
-	logs := map[shard.ID]cut.Log{}
+	logs := map[shard.ID]restorepoint.Log{}
 	lines := map[shard.ID]archive.ClusterID{}
 	for id, reader := range from {
 		h, later, err := lineAt(ctx, reader, at)
 		if h == nil && err == nil {
 			continue
 		}
-		log := cut.Log{Later: later}
+		log := restorepoint.Log{Later: later}
 		if err == nil && later {
 			log.Start = h.Bases[0].Index
 		} else if err == nil {
@@ -60,7 +60,7 @@ func CutShardsIn(
 		if err != nil {
 			return nil, nil, fmt.Errorf("shard %d: %w", id, err)
 		}
-		log.Replay = func(index uint64, enough func(*shard.Record) bool) ([]cut.State, error) {
+		log.Replay = func(index uint64, enough func(*shard.Record) bool) ([]restorepoint.State, error) {
 			return replayRecords(ctx, opts, h, state, index, enough)
 		}
 		if later && id == shard.Home { // its first base snapshot may be long after the time
@@ -69,10 +69,10 @@ func CutShardsIn(
 		}
 		logs[id], lines[id] = log, h.Line.Cluster
 	}
-	found, err := cut.Find(logs)
-	cuts := map[shard.ID]ShardCut{}
+	found, err := restorepoint.Find(logs)
+	cuts := map[shard.ID]RestorePoint{}
 	for id, last := range found.Last {
-		cuts[id] = ShardCut{lines[id], last, logs[id].Start}
+		cuts[id] = RestorePoint{lines[id], last, logs[id].Start}
 	}
 	return cuts, found.Absent, err
 }
@@ -99,7 +99,7 @@ func lineAt(ctx context.Context, from *archive.Reader, at time.Time) (oldest *ar
 
 // replayRecords implements restorepoint.Log.Replay.
 func replayRecords(ctx context.Context, opts Options, h *archive.History, dir string, index uint64,
-	enough func(*shard.Record) bool) (states []cut.State, _ error) {
+	enough func(*shard.Record) bool) (states []restorepoint.State, _ error) {
 	ranges := h.Ranges()
 	i := slices.IndexFunc(ranges, func(r archive.Range) bool { return r.From.Index <= index && index <= r.To.Index })
 	if i < 0 {
@@ -121,7 +121,7 @@ func replayRecords(ctx context.Context, opts Options, h *archive.History, dir st
 			if err != nil {
 				return err
 			}
-			seen, states = o, append(states, cut.State{Index: at, Record: record})
+			seen, states = o, append(states, restorepoint.State{Index: at, Record: record})
 		}
 		if at >= index && enough(states[len(states)-1].Record) {
 			return errEnough

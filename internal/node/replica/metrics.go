@@ -33,8 +33,8 @@ type EngineFigures struct {
 	WALWritten       uint64 // bytes
 }
 
-// FiguresOf converts the Pebble metrics, which are nil after the database was closed.
-func FiguresOf(m *pebble.Metrics) (f EngineFigures) {
+// MetricsOf converts the Pebble metrics, which are nil after the database was closed.
+func MetricsOf(m *pebble.Metrics) (f EngineFigures) {
 	if m == nil {
 		return f
 	}

@@ -354,7 +354,7 @@ func (r *Replica) Engine() EngineFigures {
 	if r.replacing {
 		return r.before.engine
 	}
-	f := FiguresOf(r.machine.Load().EngineMetrics())
+	f := MetricsOf(r.machine.Load().EngineMetrics())
 	f.add(&r.before.engine)
 	return f
 }

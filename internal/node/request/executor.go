@@ -15,7 +15,7 @@ import (
 	"redoubt/internal/cluster/history"
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/command"
-	"redoubt/internal/node/embargo"
+	"redoubt/internal/node/quarantine"
 	"redoubt/raftnode"
 )
 
@@ -61,7 +61,7 @@ type Config struct {
 	Versions      Versions
 	Keeper        Keeper // may be nil
 	Freshness     Freshness
-	Embargo       *embargo.Keeper
+	Quarantine    *quarantine.Keeper
 	Tenure        Tenure                                          // nil: the node is never a shard
 	AdvanceTime   func() error                                    // chore.Sweeper.AdvanceTime
 	Reclaim       func(needed func() bool, timeout time.Duration) // chore.Sweeper.Reclaim
@@ -74,17 +74,17 @@ type Config struct {
 
 // Executor executes requests. Its methods are safe for concurrent use.
 type Executor struct {
-	table    *command.Table
-	group    Group
-	state    State
-	versions Versions
-	keeper   Keeper
-	embargo  *embargo.Keeper
-	tenure   Tenure
-	publish  func(fsm.Message)
-	readOnly func() bool
-	closing  context.Context
-	logger   *zap.Logger
+	table      *command.Table
+	group      Group
+	state      State
+	versions   Versions
+	keeper     Keeper
+	quarantine *quarantine.Keeper
+	tenure     Tenure
+	publish    func(fsm.Message)
+	readOnly   func() bool
+	closing    context.Context
+	logger     *zap.Logger
 
 	admission *admission
 	reader    *reader
@@ -129,21 +129,21 @@ func NewExecutor(c Config) *Executor {
 		c.RefusesWrites = func() bool { return false }
 	}
 	return &Executor{
-		table:     c.Table,
-		group:     c.Group,
-		state:     c.State,
-		versions:  c.Versions,
-		keeper:    c.Keeper,
-		embargo:   c.Embargo,
-		tenure:    c.Tenure,
-		publish:   c.Publish,
-		readOnly:  c.RefusesWrites,
-		closing:   w.Closing,
-		logger:    c.Logger,
-		admission: a,
-		reader:    r,
-		writer:    w,
-		drafter:   d,
+		table:      c.Table,
+		group:      c.Group,
+		state:      c.State,
+		versions:   c.Versions,
+		keeper:     c.Keeper,
+		quarantine: c.Quarantine,
+		tenure:     c.Tenure,
+		publish:    c.Publish,
+		readOnly:   c.RefusesWrites,
+		closing:    w.Closing,
+		logger:     c.Logger,
+		admission:  a,
+		reader:     r,
+		writer:     w,
+		drafter:    d,
 	}
 }
 
@@ -206,7 +206,7 @@ func (e *Executor) DoHere(req *fsm.Request) error {
 // if ready got an error. After nodeinfo.MustWait the request is unchanged, and Do has to execute it. A request with
 // writes gets nodeinfo.MustLog, and is unchanged too, unless it turns out to change nothing.
 func (e *Executor) TryRead(req *fsm.Request, passed bool, ready func(error)) nodeinfo.Progress {
-	if e.group.Corrupt() != "" || e.admission.lacksCommands() || e.embargo.Awaited() != "" || e.needsKeeper(req) ||
+	if e.group.Corrupt() != "" || e.admission.lacksCommands() || e.quarantine.Awaited() != "" || e.needsKeeper(req) ||
 		e.lacksTenure() {
 		return nodeinfo.MustWait
 	}
@@ -236,7 +236,7 @@ func (e *Executor) BeginWrite(req *fsm.Request, done func(error)) nodeinfo.Progr
 	req.NoWrites = e.readOnly()
 	if req.NoWrites || e.group.Corrupt() != "" || e.closing.Err() != nil || mayBeLarge(req) ||
 		e.versions.MustAwait(req) || e.needsKeeper(req) || e.lacksTenure() || e.isHalted(req) ||
-		e.embargo.Awaited() != "" || !e.servesAll(req.Calls) || slices.ContainsFunc(req.Calls, command.IsEvalRO) ||
+		e.quarantine.Awaited() != "" || !e.servesAll(req.Calls) || slices.ContainsFunc(req.Calls, command.IsEvalRO) ||
 		e.firstCostly(req, req.Calls, false) >= 0 {
 		return nodeinfo.MustWait
 	}
@@ -381,7 +381,7 @@ func (e *Executor) awaitReady(req *fsm.Request) error {
 	if e.isHalted(req) {
 		return nodeinfo.ErrHalted
 	}
-	if what := e.embargo.Awaited(); what != "" && slices.ContainsFunc(req.Calls, e.isEmbargoed) {
+	if what := e.quarantine.Awaited(); what != "" && slices.ContainsFunc(req.Calls, e.isQuarantined) {
 		return nodeinfo.RestoringError{Awaited: what}
 	}
 	if err := e.awaitTenure(req); err != nil {
@@ -397,12 +397,12 @@ func (e *Executor) awaitReady(req *fsm.Request) error {
 
 // isHalted reports whether a request has to fail because the state may lack acknowledged writes. Logins still work.
 func (e *Executor) isHalted(req *fsm.Request) bool {
-	return e.group.Halt() != nil && slices.ContainsFunc(req.Calls, e.isEmbargoed)
+	return e.group.Halt() != nil && slices.ContainsFunc(req.Calls, e.isQuarantined)
 }
 
-// isEmbargoed reports whether a call must wait until a restored cluster may serve. Initial members must be able to
+// isQuarantined reports whether a call must wait until a restored cluster may serve. Initial members must be able to
 // authenticate, so the internal calls that read and initialize users are exempt.
-func (e *Executor) isEmbargoed(c fsm.Call) bool {
+func (e *Executor) isQuarantined(c fsm.Call) bool {
 	const ownUsers = command.WriteSystem | command.Internal
 	spec := e.table.Find(c.Args)
 	return spec == nil || spec.Flags&ownUsers != ownUsers && spec != e.table.Find(command.CountProgramsCall().Args) &&

@@ -14,7 +14,7 @@ import (
 	"redoubt/fsm"
 	"redoubt/internal/cluster/history"
 	"redoubt/internal/command"
-	"redoubt/internal/node/chore"
+	"redoubt/internal/node/maintenance"
 	"redoubt/raftnode"
 )
 
@@ -71,8 +71,8 @@ func newFakeNodeAt(t *testing.T, version uint32, halvings uint8) *fakeNode {
 		Timeout:      time.Minute,
 		MeasureSpace: func() {},
 	}
-	sweeper := &chore.Sweeper{
-		Proposer: chore.NewProposer(w.WriteChore, func() time.Duration { return 0 }, zap.NewNop()),
+	sweeper := &maintenance.Sweeper{
+		Proposer: maintenance.NewProposer(w.WriteChore, func() time.Duration { return 0 }, zap.NewNop()),
 		Memory:   m.Memory,
 		Due:      func() bool { return m.ExpireDue(fakeTime) },
 	}

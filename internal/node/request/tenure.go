@@ -29,7 +29,7 @@ func (e *Executor) lacksTenure() bool {
 // needsTenure reports whether a call requires confirmed ownership. Shard protocol steps are exempt, since they provide
 // the confirmation.
 func (e *Executor) needsTenure(c fsm.Call) bool {
-	return e.isEmbargoed(c) && (len(c.Args) == 0 || string(c.Args[0]) != shard.StepCommand)
+	return e.isQuarantined(c) && (len(c.Args) == 0 || string(c.Args[0]) != shard.StepCommand)
 }
 
 // awaitTenure waits until the node is sure that its shard still owns its slots.

@@ -21,8 +21,8 @@ type stoppedError struct{ error }
 
 func (e stoppedError) Unwrap() error { return e.error }
 
-// OfTool marks an error that does not concern a data directory. It returns nil for nil.
-func OfTool(err error) error {
+// ToolError marks an error that does not concern a data directory. It returns nil for nil.
+func ToolError(err error) error {
 	if err == nil {
 		return nil
 	}

@@ -52,7 +52,7 @@ func TestAdvice(t *testing.T) {
 }
 
 func TestUnreadableKey(t *testing.T) {
-	got := Explain(OfTool(&fs.PathError{Op: "open", Path: "/etc/node.key", Err: syscall.EACCES}))
+	got := Explain(ToolError(&fs.PathError{Op: "open", Path: "/etc/node.key", Err: syscall.EACCES}))
 	if !strings.Contains(got, "chown") || strings.Contains(got, "--data-dir") {
 		t.Errorf("the advice is %q", got)
 	}

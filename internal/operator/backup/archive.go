@@ -64,7 +64,7 @@ func ArchiveError(ctx context.Context, what string, err error) error {
 	case ctx.Err() != nil:
 		return console.ErrInterrupted
 	}
-	return advice.OfTool(fmt.Errorf("%s: %w", what, err))
+	return advice.ToolError(fmt.Errorf("%s: %w", what, err))
 }
 
 // List prints the moments that can be restored.

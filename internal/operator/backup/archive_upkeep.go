@@ -48,12 +48,12 @@ func Prune(node client.Target, olderThan *time.Duration) error {
 func askArchiver(node client.Target, args ...any) (any, error) {
 	conn, err := node.Dial()
 	if err != nil {
-		return nil, advice.OfTool(err)
+		return nil, advice.ToolError(err)
 	}
 	defer conn.Close()
 	reply, err := redis.DoWithTimeout(conn, 0, "RAFT", append([]any{"ARCHIVE"}, args...)...)
 	if err != nil {
-		return nil, advice.OfTool(err)
+		return nil, advice.ToolError(err)
 	}
 	return reply, nil
 }

@@ -26,7 +26,7 @@ func (*makeBackupCmd) uses() []string { return connectSettings(storeSettings()..
 
 // Run is called by kong.
 func (b *makeBackupCmd) Run(ctx context.Context, node *settings.Node) error {
-	return advice.OfTool(backup.Make(ctx, backup.Options{
+	return advice.ToolError(backup.Make(ctx, backup.Options{
 		Node:       b.target(node),
 		Store:      node.Store(),
 		Recipients: b.Recipient,

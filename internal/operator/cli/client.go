@@ -41,7 +41,7 @@ func (c *callCmd) Run(node *settings.Node) error {
 	if words[0] == "--" {
 		words = words[1:]
 	}
-	return advice.OfTool(client.Call(c.target(node), words))
+	return advice.ToolError(client.Call(c.target(node), words))
 }
 
 // resetPasswordCmd replaces the password of the default user of a running cluster.
@@ -53,7 +53,7 @@ func (*resetPasswordCmd) uses() []string { return connectSettings("requirepass")
 
 // Run is called by kong.
 func (r *resetPasswordCmd) Run(node *settings.Node) error {
-	return advice.OfTool(client.ResetPassword(r.target(node), node.Server.RequirePass))
+	return advice.ToolError(client.ResetPassword(r.target(node), node.Server.RequirePass))
 }
 
 // connectSettings returns the settings with which a command connects to a node, and more.

@@ -23,7 +23,7 @@ type importCmd struct {
 
 // Run is called by kong.
 func (i *importCmd) Run(ctx context.Context, node *settings.Node) error {
-	return advice.OfTool(importer.Run(ctx, importer.Options{
+	return advice.ToolError(importer.Run(ctx, importer.Options{
 		Process:     node.Env,
 		To:          i.target(node).Server(),
 		File:        i.File,
@@ -66,7 +66,7 @@ func (e *exportCmd) Validate() error { return e.options(nil).Check() }
 
 // Run is called by kong.
 func (e *exportCmd) Run(ctx context.Context, node *settings.Node) error {
-	return advice.OfTool(e.options(node.Env).Run(ctx, e.target(node)))
+	return advice.ToolError(e.options(node.Env).Run(ctx, e.target(node)))
 }
 
 // compareCmd compares the keys of a running cluster with those of another server.
@@ -112,7 +112,7 @@ func (c *compareCmd) Run(ctx context.Context, node *settings.Node) error {
 		Dialer: &dial.Dialer{Network: node.Env.Network},
 		Env:    node.Env,
 	}
-	return advice.OfTool(moving.Compare(ctx, moving.Comparison{
+	return advice.ToolError(moving.Compare(ctx, moving.Comparison{
 		Here:      c.target(node),
 		There:     there,
 		MoveDB:    c.MoveDB,
@@ -130,5 +130,5 @@ type convertConfigCmd struct {
 
 // Run is called by kong.
 func (c *convertConfigCmd) Run(env *osenv.Env) error {
-	return advice.OfTool(moving.ConvertRedisConf(env, c.File, c.Out))
+	return advice.ToolError(moving.ConvertRedisConf(env, c.File, c.Out))
 }

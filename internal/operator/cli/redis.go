@@ -48,7 +48,7 @@ func runAsRedis(env *osenv.Env, built build, args []string) error {
 	in := settings.Input{Env: env, ToolFlags: toolFlags(newParser(&cli{}, env, built).Model)}
 	node, err := settings.LoadRedis(in, args)
 	if err != nil {
-		return advice.OfTool(err)
+		return advice.ToolError(err)
 	}
 	return daemon.Run(node, built.Version)
 }

@@ -87,7 +87,7 @@ func checkNodeArgs(env *osenv.Env, joined string) error {
 		return err
 	}
 	in := settings.Input{Env: env, Flags: c.given, ToolFlags: toolFlags(traced.Model)}
-	if err := cmp.Or(traced.Error, advice.OfTool(rollout.CheckSettings(in))); err != nil {
+	if err := cmp.Or(traced.Error, advice.ToolError(rollout.CheckSettings(in))); err != nil {
 		return fmt.Errorf("refused, and no pod was changed: the new pods would not start: %w", err)
 	}
 	return nil
@@ -107,7 +107,7 @@ func (f *rolloutFlags) run(node *settings.Node, phase func(*rollout.Rollout, con
 		certsErr = nil
 	}
 	if err := cmp.Or(passwordErr, secretsErr, certsErr); err != nil {
-		return advice.OfTool(err)
+		return advice.ToolError(err)
 	}
 	return phase(&rollout.Rollout{
 		Layout:     f.layout(),

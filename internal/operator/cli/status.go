@@ -26,7 +26,7 @@ func (s *statusCmd) Run(node *settings.Node) error {
 		return errors.New("--report-arguments needs --report FILE")
 	}
 	opts := status.Options{JSON: s.JSON, Report: s.Report, ReportArguments: s.ReportArguments}
-	return advice.OfTool(status.Show(node.Target(s.Addr, s.Timeout, client.Login(s.loginFlags)), opts))
+	return advice.ToolError(status.Show(node.Target(s.Addr, s.Timeout, client.Login(s.loginFlags)), opts))
 }
 
 // healthCmd checks that a node answers, that it does not wait to start, and that its state is not corrupt.
@@ -38,5 +38,5 @@ type healthCmd struct {
 
 // Run is called by kong.
 func (h *healthCmd) Run(node *settings.Node) error {
-	return advice.OfTool(status.Health(nodeAddr(*h).target(node)))
+	return advice.ToolError(status.Health(nodeAddr(*h).target(node)))
 }

@@ -14,7 +14,7 @@ import (
 
 // configure is the part of a start that changes nothing: it checks the settings, and reads the files that they name.
 func configure(s *settings.Node, logger *zap.Logger) (cfg redoubt.Config, protect protection, err error) {
-	defer func() { err = advice.OfTool(err) }()
+	defer func() { err = advice.ToolError(err) }()
 	cfg, err = s.NodeConfig()
 	if err != nil {
 		return cfg, protect, err
@@ -60,7 +60,7 @@ func Check(s *settings.Node) error {
 		// The systemd unit runs this check, which must not keep such a node from starting.
 		fmt.Fprintf(s.Env.Stdout(), "%v\nthe node admits clients only if its cluster already has users\n", err)
 	default:
-		return advice.OfTool(err)
+		return advice.ToolError(err)
 	}
 	return nil
 }

@@ -6,7 +6,7 @@ import (
 
 	"redoubt"
 	"redoubt/internal/settings"
-	"redoubt/internal/system/loan"
+	"redoubt/internal/system/dirrequest"
 )
 
 // errLent restarts a node, which then waits until the tool has ended.
@@ -18,8 +18,8 @@ func watchDirRequests(ctx context.Context, s *settings.Node, node *redoubt.Node)
 	if !s.Config.SelfHeal {
 		return nil
 	}
-	return loan.Watch(ctx, s.Config.DataDir, func() bool {
+	return dirrequest.Watch(ctx, s.Config.DataDir, func() bool {
 		status := node.Status()
 		return status.Leader == 0 || status.Corrupt != "" || status.Internal.Halt != ""
-	}, loan.After(s.Config.ElectionTimeout))
+	}, dirrequest.Grace(s.Config.ElectionTimeout))
 }

@@ -38,7 +38,7 @@ func Prepare(s *settings.Node, log *zap.Logger) error {
 			dir.Dir)
 	}
 	if err := dropRoot(s, dir, log); err != nil {
-		return advice.OfTool(err)
+		return advice.ToolError(err)
 	}
 	if datadir.IdentityIn(dir.DataDir).Others {
 		return fmt.Errorf("%s belongs to a cluster of several nodes, and redis-server runs a single one: "+
@@ -55,7 +55,7 @@ func Prepare(s *settings.Node, log *zap.Logger) error {
 // Start loads a prepared node, and applies its users and settings. The server must not serve before Start returns.
 func Start(s *settings.Node, node *redoubt.Node, srv *server.Server, log *zap.Logger) error {
 	if err := dirOf(s, log).Confirm(); err != nil {
-		return advice.OfTool(err)
+		return advice.ToolError(err)
 	}
 	if err := node.Load(); err != nil {
 		return err

@@ -39,17 +39,17 @@ type loader struct {
 func (l loader) found(ctx context.Context) error {
 	file, all, err := l.dir.ToLoad()
 	if err != nil {
-		return advice.OfTool(err)
+		return advice.ToolError(err)
 	}
 	if file == "" {
-		return advice.OfTool(l.dir.Record(all))
+		return advice.ToolError(l.dir.Record(all))
 	}
 	l.log.Warn("loading the data of Redis", zap.String("file", file))
 	return datadir.Fill(l.settings.Env.FS, rand.Uint64, l.dir.DataDir, func(root string) error {
 		if err := l.build(ctx, root, file); err != nil {
-			return advice.OfTool(fmt.Errorf("nothing was loaded from Redis's files: %w", err))
+			return advice.ToolError(fmt.Errorf("nothing was loaded from Redis's files: %w", err))
 		}
-		return advice.OfTool(l.dir.Record(all))
+		return advice.ToolError(l.dir.Record(all))
 	})
 }
 

@@ -16,7 +16,7 @@ func ReadKeys(flag string, files []string) (keys []string, _ error) {
 		}
 		key, err := os.ReadFile(name)
 		if err != nil {
-			return nil, advice.OfTool(fmt.Errorf("%s: %w", flag, err))
+			return nil, advice.ToolError(fmt.Errorf("%s: %w", flag, err))
 		}
 		keys = append(keys, string(key))
 	}

@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"redoubt"
-	"redoubt/internal/system/loan"
+	"redoubt/internal/system/dirrequest"
 )
 
-// loanWait is how long recover waits for a running node to close its directory, in addition to loan.After.
+// loanWait is how long recover waits for a running node to close its directory, in addition to dirrequest.After.
 const loanWait = 8 * time.Second
 
 // requestDirectory keeps a self-healing node away from its directory until giveBack is called.
@@ -18,7 +18,7 @@ func requestDirectory(cfg redoubt.Config) (giveBack func()) {
 	if !cfg.SelfHeal {
 		return func() {}
 	}
-	held, err := loan.Borrow(cfg.DataDir)
+	held, err := dirrequest.Request(cfg.DataDir)
 	if err != nil {
 		// The directory may be missing, or its file system may lack such locks; the usual lock still protects it.
 		return func() {}
@@ -30,7 +30,7 @@ func requestDirectory(cfg redoubt.Config) (giveBack func()) {
 func withRequestedDir(cfg redoubt.Config, do func(*redoubt.Survivor) error) error {
 	giveBack := requestDirectory(cfg)
 	defer giveBack()
-	deadline := time.Now().Add(loanWait + loan.After(cfg.ElectionTimeout))
+	deadline := time.Now().Add(loanWait + dirrequest.Grace(cfg.ElectionTimeout))
 	for {
 		err := withStoppedNode(cfg, do) // each attempt waits for the lock
 		if !cfg.SelfHeal || !errors.Is(err, syscall.EAGAIN) {

@@ -47,7 +47,7 @@ func NewRestoreRequest(cfg redoubt.Config) (RestoreRequest, error) {
 // Restore deletes the StatefulSets whose pods have to restore, and Helm then creates them with the new settings. A
 // rolling update would stall, because no pod is ready before all have restarted.
 func (r *Rollout) Restore(ctx context.Context, api *kube.Client, want RestoreRequest) error {
-	plan, unfit := lineage.Foresee(ctx, want.Archive)
+	plan, unfit := lineage.Preflight(ctx, want.Archive)
 	var sets []string
 	err := r.until(ctx, r.Patience/8, func() (err error) { // a new role may not be in effect yet
 		sets, err = r.setsToRestart(ctx, api, plan.Over)

@@ -80,8 +80,8 @@ func (o Operator) untilFound(ctx context.Context, search func(v *shard.View) (fo
 }
 
 // Count returns the sizes of a range of slots, whichever shards serve them.
-func (o Operator) Count(ctx context.Context, r slots.Range) (*shard.Census, error) {
-	c := shard.NewCensus(r, nil)
+func (o Operator) Count(ctx context.Context, r slots.Range) (*shard.Scan, error) {
+	c := shard.NewScan(r, nil)
 	ask := func(id shard.ID, q shard.Query) (*shard.Page, error) { return o.ask(ctx, id, q) }
 	return c, o.untilFound(ctx, func(v *shard.View) (bool, error) {
 		for missing := range r.Set().Without(c.Counted).Ranges() {
@@ -121,20 +121,20 @@ func (o Operator) Keys(ctx context.Context, slot uint16, count int64) (keys [][]
 	return keys, err
 }
 
-// SharedCensus serializes the scans requested by a node's clients, and caches the result of an expensive one.
-type SharedCensus struct {
+// ScanCache serializes the scans requested by a node's clients, and caches the result of an expensive one.
+type ScanCache struct {
 	turn  chan struct{} // a cancellable lock that protects the other fields
-	last  *shard.Census
+	last  *shard.Scan
 	until time.Time
 }
 
-// NewSharedCensus returns an empty cache.
-func NewSharedCensus() *SharedCensus { return &SharedCensus{turn: make(chan struct{}, 1)} }
+// NewScanCache returns an empty cache.
+func NewScanCache() *ScanCache { return &ScanCache{turn: make(chan struct{}, 1)} }
 
 // Get returns the cached scan if it is recent and covers the wanted slots, and otherwise calls count.
-func (s *SharedCensus) Get(
-	ctx context.Context, wanted slots.Set, count func() (*shard.Census, error),
-) (*shard.Census, error) {
+func (s *ScanCache) Get(
+	ctx context.Context, wanted slots.Set, count func() (*shard.Scan, error),
+) (*shard.Scan, error) {
 	select {
 	case s.turn <- struct{}{}:
 		defer func() { <-s.turn }()

@@ -25,7 +25,7 @@ const (
 // balancer measures slot sizes and logs the slot assignment that the planner works towards. It runs between moves.
 type balancer struct {
 	caller
-	scan   *shard.Census // the scan in progress, or nil
+	scan   *shard.Scan   // the scan in progress, or nil
 	of     scanBasis     // the basis of the current or last scan
 	even   time.Duration // when the shards were last seen even, or moving
 	rested time.Duration
@@ -46,7 +46,7 @@ func (b *balancer) step(v *shard.View) (busy bool, err error) {
 		return false, nil
 	}
 	if b.scan == nil || !b.of.covers(v, ids) {
-		b.scan = shard.NewCensus(slots.All, ids)
+		b.scan = shard.NewScan(slots.All, ids)
 		b.of = scanBasis{begun: b.node.Clock(), moves: v.Map.Moves, bytes: map[shard.ID]int64{}}
 		for _, id := range ids {
 			b.of.bytes[id] = v.Report(id).Bytes

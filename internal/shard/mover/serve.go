@@ -26,7 +26,7 @@ func Serve(n Node, request []byte) ([]byte, error) {
 	var step shard.Step
 	var query *shard.Query
 	err := fsm.EachCall(request, func(c fsm.Call) (err error) {
-		if len(c.Args) == 2 && string(c.Args[0]) == shard.CensusCommand {
+		if len(c.Args) == 2 && string(c.Args[0]) == shard.ScanCommand {
 			return json.Unmarshal(c.Args[1], &query)
 		}
 		step, err = shard.Parse(c.Args)

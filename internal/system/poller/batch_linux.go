@@ -15,12 +15,12 @@ type batch struct {
 	hold func(fd uintptr) // add, bound once so that run does not allocate
 
 	op       aioOp
-	rest     []Transfer   // those whose descriptors are not held yet
-	held     []*Transfer  // the others, without those of closed sockets
+	rest     []Op         // those whose descriptors are not held yet
+	held     []*Op        // the others, without those of closed sockets
 	requests []aioRequest // for held; the tag is the index
 }
 
-func (b *batch) run(op aioOp, ops []Transfer) {
+func (b *batch) run(op aioOp, ops []Op) {
 	if b.hold == nil {
 		b.hold = b.add
 	}

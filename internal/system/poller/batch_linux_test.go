@@ -18,7 +18,7 @@ func TestKernelStructures(t *testing.T) {
 }
 
 // withBatch runs a test with and without io_submit, and with sockets for a full batch.
-func withBatch(t *testing.T, test func(t *testing.T, p *epoller, all []Transfer, own, clients []net.Conn)) {
+func withBatch(t *testing.T, test func(t *testing.T, p *epoller, all []Op, own, clients []net.Conn)) {
 	for _, refused := range []bool{false, true} {
 		t.Run(fmt.Sprint("refused=", refused), func(t *testing.T) {
 			p, err := newEpoller()
@@ -27,7 +27,7 @@ func withBatch(t *testing.T, test func(t *testing.T, p *epoller, all []Transfer,
 			}
 			defer p.Close()
 			p.batch.aio.refused = refused
-			all := make([]Transfer, BatchMax)
+			all := make([]Op, BatchMax)
 			own := make([]net.Conn, BatchMax)
 			clients := make([]net.Conn, BatchMax)
 			for i := range all {
@@ -51,7 +51,7 @@ func reset(client net.Conn) {
 }
 
 // awaitEvent returns when a socket has data or has ended.
-func awaitEvent(t *testing.T, of *Transfer) {
+func awaitEvent(t *testing.T, of *Op) {
 	p, err := newEpoller()
 	if err != nil {
 		t.Fatal(err)
@@ -65,11 +65,11 @@ func awaitEvent(t *testing.T, of *Transfer) {
 
 // Each transfer gets the bytes of its own socket, whatever has happened to those around it.
 func TestBatchRead(t *testing.T) {
-	withBatch(t, func(t *testing.T, p *epoller, all []Transfer, own, clients []net.Conn) {
+	withBatch(t, func(t *testing.T, p *epoller, all []Op, own, clients []net.Conn) {
 		const closedHere, silent, closedThere, wasReset, kinds = 0, 1, 2, 3, 7
 		want := make([]string, len(all))
 		for i := range all {
-			all[i] = Transfer{Socket: all[i].Socket, Bytes: make([]byte, 16), Done: 1, Blocked: true}
+			all[i] = Op{Socket: all[i].Socket, Bytes: make([]byte, 16), Done: 1, Blocked: true}
 			switch i % kinds {
 			case closedHere:
 				own[i].Close()
@@ -97,7 +97,7 @@ func TestBatchRead(t *testing.T) {
 
 // A write tells how much its socket has taken, and does not wait for a client that reads nothing.
 func TestBatchWrite(t *testing.T) {
-	withBatch(t, func(t *testing.T, p *epoller, all []Transfer, own, clients []net.Conn) {
+	withBatch(t, func(t *testing.T, p *epoller, all []Op, own, clients []net.Conn) {
 		const closedHere, wasReset, slow = 1, 2, 3
 		for i := range all {
 			all[i].Bytes = fmt.Append(nil, "reply ", i)

@@ -17,9 +17,9 @@ type Poller interface {
 	// Event returns the number of a socket that Poll has found, and whether the peer has closed its side.
 	Event(i int) (number int32, ended bool)
 	// Read performs up to BatchMax non-blocking reads.
-	Read(ops []Transfer)
+	Read(ops []Op)
 	// Write performs up to BatchMax non-blocking writes, each of which may be partial.
-	Write(ops []Transfer)
+	Write(ops []Op)
 	// Wake interrupts the Poll that is waiting, or else the next Poll that waits. Any goroutine may call it.
 	Wake()
 	// Yield lets other goroutines run, including those that wait for a socket. Go polls the network only when no
@@ -32,8 +32,8 @@ type Poller interface {
 // BatchMax is the maximum number of operations in a batch.
 const BatchMax = 64
 
-// Transfer is one non-blocking socket read or write.
-type Transfer struct {
+// Op is one non-blocking socket read or write.
+type Op struct {
 	Socket syscall.RawConn
 	Bytes  []byte // must not be empty
 

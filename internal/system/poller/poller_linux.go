@@ -79,9 +79,9 @@ func (p *epoller) Event(i int) (number int32, ended bool) {
 	return e.Fd, e.Events&(unix.EPOLLRDHUP|unix.EPOLLHUP|unix.EPOLLERR) != 0
 }
 
-func (p *epoller) Read(ops []Transfer) { p.batch.run(aioRead, ops) }
+func (p *epoller) Read(ops []Op) { p.batch.run(aioRead, ops) }
 
-func (p *epoller) Write(ops []Transfer) { p.batch.run(aioWrite, ops) }
+func (p *epoller) Write(ops []Op) { p.batch.run(aioWrite, ops) }
 
 func (p *epoller) Wake() { _ = p.file.SetReadDeadline(time.Unix(1, 0)) }
 

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"redoubt/internal/redis/resp"
-	"redoubt/server/internal/admission/faces"
+	"redoubt/server/internal/admission/emulation"
 	"redoubt/server/internal/commands"
 	"redoubt/server/internal/commands/dump"
 	"redoubt/server/internal/monitoring/clientlist"
@@ -16,7 +16,7 @@ import (
 )
 
 // AskOrigin executes a call on a relayed client's origin, the node that the client connected to.
-func (s *State) AskOwnNode(args [][]byte) resp.Reply {
+func (s *State) AskOrigin(args [][]byte) resp.Reply {
 	client := relay.Describe(s.Conn)
 	client.TLS = s.Relayed.TLS
 	client.Sentinel = s.Relayed.Sentinel
@@ -106,8 +106,8 @@ func (s *State) Resume(state *relay.Session) {
 	s.Out.SetProtocol(state.Proto)
 	s.Options.DB.Store(state.DB)
 	s.Options.ReadOnly.Store(state.ReadOnly)
-	s.Options.Kind = faces.Kind(state.Kind)
-	if s.Options.Kind == faces.Sentinel {
+	s.Options.Kind = emulation.Kind(state.Kind)
+	if s.Options.Kind == emulation.Sentinel {
 		s.Subs.Subscriber.TakeEvents()
 	}
 	s.Profile.Opened = s.env.Now() - state.Age

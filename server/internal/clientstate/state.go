@@ -19,7 +19,7 @@ import (
 	"redoubt/internal/shard/link"
 	"redoubt/internal/shard/router"
 	"redoubt/server/internal/admission/access"
-	"redoubt/server/internal/admission/faces"
+	"redoubt/server/internal/admission/emulation"
 	"redoubt/server/internal/backend"
 	"redoubt/server/internal/commands/dump"
 	"redoubt/server/internal/execute"
@@ -50,7 +50,7 @@ type Env struct {
 	Blocked      *atomic.Int64        // the number of blocked clients
 	Engine       Engine
 	Shards       link.Cluster
-	Modes        *faces.Modes
+	Modes        *emulation.Modes
 	Users        *access.Users
 	Broker       *broker.Broker
 	Spools       *output.SpoolSpace
@@ -106,7 +106,7 @@ func (s *State) Init(ctx context.Context, env *Env, conn *connection.Conn, id in
 	s.Out.Init(&conn.Out, &s.Account, s.abortReply)
 	s.Subs.Init(env.Broker, conn, &s.Out, s.Life.Kill, s.Life.Gone)
 	s.Wait.total = env.Blocked
-	s.Options.Kind = faces.InitialKind(conn.Sentinel, env.Modes)
+	s.Options.Kind = emulation.InitialKind(conn.Sentinel, env.Modes)
 	s.Who.BeDefault(env.Users.Current())
 	switch s.Class {
 	case Direct:
@@ -147,7 +147,7 @@ func classOf(relayed *relay.Conn) Class {
 type Options struct {
 	DB        atomic.Int32 // shared
 	ReadOnly  atomic.Bool  // shared; READONLY lets a follower answer reads from its own state
-	Kind      faces.Kind
+	Kind      emulation.Kind
 	ReplConf  dump.Options
 	Debugging bool // the client has asked for the script debugger
 	// ExpectsSelect is set while writes are rejected: see command.ExpectSelect.
@@ -186,7 +186,7 @@ func (s *State) Reset() {
 	s.Options.ExpectsSelect = false
 	s.Options.ReadOnly.Store(false)
 	s.Options.Debugging = false
-	s.Options.Kind = faces.InitialKind(s.Conn.Sentinel, s.env.Modes)
+	s.Options.Kind = emulation.InitialKind(s.Conn.Sentinel, s.env.Modes)
 	s.Multi.End()
 	s.StopTracking()
 	s.Profile.Update(func(l *clientlist.Labels) {

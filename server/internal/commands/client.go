@@ -35,7 +35,7 @@ type Client interface {
 	// ErrorReply turns an error of the engine into a reply.
 	ErrorReply(err error) resp.Reply
 	// AskOrigin executes a call on a relayed client's origin: see RelaysItself.
-	AskOwnNode(args [][]byte) resp.Reply
+	AskOrigin(args [][]byte) resp.Reply
 	// BeginWait shows the client as blocked until end is called. CLIENT PAUSE does not wait for such a client.
 	BeginWait() (end func())
 	// Dismiss ends the connection after the reply.

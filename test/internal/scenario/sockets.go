@@ -39,6 +39,6 @@ func (channelPoller) Yield()                           { runtime.Gosched() }
 func (channelPoller) Add(syscall.RawConn, int32) error { return errors.ErrUnsupported }
 func (channelPoller) Remove(syscall.RawConn) error     { return errors.ErrUnsupported }
 func (channelPoller) Event(int) (int32, bool)          { return 0, false }
-func (channelPoller) Read([]poller.Transfer)           {}
-func (channelPoller) Write([]poller.Transfer)          {}
+func (channelPoller) Read([]poller.Op)                 {}
+func (channelPoller) Write([]poller.Op)                {}
 func (channelPoller) Close() error                     { return nil }

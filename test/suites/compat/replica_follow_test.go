@@ -48,7 +48,7 @@ func (l *replicaLog) followCall() fsm.Call {
 	for i := range 1 + l.gen.Int64N(6) {
 		s := l.followStep(from, i+1)
 		args = append(append(args, s.AppendHead(nil)), s.Args...)
-		if s.Kind == following.StepGoOn {
+		if s.Kind == following.StepResume {
 			break
 		}
 	}
@@ -58,7 +58,7 @@ func (l *replicaLog) followCall() fsm.Call {
 // followStep returns one of the steps from an offset on.
 func (l *replicaLog) followStep(from, number int64) following.Step {
 	if from < 0 && l.gen.IntN(12) == 0 {
-		return following.GoOnStep(following.Master{ID: "id"})
+		return following.ResumeStep(following.Master{ID: "id"})
 	}
 	if from < 0 {
 		key := pick(l.gen, keysOf(l.gen.family))

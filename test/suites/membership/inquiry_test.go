@@ -39,7 +39,7 @@ func awaitInquiry(t *testing.T, round inquiry.Round, want inquiry.State) (a inqu
 func TestInquiriesLeaveFoundersOfAllReleasesAlone(t *testing.T) {
 	t.Parallel()
 	firstrelease.Each(t, func(t *testing.T, r firstrelease.Release) {
-		before, after := inquiry.Unborn, inquiry.Member
+		before, after := inquiry.Bootstrapping, inquiry.Member
 		if r == firstrelease.First {
 			before, after = inquiry.Earlier, inquiry.Earlier
 		}
@@ -58,7 +58,7 @@ func TestInquiriesLeaveFoundersOfAllReleasesAlone(t *testing.T) {
 
 func TestMemberAnswersInquiriesOnBothPorts(t *testing.T) {
 	scenario.Run(t, func(t *testing.T) {
-		p, byPeerPort := inquireDuringFounding(t, "", inquiry.Unborn, inquiry.Member)
+		p, byPeerPort := inquireDuringFounding(t, "", inquiry.Bootstrapping, inquiry.Member)
 		for _, a := range []inquiry.Answer{
 			byPeerPort, awaitInquiry(t, inquiry.Round{Clients: []string{p.Addr}}, inquiry.Member),
 		} {

@@ -109,7 +109,7 @@ var rules = map[string]rule{
 			"internal/system/failpoint", "internal/system/memory", "server/internal/admission/access",
 			"server/internal/keywatch/blocking", "server/internal/messaging/broker", "server/internal/memory/budget",
 			"server/internal/monitoring/clientlist", "server/internal/socket/connection",
-			"server/internal/memory/cursors", "internal/search", "server/internal/admission/faces",
+			"server/internal/memory/cursors", "internal/search", "server/internal/admission/emulation",
 			"server/internal/monitoring/latency", "server/internal/remote/migrate",
 			"server/internal/monitoring/monitor", "server/internal/socket/output", "server/internal/params",
 			"server/internal/admission/pause", "server/internal/messaging/pubsub",
@@ -121,7 +121,7 @@ var rules = map[string]rule{
 		},
 		outside: []string{"go.uber.org/zap"},
 	},
-	"server/internal/admission/faces": {
+	"server/internal/admission/emulation": {
 		inside: []string{
 			"internal/command", "internal/redis/resp", "internal/shard/link", "server/internal/commands",
 			"server/internal/messaging/pubsub",
@@ -144,7 +144,7 @@ var rules = map[string]rule{
 	"server/internal/remote/source": {
 		inside: []string{
 			"fsm", "internal/command", "internal/interop/follow", "internal/redis/resp",
-			"server/internal/admission/faces", "server/internal/params", "server/internal/syntax",
+			"server/internal/admission/emulation", "server/internal/params", "server/internal/syntax",
 			"internal/system/dial", "internal/system/network",
 		},
 		outside: []string{"go.uber.org/zap"},
@@ -227,7 +227,7 @@ var rules = map[string]rule{
 		inside: []string{
 			"fsm", "internal/cluster/nodeinfo", "internal/command", "internal/redis/acl", "internal/redis/resp",
 			"internal/shard", "internal/shard/link", "internal/shard/router", "internal/system/await",
-			"server/internal/admission/access", "server/internal/admission/faces", "server/internal/backend",
+			"server/internal/admission/access", "server/internal/admission/emulation", "server/internal/backend",
 			"server/internal/commands", "server/internal/commands/dump", "server/internal/execute",
 			"server/internal/keywatch/tracking", "server/internal/memory/budget", "server/internal/memory/quota",
 			"server/internal/messaging/broker", "server/internal/messaging/mirror",
@@ -257,7 +257,7 @@ var rules = map[string]rule{
 	"server/internal/remote/proxied": {
 		inside: []string{
 			"fsm", "internal/cluster/nodeinfo", "internal/redis/resp", "internal/shard/link", "internal/shard/router",
-			"server/internal/admission/faces", "server/internal/backend", "server/internal/clientstate",
+			"server/internal/admission/emulation", "server/internal/backend", "server/internal/clientstate",
 			"server/internal/execute", "server/internal/keywatch/blocking", "server/internal/keywatch/tracking",
 			"server/internal/messaging/broker", "server/internal/messaging/mirror",
 			"server/internal/monitoring/clientlist", "server/internal/syntax",
@@ -314,7 +314,7 @@ var rules = map[string]rule{
 		"internal/archive/objectstore", "internal/storage/atomicfile", "internal/system/await",
 		"internal/system/clock", "internal/command", "internal/system/dial", "internal/storage/engine",
 		"internal/system/failpoint", "internal/numeric/histogram", "internal/system/memory",
-		"internal/cluster/healing", "internal/system/loan", "internal/cluster/nodeinfo",
+		"internal/cluster/healing", "internal/system/dirrequest", "internal/cluster/nodeinfo",
 		"internal/system/predecessor", "internal/redis/resp", "internal/system/scheduling", "internal/shard",
 		"internal/redis/slots", "raftnode", "snapshot", "wire", "internal/system/network",
 		"internal/system/osenv",
@@ -392,7 +392,7 @@ var rules = map[string]rule{
 	}},
 	"internal/system/predecessor": {},
 	"internal/operator/kube":      {},
-	"internal/system/loan":        {inside: []string{"internal/system/await", "internal/system/predecessor"}},
+	"internal/system/dirrequest":  {inside: []string{"internal/system/await", "internal/system/predecessor"}},
 	"internal/storage/engine":     {inside: []string{"internal/system/await"}, outside: []string{pebble}},
 	"internal/system/failpoint":   {},
 	"internal/interop/follow": {inside: []string{
@@ -493,7 +493,7 @@ var rules = map[string]rule{
 	"internal/operator/restore": {
 		inside: []string{
 			".", "internal/archive", "internal/archive/objectstore", "internal/operator/backup",
-			"internal/operator/moment", "internal/system/console", "internal/system/dial", "internal/system/loan",
+			"internal/operator/moment", "internal/system/console", "internal/system/dial", "internal/system/dirrequest",
 			"internal/system/osenv", "internal/node/inquiry", "internal/node/join", "internal/operator/client",
 		},
 	},
@@ -523,7 +523,7 @@ var rules = map[string]rule{
 	"internal/operator/daemon": {
 		inside: []string{
 			".", "internal/cluster/nodeinfo", "internal/command", "internal/operator/advice", "internal/settings",
-			"internal/shard/link", "internal/storage/damage", "internal/system/await", "internal/system/loan",
+			"internal/shard/link", "internal/storage/damage", "internal/system/await", "internal/system/dirrequest",
 			"internal/system/predecessor", "metrics", "server", "web", "wire", "internal/system/console",
 			"internal/system/network", "internal/system/osenv", "internal/operator/dropin", "internal/redis/resp",
 		},
@@ -559,7 +559,7 @@ var rules = map[string]rule{
 		"internal/redis/slots",
 	}, outside: []string{"go.uber.org/zap", "golang.org/x/sync/singleflight"}},
 
-	"internal/shard/cut": {inside: []string{"internal/shard", "internal/redis/slots"}, denied: impure},
+	"internal/shard/restorepoint": {inside: []string{"internal/shard", "internal/redis/slots"}, denied: impure},
 	"internal/shard/repair": {inside: []string{
 		"fsm", "internal/system/await", "internal/shard", "internal/redis/slots",
 	}, outside: []string{"go.uber.org/zap"}},

@@ -7,7 +7,7 @@ import (
 	"redoubt/internal/redis/resp"
 	"redoubt/internal/shard/link"
 	"redoubt/server/internal/admission/access"
-	"redoubt/server/internal/admission/faces"
+	"redoubt/server/internal/admission/emulation"
 	"redoubt/server/internal/commands"
 	"redoubt/server/internal/messaging/broker"
 	"redoubt/server/internal/messaging/pubsub"
@@ -17,7 +17,7 @@ import (
 // Client is this family's view of the calling client.
 type Client interface {
 	commands.Client
-	Kind() faces.Kind
+	Kind() emulation.Kind
 	Subscriptions() *broker.Client
 
 	// AwaitReceiving waits until this node is guaranteed to receive all messages published from now on. Consecutive
@@ -95,7 +95,7 @@ func (f *Family) addSubscriptions(c Client, kind pubsub.Kind, word string, names
 	if !c.Subscriptions().Subscriber.CanAdd(len(names)) {
 		return syntax.Errorf("a client may have %d subscriptions", pubsub.Max)
 	}
-	if c.Kind() != faces.SentinelPort && !pubsub.AreSentinelEvents(kind, names) {
+	if c.Kind() != emulation.SentinelPort && !pubsub.AreSentinelEvents(kind, names) {
 		refusal = c.AwaitReceiving()
 	}
 	ofSlot, mirrored := kind == pubsub.ShardChannels && c.SpeaksCluster(), c.MirroredNames(kind, names)
@@ -152,7 +152,7 @@ const sentinelHello = "__sentinel__:hello"
 // publish returns the handler of PUBLISH or SPUBLISH. Adjacent calls share one wait: see Client.BeginDelivery.
 func (f *Family) publish(shard bool) commands.Handler[Client] {
 	return func(c Client, args [][]byte) resp.Reply {
-		if c.Kind() == faces.SentinelPort {
+		if c.Kind() == emulation.SentinelPort {
 			if string(args[1]) != sentinelHello {
 				return syntax.Errorf("Only HELLO messages are accepted by Sentinel instances.")
 			}

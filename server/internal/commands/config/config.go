@@ -73,7 +73,7 @@ func (f *Family) set(c Client, args [][]byte) resp.Reply {
 		case cluster && node:
 			return errMixedScopes
 		case !cluster:
-			return c.AskOwnNode(args)
+			return c.AskOrigin(args)
 		}
 	}
 	return f.Params.Set(c.Context(), args[2:], func(pairs []string) resp.Reply { return f.storeSettings(c, pairs) },

@@ -11,7 +11,7 @@ import (
 	"redoubt/internal/redis/resp"
 	"redoubt/internal/shard/link"
 	"redoubt/server/internal/admission/access"
-	"redoubt/server/internal/admission/faces"
+	"redoubt/server/internal/admission/emulation"
 	"redoubt/server/internal/commands"
 	"redoubt/server/internal/messaging/broker"
 	"redoubt/server/internal/monitoring/clientlist"
@@ -23,7 +23,7 @@ import (
 // Client is this family's view of the calling client.
 type Client interface {
 	commands.Client
-	Kind() faces.Kind
+	Kind() emulation.Kind
 	Output() *output.Writer
 	Profile() *clientlist.Profile
 	Subscriptions() *broker.Client
@@ -46,8 +46,8 @@ type Client interface {
 // Family holds the handlers' dependencies.
 type Family struct {
 	View     func() nodeinfo.View
-	Features *faces.Features
-	Modes    *faces.Modes
+	Features *emulation.Features
+	Modes    *emulation.Modes
 	Shards   link.Cluster
 	Source   *source.Source
 	Users    *access.Users
@@ -201,7 +201,7 @@ func (f *Family) hello(c Client, args [][]byte) resp.Reply {
 	add("proto", resp.NewInt(g.proto))
 	add("id", resp.NewInt(c.ID()))
 	add("mode", resp.NewBulkString(c.Kind().Mode(c.SpeaksCluster())))
-	if c.Kind() != faces.SentinelPort {
+	if c.Kind() != emulation.SentinelPort {
 		// The role is that of the node that the client has connected to. A node that relays clients does not lead.
 		role := "replica"
 		if f.Modes.Master.Load() ||

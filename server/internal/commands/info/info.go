@@ -19,7 +19,7 @@ import (
 	"redoubt/internal/redis/resp"
 	"redoubt/internal/shard/link"
 	"redoubt/server/internal/admission/access"
-	"redoubt/server/internal/admission/faces"
+	"redoubt/server/internal/admission/emulation"
 	"redoubt/server/internal/commands"
 	"redoubt/server/internal/keywatch/blocking"
 	"redoubt/server/internal/keywatch/tracking"
@@ -34,7 +34,7 @@ import (
 // Client is the caller as this family sees it.
 type Client interface {
 	commands.Client
-	Kind() faces.Kind
+	Kind() emulation.Kind
 	// IsEarly reports whether the node has yet to start. The engine must not be asked anything until then.
 	IsEarly() bool
 	// LoadingError returns the reply to a call that the node cannot execute yet.
@@ -71,8 +71,8 @@ type Family struct {
 	Engine    Engine
 	Broker    *broker.Broker
 	Denials   *access.Log
-	Features  *faces.Features
-	Modes     *faces.Modes
+	Features  *emulation.Features
+	Modes     *emulation.Modes
 	Queues    *blocking.Queues
 	Recorder  *recorder.Recorder
 	Resources *budget.Resources
@@ -262,13 +262,13 @@ func (f *Family) info(c Client, args [][]byte) resp.Reply {
 const sentinelSection = "Sentinel"
 
 // isWanted reports whether INFO shows the section to a kind of client.
-func (sec *section) isWanted(wanted map[string]bool, kind faces.Kind) bool {
-	atSentinel := kind == faces.SentinelPort
+func (sec *section) isWanted(wanted map[string]bool, kind emulation.Kind) bool {
+	atSentinel := kind == emulation.SentinelPort
 	all := wanted["all"] || wanted["everything"] || wanted["default"] && !sec.extra
 	if atSentinel || sec.title != sentinelSection {
 		return (all || wanted[strings.ToLower(sec.title)]) && (sec.ofSentinel || !atSentinel)
 	}
-	return kind == faces.Sentinel && wanted[strings.ToLower(sec.title)]
+	return kind == emulation.Sentinel && wanted[strings.ToLower(sec.title)]
 }
 
 // earlyInfo is INFO in an early session. Clients poll it to wait for the end of loading. It describes the process,

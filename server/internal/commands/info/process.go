@@ -11,14 +11,14 @@ import (
 
 	"redoubt/internal/cluster/metric"
 	"redoubt/internal/system/cpu"
-	"redoubt/server/internal/admission/faces"
+	"redoubt/server/internal/admission/emulation"
 	"redoubt/server/internal/syntax"
 )
 
 func infoServer(t *infoText) {
 	uptime := int64(t.Uptime().Seconds())
 	_, port := syntax.SplitAddr(t.Listen)
-	if t.client.Kind() == faces.SentinelPort {
+	if t.client.Kind() == emulation.SentinelPort {
 		_, port = syntax.SplitAddr(t.client.Conn().LocalAddr().String())
 	}
 	t.line("redis_version", t.Features.RedisVersion())
@@ -117,6 +117,6 @@ func infoCPU(t *infoText) {
 func infoModules(t *infoText) {
 	for _, name := range t.Features.Modules() {
 		t.line("module",
-			fmt.Sprintf("name=%s,ver=%d,api=1,filters=0,usedby=[],using=[],options=[]", name, faces.ModuleVersion))
+			fmt.Sprintf("name=%s,ver=%d,api=1,filters=0,usedby=[],using=[],options=[]", name, emulation.ModuleVersion))
 	}
 }

@@ -4,11 +4,11 @@ import (
 	"fmt"
 	"time"
 
-	"redoubt/server/internal/admission/faces"
+	"redoubt/server/internal/admission/emulation"
 )
 
 func infoSearch(t *infoText) {
-	const v = faces.ModuleVersion
+	const v = emulation.ModuleVersion
 	t.line("search_version", fmt.Sprintf("%d.%d.%d", v/10000, v/100%100, v%100))
 	for _, line := range t.IndexTotals() {
 		t.text = fmt.Appendf(t.text, "%s\r\n", line)

@@ -11,7 +11,7 @@ import (
 	"redoubt/fsm"
 	"redoubt/internal/command"
 	"redoubt/internal/redis/resp"
-	"redoubt/server/internal/admission/faces"
+	"redoubt/server/internal/admission/emulation"
 	"redoubt/server/internal/commands"
 	"redoubt/server/internal/syntax"
 )
@@ -25,7 +25,7 @@ type Engine interface {
 // Family holds the handlers' dependencies.
 type Family struct {
 	Engine   Engine
-	Features *faces.Features
+	Features *emulation.Features
 	Table    *command.Table
 	Stop     func() // stops the process; may be nil
 	Log      *zap.Logger

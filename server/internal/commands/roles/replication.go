@@ -15,7 +15,7 @@ import (
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/command/following"
 	"redoubt/internal/redis/resp"
-	"redoubt/server/internal/admission/faces"
+	"redoubt/server/internal/admission/emulation"
 	"redoubt/server/internal/commands"
 	"redoubt/server/internal/remote/topology"
 	"redoubt/server/internal/syntax"
@@ -71,7 +71,7 @@ func (f *Family) replicaOf(c Client, args [][]byte) resp.Reply {
 	}
 	switch {
 	case c.Relayed().IsClient():
-		return c.AskOwnNode(args[:3]) // FORCE concerns only following, and an older build rejects it
+		return c.AskOrigin(args[:3]) // FORCE concerns only following, and an older build rejects it
 	case f.Modes.Cluster.Load():
 		return errReplicaOfCluster
 	case noOne:
@@ -164,7 +164,7 @@ func (f *Family) failover(c Client, args [][]byte) resp.Reply {
 
 // role answers as Redis does: the leader is the master, all other nodes are its replicas, unless master-face is on.
 func (f *Family) role(c Client, _ [][]byte) resp.Reply {
-	if c.Kind() == faces.SentinelPort {
+	if c.Kind() == emulation.SentinelPort {
 		return resp.ArrayOf(resp.NewBulkString("sentinel"), resp.BulkArray([]string{f.MasterName}))
 	}
 	if f.Source.Shown() {

@@ -13,7 +13,7 @@ import (
 	"redoubt/internal/shard/admin"
 	"redoubt/internal/shard/link"
 	"redoubt/internal/system/network"
-	"redoubt/server/internal/admission/faces"
+	"redoubt/server/internal/admission/emulation"
 	"redoubt/server/internal/commands"
 	"redoubt/server/internal/monitoring/clientlist"
 	"redoubt/server/internal/remote/source"
@@ -23,7 +23,7 @@ import (
 // Client is this family's view of the calling client.
 type Client interface {
 	commands.Client
-	Kind() faces.Kind
+	Kind() emulation.Kind
 	Profile() *clientlist.Profile
 	// ReadsLocally reports whether reads may be answered from this node's state as it is.
 	ReadsLocally() bool
@@ -48,7 +48,7 @@ type Family struct {
 	Engine  Engine
 	Tracker *topology.Tracker
 	Source  *source.Source
-	Modes   *faces.Modes
+	Modes   *emulation.Modes
 	Shards  link.Cluster
 	Log     *zap.Logger
 
@@ -56,13 +56,13 @@ type Family struct {
 	MasterName        string   // of the leader, for clients of Sentinel
 	Listeners         []string // the addresses that this node listens on
 
-	scan *admin.SharedCensus
+	scan *admin.ScanCache
 }
 
 // Register registers the family's commands.
 func Register[C Client](handlers *commands.Handlers[C], f *Family) {
 	r := commands.Narrow(handlers, func(c C) Client { return c })
-	f.scan = admin.NewSharedCensus()
+	f.scan = admin.NewScanCache()
 	registerCluster(r, f, func(_ Client, args [][]byte) resp.Reply { return handlers.Help(args) })
 	registerSentinel(r, f)
 	registerReplication(r, f)

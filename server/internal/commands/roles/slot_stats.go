@@ -95,7 +95,7 @@ func (f *Family) slotStats(c Client, args [][]byte) resp.Reply {
 	if v := f.Shards.View(); v != nil && c.SpeaksCluster() {
 		wanted = wanted.Intersect(v.Owned)
 	}
-	scan, err := f.scan.Get(c.Context(), wanted, func() (*shard.Census, error) {
+	scan, err := f.scan.Get(c.Context(), wanted, func() (*shard.Scan, error) {
 		if c.SpeaksCluster() {
 			return countHere(c, filter.slots)
 		}
@@ -129,11 +129,11 @@ func (f *statsFilter) compare(a, b shard.SlotSize) int {
 func (f *Family) operator() admin.Operator { return admin.Operator{Cluster: f.Shards} }
 
 // countHere scans the slots of the node's own cluster, which need not be a shard.
-func countHere(c Client, r slots.Range) (scan *shard.Census, err error) {
+func countHere(c Client, r slots.Range) (scan *shard.Scan, err error) {
 	ask := func(_ shard.ID, q shard.Query) (*shard.Page, error) {
 		return shard.DecodePage(slotCall(c, q.Call().Args...))
 	}
-	scan = shard.NewCensus(r, []shard.ID{0})
+	scan = shard.NewScan(r, []shard.ID{0})
 	for err == nil && !scan.Done() {
 		err = cmp.Or(scan.Step(ask), c.Context().Err())
 	}

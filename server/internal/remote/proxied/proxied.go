@@ -19,7 +19,7 @@ import (
 	"redoubt/internal/redis/resp"
 	"redoubt/internal/shard/link"
 	"redoubt/internal/shard/router"
-	"redoubt/server/internal/admission/faces"
+	"redoubt/server/internal/admission/emulation"
 	"redoubt/server/internal/backend"
 	"redoubt/server/internal/clientstate"
 	"redoubt/server/internal/execute"
@@ -124,7 +124,7 @@ func (c *Control) impersonate() {
 		c.client.Leaving = true
 	}
 	c.client.Out.SetProtocol(min(max(int(c.client.Relayed.Proto), 2), 3))
-	c.client.Options.Kind = faces.Data
+	c.client.Options.Kind = emulation.Data
 	c.client.Profile.Labels.Name = about.Name
 	if about.Mirror {
 		c.cfg.Broker.Feeds.Store(true)

@@ -21,7 +21,7 @@ import (
 	"redoubt/internal/settings/dynamic"
 	"redoubt/internal/system/dial"
 	"redoubt/internal/system/network"
-	"redoubt/server/internal/admission/faces"
+	"redoubt/server/internal/admission/emulation"
 	"redoubt/server/internal/syntax"
 )
 
@@ -36,7 +36,7 @@ type Config struct {
 	Engine  Engine
 	NodeID  uint64
 	Table   *command.Table
-	Modes   *faces.Modes
+	Modes   *emulation.Modes
 	Log     *zap.Logger
 	Network network.Network
 

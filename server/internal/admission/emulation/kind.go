@@ -1,4 +1,4 @@
-package faces
+package emulation
 
 import (
 	"redoubt/server/internal/commands"

@@ -1,5 +1,5 @@
 // Package maintenance proposes the commands that a node issues on its own, such as expiry sweeps and evictions.
-package chore
+package maintenance
 
 import (
 	"errors"

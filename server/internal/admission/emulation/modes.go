@@ -1,6 +1,6 @@
 // Package emulation determines how the server presents itself to a client: as standalone Redis, Redis Cluster or a
 // Sentinel, and with which Redis version and modules.
-package faces
+package emulation
 
 import "sync/atomic"
 

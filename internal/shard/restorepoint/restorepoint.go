@@ -5,7 +5,7 @@
 // numbers form a logical clock that all shards share. The frontier is the last move that has ended on any shard at the
 // chosen time. Every shard is rolled forward until it has completed its part in all moves up to the frontier. If an
 // archive ends too early for that, the shards that gave the slots away are rolled back instead.
-package cut
+package restorepoint
 
 import (
 	"errors"

@@ -1,4 +1,4 @@
-package faces
+package emulation
 
 import (
 	"strings"

@@ -1,4 +1,4 @@
-package embargo
+package quarantine
 
 import (
 	"errors"

@@ -6,7 +6,7 @@
 // The quarantine is not part of the replicated state, so it works at every cluster version. Each node stores it in its
 // identity, and joining nodes inherit it. A node lifts it permanently when it sees the conditions met, or hears that
 // another member has.
-package embargo
+package quarantine
 
 import (
 	"fmt"

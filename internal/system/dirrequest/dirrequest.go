@@ -1,7 +1,7 @@
 // Package dirrequest lets a tool ask a running self-healing node to release its data directory. A tool inside the
 // node's container cannot stop the node without terminating the container. The request is an advisory lock on the
 // directory itself, so it leaves no file behind and ends when the tool exits.
-package loan
+package dirrequest
 
 import (
 	"context"
@@ -17,9 +17,9 @@ import (
 // pollInterval is how often a running node looks for a request.
 const pollInterval = 500 * time.Millisecond
 
-// Borrow asks the node to release its directory until the result is closed. The caller must still take the regular
+// Request asks the node to release its directory until the result is closed. The caller must still take the regular
 // directory lock.
-func Borrow(root string) (io.Closer, error) {
+func Request(root string) (io.Closer, error) {
 	dir, err := os.Open(root)
 	if err != nil {
 		return nil, err
@@ -32,8 +32,8 @@ func Borrow(root string) (io.Closer, error) {
 	return request, nil
 }
 
-// IsBorrowed reports whether a tool is requesting the directory.
-func IsBorrowed(root string) bool {
+// IsRequested reports whether a tool is requesting the directory.
+func IsRequested(root string) bool {
 	dir, err := os.Open(root)
 	if err != nil {
 		return false
@@ -49,7 +49,7 @@ func Watch(ctx context.Context, root string, canRelease func() bool, grace time.
 	go func() {
 		since := time.Now()
 		for range await.Every(ctx, pollInterval) {
-			if !IsBorrowed(root) || !canRelease() {
+			if !IsRequested(root) || !canRelease() {
 				since = time.Now()
 			} else if time.Since(since) > pollInterval+grace {
 				close(wanted)
@@ -60,5 +60,5 @@ func Watch(ctx context.Context, root string, canRelease func() bool, grace time.
 	return wanted
 }
 
-// After returns how long a node must be leaderless before it releases its directory. It is longer than an election.
-func After(electionTimeout time.Duration) time.Duration { return 3 * electionTimeout }
+// Grace returns how long a node must be leaderless before it releases its directory. It is longer than an election.
+func Grace(electionTimeout time.Duration) time.Duration { return 3 * electionTimeout }

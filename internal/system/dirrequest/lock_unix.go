@@ -1,6 +1,6 @@
 //go:build unix
 
-package loan
+package dirrequest
 
 import (
 	"errors"

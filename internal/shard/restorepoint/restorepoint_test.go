@@ -1,4 +1,4 @@
-package cut
+package restorepoint
 
 import (
 	"math/rand/v2"
