@@ -8,7 +8,7 @@ FUZZTIME   ?= 20s
 DURATION   ?= 30m
 STATICCHECK = go run honnef.co/go/tools/cmd/staticcheck@v0.8.2
 REVIVE      = go run github.com/mgechev/revive@v1.17.1 -config $(CURDIR)/revive.toml
-# Build without cgo, like releases. With cgo, a node exceeds its memory budget (docs/adr/0011-memory.md).
+# Build without cgo, like releases. With cgo, a node exceeds its memory budget (docs/internals/design/memory.md#process-memory).
 export CGO_ENABLED = 0
 
 .PHONY: help build generate install uninstall install-test test test-all processes api arm race race-quick race-packages race-nodes cover servers macos lint lint-modules fuzz simulate soak torture partitions compat clients metrics damage container drop-in unattended helm bench stages screenshots image release reproduce notices vuln man cli
@@ -228,19 +228,19 @@ helm: ## Lint the Helm chart and run it on the Kubernetes stand-in (needs root);
 
 bench: ## Benchmark against redis-server, print tables and draw the chart; try BENCH=--quick or BENCH=--help.
 	go -C test/bench build -o ../../bin/bench .
-	REDOUBT_TEST_SERVERS="$(or $(REDOUBT_TEST_SERVERS),$(wildcard bin/servers))" bin/bench --svg docs/bench.svg $(BENCH)
+	REDOUBT_TEST_SERVERS="$(or $(REDOUBT_TEST_SERVERS),$(wildcard bin/servers))" bin/bench --svg docs/reference/bench.svg $(BENCH)
 
 stages: ## Benchmark the time and allocations of each stage of command processing.
 	go test -run '^$$' -bench . -benchmem ./internal/redis/resp ./internal/system/scheduling ./server ./fsm ./internal/command ./raftnode/... ./internal/node
 
 screenshots: ## Regenerate the status page screenshots; needs Chromium.
-	go -C test/suites/web test -count=1 -run TestScreenshots . -screenshots $(CURDIR)/docs
+	go -C test/suites/web test -count=1 -run TestScreenshots . -screenshots $(CURDIR)/docs/getting-started
 
 image: ## Build the redoubt image, and redoubt-redis, the drop-in replacement for the Redis and Valkey images.
 	docker build --build-arg VERSION=$(VERSION) --build-arg COMMIT=$(COMMIT) --build-arg DATE=$(DATE) --tag redoubt .
 	docker build --tag redoubt-redis deploy/redis-image
 
-release: ## Build Linux and macOS archives with SBOMs and checksums in dist; see docs/RELEASING.md.
+release: ## Build Linux and macOS archives with SBOMs and checksums in dist; see docs/internals/releasing.md.
 	go run ./internal/release
 
 reproduce: ## Check that release builds are reproducible, using two directories and no build cache.

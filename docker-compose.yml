@@ -1,6 +1,6 @@
 # Three nodes with named volumes and an archive. Clients on this machine connect to 127.0.0.1:6379, :6380 and :6381.
 # To change anything, set a variable in the shell or in a file .env next to this one, and run "docker compose up --detach".
-# docs/COMPOSE.md lists the variables and the tasks.
+# docs/reference/compose.md lists the variables and the tasks.
 #
 # "docker compose down -v" DELETES THE DATA AND THE ARCHIVE.
 x-node: &node
@@ -352,7 +352,7 @@ services:
     healthcheck: {disable: true}
     command: [rollout, apply, --compose, "--profiles=${COMPOSE_PROFILES:-}"]
     volumes: [*files]
-  # A single node outside the cluster, which serves a restored state: see docs/RECOVERY.md.
+  # A single node outside the cluster, which serves a restored state: see docs/guides/recover-with-compose.md.
   copy:
     <<: *node
     profiles: [copy]

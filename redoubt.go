@@ -25,7 +25,7 @@
 // and [Survivor] cover backups and disaster recovery.
 //
 // A Node listens only for its peers. To serve Redis clients as well, pass its [Engine] to package redoubt/server. See
-// docs/EMBEDDING.md for a guide.
+// docs/guides/embed-a-node.md for a guide.
 package redoubt
 
 import (

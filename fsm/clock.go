@@ -6,8 +6,8 @@ import (
 )
 
 // Keys expire by log time, which never decreases and ignores jumps in the system clock. It can therefore differ from
-// the time of day, and that offset is part of the state: see docs/adr/0002-log-entries-and-time.md. Rows store log
-// times, which commands convert to and from the times of day that clients use.
+// the time of day, and that offset is part of the state: see docs/internals/design/consensus.md#log-time. Rows store
+// log times, which commands convert to and from the times of day that clients use.
 
 // ToClock converts a log time to the time of day.
 func (tx *Txn) ToClock(at int64) int64 { return datatype.ShiftTime(at, -tx.ks.Ahead) }
@@ -52,7 +52,7 @@ func (c *callClock) hasExpired(expireAt int64) bool { return expireAt != 0 && c.
 
 // Scripts often use the time in microseconds as a unique, increasing ID. Writes get even values, the latest of which is
 // kept in the state. Reads cannot update the state, so they get odd values from their node: see
-// docs/adr/0002-log-entries-and-time.md.
+// docs/internals/design/consensus.md#log-time.
 
 // adoptedLeadMax is by how many microseconds the timestamps of another shard may be ahead and still be adopted.
 // Timestamps nearly stand still until log time has caught up, so a shard must not follow clocks that are plainly wrong.

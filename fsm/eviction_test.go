@@ -394,8 +394,8 @@ func TestEvictionOfLongNames(t *testing.T) {
 	}
 }
 
-// TestEvictionLeavesVictimsOnDisk evicts keys that are not cached. After a restart, the walk has to prove first that all
-// keys are known, and must resume when one is not.
+// TestEvictionLeavesVictimsOnDisk evicts keys that are not cached. After a restart, the walk has to prove first that
+// all keys are known, and must resume when one is not.
 func TestEvictionLeavesVictimsOnDisk(t *testing.T) {
 	const keys = 2000
 	tm := newTxnMachine(t, 0)

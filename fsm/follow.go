@@ -8,7 +8,7 @@ import (
 
 // While a cluster follows a Redis server, only that server's replication stream may change its keys. In particular,
 // keys are not expired or evicted until the server deletes them. A full sync is loaded into staged databases, which
-// stay invisible to clients until they atomically replace the live ones. See docs/adr/0026-following.md.
+// stay invisible to clients until they atomically replace the live ones. See docs/internals/design/following.md.
 
 // Following returns whether the cluster follows a server.
 func (tx *Txn) Following() Following { return tx.ks.Settings.Following }

@@ -21,7 +21,7 @@ import (
 	"redoubt/internal/redis/slots"
 )
 
-// test/compat has the test of moves under random commands.
+// test/suites/compat has the test of moves under random commands.
 
 // movedRange is the range that the tests move. It has the hash tag {b}.
 var movedRange = slots.Range{First: 0, Last: slots.Count/2 - 1}

@@ -217,7 +217,7 @@ func (m *Machine) Hidden() Size {
 }
 
 // The methods below distinguish spread keys from home keys, and check whether the placement rule can be changed: see
-// ADR 38.
+// docs/internals/design/sharding.md#key-placement.
 
 // Placement returns the rule of SHARD SPREAD, or nil.
 func (in Internal) Placement() *slots.Placement { return in.tx.ks.Placement() }

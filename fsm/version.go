@@ -4,7 +4,7 @@ import "redoubt/internal/cluster/gate"
 
 // During an upgrade, different releases execute the same log, and every node replays old entries at startup. Any change
 // to a logged command's result, error text, cost, stored bytes or hash must therefore be gated on the cluster version,
-// which is part of the state: see docs/adr/0013-versions.md.
+// which is part of the state: see docs/internals/design/versions.md.
 
 // Version returns the cluster version at the current log position. The lowest version is 1.
 func (tx *Txn) Version() uint32 { return max(tx.ks.Settings.Version, 1) }

@@ -12,7 +12,8 @@ import (
 // for open collections, and a small cache of the pages that the entry has used.
 //
 // Changes still go straight to the change set, so the workspace holds nothing that a lookup could miss or a rollback
-// would have to restore, and it affects neither results nor costs. See docs/adr/0036-workspace.md.
+// would have to restore, and it affects neither results nor costs. See
+// docs/internals/design/storage.md#the-applier-workspace.
 //
 // Only the applier has a workspace. A nil workspace is valid and always empty.
 type workspace struct {

@@ -156,7 +156,7 @@ const (
 const pageHead = `# Metrics
 
 Each node serves these metrics at /metrics, along with the standard Go runtime and process metrics. See
-[monitoring](MONITORING.md#prometheus) for how to scrape them.
+[monitoring](../guides/set-up-alerts.md#prometheus) for how to scrape them.
 
 Names ending in _total are counters. Those ending in _duration_seconds, _round_trip_seconds or _batch_size are
 histograms. The rest are gauges.

@@ -118,7 +118,8 @@ func (a *admission) admitVersion(h transport.Hello) error {
 
 // Raft assumes that an ID is never reused, so two incarnations of a member are treated as different nodes. A new
 // incarnation gets the treatment that raft gives any node outside its configuration: its requests are served, since it
-// may be the leader, but its responses are not counted. See ADR 7 for the safety argument.
+// may be the leader, but its responses are not counted. See docs/internals/design/healing.md#incarnations for the
+// safety argument.
 
 // peerStatus is how this node treats one incarnation of a peer.
 type peerStatus uint8

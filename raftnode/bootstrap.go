@@ -9,10 +9,10 @@ import (
 	"redoubt/internal/system/fault"
 )
 
-// A node may decide to bootstrap while some addresses are unreachable (docs/adr/0033-start.md), or without knowing any,
-// and so risks creating a second cluster beside an existing one. An initial member with an empty log therefore neither
-// campaigns nor votes until the other initial members have either completed a handshake or stayed away, and any
-// existing cluster has had time to contact it.
+// A node may decide to bootstrap while some addresses are unreachable (docs/internals/design/healing.md#startup), or
+// without knowing any, and so risks creating a second cluster beside an existing one. An initial member with an empty
+// log therefore neither campaigns nor votes until the other initial members have either completed a handshake or stayed
+// away, and any existing cluster has had time to contact it.
 
 const (
 	// bootstrapWait is how long an initial member waits for unreachable peers and for contact from an existing cluster.

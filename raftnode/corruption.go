@@ -125,7 +125,8 @@ func (g *Internal) ProvenCorrupt() bool {
 // may hold the only correct copy.
 func (c *stateCheck) advice() string {
 	if len(c.suspects) > 0 || strings.HasPrefix(c.corruptReason(), undecidedWhy) {
-		return "keep all data directories: RECOVERY.md says how to choose the state that counts"
+		return "keep all data directories: docs/guides/recover-a-corrupt-cluster.md " +
+			"says how to choose the state that counts"
 	}
 	return "replace its data directory"
 }

@@ -16,7 +16,7 @@ import (
 // A delivery is a sequence of broadcasts for which the sender waits for receipts. If it succeeds, every other voter has
 // either received the messages or will call Config.Missed, because it sees a gap or was marked absent. A voter
 // therefore does not have to assume that it missed confirmed messages merely because a sender falls silent, crashes or
-// restarts. See docs/adr/0016-pubsub.md.
+// restarts. See docs/internals/design/pubsub.md.
 
 // BeginDelivery begins a delivery of what the caller broadcasts next. The caller must call finish once, which waits for
 // the receipts, and returns nil or ErrUncertain.

@@ -13,7 +13,7 @@ import (
 
 // Key expiry must be identical on all replicas and must survive clock jumps, so it uses log time, which the leader
 // stamps on each entry. Log time advances with the leader's monotonic clock and is slewed towards the voters' wall
-// clocks: see docs/adr/0002-log-entries-and-time.md. At cluster version 1 it is simply the leader's wall clock.
+// clocks: see docs/internals/design/consensus.md#log-time. At cluster version 1 it is simply the leader's wall clock.
 
 const (
 	// clockErrorMax is the tolerance for wall clocks. If a majority of them is further from log time, the difference is

@@ -5,7 +5,7 @@ import (
 	"redoubt/raftnode/raftlog"
 )
 
-// This file collects the special cases for cluster version 1: see docs/adr/0013-versions.md.
+// This file collects the special cases for cluster version 1: see docs/internals/design/versions.md.
 
 // version returns the cluster version. Version 1 is stored as 0.
 func (ms membership) version() uint32 { return max(ms.Version, gate.First) }

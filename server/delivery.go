@@ -13,7 +13,8 @@ import (
 )
 
 // PUBLISH replies only after the other nodes have acknowledged the message. In a transaction that writes, the message
-// travels in the same log entry as the writes instead, so that a crash cannot separate them. See ADR 16.
+// travels in the same log entry as the writes instead, so that a crash cannot separate them. See
+// docs/internals/design/pubsub.md.
 
 // delivery tracks the current segment's unacknowledged messages.
 type delivery struct {

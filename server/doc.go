@@ -27,8 +27,8 @@
 // An event loop performs the same steps without blocking (looprequest.go). Relayed clients (package handback) and
 // clients routed from another shard (package proxied) get ordinary sessions: see clientstate.Class.
 //
-// test/tidy enforces two layering rules: only package execute calls Engine.Do, TryRead and BeginWrite; and dispatch,
-// transactions, blocking calls and Caller are unaware of shards.
+// test/suites/tidy enforces two layering rules: only package execute calls Engine.Do, TryRead and BeginWrite; and
+// dispatch, transactions, blocking calls and Caller are unaware of shards.
 //
 // # Components
 //
@@ -68,5 +68,5 @@
 // Use startServer (fake_test.go) by default. It runs a Server on a fake engine, so a test can inspect requests and
 // inject errors or node states; info_test.go is a short example. The fake engine does not run the real keyspace
 // commands. If a test needs those, use startSmallNode (budget_node_test.go, in package server_test), which runs a real
-// single-node cluster. Tests that need elections or replication belong under test/e2e.
+// single-node cluster. Tests that need elections or replication belong under test/suites.
 package server

@@ -38,7 +38,7 @@ func (s *Server) caller(w http.ResponseWriter, r *http.Request) *server.Caller {
 		refuse(w, resp.NewError(err.Error()))
 	case !c.Proven() && !s.isOwnName(r.Host):
 		// DNS rebinding: a web page can point its own host name to this node, and make up a password where none is
-		// needed. See docs/HTTP.md.
+		// needed. See docs/reference/http.md.
 		fail(w, http.StatusForbidden,
 			"BADHOST requests without a password need a host name that this node knows: see --http-hosts")
 	default:

@@ -25,7 +25,7 @@ const (
 	commandsMax  = 10
 )
 
-// status is the content of /status.json, which docs/HTTP.md describes. Times are in milliseconds, sizes in
+// status is the content of /status.json, which docs/reference/http.md describes. Times are in milliseconds, sizes in
 // bytes.
 type status struct {
 	Node     nodeStatus     `json:"node"`

@@ -1,4 +1,4 @@
-# Alerting rules for a Redoubt cluster. docs/MONITORING.md says what to do about each alert. All nodes of a cluster, or of one shard, must
+# Alerting rules for a Redoubt cluster. docs/guides/set-up-alerts.md says what to do about each alert. All nodes of a cluster, or of one shard, must
 # be in one job whose name begins with "redoubt".
 groups:
   - name: redoubt
@@ -285,7 +285,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: The cluster is missing acknowledged writes found on a member or in the archive. It serves no keys."
-          description: "Keep all volumes. Run the command for one of the choices that redoubt status lists: see RECOVERY.md."
+          description: "Keep all volumes. Run the command for one of the choices that redoubt status lists: see docs/concepts/recovery.md."
       - alert: RedoubtHistoryConflict
         expr: max by (job, shard, node_id, peer) (redoubt_alarm{name="history-conflict"})
         for: 15s
@@ -362,7 +362,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: A restored cluster is not serving keys yet."
-          description: "Provide what it waits for: see RECOVERY.md."
+          description: "Provide what it waits for: see docs/concepts/recovery.md."
       - alert: RedoubtScriptStuck
         expr: max by (job, shard, node_id, peer) (redoubt_alarm{name="script-stuck"})
         for: 1m

@@ -1,4 +1,4 @@
-# An example configuration for three nodes that were started with --http-listen :8379. docs/MONITORING.md describes the
+# An example configuration for three nodes that were started with --http-listen :8379. docs/guides/set-up-alerts.md describes the
 # metrics and alerts.
 global:
   scrape_interval: 15s

@@ -1,4 +1,4 @@
-# An image that replaces redis and valkey/valkey by its name alone: see docs/DROP-IN.md. "make image" builds it.
+# An image that replaces redis and valkey/valkey by its name alone: see docs/getting-started/replace-a-redis-container.md. "make image" builds it.
 ARG REDOUBT_IMAGE=redoubt
 FROM ${REDOUBT_IMAGE} AS program
 

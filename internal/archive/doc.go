@@ -1,6 +1,6 @@
 // Package archive defines the format of the continuous archive, which stores a cluster's committed log in an object
 // store, together with base snapshots from which it can be replayed. See archiver.Archiver for how nodes maintain it,
-// and ADR 28 for the rationale.
+// and docs/internals/design/archive.md for the rationale.
 //
 // # Layout
 //

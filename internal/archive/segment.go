@@ -44,7 +44,7 @@ type Segment struct {
 	cold             bool
 }
 
-// Hash is the hash of the state right after an entry: see ADR 9.
+// Hash is the hash of the state right after an entry: see docs/internals/design/healing.md#state-hashes.
 type Hash struct{ Index, Sum uint64 }
 
 // EndsWith reports whether e is the segment's last entry. Entries with proposals contain a random seed, so this

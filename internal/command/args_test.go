@@ -27,7 +27,7 @@ func TestParseInt(t *testing.T) {
 	}
 }
 
-// The expected sums are those of Redis on x86. test/compat has many more.
+// The expected sums are those of Redis on x86. test/suites/compat has many more.
 func TestFloats(t *testing.T) {
 	for _, c := range []struct{ a, b, sum string }{
 		{"0", "0.1", "0.1"},

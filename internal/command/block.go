@@ -472,7 +472,7 @@ func cmdBZMPop(tx *fsm.Txn, args [][]byte) resp.Reply {
 
 // Blocked clients are served in log order, regardless of which node they are connected to. To publish that order, a
 // blocking call is logged wrapped in TRY, or in LINEUP if other clients already wait for the same key. A call that
-// would find nothing skips the log (idle.go). See docs/adr/0019-wait-queue.md.
+// would find nothing skips the log (idle.go). See docs/internals/design/clients.md#blocking-commands.
 
 // queueArgs is the index of the blocking call in a call of TRY or LINEUP.
 const queueArgs = 3

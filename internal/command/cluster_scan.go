@@ -49,7 +49,8 @@ var (
 	errClusterCursorSlot = resp.NewError("ERR Cursor slot mismatch with SLOT argument")
 )
 
-// A cursor of SCAN stands for a position, which is a slot followed by a hash: see docs/adr/0003-key-layout.md.
+// A cursor of SCAN stands for a position, which is a slot followed by a hash: see
+// docs/internals/design/storage.md#key-layout.
 const (
 	hashBits     = 48
 	positionBits = 14 + hashBits

@@ -1,9 +1,9 @@
 // Package command defines the command table and implements the commands that operate on the keyspace.
 //
-// Each command is declared once, as a Spec. Dispatch, ACL checks, COMMAND and docs/COMMANDS.md all derive from it. A
-// keyspace command also has a Run function, which takes a transaction and arguments and returns a reply. The package is
-// independent of connections, the Raft log and the storage engine. Throughout, a "call" is one invocation of a command,
-// and a "logged call" is one that goes through the log and is executed by every node.
+// Each command is declared once, as a Spec. Dispatch, ACL checks, COMMAND and docs/reference/commands.md all derive
+// from it. A keyspace command also has a Run function, which takes a transaction and arguments and returns a reply. The
+// package is independent of connections, the Raft log and the storage engine. Throughout, a "call" is one invocation of
+// a command, and a "logged call" is one that goes through the log and is executed by every node.
 //
 // # Determinism
 //
@@ -17,15 +17,15 @@
 //   - Do not handle I/O errors. The transaction records them and returns zero values, and the node then stops.
 //
 // Work is limited by a deterministic cost rather than by elapsed time. Data types charge for their own work, and a Run
-// function must charge for any additional loops or allocations. test/e2e/bounds catches missing charges, as well as
+// function must charge for any additional loops or allocations. test/suites/bounds catches missing charges, as well as
 // work that grows with data the call neither returns nor changes. lookupString assembles chunked strings, so a string
 // command needs a separate code path only if it operates on part of a long string (long_string.go).
 //
 // # Cluster versions
 //
-// During a rolling upgrade, old and new builds apply the same log (docs/adr/0013-versions.md). Spec.Version is the
-// cluster version that introduced a command, or 0 for the first release. Until the cluster reaches that version, the
-// command is rejected for clients and is invisible to scripts, ACL rules, ONCE and COMMAND: there is one table per
+// During a rolling upgrade, old and new builds apply the same log (docs/internals/design/versions.md). Spec.Version is
+// the cluster version that introduced a command, or 0 for the first release. Until the cluster reaches that version,
+// the command is rejected for clients and is invisible to scripts, ACL rules, ONCE and COMMAND: there is one table per
 // version, and Table.Exec selects the one that matches the replicated state. New node-internal commands take the prefix
 // NODE| so that they cannot collide with custom commands (custom.go).
 //
@@ -41,7 +41,7 @@
 //     rejected until the whole cluster is upgraded. Read-only commands also need a gate, because scripts can call them.
 //  2. hash.go: add the Spec to the list at the top of the file, and the Run function below it.
 //  3. hash_test.go (create it if necessary): list the expected replies in RESP3. A score, for example, is ",1.5".
-//  4. docs/COMMANDS.md: run "make generate".
+//  4. docs/reference/commands.md: run "make generate".
 //  5. CHANGELOG.md: add a line to the unreleased section.
 //
 // The Spec, function and test look like this:
@@ -89,20 +89,20 @@
 // These tests pick up the new command automatically by generating calls from its Syntax:
 //
 //	go test ./internal/command                            arity, keys and options agree with Syntax
-//	go test ./test/compat -run TestReplicasAgree          replicas reach the same state
-//	go test ./test/e2e/bounds -run TestBounds/HINCRBYMAX  memory and work stay within the limits and charged cost
-//	go test -tags e2e ./test/e2e/bounds -run TestGrowth   work grows only with what the call returns or changes
+//	go test ./test/suites/compat -run TestReplicasAgree          replicas reach the same state
+//	go test ./test/suites/bounds -run TestBounds/HINCRBYMAX  memory and work stay within the limits and charged cost
+//	go test -tags e2e ./test/suites/bounds -run TestGrowth   work grows only with what the call returns or changes
 //
 // If the work legitimately grows with something else, add an exception and its reason to
-// test/e2e/bounds/growths_test.go. HINCRBYMAX needs one, because a field lookup slows down as neighbouring fields grow.
-// TestGrowth also fails if a small change sends a whole collection to Redis replicas, which is correct but wasteful. To
-// avoid that, list HINCRBYMAX next to HINCRBY in effects.go.
+// test/suites/bounds/growths_test.go. HINCRBYMAX needs one, because a field lookup slows down as neighbouring fields
+// grow. TestGrowth also fails if a small change sends a whole collection to Redis replicas, which is correct but
+// wasteful. To avoid that, list HINCRBYMAX next to HINCRBY in effects.go.
 //
 // If the command exists in Redis, copy its flags, keys, ACL categories and tips from COMMAND INFO and COMMAND DOCS, set
 // Origin and Since, and describe any difference in Differs. If it exists in Redis 7.2, recorded replies replace step 3:
-// add calls to test/compat/testdata/hash.txt and a template to testdata/random/hash.txt, then run
+// add calls to test/suites/compat/testdata/hash.txt and a template to testdata/random/hash.txt, then run
 //
-//	go test ./test/compat -record -redis PATH
+//	go test ./test/suites/compat -record -redis PATH
 //
 // # Adding an option
 //

@@ -25,8 +25,8 @@ INFO and HELLO report version 8.0.6 (7.2.6 at cluster version 1). These parts of
 | Missing | Instead |
 | --- | --- |
 | Vector sets: VADD, VSIM and others | |
-| Time series, cuckoo filters, count-min sketches, top-k and t-digest | [Custom commands](EMBEDDING.md) |
-| [Parts of search](SEARCH.md#differences-from-redis), such as shapes and spelling | |
+| Time series, cuckoo filters, count-min sketches, top-k and t-digest | [Custom commands](../guides/embed-a-node.md) |
+| [Parts of search](search.md#unsupported-features), such as shapes and spelling | |
 | os.clock in scripts | redis.call("TIME") |
 | Errors for invalid BITCOUNT and BITPOS ranges on a missing key | The key is treated as an empty string, as in 7.2 |
 | redis.REDIS_VERSION of 8 in scripts | It is always 7.2.6, so that all nodes agree |

@@ -158,7 +158,8 @@ func scriptSub(name string, arity int, flags Flags, since, complexity string, ti
 	case "DEBUG":
 		s.Differs = "There is no debugger. A client that has asked for it can't run scripts until `SCRIPT DEBUG NO`."
 	case "KILL":
-		s.Differs = "Ends only scripts that have not written, on this node or [any shard](CLIENTS.md#other-clients). " +
+		s.Differs = "Ends only scripts that have not written, on this node or " +
+			"[any shard](sharded-commands.md#changed-behaviour). " +
 			"`lua-instruction-limit` ends all others."
 	case "SHOW":
 		s.Origin = OtherServer

@@ -93,7 +93,7 @@ func functionSub(
 	}
 	if name == "KILL" {
 		s.Differs = "Ends only functions that have not written, on this node or " +
-			"[any shard](CLIENTS.md#other-clients). `lua-instruction-limit` ends all others."
+			"[any shard](sharded-commands.md#changed-behaviour). `lua-instruction-limit` ends all others."
 	}
 	return s
 }

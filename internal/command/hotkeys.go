@@ -11,7 +11,7 @@ var hotKeysCommand = Spec{
 	Complexity: "as the subcommand",
 	Summary:    "Finds the keys that take the most time and traffic.",
 	Origin:     LaterRedis,
-	Differs:    "Covers [all nodes of a shard](MONITORING.md#hot-keys).",
+	Differs:    "Covers [all nodes of a shard](../guides/diagnose-slow-commands.md#hot-keys).",
 	Help: []string{
 		"START METRICS <count> [CPU] [NET] [COUNT <k>] [DURATION <seconds>] [SAMPLE <ratio>] [SLOTS <count> <slot>...]",
 		"    Starts to track the 10 or <k> heaviest keys, in all calls or in one of <ratio>.",

@@ -11,7 +11,7 @@ import (
 )
 
 // A blocking call that would find nothing does not need a log entry. The node detects this case with a read and parks
-// the client directly. See docs/adr/0019-wait-queue.md.
+// the client directly. See docs/internals/design/clients.md#blocking-commands.
 
 const wouldWaitName = "NODE|WOULDWAIT"
 

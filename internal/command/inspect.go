@@ -110,7 +110,7 @@ var inspectCommands = []Spec{
 		},
 		Sub: []Spec{
 			latencySpec("DOCTOR", 2, "2.8.13", tipsLatency, "Returns what took long, and advice.",
-				"The text and the events differ: see [monitoring](MONITORING.md)."),
+				"The text and the events differ: see [monitoring](monitoring.md)."),
 			latencySpec("GRAPH", 3, "2.8.13", tipsLatency, "Returns the samples of an event as a drawing.",
 				"").withSyntax("event"),
 			helpSpec("LATENCY", CategoryServer, "2.8.13"),

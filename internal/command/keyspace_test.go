@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// test/compat compares replies with Redis. Here are the tests of replies that depend on the clock, and of
+// test/suites/compat compares replies with Redis. Here are the tests of replies that depend on the clock, and of
 // what only Redoubt has.
 
 func TestExpiryFollowsTheLog(t *testing.T) {

@@ -68,7 +68,7 @@ func TestCallKeys(t *testing.T) {
 	}
 }
 
-// MIGRATE has no Run, so that test/compat cannot see which keys it uses.
+// MIGRATE has no Run, so that test/suites/compat cannot see which keys it uses.
 func TestKeysOfMigrate(t *testing.T) {
 	options := []string{"COPY", "keys", "KEYS", "AUTH", "auth2", "a", "REPLACE", "keys a b", "@"}
 	r := rand.New(rand.NewPCG(1, 1))

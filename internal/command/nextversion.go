@@ -8,7 +8,7 @@ import (
 	"redoubt/internal/redis/resp"
 )
 
-// A build with the tag nextversion has one command of a future cluster version, so that test/e2e/releases can try an
+// A build with the tag nextversion has one command of a future cluster version, so that test/suites/releases can try an
 // upgrade to it.
 func init() {
 	stringCommands = append(stringCommands, Spec{

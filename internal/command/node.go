@@ -60,7 +60,7 @@ var serverCommands = []Spec{
 				Tips:       tipsNodes,
 				Summary:    "Changes configuration parameters.",
 				Differs: "Affects this node until it stops, except for `requirepass` and the [cluster-wide " +
-					"settings](SETTINGS.md#cluster-wide-settings).",
+					"settings](settings.md#cluster-wide-settings).",
 			},
 		},
 	},

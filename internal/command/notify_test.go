@@ -50,7 +50,7 @@ func TestEventSettings(t *testing.T) {
 	}
 }
 
-// TestEvents in test/compat omits the events of expired and evicted keys, whose time Redis does not define.
+// TestEvents in test/suites/compat omits the events of expired and evicted keys, whose time Redis does not define.
 func TestExpiredAndEvicted(t *testing.T) {
 	m := newFirstMachine(t)
 	m.observed.listens = true

@@ -33,7 +33,8 @@ var (
 // onceArgs is the index of the wrapped call in a call of ONCE.
 const onceArgs = 4
 
-// onceCommands let clients repeat a write without executing it twice. See docs/adr/0018-sessions.md.
+// onceCommands let clients repeat a write without executing it twice. See
+// docs/internals/design/clients.md#key-versions-and-sessions.
 func onceCommands(t *versionTable) []Spec {
 	return []Spec{
 		{

@@ -12,7 +12,7 @@ import (
 
 // In a sharded cluster, sessions live on the home shard. Any other shard executes a ONCE call only with a ticket, which
 // the home shard issues by logging a claim, and then records the call in its own copy of the session. See
-// docs/adr/0018-sessions.md.
+// docs/internals/design/clients.md#key-versions-and-sessions.
 
 // sessionCopiesMax leaves room for the copies of sessions that have ended since the last sweep.
 const sessionCopiesMax = 4 * fsm.SessionsMax

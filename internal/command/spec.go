@@ -9,8 +9,8 @@ import (
 	"redoubt/internal/redis/resp"
 )
 
-// Spec declares a command. Dispatch, COMMAND and docs/COMMANDS.md all derive from it. A Spec must not be modified after
-// it is passed to NewTable. The package comment explains how to add one.
+// Spec declares a command. Dispatch, COMMAND and docs/reference/commands.md all derive from it. A Spec must not be
+// modified after it is passed to NewTable. The package comment explains how to add one.
 type Spec struct {
 	// Name is the upper-case command name. A subcommand's name includes its parent's, as in "OBJECT FREQ".
 	Name string
@@ -21,13 +21,14 @@ type Spec struct {
 	Syntax string
 	Flags  Flags
 	Keys   Keys
-	// Category is the chapter of docs/COMMANDS.md. It implies the ACL category of the same name, if there is one.
+	// Category is the chapter of docs/reference/commands.md. It implies the ACL category of the same name, if there is
+	// one.
 	Category      Category
 	ACLCategories ACLCategories // those that neither Category nor Flags imply
 	// Since is the Origin release that introduced the command. Use sinceNextRelease for a new Redoubt command.
 	Since string
 	// Version is the cluster version that introduced the command, or 0 for the first release. Until the cluster reaches
-	// it, the command is rejected and is invisible to scripts and ACL rules. See docs/adr/0013-versions.md.
+	// it, the command is rejected and is invisible to scripts and ACL rules. See docs/internals/design/versions.md.
 	Version uint32
 	// VersionOf returns the cluster version required by a call's options, for commands that gained options later. Below
 	// that version scripts get a syntax error, as they would from an older build.
@@ -115,7 +116,7 @@ type Origin uint8
 
 // The origins of commands.
 const (
-	// Redis72 is Redis 7.2 or earlier. test/compat compares these commands with recorded replies of that server.
+	// Redis72 is Redis 7.2 or earlier. test/suites/compat compares these commands with recorded replies of that server.
 	Redis72 Origin = iota
 	// LaterRedis is a release of Redis after 7.2.
 	LaterRedis

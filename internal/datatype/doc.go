@@ -47,12 +47,12 @@
 //  5. Write the commands in internal/command/NAME.go, following that package's doc.go, and register them in
 //     newVersionTable in table.go. Use the gate as each Spec's Version. A command checks the row's Kind, returns
 //     errWrongType on a mismatch, and calls Open(fsm.StoreOf(tx), key, row). Package fsm needs no changes; use the
-//     class fsm.EventModule for keyspace events. To give the type its own section in docs/COMMANDS.md, add a Category
-//     to spec.go and to the chapters in docs_test.go.
+//     class fsm.EventModule for keyspace events. To give the type its own section in docs/reference/commands.md, add a
+//     Category to spec.go and to the chapters in docs_test.go.
 //  6. Test the type against a model using memstore.Store (test/memstore), whose Check method detects leaked pages. Add
-//     a command that builds a large value to kinds in test/e2e/bounds/values_test.go, so that every command's cost is
-//     checked against the new type.
-//  7. Document the on-disk format in docs/adr/0014-collections.md.
+//     a command that builds a large value to kinds in test/suites/bounds/values_test.go, so that every command's cost
+//     is checked against the new type.
+//  7. Document the on-disk format in docs/internals/design/storage.md#collections.
 //
 // A few optional features do not go through the registry:
 //

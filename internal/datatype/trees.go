@@ -136,7 +136,7 @@ const TrimEffort = 1 << 20
 //
 // Its running time is bounded regardless of the range: after spending TrimEffort, it detaches whole subtrees without
 // reading them. Their pages become garbage, and count towards the collection's size and hash until a sweep deletes
-// them. See Type.Free and docs/adr/0014-collections.md.
+// them. See Type.Free and docs/internals/design/storage.md#collections.
 //
 // gone, if non-nil, is called for each entry that is deleted immediately, at an effort of perEntry per call.
 func (t *Trees) Trim(tree *btree.Tree, from, to uint64, perEntry int64, gone func(key, value []byte)) {

@@ -87,7 +87,7 @@ func (l *simLedger) total() (sum int) {
 }
 
 // unchanged reports whether an account is as it was seen. For WATCH, a key that was missing and is missing has
-// not changed: see docs/GUARANTEES.md.
+// not changed: see docs/concepts/guarantees.md.
 func (l *simLedger) unchanged(seen *simLedger, i int) bool {
 	return l.stamp[i] == seen.stamp[i] || !l.open[i] && !seen.open[i]
 }

@@ -10,7 +10,7 @@ import (
 )
 
 // A cluster with several initial members starts at cluster version 1. This file keeps requests from executing under
-// that version's rules: see docs/adr/0013-versions.md.
+// that version's rules: see docs/internals/design/versions.md.
 
 // bootstrapPoll is the interval at which a new cluster checks whether its first writes may proceed.
 const bootstrapPoll = 5 * time.Millisecond

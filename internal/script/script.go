@@ -5,7 +5,8 @@
 // exceeds a limit. A run therefore depends only on its source, keys, arguments, seed and the replies from its Host.
 // Limits count instructions and reachable Lua values instead of elapsed time and heap size, and tables reproduce Lua
 // 5.1's layout so that iteration order is fixed. The package is independent of the command table and the log;
-// redis.call goes through the Host. docs/adr/0017-scripts.md explains why no existing interpreter is used.
+// redis.call goes through the Host. docs/internals/design/execution.md#scripts explains why no existing interpreter is
+// used.
 //
 // There is no bytecode. Source is parsed into a syntax tree, and each node is compiled to a Go closure.
 //

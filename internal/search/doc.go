@@ -1,5 +1,5 @@
-// Package search executes FT.* queries and reports against an open index. See docs/SEARCH.md for the commands and
-// docs/adr/0031-search.md for the design.
+// Package search executes FT.* queries and reports against an open index. See docs/reference/search.md for the commands
+// and docs/internals/design/search.md for the design.
 //
 // Scripts can run searches, so a search may execute on every node and must produce the same reply at the same cost. The
 // determinism rules in package command apply here too.

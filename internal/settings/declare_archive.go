@@ -8,7 +8,7 @@ func (n *Node) archiveSettings() []Setting {
 			Otherwise:   "no archive",
 			Placeholder: "LOCATION",
 			Help:        "Continuously archive the log and base snapshots to s3://bucket/prefix or a directory.",
-			More:        "See [the archive](ARCHIVE.md).",
+			More:        "See [the archive](../concepts/archive.md).",
 		},
 		{
 			Name:    "archive-keep",
@@ -21,7 +21,7 @@ func (n *Node) archiveSettings() []Setting {
 			Value:   size(&n.Config.ArchiveMaxBytes),
 			Default: "0",
 			Help:    "Archive size limit, enforced by pruning the oldest history; 0 means no limit.",
-			More:    "See [archive size](ARCHIVE.md#size).",
+			More:    "See [archive size](../guides/size-the-archive.md).",
 		},
 		{
 			Name:    "archive-log-bytes",
@@ -56,7 +56,7 @@ func (n *Node) archiveSettings() []Setting {
 			Placeholder: "TIME",
 			Help: "Like --restore-to, but nodes with data set it aside once all have restarted with the same value. " +
 				"Safe to leave set.",
-			More: "See [restoring over data](ARCHIVE.md#restoring-over-data).",
+			More: "See [restoring over data](../guides/rewind-a-cluster.md).",
 		},
 		{
 			Name:  "restore-over",
@@ -69,7 +69,7 @@ func (n *Node) archiveSettings() []Setting {
 			Placeholder: "FROM/TO",
 			Help: "Let a restore discard this range of unarchived writes. The waiting nodes print the value to use. " +
 				"Safe to leave set.",
-			More: "See [unarchived writes](ARCHIVE.md#writes-that-the-archive-lacks).",
+			More: "See [unarchived writes](../guides/rewind-a-cluster.md#writes-missing-from-the-archive).",
 		},
 		{
 			Name:        "restore-identity",

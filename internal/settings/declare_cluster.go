@@ -23,14 +23,14 @@ func (n *Node) clusterSettings() []Setting {
 			Otherwise:   "no limit",
 			Placeholder: "N",
 			Help:        "Cap the cluster version at N, so that nodes can be rolled back to the matching release.",
-			More:        "See [upgrading](UPGRADING.md).",
+			More:        "See [upgrading](../guides/upgrade.md).",
 		},
 		{
 			Name:  "self-heal",
 			Value: yesNo(&n.Config.SelfHeal),
 			Help: "Rejoin the cluster automatically if the data directory is lost or damaged. Bootstrapping a new " +
 				"cluster then requires all initial members.",
-			More: "See [healing](CLUSTER.md#healing).",
+			More: "See [healing](../concepts/self-healing.md).",
 		},
 		{
 			Name:        "installation",
@@ -45,7 +45,7 @@ func (n *Node) clusterSettings() []Setting {
 			Value:   yesNo(&n.Config.Learner),
 			PerNode: true,
 			Help:    "Make --join add a learner, which replicates but does not vote or lead until RAFT PROMOTE.",
-			More:    "See [learners](CLUSTER.md#learners).",
+			More:    "See [learners](../guides/add-a-node.md#learners).",
 		},
 		flagFor(dynamic.ReplicaReadOnly, yesNo(&n.Config.ReplicaReadOnly)),
 		flagFor(dynamic.LeaderPriority, number(&n.Config.LeaderPriority)),
@@ -62,7 +62,7 @@ func (n *Node) clusterSettings() []Setting {
 			Default: "0s",
 			Help: "After SIGTERM or SIGINT, keep serving for up to this long, until the other voters can form a " +
 				"majority without this node.",
-			More: "See [stopping a node](CLUSTER.md#waiting-until-the-node-can-be-spared).",
+			More: "See [stopping a node](../guides/stop-a-node.md#wait-until-the-node-is-safe-to-stop).",
 		},
 		flagFor(dynamic.Sharding, yesNo(&n.Sharding)),
 		{

@@ -47,7 +47,7 @@ func (n *Node) startSettings() []Setting {
 			PerNode:     true,
 			Help: "Client addresses of a cluster to join. Only used by a node without data. A node listed in " +
 				"--cluster checks them before it bootstraps a new cluster.",
-			More: "See [adding nodes](CLUSTER.md#growing-and-shrinking).",
+			More: "See [adding nodes](../guides/add-a-node.md).",
 		},
 	}
 }
@@ -99,7 +99,7 @@ func (n *Node) networkSettings() []Setting {
 			Otherwise:   "the --listen port + 20000, if free",
 			Placeholder: "PORT",
 			Help:        "Port for Redis Sentinel clients, on the --listen host; 0 disables it.",
-			More:        "See [Sentinel clients](CLIENTS.md#sentinel-clients).",
+			More:        "See [Sentinel clients](../concepts/client-modes.md#sentinel-clients).",
 		},
 		{
 			Name:        "tls-sentinel-port",
@@ -129,7 +129,7 @@ func (n *Node) networkSettings() []Setting {
 			Otherwise:   "none",
 			Placeholder: "HOST:PORT",
 			Help:        "Address for the HTTP API, health probes, metrics and status page.",
-			More:        "See [HTTP](HTTP.md).",
+			More:        "See [HTTP](http.md).",
 		},
 		{
 			Name:        "http-hosts",
@@ -137,7 +137,7 @@ func (n *Node) networkSettings() []Setting {
 			Placeholder: "NAME",
 			Help: "Host names accepted in unauthenticated HTTP requests, in addition to IP addresses, localhost and " +
 				"the --advertise hosts.",
-			More: "See [HTTP access control](HTTP.md#who-may-do-what).",
+			More: "See [HTTP access control](http.md#access-control).",
 		},
 	}
 }
@@ -149,7 +149,7 @@ func (n *Node) clientsSettings() []Setting {
 			Value:   oneOf(&n.Config.Reads, "linearizable", "lease", "local"),
 			Default: "lease",
 			Help:    "Read consistency: linearizable, lease or local.",
-			More:    "See [read modes](GUARANTEES.md#read-modes).",
+			More:    "See [read modes](../concepts/guarantees.md#read-modes).",
 		},
 		flagFor(dynamic.MaxStaleness, duration(&n.Config.MaxStaleness, notNegative, zeroIsNone)),
 		{

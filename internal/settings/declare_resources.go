@@ -21,8 +21,8 @@ func (n *Node) storageSettings() []Setting {
 			Name:  "accept-loss",
 			Value: yesNo(&n.Config.AcceptLoss),
 			Help:  "Start a single node even if its log is missing acknowledged writes, losing them permanently.",
-			More: "See [startup failures](CLUSTER.md#when-a-node-refuses-to-start). With `appendfsync everysec`, it " +
-				"also lets a node [vote after a power failure](GUARANTEES.md#appendfsync).",
+			More: "See [startup failures](../guides/repair-a-damaged-node.md). With `appendfsync everysec`, it " +
+				"also lets a node [vote after a power failure](../concepts/guarantees.md#appendfsync).",
 		},
 	}
 }

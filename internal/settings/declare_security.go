@@ -9,7 +9,7 @@ func (n *Node) usersSettings() []Setting {
 			Name:  "reset-password",
 			Value: yesNo(&n.Server.ResetPassword),
 			Help:  "At startup, enable the default user and replace its passwords with --requirepass.",
-			More:  "See [resetting the password](SECURITY.md#resetting-the-password).",
+			More:  "See [resetting the password](../guides/set-a-password.md#reset-a-lost-password).",
 		},
 		{
 			Name:        "aclfile",
@@ -54,7 +54,7 @@ func (n *Node) tlsSettings() []Setting {
 			Value:       text(&n.Server.TLS.Listen),
 			Placeholder: "HOST:PORT",
 			Help:        "Address to listen on for TLS clients.",
-			More:        "See [TLS for clients](SECURITY.md#tls-for-clients).",
+			More:        "See [TLS for clients](../guides/enable-tls.md).",
 		},
 		{
 			Name:        "tls-advertise",
@@ -135,7 +135,7 @@ func (n *Node) tlsSettings() []Setting {
 			Value: yesNo(&n.Config.SecretRollover),
 			Help: "Keep the previous cluster secret in --data-dir until all nodes have the new one, so that it can " +
 				"be rotated in one step.",
-			More: "See [changing the secret](SECURITY.md#changing-the-secret).",
+			More: "See [changing the secret](../guides/set-the-cluster-secret.md).",
 		},
 		{
 			Name:  "tls",

@@ -3,8 +3,9 @@
 //
 // Each setting is declared once: in dynamic/declare.go if CONFIG SET can change it, and otherwise in one of this
 // package's declare_*.go files. The flag, environment variable, settings file entry, help and shell completion are
-// derived from the declaration at run time. "make generate" writes the rest: docs/SETTINGS.md, deploy/redoubt.conf,
-// docker-compose.yml and server/parameters_generated.go. TestDocs fails while any of them is stale.
+// derived from the declaration at run time. "make generate" writes the rest: docs/reference/settings.md,
+// deploy/redoubt.conf, docker-compose.yml and server/parameters_generated.go. TestDocs fails while any of them is
+// stale.
 //
 // After following one of the checklists below, run "make generate" and add a line to CHANGELOG.md. Do not add a field
 // to server.Config or redoubt.Config, where it would become permanent public API. Applications that embed a server pass

@@ -1,5 +1,5 @@
 // Package shard partitions the 16384 hash slots among several Raft groups. See mover.Agent for the slot move protocol
-// and docs/adr/0030-shards.md for the design.
+// and docs/internals/design/sharding.md for the design.
 //
 // A shard is one Raft group, and its own log is the authority on which slots it serves. The first shard, called the
 // home shard, also stores the Map of the whole cluster. Every other shard keeps a copy of the map for routing, but its

@@ -42,7 +42,7 @@ type acknowledgement struct {
 //
 // Syncing this file on every update would double the cost of an append. It survives a process crash, and a power
 // failure loses at most ackedSyncInterval of updates. It may thus lag behind the log, but never claims more than the
-// log has on disk. See ADR 10.
+// log has on disk. See docs/internals/design/healing.md#detecting-disk-damage.
 type ackFile struct {
 	synced func() (wal uint64, bytes int64) // returns how far the write-ahead log is durable
 

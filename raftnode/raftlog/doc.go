@@ -2,7 +2,7 @@
 //
 // Unless syncs are deferred, entries are durable when Append returns. A write-ahead log (WAL) cannot tell a torn final
 // write from the loss of acknowledged entries, so a separate file records the acknowledged position, and Open checks
-// the log against it: see ADR 10.
+// the log against it: see docs/internals/design/healing.md#detecting-disk-damage.
 //
 //	log.go       appending and truncating
 //	storage.go   the raft.Storage read methods

@@ -13,7 +13,7 @@ import (
 
 // A log may be synced late, which means that its syncs are deferred (appendfsync everysec). Append then returns as soon
 // as the operating system has the entries. A crash of the process loses nothing, but a power failure may lose
-// everything after the last Sync. See ADR 25.
+// everything after the last Sync. See docs/internals/design/consensus.md#deferred-syncs.
 
 // unsyncedMarker is a file that exists while the log is synced late, and holds the boot ID of the machine. If Open
 // finds the marker of an earlier boot, the end of the log may be missing.

@@ -63,7 +63,7 @@ func (c *cluster) start() error {
 // moveAway makes the others reach some nodes, which have not started, through a delay.Proxy.
 func (c *cluster) moveAway(delayOf func(hello []byte) time.Duration, nodes ...*node) error {
 	for _, nd := range nodes {
-		// After a failed handshake, a node would bypass the proxy: see docs/adr/0035-restarts.md.
+		// After a failed handshake, a node would bypass the proxy: see docs/internals/design/membership.md#restarts.
 		proxy, err := delay.Proxy(nd.raftAddr, readyTimeout, delayOf)
 		if err != nil {
 			return err

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Records HEAD as a release and opens the next one: after-release.sh NEXT, where NEXT is the number of the next release.
-# With --no-fixtures after NEXT it only edits the sources and the manual. See docs/RELEASING.md. Needs GNU sed.
+# With --no-fixtures after NEXT it only edits the sources and the manual. See docs/internals/releasing.md. Needs GNU sed.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
@@ -38,7 +38,7 @@ done
 edit internal/command/spec.go "s/^(const sinceNextRelease = ).*/\1\"$next\"/"
 
 edit CHANGELOG.md "s/^## Unreleased$/&\n\nCluster version $((version + 1)).\n\n## Release $number/"
-edit docs/RELEASING.md "s/^\| $number \| not released .*/| $number | $name | $version |\n| $next | not released | $((version + 1)) |/"
+edit docs/internals/releasing.md "s/^\| $number \| not released .*/| $number | $name | $version |\n| $next | not released | $((version + 1)) |/"
 for page in rehearse-recovery recover-with-compose; do
 	edit "docs/guides/$page.md" "s/release [0-9.]+, which has cluster version [0-9]+/release $number, which has cluster version $version/"
 done

@@ -14,7 +14,7 @@ type Release struct {
 	commit  string
 }
 
-// All has the releases, the oldest first. docs/RELEASING.md has their numbers.
+// All has the releases, the oldest first. docs/internals/releasing.md has their numbers.
 var All = []Release{
 	{"ac8bc2b", 1, "ac8bc2badd488bae14c5620cdc3ecc369c06cfdd"},
 	{"870e2c1", 2, "870e2c1d487e7ba3b28e2c75cdd5b011daec1c53"},

@@ -19,7 +19,7 @@ import (
 const (
 	// serversVariable names a directory with programs like redis-server. The default is where make servers puts them.
 	serversVariable = "REDOUBT_TEST_SERVERS"
-	// recordingsVariable names a directory with replies and files of Redis's modules: see docs/TESTING.md.
+	// recordingsVariable names a directory with replies and files of Redis's modules: see docs/internals/testing.md.
 	recordingsVariable = "REDOUBT_TEST_MODULES"
 	// requiredVariable makes Missing fail. .ci/run sets it.
 	requiredVariable = "REDOUBT_TEST_REQUIRED"

@@ -1,4 +1,4 @@
-# The settings of the chart, which values.schema.json checks. docs/KUBERNETES.md has the steps of each task.
+# The settings of the chart, which values.schema.json checks. docs/guides/deploy-on-kubernetes.md has the steps of each task.
 
 # A parent chart may also set "enabled" for its condition, and global.imageRegistry, which applies unless you name a
 # registry in image.repository.
@@ -34,7 +34,7 @@ minReadySeconds: 30
 # The name that tells this cluster from others in its archive. Set it to restore the archive of another namespace or release.
 installation: "" # default: NAMESPACE/RELEASE, followed by /NAME if the name is overridden
 
-# Each shard is a StatefulSet with this many replicas and founders: see docs/SHARDING.md. A second shard turns sharding on.
+# Each shard is a StatefulSet with this many replicas and founders: see docs/concepts/sharding.md. A second shard turns sharding on.
 # To divide only a cache, name its database and prefixes first, as in extraArgs: ["--spread=0,cache:"].
 shards: 1
 
@@ -52,7 +52,7 @@ auth:
 
 storage:
   enabled: true # false uses an emptyDir, which is lost with its pod; fixed after the install
-  size: 20Gi # Kubernetes refuses a change: see "Larger disks" in docs/KUBERNETES.md
+  size: 20Gi # Kubernetes refuses a change: see docs/guides/change-a-helm-release.md
   className: "" # default: the default storage class
   labels: {} # for the claims; as with size, Kubernetes refuses a change
   annotations: {} # likewise
@@ -66,7 +66,7 @@ service:
 
 # The Jobs that run around each change, and the pod of "helm test".
 hooks:
-  enabled: true # set false for "helm template | kubectl apply": see "GitOps" in docs/KUBERNETES.md
+  enabled: true # set false for "helm template | kubectl apply": see docs/guides/deploy-with-gitops.md
   annotations: {}
   podAnnotations: {} # such as {sidecar.istio.io/inject: "false"}
   resources: {} # default: requests of 10m and 64Mi; limits of 256Mi, and of 200m if the nodes have a CPU limit
@@ -111,7 +111,7 @@ serviceMonitor:
   interval: 15s
   labels: {}
 
-# The alerts of docs/MONITORING.md for this cluster. Needs serviceMonitor.
+# The alerts of docs/guides/set-up-alerts.md for this cluster. Needs serviceMonitor.
 prometheusRule:
   enabled: false
   labels: {}
@@ -123,7 +123,7 @@ networkPolicy:
     - podSelector: {} # all pods in this namespace
 
 # Cluster-wide settings such as --maxmemory take only their first value from a flag. Change them with CONFIG SET.
-extraArgs: [] # further flags, such as [--log-format=json]: see docs/SETTINGS.md
+extraArgs: [] # further flags, such as [--log-format=json]: see docs/reference/settings.md
 extraEnv: [] # further variables, which take the place of the chart's variables with the same names
 extraVolumes: [] # such as a Secret for --aclfile, or a ConfigMap for --config
 extraVolumeMounts: []

@@ -2,7 +2,7 @@ package keyspace
 
 import "redoubt/internal/cluster/gate"
 
-// The data set has a limit, and so may each database: see docs/adr/0015-maxmemory.md.
+// The data set has a limit, and so may each database: see docs/internals/design/memory.md#eviction.
 
 // ChargedBytes returns the data set size that counts against the limit. Hidden rows are excluded: their slot move may
 // still fail, so they must not cause rejections or evictions.

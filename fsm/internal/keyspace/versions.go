@@ -3,7 +3,7 @@ package keyspace
 import "redoubt/internal/cluster/gate"
 
 // Key versions serve as fencing tokens, so they must never decrease, even if the cluster loses acknowledged writes. See
-// docs/adr/0018-sessions.md.
+// docs/internals/design/clients.md#key-versions-and-sessions.
 const (
 	// lostVersions exceeds the number of changes that a cluster makes in a second.
 	lostVersions = 1 << 30

@@ -60,8 +60,8 @@ func TestContract(t *testing.T) {
 	}
 }
 
-// TestContractOfEndpoint checks a real server, below random prefixes of an existing bucket. See docs/STORES.md.
-// Without one it checks the model, so that the procedure itself is known to work.
+// TestContractOfEndpoint checks a real server, below random prefixes of an existing bucket. See
+// docs/reference/object-stores.md. Without one it checks the model, so that the procedure itself is known to work.
 func TestContractOfEndpoint(t *testing.T) {
 	endpoint := os.Getenv("REDOUBT_TEST_S3_ENDPOINT")
 	if endpoint == "" {

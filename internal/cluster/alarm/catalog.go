@@ -103,7 +103,8 @@ var Catalog = map[Name]Kind{
 		"Provide what it waits for. Its log has the details."),
 	Halted: critical("The cluster is missing acknowledged writes found on a member or in the archive. It serves no "+
 		"keys.",
-		"Keep all volumes. Run the command for one of the choices that redoubt status lists: see RECOVERY.md."),
+		"Keep all volumes. Run the command for one of the choices that redoubt status lists: see "+
+			"docs/guides/resume-a-halted-cluster.md."),
 	historyConflict: critical("The node has durable entries that the leader lacks. It keeps its data and waits.",
 		"Stop the other nodes and run redoubt recover on it to keep its history. Otherwise empty its volume."),
 	historyUnverified: warning("The node missed too many elections to verify that its writes survived.",
@@ -111,7 +112,7 @@ var Catalog = map[Name]Kind{
 	Superseded: critical("The cluster's volumes predate a restore or recovery, so later writes are missing.",
 		"Restore the newer line of the archive. To give its writes up delete that line and restart the nodes."),
 	restoreWaiting: critical("A restored cluster is not serving keys yet.",
-		"Provide what it waits for: see RECOVERY.md."),
+		"Provide what it waits for: see docs/concepts/recovery.md."),
 	restoreArmed: warning("The deprecated --restore-over is set, so any new --restore-to overwrites the data.",
 		"Remove --restore-over. Use --overwrite-to to restore over data."),
 	restoreRefused: warning("Nothing was restored, because the requested time was in the future.",
@@ -143,7 +144,7 @@ var Catalog = map[Name]Kind{
 	certificateExpiring: warning("A certificate or CA in use expires within 7 days.",
 		"Replace the file. The node reloads it or logs why it cannot."),
 	followsSource: warning("The cluster is following a Redis server and rejects writes.",
-		"Cut over when the cluster has caught up: see MOVING-IN.md."),
+		"Cut over when the cluster has caught up: see docs/guides/migrate-from-redis.md."),
 	followStalled: critical("Replication from the followed server has stalled.", "Correct the reported problem."),
 	followSkipped: warning("Some keys or commands from the followed server were skipped.",
 		"Review them in INFO replication before you cut over."),

@@ -54,7 +54,8 @@ var coveredBy = map[Name]string{
 	"shard-full":        noAlert,
 }
 
-// yieldsTo lists the rules that are silent while another alert, which sees some of the same faults, is pending or fires.
+// yieldsTo lists the rules that are silent while another alert, which sees some of the same faults, is pending or
+// fires.
 var yieldsTo = map[Name]string{
 	"disk-slow":       "RedoubtLogSyncSlow",
 	"link-down":       "RedoubtPeerLost",

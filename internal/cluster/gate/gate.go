@@ -1,6 +1,6 @@
 // Package gate defines a named constant for each behaviour that is enabled by a cluster version. Code compares the
 // version in effect at its log position with one of these gates, never with a literal number: see
-// docs/adr/0013-versions.md.
+// docs/internals/design/versions.md.
 //
 // A released gate never changes. A new gate has the value Next.
 package gate

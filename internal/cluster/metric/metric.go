@@ -1,5 +1,5 @@
 // Package metric declares a node's plain counters and gauges. INFO, the Prometheus endpoint, CONFIG RESETSTAT and
-// docs/METRICS.md all derive from the declarations in declare.go.
+// docs/reference/metrics.md all derive from the declarations in declare.go.
 //
 // # Adding a metric
 //

@@ -22,8 +22,8 @@ type MissHandler interface {
 	Missed(from uint64)
 }
 
-// Deliveries confirms that published messages reach the other nodes: see docs/adr/0016-pubsub.md. The errors of Begin
-// and Attend are those of a read.
+// Deliveries confirms that published messages reach the other nodes: see docs/internals/design/pubsub.md. The errors of
+// Begin and Attend are those of a read.
 type Deliveries interface {
 	// Begin is called before messages are broadcast, and finish once afterwards. finish waits until every node has the
 	// messages or will tell its MissHandler. Otherwise it returns ErrUncertain.

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// Phase is what a call waits for. docs/MONITORING.md describes each.
+// Phase is what a call waits for. docs/guides/diagnose-slow-commands.md describes each.
 type Phase uint8
 
 // The phases.

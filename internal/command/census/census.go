@@ -16,7 +16,7 @@
 //  4. After a few attempts the census is marked final. Placeholder counts then stand, and a missing channel list is an
 //     error.
 //
-// See ADR 17.
+// See docs/internals/design/execution.md#scripts.
 package census
 
 import (

@@ -6,7 +6,7 @@
 // One node at a time owns the connection to the source and logs what it receives. Each period of ownership is a
 // numbered turn, which works like a Raft term: claiming the connection starts a new turn, and the state machine ignores
 // calls from earlier ones. A deposed owner therefore cannot interleave its writes with its successor's. See
-// docs/adr/0026-following.md.
+// docs/internals/design/following.md.
 //
 //	record.go  the progress record
 //	calls.go   calls that start and stop following, claim a turn and begin a full sync

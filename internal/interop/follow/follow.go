@@ -10,7 +10,8 @@
 //     with an unknown outcome cannot apply a command twice.
 //  4. It acknowledges to the master only offsets that are durable in the cluster.
 //
-// If the owner stops logging, another node claims the connection after a timeout. See docs/adr/0026-following.md.
+// If the owner stops logging, another node claims the connection after a timeout. See
+// docs/internals/design/following.md.
 //
 //	follow.go    connection ownership and takeover
 //	turn.go      the owner's main loop and status reports

@@ -1,5 +1,6 @@
 // Package archiver continuously ships a node's committed log to an object store, uploads base snapshots, and enforces
-// retention. See Archiver for the protocol, package archive for the format, and ADR 28 for the rationale.
+// retention. See Archiver for the protocol, package archive for the format, and docs/internals/design/archive.md for
+// the rationale.
 //
 //	archiver.go  the goroutines, status and operator commands
 //	tracker.go   progress reports, and the division of work among nodes

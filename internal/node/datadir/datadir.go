@@ -1,5 +1,6 @@
 // Package datadir manages a node's data directory: its lock, the node's identity, and the pointer to the current state.
-// Every change is atomic, so a crash leaves either the old or the new contents. docs/CLUSTER.md lists the files.
+// Every change is atomic, so a crash leaves either the old or the new contents. docs/reference/data-directory.md lists
+// the files.
 //
 //	datadir.go      Dir, Identity and the directory layout
 //	inspect.go      classifies a directory without locking it

@@ -1,6 +1,6 @@
 // Package lineage relates a node to the earlier clusters recorded in its archive. It tells a starting node whether such
 // a cluster existed, restores it once the operator has chosen a restore time, and decides whether a restored cluster
-// may succeed its parent in the archive. See ADR 28 for the rules.
+// may succeed its parent in the archive. See docs/internals/design/archive.md for the rules.
 //
 //	facts.go       what a starting node learns
 //	watch.go       reads the archive and derives those facts

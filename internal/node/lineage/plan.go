@@ -18,9 +18,9 @@ type Plan struct {
 	LastWrite time.Time
 }
 
-// Preflight checks that every shard's archive covers the restore time and can be decrypted. It may run while the cluster
-// is up. It replays nothing, and only uses the fields of cfg that describe the archive and the restore time. Plan.At
-// and Plan.Over are valid even after an error.
+// Preflight checks that every shard's archive covers the restore time and can be decrypted. It may run while the
+// cluster is up. It replays nothing, and only uses the fields of cfg that describe the archive and the restore time.
+// Plan.At and Plan.Over are valid even after an error.
 func Preflight(ctx context.Context, cfg Config) (Plan, error) {
 	plan := Plan{At: cfg.RestoreTo, Over: cfg.Over}
 	all := NewWatch(cfg)

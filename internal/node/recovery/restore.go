@@ -236,7 +236,8 @@ func openState(d *datadir.Dir, name string, commands []command.Spec) (*fsm.Machi
 }
 
 // resumeTime returns entry times that make log time continue from the restore point, as if the wall clock had jumped
-// from then to now. This preserves TTLs, because keys expire by log time: see ADR 2.
+// from then to now. This preserves TTLs, because keys expire by log time: see
+// docs/internals/design/consensus.md#log-time.
 func resumeTime(m *fsm.Machine, moment, now time.Time) (logTime, ahead int64, _ error) {
 	if err := checkLogTime(m); err != nil {
 		return 0, 0, err

@@ -23,8 +23,8 @@ type RestorePoint struct {
 	Last, Start uint64
 }
 
-// FindRestorePoints finds restore points at which all shards agree on slot ownership, near the given time or else near the ends
-// of their archives. It replays each archive in a temporary directory. absent is restorepoint.Result.Absent.
+// FindRestorePoints finds restore points at which all shards agree on slot ownership, near the given time or else near
+// the ends of their archives. It replays each archive in a temporary directory. absent is restorepoint.Result.Absent.
 func FindRestorePoints(
 	ctx context.Context, opts Options, from map[shard.ID]*archive.Reader, at time.Time,
 ) (_ map[shard.ID]RestorePoint,

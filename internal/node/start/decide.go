@@ -9,7 +9,7 @@
 //     a member that loses them can return only as a new server, which we call an incarnation. Only Resume keeps an
 //     incarnation, and only Found and Restore let a new one vote without a committed admission.
 //
-// See docs/adr/0033-start.md for the safety argument.
+// See docs/internals/design/healing.md#startup for the safety argument.
 package start
 
 import (

@@ -153,7 +153,7 @@ Stop all nodes, choose the one whose state you trust, and make a new cluster fro
   redoubt recover --data-dir /var/lib/redoubt --trust-state
 
 Then start all nodes with their usual arguments, giving the others empty directories.
-docs/RECOVERY.md explains how to compare the states first.
+docs/guides/recover-a-corrupt-cluster.md explains how to compare the states first.
 `,
 	"exit": `Exit codes
 

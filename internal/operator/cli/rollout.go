@@ -175,7 +175,7 @@ func (c *rolloutRestoreCmd) Run(node *settings.Node) error {
 	if c.UnorderedHooks {
 		return fmt.Errorf("nothing was restored: the hooks were applied as ordinary objects. Delete the Jobs and "+
 			"the ConfigMap with the label app=%s-rollout, and use Helm or hooks.enabled=false: "+
-			"see GitOps in docs/KUBERNETES.md", c.Name)
+			"see docs/guides/deploy-with-gitops.md", c.Name)
 	}
 	if err := checkNodeArgs(node.Env, c.NodeArgs); err != nil {
 		return err

@@ -5,7 +5,8 @@
 // surplus voters. Finish runs afterwards, to remove the stopped members and wait for new ones.
 //
 // Neither phase keeps state. Each observes the cluster, derives the next step from that observation alone, executes it
-// and observes again, so it can safely be interrupted and rerun. See docs/adr/0034-rollouts.md for the design.
+// and observes again, so it can safely be interrupted and rerun. See docs/internals/design/membership.md#rollouts for
+// the design.
 package rollout
 
 import (

@@ -1,5 +1,5 @@
 // Package index stores search indexes in the replicated state, keeps them consistent with their documents, and
-// evaluates queries. See docs/adr/0031-search.md for the rationale.
+// evaluates queries. See docs/internals/design/search.md for the rationale.
 //
 // # Storage
 //

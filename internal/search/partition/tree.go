@@ -1,6 +1,6 @@
 // Package partition clusters quantised vectors for approximate nearest-neighbour search, following SPFresh (Xu et al.,
 // 2023). Nearby vectors share a partition, and partition centres are clustered recursively up to a single root. See
-// docs/adr/0040-vector-partitions.md for the rationale.
+// docs/internals/design/search.md#vector-partitions for the rationale.
 //
 // A full partition is split in two, and an underfull one is merged into its neighbours. Both happen within the
 // triggering write, at a cost that depends only on the tree height. storage.go defines the format, and walk.go finds

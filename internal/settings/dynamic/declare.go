@@ -35,18 +35,18 @@ var (
 		"Accept only local clients while the default user has no password.")
 	RequirePass = external("requirepass", text(), "",
 		"Initial password for the default user. Use CONFIG SET or ACL SETUSER to change an existing one.",
-		more("See [users](SECURITY.md#users)."))
+		more("See [users](access-control.md)."))
 	TLSAuthClientsUser = local("tls-auth-clients-user", oneOf("CN", "URI", "off"), "off",
 		"Client certificate field that names the user to authenticate as: CN, URI or off.", flag("TLS and secrets"))
 	ClusterMode = local("cluster-face", yesNo(), false,
 		"Enable Redis Cluster mode, with slots and MOVED redirects. Each shard's leader appears as its master.",
-		more("Set it on all nodes: see [Cluster clients](CLIENTS.md#cluster-clients)."))
+		more("Set it on all nodes: see [Cluster clients](../concepts/client-modes.md#cluster-clients)."))
 	SplitKeys = local("split-keys", yesNo(), false,
 		"In a sharded cluster, let standalone clients run MGET, MSET, MSETEX, DEL, UNLINK, EXISTS and TOUCH across "+
 			"slots, without atomicity.", flag("Clients"), more("See [below](#split-keys)."))
 	MasterMode = local("master-face", yesNo(), false,
 		"Always report this node as a master in ROLE and INFO, for clients that reject replicas.",
-		more("See [standalone clients](CLIENTS.md#standalone-clients)."))
+		more("See [standalone clients](../concepts/client-modes.md#standalone-clients)."))
 	SentinelMode     = local("sentinel-face", yesNo(), true, "Also serve Redis Sentinel clients on the regular ports.")
 	LatencyThreshold = local("latency-monitor-threshold", integer(0, noMax), 100,
 		"Shortest event that LATENCY records, in ms; 0 disables it.")
@@ -54,7 +54,8 @@ var (
 	LatencyPercentiles = local("latency-tracking-info-percentiles", text(), "50 99 99.9",
 		"Percentiles shown by INFO latencystats.")
 	MaxStaleness = external("max-staleness", duration(), 10*time.Second,
-		"Maximum staleness of a local read; 0 means no limit.", more("See [local reads](GUARANTEES.md#local-reads)."))
+		"Maximum staleness of a local read; 0 means no limit.", more("See "+
+			"[local reads](../concepts/guarantees.md#local-reads)."))
 	LogLevel = external("loglevel", oneOf("debug", "verbose", "notice", "warning", "nothing"), "notice",
 		"Redis's form of --log-level: debug, verbose, notice, warning or nothing.")
 	MaxClients = local("maxclients", integer(1, math.MaxUint32), 10000, "Maximum number of client connections.",
@@ -80,7 +81,7 @@ var (
 		"Reject writes with READONLY while this node is a learner.", alias("slave-read-only"))
 	LeaderPriority = external("leader-priority", integer(0, math.MaxUint32), 0,
 		"Leadership moves to the healthy voter with the highest priority.", perNode,
-		more("See [leader placement](CLUSTER.md#where-the-leader-is)."))
+		more("See [leader placement](../guides/choose-the-leader.md)."))
 )
 
 // The four logs of COMMANDLOG. A threshold of -1 disables a log.
@@ -112,23 +113,23 @@ var (
 	MasterAuth  = local("masterauth", text(), "",
 		"Password for --masteruser. Use REDOUBT_MASTERAUTH or the settings file to keep it out of the process list.")
 	MasterUser = local("masteruser", text(), "", "User name for the Redis server that the cluster follows.",
-		more("Set it and the password on all nodes: see [following](FOLLOWING.md)."))
+		more("Set it and the password on all nodes: see [following](following.md)."))
 	TLSReplication = local("tls-replication", yesNo(), false,
 		"Use TLS to connect to the followed Redis server. Its certificate is verified against --tls-ca-cert-file if "+
 			"set, and otherwise against the system roots and the host name.")
 	PeerTLS = external("peer-tls", oneOf("off", "allow", "auto", "require"), "off",
 		"TLS between nodes: off, allow (with nodes that support it), auto (allow until all nodes use it, then "+
 			"require) or require.",
-		more("[Turning it on or off](SECURITY.md#turning-tls-on-and-off) takes a restart."))
+		more("[Turning it on or off](../guides/enable-tls.md#configure-the-nodes) takes a restart."))
 )
 
 // Cluster-wide settings. Commands read them from fsm.Settings, so most need no name here.
 var (
 	WriteFence = replicated(command.FenceName, integer(0, math.MaxInt32), "Raises or lifts the write fence.",
-		alias("min-slaves-to-write"), more("See [the write fence](REPLICAS.md#the-write-fence)."))
+		alias("min-slaves-to-write"), more("See [the write fence](redis-replicas.md#the-write-fence)."))
 	AppendFsync = replicated("appendfsync", oneOf("always", "everysec"),
 		"When to sync writes: always (before replying) or everysec.", flag("Storage"),
-		more("See [the guarantees](GUARANTEES.md#appendfsync)."))
+		more("See [the guarantees](../concepts/guarantees.md#appendfsync)."))
 
 	_ = replicated("hash-max-listpack-entries", integer(0, noMax), encodingHelp, alias("hash-max-ziplist-entries"))
 	_ = replicated("hash-max-listpack-value", size(0, noMax), encodingHelp, alias("hash-max-ziplist-value"))
@@ -149,9 +150,9 @@ var (
 	KeyspaceEvents = replicated("notify-keyspace-events", text(), "Classes of keyspace events to publish.")
 
 	_ = replicated(command.TargetName, oneOf(replication.TargetNames()...), "Server version that Redis replicas run.",
-		more("See [replicas](REPLICAS.md#name-the-server)."))
+		more("See [replicas](redis-replicas.md#replica-versions)."))
 	_ = replicated(command.ApproximationName, yesNo(), "Allow approximate vector search.",
-		more("A new cluster [turns it on](SEARCH.md#vectors); an upgraded one does not."))
+		more("A new cluster [turns it on](search.md#vectors); an upgraded one does not."))
 	_ = replicated("set-max-intset-entries", integer(0, noMax), encodingHelp)
 	_ = replicated("set-max-listpack-entries", integer(0, noMax), encodingHelp)
 	_ = replicated("set-max-listpack-value", integer(0, noMax), encodingHelp)
@@ -183,7 +184,7 @@ func databaseLimits() (all []*Setting) {
 var (
 	Sharding = external("sharding", yesNo(), false,
 		"Enable sharding at startup. This cluster, or the one named by --shard-of, becomes the home shard.",
-		more("Remove the flag before `CONFIG SET sharding no`. See [sharding](SHARDING.md)."))
+		more("Remove the flag before `CONFIG SET sharding no`. See [sharding](../concepts/sharding.md)."))
 	MovePause = external("move-pause", duration(), shard.DefaultPauseMS*time.Millisecond,
 		"How long a slot move may block writes to its slots, from 1ms to 1h.")
 )

@@ -1,8 +1,8 @@
 // Package damage distinguishes a damaged data directory from other failures.
 //
 // Damage means that files no longer hold what the node wrote, and is fixed by copying the data from other members.
-// Failures that leave the files intact, or that the other members may share, must not be classified as damage: see ADR
-// 10.
+// Failures that leave the files intact, or that the other members may share, must not be classified as damage: see
+// docs/internals/design/healing.md.
 package damage
 
 import (

@@ -1,4 +1,5 @@
-// Package gctune tunes Go's garbage collector to a node's memory budget: see ADR 11.
+// Package gctune tunes Go's garbage collector to a node's memory budget: see
+// docs/internals/design/memory.md#process-memory.
 package gctune
 
 import (

@@ -1,5 +1,6 @@
 // Package osenv bundles the operating system facilities that a node or tool uses. Production code uses System. Tests
-// substitute simulated machines, so that whole clusters can run in one process on a fake clock: see docs/TESTING.md.
+// substitute simulated machines, so that whole clusters can run in one process on a fake clock: see
+// docs/internals/testing.md.
 package osenv
 
 import (

@@ -63,7 +63,7 @@
 // Then add a line to CHANGELOG.md and a test, for which server/info_test.go is a short model. Its fake engine is at
 // the first cluster version, so set s.engine.status.Version = gate.Next after startServer. Finally run:
 //
-//	make generate                                        writes docs/COMMANDS.md
+//	make generate                                        writes docs/reference/commands.md
 //	go test ./server -run TestEveryCommandHasAHandler    fails if the declaration or the handler is missing
 //
 // If the family lacks a dependency, add it to Family and set it in server/commands.go, which also registers a new

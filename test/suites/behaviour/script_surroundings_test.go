@@ -100,14 +100,14 @@ func scriptsCountSubscribers(t *testing.T, d *deployment, others int) {
 	const body = `local n, c = redis.call('INCR', KEYS[1]), KEYS[1] .. ':c'
 return {n, redis.call('PUBLISH', c, n), redis.call('SPUBLISH', c, n), redis.call('PUBLISH', c .. redis.call('TIME')[2], n)}`
 	name := "count" + strconv.Itoa(others)
-	// A move may bring the library to a shard before the call does: see docs/SHARDING.md.
+	// A move may bring the library to a shard before the call does: see docs/concepts/sharding.md.
 	c.must("FUNCTION", "LOAD", "REPLACE",
 		"#!lua name="+name+"\nredis.register_function('"+name+"', function(KEYS) "+body+" end)")
 	c.must("SESSION", "OPEN", name)
 	c.want([]any{1, 3, 1, 0}, "EVAL", body, "1", key)
 	c.want([]any{2, 3, 1, 0}, "FCALL", name, "1", key)
 	once := []string{"ONCE", name, "1", "0"}
-	if d.shape == shapeMoving { // a session that is opened during a move may be lost: see docs/SHARDING.md
+	if d.shape == shapeMoving { // a session that is opened during a move may be lost: see docs/concepts/sharding.md
 		once = nil
 	}
 	c.want([]any{3, 3, 1, 0}, append(once, "EVAL", body+" ", "1", key)...)

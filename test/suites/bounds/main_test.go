@@ -1,5 +1,5 @@
 // Package bounds measures the memory and work that each command uses, and checks them against the cost it was charged
-// and the limits in docs/adr/0024-bounded-entries.md.
+// and the limits in docs/internals/design/execution.md#resource-limits.
 //
 // Test cases are generated from the command table. A new command needs changes here only if it is internal or
 // introduces a new kind of argument or value, in which case the test says so.

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Checks the HTTP interface of three nodes with curl, in the order of docs/HTTP.md.
+# Checks the HTTP interface of three nodes with curl, in the order of docs/reference/http.md.
 
 # web ID PATH ARGS... requests a path of a node with curl and prints the body.
 web() {

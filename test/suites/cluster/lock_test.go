@@ -27,7 +27,7 @@ const lockMillis = "700"
 
 // holder takes the lock whenever it is free. Then it writes to the guarded resource until it finds a write
 // with a higher token there. It never checks whether it still holds the lock, since a holder that was paused
-// can't know. See docs/RECIPES.md.
+// can't know. See docs/guides/use-a-fenced-lock.md.
 type holder struct {
 	addrs    []string
 	name     string

@@ -50,7 +50,8 @@ func TestRecord(t *testing.T) {
 	}
 }
 
-// commandsFile has the name of each command of Redis and the version that introduced it, for docs/COMMANDS.md.
+// commandsFile has the name of each command of Redis and the version that introduced it, for
+// docs/reference/commands.md.
 const commandsFile = "testdata/commands.golden"
 
 // commandsOf returns the lines of that file for a live Redis.

@@ -62,7 +62,7 @@ func TestLiveRandomCalls(t *testing.T) {
 	}
 }
 
-// docs/COMMANDS.md must list every command of Redis.
+// docs/reference/commands.md must list every command of Redis.
 func TestCommands(t *testing.T) {
 	addr := startRedis(t, "7.0")
 	known, err := os.ReadFile(commandsFile)

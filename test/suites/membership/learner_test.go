@@ -22,7 +22,7 @@ import (
 // betweenSites is the delay in each direction.
 const betweenSites = 20 * time.Millisecond
 
-// newSites starts the cluster of "Two sites" in docs/CLUSTER.md: three voters, and node 4 as a read-only learner far
+// newSites starts the cluster of docs/guides/run-a-standby-site.md: three voters, and node 4 as a read-only learner far
 // away.
 func newSites(t *testing.T, farArgs ...string) (main harness.Nodes, far *harness.Node) {
 	t.Helper()

@@ -48,7 +48,7 @@ var declarations = []string{"internal/settings/dynamic", "internal/cluster/metri
 // impure lists packages that are not allowed in code whose results must be the same on every replica.
 var impure = []string{"time", "math/rand", "crypto/rand", "os", "net", "syscall"}
 
-// rules describes the architecture in terms of imports: see docs/ARCHITECTURE.md. It does not apply to tests
+// rules describes the architecture in terms of imports: see docs/internals/architecture.md. It does not apply to tests
 // and the test directory.
 var rules = map[string]rule{
 	"cmd": {inside: []string{"internal/operator/cli", "internal/system/osenv"}},

@@ -1,4 +1,5 @@
-// Package channels implements SUBSCRIBE, PUBLISH, PUBSUB and their variants. ADR 16 explains what they wait for.
+// Package channels implements SUBSCRIBE, PUBLISH, PUBSUB and their variants. docs/internals/design/pubsub.md explains
+// what they wait for.
 package channels
 
 import (

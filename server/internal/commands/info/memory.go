@@ -17,7 +17,7 @@ import (
 
 // infoMemory reports the size of the data set in the fields that Redis has for its used memory. That size is what
 // maxmemory limits, and it is the same on all nodes. The other fields describe the memory of this process.
-// docs/SETTINGS.md has a table of them.
+// docs/reference/settings.md has a table of them.
 func infoMemory(t *infoText) {
 	m := t.Engine.Memory()
 	used := m.DataBytes

@@ -1,5 +1,6 @@
 // Package blocking implements the wait queues behind BLPOP and the other blocking pops, and behind XREAD and XREADGROUP
-// with BLOCK. The comment on Queues describes the protocol; docs/adr/0019-wait-queue.md gives the design rationale.
+// with BLOCK. The comment on Queues describes the protocol; docs/internals/design/clients.md#blocking-commands gives
+// the design rationale.
 package blocking
 
 import (

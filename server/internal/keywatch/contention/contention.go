@@ -5,7 +5,8 @@
 // contended key waits for the leader to grant it a turn, which lasts until the client stops watching.
 //
 // Turns only delay WATCH; EXEC still compares versions. A lost message, a leader change or a client that holds its turn
-// too long can cause a bounded wait or a failed transaction, but cannot affect correctness. See ADR 32.
+// too long can cause a bounded wait or a failed transaction, but cannot affect correctness. See
+// docs/internals/design/clients.md#watch-contention.
 package contention
 
 import (

@@ -16,7 +16,8 @@ import (
 	"redoubt/server/internal/remote/relay"
 )
 
-// Broker delivers published messages to the subscribers on all nodes. Most messages bypass the log: see ADR 16.
+// Broker delivers published messages to the subscribers on all nodes. Most messages bypass the log: see
+// docs/internals/design/pubsub.md.
 type Broker struct {
 	Local  *pubsub.Subscriptions // of the clients on data ports
 	events *pubsub.Subscriptions // of the clients on Sentinel ports, who get Sentinel events and nothing else

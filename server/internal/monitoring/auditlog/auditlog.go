@@ -1,5 +1,5 @@
-// Package auditlog records administrative commands and access denials in the process log. See docs/SECURITY.md for the
-// format.
+// Package auditlog records administrative commands and access denials in the process log. See
+// docs/reference/audit-log.md for the format.
 package auditlog
 
 import (

@@ -1,4 +1,4 @@
-# shellcheck shell=bash disable=SC2154 # test/deploy/container/run sets the variables
+# shellcheck shell=bash disable=SC2154 # test/suites/deploy/container/run sets the variables
 # Tells the stories of docs/guides/recover-with-compose.md.
 
 # tell PAGE HEADING N [PLACEHOLDER VALUE] executes block N under a heading as it is printed, but with the names, ports and

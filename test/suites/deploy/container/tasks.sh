@@ -1,4 +1,4 @@
-# shellcheck shell=bash disable=SC2154 # test/deploy/container/run sets the variables
+# shellcheck shell=bash disable=SC2154 # test/suites/deploy/container/run sets the variables
 # Runs the manual's Compose tasks.
 
 rollout_succeeds() {

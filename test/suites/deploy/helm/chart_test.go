@@ -247,7 +247,7 @@ func TestWrongValues(t *testing.T) {
 	}
 }
 
-const manifestHeader = `# The Helm chart in helm/redoubt with its default values and without its hooks: see docs/KUBERNETES.md. Set "image" below, then:
+const manifestHeader = `# The Helm chart in helm/redoubt with its default values and without its hooks: see docs/guides/deploy-on-kubernetes.md. Set "image" below, then:
 #   kubectl create secret generic redoubt --from-literal=password=$(openssl rand -hex 32) \
 #     --from-literal=cluster-secret=$(openssl rand -hex 32)
 #   kubectl apply -f deploy/kubernetes.yaml

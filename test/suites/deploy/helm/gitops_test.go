@@ -28,7 +28,7 @@ func (s *site) apply(manifest ...kube.Object) {
 	s.must(wait())
 }
 
-// The steps are those of "GitOps" in docs/KUBERNETES.md.
+// The steps are those of docs/guides/deploy-with-gitops.md.
 func TestTasksWithoutHooks(t *testing.T) {
 	onKubernetes(t, setup{}, func(s *site) {
 		apply := func(values string) {

@@ -200,7 +200,7 @@ func (d *disaster) recoverAt(n *node, emptyOthers bool, command ...string) error
 	if err != nil {
 		return fmt.Errorf("%w: %s", err, out)
 	}
-	if n.learner { // RECOVERY.md moves its directory to a founder
+	if n.learner { // docs/concepts/recovery.md moves its directory to a founder
 		founder := without(d.group.founders, d.away...)[0]
 		founder.kill()
 		founder.RestoreVolume(n.Dir)

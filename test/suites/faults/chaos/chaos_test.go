@@ -1,5 +1,6 @@
 // Package chaos is the randomized test of whole clusters. A seed chooses the topology, the features, the settings of
-// each node, and a schedule of faults and operator actions. Clients at all nodes check docs/GUARANTEES.md meanwhile.
+// each node, and a schedule of faults and operator actions. Clients at all nodes check docs/concepts/guarantees.md
+// meanwhile.
 //
 // The seed does not determine goroutine scheduling, so one passing run proves nothing. Rerun a failing seed with
 // -count.

@@ -142,7 +142,7 @@ func (op *operation) outcome() []string {
 }
 
 // notExecuted reports whether the reply guarantees that the request was not executed and never will be. See "Errors
-// that clients may see" in docs/GUARANTEES.md, and nodeinfo.ErrorReply.
+// that clients may see" in docs/reference/errors.md, and nodeinfo.ErrorReply.
 func notExecuted(reply string) bool {
 	return strings.HasPrefix(reply, "!CLUSTERDOWN ") || strings.HasPrefix(reply, "!LOADING ") ||
 		strings.HasPrefix(reply, "!EXECABORT ") ||

@@ -9,7 +9,7 @@ import (
 // expirySlack allows for the delay of the messages by which the cluster's time passes to a new leader or shard.
 const expirySlack = 50 * time.Millisecond
 
-// locks follows the recipe for a lock with a fencing token in RECIPES.md.
+// locks follows the recipe for a lock with a fencing token in docs/guides/use-a-fenced-lock.md.
 type locks struct {
 	attempts journal[lockAttempt]
 }

@@ -133,7 +133,7 @@ var shapes = map[string]string{
 	"FT.SEARCH": "*%", "HELLO": "*%", "XREADGROUP": "*%_",
 }
 
-// classify applies the table of errors in GUARANTEES.md. legal is false for a reply that no fault explains.
+// classify applies the table of errors in docs/reference/errors.md. legal is false for a reply that no fault explains.
 func classify(args []string, r reply) (result outcome, legal bool) {
 	if r.is("-") && r.text == "ERR Server is shutting down" {
 		return refused, true

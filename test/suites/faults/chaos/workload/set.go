@@ -1,5 +1,5 @@
 // Package workload implements the clients for the randomized cluster test, and checks what they observe against
-// docs/GUARANTEES.md and docs/CLIENTS.md. It runs on the fake clock of testing/synctest.
+// docs/concepts/guarantees.md and docs/concepts/client-modes.md. It runs on the fake clock of testing/synctest.
 //
 // Calls are expensive and idle time is not, so the clients work in bursts. At each multiple of 100 ms, the seed selects
 // a few workloads, and all their clients take a step within 3 ms. A fault in that window meets calls in flight.

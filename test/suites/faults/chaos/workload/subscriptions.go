@@ -259,7 +259,8 @@ func (s *subscription) check(messages []message, c *conditions) error {
 	return nil
 }
 
-// mustKeepOrder applies the rules of ADR 16 to two messages, of which a was sent first and b has arrived.
+// mustKeepOrder applies the rules of docs/internals/design/pubsub.md to two messages, of which a was sent first and b
+// has arrived.
 func mustKeepOrder(a, b message, arrival *call, c *conditions) bool {
 	switch {
 	case !a.sharesConn(b.call) || a.route == bySlot || b.route == bySlot:
