@@ -74,10 +74,10 @@ func serverValue(f *server.Figures, id metric.ID) int64 {
 		metric.BlockedClients:      f.Blocked,
 		metric.EvictedClients:      f.Stalled,
 	}[id]
-	if isPublic || f.Internal.Metrics == nil {
+	if isPublic {
 		return value
 	}
-	return f.Internal.Metrics.Load(id)
+	return f.Internal.Metrics[id]
 }
 
 // out receives the metrics of a family.

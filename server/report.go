@@ -142,7 +142,7 @@ type Figures struct {
 	Internal struct {
 		Alarms      *alarm.List           // nil without alarms
 		Replication *nodeinfo.Replication // nil without replicate-for
-		Metrics     *metric.Values        // live values, not a snapshot
+		Metrics     [metric.Max]int64     `json:"-"`
 	}
 }
 
@@ -173,7 +173,9 @@ func (s *Server) Figures() Figures {
 		ClientBytes:      s.resources.ClientBytes(),
 		WaitingForMemory: int64(s.resources.Limits.Budget.Waiting()),
 	}
-	f.Internal.Metrics = &st.Values
+	for id := range metric.All {
+		f.Internal.Metrics[id] = st.Values[id].Load()
+	}
 	keys, items, _ := s.tracking.Counts()
 	f.TrackedKeys = int64(keys)
 	f.TrackedItems = int64(items)
