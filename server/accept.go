@@ -211,7 +211,8 @@ func (l clientListener) Accept() (net.Conn, error) {
 	a := l.acceptor
 	_, sentinel := l.Listener.(sentinelListener)
 	_, plain := l.Listener.(plainListener)
-	for backoff := acceptRetryMin; ; backoff = min(max(2*backoff, acceptRetryMin), acceptRetryMax) {
+	var backoff await.Backoff
+	for {
 		conn, err := l.Listener.Accept()
 		if err == nil {
 			connection.SetKeepAlive(conn, a.keepAlive.Load())
@@ -219,7 +220,7 @@ func (l clientListener) Accept() (net.Conn, error) {
 				return a.resources.NewConn(conn, sentinel, plain), nil
 			}
 			go a.place(arrival{conn, sentinel, plain})
-			backoff = 0
+			backoff = await.Backoff{}
 			continue
 		}
 		if a.stop.isDraining() {
@@ -229,7 +230,7 @@ func (l clientListener) Accept() (net.Conn, error) {
 			return nil, net.ErrClosed
 		}
 		a.log.Warn("a client could not be accepted", zap.Error(err))
-		await.Sleep(a.ctx, backoff)
+		await.Sleep(a.ctx, backoff.Next(acceptRetryMin, acceptRetryMax))
 	}
 }
 

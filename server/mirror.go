@@ -22,11 +22,7 @@ func (n *nodeState) expectMirrors(ctx context.Context, b *broker.Broker) {
 	defer close(over)
 	n.headStart.Store(&over)
 	defer n.headStart.Store(nil)
-	for n.shards.Joining() {
-		if !await.Sleep(ctx, mirror.HeadStart/30) {
-			return
-		}
-	}
+	await.Until(ctx, mirror.HeadStart/30, func() bool { return !n.shards.Joining() })
 	await.Sleep(ctx, mirror.HeadStart)
 }
 

@@ -69,9 +69,7 @@ func (z sleeper) ShowBlocked(unblock func(resp.Reply) bool) (end func()) {
 	// Retry until that works, because the unblock request uses another connection and may overtake the call.
 	waiting, endWaiting := context.WithCancel(context.Background())
 	stop := context.AfterFunc(stage, func() {
-		for waiting.Err() == nil && !unblock(reply) {
-			await.Sleep(waiting, drainInterval)
-		}
+		await.Until(waiting, drainInterval, func() bool { return waiting.Err() != nil || unblock(reply) })
 	})
 	return func() {
 		stop()
