@@ -25,7 +25,7 @@ import (
 //   - Only one voter heals at a time.
 //   - A claim names the incarnation that it replaces, like a compare-and-swap. A stale claim is rejected, and repeating
 //     a successful one changes nothing.
-//   - A member that is still running is not replaced, and one that was removed does not return by itself.
+//   - A member that the leader still hears from is not replaced, and one that was removed does not return by itself.
 //   - A member that heals too often is barred for a while, since its disk is probably failing.
 //
 // The steps are:

@@ -38,7 +38,8 @@ const (
 // A lease is acquired and renewed as follows:
 //
 //  1. Each process announces the length of its promise in its handshake.
-//  2. Every heartbeat interval, the leader records the time and starts a ReadIndex round (reads.beginRound).
+//  2. The leader records the time and starts a ReadIndex round (reads.beginRound): every heartbeat interval if
+//     Config.Lease is on, and otherwise only for reads.
 //  3. A follower that answers the heartbeat renews its promise (ownPromise.renew). Until that expires, it drops
 //     incoming and outgoing vote requests (elections.breaksPromise).
 //  4. When a majority has answered, the leader takes the shortest promise among the responding voters

@@ -26,7 +26,8 @@ const (
 //  1. The appender and the syncer publish a deadline for each log write (pendingWrite), which the loop can check while
 //     they are blocked.
 //  2. Every health.Interval, healthMonitor exchanges such measurements with all members and assesses the group. A write
-//     that is overdue by health.StallTime counts as a stalled disk.
+//     that is still pending an election timeout after the followers have committed it counts as a slow disk, and one
+//     that is pending for longer than health.StallTime as a stalled disk.
 //  3. If health.Assessment.ShouldYield finds that another voter would do better, tick logs "leadership is handed over:
 //     this node holds the cluster back" and starts a leadership transfer.
 //  4. The successor needs the leader's whole log, which the fault may prevent. If the transfer cannot start, or has not

@@ -136,7 +136,7 @@ type blockedCall struct {
 	author     uint64
 	users      *acl.Users
 	user       string
-	generation uint64 // see acl.User
+	generation uint64 // see acl.User.Born
 }
 
 // ID is part of blocking.Client.

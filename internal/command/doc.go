@@ -35,7 +35,7 @@
 //
 // # Adding a command
 //
-// A command on an existing data type touches five files. For example, to add HINCRBYMAX:
+// A command on an existing data type takes the following steps. For example, to add HINCRBYMAX:
 //
 //  1. internal/cluster/gate/gate.go: add a gate with the value Next. Older builds cannot execute the command, so it is
 //     rejected until the whole cluster is upgraded. Read-only commands also need a gate, because scripts can call them.

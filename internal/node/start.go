@@ -110,10 +110,11 @@ func Join(ctx context.Context, cfg Config, seeds []string) error {
 //  4. Act (start_act.go). The node resumes, bootstraps, joins, replaces a member or restores the archive, all of which
 //     end the loop. If it has to wait, act returns notYet and the loop repeats after a backoff. A refusal is final.
 //
-// Strict initial members must agree on a cluster ID before Raft is available to them. The one with the lowest node ID
-// first listens for callersWait, in case members of an earlier cluster are dialling its address, and then proposes an
-// ID. Each initial member publishes the ID in step 3 and stores it only after the next survey has found no other. Since
-// publishing precedes surveying, at least one of two nodes with different IDs sees the other and waits.
+// Unless they restore, strict initial members must agree on a cluster ID before Raft is available to them. The one with
+// the lowest node ID first listens for callersWait, in case members of an earlier cluster are dialling its address, and
+// then proposes an ID. Each initial member publishes the ID in step 3 and stores it only after the next survey has
+// found no other. Since publishing precedes surveying, at least one of two nodes with different IDs sees the other and
+// waits.
 //
 // A crash at any point restarts the protocol from step 1. To join or replace a member, the node persists its new
 // incarnation before requesting admission. If it crashes or the reply is lost, it finds that incarnation in the

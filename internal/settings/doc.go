@@ -23,8 +23,9 @@
 //
 //	threshold := dynamic.LongPipeline.Get(c.Config.Settings)
 //
-// If a component must react to a change, add a Watch to watchSettings in server/parameters.go. To reach a component
-// below the server, let the Watch call a new method of redoubt.Internal, which is not public API.
+// If a component must react to a change, add a Watch to its constructor (see recorder.New), or to watchSettings in
+// server/parameters.go. To reach a component below the server, let the Watch call a new method of redoubt.Internal,
+// which is not public API.
 //
 // # Adding a startup-only setting
 //

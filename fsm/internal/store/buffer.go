@@ -72,7 +72,8 @@ const (
 //
 // Modifying or rotating the active buffer requires Store.mu exclusively, and engineWriter.mu serializes writes to
 // Pebble. The background goroutine must not take Store.mu, because readers wait for it while holding that lock.
-// Store.active and Store.full are atomic so that a written buffer can be dropped without excluding readers.
+// Store.active and Store.full are atomic so that a written buffer can be dropped without excluding readers. As an
+// exception, writeActive writes and replaces the active buffer under the read lock and engineWriter.mu.
 type buffer struct {
 	*changeset.Set
 	changes int           // that were published into it

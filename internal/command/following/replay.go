@@ -53,7 +53,7 @@ type replay struct {
 	table  Table
 	tx     *fsm.Txn
 	master *Master
-	goesOn bool       // there was a StepGoOn
+	goesOn bool       // there was a StepResume
 	stop   resp.Reply // why a new full sync is needed
 }
 

@@ -127,7 +127,7 @@ type State interface {
 //  1. Open (opener). List the archive, check that the cluster may write to it, register a token, read the stored
 //     progress, and compare the end of the archive with the local log.
 //  2. Ship (shipper). The leader, or else the first capable member, uploads new writes every segmentInterval. Any other
-//     node steps in once a write has waited for takeOverAfter.
+//     node steps in once a write has waited for takeOverAfter, plus a delay that depends on its node ID.
 //  3. Snapshot (baseMaker). When replay becomes too expensive or the last base snapshot too old, one node, preferably a
 //     follower, takes a checkpoint. It uploads the checkpoint once the archived log has caught up with it.
 //  4. Audit (auditor). The shipping node periodically checks that the newest base snapshot and the log after it still

@@ -12,7 +12,7 @@ import (
 var remedies = []struct {
 	cause error
 	text  string
-	// ofNode marks a remedy that concerns a data directory, and so does not apply to an error of OfTool.
+	// ofNode marks a remedy that concerns a data directory, and so does not apply to an error of ToolError.
 	ofNode bool
 }{
 	{

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// otherForms are the ways in which programs and people write a time, each with its form for momentPattern. A form is
+// otherForms are the ways in which programs and people write a time, each with its form for timePattern. A form is
 // listed only if it has one meaning, which 12/01/2026 has not.
 var otherForms = []struct {
 	pattern *regexp.Regexp

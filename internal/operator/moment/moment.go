@@ -43,7 +43,7 @@ func Parse(text string, now time.Time) (time.Time, error) {
 var timePattern = regexp.MustCompile(
 	`^(\d{4}-\d\d-\d\d|TODAY|YESTERDAY)?[T ]?(\d\d?:\d\d(?::\d\d(?:[.,]\d+)?)?)? ?([A-Z]+|[+-]\d\d(?::?\d\d)?)?$`)
 
-// dateAndTime combines the parts that momentPattern has found.
+// dateAndTime combines the parts that timePattern has found.
 func dateAndTime(day, clock, zone string, now time.Time) (time.Time, error) {
 	if clock == "" && strings.ContainsAny(zone, "+-") {
 		return time.Time{}, fmt.Errorf(`%s would be an offset from UTC, which needs a time: write "2026-12-24 18:00"`,

@@ -107,7 +107,7 @@ func (c *Client) AddAnswered(seg *Segment, call recorder.Call, reply resp.Reply)
 //
 // This is the reply path for executed calls, whether they come from a pipeline, EXEC, an event loop, a handler, a
 // blocking call or HTTP. The reply is empty if the command has none, or writes its own: PUBLISH and SUBSCRIBE, for
-// example, delay theirs until the other nodes have acknowledged the call.
+// example, delay theirs until the other nodes have acknowledged the call. EXEC passes each element separately.
 func (c *Client) Answer(seg *Segment, i int, reply *resp.Reply) {
 	call := &seg.Calls[i]
 	if reply.Stream != nil {

@@ -119,7 +119,7 @@ growth_restart() {
 		growth_start_node "$id"
 	done
 	for id; do wait_until growth_is_ready "$id" || return 1; done
-	apps_go_on 5 sleep 2 && rm "$work"/restarting.* # docs/concepts/client-modes.md asks for this pause, for the sake of subscribers
+	apps_go_on 5 sleep 2 && rm "$work"/restarting.* # docs/concepts/pub-sub.md asks for this pause, for the sake of subscribers
 }
 
 # growth_end_programs ID NAME... lets the programs of a node finish, and shows their reports.

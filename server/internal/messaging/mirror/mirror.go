@@ -107,9 +107,9 @@ type Events func() fsm.EventClass
 // # Ownership
 //
 // The client's goroutine calls the exported methods, except that any goroutine may call Extend. Each proxy has a reader
-// goroutine (run), and each group has two more (maintain and supervise). subscriber.mu guards the subscription set and
-// every group and proxy, and is released during waits. Mirror.changing serializes changes to the subscriptions and the
-// group list; it is acquired first, and is held across network round trips.
+// goroutine (run) and one per request (send), and each group has two more (maintain and supervise). subscriber.mu
+// guards the subscription set and every group and proxy, and is released during waits. Mirror.changing serializes
+// changes to the subscriptions and the group list; it is acquired first, and is held across network round trips.
 type Mirror struct {
 	subscriber
 	shards Shards

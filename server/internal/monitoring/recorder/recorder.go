@@ -127,7 +127,7 @@ type Call struct {
 	DB         int32
 	Index      int32 // its index in the engine's request, or NoIndex
 	Failed     bool
-	Refused    bool // the call was not executed; failed is set too
+	Refused    bool // the call was not executed; Failed is set too
 	Shown      bool // MONITOR has shown the call already, when it began
 }
 
@@ -150,7 +150,7 @@ type Segment struct {
 	Waits   *phase.Times // what has blocked their requests
 	Routed  bool         // the router has executed them
 	Took    time.Duration
-	Busy    time.Duration // the part of took in which the engine ran them; 0 if unknown
+	Busy    time.Duration // the part of Took in which the engine ran them; 0 if unknown
 	ForPeer bool          // the calls were sent by another node, which shows them to MONITOR itself
 	Proxied bool          // the calls were routed by another shard, which records them too
 }
