@@ -60,7 +60,7 @@ func (q *queuedProposal) calls() int {
 // Instead, each proposal is logged with an identity: its origin (the random run ID of the proposing process) and a
 // sequence number. The proposing node recognizes that identity when it applies the entry. The invariants are:
 //
-//   - A proposal submitted in term T enters the log in term T or not at all.
+//   - Each attempt is tagged with the term in which it leaves the queue, and enters the log in that term or not at all.
 //   - A proposal is only resubmitted once it is known not to have committed, so it is applied at most once.
 //   - Every local proposal is finished exactly once. It is held by the mailbox, the queue or the pendingSet, and
 //     whoever removes it must finish it or pass it on.

@@ -65,7 +65,8 @@ const (
 //
 // Pebble's iterators and snapshots do not see buffered rows, so scans, streamed replies and checkpoints have to drain
 // the buffers first. A reader writes a small buffer itself while it holds the read lock (Reader.EnsureWritten). A large
-// one would block the applier for too long, so the read is abandoned and retried after WriteBuffers.
+// one would block the applier for too long, so the read is abandoned and retried after WriteBuffers. The
+// writer, and a reader on its last attempt, write the buffer regardless.
 //
 // A failed write fails the store permanently. The buffer stays in place, so readers still see a consistent state, and
 // everyone who waits for it gets the error.
