@@ -161,12 +161,12 @@ func (c *incarnations) admit(h transport.Hello) (peerStatus, error) {
 	if h.Knows == c.peers.process.incarnation {
 		c.noteListing(h)
 	}
-	replaying := c.replaysChanges() // first, because the replay may end at any time
+	pending := c.log.Changes(c.index.applied()) // first, because they may be applied at any time
 	s, known, err := c.classify(h)
 	switch {
 	case err != nil || s != peerRejected:
 		return s, err
-	case replaying:
+	case slices.ContainsFunc(pending, func(index uint64) bool { return c.mayAdmit(index, h) }):
 		return s, fmt.Errorf("node %d has to wait: node %d has yet to apply changes of the members",
 			h.From, c.peers.self)
 	}
@@ -202,10 +202,18 @@ func (c *incarnations) classify(h transport.Hello) (s peerStatus, latest listing
 	return peerRejected, latest, nil
 }
 
-// replaysChanges reports whether the log has a committed membership change that is not applied yet.
-func (c *incarnations) replaysChanges() bool {
-	changes := c.log.Changes(c.index.applied())
-	return len(changes) > 0 && changes[0] <= c.index.committed()
+// mayAdmit reports whether an unapplied membership change could overturn the rejection of a peer. The peer's own
+// admission counts even if it looks uncommitted, because the leader may have confirmed it to the operator and crashed.
+func (c *incarnations) mayAdmit(index uint64, h transport.Hello) bool {
+	if index <= c.index.committed() {
+		return true
+	}
+	entries, err := c.log.Entries(index, index+1, replayBytes)
+	if err != nil { // a leader has just replaced the entry
+		return true
+	}
+	change, _, err := decodeChange(entries[0].GetData())
+	return err == nil && change.Op == OpReplace && change.Member.Incarnation == h.Incarnation
 }
 
 // checkHistory returns an error if another cluster has admitted this data directory although it bootstrapped a cluster
