@@ -67,6 +67,8 @@ func (w *world) runElections() {
 		episodes[w.rnd.IntN(len(episodes))](w.leader())
 		w.calm()
 	}
+	w.abandonPatientLeader(w.leader())
+	w.calm()
 	w.settle()
 	w.check()
 }
@@ -102,6 +104,26 @@ func (w *world) abandonLeader(leader *simNode) {
 			})
 		}
 	}
+}
+
+// abandonPatientLeader is abandonLeader for a leader whose election timeout is much longer than its followers'.
+func (w *world) abandonPatientLeader(leader *simNode) {
+	for _, n := range w.present() {
+		w.nextElection = 480 * time.Millisecond
+		if n == leader {
+			w.nextElection = 2500 * time.Millisecond
+		}
+		n.crash()
+		n.start()
+		w.calm()
+	}
+	w.runWithoutClients(3*time.Second, func() bool { return false }) // the promises of earlier processes expire
+	w.nextElection = 0
+	w.calm()
+	w.leader().step.Transfer(leader.id)
+	w.runBriskly(time.Second)
+	w.calm()
+	w.abandonLeader(w.leader())
 }
 
 // lowerTimeouts lets a long lease rest on all followers but one, and restarts those once or twice with a short timeout.
