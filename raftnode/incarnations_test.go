@@ -225,6 +225,20 @@ func TestReplayingNodeRefusesNobody(t *testing.T) {
 	}
 }
 
+func TestUncommittedAdmissionMakesPeerWait(t *testing.T) {
+	s := newAnnouncedGroup(t)
+	m := appendReplacement(t, Position{Index: 1, Term: 1}, 2)
+	m.Commit = m.Index
+	s.receive(2, raftFrame(m))
+	s.run()
+	if err := s.Admit(listedHello(3, 23, 0)); err == nil || isRefusal(err) {
+		t.Errorf("the new incarnation gets %v", err)
+	}
+	if err := s.Admit(listedHello(3, 33, 0)); !isRefusal(err) {
+		t.Errorf("an unrelated incarnation gets %v", err)
+	}
+}
+
 func TestTermOfSnapshotStays(t *testing.T) {
 	s := newSteppedGroup(t)
 	s.follow()
