@@ -277,6 +277,10 @@ func (c *cluster) runLastingFault() {
 	c.runOneOf(slices.DeleteFunc(slices.Clone(minorEvents), func(e event) bool { return e.brief }))
 	begun := time.Now()
 	c.checkService(begun)
+	limit := alarmLimit
+	if slices.ContainsFunc(c.faults, func(f fault) bool { return f.alarm == "archive-failing" }) {
+		limit += time.Minute // a node that does not ship contacts the object store only this often
+	}
 	for {
 		var errs []error
 		for _, g := range c.groups {
@@ -287,7 +291,7 @@ func (c *cluster) runLastingFault() {
 		if err == nil {
 			break
 		}
-		if time.Since(begun) > alarmLimit {
+		if time.Since(begun) > limit {
 			c.must(err)
 		}
 		time.Sleep(time.Second)
