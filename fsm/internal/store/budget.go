@@ -36,6 +36,7 @@ type cacheBudget struct {
 	release  func()
 
 	filtersFit atomic.Bool // the bloom filters of all keys take at most half of the block cache
+	shrunk     atomic.Bool // see ShrinkBlockCache
 }
 
 // newCacheBudget creates the block cache. The caller must Unref it.
@@ -66,7 +67,8 @@ func (b *cacheBudget) rebalance(keys, bytes int64) {
 	b.filtersFit.Store(keys*bloomBitsPerKey/8 <= (b.total-withheld)/2) // otherwise they would evict each other
 }
 
-func (s *Store) filtersFit() bool { return s.budget.filtersFit.Load() }
+// filtersFit reports whether the bloom filters can stay cached. If not, every lookup would load one again.
+func (s *Store) filtersFit() bool { return s.budget.filtersFit.Load() && !s.budget.shrunk.Load() }
 
 // ShrinkBlockCache takes the memory for applying entries of the given size out of the block cache until restore is
 // called. A node with little memory cannot afford both.
@@ -76,5 +78,10 @@ func (s *Store) ShrinkBlockCache(entryBytes int64) (restore func()) {
 	if entryBytes < b.total/16 {
 		return func() {}
 	}
-	return b.blocks.Reserve(int(min(copies*entryBytes, (b.total-b.withheld.Load())/4*3)))
+	b.shrunk.Store(true)
+	release := b.blocks.Reserve(int(min(copies*entryBytes, (b.total-b.withheld.Load())/4*3)))
+	return func() {
+		release()
+		b.shrunk.Store(false)
+	}
 }
