@@ -47,7 +47,6 @@ func (p *process) prepareNode(cfg redoubt.Config, f frontend, serving server.Con
 	defer context.AfterFunc(signalled, func() { watchStop(preparing, cfg.DataDir, cfg.Logger) })()
 	waiting, endWait := context.WithCancel(signalled)
 	telling, waiting := errgroup.WithContext(waiting)
-	//lint:ignore SA1019 the field is deprecated only for embedding applications
 	cfg.Starting = func(desk command.Desk) {
 		telling.Go(func() error {
 			// With --join, the inquiries of this node and of its peers come to the client port, and must not queue.
