@@ -40,8 +40,13 @@ func (c *cluster) checkLeaks() {
 					return fmt.Errorf("%v has no clients, but %s is %q", n, name, gauges[name])
 				}
 			}
-			if count := gauges.number("connected_clients"); count != 1 {
-				return fmt.Errorf("%v counts %d clients instead of the one that asks", n, count)
+			list, _ := n.call("CLIENT", "LIST")
+			want := 1                   // the client that asks
+			if !c.halfOpened.IsZero() { // a healing node uses the client port, whose keepalive takes five minutes
+				want += strings.Count(fmt.Sprint(list), "cmd=raft|join")
+			}
+			if count := gauges.number("connected_clients"); int(count) != want {
+				return fmt.Errorf("%v counts %d clients, want %d:\n%v", n, count, want, list)
 			}
 			return nil
 		})
