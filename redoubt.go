@@ -24,7 +24,7 @@
 // ([Hooks]), and run a background job on one node at a time ([Node.WhileLeader]). [Node.Backup], [Restore], [Archive]
 // and [Survivor] cover backups and disaster recovery.
 //
-// A Node listens only for its peers. To serve Redis clients as well, pass its [Engine] to package redoubt/server. See
+// A Node listens only for its peers. To serve Redis clients as well, pass its [Engine] to package server. See
 // docs/guides/embed-a-node.md for a guide.
 package redoubt
 
