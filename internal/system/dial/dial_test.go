@@ -1,6 +1,7 @@
 package dial_test
 
 import (
+	"context"
 	"errors"
 	"net"
 	"runtime"
@@ -8,9 +9,20 @@ import (
 	"time"
 
 	"redoubt/internal/system/dial"
+	"redoubt/internal/system/network"
 	"redoubt/test/nodetest"
 	"redoubt/test/tier"
 )
+
+// fixedResolver keeps a lookup that outlives its test from reading net.DefaultResolver while that is being restored.
+type fixedResolver struct {
+	network.Network
+	resolver *net.Resolver
+}
+
+func (f fixedResolver) LookupHost(ctx context.Context, host string) ([]string, error) {
+	return f.resolver.LookupHost(ctx, host)
+}
 
 // TestSlowNameServer: the time that a name server takes does not count as time for the connection, and later
 // connections do not wait for it.
@@ -25,7 +37,7 @@ func TestSlowNameServer(t *testing.T) {
 	}
 	defer ln.Close()
 	_, port, _ := net.SplitHostPort(ln.Addr().String())
-	var d dial.Dialer
+	d := dial.Dialer{Network: fixedResolver{Network: network.System, resolver: net.DefaultResolver}}
 	connect := func() {
 		t.Helper()
 		conn, err := d.Dial(t.Context(), "node.test:"+port, 2*time.Second)
