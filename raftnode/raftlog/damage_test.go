@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+	pb "go.etcd.io/raft/v3/raftpb"
 
 	"redoubt/internal/storage/atomicfile"
 	"redoubt/raftnode/raftlog"
