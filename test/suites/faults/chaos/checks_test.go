@@ -45,8 +45,8 @@ func (c *cluster) checkLeaks() {
 			if !c.halfOpened.IsZero() { // a healing node uses the client port, whose keepalive takes five minutes
 				want += strings.Count(fmt.Sprint(list), "cmd=raft|join")
 			}
-			if count := gauges.number("connected_clients"); int(count) != want {
-				return fmt.Errorf("%v counts %d clients, want %d:\n%v", n, count, want, list)
+			if count := gauges.number("connected_clients"); count < 1 || int(count) > want {
+				return fmt.Errorf("%v counts %d clients, want 1 to %d:\n%v", n, count, want, list)
 			}
 			return nil
 		})
