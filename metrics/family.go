@@ -64,18 +64,23 @@ func declaredFamilies() (all []family) {
 // serverValue returns a counter or gauge. A public field of Figures takes precedence, because an application may
 // implement Server itself. New metrics have no such field.
 func serverValue(f *server.Figures, id metric.ID) int64 {
-	value, isPublic := map[metric.ID]int64{
-		metric.Connections:         f.Connections,
-		metric.RejectedConnections: f.Rejected,
-		metric.Commands:            f.Commands,
-		metric.BytesIn:             f.In,
-		metric.BytesOut:            f.Out,
-		metric.RelayedClients:      f.Relayed,
-		metric.BlockedClients:      f.Blocked,
-		metric.EvictedClients:      f.Stalled,
-	}[id]
-	if isPublic {
-		return value
+	switch id {
+	case metric.Connections:
+		return f.Connections
+	case metric.RejectedConnections:
+		return f.Rejected
+	case metric.Commands:
+		return f.Commands
+	case metric.BytesIn:
+		return f.In
+	case metric.BytesOut:
+		return f.Out
+	case metric.RelayedClients:
+		return f.Relayed
+	case metric.BlockedClients:
+		return f.Blocked
+	case metric.EvictedClients:
+		return f.Stalled
 	}
 	return f.Internal.Metrics[id]
 }
