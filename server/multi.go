@@ -152,6 +152,7 @@ func (s *session) makeTransaction() {
 		Replies: req.Replies[:0],
 	}
 	s.work.Queue = s.Multi.Queue
+	s.work.InExec = true
 	hasScripts := s.Multi.Fill(req, &s.Who, &s.Cache)
 	if hasScripts {
 		s.work.Trace(s.recorder)

@@ -22,6 +22,7 @@ const keptCalls = 1024
 type Segment struct {
 	Request *fsm.Request // has the keyspace calls
 	Queue   []Queued     // from which Request was made, if it is a transaction
+	InExec  bool         // MULTI has accepted the calls in Queue, so their errors count as failures, not rejections
 	Joined  bool         // Queue has several transactions
 	Calls   []recorder.Call
 	Scripts *recorder.ScriptCalls // what its scripts have called; nil if it has none
@@ -116,8 +117,7 @@ func (c *Client) Answer(seg *Segment, i int, reply *resp.Reply) {
 	// A router unblocks its proxied calls with an error, and only the router knows whether the client will see it.
 	if reply.IsError() && !(c.IsProxied && reply.Cause == resp.CauseUnblocked) {
 		call.Failed = true
-		inExec := seg.Queue != nil && c.Pipelines // a queued call has been accepted, so it can only fail
-		call.Refused = call.Refused || call.Index != recorder.NoIndex && !inExec && isRefusal(reply)
+		call.Refused = call.Refused || call.Index != recorder.NoIndex && !seg.InExec && isRefusal(reply)
 		c.Config.Recorder.CountFailure(seg.Scripts, int(call.Index), reply.Text)
 	}
 	if len(c.intents) > 0 {
@@ -129,6 +129,7 @@ func (c *Client) Answer(seg *Segment, i int, reply *resp.Reply) {
 // ResetRequest prepares the request for reuse. err is the error with which it has ended.
 func (seg *Segment) ResetRequest(err error) {
 	seg.Queue = nil
+	seg.InExec = false
 	seg.Joined = false
 	if err != nil {
 		seg.Scripts = nil // their calls do not count, and after ErrUncertain the engine may still write to it
