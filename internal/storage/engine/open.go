@@ -5,27 +5,37 @@
 package engine
 
 import (
+	"errors"
 	"fmt"
 	"strings"
+	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2"
 
 	"redoubt/internal/system/await"
 )
 
-// Open is pebble.Open with an error for every failure. After an error in the background the engine stays locked
-// in this process, because Pebble can't be stopped then.
+// Open is pebble.Open with an error for every failure. After corruption the engine is closed, so the caller may replace
+// its files. After a failed write it stays locked in this process, because pebble.Open cannot be cancelled.
 func Open(dir string, options *pebble.Options) (*pebble.DB, error) {
 	failed := make(chan error, 1)
 	opened := make(chan struct{})
 	fail := func(err error) {
 		select {
 		case failed <- err:
-		default: // there was another one before
+		default: // only the first error is reported
 		}
-		<-opened // Pebble would try again immediately, and without end
+		<-opened // Pebble would retry immediately, and forever
 	}
-	listener := pebble.EventListener{BackgroundError: fail}
+	// Only compactions and the scan for table statistics find corruption, and pebble.Open waits for neither.
+	var corruption atomic.Pointer[error]
+	listener := pebble.EventListener{BackgroundError: func(err error) {
+		if pebble.IsCorruptionError(err) {
+			corruption.CompareAndSwap(nil, &err)
+		} else {
+			fail(err)
+		}
+	}}
 	options = options.Clone()
 	if options.Logger == nil {
 		options.Logger = pebble.DefaultLogger
@@ -35,27 +45,38 @@ func Open(dir string, options *pebble.Options) (*pebble.DB, error) {
 		listener = pebble.TeeEventListener(listener, *options.EventListener)
 	}
 	options.EventListener = &listener
-	type result struct {
-		db  *pebble.DB
-		err error
-	}
-	results := make(chan result, 1)
+
+	var db *pebble.DB
+	var err error
 	go func() {
 		defer close(opened)
-		defer func() {
-			if p := recover(); p != nil {
-				results <- result{nil, BlameFiles(fmt.Errorf("the engine cannot open its files: %w", Recovered(p)))}
-			}
-		}()
-		db, err := pebble.Open(dir, options)
-		results <- result{db, classifyOpen(err, dir, options)}
+		db, err = openAndClassify(dir, options)
 	}()
 	select {
-	case r := <-results:
-		return r.db, r.err
-	case err := <-failed:
-		return nil, Classify(err)
+	case <-opened:
+		if found := corruption.Load(); err == nil && found != nil {
+			return nil, errors.Join(Classify(*found), db.Close())
+		}
+		return db, err
+	case failure := <-failed:
+		go func() {
+			<-opened // after a failed read, pebble.Open may still succeed
+			if err == nil {
+				_ = db.Close() // the caller already has an error
+			}
+		}()
+		return nil, Classify(failure)
 	}
+}
+
+func openAndClassify(dir string, options *pebble.Options) (_ *pebble.DB, err error) {
+	defer func() {
+		if p := recover(); p != nil {
+			err = BlameFiles(fmt.Errorf("the engine cannot open its files: %w", Recovered(p)))
+		}
+	}()
+	db, err := pebble.Open(dir, options)
+	return db, classifyOpen(err, dir, options)
 }
 
 // logger passes on messages. While the engine is being opened, errors that would end the process end Open.

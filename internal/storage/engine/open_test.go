@@ -10,6 +10,8 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
+
+	"redoubt/internal/storage/damage"
 )
 
 // TestFullDisk opens an engine that has to write tables first, on a disk without room for them.
@@ -67,3 +69,28 @@ func TestNoManifest(t *testing.T) {
 		t.Errorf("opened without a manifest: %v", err)
 	}
 }
+
+// TestCorruptionDuringOpen reports corruption before pebble.Open returns, as Pebble's scan for table statistics can.
+// The engine must be closed afterwards, because a node that heals itself replaces the files without exiting.
+func TestCorruptionDuringOpen(t *testing.T) {
+	disk := vfs.NewMem()
+	_, err := Open("db", &pebble.Options{FS: failingUsage{FS: disk, err: pebble.ErrCorruption}, Logger: Quiet{}})
+	if !errors.Is(err, damage.Err) {
+		t.Fatalf("Open returned %v, want damage", err)
+	}
+	db, err := Open("db", &pebble.Options{FS: disk, Logger: Quiet{}})
+	if err != nil {
+		t.Fatalf("the refused engine is still open: %v", err)
+	}
+	if err := db.Close(); err != nil {
+		t.Error(err)
+	}
+}
+
+// failingUsage fails the one call whose error pebble.Open reliably reports as a background error.
+type failingUsage struct {
+	vfs.FS
+	err error
+}
+
+func (f failingUsage) GetDiskUsage(string) (vfs.DiskUsage, error) { return vfs.DiskUsage{}, f.err }
