@@ -75,6 +75,23 @@ func (c *cluster) checkIsolation() {
 	c.settle()
 }
 
+// checkGap cuts a working cache shard off from the others, for long enough that subscribers stop waiting for it.
+func (c *cluster) checkGap() {
+	g := pick(c.dice, c.groups[1:]...)
+	partition := func() {
+		c.logf("partition around a cache shard")
+		c.disturbAround(cut, g.nodes...)
+		time.Sleep(2 * shardLag)
+	}
+	heal := func() {
+		c.settled = false
+		c.repair()
+		c.settle()
+		time.Sleep(shardLag)
+	}
+	c.must(c.clients.ExpectNoSilentGap(g.voters()[0].Addr, partition, heal))
+}
+
 // checkService requires each shard with a sound, connected majority to serve its keys at a majority of its voters.
 func (c *cluster) checkService(since time.Time) {
 	for _, g := range c.groups {

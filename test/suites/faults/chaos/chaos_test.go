@@ -73,6 +73,9 @@ func runFaults(c *cluster) {
 	clients.ExpectCalm(calmTime)
 	if len(c.groups) > 1 {
 		c.checkIsolation()
+		if seed%3 == 1 { // at multiples of three, no cache shard may publish
+			c.checkGap()
+		}
 	}
 	for i := range uint64(episodes) {
 		c.dice = newDice(seed, i+1) // the course of one episode does not change the choices of the next

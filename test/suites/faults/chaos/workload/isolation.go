@@ -1,6 +1,7 @@
 package workload
 
 import (
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -41,6 +42,39 @@ func (s *Set) ExpectIsolation(outage func()) error {
 		if !k.done() || k.end.at.Sub(k.begin.at) > limit {
 			r.report(violation("the outage of a cache shard has reached a client of the home", k))
 		}
+	}
+	return r.err()
+}
+
+// ExpectNoSilentGap runs scripts that publish at a cache shard's node while the shard is cut off from the others. Once
+// the partition has healed, a subscriber at the home must have received those messages or been disconnected.
+func (s *Set) ExpectNoSilentGap(addr string, partition, heal func()) error {
+	const scripts = 16 // only those whose key belongs to the shard can run
+	r := &record{name: "gap", seed: s.env.Seed}
+	nodes := s.env.Nodes()
+	home := filter(nodes, func(n Node) bool { return n.Shard == homeShard })[0]
+	cache := filter(nodes, func(n Node) bool { return n.Addr == addr })[0]
+	listener := newClient(s.env, r, "subscriber", 0)
+	defer listener.disconnect()
+	listener.listenAt(home, "SUBSCRIBE")
+	partition()
+	var running sync.WaitGroup
+	for i := range scripts {
+		running.Go(func() {
+			c := newClient(s.env, r, "publisher", i)
+			defer c.disconnect()
+			c.connectTo(cache)
+			c.send(sendOptions{abandonAfter: replyLimit},
+				command("EVAL", publishScript, "1", SpreadPrefix+s.env.unique(), home.Addr, "in the gap"))
+		})
+	}
+	running.Wait()
+	heal()
+	ping := listener.do("PING")
+	published := filter(r.calls.all(), func(k *call) bool { return k.done() && slices.Contains(k.args, publishScript) })
+	received := filter(r.calls.all(), func(k *call) bool { return k.args == nil })
+	if ping.done() && len(received) < len(published) {
+		r.report(violation("a connected subscriber has missed messages", append(published, ping)...))
 	}
 	return r.err()
 }

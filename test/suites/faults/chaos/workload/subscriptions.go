@@ -15,6 +15,8 @@ const (
 	eventPattern   = "__keyspace@0__:*event:*"
 )
 
+const publishScript = "return redis.call('PUBLISH', ARGV[1], ARGV[2])"
+
 // route is how a message travels. A connection's messages keep their order on one route.
 type route int
 
@@ -117,7 +119,7 @@ func (p *subscriptions) publish(c *client) {
 		p.messages.add(message{call: k, id: id, topics: []string{shardChannel}, route: bySlot})
 	case 5:
 		if c.env.Seed%3 != 0 { // subscribers treat a shard that never publishes differently
-			k := c.do("EVAL", "return redis.call('PUBLISH', ARGV[1], ARGV[2])", "1", SpreadPrefix+id, channel, id)
+			k := c.do("EVAL", publishScript, "1", SpreadPrefix+id, channel, id)
 			p.messages.add(message{call: k, id: id, topics: news, route: bySlot})
 		}
 	}
