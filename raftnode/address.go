@@ -51,7 +51,7 @@ type formerMember struct {
 
 const (
 	formerMemberTime = 30 * time.Second
-	// switchEvery is how long a member is tried at one address before it is tried at another one.
+	// switchEvery is how long to dial a member at one address before trying another.
 	switchEvery = time.Second
 )
 
@@ -86,7 +86,7 @@ func (b *addressBook) noteHello(h transport.Hello) {
 	b.setPeers()
 }
 
-// movedTo returns the address that a node has last connected from, if the log has another one.
+// movedTo returns a node's latest known address if it differs from the logged one, and "" otherwise.
 func (b *addressBook) movedTo(id uint64) string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -188,8 +188,8 @@ func (b *addressBook) expireFormerMembers() {
 	}
 }
 
-// setPeers gives the transport all addresses but those of the given nodes. The caller holds b.mu, which keeps updates
-// in order.
+// setPeers passes the peer addresses to the transport, omitting the nodes in except. The caller holds b.mu, which keeps
+// updates in order.
 func (b *addressBook) setPeers(except ...uint64) {
 	peers := maps.Clone(b.moved)
 	for _, m := range b.peers.members().Members {

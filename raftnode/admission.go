@@ -52,7 +52,7 @@ func (a *admission) admit(h transport.Hello) error {
 // the old incarnation has acknowledged entries, the peer must wait: heartbeats would otherwise commit whatever the new
 // incarnation holds at those indexes.
 func (a *admission) admitSuccessor(h transport.Hello) error {
-	a.runs.setCurrent(h) // first, so that the former incarnation acknowledges no more
+	a.runs.setCurrent(h) // do this first, to stop accepting acknowledgements from the old incarnation
 	if a.matchOf(h.From, h.Term) > 0 {
 		return fmt.Errorf("node %d has to wait: the leader has yet to apply its replacement", h.From)
 	}
@@ -139,14 +139,14 @@ type incarnations struct {
 	log   *raftlog.Log
 
 	mu       sync.RWMutex
-	listings map[uint64]listing // by id: the latest one that a peer has reported of itself
+	listings map[uint64]listing // by id: the latest listing that each peer reported for itself
 	used     map[uint64]uint64  // by id: the last rejected incarnation that has log entries
 }
 
 // listing records that an incarnation was a member as of a committed index.
 type listing struct{ incarnation, index uint64 }
 
-// describe adds to a hello what this node's membership says about the two nodes.
+// describe fills in h.Knows and h.Listed from the applied membership.
 func (c *incarnations) describe(h *transport.Hello) {
 	ms, index := c.peers.membersAsOf(c.index.applied())
 	h.Knows = ms.incarnationOf(h.To)
@@ -195,8 +195,8 @@ func (c *incarnations) classify(h transport.Hello) (s peerStatus, latest listing
 	case h.Incarnation == latest.incarnation:
 		return peerSuccessor, latest, nil
 	case h.Version < gate.Healing && own != 0 && own != c.peers.process.incarnation:
-		// An older release reports no listing, and members from before this node's admission are no reason to reject
-		// it.
+		// Older releases report no listing, and a membership that predates this node's admission is not enough to
+		// reject the peer.
 		return peerSuccessor, latest, nil
 	}
 	return peerRejected, latest, nil
@@ -270,8 +270,8 @@ func (c *incarnations) noteRefused(h transport.Hello) {
 	}
 }
 
-// hasHistory reports whether an incarnation had log entries when this node rejected it. Raft would take those for
-// entries of this cluster if their indexes and terms match.
+// hasHistory reports whether an incarnation had log entries when this node rejected it. Raft would mistake them for
+// this cluster's entries if their indexes and terms match.
 func (c *incarnations) hasHistory(m Member) bool {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
@@ -330,12 +330,12 @@ type runs struct {
 	switching sync.RWMutex
 }
 
-// processID distinguishes the processes that have been one node. Those of the first release have only the incarnation.
+// processID identifies one process in a node's lifetime. The first release only sets incarnation.
 type processID struct{ incarnation, run, starts uint64 }
 
 func processOf(h transport.Hello) processID { return processID{h.Incarnation, h.Run, h.Starts} }
 
-// follows reports whether a process is the next one on the data directory of another.
+// follows reports whether p is the immediate successor of last on the same data directory.
 func (p processID) follows(last processID) bool {
 	return p.incarnation == last.incarnation && p.starts == last.starts+1
 }
@@ -384,7 +384,7 @@ func (r *runs) of(id uint64) *admitted {
 	return r.peers[id]
 }
 
-// outdates reports whether the run that the log has for the member supersedes the given run.
+// outdates reports whether the member's logged run supersedes the given run.
 func (m Member) outdates(run, starts uint64) bool {
 	return run != m.Run && starts <= m.Starts && m.Starts > 0
 }
@@ -434,8 +434,8 @@ func (a *admission) admitRun(h transport.Hello) error {
 	return nil
 }
 
-// otherRun looks at the known addresses of a node for another process than the sender of h. It returns the address of
-// that process, or "" if there is none. silent means that a process may be there but does not answer.
+// otherRun probes a node's known addresses for a process other than the sender of h. It returns the address of that
+// process, or "" if there is none. silent means that a process may be there but does not answer.
 func (a *admission) otherRun(h transport.Hello, m Member) (at string, silent bool) {
 	ask, can := a.peers.asker()
 	if !can {
@@ -469,7 +469,8 @@ func markCopy(log *raftlog.Log, id uint64, why string) error {
 	return &CopyError{NodeID: id, Detail: why}
 }
 
-// CopyError reports that a node has a copy of a data directory whose original is in use, or was used since.
+// CopyError reports that a node is running on a copied data directory, and that the original is in use or has been used
+// since the copy was made.
 type CopyError struct {
 	NodeID uint64
 	Detail string

@@ -85,8 +85,8 @@ func (a *announcer) reportMoved() {
 	}
 }
 
-// handleMoved makes this leader try the address that a follower has reported for a member that does not answer. The
-// log gets the address only from that member itself.
+// handleMoved makes the leader dial an unresponsive member at the address reported by a follower. The address is only
+// logged once the member announces it itself.
 func (a *announcer) handleMoved(m Member) {
 	known, ok := a.peers.members().find(m.ID)
 	if !ok || m.ID == a.peers.self || m.RaftAddr == known.RaftAddr || !dialable(m.RaftAddr) {

@@ -41,7 +41,7 @@ type appender struct {
 
 	queue            fifo[*pb.Message]
 	hard             *pb.HardState // the last hard state that raft has provided
-	lastControlEntry uint64        // the last entry in the log that is not from clients: see loop.proposeBarrier
+	lastControlEntry uint64        // index of the last non-client entry: see loop.proposeBarrier
 	history          phase.History
 }
 
@@ -80,7 +80,7 @@ func (a *appender) yieldToSenders() {
 	}
 }
 
-// step executes what is queued, and reports whether there was anything.
+// step processes the queued messages and reports whether there were any.
 func (a *appender) step() bool {
 	messages := a.queue.tryTake()
 	a.appendAll(messages)
@@ -114,8 +114,7 @@ func (a *appender) appendAll(messages []*pb.Message) bool {
 	return true
 }
 
-// mergeAppends returns how many of the messages can share one write and one sync, and the entries of all of
-// them.
+// mergeAppends returns the number of leading messages that can share one write and sync, and their combined entries.
 func mergeAppends(messages []*pb.Message) (n int, entries []*pb.Entry) {
 	for i, m := range messages {
 		if m.GetSnapshot() != nil {

@@ -23,7 +23,7 @@ type applyTask struct {
 	run     func()
 }
 
-// wakeLoopBytes is the size of applied entries above which the loop is woken at once.
+// wakeLoopBytes is the apply batch size above which the loop is woken immediately.
 const wakeLoopBytes = 64 << 10
 
 // The applied index only advances between batches, and reads time out if it stands still. Batches are therefore sized
@@ -69,7 +69,7 @@ func (a *applier) submit(m *pb.Message) { a.queue.put(applyTask{message: m}) }
 // run executes the queued tasks until the queue is closed or the group fails.
 func (a *applier) run() {
 	var tasks []applyTask
-	var turn scheduling.Turn // evictions, sweeps and long pipelines have the next entry ready when one is applied
+	var turn scheduling.Turn // evictions, sweeps and long pipelines can keep the queue non-empty
 	for ok := true; ok; turn.Pass() {
 		tasks, ok = a.queue.take(tasks)
 		if ok {
@@ -80,7 +80,7 @@ func (a *applier) run() {
 	}
 }
 
-// step executes what is queued, and reports whether there was anything.
+// step runs the queued tasks and reports whether there were any.
 func (a *applier) step() bool {
 	tasks := a.queue.tryTake()
 	a.applyAll(tasks)
@@ -293,10 +293,10 @@ type applyBatch struct {
 
 	entries   []Entry
 	proposals []Committed
-	local     []*Proposal // the proposals of this node among them
-	calls     int         // of these proposals
+	local     []*Proposal // the subset proposed by this node
+	calls     int         // total calls in local
 	changes   []appliedChange
-	mark      uint64 // the last entry so far that is empty or has a history.Event
+	mark      uint64 // index of the latest entry that is empty or carries a history.Event
 }
 
 // appliedChange is a membership change that has taken effect, in the forms for the group and for raft.
@@ -364,7 +364,7 @@ func (b *applyBatch) add(e *pb.Entry, ms membership) (membership, bool, error) {
 		}
 	case e.GetType() != pb.EntryNormal:
 		return ms, false, newerEntry(fmt.Sprint("type ", e.GetType()))
-	case len(data) == 0: // the first entry of a new leader, or that of SyncAll
+	case len(data) == 0: // a new leader's first entry, or a SyncAll barrier
 		b.mark = e.GetIndex()
 	case isBatch(data):
 		first := len(b.proposals)

@@ -23,9 +23,9 @@ import (
 // Most losses only affect messages that were never confirmed to a client. delivery.go identifies the ones that matter.
 
 const (
-	// broadcastQueueMax is how many bytes may wait for the next frame. Further messages are lost.
+	// broadcastQueueMax limits the bytes queued for the next frame. Further messages are dropped.
 	broadcastQueueMax = transport.QueueMax
-	// silenceElections is after how many election timeouts a silent member is reported.
+	// silenceElections is the number of election timeouts after which a silent member is reported.
 	silenceElections = 4
 	broadcastHeader  = 1 + 8 + 8 // kind, run of the sender, number of the first message
 )
@@ -33,14 +33,14 @@ const (
 // BroadcastHandler receives what other members broadcast. One goroutine at a time calls its methods, which
 // must not block.
 type BroadcastHandler interface {
-	// Heard receives messages in their order. The handler may retain them.
+	// Heard receives messages in order. The handler may retain them.
 	Heard(from uint64, messages [][]byte)
-	// Lost reports that messages of that member may be missing after those heard so far. 0 means that there
-	// has been no leader for so long that this node may be cut off.
+	// Lost reports a possible gap after the messages heard from a member so far. If from is 0, there has been no leader
+	// for so long that this node may be partitioned.
 	Lost(from uint64)
 }
 
-// numberedHandler is a BroadcastHandler that also wants the numbers of messages, which are the same at all members.
+// numberedHandler is a BroadcastHandler that also receives message numbers, which are the same on all members.
 type numberedHandler interface {
 	// HeardNumbered is called after Heard, and also for keepalives. run identifies the sender's process, and first is
 	// the number of the first message; no lower-numbered message from that run will follow. This node's own keepalives
@@ -66,7 +66,7 @@ type broadcaster struct {
 	next         uint64 // the number of the next message
 	first        uint64 // the number of the first message in frame
 	keepalive    bool   // send a frame even if there are no messages
-	wantsReceipt bool   // likewise, and have it answered
+	wantsReceipt bool   // like keepalive, but also request a receipt
 
 	// uncertain is set if the group stopped with unresolved proposals, which might have produced messages.
 	uncertain bool
@@ -209,7 +209,7 @@ func (b *broadcaster) sendFarewell() {
 // detour. A detour lasts for the same time.
 const detourElections = 2
 
-// The leader takes a member to be down after it has been silent for downElections election timeouts, or for
+// The leader considers a member down after it has been silent for downElections election timeouts, or for
 // downHeartbeats if its connection has broken too.
 const downElections, downHeartbeats = 2, 2
 
@@ -249,7 +249,7 @@ type broadcastSource struct {
 
 	unawaited bool   // this node was a learner, and no frame since has shown that its deliveries wait for this node
 	confirmed uint64 // next, as of the last receipt
-	awaited   uint64 // the highest index at which it gets another receipt
+	awaited   uint64 // the highest index for which a follow-up receipt is scheduled
 }
 
 func (b *broadcastReceiver) isEnabled() bool { return b.handler != nil }
@@ -317,7 +317,7 @@ func (b *broadcastReceiver) membersChanged(before *membership) {
 	demoted := before.hasReceipts(self) && !now.hasReceipts(self)
 	for _, s := range b.sources {
 		missed = missed || demoted && s.silent
-		s.unawaited = s.unawaited || was.Learner // also if it has not been heard since
+		s.unawaited = s.unawaited || was.Learner // even if the source has been silent since
 	}
 	if missed {
 		b.missed(self)
@@ -333,7 +333,7 @@ func (b *broadcastReceiver) reportOwnKeepalive(first uint64) {
 	}
 }
 
-// reportSilence reports members that have been silent for long. Their messages may not reach this node, and a
+// reportSilence reports members that have been silent for too long. Their messages may not reach this node, and a
 // member that has crashed may have lost its last ones.
 func (b *broadcastReceiver) reportSilence() {
 	b.mu.Lock()
@@ -438,8 +438,8 @@ func (b *broadcastReceiver) deliver(from uint64, terms *deliveryHeader, r reader
 	}
 }
 
-// sendReceipt sends a receipt to a member, and another one when this node has applied an index. A receipt also goes
-// through the leader if the request came that way, or if the same messages were confirmed before.
+// sendReceipt sends a receipt to a member now, and another once index is applied. Receipts are also routed through the
+// leader if the request came that way, or if the same messages were already confirmed.
 func (b *broadcastReceiver) sendReceipt(to uint64, s *broadcastSource, index uint64, passedOn bool) {
 	run := s.run
 	next := s.next

@@ -289,7 +289,8 @@ func (mc *memberChanges) keepsQuorum(before, after membership, c Change) error {
 // that shutdown was only judged safe for the old configuration.
 func (mc *memberChanges) stays(m Member) bool { return mc.isDependable(m.ID) && !mc.isLeaving(m.ID) }
 
-// tick measures the progress of all learners on the leader, and promotes those that have caught up and are to vote.
+// tick measures the progress of all learners on the leader, and promotes those that have caught up and are marked for
+// promotion.
 func (mc *memberChanges) tick() {
 	ms := mc.peers.members()
 	if !mc.state.isLeader() {

@@ -121,8 +121,8 @@ type Config struct {
 	Space func() Space
 	// Room returns the free space on the disk of this node, in bytes. nil means no limit.
 	Room func() int64
-	// KeepLog is for a reader of the log on this node, such as an archiver. It returns the last entry that the reader
-	// is done with. Later entries are not truncated while they take at most limit bytes and the disk has room for them.
+	// KeepLog retains entries for a local log reader, such as an archiver. It returns the last entry that the reader
+	// has consumed. Later entries are not truncated while they take at most limit bytes and the disk has room for them.
 	// It must not block, and may be nil.
 	KeepLog func() (after uint64, limit int64)
 	// Gossip receives what other members pass to Group.Gossip. It must not block or retain message, and may be nil.
@@ -148,8 +148,8 @@ type Config struct {
 	// their sender, or this node if it has become absent, or 0 as in BroadcastHandler.Lost. It must not block, and may
 	// be nil.
 	Missed func(from uint64)
-	// Wall and Clock are the sources of time. Wall returns the time of day. Clock never goes back; it measures
-	// leases and timeouts. By default they are those of internal/system/clock.
+	// Wall and Clock are the sources of time. Wall returns the time of day. Clock never goes back; it measures leases
+	// and timeouts. By default they come from internal/system/clock.
 	Wall  func() time.Time
 	Clock func() time.Duration
 	// Rand returns random identifiers and seeds. Default: math/rand/v2.
@@ -204,11 +204,11 @@ type Timings struct {
 // Program describes the capabilities of a node's StateMachine. Incompatible state machines would diverge on the same
 // log, so nodes compare their descriptions, which are opaque to this package.
 type Program struct {
-	// Description is the description that goes with every handshake. It may take one or two kilobytes.
+	// Description is sent with every handshake. It may be up to one or two kilobytes long.
 	Description []byte
-	// Admit returns why this node must not work with a node of that description, or nil. Both sides of a
-	// connection call it, and the leader when a node asks to join; then from is 0 if the node has no id yet.
-	// If Admit is nil, every program is accepted.
+	// Admit returns an error if this node is incompatible with the described node. It is called on both sides of a
+	// connection, and on the leader when a node asks to join, in which case from is 0 if the node has no ID yet. If
+	// Admit is nil, every program is accepted.
 	Admit func(from uint64, description []byte) error
 	// Version is announced to all members, which find it in Member. It may differ from one start to the next.
 	Version uint32

@@ -23,12 +23,12 @@ import (
 const (
 	// checkElections is the time between two rounds, in election timeouts.
 	checkElections = 2
-	// undecidedMax is how many rounds in a row may find different states without a majority for one. A member
-	// that could decide may just be restarting.
+	// undecidedMax limits the consecutive rounds in which states differ and no hash has a majority. The member that
+	// would break the tie may just be restarting.
 	undecidedMax = 3
 )
 
-// undecidedWhy is the prefix of the reason for which nodes are corrupt if there is no majority.
+// undecidedWhy prefixes the corruption reason when no hash has a majority.
 const undecidedWhy = "the states of the nodes differ"
 
 // The kinds of answers in a frameCheckResp.
@@ -39,7 +39,7 @@ const (
 
 // The kinds of verdicts in a frameVerdict, about its receiver.
 const (
-	verdictProven     = 0 // a majority has another hash
+	verdictProven     = 0 // a majority agrees on a different hash
 	verdictNoMajority = 1 // states differ, and there is no majority
 )
 
@@ -234,7 +234,7 @@ func (c *stateCheck) compareHashes() {
 	}
 }
 
-// isDisputed reports whether the last comparison has found different states, and no majority for one of them.
+// isDisputed reports whether the last comparison found differing states with no majority.
 func (c *stateCheck) isDisputed() bool { return c.undecided > 0 || c.isRoundUndecided() }
 
 func (c *stateCheck) isRoundUndecided() bool {
@@ -256,7 +256,7 @@ func (c *stateCheck) endRound() {
 	c.round = hashRound{}
 }
 
-// reportAgreement tells the other members that have the hash of a majority. They only show that result in their status.
+// reportAgreement notifies the peers whose hash matches the majority's. They only use this for status reporting.
 func (c *stateCheck) reportAgreement() {
 	members := c.peers.members().Members
 	right, decided := majority(members, c.round.answers)
@@ -319,7 +319,7 @@ func (c *stateCheck) handleVerdict(from, index, right, kind uint64) {
 	}
 }
 
-// majority returns the hash of more than half of all voters, if there is one.
+// majority returns the hash reported by more than half of all voters, if any.
 func majority(members []Member, answers map[uint64]uint64) (uint64, bool) {
 	votes, voters := make(map[uint64]int), 0
 	for _, m := range members {

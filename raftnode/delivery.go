@@ -44,7 +44,8 @@ func (g *Internal) BeginDelivery() (finish func() error, err error) {
 	}, nil
 }
 
-// OrderDeliveries makes later deliveries begin only when their receivers have applied what this node has applied now.
+// OrderDeliveries makes subsequent deliveries wait to start until their receivers reach this node's current applied
+// index.
 func (g *Internal) OrderDeliveries() { g.deliveries.orderAfter(g.index.applied()) }
 
 // receipt reports a member's progress.
@@ -58,8 +59,8 @@ type delivery struct {
 	first uint64 // the number of its first message
 	want  receipt
 	since time.Duration // when it began to wait
-	beats int           // for how many heartbeats it has waited while there was a leader
-	alone int           // for how many in a row this node has been cut off
+	beats int           // heartbeats spent waiting while there was a leader
+	alone int           // consecutive heartbeats during which this node was partitioned
 	done  chan error
 }
 
@@ -126,7 +127,7 @@ func (s *deliveries) headerFor(first uint64, wantsReceipt bool) deliveryHeader {
 	}
 	ms := s.peers.members()
 	for _, m := range ms.Members {
-		if s.succeeded <= first && ms.hasReceipts(m.ID) { // what has succeeded already may have had other voters
+		if s.succeeded <= first && ms.hasReceipts(m.ID) { // completed deliveries may have used a different voter set
 			t.voters = append(t.voters, m.ID)
 		}
 	}
@@ -214,8 +215,8 @@ func (s *deliveries) trySucceed(d *delivery) bool {
 	return true
 }
 
-// hearsMajority reports whether a majority has sent receipts. Without a leader, those are the receipts of one
-// heartbeat.
+// hearsMajority reports whether a majority has sent receipts. Without a leader, only receipts from one heartbeat
+// interval count.
 func (s *deliveries) hearsMajority() bool {
 	ms := s.peers.members()
 	heard := ms.voters(func(m Member) bool {
@@ -245,12 +246,12 @@ type deliveryHeader struct {
 	promised     uint64
 	applied      uint64 // the index at which the sender wants another receipt
 	wantsReceipt bool
-	// voters are members for which the deliveries from this frame on wait. It tells a new voter that the sender knows
-	// it as one.
+	// voters lists members that deliveries wait for, starting with this frame. A new voter learns from it that the
+	// sender is aware of its promotion.
 	voters []uint64
 }
 
-// hasVoter returns false if t is nil.
+// hasVoter reports whether id is in t.voters. It returns false if t is nil.
 func (t *deliveryHeader) hasVoter(id uint64) bool { return t != nil && slices.Contains(t.voters, id) }
 
 func (t *deliveryHeader) appendTo(b []byte) []byte {

@@ -21,7 +21,7 @@ const (
 	entryBatch   = 1 // proposals: a header, then each proposal with its identity
 	entryMember  = 2 // a Member, as JSON: the address and incarnation that a node announces
 	entryVersion = 4 // a versionEntry, as JSON
-	// entryAhead is an entryBatch whose time differs from the time of day, which follows it in the header.
+	// entryAhead is an entryBatch whose log time differs from the time of day. Its header holds both, in that order.
 	entryAhead       = 5
 	entryAttendance  = 6 // an attendanceEntry, as JSON
 	entryReadmission = 7 // a healing.Readmission, as JSON
@@ -41,7 +41,7 @@ type Entry struct {
 	Index, Term uint64
 	// Time is the log time, in ms since the epoch, or 0 if the entry has none. It may go back a little when the leader
 	// changes. A StateMachine that needs monotonic time takes the maximum so far, which is the same on every node.
-	// Ahead is by how much Time is ahead of the time of day.
+	// Ahead is Time minus the time of day.
 	Time, Ahead int64
 	// Seed is a random number that the leader chose. From cluster version 4 on, its last three decimal digits are the
 	// microseconds that Time lacks.
@@ -73,7 +73,7 @@ func entryHead(dst []byte, timeMS, aheadMS int64, seed uint64) []byte {
 	return binary.BigEndian.AppendUint64(dst, seed)
 }
 
-// isBatch reports whether the data of an entry, which are not empty, are proposals.
+// isBatch reports whether an entry's data holds proposals. data must not be empty.
 func isBatch(data []byte) bool { return data[0] == entryBatch || data[0] == entryAhead }
 
 // appendProposal adds one proposal to the data of an entry. rest belongs to the payload.

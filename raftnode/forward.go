@@ -64,7 +64,7 @@ type forwarder struct {
 	base  uint64 // the leader need not wait for proposals before this one; 0 if none was sent
 	acked uint64 // the leader has all proposals before this one
 	next  uint64 // follows the last proposal that was sent
-	quiet int    // ticks for which the leader has owed an acknowledgement, since the last repetition
+	quiet int    // ticks spent waiting for an acknowledgement since the last retransmission
 }
 
 func (f *forwarder) newTerm() {
@@ -196,7 +196,7 @@ func (r *forwardReceiver) receive(from uint64, f forward) (first uint64, payload
 	return first, payloads
 }
 
-// hasWriters reports whether clients of a follower have written lately.
+// hasWriters reports whether a follower has recently forwarded writes.
 func (r *forwardReceiver) hasWriters(follower uint64) bool {
 	at, ever := r.lastAt[follower]
 	return ever && r.time.now()-at < recentForwardWindow

@@ -39,7 +39,7 @@ const (
 	frameGossip     = 25 // see Group.Gossip
 
 	frameDelivery         = 26 // a frameBroadcast with deliveryHeader: see delivery.go
-	frameDeliveryPassedOn = 27 // a framePassedOn with them
+	frameDeliveryPassedOn = 27 // a framePassedOn with deliveryHeader
 	frameReceipt          = 28 // the answer to both
 
 	frameWhere         = 32 // asks where the receiver reaches the other members: see address.go
@@ -91,7 +91,8 @@ func encodeNumbers(kind byte, values ...uint64) []byte {
 	return b
 }
 
-// decodeNumbers decodes such a frame. It returns false unless body has exactly these numbers.
+// decodeNumbers decodes the body of an encodeNumbers frame. It returns false unless body holds exactly len(values)
+// numbers.
 func decodeNumbers(body []byte, values ...*uint64) bool {
 	r := reader{b: body}
 	for _, v := range values {
@@ -221,7 +222,7 @@ func decodeRaft(body []byte, from, to uint64) (*pb.Message, bool) {
 	return &m.Message, !r.bad && wellFormed(&m.Message)
 }
 
-// isRaftResponse reports whether a frame has a vote, an acknowledgement or another response of raft.
+// isRaftResponse reports whether a frame carries a raft response, such as a vote or an acknowledgement.
 func isRaftResponse(frame []byte) bool {
 	return len(frame) > 1 && frame[0] == frameRaft && raft.IsResponseMsg(pb.MessageType(frame[1]))
 }

@@ -239,7 +239,8 @@ func (g *Group) MarkCorrupt(why string) { g.life.onLoop(func() { g.check.markCor
 // followers allow. Entries are applied meanwhile.
 func (g *Group) MakeSnapshot() (Position, error) { return g.snapshots.create() }
 
-// BroadcastNumbered is Broadcast, and returns what a numberedHandler at the other members learns about the message.
+// BroadcastNumbered is like Broadcast, but also returns the run and message number that numberedHandlers on other
+// members will see.
 func (g *Internal) BroadcastNumbered(message []byte) (run, number uint64) {
 	return g.peers.process.run, g.broadcaster.add(message)
 }
@@ -297,9 +298,9 @@ type lifecycle struct {
 	// stepped means that a Stepper drives the group, which then has no goroutines.
 	stepped bool
 
-	tasks     []func()        // what spawn has left for the Stepper
+	tasks     []func()        // queued by spawn for the Stepper to run
 	running   sync.WaitGroup  // the long-running goroutines
-	sending   sync.WaitGroup  // the goroutines of spawn, which end when the transport is closed
+	sending   sync.WaitGroup  // goroutines started by spawn; they exit when the transport closes
 	ctx       context.Context // ends when the group has to stop
 	beginStop context.CancelFunc
 	ended     chan struct{} // closed when every waiting request has been answered

@@ -71,7 +71,7 @@ type forkMonitor struct {
 	mail      *mailbox
 	timeline  *ownTimeline
 	askLeader func(request) bool
-	forget    func(id uint64) // what a member of another branch has said about its incarnation
+	forget    func(id uint64) // drops the incarnation reported by a member on another branch
 	conflict  func() string   // see Internal.Conflict
 	rand      func() uint64
 	addr      string
@@ -267,7 +267,7 @@ func (g *Internal) Conflict() string { return g.trust.conflictReason() }
 // Unverified reports whether this node has lately followed a leader that no longer lists any of its epochs.
 func (g *Internal) Unverified() bool { return g.trust.isUnverified() }
 
-// unverifiedNotice is how long Unverified holds.
+// unverifiedNotice is how long Unverified keeps returning true.
 const unverifiedNotice = time.Hour
 
 // leadership identifies a leader. The run matters, because a node on an old copy may lead a term a second time.
@@ -350,8 +350,8 @@ func (t *leaderTrust) check(leader leadership) bool {
 	return true
 }
 
-// contradicts reports whether an append has another term than this node at a durable index. Without epochs, that is the
-// only sign of a fork.
+// contradicts reports whether an append disagrees with the local log about the term at a durable index. Without epochs,
+// that is the only sign of a fork.
 func (t *leaderTrust) contradicts(m *pb.Message) bool {
 	durable := t.forks.current().report.Durable
 	if m.GetIndex() > durable || t.state.restored >= firstIndex(t.log) { // a snapshot is about to replace the log

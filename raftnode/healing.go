@@ -101,7 +101,7 @@ func claimRefusal(a answer, err error) *healing.Refusal {
 	return &healing.Refusal{Reason: cmp.Or(a.Reason, healing.Unavailable), Detail: err.Error()}
 }
 
-// refusedBy returns the answer that rejects a request because of err.
+// refusedBy converts err into a rejection.
 func refusedBy(err error) answer {
 	a := answer{Refused: err.Error()}
 	if refused, ok := errors.AsType[*healing.Refusal](err); ok {
@@ -124,7 +124,7 @@ func (mc *memberChanges) resolveClaim(ms membership, c Change) (_ Change, done b
 	if _, repeated := ms.after(c); repeated {
 		return c, true, nil
 	}
-	// For a healing only the id counts, because a member may have moved to the address of a removed one.
+	// When healing, match on the ID alone: the member may have moved to a removed member's address.
 	removal, removed := ms.Ledger.FindRemoval(claim.Member, node.RaftAddr)
 	switch {
 	case removed && (c.Op == OpAdd || ms.removed(node.ID)):
@@ -282,7 +282,8 @@ func (c *replacements) mayRun(id uint64) bool {
 // Ledger returns the record of healings and removals, as of the last applied entry. The caller must not modify it.
 func (g *Internal) Ledger() healing.Ledger { return g.peers.members().Ledger }
 
-// recorded returns the membership with the record of c, which has just taken effect. was is the member before c.
+// recorded returns a copy of the membership that records c, which has just taken effect. was is the member before the
+// change.
 func (ms membership) recorded(c Change, was Member) membership {
 	if ms.version() < gate.Healing {
 		return ms
@@ -299,8 +300,8 @@ func (ms membership) recorded(c Change, was Member) membership {
 		ms.Ledger = ms.Ledger.WithHealing(was.ID, c.Healing)
 		ms.Ledger.Underway = was.ID
 	}
-	// A healing ends when the member no longer waits for a vote. So a learner, which no majority needs, never delays a
-	// voter.
+	// Healing ends once the member is no longer awaiting promotion. A permanent learner, which no majority needs,
+	// therefore never delays a voter's healing.
 	if m, _ := ms.find(ms.Ledger.Underway); !m.Promote {
 		ms.Ledger.Underway = 0
 	}

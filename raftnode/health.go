@@ -216,7 +216,7 @@ type localHealth struct {
 	cpuTime    time.Duration
 }
 
-// entryReporter is a StateMachine that shows its progress within a call of Apply.
+// entryReporter is a StateMachine that reports its progress during Apply.
 type entryReporter interface {
 	// Executing returns the index of the entry that is being applied, or 0. It does not block.
 	Executing() uint64

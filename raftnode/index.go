@@ -28,7 +28,7 @@ type logIndexes struct {
 	waiters []*appliedWaiter
 	closed  bool // nothing will be applied any more
 
-	// The applied index as of the last call of expire, and since when it has had that value.
+	// The applied index at the last call to expire, and when that value was first seen.
 	seen   uint64
 	seenAt time.Duration
 }

@@ -20,7 +20,7 @@ const (
 	// arrive just before a tick, and a goroutine that was suspended gets one tick immediately and the next on
 	// schedule.
 	leaseSlackTicks = 2
-	// leaseDrift is the part of the lease given up for clocks that run at different speeds.
+	// leaseDrift is the fraction of the lease given up to allow for clock drift.
 	leaseDrift = 0.1
 )
 

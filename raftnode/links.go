@@ -122,8 +122,8 @@ func (k *links) isFromStranger(id uint64, err *transport.RefusedError) bool {
 	return err.By != 0 && known != 0 && err.By != known
 }
 
-// knownIncarnation returns the incarnation of a member, or 0. The first contact of a node that is no member proves
-// nothing, because every caller with an unknown id is admitted.
+// knownIncarnation returns a member's incarnation, or 0. An incarnation recorded on first contact proves nothing for a
+// non-member, because any peer with an unknown ID is admitted.
 func (k *links) knownIncarnation(id uint64) uint64 {
 	m, isMember := k.peers.members().find(id)
 	if isMember && m.Incarnation == 0 {
@@ -169,7 +169,7 @@ func (k *links) fatalRefusal(id uint64, err *transport.RefusedError, lasted time
 	switch {
 	case isNew && (all || isolated || lasted > bootstrapWaitMax/3 && k.bootstrapGuard.isWaiting()):
 		return &WipedError{NodeID: self, Incarnation: incarnation, Peer: id, Detail: err.Detail}
-	case len(k.log.Changes(index)) > 0 && index < k.index.committed(): // the members are those of the past
+	case len(k.log.Changes(index)) > 0 && index < k.index.committed(): // the applied membership is stale
 		return nil
 	case listed && len(ms.Members) == 1: // a second cluster that accepts writes
 		return replaced
@@ -213,12 +213,12 @@ type linkStates struct {
 	peers map[uint64]linkState
 }
 
-// linkState is what has happened since this node and a peer last admitted each other.
+// linkState is the state of a peer connection since the last successful handshake.
 type linkState struct {
 	connected  bool
 	reports    bool          // the peer sends health reports
 	portClosed bool          // its host refused the last attempt to connect
-	why        string        // the reason of the last failed attempt to connect
+	why        string        // why the last dial failed
 	logAt      time.Duration // when to log a failed attempt; 0 before the first one
 
 	refused      bool // one of the two nodes has rejected the other

@@ -24,10 +24,11 @@ const (
 	// delayed frame is out of date, and the follower would expire keys late once it became the leader.
 	clockSlew  = 1000
 	clockDrift = 100
-	// clockErrorBeats is how many heartbeats a majority of clocks must differ before ahead changes, because a node that
-	// was suspended sends old times. After twice as many heartbeats a node reports that its own clock is wrong.
+	// clockErrorBeats is the number of heartbeats for which a majority of clocks must be off before ahead changes,
+	// since a node that was suspended sends stale times. After twice as many, a node reports that its own clock is
+	// wrong.
 	clockErrorBeats = 10
-	// longDowntime is the downtime of a cluster above which a warning is logged.
+	// longDowntime is the cluster downtime above which a warning is logged.
 	longDowntime = 24 * time.Hour
 )
 
@@ -49,7 +50,7 @@ type logClock struct {
 	skew  atomic.Int64 // this node's wall clock minus the time of day, at the last heartbeat
 
 	ticks        int
-	waitingSince time.Duration // since when this leader has had a majority of clocks and waits for the rest, or 0
+	waitingSince time.Duration // when this leader got a majority of clocks and began waiting for the rest, or 0
 	warned       bool          // this leader has logged that it has too few clocks
 	reports      map[uint64]clockReport
 	peerEstimate *estimate     // the latest estimate that a follower has sent to this leader, or nil
@@ -138,7 +139,7 @@ func (c *logClock) entryHead(dst []byte) []byte {
 func (c *logClock) moveDay(by time.Duration) {
 	ahead := (time.Duration(c.ahead.Load()) - by).Round(time.Millisecond)
 	if ahead.Abs() <= clockErrorMax {
-		ahead = 0 // the log drifts there by itself
+		ahead = 0 // log time slews to close the gap
 	}
 	c.ahead.Store(int64(ahead))
 }
@@ -173,7 +174,7 @@ func (c *logClock) timeFrame() []byte {
 	return encodeNumbers(frameTime, c.state.term, uint64(now), uint64(day))
 }
 
-// leaderChanged resets what concerns one leader in one term.
+// leaderChanged resets the state that is specific to a leader and term.
 func (c *logClock) leaderChanged() {
 	clear(c.reports)
 	c.peerEstimate = nil
@@ -235,9 +236,9 @@ func (c *logClock) wallClocks() (clocks []time.Duration, voters int) {
 	return clocks, voters
 }
 
-// majorityTime returns the time nearest to now that a majority of voters does not contradict: no majority shows a
-// later time, and none an earlier one. ok is false if there are too few clocks. agree says that more
-// clocks would make no difference.
+// majorityTime returns the time nearest to now that a majority of voters does not contradict: no majority shows a later
+// time, and none an earlier one. ok is false if there are too few clocks. agree is true if more clocks would make no
+// difference.
 func majorityTime(clocks []time.Duration, voters int, now time.Duration) (t time.Duration, agree, ok bool) {
 	majority := voters/2 + 1
 	if len(clocks) < majority {
@@ -278,8 +279,8 @@ func (c *logClock) canStamp() bool {
 	return true
 }
 
-// catchUpWithClocks adds the time that has passed since the last entry according to wall clocks, on the leader after a
-// start of all nodes. It returns false while it waits for more of them.
+// catchUpWithClocks advances log time by the wall-clock time elapsed since the last entry. It runs on the leader after
+// a full cluster restart, and returns false while waiting for more clocks.
 func (c *logClock) catchUpWithClocks() bool {
 	_, now := c.bothTimes()
 	clocks, voters := c.wallClocks()

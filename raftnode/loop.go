@@ -142,7 +142,7 @@ func (l *loop) runOnce(tick bool) (ok bool) {
 	}
 }
 
-// handleMail hands everything that has arrived to raft and to the queues.
+// handleMail drains the mailbox into raft and the request queues.
 func (l *loop) handleMail() {
 	s := &l.state
 	in, now := l.mail.take(), l.time.now()
@@ -151,7 +151,7 @@ func (l *loop) handleMail() {
 		l.forks.handleReport(r)
 	}
 	for i, m := range in.messages {
-		in.messages[i] = nil // the mailbox would keep large entries until the next mail
+		in.messages[i] = nil // or the mailbox would retain large entries until its next use
 		from := m.GetFrom()
 		if !l.elections.accepts(m, now) || !l.trust.accepts(m) || !l.validator.plausible(m) || !l.canStore(m) ||
 			l.stepDown.suppresses(m) {
@@ -291,8 +291,7 @@ func (l *loop) failQueued() {
 	l.reads.failAll(rest.reads)
 }
 
-// handleReady distributes what raft has ready: messages to the appender, the applier and the peers. It never
-// blocks.
+// handleReady processes raft's Ready, dispatching messages to the appender, the applier and the peers. It never blocks.
 func (l *loop) handleReady() {
 	s := &l.state
 	rd := s.rn.Ready()

@@ -87,7 +87,7 @@ func (t *lostTail) termAt(index uint64) uint64 {
 // followers may have them.
 func (t *lostTail) ownEnd() Position { return t.describeLog().end }
 
-// describeLog returns this node's report, without what concerns the members.
+// describeLog returns this node's report without the membership fields.
 func (t *lostTail) describeLog() logReport {
 	last := lastIndex(t.log)
 	written := Position{Index: last, Term: t.termAt(last)}
@@ -101,9 +101,9 @@ func (t *lostTail) describeLog() logReport {
 }
 
 // ownReport returns this node's report, and the voters after all entries of its log. A membership change counts as soon
-// as it is known to be committed: after startup the node may need long to apply again what it had applied before.
+// as it is known to be committed: after startup the node may take a long time to reapply its log.
 func (t *lostTail) ownReport() (r logReport, next []uint64) {
-	applied := t.index.applied() // first: the members may then be newer, and a change has no effect the second time
+	applied := t.index.applied() // read first: the membership may be newer, but reapplying a change is a no-op
 	ms := *t.peers.members()
 	r = t.describeLog()
 	r.commit.Index = max(applied, t.committed)
@@ -243,7 +243,7 @@ func (t *lostTail) handleReport(r logReport, ask bool) {
 	heard := heardReport{logReport: r, at: now, since: now}
 	if before := t.reports[r.id]; t.isFresh(before) {
 		if r.voters == nil && before.voters != nil {
-			return // the short form of what has just come
+			return // a short-form duplicate of the report just received
 		}
 		heard.since = before.since
 	}
@@ -258,7 +258,7 @@ func (t *lostTail) handleReport(r logReport, ask bool) {
 // entry: a majority has synced a change, but may have lost what came after it.
 func (t *lostTail) learnChanges(r *logReport) {
 	if t.state.hasLeader() || t.state.appending > 0 || t.state.restored > t.index.applied() || t.state.rn.HasReady() {
-		return // raft's log may not be that on the disk; the report comes again
+		return // raft's log may differ from the on-disk log; the report will be resent
 	}
 	for _, index := range slices.Backward(t.log.Changes(t.index.committed())) {
 		if r.confirms(index, t.termAt) {
@@ -291,7 +291,7 @@ type logReport struct {
 	id         uint64
 	end        Position
 	incomplete bool   // a power failure may have cut off the end of the log
-	led        uint64 // a term in which the member was the leader and whose entries it has completely, or 0
+	led        uint64 // a term that the member led and for which it holds every entry, or 0
 	// commit is a committed entry, and voters are the voters as of that entry, in ascending order. Older builds
 	// report neither.
 	commit Position
@@ -351,7 +351,7 @@ func (o objection) none() bool { return o.longer == 0 && len(o.silent) == 0 }
 // term in this node's log, and were committed either by the committed configuration (own.voters) or by a pending one
 // (next).
 func (b *ballot) objectTo(candidate Position) (o objection) {
-	if b.until == 0 || candidate.Term > b.own.end.Term { // a later leader has all that was committed
+	if b.until == 0 || candidate.Term > b.own.end.Term { // a later leader holds every committed entry
 		return o
 	}
 	voters := b.newestVoters()
@@ -415,8 +415,7 @@ func (b *ballot) reportOf(id uint64) *logReport {
 	return nil
 }
 
-// A lagging node and a corrupt node do not campaign until there has been no leader for these numbers of election
-// timeouts.
+// The number of leaderless election timeouts for which a lagging or corrupt node waits before campaigning.
 const (
 	laggingCampaignDelay = 3
 	corruptCampaignDelay = 2 * laggingCampaignDelay

@@ -60,7 +60,7 @@ func (b *mailbox) deliverReport(r *history.Report) {
 	}
 }
 
-// deliverResponse is deliver for the response of a peer with this incarnation.
+// deliverResponse is like deliver, but drops responses from a fenced incarnation.
 func (b *mailbox) deliverResponse(m *pb.Message, incarnation uint64) {
 	b.put(func(in *mail) {
 		if current, replaced := b.fences[m.GetFrom()]; !replaced || current == incarnation {

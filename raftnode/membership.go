@@ -86,8 +86,8 @@ func InitialMembershipUpTo(versionLimit uint32, clusterID uint64, members []Memb
 	return json.Marshal(ms)
 }
 
-// SucceedingMembership is InitialMembership for a new cluster that takes over the state of another one with
-// the membership old. The cluster version is kept, and this build must know it.
+// SucceedingMembership is like InitialMembership, for a new cluster that inherits another cluster's state. old is that
+// cluster's membership. The cluster version is preserved, and this build must support it.
 func SucceedingMembership(old []byte, clusterID uint64, members []Member) ([]byte, error) {
 	before, err := decodeMembership(old)
 	if err != nil {
@@ -156,7 +156,7 @@ func decodeMembership(meta []byte) (membership, error) {
 	return ms, nil
 }
 
-// FindMember finds the member with this incarnation in what Group.Membership has returned.
+// FindMember looks up a member by incarnation in meta, the result of Group.Membership.
 func FindMember(meta []byte, incarnation uint64) (clusterID, id uint64, err error) {
 	ms, err := decodeMembership(meta)
 	if err != nil {
@@ -170,8 +170,8 @@ func FindMember(meta []byte, incarnation uint64) (clusterID, id uint64, err erro
 	return 0, 0, fmt.Errorf("no member has the incarnation %016x", incarnation)
 }
 
-// GetsVote reports whether the member with this incarnation is a voter or is to become one, according to what
-// Group.Membership has returned. It also returns the ID of the member.
+// GetsVote returns the ID of the member with the given incarnation, and whether it is a voter or awaiting promotion.
+// meta is the result of Group.Membership.
 func GetsVote(meta []byte, incarnation uint64) (id uint64, votes bool) {
 	ms, _ := decodeMembership(meta) // FindMember reports the error
 	for _, m := range ms.Members {
@@ -273,12 +273,12 @@ const (
 	OpReplace Op = "replace"
 )
 
-// Change is a membership change. Only those fields of Member count that the Op needs.
+// Change is a membership change. Member fields that Op does not need are ignored.
 type Change struct {
 	Op     Op     `json:"op"`
 	Member Member `json:"member"`
-	// Description is the description of the joining node's program: see Program. If it is nil, the handshake
-	// checks the program later. Only the leader uses it; it is not logged.
+	// Description describes the joining node's program: see Program. If it is nil, the handshake checks the program
+	// later. Only the leader uses it; it is not logged.
 	Description []byte `json:"says,omitempty"`
 	// Claim is set by Internal.Claim. Only the leader uses it; it is not logged.
 	Claim *healing.Claim `json:"claim,omitempty"`
@@ -376,8 +376,8 @@ func (ms membership) after(c Change) (Member, bool) {
 	return m, is && m.Incarnation == c.Member.Incarnation
 }
 
-// replacedSince returns the members that have another incarnation than before. Either may be unknown, because the first
-// snapshot of a node can be older than the members with which the node began.
+// replacedSince returns the members whose incarnation has changed since before. Either incarnation may be unknown,
+// because a node's first snapshot can predate its initial membership.
 func (ms *membership) replacedSince(before *membership) (replaced []Member) {
 	for _, m := range ms.Members {
 		if old := before.incarnationOf(m.ID); old != 0 && m.Incarnation != 0 && old != m.Incarnation {

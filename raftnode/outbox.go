@@ -117,8 +117,8 @@ type sentMessage struct {
 // each multiple of this size.
 const longMessage = resendBytes
 
-// placeholder is what raft gets instead of the entries that it repeats. Raft has to consider the entries sent, or it
-// would send them with the next proposal.
+// placeholder stands in for the entries that raft tries to resend. Raft has to consider the entries sent, or it would
+// send them with the next proposal.
 var placeholder = &pb.Entry{}
 
 // isNew reports whether a message has to be sent, and records it if it is long.

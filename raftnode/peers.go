@@ -11,8 +11,8 @@ import (
 	"redoubt/raftnode/transport"
 )
 
-// peerSet knows who this node and the other members are, and sends frames to them. It is safe for concurrent use.
-// The applier sets the members.
+// peerSet holds this node's identity and the membership, and sends frames to peers. It is safe for concurrent use. The
+// applier sets the members.
 type peerSet struct {
 	self, clusterID uint64
 	// process identifies this process to its peers. Its run is also the origin of this node's proposals.
@@ -98,7 +98,7 @@ func (p *peerSet) sendSnapshot(to uint64, write func(emit func(chunk []byte) err
 
 func (p *peerSet) setAddresses(addrs map[uint64]string) { p.transport.SetPeers(addrs) }
 
-// asker returns the means to ask which node is at an address, if the transport has them.
+// asker returns the transport as an asker, if it implements that interface.
 func (p *peerSet) asker() (asker, bool) {
 	a, ok := p.transport.(asker)
 	return a, ok

@@ -19,7 +19,7 @@ const (
 	// entryCalls is the number of calls that amortizes an entry's fixed cost. A round of this size does not wait for
 	// more, and a larger one is split into several entries.
 	entryCalls = 250
-	// enoughBytes is the size from which a round does not wait for more.
+	// enoughBytes is the size at which a round stops waiting for more proposals.
 	enoughBytes = 256 << 10
 	// roundEntries limits both the entries in a round and the apply backlog at which a round may start. Each entry has
 	// its own cost budget and reads wait for all committed entries, so this limits read latency.
@@ -162,7 +162,7 @@ func (p *proposer) nextRound() (n, size, calls int) {
 	return n, size, calls
 }
 
-// entryLength returns how many of the proposals an entry takes to reach a number of calls. A proposal is never split.
+// entryLength returns the number of leading proposals needed to reach the given call count. A proposal is never split.
 func entryLength(proposals []queuedProposal, calls int) (n int) {
 	for ; n < len(proposals) && calls > 0; n++ {
 		calls -= proposals[n].calls()
@@ -435,7 +435,7 @@ func (g *Group) submit(p *Proposal) {
 type pendingSet struct {
 	mu    sync.Mutex
 	first uint64      // sequence number of list[0]
-	list  []*Proposal // nil for a proposal that was taken out, or is of another node
+	list  []*Proposal // nil for removed proposals and for other nodes' proposals
 }
 
 // add adds a proposal. Its sequence number must be higher than all before.
@@ -469,7 +469,7 @@ func (s *pendingSet) take(seq, term uint64, payload []byte) (p *Proposal, ok boo
 	return p, true
 }
 
-// takeAll takes out all proposals that match, ordered by sequence number.
+// takeAll removes and returns the matching proposals, in sequence order.
 func (s *pendingSet) takeAll(match func(*Proposal) bool) []*Proposal {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -484,7 +484,7 @@ func (s *pendingSet) takeAll(match func(*Proposal) bool) []*Proposal {
 	return out
 }
 
-// abort takes out all proposals and finishes them with ErrUncertain. It reports whether there were any.
+// abort removes all proposals and finishes them with ErrUncertain. It reports whether there were any.
 func (s *pendingSet) abort() bool {
 	all := s.takeAll(func(*Proposal) bool { return true })
 	for _, p := range all {

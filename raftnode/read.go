@@ -26,8 +26,7 @@ func (g *Group) ReadBarrier() error {
 	return g.WaitApplied(index)
 }
 
-// ReadIndex is the first half of ReadBarrier. It returns an index up to which the log has everything that was
-// acknowledged before the call.
+// ReadIndex is the first half of ReadBarrier. It returns an index that covers every write acknowledged before the call.
 func (g *Group) ReadIndex() (uint64, error) {
 	if index, ok := g.lease.readIndex(); ok {
 		g.stats.LeaseReads.Add(1)

@@ -252,9 +252,8 @@ func (l *loop) decodeCall(sender transport.Hello, kind byte, body []byte) func()
 	return nil
 }
 
-// matchOf returns the index that the log of a member must reach if this node leads, and otherwise 0. If the member
-// knows a later term, another leader may have replaced entries that were not committed. It may be called from any
-// goroutine.
+// matchOf returns a member's match index, or 0 if this node is not the leader. It also returns 0 if the member has seen
+// a later term, since another leader may have replaced uncommitted entries. It may be called from any goroutine.
 func (l *loop) matchOf(id, term uint64) uint64 {
 	var found uint64
 	asked := l.life.onLoop(func() {

@@ -41,7 +41,7 @@ func Replay(l *raftlog.Log, m StateMachine) error {
 	}
 }
 
-// Effects returns what an entry does to the state machine, apart from the membership.
+// Effects decodes a log entry for the state machine, ignoring its effects on the membership.
 func Effects(e *pb.Entry) (Entry, error) {
 	out := Entry{Index: e.GetIndex(), Term: e.GetTerm()}
 	data := e.GetData()
@@ -97,8 +97,8 @@ func TimeOfDay(e *pb.Entry) int64 {
 	return int64(r.uvarint())
 }
 
-// Skip replaces an entry with proposals by an empty one, as a new leader makes it. No group may be open on the
-// log.
+// Skip replaces a proposal entry with an empty one, like a new leader's first entry. The log must not be in use by a
+// group.
 func Skip(l *raftlog.Log, index uint64) error {
 	entries, err := l.Entries(index, index+1, replayBytes)
 	if errors.Is(err, raft.ErrCompacted) || errors.Is(err, raft.ErrUnavailable) {

@@ -24,13 +24,13 @@ const (
 	// retainMax is the limit in bytes, since a restart reads the whole log.
 	retainDivisor = 4
 	retainMax     = 1 << 30
-	// receiverAway is how long the leader keeps the log for the receiver of a snapshot that is unreachable, for example
-	// because it restarts.
+	// receiverAway is how long the leader retains the log for a snapshot receiver that is unreachable, for example
+	// during a restart.
 	receiverAway = time.Minute
 	// receiverExpiry is how many election timeouts a follower keeps the log for a receiver after the leader last
 	// reported that receiver. By then the next leader has reported it.
 	receiverExpiry = 10
-	// keptWhenLow is how many bytes of log are kept for Config.KeepLog although disk space is low. A reader that keeps
+	// keptWhenLow is how many bytes of log are kept for Config.KeepLog even when disk space is low. A reader that keeps
 	// up is always a little behind.
 	keptWhenLow = 16 << 20
 )
@@ -67,8 +67,8 @@ type receiver struct {
 func (r *logRetention) becameLeader()    { r.ledFrom = firstIndex(r.log) - 1 }
 func (r *logRetention) forget(id uint64) { delete(r.receivers, id) }
 
-// transferStarted records that a snapshot is being sent. An earlier snapshot, from a former leader, may still be on its
-// way. The log is kept for that one if it still continues it.
+// transferStarted records that a snapshot is being sent. A former leader's snapshot may still be in flight, so the
+// entries that follow it are retained too, unless they are already truncated.
 func (r *logRetention) transferStarted(id, index uint64) {
 	if known, ok := r.receivers[id]; !ok || index < known.index || known.index+1 < firstIndex(r.log) {
 		r.receivers[id] = receiver{index, known.at}
@@ -145,7 +145,7 @@ func (r *logRetention) readUpTo() uint64 {
 	return after
 }
 
-// unneeded returns the last index, up to snapped, that no receiver needs from a log that begins with first.
+// unneeded returns the highest index, at most snapped, that no receiver needs. first is the log's first index.
 func (r *logRetention) unneeded(first, snapped uint64) uint64 {
 	for _, to := range r.receivers {
 		if to.index+1 >= first {

@@ -216,7 +216,7 @@ type rollCall struct {
 	isFit     func() bool
 	isLeaving func() bool
 
-	takesPart  sync.Map // by id: whether the build of a member answers calls
+	takesPart  sync.Map // by id: whether the member's build answers roll calls
 	ticket     uint64   // of this node
 	lastTicket uint64   // the highest that this node has seen
 	callUntil  time.Duration
@@ -226,7 +226,7 @@ type rollCall struct {
 
 func (r *rollCall) noteHello(h transport.Hello) { r.takesPart.Store(h.From, h.RollCall) }
 
-// isExempt reports whether a member is connected and has a build that ignores calls.
+// isExempt reports whether a member is connected but runs a build that ignores roll calls.
 func (r *rollCall) isExempt(id uint64) bool {
 	takesPart, known := r.takesPart.Load(id)
 	return known && !takesPart.(bool) && r.links.get(id).connected
@@ -330,7 +330,7 @@ func (vs otherVoters) inLinkedSets(size int) (ids []uint64) {
 	return ids
 }
 
-// completeSet reports whether v forms such a set with some of these voters.
+// completeSet reports whether v and size-1 voters from vs form a fully connected set of ready voters.
 func (vs otherVoters) completeSet(v otherVoter, size int) bool {
 	if v.condition != voterReady {
 		return false

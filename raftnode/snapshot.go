@@ -27,11 +27,10 @@ import (
 // to replay.
 const snapshotCooldown = time.Second
 
-// resultsMax is how many attempts to make a snapshot are remembered.
+// resultsMax is the number of snapshot results to keep.
 const resultsMax = 8
 
-// SnapshotResult is the outcome of an attempt to make a snapshot. Size is the size of its files in bytes; 0
-// means unknown.
+// SnapshotResult is the outcome of a snapshot attempt. Size is the total file size in bytes, or 0 if unknown.
 type SnapshotResult struct {
 	Position
 	At   time.Time // when it ended
@@ -180,8 +179,8 @@ func (s *snapshotter) recentResults() []SnapshotResult {
 	return nil
 }
 
-// latest describes the newest snapshot to raft, which offers it to followers whose next entry is truncated. If the
-// log does not continue that snapshot, it requests a new one.
+// latest describes the newest snapshot to raft, which offers it to followers whose next entry is truncated. If there is
+// a gap between that snapshot and the log, it requests a new snapshot.
 func (s *snapshotter) latest(ms *membership) (*pb.Snapshot, error) {
 	id, ok := s.store.Latest()
 	if !ok || id.Index+1 < firstIndex(s.log) {
@@ -240,8 +239,8 @@ func (s *snapshotSender) start(m *pb.Message) {
 	s.life.spawn(func() { s.send(m) })
 }
 
-// send streams the newest snapshot to the receiver of m, and reports the outcome to raft. The message
-// itself is the header of the stream, so that raft there sees it only with the complete state.
+// send streams the newest snapshot to the receiver of m, and reports the outcome to raft. The message is sent as the
+// stream's header, so the receiver's raft only sees it once the whole state has arrived.
 func (s *snapshotSender) send(m *pb.Message) {
 	to := m.GetTo()
 	start := time.Now()
@@ -262,7 +261,7 @@ func (s *snapshotSender) send(m *pb.Message) {
 	s.life.onLoop(func() { s.retention.transferEnded(to, snapshotPosition(m).Index, err) })
 }
 
-// errUnreadable marks the failure of a transfer whose cause is the snapshot on this node's disk.
+// errUnreadable marks a transfer that failed because the local snapshot could not be read.
 var errUnreadable = errors.New("the snapshot cannot be read")
 
 // renewIfSuspect creates a new snapshot if the current one may have caused the failure. Rejections do not distinguish
@@ -306,8 +305,8 @@ func (s *snapshotSender) stream(m *pb.Message) (size int64, err error) {
 	return size, err
 }
 
-// hold protects the newest snapshot from removal and returns it with the members at its position. A
-// snapshot from before the admission of the receiver's incarnation is replaced by a new one.
+// hold pins the newest snapshot and returns it with its membership. If the snapshot predates the admission of the
+// receiver's incarnation, hold creates a new one.
 func (s *snapshotSender) hold(to uint64) (meta *pb.SnapshotMetadata, dir string, release func(), err error) {
 	for range 2 {
 		id, dir, release, ok := s.store.Hold()
@@ -352,7 +351,7 @@ type incomingDir struct {
 // logRetention.transferEnded.
 var errBusy = errors.New("another snapshot is being received or installed")
 
-// errReceiverBusy is errBusy as the transport gives it to the sender.
+// errReceiverBusy is errBusy as seen by the sender.
 var errReceiverBusy = transport.SnapshotRefusal(errBusy.Error())
 
 // offerTTL is how long a complete snapshot is kept for raft. Raft silently ignores a snapshot if the log has
@@ -414,7 +413,7 @@ func (in *incomingDir) offer(pos Position) {
 	in.ready, in.expires = pos, in.clock()+offerTTL
 }
 
-// renew keeps the complete snapshot at pos for longer. It returns false if that snapshot is gone.
+// renew extends the expiry of the complete snapshot at pos. It returns false if that snapshot is gone.
 func (in *incomingDir) renew(pos Position) bool {
 	in.mu.Lock()
 	defer in.mu.Unlock()

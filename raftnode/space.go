@@ -32,8 +32,8 @@ func (s Space) String() string {
 }
 
 const (
-	// smallAppend is how many bytes of entries a node without space still accepts at once. Elections need an
-	// entry each.
+	// smallAppend is the largest append, in bytes, that a node with a full disk still accepts. Every election needs to
+	// append an entry.
 	smallAppend = 64 << 10
 	// lowSnapshotEvery is how often a node that is short of space makes a snapshot. A new snapshot lets the
 	// log be truncated, and frees deleted data that the previous one keeps on the disk.

@@ -383,9 +383,9 @@ type TransportStats interface {
 // Peer describes another member as seen by this node.
 type Peer struct {
 	transport.PeerStats
-	// RoundTrip holds the times, in ns, between heartbeats of this node as leader and their answers.
+	// RoundTrip is a histogram of heartbeat round-trip times, in ns, measured while this node is the leader.
 	RoundTrip histogram.Counts
-	// Unreached indicates why this node does not reach the member; "" if it does.
+	// Unreached is the reason the member is unreachable, or "" if it is reachable.
 	Unreached string
 }
 

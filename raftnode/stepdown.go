@@ -13,7 +13,7 @@ const (
 	// A leader that yields for slowness doubles the backoff, within these limits.
 	backoffMin = 10 * time.Second
 	backoffMax = 10 * time.Minute
-	// resignElections is how many election timeouts a transfer is awaited.
+	// resignElections is the number of election timeouts to wait for a transfer.
 	resignElections = 2
 )
 

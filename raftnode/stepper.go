@@ -35,18 +35,18 @@ func OpenStepped(cfg Config) (*Group, *Stepper, error) {
 // Tick advances the group's time by one TickInterval.
 func (s *Stepper) Tick() { s.g.loop.runOnce(true) }
 
-// Loop hands everything that has arrived to raft. Like the following methods it returns whether there was
-// anything to do. Each step may create work for the others.
+// Loop passes pending input to raft. Like the methods below, it reports whether it did any work. Each step may create
+// work for the others.
 func (s *Stepper) Loop() bool { return runIfDue(s.g.mail.wake, func() { s.g.loop.runOnce(false) }) }
 
-// Append makes durable what raft has handed to the appender.
+// Append persists the writes queued for the appender.
 func (s *Stepper) Append() bool { return s.g.appender.step() }
 
 // Apply applies committed entries.
 func (s *Stepper) Apply() bool { return s.g.applier.step() }
 
-// Counted returns the members by which raft itself counts majorities, ordered by ID. They must be those of the state
-// whenever everything that is committed was applied.
+// Counted returns the voters and learners in raft's own configuration, ordered by ID. They must match the state's
+// membership whenever all committed entries are applied.
 func (s *Stepper) Counted() (voters, learners []uint64) {
 	conf := s.rn.Status().Config
 	return slices.Sorted(maps.Keys(conf.Voters.IDs())), slices.Sorted(maps.Keys(conf.Learners))
@@ -154,15 +154,15 @@ func (s *Stepper) Change(c Change) (why string) {
 	}
 }
 
-// SyncAll does what Group.SyncAll does, but asks the leader only once. done tells when it has ended.
+// SyncAll is like Group.SyncAll, but asks the leader only once. done reports whether the sync has completed.
 func (s *Stepper) SyncAll() (done func() bool) {
 	before := s.g.index.applied()
 	s.g.requests.send(request{Sync: true})
 	return func() bool { return s.g.index.lastBarrier() > before }
 }
 
-// StepDeliver broadcasts a message as a delivery, after the caller has passed a Read. The channel gets the outcome.
-// It is for a group with a Stepper.
+// StepDeliver broadcasts a message as a delivery, after the caller has passed a Read. The channel gets the outcome. The
+// group must be driven by a Stepper.
 func (g *Internal) StepDeliver(message []byte) <-chan error {
 	b := &g.broadcaster
 	d := g.deliveries.begin(b.nextNumber())
@@ -172,8 +172,8 @@ func (g *Internal) StepDeliver(message []byte) <-chan error {
 	return d.done
 }
 
-// StepAttend reports whether this node attends. If it is absent, it asks the leader once for what Internal.Attend asks.
-// It is for a group with a Stepper.
+// StepAttend reports whether this node is marked present. If not, it sends Internal.Attend's request to the leader
+// once. The group must be driven by a Stepper.
 func (g *Internal) StepAttend() bool {
 	ms, self := g.peers.members(), g.peers.self
 	if !ms.Attendance[self].isAbsent() {
@@ -183,12 +183,12 @@ func (g *Internal) StepAttend() bool {
 	return false
 }
 
-// StepStatus returns the state that raft has in memory. It is for a group with a Stepper.
+// StepStatus returns raft's in-memory state. The group must be driven by a Stepper.
 func (g *Internal) StepStatus() raft.BasicStatus { return g.loop.raftStatus() }
 
 func (l *loop) raftStatus() raft.BasicStatus { return l.state.rn.BasicStatus() }
 
-// StepWithholdsVote reports whether a promise to a leader binds this node. It is for a group with a Stepper.
+// StepWithholdsVote reports whether a promise to a leader binds this node. The group must be driven by a Stepper.
 func (g *Internal) StepWithholdsVote() bool { return g.loop.withholdsVote() }
 
 func (l *loop) withholdsVote() bool { return l.promise.sinceEnd(l.time.now()) < 0 }

@@ -41,7 +41,7 @@ type ownTimeline struct {
 	lastWrite history.Write // no applied write is later
 }
 
-// start adds what the state has beyond the stored durable index.
+// start loads the stored timeline and accounts for entries applied beyond its durable index.
 func (o *ownTimeline) start() {
 	stored, _ := o.log.Internal().Durable()
 	applied := o.index.applied()
@@ -66,7 +66,7 @@ func (o *ownTimeline) noteWrite(w history.Write) {
 	}
 }
 
-// snapshotData returns what the receiver of a snapshot has to know about the entries in it.
+// snapshotData encodes the last write up to index, for the receiver of a snapshot.
 func (o *ownTimeline) snapshotData(index uint64) []byte {
 	applied, w := o.index.applied(), o.latestWrite()
 	if applied < index { // the applier has yet to report the entries
@@ -76,7 +76,7 @@ func (o *ownTimeline) snapshotData(index uint64) []byte {
 	return data
 }
 
-// noteSnapshot takes over the last write of a received snapshot.
+// noteSnapshot records the last write contained in a received snapshot.
 func (o *ownTimeline) noteSnapshot(s *pb.Snapshot) {
 	w := history.Write{Index: s.GetMetadata().GetIndex()}
 	_ = json.Unmarshal(s.GetData(), &w) // releases up to 0.9.0 send no data
@@ -121,13 +121,13 @@ func (o *ownTimeline) timeAt(index uint64) int64 {
 	return o.timed.Time
 }
 
-// read returns the timeline of a log that ends at last, in term or before it, and the losses in it. It fails if the
-// log changes meanwhile.
+// read returns the log's timeline and recorded losses. The log ends at index last, in term or an earlier one. read
+// fails if the log changes concurrently.
 func (o *ownTimeline) read(last, term uint64) (t history.Timeline, losses []history.Loss, err error) {
 	o.noteDurable()
 	t, _ = o.log.Internal().Durable()
 	ms, at := o.peers.membersAsOf(o.index.applied())
-	if at == 0 { // the membership is another node's
+	if at == 0 { // the membership came from another node
 		return history.Timeline{}, nil, nil
 	}
 	s := ms.History
@@ -143,7 +143,7 @@ func (o *ownTimeline) read(last, term uint64) (t history.Timeline, losses []hist
 		if s, err = o.advance(s, at, index); err != nil {
 			return t, nil, err
 		}
-		if index <= t.Durable || event.Waiver == nil { // a loss is true even before it is committed
+		if index <= t.Durable || event.Waiver == nil { // a recorded loss is valid even before it commits
 			s = s.Apply(index, entries[0].GetTerm(), event)
 		}
 		at = index

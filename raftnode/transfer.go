@@ -18,8 +18,8 @@ import (
 // are blocked during each attempt.
 const transferBackoff = 10
 
-// Transfer hands leadership to a member, or with 0 to the best follower. It waits until that has happened. The new
-// leader keeps leadership for a while, whatever the priorities say.
+// Transfer hands leadership to a member, or to the best follower if the ID is 0, and waits for the transfer to
+// complete. The new leader keeps leadership for a while, regardless of priorities.
 //
 // Errors: *RefusalError; ErrNoLeader if there was no leader within timeout; ErrTimeout if the transfer may still
 // happen; ErrClosed.
@@ -52,8 +52,8 @@ type leaderTransfer struct {
 	offer      *pb.Message   // raft's MsgTimeoutNow of the last transfer; nil until the member has the whole log
 }
 
-// start begins a leadership transfer, or returns why it cannot. If to is 0, it chooses among the active voters that
-// stay: the fittest, then the one with the highest priority, and then the one with the longest log.
+// start begins a leadership transfer, or returns why it cannot. If to is 0, it chooses among the active voters that are
+// not shutting down: the fittest, then the one with the highest priority, and then the one with the longest log.
 //
 // The lease ends first, for the rest of the term, because the message that makes the other node campaign may arrive
 // late.
@@ -171,8 +171,8 @@ const (
 // SetPriority changes Config.Priority.
 func (g *Group) SetPriority(priority uint32) { g.priorities.own.Store(priority) }
 
-// Resign prepares this node for a stop: it ceases to bid for leadership, and if it leads and there is another voter, it
-// transfers leadership. Errors: see Transfer.
+// Resign prepares this node for shutdown. It stops bidding for leadership, and transfers leadership if this node is the
+// leader and there is another voter. Errors: see Transfer.
 func (g *Group) Resign(timeout time.Duration) error {
 	if !g.life.onLoop(g.priorities.withdraw) || g.View().Leader != g.cfg.NodeID || g.peers.isOnlyVoter() {
 		return nil
@@ -204,12 +204,12 @@ type priorities struct {
 	cooldownUntil time.Duration
 }
 
-// bid is an unbroken series of bids of one voter.
+// bid tracks one voter's consecutive bids.
 type bid struct {
 	priority uint64
 	since    time.Duration // when the probation began
 	goal     uint64        // the index that the voter has to apply next
-	goalAt   time.Duration // when the log ended there
+	goalAt   time.Duration // when goal was the log's last index
 }
 
 // offerHistory records the recent offers of leadership to one voter.

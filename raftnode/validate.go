@@ -17,7 +17,7 @@ import (
 	"redoubt/raftnode/raftlog"
 )
 
-// termMax is more elections than there will ever be. Raft increments terms and panics when one overflows.
+// termMax is a bound that no real term will reach. Raft increments terms and panics on overflow.
 const termMax = 1 << 56
 
 // wellFormed reports whether a peer's raft message is valid in itself.
@@ -72,8 +72,8 @@ func validSnapshotHeader(m *pb.Message, from, self uint64) bool {
 		validConfState(meta.GetConfState(), self)
 }
 
-// dialable reports whether an announced address has the form of one. An invalid address would stay in every
-// node's log.
+// dialable reports whether an announced address has the form host:port. An invalid address would stay in every node's
+// log.
 func dialable(addr string) bool {
 	_, port, err := net.SplitHostPort(addr)
 	return err == nil && port != ""
@@ -147,7 +147,7 @@ func (v *validator) plausibleAppend(m *pb.Message) bool {
 	if m.GetIndex() >= commit || m.GetTerm() < v.state.term || !v.log.EverLate() {
 		return true
 	}
-	if v.state.appending > 0 { // the log may still have what raft has replaced; the leader repeats itself
+	if v.state.appending > 0 { // the log may still hold entries that raft has replaced; the leader will resend
 		return false
 	}
 	at := lastUpTo(m, commit)
@@ -157,8 +157,8 @@ func (v *validator) plausibleAppend(m *pb.Message) bool {
 	if at.Index == commit {
 		return true
 	}
-	// Raft would acknowledge everything up to the commit index, also what was not compared. This answer bypasses the
-	// appender, so it needs a term that is on the disk already.
+	// Raft would acknowledge everything up to the commit index, including entries that were not compared. This response
+	// bypasses the appender, so its term must already be durable.
 	stored, _, _ := v.log.InitialState()
 	if m.GetTerm() == v.state.term && m.GetTerm() == stored.GetTerm() {
 		v.peers.sendRaft(&pb.Message{
@@ -172,7 +172,7 @@ func (v *validator) plausibleAppend(m *pb.Message) bool {
 	return false
 }
 
-// lastUpTo returns the last position up to index that an append names. The append must not begin after index.
+// lastUpTo returns the last position in an append that is at or before index. The append must not begin after index.
 func lastUpTo(m *pb.Message, index uint64) Position {
 	if n := min(uint64(len(m.GetEntries())), index-m.GetIndex()); n > 0 {
 		e := m.GetEntries()[n-1]

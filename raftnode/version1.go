@@ -13,15 +13,15 @@ func (ms membership) version() uint32 { return max(ms.Version, gate.First) }
 // version returns the newest version that a member is known to support.
 func (m Member) version() uint32 { return max(m.Version, gate.First) }
 
-// applyVersion tells the log of the cluster version. At version 1 the data of entries stay in their rows.
+// applyVersion enables the log features that the cluster version allows. At version 1, entry data is stored inline.
 func applyVersion(log *raftlog.Log, ms membership) {
 	if ms.version() >= gate.LogPieces {
 		log.AllowPieces()
 	}
 }
 
-// hasOwnTime reports whether the cluster version gives the log a time of its own. A node may receive that time from the
-// leader before it applies the entry that raises the version.
+// hasOwnTime reports whether the cluster version supports log time. A node may receive log time from the leader before
+// it applies the entry that raises the version.
 func (c *logClock) hasOwnTime() bool { return c.known.Load() || c.peers.version() >= gate.LogTime }
 
 // recordsRuns reports whether announcements identify their process. The first release would drop those fields, and so

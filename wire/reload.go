@@ -26,7 +26,7 @@ type Reloader interface {
 	Reload()
 }
 
-// Watch calls Reload on all of them regularly, until ctx ends.
+// Watch periodically calls Reload on each Reloader until ctx ends.
 func Watch(ctx context.Context, all ...Reloader) {
 	for range await.Every(ctx, ReloadEvery) {
 		for _, r := range all {

@@ -42,7 +42,7 @@ func (s secrets) first() string {
 	return s.keys[0]
 }
 
-// after returns the secrets as the successors of those that were in use.
+// after returns a copy of s that retains the given secrets as former ones, except for its own first secret.
 func (s secrets) after(used []string) *secrets {
 	s.former = slices.DeleteFunc(slices.Clone(used), func(secret string) bool { return secret == s.first() })
 	return &s
@@ -88,7 +88,7 @@ func (s secrets) provable() []string {
 	return slices.DeleteFunc(slices.Concat(s.keys, s.former), func(secret string) bool { return secret == noSecret })
 }
 
-// Forget drops the former secrets, and reports whether it has. It does nothing if Used no longer returns used.
+// Forget drops the former secrets and reports whether it did. It does nothing if used no longer matches Used.
 func (s Internal) Forget(used []string) bool {
 	if s.Secrets == nil {
 		return false

@@ -102,7 +102,7 @@ func (s *Secrets) Optional() bool {
 // Keys returns the keys with which this node proves its secret in an exchange.
 func (s *Secrets) Keys(exchange Exchange) *Keys { return derive(s.current.Load().keys[0], exchange) }
 
-// Check returns the keys of the secret that the opener has proven, or nil if the proof fits none.
+// Check returns the keys for the secret that matches the opener's proof, or nil if none does.
 func (s *Secrets) Check(exchange Exchange, proof []byte) *Keys {
 	for _, secret := range s.load().provable() {
 		if k := derive(secret, exchange); k.Proves(Opener, proof) {

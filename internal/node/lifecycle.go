@@ -84,7 +84,7 @@ func (l *lifecycle) fail(err error) {
 	}
 }
 
-// awaitFailure passes the first error of fail to stop, unless the node closes before there is one.
+// awaitFailure calls stop with the first error passed to fail, unless the node closes first.
 func (l *lifecycle) awaitFailure(stop func(error)) {
 	select {
 	case err := <-l.failure:

@@ -180,7 +180,7 @@ func (r *reporter) members(leader uint64) []nodeinfo.Member {
 	var all []nodeinfo.Member
 	for _, m := range r.group.Members() {
 		if m.Incarnation == 0 {
-			m.Version = 0 // the leader may have presumed one, but readers take a version for the member's announcement
+			m.Version = 0 // the leader may have assumed one, but nonzero implies that the member has announced itself
 		}
 		sentinel, sentinelTLS := r.group.SentinelAddrs(m.ID)
 		all = append(all, nodeinfo.Member{

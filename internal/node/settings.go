@@ -31,14 +31,13 @@ func (c Config) clusterSettings() settings.Values {
 	return values
 }
 
-// OfferSettings adds values of cluster-wide settings to those of the configuration. They are spelled as CONFIG GET
-// shows them.
+// OfferSettings adds cluster-wide settings to the configured ones. Values use CONFIG GET's format.
 func (n *Node) OfferSettings(values map[string]string) { n.offer.Add(values) }
 
 // HasJoined reports whether the node has joined a cluster that other nodes had founded, and is not its only member.
 func (n *Node) HasJoined() bool { return len(n.id.Members) > 0 && len(n.group.Members()) != 1 }
 
-// newReconciler returns the part that gives the cluster the settings of this node.
+// newReconciler returns the component that applies this node's settings to the cluster.
 func (n *Node) newReconciler(chores *maintenance.Proposer) *settings.Reconciler {
 	group := n.group
 	versions := n.versions
@@ -58,7 +57,7 @@ func (n *Node) newReconciler(chores *maintenance.Proposer) *settings.Reconciler 
 		Others: func() (ids []uint64) {
 			peers := group.Peers()
 			for _, m := range group.Members() {
-				// A majority must be able to found a cluster, so a member that has never run has no say.
+				// A majority must be able to bootstrap a cluster, so ignore members that have never run.
 				if m.ID != self && (!versions.unannounced(m) || peers[m.ID].Up) {
 					ids = append(ids, m.ID)
 				}
@@ -68,8 +67,8 @@ func (n *Node) newReconciler(chores *maintenance.Proposer) *settings.Reconciler 
 	}
 }
 
-// offerUnit lets the limit on what one call may change follow the memory of the leader. The next tick repeats a failed
-// attempt.
+// offerUnit sets the cluster's limit on the bytes that one call may change, based on the leader's memory. A failed
+// attempt is retried on the next tick.
 func (n *Node) offerUnit(chores *maintenance.Proposer) {
 	if cluster, mb := n.state.Settings(), n.cfg.unitMB(); n.Leading() && cluster.Version >= gate.Bounds &&
 		cluster.UnitMB != mb {

@@ -140,7 +140,7 @@ func (a *ackFile) retreat(end Position) error {
 	return a.write(true, func(now *acknowledgement) { now.last = end })
 }
 
-// write changes the last acknowledgement and writes a record of it. If sync is true, the record is durable afterwards.
+// write applies change to the current acknowledgement and writes the result, durably if sync is set.
 func (a *ackFile) write(sync bool, change func(*acknowledgement)) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -108,7 +108,7 @@ func (l *Internal) Evidence() (e history.Evidence, _ error) {
 	return e, err
 }
 
-// SetEvidence durably records why the node is halted, together with the durable index on which that rests.
+// SetEvidence durably records why the node is halted, together with the durable index that the evidence relies on.
 func (l *Internal) SetEvidence(e history.Evidence) error {
 	encoded, err := json.Marshal(e)
 	if err == nil {

@@ -90,8 +90,8 @@ type Options struct {
 	Dir string
 	// TailBytes limits the entries kept in memory, in bytes of data.
 	TailBytes int64
-	// MemTableBytes is the size of a memtable. There are at most MemTables of them, and a write-ahead log
-	// takes as much as all of them.
+	// MemTableBytes is the size of a memtable. There are at most MemTables of them, and a write-ahead log is as large
+	// as all of them combined.
 	MemTableBytes uint64
 	Logger        pebble.Logger
 	// Expect indicates what must exist already.
@@ -242,7 +242,7 @@ func (l *Log) track(entries ...*pb.Entry) {
 	}
 }
 
-// Changes returns the indexes of the entries after an index that change the members, in ascending order.
+// Changes returns the indexes of the membership changes after the given index, in ascending order.
 func (l *Log) Changes(after uint64) []uint64 { return l.tracked(&l.changes, after) }
 
 func (l *Log) tracked(indexes *[]uint64, after uint64) []uint64 {

@@ -32,7 +32,7 @@ func (s *logSize) add(index uint64, bytes int64) {
 	}
 }
 
-// until returns how many marks there are up to an index. The first one always counts.
+// until returns the number of marks at or before index. The first mark is always included.
 func (s *logSize) until(index uint64) int {
 	return max(1, sort.Search(len(s.marks), func(i int) bool { return s.marks[i].index > index }))
 }

@@ -45,8 +45,8 @@ type walSyncs struct {
 	urgent atomic.Int32 // writes that wait for a real sync
 	newest atomic.Pointer[walFile]
 
-	syncing await.Mutex // held to sync a log for late writes, and to close it
-	lost    func()      // called when a sync has failed that late writes relied on
+	syncing await.Mutex // held during a deferred sync and while closing a WAL
+	lost    func()      // called when a failed sync may have lost deferred writes
 
 	mu     sync.Mutex
 	number uint64

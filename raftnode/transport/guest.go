@@ -105,7 +105,7 @@ func (g *Guest) IsTLS() bool { return g.s.tls != nil }
 // Close closes the stream. Any goroutine may call it.
 func (g *Guest) Close() { g.s.close() }
 
-// Pipe returns a local connection that stands for the other end of the stream, which must call Pipe too. The caller
+// Pipe returns a local connection that is bridged to the other end of the stream, which must call Pipe too. The caller
 // must call carry, which copies bytes like Relay.Carry until the connection or ctx ends, and then closes the stream. A
 // pipe counts towards the limit of LimitRelays.
 func (g *Guest) Pipe() (conn net.Conn, carry func(ctx context.Context), err error) {

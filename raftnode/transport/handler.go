@@ -100,7 +100,7 @@ type RefusedError struct {
 	// The evidence for RefusedIncarnation and RefusedRemoved. Releases before cluster version 4 do not send it.
 	By     uint64 `json:",omitempty"` // the incarnation of the node that refuses
 	Index  uint64 `json:",omitempty"` // a committed index at which the member has another incarnation
-	Former bool   `json:",omitempty"` // the log has the refused incarnation as that of a former member
+	Former bool   `json:",omitempty"` // the log lists the refused incarnation as a former member
 
 	// Internal is not part of the API, but a transport has to carry it.
 	Internal struct {

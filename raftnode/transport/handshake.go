@@ -54,7 +54,7 @@ type greeting struct {
 	Heartbeats bool `json:",omitempty"` // see opening
 }
 
-// exchange returns what the proofs of a stream are derived from, besides the secret.
+// exchange returns the handshake transcript to which a stream's proofs are bound.
 func exchange(s *stream, opening, challenge []byte) (wire.Exchange, error) {
 	binding, err := s.binding()
 	return wire.Exchange{[]byte("peer"), opening, challenge, binding}, err
@@ -226,7 +226,7 @@ func (t *TCP) connect(ctx context.Context, to target, first opening) (s *stream,
 	return s, hello, nil
 }
 
-// negotiateTLS opens a stream with TLS if both nodes have it, and otherwise without, if the mode permits that.
+// negotiateTLS opens a stream with TLS if both nodes support it, and falls back to plaintext if the mode allows.
 func (t *TCP) negotiateTLS(ctx context.Context, to target, first opening) (*stream, Hello, error) {
 	mode := t.tls.currentMode()
 	if mode == TLSOff {

@@ -144,7 +144,7 @@ func askToServe(s *stream, to uint64, about []byte) error {
 	return err
 }
 
-// serveRelay hands a client of another node over, and carries its connection until it ends.
+// serveRelay passes a relayed client to the local server, and carries its traffic until the connection ends.
 func (t *TCP) serveRelay(s *stream, from uint64) {
 	r := &Relay{t: t, s: s, peer: from, serving: true}
 	r.ctx, r.cancel = context.WithCancel(t.ctx)
@@ -282,7 +282,7 @@ func (r *Relay) sendFrom(client net.Conn) error {
 	}
 }
 
-// receiveFor writes what the other node sends to the client, and then closes the client's connection for writing.
+// receiveFor copies the peer's data to the client, and then half-closes the client connection.
 func (r *Relay) receiveFor(client net.Conn) error {
 	var gone error
 	for {

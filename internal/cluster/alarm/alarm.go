@@ -40,7 +40,7 @@ type Alarm struct {
 	Remedy   string `json:"remedy"`
 }
 
-// New returns an alarm with the level and the remedy of the catalog.
+// New returns an alarm whose level and remedy come from Catalog.
 func New(id ID, evidence string) Alarm {
 	kind := Catalog[id.Name]
 	return Alarm{ID: id, Level: kind.Level, Evidence: evidence, Remedy: kind.Remedy}
@@ -64,7 +64,7 @@ func (id ID) String() string {
 // List is a list of alarms.
 type List []Alarm
 
-// Has reports whether an alarm has the name.
+// Has reports whether the list contains an alarm with the given name.
 func (l List) Has(name Name) bool {
 	return slices.ContainsFunc(l, func(a Alarm) bool { return a.Name == name })
 }

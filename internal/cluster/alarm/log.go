@@ -34,7 +34,8 @@ func (l *Log) Update(present List) {
 	l.previous = present
 }
 
-// about avoids the keys "level" and "node", which describe the line and its writer.
+// about returns a logger with the alarm's fields. It avoids the keys "level" and "node", which already describe the log
+// line and its writer.
 func (l *Log) about(a Alarm) *zap.Logger {
 	return l.Logger.With(zap.String("alarm", string(a.Name)), zap.String("severity", string(a.Level)),
 		zap.Uint64("member", a.Node), zap.Uint64("peer", a.Peer), zap.Uint32("shard", uint32(a.Shard)))

@@ -43,10 +43,10 @@ const (
 	FieldExpiry = 2
 	// Redis8 adds the commands, options, replies and payloads of Redis 7.4 to 8.6.
 	Redis8 = 2
-	// ScriptRules gives scripts C's conversion to int, a TIME that passes, and a cost for loading.
+	// ScriptRules gives scripts C-style integer conversion and a TIME that advances, and charges for loading them.
 	ScriptRules = 2
-	// UsedKeys checks the rights to the keys that a command uses, also if options are repeated or optional keys are
-	// missing.
+	// UsedKeys checks permissions for the keys that a command actually uses, even if options are repeated or optional
+	// keys are omitted.
 	UsedKeys = 2
 	// ArgumentDocs lets COMMAND DOCS describe arguments, and refuses it in scripts that write, which may store the
 	// reply.
@@ -65,7 +65,7 @@ const (
 	Farewell = 2
 	// Relay lets nodes serve the clients of one that is behind. It depends on the builds of both, not on the cluster.
 	Relay = 2
-	// RestoreJump continues a restored cluster of several nodes with far higher versions of keys.
+	// RestoreJump jumps key versions far ahead when a multi-node cluster is restored.
 	RestoreJump = 2
 )
 
@@ -74,7 +74,7 @@ const (
 	// BoundedCalls counts what a logged call returns and the bytes of the pages that it reads, lets consumers of
 	// streams get fewer entries than they ask for, and removes ranges without reading their pages.
 	BoundedCalls = 3
-	// WholeTransactions executes a transaction as one unit also if it was proposed before Bounds.
+	// WholeTransactions executes a transaction as one unit even if it was proposed before Bounds.
 	WholeTransactions = 3
 	// GatheredBytes bounds the elements that a logged call gathers to sort, combine, serialise or restore them.
 	GatheredBytes = 3
@@ -97,13 +97,14 @@ const (
 	// FormerMasterID remembers the replication id of a followed master that has to send a new copy, to recognise a
 	// restart.
 	FormerMasterID = 3
-	// ClockVersions lets the versions of keys follow the clock in a cluster that was restored or recovered.
+	// ClockVersions makes key versions follow the clock in a restored or recovered cluster.
 	ClockVersions = 3
 	// SwapVersions gives new versions to the keys of databases that are swapped.
 	SwapVersions = 3
 	// TimeArguments converts the durations and times that a custom command passes to other commands into their units.
 	TimeArguments = 3
-	// ClusterRules logs that a client speaks Redis Cluster, so that its scripts and calls have the restrictions of one.
+	// ClusterRules logs whether a client uses Redis Cluster, so that cluster restrictions apply to its scripts and
+	// calls.
 	ClusterRules = 3
 	// ChosenSettings records which settings were ever set, so that no node's configuration overrides a default that was
 	// chosen.
@@ -130,7 +131,7 @@ const (
 	// WatchTurns lets the leader order the clients that watch a contended key.
 	WatchTurns = 4
 
-	// DatabaseRules lets the rules of users confine them to databases.
+	// DatabaseRules lets ACL rules confine users to databases.
 	DatabaseRules = 4
 
 	// Trunks lets the clients of another shard share connections to the nodes of this one.
@@ -176,7 +177,8 @@ const (
 	// checks again before it promises to keep the rows, and refuses no script while it evicts.
 	RoomForMoves = 4
 
-	// UnchargedHiddenRows evicts no key, and refuses no script and no move, for the hidden rows of a move.
+	// UnchargedHiddenRows keeps a slot move's hidden rows from causing evictions, or the rejection of scripts and
+	// moves.
 	UnchargedHiddenRows = 4
 
 	// ExactTimes lets a move between shards whose clocks agree keep the times of day at which keys expire.
@@ -212,14 +214,14 @@ const (
 
 // The gates of cluster version 5.
 const (
-	// HotKeys lets the rules of users name HOTKEYS.
+	// HotKeys allows HOTKEYS in ACL rules.
 	HotKeys = Next
 
-	// ValkeyNames gives scripts the table server, and the constants that identify Valkey.
+	// ValkeyNames gives scripts the "server" table and the constants that identify Valkey.
 	ValkeyNames = Next
 
-	// ValkeyCommands adds SCRIPT SHOW, HSETEX with NX or XX, and BITCOUNT without an end. It also lets the rules of
-	// users name CLIENT CAPA.
+	// ValkeyCommands adds SCRIPT SHOW, HSETEX with NX or XX, and BITCOUNT without an end. It also allows CLIENT CAPA in
+	// ACL rules.
 	ValkeyCommands = Next
 
 	// UnreadVictims lets EVICT delete a key without reading its value, and so without being charged for that.

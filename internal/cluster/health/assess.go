@@ -169,7 +169,7 @@ func (a *assessor) linkFault(from, to *Member) Cause {
 	return cause
 }
 
-// acknowledges reports whether the leader's entries reach a member's disk, and its answers the leader.
+// acknowledges reports whether the leader's entries reach a member's disk, and its responses reach the leader.
 func (a *assessor) acknowledges(m *Member) bool {
 	return a.causes[m.ID] != DiskStalled && a.linkFault(a.leader, m) != LinkDown &&
 		(a.leader == nil || !a.isStalled(a.leader, m))

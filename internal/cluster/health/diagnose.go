@@ -67,8 +67,8 @@ func diagnoseAlone(r *Report) (_ Cause, evidence string) {
 	return "", ""
 }
 
-// applyTimeAfter bounds the time that an entry beyond an index needs. It takes the fastest member that is ahead, since
-// the others may be stuck too.
+// applyTimeAfter bounds the time needed to apply an entry after index. It uses the fastest member that is past index,
+// since the others may be stuck too.
 func (f *Facts) applyTimeAfter(index uint64) time.Duration {
 	var times []time.Duration
 	for _, m := range f.Members {
@@ -149,7 +149,8 @@ func syncsSlower(own, peer *Report) bool {
 	return peer.Sync.Known && exceeds(own.Sync.Sustained-extraCPUWait(own, peer), peer.Sync.Mean)
 }
 
-// appliesSlower compares with the peak, because entries differ in cost and members batch them differently.
+// appliesSlower reports whether a member applies entries much more slowly than a peer. It compares against the peer's
+// peak, because entries differ in cost and members batch them differently.
 func appliesSlower(own, peer *Report) bool {
 	return peer.Apply.Known && exceeds(own.Apply.Sustained-extraCPUWait(own, peer), peer.Apply.Peak) &&
 		!isOverloaded(own, peer)

@@ -50,7 +50,7 @@ type Link struct {
 	Echo     time.Duration // the timestamp of the peer's oldest unanswered probe plus the time it was held, or 0
 }
 
-// link returns the zero Link if there is no report, or if it lacks the peer.
+// link returns the Link for a peer, or the zero Link if r is nil or does not list the peer.
 func (r *Report) link(peer uint64) Link {
 	if r != nil {
 		for _, l := range r.Links {

@@ -215,7 +215,8 @@ type milestone struct {
 // timelineMax covers ten minutes of constant progress. Longer lags are reported as that.
 const timelineMax = int(10 * time.Minute / Interval)
 
-// advance also accepts a lower index, as after the loss of the member that was furthest ahead.
+// advance records that index was reached at now. The index may decrease, for example after losing the member that was
+// furthest ahead.
 func (t *timeline) advance(now time.Duration, index uint64) {
 	kept := (*t)[:t.firstAfter(index)]
 	if len(kept) == 0 || kept[len(kept)-1].index < index {

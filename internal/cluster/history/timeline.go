@@ -54,7 +54,7 @@ type Write struct {
 	Time  int64  `json:"time,omitempty"` // wall-clock time in Unix milliseconds; 0 if unknown
 }
 
-// UpTo returns a bound of the last write up to an index, given that w is the last write of a longer log.
+// UpTo returns an upper bound on the last write up to an index, given that w is the last write of a longer log.
 func (w Write) UpTo(index uint64) Write { return Write{Index: min(w.Index, index), Time: w.Time} }
 
 // Timeline describes one copy of the log.
@@ -131,7 +131,7 @@ func Compare(own, other Timeline) Comparison {
 	return Comparison{Relation: Unrelated}
 }
 
-// compareFrom is Compare, given the durable epochs of both sides from the last shared one on.
+// compareFrom implements Compare. ours and theirs are each side's durable epochs, starting at the last shared one.
 func compareFrom(own, other Timeline, ours, theirs []Epoch) Comparison {
 	ownEnd, otherEnd := own.endOf(ours[0]), other.endOf(theirs[0])
 	switch {
@@ -164,7 +164,7 @@ func indexOf(epochs []Epoch, term uint64) int {
 	return slices.IndexFunc(epochs, func(e Epoch) bool { return e.Term == term })
 }
 
-// epochAt returns the zero Epoch for a position outside the list.
+// epochAt returns epochs[i], or the zero Epoch if i is out of range.
 func epochAt(epochs []Epoch, i int) Epoch {
 	if i < 0 || i >= len(epochs) {
 		return Epoch{}

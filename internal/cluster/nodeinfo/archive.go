@@ -23,25 +23,25 @@ type Archive struct {
 	State    ArchiveState
 	Location string // a directory or an s3:// address, without credentials
 
-	Index        uint64        // last log entry that the archive has
+	Index        uint64        // last archived log entry
 	Lag          time.Duration // age of the oldest committed write that the archive lacks; 0 if it lacks none
 	PendingBytes int64         // size of the committed log entries that the archive lacks
 
-	BaseAt    time.Time // when the newest base backup was taken; zero if there is none
-	BaseIndex uint64    // last log entry in that base backup
+	BaseAt    time.Time // when the newest base snapshot was taken; zero if there is none
+	BaseIndex uint64    // last log entry in that base snapshot
 
-	Bytes, Objects int64     // of this cluster's line of history
+	Bytes, Objects int64     // totals for this cluster's timeline
 	MaxBytes       int64     // the limit of Bytes; 0 if there is none
-	OldestAt       time.Time // the oldest moment that can be restored; zero if there is none
-	Shortened      bool      // moments within the retention were given up for lack of room
+	OldestAt       time.Time // the earliest restorable point in time; zero if there is none
+	Shortened      bool      // history within the retention period was pruned for lack of space
 	Encrypted      bool      // this node encrypts what it writes
 	Shipper        uint64    // the node that ships the log; 0 if none is known
 
 	Gaps  int    // ranges of the log that were dropped before they were archived, since this node started
-	Error string // why the last attempt to ship the log or a base backup failed, or why the archive is incomplete
+	Error string // why the last log or base snapshot upload failed, or why the archive is incomplete
 
 	// Internal is not part of the API.
 	Internal struct {
-		Superseded string // describes a line that has replaced this cluster, or is ""
+		Superseded string // describes a timeline that has replaced this cluster, or is ""
 	}
 }

@@ -22,20 +22,22 @@ type MissHandler interface {
 	Missed(from uint64)
 }
 
-// Deliveries confirms that published messages reach the other nodes: see docs/internals/design/pubsub.md. The errors of
-// Begin and Attend are those of a read.
+// Deliveries confirms that published messages reach the other nodes: see docs/internals/design/pubsub.md. Begin and
+// Attend return the same errors as a read.
 type Deliveries interface {
-	// Begin is called before messages are broadcast, and finish once afterwards. finish waits until every node has the
-	// messages or will tell its MissHandler. Otherwise it returns ErrUncertain.
+	// Begin must be called before broadcasting messages, and finish exactly once afterwards. finish waits until every
+	// node has either received the messages or is certain to notify its MissHandler. If it cannot confirm that, it
+	// returns ErrUncertain.
 	Begin() (finish func() error, err error)
-	// FollowLog makes later messages arrive after those of the entries that this node has applied.
+	// FollowLog orders subsequent messages after those published by the entries that this node has applied.
 	FollowLog()
-	// Attend is called before a subscription is made. It waits until this node has applied all acknowledged writes, and
-	// publishers wait for it. The subscription must be ended unless stillAttends returns true after it was made.
+	// Attend must be called before subscribing. It blocks until this node has applied all acknowledged writes and
+	// publishers are waiting for its receipts. After subscribing, the caller must check stillAttends, and unsubscribe
+	// if it returns false.
 	Attend() (stillAttends func() bool, err error)
 }
 
-// Kinds of messages between nodes, which are their first byte.
+// The first byte of a message between nodes is its kind.
 const (
 	messageToChannel = 1
 	messageToShard   = 2

@@ -65,7 +65,7 @@ func ErrorReply(err error) resp.Reply {
 		return resp.NewFailure(resp.CauseClusterDown, "CLUSTERDOWN The cluster has no leader; nothing was executed")
 	case errors.Is(err, ErrUncertain):
 		return resp.NewFailure(resp.CauseUncertain, "UNCERTAIN outcome unknown: the write may or may not take effect")
-	case errors.Is(err, ErrUsersChanged): // only the rest of a long request is answered with it
+	case errors.Is(err, ErrUsersChanged): // only returned for the remaining calls of a long request
 		return resp.NewError("ERR The users were changed meanwhile; this call was not executed")
 	case errors.Is(err, ErrStale):
 		return resp.NewFailure(resp.CauseTryAgain,

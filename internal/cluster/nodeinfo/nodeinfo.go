@@ -57,7 +57,7 @@ const (
 	MustWait Progress = iota // not started: it can't be made without blocking
 	Later                    // started: the caller will be notified
 	Done                     // executed
-	MustLog                  // not started: it is no read, and has to go through the log
+	MustLog                  // not started: it is a write, and must go through the log
 )
 
 // Event is a kind of work whose duration a node reports, by its name in LATENCY.
@@ -113,7 +113,7 @@ type Status struct {
 	StalenessMS    int64 // upper bound of the age of this node's state; negative: not known
 	MaxStalenessMS int64 // local reads of an older state are refused; 0: never
 
-	ClockSkewMS int64 // by how much this node's clock is ahead of the time that the cluster goes by
+	ClockSkewMS int64 // this node's clock minus the cluster's time of day
 
 	LogBytes           int64
 	SnapshotInProgress bool
@@ -163,5 +163,5 @@ const RoleLeader = "leader"
 // RestoreSettings describes problems with the settings for restoring over existing data.
 type RestoreSettings struct {
 	Armed   bool // the deprecated switch is set
-	Refused bool // the moment was in the future
+	Refused bool // the restore time was in the future
 }

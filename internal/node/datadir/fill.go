@@ -20,7 +20,7 @@ type Restoration struct {
 	Partial bool `json:"partial,omitempty"`
 }
 
-// RecordRestoration completes the parent in a directory that the build function of Fill has restored.
+// RecordRestoration stores s in the Parent of a directory restored by Fill's build function.
 func RecordRestoration(fs vfs.FS, root string, s Restoration) error {
 	d := &Dir{fs: fs, root: root}
 	if err := d.ReadIdentity(); err != nil {

@@ -55,7 +55,7 @@ func (d *Dir) writeMark(m Mark, fingerprint string) error {
 	return d.writeJSON(markFile, storedMark{m, d.Identity().Incarnation, fingerprint})
 }
 
-// inspectMark adds the mark to the findings, if there is one for the present files.
+// inspectMark adds the stored mark to the findings, if it still applies to the current files.
 func (d *Dir) inspectMark(f *Findings) error {
 	var m storedMark
 	if err := d.readJSON(markFile, &m); err != nil {

@@ -137,8 +137,8 @@ func (d *Dir) CloneTo(to *Dir) error {
 	return to.saveIdentity()
 }
 
-// CheckEmpty returns an error if the directory holds anything but what a waiting node may leave, and content that was
-// set aside.
+// CheckEmpty returns an error unless the directory is empty, ignoring set-aside content and files left by a waiting
+// node.
 func (d *Dir) CheckEmpty() error {
 	names, err := d.fs.List(d.root)
 	harmless := []string{
@@ -169,7 +169,7 @@ func (d *Dir) BeginRestore(clusterID, nodeID uint64, founders map[uint64]string)
 	}
 }
 
-// SetParent adds the parent to the identity that BeginRestore has begun.
+// SetParent sets Identity.Parent after BeginRestore.
 func (d *Dir) SetParent(parent Parent) { d.id.Parent = parent }
 
 // SetSpentMoment sets Identity.SpentMoment during a restore.

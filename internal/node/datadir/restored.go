@@ -17,7 +17,7 @@ type Quarantine struct {
 	Base bool `json:"base,omitempty"`
 }
 
-// RestoredAlone reports whether a restore or a recovery has made the directory, and its cluster has no other member.
+// RestoredAlone reports whether the directory was restored or recovered, and is its cluster's only member.
 func (id Identity) RestoredAlone() bool { return id.Restored && !id.hasPeers() }
 
 // RestoredJointly reports whether the directory was restored as one of several voters, and has yet to apply the first
@@ -29,7 +29,7 @@ func (d *Dir) RecordQuarantine(quarantine *Quarantine) error {
 	return d.amend(func(id *Identity) { id.Quarantine = quarantine })
 }
 
-// RecordLine stores that the cluster of a restored node has a timeline in an archive.
+// RecordLine records that a restored node's cluster has a timeline in an archive.
 func (d *Dir) RecordLine() error {
 	if id := d.Identity(); id.HasLine || !id.Restored {
 		return nil
@@ -50,7 +50,7 @@ func (d *Dir) amend(change func(*Identity)) error {
 	return err
 }
 
-// SetQuarantine adds a quarantine to the identity that BeginRestore has begun.
+// SetQuarantine sets Identity.Quarantine after BeginRestore.
 func (d *Dir) SetQuarantine(quarantine *Quarantine) { d.id.Quarantine = quarantine }
 
 // ReplaceAs is like Replace, but for a replacement that has only its log and FirstState. The directory gets the given

@@ -82,7 +82,7 @@ func (d *Dir) HasPendingIncarnation() bool { return !d.Missing(successionFile) }
 // Place describes the membership slot that a node has been admitted to.
 type Place struct {
 	Members    []byte      // a committed membership
-	Vacant     uint64      // the member to become, if Members does not have the pending incarnation yet
+	Vacant     uint64      // the member ID to take, if Members does not list the pending incarnation yet
 	Quarantine *Quarantine // see Identity
 	Parent     Parent      // see Identity
 
@@ -140,7 +140,7 @@ func (d *Dir) TakePlace(place Place, now time.Time) (setAside string, err error)
 	return setAside, d.completeSuccession()
 }
 
-// chooseSetAside returns an unused name for the content, or "" if the directory has no files of a node.
+// chooseSetAside returns an unused path under SetAsideDir, or "" if there are no node files to set aside.
 func (d *Dir) chooseSetAside(now time.Time) (string, error) {
 	names, err := d.lastingContent()
 	files := 0

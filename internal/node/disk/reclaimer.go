@@ -18,13 +18,13 @@ const (
 	reclaimInterval = time.Second
 	// RenewInterval is how often to call RenewSnapshot, which reads the size of every file of the snapshot.
 	RenewInterval = 10 * time.Second
-	// ReclaimMin is the least number of deleted bytes that are worth reclaiming. They must also amount to
-	// 1/reclaimDivisor of the remaining data.
+	// ReclaimMin is the minimum number of deleted bytes worth reclaiming. They must also amount to 1/reclaimDivisor of
+	// the remaining data.
 	ReclaimMin, reclaimDivisor = 64 << 20, 4
 	// Pebble gets up to pollsMax intervals of pollInterval to delete its files.
 	pollInterval, pollsMax = 100 * time.Millisecond, 100
-	// After compactAfterPolls intervals the whole state is compacted, provided that it is no larger than the deleted
-	// data and than compactMax bytes. No snapshot can replace the state during a compaction.
+	// After compactAfterPolls intervals the whole state is compacted, provided that its size exceeds neither the
+	// deleted bytes nor compactMax. No snapshot can replace the state during a compaction.
 	compactAfterPolls, compactMax = 10, 512 << 20
 )
 
@@ -116,5 +116,5 @@ func (r *Reclaimer) reclaim(ctx context.Context, size, peak int64) error {
 	if _, err := r.MakeSnapshot(); err != nil {
 		return err
 	}
-	return r.CompactLog(ctx, ReclaimMin) // the snapshot has made the entries that wrote the deleted data obsolete
+	return r.CompactLog(ctx, ReclaimMin) // the entries that wrote the deleted data are now obsolete
 }

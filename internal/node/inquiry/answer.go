@@ -120,7 +120,7 @@ func decode(encoded []byte) Answer {
 	return Answer{State: Unclear, Err: fmt.Errorf("it reports the unknown state %.40q", a.State)}
 }
 
-// StateOf returns the state of the running node that has sent a hello.
+// StateOf infers a running node's state from its hello.
 func StateOf(h transport.Hello) State {
 	switch {
 	case h.Run == 0: // the first release does not describe its log

@@ -26,7 +26,7 @@ type Round struct {
 	Limit   time.Duration // for the whole round; 0 means defaultLimit
 }
 
-// Ask asks all addresses concurrently. It returns at least one answer for each, in their order.
+// Ask queries all addresses concurrently. It returns at least one answer per address, in order.
 func (d *Agent) Ask(ctx context.Context, r Round) []Answer {
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(r.Limit, defaultLimit))
 	defer cancel()
@@ -44,7 +44,7 @@ func (d *Agent) Ask(ctx context.Context, r Round) []Answer {
 	return slices.Concat(answers...)
 }
 
-// askName asks everything that addr resolves to. client is nil if addr is an address for peers.
+// askName queries every address that addr resolves to. client is nil for a Raft address.
 func (d *Agent) askName(ctx context.Context, addr string, client *join.Client) []Answer {
 	complete := func(a Answer, at string) Answer {
 		a.Addr = addr

@@ -100,7 +100,8 @@ func (c *Client) claimAt(ctx context.Context, to target, incarnation uint64, cla
 	return verdict.Members, checkAdmission(verdict.Members, incarnation, claim)
 }
 
-// claimAtEarlierRelease joins without the claim. A cluster with such a member has no ledger that could forbid it.
+// claimAtEarlierRelease joins without the claim. A cluster with a member on an older release has no ledger that could
+// forbid the join.
 func (c *Client) claimAtEarlierRelease(
 	ctx context.Context, to target, incarnation uint64, claim healing.Claim,
 ) ([]byte, error) {
@@ -116,7 +117,7 @@ func (c *Client) claimAtEarlierRelease(
 	return members, checkAdmission(members, incarnation, claim)
 }
 
-// checkAdmission verifies that a membership has the incarnation, and is that of the claimed cluster.
+// checkAdmission verifies that a membership lists the incarnation and belongs to the claimed cluster.
 func checkAdmission(members []byte, incarnation uint64, claim healing.Claim) error {
 	cluster, _, err := raftnode.FindMember(members, incarnation)
 	if err == nil && claim.Cluster != 0 && cluster != claim.Cluster {

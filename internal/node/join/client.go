@@ -67,7 +67,8 @@ func (c *Client) request(incarnation uint64, version uint32) []string {
 	}
 }
 
-// offerVersions asks with the version limit of the node, and again without the limit if the cluster is beyond it.
+// offerVersions sends the request with the node's version limit, and retries without the limit if the cluster is
+// already past it.
 func (c *Client) offerVersions(incarnation uint64, ask func(request []string) ([]byte, error)) ([]byte, error) {
 	members, err := ask(c.request(incarnation, c.VersionLimit))
 	if errors.Is(err, errPastVersion) && c.VersionLimit < raftnode.VersionMax {
@@ -217,7 +218,7 @@ func (c *Client) talk(ctx context.Context, host, addr string, ask func(seed) ([]
 // seed is a connection to a node that may admit this one.
 type seed struct{ conn *peer.Conn }
 
-// login does nothing without a password.
+// login sends AUTH, unless the password is empty.
 func (s seed) login(user, password string) error {
 	if password == "" {
 		return nil

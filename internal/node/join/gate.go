@@ -132,7 +132,8 @@ func (g *Gate) CheckProof(request [][]byte) (*wire.Keys, resp.Reply) {
 	return keys, resp.Reply{}
 }
 
-// Recheck returns an error reply unless the secret of a request that has passed CheckProof is still accepted.
+// Recheck returns an error reply if the request's secret is no longer accepted. The request must have passed
+// CheckProof.
 func (g *Gate) Recheck(request [][]byte) resp.Reply {
 	if len(request) <= joinArgs || g.keysOf(request) == nil {
 		return errWrongSecret
@@ -140,7 +141,7 @@ func (g *Gate) Recheck(request [][]byte) resp.Reply {
 	return resp.OK
 }
 
-// keysOf returns the keys of the secret that the last argument of a request proves, or nil.
+// keysOf checks the proof in a request's last argument, and returns the matching secret's keys, or nil.
 func (g *Gate) keysOf(request [][]byte) *wire.Keys {
 	last := len(request) - 1
 	proof, err := decodeHex(request[last])

@@ -118,7 +118,7 @@ func (w *Watch) fallBack(spent bool) {
 	}
 }
 
-// read updates own and others. An error comes with the state Unknown or History.
+// read updates own and others. On error, the state is Unknown or History.
 func (w *Watch) read(ctx context.Context) (State, error) {
 	if w.cfg.Location == nil && w.cfg.AskHome == nil {
 		return None, nil

@@ -122,7 +122,7 @@ type finder struct {
 	libraries [][]byte
 }
 
-// mentions says which conditions of a query a call or a script meets.
+// mentions records which query conditions a call or script matches.
 type mentions struct{ command, key bool }
 
 func (f *finder) search(e *pb.Entry) error {
@@ -152,7 +152,8 @@ func (f *finder) matches(c fsm.Call) bool {
 	return (isNamed || m.command) && (f.Key == nil || m.key || f.table.MayChange(c.Args, f.Key))
 }
 
-// inScript returns what the script that a call runs mentions. It remembers the scripts that calls store.
+// inScript returns the query conditions matched by the script that a call runs. It also remembers any script that the
+// call stores.
 func (f *finder) inScript(args [][]byte) (m mentions) {
 	is := func(i int, name string) bool { return len(args) > i+1 && bytes.EqualFold(args[i], []byte(name)) }
 	switch {

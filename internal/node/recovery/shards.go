@@ -18,8 +18,7 @@ import (
 // RestorePoint is the position to which one shard's archive is restored.
 type RestorePoint struct {
 	Line archive.ClusterID
-	// Last is the last entry to restore. Start is the last one at the chosen time, or the first one that the archive
-	// has.
+	// Last is the last entry to restore. Start is the last one at the chosen time, or the first one in the archive.
 	Last, Start uint64
 }
 

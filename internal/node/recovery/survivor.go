@@ -267,7 +267,7 @@ func undo(d *datadir.Dir, boot string) error {
 	if err != nil {
 		return err
 	}
-	if ran || d.Identity().Quarantine != nil { // Reserve has replaced the log that would tell
+	if ran || d.Identity().Quarantine != nil { // Reserve has replaced the log that hasRun relies on
 		return errors.New(
 			"nothing was changed: the node has run since it was recovered, and what it has taken would be lost")
 	}
@@ -282,7 +282,7 @@ func undo(d *datadir.Dir, boot string) error {
 }
 
 // hasRun reports whether a recovered node has elected itself, under any build. A power failure may have erased its
-// vote, but not the fact that a term followed that of the recovery.
+// vote, but the term still shows an election after the recovery.
 func hasRun(d *datadir.Dir, boot string) (bool, error) {
 	log, err := openLog(d, boot)
 	if err != nil {

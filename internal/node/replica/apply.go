@@ -44,7 +44,7 @@ func (r *Replica) Apply(entries []raftnode.Entry) error {
 	return err
 }
 
-// Convert returns the entries of the machine for a replay.
+// Convert converts Raft entries to state machine entries, for replay.
 func Convert(entries []raftnode.Entry) []fsm.Entry { return new(entryBuffer).convert(entries) }
 
 // entryBuffer converts the entries of the Raft group to those of the machine, and reuses its memory.
@@ -152,5 +152,5 @@ func IsUpkeep(payload []byte) bool {
 	}) == nil
 }
 
-// IsUpkeep lets the Raft group call the function of that name.
+// IsUpkeep exposes the package-level IsUpkeep to the Raft group.
 func (*Replica) IsUpkeep(payload []byte) bool { return IsUpkeep(payload) }

@@ -42,7 +42,7 @@ type Replica struct {
 	name    string // of the machine's directory
 
 	statsMu   sync.RWMutex
-	replacing bool         // the machine is closed, and before has its final statistics
+	replacing bool         // the machine is closed, and its final statistics are in r.before
 	before    machineStats // of the machines that were replaced
 
 	buffer      entryBuffer
@@ -147,8 +147,8 @@ func (r *Replica) open(name string, expect bool) (*fsm.Machine, error) {
 	return m, nil
 }
 
-// initialize gives a new state its first position, durably, and makes it the current one. The state of a node
-// that joins has no position until it gets a snapshot.
+// initialize persists a new state's initial position and makes that state current. A joining node's state has no
+// position until it receives a snapshot.
 func (r *Replica) initialize(meta []byte) error {
 	if len(r.joinedMembers) == 0 {
 		first := fsm.Entry{Position: fsm.Position(raftlog.InitialPosition), Meta: meta}

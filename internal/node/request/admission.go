@@ -31,7 +31,7 @@ type admission struct {
 type limits struct {
 	commands int64 // the version of the custom commands that the cluster has enabled, or everyCommand
 	space    raftnode.Space
-	full     limitSet // those that are exceeded with nothing to evict
+	full     limitSet // memory limits that are exceeded with nothing to evict
 	readOnly bool     // the node is a read-only learner
 }
 
@@ -39,7 +39,7 @@ const everyCommand = -1
 
 var noLimits = limits{commands: everyCommand, space: raftnode.SpaceOK}
 
-// lacksCommands reports whether the cluster has yet to enable some commands of the program.
+// lacksCommands reports whether the cluster has yet to enable some custom commands.
 func (a *admission) lacksCommands() bool { return int64(a.table.Newest()) > a.settings().Commands }
 
 // reserve returns the limits that apply to calls, and reserves the bytes that they may add until release. It may wait
@@ -135,7 +135,7 @@ const (
 	limitCount = dataSet + 1
 )
 
-// room is a number of bytes within one limit.
+// room is a byte reservation against one memory limit.
 type room struct {
 	limit int
 	bytes int64
@@ -146,7 +146,7 @@ type limitSet uint32
 
 func (s limitSet) has(limit int) bool { return s&(1<<limit) != 0 }
 
-// reclaimsMax is how often a write tries again after other writes have taken the room that sweeps have made.
+// reclaimsMax limits a write's retries when other writes take the memory freed by sweeps.
 const reclaimsMax = 16
 
 // reserveRoom reserves the bytes that calls may add, and returns the limits that have no room.
@@ -162,8 +162,8 @@ func (a *admission) reserveRoom(calls []fsm.Call, waited *phase.Times) (reserved
 	return reserved, full
 }
 
-// awaitRoom reserves room, and reports whether there is any. Expired keys and the garbage of trims take room until they
-// are swept, but are no reason to reject a write.
+// awaitRoom waits to reserve memory, and reports whether it succeeded. Expired keys and garbage left by trims use
+// memory until they are swept, but must not cause a write to be rejected.
 func (a *admission) awaitRoom(calls []fsm.Call, r room, waited *phase.Times) bool {
 	memory := func() fsm.Memory { return a.memoryFor(new(a.memory()), r.limit, calls) }
 	if a.budgets[r.limit].TryReserve(memory(), r.bytes) {
@@ -202,8 +202,8 @@ func (a *admission) release(reserved []room) {
 	}
 }
 
-// memoryFor returns the size by which a limit admits calls. Hidden rows do not count, except against the pieces that
-// add them in a cluster that evicts for them.
+// memoryFor returns the memory usage to check calls against, for the given limit. Hidden rows are excluded, except for
+// slot move pieces before gate.UnchargedHiddenRows.
 func (a *admission) memoryFor(m *fsm.Memory, limit int, calls []fsm.Call) fsm.Memory {
 	switch {
 	case limit != dataSet:
@@ -254,8 +254,8 @@ func isEvicting(m fsm.Memory) bool { return m.Over() && m.Evictable }
 
 func isWritingScript(c *fsm.Call) bool { return c.Script && !c.Read }
 
-// grownDatabase returns the database that a call may make grow. A piece waits like a write, so that slots do not arrive
-// faster than their target evicts.
+// grownDatabase returns the database to which a call may add data. Slot move pieces are throttled like writes, so that
+// they do not arrive faster than the target can evict.
 func (a *admission) grownDatabase(c *fsm.Call) (db int, grows bool) {
 	switch {
 	case c.Read && !command.StandsForWrite(c):
@@ -276,14 +276,15 @@ func (a *admission) lacksRoom(c *fsm.Call, full limitSet) bool {
 	return grows && full.has(db) || full.has(dataSet) && a.writesWith(c, command.DenyOOM)
 }
 
-// failsScripts reports whether calls have a script that would find the data set or its database full.
+// failsScripts reports whether calls include a script that would find the data set or its database full.
 func failsScripts(m *fsm.Memory, calls []fsm.Call) bool {
 	return hasLimits(m) && slices.ContainsFunc(calls, func(c fsm.Call) bool {
 		return isWritingScript(&c) && (command.IsOutOfMemory(*m) || command.IsOutOfMemory(m.Internal.Database(c.DB)))
 	})
 }
 
-// reclaimForScripts sweeps if a script would find no room. The log decides that, so the sweeps have to come first.
+// reclaimForScripts sweeps if a script would hit a memory limit. The limit is checked when the entry is applied, so the
+// sweeps must be logged first.
 func (a *admission) reclaimForScripts(calls []fsm.Call) {
 	if failsScripts(new(a.memory()), calls) {
 		a.reclaim(func() bool { return failsScripts(new(a.memory()), calls) }, a.timeout)

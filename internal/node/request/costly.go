@@ -11,7 +11,7 @@ import (
 // expensive read would block all other clients there, so it gets a separate attempt, after the preceding writes are
 // applied and before the following ones are proposed. The same applies to an expensive script that changes nothing.
 
-// firstCostly returns the index of the first of these calls of a request that is to run outside the log, or -1.
+// firstCostly returns the index of the first call that should run outside the log, or -1.
 func (e *Executor) firstCostly(req *fsm.Request, calls []fsm.Call, mayBlock bool) int {
 	if isIndivisible(req) || req.SkipHeld || !needsDryRun(req, calls) {
 		return -1
@@ -39,22 +39,21 @@ func needsDryRun(req *fsm.Request, calls []fsm.Call) bool {
 	return hasOtherWrite(req, &calls[script]) // otherwise tryAsRead has dealt with the script
 }
 
-// hasOtherWrite reports whether a request has a write that is not a call of this script.
+// hasOtherWrite reports whether a request contains any write other than calls to this script.
 func hasOtherWrite(req *fsm.Request, script *fsm.Call) bool {
 	return slices.ContainsFunc(req.Calls, func(c fsm.Call) bool { return !c.Read && !sameScript(&c, script) })
 }
 
 func sameScript(a, b *fsm.Call) bool { return a.Script && bytes.Equal(a.Args[1], b.Args[1]) }
 
-// untilWrite returns the first of some calls together with the reads that follow it. A script that may write stays
-// alone.
+// untilWrite returns the leading reads in calls, or only the first call if that is a script that may write.
 func untilWrite(calls []fsm.Call) []fsm.Call {
 	end := slices.IndexFunc(calls, func(c fsm.Call) bool { return !c.Read })
 	return calls[:max(end, 1)]
 }
 
-// readSeparately is an attempt at costly calls of a pipeline with writes. If a script turns out to write, all its calls
-// in the pipeline are left to the log, where they share a sync.
+// readSeparately runs the costly calls of a writing pipeline outside the log. If a script turns out to write, all calls
+// to it in the pipeline are logged instead, so that they share a sync.
 func (e *Executor) readSeparately(pipeline []fsm.Call, req *fsm.Request) outcome {
 	changed, mayWrite := req.NeedsLog, hasWrite(req)
 	if mayWrite {

@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	// draftBytes is how much a call has to read to run outside the log. A smaller call keeps all nodes busy for some
+	// draftBytes is the input size at which a call runs outside the log. A smaller call occupies every node for some
 	// ten milliseconds at most.
 	draftBytes = 4 << 20
 	// draftTries limits the attempts to draft a call whose source keys keep changing. From attempt lockFrom on, those
@@ -67,7 +67,7 @@ func mayBeLarge(req *fsm.Request) bool {
 	return false
 }
 
-// firstLarge returns the index of the first of these calls of a request that is to be drafted, or -1.
+// firstLarge returns the index of the first call that should be drafted, or -1.
 func (d *drafter) firstLarge(req *fsm.Request, calls []fsm.Call) int {
 	if isIndivisible(req) {
 		return -1
@@ -80,8 +80,8 @@ func (d *drafter) firstLarge(req *fsm.Request, calls []fsm.Call) int {
 	return -1
 }
 
-// isLarge reports whether the cluster version allows drafting a call, and its arguments and what it needs of its source
-// keys reach the threshold.
+// isLarge reports whether a call should be drafted: the cluster version must allow it, and its arguments plus the
+// source data it needs must reach the threshold.
 func (d *drafter) isLarge(c *fsm.Call) bool {
 	spec := d.table.Find(c.Args)
 	version := d.state.Version()
@@ -102,8 +102,8 @@ func (d *drafter) isLarge(c *fsm.Call) bool {
 	return argBytes(c)+needed >= d.threshold
 }
 
-// execute drafts and commits the only call of a request. After errDraftStale and errNoDraft nothing has happened, and
-// the call has to be logged as it is.
+// execute drafts and commits a request's only call. errDraftStale and errNoDraft mean that the call had no effect and
+// must be logged normally.
 func (d *drafter) execute(req *fsm.Request) (err error) {
 	// While the cluster follows a Redis or is fenced, the state machine rejects the call.
 	if s := d.state.Settings(); s.Following.Active || s.Internal.Replication.IsFenced() || !d.awaitTurn(req) {
@@ -141,7 +141,7 @@ func (d *drafter) awaitTurn(req *fsm.Request) bool {
 	return true
 }
 
-// draftTry is one try to draft a call.
+// draftTry is one attempt to draft a call.
 type draftTry struct {
 	req      *fsm.Request
 	name     []byte
@@ -153,7 +153,7 @@ type draftTry struct {
 	db     int  // of the pieces
 }
 
-// run is draft within a lock, and cleans up after a failure.
+// run calls draft with the keys in t.locked locked, and cleans up after a failure.
 func (d *drafter) run(t *draftTry) error {
 	if len(t.locked) > 0 {
 		release, err := d.lock(t.name, t.locked, t.req.Internal.Waits)

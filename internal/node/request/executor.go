@@ -63,8 +63,8 @@ type Config struct {
 	Freshness     Freshness
 	Quarantine    *quarantine.Keeper
 	Tenure        Tenure                                          // nil: the node is never a shard
-	AdvanceTime   func() error                                    // chore.Sweeper.AdvanceTime
-	Reclaim       func(needed func() bool, timeout time.Duration) // chore.Sweeper.Reclaim
+	AdvanceTime   func() error                                    // maintenance.Sweeper.AdvanceTime
+	Reclaim       func(needed func() bool, timeout time.Duration) // maintenance.Sweeper.Reclaim
 	Publish       func(fsm.Message)                               // for keymiss events
 	LocalReads    bool
 	RefusesWrites func() bool // whether the node is a read-only learner; nil: never
@@ -273,8 +273,8 @@ func (e *Executor) BeginWrite(req *fsm.Request, done func(error)) nodeinfo.Progr
 
 func isScript(c fsm.Call) bool { return c.Script }
 
-// runScriptsAsReads executes a request on a node that rejects writes. Its scripts get an error from the commands that
-// write.
+// runScriptsAsReads executes a request on a node that rejects writes. Write commands called from its scripts return an
+// error.
 func (e *Executor) runScriptsAsReads(req *fsm.Request) error {
 	calls := req.Calls
 	req.Calls = slices.Clone(calls)
@@ -329,8 +329,8 @@ func (e *Executor) publishKeyMisses(req *fsm.Request) {
 
 func (e *Executor) run(req *fsm.Request) error { return e.writer.execute(req, e.attemptNext) }
 
-// attemptNext attempts the unanswered calls of a request up to the next large call or costly read, which is an attempt
-// of its own. Calls that are not admitted are answered with the reason.
+// attemptNext attempts a request's unanswered calls up to the next large call or costly read, which gets its own
+// attempt. Calls that fail admission get an error reply.
 func (e *Executor) attemptNext(req *fsm.Request) outcome {
 	if err := e.awaitReady(req); err != nil {
 		return failure(err)
@@ -409,8 +409,7 @@ func (e *Executor) isQuarantined(c fsm.Call) bool {
 		spec != e.table.Find(command.IndexTotalsCall().Args)
 }
 
-// logOrRead is an attempt at all calls of a request: through the log if one of them writes, and otherwise from the
-// state.
+// logOrRead attempts a whole request. It logs the request if any call writes, and otherwise reads from the state.
 func (e *Executor) logOrRead(req *fsm.Request) outcome {
 	if hasWrite(req) {
 		release := e.attachSubscriberCounts(req)
@@ -432,7 +431,7 @@ func (e *Executor) attachSubscriberCounts(req *fsm.Request) (release func()) {
 
 func (e *Executor) read(req *fsm.Request) error {
 	err := e.reader.read(req)
-	if err == nil && e.isHalted(req) { // the read barrier may have brought the news
+	if err == nil && e.isHalted(req) { // the read barrier may have revealed a halt
 		req.Discard()
 		return nodeinfo.ErrHalted
 	}
@@ -446,7 +445,7 @@ func (e *Executor) read(req *fsm.Request) error {
 	return err
 }
 
-// draftOrLog is an attempt at a request that consists of one large call.
+// draftOrLog drafts a request's single large call, and falls back to logging it.
 func (e *Executor) draftOrLog(req *fsm.Request) outcome {
 	err := e.drafter.execute(req)
 	if errors.Is(err, errDraftStale) || errors.Is(err, errNoDraft) {

@@ -70,7 +70,7 @@ func (t *hints) worthTrying(h hint) bool {
 	return h != hint{} && (busy.Load() != h.kind|busyAfter || idle.Load() == h.key)
 }
 
-// note learns from a request that was executed. It stores only what differs, because all CPUs share the tables.
+// note updates the hints after a request has executed. It avoids redundant stores, because all CPUs share the tables.
 func (t *hints) note(h hint, req *fsm.Request) {
 	if h == (hint{}) || req.Stale {
 		return

@@ -51,8 +51,8 @@ const (
 // attempt executes calls of a request, and adds their replies.
 type attempt func(req *fsm.Request) outcome
 
-// outcomeOf returns the outcome of an attempt at all calls of a request, from its error and from the flags that the
-// state machine has set in the request. It clears the flags that ask for another attempt.
+// outcomeOf derives the outcome of attempting a whole request from err and the flags that the state machine set in req.
+// It clears the retry flags.
 func outcomeOf(req *fsm.Request, err error) outcome {
 	if errors.Is(err, nodeinfo.ErrUncertain) {
 		return failure(err)
@@ -149,13 +149,13 @@ func (w *Writer) drive(req *fsm.Request, out outcome, next attempt) error {
 	}
 }
 
-// ends reports whether an attempt at all calls of a request has ended the request.
+// ends reports whether the outcome is final, given that the attempt covered the whole request.
 func (o outcome) ends() bool { return o.kind != postponed && o.kind != blocked }
 
 func isAbandoned(req *fsm.Request) bool { return req.Abandoned != nil && req.Abandoned() }
 
-// attemptPart makes an attempt at the unanswered calls of a request, up to the index end. refusals is nil, or has one
-// element for each of these calls: the reply to a call that must not be executed, or a reply of kind None.
+// attemptPart attempts a request's unanswered calls before index end. refusals, if not nil, holds one element per call:
+// the reply for a rejected call, or a reply of kind None.
 func attemptPart(req *fsm.Request, end int, refusals []resp.Reply, try attempt) outcome {
 	first := len(req.Replies)
 	if first == 0 && end == len(req.Calls) && refusals == nil {
@@ -204,8 +204,8 @@ func newPart(whole *fsm.Request, end int, refusals []resp.Reply) *part {
 	return p
 }
 
-// mergeInto appends the replies of the part to the whole request, with the refusals in their places. It also copies
-// all other fields, so that nothing is lost that an attempt records in a request.
+// mergeInto appends the part's replies to the whole request, interleaved with the refusals. It also copies all other
+// fields, to preserve whatever the attempt recorded.
 func (p *part) mergeInto(whole *fsm.Request, end int, refusals []resp.Reply) {
 	first, replies := len(whole.Replies), p.Replies
 	if len(replies) < len(p.Calls) {
@@ -238,7 +238,7 @@ func (p *part) Called(call, db int, args [][]byte, reply *resp.Reply) {
 // blocker is a temporary condition that prevents a call from executing.
 type blocker struct {
 	// changed returns a channel that is closed when another attempt may succeed, or nil if one may succeed now. It is
-	// not called before the request waits, because outcomes are also made by callbacks that must not block.
+	// only called when the request waits, because outcomes are also created by callbacks that must not block.
 	changed func(w *Writer) <-chan struct{}
 	// timeout is the error of a call that has waited for Writer.Timeout. If it is nil, the call keeps waiting.
 	timeout error

@@ -64,8 +64,8 @@ func (r *reader) read(req *fsm.Request) error {
 	return r.result(req, err)
 }
 
-// isLocal reports whether a request may see a stale state. Tentative writes never may: they would miss what they are to
-// change.
+// isLocal reports whether a request may read stale state. Tentative writes may not, since they could miss the data that
+// they should change.
 func (r *reader) isLocal(req *fsm.Request) bool {
 	return (r.local || req.Local) && !req.Latest && req.Tentative == fsm.TryNothing
 }

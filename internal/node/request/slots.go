@@ -10,7 +10,7 @@ import (
 // The state machine rejects or postpones calls on slots that the shard cannot serve. Checking before proposing avoids
 // wasting log entries on them. It also lets a read between writes wait for a slot, which is impossible in the log.
 
-// slotState is what becomes of a call because of its slot.
+// slotState determines how a call is handled, based on its slot.
 type slotState uint8
 
 const (
@@ -58,8 +58,8 @@ func (e *Executor) bindToSlot(req *fsm.Request) {
 	}
 }
 
-// checkSlots returns the unanswered calls of a request up to the first one that has to wait. away is nil, or has the
-// reply for each of those calls whose slot is in another shard.
+// checkSlots returns a request's unanswered calls up to the first one that must wait. away, if not nil, holds a
+// redirect for each returned call whose slot is on another shard.
 func (e *Executor) checkSlots(req *fsm.Request) (calls []fsm.Call, away []resp.Reply, err error) {
 	calls = req.Calls[len(req.Replies):]
 	// Only the log compares watched keys, and reads cost no entries.
@@ -79,7 +79,7 @@ func (e *Executor) checkSlots(req *fsm.Request) (calls []fsm.Call, away []resp.R
 	return calls, away, nil
 }
 
-// classifyBySlot is checkSlots by the state of this node.
+// classifyBySlot is like checkSlots, but uses the local state without a read barrier.
 func (e *Executor) classifyBySlot(req *fsm.Request) (calls []fsm.Call, away []resp.Reply) {
 	var redirected slots.Set // later calls must not overtake the earlier ones, even if the slot has arrived since
 	for i := range req.Replies {
@@ -108,7 +108,8 @@ func (e *Executor) classifyBySlot(req *fsm.Request) (calls []fsm.Call, away []re
 	return calls, away
 }
 
-// withRedirects adds the replies of checkSlots to the result of admission.refusals for a number of calls.
+// withRedirects merges the redirects from checkSlots into the result of admission.refusals. calls is the number of
+// calls being attempted.
 func withRedirects(refusals []resp.Reply, first int, away []resp.Reply, calls int) ([]resp.Reply, int) {
 	for i := min(calls, len(away)) - 1; i >= 0; i-- {
 		if away[i].Kind == resp.None {

@@ -12,7 +12,7 @@ import (
 // linearizable read: see fsm.Tentative. If it completes without a change, the log would have produced the same replies
 // at that point. Otherwise it has had no effect, and the whole request is logged.
 
-// tryAsRead is Do for a request that may change nothing. Unless done is set, the request has to be logged.
+// tryAsRead is like Do, for a request that might change nothing. If done is false, the request must be logged.
 func (e *Executor) tryAsRead(req *fsm.Request, h hint) (done bool, err error) {
 	if err := e.awaitReady(req); err != nil {
 		return true, err
@@ -62,8 +62,8 @@ func (e *Executor) tryAsReadNow(req *fsm.Request, passed bool, ready func(error)
 	return progress
 }
 
-// mayTry returns which writes of a request may run as a read. While writes may be rejected, that applies also to those
-// that would change nothing. A script that calls no such command is still answered.
+// mayTry returns which of a request's writes may be tried as reads. When writes are being rejected, no-op writes must
+// be rejected too, but a script that calls no write command is still answered.
 func (e *Executor) mayTry(req *fsm.Request) fsm.Tentative {
 	switch {
 	case !req.NoWrites && e.admission.admitsNow(req.Calls):

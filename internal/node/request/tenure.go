@@ -97,8 +97,8 @@ func (e *Executor) needsConfirmation(req *fsm.Request) bool {
 	return (hasWrite(req) || !e.reader.isLocal(req)) && slices.ContainsFunc(req.Calls, e.needsTenure)
 }
 
-// wroteBeforeSuspension reports whether a write has succeeded, and the node has since applied the news that its shard
-// was replaced.
+// wroteBeforeSuspension reports whether a write has succeeded, and the node has since learned from its log that its
+// shard was replaced.
 func (e *Executor) wroteBeforeSuspension(req *fsm.Request) bool {
 	if o := e.writer.State.Ownership(); e.tenure == nil || o == nil || !o.Suspended {
 		return false

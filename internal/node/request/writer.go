@@ -17,13 +17,13 @@ import (
 )
 
 const (
-	// largeWriteBytes is the payload size from which a write is preceded by a measurement of the free disk space.
+	// largeWriteBytes is the payload size at which free disk space is measured before a write.
 	largeWriteBytes = 1 << 20
-	// reusedPayloadMax is the capacity of the largest buffer that is reused for another proposal.
+	// reusedPayloadMax limits the capacity of payload buffers that are reused.
 	reusedPayloadMax = 256 << 10
 )
 
-// Writer brings writes into the log. It applies no admission control.
+// Writer proposes writes to the log. It applies no admission control.
 type Writer struct {
 	Group interface {
 		Corrupt() string
@@ -57,8 +57,8 @@ func (w *Writer) write(req *fsm.Request) error {
 	return w.execute(req, func(req *fsm.Request) outcome { return attemptPart(req, len(req.Calls), nil, w.propose) })
 }
 
-// writeCall executes one internal write whose effect no client can see. So even if its fate is uncertain, the error is
-// nodeinfo.ErrNoLeader.
+// writeCall executes one internal write whose effect is invisible to clients. It therefore returns nodeinfo.ErrNoLeader
+// even if the outcome is uncertain.
 func (w *Writer) writeCall(call fsm.Call) (resp.Reply, error) {
 	req := &fsm.Request{Calls: []fsm.Call{call}, Users: fsm.Unchecked}
 	if w.write(req) != nil {
@@ -67,7 +67,7 @@ func (w *Writer) writeCall(call fsm.Call) (resp.Reply, error) {
 	return req.Replies[0], nil
 }
 
-// propose is an attempt at all calls of a request, in one entry of the log.
+// propose attempts a whole request in a single log entry.
 func (w *Writer) propose(req *fsm.Request) outcome {
 	p := w.encode(req)
 	return w.finish(p, req, w.Waits.Propose(p))

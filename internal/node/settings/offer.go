@@ -59,7 +59,7 @@ func (o *Offer) Add(values Values) {
 	await.Notify(o.added)
 }
 
-// Heard takes the body of a nodeinfo.MessageAboutSettings. It returns the message to send in answer, or nil.
+// Heard handles the body of a nodeinfo.MessageAboutSettings. It returns the reply to send, or nil.
 func (o *Offer) Heard(from uint64, body []byte) (answer []byte) {
 	var m message
 	if json.Unmarshal(body, &m) != nil {

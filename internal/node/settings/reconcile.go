@@ -147,7 +147,7 @@ func (r *Reconciler) adopt(group []string, own Values, cluster fsm.Settings) {
 	}
 }
 
-// pairs returns the names and values of those settings of a group that have a value.
+// pairs returns alternating names and values for the settings in group that are present in v.
 func (v Values) pairs(group []string) (pairs []string) {
 	for _, name := range group {
 		if value, given := v[name]; given {

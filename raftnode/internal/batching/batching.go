@@ -99,7 +99,8 @@ func (p *Policy) ExpectsRound(now time.Duration) bool {
 const (
 	// closedCommits is the number of commits after which a constant number of writers counts as a closed loop.
 	closedCommits = 16
-	// closedWritersMax is the largest loop that is waited for. A third of more writers is worth a round.
+	// closedWritersMax is the largest closed loop worth waiting for. Beyond it, a third of the writers is enough to
+	// justify a round.
 	closedWritersMax = 16
 	// backoffFactor is the ratio of the backoff to the wait that has caused it.
 	backoffFactor = 32
