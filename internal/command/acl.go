@@ -134,7 +134,7 @@ var channelsOf = map[string]acl.Channels{
 	"PUBLISH": {First: true}, "SPUBLISH": {First: true},
 }
 
-// ruleKeys appends the keys of a call to dst, as ACL rules distinguish them.
+// ruleKeys appends a call's keys to dst, each with the ACL access (read, write or both) that it requires.
 func (s *Spec) ruleKeys(dst []acl.Key, args [][]byte) []acl.Key {
 	add := func(at int, flags KeyFlags) {
 		k := acl.Key{Index: at}
@@ -166,7 +166,7 @@ func (s *Spec) ruleKeys(dst []acl.Key, args [][]byte) []acl.Key {
 	return dst
 }
 
-// Users compiles the users of the state: see userCompiler.update.
+// Users compiles the stored users: see userCompiler.update.
 func (t *versionTable) Users(stored *fsm.Users, before *acl.Users, first []*acl.User) (*acl.Users, error) {
 	return t.users.update(stored, before, first)
 }
@@ -186,7 +186,7 @@ func (t *versionTable) Permits(c *acl.Checker, u *acl.User, spec *Spec, db int, 
 	return d
 }
 
-// denies checks whether the user of a transaction may make a call.
+// denies checks a call against the ACL rules of the transaction's user.
 func (t *versionTable) denies(tx *fsm.Txn, spec *Spec, args [][]byte) acl.Denial {
 	if tx.Caller() == "" {
 		return acl.Denial{}
@@ -198,7 +198,7 @@ func (t *versionTable) denies(tx *fsm.Txn, spec *Spec, args [][]byte) acl.Denial
 	return t.Permits(&acl.Checker{}, u, spec, tx.DB(), args)
 }
 
-// readsAll reports whether the user of a transaction may make a call and read all keys.
+// readsAll reports whether the transaction's user may run a call and read all keys.
 func (t *versionTable) readsAll(tx *fsm.Txn, args [][]byte) bool {
 	if tx.Caller() == "" {
 		return true
@@ -207,13 +207,13 @@ func (t *versionTable) readsAll(tx *fsm.Txn, args [][]byte) bool {
 	return u != nil && (&acl.Checker{}).ReadsAll(u, t.Find(args).rule, tx.DB(), args)
 }
 
-// deniedInScript notes that a script has made a call that its user must not make, and returns the error.
+// deniedInScript records an ACL denial inside a script and returns the error reply.
 func (t *versionTable) deniedInScript(tx *fsm.Txn, spec *Spec, args [][]byte, d acl.Denial) resp.Reply {
 	tx.Denied(fsm.Denied{Reason: uint8(d.Reason), Object: t.DeniedObject(spec, args, d), Script: true})
 	return errorf("ACL failure in script: %s", t.denialText(tx.Caller(), spec, args, d, false))
 }
 
-// DeniedObject returns the command, the key, the channel or the database that a denial is about.
+// DeniedObject returns the command, key, channel or database to which access was denied.
 func (t *versionTable) DeniedObject(spec *Spec, args [][]byte, d acl.Denial) string {
 	isCommand := d.Reason == acl.DeniedCommand || d.Reason == acl.DeniedDatabase && t.Find(args[d.Index:]) != nil
 	if !isCommand {
@@ -240,7 +240,7 @@ func (t *versionTable) denialText(user string, spec *Spec, args [][]byte, d acl.
 	return fmt.Sprintf("No permissions to access a %s", d.Reason)
 }
 
-// NoPermission returns the error for a call that a user must not make.
+// NoPermission returns the NOPERM error for a denied call.
 func (t *versionTable) NoPermission(user string, spec *Spec, args [][]byte, d acl.Denial) resp.Reply {
 	return resp.NewError("NOPERM " + t.denialText(user, spec, args, d, false))
 }

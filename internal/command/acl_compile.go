@@ -93,7 +93,7 @@ type compiledUser struct {
 	rules []byte
 }
 
-// compileUser decodes a user of the state. It returns the same User as before if the stored form has not changed.
+// compileUser decodes a stored user. It returns the cached User if the stored form has not changed.
 func (c *userCompiler) compileUser(row *fsm.UserRow) (*acl.User, error) {
 	if found, ok := c.cache.Load(row.Name); ok {
 		if k := found.(*compiledUser); k.Born == row.Born && bytes.Equal(k.rules, row.Rules) {
@@ -108,7 +108,7 @@ func (c *userCompiler) compileUser(row *fsm.UserRow) (*acl.User, error) {
 	return u, nil
 }
 
-// lookup returns the user with this name in the state of the transaction, or nil.
+// lookup returns the named user as seen by tx, or nil.
 func (c *userCompiler) lookup(tx *fsm.Txn, name string) *acl.User {
 	row, ok := tx.User(name)
 	if !ok {

@@ -22,7 +22,7 @@ var databasesOf = map[string]func(dst []acl.Database, args [][]byte) []acl.Datab
 	"RAFT LOG":    everyDatabase,
 }
 
-// usesSelectedDatabase reports whether the user of a call needs the right to the selected database.
+// usesSelectedDatabase reports whether the command requires access to the selected database.
 func (s *Spec) usesSelectedDatabase() bool {
 	switch s.Name {
 	case "SWAPDB":

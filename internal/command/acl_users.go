@@ -17,7 +17,7 @@ var (
 	errDropDefault = resp.NewError("ERR The 'default' user cannot be removed")
 )
 
-// hashPasswords replaces the passwords in a call of ACL SETUSER by their hashes, so that they do not get into the log.
+// hashPasswords replaces the passwords in an ACL SETUSER call with their hashes, to keep them out of the log.
 func hashPasswords(args [][]byte) [][]byte {
 	return append(slices.Clone(args[:3]), acl.HashPasswords(args[3:])...)
 }
@@ -222,7 +222,7 @@ func (t *versionTable) DefaultUser(password acl.PasswordHash) *acl.User {
 // OpenDefaultUser returns the default user of a cluster that has never changed it.
 func (t *versionTable) OpenDefaultUser() *acl.User { return acl.NewDefault(t.users.rules) }
 
-// WithLogin returns a user with the permissions of u that logs in like another user, which needs a password or is off.
+// WithLogin returns a user with u's permissions and like's credentials. like must require a password or be disabled.
 func (t *versionTable) WithLogin(u, like *acl.User) *acl.User {
 	rules := []string{"resetpass"}
 	if !like.On() {
@@ -298,7 +298,7 @@ func (t *versionTable) NamesUnknown(rules ...string) bool {
 	return false
 }
 
-// loadUser parses the words of a line, and adds what is wrong with them to problems.
+// loadUser parses one line of an ACL file and appends any errors to problems.
 func (t *versionTable) loadUser(problems *strings.Builder, name string, line int, words []string) *acl.User {
 	rules, err := acl.MergeSelectors(words[2:])
 	if err != nil {

@@ -38,7 +38,7 @@ func cmdBitField(tx *fsm.Txn, args [][]byte) resp.Reply { return bitField(tx, ar
 
 func cmdBitFieldRO(tx *fsm.Txn, args [][]byte) resp.Reply { return bitField(tx, args, true) }
 
-// bitFieldKeys returns the key of a call of BITFIELD, which only reads it if all operations are GET.
+// bitFieldKeys returns the key of a BITFIELD call, which only reads it if all operations are GET.
 func bitFieldKeys(args [][]byte) []Key {
 	flags := KeyRO | KeyAccess
 	for i := 2; i < len(args); {

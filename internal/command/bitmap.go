@@ -141,8 +141,8 @@ func parseBitOffset(arg []byte, width, maximum int64) (int64, resp.Reply) {
 	return offset, resp.Reply{}
 }
 
-// grown returns a copy of the string in a row, padded with zeros up to this bit. It returns nil if the log
-// entry has already padded too much.
+// grown returns a copy of the row's string, zero-padded to include lastBit. It returns nil if the log entry's padding
+// budget is exhausted.
 func grown(tx *fsm.Txn, row *fsm.Row, lastBit int64) []byte {
 	var old []byte
 	if row != nil {

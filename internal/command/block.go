@@ -327,8 +327,8 @@ func (s *Spec) MayRemoveNew(args [][]byte, n int) bool {
 	return s.takes
 }
 
-// AsksForLast reports whether a call of XREAD has the id $, which stands for the last entry at the time of the first
-// attempt. Before the call is repeated, $ has to be replaced by the id of that entry.
+// AsksForLast reports whether an XREAD call uses the ID $, meaning the last entry at the time of the first attempt.
+// Before the call is retried, $ must be replaced with that entry's ID.
 func AsksForLast(args [][]byte) bool {
 	w, ok := waitXRead(args)
 	if !ok || w.Group != nil {
@@ -342,7 +342,7 @@ func AsksForLast(args [][]byte) bool {
 	return false
 }
 
-// XReadFrom returns a call that resolves the ids of a call of XREAD.
+// XReadFrom returns a call that resolves the ids of an XREAD call.
 func XReadFrom(call fsm.Call) fsm.Call {
 	call.Args = append([][]byte{[]byte("XREADFROM")}, call.Args[1:]...)
 	return call
@@ -474,7 +474,7 @@ func cmdBZMPop(tx *fsm.Txn, args [][]byte) resp.Reply {
 // blocking call is logged wrapped in TRY, or in LINEUP if other clients already wait for the same key. A call that
 // would find nothing skips the log (idle.go). See docs/internals/design/clients.md#blocking-commands.
 
-// queueArgs is the index of the blocking call in a call of TRY or LINEUP.
+// queueArgs is the index of the blocking call in a TRY or LINEUP call.
 const queueArgs = 3
 
 // queueCommands are the commands that nodes log for clients that may have to wait.
@@ -516,7 +516,7 @@ func LineUpCall(call fsm.Call, node, number uint64) fsm.Call {
 	return queueCall("LINEUP", call, node, number)
 }
 
-// WaitingCall returns the blocking call inside one that TryCall or LineUpCall has returned.
+// WaitingCall returns the blocking call wrapped by TryCall or LineUpCall.
 func WaitingCall(call fsm.Call) fsm.Call {
 	call.Args = call.Args[queueArgs:]
 	return call
@@ -531,8 +531,8 @@ func queueCall(name string, call fsm.Call, node, number uint64) fsm.Call {
 	return call
 }
 
-// blockingCall finds the command inside a call of TRY or LINEUP. The reply is the error if it does not
-// write or does not block.
+// blockingCall finds the command inside a TRY or LINEUP call. The reply is the error if it does not write or does not
+// block.
 func (t *versionTable) blockingCall(args [][]byte) (*Spec, resp.Reply) {
 	spec, bad := t.Resolve(args[queueArgs:])
 	switch {
@@ -581,7 +581,7 @@ func reportQueue(tx *fsm.Txn, spec *Spec, args [][]byte, waits bool) {
 		var w Waiting
 		w, l.Waiting = spec.Wait(args[queueArgs:])
 		if !l.Waiting {
-			return // a wrong call, which is answered with an error
+			return // an invalid call, which gets an error reply
 		}
 		// The arguments stay valid after the call, but the slice that holds them is reused.
 		l.Keys = slices.Clone(w.Keys)

@@ -183,7 +183,7 @@ func existingBloom(tx *fsm.Txn, key []byte) (*bloomtype.Filter, resp.Reply) {
 	return f, bad
 }
 
-// bloomOptions say which filter a command creates if its key does not exist.
+// bloomOptions configure the filter that a command creates if its key does not exist.
 type bloomOptions struct {
 	errorRate            float64
 	capacity, expansion  int64
@@ -211,7 +211,7 @@ func (o *bloomOptions) create(tx *fsm.Txn, key []byte) (*bloomtype.Filter, resp.
 	return bloomtype.New(fsm.StoreOf(tx), key, h), resp.Reply{}
 }
 
-// parseBloomReserve parses the arguments behind the key. Like Redis, it passes over words that it does not know.
+// parseBloomReserve parses the arguments after the key. Like Redis, it ignores unknown options.
 func parseBloomReserve(args [][]byte) (o bloomOptions, bad resp.Reply) {
 	o, ok := bloomDefaults, false
 	if len(args) > 5 {
@@ -275,8 +275,8 @@ func cmdBloomReserve(tx *fsm.Txn, args [][]byte) resp.Reply {
 	return resp.OK
 }
 
-// addToBloom adds items to the filter at a key, and calls answer with the reply for each. It stops after the first item
-// for which a filter that does not scale has no room.
+// addToBloom adds items to the filter at key and calls answer with the reply for each. It stops after the first item
+// that a full, non-scaling filter rejects.
 func addToBloom(tx *fsm.Txn, key []byte, o *bloomOptions, items [][]byte, answer func(resp.Reply)) (bad resp.Reply) {
 	f, bad := lookupBloom(tx, key)
 	if f == nil && !bad.IsError() {
@@ -374,7 +374,7 @@ func (o *bloomOptions) set(option, value []byte) (bad resp.Reply) {
 	return resp.Reply{}
 }
 
-// cmdBloomExists takes a key of another type for an empty filter, as Redis does. So does cmdBloomMExists.
+// cmdBloomExists treats a key of another type as an empty filter, as Redis does. So does cmdBloomMExists.
 func cmdBloomExists(tx *fsm.Txn, args [][]byte) resp.Reply {
 	f, _ := lookupBloom(tx, args[1])
 	return resp.NewBool(f != nil && f.Has(args[2]))
@@ -398,7 +398,7 @@ func cmdBloomCard(_ *fsm.Txn, _ [][]byte, f *bloomtype.Filter) resp.Reply {
 }
 
 func cmdBloomInfo(tx *fsm.Txn, args [][]byte) resp.Reply {
-	const filterOverhead, partOverhead = 32, 64 // bytes that Redis has besides the bits
+	const filterOverhead, partOverhead = 32, 64 // bytes that Redis uses in addition to the bit arrays
 	if len(args) > 3 {
 		return wrongArity("bf.info")
 	}
@@ -453,7 +453,7 @@ func cmdBloomScanDump(tx *fsm.Txn, args [][]byte, f *bloomtype.Filter) resp.Repl
 	if iterator == 0 {
 		return resp.ArrayOf(resp.NewInt(1), resp.NewBulk(f.Append(nil)))
 	}
-	offset := uint64(iterator - 1) // far behind the end if the iterator is negative
+	offset := uint64(iterator - 1) // far past the end if the iterator is negative
 	size := min(int64(f.Remaining(offset)), fsm.StoreOf(tx).Scaled(bloomChunkBytes))
 	if size == 0 {
 		return resp.ArrayOf(resp.NewInt(0), resp.NewBulkString(""))

@@ -61,7 +61,7 @@ func catalogRead(name string, args ...[]byte) fsm.Call {
 	return fsm.Call{Args: append([][]byte{[]byte(name)}, args...), Read: true, Aside: true}
 }
 
-// SessionKeysCall returns the call whose reply has the keys of all sessions.
+// SessionKeysCall returns the call that lists all session keys.
 func SessionKeysCall() fsm.Call { return catalogRead(sessionsCommand) }
 
 func cmdSessionKeys(tx *fsm.Txn, _ [][]byte) resp.Reply {
@@ -73,7 +73,7 @@ func cmdSessionKeys(tx *fsm.Txn, _ [][]byte) resp.Reply {
 	return resp.NewArray(keys)
 }
 
-// SessionBirthsCall returns the call whose reply has fsm.Session.Internal.Born for each key, or -1.
+// SessionBirthsCall returns the call that looks up fsm.Session.Internal.Born for each key, or -1 for a missing session.
 func SessionBirthsCall(keys [][]byte) fsm.Call { return catalogRead(birthsCommand, keys...) }
 
 func cmdSessionBirths(tx *fsm.Txn, args [][]byte) resp.Reply {
@@ -164,16 +164,16 @@ func executedArgs(c fsm.Call) [][]byte {
 	return c.Args
 }
 
-// ChangesLibraries reports whether a call may do so.
+// ChangesLibraries reports whether a call may modify function libraries.
 func ChangesLibraries(c fsm.Call) bool { return !c.Read && isOption(executedArgs(c)[0], "FUNCTION") }
 
-// CallsFunction reports whether a call is one of FCALL or FCALL_RO.
+// CallsFunction reports whether c is an FCALL or FCALL_RO call.
 func CallsFunction(c fsm.Call) bool {
 	name := executedArgs(c)[0]
 	return isOption(name, "FCALL") || isOption(name, "FCALL_RO")
 }
 
-// SoughtScript returns the digest in a call of EVALSHA or EVALSHA_RO, and otherwise nil.
+// SoughtScript returns the digest argument of an EVALSHA or EVALSHA_RO call, or nil for other calls.
 func SoughtScript(c fsm.Call) []byte {
 	args := executedArgs(c)
 	if len(args) > 2 && len(args[1]) == 2*shaBytes &&
@@ -183,7 +183,7 @@ func SoughtScript(c fsm.Call) []byte {
 	return nil
 }
 
-// BroughtScript returns the digest of the script whose text a call has, or "".
+// BroughtScript returns the digest of the script source passed to EVAL, EVAL_RO or SCRIPT LOAD, or "" for other calls.
 func BroughtScript(c fsm.Call) string {
 	switch args := executedArgs(c); {
 	case len(args) < 3:

@@ -11,7 +11,7 @@ import (
 
 const clusterAdmin = Admin | Stale | NoAsyncLoading
 
-// notForClusters is the remark on commands that change slots or nodes, which are rejected.
+// notForClusters is the Spec.Differs text of the rejected subcommands that would change slots or nodes.
 const notForClusters = "Always returns an error. Use RAFT to administer the cluster."
 
 var clusterCommands = []Spec{

@@ -69,7 +69,7 @@ func (l sortLimits) checkPattern(option string, pattern, key []byte) resp.Reply 
 		option)
 }
 
-// wildcards are the characters of a pattern that do not stand for themselves.
+// wildcards are the glob metacharacters.
 const wildcards = `*?[\`
 
 // slotPart returns the prefix of a pattern that determines its keys' slot: everything through the hash tag, or the

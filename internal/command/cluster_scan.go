@@ -39,9 +39,9 @@ var clusterScanSpec = Spec{
 }
 
 var (
-	// ErrNoCluster is the reply to a command of Redis Cluster from a client that is not served as by one.
+	// ErrNoCluster is the reply to a Redis Cluster command from a client that is not served in cluster mode.
 	ErrNoCluster = resp.NewError("ERR This instance has cluster support disabled")
-	// ErrSlotRange is the error for an argument that is not the number of a slot.
+	// ErrSlotRange is the error for an invalid slot number.
 	ErrSlotRange = resp.NewError("ERR Invalid or out of range slot")
 
 	errSlotTwice         = resp.NewError("ERR SLOT option can only be specified once")
@@ -49,20 +49,19 @@ var (
 	errClusterCursorSlot = resp.NewError("ERR Cursor slot mismatch with SLOT argument")
 )
 
-// A cursor of SCAN stands for a position, which is a slot followed by a hash: see
-// docs/internals/design/storage.md#key-layout.
+// A SCAN cursor encodes a position: a slot followed by a hash. See docs/internals/design/storage.md#key-layout.
 const (
 	hashBits     = 48
 	positionBits = 14 + hashBits
 )
 
-// SlotOfCursor returns the slot of a cursor of SCAN, which is fsm.Slots or more for a cursor beyond the last slot.
+// SlotOfCursor returns the slot that a SCAN cursor points into, or at least fsm.Slots if it is past the last slot.
 func SlotOfCursor(cursor uint64) int {
 	position, _ := datatype.CursorPosition(gate.ShortCursors, cursor, positionBits)
 	return int(position >> hashBits)
 }
 
-// CursorOfSlot returns the cursor of SCAN for the start of a slot, which is 0 for fsm.Slots.
+// CursorOfSlot returns the SCAN cursor for the start of a slot, or 0 if slot is fsm.Slots.
 func CursorOfSlot(slot int) uint64 {
 	_, hidden := datatype.CursorPosition(gate.ShortCursors, 0, positionBits)
 	return datatype.CursorOf(uint64(slot%fsm.Slots)<<hashBits, hidden)
@@ -89,7 +88,8 @@ var slotTags = sync.OnceValue(func() *[fsm.Slots]string {
 
 func startsClusterScan(args [][]byte) bool { return string(args[1]) == "0" }
 
-// clusterScanReply returns keys, and the cursor for a place in a slot. The slot fsm.Slots ends the scan.
+// clusterScanReply returns keys together with the cursor for a position within slot. If slot is fsm.Slots, the cursor
+// ends the scan.
 func clusterScanReply(slot int, within uint64, keys resp.Reply) resp.Reply {
 	if slot == fsm.Slots {
 		return resp.ArrayOf(resp.NewBulkString("0"), keys)
@@ -97,7 +97,7 @@ func clusterScanReply(slot int, within uint64, keys resp.Reply) resp.Reply {
 	return resp.ArrayOf(resp.NewBulkString(fmt.Sprintf("0-{%s}-%d", slotTags()[slot], within)), keys)
 }
 
-// parseClusterCursor returns the slot of a cursor, and the cursor of SCAN from which to continue there.
+// parseClusterCursor returns a CLUSTERSCAN cursor's slot and the SCAN cursor at which to resume in that slot.
 func parseClusterCursor(arg []byte) (slot int, from uint64, ok bool) {
 	parts := bytes.SplitN(arg, []byte("-"), 3)
 	if len(parts) < 3 {
@@ -111,10 +111,10 @@ func parseClusterCursor(arg []byte) (slot int, from uint64, ok bool) {
 	return slot, from, err == nil
 }
 
-// anySlot stands for the slot of a scan that is not confined to one.
+// anySlot means that a scan is not confined to one slot.
 const anySlot = -1
 
-// parseClusterScan parses the options of CLUSTERSCAN, which are those of SCAN and SLOT.
+// parseClusterScan parses the CLUSTERSCAN options: SLOT plus the SCAN options.
 func parseClusterScan(tx *fsm.Txn, args [][]byte) (o scanOptions, slot int, bad resp.Reply) {
 	slot = anySlot
 	var others [][]byte

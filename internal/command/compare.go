@@ -101,8 +101,8 @@ func takeCondition(args [][]byte) (c condition, ok bool) {
 	return c, true
 }
 
-// toCompare prepares a row for condition.holds and digestOf. From gate.ProportionalCost on they take a string in any
-// form, and read no more of it than they need.
+// toCompare prepares a row for condition.holds and digestOf. From gate.ProportionalCost on, both accept a string in any
+// representation and read only as much of it as they need.
 func toCompare(tx *fsm.Txn, key []byte, row *fsm.Row) (*fsm.Row, resp.Reply) {
 	if tx.Version() >= gate.ProportionalCost {
 		return row, resp.Reply{}
@@ -169,7 +169,7 @@ func digestOf(tx *fsm.Txn, key []byte, row *fsm.Row) []byte {
 	return hex.AppendEncode(nil, binary.BigEndian.AppendUint64(nil, sum))
 }
 
-// keysOfDELEX returns the key of a call of DELEX, which is read only with a condition.
+// keysOfDELEX returns the key of a DELEX call, which is read only with a condition.
 func keysOfDELEX(args [][]byte) []Key {
 	if len(args) == 2 {
 		return []Key{{Index: 1, Flags: KeyRM | KeyDelete}}

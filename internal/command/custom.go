@@ -259,7 +259,7 @@ func (t *versionTable) panicked(spec *Spec, p any) resp.Reply {
 	return errorf("internal error: '%s' panicked, and has written nothing", spec.fullName)
 }
 
-// OnPanic sets the function for NotePanic.
+// OnPanic sets the callback through which NotePanic reports panics.
 func (t *Table) OnPanic(report func(who string, cause any, stack []byte)) {
 	t.onPanic.Store(&report)
 }
@@ -272,7 +272,7 @@ func (t *versionTable) NotePanic(who string, cause any) {
 	}
 }
 
-// NotYetText ends the errors of NotYet.
+// NotYetText is the suffix of every NotYet error.
 const NotYetText = "is refused until every node of the cluster runs a build that knows it"
 
 // NotYet returns the error for a command that some node of the cluster may not know yet.

@@ -62,7 +62,7 @@ func (d databaseSetting) set(s *fsm.Settings, value string) (ok bool) {
 	return ok && s.Valid()
 }
 
-// GrownDatabase returns the database whose limit applies to a call, if the call may make one grow.
+// GrownDatabase reports whether a call may add data to a database, and returns the database whose limit applies.
 func (s *Spec) GrownDatabase(selected int, args [][]byte) (db int, grows bool) {
 	if s == nil || !s.arityFits(len(args)) {
 		return 0, false

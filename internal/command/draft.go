@@ -60,7 +60,7 @@ func DraftCalls(name []byte, d *fsm.Draft) iter.Seq[fsm.Call] {
 	}
 }
 
-// PieceCall returns the call that brings one piece of a draft into the state.
+// PieceCall returns the call that stores one piece of a draft in the state.
 func PieceCall(name []byte, db int, piece [][]byte) fsm.Call {
 	return fsm.Call{DB: db, Args: append([][]byte{[]byte("ADDTODRAFT"), name}, piece...)}
 }
@@ -145,8 +145,8 @@ func partBytes(tx *fsm.Txn, key []byte, part, count, atLeast int64) int64 {
 	return min(row.PageBytes(), min(part, count)*max(row.PageBytes()/count+1, atLeast))
 }
 
-// combinedBytes is the estimate for an intersection or a difference, which reads a page of each input for each member
-// of one.
+// combinedBytes is the estimate for an intersection or difference, which reads one page from every input for each
+// member of the driving input.
 func combinedBytes(tx *fsm.Txn, keys [][]byte, op setOperation) (bytes int64) {
 	inputs := make([]weighted, len(keys))
 	for i, key := range keys {
@@ -197,7 +197,7 @@ func rangeBytesNeeded(tx *fsm.Txn, args [][]byte) int64 {
 	return partBytes(tx, args[2], to-from, z.Len(), 0)
 }
 
-// geoBytesNeeded returns the estimate for a search whose source is the argument with an index.
+// geoBytesNeeded returns the estimator for a geo search whose source key is args[source].
 func geoBytesNeeded(search func(*fsm.Txn, [][]byte, geoSearch) resp.Reply, source int) estimateFunc {
 	return func(tx *fsm.Txn, args [][]byte) int64 {
 		z, bad := lookupZSet(tx, args[source])

@@ -172,8 +172,8 @@ func parseRestoreOptions(args [][]byte) (o restoreOptions, bad resp.Reply) {
 	return o, resp.Reply{}
 }
 
-// openPayload checks a payload and returns its value. With cluster version 1, those of Redis 7.4 and later are
-// rejected.
+// openPayload validates a DUMP payload and returns its value. Cluster version 1 rejects payloads from Redis 7.4 and
+// later.
 func openPayload(tx *fsm.Txn, payload []byte) (*rdb.Value, resp.Reply) {
 	tx.AddWork(int64(len(payload)) / openedBytesPerUnit)
 	v, err := rdb.Open(payload)

@@ -68,7 +68,7 @@ var builtinEffects = func() map[string]effects {
 	return all
 }()
 
-// runAndReplicate is Run for all callers.
+// runAndReplicate calls Run and emits the call's effects for Redis replicas.
 func (s *Spec) runAndReplicate(tx *fsm.Txn, args [][]byte) (reply resp.Reply) {
 	in, e := tx.Internal(), &s.effects
 	if e.style == replication.ByRows || in.Replicas() == nil { // only commands in this style call other commands
@@ -81,7 +81,7 @@ func (s *Spec) runAndReplicate(tx *fsm.Txn, args [][]byte) (reply resp.Reply) {
 	return reply
 }
 
-// repeatAtReplicas sends a call for a database.
+// repeatAtReplicas sends a call to Redis replicas, to be executed in db.
 func repeatAtReplicas(tx *fsm.Txn, db int, args [][]byte) {
 	defer tx.Use(tx.Use(db))
 	tx.Internal().Replicas().Add(string(args[0]), args[1:]...)
@@ -108,7 +108,7 @@ func asCStrings(args [][]byte) [][]byte {
 	return args
 }
 
-// withoutLowestCount rewrites the one count of LREM that Redis 8 and Valkey reject.
+// withoutLowestCount replaces an LREM count of math.MinInt64, which Redis 8 and Valkey reject, with 0.
 func withoutLowestCount(args [][]byte) [][]byte {
 	if count, _ := parseInt(args[2]); count == math.MinInt64 {
 		args[2] = []byte("0")

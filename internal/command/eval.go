@@ -189,8 +189,7 @@ func parseSHA(digits []byte) (sha [shaBytes]byte, ok bool) {
 
 func hexSHA(sha [shaBytes]byte) string { return hex.EncodeToString(sha[:]) }
 
-// scriptKeys returns the KEYS and ARGV of a call. notInteger is the command's error for a numkeys that is no
-// integer.
+// scriptKeys returns a call's KEYS and ARGV. notInteger is the command's error for a non-integer numkeys.
 func scriptKeys(args [][]byte, notInteger resp.Reply) (keys, argv [][]byte, bad resp.Reply) {
 	keys, argv, problem := splitKeys(args[2:])
 	switch problem {
@@ -231,7 +230,7 @@ func (t *versionTable) eval(bySHA, ro bool) func(tx *fsm.Txn, args [][]byte) res
 	}
 }
 
-// find returns the script with a SHA-1, which must be in the state.
+// find looks up a script by its hexadecimal SHA-1. The script must be stored in the state, not merely cached.
 func (s *Scripts) find(tx *fsm.Txn, digits []byte) (*program, resp.Reply) {
 	sha, ok := parseSHA(digits)
 	if !ok {
@@ -264,7 +263,7 @@ func (s *Scripts) add(tx *fsm.Txn, text []byte) (*program, resp.Reply) {
 		}
 	}
 	_, stored := tx.Script(p.sha[:])
-	if !stored && tx.CanWrite() || tx.Replays() { // a server that the cluster follows forgets no script
+	if !stored && tx.CanWrite() || tx.Replays() { // a followed server never evicts scripts
 		tx.AddScript(p.sha[:], text, tx.Replays())
 		stored = true
 	}

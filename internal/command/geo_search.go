@@ -190,7 +190,7 @@ func geoRadiusKeys(first int) func(args [][]byte) []Key {
 	return func(args [][]byte) []Key {
 		s := geoSearch{mayStore: true}
 		if bad := s.options(args, first); bad.IsError() {
-			return ranges.of(args) // what Redis finds: the call will be refused
+			return ranges.of(args) // match Redis's keys; the call will be rejected
 		}
 		keys := []Key{{Index: 1, Flags: ranges[0].Flags}}
 		for _, at := range s.destinations {

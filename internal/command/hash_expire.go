@@ -72,7 +72,7 @@ func versionOfHSetEx(args [][]byte) uint32 {
 	return version
 }
 
-// fieldsSpec describes a command on fields of a hash that may expire.
+// fieldsSpec builds the Spec of a hash field expiry command.
 func fieldsSpec(name string, arity int, flags Flags, key KeyFlags, since string, tips []string, summary string,
 	run func(tx *fsm.Txn, args [][]byte) resp.Reply) Spec {
 	return Spec{
@@ -136,7 +136,7 @@ type fieldUpdate struct {
 	changed, deleted int
 }
 
-// expire lets an existing field expire at a time, or deletes it if the time has passed.
+// expire sets an existing field's expiry time, or deletes the field if that time has passed.
 func (u *fieldUpdate) expire(field []byte, at int64) (result int64) {
 	if at <= u.tx.ExpiredUntil() {
 		u.h.Delete(field)
@@ -357,7 +357,7 @@ func cmdHSetEx(tx *fsm.Txn, args [][]byte) resp.Reply {
 			u.expire(fields[0], o.at)
 		}
 	}
-	if isNew && h.Len() == 0 { // for subscribers the key was there, though it is never stored
+	if isNew && h.Len() == 0 { // subscribers see the key being created, although it is never stored
 		tx.Notify(fsm.EventNew, "new", args[1])
 	}
 	h.Save()

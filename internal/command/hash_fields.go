@@ -68,7 +68,7 @@ func (s fieldSyntax) parse(
 	return fields, resp.Reply{}
 }
 
-// fields returns as many fields as the first word says.
+// fields parses "numfields field..." at the start of args.
 func (s fieldSyntax) fields(args [][]byte) (fields [][]byte, bad resp.Reply) {
 	if len(args) == 0 {
 		return nil, s.arity
@@ -96,15 +96,15 @@ func lookupFields(tx *fsm.Txn, args [][]byte) (h *fsm.HashValue, fields [][]byte
 // fieldOptions are the options of HGETEX and HSETEX.
 type fieldOptions struct {
 	keep          string     // the option without a time: PERSIST or KEEPTTL
-	contradiction resp.Reply // of that and a time
-	conditions    bool       // there are NX, XX, FNX and FXX
+	contradiction resp.Reply // the error for combining keep with an expiry time
+	conditions    bool       // the command accepts NX, XX, FNX and FXX
 
 	kept, timed, fnx, fxx bool
 	nx, xx                bool
 	at                    int64 // with timed: when the fields expire
 }
 
-// take takes the option at the beginning of args: see fieldSyntax.parse.
+// take consumes the option at the start of args: see fieldSyntax.parse.
 func (o *fieldOptions) take(tx *fsm.Txn, args [][]byte, name string) (words int, bad resp.Reply) {
 	nx := isOption(args[0], "NX")
 	xx := isOption(args[0], "XX")

@@ -138,7 +138,8 @@ func cmdPFAdd(tx *fsm.Txn, args [][]byte, row *fsm.Row) resp.Reply {
 	if !updated {
 		return resp.NewInt(0)
 	}
-	// When a sparse value becomes dense depends on a replica's version and settings, so it gets such a value whole.
+	// Replicas receive a sparse value in full, because the point at which it becomes dense depends on their version and
+	// settings.
 	if row == nil || !hyperloglog.IsDense(row.Value) {
 		keepHLL(tx, args[1], value, row)
 	} else if tx.Internal().InStyle(replication.ByCall, func() { keepHLL(tx, args[1], value, row) }) {

@@ -15,7 +15,7 @@ import (
 
 const wouldWaitName = "NODE|WOULDWAIT"
 
-// idleCommands are the commands that nodes call for such clients.
+// idleCommands returns the internal commands for clients that block without a log entry.
 func idleCommands(t *versionTable) []Spec {
 	return []Spec{
 		{
@@ -66,7 +66,7 @@ func ReadEmptiness(reply resp.Reply) (Emptiness, bool) {
 	return Emptiness{uint64(reply.Elems[0].Int), reply.Elems[1].Int}, true
 }
 
-// wouldWait leaves all errors to the logged call.
+// wouldWait executes WouldWaitCall. On any error it replies with null, so that the logged call reports the error.
 func (t *versionTable) wouldWait(tx *fsm.Txn, args [][]byte) resp.Reply {
 	spec, bad := t.blockingCall(args)
 	if bad.IsError() || tx.InLog() || tx.Version() < gate.UnloggedWaits || tx.RefusesWrites() {
@@ -92,7 +92,7 @@ func answers(tx *fsm.Txn, key []byte, needs int64) bool {
 	return row != nil && (needs <= 1 || row.Kind != fsm.List || tx.List(key, row).Len() >= needs)
 }
 
-// groupsWait reports whether a call of XREADGROUP would return nothing, and change only the seen-time of its consumer.
+// groupsWait reports whether an XREADGROUP call would return nothing, and change only the seen-time of its consumer.
 func groupsWait(tx *fsm.Txn, args [][]byte) bool {
 	o, bad := parseXRead(tx.Now(), tx.Version(), args, true)
 	if bad.IsError() {

@@ -94,7 +94,7 @@ func parseIncrEX(args [][]byte) (o increxArgs, bad resp.Reply) {
 	return o, unless(!o.enx || o.mode != expireNone, errENXWithoutExpiry)
 }
 
-// takeFlag reports whether an argument is an option without a value that agrees with the options before it.
+// takeFlag consumes arg if it is a flag that does not conflict with earlier options, and reports whether it did.
 func (o *increxArgs) takeFlag(arg []byte) bool {
 	switch {
 	case isOption(arg, "SATURATE") && !o.saturate:

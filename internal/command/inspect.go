@@ -138,7 +138,7 @@ var inspectCommands = []Spec{
 	},
 }
 
-// commandLogSpec returns a subcommand whose last argument names a log. before is the syntax of the others.
+// commandLogSpec builds a subcommand whose last argument names a log. before is the syntax of the preceding arguments.
 func commandLogSpec(name string, arity int, before, complexity, summary string, tips ...string) Spec {
 	return Spec{
 		Name:       "COMMANDLOG " + name,

@@ -366,20 +366,20 @@ func callOnPath(tx *fsm.Txn, args [][]byte, run func(c *jsonCall) resp.Reply) re
 // jsonReplyBytes is the memory of one value of a reply, besides its text.
 const jsonReplyBytes = 128
 
-// newReplies returns room for the values of a reply. It ends the call if the reply would become too large.
+// newReplies allocates capacity for n reply elements. It aborts the call if the reply would become too large.
 func (c *jsonCall) newReplies(n int) []resp.Reply {
 	c.charge(jsonReplyBytes * n)
 	c.tx.AddCost(int64(n))
 	return make([]resp.Reply, 0, n)
 }
 
-// charge counts memory of the reply.
+// charge counts bytes against the reply's memory limit.
 func (c *jsonCall) charge(bytes int) {
 	c.charged += int64(bytes)
 	c.tx.BoundReply(c.charged)
 }
 
-// bulk returns a part of a reply that is a string.
+// bulk charges for text and returns it as a bulk string.
 func (c *jsonCall) bulk(text []byte) resp.Reply {
 	c.charge(len(text))
 	return resp.NewBulk(text)

@@ -70,7 +70,7 @@ func cmdJSONGet(tx *fsm.Txn, args [][]byte) resp.Reply {
 	return resp.NewBulk(text)
 }
 
-// newJSONText returns room for a text of a reply that holds some bytes already.
+// newJSONText allocates a buffer of size bytes for a reply that already holds charged bytes.
 func newJSONText(tx *fsm.Txn, charged, size int64) []byte {
 	tx.BoundReply(charged + size)
 	tx.AddByteCost(size)
@@ -119,7 +119,7 @@ func jsonAtPaths(tx *fsm.Txn, doc []byte, texts [][]byte) ([]byte, resp.Reply) {
 	return append(object, '}'), resp.Reply{}
 }
 
-// jsonOfMatches returns the first of some matches for a legacy path, and otherwise an array of all.
+// jsonOfMatches returns the first match for a legacy path, and otherwise a JSON array of all matches.
 func jsonOfMatches(tx *fsm.Txn, doc []byte, matches []jsonpath.Match, legacy bool, charged int64) []byte {
 	if legacy {
 		return detached(matches[0].Value(doc), doc)
@@ -170,7 +170,7 @@ func cmdJSONMGet(tx *fsm.Txn, args [][]byte) resp.Reply {
 	return list.Reply(resp.Array)
 }
 
-// jsonReading describes a command that answers with something about each match.
+// jsonReading describes a read command that returns one result per match.
 type jsonReading struct {
 	// of returns the reply for a match, or null if the match has the wrong type.
 	of func(m jsonpath.Match, value []byte) resp.Reply
@@ -181,7 +181,7 @@ type jsonReading struct {
 	wrongType                 func(found jsonpath.Type) resp.Reply
 }
 
-// read answers with a list, or about the first match of a legacy path.
+// read returns an array of results or, for a legacy path, the result for the first match.
 func (c *jsonCall) read(r jsonReading) resp.Reply {
 	switch legacy := c.path.Legacy(); {
 	case !c.doc.Exists() && legacy:
@@ -301,7 +301,7 @@ func cmdJSONObjKeys(c *jsonCall) resp.Reply {
 	})
 }
 
-// unquoted returns a part of a reply with the characters of a string of the document.
+// unquoted decodes a JSON string from the document and returns it as a bulk string.
 func (c *jsonCall) unquoted(text []byte) resp.Reply {
 	return c.bulk(detached(jsonpath.Unquote(text), c.doc.Text()))
 }
@@ -353,7 +353,7 @@ func parseJSONIndexes(args [][]byte) (indexes [2]int64, bad resp.Reply) {
 	return indexes, resp.Reply{}
 }
 
-// clampIndex converts an index, which may count from the end of an array of a length, to the range from 0 to highest.
+// clampIndex clamps an array index to [0, highest]. A negative index counts back from length.
 func clampIndex(index int64, length, highest int) int {
 	if index < 0 {
 		index += int64(length)

@@ -148,7 +148,7 @@ func cmdJSONClear(c *jsonCall) resp.Reply {
 	return resp.NewInt(count)
 }
 
-// jsonChange describes a command that changes each match of a type, and answers with something about each.
+// jsonChange describes a command that modifies every match of one type and returns one result per match.
 type jsonChange struct {
 	event string
 	kind  jsonpath.Type // Float stands for all numbers
@@ -189,7 +189,7 @@ func (c *jsonCall) changeAll(change jsonChange) (replies []resp.Reply, last int,
 	return replies, last, resp.Reply{}
 }
 
-// change answers with a list, or about the last changed value for a legacy path.
+// change returns an array of results or, for a legacy path, the result for the last modified value.
 func (c *jsonCall) change(change jsonChange) resp.Reply {
 	replies, last, bad := c.changeAll(change)
 	switch {
@@ -318,7 +318,7 @@ func cmdJSONArrPop(c *jsonCall) resp.Reply {
 	return c.change(jsonChange{"json.arrpop", jsonpath.Array, func(value []byte) ([]byte, resp.Reply, error) {
 		a := jsontype.ArrayOf(value)
 		switch {
-		case bad.IsError(): // only here, because Redis answers such a call for values of other types
+		case bad.IsError(): // checked late, because Redis accepts such a call on values of other types
 			return nil, resp.Nil, errors.New(bad.Text)
 		case a.Len == 0:
 			return nil, resp.Nil, nil

@@ -228,7 +228,7 @@ func cmdRenameNX(tx *fsm.Txn, args [][]byte) resp.Reply {
 	if tx.Lookup(args[1]) == nil {
 		return errNoSuchKey
 	}
-	if tx.Lookup(args[2]) != nil { // also if both names are the same
+	if tx.Lookup(args[2]) != nil { // includes renaming a key to itself
 		return resp.NewInt(0)
 	}
 	rename(tx, args[1], args[2])

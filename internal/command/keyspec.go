@@ -201,7 +201,7 @@ func (s *Spec) CallPlace(p *slots.Placement, db int, args [][]byte) (slot uint16
 	same = true
 	add := func(key []byte) {
 		own := slots.Home
-		if s.Flags&PubSub != 0 || s.anySlot != nil || p.Spreads(db, key) { // channels and cursors are no keys
+		if s.Flags&PubSub != 0 || s.anySlot != nil || p.Spreads(db, key) { // channels and cursors are not keys
 			own = fsm.Slot(key)
 		}
 		if !keyed {

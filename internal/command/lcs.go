@@ -100,7 +100,8 @@ func indexes(start, size int) resp.Reply {
 type lcsTable struct {
 	a, b   []byte
 	length uint32 // of the longest common subsequence of a and b
-	// row by row, len(b)+1 columns: without its last byte, the prefix of a has a longer one than that of b
+	// drop is a row-major bit matrix with len(b)+1 columns. A bit is set if dropping the last byte of a's prefix leaves
+	// a longer common subsequence than dropping the last byte of b's.
 	drop []uint64
 }
 

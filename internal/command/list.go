@@ -322,7 +322,7 @@ func endOf(l *fsm.ListValue, head bool) int64 {
 	return l.Len() - 1
 }
 
-// trimEnd removes count elements at one end of a list that has as many.
+// trimEnd removes count elements from one end of a list, which must contain at least that many.
 func trimEnd(l *fsm.ListValue, head bool, count int64) {
 	if head {
 		l.Trim(count, l.Len())
@@ -331,7 +331,7 @@ func trimEnd(l *fsm.ListValue, head bool, count int64) {
 	}
 }
 
-// elementsOf returns count elements of the list at a key from an index on, or backwards from there.
+// elementsOf returns count elements of the list at key, starting at index from and going backwards if back is set.
 func elementsOf(tx *fsm.Txn, key []byte, l *fsm.ListValue, from, count int64, back bool) resp.Reply {
 	key = bytes.Clone(key)
 	return tx.LongReplyOf(key, resp.Array, count, func(at *fsm.Txn, rank int64, yield func(resp.Reply) bool) {
@@ -509,7 +509,7 @@ func cmdLTrim(tx *fsm.Txn, args [][]byte) resp.Reply {
 	return resp.OK
 }
 
-// parseIndex parses the index of an element, which may count from the end, and says whether there is one.
+// parseIndex parses a list index, which counts from the end if negative, and reports whether it is in range.
 func parseIndex(l *fsm.ListValue, arg []byte) (index int64, found bool, bad resp.Reply) {
 	index, ok := parseInt(arg)
 	if !ok {

@@ -150,7 +150,7 @@ func (m *listMove) run(tx *fsm.Txn, source, destination []byte) resp.Reply {
 		replicas.Add(pushEvent(m.toHead), append([][]byte{destination}, values...)...)
 	}
 	to.Save()
-	if rotates { // the events have the opposite order of those of LMOVE, as in Redis
+	if rotates { // as in Redis, the event order is the reverse of LMOVE's
 		tx.Notify(fsm.EventList, popEvent(m.fromHead), source)
 	}
 	tx.Notify(fsm.EventList, pushEvent(m.toHead), destination)

@@ -10,9 +10,9 @@ import (
 // commands, and those that read a part of a string, handle both forms. All others get a chunked string as a whole.
 // Chunks begin with cluster version 2.
 const (
-	// longStringMin is the length from which on a write moves a string into chunks.
+	// longStringMin is the length at which a write converts a string to chunks.
 	longStringMin = 16 << 10
-	// longStringMax is how long a string in chunks may get, as in Redis.
+	// longStringMax is the maximum length of a chunked string. It matches Redis's limit.
 	longStringMax = 512 << 20
 )
 
@@ -24,7 +24,7 @@ func stringMax(tx *fsm.Txn) int64 {
 	return MaxStringBytes
 }
 
-// anyString is lookupString without making chunked strings whole.
+// anyString is like lookupString, but does not assemble chunked strings.
 func anyString(tx *fsm.Txn, key []byte) (*fsm.Row, resp.Reply) { return asString(tx.LookupLazy(key)) }
 
 // stringHeader is anyString for a command that needs only the length.
@@ -50,7 +50,7 @@ func stringLen(tx *fsm.Txn, row *fsm.Row) int64 {
 	return tx.LongString(nil, row).Len()
 }
 
-// inChunks reports whether a string is changed in chunks if it will have this length.
+// inChunks reports whether a write that results in a string of this size uses the chunked representation.
 func inChunks(tx *fsm.Txn, row *fsm.Row, size int64) bool {
 	return row != nil && row.Kind == fsm.LongString || size >= longStringMin && tx.Version() >= gate.LongStrings
 }
@@ -83,7 +83,7 @@ func whole(tx *fsm.Txn, key []byte, row *fsm.Row) (*fsm.Row, resp.Reply) {
 	}, resp.Reply{}
 }
 
-// textReply answers with the string in a row.
+// textReply returns the row's string as a reply.
 func textReply(tx *fsm.Txn, key []byte, row *fsm.Row) resp.Reply {
 	if row.Kind == fsm.String {
 		return resp.NewBulk(row.Value)
@@ -101,7 +101,7 @@ func rangeReply(tx *fsm.Txn, s *fsm.LongStringValue, from, to int64) resp.Reply 
 	return s.Reply(from, to)
 }
 
-// setLongBit is the end of SETBIT for a string in chunks.
+// setLongBit completes SETBIT for a chunked string.
 func setLongBit(tx *fsm.Txn, key []byte, row *fsm.Row, offset int64, on byte) resp.Reply {
 	s := tx.LongString(key, row)
 	at := offset / 8

@@ -140,7 +140,7 @@ func ServedMemory(m fsm.Memory) fsm.Memory {
 	return m
 }
 
-// IsOutOfMemory reports whether the writes of clients find no room, and evictions cannot make any.
+// IsOutOfMemory reports whether the served data exceeds its limit and nothing can be evicted to admit client writes.
 func IsOutOfMemory(m fsm.Memory) bool { return ServedMemory(m).Over() && !m.Evictable }
 
 // EvictCalls returns the calls that evict keys, one for each database.

@@ -45,7 +45,7 @@ func (s *Spec) checkOwnership(tx *fsm.Txn, args [][]byte) resp.Reply {
 		return fsm.ErrSuspended
 	}
 	if s.Name == "EVICT" && tx.Version() >= gate.EvictionAcrossSlots {
-		return resp.Reply{} // its keys are of any slots, and Txn.Evict passes over those that are fenced or have left
+		return resp.Reply{} // its keys may span slots; Txn.Evict skips fenced and migrated ones
 	}
 	slot, keyed, same := s.innerPlace(tx.Internal().Placement(), tx.DB(), args)
 	if !same {

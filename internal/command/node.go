@@ -295,7 +295,7 @@ var serverCommands = []Spec{
 	},
 }
 
-// beginsWith returns a subcommand that a cluster version and a release have introduced.
+// beginsWith sets the cluster version and the release that introduced a subcommand.
 func (s Spec) beginsWith(version uint32, release string) Spec {
 	s.Version = version
 	s.Since = release
@@ -305,13 +305,13 @@ func (s Spec) beginsWith(version uint32, release string) Spec {
 func (s Spec) forShards() Spec  { return s.beginsWith(gate.Shards, "0.8.0") }
 func (s Spec) forHealing() Spec { return s.beginsWith(gate.Healing, "0.9.0") }
 
-// unlogged returns a subcommand that works at any cluster version.
+// unlogged marks a subcommand as logging nothing, so that it works at any cluster version.
 func (s Spec) unlogged() Spec {
 	s.logsNothing = true
 	return s
 }
 
-// joinWords is the lowest number of words of a RAFT JOIN with a proof.
+// joinWords is the minimum argument count of a RAFT JOIN that includes a proof.
 const joinWords = 9
 
 // ProvesSecret reports whether a call is part of the proof of the cluster secret, with which a new node authenticates

@@ -107,7 +107,7 @@ const (
 	sharedInts      = 10000 // Redis shares the objects of integers below this one
 	sharedRefCount  = math.MaxInt32
 	privateRefCount = 1
-	idlePerSecond   = 10 // of fsm.Usage
+	idlePerSecond   = 10 // fsm.Usage idle time units per second
 )
 
 // inspect returns the reply of f for the row of a key, or null if there is no such key.

@@ -30,7 +30,7 @@ var (
 	errAcknowledge = resp.NewError("ERR what is acknowledged is 0, or a sequence number below that of the call")
 )
 
-// onceArgs is the index of the wrapped call in a call of ONCE.
+// onceArgs is the index of the wrapped call in a ONCE call.
 const onceArgs = 4
 
 // onceCommands let clients repeat a write without executing it twice. See
@@ -122,7 +122,7 @@ func onceCommands(t *versionTable) []Spec {
 	}
 }
 
-// wrappedInONCE finds the command that a call of ONCE executes. The reply is the error if ONCE cannot execute it.
+// wrappedInONCE finds the command that a ONCE call executes. The reply is the error if ONCE cannot execute it.
 func (t *versionTable) wrappedInONCE(args [][]byte) (*Spec, resp.Reply) {
 	call := args[onceArgs:]
 	if spec := t.Lookup(call[0]); spec != nil && (spec.Wrapped != nil || spec.Name == "SESSION") {
@@ -189,7 +189,7 @@ func (t *versionTable) once(tx *fsm.Txn, args [][]byte) resp.Reply {
 	return reply
 }
 
-// onceCall is a call of ONCE whose session exists.
+// onceCall is a ONCE call whose session exists.
 type onceCall struct {
 	key                    []byte
 	session                *fsm.Session
@@ -291,7 +291,8 @@ func (t *versionTable) sessionOpen(tx *fsm.Txn, args [][]byte) resp.Reply {
 	if session == nil {
 		session = &fsm.Session{TTL: ttl}
 		if r := t.scripts.records.Of(tx); r != nil && r.Map.HomeCatalog {
-			// After a restore, only a write lifts the versions above the births that the home has lost.
+			// After a restore, it takes a write to raise key versions above the session generations that the home shard
+			// has lost.
 			tx.SaveSession(name, session)
 			session.Internal.Born = tx.HighestVersion() + 1 // its row takes that version, or a higher one
 		}

@@ -71,10 +71,10 @@ func parseTicket(b []byte) (t ticket, ok bool) {
 	return t, true
 }
 
-// IsOnce reports whether a call is one of ONCE.
+// IsOnce reports whether c is a ONCE call.
 func IsOnce(c fsm.Call) bool { return len(c.Args) > onceArgs && isOption(c.Args[0], "ONCE") }
 
-// ClaimCalls returns a call for the home for each call of ONCE in a request.
+// ClaimCalls returns one claim for each ONCE call in req, to be sent to the home shard.
 func ClaimCalls(req *fsm.Request) (claims []fsm.Call) {
 	caller := []byte(req.Caller)
 	for _, c := range req.Calls {
@@ -130,7 +130,7 @@ func (t *versionTable) claim(tx *fsm.Txn, args [][]byte) resp.Reply {
 	return resp.NewBulk(part)
 }
 
-// copiedSession is findSession at a shard other than the home.
+// copiedSession is the equivalent of findSession on shards other than the home shard.
 func (t *versionTable) copiedSession(tx *fsm.Txn, r *shard.Record, args [][]byte) (onceCall, resp.Reply) {
 	ticket, found := parseTicket(args[ticketArg])
 	sequence, _, bad := parseSequence(args)

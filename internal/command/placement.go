@@ -26,7 +26,7 @@ var (
 	errScanHome    = resp.NewError("ERR CLUSTERSCAN would miss the keys that stay at the home: use SCAN")
 )
 
-// needsHome reports whether only the home may execute a call that declares no keys.
+// needsHome reports whether a call that declares no keys must run on the home shard.
 func (s *Spec) needsHome(tx *fsm.Txn) bool {
 	if tx.Internal().Placement() == nil {
 		return false
@@ -35,13 +35,14 @@ func (s *Spec) needsHome(tx *fsm.Txn) bool {
 	return usesIndexes || (s.Flags&RunsScript != 0 || s.Name == "SWAPDB") && !tx.Clustered()
 }
 
-// changesPlace reports whether a key of the current database has another place than a key of db.
+// changesPlace reports whether the key from, in the current database, and the key to, in db, belong to different
+// places.
 func changesPlace(tx *fsm.Txn, from []byte, db int, to []byte) bool {
 	in := tx.Internal()
 	return in.Placement() != nil && in.Place(tx.DB(), from) != in.Place(db, to)
 }
 
-// patternPlace returns the place of the keys that match a pattern, if all have the same.
+// patternPlace returns the place shared by all keys that match a pattern. ok is false if they may span places.
 func patternPlace(p *slots.Placement, db int, pattern []byte) (place uint16, ok bool) {
 	prefix := pattern
 	if i := bytes.IndexAny(pattern, wildcards); i >= 0 {
@@ -56,7 +57,7 @@ func patternPlace(p *slots.Placement, db int, pattern []byte) (place uint16, ok 
 
 var matchAll = []byte("*")
 
-// WalkPlace is CallPlace for the commands that concern keys without naming them.
+// WalkPlace is like CallPlace, for commands such as KEYS and FLUSHDB that access keys without naming them.
 func (s *Spec) WalkPlace(p *slots.Placement, db int, args [][]byte) (place uint16, walks, same bool) {
 	pattern := matchAll
 	switch s.Name {

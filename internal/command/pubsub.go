@@ -97,7 +97,7 @@ var pubSubCommands = []Spec{
 		Since:    "0.9.0",
 		Keys:     oneKey(NotKey),
 		Summary:  "Checks that the shard serves the slot of a shard channel.",
-		Run:      func(*fsm.Txn, [][]byte) resp.Reply { return resp.OK }, // checkOwnership has done it
+		Run:      func(*fsm.Txn, [][]byte) resp.Reply { return resp.OK }, // checkOwnership does the check
 	},
 }
 

@@ -52,7 +52,7 @@ func isFenced(tx *fsm.Txn) bool {
 	return tx.Internal().Replication().IsFenced() && !tx.Following().Active
 }
 
-// AdmitReplicaCall returns the call of replication.State.Admit. The reply is OK or an error.
+// AdmitReplicaCall returns the call that runs replication.State.Admit. The reply is OK or an error.
 func AdmitReplicaCall(id string, offset int64) fsm.Call {
 	return fsm.Call{Args: [][]byte{[]byte("NODE|PSYNC"), []byte(id), formatInt(offset)}}
 }
@@ -125,7 +125,8 @@ func cmdReplicaFile(tx *fsm.Txn, args [][]byte) resp.Reply {
 		}
 		write := func(out func(part []byte)) {
 			w := rdb.NewWriter(out, state.Target.Format(tx.FieldsExpire()), tx.ToClock(tx.Now()))
-			// A replica that stores the file as it is takes its position from there after a restart.
+			// A replica that saves the file unchanged recovers its replication position from these fields after a
+			// restart.
 			w.Aux("repl-stream-db", formatInt(int64(state.DB)))
 			w.Aux("repl-id", []byte(state.ID.String()))
 			w.Aux("repl-offset", formatInt(state.Offset))
@@ -174,7 +175,7 @@ func findUnsupported(tx *fsm.Txn, progress func()) string {
 
 const valkeyLibraries = "libraries that use the table 'server'"
 
-// needsValkey reports whether replicas would fail to load a valid library, because they are no Valkey servers.
+// needsValkey reports whether a valid library would fail to load on the replicas because it requires Valkey.
 func needsValkey(tx *fsm.Txn, library []byte) bool {
 	if !tx.Internal().Lacks(replication.Valkey) {
 		return false

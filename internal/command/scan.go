@@ -72,7 +72,8 @@ func cmdKeys(tx *fsm.Txn, args [][]byte) resp.Reply {
 	return keys.Reply(resp.Array)
 }
 
-// listable returns the key of an iteration for a list of tx: a copy, unless the list will encode it at once.
+// listable makes an iterator's key safe to add to one of tx's reply lists. It copies the key unless the list will
+// encode it immediately.
 func listable(tx *fsm.Txn, key []byte) []byte {
 	if tx.Internal().Protocol() != 0 && (&resp.Reply{Bytes: key}).IsShort() {
 		return key

@@ -39,7 +39,8 @@ const (
 	// leftAfter is the run time in milliseconds after which a read-only script is stopped if its client has
 	// disconnected. A client that has only closed its sending side still gets the replies of quicker scripts.
 	leftAfter = 5000
-	// A read-only script is large from about 1/largeShare of the memory that a logged one may use, within these bounds.
+	// A read-only script counts as large once it uses about 1/largeShare of a logged script's memory limit. The
+	// threshold is clamped to these bounds.
 	largeShare, largeBytesMin, largeBytesMax = 32, 4 << 20, 64 << 20
 )
 
@@ -56,8 +57,8 @@ type scriptCall struct {
 	clock   scriptClock
 
 	readOnly   bool // commands that write are refused
-	needsRoom  bool // commands that lack room are refused until one has written
-	full       bool // the data set had no room at the start
+	needsRoom  bool // enforce memory limits until the script's first write
+	full       bool // the data set was full when the script started
 	wrote      bool
 	refused    bool // a command has returned errScriptPlace
 	calling    bool // a command is running
@@ -351,7 +352,7 @@ func (c *scriptCall) runCommand(spec *Spec, args [][]byte) {
 	c.calling = false
 }
 
-// blocks reports whether a call of XREAD or XREADGROUP has the option BLOCK.
+// blocks reports whether an XREAD or XREADGROUP call has the option BLOCK.
 func blocks(spec *Spec, args [][]byte) bool {
 	if spec.Name != "XREAD" && spec.Name != "XREADGROUP" {
 		return false
@@ -367,7 +368,8 @@ func blocks(spec *Spec, args [][]byte) bool {
 	return false
 }
 
-// atNode executes commands that package server executes for clients, if their reply does not depend on the node.
+// atNode lets scripts run commands that package server normally executes, provided that the reply is the same on every
+// node.
 func (c *scriptCall) atNode(spec *Spec, args [][]byte) resp.Reply {
 	switch spec.Name {
 	case "SELECT":

@@ -19,8 +19,8 @@ const (
 	// pipelineMissesMax is how many misses a pipeline remembers. The calls that had the earlier ones have been
 	// answered.
 	pipelineMissesMax = 8
-	// countCost is the cost of finding a count, and matchedBytesPerUnit that of a pattern's bytes times those of a
-	// channel.
+	// countCost is the cost of looking up a count. Pattern matching costs the pattern length times the channel length,
+	// divided by matchedBytesPerUnit.
 	countCost, matchedBytesPerUnit = 2, 128
 )
 

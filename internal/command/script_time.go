@@ -9,12 +9,13 @@ import (
 // Some scripts busy-wait or work until a deadline, so TIME has to advance while a script runs. For logged scripts it is
 // derived from the instruction count, which is the same on every node.
 const (
-	// instructionsPerMicrosecond is deliberately that of a fast script. Later scripts continue from the last reported
-	// time, so it should not run ahead of the wall clock.
+	// instructionsPerMicrosecond deliberately assumes a fast script. Later scripts continue from the last reported
+	// time, which therefore should not run ahead of the wall clock.
 	instructionsPerMicrosecond = 50
 	// instructionsPerMicrosecond2 is the rate in cluster versions 2 and 3.
 	instructionsPerMicrosecond2 = 10
-	// tickInstructions is for how long the time stands still. A short script sees one time, as all scripts do in Redis.
+	// tickInstructions is the number of instructions between clock ticks. A short script sees a constant time, as all
+	// scripts do in Redis.
 	tickInstructions = 1000 * instructionsPerMicrosecond
 )
 

@@ -61,7 +61,7 @@ type library struct {
 // errAborted is the reply in a read that was aborted, for example because it needs the log. No client gets it.
 var errAborted = resp.NewError("ERR the script has to run again")
 
-// errMayNotBlock is the error of work that a non-blocking read leaves to its next run: see fsm.Txn.MayBlock.
+// errMayNotBlock means that a non-blocking read has deferred work until it is rerun: see fsm.Txn.MayBlock.
 var errMayNotBlock = errors.New("the script has to be compiled")
 
 func newScripts() *Scripts {
@@ -158,10 +158,10 @@ func (s *Scripts) Remember(args [][]byte) (call fsm.Call, ok bool) {
 	return RememberCall(args[1]), true
 }
 
-// IsEvalRO reports whether a call brings a script that it cannot store, not even between writes in the log.
+// IsEvalRO reports whether c is an EVAL_RO call, which cannot store its script even when it is logged between writes.
 func IsEvalRO(c fsm.Call) bool { return c.Script && c.Read && isOption(c.Args[0], "EVAL_RO") }
 
-// RememberAhead returns the calls that store the new scripts of EVAL_RO which later ones of these calls may look for.
+// RememberAhead returns calls that store any new EVAL_RO scripts that later calls in the batch may look up.
 func (s *Scripts) RememberAhead(calls []fsm.Call) (store []fsm.Call) {
 	if !slices.ContainsFunc(calls, IsEvalRO) {
 		return nil

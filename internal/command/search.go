@@ -194,7 +194,7 @@ func (c indexCommands) findIndex(
 	}
 }
 
-// onIndex returns a command whose first argument names an index.
+// onIndex returns the Run function for a command whose first argument names an index.
 func (c indexCommands) onIndex(
 	run func(index.Database, *index.Definition, []string) (resp.Reply, error),
 ) func(*fsm.Txn, [][]byte) resp.Reply {
@@ -276,7 +276,7 @@ func (c indexCommands) dropIndex(option string, byDefault bool) func(*fsm.Txn, [
 	}
 }
 
-// aliased returns the index that an alias is to name. An alias does not name another alias.
+// aliased resolves the target index of an alias. The target cannot itself be an alias.
 func (c indexCommands) aliased(tx *fsm.Txn, call [][]byte) (*index.Definition, resp.Reply) {
 	unknown := resp.NewError("Unknown index name (or name is an alias itself)")
 	d, bad := c.findIndex(tx, call, call[2], acl.Reads, unknown)

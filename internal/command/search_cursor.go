@@ -11,7 +11,7 @@ import (
 	"redoubt/internal/search/index"
 )
 
-// A cursor reads from a snapshot, but its index and the rights of its user are judged by the current state.
+// A cursor reads from a snapshot, but its index and its user's permissions are checked against the current state.
 
 const checkCursorName = "NODE|CURSOR"
 

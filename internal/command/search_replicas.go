@@ -28,7 +28,7 @@ func replicateSearch(tx *fsm.Txn, name string, words ...string) {
 	to.Add(name, args...)
 }
 
-// replicatedAs returns a command whose successful calls replicas repeat under a name.
+// replicatedAs wraps run so that successful calls are sent to Redis replicas under the given command name.
 func replicatedAs(name string, run func(*fsm.Txn, [][]byte) resp.Reply) func(*fsm.Txn, [][]byte) resp.Reply {
 	return func(tx *fsm.Txn, args [][]byte) resp.Reply {
 		if tx.Internal().Lacks(replication.RedisModules) {

@@ -17,8 +17,8 @@ var unsupportedSearch = map[string]string{
 	"SEARCH.CLUSTERINFO": "", "SEARCH.CLUSTERREFRESH": "", "SEARCH.CLUSTERSET": "",
 }
 
-// unknownOrUnsupported is Unknown with a clearer text for those commands, and for the ones that Redis sends to its
-// shards. The text keeps the beginning by which clients find out that a server lacks a command.
+// unknownOrUnsupported is like Unknown, with a clearer message for unsupportedSearch commands and those that Redis
+// sends to its shards. It keeps the "unknown command" prefix, which clients use for feature detection.
 func unknownOrUnsupported(args [][]byte) resp.Reply {
 	name := strings.ToUpper(string(clip(cString(args[0]), quotedMax)))
 	instead, listed := unsupportedSearch[name]

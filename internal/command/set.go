@@ -542,7 +542,7 @@ func repeatedMembers(tx *fsm.Txn, s *fsm.SetValue, count int64) resp.Reply {
 	for member := range s.AtRanks(slices.Sorted(slices.Values(ranks))) {
 		size += int64(len(member))
 		if size > tx.UnitBytes()/shuffledShare && (!tx.CanWrite() || tx.Version() >= gate.BoundedCalls) {
-			return membersAt(tx, resp.Array, s, ranks) // members this long have few to a page
+			return membersAt(tx, resp.Array, s, ranks) // few members of this size fit on a page
 		}
 		members = append(members, c.clone(member))
 	}

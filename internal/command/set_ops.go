@@ -135,7 +135,7 @@ func union(sets []*fsm.SetValue) iter.Seq[[]byte] {
 	}
 }
 
-// gathering iterates over members that the caller keeps, and ends the call if they are too many.
+// gathering wraps an iterator whose members the caller retains, and aborts the call if they use too much memory.
 func gathering(tx *fsm.Txn, all iter.Seq[[]byte]) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		gathered := tx.Gather()

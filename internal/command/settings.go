@@ -10,7 +10,7 @@ import (
 	"redoubt/internal/redis/resp"
 )
 
-// settings are the numeric parameters of CONFIG that are valid for the whole cluster.
+// settings are the numeric cluster-wide CONFIG parameters.
 var settings = map[string]func(s *fsm.Settings) *int64{
 	"maxmemory":                 func(s *fsm.Settings) *int64 { return &limitOf(s).MaxMemory },
 	"maxmemory-samples":         func(s *fsm.Settings) *int64 { return &limitOf(s).Samples },
@@ -45,10 +45,11 @@ const (
 	FenceName  = "min-replicas-to-write"
 )
 
-// IsForReplicas reports whether a setting is one of those.
+// IsForReplicas reports whether name is one of the settings for Redis replicas.
 func IsForReplicas(name string) bool { return name == TargetName || name == FenceName }
 
-// limitNames are the settings of the limit of the data set. They are stored together, and so count as set together.
+// limitNames are the data set's memory limit and eviction settings. They are stored together, so setting one marks all
+// of them as set.
 var limitNames = []string{"maxmemory", policyName, "maxmemory-samples", "lfu-log-factor", "lfu-decay-time"}
 
 // chosenNames are the settings that have a bit in fsm.Settings.Chosen, in the order of the bits. New names go to the
@@ -78,7 +79,7 @@ func SettingGroups() [][]string {
 	return slices.AppendSeq(append(groups, limitNames, []string{fsyncName}), slices.Chunk(chosenNames, 1))
 }
 
-// IsOfOneShard reports whether each shard has a value of its own for a cluster-wide setting.
+// IsOfOneShard reports whether a cluster-wide setting has a separate value on each shard.
 func IsOfOneShard(name string) bool { return slices.Contains(limitNames, name) || IsForReplicas(name) }
 
 // HasSetting reports whether the cluster version allows changes of a cluster-wide setting.
@@ -95,7 +96,7 @@ func HasSetting(s fsm.Settings, name string) bool {
 	return name != fsyncName || s.Version >= gate.AppendFsync
 }
 
-// AwaitsDefault reports whether a setting may still change by itself, when a new cluster leaves its first version.
+// AwaitsDefault reports whether a setting may still change automatically when a new cluster advances past version 1.
 func AwaitsDefault(s fsm.Settings, name string) bool {
 	return name == ApproximationName && s.Version <= gate.First
 }

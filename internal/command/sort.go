@@ -83,8 +83,7 @@ var (
 
 var errSortScore = resp.NewError("ERR One or more scores can't be converted into double")
 
-// sortKeys returns the key and the last STORE of a call of SORT. The keys of BY and GET are known only when
-// it runs.
+// sortKeys returns the key and the last STORE of a SORT call. The keys of BY and GET are known only when it runs.
 func sortKeys(args [][]byte) []Key {
 	o, bad := parseSortOptions(args, true, sortLimits{})
 	if bad.IsError() {
@@ -122,10 +121,10 @@ type sortOptions struct {
 	get          [][]byte
 }
 
-// sortLimits say which keys BY and GET must not read.
+// sortLimits restrict the keys that BY and GET may read.
 type sortLimits struct {
-	user      bool // the user must not read all keys
-	clustered bool // only those in the place of the sorted key may be read
+	user      bool // the user lacks permission to read all keys
+	clustered bool // only keys in the sorted key's place may be read
 	placement *slots.Placement
 	db        int
 }
@@ -263,7 +262,7 @@ func (o *sortOptions) show(tx *fsm.Txn, elements [][]byte) resp.Reply {
 
 // bulksReply replies with strings that the call has gathered. A read encodes a short reply at once.
 func bulksReply(tx *fsm.Txn, texts [][]byte) resp.Reply {
-	const encodedMax = 256 << 10 // no limit counts the encoded copy
+	const encodedMax = 256 << 10 // the encoded copy is not charged to any limit
 	size := 0
 	for _, text := range texts {
 		size += sliceBytes + len(text)
@@ -333,11 +332,11 @@ func referred(tx *fsm.Txn, pattern, element []byte) (value []byte, found bool) {
 // sortPlace holds the index of an element. Its key is the score, or the first bytes of the weight for ALPHA.
 type sortPlace = datatype.Keyed[uint32]
 
-// sort returns the elements in their new order, or false if a weight should be a number and is none.
+// sort returns the sorted order of the elements, or false if a numeric sort finds a non-numeric weight.
 func (o *sortOptions) sort(tx *fsm.Txn, elements [][]byte, gathered *fsm.Gathered) (order []sortPlace, ok bool) {
 	const placeBytes = 4 + sliceBytes // its index, and its weight or its place in the result
 	gathered.Add(int64(len(elements)) * placeBytes)
-	texts := elements // decide between equal keys
+	texts := elements // tie-breakers for equal keys
 	if o.alpha && o.by != nil {
 		texts = make([][]byte, len(elements))
 	}
@@ -372,7 +371,7 @@ func (o *sortOptions) sort(tx *fsm.Txn, elements [][]byte, gathered *fsm.Gathere
 	return order, true
 }
 
-// sortKey returns the key of a sortPlace, or false if the weight should be a number and is none.
+// sortKey returns the sortPlace key for a weight, or false if the sort is numeric and the weight is not.
 func (o *sortOptions) sortKey(weight []byte) (uint64, bool) {
 	if !o.alpha {
 		score, ok := sortScore(weight)

@@ -149,7 +149,7 @@ func (s *Spec) arityFits(words int) bool {
 	return words == s.Arity
 }
 
-// limitOptions makes the command answer options of later cluster versions as an older build does.
+// limitOptions makes the command reject options from later cluster versions, as an older build would.
 func (s *Spec) limitOptions() {
 	if s.VersionOf == nil || s.Run == nil || s.gatesOptions {
 		return
@@ -201,14 +201,14 @@ const (
 
 	Internal    // proposed by the nodes themselves, unknown to clients
 	Scan        // walks a whole database: runs on a snapshot, never in one request with writes
-	AtNode      // of the keyspace, but has no Run: the node executes it as several other calls
+	AtNode      // uses the keyspace but has no Run: the node executes it as several other calls
 	WriteSystem // changes scripts, users or sessions: goes through the log, as with Write
 	ReadSystem  // reads scripts, users or sessions, as with ReadOnly
 	RunsScript  // goes through the log, or is a read if the script turns out to write nothing; see Scripts
 	KeyMisses   // writes, and reports keys that are missing (event keymiss), as reads do
 	NoKeyMisses // reads, and does not report missing keys
 
-	WhileFollowing // is no write of a client, and so is not refused while the cluster follows a server
+	WhileFollowing // not a client write, so allowed while the cluster follows a server
 )
 
 var flagNames = []string{
@@ -259,7 +259,7 @@ const (
 	CategoryCustom       Category = "custom" // the default for custom commands
 )
 
-// Module is a module of Redis whose commands are built in here.
+// Module is a Redis module whose commands are built into Redoubt.
 type Module struct {
 	Name     string
 	Category Category
@@ -271,7 +271,7 @@ var Modules = []Module{{"ReJSON", CategoryJSON}, {"search", CategorySearch}, {"b
 // ACLCategories is a set of ACL categories such as @read. The bits follow Redis's listing order.
 type ACLCategories uint32
 
-// All of Redis 7.2's ACL categories, and those of the modules of Redis 8.0 whose commands exist here.
+// Redis 7.2's ACL categories, followed by the categories for the built-in Redis 8.0 modules.
 const (
 	ACLKeyspace ACLCategories = 1 << iota
 	ACLRead
@@ -358,7 +358,7 @@ func (s *Spec) aclCategories() ACLCategories {
 	return all
 }
 
-// names returns the names of the bits that are set. Bits beyond the list have none.
+// names returns the names of the set bits. Bits beyond the end of all are ignored.
 func names(bits uint32, all []string) []string {
 	var set []string
 	for i, name := range all {

@@ -440,7 +440,7 @@ func someEntries(tx *fsm.Txn, entries iter.Seq[fsm.StreamEntry], count int64) (l
 	return list, true
 }
 
-// entriesReply returns the entries with ranks [from, to), in reverse order if so wanted.
+// entriesReply returns the entries with ranks [from, to), optionally in reverse order.
 func entriesReply(tx *fsm.Txn, key []byte, from, to int64, reverse bool) resp.Reply {
 	return tx.LongReplyOf(key, resp.Array, to-from, func(tx *fsm.Txn, rank int64, yield func(resp.Reply) bool) {
 		left := to - from - rank

@@ -66,8 +66,7 @@ func (b *readBudget) sizeOf(r resp.Reply) int64 {
 	return int64(len(b.encoded))
 }
 
-// spendOn counts the reply for the stream at a key, which read returns: the key, the entries, and the header of their
-// array.
+// spendOn calls read and charges one stream's reply to the budget: the key, the entries and the array header.
 func (b *readBudget) spendOn(key []byte, read func() resp.Reply) resp.Reply {
 	count, size := b.count, b.size
 	b.size += b.sizeOf(resp.NewBulk(key))
@@ -75,12 +74,12 @@ func (b *readBudget) spendOn(key []byte, read func() resp.Reply) resp.Reply {
 	if entries.Kind == resp.None {
 		b.size = size
 	} else {
-		b.size += b.sizeOf(resp.NewInt(b.count - count)) // as long as the header
+		b.size += b.sizeOf(resp.NewInt(b.count - count)) // same size as the array header
 	}
 	return entries
 }
 
-// fit spends the budget on up to count entries, or on all if count is 0, and returns how many it was enough for.
+// fit charges up to count entries to the budget, or all of them if count is 0, and returns how many fit.
 func (b *readBudget) fit(entries iter.Seq[fsm.StreamEntry], count int64) (n int64) {
 	for e := range entries {
 		b.spend(entryReply(e))

@@ -353,9 +353,8 @@ func cmdXAutoClaim(tx *fsm.Txn, args [][]byte) resp.Reply {
 	return resp.ArrayOf(idReply(next), claimed.Reply(resp.Array), deleted.Reply(resp.Array))
 }
 
-// claim assigns to a consumer the entries that have been pending for too long, and removes from the pending
-// ones those that were deleted from the stream. It returns both, and the id from which the next call has to
-// continue: 0-0 at the end.
+// claim assigns entries that have been pending too long to a consumer, and drops pending entries that were deleted from
+// the stream. It returns both lists and the ID at which the next call resumes, or 0-0 at the end.
 func (o *xautoClaimArgs) claim(tx *fsm.Txn, s *fsm.StreamValue, g *fsm.StreamGroup,
 	c *fsm.StreamConsumer) (claimed, deleted fsm.ReplyList, next fsm.StreamID) {
 	claimed, deleted = tx.NewList(), tx.NewList()

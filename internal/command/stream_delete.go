@@ -72,8 +72,8 @@ func (r *references) take(arg []byte) bool {
 // matter reports whether a deletion has to examine the consumer groups.
 func (r references) matter() bool { return r == refsDelete || r == refsAcked }
 
-// parseDeletion parses the arguments of XDELEX and XACKDEL behind the keys and groups. If there are several lists of
-// ids, the last one counts.
+// parseDeletion parses the XDELEX and XACKDEL arguments after the key and group. If there are several ID lists, the
+// last one wins.
 func parseDeletion(args [][]byte) (ids [][]byte, refs references, bad resp.Reply) {
 	for ; len(args) > 0; args = args[1:] {
 		switch {
@@ -119,8 +119,7 @@ func cmdXAckDel(tx *fsm.Txn, args [][]byte) resp.Reply {
 	return deleteEntries(tx, s, g, args[1], args[3:])
 }
 
-// deleteEntries deletes the entries that args name, and only those that are pending in the group if there is one. s may
-// be nil.
+// deleteEntries deletes the entries named in args. If g is not nil, it deletes only entries pending in g. s may be nil.
 func deleteEntries(tx *fsm.Txn, s *fsm.StreamValue, g *fsm.StreamGroup, key []byte, args [][]byte) resp.Reply {
 	idArgs, refs, bad := parseDeletion(args)
 	if bad.IsError() {

@@ -92,14 +92,14 @@ func noKeyOrGroup(key, group []byte) resp.Reply {
 type xgroupOptions struct {
 	mkStream bool
 	read     int64
-	clamps   bool // a followed server has limited read
+	clamps   bool // a followed server clamped read
 }
 
 // clampedOption replaces ENTRIESREAD in commands from a followed server that clamps the count. Such a server replicates
 // its client's original, unclamped value.
 const clampedOption = "ENTRIESREAD-CLAMPED"
 
-// MarkClamped changes a call of XGROUP CREATE or SETID from such a server. It needs gate.ClampingSources.
+// MarkClamped substitutes clampedOption in an XGROUP CREATE or SETID call. It requires gate.ClampingSources.
 func MarkClamped(args [][]byte) {
 	for i := 5; i < len(args); i++ {
 		if isOption(args[i], "ENTRIESREAD") {

@@ -71,7 +71,7 @@ func (o *xreadArgs) claimIdle(
 	}
 }
 
-// deliveredReply returns an entry as a reply, with CLAIM also the time since its last delivery and their number.
+// deliveredReply returns an entry as a reply. With CLAIM, it appends the idle time and the delivery count.
 func (o *xreadArgs) deliveredReply(e fsm.StreamEntry, idle int64, count uint64) resp.Reply {
 	reply := entryReply(e)
 	if o.claims {

@@ -148,7 +148,7 @@ func cmdXCfgSet(_ *fsm.Txn, args [][]byte, s *fsm.StreamValue) resp.Reply {
 	return resp.OK
 }
 
-// parseProducerLimit parses the number of an option that may be given once. 0 stands for none.
+// parseProducerLimit parses the value of a non-repeatable option into *limit, which is 0 until the option is seen.
 func parseProducerLimit(arg []byte, limit *uint64, name string, maximum int64, unit string) resp.Reply {
 	if *limit != 0 {
 		return errorf("%s specified multiple times", name)
@@ -164,7 +164,7 @@ func parseProducerLimit(arg []byte, limit *uint64, name string, maximum int64, u
 	return resp.Reply{}
 }
 
-// producerFields returns what XINFO STREAM says about producers.
+// producerFields returns the XINFO STREAM fields that describe idempotent producers.
 func producerFields(s *fsm.StreamValue) [][]resp.Reply {
 	p := s.Producers()
 	producers, entries := int64(0), int64(0)

@@ -159,7 +159,7 @@ func xreadKeys(options int, grouped bool) func(args [][]byte) []Key {
 	return func(args [][]byte) []Key {
 		o, bad := parseXRead(0, math.MaxUint32, args, grouped)
 		if bad.IsError() {
-			return ranges.of(args) // what Redis finds: the call will be refused
+			return ranges.of(args) // match Redis's keys; the call will be rejected
 		}
 		keys := make([]Key, len(o.keys))
 		for i := range keys {
@@ -233,7 +233,7 @@ func beforeFinal(s *fsm.StreamValue) (id fsm.StreamID) {
 	if s.Len() == 0 {
 		return s.LastID
 	}
-	id, _ = s.Last().Prev() // 0-0 is no entry
+	id, _ = s.Last().Prev() // no entry has the ID 0-0
 	return id
 }
 
@@ -308,12 +308,12 @@ func isShortStream(s *fsm.StreamValue) bool {
 	return s.Len() <= xrangeAtOnce && s.Bytes() <= resp.PartBytes
 }
 
-// hasEnough reports whether XREADGROUP returns no more entries of a stream.
+// hasEnough reports whether XREADGROUP has reached a limit and must stop reading a stream.
 func (o *xreadArgs) hasEnough(entries *fsm.ReplyList) bool {
 	return o.count > 0 && entries.Len() >= o.count || entries.HasEnough() || o.budget.isSpent()
 }
 
-// someReply returns the entries of a list, or nothing if there are none.
+// someReply returns the entries as an array, or the zero Reply if there are none.
 func someReply(entries *fsm.ReplyList) resp.Reply {
 	if entries.Len() == 0 {
 		return resp.Reply{}

@@ -108,7 +108,7 @@ options:
 	if i < len(args) {
 		o.fields = args[i+1:]
 	}
-	if tx.Replays() && !o.about { // Redis passes on what "~" has done with "=", and leaves LIMIT in the call
+	if tx.Replays() && !o.about { // Redis replicates a "~" trim as "=", but leaves LIMIT in the call
 		o.limit = 0
 		o.limited = false
 	}
@@ -163,8 +163,8 @@ const (
 	xtrimKeptMax = 100_000
 )
 
-// trim removes entries as the options say, and returns their number and whether the stream has to be saved. keptMax is
-// that of fsm.StreamTrim.
+// trim applies the trim options. It returns the number of entries removed and whether the stream must be saved. For
+// keptMax, see fsm.StreamTrim.
 func (o *xaddArgs) trim(tx *fsm.Txn, s *fsm.StreamValue, keptMax int64) (removed int64, changed bool) {
 	length := int64(math.MaxInt64)
 	switch o.strategy {

@@ -385,7 +385,7 @@ func keepExpiry(old *fsm.Row) int64 {
 
 func cmdGet(tx *fsm.Txn, args [][]byte) resp.Reply { return get(tx, args[1]) }
 
-// keysOfSET returns the key of a call of SET, which is read only with GET or with a condition on the value.
+// keysOfSET returns the key of a SET call, which is read only with GET or with a condition on the value.
 func keysOfSET(args [][]byte) []Key {
 	for i, arg := range args[3:] {
 		if _, ok := takeCondition(args[3+i:]); ok || isOption(arg, "GET") {
@@ -449,8 +449,8 @@ func setWithOptions(tx *fsm.Txn, args [][]byte) resp.Reply {
 	return reply
 }
 
-// setStringUntil stores a string that expires at a time; 0 means never. If the time has passed, it deletes
-// the key. notifyExpire is for commands that set a new expiry, and notifies subscribers of it.
+// setStringUntil stores a string that expires at expireAt; 0 means never. If that time has passed, it deletes the key.
+// Commands that set a new expiry pass notifyExpire to emit the "expire" event.
 func setStringUntil(tx *fsm.Txn, key, value []byte, expireAt int64, notifyExpire bool) {
 	past := expireAt != 0 && expireAt <= tx.ExpiredUntil()
 	if !past {

@@ -12,7 +12,7 @@ import (
 	"redoubt/internal/redis/resp"
 )
 
-// syncCommands are those with which replicas of Redis, and redis-cli --rdb, ask for all data.
+// syncCommands are the commands that Redis replicas and redis-cli --rdb use to request a full sync.
 var syncCommands = []Spec{
 	{
 		Name:       "SYNC",
@@ -74,7 +74,7 @@ var loaders = map[string]struct{ usual, withFieldTimes rdb.Format }{
 	"valkey":    {rdb.Redis72, rdb.Valkey9},
 }
 
-// Loaders returns the names of the servers that SYNCDUMP makes files for.
+// Loaders returns the names of the target servers that SYNCDUMP supports.
 func Loaders() []string { return slices.Sorted(maps.Keys(loaders)) }
 
 // cmdSyncDump streams all data as an RDB file: see fsm.Txn.LongText.

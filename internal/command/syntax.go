@@ -147,7 +147,7 @@ func (p *syntaxParser) argument() (a Argument) {
 	return a
 }
 
-// group parses what follows an opening bracket. A single argument in brackets without a name is no group.
+// group parses what follows an opening bracket. An unnamed group with a single member collapses to that member.
 func (p *syntaxParser) group(end string) Argument {
 	g := Argument{Kind: block, keySpec: -1}
 	if name, ok := strings.CutSuffix(p.next(), ":"); ok {
@@ -166,7 +166,7 @@ func (p *syntaxParser) group(end string) Argument {
 	return g
 }
 
-// word parses an argument, or a word that stands for itself and the argument that belongs to it.
+// word parses a plain argument, or a literal token and its argument, if any.
 func (p *syntaxParser) word() Argument {
 	word := p.words[0]
 	p.words = p.words[1:]
@@ -189,7 +189,7 @@ func (p *syntaxParser) word() Argument {
 	return a
 }
 
-// isToken reports whether a word has no letter in lower case, apart from a name for it.
+// isToken reports whether a word contains no lower-case letters, ignoring any "name=" prefix.
 func isToken(word string) bool {
 	word = word[strings.IndexByte(word, '=')+1:]
 	return word == strings.ToUpper(word)

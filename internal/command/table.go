@@ -309,7 +309,7 @@ func (t *versionTable) IsClientWrite(args [][]byte) bool {
 	return spec != nil && (spec.Wrapped != nil || spec.Flags&(Write|WhileFollowing) == Write)
 }
 
-// Unwrap returns the call that a call of ONCE executes, and any other call as it is. Table.Admit must have accepted it.
+// Unwrap returns the call that a ONCE call executes, and any other call as it is. Table.Admit must have accepted it.
 func (s *Spec) Unwrap(args [][]byte) (*Spec, [][]byte) {
 	if s.Wrapped == nil {
 		return s, args

@@ -8,8 +8,8 @@ import (
 	"redoubt/internal/cluster/gate"
 )
 
-// Applications pass times to commands as Go values. What such a value stands for follows from the name of its argument
-// in Spec.Syntax. An argument whose name is not known here takes no duration, so a new command cannot misread one.
+// Applications pass times to commands as Go values. The argument's name in Spec.Syntax determines how such a value is
+// interpreted. Arguments with unrecognised names accept no duration, so a new command cannot misread one.
 
 // TimeUnit is how an argument expresses a time. The zero value describes an argument that takes none.
 type TimeUnit uint8
@@ -91,8 +91,7 @@ func (s *Spec) unitOf(a *Argument) TimeUnit {
 	return builtinTimeUnits[name]
 }
 
-// argumentsOf returns the argument of the syntax that each word of a call stands for. It is nil for the name of the
-// command, and for words that the syntax does not explain.
+// argumentsOf maps each word of a call to its Argument in the syntax. The command name and unmatched words map to nil.
 func (s *Spec) argumentsOf(args [][]byte) []*Argument {
 	all, _ := s.Arguments() // a custom command need not have a syntax
 	m := matcher{words: args, found: make([]*Argument, len(args)), at: strings.Count(s.Name, " ") + 1}
@@ -213,7 +212,7 @@ func (a *Argument) beginsWith(word []byte) bool {
 	return a.Members[0].beginsWith(word)
 }
 
-// isCount reports whether the argument is the number of those that follow.
+// isCount reports whether the argument counts the items that follow it, as numkeys does.
 func (a *Argument) isCount() bool {
 	return a.Name == "numkeys" || a.Name == "numfields" || a.Name == "numids"
 }

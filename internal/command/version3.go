@@ -8,8 +8,8 @@ import (
 	"redoubt/internal/script"
 )
 
-// Before gate.Causes, a failure is recognised by its text, whoever has made that text. Entries of those versions must
-// have the same results in every build, so the functions here never change.
+// Before gate.Causes, failures are recognised by their error text, regardless of what produced it. Log entries from
+// those versions must give the same results in every build, so the functions here never change.
 
 // decodeScriptLimit returns the limit that the reply of a script names. The reply need not be an error.
 func decodeScriptLimit(text string) resp.Cause {
@@ -22,7 +22,7 @@ func decodeScriptLimit(text string) resp.Cause {
 	return resp.CauseScriptWork
 }
 
-// decodeLoadLimit returns script.ErrLimit if the error of loading a library speaks of a limit, and otherwise err.
+// decodeLoadLimit returns script.ErrLimit if a library load error mentions an exceeded limit, and otherwise err.
 func decodeLoadLimit(err error) error {
 	if strings.Contains(err.Error(), "exceeded its limit") {
 		return script.ErrLimit
@@ -30,9 +30,9 @@ func decodeLoadLimit(err error) error {
 	return err
 }
 
-// escapeMoved puts a code before the error of a script that reads like Moved. A router that knows only version 3 would
-// execute the script again. This has no gate, because that router may belong to another shard, whose version does not
-// hold back the version of this one.
+// escapeMoved prefixes "ERR" to a script error that looks like Moved, since a version 3 router would otherwise rerun
+// the script. It is not gated, because that router may belong to another shard, whose version does not cap this
+// shard's.
 func escapeMoved(text string) string {
 	slot, found := strings.CutPrefix(text, "MOVED ")
 	if _, err := strconv.ParseUint(slot, 10, 14); !found || err != nil {

@@ -626,7 +626,7 @@ func zrank(tx *fsm.Txn, args [][]byte, name string, reverse bool) resp.Reply {
 	return resp.NewInt(rank)
 }
 
-// scoredReply returns elements, with their scores if that is wanted.
+// scoredReply returns members as a reply, optionally with their scores.
 func scoredReply(members *fsm.ScoredMembers, scores bool) resp.Reply {
 	if !scores {
 		return resp.Sequence(resp.Array, members.Len(), func(i int) resp.Reply {

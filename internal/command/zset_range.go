@@ -241,7 +241,7 @@ func (c *zrangeCall) wanted(tx *fsm.Txn, z *fsm.ZSetValue) (from, to int64) {
 	return from, max(from, to)
 }
 
-// eachRank calls fn for the members with ranks [from, to), in reverse order if so wanted, until fn returns false.
+// eachRank calls fn for the members with ranks [from, to), optionally in reverse order, until fn returns false.
 func eachRank(z *fsm.ZSetValue, from, to int64, reverse bool, fn func(m fsm.ScoredMember) bool) {
 	left := to - from
 	next := func(m fsm.ScoredMember) bool {
@@ -363,7 +363,7 @@ func zremRange(tx *fsm.Txn, args [][]byte, by rangeBy) resp.Reply {
 		return bad
 	}
 	z.DeleteRange(from, to)
-	// Redis resolves a lexical range over different scores by chance, so replicas get the ranks.
+	// In Redis, a lexical range over unequal scores gives unpredictable results, so replicas receive the ranks.
 	if replicas := tx.Internal().Replicas(); replicas != nil && to > from {
 		replicas.Add("ZREMRANGEBYRANK", args[1], formatInt(from), formatInt(to-1))
 	}

@@ -40,7 +40,7 @@ type scoredSet interface {
 	Ascend(from int64, fn func(m fsm.ScoredMember) bool)
 }
 
-// equalScores makes a scoredSet of a set.
+// equalScores adapts a plain set to the scoredSet interface.
 type equalScores struct{ *fsm.SetValue }
 
 func (s equalScores) Score(member []byte) (float64, bool) { return 1, s.Has(member) }
@@ -67,7 +67,7 @@ const (
 	opDiff
 )
 
-// driving returns how many members the operation has to find in each input at most.
+// driving returns an upper bound on the number of members that the operation looks up in each input.
 func (op setOperation) driving(inputs []weighted) int64 {
 	switch op {
 	case opInter:
@@ -97,7 +97,7 @@ type combination struct {
 	aggregate  func(a, b float64) float64
 	unitScores bool // AGGREGATE COUNT: all scores of the inputs count as 1
 	withScores bool
-	limit      int64 // stop to count there; 0: never
+	limit      int64 // stop counting at this size; 0 means no limit
 }
 
 // parse parses the arguments from numkeys on, and looks up the inputs.

@@ -47,7 +47,7 @@ const (
 // A Question is a Kind in one byte, followed by the name of a channel or by a pattern.
 type Question = string
 
-// Ask returns a question.
+// Ask encodes kind and name as a Question.
 func Ask(kind Kind, name []byte) Question { return string(rune(kind)) + string(name) }
 
 func parse(q Question) (Kind, string) { return Kind(q[0]), q[1:] }
@@ -88,7 +88,7 @@ func Decode(data []byte) Census {
 // Final reports whether this is the last attempt, in which case a miss does not cause a retry.
 func (c Census) Final() bool { return c.flags&final != 0 }
 
-// PatternBytes returns the size of the patterns that a question about PatternSubscribers has to match.
+// PatternBytes returns the total size of the patterns that a PatternSubscribers question is matched against.
 func (c Census) PatternBytes() int64 { return int64(len(c.patterns)) }
 
 // Count returns a count, and whether the census has it.

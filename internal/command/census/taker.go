@@ -27,9 +27,10 @@ const (
 type Source interface {
 	// Count answers a question of a kind up to Patterns. It does not block.
 	Count(kind Kind, name string) int
-	// Names answers a question about Channels or ShardChannels, for which it waits for the other nodes.
+	// Names answers a Channels or ShardChannels question. It blocks while it queries the other nodes.
 	Names(kind Kind, pattern string) []string
-	// Table returns the subscribers of all channels and patterns, unless there are more than about limit of these.
+	// Table returns subscriber counts for all channels and patterns. ok is false if there are more than about limit
+	// channels and patterns.
 	Table(limit int) (t Table, ok bool)
 	// Hold delays confirming new subscriptions until release is called. This ensures that anything a subscriber writes
 	// after its confirmation is ordered after every script that did not count it.
@@ -79,8 +80,8 @@ var blank = []byte{0}
 
 // Misses describes the earlier, rolled-back attempts at a request.
 type Misses struct {
-	Questions  [][]Question // what each has lacked, the latest first
-	OfLastCall int          // how many were due to the same call as the latest
+	Questions  [][]Question // each attempt's unanswered questions, newest attempt first
+	OfLastCall int          // number of attempts that failed on the same call as the newest
 }
 
 // exhausted reports whether the next census should be final. A missing count can fall back to a guess, so the whole
@@ -131,13 +132,14 @@ func (t *Taker) Take(calls [][][]byte, missed Misses) (encoded []byte, release f
 	return table.encode(flags, listEach(source, questions)), release
 }
 
-// kindsOf returns the set of the kinds of questions that the script of a call has asked before.
+// kindsOf returns a bit set of the question kinds that a call's script has asked before.
 func (t *Taker) kindsOf(args [][]byte) uint8 {
 	_, value := t.hint(args[1])
 	return uint8(value)
 }
 
-// expected returns the questions that calls ask if their channels are among their keys and arguments.
+// expected predicts the questions that calls will ask, assuming that their keys and arguments include the channel
+// names.
 func (t *Taker) expected(calls [][][]byte) (questions []Question) {
 	for _, args := range calls {
 		kinds := t.kindsOf(args)

@@ -33,13 +33,13 @@ func BeginCall(addr string, node uint64, bySentinel bool) fsm.Call {
 var ErrSharded = resp.NewError(
 	"ERR REPLICAOF: a sharded cluster cannot follow a server: follow first, and turn sharding on afterwards")
 
-// Begin executes the call of BeginCall.
+// Begin executes the call built by BeginCall.
 func Begin(tx *fsm.Txn, args [][]byte) resp.Reply {
 	node, ok := fsm.ParseInt(args[2])
 	if !ok {
 		return errSyntax
 	}
-	if tx.Version() < gate.Following { // the nodes know of it a moment before the state
+	if tx.Version() < gate.Following { // nodes learn of a new version just before the state records it
 		return resp.NewError("ERR the cluster is being upgraded: try again")
 	}
 	if tx.Ownership() != nil {
@@ -70,10 +70,10 @@ func Begin(tx *fsm.Txn, args [][]byte) resp.Reply {
 	return resp.NewInt(1)
 }
 
-// EndCall returns the call that ends following. The reply is the Summary, or null if the cluster follows nobody.
+// EndCall returns the call that stops following. The reply is the Summary, or null if the cluster is not following.
 func EndCall() fsm.Call { return newCall("FOLLOWEND") }
 
-// End executes the call of EndCall.
+// End executes the call built by EndCall.
 func End(tx *fsm.Txn, _ [][]byte) resp.Reply {
 	rec := RecordOf(tx.Following())
 	if !rec.Active {
@@ -85,13 +85,13 @@ func End(tx *fsm.Txn, _ [][]byte) resp.Reply {
 	return resp.NewBulkString(rec.Summary())
 }
 
-// ClaimCall returns the call that gives a node a turn, if Following.Calls still has this value. The reply is the
-// turn.
+// ClaimCall returns the call that gives node a turn, provided that Following.Calls still equals calls. The reply is the
+// turn number.
 func ClaimCall(node, calls uint64) fsm.Call {
 	return newCall(ClaimCommand, formatUint(node), formatUint(calls))
 }
 
-// Claim executes the call of ClaimCall.
+// Claim executes the call built by ClaimCall.
 func Claim(tx *fsm.Txn, args [][]byte) resp.Reply {
 	rec := RecordOf(tx.Following())
 	node, ok := fsm.ParseInt(args[1])
@@ -117,13 +117,13 @@ func inTurn(tx *fsm.Txn, args [][]byte, run func(*fsm.Txn, *Following, [][]byte)
 	return reply
 }
 
-// ReportCall returns the call that says how the connection is doing.
+// ReportCall returns the call that records the replication link's status.
 func ReportCall(turn uint64, l Link) fsm.Call {
 	l.Problem = Printable(l.Problem)
 	return newCall(ReportCommand, formatUint(turn), asJSON(l))
 }
 
-// Report executes the call of ReportCall.
+// Report executes the call built by ReportCall.
 func Report(tx *fsm.Txn, args [][]byte) resp.Reply { return inTurn(tx, args, storeReport) }
 
 func storeReport(tx *fsm.Txn, rec *Following, args [][]byte) resp.Reply {
@@ -150,7 +150,7 @@ func LoadCall(turn uint64, masters []Master) fsm.Call {
 	return newCall(LoadCommand, formatUint(turn), asJSON(masters))
 }
 
-// Load executes the call of LoadCall.
+// Load executes the call built by LoadCall.
 func Load(tx *fsm.Txn, args [][]byte) resp.Reply { return inTurn(tx, args, beginLoad) }
 
 func beginLoad(tx *fsm.Txn, rec *Following, args [][]byte) resp.Reply {

@@ -16,9 +16,9 @@ type Following struct {
 	Active bool   `json:"-"`
 	Addr   string // as REPLICAOF gave it; empty: the cluster has never followed
 
-	Node  uint64 // that has the turn; 0: none wants it
+	Node  uint64 // the node whose turn it is; 0 if unclaimed
 	Turn  uint64
-	Calls uint64 // grows with each call of a node in its turn
+	Calls uint64 // incremented by each call that a node logs during its turn
 
 	Link Link
 	// Copy is the data set that clients see. It has no masters until the first full copy is complete. Load is the next
@@ -32,29 +32,29 @@ type Following struct {
 
 	Loads       int64 // begun
 	FailedLoads int64 // begun since the cluster was last up to date
-	Resumed     int64 // how often a master has gone on where the cluster was
+	Resumed     int64 // number of times a master resumed from the cluster's offset
 }
 
 // Link is the status of the connection, as its owner reports it.
 type Link struct {
 	Up      bool   // the source sends its commands
 	Problem string // why replication is not making progress
-	HeardAt int64  // when the source has last sent something, in milliseconds since 1970
+	HeardAt int64  // when the source last sent data, in Unix milliseconds
 	// Offset is the sum of the masters' replication offsets. LagMS is the age of the oldest command that the cluster
 	// lacked.
 	Offset, LagMS int64
-	Mute          bool // a master does not answer how far it is
-	// Read and Total are bytes of the copy that is being loaded. Total is 0 if the source does not tell.
+	Mute          bool // a master is not reporting its offset
+	// Read and Total track the progress of a full sync, in bytes. Total is 0 if the source does not announce the size.
 	Read, Total int64
 
-	At      int64 // when the log has got the report, as HeardAt
+	At      int64 // when the report was logged, in Unix milliseconds
 	Release bool  `json:",omitempty"` // the node gives up its turn
 }
 
 // Copy is a copy of the source.
 type Copy struct {
 	Masters []Master
-	Keys    int64    // that it had when it was loaded
+	Keys    int64    // key count when the copy was loaded
 	Lost    int64    // keys, libraries and commands that were skipped
 	Named   []string // the first of them
 }
@@ -62,7 +62,7 @@ type Copy struct {
 // Master is a source, or one of the masters of a Redis Cluster.
 type Master struct {
 	Addr  string
-	Slots string   // as CLUSTER NODES lists them; empty if it is no node of a cluster
+	Slots string   // in CLUSTER NODES format; empty for a standalone server
 	Peers []string // addresses of its replicas, which may take its place
 	// ID is the master's replication id, and Offset the replication offset up to which its commands were executed. DB
 	// is the database selected at that offset. Without an ID replication cannot resume. While the master's keys are
@@ -208,7 +208,7 @@ func (rec *Following) takeLoad(tx *fsm.Txn) bool {
 // HasLostKeys reports whether the source's key count has dropped by more than half of one master's average share.
 func HasLostKeys(has, had int64, masters int) bool { return has < had-had/int64(2*masters) }
 
-// endTurn ends the present turn, and with it a copy that is not complete.
+// endTurn ends the current turn and discards any partially loaded copy.
 func (rec *Following) endTurn(tx *fsm.Txn, next uint64) {
 	tx.DropStaged()
 	rec.Node = next

@@ -57,7 +57,7 @@ type replay struct {
 	stop   resp.Reply // why a new full sync is needed
 }
 
-// Steps executes the call of StepsCall.
+// Steps executes the call built by StepsCall.
 func Steps(t Table, tx *fsm.Txn, args [][]byte) resp.Reply {
 	return inTurn(tx, args, func(tx *fsm.Txn, rec *Following, args [][]byte) resp.Reply {
 		return replaySteps(t, tx, rec, args)

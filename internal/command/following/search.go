@@ -9,10 +9,10 @@ import (
 	"redoubt/internal/redis/resp"
 )
 
-// searchForm is a form of a command on search indexes that Redis sends to its replicas and writes to its files.
+// searchForm describes a search index command in the form that Redis sends to replicas and writes to its files.
 type searchForm struct {
 	public string
-	// exists is a part of the error with resp.CauseExists, in lower case.
+	// exists is a lower-case substring that identifies the resp.CauseExists error.
 	exists string
 }
 
@@ -75,7 +75,7 @@ func PublicForm(args [][]byte) [][]byte {
 	return public
 }
 
-// publicFormAt is PublicForm for the commands that a cluster version has.
+// publicFormAt is like PublicForm, but translates only the commands enabled at the given cluster version.
 func publicFormAt(version uint32, args [][]byte) [][]byte {
 	name, _, ok := searchFormOf(args)
 	if !ok || version < gate.Documents || name == updateSynonyms && version < gate.SearchLanguage {

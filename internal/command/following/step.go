@@ -12,8 +12,8 @@ type Step struct {
 	// Joined makes the step atomic with the next one. If Joined is false, Offset is the master's offset after the step.
 	Joined   bool
 	Offset   int64
-	DB       int   // that the master has selected, which may be one that does not exist here
-	ExpireAt int64 // of a key: a time of day, or 0
+	DB       int   // the master's selected database, which may not exist here
+	ExpireAt int64 // the key's wall-clock expiry time, or 0
 	Args     [][]byte
 }
 
@@ -32,7 +32,7 @@ const (
 	StepRestart                 // replication can continue only with a new full sync
 )
 
-// AppendHead appends the argument that comes before those of the step.
+// AppendHead appends the step's encoded head, which precedes its arguments in the log.
 func (s *Step) AppendHead(dst []byte) []byte {
 	joined := int64(0)
 	if s.Joined {

@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	// readMemory bounds the growth of the process while a large read-only script runs, which has no limit of
-	// instructions. On a node with little memory the bound is five sixths of its MemoryLimit.
+	// readMemory bounds process memory growth during a large read-only script, since such scripts have no instruction
+	// limit. On a node with little memory the bound is five sixths of its MemoryLimit.
 	readMemory = 512 << 20
 	// availablePart is the percentage of the available memory up to which the process may grow while such a script
 	// runs.
@@ -54,8 +54,8 @@ type Run struct {
 	start   int64
 	logged  bool
 	listed  *listing // in Scripts.slow, or nil
-	memory  int64    // of the process at WatchGrowth
-	most    int64    // what memory may grow by; 0: any amount
+	memory  int64    // process memory usage when WatchGrowth was called
+	most    int64    // maximum memory growth; 0 means unlimited
 }
 
 // listing is the part of a Run that is visible to other goroutines.
@@ -74,7 +74,7 @@ func (r *Run) listing() *listing {
 	return &listing{start: r.start, name: r.Name, args: r.Args}
 }
 
-// SetOutside sets the functions of the process.
+// SetOutside installs the process-level hooks.
 func (s *Scripts) SetOutside(o Outside) { s.outside.Store(&o) }
 
 func (s *Scripts) memory() int64 {
@@ -133,14 +133,14 @@ func (s *Scripts) Log(level int, text string) {
 	}
 }
 
-// Begin notes that a script starts. logged says that the log executes it.
+// Begin records the start of a script. logged is set if the script runs as part of a log entry.
 func (s *Scripts) Begin(r *Run, logged bool) {
 	r.scripts = s
 	r.start = s.now()
 	r.logged = logged
 	switch {
 	case !logged:
-	case r.Eval: // the scripts of one millisecond look alike, and none of them can be killed
+	case r.Eval: // scripts started in the same millisecond share a listing, since none can be killed
 		l := s.recent.Load()
 		if l == nil || l.start != r.start {
 			l = r.listing()
@@ -212,8 +212,8 @@ func (l *listing) busy() resp.Reply {
 	return errBusyFunction
 }
 
-// Busy returns the error for all calls if a script in the log has been running for longer than after, in milliseconds,
-// and the zero Reply otherwise.
+// Busy returns the error that all calls receive once a logged script has been running for after milliseconds. Otherwise
+// it returns the zero Reply.
 func (s *Scripts) Busy(after int64) resp.Reply {
 	r := s.inLog.Load()
 	if r == nil || s.now()-r.start < after {
