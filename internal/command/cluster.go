@@ -100,7 +100,7 @@ var clusterCommands = []Spec{
 				Origin:     LaterRedis,
 				Complexity: "O(N), N keys of the slots",
 				Tips:       []string{"nondeterministic_output", "request_policy:all_shards"},
-				Summary:    "Returns the number of keys and their bytes for each slot.",
+				Summary:    "Returns each slot's key count and size in bytes.",
 				Differs: "Reports only key-count and memory-bytes. Above 65,536 keys or 32 MB in a shard, the result " +
 					"is cached for 20 times the scan's duration.",
 			},

@@ -30,8 +30,8 @@ var clusterScanSpec = Spec{
 	Version:       gate.Redis810,
 	Complexity:    "O(1) a call, O(N) for all, N keys of the cluster",
 	Tips:          []string{"nondeterministic_output", "request_policy:special", "response_policy:special"},
-	Summary: "Returns some keys of all shards or of one slot, " +
-		"and a cursor that hashes to the slot of the next ones.",
+	Summary: "Iterates over the keys in all shards or in one slot. The cursor hashes to the slot where the scan " +
+		"resumes.",
 	Run:    cmdClusterScan,
 	Origin: OtherServer,
 	Differs: "From Valkey 9.1. Requires cluster-face or sharding. No key is returned twice, even across a failover " +

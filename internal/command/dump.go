@@ -40,8 +40,8 @@ var dumpCommands = []Spec{
 			"over what is there (REPLACE).",
 		Run:              cmdRestore,
 		BuildsLargeValue: true,
-		Differs: "IDLETIME and FREQ have no effect. Values are always checked, as with sanitize-dump-payload, and " +
-			"may have up to 512 MB when decompressed.",
+		Differs: "IDLETIME and FREQ have no effect. Payloads are always validated, as with sanitize-dump-payload, " +
+			"and are limited to 512 MB after decompression.",
 	},
 	{
 		Name:             "RESTORE-ASKING",

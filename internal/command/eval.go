@@ -14,9 +14,9 @@ import (
 const (
 	scriptFlags = NoScript | SkipMonitor | Stale | NoMandatoryKeys
 
-	scriptDiffers = "A script that writes is run by all nodes, and ends with an error after `lua-instruction-limit` " +
-		"instructions. A script that only reads is run by this node, and does not block other clients. " +
-		"Commands about a single node, such as INFO, can't be called."
+	scriptDiffers = "A script that writes runs on every node, and fails after `lua-instruction-limit` instructions. " +
+		"A read-only script runs on this node and does not block other clients. Scripts can't call " +
+		"node-specific commands such as INFO."
 )
 
 var (
@@ -156,7 +156,7 @@ func scriptSub(name string, arity int, flags Flags, since, complexity string, ti
 	}
 	switch name {
 	case "DEBUG":
-		s.Differs = "There is no debugger. A client that has asked for it can't run scripts until `SCRIPT DEBUG NO`."
+		s.Differs = "There is no debugger. A client that enables debugging can't run scripts until `SCRIPT DEBUG NO`."
 	case "KILL":
 		s.Differs = "Ends only scripts that have not written, on this node or " +
 			"[any shard](sharded-commands.md#changed-behaviour). " +

@@ -9,7 +9,7 @@ var hotKeysCommand = Spec{
 	Since:      "8.6.0",
 	Version:    gate.HotKeys,
 	Complexity: "as the subcommand",
-	Summary:    "Finds the keys that take the most time and traffic.",
+	Summary:    "Finds the keys that account for the most execution time and network traffic.",
 	Origin:     LaterRedis,
 	Differs:    "Covers [all nodes of a shard](../guides/diagnose-slow-commands.md#hot-keys).",
 	Help: []string{
@@ -20,7 +20,7 @@ var hotKeysCommand = Spec{
 		"RESET", "    Deletes the results after tracking has stopped.",
 	},
 	Sub: []Spec{
-		hotKeysSpec("GET", 2, "Returns the heaviest keys.",
+		hotKeysSpec("GET", 2, "Returns the hottest keys.",
 			"nondeterministic_output", "request_policy:special", "response_policy:special"),
 		helpSpec("HOTKEYS", CategoryServer, "8.6.1").unlogged(),
 		hotKeysSpec("RESET", 2, "Deletes the results.", "request_policy:special"),

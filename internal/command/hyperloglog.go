@@ -42,7 +42,7 @@ var hyperLogLogCommands = []Spec{
 		Summary: "Estimates how many different elements were added to a HyperLogLog, " +
 			"or to several of them together.",
 		Run:     cmdPFCount,
-		Differs: "Never changes the key: Redis caches the count in the string.",
+		Differs: "Never modifies the key, whereas Redis caches the count in the string.",
 	},
 	{
 		Name:   "PFMERGE",
@@ -79,7 +79,7 @@ var hyperLogLogCommands = []Spec{
 		Since:      "2.8.9",
 		Complexity: "O(1)",
 		Summary:    "Checks the estimates of HyperLogLogs of up to 100000 elements.",
-		Differs:    "Redis checks up to ten million elements, which takes seconds.",
+		Differs:    "Checks up to 100,000 elements. Redis checks up to ten million, which takes seconds.",
 	},
 }
 

@@ -22,8 +22,8 @@ var increxSpec = Spec{
 	Since:      "8.8.0",
 	Version:    gate.Redis810,
 	Complexity: "O(1)",
-	Summary: "Adds to the number at a key if the sum is within bounds, or up to them (SATURATE), and sets the " +
-		"expiry, with ENX only if there is none. Returns the number and what was added.",
+	Summary: "Increments a number if the result is within bounds, or clamps it to them (SATURATE), and sets the " +
+		"expiry (with ENX, only if there is none). Returns the value and the increment applied.",
 	Run:    cmdIncrEX,
 	Origin: LaterRedis,
 }

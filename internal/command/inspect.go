@@ -73,7 +73,7 @@ var inspectCommands = []Spec{
 		Since:      "8.1.0",
 		Version:    gate.Redis810,
 		Complexity: "as the subcommand",
-		Summary:    "Looks at the calls that took long, or had a large request or reply.",
+		Summary:    "Inspects the logs of slow commands, large requests and large replies.",
 		Origin:     OtherServer,
 		Differs:    "From Valkey 8.1. The `slow` log is SLOWLOG; `slow-wait` is specific to Redoubt.",
 		Help: []string{
@@ -88,7 +88,7 @@ var inspectCommands = []Spec{
 			commandLogSpec("GET", 4, "count ", "O(N), N entries", "Returns the entries of a log.",
 				"request_policy:all_nodes", "nondeterministic_output"),
 			helpSpec("COMMANDLOG", CategoryServer, "8.1.0"),
-			commandLogSpec("LEN", 3, "", "O(1)", "Returns how many entries a log has.",
+			commandLogSpec("LEN", 3, "", "O(1)", "Returns the number of entries in a log.",
 				append(tipsNodesSum[:2:2], "nondeterministic_output")...),
 			commandLogSpec("RESET", 3, "", "O(N), N entries", "Deletes all entries of a log.", tipsNodes...),
 		},

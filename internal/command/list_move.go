@@ -25,8 +25,8 @@ var lmovemSpec = Spec{
 	Since:      "8.10.0",
 	Version:    gate.Redis810,
 	Complexity: moveManyCost,
-	Summary: "Moves up to COUNT or EXACTLY so many elements from an end of a list to an end of another one, one by " +
-		"one (OBO) or in their order (BULK), and returns them.",
+	Summary: "Moves at most (COUNT) or exactly (EXACTLY) a given number of elements between the ends of two lists, " +
+		"one by one (OBO) or preserving their order (BULK), and returns them.",
 	Run:    cmdLMoveM,
 	Origin: LaterRedis,
 }
@@ -41,7 +41,7 @@ var blmovemSpec = Spec{
 	Since:      "8.10.0",
 	Version:    gate.Redis810,
 	Complexity: moveManyCost,
-	Summary:    "Moves elements as LMOVEM does; waits for one, or with EXACTLY for all of them.",
+	Summary:    "Moves elements like LMOVEM, blocking until one is available or, with EXACTLY, all of them are.",
 	Run:        cmdBLMoveM,
 	Wait:       waitBLMoveM,
 	Origin:     LaterRedis,

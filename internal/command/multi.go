@@ -49,9 +49,9 @@ var transactionCommands = []Spec{
 		Since:      "2.2.0",
 		Complexity: "O(N), N keys",
 		Summary:    "Has the next EXEC do nothing if one of the keys has changed by then.",
-		Differs: "May miss two changes: a key that did not exist and was created and deleted again during EXEC or by " +
-			"a flush, and a database that SWAPDB exchanged twice. " +
-			"Changes of consumer groups count as changes of their stream.",
+		Differs: "May miss two kinds of change: a missing key that is created and then deleted during EXEC or by a " +
+			"flush, and a database that SWAPDB swaps twice. Modifying a consumer group counts as modifying its " +
+			"stream.",
 	},
 	{
 		Name:       "UNWATCH",

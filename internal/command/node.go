@@ -47,7 +47,7 @@ var serverCommands = []Spec{
 				Complexity: "O(1)",
 				Tips:       tipsNodes,
 				Summary:    "Stores changes by CONFIG SET in the settings file.",
-				Differs:    "Writes no passwords.",
+				Differs:    "Does not write passwords.",
 			},
 			{
 				Name:       "CONFIG SET",
@@ -187,7 +187,7 @@ var serverCommands = []Spec{
 		Category:   CategoryServer,
 		Since:      "4.0.0",
 		Complexity: "as the subcommand",
-		Summary:    "Is about modules.",
+		Summary:    "Inspects modules.",
 		Differs:    "No module can be loaded.",
 		Help:       []string{"LIST", "    Lists the modules of Redis whose commands are built in."},
 		Sub: []Spec{
@@ -200,7 +200,7 @@ var serverCommands = []Spec{
 				Since:      "4.0.0",
 				Complexity: "O(1)",
 				Tips:       []string{"nondeterministic_output_order"},
-				Summary:    "Lists the modules of Redis whose commands are built in.",
+				Summary:    "Lists the Redis modules whose commands are built in.",
 			},
 		},
 	},
@@ -265,11 +265,11 @@ var serverCommands = []Spec{
 			"VERIFY", "    Compares all rows of this node with their sums, and returns the log index of what it read.",
 		},
 		Sub: []Spec{
-			raftSpec("ACCEPT-LOSS", 3, "Gives up the lost writes that have halted the cluster.").withSyntax("id").
+			raftSpec("ACCEPT-LOSS", 3, "Accepts the write loss that halted the cluster.").withSyntax("id").
 				beginsWith(gate.Epochs, "0.10.0").unlogged(),
 			raftSpec("ADD", -4, "Adds a member to the cluster.").withSyntax(
 				"id raft-address [client-address] [role: LEARNER | VOTER]"),
-			raftSpec("ARCHIVE", -3, "Adds a base to the archive, or prunes the archive.").
+			raftSpec("ARCHIVE", -3, "Adds a base snapshot to the archive, or prunes the archive.").
 				withSyntax("(operation: BASE | (prune: PRUNE [seconds:integer]))").forHealing().unlogged(),
 			raftSpec("DEMOTE", 3, "Takes a member's vote.").withSyntax("id"),
 			raftSpec("BACKUP", -3, "Reads a backup of the state in pieces.").
@@ -282,11 +282,11 @@ var serverCommands = []Spec{
 			raftSpec("LOG", 4, "Returns entries of this node's log.").withSyntax("start:integer end:integer"),
 			raftSpec("NODES", 2, "Returns the members of the cluster."),
 			raftSpec("PROMOTE", 3, "Gives a learner a vote.").withSyntax("id"),
-			raftSpec("READMIT", 3, "Lets a node return that was removed or has healed too often.").withSyntax(
+			raftSpec("READMIT", 3, "Readmits a node that was removed or has healed too often.").withSyntax(
 				"raft-address").forHealing(),
 			raftSpec("REMOVE", 3, "Removes a member from the cluster.").withSyntax("id"),
 			raftSpec("REPLACE", 4, "Lets a node that lost its data take its old place.").withSyntax("id incarnation"),
-			raftSpec("SHARD", 2, "Returns what this node knows of the shards, for diagnosis.").forShards(),
+			raftSpec("SHARD", 2, "Returns this node's view of the shards, for diagnostics.").forShards(),
 			raftSpec("SNAPSHOT", 2, "Takes a snapshot."),
 			raftSpec("STATUS", 2, "Returns the state of this node."),
 			raftSpec("TRANSFER", -2, "Hands leadership to another member.").withSyntax("[id]"),

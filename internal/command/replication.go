@@ -13,7 +13,7 @@ var replicationCommands = []Spec{
 		Since:      "5.0.0",
 		Version:    gate.Following,
 		Complexity: "O(1)",
-		Summary:    "Makes the cluster follow a Redis or Valkey server, or ends that with NO ONE.",
+		Summary:    "Makes the cluster follow a Redis or Valkey server. NO ONE stops following.",
 		Differs: "Applies to the whole cluster, and fails if the server does not respond. NO ONE waits for the " +
 			"server's last writes and reports the position reached; without FORCE, it fails rather than lose any. If " +
 			"the cluster is not following, NO ONE makes this node the leader. Naming the leader's address has no " +
@@ -30,7 +30,7 @@ var replicationCommands = []Spec{
 		Complexity:      "O(1)",
 		DeprecatedSince: "5.0.0",
 		ReplacedBy:      "`REPLICAOF`",
-		Summary:         "Is REPLICAOF.",
+		Summary:         "An alias for REPLICAOF.",
 	},
 	{
 		Name:       "FAILOVER",

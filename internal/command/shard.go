@@ -12,7 +12,7 @@ var shardCommands = []Spec{
 		Since:      "0.8.0",
 		Origin:     RedoubtOnly,
 		Complexity: "as the subcommand",
-		Summary:    "Shows the shards of the cluster, and moves slots between them.",
+		Summary:    "Inspects shards and moves slots between them.",
 		Help: []string{
 			"BALANCE <ON|OFF>",
 			"    Lets slots move until all shards are about equally large, or ends that. Both cancel a SHARD MOVE.",
@@ -35,7 +35,7 @@ var shardCommands = []Spec{
 			"    Divides only these keys among the shards, and keeps all others at the home. Turns sharding on.",
 		},
 		Sub: []Spec{
-			shardAdminSpec("BALANCE", 3, "Turns the balancing of slots on or off.").withSyntax("(state: ON | OFF)"),
+			shardAdminSpec("BALANCE", 3, "Turns slot balancing on or off.").withSyntax("(state: ON | OFF)"),
 			{
 				Name:       "SHARD CANCEL",
 				Arity:      2,
@@ -44,19 +44,19 @@ var shardCommands = []Spec{
 				Category:   CategoryServer,
 				Since:      "0.9.0",
 				Complexity: "O(N), N shards",
-				Summary:    "Ends all moves and removals, and turns the balancer off.",
+				Summary:    "Cancels all slot moves and shard removals, and turns the balancer off.",
 			},
 			shardAdminSpec("HELP", 2, "Lists the subcommands."),
-			shardAdminSpec("HOLD", 3, "Keeps moves from beginning for some time.").withSyntax("milliseconds:integer"),
-			shardAdminSpec("LIST", -2, "Returns the shards and the move under way.").withSyntax("[JSON]"),
-			shardAdminSpec("MOVE", 5, "Moves a range of slots to a shard, and waits for that.").withSyntax(
+			shardAdminSpec("HOLD", 3, "Blocks new slot moves for a given time.").withSyntax("milliseconds:integer"),
+			shardAdminSpec("LIST", -2, "Lists the shards and any slot move in progress.").withSyntax("[JSON]"),
+			shardAdminSpec("MOVE", 5, "Moves a slot range to a shard and waits for completion.").withSyntax(
 				"first:integer last:integer id:integer"),
 			shardAdminSpec("REMOVE", 3, "Drains a shard, which then leaves the cluster.").withSyntax("id:integer"),
 			shardAdminSpec("REPAIR", -2, "Brings restored shards into service.").withSyntax(
 				"[ALONE] [REJOIN] [HOME] [address...] [LOST id:integer]"),
-			shardAdminSpec("SPLIT-KEYS", 3, "Lets calls and transactions span slots, each of which is atomic.").
+			shardAdminSpec("SPLIT-KEYS", 3, "Lets commands and transactions span slots, with per-slot atomicity.").
 				withSyntax("(state: ON | OFF)").beginsWith(gate.SplitKeys, "0.10.0"),
-			shardAdminSpec("SPREAD", -3, "Names the keys that the shards divide. All others stay at the home.").
+			shardAdminSpec("SPREAD", -3, "Selects the keys to spread across shards. Others stay on the home shard.").
 				withSyntax("db:integer [prefix...]"),
 		},
 	},

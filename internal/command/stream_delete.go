@@ -16,8 +16,8 @@ var xdelexSpec = Spec{
 	Since:      "8.2.0",
 	Version:    gate.Redis8,
 	Complexity: "O(M G log N), M ids, G groups, N entries",
-	Summary: "Deletes entries of a stream, also from what is pending (DELREF), or only those that no group needs " +
-		"(ACKED), and says for each what became of it.",
+	Summary: "Deletes stream entries and returns a status for each. DELREF also removes them from pending lists; " +
+		"ACKED deletes only entries that no group still needs.",
 	Run:    onKey(lookupStream, cmdXDelEx),
 	Origin: LaterRedis,
 }

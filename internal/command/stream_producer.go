@@ -26,8 +26,8 @@ var xcfgsetSpec = Spec{
 	Since:      "8.6.0",
 	Version:    gate.Redis8,
 	Complexity: "O(1)",
-	Summary: "Sets for how long (IDMP-DURATION, in seconds) a stream remembers the ids that producers have given to " +
-		"their entries, and how many of each producer (IDMP-MAXSIZE).",
+	Summary: "Sets how long a stream retains idempotency IDs (IDMP-DURATION, in seconds) and how many it retains " +
+		"per producer (IDMP-MAXSIZE).",
 	Run:    onKey(lookupStream, cmdXCfgSet),
 	Origin: LaterRedis,
 }

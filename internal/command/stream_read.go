@@ -43,9 +43,9 @@ var xreadGroupSpec = Spec{
 	Complexity: "O(M log N), N entries of a stream, M returned",
 	Summary: "Returns entries of streams that no consumer of the group got before, " +
 		"or what is pending with the consumer.",
-	Differs: "Returns at most 100,000 entries of a stream, and one entry of each further stream once the reply has 8 " +
-		"MB. The next call returns those that follow. Supports CLAIM from Redis 8.4, " +
-		"and MAXCOUNT and MAXSIZE as for XREAD.",
+	Differs: "Returns at most 100,000 entries per stream, and only one per remaining stream once the reply reaches " +
+		"8 MB. The next call continues from there. Supports CLAIM from Redis 8.4, and MAXCOUNT and MAXSIZE as " +
+		"for XREAD.",
 	Run:          cmdXReadGroup,
 	Wait:         waitXRead,
 	VersionOf:    versionOfXREAD,

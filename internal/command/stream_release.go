@@ -19,8 +19,8 @@ var xnackSpec = Spec{
 	Since:      "8.8.0",
 	Version:    gate.Redis810,
 	Complexity: "O(M log N), M ids, N pending",
-	Summary: "Takes pending entries from their consumers, so that any consumer can claim them at once. Their number " +
-		"of deliveries is lowered by one (SILENT), stays (FAIL) or becomes the maximum (FATAL).",
+	Summary: "Releases pending entries so that any consumer can claim them immediately. The delivery count is " +
+		"decremented (SILENT), left unchanged (FAIL) or set to the maximum (FATAL).",
 	Run:    cmdXNack,
 	Origin: LaterRedis,
 }

@@ -189,8 +189,8 @@ var stringCommands = []Spec{
 		Version:    gate.Redis8,
 		Complexity: "O(N), N keys",
 		Tips:       []string{"request_policy:multi_shard", "response_policy:all_succeeded"},
-		Summary: "Sets several keys to strings, all at once, with one expiry (EX, PX, EXAT, PXAT, KEEPTTL), and " +
-			"only when none (NX) or all (XX) of them exist.",
+		Summary: "Atomically sets several string keys with a shared expiry (EX, PX, EXAT, PXAT, KEEPTTL), " +
+			"optionally only if none (NX) or all (XX) of them exist.",
 		Run:    cmdMSetEX,
 		Origin: LaterRedis,
 	},
