@@ -38,7 +38,7 @@ type (
 	Limit = keyspace.Limit
 	// Policy determines which keys are evicted when the data set exceeds its limit.
 	Policy = keyspace.Policy
-	// CorruptError reports rows that do not add up to the sums which were updated with every write.
+	// CorruptError reports that the stored rows do not match the running checksums that every write updates.
 	CorruptError = keyspace.CorruptError
 )
 
@@ -64,7 +64,7 @@ const (
 // DefaultLimit has Redis's defaults.
 var DefaultLimit = keyspace.DefaultLimit
 
-// ParsePolicy returns the policy with a name.
+// ParsePolicy returns the policy with the given name.
 func ParsePolicy(name string) (Policy, bool) { return keyspace.ParsePolicy(name) }
 
 type (

@@ -188,7 +188,7 @@ func (a *applier) lastWork() Work {
 func (a *applier) beginBatch(entries []Entry) (wait func()) {
 	a.tx.replies.ofBatch = 0
 	a.tx.events.beginBatch()
-	for i := range entries { // first, because the goroutines that read ahead look at the arguments
+	for i := range entries { // rebind first, because the prefetch goroutines read the arguments
 		for _, b := range entries[i].Batches {
 			b.rebind(&a.decoder)
 		}

@@ -35,7 +35,7 @@ type (
 // Programs holds the numbers of scripts and libraries.
 type Programs = catalog.Programs
 
-// Script returns the text of the script with a SHA-1. The text must not be changed.
+// Script returns the text of the script with the given SHA-1. The text must not be changed.
 func (tx *Txn) Script(sha []byte) (text []byte, ok bool) { return catalog.Script(tx, sha) }
 
 // AddScript stores a script. A loaded script stays until ClearScripts. Others are replaced: see RanScriptsMax.
@@ -49,7 +49,7 @@ func (tx *Txn) Library(name string) (text []byte, functions []string, ok bool) {
 	return catalog.Library(tx, name)
 }
 
-// LibraryOf returns the name of the library that has a function, or "" if there is none.
+// LibraryOf returns the name of the library that defines the function, or "" if there is none.
 func (tx *Txn) LibraryOf(function []byte) string { return catalog.LibraryOf(tx, function) }
 
 // Libraries returns the names of all libraries in order.
@@ -81,7 +81,7 @@ func (tx *Txn) Programs() Programs {
 	return catalog.CountPrograms(tx, tx.ks.DBs[keyspace.ScriptsDB], tx.ks.DBs[keyspace.LibrariesDB])
 }
 
-// NewUsers returns these users as one version.
+// NewUsers returns a set of users with the given version and rows.
 func NewUsers(version uint64, rows ...UserRow) *Users { return catalog.NewUsers(version, rows...) }
 
 // Users returns the users of the applied state. It does not block.
@@ -117,7 +117,7 @@ func (tx *Txn) userChanged(change UserRow, version uint64) {
 	tx.events.userChanged(change, tx.request.client)
 }
 
-// Session returns the session with a name and its expiry time, or nil.
+// Session returns the named session and its expiry time, or nil.
 func (tx *Txn) Session(name []byte) (s *Session, expireAt int64) {
 	return catalog.FindSession(tx, name)
 }

@@ -58,9 +58,9 @@ func (c *callClock) hasExpired(expireAt int64) bool { return expireAt != 0 && c.
 // Timestamps nearly stand still until log time has caught up, so a shard must not follow clocks that are plainly wrong.
 const adoptedLeadMax = 2_000_000
 
-// Timestamp returns the time of day in microseconds, which is later than that of all calls that ended before. elapsed
-// is the caller's estimate of how many microseconds it has run, which must be the same on all nodes. It needs cluster
-// version 4.
+// Timestamp returns the time of day in microseconds. The result exceeds the timestamps of all calls that have already
+// finished. elapsed is the caller's estimate of its running time in microseconds, and must be the same on all nodes.
+// Timestamp requires cluster version 4.
 func (in Internal) Timestamp(elapsed int64) int64 {
 	tx := in.tx
 	var micros int64
@@ -80,12 +80,13 @@ func (in Internal) Timestamp(elapsed int64) int64 {
 	return micros - tx.ks.Ahead*1000
 }
 
-// timestampFloor returns the even time of the log that the next timestamp has to exceed.
+// timestampFloor returns the log time that the next timestamp must exceed. It is always even.
 func (tx *Txn) timestampFloor(elapsed int64) int64 {
 	return max(tx.ks.Timestamp, tx.clock.now*1000+int64(tx.entry.seed%1000)+elapsed) &^ 1
 }
 
-// AdoptTimestamp makes all later timestamps exceed one of another shard, unless that is far ahead.
+// AdoptTimestamp ensures that all later timestamps exceed micros, a timestamp from another shard. It ignores a
+// timestamp that is too far ahead.
 func (in Internal) AdoptTimestamp(micros int64) {
 	tx := in.tx
 	micros += tx.ks.Ahead * 1000

@@ -17,13 +17,12 @@ const (
 	rowCost              = 16
 	walkCost             = 100
 	grownBytesPerUnit    = 16 // added to the data set
-	copiedBytesPerUnit   = 64 // read, or written in place of as many
+	copiedBytesPerUnit   = 64 // read or overwritten
 	loadedBytesPerUnit   = 64 // of a page that is longer than usual
 	searchedBytesPerUnit = 64 // searched one entry after the other
 )
 
-// costMeter adds up the costs of calls. Its methods for operations return their price, which the caller passes to
-// Txn.AddCost.
+// costMeter accumulates call costs. Its per-operation methods return a price, which the caller passes to Txn.AddCost.
 type costMeter struct {
 	ofCall  int64
 	limit   int64 // for ofCall; 0: none
@@ -109,7 +108,7 @@ func (m *costMeter) page(row *Row, version uint32) int64 {
 	return pageCost + loadCost(int64(len(row.Value)))
 }
 
-// store returns the price of storing a row or page of a size, by which the data set grows by some bytes.
+// store returns the price of storing a row or page of the given size that adds growth bytes to the data set.
 func (m *costMeter) store(size int, growth int64) int64 {
 	cost := storeCost + int64(size)/copiedBytesPerUnit
 	m.overlay += cost

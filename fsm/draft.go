@@ -47,7 +47,7 @@ type Draft struct {
 	collection  uint64
 	unsupported bool // a Draft cannot express what the call does
 
-	// While the call runs, emit takes the pieces that are complete: see Machine.Draft. It may be nil.
+	// emit, if non-nil, receives completed pieces while the call runs: see Machine.Draft.
 	emit   EmitPiece
 	failed error  // of emit
 	sent   uint64 // the collection whose pages emit takes, or 0
@@ -55,7 +55,7 @@ type Draft struct {
 	again  bool   // the call needs a page that was emitted, so it must run again without emit
 }
 
-// EmitPiece takes a piece for AddToDraft, and the database of the value.
+// EmitPiece receives a piece to pass to AddToDraft, along with the value's database.
 type EmitPiece func(db int, piece [][]byte) error
 
 // ErrDraftPages means that a call must run again with a nil emit, so that all pages stay in memory.
@@ -87,7 +87,8 @@ const (
 	draftIndex = 1<<(64-collectionCounterBits) - 1
 	// draftWatchedMax is how many keys a Draft may look up. All of them are compared in one call of the log.
 	draftWatchedMax = 10_000
-	// draftCostMax is what a call may cost: a union of a hundred million members. Other large calls wait meanwhile.
+	// draftCostMax limits a draft's cost, and allows for a union of a hundred million members. Other large calls wait
+	// while a draft runs.
 	draftCostMax = 10 * unitCostMax
 	// draftInlineMax is the size of a string that needs no pieces.
 	draftInlineMax = 64 << 10
@@ -102,7 +103,7 @@ const (
 // others. With a nil emit, Pieces returns all of them. An error of emit ends the call, and is returned. If the machine
 // is interrupted, Draft may return while emit is still running.
 //
-// The caller must send the Reply of the result, or to drop it.
+// The caller must either send or drop the result's Reply.
 func (m *Machine) Draft(req *Request, emit EmitPiece) (made *Draft, _ error) {
 	if err := m.store.Enter(); err != nil {
 		return nil, err
@@ -164,7 +165,7 @@ func (m *Machine) Draft(req *Request, emit EmitPiece) (made *Draft, _ error) {
 // isAbandoned reports whether the call was ended although its unit has not failed.
 func (d *Draft) isAbandoned() bool { return d.unsupported || d.again || d.failed != nil }
 
-// send takes a page out of memory, and emits a piece when it is complete.
+// send adds a page to the current piece. Once the piece is full, send emits it and releases its pages.
 func (d *Draft) send(tx *Txn, collection uint64, page draftPage) {
 	if d.sent != 0 && d.sent != collection {
 		d.needPages(d.sent)
@@ -255,7 +256,7 @@ func (tx *Txn) hasWritten(key []byte) bool {
 	return c != nil && c.Dirty
 }
 
-// collect takes over the changes of the call. It returns false if a Draft cannot express them.
+// collect records the call's changes in d. It returns false if a Draft cannot express them.
 func (d *Draft) collect(tx *Txn) bool {
 	collection := uint64(0)
 	for c := range tx.changes.Dirty {
@@ -300,7 +301,7 @@ func (d *Draft) collect(tx *Txn) bool {
 	return collection == 0 || isDraftCollection(collection)
 }
 
-// isDraftCollection reports whether a Draft has made the collection with an ID.
+// isDraftCollection reports whether id belongs to a collection created by a Draft.
 func isDraftCollection(id uint64) bool { return id>>collectionCounterBits == draftIndex }
 
 // DB returns the database of the large value.
@@ -330,7 +331,7 @@ func (d *Draft) Pieces() iter.Seq[[][]byte] {
 	}
 }
 
-// watchReplaced records for a draft a key whose row matters although the call does not look it up.
+// watchReplaced makes a draft watch a key that the call depends on but does not look up.
 func (tx *Txn) watchReplaced(key []byte) {
 	if tx.mode == modeDraft {
 		row := tx.findKey(key)
@@ -347,8 +348,8 @@ const draftLease = 60_000
 // peekPieces is Peek for the key of the pieces of a draft.
 func (tx *Txn) peekPieces(key []byte) *Row { return tx.lookupAs(key, headerOnly|neverTouch|withPieces) }
 
-// AddToDraft adds a piece to the value with a name, in the current database. A piece is either a part of a string or
-// pages, each after its number.
+// AddToDraft adds a piece to the named draft value in the current database. A piece is either part of a string or a
+// sequence of pages, each preceded by its page number.
 func (tx *Txn) AddToDraft(name []byte, piece [][]byte) {
 	key := layout.PiecesKey(name)
 	var value, text []byte
@@ -374,8 +375,8 @@ func (tx *Txn) AddToDraft(name []byte, piece [][]byte) {
 	}, new(replacement))
 }
 
-// Commit returns the changes for CommitDraft: the number of rows, for each its database, kind, expiry time, key and
-// value, whether it has the large value, and the size of that, and then the events.
+// Commit encodes the changes for CommitDraft: the row count, the rows, and then the events. Each row consists of its
+// database, kind, expiry time, the large value's size (0 unless this row holds it), key and value.
 func (d *Draft) Commit() []byte {
 	b := binary.AppendUvarint(nil, uint64(len(d.rows)))
 	for _, r := range d.rows {
@@ -431,8 +432,8 @@ func DraftKeys(changes []byte) (keys [][]byte) {
 	return keys
 }
 
-// CommitDraft makes the changes of a Draft, whose pieces have this name. Without changes it deletes the pieces. It
-// does nothing and returns false if pieces are missing: they have expired, or the database was flushed.
+// CommitDraft applies the changes of the Draft whose pieces are stored under name. If there are no changes, it deletes
+// the pieces. It does nothing and returns false if pieces are missing: they have expired, or the database was flushed.
 func (tx *Txn) CommitDraft(name, changes []byte) bool {
 	d, err := decodeDraft(changes)
 	if err != nil {
@@ -474,8 +475,7 @@ func (d *Draft) store(tx *Txn) {
 	}
 }
 
-// adopt points the row of the large value to the pages that its pieces have become. It returns false if pieces are
-// missing.
+// adopt points the large value's row at the pages built from its pieces. It returns false if pieces are missing.
 func (d *Draft) adopt(pieces *Row) bool {
 	i := slices.IndexFunc(d.rows, func(r draftRow) bool { return r.inPieces })
 	row, head := &d.rows[i].row, pieces.Value
@@ -519,8 +519,8 @@ func DraftName(random string) []byte {
 // errLocked is the failure of a unit that has written to a locked key. No client sees it.
 var errLocked = resp.NewFailure(resp.CauseKeyLocked, "ERR this key is held")
 
-// Hold replaces the locked keys with these keys, or releases the lock if there are none. It returns false if another
-// name has the lock.
+// Hold sets the locked keys, or releases the lock if keys is empty. It returns false if the lock is held under another
+// name.
 func (tx *Txn) Hold(name []byte, keys []Watched) bool {
 	row := tx.lockRow()
 	if row != nil && !ownsLock(row, name) {
@@ -556,7 +556,7 @@ func (tx *Txn) lockRow() *Row {
 	return row
 }
 
-// ownsLock reports whether this is the name of the owner.
+// ownsLock reports whether name is the lock's owner.
 func ownsLock(lock *Row, name []byte) bool { return bytes.Equal(name, lock.Value[:ownerBytes]) }
 
 func lockHash(space uint32, key []byte) uint64 {

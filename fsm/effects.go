@@ -26,8 +26,8 @@ import (
 // Apply, after the changes become visible and before clients get their replies. They must not block or retain their
 // arguments.
 type Observer interface {
-	// Wants returns what to collect. If an observer wants the changes of keys before a read begins, it gets
-	// all changes that come after the state of that read.
+	// Wants returns which effects to collect. An observer that requests key changes before a read begins receives every
+	// change made after the state that the read sees.
 	Wants() Wants
 	Applied(e *Effects)
 	// Skipped is called when a snapshot of the leader has replaced the state. Any key may have changed, and
@@ -199,7 +199,7 @@ type eventLog struct {
 	keyMisses     []Message // of a request that only reads: see Request.KeyMisses
 }
 
-// beginBatch asks the observer what it wants of the next entries.
+// beginBatch asks the observer whether to collect messages for the next entries.
 func (l *eventLog) beginBatch() { l.wantsMessages = l.observer != nil && l.observer.Wants().Messages }
 
 func (l *eventLog) publish(m Message, size int64) {
@@ -210,7 +210,7 @@ func (l *eventLog) publish(m Message, size int64) {
 	}
 }
 
-// wait adds a WaitEvent of the call with a number in the entry with an index.
+// wait records a WaitEvent for a call, identified by its entry index and its number within the entry.
 func (l *eventLog) wait(e WaitEvent, index, number uint64, db int) {
 	if l.observer != nil {
 		e.Index = index
@@ -405,11 +405,12 @@ type recentTexts struct {
 	bytes  int64
 }
 
-// recentTextsMax bounds recentTexts, which nodes without subscribers need too, in order to count alike.
+// recentTextsMax limits the size of recentTexts. Even nodes without subscribers maintain it, so that all nodes charge
+// the same number of bytes.
 const recentTextsMax = 8 << 20
 
-// share returns a lasting copy of a text, and how many bytes it had to copy. Beyond limit, a new text displaces all
-// others.
+// share returns a copy of text that the caller may retain, and the number of bytes copied. Once r exceeds limit, a new
+// text evicts all others.
 func (r *recentTexts) share(text []byte, limit int64) (_ []byte, copied int64) {
 	hash := xxhash.Sum64(text)
 	if known := r.byHash[hash]; bytes.Equal(known, text) {

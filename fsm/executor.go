@@ -33,7 +33,7 @@ func (x executor) begin(c *Call, m mode) error {
 	return nil
 }
 
-// costLimit returns the cost at which Txn.AddCost interrupts a call that begins, or 0 for none.
+// costLimit returns the cost at which Txn.AddCost interrupts the call that is about to start, or 0 for no limit.
 func (x executor) costLimit(c *Call) int64 {
 	tx := x.tx
 	switch tx.mode {

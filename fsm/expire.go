@@ -160,7 +160,7 @@ type sweep struct {
 	limit int
 	keys  int // deleted so far
 	parts int // fields, and the equivalent of garbage, deleted so far
-	steps int // the equivalent of the work on indexes
+	steps int // index work, measured in keys
 }
 
 func (s *sweep) left() int { return s.limit - s.keys - s.parts - s.steps }
@@ -227,7 +227,7 @@ func (s *sweep) oldest(bounded bool) (found []expiringKey) {
 	return found[:min(len(found), max(s.limit, 0))]
 }
 
-// sweptEnough reports whether the sweep must end. more is what it has read besides the rows that it has changed.
+// sweptEnough reports whether the sweep must end. more is the number of bytes read, in addition to the changed rows.
 func (s *sweep) sweptEnough(more int) bool {
 	tx := s.tx
 	enough := tx.changes.Charged()+int64(more) >= tx.env.scaled(sweepBytesMax) ||
@@ -302,8 +302,8 @@ func (s *sweep) sweepFields(d *expiringKey, limit int) int {
 // sweptPerKey is how many bytes of pages count as one key towards the limit of a sweep.
 const sweptPerKey = 4 << 10
 
-// sweepGarbage deletes garbage of the collection that a task names, with the effort of up to limit keys. It returns
-// the effort that it has spent, in keys.
+// sweepGarbage frees garbage in the task's collection and returns the effort spent. Both limit and the result are
+// measured in keys.
 func (s *sweep) sweepGarbage(t task, limit int) int {
 	tx, key := s.tx, t.key
 	effort := btree.Effort{Left: int64(limit) * tx.env.scaled(sweptPerKey)}
@@ -319,8 +319,8 @@ func (s *sweep) sweepGarbage(t task, limit int) int {
 	return max(1, limit-int(max(effort.Left, 0)/tx.env.scaled(sweptPerKey)))
 }
 
-// sweepIndexes does a step of building and dropping the indexes of the database that a task names. That ends the sweep,
-// so it returns what is left of the limit. No index is built while the data set is too large for writes.
+// sweepIndexes runs one step of building or dropping indexes in the task's database. It returns the entire remaining
+// limit, which ends the sweep. No index is built while the data set is too large for writes.
 func (s *sweep) sweepIndexes(t task) int {
 	tx := s.tx
 	taskQueue{tx}.run(t, func() taskOutcome {

@@ -32,7 +32,7 @@ func (tx *Txn) RefusesWrites() bool {
 	return everywhere && tx.mode != modeReplay || !tx.mode.writes() && tx.request.noWrites
 }
 
-// Replays reports whether a server that the cluster follows has executed the current command.
+// Replays reports whether the current command is being replayed from a server that the cluster follows.
 func (tx *Txn) Replays() bool { return tx.clock.noExpiry }
 
 // InTransaction reports whether the call is one of several that happen as a whole or not at all.

@@ -73,10 +73,10 @@ func (tx *Txn) Peek(key []byte) *Row { return tx.lookupAs(key, headerOnly|neverT
 // Touch is a LookupHeader that counts as a use of the key even if the client has set NO-TOUCH.
 func (tx *Txn) Touch(key []byte) *Row { return tx.lookupAs(key, headerOnly|alwaysTouch) }
 
-// Release ends the use of a row, but not of its value, so that a read of many keys needs memory for one row only.
+// Release recycles a row, so that a read of many keys only needs memory for one. The row's value stays valid.
 func (in Internal) Release(row *Row) { in.tx.rows.Release(row) }
 
-// lookupOptions vary a LookupLazy.
+// lookupOptions are flags that modify LookupLazy.
 type lookupOptions uint8
 
 const (
@@ -109,7 +109,7 @@ func (tx *Txn) find(space uint32, hash uint64, key []byte) *Row {
 	return row
 }
 
-// findChange is find, and also returns the change that has the row, if there is one.
+// findChange is like find, but also returns the change that holds the row, if any.
 func (tx *Txn) findChange(space uint32, hash uint64, key []byte) (*Row, *changeset.Change) {
 	tx.entry.work.Rows++
 	if !tx.InLog() {

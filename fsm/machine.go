@@ -26,7 +26,7 @@ type Options struct {
 	FS         vfs.FS
 	Dir        string
 	CacheBytes int64 // for cached rows and Pebble's blocks together; 0: no rows are cached
-	// For the sizes and hashes of rows that have left the cache, and as much again for their usage.
+	// RowInfoBytes is the budget for the sizes and hashes of uncached rows. Their usage history gets the same amount.
 	RowInfoBytes    int64
 	BlockCacheBytes int64                   // for blocks alone; 0: 8 MB
 	BufferBytes     int64                   // of the write buffer; 0: 32 MB
@@ -41,8 +41,8 @@ type Options struct {
 	Clock           func() int64 // monotonic, in nanoseconds; measures whether reading ahead pays
 	Observer        Observer     // may be nil
 	// ReadTimestamp returns log time for a read, in microseconds: see Internal.Timestamp. The time is odd, later than
-	// after, and was never returned before. early means that it has not come yet. If it is nil, reads may get equal
-	// times.
+	// after, and was never returned before. early means that it is still in the future. If ReadTimestamp is nil, reads
+	// may get equal times.
 	ReadTimestamp func(after int64) (micros int64, early bool)
 	// Panicked is called when a command has panicked. The command is undone and answered with an error. It may be nil.
 	Panicked func(cause any, stack []byte)
@@ -51,8 +51,8 @@ type Options struct {
 	// MemoryShort reports whether the process is under memory pressure, in which case long reads run one at a time. It
 	// may be nil.
 	MemoryShort func() bool
-	// Failed is called with the first error that makes the state unreliable, of Apply or of Pebble in the
-	// background. The replica must stop. It must not block, and may be nil.
+	// Failed is called with the first error that makes the state unreliable, whether from Apply or from Pebble's
+	// background work. The replica must then stop. Failed must not block, and may be nil.
 	Failed func(error)
 	// Events gets the engine's flushes and write stalls. It may be nil.
 	Events    *pebble.EventListener

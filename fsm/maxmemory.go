@@ -48,8 +48,8 @@ func (tx *Txn) Evict(key []byte, version uint64) (more bool) {
 	return true
 }
 
-// victimInfo is Peek for the info of a row. Victims are cold, so it leaves the row on disk if the info proves that
-// clients see it.
+// victimInfo is like Peek, but returns only the row's info. Victims are cold, so it avoids loading the row if the info
+// proves that the key is visible to clients.
 func (tx *Txn) victimInfo(key []byte) (info layout.RowInfo) {
 	unread := tx.Version() >= gate.UnreadVictims
 	if !unread && tx.Peek(key) == nil {
@@ -173,7 +173,7 @@ func sizeOf(ks *keyspace.State, c *counters) dataSize {
 	return size
 }
 
-// update takes the values of a state that is being published.
+// update refreshes the gauge from the state being published.
 func (g *memoryGauge) update(ks *keyspace.State, c *counters) {
 	size := sizeOf(ks, c)
 	if old := g.size.Load(); old == nil || *old != size {
@@ -200,17 +200,17 @@ func (in Internal) DatabaseIsFull(db int) bool { return in.tx.ks.DatabaseIsFull(
 // Policy returns the eviction policy of the current database.
 func (in Internal) Policy() Policy { return in.tx.ks.PolicyOf(in.tx.db) }
 
-// HasRoomFor reports whether the spread keys may grow by so many bytes: their database and the data set stay within
-// their limits, if need be by eviction.
+// HasRoomFor reports whether size more bytes of spread keys fit within the database and data set limits, after eviction
+// if necessary.
 func (tx *Txn) HasRoomFor(size int64) bool { return tx.ks.HasRoomFor(size, false) }
 
-// HasRoomFor is Txn.HasRoomFor for keys of which it is known whether all have an expiry time.
+// HasRoomFor is like Txn.HasRoomFor. expiring indicates that all of the new keys have an expiry time.
 func (in Internal) HasRoomFor(size int64, expiring bool) bool {
 	return in.tx.ks.HasRoomFor(size, expiring)
 }
 
-// EvictionCandidates chooses keys by the eviction policy until they have size bytes together, but not more
-// than limit keys, and fewer if their names are long. There may be none. r is a random number.
+// EvictionCandidates selects keys by the eviction policy until they total size bytes. It returns at most limit keys,
+// fewer if their names are long, and possibly none. r is a random number.
 func (m *Machine) EvictionCandidates(
 	cursor *EvictionCursor, r uint64, size int64, limit int,
 ) (picked []EvictionCandidate, err error) {

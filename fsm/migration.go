@@ -66,8 +66,8 @@ func (s *SlotSnapshot) Close() {
 // Ownership returns the slots of the shard in this state.
 func (s *SlotSnapshot) Ownership() *Ownership { return s.view.ks.Ownership() }
 
-// Fit returns the longest start of a range whose rows and bytes do not exceed those of limit, but at least one slot,
-// and its size.
+// Fit returns the longest prefix of r whose rows and bytes fit within limit, and its size. The prefix includes at least
+// one slot.
 func (s *SlotSnapshot) Fit(r slots.Range, limit Size) (slots.Range, Size, error) {
 	return s.slots.Fit(r, limit)
 }
@@ -79,14 +79,14 @@ func (s *SlotSnapshot) Size(set slots.Set) (size Size, err error) { return s.slo
 type Round struct {
 	Range slots.Range
 	Since *SlotSnapshot // what the earlier rounds have sent; nil in the first round
-	Shift int64         // milliseconds that are added to all times of the log; the same in all rounds
+	Shift int64         // milliseconds added to all log times; the same in all rounds
 	Last  bool          // the slots are fenced, and no round follows
 }
 
-// Tally is the size of the slots of a Round in the snapshot, and in the target once it has imported the pieces.
+// Tally holds the size of a Round's slots in the source snapshot, and on the target after the import.
 type Tally struct{ Source, Target Size }
 
-// Export calls send with the pieces that turn the result of the earlier rounds into the slots of this snapshot. Each
+// Export calls send with pieces that encode the difference between the earlier rounds and this snapshot's slots. Each
 // piece fits into a log entry, and is valid until send returns. After an error the snapshot can only be closed.
 func (s *SlotSnapshot) Export(r Round, send func(piece []byte) error) (Tally, error) {
 	round := slotcopy.Round{
@@ -146,8 +146,8 @@ type PurgeCursor uint64
 // PurgeCursorAt returns the cursor for the beginning of a slot.
 func PurgeCursorAt(slot uint16) PurgeCursor { return PurgeCursor(slot) << layout.HashBits }
 
-// PurgeHidden deletes as many hidden rows as fit into a log entry, and returns the cursor for the next call. Calls that
-// begin with any cursor delete all hidden rows in the end.
+// PurgeHidden deletes as many hidden rows as fit into a log entry, and returns the cursor for the next call. Repeated
+// calls eventually delete all hidden rows, regardless of the initial cursor.
 func (tx *Txn) PurgeHidden(from PurgeCursor) (next PurgeCursor) {
 	if tx.Ownership() == nil || tx.Hidden().Rows == 0 || !tx.mayChange() {
 		return 0

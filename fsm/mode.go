@@ -22,7 +22,7 @@ const (
 	modeReplay               // within modeApply: a write that a followed server has executed already
 )
 
-// isCall reports whether a command runs, which must keep to the slots of the shard.
+// isCall reports whether a command is running, in which case access is restricted to the shard's slots.
 func (m mode) isCall() bool { return m >= modeRead }
 
 // seesChanges reports whether there are unpublished changes, in Txn.changes.
@@ -38,7 +38,7 @@ func (m mode) isReplicated() bool { return m >= modeApply }
 // same code path as a real one up to mayChange, or it could be answered as a no-op when it is not.
 func (m mode) intendsWrite() bool { return m == modeTry || m.writes() }
 
-// isWithin reports whether a part of a call in the mode outer may have the mode m.
+// isWithin reports whether m may be nested in a call that runs in mode outer.
 func (m mode) isWithin(outer mode) bool {
 	switch m {
 	case modeTry:

@@ -92,7 +92,8 @@ func (tx *Txn) UsesOtherDatabases() bool {
 // HasKeys reports whether any database of clients has keys.
 func (tx *Txn) HasKeys() bool { return tx.ks.DBs[0].Keys != 0 || tx.UsesOtherDatabases() }
 
-// CheckSlot ends the call unless the shard serves a place now. A write is undone with its unit. Sharding must be on.
+// CheckSlot aborts the call unless the shard currently serves slot, which may be slots.Home. A write is undone with its
+// unit. Sharding must be on.
 func (tx *Txn) CheckSlot(slot uint16, changes bool) {
 	switch o := tx.Ownership(); {
 	case o.Suspended:
@@ -113,14 +114,14 @@ func (tx *Txn) CheckSlot(slot uint16, changes bool) {
 	}
 }
 
-// awaitMigration ends a call, and makes its request wait for the decision about a move.
+// awaitMigration aborts a call, and makes its request wait for the outcome of a slot move.
 func (tx *Txn) awaitMigration() {
 	tx.result.awaits = true
 	tx.refuse(ErrMoving)
 }
 
-// checkKey is CheckSlot for a key of the current database, whether or not sharding is on. The rows of the state machine
-// itself belong to no slot. A client that names one has declared it as a key, unless a script names it.
+// checkKey is CheckSlot for a key of the current database, whether or not sharding is on. System rows belong to no
+// slot. Outside scripts, a client can only name one by declaring it as a key.
 func (tx *Txn) checkKey(key []byte, changes bool) {
 	if tx.Ownership() != nil && tx.mode.isCall() && tx.db < Databases && (tx.InScript() || !layout.IsSystemKey(key)) {
 		tx.CheckSlot(tx.Internal().Place(tx.db, key), changes)
@@ -275,7 +276,7 @@ func withdrawProposal(o *Ownership) {
 	o.Internal.Searched = 0
 }
 
-// checkProposal makes the search of Propose begin anew if it could miss a row that is being stored.
+// checkProposal forces Propose to restart its scan if the scan could miss a row that is being stored.
 func (tx *Txn) checkProposal(key []byte, row *Row) {
 	rule := &tx.Ownership().Internal
 	if rule.Proposed != nil && tx.mode.isReplicated() && row.Kind != 0 && row.Kind != datatype.System &&

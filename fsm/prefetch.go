@@ -16,8 +16,8 @@ import (
 const (
 	// prefetchReaders is how many rows are read at the same time.
 	prefetchReaders = 64
-	// Reading ahead pays if calls wait for the disk for slowCallNS nanoseconds on average. It costs a few microseconds
-	// a call.
+	// Prefetching costs a few microseconds per call, and pays off once the average disk wait per call reaches
+	// slowCallNS nanoseconds.
 	slowCallNS = 10_000
 	// sampleCalls is the smallest number of calls over which that average is taken.
 	sampleCalls = 16
@@ -25,7 +25,7 @@ const (
 	prefetchCacheShare = 8
 )
 
-// Prefetcher returns the lookups that a command is going to make, as far as its arguments show them.
+// Prefetcher returns the lookups that can be predicted from a command's arguments.
 type Prefetcher func(args [][]byte) []Prefetch
 
 // Prefetch makes a lookup that does not depend on the results of others.
@@ -119,7 +119,7 @@ func (env *environment) recoverAndReport() {
 	}
 }
 
-// PrefetchReplaced is for a Prefetcher: it reads what a write needs to know of a row that it replaces.
+// PrefetchReplaced loads the row info that a write needs in order to replace key. It is for use by a Prefetcher.
 func (tx *Txn) PrefetchReplaced(key []byte) {
 	if _, known := tx.store.Infos().Find(tx.space(), key); !known {
 		tx.Peek(key)
@@ -131,7 +131,7 @@ func (tx *Txn) PrefetchReplaced(key []byte) {
 // a wrong guess only wastes time.
 
 const (
-	// preloadMin is how many keys have to follow each other for preloading to pay.
+	// preloadMin is the minimum number of consecutive keys for which preloading pays off.
 	preloadMin = 4
 	// preloadBatch is how many rows are fetched in parallel.
 	preloadBatch = 64
@@ -150,7 +150,7 @@ type preloader struct {
 	withValues bool                // one of the calls reads the value of its key
 }
 
-// preload prepares the lookups of the first calls, and returns how many it has done so.
+// preload preloads the keys for a prefix of calls, and returns the length of that prefix.
 func (p *preloader) preload(tx *Txn, calls []Call) (n int) {
 	if tooFewKeys(calls) {
 		return len(calls)
@@ -162,7 +162,7 @@ func (p *preloader) preload(tx *Txn, calls []Call) (n int) {
 	return n
 }
 
-// preloadFirst prepares the first lookup of each batch. That is for requests that are too short to be preloaded alone.
+// preloadFirst preloads the first key of each batch. This helps requests that are too short to preload individually.
 func (p *preloader) preloadFirst(tx *Txn, batches []Batch, d *payload.Decoder) {
 	const shortPayload = 4 << 10 // the first call of a longer one may take long to decode
 	if len(batches) < preloadMin {

@@ -12,11 +12,10 @@ import (
 // it. Fewer rows remain each time, even under heavy write load.
 const readTries = 4
 
-// attachedCostMax is what the reads of a request may cost together before they are detached: some tens of
-// milliseconds.
+// attachedCostMax is the total cost at which a request's reads are detached: a few tens of milliseconds.
 const attachedCostMax = 300_000
 
-// nonBlockingCostMax is what a call may cost in TryRead: about a millisecond. It applies to all calls of a request
+// nonBlockingCostMax limits a call's cost in TryRead to about a millisecond. It applies to all calls of a request
 // together once one is a script or a write. nonBlockingReadsMax applies to other requests, and is enough for a long
 // pipeline of lookups.
 const (

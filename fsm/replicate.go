@@ -30,12 +30,13 @@ func (in Internal) Replication() *replication.State { return in.tx.replication()
 
 func (tx *Txn) replication() *replication.State { return &tx.ks.Settings.Internal.Replication }
 
-// hasTarget reports whether replicate-for is in effect. What a followed server has executed cannot be rejected.
+// hasTarget reports whether replicate-for is in effect. It is not while the cluster follows a server, whose commands
+// cannot be rejected.
 func (tx *Txn) hasTarget() bool {
 	return tx.replication().Target != replication.None && !tx.ks.Settings.Following.Active
 }
 
-// beginReplicating precedes the savepoint of a unit.
+// beginReplicating must be called before the unit's savepoint is taken.
 func (tx *Txn) beginReplicating() {
 	r := &tx.replicator
 	r.active = tx.hasTarget() && tx.draft == nil
@@ -64,7 +65,8 @@ func (tx *Txn) replicasIn(db int) *replication.Encoder {
 	return tx.replicator.In(db)
 }
 
-// InStyle runs a command, or a part of one. It reports whether that has changed a key of which replicas must learn.
+// InStyle runs all or part of a command in the given replication style, and reports whether it made a key change that
+// must be replicated.
 func (in Internal) InStyle(style replication.Style, run func()) (changed bool) {
 	r := &in.tx.replicator
 	outer, before := r.style, r.changes
@@ -74,18 +76,18 @@ func (in Internal) InStyle(style replication.Style, run func()) (changed bool) {
 	return r.changes != before
 }
 
-// Lacks reports whether replicate-for names a server without some features.
+// Lacks reports whether the replicate-for target lacks the features f.
 func (in Internal) Lacks(f replication.Features) bool {
 	return in.tx.hasTarget() && !in.tx.replication().Target.Has(f)
 }
 
-// CannotHold returns the error for a write of something that replicas cannot hold.
+// CannotHold returns the error for writing data that the replicas do not support.
 func (in Internal) CannotHold(what string) resp.Reply {
 	return resp.NewError(fmt.Sprintf("ERR replicate-for is %v, and that server cannot hold %s",
 		in.Replication().Target, what))
 }
 
-// Unsupported describes what replicas cannot hold of a row. It returns "" if they can hold all of it.
+// Unsupported describes the part of a row that the replicas do not support, or returns "" if there is none.
 func (in Internal) Unsupported(row *Row) string {
 	needed := replication.RedisModules
 	if row.Kind == jsontype.Kind {
@@ -108,8 +110,8 @@ func (in Internal) IncludeExpired() (end func()) {
 	return func() { clock.noExpiry = before }
 }
 
-// replicateRow follows each change of a key while there is a target, and precedes the update of the search indexes.
-// row has Kind 0 if the key was deleted.
+// replicateRow is called after each key change while there is a target, before the search indexes are updated. row has
+// Kind 0 if the key was deleted.
 func (tx *Txn) replicateRow(key []byte, row *Row, before *layout.RowInfo) {
 	existed := before.Exists && !before.System
 	if row.Kind == datatype.System || row.Kind == 0 && !existed || tx.failed() {
@@ -141,7 +143,7 @@ func (tx *Txn) replicateRow(key []byte, row *Row, before *layout.RowInfo) {
 	}
 }
 
-// wasHidden reports whether clients took the old row of a key for deleted.
+// wasHidden reports whether the key's old row already appeared deleted to clients.
 func (tx *Txn) wasHidden(key []byte, before *layout.RowInfo) bool {
 	defer tx.cost.waive()()
 	return tx.visibilityOfKey(key, before.ExpireAt, tx.dropped()) != visible

@@ -46,7 +46,7 @@ type replyBudget struct {
 	needsLargeRead bool // the call was abandoned, and runs again once it holds the large-read semaphore
 	holdsLargeRead bool // see Txn.throttleLargeRead
 
-	// Of the current read.
+	// State of the current read.
 	views   openViews
 	seen    readSet
 	refusal resp.Reply // see Txn.refuse
@@ -72,8 +72,8 @@ func (b *replyBudget) used(write bool) int64 {
 	return b.ofCommand
 }
 
-// listReply counts the reply of a call that has written. If the call has made lists, they count instead, because only
-// the node that answers has their elements.
+// listReply charges for a write's reply. If the call built any ReplyLists, their size is used instead, because only the
+// replying node holds their elements.
 func (b *replyBudget) listReply(reply *resp.Reply) {
 	if b.ofCommand == 0 {
 		b.ofCommand = sizeOfReply(reply, replyBytes)
@@ -93,8 +93,8 @@ func (b *replyBudget) charge(bytes int64, write bool) (total int64) {
 	return b.ofReads
 }
 
-// pinPages counts the pages that the view of a write's streamed reply keeps, although later calls may replace them.
-// changed is what the unit has changed.
+// pinPages charges for the pages that a write's streamed reply pins through its view, even if later calls replace them.
+// changed is the number of bytes that the unit has changed.
 func (b *replyBudget) pinPages(changed int64) {
 	b.ofCommand += min(b.stored, changed)
 	b.stored = 0
@@ -273,7 +273,7 @@ func unwantedReply(kind resp.Kind, count int64) resp.Reply {
 // RepliesFree is how many bytes the replies to the reads of a request may take before Request.Room is asked.
 const RepliesFree = 64 << 10
 
-// errNoRoom returns the reply for which LackedRoom returns bytes.
+// errNoRoom returns the error reply for an exceeded reply quota. LackedRoom recovers bytes from it.
 func errNoRoom(bytes int64) resp.Reply {
 	reply := resp.NewFailure(resp.CauseReplyQuota,
 		"OOM the replies of this request have no room in maxmemory-clients: read less at once, or try again later")

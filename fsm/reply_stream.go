@@ -119,8 +119,8 @@ const (
 	replyPartBytes = 64 << 10
 )
 
-// Elements calls yield with the elements of an aggregate as tx sees them, from a rank on, until yield
-// returns false. Each rank has one element, or two in a Map and in Pairs.
+// Elements calls yield with the elements of an aggregate as tx sees them, starting at rank from, until yield returns
+// false. Each rank has one element, or two in a Map and in Pairs.
 type Elements func(tx *Txn, from int64, yield func(resp.Reply) bool)
 
 // LongReply replies with an aggregate that has the given number of ranks. If a read outside the log finds it too large
@@ -288,8 +288,8 @@ func (tx *Txn) LongString(key []byte, row *Row) *LongStringValue {
 	return &LongStringValue{stringtype.Open(StoreOf(tx), key, row), tx, key}
 }
 
-// Streams reports whether Reply can read the string while the reply is written. A string that the log has in one piece
-// is in memory anyway.
+// Streams reports whether Reply can read the string while the reply is written. In a logged call, a string stored in
+// one piece is already in memory.
 func (s *LongStringValue) Streams() bool {
 	tx := s.tx
 	return !tx.replies.inScript && (s.InParts() || !tx.InLog() || s.InChunks() && tx.Version() >= gate.ProportionalCost)
@@ -368,9 +368,8 @@ func (s *LongStringValue) chargeText(bytes int64) (refusal resp.Reply) {
 	return refusal
 }
 
-// LongText replies with a text that write produces from the current state while the client takes the reply, however
-// long that lasts. The length is unknown, so the caller has to take the parts of the Stream itself. Only reads outside
-// the log can call LongText.
+// LongText streams a text reply that write generates from the current state, however slowly the client consumes it. The
+// length is unknown, so the caller must read the Stream's parts itself. Only reads outside the log can call LongText.
 //
 // write gets a transaction whose time is fixed at the current log time. It must not call out from within Scan or
 // LongStringValue.Each, because the engine may be closed before out returns. It uses Rows and Parts instead. out panics

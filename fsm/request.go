@@ -22,8 +22,8 @@ type Request struct {
 	// Caller is the user for whom scripts in the calls run commands, until a call changes it: see Txn.ActAs. The empty
 	// user may do everything.
 	Caller string
-	// Users is the version of the ACL users by which the calls were permitted, or Unchecked. If the users have changed
-	// since, no call runs and Outdated is set. A postponed request gets the version that its own calls have made.
+	// Users is the ACL version against which the calls were authorized, or Unchecked. If the users have changed since,
+	// no call runs and Outdated is set. A postponed request is updated to the version that its own calls produced.
 	Users uint64
 	// If HasSlot is set, a logged transaction is postponed or rejected unless the shard accepts writes to Slot.
 	Slot    uint16
@@ -66,7 +66,7 @@ type Request struct {
 
 	// OnRead is called with each key that a script is about to read: see Txn.TrackReads.
 	OnRead func(key []byte, late bool)
-	// Trace learns what scripts in the calls do.
+	// Trace is notified of the commands that the request's scripts call.
 	Trace Tracer
 	// Abandoned reports whether the client has gone. A request that had to wait is not executed then, since the client
 	// may send it again.
@@ -83,14 +83,14 @@ type Request struct {
 	Replies []resp.Reply
 	// KeyMisses are the keymiss events of a request that only reads, which the caller has to publish on all nodes.
 	KeyMisses []Message
-	Denied    []Denied // what the Caller was denied
+	Denied    []Denied // ACL denials for the Caller
 	Ran       int64    // how long the calls have run on this node, without waiting
 
 	// Why calls have not run.
 
 	// Refusal is the error for a transaction that was undone: see Txn.CutOff. Replies are meaningless then.
 	Refusal resp.Reply
-	// Uncounted gets what Census has lacked, each time that the request is postponed for that reason.
+	// Uncounted accumulates the counts missing from Census each time the request is postponed for lack of them.
 	Uncounted []payload.Miss
 	// Unexecuted is the number of trailing replies that are placeholders for calls to be retried, because the ACL users
 	// changed between two attempts.
@@ -101,8 +101,8 @@ type Request struct {
 	// that a call has changed something.
 	NeedsLog bool
 	// Postponed means that the calls from len(Replies) on have not run, and can be proposed again. Held means that the
-	// first of them writes to a locked key, and has to wait for Machine.Released. With Moving, it has met a slot in a
-	// migration instead, and has to wait for Machine.OwnershipChanged.
+	// first of them writes to a locked key, and has to wait for Machine.Released. If Moving is also set, it accessed a
+	// migrating slot instead, and has to wait for Machine.OwnershipChanged.
 	Postponed, Held, Moving bool
 }
 
@@ -249,8 +249,8 @@ func DecodeCalls(data []byte) (calls []Call, err error) {
 	return calls, err
 }
 
-// postponeRest leaves the calls without a reply for another proposal. users is the current version of the users, which
-// only the earlier calls of the request can have changed.
+// postponeRest defers the unanswered calls to another proposal. users is the current ACL version, which only the
+// request's earlier calls can have changed.
 func (r *Request) postponeRest(users uint64) {
 	r.Postponed = true
 	if r.Users != Unchecked {
@@ -288,7 +288,7 @@ type requestResult struct {
 	awaits    bool // a read has met a slot that may be about to arrive
 }
 
-// Unchecked is the version of the users in requests of the nodes themselves, which no rules restrict.
+// Unchecked is the ACL version for a node's own requests, to which no rules apply.
 const Unchecked = ^uint64(0)
 
 // UserVersion returns the version of the users.
@@ -303,28 +303,27 @@ func (tx *Txn) UsersChanged() bool {
 	return tx.request.checked != tx.ks.Users && tx.request.checked != Unchecked && tx.request.caller != ""
 }
 
-// ActAs makes another user the caller of the rest of the request. The calls were checked by the rules of
-// that user.
+// ActAs switches the caller for the rest of the request. The remaining calls have already been authorized for user.
 func (tx *Txn) ActAs(user string) { tx.request.caller = user }
 
-// Login makes another user the caller of the rest of the request, whose calls nobody has checked.
+// Login switches the caller for the rest of the request. The remaining calls have not been authorized yet.
 func (tx *Txn) Login(user string) {
 	tx.request.caller = user
-	// The version before the first user was set: if there are rules by now, the calls are checked.
+	// Version 0 predates the first user, so the calls are checked if any rules exist.
 	tx.request.checked = 0
 }
 
-// Denied records that the caller was denied something.
+// Denied records an ACL denial for the caller.
 func (tx *Txn) Denied(d Denied) {
 	d.Caller = tx.request.caller
 	tx.result.denied = append(tx.result.denied, d)
 }
 
-// Denied is something that a caller was denied.
+// Denied describes an ACL denial.
 type Denied struct {
 	Reason uint8  // a reason of package acl
 	Object string // the command, key or channel
-	Script bool   // a script has tried it
+	Script bool   // attempted by a script
 	Caller string
 }
 

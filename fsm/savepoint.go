@@ -86,7 +86,7 @@ func (tx *Txn) rollback(s *savepoint) {
 	tx.request.checked = s.checked
 }
 
-// changeDB returns a database for a change. A call must change databases in no other way, or it cannot be undone.
+// changeDB returns a database for modification. All database changes must go through it so that they can be undone.
 func (tx *Txn) changeDB(db int) *keyspace.Database {
 	d := &tx.ks.DBs[db]
 	tx.savedDBs.record(db, d)

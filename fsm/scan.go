@@ -32,7 +32,7 @@ func (tx *Txn) iterate(lower, upper []byte) *rowIterator {
 	return &rowIterator{Iterator: it, rows: &tx.rows, call: tx, version: tx.Version()}
 }
 
-// iterateServed is iterate for the rows of the current database from an engine key on, without the hidden ones.
+// iterateServed is like iterate, but covers the current database from the given engine key and skips hidden rows.
 func (tx *Txn) iterateServed(from []byte) *rowIterator {
 	it := tx.iterate(from, layout.AppendSpace(nil, layout.TableRow, tx.space()+1))
 	if it != nil {
@@ -41,7 +41,7 @@ func (tx *Txn) iterateServed(from []byte) *rowIterator {
 	return it
 }
 
-// iterateRows is iterateServed from a position on.
+// iterateRows is like iterateServed, but starts at a position.
 func (tx *Txn) iterateRows(from uint64) *rowIterator {
 	return tx.iterateServed(layout.AppendRowKey(make([]byte, 0, layout.RowPrefix), tx.space(), from, nil))
 }
@@ -183,8 +183,8 @@ type keyedRow struct {
 	row Row
 }
 
-// rowIterator decodes the rows that an iterator of the engine passes, and charges for them. Apart from skipping hidden
-// slots, it leaves it to Txn.visibilityOf to judge them.
+// rowIterator decodes and charges for the rows from an engine iterator. It skips hidden slots, but leaves all other
+// visibility checks to Txn.visibilityOf.
 type rowIterator struct {
 	*changeset.Iterator
 	version  uint32        // of the cluster
@@ -208,8 +208,8 @@ func (it *rowIterator) Next() bool { return it.skipHidden(it.Iterator.Next()) }
 // SeekGE moves to the first row from an engine key on, and reports whether there is one.
 func (it *rowIterator) SeekGE(key []byte) bool { return it.skipHidden(it.Iterator.SeekGE(key)) }
 
-// skipHidden passes each range of hidden slots with one seek, however many rows the range has. Where home keys
-// lie among the hidden rows, it has to pass those one by one.
+// skipHidden skips each range of hidden slots with one seek, regardless of its size. If home keys are interleaved with
+// the hidden rows, it has to step over the rows one by one.
 func (it *rowIterator) skipHidden(valid bool) bool {
 	for valid && it.owner != nil && !it.Failed() {
 		position, key := it.split()
@@ -306,8 +306,7 @@ func (it *rowIterator) row(lazy bool) (position uint64, key []byte, row Row) {
 	return position, key, row
 }
 
-// Position returns the position of the current row and about how many bytes it takes to pass it, without decoding the
-// row.
+// Position returns the current row's position and roughly the bytes read to step over it, without decoding the row.
 func (it *rowIterator) Position() (position uint64, size int) {
 	position, key := it.split()
 	stored, _ := it.size()

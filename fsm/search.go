@@ -18,7 +18,7 @@ func (tx *Txn) HasIndexes() bool { return tx.ks.DBs[tx.db].IndexRows != 0 }
 // indexes returns the keeper of the indexes of the current database.
 func (tx *Txn) indexes() indexing.Keeper { return indexing.Of(IndexesOf(tx)) }
 
-// scheduleIndexSteps lets the indexes of all databases look for work.
+// scheduleIndexSteps schedules background index work in every database that has indexes.
 func (tx *Txn) scheduleIndexSteps() {
 	defer tx.Use(tx.db)
 	for db := range keyspace.Databases {
@@ -150,7 +150,7 @@ func (s indexStore) Nanos() int64 {
 	return 0
 }
 
-// Searching is IndexesOf for a command that returns the reply of a search as it is. The result is an index.Reading if
+// Searching is like IndexesOf, for a command that returns a search reply unmodified. The result is an index.Reading if
 // that reply goes straight to a client.
 func (in Internal) Searching() index.Database {
 	tx := in.tx
@@ -229,7 +229,7 @@ func (s searchSnapshot) Resume(fn func()) error {
 		defer func() {
 			refusal = tx.replies.refusal
 			if refusal.IsError() {
-				_ = recover() // that of Txn.refuse
+				_ = recover() // the panic raised by Txn.refuse
 			}
 		}()
 		tx.cost.beginCall(0)

@@ -24,7 +24,7 @@ type DBStats struct {
 type Stats struct {
 	DB          [Databases]DBStats
 	ExpiredKeys uint64 // deleted after their expiry time
-	// ExpiredFields are those of hashes that were deleted after their expiry time.
+	// ExpiredFields counts the hash fields deleted after their expiry time.
 	ExpiredFields uint64
 	EvictedKeys   uint64 // evicted because the data set or a database exceeded its limit
 	KeyHits       uint64 // reads of existing keys

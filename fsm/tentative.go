@@ -39,18 +39,19 @@ func (tx *Txn) hasKey(key []byte) bool {
 	return tx.Peek(key) != nil
 }
 
-// NeedLog records that the request has an effect that only the log can have. That aborts a read.
+// NeedLog records that the request has an effect that must go through the log. This aborts a read.
 func (tx *Txn) NeedLog() { tx.result.needsLog = true }
 
 // TriesWrites reports whether a read may call TryWrite. A write that would be rejected is left to the log, which
-// rejects it. So is a write to which a read would apply the restrictions of Redis Cluster, while the log does not yet.
+// rejects it. So is a Redis Cluster client's write before gate.ClusterRules, because a read would enforce restrictions
+// that the log does not.
 func (tx *Txn) TriesWrites() bool {
 	return tx.request.tries == TryWrites && !tx.RefusesWrites() &&
 		(!tx.Clustered() || tx.Version() >= gate.ClusterRules)
 }
 
-// TryWrite runs a command that writes within a read. Unless the command ends without a change, the read is aborted.
-// That includes a command that exceeds a limit or panics: the log decides on its reply.
+// TryWrite tentatively runs a write command within a read. It aborts the read if the command attempts a change, exceeds
+// a limit or panics; the reply then comes from the logged execution.
 func (tx *Txn) TryWrite(command func() resp.Reply) (reply resp.Reply) {
 	tx.entry.padding = 0
 	defer func() {
@@ -87,8 +88,8 @@ func (x executor) tryWrite(args [][]byte) resp.Reply {
 // short dry run on its current state, discarding the replies. This only decides where a call runs, so a stale state
 // cannot produce a wrong reply.
 
-// dryRunCostMax is what the reads of one proposal may cost together: a few milliseconds, which is about the price of
-// another round of the log.
+// dryRunCostMax limits the total cost of a proposal's reads to a few milliseconds, roughly the price of another round
+// trip through the log.
 const dryRunCostMax = 50_000
 
 // FirstCostly returns the index of the first call that should be kept out of the log, or -1. That is a read, or a

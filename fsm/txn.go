@@ -83,8 +83,8 @@ func (tx *Txn) setRequest(req *Request) {
 	tx.rows.NoTouch = req.NoTouch
 }
 
-// NextCommand prepares for a command of the current call, of which a script may have many. For count and notify
-// see CountLookups. The rows and collections that earlier commands have got must not be used any more.
+// NextCommand prepares for the current call's next command; a script may run many. It invalidates the rows and
+// collections obtained by earlier commands. For count and notify, see CountLookups.
 func (tx *Txn) NextCommand(count, notify bool) {
 	if tx.InLog() {
 		tx.changes.FreeReplaced()
@@ -121,7 +121,7 @@ func (tx *Txn) Clustered() bool {
 	return tx.request.clustered || tx.Ownership() != nil && tx.ks.Placement() == nil
 }
 
-// SetInScript marks the following calls as those of a script, which needs whole replies from LongReply.
+// SetInScript marks the following calls as coming from a script, which needs whole replies from LongReply.
 func (tx *Txn) SetInScript(inScript bool) { tx.replies.setInScript(inScript) }
 
 // InScript reports whether a script has made the call.

@@ -155,7 +155,7 @@ func (s typeStore) locate(id pageID) (space uint32, hash uint64, key []byte) {
 	return id.space, layout.PageHash(id.collection, id.number), s.tx.pageKeyBuffer[:]
 }
 
-// findPage returns the row of a page, or nil, and tells the workspace where it is.
+// findPage returns a page's row, or nil, and caches its change in the workspace.
 func (s typeStore) findPage(id pageID) *Row {
 	row, c := s.tx.findChange(s.locate(id))
 	if c == nil {

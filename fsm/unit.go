@@ -47,7 +47,7 @@ func (e *entryState) callSeed() uint64 {
 	return layout.Mix(e.seed + layout.Mix(e.index+layout.Mix(e.writes)))
 }
 
-// isFullWith reports whether the entry reaches one of its limits with this much more cost and bytes.
+// isFullWith reports whether adding cost and bytes would bring the entry to one of its limits.
 func (e *entryState) isFullWith(cost, bytes int64) bool {
 	return e.work.Cost+cost >= entryCostMax>>e.halvings || e.bytes+bytes >= entryBytesMax>>e.halvings
 }
@@ -105,7 +105,7 @@ func (u *unit) abort(reply resp.Reply) {
 	panic(cutOff{})
 }
 
-// checkBytes aborts the unit if it takes more bytes than it may change.
+// checkBytes aborts the unit if bytes exceeds its size limit.
 func (u *unit) checkBytes(bytes int64) {
 	if u.bytesMax > 0 && bytes > u.bytesMax {
 		u.abort(errUnitBytes(u.bytesMax))
@@ -131,11 +131,11 @@ func (tx *Txn) UnitBytes() int64 {
 	return tx.env.scaled(max(int64(tx.ks.Settings.UnitMB)<<20, unitBytesMin))
 }
 
-// boundBytes aborts the unit if it has changed more bytes than it may.
+// boundBytes aborts the unit if its changes exceed its size limit.
 func (tx *Txn) boundBytes() { tx.unit.checkBytes(tx.changes.Charged()) }
 
-// AddScriptCost adds what a script has cost besides its commands to the cost of the entry. The script itself is limited
-// by Settings.Instructions instead of unitCostMax.
+// AddScriptCost charges the entry for a script's own cost, excluding its commands. The script itself is limited by
+// Settings.Instructions instead of unitCostMax.
 func (tx *Txn) AddScriptCost(units int64) {
 	if tx.mode.writes() {
 		tx.entry.work.Cost += max(units, 0)
@@ -150,7 +150,7 @@ func (tx *Txn) mustWait() bool {
 	return tx.unit.failure.Cause == resp.CauseKeyLocked || tx.metMovingSlot() || tx.lacksCounts()
 }
 
-// explainWait tells a request why its last unit must wait.
+// explainWait records in req why its last unit must wait.
 func (tx *Txn) explainWait(req *Request) {
 	req.Held, req.Moving = !tx.lacksCounts(), tx.metMovingSlot()
 	if tx.lacksCounts() {

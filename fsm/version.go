@@ -38,13 +38,13 @@ func (tx *Txn) Succeed() {
 	tx.changeOwnership(func(o *Ownership) { o.Suspended = true })
 }
 
-// VersionOf returns the version that clients see of a row of the current database.
+// VersionOf returns the client-visible version of a row in the current database.
 func (tx *Txn) VersionOf(row *Row) uint64 { return tx.ks.DBs[tx.db].VersionOf(row) }
 
-// noteArrival gives all keys of a database a new version, because they have come from another database as a whole.
+// noteArrival bumps every key's version in db after its entire contents have arrived from another database.
 func (tx *Txn) noteArrival(db int) { tx.ks.BumpVersions(tx.changeDB(db), tx.entry.index, tx.clock.now) }
 
-// HighestVersion returns a number that no version of a key exceeds.
+// HighestVersion returns an upper bound on all key versions.
 func (tx *Txn) HighestVersion() uint64 { return tx.ks.Version }
 
 // RaiseVersion makes all later versions of keys higher than version.

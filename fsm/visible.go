@@ -43,7 +43,7 @@ func (tx *Txn) visibilityOf(key []byte, row *Row, dropped indexing.Dropped) visi
 	return tx.visibilityOfKey(key, row.ExpireAt, dropped)
 }
 
-// visibilityOfKey is visibilityOf for a key of a client, of whose row only the expiry time is known.
+// visibilityOfKey is like visibilityOf, for a client key when only its expiry time is known.
 func (tx *Txn) visibilityOfKey(key []byte, expireAt int64, dropped indexing.Dropped) visibility {
 	switch {
 	case tx.clock.hasExpired(expireAt):
@@ -127,8 +127,8 @@ func (tx *Txn) Count(db int) int64 {
 	return keys - expired - dropped.Len()
 }
 
-// countExpiring counts the keys of the current database that expire up to a time and pass a test, among those that
-// keyspace.State.Visible counts. The expiry table has no kinds, so it tells system rows by their names.
+// countExpiring counts the keys in the current database that expire by until and satisfy test, among those counted by
+// keyspace.State.Visible. The expiry table does not store kinds, so system rows are recognized by name.
 func (tx *Txn) countExpiring(until int64, test func(key []byte, at int64) bool) (n int64) {
 	o := tx.ownershipOf(tx.db)
 	tx.walkExpiring(tx.db, until, func(at int64, key []byte) bool {

@@ -27,9 +27,9 @@ type workspace struct {
 }
 
 const (
-	// openValuesMax is more than the keys of the usual commands. Further values are allocated.
+	// openValuesMax exceeds the number of keys in a typical command. Further values are allocated.
 	openValuesMax = 4
-	// pageSlots is enough for the pages that most calls pass. A page that loses its slot is found by its key.
+	// pageSlots is enough for the pages that most calls visit. A page that loses its slot is found by its key.
 	pageSlots = 1 << 9
 )
 
@@ -154,7 +154,7 @@ func (w *workspace) forgetChanges() {
 	w.lastKey = nil
 }
 
-// endEntry follows the last call of a log entry.
+// endEntry must be called after a log entry's last call.
 func (tx *Txn) endEntry() {
 	tx.workspace.endCommand()
 	tx.workspace.forgetChanges()

@@ -277,7 +277,7 @@ func (tx *Txn) storeUnseen(key []byte, row Row) (before, after layout.RowInfo) {
 	return before, after
 }
 
-// storeSystem stores or deletes a row of the state machine itself in the current database. The caller charges for that.
+// storeSystem stores or deletes a system row in the current database. The caller must charge for the write.
 func (tx *Txn) storeSystem(key []byte, row Row) (before, after layout.RowInfo) {
 	var r replacement
 	tx.storeRow(key, row, &r)

@@ -124,8 +124,8 @@ func (r *Row) HasTimes() bool {
 	return r.Kind != String && r.Kind != Page && r.Kind != System && len(r.Value) > 0 && r.Value[0]&FormTimes != 0
 }
 
-// FieldsDue returns when the first element of a value with FormTimes expires, or 0. A value in pages has that time at
-// the beginning of Trees.Extra. A packed value has it as the first of its PackedTimes.
+// FieldsDue returns when the first element of a value with FormTimes expires, or 0. A paged value stores that time at
+// the start of Trees.Extra, and a packed value as the first of its PackedTimes.
 func (r *Row) FieldsDue() int64 {
 	if !r.HasTimes() {
 		return 0

@@ -85,7 +85,7 @@ func CountPacked(b []byte) int {
 	return count
 }
 
-// SkipPacked passes up to limit of the PackedEntries. It returns their number, and the offset at which they end.
+// SkipPacked skips up to limit packed entries. It returns the number skipped and the offset after them.
 func SkipPacked(b []byte, limit int) (count, at int) {
 	for ; at < len(b) && count < limit; count++ {
 		_, end, ok := shortEntryAt(b, at)
@@ -100,7 +100,8 @@ func SkipPacked(b []byte, limit int) (count, at int) {
 	return count, at
 }
 
-// FindPacked searches the PackedEntries from an offset on for a name. It also returns how many entries it has passed.
+// FindPacked searches the packed entries for name, starting at the given offset. It also returns the number of entries
+// skipped.
 func FindPacked(b []byte, at int, name []byte) (place [2]int, passed int, found bool) {
 	for ; at < len(b); passed++ {
 		// Most names differ in their length or in their last byte.

@@ -48,7 +48,7 @@ func (r *Row) OrNil() *Row {
 // string's length.
 func (r *Row) IsInParts() bool { return r.Kind == LongString && len(r.Value) == 8 }
 
-// ValueSize returns the length of the value, also if the value was left on disk.
+// ValueSize returns the length of the value, even if the value was left on disk.
 func (r *Row) ValueSize() int {
 	if r.IsInParts() {
 		return int(binary.BigEndian.Uint64(r.Value))

@@ -30,7 +30,7 @@ type Rows interface {
 	// Delete deletes a key with its pages, and reports whether the key existed.
 	Delete(key []byte) bool
 	// ReadPart returns the bytes of a string that a lookup has left on disk (see Row.IsInParts), from an offset to the
-	// end of the stored part that has the offset. They are valid until closer is closed. After an error, closer is nil.
+	// end of the stored part that contains it. They are valid until closer is closed. After an error, closer is nil.
 	ReadPart(key []byte, row Row, from int64) (part []byte, closer io.Closer)
 	// Fail records that stored bytes are damaged. The node stops instead of replying.
 	Fail(err error)

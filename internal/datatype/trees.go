@@ -38,7 +38,7 @@ func (t *Trees) attach(s Store) {
 // OpenTrees decodes the value of a row with FormTree.
 func OpenTrees(s Store, value []byte) *Trees { return OpenTreesIn(nil, s, value) }
 
-// OpenTreesIn is OpenTrees in the memory of t, which must be zero. It allocates if t is nil.
+// OpenTreesIn is like OpenTrees, but decodes into t, which must be zero. It allocates if t is nil.
 func OpenTreesIn(t *Trees, s Store, value []byte) *Trees {
 	if t == nil {
 		t = new(Trees)

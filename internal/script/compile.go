@@ -25,13 +25,13 @@ type proto struct {
 	cells         []int // parameters that nested functions use
 	dots          bool
 	ups           []upvalue
-	weight        int // number of calls that a call counts as for the depth of the stack
+	weight        int // how much one call adds to the stack depth
 	line          int
 	source, chunk string
 }
 
-// nestingPerDepth is the number of nested expressions that count as a call for the depth of the stack, since
-// they use Go's stack.
+// nestingPerDepth is the number of nested expressions that count as one call towards the stack depth, since they use
+// Go's stack.
 const nestingPerDepth = 10
 
 type compiler struct {

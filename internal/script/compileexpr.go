@@ -243,7 +243,7 @@ func (c *compiler) binary(e *binaryExpr) evaluate {
 			a, th := left(f), f.th
 			stack, top := th.stack, th.top
 			if s := a.str(); s != nil && len(s.s) >= markedText {
-				th.alloc(1)[0] = a // where its memory counts
+				th.alloc(1)[0] = a // keep it on the stack for memory accounting
 			}
 			b := right(f)
 			th.stack = stack
@@ -382,7 +382,7 @@ func (c *compiler) table(e *tableExpr) evaluate {
 			return value{o: t}
 		}
 		stack, top := th.stack, th.top
-		held := th.alloc(1 + min(list, flush)) // where the memory of table and elements counts
+		held := th.alloc(1 + min(list, flush)) // keep the table and elements visible to memory accounting
 		held[0] = value{o: t}
 		pending := held[1:1]
 		for _, item := range items {

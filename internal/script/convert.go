@@ -115,7 +115,7 @@ func (r *run) fromAggregate(reply *resp.Reply) value {
 	return r.built()
 }
 
-// eachElement calls fn for the elements of an aggregate, also if they are made while they are read.
+// eachElement calls fn for each element of an aggregate, even if it is streamed.
 func eachElement(reply *resp.Reply, fn func(e *resp.Reply)) {
 	part := func(elems []resp.Reply) error {
 		for i := range elems {
@@ -125,13 +125,13 @@ func eachElement(reply *resp.Reply, fn func(e *resp.Reply)) {
 	}
 	if s := reply.Stream; s != nil {
 		defer s.Close()
-		_ = s.EachPart(part) // an error of a read also ends the script
+		_ = s.EachPart(part) // a read error also ends the script
 		return
 	}
 	_ = part(reply.Elems)
 }
 
-// eachPair is eachElement for an aggregate of pairs. A last element without another is omitted.
+// eachPair is eachElement for an aggregate of pairs. An unpaired final element is omitted.
 func eachPair(reply *resp.Reply, fn func(k, v *resp.Reply)) {
 	var key resp.Reply
 	odd := false
@@ -217,7 +217,7 @@ func (r *run) tableReply(t *table, depth int) resp.Reply {
 		}
 	}
 	var elems resp.List
-	if depth == 1 { // each list that encodes has a buffer, and tables may be nested very deeply
+	if depth == 1 { // each encoding list needs a buffer, and tables may be nested very deeply
 		elems = resp.NewList(resp.Array, r.replyProto)
 	}
 	n := 0
@@ -237,7 +237,7 @@ func (r *run) tableReply(t *table, depth int) resp.Reply {
 // expectedMax limits the elements of a reply that are counted and allocated before the run has paid for them.
 const expectedMax = 16
 
-// manyTexts is the length from which on a table may be returned without another copy of its strings.
+// manyTexts is the minimum length at which a table may be returned without copying its strings again.
 const manyTexts = 10_000
 
 // textsOf returns the elements of a table if all of them are strings, and nil otherwise.

@@ -85,8 +85,8 @@ func (b builder) functions(t *table, functions map[string]func(*thread, []value)
 	}
 }
 
-// lean are the functions that do not read their string arguments as a whole, or charge for that themselves.
-// So a script that reads a long string byte by byte is not charged for the whole string each time.
+// lean lists the functions that either do not read their entire string arguments or charge for them on their own. This
+// way, a script that reads a long string byte by byte is not charged for the whole string each time.
 var lean = map[string]bool{
 	"byte": true, "len": true, "sub": true, "find": true, "match": true, "gmatch": true, "gsub": true, "type": true,
 	"tostring": true, "select": true, "insert": true, "assert": true, "error": true, "call": true,

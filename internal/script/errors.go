@@ -68,8 +68,7 @@ func (th *thread) argType(args []value, i int, want string) {
 	th.argError(i, want+" expected, got "+got)
 }
 
-// describe reports whether a value comes from a variable, a field or a method, and returns the name of that, for
-// errors.
+// describe returns the kind and name of the variable, field or method that e refers to, for error messages.
 func describe(e expr) (kind, name string) {
 	switch x := e.(type) {
 	case *parenExpr:

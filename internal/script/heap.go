@@ -32,7 +32,7 @@ func keepHeap(r *run, cost int64) *heap {
 	return h
 }
 
-// restore brings a run to where loading the library would have brought it, for a call of this function.
+// restore puts the run into the state that loading the library would produce, ready to call the given function.
 func (r *run) restore(h *heap, function string) {
 	r.left -= h.cost
 	r.lastID = h.lastID

@@ -351,7 +351,7 @@ func luaToNumber(th *thread, args []value) []value {
 	return th.ret(parseRadix(s, radix))
 }
 
-// parseRadix parses an integer as C's strtoul does, to which "-1" is the highest number.
+// parseRadix parses an integer as C's strtoul does, so "-1" wraps around to the maximum value.
 func parseRadix(s string, radix int) value {
 	negative := strings.HasPrefix(s, "-")
 	if negative || strings.HasPrefix(s, "+") {

@@ -231,7 +231,7 @@ func (d directive) float(n float64) string {
 	return d.signed(sign, "", s, true)
 }
 
-// quote prints a string as a literal of Lua.
+// quote formats s as a Lua string literal.
 func quote(s string) string { return `"` + quoteEscapes.Replace(s) + `"` }
 
 var quoteEscapes = strings.NewReplacer(`"`, `\"`, `\`, `\\`, "\n", "\\\n", "\r", `\r`, "\x00", `\000`)

@@ -37,7 +37,7 @@ func newJSONConfig() *jsonConfig {
 
 var jsonFunctions = jsonFor(nil)
 
-// jsonFor returns the functions of cjson for a configuration; nil stands for that of the run.
+// jsonFor returns the cjson functions bound to own, or to the run's configuration if own is nil.
 func jsonFor(own *jsonConfig) map[string]func(*thread, []value) []value {
 	with := func(f func(th *thread, c *jsonConfig, args []value) []value) func(*thread, []value) []value {
 		return func(th *thread, args []value) []value {

@@ -6,7 +6,7 @@ import (
 	"unicode/utf8"
 )
 
-// jsonReader decodes a value. Tokens have their names in the errors of cjson.
+// jsonReader decodes a value. Tokens are identified by the names that cjson uses in errors.
 type jsonReader struct {
 	th    *thread
 	c     *jsonConfig

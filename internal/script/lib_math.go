@@ -58,7 +58,7 @@ func twoArgs(f func(a, b float64) float64) func(*thread, []value) []value {
 	}
 }
 
-// mathFmod charges for each bit by which its arguments differ: math.Mod takes a step for it.
+// mathFmod charges for the difference between its arguments' binary exponents, since math.Mod takes one step per bit.
 func mathFmod(th *thread, args []value) []value {
 	a := th.checkNumber(args, 0)
 	b := th.checkNumber(args, 1)

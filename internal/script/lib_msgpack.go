@@ -19,7 +19,7 @@ var msgpackFunctions = map[string]func(*thread, []value) []value{
 	},
 }
 
-// maxPackDepth is the depth from which on cmsgpack encodes nil instead of a table.
+// maxPackDepth is the depth at which cmsgpack starts encoding nil instead of a table.
 const maxPackDepth = 16
 
 type packer struct {

@@ -15,7 +15,7 @@ const (
 	maxAlign   = 8
 )
 
-// layout parses a format of the library struct.
+// layout parses a format string for the struct library.
 type layout struct {
 	th    *thread
 	fmt   string

@@ -82,7 +82,7 @@ func Load(source []byte, o Options) (*Library, error) {
 
 // loadHost is the Host while a library is loaded, which must not call commands.
 type loadHost struct {
-	spoke bool // there was a message, which each call is to repeat
+	spoke bool // the library logged a message, which every call must repeat
 }
 
 func (*loadHost) Call([][]byte) (resp.Reply, int64) {
@@ -152,7 +152,7 @@ func (th *thread) load(l *Library) *luaError {
 	return failure
 }
 
-// loadingLimit is more than a library that was accepted takes to register its functions.
+// loadingLimit exceeds the instructions that any accepted library needs to register its functions.
 const loadingLimit = 1 << 40
 
 // Call calls a function of the library.

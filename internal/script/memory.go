@@ -23,9 +23,9 @@ const (
 
 // memory is a run's memory accounting state.
 type memory struct {
-	maximum int64 // what the script may take; 0: there is no bound
-	kept    int64 // what it could reach when that was counted last
-	since   int64 // the instructions until then
+	maximum int64 // the script's limit in bytes; 0: no limit
+	kept    int64 // reachable bytes at the last count
+	since   int64 // instructions spent as of the last count
 	round   uint16
 }
 
@@ -139,7 +139,7 @@ func (c *counter) values(all []value) {
 	}
 }
 
-// value counts a value unless that was done in this round. Other runs may use what is shared.
+// value counts v unless it was already counted in this round. It skips shared values, which other runs may be using.
 func (c *counter) value(v value) {
 	switch x := v.o.(type) {
 	case *str:
@@ -160,7 +160,7 @@ func (c *counter) value(v value) {
 			x.round = c.round
 			c.rest = append(c.rest, x)
 		}
-	case *cell: // a variable that a function uses, perhaps one that is yet to be made
+	case *cell: // a captured variable, whose closure may not exist yet
 		c.value(x.v)
 	case *native:
 		c.values(x.uses)

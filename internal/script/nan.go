@@ -15,8 +15,8 @@ func notNumber(first, second float64) float64 {
 	return math.Float64frombits(negative)
 }
 
-// plus, minus and times compute a+b, a-b and a*b of two numbers in an expression. There the second operand of a
-// sum or a product counts as the first one.
+// plus, minus and times compute a+b, a-b and a*b of two numbers in an expression. For sums and products, a NaN in the
+// second operand takes precedence.
 func plus(a, b float64) float64 {
 	if n := a + b; n == n {
 		return n

@@ -55,7 +55,7 @@ func (p *parser) expect(t token) {
 	p.next()
 }
 
-// expectClosing skips the token t, which closes the token open of this line. Any other token is an error.
+// expectClosing consumes t, which closes the token open found on the given line. Any other token is an error.
 func (p *parser) expectClosing(t, open token, line int) {
 	if p.tok != t && line != p.line {
 		p.failHere(fmt.Sprintf("'%s' expected (to close '%s' at line %d)", t, open, line))
@@ -81,7 +81,7 @@ func (p *parser) enter() {
 
 func (p *parser) leave() { p.depth-- }
 
-// higher notes that the tree of the current expression has got a new root, and checks its height.
+// higher records that the current expression tree has gained a new root, and checks its height.
 func (p *parser) higher() {
 	p.high++
 	p.fn.deepest = max(p.fn.deepest, p.depth+p.high)
@@ -97,7 +97,7 @@ func (p *parser) open(loop bool) {
 func (p *parser) close() {
 	last := len(p.fn.scopes) - 1
 	if last < 0 {
-		return // an error is on its way, in another function
+		return // unwinding from a syntax error in another function
 	}
 	s := p.fn.scopes[last]
 	p.fn.scopes = p.fn.scopes[:last]

@@ -85,7 +85,7 @@ func (s *spares) empty() {
 	s.list = emptied(s.list, keptValues)
 }
 
-// emptied clears the elements of s and returns it without them, or returns nil if it has room for more than most.
+// emptied zeroes and truncates s for reuse, or returns nil if its capacity exceeds most.
 func emptied[T any](s []T, most int) []T {
 	if cap(s) > most {
 		return nil
@@ -108,7 +108,7 @@ func (r *run) room(n int) []byte {
 	return room
 }
 
-// frozen returns bytes that will never change as a string.
+// frozen converts b to a string without copying. b must never be modified afterwards.
 func frozen(b []byte) string { return unsafe.String(unsafe.SliceData(b), len(b)) }
 
 // copied returns a copy of b as a string.

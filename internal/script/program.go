@@ -16,7 +16,7 @@ func sortedNames(m map[string]func(*thread, []value) []value) []string {
 	return slices.Sorted(maps.Keys(m))
 }
 
-// redisError is an error with a text of Redis.
+// redisError is an error whose message matches Redis's.
 type redisError string
 
 func (r redisError) Error() string { return string(r) }

@@ -50,7 +50,7 @@ func (r *run) errorTable(message string) value {
 	return value{o: t}
 }
 
-// failRedis raises an error as the functions of the table redis do.
+// failRedis raises an error in the format used by the redis.* functions.
 func (th *thread) failRedis(message string) { th.raise(th.r.errorTable(message)) }
 
 // commandArgs converts the arguments of redis.call. problem is the error, or "". The slice is valid until the

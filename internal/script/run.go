@@ -17,7 +17,7 @@ type run struct {
 	building []*table
 }
 
-// state is the budget of a run, and everything else but its Lua variables.
+// state holds a run's budget and all its other state, except for Lua variables.
 type state struct {
 	host       Host
 	env        *environment
@@ -36,8 +36,8 @@ type state struct {
 	random     uint64
 	lastID     uint64
 	json       *jsonConfig
-	nested     int // calls of Lua from Go
-	depth      int // calls of Lua, of all threads: those that wait keep their stacks
+	nested     int // nested calls from Go into Lua
+	depth      int // Lua call depth over all threads, since waiting threads keep their stacks
 	threads    []*thread
 	memory     memory
 	loading    *loading
@@ -78,8 +78,7 @@ func (r *run) chargeBytes(n int) { r.charge(int64(n) / bytesPerUnit) }
 // chargeSlots charges for reading or copying n slots of a table.
 func (r *run) chargeSlots(n int) { r.charge(int64(n) / placesPerUnit) }
 
-// longText is the length from which on a run is charged for comparing or reading a string, and not only for
-// creating it.
+// longText is the length above which a run is charged for comparing or reading a string, and not only for creating it.
 const longText = 64
 
 // pay charges for comparing or reading a value if it is a long string.
@@ -155,7 +154,7 @@ func (r *run) checkStop(more int64) {
 	}
 }
 
-// reserveMin is how much memory a run takes at once without asking.
+// reserveMin is the size threshold below which allocations need no reservation.
 const reserveMin = 4 << 20
 
 // reserve asks for the memory of a large string or table.
@@ -208,9 +207,9 @@ type thread struct {
 	tail    []value // arguments of the call that replaces a function
 	stack   []value
 	top     int
-	highest int       // that top has been
+	highest int       // high-water mark of top
 	full    [][]value // see below
-	nested  int       // calls of Lua from Go in this thread
+	nested  int       // nested calls from Go into Lua in this thread
 	depth   int       // calls of Lua in this thread
 	id      uint64
 	co      *coroutine // nil in the main thread
@@ -227,11 +226,11 @@ type frame struct {
 
 // activation is the part of a frame that belongs to one call.
 type activation struct {
-	cl      *closure // nil for a function of Go
+	cl      *closure // nil for a Go function
 	regs    []value
 	varargs []value
 	ret     []value
-	site    *site // where it is
+	site    *site // current source position
 	tailFn  *closure
 	tail    bool // it has replaced its caller
 }

@@ -287,8 +287,8 @@ func (t *table) refill(r *run, rest []value, nodes []node) {
 	}
 }
 
-// next returns the entry after that of a key. found is false if the key is not in the table. It charges for
-// empty positions, of which a table that was large once has many.
+// next returns the entry that follows key. found is false if the key is not in the table. It charges for empty slots,
+// since a formerly large table can have many.
 func (t *table) next(r *run, key value) (k, v value, more, found bool) {
 	i := 0
 	if !key.isNil() {

@@ -42,7 +42,7 @@ type native struct {
 	fn   func(t *thread, args []value) []value
 	id   uint64
 	lean bool    // see the variable lean
-	uses []value // what fn keeps
+	uses []value // values retained by fn
 }
 
 // closure is a function written in Lua.
@@ -82,8 +82,8 @@ func constant(s string) *str {
 	return c
 }
 
-// sum returns the hash of a string, which determines the order of pairs. It is that of Lua 5.1 with Redis's
-// change: all bytes count.
+// sum returns the hash of a string, which determines the order of pairs. It uses Lua 5.1's hash function, modified as
+// in Redis to cover every byte.
 func (s *str) sum() uint32 {
 	if !s.hashed {
 		h := uint32(len(s.s))

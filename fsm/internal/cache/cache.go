@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	shardCount = 64 // a Batch has a bit of a uint64 for each
+	shardCount = 64 // a Batch tracks the shards in a uint64 bitmask
 	// A row may take 1/rowShare of its shard. Larger rows are not cached.
 	rowShare = 4
 	// shrinkStep is how many bytes a shard gives up with each new row after its limit was lowered.

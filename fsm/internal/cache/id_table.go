@@ -70,7 +70,7 @@ func (t *IDTable[V]) Prefetch(id uint64) {
 	}
 }
 
-// Set gives id a value, which must not be the zero value, and returns the previous one.
+// Set stores a non-zero value for id and returns the previous value.
 func (t *IDTable[V]) Set(id uint64, value V) (previous V) {
 	if 4*t.count >= 3*len(t.slots) {
 		t.moveTo(make([]tableSlot[V], max(2*len(t.slots), idTableMin)))

@@ -140,7 +140,7 @@ func (c cell) export(row *datatype.Row, copies *Arena) {
 	}
 }
 
-// describe sets info to that of the row.
+// describe fills in info from the cell's row.
 func (c cell) describe(info *layout.RowInfo) {
 	var row datatype.Row
 	c.view(&row)
@@ -191,7 +191,7 @@ func (t *rowTable) at(ref cellRef) (c cell) {
 	return c
 }
 
-// get returns the cell with an ID.
+// get returns the cell with the given ID.
 func (t *rowTable) get(id uint64) cell { return t.at(t.index.Get(id)) }
 
 // add stores a row, replacing any with the same ID. h supplies the remaining header fields. sum may be 0.

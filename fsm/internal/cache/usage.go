@@ -156,7 +156,7 @@ func (c *Cache) SetClock(now int64) {
 	c.usage.clock.Store(uint32(max(now-c.usage.start.Load(), 0)/usageTick) + clockOrigin + 1)
 }
 
-// SetPolicies takes the eviction policies of a state, and the parameters by which uses are counted.
+// SetPolicies loads the eviction policies and access-counting parameters from ks.
 func (c *Cache) SetPolicies(ks *keyspace.State) {
 	before := c.usage.policies.Load().prefixes
 	c.usage.configure(ks)
@@ -188,7 +188,7 @@ type arrival struct {
 	usage Usage
 }
 
-// Inherit gives a key a usage at the next Batch.PublishInherited. Only the writer may call it.
+// Inherit queues a key's usage, to be applied by the next Batch.PublishInherited. Only the writer may call it.
 func (c *Cache) Inherit(space uint32, hash uint64, u Usage) {
 	c.arrivals = append(c.arrivals, arrival{ID(space, hash), space, u})
 }

@@ -135,7 +135,7 @@ func (h *usageHistory) take(id uint64) (r UsageRecord) {
 	return r
 }
 
-// add adds a record whose id the bucket does not have. If the bucket is full, it drops a record and returns that.
+// add inserts a record whose ID is not yet in the bucket. If the bucket is full, it evicts and returns a record.
 func (b *bucket) add(r UsageRecord, name []byte, u *usage) (dropped UsageRecord, full bool) {
 	if len(name) > min(math.MaxUint8, bucketLength-len(*b)-recordBytes) {
 		name = nil
@@ -156,7 +156,7 @@ func (b *bucket) add(r UsageRecord, name []byte, u *usage) (dropped UsageRecord,
 	return dropped, false
 }
 
-// displace puts r in the place of the most dispensable record, which may be r itself, and returns that record.
+// displace replaces the most dispensable record with r and returns the dropped record, which may be r itself.
 func (b bucket) displace(r UsageRecord, u *usage) UsageRecord {
 	var victim storedRecord
 	dropped, highest := r, u.dispensability(&r)
@@ -232,7 +232,7 @@ func (c *Cache) Forget(id uint64) {
 	s.history.take(id)
 }
 
-// Known returns what the cache or the history knows of the key with an ID. A cached key may have no lastUse.
+// Known returns the usage record for id from the cache or the history. A cached key may have no lastUse.
 func (c *Cache) Known(id uint64) (r UsageRecord, found bool) {
 	s := c.shard(id)
 	s.mu.Lock()

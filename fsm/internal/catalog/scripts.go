@@ -34,7 +34,7 @@ const RanScriptsMax = 500
 
 var countKey = []byte{'n'}
 
-// Script returns the text of the script with a SHA-1. It must not be changed.
+// Script returns the text of the script with the given SHA-1. The text must not be changed.
 func Script(r Rows, sha []byte) (text []byte, ok bool) {
 	if len(sha) != scriptSHABytes {
 		return nil, false
@@ -111,7 +111,7 @@ func appendLines(dst []byte, names []string) []byte {
 // functionKey returns the key of a function. The case of the name does not matter.
 func functionKey(name string) []byte { return []byte("f" + strings.ToLower(name)) }
 
-// LibraryOf returns the name of the library that has a function, or "" if there is none.
+// LibraryOf returns the name of the library that defines the function, or "" if there is none.
 func LibraryOf(r Rows, function []byte) string {
 	return string(libraries(r).get(functionKey(string(function))))
 }
@@ -149,10 +149,10 @@ func DropLibrary(r Rows, name string) bool {
 	return true
 }
 
-// IsScript reports whether a key of keyspace.ScriptsDB is that of a script.
+// IsScript reports whether a key in keyspace.ScriptsDB identifies a script.
 func IsScript(key []byte) bool { return len(key) == scriptSHABytes }
 
-// IsLibrary reports whether a key of keyspace.LibrariesDB is that of a library.
+// IsLibrary reports whether a key in keyspace.LibrariesDB identifies a library.
 func IsLibrary(key []byte) bool { return len(key) > 1 && key[0] == 'l' }
 
 // MergeScript adds the row of a script from another shard, and reports whether the row is valid.
@@ -164,8 +164,8 @@ func MergeScript(r Rows, sha, value []byte) (valid bool) {
 	return true
 }
 
-// MergeLibrary adds the row of a library from another shard, unless its name or that of one of its functions is taken.
-// It reports whether the row is valid.
+// MergeLibrary adds a library row from another shard, unless the library name or any of its function names is taken. It
+// reports whether the row is valid.
 func MergeLibrary(r Rows, key, value []byte) (valid bool) {
 	names, text, found := bytes.Cut(value, []byte{0})
 	if !found || !IsLibrary(key) || bytes.ContainsAny(key, "\n") {

@@ -40,7 +40,7 @@ type Session struct {
 
 	// Internal is for Redoubt's own packages, and may change in any release.
 	Internal struct {
-		Born uint64 // rises among the sessions of one name; 0 unless the home of shards has opened it
+		Born uint64 // generation among sessions with the same name; 0 unless opened by the home shard
 	}
 }
 
@@ -229,7 +229,7 @@ func decodeSession(b []byte) (*Session, error) {
 	return s, nil
 }
 
-// FindSession returns the session with a name and its expiry time, or nil.
+// FindSession returns the named session and its expiry time, or nil.
 func FindSession(r Rows, name []byte) (s *Session, expireAt int64) {
 	row := table{r, keyspace.SessionDB}.row(name)
 	if row == nil {

@@ -33,7 +33,7 @@ type Users struct {
 	rows *btree.Map[string, UserRow] // by name; the versions share what is equal
 }
 
-// NewUsers returns these users as one version.
+// NewUsers returns a set of users with the given version and rows.
 func NewUsers(version uint64, rows ...UserRow) *Users {
 	u := &Users{Version: version, rows: &btree.Map[string, UserRow]{}}
 	for _, row := range rows {
@@ -45,7 +45,8 @@ func NewUsers(version uint64, rows ...UserRow) *Users {
 // Rows returns the users, ordered by name.
 func (u *Users) Rows() []UserRow { return u.rows.Values() }
 
-// Changed returns u after changes, without a version. It copies u lazily, so only one goroutine may call it.
+// Changed returns a copy of u with changes applied and Version unset. It copies u lazily, so only one goroutine may
+// call it.
 func Changed(u *Users, changes []UserRow) *Users {
 	next := &Users{Changes: changes, Before: u.Version, rows: u.rows.Copy()}
 	for _, change := range changes {
@@ -82,7 +83,7 @@ func User(r Rows, name string) (u UserRow, ok bool) {
 	return userIn(r, name, value)
 }
 
-// userIn returns the user whose row has this value.
+// userIn decodes a user from its row value.
 func userIn(r Rows, name string, value []byte) (u UserRow, ok bool) {
 	if len(value) < 8 {
 		r.Fail(fmt.Errorf("user %q: damaged row of %d bytes", layout.Shorten([]byte(name)), len(value)))

@@ -102,7 +102,7 @@ func (c *Change) writeExpiry(b *pebble.Batch) error {
 
 // parts returns how many parts a change writes or deletes.
 func (c *Change) parts(to Target) (int, error) {
-	kindBefore := datatype.String // it is unknown, and strings are cut from the smallest size on
+	kindBefore := datatype.String // unknown, so assume the kind with the lowest split threshold
 	if c.Space&layout.PageBit != 0 {
 		kindBefore = datatype.Page
 	}

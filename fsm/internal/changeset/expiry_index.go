@@ -25,7 +25,7 @@ type expiryIndex struct {
 
 type addedExpiry struct {
 	at     int64
-	number int32 // of a change. After a rollback it may be missing or of another key, which makes the row outdated
+	number int32 // change number; stale if a rollback removed the change or its number went to another key
 }
 
 // expiryHeap is a heap.Interface of rows of one space. It ignores the order of keys with the same time and position.

@@ -14,7 +14,7 @@ import (
 const (
 	// preloadBatch is how many rows are preloaded at once.
 	preloadBatch = 64
-	// lookAhead is how many changes are processed in the time of a cache miss.
+	// lookAhead is the number of changes that can be processed during one CPU cache miss.
 	lookAhead = 8
 	// radixMin is the smallest number of changes for which a radix pass beats a comparison sort.
 	radixMin = 16

@@ -35,7 +35,7 @@ type changeState struct {
 // changeMarks is the part of a Change that also changes when its row is changed in place.
 type changeMarks struct {
 	Client    uint64 // the client of this node that made all changes, or 0
-	saved     uint32 // the attempt that has recorded how to restore the change, or has made its row
+	saved     uint32 // the attempt that saved the change's undo record or created its row
 	chargedBy uint32 // the last attempt that has counted the row in Charged
 
 	Dirty  bool
@@ -73,7 +73,7 @@ func (l *changeList) add() *Change {
 	return l.at(l.count - 1)
 }
 
-// offer keeps a block of another list for the next changes, unless there is a spare one.
+// offer recycles a block from another list, unless l already has a spare block.
 func (l *changeList) offer(block *[changesBlock]Change) {
 	if len(l.blocks)*changesBlock-int(l.count) < changesBlock {
 		clear(block[:])
@@ -185,7 +185,7 @@ func (s *Set) adopt(from *Change) {
 // RangeDeletions returns how many spaces and collections the set deletes.
 func (s *Set) RangeDeletions() int { return len(s.dropped) }
 
-// SetRow gives the key of c another row, with the sum from Describe.
+// SetRow replaces c's row. sum is the checksum computed by Describe.
 func (s *Set) SetRow(c *Change, row *datatype.Row, sum uint64) {
 	rewritten := c.rewritten || !c.hasValueOf(row)
 	s.set(c, row, sum)
@@ -275,7 +275,7 @@ func (s *Set) charge(c *Change, before, after int) {
 	s.charged += int64(after - before)
 }
 
-// markChanged records that the key of c has another row.
+// markChanged marks c as dirty and attributes the change to the current client.
 func (s *Set) markChanged(c *Change) {
 	if !c.Dirty {
 		c.Client = s.client
@@ -408,8 +408,8 @@ func (c *Change) hasValueOf(r *datatype.Row) bool {
 		len(r.Value) == len(c.Row.Value) && len(r.Value) > 0 && &r.Value[0] == &c.Row.Value[0]
 }
 
-// Describe sets the infos of the current row of c, and of a row that is about to replace it. A row that isHashedLate
-// has the sum 0 until EndEntry.
+// Describe fills in before from c's current row, and after from r, which is about to replace it. If isHashedLate is
+// true for a row, its sum is 0 until EndEntry.
 func (c *Change) Describe(r *datatype.Row, before, after *layout.RowInfo) {
 	if c.Dirty {
 		before.Describe(c.Space, len(c.Key), c.Row, c.Sum)
@@ -434,7 +434,7 @@ func (c *Change) Info() layout.RowInfo {
 	return layout.InfoWithSum(c.Space, len(c.Key), c.Row, c.Sum)
 }
 
-// Bytes returns the Bytes of Info, which are 0 if there is no row.
+// Bytes returns Info().Bytes, which is 0 if there is no row.
 func (c *Change) Bytes() int64 {
 	switch {
 	case !c.Dirty:

@@ -52,7 +52,7 @@ type ingester struct {
 	steps scheduling.Steps
 
 	dropped    []layout.KeyRange // range deletions that are not written yet
-	expiries   []engineOrder     // with a time as the position, and the number of a row among the sorted ones
+	expiries   []engineOrder     // position is the expiry time; number indexes the sorted rows
 	last       []byte            // the last key that was added
 	columnEnd  []byte            // of that key
 	key, value []byte            // buffers for the next row
@@ -135,7 +135,7 @@ func (in *ingester) addBatch(b *pebble.Batch) error {
 	return nil
 }
 
-// addRows adds pages and rows, and notes what they change in the expiry table.
+// addRows adds pages and rows, and queues the resulting expiry table updates.
 func (in *ingester) addRows(s *Set, rows []engineOrder) error {
 	for i, at := range rows {
 		in.steps.Take()
@@ -168,7 +168,7 @@ func (in *ingester) addRows(s *Set, rows []engineOrder) error {
 	return nil
 }
 
-// noteExpiry notes that the expiry table gains or loses a time for one of the sorted rows.
+// noteExpiry queues an expiry table insertion or deletion for rows[row] at the given time.
 func (in *ingester) noteExpiry(rows []engineOrder, row int, at int64) {
 	if at != 0 {
 		if in.expiries == nil {
@@ -252,7 +252,7 @@ func (in *ingester) enterColumn(key []byte) error {
 	return in.closeTable()
 }
 
-// dropBefore adds the deletion of the ranges that end before a key, or of all if that is nil.
+// dropBefore writes the pending range deletions that end at or before key, or all of them if key is nil.
 func (in *ingester) dropBefore(key []byte) error {
 	for ; len(in.dropped) > 0 &&
 		(key == nil || bytes.Compare(in.dropped[0].To, key) <= 0); in.dropped = in.dropped[1:] {
@@ -266,7 +266,7 @@ func (in *ingester) dropBefore(key []byte) error {
 	return nil
 }
 
-// openTable begins a table unless there is one that is not full.
+// openTable starts a new table unless the current one still has room.
 func (in *ingester) openTable() error {
 	if in.table != nil && in.size < tableBytesMax {
 		return nil

@@ -216,7 +216,7 @@ func (s *search) addSample() bool {
 	return (walked || found) && s.err == nil
 }
 
-// addUnknown offers a key of the walk to the pool if its usage is unknown, and reports whether it did.
+// addUnknown offers a key found by the walk to the pool if its usage is unknown, and reports whether it did.
 func (s *search) addUnknown(c sample) bool {
 	if _, known := s.cache.Known(c.id()); known {
 		s.cursor.knownRun++
@@ -249,7 +249,8 @@ func (s *search) addUnknown(c sample) bool {
 	return true
 }
 
-// skipsFrozen notes a key of a prefixed scope, and reports whether a move keeps it from being evicted now.
+// skipsFrozen updates metSpread for a key in a prefixed scope, and reports whether a slot move currently prevents its
+// eviction.
 func (s *search) skipsFrozen(c sample) bool {
 	if !s.prefixed {
 		return false

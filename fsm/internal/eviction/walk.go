@@ -33,7 +33,7 @@ func (s *search) table(db int) (table byte, keys int64) {
 // them. There may be only a few among millions of home keys.
 const homeStepsMax = 4096
 
-// beginWalk allows one round through all keys, or less in a first attempt.
+// beginWalk limits the walk to one pass over all keys, or less on the first attempt.
 func (s *search) beginWalk() {
 	s.turnsLeft = keyspace.Databases + 1 // the walk may start in the middle of a database, and then visits it twice
 	for db := range keyspace.Databases {

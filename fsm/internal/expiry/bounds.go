@@ -12,7 +12,7 @@ import (
 	"redoubt/fsm/internal/layout"
 )
 
-// Source is the published state, as a store.Store has it.
+// Source provides the published state. It is implemented by store.Store.
 type Source interface {
 	DB() *pebble.DB
 	Buffers(yield func(*changeset.Set) bool)
@@ -32,8 +32,8 @@ func (b *Bounds) Earliest(db int) int64 { return b.times[db].Load() }
 // Cursors returns the cursors that were published last.
 func (b *Bounds) Cursors() *Cursors { return &b.cursors }
 
-// Publish keeps the bounds valid for changes that lead from the keyspace old to next. It updates the writer's cursors
-// and keeps a copy. Readers must be excluded.
+// Publish adjusts the bounds for the changes that turn old into next. It updates the writer's cursors and keeps a copy.
+// Readers must be excluded.
 func (b *Bounds) Publish(cursors *Cursors, changes *changeset.Set, old, next *keyspace.State) {
 	cursors.Lower(changes.EarliestNewExpiry())
 	b.cursors = *cursors

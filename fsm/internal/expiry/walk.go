@@ -105,7 +105,8 @@ func lowest(sources []source) (row layout.ExpiryRow, stored, ok bool) {
 	return row, stored, ok
 }
 
-// isLive reports whether the key of a row still has that expiry time. The newest set that has the key decides.
+// isLive reports whether an expiry table row still matches its key's expiry time. The newest set that contains the key
+// is authoritative.
 func isLive(sets []*changeset.Set, row layout.ExpiryRow, stored bool) bool {
 	for _, s := range sets {
 		if c := s.Find(row.Space, layout.KeyHash(row.Key), row.Key); c != nil {

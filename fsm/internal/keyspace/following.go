@@ -19,8 +19,8 @@ type Following struct {
 	staged *stagedDatabases // nil: no copy is being loaded
 }
 
-// stagedDatabases receive a full copy of the followed server. They are the databases of clients, and then the
-// database of libraries. The array is immutable, so that copies of a State can share it.
+// stagedDatabases receive a full copy of the followed server. The client databases come first, followed by the library
+// database. The array is immutable, so that copies of a State can share it.
 type stagedDatabases [Databases + 1]Database
 
 // replacedBy returns the database that a staged one will replace.
@@ -50,7 +50,7 @@ func (ks *State) stagedBySpace(space uint32) *Database {
 	return &staged[i]
 }
 
-// everyDB returns all databases that may have rows: the internal and the staged ones, too.
+// everyDB returns all databases that may contain rows, including internal and staged ones.
 func (ks *State) everyDB() []Database { return slices.Concat(ks.DBs[:], ks.StagedDBs()) }
 
 func (f *Following) encode() []byte {

@@ -42,7 +42,7 @@ type Database struct {
 	// System is how many of the rows are System. All of them have an expiry time.
 	System    int64
 	Timed     int64  // hashes with fields that expire
-	Arrived   uint64 // no key has a lower version, whatever its row says: see State.BumpVersions
+	Arrived   uint64 // minimum key version, overriding lower row versions: see State.BumpVersions
 	IndexRows int64  // how many of the System rows belong to search indexes
 }
 

@@ -95,7 +95,7 @@ func (ks *State) Prefixes() *slots.Placement {
 	return nil
 }
 
-// SpreadDB returns the number of the database that has the spread keys, and so all hidden rows.
+// SpreadDB returns the number of the database that holds the spread keys, and therefore all hidden rows.
 func (ks *State) SpreadDB() int { return ks.Placement().Database() }
 
 // Freezes reports whether a key of a client must stay as it is, even if it has expired.

@@ -56,7 +56,7 @@ func InPartsFrom(kind datatype.Kind, version uint32) int {
 	return math.MaxInt
 }
 
-// keepsHeader reports whether the head of a row in parts has its header.
+// keepsHeader reports whether a split row stores its header in the head rather than in the first part.
 func keepsHeader(kind datatype.Kind, version uint32) bool {
 	return kind == datatype.String && version >= gate.CheapScans
 }
@@ -66,7 +66,7 @@ func IsCut(r *datatype.Row, version uint32) bool {
 	return r.EncodedSize() >= InPartsFrom(r.Kind, version)
 }
 
-// BytesInParts returns the size of all parts of a row that IsCut.
+// BytesInParts returns the total size of a row's parts. The row must satisfy IsCut.
 func BytesInParts(r *datatype.Row, version uint32) int {
 	if keepsHeader(r.Kind, version) {
 		return len(r.Value)
@@ -123,10 +123,10 @@ func (r KeyRange) WithParts() []KeyRange {
 // IsInParts reports whether a stored row is only a head.
 func IsInParts(stored []byte) bool { return len(stored) > 0 && stored[0] == inParts }
 
-// HasHeader reports whether a stored row is a head with the header of its row.
+// HasHeader reports whether a stored row is a head that includes the row header.
 func HasHeader(stored []byte) bool { return IsInParts(stored) && len(stored) > headerAt }
 
-// headerIn returns the header in a head, or nothing if the first part has it.
+// headerIn returns the row header stored in head. The result is empty if the header is in the first part.
 func headerIn(head []byte) []byte { return head[min(headerAt, len(head)):] }
 
 // WholeSize returns the length of a stored row in one piece, or -1 if its head is damaged.

@@ -88,7 +88,7 @@ func headerSum(hash uint64, r *datatype.Row) uint64 {
 	return Mix(s + r.Version)
 }
 
-// SumWithHeader returns the RowSum of r from that of a row with the same key and value, without reading the value.
+// SumWithHeader derives r's RowSum from sumBefore without reading the value. before must have the same key and value.
 func SumWithHeader(hash uint64, r, before *datatype.Row, sumBefore uint64) uint64 {
 	return rowSumOf(hash, r, unmix(sumBefore)-headerSum(hash, before))
 }
@@ -103,7 +103,7 @@ func Mix(x uint64) uint64 {
 	return x ^ x>>31
 }
 
-// unmix is the inverse of Mix. Its factors are the inverses of those of Mix, modulo 2^64.
+// unmix is the inverse of Mix. It multiplies by the inverses of Mix's multipliers, modulo 2^64.
 func unmix(x uint64) uint64 {
 	x = (x ^ x>>31 ^ x>>62) * 0x319642b2d24d8ec3
 	x = (x ^ x>>27 ^ x>>54) * 0x96de1b173f119089

@@ -28,7 +28,7 @@ func IsSystemKey(key []byte) bool {
 	return bytes.HasPrefix(key, []byte(piecesPrefix)) || bytes.HasPrefix(key, []byte(timesPrefix))
 }
 
-// PiecesKey returns the key of the pieces of the draft with a name.
+// PiecesKey returns the key under which the named draft's pieces are stored.
 func PiecesKey(name []byte) []byte { return append([]byte(piecesPrefix), name...) }
 
 // IndexKey returns the key of the search index with an ID.
@@ -36,7 +36,7 @@ func IndexKey(id uint64) []byte {
 	return binary.BigEndian.AppendUint64(append(make([]byte, 0, len(indexPrefix)+8), indexPrefix...), id)
 }
 
-// IsIndexKey reports whether a key begins like that of a search index.
+// IsIndexKey reports whether key has the search index prefix.
 func IsIndexKey(key []byte) bool { return bytes.HasPrefix(key, []byte(indexPrefix)) }
 
 // TimesKey returns the key of the companion row of a key.

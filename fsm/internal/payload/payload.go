@@ -89,7 +89,7 @@ type longArg struct {
 // Before cluster version 2, together must not be set. The version may rise before the payload is applied, so an
 // Atomic request is then marked in a way that older releases do not notice: see isMarked.
 func Split(dst []byte, req *Content, together bool) (payload []byte, rest [][]byte) {
-	together = together || req.Atomic && req.Clustered || req.HasSlot // all nodes that know these fields know units
+	together = together || req.Atomic && req.Clustered || req.HasSlot // support for these implies support for units
 	if together {
 		dst = append(dst, prefixUnit)
 	}
@@ -180,12 +180,12 @@ func mark(b []byte, start int, long []longArg) []byte {
 type Decoder struct {
 	rest       []byte
 	args       [][]byte // reused for each call
-	argsUsed   int      // the greatest length of args since Release, and so a bound for that of calls
+	argsUsed   int      // peak len(args) since Release, which also bounds len(calls)
 	calls      []Call   // returned by NextBatch
 	watched    uint64   // watched keys that are left to read
 	users      uint64   // see Content
 	caller     []byte
-	lastCaller string // spares Header an allocation while the caller stays the same
+	lastCaller string // avoids an allocation in Header while the caller is unchanged
 	census     []byte
 	clustered  bool
 	slot       uint16

@@ -74,7 +74,7 @@ func (c *census) draw(r uint64) (slot, keys uint64) {
 	return uint64(c.slots[i]), keys
 }
 
-// takeCensus counts the keys of small slots, and estimates those of the others.
+// takeCensus counts the keys in small slots, and estimates the count for larger ones.
 func (p *Picker) takeCensus() *census {
 	c := &census{of: p.Database, version: p.Version, owner: p.Ownership}
 	all := uint64(c.of.Keys)
@@ -191,7 +191,7 @@ type Picker struct {
 	Iter     Iterator          // over the rows of the database
 	Database keyspace.Database // a copy, because a long read releases the state's lock while it iterates
 	Version  uint64            // the highest version of a row in the keyspace
-	// Ownership holds the slots whose rows Iter passes and Database counts, or is nil for all slots.
+	// Ownership identifies the slots that Iter and Database cover. nil means all slots.
 	Ownership *keyspace.Ownership
 	// Settles enables nearRows. That changes results and costs, so a logged call needs a gate for it.
 	Settles bool

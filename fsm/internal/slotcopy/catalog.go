@@ -129,7 +129,8 @@ func (im *importer) mergeSession(name, encoded []byte, expireAt int64) (valid bo
 	return true
 }
 
-// mergeCopy keeps the later of two sessions of one name, or the calls of both if they are the same. own may be nil.
+// mergeCopy keeps the newer of two sessions with the same name, or merges their calls if they are the same generation.
+// own may be nil.
 func (im *importer) mergeCopy(name []byte, own, other *catalog.Session) {
 	if own != nil && own.Internal.Born > other.Internal.Born {
 		return
@@ -140,7 +141,7 @@ func (im *importer) mergeCopy(name []byte, own, other *catalog.Session) {
 	}
 }
 
-// keepSessions deletes all sessions but those whose names have one of these hashes.
+// keepSessions deletes every session whose name hash is not in hashes.
 func (im *importer) keepSessions(hashes []byte) (valid bool) {
 	if len(hashes)%8 != 0 {
 		return false

@@ -17,13 +17,13 @@ import (
 type Round struct {
 	Range slots.Range
 	Since *Snapshot // what the earlier rounds have sent; nil in the first round
-	Shift int64     // milliseconds that are added to all times of the log; the same in all rounds
+	Shift int64     // milliseconds added to all log times; the same in all rounds
 	Last  bool      // the slots are fenced, and no round follows
-	// Written returns at least the pages of a collection that differ from Since, in order, if they are known.
+	// Written returns a sorted superset of the collection's pages that differ from Since, if they are known.
 	Written func(collection uint64) (numbers []uint64, known bool)
 }
 
-// Tally is the size of the slots of a Round in the snapshot, and in the target once it has imported the pieces.
+// Tally holds the size of a Round's slots in the source snapshot, and on the target after the import.
 type Tally struct{ Source, Target keyspace.Size }
 
 // ErrFlushed is returned by Export if the database was flushed between its snapshots.

@@ -63,7 +63,7 @@ func (im *importer) changeKey(r *pieceRecord) error {
 	if !im.target.Spreads(r.key) {
 		return errPieceMisfit
 	}
-	if layout.IsSystemKey(r.key) { // only then may a row of the state machine be in the way
+	if layout.IsSystemKey(r.key) { // only such a key can collide with a system row
 		if row := im.target.Find(r.key); row != nil && row.Kind == datatype.System {
 			return errPieceMisfit
 		}

@@ -75,7 +75,7 @@ func (p *purge) collect(from, to uint64) (more bool) {
 	return true
 }
 
-// take counts the effort of a row, and collects its key unless it is a system row or a home key.
+// take charges a row to the scan budget, and collects its key unless it is a system row or a home key.
 func (p *purge) take(key []byte, row datatype.Row) {
 	p.left -= effortOf(key, &row)
 	if row.Kind != datatype.System && p.target.Spreads(key) {

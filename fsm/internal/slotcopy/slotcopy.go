@@ -30,7 +30,7 @@ type Source interface {
 	// Enter keeps the engine open until Leave. It fails if the engine or the state is closed already.
 	Enter() error
 	Leave()
-	// Interrupted reports whether the engine waits for Leave in order to close.
+	// Interrupted reports whether the engine is waiting for Leave so that it can close.
 	Interrupted() bool
 	// Usage returns what the node knows about the use of a key now. That is not part of the state.
 	Usage(key []byte) cache.Usage
@@ -46,7 +46,7 @@ type Target interface {
 	// StoreHidden stores the row of a key whose slot is not served, or deletes it if its Kind is 0. The row keeps its
 	// version, and clients notice nothing.
 	StoreHidden(key []byte, row datatype.Row)
-	// InheritUsage gives a key that was just stored the result of Source.Usage.
+	// InheritUsage sets a newly stored key's usage to the value that Source.Usage returned.
 	InheritUsage(key []byte, u cache.Usage)
 	// Iterate returns an iterator over all rows from a position on, or nil after an error.
 	Iterate(from uint64) Iterator

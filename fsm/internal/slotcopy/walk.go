@@ -20,7 +20,7 @@ import (
 // rows.
 type walker struct {
 	since, now *Snapshot    // since may be nil
-	entered    []Source     // whose engine cannot close
+	entered    []Source     // sources whose engines are being held open
 	cursors    []*rowCursor // of the running comparisons, which may be nested
 }
 
@@ -252,7 +252,7 @@ func (w *walker) split(r storedRow) (position uint64, key []byte) {
 	return position, key
 }
 
-// isHomeKey reports whether a row of the spread database exists, and stays where it is whatever its slot.
+// isHomeKey reports whether a row in the spread database exists and is a home key, which does not move with its slot.
 func (w *walker) isHomeKey(r storedRow) bool {
 	if !r.exists() {
 		return false

@@ -15,7 +15,8 @@ const (
 	stateBytesPerBlockByte, blockBytesPerKey = 32, 4
 	// uncachedKeyBytes is about what the key index and the usage history take for a key.
 	uncachedKeyBytes = 96
-	// rebalanceSteps is the number of steps in which the block cache gives way to rows. Each step locks all its shards.
+	// rebalanceSteps is the number of steps in which the block cache yields memory to the row cache. Each step locks
+	// all block cache shards.
 	rebalanceSteps = 64
 )
 

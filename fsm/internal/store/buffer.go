@@ -260,7 +260,7 @@ func (s *Store) Buffered(space uint32, hash uint64, key []byte) *changeset.Chang
 	return nil
 }
 
-// Identify returns the key with a hash and the info of its row, if both are in memory.
+// Identify returns the key with the given hash and its row info, if both are in memory.
 func (s *Store) Identify(space uint32, hash uint64) (key []byte, info layout.RowInfo, found bool) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -302,7 +302,7 @@ type engineWriter struct {
 
 	mu       sync.Mutex
 	throttle *throttle
-	stored   keyspace.State // as the engine has it
+	stored   keyspace.State // as last written to the engine
 }
 
 // ingests reports whether a buffer is written as tables.

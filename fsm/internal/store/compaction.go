@@ -84,7 +84,7 @@ func (s *Store) compactRange(ctx context.Context, from, to []byte) error {
 	return s.db.Compact(ctx, from, to, false)
 }
 
-// allowance returns how many compactions may run, of those that Pebble asks for.
+// allowance returns how many of the compactions requested by Pebble may run.
 func (p *compactionPacer) allowance(wanted int) int {
 	db := p.db.Load()
 	if db == nil || p.ticksLeft.Load() == 0 || p.manual.Load() > 0 {
@@ -103,7 +103,7 @@ func (p *compactionPacer) allowanceUnderLoad(wanted int, m *pebble.Metrics) int 
 	case l0.TablesSize >= backlogMax*3/2 || l0.Sublevels >= (lazySublevels+l0StopSublevels)/2:
 		return wanted
 	case l0.TablesSize >= backlogMax || l0.Sublevels >= lazySublevels || p.lost > 0:
-		return 1 // Pebble would take a deep level 0 for an emergency
+		return 1 // Pebble would treat a deep L0 as an emergency
 	}
 	return 0
 }
@@ -162,9 +162,9 @@ func (*compactionPacer) CumulativeStats(pebble.CompactionGrantHandleStats) {}
 // them, and without further writes none may ever run. The store therefore counts wasted steps, and compacts a range
 // once they have cost about as much as the compaction will. This at most doubles the cost of iteration.
 const (
-	// An iteration is wasteful if it passes more than stepsPerMove rows for each of its moves.
+	// An iteration is wasteful if it steps over more than stepsPerMove stored rows per iterator move.
 	stepsPerMove = 4
-	// wastedStepsMin take about as long as the smallest compaction.
+	// wastedStepsMin is the number of steps that take about as long as the smallest compaction.
 	wastedStepsMin = 50_000
 	// compactedPerStep is roughly how many bytes are compacted in the time of one step.
 	compactedPerStep = 32
@@ -182,7 +182,8 @@ type garbageCollector struct {
 	running atomic.Bool
 }
 
-// NoteIteration records that an iteration over a range within one space has passed a number of rows in its moves.
+// NoteIteration records how often an iterator moved and how many stored rows it stepped over. The range must lie within
+// one space.
 func (r *Reader) NoteIteration(within layout.KeyRange, moves, passed int64) {
 	s, g := r.store, &r.store.garbage
 	r.Stats.Steps += passed

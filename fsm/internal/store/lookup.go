@@ -36,7 +36,7 @@ func (r *Reader) RowAndInfo(space uint32, hash uint64, key []byte, info *layout.
 
 const (
 	copiesMax      = 256     // rows that are allocated at once
-	copiedValueMax = 4 << 10 // the longest value in such a block, which keeps it in memory until the read ends
+	copiedValueMax = 4 << 10 // limits the values in a block of rows, which pins them until the read ends
 )
 
 // copyRow moves a row to the heap. It returns nil for a row of Kind 0.
@@ -211,7 +211,7 @@ func checkPage(row *datatype.Row) error {
 	return nil
 }
 
-// decode returns the row that is stored at the engine key in scratch, with a value of its own.
+// decode returns the row that is stored at the engine key in scratch. The value does not alias stored.
 func (r *Reader) decode(stored []byte) (row datatype.Row, err error) {
 	if !layout.IsInParts(stored) {
 		r.Stats.LoadedBytes += int64(len(stored))

@@ -44,7 +44,7 @@ func (s *Snapshot) Release() {
 type ReadOptions struct {
 	NoTouch     bool // a lookup does not count as a use of the key
 	Lazy        bool // a string of layout.LongRow or more that is too large for the cache stays in the engine
-	NoValue     bool // a string whose head has its header stays in the engine, unless the lookup is a prefetch
+	NoValue     bool // do not load a string whose head includes the row header, except when prefetching
 	NonBlocking bool // ask for a retry instead of waiting for the engine
 	Attached    bool // ask for a retry instead of detaching or iterating
 	LastTry     bool // write the buffers, however large they are, instead of asking for a retry

@@ -64,7 +64,7 @@ func (a *array) store(c *btree.Cursor, number uint64, old, changed *chunk) {
 	}
 }
 
-// writable returns the bytes of a packed array for a change.
+// writable returns a packed array's bytes for modification, copying them first if they are shared.
 func (a *array) writable() []byte {
 	if !a.owned {
 		a.value = bytes.Clone(a.value)
@@ -130,8 +130,7 @@ func (a *array) read(dst []byte, offset uint64) {
 	}
 }
 
-// build stores an array in chunks, and writes each page once. The array begins with the pieces, and has zeros behind
-// them.
+// build stores an array in chunks, and writes each page once. The array consists of the pieces followed by zeros.
 func build(store datatype.Store, pieces iter.Seq[[]byte]) array {
 	a := array{trees: datatype.NewTrees(store)}
 	all := a.tree().Build()

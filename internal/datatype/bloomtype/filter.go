@@ -76,8 +76,8 @@ func (f *Filter) fill(pieces iter.Seq[[]byte]) {
 	}
 }
 
-// hash stands for an item. Its bit number i in a part is first + i*step, modulo 2^64 and then modulo the size of the
-// part.
+// hash is an item's hash pair. The item's i-th bit in a part is first + i*step, modulo 2^64 and then modulo the part's
+// size.
 type hash struct{ first, step uint64 }
 
 func (f *Filter) hash(item []byte) hash {

@@ -35,7 +35,7 @@ const (
 // Header describes a filter, without its bits.
 type Header struct {
 	Parts     []Part
-	Expansion uint32 // a new part has this multiple of the capacity of the last one
+	Expansion uint32 // capacity growth factor from one part to the next
 	options   uint32
 }
 
@@ -97,10 +97,10 @@ func (h *Header) HashWidth() int {
 	return 64
 }
 
-// Bytes returns the size of the bit array, which has the bytes of one part after the other.
+// Bytes returns the size of the bit array, which is the concatenation of all parts.
 func (h *Header) Bytes() uint64 { return h.sum(func(p *Part) uint64 { return p.Bytes }) }
 
-// Capacity returns how many items the present parts are made for.
+// Capacity returns the number of items for which the current parts are sized.
 func (h *Header) Capacity() uint64 { return h.sum(func(p *Part) uint64 { return p.Capacity }) }
 
 // Items returns how many items were added, without those that seemed to be there already.
@@ -113,8 +113,8 @@ func (h *Header) sum(of func(p *Part) uint64) (sum uint64) {
 	return sum
 }
 
-// Remaining returns the number of bytes from an offset in the bit array to the end of the part that has the offset, or
-// 0 if there is no such part.
+// Remaining returns the number of bytes from an offset in the bit array to the end of the part that contains it, or 0
+// if there is no such part.
 func (h *Header) Remaining(offset uint64) uint64 {
 	end := uint64(0)
 	for i := range h.Parts {
@@ -140,7 +140,7 @@ func (p *Part) isValid() bool {
 		p.Hashes > 0 && p.Hashes <= hashesMax && float64(p.Hashes) == math.Ceil(ln2*p.bitsPerItem)
 }
 
-// isValid checks a header that comes from outside, with the number of items that its source claims.
+// isValid validates an untrusted header, and checks it against the item count claimed by its source.
 func (h *Header) isValid(items uint64) bool {
 	for i := range h.Parts {
 		if !h.Parts[i].isValid() {

@@ -10,7 +10,7 @@ import (
 	"redoubt/internal/redis/resp"
 )
 
-// The versions of RedisBloom's serialised form from which it has a field.
+// The RedisBloom encoding versions that introduced each field.
 const (
 	withBits      = 1
 	withOptions   = 2
@@ -36,7 +36,7 @@ var Type = datatype.Type{
 func dump(store datatype.Store, key []byte, row *datatype.Row) []byte {
 	f := Open(store, key, row)
 	w := rdb.NewModuleWriter(module)
-	// The array is in memory as it is, compressed, and in the payload.
+	// Memory holds the raw array, its compressed form and the payload.
 	store.Gather().Add(2 * int64(f.Bytes()))
 	store.AddWork(int64(f.Bytes()) / datatype.DumpedBytesPerUnit)
 	f.serialise(w, func(offset, size uint64) { w.String(f.Read(offset, size)) })
@@ -140,8 +140,8 @@ func Deserialise(r *rdb.ModuleReader) (s Serialised, ok bool) {
 	return s, r.Done() && s.isValid(items)
 }
 
-// Pieces iterates over the bit array, and gives each piece with its offset. A piece lies within one part, and is valid
-// until the next one is given.
+// Pieces yields the bit array in pieces, each with its offset. A piece lies within one part, and is valid until the
+// next iteration.
 func (s *Serialised) Pieces() iter.Seq2[uint64, []byte] {
 	return func(yield func(uint64, []byte) bool) {
 		offset := uint64(0)

@@ -5,8 +5,8 @@ import "bytes"
 // Insert inserts an entry before the cursor.
 func (c *Cursor) Insert(key, value []byte) { c.insert(key, value, false) }
 
-// Push is Insert for a caller that keeps no key or value that it has got from this cursor. Repeated pushes to one leaf
-// then allocate no memory: see Pages.Recycle.
+// Push is like Insert, but the caller must not retain any key or value obtained from this cursor. Repeated pushes to
+// one leaf then allocate no memory: see Pages.Recycle.
 func (c *Cursor) Push(key, value []byte) { c.insert(key, value, true) }
 
 func (c *Cursor) insert(key, value []byte, recycle bool) {
@@ -86,7 +86,7 @@ func (c *Cursor) grow(n Node, grown int) {
 // Set changes the value of the entry.
 func (c *Cursor) Set(value []byte) { c.set(value, false) }
 
-// Overwrite is Set for a caller that keeps nothing from this cursor: see Push.
+// Overwrite is like Set, but the caller must not retain any key or value from this cursor: see Push.
 func (c *Cursor) Overwrite(value []byte) { c.set(value, true) }
 
 func (c *Cursor) set(value []byte, recycle bool) {
@@ -108,14 +108,14 @@ func (c *Cursor) Remove() {
 	c.replace(l.n.without(nil, l.i), -1)
 }
 
-// Discard is Remove for a caller that keeps nothing from this cursor: see Push.
+// Discard is like Remove, but the caller must not retain any key or value from this cursor: see Push.
 func (c *Cursor) Discard() {
 	l := c.leaf()
 	c.replace(l.n.without(c.buffer(true, len(l.n)), l.i), -1)
 }
 
-// Move removes the entry and inserts one with another key where that key belongs. The caller must keep nothing from
-// this cursor: see Push.
+// Move removes the entry and inserts key and value at their sorted position. The caller must not retain any key or
+// value from this cursor: see Push.
 func (c *Cursor) Move(key, value []byte) {
 	l := c.leaf()
 	if i, _ := l.n.search(key); i > 0 && i < l.n.len() { // the same leaf, as for a score that changes little
@@ -174,7 +174,7 @@ func (c *Cursor) replaceAt(d int, n Node, grown int, more uint64) {
 	c.replaceRoot(c.steps[0].page, n, grown)
 }
 
-// keepsPlace reports whether n can replace the node of step d without a change of its parent other than a count.
+// keepsPlace reports whether n can replace the node at step d with only a count update in its parent.
 func (c *Cursor) keepsPlace(d int, n Node) bool {
 	up := &c.steps[d-1]
 	if n.len() == 0 || n.tooLarge() {

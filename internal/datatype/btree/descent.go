@@ -23,7 +23,7 @@ func (n Node) Preload() {
 	runtime.KeepAlive(read)
 }
 
-// prefixOf returns the first 8 bytes of a key, padded with zeros. Keys with different prefixes have the order of these.
+// prefixOf returns the first 8 bytes of a key, padded with zeros. Keys with different prefixes sort in prefix order.
 func prefixOf(key []byte) (prefix uint64) {
 	if cap(key) >= 8 {
 		return binary.BigEndian.Uint64(key[:8]) &^ (math.MaxUint64 >> (8 * uint(len(key))))
@@ -73,7 +73,7 @@ func (n Node) searchChild(key []byte) (i int) {
 	return i
 }
 
-// searchRank returns the child below which the entry of a rank is, the rank of the entry below that child, and the
+// searchRank returns the child whose subtree contains the given rank, the entry's rank within that subtree, and the
 // child's page and count. total is the number of entries below the branch. The search begins at the nearer end, since
 // queues and streams change at their ends.
 func (n Node) searchRank(rank, total uint64) (i int, below, page, count uint64) {

@@ -228,7 +228,8 @@ func (n Node) splice(i, j int, entries ...[]byte) Node {
 	return out
 }
 
-// spliceEntry is splice with one entry of a leaf, which may be too long for another copy. For buffer see gap.
+// spliceEntry is like splice for a single leaf entry, and avoids an extra copy because the entry may be large. For
+// buffer, see gap.
 func (n Node) spliceEntry(buffer []byte, i, j int, key, value []byte) Node {
 	size := entrySize(key, value)
 	out, at := n.gap(buffer, i, j, 1, size)
@@ -259,7 +260,7 @@ func (n Node) gap(buffer []byte, i, j, entries, size int) (_ Node, at int) {
 		copy(out, n[:nodeHead+4*i])
 	} else {
 		out = make(Node, total)
-		copy(out, n) // the compiler then leaves out the clearing, which would take as long
+		copy(out, n) // lets the compiler skip zeroing out, which would take as long as the copy
 		if more == 0 && shift == 0 && entries == 1 {
 			return out, at
 		}

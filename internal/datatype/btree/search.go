@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// appendMatches appends the places of those entries in [i, j) of a leaf that have a value and no key.
+// appendMatches appends the indexes of the keyless leaf entries in [i, j) that equal value.
 func (n Node) appendMatches(places []int, i, j int, value []byte) []int {
 	ends := n[nodeHead+4*i : nodeHead+4*j]
 	body := n[n.body():]
@@ -77,7 +77,7 @@ func (s *valueSearch) nextLeaf() bool {
 	return s.Valid()
 }
 
-// FindValue calls fn with the ranks of the entries that have a value, until fn returns false. It searches up to limit
+// FindValue calls fn with the ranks of the entries that equal value, until fn returns false. It searches up to limit
 // entries, beginning at the last one if back is set. The entries must have no keys.
 func (t *Tree) FindValue(value []byte, limit uint64, back bool, fn func(rank uint64) bool) {
 	s := valueSearch{value: value, back: back, to: min(limit, t.Count)}
@@ -98,9 +98,9 @@ func (t *Tree) FindValue(value []byte, limit uint64, back bool, fn func(rank uin
 	}
 }
 
-// RemoveValue removes up to limit entries with a value, beginning at the last entry if back is set, and returns how
-// many it has removed. It writes each page once. The entries must have no keys. Unless walks is set, it descends from
-// the root to each leaf, which is what logs of earlier cluster versions have paid for.
+// RemoveValue removes up to limit entries that equal value, starting from the end if back is set, and returns the
+// number removed. It writes each page once. The entries must have no keys. Unless walks is set, it descends from the
+// root to each leaf, to match the cost charged by earlier cluster versions.
 func (t *Tree) RemoveValue(value []byte, limit int64, back, walks bool) (removed int64) {
 	s := valueSearch{value: value, back: back, to: t.Count}
 	for removed < limit && s.seek(t) {

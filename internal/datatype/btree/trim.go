@@ -2,13 +2,14 @@ package btree
 
 import "math"
 
-// Effort limits the work of removing entries. A page takes its size from Left, and each entry takes PerEntry.
+// Effort limits the work of removing entries. Left is the remaining budget: each page costs its size, and each entry
+// costs PerEntry.
 type Effort struct{ Left, PerEntry int64 }
 
 func (e *Effort) spend(n Node, entries int) { e.Left -= int64(len(n)) + int64(entries)*e.PerEntry }
 
-// RemoveRange removes the entries of the ranks [from, to), one page at a time. It calls gone with each of them before,
-// unless gone is nil.
+// RemoveRange removes the entries with ranks in [from, to), one page at a time. gone, if non-nil, is called for each
+// entry before it is removed.
 func (t *Tree) RemoveRange(from, to uint64, gone func(key, value []byte)) {
 	t.Trim(from, to, Effort{Left: math.MaxInt64}, gone)
 }

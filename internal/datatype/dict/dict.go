@@ -101,7 +101,7 @@ func (d *Dict) Get(name []byte) ([]byte, bool) {
 	return value, true
 }
 
-// Has reports whether a name exists. Unlike after Get, the next change need not copy a packed collection.
+// Has reports whether a name exists. Unlike Get, it does not force the next change to copy a packed collection.
 func (d *Dict) Has(name []byte) (found bool) {
 	if d.Trees != nil {
 		_, found = d.Get(name)
@@ -313,7 +313,7 @@ func (d *Dict) Delete(name []byte) bool {
 	return true
 }
 
-// DeleteAll deletes entries with different names, all of which exist.
+// DeleteAll deletes the named entries. The names must be distinct and must all exist.
 func (d *Dict) DeleteAll(names [][]byte) {
 	if !datatype.RemovesInBulk(d.Store, len(names)) || d.Trees == nil {
 		for _, name := range names {

@@ -34,7 +34,7 @@ func (d *Dict) offsetOf(rank int) int {
 	return offset
 }
 
-// Move gives the packed entry at a place another rank.
+// Move moves the packed entry in the byte range place to the given rank.
 func (d *Dict) Move(place [2]int, rank int) {
 	entry := append(make([]byte, 0, usualEntryBytes), d.Packed[place[0]:place[1]]...)
 	d.splice(place, nil)

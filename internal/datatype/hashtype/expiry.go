@@ -48,7 +48,7 @@ func (h *Value) fieldByTimeKey(at int64, field []byte) []byte {
 	return append(h.appendPageTime([]byte{fieldByTime}, at), field...)
 }
 
-// shift is the Shift of Type.
+// shift implements Type.Shift.
 func shift(store datatype.Store, row *datatype.Row, by int64) []byte {
 	if !row.HasTimes() {
 		return row.Value
@@ -79,7 +79,7 @@ func (h *Value) openTimes(row *datatype.Row) {
 	}
 }
 
-// timesTree is the expiry tree of a hash in pages.
+// timesTree returns a paged hash's expiry tree.
 func (h *Value) timesTree() *btree.Tree { return &h.dict.Trees.Tree[1] }
 
 // expired returns the number of fields that have expired but are still stored.
@@ -366,7 +366,7 @@ func (h *Value) FillExpiring(fields iter.Seq[Field]) {
 	}
 }
 
-// timesToTree builds the expiry tree after the hash has moved to pages. packed has its former entries.
+// timesToTree builds the expiry tree after the hash has moved to pages. packed holds its former entries.
 func (h *Value) timesToTree(packed []byte) {
 	fields := make([]Field, 0, len(h.times))
 	for _, kv := range datatype.PackedEntries(packed) {
@@ -462,7 +462,7 @@ func (h *Value) deleteExpired() {
 	h.dict.Store.NoteExpiredFields(h.dict.Key, int(h.dict.Count))
 }
 
-// sweepFields is the SweepFields of Type.
+// sweepFields implements Type.SweepFields.
 func sweepFields(
 	store datatype.Store, key []byte, row *datatype.Row, limit int, enough func(bytes int) bool,
 ) (swept int, deleted bool) {

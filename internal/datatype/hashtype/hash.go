@@ -24,7 +24,7 @@ func Open(store datatype.Store, key []byte, row *datatype.Row) *Value {
 	return OpenIn(new(Value), nil, store, key, row)
 }
 
-// OpenIn is Open in the memory of h and trees, which must be zero. trees may be nil.
+// OpenIn is like Open, but uses the preallocated h and trees, which must be zero. trees may be nil.
 func OpenIn(h *Value, trees *datatype.Trees, store datatype.Store, key []byte, row *datatype.Row) *Value {
 	p := store.Packing()
 	h.dict.Init(store, key, datatype.Hash, p.HashEntries, p.HashValue)
@@ -131,8 +131,8 @@ func (h *Value) From(rank int64, p *Place, fn func(field, value []byte) bool) {
 	})
 }
 
-// Places converts ranks below Len to places for AtPlaces. A place is the rank of a field when expired fields count,
-// too.
+// Places converts ranks below Len to places for AtPlaces. A place is a field's rank among all fields, including expired
+// ones.
 func (h *Value) Places(ranks []int64) []int64 {
 	expired := h.expiredRanks()
 	if len(expired) == 0 {
@@ -231,7 +231,7 @@ func (h *Value) Fill(fields iter.Seq2[[]byte, []byte]) { h.dict.Fill(fields) }
 // Add adds a field with an empty value, and reports whether the field is new. It ignores expiry times.
 func (h *Value) Add(field []byte) (created bool) { return h.dict.Add(field) }
 
-// DeleteAll deletes different fields, all of which exist and have no expiry time.
+// DeleteAll deletes distinct fields, all of which must exist and have no expiry time.
 func (h *Value) DeleteAll(fields [][]byte) { h.dict.DeleteAll(fields) }
 
 // At returns the field at a place: see Places.

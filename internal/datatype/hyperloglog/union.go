@@ -72,8 +72,8 @@ func (u *Union) Count(version uint32) uint64 {
 	return Estimate(&histogram, version)
 }
 
-// Raise returns a copy of one of the inputs, or of an empty HyperLogLog, with the registers of the union. For sparseMax
-// see Add.
+// Raise returns a copy of b with its registers raised to the union's. b must be one of the inputs or an empty
+// HyperLogLog. For sparseMax, see Add.
 func (u *Union) Raise(b []byte, sparseMax int64) ([]byte, error) {
 	if u.dense {
 		dense := make([]byte, denseSize+8-groupBytes) // the last group is written as a whole word, too

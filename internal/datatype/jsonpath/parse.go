@@ -14,7 +14,7 @@ const (
 	LengthMax = 64 << 10
 	// nestingMax is how deep the filters and parentheses of a path may nest.
 	nestingMax = 128
-	// excerptMax is how many bytes on each side of a mistake an error repeats.
+	// excerptMax is the number of context bytes quoted on each side of a syntax error.
 	excerptMax = 128
 )
 
@@ -62,7 +62,8 @@ func Parse(text []byte) (*Path, error) {
 	return path, nil
 }
 
-// parser descends through a path. After the first error it is at the end of the text, which ends all loops.
+// parser is a recursive descent parser for paths. On the first error it skips to the end of the text, which terminates
+// all loops.
 type parser struct {
 	text    string
 	at      int

@@ -18,8 +18,8 @@ const (
 	workPerPatternByte = 16 * workPerUnit
 	workPerPatternSize = 8 * workPerUnit
 	workPerMatchStep   = 8
-	// workPerFoldedRange is for a range in a pattern that may ignore case, since the parser then visits each of its
-	// characters.
+	// workPerFoldedRange is charged for each range in a possibly case-insensitive pattern, since the parser then visits
+	// each of its characters.
 	workPerFoldedRange = 1 << 15 * workPerUnit
 )
 
@@ -68,7 +68,7 @@ func (w *Walker) compile(expression string) *pattern {
 	if !w.spend(work) {
 		return p
 	}
-	// The classes of Unicode grow with releases of Go, so nodes of different builds would disagree about their matches.
+	// Unicode classes grow with Go releases, so nodes running different builds would disagree on what they match.
 	tree, err := syntax.Parse(expression, syntax.Perl&^syntax.UnicodeGroups)
 	if bad := (*syntax.Error)(nil); errors.As(err, &bad) && (bad.Expr == `\p` || bad.Expr == `\P`) {
 		w.err = errPatternClass

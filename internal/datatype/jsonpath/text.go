@@ -62,7 +62,7 @@ func NumberCost(text []byte) int64 {
 	return 1
 }
 
-// Match is the place of a value in a text.
+// Match locates a value within a text.
 type Match struct {
 	// Lead is the offset of the name if the value is a member of an object. Otherwise it equals Start.
 	Lead int
@@ -72,7 +72,7 @@ type Match struct {
 	Depth int
 }
 
-// Root returns the place of a whole text.
+// Root returns the Match that spans the whole text.
 func Root(text []byte) Match { return Match{End: len(text)} }
 
 // Value returns the text of the value.
@@ -191,7 +191,7 @@ func stringEnd(text []byte, at int) int {
 	}
 }
 
-// The characters that have an escape of one letter, and these letters.
+// The characters with single-letter escapes, and the corresponding letters.
 var (
 	escapedCharacters = []byte("\"\\\b\f\n\r\t")
 	escapeLetters     = []byte(`"\bfnrt`)

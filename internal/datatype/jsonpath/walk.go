@@ -12,7 +12,7 @@ type Meter interface {
 	AddCost(units int64)
 }
 
-// A memoryMeter is a Meter that also wants to know how much memory the matches of a path take.
+// A memoryMeter is a Meter that also tracks the memory used by a path's matches.
 type memoryMeter interface {
 	WillKeep(bytes int64)
 }
@@ -64,7 +64,7 @@ func workMaxFor(size int) int64 {
 	return workPerUnit * min(unitsBase+unitsPerByte*int64(size), unitsMax)
 }
 
-// Grow raises the limit to that for a document of a size, for a call that adds to the document.
+// Grow raises the work limit to suit a document of the given size. It is for calls that enlarge the document.
 func (w *Walker) Grow(size int) { w.workMax = max(w.workMax, workMaxFor(size)) }
 
 // Find returns the matches of a path in the order of Redis. A union may match a value several times. The text of an

@@ -8,7 +8,7 @@ import (
 	"redoubt/internal/datatype/jsonpath"
 )
 
-// Edit returns the new text for the value of the match with an index, or nil to leave the value as it is.
+// Edit returns the replacement text for the match at index, or nil to leave its value unchanged.
 type Edit func(index int, value []byte) ([]byte, error)
 
 // Change edits the value of each match, and reports whether any edit has returned a text. Inner values are edited
@@ -102,7 +102,7 @@ func (c *change) edited(index int, value []byte) ([]byte, error) {
 	return text, nil
 }
 
-// Outermost sorts matches by their places, and removes those that are inside others or repeated.
+// Outermost sorts matches by offset, and removes nested and duplicate ones.
 func (d *Document) Outermost(matches []jsonpath.Match) []jsonpath.Match {
 	d.store.AddCost(int64(len(matches)))
 	slices.SortFunc(matches, func(a, b jsonpath.Match) int { return cmp.Compare(a.Start, b.Start) })

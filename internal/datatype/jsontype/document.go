@@ -13,7 +13,7 @@ var (
 	errIndexRange = errors.New("ERR array index out of range")
 )
 
-// HasNoPlace reports whether an error of Set says that the path leads nowhere in the document.
+// HasNoPlace reports whether an error from Set means that the path resolves to no location in the document.
 func HasNoPlace(err error) bool { return err == errNotStatic || err == errIndexRange }
 
 // Document is the document at a key. Its changes stay in memory until Save, and a method that fails has changed
@@ -60,7 +60,7 @@ func (d *Document) Save() {
 	}
 }
 
-// newValue begins the value of a row with room for a text.
+// newValue returns a row value that holds only the form byte, with capacity for size bytes of text.
 func newValue(size int) []byte { return append(make([]byte, 0, 1+size), datatype.FormPacked) }
 
 func (d *Document) replace(text []byte) {

@@ -42,7 +42,7 @@ func (l *Layout) Append(dst, text []byte) []byte {
 	return append(dst, text[copied:]...)
 }
 
-// afterColon takes the place of the depth for a gap that begins no line.
+// afterColon is the sentinel depth for a gap that does not start a new line.
 const afterColon = -1
 
 // gaps returns the offsets at which a layout inserts something, each with the depth of the line that begins there.

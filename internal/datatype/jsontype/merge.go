@@ -22,7 +22,7 @@ type merger struct {
 	err    error
 }
 
-// merge appends a target after a patch. The target is nil if it is missing.
+// merge appends the result of applying patch to target. target is nil if it is missing.
 func (m *merger) merge(dst, target, patch []byte) []byte {
 	if jsonpath.TypeOf(patch) != jsonpath.Object {
 		return append(dst, patch...)

@@ -14,8 +14,8 @@ const (
 	// printCost is the cost of printing a floating-point number, and powerCost that of a power.
 	printCost = 1
 	powerCost = 20
-	// integerDigitsSafe is how many digits always fit into 64 bits, and floatDigitsSafe how many survive a
-	// floating-point number.
+	// integerDigitsSafe is how many digits always fit into 64 bits, and floatDigitsSafe how many survive a round trip
+	// through a float64.
 	integerDigitsSafe = 18
 	floatDigitsSafe   = 15
 )

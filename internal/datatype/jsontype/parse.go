@@ -64,7 +64,8 @@ func Parse(store datatype.Store, input []byte) ([]byte, error) {
 	return p.out, nil
 }
 
-// parser descends through JSON. After the first error it is at the end of the input, which ends all loops.
+// parser is a recursive descent JSON parser. On the first error it skips to the end of the input, which terminates all
+// loops.
 type parser struct {
 	store  datatype.Store
 	in     []byte
@@ -81,7 +82,7 @@ func (p *parser) stop(err error) {
 	}
 }
 
-// fail records a mistake at the current byte, or at the last one after the end of the input.
+// fail records a syntax error at the current byte, or at the last byte if the input is exhausted.
 func (p *parser) fail(cause string) {
 	if p.err != nil {
 		return
@@ -92,7 +93,7 @@ func (p *parser) fail(cause string) {
 	p.stop(fmt.Errorf("%s at line %d column %d", cause, line, column))
 }
 
-// failIn is fail for a mistake that has another name at the end of the input.
+// failIn is like fail, but reports an "EOF while parsing" error at the end of the input.
 func (p *parser) failIn(what, cause string) {
 	if p.at >= len(p.in) {
 		cause = "EOF while parsing " + what
@@ -198,8 +199,8 @@ func (p *parser) next(closing byte, what string) bool {
 	return p.err == nil
 }
 
-// member is the place of a member in the compact text. The offsets are short, since an object may have millions of
-// members.
+// member locates an object member in the compact text. The offsets are 32 bits wide, since an object may have millions
+// of members.
 type member struct{ lead, start, end int32 }
 
 func (p *parser) object(depth int) {
@@ -227,7 +228,8 @@ func (p *parser) object(depth int) {
 	}
 }
 
-// mayRepeatName is false if a small hash differs between all names of an object, so that most objects need no sorting.
+// mayRepeatName reports whether any two member names collide under a one-byte hash. This lets most objects skip
+// sorting.
 func (p *parser) mayRepeatName(members []member) bool {
 	var seen [256]bool
 	for _, m := range members {

@@ -59,7 +59,7 @@ func (a Array) offset(index int) int {
 	return at
 }
 
-// Join returns the array of some results of Elements.
+// Join concatenates results from Elements into an array.
 func Join(parts ...[]byte) []byte {
 	size := len("[]")
 	for _, part := range parts {
@@ -74,7 +74,7 @@ func Join(parts ...[]byte) []byte {
 	return append(text, ']')
 }
 
-// Concat returns the string that consists of two strings.
+// Concat concatenates two JSON strings.
 func Concat(a, b []byte) []byte { return slices.Concat(a[:len(a)-1], b[1:]) }
 
 // Cleared returns the empty array, the empty object or 0 for a value of that type. It returns nil for other types, and

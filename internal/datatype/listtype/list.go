@@ -18,10 +18,10 @@ import (
 //
 //	form 1 | number of elements 4 | their size in a listpack 4 | each element after its length
 //
-// A list in a tree has the size in a listpack in Trees.Extra.
+// A list in a tree stores its listpack size in Trees.Extra.
 const (
 	listHead = 1 + 4 + 4
-	// listRepackBytes is the size in a listpack at which a list in pages is packed again.
+	// listRepackBytes is the listpack size at which a paged list is packed again.
 	listRepackBytes = datatype.PackedLargeMax / 4
 	// listBatch is how many elements are moved to another tree at a time.
 	listBatch = 10_000
@@ -64,7 +64,7 @@ func Open(store datatype.Store, key []byte, row *datatype.Row) *Value {
 	return OpenIn(new(Value), nil, store, key, row)
 }
 
-// OpenIn is Open in the memory of l and trees, which must be zero. trees may be nil.
+// OpenIn is like Open, but uses the preallocated l and trees, which must be zero. trees may be nil.
 func OpenIn(l *Value, trees *datatype.Trees, store datatype.Store, key []byte, row *datatype.Row) *Value {
 	l.store = store
 	l.key = key
@@ -223,7 +223,7 @@ func (l *Value) setTrees(trees *datatype.Trees) {
 	l.trees = trees
 }
 
-// insert inserts values before the element of an index.
+// insert inserts values before the element at index.
 func (l *Value) insert(index uint64, values [][]byte) {
 	l.dirty = true
 	if l.trees == nil {
@@ -269,7 +269,7 @@ func (l *Value) Push(head bool, values ...[]byte) {
 	l.insert(0, values)
 }
 
-// At returns the element of an index below Len.
+// At returns the element at index, which must be below Len.
 func (l *Value) At(index int64) (value []byte) {
 	l.Each(index, false, func(_ int64, v []byte) bool {
 		value = v
@@ -322,7 +322,7 @@ func (l *Value) eachPacked(from int64, back bool, fn func(index int64, value []b
 	}
 }
 
-// Set replaces the element of an index below Len.
+// Set replaces the element at index, which must be below Len.
 func (l *Value) Set(index int64, value []byte) {
 	l.Reserve(1, len(value))
 	l.dirty = true
@@ -393,7 +393,7 @@ func (l *Value) FillFrom(elements iter.Seq[[]byte]) {
 	}
 }
 
-// Insert inserts an element before the one of an index, or at the end. The caller has to call Reserve.
+// Insert inserts an element before the one at index, or at the end. The caller has to call Reserve.
 func (l *Value) Insert(index int64, value []byte) { l.insert(uint64(index), [][]byte{value}) }
 
 // Pop removes and returns the first or the last element of a list that is not empty.

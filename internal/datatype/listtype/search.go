@@ -10,7 +10,7 @@ import (
 	"redoubt/internal/datatype"
 )
 
-// searchesLeaves reports whether a search takes a tree leaf by leaf, and pays only for the pages.
+// searchesLeaves reports whether a search scans the tree leaf by leaf, and is charged only for the pages.
 func (l *Value) searchesLeaves() bool {
 	return l.trees != nil && l.store.Version() >= gate.ProportionalCost
 }

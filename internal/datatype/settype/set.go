@@ -30,7 +30,7 @@ func Open(store datatype.Store, key []byte, row *datatype.Row) *Value {
 	return OpenIn(new(Value), nil, store, key, row)
 }
 
-// OpenIn is Open in the memory of s and trees, which must be zero. trees may be nil.
+// OpenIn is like Open, but uses the preallocated s and trees, which must be zero. trees may be nil.
 func OpenIn(s *Value, trees *datatype.Trees, store datatype.Store, key []byte, row *datatype.Row) *Value {
 	p := store.Packing()
 	s.dict.Init(store, key, datatype.Set, p.SetEntries, p.SetValue)
@@ -259,8 +259,8 @@ func (s *Value) enlarge(large bool) {
 	}
 }
 
-// Expect announces the first of the members that will be added, and their number. Redis creates a hash table if that
-// number exceeds its compact encodings, even if some of the members exist already.
+// Expect declares that count members will be added, starting with first. Redis creates a hash table if count exceeds
+// the limits of its compact encodings, even if some of the members already exist.
 func (s *Value) Expect(first []byte, count int) {
 	limit := s.dict.MaxEntries
 	if _, isInt := datatype.ParseInt(first); s.intset && (s.Len() > 0 || isInt) {
@@ -377,7 +377,7 @@ func (s *Value) Retain(ranks []int64, fresh bool, fn func(member []byte)) {
 	}
 }
 
-// bulkyBytes is the size of the pages of a set from which a reply with many members is streamed.
+// bulkyBytes is the threshold on a set's total page size for streaming a reply with many members.
 const bulkyBytes = 1 << 20
 
 // Bulky reports whether a reply with many members may be too large for memory.

@@ -107,7 +107,7 @@ func (s *Value) rankOf(id ID) int64 {
 	return int64(c.Rank())
 }
 
-// blockStart returns the rank of the first entry in the same block as the entry of a rank. It returns Len for Len.
+// blockStart returns the rank of the first entry in the block that contains rank. It returns Len for Len.
 func (s *Value) blockStart(rank int64) int64 {
 	if rank == 0 || rank == s.Len() {
 		return rank
@@ -126,7 +126,7 @@ func (s *Value) blockStart(rank int64) int64 {
 		int64(sort.Search(int(rank-before-1), func(i int) bool { return s.blockAt(before+1+int64(i)) == block }))
 }
 
-// blockAt returns the block of the entry of a rank, or 0 if there is none.
+// blockAt returns the number of the block that contains rank, or 0 if there is none.
 func (s *Value) blockAt(rank int64) (block uint64) {
 	var c btree.Cursor
 	s.entries().SeekRank(&c, uint64(rank))

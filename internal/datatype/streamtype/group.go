@@ -25,9 +25,8 @@ import (
 //	's', 'd', 'e', 'f', 'h'  what producers have added: see producer.go
 //	't'                the id from which TrimReferences continues
 //
-// A stream never uses a number twice, so that entries of a deleted consumer cannot be confused with those of
-// another. The difference of two ranks is the number of entries of one kind. The stored times lack
-// datatype.Trees.Offset.
+// A stream never reuses a number, so a deleted consumer's entries cannot be mistaken for another consumer's. Entries of
+// one kind are counted by subtracting two ranks. Stored times are relative to datatype.Trees.Offset.
 const (
 	groupKey    = 'g'
 	consumerKey = 'c'
@@ -127,12 +126,12 @@ func (s *Value) rank(key []byte) uint64 {
 	return c.Rank()
 }
 
-// count returns the number of entries of a kind that belong to a number.
+// count returns how many entries are stored under the given kind and number.
 func (s *Value) count(kind byte, number uint64) int64 {
 	return int64(s.rank(numberedKey(kind, number+1)) - s.rank(numberedKey(kind, number)))
 }
 
-// clear deletes the entries of a kind that belong to a number.
+// clear deletes the entries stored under the given kind and number.
 func (s *Value) clear(kind byte, number uint64) {
 	s.trees.Trim(s.groups(), s.rank(numberedKey(kind, number)), s.rank(numberedKey(kind, number+1)), 0, nil)
 }
@@ -292,7 +291,7 @@ func (c *Consumer) Save() {
 // pageTime returns a log time as the second tree stores it.
 func (s *Value) pageTime(at int64) uint64 { return uint64(at - s.trees.Offset) }
 
-// shift is the Shift of Type. The ids of entries are times of day, and stay as they are.
+// shift implements Type.Shift. Entry IDs are times of day, and are not shifted.
 func shift(store datatype.Store, row *datatype.Row, by int64) []byte {
 	trees := datatype.OpenTrees(store, row.Value)
 	if trees.Tree[groupTree].Count == 0 {
@@ -376,7 +375,8 @@ func (c *Consumer) Pending(from ID) iter.Seq[Pending] {
 	return c.g.listedPending(numberedKey(ownKey, c.number), from.appendTo(numberedKey(ownKey, c.number)))
 }
 
-// listedPending iterates over the pending entries whose ids end the keys with a prefix, from a key on.
+// listedPending scans the keys with the given prefix, starting at from. Each key ends in an ID, whose pending entry is
+// yielded.
 func (g *Group) listedPending(prefix, from []byte) iter.Seq[Pending] {
 	return func(yield func(Pending) bool) {
 		for key := range g.s.withPrefix(prefix, from) {
@@ -436,7 +436,7 @@ func (g *Group) Owner(p Pending) []byte {
 	return c.Value()
 }
 
-// Give makes an entry pending with the consumer, and takes it from the consumer that had it before.
+// Give assigns a pending entry to the consumer, removing it from its previous owner.
 func (c *Consumer) Give(p Pending) {
 	p.consumer = c.number
 	p.turn = 0
@@ -444,7 +444,7 @@ func (c *Consumer) Give(p Pending) {
 	c.replicateDelivery(p)
 }
 
-// assign stores a pending entry, and lists it with its consumer alone.
+// assign stores a pending entry and lists it under its consumer, removing it from any previous consumer's list.
 func (g *Group) assign(p Pending) {
 	key := p.ID.appendTo(numberedKey(pendingKey, g.number))
 	value := appendUvarints(p.consumer, cmp.Or(p.turn, g.s.pageTime(p.Time)), p.Count)

@@ -79,10 +79,10 @@ func (s *Value) countEach(kind byte, owners []owner, report func(index int, coun
 	}
 }
 
-// passPrefix moves a cursor from the first entry whose key begins with a numbered key to the end of these entries, and
-// returns their number. It changes the key.
+// passPrefix advances c past the entries prefixed by key, a numberedKey, and returns their count. c must be at the
+// first such entry. key may be modified.
 func passPrefix(c *btree.Cursor, key []byte, number uint64) (count int64) {
-	const stepsMax = 8 // take about as long as a search and two ranks
+	const stepsMax = 8 // this many steps cost about as much as a search and two Rank calls
 	for ; count < stepsMax; count++ {
 		if !c.Valid() || !bytes.HasPrefix(c.Key(), key) {
 			return count

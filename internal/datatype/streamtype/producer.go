@@ -120,7 +120,7 @@ func (p *Producers) Note(producer []byte, e ProducedEntry) {
 	p.s.put(outdatedKey(number, e), nil)
 }
 
-// outdatedKey returns the key of an entry in the order of all producers.
+// outdatedKey returns the key that orders an entry by age across all producers.
 func outdatedKey(producer uint64, e ProducedEntry) []byte {
 	key := e.ID.appendTo([]byte{producedAgeKey})
 	return append(binary.BigEndian.AppendUint64(key, producer), e.Name...)

@@ -80,9 +80,9 @@ type TrimOptions struct {
 // trimmedCostMax limits the cost of that, since each entry may be pending in every group.
 const trimmedMax, trimmedCostMax = 100_000, 25_000_000
 
-// TrimReferences is Trim with regard to the consumer groups. As in Redis, it visits the blocks in order, and stops at
-// the first block that does not have to be deleted entirely. If it reaches a limit, the next call continues after the
-// entries that were kept. It returns the number of deleted entries, and whether the stream has to be saved.
+// TrimReferences is like Trim, but takes consumer groups into account. As in Redis, it visits the blocks in order, and
+// stops at the first block that does not have to be deleted entirely. If it reaches a limit, the next call continues
+// after the entries that were kept. It returns the number of deleted entries, and whether the stream has to be saved.
 func (s *Value) TrimReferences(t TrimOptions) (removed int64, changed bool) {
 	refs := s.References()
 	at := ID{}

@@ -97,7 +97,7 @@ func Open(store datatype.Store, key []byte, row *datatype.Row) *Value {
 	return OpenIn(new(Value), nil, store, key, row)
 }
 
-// OpenIn is Open in the memory of s and trees, which must be zero. trees may be nil.
+// OpenIn is like Open, but uses the preallocated s and trees, which must be zero. trees may be nil.
 func OpenIn(s *Value, trees *datatype.Trees, store datatype.Store, key []byte, row *datatype.Row) *Value {
 	s.store = store
 	s.key = key
@@ -115,7 +115,7 @@ func OpenIn(s *Value, trees *datatype.Trees, store datatype.Store, key []byte, r
 // Key returns the key of the stream.
 func (s *Value) Key() []byte { return s.key }
 
-// Bytes returns the size of the stream's pages, which exceeds that of its fields and values.
+// Bytes returns the size of the stream's pages, which exceeds the total size of its fields and values.
 func (s *Value) Bytes() int64 { return s.row.PageBytes() }
 
 // numbers returns the numbers in the row of a stream, in their order.
@@ -228,8 +228,7 @@ func (s *Value) Backward(from, to ID) iter.Seq[Entry] {
 	}
 }
 
-// Ranks returns the rank of the first entry from one id to another, both included, and the rank after the last such
-// entry.
+// Ranks returns the rank range [first, end) of the entries with IDs in [from, to].
 func (s *Value) Ranks(from, to ID) (first, end int64) {
 	first, end = s.rankOf(from), s.Len()
 	if next, ok := to.Next(); ok {

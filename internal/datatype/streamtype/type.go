@@ -36,7 +36,7 @@ func dump(store datatype.Store, key []byte, row *datatype.Row) []byte {
 		info.Groups = append(info.Groups, dumpGroup(store, g))
 	}
 	if producers := s.Producers(); producers.AreUsed() || info.HasReleased() {
-		// No format has released entries without producers.
+		// Every format that supports released entries also includes producers.
 		info.Producers = dumpProducers(producers)
 	}
 	return rdb.AppendStream(nil, info, func(yield func(id rdb.StreamID, fields [][]byte) bool) {

@@ -19,7 +19,8 @@ const (
 	typoFactor  = 0.1353352832366127 // e to the power of -2
 )
 
-// scannedMax is the number of matches that are cheaper to read than the best entries of each group of the ranking.
+// scannedMax is the match count up to which scanning all matches is cheaper than reading each ranking group's best
+// entries.
 const scannedMax = 256
 
 // Completion is a suggestion with its score for a prefix.
@@ -110,7 +111,7 @@ func (c *completer) offer(name []byte, r rank) {
 	}
 }
 
-// seekBehind moves a cursor behind all keys with a prefix.
+// seekBehind moves the cursor past all keys with the given prefix.
 func seekBehind(t *btree.Tree, at *btree.Cursor, prefix []byte) {
 	for i, b := range slices.Backward(prefix) {
 		if b < math.MaxUint8 {
@@ -125,7 +126,7 @@ func isWithin(at *btree.Cursor, prefix []byte) bool {
 	return at.Valid() && bytes.HasPrefix(at.Key(), prefix)
 }
 
-// collect offers the best of the suggestions whose names have a beginning.
+// collect offers the best suggestions whose names begin with start.
 func (c *completer) collect(start []byte) {
 	var at, end btree.Cursor
 	c.names.Seek(&at, start)

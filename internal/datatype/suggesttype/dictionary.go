@@ -68,7 +68,7 @@ func nameOf(s string) []byte {
 	return []byte(s + "\x00")
 }
 
-// A rank is the key of a suggestion in the ranking. Within a group, ranks have the order of the scores for any prefix.
+// A rank is the key of a suggestion in the ranking. Within a group, ranks sort in score order for any prefix.
 type rank [groupBytes + 4 + 8]byte
 
 const groupBytes = 2
@@ -129,8 +129,8 @@ func Open(store datatype.Store, key []byte, row *datatype.Row) *Dictionary {
 // Len returns the number of suggestions.
 func (d *Dictionary) Len() int64 { return int64(d.names.Count) }
 
-// Add adds a suggestion whose text comes from TextOf. Of one that exists, it replaces or increments the weight, and
-// replaces the payload if there is a new one. It returns false, and changes nothing, if the sum is not a number.
+// Add adds a suggestion whose text comes from TextOf. If the suggestion exists, Add replaces or increments the weight,
+// and replaces the payload if there is a new one. It returns false, and changes nothing, if the sum is not a number.
 func (d *Dictionary) Add(s Suggestion, increment bool) bool {
 	if s.Text == "" || s.Weight == 0 { // Redis ignores these, too
 		return true

@@ -54,8 +54,8 @@ func export(store datatype.Store, file *rdb.Writer, key rdb.Key, row *datatype.R
 	w.Close()
 }
 
-// Deserialise calls fn with the suggestions of a serialised dictionary, and reports whether that is valid. Since
-// strings are compressed, it announces the size of each one to memory, which may be nil.
+// Deserialise calls fn with the suggestions of a serialised dictionary, and reports whether the encoding is valid.
+// Since strings are compressed, it charges each one's full size to memory, which may be nil.
 func Deserialise(r *rdb.ModuleReader, memory datatype.Counter, fn func(Suggestion)) bool {
 	encoding := r.Version()
 	valid := encoding <= withPayloads

@@ -34,7 +34,7 @@ const (
 // scores are not, and must not slow down the search for short members.
 var stemBytes = [2]int{orderOfHashes: 0, orderOfScores: inlineMax}
 
-// withTexts is the Trees.Extra of a set whose trees have ever had a reference.
+// withTexts is stored in Trees.Extra once a set's trees have held a reference to a text.
 var withTexts = []byte{1}
 
 func (z *Value) hasTexts() bool { return len(z.trees.Extra) > 0 }
@@ -91,13 +91,12 @@ func eachText(trees *datatype.Trees, fn func(page uint64, n btree.Node)) {
 	}
 }
 
-// isSorted reports whether the tree of one of elementOrders can be searched for a member by the bytes of its key.
+// isSorted reports whether member can be found by plain key comparison in the tree for elementOrders[by].
 func (z *Value) isSorted(by int, member []byte) bool {
 	return !z.hasTexts() || len(member) <= stemBytes[by]
 }
 
-// seek moves c to the place of an element in the tree of one of elementOrders, and reports whether the element is
-// there.
+// seek moves c to m's position in the tree for elementOrders[by], and reports whether m is there.
 func (z *Value) seek(c *btree.Cursor, by int, m ScoredMember) bool {
 	tree := &z.trees.Tree[by]
 	var buffer [orderBytes + inlineMax]byte
@@ -140,8 +139,8 @@ func (z *Value) compareAt(c *btree.Cursor, member []byte) int {
 	return bytes.Compare(z.memberOf(key[orderBytes:], value), member)
 }
 
-// firstByStems is First for a set with texts. The first stem that matches is found by the keys. Members that match
-// although their stem does not are just before it.
+// firstByStems implements First for a set with texts. A key search finds the first matching stem. Any members that
+// match although their stem does not come immediately before it.
 func (z *Value) firstByStems(is func(m ScoredMember) bool) int64 {
 	const size = orderBytes + inlineMax
 	var c btree.Cursor
@@ -175,8 +174,8 @@ func (t builtText) compare(o builtText) int {
 	return cmp.Or(cmp.Compare(t.hash, o.hash), cmp.Compare(t.score, o.score), cmp.Compare(t.page, o.page))
 }
 
-// take returns the text of an element from a sorted list. Members with equal hashes and scores have the same order in
-// both trees, which is that of their pages.
+// take returns the page number of m's text. l must be sorted. Members with equal hashes and scores appear in page order
+// in both trees.
 func (l builtTexts) take(m ScoredMember) uint64 {
 	first, _ := slices.BinarySearchFunc(l, builtTextOf(m, 0), builtText.compare)
 	l[first].taken++

@@ -97,10 +97,11 @@ func boundMembers(store datatype.Store, all iter.Seq[ScoredMember]) iter.Seq[Sco
 	}
 }
 
-// sampler picks one in sampleShare elements, and in addition one whenever the members add up to every bytes.
+// sampler picks one in sampleShare elements, plus one whenever the member bytes since the last sample reach the
+// threshold every.
 type sampler struct{ every, bytes int }
 
-// takes reports whether the element with a number is a sample.
+// takes reports whether to sample m, the element with the given sequence number.
 func (s *sampler) takes(number int, m ScoredMember) bool {
 	s.bytes += len(m.Member)
 	if number%sampleShare != 0 && s.bytes < s.every {

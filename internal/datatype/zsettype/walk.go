@@ -84,7 +84,7 @@ func (w *HashWalk) next() {
 	w.load()
 }
 
-// before reports whether the member of a walk comes before that of another one.
+// before reports whether w's current member sorts before o's.
 func (w *HashWalk) before(o *HashWalk) bool {
 	return w.hash < o.hash || w.hash == o.hash && bytes.Compare(w.member.Member, o.member.Member) < 0
 }

@@ -61,7 +61,7 @@ func Open(store datatype.Store, key []byte, row *datatype.Row) *Value {
 	return OpenIn(new(Value), nil, store, key, row)
 }
 
-// OpenIn is Open in the memory of z and trees, which must be zero. trees may be nil.
+// OpenIn is like Open, but uses the preallocated z and trees, which must be zero. trees may be nil.
 func OpenIn(z *Value, trees *datatype.Trees, store datatype.Store, key []byte, row *datatype.Row) *Value {
 	z.store = store
 	z.key = key
@@ -121,8 +121,8 @@ func appendScore(dst []byte, score float64) []byte {
 	return binary.BigEndian.AppendUint64(dst, math.Float64bits(score))
 }
 
-// appendKey appends the key of an element in the tree of one of elementOrders: eight bytes that sort like the hash or
-// the score, then the member. text is the page of a long member, or 0.
+// appendKey appends m's key in the tree for elementOrders[by]: eight bytes that sort like the hash or the score, then
+// the member. text is the page of a long member, or 0.
 func appendKey(dst []byte, by int, m ScoredMember, text uint64) []byte {
 	member := m.Member
 	if text != 0 {
@@ -386,7 +386,8 @@ func (z *Value) updateTrees(member []byte, change func(old float64, found bool) 
 	}
 }
 
-// add adds a new member. c is at its place in the member tree, and listed says that garbage of the member is there.
+// add adds a new member. c must be at its position in the member tree. listed indicates that a garbage entry for the
+// member is still there.
 func (z *Value) add(c *btree.Cursor, listed bool, m ScoredMember) {
 	long := isLong(z.store, m.Member)
 	if listed { // the entry keeps its key, but a text belongs to the garbage
@@ -416,7 +417,7 @@ func (z *Value) insertScore(c *btree.Cursor, m ScoredMember, text uint64) {
 	c.Push(buffer.entry(orderOfScores, m, text))
 }
 
-// remove removes an element that the tree of one of elementOrders must have.
+// remove removes m from the tree for elementOrders[by], which must contain it.
 func (z *Value) remove(by int, m ScoredMember) {
 	z.dirty = true
 	var c btree.Cursor
@@ -451,7 +452,7 @@ func (z *Value) buildTrees(members *ScoredMembers) {
 	z.buildTree(orderOfHashes, members, texts.take)
 }
 
-// buildTree builds the tree of one of elementOrders. textFor returns the page of a long member.
+// buildTree builds the tree for elementOrders[by]. textFor returns the page of a long member.
 func (z *Value) buildTree(by int, members *ScoredMembers, textFor func(m ScoredMember) uint64) {
 	var key, value []byte
 	b := z.trees.Tree[by].Build()

@@ -9,7 +9,7 @@ import (
 // tiny is the bound below which sin(x), tan(x) and their inverses round to x.
 const tiny = 0x1p-27
 
-// FarAngle is the angle from which on halfPi has too few digits, and a sine takes fifty times as long.
+// FarAngle is the angle at which halfPi becomes too imprecise. Beyond it, computing a sine takes fifty times as long.
 const FarAngle = 1 << 20
 
 // farDigits is the number of bits of pi/2 that the largest doubles need.

@@ -10,7 +10,7 @@ package detmath
 
 import "math"
 
-// wide is the sum of two doubles, of which the second one is far smaller.
+// wide is a double-double number: the sum of hi and a far smaller lo.
 type wide struct{ hi, lo float64 }
 
 // Constants as sums of three doubles: pi/2, and the logarithms of 2 and 10.

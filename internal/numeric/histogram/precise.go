@@ -42,7 +42,7 @@ func bucketEnd(i int) time.Duration {
 	return time.Duration((i-shift*steps+1)<<shift - 1)
 }
 
-// Distribution tells how long calls took.
+// Distribution is a distribution of call durations.
 type Distribution struct {
 	Count int64
 	// Sum of all durations, to 1 %.
@@ -76,8 +76,8 @@ func (h *Precise) Read() (d Distribution) {
 	return d
 }
 
-// Percentiles returns the Quantile of Read for some percentages, without building the distribution. It returns nil if
-// that is empty.
+// Percentiles is equivalent to Read().Quantile(p/100) for each p in wanted, but does not build the distribution. It
+// returns nil if the histogram is empty.
 func (h *Precise) Percentiles(wanted []float64) []time.Duration {
 	if h == nil {
 		return nil

@@ -12,7 +12,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// Write replaces a file with what r has. The name of the temporary file beside it contains ".incomplete-".
+// Write atomically replaces a file with the contents of r. It uses a temporary file in the same directory, whose name
+// contains ".incomplete-".
 func Write(name string, mode fs.FileMode, r io.Reader) (err error) {
 	dir := filepath.Dir(name)
 	tmp, err := os.CreateTemp(dir, filepath.Base(name)+".incomplete-*")
@@ -37,8 +38,8 @@ func Write(name string, mode fs.FileMode, r io.Reader) (err error) {
 	return SyncDir(vfs.Default, dir)
 }
 
-// WriteIn replaces a small file in a file system of the storage engine. Only one goroutine at a time may write a file.
-// ready is called before the new content takes effect, and may prevent that.
+// WriteIn atomically replaces a small file in a Pebble file system. Only one goroutine at a time may write a given
+// file. ready is called before the new content takes effect, and can cancel the replacement by returning an error.
 func WriteIn(fs vfs.FS, name string, data []byte, ready func() error) error {
 	tmp := name + ".tmp"
 	f, err := fs.Create(tmp, vfs.WriteCategoryUnspecified)
@@ -58,7 +59,7 @@ func WriteIn(fs vfs.FS, name string, data []byte, ready func() error) error {
 	return SyncDir(fs, fs.PathDir(name))
 }
 
-// ReadIn returns the content of a small file in a file system of the storage engine.
+// ReadIn returns the content of a small file in a Pebble file system.
 func ReadIn(fs vfs.FS, name string) ([]byte, error) {
 	f, err := fs.Open(name)
 	if err != nil {
@@ -72,7 +73,7 @@ func ReadIn(fs vfs.FS, name string) ([]byte, error) {
 	return data, nil
 }
 
-// SyncDir makes the names of the files in a directory durable.
+// SyncDir makes a directory's entries durable.
 func SyncDir(fs vfs.FS, dir string) error {
 	d, err := fs.OpenDir(dir)
 	if err == nil {

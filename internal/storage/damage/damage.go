@@ -13,7 +13,8 @@ import (
 // Err matches every error that reports damage.
 var Err = errors.New("the data directory is damaged")
 
-// ErrForgotten is damage that no check of the files can find, because they are merely older than the node's promises.
+// ErrForgotten reports damage that no file check can detect, because the files are merely older than the state that the
+// node has acknowledged.
 var ErrForgotten = Errorf("the log was damaged, truncated or lost")
 
 // ErrAbandoned indicates that intact files hold a branch of history which the cluster has given up: see package

@@ -16,7 +16,7 @@ import (
 	"redoubt/internal/system/fault"
 )
 
-// Classify makes an error of Pebble match damage.Err if a file is missing, too short or fails a check. It also adds the
+// Classify wraps a Pebble error to match damage.Err if a file is missing, too short or fails a check. It also adds the
 // path of the file, which Pebble attaches without printing it.
 func Classify(err error) error {
 	if err == nil {
@@ -32,7 +32,7 @@ func Classify(err error) error {
 	return err
 }
 
-// Corruption returns the error for an event of Pebble.
+// Corruption converts a Pebble corruption event to an error.
 func Corruption(info pebble.DataCorruptionInfo) error {
 	return BlameFiles(fmt.Errorf("%s: %w", info.Path, info.Details))
 }
@@ -54,7 +54,7 @@ func Recovered(cause any) error {
 	return fmt.Errorf("%v", cause)
 }
 
-// Unwrap returns the cause. Pebble trusts the offsets in a table, so it meets some damage as an error of the runtime.
+// Unwrap returns the cause. Pebble trusts the offsets in a table, so some damage surfaces as a runtime error.
 func (e *PanicError) Unwrap() error {
 	if err, ok := e.Cause.(runtime.Error); ok {
 		return damage.Wrap(err)
@@ -74,8 +74,8 @@ func Exists(files vfs.FS, dir string) (bool, error) {
 	return false, BlameFiles(fmt.Errorf("%s: %w", dir, err))
 }
 
-// decodeFormatError returns fault.ErrNewerData if that is what an error of Pebble means, and otherwise nil. Pebble
-// gives this error no type.
+// decodeFormatError returns fault.ErrNewerData if err is Pebble's unknown-format error, and otherwise nil. Pebble
+// defines no type for this error.
 func decodeFormatError(err error) error {
 	if strings.Contains(err.Error(), "unknown format") {
 		return fault.ErrNewerData

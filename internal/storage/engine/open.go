@@ -79,7 +79,8 @@ func openAndClassify(dir string, options *pebble.Options) (_ *pebble.DB, err err
 	return db, classifyOpen(err, dir, options)
 }
 
-// logger passes on messages. While the engine is being opened, errors that would end the process end Open.
+// logger forwards Pebble's messages. While the engine is being opened, a fatal error fails Open instead of exiting the
+// process.
 type logger struct {
 	pebble.Logger
 	fail   func(error)
@@ -97,7 +98,8 @@ func (l logger) Fatalf(format string, args ...any) {
 	l.Logger.Fatalf(format, args...)
 }
 
-// Quiet is a pebble.Logger that drops messages. It suits tools, to which all that matters is also returned as an error.
+// Quiet is a pebble.Logger that drops messages. It suits tools, since everything that matters to them is also returned
+// as an error.
 type Quiet struct{}
 
 // Infof implements pebble.Logger.

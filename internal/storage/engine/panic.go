@@ -5,8 +5,8 @@ import (
 	"runtime/debug"
 )
 
-// PanicError is a panic of Pebble. It concerns the files of one node, so it must stop that node. It must never become a
-// reply, because the other nodes would reply differently.
+// PanicError wraps a panic raised by Pebble. It concerns one node's files, so it must stop that node. It must never
+// become a reply, because the other nodes would reply differently.
 type PanicError struct {
 	Cause any
 	Stack []byte

@@ -14,7 +14,7 @@ type Reader struct{ r pebble.Reader }
 // NewReader returns a Reader of an engine or a snapshot.
 func NewReader(r pebble.Reader) Reader { return Reader{r} }
 
-// Get is that of pebble.Reader.
+// Get wraps pebble.Reader.Get.
 func (r Reader) Get(key []byte) (value []byte, _ io.Closer, err error) {
 	defer Catch(&err)
 	value, c, err := r.r.Get(key)
@@ -31,7 +31,7 @@ func (c closer) Close() (err error) {
 	return c.c.Close()
 }
 
-// NewIter is that of pebble.Reader.
+// NewIter wraps pebble.Reader.NewIter.
 func (r Reader) NewIter(options *pebble.IterOptions) (_ *Iterator, err error) {
 	defer Catch(&err)
 	it, err := r.r.NewIter(options)
@@ -48,7 +48,7 @@ type Iterator struct {
 	err error
 }
 
-// moved passes on the result of a move, and keeps the error of a move that has failed.
+// moved returns valid, and records the iterator's error if the move failed.
 func (i *Iterator) moved(valid bool) bool {
 	if !valid {
 		i.err = i.it.Error()
@@ -80,10 +80,10 @@ func (i *Iterator) SeekPrefixGE(key []byte) bool {
 	return i.err == nil && i.moved(i.it.SeekPrefixGE(key))
 }
 
-// Key returns the present key, which is in memory.
+// Key returns the current key, which is in memory.
 func (i *Iterator) Key() []byte { return i.it.Key() }
 
-// ValueAndErr returns the present value, which may have to be read.
+// ValueAndErr returns the current value, which may require I/O.
 func (i *Iterator) ValueAndErr() (value []byte, err error) {
 	defer func() {
 		if i.err == nil {
@@ -94,15 +94,15 @@ func (i *Iterator) ValueAndErr() (value []byte, err error) {
 	return i.it.ValueAndErr()
 }
 
-// Steps returns how often the iterator was moved forward, and how many stored rows it has passed for that. These
-// include the deleted and overwritten rows that no compaction has removed yet.
+// Steps returns the number of forward moves, and the number of stored rows that they stepped over. The latter includes
+// deleted and overwritten rows that no compaction has removed yet.
 func (i *Iterator) Steps() (moves, passed int64) {
 	stats := i.it.Stats()
 	moves = int64(stats.ForwardSeekCount[pebble.InterfaceCall] + stats.ForwardStepCount[pebble.InterfaceCall])
 	return moves, int64(stats.InternalStats.PointCount)
 }
 
-// Error returns what has ended the iteration early.
+// Error returns the error that ended the iteration early, if any.
 func (i *Iterator) Error() error { return i.err }
 
 // Close releases the iterator, and returns the same as Error.

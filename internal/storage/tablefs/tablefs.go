@@ -24,7 +24,7 @@ const (
 
 var buffers = sync.Pool{New: func() any { return new([bufferBytes]byte) }}
 
-// New returns a file system that accesses tables in large pieces. All other files are those of fs.
+// New returns a file system that accesses tables in large pieces. All other files are passed through to fs.
 func New(fs vfs.FS) vfs.FS { return tables{fs} }
 
 type tables struct{ vfs.FS }
@@ -57,7 +57,7 @@ type writer struct {
 	buffer  *[bufferBytes]byte
 	n       int   // bytes in the buffer
 	written int64 // bytes written before it
-	passed  int64 // of those, what was passed on to the disk
+	passed  int64 // written bytes already submitted to the disk
 	// syncsFully is set if the system can't start write-back without waiting for it. Pebble's own syncs are then
 	// enough.
 	syncsFully bool
