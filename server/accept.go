@@ -234,8 +234,8 @@ func (l clientListener) Accept() (net.Conn, error) {
 	}
 }
 
-// serveHere gives a session to a connection that does not come straight from a listener. If the server is closed,
-// serveHere closes the connection and returns false.
+// serveHere starts a session for a connection that did not come directly from a listener. If the server is closed, it
+// closes the connection and returns false.
 func (a *acceptor) serveHere(conn arrival) bool {
 	select {
 	case a.handed <- conn:
@@ -259,7 +259,7 @@ func (l handedListener) Accept() (net.Conn, error) {
 	}
 }
 
-// Close is part of net.Listener. It does nothing, since the context of the server ends Accept.
+// Close is part of net.Listener. It is a no-op, because the server's context unblocks Accept.
 func (handedListener) Close() error { return nil }
 
 // Addr is part of net.Listener.

@@ -291,7 +291,7 @@ func (s *Server) assembleConnections() {
 	}
 }
 
-// assembleCallbacks lets scripts, the engine and other shards call the parts.
+// assembleCallbacks registers the server's callbacks with scripts, the engine and the shard link.
 func (s *Server) assembleCallbacks() {
 	scripts.Connect(s.table, s.clock.now, s.log)
 	s.table.Scripts().Census.SetSource(s.broker.SubscriberCounts(s.ctx, s.engine))

@@ -203,8 +203,8 @@ type callerRequest struct {
 	watched []fsm.Watched
 	instead *fsm.Call // replaces the only call in the request to the engine; may be nil
 
-	segment execute.Segment // has the calls that are admitted
-	replies []resp.Reply    // has the errors of the others
+	segment execute.Segment // the admitted calls
+	replies []resp.Reply    // error replies for the rejected calls
 }
 
 func (c *Caller) execute(r *callerRequest) (replies []resp.Reply, stale bool) {
@@ -235,10 +235,10 @@ func (c *Caller) execute(r *callerRequest) (replies []resp.Reply, stale bool) {
 	return r.replies, false
 }
 
-// errAllRefused ends a request in which each call has its own error.
+// errAllRefused reports that every call in a request was rejected. Each call carries its own error reply.
 var errAllRefused = execute.ReplyError{}
 
-// admitAll fills the segment of a request, or returns errAllRefused.
+// admitAll adds the admitted calls to the request's segment. It returns errAllRefused if there are none.
 func (c *Caller) admitAll(b backend.Backend, r *callerRequest) error {
 	c.client.RenewIdentity()
 	seg, users := &r.segment, c.client.Who.Users()

@@ -104,8 +104,8 @@ func (s *session) chooseLoggedMessages() {
 	}
 }
 
-// chooseTimedCalls marks the queued calls of TIME for the engine, so that they are in order with scripts and with the
-// writes of other clients. Their handler would run after the whole transaction.
+// chooseTimedCalls marks queued TIME calls for execution by the engine, which orders them relative to scripts and other
+// clients' writes. The TIME handler would only run after the whole transaction.
 func (s *session) chooseTimedCalls() {
 	t := &s.Multi
 	isTime := func(q execute.Queued) bool { return q.Entry.Spec.Name == "TIME" }

@@ -93,7 +93,7 @@ func (s *session) dispatchNow(first *commands.Entry, calls []redcon.Command) int
 	return n
 }
 
-// makeRequest fills the segment with as many of the first calls as may be executed together.
+// makeRequest fills the segment with the longest prefix of calls that can be executed together.
 func (s *session) makeRequest(first *commands.Entry, calls []redcon.Command) {
 	db := s.SelectedDB()
 	size := len(calls[0].Raw)
@@ -144,7 +144,7 @@ func (s *session) endRequest(err error) int {
 	return len(s.work.Calls)
 }
 
-// resetRequest prepares the request of the pipeline for reuse, after its replies were written.
+// resetRequest prepares the pipeline's request for reuse once its replies have been written.
 func (s *session) resetRequest(err error) {
 	s.Cache.End(err)
 	s.work.ResetRequest(err)

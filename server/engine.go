@@ -78,8 +78,7 @@ type Engine interface {
 	SetMaxStaleness(limit time.Duration)
 	// Time registers a function that receives the durations of the node's background work. note does not block.
 	Time(note func(event nodeinfo.Event, took time.Duration))
-	// HasSecret reports whether the cluster has a secret that joining nodes have to prove: see
-	// command.ProvesSecret.
+	// HasSecret reports whether joining nodes must prove that they know a cluster secret: see command.ProvesSecret.
 	HasSecret() bool
 	// Raft executes a subcommand of RAFT.
 	Raft(ctx context.Context, args [][]byte) resp.Reply

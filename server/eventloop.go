@@ -81,11 +81,11 @@ type attachedConn struct {
 	loopRequest
 	loop     *eventLoop
 	number   int32
-	notify   func()        // posts that its connection.Stream has input; nil for a socket
-	detached chan struct{} // tells the session's goroutine that it has the session again
+	notify   func()        // signals input on the connection.Stream; nil for a socket
+	detached chan struct{} // hands the session back to its own goroutine
 
 	// The rest belongs to the goroutine of the loop while the session is attached.
-	busy      bool // the engine has the request, or its reply is not sent yet
+	busy      bool // a request is in flight, or its reply is still unsent
 	readable  bool // more input arrived while busy was set
 	ended     bool // the client has closed its side
 	closed    bool // the server closed the connection while busy was set
@@ -203,7 +203,7 @@ func (l *eventLoop) serve(conns ...*attachedConn) {
 	}
 }
 
-// serveStream is serve for a connection.Stream that has input.
+// serveStream is like serve, but for a readable connection.Stream.
 func (l *eventLoop) serveStream(c *attachedConn) {
 	if input, complete := l.io.readStream(c); complete {
 		l.execute(c, input)
@@ -368,7 +368,7 @@ func (l *loopIO) read(conns []*attachedConn) []poller.Op {
 	return l.reads
 }
 
-// readStream is read for a connection.Stream that is readable.
+// readStream is like read, but for a readable connection.Stream.
 func (l *loopIO) readStream(c *attachedConn) (input []byte, complete bool) {
 	l.input = l.input[:0]
 	r := poller.Op{Bytes: l.bufferFor(c)}
@@ -400,7 +400,7 @@ func (c *attachedConn) noteRead(r *poller.Op) {
 	conn.CountRead(r.Done)
 }
 
-// isComplete is false if a read has found nothing, or if it has filled its buffer and more input may follow.
+// isComplete reports whether a read returned data without filling its buffer. After a full buffer, more may follow.
 func isComplete(r *poller.Op) bool { return 0 < r.Done && r.Done < len(r.Bytes) }
 
 // write sends or queues the replies that loopRequest.finish has written.

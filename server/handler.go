@@ -17,7 +17,7 @@ func (s *session) runHandler(e *commands.Entry, args *[][]byte) {
 		s.Out.Flush() // the command may take long
 	}
 	s.work.handling = *args
-	if e.NeverQueued && len(*args) == 1 { // such as MULTI and EXEC, which have nothing to keep
+	if e.NeverQueued && len(*args) == 1 { // such as MULTI and EXEC, which have no arguments to retain
 		s.work.memory.returned++
 	}
 	// The engine rejects requests authorized by stale users, but never sees this call, so check here.
@@ -78,7 +78,7 @@ func (s *session) executeForHandler(req *fsm.Request) error {
 	return s.exec.DoFor(s.work.handling, req)
 }
 
-// replyTo is executeForHandler for a request of one call. It returns the reply to the call, or the engine's error.
+// replyTo is like executeForHandler for a single-call request. It returns the call's reply or the engine's error.
 func (s *session) replyTo(req *fsm.Request) resp.Reply {
 	if s.refusesRequests() {
 		return commands.ErrLoading

@@ -163,7 +163,7 @@ func (n *nodeState) isJoining() bool {
 	if n.shards.Joining() {
 		return true
 	}
-	n.refreshUsers() // the state has them a moment before the server hears of them
+	n.refreshUsers() // the users reach the state just before the server is notified
 	n.joined.Store(true)
 	return false
 }

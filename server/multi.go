@@ -282,7 +282,7 @@ func (s *session) mayJoin() bool {
 	return ok
 }
 
-// joinFollowing adds the calls of the next transactions to the queue, and returns how many each of them has.
+// joinFollowing appends the following transactions' calls to the queue, and returns each transaction's length.
 func (s *session) joinFollowing() (lengths []int) {
 	if !s.mayJoin() {
 		return nil
@@ -322,7 +322,7 @@ func (s *session) answerJoined(previous resp.Reply, length int) {
 	calls := s.work.following[:length+2]
 	s.work.following = s.work.following[len(calls):]
 	answer := func(c *redcon.Command, reply resp.Reply) { s.answer(s.entries.Lookup(c.Args[0]), &c.Args, reply) }
-	answer(&calls[length+1], previous) // one EXEC is like another, and runHandler records the last
+	answer(&calls[length+1], previous) // the EXECs are interchangeable, and runHandler records the last
 	answer(&calls[0], resp.OK)
 	for range length {
 		s.Out.Emit(&queuedReply)

@@ -34,7 +34,8 @@ type Config struct {
 	// memory.
 	MaxMemoryClients int64
 	// MaxMemoryReplies is the part of MaxMemoryClients for replies that are queued while commands continue. Beyond it,
-	// commands wait for their clients, and a client that reads nothing for a minute is disconnected. 0 is a fourth.
+	// commands wait for their clients, and a client that reads nothing for a minute is disconnected. It defaults to a
+	// quarter of MaxMemoryClients.
 	MaxMemoryReplies int64
 
 	ClusterFace bool // speak Redis Cluster; changed by CONFIG SET cluster-face

@@ -28,7 +28,7 @@ func (s *session) passesPause(e *commands.Entry, args [][]byte) bool {
 	return s.pause.Mode() != pause.All && !slices.ContainsFunc(calls, s.mayReplicate)
 }
 
-// mayReplicate is Entry.Replicates for one call.
+// mayReplicate refines Entry.Replicates for a specific call.
 func (s *session) mayReplicate(q execute.Queued) bool {
 	if !q.Entry.Replicates || !q.Entry.Script {
 		return q.Entry.Replicates

@@ -77,8 +77,8 @@ func (r *registry) nodeTag() int64 {
 	return int64(tag)
 }
 
-// add registers the session that open returns, unless that is nil. open gets an unused ID, and whether maxclients
-// is reached. It runs under the lock, so a concurrent change of users either precedes it or finds the session.
+// add registers the session that open returns, if any. open receives an unused ID and whether maxclients is reached. It
+// runs under the lock, so a concurrent ACL change either precedes it or sees the new session.
 func (r *registry) add(open func(id int64, full bool) *session) *session {
 	r.mu.Lock()
 	defer r.mu.Unlock()

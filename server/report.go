@@ -126,7 +126,7 @@ type Figures struct {
 	In, Out     int64 // counters: bytes
 
 	Channels, Patterns, ShardChannels int64 // with subscribers
-	TrackedKeys, TrackedItems         int64 // keys that clients may have cached, and how many clients have them in all
+	TrackedKeys, TrackedItems         int64 // keys that clients may have cached, and total key-client pairs
 	SlowCalls                         int64 // counter: entries added to SLOWLOG
 
 	// ClientBytes is the memory of all clients. RequestBytes is the part of it for requests and the copies of writes.
@@ -224,8 +224,8 @@ func (s *Server) SlowCalls(count int) (calls []SlowCall, above int64) {
 type CommandStat struct {
 	Name  string // as Redis prints it: "get", "config|set"
 	Group command.Category
-	// Calls counts executed calls, also those in transactions and scripts. Failed counts those of them that
-	// returned an error.
+	// Calls counts executed calls, including those in transactions and scripts. Failed counts the subset that returned
+	// an error.
 	Calls, Failed int64
 	// Rejected counts calls that were refused, for their syntax or for the state of the client or the node.
 	Rejected int64

@@ -56,7 +56,7 @@ type reservation struct {
 	countRefusal func()
 	stage        *connection.Gate
 	leave        func()      // leaves stage
-	granted      atomic.Bool // shared; the session is that of an operator
+	granted      atomic.Bool // shared; the session belongs to an operator
 }
 
 func (r *reserve) newReservation(client *clientstate.State, rejected *atomic.Int64) *reservation {
@@ -107,7 +107,7 @@ func (r *reservation) dismiss() {
 	r.client.Conn.Dismiss(errMaxClients.Append(nil, 2))
 }
 
-// dispatchCandidate is dispatch for one call of a session whose reservation is pending.
+// dispatchCandidate dispatches a single call for a session whose reservation is pending.
 func (s *session) dispatchCandidate(call []redcon.Command) int {
 	if !s.admitCandidate(call[0].Args) {
 		s.refuseCandidate()

@@ -133,7 +133,7 @@ func (j *jobs) takenAfter(t time.Duration) bool {
 	return j.taking.Load() > 0 || j.last.Load() > max(int64(t), 0)
 }
 
-// isJob reports whether the reply to a blocking call delivers something.
+// isJob reports whether a blocking call's reply carries data.
 func isJob(reply *resp.Reply) bool {
 	return reply.Kind != resp.None && !reply.IsNull() && !reply.IsError()
 }

@@ -104,7 +104,7 @@ func (m *Map) Shard(id ID) *Shard {
 	return &m.Shards[i]
 }
 
-// Owner returns the shard that had a slot when the last move ended, or 0.
+// Owner returns the shard that owned slot when the last move ended, or 0.
 func (m *Map) Owner(slot uint16) ID {
 	for i := range m.Shards {
 		if m.Shards[i].Slots.Has(slot) {

@@ -56,7 +56,7 @@ func (*Disable) apply(r *Record, _ *fsm.Txn) error {
 	return nil
 }
 
-// Enter makes an empty cluster the shard that a map of the home shard lists with its group.
+// Enter turns an empty cluster into a shard: the one that the home shard's Map lists under Group.
 type Enter struct {
 	Group uint64
 	Map   *Map
@@ -286,7 +286,7 @@ func (s *Place) apply(r *Record, _ *fsm.Txn) error {
 	})
 }
 
-// endFilledOrder removes the order if its target has all of its slots, and no move may take them away.
+// endFilledOrder removes the order once its target owns all the requested slots and no move could take them away.
 func (m *Map) endFilledOrder() {
 	if m.Order != nil && m.Move == nil && m.Shard(m.Order.To).Slots.Covers(m.Order.Range) {
 		m.Order = nil

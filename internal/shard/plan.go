@@ -145,7 +145,7 @@ func (m *Map) shares() map[ID]int {
 	return shares
 }
 
-// lastSlots returns the end of the last range of a set, with at most count slots.
+// lastSlots returns up to count slots from the end of the set's last range.
 func lastSlots(set slots.Set, count int) (last slots.Range, ok bool) {
 	for r := range set.Ranges() {
 		last, ok = r, true

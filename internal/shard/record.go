@@ -119,7 +119,7 @@ func (r *Record) Owner(slot uint16) ID {
 	return 0
 }
 
-// Slots returns the slots for which Owner returns a shard.
+// Slots returns the slots for which Owner returns id.
 func (r *Record) Slots(id ID) (set slots.Set) {
 	if id == r.Self {
 		return r.Owned

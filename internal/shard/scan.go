@@ -22,7 +22,7 @@ type Query struct {
 	Names  int64        `json:",omitempty"` // stop after returning this many key names
 }
 
-// Call returns the call that asks the query.
+// Call encodes the query as a ScanCommand call.
 func (q Query) Call() fsm.Call {
 	body, _ := json.Marshal(q) // cannot fail: a Query has only plain fields
 	return fsm.Call{Args: [][]byte{[]byte(ScanCommand), body}, Read: true}

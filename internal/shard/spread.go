@@ -115,7 +115,7 @@ func (r *Record) storePlacement(tx *fsm.Txn, o *fsm.Ownership) {
 	rule := &o.Internal
 	switch p := r.Map.Placement; {
 	case p.Equal(rule.Placement):
-	case r.Suspended: // the map may be that of a successor, and says nothing about these rows
+	case r.Suspended: // the map may be a successor's, which does not describe these rows
 	case tx.Hidden().Rows != 0 && !p.Covers(rule.Placement):
 		// The shard has returned all its slots and needs the old rule to purge them. It receives no new slots until
 		// then.

@@ -79,7 +79,7 @@ type OrderSummary struct {
 // Removed reports whether SHARD REMOVE has taken this shard out of the map.
 func (r *Record) Removed() bool { return !r.Suspended && !r.Listed() && r.Owned.Empty() }
 
-// Summary describes the cluster by a map, which is the view's own or a newer one.
+// Summary describes the cluster according to m, which is the view's own map or a newer one.
 func (v *View) Summary(m *Map) *Summary {
 	s := &Summary{
 		Self:      v.Self,

@@ -78,7 +78,7 @@ func (r *Report) Master() *Member {
 	return nil
 }
 
-// AddDatabases adds what the other shards have last reported to the counts of the node's own shard.
+// AddDatabases adds the other shards' last reported database statistics to own, the local shard's.
 func (v *View) AddDatabases(own *[fsm.Databases]fsm.DBStats) {
 	for i := range v.Reports {
 		if v.Reports[i].ID == v.Self {

@@ -97,7 +97,7 @@ func submit(
 	return cluster.Submit(ctx, to, step)
 }
 
-// homeMap logs a step at the home shard, unless it is nil, and returns the map.
+// homeMap logs step, if not nil, on the home shard and returns the resulting map.
 func (o Operator) homeMap(ctx context.Context, step shard.Step, timeout time.Duration) (*shard.Map, error) {
 	switch home, err := submit(ctx, o.Cluster, shard.Home, step, timeout); {
 	case errors.Is(err, link.ErrUnreachable):
@@ -182,7 +182,7 @@ func (o Operator) Balance(ctx context.Context, on bool) error {
 	return err
 }
 
-// Summary describes the cluster by the map of the home shard, or by the node's copy if the home shard does not answer.
+// Summary describes the cluster using the home shard's map, or the local copy if the home shard does not answer.
 func (o Operator) Summary(ctx context.Context) (*shard.Summary, error) {
 	var newest *shard.Map
 	if isUp(o.Cluster, shard.Home) {

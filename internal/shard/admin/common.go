@@ -27,8 +27,7 @@ type commonCache struct {
 	last *common
 }
 
-// of returns the common state of a node. openDefault has the rules of a default user that was never changed, and so has
-// no row.
+// of returns a node's common state. openDefault supplies the rules for an unmodified default user, which has no row.
 func (c *commonCache) of(node Node, openDefault []byte) *common {
 	c.mu.Lock()
 	defer c.mu.Unlock()

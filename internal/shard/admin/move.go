@@ -92,7 +92,7 @@ func isPursued(m *shard.Map, order shard.Order) bool {
 	return m.Move != nil && m.Move.To == order.To && left.Covers(m.Move.Range) && m.Manual
 }
 
-// stallReason says why an order makes no progress, or returns "".
+// stallReason returns the reason why an order is stalled, or "".
 func (o Operator) stallReason(m *shard.Map, order shard.Order) string {
 	v := o.Cluster.View()
 	for _, id := range parties(m, order) {

@@ -18,7 +18,7 @@ const searchTimeout = time.Minute
 const errSearching shard.Refusal = "TRYAGAIN the home still searches for keys of the new prefixes: " +
 	"send the command again to continue"
 
-// Spread sets the rule of placement, and turns sharding on if it is off. It returns once all shards have the rule.
+// Spread sets the placement rule, enabling sharding if necessary. It returns once the rule has reached all shards.
 func (o Operator) Spread(ctx context.Context, rule *slots.Placement) error {
 	if err := shard.CheckPlacement(rule); err != nil {
 		return err
@@ -37,7 +37,7 @@ func (o Operator) Spread(ctx context.Context, rule *slots.Placement) error {
 	return o.distribute(ctx, m)
 }
 
-// SplitKeys turns the splitting of calls and transactions on or off. It returns once all shards know.
+// SplitKeys turns call and transaction splitting on or off. It returns once the change has reached all shards.
 func (o Operator) SplitKeys(ctx context.Context, on bool) error {
 	m, err := o.change(ctx, nil)
 	if err != nil {
@@ -62,7 +62,7 @@ func (o Operator) distribute(ctx context.Context, m *shard.Map) (err error) {
 	return err
 }
 
-// setRule repeats the step at the home shard until the map has the rule.
+// setRule submits shard.Spread to the home shard repeatedly, until the rule appears in the map.
 func (o Operator) setRule(ctx context.Context, rule *slots.Placement) (*shard.Map, error) {
 	begun := time.Now()
 	m, err := o.change(ctx, nil)
@@ -82,7 +82,7 @@ func (o Operator) setRule(ctx context.Context, rule *slots.Placement) (*shard.Ma
 	return m, err
 }
 
-// checkVersions returns an error unless all shards of a map are up, and have the version that a command needs.
+// checkVersions returns an error unless every shard in m is up and has reached the cluster version that command needs.
 func (o Operator) checkVersions(ctx context.Context, m *shard.Map, command string, needed uint32) error {
 	for _, s := range m.Shards {
 		up := awaitUp(ctx, o.Cluster, s.ID)

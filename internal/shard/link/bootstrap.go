@@ -200,7 +200,7 @@ func (l *Link) bootstrap(ctx context.Context) {
 	}
 }
 
-// enter applies to the cluster at ShardOf, and logs the map that it answers with.
+// enter asks to join the cluster at ShardOf, and logs the map that it returns.
 func (l *Link) enter(ctx context.Context) error {
 	if l.cfg.Node.Measure().Keys > 0 { // Enter would refuse too, but leave an entry in the map
 		return errHasKeys
@@ -225,7 +225,7 @@ func (l *Link) enter(ctx context.Context) error {
 	return l.logOwn(step)
 }
 
-// ParseSpread returns the rule that a database and prefixes stand for, or nil if there are no items.
+// ParseSpread parses a database number followed by prefixes into a placement rule. It returns nil if items is empty.
 func ParseSpread(items []string) (*slots.Placement, error) {
 	if len(items) == 0 {
 		return nil, nil

@@ -103,8 +103,8 @@ func exchange(ctx context.Context, g *transport.Guest, record ...[]byte) (answer
 	return answer, err
 }
 
-// check returns an error unless a hello is meant for this node, and reports whether its sender is a shard of the map.
-// The newer of the two maps decides that.
+// check returns an error unless the hello is addressed to this node. listed reports whether the sender's shard is in
+// the newer of the two nodes' maps.
 func (l *Link) check(h *hello) (listed bool, err error) {
 	v := l.View()
 	switch {

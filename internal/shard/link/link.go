@@ -21,12 +21,12 @@ import (
 // Node is the subset of a node that a Link uses. No method is called before Link.Start.
 type Node interface {
 	mover.Node
-	// Ownership and OwnershipChanged are those of the current fsm.Machine.
+	// Ownership and OwnershipChanged delegate to the current fsm.Machine.
 	Ownership() *fsm.Ownership
 	OwnershipChanged() <-chan struct{}
 	// Changed returns a channel that is closed at the next change of the leader or of the members.
 	Changed() <-chan struct{}
-	// Describe returns the fields Up, Leader, Term, Members and Version of the shard's report.
+	// Describe returns the shard's report with Up, Leader, Term, Members and Version filled in.
 	Describe() shard.Report
 	// Measure returns the sizes of the shard's data, and the node's counters.
 	Measure() Stats
@@ -314,7 +314,7 @@ func (l *Link) follow(v *shard.View, running *sync.WaitGroup) {
 	}
 }
 
-// identityOf returns the identity that a shard must have, or the zero value if the view lacks the shard.
+// identityOf returns a shard's expected identity, or the zero value if the shard is not in the view.
 func (l *Link) identityOf(v *shard.View, id shard.ID) identity {
 	if id == v.Self {
 		return identity{v.Map.Cluster, id, l.cfg.Group}

@@ -277,7 +277,7 @@ func (p *peer) note(change func(*shard.Report)) {
 	}
 }
 
-// find opens a watch at any node of the shard. The node that was lost comes last, since it may take long to fail again.
+// find opens a watch on any node in the shard. It tries the lost node last, since that one may be slow to fail again.
 func (p *peer) find(lost string) (*watch, error) {
 	addrs := p.addresses()
 	if i := slices.Index(addrs, lost); i >= 0 {

@@ -24,7 +24,7 @@ const (
 	trunkSilence = 5 * time.Second
 )
 
-// trunkSet has the trunks to one node, which are opened on demand.
+// trunkSet holds the trunks to one node, and opens them on demand.
 type trunkSet struct {
 	turn  atomic.Uint32
 	slots [trunksMax]trunkSlot

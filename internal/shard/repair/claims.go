@@ -42,7 +42,7 @@ func claimsOf(r *shard.Record, live bool) []claim {
 	return []claim{owned, {shard: r.Self, slots: r.In.Range.Set(), move: r.In.Move, stage: copied}}
 }
 
-// Inventory says which shard has the most recent keys of each slot.
+// Inventory records which shard holds each slot's most recent data.
 type Inventory struct {
 	Slots   map[shard.ID]slots.Set
 	Lacking slots.Set // slots for which no shard holds data

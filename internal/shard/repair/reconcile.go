@@ -105,7 +105,7 @@ func errSilent(s *shard.Shard) error {
 // Result is the outcome of a repair.
 type Result struct {
 	Map  *shard.Map
-	Kept map[shard.ID]slots.Set // the slots whose keys each shard keeps; Map may give it empty ones besides
+	Kept map[shard.ID]slots.Set // the slots whose keys each shard keeps; Map may add empty slots
 }
 
 // Reconcile assigns every slot to exactly one shard. It is a pure function of the groups' halted records and the shards

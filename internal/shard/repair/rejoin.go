@@ -28,7 +28,7 @@ func relist(all []Standing, group uint64) []Standing {
 	return all
 }
 
-// standingsFor returns the standings of the groups on which a request is decided.
+// standingsFor returns the group standings to use in deciding req.
 func (r *Repairer) standingsFor(req Request, groups []*group) []Standing {
 	if req.Rejoin {
 		return relist(standings(groups), r.node.Group())

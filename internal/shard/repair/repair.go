@@ -61,7 +61,7 @@ type Node interface {
 	Barrier() error
 	// MayDisplaceHome reports whether the cluster was restored, or the node was started as a home shard.
 	MayDisplaceHome() bool
-	// Orphan and Adopt are those of link.Link.
+	// Orphan and Adopt are documented on link.Link.
 	Orphan() *link.Orphan
 	Adopt(ctx context.Context, addr string) error
 }
@@ -245,8 +245,8 @@ func (r *Repairer) fence(ctx context.Context, groups []*group, m *shard.Map) err
 	return nil
 }
 
-// survey returns the groups at the given addresses, and at all addresses that any of them knows. The first is that of
-// this node.
+// survey discovers the groups at the given addresses and, transitively, at every address that they know. The local
+// group comes first.
 func (r *Repairer) survey(ctx context.Context, given []string) (groups []*group, _ error) {
 	own, err := r.standing()
 	if err != nil {
@@ -282,8 +282,7 @@ func (r *Repairer) survey(ctx context.Context, given []string) (groups []*group,
 	return groups, ctx.Err()
 }
 
-// merge adds the answer of one node to the groups. The nodes of a group differ in how much of its log they have
-// applied.
+// merge adds one node's answer to groups. A group's nodes may lag each other, so the highest map epoch wins.
 func merge(groups []*group, s Standing, via string) []*group {
 	i := slices.IndexFunc(groups, func(g *group) bool { return g.Group == s.Group })
 	if i < 0 {
@@ -315,7 +314,7 @@ func (r *Repairer) lookAll(ctx context.Context, addrs []string, req request) ([]
 	return replies, errs
 }
 
-// ask sends a request to the nodes of a group until one answers, and notes the standing of the group afterwards.
+// ask tries a request on each of a group's nodes until one answers, and then updates the group's standing.
 func (r *Repairer) ask(ctx context.Context, g *group, req request) (err error) {
 	req.Group = g.Group
 	for i, addr := range g.via {

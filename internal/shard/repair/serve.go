@@ -11,7 +11,7 @@ import (
 	"redoubt/internal/shard"
 )
 
-// op is what a request asks for. All but opRepair are answered with the standing of the group afterwards.
+// op is a request's operation. Every op except opRepair returns the group's resulting standing.
 type op string
 
 const (

@@ -95,7 +95,7 @@ func (r *Repairer) lookFor(ctx context.Context, addr string) bool {
 	return true
 }
 
-// isSuperseded reports whether the node knows that its shard was replaced, and the log does not say so yet.
+// isSuperseded reports whether the node has learned that its shard was replaced, but the log does not reflect it yet.
 func (r *Repairer) isSuperseded() bool {
 	m := r.successor.Load()
 	if m == nil {

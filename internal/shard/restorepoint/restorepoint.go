@@ -18,7 +18,7 @@ import (
 	"redoubt/internal/shard/repair"
 )
 
-// State is the record of a shard from a log entry on. Record is nil while sharding is off.
+// State is a shard's record as of log entry Index. Record is nil while sharding is off.
 type State struct {
 	Index  uint64
 	Record *shard.Record
@@ -29,9 +29,9 @@ type Log struct {
 	// Start is the last entry at the chosen time. If Later is set, the archive begins after that time, with this entry.
 	Start uint64
 	Later bool
-	// Replay returns the states from the newest base snapshot at or before an index on: first that of the base
-	// snapshot, and then one for each change of the record. Once it has reached the index, it stops when enough returns
-	// true or the archive ends. It returns nothing if there is no such base snapshot.
+	// Replay replays the archive from the newest base snapshot at or before index. It returns the snapshot's state,
+	// followed by one state per change to the record. After reaching index, it stops when enough returns true or the
+	// archive ends. It returns nothing if there is no such base snapshot.
 	Replay func(index uint64, enough func(*shard.Record) bool) ([]State, error)
 }
 
@@ -159,7 +159,7 @@ func ended(r *shard.Record) uint64 {
 	return m - 1
 }
 
-// hasDone reports whether a shard will not change its slots for any move up to the frontier.
+// hasDone reports whether a shard's slots are final for all moves up to the frontier.
 func hasDone(r *shard.Record, frontier uint64) bool {
 	switch {
 	case r == nil || r.Map.Moves < frontier:
@@ -172,7 +172,7 @@ func hasDone(r *shard.Record, frontier uint64) bool {
 	return r.Map.Move.To != r.Self || r.In.Move == frontier && r.In.Phase != shard.Opened
 }
 
-// stored returns the slots whose keys a shard has.
+// stored returns the slots for which a shard holds data.
 func stored(r *shard.Record) (set slots.Set) {
 	switch {
 	case r == nil:
@@ -229,7 +229,7 @@ func (c *finder) rollForward() (changed bool, _ error) {
 	return changed, nil
 }
 
-// lacking returns the slots whose keys no shard of the newest map has.
+// lacking returns the slots for which no shard in the newest map holds data.
 func (c *finder) lacking() slots.Set {
 	m := c.newestMap()
 	listed := slices.DeleteFunc(c.records(), func(r *shard.Record) bool { return m.Shard(r.Self) == nil })

@@ -35,7 +35,7 @@ func (a *Async) Drop() { a.pipeline = nil }
 // Send sends the calls for other shards.
 func (a *Async) Send() { a.pipeline.send() }
 
-// AnswerOwn takes the replies to the first calls for the node's own shard. Finish executes the others.
+// AnswerOwn records the replies to a prefix of the local shard's calls. Finish executes the rest.
 func (a *Async) AnswerOwn(replies []resp.Reply) { a.pipeline.answerOwn(replies) }
 
 // Notify calls done, with nil, once all other shards have begun to reply, or are lost. done must not block.
@@ -75,7 +75,8 @@ func (a *Async) Collect(bytesMax int) (complete bool) {
 	return true
 }
 
-// collect answers the steps of a leg from i on, and returns the first whose reply is incomplete or needs attention.
+// collect reads the replies that have arrived for a leg, starting at step i. It returns the first step whose reply is
+// incomplete or needs special handling.
 func (p *pipeline) collect(from *proxy, leg, i, bytesMax int) int {
 	begin := len(p.arrived)
 	p.arrived = from.stream.Peek(p.arrived, bytesMax-begin)
@@ -97,7 +98,7 @@ func (p *pipeline) collect(from *proxy, leg, i, bytesMax int) int {
 	return i
 }
 
-// Finish is the rest of Client.Run. emit must not keep the bytes of a reply.
+// Finish performs the remaining work of Client.Run. emit must not retain a reply's bytes.
 func (a *Async) Finish(emit func(i int, reply *resp.Reply)) {
 	p := a.pipeline
 	a.pipeline = nil

@@ -56,9 +56,9 @@ type wait struct {
 	unblocked atomic.Pointer[resp.Reply] // ends the call as soon as it is not in flight
 }
 
-// Block executes a call that may wait for keys, until a deadline; the zero time is none. If the slot moves, the wait
-// continues at the next shard. here executes the call at the node's own shard. It returns the arguments with which to
-// continue, or nil if the call has not waited. busy lets the first attempt pop without an offer.
+// Block executes a call that may wait for keys until deadline, or indefinitely if that is zero. If the slot moves, the
+// wait continues on its new owner. here executes the call on the local shard, and returns the arguments with which to
+// resume it, or nil if it did not wait. busy lets the first attempt pop without an offer.
 func (c *Client) Block(
 	call Call, deadline time.Time, busy bool, s Sleeper, here func(args [][]byte) (resp.Reply, [][]byte),
 ) resp.Reply {
@@ -223,7 +223,7 @@ func (w *wait) isOverdue() bool {
 	return !w.deadline.IsZero() && time.Since(w.deadline) >= timeoutSlack
 }
 
-// isOver returns the reply with which the call ends, unless it is in flight.
+// isOver reports whether the call was unblocked or has timed out, and returns the reply to use if no pop is in flight.
 func (w *wait) isOver() (_ resp.Reply, over bool) {
 	if reply := w.unblocked.Load(); reply != nil {
 		return *reply, true
@@ -300,8 +300,8 @@ func (d dialer) unblock(ctx context.Context, at shard.ID, id int64, fail bool) b
 	return p.readShort().Int == 1
 }
 
-// Wait executes WAIT or WAITAOF at the node's own shard, with here, and at each shard to which the client has written.
-// It returns the lowest counts. If a node of another shard stops or fails, the wait begins again.
+// Wait executes WAIT or WAITAOF on the local shard, by calling here, and on every shard that the client has written to.
+// It returns the lowest counts. The wait restarts if another shard's node stops or fails.
 func (c *Client) Wait(call Call, s Sleeper, here func() resp.Reply) resp.Reply {
 	reply := c.waitOnce(call, s, here)
 	for retry := newBackoff(); c.again(&retry, 0, &reply); {

@@ -43,7 +43,7 @@ func (c *Client) doAtHome(call Call) resp.Reply {
 	}
 }
 
-// doWhereUp executes a call at the shards that can be reached. It succeeds if it does so at one of them.
+// doWhereUp executes a call on every reachable shard. One successful reply is enough.
 func (c *Client) doWhereUp(call Call, merge func(*shard.View, []answer) resp.Reply) resp.Reply {
 	v := c.view()
 	ids := append([]shard.ID{v.Self}, v.OthersUp()...)

@@ -106,7 +106,7 @@ func NewClient(shards Shards, pool *Pool, host Host, timeout time.Duration) *Cli
 	return c
 }
 
-// Close ends all proxies, and the call that waits for one of them. Any goroutine may call it.
+// Close closes all proxies, interrupting any call that is waiting on one. Any goroutine may call it.
 func (c *Client) Close() {
 	c.close()
 	c.proxies.close()
@@ -278,8 +278,7 @@ func (c *Client) settle(to shard.ID, writes bool, reply resp.Reply) resp.Reply {
 	return reply
 }
 
-// Forward executes a call on a slot that the server executes itself, such as SPUBLISH. here executes it at the node's
-// own shard.
+// Forward routes a server-handled call, such as SPUBLISH, to its slot's owner. here executes it on the local shard.
 func (c *Client) Forward(call Call, here func() resp.Reply) resp.Reply {
 	retry := newBackoff()
 	return c.follow(&retry, call.place, here, func(to shard.ID) resp.Reply {

@@ -23,7 +23,7 @@ const (
 	VerbSlots = "SLOTS"
 	// VerbUnwatch is like UNWATCH, but without a reply.
 	VerbUnwatch = "UNWATCH"
-	// VerbExpect, with a key and a version, is WATCH of a key that had this version.
+	// VerbExpect takes a key and a version, and acts as if WATCH had seen the key at that version.
 	VerbExpect = "EXPECT"
 	// VerbMulti is like MULTI, but without the ACL check.
 	VerbMulti = "MULTI"
@@ -57,7 +57,7 @@ const (
 	Traced   // the node of the client has monitors: see TraceNotice
 )
 
-// Begin has the arguments of VerbBegin.
+// Begin holds the arguments of VerbBegin.
 type Begin struct {
 	Mode Mode
 	Wait time.Duration // replaces the timeout of a blocking call unless it is 0

@@ -58,7 +58,7 @@ type leg struct {
 	failure   resp.Reply // why some calls have to be attempted again
 }
 
-// pipeline has the calls whose replies have not been emitted.
+// pipeline holds the calls whose replies have not been emitted yet.
 type pipeline struct {
 	client *Client
 	steps  []step
@@ -66,7 +66,7 @@ type pipeline struct {
 	emit   func(i int, reply *resp.Reply)
 	here   func(calls []Call) []resp.Reply // Host.Do or Host.DoSome
 
-	// The current stretch has the unanswered steps before end.
+	// The current stretch consists of the unanswered steps before end.
 	view *shard.View
 	end  int
 	legs []leg
@@ -215,7 +215,7 @@ func (p *pipeline) refuse(s *step, to shard.ID) bool {
 	return s.answered()
 }
 
-// legTo returns the index that the leg to a shard has, or would get.
+// legTo returns the index of the leg to a shard, or len(p.legs) if there is none yet.
 func (p *pipeline) legTo(id shard.ID) (i int) {
 	for i < len(p.legs) && p.legs[i].to != id {
 		i++
@@ -332,7 +332,7 @@ func (p *pipeline) chooseOwn() {
 	}
 }
 
-// answerOwn takes the replies to the first steps of p.own.
+// answerOwn records the replies to a prefix of p.own.
 func (p *pipeline) answerOwn(replies []resp.Reply) {
 	for i := range replies {
 		s := &p.steps[p.own[i]]

@@ -54,7 +54,7 @@ type proxy struct {
 	private bool // see makePrivate
 }
 
-// waitingCall has the arguments of WaitingNotice.
+// waitingCall holds the arguments of WaitingNotice.
 type waitingCall struct {
 	args     [][]byte
 	sawEmpty bool
@@ -286,7 +286,7 @@ func (p *proxy) readShort() resp.Reply {
 	return Decode(reply)
 }
 
-// readInParts returns a reply that is read while it is written to the client. first has been read, and may be nil.
+// readInParts returns a reply that streams from the proxy to the client. first is the part already read, if any.
 func (p *proxy) readInParts(first []byte, rest resp.Frame) resp.Reply {
 	next := func() (_ []resp.Reply, err error) {
 		part := first
@@ -311,9 +311,8 @@ func (p *proxy) readInParts(first []byte, rest resp.Frame) resp.Reply {
 	return resp.NewStream(s)
 }
 
-// readArray is like read, but for a reply that may be an array, whose elements it returns instead. keep gathers each of
-// them. If it is nil, the elements beyond the first resp.PartBytes have a Stream, and have to be consumed or closed in
-// their order.
+// readArray is like read, but returns an array reply as its elements. keep is called to buffer each element. If keep is
+// nil, elements beyond the first resp.PartBytes are streamed, and must be consumed or closed in order.
 func (p *proxy) readArray(keep func(resp.Reply) resp.Reply) (elems []resp.Reply, other resp.Reply) {
 	if !p.awaitReply() {
 		return nil, p.noReply()

@@ -95,7 +95,7 @@ func (c *Client) keepValues(reply resp.Reply) resp.Reply {
 	return resp.NewArray(values)
 }
 
-// Gather reads the rest of a reply to a call that another shard streams. It returns other replies as they are.
+// Gather buffers the rest of a reply streamed from another shard. Other replies are returned unchanged.
 func (c *Client) Gather(call Call, reply resp.Reply) resp.Reply {
 	if reply.Stream == nil {
 		return reply
@@ -103,8 +103,8 @@ func (c *Client) Gather(call Call, reply resp.Reply) resp.Reply {
 	return c.keep(reply, call.writes())
 }
 
-// Decode returns the value of a reply of another shard, which must be in memory, and other replies as they are. Long
-// aggregates have a Stream.
+// Decode parses another shard's reply, which must be fully buffered. Long aggregates are returned with a Stream.
+// Replies that are not encoded are returned unchanged.
 func Decode(reply resp.Reply) resp.Reply {
 	if reply.Kind != resp.Encoded {
 		return reply

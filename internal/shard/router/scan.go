@@ -72,7 +72,7 @@ func scanCount(call Call) int64 {
 	return count
 }
 
-// scanHome makes a step among the home keys, adds them, and returns the next cursor.
+// scanHome runs one SCAN step over the home keys, appends the results to keys, and returns the next cursor.
 func (c *Client) scanHome(call Call, keys *resp.List) (next uint64, refusal resp.Reply) {
 	p := c.view().Map.Placement
 	for retry := newBackoff(); ; {
@@ -125,8 +125,8 @@ func (c *Client) scanSpread(call Call, cursor uint64, keys *resp.List) (next uin
 	return cursor, resp.Reply{}
 }
 
-// scanAt makes a step at one shard, adds its keys, and returns the next cursor. exhausted means that the step has
-// reached a slot of another shard.
+// scanAt runs one SCAN step on a shard, appends the results to keys, and returns the next cursor. exhausted is set if
+// the step reached another shard's slot.
 func (c *Client) scanAt(
 	to shard.ID, call Call, cursor uint64, keys *resp.List,
 ) (next uint64, exhausted bool, refusal resp.Reply) {

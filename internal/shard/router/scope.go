@@ -92,7 +92,7 @@ func (c Call) IsMisrouted(p *slots.Placement) bool {
 	return scope == CrossSlot || scope == ByCursor || scope == AllShards && commands[c.name()].exact
 }
 
-// scope is Call.Scope by the placement that the node knows.
+// scope returns the call's Scope under this node's current placement rule.
 func (c *Client) scope(call Call) (Scope, uint16) { return call.Scope(c.view().Map.Placement) }
 
 // Batch groups consecutive pipelined calls into one request to the local shard. If one call in a request finds that its

@@ -26,8 +26,7 @@ type part struct {
 // SplitsKeys reports whether the node or the cluster is set to split calls on keys of several slots.
 func (c *Client) SplitsKeys() bool { return c.host.SplitsKeys() || c.view().Map.SplitKeys }
 
-// operands returns the keys, with their values, and the options of a call that has properties.join and the scope
-// CrossSlot.
+// operands splits a CrossSlot call into its keys, with their values, and its options. It requires properties.join.
 func (c Call) operands() (keys, options [][]byte) {
 	how := commands[c.Spec.Name]
 	if !how.counted {

@@ -41,7 +41,7 @@ func (c *Client) maySplit(v *shard.View, t *Transaction) bool {
 
 func isHome(p *part) bool { return p.slot == slots.Home }
 
-// bundle has the parts that one shard executes as a transaction.
+// bundle holds the parts that one shard executes as a transaction.
 type bundle struct {
 	to      shard.ID
 	writes  bool
@@ -135,8 +135,8 @@ func (c *Client) failBundle(b *bundle) {
 	}
 }
 
-// decodeAbort returns the reason in another shard's EXECABORT, which would otherwise seem to speak for all bundles. It
-// returns other errors as they are.
+// decodeAbort unwraps the reason from another shard's EXECABORT, which would otherwise imply that every bundle was
+// aborted. Other errors are returned unchanged.
 func decodeAbort(failure resp.Reply) resp.Reply {
 	reason, aborted := strings.CutPrefix(failure.Text, resp.ExecAborted(resp.Reply{}).Text)
 	if !aborted {

@@ -32,7 +32,8 @@ func concerned(v *shard.View) (ids []shard.ID) {
 	return ids
 }
 
-// askEach executes one call at all shards, or one for each, in parallel. If a shard is unreachable, none gets a call.
+// askEach executes calls on the given shards in parallel: either the same call on all, or one call per shard. If any
+// shard is unreachable, nothing is sent.
 func (c *Client) askEach(ids []shard.ID, calls ...Call) (answers []answer, failed shard.ID, refusal resp.Reply) {
 	self, proxies := c.view().Self, make([]*proxy, len(ids))
 	for i, id := range ids {
@@ -171,7 +172,7 @@ func anyKey(v *shard.View, answers []answer) resp.Reply {
 	return key
 }
 
-// latestSession merges the replies to SESSION INFO: the record of the shard that has executed the highest number.
+// latestSession merges SESSION INFO replies by picking the one with the highest executed sequence number.
 func latestSession(_ *shard.View, answers []answer) resp.Reply {
 	latest, most := resp.Nil, int64(-1)
 	for i := range answers {

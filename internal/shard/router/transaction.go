@@ -79,7 +79,7 @@ type Transaction struct {
 	Streamed bool
 	// Bound means that only the node's own shard can execute the transaction, since it logs in or changes users.
 	Bound bool
-	// Here executes the transaction at the node's own shard. It reports whether it has found the slot gone instead.
+	// Here executes the transaction on the local shard. It returns true if it could not because the slot has moved.
 	Here func() (moved bool)
 }
 
@@ -227,8 +227,8 @@ func (c *Client) readExec(to shard.ID, p *proxy, t *Transaction, calls int) (rep
 	return replies, c.settle(to, writes, whole)
 }
 
-// encode returns the calls that precede VerbExec, and the database in which they begin. selects says for each queued
-// call whether it is a SELECT that was added.
+// encode returns the calls that precede VerbExec, and their initial database. selects marks the queued calls that are
+// inserted SELECTs.
 func (t *Transaction) encode() (db int, calls [][][]byte, selects []bool) {
 	if w := t.Expected; w != nil {
 		db = w.DB

@@ -9,7 +9,7 @@ import (
 
 // The methods in this file wrap the execute.Async steps of an event loop, and add routing to other shards.
 
-// asyncStage says what a segment of an event loop waits for.
+// asyncStage identifies what an event loop's segment is waiting for.
 type asyncStage uint8
 
 const (
@@ -43,7 +43,7 @@ func (c *Client) PlanAsync(seg *execute.Segment) bool {
 	}
 	clear(req.Calls[len(own):])
 	req.Calls = req.Calls[:len(own)]
-	seg.Scripts = nil // the places of the calls have changed, so MONITOR uses recorder.Traces
+	seg.Scripts = nil // the call indexes have changed, so MONITOR uses recorder.Traces
 	c.stage = awaitsOwnShard
 	return true
 }
@@ -87,7 +87,7 @@ func (c *Client) afterOwnShard(a *execute.Async, seg *execute.Segment, progress 
 	c.router.async.Notify(a.Done)
 }
 
-// HasAllReplies reports whether Finish will not block, and has at most bytesMax of replies from other shards.
+// HasAllReplies reports whether Finish can run without blocking, and the other shards' replies fit in bytesMax.
 func (c *Client) HasAllReplies(seg *execute.Segment, bytesMax int) bool {
 	if c.stage == notRouted {
 		return IsFinal(seg.Request.Replies)

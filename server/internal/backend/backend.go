@@ -29,7 +29,7 @@ type Admission interface {
 	// Reconsider catches up with the leader if a rejection may stem from stale state. again reports that the call
 	// should be admitted again. current reports that the node is now fresh enough for all calls received so far.
 	Reconsider(refusal resp.Reply) (again, current bool)
-	// AdmitTransaction is Admit for all calls of a transaction together. It may replace calls by equivalent ones.
+	// AdmitTransaction is like Admit for a whole transaction. It may replace calls with equivalent ones.
 	AdmitTransaction(queue []execute.Queued) resp.Reply
 	// Begin begins a segment with a keyspace call.
 	Begin(e *commands.Entry, db int, args [][]byte)
@@ -46,7 +46,7 @@ type Blocking struct {
 	Entry    *commands.Entry
 	DB       int
 	Args     [][]byte
-	Deadline time.Time // the zero time is none
+	Deadline time.Time // zero means no deadline
 	Cached   bool      // the client caches what the call reads
 	Busy     bool      // its last calls have found a job at once
 	// Here executes the call on this node. Before blocking, it calls waiting with the arguments that would resume the

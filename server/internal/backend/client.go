@@ -123,8 +123,8 @@ func NewClient(ctx context.Context, cfg *Config, exec *execute.Client, conn Conn
 	}
 }
 
-// NewStandalone returns the Client for one request of a client without a connection. Its segment may have any calls
-// on the keyspace, without Begin and Joins, and its replies are never of the kind resp.Encoded.
+// NewStandalone returns a Client for a single request from a connectionless client. Its segment may mix any keyspace
+// calls without using Begin and Joins, and its replies are never resp.Encoded.
 func NewStandalone(cfg *Config, s *execute.Standalone) *Client {
 	return &Client{
 		cfg:    cfg,
@@ -204,8 +204,8 @@ func (c *Client) CheckServed(channel []byte) resp.Reply {
 	return resp.Reply{}
 }
 
-// PublishesAtHome reports whether a command is a PUBLISH that this node has to forward. Adjacent calls of it may form a
-// segment, for which Begin is called, but not Joins.
+// PublishesAtHome reports whether a command is a PUBLISH that this node must forward. Consecutive PUBLISH calls may
+// form a segment, for which Begin is called but Joins is not.
 func (c *Client) PublishesAtHome(e *commands.Entry) bool {
 	if !e.Publishes || !callOf(e, 0, nil).IsPublish() {
 		return false

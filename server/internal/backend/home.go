@@ -84,7 +84,7 @@ func (h *Home) Change(change admin.Change) resp.Reply {
 	return h.changeHere(change)
 }
 
-// changeFor implements Backend.ChangeUsers for the client with an ID.
+// changeFor implements Backend.ChangeUsers for the client with the given ID.
 func (h *Home) changeFor(ctx context.Context, c *execute.Client, id int64, call [][]byte, change fsm.Call) resp.Reply {
 	if h.isElsewhere() {
 		if err := c.BarrierFor(call); err != nil {

@@ -46,8 +46,8 @@ func (c *Client) openRouter() *clientRouter {
 	return c.router
 }
 
-// beginRouting prepares for calls that may go to other shards. cached says that the client caches what they read.
-// Their invalidations must not overtake their replies, so they wait for execute.Cache.End.
+// beginRouting prepares for calls that may go to other shards. cached is set if the client caches the results.
+// Invalidations are deferred until execute.Cache.End, so that they cannot overtake the replies.
 func (c *Client) beginRouting(cached bool) {
 	c.openRouter().host.uncached = !cached
 	c.exec.Cache.Defer()
@@ -63,7 +63,7 @@ type host struct {
 	exec     *execute.Client
 	origin   Origin
 	uncached bool  // the client does not cache what the current calls read
-	gathered int64 // the bytes that the router keeps of the replies to the current calls
+	gathered int64 // reply bytes that the router holds for the current calls
 }
 
 // serve binds the host to a client for its next calls.

@@ -24,7 +24,7 @@ func (l local) Begin(*commands.Entry, int, [][]byte) { l.plan = runHere }
 
 func (l local) Run(seg *execute.Segment) error { return l.exec.Here(seg) }
 
-// Answer chooses the backend again if a slot has left, since sharding may have begun while the request waited.
+// Answer reselects the backend if a slot has moved away, since sharding may have begun while the request waited.
 func (l local) Answer(seg *execute.Segment) {
 	replies := seg.Request.Replies
 	if !IsFinal(replies) {
@@ -38,7 +38,7 @@ func (l local) Answer(seg *execute.Segment) {
 	}
 }
 
-// Transact chooses the backend again as Answer does.
+// Transact reselects the backend if the slot has moved away: see Answer.
 func (l local) Transact(seg *execute.Segment) error {
 	if seg.Joined && len(seg.Request.Calls) > 0 { // they may have different slots, and are routed after their refusal
 		return l.exec.Here(seg)
@@ -58,8 +58,8 @@ func (l local) Transact(seg *execute.Segment) error {
 	}
 }
 
-// transactHere has the engine execute a transaction. If its slot has left, nothing was executed, moved says so, and
-// the request can be used again.
+// transactHere executes a transaction on the local engine. If its slot has moved away, nothing is executed, moved holds
+// the rejection, and the request can be reused.
 func (l local) transactHere(seg *execute.Segment) (moved resp.Reply, err error) {
 	req := seg.Request
 	if len(req.Calls)+len(req.Watched) == 0 {
@@ -80,7 +80,7 @@ func (l local) transactHere(seg *execute.Segment) (moved resp.Reply, err error) 
 	return moved, nil
 }
 
-// Block chooses the backend again as Answer does.
+// Block reselects the backend if the slot has moved away: see Answer.
 func (l local) Block(call Blocking) (reply resp.Reply, next [][]byte) {
 	next = call.Args
 	reply = call.Here(next, func(args [][]byte) { next = args })
@@ -96,7 +96,7 @@ func (l local) ChangeUsers(call [][]byte, change fsm.Call) resp.Reply {
 	return l.cfg.Home.changeFor(l.ctx, l.exec, l.traits.ID, call, change)
 }
 
-// Handle chooses the backend again as Answer does.
+// Handle reselects the backend if the slot has moved away: see Answer.
 func (l local) Handle(e *commands.Entry, db int, args [][]byte, here func() resp.Reply) resp.Reply {
 	reply := here()
 	if r, routes := l.Choose().(routing); routes && isMoved(&reply) {

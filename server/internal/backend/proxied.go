@@ -23,8 +23,8 @@ func (p proxied) Admit(e *commands.Entry, db int, args [][]byte) resp.Reply {
 	return p.admitSharded(e, db)
 }
 
-// Transact rejects a transaction if the right to a call was withdrawn since it was queued. The router relies on each
-// write of a split transaction being logged.
+// Transact rejects a transaction if permission for any call was revoked after it was queued. The router relies on every
+// write in a split transaction being logged.
 func (p proxied) Transact(seg *execute.Segment) error {
 	for i := range seg.Queue {
 		if denied := seg.Queue[i].Denied; denied.IsError() {

@@ -22,8 +22,8 @@ var errHomeKeys = resp.NewFailure(resp.CauseHomeKeys,
 	"ERR Cluster clients can use only the spread keys of database 0, and this call "+
 		"concerns keys that stay at the home: send it to the port of --plain-listen")
 
-// redirecting serves a Cluster client, with or without shards. It sends the client to the leader of the
-// shard that has its keys.
+// redirecting serves a Cluster client, with or without shards. It redirects the client to the leader of the shard that
+// owns the keys.
 type redirecting struct{ local }
 
 func (r redirecting) Admit(e *commands.Entry, db int, args [][]byte) resp.Reply {
@@ -87,7 +87,7 @@ func (r redirecting) isElsewhere(slot uint16) bool {
 	return v != nil && !v.Owned.Has(slot) && (v.In.Phase != shard.Readied || !v.In.Range.Has(slot))
 }
 
-// toOwner returns the error that sends the client to the shard of a slot.
+// toOwner returns the error that redirects the client to the slot's owner.
 func (r redirecting) toOwner(v *shard.View, slot uint16) resp.Reply {
 	if slot == slots.Home {
 		return errHomeKeys
@@ -109,7 +109,7 @@ func (r redirecting) Reconsider(refusal resp.Reply) (again, current bool) {
 	return true, r.cfg.Engine.Barrier(true) == nil
 }
 
-// AdmitTransaction demands, as Redis does, that the keys of all calls belong to one slot.
+// AdmitTransaction requires all keys in the transaction to share one slot, as Redis does.
 func (r redirecting) AdmitTransaction(queue []execute.Queued) resp.Reply {
 	first := -1
 	for i := range queue {

@@ -190,8 +190,8 @@ func (r routing) reroute(seg *execute.Segment) {
 	}
 }
 
-// firstToSplit returns the index from which the engine has refused all calls for having keys of several slots. An
-// earlier refusal stands, because later calls have overtaken that call.
+// firstToSplit returns the start of the trailing run of calls that the engine rejected as cross-slot. Earlier
+// rejections are final, because later calls have already overtaken them.
 func (r routing) firstToSplit(seg *execute.Segment) int {
 	i := len(seg.Request.Replies)
 	for ; i > 0 && isCrossSlot(&seg.Request.Replies[i-1]); i-- {
@@ -253,8 +253,8 @@ func (r routing) describeTransaction(seg *execute.Segment) router.Transaction {
 	return t
 }
 
-// resolveExpected completes the watched key of a standalone client, which may be nil. It is known by its version
-// alone, since it may have been in another shard.
+// resolveExpected fills in the Space of a standalone client's watched key. expected may be nil. Only the version is
+// known beforehand, since the key may have been on another shard.
 func (r routing) resolveExpected(expected *fsm.Watched) (refusal resp.Reply) {
 	if expected == nil {
 		return resp.Reply{}

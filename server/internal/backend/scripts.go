@@ -34,7 +34,7 @@ type sentScripts struct {
 type sentScript struct {
 	text   unique.Handle[string]
 	digest string
-	stored *slots.Set // the slots whose shards have it; nil: none is known to
+	stored *slots.Set // slots whose shards are known to store the script; may be nil
 	atHome bool
 }
 
@@ -112,7 +112,7 @@ func (r routing) shareScripts(queue []execute.Queued) {
 	}
 }
 
-// noteStored is called when the transaction of the last supply was executed.
+// noteStored marks the scripts from the last supply as stored. Call it once their transaction has executed.
 func (l *sentScripts) noteStored() {
 	for _, s := range l.supplied {
 		s.storedAt(l.slot)

@@ -29,8 +29,8 @@ func (l local) admitSharded(e *commands.Entry, db int) resp.Reply {
 // needsData reports whether a command concerns the data set, as all commands of a standalone client do.
 func (l local) needsData(e *commands.Entry) bool { return l.conn == nil || e.NeedsData() }
 
-// beginPlan plans a segment for the engine, unless its first call changes the users of a sharded cluster, or publishes
-// at the home. It returns the view of the shards if the backend has more to decide, and otherwise nil.
+// beginPlan plans to run a segment on the local engine, unless its first call changes a sharded cluster's users or
+// publishes on the home shard. It returns the shard view if the backend must plan further, and nil otherwise.
 func (l local) beginPlan(e *commands.Entry) *shard.View {
 	v := l.cfg.Shards.View()
 	l.plan = runHere

@@ -31,7 +31,7 @@ func (s *State) RenewIdentity() {
 	}
 }
 
-// LogDenial adds a call to ACL LOG if the rules of the user have just denied it.
+// LogDenial adds a call to ACL LOG if the user's ACL rules just denied it.
 func (s *State) LogDenial(args [][]byte) {
 	s.env.Users.LogDenial(&s.Who, s.Multi.DenialContext(), args, s.ClientInfo)
 }

@@ -42,7 +42,7 @@ func (s *State) MirroredNames(kind pubsub.Kind, names [][]byte) [][]byte {
 	})
 }
 
-// OpenMirror waits until the client has proxied sessions at the shards that some new subscriptions need.
+// OpenMirror waits until the client has a proxied session on each shard that the new subscriptions need.
 func (s *State) OpenMirror(kind pubsub.Kind, names [][]byte) resp.Reply {
 	deadline := time.Now().Add(s.env.RouteTimeout)
 	err := s.tryMirror(kind, names)

@@ -39,7 +39,7 @@ func (s *State) AskOrigin(args [][]byte) resp.Reply {
 	}
 }
 
-// IsPortable reports whether relay.Session describes all state of the session.
+// IsPortable reports whether a relay.Session can capture the session's entire state.
 func (s *State) IsPortable() bool {
 	o := &s.Options
 	if r := s.Profile.Last.Load(); r != nil &&
@@ -84,7 +84,7 @@ func (s *State) Export() *relay.Session {
 	return state
 }
 
-// arePushesPortable is the part of IsPortable about subscriptions.
+// arePushesPortable performs the subscription checks for IsPortable.
 func (s *State) arePushesPortable() bool {
 	if !s.Subs.Subscribed() {
 		return !s.Subs.Active()

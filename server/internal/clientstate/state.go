@@ -174,7 +174,7 @@ func (s *State) End() {
 	s.Conn.Free()
 }
 
-// Reset gives the connection the state of a new one.
+// Reset restores the connection's initial state.
 func (s *State) Reset() {
 	s.Subs.End()
 	s.Out.Flush()
@@ -230,7 +230,7 @@ func (s *State) InTransaction() bool {
 	return s.Multi.Open || s.Multi.Watched != nil || s.Backends.Watches()
 }
 
-// drained ends the pushes of a session that has answered its last call.
+// drained stops pushes to a session that has answered its last call.
 func (s *State) drained() {
 	s.Subs.End()
 	s.StopTracking()

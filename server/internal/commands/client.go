@@ -42,7 +42,7 @@ type Client interface {
 	Dismiss()
 }
 
-// ReplyTo executes a request of one call. It returns the reply to the call, or the error of the engine.
+// ReplyTo executes a single-call request. It returns the call's reply, or the engine's error as a reply.
 func ReplyTo(c Client, req *fsm.Request) resp.Reply {
 	if err := c.Execute(req); err != nil {
 		return c.ErrorReply(err)

@@ -12,8 +12,8 @@ import (
 // Entry describes how the server dispatches a command. Only Stats changes once the server is running.
 type Entry struct {
 	Spec *command.Spec
-	// upper and lower are the name of the command, for Fits. They are empty if a call may be rejected even though its
-	// name and its number of arguments are right.
+	// upper and lower are the spellings of the command name that Fits matches. They are empty if a call may be rejected
+	// despite a correct name and arity.
 	upper, lower string
 
 	// These follow from the Spec.
@@ -49,8 +49,7 @@ type Entry struct {
 	Stats stats.Command
 }
 
-// collections are the categories whose reads are charged for each element, so that the engine declines the long ones
-// early.
+// collections lists the categories whose reads are charged per element, so the engine can decline long reads early.
 var collections = []command.Category{
 	command.CategoryHash, command.CategoryList, command.CategorySet, command.CategoryZSet, command.CategoryStream,
 	command.CategoryJSON,
@@ -106,7 +105,7 @@ func (e *Entry) Fits(args [][]byte) bool {
 		(len(args) == e.Spec.Arity || e.Spec.Arity < 0 && len(args) >= -e.Spec.Arity)
 }
 
-// WorksLoading reports whether the command can be executed by a node that lacks a part of the log.
+// WorksLoading reports whether the command can run on a node that is still missing part of the log.
 func (e *Entry) WorksLoading() bool {
 	return e.Handled && e.Spec.Flags&command.Loading != 0 && e.Spec.Flags&command.PubSub == 0
 }
@@ -134,7 +133,7 @@ func (e *Entry) MayWait(args [][]byte) bool {
 	return ok
 }
 
-// NeedsData reports whether Redis rejects a command to clients that monitor.
+// NeedsData reports whether Redis rejects the command from a client in MONITOR mode.
 func (e *Entry) NeedsData() bool {
 	return e.Script || e.Spec.Flags&(command.Write|command.ReadOnly) != 0 || e.Publishes
 }

@@ -2,7 +2,7 @@ package commands
 
 import "redoubt/internal/redis/resp"
 
-// ErrNotHere is the reply to commands that need another front end than this server.
+// ErrNotHere is the reply to commands that require a different front end.
 var ErrNotHere = resp.NewError("ERR this command is not supported by this server")
 
 // ErrUnblocked ends a wait after CLIENT UNBLOCK with ERROR.

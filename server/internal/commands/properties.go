@@ -1,7 +1,7 @@
 package commands
 
-// Properties say how the server treats the calls of a command. What concerns clients, such as arity, flags and
-// categories, is in its command.Spec.
+// Properties control how the server dispatches a command. Client-visible attributes such as arity, flags and categories
+// belong in its command.Spec.
 type Properties uint32
 
 // Plain is the absence of properties: the command is short, and runs on whichever node serves the client.
@@ -39,11 +39,11 @@ const (
 	WhileSubscribed
 	// ChangesUsers marks a command on the keyspace after which later calls have to be checked against new rules.
 	ChangesUsers
-	// AlsoOnSentinel marks a command that both a database and a Sentinel have, so it works on a Sentinel port.
+	// AlsoOnSentinel marks a command common to databases and Sentinels, so it works on a Sentinel port.
 	AlsoOnSentinel
-	// OnlyOnSentinel marks a command by which a client shows that it takes the node for a Sentinel.
+	// OnlyOnSentinel marks a command that identifies its caller as a Sentinel client.
 	OnlyOnSentinel
-	// Probes is AlsoOnSentinel for the command with which tools begin to inspect a database.
+	// Probes is like AlsoOnSentinel, but marks the command that tools send first when they inspect a database.
 	Probes
 )
 

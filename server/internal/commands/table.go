@@ -48,7 +48,7 @@ func (t *Table) Lookup(name []byte) *Entry { return t.Of(t.Specs.Lookup(name)) }
 // slice.
 func (t *Table) All() []*Entry { return t.all }
 
-// Family returns the part of All that has a command and its subcommands.
+// Family returns the subslice of All that holds a command and its subcommands.
 func (t *Table) Family(spec *command.Spec) []*Entry {
 	first := t.Of(spec).index
 	end := first + 1 + len(spec.Sub)

@@ -50,7 +50,8 @@ func (e *Engine) advance(a *Async, req *fsm.Request) nodeinfo.Progress {
 	return e.store.BeginWrite(req, a.Done)
 }
 
-// Resume is Advance after Async.Done was called with err. If it returns nodeinfo.Done, err is that of the request.
+// Resume continues a request after Async.Done was called with err. If it returns nodeinfo.Done, err is the request's
+// error.
 func (c *Client) Resume(a *Async, seg *Segment, err error) nodeinfo.Progress {
 	switch {
 	case a.logged:

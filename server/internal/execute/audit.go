@@ -103,7 +103,7 @@ func (c *Client) AuditOutcome(args [][]byte, reply *resp.Reply) {
 	}
 }
 
-// EndAudit logs the given outcome forevery intent that is still open.
+// EndAudit logs the given outcome for every intent that is still open.
 func (c *Client) EndAudit(outcome auditlog.Outcome) {
 	if c.intents == nil {
 		return

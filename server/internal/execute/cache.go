@@ -19,7 +19,7 @@ type Cache struct {
 	Tracker  *tracking.Tracker // nil until the first CLIENT TRACKING ON
 }
 
-// Enable turns tracking on for the client with an ID.
+// Enable turns tracking on for the client with the given ID.
 func (c *Cache) Enable(id int64, client tracking.Client, mode tracking.Mode, prefixes []string) {
 	if c.Tracker == nil {
 		c.Tracker = tracking.NewTracker(id, client)
@@ -45,7 +45,7 @@ func (c *Cache) Defer() {
 	}
 }
 
-// register is Begin for all calls of a request, whatever CLIENT CACHING says.
+// register is like Begin, but covers every call in the request regardless of CLIENT CACHING.
 func (c *Cache) register(req *fsm.Request) {
 	if !c.Tracker.On() {
 		return
@@ -136,8 +136,8 @@ func (c *Cache) AfterHandler(name string) {
 	}
 }
 
-// QueuedCaching handles a CLIENT CACHING inside a transaction. A transaction is one request, so YES tracks everything
-// that the transaction reads, also in earlier calls.
+// QueuedCaching handles CLIENT CACHING inside a transaction. A transaction is one request, so YES tracks all of its
+// reads, including earlier ones.
 func (c *Cache) QueuedCaching(args [][]byte) {
 	if c.Tracker.Mode().OptIn && syntax.Is(args[2], "YES") {
 		c.Tracker.Caching = true

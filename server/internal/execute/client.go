@@ -39,18 +39,18 @@ type Config struct {
 	Settings dynamic.Values
 }
 
-// Frontend is where the calls of a Client come from, and where its replies go.
+// Frontend supplies a Client's calls and receives its replies.
 type Frontend interface {
 	recorder.Origin
-	// Describe puts the options of the client into a request.
+	// Describe copies the client's options into a request.
 	Describe(req *fsm.Request)
 	// Protocol returns the RESP version in which Emit writes replies, or 0 if it passes on their values.
 	Protocol() int
-	// SelectedDB returns the database in which the handlers of the client work.
+	// SelectedDB returns the database that the client's handlers use.
 	SelectedDB() int
 	// RenewIdentity looks up the client's user again if the users have changed.
 	RenewIdentity()
-	// LogDenial adds a call to ACL LOG if the rules of the user have just denied it.
+	// LogDenial adds a call to ACL LOG if the user's ACL rules just denied it.
 	LogDenial(args [][]byte)
 	// AwaitMemory waits until memory for replies of this size is reserved. It returns false if the client has
 	// disconnected.

@@ -40,8 +40,8 @@ func checked(req *fsm.Request, err error) error {
 	return err
 }
 
-// Barrier waits until this node has applied all acknowledged writes. Unless latest is set, a node that is configured
-// for local reads waits no longer than those do.
+// Barrier waits until this node has applied all acknowledged writes. If the node is configured for local reads and
+// latest is not set, it waits only as long as a local read would.
 func (e *Engine) Barrier(latest bool) error { return e.do(barrier(latest)) }
 
 // barrier returns a request that does nothing but wait. The store has no such operation, so it is a cheap read that

@@ -24,7 +24,7 @@ func (c *Client) DoFor(call [][]byte, req *fsm.Request) error {
 	})
 }
 
-// ReplyFor is DoFor for a request of one call. It returns the reply, which may stand for an error of the engine.
+// ReplyFor is like DoFor for a single-call request. It returns the call's reply, or the engine's error as a reply.
 func (c *Client) ReplyFor(call [][]byte, req *fsm.Request) resp.Reply {
 	if err := c.DoFor(call, req); err != nil {
 		return c.Config.Failures.Reply(err)
@@ -88,7 +88,7 @@ func (c *Client) repliesTo(calls []fsm.Call, cached, whole bool) []resp.Reply {
 	return executedReplies(req)
 }
 
-// DoCalls puts calls such as those of DoAll into req, and executes it if the user may make all of them.
+// DoCalls fills req with derived calls (see DoAll), and executes it if the user is authorized for all of them.
 func (c *Client) DoCalls(req *fsm.Request, calls []fsm.Call, cached, whole bool) error {
 	fill := func() error {
 		c.Front.RenewIdentity()

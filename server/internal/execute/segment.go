@@ -20,8 +20,8 @@ const keptCalls = 1024
 
 // Segment is a run of one client's calls that are executed and recorded together. It is reused for the next run.
 type Segment struct {
-	Request *fsm.Request // has the keyspace calls
-	Queue   []Queued     // from which Request was made, if it is a transaction
+	Request *fsm.Request // holds the keyspace calls
+	Queue   []Queued     // the queued calls from which Request was built, for a transaction
 	InExec  bool         // MULTI has accepted the calls in Queue, so their errors count as failures, not rejections
 	Joined  bool         // Queue has several transactions
 	Calls   []recorder.Call
@@ -70,7 +70,7 @@ func truncate[T any](list []T, n int) []T {
 	return list[:n]
 }
 
-// answerAll emits the replies to a request that has ended with err.
+// answerAll emits the replies to a completed request. err is the request's error.
 func (c *Client) answerAll(b Backend, seg *Segment, err error) {
 	failpoint.ReplyBefore.Hit()
 	switch req := seg.Request; {

@@ -42,7 +42,7 @@ func NewStandalone(cfg *Config, addr net.Addr) *Standalone {
 	return s
 }
 
-// OpenAccount keeps the replies of the client charged until release is called. For evict, see Budget.NewShare.
+// OpenAccount keeps the client's replies charged until release is called. For evict, see Budget.NewShare.
 func (s *Standalone) OpenAccount(evict func(reason error, bytes int64)) (share *connection.Share, release func()) {
 	share = s.Config.Budget.NewShare(evict)
 	share.IsServed = s.served.Load

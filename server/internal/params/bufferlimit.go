@@ -36,7 +36,7 @@ func BufferLimits(replica, pubsub *connection.PushLimit) []Parameter {
 	}}
 }
 
-// limitOf returns the three numbers of a class among the words of a checked value.
+// limitOf extracts a class's three numbers from the words of a validated value.
 func limitOf(words []string, class string) []string { return words[slices.Index(words, class)+1:][:3] }
 
 // checkBufferLimits validates a value, and merges it into the current one in the form that CONFIG GET shows.

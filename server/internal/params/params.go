@@ -187,8 +187,8 @@ type change struct {
 	value string
 }
 
-// Set implements CONFIG SET. If any pair is invalid, it changes nothing. Changes of the cluster go through the log:
-// storeSettings gets the names and values of all settings, and execute the result of each Parameter.Call.
+// Set implements CONFIG SET. If any pair is invalid, it changes nothing. Cluster-wide changes go through the log:
+// settings are passed to storeSettings as name-value pairs, and each Parameter.Call result is passed to execute.
 func (t *Table) Set(ctx context.Context, pairs [][]byte, storeSettings func(pairs []string) resp.Reply,
 	execute func(fsm.Call) resp.Reply) resp.Reply {
 	t.mu.Lock()

@@ -37,13 +37,13 @@ func SplitAddr(addr string) (host string, port int) {
 	return host, port
 }
 
-// UnknownSubcommand is the error for a known subcommand with a wrong number of arguments, where Redis does
-// not use the arity for it.
+// UnknownSubcommand returns the error for a known subcommand with the wrong number of arguments, in the cases that
+// Redis does not catch with its arity check.
 func UnknownSubcommand(name string, sub []byte) resp.Reply {
 	return Errorf("unknown subcommand or wrong number of arguments for '%s'. Try %s HELP.", sub, strings.ToUpper(name))
 }
 
-// OneIf returns a flag as Redis shows it.
+// OneIf converts a boolean to 1 or 0, as Redis displays flags.
 func OneIf(on bool) int {
 	if on {
 		return 1

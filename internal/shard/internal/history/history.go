@@ -19,11 +19,11 @@ var Samples = []uint16{0, blockLen, 2 * blockLen, 3 * blockLen}
 // Shard is the state of a shard.
 type Shard struct {
 	Record *shard.Record
-	Writes map[uint16]int // how many writes to each sample the shard has; at least 1 if it has the keys
+	Writes map[uint16]int // writes stored per sample slot; at least 1 if the shard holds its keys
 }
 
-// History has the states of all shards after each step, in the order of their IDs. A step changes one record, and every
-// slot that takes writes gets one.
+// History holds every shard's state after each step, in shard ID order. Each step changes one record and writes once to
+// every writable slot.
 type History [][]Shard
 
 type generator struct {

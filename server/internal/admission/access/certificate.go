@@ -22,8 +22,8 @@ const tagURI = 6
 // SetCertificateField sets tls-auth-clients-user: CN, URI or off.
 func (u *Users) SetCertificateField(field string) { u.certificateField.Store(field) }
 
-// CertificateNames returns the user names in a verified certificate, which may be nil. The parsed fields of package
-// x509 could name another user than Valkey finds: they have the last of several common names, and normalized URIs.
+// CertificateNames returns the user names in a verified certificate. cert may be nil. It avoids package x509's parsed
+// fields, which keep only the last common name and normalize URIs, and so could select a different user than Valkey.
 func (u *Users) CertificateNames(cert *x509.Certificate) (names []string) {
 	switch field := u.certificateField.Load(); {
 	case cert == nil:
@@ -49,7 +49,7 @@ func (u *Users) CertificateNames(cert *x509.Certificate) (names []string) {
 	return names
 }
 
-// PresentCertificate makes the client the first enabled user among names, or else the default user.
+// PresentCertificate logs the client in as the first enabled user in names, falling back to the default user.
 func (w *Identity) PresentCertificate(users *acl.Users, names []string) {
 	if user := firstEnabled(users, names); user != nil {
 		w.LogIn(users, user, nil, false)

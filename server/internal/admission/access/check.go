@@ -47,8 +47,8 @@ func (u *Users) RefreshAfterDenial(who *Identity) bool {
 	return who.denial.Reason != acl.NotDenied && u.askLeader(who.users)
 }
 
-// LogDenial adds the last call of a client to ACL LOG if the rules of its user have denied it. client returns the
-// client's line of CLIENT LIST.
+// LogDenial adds the client's last call to ACL LOG if its ACL rules denied it. client returns the client's CLIENT LIST
+// line.
 func (u *Users) LogDenial(who *Identity, context string, args [][]byte, client func() string) {
 	if d := who.denial; d.Reason != acl.NotDenied {
 		who.denial = acl.Denial{}

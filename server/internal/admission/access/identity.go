@@ -53,7 +53,7 @@ func (w *Identity) Generation() uint64 {
 	return w.generation
 }
 
-// Users returns the version of the users by which the calls are checked.
+// Users returns the version of the users against which calls are checked.
 func (w *Identity) Users() *acl.Users { return w.users }
 
 // User returns the user, or nil if it was deleted.
@@ -68,7 +68,7 @@ func (w *Identity) Authenticated() bool { return w.authenticated }
 // MustLogIn reports whether the client has to log in before anything else.
 func (w *Identity) MustLogIn() bool { return w.mustLogIn }
 
-// Limited reports whether some calls are not allowed, so that Users.Permits has to be asked.
+// Limited reports whether the client is restricted, so that its calls must be checked with Users.Permits.
 func (w *Identity) Limited() bool { return w.limited }
 
 // Trusted reports whether Trust was called.
@@ -77,7 +77,7 @@ func (w *Identity) Trusted() bool { return w.trusted }
 // GavePassword reports whether the user needs a password, and the client has given it.
 func (w *Identity) GavePassword() bool { return w.password != nil && w.user != nil && !w.user.NoPass() }
 
-// Denial returns why the rules of the user have denied the last call.
+// Denial returns the reason why the user's ACL rules denied the last call.
 func (w *Identity) Denial() acl.Denial { return w.denial }
 
 // Premature reports whether Users.IsPremature was true for the last call.
@@ -92,14 +92,14 @@ func (w *Identity) BeginCall() {
 	w.premature = false
 }
 
-// BeDefault makes the client the default user. It is logged in if that user needs no password.
+// BeDefault switches the client to the default user. The client is authenticated if that user needs no password.
 func (w *Identity) BeDefault(users *acl.Users) {
 	w.LogIn(users, users.Default(), nil, false)
 	w.authenticated = users.Default().NeedsNoAuth()
 	w.update()
 }
 
-// LogIn makes the client a user. confirmed says that the log has checked the password.
+// LogIn authenticates the client as user. confirmed is set if the password was verified through the log.
 func (w *Identity) LogIn(users *acl.Users, user *acl.User, password *acl.PasswordHash, confirmed bool) {
 	w.password = password
 	w.authenticated = true
@@ -174,8 +174,8 @@ func (w *Identity) Renew(now *acl.Users) bool {
 	return user != nil
 }
 
-// Reauthenticate is Renew for a client without a connection, whose credentials count for a single request. The
-// client loses its user if it could not log in any more.
+// Reauthenticate is like Renew for a connectionless client, whose credentials cover a single request. It clears the
+// client's user if those credentials are no longer valid.
 func (w *Identity) Reauthenticate(now *acl.Users) {
 	user := now.Find(w.name)
 	if user != nil && (w.user == nil || user.Born != w.user.Born ||
@@ -205,7 +205,7 @@ func IsSameUser(before, now *acl.User, generation uint64) bool {
 		(now.Born == generation || generation == 0 && before != nil && before.String() == now.String())
 }
 
-// Sign records in a request who makes it, and which version of the users has permitted its calls.
+// Sign stamps a request with its caller and with the version of the users that authorized its calls.
 func (w *Identity) Sign(req *fsm.Request) {
 	req.Users = w.users.Version
 	if w.trusted {

@@ -24,7 +24,7 @@ import (
 // An initial member writes both to the log. A node that joined later leaves the cluster unchanged, and only locks
 // itself.
 
-// configured is what the configuration of a node says about users. It does not change after New.
+// configured holds the users defined by the node's configuration. It is immutable after New.
 type configured struct {
 	password *acl.PasswordHash // of the default user, or nil
 	file     []*acl.User       // the users of the ACL file
@@ -88,8 +88,8 @@ func (c *configured) first(table *command.Table) []*acl.User {
 // IsLocked reports whether this node demands a password even if the default user of the cluster has none.
 func (u *Users) IsLocked() bool { return u.locked.Load() }
 
-// releaseLock ends the lock if the cluster protects the default user itself, because a removal of that protection is
-// then newer than the configuration. The users must be up to date, and u.mu is held.
+// releaseLock lifts the lock once the cluster itself protects the default user, because any later removal of that
+// protection supersedes the configuration. The users must be up to date, and u.mu must be held.
 func (u *Users) releaseLock() {
 	if u.cluster.Version != 0 && !u.cluster.Default().NeedsNoAuth() {
 		u.locked.Store(false)
@@ -101,8 +101,8 @@ func (u *Users) Matches(locked bool) bool {
 	return locked == u.IsLocked() || !u.ofCluster().Default().NeedsNoAuth()
 }
 
-// withLock returns the users by which this node checks its clients. A lock from the ACL file may disable the default
-// user, so it brings the users of the file that the cluster lacks. u.mu is held.
+// withLock returns the users against which this node checks its clients. A lock from the ACL file may disable the
+// default user, so in that case the file's users are added if the cluster lacks them. u.mu must be held.
 func (u *Users) withLock(cluster *acl.Users) *acl.Users {
 	if !u.IsLocked() || !cluster.Default().NeedsNoAuth() {
 		return cluster
@@ -169,7 +169,7 @@ func (u *Users) ApplyConfigured() error {
 	return u.readLatest()
 }
 
-// differingUsers returns the names of the users that the cluster lacks, or has with other rules.
+// differingUsers returns the names of the users that are missing from the cluster or have different rules there.
 func differingUsers(users []*acl.User, cluster *acl.Users) (names []string) {
 	for _, user := range users {
 		if theirs := cluster.Find(user.Name); theirs == nil || theirs.String() != user.String() {
@@ -234,7 +234,7 @@ func (u *Users) proposeFirst() error {
 	return nil
 }
 
-// withdrawInitial replaces the initial users by those of the cluster, even if the cluster has none.
+// withdrawInitial replaces the initial users with the cluster's users, even if there are none.
 func (u *Users) withdrawInitial() error {
 	if err := u.readLatest(); err != nil {
 		return err
@@ -294,7 +294,7 @@ func (u *Users) ofCluster() *acl.Users {
 	return u.cluster
 }
 
-// warnOfDifferences names the configured users that the cluster does not have in that form.
+// warnOfDifferences logs a warning if the configured users differ from the cluster's.
 func (u *Users) warnOfDifferences() {
 	cluster := u.ofCluster()
 	log := u.cfg.Logger

@@ -86,7 +86,7 @@ type Users struct {
 	initial []*acl.User // the users while the cluster has none
 }
 
-// New reads the configured users and those that the engine has.
+// New loads the users from the configuration and from the engine.
 func New(cfg Config, engine Engine) *Users {
 	u := &Users{cfg: cfg, engine: engine}
 	u.configured = u.readConfigured()
@@ -156,8 +156,8 @@ func (u *Users) adopt(stored *fsm.Users, by uint64) {
 	}
 }
 
-// Authenticate returns the user with a name and a password, or nil, and the version of the users that it has
-// consulted. Before it rejects a login it asks the leader for newer users.
+// Authenticate returns the version of the users that it consulted, and the user matching name and password, or nil.
+// Before rejecting a login, it checks with the leader for newer users.
 func (u *Users) Authenticate(name string, password acl.PasswordHash) (now *acl.Users, user *acl.User) {
 	return u.findCurrent(func(users *acl.Users) *acl.User {
 		if user := users.Find(name); user != nil && user.Accepts(password) {
@@ -167,7 +167,7 @@ func (u *Users) Authenticate(name string, password acl.PasswordHash) (now *acl.U
 	})
 }
 
-// findCurrent is Authenticate for any kind of credentials.
+// findCurrent generalizes Authenticate to any kind of credentials.
 func (u *Users) findCurrent(find func(*acl.Users) *acl.User) (now *acl.Users, user *acl.User) {
 	loading := u.cfg.Loading()
 	if !loading {
@@ -190,11 +190,11 @@ func (u *Users) askLeader(before *acl.Users) (changed bool) {
 	if u.engine.View().Leader == 0 {
 		return false
 	}
-	_ = u.read(false) // the node's own copy has to do then
+	_ = u.read(false) // on failure, fall back to the local copy
 	return u.Current() != before
 }
 
-// read makes the users as current as the reads of this node are. For latest, see fsm.Request.
+// read passes this node's read barrier and then refreshes the users. For latest, see fsm.Request.
 func (u *Users) read(latest bool) error {
 	err := u.engine.Barrier(latest)
 	if err == nil {
@@ -233,7 +233,7 @@ func (u *Users) CatchUp(timeout time.Duration) {
 	}
 }
 
-// fileError is the error for an ACL file that cannot be read, in the words of Redis.
+// fileError reports an unreadable ACL file, using Redis's wording.
 type fileError struct {
 	name string
 	err  error

@@ -31,8 +31,8 @@ func (f *Features) RedisVersion() string {
 // ModuleVersion is how Redis 8.0.0 numbers its modules.
 const ModuleVersion = 80000
 
-// Modules returns the names of the modules of Redis whose commands work in this cluster. Clients choose their features
-// by them.
+// Modules returns the names of the Redis modules whose commands work in this cluster. Clients use the list for feature
+// detection.
 func (f *Features) Modules() (names []string) {
 	if f.Version() < gate.Documents {
 		return nil
@@ -47,7 +47,7 @@ func (f *Features) Modules() (names []string) {
 	return names
 }
 
-// ModuleList returns the reply to MODULE LIST, which is also part of that of HELLO.
+// ModuleList returns the MODULE LIST reply, which HELLO also includes.
 func (f *Features) ModuleList() resp.Reply {
 	return resp.ArrayFrom(f.Modules(), func(name string) resp.Reply { return moduleReplies[name] })
 }

@@ -65,7 +65,7 @@ func (k Kind) Mode(speaksCluster bool) string {
 	return "standalone"
 }
 
-// AsksForLeader reports whether a call is one of those with which clients find the leader.
+// AsksForLeader reports whether clients use this call for leader discovery.
 func (k *Kind) AsksForLeader(r *commands.Entry, args [][]byte) bool {
 	switch r.Spec.Name {
 	case "INFO", "ROLE":

@@ -31,7 +31,7 @@ const (
 	All
 )
 
-// Holds reports whether a write, or another call, has to wait.
+// Holds reports whether the pause blocks a call. write is set if the call is a write.
 func (p *State) Holds(write bool) bool {
 	mode := p.Mode()
 	return mode == All || mode == Writes && write

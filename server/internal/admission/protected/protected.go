@@ -40,9 +40,9 @@ func New(users *access.Users, on bool) *Mode {
 // IsForeign reports whether protected mode applies to an address.
 func (p *Mode) IsForeign(from net.Addr) bool { return p.On.Load() && !IsLocal(from) }
 
-// NeedsPassword reports whether another node must refuse a client of this node while the default user has no password.
-// That keeps a lock in force at the nodes of releases that ignore relay.Client.Locked. A default user that is off needs
-// no password to keep clients out.
+// NeedsPassword reports whether another node must reject this node's client while the default user has no password.
+// This enforces the lock on nodes whose release ignores relay.Client.Locked. A disabled default user keeps clients out
+// even without a password.
 func (p *Mode) NeedsPassword(from net.Addr) bool {
 	return p.IsForeign(from) || p.users.IsLocked() && !p.users.Current().Default().NoPass()
 }
@@ -52,7 +52,7 @@ func (p *Mode) RefusesAddr(from net.Addr) bool {
 	return p.IsForeign(from) && p.users.Current().Default().NoPass()
 }
 
-// Refuses is RefusesAddr for a connection. For a relayed client, the setting of the relaying node counts.
+// Refuses is like RefusesAddr, but takes a connection. For a relayed client, the relaying node's setting applies.
 func (p *Mode) Refuses(conn net.Conn) bool {
 	if c, ok := conn.(*relay.Conn); ok {
 		return c.Foreign && p.users.Current().Default().NoPass()

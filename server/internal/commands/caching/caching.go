@@ -18,16 +18,16 @@ type Client interface {
 	Tracker() *tracking.Tracker
 	StartTracking(mode tracking.Mode, prefixes []string)
 	StopTracking()
-	// NoteRedirection says that the invalidations go to another client, so that both have to stay at this node.
+	// NoteRedirection records that invalidations are redirected to another client, so both must stay on this node.
 	NoteRedirection()
 }
 
 // Family holds the handlers' dependencies.
 type Family struct {
 	Table *tracking.Table
-	// Exists reports whether this node has a client with an ID.
+	// Exists reports whether a client with the given ID is connected to this node.
 	Exists func(id int64) bool
-	// PrepareTarget makes a client ready for the invalidations of another one, and reports whether it exists.
+	// PrepareTarget prepares a client to receive redirected invalidations, and reports whether it exists.
 	PrepareTarget func(id int64) bool
 }
 
@@ -114,7 +114,7 @@ func (f *Family) parseTracking(args [][]byte) (mode tracking.Mode, prefixes []st
 	return mode, prefixes, resp.Reply{}
 }
 
-// checkTracking finds options that do not go together, or not with those in force.
+// checkTracking rejects options that conflict with each other or with the client's current options.
 func checkTracking(tracker *tracking.Tracker, mode tracking.Mode, prefixes []string) resp.Reply {
 	old := tracker.Mode()
 	switch {

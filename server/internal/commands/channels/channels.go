@@ -120,7 +120,7 @@ func (f *Family) addSubscriptions(c Client, kind pubsub.Kind, word string, names
 			m.Subscribe(kind, mirrored)
 		}
 	})
-	if v := f.Shards.View(); ofSlot && v != nil && !v.Owned.Has(fsm.Slot(names[0])) { // it has left since CheckServed
+	if v := f.Shards.View(); ofSlot && v != nil && !v.Owned.Has(fsm.Slot(names[0])) { // moved since CheckServed
 		f.Broker.Local.EndShardChannels(func(channel string) bool {
 			return fsm.Slot([]byte(channel)) == fsm.Slot(names[0])
 		})

@@ -123,8 +123,8 @@ func (f *Family) list(c Client, args [][]byte) resp.Reply {
 	return resp.NewVerbatim("txt", strings.Join(ordered, ""))
 }
 
-// gather returns the lines for a call of CLIENT LIST by ID, and the other shards that have some of them. An ID has
-// several lines if shards have issued it independently, as nodes of cluster version 4 do.
+// gather returns the CLIENT LIST lines keyed by client ID, and the other shards that contributed any. An ID maps to
+// several lines if shards issued it independently, as they do at cluster version 4.
 func (f *Family) gather(c Client, args [][]byte, filter *clientlist.Filter) (lines map[int64]string, at []shard.ID) {
 	lines = map[int64]string{}
 	var line []byte
@@ -161,8 +161,8 @@ func linesByID(list resp.Reply) map[int64]string {
 	return lines
 }
 
-// selected iterates over the clients of this node that a filter selects, with an entry that is valid until the next
-// one. self is the calling client.
+// selected iterates over the local clients that match filter. The yielded entry is only valid until the next iteration.
+// self is the calling client.
 func (f *Family) selected(filter *clientlist.Filter, self int64) iter.Seq2[Other, *clientlist.Entry] {
 	return func(yield func(Other, *clientlist.Entry) bool) {
 		var e clientlist.Entry
@@ -213,7 +213,7 @@ func (f *Family) kill(c Client, args [][]byte) resp.Reply {
 	return resp.OK
 }
 
-// hasAll reports whether a call is about the clients with the given IDs, and all of those are at this node.
+// hasAll reports whether ids is non-nil and names only local clients.
 func (f *Family) hasAll(ids []int64) bool {
 	return ids != nil && !slices.ContainsFunc(ids, func(id int64) bool { return f.Clients.Find(id) == nil })
 }

@@ -26,7 +26,7 @@ type Client interface {
 	commands.Client
 	// ChangeEverywhere executes a call that changes users or common settings, at all shards.
 	ChangeEverywhere(call fsm.Call) resp.Reply
-	// StoreSettings stores names and values of settings, each at the shards that it concerns.
+	// StoreSettings stores name-value pairs, each on the shards to which the setting applies.
 	StoreSettings(pairs []string) resp.Reply
 }
 

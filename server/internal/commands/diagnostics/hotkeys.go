@@ -73,7 +73,7 @@ func (f *Family) isTracking(c Client) bool {
 	return report != nil && report.Active
 }
 
-// hotKeysReport returns the sum of the nodes that answer, or nil if none has a collection.
+// hotKeysReport merges the reports from all responding nodes. It returns nil if no node has a report.
 func (f *Family) hotKeysReport(c Client) *hotkeys.Report {
 	sum := f.Recorder.HotKeys.Report()
 	for _, answer := range f.askTrackers(c, "GET") {

@@ -74,7 +74,7 @@ func (f *Family) checkReplica(c Client, args [][]byte) resp.Reply {
 	return resp.Reply{}
 }
 
-// suits reports whether a replica may be the target. Only Valkey tells its version.
+// suits reports whether the replica may be compatible with target. Only Valkey announces its version.
 func (o *Options) suits(target replication.Target) bool {
 	if target.Has(replication.Valkey) {
 		return o.valkey >= 9 || !o.isServer
@@ -115,7 +115,7 @@ func (f *Family) serveReplica(c Client, at replication.Position) resp.Reply {
 	return resp.Reply{}
 }
 
-// synchronize brings a replica to the start of its link.
+// synchronize catches a replica up to the link's start position, by a partial resync if possible or else a full sync.
 func (f *Family) synchronize(c Client, link *replicas.Link, at replication.Position) (resumed bool, _ error) {
 	if start := link.Start(); at.ID == start.ID && at.ID.Lineage != 0 {
 		if gap, ok := f.fetchGap(c, at, start.Offset); ok {
@@ -132,7 +132,7 @@ func (f *Family) synchronize(c Client, link *replicas.Link, at replication.Posit
 	return false, link.FullSync(c.Context(), file.Stream, commands.RandomHex(syncMarkBytes))
 }
 
-// fetchGap gets the bytes up to an offset from the backlogs of other members. A node lacks them after a restart.
+// fetchGap fetches a range of the replication stream from other members' backlogs. A restart loses the local copy.
 func (f *Family) fetchGap(c Client, from replication.Position, to int64) (gap []byte, ok bool) {
 	for _, m := range f.Engine.Members() {
 		for m.ID != f.NodeID && from.Offset < to {

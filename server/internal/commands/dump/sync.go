@@ -33,10 +33,10 @@ var (
 )
 
 const (
-	// syncStallTimeout is how long a client may read nothing of the file. While the file is sent, the disk keeps
-	// all data that is overwritten or deleted.
+	// syncStallTimeout is how long a client may stall while reading the file. Disk space for overwritten or deleted
+	// data cannot be reclaimed during the transfer.
 	syncStallTimeout = time.Minute
-	// syncMarkBytes is the size of the random number that precedes and follows a file, in hexadecimal.
+	// syncMarkBytes is the size, before hex encoding, of the random marker that precedes and follows a file.
 	syncMarkBytes = 20
 )
 

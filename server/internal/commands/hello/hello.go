@@ -33,13 +33,13 @@ type Client interface {
 	LoadingError() resp.Reply
 	// IsLoading reports whether the node has not been up to date since it started.
 	IsLoading() bool
-	// LogIn checks a password, and returns the reply. name is the word by which the client has called AUTH or HELLO.
+	// LogIn checks a password and returns the reply. name is AUTH or HELLO as the client spelled it.
 	LogIn(name []byte, claim Credentials) resp.Reply
 	HasOneDatabase() bool
 	Select(db int)
 	// ExpectSelect rejects writes until the next Select: see command.ExpectSelect.
 	ExpectSelect()
-	// Reset gives the connection the state of a new one.
+	// Reset restores the connection's initial state.
 	Reset()
 }
 
@@ -211,7 +211,7 @@ func (f *Family) hello(c Client, args [][]byte) resp.Reply {
 		add("role", resp.NewBulkString(role))
 	}
 	add("modules", f.Features.ModuleList())
-	if c.SpeaksCluster() && f.Shards.View() != nil { // a tool that may not call CLUSTER must not take one shard for all
+	if c.SpeaksCluster() && f.Shards.View() != nil { // tools denied CLUSTER must not mistake a shard for the cluster
 		add("sharding", resp.NewBulkString("yes"))
 	}
 	return about.Reply(resp.Map)

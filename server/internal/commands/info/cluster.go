@@ -102,7 +102,7 @@ func infoAlarms(t *infoText, alarms alarm.List) {
 
 func infoCluster(t *infoText) { t.line("cluster_enabled", syntax.OneIf(t.client.SpeaksCluster())) }
 
-// infoSharding describes the cluster by the node's own copy of the map.
+// infoSharding describes the cluster from the node's local copy of the shard map.
 func infoSharding(t *infoText) {
 	v := t.Shards.View()
 	t.line("sharding_enabled", syntax.OneIf(v != nil || t.IsJoining()))

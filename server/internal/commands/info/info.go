@@ -141,7 +141,7 @@ func (t *infoText) release() {
 	infoTexts.Put(t)
 }
 
-// reply copies the text once, where resp.NewVerbatim would take a second copy.
+// reply builds the reply directly, which avoids the second copy that resp.NewVerbatim would make.
 func (t *infoText) reply() resp.Reply {
 	return resp.Reply{Kind: resp.Verbatim, Text: "txt:" + string(t.text)}
 }
@@ -178,8 +178,7 @@ func (t *infoText) line(name string, value any) {
 	t.text = append(text, "\r\n"...)
 }
 
-// lines writes several fields with the same value. Most are constants, because Redoubt lacks what Redis counts in
-// them.
+// lines writes several fields with the same value. Most are constants for Redis counters with no Redoubt equivalent.
 func (t *infoText) lines(value any, names ...string) {
 	for _, name := range names {
 		t.line(name, value)

@@ -15,9 +15,8 @@ import (
 	"redoubt/server/internal/socket/connection"
 )
 
-// infoMemory reports the size of the data set in the fields that Redis has for its used memory. That size is what
-// maxmemory limits, and it is the same on all nodes. The other fields describe the memory of this process.
-// docs/reference/settings.md has a table of them.
+// infoMemory reports the data set size in Redis's used-memory fields. That size is what maxmemory limits, and it is the
+// same on all nodes. The other fields describe process memory. They are listed in docs/reference/settings.md.
 func infoMemory(t *infoText) {
 	m := t.Engine.Memory()
 	used := m.DataBytes
@@ -78,7 +77,7 @@ func infoMemory(t *infoText) {
 	t.lines(0, "active_defrag_running", "lazyfree_pending_objects", "lazyfreed_objects")
 }
 
-// systemMemory returns the memory of the machine in bytes, or 0 on other systems than Linux.
+// systemMemory returns the machine's total memory in bytes, or 0 on non-Linux systems.
 var systemMemory = sync.OnceValue(func() int64 {
 	text, err := os.ReadFile("/proc/meminfo")
 	if err != nil {
@@ -120,8 +119,7 @@ const (
 	expiryOverhead = 29
 )
 
-// memoryStats returns Redis's fields. Those of the allocator are about the memory of this process, the others
-// about the data set.
+// memoryStats returns Redis's fields. The allocator fields describe process memory, and the rest the data set.
 func (f *Family) memoryStats(Client, [][]byte) resp.Reply {
 	m := f.Engine.Memory()
 	peak := f.Recorder.Stats.NotePeak(m.DataBytes)
@@ -163,7 +161,7 @@ func (f *Family) memoryStats(Client, [][]byte) resp.Reply {
 	process := stats.ReadMemory()
 	used, active := process.Heap, process.Spans
 	resident := process.Resident
-	heap := active + stats.RuntimeMetric("/memory/classes/heap/free:bytes") // what Go has from the system for objects
+	heap := active + stats.RuntimeMetric("/memory/classes/heap/free:bytes") // heap memory obtained from the OS
 	number("allocator.allocated", used)
 	number("allocator.active", active)
 	number("allocator.resident", heap)
@@ -180,13 +178,13 @@ func (f *Family) memoryStats(Client, [][]byte) resp.Reply {
 
 // Limits above which MEMORY DOCTOR reports something.
 const (
-	doctorPeak    = 1.5       // peak of the data set, compared with its present size
-	doctorSmall   = 5 << 20   // bytes: less than that is not worth advice
-	doctorClient  = 200 << 10 // bytes of a client, on average
+	doctorPeak    = 1.5       // ratio of peak to current data set size
+	doctorSmall   = 5 << 20   // bytes; smaller peaks are ignored
+	doctorClient  = 200 << 10 // average bytes per client
 	doctorScripts = 1000
 )
 
-// memoryDoctor reports what is unusual about the use of memory, and what can be done about it.
+// memoryDoctor reports unusual memory usage and suggests remedies.
 func (f *Family) memoryDoctor(Client, [][]byte) resp.Reply {
 	m := f.Engine.Memory()
 	peak := f.Recorder.Stats.NotePeak(m.DataBytes)

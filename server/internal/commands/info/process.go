@@ -73,8 +73,7 @@ func infoClients(t *infoText) {
 	t.line("total_blocking_keys_on_nokey", ends)
 }
 
-// infoPersistence describes snapshots with the fields that Redis has for its RDB file, and the log with those
-// for its append-only file.
+// infoPersistence reports snapshots in Redis's RDB fields, and the log in its AOF fields.
 func infoPersistence(t *infoText) {
 	st := &t.status
 	t.line("loading",

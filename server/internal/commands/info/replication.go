@@ -85,7 +85,7 @@ func infoMaster(t *infoText, view nodeinfo.View) {
 	t.line("connected_slaves", 0)
 }
 
-// infoSentinel writes the section that INFO of a Sentinel has.
+// infoSentinel writes the Sentinel section of INFO.
 func infoSentinel(t *infoText) {
 	c := t.Topology.Cluster(t.client.Conn().IsTLS())
 	status := "ok"

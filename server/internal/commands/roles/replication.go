@@ -45,8 +45,8 @@ var (
 		"ERR FAILOVER with force option requires both a timeout and target HOST and IP.")
 )
 
-// IsForcedCutOver reports whether a call is REPLICAOF NO ONE FORCE. The table of commands does not know the fourth
-// word, so that every other call of that length is rejected as Redis rejects it, and at the same stage.
+// IsForcedCutOver reports whether a call is REPLICAOF NO ONE FORCE. The command table omits FORCE, so that any other
+// four-word call is rejected with the same error, and at the same stage, as in Redis.
 func IsForcedCutOver(args [][]byte) bool {
 	return len(args) == 4 && syntax.Is(args[3], "FORCE") && syntax.Is(args[1], "NO") && syntax.Is(args[2], "ONE") &&
 		(syntax.Is(args[0], "REPLICAOF") || syntax.Is(args[0], "SLAVEOF"))
@@ -89,7 +89,7 @@ func (f *Family) replicaOf(c Client, args [][]byte) resp.Reply {
 	return resp.OK
 }
 
-// failoverOptions are those of FAILOVER [TO host port [FORCE]] [ABORT] [TIMEOUT milliseconds].
+// failoverOptions holds the arguments of FAILOVER [TO host port [FORCE]] [ABORT] [TIMEOUT milliseconds].
 type failoverOptions struct {
 	host         string
 	port         int64

@@ -25,7 +25,7 @@ type Client interface {
 	commands.Client
 	Kind() emulation.Kind
 	Profile() *clientlist.Profile
-	// ReadsLocally reports whether reads may be answered from this node's state as it is.
+	// ReadsLocally reports whether reads may be served from this node's possibly stale state.
 	ReadsLocally() bool
 	SetReadOnly(on bool)
 	// HasQueuedCalls reports whether the client has a transaction with calls.

@@ -22,9 +22,9 @@ import (
 // Client is this family's view of the calling client.
 type Client interface {
 	commands.Client
-	// ReadsLocally reports whether reads may be answered from this node's state as it is.
+	// ReadsLocally reports whether reads may be served from this node's possibly stale state.
 	ReadsLocally() bool
-	// SetDebugging says whether the scripts of the client are rejected with ErrNotDebugged.
+	// SetDebugging sets whether the client's scripts are rejected with ErrNotDebugged.
 	SetDebugging(on bool)
 }
 
@@ -44,8 +44,7 @@ func Register[C Client](handlers *commands.Handlers[C], f *Family) {
 	r.Add("FUNCTION STATS", f.functionStats, commands.Slow|commands.AboutAllNodes)
 }
 
-// Connect gives scripts what is not part of the replicated state: a clock, the memory of the process, and
-// the logger of the node.
+// Connect supplies scripts with their non-replicated dependencies: a clock, process memory usage and the node's logger.
 func Connect(table *command.Table, now func() time.Duration, log *zap.Logger) {
 	levels := map[int]func(string, ...zap.Field){
 		script.LogDebug: log.Debug, script.LogVerbose: log.Debug,
@@ -65,8 +64,8 @@ func Connect(table *command.Table, now func() time.Duration, log *zap.Logger) {
 	})
 }
 
-// askOthers has all other nodes execute a call if the scripts of the client are routed. That includes followers, since
-// a script continues at a leader that steps down.
+// askOthers executes a call on all other nodes if the client's scripts are routed. Followers are included, because a
+// script keeps running on a leader that steps down.
 func (f *Family) askOthers(c Client, args [][]byte) []resp.Reply {
 	if f.Peers.Shards.View() == nil || c.SpeaksCluster() {
 		return nil
@@ -74,7 +73,7 @@ func (f *Family) askOthers(c Client, args [][]byte) []resp.Reply {
 	return append(f.Peers.Ask(c, args), f.Peers.AskShards(c, f.Peers.OtherShards(c), args)...)
 }
 
-// kill implements SCRIPT KILL and FUNCTION KILL. It spares the scripts of other nodes if it ends one here.
+// kill implements SCRIPT KILL and FUNCTION KILL. It tries the other nodes only if it cannot kill a local script.
 func (f *Family) kill(c Client, args [][]byte) resp.Reply {
 	reply := f.Table.Scripts().Kill(syntax.Is(args[0], "SCRIPT"))
 	if !reply.IsError() {

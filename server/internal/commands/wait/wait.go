@@ -23,9 +23,10 @@ type Client interface {
 
 // Family holds the handlers' dependencies.
 type Family struct {
-	// WaitReplicas waits until n other nodes have all acknowledged writes on disk, and returns how many have them.
+	// WaitReplicas waits until n other nodes have persisted every acknowledged write, and returns how many have.
 	WaitReplicas func(ctx context.Context, n int) (int, error)
-	// Synced returns a function that says whether this node has on disk what it had answered before the call.
+	// Synced returns a function that reports whether this node has persisted all writes that it acknowledged before
+	// Synced was called.
 	Synced func() func() bool
 }
 
@@ -38,7 +39,7 @@ func Register[C Client](handlers *commands.Handlers[C], f *Family) {
 
 var errNegative = resp.NewError("ERR value is out of range, must be positive")
 
-// wait is WAIT numreplicas timeout.
+// wait implements WAIT numreplicas timeout.
 func (f *Family) wait(c Client, args [][]byte) resp.Reply {
 	n, ok := fsm.ParseInt(args[1])
 	if !ok {
@@ -47,7 +48,7 @@ func (f *Family) wait(c Client, args [][]byte) resp.Reply {
 	return f.awaitReplicas(c, n, args[2])
 }
 
-// waitAOF is WAITAOF numlocal numreplicas timeout.
+// waitAOF implements WAITAOF numlocal numreplicas timeout.
 func (f *Family) waitAOF(c Client, args [][]byte) resp.Reply {
 	local, localOK := fsm.ParseInt(args[1])
 	n, ok := fsm.ParseInt(args[2])

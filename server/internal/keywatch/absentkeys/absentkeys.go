@@ -108,7 +108,7 @@ func (t *Table) remove(w *Watch, k key) {
 	t.count.Add(-1)
 }
 
-// Made reports whether one of the keys of a watch has been created since.
+// Made reports whether any of the watched keys has been created.
 func (t *Table) Made(w *Watch) bool {
 	if w.IsEmpty() {
 		return false

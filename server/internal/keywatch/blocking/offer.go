@@ -25,10 +25,10 @@ import "time"
 type Router interface {
 	// ID identifies the node. It is 0 for a node that expects attempts without offers.
 	ID() uint64
-	// Offer asks for the permission to make one attempt. It returns false if the client or its node has gone.
+	// Offer requests permission for one attempt. It returns false if the client or its node is gone.
 	Offer() bool
-	// Waits says that the call has taken nothing, and continues with these arguments. sawEmpty says that it may time
-	// out.
+	// Waits notifies the router that the call consumed nothing and is waiting with these arguments. If sawEmpty is set,
+	// the call may time out.
 	Waits(args [][]byte, sawEmpty bool)
 }
 
@@ -107,7 +107,7 @@ func (w *Waiter) passOffer(o *offer) bool {
 	return accepted
 }
 
-// noteLateAnswer gives the waiters of a router their turns again once none of its offers is overdue.
+// noteLateAnswer records the answer to an overdue offer. Once none is overdue, it reschedules the router's waiters.
 func (q *Queues) noteLateAnswer(router uint64) {
 	q.overdue[router]--
 	if q.overdue[router] > 0 {

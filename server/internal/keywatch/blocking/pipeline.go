@@ -112,7 +112,7 @@ func (q *Queues) alert(k *queue) (waiters []*Waiter) {
 	return waiters
 }
 
-// hasDue reports whether the key of a queue has something that one of these waiters has yet to get.
+// hasDue reports whether the queue's key holds data that is still due to any of the waiters.
 func (q *Queues) hasDue(k *queue, waiters []*Waiter) bool {
 	var groups []string
 	for _, w := range waiters {

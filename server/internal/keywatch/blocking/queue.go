@@ -44,7 +44,7 @@ type Node interface {
 
 // Client is a local client that is executing a blocking call.
 type Client interface {
-	// ID is how fsm.Changed names the client.
+	// ID identifies the client in fsm.Changed.
 	ID() uint64
 	// Execute executes calls as one request of the client.
 	Execute(calls ...fsm.Call) ([]resp.Reply, error)
@@ -117,8 +117,8 @@ type Queues struct {
 	ctx    context.Context // ends when the server closes
 	log    *zap.Logger
 
-	count     atomic.Int64 // waiters of this node
-	keys      atomic.Int64 // queues, with those that only have waiters of other nodes
+	count     atomic.Int64 // local waiters
+	keys      atomic.Int64 // queues, including those with only remote waiters
 	producing atomic.Int64 // len(producers)
 	attempts  atomic.Bool  // see Attempting
 	grace     atomic.Int64 // ns: see SetGrace
@@ -153,14 +153,14 @@ type queue struct {
 	key      string
 	waiters  list.List // of *Waiter
 	kinds    [fsm.Stream + 1]int
-	own      int     // waiters of this node
-	starting int     // those of them in the state starting
-	groups   int     // those of them that read in consumer groups, which also care when the key is deleted
+	own      int     // local waiters
+	starting int     // local waiters in the starting state
+	groups   int     // local consumer-group readers, which also react to the key's deletion
 	demand   int64   // the elements that all waiters may take together
-	skipped  uint64  // how often serve was spared the queue, because all waiters of this node were starting
+	skipped  uint64  // times that serve was not scheduled because all local waiters were starting
 	examined uint64  // the last round of serve that has chosen among its waiters
 	changed  bool    // it is in Queues.changed
-	remote   *Waiter // of another node, which has been given time to serve it: see yieldTo
+	remote   *Waiter // the remote waiter whose grace period was started: see yieldTo
 }
 
 // New returns empty queues for a node. They are closed when ctx ends.
@@ -458,7 +458,8 @@ func (q *Queues) addProducer(client uint64, k *queue) {
 	q.producing.Store(int64(len(q.producers)))
 }
 
-// releaseProducers ends the waits of Yield that are over when a round begins. last says that the round has no work.
+// releaseProducers runs at the start of a round, and releases the producers that no longer need to Yield. last is set
+// if the round has no work.
 func (q *Queues) releaseProducers(last bool) {
 	unfinished := q.rounds // the first round that may yet serve a waiter
 	if last {
@@ -484,7 +485,7 @@ func (q *Queues) releaseProducers(last bool) {
 	q.round = make(chan struct{})
 }
 
-// AnyProducers reports whether Yield has anything to do for any client.
+// AnyProducers reports whether any client may have to Yield.
 func (q *Queues) AnyProducers() bool { return q.producing.Load() > 0 }
 
 // MustYield reports whether other clients wait for what the last calls of a client have written.
@@ -523,8 +524,7 @@ func (q *Queues) Yield(ctx context.Context, client uint64, flush func()) {
 	}
 }
 
-// YieldToMoves is Yield for a client that watches keys, if the waiters that are being served may move elements to one
-// of them.
+// YieldToMoves delays a client as Yield does, if the waiters being served may move elements to a key that it watches.
 func (q *Queues) YieldToMoves(ctx context.Context, client uint64, watched []fsm.Watched, flush func()) {
 	if len(watched) == 0 || q.Count() == 0 {
 		return

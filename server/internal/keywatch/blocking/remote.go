@@ -40,7 +40,7 @@ type cluster struct {
 	turn    uint64 // the highest that any node has announced: see announce
 	asked   bool   // the other nodes were asked since a client began to wait here
 	asking  bool   // askStale is going to be called again
-	partial bool   // the last list of waiters lacks those of unresponsive routers
+	partial bool   // the last waiter list omitted unresponsive routers' waiters
 }
 
 // remoteNode is another node with its waiters.
@@ -52,9 +52,9 @@ type remoteNode struct {
 	newest    uint64 // the highest index in the position of a waiter that it has broadcast
 	listed    uint64 // the log index of its last list of waiters
 	run       uint64 // its current run: see runBits
-	stale     bool   // its waiters may have changed without this node knowing: it is asked
+	stale     bool   // its waiter list may be outdated, and must be requested
 	staleUpTo uint64 // waiters up to this index may be gone
-	asks      int    // questions without an answer
+	asks      int    // unanswered requests for its waiter list
 	// unresponsive is set if the node did not serve a client in time, and has logged or announced no call since. No
 	// other client waits for such a node.
 	unresponsive bool
@@ -71,8 +71,8 @@ func (p position) compare(o position) int {
 	return cmp.Or(cmp.Compare(p.index, o.index), cmp.Compare(p.turn, o.turn))
 }
 
-// runBits is the number of low bits of a waiter's number that are a counter. The bits above have the start time of
-// the node's process, in Unix seconds, which identifies its run. Waiters of earlier runs are gone.
+// runBits is the width of the counter in the low bits of a waiter's number. The high bits hold the process start time
+// in Unix seconds, which identifies the node's run. Waiters from earlier runs no longer exist.
 const runBits = 32
 
 func newCluster() cluster {
@@ -110,7 +110,7 @@ func (q *Queues) noteWait(e *fsm.WaitEvent) {
 	switch {
 	case !e.Waiting:
 		q.noteDeparture(n, e.Number)
-	case n.stale && q.count.Load() == 0: // nothing says when it leaves, and nobody here needs to know it
+	case n.stale && q.count.Load() == 0: // its departure could go unnoticed, and no local waiter is affected
 	case w == nil && !departed && e.Index > n.listed:
 		w = &Waiter{
 			node:     n,
@@ -159,8 +159,8 @@ func (q *Queues) enterRemote(w *Waiter, db int) {
 	w.what.Keys = nil
 }
 
-// forget is called when a waiter is removed. If it is one of this node and the log does not say that it was
-// answered, the other nodes are told.
+// forget unregisters a removed waiter. A local waiter's departure is broadcast, unless the log already shows that it
+// was served.
 func (q *Queues) forget(w *Waiter) {
 	if w.client == nil {
 		delete(w.node.waiters, w.number)
@@ -340,10 +340,10 @@ func (q *Queues) askStale() {
 type message struct {
 	Left uint64   `json:",omitempty"` // the waiter with this number has left
 	Ask  uint64   `json:",omitempty"` // the node with this id has to list its waiters
-	Here *uint64  `json:",omitempty"` // the waiters that the sender has as of this index follow
+	Here *uint64  `json:",omitempty"` // begins the sender's waiter list as of this index
 	Run  uint64   `json:",omitempty"` // with Here: see runBits
-	Wait []listed `json:",omitempty"` // some of them
-	New  bool     `json:",omitempty"` // Wait has one that has just begun to wait
+	Wait []listed `json:",omitempty"` // a batch of waiters
+	New  bool     `json:",omitempty"` // Wait holds a newly blocked waiter
 }
 
 // listed is a waiter in a message.
@@ -438,7 +438,7 @@ func (q *Queues) enterListed(n *remoteNode, l *listed) *Waiter {
 	return w
 }
 
-// sort puts a queue into the order of the positions.
+// sort orders the queue's waiters by position.
 func (k *queue) sort() {
 	all := make([]place, 0, k.waiters.Len())
 	for at := k.waiters.Front(); at != nil; at = at.Next() {

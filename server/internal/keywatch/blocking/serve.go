@@ -93,7 +93,7 @@ type content struct {
 	released map[string]bool
 }
 
-// has reports whether a waiter would get something if this number of elements remained.
+// has reports whether w could be served, given the number of remaining elements.
 func (c *content) has(w *Waiter, remaining int64) bool {
 	if w.what.Group != nil {
 		return w.claimable || w.what.Claims && c.released[string(w.what.Group)] || c.groups[string(w.what.Group)] > 0
@@ -169,7 +169,7 @@ const (
 	batchBytesMax = 1 << 20
 )
 
-// choose returns the waiters whose calls are to be attempted, in the order of the queues and of their places.
+// choose returns the waiters whose calls should be attempted, ordered by queue and then by place in the queue.
 func (q *Queues) choose(queues []*queue, contents []content) []*Waiter {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -254,8 +254,7 @@ func (c *content) assign(w *Waiter, remaining int64) int64 {
 	return remaining - w.what.Takes
 }
 
-// reserve leaves to a waiter of another node what it may take, and returns how many elements remain for those
-// behind it.
+// reserve sets aside the elements that a remote waiter may take, and returns how many remain for later waiters.
 func (c *content) reserve(w *Waiter, remaining int64) int64 {
 	switch group := string(w.what.Group); {
 	case w.what.Group == nil && c.count > inTurnMax:

@@ -42,10 +42,10 @@ type Waiter struct {
 	expired    bool        // the wait has ended during an attempt; reply is used if that attempt finds nothing
 	over       atomic.Bool // the client has disconnected, or is expired: its call must not be logged any more
 	reply      resp.Reply  // the final reply, once state is done
-	refused    bool        // the reply says that the client may not make the call any more
+	refused    bool        // reply is an error because permission for the call was revoked
 
 	// Only the session uses these.
-	sawEmpty    bool // at some moment of the call its keys had nothing for it, so it may time out
+	sawEmpty    bool // the keys were empty at some point during the call, so it may time out
 	toldWaiting bool // the router knows that the call waits
 }
 
@@ -98,7 +98,7 @@ func (w *Waiter) Start(call fsm.Call, busy bool) (reply resp.Reply, waits bool) 
 	return w.firstAttempt(call, busy)
 }
 
-// leaveWith removes a waiter that has a reply without waiting, and returns that reply.
+// leaveWith removes a waiter that was answered without blocking, and returns reply.
 func (w *Waiter) leaveWith(reply resp.Reply) resp.Reply {
 	w.queues.mu.Lock()
 	defer w.queues.mu.Unlock()
@@ -177,8 +177,7 @@ func (w *Waiter) keep(call fsm.Call) {
 	w.what.Target = bytes.Clone(w.what.Target)
 }
 
-// keepIDs replaces the last arguments of an XREAD, such as $, by the ids that they stood for when it was
-// called.
+// keepIDs replaces XREAD's trailing arguments, such as $, with the IDs that they resolved to at call time.
 func (w *Waiter) keepIDs(ids []resp.Reply) {
 	args := w.call.Args[len(w.call.Args)-len(ids):]
 	for i := range ids {
@@ -237,7 +236,7 @@ func (w *Waiter) Await(deadline time.Time) (reply resp.Reply, gone bool) {
 	}
 }
 
-// sooner returns the earlier of two times, where the zero time is none.
+// sooner returns the earlier of two times, treating the zero time as unset.
 func sooner(a, b time.Time) time.Time {
 	if a.IsZero() || !b.IsZero() && b.Before(a) {
 		return b
@@ -334,7 +333,7 @@ func (w *Waiter) nextClaim() time.Time {
 	next := min(w.what.MinIdle, int64(time.Hour/time.Millisecond))
 	found := false
 	for i := range replies {
-		if replies[i].IsError() { // the claim brings the error to the client
+		if replies[i].IsError() { // the attempt will report the error to the client
 			return w.claim()
 		}
 		if in := replies[i].Int; in != command.NothingPending {
@@ -483,7 +482,7 @@ func (q *Queues) MayTakeAtOnce(db int, what command.Waiting) bool {
 	})
 }
 
-// peekCalls returns a call of PEEK for each place of the waiter, and the demand in each of these queues.
+// peekCalls returns a PEEK call and the current demand for each of the waiter's queues.
 func (w *Waiter) peekCalls() (calls []fsm.Call, demands []int64) {
 	w.queues.mu.Lock()
 	defer w.queues.mu.Unlock()
@@ -499,7 +498,7 @@ func contentOf(peeked resp.Reply) content {
 	return content{kind: fsm.Kind(peeked.Elems[0].Int), count: peeked.Elems[1].Int}
 }
 
-// canTake reports whether a reply of PEEK shows elements for the call.
+// canTake reports whether a PEEK reply shows elements that the call can take.
 func (w *Waiter) canTake(peeked resp.Reply) bool {
 	if peeked.IsError() {
 		return false
@@ -508,8 +507,8 @@ func (w *Waiter) canTake(peeked resp.Reply) bool {
 	return c.has(w, c.count)
 }
 
-// wouldFail reports whether a reply of PEEK shows that the call gets an error: the key has another type, or its slot is
-// not served.
+// wouldFail reports whether a PEEK reply shows that the call would fail, because the key has the wrong type or its slot
+// is not served.
 func (w *Waiter) wouldFail(peeked resp.Reply) bool {
 	if peeked.IsError() {
 		return true

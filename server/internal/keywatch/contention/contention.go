@@ -190,8 +190,8 @@ func (t *Table) wake(id ticket) bool {
 type Client struct {
 	table *Table
 
-	id      uint64    // of the client, since routed clients take turns at one connection
-	began   time.Time // of the first WATCH or of the turn; zero while the client watches nothing
+	id      uint64    // the current client's ID, since routed clients share a connection
+	began   time.Time // when the first WATCH or the turn began; zero if nothing is watched
 	ticket  ticket
 	watched []Key // the contended keys of the first WATCH that has any
 	written []Key

@@ -11,7 +11,7 @@ type invalidation struct {
 	push, message []byte // encoded for RESP3, and for a subscriber with RESP2, when first needed
 }
 
-// invalidationOf returns the invalidation of some of the keys.
+// invalidationOf returns an invalidation for the keys that satisfy which.
 func invalidationOf(keys []changedKey, which func(changedKey) bool) *invalidation {
 	inv := &invalidation{}
 	for _, k := range keys {
@@ -48,8 +48,8 @@ func (inv *invalidation) asMessage() []byte {
 	return inv.message
 }
 
-// send sends an invalidation to a client, or to the one that it redirects to. As in Redis, a client with
-// RESP2 gets none unless it is a subscriber that others redirect to.
+// send sends an invalidation to a client or its REDIRECT target. As in Redis, a RESP2 client receives invalidations
+// only as a subscribed REDIRECT target.
 func (t *Table) send(tr *Tracker, inv *invalidation) {
 	if len(inv.keys) == 0 && !inv.all {
 		return

@@ -50,8 +50,8 @@ type Table struct {
 	notified map[Client]bool
 }
 
-// New returns an empty table. find returns the client with an id, or nil, and staleness the age of the state
-// that clients read here.
+// New returns an empty table. find looks up a client by ID, returning nil if there is none. staleness returns the age
+// of the local state that clients read.
 func New(staleness func() time.Duration, find func(id int64) Client) *Table {
 	return &Table{
 		find:      find,
@@ -73,7 +73,7 @@ func (t *Table) SetKeysMax(n int64) {
 	t.limitKeys()
 }
 
-// MaxLag returns how old this node's state may be while clients cache it; 0 is no limit.
+// MaxLag returns how stale this node's state may become while clients cache it; 0 means no limit.
 func (t *Table) MaxLag() time.Duration { return time.Duration(t.maxLag.Load()) }
 
 // SetMaxLag changes MaxLag.
@@ -110,8 +110,8 @@ func (t *Table) Enable(tr *Tracker, mode Mode, prefixes []string) {
 	}
 }
 
-// Disable implements CLIENT TRACKING OFF, and the end of a connection. The keys of the client stay in the table until
-// they change: it may turn tracking on again, and finding them would take long.
+// Disable turns tracking off, on CLIENT TRACKING OFF or disconnect. The client's keys stay in the table until they
+// change, because finding them is expensive and the client may re-enable tracking.
 func (t *Table) Disable(tr *Tracker) {
 	if !tr.On() {
 		return
@@ -153,7 +153,7 @@ func (t *Table) Counts() (keys, items, prefixes int) {
 	return len(t.keys), t.items, len(t.prefixes)
 }
 
-// Flags returns the letters and the redirection of a client in CLIENT LIST.
+// Flags returns a client's tracking flags and REDIRECT target for CLIENT LIST.
 func (t *Table) Flags(id int64) (letters string, redirect int64) {
 	if t.count.Load() == 0 {
 		return "", -1
@@ -236,8 +236,7 @@ func (t *Table) limitKeys() {
 	}
 }
 
-// End is called when the replies to the calls of Begin have been written. uncertain says that a write among them
-// may still be applied.
+// End completes Begin once the replies have been written. uncertain is set if one of the writes may still be applied.
 func (t *Table) End(tr *Tracker, uncertain bool) {
 	tr.executing = false
 	if uncertain {
@@ -283,8 +282,8 @@ func (t *Table) Settle(tr *Tracker) {
 	}
 }
 
-// Forward passes on to a client what another shard has invalidated; nil stands for all keys. The invalidation follows
-// the replies that are pending, since one of them may have the old value.
+// Forward delivers another shard's invalidation to a client; nil keys means all keys. The invalidation is held until
+// pending replies are sent, since they may contain the old value.
 func (t *Table) Forward(id int64, from uint32, keys []string) {
 	t.expedite(func() {
 		inv := &invalidation{keys: keys, all: keys == nil, from: from}
@@ -427,7 +426,7 @@ type changedKey struct {
 	by  uint64
 }
 
-// broadcast tells the clients that track prefixes of changed keys, with one message for each prefix.
+// broadcast notifies the clients whose tracked prefixes match changed keys, with one message per prefix.
 func (t *Table) broadcast(changed []fsm.Changed) {
 	all := make([]changedKey, 0, len(changed))
 	for i := range changed {
@@ -460,7 +459,7 @@ func (t *Table) broadcast(changed []fsm.Changed) {
 	}
 }
 
-// sendPrefix tells one client of changed keys. The client's own changes follow the replies to them.
+// sendPrefix notifies one client of changed keys. Invalidations for its own writes follow those writes' replies.
 func (t *Table) sendPrefix(tr *Tracker, keys []changedKey, everything *invalidation) {
 	id := uint64(tr.id)
 	if !tr.pending && !tr.mode.NoLoop {

@@ -26,8 +26,8 @@ type Mode struct {
 
 	Redirect int64 // id of the client that gets the messages; 0: the same client
 
-	// Proxied says that the client is a router. It gets the invalidations for its own writes before their replies, so
-	// that it can pass on both at once.
+	// Proxied is set if the client is a router. A router receives the invalidations for its own writes before the
+	// replies, so that it can forward both together.
 	Proxied bool
 }
 
@@ -56,15 +56,15 @@ type Tracker struct {
 	flushedBy []uint32
 }
 
-// NewTracker returns a client that does not track yet.
+// NewTracker returns a Tracker with tracking disabled.
 func NewTracker(id int64, c Client) *Tracker {
 	return &Tracker{client: c, id: id, reads: map[string]bool{}}
 }
 
-// On reports whether the client tracks. A nil Tracker does not.
+// On reports whether tracking is enabled. It returns false for a nil Tracker.
 func (tr *Tracker) On() bool { return tr != nil && tr.on }
 
-// Mode returns the options in force, none if the client does not track.
+// Mode returns the current options, or the zero Mode if tracking is disabled.
 func (tr *Tracker) Mode() Mode {
 	if !tr.On() {
 		return Mode{}
@@ -85,7 +85,7 @@ func (tr *Tracker) Wants() bool {
 	return !(tr.mode.OptIn && !tr.Caching || tr.mode.OptOut && tr.Caching)
 }
 
-// ignoresOwn reports whether the client does not want to hear of its own changes.
+// ignoresOwn reports whether invalidations for the client's own writes are suppressed.
 func (tr *Tracker) ignoresOwn() bool { return tr.mode.NoLoop && !tr.uncertain }
 
 // noteFlush reports whether an invalidation only repeats the FLUSHALL that another shard has reported.
@@ -109,14 +109,14 @@ func (tr *Tracker) matches(key []byte) bool {
 	return false
 }
 
-// holders are the ids of clients that may have a key in their caches.
+// holders is the set of clients that may have cached a key, by ID.
 type holders struct {
 	few     []int64
 	many    map[int64]struct{} // instead of few
 	sweepAt int                // at this size, clients that do not track any more are removed
 }
 
-// fewHolders is how many are kept in a list.
+// fewHolders is the size above which holders switches from a slice to a map.
 const fewHolders = 16
 
 func (h *holders) len() int { return len(h.few) + len(h.many) }
@@ -130,7 +130,7 @@ func (h *holders) each(f func(id int64)) {
 	}
 }
 
-// add adds a client and reports whether it was new. alive are the clients that track.
+// add adds a client and reports whether it was new. alive holds the clients with tracking enabled.
 func (h *holders) add(id int64, alive map[int64]*Tracker) bool {
 	if h.many == nil {
 		if slices.Contains(h.few, id) {

@@ -19,7 +19,7 @@ import (
 // idleMax is Redis's default. As there, MAXIDLE can only shorten the time.
 const idleMax = 5 * time.Minute
 
-// The limits up to which a node admits cursors.
+// Per-node cursor limits.
 const (
 	cursorsMax = 4096
 	bytesMax   = 256 << 20
@@ -38,7 +38,7 @@ type Table struct {
 	// Cursors are charged like idle connections. As replies they would make other clients wait for memory that may not
 	// be released for minutes.
 	share *connection.Share
-	limit int64 // of bytes, for a new cursor: see limitLocked
+	limit int64 // byte limit for admitting a new cursor: see limitLocked
 
 	mu    sync.Mutex
 	byID  map[int64]*cursor
@@ -146,8 +146,9 @@ func (t *Table) release(c *cursor, keep bool) (fits bool) {
 	return !keep
 }
 
-// limitLocked returns up to how many bytes a cursor may fill the table. A new one leaves room for the others to grow.
-// Even then they stay below the half of the budget that they share with connections, so clients can still connect.
+// limitLocked returns the table-wide byte limit that applies when charging c. It is lower for a new cursor, to leave
+// room for existing ones to grow. Both limits are below the half of the budget that cursors share with connections, so
+// clients can still connect.
 func (t *Table) limitLocked(c *cursor) int64 {
 	if c.bytes == 0 && t.bytes > 0 {
 		return t.limit
@@ -155,7 +156,7 @@ func (t *Table) limitLocked(c *cursor) int64 {
 	return t.limit + t.limit/2
 }
 
-// chargeLocked changes the memory that is charged for a cursor, and reports whether there is room for that.
+// chargeLocked sets a cursor's memory charge to bytes. It returns false if there is no room.
 func (t *Table) chargeLocked(c *cursor, bytes int64) bool {
 	more := bytes - c.bytes
 	if more <= 0 {

@@ -58,7 +58,7 @@ func (r *Account) Charge(req *fsm.Request, whole bool) (Charge, error) {
 	return c, nil
 }
 
-// Settle releases the copies of a request that the engine has returned with err. It returns the error of the request.
+// Settle releases the charge for a completed request's copies, and returns its final error. err is the engine's error.
 func (r *Account) Settle(c Charge, req *fsm.Request, err error) error {
 	r.share.Give(connection.Copies, c.copies)
 	if err != nil {

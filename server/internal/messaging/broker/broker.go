@@ -47,7 +47,7 @@ func New(broadcast func(message []byte), deliveries nodeinfo.Deliveries, sentine
 	return b
 }
 
-// Names returns the channels that match a pattern, and have clients or mirrors at this node. It may have duplicates.
+// Names returns the matching channels that have local subscribers or mirrors. The result may contain duplicates.
 func (b *Broker) Names(kind pubsub.Kind, pattern []byte) []string {
 	return append(b.Local.Names(kind, pattern), b.Feed.Mirrors.Names(kind, pattern)...)
 }
@@ -60,7 +60,7 @@ func (b *Broker) SubscriptionsFor(sentinelPort bool) *pubsub.Subscriptions {
 	return b.Local
 }
 
-// KindOf returns the kind of the channel of a message.
+// KindOf returns a message's channel kind.
 func KindOf(m fsm.Message) pubsub.Kind {
 	if m.Shard {
 		return pubsub.ShardChannels
@@ -136,7 +136,7 @@ func poll(attempt func() bool) bool {
 // Quiesce calls do with the current position while no delivery is in progress. It returns false on timeout.
 func (b *Broker) Quiesce(do func(pubsub.Position)) bool {
 	return poll(func() bool {
-		b.publishing.Lock() // of many publishers, one would always be under way
+		b.publishing.Lock() // otherwise concurrent publishers could starve TryQuiesce
 		defer b.publishing.Unlock()
 		return b.Feed.TryQuiesce(do)
 	})

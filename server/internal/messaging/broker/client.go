@@ -67,10 +67,10 @@ func (s *Client) BeginChange() {
 // client-output-buffer-limit.
 const unconfirmedMax = 64 << 10
 
-// Change subscribes or unsubscribes. Its confirmations begin with word. They are held back until Confirm, in one
-// sequence with the messages, so that the client gets the messages of a channel only between the confirmations for that
-// channel. In a transaction they are a part of the reply, and precede all messages. changed is called before any of
-// them is sent.
+// Change subscribes or unsubscribes, and queues confirmations that begin with word. They are held until Confirm, in
+// order with the messages, so that the client receives a channel's messages only between its subscribe and unsubscribe
+// confirmations. In a transaction, the confirmations are part of the reply and precede all messages. changed is called
+// before any confirmation is sent.
 func (s *Client) Change(
 	subscribe bool, kind pubsub.Kind, word string, names [][]byte, inTransaction bool, changed func(),
 ) {
@@ -121,7 +121,7 @@ func (s *Client) Confirm() {
 // UpdateListening tells the connection whether its client waits for pushes.
 func (s *Client) UpdateListening() { s.conn.SetListening(s.Active()) }
 
-// StartMonitoring marks the client as a monitor. end is called when that is over.
+// StartMonitoring marks the client as a monitor. end is called when monitoring stops.
 func (s *Client) StartMonitoring(end func()) {
 	s.endMonitor = end
 	s.Monitoring.Store(true)
@@ -150,8 +150,8 @@ func (s *Client) StillAllowed(before, now *acl.User) bool {
 	})
 }
 
-// MayMiss reports whether a loss concerns the client. from is as in nodeinfo.MissHandler. Invalidations come from the
-// node's own log, so they do not depend on the messages of other nodes. Any goroutine may call it.
+// MayMiss reports whether lost broadcasts affect the client. For from, see nodeinfo.MissHandler. Invalidations are
+// unaffected, because they come from the node's own log. Any goroutine may call MayMiss.
 func (s *Client) MayMiss(from uint64) bool {
 	if s.conn.Sentinel || !s.Subscriber.MayMissMessages() {
 		return false

@@ -160,7 +160,7 @@ func (m *Mirror) replace(lost *proxyGroup) bool {
 	mark := strconv.AppendUint(nil, lost.watermark, 10)
 	m.mu.Unlock()
 	go g.maintain()
-	if !g.stamped || g.askPrimary([]byte(VerbBarrier)) == nil { // only a shard that works may hold up the client
+	if !g.stamped || g.askPrimary([]byte(VerbBarrier)) == nil { // only a responsive shard may delay the client
 		g.end()
 		return false
 	}

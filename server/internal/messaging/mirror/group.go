@@ -39,12 +39,12 @@ type proxyGroup struct {
 	proxies []*proxy
 	// primary delivers to the client. It is nil while no eligible proxy is connected.
 	primary   *proxy
-	seen      position // the client needs no message up to here
-	failure   error    // of the last proxy that has ended
+	seen      position // no message up to this position remains to be delivered
+	failure   error    // the error from the last proxy to end
 	changing  bool
 	opened    bool   // the client depends on the group
-	withheld  bool   // a message for the client came before that
-	watermark uint64 // the latest LastMessage of the shard up to which the client lacks nothing
+	withheld  bool   // a message for the client arrived before opened was set
+	watermark uint64 // the shard's latest LastMessage through which the client missed nothing
 
 	progress chan struct{} // wakes wait
 	work     chan struct{} // wakes maintain
@@ -147,7 +147,7 @@ func (g *proxyGroup) isLost() bool {
 	return g.ctx.Err() != nil || !slices.ContainsFunc(g.proxies, func(p *proxy) bool { return p.probation == nil })
 }
 
-// take handles a reply or a message of a proxy.
+// take handles a reply or published message received from a proxy.
 func (g *proxyGroup) take(p *proxy, reply resp.Reply) {
 	g.subscriber.mu.Lock()
 	defer g.subscriber.mu.Unlock()
@@ -207,7 +207,7 @@ func (g *proxyGroup) deliver(m message) {
 	g.advance(m.stamp)
 }
 
-// advance notes that the client needs no message up to some stamps.
+// advance records that no message up to the given stamps remains to be delivered.
 func (g *proxyGroup) advance(stamps ...pubsub.Stamp) {
 	for _, s := range stamps {
 		if !g.seen.covers(s) {
@@ -245,7 +245,7 @@ func (g *proxyGroup) dropQueue(p *proxy) {
 	p.queued = 0
 }
 
-// replacePrimary makes the next proxy the primary, if there is one that can be.
+// replacePrimary promotes the next eligible proxy, if any, to primary.
 func (g *proxyGroup) replacePrimary() {
 	next := slices.Index(g.proxies, g.primary) + 1
 	for _, p := range slices.Concat(g.proxies[next:], g.proxies[:next]) {
@@ -266,7 +266,7 @@ func (g *proxyGroup) ask(p *proxy, calls ...[][]byte) int {
 	return p.send(append(slices.Clip(calls), newCall(relay.ControlCommand, [][]byte{[]byte(verb)}))...)
 }
 
-// askPrimary makes a call of relay.ControlCommand, and returns the primary that has answered it, or nil if the group is
+// askPrimary sends relay.ControlCommand to the primary. It returns the proxy that answered, or nil if the group is
 // lost.
 func (g *proxyGroup) askPrimary(args ...[]byte) *proxy {
 	g.subscriber.mu.Lock()
@@ -346,7 +346,7 @@ func (g *proxyGroup) change(call [][]byte) {
 const (
 	// checkInterval is how often a group is checked while it waits for anything.
 	checkInterval = 100 * time.Millisecond
-	// redialInterval is how often a voter without a proxy is tried.
+	// redialInterval is the delay between attempts to dial a voter that has no proxy.
 	redialInterval = 250 * time.Millisecond
 )
 
@@ -356,7 +356,7 @@ const (
 // acknowledged message or been disconnected.
 type probation struct {
 	since   time.Time
-	request int            // after which the proxy has all subscriptions
+	request int            // the request that completes the proxy's subscriptions
 	start   []pubsub.Stamp // the answer to that request; nil until then
 	witness *proxy         // the primary that was last asked to pass a barrier
 	barrier int            // that request
@@ -448,7 +448,7 @@ type proxy struct {
 	// Each request ends with a marker, to which the node answers with its position.
 	asked, answered int
 	waitsSince      time.Time     // for the next answer
-	written         chan struct{} // closed when conn is set, and has all requests
+	written         chan struct{} // closed once conn is set and all requests are written to it
 	conn            *peer.Conn
 	change          int  // the request with the latest change of subscriptions; 0 until that is sent
 	complete        bool // it has answered VerbComplete with 1

@@ -28,7 +28,7 @@ const (
 	timeout = 10 * time.Second
 	// failoverDelay is how long to wait for a slow node when another could take its place.
 	failoverDelay = time.Second
-	// namesPerCall bounds the calls with which a new proxy subscribes.
+	// namesPerCall limits the names in each subscribe call sent to a new proxy.
 	namesPerCall = 1024
 )
 
@@ -38,7 +38,7 @@ const (
 	VerbBarrier  = "BARRIER"
 )
 
-// The words of the protocol, by pubsub.Kind.
+// Protocol keywords, indexed by pubsub.Kind.
 var (
 	subscribeWords   = []string{"subscribe", "psubscribe", "ssubscribe"}
 	unsubscribeWords = []string{"unsubscribe", "punsubscribe", "sunsubscribe"}
@@ -60,7 +60,7 @@ type Client interface {
 	Protocol() int
 	Push(message []byte)
 	Disconnect()
-	// Reserve charges the client for queued messages, and reports whether they have room. Release undoes that.
+	// Reserve charges queued messages to the client, and reports whether they fit. Release returns the charge.
 	Reserve(bytes int) bool
 	Release(bytes int)
 }
@@ -207,8 +207,8 @@ func (m *Mirror) Subscribe(kind pubsub.Kind, names [][]byte) {
 	m.changeAll(newCall(subscribeWords[kind], names))
 }
 
-// Unsubscribe ends subscriptions, or all of the kind if there are no names. The client has then been given their last
-// messages.
+// Unsubscribe cancels the named subscriptions, or all of the given kind if names is empty. On return, their last
+// messages have been delivered to the client.
 func (m *Mirror) Unsubscribe(kind pubsub.Kind, names [][]byte) {
 	m.changing.Lock()
 	defer m.changing.Unlock()
@@ -260,7 +260,7 @@ func newCall(name string, args [][]byte) [][]byte {
 	return call
 }
 
-// IsKeyspaceEvent reports whether a channel, or each channel that a pattern matches, is one of keyspace events.
+// IsKeyspaceEvent reports whether name is a keyspace event channel, or a pattern that matches only such channels.
 func IsKeyspaceEvent(name []byte) bool {
 	return bytes.HasPrefix(name, []byte("__keyspace@")) || bytes.HasPrefix(name, []byte("__keyevent@"))
 }

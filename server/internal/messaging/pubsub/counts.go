@@ -62,8 +62,7 @@ func (r *Remote) Table(limit int) (census.Table, bool) {
 	return t, size <= limit
 }
 
-// channelCounts returns the subscribers of all channels by their hashes, or nil if the nodes have more than limit
-// channels.
+// channelCounts returns subscriber counts keyed by channel hash, or nil if the nodes' channels exceed limit in total.
 func (r *Remote) channelCounts(limit int) map[uint64]uint32 {
 	r.own.mu.Lock()
 	defer r.own.mu.Unlock()
@@ -103,7 +102,7 @@ func (r *Remote) channelCounts(limit int) map[uint64]uint32 {
 // Hold is part of census.Source. It delays this node's acknowledgements, so a subscription waits for up to ackTimeout.
 func (r *Remote) Hold() (release func()) { return r.holds.begin() }
 
-// awaitHolds waits for the holds of this node as long as for the acknowledgement of another.
+// awaitHolds waits up to ackTimeout for this node's current holds to end.
 func (r *Remote) awaitHolds() {
 	ended := make(chan struct{})
 	waits := r.holds.delay(func() { close(ended) })
@@ -115,7 +114,7 @@ func (r *Remote) awaitHolds() {
 	}
 }
 
-// acknowledge sends the answer to a report when the present holds have ended. The caller must hold the lock.
+// acknowledge answers a report once the current holds have ended. r.mu must be held.
 func (r *Remote) acknowledge(answer *message) {
 	delayed := r.holds.delay(func() {
 		r.mu.Lock()
@@ -135,7 +134,7 @@ type holds struct {
 	waiting []heldAction
 }
 
-// heldAction runs when the holds up to a number have ended.
+// heldAction is a function deferred until all holds up to last have ended.
 type heldAction struct {
 	last uint64
 	run  func()
@@ -167,8 +166,7 @@ func (h *holds) end(number uint64) (due []heldAction) {
 	return due
 }
 
-// delay has a function run when all present holds have ended. If there are none, it returns false and drops the
-// function.
+// delay defers run until all current holds have ended. If there are none, it returns false and never calls run.
 func (h *holds) delay(run func()) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()

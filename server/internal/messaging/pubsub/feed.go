@@ -43,8 +43,8 @@ func DecodeStamps(b []byte) (stamps []Stamp) {
 	return stamps
 }
 
-// Stamped begins the array in which a mirror gets a message. The stamp, the channel and the text follow, and then the
-// Key of each subscription that matches.
+// Stamped is the first element of a message sent to a mirror. It is followed by the stamp, the channel, the payload and
+// the Key of each matching subscription.
 const Stamped = "stamped"
 
 // Key names a subscription of any kind.
@@ -79,11 +79,11 @@ type Feed struct {
 
 	mu        sync.Mutex
 	last      map[uint64]Stamp // by node; the log is 0
-	used      map[Key]bool     // the channels of all messages that the shard has had; nil if they are not known
+	used      map[Key]bool     // every channel published to on this shard; nil if unknown
 	usedBytes int
 
 	seal          Stamp // the latest: see Seal
-	sealThrottled bool  // the mirrors got one within sealInterval
+	sealThrottled bool  // a seal was sent to the mirrors within sealInterval
 
 	standIns *Subscriptions
 	current  messageID // of the message that standIns are getting

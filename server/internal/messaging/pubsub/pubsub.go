@@ -19,7 +19,7 @@ import (
 // Kind is a kind of subscription.
 type Kind int
 
-// The kinds of subscriptions. Shard channels have names of their own, and patterns do not match them.
+// The kinds of subscriptions. Shard channels are a separate namespace, which patterns do not match.
 const (
 	Channels Kind = iota
 	Patterns
@@ -52,9 +52,8 @@ func New() *Subscriptions {
 	return s
 }
 
-// Publish delivers a message to the subscribers of a channel and returns how many deliveries that were. As in
-// Redis, a client that is subscribed to the channel and to patterns that match it gets the message several
-// times.
+// Publish delivers a message to a channel's subscribers and returns the number of deliveries. As in Redis, a client
+// receives one copy per matching channel or pattern subscription.
 func (s *Subscriptions) Publish(channel, message string) (receivers int) {
 	if s.Count(Channels)+s.Count(Patterns) == 0 {
 		return 0
@@ -120,8 +119,8 @@ func push(to subscribers, words ...string) int {
 	return to.count()
 }
 
-// subscribers are those of one channel or pattern. Most have one, which needs no map: a client may have a million
-// subscriptions.
+// subscribers is the subscriber set for one channel or pattern. The common single-subscriber case avoids a map, since a
+// client may have a million subscriptions.
 type subscribers struct {
 	first  *Subscriber
 	others map[*Subscriber]bool // nil: none
@@ -202,7 +201,7 @@ func (s *Subscriptions) Subscribers(kind Kind, name string) int {
 	return s.clients[kind][name].count()
 }
 
-// OwnSubscribers is Subscribers without the proxied ones.
+// OwnSubscribers is like Subscribers, but excludes proxied sessions.
 func (s *Subscriptions) OwnSubscribers(kind Kind, name string) (count int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -214,7 +213,7 @@ func (s *Subscriptions) OwnSubscribers(kind Kind, name string) (count int) {
 	return count
 }
 
-// OwnNames is Names, in order, without those that only proxied sessions subscribe to.
+// OwnNames is like Names, but sorts the result and omits names that only proxied sessions subscribe to.
 func (s *Subscriptions) OwnNames(kind Kind, pattern []byte) []string {
 	names := slices.DeleteFunc(s.Names(kind, pattern), func(name string) bool {
 		return s.OwnSubscribers(kind, name) == 0
@@ -239,7 +238,7 @@ func (s *Subscriptions) Receivers(kind Kind, channel string) int {
 // Subscriber holds one client's subscriptions. Its methods, except Init, are safe for concurrent use.
 type Subscriber struct {
 	client Client
-	names  [kinds]map[string]int // in which order they were made
+	names  [kinds]map[string]int // maps each name to its subscription order
 	made   int
 
 	counts    [kinds]atomic.Int32
@@ -256,10 +255,10 @@ func (sub *Subscriber) Init(client Client) { sub.client = client }
 // TakeEvents lets general patterns such as * also match Sentinel events.
 func (sub *Subscriber) TakeEvents() { sub.takesEvents.Store(true) }
 
-// FollowSlots says that the client subscribes to a shard channel at the owner of its slot: see EndShardChannels.
+// FollowSlots records that the client subscribes to shard channels on the slot's owner: see EndShardChannels.
 func (sub *Subscriber) FollowSlots() { sub.followsSlots.Store(true) }
 
-// BeProxied says that the subscriber stands for a client of another shard.
+// BeProxied marks the subscriber as a proxy for another shard's client.
 func (sub *Subscriber) BeProxied() { sub.proxied.Store(true) }
 
 // Subscribed reports whether the client has any subscriptions.
@@ -281,7 +280,7 @@ func (sub *Subscriber) CanAdd(more int) bool {
 	return int(sub.Count(Channels)+sub.Count(Patterns)+sub.Count(ShardChannels))+more <= Max
 }
 
-// confirmed is the number in a confirmation: shard channels are counted apart.
+// confirmed returns the subscription count to report in a confirmation. Shard channels are counted separately.
 func (sub *Subscriber) confirmed(kind Kind) int {
 	if kind == ShardChannels {
 		return len(sub.names[ShardChannels])
@@ -289,8 +288,8 @@ func (sub *Subscriber) confirmed(kind Kind) int {
 	return len(sub.names[Channels]) + len(sub.names[Patterns])
 }
 
-// Confirm sends the client the confirmation of a change to a subscription. name is nil when there was nothing
-// to end, and count is how many subscriptions the client has now. It must not wait.
+// Confirm acknowledges a subscription change to the client. name is nil if there was nothing to unsubscribe from, and
+// count is the client's new subscription count. It must not block.
 type Confirm func(name []byte, count int)
 
 // Subscribe adds subscriptions and confirms each.
@@ -340,8 +339,8 @@ func (s *Subscriptions) Unsubscribe(sub *Subscriber, kind Kind, names [][]byte, 
 	}
 }
 
-// EndShardChannels ends the subscriptions to the shard channels whose slots have left, and tells the clients. It
-// concerns only clients that have called FollowSlots.
+// EndShardChannels cancels subscriptions to shard channels whose slots have moved away, and notifies the clients. It
+// only affects clients that have called FollowSlots.
 func (s *Subscriptions) EndShardChannels(hasLeft func(channel string) bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -21,8 +21,8 @@ const (
 	livenessTimeout = 2 * time.Second
 	// ackTimeout is how long a new subscription waits for the acknowledgement of another node.
 	ackTimeout = 250 * time.Millisecond
-	// reportMax and patternBytesMax bound a report. The next one is sent when the others have this one, so that a
-	// client with a million subscriptions fills no queue between nodes.
+	// reportMax and patternBytesMax limit the size of a report. Each report is acknowledged before the next is sent, so
+	// that a client with a million subscriptions cannot overflow the queues between nodes.
 	reportMax       = 1 << 14
 	patternBytesMax = 64 << 10
 )
@@ -56,7 +56,7 @@ type Remote struct {
 	listedTo uint64 // the change that follows the resynchronization; 0 if it is complete
 }
 
-// change says how many subscribers a channel or a pattern has.
+// change holds the new subscriber count for a channel or pattern.
 type change struct {
 	pattern   string
 	hash      uint64 // of the channel; unused for a pattern
@@ -73,8 +73,8 @@ type remoteNode struct {
 	listing  bool   // a full resynchronization is in progress
 	heard    time.Time
 
-	acknowledged uint64 // the last report of this node that it has
-	late         bool   // it did not acknowledge one in time, and has answered nothing since
+	acknowledged uint64 // the latest local report that it has acknowledged
+	late         bool   // it missed an acknowledgement deadline, and has not answered since
 
 	clients, mirrors tally
 }
@@ -131,8 +131,8 @@ func signal(c chan struct{}) {
 	}
 }
 
-// Await waits until the other nodes know all subscriptions that were made or ended here before. It does not wait long
-// for one that does not answer.
+// Await blocks until the other nodes have acknowledged all earlier local subscription changes. It waits only briefly
+// for an unresponsive node.
 func (r *Remote) Await() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -225,7 +225,7 @@ func (r *Remote) report() {
 	r.send(&m)
 }
 
-// listAll notes all subscriptions here as changes.
+// listAll queues every local subscription as a change, for a full resynchronization.
 func (r *Remote) listAll() {
 	r.own.mu.Lock()
 	defer r.own.mu.Unlock()
@@ -249,8 +249,8 @@ func (r *Remote) listAll() {
 	r.mu.Unlock()
 }
 
-// awaitAnswers waits until all nodes have the last report. Those that take too long are not waited for until they
-// answer again.
+// awaitAnswers waits for all nodes to acknowledge the last report. A node that times out is skipped until it answers
+// again.
 func (r *Remote) awaitAnswers(ctx context.Context) {
 	timeout := time.After(ackTimeout)
 	for late := false; !r.isSettled(late); {
@@ -264,7 +264,7 @@ func (r *Remote) awaitAnswers(ctx context.Context) {
 	}
 }
 
-// isSettled reports whether nobody has to be waited for.
+// isSettled reports whether the last report needs no further acknowledgements.
 func (r *Remote) isSettled(late bool) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -337,7 +337,7 @@ type message struct {
 	Mirrors     counts `json:",omitzero"`
 
 	Of           uint64 `json:",omitempty"` // this is an answer to the process with that Run
-	Acknowledged uint64 `json:",omitempty"` // the last report that the sender has of it
+	Acknowledged uint64 `json:",omitempty"` // the last report received from that process
 	Lacks        bool   `json:",omitempty"` // earlier reports are missing
 }
 
@@ -478,8 +478,8 @@ func (r *Remote) mirrorsOf(hash uint64) (count uint32) {
 	return count
 }
 
-// eachRemotePattern visits the patterns of the clients of other nodes, and of mirrors. The visits to one pattern add
-// up.
+// eachRemotePattern visits the pattern subscriptions of remote clients and mirrors. It may visit a pattern more than
+// once, in which case the counts must be summed.
 func (r *Remote) eachRemotePattern(visit func(pattern string, subscribers uint32)) {
 	for _, n := range r.nodes {
 		for pattern, subscribers := range n.clients.patterns {

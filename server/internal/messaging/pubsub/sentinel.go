@@ -7,7 +7,7 @@ import (
 	"redoubt/internal/redis/glob"
 )
 
-// sentinelEvents are the channels that Redis Sentinels publish to, also those to which Redoubt never does.
+// sentinelEvents lists the channels that Redis Sentinel publishes to, including those that Redoubt never uses.
 var sentinelEvents = []string{
 	"+switch-master", "+slave", "-slave", "+sentinel", "-sentinel", "+sdown", "-sdown", "+odown", "-odown",
 	"+slave-reconf-sent", "+slave-reconf-inprog", "+slave-reconf-done", "+convert-to-slave",
@@ -17,9 +17,9 @@ var sentinelEvents = []string{
 	"+monitor", "-monitor", "fix-slave-config", "failover-end", "__sentinel__:hello",
 }
 
-// IsSentinelEvent reports whether a subscription is to events of Sentinels and to nothing that clients
-// publish. Each node makes these events itself, and they announce failures: such a subscription has to last
-// while the node is cut off. A pattern counts only if it begins as the names of the events do.
+// IsSentinelEvent reports whether a subscription is only for Sentinel events, rather than for clients' messages. These
+// events are generated locally and announce failures, so the subscription must survive while the node is partitioned. A
+// pattern qualifies only if it starts like an event name.
 func IsSentinelEvent(kind Kind, name string) bool {
 	if kind == ShardChannels || name == "" || kind == Patterns && !strings.ContainsRune("+-[", rune(name[0])) {
 		return false
@@ -29,7 +29,7 @@ func IsSentinelEvent(kind Kind, name string) bool {
 	})
 }
 
-// AreSentinelEvents is IsSentinelEvent for the names of a subscription.
+// AreSentinelEvents reports whether IsSentinelEvent holds for every name.
 func AreSentinelEvents(kind Kind, names [][]byte) bool {
 	return !slices.ContainsFunc(names, func(name []byte) bool { return !IsSentinelEvent(kind, string(name)) })
 }

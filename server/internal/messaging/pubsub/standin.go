@@ -19,7 +19,7 @@ const standInMax = 32 << 20
 // StandIn collects the messages for a client whose session is about to arrive from another node.
 type StandIn struct {
 	all         *Subscriptions
-	placeholder Subscriber // has the client counted in all
+	placeholder Subscriber // registered in all, so that the client is counted
 	source      *Subscriptions
 	collector   Subscriber // in source, whose lock guards the messages
 	current     *messageID // of the message that source is delivering
@@ -71,7 +71,7 @@ func (in *StandIn) Push(message []byte) {
 	}
 }
 
-// PassTo gives the client its subscriptions, and the messages after those that it has received. It must be called
+// PassTo transfers the subscriptions to sub, and delivers the buffered messages that follow received. It must be called
 // within Feed.TryQuiesce. It returns false if messages were dropped.
 func (in *StandIn) PassTo(sub *Subscriber, received Position) bool {
 	in.source.UnsubscribeAll(&in.collector)

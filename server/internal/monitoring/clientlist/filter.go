@@ -19,7 +19,7 @@ var (
 	errKillID   = resp.NewError("ERR client-id should be greater than 0")
 )
 
-// clientTypes are the types that Redis has. Redoubt has no clients of the last one.
+// clientTypes lists Redis's client types. No Redoubt client is of type MASTER.
 var clientTypes = []string{"NORMAL", "PUBSUB", "REPLICA", "SLAVE", "MASTER"}
 
 // Filter selects the clients that CLIENT LIST shows and CLIENT KILL ends.
@@ -103,7 +103,7 @@ func byText(of func(c *Entry) string) optionParser {
 	}
 }
 
-// byLabel is byText for a label that the client may set. A client without the label matches no value.
+// byLabel is like byText for an optional client label. A client without the label never matches.
 func byLabel(of func(c *Entry) string) optionParser {
 	return byText(func(c *Entry) string { return cmp.Or(of(c), "\n") }) // no label can contain a line break
 }
@@ -186,7 +186,7 @@ func isOption(word []byte) bool {
 	return option == "ID" || option == "SKIPME" || options[option] != nil
 }
 
-// MatchesID reports whether the filter may select the client with an ID. self is the ID of the calling client.
+// MatchesID reports whether the client with the given ID can match the filter. self is the caller's ID.
 func (f *Filter) MatchesID(id, self int64) bool {
 	return (!f.skipSelf || id != self) && (f.IDs == nil || slices.Contains(f.IDs, id))
 }

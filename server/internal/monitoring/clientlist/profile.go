@@ -34,7 +34,7 @@ type Profile struct {
 	idleSince time.Duration
 }
 
-// Labels is what CLIENT and HELLO have set.
+// Labels holds the attributes set by CLIENT and HELLO.
 type Labels struct {
 	Name, LibName, LibVersion string
 	NoEvict, NoTouch          bool
@@ -88,8 +88,8 @@ func (p *Profile) ShowArgs(args [][]byte) (hide func()) {
 	return func() { p.argBytes.Store(0) }
 }
 
-// IdleFor returns how long no bytes have moved on the connection, as far as the calls of IdleFor have seen. A client
-// that waits for a reply or for messages is never idle.
+// IdleFor returns how long the connection has had no traffic, as sampled by successive calls. A client that is waiting
+// for a reply or for messages is never idle.
 func (p *Profile) IdleFor(conn *connection.Conn, now time.Duration) time.Duration {
 	if moved := conn.Moved(); moved != p.moved || conn.Executing() || conn.IsListening() {
 		p.moved = moved

@@ -24,8 +24,8 @@ type Metric struct {
 	Keys                   []Key // of the sample, by descending weight
 }
 
-// Merge returns the sum of the reports of two nodes, and may change them. Either may be nil. A node that has missed a
-// start still has an older collection, whose costs do not count.
+// Merge sums two nodes' reports, and may modify them. Either may be nil. If one node missed HOTKEYS START, the costs
+// from its older collection are ignored.
 func Merge(a, b *Report) *Report {
 	if a == nil || b == nil {
 		return cmp.Or(a, b)
@@ -55,7 +55,7 @@ func (m *Metric) add(other Metric) {
 	m.Keys = sum.heaviest(tableKeys)
 }
 
-// Reply returns the reply to HOTKEYS GET. served has the slots that count unless the collection has selected some.
+// Reply returns the HOTKEYS GET reply. It reports served as the selected slots if the collection selected none.
 func (r *Report) Reply(served slots.Set) resp.Reply {
 	const microsecond = int64(time.Microsecond)
 	var fields []resp.Reply

@@ -101,7 +101,7 @@ func (l *Feeds) sources() (all []source) {
 	return all
 }
 
-// open connects to the sources that have no feed. The result waits until they have begun or failed.
+// open connects to the sources that lack a feed. The returned WaitGroup is done once each has started or failed.
 func (l *Feeds) open(ctx context.Context) *sync.WaitGroup {
 	l.mu.Lock()
 	defer l.mu.Unlock()

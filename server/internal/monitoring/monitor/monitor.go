@@ -22,13 +22,13 @@ type Client interface {
 type Set struct {
 	count   atomic.Int64 // len(clients), which every request reads
 	mu      sync.Mutex
-	clients map[Client]bool // the values are those of oneShard
+	clients map[Client]bool // maps each client to oneShard: see Add
 }
 
 // Count returns the number of clients.
 func (s *Set) Count() int64 { return s.count.Load() }
 
-// Add adds a client. oneShard says that it has no feeds from other shards.
+// Add adds a client. oneShard is set if it receives no feeds from other shards.
 func (s *Set) Add(c Client, oneShard bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

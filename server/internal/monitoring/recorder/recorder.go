@@ -74,7 +74,7 @@ func New(counters *stats.Server, entries *commands.Table, limits *connection.Lim
 	return rec
 }
 
-// Reset implements CONFIG RESETSTAT. store has the current counters of the store.
+// Reset implements CONFIG RESETSTAT. store holds the store's current counters.
 func (rec *Recorder) Reset(store *fsm.Stats) {
 	rec.Stats.Reset(store)
 	for _, r := range rec.Entries.Called() {
@@ -310,7 +310,7 @@ func (c *Call) entry(from Origin, amount int64) slowlog.Entry {
 	return slowlog.Entry{Amount: amount, Args: redacted(c.Entry, *c.Args), Addr: addr, Name: name}
 }
 
-// redacted returns a call as other clients may see it. They need not have the right to list the users.
+// redacted returns a call in a form that is safe to show to other clients, who may lack permission to list users.
 func redacted(r *commands.Entry, args [][]byte) [][]byte {
 	if r.Spec.Name == "ACL SETUSER" {
 		return append(args[:2:2], slices.Repeat([][]byte{[]byte(command.Redacted)}, len(args)-2)...)

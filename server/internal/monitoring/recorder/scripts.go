@@ -12,7 +12,7 @@ import (
 	"redoubt/server/internal/monitoring/stats"
 )
 
-// scriptTextMax bounds the bytes that a request keeps for MONITOR of the commands that its scripts call.
+// scriptTextMax limits the bytes of MONITOR output that a request buffers for its scripts' commands.
 const scriptTextMax = 16 << 20
 
 // ScriptCalls notes which commands the scripts of a request call, for the statistics, MONITOR and the audit log. It
@@ -116,7 +116,7 @@ func (c *ScriptCalls) count(n scriptCount) {
 	c.counts = append(c.counts, n)
 }
 
-// Audited returns the audited calls of the scripts that have these replies.
+// Audited returns audit events for the calls that the scripts made. replies holds the scripts' own replies.
 func (c *ScriptCalls) Audited(replies []resp.Reply) (events []auditlog.Event) {
 	for i := range c.counts {
 		n := &c.counts[i]
@@ -141,7 +141,7 @@ func (c *ScriptCalls) Audited(replies []resp.Reply) (events []auditlog.Event) {
 	return events
 }
 
-// trace returns the lines that MONITOR shows of one script, without their time.
+// trace returns one script's MONITOR lines, without timestamps.
 func (c *ScriptCalls) trace(call int) string {
 	if c == nil {
 		return ""
@@ -155,7 +155,7 @@ func (c *ScriptCalls) trace(call int) string {
 	return string(text)
 }
 
-// passesOn reports whether the error of a script is one that a command has returned to the script.
+// passesOn reports whether a script's error was propagated from a command that it called.
 func (c *ScriptCalls) passesOn(call int, text string) bool {
 	return c != nil && slices.ContainsFunc(c.failed, func(f scriptFailure) bool {
 		return f.call == call && strings.HasPrefix(text, f.text)

@@ -23,7 +23,7 @@ type Traces struct {
 	bytes  int
 }
 
-// Add keeps the trace of the call with a digest.
+// Add stores a trace under its call's digest.
 func (t *Traces) Add(call, trace string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -7,7 +7,7 @@ import (
 	"redoubt/internal/cluster/phase"
 )
 
-// longReply is the size from which replies are sent in parts, at the pace of the client.
+// longReply is the size at which replies start being streamed at the client's pace.
 const longReply = 1 << 20
 
 func isWrite(c Call) bool       { return c.Entry.Write }
@@ -18,7 +18,8 @@ func isForEngine(c Call) bool {
 	return !c.Entry.Handled || c.Entry.Spec.Name == "EXEC" || c.Entry.Spec.Name == "WATCH"
 }
 
-// busyTime returns for how long this node has worked on the segment. Handlers do not measure that.
+// busyTime returns the time this node spent working on the segment. Handlers do not measure it, so their elapsed time
+// is used instead.
 func (e *Segment) busyTime() time.Duration {
 	last := e.Ran[len(e.Ran)-1]
 	if !last.Entry.Handled || isForEngine(last) && !slices.ContainsFunc(e.Ran, isSlowHandler) {
@@ -48,7 +49,7 @@ func (rec *Recorder) noteWait(e *Segment) {
 	rec.SlowWaits.Add(entry)
 }
 
-// longestPhase returns what a segment has waited for longest. rest is what such calls wait for on a healthy node.
+// longestPhase returns the phase that dominated a segment's wait. rest is the phase expected on a healthy node.
 func (rec *Recorder) longestPhase(e *Segment, rest phase.Phase) phase.Phase {
 	var times phase.Times
 	if !e.Routed || e.Busy > 0 {

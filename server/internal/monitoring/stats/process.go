@@ -5,7 +5,7 @@ import "runtime/metrics"
 // Memory describes the memory of the process, in bytes.
 type Memory struct {
 	Heap     int64 // objects, including garbage that was not collected yet
-	Spans    int64 // what the heap has for objects, in use or not
+	Spans    int64 // heap memory reserved for objects, in use or not
 	Resident int64 // obtained from the operating system, and not released
 }
 

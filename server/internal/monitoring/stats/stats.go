@@ -132,7 +132,7 @@ func (c *Command) Reset() {
 	c.took.Store(nil)
 }
 
-// Add counts calls that were executed together. Each call is charged with share, and has the latency took. A
+// Add counts calls that were executed together. share is the busy time per call, and took is each call's latency. A
 // negative latency is not recorded.
 func (c *Command) Add(calls, failed int64, share, took time.Duration) {
 	c.calls.Add(calls)
@@ -165,7 +165,7 @@ func (c *Command) Totals() Totals {
 	return Totals{c.calls.Load(), c.failed.Load(), c.rejected.Load(), time.Duration(c.nanoseconds.Load())}
 }
 
-// Percentiles returns some percentiles of the latencies, or nil if there are no latencies.
+// Percentiles returns the requested latency percentiles, or nil if no latency was recorded.
 func (c *Command) Percentiles(wanted []float64) []time.Duration {
 	return c.took.Load().Percentiles(wanted)
 }

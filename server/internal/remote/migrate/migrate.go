@@ -76,7 +76,7 @@ func (s *Source) Migrate(ctx context.Context, m command.Migration) resp.Reply {
 	}
 }
 
-// dumpKeys reads the keys that exist, all of them at the same moment.
+// dumpKeys reads the keys atomically, skipping those that do not exist.
 func (s *Source) dumpKeys(keys [][]byte) (found []movedKey, failure resp.Reply) {
 	if len(keys) == 0 {
 		return nil, resp.Reply{}
@@ -156,7 +156,7 @@ type target struct {
 	timeout time.Duration
 }
 
-// Read fails when the target sends nothing for the timeout.
+// Read fails if the target stays silent for longer than the timeout.
 func (t *target) Read(b []byte) (int, error) {
 	if err := t.conn.SetReadDeadline(time.Now().Add(t.timeout)); err != nil {
 		return 0, err
@@ -164,7 +164,7 @@ func (t *target) Read(b []byte) (int, error) {
 	return t.conn.Read(b)
 }
 
-// Write writes in pieces. The timeout holds for each of them.
+// Write writes b in chunks, applying the timeout to each.
 func (t *target) Write(b []byte) (n int, err error) {
 	for n < len(b) && err == nil {
 		if err = t.conn.SetWriteDeadline(time.Now().Add(t.timeout)); err == nil {
@@ -197,8 +197,8 @@ func restoreCalls(m *command.Migration, keys []movedKey) [][][]byte {
 	return calls
 }
 
-// readAcknowledged reads the replies to restoreCalls. The first error is the reply to the client. A target that says
-// anything but OK or an error does not speak the protocol.
+// readAcknowledged reads the replies to restoreCalls. The first error becomes the client's reply. Any reply other than
+// OK or an error is a protocol violation.
 func readAcknowledged(to *peer.Conn, m *command.Migration, keys []movedKey) (sent []movedKey, reply resp.Reply) {
 	reply = resp.OK
 	setup := len(setupCalls(m))

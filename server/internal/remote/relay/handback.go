@@ -19,9 +19,9 @@ type Readiness byte
 
 // The values of Readiness.
 const (
-	Behind   Readiness = iota // also if the node does not answer
+	Behind   Readiness = iota // it is behind, or did not answer
 	Ready                     // it takes its clients back
-	Draining                  // it stops, and waits for the end of their sessions
+	Draining                  // it is stopping, and waiting for its clients' sessions to end
 )
 
 // Probe asks a node that relays clients for its Readiness.
@@ -54,9 +54,9 @@ type Session struct {
 	Delivered                 pubsub.Position // the subscriber has the messages up to here
 	Tracking                  *tracking.Mode  // nil while it is off
 	Prefixes                  [][]byte
-	Scripts                   [][]byte // which it has sent with EVAL, and may call by their digests at any shard
+	Scripts                   [][]byte // sent with EVAL; the client may invoke them by digest on any shard
 
-	Input    []byte        // what the client has sent and was not executed
+	Input    []byte        // received but not yet executed
 	Wait     time.Duration // replaces the timeout of a blocking call at the start of Input, unless it is 0
 	Received int64         // all bytes of input, which shows that none were lost
 }

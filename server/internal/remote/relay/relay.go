@@ -55,9 +55,10 @@ type Client struct {
 	Ticket uint64 `json:",omitempty"`
 	// Probe is set if the serving node asks for the Readiness of the relaying node.
 	Probe bool `json:",omitempty"`
-	// Returns is set if the connection brings the Session of the client with this Ticket.
+	// Returns is set if the connection carries the Session for the client identified by Ticket.
 	Returns bool `json:",omitempty"`
-	// StandIn is set if the connection brings the subscriptions of the client with this Ticket: see Conn.SetStandIn.
+	// StandIn is set if the connection carries the subscriptions for the client identified by Ticket: see
+	// Conn.SetStandIn.
 	StandIn bool `json:",omitempty"`
 	// Proxied is set if the client has connected to another shard. Proto is then the RESP version that it speaks.
 	Proxied *Proxied `json:"Guest,omitempty"`
@@ -179,7 +180,7 @@ func Call(engine Engine, node uint64, client Client, args ...[]byte) ([]byte, er
 	return call.reply.Bytes(), nil
 }
 
-// Ask is Call for a caller that needs the value of the reply. An error reply becomes a peer.Error.
+// Ask is like Call, but decodes the reply. An error reply becomes a peer.Error.
 func Ask(engine Engine, node uint64, client Client, args ...[]byte) (resp.Reply, error) {
 	encoded, err := Call(engine, node, client, args...)
 	if err != nil {

@@ -19,7 +19,7 @@ type Socket struct {
 
 	mu       sync.Mutex
 	answered bool     // the serving node has ended its output, and all of that was written
-	handback net.Conn // brings the Session; nil unless the client returns
+	handback net.Conn // carries the Session; nil unless a handback has begun
 }
 
 // NewSocket returns a Socket with a new ticket.
@@ -82,7 +82,7 @@ func (s *Socket) Close() error {
 	return s.Conn.Close()
 }
 
-// Reclaim begins the return of the client, whose Session will arrive on handback. It fails if the relay is ending.
+// Reclaim starts taking the client back. Its Session will arrive on handback. Reclaim fails if the relay is ending.
 func (s *Socket) Reclaim(handback net.Conn) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

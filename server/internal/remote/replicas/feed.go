@@ -64,9 +64,9 @@ type Feed struct {
 
 	mu      sync.Mutex
 	backlog backlog
-	durable replication.Position // no power failure can take it back
+	durable replication.Position // the stream up to here survives a power failure
 	links   []*Link
-	refusal string // the last one since a replica was accepted
+	refusal string // the latest rejection since a replica was last accepted
 }
 
 // State returns the replication state as this node has applied it.

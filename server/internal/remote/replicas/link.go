@@ -34,7 +34,7 @@ type Link struct {
 	cancel   context.CancelCauseFunc
 	wake     chan struct{}
 	accepted bool
-	// awaitsAck is set after a file that ends with a mark. A replica overlooks the mark if other bytes follow at once.
+	// awaitsAck is set after sending a file with an end marker, which a replica misses if more bytes follow at once.
 	awaitsAck bool
 
 	// Feed.mu guards these fields. The goroutine of the link reads sent without it.
@@ -44,13 +44,13 @@ type Link struct {
 	slowSince time.Time
 }
 
-// sample says that the stream had reached an offset at a time.
+// sample records the stream's offset at a point in time.
 type sample struct {
 	offset int64
 	at     time.Time
 }
 
-// Attach returns a link for a replica at a position. The backlog keeps all that it has after that position.
+// Attach returns a link for a replica at the given position, and retains the backlog from there on.
 func (f *Feed) Attach(conn *connection.Conn, port int64, at replication.Position) *Link {
 	l := &Link{feed: f, conn: conn, port: port, wake: make(chan struct{}, 1)}
 	l.ctx, l.cancel = context.WithCancelCause(f.Context)
@@ -89,7 +89,7 @@ func (l *Link) Resume(gap []byte) error {
 	return l.write(gap)
 }
 
-// FullSync sends the reply to command.ReplicaFileCall, and closes it. A file without a size goes between two marks.
+// FullSync sends and closes file, the reply to command.ReplicaFileCall. A file of unknown size is delimited by mark.
 func (l *Link) FullSync(ctx context.Context, file *resp.Stream, mark string) error {
 	defer file.Close()
 	defer context.AfterFunc(ctx, func() { l.cancel(errStopping) })()

@@ -114,9 +114,9 @@ func (s *Source) AboveMaxMemory() int64 {
 	return max(s.cfg.Engine.Status().FSM.Memory.DataBytes-limit, 0)
 }
 
-// End catches up with the source and stops following it. Without force it fails if writes of the source would be lost.
-// execute writes a call to the log. The reply says whether writes are missing. It is null if the cluster follows no
-// server.
+// End catches up with the source and stops following it. Unless force is set, it fails rather than lose any of the
+// source's writes. execute logs a call. The reply states whether writes are missing, and is null if the cluster was not
+// following a server.
 func (s *Source) End(ctx context.Context, force bool, execute func(fsm.Call) resp.Reply) resp.Reply {
 	// No node has turn 0, so the call has no effect but to bring this node's state up to date.
 	if reply := execute(following.ReportCall(0, following.Link{})); reply.IsError() &&

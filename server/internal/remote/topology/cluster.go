@@ -48,8 +48,8 @@ func (c *Cluster) ClusterInfo(_ [][]byte) resp.Reply {
 	return resp.NewVerbatim("txt", string(text))
 }
 
-// ClusterSlots implements CLUSTER SLOTS. There is one row for each range of slots, in their order. Followers that are
-// down are left out.
+// ClusterSlots implements CLUSTER SLOTS. It returns one row per slot range, in slot order, omitting followers that are
+// down.
 func (c *Cluster) ClusterSlots(_ [][]byte) resp.Reply {
 	var rows []resp.Reply
 	for _, g := range c.groups() {
@@ -152,7 +152,7 @@ func (c *Cluster) ClusterNodes(_ [][]byte) resp.Reply {
 	return resp.NewVerbatim("txt", string(text))
 }
 
-// named returns the node with a name and its shard, or else the error for the client.
+// named looks up a node and its shard by node name, or returns an error reply.
 func (c *Cluster) named(id []byte) (*group, *Node, resp.Reply) {
 	name := string(bytes.ToLower(id))
 	for _, g := range c.groups() {
@@ -211,7 +211,7 @@ func (c *Cluster) ClusterLinks(_ [][]byte) resp.Reply {
 	return resp.NewArray(links)
 }
 
-// portsOf returns the ports of a node for clients without and with TLS, or 0 for one that it lacks.
+// portsOf returns a node's plaintext and TLS client ports. A missing port is 0.
 func (c *Cluster) portsOf(p *Node) (plain, secure int) {
 	addr, tlsAddr := p.ClientAddr, p.TLSAddr
 	if p.Self {

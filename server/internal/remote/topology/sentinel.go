@@ -23,8 +23,8 @@ func (c *Cluster) SentinelAddr(args [][]byte) resp.Reply {
 	return resp.BulkArray([]string{master.Host, strconv.Itoa(master.Port)})
 }
 
-// quorum returns how many voters are up, and how many can elect a leader. Without a leader, this node knows
-// only of itself.
+// quorum returns how many voters are up, and how many are needed to elect a leader. Without a leader, this node only
+// counts itself as up.
 func (c *Cluster) quorum() (usable, needed int) {
 	voters := 0
 	for _, p := range c.Nodes {
@@ -79,7 +79,7 @@ func (f *fields) add(name string, value any) {
 	*f = append(*f, resp.NewBulkString(name), resp.NewBulkString(fmt.Sprint(value)))
 }
 
-// begin adds the fields that the descriptions of all kinds of nodes start with.
+// begin adds the leading fields common to all node descriptions.
 func (f *fields) begin(name string, p *Node, flags string) {
 	ago := p.Heard.Milliseconds()
 	f.add("name", name)

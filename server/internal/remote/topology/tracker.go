@@ -72,8 +72,8 @@ const (
 	downAfter = 2 * time.Second
 )
 
-// Tracker follows the leader and the health of the members. It remembers what no node may know at the moment, such
-// as the last leader, and publishes changes as events of Redis Sentinel. It is safe for concurrent use.
+// Tracker monitors leadership and member health, and publishes changes as Sentinel events. It remembers facts that may
+// be temporarily unavailable, such as the last leader. It is safe for concurrent use.
 type Tracker struct {
 	cfg    Config
 	engine Engine

@@ -30,7 +30,7 @@ type source struct {
 	received atomic.Int64 // bytes
 	pieces   [][]byte     // the backlog, in smallBuffers; all but one are charged
 	read     int          // bytes of the first piece
-	ended    bool         // the socket has no more
+	ended    bool         // the socket's input has ended
 }
 
 func (s *source) hasBacklog() bool { return len(s.pieces) > 0 }

@@ -18,10 +18,10 @@ type Use int
 
 // The uses of a Budget.
 const (
-	Connections Use = iota // the buffers and the goroutine that an idle connection has
-	Requests               // from their first bytes until they are answered, with the calls that wait for EXEC
-	Copies                 // of a write on its way through the log
-	Replies                // from when they are built until the socket has them, with the messages that are pushed
+	Connections Use = iota // an idle connection's buffers and goroutine
+	Requests               // from first byte until answered, including calls queued for EXEC
+	Copies                 // copies of a write on its way through the log
+	Replies                // replies and pushed messages, until written to the socket
 	uses
 )
 
@@ -131,7 +131,7 @@ func (b *Budget) total() int64 {
 		b.pools[Replies].used
 }
 
-// regular returns the bytes of a use without those of the client that overdraws it.
+// regular returns the bytes charged to a use, excluding the overdrawn client's.
 func (b *Budget) regular(use Use) int64 {
 	p := &b.pools[use]
 	if p.overdrawn == nil {
@@ -154,7 +154,7 @@ func (b *Budget) isFree(use Use, n int64) bool {
 	return b.isGuaranteed(use, n) || len(b.pools[use].waiters) == 0 && b.fits(use, n)
 }
 
-// running returns the bytes of a use that belong to clients which do not wait for more of it.
+// running returns the bytes charged to a use, excluding those held by its waiters.
 func (b *Budget) running(use Use) int64 {
 	p := &b.pools[use]
 	bytes := p.used
@@ -178,7 +178,7 @@ func (b *Budget) add(s *Share, use Use, n int64) {
 	}
 }
 
-// serve gives memory to the waiting clients that may have it now. It must be called after each change.
+// serve grants memory to the waiters that can now proceed. It must be called after every change.
 func (b *Budget) serve() {
 	for use := Requests; use < uses; use++ {
 		for p := &b.pools[use]; len(p.waiters) > 0; {
@@ -211,7 +211,7 @@ func (p *pool) furthest(use Use) (index int) {
 	return index
 }
 
-// end tells the client whether it has got its memory.
+// end wakes the waiter with the outcome of its request.
 func (w *waiter) end(granted bool) {
 	w.share.waiter = nil
 	w.share.Moved()
@@ -281,7 +281,7 @@ func (b *Budget) evictStalled(use Use, timeout time.Duration) (evicted bool) {
 	return evicted
 }
 
-// evictOverflow disconnects the clients with the most replies while these overflow the budget.
+// evictOverflow disconnects the clients that hold the most reply memory, until replies no longer overflow the budget.
 func (b *Budget) evictOverflow() {
 	for b.regular(Replies) > max(b.cfg.Size, overflowBase)/4*3 && b.total() > b.cfg.Size {
 		var largest *Share
@@ -343,7 +343,7 @@ const (
 	reservedBytes = 1 << 20
 )
 
-// Share is what one client holds of a Budget. Any goroutine may call its methods, but only one at a time may call Take.
+// Share is one client's portion of a Budget. It is safe for concurrent use, except that calls to Take must not overlap.
 type Share struct {
 	// IsServed reports whether the client is waiting for the node, and so must not be evicted as stalled. It must not
 	// acquire locks, and must be set before any memory is taken. It may be nil.
@@ -387,7 +387,8 @@ func (s *Share) Connect(f Footprint) bool {
 	return true
 }
 
-// Take waits for n bytes. It is false if the connection has ended, and for Requests also if they are rejected.
+// Take blocks until it acquires n bytes. It returns false if the connection has ended or, for Requests, if the request
+// is rejected.
 func (s *Share) Take(use Use, n int64) bool {
 	w := s.enter(use, n)
 	if w == nil {
@@ -408,7 +409,7 @@ func (s *Share) Take(use Use, n int64) bool {
 	}
 }
 
-// enter takes n bytes and returns nil if that needs no waiting.
+// enter takes n bytes and returns nil if they are available now. Otherwise it returns a waiter.
 func (s *Share) enter(use Use, n int64) *waiter {
 	b := s.budget
 	b.mu.Lock()
@@ -433,18 +434,18 @@ func (s *Share) enter(use Use, n int64) *waiter {
 	return w
 }
 
-// TryTake is Take without waiting, and without overdrawing.
+// TryTake is like Take, but never blocks or overdraws.
 func (s *Share) TryTake(use Use, n int64) bool {
 	return s.takeIf(use, n, func(b *Budget) bool { return b.pools[use].overdrawn != s && b.isFree(use, n) })
 }
 
-// TakeSpare is TryTake for memory that only makes a client faster. It never takes memory that another client needs.
+// TakeSpare is like TryTake, for memory that is only an optimization. It never takes memory that another client needs.
 func (s *Share) TakeSpare(use Use, n int64) bool {
 	return s.takeIf(use, n, func(b *Budget) bool { return b.pools[use].overdrawn != s && b.isGuaranteed(use, n) })
 }
 
-// Borrow is TryTake for replies that cannot wait but can be rejected. It overtakes waiting clients, and may exceed
-// their limit somewhat.
+// Borrow is like TryTake, for replies that cannot wait but can be rejected. It overtakes waiters, and may somewhat
+// exceed the limit that applies to them.
 func (s *Share) Borrow(n int64) bool {
 	return s.takeIf(Replies, n, func(b *Budget) bool {
 		return max(b.regular(Replies), s.held[Replies])+n <= max(b.cfg.Size, overflowBase)/8*5
@@ -496,7 +497,7 @@ func (s *Share) isServed() bool { return s.IsServed != nil && s.IsServed() }
 // MayQueue reports whether there is memory to queue replies while the commands of the client continue.
 func (s *Share) MayQueue() bool { return !s.budget.crowded.Load() }
 
-// RepliesMax returns how many bytes of replies one client should have at once.
+// RepliesMax returns the most reply bytes that one client should hold at a time.
 func (s *Share) RepliesMax() int64 { return max(s.budget.cfg.Size, overflowBase) / 2 }
 
 // Interrupt ends the current wait for memory, and all later ones.

@@ -31,7 +31,7 @@ func newRequestBuffer(size int) []byte {
 	return make([]byte, 0, capacity)
 }
 
-// Recycle takes back a result of Input.TakeLong to which nothing refers any more. Calling it is optional.
+// Recycle returns a buffer from Input.TakeLong to the pool. No references to it may remain. Recycling is optional.
 func Recycle(b []byte) {
 	if class, capacity := sizeClass(cap(b)); capacity == cap(b) && capacity <= recycledMax {
 		requestBuffers[class].Put(&b)

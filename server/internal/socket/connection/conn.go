@@ -207,7 +207,7 @@ func (c *Conn) Refuse(reply []byte) {
 	c.Out.closeShare()
 }
 
-// Dismiss is Close with a last reply. That is omitted if it could pass for the reply to a request in progress.
+// Dismiss is like Close, but sends a final reply unless it could be mistaken for the reply to a request in progress.
 func (c *Conn) Dismiss(reply []byte) {
 	if c.phase.CompareAndSwap(reading, ended) {
 		c.Out.Queue(reply)
@@ -265,7 +265,7 @@ func (c *Conn) Free() {
 	c.Out.closeShare()
 }
 
-// Share returns what the client holds of the budget.
+// Share returns the client's share of the budget.
 func (c *Conn) Share() *Share { return c.Out.share }
 
 // SetKeepAlive sets the TCP keepalive period in seconds; 0 disables it.

@@ -46,7 +46,7 @@ func (c *Conn) Drain(force bool) {
 	}
 }
 
-// isQuiet reports whether the calls of Drain have seen no work for pipelinePause.
+// isQuiet reports whether successive Drain calls have observed no activity for pipelinePause.
 func (c *Conn) isQuiet() bool {
 	d := &c.drain
 	d.mu.Lock()
@@ -62,14 +62,14 @@ func (c *Conn) isQuiet() bool {
 // Draining reports whether Drain or EndGracefully was called.
 func (c *Conn) Draining() bool { return c.drain.on.Load() }
 
-// EndGracefully is EndAfterReply for a client that may still be sending.
+// EndGracefully is like EndAfterReply, for a client that may still be sending.
 func (c *Conn) EndGracefully() {
 	c.drain.on.Store(true)
 	c.ending.Store(true)
 }
 
-// FinishRequests is called when the delivered requests are executed, and reports whether the connection has to end with
-// their replies. Those must not be sent yet, or the client's next pipeline would look like more of this one.
+// FinishRequests reports whether the connection must close after replying to the requests just executed. Call it before
+// sending the replies, or the client's next pipeline would look like a continuation of this one.
 func (c *Conn) FinishRequests(inTransaction bool) (last bool) {
 	unfinished := inTransaction || !c.In.isEmpty() || c.In.source.hasBacklog()
 	if unfinished != c.drain.unfinished.Load() {

@@ -65,9 +65,9 @@ type Input struct {
 	end     int
 	inline  []byte   // the rest of a translated inline command; goes before buffer
 	found   bool     // inline, or buffer[next:scanned], is the rest of a whole request
-	long    [][]byte // the requests that placeholders were handed on for
+	long    [][]byte // the requests that were replaced by placeholders
 	full    bool     // the last read from the socket filled the buffer
-	deep    bool     // the last pipeline was more than the parser takes at once
+	deep    bool     // the last pipeline filled the parser's buffer
 	invalid string   // the protocol violation that comes after the requests found so far
 
 	// Bytes charged to the budget.
@@ -131,8 +131,8 @@ func (in *Input) isEmpty() bool {
 	return !in.found && in.next == in.end && in.invalid == "" && in.scanner.refusal == ""
 }
 
-// readInto is the fast path of most pipelines: they come whole, and need no buffer of their own. Anything but
-// whole arrays goes to the buffer. It returns 0 when nothing can be delivered yet.
+// readInto is the fast path for pipelines that arrive complete, which it reads directly into p. Anything other than
+// complete arrays is moved to the buffer. It returns 0 if nothing can be delivered yet.
 func (in *Input) readInto(p []byte) (int, error) {
 	n, err := in.receive(p)
 	if err != nil {
@@ -214,8 +214,8 @@ func (in *Input) finishRequest() {
 	in.reserved = 0
 }
 
-// charge asks the budget for the memory of the current request, as far as its size is known, and for that of the given
-// number of arguments. It is false if the request can't be received.
+// charge reserves memory for the current request's known size, plus the given number of parsed arguments. It returns
+// false if the request cannot be received.
 func (in *Input) charge(words int64) bool {
 	need := in.scanner.size + in.scanner.body + words*wordBytes
 	if need <= in.reserved || in.invalid != "" {
@@ -269,7 +269,7 @@ func (in *Input) isLong() bool {
 		(in.end-in.next >= SmallBuffer || in.scanner.body > SmallBuffer)
 }
 
-// gather receives a long request to its end, into a buffer of its own, unless it turns out to be invalid.
+// gather reads the rest of a long request into a dedicated buffer, unless the request proves invalid.
 func (in *Input) gather() error {
 	words := in.scanner.words
 	if !in.charge(words) {
@@ -469,7 +469,7 @@ func (in *Input) chargeLarge() bool {
 	return true
 }
 
-// acquire replaces the buffer by one of this size, and moves to it what was not delivered.
+// acquire switches to a buffer of the given size, carrying over the undelivered bytes.
 func (in *Input) acquire(size int) {
 	old, from := in.buffer, in.pooled
 	if size == SmallBuffer {

@@ -37,7 +37,7 @@ type Output struct {
 
 	conn    net.Conn
 	instant wire.Instant // to the socket
-	secure  *secureConn  // conn, if it is one
+	secure  *secureConn  // conn if it uses TLS, or nil
 	stream  Stream       // below conn, or nil
 	traffic *metric.Values
 	share   *Share
@@ -122,7 +122,7 @@ func (o *Output) checkStalled(idle time.Duration, full bool) {
 	}
 }
 
-// Queue is Send without waiting. It also returns how many bytes are queued, unless b is empty.
+// Queue is a non-blocking Send. Unless b is empty, it also returns the number of bytes queued.
 func (o *Output) Queue(b []byte) (kept bool, queued int) {
 	if len(b) == 0 {
 		return false, 0
@@ -168,7 +168,7 @@ func (o *Output) queueRest(b []byte, written int) (kept bool) {
 	return written < len(b) && o.enqueue(b, written)
 }
 
-// try writes as much as the socket takes at once. unflushed reports that records of TLS are left for drain.
+// try writes as much as it can without blocking. unflushed is set if TLS records remain for drain to flush.
 func (o *Output) try(b []byte) (n int, unflushed bool) {
 	if o.stream != nil {
 		return o.stream.TryWrite(b), false
@@ -238,7 +238,7 @@ func (o *Output) HoldPushes() {
 	o.mu.Unlock()
 }
 
-// ReleasePushes is called when the reply was sent to its end.
+// ReleasePushes undoes HoldPushes. Call it once the whole reply has been sent.
 func (o *Output) ReleasePushes() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -262,11 +262,11 @@ func (o *Output) pass() {
 // Push queues a copy of a message, and never waits. A client that does not keep up is disconnected.
 func (o *Output) Push(b []byte) { o.push(b, 0, false) }
 
-// PushReply is Push for a reply of the session itself. It is not held back.
+// PushReply is like Push, for the session's own reply, which is never held back.
 func (o *Output) PushReply(b []byte) { o.push(b, 0, true) }
 
-// PushWithin is Push with its own limit on the queued bytes, instead of Limits.Pushed. It is for messages that must
-// not be late, so HoldPushes delays them only once a part of a reply has been sent.
+// PushWithin is like Push, but limit replaces Limits.Pushed as the bound on queued bytes. It is for urgent messages,
+// which HoldPushes delays only once part of a reply has been sent.
 func (o *Output) PushWithin(b []byte, limit int) { o.push(b, limit, false) }
 
 func (o *Output) push(b []byte, limit int, isReply bool) {
@@ -444,7 +444,7 @@ func (o *Output) hangUp() error {
 	return err
 }
 
-// halfClose tells the client that nothing more comes, unless something is still queued.
+// halfClose shuts down the writing side, unless output is still queued.
 func (o *Output) halfClose() {
 	if c, ok := o.conn.(interface{ CloseWrite() error }); ok && !o.writing.Load() {
 		_ = c.CloseWrite()

@@ -116,7 +116,7 @@ func (p *Parking) begin(until time.Time) (called bool) {
 	return false
 }
 
-// end says why the wait has ended. From then on Wake leaves the deadline of the socket alone.
+// end finishes a wait and returns why it ended. Afterwards, Wake no longer changes the socket's deadline.
 func (p *Parking) end(gone bool) WakeReason {
 	p.mu.Lock()
 	defer p.mu.Unlock()

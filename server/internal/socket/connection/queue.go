@@ -105,8 +105,8 @@ type PushLimit struct {
 	Seconds    atomic.Int64 // that a client may exceed Soft
 }
 
-// Exceeded reports whether a client has to be disconnected when this number of bytes waits for it. since is when the
-// soft limit was first exceeded without a break, and is kept up to date.
+// Exceeded reports whether a client with this many queued bytes must be disconnected. It maintains *since, the time
+// from which the soft limit has been continuously exceeded.
 func (l *PushLimit) Exceeded(bytes int, since *time.Time) bool {
 	if hard := l.Hard.Load(); hard > 0 && int64(bytes) > hard {
 		return true

@@ -31,7 +31,7 @@ const (
 	broken                  // the request violates the protocol, see scanner.violation
 )
 
-// state is where in a request the scanner stands.
+// state is the scanner's position within a request.
 type state uint8
 
 const (
@@ -62,9 +62,9 @@ type scanner struct {
 	violation string // Redis's text, set together with the verdict broken
 }
 
-// scan consumes the next bytes of the stream, up to the end of a request. It returns how many it
-// has consumed; all of them unless the verdict is whole, empty or broken. After whole and empty it
-// stands before the next request, which must start with '*'.
+// scan consumes b up to the end of a request, and returns the number of bytes consumed. That is len(b) unless the
+// verdict is whole, empty or broken. After whole or empty, the scanner expects a new request, which must start with
+// '*'.
 func (s *scanner) scan(b []byte, limits bounds) (int, verdict) {
 	if s.state == inCount && s.line == 0 && !limits.unauthenticated {
 		if n := ScanSimple(b, nil); n > 0 {
@@ -158,8 +158,8 @@ func scanNumber(b []byte, i int) (n, next int) {
 	return 0, 0
 }
 
-// scanLine consumes a header line up to its carriage return, which is consumed as well. What makes
-// the line invalid is overwritten: redcon may see a part of it, and must not answer in our place.
+// scanLine consumes a header line through its carriage return. It overwrites the offending bytes of an invalid line,
+// because redcon may see part of the line and must not send its own error.
 func (s *scanner) scanLine(b []byte) (n int, found bool) {
 	if s.line == 0 {
 		s.first = b[0] // '*' or what should be '$'
@@ -241,7 +241,7 @@ func (s *scanner) startArray(limits bounds) verdict {
 	return needMore
 }
 
-// startBulk begins a bulk string; done is how much of the request the current piece had so far.
+// startBulk begins a bulk string. done is the number of bytes consumed so far by the current call to scan.
 func (s *scanner) startBulk(done int64, limits bounds) verdict {
 	first := s.first
 	length, ok := s.value()
@@ -267,7 +267,7 @@ func (s *scanner) startBulk(done int64, limits bounds) verdict {
 	return needMore
 }
 
-// skip goes over what there is of a bulk string and normalizes the CRLF after it.
+// skip consumes the available part of a bulk string, and normalizes its trailing CRLF.
 func (s *scanner) skip(b []byte) int {
 	n := int(min(int64(len(b)), s.body))
 	s.body -= int64(n)

@@ -43,8 +43,7 @@ func (c *secureConn) Write(b []byte) (int, error) {
 func (c *secureConn) flush() error  { return c.socket.flush() }
 func (c *secureConn) pending() bool { return c.socket.pending() }
 
-// try is Write that does not wait. It returns how much of b it has encrypted, and whether some of that is
-// left for flush.
+// try is a non-blocking Write. It returns how many bytes of b it encrypted, and whether any remain to be flushed.
 func (c *secureConn) try(b []byte) (n int, left bool) {
 	for n < len(b) && !left {
 		piece := b[n:min(len(b), n+tryPiece)]

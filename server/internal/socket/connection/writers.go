@@ -16,7 +16,7 @@ type writers struct {
 	running int
 }
 
-// batchClients is how many clients a writer takes at a time. As long as no more wait, one writer is enough.
+// batchClients is how many clients a writer takes at a time. One writer suffices for up to that many.
 const batchClients = 16
 
 // add schedules an Output's queue for writing.
@@ -62,8 +62,8 @@ func (w *writers) take(batch []*Output) int {
 	return n
 }
 
-// writeSome is one step of drain that does not wait. It reports whether there is more to write, and leaves a
-// client that would have to be waited for to drain.
+// writeSome performs one non-blocking write, and reports whether output remains. If the socket would block, it hands
+// the client to a drain goroutine.
 func (o *Output) writeSome() (more bool) {
 	o.turn.Lock()
 	defer o.turn.Unlock()

@@ -178,7 +178,7 @@ func textBytes(reply *resp.Reply) int {
 // longBuffers pools the buffers for long replies, which a client holds only until it has sent them.
 var longBuffers = sync.Pool{New: func() any { return new([]byte) }}
 
-// useLongBuffer makes room for a little more than size further bytes, until the next call of Sent.
+// useLongBuffer borrows a buffer with room for size more bytes, plus slack, until the next call to Sent.
 func (w *Writer) useLongBuffer(size int) {
 	if w.lent == nil {
 		w.lent = longBuffers.Get().(*[]byte)
@@ -188,7 +188,7 @@ func (w *Writer) useLongBuffer(size int) {
 	}
 }
 
-// pass sends the reply of another server, whose elements are pieces of its bytes, as fast as the client reads.
+// pass streams another server's reply at the client's pace. The elements of s are chunks of the encoded reply.
 func (w *Writer) pass(s *resp.Stream) error {
 	defer s.Close()
 	return s.EachPart(func(pieces []resp.Reply) (err error) {
@@ -264,7 +264,7 @@ func (w *Writer) Flush() {
 	}
 }
 
-// Sent empties the buffer after it was passed to the connection. kept says that the connection now owns the memory.
+// Sent empties the buffer after it was passed to the connection. kept is set if the connection took ownership of it.
 func (w *Writer) Sent(kept bool) {
 	w.sent += int64(len(w.Buffer))
 	w.Buffer = w.Buffer[:0]

@@ -138,8 +138,8 @@ func (s *spool) close() {
 	s.share.Close()
 }
 
-// Spool lets the following output go to a spool, without waiting for the client. replyBytes is the memory of the
-// replies that are about to be written. The caller must release them, and then to call EndSpool.
+// Spool diverts subsequent output to a spool instead of waiting for the client. replyBytes is the memory held by the
+// replies about to be written. The caller must release them and then call EndSpool.
 func (w *Writer) Spool(space *SpoolSpace, replyBytes int64) {
 	if w.spool == nil {
 		w.HoldPushes()
