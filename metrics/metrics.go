@@ -83,7 +83,7 @@ type serialGatherer struct {
 	of prometheus.Gatherer
 }
 
-// Gather is part of prometheus.Gatherer.
+// Gather implements prometheus.Gatherer.
 func (g *serialGatherer) Gather() ([]*dto.MetricFamily, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -105,14 +105,14 @@ func newCollector(node Node, srv Server) *collector {
 	return c
 }
 
-// Describe is part of prometheus.Collector.
+// Describe implements prometheus.Collector.
 func (c *collector) Describe(to chan<- *prometheus.Desc) {
 	for _, d := range c.descs {
 		to <- d
 	}
 }
 
-// Collect is part of prometheus.Collector.
+// Collect implements prometheus.Collector.
 func (c *collector) Collect(to chan<- prometheus.Metric) {
 	s := sample{node: c.node.Figures(), server: c.srv.Figures(), stats: c.srv.Statistics()}
 	if secured, ok := c.srv.(certificateHolder); ok {

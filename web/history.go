@@ -18,7 +18,7 @@ const (
 	samplesMax     = int(time.Hour / sampleInterval)
 )
 
-// sample is an element of /history.json. It has a point of each chart of the status page.
+// sample is an element of /history.json. It holds one data point for each chart on the status page.
 type sample struct {
 	AtMS        int64  `json:"at_ms"` // Unix time
 	CommandRate int64  `json:"commands_per_second"`

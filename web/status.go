@@ -346,7 +346,7 @@ func newMember(m *server.MemberReport, r *server.Report) memberStatus {
 	case m.Self, out.Role == "leader" && r.View.Live:
 		out.State = "up"
 	case out.State == "unknown" && slices.Contains(r.Status.Unreached, m.ID):
-		// Without a report of the leader, the connections of this node tell.
+		// Without a report from the leader, rely on this node's own connections.
 		out.State = "down"
 	}
 	return out

@@ -26,7 +26,8 @@ func (s *Server) unavailable(r *http.Request) string {
 	return command.NotStarted(s.waitsFor(r)).Text
 }
 
-// waitsFor returns the reason of the wait for requests from this machine, and for those that the node lets in.
+// waitsFor returns the reason that the node is waiting. It reveals the reason only to local requests and to those that
+// the node admits.
 func (s *Server) waitsFor(r *http.Request) string {
 	c, err := s.authenticate(r)
 	admitted := err == nil

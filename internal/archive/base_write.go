@@ -100,7 +100,8 @@ func (s fileIndex) newName(content string, index uint64) string {
 	return fmt.Sprint(content, "-", index)
 }
 
-// indexFiles returns the newest base snapshot, which is zero if there is none, and the files for its successor.
+// indexFiles returns the newest base snapshot (zero if there is none) and an index of the archived files, for use by
+// the next snapshot.
 func (w *Writer) indexFiles(ctx context.Context) (predecessor Base, s fileIndex, _ error) {
 	bases, err := w.Bases(ctx)
 	if err != nil {

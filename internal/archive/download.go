@@ -75,10 +75,10 @@ type Chunk struct {
 	Name    string
 	Bytes   int64 // the object's size
 	Entries []*pb.Entry
-	Hashes  []Hash // after some of the entries
+	Hashes  []Hash // state hashes recorded after some of the entries
 }
 
-// readListed is like Read, but for the segments that were listed.
+// readListed is like Read, but uses only the segments in h's listing.
 func (h *History) readListed(ctx context.Context, first, last uint64) iter.Seq2[Chunk, error] {
 	return func(yield func(Chunk, error) bool) {
 		ctx, cancel := context.WithCancel(ctx)
@@ -151,7 +151,7 @@ type fetch struct {
 	err    error
 }
 
-// fetchAll starts the downloads in order, as far as there is room.
+// fetchAll starts the downloads in order, blocking while the read-ahead limits are reached.
 func (h *History) fetchAll(
 	ctx context.Context, workers *sync.WaitGroup, segments []Segment, room *semaphore.Weighted, to chan<- *fetch,
 ) {

@@ -92,7 +92,7 @@ func ParseIdentities(files []string) (Identities, error) {
 // Decrypts reports whether there are any keys.
 func (ids Identities) Decrypts() bool { return len(ids.keys) > 0 }
 
-// ageMagic begins encrypted data.
+// ageMagic is the prefix of age-encrypted data.
 const ageMagic = "age-encryption.org/"
 
 // Decrypt returns a reader of the plain content of r, which may or may not be encrypted.

@@ -111,7 +111,7 @@ func (r *Reader) History(ctx context.Context, id ClusterID) (*History, error) {
 	return r.HistoryFor(ctx, id, 0)
 }
 
-// Newest stands for the last entry of a timeline in a call of HistoryFor.
+// Newest can be passed to HistoryFor to select a timeline's last entry.
 const Newest = math.MaxUint64
 
 // HistoryFor is like History, but omits everything before the last base snapshot at or before index. Its cost does not
@@ -197,7 +197,7 @@ func (r Range) Gap() error {
 	return &GapError{r.To.Index + 1, r.To.Index + r.Missing}
 }
 
-// Ranges returns what can be restored according to the names of the objects.
+// Ranges returns the restorable ranges, based on object names alone.
 func (h *History) Ranges() (ranges []Range) {
 	bases, segments := h.Bases, h.Segments
 	for len(bases) > 0 {
@@ -243,7 +243,7 @@ func (h *History) End() (index uint64) {
 	return index
 }
 
-// overlapping returns the segments that have any of the entries from first to last.
+// overlapping returns the segments that overlap the entries [first, last].
 func (h *History) overlapping(first, last uint64) (found []Segment) {
 	for _, s := range h.Segments {
 		if s.Last >= first && s.First <= last && first <= last {
@@ -253,7 +253,7 @@ func (h *History) overlapping(first, last uint64) (found []Segment) {
 	return found
 }
 
-// LogBytes returns the size of the segments that have any of the entries from first to last.
+// LogBytes returns the total size of the segments that overlap the entries [first, last].
 func (h *History) LogBytes(first, last uint64) (total int64) {
 	for _, s := range h.overlapping(first, last) {
 		total += s.Bytes

@@ -24,7 +24,7 @@ func (s Size) Plus(o Size) Size { return Size{s.Bytes + o.Bytes, s.Objects + o.O
 // Minus returns the difference of two sizes.
 func (s Size) Minus(o Size) Size { return Size{s.Bytes - o.Bytes, s.Objects - o.Objects} }
 
-// Over returns a fraction of the size.
+// Over returns s divided by divisor.
 func (s Size) Over(divisor int64) Size { return Size{s.Bytes / divisor, s.Objects / divisor} }
 
 // Exceeds reports whether the bytes or the objects are above a limit.
@@ -76,7 +76,7 @@ func NewInventory(store objectstore.Store, line ClusterID) *Inventory {
 	return &Inventory{store: store, line: line, read: map[Base]bool{}, lastUse: map[string]uint64{}, log: newLogTally()}
 }
 
-// ListBases reads which base snapshots and files the timeline has.
+// ListBases refreshes the lists of base snapshots and files from the object store.
 func (v *Inventory) ListBases(ctx context.Context) error {
 	var bases []Base
 	var manifests Size
@@ -112,7 +112,7 @@ func (v *Inventory) ListLog(ctx context.Context, settled uint64, now time.Durati
 	t := v.log
 	t.recent = nil
 	t.covered = maps.Clone(t.covered)
-	var widest Segment // begins first among the segments so far
+	var widest Segment // the segment with the lowest first index so far
 	for s, err := range listSegments(ctx, v.store, v.line, "") {
 		if err != nil {
 			return err
@@ -220,5 +220,5 @@ func (v *Inventory) Tail() Size {
 	return total
 }
 
-// Removed returns the size of all that the inventory has deleted.
+// Removed returns the total size of the objects that the inventory has deleted.
 func (v *Inventory) Removed() Size { return v.removed }

@@ -62,7 +62,7 @@ type root struct {
 type Line struct {
 	Format  int       `json:"format"`
 	Cluster ClusterID `json:"cluster"`
-	// Parent is the cluster from which this one was restored, or 0. ParentIndex is the last entry that it took over.
+	// Parent is the cluster from which this one was restored, or 0. ParentIndex is the last entry inherited from it.
 	Parent      ClusterID `json:"parent,omitempty"`
 	ParentIndex uint64    `json:"parent_index,omitempty"`
 	Created     time.Time `json:"created"`
@@ -83,7 +83,7 @@ func filesDir(id ClusterID) string { return id.String() + "/files/" }
 // superseded timelines.
 func spareLineName(id ClusterID) string { return id.String() + "/line.json" }
 
-// getLine reads the manifest of a timeline, or else its copy.
+// getLine reads a timeline's manifest, falling back to the backup copy if it is missing or damaged.
 func getLine(ctx context.Context, store objectstore.Store, id ClusterID) (Line, error) {
 	line, err := getLineAt(ctx, store, lineName(id), id)
 	if !IsLoss(err) {

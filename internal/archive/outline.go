@@ -97,7 +97,7 @@ func (all Outlines) Heads() Outlines {
 	})
 }
 
-// Successor returns the newest timeline that has served in the place of a cluster, directly or not.
+// Successor returns the newest timeline that directly or indirectly replaced the given cluster and went into service.
 func (all Outlines) Successor(of ClusterID) (Outline, bool) {
 	for _, o := range slices.Backward(all) {
 		if o.Cluster != of && !o.NeverServed() && slices.Contains(all.Chain(o).Clusters(), of) {

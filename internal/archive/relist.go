@@ -15,10 +15,10 @@ import (
 // ErrExpired means that a restore point was pruned while it was being read. It does not indicate damage.
 var ErrExpired = errors.New("the moment has expired: the cluster has pruned it in the meantime")
 
-// listingsMax limits the listings of a timeline whose gaps keep changing.
+// listingsMax limits how many times a timeline is listed while its gaps keep changing.
 const listingsMax = 4
 
-// Relist returns what the whole timeline holds now.
+// Relist returns a fresh listing of the whole timeline.
 func (h *History) Relist(ctx context.Context) (*History, error) { return h.list(ctx, 0) }
 
 // list lists the timeline from the last base snapshot at or before an index, or all of it if there is no such base

@@ -106,7 +106,7 @@ func parseTime(text string) int64 {
 	return t.UnixMilli()
 }
 
-// encodeSegment writes the object of a segment to w.
+// encodeSegment encodes entries and hashes as a segment object and writes it to w.
 func encodeSegment(
 	w io.Writer, z *zstd.Encoder, to Recipients, line ClusterID, entries []*pb.Entry, hashes []Hash, lastWrite uint64,
 ) error {
@@ -182,7 +182,7 @@ func segmentBody(name string, object []byte) ([]byte, error) {
 	return body[:len(body)-crc32.Size], nil
 }
 
-// decodeSegment returns the content of the object of s.
+// decodeSegment decodes the entries and state hashes in the object for segment s.
 func decodeSegment(
 	z *zstd.Decoder, ids Identities, line ClusterID, s Segment, object []byte,
 ) ([]*pb.Entry, []Hash, error) {

@@ -24,8 +24,8 @@ type licensed struct {
 // licenceName matches the names of files with licences.
 var licenceName = regexp.MustCompile(`(?i)^(licen[cs]e|copying|notice|patents)([-._].*)?$`)
 
-// linked lists the modules that are linked on any platform, sorted by path. Licences may be in the directory
-// of a package as well as in that of its module.
+// linked lists the modules that are linked on any platform, sorted by path. It looks for licences in package
+// directories as well as in module roots.
 func linked(root string) ([]licensed, error) {
 	found := make(map[string]*licensed)
 	goroot, err := run(nil, "go", "env", "GOROOT")
@@ -74,7 +74,7 @@ func linked(root string) ([]licensed, error) {
 	return all, err
 }
 
-// read adds the licences in a directory. Their names get the path within the module, at.
+// read adds the licence files in dir. Their names are prefixed with at, the directory's path within the module.
 func (m *licensed) read(dir, at string) error {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
@@ -93,7 +93,7 @@ func (m *licensed) read(dir, at string) error {
 	return nil
 }
 
-// ids returns the SPDX ids of the licences. It knows them by typical phrases.
+// ids returns the licences' SPDX ids, which it detects by characteristic phrases.
 func (m licensed) ids() (ids []string) {
 	for _, known := range []struct{ id, words string }{
 		{"Apache-2.0", "Apache License"},

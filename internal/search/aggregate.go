@@ -230,7 +230,7 @@ const (
 	unknownInGroup      = "No such property `%s`"
 )
 
-// need makes sure that the rows have properties. A field of the schema is loaded when it is first used.
+// need ensures that the rows have the given properties. Schema fields are loaded on first use.
 func (p *plan) need(unknown string, properties ...string) error {
 	for _, name := range properties {
 		switch isField := p.index.Field(name) != nil; {

@@ -16,7 +16,7 @@ const (
 	defaultPageRows = 1000 // as in Redis
 	// pageBytesMax is the memory at which a page ends, even if it has fewer rows than were asked for.
 	pageBytesMax = 32 << 20
-	// aheadBytes is how much a cursor computes at least at a time. A shorter result needs no snapshot.
+	// aheadBytes is a cursor's minimum read-ahead. A smaller result needs no snapshot.
 	aheadBytes = 256 << 10
 	// pausedBytes estimates the untracked memory of a suspended aggregation, mostly its goroutine stack.
 	pausedBytes = 64 << 10
@@ -26,7 +26,7 @@ const (
 
 // CursorOptions are the options after WITHCURSOR. A zero stands for the default.
 type CursorOptions struct {
-	Count   int64 // of the rows in a page
+	Count   int64 // rows per page
 	MaxIdle int64 // in milliseconds
 
 	format format
@@ -48,7 +48,7 @@ type Cursor struct {
 	Index index.Identity
 
 	rows            []resp.Reply
-	bytes           int64 // of rows
+	bytes           int64 // memory used by rows
 	total, computed int64
 	rest            *pausedRows // nil: all rows are computed
 }
@@ -163,7 +163,7 @@ func (c *Cursor) Take() (rows resp.Reply, last bool) {
 	return rows, c.rest == nil && int64(len(taken)) < c.Count
 }
 
-// Memory returns about how many bytes the cursor holds.
+// Memory estimates the cursor's memory use in bytes.
 func (c *Cursor) Memory() int64 {
 	if c.rest == nil {
 		return c.bytes

@@ -98,8 +98,8 @@ func (f *fieldLoader) convert(l *loader, raw [][]byte) aggregate.Value {
 	return v
 }
 
-// returnedColumn returns the column for an entry of RETURN. A number of a hash has its shortest spelling there, unless
-// that might lose digits or take an exponent.
+// returnedColumn returns the column for a RETURN entry. Numeric hash fields are returned in their shortest form, unless
+// that might lose digits or require an exponent.
 func (q *request) returnedColumn(s selection) column {
 	c := q.columnOf(s.source, forReply).as(s.as)
 	if c.field == nil || c.field.Type != schema.Numeric || q.index.JSON || !q.isCurrent() {

@@ -74,7 +74,8 @@ func (l *loader) attributes(row aggregate.Row) (reply resp.Reply, bytes int64) {
 	return resp.NewMap(pairs), row.Bytes() + x.bytes
 }
 
-// rowReply is attributes for an aggregation. With WITHSORTKEYS, it is an array of the sort key and the properties.
+// rowReply is like attributes, but for an aggregation. With WITHSORTKEYS, it returns an array of the sort key and the
+// properties.
 func (l *loader) rowReply(row aggregate.Row) (reply resp.Reply, bytes int64) {
 	reply, bytes = l.attributes(row)
 	if l.sortKeyOf == nil {

@@ -121,7 +121,8 @@ func (h *highlighter) prepare(db index.Database, c *searchCall, q *query.Query) 
 	return nil
 }
 
-// textField returns the indexed text field with a name in the schema or else in the hash, or nil.
+// textField looks up an indexed text field by its schema name, falling back to its hash field name. It returns nil if
+// there is none.
 func (q *request) textField(name string) (found *schema.Field) {
 	for _, f := range q.index.Fields {
 		if f.Type == schema.Text && !f.NoIndex && (f.Name == name || found == nil && f.Identifier == name) {
@@ -151,7 +152,7 @@ func (h *highlighter) styleOf(l *loader, property string) (style, *schema.Field)
 	return s, f
 }
 
-// matchBytes is about the memory of a match with its passage, or of a word in a map.
+// matchBytes estimates the memory used by a match and its passage, or by a word's map entry.
 const matchBytes = 128
 
 // apply changes the texts of a row, and returns the row. The highlighter may be nil.

@@ -119,7 +119,7 @@ func (c *hybridCall) parseQueries(r *args.Reader) (words, vectors *query.Query, 
 	return words, vectors, err
 }
 
-// unscoreTags makes the tags below a node mere filters, as they are in a hybrid query of Redis.
+// unscoreTags turns the tag clauses under node into unscored filters, as in Redis's hybrid queries.
 func unscoreTags(node query.Node) query.Node {
 	switch n := node.(type) {
 	case *query.Tags:
@@ -239,7 +239,7 @@ func (c *hybridCall) ordered(hits []index.Hit) iter.Seq[index.Hit] {
 	}
 }
 
-// exhausted is a filter that sees all rows although later stages want only some, so that the total is right.
+// exhausted wraps a filter so that it consumes all rows even if later stages stop early, which keeps the total correct.
 type exhausted struct{ aggregate.Stage }
 
 func exhaustLastStage(p *plan) error {

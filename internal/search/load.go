@@ -72,7 +72,8 @@ func (l *loader) moveTo(h index.Hit) {
 	l.document = nil
 }
 
-// forgetDocument precedes a wait for the client. The document may be large, and its memory is not counted.
+// forgetDocument releases the current document before waiting for the client. The document may be large, and its memory
+// is not counted.
 func (l *loader) forgetDocument() { l.document = nil }
 
 func (l *loader) open() *index.Document {
@@ -88,7 +89,7 @@ func (l *loader) row(columns []column, whole bool) aggregate.Row {
 	return l.refill(nil, columns, whole)
 }
 
-// refill is row in the memory of an earlier one, which may be nil.
+// refill is like the row method, but reuses the memory of an earlier row, which may be nil.
 func (l *loader) refill(row aggregate.Row, columns []column, whole bool) aggregate.Row {
 	row = slices.Grow(row[:0], len(columns))
 	charged := int64(0)

@@ -10,15 +10,16 @@ import (
 )
 
 const (
-	// wholeBytesMax is about the largest reply that is made of values, by aggregate.Row.Bytes. A longer one is encoded.
+	// wholeBytesMax is the approximate size limit for an unencoded reply, as measured by aggregate.Row.Bytes. Larger
+	// replies are encoded.
 	wholeBytesMax = 1 << 20
-	// encodedBytesMax is about the largest encoded reply of an aggregation that waits in memory.
+	// encodedBytesMax is the approximate size limit for buffering an encoded aggregation reply.
 	encodedBytesMax = 8 << 20
-	// partBytes is about the size of one part of an encoded reply.
+	// partBytes is the approximate size of one part of an encoded reply.
 	partBytes = 64 << 10
 )
 
-// streams reports whether the reply may be made while the client takes it.
+// streams reports whether the reply may be produced while the client reads it.
 func (l *loader) streams() bool {
 	return l.reading != nil && !l.reading.InLog() && l.reading.Protocol() != 0
 }

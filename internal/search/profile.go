@@ -11,7 +11,8 @@ import (
 	"redoubt/internal/search/query"
 )
 
-// profile is the database of a call of FT.PROFILE. It is no index.Reading, so the reply is complete when it is timed.
+// profile wraps the database for an FT.PROFILE call. It does not implement index.Reading, so the reply is complete when
+// it is timed.
 type profile struct {
 	index.Database
 	trace    *index.Trace
@@ -68,7 +69,7 @@ type profiledRun struct {
 	*profile
 	parsed                   *query.Query // nil if the rows come from earlier runs
 	total, parsing, creation int64
-	compiling                int64 // the part of creation that the Tally of the root has, too
+	compiling                int64 // the part of creation that the root's Tally also counts
 	steps                    []*profiledStep
 	active                   *profiledStep // the one whose time is running, or nil
 }

@@ -10,7 +10,7 @@ import (
 	"redoubt/internal/search/text"
 )
 
-// reportedBytes is about the memory of the report on one clause or word.
+// reportedBytes estimates the memory needed to report one clause or word.
 const reportedBytes = 1600
 
 func (p *pairs) millis(name string, nanos int64) { p.number(name, float64(nanos)/1e6) }

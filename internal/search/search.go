@@ -148,7 +148,7 @@ func (q *request) resultBytes() int64 {
 // isCurrent reports whether the cluster has reached gate.SearchLanguage.
 func (q *request) isCurrent() bool { return q.Version >= gate.SearchLanguage }
 
-// omitsCount reports whether the call does without the number of all hits.
+// omitsCount reports whether the call can skip counting all hits.
 func (q *request) omitsCount() bool {
 	return q.isCurrent() && q.withoutCount
 }
@@ -250,7 +250,7 @@ func (c *searchCall) sortKeyReply(key *aggregate.Value) resp.Reply {
 	if key == nil {
 		return resp.Nil
 	}
-	// Redis takes a field without SORTABLE from the hash if it loads all of that anyway, and then has a string.
+	// When Redis loads the whole hash anyway, it reads a non-SORTABLE field from there, which yields a string.
 	f := c.index.Field(c.sortBy)
 	isText := f != nil && !f.Sortable && c.returned == nil && !c.noContent && !c.index.JSON
 	if isText && key.Kind == aggregate.Number {

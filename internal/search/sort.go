@@ -82,7 +82,7 @@ func (s *sorter) pass(r result, yield func(result) bool) bool {
 	return (s.passed <= s.offset || yield(r)) && s.passed < s.end
 }
 
-// A ranking keeps as many of the first hits as its sorter still needs.
+// A ranking retains the top hits, up to the number that its sorter still needs.
 type ranking struct {
 	*sorter
 	first   *top.First[*keyedHit]

@@ -12,7 +12,7 @@ import (
 	"redoubt/internal/system/dial"
 )
 
-// Client returns how a tool connects to nodes, without an address.
+// Client returns the settings that a tool uses to connect to nodes. The address is left unset.
 func (n *Node) Client(timeout time.Duration, login client.Login) client.Target {
 	t := client.Target{
 		Timeout: timeout,

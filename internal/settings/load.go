@@ -11,7 +11,7 @@ import (
 // Input is what the command line and the environment contribute to the settings.
 type Input struct {
 	Env       *osenv.Env
-	Flags     map[string][]string // the values of the settings that it has, in their order
+	Flags     map[string][]string // command-line values by setting name, in the order given
 	ToolFlags []ToolFlag
 }
 

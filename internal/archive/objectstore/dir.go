@@ -123,7 +123,7 @@ func (d Dir) walk(ctx context.Context, prefix, after string, visit func(name str
 	return nil
 }
 
-// readDir returns the sorted names in a directory, which may be missing. Those of directories end with a slash.
+// readDir returns the sorted names in dir, which need not exist. Subdirectory names end with a slash.
 func (d Dir) readDir(dir string) ([]string, error) {
 	entries, err := os.ReadDir(d.path(dir))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -28,7 +28,7 @@ const (
 // operation fails with that error, and has no effect unless the error is ErrReplyLost.
 type Fault func(op Op, name string) error
 
-// ErrReplyLost is the error of an operation that has taken effect, although its caller cannot know that.
+// ErrReplyLost simulates a lost reply: the operation takes effect, but the caller sees an error.
 var ErrReplyLost = errors.New("the reply of the store was lost")
 
 // Memory is a Store for tests and simulations. It uses no clock and no goroutine. The zero value is an empty store.

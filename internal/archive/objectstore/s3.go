@@ -142,7 +142,7 @@ func (s *s3Store) Get(ctx context.Context, name string) (io.ReadCloser, int64, e
 	if err != nil {
 		return nil, 0, s.explain(ctx, err)
 	}
-	// SeaweedFS answers for a prefix as for an empty object.
+	// SeaweedFS serves a prefix as if it were an empty object.
 	if d.size == 0 && s.isUnlisted(ctx, name) {
 		_ = d.Close() // there is nothing to read
 		return nil, 0, missingError{errors.New("the key is a prefix, and no object")}

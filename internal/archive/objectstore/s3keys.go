@@ -73,7 +73,7 @@ func roleSource() string {
 	return "the role of the instance"
 }
 
-// describeFileError leaves out the line that a syntax error quotes, because that line may have a key.
+// describeFileError formats err without the line that a syntax error quotes, which may contain a key.
 func describeFileError(err error) string {
 	if errors.As(err, new(*fs.PathError)) {
 		return err.Error()

@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	uploadPart  = 16 << 20 // bytes of a part of an object, which is held in memory
+	uploadPart  = 16 << 20 // minimum part size in bytes; a part is buffered in memory
 	uploadParts = 10000    // the maximum number of parts that S3 accepts
 	// uploadMark is the metadata key that holds the random ID of the upload that created an object.
 	uploadMark = "Redoubt-Upload"
@@ -24,8 +24,8 @@ const (
 
 // upload writes an object. Each request has an MD5 sum, because not every service supports streaming signatures.
 //
-// The MinIO client can divide a stream itself, but it takes io.ErrUnexpectedEOF of the source for the end, and it sends
-// a stream to Google in one request, without a checksum or a retry.
+// The MinIO client can split a stream into parts itself, but it treats io.ErrUnexpectedEOF from the source as a normal
+// end, and it sends a stream to Google in one request, without a checksum or retries.
 type upload struct {
 	core        minio.Core
 	bucket, key string

@@ -54,7 +54,7 @@ type Object struct {
 // shorter than the interval of daily backups.
 const leftoverAge = 12 * time.Hour
 
-// covers reports whether the argument of Sweep stands for an object.
+// covers reports whether a Sweep of name applies to object.
 func covers(name, object string) bool {
 	return object == name || (name == "" || strings.HasSuffix(name, "/")) && strings.HasPrefix(object, name)
 }

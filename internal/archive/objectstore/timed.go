@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// A request may take requestTimeout, and an upload more for each megabyte.
+// Requests time out after requestTimeout. Uploads get an additional timeoutPerMB for each megabyte.
 const requestTimeout, timeoutPerMB = 10 * time.Second, 4 * time.Second
 
 // Timed gives each request a timeout, so that a store that hangs fails like one that is down. Its Get suits only small

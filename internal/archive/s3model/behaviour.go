@@ -2,7 +2,7 @@
 // services.
 package s3model
 
-// Behaviour is how a service differs from a plain bucket of Amazon.
+// Behaviour describes how a service differs from a default Amazon S3 bucket.
 type Behaviour struct {
 	BasePath           string // the API is below this path
 	PrefixIsObject     bool   // a GET of a prefix gives status 200 and no bytes, as in SeaweedFS

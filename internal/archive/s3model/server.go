@@ -66,7 +66,7 @@ func (s *Server) SetListingBody(body string) {
 	s.listingBody = body
 }
 
-// SetClass moves the objects whose keys contain a text to a storage class.
+// SetClass sets the storage class of the objects whose keys contain text.
 func (s *Server) SetClass(text, class string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -77,7 +77,7 @@ func (s *Server) SetClass(text, class string) {
 	}
 }
 
-// Keys returns the sorted keys that contain a text, and whose objects are not deleted.
+// Keys returns the sorted keys that contain text, excluding deleted objects.
 func (s *Server) Keys(text string) (keys []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

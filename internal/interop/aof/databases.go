@@ -14,10 +14,10 @@ import (
 // because scripts select databases by number. A number beyond the replay's range is mapped to a database that the files
 // have not used yet.
 type databases struct {
-	ofFiles      [fsm.Databases]int // by the database of the replay
+	ofFiles      [fsm.Databases]int // the files' number for each replay database
 	used         [fsm.Databases]bool
 	borrowed     bool
-	scriptSelect bool // a script or one of its arguments has the word SELECT
+	scriptSelect bool // a script or one of its arguments contains the word SELECT
 	scriptRun    bool
 }
 
@@ -31,13 +31,12 @@ func newDatabases() (d databases) {
 var errScriptSelects = errors.New("it uses a database above 15, and runs scripts that may call SELECT: " +
 	"let Redis rewrite it with BGREWRITEAOF, or import an RDB file")
 
-// place returns the database of the replay for a command in a database of the files, and rewrites the numbers of
-// databases in its arguments.
+// place maps db, a database number from the files, to a replay database. It also rewrites any database numbers in args.
 func (d *databases) place(db int, args [][]byte) (_ int, err error) {
 	for _, i := range databaseArgs(args) {
 		n, err := strconv.Atoi(string(args[i]))
 		if err != nil || n < 0 {
-			continue // the command says so
+			continue // the command itself reports the error
 		}
 		if n, err = d.own(n); err != nil {
 			return 0, err
@@ -74,8 +73,7 @@ func (d *databases) own(db int) (int, error) {
 	return i, nil
 }
 
-// databaseArgs returns the indexes of the arguments that are numbers of databases. The command has the right number of
-// arguments.
+// databaseArgs returns the indexes of the arguments that are database numbers. The command's arity must be valid.
 func databaseArgs(args [][]byte) (indexes []int) {
 	switch name := args[0]; {
 	case is(name, "SWAPDB"):

@@ -41,7 +41,7 @@ func manifestIn(dir string) (string, error) {
 	}
 	var found []string
 	for _, e := range entries {
-		// Redis writes the next manifest under a name with temp- first, and macOS keeps attributes in files with a dot.
+		// Skip Redis's temporary manifests (temp-*) and the dot files in which macOS stores attributes.
 		if name := e.Name(); strings.HasSuffix(name, manifestSuffix) && !strings.HasPrefix(name, "temp-") &&
 			name[0] != '.' {
 			found = append(found, name)

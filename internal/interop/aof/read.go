@@ -26,12 +26,12 @@ type Handler interface {
 
 // Ignored counts the content of the files that Redis would not load either.
 type Ignored struct {
-	Modules int   // pieces of data of modules beside the keys
-	CutOff  int64 // bytes of a last command or transaction that was not written completely
-	Trailer int64 // bytes behind a dump that are no commands
+	Modules int   // auxiliary module records, stored outside keys
+	CutOff  int64 // bytes in a truncated final command or transaction
+	Trailer int64 // bytes after a dump that are not commands
 }
 
-// Read reads files as Redis does at its start. progress is given all bytes that were read.
+// Read reads files as Redis does at startup. It copies all bytes read to progress.
 func Read(files []string, h Handler, progress io.Writer) (ignored Ignored, err error) {
 	for i, name := range files {
 		r := reader{
@@ -55,10 +55,10 @@ type reader struct {
 	to       Handler
 	ignored  *Ignored
 	progress io.Writer
-	isLog    bool // by its name: it may be empty, and only commands follow a dump
+	isLog    bool // an AOF, judging by its name: may be empty, and only commands follow a dump
 
 	in          *bufio.Reader
-	size, taken int64 // of the file, and what of it has come into the buffer
+	size, taken int64 // file size, and bytes read into the buffer
 	db          int
 }
 
@@ -137,7 +137,7 @@ func (r *reader) dump(f *rdb.File) error {
 	return nil
 }
 
-// indexes passes on the search indexes that a dump has had since the last call.
+// indexes passes the handler any search indexes read from f since the last call.
 func (r *reader) indexes(f *rdb.File) error {
 	for ; len(f.Indexes) > 0; f.Indexes = f.Indexes[1:] {
 		for _, x := range rebuild.IndexesInFile(f.Indexes[0]) {
@@ -149,7 +149,7 @@ func (r *reader) indexes(f *rdb.File) error {
 	return nil
 }
 
-// commands reads to the end of the file. A transaction counts when it is complete.
+// commands reads commands until the end of the file. It passes on a transaction only once it is complete.
 func (r *reader) commands() error {
 	in := resp.NewReader(r.in, rdb.BufferSize)
 	var queued [][][]byte

@@ -34,7 +34,7 @@ type Replay struct {
 	index   uint64
 	dbs     databases
 
-	calls []fsm.Call // that wait to be executed
+	calls []fsm.Call // queued for execution
 	bytes int
 }
 
@@ -43,7 +43,7 @@ type Refusal struct {
 	DB      int
 	Args    [][]byte
 	Unknown bool   // there is no such command here
-	Error   string // of the others
+	Error   string // the error text, unless Unknown
 }
 
 // Limits of the commands that are executed together.
@@ -56,7 +56,7 @@ const (
 // work remains. In a cluster, expiry sweeps perform these steps.
 const indexStep = "index step"
 
-// NewReplay makes a keyspace in an empty directory. rejected learns of the commands that fail.
+// NewReplay creates a keyspace in an empty directory. It calls refused for each command that fails.
 func NewReplay(dir string, refused func(Refusal)) (*Replay, error) {
 	table, err := command.NewTable()
 	if err != nil {
@@ -93,7 +93,7 @@ func NewReplay(dir string, refused func(Refusal)) (*Replay, error) {
 // Close closes the keyspace. The caller removes the directory.
 func (r *Replay) Close() error { return r.state.Close() }
 
-// Key is part of Handler.
+// Key implements Handler.
 func (r *Replay) Key(e *rdb.Entry) error {
 	if write := rebuild.LargeModule(e.Value); write != nil {
 		return write(func(args ...[]byte) error {
@@ -116,12 +116,12 @@ func (r *Replay) Key(e *rdb.Entry) error {
 	return r.Command(e.DB, [][]byte{[]byte("PEXPIREAT"), e.Key, strconv.AppendInt(nil, e.ExpireAt, 10)})
 }
 
-// Library is part of Handler.
+// Library implements Handler.
 func (r *Replay) Library(source []byte) error {
 	return r.Command(0, [][]byte{[]byte("FUNCTION"), []byte("LOAD"), []byte("REPLACE"), source})
 }
 
-// Index is part of Handler.
+// Index implements Handler.
 func (r *Replay) Index(x *rebuild.Index) error {
 	for _, args := range x.Commands() {
 		if err := r.Command(0, args); err != nil {
@@ -131,7 +131,7 @@ func (r *Replay) Index(x *rebuild.Index) error {
 	return nil
 }
 
-// Command is part of Handler.
+// Command implements Handler.
 func (r *Replay) Command(db int, args [][]byte) error {
 	args = translate(args)
 	if args == nil {

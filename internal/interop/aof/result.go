@@ -105,7 +105,7 @@ func (r *Replay) entry(db int, key []byte) (*rdb.Entry, error) {
 	}
 	e := &rdb.Entry{DB: r.dbs.ofFiles[db], Key: key, ExpireAt: max(at.Int, 0)}
 	dump, err := r.read(db, "DUMP", key)
-	if err != nil && r.state.Err() == nil { // it is too large; without a value it is left out
+	if err != nil && r.state.Err() == nil { // too large to dump; an entry without a value is skipped
 		return e, nil
 	}
 	if payload := text(&dump); err == nil {

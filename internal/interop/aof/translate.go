@@ -18,7 +18,7 @@ func translate(args [][]byte) [][]byte {
 	return args
 }
 
-// librariesOfOurVersion returns a payload of FUNCTION DUMP as FUNCTION RESTORE takes it here.
+// librariesOfOurVersion re-encodes a FUNCTION DUMP payload in the version that Redoubt's FUNCTION RESTORE accepts.
 func librariesOfOurVersion(payload []byte) []byte {
 	sources, err := rdb.LaterFunctions(payload)
 	if err != nil {

@@ -18,8 +18,8 @@ import (
 // Options configure a comparison.
 type Options struct {
 	Here, There remote.Server
-	Moved       map[int]int   // the databases here, by those there, unless they are the same
-	Tolerance   time.Duration // by which expiry times may differ
+	Moved       map[int]int   // maps the other side's databases to local ones, where they differ
+	Tolerance   time.Duration // allowed difference between expiry times
 	// Settle is the time for which a key must stay unchanged before a difference counts, because writes take time to
 	// replicate.
 	Settle   time.Duration
@@ -27,12 +27,12 @@ type Options struct {
 	Progress func(keys int)
 }
 
-// Difference is a key, a library or a search index that is not the same.
+// Difference is a key, library or search index that differs between the two sides.
 type Difference struct {
-	DB      int // here, or OfLibrary, or OfIndex
+	DB      int // the local database, OfLibrary or OfIndex
 	Name    string
 	What    string
-	Changes bool // both sides changed it all the time, so that it may well be the same
+	Changes bool // it kept changing on both sides, so the difference may be spurious
 }
 
 // Values of Difference.DB for differences that do not concern a key.
@@ -54,7 +54,7 @@ type comparison struct {
 	Options
 	Counts
 	here, there *side
-	db          int // that is selected here
+	db          int // the selected local database
 
 	suspects     []suspect
 	suspectBytes int
@@ -86,7 +86,7 @@ func Compare(ctx context.Context, o Options) (Counts, error) {
 	return c.Counts, err
 }
 
-// both does something on both sides at the same time.
+// both calls do on both sides concurrently.
 func (c *comparison) both(do func(*side) error) error {
 	var here error
 	var done sync.WaitGroup

@@ -65,7 +65,7 @@ func appendCanonical(b []byte, value any) []byte {
 	return fmt.Appendf(b, "%v,", value)
 }
 
-// suggestions reads a dictionary. Only DUMP tells its weights, in an order that differs between servers.
+// suggestions reads a suggestion dictionary. Only DUMP exposes its weights, in an order that differs between servers.
 func (r *reading) suggestions() {
 	r.call(firstPage.bytes, func(reply any) error {
 		payload, err := redis.Bytes(reply, nil)
@@ -102,7 +102,7 @@ func (r *reading) filter() {
 	})
 }
 
-// filterBits reads the bit array from an iterator on. The digest does not depend on where the server ends its chunks.
+// filterBits reads the bit array, starting at iterator. The digest does not depend on the server's chunk boundaries.
 func (r *reading) filterBits(h *bloomtype.Header, iterator uint64, bits *xxhash.Digest) {
 	left := h.Remaining(iterator - 1)
 	if left == 0 {

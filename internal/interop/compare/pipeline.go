@@ -13,9 +13,9 @@ import (
 type call struct {
 	key   string
 	args  []any
-	bytes int                   // about the size of the reply, if that is large
+	bytes int                   // estimated reply size, if large
 	then  func(reply any) error // may add more calls
-	torn  func()                // is called instead if the key has gone, got another type or moved to another node
+	torn  func()                // called instead if the key was deleted, changed type or moved to another node
 }
 
 // pipeline sends calls in rounds until none is left.
@@ -38,7 +38,7 @@ func (p *pipeline) run() error {
 	for len(p.waiting) > 0 {
 		round := make(map[string][]call)
 		for bytes := 0; len(p.waiting) > 0 && bytes < roundBytes; {
-			// The latest first, so that few values are read at a time.
+			// Take the newest calls first, so that few values are in progress at once.
 			last := len(p.waiting) - 1
 			c := p.waiting[last]
 			p.waiting[last], p.waiting = call{}, p.waiting[:last]
@@ -55,7 +55,8 @@ func (p *pipeline) run() error {
 	return nil
 }
 
-// exchange sends calls to a master while it reads the replies: a server may stop reading while they are not taken.
+// exchange sends calls to a master and reads the replies concurrently, because a server may stop reading until its
+// replies are consumed.
 func (p *pipeline) exchange(addr string, calls []call) error {
 	conn, err := p.conn(addr)
 	if err != nil {
@@ -101,7 +102,7 @@ func (s *side) ask(key string, args []any, then func(reply any) error) (torn boo
 	return torn, err
 }
 
-// page is how many elements a call asks for, and how many bytes they are expected to have.
+// page holds the number of elements that a call requests and their expected size in bytes.
 type page struct{ count, bytes int }
 
 // Limits of a page.
@@ -110,7 +111,7 @@ const (
 	pageMax   = 1000
 )
 
-// firstPage is small: it shows how large the elements are. Most values end in it.
+// firstPage is small, because the element size is not yet known. Most values fit in it.
 var firstPage = page{count: 16, bytes: 16 << 10}
 
 // next returns the page that follows a page of the given size in bytes.
@@ -127,7 +128,7 @@ func bytesOf(items [][]byte) (n int) {
 	return n
 }
 
-// scanned returns cursor and items of a page of HSCAN, SSCAN or ZSCAN, where group items are an element.
+// scanned parses an HSCAN, SSCAN or ZSCAN reply in which each element spans group items.
 func scanned(reply any, group int) (cursor string, items [][]byte, err error) {
 	var list []any
 	err = redisreply.Unpack(reply, &cursor, &list)
@@ -137,7 +138,7 @@ func scanned(reply any, group int) (cursor string, items [][]byte, err error) {
 	return cursor, items, err
 }
 
-// fieldTimesCall returns the call for the expiry times of fields, each of which comes before its value.
+// fieldTimesCall builds an HPEXPIRETIME call for items, which holds alternating fields and values.
 func fieldTimesCall(key string, items [][]byte) []any {
 	args := []any{"HPEXPIRETIME", key, "FIELDS", len(items) / 2}
 	for i := 0; i < len(items); i += 2 {
@@ -146,7 +147,7 @@ func fieldTimesCall(key string, items [][]byte) []any {
 	return args
 }
 
-// fieldTimes returns the expiry times of such fields, or none if the hash has changed.
+// fieldTimes returns the expiry times of the fields in items, or none if the hash has changed.
 func (s *side) fieldTimes(key string, items [][]byte) (times []int64, err error) {
 	_, err = s.ask(key, fieldTimesCall(key, items), func(reply any) (err error) {
 		times, err = redis.Int64s(reply, nil)

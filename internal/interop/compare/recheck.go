@@ -21,7 +21,7 @@ type suspect struct {
 	here, there seen
 }
 
-// seen is the summary that a side has had since a certain time.
+// seen records a key's summary on one side, and when that summary was first observed.
 type seen struct {
 	summary
 	since time.Time

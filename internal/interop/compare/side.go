@@ -21,11 +21,11 @@ type side struct {
 	moved   bool // slots is out of date
 
 	runID         string
-	dbs           []int // that have keys
+	dbs           []int // non-empty databases
 	hasExpireTime bool  // since Redis 7.0
 	hasFieldTimes bool  // since Redis 7.4 and Valkey 9
-	db            int   // that the connections have selected
-	isEmpty       bool  // it does not have the database that is compared
+	db            int   // the database selected on conns
+	isEmpty       bool  // the server lacks the database being compared
 }
 
 // none is a database that no server has.
@@ -60,7 +60,7 @@ func (s *side) conn(addr string) (redis.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	// where it is known, the comparison does not change which keys are evicted
+	// Where supported, this keeps the comparison from affecting eviction.
 	_, _ = conn.Do("CLIENT", "NO-TOUCH", "ON")
 	s.conns[addr] = conn
 	if s.db != 0 {
@@ -77,7 +77,7 @@ func (s *side) do(addr, command string, args ...any) (any, error) {
 	return conn.Do(command, args...)
 }
 
-// open finds the masters, their databases and what commands they have.
+// open discovers the masters, their databases and the supported commands.
 func (s *side) open() error {
 	conn, err := s.conn(s.Addr)
 	if err != nil {
@@ -108,7 +108,7 @@ func (s *side) open() error {
 	return err
 }
 
-// findMasters asks the server who has which slots.
+// findMasters refreshes the slot assignment and the list of masters.
 func (s *side) findMasters() error {
 	conn, err := s.conn(s.Addr)
 	if err == nil {
@@ -145,7 +145,7 @@ func (s *side) use(db int) error {
 	return nil
 }
 
-// scan calls take with all keys of the database. Redis may name a key twice.
+// scan calls take with each page of keys in the database. Redis may return a key twice.
 func (s *side) scan(take func(keys []string) error) error {
 	if s.isEmpty {
 		return nil
@@ -169,7 +169,7 @@ func (s *side) scan(take func(keys []string) error) error {
 	return nil
 }
 
-// missing returns those of the keys that do not exist.
+// missing returns the subset of keys that do not exist on this side.
 func (s *side) missing(keys []string) (missing []string, err error) {
 	if s.isEmpty {
 		return keys, nil

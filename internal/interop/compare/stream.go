@@ -66,7 +66,7 @@ func (r *reading) pending(group, from string) {
 	}, "XPENDING", r.key, group, from, "+", pageMax)
 }
 
-// after returns the id that follows one, if there is any. Redis before 6.2 has no ranges that exclude their start.
+// after returns the successor of id, if any. Redis before 6.2 does not support exclusive ranges.
 func after(id []byte) (next string, ok bool) {
 	var ms, seq uint64
 	if _, err := fmt.Sscanf(string(id), "%d-%d", &ms, &seq); err != nil {

@@ -46,7 +46,7 @@ var partNames = [fieldTimes]string{
 // noKey is the expiry time of a key or a field that does not exist.
 const noKey = -2
 
-// reading makes the summary of a key, by calls in a pipeline.
+// reading computes a key's summary using pipelined calls.
 type reading struct {
 	*summary
 	pipe *pipeline
@@ -71,7 +71,7 @@ func (r *reading) call(bytes int, then func(reply any) error, args ...any) {
 	r.pipe.add(call{key: r.key, args: args, bytes: bytes + len(r.key), then: then, torn: func() { r.torn = true }})
 }
 
-// add adds an element to the digest of a part. Elements that have an order come with their place.
+// add adds an element to a part's digest. For ordered elements, place is the element's position.
 func (r *reading) add(part int, place int64, items ...[]byte) {
 	var h xxhash.Digest
 	h.ResetWithSeed(uint64(place))
@@ -182,7 +182,7 @@ func (r *reading) members(items [][]byte) error {
 	return nil
 }
 
-// scores takes scores as numbers: versions of Redis print them differently.
+// scores digests scores as numbers, because Redis versions format them differently.
 func (r *reading) scores(items [][]byte) error {
 	for item := range slices.Chunk(items, 2) {
 		score, err := strconv.ParseFloat(string(item[1]), 64)

@@ -37,7 +37,7 @@ func (m *master) reader(kind string) func(key []byte, to rebuild.Send) error {
 	return nil
 }
 
-// inPieces exports a collection. It starts again if the key gets another type meanwhile.
+// inPieces exports a collection. It starts over if the key's type changes during the export.
 func (m *master) inPieces(k key) error {
 	var err error
 	if k.kind != "string" {
@@ -55,7 +55,7 @@ func (m *master) inPieces(k key) error {
 	return nil
 }
 
-// retypedMax is how often a key is read again because its type has changed.
+// retypedMax limits the retries for a key whose type keeps changing.
 const retypedMax = 3
 
 func (m *master) collection(k key) error {
@@ -91,7 +91,7 @@ func (m *master) collection(k key) error {
 // firstPage is small, because nothing is known yet about the size of the elements.
 const firstPage = 16
 
-// nextPage returns how many elements to ask for after a page of count elements had these items.
+// nextPage returns how many elements to request next, given that a request for count elements returned items.
 func nextPage(count int, items [][]byte) int {
 	size := 0
 	for _, item := range items {

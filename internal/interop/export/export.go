@@ -37,7 +37,7 @@ type Options struct {
 	// Targets returns the database of the output for each database that has keys. It is called before anything is
 	// written.
 	Targets  func(dbs []int) (map[int]int, error)
-	Unknown  func(db int, key []byte, kind string) // learns of each key that is left out because of its type
+	Unknown  func(db int, key []byte, kind string) // called for each key skipped because of its type
 	Progress func(bytes int)
 }
 
@@ -50,7 +50,7 @@ type Result struct {
 
 	Indexes      []rebuild.Index
 	IndexesErr   error // why the server did not list its search indexes
-	HidesAliases bool  // the server does not tell the aliases of its indexes
+	HidesAliases bool  // the server does not report index aliases
 }
 
 // export is a run of Write.
@@ -58,8 +58,8 @@ type export struct {
 	Options
 	Result
 	out     *output
-	dbs     map[string][]int  // to export, by the address of the master
-	sources map[string]string // of the libraries, by their names
+	dbs     map[string][]int  // databases to export, by master address
+	sources map[string]string // library sources, by name
 }
 
 // Write writes the commands to w. The output ends with a whole command even after an error.
@@ -224,7 +224,7 @@ type output struct {
 	ctx      context.Context
 	w        *bufio.Writer
 	progress func(bytes int)
-	db       int // that the commands have selected
+	db       int // the database selected by the output so far
 	longest  int
 }
 

@@ -14,7 +14,7 @@ import (
 
 const (
 	pageMax   = 500     // keys or elements in one request
-	pageBytes = 4 << 20 // of values in one request, unless a single one is larger
+	pageBytes = 4 << 20 // value bytes per request, unless a single value is larger
 	// dumpMax is the size of the largest value that is written as one RESTORE. It stays well below the default of
 	// proto-max-bulk-len of a node.
 	dumpMax = 32 << 20
@@ -28,14 +28,14 @@ type master struct {
 	*Options
 	conn redis.Conn
 	out  *output
-	db   int // that conn has selected
-	keys int // that were written
+	db   int // the database selected on conn
+	keys int // number of keys written
 
 	hasExpireTime bool // since Redis 7.0
 	noFieldTimes  bool // the server does not know that fields of hashes can expire
 }
 
-// database exports a database as the database target.
+// database exports the keys in db, directing them to database target.
 func (m *master) database(db, target int) error {
 	if db != m.db {
 		if _, err := m.conn.Do("SELECT", db); err != nil {
@@ -67,12 +67,12 @@ func (m *master) scanPage(command string, args ...any) (next string, items [][]b
 	return next, items, err
 }
 
-// key is a key with its type and about the size of its value.
+// key holds a key's name, type and approximate value size.
 type key struct {
 	name    []byte
 	kind    string
 	size    int64
-	retyped int // how often the key was read in vain because its type had changed
+	retyped int // retries so far because the type changed
 }
 
 // page exports keys. Keys that were deleted in the meantime are omitted.

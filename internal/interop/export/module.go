@@ -26,7 +26,7 @@ func (m *master) document(key []byte, to rebuild.Send) error {
 	return to([]byte("JSON.SET"), key, []byte("$"), text)
 }
 
-// suggestions exports a dictionary. Only DUMP tells its weights.
+// suggestions exports a suggestion dictionary. Only DUMP exposes its weights.
 func (m *master) suggestions(key []byte, to rebuild.Send) error {
 	payload, err := redis.Bytes(m.conn.Do("DUMP", key))
 	if errors.Is(err, redis.ErrNil) {
@@ -38,7 +38,7 @@ func (m *master) suggestions(key []byte, to rebuild.Send) error {
 	return rebuild.Suggestions(to, key, rdb.ReadModule(payload))
 }
 
-// filter exports the parts that a Bloom filter has when its header is read.
+// filter exports a Bloom filter, omitting any parts added after its header is read.
 func (m *master) filter(key []byte, to rebuild.Send) error {
 	next, chunk, err := m.filterChunk(key, 0)
 	if next == 0 {

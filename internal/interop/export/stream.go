@@ -148,7 +148,7 @@ func parseID(text string) (id rdb.StreamID, err error) {
 	return id, err
 }
 
-// after returns the id that follows one, if there is any. Redis before 6.2 has no ranges that exclude their start.
+// after returns the successor of id, if any. Redis before 6.2 does not support exclusive ranges.
 func after(id rdb.StreamID) (next rdb.StreamID, ok bool) {
 	if id.Seq == math.MaxUint64 {
 		return rdb.StreamID{MS: id.MS + 1}, id.MS != math.MaxUint64

@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	// batchBytes is the size from which a batch is logged. Reads wait while it is applied.
+	// batchBytes is the size threshold for logging a batch. Reads wait while a batch is applied.
 	batchBytes = 512 << 10
 	// argBytes is the memory overhead per argument.
 	argBytes = 24

@@ -28,7 +28,7 @@ var errSlotsMove = errors.New("slots of the Redis Cluster are moving: following 
 // after another, and no slot is migrating in between.
 const settleTime = 3 * time.Second
 
-// awaitSettled delays the full copy after slots have moved, and returns an error if they move on meanwhile.
+// awaitSettled delays the full copy after slots have moved, and returns an error if they move again during the wait.
 func (t *turn) awaitSettled(ctx context.Context, before *following.Following, masters []following.Master) error {
 	same := slices.EqualFunc(masters, before.Copy.Masters, func(a, b following.Master) bool {
 		return a.Slots == b.Slots
@@ -54,7 +54,7 @@ type clusterNode struct {
 	slots            string
 }
 
-// nodes asks a node of a cluster, which is at an address, for all of them.
+// nodes returns the cluster's nodes as reported by CLUSTER NODES. addr is the address of s.
 func (s *source) nodes(addr string) (nodes []clusterNode, err error) {
 	text, err := redis.String(s.ask("CLUSTER", "NODES"))
 	if err != nil {
@@ -73,7 +73,7 @@ func (s *source) nodes(addr string) (nodes []clusterNode, err error) {
 		}
 		n.addr, _, _ = strings.Cut(words[1], "@")
 		if colon := strings.LastIndexByte(n.addr, ':'); n.myself {
-			n.addr = addr // it may not know its own
+			n.addr = addr // the node may not know its own address
 		} else if colon >= 0 {
 			n.addr = net.JoinHostPort(n.addr[:colon], n.addr[colon+1:])
 		}
@@ -83,7 +83,7 @@ func (s *source) nodes(addr string) (nodes []clusterNode, err error) {
 	return nodes, nil
 }
 
-// clusterMasters returns the masters that have slots, in the order of these.
+// clusterMasters returns the masters that own slots, sorted by their first slot.
 func (s *source) clusterMasters(addr string) (masters []following.Master, err error) {
 	nodes, err := s.nodes(addr)
 	if err != nil {
@@ -137,7 +137,7 @@ func (s *source) checkSlots(slots string) error {
 // slotSet is a set of hash slots.
 type slotSet [fsm.Slots]bool
 
-// add adds slots as CLUSTER NODES lists them. The set must have none of them.
+// add adds slots given in CLUSTER NODES format. It fails if any is already in the set.
 func (set *slotSet) add(slots string) error {
 	for word := range strings.FieldsSeq(slots) {
 		if strings.HasPrefix(word, "[") {
@@ -156,5 +156,5 @@ func (set *slotSet) add(slots string) error {
 	return nil
 }
 
-// has reports whether a key is in one of the slots. The nil set has all.
+// has reports whether key's slot is in the set. A nil set contains every slot.
 func (set *slotSet) has(key []byte) bool { return set == nil || set[fsm.Slot(key)] }

@@ -33,7 +33,7 @@ type stream struct {
 	offset int64
 	db     int
 	multi  bool     // a transaction has begun
-	left   int      // bytes that it may still take
+	left   int      // bytes remaining of transactionMax
 	args   [][]byte // reused
 }
 
@@ -84,7 +84,7 @@ func (l *link) commands(out *batcher) error {
 	}
 }
 
-// next reads a command. Empty lines before it count for the offset.
+// next reads a command. Preceding empty lines count towards the offset.
 func (s *stream) next() ([][]byte, error) {
 	begin := s.in.Offset()
 	clear(s.args)
@@ -147,7 +147,7 @@ func (s *stream) step(args [][]byte) (step following.Step, err error) {
 		return step, errFlushed
 	case is(name, "PING"), is(name, "REPLCONF"), is(name, "CLUSTER"):
 	case is(name, "PUBLISH") && string(second) == "__sentinel__:hello":
-		// Sentinels that watch this cluster would believe it
+		// Dropped, because it would mislead Sentinels that monitor this cluster.
 	case s.index > 0 && following.ChangesIndexes(args): // every master has all indexes
 	case is(name, "FUNCTION") && s.index > 0, is(name, "SCRIPT") && is(second, "FLUSH") && s.masters > 1:
 	default:

@@ -13,11 +13,11 @@ import (
 )
 
 const (
-	// cutOverPatience is how long a cut-over waits for an answer of a server, and for any progress of the cluster.
+	// cutOverPatience is how long a cut-over waits for a server to reply, or for the cluster to make progress.
 	cutOverPatience = 10 * time.Second
 	// cutOverLook is the interval at which a cut-over checks the progress.
 	cutOverLook = 5 * time.Millisecond
-	// quietFor is the least time for which a cut-over watches a source without a fence for writes.
+	// quietFor is the minimum time that a cut-over spends watching an unfenced source for writes.
 	quietFor = 500 * time.Millisecond
 )
 
@@ -64,7 +64,7 @@ func (f *Follower) CatchUp(ctx context.Context) (Goal, error) {
 		return last, err
 	}
 	for i := range min(len(first), len(last)) {
-		// The offset also grows by pings, and the count of changes also falls when the server saves.
+		// Check both: pings also advance the offset, and a save also lowers the change count.
 		if last[i].unfenced != "" && last[i].offset != first[i].offset && last[i].changes != first[i].changes {
 			return last, fmt.Errorf("clients still write to the source, and %s", last[i].unfenced)
 		}

@@ -26,15 +26,15 @@ const (
 	pauseTimeout = 2 * time.Second
 	// chainMax bounds the number of replicas between the cluster and the master that takes the writes.
 	chainMax = 8
-	// peersMax bounds the number of replicas that are remembered of a master.
+	// peersMax limits the number of replicas remembered per master.
 	peersMax = 16
 )
 
 // masterStatus is the state of one master of the source.
 type masterStatus struct {
-	id       string   // of the replication stream
-	offset   int64    // in that stream
-	changes  int64    // of keys since the last save
+	id       string   // replication ID
+	offset   int64    // replication offset
+	changes  int64    // key changes since the last save
 	replicas []string // their addresses
 	unfenced string   // why writes may follow the offset; "": they are refused
 }
@@ -43,7 +43,7 @@ type masterStatus struct {
 // accepts writes, which shares the same replication stream. On error it returns the status of the last server that
 // reported an offset in that stream.
 func (f *Follower) inspect(ctx context.Context, m following.Master) (masterStatus, error) {
-	var below masterStatus // of the last replica
+	var below masterStatus // status of the previous replica in the chain
 	for range chainMax {
 		now, above, err := f.inspectOne(ctx, &m)
 		switch {
@@ -72,7 +72,7 @@ func (f *Follower) inspectOne(ctx context.Context, m *following.Master) (now mas
 	if err != nil {
 		return now, "", fmt.Errorf("%w: %w", errNoAnswer, err)
 	}
-	now.unfenced = s.unfenced(m.Addr) // before the offset, which is final only behind a fence
+	now.unfenced = s.unfenced(m.Addr) // check first: the offset is final only if the fence precedes it
 	info, err := redisreply.ToInfo(s.ask("INFO", "default"))
 	if err != nil {
 		return now, "", fmt.Errorf("%w: %w", errNoAnswer, err)

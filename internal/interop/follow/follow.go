@@ -44,7 +44,7 @@ import (
 	"redoubt/internal/system/dial"
 )
 
-// Engine is the node: see server.Engine, whose method Do is behind ForNode.
+// Engine is the follower's interface to the node. See server.Engine; ForNode wraps its Do method.
 type Engine interface {
 	ForNode(req *fsm.Request) error
 	Settings() fsm.Settings
@@ -64,11 +64,11 @@ type Follower struct {
 	Node   uint64
 	Engine Engine
 	Table  *command.Table
-	Login  func() Login // is asked for each connection
+	Login  func() Login // called for each connection
 	Log    *zap.Logger
 	Dialer dial.Dialer
 
-	logged    string   // the last problem in the log of this node
+	logged    string   // the last problem that this node logged
 	masterIDs []string // the replication ids that this node was last connected to
 }
 
@@ -86,7 +86,7 @@ const (
 // Run connects to the source whenever the cluster has one and no other node does, until ctx ends.
 func (f *Follower) Run(ctx context.Context) {
 	var calls, term uint64
-	var since time.Time // nothing was logged about following since then
+	var since time.Time // no following activity has been logged since this time
 	var spread time.Duration
 	for sleep(ctx, watchInterval) {
 		state := f.Engine.Settings().Following
@@ -146,5 +146,5 @@ func (f *Follower) do(call fsm.Call) (resp.Reply, error) {
 	return req.Replies[0], nil
 }
 
-// sleep waits for some time. It returns false if ctx ends before.
+// sleep waits for d. It returns false if ctx is done.
 func sleep(ctx context.Context, d time.Duration) bool { return await.Sleep(ctx, d) && ctx.Err() == nil }

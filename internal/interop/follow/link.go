@@ -28,8 +28,8 @@ const (
 	readTimeout = time.Minute
 	// readBytes is the read buffer size.
 	readBytes = 256 << 10
-	// valkeyVersion tells Valkey which files the replica can read. Without it, it refuses to send hashes whose fields
-	// expire.
+	// valkeyVersion is announced to Valkey to indicate which RDB files this replica can read. Otherwise Valkey refuses
+	// to send hashes with expiring fields.
 	valkeyVersion = "9.0.0"
 	// samplesMax bounds the number of remembered offsets of a master that the cluster has not reached yet.
 	samplesMax = 1024
@@ -52,15 +52,15 @@ type link struct {
 	in     *bufio.Reader
 
 	asking await.Mutex
-	asked  *source // another connection, for questions; nil: there is none
+	asked  *source // second connection, for queries; may be nil
 	hangUp context.CancelFunc
 
 	applied, received    atomic.Int64 // offsets; negative while keys are loaded
 	heardAt, read, total atomic.Int64 // see following.Link
 
 	mu      sync.Mutex
-	samples []sample  // that were not applied when last looked at
-	waiting time.Time // since then the master has not answered; zero: it has
+	samples []sample  // offsets not yet applied as of the last check
+	waiting time.Time // when the wait for the master's reply began; zero if it replied
 }
 
 // sample is an offset that the master had at a time.
@@ -117,7 +117,7 @@ func (l *link) line() (string, error) {
 	}
 }
 
-// connect makes the node a replica of the master. With whole it asks for all keys.
+// connect makes the node a replica of the master. If whole is set, it requests a full sync.
 func (l *link) connect(ctx context.Context, whole bool) error {
 	if l.conn != nil {
 		l.conn.Close()
@@ -160,7 +160,7 @@ func (l *link) takeAnswer(answer string, mayGoOn bool) error {
 	words := strings.Fields(following.Printable(answer))
 	m := &l.master
 	if words[0] == "+CONTINUE" && mayGoOn {
-		if len(words) > 1 { // it has another id since it has become a master
+		if len(words) > 1 { // the server's ID changes when it is promoted
 			m.ID = words[1]
 		}
 		l.applied.Store(m.Offset)
@@ -181,7 +181,7 @@ func (l *link) takeAnswer(answer string, mayGoOn bool) error {
 	return fmt.Errorf("it answers PSYNC with %.200s", answer)
 }
 
-// run logs what the master sends, until that fails. While one batch is logged, the next one is read.
+// run logs the master's stream until an error occurs. It reads the next batch while the previous one is being logged.
 func (l *link) run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -191,7 +191,7 @@ func (l *link) run(ctx context.Context) error {
 	go func() {
 		defer close(batches)
 		readErr = l.readAll(out)
-		_ = out.flush() // what a master has sent before its end counts; the error is that of ctx
+		_ = out.flush() // keep what arrived before the failure; flush fails only if ctx is done
 	}()
 	for b := range batches {
 		if err := l.logBatch(ctx, b); err != nil {

@@ -24,7 +24,7 @@ type loader struct {
 	out     *batcher
 	offset  int64
 	seen    keyFilter
-	version uint32 // of the cluster
+	version uint32 // cluster version
 }
 
 // lacksType reports whether a serialised value is of a type that the cluster does not have yet.
@@ -159,7 +159,7 @@ func (l *loader) keyStep(p *rdb.Piece) following.Step {
 		return l.out.loss(following.KeyLoss(p.DB, p.Key, loss))
 	}
 	s := following.Step{Kind: following.StepKey, DB: p.DB, ExpireAt: p.ExpireAt, Args: [][]byte{l.out.keep(p.Key), nil}}
-	if len(p.Value) <= pieceBytesMax { // otherwise the log finds it too large without seeing it
+	if len(p.Value) <= pieceBytesMax { // a larger value is omitted, and rejected as too large when applied
 		s.Args[1] = l.out.keep(p.Value)
 	}
 	if p.Continues {
@@ -170,7 +170,7 @@ func (l *loader) keyStep(p *rdb.Piece) following.Step {
 	return s
 }
 
-// filterBytes is the size of the filters of all masters. With ten million keys, one in a hundred is looked up.
+// filterBytes is the total size of all masters' key filters. With ten million keys, 1% need a lookup.
 const filterBytes = 16 << 20
 
 // keyFilter is a Bloom filter that proves keys to be new, which saves a lookup. An RDB file should contain each key

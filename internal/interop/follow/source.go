@@ -21,7 +21,8 @@ const (
 	dialTimeout, commandTimeout = 3 * time.Second, 15 * time.Second
 )
 
-// ErrRedoubt is why a node of Redoubt is not followed: it may be one of this cluster, under another address.
+// ErrRedoubt means that the source is a Redoubt node. It is rejected because it could be a member of this cluster under
+// another address.
 var ErrRedoubt = errors.New("it is a node of Redoubt, and only Redis and Valkey can be followed")
 
 // source is a connection to a server at which the node has logged in.
@@ -30,11 +31,11 @@ type source struct {
 	client   redis.Conn
 	password string
 	cluster  bool // it is a node of a Redis Cluster
-	major    int  // the first number of its version; 0: not known
+	major    int  // major version; 0 if unknown
 	clamps   bool // it limits ENTRIESREAD of XGROUP, as Redis does since 8.2.2
 }
 
-// Check returns why the server at an address cannot be followed by this node.
+// Check returns an error if this node cannot follow the server at addr.
 func (f *Follower) Check(ctx context.Context, addr string) error {
 	masters, err := f.masters(ctx, addr)
 	for i := 0; err == nil && i < len(masters); i++ {
@@ -48,7 +49,7 @@ func (f *Follower) Check(ctx context.Context, addr string) error {
 func (s *source) checkTakesReplica() error {
 	var psync []any
 	if s.major >= 7 {
-		// A server checks the rights only if the number of arguments is right, but older ones would start a full sync.
+		// Permissions are checked only if the arity is valid. Older servers would start a full sync on these arguments.
 		psync = []any{"?", "no-offset"}
 	}
 	refusals := []redisreply.Cause{redisreply.NoPerm, redisreply.NoMasterLink, redisreply.UnknownCommand}
@@ -111,7 +112,7 @@ func (f *Follower) openWith(ctx context.Context, addr string, logIn func(*source
 		s.Conn = tls.Client(conn, cfg)
 	}
 	s.client = redis.NewConn(s.Conn, commandTimeout, commandTimeout)
-	// For the handshake of TLS; it fails only if the connection is closed.
+	// Bound the TLS handshake. SetDeadline fails only if the connection is closed.
 	_ = conn.SetDeadline(time.Now().Add(commandTimeout))
 	if err = logIn(s, login); err == nil {
 		err = s.identify()
@@ -123,7 +124,7 @@ func (f *Follower) openWith(ctx context.Context, addr string, logIn func(*source
 	return s, nil
 }
 
-// ask sends a command and returns its reply. An error does not have the password, which a server may repeat.
+// ask sends a command and returns its reply. It redacts the password from errors, since a server may echo it.
 func (s *source) ask(name string, args ...any) (any, error) {
 	reply, err := s.client.Do(name, args...)
 	var refusal redis.Error
@@ -171,9 +172,9 @@ func (s *source) logInIfAsked(login Login) error {
 func (s *source) identify() error {
 	info, err := redisreply.ToInfo(s.ask("INFO", "server"))
 	mode, version := info.Text("redis_mode")+info.Text("server_mode"), info.Text("redis_version")
-	valkey := false // in INFO, it has the version of Redis 7.2
+	valkey := false // Valkey reports itself as Redis 7.2 in INFO
 	if redisreply.Is(err, redisreply.NoPerm, redisreply.UnknownCommand) {
-		// A user for replicas need not have the right to INFO.
+		// A replication user may lack permission to run INFO.
 		if _, err = s.ask("RAFT"); !redisreply.Is(err, redisreply.UnknownCommand) &&
 			redisreply.Is(err, redisreply.Any) {
 			return ErrRedoubt

@@ -91,7 +91,7 @@ func (t *turn) setProblem(text string) {
 	t.problem.Store(&text)
 }
 
-// report logs how the connections are doing. With release, other nodes may have a turn.
+// report logs the status of the connections. If release is set, another node may take over.
 func (t *turn) report(release bool) {
 	state := following.Link{Problem: *t.problem.Load(), Release: release}
 	if links := t.links.Load(); links != nil {
@@ -112,7 +112,7 @@ func (t *turn) log(ctx context.Context, call func() fsm.Call) (resp.Reply, error
 		switch {
 		case errors.Is(err, nodeinfo.ErrCorrupt):
 			return reply, err
-		case err != nil: // there is no leader, or there was another one
+		case err != nil: // there is no leader, or the leader changed
 		case reply.Cause == resp.CauseDiskFull:
 			t.setProblem("waits for free disk space")
 			if !waited {

@@ -233,7 +233,7 @@ func (o *Options) dialMaster() (redis.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	// If the node does not tell, the first write shows whether it is the leader.
+	// If this query fails, the first write reveals whether the node is the leader.
 	slots, _ := remote.ReadSlots(conn, o.To.Addr)
 	masters := slots.Masters(o.To.Addr)
 	if len(masters) == 1 && masters[0] == o.To.Addr {

@@ -21,7 +21,7 @@ type skipReport struct {
 	unknown int            // items that --skip-unknown accepts
 	failed  int            // items that are damaged, too large or refused
 
-	lacks map[string]bool // the types of modules that the version of the cluster does not have
+	lacks map[string]bool // module types that the cluster version does not support
 }
 
 // moduleData is the category for auxiliary module data, which is stored outside keys.
@@ -103,8 +103,8 @@ func (l *skipReport) valueOf(e *rdb.Entry) (v *rdb.Value, ok bool) {
 	return v, true
 }
 
-// report lists what was omitted, and returns an error if the import is incomplete. With skip, unknown items are no
-// error.
+// report lists what was omitted, and returns an error if the import is incomplete. If skip is set, unknown items are
+// not an error.
 func (l *skipReport) report(skip bool) error {
 	for _, what := range slices.Sorted(maps.Keys(l.counts)) {
 		if l.counts[what] > 0 {

@@ -53,7 +53,7 @@ type sentKey struct {
 	failed  bool
 }
 
-// Key is part of aof.Handler.
+// Key implements aof.Handler.
 func (i *importer) Key(e *rdb.Entry) (err error) {
 	v, ok := i.left.valueOf(e)
 	if !ok {
@@ -89,7 +89,7 @@ func (i *importer) Key(e *rdb.Entry) (err error) {
 	return err
 }
 
-// Library is part of aof.Handler.
+// Library implements aof.Handler.
 func (i *importer) Library(source []byte) error {
 	if err := i.flush(); err != nil {
 		return err
@@ -103,7 +103,8 @@ func (i *importer) Library(source []byte) error {
 	return err
 }
 
-// Index is part of aof.Handler. An index that exists is kept, since a refusal of the new definition would leave none.
+// Index implements aof.Handler. It keeps an existing index, since none would remain if the new definition were
+// rejected.
 func (i *importer) Index(x *rebuild.Index) error {
 	switch {
 	case i.left.lacks[rdb.IndexType]:
@@ -148,7 +149,7 @@ func (i *importer) use(db int) error {
 	return i.send([]byte("SELECT"), rebuild.Decimal(int64(db)))
 }
 
-// Command is part of aof.Handler. It fails, because the file had no commands in the first pass.
+// Command implements aof.Handler. It fails, because the first pass found no commands in the file.
 func (i *importer) Command(int, [][]byte) error {
 	return errors.New("the file has changed while it was read")
 }
@@ -175,7 +176,7 @@ func (i *importer) send(args ...[]byte) error {
 	return i.conn.Send(string(args[0]), list...)
 }
 
-// flush reads all replies, also after an error, because the node may have executed the later commands.
+// flush reads all replies, even after an error, because the node may have executed the later commands.
 func (i *importer) flush() error {
 	first := i.conn.Flush()
 	for _, key := range i.pending {

@@ -7,7 +7,7 @@ import (
 	"redoubt/internal/datatype/bloomtype"
 )
 
-// filter is String for a Bloom filter.
+// filter is like String, but for a Bloom filter.
 func filter(to Send, key []byte, f *bloomtype.Serialised, at int64) error {
 	if err := to([]byte("DEL"), key); err != nil {
 		return err
@@ -28,8 +28,8 @@ func FilterHeader(to Send, key []byte, h *bloomtype.Header) error {
 	return to([]byte("BF.LOADCHUNK"), key, Decimal(1), h.Append(nil))
 }
 
-// FilterBits sends commands that fill in the bit array of such a filter from an offset on, within one part. It leaves
-// long runs of zeros out.
+// FilterBits sends commands that fill a Bloom filter's bit array starting at offset. The bits must lie within one part
+// of the filter. Long runs of zeros are skipped.
 func FilterBits(to Send, key []byte, offset uint64, bits []byte) error {
 	for piece := range slices.Chunk(bits, batchBytes) {
 		offset += uint64(len(piece))

@@ -50,7 +50,7 @@ func (x *Index) Commands() (all [][][]byte) {
 	for _, group := range slices.Sorted(maps.Keys(x.Synonyms)) {
 		for terms := range slices.Chunk(x.Synonyms[group], synonymsPerCall) {
 			call := words{"FT.SYNUPDATE", x.Name, group}
-			call.addIf(strings.EqualFold(terms[0], "SKIPINITIALSCAN"), terms[0]) // the first is taken for the option
+			call.addIf(strings.EqualFold(terms[0], "SKIPINITIALSCAN"), terms[0]) // one copy is read as the option
 			add(append(call, terms...)...)
 		}
 	}
@@ -69,7 +69,7 @@ func (w *words) addIf(holds bool, option ...string) {
 	}
 }
 
-// addList adds an option whose values follow their number.
+// addList adds an option, followed by the value count and the values.
 func (w *words) addList(option string, values []string) {
 	w.add(option, strconv.Itoa(len(values)))
 	w.add(values...)
@@ -81,7 +81,7 @@ func (w *words) addSource(option, name string) {
 	w.addIf(name != "" && name != "__language" && name != "__payload", option, name)
 }
 
-// addPlace adds the beginning of a field.
+// addPlace starts a field definition with its identifier and, if different, its name.
 func (w *words) addPlace(identifier, name string) {
 	w.add(identifier)
 	w.addIf(name != identifier, "AS", name)

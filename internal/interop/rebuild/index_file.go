@@ -9,7 +9,7 @@ import (
 	"redoubt/internal/redis/rdb"
 )
 
-// The encodings of rdb.IndexType, each named after what it has added.
+// The encoding versions of rdb.IndexType, each named after the feature it introduced.
 const (
 	encodingFirst    = 17 // of RediSearch 2.0
 	encodingPaths    = 18
@@ -35,7 +35,7 @@ const (
 	isTemporary       = 0x200
 )
 
-// The types of fields, and those of their flags that fieldFlags lacks.
+// Field types, and the field flags that are not in fieldFlags.
 const (
 	textField    = 0x01
 	numericField = 0x02
@@ -124,7 +124,7 @@ func (r *indexReader) skipIf(present bool) {
 	}
 }
 
-// each reads a count, and calls read that often.
+// each reads a count and calls read that many times.
 func (r *indexReader) each(read func()) {
 	for left := r.Unsigned(); left > 0 && !r.Failed() && !r.strange; left-- {
 		read()
@@ -158,7 +158,7 @@ func (r *indexReader) index() Index {
 	return x
 }
 
-// rule reads which keys are documents.
+// rule reads the rule that selects which keys are indexed.
 func (r *indexReader) rule(w *words) {
 	w.add("ON", r.text())
 	w.addList("PREFIX", r.texts())

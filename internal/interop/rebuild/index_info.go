@@ -57,7 +57,7 @@ var vectorOptions = [][2]string{
 	{"EF_CONSTRUCTION", "ef_construction"}, {"EF_RUNTIME", "ef_runtime"}, {"EPSILON", "epsilon"},
 }
 
-// addAttribute adds a field, which FT.INFO describes by names with values and by flags. It reports whether the
+// addAttribute adds a field from its FT.INFO description, a mix of name-value pairs and flags. It reports whether the
 // description is complete.
 func (w *words) addAttribute(description []string) bool {
 	values := map[string]string{}

@@ -80,7 +80,7 @@ func String(to Send, key, text []byte, at int64) error {
 	return ExpireAt(to, key, at)
 }
 
-// Value is String for the other kinds.
+// Value is like String, but for collections and streams.
 func Value(to Send, key []byte, v *rdb.Value, at int64) error {
 	if err := to([]byte("DEL"), key); err != nil {
 		return err

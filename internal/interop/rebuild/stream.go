@@ -33,8 +33,8 @@ type stream struct {
 	to  Send
 	key []byte
 
-	length   int          // of the real entries
-	last     rdb.StreamID // of the entries and stand-ins
+	length   int          // number of real entries
+	last     rdb.StreamID // last ID sent, including stand-ins
 	standIns []rdb.StreamID
 	leading  int // stand-ins before the first real entry
 }

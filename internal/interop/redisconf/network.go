@@ -11,10 +11,10 @@ import (
 	"strings"
 )
 
-// raftOffset is the usual distance between the ports for clients and for nodes.
+// raftOffset is the default offset from the client port to the Raft port.
 const raftOffset = 10000
 
-// network translates the settings of addresses and directories, several of which make one here.
+// network translates the address and directory settings. Several Redis settings may map to one Redoubt setting.
 func (c *converter) network() {
 	port := c.port("port", 6379)
 	tlsPort := c.port("tls-port", 0)
@@ -55,7 +55,7 @@ func (c *converter) network() {
 	c.same(setting("data-dir", filepath.Join(c.dir, "redoubt-data")), `"redoubt import" brings the keys`, c.last["dir"])
 }
 
-// port returns a port, and its default if it is wrong.
+// port returns the value of a port setting, or otherwise if it is unset or invalid.
 func (c *converter) port(key string, otherwise int) int {
 	n, err := strconv.ParseUint(c.value(key, strconv.Itoa(otherwise)), 10, 16)
 	if err != nil {
@@ -65,7 +65,7 @@ func (c *converter) port(key string, otherwise int) int {
 	return int(n)
 }
 
-// host returns the one of Redis's addresses that the node listens at and advertises, "" if there is none.
+// host selects the bind address that the node listens on and advertises. It returns "" if there is none.
 func (c *converter) host() (host, remark string) {
 	l := c.last["bind"]
 	if l == nil {
@@ -87,7 +87,7 @@ func (c *converter) host() (host, remark string) {
 	case len(l.Words) == 0:
 		return "", ""
 	}
-	// Clients of this machine can use any address, unless protected mode keeps them out. One with - may not exist.
+	// Local clients can use any address, unless protected mode rejects them. An address prefixed with - may not exist.
 	onlyLocal := c.isYes("protected-mode", "yes") && c.value("requirepass", "") == "" && !c.hasUsers()
 	for _, word := range l.Words {
 		addr, _ := netip.ParseAddr(word)
@@ -118,7 +118,7 @@ func (c *converter) isYes(key, otherwise string) bool {
 	return strings.EqualFold(c.value(key, otherwise), "yes")
 }
 
-// advertise translates the address that others are told.
+// advertise translates Redis's announce settings to the advertised address.
 func (c *converter) advertise(port int) {
 	for _, keys := range [][2]string{
 		{"cluster-announce-ip", "cluster-announce-port"}, {"cluster-announce-hostname", "cluster-announce-port"},

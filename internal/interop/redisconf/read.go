@@ -18,7 +18,7 @@ import (
 type line struct {
 	conffile.Line
 	Finding
-	key string // is the same for lines that set the same
+	key string // shared by lines that set the same option
 }
 
 // read reads a file and those that it includes.
@@ -45,7 +45,7 @@ func (c *converter) read(file string) error {
 	return c.parse(file, "line ", text)
 }
 
-// parse reads the lines of a file. The place of each is its number after the given prefix.
+// parse parses a file's lines. Each line's Place is the prefix place followed by the line number.
 func (c *converter) parse(file, place string, text []byte) error {
 	parsed, err := conffile.Parse(text)
 	if err != nil {
@@ -72,7 +72,7 @@ func (c *converter) parse(file, place string, text []byte) error {
 	return nil
 }
 
-// splitAgain splits a value of several words that was given as one, as Redis does.
+// splitAgain splits a multi-word value that was passed as a single argument, as Redis does.
 func splitAgain(l *conffile.Line) {
 	if !takesWords[l.Name] || len(l.Words) != 1 {
 		return
@@ -110,7 +110,8 @@ func isKnown(name string) bool {
 // IsOfRedis reports whether name is a Redis or Valkey setting.
 func IsOfRedis(name string) bool { return isKnown(name) || whyNotNeeded(name) != "" }
 
-// keyOf returns the present name of a setting, with the class of clients if each has a line.
+// keyOf returns a setting's canonical name. For output buffer limits, which are set per client class, it appends the
+// class.
 func keyOf(l *conffile.Line) string {
 	name := l.Name
 	if present, _, _ := server.DescribeParameter(name); present != "" {

@@ -14,19 +14,20 @@ type Verdict int
 
 // The verdicts.
 const (
-	Same         Verdict = iota + 1 // a setting here has its meaning
-	NotNeeded                       // it is about what does not exist here, and is not missed
-	NoEquivalent                    // the node works without what it asks for
-	// Without it the node would be more open or not start; or Redis would not take it either.
+	Same         Verdict = iota + 1 // Redoubt has an equivalent setting
+	NotNeeded                       // it configures something that Redoubt neither has nor needs
+	NoEquivalent                    // unsupported, but the node works without it
+	// Blocks means that without the line the node would be less secure or fail to start, or that Redis would reject the
+	// line too.
 	Blocks
 )
 
 // Finding reports the translation of a line. It contains no secrets.
 type Finding struct {
-	Place   string // "" for a setting that Redis has no line for
+	Place   string // "" for an added setting with no original line
 	Setting string // its name in the file
 	Verdict Verdict
-	Ours    string // what stands for it here
+	Ours    string // the Redoubt equivalent
 	Remark  string
 	// Overridden is set if a later line sets the same option.
 	Overridden bool
@@ -45,9 +46,9 @@ type Conversion struct {
 type converter struct {
 	Conversion
 	lines   []*line
-	last    map[string]*line // the line that counts, by its key
-	reading []string         // the files that include the present one
-	dir     string           // of Redis; "" is the one in which it is started
+	last    map[string]*line // the effective line for each key
+	reading []string         // the include stack
+	dir     string           // Redis's working directory; "" for its startup directory
 	dropIn  bool             // the result is for ConvertArgs
 }
 
@@ -112,7 +113,7 @@ func (c *Conversion) File(aclFile string) string {
 	return text.String()
 }
 
-// setting returns the line for a value of one word.
+// setting formats a settings line with a single value, quoting it if necessary.
 func setting(name, value string) string {
 	if quoted := words.Quote(value); value == "" || quoted != `"`+value+`"` || strings.ContainsAny(value, " '=") {
 		value = quoted
@@ -120,7 +121,7 @@ func setting(name, value string) string {
 	return name + " " + value
 }
 
-// value returns the word of a setting with one value, or its default.
+// value returns the value of a single-valued setting, or otherwise if it is unset.
 func (c *converter) value(key, otherwise string) string {
 	if l := c.last[key]; l != nil {
 		return l.Value()

@@ -13,12 +13,12 @@ import (
 	"redoubt/internal/redis/words"
 )
 
-// Server is the translation of the command line of redis-server. Nobody reviews it before a node runs with it, so it
-// is stricter than that of Convert: see refuseUnsafe.
+// Server is the translation of a redis-server command line. Nobody reviews it before the node starts, so the checks are
+// stricter than in Convert; see refuseUnsafe.
 type Server struct {
 	Conversion
 	Persistence Persistence
-	ACLFile     string // of Redis; may be empty
+	ACLFile     string // Redis's ACL file; may be empty
 
 	userLines []line // the lines that define users, without verdicts
 }
@@ -70,7 +70,7 @@ func ConvertArgs(args []string, stdin io.Reader) (*Server, error) {
 
 var definesUsers = setOf("acl-pubsub-default aclfile rename-command requirepass user")
 
-// Settings returns the text of a settings file. Its ACL file is that of Redis, which only ReloadUsers can read.
+// Settings returns the contents of a settings file. It refers to Redis's own ACL file, which only ReloadUsers can read.
 func (s *Server) Settings() string {
 	return strings.Join(s.settings, "\n") + "\n" + setting("aclfile", s.ACLFile)
 }

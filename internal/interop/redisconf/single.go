@@ -62,7 +62,7 @@ var missing = map[string]string{
 	"tls-ciphersuites":  "a node takes the ciphers that Go regards as safe",
 }
 
-// remarks are for settings that mean nearly the same.
+// remarks holds notes on settings whose meaning differs slightly from Redis's.
 var remarks = map[string]string{"maxmemory": "it bounds the data, in memory or on disk; cache-bytes bounds the memory"}
 
 // single translates a line that does not depend on others.
@@ -74,7 +74,7 @@ func (c *converter) single(l *line) {
 	present, hasEffect, whyFixed := server.DescribeParameter(name)
 	_, wrong := server.CheckParameter(name, l.Value())
 	switch why := whyNotNeeded(name); {
-	case name == "replica-read-only": // nearly every redis.conf has it, and the converted file is that of a voter
+	case name == "replica-read-only": // nearly every redis.conf sets it, and the converted file is for a voter
 		l.notNeeded("followers forward writes to the leader; only a learner can refuse them")
 	case hasEffect && why != "" && (strings.HasPrefix(name, "repl-") || strings.HasPrefix(name, "min-")):
 		l.notNeeded(why) // they concern the replicas of the old server, and may have fenced it

@@ -13,7 +13,7 @@ import (
 	"redoubt/internal/redis/acl"
 )
 
-// user is a user of Redis, with the line that it comes from.
+// user is a Redis ACL user and the line that defines it.
 type user struct {
 	from  *line
 	name  string
@@ -70,7 +70,7 @@ func (c *converter) users() {
 	if l := c.last["acl-pubsub-default"]; l != nil {
 		l.setVerdict(Same, "rules in the ACL file", "users that are made later begin without channels")
 	}
-	if !c.dropIn { // there the users stay in memory, and cannot go missing
+	if !c.dropIn { // drop-in mode keeps the users in memory, so they cannot go missing
 		c.settings = append(c.settings, fallbackComment)
 		c.same("requirepass "+rand.Text(), "random: "+whyFallback)
 	}
@@ -94,7 +94,7 @@ func FallbackPassword(file []byte) string {
 
 func inACLFile(name string) string { return fmt.Sprintf("user %.50s in the ACL file", name) }
 
-// definedUsers returns the users of the lines, or of the ACL file.
+// definedUsers returns the users defined by "user" lines or by the ACL file.
 func (c *converter) definedUsers() (users []user) {
 	for _, l := range c.all("user") {
 		if len(l.Words) == 0 {

@@ -145,7 +145,7 @@ func (d Dir) Confirm() error {
 	return d.writeNote(note{Served: true, Ignored: n.Ignored, Files: now})
 }
 
-// changedSince returns a file that is new or has another content, or "". Deleting Redis's files is no change.
+// changedSince returns the name of a new or modified file, or "". Deleted files are ignored.
 func (f Files) changedSince(before Files) string {
 	for name, now := range f {
 		if now.SHA256 != before[name].SHA256 {

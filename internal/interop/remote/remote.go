@@ -45,7 +45,7 @@ func ReadSlots(conn redis.Conn, addr string) (Slots, error) {
 		return nil, err
 	}
 	self, _ := redis.String(conn.Do("CLUSTER", "MYID"))
-	asked, _, _ := net.SplitHostPort(addr) // a node that does not know its address names none
+	asked, _, _ := net.SplitHostPort(addr) // fallback for a node that does not know its own address
 	slots := make(Slots, fsm.Slots)
 	for _, reply := range ranges {
 		var first, last uint16
@@ -126,7 +126,8 @@ func probe(conn redis.Conn) (dbs []int, err error) {
 	return dbs, err
 }
 
-// Knows reports whether the server has a command that takes arguments, by the error for a call without any.
+// Knows reports whether the server supports command, which must require arguments. It sends the command without any and
+// checks for an arity error.
 func Knows(conn redis.Conn, command string) (bool, error) {
 	_, err := conn.Do(command)
 	if !redisreply.Is(err, redisreply.Any) {

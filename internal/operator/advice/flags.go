@@ -5,7 +5,7 @@ import "strings"
 // InFlags replaces the Go identifiers in a message of the library with the corresponding flags.
 func InFlags(message string) string { return flagNames.Replace(message) }
 
-// flagNames has each name before those that are a prefix of it.
+// flagNames maps Go identifiers to flags. A name must precede any name that is a prefix of it.
 var flagNames = strings.NewReplacer(
 	"redoubt.Join", "--join",
 	"Config.ID", "--id",

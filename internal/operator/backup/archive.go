@@ -36,7 +36,7 @@ func (a Archive) inspect(ctx context.Context, bar *console.GrowingProgress, run 
 	return ArchiveError(ctx, a.Source.Name, err)
 }
 
-// eachTimeline calls run for the line of --line, or else for all lines, below their headings.
+// eachTimeline prints a heading and calls run for the timeline selected by --line, or for every timeline by default.
 func (a Archive) eachTimeline(opened *redoubt.Archive, run func(line uint64) error) error {
 	var errs []error
 	for _, l := range opened.Lines() {
@@ -51,12 +51,12 @@ func (a Archive) eachTimeline(opened *redoubt.Archive, run func(line uint64) err
 		}
 	}
 	if errs == nil {
-		return run(uint64(a.Line)) // which says what there is instead
+		return run(uint64(a.Line)) // its error lists the available timelines
 	}
 	return errors.Join(errs...)
 }
 
-// ArchiveError returns the error of work on an archive. Advice about damaged data directories does not apply to it.
+// ArchiveError wraps an error from an archive operation, so that it gets no advice about damaged data directories.
 func ArchiveError(ctx context.Context, what string, err error) error {
 	switch {
 	case err == nil:
@@ -67,7 +67,7 @@ func ArchiveError(ctx context.Context, what string, err error) error {
 	return advice.ToolError(fmt.Errorf("%s: %w", what, err))
 }
 
-// List prints the moments that can be restored.
+// List prints the restorable ranges.
 func (a Archive) List(ctx context.Context) error {
 	return a.inspect(ctx, &console.GrowingProgress{Out: a.env().Stderr()}, func(opened *redoubt.Archive) error {
 		return a.eachTimeline(opened, func(line uint64) error {
@@ -111,7 +111,7 @@ func (a Archive) Verify(ctx context.Context, cacheBytes int64) error {
 	})
 }
 
-// WarnOverruled warns if a replay has passed over state hashes.
+// WarnOverruled prints a warning if a replay ignored mismatched state hashes.
 func WarnOverruled(out io.Writer, stretches int) {
 	if stretches > 0 {
 		fmt.Fprintln(out,

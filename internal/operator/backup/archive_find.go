@@ -14,7 +14,7 @@ import (
 	"redoubt/internal/system/console"
 )
 
-// Query selects logged calls, in the words of the user.
+// Query holds the user's unparsed criteria for selecting logged calls.
 type Query struct {
 	Command string
 	Key     *string // nil selects no key, since the empty key is valid; a name in double quotes may have escapes

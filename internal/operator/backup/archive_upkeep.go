@@ -12,7 +12,7 @@ import (
 	"redoubt/internal/operator/client"
 )
 
-// MakeBase has a running cluster make a base, and waits until its archive has it.
+// MakeBase asks a running cluster to take a base snapshot, and waits until it is archived.
 func MakeBase(node client.Target) error {
 	index, err := redis.Uint64(askArchiver(node, "BASE"))
 	if err != nil {
@@ -22,7 +22,8 @@ func MakeBase(node client.Target) error {
 	return nil
 }
 
-// Prune has a running node delete the older moments of its archive. A nil age stands for the node's --archive-keep.
+// Prune asks a running node to delete old history from its archive. If olderThan is nil, the node's --archive-keep
+// applies.
 func Prune(node client.Target, olderThan *time.Duration) error {
 	args := []any{"PRUNE"}
 	if olderThan != nil {

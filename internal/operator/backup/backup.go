@@ -50,7 +50,7 @@ func Make(ctx context.Context, o Options) error {
 	return o.write(ctx, begun, o.Out, recipients, func(n int) { _ = bar.Add(n) })
 }
 
-// checkpoint is a checkpoint that a node keeps for a connection to read, with the reply of RAFT BACKUP BEGIN.
+// checkpoint refers to a checkpoint that a node retains for conn to read. Fields is the RAFT BACKUP BEGIN reply.
 type checkpoint struct {
 	redisreply.Fields
 	conn redis.Conn

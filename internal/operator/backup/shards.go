@@ -16,10 +16,9 @@ import (
 )
 
 const (
-	// pauseTime is for how long one SHARD HOLD keeps moves from beginning. Moves continue after that if the command
-	// dies.
+	// pauseTime is how long one SHARD HOLD blocks new slot moves. If this process dies, moves resume after that time.
 	pauseTime = 30 * time.Second
-	// pauseAttempts is how often the backups are begun before a move that keeps interfering is an error.
+	// pauseAttempts limits the attempts to begin the backups when slot moves keep interfering.
 	pauseAttempts = 3
 	pauseInterval = 100 * time.Millisecond
 )
@@ -35,7 +34,7 @@ func (o *Options) backUpAllShards(ctx context.Context, conn redis.Conn, recipien
 	if err != nil {
 		return err
 	}
-	// A node ends a backup that is not read, so none can wait for its turn.
+	// Read the backups concurrently, because a node aborts a backup that is not being read.
 	errs := make([]error, len(backups))
 	var writers sync.WaitGroup
 	for i, begun := range backups {
@@ -89,8 +88,7 @@ func (o *Options) beginAll(ctx context.Context, conn redis.Conn) ([]redisreply.F
 		errors.New("nothing was written: slots keep moving although moves are on hold. Is another backup running?")
 }
 
-// pauseMoves keeps moves from beginning, and waits for the end of the one under way. It returns the number of the last
-// move.
+// pauseMoves blocks new slot moves and waits for the current one to finish. It returns the number of the last move.
 func (o *Options) pauseMoves(ctx context.Context, conn redis.Conn) (moves int64, shards []redisreply.Fields, _ error) {
 	for end := time.Now().Add(o.Node.Timeout); ; {
 		var moving int64

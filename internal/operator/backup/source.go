@@ -27,7 +27,7 @@ func (s Source) Decrypt(backup io.Reader) (io.Reader, error) {
 	return redoubt.DecryptBackup(backup, keys...)
 }
 
-// AsArchive returns the source as the library takes it.
+// AsArchive converts s to a redoubt.ArchiveSource.
 func (s Source) AsArchive() (redoubt.ArchiveSource, error) {
 	keys, err := s.keys()
 	return redoubt.ArchiveSource{

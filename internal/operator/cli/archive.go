@@ -20,7 +20,7 @@ type archiveCmd struct {
 	Prune  pruneArchiveCmd  `cmd:"" help:"Ask a running node to delete archived data that is no longer needed."`
 }
 
-// lineFlag selects a line of history.
+// lineFlag selects a timeline.
 type lineFlag struct {
 	Line archive.ClusterID `placeholder:"CLUSTER-ID" help:"Timeline to use if the archive contains several; see \"archive list\"."`
 }
@@ -78,7 +78,7 @@ func (f *findArchiveCmd) Run(ctx context.Context, node *settings.Node) error {
 	})
 }
 
-// baseArchiveCmd has a running cluster make a base.
+// baseArchiveCmd asks a running cluster to take a base snapshot.
 type baseArchiveCmd struct {
 	nodeAddr `embed:""`
 }
@@ -88,7 +88,7 @@ func (b *baseArchiveCmd) Run(node *settings.Node) error {
 	return backup.MakeBase(b.target(node))
 }
 
-// pruneArchiveCmd has a running node prune its archive.
+// pruneArchiveCmd asks a running node to prune its archive.
 type pruneArchiveCmd struct {
 	nodeAddr  `embed:""`
 	OlderThan *moment.Retention `placeholder:"TIME" env:"-" help:"Drop restore points older than this, such as 36h or 2d. Default: the node's --archive-keep."`

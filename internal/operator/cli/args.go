@@ -10,8 +10,8 @@ import (
 	"redoubt/internal/settings"
 )
 
-// commandFirst moves the flags that precede the name of a command behind it, because kong knows the flags of a command
-// only from there on. It inserts the name of a default command that has flags.
+// commandFirst moves the command name ahead of any flags, because kong recognises a command's flags only after its
+// name. If flags are given for a default command, it inserts that command's name.
 func commandFirst(app *kong.Application, args []string) []string {
 	var names, flags []string
 	command := app.Node
@@ -23,7 +23,7 @@ func commandFirst(app *kong.Application, args []string) []string {
 			args = args[1:]
 			continue
 		}
-		if args[0] == "-h" || args[0] == "--help" { // it is about the command that is named, not about its default
+		if args[0] == "-h" || args[0] == "--help" { // help is for the named command, not its default subcommand
 			names = append(names, args[0])
 			args = args[1:]
 			continue
@@ -69,7 +69,7 @@ func popSwitch(scan *kong.Scanner) string {
 	return "yes"
 }
 
-// decodeSwitch lets the switches of commands have the same forms as those of a node.
+// decodeSwitch lets boolean command flags accept the same forms as boolean node settings.
 func decodeSwitch(ctx *kong.DecodeContext, target reflect.Value) error {
 	on, err := settings.ParseSwitch(popSwitch(ctx.Scan))
 	target.SetBool(on)

@@ -61,7 +61,7 @@ func (i identityFlags) source(node *settings.Node, name string) backup.Source {
 	}
 }
 
-// storeSettings returns the settings with which a command reaches S3, and more.
+// storeSettings appends the settings needed to reach S3 to more.
 func storeSettings(more ...string) []string {
 	return append(more, "config", "s3-endpoint", "s3-region")
 }

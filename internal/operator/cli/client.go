@@ -56,7 +56,7 @@ func (r *resetPasswordCmd) Run(node *settings.Node) error {
 	return advice.ToolError(client.ResetPassword(r.target(node), node.Server.RequirePass))
 }
 
-// connectSettings returns the settings with which a command connects to a node, and more.
+// connectSettings appends the settings needed to connect to a node to more.
 func connectSettings(more ...string) []string {
 	return append(more, "config", "cluster-secret-file", "tls", "cacert", "cert", "key", "sni", "insecure")
 }

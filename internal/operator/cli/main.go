@@ -49,7 +49,7 @@ type cli struct {
 	Man          manCmd        `cmd:"" help:"Print the manual page."`
 	Explain      helpCmd       `cmd:"" name:"help" help:"Show help for a command or a topic: cluster, settings, damage, corrupt, exit."`
 
-	given map[string][]string // the settings of a node that the command line has
+	given map[string][]string // node settings from the command line
 }
 
 // newParser returns the parser of the command line.

@@ -20,7 +20,7 @@ import (
 	"redoubt/internal/system/osenv"
 )
 
-// rolloutCmd has the commands that the hooks of the chart and the Compose file run.
+// rolloutCmd groups the commands run by the Helm chart's hooks and the Compose file.
 type rolloutCmd struct {
 	Prepare rolloutPrepareCmd `cmd:"" help:"Run before the pods change: wait until a pod is safe to stop, drain surplus shards and demote surplus pods."`
 	Finish  rolloutFinishCmd  `cmd:"" help:"Run after the pods change: remove stopped members and wait for new ones."`

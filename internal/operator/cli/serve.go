@@ -26,7 +26,7 @@ func (*serveCmd) Run(node *settings.Node, built build) error {
 type checkConfigCmd struct {
 	File string `arg:"" optional:"" help:"A settings file, as with --config; or a redis.conf or valkey.conf, to see how each of its lines is converted."`
 
-	redisConf string // the absolute name of File, if it is one of Redis
+	redisConf string // the absolute path of File, if it is a redis.conf
 }
 
 func (*checkConfigCmd) uses() []string { return namesIn(settings.Groups()) }

@@ -14,7 +14,7 @@ import (
 	"redoubt/internal/system/osenv"
 )
 
-// settingsUser is a command that has settings of a node among its flags.
+// settingsUser is a command that accepts node settings as flags.
 type settingsUser interface {
 	// uses returns the names of those settings.
 	uses() []string
@@ -91,10 +91,10 @@ func (m settingMapper) flag() *kong.Flag {
 	return flag
 }
 
-// IsBool is part of kong.BoolMapper.
+// IsBool implements kong.BoolMapper.
 func (m settingMapper) IsBool() bool { return m.setting.Value.Kind == settings.Switch }
 
-// Decode is part of kong.Mapper.
+// Decode implements kong.Mapper.
 func (m settingMapper) Decode(ctx *kong.DecodeContext, _ reflect.Value) error {
 	var text string
 	if m.IsBool() {
@@ -106,8 +106,8 @@ func (m settingMapper) Decode(ctx *kong.DecodeContext, _ reflect.Value) error {
 	return nil
 }
 
-// BeforeResolve is called by kong when it has read the command line. It loads the settings, and makes their file a
-// source of the flags of commands too.
+// BeforeResolve is called by kong after it parses the command line. It loads the settings, and lets the settings file
+// supply command flags too.
 func (c *cli) BeforeResolve(ctx *kong.Context, env *osenv.Env) error {
 	if err := applyVariables(env, ctx.Flags()); err != nil {
 		return err

@@ -26,7 +26,7 @@ type build struct {
 	Platform string `json:"platform"`
 }
 
-// builtAs returns what the Makefile told the linker, or else what Go records by itself.
+// builtAs returns the build information stamped by the Makefile, falling back to what the Go toolchain embeds.
 func builtAs(stamp Stamp) build {
 	b := build{
 		Version:  stamp.Version,

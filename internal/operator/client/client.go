@@ -27,7 +27,7 @@ import (
 type Login struct {
 	User         string
 	Password     string
-	PasswordFile string // has the password in its first line, and wins over Password
+	PasswordFile string // its first line is the password; overrides Password
 }
 
 // ReadPassword returns the password, "" if there is none.
@@ -72,7 +72,7 @@ func (t Target) At(addr string) Target {
 // DialAt is Dial for another node of the same cluster.
 func (t Target) DialAt(addr string) (redis.Conn, error) { return t.At(addr).Dial() }
 
-// Server returns the target as the packages of interop take it.
+// Server converts t to a remote.Server for the interop packages.
 func (t Target) Server() remote.Server { return remote.Server{Addr: t.Addr, Dial: t.DialAt} }
 
 // Dial connects to the node. Without a user it logs in by the cluster secret if it can, and otherwise by a password.

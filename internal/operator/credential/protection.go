@@ -18,15 +18,15 @@ import (
 
 const handshakeTimeout = 3 * time.Second
 
-// Protection is the protection between nodes with which the nodes are about to restart. In this file, conn is a
-// connection to the client port of a running node, or nil if the node is down or refuses the login.
+// Protection holds the peer security settings that the nodes will use after restarting. In this file, conn is a
+// connection to a running node's client port, or nil if the node is down or rejects the login.
 type Protection struct {
 	Secrets *wire.Secrets   // nil: no secret
 	Certs   *wire.Certs     // nil: no TLS
 	Network network.Network // nil: network.System
 }
 
-// Check returns why a running node would not work with the restarted ones, even after RelaxTLS.
+// Check returns an error if a running node would be incompatible with the restarted ones, even after RelaxTLS.
 func (p Protection) Check(ctx context.Context, conn redis.Conn, raftAddr string) error {
 	mode, answered := peerTLS(conn)
 	if isEarlier := answered && mode == ""; isEarlier && !p.Secrets.Optional() {

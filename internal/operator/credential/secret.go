@@ -20,7 +20,7 @@ var (
 	errEarlierRelease = errors.New("the node runs a release in which the cluster secret replaces no password")
 )
 
-// Prove makes a connection that of an administrator, by the exchange that internal/node/join describes.
+// Prove authenticates conn as an administrator using the cluster secret. See internal/node/join for the protocol.
 func Prove(conn redis.Conn, secrets *wire.Secrets) error {
 	nonce := hex.EncodeToString(wire.NewNonce())
 	challenge, err := redis.String(conn.Do("RAFT", "CHALLENGE", nonce))

@@ -11,7 +11,7 @@ import (
 	"redoubt/internal/settings"
 )
 
-// checkACLFile returns why the ACL file cannot provide users.
+// checkACLFile returns an error if the ACL file cannot be read or parsed.
 func checkACLFile(s *settings.Node) error {
 	if s.Server.ACLFile == "" {
 		return nil
@@ -30,8 +30,8 @@ func checkACLFile(s *settings.Node) error {
 	return nil
 }
 
-// requireACLFileToFound refuses to found a cluster without its ACL file. Any other node may get users from its cluster,
-// so its server decides once there is a leader.
+// requireACLFileToFound refuses to bootstrap a cluster if its ACL file is missing. Any other node may get users from
+// its cluster, so its server defers the check until there is a leader.
 func requireACLFileToFound(s *settings.Node, cfg *redoubt.Config) error {
 	mayGetUsers := redoubt.HasData(s.Config.DataDir) || s.Config.SelfHeal || len(s.Config.Join) > 0 ||
 		len(s.ShardOf) > 0 || !cfg.RestoreTo.IsZero() || !cfg.OverwriteTo.IsZero()

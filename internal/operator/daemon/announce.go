@@ -32,7 +32,7 @@ func announce(s *settings.Node, version string, status nodeinfo.Status, cfg redo
 		zap.String("data", data), zap.String("version", version),
 		zap.Int("pid", os.Getpid()))
 	if s.Redis != nil {
-		logger.Info("Ready to accept connections") // scripts wait for this line of Redis
+		logger.Info("Ready to accept connections") // scripts wait for this Redis log message
 	}
 	if s.LogFormat != logJSON && console.IsTerminal(s.Env.Stderr()) {
 		_ = logger.Sync() // the greeting comes after all log lines

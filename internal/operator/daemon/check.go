@@ -12,7 +12,7 @@ import (
 	"redoubt/internal/settings"
 )
 
-// configure is the part of a start that changes nothing: it checks the settings, and reads the files that they name.
+// configure performs the read-only part of startup: it validates the settings and reads the files that they refer to.
 func configure(s *settings.Node, logger *zap.Logger) (cfg redoubt.Config, protect protection, err error) {
 	defer func() { err = advice.ToolError(err) }()
 	cfg, err = s.NodeConfig()

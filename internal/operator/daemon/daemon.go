@@ -23,8 +23,8 @@ import (
 	"redoubt/wire"
 )
 
-// Run runs a node, and returns when it has stopped. A node that heals itself replaces the process instead. version is
-// that of the program.
+// Run runs a node until it stops. A node that heals itself re-executes the process instead of returning. version is the
+// build version.
 func Run(s *settings.Node, version string) error {
 	p := &process{env: s.Env, logFormat: s.LogFormat, started: time.Now(), signals: make(chan os.Signal, 1)}
 	err := p.serve(s, version)
@@ -133,5 +133,5 @@ type running struct {
 	stopWait time.Duration
 	served   chan error      // why a server has ended
 	shutdown chan struct{}   // closed by the command SHUTDOWN
-	wanted   <-chan struct{} // closed when the node has to lend its directory
+	wanted   <-chan struct{} // closed when the node must release its data directory
 }

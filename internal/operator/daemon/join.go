@@ -11,7 +11,7 @@ import (
 	"redoubt/internal/shard/link"
 )
 
-// startLogin configures how a node without data asks other nodes on their client ports.
+// startLogin configures how a node without data logs in to other nodes' client ports.
 func startLogin(s *settings.Node, cfg *redoubt.Config) error {
 	if len(s.Config.Join) == 0 && !s.Config.SelfHeal {
 		return nil
@@ -36,7 +36,7 @@ func joinLogin(s *settings.Node, cfg *redoubt.Config) (err error) {
 	}
 	secure := s.ClientTLS()
 	if s.Server.Listen == "" && len(s.Config.Join) == 0 && len(s.ShardOf) == 0 {
-		secure.Enabled = true // no flag names a port, and the other founders are like this one
+		secure.Enabled = true // no flag names a port, so assume that the other initial members are also TLS-only
 	}
 	cfg.JoinTLS, err = secure.Config()
 	return err

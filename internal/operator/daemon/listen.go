@@ -13,11 +13,11 @@ import (
 	"redoubt/server"
 )
 
-// clientListeners are the listeners for clients, and those for clients of Redis Sentinel; nil without such an address.
+// clientListeners holds the client and Sentinel listeners. A listener is nil if it has no configured address.
 type clientListeners struct {
 	plain, tls, local, sentinel, sentinelTLS net.Listener
 	morePlain, moreTLS                       []net.Listener // on the hosts of --listen-also
-	routed                                   net.Listener   // of --plain-listen
+	routed                                   net.Listener   // for --plain-listen
 }
 
 // prepare wraps the open listeners for Serve.
@@ -47,7 +47,7 @@ func (l clientListeners) prepare(s *server.Server, secure *tls.Config) (all []ne
 	return all
 }
 
-// checkListeners finds the errors of listen that need no socket.
+// checkListeners validates the listener settings without opening sockets.
 func checkListeners(s *settings.Node) (err error) {
 	if s.Server.Listen == "" && s.Server.TLS.Listen == "" && s.Redis == nil { // Redis may have only a Unix socket
 		return errors.New("--listen is empty and there is no --tls-listen: clients need one of them")

@@ -69,7 +69,7 @@ func newSink(out io.Writer, dropped string) *sink {
 	return s
 }
 
-// Write is part of zapcore.WriteSyncer.
+// Write implements zapcore.WriteSyncer.
 func (s *sink) Write(line []byte) (int, error) {
 	select {
 	case s.lines <- []byte(advice.InFlags(string(line))):
@@ -79,7 +79,7 @@ func (s *sink) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-// Sync is part of zapcore.WriteSyncer. It gives up after a second.
+// Sync implements zapcore.WriteSyncer. It gives up after a second.
 func (s *sink) Sync() error {
 	done := make(chan struct{})
 	limit := time.After(sinkTimeout)

@@ -60,7 +60,7 @@ func (p *process) restart(cause error) error {
 	return fmt.Errorf("%w; the restart has failed: %v", cause, err)
 }
 
-// closeForRestart closes a node, which ties a mark of damage to the present files, and sends its clients away.
+// closeForRestart closes the node, which ties the damage marker to the current files, and disconnects its clients.
 func (r *running) closeForRestart() {
 	if isRemoval(r.node.Err()) { // the files are sound, so the node stops gracefully
 		return
@@ -69,7 +69,7 @@ func (r *running) closeForRestart() {
 	closed := make(chan any, 1)
 	go func() {
 		defer func() { closed <- recover() }() // Pebble panics if its directory is gone
-		_ = r.node.Close()                     // it repeats the damage
+		_ = r.node.Close()                     // the error only repeats the known damage
 		_ = r.server.Close()
 	}()
 	select {
@@ -81,7 +81,7 @@ func (r *running) closeForRestart() {
 // fatalHook is called with the fields of a fatal log entry.
 type fatalHook func([]zapcore.Field)
 
-// OnWrite is part of zapcore.CheckWriteHook.
+// OnWrite implements zapcore.CheckWriteHook.
 func (h fatalHook) OnWrite(_ *zapcore.CheckedEntry, fields []zapcore.Field) { h(fields) }
 
 // onFatal ends the process after a fatal error of the storage engine, or restarts it.

@@ -15,8 +15,7 @@ import (
 	"redoubt/internal/settings"
 )
 
-// sentinelOffset is the distance between a port for clients and the one for clients of Redis Sentinel: 26379 is beside
-// 6379.
+// sentinelOffset is the offset from a client port to its Sentinel port: 6379 maps to 26379.
 const sentinelOffset = 20000
 
 // listenForSentinels opens a Sentinel port for each client listener, and stores the addresses to advertise in cfg.

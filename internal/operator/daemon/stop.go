@@ -15,8 +15,8 @@ import (
 	"redoubt/internal/system/await"
 )
 
-// The bounds of a graceful stop. Together with the 2 s of a transfer of leadership and the 5 s of the preStop hook,
-// they stay below the 30 s that the files in deploy grant.
+// Graceful shutdown timeouts. Together with 2 s for a leadership transfer and 5 s for the preStop hook, they stay below
+// the 30 s grace period configured in deploy/.
 const (
 	// outcomeTimeout is how long a stopping node waits for the outcomes of writes. Those that remain get UNCERTAIN.
 	outcomeTimeout = 12 * time.Second

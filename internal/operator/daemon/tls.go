@@ -13,7 +13,7 @@ import (
 	"redoubt/wire"
 )
 
-// protection has the certificates for clients, and everything that is reloaded when its file changes.
+// protection holds the client-facing certificates, and everything that is reloaded when its file changes.
 type protection struct {
 	clients *wire.Certs // nil without TLS for clients
 	reload  []wire.Reloader

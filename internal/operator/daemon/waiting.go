@@ -25,12 +25,13 @@ import (
 )
 
 const (
-	// quietWait is how long the clients of a starting node stay in the queue of its port. Most starts take less, and
-	// those clients then see no error.
+	// quietWait is how long a starting node leaves clients in the accept queue. Startup is usually faster, so those
+	// clients see no error.
 	quietWait = time.Second
-	// lastPages is how long the end of a wait is delayed by HTTP requests.
+	// lastPages is the grace period for in-flight HTTP requests when the wait ends.
 	lastPages = 250 * time.Millisecond
-	// Every statusInterval, systemd gets the reason of the wait, and statusExtension more time for the start.
+	// Every statusInterval, the node tells systemd why it is waiting and extends the startup timeout by
+	// statusExtension.
 	statusInterval, statusExtension = time.Second, 90 * time.Second
 )
 
@@ -49,7 +50,7 @@ func (p *process) prepareNode(cfg redoubt.Config, f frontend, serving server.Con
 	telling, waiting := errgroup.WithContext(waiting)
 	cfg.Starting = func(desk command.Desk) {
 		telling.Go(func() error {
-			// With --join, the inquiries of this node and of its peers come to the client port, and must not queue.
+			// With --join, inquiries from this node and its peers arrive on the client port and must not wait.
 			if len(cfg.Join) == 0 && !await.Sleep(waiting, quietWait) {
 				return nil
 			}
@@ -96,7 +97,7 @@ func (loadingDesk) WaitsFor() string                 { return "this node opens i
 func (loadingDesk) HasSecret() bool                  { return false }
 func (loadingDesk) Raft([][]byte) (resp.Reply, bool) { return resp.Reply{}, false }
 
-// flagDesk names flags where the library names the fields of its Config.
+// flagDesk wraps a Desk to replace Config field names in its messages with flag names.
 type flagDesk struct{ command.Desk }
 
 func (d flagDesk) WaitsFor() string { return advice.InFlags(d.Desk.WaitsFor()) }

@@ -81,7 +81,8 @@ func logFindings(findings []redisconf.Finding, log *zap.Logger) {
 		"appendfsync say. " + redisdata.Warning)
 }
 
-// dropRoot honours the variables of Redis's entry point. Like that, it stays root if it lacks a capability.
+// dropRoot drops root privileges, honouring the same environment variables as Redis's entry point. Like that script, it
+// stays root if it lacks a required capability.
 func dropRoot(s *settings.Node, dir redisdata.Dir, log *zap.Logger) error {
 	variable := func(name string) string {
 		value, _ := s.Env.LookupEnv(name)

@@ -26,9 +26,9 @@ import (
 	"redoubt/server"
 )
 
-// loader founds a node with the data of Redis. It imports the files into a temporary node, whose directory then becomes
-// the data directory in one atomic step. That node has no port, no users and no maxmemory, so no client sees a partial
-// data set, and no key is refused or evicted.
+// loader bootstraps a node from Redis's data files. It imports them into a temporary node, whose directory then
+// atomically becomes the data directory. That node has no port, no users and no maxmemory, so no client sees a partial
+// data set, and no key is rejected or evicted.
 type loader struct {
 	settings *settings.Node
 	dir      redisdata.Dir

@@ -8,7 +8,7 @@ import (
 	"redoubt/internal/operator/advice"
 )
 
-// ReadKeys returns the contents of files with private keys of age. Its errors name the flag that has given the files.
+// ReadKeys returns the contents of age private key files. flag is used in error messages.
 func ReadKeys(flag string, files []string) (keys []string, _ error) {
 	for _, name := range files {
 		if strings.Contains(name, "AGE-SECRET-KEY-") { // the error of ReadFile would print it

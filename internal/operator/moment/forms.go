@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// otherForms are the ways in which programs and people write a time, each with its form for timePattern. A form is
-// listed only if it has one meaning, which 12/01/2026 has not.
+// otherForms rewrites common time formats to the one that timePattern matches. Ambiguous formats, such as 12/01/2026,
+// are excluded.
 var otherForms = []struct {
 	pattern *regexp.Regexp
 	plain   string

@@ -118,7 +118,8 @@ func parseZone(zone string, now time.Time) (*time.Location, error) {
 	return time.FixedZone("", offset), err
 }
 
-// checkLocalZone returns an error if a location stands for a TZ that is unknown. Go silently takes UTC in that case.
+// checkLocalZone returns an error if location is the local zone and TZ is unknown. Go silently falls back to UTC in
+// that case.
 func checkLocalZone(location *time.Location) error {
 	name := strings.TrimPrefix(os.Getenv("TZ"), ":")
 	if location != time.Local || location.String() != "UTC" || name == "" || name == "UTC" || name == "UTC0" {
@@ -128,7 +129,7 @@ func checkLocalZone(location *time.Location) error {
 		name)
 }
 
-// ParseAbsolute accepts only a text that means the same moment on every day and in every time zone.
+// ParseAbsolute is like Parse, but rejects text whose meaning depends on the current date or time zone.
 func ParseAbsolute(text string) (time.Time, error) {
 	here, errHere := Parse(text, time.Unix(0, 0).UTC())
 	there, errThere := Parse(text, time.Unix(1e9, 0).In(time.FixedZone("", 3600)))

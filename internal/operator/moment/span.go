@@ -46,7 +46,7 @@ func parseSpan(text string) (span time.Duration, _ error) {
 // Retention is a duration that may also be given in days or weeks.
 type Retention time.Duration
 
-// UnmarshalText is part of encoding.TextUnmarshaler.
+// UnmarshalText implements encoding.TextUnmarshaler.
 func (r *Retention) UnmarshalText(text []byte) error {
 	d, err := time.ParseDuration(string(text))
 	if err != nil && len(text) > 0 {

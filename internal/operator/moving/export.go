@@ -88,7 +88,7 @@ func (e *Export) Run(ctx context.Context, node client.Target) error {
 
 func (e *Export) store() location.Store { return location.Store{Env: e.Env} }
 
-// isUnfiltered reports whether the export is meant to carry all that the server has.
+// isUnfiltered reports whether the export covers all databases and keys.
 func (e *Export) isUnfiltered() bool { return e.DB < 0 && e.Match == nil }
 
 // hasIndexes reports whether the commands create the search indexes, which cover the keys of database 0.
@@ -168,7 +168,7 @@ func (e *Export) writeCommands(ctx context.Context, node client.Target) error {
 	return err
 }
 
-// summariseIndexes says what has become of the search indexes, and fails if one could not be read.
+// summariseIndexes reports how many search indexes were written or omitted, and fails if one could not be read.
 func (e *Export) summariseIndexes(r export.Result) error {
 	switch {
 	case r.IndexesErr != nil:

@@ -18,7 +18,7 @@ import (
 	"redoubt/internal/system/osenv"
 )
 
-// Recovery has the decisions of the operator who gives up a cluster.
+// Recovery holds the operator's choices for recovering from the loss of a cluster.
 type Recovery struct {
 	ID           uint64   // of the node in the new cluster; 0 keeps its id
 	Confirmed    string   // the id of the old cluster; if it is empty, Recover asks at the terminal
@@ -67,16 +67,16 @@ func (r Recovery) recover(survivor *redoubt.Survivor, cfg redoubt.Config) error 
 	fmt.Fprintf(cfg.Internal.Stdout(), "%s is now node %d of a new cluster, which has no other node.\n"+
 		"What was replaced is in %s/before-recovery.\n"+
 		"Until the node has run, \"redoubt recover --undo\" puts it back.\n", cfg.DataDir, id, cfg.DataDir)
-	if !cfg.SelfHeal { // a self-healing node restarts with its founders, and so draws another id at once
+	if !cfg.SelfHeal { // a self-healing node restarts with its initial members, which immediately changes the id
 		fmt.Fprintf(cfg.Internal.Stdout(), "The cluster id is %016x. A start with --cluster may change it.\n", cluster)
 	}
 	adviseStart(cfg)
 	return nil
 }
 
-// confirmHalted is confirm for a halted node. The ends of the logs do not count, because the branch without the lost
-// writes tends to have the later term. That branch needs another confirmation than the one in the message, which may
-// have been typed at the wrong node.
+// confirmHalted is like confirm, but for a halted node. It ignores log positions, because the branch without the lost
+// writes tends to have the later term. That branch requires a different confirmation from the one in the halt message,
+// in case the operator runs the command on the wrong node.
 func (r Recovery) confirmHalted(survivor *redoubt.Survivor, cfg redoubt.Config) error {
 	halt := survivor.Internal.Halt
 	fmt.Fprintf(cfg.Internal.Stderr(), "%s\n\n", halt.Describe(survivor.ClusterID))
@@ -156,7 +156,7 @@ func (r Recovery) reachableWarning(env *osenv.Env, raftAddr, clientAddr string) 
 	switch a := r.ask(env, clientAddr); {
 	case a.State == inquiry.Empty:
 		return "  is waiting, and empty; it may keep running"
-	case a.State == inquiry.Bad && a.Waiting != "": // also an empty founder that has asked for its place
+	case a.State == inquiry.Bad && a.Waiting != "": // includes an empty initial member that has asked to rejoin
 		return "  is waiting, and its directory may be empty or damaged; stop it if it has data"
 	}
 	return "  STILL ANSWERS: if a majority has its data, recover nothing; a node that waits without data may run on"

@@ -15,7 +15,7 @@ import (
 // comparisonTimeout bounds the wait for an archive, which may have been lost together with the majority.
 const comparisonTimeout = 20 * time.Second
 
-// compareWithArchive says whether the log of a survivor or the archive has more of the history of the cluster.
+// compareWithArchive returns advice on whether the survivor's log or the archive holds more of the cluster's history.
 func compareWithArchive(cfg redoubt.Config, survivor *redoubt.Survivor) string {
 	if cfg.Archive == "" {
 		return "If the cluster has an archive, pass --archive: the archive may have writes that this log lacks."

@@ -85,7 +85,7 @@ func isS3Prefix(location string) bool {
 	return objectstore.IsS3(location) && (strings.HasSuffix(location, "/") || strings.Count(location, "/") == len("//"))
 }
 
-// target returns the moment that the flags select. An empty --at, such as an unset variable of a script, is an error.
+// target returns the restore point that the flags select. An empty --at, as from an unset shell variable, is an error.
 func (o *Options) target() (t redoubt.RestoreTarget, err error) {
 	t.Line = uint64(o.Line)
 	switch {
@@ -158,7 +158,7 @@ func (o *Options) fromArchive(ctx context.Context, cfg redoubt.Config, target re
 	return nil
 }
 
-// adviceToStart is the step after a restore or a recovery of one directory.
+// adviceToStart tells the operator what to do after restoring or recovering one directory.
 const adviceToStart = `Start this node with its usual arguments, and then the others with theirs, on empty directories.
 With --cluster, the nodes serve once a majority of that list has the data. Without it, this node serves alone, and others need --join.
 To go on archiving in the same place, this node needs --self-heal, or --archive-new-line once.
@@ -172,7 +172,7 @@ func adviseStart(cfg redoubt.Config) {
 	fmt.Fprint(cfg.Internal.Stdout(), adviceToStart)
 }
 
-// adviseOtherMembers says what to do with the other nodes.
+// adviseOtherMembers prints instructions for starting this node and the other members.
 func adviseOtherMembers(cfg redoubt.Config, how string) {
 	adviseStart(cfg)
 	if len(cfg.Cluster) > 1 {

@@ -11,7 +11,7 @@ import (
 	"redoubt/internal/operator/backup"
 )
 
-// shardOfCluster restores one shard at a state that agrees with those of the other shards.
+// shardOfCluster restores one shard to a point that is consistent with the other shards.
 func (o *Options) shardOfCluster(ctx context.Context, cfg redoubt.Config, target redoubt.RestoreTarget) error {
 	if target.Line != 0 || target.Before != 0 {
 		return errors.New(
@@ -38,7 +38,7 @@ func (o *Options) shardOfCluster(ctx context.Context, cfg redoubt.Config, target
 	return nil
 }
 
-// printShardTargets says how to restore the other shards without reading all archives again.
+// printShardTargets prints the flags for restoring the other shards without rereading every archive.
 func printShardTargets(out io.Writer, all []redoubt.ShardTarget) {
 	fmt.Fprintln(out,
 		"These states of the shards agree about all slots. Restore and start every shard, and then send SHARD REPAIR:")

@@ -16,8 +16,8 @@ import (
 	"redoubt/internal/redis/slots"
 )
 
-// Check returns an error unless the cluster has the layout and is healthy. It waits for half the patience, which
-// outlasts stale names and the restart of a pod.
+// Check returns an error unless the cluster matches the layout and is healthy. It retries for Patience/2, long enough
+// for stale DNS records to expire and for a pod to restart.
 func (r *Rollout) Check(ctx context.Context) error {
 	if r.Replicas == 0 {
 		return errors.New("the cluster has no pods")
@@ -81,8 +81,8 @@ func checkWrite(c contact) error {
 	return err
 }
 
-// checkPassword tries the password itself, because Login may have used the cluster secret. A user that is off needs
-// none.
+// checkPassword verifies the password with AUTH, because Login may have used the cluster secret. A failure is ignored
+// if the user is disabled.
 func (r *Rollout) checkPassword(conn redis.Conn) error {
 	if r.Password == "" {
 		return nil

@@ -41,8 +41,8 @@ func (r *Rollout) withPod(shard, ordinal int, f func(redis.Conn) error) error {
 	return f(conn)
 }
 
-// checkProtection returns why the running pods would not admit the new ones. It waits, because mounted files change
-// late.
+// checkProtection returns an error if the running pods would reject the new ones. It retries, because mounted files are
+// updated with a delay.
 func (r *Rollout) checkProtection(ctx context.Context) error {
 	if r.CertsPending {
 		r.logf("warning: the peer certificates are not checked, because their Secret is missing or incomplete")
@@ -57,8 +57,8 @@ func (r *Rollout) checkProtection(ctx context.Context) error {
 	})
 }
 
-// relaxTLS makes the running pods admit new ones without TLS, if those have none. If any pod uses TLS, a silent pod
-// counts as down only after a wait, because it may be slow or have a stale name.
+// relaxTLS makes the running pods accept plaintext peers if the new pods do not use TLS. If any pod uses TLS, an
+// unresponsive pod is retried before it is considered down, because it may be slow or have a stale DNS record.
 func (r *Rollout) relaxTLS(ctx context.Context) error {
 	if r.Protection.Certs != nil || r.CertsPending {
 		return nil
@@ -88,7 +88,7 @@ func (r *Rollout) relaxTLS(ctx context.Context) error {
 	})
 }
 
-// adoptCredentials gives the default user the password, and waits until the running pods have the cluster secret.
+// adoptCredentials sets the default user's password, and waits until the running pods accept the cluster secret.
 func (r *Rollout) adoptCredentials(ctx context.Context) error {
 	if r.lacksPassword() {
 		r.logf("warning: %v", errEmptyPassword)

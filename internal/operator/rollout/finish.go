@@ -10,8 +10,8 @@ import (
 	"redoubt/internal/system/await"
 )
 
-// Finish completes a change once the pods have been told to follow the layout. It may run during a rolling update. Pods
-// that are late are no failure: they may wait for a machine, a Secret or a person, and join by themselves.
+// Finish completes a rollout after the orchestrator has been given the new layout. It may run during a rolling update.
+// Late pods are not an error: they may be waiting for a machine, a Secret or an operator, and will join on their own.
 func (r *Rollout) Finish(ctx context.Context) error {
 	if r.Replicas == 0 {
 		return nil
@@ -20,8 +20,8 @@ func (r *Rollout) Finish(ctx context.Context) error {
 	return errors.Join(r.adoptCredentials(ctx), unsettled)
 }
 
-// Apply is Prepare and Finish for pods that nobody else starts or stops meanwhile. It fails unless the layout is
-// reached.
+// Apply runs Prepare and Finish. Nothing else may start or stop pods meanwhile. It fails unless the cluster ends up
+// matching the layout.
 func (r *Rollout) Apply(ctx context.Context) error {
 	if err := r.Prepare(ctx); err != nil {
 		return err
@@ -45,7 +45,7 @@ func (r *Rollout) Apply(ctx context.Context) error {
 // settle removes the surplus members as they stop, and waits for new voters and shards.
 func (r *Rollout) settle(ctx context.Context) error {
 	began := time.Now()
-	failures := map[int]error{} // of each shard that was seen, as of the last time
+	failures := map[int]error{} // the latest result for each observed shard
 	late := r.until(ctx, r.Patience, func() error {
 		err := r.eachShard(func(shard int) error {
 			g, err := r.follow(ctx, shard, func(g *group) *step { return r.finishing(ctx, g) })

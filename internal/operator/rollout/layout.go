@@ -16,14 +16,14 @@ const raftPort, httpPort = "16379", "8080"
 // Layout says which pods a cluster should have, and how they are named. Shards are numbered from 1, by their names and
 // not by their ids in the map. The pods of a shard have ordinals from 0.
 type Layout struct {
-	Name     string // of the first StatefulSet
-	Replicas int    // of each shard
+	Name     string // the first StatefulSet's name
+	Replicas int    // pods per shard
 	Shards   int
 	Port     int  // for clients
 	Compose  bool // the pods are the services of docker-compose.yml
 }
 
-// Set returns the name of the StatefulSet of a shard, which is also that of its Service.
+// Set returns the name shared by a shard's StatefulSet and Service.
 func (l Layout) Set(shard int) string {
 	if shard == 1 {
 		return l.Name
@@ -74,13 +74,13 @@ func (l Layout) seeds(shard int) (addrs []string) {
 // podNumbers matches the numbers at the end of the name of a pod.
 var podNumbers = regexp.MustCompile(`(?:shard(\d+)-)?(?:node)?(\d+)[.:]`)
 
-// locate is the inverse of RaftAddr. The shard is 0 if the address is that of no pod.
+// locate is the inverse of RaftAddr. It returns shard 0 if the address does not belong to a pod.
 func (l Layout) locate(raftAddr string) (shard, ordinal int) {
 	match := podNumbers.FindStringSubmatch(raftAddr)
 	if match == nil {
 		return 0, 0
 	}
-	named, _ := strconv.Atoi(match[1]) // the comparison below rejects what is no number
+	named, _ := strconv.Atoi(match[1]) // the comparison below catches parse errors
 	ordinal, _ = strconv.Atoi(match[2])
 	if l.Compose {
 		ordinal--

@@ -17,7 +17,7 @@ import (
 	"redoubt/internal/system/await"
 )
 
-// headStart is how long an address is tried alone before the next one is tried too. The old address of a pod is silent.
+// headStart is the delay before the next address is tried in parallel. A pod's old address never responds.
 const headStart = 100 * time.Millisecond
 
 // errUnseen means that no node of a shard both accepts the login and has a leader.
@@ -62,7 +62,7 @@ func (r *Rollout) reach(ctx context.Context, shard int) (contact, error) {
 				return got.contact, nil
 			}
 			if cause == context.DeadlineExceeded || !errors.As(got.err, new(*net.OpError)) {
-				// An answer says more than silence.
+				// An error reply is more informative than a network error.
 				cause = got.err
 			}
 		case <-ctx.Done():

@@ -18,7 +18,8 @@ type group struct {
 	record  *shard.Record // nil while sharding is off
 }
 
-// foreign is the ordinal of a member that is no pod, such as a learner at another site. No step changes such a member.
+// foreign is the ordinal of a member that is not a pod, such as a learner at another site. Rollouts never change such
+// members.
 const foreign = -1
 
 type member struct {
@@ -40,7 +41,7 @@ type step struct {
 	args    []any
 }
 
-// change returns the step that sends a subcommand of RAFT for the first of some members, or nil if there is none.
+// change returns a step that applies a RAFT subcommand to members[0], or nil if members is empty.
 func change(subcommand string, members []member) *step {
 	if len(members) == 0 {
 		return nil
@@ -61,17 +62,17 @@ func names(members []member) string {
 	return strings.Join(list, ", ")
 }
 
-// wanted returns the members whose pods the layout has.
+// wanted returns the members whose pods are in the layout.
 func (g *group) wanted() []member {
 	return filter(g.members, func(m member) bool { return m.ordinal != foreign && m.ordinal < g.Replicas })
 }
 
-// surplus returns the members whose pods the layout lacks.
+// surplus returns the members whose pods are not in the layout.
 func (g *group) surplus() []member {
 	return filter(g.members, func(m member) bool { return m.ordinal >= g.Replicas })
 }
 
-// missing returns the pods of the layout that are no members.
+// missing returns the layout's pods that are not yet members.
 func (g *group) missing() (pods []member) {
 	for ordinal := range g.Replicas {
 		if !slices.ContainsFunc(g.members, func(m member) bool { return m.ordinal == ordinal }) {
@@ -81,20 +82,22 @@ func (g *group) missing() (pods []member) {
 	return pods
 }
 
-// promotion undoes the demotion by a rollout that was abandoned.
+// promotion returns a step that undoes a demotion by an abandoned rollout.
 func (g *group) promotion() *step {
 	return change("promote",
 		filter(g.wanted(), func(m member) bool { return !m.votes && m.active && !m.corrupt && !m.vacant }))
 }
 
-// demotion takes the votes of surplus members that are down first, so that the active voters remain a majority.
+// demotion returns a step that demotes a surplus voter. Voters that are down go first, so that the active ones remain a
+// majority.
 func (g *group) demotion() *step {
 	voters := filter(g.surplus(), func(m member) bool { return m.votes })
 	down := filter(voters, func(m member) bool { return !m.active })
 	return change("demote", append(down, voters...))
 }
 
-// addition adds a member in advance, which entitles a pod to join even on the volume of a removed member.
+// addition returns a step that adds a member before its pod starts. This lets the pod join even if it reuses a removed
+// member's volume.
 func (g *group) addition() *step {
 	missing := g.missing()
 	if len(missing) == 0 {
@@ -103,7 +106,7 @@ func (g *group) addition() *step {
 	return &step{"add " + missing[0].name, "RAFT", []any{"ADD", "*", g.RaftAddr(g.number, missing[0].ordinal)}}
 }
 
-// resizing returns the next change of the members that needs no pod to start or to stop.
+// resizing returns the next membership change that does not require a pod to start or stop.
 func (g *group) resizing() *step { return cmp.Or(g.demotion(), g.addition()) }
 
 // readmission makes a removed shard part of its cluster again.
@@ -136,7 +139,7 @@ func (g *group) checkQuorum() error {
 	return nil
 }
 
-// shards returns the entries of the map whose numbers in the layout match. A shard without pods has the number 0.
+// shards returns the shard map entries whose layout number satisfies match. A shard without pods has number 0.
 func (g *group) shards(match func(number int) bool) []shard.Shard {
 	if g.record == nil {
 		return nil
@@ -170,7 +173,7 @@ func (g *group) draining() *step {
 	return nil
 }
 
-// checkShrunk returns an error while the group has surplus members, or the home has surplus shards.
+// checkShrunk returns an error while the group has surplus members, or the home shard lists surplus shards.
 func (g *group) checkShrunk() error {
 	if surplus := g.surplus(); len(surplus) > 0 {
 		return fmt.Errorf("these surplus pods are still members: %s", names(surplus))
@@ -190,7 +193,7 @@ func (g *group) checkDrained() error {
 	return err
 }
 
-// checkGrown returns an error until all pods of the group vote, and the home has all shards.
+// checkGrown returns an error until all of the group's pods are voters, and the home shard lists all shards.
 func (g *group) checkGrown() error {
 	learners := filter(g.wanted(), func(m member) bool { return !m.votes })
 	if lacking := append(learners, g.missing()...); len(lacking) > 0 {

@@ -12,11 +12,11 @@ import (
 // electionWait is how long a shard must have been without a leader before it counts as out of service.
 const electionWait = 3 * time.Second
 
-// pendingRollback precedes a refusal. Helm does not record that a hook of a rollback has failed.
+// pendingRollback is printed before Prepare fails, because Helm does not record the failure of a rollback hook.
 const pendingRollback = `if this is a rollback, Helm now refuses upgrades until you roll back to the revision that "helm history" shows as deployed`
 
-// Prepare makes it safe to change the pods to the layout, or returns why it is not. A cluster that is out of service is
-// no obstacle, because the change may be its installation or its repair.
+// Prepare makes it safe to apply the layout to the pods, or returns an error explaining why it is not. An unavailable
+// cluster does not block the change, which may be installing or repairing it.
 func (r *Rollout) Prepare(ctx context.Context) error {
 	err := r.prepare(ctx)
 	if err != nil && !r.Compose {
@@ -70,7 +70,7 @@ func (r *Rollout) checkStop(ctx context.Context) error {
 	return nil
 }
 
-// awaitSafety waits until no shard objects to the change, and returns the shards that take commands.
+// awaitSafety waits until the change is safe for every shard, and returns the shards that accept commands.
 func (r *Rollout) awaitSafety(ctx context.Context) (seen map[int]bool, err error) {
 	seen = map[int]bool{}
 	err = r.until(ctx, r.Patience, func() error {
@@ -127,7 +127,7 @@ func (r *Rollout) checkUnseen(ctx context.Context, shard int, cause error) error
 		"changes its chart, credentials, port or TLS, and one that shrinks it", cause, names(leaving))
 }
 
-// drain moves all slots off the surplus shards. Each move renews the patience.
+// drain moves all slots off the surplus shards. Each move restarts the Patience timeout.
 func (r *Rollout) drain(ctx context.Context) error {
 	left := math.MaxInt
 	movedAt := time.Now()

@@ -8,7 +8,7 @@ import (
 	"sync"
 )
 
-// condition is what a pod shows without a login.
+// condition is a pod's state as observed without logging in.
 type condition int
 
 const (

@@ -100,8 +100,8 @@ func (r *Rollout) Restore(ctx context.Context, api *kube.Client, want RestoreReq
 	return nil
 }
 
-// setsToRestart returns the StatefulSets that exist. A ready pod has data, so its set counts only for a restore over
-// data.
+// setsToRestart returns the existing StatefulSets that must be restored. A set with a ready pod has data, so it is
+// included only for an overwriting restore (over).
 func (r *Rollout) setsToRestart(ctx context.Context, api *kube.Client, over bool) (sets []string, _ error) {
 	for shard := 1; shard <= r.Shards; shard++ {
 		ready, err := api.ReadyPods(ctx, r.Set(shard))

@@ -10,8 +10,8 @@ import (
 	"redoubt/internal/operator/kube"
 )
 
-// checkServing returns an error if the restore of sets that serve would give up writes that the person probably means
-// to keep. archive.restoreOver may be left from an earlier restore, and the archive may have fallen behind.
+// checkServing returns an error if restoring StatefulSets that are still serving would discard writes that the operator
+// probably wants to keep. archive.restoreOver may be left over from an earlier restore, and the archive may be lagging.
 func checkServing(ctx context.Context, api *kube.Client, sets []string, moment, lastWrite time.Time) error {
 	var serving, down string
 	for _, set := range sets {

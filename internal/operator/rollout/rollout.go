@@ -27,7 +27,7 @@ import (
 // pollInterval is the pause between two observations.
 const pollInterval = 250 * time.Millisecond
 
-// Rollout takes a cluster to a Layout.
+// Rollout reconciles a cluster with a Layout.
 type Rollout struct {
 	Layout
 	// Login connects to a client address as an administrator.
@@ -38,7 +38,7 @@ type Rollout struct {
 	PasswordRequired bool
 	// CertsPending means that the new pods use peer TLS with certificates that the change has yet to create.
 	CertsPending bool
-	// Protection is what the new pods use among themselves.
+	// Protection holds the new pods' peer security settings.
 	Protection credential.Protection
 	// Network carries the probes of pods.
 	Network network.Network
@@ -50,7 +50,7 @@ type Rollout struct {
 	Out io.Writer
 }
 
-// final is an error that waiting does not cure.
+// final marks an error that should not be retried.
 type final struct{ error }
 
 func (r *Rollout) logf(format string, args ...any) { fmt.Fprintf(r.Out, format+"\n", args...) }

@@ -24,7 +24,7 @@ func decodeAlarms(info redisreply.Fields) (list alarm.List) {
 func (c *clusterStatus) mergeAlarms() {
 	if c.Sharding != nil {
 		for i := range c.Nodes {
-			c.Nodes[i].shard = c.Sharding.Self // also of those that are silent
+			c.Nodes[i].shard = c.Sharding.Self // including nodes that did not respond
 		}
 	}
 	nodes := slices.Concat(c.Nodes, c.others)

@@ -61,8 +61,7 @@ func newArchiveStatus(node int64, info redisreply.Fields) *archiveStatus {
 	}
 }
 
-// rank orders the reports of the nodes by how much they say about the archive. One node that ships is enough, even if
-// others fail.
+// rank scores how informative a node's archive report is. One node that is shipping suffices, even if others fail.
 func (a *archiveStatus) rank() int {
 	switch {
 	case a == nil:
@@ -75,8 +74,8 @@ func (a *archiveStatus) rank() int {
 	return 3
 }
 
-// check returns an error if the newest writes cannot be restored from the archive. A first base that is under way is no
-// fault.
+// check returns an error if the newest writes cannot be restored from the archive. It is not an error for the first
+// base snapshot to be in progress.
 func (a *archiveStatus) check() error {
 	if a == nil || a.Error == "" || a.State == nodeinfo.ArchiveShipping || a.State == nodeinfo.ArchiveStandby {
 		return nil

@@ -48,8 +48,8 @@ func askCluster(node client.Target) (*clusterStatus, error) {
 	return c, nil
 }
 
-// askMember completes what RAFT NODES says about a member with what the member says itself. cluster is "" for
-// a member of another shard, which is recognised by the number of that shard.
+// askMember queries a member directly to complete its RAFT NODES entry. cluster is "" for a member of another shard,
+// which is identified by its shard number instead.
 func askMember(node client.Target, m member, cluster string) nodeStatus {
 	n := m.nodeStatus
 	n.Role = roleDown

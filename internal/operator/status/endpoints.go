@@ -13,9 +13,9 @@ import (
 	"redoubt/internal/system/dial"
 )
 
-// hintEndpoints lets status find the members where their peer reaches them, because their names may be stale. It does
-// so only on the host of a member. In another network, the same IP addresses may belong to strangers, who would get the
-// password.
+// hintEndpoints gives the dialer the IP addresses at which a peer reaches the members, in case their DNS records are
+// stale. It does so only when running on a member's host. On another network those addresses may belong to unrelated
+// servers, which would receive the password.
 func hintEndpoints(dialer *dial.Dialer, members []member) {
 	hostname, _ := os.Hostname() // an empty name matches no member
 	isHere := func(m member) bool {

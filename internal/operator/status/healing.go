@@ -7,7 +7,7 @@ import (
 	"github.com/dustin/go-humanize/english"
 )
 
-// healingStatus has the healings of one node.
+// healingStatus summarises one node's healing history.
 type healingStatus struct {
 	Count        int64     `json:"count"`
 	LastCause    string    `json:"last_cause"`

@@ -51,11 +51,11 @@ type nodeStatus struct {
 	Active      bool   `json:"active"` // the leader hears from it
 	Term        int64  `json:"term"`
 	Index       int64  `json:"index"` // applied
-	Lag         int64  `json:"lag"`   // log entries that it lacks, as the leader knows it; -1 without a leader
+	Lag         int64  `json:"lag"`   // entries behind, according to the leader; -1 without a leader
 	DataBytes   int64  `json:"data_bytes"`
 	DiskBytes   int64  `json:"disk_bytes"`
 	Uptime      int64  `json:"uptime_seconds"`
-	Version     string `json:"version"`         // of the build
+	Version     string `json:"version"`         // build version
 	Supports    int64  `json:"cluster_version"` // the newest cluster version that it has announced; 0: none yet
 	Priority    int64  `json:"leader_priority,omitempty"`
 	ReadOnly    bool   `json:"read_only,omitempty"`
@@ -137,7 +137,7 @@ func (c *clusterStatus) check() error {
 	return cmp.Or(checkShards(c.Sharding), c.Archive.check())
 }
 
-// summarize derives the state of the cluster from those of its nodes. term is that of the node at --addr.
+// summarize derives the cluster's status from the node statuses. term is the term reported by the node at --addr.
 func (c *clusterStatus) summarize(term int64) {
 	var ids []string
 	for _, n := range c.Nodes {

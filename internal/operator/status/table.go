@@ -26,7 +26,7 @@ func (n *nodeStatus) placement() string {
 	return ""
 }
 
-// state returns the last column of the table, and its colour. alarms are the names of those about the node.
+// state returns the text and colour of the table's last column. alarms names the alarms that concern this node.
 func (n *nodeStatus) state(alarms []string) (string, text.Colors) {
 	switch {
 	case n.Corrupt != "":

@@ -75,8 +75,8 @@ func (c *Checker) ReadsAll(u *User, command *Command, db int, args [][]byte) boo
 	})
 }
 
-// CoversPrefixes reports whether one selector allows a call, and gives an access to all keys that begin with any of the
-// prefixes.
+// CoversPrefixes reports whether a single selector both allows a call and grants the given access to every key under
+// the prefixes.
 func (c *Checker) CoversPrefixes(
 	u *User, command *Command, db int, args [][]byte, prefixes []string, access Access,
 ) bool {
@@ -87,7 +87,8 @@ func (c *Checker) CoversPrefixes(
 	})
 }
 
-// coversPrefix looks for a pattern that matches the prefix and ends with a star, which then takes the rest of any key.
+// coversPrefix reports whether s grants access to every key with the prefix. It looks for a pattern that matches the
+// prefix and ends in a star, which then matches any suffix.
 func (s *selector) coversPrefix(prefix string, access Access) bool {
 	return s.allKeys || slices.ContainsFunc(s.patterns, func(p keyPattern) bool {
 		return p.access&access == access && glob.EndsWithStar(p.pattern) && glob.Match(p.pattern, []byte(prefix), false)

@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// AnyDatabase stands for the selected database of a call that has none yet. Every selector allows it.
+// AnyDatabase is passed as the selected database when a call has none yet. Every selector allows it.
 const AnyDatabase = -1
 
 // Database is a database that a call uses. Index is the argument that names it, or 0.

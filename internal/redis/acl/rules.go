@@ -131,7 +131,7 @@ func (u *User) With(index *Index, rules []string) (*User, error) {
 	return changed, nil
 }
 
-// Check applies all rules that it can, and returns the errors of the others.
+// Check applies the valid rules to a copy of u, and returns an error for each invalid one.
 func (u *User) Check(index *Index, merged []string) (changed *User, problems []*RuleError) {
 	changed = u.clone()
 	for _, rule := range merged {
@@ -491,7 +491,7 @@ func (s *selector) isNoted(name string) bool {
 	return s.noted[name] > 0
 }
 
-// count adds n to the number of rules for what a rule is about, and for its command.
+// count adds n to the rule count for the rule's target and, for a target like "command|sub", for its command.
 func (s *selector) count(rule string, n int) {
 	name := rule[1:]
 	s.noted[name] += n

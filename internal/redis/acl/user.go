@@ -102,7 +102,8 @@ func (u *User) On() bool { return u.on }
 // NoPass reports whether the user accepts any password.
 func (u *User) NoPass() bool { return u.noPass }
 
-// NeedsNoAuth reports whether connections have this user without authenticating, if it is the default user.
+// NeedsNoAuth reports whether u is enabled and needs no password. If the default user is, connections need not
+// authenticate.
 func (u *User) NeedsNoAuth() bool { return u.noPass && u.on }
 
 // Unlimited reports whether the user may do everything.
@@ -118,7 +119,7 @@ type PasswordHash [sha256.Size]byte
 // HashPassword hashes a password.
 func HashPassword(password []byte) PasswordHash { return sha256.Sum256(password) }
 
-// Hex returns the hash as rules have it.
+// Hex returns the hash in hexadecimal, as it appears in ACL rules.
 func (p PasswordHash) Hex() string { return hex.EncodeToString(p[:]) }
 
 // Accepts reports whether the user may log in with this password. The comparison takes constant time.
@@ -153,8 +154,8 @@ func NewUsers(index *Index, version uint64, all []*User) *Users {
 	return s
 }
 
-// Next returns the users of a later version, which shares with this one what has not changed. The users in gone have
-// been deleted. Only one goroutine may call it at a time.
+// Next returns a new version with the changed users added or replaced and the users in gone deleted. It shares
+// unchanged data with s. It must not be called concurrently.
 func (s *Users) Next(version uint64, changed []*User, gone []string) *Users {
 	next := &Users{Version: version, byName: s.byName.Copy()}
 	for _, name := range gone {

@@ -20,7 +20,7 @@ type Line struct {
 	Words  []string
 	// Fault describes the line's syntax error, if any.
 	Fault string
-	// Plain is all that follows the name, with quotes and comments as they stand there.
+	// Plain is the raw text after the name, including quotes and comments.
 	Plain string
 }
 
@@ -47,7 +47,7 @@ func Parse(file []byte) ([]Line, error) {
 	return lines, nil
 }
 
-// decode returns the text of a file with line feeds at the ends of its lines.
+// decode returns a file's text with its line endings normalised to LF.
 func decode(file []byte) (string, error) {
 	text, _, err := transform.Bytes(unicode.BOMOverride(encoding.Nop.NewDecoder()), file)
 	if err != nil {
@@ -59,7 +59,8 @@ func decode(file []byte) (string, error) {
 	return strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(string(text)), nil
 }
 
-// parseLine returns false for a comment. Between name and value may be white space, and an equals sign.
+// parseLine parses one line, and returns false for a comment or blank line. The name and value may be separated by
+// white space or an equals sign.
 func parseLine(line string) (l Line, ok bool) {
 	line = strings.TrimSpace(line)
 	if line == "" || line[0] == '#' {

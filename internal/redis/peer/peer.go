@@ -32,7 +32,7 @@ type Conn struct {
 	out io.Writer
 }
 
-// New returns a Conn whose replies have a limit: see resp.NewReader.
+// New returns a Conn that limits the size of replies; see resp.NewReader.
 func New(conn io.ReadWriter, limit int64) *Conn {
 	return &Conn{
 		Reader: resp.NewReader(conn, limit),
@@ -76,7 +76,7 @@ func appendHead(dst []byte, mark byte, n int) []byte {
 	return append(strconv.AppendInt(append(dst, mark), int64(n), 10), "\r\n"...)
 }
 
-// Receive returns the next reply, or an Error if that is one.
+// Receive returns the next reply. An error reply is returned as an Error.
 func (c *Conn) Receive() (resp.Reply, error) {
 	reply, err := c.Read()
 	if reply.IsError() {

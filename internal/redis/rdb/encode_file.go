@@ -16,13 +16,13 @@ type Format int
 // earlier ones can, except for the last, which is Redis72 plus the expiry of hash fields.
 const (
 	Redis70 Format = 10
-	Redis72 Format = version          // when consumers were active
-	Redis74 Format = versionTimes     // times of fields
-	Redis86 Format = versionProducers // what producers have added
+	Redis72 Format = version          // adds consumers' active times
+	Redis74 Format = versionTimes     // adds hash field expiry
+	Redis86 Format = versionProducers // adds stream producers
 	Valkey9 Format = 80
 )
 
-// filePart is about how many bytes a Writer gives out at a time. Longer strings are not compressed.
+// filePart is the approximate number of bytes that a Writer flushes at a time. Longer strings are not compressed.
 const filePart = 128 << 10
 
 // Writer writes an RDB file in little memory, whatever the size of its values. It uses the plain types, which begin
@@ -30,8 +30,8 @@ const filePart = 128 << 10
 type Writer struct {
 	format Format
 	out    func(part []byte)
-	b      []byte // not given out yet
-	sum    uint64 // of what was
+	b      []byte // unflushed output
+	sum    uint64 // checksum of the flushed output
 	bare   bool   // values have no keys: see Payload
 }
 
@@ -41,7 +41,7 @@ type Key struct {
 	ExpireAt int64 // milliseconds since 1970; 0: never
 }
 
-// Counted are elements whose number is known before they are read.
+// Counted is a sequence whose length is known in advance.
 type Counted[T any] struct {
 	Len int64
 	All iter.Seq[T]
@@ -53,7 +53,8 @@ type Scored struct {
 	Score  float64
 }
 
-// NewWriter begins a file of a time, in milliseconds since 1970. out gets its parts, and must not keep them.
+// NewWriter starts a file with creation time now, in Unix milliseconds. out receives the file in chunks, and must not
+// retain them.
 func NewWriter(out func(part []byte), format Format, now int64) *Writer {
 	w := &Writer{format: format, out: out, b: fmt.Appendf(nil, "REDIS%04d", format)}
 	if format == Valkey9 {
@@ -98,7 +99,7 @@ func (w *Writer) String(key Key, value []byte) {
 	w.string(value)
 }
 
-// LongString writes a string of a size that comes in parts.
+// LongString writes a string of the given total size from a sequence of parts.
 func (w *Writer) LongString(key Key, size int64, parts iter.Seq[[]byte]) {
 	w.begin(key, typeString)
 	w.parts(size, parts)
@@ -206,7 +207,7 @@ func writeAll[T any](w *Writer, elements Counted[T], write func(T)) {
 	mustBeUsedUp(left)
 }
 
-// mustBeUsedUp fails the file if a value turns out to have another length than its header announced.
+// mustBeUsedUp panics if a value's length differs from the length in its header.
 func mustBeUsedUp(left int64) {
 	if left != 0 {
 		panic(fmt.Sprintf("rdb: the length of a value is off by %d", left))

@@ -160,7 +160,7 @@ func (g *Group) appendReleased(dst []byte) []byte {
 	return dst
 }
 
-// append appends a pending entry, but not whose it is.
+// append appends a pending entry, without its consumer.
 func (p *Pending) append(dst []byte) []byte {
 	return appendLength(binary.LittleEndian.AppendUint64(appendRawID(dst, p.ID), uint64(p.Delivered)), p.Count)
 }

@@ -13,7 +13,7 @@ import (
 
 // File reads the keys of an RDB file.
 type File struct {
-	// Functions and Modules count the function libraries and the metadata of modules that the file had so far.
+	// Functions and Modules count the function libraries and module metadata records read so far.
 	Functions, Modules int
 	// Libraries holds the sources of those libraries.
 	Libraries [][]byte
@@ -28,7 +28,7 @@ type File struct {
 	raw     bytes.Buffer // bytes since the last key
 	sum     uint64       // checksum of all bytes before raw
 	version int          // version of the format
-	valkey  bool         // whose version it is
+	valkey  bool         // version uses Valkey's numbering
 	db      int
 	err     error
 }
@@ -252,7 +252,7 @@ func (f *File) value(e *Entry, form int) (*Entry, error) {
 	return e, nil
 }
 
-// markSize is the size of the mark with which a server ends a transfer: redis-cli --rdb - leaves it behind the file.
+// markSize is the size of a server's end-of-transfer marker, which "redis-cli --rdb -" leaves at the end of the file.
 const markSize = 40
 
 // end checks the end of the file. A checksum of 0 means that there is none.
@@ -289,7 +289,7 @@ func (f *File) fail(err error) {
 	}
 }
 
-// fileStringMax bounds the length of a string. No string of Redis is as long.
+// fileStringMax bounds the length of a string. Redis strings are always shorter.
 const fileStringMax = 1 << 32
 
 // byte and take read bytes into raw. After the first error they read nothing.

@@ -46,8 +46,8 @@ func Functions(payload []byte) (texts [][]byte, err error) {
 	return texts, nil
 }
 
-// LaterFunctions is Functions for payloads of Redis 7.4 and later and of Valkey 9, too. They differ in their version
-// only.
+// LaterFunctions is like Functions, but also accepts payloads from Redis 7.4 and later and from Valkey 9, which differ
+// only in their version number.
 func LaterFunctions(payload []byte) (texts [][]byte, err error) {
 	b, _, err := unsealAny(payload)
 	if err != nil {

@@ -7,13 +7,13 @@ import (
 	"strconv"
 )
 
-// HashField is a hash field with its value. It may expire at a wall-clock time, in milliseconds; 0: never.
+// HashField is a hash field and its value. ExpireAt is a wall-clock time in milliseconds, or 0 for no expiry.
 type HashField struct {
 	Name, Value []byte
 	ExpireAt    int64
 }
 
-// hashTimeMax is above every time that Redis has for a field.
+// hashTimeMax is an exclusive upper bound on Redis's field expiry times.
 const hashTimeMax = 1 << 48
 
 // AppendExpiringHash is AppendHash with field expiry, readable by Redis 7.4 and later. first is the earliest expiry
@@ -60,7 +60,7 @@ func (v *Value) Expiring() iter.Seq[HashField] {
 	}
 }
 
-// expiringHash calls yield for the fields of a hash with times.
+// expiringHash reads a hash with per-field expiry times, and calls yield for each field.
 func (r *reader) expiringHash(form byte, yield func(p part) bool) {
 	first := uint64(0)
 	if form == typeHashTimes || form == typeHashTimesPacked {
@@ -109,7 +109,7 @@ func (r *reader) packedExpiringHash(yield func(p part) bool) {
 	}
 }
 
-// hashTime checks the time of a field.
+// hashTime validates a field's expiry time.
 func (r *reader) hashTime(at uint64) int64 {
 	if at >= hashTimeMax {
 		r.fail()

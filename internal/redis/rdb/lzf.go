@@ -98,7 +98,7 @@ func cutItem(b []byte) (item lzfItem, rest []byte) {
 	return lzfItem{size: n + 2, distance: int(c&0x1f)<<8 | int(b[0]) + 1}, b[1:]
 }
 
-// fits reports whether the item can follow some bytes of a string of a size.
+// fits reports whether the item is valid at offset before in an output of the given size.
 func (item lzfItem) fits(before, size uint64) bool {
 	return item.size > 0 && uint64(item.distance) <= before && before+uint64(item.size) <= size
 }
@@ -134,7 +134,7 @@ func decompress(b []byte, size int) []byte {
 	return out
 }
 
-// decompressesTo reports whether b is the compressed form of a string of a size.
+// decompressesTo reports whether b is valid LZF data that decompresses to exactly size bytes.
 func decompressesTo(b []byte, size uint64) bool {
 	done := uint64(0)
 	for len(b) > 0 {

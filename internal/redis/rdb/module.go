@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// Types that Redis does not have itself are serialised as values of modules: the id of the type, then items that each
-// begin with an opcode.
+// Types that are not built into Redis are serialised as module values: a type id followed by items, each prefixed with
+// an opcode.
 const (
 	moduleEnd      = 0
 	moduleSigned   = 1
@@ -54,7 +54,7 @@ func moduleName(id uint64) string {
 	return string(name[:])
 }
 
-// ModuleType returns the name of the type of a serialised value, or "" if the value is not that of a module.
+// ModuleType returns the type name of a serialised module value, or "" for any other value.
 func ModuleType(value []byte) string {
 	if m := ReadModule(value); !m.Failed() {
 		return moduleName(m.id)
@@ -62,14 +62,14 @@ func ModuleType(value []byte) string {
 	return ""
 }
 
-// isKnownModule reports whether the bytes behind typeModule begin with the id of a type that can be restored.
+// isKnownModule reports whether body, the bytes after typeModule, starts with the id of a restorable type.
 func isKnownModule(body []byte) bool {
 	name := moduleName((&reader{b: body}).length())
 	return name == JSONType || name == BloomType || name == SuggestionsType
 }
 
-// moduleAux reads the beginning of what a module stores outside keys. It returns the name of the type, and for
-// IndexType a reader of a copy of the items.
+// moduleAux reads the header of a module's auxiliary (non-key) data. It returns the type name and, for IndexType, a
+// reader over a copy of the items.
 func (r *reader) moduleAux() (name string, indexes *ModuleReader) {
 	id := r.length()
 	// The next two numbers say whether the data comes before the keys.
@@ -126,7 +126,7 @@ func (w *Writer) Module(key Key, id uint64) ModuleStream {
 	return ModuleStream{&ModuleWriter{appendLength(nil, id)}, w}
 }
 
-// LongString adds a string of a size that comes in parts.
+// LongString adds a string of the given total size from a sequence of parts.
 func (m ModuleStream) LongString(size int64, parts iter.Seq[[]byte]) {
 	m.file.raw(append(m.b, moduleString))
 	m.b = m.b[:0]

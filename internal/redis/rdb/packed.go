@@ -99,7 +99,8 @@ func slice(b []byte, head, n int) (entry []byte, size int) {
 	return b[head : head+n : head+n], head + n
 }
 
-// integer returns an entry that is an integer: of n bytes after its head or, if n is 1 or less, v.
+// integer decodes an integer entry from the n bytes after its header. If n is at most 1, the caller supplies the value
+// as v.
 func integer(b []byte, head, n int, v int64) (entry []byte, size int) {
 	if head+n > len(b) {
 		return nil, 0
@@ -232,7 +233,7 @@ func (r *reader) ziplist(b []byte, yield func(entry []byte) bool) {
 	}
 }
 
-// ziplistEntry returns the entry after the size of the previous one.
+// ziplistEntry decodes a ziplist entry. b starts after the field that holds the previous entry's size.
 func ziplistEntry(b []byte) (entry []byte, size int) {
 	switch c := b[0]; {
 	case c < 0x40:

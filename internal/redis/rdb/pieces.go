@@ -36,11 +36,11 @@ const (
 	pieceElements   = 1000
 )
 
-// longStringMax is the length of the longest string that Redis has by default.
+// longStringMax is Redis's default maximum string length.
 const longStringMax = 512 << 20
 
-// ReadPieces reads a file and calls yield with its pieces, until that returns an error. It checks the checksum at the
-// end, and reads nothing behind it if the buffer of in has 64 KB or more.
+// ReadPieces reads a file and calls yield for each piece, stopping at the first error. It verifies the trailing
+// checksum, and does not read past it if in's buffer is at least 64 KB.
 func ReadPieces(in *bufio.Reader, yield func(p *Piece) error) error {
 	f, err := NewFile(in)
 	if err != nil {
@@ -208,7 +208,7 @@ func (r *pieceReader) text() {
 	}
 }
 
-// sized reads one item of a layout, and returns how many bytes it has when it is decompressed.
+// sized reads one layout item and returns its decompressed size.
 func (r *pieceReader) sized(item byte) int {
 	start := r.raw.Len()
 	r.walk(string(item))
@@ -260,7 +260,7 @@ func (r *pieceReader) element(layout string) (size int) {
 		size += r.sized(layout[i])
 	}
 	read := r.raw.Bytes()
-	if layout == "ss8" && r.err == nil { // Valkey has the time behind a field, and -1 for never
+	if layout == "ss8" && r.err == nil { // Valkey stores the expiry time after the field; -1 means never
 		at := int64(binary.LittleEndian.Uint64(read[len(read)-8:]))
 		r.parts, read = appendLength(r.parts, uint64(min(expiry(at), hashTimeMax-1))), read[:len(read)-8]
 	}

@@ -38,7 +38,7 @@ var (
 	ErrFooter = errors.New("payload version or checksum are wrong")
 	// ErrFormat means that the payload has no valid value.
 	ErrFormat = errors.New("bad data format")
-	// ErrEmpty is an ErrFormat: the payload has a collection without elements. In a file Redis passes over them.
+	// ErrEmpty is an ErrFormat for an empty collection. Redis skips such values when loading a file.
 	ErrEmpty = fmt.Errorf("%w: no elements", ErrFormat)
 )
 
@@ -80,7 +80,7 @@ const (
 	version          = 11
 	versionTimes     = 12 // of Redis 7.4
 	versionProducers = 13 // of Redis 8.6
-	versionMax       = 14 // what Redis has added until then are types, which have numbers of their own
+	versionMax       = 14 // the versions up to this one only add new type numbers
 	footerSize       = 2 + 8
 )
 

@@ -6,7 +6,7 @@ import (
 	"strconv"
 )
 
-// Bounds of the size of decompressed strings: of one string, and of all strings of a payload.
+// Limits on decompressed size, per string and per payload.
 const (
 	StringBytesMax = 64 << 20
 	valueBytesMax  = 512 << 20

@@ -278,8 +278,8 @@ func (s *StreamInfo) HasReleased() bool {
 	return slices.ContainsFunc(s.Groups, func(g Group) bool { return len(g.Released) > 0 })
 }
 
-// WithoutReleased returns a copy of the group in which the consumer with the empty name has the released entries. It
-// adds that consumer if there is none.
+// WithoutReleased returns a copy of the group with its released entries assigned to the consumer named "", which is
+// added if necessary.
 func (g Group) WithoutReleased() Group {
 	if len(g.Released) == 0 {
 		return g

@@ -13,7 +13,7 @@ const (
 	ownLast  = 243
 	valkey   = 256
 
-	valkeyHashTimes  = valkey + 22 // each field has its time behind it
+	valkeyHashTimes  = valkey + 22 // each field is followed by its expiry time
 	valkeyPathHash   = valkey + 23
 	valkeySetTimes   = valkey + 24
 	valkeySlotImport = valkey + 243
@@ -22,10 +22,10 @@ const (
 // versionValkey is the version of the payloads of Valkey 9.
 const versionValkey = 80
 
-// fieldTimeLast is the latest time that Redis takes for a field, in the year 4199. Valkey takes any.
+// fieldTimeLast is the latest field expiry time that Redis accepts, in the year 4199. Valkey has no limit.
 const fieldTimeLast = 1<<46 - 1
 
-// unsealAny returns the value in a payload of any known version, and whether its type has the numbers of Valkey.
+// unsealAny returns the value in a payload of any known version, and whether it uses Valkey's type numbers.
 func unsealAny(payload []byte) (value []byte, ofValkey bool, err error) {
 	if end := len(payload) - footerSize; end >= 0 && binary.LittleEndian.Uint16(payload[end:]) == versionValkey {
 		value, err = unseal(payload, versionValkey)
@@ -35,7 +35,8 @@ func unsealAny(payload []byte) (value []byte, ofValkey bool, err error) {
 	return value, false, err
 }
 
-// fromValkey returns a value of Valkey in the form of Redis, nil if it has none or is damaged.
+// fromValkey converts a Valkey value to Redis's encoding. It returns nil if there is no equivalent or the value is
+// damaged.
 func fromValkey(value []byte) []byte {
 	switch {
 	case len(value) == 0 || value[0] < ownFirst:
@@ -47,7 +48,7 @@ func fromValkey(value []byte) []byte {
 	return f.hashTimes()
 }
 
-// hashTimes reads a hash of Valkey and returns it in the form that Redis has for times of day.
+// hashTimes reads a Valkey hash and converts it to the Redis encoding with absolute field expiry times.
 func (f *File) hashTimes() []byte {
 	n := f.length()
 	value := appendLength([]byte{typeHashTimesBefore}, n)

@@ -70,8 +70,8 @@ func KindOf(b []byte) Kind {
 	return kinds[b[0]]
 }
 
-// AnyString returns the bytes of a serialised string, also if it is too long for Parse. It returns false for other
-// kinds, and for a string that is damaged or longer than any of Redis.
+// AnyString decodes a serialised string, even one too long for Parse. It returns false for other kinds, and for a
+// string that is damaged or exceeds Redis's limit.
 func AnyString(b []byte) (s []byte, ok bool) {
 	if KindOf(b) != String {
 		return nil, false

@@ -17,21 +17,21 @@ const (
 	ByElements
 )
 
-// Segment is the part of the stream that some log entries have produced.
+// Segment is the part of the replication stream produced by a run of log entries.
 type Segment struct {
 	End   Position
 	Bytes []byte // may be empty
-	Index uint64 // of the last of the entries
+	Index uint64 // the last entry's index
 }
 
 // Encoder produces the stream, one call or transaction after the other.
 type Encoder struct {
 	id       ID
 	out      []byte // since the last Take
-	start    int    // of the current transaction in out
-	commands int    // of the current transaction, without SELECT
+	start    int    // the current transaction's offset in out
+	commands int    // commands in the current transaction, excluding SELECT
 	selected uint8  // the database at the end of out
-	db       uint8  // of the next command
+	db       uint8  // the next command's database
 	// A rollback does not refund spent, so limit bounds time as well as memory.
 	spent, limit int64
 }
@@ -66,9 +66,9 @@ func (e *Encoder) Add(name string, args ...[]byte) {
 	}
 }
 
-// AddMeasured is Add for a command of which Spend has counted some bytes already.
+// AddMeasured is like Add, but for a command of which counted bytes have already been passed to Spend.
 func (e *Encoder) AddMeasured(counted int64, name string, args ...[]byte) {
-	const framing = 8 // about the bytes around an argument
+	const framing = 8 // approximate RESP overhead per argument
 	size := len(name) + framing
 	for _, arg := range args {
 		size += len(arg) + framing
@@ -111,7 +111,8 @@ func (e *Encoder) Rollback(to Mark) {
 
 var multi = appendCommand(nil, "MULTI")
 
-// Commit ends the transaction and advances the position. random is for a new generation.
+// Commit ends the transaction and advances the position. If the transaction exceeded its limit, Commit uses random to
+// start a new generation.
 func (e *Encoder) Commit(s *State, random uint64) {
 	if e.spent > e.limit {
 		s.Break(random)

@@ -15,13 +15,13 @@ type ID struct {
 	Generation uint64
 }
 
-// idFormat begins with a mark, which tells the ids of Redoubt from the random ones of Redis.
+// idFormat starts with a fixed prefix that distinguishes Redoubt's ids from Redis's random ones.
 const idFormat = "7ed0b7ed%016x%016x"
 
 // String returns the replication id of the protocol.
 func (id ID) String() string { return fmt.Sprintf(idFormat, id.Lineage, id.Generation) }
 
-// ParseID returns the zero ID for a replication id that is not one of Redoubt.
+// ParseID parses a replication id. It returns the zero ID if Redoubt did not generate it.
 func ParseID(text string) (id ID) {
 	if _, err := fmt.Sscanf(text, idFormat, &id.Lineage, &id.Generation); err != nil {
 		return ID{}

@@ -6,7 +6,8 @@ import (
 	"redoubt/internal/redis/rdb"
 )
 
-// Target is the oldest server that replicas may run: a value of the setting replicate-for. The numbers are stored.
+// Target is a value of replicate-for: the oldest server version that replicas may run. The numeric values are
+// persisted.
 type Target uint8
 
 // None turns replication off.

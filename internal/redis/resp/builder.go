@@ -13,7 +13,7 @@ const (
 	// pieceBytes is the size of the buffer of a piece. It is full when a short string may no longer fit.
 	pieceBytes = 8 << 10
 	pieceFull  = pieceBytes - shortText - 32
-	// joinedText is the longest string that is copied to avoid the end of a piece.
+	// joinedText is the length of the longest string that is copied into the current piece rather than ending it.
 	joinedText = pieceBytes / 4
 	// pooledMax limits the buffers that one aggregate returns to the pool.
 	pooledMax = 128
@@ -42,8 +42,8 @@ type Builder struct {
 	open   []byte // what follows elems; may be nil
 }
 
-// NewBuilder returns a Builder for a RESP version, or for 0 if the elements have to remain values. kind matters only
-// for Pairs and PairMap.
+// NewBuilder returns a Builder for RESP version proto. If proto is 0, the elements are left unencoded. kind matters
+// only for Pairs and PairMap.
 func NewBuilder(kind Kind, proto int) Builder {
 	return Builder{proto: proto, nested: proto != 0 && isNested(kind, proto)}
 }
@@ -104,8 +104,8 @@ func (b *Builder) Add(r *Reply) {
 	}
 }
 
-// joins reports whether a string that is not short goes into a piece that has begun. Otherwise short fields with longer
-// values would take a piece each.
+// joins reports whether a string that is not short should be copied into the open piece. Otherwise every short field
+// with a longer value would need its own piece.
 func (b *Builder) joins(r *Reply) bool {
 	size := len(r.Bytes) + len(r.Text)
 	return r.Stream == nil && len(b.open) > 0 && size <= joinedText && len(b.open)+size <= pieceFull+shortText

@@ -98,7 +98,7 @@ func (r *Reply) appendBulk(dst []byte) []byte {
 	return append(dst, crlf...)
 }
 
-// written returns those Elems of an aggregate that are written, and the number of elements in them.
+// written returns the Elems to write for an aggregate, and the number of elements that they represent.
 func (r *Reply) written() (elems []Reply, count int) {
 	count = len(r.Elems)
 	switch {
@@ -123,7 +123,7 @@ func (r *Reply) appendElems(dst []byte, proto int) []byte {
 	return dst
 }
 
-// aggregateMark is how an aggregate begins, and the number that it gives as its length.
+// aggregateMark returns the type byte and the length for an aggregate's RESP header.
 func aggregateMark(kind Kind, elems, proto int) (mark byte, count int) {
 	switch {
 	case kind == Bulk:
@@ -239,18 +239,18 @@ func AppendDouble(dst []byte, f float64) []byte {
 	return strconv.AppendInt(dst, int64(exponent), 10)
 }
 
-// isNested reports whether each two elements of an aggregate are an array of their own.
+// isNested reports whether an aggregate's elements are encoded as nested two-element arrays.
 func isNested(kind Kind, proto int) bool {
 	return kind == Pairs && proto == 3 || kind == PairMap && proto != 3
 }
 
-// needsPairHeads is isNested for elements that may be the pieces of a Builder. Those include the heads of their pairs,
-// and so begin with encoded bytes.
+// needsPairHeads is like isNested, but returns false for a Builder's pieces. Those already include the pair headers, so
+// they start with an Encoded reply.
 func needsPairHeads(kind Kind, elems []Reply, proto int) bool {
 	return isNested(kind, proto) && len(elems) > 0 && elems[0].Kind != Encoded
 }
 
-// appendPairs writes each two elements as an array of their own.
+// appendPairs encodes each pair of elements as a two-element array.
 func appendPairs(dst []byte, elems []Reply, proto int) []byte {
 	for i := range elems {
 		if i%2 == 0 {

@@ -21,7 +21,7 @@ type List struct {
 	few    Builder
 	packed []pack // the elements before few
 	count  int64
-	bytes  int    // of few
+	bytes  int    // estimated size of few
 	buffer []byte // for pack
 }
 
@@ -55,7 +55,7 @@ func (l *List) Expect(n int) { l.few.Expect(min(n, listFewBytes/replyBytes)) }
 // levels deep.
 const sizedDepth = 4
 
-// size is about how much memory a reply takes.
+// size estimates a reply's memory use.
 func (r *Reply) size(depth int) int {
 	size := replyBytes + len(r.Bytes) + len(r.Text)
 	if depth > 0 {

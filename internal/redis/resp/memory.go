@@ -1,10 +1,10 @@
 package resp
 
-// DeferredBytes is about the memory of a Stream that is Deferred.
+// DeferredBytes is the estimated memory use of a Deferred Stream.
 const DeferredBytes = 8 << 10
 
-// Memory returns about how many bytes a reply takes until it is written. Text counts even if the reply shares it with
-// the cache, which may drop it meanwhile.
+// Memory estimates the bytes that a reply holds until it is written. Text shared with the cache is included, because
+// the cache may evict it in the meantime.
 func (r *Reply) Memory() int64 {
 	size := int64(replyBytes + len(r.Bytes) + len(r.Text))
 	if r.Kind == Encoded && cap(r.Bytes) == pieceBytes {

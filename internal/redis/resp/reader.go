@@ -32,7 +32,7 @@ type Reader struct {
 	in     *bufio.Reader // nil if the input is in memory
 	memory []byte        // the unread input in that case
 	limit  int64
-	left   int64 // of limit, for the value that is being decoded
+	left   int64 // bytes remaining of limit for the current value
 	offset int64
 }
 
@@ -346,7 +346,7 @@ func (r *Reader) readArgument(alloc func(size int64) ([]byte, error)) ([]byte, e
 // Frame tracks the unread remainder of a value that is read incrementally. No stack is needed for nesting: the value
 // ends when the total number of outstanding elements reaches zero. The zero Frame is complete.
 type Frame struct {
-	values int64 // whose first line is unread
+	values int64 // values whose first line is unread
 	text   int64 // bytes of the current string, with the end of its line
 }
 

@@ -56,28 +56,28 @@ var (
 	NilArray = Reply{Kind: NullArray}
 )
 
-// NewSimple answers with a status line.
+// NewSimple returns a status reply.
 func NewSimple(s string) Reply { return Reply{Kind: Simple, Text: s} }
 
-// NewError answers with an error; msg starts with the code and has no '-': "ERR syntax error".
+// NewError returns an error reply. msg starts with the code and omits the leading '-', as in "ERR syntax error".
 func NewError(msg string) Reply { return Reply{Kind: Error, Text: msg} }
 
-// NewInt answers with an integer.
+// NewInt returns an integer reply.
 func NewInt(n int64) Reply { return Reply{Kind: Integer, Int: n} }
 
-// NewBulk answers with b, which is kept, not copied. A nil b is the empty string.
+// NewBulk returns a bulk string reply that retains b without copying it. A nil b is the empty string.
 func NewBulk(b []byte) Reply { return Reply{Kind: Bulk, Bytes: b} }
 
-// NewBulkString is NewBulk of a string.
+// NewBulkString is like NewBulk, but takes a string.
 func NewBulkString(s string) Reply { return Reply{Kind: Bulk, Text: s} }
 
-// NewArray answers with a list and keeps elems.
+// NewArray returns an array reply that retains elems.
 func NewArray(elems []Reply) Reply { return Reply{Kind: Array, Elems: elems} }
 
-// ArrayOf is NewArray of its arguments.
+// ArrayOf is a variadic NewArray.
 func ArrayOf(elems ...Reply) Reply { return NewArray(elems) }
 
-// BulkArray answers with a list of strings.
+// BulkArray returns an array of bulk strings.
 func BulkArray(items []string) Reply { return ArrayFrom(items, NewBulkString) }
 
 // ArrayFrom returns an array with one reply for each item. It calls reply for the items in order.
@@ -89,28 +89,28 @@ func ArrayFrom[T any](items []T, reply func(T) Reply) Reply {
 	return NewArray(elems)
 }
 
-// NewMap answers with pairs: key, value, key, value. A last key without a value is not written.
+// NewMap returns a map reply from alternating keys and values. A trailing key without a value is not written.
 func NewMap(pairs []Reply) Reply { return Reply{Kind: Map, Elems: pairs} }
 
-// NewSet answers with a list that has no order, an array in RESP2.
+// NewSet returns an unordered set reply, which is an array in RESP2.
 func NewSet(elems []Reply) Reply { return Reply{Kind: Set, Elems: elems} }
 
-// NewPairs is an array of arrays of two, which is flat in RESP2.
+// NewPairs returns an array of two-element arrays, which is flattened in RESP2.
 func NewPairs(elems []Reply) Reply { return Reply{Kind: Pairs, Elems: elems} }
 
-// NewPairMap is a map, which in RESP2 is an array of arrays of two.
+// NewPairMap returns a map, which is an array of two-element arrays in RESP2.
 func NewPairMap(pairs []Reply) Reply { return Reply{Kind: PairMap, Elems: pairs} }
 
 // NewPush is an out-of-band message, an array in RESP2.
 func NewPush(elems []Reply) Reply { return Reply{Kind: Push, Elems: elems} }
 
-// NewDouble answers with a floating point number, a bulk string in RESP2.
+// NewDouble returns a floating-point reply, which is a bulk string in RESP2.
 func NewDouble(f float64) Reply { return Reply{Kind: Double, Float: f} }
 
-// NewDoubleText is NewDouble of a number that is printed in digits of its own.
+// NewDoubleText is like NewDouble, but takes a preformatted number.
 func NewDoubleText(digits string) Reply { return Reply{Kind: Double, Text: digits} }
 
-// NewBool answers with a truth value, 1 or 0 in RESP2.
+// NewBool returns a boolean reply, which is 1 or 0 in RESP2.
 func NewBool(b bool) Reply {
 	if b {
 		return Reply{Kind: Boolean, Int: 1}
@@ -118,11 +118,11 @@ func NewBool(b bool) Reply {
 	return Reply{Kind: Boolean}
 }
 
-// NewBigNumber answers with an integer of any size in decimal, a bulk string in RESP2.
+// NewBigNumber returns a reply for a decimal integer of any size, which is a bulk string in RESP2.
 func NewBigNumber(digits string) Reply { return Reply{Kind: BigNumber, Text: digits} }
 
-// NewVerbatim answers with text to be shown as it is; format has three letters ("txt", "mkd").
-// RESP2 clients get the text alone.
+// NewVerbatim returns a reply whose text is displayed as is. format is three letters long ("txt", "mkd"). RESP2 clients
+// receive only the text.
 func NewVerbatim(format, text string) Reply {
 	return Reply{Kind: Verbatim, Text: format + ":" + text}
 }
@@ -163,7 +163,7 @@ func (r Reply) Content() []byte {
 	return []byte(r.Text)
 }
 
-// IsNull reports whether the reply is null, of either kind: of a command, that it has found nothing.
+// IsNull reports whether the reply is Null or NullArray, meaning that the command found nothing.
 func (r Reply) IsNull() bool { return r.Kind == Null || r.Kind == NullArray }
 
 // IsError reports whether the reply is an error.

@@ -3,7 +3,7 @@ package resp
 // Stream is an aggregate or a string that is too large to hold in memory, and is produced while it is written.
 type Stream struct {
 	Kind Kind  // Array, Set, Map, Pairs, PairMap or Bulk
-	Len  int64 // of elements, as in Reply.Elems; of a Bulk, in bytes
+	Len  int64 // element count, as in Reply.Elems; byte count for a Bulk
 	// Next returns the next elements, or the pieces of a Builder, and none after the last one. For a Map or Pairs it
 	// returns whole pairs. The slice is valid until Next is called again, and so are the elements of a Bulk, which are
 	// the parts of its text, in their Bytes. After an error the reply cannot be completed, and the client has to be
@@ -20,10 +20,10 @@ type Stream struct {
 	Source interface{ Close() }
 }
 
-// NewStream answers with an aggregate, or a string, that is made while it is written.
+// NewStream returns an aggregate or string reply that is produced while it is written.
 func NewStream(s *Stream) Reply { return Reply{Kind: s.Kind, Stream: s} }
 
-// Parts returns the text of a Bulk with Bytes, or of one that is made while it is written, part by part.
+// Parts returns a Bulk reply's contents as a Stream. The reply must use Bytes or Stream.
 func (r *Reply) Parts() *Stream {
 	if r.Stream != nil {
 		return r.Stream
@@ -60,7 +60,7 @@ func (s *Stream) AppendHead(dst []byte, proto int) []byte {
 	return appendNumber(dst, mark, int64(count))
 }
 
-// PartBytes is the size from which on a part of a reply is given to its Sink.
+// PartBytes is the size threshold for flushing part of a reply to its Sink.
 const PartBytes = 256 << 10
 
 // Sink takes long replies in parts.
@@ -70,8 +70,8 @@ type Sink interface {
 	TakePart(part []byte, wait bool) (next []byte, err error)
 }
 
-// AppendTo is Append for a reply of any length: sink gets a part whenever one is complete. After an error, which may
-// be that of a Stream, the rest of the reply is dropped.
+// AppendTo is like Append, but handles replies of any length by flushing each completed part to sink. After an error
+// from the sink or a Stream, the rest of the reply is dropped.
 func (r *Reply) AppendTo(dst []byte, proto int, sink Sink) ([]byte, error) {
 	if r.Kind == None {
 		return dst, nil
@@ -89,7 +89,7 @@ type partWriter struct {
 	dst     []byte
 	proto   int
 	sink    Sink
-	streams int // that are being written, one inside of the other
+	streams int // nesting depth of the streams being written
 }
 
 func (w *partWriter) write(r *Reply) error {

@@ -49,7 +49,7 @@ func (p *Placement) HasHomeKeys(db int) bool { return p != nil && (db != p.DB ||
 // Every access to a key compares it with the prefixes, and every step of a move stores them, so they are bounded.
 const prefixesMax, prefixBytesMax = 32, 128
 
-// NewPlacement returns a placement whose prefixes are sorted, without those that add no keys.
+// NewPlacement returns a placement with the prefixes sorted and redundant ones removed.
 func NewPlacement(db int, prefixes [][]byte) *Placement {
 	p := &Placement{DB: db}
 	for _, prefix := range slices.SortedFunc(slices.Values(prefixes), bytes.Compare) {
@@ -73,7 +73,7 @@ func (p *Placement) CheckPrefixes() error {
 	return nil
 }
 
-// Overlaps reports whether some keys that begin with a prefix are spread. Spreads says whether all are.
+// Overlaps reports whether any key with the given prefix is spread. Use Spreads to check whether all are.
 func (p *Placement) Overlaps(db int, prefix []byte) bool {
 	longer := func(own []byte) bool { return bytes.HasPrefix(own, prefix) }
 	return p.Spreads(db, prefix) || db == p.DB && slices.ContainsFunc(p.Prefixes, longer)
@@ -118,7 +118,7 @@ type Departure struct {
 	Home      bool // the home keys are no longer served either
 }
 
-// Takes returns the place of a key, and reports whether it goes with these slots. slot is the one that it hashes to.
+// Takes returns a key's place, and reports whether the key departs with the slots in left. slot is the key's hash slot.
 func (d Departure) Takes(left *Set, db int, key []byte, slot uint16) (place uint16, gone bool) {
 	if !d.Placement.Spreads(db, key) {
 		return Home, d.Home

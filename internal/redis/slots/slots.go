@@ -115,7 +115,7 @@ func (s Set) Ranges() iter.Seq[Range] {
 	}
 }
 
-// next returns the first slot from start on whose bit differs from those of skip, or Count.
+// next returns the first slot at or after start whose bit differs from the corresponding bit in skip, or Count.
 func (s *Set) next(start int, skip uint64) int {
 	for ; start < Count; start += 64 - start%64 {
 		if word := (s[start/64] ^ skip) >> (start % 64); word != 0 {

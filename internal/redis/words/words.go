@@ -57,7 +57,7 @@ func nextWord(line []byte) (word []byte, n int) {
 	return word, n
 }
 
-// unescape returns the first byte of a quoted text and how many bytes stand for it.
+// unescape decodes the first byte of quoted text, and returns it with the number of input bytes consumed.
 func unescape(text []byte, quote byte) (c byte, width int) {
 	if text[0] != '\\' || len(text) < 2 {
 		return text[0], 1

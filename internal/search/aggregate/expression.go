@@ -135,7 +135,7 @@ func (p *expressionParser) primary() Expression {
 	return p.call(text.Lower(p.word()))
 }
 
-// number takes a number, of which a sign is a part.
+// number consumes a number, including its sign.
 func (p *expressionParser) number() (float64, bool) {
 	p.skipSpace()
 	n := 0
@@ -230,7 +230,7 @@ func operation(operator string, left, right Expression) Expression {
 			}
 			if e.allowsMissing && holds(-1) != holds(1) && (a.Kind == Number || b.Kind == Number) {
 				_, aOK := a.toNumber()
-				if _, bOK := b.toNumber(); !aOK || !bOK { // their texts must not decide
+				if _, bOK := b.toNumber(); !aOK || !bOK { // do not fall back to comparing strings
 					e.Fail(args.Errorf("Invalid numeric value for the operator %s", operator))
 				}
 			}

@@ -10,10 +10,10 @@ import (
 	"redoubt/internal/search/text"
 )
 
-// functionCost is the cost of the slowest functions, besides that of their texts.
+// functionCost is the cost of calling the slowest functions, excluding the cost of their strings.
 const functionCost = 20
 
-// A function takes from least to most arguments.
+// A function is a built-in function. least and most bound its argument count.
 type function struct {
 	least, most int
 	call        func(e *Env, a []Value) Value
@@ -116,7 +116,7 @@ func textual(f func(string) string) function {
 	}}
 }
 
-// contains counts the places at which a string occurs, also if they overlap.
+// contains counts the occurrences of a substring, including overlapping ones.
 func contains(e *Env, a []Value) Value {
 	s, part := e.text(a[0]), e.text(a[1])
 	if part == "" {

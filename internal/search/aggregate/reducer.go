@@ -19,7 +19,7 @@ type accumulator interface {
 // Reducer is one REDUCE of a GROUPBY.
 type Reducer struct {
 	As         string
-	Properties []string // that it reads; the first is the one that it reduces
+	Properties []string // the inputs; the first is the property being reduced
 	start      func() accumulator
 }
 

@@ -23,12 +23,13 @@ type Env struct {
 	Total int64
 	// ZeroDivisorGivesNaN is set before gate.SearchLanguage.
 	ZeroDivisorGivesNaN bool
-	// CostBatch is the cost that AddCost gathers before it calls the Meter, which takes as long as a step for a row.
+	// CostBatch is the cost that AddCost accumulates before charging the Meter. A Meter call takes as long as running a
+	// step on one row.
 	CostBatch int64
 
 	kept, keptMost int64  // bytes that stages hold now, and at most so far
 	cost           int64  // not charged yet
-	identity       []byte // room for that of one value
+	identity       []byte // scratch buffer for appendIdentity
 	err            error
 	allowsMissing  bool // a missing property is no error, and makes a comparison false
 }
@@ -96,7 +97,7 @@ type Stage interface {
 	Run(e *Env, rows iter.Seq[Row]) iter.Seq[Row]
 }
 
-// KeepNoRows reports whether some stages are done with each row of their input before they ask for the next one.
+// KeepNoRows reports whether stages finish with each input row before requesting the next.
 func KeepNoRows(stages []Stage) bool {
 	for _, stage := range stages {
 		switch stage.(type) {
@@ -158,7 +159,7 @@ type SortKey struct {
 	Descending bool
 }
 
-// Window sorts rows if it has keys, and passes Count of them from an offset on.
+// Window sorts rows by Keys, if any, and yields Count rows starting at Offset.
 type Window struct {
 	Keys          []SortKey
 	Offset, Count int64
@@ -174,7 +175,7 @@ func (w *Window) Run(e *Env, rows iter.Seq[Row]) iter.Seq[Row] {
 	return Within(e, w, rows)
 }
 
-// Within yields the items that a window passes. The items are in its order already.
+// Within yields the items that fall within w. They must already be sorted in w's order.
 func Within[T any](e *Env, w *Window, items iter.Seq[T]) iter.Seq[T] {
 	counts := w.CountsAll || w.Count == 0
 	end := w.Offset + w.Count
@@ -245,8 +246,7 @@ func SortCost(v Value, n int64) int64 {
 	return 1 + int64(bits.Len64(uint64(n)))*(1+(v.Bytes()-valueBytes)/textBytesPerUnit)/2
 }
 
-// Group turns the rows that agree in some properties into one row each. A row with a list belongs to the group of each
-// element.
+// Group reduces rows with equal Properties to one row per group. A row with a list value joins one group per element.
 type Group struct {
 	Properties []string
 	Reducers   []*Reducer

@@ -32,10 +32,10 @@ type Value struct {
 	Number float64
 	Text   string
 	List   []Value
-	Shown  string // what replies have in place of the value, unless it is empty
+	Shown  string // if not empty, replaces the value in replies
 }
 
-// valueBytes is the memory of a Value, and of the reply that is made of it.
+// valueBytes is the memory overhead of a Value and its reply.
 const valueBytes = 160
 
 // NewNumber returns a number.
@@ -56,7 +56,7 @@ var missing, null = Value{}, Value{Kind: Null}
 // IsNull reports whether the value is Null or Missing.
 func (v Value) IsNull() bool { return v.Kind <= Null }
 
-// Bytes returns about how much memory the value takes.
+// Bytes estimates the value's memory use.
 func (v Value) Bytes() int64 {
 	size := int64(valueBytes + len(v.Text) + len(v.Shown))
 	for _, e := range v.List {
@@ -77,8 +77,7 @@ func (v Value) toNumber() (n float64, ok bool) {
 	return n, true
 }
 
-// FormatNumber returns the text of a number as Redis's search module has it: all digits of an integer, and otherwise
-// twelve.
+// FormatNumber formats n like Redis's search module: integers in full, other numbers to twelve significant digits.
 func FormatNumber(n float64) string {
 	switch {
 	case math.IsNaN(n):
@@ -189,7 +188,7 @@ func (r *Row) Set(name string, v Value) {
 	*r = append(*r, Property{name, v})
 }
 
-// Bytes returns about how much memory the row takes, with the reply that is made of it.
+// Bytes estimates the memory used by the row and its reply.
 func (r Row) Bytes() int64 {
 	const rowBytes, nameBytes = 700, 100
 	size := int64(rowBytes)

@@ -10,7 +10,7 @@ import (
 	"redoubt/internal/search/text"
 )
 
-// An Error is the reply to a call, in the words of Redis's search module. Those errors begin with no code.
+// An Error is an error reply worded as in Redis's search module, whose errors have no code prefix.
 type Error string
 
 func (e Error) Error() string { return string(e) }

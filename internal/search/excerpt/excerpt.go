@@ -22,7 +22,7 @@ type Match struct {
 	Term     *Term
 }
 
-// A Term is what the matches of one word share.
+// A Term holds the data shared by all matches of one word.
 type Term struct {
 	Rarity int // a passage is rated by the sum over its different terms
 }
@@ -113,7 +113,8 @@ func (u Summary) Beginning(s string) string {
 
 func (u Summary) beginningBytes(s string) int { return min(u.Passages*u.Words+1, len(s)) * wordBytes }
 
-// CutBeginning is Beginning as Redis has it: it ends at a separator, unless the text is a single short word.
+// CutBeginning is the Redis-compatible variant of Beginning. It always ends at a separator, unless the text is a single
+// short word.
 func (u Summary) CutBeginning(s string) string {
 	size := u.beginningBytes(s)
 	if size >= len(s) && !strings.ContainsFunc(s, separates) {
@@ -122,7 +123,7 @@ func (u Summary) CutBeginning(s string) string {
 	return strings.TrimSuffix(strings.TrimRightFunc(squeeze(s[:min(size, len(s))]), joins), " ")
 }
 
-// joins reports whether a context may not be cut at a character.
+// joins reports whether r is part of a word, so that context must not be cut there.
 func joins(r rune) bool {
 	return r > '~' || text.IsWordByte(byte(r)) || r == '\\' || r < ' ' && r != '\t'
 }

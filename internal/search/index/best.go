@@ -87,7 +87,7 @@ func (s *Search) countUnion() {
 	s.root.exact = true
 }
 
-// alternatives appends the postings whose union a matcher is. ok is false if it is something else.
+// alternatives appends the posting lists whose union is m. ok is false if m is not such a union.
 func (m *matcher) alternatives(dst []*postings) (_ []*postings, ok bool) {
 	switch c := m.clause.(type) {
 	case weighted:

@@ -36,7 +36,7 @@ type Database interface {
 	ScheduleSteps()
 	// Approximates reports whether the settings allow approximate searches for vectors.
 	Approximates() bool
-	// Keys returns about how many keys the database has.
+	// Keys returns the approximate number of keys in the database.
 	Keys() int64
 	// IndexRow returns the value of a system row, or nil.
 	IndexRow(id uint64) []byte
@@ -152,7 +152,7 @@ func (c *catalog) add(d *Definition) {
 	}
 }
 
-// covering appends the indexes that have a prefix of a key.
+// covering appends the indexes with a prefix that matches key.
 func (c *catalog) covering(dst []*Definition, key []byte) []*Definition {
 	for _, n := range c.lengths {
 		if n > len(key) {
@@ -167,8 +167,8 @@ func (c *catalog) covering(dst []*Definition, key []byte) []*Definition {
 	return dst
 }
 
-// define stores the catalog with another definition for an id, or without any if d is nil. It rejects growth beyond the
-// limit.
+// define adds or replaces the definition for id, or removes it if d is nil, and stores the catalog. It fails if the
+// catalog would exceed its limits.
 func define(db Database, id uint64, d *Definition) error {
 	c := catalogOf(db)
 	all := slices.Clone(c.all)

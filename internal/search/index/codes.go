@@ -55,7 +55,7 @@ func (x *Index) replaceVectors(f *schema.Field, doc uint64, rows []byte) {
 	x.updatePartitions(f, doc, rows)
 }
 
-// skipRows returns the rows of a block from a document on.
+// skipRows skips the rows of a block that precede doc, and returns the rest.
 func skipRows(rows []byte, size int, doc uint64) []byte {
 	for len(rows) > 0 && binary.BigEndian.Uint64(rows) < doc {
 		rows = rows[size:]
@@ -97,7 +97,7 @@ func (x *Index) codesOf(f *schema.Field) *codeCursor {
 	return &codeCursor{store: x.db, tree: x.fieldTree(f.Number), field: f, size: rowBytes(f)}
 }
 
-// next moves to the first document from a number on, and returns it.
+// next advances to the first document >= from and returns it.
 func (c *codeCursor) next(from uint64) uint64 {
 	for c.rows = skipRows(c.rows, c.size, from); len(c.rows) == 0; c.rows = skipRows(c.cursor.Value(), c.size, from) {
 		if from == end || !c.nextBlock(from) {
@@ -107,7 +107,7 @@ func (c *codeCursor) next(from uint64) uint64 {
 	return binary.BigEndian.Uint64(c.rows)
 }
 
-// nextBlock moves to the next block that may have a document from a number on, and reports whether there is one.
+// nextBlock advances to the next block that may contain a document >= from, and reports whether there is one.
 func (c *codeCursor) nextBlock(from uint64) bool {
 	// The normal page cost assumes a disk read, and would push a scan of 25,000 vectors off the cache and onto a
 	// snapshot. Outside the log, charge only for the CPU time of scanning each block.
@@ -142,7 +142,7 @@ func (c *codeCursor) current() []byte {
 	return c.rows[:len(c.rows)-len(skipRows(c.rows, c.size, binary.BigEndian.Uint64(c.rows)+1))]
 }
 
-// bounds returns the bounds for the distance of the current document, which is that of its nearest vector.
+// bounds returns lower and upper bounds on the distance to the current document's nearest vector.
 func (c *codeCursor) bounds(p *vector.Probe) (low, high float64) {
 	low, high = math.Inf(1), math.Inf(1)
 	for rows := c.rows; len(rows) > 0 && [docBytes]byte(rows) == [docBytes]byte(c.rows); rows = rows[c.size:] {

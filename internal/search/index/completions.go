@@ -13,7 +13,7 @@ import (
 // Once there are too many words to use score bounds, short posting lists are copied instead.
 const copiedBytesMax, copyBytes = 2 * cursorBytes, 80
 
-// A copiedPosting is a posting of a term that count documents have.
+// A copiedPosting is an in-memory copy of a posting. count is the number of documents that contain its term.
 type copiedPosting struct {
 	doc, count uint64
 	value      []byte

@@ -11,8 +11,8 @@ import (
 // pass over the records.
 const copyBytesMax = 256
 
-// A fieldCopy stands for the source of a field in a record, so that sorting and grouping need not open the document. It
-// is stored as one byte with the form and the traits. From literalForm on, the payload follows after its length.
+// A fieldCopy is a record's copy of a field's source value, which lets sorting and grouping avoid opening the document.
+// It is encoded as one byte for the form and traits, followed by a length-prefixed payload for literalForm and above.
 type fieldCopy struct {
 	form    copyForm
 	traits  traits
@@ -142,8 +142,8 @@ func (x *Index) restore(b *sourceBuffer, f *schema.Field, c fieldCopy, values li
 	return b.matches, true
 }
 
-// Source returns what Document.At would for a field of a hit, until the next call. ok is false if the index has no copy
-// of it.
+// Source is like Document.At, but reads the index's copy of a hit's field. The result is valid until the next call. ok
+// is false if there is no copy.
 func (s *Search) Source(doc uint64, f *schema.Field) (raw [][]byte, ok bool) {
 	if !isCopied(f) {
 		return nil, false

@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// A docSet is a bitmap of documents without its empty words. As a clause, it can be asked in any order.
+// A docSet is a sparse document bitmap that omits zero words. As a clause, it can be queried in any order.
 type docSet struct {
 	unscored
 	places []uint64 // of the words in the whole bitmap, in ascending order

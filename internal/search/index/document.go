@@ -172,7 +172,7 @@ func (d *Document) appendValues(values [][]byte, f *schema.Field, s string) ([][
 	return values, nil
 }
 
-// vectors returns the prepared vectors of a field with these raw values. That of a hash may overwrite spare.
+// vectors decodes and prepares the vectors in a field's raw values. For a hash, it may reuse spare.
 func (d *Document) vectors(f *schema.Field, raw [][]byte, spare []float64) (all [][]float64, err error) {
 	defer blame(f, &err)
 	space := f.Space

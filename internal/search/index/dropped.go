@@ -28,7 +28,7 @@ func (s Dropped) isEmpty() bool { return s.catalog == nil }
 // Has reports whether a key is in the set.
 func (s Dropped) Has(key []byte) bool { return !s.isEmpty() && s.search(key) }
 
-// search is apart from Has so that the test for the empty set, which every lookup makes, is inlined.
+// search is split from Has so that the empty-set check, which runs on every lookup, can be inlined.
 func (s Dropped) search(key []byte) bool {
 	return slices.ContainsFunc(s.catalog.covering(nil, key), func(d *Definition) bool {
 		return d.dropped && Open(s.db, d).keys().Seek(new(btree.Cursor), key)
@@ -78,7 +78,7 @@ func (s Dropped) overlaps(x *Index) bool {
 func (c *catalog) overlapsAny(x *Index, chosen func(*Definition) bool) bool {
 	isOther := func(d *Definition) bool { return chosen(d) && d.JSON == x.JSON }
 	isX := func(d *Definition) bool { return d.id == x.id }
-	// isWithin reports whether a prefix of d begins with a prefix of an index that passes a test.
+	// isWithin reports whether one of d's prefixes is covered by an index that satisfies test.
 	isWithin := func(d *Definition, test func(*Definition) bool) bool {
 		return slices.ContainsFunc(d.Prefixes, func(p string) bool {
 			covering := c.covering(nil, []byte(p))

@@ -6,7 +6,7 @@ import (
 	"redoubt/internal/datatype/btree"
 )
 
-// duesPerRecord is how many entries of the tree of dues can be listed in the time that it takes to test one record.
+// duesPerRecord is the cost of testing one record, relative to listing one entry of the dues (expiry time) tree.
 const duesPerRecord = 4
 
 // expiry hides documents and fields that have expired but have not been swept yet. If there are few, the search lists
@@ -55,7 +55,7 @@ func (s *Search) listExpired() {
 	}
 }
 
-// noteExpired takes a document whose key has expired as a whole, or some of whose fields have.
+// noteExpired records that a document's key has expired or, if whole is false, that some of its fields have.
 func (s *Search) noteExpired(doc uint64, whole bool) {
 	if s.gone == nil {
 		s.gone, s.expired = map[uint64]bool{}, map[docField]bool{}

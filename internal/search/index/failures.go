@@ -8,7 +8,7 @@ import (
 	"redoubt/internal/search/schema"
 )
 
-// fieldError is the failure of a document that one of its fields has caused.
+// fieldError is an indexing error caused by a specific field.
 type fieldError struct {
 	error
 	field int

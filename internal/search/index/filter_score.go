@@ -73,7 +73,7 @@ func (f *filterScore) prepare() {
 	}
 }
 
-// rarityBytes is about the memory of a rarity in a map.
+// rarityBytes estimates the memory used by a rarity's map entry.
 const rarityBytes = 64
 
 // tagRarity returns the rarity of an encoded tag, or 0 if no document has it.
@@ -129,7 +129,7 @@ func (f *filterScore) score(doc uint64) (score float64) {
 	return s.either(score, s.termScore(first, 1, length))
 }
 
-// limit returns the highest score that a match of a length can have.
+// limit returns the highest possible score for a matching document of the given length.
 func (f *filterScore) limit(length uint64) (score float64) {
 	s := f.search
 	if f.tags == nil {

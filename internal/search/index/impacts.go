@@ -20,7 +20,7 @@ import (
 // part of a continuous pass that recomputes, splits and merges blocks.
 const (
 	blockPostings = 128
-	looksPerBlock = 4   // at the tail, while it grows by one block
+	looksPerBlock = 4   // average number of tail checks while the tail grows by one block
 	postingBytes  = 256 // a long posting counts once more for each so many bytes
 )
 
@@ -30,7 +30,8 @@ const anyTerm = "\x00\x01"
 // An impact holds the inputs to a posting's score. frequency is in units of 1/frequencySteps, rounded up.
 type impact struct{ length, frequency uint64 }
 
-// Below frequencyMax, one step adds more to a score than its rounding can take. From there on a score has no bound.
+// Below frequencyMax, one frequency step raises a score by more than its rounding error. At frequencyMax and above, the
+// score is treated as unbounded.
 const frequencySteps, frequencyMax = 16, 1 << 20
 
 // impacts is the Pareto frontier of a set of postings: it omits any impact that another matches or beats in both
@@ -101,7 +102,7 @@ func (x *Index) postingsOf(term []byte) (*btree.Tree, []byte) {
 	return &x.trees[postingsTree], term
 }
 
-// runFrom returns the run of a value from a document on.
+// runFrom returns a value's run, positioned at or after doc.
 func runFrom(t *btree.Tree, value []byte, doc uint64) *run {
 	r := &run{key: entryKey(value, doc)}
 	t.Seek(&r.cursor, r.key)
@@ -148,7 +149,8 @@ func (x *Index) updateImpacts(u *revision, changes int) {
 	}
 }
 
-// widen makes the blocks of postings cover them, which are in order. It looks up a value that is nil.
+// widen extends block bounds to cover postings, which must be sorted. A posting with a nil value is looked up in the
+// tree.
 func (x *Index) widen(u *revision, postings []posting) {
 	var c, at btree.Cursor
 	var all impacts
@@ -194,7 +196,7 @@ func (x *Index) sealTail(term []byte) {
 	}
 }
 
-// measure takes postings from a run, up to a document or a size.
+// measure computes the impacts of r's postings, stopping after document to or on reaching sizeMax.
 func (x *Index) measure(term []byte, r *run, to, sizeMax uint64) (all impacts, last, size uint64) {
 	var lengths lengthReader
 	for doc := r.current(); doc <= to && size < sizeMax; doc = r.next(doc + 1) {
@@ -206,7 +208,7 @@ func (x *Index) measure(term []byte, r *run, to, sizeMax uint64) (all impacts, l
 	return all, last, size
 }
 
-// renewBlock computes the next block of the round afresh, and returns about how many postings that has taken.
+// renewBlock recomputes the next block in the renewal pass, and returns the approximate number of postings processed.
 func (x *Index) renewBlock() uint64 {
 	var c btree.Cursor
 	blocks := &x.added[impactsTree]

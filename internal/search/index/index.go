@@ -48,10 +48,9 @@ const (
 	addedTrees
 )
 
-// state is what the row of an index has in Trees.Extra: the numbers as varints, the strings after their lengths, and
-// then the root and the count of each of Index.trees. The second format has secondFormatFlag in scanning, and between
-// the strings and the trees it has unconverted, tallies, renewed, owed, and the root and the count of each of
-// Index.added.
+// state is stored in Trees.Extra in the index's row. It is encoded as varints, length-prefixed strings, and the root
+// and count of each of Index.trees. The second format sets secondFormatFlag in scanning. Between the strings and the
+// trees it inserts unconverted, tallies, renewed, owed, and the root and count of each of Index.added.
 type state struct {
 	lastDoc   uint64
 	length    uint64 // of all documents: see record.length

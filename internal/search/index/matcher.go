@@ -10,9 +10,9 @@ import (
 	"redoubt/internal/search/query"
 )
 
-// A clause finds the documents of one node of a query. The numbers that it is asked for never decrease.
+// A clause finds the documents that match one query node. Callers must pass non-decreasing document numbers.
 type clause interface {
-	// next returns the first match from a number on, or end.
+	// next returns the first match >= from, or end.
 	next(from uint64) uint64
 	// has reports whether a document matches. That may be much cheaper than finding the next match.
 	has(doc uint64) bool
@@ -26,7 +26,8 @@ type positioned interface {
 	positions(dst []uint64, doc uint64) []uint64
 }
 
-// A matcher is a clause that remembers its last match. So it can be asked about documents that it has passed.
+// A matcher wraps a clause and remembers its last match, so it can be queried for documents that the clause has already
+// skipped.
 type matcher struct {
 	clause
 	size   uint64 // an upper bound for the number of matches
@@ -59,7 +60,7 @@ func (m *matcher) has(doc uint64) bool {
 	return doc == m.at
 }
 
-// clauseAs returns the clause of a matcher if it has a type.
+// clauseAs returns m's clause if it has type T.
 func clauseAs[T clause](m *matcher) (c T, ok bool) {
 	c, ok = m.clause.(T)
 	return c, ok
@@ -80,8 +81,8 @@ func (m *matcher) positions(dst []uint64, doc uint64) []uint64 {
 	return dst
 }
 
-// unscored is part of the clauses that have no terms. Each of their matches adds 1 to the score of a document,
-// unless the matcher has a filterScore.
+// unscored is embedded in clauses without terms. Each match adds 1 to the document's score, unless the matcher has a
+// filterScore.
 type unscored struct{}
 
 func (unscored) score(uint64) float64 { return 1 }

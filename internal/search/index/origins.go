@@ -9,8 +9,8 @@ import (
 	"redoubt/internal/search/vector"
 )
 
-// The tree of origins has what package vector subtracts from the vectors of a field before it rounds them. Codes refer
-// to origins, so an origin never changes.
+// The origins tree stores the offsets that package vector subtracts from a field's vectors before quantising them.
+// Codes refer to origins, so an origin never changes.
 //
 //	field 2             -> how often vectors were written, as a varint
 //	field 2 | number 1  -> the elements of the origin, as float32
@@ -61,7 +61,7 @@ func (x *Index) learnOrigin(f *schema.Field, doc uint64) {
 	}
 }
 
-// sample returns the last codes up to those of a document.
+// sample returns the last sampleVectors codes from documents up to and including doc.
 func (x *Index) sample(f *schema.Field, doc uint64) (codes [][]byte) {
 	var c btree.Cursor
 	more := x.fieldTree(f.Number).Seek(&c, appendDoc(nil, blockOf(f, doc)))

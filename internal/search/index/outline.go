@@ -36,11 +36,11 @@ const rewrittenFlag, markFlag = 1, 2
 
 // A mark is a place between two words in the texts of a field. The zero value is the beginning.
 type mark struct {
-	texts, offset uint64 // so many texts precede it, and so many bytes of the next one
+	texts, offset uint64 // the index of a text, and a byte offset within it
 	position, sum uint64 // the last position and the checksum of what precedes it
 }
 
-// lastMark returns the last place before which an append changes no word. It lacks the position.
+// lastMark returns the last mark before which an append cannot change any word. It leaves position unset.
 func lastMark(texts []string) mark {
 	last := texts[len(texts)-1]
 	n := len(last)
@@ -60,7 +60,7 @@ func (m mark) sumOf(texts []string) uint64 {
 	return sum
 }
 
-// holds reports whether some texts begin as those for which the mark was made.
+// holds reports whether texts are unchanged up to the mark.
 func (m mark) holds(texts []string) bool {
 	return m == mark{} ||
 		m.texts < uint64(len(texts)) && m.offset <= uint64(len(texts[m.texts])) && m.sum == m.sumOf(texts)

@@ -60,7 +60,7 @@ func insertRows(t *partition.Tree, f *schema.Field, rows []byte) {
 	}
 }
 
-// unpartitioned returns a field whose partitions steps have to build, or nil.
+// unpartitioned returns a field whose partitions still have to be built by background steps, or nil.
 func (x *Index) unpartitioned() *schema.Field {
 	for _, f := range x.Fields {
 		if x.wantsPartitions(f) && x.partitionsOf(f).Progress() != end {

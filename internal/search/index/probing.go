@@ -17,9 +17,11 @@ import (
 // few percent. A search therefore probes in rounds, nearest partition first. It stops when the most recent half of its
 // probes contributed few of the nearest documents, since the remaining partitions are unlikely to do better.
 const (
-	// witnessesMin is how many of the nearest documents decide, if K is less. A few would often agree by chance.
+	// witnessesMin is the minimum number of nearest documents used to decide when to stop, even if K is smaller. Fewer
+	// would often agree by chance.
 	witnessesMin = 25
-	// firstProbes give a limit that spares the next round the filtering and sorting of most vectors.
+	// firstProbes is the number of probes in the first round. They establish a distance limit that lets the next round
+	// skip filtering and sorting most vectors.
 	firstProbes = 3
 	// wholeProbe is the progress that a probe usually makes, and 1 is the least: see probing.advance.
 	wholeProbe = 8
@@ -80,8 +82,8 @@ func (s *Search) matchesAtLeast(m *matcher) uint64 {
 	return least
 }
 
-// sampleShowsMany reports whether a sample has more matches than a filter with exactMax of them would give, by four
-// standard deviations.
+// sampleShowsMany reports whether a sample's match count is four standard deviations above that expected from a filter
+// with exactMax matches.
 func (s *Search) sampleShowsMany() bool {
 	records := s.index.documents()
 	stride := records.Count / samples
@@ -126,7 +128,7 @@ type probing struct {
 	field    int
 	probe    *vector.Probe
 	filtered bool
-	caution  float64 // the share of the doubt about an estimate that counts
+	caution  float64 // scales the error bound of each estimate
 
 	progress  int64
 	recent    [4][]byte // the last codes that were scanned
@@ -197,7 +199,8 @@ func (p *probing) advance() {
 	p.progress += max(int64(wholeProbe*share*share), 1)
 }
 
-// excludes reports whether a vector with these bounds is too far, or is one more copy than the result could take.
+// excludes reports whether a vector with these distance bounds is too far away, or is a tie for which the result has no
+// room.
 func (p *probing) excludes(low, high float64) bool {
 	return low > p.limit || high == p.limit && p.ties >= p.k
 }
@@ -283,8 +286,8 @@ func (p *probing) admit(v probedVector) {
 	}
 }
 
-// isSettled reports whether the later half of the probes has given a share of at most 0.75 / effort of the hits that
-// may be witnesses. Where codes are too coarse to tell neighbours apart, the search thus passes them all.
+// isSettled reports whether the later half of the probes contributed a fraction of at most 0.75 / effort of the
+// possible witnesses. If the codes are too coarse to distinguish neighbours, the search therefore visits all of them.
 func (p *probing) isSettled(effort int64) bool {
 	p.search.visit(len(p.hits))
 	var all, late int64

@@ -34,7 +34,8 @@ type Snapshot interface {
 	Close()
 }
 
-// Identity tells an index from others of the same name, before and after it. It is valid once there was a document.
+// Identity distinguishes an index from earlier and later ones with the same name. It is valid once the index has held a
+// document.
 type Identity struct {
 	Name       string
 	Collection uint64

@@ -16,7 +16,7 @@ type retester struct {
 	last    uint64
 }
 
-// uncounted is the counter of memory for a matcher that takes the place of an equal one.
+// uncounted is a no-op memory counter, for a matcher that replaces an identical one.
 type uncounted struct{}
 
 func (uncounted) Add(int64) {}

@@ -13,10 +13,11 @@ const logarithmCost = 20
 
 // A Scorer ranks the matches of a query. The score of a term is the product of its rarity and its saturated frequency.
 type Scorer struct {
-	// rarity takes the numbers of all documents and of those with the term. Its result is positive.
+	// rarity computes the inverse document frequency from the total and matching document counts. The result is
+	// positive.
 	rarity func(documents, matches float64) float64
-	// saturate takes the frequency of the term in a document, the length of that document, and the average length.
-	// Its result must not fall with the frequency, nor rise with the length.
+	// saturate computes the saturated term frequency, given the document's length and the average length. The result
+	// must be non-decreasing in frequency and non-increasing in length.
 	saturate func(frequency, length, average float64) float64
 	// finish turns the sum over the terms into the score.
 	finish func(sum float64, d docStats) float64
@@ -281,7 +282,7 @@ func (s *Search) rarity(count uint64) float64 {
 	return s.rarities[count]
 }
 
-// termScore returns the score of a term in a document of a length.
+// termScore returns a term's score in a document of the given length.
 func (s *Search) termScore(rarity, frequency float64, length uint64) float64 {
 	switch {
 	case !s.scorer.standard || !s.hasRedisScores:

@@ -86,7 +86,7 @@ func (s *Search) Ranked() bool { return s.ranked && s.query.Nearest == nil }
 // DropScores makes all scores 0, which saves their computation.
 func (s *Search) DropScores() { s.scorer = nil }
 
-// Count returns the number of hits if the index has that number, so that they need not be visited.
+// Count returns the number of hits, if the index can determine it without visiting them.
 func (s *Search) Count() (n uint64, ok bool) {
 	ok = s.tryCounting()
 	if ok && s.settled == nil && len(s.gone) > 0 {

@@ -15,7 +15,7 @@ import (
 	"redoubt/internal/search/text"
 )
 
-// A span is the keys of a tree from one key up to another, which is excluded. A nil end is the end of the tree.
+// A span is the key range [from, to) in a tree. If to is nil, it extends to the end of the tree.
 type span struct{ from, to []byte }
 
 func (s span) endsAfter(key []byte) bool { return s.to == nil || bytes.Compare(key, s.to) < 0 }

@@ -13,7 +13,8 @@ import (
 const (
 	stepCost   = 50_000
 	firstSteps = 8
-	// firstKeysMax is about how many keys those steps can list. In a larger database the command does not begin a scan.
+	// firstKeysMax is roughly how many keys those steps can list. In a larger database, the command leaves the scan to
+	// background steps.
 	firstKeysMax = 20_000
 )
 
@@ -22,7 +23,7 @@ const (
 	listedBytesPerUnit = 4
 )
 
-// firstPortion returns the cost of the call at which a command leaves the rest to steps.
+// firstPortion returns the cost threshold at which a command leaves the remaining work to background steps.
 func firstPortion(db Database) int64 { return db.Cost() + db.Scaled(firstSteps*stepCost) }
 
 // Step does a bounded part of building, improving or dropping one index, and reports whether there was any work. Unless
@@ -69,8 +70,8 @@ func (x *Index) nextImprovement() func(until int64) {
 	return nil
 }
 
-// prepareNextScan follows the last step for an index, whose pages have filled the buffers while other builds have
-// waited.
+// prepareNextScan prepares for the scan of any waiting build. It is called after an index's last step, because that
+// index's pages have filled the buffers in the meantime.
 func prepareNextScan(db Database) {
 	if slices.ContainsFunc(catalogOf(db).all,
 		func(d *Definition) bool { return !d.dropped && Open(db, d).scanning != 0 }) {
@@ -165,7 +166,7 @@ func (x *Index) indexBacklog(until int64) {
 	}
 }
 
-// progress returns about which part of a build is done.
+// progress estimates the completed fraction of a build.
 func (x *Index) progress() float64 {
 	var c btree.Cursor
 	x.backlog().SeekRank(&c, 0)

@@ -209,7 +209,7 @@ func (x *Index) putPosting(term []byte, doc uint64, value []byte) {
 	c.Insert(key, value)
 }
 
-// hasPrefix reports whether a cursor is at an entry whose key has a prefix.
+// hasPrefix reports whether c is at a key that starts with prefix.
 func hasPrefix(c *btree.Cursor, prefix []byte) bool {
 	return c.Valid() && bytes.HasPrefix(c.Key(), prefix)
 }

@@ -30,7 +30,7 @@ func (e *textEdit) find(term []byte) (int, bool) {
 	return slices.BinarySearchFunc(e.postings, term, func(p posting, t []byte) int { return bytes.Compare(p.term, t) })
 }
 
-// reviseText is the part of revise for a changed text. sources has the raw values of the text fields by their numbers.
+// reviseText handles changed text for revise. sources holds the text fields' raw values, by field number.
 func (x *Index) reviseText(u *revision, d *Document, sources map[int][][]byte, termsMax int) (err error) {
 	e := &textEdit{before: x.outlineOf(u.doc)}
 	e.after.extents = make([]extent, len(x.Fields))
@@ -78,7 +78,8 @@ func bytesOf(texts []string) (n int) {
 	return n
 }
 
-// split adds the text of a field that was not settled to a set, and moves its mark. size is that of all fields.
+// split tokenises a field's unsettled text into set, and advances the field's mark. size is the total text size of all
+// fields.
 func (e *textEdit) split(set *termSet, f *schema.Field, texts []string, size int) {
 	var from mark
 	if e.continues {
@@ -98,7 +99,7 @@ func (e *textEdit) split(set *termSet, f *schema.Field, texts []string, size int
 	after.positions = set.position
 }
 
-// addBetween adds what the texts of a field have between two marks.
+// addBetween adds the terms in a field's texts between two marks.
 func (t *termSet) addBetween(f *schema.Field, texts []string, from, to mark) {
 	for i, offset := from.texts, from.offset; i <= to.texts && i < uint64(len(texts)); i, offset = i+1, 0 {
 		if i > from.texts {
@@ -114,8 +115,8 @@ func (t *termSet) addBetween(f *schema.Field, texts []string, from, to mark) {
 	}
 }
 
-// revisePostings computes the postings of the terms that are in a set or were loose, and what the outline and the
-// record have about them. It returns the number of the different terms of the document.
+// revisePostings computes postings for the terms that are in set or were loose, and updates the outline and record to
+// match. It returns the number of distinct terms in the document.
 func (x *Index) revisePostings(u *revision, e *textEdit, set *termSet) (terms uint64) {
 	if e.continues {
 		for term := range e.before.loose.all() {
@@ -185,7 +186,7 @@ func (x *Index) merge(o *outline, term string, value, added []byte) (merged []by
 	return all.encoded, kept
 }
 
-// applyText is the part of apply for a changed text.
+// applyText handles changed text for apply.
 func (x *Index) applyText(u *revision) {
 	e, tree := u.text, &x.trees[termsTree]
 	if e == nil {

@@ -11,7 +11,7 @@ import (
 	"redoubt/internal/search/top"
 )
 
-// cursorBytes is about the memory of a clause with a cursor.
+// cursorBytes estimates the memory used by a clause with a cursor.
 const cursorBytes = 1200
 
 // postings matches the documents that have one term in some fields, or any of many rare terms.
@@ -94,8 +94,8 @@ func (p *postings) score() (score float64) {
 	return score
 }
 
-// positionBits are those of a position within its field. Until Search.lists joins the fields, the bits above have the
-// field.
+// positionBits is the number of low bits that hold a position within its field. The higher bits hold the field number
+// until Search.lists joins the fields.
 const (
 	positionBits = 40
 	positionMask = 1<<positionBits - 1
@@ -140,7 +140,7 @@ func (s *Search) lists(matchers []*matcher, doc, reach uint64) (lists [][]uint64
 	return lists
 }
 
-// joinFields makes positions count the terms of all fields.
+// joinFields converts per-field positions to document-wide ones.
 func (s *Search) joinFields(lists [][]uint64, doc uint64) {
 	if s.outlines == nil {
 		s.outlines = &btree.Cursor{}
@@ -263,8 +263,8 @@ func (s *Search) term(n *query.Term) *matcher {
 	return m
 }
 
-// scopeOf returns the fields of a term, or nil if they are all that have terms, and whether all of them have stems.
-// Either may let the index count the matches.
+// scopeOf returns the fields that a term searches, or nil if they include every field with terms, and whether all of
+// them are stemmed. Either condition may let the index count the matches.
 func (s *Search) scopeOf(n *query.Term) (fields []*schema.Field, allStemmed bool) {
 	if !s.index.hasSecondFormat() {
 		return n.Fields, false

@@ -2,7 +2,7 @@ package index
 
 import "redoubt/internal/search/query"
 
-// tallyCost is the cost of two looks at the clock.
+// tallyCost is the cost of two clock reads.
 const tallyCost = 1
 
 // A Trace has a Tally for each clause of the queries on an index, including their query.Nearest.

@@ -13,7 +13,7 @@ import (
 const (
 	// entriesPerTest is how many entries go into a bitmap in the time that it takes to test one document.
 	entriesPerTest = 16
-	// positionWeight is how many other entries take as long as a position, whose distance is needed.
+	// positionWeight is the relative cost of a geo entry, which requires a distance calculation.
 	positionWeight = 8
 )
 

@@ -15,7 +15,7 @@ import (
 // inconclusive. An exact search scans the codes of all matches; an approximate one scans selected partitions
 // (probing.go).
 
-// knownDistance is the distance from a target of all fields with a checksum. It avoids reading the copies of a vector.
+// knownDistance caches the distance from a target for fields with a given checksum, to avoid reading duplicate vectors.
 type knownDistance struct {
 	target   *query.Target
 	checksum list
@@ -122,7 +122,7 @@ func (s *Search) candidates(n *query.Nearest) (hits []Hit) {
 	if n.K == 0 {
 		return nil
 	}
-	if db := s.db; !db.InLog() { // a read that must not take long learns at once that this one does
+	if db := s.db; !db.InLog() { // charge up front, so that a read with a low cost limit hits it immediately
 		const announcedMax = 20_000
 		db.AddCost(min(int64(s.root.size)*int64(scanCost(n.Field)), announcedMax))
 	}

@@ -28,9 +28,9 @@ type Stop struct {
 const (
 	// entriesPerSort is how many entries a walk passes in the time that a sort takes for one hit.
 	entriesPerSort = 8
-	// hitsPerRetest is how many hits are put into a set in the time that it takes to test one document out of turn.
+	// hitsPerRetest is the cost of testing one document out of order, relative to adding one hit to a set.
 	hitsPerRetest = 4
-	// sortedMax is the number of results beyond which the memory of a sort counts for more than the time of a walk.
+	// sortedMax is the result count above which a sort's memory use outweighs a walk's running time.
 	sortedMax = 10_000
 
 	walkBatchMin, walkBatchMax = 4, 1024

@@ -9,9 +9,11 @@ import (
 const (
 	// boundedTermsMax is the number of terms up to which a query uses bounds. The sum of more would exclude little.
 	boundedTermsMax = 32
-	// narrowShare is how many times rarer than its most common term a query is if scores cost less than bounds.
+	// narrowShare is the selectivity threshold for bounds. If a query is over this many times rarer than its most
+	// common term, scoring is cheaper than computing bounds.
 	narrowShare = 32
-	// A term that is sparseShare times rarer than that one has blocks of several windows. Its postings tell more.
+	// A term is sparse if it is over sparseShare times rarer than the most common term. Its blocks span several
+	// windows, so its postings give tighter bounds.
 	sparseShare = 3
 	sparseMax   = 4096 // of such postings in a window that are listed
 )
@@ -68,7 +70,7 @@ func (s *Search) newWindow() *window {
 
 func (w *window) isSparse(r *impactReader) bool { return r.count*sparseShare < w.readers[0].count }
 
-// next returns the first number from one on whose document may exceed a score. The score must never fall.
+// next returns the first document >= from that may exceed score. score must not decrease between calls.
 func (w *window) next(from uint64, score float64) uint64 {
 	for ; ; from = w.last + 1 {
 		if from > w.last {
@@ -111,8 +113,8 @@ func (w *window) moveTo(from uint64, score float64) {
 	}
 }
 
-// highest returns the highest score that the impacts of the readers allow. A longer document can only score higher if
-// it has a term more often, so their lengths are enough to try.
+// highest returns the highest score that the readers' impacts allow. A longer document can score higher only with a
+// higher term frequency, so it suffices to try the lengths in the impacts.
 func (w *window) highest() (score float64) {
 	w.candidates = w.candidates[:0]
 	if string(w.readers[0].term) != anyTerm { // a match need not have any of the terms
@@ -158,8 +160,8 @@ func (w *window) read(r *impactReader, from uint64) {
 	}
 }
 
-// limit returns the highest score that a matcher can give to a document of a length in the window. ok is false, and the
-// score 0, if no such document matches.
+// limit returns the highest score that m can give a document of the given length in the window. It returns 0 and false
+// if no such document matches.
 func (w *window) limit(m *matcher, length uint64) (score float64, ok bool) {
 	s := w.search
 	s.visit(1)

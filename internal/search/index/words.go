@@ -9,7 +9,7 @@ import (
 	"redoubt/internal/search/text"
 )
 
-// FindsWord reports whether any of some terms would match a document because a field of it has a word.
+// FindsWord reports whether an occurrence of word in field f matches any of terms.
 func (s *Search) FindsWord(terms []*query.Term, f *schema.Field, word string) bool {
 	const stemCost, bytesPerStep = 20, 8
 	s.db.AddCost(stemCost)
@@ -21,7 +21,7 @@ func (s *Search) FindsWord(terms []*query.Term, f *schema.Field, word string) bo
 	})
 }
 
-// RarityOf returns the binary logarithm of one more than the ratio of all documents to those with a word.
+// RarityOf returns log2(1 + N/n), rounded down, where n of the N documents contain word.
 func (x *Index) RarityOf(word string) int {
 	_, count := newRun(&x.trees[postingsTree], encodeWord(word))
 	return bits.Len64(1+x.documents().Count/max(count, 1)) - 1

@@ -13,7 +13,7 @@ import (
 	"redoubt/internal/search/vector"
 )
 
-// Storage is where a Tree lies. Several of them can share the B+trees, with prefixes of one length.
+// Storage is a Tree's backing store. Several Trees can share the B+trees by using prefixes of equal length.
 //
 //	Rows     prefix                          -> the head: see Tree.numbers
 //	         prefix | partition 8 | chunk 8  -> rows, each of which is: member 8 | code

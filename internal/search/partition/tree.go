@@ -64,7 +64,7 @@ func (t *Tree) saveHead() {
 // Exists reports whether the Tree is stored, as it is after SetProgress.
 func (t *Tree) Exists() bool { return t.exists }
 
-// Progress returns the number of SetProgress, or 0.
+// Progress returns the value last passed to SetProgress, or 0.
 func (t *Tree) Progress() uint64 { return t.progress }
 
 // SetProgress stores how far the caller has filled the Tree.
@@ -82,7 +82,7 @@ func (t *Tree) Len() uint64 {
 	return last.Rank() - min(first.Rank(), last.Rank())
 }
 
-// Has reports whether the Tree has the vector with a number.
+// Has reports whether the Tree contains the vector with the given number.
 func (t *Tree) Has(number uint64) bool { return t.storage.between(number, number+1) != nil }
 
 // Insert adds a vector with a new number. The first probe of a Walk from that vector then finds it.

@@ -12,7 +12,7 @@ import (
 // partitionsPerParent partitions.
 const firstParents, partitionsPerParent = 8, 3
 
-// A Walk visits all partitions of one level, about in the order of the distances of their centres from a vector.
+// A Walk visits all partitions on one level, roughly in order of their centres' distance from a vector.
 type Walk struct {
 	storage *Storage
 	measure measure

@@ -36,7 +36,7 @@ func (p *parser) fieldName() string {
 	return p.word()
 }
 
-// on returns a node about a field, or one that matches nothing if the field is nil.
+// on returns n, or a node that matches nothing if f is nil.
 func on(f *schema.Field, n Node) Node {
 	if f == nil {
 		return &Or{}
@@ -151,7 +151,7 @@ func (p *parser) missing() Node {
 	return &Missing{f}
 }
 
-// bracket parses the values after a square bracket, whose number tells a range from a circle.
+// bracket parses the values after an opening square bracket. Their count distinguishes a range from a circle.
 func (p *parser) bracket(name string) Node {
 	items := p.bracketItems()
 	keyword := ""
@@ -189,7 +189,7 @@ func (p *parser) bracket(name string) Node {
 	return nil
 }
 
-// bracketItems takes the values between square brackets, or one more than any clause has.
+// bracketItems consumes the values between square brackets. It stops once there are more than any clause accepts.
 func (p *parser) bracketItems() (items []string) {
 	for item := p.item(); item != "" && len(items) <= 4; item = p.item() {
 		if item == "(" {

@@ -38,8 +38,8 @@ func (s *scanner) failHere(what string) {
 
 func (s *scanner) syntaxError() { s.failHere("Syntax error") }
 
-// peek skips what separates tokens, and returns the first byte of the next token, or 0 at the end. As in Redis,
-// punctuation that is not an operator separates.
+// peek skips separators and returns the first byte of the next token, or 0 at the end. As in Redis, any punctuation
+// that is not an operator is a separator.
 func (s *scanner) peek() byte {
 	for ; s.rest != ""; s.rest = s.rest[1:] {
 		c := s.rest[0]
@@ -62,7 +62,7 @@ func (s *scanner) followsWord() bool {
 	return at > 0 && text.IsWordByte(s.query[at-1])
 }
 
-// cut takes a text if it follows immediately.
+// cut consumes prefix if the remaining input starts with it.
 func (s *scanner) cut(prefix string) (found bool) {
 	s.rest, found = strings.CutPrefix(s.rest, prefix)
 	return found
@@ -129,7 +129,7 @@ func (s *scanner) param(name string) string {
 	return value
 }
 
-// until takes the text up to the first of some bytes that is not escaped.
+// until consumes input up to the first unescaped byte in stops.
 func (s *scanner) until(stops string) (raw string) {
 	n := 0
 	for n < len(s.rest) && strings.IndexByte(stops, s.rest[n]) < 0 {
@@ -173,7 +173,7 @@ func (s *scanner) wildcard() (pattern string, ok bool) {
 	return s.resolve(pattern), true
 }
 
-// resolve returns the value of a parameter if a text is one, and otherwise the text.
+// resolve returns the parameter's value if raw has the form $name, and raw otherwise.
 func (s *scanner) resolve(raw string) string {
 	if name, ok := strings.CutPrefix(raw, "$"); ok && name != "" && text.WordEnd(name) == len(name) {
 		return s.param(text.Unescape(name))
@@ -187,10 +187,10 @@ func (s *scanner) item() string {
 	return s.until(space + ",;)]}|")
 }
 
-// value is item with the value in place of a parameter.
+// value is like item, but substitutes parameters.
 func (s *scanner) value() string { return s.resolve(s.item()) }
 
-// number parses a value that has been taken.
+// number parses value as a float, and records a syntax error if it is invalid.
 func (s *scanner) number(value string) float64 {
 	n, ok := args.ParseFloat(value)
 	if !ok {

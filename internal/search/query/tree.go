@@ -26,7 +26,7 @@ func Walk(node Node, enter func(Node) bool) {
 	}
 }
 
-// Has reports whether a query has a clause of a type.
+// Has reports whether q contains a clause of type T.
 func Has[T Node](q *Query) (found bool) {
 	Walk(q.Root, func(n Node) bool {
 		_, is := n.(T)

@@ -188,7 +188,8 @@ func (p *parser) unlessStopWord(t *Term) Node {
 	return t
 }
 
-// plain returns the node of a word with its other forms. It is nil for a stop word, unless a parameter has given it.
+// plain returns the node for a word, including its stem and synonyms. It returns nil for a stop word, unless the word
+// came from a parameter.
 func (p *parser) plain(word string, isParam bool) Node {
 	t := p.newTerm(text.Pattern{Text: word})
 	switch {

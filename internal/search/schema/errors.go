@@ -9,7 +9,7 @@ import (
 	"redoubt/internal/search/args"
 )
 
-// TypeError returns the failure of a document that has a JSON value of the wrong type in the field.
+// TypeError returns the indexing error for a JSON value of the wrong type in f.
 func (f *Field) TypeError(t jsonpath.Type) error {
 	const prefix = "Invalid JSON type: "
 	switch {
@@ -26,7 +26,7 @@ func (f *Field) TypeError(t jsonpath.Type) error {
 	return args.Errorf(prefix+"%s can't represent the %s field %s", t, f.Type, f.Name)
 }
 
-// PositionError returns the failure of a document that has no valid position in the field.
+// PositionError returns the indexing error for an invalid geo position in f.
 func (f *Field) PositionError(value string) error {
 	if f.schema.Version < gate.SearchLanguage {
 		return args.Errorf("Invalid geo string: '%s'", value)

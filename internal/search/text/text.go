@@ -97,7 +97,7 @@ func lowerRune(r rune) rune {
 	return r
 }
 
-// UpperASCII returns a text with its letters of ASCII in upper case.
+// UpperASCII converts the ASCII letters in text to upper case.
 func UpperASCII(text string) string {
 	upper := []byte(text)
 	for i, c := range upper {

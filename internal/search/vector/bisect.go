@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// BisectRounds is how often Bisect assigns the vectors to two centres at most.
+// BisectRounds is the maximum number of 2-means iterations in Bisect.
 const BisectRounds = 6
 
 // Bisect splits four or more vectors into two clusters using 2-means. Each cluster gets at least 30% of them, even if

@@ -4,7 +4,7 @@ package vector
 // neighbours. With IP the two differ unless all vectors have the same norm, because the longest vectors give the
 // largest products.
 
-// lengthWeight makes a tenth more length separate as much as an angle of 22 degrees.
+// lengthWeight is chosen so that a 10% difference in norm gives the same separation as a 22-degree angle.
 const lengthWeight = 32
 
 // Separation measures how poorly the encoded vector would cluster with the Probe's. For IP it grows with both the angle
@@ -28,8 +28,8 @@ func (p *Probe) Prospect(centre []byte) float64 {
 	return distance - float64(p.length*headNumber(centre, 1))
 }
 
-// Breadth estimates the squared distance between the vectors of two codes, as a share of that between the first one
-// and the vector of the Probe. It is at most 1. It is also 1 if the first vector is more than twice as far as a limit.
+// Breadth estimates the squared distance between the encoded vectors a and b, divided by the squared distance between a
+// and the Probe's vector. The result is capped at 1, and is also 1 if a is more than twice as far away as limit.
 func (p *Probe) Breadth(a, b []byte, limit float64) float64 {
 	const elements = 32 // that are compared, at least
 	least := 0.0
@@ -52,7 +52,7 @@ func (p *Probe) Breadth(a, b []byte, limit float64) float64 {
 	return 1
 }
 
-// element returns about one element of the vector with a code.
+// element returns an approximation of the encoded vector's i-th element.
 func (p *Probe) element(code []byte, i int) float64 {
 	n := float64(int8(code[codeHead+i]))
 	if isShifted(code) && int(code[0]) < len(p.origins) { // a read that has failed finds no origins

@@ -99,7 +99,7 @@ func headNumber(code []byte, i int) float64 {
 	return float64(math.Float32frombits(binary.LittleEndian.Uint32(code[4*i:])))
 }
 
-// Mean returns about the mean of the vectors with these codes. A vector that is not tame counts as zero.
+// Mean returns the approximate mean of the encoded vectors. Vectors that are not tame (see IsTame) count as zero.
 func (c *Coder) Mean(codes ...[]byte) []float64 {
 	mean := make([]float64, c.Dimensions)
 	var uses [OriginsMax]float64

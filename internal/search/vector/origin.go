@@ -27,7 +27,7 @@ func shiftedScale(code []byte) float64 {
 // errUnit lets the greatest error, of half a step in each element, fit into a byte.
 func errUnit(dimensions int) float64 { return math.Sqrt(float64(dimensions)) / 500 }
 
-// originFor returns the origin that leaves the least doubt about a vector, or noOrigin, and a measure of that doubt.
+// originFor returns the origin that minimises v's estimation error, or noOrigin, and a measure of that error.
 func (c *Coder) originFor(v []float64) (best int, least float64) {
 	largest := largestOf(v)
 	if !isTame(largest) {

@@ -46,7 +46,7 @@ func (t Type) Bytes() int {
 // Decode returns the elements of a blob, which are in little-endian order.
 func (t Type) Decode(blob []byte) []float64 { return t.DecodeInto(nil, blob) }
 
-// DecodeInto is Decode into the memory of v, if that is large enough.
+// DecodeInto is like Decode, but reuses v if it is large enough.
 func (t Type) DecodeInto(v []float64, blob []byte) []float64 {
 	n := len(blob) / t.Bytes()
 	v = slices.Grow(v[:0], n)[:n]
@@ -147,7 +147,7 @@ func inner(a, b []float64) (sum float64) {
 // plus returns a + times * b.
 func plus(a []float64, times float64, b []float64) []float64 { return add(slices.Clone(a), times, b) }
 
-// add is plus in the memory of a.
+// add is like plus, but updates a in place.
 func add(a []float64, times float64, b []float64) []float64 {
 	for i := range a {
 		a[i] += float64(times * b[i])

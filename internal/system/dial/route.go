@@ -15,8 +15,7 @@ const (
 	rankTime = 30 * time.Second
 )
 
-// route has the endpoints, as ip:port, at which an address may be reached besides those of its name. Dialer.mu guards
-// it.
+// route holds extra ip:port endpoints for an address, beyond those that its name resolves to. Dialer.mu guards it.
 type route struct {
 	hints       []string // the newest first
 	first, last rank

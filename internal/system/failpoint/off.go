@@ -36,7 +36,7 @@ func (ErrPoint) Err() error { return nil }
 // After marks a place after a step with the outcome err. It returns err, or if that is nil, what Err returns.
 func (ErrPoint) After(err error) error { return err }
 
-// Shift marks the place where the clock is read, and returns by how much it is to be wrong.
+// Shift marks a place where the clock is read, and returns the injected clock offset.
 func (ClockPoint) Shift() time.Duration { return 0 }
 
 // Before marks the place before a step.

@@ -36,7 +36,7 @@ type ClockPoint struct{ *point }
 // Hit marks the place in the code.
 func (p Point) Hit() { _ = p.hit() }
 
-// Shift marks the place where the clock is read, and returns by how much it is to be wrong.
+// Shift marks a place where the clock is read, and returns the injected clock offset.
 func (p ClockPoint) Shift() time.Duration {
 	_ = p.hit()
 	if a := p.armed.Load(); a != nil && a.kind == kindShift {
@@ -59,8 +59,8 @@ func (p ErrPoint) After(err error) error {
 // StepPoints has a Point before and a Point after each of several steps.
 type StepPoints struct{ before, after map[string]Point }
 
-// newStepPoints takes names that are separated by spaces. The step FENCE has the points of the name that ends in
-// "-fence".
+// newStepPoints creates points for a space-separated list of names. A name such as "move-fence" defines the points for
+// the step FENCE.
 func newStepPoints(names string) StepPoints {
 	s := StepPoints{map[string]Point{}, map[string]Point{}}
 	for name := range strings.FieldsSeq(names) {

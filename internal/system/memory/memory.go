@@ -66,7 +66,8 @@ func Short() bool {
 // large is the size of a request for which MakeRoom may be worth a collection.
 const large = 8 << 20
 
-// inUse is what the process has, with garbage, and without what it has returned to the system.
+// inUse names the runtime metrics whose difference is the process's memory use, including garbage but excluding memory
+// returned to the system.
 var inUse = [2]string{"/memory/classes/total:bytes", "/memory/classes/heap/released:bytes"}
 
 // MakeRoom collects garbage if a request of this size could exceed the available memory. A request is copied several
