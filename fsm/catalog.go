@@ -100,7 +100,7 @@ func (tx *Txn) SetUser(name string, rules []byte, fresh bool) {
 	tx.userChanged(catalog.SetUser(tx, tx.Version(), name, rules, fresh))
 }
 
-// CopyUser stores a user of another cluster, with the time of its creation there.
+// CopyUser stores a user from another cluster, keeping the ACL version at which it was created there.
 func (tx *Txn) CopyUser(u UserRow) { tx.userChanged(catalog.CopyUser(tx, tx.Version(), u)) }
 
 // DropUser deletes a user and reports whether the user existed.

@@ -78,8 +78,8 @@ const (
 	WholeTransactions = 3
 	// GatheredBytes bounds the elements that a logged call gathers to sort, combine, serialise or restore them.
 	GatheredBytes = 3
-	// CostOfWork charges for long rows that are read or replaced, for payloads, distances and the count of expired
-	// keys.
+	// CostOfWork charges for reading or replacing long rows, processing payloads, computing distances and counting
+	// expired keys.
 	CostOfWork = 3
 	// ShortBounds keeps full members and fields out of B-tree interior nodes.
 	ShortBounds = 3
@@ -169,12 +169,12 @@ const (
 	// other.
 	HomeCatalog = 4
 
-	// Placement lets SHARD SPREAD name the keys that shards divide, and keeps the scripts of plain clients from taking
-	// the keys of one shard for all.
+	// Placement lets SHARD SPREAD choose which keys are sharded. It also stops a plain client's script from mistaking
+	// one shard's keys for the whole keyspace.
 	Placement = 4
 
-	// RoomForMoves lets the target of a move count on eviction only if that is certain to make enough room. It
-	// checks again before it promises to keep the rows, and refuses no script while it evicts.
+	// RoomForMoves lets a move's target rely on eviction only if eviction is certain to free enough space. The target
+	// checks again before it commits to the move, and keeps accepting scripts while it evicts.
 	RoomForMoves = 4
 
 	// UnchargedHiddenRows keeps a slot move's hidden rows from causing evictions, or the rejection of scripts and
@@ -247,8 +247,8 @@ const (
 	// shard's last logged plain message.
 	HomeChannels = Next
 
-	// ThriftySearch lets searches skip work on expired documents, equal vectors and the filters of vectors, and probe
-	// further among near copies.
+	// ThriftySearch lets searches skip redundant work on expired documents, duplicate vectors and vector filters, and
+	// probe further among near-duplicates.
 	ThriftySearch = Next
 
 	// SearchReplies keeps the last word in the summary of a short text, and lets FT.HYBRID warn of LINEAR with IP.
@@ -257,7 +257,7 @@ const (
 	// SplitKeys stores SHARD SPLIT-KEYS in the map.
 	SplitKeys = Next
 
-	// CaughtRefusals lets a script catch the refusal of a key outside the place of its declared keys.
+	// CaughtRefusals lets a script catch the error for a key that is not colocated with its declared keys.
 	CaughtRefusals = Next
 
 	// Replicas adds the replicate-for setting with its replication stream, and the write fence. It also makes FUNCTION

@@ -107,7 +107,7 @@ type Status struct {
 	FirstIndex, LastIndex, SnapshotIndex uint64
 	DurableIndex                         uint64
 
-	CheckedIndex uint64 // last index at which this node, as the leader, and a majority had the same state
+	CheckedIndex uint64 // last index at which this node's state matched a majority
 	Corrupt      string // why this node's state is wrong, or ""
 
 	StalenessMS    int64 // upper bound of the age of this node's state; negative: not known

@@ -14,7 +14,7 @@ import (
 )
 
 // A HyperLogLog is a string in Redis's format: a header and 16384 registers. A register has the length of the
-// longest run of zeros in the hashes of its elements.
+// longest run of zeros in the hashes of its elements, plus one.
 //
 //	"HYLL" | encoding 1 | zeros 3 | cached count 8, little-endian; its highest bit is set if the count is stale
 //
@@ -65,7 +65,7 @@ func IsDense(b []byte) bool { return b[encodingAt] == denseEncoding }
 // MarkStale makes Count ignore the cached count. It must follow a change of registers.
 func MarkStale(b []byte) { b[staleAt] |= staleBit }
 
-// Hash returns the register of an element, and the run of zeros in its hash.
+// Hash returns an element's register, and one more than the length of the zero run in its hash.
 func Hash(element []byte) (register int, run uint8) {
 	hash := datatype.Murmur64(element, 0xadc83b19)
 	return int(hash % Registers), uint8(bits.TrailingZeros64(hash>>indexBits|1<<(runMax-1)) + 1)
