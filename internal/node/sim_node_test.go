@@ -409,6 +409,9 @@ func (n *simNode) work() bool {
 			n.stepped = true
 			n.w.note("%s %d", names[k], n.id)
 			n.reap()
+			if n.w.archive != nil && n.up() {
+				n.w.archive.record(n) // a snapshot may truncate these entries before the next observe
+			}
 			n.checkRaft()
 			n.poll()
 			return true
