@@ -15,8 +15,8 @@ import (
 	"redoubt/internal/system/await"
 )
 
-// Open is pebble.Open with an error for every failure. After corruption the engine is closed, so the caller may replace
-// its files. After a failed write it stays locked in this process, because pebble.Open cannot be cancelled.
+// Open is pebble.Open with an error for every failure. If Pebble reports corruption, the engine is closed and the
+// caller may replace its files. After other errors it may stay locked, because pebble.Open cannot be cancelled.
 func Open(dir string, options *pebble.Options) (*pebble.DB, error) {
 	failed := make(chan error, 1)
 	opened := make(chan struct{})
@@ -27,7 +27,7 @@ func Open(dir string, options *pebble.Options) (*pebble.DB, error) {
 		}
 		<-opened // Pebble would retry immediately, and forever
 	}
-	// Only compactions and the scan for table statistics find corruption, and pebble.Open waits for neither.
+	// Only compactions and the scan for table statistics find corrupt tables, and pebble.Open waits for neither.
 	var corruption atomic.Pointer[error]
 	listener := pebble.EventListener{BackgroundError: func(err error) {
 		if pebble.IsCorruptionError(err) {
