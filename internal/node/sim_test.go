@@ -51,7 +51,8 @@ func TestSim(t *testing.T) {
 		all.add(&w.seen)
 	})
 	t.Logf("%d schedules: %+v", runs, all)
-	if runs >= 200 && !t.Failed() { // fewer need not meet everything
+	// The rarest events occur about once in a hundred schedules, so a timed run on fresh seeds may miss them.
+	if runs >= 200 && *simFor == 0 && !t.Failed() {
 		all.demand(t)
 	}
 }
