@@ -153,13 +153,13 @@ lint-modules: ## Lint the separate modules under test, whose dependencies take m
 	done
 	cd test/suites/deploy/helm && $(REVIVE) ./... # go vet and staticcheck would compile Kubernetes
 
+# Go's fuzzer sometimes reports the end of -fuzztime as the failure "context deadline exceeded", so that is retried once.
 fuzz: export REDOUBT_TEST_LONG = 1
 fuzz: ## Run every fuzz target for FUZZTIME (20s).
-	@for package in $$(go list ./...); do \
-		for target in $$(go test -list '^Fuzz' $$package | grep '^Fuzz'); do \
-			echo "$$package $$target"; \
-			go test -run '^$$' -fuzz "^$$target$$" -fuzztime $(FUZZTIME) $$package || exit 1; \
-		done; \
+	@fuzz() { out=$$(go test -run '^$$' -fuzz "^$$2$$" -fuzztime $(FUZZTIME) $$1 2>&1); }; \
+	grep -ro --include='*_test.go' '^func Fuzz[A-Za-z0-9_]*' . | sed 's|/[^/]*:func | |' | sort | while read -r target; do \
+		echo "$$target"; \
+		fuzz $$target || { echo "$$out" | grep -qx ' *context deadline exceeded' && fuzz $$target; } || { echo "$$out"; exit 1; }; \
 	done
 
 simulate: export REDOUBT_TEST_LONG = 1
