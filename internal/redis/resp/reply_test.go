@@ -112,11 +112,15 @@ func TestIsError(t *testing.T) {
 func FuzzAppend(f *testing.F) {
 	f.Add(uint8(Error), int64(1), 1.5, "ERR\r\n", []byte("x"))
 	f.Add(uint8(Map), int64(0), 1e-300, "", []byte(nil))
+	f.Add(uint8(Either), int64(0), 2.5, "", []byte("2.5"))
 	f.Add(uint8(200), int64(-1), math.Inf(-1), "txt:", []byte{})
 	f.Fuzz(func(t *testing.T, kind uint8, n int64, float float64, text string, b []byte) {
 		leaf := Reply{Kind: Kind(kind), Int: n, Float: float, Text: text, Bytes: b}
 		for _, proto := range []int{2, 3} {
 			leaf.Elems = nil
+			if leaf.Kind == Either { // it always holds both forms
+				leaf = NewEither(NewBulk(b), NewDouble(float))
+			}
 			got := string(leaf.Append(nil, proto))
 			if (leaf.Kind == Simple || leaf.Kind == Error) &&
 				strings.IndexAny(got, "\r\n") != len(got)-len(crlf) {
