@@ -3,6 +3,7 @@ package behaviour
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 
 	"redoubt/test/nodetest"
@@ -123,6 +124,7 @@ func (d *deployment) startRelayed(t *testing.T, flags []string) {
 	behind := d.node(0)
 	d.logFilter = d.cluster.FilterLog(behind)
 	startFounders(t, d.cluster)
+	awaitEvictionPolicies(t, behind, flags)
 	behind.Stop()
 	d.logFilter.Withhold()
 	d.cluster.Leader().MustDo("SET", "missed", "1")
@@ -131,6 +133,19 @@ func (d *deployment) startRelayed(t *testing.T, flags []string) {
 	nodetest.Eventually(t, "the node has opened its data, and relays", func() bool {
 		return behind.RaftField("leader") == fmt.Sprint(d.cluster.Leader().ID) && isRelaying(behind)
 	})
+}
+
+// awaitEvictionPolicies waits until p has applied the policies in flags. They take effect through the log, and a
+// relaying node answers INFO from its own state.
+func awaitEvictionPolicies(t *testing.T, p *nodetest.Process, flags []string) {
+	for _, f := range flags {
+		name, policy, _ := strings.Cut(strings.TrimPrefix(f, "--"), "=")
+		if strings.HasSuffix(name, "maxmemory-policy") {
+			nodetest.Eventually(t, "the node has applied "+f, func() bool {
+				return strings.Contains(fmt.Sprint(p.MustDo("CONFIG", "GET", name)), policy)
+			})
+		}
+	}
 }
 
 // The ID of a client modulo clientIDNodes is the id of the node that serves it.
