@@ -70,6 +70,10 @@ func (c *cluster) checkIsolation() {
 		}
 		time.Sleep(shardLag + time.Second + c.upTo(4*time.Second))
 	}))
+	c.endOutage()
+}
+
+func (c *cluster) endOutage() {
 	c.settled = false
 	c.repair()
 	c.settle()
@@ -78,18 +82,17 @@ func (c *cluster) checkIsolation() {
 // checkGap cuts a working cache shard off from the others, for long enough that subscribers stop waiting for it.
 func (c *cluster) checkGap() {
 	g := pick(c.dice, c.groups[1:]...)
+	key := c.assignKey(g)
 	partition := func() {
 		c.logf("partition around a cache shard")
 		c.disturbAround(cut, g.nodes...)
 		time.Sleep(2 * shardLag)
 	}
 	heal := func() {
-		c.settled = false
-		c.repair()
-		c.settle()
+		c.endOutage()
 		time.Sleep(shardLag)
 	}
-	c.must(c.clients.ExpectNoSilentGap(g.voters()[0].Addr, partition, heal))
+	c.must(c.clients.ExpectNoSilentGap(g.voters()[0].Addr, key, partition, heal))
 }
 
 // checkService requires each shard with a sound, connected majority to serve its keys at a majority of its voters.
@@ -148,6 +151,15 @@ func (n *node) useOwnKey(id int) error {
 	}
 	_, err := n.call("STRLEN", key)
 	return err
+}
+
+// assignKey moves some slots to a cache shard, and returns a key that the shard owns.
+func (c *cluster) assignKey(g *group) string {
+	c.insist(c.home(), "SHARD", "MOVE", "0", "1000", fmt.Sprint(g.shard))
+	c.awaitCalm()
+	view, err := g.nodes[0].shardView()
+	c.must(err)
+	return keyOf(&view.Map, shard.ID(g.shard))
 }
 
 // keyOf avoids moving slots, which may wait for another shard.

@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"redoubt/internal/shard"
 	"redoubt/test/internal/scenario"
 	"redoubt/test/tier"
 )
@@ -28,11 +27,7 @@ func runLosses(c *cluster) {
 	g := pick(c.dice, c.groups...)
 	l := &ledger{key: "ledger", acked: map[string]span{}}
 	if g != c.home() {
-		c.insist(c.home(), "SHARD", "MOVE", "0", "1000", fmt.Sprint(g.shard))
-		c.awaitCalm()
-		view, err := g.nodes[0].shardView()
-		c.must(err)
-		l.key = keyOf(&view.Map, shard.ID(g.shard))
+		l.key = c.assignKey(g)
 	}
 	c.must(l.write(g.nodes[0]))
 	for i := range uint64(2) {

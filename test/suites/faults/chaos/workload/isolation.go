@@ -46,10 +46,9 @@ func (s *Set) ExpectIsolation(outage func()) error {
 	return r.err()
 }
 
-// ExpectNoSilentGap runs scripts that publish at a cache shard's node while the shard is cut off from the others. Once
-// the partition has healed, a subscriber at the home must have received those messages or been disconnected.
-func (s *Set) ExpectNoSilentGap(addr string, partition, heal func()) error {
-	const scripts = 16 // only those whose key belongs to the shard can run
+// ExpectNoSilentGap publishes from a script on key, at a node of the key's cache shard, while that shard is cut off
+// from the others. Once the partition has healed, a subscriber at the home must have the message or be disconnected.
+func (s *Set) ExpectNoSilentGap(addr, key string, partition, heal func()) error {
 	r := &record{name: "gap", seed: s.env.Seed}
 	nodes := s.env.Nodes()
 	home := filter(nodes, func(n Node) bool { return n.Shard == homeShard })[0]
@@ -57,24 +56,19 @@ func (s *Set) ExpectNoSilentGap(addr string, partition, heal func()) error {
 	listener := newClient(s.env, r, "subscriber", 0)
 	defer listener.disconnect()
 	listener.listenAt(home, "SUBSCRIBE")
+	publisher := newClient(s.env, r, "publisher", 0)
+	defer publisher.disconnect()
+	publisher.connectTo(cache)
 	partition()
-	var running sync.WaitGroup
-	for i := range scripts {
-		running.Go(func() {
-			c := newClient(s.env, r, "publisher", i)
-			defer c.disconnect()
-			c.connectTo(cache)
-			c.send(sendOptions{abandonAfter: replyLimit},
-				command("EVAL", publishScript, "1", SpreadPrefix+s.env.unique(), home.Addr, "in the gap"))
-		})
-	}
-	running.Wait()
+	published := publisher.do("EVAL", publishScript, "1", key, home.Addr, "in the gap")
 	heal()
 	ping := listener.do("PING")
-	published := filter(r.calls.all(), func(k *call) bool { return k.done() && slices.Contains(k.args, publishScript) })
-	received := filter(r.calls.all(), func(k *call) bool { return k.args == nil })
-	if ping.done() && len(received) < len(published) {
-		r.report(violation("a connected subscriber has missed messages", append(published, ping)...))
+	received := slices.ContainsFunc(r.calls.all(), func(k *call) bool { return k.args == nil })
+	switch {
+	case !published.done():
+		r.report(violation("an isolated cache shard does not serve its own key", published))
+	case ping.done() && !received:
+		r.report(violation("a connected subscriber has missed messages", published, ping))
 	}
 	return r.err()
 }
