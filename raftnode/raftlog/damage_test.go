@@ -1,11 +1,9 @@
 package raftlog_test
 
 import (
-	"bytes"
 	"errors"
 	"flag"
 	"fmt"
-	"iter"
 	"math/rand/v2"
 	"testing"
 
@@ -82,7 +80,7 @@ func damageLog(t *testing.T, fs *vfs.MemFS, terms []uint64, rng *rand.Rand) {
 	for _, name := range names {
 		path := fs.PathJoin("log", name)
 		data := readAll(t, fs, path)
-		for bad := range damages(data, rng) {
+		for _, bad := range damages(data, rng) {
 			// Nobody has written to this file system since the kill.
 			copied := fs.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 100, RNG: rng})
 			if bad.data == nil {
@@ -122,28 +120,28 @@ type badFile struct {
 	data []byte // nil: the file is missing
 }
 
-// damages yields damaged copies of a file one at a time, because hundreds of them would not fit in memory.
-func damages(data []byte, rng *rand.Rand) iter.Seq[badFile] {
-	return func(yield func(badFile) bool) {
-		try := func(what string, damaged []byte) bool { return yield(badFile{what: what, data: damaged}) }
-		if !try("missing", nil) || len(data) == 0 || !try("empty", []byte{}) ||
-			!try("zeroes", make([]byte, len(data))) {
-			return
-		}
-		end := max(1, len(bytes.TrimRight(data, "\x00")))
-		for range *damageCount {
-			for _, at := range []int{rng.IntN(end), max(0, end-1-rng.IntN(9000))} {
-				flipped := bytes.Clone(data)
-				flipped[at] ^= 1 << rng.IntN(8)
-				zeroed := bytes.Clone(data)
-				clear(zeroed[at:min(end, at+1+rng.IntN(4096))])
-				if !try(fmt.Sprint("flipped ", at), flipped) || !try(fmt.Sprint("cut ", at), data[:at:at]) ||
-					!try(fmt.Sprint("zeroed ", at), zeroed) {
-					return
-				}
-			}
+func damages(data []byte, rng *rand.Rand) []badFile {
+	out := []badFile{{"missing", nil}, {"empty", []byte{}}}
+	if len(data) == 0 {
+		return out[:1]
+	}
+	out = append(out, badFile{"zeroes", make([]byte, len(data))})
+	end := len(data)
+	for end > 1 && data[end-1] == 0 {
+		end--
+	}
+	for range *damageCount {
+		for _, at := range []int{rng.IntN(end), max(0, end-1-rng.IntN(9000))} {
+			flipped := append([]byte{}, data...)
+			flipped[at] ^= 1 << rng.IntN(8)
+			zeroed := append([]byte{}, data...)
+			clear(zeroed[at:min(end, at+1+rng.IntN(4096))])
+			out = append(out, badFile{fmt.Sprint("flipped ", at), flipped},
+				badFile{fmt.Sprint("cut ", at), data[:at:at]},
+				badFile{fmt.Sprint("zeroed ", at), zeroed})
 		}
 	}
+	return out
 }
 
 func readAll(t *testing.T, fs vfs.FS, path string) []byte {
