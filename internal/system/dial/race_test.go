@@ -40,7 +40,8 @@ func listening(t *testing.T) string {
 }
 
 func TestHints(t *testing.T) {
-	d, names := newDialer(t)
+	names := nodetest.UseNameServer(t)
+	var d dial.Dialer
 	reached := func(addr string) string {
 		conn, err := d.Dial(t.Context(), addr, nodetest.Patience)
 		if err != nil {
