@@ -80,7 +80,7 @@ func (m *stringModel) compare(t *testing.T, tx *Txn) (parts int) {
 		for key, value := range want {
 			if row := tx.Lookup([]byte(key)); row == nil || !bytes.Equal(row.Value, value) {
 				t.Errorf("%s in database %d has another value", key, db)
-			} else if layout.IsCut(row, tx.Version()) {
+			} else if layout.ShouldSplit(row, tx.Version()) {
 				parts += (len(value) + layout.PartBytes - 1) / layout.PartBytes
 			}
 		}

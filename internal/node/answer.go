@@ -20,7 +20,7 @@ func (c *Config) answer(state inquiry.State) inquiry.Answer {
 		ClientTLSListen: c.ClientTLSListen,
 		Founders:        c.Cluster,
 		Installation:    c.Installation,
-		RestoreTo:       c.moment(),
+		RestoreTo:       c.restoreTime(),
 	}
 }
 

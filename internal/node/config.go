@@ -191,7 +191,7 @@ func (c Config) withDefaults() (Config, error) {
 	case len(c.Cluster) == 0:
 		c.ID = 1
 	default:
-		c.ID = c.founderID()
+		c.ID = c.initialMemberID()
 	}
 	if len(c.Cluster) > 0 && c.ID == 0 {
 		return c,
@@ -244,10 +244,10 @@ func (c Config) withDefaults() (Config, error) {
 }
 
 // Founder reports whether the node is listed in Cluster. Any other node has to Join.
-func (c Config) Founder() bool { return len(c.Cluster) > 0 && (c.ID != 0 || c.founderID() != 0) }
+func (c Config) Founder() bool { return len(c.Cluster) > 0 && (c.ID != 0 || c.initialMemberID() != 0) }
 
-// founderID looks up the node's id in Cluster by its address. It returns 0 if the address is not listed.
-func (c Config) founderID() uint64 {
+// initialMemberID looks up the node's id in Cluster by its address. It returns 0 if the address is not listed.
+func (c Config) initialMemberID() uint64 {
 	for id, addr := range c.Cluster {
 		if addr == c.RaftAdvertise {
 			return id

@@ -23,8 +23,8 @@ func (c Config) watchLineage(agent *inquiry.Agent, peers map[uint64]string, hasD
 	cfg := lineage.Config{
 		Encrypts:     a.Recipients.Encrypts(),
 		Installation: c.Installation,
-		RestoreTo:    c.moment(),
-		Over:         c.overMoment() != 0,
+		RestoreTo:    c.restoreTime(),
+		Over:         c.overwriteTime() != 0,
 		HasData:      hasData,
 		Armed:        c.RestoreOver,
 		Founders:     append(slices.Collect(maps.Values(c.Cluster)), c.RaftAdvertise),

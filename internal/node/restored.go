@@ -10,15 +10,15 @@ import (
 	"redoubt/raftnode"
 )
 
-// reserveFounders assigns the configured node ID to a restored directory, and reserves places in its membership for the
+// reserveInitialMembers assigns the configured node ID to a restored directory, and reserves places in its membership for the
 // other initial members. It ignores all other directories. c must not have defaults or the stored ID applied. For
 // othersEmpty, see recovery.Reservation.
-func (c Config) reserveFounders(othersEmpty bool) error {
+func (c Config) reserveInitialMembers(othersEmpty bool) error {
 	found, err := datadir.Inspect(c.env().FS, cmp.Or(c.DataDir, dataDirDefault))
 	if err != nil || len(c.Cluster) == 0 || !found.Identity.Restored {
 		return nil // opening the directory reports the error
 	}
-	r := recovery.Reservation{Founders: c.Cluster, Self: cmp.Or(c.ID, c.founderID()), OthersEmpty: othersEmpty}
+	r := recovery.Reservation{Founders: c.Cluster, Self: cmp.Or(c.ID, c.initialMemberID()), OthersEmpty: othersEmpty}
 	if r.Self == 0 && (len(c.Join) == 0 || othersEmpty) { // the configuration relies on the stored ID
 		r.Self = found.Identity.NodeID
 	}

@@ -47,7 +47,7 @@ func (n *simNode) facts() start.Facts {
 		Archive:      start.ArchiveClean,
 		Listened:     true,
 		NewClusterID: 1,
-		Settings:     start.Settings{Addr: simAddr(n.id), FounderID: n.founderID(), HasSeeds: true, SelfHeal: true},
+		Settings:     start.Settings{Addr: simAddr(n.id), FounderID: n.initialMemberID(), HasSeeds: true, SelfHeal: true},
 	}
 	if found.Condition == datadir.Sound {
 		facts.Dir.Condition = start.Sound
@@ -60,7 +60,7 @@ func (n *simNode) facts() start.Facts {
 	return facts
 }
 
-func (n *simNode) founderID() uint64 {
+func (n *simNode) initialMemberID() uint64 {
 	if n.id > simNodes {
 		return 0
 	}
@@ -68,7 +68,7 @@ func (n *simNode) founderID() uint64 {
 }
 
 func (n *simNode) answer() start.Peer {
-	p := start.Peer{Addr: simAddr(n.id), FounderID: n.founderID(), Seed: true}
+	p := start.Peer{Addr: simAddr(n.id), FounderID: n.initialMemberID(), Seed: true}
 	if !n.up() || n.w.chance(0.3) {
 		return p
 	}

@@ -160,7 +160,7 @@ type notYet struct{ error }
 type routine struct{ error }
 
 func newStarter(given Config) (*starter, error) {
-	if err := given.reserveFounders(false); err != nil {
+	if err := given.reserveInitialMembers(false); err != nil {
 		return nil, err
 	}
 	cfg, err := given.forStart()
@@ -173,8 +173,8 @@ func newStarter(given Config) (*starter, error) {
 		HasSeeds: len(cfg.Join) > 0,
 		Learner:  cfg.Learner,
 		SelfHeal: cfg.SelfHeal,
-		Restore:  !cfg.moment().IsZero(),
-		Over:     cfg.overMoment(),
+		Restore:  !cfg.restoreTime().IsZero(),
+		Over:     cfg.overwriteTime(),
 	}
 	s.settings.Future = s.settings.Over > cfg.env().Wall().Add(futureSlack).UnixMilli()
 	s.cfg.spentMoment = s.settings.Over
@@ -228,7 +228,7 @@ func (s *starter) needsAnswers() bool {
 	}
 	dir := directoryFacts(s.found)
 	if s.settings.Future && dir.Condition != start.Empty && dir.Spent != s.settings.Over {
-		s.refuseMoment()
+		s.refuseRestoreTime()
 	}
 	dir.Requested = s.isDirRequested()
 	return err == nil && start.NeedsAnswers(dir, s.settings)
@@ -268,7 +268,7 @@ func (s *starter) openAgent(peers *transport.TCP) (err error) {
 	if err != nil {
 		return err
 	}
-	s.history.At = s.cfg.moment()
+	s.history.At = s.cfg.restoreTime()
 	s.agent = inquiry.NewAgent(peers, s.cfg.Secrets, s.answer())
 	if s.cfg.Starting != nil {
 		s.cfg.Starting(s.agent)
@@ -394,7 +394,7 @@ func (s *starter) gather(ctx context.Context) (f start.Facts, err error) {
 	if mayOverwrite ||
 		!hasCluster && f.Dir.Condition == start.Empty && (s.settings.FounderID != 0 || s.settings.Restore) {
 		s.inspectArchive(ctx)
-		f.Settings.Restore = s.history.Moment != lineage.Unset // a new shard ignores the restore time
+		f.Settings.Restore = s.history.RestoreStatus != lineage.Unset // a new shard ignores the restore time
 	}
 	f.Archive = s.archive
 	f.Fate = s.fate()
@@ -439,7 +439,7 @@ func (s *starter) inspectArchive(ctx context.Context) {
 	s.history = s.lineage.Look(ctx)
 	s.survey.moment = s.history.At
 	switch {
-	case s.history.Moment == lineage.Restorable:
+	case s.history.RestoreStatus == lineage.Restorable:
 		s.archive = start.ArchiveRestorable
 	case s.history.State == lineage.None, s.history.State == lineage.Clean:
 		s.archive = start.ArchiveClean

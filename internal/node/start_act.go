@@ -73,7 +73,7 @@ func (s *starter) restore(ctx context.Context) error {
 	if err := s.lineage.Restore(ctx); err != nil {
 		return notYet{err}
 	}
-	return s.given.reserveFounders(false)
+	return s.given.reserveInitialMembers(false)
 }
 
 // enter joins an existing cluster or replaces one of its members. It persists a new incarnation, waits for the cluster
@@ -123,7 +123,7 @@ func (s *starter) enter(ctx context.Context, d start.Decision) (err error) {
 		s.cfg.Logger.Warn("the content of the data directory was set aside", zap.String("path", setAside),
 			zap.Error(s.found.Damage))
 	}
-	s.inheritMoment(witness)
+	s.inheritRestoreTime(witness)
 	message := "joined"
 	if d.Action == start.TakePlace {
 		message = "took the place of a member"

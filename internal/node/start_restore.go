@@ -24,16 +24,16 @@ import (
 // futureSlack is the clock skew tolerated before a restore time is considered to be in the future.
 const futureSlack = 2 * time.Second
 
-// moment returns the configured restore time, or zero. A restore time takes effect only once. After that it is "spent",
-// so a setting left in place cannot roll the cluster back at the next restart.
-func (c Config) moment() time.Time { return cmp.Or(c.OverwriteTo, c.RestoreTo) }
+// restoreTime returns the configured restore time, or zero. It takes effect only once. After that it is "spent", so a
+// setting left in place cannot roll the cluster back at the next restart.
+func (c Config) restoreTime() time.Time { return cmp.Or(c.OverwriteTo, c.RestoreTo) }
 
-// overMoment returns the value of start.Settings.Over.
-func (c Config) overMoment() int64 {
+// overwriteTime returns the value of start.Settings.Over.
+func (c Config) overwriteTime() int64 {
 	if c.OverwriteTo.IsZero() && (!c.RestoreOver || c.RestoreTo.IsZero()) {
 		return 0
 	}
-	return c.moment().UnixMilli()
+	return c.restoreTime().UnixMilli()
 }
 
 // overSettings names the settings that allow a restore to overwrite data, for use in messages.
@@ -48,27 +48,27 @@ func (c Config) overSettings() string {
 }
 
 func (n *Node) restoreSettings() nodeinfo.RestoreSettings {
-	over := n.cfg.overMoment()
+	over := n.cfg.overwriteTime()
 	return nodeinfo.RestoreSettings{Armed: n.cfg.RestoreOver, Refused: over != 0 && over == n.id.RefusedMoment}
 }
 
-// refuseMoment permanently rejects a restore time that was in the future when it was set. Otherwise a restart after
+// refuseRestoreTime permanently rejects a restore time that was in the future when it was set. Otherwise a restart after
 // that time would unexpectedly roll the cluster back.
-func (s *starter) refuseMoment() {
+func (s *starter) refuseRestoreTime() {
 	s.cfg.refusedMoment = s.settings.Over
 	s.cfg.Logger.Warn("nothing is restored: the moment was in the future when it was set. Check its zone, and "+
-		"choose another moment", zap.Time("moment", s.cfg.moment()))
+		"choose another moment", zap.Time("moment", s.cfg.restoreTime()))
 }
 
-// inheritMoment adopts the status of the restore time (refused, spent or pending) from the cluster being joined.
-func (s *starter) inheritMoment(witness inquiry.Answer) {
+// inheritRestoreTime adopts the status of the restore time (refused, spent or pending) from the cluster being joined.
+func (s *starter) inheritRestoreTime(witness inquiry.Answer) {
 	switch {
 	case s.settings.Over == 0:
 	case start.IsRefused(witness.ClusterID, s.survey.peers):
-		s.refuseMoment()
-	case witness.RestoreTo.Equal(s.cfg.moment()):
+		s.refuseRestoreTime()
+	case witness.RestoreTo.Equal(s.cfg.restoreTime()):
 	case s.settings.Future:
-		s.refuseMoment()
+		s.refuseRestoreTime()
 	default: // the restore may still be pending
 		s.cfg.spentMoment = 0
 	}
@@ -80,11 +80,11 @@ func (s *starter) mayOverwrite() bool { return start.MayOverwrite(directoryFacts
 func (s *starter) fate() start.Fate {
 	id, h := s.found.Identity, s.history
 	switch {
-	case h.State == lineage.Clean && h.Moment == lineage.Unset: // not a shard, according to the home shard
+	case h.State == lineage.Clean && h.RestoreStatus == lineage.Unset: // not a shard, according to the home shard
 		return start.Kept
 	case len(h.Clusters) == 0:
 		return start.FateUnknown
-	case h.Moment == lineage.Spent && !slices.Contains(h.Replaced, id.ClusterID):
+	case h.RestoreStatus == lineage.Spent && !slices.Contains(h.Replaced, id.ClusterID):
 		return start.Kept
 	case id.ClusterID == 0, id.Quarantine != nil, slices.Contains(h.Clusters, id.ClusterID):
 		return start.Overwritten
@@ -97,7 +97,7 @@ func (s *starter) fate() start.Fate {
 func (s *starter) adoptRestoredRole(stored datadir.Identity) {
 	switch {
 	case s.given.ID == 0 && s.given.Founder():
-		s.cfg.ID = s.given.founderID()
+		s.cfg.ID = s.given.initialMemberID()
 		s.cfg.Cluster = s.given.Cluster
 		s.settings.FounderID = s.cfg.ID
 	case len(s.given.Cluster) == 0 && stored.Others && stored.NodeID != 1:
@@ -112,12 +112,12 @@ func (s *starter) resume(alone bool) error {
 	switch {
 	case !s.mayOverwrite():
 	case s.history.Refused, start.IsRefused(s.found.Identity.ClusterID, s.survey.peers):
-		s.refuseMoment()
+		s.refuseRestoreTime()
 	default:
 		s.cfg.Logger.Warn("nothing is restored over this node's data: the moment was restored before. To restore, " +
 			"choose another moment")
 	}
-	if err := s.given.reserveFounders(alone); err != nil {
+	if err := s.given.reserveInitialMembers(alone); err != nil {
 		return err
 	}
 	cfg, err := s.given.forStart()

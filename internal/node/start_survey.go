@@ -127,7 +127,7 @@ func (v *survey) isMisdirected(a inquiry.Answer) bool {
 	case a.ClientPort:
 		return v.isOfOtherInstallation(a) || areSiblings(a.Addr, a.RaftAddr)
 	}
-	id := v.founderAt(a)
+	id := v.initialMemberAt(a)
 	// A different list of initial members is reported separately, as start.PeerDiffers.
 	return id != 0 && id != a.NodeID && maps.Equal(a.Founders, v.cfg.Cluster)
 }
@@ -142,8 +142,8 @@ func areSiblings(a, b string) bool {
 	return podA != podB && strings.HasSuffix(set, "-") && set == strings.TrimRight(podB, digits)
 }
 
-// founderAt returns the ID of the initial member configured at the queried address, or 0.
-func (v *survey) founderAt(a inquiry.Answer) uint64 {
+// initialMemberAt returns the ID of the initial member configured at the queried address, or 0.
+func (v *survey) initialMemberAt(a inquiry.Answer) uint64 {
 	for id, addr := range v.cfg.Cluster {
 		if addr == a.Addr && !a.ClientPort {
 			return id
@@ -176,8 +176,8 @@ func (v *survey) describe(a inquiry.Answer) start.Peer {
 		Met:         slices.Collect(maps.Keys(a.Met)),
 		Archive:     start.Archive(max(slices.Index(archiveNames, a.Archive), 0)),
 	}
-	p.FounderID = v.founderAt(a)
-	p.SameMoment = a.RestoreTo.Equal(v.moment)
+	p.FounderID = v.initialMemberAt(a)
+	p.SameRestoreTime = a.RestoreTo.Equal(v.moment)
 	p.Refused = a.RefusedMoment != 0 && a.RefusedMoment == v.settings.Over
 	switch {
 	case a.Old && p.State == start.Running && p.FounderID != 0 &&
@@ -196,7 +196,7 @@ func (v *survey) describe(a inquiry.Answer) start.Peer {
 		p.View = view
 		p.Differs = v.isForeign(a, view)
 	default:
-		p.Differs = !maps.Equal(a.Founders, v.cfg.Cluster) || a.Installation != v.cfg.Installation || !p.SameMoment
+		p.Differs = !maps.Equal(a.Founders, v.cfg.Cluster) || a.Installation != v.cfg.Installation || !p.SameRestoreTime
 	}
 	return p
 }

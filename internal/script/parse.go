@@ -81,8 +81,8 @@ func (p *parser) enter() {
 
 func (p *parser) leave() { p.depth-- }
 
-// higher records that the current expression tree has gained a new root, and checks its height.
-func (p *parser) higher() {
+// growTree records that the current expression tree has gained a new root, and checks its height.
+func (p *parser) growTree() {
 	p.high++
 	p.fn.deepest = max(p.fn.deepest, p.depth+p.high)
 	if p.high > maxHeight {

@@ -36,7 +36,7 @@ func (p *parser) subexpr(limit int) expr {
 		p.next()
 		right := p.subexpr(priority[1])
 		left = &binaryExpr{op, left, right, p.lastLine}
-		p.higher()
+		p.growTree()
 	}
 }
 
@@ -158,7 +158,7 @@ func (p *parser) suffixed() expr {
 			return e
 		}
 		p.cost++
-		p.higher()
+		p.growTree()
 	}
 }
 

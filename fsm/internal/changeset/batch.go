@@ -62,7 +62,7 @@ func (c *Change) writeRow(b *pebble.Batch, version uint32) error {
 		rowSize = layout.SpacePrefix + len(c.Key)
 	}
 	switch {
-	case layout.IsCut(c.Row, version):
+	case layout.ShouldSplit(c.Row, version):
 		return b.Set(c.engineKey(), layout.AppendHead(nil, c.Row, version), nil)
 	case c.Row.Kind != 0:
 		op := b.SetDeferred(rowSize, c.Row.EncodedSize())
@@ -107,10 +107,10 @@ func (c *Change) parts(to Target) (int, error) {
 		kindBefore = datatype.Page
 	}
 	bytes := int64(0)
-	if c.Stored.Collection == 0 && c.Stored.Bytes >= int64(layout.InPartsFrom(kindBefore, to.Version)) {
+	if c.Stored.Collection == 0 && c.Stored.Bytes >= int64(layout.SplitThreshold(kindBefore, to.Version)) {
 		bytes = c.Stored.Bytes
 	}
-	if layout.IsCut(c.Row, to.Version) {
+	if layout.ShouldSplit(c.Row, to.Version) {
 		bytes = max(bytes, int64(layout.BytesInParts(c.Row, to.Version)))
 		if c.Row.Kind == datatype.String && !c.rewritten {
 			if stored, err := layout.HasValue(to.Engine, c.engineKey(), c.Row.Value); stored || err != nil {

@@ -155,7 +155,7 @@ func (in *ingester) addRows(s *Set, rows []engineOrder) error {
 		} else {
 			in.key = layout.AppendRowKey(in.key[:0], c.Space, at.position, c.Key)
 		}
-		if size := c.Row.EncodedSize(); layout.IsCut(c.Row, in.to.Version) {
+		if size := c.Row.EncodedSize(); layout.ShouldSplit(c.Row, in.to.Version) {
 			in.value = layout.AppendHead(in.value[:0], c.Row, in.to.Version)
 		} else {
 			in.value = slices.Grow(in.value[:0], size)[:size]

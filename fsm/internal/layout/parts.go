@@ -45,8 +45,8 @@ const (
 	valueHashAt, headerAt = 1 + 8, 1 + 8 + 8 // in a head
 )
 
-// InPartsFrom returns the size from which a row of a kind is stored in parts at a cluster version.
-func InPartsFrom(kind datatype.Kind, version uint32) int {
+// SplitThreshold returns the size from which a row of a kind is stored in parts at a cluster version.
+func SplitThreshold(kind datatype.Kind, version uint32) int {
 	switch {
 	case keepsHeader(kind, version):
 		return LongStringRow
@@ -61,12 +61,12 @@ func keepsHeader(kind datatype.Kind, version uint32) bool {
 	return kind == datatype.String && version >= gate.CheapScans
 }
 
-// IsCut reports whether a row is stored in parts at a cluster version.
-func IsCut(r *datatype.Row, version uint32) bool {
-	return r.EncodedSize() >= InPartsFrom(r.Kind, version)
+// ShouldSplit reports whether a row is stored in parts at a cluster version.
+func ShouldSplit(r *datatype.Row, version uint32) bool {
+	return r.EncodedSize() >= SplitThreshold(r.Kind, version)
 }
 
-// BytesInParts returns the total size of a row's parts. The row must satisfy IsCut.
+// BytesInParts returns the total size of a row's parts. The row must satisfy ShouldSplit.
 func BytesInParts(r *datatype.Row, version uint32) int {
 	if keepsHeader(r.Kind, version) {
 		return len(r.Value)
@@ -82,7 +82,7 @@ func AppendPartKey(dst, key []byte, number int) []byte {
 	return binary.BigEndian.AppendUint32(append(append(dst, TablePart), key...), uint32(number))
 }
 
-// AppendHead appends what the engine stores in place of a row that IsCut.
+// AppendHead appends what the engine stores in place of a split row.
 func AppendHead(dst []byte, r *datatype.Row, version uint32) []byte {
 	dst = binary.BigEndian.AppendUint64(append(dst, inParts), uint64(r.EncodedSize()))
 	if !keepsHeader(r.Kind, version) {
@@ -99,7 +99,7 @@ func appendHeader(dst []byte, r *datatype.Row) []byte {
 
 // Part returns one part of the row at an engine key, in two pieces. Both are empty if the row has no such part.
 func Part(r *datatype.Row, key []byte, number int, version uint32) (header, value []byte) {
-	if !IsCut(r, version) {
+	if !ShouldSplit(r, version) {
 		return nil, nil
 	}
 	from, to := number*PartSize(key), (number+1)*PartSize(key)

@@ -28,22 +28,22 @@ const (
 	History              // there was an earlier cluster
 )
 
-// Moment is the status of the restore time, Config.RestoreTo.
-type Moment int
+// RestoreStatus is the status of the restore time, Config.RestoreTo.
+type RestoreStatus int
 
-// The values of Moment.
+// The values of RestoreStatus.
 const (
-	Unset      Moment = iota
-	Restorable        // Watch.Restore may be called
-	Spent             // a cluster has already served with this restore time
-	Pending           // the archive is being watched for writes, which takes QuietPeriod
-	Blocked           // something has to change first, usually by operator action
+	Unset      RestoreStatus = iota
+	Restorable               // Watch.Restore may be called
+	Spent                    // a cluster has already served with this restore time
+	Pending                  // the archive is being watched for writes, which takes QuietPeriod
+	Blocked                  // something has to change first, usually by operator action
 )
 
 // Facts are the result of Watch.Look.
 type Facts struct {
-	State  State
-	Moment Moment
+	State         State
+	RestoreStatus RestoreStatus
 	// At is the effective restore time: Config.RestoreTo or Config.Fallback.
 	At time.Time
 	// Refused is set if the restore time is spent because it was in the future when it was set.
@@ -62,5 +62,5 @@ type Facts struct {
 	Members []string
 }
 
-// formatMoment returns a time in a form that Config.RestoreTo accepts, with the precision of the log.
-func formatMoment(t time.Time) string { return history.FormatTime(t.UnixMilli()) }
+// formatRestoreTime returns a time in a form that Config.RestoreTo accepts, with the precision of the log.
+func formatRestoreTime(t time.Time) string { return history.FormatTime(t.UnixMilli()) }

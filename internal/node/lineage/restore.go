@@ -196,7 +196,7 @@ func (w *Watch) Restore(ctx context.Context) error {
 		return err
 	}
 	w.cfg.Logger.Warn("restoring the cluster from the archive", zap.Stringer("archive", w.own.store),
-		zap.String("moment", formatMoment(w.cfg.RestoreTo)), zap.String("last write", formatMoment(w.facts.LastWrite)))
+		zap.String("moment", formatRestoreTime(w.cfg.RestoreTo)), zap.String("last write", formatRestoreTime(w.facts.LastWrite)))
 	var restored recovery.Restored
 	err := w.fill(func(root string) (err error) {
 		restored, err = w.build(ctx, root)
@@ -225,7 +225,7 @@ func (w *Watch) fill(build func(root string) error) error {
 // confirm rereads the archive, and returns an error unless the restore may still proceed.
 func (w *Watch) confirm(ctx context.Context) error {
 	w.refresh(ctx)
-	if w.facts.Moment != Restorable {
+	if w.facts.RestoreStatus != Restorable {
 		return errors.New(w.facts.Why)
 	}
 	return nil

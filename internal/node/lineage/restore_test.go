@@ -46,7 +46,7 @@ func (s *site) wantFailure(w *Watch, why string) {
 	s.Helper()
 	err := w.Restore(s.Context())
 	left := must(s.Recovery.FS.List("/data"))
-	if f := w.Look(s.Context()); err == nil || len(left) > 0 || f.Moment != Blocked || !strings.Contains(f.Why, why) {
+	if f := w.Look(s.Context()); err == nil || len(left) > 0 || f.RestoreStatus != Blocked || !strings.Contains(f.Why, why) {
 		s.Errorf("the restore returns %v, and leaves %v and the facts %+v", err, left, f)
 	}
 }

@@ -57,14 +57,14 @@ func (w *Watch) identifyShard(ctx context.Context) (shard.ID, State, error) {
 		silence = fmt.Errorf("the home shard has not said whether these nodes were a shard before: %w", silence)
 	}
 	for _, s := range home.Shards {
-		if s.ID != shard.Home && !s.Joining && w.hasFounder(s.Peers) { // a joining shard has never had keys
+		if s.ID != shard.Home && !s.Joining && w.hasInitialMember(s.Peers) { // a joining shard has never had keys
 			return s.ID, History, nil
 		}
 	}
 	parts, err := w.readParts(ctx)
 	for _, p := range parts {
 		switch listed := home.Shard(p.shard); {
-		case p.shard == shard.Home || !w.hasFounder(p.lines.Heads().Members()):
+		case p.shard == shard.Home || !w.hasInitialMember(p.lines.Heads().Members()):
 		case silence != nil:
 			return p.shard, History, silence
 		case p.shard > home.LastID:
@@ -83,7 +83,7 @@ func (w *Watch) identifyShard(ctx context.Context) (shard.ID, State, error) {
 	return 0, state, err
 }
 
-func (w *Watch) hasFounder(addrs []string) bool {
+func (w *Watch) hasInitialMember(addrs []string) bool {
 	return slices.ContainsFunc(addrs, func(addr string) bool { return slices.Contains(w.cfg.Founders, addr) })
 }
 

@@ -86,7 +86,7 @@ func (w *Watch) refresh(ctx context.Context) {
 	// nothing to restore.
 	isNewShard := w.cfg.AskHome != nil && state == Clean
 	if !w.cfg.RestoreTo.IsZero() && !isNewShard {
-		f.Moment = Blocked
+		f.RestoreStatus = Blocked
 	}
 	switch {
 	case err != nil:
@@ -94,7 +94,7 @@ func (w *Watch) refresh(ctx context.Context) {
 		w.idle = idleTimer{} // an outage may also have silenced the writers
 	case state == History:
 		f = w.describeHistory(ctx)
-	case f.Moment == Blocked:
+	case f.RestoreStatus == Blocked:
 		f.Why = "a moment to restore is set, but Config.Archive has no history of this cluster: correct the " +
 			"location, or remove the moment to found an empty cluster"
 	}
@@ -191,8 +191,8 @@ func (w *Watch) describeHistory(ctx context.Context) Facts {
 	for _, id := range w.own.lines.Clusters() {
 		f.Clusters = append(f.Clusters, uint64(id))
 	}
-	last := formatMoment(f.LastWrite)
-	chosen := formatMoment(w.cfg.RestoreTo)
+	last := formatRestoreTime(f.LastWrite)
+	chosen := formatRestoreTime(w.cfg.RestoreTo)
 	f.Why = fmt.Sprintf("the archive %s has an earlier cluster, and was last written at %s", w.own.store, last)
 	setting := "Config.RestoreTo"
 	if w.cfg.HasData {
@@ -212,7 +212,7 @@ func (w *Watch) describeHistory(ctx context.Context) Facts {
 		f.Why += ". " + advice
 		return f
 	case w.isSpent(w.cfg.RestoreTo):
-		f.Moment = Spent
+		f.RestoreStatus = Spent
 		f.Refused = w.isRefused(w.cfg.RestoreTo)
 		f.Replaced = w.replaced()
 		f.Why += fmt.Sprintf(". %s. The moment %s is spent, because the cluster has served with that setting",
@@ -221,12 +221,12 @@ func (w *Watch) describeHistory(ctx context.Context) Facts {
 	}
 	switch err := w.checkRestore(ctx); {
 	case err == nil:
-		f.Moment = Restorable
+		f.RestoreStatus = Restorable
 	case errors.Is(err, ErrWatching):
-		f.Moment = Pending
+		f.RestoreStatus = Pending
 		f.Why += ": " + err.Error()
 	default:
-		f.Moment = Blocked
+		f.RestoreStatus = Blocked
 		f.Why += fmt.Sprintf(". The moment %s is not restored: %v", chosen, oneline.Error(err))
 	}
 	return f

@@ -95,12 +95,12 @@ func (l *line) write(times ...time.Time) {
 }
 
 // want checks the facts of a new watch after the quiet period.
-func (s *site) want(state State, moment Moment, why string) *Watch {
+func (s *site) want(state State, moment RestoreStatus, why string) *Watch {
 	s.Helper()
 	w := NewWatch(s.Config)
 	w.Look(s.Context())
 	s.now += QuietPeriod
-	if f := w.Look(s.Context()); f.State != state || f.Moment != moment || !strings.Contains(f.Why, why) {
+	if f := w.Look(s.Context()); f.State != state || f.RestoreStatus != moment || !strings.Contains(f.Why, why) {
 		s.Errorf("got %+v, want state %d, moment %d and %q", f, state, moment, why)
 	}
 	return w
@@ -177,8 +177,8 @@ func TestRestoreAwaitsEndOfCluster(t *testing.T) {
 	s.RestoreTo = minute(0)
 	l := s.serve(1, first, "a:1")
 	w := NewWatch(s.Config)
-	for _, want := range []Moment{Pending, Blocked, Blocked} {
-		if f := w.Look(t.Context()); f.Moment != want {
+	for _, want := range []RestoreStatus{Pending, Blocked, Blocked} {
+		if f := w.Look(t.Context()); f.RestoreStatus != want {
 			t.Errorf("while the line grows: %+v", f)
 		}
 		l.write(minute(1))
@@ -186,7 +186,7 @@ func TestRestoreAwaitsEndOfCluster(t *testing.T) {
 	}
 	must(0, l.RecordRoster(t.Context(), archive.Roster{Index: 9, Members: []string{"moved:1"}}))
 	must(0, l.RecordRoster(t.Context(), archive.Roster{Index: 8, Members: []string{"outdated:1"}}))
-	for cluster, want := range map[archive.ClusterID]Moment{0: Blocked, 1: Blocked, 77: Restorable} {
+	for cluster, want := range map[archive.ClusterID]RestoreStatus{0: Blocked, 1: Blocked, 77: Restorable} {
 		s.running = []Sighting{{Addr: "moved:1", Cluster: cluster}}
 		s.want(History, want, "")
 	}
@@ -253,7 +253,7 @@ func TestMomentIsSpentOnceItsLineHasBase(t *testing.T) {
 	s.serve(1, first)
 	restored := archive.Line{Cluster: 2, Parent: 1, RestoredTo: minute(20), Created: minute(10)}
 	s.begin(1, restored)
-	s.want(History, Unset, formatMoment(minute(0)))
+	s.want(History, Unset, formatRestoreTime(minute(0)))
 	s.wantTarget(minute(20), 1, 1)
 	s.serve(1, restored).write(minute(20))
 	s.wantTarget(s.want(History, Spent, "spent").facts.LastWrite, 2, 2)
@@ -298,7 +298,7 @@ func TestShardsShareOneMoment(t *testing.T) {
 	s := newSite(t)
 	home := s.serve(1, first, "a:1")
 	s.serve(2, archive.Line{Cluster: 2, Created: minute(1)}, "b:1").write(minute(5))
-	s.want(History, Unset, formatMoment(minute(5)))
+	s.want(History, Unset, formatRestoreTime(minute(5)))
 	s.serve(2, archive.Line{Cluster: 3, Parent: 2, RestoredTo: minute(5), Created: minute(10)}, "b:1")
 	s.wantTarget(minute(5), 1, 1)
 	home.write(minute(11))

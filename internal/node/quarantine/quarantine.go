@@ -112,7 +112,7 @@ func (k *Keeper) check() {
 
 // LacksMajority reports whether the cluster still waits for members.
 func (k *Keeper) LacksMajority() bool {
-	return k.Awaited() != "" && (len(k.awaitedFounders()) > 0 || k.lacksVoters())
+	return k.Awaited() != "" && (len(k.awaitedInitialMembers()) > 0 || k.lacksVoters())
 }
 
 func (k *Keeper) lacksVoters() bool {
@@ -125,9 +125,9 @@ func (k *Keeper) lacksVoters() bool {
 	return voters < k.cfg.Quarantine.Voters
 }
 
-// awaitedFounders returns the initial members that are not voters yet, or nil once a majority are. Removed members do
+// awaitedInitialMembers returns the initial members that are not voters yet, or nil once a majority are. Removed members do
 // not count.
-func (k *Keeper) awaitedFounders() (absent []string) {
+func (k *Keeper) awaitedInitialMembers() (absent []string) {
 	voters := 0
 	for _, m := range k.cfg.Members() {
 		switch {
@@ -146,7 +146,7 @@ func (k *Keeper) awaitedFounders() (absent []string) {
 
 // lacking describes the first condition that is not met, or returns "".
 func (k *Keeper) lacking() string {
-	if absent := k.awaitedFounders(); len(absent) > 0 {
+	if absent := k.awaitedInitialMembers(); len(absent) > 0 {
 		return fmt.Sprintf("a majority of its founders (not voting yet: %s)", strings.Join(absent, ", "))
 	}
 	if k.lacksVoters() {

@@ -77,7 +77,7 @@ func (s *Survivor) reserve(r Reservation) error {
 	next.BeginRestore(id.ClusterID, id.NodeID, nil)
 	err = s.succeed(next, members, func(m *fsm.Machine, first *fsm.Entry) error {
 		// Key versions must jump only once, or those of a later restore would be lower.
-		first.Succeeds = s.dir.HasPeers() && !foundersMayJump(m)
+		first.Succeeds = s.dir.HasPeers() && !initialMembersMayJump(m)
 		return raftnode.Replay(s.log, replica.Wrap(next, m))
 	})
 	if err != nil {

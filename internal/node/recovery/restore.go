@@ -167,7 +167,7 @@ func bootstrapCluster(
 	}
 	defer func() { err = errors.Join(err, m.Close()) }()
 	meta := m.Meta()
-	first := fsm.Entry{Succeeds: len(members) == 1 || foundersMayJump(m)}
+	first := fsm.Entry{Succeeds: len(members) == 1 || initialMembersMayJump(m)}
 	if err := prepare(m, &first); err != nil {
 		return err
 	}

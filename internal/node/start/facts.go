@@ -99,7 +99,7 @@ type Peer struct {
 	Branch            uint64  // the last entry that its cluster inherited from Parent
 	Quarantined       bool    // its cluster was restored, and has yet to serve
 	Differs           bool    // its initial members, installation or restore time differ from ours
-	SameMoment        bool    // it has the same restore time
+	SameRestoreTime   bool    // it has the same restore time
 	Refused           bool    // it has rejected the restore time in Settings.Over
 	Archive           Archive // the state of its archive, if it is Blank
 	// Met lists the members whose incarnation the peer has recorded, which it does before exchanging any Raft message.

@@ -13,7 +13,7 @@ func TestRestoreOverForAllInputs(t *testing.T) {
 		for _, peers := range surroundings(founder) {
 			for bits := range 1 << 5 {
 				for i := range peers {
-					peers[i].SameMoment = bits&1 == 0
+					peers[i].SameRestoreTime = bits&1 == 0
 				}
 				f := Facts{
 					Peers:    peers,
@@ -67,7 +67,7 @@ func brokenOverRule(f Facts, d Decision) string {
 	case d.Action == Restore && (f.Archive != ArchiveRestorable || slices.ContainsFunc(f.Peers, mayHaveData)):
 		return "the node restores too early"
 	case (d.Action == Join || d.Action == TakePlace) &&
-		(d.Peer.State != Running || !d.Peer.SameMoment || d.Peer.ClusterID == f.Dir.ClusterID):
+		(d.Peer.State != Running || !d.Peer.SameRestoreTime || d.Peer.ClusterID == f.Dir.ClusterID):
 		return "data is set aside for a cluster that was not restored"
 	}
 	return ""

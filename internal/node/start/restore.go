@@ -52,7 +52,7 @@ func (f Facts) restoreOver() Decision {
 		return wait(NotInArchive, nil)
 	}
 	witness, _ := f.witnesses()
-	if witness != nil && (!witness.SameMoment || witness.ClusterID == f.Dir.ClusterID) {
+	if witness != nil && (!witness.SameRestoreTime || witness.ClusterID == f.Dir.ClusterID) {
 		return wait(OldClusterRuns, witness)
 	}
 	f.Dir = Directory{Condition: Empty, Pending: f.Dir.Pending}
