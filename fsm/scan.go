@@ -132,7 +132,7 @@ func (tx *Txn) RandomKey(r uint64) []byte {
 		Settles:  !tx.mode.writes() || tx.Version() >= gate.OneVisibility,
 	}
 	if o := it.owner; o != nil {
-		p.Database.Keys = p.Database.Keys - tx.Hidden().Rows
+		p.Database.Keys -= tx.Hidden().Rows
 		p.Ownership = o
 	}
 	switch {

@@ -163,8 +163,8 @@ func TestRandomKeyOfShortCalls(t *testing.T) {
 			tm.do(func(tx *Txn) {
 				key := tx.RandomKey(tx.Rand())
 				drawn[string(key)] = true
-				cost = cost + tx.Cost()
-				tagged = tagged + bytes.Count(key, []byte("{"))
+				cost += tx.Cost()
+				tagged += bytes.Count(key, []byte("{"))
 			})
 		}
 		if len(drawn) < calls-1 {

@@ -189,8 +189,8 @@ func (n *smallNode) largeReads() map[string][2]string {
 		key, value := fmt.Sprint("key", i), strings.Repeat(string(rune('a'+i)), 500_000)
 		n.exchange(conn, call("SET", key, value), "+OK\r\n")
 		mget = append(mget, key)
-		gets = gets + call("GET", key)
-		values = values + bulk(value)
+		gets += call("GET", key)
+		values += bulk(value)
 		mixed, mixedReplies = mixed+call("SET", "other", "1")+call("GET", key), mixedReplies+"+OK\r\n"+bulk(value)
 	}
 	array := "*" + strconv.Itoa(count) + "\r\n" + values

@@ -130,7 +130,7 @@ func (a *archiveReader) located(err error) error {
 
 // take reads the next n bytes, which are valid until the next call.
 func (a *archiveReader) take(n int) ([]byte, error) {
-	a.at = a.at + a.ahead
+	a.at += a.ahead
 	a.ahead = int64(n)
 	if cap(a.buf) < n {
 		a.buf = make([]byte, n)

@@ -62,7 +62,7 @@ func (p *pipeline) use(read bool, lines ...string) *pipeline {
 // apply executes the pipeline as the next entry of the log.
 func (p *pipeline) apply(t testing.TB) {
 	e := &p.entries[0]
-	e.Index = e.Index + 1
+	e.Index++
 	e.Term = 1
 	e.Time = startTime
 	p.check(t, p.m.Apply(p.entries[:]))

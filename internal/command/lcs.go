@@ -153,9 +153,9 @@ func (t *lcsTable) walk() (common []byte, ranges []lcsRange) {
 	for i > 0 && j > 0 {
 		switch {
 		case t.a[i-1] == t.b[j-1]:
-			next = next - 1
-			i = i - 1
-			j = j - 1
+			next--
+			i--
+			j--
 			common[next] = t.a[i]
 			run = lcsRange{a: i, b: j, size: run.size + 1}
 		case t.dropsA(i, j):

@@ -14,8 +14,8 @@ func partialSort[T any](a []T, first, last int, compare func(x, y *T) int) {
 			return
 		}
 		a = a[start:]
-		first = first - start
-		last = last - start
+		first -= start
+		last -= start
 	}
 	for i := 1; i < len(a); i++ {
 		for j := i; j > 0 && compare(&a[j-1], &a[j]) > 0; j-- {

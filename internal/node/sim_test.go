@@ -112,43 +112,43 @@ type simSeen struct {
 }
 
 func (s *simSeen) add(o *simSeen) {
-	s.done = s.done + o.done
-	s.refused = s.refused + o.refused
-	s.unknown = s.unknown + o.unknown
-	s.crashes = s.crashes + o.crashes
-	s.crashesInside = s.crashesInside + o.crashesInside
-	s.restarts = s.restarts + o.restarts
-	s.leaders = s.leaders + o.leaders
-	s.snapshots = s.snapshots + o.snapshots
-	s.expired = s.expired + o.expired
+	s.done += o.done
+	s.refused += o.refused
+	s.unknown += o.unknown
+	s.crashes += o.crashes
+	s.crashesInside += o.crashesInside
+	s.restarts += o.restarts
+	s.leaders += o.leaders
+	s.snapshots += o.snapshots
+	s.expired += o.expired
 	s.traps, s.errors = s.traps+o.traps, s.errors+o.errors
 	s.joins, s.removals = s.joins+o.joins, s.removals+o.removals
 	s.promotions, s.demotions = s.promotions+o.promotions, s.demotions+o.demotions
-	s.execs = s.execs + o.execs
-	s.stale = s.stale + o.stale
-	s.guards = s.guards + o.guards
+	s.execs += o.execs
+	s.stale += o.stale
+	s.guards += o.guards
 	s.scriptsLogged, s.numbered = s.scriptsLogged+o.scriptsLogged, s.numbered+o.numbered
 	s.lives, s.idlePolls = s.lives+o.lives, s.idlePolls+o.idlePolls
-	s.drafts = s.drafts + o.drafts
-	s.pieces = s.pieces + o.pieces
-	s.holds = s.holds + o.holds
-	s.postponed = s.postponed + o.postponed
-	s.held = s.held + o.held
-	s.staleAfterHold = s.staleAfterHold + o.staleAfterHold
+	s.drafts += o.drafts
+	s.pieces += o.pieces
+	s.holds += o.holds
+	s.postponed += o.postponed
+	s.held += o.held
+	s.staleAfterHold += o.staleAfterHold
 	s.slowStarts, s.grownSweeps = s.slowStarts+o.slowStarts, s.grownSweeps+o.grownSweeps
-	s.segments = s.segments + o.segments
-	s.bases = s.bases + o.bases
-	s.prunes = s.prunes + o.prunes
-	s.gaps = s.gaps + o.gaps
+	s.segments += o.segments
+	s.bases += o.bases
+	s.prunes += o.prunes
+	s.gaps += o.gaps
 	s.forgetful += o.forgetful
-	s.varied = s.varied + o.varied
-	s.evictions = s.evictions + o.evictions
-	s.long = s.long + o.long
-	s.outdated = s.outdated + o.outdated
-	s.cuts = s.cuts + o.cuts
-	s.pauses = s.pauses + o.pauses
-	s.transfers = s.transfers + o.transfers
-	s.jumps = s.jumps + o.jumps
+	s.varied += o.varied
+	s.evictions += o.evictions
+	s.long += o.long
+	s.outdated += o.outdated
+	s.cuts += o.cuts
+	s.pauses += o.pauses
+	s.transfers += o.transfers
+	s.jumps += o.jumps
 }
 
 // demand fails if many runs together have missed what they are meant to test.

@@ -73,7 +73,7 @@ func (h *testHome) check() (ranges, spread int) {
 	for i := range h.Map.Shards {
 		s := &h.Map.Shards[i]
 		owned = owned.Union(s.Slots)
-		total = total + s.Slots.Len()
+		total += s.Slots.Len()
 		counts = append(counts, s.Slots.Len())
 		for range s.Slots.Ranges() {
 			ranges++

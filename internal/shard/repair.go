@@ -67,9 +67,9 @@ func (s *Narrow) apply(r *Record, tx *fsm.Txn) error {
 	}
 	if kept := r.Owned.Without(s.Drop); kept != r.Owned || r.Uncounted {
 		hidden := tx.Hidden()
-		hidden.Rows = hidden.Rows + s.Size.Rows
-		hidden.Expires = hidden.Expires + s.Size.Expires
-		hidden.Bytes = hidden.Bytes + s.Size.Bytes
+		hidden.Rows += s.Size.Rows
+		hidden.Expires += s.Size.Expires
+		hidden.Bytes += s.Size.Bytes
 		r.Owned = kept
 		r.Uncounted = false
 		tx.SetHidden(hidden)

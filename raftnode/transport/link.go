@@ -54,7 +54,7 @@ func (l *link) send(frame [][]byte) {
 	l.stats.SentFrames++
 	l.stats.SentBytes += uint64(size)
 	l.queue = append(l.queue, frame)
-	l.bytes = l.bytes + size
+	l.bytes += size
 	l.unsent = true
 	await.Notify(l.wakeup)
 }

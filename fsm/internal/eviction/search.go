@@ -170,8 +170,8 @@ func (s *search) pick(k storedKey) {
 	}
 	s.ids[id] = true
 	s.picked = append(s.picked, k.Candidate)
-	s.wanted = s.wanted - k.Bytes
-	s.names = s.names + len(k.Key)
+	s.wanted -= k.Bytes
+	s.names += len(k.Key)
 }
 
 // pickSampled picks the best keys among samples.
@@ -269,8 +269,8 @@ func (s *search) nextKnown() (r cache.UsageRecord, found bool) {
 		visited := 0
 		c.stratum %= cache.Strata()
 		c.pending, visited = cache.AppendStrata(c.pending, c.stratum, s.classes())
-		c.stratum = c.stratum + visited
-		s.strata = s.strata + visited
+		c.stratum += visited
+		s.strata += visited
 	}
 	last := len(c.pending) - 1
 	r, c.pending = c.pending[last], c.pending[:last]

@@ -89,8 +89,8 @@ func (p *Picker) takeCensus() *census {
 			seen = 0
 		}
 		slot = position >> layout.HashBits
-		seen = seen + 1
-		read = read + size
+		seen++
+		read += size
 		estimate := max(min((seen-1)<<layout.HashBits/(position&layout.HashMask+1), all), seen)
 		if seen < min(max(estimate*censusKeysShared/all, censusKeysMin), censusKeysMax) && read < censusBytesMax {
 			ok = p.Iter.Next()

@@ -145,7 +145,7 @@ func (im *importer) assemble(r *pieceRecord) ([]byte, error) {
 			return nil, errPieceMisfit
 		}
 		parts = append(parts, btree.Node(page.Value).Text())
-		size = size + int64(len(page.Value))
+		size += int64(len(page.Value))
 		im.setPage(firstPart+i, nil)
 	}
 	if parts == nil {

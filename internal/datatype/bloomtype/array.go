@@ -141,7 +141,7 @@ func build(store datatype.Store, pieces iter.Seq[[]byte]) array {
 			all.Add(key[:], next[:])
 		}
 		next = zeros
-		number = number + 1
+		number++
 		filled = 0
 	}
 	for piece := range pieces {

@@ -53,10 +53,10 @@ func (s *valueSearch) searchLeaf() (first uint64) {
 		i = l.i + 1 - int(min(uint64(l.i+1), s.to-s.from))
 		j = l.i + 1
 		first = s.to - uint64(j)
-		s.to = s.to - uint64(j-i)
+		s.to -= uint64(j - i)
 	} else {
 		first = s.from - uint64(i)
-		s.from = s.from + uint64(j-i)
+		s.from += uint64(j - i)
 	}
 	s.places = l.n.appendMatches(s.places[:0], i, j, s.value)
 	return first
@@ -112,8 +112,8 @@ func (t *Tree) RemoveValue(value []byte, limit int64, back, walks bool) (removed
 			s.removeFromLeaf(s.places[len(s.places)-n:])
 		} else {
 			s.removeFromLeaf(s.places[:n])
-			s.from = s.from - uint64(n)
-			s.to = s.to - uint64(n)
+			s.from -= uint64(n)
+			s.to -= uint64(n)
 		}
 		removed += int64(n)
 	}

@@ -39,8 +39,8 @@ func (t *Tree) Trim(from, to uint64, effort Effort, gone func(key, value []byte)
 			}
 		}
 		effort.spend(at.n, end-at.i)
-		to = to - removed
-		t.Count = t.Count - removed
+		to -= removed
+		t.Count -= removed
 		c.replaceAt(c.depth-1, at.n.splice(at.i, end), -1, -removed)
 	}
 	return cut

@@ -91,7 +91,7 @@ func (c *change) edited(index int, value []byte) ([]byte, error) {
 		return value, err
 	}
 	c.changed = true
-	c.size = c.size + len(text) - len(value)
+	c.size += len(text) - len(value)
 	c.Walker().Grow(c.size)
 	if err := cmp.Or(checkSize(c.store, c.size), c.Walker().Visit(text)); err != nil {
 		return nil, err

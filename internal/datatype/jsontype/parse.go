@@ -295,7 +295,7 @@ func (p *parser) quoted() {
 			return
 		}
 		p.out = append(p.out, rest[:n]...)
-		p.at = p.at + n
+		p.at += n
 		switch p.peek() {
 		case '"':
 			p.keep()

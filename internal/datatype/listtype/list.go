@@ -376,7 +376,7 @@ func (l *Value) FillFrom(elements iter.Seq[[]byte]) {
 			continue
 		}
 		first = append(first, element)
-		size = size + len(element) + 1
+		size += len(element) + 1
 		if size > datatype.PackedLargeMax && l.store.Version() >= gate.PagesOnce {
 			l.toTree()
 			tree = l.tree().Build()

@@ -44,7 +44,7 @@ func (p *pipeline) run() error {
 			p.waiting[last], p.waiting = call{}, p.waiting[:last]
 			addr := p.masterOf(c.key)
 			round[addr] = append(round[addr], c)
-			bytes = bytes + c.bytes
+			bytes += c.bytes
 		}
 		for addr, calls := range round {
 			if err := p.exchange(addr, calls); err != nil {

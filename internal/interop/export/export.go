@@ -239,7 +239,7 @@ func (o *output) send(args ...[]byte) (err error) {
 		fmt.Fprintf(o.w, "$%d\r\n", len(arg))
 		_, _ = o.w.Write(arg)
 		_, err = o.w.WriteString("\r\n") // a bufio.Writer keeps its first error
-		size = size + len(arg)
+		size += len(arg)
 		o.longest = max(o.longest, len(arg))
 	}
 	o.progress(size)

@@ -45,7 +45,7 @@ func (b *Batch) Add(args ...[]byte) error {
 		}
 	}
 	b.args = append(b.args, args...)
-	b.bytes = b.bytes + size
+	b.bytes += size
 	return nil
 }
 

@@ -317,7 +317,7 @@ func readProgress(ctx context.Context, w *archive.Writer) (end archive.Segment, 
 			break
 		}
 		p.Since = min(p.Since, s.First-1)
-		p.Replay = p.Replay + compression*s.Bytes + segmentCost
+		p.Replay += compression*s.Bytes + segmentCost
 	}
 	if p.Since <= p.Base.Index {
 		p.Since = 0 // the search has ended at the base snapshot, not at a gap

@@ -166,7 +166,7 @@ func (s *shipper) ship(ctx context.Context, status raftnode.Status) (more bool, 
 		if last > own.Index {
 			own.Index = last
 			own.Since = max(own.Since, since)
-			own.Replay = own.Replay + size
+			own.Replay += size
 		}
 	})
 	if last == durable {

@@ -117,8 +117,8 @@ type moments struct {
 
 func (m *moments) add(_ *Env, v *Value, _ Row) {
 	eachNumber(v, func(n float64) {
-		m.count = m.count + 1
-		m.sum = m.sum + n
+		m.count++
+		m.sum += n
 		m.least = min(m.least, n)
 		m.greatest = max(m.greatest, n)
 		before := n - m.mean

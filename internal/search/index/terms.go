@@ -87,7 +87,7 @@ func (t *termSet) addText(f *schema.Field, s string) {
 		o := t.of(term)
 		o.add(f.Number, t.position, t.byField)
 		o.frequency += weight
-		t.length = t.length + weight
+		t.length += weight
 		t.frequency = max(t.frequency, o.frequency)
 		if !f.NoStem && t.stemOf(term, o) != o {
 			o.stem.add(f.Number, t.position, t.byField)

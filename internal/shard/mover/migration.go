@@ -239,9 +239,9 @@ func (m *migration) round(snapshot *fsm.SlotSnapshot, last bool) (r round, err e
 				return m.interruption()
 			}
 			_, err := m.call(&shard.Piece{Move: m.move.Number, Token: m.token, Number: m.pieces, Data: piece})
-			m.pieces = m.pieces + 1
-			r.bytes = r.bytes + len(piece)
-			sending = sending + m.node.Clock() - start
+			m.pieces++
+			r.bytes += len(piece)
+			sending += m.node.Clock() - start
 			return err
 		})
 	r.walked = m.node.Clock() - begun - sending

@@ -73,7 +73,7 @@ func missed(v *shard.View) (addrs []string) {
 	for i, entry := range v.Map.Shards {
 		if entry.ID != v.Self && (!v.Reports[i].Up || v.Reports[i].Suspended) && count < missedMax {
 			addrs = append(addrs, entry.Peers...)
-			count = count + 1
+			count++
 		}
 	}
 	return addrs

@@ -116,9 +116,9 @@ func CheckWrites(t *testing.T, p *Node, writers []*Writer) {
 	acked := 0
 	unknown := 0
 	for _, w := range writers {
-		total = total + len(w.acked)
-		acked = acked + w.incrAcked
-		unknown = unknown + w.incrUnknown
+		total += len(w.acked)
+		acked += w.incrAcked
+		unknown += w.incrUnknown
 		for key, value := range p.valuesOf(w.acked) {
 			if value != key {
 				t.Fatalf("node %d: the acknowledged key %s is %v", p.ID, key, value)

@@ -80,7 +80,7 @@ func (g *generator) step(id shard.ID, change func(r *shard.Record, writes map[ui
 func (g *generator) changeMap(change func(m *shard.Map)) {
 	g.step(shard.Home, func(r *shard.Record, _ map[uint16]int) {
 		r.Map.Shards = slices.Clone(r.Map.Shards)
-		r.Map.Epoch = r.Map.Epoch + 1
+		r.Map.Epoch++
 		change(&r.Map)
 	})
 	for id := shard.ID(2); int(id) <= len(g.now()); id++ {
@@ -104,7 +104,7 @@ func (g *generator) join() {
 	id := g.home().LastID + 1
 	g.step(shard.Home, func(r *shard.Record, _ map[uint16]int) {
 		r.Map.LastID = id
-		r.Map.Epoch = r.Map.Epoch + 1
+		r.Map.Epoch++
 		r.Map.Shards = append(slices.Clone(r.Map.Shards), shard.Shard{ID: id, Group: uint64(id)})
 	})
 	g.History[len(g.History)-1] = append(g.now(), Shard{

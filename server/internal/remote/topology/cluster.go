@@ -20,9 +20,9 @@ func (c *Cluster) ClusterInfo(_ [][]byte) resp.Reply {
 	var current, own uint64
 	for _, g := range c.groups() {
 		count := g.slotCount()
-		assigned = assigned + count
-		nodes = nodes + len(g.nodes)
-		size = size + min(count, 1)
+		assigned += count
+		nodes += len(g.nodes)
+		size += min(count, 1)
 		current = max(current, c.epoch(&g))
 		if g.view.Leader != 0 {
 			ok += count

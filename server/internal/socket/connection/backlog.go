@@ -56,7 +56,7 @@ func (s *source) receiveAhead(drained <-chan struct{}) bool {
 				return !s.clientSends()
 			}
 			s.pieces = append(s.pieces, smallBuffers.Get().(*[SmallBuffer]byte)[:0])
-			last = last + 1
+			last++
 		}
 		piece := s.pieces[last]
 		_ = s.conn.SetReadDeadline(time.Now().Add(pollInterval))
@@ -111,8 +111,8 @@ func (s *source) readBacklog(p []byte) (n int, err error) {
 	}
 	for n < len(p) && s.hasBacklog() {
 		k := copy(p[n:], s.pieces[0][s.read:])
-		n = n + k
-		s.read = s.read + k
+		n += k
+		s.read += k
 		if s.read == len(s.pieces[0]) {
 			s.dropPiece(0)
 			s.read = 0

@@ -376,8 +376,8 @@ func (s *Share) Connect(f Footprint) bool {
 	bytes := b.pools[Connections].used + f.Bytes
 	files := b.files + f.Files
 	if f.Reserved {
-		bytes = bytes - reservedBytes
-		files = files - reservedFiles
+		bytes -= reservedBytes
+		files -= reservedFiles
 	}
 	if s.closed || b.cfg.Connections > 0 && bytes > b.cfg.Connections || b.cfg.Files > 0 && files > b.cfg.Files {
 		return false

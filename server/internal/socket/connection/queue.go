@@ -23,9 +23,9 @@ func (q *sendQueue) add(b []byte, written int) (kept bool) {
 		return false
 	}
 	q.pieces = append(q.pieces, b)
-	q.written = q.written + written
-	q.bytes = q.bytes + rest
-	q.capacity = q.capacity + cap(b)
+	q.written += written
+	q.bytes += rest
+	q.capacity += cap(b)
 	return true
 }
 
@@ -38,7 +38,7 @@ func (q *sendQueue) addCopy(b []byte) {
 		q.capacity += cap(q.pieces[last])
 	}
 	q.pieces[last] = append(q.pieces[last], b...)
-	q.bytes = q.bytes + len(b)
+	q.bytes += len(b)
 }
 
 // front returns the unwritten part of the first piece. The queue must not be empty.
@@ -47,15 +47,15 @@ func (q *sendQueue) front() []byte { return q.pieces[0][q.written:] }
 // advance removes n bytes of front, and reports whether that has freed a piece.
 func (q *sendQueue) advance(n int) (freed bool) {
 	first := q.pieces[0]
-	q.written = q.written + n
-	q.bytes = q.bytes - n
+	q.written += n
+	q.bytes -= n
 	if q.written < len(first) {
 		return false
 	}
 	releasePiece(first)
 	q.pieces[0] = nil
 	q.written = 0
-	q.capacity = q.capacity - cap(first)
+	q.capacity -= cap(first)
 	if len(q.pieces) == 1 {
 		q.pieces = q.pieces[:0] // keeps the slice for the next reply
 	} else {
