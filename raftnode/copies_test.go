@@ -90,7 +90,7 @@ func TestAdmitRun(t *testing.T) {
 }
 
 // TestSilentAddress: a new run waits while somebody at the node's address accepts connections and says nothing, but not
-// for ever.
+// forever.
 func TestSilentAddress(t *testing.T) {
 	s := newSteppedGroup(t)
 	s.peers.transport = answering{at: map[string]transport.Hello{"b:1": {}}}

@@ -21,8 +21,8 @@ const (
 	entryCalls = 250
 	// enoughBytes is the size at which a round stops waiting for more proposals.
 	enoughBytes = 256 << 10
-	// roundEntries limits both the entries in a round and the apply backlog at which a round may start. Each entry has
-	// its own cost budget and reads wait for all committed entries, so this limits read latency.
+	// roundEntries limits the entries in a round. A larger apply backlog delays the next round by up to a tick. Each
+	// entry has its own cost budget and reads wait for all committed entries, so this limits read latency.
 	roundEntries = 8
 	// forwardedCallBytes is the assumed size of a call in a forwarded proposal, which does not state their number.
 	forwardedCallBytes = 128

@@ -15,7 +15,7 @@ import (
 
 // Timeline describes the applied entries of this node. It does not block.
 func (g *Internal) Timeline() history.Timeline {
-	durable := g.Durable() // first, so that the rest covers it
+	durable := g.Durable() // read first, so that the other fields are at least as recent
 	return history.Timeline{
 		Epochs:    g.peers.members().History.Epochs,
 		Durable:   durable,
@@ -47,7 +47,7 @@ func (o *ownTimeline) start() {
 	applied := o.index.applied()
 	o.noteWrite(stored.LastWrite)
 	o.noteWrite(o.findWrite(stored.Durable, applied))
-	// The entries that begin and end an epoch are never synced late.
+	// Entries that begin or end an epoch are always synced immediately.
 	epoch := history.Timeline{Epochs: o.peers.members().History.Epochs, Durable: applied}.Current()
 	o.log.Internal().AdvanceDurable(max(epoch.First, epoch.Last), o.latestWrite())
 }

@@ -308,7 +308,7 @@ type Figures struct {
 // figuresTimeout bounds how long a leader's Figures wait for its raft loop.
 const figuresTimeout = 200 * time.Millisecond
 
-// Figures returns the current figures. It asks no other node.
+// Figures returns the current metrics without contacting other nodes.
 func (n *Node) Figures() Figures {
 	engines, _ := n.reporter.ofEngines.Get(func() engineFigures {
 		log := replica.MetricsOf(n.log.Engine())

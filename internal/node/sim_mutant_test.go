@@ -101,7 +101,7 @@ var simHunts = []struct {
 		test:    "TestSimShards",
 		seeds:   "-sim.shards=100", // far more than a mutant survives, so that luck plays no part
 		violation: `both serve|has given up the move|lacks an acknowledged write|different maps|not linearizable|` +
-			`waits for ever for the (?:last move|balance)|does not serve what the map says`,
+			`waits forever for the (?:last move|balance)|does not serve what the map says`,
 	},
 }
 

@@ -244,7 +244,7 @@ const simShardPatience = time.Minute
 // await runs until a condition holds, which it must.
 func (s *simShards) await(what string, done func() bool) {
 	if !s.runUntil(simShardPatience, done) {
-		s.fail("the cluster waits for ever for %s:%s", what, s.describeShards())
+		s.fail("the cluster waits forever for %s:%s", what, s.describeShards())
 	}
 }
 

@@ -14,7 +14,7 @@ type parser struct {
 	cost  int64 // of the current block
 }
 
-// parse parses a chunk. The error has Lua's text.
+// parse parses a chunk. Syntax errors use the same messages as Lua.
 func parse(source, chunk string) (fn *function, err error) {
 	defer func() {
 		if r := recover(); r != nil {

@@ -15,9 +15,9 @@ type walReader struct {
 	files  *keptWALs
 	file   vfs.File
 	path   string
-	at     walPosition // of block
+	at     walPosition // position of block
 	block  []byte
-	used   int // bytes of block
+	used   int // bytes consumed from block
 	record []byte
 }
 

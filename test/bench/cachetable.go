@@ -18,7 +18,7 @@ const (
 	cacheSet99            //
 	cacheLongest          //
 	cacheErrors           // number of error replies
-	cacheServer           // microseconds of processor time for a call, of the process that has the clients
+	cacheServer           // microseconds of CPU time for a call, of the process that has the clients
 	cacheFollowers        // the same of the other nodes
 	cacheColumns
 )
@@ -26,7 +26,7 @@ const (
 // cacheMetrics are the results of one measurement, or the medians of several.
 type cacheMetrics [cacheColumns]float64
 
-// metricsOf returns all figures but processor times. The latencies and hits are those of the load, not of further
+// metricsOf returns all figures but CPU times. The latencies and hits are those of the load, not of further
 // clients.
 func metricsOf(r, others load.CacheResult) (f cacheMetrics) {
 	f[cacheCalls] = float64(r.Calls+others.Calls) / r.Elapsed.Seconds()

@@ -110,7 +110,7 @@ func (s contender) reset(prepare func(addr string) error) error {
 // usage is the result of a load, with what it has cost all processes of a contender.
 type usage struct {
 	load.Result
-	processor time.Duration
+	CPU time.Duration
 }
 
 func (u usage) microsEach() float64 { return float64(u.processor.Microseconds()) / float64(u.Requests) }

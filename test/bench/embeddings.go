@@ -65,7 +65,7 @@ func embeddings(b *bench, t *table) error {
 	}
 	t.title = "Embeddings"
 	t.note = fmt.Sprintf("The ten nearest among %s, with the least effort that has a recall of %v. One node; "+
-		"processor time. Writes include their compactions.", source, recallWanted)
+		"CPU time. Writes include their compactions.", source, recallWanted)
 	t.head = []string{"", "vectors", "effort", "recall", "search, ms", "write, ms"}
 	tenth := corpus{queries: all.queries}
 	for ten := range slices.Chunk(all.vectors, 10) {
@@ -186,7 +186,7 @@ func (b *bench) measureStore(t *table, s vectorStore, data *corpus, writes int) 
 	return err
 }
 
-// millisOf returns the processor time of a server for each of the calls of some work.
+// millisOf returns the CPU time of a server for each of the calls of some work.
 func millisOf(server *process, calls int, work func() error) (float64, error) {
 	before, err := server.cpuTime()
 	if err := errors.Join(err, work()); err != nil {

@@ -89,7 +89,7 @@ func (b *bench) sorting(t *table, c *cluster) error {
 	}
 	grouping := randomCall("FT.AGGREGATE many * GROUPBY 1 @group REDUCE COUNT 0")
 	_, processor, err := c.probe(nd, 1, 50, grouping).run(b.ctx)
-	t.note += fmt.Sprintf(" Grouping %s hashes by a sortable tag takes %s ms of processor time.",
+	t.note += fmt.Sprintf(" Grouping %s hashes by a sortable tag takes %s ms of CPU time.",
 		whole(many), millis(processor))
 	return err
 }

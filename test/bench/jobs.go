@@ -69,7 +69,7 @@ func (b *bench) workloads() []workload {
 func (w workload) fullRows() []row {
 	return []row{
 		rateRow(w.name+": "+w.unit+"s a second", w.mark, mark{}),
-		costRow(w.name+": processor µs a "+w.unit, mark{}),
+		costRow(w.name+": CPU µs per "+w.unit, mark{}),
 	}
 }
 
@@ -107,7 +107,7 @@ func jobs(b *bench, t *table) error {
 			"many consumers that read and acknowledge one job at a time. The BLPOP queue has as many of both on "+
 			"one list. The rate limiter is a script of two calls. "+
 			"The leaderboard gets ZINCRBY, ZREVRANK and the top ten of %s players in turns. Both have %d "+
-			"connections. Rates and processor times, which are those of all nodes together, are at full speed. "+
+			"connections. Rates and CPU times, which are those of all nodes together, are at full speed. "+
 			"Latencies are at half the rate of the slowest system, and count from when a job or call was due.",
 			asynqProducers, asynqServers, asynqConcurrency,
 			asynqPoll, groupClients,

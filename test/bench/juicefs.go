@@ -71,7 +71,7 @@ func juiceFS(b *bench, t *table) error {
 			name: o.name,
 			rows: []row{
 				rateRow(o.name+": operations a second", mark{}, mark{}),
-				costRow(o.name+": processor µs", mark{}),
+				costRow(o.name+": CPU µs", mark{}),
 			},
 			prepare: func(addr string) error { return b.fillDirectory(addr, o.files) },
 			run: func(addr string) (load.Result, error) {
@@ -84,7 +84,7 @@ func juiceFS(b *bench, t *table) error {
 		})
 	}
 	return b.compareEvents(t, []int{1, 3}, b.selected(events), "Calls like those of JuiceFS",
-		"One connection, at the leader. Processor times are those of all nodes together.")
+		"One connection, at the leader. CPU times are those of all nodes together.")
 }
 
 func (b *bench) fillDirectory(addr string, files int) error {

@@ -61,7 +61,7 @@ func (b *bench) markEvents() []event {
 		rate("MSET of ten values of 3 bytes", markDepth, 60_000, load.MSet(10, random, 3), atLeast(0.65)),
 		rate("rate limiter by EVAL", 1, 20_000, b.limiterCall(), atLeast(0.8)),
 		rate("rate limiter by EVAL", markDepth, 80_000, b.limiterCall(), atLeast(0.65)),
-		{name: longName, run: b.sender(long), rows: []row{costRow(longName+": processor µs a call", atMost(2.5))}},
+		{name: longName, run: b.sender(long), rows: []row{costRow(longName+": CPU µs per call", atMost(2.5))}},
 	})
 }
 

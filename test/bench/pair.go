@@ -12,7 +12,7 @@ import (
 )
 
 // pairHead is the header of tables that compare one load with another.
-var pairHead = []string{"", "ratio of rates", "by processor time"}
+var pairHead = []string{"", "ratio of rates", "by CPU time"}
 
 // probe is a load with the processes that serve it.
 type probe struct {
@@ -30,8 +30,8 @@ func (c *cluster) probe(nd *node, conns, requests int, request load.Request) pro
 	}}
 }
 
-// run returns the elapsed time and the servers' processor time for one call.
-func (p probe) run(ctx context.Context) (elapsed, processor time.Duration, err error) {
+// run returns the elapsed time and the servers' CPU time for one call.
+func (p probe) run(ctx context.Context) (elapsed, CPU time.Duration, err error) {
 	before, err := cpuTimes(p.servers)
 	if err != nil {
 		return 0, 0, err

@@ -71,7 +71,7 @@ func (c *cluster) awaitIdle(interval time.Duration) error {
 // clockTick is the unit of times in /proc on all platforms that Go supports.
 const clockTick = 10 * time.Millisecond
 
-// cpuTime returns the total processor time of all nodes.
+// cpuTime returns the total CPU time of all nodes.
 func (c *cluster) cpuTime() (sum time.Duration, err error) {
 	for _, nd := range c.nodes {
 		used, err := nd.cpuTime()
@@ -83,7 +83,7 @@ func (c *cluster) cpuTime() (sum time.Duration, err error) {
 	return sum, nil
 }
 
-// cpuTime returns the processor time that a process has used, with that of its children that have ended: Redis
+// cpuTime returns the CPU time that a process has used, with that of its children that have ended: Redis
 // rewrites its AOF in a child.
 func (p *process) cpuTime() (sum time.Duration, err error) {
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", p.pid()))
@@ -110,7 +110,7 @@ func (p *process) cpuTime() (sum time.Duration, err error) {
 	return sum + time.Duration(own.Nano()), err
 }
 
-// cpuTimes returns the processor time of each process.
+// cpuTimes returns the CPU time of each process.
 func cpuTimes(processes []*process) (list []time.Duration, err error) {
 	for _, p := range processes {
 		used, err := p.cpuTime()

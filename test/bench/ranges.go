@@ -40,14 +40,14 @@ func rangeReads() []rangeRead {
 	}
 }
 
-// ranges compares the processor time of calls that read many elements.
+// ranges compares the CPU time of calls that read many elements.
 func ranges(b *bench, t *table) error {
 	var events []event
 	for _, r := range rangeReads() {
 		events = append(events, b.rangeEvent(r, 1), b.rangeEvent(r, b.count(50, 2)))
 	}
 	return b.compareEvents(t, []int{1}, b.selected(events), "Reading ranges",
-		fmt.Sprintf("Processor µs for a call that reads a range of %s values of %d bytes; %d connections.",
+		fmt.Sprintf("CPU µs for a call that reads a range of %s values of %d bytes; %d connections.",
 			whole(rangeElements), valueBytes, rangeConns))
 }
 

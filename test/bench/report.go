@@ -29,7 +29,7 @@ func rateRow(name string, one, three mark) row {
 	return row{name: name, figure: usage.PerSecond, best: highest, marks: marks, keep: atLeast(1 - noise)}
 }
 
-// costRow is the processor time of a request.
+// costRow is the CPU time of a request.
 func costRow(name string, one mark) row {
 	return row{name: name, figure: usage.microsEach, best: lowest, marks: map[int]mark{1: one}, keep: atMost(1 + noise)}
 }

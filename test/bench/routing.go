@@ -61,7 +61,7 @@ func (b *bench) routedMetrics() []routedMetric {
 	}
 	crowd := b.count(5000, 100)
 	return []routedMetric{
-		{name: "processor µs on all nodes for a SET", measure: cost(set, 1), mark: atMost(3)},
+		{name: "CPU µs on all nodes for a SET", measure: cost(set, 1), mark: atMost(3)},
 		{name: "for a GET", measure: cost(get, 1), mark: atMost(2)},
 		{name: "for a SET in pipelines of 32", measure: cost(set, routedDepth), mark: atMost(3)},
 		{name: "for a GET in pipelines of 32", measure: cost(get, routedDepth), mark: atMost(3)},
@@ -200,7 +200,7 @@ func (s *sharded) run(l load.Load) (sum load.Result, err error) {
 	return sum, err
 }
 
-// costOf returns the processor time of all nodes for one request, in microseconds.
+// costOf returns the CPU time of all nodes for one request, in microseconds.
 func (s *sharded) costOf(request load.Request, depth int) (float64, error) {
 	before, err1 := s.cpuTime()
 	result, err2 := s.run(load.Load{Conns: routedConns, Depth: depth, Request: request, Duration: s.b.routedInterval()})

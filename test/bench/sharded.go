@@ -98,7 +98,7 @@ func (s *sharded) await(what string, ok func(shardView) bool) error {
 	})
 }
 
-// cpuTime returns the total processor time of all nodes.
+// cpuTime returns the total CPU time of all nodes.
 func (s *sharded) cpuTime() (sum time.Duration, err error) {
 	for _, c := range s.shards {
 		used, err := c.cpuTime()

@@ -23,7 +23,7 @@ func (b *bench) shardNote() string {
 func shards(b *bench, t *table) error {
 	t.title = "Shards"
 	t.note = b.shardNote()
-	t.head = []string{"shards", "SETs a second", "to one shard", "processor time of a write, µs", "data on a node, MB"}
+	t.head = []string{"shards", "SETs a second", "to one shard", "CPU time of a write, µs", "data on a node, MB"}
 	var single float64
 	for _, count := range []int{1, 2, 4} {
 		f, err := b.measureShards(count)
@@ -42,7 +42,7 @@ func shards(b *bench, t *table) error {
 // shardMetrics are the results for one number of shards.
 type shardMetrics struct {
 	rates  []float64
-	micros []float64 // processor time of all nodes for one write
+	micros []float64 // CPU time of all nodes for one write
 	bytes  int64     // of the data set of the home
 }
 

@@ -19,7 +19,7 @@ func vectors(b *bench, t *table) error {
 	count := b.count(100_000, 1000)
 	t.title = "Vectors"
 	t.note = fmt.Sprintf("The ten nearest of %s random vectors of %d dimensions.", whole(count), dimensions)
-	t.head = []string{"", "ms", "processor time, ms"}
+	t.head = []string{"", "ms", "CPU time, ms"}
 	return errors.Join(
 		b.vectorsOfNode(t, "one node, KNN", count, randomVector),
 		b.vectorsOfNode(t, "the same with a large shared component", count, shapedVector),

@@ -77,7 +77,7 @@ const (
 // exception, writeActive writes and replaces the active buffer under the read lock and engineWriter.mu.
 type buffer struct {
 	*changeset.Set
-	changes int           // that were published into it
+	changes int           // number of changes published, including overwrites
 	state   State         // written together with the rows; Meta is nil if it has not changed
 	written chan struct{} // closed when the engine has the full buffer, or the store has failed
 }
@@ -192,7 +192,7 @@ func (s *Store) WriteSoon() {
 	}
 }
 
-// WritingSoon reports whether the work of WriteSoon is under way.
+// WritingSoon reports whether a write started by WriteSoon is in progress.
 func (s *Store) WritingSoon() bool { return s.writingSoon.Load() }
 
 // writeActive writes both buffers. The caller holds the read lock, so that nothing is published meanwhile.

@@ -9,7 +9,7 @@ import (
 	"redoubt/internal/redis/redisreply"
 )
 
-// ResetPassword turns the default user on, and replaces its passwords. Only the hash is sent.
+// ResetPassword enables the default user and replaces its passwords. Only the hash is sent.
 func ResetPassword(conn redis.Conn, password string) error {
 	_, err := conn.Do("ACL", "SETUSER", acl.DefaultName, "on", "resetpass", "#"+hashOf(password))
 	return err

@@ -18,7 +18,7 @@ import (
 )
 
 // Store resolves names. By default it takes s3:// to mean Amazon S3. The access keys come from AWS_ACCESS_KEY_ID and
-// AWS_SECRET_ACCESS_KEY, from the variables of MinIO, or from the files and services that the tools of AWS use.
+// AWS_SECRET_ACCESS_KEY, from MinIO's environment variables, or from the standard AWS credential chain.
 type Store struct {
 	Env *osenv.Env
 	S3  objectstore.S3Options
@@ -61,7 +61,7 @@ func (s Store) Put(ctx context.Context, name string, r io.Reader, size int64) er
 func PutFile(name string, r io.Reader) error {
 	switch info, err := os.Stat(name); {
 	case err == nil && info.Mode().IsRegular():
-		if name, err = filepath.EvalSymlinks(name); err != nil { // the link stays
+		if name, err = filepath.EvalSymlinks(name); err != nil { // preserve the symlink
 			return err
 		}
 	case err == nil:

@@ -14,7 +14,7 @@ import (
 
 // RestoreRequest is the restore that the settings of a revision ask for.
 type RestoreRequest struct {
-	Archive lineage.Config // as lineage.Foresee needs it
+	Archive lineage.Config // as lineage.Preflight needs it
 	Refuse  bool           // a restore that is due is an error
 }
 

@@ -7,8 +7,7 @@ import (
 	"redoubt/internal/search/schema"
 )
 
-// copyBytesMax is the size of the longest source of a field that a record repeats. Longer ones would slow down every
-// pass over the records.
+// copyBytesMax is the largest field value that is copied into a record. Larger values would slow down every scan.
 const copyBytesMax = 256
 
 // A fieldCopy is a record's copy of a field's source value, which lets sorting and grouping avoid opening the document.

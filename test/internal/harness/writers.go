@@ -14,7 +14,7 @@ import (
 	"redoubt/test/nodetest"
 )
 
-// Pace is the pause of a background client between its calls. Without it the clients would take all processor time
+// Pace is the pause of a background client between its calls. Without it the clients would take all CPU time
 // while a test waits for an election or a restart.
 const Pace = 2 * time.Millisecond
 

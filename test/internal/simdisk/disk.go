@@ -7,7 +7,7 @@
 // # Delayed syncs
 //
 // A goroutine that waits for a sync.Mutex is not durably blocked, so a delay under a contended mutex would stop the
-// fake clock for ever. Slow and Hang therefore apply only to syncs of Pebble's write-ahead logs, which make Raft log
+// fake clock forever. Slow and Hang therefore apply only to syncs of Pebble's write-ahead logs, which make Raft log
 // appends durable, and not to the syncs that close such a log, which run under the commit mutex. Pebble syncs
 // directories, markers, manifests and options under its mutexes too, and holds the commit mutex while a write stall
 // or Close waits for the tables of a flush.

@@ -31,7 +31,7 @@ import (
 var (
 	halvings = flag.Uint("bounds.halvings", 7, "how often the bounds and the values are halved; 0 is the full size")
 	duration = flag.Duration("bounds.for", 0,
-		"run all cases, in a random order, for at most this long, and check processor time")
+		"run all cases, in a random order, for at most this long, and check CPU time")
 	seed = flag.Uint64("bounds.seed", 1, "of that order")
 )
 

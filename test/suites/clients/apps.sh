@@ -30,7 +30,7 @@ app_start() {
 	app_pid[$1]=$!
 }
 
-# apps_start begins with the programs whose workers take seconds to load. The others would only use up processor time
+# apps_start begins with the programs whose workers take seconds to load. The others would only use up CPU time
 # meanwhile.
 apps_start() {
 	local name slow=() quick=()

@@ -68,7 +68,7 @@ def work(number, client, journal):
                 longest, last = max(longest, now - last), now
             journal.write(f"{key}\t{value}\t{outcome}\n")
             journal.flush()
-        time.sleep(0.005)  # leaves processor time to the nodes
+        time.sleep(0.005)  # leaves CPU time to the nodes
 
 
 def main():

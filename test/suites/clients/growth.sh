@@ -20,7 +20,7 @@ growth_shows() {
 growth_start_node() {
 	local id shard=$((($1 + 2) / 3)) cluster='' node_flags="--split-keys --sentinel-port 0"
 	for id in $(growth_nodes_of "$shard"); do cluster+=${cluster:+,}$id=127.0.0.1:${raft_port[id]}; done
-	node_flags+=" --election-timeout 3s --request-timeout 15s" # a node that lacks processor time must not count as failed
+	node_flags+=" --election-timeout 3s --request-timeout 15s" # a node that lacks CPU time must not count as failed
 	((shard == 1)) || node_flags+=" --shard-of 127.0.0.1:${client_port[1]}"
 	start_node "$1"
 }

@@ -46,7 +46,7 @@ func TestExpiryAcrossFailover(t *testing.T) {
 			}
 			conn.Close()
 		}
-		time.Sleep(50 * time.Millisecond) // leaves processor time to the nodes
+		time.Sleep(50 * time.Millisecond) // leaves CPU time to the nodes
 		if round == 2 {
 			p.Start()
 		}

@@ -53,7 +53,7 @@ func awaitAllShards(p *harness.Node) {
 }
 
 // TestRollingUpdateWithStaleAddresses moves every node of two shards to another host, while the advertised addresses
-// stay stale for ever. The first hosts of the home drop all packets, and those of the other shard pass to the nodes of
+// stay stale forever. The first hosts of the home drop all packets, and those of the other shard pass to the nodes of
 // the home.
 func TestRollingUpdateWithStaleAddresses(t *testing.T) {
 	scenario.Run(t, func(t *testing.T) {

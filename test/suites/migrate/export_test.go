@@ -17,7 +17,7 @@ import (
 	"redoubt/test/nodetest"
 )
 
-// TestExportOfExpiringKey: a hash that expires while it is exported does not come out as one that stays for ever.
+// TestExportOfExpiringKey: a hash that expires while it is exported does not come out as one that stays forever.
 func TestExportOfExpiringKey(t *testing.T) {
 	t.Parallel()
 	p := harness.NewNode(t, 1)

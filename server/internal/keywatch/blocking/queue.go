@@ -85,7 +85,8 @@ type Client interface {
 //  1. session.blockOn in package server calls Enter, and then Waiter.Start.
 //  2. If the list looks empty locally, Start confirms that with a linearizable read and broadcasts the waiter's
 //     position, so an idle worker writes nothing to the log. If earlier waiters are entitled to the elements, Start
-//     logs only a position (lineUp). Otherwise it makes a first attempt, and returns at once if that succeeds.
+//     logs only a position (lineUp). Otherwise it makes a first attempt, and returns at once if that succeeds. A busy
+//     worker with nobody ahead of it skips the read.
 //  3. The session parks in Waiter.Await.
 //  4. Some client's RPUSH commits. When the follower applies it, Applied schedules the key's queue and starts serve.
 //  5. serve reads the list's length from local state and assigns the elements to waiters in queue order, leaving alone

@@ -290,7 +290,7 @@ func TestClientThatHasSentEverything(t *testing.T) {
 	c.Out.Fail(net.ErrClosed)
 }
 
-// TestStalledClient: commands do not wait for ever for a client that takes nothing, and it still gets its replies.
+// TestStalledClient: commands do not wait forever for a client that takes nothing, and it still gets its replies.
 func TestStalledClient(t *testing.T) {
 	c, client := pair(t)
 	c.Out.stallTimeout = time.Millisecond

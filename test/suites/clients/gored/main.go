@@ -24,7 +24,7 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// pace is the pause of a writer between its calls, which leaves processor time to the nodes.
+// pace is the pause of a writer between its calls, which leaves CPU time to the nodes.
 const pace = 10 * time.Millisecond
 
 type config struct {
