@@ -24,7 +24,7 @@ var bloomCommands = asBloomCommands([]Spec{
 		Complexity: "O(1)",
 		Summary:    "Creates an empty Bloom filter for a rate of false positives and a number of items.",
 		Run:        cmdBloomReserve,
-		Differs: fmt.Sprintf("A filter has at most %d GB and %d parts. Its zeros take no space.",
+		Differs: fmt.Sprintf("A filter is limited to %d GB and %d sub-filters. All-zero regions are not stored.",
 			bloomtype.BytesMax>>30, bloomtype.PartsMax),
 	},
 	{

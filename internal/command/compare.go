@@ -65,9 +65,8 @@ var compareCommands = []Spec{
 		ACLCategories: ACLKeyspace,
 		Since:         "0.4.0",
 		Complexity:    "O(1)",
-		Summary: "Returns the version of a key, a number that is higher than that of every change before, also of " +
-			"one of another key or of a key that was deleted since; null when there is no key or, with IFEQ, when " +
-			"the key has another string. It is a fencing token.",
+		Summary: "Returns the key's version, which increases with every change and can serve as a fencing token. " +
+			"Returns null if the key is missing or IFEQ does not match.",
 		Run:    cmdVersion,
 		Origin: RedoubtOnly,
 	},

@@ -46,9 +46,8 @@ func onceCommands(t *versionTable) []Spec {
 			Category:   CategoryGeneric,
 			Since:      "0.4.0",
 			Complexity: "as the command, and O(N) in the replies that the session keeps",
-			Summary: "Executes a command that writes for a session, under a sequence number, and forgets the " +
-				"replies up to an acknowledged one. If that number was executed before, " +
-				"it returns the reply from then.",
+			Summary: "Executes a write at most once per session and sequence number. A retry returns the original " +
+				"reply, until the client acknowledges it.",
 			Run:         t.once,
 			passesFence: true, // a repeated call must get its stored reply
 			KeysOf:      t.keysOfONCE,
@@ -81,8 +80,8 @@ func onceCommands(t *versionTable) []Spec {
 					Since:      "0.4.0",
 					Complexity: "O(1), mostly",
 					Run:        t.scripts.atHome(t.sessionOpen),
-					Summary: "Opens a session, which expires when it is not used for its time to live, or goes on " +
-						"with one, and returns the highest sequence number that it has executed.",
+					Summary: "Opens or resumes a session, and returns its highest executed sequence number. " +
+						"An idle session expires after its TTL.",
 				},
 				{
 					Name:       "SESSION CLOSE",

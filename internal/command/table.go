@@ -105,6 +105,14 @@ var summariesOfVersion1 = map[string]string{
 	"CLUSTER":        "Shows the nodes as a Redis Cluster of one shard, on nodes with cluster-face.",
 	"CLUSTER SHARDS": "Returns the nodes of the one shard.",
 	"CONFIG REWRITE": "Would write the configuration to its file.",
+	"VERSION": "Returns the version of a key, a number that is higher than that of every change before, also of " +
+		"one of another key or of a key that was deleted since; null when there is no key or, with IFEQ, when " +
+		"the key has another string. It is a fencing token.",
+	"ONCE": "Executes a command that writes for a session, under a sequence number, and forgets the " +
+		"replies up to an acknowledged one. If that number was executed before, " +
+		"it returns the reply from then.",
+	"SESSION OPEN": "Opens a session, which expires when it is not used for its time to live, or goes on " +
+		"with one, and returns the highest sequence number that it has executed.",
 }
 
 func newVersionTable(v versions, custom []Spec, p *sharedState) (*versionTable, error) {
