@@ -27,8 +27,6 @@ var nodeFamilies = []family{
 	single(gauge, "redoubt_uptime_seconds", "Time since the process started.", func(s *sample) float64 {
 		return s.server.Uptime.Seconds()
 	}),
-	single(gauge, "redoubt_corrupt", "1 if this node's state is corrupt. It then serves no keys.",
-		func(s *sample) int { return boolToInt(s.node.Status.Corrupt != "") }),
 	single(gauge, "redoubt_disk_space_level", "Node disk space: 0 sufficient, 1 low, 2 exhausted.",
 		func(s *sample) int { return spaceLevels[s.node.Status.NodeSpace] }),
 	single(gauge, "redoubt_cluster_space_level",

@@ -8,8 +8,6 @@ import (
 
 // raftFamilies describe this node's part in the Raft group.
 var raftFamilies = []family{
-	single(gauge, "redoubt_raft_leader_id", "ID of the known leader, or 0.",
-		func(s *sample) uint64 { return s.node.Status.Leader }),
 	single(gauge, "redoubt_raft_is_leader", "1 if this node considers itself the leader.", func(s *sample) int {
 		return boolToInt(s.node.Status.Role == "leader")
 	}),
@@ -141,9 +139,6 @@ func perPeer(k kind, name, help string, read func(p *redoubt.Peer) float64) fami
 
 // snapshotFamilies describe snapshots of the state.
 var snapshotFamilies = []family{
-	single(gauge, "redoubt_snapshot_in_progress", "1 while a snapshot is in progress.", func(s *sample) int {
-		return boolToInt(s.node.Status.SnapshotInProgress)
-	}),
 	single(gauge, "redoubt_snapshot_last_ok", "0 if the last snapshot attempt failed, otherwise 1.",
 		func(s *sample) int { return boolToInt(s.node.Status.LastSnapshotOK) }),
 	single(gauge, "redoubt_snapshot_last_timestamp_seconds",

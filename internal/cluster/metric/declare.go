@@ -31,6 +31,13 @@ var (
 var (
 	Term = fromStatus("Raft", "raft_term", "redoubt_raft_term", "Current Raft term.",
 		func(s *nodeinfo.Status) uint64 { return s.Term })
+	LeaderID = fromStatus("Raft", "raft_leader_id", "redoubt_raft_leader_id", "ID of the known leader, or 0.",
+		func(s *nodeinfo.Status) uint64 { return s.Leader })
+	Corrupt = condition("Raft", "raft_corrupt", "redoubt_corrupt",
+		"1 if this node's state is corrupt. It then serves no keys.",
+		func(s *nodeinfo.Status) bool { return s.Corrupt != "" })
+	SnapshotInProgress = condition("Raft", "raft_snapshot_in_progress", "redoubt_snapshot_in_progress",
+		"1 while a snapshot is in progress.", func(s *nodeinfo.Status) bool { return s.SnapshotInProgress })
 	CommitIndex = fromStatus("Raft", "raft_commit_index", "redoubt_raft_commit_index",
 		"Last log index known to be committed.", func(s *nodeinfo.Status) uint64 { return s.Commit })
 	AppliedIndex = fromStatus("Raft", "raft_applied_index", "redoubt_raft_applied_index", "Last applied log index.",

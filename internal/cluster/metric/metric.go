@@ -22,7 +22,7 @@
 //     every replica applies a log entry, and may replay it after a restart. To count a client's command only once,
 //     count it in the server.
 //   - A histogram, or a metric that has labels or is sometimes absent, does not fit a single INFO field. Declare it as
-//     a family in package metrics.
+//     a family in package metrics. The same goes for a metric that INFO omits or reports in another unit.
 package metric
 
 import (
@@ -77,6 +77,16 @@ func gauge(section, field, name, help string) ID {
 // fromStatus declares a non-negative value that the node reports in its status.
 func fromStatus(section, field, name, help string, read func(*nodeinfo.Status) uint64) ID {
 	return declare(Metric{Section: section, Field: field, Name: name, Help: help, FromStatus: read})
+}
+
+// condition declares a gauge that is 1 while a condition holds for the node's status, and 0 otherwise.
+func condition(section, field, name, help string, holds func(*nodeinfo.Status) bool) ID {
+	return fromStatus(section, field, name, help, func(s *nodeinfo.Status) uint64 {
+		if holds(s) {
+			return 1
+		}
+		return 0
+	})
 }
 
 // Values holds one server's counters and gauges. The zero value is ready for concurrent use.
