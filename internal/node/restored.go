@@ -10,9 +10,9 @@ import (
 	"redoubt/raftnode"
 )
 
-// reserveInitialMembers assigns the configured node ID to a restored directory, and reserves places in its membership for the
-// other initial members. It ignores all other directories. c must not have defaults or the stored ID applied. For
-// othersEmpty, see recovery.Reservation.
+// reserveInitialMembers assigns the configured node ID to a restored directory, and reserves places in its membership
+// for the other initial members. It ignores all other directories. c must not have defaults or the stored ID applied.
+// For othersEmpty, see recovery.Reservation.
 func (c Config) reserveInitialMembers(othersEmpty bool) error {
 	found, err := datadir.Inspect(c.env().FS, cmp.Or(c.DataDir, dataDirDefault))
 	if err != nil || len(c.Cluster) == 0 || !found.Identity.Restored {

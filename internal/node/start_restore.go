@@ -52,8 +52,8 @@ func (n *Node) restoreSettings() nodeinfo.RestoreSettings {
 	return nodeinfo.RestoreSettings{Armed: n.cfg.RestoreOver, Refused: over != 0 && over == n.id.RefusedMoment}
 }
 
-// refuseRestoreTime permanently rejects a restore time that was in the future when it was set. Otherwise a restart after
-// that time would unexpectedly roll the cluster back.
+// refuseRestoreTime permanently rejects a restore time that was in the future when it was set. Otherwise a restart
+// after that time would unexpectedly roll the cluster back.
 func (s *starter) refuseRestoreTime() {
 	s.cfg.refusedMoment = s.settings.Over
 	s.cfg.Logger.Warn("nothing is restored: the moment was in the future when it was set. Check its zone, and "+

@@ -196,7 +196,8 @@ func (w *Watch) Restore(ctx context.Context) error {
 		return err
 	}
 	w.cfg.Logger.Warn("restoring the cluster from the archive", zap.Stringer("archive", w.own.store),
-		zap.String("moment", formatRestoreTime(w.cfg.RestoreTo)), zap.String("last write", formatRestoreTime(w.facts.LastWrite)))
+		zap.String("moment", formatRestoreTime(w.cfg.RestoreTo)),
+		zap.String("last write", formatRestoreTime(w.facts.LastWrite)))
 	var restored recovery.Restored
 	err := w.fill(func(root string) (err error) {
 		restored, err = w.build(ctx, root)

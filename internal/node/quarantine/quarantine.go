@@ -125,8 +125,8 @@ func (k *Keeper) lacksVoters() bool {
 	return voters < k.cfg.Quarantine.Voters
 }
 
-// awaitedInitialMembers returns the initial members that are not voters yet, or nil once a majority are. Removed members do
-// not count.
+// awaitedInitialMembers returns the initial members that are not voters yet, or nil once a majority are. Removed
+// members do not count.
 func (k *Keeper) awaitedInitialMembers() (absent []string) {
 	voters := 0
 	for _, m := range k.cfg.Members() {

@@ -7,8 +7,8 @@ import (
 	"redoubt/internal/cluster/gate"
 )
 
-// initialMembersMayJump reports whether a restore onto several initial members may jump key versions forward. Each member
-// restores independently, and at cluster version 1 one of them may run the first release, which does not jump.
+// initialMembersMayJump reports whether a restore onto several initial members may jump key versions forward. Each
+// member restores independently, and at cluster version 1 one of them may run the first release, which does not jump.
 func initialMembersMayJump(m *fsm.Machine) bool { return m.Version() >= gate.RestoreJump }
 
 // checkLogTime rejects a state at cluster version 1, which has no log time to resume.
