@@ -60,8 +60,11 @@ func Examine(own Report, logged []Loss, reports map[uint64]Report, timeAt func(i
 		loss := Loss{Fork: c.Fork, Term: c.Term, Shared: Write{Index: c.Index, Time: timeAt(c.Index)}}
 		loss.Holder = other.Holder
 		loss.LastWrite = other.LastWrite
+		// If both branches have writes and neither has a leader, they must still agree on the witness. The one that
+		// wrote last counts as the cluster, unless this one has already logged a loss.
+		superseded := id != 0 && c.Lacks && len(logged) == 0 && own.LastWrite.Time < other.LastWrite.Time
 		switch {
-		case c.Holds && other.Led && !own.Led:
+		case c.Holds && !own.Led && (other.Led || superseded):
 			loss.Holder = own.Holder
 			loss.LastWrite = own.LastWrite
 			witness = &Halt{Losses: []Loss{loss}, LastWrite: other.LastWrite, Member: other.Holder}

@@ -129,6 +129,24 @@ func TestOnlyALeaderMakesABranchTheCluster(t *testing.T) {
 	}
 }
 
+// "redoubt recover" on one branch must accept the command that the other branch prints.
+func TestBranchesAgreeOnWitness(t *testing.T) {
+	snapshot := model{}.lead().write(10)
+	original := Report{Holder: Holder{Node: 1}, Timeline: snapshot.write(20).timeline()}
+	reverted := Report{Holder: Holder{Node: 2}, Timeline: snapshot.lead().write(30).timeline()}
+	for leader, witness := range map[uint64]uint64{0: 1, 1: 2, 2: 1} {
+		original.Led = leader == 1
+		reverted.Led = leader == 2
+		for _, pair := range [][2]Report{{original, reverted}, {reverted, original}} {
+			own, other := pair[0], pair[1]
+			halt := Examine(own, nil, map[uint64]Report{other.Holder.Node: other}, func(uint64) int64 { return 0 }).Halt
+			if halt == nil || halt.Losses[0].Holder.Node != witness || halt.Member.Node == witness {
+				t.Errorf("leader %d: node %d reports %+v, want witness %d", leader, own.Holder.Node, halt, witness)
+			}
+		}
+	}
+}
+
 func TestConsentCoversOneLoss(t *testing.T) {
 	examine := func(own, other model) *Halt {
 		reports := map[uint64]Report{3: {Holder: Holder{Node: 3}, Timeline: other.timeline()}}
