@@ -1,6 +1,7 @@
 package workload
 
 import (
+	"errors"
 	"slices"
 	"strings"
 	"sync"
@@ -58,7 +59,9 @@ func (s *Set) ExpectNoSilentGap(addr, key string, partition, heal func()) error 
 	listener.listenAt(home, "SUBSCRIBE")
 	publisher := newClient(s.env, r, "publisher", 0)
 	defer publisher.disconnect()
-	publisher.connectTo(cache)
+	if !publisher.connectTo(cache) || listener.conn == nil {
+		return errors.New("the publisher or the subscriber could not connect before the partition")
+	}
 	partition()
 	published := publisher.do("EVAL", publishScript, "1", key, home.Addr, "in the gap")
 	heal()
