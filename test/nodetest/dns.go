@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"net"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 )
@@ -31,21 +30,17 @@ func NewNameServer(t *testing.T, addr string) *NameServer {
 	return s
 }
 
-var currentNameServer atomic.Pointer[NameServer]
-
-// UseNameServer starts a name server on loopback, and sends all of this process's later DNS queries to it. The default
-// resolver is never restored, because that would race with lookups that outlive the test.
+// UseNameServer starts a name server on loopback that this process asks until the test ends.
 func UseNameServer(t *testing.T) *NameServer {
 	t.Helper()
 	s := NewNameServer(t, "127.0.0.1:0")
-	if currentNameServer.Swap(s) == nil {
-		net.DefaultResolver = &net.Resolver{PreferGo: true, Dial: dialNameServer}
-	}
+	before := net.DefaultResolver
+	net.DefaultResolver = &net.Resolver{PreferGo: true, Dial: func(ctx context.Context, _, _ string) (net.Conn, error) {
+		// A lookup may outlive the test, so it must not read the default resolver.
+		return (&net.Dialer{Resolver: before}).DialContext(ctx, "udp", s.addr)
+	}}
+	t.Cleanup(func() { net.DefaultResolver = before })
 	return s
-}
-
-func dialNameServer(ctx context.Context, _, _ string) (net.Conn, error) {
-	return new(net.Dialer).DialContext(ctx, "udp", currentNameServer.Load().addr)
 }
 
 // Set sets the address of a host; "" means that there is no such host.

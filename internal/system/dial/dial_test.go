@@ -1,6 +1,7 @@
 package dial_test
 
 import (
+	"context"
 	"errors"
 	"net"
 	"runtime"
@@ -8,15 +9,31 @@ import (
 	"time"
 
 	"redoubt/internal/system/dial"
+	"redoubt/internal/system/network"
 	"redoubt/test/nodetest"
 	"redoubt/test/tier"
 )
+
+// fixedResolver keeps a lookup that outlives its test from reading net.DefaultResolver while that is being restored.
+type fixedResolver struct {
+	network.Network
+	resolver *net.Resolver
+}
+
+func (f fixedResolver) LookupHost(ctx context.Context, host string) ([]string, error) {
+	return f.resolver.LookupHost(ctx, host)
+}
+
+func newDialer(t *testing.T) (*dial.Dialer, *nodetest.NameServer) {
+	names := nodetest.UseNameServer(t)
+	return &dial.Dialer{Network: fixedResolver{Network: network.System, resolver: net.DefaultResolver}}, names
+}
 
 // TestSlowNameServer: the time that a name server takes does not count as time for the connection, and later
 // connections do not wait for it.
 func TestSlowNameServer(t *testing.T) {
 	tier.E2E(t)
-	names := nodetest.UseNameServer(t)
+	d, names := newDialer(t)
 	names.Set("node.test", "127.0.0.1")
 	names.Delay(3 * time.Second)
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
@@ -25,7 +42,6 @@ func TestSlowNameServer(t *testing.T) {
 	}
 	defer ln.Close()
 	_, port, _ := net.SplitHostPort(ln.Addr().String())
-	var d dial.Dialer
 	connect := func() {
 		t.Helper()
 		conn, err := d.Dial(t.Context(), "node.test:"+port, 2*time.Second)
@@ -44,7 +60,7 @@ func TestSlowNameServer(t *testing.T) {
 
 // TestMovedHost: the last address does not outlive the answer with a new one.
 func TestMovedHost(t *testing.T) {
-	names := nodetest.UseNameServer(t)
+	d, names := newDialer(t)
 	names.Set("node.test", "127.0.0.1")
 	ln, err := net.Listen("tcp", "127.0.0.2:0")
 	switch {
@@ -55,7 +71,6 @@ func TestMovedHost(t *testing.T) {
 	}
 	defer ln.Close()
 	_, port, _ := net.SplitHostPort(ln.Addr().String())
-	var d dial.Dialer
 	if conn, err := d.Dial(t.Context(), "node.test:"+port, nodetest.Patience); err == nil {
 		conn.Close()
 		t.Fatal("connected to 127.0.0.1, where nothing listens")
@@ -72,8 +87,7 @@ func TestMovedHost(t *testing.T) {
 
 // TestUnknownHost: without any address the error names the host.
 func TestUnknownHost(t *testing.T) {
-	nodetest.UseNameServer(t)
-	var d dial.Dialer
+	d, _ := newDialer(t)
 	_, err := d.Dial(t.Context(), "nobody.test:1", nodetest.Patience)
 	if dns := (*net.DNSError)(nil); !errors.As(err, &dns) || !dns.IsNotFound || dns.Name != "nobody.test" {
 		t.Errorf("%v", err)

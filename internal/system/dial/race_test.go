@@ -40,8 +40,7 @@ func listening(t *testing.T) string {
 }
 
 func TestHints(t *testing.T) {
-	names := nodetest.UseNameServer(t)
-	var d dial.Dialer
+	d, names := newDialer(t)
 	reached := func(addr string) string {
 		conn, err := d.Dial(t.Context(), addr, nodetest.Patience)
 		if err != nil {
