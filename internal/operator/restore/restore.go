@@ -179,5 +179,7 @@ func adviseOtherMembers(cfg redoubt.Config, how string) {
 		fmt.Fprintf(cfg.Internal.Stdout(),
 			"Since restore was given --cluster, all other nodes of that list have to start empty, or else be "+
 				"restored %s.\nIf they start empty and keep waiting, restart this node.\n", how)
+	} else {
+		fmt.Fprintln(cfg.Internal.Stdout(), "A start with --cluster may change the cluster id.")
 	}
 }
