@@ -30,11 +30,12 @@ ensure_base_image() {
 	} >>"$work/files"
 	# Modules are unpacked in memory, where their thousands of files become no part of a layer. Go need not index them
 	# for a single build. It would touch compiled files that look old, and Docker would copy them.
-	tar -C "$dir" -c --no-recursion --mtime=now --files-from "$work/files" | docker import \
+	tar -C "$dir" -c --no-recursion --mtime=now --files-from "$work/files" -f "$dir.tar" || return 1
+	docker import \
 		--change 'ENV PATH=/usr/local/go/bin:/bin GOPATH=/go GOTOOLCHAIN=local GOPROXY=file:///modules GOSUMDB=off' \
 		--change 'ENV GOCACHE=/compiled GOMODCACHE=/dev/shm/modules GOTMPDIR=/dev/shm GODEBUG=goindex=0' \
-		- "$2" >/dev/null
-	rm -rf "$dir"
+		"$dir.tar" "$2" >/dev/null
+	rm -rf "$dir" "$dir.tar"
 	base_image_made=$2
 	build_options+=(--network none)
 }
