@@ -110,10 +110,10 @@ func (s contender) reset(prepare func(addr string) error) error {
 // usage is the result of a load, with what it has cost all processes of a contender.
 type usage struct {
 	load.Result
-	CPU time.Duration
+	cpu time.Duration
 }
 
-func (u usage) microsEach() float64 { return float64(u.processor.Microseconds()) / float64(u.Requests) }
+func (u usage) microsEach() float64 { return float64(u.cpu.Microseconds()) / float64(u.Requests) }
 
 // measure runs a load. Its cost includes the background work that it leaves behind.
 func (s contender) measure(run func(addr string) (load.Result, error)) (u usage, err error) {
@@ -135,7 +135,7 @@ func (s contender) measure(run func(addr string) (load.Result, error)) (u usage,
 	after, err := cpuTimes(s.processes)
 	u.Result = result
 	for i := range after {
-		u.processor += after[i] - before[i]
+		u.cpu += after[i] - before[i]
 	}
 	return u, err
 }

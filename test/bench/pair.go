@@ -31,7 +31,7 @@ func (c *cluster) probe(nd *node, conns, requests int, request load.Request) pro
 }
 
 // run returns the elapsed time and the servers' CPU time for one call.
-func (p probe) run(ctx context.Context) (elapsed, CPU time.Duration, err error) {
+func (p probe) run(ctx context.Context) (elapsed, cpu time.Duration, err error) {
 	before, err := cpuTimes(p.servers)
 	if err != nil {
 		return 0, 0, err
@@ -42,10 +42,10 @@ func (p probe) run(ctx context.Context) (elapsed, CPU time.Duration, err error) 
 	}
 	after, err := cpuTimes(p.servers)
 	for i := range after {
-		processor += after[i] - before[i]
+		cpu += after[i] - before[i]
 	}
 	calls := time.Duration(result.Requests)
-	return result.Elapsed / calls, processor / calls, err
+	return result.Elapsed / calls, cpu / calls, err
 }
 
 // comparePair runs two loads in each round, and adds a row with the speed of the first relative to the second.
