@@ -229,6 +229,12 @@ func (f *forkMonitor) reevaluate() {
 		r.Led = r.Led && !view.report.Led // a member with a leader of its own is no witness
 		f.reports[r.Holder.Node] = r
 	}
+	if h := found.Halt; h != nil && h.Member.Node == f.peers.self {
+		// Under appendfsync everysec, acknowledged writes may extend beyond the durable timeline.
+		if applied := f.timeline.latestWrite(); applied.Index > h.LastWrite.Index {
+			h.LastWrite = applied
+		}
+	}
 	view.halt = found.Halt
 	view.report.Halted = found.Halt != nil || f.conflict() != ""
 	f.unsettled = found.Suspect || found.Halt != nil && len(f.peers.members().History.Losses) == 0

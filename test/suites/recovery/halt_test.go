@@ -344,6 +344,21 @@ func TestEvidenceComesAfterNewWrites(t *testing.T) {
 	})
 }
 
+func TestHaltReportsUnsyncedWrites(t *testing.T) {
+	scenario.Simulate(t, func(t *testing.T) {
+		r := rollBack(t, 3, 2, nil, "--appendfsync", "everysec")
+		launch(r.old...)
+		r.awaitKeys(r.old, "early")
+		time.Sleep(5 * time.Second)
+		r.old[0].MustDo("SET", "new", "1")
+		launch(r.witnesses...)
+		r.awaitHalt(r.all...)
+		if strings.Contains(r.old[0].Output(), "It has taken no writes since") {
+			t.Error("the halt message omits an acknowledged write")
+		}
+	})
+}
+
 func TestRollbackWithoutWritesHaltsNothing(t *testing.T) {
 	scenario.Run(t, func(t *testing.T) {
 		c := nodetest.NewCluster(t, "", ports.Cluster, 3, "--self-heal", "--archive", filepath.Join(t.TempDir(), "a"))
