@@ -13,9 +13,9 @@ import (
 	"redoubt/raftnode/transport"
 )
 
-// watchLineage returns the lineage.Watch with which a starting node examines its archive and its home shard. c must
-// have defaults applied. peers are the members recorded in the data directory.
-func (c Config) watchLineage(agent *inquiry.Agent, peers map[uint64]string, hasData bool) (*lineage.Watch, error) {
+// watchLineage returns the lineage.Watch with which a starting node examines its archive and its home shard.
+func (s *starter) watchLineage() (*lineage.Watch, error) {
+	c := s.cfg
 	a, err := c.archiveConfig()
 	if err != nil {
 		return nil, err
@@ -25,20 +25,23 @@ func (c Config) watchLineage(agent *inquiry.Agent, peers map[uint64]string, hasD
 		Installation: c.Installation,
 		RestoreTo:    c.restoreTime(),
 		Over:         c.overwriteTime() != 0,
-		HasData:      hasData,
+		HasData:      s.mayOverwrite(),
 		Armed:        c.RestoreOver,
 		Founders:     append(slices.Collect(maps.Values(c.Cluster)), c.RaftAdvertise),
-		Ask:          askForData(agent),
+		Ask:          askForData(s.agent),
 		Clock:        clock.Steady(),
 		Logger:       c.Logger.Named("archive"),
 	}
 	if a.Store != nil {
 		cfg.Location = c.env().Mount(a.Store)
 	}
-	if !hasData && !c.OverwriteTo.IsZero() {
+	if !cfg.HasData && !c.OverwriteTo.IsZero() {
 		cfg.Fallback = c.RestoreTo
 	}
-	cfg.Founders = slices.AppendSeq(cfg.Founders, maps.Values(peers))
+	cfg.Founders = slices.AppendSeq(cfg.Founders, maps.Values(s.found.Identity.Peers))
+	if s.settings.FounderID == 0 {
+		cfg.Joined = archive.ClusterID(s.found.Identity.ClusterID)
+	}
 	cfg.Recovery, err = c.RecoveryOptions()
 	if err != nil {
 		return nil, err

@@ -277,7 +277,7 @@ func (s *starter) openAgent(peers *transport.TCP) (err error) {
 	s.survey.moment = s.history.At
 	s.survey.add(slices.Sorted(maps.Values(s.given.Cluster))...)
 	s.survey.add(slices.Sorted(maps.Values(s.found.Identity.Peers))...)
-	s.lineage, err = s.cfg.watchLineage(s.agent, s.found.Identity.Peers, s.mayOverwrite())
+	s.lineage, err = s.watchLineage()
 	return err
 }
 

@@ -41,6 +41,9 @@ type Config struct {
 
 	// Founders are the Raft addresses of the initial members, or of the single node.
 	Founders []string
+	// Joined is the cluster in the directory of a node that only joins, or 0. Such a node may belong to any shard
+	// without having AskHome.
+	Joined archive.ClusterID
 	// AskHome returns the map of the home shard, which is zero while sharding is off. It is nil unless the node is to
 	// be part of another shard.
 	AskHome func(context.Context) (shard.Map, error)
@@ -136,7 +139,10 @@ func (w *Watch) readShard(ctx context.Context, id shard.ID) error {
 	if err != nil {
 		return fmt.Errorf("there was an earlier cluster, and its archive %s cannot be read: %w", w.cfg.Location, err)
 	}
-	i := slices.IndexFunc(parts, func(p part) bool { return p.shard == id })
+	i := slices.IndexFunc(parts, func(p part) bool { return slices.Contains(p.lines.Clusters(), w.cfg.Joined) })
+	if i < 0 {
+		i = slices.IndexFunc(parts, func(p part) bool { return p.shard == id })
+	}
 	switch {
 	case i < 0 && id == shard.Home:
 		return fmt.Errorf("%s has the archives of other shards, but none of the home: restore a backup, or choose an "+

@@ -5,12 +5,14 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"strings"
 	"testing"
 	"time"
 
 	"redoubt/internal/node/datadir"
 	"redoubt/test/internal/scenario"
 	"redoubt/test/nodetest"
+	"redoubt/test/shardtest"
 )
 
 func awaitAllShipped(t *testing.T, p *nodetest.Process) {
@@ -117,6 +119,37 @@ func testAllShardsRestoreOverData(t *testing.T) {
 	restoreTo(moment.Format(time.RFC3339Nano), second)
 	awaitRepaired(t, home, second)
 	wantKeys(t, []*nodetest.Process{home, second})
+}
+
+// A member that was added with --join has no --shard-of to tell it that it is not on the home shard.
+func TestRewindWithJoinedMember(t *testing.T) {
+	scenario.Run(t, func(t *testing.T) {
+		c := startFilled(t, "--self-heal", "--archive", t.TempDir())
+		home, second := c.Home().Nodes[0], c.Shard(2).Nodes[0]
+		learner := c.NewNode(2, "--raft-listen", shardtest.FreeAddr(t), "--join", second.Addr, "--learner")
+		learner.Start()
+		isMember := func() bool {
+			info, _ := learner.Do("INFO", "raft") // it fails while the node starts
+			return strings.Contains(fmt.Sprint(info), fmt.Sprint("raft_cluster_id:", second.RaftField("cluster")))
+		}
+		nodetest.Eventually(t, "the learner has joined", isMember)
+		awaitAllShipped(t, home)
+		awaitAllShipped(t, second)
+		before := second.RaftField("cluster")
+		all := []*nodetest.Process{home, second, learner}
+		setting := "REDOUBT_OVERWRITE_TO=" + time.Now().Format(time.RFC3339Nano)
+		for _, p := range all {
+			p.Kill()
+			p.Env = append(p.Env, setting)
+		}
+		restoreTo("", all...)
+		awaitRepaired(t, home, second)
+		wantKeys(t, all[:2])
+		if second.RaftField("cluster") == before {
+			t.Error("the shard was not restored")
+		}
+		nodetest.Eventually(t, "the learner has joined the restored shard", isMember)
+	})
 }
 
 // The home waits for the writes of another shard. Later that shard is lost, while --overwrite-to is still set.
