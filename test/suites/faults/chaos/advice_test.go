@@ -25,6 +25,7 @@ var (
 		" are in (?:node \\d+ at|the archive) (\\S+)\\. [^`]*`(?:redoubt )?([^`]+)`")
 	acceptChoice = regexp.MustCompile("`redoubt (call [^`]+)` on node \\d+ at (\\S+)\\.")
 	emptyAdvice  = regexp.MustCompile(`on an empty (data directory|one)|move the directory away`)
+	copyExit     = regexp.MustCompile(`(\S+)\tERROR\t.*the replica is stopping.*this is a copy`)
 	restoreOffer = regexp.MustCompile(`set --restore-to (\S+) on all founders`)
 	shardAdvice  = regexp.MustCompile(`The moment (\S+) is not restored: shard \d+ still runs.*set only --restore-to`)
 	lossOffer    = regexp.MustCompile(`--restore-without ((\S+?Z)/(\S+?Z)(?:,\S+Z)?)`)
@@ -165,6 +166,7 @@ func (d *disaster) recoverMajority() {
 	offers := map[*node]string{}
 	for _, n := range d.group.nodes {
 		if n.wasTurnedAway() {
+			d.excuseLastWrites(n)
 			d.empty(n)
 		}
 		n.kill()
@@ -189,6 +191,15 @@ func (d *disaster) recoverMajority() {
 		}
 	}
 	d.must(fmt.Errorf("no node can be recovered: %v", offers))
+}
+
+// excuseLastWrites covers old copies that elect a leader while the handshake that rejects them is in flight. As with a
+// crash, nothing proves the writes that they acknowledge just before exiting.
+func (d *disaster) excuseLastWrites(n *node) {
+	if exit := copyExit.FindStringSubmatch(n.LastOutput()); exit != nil {
+		at := parseTime(exit[1])
+		d.excuse(slices.MaxFunc([]time.Time{d.struck, at.Add(-memberLag)}, time.Time.Compare), at)
+	}
 }
 
 // recoverAt runs `redoubt recover` on a node, and takes the steps that it prints.
