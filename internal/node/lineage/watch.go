@@ -139,10 +139,12 @@ func (w *Watch) readShard(ctx context.Context, id shard.ID) error {
 	if err != nil {
 		return fmt.Errorf("there was an earlier cluster, and its archive %s cannot be read: %w", w.cfg.Location, err)
 	}
-	i := slices.IndexFunc(parts, func(p part) bool { return slices.Contains(p.lines.Clusters(), w.cfg.Joined) })
-	if i < 0 {
-		i = slices.IndexFunc(parts, func(p part) bool { return p.shard == id })
+	for _, p := range parts {
+		if w.cfg.AskHome == nil && slices.Contains(p.lines.Clusters(), w.cfg.Joined) {
+			id = max(id, p.shard) // a removed shard at the same addresses may have had the same cluster ID
+		}
 	}
+	i := slices.IndexFunc(parts, func(p part) bool { return p.shard == id })
 	switch {
 	case i < 0 && id == shard.Home:
 		return fmt.Errorf("%s has the archives of other shards, but none of the home: restore a backup, or choose an "+

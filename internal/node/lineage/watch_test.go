@@ -294,6 +294,15 @@ func TestShardAsksHome(t *testing.T) {
 	s.want(History, Unset, "home shard")
 }
 
+func TestJoinedMemberIgnoresRemovedShard(t *testing.T) {
+	s := newSite(t)
+	s.Joined = 2
+	s.serve(1, first, "home:1")
+	s.serve(2, archive.Line{Cluster: 2, Created: minute(1)}, "b:1")
+	s.serve(3, archive.Line{Cluster: 2, Created: minute(2)}, "b:1")
+	s.want(History, Unset, "shard-3")
+}
+
 func TestShardsShareOneMoment(t *testing.T) {
 	s := newSite(t)
 	home := s.serve(1, first, "a:1")
