@@ -197,7 +197,8 @@ func (d *disaster) recoverMajority() {
 // crash, nothing proves the writes that they acknowledge just before exiting.
 func (d *disaster) excuseLastWrites(n *node) {
 	if exit := copyExit.FindStringSubmatch(n.LastOutput()); exit != nil {
-		at := parseTime(exit[1])
+		at, err := time.Parse("2006-01-02T15:04:05.000Z0700", exit[1])
+		d.must(err)
 		d.excuse(slices.MaxFunc([]time.Time{d.struck, at.Add(-memberLag)}, time.Time.Compare), at)
 	}
 }
