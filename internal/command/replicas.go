@@ -30,7 +30,7 @@ func replicaSpec(name string, arity int, flags Flags, run func(*fsm.Txn, [][]byt
 		Flags:    flags | Internal,
 		Version:  gate.Replicas,
 		Category: CategoryServer,
-		Since:    sinceNextRelease,
+		Since:    "0.10.0",
 		Summary:  summary,
 		Run:      run,
 	}

@@ -9,7 +9,7 @@ const (
 	// First is the cluster version of the first release, which has none of what is listed here.
 	First = 1
 	// Released is the cluster version of the last release.
-	Released = 4
+	Released = 5
 	// Next is the cluster version that all changes since the last release share.
 	Next = Released + 1
 )
@@ -215,52 +215,52 @@ const (
 // The gates of cluster version 5.
 const (
 	// HotKeys allows HOTKEYS in ACL rules.
-	HotKeys = Next
+	HotKeys = 5
 
 	// ValkeyNames gives scripts the "server" table and the constants that identify Valkey.
-	ValkeyNames = Next
+	ValkeyNames = 5
 
 	// ValkeyCommands adds SCRIPT SHOW, HSETEX with NX or XX, and BITCOUNT without an end. It also allows CLIENT CAPA in
 	// ACL rules.
-	ValkeyCommands = Next
+	ValkeyCommands = 5
 
 	// UnreadVictims lets EVICT delete a key without reading its value, and so without being charged for that.
-	UnreadVictims = Next
+	UnreadVictims = 5
 
 	// Ancestors records in the membership of a restored cluster which clusters its state has come from.
-	Ancestors = Next
+	Ancestors = 5
 
 	// Epochs lets leaders log a nonce for each term, and halts a cluster that has lost acknowledged writes.
-	Epochs = Next
+	Epochs = 5
 
 	// SpreadEvictedFirst lets a full home take slots whose keys it may evict, since any leader evicts those before home
 	// keys. It also lets EVICT take a key whatever its version is.
-	SpreadEvictedFirst = Next
+	SpreadEvictedFirst = 5
 
 	// ClampingSources applies ClampedEntriesRead to the commands of a followed server that has that limit itself.
-	ClampingSources = Next
+	ClampingSources = 5
 
 	// Offers lets a router wait for its client's turn at this shard before it sends a blocking call that may pop.
-	Offers = Next
+	Offers = 5
 
 	// HomeChannels lets the map say that plain messages are published at the home shard, and stores the index of a
 	// shard's last logged plain message.
-	HomeChannels = Next
+	HomeChannels = 5
 
 	// ThriftySearch lets searches skip redundant work on expired documents, duplicate vectors and vector filters, and
 	// probe further among near-duplicates.
-	ThriftySearch = Next
+	ThriftySearch = 5
 
 	// SearchReplies keeps the last word in the summary of a short text, and lets FT.HYBRID warn of LINEAR with IP.
-	SearchReplies = Next
+	SearchReplies = 5
 
 	// SplitKeys stores SHARD SPLIT-KEYS in the map.
-	SplitKeys = Next
+	SplitKeys = 5
 
 	// CaughtRefusals lets a script catch the error for a key that is not colocated with its declared keys.
-	CaughtRefusals = Next
+	CaughtRefusals = 5
 
 	// Replicas adds the replicate-for setting with its replication stream, and the write fence. It also makes FUNCTION
 	// RESTORE drop all replaced libraries before storing any.
-	Replicas = Next
+	Replicas = 5
 )

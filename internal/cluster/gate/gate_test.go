@@ -23,6 +23,9 @@ var released = map[int]string{
 		DatabaseLimits DatabaseRules EvictionAcrossSlots ExactTimes Healing HomeCatalog
 		IndexStructures NewHome OneVisibility Placement RisingTime RoomForMoves
 		SaturatedCount ScriptSubscribers SearchLanguage Trunks UnchargedHiddenRows WatchTurns`,
+	5: `Ancestors CaughtRefusals ClampingSources Epochs HomeChannels HotKeys
+		Offers Replicas SearchReplies SplitKeys SpreadEvictedFirst ThriftySearch
+		UnreadVictims ValkeyCommands ValkeyNames`,
 }
 
 // TestGates demands that the gates of released versions are those above, and that all others have the value Next.

@@ -81,8 +81,8 @@ backup_is_restored() {
 	tell_recovery "Restore a backup" 1 && remove_project && tell_recovery "Restore a backup" 2 && cluster_is_back
 }
 
-released_commit=6988fce
-released_version=4
+released_commit=6127fa7
+released_version=5
 
 # build_release makes the image of the last release, from the history of git unless $REDOUBT_OLD_BIN names its program.
 build_release() {
