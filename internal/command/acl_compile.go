@@ -18,14 +18,14 @@ type userCompiler struct {
 }
 
 // addCommand adds a command and its subcommands to those that ACL rules can refer to.
-func (c *userCompiler) addCommand(spec *Spec) {
+func (c *userCompiler) addCommand(spec *Spec, version uint32) {
 	add := func(s *Spec, parent *acl.Command) *acl.Command {
 		s.rule = &acl.Command{
 			Name:       s.fullName,
 			Categories: uint32(s.aclCategories()),
 			Free:       s.Flags&NoAuth != 0,
 			Channels:   channelsOf[s.Name],
-			Databases:  databasesOf[s.Name],
+			Databases:  s.ruleDatabases(version),
 		}
 		if s.KeysOf != nil || slices.ContainsFunc(s.Keys, func(k KeySpec) bool { return k.Flags&NotKey == 0 }) {
 			s.rule.Keys = s.ruleKeys

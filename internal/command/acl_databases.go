@@ -22,6 +22,15 @@ var databasesOf = map[string]func(dst []acl.Database, args [][]byte) []acl.Datab
 	"RAFT LOG":    everyDatabase,
 }
 
+// ruleDatabases returns the command's entry in databasesOf at a cluster version. Scripts can store the result of
+// redis.acl_check_cmd, so a new entry for a released command needs a gate. Connections use the newest table regardless.
+func (s *Spec) ruleDatabases(version uint32) func([]acl.Database, [][]byte) []acl.Database {
+	if s.Name == "PSYNC" && version < gate.Replicas {
+		return nil
+	}
+	return databasesOf[s.Name]
+}
+
 // usesSelectedDatabase reports whether the command requires access to the selected database.
 func (s *Spec) usesSelectedDatabase() bool {
 	switch s.Name {

@@ -214,7 +214,7 @@ func (t *versionTable) add(spec Spec) error {
 	t.byName.add(&spec)
 	if spec.Flags&Internal == 0 {
 		t.public = append(t.public, &spec)
-		t.users.addCommand(&spec)
+		t.users.addCommand(&spec, t.versions.cluster)
 	}
 	return nil
 }

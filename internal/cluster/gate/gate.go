@@ -261,6 +261,6 @@ const (
 	CaughtRefusals = 5
 
 	// Replicas adds the replicate-for setting with its replication stream, and the write fence. It also makes FUNCTION
-	// RESTORE drop all replaced libraries before storing any.
+	// RESTORE drop all replaced libraries before storing any, and logged ACL checks require all databases for PSYNC.
 	Replicas = 5
 )
