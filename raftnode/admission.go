@@ -479,7 +479,7 @@ type CopyError struct {
 func (e *CopyError) Error() string {
 	return fmt.Sprintf("this is a copy of the data directory of node %d, which must not be used: %s. Two nodes "+
 		"with one id, or one that has forgotten what it acknowledged, would lose writes. If the other one runs, "+
-		"remove this directory. To move a node, stop it before its directory is copied. If the newest directory is "+
-		"gone for good, start the node on an empty one once the others have a leader: it says how to replace its "+
-		"old self", e.NodeID, e.Detail)
+		"leave this one stopped. To move a node, stop it before its directory is copied. If the newest directory is "+
+		"gone for good, move this one aside, and start the node on an empty one once the others have a leader: it "+
+		"says how to replace its old self", e.NodeID, e.Detail)
 }

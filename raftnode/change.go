@@ -196,8 +196,8 @@ func (mc *memberChanges) resolve(ms membership, c Change) (_ Change, done bool, 
 		return c, false, fmt.Errorf("node %d leads: it did not lose its data", m.ID)
 	case c.Op == OpReplace && mc.replacements.hasHistory(c.Member):
 		return c, false,
-			fmt.Errorf("incarnation %016x has a history of its own: start node %d on an empty data directory",
-				c.Member.Incarnation, m.ID)
+			fmt.Errorf("incarnation %016x has a history of its own: move its directory aside, "+
+				"and start node %d on an empty data directory", c.Member.Incarnation, m.ID)
 	case c.Op == OpPromote && m.Learner && mc.isCorruptMember(m.ID):
 		return c, false, fmt.Errorf("node %d is corrupt", m.ID)
 	case c.Op == OpPromote && m.Learner && !mc.learners.caughtUp(m.ID):

@@ -76,8 +76,9 @@ func (k *links) refused(id uint64, err *transport.RefusedError) {
 	}
 	if err.Node != k.peers.self { // this node rejects the peer
 		if first && err.Code == transport.RefusedIncarnation {
-			k.logger.Warn("peer refused: it has another data directory than before, as after a restore. If all "+
-				"others are refused, it is this node that has to start on an empty one",
+			k.logger.Warn("peer refused: it has another data directory than before, as after a restore or a failed "+
+				"mount. Keep the directory of this node, which may be the last copy of the data, and check the "+
+				"volume of the peer",
 				zap.Uint64("peer", id), zap.Error(err))
 		} else if first {
 			k.logger.Warn("peer refused", zap.Uint64("peer", id), zap.Error(err))
@@ -87,7 +88,7 @@ func (k *links) refused(id uint64, err *transport.RefusedError) {
 	if first && err.Code == transport.RefusedCluster {
 		k.logger.Error("peer belongs to another cluster: a new node joins that one by --join, on an empty data "+
 			"directory. After a restore, keep the restored directory instead: the peer was restored differently, "+
-			"or has founded an empty cluster",
+			"or has founded an empty cluster. Keep any directory with data, which may be the last copy",
 			zap.Uint64("peer", id), zap.Error(err))
 	} else if first {
 		k.logger.Error("peer refuses this node", zap.Uint64("peer", id), zap.Error(err))
@@ -307,7 +308,8 @@ func (e *ReplacedError) Error() string {
 	return fmt.Sprintf("node %d is refused by node %d: %s. Another data directory has taken the place of this one, "+
 		"or this one has a history of its own. If node %d runs elsewhere, leave this process stopped. Otherwise "+
 		"check the addresses of the peers, and start the node on its newest data directory, or on an empty one "+
-		"once the others have a leader",
+		"once the others have a leader and you have checked their data. Keep this directory: if they have lost "+
+		"theirs, it may be the last copy",
 		e.NodeID, e.Peer, e.Detail, e.NodeID)
 }
 

@@ -201,7 +201,7 @@ func (v *validator) agrees(at Position, leader uint64) bool {
 	if own != at.Term {
 		v.life.fail(fault.Remedyf("log entry %d is of term %d here, and of term %d on leader %d: a majority of the "+
 			"nodes has lost power, and with it entries that this node has executed. Start this node again. If it "+
-			"says the same, remove its data directory and start it once more: it says how to replace its old self",
+			"says the same, move its data directory aside and restart it: it says how to replace its old self",
 			at.Index, own, at.Term, leader))
 	}
 	return own == at.Term

@@ -292,7 +292,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: The node has durable entries that the leader lacks. It keeps its data and waits."
-          description: "Stop the other nodes and run redoubt recover on it to keep its history. Otherwise empty its volume."
+          description: "Stop the other nodes and run redoubt recover on it to keep its history. Otherwise move its data aside."
       - alert: RedoubtHistoryUnverified
         expr: max by (job, shard, node_id, peer) (redoubt_alarm{name="history-unverified"})
         for: 1m

@@ -52,7 +52,7 @@ func (n *Node) answer() inquiry.Answer {
 	hello := n.group.Hello(0)
 	if hello.Last == 0 {
 		a.Waiting = "it has entered a cluster, and has yet to receive the data. Start the other members; if they " +
-			"are lost for good, stop that node and empty its data directory"
+			"are lost for good, stop that node and move its data directory aside"
 	}
 	if !id.Restored && inquiry.StateOf(hello) == inquiry.Bootstrapping {
 		a.State = inquiry.Bootstrapping

@@ -106,7 +106,7 @@ var Catalog = map[Name]Kind{
 		"Keep all volumes. Run the command for one of the choices that redoubt status lists: see "+
 			"docs/guides/resume-a-halted-cluster.md."),
 	historyConflict: critical("The node has durable entries that the leader lacks. It keeps its data and waits.",
-		"Stop the other nodes and run redoubt recover on it to keep its history. Otherwise empty its volume."),
+		"Stop the other nodes and run redoubt recover on it to keep its history. Otherwise move its data aside."),
 	historyUnverified: warning("The node missed too many elections to verify that its writes survived.",
 		"Look for missing writes if volumes were rolled back. The alarm ends after an hour."),
 	Superseded: critical("The cluster's volumes predate a restore or recovery, so later writes are missing.",

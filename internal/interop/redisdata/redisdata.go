@@ -130,12 +130,12 @@ func (d Dir) Confirm() error {
 	if name := now.changedSince(n.Files); n.Files != nil && name != "" {
 		return fault.Remedyf("%s has changed since this node first started, so Redis and this node may each have "+
 			"writes that the other lacks. To keep the data of this node, delete %s. "+
-			"To load Redis's files instead, delete both that file and %s",
+			"To load Redis's files instead, delete that file and rename %s, which keeps the writes of this node",
 			filepath.Join(d.Dir, name), d.notePath(), d.DataDir)
 	}
 	if n.Ignored && len(now) > 0 {
 		d.Log.Warn("files of Redis were NOT loaded, because Redis would have ignored them too at the first start. "+
-			"To replace the data of this node with them, correct appendonly, and delete the note and the data",
+			"To replace the data of this node with them, correct appendonly, delete the note and rename the data",
 			zap.Strings("files", slices.Sorted(maps.Keys(now))), zap.String("note", d.notePath()),
 			zap.String("data", d.DataDir))
 	}

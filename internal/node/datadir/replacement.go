@@ -151,7 +151,7 @@ func (d *Dir) CheckEmpty() error {
 	}
 	names = slices.DeleteFunc(names, func(name string) bool { return slices.Contains(harmless, name) })
 	if err == nil && len(names) > 0 {
-		err = fmt.Errorf("data directory %s is not empty: it holds %s. Choose another one, or empty it",
+		err = fmt.Errorf("data directory %s is not empty: it holds %s. Choose another one, or move its files aside",
 			d.root, names[0])
 	}
 	return err

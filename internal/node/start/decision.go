@@ -63,7 +63,7 @@ const (
 		"with redoubt.Join and without Config.Cluster"
 	PeerDiffers Reason = "{peer} was started with another Config.Cluster, Config.Installation or moment to restore"
 	FounderLost Reason = "{peer} has met a founder that has lost its data since. The others have to elect a " +
-		"leader; if too few are left and the cluster was never used, empty all data directories"
+		"leader; if too few are left and the cluster was never used, move all data directories aside"
 	ArchiveObjects     Reason = "the archive does not permit a new cluster"
 	PeerArchiveObjects Reason = "the archive of {peer} shows an earlier cluster"
 	PeerArchiveUnknown Reason = "{peer} has yet to list its archive"
@@ -74,7 +74,7 @@ const (
 	Announcing    Reason = "the other founders have to agree on the id of the cluster"
 	DirRequested  Reason = "a command such as `redoubt recover` has locked the data directory"
 	HasLostWrites Reason = "this data directory has acknowledged writes that the cluster of {peer} lacks: repair " +
-		"and recover it, or empty it to give them up"
+		"and recover it, or move it aside to give them up"
 	Occupied Reason = "two processes have the same id, so stop one of them"
 )
 

@@ -120,8 +120,8 @@ func (c *clusterStatus) check() error {
 	switch {
 	case len(c.OtherClusters) > 0:
 		return fmt.Errorf("the nodes belong to different clusters, %s and %s, which do not share their writes: "+
-			"decide which one to keep, and start the nodes of the others with --join on empty directories", c.Cluster,
-			strings.Join(c.OtherClusters, " and "))
+			"decide which one to keep, move the data of the others aside, and start their nodes with --join on "+
+			"empty directories", c.Cluster, strings.Join(c.OtherClusters, " and "))
 	case c.Alarms.Has(alarm.Halted):
 		return errors.New("the cluster is halted because it has lost acknowledged writes: choose what to keep")
 	case c.Leader == 0:

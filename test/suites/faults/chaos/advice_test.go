@@ -13,7 +13,7 @@ import (
 // operatorWait is how long the operator lets a cluster try by itself.
 const operatorWait = 12 * time.Second
 
-const retryAdvice = "Start this node again. If it says the same, remove its data directory"
+const retryAdvice = "Start this node again. If it says the same, move its data directory aside"
 
 // entryTime matches an entry in a message, and captures its time if it has one.
 const entryTime = `entry \d+(?: \((\S+)\))?`
