@@ -314,7 +314,7 @@ func TestReadsBetweenWritesAreBounded(t *testing.T) {
 // TestSizeLimitStaysAsReleased: a call that a release has executed is not refused after an upgrade.
 func TestSizeLimitStaysAsReleased(t *testing.T) {
 	const want = 642
-	for _, version := range []uint32{gate.Released, gate.Next} {
+	for _, version := range []uint32{gate.Healing, gate.Released, gate.Next} {
 		tm, stored := newTxnMachine(t, 1<<20), 0
 		tm.o.FS = vfs.NewMem()
 		tm.o.Version = version

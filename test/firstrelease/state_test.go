@@ -276,6 +276,9 @@ func testDirectoryEntries(t *testing.T, r Release) {
 	if r.Version >= gate.Healing {
 		kinds = append(kinds, "kind 6", "healing")
 	}
+	if r.Version >= gate.Epochs {
+		kinds = append(kinds, "kind 8")
+	}
 	for _, kind := range kinds {
 		if found[kind] == 0 {
 			t.Errorf("no entry of the kind %q, but %v", kind, found)
