@@ -62,6 +62,9 @@ func TestLateFounderOfRelease(t *testing.T) {
 			harness.NewestVersion, r.Version)
 		if r.Version == gate.Healing { // release 0.9.0 waits before the handshake that would tell it the reason
 			refusal = "shows an earlier cluster, but no running member of that cluster answers"
+		} else if r.Version > gate.Healing { // later ones learn it from their inquiry
+			refusal = fmt.Sprintf("the cluster is at version %s, and this build knows versions up to %d",
+				harness.NewestVersion, r.Version)
 		}
 		c[2].AwaitOutput(refusal)
 		c[2].Kill()

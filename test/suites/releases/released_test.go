@@ -27,8 +27,9 @@ import (
 
 // TestReleasedDirectory starts a node on a data directory of each release, which has ended by kill -9. The node answers
 // as the old one did, comes to the newest cluster version by itself, and starts again.
+//
+// It is not parallel: the node dials the recorded ports of its former peers, which stops a founder that listens there.
 func TestReleasedDirectory(t *testing.T) {
-	t.Parallel()
 	firstrelease.Each(t, testReleasedDirectory)
 }
 
@@ -237,6 +238,7 @@ func startUpgradeLoad(t *testing.T, c harness.Nodes, logs []firstrelease.Log) *u
 // the opening of a session, or the deletion of a HyperLogLog that SETBIT has damaged.
 func errorCodes(logs []firstrelease.Log) map[string]bool {
 	codes := map[string]bool{"BUSY": true, "LOADING": true, "EXECABORT": true, "NOSESSION": true, "INVALIDOBJ": true}
+	codes["No"] = true // after FT.DROPINDEX, scripts return "No such index" inside an array
 	for _, log := range logs {
 		for _, e := range log.Entries {
 			for _, b := range e.Batches {
