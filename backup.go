@@ -255,7 +255,8 @@ func (a *Archive) Verify(ctx context.Context, cfg Config, line uint64) (intact [
 }
 
 func (a *Archive) open(ctx context.Context, cfg Config, line uint64) (recovery.Options, *archive.History, error) {
-	opts, err := Config{Commands: cfg.Commands, CacheBytes: cfg.CacheBytes}.resolve().RecoveryOptions()
+	cfg = Config{Commands: cfg.Commands, CacheBytes: cfg.CacheBytes, Internal: cfg.Internal}
+	opts, err := cfg.resolve().RecoveryOptions()
 	if err != nil {
 		return opts, nil, err
 	}
@@ -315,7 +316,7 @@ type ShardTarget struct {
 func ShardTargets(
 	ctx context.Context, cfg Config, source ArchiveSource, others []string, at time.Time,
 ) (targets []ShardTarget, _ error) {
-	opts, err := Config{CacheBytes: cfg.CacheBytes}.resolve().RecoveryOptions()
+	opts, err := Config{CacheBytes: cfg.CacheBytes, Internal: cfg.Internal}.resolve().RecoveryOptions()
 	if err != nil {
 		return nil, err
 	}

@@ -51,7 +51,7 @@ func (m *Machine) Apply(entries []Entry) error {
 		if err == nil {
 			m.hashes.record(e.Index, a.state.Keyspace.Hash(a.state.Time))
 		}
-		if err == nil && (i == len(entries)-1 || a.unpublishedBytes() >= publishBytes) {
+		if err == nil && (i == len(entries)-1 || a.unpublishedBytes() >= cmp.Or(m.env.sizes.Publish, publishBytes)) {
 			err = failpoint.PublishAfter.After(m.publish())
 		}
 		if err != nil {

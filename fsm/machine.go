@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,6 +20,7 @@ import (
 	"redoubt/fsm/internal/randomkey"
 	"redoubt/fsm/internal/store"
 	"redoubt/internal/redis/resp"
+	"redoubt/internal/system/sizes"
 )
 
 // Options configure a machine. Exec is required. FS and Logger have Pebble's defaults.
@@ -62,9 +64,8 @@ type Options struct {
 	// Halvings is how often the limits of units and entries are halved, so that tests reach them with little data. The
 	// results of commands depend on it.
 	Halvings uint8
-
-	// For tests.
-	ingestBytes int64 // see store.Options
+	// Internal is for Redoubt's own tests, and not part of the API.
+	Internal sizes.Overrides
 }
 
 // Machine is the state of one replica. Apply and Close are called by one goroutine, all other methods by any
@@ -88,6 +89,7 @@ type environment struct {
 	panicked    func(cause any, stack []byte)
 	timestamp   func(after int64) (micros int64, early bool)
 	halvings    uint8
+	sizes       sizes.Overrides
 	expiry      expiry.Bounds
 	censuses    randomkey.Censuses
 	users       atomic.Pointer[Users]
@@ -125,11 +127,11 @@ func Open(o Options) (*Machine, error) {
 	s, err := store.Open(store.Options{
 		FS:              o.FS,
 		Dir:             o.Dir,
-		CacheBytes:      o.CacheBytes,
-		RowInfoBytes:    o.RowInfoBytes,
-		BlockCacheBytes: o.BlockCacheBytes,
-		BufferBytes:     o.BufferBytes,
-		MemTableBytes:   o.MemTableBytes,
+		CacheBytes:      cmp.Or(o.Internal.RowCache, o.CacheBytes),
+		RowInfoBytes:    cmp.Or(o.Internal.RowInfos, o.RowInfoBytes),
+		BlockCacheBytes: cmp.Or(o.Internal.BlockCache, o.BlockCacheBytes),
+		BufferBytes:     cmp.Or(o.Internal.WriteBuffer, o.BufferBytes),
+		MemTableBytes:   cmp.Or(o.Internal.StateMemTable, o.MemTableBytes),
 		OpenTables:      o.OpenTables,
 		NoCompactions:   o.NoCompactions,
 		MustExist:       o.MustExist,
@@ -140,12 +142,13 @@ func Open(o Options) (*Machine, error) {
 		Failed:          o.Failed,
 		Events:          o.Events,
 		Logger:          o.Logger,
-		IngestBytes:     o.ingestBytes,
+		Sizes:           o.Internal,
 	})
 	if err != nil {
 		return nil, err
 	}
-	env := &environment{exec: o.Exec, panicked: o.Panicked, halvings: o.Halvings, largeRead: make(chan struct{}, 1)}
+	env := &environment{exec: o.Exec, panicked: o.Panicked, sizes: o.Internal, largeRead: make(chan struct{}, 1)}
+	env.halvings = cmp.Or(o.Internal.Halvings, o.Halvings)
 	env.timestamp = o.ReadTimestamp
 	env.memoryShort = o.MemoryShort
 	env.interrupted, env.interrupt = context.WithCancel(context.Background())

@@ -234,7 +234,7 @@ func (l *ReplyList) IsLong() bool {
 	case tx.replies.inScript || tx.mode.writes() && tx.Version() < gate.BoundedCalls:
 		return false
 	case !tx.InLog():
-		return l.bytes >= tx.env.scaled(replyWholeMax)
+		return l.bytes >= tx.env.wholeReplyBytes()
 	case !tx.mode.writes() && tx.replies.ofBatch >= tx.env.scaled(loggedReadsMax):
 		return l.bytes >= loggedReadMin
 	default:

@@ -44,7 +44,7 @@ func (tx *Txn) newView() *view {
 
 // stream returns an aggregate whose elements are read from the view while the reply is written.
 func (v *view) stream(kind resp.Kind, ranks int64, each Elements) resp.Reply {
-	return streamOf(kind, ranks, v.tx.request.protocol, func(from int64, yield func(resp.Reply) bool) error {
+	return v.tx.env.streamOf(kind, ranks, v.tx.request.protocol, func(from int64, yield func(resp.Reply) bool) error {
 		return v.read(func(tx *Txn) { each(tx, from, yield) })
 	}, v.close)
 }
@@ -119,6 +119,11 @@ const (
 	replyPartBytes = 64 << 10
 )
 
+// wholeReplyBytes returns the size from which a read outside the log streams its reply. It may differ between nodes.
+func (env *environment) wholeReplyBytes() int64 {
+	return cmp.Or(env.sizes.WholeReply, env.scaled(replyWholeMax))
+}
+
 // Elements calls yield with the elements of an aggregate as tx sees them, starting at rank from, until yield returns
 // false. Each rank has one element, or two in a Map and in Pairs.
 type Elements func(tx *Txn, from int64, yield func(resp.Reply) bool)
@@ -133,7 +138,7 @@ func (tx *Txn) LongReply(kind resp.Kind, ranks int64, each Elements) resp.Reply 
 	}
 	if !tx.InLog() && tx.replies.inScript {
 		// The script converts the elements before it continues, so the transaction itself can read them part by part.
-		return streamOf(kind, ranks, 0, func(from int64, yield func(resp.Reply) bool) error {
+		return tx.env.streamOf(kind, ranks, 0, func(from int64, yield func(resp.Reply) bool) error {
 			if from < ranks {
 				each(tx, from, yield)
 			}
@@ -149,7 +154,7 @@ func (tx *Txn) LongReply(kind resp.Kind, ranks int64, each Elements) resp.Reply 
 		})
 		return all.Reply(kind)
 	}
-	p := newReplyPart(kind, ranks, tx.Internal().Protocol(), tx.env.scaled(replyWholeMax))
+	p := newReplyPart(kind, ranks, tx.Internal().Protocol(), tx.env.wholeReplyBytes())
 	tx.cost.setLimit(0) // the reply needs no lock from here on
 	each(tx, 0, p.adder())
 	if !p.isFull() || p.elems.Len() == ranks*p.width || !tx.rows.EnsureWritten() {
@@ -168,14 +173,14 @@ func widthOf(kind resp.Kind) int64 {
 }
 
 // streamOf returns an aggregate whose elements are read while it is written. fill yields elements from a rank on.
-func streamOf(
+func (env *environment) streamOf(
 	kind resp.Kind, ranks int64, proto int, fill func(from int64, yield func(resp.Reply) bool) error, end func(),
 ) resp.Reply {
 	var p *replyPart // nil while the reply waits for those before it, and after its end
 	from := int64(0)
 	next := func() ([]resp.Reply, error) {
 		if p == nil {
-			p = newReplyPart(kind, ranks, proto, replyPartBytes)
+			p = newReplyPart(kind, ranks, proto, cmp.Or(env.sizes.ReplyPart, replyPartBytes))
 		}
 		p.reset()
 		err := fill(from, p.adder())

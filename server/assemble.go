@@ -145,6 +145,7 @@ func (s *Server) assembleState(status nodeinfo.Status) {
 		Context:      s.ctx,
 		Engine:       s.selfEngine(),
 		Durable:      s.extensions.Internal().Durable,
+		BlockBytes:   s.cfg.env().Sizes.BacklogBlock,
 		Settings:     s.settings,
 		DefaultLimit: s.resources.Limits.Budget.Size(),
 	}

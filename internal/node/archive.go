@@ -89,6 +89,10 @@ func (n *Node) connectArchiver(group *raftnode.Config) error {
 	cfg.Logger = n.cfg.Logger.Named("archive")
 	cfg.Succession = n.succession()
 	cfg.RestoreTo = n.cfg.RestoreTo
+	cfg.SegmentBytes = n.platform.sizes.Segment
+	cfg.MergeParts = n.platform.sizes.MergeParts
+	cfg.ReplayBytes = n.platform.sizes.BaseReplay
+	cfg.BaseInterval = n.platform.sizes.BaseInterval
 	if _, isDir := cfg.Store.(objectstore.Dir); isDir {
 		volume := &archiveDisk{env: n.cfg.env(), dir: n.cfg.Archive, dataDir: n.cfg.DataDir, reserve: n.cfg.MinFreeDisk}
 		cfg.Disk = volume.measure

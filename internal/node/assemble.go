@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"time"
@@ -154,7 +155,7 @@ func (n *Node) stateOptions() fsm.Options {
 		MemTableBytes:   stateMemTable,
 		UnitMB:          n.cfg.unitMB(),
 		OpenTables:      openTables(openFilesMax()),
-		Halvings:        n.platform.halvings,
+		Internal:        n.platform.sizes,
 		NoCompactions:   n.platform.deterministic,
 		CheckMeta: func(meta []byte) error {
 			_, err := raftnode.StateVersion(meta)
@@ -196,8 +197,8 @@ func (n *Node) openLog() (err error) {
 		FS:            n.dir.FS(),
 		Dir:           dir,
 		Boot:          n.platform.boot(),
-		TailBytes:     n.cfg.logTailBytes(),
-		MemTableBytes: logMemTable,
+		TailBytes:     cmp.Or(n.platform.sizes.LogTail, n.cfg.logTailBytes()),
+		MemTableBytes: cmp.Or(n.platform.sizes.LogMemTable, logMemTable),
 		Logger:        pebbleLogger{n.cfg.Logger.Sugar(), n.marker},
 		BeforePieces:  n.dir.RecordPieces,
 		Expect:        expect,
@@ -386,7 +387,7 @@ func (n *Node) assemble(g *raftnode.Internal, space *disk.Monitor, snapshots *sn
 		RefusesWrites: n.refusesWrites,
 		Quarantine:    n.quarantine,
 		Tenure:        n.connectRepairer(g),
-		DraftBytes:    p.draftBytes,
+		DraftBytes:    p.sizes.Draft,
 		Logger:        cfg.Logger,
 	})
 	n.backups = backup.NewManager(backup.Env{

@@ -45,6 +45,7 @@ func (c Config) stateMemory() fsm.Options {
 		BufferBytes:     c.bufferBytes(),
 		MemTableBytes:   stateMemTable,
 		OpenTables:      openTables(openFilesMax()),
+		Internal:        c.env().Sizes,
 	}
 }
 

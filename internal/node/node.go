@@ -30,6 +30,7 @@ import (
 	"redoubt/internal/shard/keeper"
 	"redoubt/internal/shard/link"
 	"redoubt/internal/shard/repair"
+	"redoubt/internal/system/sizes"
 	"redoubt/raftnode"
 	"redoubt/raftnode/raftlog"
 )
@@ -94,9 +95,8 @@ type platform struct {
 	waits   request.Waits          // nil: request.Blocking
 	archive func(*archiver.Config) // changes the settings of the archiver; may be nil
 
-	deterministic bool  // the databases are opened in turn, and Pebble does not compact on its own
-	halvings      uint8 // see fsm.Options
-	draftBytes    int64 // see request.Config
+	deterministic bool // the databases are opened in turn, and Pebble does not compact on its own
+	sizes         sizes.Overrides
 }
 
 func (c Config) platform() platform {
@@ -108,6 +108,7 @@ func (c Config) platform() platform {
 		boot:   env.Boot,
 		listen: listenTCP,
 		group:  raftnode.Open,
+		sizes:  env.Sizes,
 	}
 }
 

@@ -21,6 +21,7 @@ import (
 	"redoubt/internal/node/maintenance"
 	"redoubt/internal/redis/resp"
 	"redoubt/internal/storage/atomicfile"
+	"redoubt/internal/system/sizes"
 	"redoubt/raftnode"
 	"redoubt/test/memfs"
 )
@@ -125,7 +126,7 @@ func (n *simNode) start() {
 		listen:        func(Config) (raftnode.Transport, error) { return &simTransport{n, n.boots}, nil },
 		boot:          func() string { return strconv.Itoa(n.outages) },
 		deterministic: true,
-		halvings:      n.w.halvings,
+		sizes:         sizes.Overrides{Halvings: n.w.halvings},
 		waits:         simWaits{n.w},
 		group: func(cfg raftnode.Config) (g *raftnode.Group, err error) {
 			g, n.step, err = raftnode.OpenStepped(cfg)
@@ -137,7 +138,7 @@ func (n *simNode) start() {
 		p.archive = func(cfg *archiver.Config) { n.w.archive.configure(n, cfg) }
 	}
 	if n.w.strained {
-		p.halvings, p.draftBytes = simHalvings, 1
+		p.sizes = sizes.Overrides{Halvings: simHalvings, Draft: 1}
 	}
 	if n.w.faults > 0 && n.w.rnd.IntN(3) == 0 {
 		n.armCrash() // perhaps while it starts

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"redoubt/internal/system/sizes"
 	"redoubt/test/internal/simnet"
 )
 
@@ -31,6 +32,8 @@ type Machine interface {
 	SetArchiveDown(down bool)
 	// SetEventLoops says whether the processes that start from now on have a poller. By default they do.
 	SetEventLoops(on bool)
+	// SetSizes sets the internal sizes of the processes that start from now on.
+	SetSizes(sizes.Overrides)
 	// Descriptors describes the connections and files that the running processes have open.
 	Descriptors() (conns, files []string)
 	Host() *simnet.Host

@@ -37,6 +37,9 @@ type Cache struct {
 	arrivals []arrival   // see Inherit
 	sampling atomic.Bool // see SampleRead
 
+	// RowBytesMax is the size of the largest row that is cached. It must not change once the cache is in use.
+	RowBytesMax int64
+
 	// KnowsPrefixed means that the cache and the history have all keys of the class Prefixed. A search sets it before
 	// it walks the engine to prove that, and the cache clears it whenever it loses track of such a key.
 	KnowsPrefixed atomic.Bool
@@ -81,6 +84,7 @@ type shard struct {
 // New returns a cache for capacity bytes of rows, whose history takes up to historyBytes.
 func New(capacity, historyBytes int64) *Cache {
 	c := &Cache{capacity: max(capacity, 0), buckets: int(max(historyBytes/shardCount/bucketBytes, 1))}
+	c.RowBytesMax = c.capacity / shardCount / rowShare
 	slabBytes := 1 << bits.Len64(uint64(c.capacity/shardCount/slabShare/2))
 	for i := range c.shards {
 		c.shards[i].rows.slabBytes = min(max(slabBytes, slabBytesMin), slabBytesMax)
@@ -255,7 +259,7 @@ func (c *Cache) makeRoom(s *shard, id uint64, before int64, infos *Infos) {
 
 // Admits reports whether the cache keeps rows of this size.
 func (c *Cache) Admits(size int64) bool {
-	return int64(headerBytes)+size <= c.capacity/shardCount/rowShare
+	return int64(headerBytes)+size <= c.RowBytesMax
 }
 
 // Reserve sets aside part of the capacity for other caches. Each shard shrinks gradually as rows are added to it.

@@ -29,6 +29,8 @@ type TableDir struct {
 	FS      vfs.FS
 	Dir     string
 	Options sstable.WriterOptions
+	// TableBytes replaces tableBytesMax unless it is 0.
+	TableBytes int
 }
 
 // RemoveLeftovers removes the tables that were written but never ingested, as after a crash.
@@ -268,7 +270,7 @@ func (in *ingester) dropBefore(key []byte) error {
 
 // openTable starts a new table unless the current one still has room.
 func (in *ingester) openTable() error {
-	if in.table != nil && in.size < tableBytesMax {
+	if in.table != nil && in.size < cmp.Or(in.Dir.TableBytes, tableBytesMax) {
 		return nil
 	}
 	if err := in.closeTable(); err != nil {

@@ -297,7 +297,7 @@ type engineWriter struct {
 	tables      changeset.TableDir
 	failure     *failure
 	bufferBytes int64
-	ingestBytes int64 // see Options.IngestBytes
+	ingestBytes int64 // see sizes.Overrides.Ingest
 	writes      atomic.Uint64
 
 	mu       sync.Mutex

@@ -8,6 +8,8 @@ import (
 	"testing/synctest"
 
 	"github.com/cockroachdb/pebble/v2"
+
+	"redoubt/internal/system/sizes"
 )
 
 func TestAllowanceUnderLoad(t *testing.T) {
@@ -58,7 +60,7 @@ func TestPostponedCompactions(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				f := newFixture(t, Options{RowInfoBytes: 1 << 20, IngestBytes: 1})
+				f := newFixture(t, Options{RowInfoBytes: 1 << 20, Sizes: sizes.Overrides{Ingest: 1}})
 				depth := func() int32 {
 					synctest.Wait()
 					return f.s.Metrics().Levels[0].Sublevels

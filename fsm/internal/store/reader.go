@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -256,6 +257,7 @@ func (r *Reader) MustRetry() bool { return r.retry }
 // succeeded. An attached Reader that would have to write too much requests a retry instead.
 func (r *Reader) EnsureWritten() bool {
 	s := r.store
+	writeMax := cmp.Or(s.sizes.ReaderWrite, readerWriteMax)
 	switch {
 	case r.err != nil || r.retry:
 		return false
@@ -264,7 +266,7 @@ func (r *Reader) EnsureWritten() bool {
 	case r.isWriter:
 		s.mu.RLock()
 		defer s.mu.RUnlock()
-	case !r.MayDetach(), !r.LastTry && (s.full.Load() != nil || s.active.Load().Bytes() > readerWriteMax):
+	case !r.MayDetach(), !r.LastTry && (s.full.Load() != nil || s.active.Load().Bytes() > writeMax):
 		r.retry = true
 		return false
 	}

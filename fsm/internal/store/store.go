@@ -17,6 +17,7 @@ import (
 	"redoubt/fsm/internal/keyspace"
 	"redoubt/internal/storage/engine"
 	"redoubt/internal/system/await"
+	"redoubt/internal/system/sizes"
 )
 
 // ErrClosed is returned by the methods of a closed store.
@@ -40,8 +41,7 @@ type Options struct {
 	Failed          func(error)
 	Events          *pebble.EventListener
 	Logger          pebble.Logger
-	// IngestBytes overrides the size from which a buffer is ingested as tables. It is for tests.
-	IngestBytes int64
+	Sizes           sizes.Overrides // for the sizes that have no field above
 }
 
 // State is everything that is published besides the rows.
@@ -72,6 +72,7 @@ type Store struct {
 	garbage   garbageCollector
 	failure   *failure
 	onLongRow func(bytes int)
+	sizes     sizes.Overrides
 
 	writerMu await.Mutex
 	entered  sync.WaitGroup // goroutines that use the engine without mu; incremented under mu
@@ -95,7 +96,9 @@ func Open(o Options) (_ *Store, err error) {
 		failure:   newFailure(o.Failed),
 		pacer:     newCompactionPacer(),
 		onLongRow: o.LongRow,
+		sizes:     o.Sizes,
 	}
+	s.cache.RowBytesMax = cmp.Or(o.Sizes.CachedRow, s.cache.RowBytesMax)
 	throttle := newThrottle(o, s.failure)
 	options := engineOptions(o)
 	options.EventListener = s.engineEvents(throttle, o.Events)
@@ -109,6 +112,7 @@ func Open(o Options) (_ *Store, err error) {
 	}
 	options.EnsureDefaults()
 	tables := changeset.TableDir{FS: options.FS, Dir: o.Dir, Options: options.MakeWriterOptions(0, s.db.TableFormat())}
+	tables.TableBytes = o.Sizes.IngestedTable
 	if err = errors.Join(tables.RemoveLeftovers(), s.state.load(s.db, &o)); err != nil {
 		return nil, errors.Join(fmt.Errorf("open state in %s: %w", o.Dir, engine.Classify(err)), s.db.Close())
 	}
@@ -119,7 +123,7 @@ func Open(o Options) (_ *Store, err error) {
 		failure:     s.failure,
 		stored:      s.state.Keyspace,
 		bufferBytes: cmp.Or(o.BufferBytes, defaultBufferBytes),
-		ingestBytes: o.IngestBytes,
+		ingestBytes: o.Sizes.Ingest,
 	}
 	s.garbage.sizeMax = compactedMax
 	s.garbage.ctx, s.garbage.stop = context.WithCancel(context.Background())

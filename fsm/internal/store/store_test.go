@@ -20,6 +20,7 @@ import (
 	"redoubt/internal/cluster/gate"
 	"redoubt/internal/datatype"
 	"redoubt/internal/storage/engine"
+	"redoubt/internal/system/sizes"
 )
 
 // fixture writes to a store as the state machine does, and remembers what the store must contain.
@@ -118,7 +119,7 @@ func TestModel(t *testing.T) {
 			CacheBytes:   pick(0, 60_000, 1<<20),
 			RowInfoBytes: pick(0, 8192),
 			BufferBytes:  pick(1, 600, 0),
-			IngestBytes:  pick(0, 1),
+			Sizes:        sizes.Overrides{Ingest: pick(0, 1)},
 		})
 		var cold []byte
 		var scan *infoScan

@@ -2,6 +2,7 @@ package store
 
 import (
 	"bytes"
+	"cmp"
 	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -33,7 +34,7 @@ func (s *Store) WarmCache() {
 	defer s.Leave()
 	// Pages come before rows, because one element of a collection needs several of them.
 	for next := []byte{layout.TablePage}; next != nil; scheduling.Yield() {
-		next = s.warm(next, warmBytes)
+		next = s.warm(next, cmp.Or(s.sizes.WarmStep, warmBytes))
 	}
 }
 

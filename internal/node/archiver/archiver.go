@@ -50,6 +50,7 @@ type Config struct {
 	ReplayBytes  int64
 	BaseInterval time.Duration
 	MaxBytes     int64 // limits the size of the timeline; 0 means unlimited
+	SegmentBytes int64 // limits the size of a segment; 0 selects the default
 	MergeParts   int   // how many segments are merged into one; 0 selects the default
 	// Disk measures the file system of Store. It is nil unless Store is a directory.
 	Disk func(context.Context) (Disk, error)

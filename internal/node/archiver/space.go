@@ -53,7 +53,9 @@ func (c *Config) disk(ctx context.Context) Disk {
 func (c *Config) deletes() bool { return c.Keep > 0 || c.MaxBytes > 0 }
 
 // segmentLimit returns the maximum segment size, reduced so that one segment cannot fill a small archive.
-func (c *Config) segmentLimit() int64 { return min(segmentBytes, cmp.Or(c.MaxBytes, Unlimited)/shares) }
+func (c *Config) segmentLimit() int64 {
+	return min(cmp.Or(c.SegmentBytes, segmentBytes), cmp.Or(c.MaxBytes, Unlimited)/shares)
+}
 
 // admitBase returns an error if a checkpoint would leave no room for the log, even with all else pruned.
 func (c *Config) admitBase(checkpoint *archive.Checkpoint) error {

@@ -17,6 +17,7 @@ import (
 	"redoubt/internal/system/network"
 	"redoubt/internal/system/process"
 	"redoubt/internal/system/scheduling"
+	"redoubt/internal/system/sizes"
 )
 
 // Env is the environment of one process.
@@ -34,6 +35,8 @@ type Env struct {
 	Boot func() string
 	// DropIn is nil unless the process runs as redis-server.
 	DropIn *DropIn
+	// Sizes is zero except in tests.
+	Sizes sizes.Overrides
 }
 
 // DropIn is what a node inherits from the Redis server that it replaces.

@@ -13,6 +13,7 @@ import (
 	"redoubt/internal/operator/cli"
 	"redoubt/internal/system/await"
 	"redoubt/internal/system/osenv"
+	"redoubt/internal/system/sizes"
 	"redoubt/test/internal/simdisk"
 	"redoubt/test/internal/simnet"
 	"redoubt/test/nodetest"
@@ -33,6 +34,7 @@ type machine struct {
 	// mu makes the start, the end and the replacement of a process atomic.
 	mu      await.Mutex
 	running map[*process]bool
+	sizes   sizes.Overrides
 }
 
 func (m *machine) Host() *simnet.Host        { return m.host }
@@ -40,6 +42,12 @@ func (m *machine) Disk() nodetest.Disk       { return m.disk }
 func (m *machine) SkewClock(d time.Duration) { m.skew.Store(int64(d)) }
 func (m *machine) SetArchiveDown(down bool)  { m.archiveDown.Store(down) }
 func (m *machine) SetEventLoops(on bool)     { m.noPoller.Store(!on) }
+
+func (m *machine) SetSizes(s sizes.Overrides) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.sizes = s
+}
 
 func (m *machine) Start(in nodetest.Invocation) nodetest.Run {
 	m.mu.Lock()
@@ -93,6 +101,7 @@ func (m *machine) envOf(p *process) *osenv.Env {
 		Process: p,
 		Network: sockets{Stack: p.sockets, hasPoller: !m.noPoller.Load()},
 		FS:      p.files,
+		Sizes:   m.sizes,
 		Mount: func(s objectstore.Store) objectstore.Store {
 			return mountedStore{Store: s, down: func() bool { return p.dead.Load() || m.archiveDown.Load() }}
 		},

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"redoubt/internal/system/osenv"
+	"redoubt/internal/system/sizes"
 	"redoubt/test/internal/simdisk"
 	"redoubt/test/internal/simnet"
 	"redoubt/test/nodetest"
@@ -27,6 +28,7 @@ type world struct {
 
 	mu       sync.Mutex
 	machines []*machine
+	sizes    sizes.Overrides // of new machines
 }
 
 // current is the world of the simulation that is running.
@@ -41,6 +43,13 @@ func Env() *osenv.Env {
 		return osenv.System
 	}
 	return current.newMachine("127.0.0.1").embed()
+}
+
+// SetSizes sets the internal sizes of the machines that are created from now on, including those that run tools.
+func SetSizes(s sizes.Overrides) {
+	current.mu.Lock()
+	defer current.mu.Unlock()
+	current.sizes = s
 }
 
 func (w *world) open() {
@@ -75,6 +84,7 @@ func (w *world) newMachine(ip string) *machine {
 		reaping: &w.reaping,
 		crashed: &w.crashed,
 		running: make(map[*process]bool),
+		sizes:   w.sizes,
 	}
 	w.machines = append(w.machines, m)
 	return m

@@ -38,7 +38,7 @@ const pebble = "github.com/cockroachdb/pebble/v2"
 var everywhere = []string{
 	"internal/system/fault", "internal/storage/damage", "internal/cluster/gate", "internal/cluster/phase",
 	"internal/cluster/health",
-	"internal/cluster/history",
+	"internal/cluster/history", "internal/system/sizes",
 }
 
 // declarations lists the packages that declare settings and metrics. Any part of the server may import them, so that

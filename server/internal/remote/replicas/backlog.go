@@ -2,7 +2,7 @@ package replicas
 
 import "redoubt/internal/redis/replication"
 
-const blockBytes = 128 << 10
+const defaultBlockBytes = 128 << 10
 
 // backlog holds the latest bytes of a stream. Bytes are never overwritten, so the result of read stays valid.
 type backlog struct {
@@ -10,6 +10,8 @@ type backlog struct {
 	index  uint64   // a log entry whose state includes end
 	start  int64    // the offset before the first block
 	blocks [][]byte // all but the last are full
+
+	blockBytes int64
 }
 
 // continues reports whether a segment begins at the end of the backlog.
@@ -17,21 +19,22 @@ func (b *backlog) continues(s *replication.Segment) bool {
 	return s.End.ID == b.end.ID && s.End.Offset-int64(len(s.Bytes)) == b.end.Offset
 }
 
-// append adds a segment. It starts over unless the segment continues the backlog.
-func (b *backlog) append(s *replication.Segment) {
+// append adds a segment. It starts over unless the segment continues the backlog. blockBytes must not vary.
+func (b *backlog) append(s *replication.Segment, blockBytes int64) {
 	if !b.continues(s) {
 		*b = backlog{start: s.End.Offset - int64(len(s.Bytes))}
 	}
+	b.blockBytes = blockBytes
 	if b.end != s.End {
 		b.end = s.End
 		b.index = s.Index
 	}
 	for rest := s.Bytes; len(rest) > 0; {
-		if len(b.blocks) == 0 || len(b.blocks[len(b.blocks)-1]) == blockBytes {
-			b.blocks = append(b.blocks, make([]byte, 0, blockBytes))
+		if len(b.blocks) == 0 || len(b.blocks[len(b.blocks)-1]) == int(b.blockBytes) {
+			b.blocks = append(b.blocks, make([]byte, 0, b.blockBytes))
 		}
 		last := &b.blocks[len(b.blocks)-1]
-		n := min(len(rest), blockBytes-len(*last))
+		n := min(len(rest), cap(*last)-len(*last))
 		*last = append(*last, rest[:n]...)
 		rest = rest[n:]
 	}
@@ -39,10 +42,10 @@ func (b *backlog) append(s *replication.Segment) {
 
 // trim drops the full blocks before an offset.
 func (b *backlog) trim(offset int64) {
-	for b.start+blockBytes <= min(offset, b.end.Offset) {
+	for b.start+b.blockBytes <= min(offset, b.end.Offset) {
 		b.blocks[0] = nil
 		b.blocks = b.blocks[1:]
-		b.start += blockBytes
+		b.start += b.blockBytes
 	}
 }
 
@@ -52,5 +55,5 @@ func (b *backlog) read(at replication.Position) []byte {
 		return nil
 	}
 	skipped := at.Offset - b.start
-	return b.blocks[skipped/blockBytes][skipped%blockBytes:]
+	return b.blocks[skipped/b.blockBytes][skipped%b.blockBytes:]
 }

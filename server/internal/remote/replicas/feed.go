@@ -58,6 +58,7 @@ type Feed struct {
 	// Limit is the class replica of client-output-buffer-limit. A hard limit of 0 stands for DefaultLimit.
 	Limit        connection.PushLimit
 	DefaultLimit int64
+	BlockBytes   int64 // of the backlog; 0 selects the default
 
 	fullSyncs, partialSyncs atomic.Int64
 	finishing               atomic.Bool
@@ -77,7 +78,7 @@ func (f *Feed) Append(s *replication.Segment) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	continues := f.backlog.continues(s)
-	f.backlog.append(s)
+	f.backlog.append(s, cmp.Or(f.BlockBytes, defaultBlockBytes))
 	keep := s.End.Offset - dynamic.ReplBacklogSize.Get(f.Settings)
 	for _, l := range f.links {
 		switch {
@@ -97,7 +98,7 @@ func (f *Feed) isTooSlow(l *Link) bool {
 	unsent := f.backlog.end.Offset - l.sent.Offset
 	exceeded := f.Limit.Exceeded(int(unsent), &l.slowSince) || unsent > cmp.Or(f.Limit.Hard.Load(), f.DefaultLimit)
 	// The backlog keeps this much anyway.
-	return exceeded && unsent > dynamic.ReplBacklogSize.Get(f.Settings)+blockBytes
+	return exceeded && unsent > dynamic.ReplBacklogSize.Get(f.Settings)+f.backlog.blockBytes
 }
 
 // awaitDurable waits until a majority has synced the backlog's current end, and returns that offset.

@@ -205,7 +205,7 @@ func (l *Link) deadline() time.Time {
 }
 
 func (l *Link) write(b []byte) error {
-	for part := range slices.Chunk(b, blockBytes) {
+	for part := range slices.Chunk(b, defaultBlockBytes) {
 		_ = l.conn.SetWriteDeadline(l.deadline())
 		if _, err := l.conn.Conn.Write(part); err != nil {
 			l.cancel(err)

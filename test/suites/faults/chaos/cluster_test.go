@@ -72,6 +72,7 @@ func without(nodes []*node, excluded ...*node) []*node {
 func newCluster(t *testing.T, seed uint64) *cluster {
 	c := &cluster{dice: newDice(seed, 0), t: t, seed: seed, dir: t.TempDir()}
 	c.plan = newPlan(c.dice)
+	scenario.SetSizes(c.plan.sizes(c.dice))
 	c.flags = c.plan.commonFlags(t, c.dir)
 	c.logf("seed %d: %+v", seed, c.plan)
 	return c
@@ -189,6 +190,7 @@ func (c *cluster) launch(n *node) {
 	n.stopped = false
 	n.Args = slices.Concat(settings, n.flags)
 	n.Machine().SetEventLoops(loops)
+	c.resize(n)
 	n.Launch()
 }
 

@@ -25,6 +25,7 @@ type plan struct {
 	hostNames bool
 	secret    bool
 	password  string
+	halvings  uint8 // see sizes.Overrides
 }
 
 func newPlan(d dice) plan {
@@ -44,6 +45,7 @@ func newPlan(d dice) plan {
 		p.password = "password-of-the-default-user"
 	}
 	p.splitAll = p.sharded && !d.oneIn(4)
+	p.halvings = pick[uint8](d, 0, 8)
 	return p
 }
 

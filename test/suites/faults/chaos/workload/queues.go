@@ -199,15 +199,28 @@ func (q *queue) finish(c *client) error {
 		return err
 	}
 	if q.isStream() {
-		pending, err := c.insist("XREADGROUP", "GROUP", "workers", "worker", "STREAMS", q.key, "0")
-		if err != nil {
-			return err
-		}
-		return h.checkRetained(pending.reply.fields("job"), pending)
+		return q.checkPending(c, h)
 	}
 	taken, err := c.insist("LRANGE", q.key+"taken", "0", "-1")
 	if err != nil {
 		return err
 	}
 	return h.checkRetained(taken.reply.texts(), taken)
+}
+
+// checkPending reads the pending jobs in batches, because a long reply may end early.
+func (q *queue) checkPending(c *client, h queueHistory) error {
+	var jobs []string
+	for after := "0"; ; {
+		k, err := c.insist("XREADGROUP", "GROUP", "workers", "worker", "STREAMS", q.key, after)
+		if err != nil {
+			return err
+		}
+		more := k.reply.fields("job")
+		if len(more) == 0 {
+			return h.checkRetained(jobs, k)
+		}
+		jobs = append(jobs, more...)
+		after = last(k.reply.flatten(nil), 3)[0] // the id, the field and the value
+	}
 }

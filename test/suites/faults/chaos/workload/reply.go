@@ -96,6 +96,20 @@ func (r reply) texts() (texts []string) {
 	return texts
 }
 
+// flatten appends the texts at any depth.
+func (r reply) flatten(texts []string) []string {
+	switch {
+	case r.null():
+		return append(texts, "(null)")
+	case !r.is("*%~"):
+		return append(texts, r.text)
+	}
+	for _, elem := range r.elems {
+		texts = elem.flatten(texts)
+	}
+	return texts
+}
+
 func (r reply) fitsProtocol(proto int) bool {
 	return (r.proto == 0 || r.proto == proto) &&
 		!slices.ContainsFunc(r.elems, func(elem reply) bool { return !elem.fitsProtocol(proto) })
