@@ -63,6 +63,7 @@ func runFaults(c *cluster) {
 		Nodes:             c.directory.nodes,
 		Silent:            c.directory.wasSilent,
 		Password:          c.plan.password,
+		UnitBytes:         c.plan.unitBytes(),
 		Sharded:           c.plan.sharded,
 		SplitKeys:         c.plan.splitKeys || c.plan.splitAll,
 		SplitTransactions: c.plan.splitAll,
@@ -89,9 +90,11 @@ func runFaults(c *cluster) {
 	c.logf("the faults have ended")
 	c.must(clients.AwaitProgress(nodetest.Patience))
 	c.awaitCalm()
+	checkRestorePoint := c.markRestorePoint()
 	clients.ExpectCalm(calmTime)
 	c.must(clients.Finish())
 	c.checkRedisReplicas(replicas)
+	checkRestorePoint()
 
 	c.dice = newDice(seed, episodes+1)
 	for _, g := range c.groups {

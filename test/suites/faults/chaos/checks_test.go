@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"redoubt/fsm"
 	"redoubt/test/internal/harness"
 	"redoubt/test/nodetest"
 )
@@ -66,9 +67,6 @@ func (c *cluster) checkNoHalt() {
 	}
 }
 
-// databases is how many databases the workloads use.
-const databases = 4
-
 // content maps each key without a time to live, with its database, to its serialized value.
 type content map[string]string
 
@@ -83,7 +81,7 @@ func (n *node) content() (content, error) {
 		return nil, err
 	}
 	all := content{}
-	for db := range databases {
+	for db := range fsm.Databases {
 		if err := all.read(conn, db); err != nil {
 			return nil, fmt.Errorf("read database %d at %v: %w", db, n, err)
 		}
@@ -205,6 +203,9 @@ func (c *cluster) checkArchive(want content) {
 		if g != c.home() {
 			location = filepath.Join(location, fmt.Sprint("shard-", g.shard))
 		}
+		if !g.mayHaveGap {
+			c.overlapSegments(location)
+		}
 		out, err := harness.Run("archive", "verify", location)
 		if err != nil && !(g.mayHaveGap && c.hasReportedGap() && gapError.MatchString(out)) {
 			c.must(fmt.Errorf("archive verify: %w\n%s", err, out))
@@ -227,6 +228,7 @@ func (c *cluster) checkArchive(want content) {
 	}
 	c.settle()
 	c.await(func() error { return pick(c.dice, c.nodes()...).compare(want) })
+	c.must(c.clients.CheckRestored(c.home().leader().Addr))
 }
 
 // checkStop checks that all nodes stop gracefully and in time.

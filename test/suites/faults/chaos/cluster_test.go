@@ -27,6 +27,7 @@ type cluster struct {
 	directory  directory
 	clients    *workload.Set
 	faults     []fault
+	skewed     bool // a clock has been wrong
 	mayHalt    bool // old copies have undone a write
 	settled    bool // nothing has happened since the cluster was last found healthy
 }

@@ -176,6 +176,7 @@ func skewClock(c *cluster, v victim) {
 	for _, n := range c.nodes() {
 		n.Machine().SkewClock(0)
 	}
+	c.skewed = true
 	c.note("clock-skew", v.node)
 	v.Machine().SkewClock(pick(c.dice, -time.Hour, time.Hour))
 }

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"regexp"
 	"strings"
@@ -18,6 +19,9 @@ import (
 type redisReplicas struct {
 	all  []*nodetest.Replica
 	stop func()
+
+	mu       sync.Mutex
+	replaced []nodetest.Copy // what the replicas had before each full sync
 }
 
 // startRedisReplicas starts none with shards, and none for a third of the other seeds.
@@ -32,6 +36,9 @@ func (c *cluster) startRedisReplicas() *redisReplicas {
 		return replicas
 	}
 	c.insist(c.home(), "CONFIG", "SET", "replicate-for", "redis-8+modules")
+	for _, n := range c.nodes() {
+		c.must(c.try(n, "CONFIG", "SET", "repl-backlog-size", pick(c.dice, "1kb", "16kb", "32mb")))
+	}
 	empty := nodetest.NewReplica(c.t, "?")
 	if c.plan.password != "" {
 		empty.Auth = []string{c.plan.password}
@@ -42,7 +49,7 @@ func (c *cluster) startRedisReplicas() *redisReplicas {
 		replicas.all = append(replicas.all, r)
 		running.Go(func() {
 			time.Sleep(time.Duration(i) * d.upTo(5*time.Second)) // so that full syncs meet writes and faults
-			if err := roam(ctx, r, d, &c.directory); err != nil {
+			if err := replicas.roam(ctx, r, d, &c.directory); err != nil {
 				c.t.Errorf("%s: %v", time.Now().Format(timeOfDay), err)
 			}
 		})
@@ -54,11 +61,15 @@ func (c *cluster) startRedisReplicas() *redisReplicas {
 var retriedRefusal = regexp.MustCompile(`^PSYNC: (NOMASTERLINK|LOADING)`)
 
 // roam attaches a replica to random nodes until ctx ends. No fault of TestChaos justifies a lasting refusal.
-func roam(ctx context.Context, r *nodetest.Replica, d dice, nodes *directory) error {
+func (rs *redisReplicas) roam(ctx context.Context, r *nodetest.Replica, d dice, nodes *directory) error {
 	defer r.Detach()
 	for ; ctx.Err() == nil; time.Sleep(beat) {
+		r.Detach()
+		if d.oneIn(3) { // the writes in between may push its position out of some backlogs
+			time.Sleep(d.upTo(2 * time.Second))
+		}
 		addr := pick(d, nodes.nodes()...).Addr
-		err := r.Sync(addr, 2*callTimeout)
+		err := rs.sync(r, addr)
 		switch text := fmt.Sprint(err); {
 		case err == nil:
 			r.Follow()
@@ -72,11 +83,29 @@ func roam(ctx context.Context, r *nodetest.Replica, d dice, nodes *directory) er
 	return nil
 }
 
-// checkRedisReplicas stops the replicas once they have caught up, and compares the keys of two workloads. Their values
-// show every write that is lost, repeated or out of order.
+func (rs *redisReplicas) sync(r *nodetest.Replica, addr string) error {
+	before := r.Copy()
+	err := r.Sync(addr, 2*callTimeout)
+	if r.Copy().FullSyncs > before.FullSyncs {
+		rs.mu.Lock()
+		defer rs.mu.Unlock()
+		rs.replaced = append(rs.replaced, before)
+	}
+	return err
+}
+
+// checkRedisReplicas stops the replicas once they have caught up, and compares the keys of three workloads. Their
+// values show every write that is lost, repeated or out of order.
 func (c *cluster) checkRedisReplicas(replicas *redisReplicas) {
-	defer replicas.stop()
 	for _, r := range replicas.all {
+		c.await(func() error {
+			current, err := c.clients.CheckReplica(r.Copy())
+			c.must(err)
+			if !current {
+				return errors.New("a Redis replica lacks writes, or keeps expired keys")
+			}
+			return nil
+		})
 		for _, key := range []string{"counters", "ledger"} {
 			c.await(func() error {
 				got, err := replayString(r.Copy(), key)
@@ -88,6 +117,11 @@ func (c *cluster) checkRedisReplicas(replicas *redisReplicas) {
 			})
 		}
 		c.logf("a Redis replica is at offset %d after %d full syncs", r.Copy().Offset, r.Copy().FullSyncs)
+	}
+	replicas.stop()
+	for _, copied := range replicas.replaced {
+		_, err := c.clients.CheckReplica(copied)
+		c.must(err)
 	}
 }
 

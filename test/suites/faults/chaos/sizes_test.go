@@ -44,6 +44,14 @@ func (p plan) sizes(d dice) sizes.Overrides {
 	}
 }
 
+// unitBytes returns workload.Config.UnitBytes.
+func (p plan) unitBytes() int {
+	if p.halvings == 0 {
+		return 0
+	}
+	return 128 << 20 >> p.halvings
+}
+
 // resize chooses the internal sizes for the next run of a node.
 func (c *cluster) resize(n *node) {
 	chosen := c.plan.sizes(c.dice)

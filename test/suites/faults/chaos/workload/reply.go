@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"redoubt/test/suites/faults/chaos/model"
 )
 
 // reply is a RESP value. Unlike the values of nodetest.Conn, it keeps its type and any nested errors.
@@ -100,7 +102,7 @@ func (r reply) texts() (texts []string) {
 func (r reply) flatten(texts []string) []string {
 	switch {
 	case r.null():
-		return append(texts, "(null)")
+		return append(texts, model.Null)
 	case !r.is("*%~"):
 		return append(texts, r.text)
 	}

@@ -43,6 +43,8 @@ type Config struct {
 	// Nodes returns the current nodes, including those that are down.
 	Nodes    func() []Node
 	Password string
+	// UnitBytes is how much a transaction or script may change, or 0 if no workload can afford to exceed that.
+	UnitBytes int
 	// Sharded means that SpreadPrefix is spread, and SplitKeys that all nodes split calls such as MGET.
 	Sharded, SplitKeys bool
 	// SplitTransactions makes the clients send SHARD SPLIT-KEYS ON, and rely on it.
@@ -95,6 +97,7 @@ type Set struct {
 	cancel    context.CancelFunc
 	workloads []*workload
 	running   sync.WaitGroup
+	storage   *storage
 }
 
 // Start prepares a healthy cluster, and starts the clients.
@@ -108,6 +111,8 @@ func Start(cfg Config) (*Set, error) {
 		newTracking(), newCache(), newSearch(), newSessions(), newLocalReads(),
 	})
 	random := rand.New(rand.NewPCG(cfg.Seed, 0))
+	s.storage = newStorage(cfg)
+	s.workloads = append(s.workloads, s.storage.workload())
 	for _, w := range s.workloads {
 		w.seed = random.Uint64()
 		if random.IntN(5) == 0 {

@@ -1,0 +1,116 @@
+package chaos
+
+import (
+	"fmt"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"redoubt/internal/archive"
+	"redoubt/internal/archive/objectstore"
+	"redoubt/test/internal/harness"
+	"redoubt/test/nodetest"
+)
+
+// overlapSegments archives some entries again, cut at other places, as a node does that has missed the reports of
+// another. Faults cause that too, but seldom in the part of the log that a restore replays.
+func (c *cluster) overlapSegments(location string) {
+	ctx := c.t.Context()
+	store, err := objectstore.Open(location, objectstore.S3Options{})
+	c.must(err)
+	reader, err := archive.OpenReader(ctx, store, archive.Identities{})
+	c.must(err)
+	history, err := reader.History(ctx, 0)
+	c.must(err)
+	var entries []*pb.Entry
+	for chunk, err := range history.Read(ctx, history.Bases[len(history.Bases)-1].Index+1, history.End()) {
+		c.must(err)
+		entries = append(entries, chunk.Entries...)
+	}
+	writer, err := archive.OpenWriter(ctx, store, history.Line, archive.Recipients{})
+	c.must(err)
+	for range min(len(entries), 4) {
+		rest := entries[c.IntN(len(entries)):]
+		segment, err := writer.Append(ctx, rest[:1+c.IntN(min(len(rest), 60))], nil)
+		c.must(err)
+		c.logf("archive entries %d-%d again", segment.First, segment.Last)
+	}
+}
+
+// pointKey is set to "before" and "after" around the point to restore.
+const pointKey = "restore-point"
+
+// markRestorePoint marks a point amid the writes of a calm cluster, in the archive or by a backup. The check that it
+// returns restores that point, once the clients have finished.
+func (c *cluster) markRestorePoint() (check func()) {
+	archived := c.plan.archive && !c.home().mayHaveGap
+	if c.plan.sharded || !archived && c.oneIn(2) {
+		return func() {}
+	}
+	if archived {
+		c.awaitArchive(c.home())
+	}
+	c.insist(c.home(), "SET", pointKey, "before")
+	defer c.insist(c.home(), "SET", pointKey, "after")
+	if archived {
+		time.Sleep(2*time.Millisecond + c.upTo(beat))
+		return func() { c.checkRestore("--from="+archiveIn(c.dir), c.findRestorePoint()) }
+	}
+	file := filepath.Join(c.dir, "backup")
+	args := []string{"backup", "--addr", pick(c.dice, c.nodes()...).Addr, "--out", file}
+	if c.plan.password != "" {
+		args = append(args, "--password", c.plan.password)
+	}
+	harness.MustRun(c.t, args...)
+	return func() { c.checkRestore("--from=" + file) }
+}
+
+// foundPoint matches the index and the time of the writes on both sides of the point.
+var foundPoint = regexp.MustCompile(`(?m)^(\d+) +(\S+) .*before.*\n(\d+) +(\S+) .*after`)
+
+// findRestorePoint returns a flag that selects the first or the last state between the marks.
+func (c *cluster) findRestorePoint() string {
+	c.awaitArchive(c.home())
+	out := harness.MustRun(c.t, "archive", "find", archiveIn(c.dir), "--key", pointKey)
+	found := foundPoint.FindStringSubmatch(out)
+	if found == nil {
+		c.must(fmt.Errorf("the archive lacks the marks:\n%s", out))
+	}
+	first, err := strconv.Atoi(found[1])
+	c.must(err)
+	end, err := time.Parse(time.RFC3339, found[4])
+	c.must(err)
+	flags := []string{fmt.Sprint("--before=", first+1), "--before=" + found[3]}
+	if found[2] < found[4] {
+		flags = append(flags, "--at="+found[2], "--at="+archive.FormatTime(end.Add(-time.Millisecond)))
+	}
+	return pick(c.dice, flags...)
+}
+
+// checkRestore restores the marked point on a spare machine.
+func (c *cluster) checkRestore(flags ...string) {
+	c.logf("restore %v", flags)
+	p := nodetest.NewProcess(c.t, "", 0, "10.1.0.1:6379", "--protected-mode=no")
+	if c.plan.password != "" {
+		p.Args = append(p.Args, "--requirepass", c.plan.password)
+	}
+	out, err := harness.Run(slices.Concat([]string{"restore", "--data-dir", p.Dir}, flags)...)
+	if strings.Contains(out, "has occurred more than once") && c.skewed {
+		return
+	}
+	if err != nil {
+		c.must(fmt.Errorf("restore: %w\n%s", err, out))
+	}
+	p.Launch()
+	defer p.Kill()
+	c.must(c.clients.CheckRestored(p.Addr))
+	n := &node{Process: p, password: c.plan.password}
+	if mark, err := n.call("GET", pointKey); mark != "before" {
+		c.must(fmt.Errorf("the restore has missed its point: the mark is %s (error %v)", mark, err))
+	}
+}
