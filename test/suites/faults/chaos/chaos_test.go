@@ -87,6 +87,7 @@ func runFaults(c *cluster) {
 		c.runLastingFault()
 	}
 	c.settle()
+	c.moveStorageSlot()
 	c.logf("the faults have ended")
 	c.must(clients.AwaitProgress(nodetest.Patience))
 	c.awaitCalm()

@@ -55,19 +55,35 @@ func (c *cluster) markRestorePoint() (check func()) {
 	if archived {
 		c.awaitArchive(c.home())
 	}
+	marked := time.Now()
 	c.insist(c.home(), "SET", pointKey, "before")
 	defer c.insist(c.home(), "SET", pointKey, "after")
 	if archived {
 		time.Sleep(2*time.Millisecond + c.upTo(beat))
-		return func() { c.checkRestore("--from="+archiveIn(c.dir), c.findRestorePoint()) }
+		return func() {
+			point := c.findRestorePoint()
+			c.overlapSegments(archiveIn(c.dir))
+			if c.oneIn(2) && !c.skewed {
+				c.pruneBefore(marked)
+			}
+			c.checkRestore("--from="+archiveIn(c.dir), point)
+		}
 	}
 	file := filepath.Join(c.dir, "backup")
 	args := []string{"backup", "--addr", pick(c.dice, c.nodes()...).Addr, "--out", file}
 	if c.plan.password != "" {
 		args = append(args, "--password", c.plan.password)
 	}
-	harness.MustRun(c.t, args...)
+	c.must(c.clients.AmidWrites(func() { harness.MustRun(c.t, args...) }))
 	return func() { c.checkRestore("--from=" + file) }
+}
+
+// pruneBefore makes a new base, and deletes as much of the archive as a restore to a point in time can spare.
+func (c *cluster) pruneBefore(point time.Time) {
+	const margin = 2 * time.Second
+	n := c.home().leader()
+	_ = c.try(n, "RAFT", "ARCHIVE", "BASE") // it may outlast the call
+	_ = c.try(n, "RAFT", "ARCHIVE", "PRUNE", fmt.Sprint(int((time.Since(point) + margin).Seconds())))
 }
 
 // foundPoint matches the index and the time of the writes on both sides of the point.

@@ -48,6 +48,17 @@ func (s *State) execute(name string, args []string) (reply []string) {
 		}
 		s.dbs[db].put(args[1], s.get(args[0]))
 		return integer(1)
+	case "SUNIONSTORE":
+		var union value
+		for _, key := range args[1:] {
+			source := s.get(key)
+			union.write("SADD", source.show(source.elements))
+		}
+		s.put(args[0], union)
+		return integer(union.length())
+	case "ZUNIONSTORE": // of one source
+		s.put(args[0], value{kind: zset, elements: s.get(args[2]).elements})
+		return s.execute("ZCARD", args[:1])
 	case "MOVE":
 		target := &s.dbs[number(args[1])]
 		if target.get(args[0]).kind != "" {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 )
 
 const (
@@ -108,6 +109,10 @@ func (g Generator) writeWhole(s *State, key string, v value) []string {
 		return command("COPY %s %s REPLACE", key, target)
 	case lot == 2 && g.OtherDB != 0 && !s.dbs[g.OtherDB].get(key).fading:
 		return command("MOVE %s %d", key, g.OtherDB)
+	case lot < 5 && v.kind == set && s.Lasts(target) && s.get(target).kind == set:
+		return command("SUNIONSTORE %s %s %s", g.Key(), key, target)
+	case lot < 5 && v.kind == zset:
+		return command("ZUNIONSTORE %s 1 %s", target, key)
 	case lot == 3:
 		return command("SET %s %s", key, g.text(20))
 	case lot < 6:
@@ -120,6 +125,8 @@ func (g Generator) writeWhole(s *State, key string, v value) []string {
 			args = append(args, e.name)
 		}
 		return args
+	case lot == 8:
+		return command("PEXPIREAT %s %d", key, time.Now().AddDate(0, 0, 1+g.IntN(9)).UnixMilli())
 	}
 	return command("PEXPIRE %s %d", key, g.timeToLive())
 }
@@ -143,7 +150,7 @@ func (g Generator) Change(s *State, key string) []string {
 
 func (g Generator) changeString(key string, v value) []string {
 	length := pick(g, 20, 20, 600, 6000, 36_000)
-	if g.oneIn(25) {
+	if g.oneIn(5) {
 		length = g.StringMax
 	}
 	switch g.IntN(5) {

@@ -1,15 +1,20 @@
 package workload
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strconv"
+	"sync"
 
 	"redoubt/test/suites/faults/chaos/model"
 )
 
 // The storage workload owns these databases. The model covers the first two.
 const storageDB, otherDB, scratchDB = 13, 14, 15
+
+// StorageSlot is the slot of storageTag. It lies in the middle, so every move of half of the slots includes it.
+const StorageSlot, storageTag = 8192, "{8209}"
 
 // storage compares every reply with a model of the data, which has all core types in sizes from a few bytes to many
 // pages.
@@ -24,11 +29,11 @@ type storage struct {
 	idKey     string
 }
 
-// newStorage uses spread keys in half of the sharded seeds, so that slot moves carry the data.
+// newStorage uses spread keys in most sharded seeds, so that slot moves carry the data.
 func newStorage(cfg Config) *storage {
 	s := &storage{revisions: revisions{byID: map[string]*revision{}}}
-	if cfg.Sharded && cfg.Seed%2 == 0 {
-		s.generator.Prefix = fmt.Sprintf("%s{%d}:", SpreadPrefix, cfg.Seed)
+	if cfg.Sharded && cfg.Seed%4 != 0 {
+		s.generator.Prefix = SpreadPrefix + storageTag
 	} else {
 		s.db = storageDB
 		s.generator.OtherDB = otherDB
@@ -37,7 +42,7 @@ func newStorage(cfg Config) *storage {
 	}
 	s.generator.StringMax = 40 << 10
 	if cfg.UnitBytes == 0 { // beyond one part of a row, or beyond the size from which parts are read lazily
-		s.generator.StringMax = []int{270 << 10, 270 << 10, 1030 << 10}[cfg.Seed%3]
+		s.generator.StringMax = []int{270 << 10, 1030 << 10}[cfg.Seed%2]
 	}
 	s.idKey = s.generator.Prefix + "revision"
 	return s
@@ -76,7 +81,35 @@ func (s *storage) setup(c *client) error {
 	args := append(s.generatorOf(c).Fill(pick(c.random, 20, 100, 400)), s.idKey, first.id)
 	first.state.Apply(args...)
 	s.propose(first)
-	return c.insistOnAll(args)
+	if err := c.insistOnAll(args); err != nil {
+		return err
+	}
+	for range 8 { // so that the first faults meet large values
+		s.write(c)
+	}
+	return nil
+}
+
+// AmidWrites runs an operation that copies data, while the storage workload changes it much faster than usual.
+func (s *Set) AmidWrites(operation func()) error {
+	const writesMax = 20
+	r := &record{name: "storage", seed: s.env.Seed + uint64(s.storage.depth())}
+	ctx, cancel := context.WithCancel(s.env.ctx)
+	defer cancel()
+	var writing sync.WaitGroup
+	writing.Go(func() {
+		c := newClient(s.env, r, "fast", 0)
+		defer c.disconnect()
+		c.role.greet = s.storage.greet
+		for i := 0; i < writesMax && ctx.Err() == nil && c.connect(); i++ {
+			s.storage.write(c)
+			c.pause(beat / 5)
+		}
+	})
+	operation()
+	cancel()
+	writing.Wait()
+	return r.err()
 }
 
 // current returns the revision that the client's node has, or nil.
