@@ -385,6 +385,7 @@ var rules = map[string]rule{
 	}, outside: []string{"github.com/schollz/progressbar/v3", "golang.org/x/term"}},
 	"internal/system/gctune":   {inside: []string{"internal/system/await", "internal/system/memory"}},
 	"internal/operator/moment": {},
+	"internal/system/sizes":    {},
 	"internal/system/fault":    {},
 	"internal/operator/advice": {inside: []string{".", "internal/redis/redisreply", "raftnode", "snapshot"}},
 	"internal/system/dial": {inside: []string{

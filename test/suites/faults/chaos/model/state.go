@@ -137,7 +137,8 @@ func (v value) lasting() value {
 }
 
 func (v value) String() string {
-	return fmt.Sprintf("{%s %.20q, %d bytes, %d elements, %d days}", v.kind, v.text, len(v.text), len(v.elements), v.days)
+	return fmt.Sprintf("{%s %.20q, %d bytes, %d elements, %d days}",
+		v.kind, v.text, len(v.text), len(v.elements), v.days)
 }
 
 // Check returns an error unless a reply is the predicted one. It may modify the reply.
@@ -159,7 +160,8 @@ func checkKeys(name string, lasting, fading []string) Check {
 		switch {
 		case name == "KEYS":
 			slices.Sort(got)
-			return compare(slices.DeleteFunc(got, func(key string) bool { return slices.Contains(fading, key) }), lasting)
+			got = slices.DeleteFunc(got, func(key string) bool { return slices.Contains(fading, key) })
+			return compare(got, lasting)
 		case name == "DBSIZE" && number(got[0]) >= len(lasting) && number(got[0]) <= len(lasting)+len(fading),
 			name == "RANDOMKEY" && slices.Contains(slices.Concat(lasting, fading), got[0]),
 			got[0] == Null && len(lasting) == 0:

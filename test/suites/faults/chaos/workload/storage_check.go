@@ -52,7 +52,8 @@ func (s *storage) audit(c *client, floor int) error {
 func awaitExpiry(c *client, state *model.State) error {
 	for deadline := time.Now().Add(patience); time.Now().Before(deadline); time.Sleep(2 * beat) {
 		c.connect()
-		if forgetExpired(c, state); len(state.Fading()) == 0 {
+		forgetExpired(c, state)
+		if len(state.Fading()) == 0 {
 			return nil
 		}
 	}
