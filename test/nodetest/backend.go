@@ -34,6 +34,9 @@ type Machine interface {
 	SetEventLoops(on bool)
 	// SetSizes sets the internal sizes of the processes that start from now on.
 	SetSizes(sizes.Overrides)
+	// Observe makes the processes call observe after each line of output, and with "sync " and a path before each
+	// sync. It must not block. nil ends the calls.
+	Observe(observe func(step string))
 	// Descriptors describes the connections and files that the running processes have open.
 	Descriptors() (conns, files []string)
 	Host() *simnet.Host
@@ -42,6 +45,7 @@ type Machine interface {
 
 // Disk has the faults of a simulated disk: see package simdisk.
 type Disk interface {
+	FailSync()
 	Slow(time.Duration)
 	Hang()
 	Fill(free int64)

@@ -30,6 +30,7 @@ type machine struct {
 	skew        atomic.Int64
 	archiveDown atomic.Bool
 	noPoller    atomic.Bool
+	observer    atomic.Pointer[func(step string)]
 
 	// mu makes the start, the end and the replacement of a process atomic.
 	mu      await.Mutex
@@ -47,6 +48,17 @@ func (m *machine) SetSizes(s sizes.Overrides) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.sizes = s
+}
+
+func (m *machine) Observe(observe func(step string)) {
+	m.observer.Store(&observe)
+	m.disk.ObserveSyncs(func(name string) { m.announce("sync " + name) })
+}
+
+func (m *machine) announce(step string) {
+	if observe := m.observer.Load(); observe != nil && *observe != nil {
+		(*observe)(step)
+	}
 }
 
 func (m *machine) Start(in nodetest.Invocation) nodetest.Run {

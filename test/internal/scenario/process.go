@@ -199,5 +199,6 @@ func (o output) Write(b []byte) (int, error) {
 	if o.to == nil || o.process.dead.Load() {
 		return len(b), nil
 	}
+	defer o.process.run.machine.announce(string(b))
 	return o.to.Write(b)
 }

@@ -30,6 +30,7 @@ const (
 // Disk outlives the processes that mount it. It is safe for concurrent use.
 type Disk struct {
 	scratch string
+	hooks   syncHooks
 
 	mu       sync.Mutex // also guards all mounts and their files; never held over a wait
 	journal  journal

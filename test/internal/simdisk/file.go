@@ -68,6 +68,9 @@ func (f *file) writeAt(p []byte, offset int64) (int, error) {
 }
 
 func (f *file) Sync() error {
+	if err := f.beforeSync(); err != nil {
+		return err
+	}
 	m, d := f.mount, f.mount.disk
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -80,7 +80,7 @@ func (j *journal) pin(path string) *inode {
 		if info.IsDir() {
 			flag = os.O_RDONLY
 		}
-		f, err := os.OpenFile(path, flag, 0)
+		f, err := os.OpenFile(path, flag|noPoll, 0)
 		if isInaccessible(err) {
 			return nil
 		}

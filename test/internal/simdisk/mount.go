@@ -26,6 +26,9 @@ type Mount struct {
 
 var _ vfs.FS = (*Mount)(nil)
 
+// noPoll has no effect on a file, but saves the four system calls with which package os would set and clear the flag.
+const noPoll = syscall.O_NONBLOCK
+
 // Detach simulates kill -9: it leaves the real files as they are and releases the locks. The goroutines of the process
 // have yet to shut down, and Pebble does not survive errors, so the mount goes on without faults on a private copy.
 // Syncs succeed there, so the process must be cut off from the network first.
@@ -153,7 +156,7 @@ func (m *Mount) openForWrite(name string, category vfs.DiskWriteCategory, replac
 					return err
 				}
 			}
-			opened, err = os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o666)
+			opened, err = os.OpenFile(path, os.O_RDWR|os.O_CREATE|noPoll, 0o666)
 			return err
 		})
 	}
@@ -201,7 +204,7 @@ func (m *Mount) ReuseForWrite(from, to string, category vfs.DiskWriteCategory) (
 // Open is part of vfs.FS.
 func (m *Mount) Open(name string, _ ...vfs.OpenOption) (vfs.File, error) {
 	return m.runOpen(name, func() (*file, error) {
-		opened, err := os.Open(m.readPath(name))
+		opened, err := os.OpenFile(m.readPath(name), os.O_RDONLY|noPoll, 0)
 		if err != nil {
 			return nil, err
 		}
