@@ -136,6 +136,7 @@ func (d *disaster) choose(n *node, halt []string) {
 		return
 	}
 	d.logf("%v says: %s", n, halt[0])
+	d.checkHalted()
 	keep := pick(d.dice, append(keepChoice.FindAllStringSubmatch(halt[0], -1), nil)...)
 	if keep == nil {
 		accept := acceptChoice.FindStringSubmatch(halt[0])

@@ -4,6 +4,10 @@
 //
 // The seed does not determine goroutine scheduling, so one passing run proves nothing. Rerun a failing seed with
 // -count.
+//
+// Post-quantum key exchange is off, because it takes a quarter of the time of each handshake.
+//
+//go:debug tlsmlkem=0
 package chaos
 
 import (
@@ -30,6 +34,8 @@ var (
 const (
 	// episodes is the number of times that a seed disturbs its cluster.
 	episodes = 4
+	// ambushCount is the number of ambushes that follow them.
+	ambushCount = 3
 	// calmTime is how long clients must see no error at all, before the first fault and after the last.
 	calmTime = time.Second
 )
@@ -72,6 +78,7 @@ func runFaults(c *cluster) {
 	c.clients = clients
 	defer clients.Stop()
 	clients.ExpectCalm(calmTime)
+	c.checkSentries()
 	if len(c.groups) > 1 {
 		c.checkIsolation()
 		if seed%3 == 1 { // at multiples of three, no cache shard may publish
@@ -81,6 +88,10 @@ func runFaults(c *cluster) {
 	for i := range uint64(episodes) {
 		c.dice = newDice(seed, i+1) // the course of one episode does not change the choices of the next
 		c.runEpisode()
+	}
+	for i := range uint64(ambushCount) {
+		c.dice = newDice(seed, episodes+3+i)
+		c.runAmbush()
 	}
 	c.dice = newDice(seed, episodes+2)
 	if c.oneIn(2) {
@@ -102,6 +113,7 @@ func runFaults(c *cluster) {
 		c.await(func() error { return c.checkAlarms(g) })
 		c.await(func() error { return c.checkShardAlarms(g) })
 	}
+	c.checkElections()
 	c.checkLeaks()
 	content := c.checkReplicas()
 	if c.plan.archive {

@@ -27,21 +27,24 @@ func cutPower(c *cluster, v victim) {
 	v.cutPower()
 }
 
-// blackout cuts the power of all nodes. Under everysec that may undo the last second, which only one workload can
-// account for.
-func blackout(c *cluster, _ victim) {
+func blackout(c *cluster, _ victim) { c.blackOutAfter(func() {}) }
+
+// blackOutAfter cuts the power of all nodes as soon as prelude returns. Under everysec that may undo the last second,
+// which only one workload can account for.
+func (c *cluster) blackOutAfter(prelude func()) {
 	if c.plan.everysec {
 		defer c.clients.Quiesce()()
 		time.Sleep(2*time.Second + c.upTo(time.Second))
-		c.clients.AllowLoss(time.Now())
-		for _, g := range c.groups {
-			g.mayHaveGap = true
-		}
 	}
+	prelude()
 	for _, n := range c.nodes() {
 		cutPower(c, victim{node: n})
 	}
 	if c.plan.everysec {
+		c.clients.AllowLoss(time.Now())
+		for _, g := range c.groups {
+			g.mayHaveGap = true
+		}
 		c.settled = false
 		c.settle()
 	}

@@ -93,7 +93,11 @@ func (c *cluster) runEpisode() {
 		c.runOneOf(majorEvents)
 		minor--
 	}
-	for range minor {
+	for i := range minor {
+		if (major || i > 0) && c.oneIn(3) {
+			c.interrupt()
+			continue
+		}
 		time.Sleep(c.upTo(600 * time.Millisecond))
 		c.runOneOf(minorEvents)
 	}

@@ -10,11 +10,15 @@ import (
 	"redoubt"
 )
 
-// loseVolume may restart the node while it cannot reach its cluster, which must not mislead it into founding another.
-func loseVolume(c *cluster, v victim) {
+func dropVolume(_ *cluster, v victim) {
 	v.kill()
 	v.DropVolume()
 	v.dataLost = true
+}
+
+// loseVolume may restart the node while it cannot reach its cluster, which must not mislead it into founding another.
+func loseVolume(c *cluster, v victim) {
+	dropVolume(c, v)
 	if c.oneIn(3) {
 		pick(c.dice, isolate, killGroup)(c, v)
 	}

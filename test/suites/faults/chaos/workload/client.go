@@ -16,8 +16,8 @@ const (
 	dialTimeout = 300 * time.Millisecond
 	// loyalty is how long a client may wait for its node to return. Those that connect during a start get relayed.
 	loyalty = 4 * time.Second
-	// loopStreak is enough consecutive plain calls for an event loop to take over a connection.
-	loopStreak = 33
+	// LoopStreak is enough consecutive plain calls for an event loop to take over a connection.
+	LoopStreak = 33
 )
 
 // replyTimeouts lie on both sides of the default --request-timeout.
@@ -304,7 +304,7 @@ func (c *client) insistOnAll(commands ...[]string) error {
 
 // enterLoop makes enough cheap calls for an event loop to serve the next ones.
 func (c *client) enterLoop(key string) bool {
-	for range loopStreak {
+	for range LoopStreak {
 		if !c.do("EXISTS", key).done() {
 			return false
 		}

@@ -17,6 +17,7 @@ const (
 type conditions struct {
 	calms     journal[calm]
 	powerCuts journal[time.Time]
+	maxLags   journal[time.Duration] // the values that tracking-max-lag has had
 	silent    func(addr string, from, to time.Time) bool
 	addrs     sync.Map // has a key for each node that was ever listed
 }

@@ -66,7 +66,9 @@ func (q *queue) setup(c *client) error {
 
 func (q *queue) produce(c *client) {
 	if c.oneIn(2) {
-		c.env.sleep(beat) // the workers are blocked by then, and the shortest timeout races with the push
+		// The workers are blocked by then, and the shortest timeout races with the push and with the pop that follows.
+		c.env.sleep(beat - 4*jitter)
+		c.pause(4 * jitter)
 	}
 	q.push(c, pick(c.random, 1, 1, 1, 3))
 }

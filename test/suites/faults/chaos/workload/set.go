@@ -65,8 +65,9 @@ func (c Config) prefixes() []string {
 type environment struct {
 	Config
 	conditions
-	ctx context.Context // done when all connections must close
-	ids atomic.Int64
+	ctx    context.Context // done when all connections must close
+	ids    atomic.Int64
+	parent *environment // of a branch
 
 	lure     atomic.Pointer[Node]         // the latest argument of Attract
 	stopping atomic.Pointer[gracefulStop] // nil unless one is under way
@@ -75,6 +76,12 @@ type environment struct {
 	finishing atomic.Bool
 	stepping  atomic.Int64 // the clients that Quiesce has to wait for
 	awaited   atomic.Int64 // the sequence number after which AwaitProgress needs successes, or 0
+}
+
+// branch returns an environment for clients that stop before the others, and share no keys with them.
+func (e *environment) branch() (*environment, context.CancelFunc) {
+	ctx, cancel := context.WithCancel(e.ctx)
+	return &environment{Config: e.Config, ctx: ctx, parent: e}, cancel
 }
 
 const idWidth = 7
@@ -95,6 +102,7 @@ func (e *environment) sleep(d time.Duration) bool {
 type Set struct {
 	env       *environment
 	cancel    context.CancelFunc
+	random    *rand.Rand
 	workloads []*workload
 	running   sync.WaitGroup
 	storage   *storage
@@ -105,10 +113,10 @@ func Start(cfg Config) (*Set, error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	env := &environment{Config: cfg, ctx: ctx}
 	env.silent = cfg.Silent
-	s := &Set{env: env, cancel: cancel}
+	s := &Set{env: env, cancel: cancel, random: rand.New(rand.NewPCG(cfg.Seed, 1))}
 	s.workloads = slices.Concat(newQueues(cfg), []*workload{
 		newRegisters(), newCounters(), newLedger(), newLocks(), newTransactions(), newSubscriptions(),
-		newTracking(), newCache(), newSearch(), newSessions(), newLocalReads(),
+		newTracking(), newCache(), newSearch(), newSessions(), newLocalReads(), newExpiry(),
 	})
 	random := rand.New(rand.NewPCG(cfg.Seed, 0))
 	s.storage = newStorage(cfg)
@@ -201,6 +209,9 @@ func (s *Set) Quiesce() (resume func()) {
 
 // AllowLoss permits the ledger to lose its last second before a majority lost power under everysec.
 func (s *Set) AllowLoss(at time.Time) { s.env.powerCuts.add(at) }
+
+// AllowTrackingLag declares a value of tracking-max-lag that is set while clients are connected.
+func (s *Set) AllowTrackingLag(lag time.Duration) { s.env.maxLags.add(lag) }
 
 // Finish stops the clients, reads the final state from a healthy cluster, and checks all histories.
 func (s *Set) Finish() error {

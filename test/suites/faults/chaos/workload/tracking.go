@@ -15,8 +15,7 @@ const silentShardLag = 3 * time.Second
 // tracking checks client-side caches. A PING collects the invalidations, and what remains cached counts as read.
 type tracking struct {
 	freshness
-	maxLags journal[time.Duration] // the values of tracking-max-lag that nodes have reported
-	hits    journal[sighting]
+	hits journal[sighting]
 }
 
 type trackingClient struct {
@@ -48,7 +47,7 @@ func (t *tracking) askForLag(c *client) {
 	if k := c.do("CONFIG", "GET", "tracking-max-lag"); k.done() {
 		lag, err := time.ParseDuration(k.reply.at(1).text)
 		c.require(err == nil, "want a duration", k)
-		t.maxLags.add(lag)
+		c.env.maxLags.add(lag)
 	}
 }
 
@@ -58,7 +57,7 @@ func (t *tracking) askAllForLag(c *client) error {
 		t.askForLag(c)
 		c.disconnect()
 	}
-	if len(t.maxLags.all()) == 0 {
+	if len(c.env.maxLags.all()) == 0 {
 		return violation("no node has reported tracking-max-lag", c.record.calls.all()...)
 	}
 	return nil
@@ -140,7 +139,7 @@ func (t *tracking) finish(c *client) error {
 	if err := t.askAllForLag(c); err != nil {
 		return err
 	}
-	bound := slices.Max(t.maxLags.all()) + networkDelay
+	bound := slices.Max(c.env.maxLags.all()) + networkDelay
 	for _, hit := range t.hits.all() {
 		hit.lag = bound
 		if c.env.calmFor(noticeLimit, hit.call) {

@@ -1,0 +1,279 @@
+package chaos
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"redoubt/internal/shard"
+	"redoubt/test/internal/simnet"
+	"redoubt/test/suites/faults/chaos/workload"
+)
+
+const (
+	// electionLimit is enough for most elections. An ambush that waits in vain is merely wasted.
+	electionLimit = 3 * time.Second
+	// absence is the longest election timeout, after which a leader counts a follower as absent.
+	absence = 1500 * time.Millisecond
+	// stretchMax bounds the delay that an ambush adds to a link or a sync.
+	stretchMax = 15 * time.Millisecond
+)
+
+// ambushes line up events that rarely coincide by chance. Each begins and ends with a healthy cluster.
+var ambushes = []event{
+	{name: "cut off a leader as it hands over", weight: 2, run: probed(cutHandover), applies: isRedundant},
+	{name: "fail a leader as it commits", weight: 4, run: probed(failCommit)},
+	{name: "fail the pivot of two majorities", weight: 4, run: probed(failPivot), applies: isRedundant},
+	{name: "leave a node behind", weight: 5, run: probed(leaveBehind), applies: isRedundant},
+	{name: "fail a sync", weight: 1, run: probed(failSync), applies: isHome},
+	{name: "blackout after an election", weight: 1, run: blackOutElection, applies: isRedundant},
+	{name: "blackout after a forced sync", weight: 6, run: blackOutSync, applies: defersSyncs},
+	{name: "blackout", weight: 3, run: blackout, applies: defersSyncs},
+}
+
+func isHome(c *cluster, v victim) bool      { return v.group == c.home() }
+func defersSyncs(c *cluster, v victim) bool { return !syncsAlways(c, v) }
+
+func (c *cluster) runAmbush() {
+	c.settle()
+	c.runOneOf(ambushes)
+	c.endOutage()
+}
+
+// ambush is a group under a probe.
+type ambush struct {
+	*cluster
+	victim    victim
+	leader    *node
+	followers []*node // the other voters, in random order
+	probe     *workload.Probe
+}
+
+func probed(run func(*ambush)) func(*cluster, victim) {
+	return func(c *cluster, v victim) {
+		g := v.group
+		a := &ambush{cluster: c, victim: v, leader: g.leader()}
+		others := without(g.voters(), a.leader)
+		for _, i := range c.Perm(len(others)) {
+			a.followers = append(a.followers, others[i])
+		}
+		nodes := []workload.Node{g.endpoint(a.leader)}
+		for _, n := range without(g.nodes, a.leader) {
+			nodes = append(nodes, g.endpoint(n))
+		}
+		a.probe = c.clients.StartProbe(nodes, c.newKey(g, "probe"))
+		c.logf("  %v leads", a.leader)
+		c.stretch(g)
+		for range 3 {
+			a.probe.AwaitWrite(electionLimit)
+		}
+		run(a)
+		time.Sleep(2 * stretchMax) // for the last reads
+		c.endOutage()
+		c.must(a.probe.Finish())
+	}
+}
+
+func (g *group) endpoint(n *node) workload.Node { return workload.Node{Addr: n.Addr, Shard: g.shard} }
+
+// newKey returns an unused key with a hash tag. It belongs to the group, unless that has no slots.
+func (c *cluster) newKey(g *group, name string) string {
+	name = fmt.Sprint(name, time.Now().UnixMilli(), ":")
+	if g != c.home() {
+		if view, err := g.nodes[0].shardView(); err == nil && keyOf(&view.Map, shard.ID(g.shard)) != "" {
+			return fmt.Sprintf("%s{%s}%s", workload.SpreadPrefix, keyOf(&view.Map, shard.ID(g.shard)), name)
+		}
+	}
+	return "{home}" + name
+}
+
+// stretch gives each link and disk a small delay of its own. That widens all windows, and varies the order in which
+// the nodes sync, commit and apply an entry.
+func (c *cluster) stretch(g *group) {
+	c.directory.beginSilence(g.nodes...)
+	for _, n := range g.nodes {
+		n.Machine().Disk().Slow(time.Millisecond + c.upTo(stretchMax))
+		for _, peer := range without(g.nodes, n) {
+			n.LinkTo(peer.Process).Delay(c.upTo(stretchMax))
+		}
+	}
+}
+
+// sever is a cut that also drops the data in flight, which would otherwise arrive when the link heals.
+var sever = linkFault{cut.alarm, func(l *simnet.Link) {
+	l.Cut()
+	l.Reset()
+}}
+
+// transferUntil asks for a leadership transfer, and returns at a cue.
+func (c *cluster) transferUntil(q cue, v victim) {
+	conn, err := v.dial()
+	if err != nil {
+		return
+	}
+	defer conn.Close()
+	if conn.Send("RAFT", "TRANSFER") == nil {
+		c.awaitCue(q, time.Second, v.group.nodes...)
+	}
+}
+
+// cutHandover keeps a leader from learning that its successor was elected, well within its lease.
+func cutHandover(a *ambush) {
+	if a.oneIn(2) { // the log time must follow the clock of neither leader
+		skewClock(a.cluster, a.victim)
+	}
+	a.probe.Send()
+	a.transferUntil(campaigning, a.victim)
+	a.disturbAround(cut, a.leader)
+	a.probe.AwaitWrite(electionLimit)
+}
+
+// failCommit strikes when one write is acknowledged, while its commit index and other writes and reads are in flight.
+func failCommit(a *ambush) {
+	if isRedundant(a.cluster, a.victim) && !a.oneIn(3) {
+		a.disturbAround(pick(a.dice, cut, sever), a.leader)
+	} else {
+		for _, n := range a.victim.group.nodes {
+			crash(a.cluster, victim{node: n})
+		}
+	}
+	a.probe.AwaitWrite(electionLimit)
+}
+
+// failPivot lets a bare majority acknowledge a write. One of its followers then restarts on the other side of the
+// partition, where it alone can vouch for that write and for the leader's lease.
+func failPivot(a *ambush) {
+	pivot := victim{node: a.followers[0], group: a.victim.group}
+	outsiders := a.followers[1 : 1+len(a.followers)/2]
+	insiders := without(without(pivot.group.nodes, outsiders...), pivot.node)
+	a.disturb(insiders, outsiders, sever)
+	a.disturb(outsiders, insiders, sever)
+	time.Sleep(pick(a.dice, 0, time.Second)) // enough for the outsiders to campaign
+	a.probe.AwaitWrite(electionLimit)
+	a.disturbAround(sever, insiders...)
+	e := pick(a.dice, event{name: "cut power", run: cutPower}, event{name: "cut power", run: cutPower},
+		event{name: "kill", run: kill}, event{name: "lose volume", run: dropVolume})
+	a.logf("  %s: %v", e.name, pivot.node)
+	e.run(a.cluster, pivot)
+	a.restart(pivot.node)
+	a.probe.AwaitWrite(electionLimit)
+}
+
+// leaveBehind cuts a node off with calls in flight and sentries waiting. The others move on and truncate their logs, so
+// that it has to catch up from a snapshot.
+func leaveBehind(a *ambush) {
+	v, g := a.victim, a.victim.group
+	others := without(g.voters(), v.node)
+	// The longer limit outlasts the outage, so that only the snapshot can invalidate the caches.
+	maxLag := pick(a.dice, 800*time.Millisecond, 3*time.Second)
+	a.clients.AllowTrackingLag(maxLag)
+	_ = a.try(v.node, "CONFIG", "SET", "tracking-max-lag", maxLag.String())
+	sentries := a.clients.PostSentries(g.endpoint(v.node), a.newKey(g, "sentry"))
+
+	a.disturb(others, []*node{v.node}, cut) // its last writes commit without its knowledge
+	a.probe.Send()
+	time.Sleep(2 * stretchMax)
+	a.disturbAround(cut, v.node)
+	a.probe.AwaitWrite(electionLimit)
+	sentries.ChangeKeys(g.endpoint(others[0]))
+	// A log that is small beside the state is kept for absent nodes.
+	_, _ = others[0].call("SET", a.newKey(g, "ballast"), strings.Repeat("x", 64<<10), "PX", "1")
+	time.Sleep(absence)
+	sentries.CheckStaleness()
+	_ = a.try(g.leader(), "RAFT", "SNAPSHOT")
+
+	a.disturbAround(sever, v.node)
+	a.repair()
+	if a.awaitCue(received, time.Second, v.node) != nil && a.oneIn(3) {
+		a.awaitCue(anySync, beat, v.node)
+		a.logf("  crash %v", v.node)
+		crash(a.cluster, v)
+		a.must(sentries.Dismiss()) // a blocked client does not notice a power failure
+		return
+	}
+	a.endOutage()
+	transfer(a.cluster, v) // a new term makes the node repeat the writes that it takes for lost
+	a.must(sentries.Finish())
+}
+
+// checkSentries changes keys under sentries in a calm cluster, where the nodes and the keys may be in any shards.
+func (c *cluster) checkSentries() {
+	anyNode := func() workload.Node { return pick(c.dice, c.directory.nodes()...) }
+	sentries := c.clients.PostSentries(anyNode(), c.newKey(pick(c.dice, c.groups...), "sentry"))
+	sentries.ChangeKeys(anyNode())
+	c.must(sentries.Finish())
+	sentries = c.clients.PostDatabaseSentry(anyNode(), c.newKey(c.home(), "flushed"))
+	sentries.ChangeKeys(anyNode())
+	c.must(sentries.Finish())
+}
+
+// failSync requires a node to exit, since nobody knows what a failed sync has left on the disk.
+func failSync(a *ambush) {
+	n := a.victim.node
+	n.Machine().Disk().FailSync()
+	a.await(func() error {
+		a.probe.Send()
+		if n.Running() {
+			return fmt.Errorf("%v runs on after a failed sync", n)
+		}
+		return nil
+	})
+	a.launch(n)
+}
+
+// blackOutElection leaves nothing of a term but its votes. If those are lost too, checkElections finds the term again.
+func blackOutElection(c *cluster, v victim) {
+	c.blackOutAfter(func() {
+		c.stretch(v.group)
+		c.transferUntil(elected, v)
+	})
+}
+
+// checkElections checks that no term was won twice.
+func (c *cluster) checkElections() {
+	for _, g := range c.groups {
+		var terms []string
+		for _, n := range g.nodes {
+			for _, match := range elected.FindAllStringSubmatch(n.Output(), -1) {
+				if slices.Contains(terms, match[1]) {
+					c.must(fmt.Errorf("term %s of shard %d was won twice, once by %v", match[1], g.shard, n))
+				}
+				terms = append(terms, match[1])
+			}
+		}
+	}
+}
+
+// blackOutSync cuts the power as soon as a command has promised that a write is synced.
+func blackOutSync(c *cluster, _ victim) {
+	g := c.home()
+	n := pick(c.dice, g.nodes...)
+	key := c.newKey(g, "synced")
+	barrier := pick(c.dice, "WAIT 0 0", "WAITAOF 0 0 0", "CONFIG SET appendfsync always")
+	var err error
+	c.blackOutAfter(func() {
+		c.stretch(g)
+		err = n.callAll("SET "+key+" kept", barrier)
+		c.logf("  %s at %v: error %v", barrier, n, err)
+	})
+	c.insist(g, "CONFIG", "SET", "appendfsync", "everysec")
+	if value, readErr := n.call("GET", key); err == nil && readErr == nil && value != "kept" {
+		c.must(fmt.Errorf("a write was lost after %s", barrier))
+	}
+}
+
+// callAll runs commands on one connection until one fails.
+func (n *node) callAll(commands ...string) error {
+	conn, err := n.dial()
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	for _, command := range commands {
+		if _, err := conn.Do(strings.Fields(command)...); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,174 @@
+package workload
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+)
+
+// lagSlack is the interval at which a node compares its lag with tracking-max-lag, plus the delay of a push.
+const lagSlack = 25 * time.Millisecond
+
+// commands splits a text into commands at semicolons, and replaces each @ with the sentry's key.
+func (s *sentry) commands(text string) (commands [][]string) {
+	for line := range strings.SplitSeq(strings.ReplaceAll(text, "@", s.key), ";") {
+		commands = append(commands, strings.Fields(line))
+	}
+	return commands
+}
+
+// anyChange returns one of the ways to modify or remove a string.
+func (s *sentry) anyChange() [][]string {
+	return s.commands(pick(s.random, "SET @ new", "APPEND @ new", "DEL @", "PEXPIRE @ 1", "RENAME @ @other",
+		"SET @other new; RENAME @other @", "MULTI; DEL @; SET @ old; EXEC", "EVAL redis.call('DEL',KEYS[1]) 1 @"))
+}
+
+func (s *sentry) block() {
+	kind := pick(s.random, []struct{ setup, wait, change string }{
+		{"DEL @", "BRPOP @other @ 0", "LPUSH @ job"},
+		{"RPUSH @other job", "BLMPOP 0 1 @ LEFT", "RENAME @other @"},
+		{"RPUSH @other job", "BLMOVE @ @taken LEFT LEFT 0", "LMOVE @other @ LEFT LEFT"},
+		{"DEL @", "BZPOPMIN @ 0", "EVAL redis.call('ZADD',KEYS[1],1,'job') 1 @"},
+		{"XADD @ 1 old 1", "XREAD BLOCK 0 STREAMS @ 1", "XADD @ 2 job 1"},
+		{"XGROUP CREATE @ all 0 MKSTREAM", "XREADGROUP GROUP all one BLOCK 0 STREAMS @ >", "XADD @ 2 job 1"},
+	}...)
+	if s.prepare(s.commands(kind.setup)...) {
+		s.change = s.commands(kind.change)
+		s.wait(kind.wait)
+	}
+}
+
+// wait begins a blocking call, which must return a job.
+func (s *sentry) wait(text string) {
+	answer := make(chan *call, 1)
+	go func() { answer <- s.send(sendOptions{blocks: time.Hour}, s.commands(text)...)[0] }()
+	s.afterwards = func() {
+		select {
+		case k := <-answer:
+			s.require(!k.done() || strings.Contains(k.reply.String(), "job"), "want the job", k, s.changed)
+		case <-time.After(sentryLimit):
+			s.fail("a worker was not woken from " + text)
+		}
+	}
+}
+
+func (s *sentry) watchAbsent() {
+	change := pick(s.random, "SET @ new; DEL @", "MULTI; SET @ new; DEL @; EXEC", "SET @ new PX 1")
+	s.watch("WATCH @", s.commands(change))
+}
+
+func (s *sentry) watchPresent() { s.watch("SET @ old; WATCH @unchanged @", s.anyChange()) }
+
+func (s *sentry) watch(setup string, change [][]string) {
+	if !s.prepare(s.commands(setup)...) {
+		return
+	}
+	s.change = change
+	s.afterwards = func() {
+		if s.oneIn(3) && !s.do("WATCH", s.key).done() { // which must not forget the change
+			return
+		}
+		k := s.exec(s.commands(pick(s.random, "GET @", "DEL @unchanged", "SET @ mine"))...)
+		if k.done() && !k.reply.null() {
+			s.fail("WATCH missed a write")
+		}
+	}
+}
+
+func (s *sentry) track() {
+	mode := pick(s.random,
+		"", "NOLOOP", "OPTOUT", "OPTIN; CLIENT CACHING YES", "BCAST PREFIX @", "BCAST PREFIX @ NOLOOP")
+	read := pick(s.random, "GET @", "MGET @unchanged @", "MULTI; GET @; EXEC", "EVAL_RO redis.call('GET',KEYS[1]) 1 @")
+	if strings.Contains(mode, "NOLOOP") {
+		read += "; SET @ mine"
+	}
+	s.conn.onPush = s.noteInvalidation
+	setup := s.pipeline(s.commands("CONFIG GET tracking-max-lag; HELLO 3; SET @ old")...)
+	if !allDone(setup) || !s.prepare(s.commands("CLIENT TRACKING ON "+mode+";"+read)...) {
+		return
+	}
+	maxLag, err := time.ParseDuration(setup[0].reply.at(1).text)
+	s.require(err == nil, "want a duration", setup[0])
+	s.change = s.anyChange()
+	s.whileCutOff = func() {
+		due := !mayBeRouted(s.changed, s.key) && time.Since(s.changed.end.at) > maxLag+lagSlack
+		if due && s.do("PING").done() && !s.notified {
+			s.fail("a cache has outlived tracking-max-lag")
+		}
+	}
+	s.afterwards = func() { s.awaitPush("a cached key was not invalidated") }
+}
+
+func (s *sentry) noteInvalidation(push *call) {
+	keys := last(push.reply.elems, 1)[0]
+	s.notified = s.notified || keys.null() || slices.Contains(keys.texts(), s.key)
+}
+
+// redirect receives the invalidations of a second connection.
+func (s *sentry) redirect() {
+	s.conn.onPush = s.noteInvalidation
+	setup := s.pipeline(s.commands("SET @ old; CLIENT ID; SUBSCRIBE __redis__:invalidate")...)
+	reader := newClient(s.env, s.record, "reader", s.index)
+	if !allDone(setup) || !reader.connectTo(s.node) {
+		return
+	}
+	reader.conn.onPush = func(*call) {} // tracking-redir-broken
+	if allDone(reader.pipeline(s.commands("CLIENT TRACKING ON REDIRECT " + setup[1].reply.text + "; GET @")...)) {
+		s.change = s.anyChange()
+		s.afterwards = func() {
+			if reader.do("PING").done() {
+				s.awaitPush("a cached key was not invalidated")
+			}
+		}
+	}
+}
+
+// guardDatabase uses two databases that no workload touches.
+func (s *sentry) guardDatabase() {
+	if !s.prepare(s.commands("SELECT 15; RPUSH @ job; SELECT 14")...) {
+		return
+	}
+	change := "SWAPDB 14 15"
+	if s.oneIn(3) {
+		s.wait("BLPOP @ 0")
+	} else {
+		pick(s.random, s.track, s.watchPresent)()
+		change = pick(s.random, change, "SELECT 14; FLUSHDB")
+	}
+	s.change = s.commands(change)
+}
+
+func (s *sentry) subscribe() {
+	s.conn.onPush = func(*call) { s.notified = true }
+	if s.do("SUBSCRIBE", s.key).done() {
+		s.change = s.commands("MULTI; SET published @; PUBLISH @ news; EXEC")
+		s.afterwards = func() { s.awaitPush("a connected subscriber has missed messages") }
+	}
+}
+
+// readLocally lowers max-staleness for one read, because few outages last as long as the default.
+func (s *sentry) readLocally() {
+	if !s.do("READONLY").done() {
+		return
+	}
+	s.change = s.commands("SET @ new")
+	s.whileCutOff = func() {
+		const bounded = "CONFIG SET max-staleness %v; GET @; CONFIG SET max-staleness %v"
+		age := time.Since(s.changed.end.at).Truncate(time.Millisecond)
+		calls := s.pipeline(s.commands(fmt.Sprintf(bounded, age, maxStaleness))...)
+		if allDone(calls) && calls[1].reply.null() {
+			s.fail("a local read has exceeded max-staleness")
+		}
+	}
+}
+
+func (s *sentry) holdPermission() {
+	if s.node.Shard != homeShard || strings.HasPrefix(s.key, SpreadPrefix) { // users reach other shards later
+		return
+	}
+	if s.prepare(s.commands("ACL SETUSER @ on >password ~* +get +set")...) && s.do("AUTH", s.key, "password").done() {
+		s.change = s.commands("ACL SETUSER @ resetkeys")
+		s.afterwards = func() { s.provoke("NOPERM", s.commands(pick(s.random, "GET @", "SET @ mine"))[0]...) }
+	}
+}
