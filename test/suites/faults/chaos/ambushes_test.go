@@ -2,7 +2,6 @@ package chaos
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -22,18 +21,30 @@ const (
 
 // ambushes line up events that rarely coincide by chance. Each begins and ends with a healthy cluster.
 var ambushes = []event{
-	{name: "cut off a leader as it hands over", weight: 2, run: probed(cutHandover), applies: isRedundant},
+	{name: "cut off a leader as it hands over", weight: 3, run: probed(cutHandover), applies: isRedundant},
 	{name: "fail a leader as it commits", weight: 4, run: probed(failCommit)},
 	{name: "fail the pivot of two majorities", weight: 4, run: probed(failPivot), applies: isRedundant},
-	{name: "leave a node behind", weight: 5, run: probed(leaveBehind), applies: isRedundant},
+	{name: "leave a node behind", weight: 12, run: probed(leaveBehind), applies: truncatesLog},
 	{name: "fail a sync", weight: 1, run: probed(failSync), applies: isHome},
-	{name: "blackout after an election", weight: 1, run: blackOutElection, applies: isRedundant},
-	{name: "blackout after a forced sync", weight: 6, run: blackOutSync, applies: defersSyncs},
-	{name: "blackout", weight: 3, run: blackout, applies: defersSyncs},
+	{name: "blackout after an election", weight: 2, run: blackOutElection, applies: isRedundant},
+	{name: "blackout after a forced sync", weight: 5, run: blackOutSync, applies: defersSyncs},
+	{name: "blackout", weight: 2, run: blackout, applies: defersSyncs},
 }
 
 func isHome(c *cluster, v victim) bool      { return v.group == c.home() }
 func defersSyncs(c *cluster, v victim) bool { return !syncsAlways(c, v) }
+
+// truncatesLog reports whether a majority can move on without an absent node. An archive would retain the log.
+func truncatesLog(c *cluster, v victim) bool { return isRedundant(c, v) && !hasArchive(c, v) }
+
+// rounds divides a seed's time between episodes and ambushes. An ambush tests one group, so other shards only add to
+// its cost.
+func (c *cluster) rounds() (episodeCount, ambushCount uint64) {
+	if len(c.groups) == 1 && len(c.home().voters()) > 1 {
+		return episodes - 1, 3
+	}
+	return episodes, 1
+}
 
 func (c *cluster) runAmbush() {
 	c.settle()
@@ -65,6 +76,9 @@ func probed(run func(*ambush)) func(*cluster, victim) {
 		a.probe = c.clients.StartProbe(nodes, c.newKey(g, "probe"))
 		c.logf("  %v leads", a.leader)
 		c.stretch(g)
+		if c.oneIn(3) { // the followers then acknowledge writes that the leader has yet to apply
+			a.leader.Machine().Disk().Slow(3 * stretchMax)
+		}
 		for range 3 {
 			a.probe.AwaitWrite(electionLimit)
 		}
@@ -220,60 +234,4 @@ func failSync(a *ambush) {
 		return nil
 	})
 	a.launch(n)
-}
-
-// blackOutElection leaves nothing of a term but its votes. If those are lost too, checkElections finds the term again.
-func blackOutElection(c *cluster, v victim) {
-	c.blackOutAfter(func() {
-		c.stretch(v.group)
-		c.transferUntil(elected, v)
-	})
-}
-
-// checkElections checks that no term was won twice.
-func (c *cluster) checkElections() {
-	for _, g := range c.groups {
-		var terms []string
-		for _, n := range g.nodes {
-			for _, match := range elected.FindAllStringSubmatch(n.Output(), -1) {
-				if slices.Contains(terms, match[1]) {
-					c.must(fmt.Errorf("term %s of shard %d was won twice, once by %v", match[1], g.shard, n))
-				}
-				terms = append(terms, match[1])
-			}
-		}
-	}
-}
-
-// blackOutSync cuts the power as soon as a command has promised that a write is synced.
-func blackOutSync(c *cluster, _ victim) {
-	g := c.home()
-	n := pick(c.dice, g.nodes...)
-	key := c.newKey(g, "synced")
-	barrier := pick(c.dice, "WAIT 0 0", "WAITAOF 0 0 0", "CONFIG SET appendfsync always")
-	var err error
-	c.blackOutAfter(func() {
-		c.stretch(g)
-		err = n.callAll("SET "+key+" kept", barrier)
-		c.logf("  %s at %v: error %v", barrier, n, err)
-	})
-	c.insist(g, "CONFIG", "SET", "appendfsync", "everysec")
-	if value, readErr := n.call("GET", key); err == nil && readErr == nil && value != "kept" {
-		c.must(fmt.Errorf("a write was lost after %s", barrier))
-	}
-}
-
-// callAll runs commands on one connection until one fails.
-func (n *node) callAll(commands ...string) error {
-	conn, err := n.dial()
-	if err != nil {
-		return err
-	}
-	defer conn.Close()
-	for _, command := range commands {
-		if _, err := conn.Do(strings.Fields(command)...); err != nil {
-			return err
-		}
-	}
-	return nil
 }

@@ -32,10 +32,8 @@ var (
 )
 
 const (
-	// episodes is the number of times that a seed disturbs its cluster.
+	// episodes is the most times that a seed disturbs its cluster at random.
 	episodes = 4
-	// ambushCount is the number of ambushes that follow them.
-	ambushCount = 3
 	// calmTime is how long clients must see no error at all, before the first fault and after the last.
 	calmTime = time.Second
 )
@@ -80,16 +78,18 @@ func runFaults(c *cluster) {
 	clients.ExpectCalm(calmTime)
 	c.checkSentries()
 	if len(c.groups) > 1 {
-		c.checkIsolation()
 		if seed%3 == 1 { // at multiples of three, no cache shard may publish
 			c.checkGap()
+		} else {
+			c.checkIsolation()
 		}
 	}
-	for i := range uint64(episodes) {
+	episodeCount, ambushCount := c.rounds()
+	for i := range episodeCount {
 		c.dice = newDice(seed, i+1) // the course of one episode does not change the choices of the next
 		c.runEpisode()
 	}
-	for i := range uint64(ambushCount) {
+	for i := range ambushCount {
 		c.dice = newDice(seed, episodes+3+i)
 		c.runAmbush()
 	}

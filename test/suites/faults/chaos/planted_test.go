@@ -14,7 +14,7 @@ import (
 // plantedSeeds take about five minutes on one core.
 const plantedSeeds = 250
 
-// plantedBugs are mistakes of one line in the server, the router, the starter, the health model and the halt.
+// plantedBugs are mistakes of one line in Raft, the server, the router, the starter, the health model and the halt.
 var plantedBugs = []struct {
 	mutant  mutant.Mutant
 	symptom string // matches the failures that the bug explains
@@ -28,7 +28,7 @@ var plantedBugs = []struct {
 	{
 		mutant: mutant.New("watch-absent", "WATCH notices a key that has come and gone",
 			mutant.Replace("server/multi.go", "t.WatchedAppeared()", "OLD && !MUTANT")),
-		symptom: `WATCH missed the creation of a key`,
+		symptom: `WATCH missed`,
 	},
 	{
 		mutant: mutant.New("handback-cache", "a relayed client drops its cache when it returns to its node",
@@ -96,6 +96,65 @@ var plantedBugs = []struct {
 		symptom: `does not serve after`,
 	},
 	{
+		mutant: mutant.New("loop-halt", "an event loop serves no lease read during a halt",
+			mutant.Replace("internal/node/request/executor.go", `e.group.Corrupt() != "" || e.isHalted(req)`,
+				"OLD && !MUTANT")),
+		symptom: `during a halt`,
+		test:    "TestLosses",
+	},
+	{
+		mutant: mutant.New("transfer-lease", "a leader gives up its lease before a transfer",
+			mutant.Replace("raftnode/transfer.go", "t.lease.revoke(t.state.term)", "if !MUTANT { OLD }")),
+		symptom: staleRead,
+	},
+	{
+		mutant: mutant.New("own-promise", "a lease ends with the shortest promise of its voters",
+			mutant.Replace("raftnode/lease.go", "shortest = min(shortest, peer.length)", "if !MUTANT { OLD }")),
+		symptom: staleRead,
+	},
+	{
+		mutant: mutant.New("loop-unapplied", "a lease read in an event loop waits for the applier",
+			mutant.Replace("raftnode/read.go", "soon = g.index.applied() < index",
+				"if MUTANT { return true, false }; OLD")),
+		symptom: staleRead,
+	},
+	{
+		mutant: mutant.New("early-index", "a read index does not answer later requests",
+			mutant.Replace("raftnode/read.go", "for _, round := range r.asked[:answered] {",
+				"if MUTANT && answered > 0 { answered = len(r.asked) }; OLD")),
+		symptom: staleRead,
+	},
+	{
+		mutant: mutant.New("lost-tail", "a node that may have lost its last entries does not vote",
+			mutant.Replace("raftnode/losttail.go", "return t.log.Incomplete() == 0", "OLD || MUTANT")),
+		symptom: `entries that this node has executed|acknowledged and lost|wrong count`,
+	},
+	{
+		mutant: mutant.New("wait-early", "WAIT returns after the sync",
+			mutant.Replace("raftnode/appender.go", "return g.index.lastBarrier() > before", "OLD || MUTANT")),
+		symptom: `a write was lost after`,
+	},
+	{
+		mutant: mutant.New("snapshot-blocked", "a snapshot wakes blocked clients",
+			mutant.Replace("server/effects.go", "e.queues.Skipped()", "if !MUTANT { OLD }")),
+		symptom: `a worker was not woken`,
+	},
+	{
+		mutant: mutant.New("snapshot-watch", "a snapshot may hide a key that has come and gone",
+			mutant.Replace("server/effects.go", "e.absentKeys.Skipped()", "if !MUTANT { OLD }")),
+		symptom: `WATCH missed`,
+	},
+	{
+		mutant: mutant.New("local-stale", "a local read fails beyond max-staleness",
+			mutant.Replace("internal/node/request/reader.go", "r.freshness.TooStale(freshAt)", "OLD && !MUTANT")),
+		symptom: `exceeded max-staleness`,
+	},
+	{
+		mutant: mutant.New("unlogged-expiry", "a read logs the time before it reports an expiry",
+			mutant.Replace("internal/node/request/reader.go", "err != nil || !expired", "OLD || MUTANT")),
+		symptom: `an expired key has returned`,
+	},
+	{
 		mutant: mutant.New("mute-witness", "a member reports its last write",
 			mutant.Replace("raftnode/timeline.go", "w.Index > o.lastWrite.Index", "OLD && !MUTANT")),
 		symptom: `writes without consent`,
@@ -117,7 +176,10 @@ var plantedBugs = []struct {
 	},
 }
 
-const staleCache = `tracked:\S+ is wrong, or stale|did not invalidate its cache`
+const (
+	staleCache = `tracked:\S+ is wrong, or stale|did not invalidate its cache|was not invalidated`
+	staleRead  = `the counter went back|not linearizable|is wrong, or stale|missed a transfer`
+)
 
 func plantedMutants() (mutants []mutant.Mutant) {
 	for _, bug := range plantedBugs {

@@ -3,12 +3,13 @@ package workload
 import (
 	"context"
 	"slices"
+	"strconv"
 	"sync"
 	"time"
 )
 
-// probeReaders at each node leave one free to read while the others wait for a leader.
-const probeReaders = 3
+// probeReaders at each node leave one free to read while the other waits for a leader.
+const probeReaders = 2
 
 // Probe is a counter with clients at each node of a shard. They act on demand instead of in bursts, and every
 // acknowledgement sets off a read at every node, so they notice a state that is stale for only a moment.
@@ -29,32 +30,31 @@ func (s *Set) StartProbe(nodes []Node, key string) *Probe {
 	p := &Probe{record: record{name: "probe", seed: s.random.Uint64()}, key: key, acks: make(chan *call)}
 	p.env, p.cancel = s.env.branch()
 	var connecting sync.WaitGroup
-	for i, node := range nodes {
-		writer, readers := make(chan struct{}), make(chan struct{})
-		p.writers = append(p.writers, writer)
-		p.readers = append(p.readers, readers)
-		for j := range probeReaders + 1 {
-			c := newClient(p.env, &p.record, node.Addr, i*(probeReaders+1)+j)
-			wake, step := readers, p.readAnyWay
-			looped := i == 0 && j == 1
-			if j == 0 {
-				wake, step = writer, p.write
-			} else if looped {
-				step = p.read
-			}
+	clients := 0
+	start := func(count int, node Node, r role) chan struct{} {
+		wake := make(chan struct{})
+		for range count {
+			clients++
+			c := newClient(p.env, &p.record, strconv.Itoa(clients), clients)
+			c.role = r
 			connecting.Go(func() {
-				if c.connectTo(node) && looped {
-					c.enterLoop(key)
-				}
-				p.running.Go(func() { p.serve(c, wake, step) })
+				c.connectTo(node)
+				p.running.Go(func() { p.serve(c, wake) })
 			})
 		}
+		return wake
 	}
+	for _, node := range nodes {
+		p.writers = append(p.writers, start(1, node, role{step: p.write}))
+		p.readers = append(p.readers, start(probeReaders, node, role{step: p.readAnyWay}))
+	}
+	looped := role{step: p.read, greet: func(c *client) bool { return c.enterLoop(key) }}
+	p.readers = append(p.readers, start(1, nodes[0], looped))
 	connecting.Wait()
 	return p
 }
 
-func (p *Probe) serve(c *client, wake <-chan struct{}, step func(*client)) {
+func (p *Probe) serve(c *client, wake <-chan struct{}) {
 	defer c.disconnect()
 	for {
 		select {
@@ -63,7 +63,8 @@ func (p *Probe) serve(c *client, wake <-chan struct{}, step func(*client)) {
 		case <-wake:
 		}
 		if c.conn != nil || c.connectTo(c.node) {
-			step(c)
+			c.conn.Timeout = patience // a node does not repeat the writes of a client that has left
+			c.role.step(c)
 		}
 	}
 }
