@@ -37,7 +37,9 @@ func blackOutSync(c *cluster, _ victim) {
 	barrier := pick(c.dice, "WAIT 0 0", "WAITAOF 0 0 0", "CONFIG SET appendfsync always")
 	var err error
 	c.blackOutAfter(func() {
-		c.stretch(g)
+		for _, member := range g.nodes { // a sync must take longer than a reply that does not wait for it
+			member.Machine().Disk().Slow(beat / 2)
+		}
 		err = n.callAll("SET "+key+" kept", barrier)
 		c.logf("  %s at %v: error %v", barrier, n, err)
 	})
