@@ -26,6 +26,9 @@ type Machine interface {
 	Start(Invocation) Run
 	// CutPower ends all processes without notice to their peers, and drops some of what they have not synced.
 	CutPower()
+	// Observe makes the processes call observe after each line of output, and with "sync " and a path before each
+	// sync. It must not block. nil ends the calls.
+	Observe(observe func(step string))
 	// SkewClock sets how far the time of day is ahead.
 	SkewClock(time.Duration)
 	// SetArchiveDown makes the machine's calls to its archive fail, or succeed again.
@@ -34,9 +37,6 @@ type Machine interface {
 	SetEventLoops(on bool)
 	// SetSizes sets the internal sizes of the processes that start from now on.
 	SetSizes(sizes.Overrides)
-	// Observe makes the processes call observe after each line of output, and with "sync " and a path before each
-	// sync. It must not block. nil ends the calls.
-	Observe(observe func(step string))
 	// Descriptors describes the connections and files that the running processes have open.
 	Descriptors() (conns, files []string)
 	Host() *simnet.Host

@@ -50,17 +50,6 @@ func (m *machine) SetSizes(s sizes.Overrides) {
 	m.sizes = s
 }
 
-func (m *machine) Observe(observe func(step string)) {
-	m.observer.Store(&observe)
-	m.disk.ObserveSyncs(func(name string) { m.announce("sync " + name) })
-}
-
-func (m *machine) announce(step string) {
-	if observe := m.observer.Load(); observe != nil && *observe != nil {
-		(*observe)(step)
-	}
-}
-
 func (m *machine) Start(in nodetest.Invocation) nodetest.Run {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -177,4 +166,15 @@ func (m *machine) Descriptors() (conns, files []string) {
 		files = append(files, p.files.OpenFiles()...)
 	}
 	return conns, files
+}
+
+func (m *machine) Observe(observe func(step string)) {
+	m.observer.Store(&observe)
+	m.disk.ObserveSyncs(func(name string) { m.announce("sync " + name) })
+}
+
+func (m *machine) announce(step string) {
+	if observe := m.observer.Load(); observe != nil && *observe != nil {
+		(*observe)(step)
+	}
 }

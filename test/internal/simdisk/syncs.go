@@ -16,7 +16,8 @@ type syncHooks struct {
 // the call, so the power may fail at that point.
 func (d *Disk) ObserveSyncs(observe func(name string)) { d.hooks.observer.Store(&observe) }
 
-// FailSync makes the next sync of a write-ahead log fail with EIO. As on Linux, a second attempt succeeds.
+// FailSync makes the next sync of a write-ahead log fail with EIO. As on Linux, a second attempt succeeds. It spares
+// the sync that closes a log, whose failure Pebble turns into a fatal error of the whole Go process.
 func (d *Disk) FailSync() { d.hooks.failNext.Store(true) }
 
 func (f *file) beforeSync() error {
@@ -26,7 +27,7 @@ func (f *file) beforeSync() error {
 	default:
 	}
 	hooks := &f.mount.disk.hooks
-	if f.isWAL && hooks.failNext.Swap(false) {
+	if f.isWAL && hooks.failNext.Load() && !isClosingWAL() && hooks.failNext.Swap(false) {
 		return &os.PathError{Op: "sync", Path: f.name, Err: syscall.EIO}
 	}
 	if observe := hooks.observer.Load(); observe != nil {

@@ -28,7 +28,7 @@ var ambushes = []event{
 	{name: "fail a sync", weight: 1, run: probed(failSync), applies: isHome},
 	{name: "blackout after an election", weight: 2, run: blackOutElection, applies: isRedundant},
 	{name: "blackout after a forced sync", weight: 5, run: blackOutSync, applies: defersSyncs},
-	{name: "blackout", weight: 2, run: blackout, applies: defersSyncs},
+	{name: "blackout", weight: 5, run: blackout, applies: defersSyncs},
 }
 
 func isHome(c *cluster, v victim) bool      { return v.group == c.home() }

@@ -21,7 +21,7 @@ func (s *sentry) commands(text string) (commands [][]string) {
 // anyChange returns one of the ways to modify or remove a string.
 func (s *sentry) anyChange() [][]string {
 	return s.commands(pick(s.random, "SET @ new", "APPEND @ new", "DEL @", "PEXPIRE @ 1", "RENAME @ @other",
-		"SET @other new; RENAME @other @", "MULTI; DEL @; SET @ old; EXEC", "EVAL redis.call('DEL',KEYS[1]) 1 @"))
+		"SET @other new; RENAME @other @", "MULTI; DEL @; SET @ new; EXEC", "EVAL redis.call('DEL',KEYS[1]) 1 @"))
 }
 
 func (s *sentry) block() {
@@ -92,8 +92,15 @@ func (s *sentry) track() {
 	s.require(err == nil, "want a duration", setup[0])
 	s.change = s.anyChange()
 	s.whileCutOff = func() {
-		due := !mayBeRouted(s.changed, s.key) && time.Since(s.changed.end.at) > maxLag+lagSlack
-		if due && s.do("PING").done() && !s.notified {
+		if mayBeRouted(s.changed, s.key) || time.Since(s.changed.end.at) <= maxLag+lagSlack || !s.do("PING").done() {
+			return
+		}
+		if s.notified && !strings.Contains(mode, "OPTIN") { // a local read must not refill the cache
+			s.notified = false
+			calls := s.pipeline(s.commands("READONLY; GET @")...)
+			s.notified = s.notified || !allDone(calls) || calls[1].reply.text != "old"
+		}
+		if s.do("PING").done() && !s.notified {
 			s.fail("a cache has outlived tracking-max-lag")
 		}
 	}
@@ -126,15 +133,15 @@ func (s *sentry) redirect() {
 
 // guardDatabase uses two databases that no workload touches.
 func (s *sentry) guardDatabase() {
-	if !s.prepare(s.commands("SELECT 15; RPUSH @ job; SELECT 14")...) {
+	if !s.prepare(s.commands("SELECT 9; RPUSH @ job; SELECT 8")...) {
 		return
 	}
-	change := "SWAPDB 14 15"
+	change := "SWAPDB 8 9"
 	if s.oneIn(3) {
 		s.wait("BLPOP @ 0")
 	} else {
 		pick(s.random, s.track, s.watchPresent)()
-		change = pick(s.random, change, "SELECT 14; FLUSHDB")
+		change = pick(s.random, change, "SELECT 8; FLUSHDB")
 	}
 	s.change = s.commands(change)
 }
@@ -167,7 +174,7 @@ func (s *sentry) holdPermission() {
 	if s.node.Shard != homeShard || strings.HasPrefix(s.key, SpreadPrefix) { // users reach other shards later
 		return
 	}
-	if s.prepare(s.commands("ACL SETUSER @ on >password ~* +get +set")...) && s.do("AUTH", s.key, "password").done() {
+	if s.prepare(s.commands("ACL SETUSER @ on >password ~* allcommands")...) && s.do("AUTH", s.key, "password").done() {
 		s.change = s.commands("ACL SETUSER @ resetkeys")
 		s.afterwards = func() { s.provoke("NOPERM", s.commands(pick(s.random, "GET @", "SET @ mine"))[0]...) }
 	}
