@@ -49,6 +49,8 @@ type Disk interface {
 	Slow(time.Duration)
 	Hang()
 	Fill(free int64)
+	// SetCapacity makes a directory a volume of the given size.
+	SetCapacity(root string, bytes int64)
 	Repair()
 	Forget()
 }

@@ -22,10 +22,7 @@ import (
 	"time"
 )
 
-const (
-	defaultFreeBytes = 100 << 30
-	totalBytes       = 128 << 30
-)
+const defaultCapacity = 128 << 30
 
 // Disk outlives the processes that mount it. It is safe for concurrent use.
 type Disk struct {
@@ -37,14 +34,14 @@ type Disk struct {
 	attached int // mounts
 	delay    time.Duration
 	repaired chan struct{} // nil unless the disk hangs
-	filled   bool
-	free     int64 // bytes, if filled
+	space    space
 }
 
 // New returns a disk on which all existing files are durable. scratch is a real directory for its private use.
 func New(scratch string, seed uint64) *Disk {
 	return &Disk{
 		scratch: absolute(scratch),
+		space:   space{capacity: defaultCapacity},
 		journal: journal{rand: rand.New(rand.NewPCG(seed, 0)), inodes: map[fileID]*inode{}},
 	}
 }
@@ -54,6 +51,7 @@ func (d *Disk) Mount() *Mount {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.attached++
+	d.space.recount()
 	return &Mount{disk: d, detached: make(chan struct{}), used: treeSet{}, files: map[*file]bool{}}
 }
 
@@ -91,20 +89,12 @@ func (d *Disk) Hang() {
 	}
 }
 
-// Fill sets the free bytes, which then follow the writes and removals of mounts. Growth beyond them gets ENOSPC.
-func (d *Disk) Fill(free int64) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.filled = true
-	d.free = max(free, 0)
-}
-
 // Repair ends Slow, Hang and Fill.
 func (d *Disk) Repair() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.delay = 0
-	d.filled = false
+	d.space.ballast = 0
 	if d.repaired != nil {
 		close(d.repaired)
 		d.repaired = nil

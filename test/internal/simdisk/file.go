@@ -60,10 +60,10 @@ func (f *file) writeAt(p []byte, offset int64) (int, error) {
 	d := f.mount.disk
 	size := stat(f.real).Size()
 	growth := max(0, offset+int64(len(p))-size)
-	if d.filled && growth > d.free {
+	if growth > d.space.free() {
 		return 0, &os.PathError{Op: "write", Path: f.name, Err: syscall.ENOSPC}
 	}
-	d.free -= growth
+	d.space.used += growth
 	return d.journal.write(f.inode, p, offset, size)
 }
 

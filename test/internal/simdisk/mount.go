@@ -132,7 +132,7 @@ func (m *Mount) change(from, path string, op func() error) error {
 		return op()
 	}
 	freed, err := m.disk.journal.change(from, path, op)
-	m.disk.free += freed
+	m.disk.space.used -= freed
 	return err
 }
 
@@ -323,11 +323,12 @@ func (m *Mount) GetDiskUsage(path string) (usage vfs.DiskUsage, err error) {
 		if _, err := os.Stat(m.readPath(path)); err != nil {
 			return err
 		}
-		usage.AvailBytes = defaultFreeBytes
-		if m.shadow == nil && m.disk.filled {
-			usage.AvailBytes = uint64(m.disk.free)
+		s := m.disk.space
+		if m.shadow != nil || !s.holds(absolute(path)) {
+			s = space{capacity: defaultCapacity}
 		}
-		usage.TotalBytes = max(totalBytes, usage.AvailBytes)
+		usage.AvailBytes = uint64(s.free())
+		usage.TotalBytes = uint64(max(s.capacity, s.free()))
 		usage.UsedBytes = usage.TotalBytes - usage.AvailBytes
 		return nil
 	})
