@@ -39,7 +39,8 @@ func Open(opts Options) (_ *Log, err error) {
 	}
 	// After a failed sync the kernel may drop the data, and it does not report the error to the next process.
 	syncs := &walSyncs{lost: func() { _ = unsynced.write("") }} // the disk has failed already
-	db, err := openEngine(opts, walFS{FS: tablefs.New(opts.FS), syncs: syncs, kept: kept})
+	walBytes := MemTables * int64(opts.MemTableBytes)
+	db, err := openEngine(opts, walFS{FS: tablefs.New(opts.FS), syncs: syncs, kept: kept, walBytes: walBytes})
 	if err != nil {
 		return nil, fmt.Errorf("open log in %s: %w", opts.Dir, err)
 	}
@@ -52,7 +53,7 @@ func Open(opts Options) (_ *Log, err error) {
 		pieces: pieceWriter{
 			db:          db,
 			kept:        kept,
-			walBytes:    MemTables * int64(opts.MemTableBytes),
+			walBytes:    walBytes,
 			beforeFirst: opts.BeforePieces,
 		},
 		compactAt:  l0Tables * int64(opts.MemTableBytes),

@@ -92,7 +92,7 @@ func (w *pieceWriter) write(b *pebble.Batch, entries []*pb.Entry) ([]walPosition
 // flushIfFull commits the batch if it is full, and rotates the write-ahead log if that is full. Pebble would rotate it
 // only when its memtable is full, which pieces do not fill.
 func (w *pieceWriter) flushIfFull(b *pebble.Batch) error {
-	if b.Len() >= pieceBatchBytes {
+	if int64(b.Len()) >= min(pieceBatchBytes, w.walBytes) {
 		if err := b.Commit(pebble.Sync); err != nil {
 			return err
 		}

@@ -30,8 +30,9 @@ var walZeroes [walFillBytes]byte
 // aside: see keptWALs.
 type walFS struct {
 	vfs.FS
-	syncs *walSyncs
-	kept  *keptWALs
+	syncs    *walSyncs
+	kept     *keptWALs
+	walBytes int64 // see pieceWriter
 }
 
 // walSyncs controls when WALs are synced, and tracks the durable offset of the newest one.
@@ -133,12 +134,19 @@ func (fs walFS) Remove(name string) error {
 	return fs.FS.Remove(name)
 }
 
+// overwrite recycles a file, unless it was written with a larger limit and would waste disk space forever.
 func (fs walFS) overwrite(from, name string, category vfs.DiskWriteCategory) (vfs.File, error) {
-	f, err := fs.FS.ReuseForWrite(from, name, category)
+	info, err := fs.Stat(from)
 	if err != nil {
 		return nil, err
 	}
-	info, err := f.Stat()
+	if info.Size() > 2*(fs.walBytes+pieceBytes) {
+		if err := fs.FS.Remove(from); err != nil {
+			return nil, err
+		}
+		return fs.Create(name, category)
+	}
+	f, err := fs.FS.ReuseForWrite(from, name, category)
 	if err != nil {
 		return nil, err
 	}
