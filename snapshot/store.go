@@ -27,10 +27,12 @@ type Store struct {
 	fs   vfs.FS
 	root string
 
-	mu     sync.Mutex
-	latest ID // zero if there is none
-	held   map[ID]int
-	making bool // the directory tmpName is being written
+	mu           sync.Mutex
+	latest       ID // zero if there is none
+	held         map[ID]int
+	evicted      bool  // the files of latest are gone: see Internal.Evict
+	evictedBytes int64 // their size
+	making       bool  // the directory tmpName is being written
 }
 
 // OpenStore opens the store in root and creates the directory if it is missing. It deletes snapshots that a
@@ -103,6 +105,7 @@ func (s *Store) Create(fill func(dir string) (ID, error)) (ID, error) {
 	}
 	s.mu.Lock()
 	s.latest = id
+	s.evicted = false
 	s.mu.Unlock()
 	if err := failpoint.SnapshotPrune.Err(); err != nil {
 		return ID{}, err
@@ -125,7 +128,17 @@ func (s *Store) removeSuperseded(id ID) (done bool) {
 
 // Size returns the size of a snapshot's files, or 0 after an error. Files that it shares with the live state
 // count in full.
-func (s *Store) Size(id ID) (bytes int64) {
+func (s *Store) Size(id ID) int64 {
+	bytes := s.fileBytes(id)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.evicted && id == s.latest {
+		return s.evictedBytes
+	}
+	return bytes
+}
+
+func (s *Store) fileBytes(id ID) (bytes int64) {
 	names, err := s.fs.List(s.dir(id))
 	if err != nil {
 		return 0
@@ -144,10 +157,32 @@ func (s *Store) Size(id ID) (bytes int64) {
 func (s *Store) Hold() (id ID, dir string, release func(), ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.latest == (ID{}) {
+	if s.latest == (ID{}) || s.evicted {
 		return ID{}, "", nil, false
 	}
 	return s.latest, s.dir(s.latest), s.keep(s.latest), true
+}
+
+// Internal provides the Store methods reserved for Redoubt's own packages. It may change in any release.
+type Internal struct{ store *Store }
+
+// Internal returns the methods that are not part of the API.
+func (s *Store) Internal() Internal { return Internal{store: s} }
+
+// Evict removes the files of the newest snapshot once it has no readers. Latest and Size still describe it, but Hold
+// fails until the next snapshot.
+func (i Internal) Evict() {
+	s := i.store
+	id, _, release, ok := s.Hold()
+	if !ok {
+		return
+	}
+	defer release()
+	bytes := s.fileBytes(id)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.evicted = id == s.latest
+	s.evictedBytes = bytes
 }
 
 // keep prevents a snapshot from being deleted until release is called. The caller holds the lock.
@@ -183,7 +218,7 @@ func (s *Store) prune() error {
 	}
 	for _, name := range names {
 		id, ok := parseName(name)
-		if ok && (id == s.latest || s.held[id] > 0) || name == tmpName && s.making {
+		if ok && (id == s.latest && !s.evicted || s.held[id] > 0) || name == tmpName && s.making {
 			continue
 		}
 		if err := s.fs.RemoveAll(s.fs.PathJoin(s.root, name)); err != nil {
