@@ -20,6 +20,7 @@ import (
 	"redoubt/fsm/internal/randomkey"
 	"redoubt/fsm/internal/store"
 	"redoubt/internal/redis/resp"
+	"redoubt/internal/storage/engine"
 	"redoubt/internal/system/sizes"
 )
 
@@ -278,6 +279,7 @@ func (m *Machine) Internal() interface {
 	TakeReads(sampling bool) (samples []byte)
 	CountReads(samples []byte)
 	Tick(freeBytes int64)
+	Work() engine.Work
 } {
 	return struct {
 		*cache.Cache

@@ -282,7 +282,8 @@ func (s *Store) Identify(space uint32, hash uint64) (key []byte, info layout.Row
 // A small buffer is committed as one batch, and a large one is ingested as sstables. Both are atomic. A batch is a
 // second in-memory copy of the buffer and is limited to 4 GB, whereas entries from the first release are unbounded.
 // Ingestion, however, has to sync the sstables first, so when a client is waiting it is only used for greatly oversized
-// buffers.
+// buffers. The same holds while disk space is tight: an ingested table may land right above the last level, where its
+// compaction would rewrite a whole column at once.
 const (
 	// backgroundIngestBytes is the size from which a buffer is ingested if no client waits for it.
 	backgroundIngestBytes = 4 << 20
@@ -299,6 +300,8 @@ type engineWriter struct {
 	bufferBytes int64
 	ingestBytes int64 // see sizes.Overrides.Ingest
 	writes      atomic.Uint64
+	tight       *atomic.Bool // see compactionPacer
+	inMemTables atomic.Int64 // roughly the bytes committed since the last flush
 
 	mu       sync.Mutex
 	throttle *throttle
@@ -310,7 +313,7 @@ func (w *engineWriter) ingests(b *buffer, urgent bool) bool {
 	threshold := min(max(w.bufferBytes+w.bufferBytes/2, ingestBytesMin), ingestBytesMax)
 	if !b.splitsLongRows() {
 		threshold = ingestBytesMax
-	} else if !urgent {
+	} else if !urgent && !w.tight.Load() {
 		threshold = backgroundIngestBytes
 	}
 	return b.Bytes() >= cmp.Or(w.ingestBytes, threshold)
@@ -354,6 +357,7 @@ func (w *engineWriter) commitBatch(b *buffer) error {
 	if err := errors.Join(b.WriteBatch(batch, w.target(b)), w.writeMeta(batch, &b.state)); err != nil {
 		return err
 	}
+	w.inMemTables.Add(int64(batch.Len()))
 	return batch.Commit(pebble.NoSync)
 }
 
@@ -407,6 +411,7 @@ type throttle struct {
 	flushing   <-chan struct{} // closed when that flush has ended; nil if none is running
 	sublevels  int32           // the limit for level 0
 	compacted  chan struct{}   // signaled when level 0 may have shrunk
+	starved    atomic.Bool     // a compaction has lacked disk space since level 0 was last compacted
 	events     pebble.EventListener
 	failure    *failure
 }
@@ -434,7 +439,14 @@ func newThrottle(o Options, f *failure) *throttle {
 	return t
 }
 
-func (t *throttle) compactionEnded(pebble.CompactionInfo) { await.Notify(t.compacted) }
+func (t *throttle) compactionEnded(info pebble.CompactionInfo) {
+	if errors.Is(info.Err, engine.ErrNoRoom) {
+		t.starved.Store(true)
+	} else if len(info.Input) > 0 && info.Input[0].Level == 0 && info.Output.Level > 0 {
+		t.starved.Store(false)
+	}
+	await.Notify(t.compacted)
+}
 
 // admit waits until the engine can take more bytes, or the store has failed.
 func (t *throttle) admit(db throttledEngine, bytes int64) error {
@@ -447,7 +459,8 @@ func (t *throttle) admit(db throttledEngine, bytes int64) error {
 		}
 		t.flushing = nil
 	}
-	for db.Metrics().Levels[0].Sublevels >= t.sublevels {
+	// A stall without disk space would also hold up the deletions that can free some.
+	for !t.starved.Load() && db.Metrics().Levels[0].Sublevels >= t.sublevels {
 		if err := t.stall(t.compacted, "level 0 has too many tables"); err != nil {
 			return err
 		}

@@ -1,12 +1,18 @@
 package store
 
 import (
+	"bytes"
+	"cmp"
 	"context"
+	"errors"
+	"slices"
 	"sync/atomic"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 
 	"redoubt/fsm/internal/layout"
+	"redoubt/internal/storage/engine"
 	"redoubt/internal/system/await"
 )
 
@@ -23,6 +29,8 @@ const (
 	// debtMax caps the past compaction work that reads must outweigh before triggering more, since the read load may
 	// have only just started.
 	debtMax = 64 << 20
+	// The backoff after a compaction has run out of disk space.
+	retryMin, retryMax = 50 * time.Millisecond, 3 * time.Second
 )
 
 // A compactionPacer is a pebble.CompactionScheduler that delays compactions under heavy write load.
@@ -38,13 +46,19 @@ const (
 //   - Reads have lost less time to L0 than compactions have taken.
 //   - No manual compaction is waiting.
 //
-// Nothing is delayed before the first Store.Tick.
+// Nothing is delayed before the first Store.Tick. While disk space is tight, compactions run one at a time, so that they
+// do not compete for it. One that fails with engine.ErrNoRoom is retried after a backoff.
 //
 // Pebble calls the pacer while holding locks that starting a compaction also needs. Those calls therefore only wake a
 // goroutine, which starts all compactions.
 type compactionPacer struct {
-	wake, stop, stopped chan struct{}
-	running, manual     atomic.Int32
+	ctx             context.Context // ends the goroutine
+	stop            context.CancelFunc
+	wake, stopped   chan struct{}
+	running, manual atomic.Int32
+	baseLevelBytes  int64
+	tight           atomic.Bool // little disk space is left above the reserve
+	lackedRoom      atomic.Bool // the last compaction did
 
 	db         atomic.Pointer[pebble.DB] // nil until the first tick
 	ticksLeft  atomic.Int32
@@ -57,11 +71,13 @@ type compactionPacer struct {
 }
 
 func newCompactionPacer() *compactionPacer {
-	return &compactionPacer{wake: make(chan struct{}, 1), stop: make(chan struct{}), stopped: make(chan struct{})}
+	ctx, stop := context.WithCancel(context.Background())
+	return &compactionPacer{ctx: ctx, stop: stop, wake: make(chan struct{}, 1), stopped: make(chan struct{})}
 }
 
 func (p *compactionPacer) tick(db *pebble.DB, dataBytes, freeBytes int64) {
 	p.backlogMax.Store(min(max(dataBytes, backlogBytesMin), backlogBytesMax, freeBytes/freeSpaceShare))
+	p.tight.Store(freeBytes < 2*p.baseLevelBytes)
 	p.db.Store(db)
 	if p.ticksLeft.Load() > 0 {
 		p.ticksLeft.Add(-1)
@@ -76,16 +92,43 @@ func (s *Store) NoteSeek(passed int64) {
 	s.pacer.reads.Add(compactedPerSeek + passed*compactedPerStep/stepsPerMove)
 }
 
-// compactRange compacts a range of engine keys now.
-func (s *Store) compactRange(ctx context.Context, from, to []byte) error {
+// compactRange compacts a range of engine keys now. It proceeds table by table, so that each step needs little disk
+// space and frees some for the next. If a step lacks room all the same, the rest of its column is skipped.
+func (s *Store) compactRange(ctx context.Context, from, to []byte) (skipped error) {
 	s.pacer.manual.Add(1)
 	defer s.pacer.manual.Add(-1)
 	await.Notify(s.pacer.wake)
-	return s.db.Compact(ctx, from, to, false)
+	levels, err := s.db.SSTables(pebble.WithKeyRangeFilter(from, to))
+	if err != nil {
+		return err
+	}
+	ends := [][]byte{to}
+	for _, table := range slices.Concat(levels...) {
+		ends = append(ends, table.Smallest.UserKey)
+	}
+	slices.SortFunc(ends, bytes.Compare)
+	for _, end := range ends {
+		if bytes.Compare(from, end) >= 0 {
+			continue
+		}
+		switch err := cmp.Or(s.db.Compact(ctx, from, end, false), ctx.Err()); {
+		case errors.Is(err, engine.ErrNoRoom):
+			skipped = err
+			from = layout.ColumnEnd(end)
+		case err != nil:
+			return err
+		default:
+			from = end
+		}
+	}
+	return skipped
 }
 
 // allowance returns how many of the compactions requested by Pebble may run.
 func (p *compactionPacer) allowance(wanted int) int {
+	if p.tight.Load() {
+		return 1
+	}
 	db := p.db.Load()
 	if db == nil || p.ticksLeft.Load() == 0 || p.manual.Load() > 0 {
 		return wanted
@@ -108,10 +151,10 @@ func (p *compactionPacer) allowanceUnderLoad(wanted int, m *pebble.Metrics) int 
 	return 0
 }
 
-// spanPolicy is a pebble.SpanPolicyFunc that keeps tables within their columns under load. At other times, it would cut
-// small flushes into many files.
+// spanPolicy is a pebble.SpanPolicyFunc that keeps tables within their columns under load, and while disk space is
+// tight. At other times, it would needlessly cut small flushes into many files.
 func (p *compactionPacer) spanPolicy(start []byte) (_ pebble.SpanPolicy, end []byte, _ error) {
-	if p.ticksLeft.Load() > 0 {
+	if p.ticksLeft.Load() > 0 || p.tight.Load() {
 		end = layout.ColumnEnd(start)
 	}
 	return pebble.SpanPolicy{}, end, nil
@@ -121,11 +164,12 @@ func (p *compactionPacer) spanPolicy(start []byte) (_ pebble.SpanPolicy, end []b
 func (p *compactionPacer) Register(_ int, db pebble.DBForCompaction) {
 	go func() {
 		defer close(p.stopped)
-		for {
-			select {
-			case <-p.stop:
-				return
-			case <-p.wake:
+		var backoff await.Backoff
+		for await.Receive(p.ctx, p.wake) {
+			if !p.lackedRoom.Load() {
+				backoff = await.Backoff{}
+			} else if p.running.Load() > 0 || !await.Sleep(p.ctx, backoff.Next(retryMin, retryMax)) {
+				continue
 			}
 			if int(p.running.Load()) < p.allowance(db.GetAllowedWithoutPermission()) && db.Schedule(p) {
 				p.running.Add(1)
@@ -137,7 +181,7 @@ func (p *compactionPacer) Register(_ int, db pebble.DBForCompaction) {
 
 // Unregister stops the goroutine.
 func (p *compactionPacer) Unregister() {
-	close(p.stop)
+	p.stop()
 	<-p.stopped
 }
 
@@ -168,18 +212,16 @@ const (
 	wastedStepsMin = 50_000
 	// compactedPerStep is roughly how many bytes are compacted in the time of one step.
 	compactedPerStep = 32
-	// compactedMax is the size of the largest range that is compacted. A compaction needs as much disk space again, and
-	// cannot be interrupted: Close waits for it, and so does a snapshot that replaces the state.
+	// compactedMax is the size of the largest range that is compacted. Larger ones are left to Pebble.
 	compactedMax = 512 << 20
 )
 
 // garbageCollector compacts ranges in which obsolete rows slow down iteration.
 type garbageCollector struct {
-	ctx     context.Context // ends when the store is closed, or if it must not compact
-	stop    context.CancelFunc
-	sizeMax uint64       // compactedMax, except in tests
-	wasted  atomic.Int64 // steps; negative after a compaction, until iterations have wasted as much as it has cost
-	running atomic.Bool
+	disabled bool
+	sizeMax  uint64       // compactedMax, except in tests
+	wasted   atomic.Int64 // steps; negative after a compaction, until iterations have wasted as much as it has cost
+	running  atomic.Bool
 }
 
 // NoteIteration records how often an iterator moved and how many stored rows it stepped over. The range must lie within
@@ -188,7 +230,7 @@ func (r *Reader) NoteIteration(within layout.KeyRange, moves, passed int64) {
 	s, g := r.store, &r.store.garbage
 	r.Stats.Steps += passed
 	s.NoteSeek(passed)
-	if passed <= stepsPerMove*moves || g.wasted.Add(passed-moves) < wastedStepsMin || g.ctx.Err() != nil {
+	if passed <= stepsPerMove*moves || g.wasted.Add(passed-moves) < wastedStepsMin || g.disabled {
 		return
 	}
 	if g.running.CompareAndSwap(false, true) {
@@ -214,7 +256,7 @@ func (s *Store) collectGarbage(from, to []byte) {
 	before := s.compactedBytes()
 	// Compact looks for tables before it flushes the memtables, and would leave the flushed table above its last level.
 	if s.flushMemTables() == nil {
-		_ = s.compactRange(g.ctx, from, to)
+		_ = s.compactRange(s.closing, from, to)
 	}
 	// The tables of the range may overlap many others, which were rewritten with them.
 	g.wasted.Store((before - s.compactedBytes()) / compactedPerStep)

@@ -23,6 +23,8 @@ const (
 	// A state of up to ten times baseLevelBytes has two levels below level 0, so that one compaction can pass both.
 	// Pebble limits the size of such a compaction to a multiple of l0TableBytes.
 	baseLevelBytes, l0TableBytes = 256 << 20, 4 << 20
+	// Small memtables scale both sizes down, and with them the disk space that a compaction needs.
+	baseLevelMemTables = 16
 
 	l0Tables         = 8  // in level 0; half of them may overlap before a compaction starts
 	l0StopSublevels  = 32 // this number stops writes until a compaction ends
@@ -34,6 +36,7 @@ const (
 // engineOptions returns Pebble's options for the state: no write-ahead log, bloom filters on whole keys, a
 // fixed format on disk.
 func engineOptions(o Options) *pebble.Options {
+	memTable := cmp.Or(o.MemTableBytes, defaultMemTableBytes)
 	p := &pebble.Options{
 		FS:                          tablefs.New(o.FS),
 		Logger:                      o.Logger,
@@ -41,10 +44,10 @@ func engineOptions(o Options) *pebble.Options {
 		FormatMajorVersion:          pebble.FormatTableFormatV6,
 		Comparer:                    pebble.DefaultComparer,
 		CacheSize:                   cmp.Or(o.BlockCacheBytes, defaultBlockCacheBytes),
-		MemTableSize:                cmp.Or(o.MemTableBytes, defaultMemTableBytes),
+		MemTableSize:                memTable,
 		MemTableStopWritesThreshold: math.MaxInt32, // see throttle
 		L0CompactionThreshold:       l0Tables,
-		LBaseMaxBytes:               baseLevelBytes,
+		LBaseMaxBytes:               min(baseLevelBytes, baseLevelMemTables*int64(memTable)),
 		L0StopWritesThreshold:       math.MaxInt32,
 		MaxManifestFileSize:         manifestBytesMax,
 		MaxOpenFiles:                o.OpenTables,
@@ -53,7 +56,7 @@ func engineOptions(o Options) *pebble.Options {
 	}
 	// Compact three levels at once if that saves rewriting the middle one.
 	p.Experimental.MultiLevelCompactionHeuristic = pebble.WriteAmpHeuristic{AddPropensity: 2, AllowL0: true}
-	p.TargetFileSizes[0] = l0TableBytes
+	p.TargetFileSizes[0] = min(l0TableBytes, int64(memTable))
 	for i := range p.Levels {
 		p.Levels[i].FilterPolicy = bloom.FilterPolicy(bloomBitsPerKey)
 		// All levels but the last will be rewritten soon, so they are not compressed. The last level must set its

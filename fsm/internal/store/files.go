@@ -49,6 +49,7 @@ func (s *Store) flushMemTables() error {
 const largeFlushBytes, queueCapacity = 8 << 20, 8
 
 func (s *Store) flushEnded(info pebble.FlushInfo) {
+	s.writer.inMemTables.Add(-min(int64(info.InputBytes), s.writer.inMemTables.Load()))
 	if info.InputBytes >= largeFlushBytes && info.Err == nil {
 		go s.releaseFlushed()
 	}
@@ -72,6 +73,9 @@ func (s *Store) Compact(ctx context.Context) error {
 		return err
 	}
 	defer s.Leave()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(s.closing, cancel)()
 	return s.compactRange(ctx, []byte{0}, []byte{math.MaxUint8})
 }
 
@@ -91,6 +95,24 @@ func (s *Store) Metrics() *pebble.Metrics {
 	}
 	defer s.Leave()
 	return s.db.Metrics()
+}
+
+// Work returns the disk space that flushes and compactions use or will need.
+func (s *Store) Work() (w engine.Work) {
+	w.Unflushed = s.BufferedBytes() + s.writer.inMemTables.Load()
+	m := s.Metrics()
+	if m == nil {
+		return w
+	}
+	w.Temporary = m.Compact.InProgressBytes + int64(m.Table.ObsoleteSize)
+	w.Backlogged = m.Levels[0].FillFactor >= 1 && s.pacer.running.Load() > 0 && !s.writer.throttle.starved.Load()
+	var baseLevel int64
+	for i := 1; i < len(m.Levels) && baseLevel == 0; i++ {
+		baseLevel = m.Levels[i].TablesSize
+	}
+	// A much larger level is about to shrink, or has an empty level above it.
+	w.Compaction = m.Levels[0].TablesSize + min(baseLevel, s.pacer.baseLevelBytes)
+	return w
 }
 
 // Checkpoint copies the state to dir, which must not exist.

@@ -63,16 +63,18 @@ func (st *State) advance(next *State) {
 
 // Store is the published state of one replica.
 type Store struct {
-	db        *pebble.DB
-	budget    *cacheBudget
-	pacer     *compactionPacer
-	cache     *cache.Cache
-	infos     *cache.Infos
-	writer    engineWriter
-	garbage   garbageCollector
-	failure   *failure
-	onLongRow func(bytes int)
-	sizes     sizes.Overrides
+	db         *pebble.DB
+	budget     *cacheBudget
+	pacer      *compactionPacer
+	cache      *cache.Cache
+	infos      *cache.Infos
+	writer     engineWriter
+	garbage    garbageCollector
+	failure    *failure
+	closing    context.Context // ends when Close is called
+	beginClose context.CancelFunc
+	onLongRow  func(bytes int)
+	sizes      sizes.Overrides
 
 	writerMu await.Mutex
 	entered  sync.WaitGroup // goroutines that use the engine without mu; incremented under mu
@@ -101,6 +103,7 @@ func Open(o Options) (_ *Store, err error) {
 	s.cache.RowBytesMax = cmp.Or(o.Sizes.CachedRow, s.cache.RowBytesMax)
 	throttle := newThrottle(o, s.failure)
 	options := engineOptions(o)
+	s.pacer.baseLevelBytes = options.LBaseMaxBytes
 	options.EventListener = s.engineEvents(throttle, o.Events)
 	options.Experimental.CompactionScheduler = s.pacer
 	options.Experimental.SpanPolicyFunc = s.pacer.spanPolicy
@@ -120,16 +123,15 @@ func Open(o Options) (_ *Store, err error) {
 		db:          s.db,
 		tables:      tables,
 		throttle:    throttle,
+		tight:       &s.pacer.tight,
 		failure:     s.failure,
 		stored:      s.state.Keyspace,
 		bufferBytes: cmp.Or(o.BufferBytes, defaultBufferBytes),
 		ingestBytes: o.Sizes.Ingest,
 	}
 	s.garbage.sizeMax = compactedMax
-	s.garbage.ctx, s.garbage.stop = context.WithCancel(context.Background())
-	if o.NoCompactions {
-		s.garbage.stop()
-	}
+	s.garbage.disabled = o.NoCompactions
+	s.closing, s.beginClose = context.WithCancel(context.Background())
 	s.active.Store(newBuffer())
 	s.cache.Start(s.state.Keyspace.Keys() == 0)
 	s.budget.rebalance(s.state.Keyspace.Keys(), s.state.Keyspace.Bytes())
@@ -138,10 +140,17 @@ func Open(o Options) (_ *Store, err error) {
 
 func (s *Store) engineEvents(t *throttle, more *pebble.EventListener) *pebble.EventListener {
 	events := pebble.EventListener{
-		TableIngested:   func(pebble.TableIngestInfo) { await.Notify(s.pacer.wake) }, // Pebble does so only for a flush
-		FlushEnd:        s.flushEnded,
-		CompactionEnd:   t.compactionEnded,
-		BackgroundError: func(err error) { s.Fail(fmt.Errorf("state engine: %w", engine.Classify(err))) },
+		TableIngested: func(pebble.TableIngestInfo) { await.Notify(s.pacer.wake) }, // Pebble does so only for a flush
+		FlushEnd:      s.flushEnded,
+		CompactionEnd: func(info pebble.CompactionInfo) {
+			s.pacer.lackedRoom.Store(errors.Is(info.Err, engine.ErrNoRoom))
+			t.compactionEnded(info)
+		},
+		BackgroundError: func(err error) {
+			if !errors.Is(err, engine.ErrNoRoom) {
+				s.Fail(fmt.Errorf("state engine: %w", engine.Classify(err)))
+			}
+		},
 		DataCorruption: func(info pebble.DataCorruptionInfo) {
 			s.Fail(fmt.Errorf("state engine: %w", engine.Corruption(info)))
 		},
@@ -244,7 +253,7 @@ func (s *Store) Close(release func()) error {
 	if wasClosed {
 		return ErrClosed
 	}
-	s.garbage.stop()
+	s.beginClose()
 	s.entered.Wait()
 	release()
 	err := s.writeActive()

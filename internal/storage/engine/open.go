@@ -32,7 +32,7 @@ func Open(dir string, options *pebble.Options) (*pebble.DB, error) {
 	listener := pebble.EventListener{BackgroundError: func(err error) {
 		if pebble.IsCorruptionError(err) {
 			corruption.CompareAndSwap(nil, &err)
-		} else {
+		} else if !errors.Is(err, ErrNoRoom) {
 			fail(err)
 		}
 	}}

@@ -1,0 +1,19 @@
+package engine
+
+import (
+	"fmt"
+	"syscall"
+)
+
+// ErrNoRoom cancels work that can be repeated later, such as a compaction, because disk space is short. Unlike other
+// write errors, it leaves the engine usable.
+var ErrNoRoom = fmt.Errorf("postponed: %w", syscall.ENOSPC)
+
+// Work is the disk space, in bytes, that an engine's background work uses or will need.
+type Work struct {
+	Unflushed  int64 // rows that exist only in memory
+	Temporary  int64 // the output of running compactions, and tables that are about to be removed
+	Compaction int64 // the most that a compaction of level 0 may write
+	// Backlogged means that running work has fallen behind the writes, and will free space when it catches up.
+	Backlogged bool
+}
