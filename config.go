@@ -108,10 +108,10 @@ type Config struct {
 	CacheBytes int64
 	// SnapshotLogBytes is how much the log may grow before the node takes a snapshot and truncates it. Each node lowers
 	// the threshold by up to a quarter to stagger snapshots across the cluster. Default: 64 MiB, or up to 256 MiB
-	// within a second of the last snapshot.
+	// within a second of the last snapshot; less on a small volume.
 	SnapshotLogBytes int64
 	// MinFreeDisk is the space to keep free on DataDir's file system. Below it, writes that add data are rejected. A
-	// negative value reserves no space. Default: 256 MiB.
+	// negative value reserves no space. Default: 256 MiB, and at most a quarter of the volume.
 	MinFreeDisk int64
 	// DiskUsage overrides how free space is measured. Default: the operating system is queried.
 	DiskUsage DiskUsage

@@ -37,6 +37,7 @@ type appender struct {
 	syncs    *health.Gauge
 	incoming *incomingDir
 	syncer   *syncer
+	disk     diskBudget                           // may be nil
 	restore  func(dir string, pos Position) error // replaces the state, on the applier
 
 	queue            fifo[*pb.Message]
@@ -48,6 +49,9 @@ type appender struct {
 func (a *appender) submit(m *pb.Message) {
 	if len(m.GetEntries()) > 0 {
 		a.writing.queue(a.time.now())
+	}
+	if a.disk != nil {
+		a.disk.NoteAppend(entriesSize(m.GetEntries()))
 	}
 	a.queue.put(m)
 }

@@ -294,6 +294,7 @@ func (g *Group) assembleStorage(t *timing) {
 		logBytes:        cfg.SnapshotLogBytes,
 		burstBytes:      cfg.SnapshotBurstBytes,
 		ownSpace:        cfg.Space,
+		freeBytes:       cfg.Room,
 		onSnapshot:      cfg.Timings.Snapshot,
 		truncationPoint: l.retention.truncationPoint,
 		due:             newSignal(),
@@ -318,6 +319,7 @@ func (g *Group) assembleConsensus(t *timing) {
 		retention: &l.retention,
 		timeline:  &g.timeline,
 		create:    g.snapshots.create,
+		running:   &g.snapshots.senders,
 		isCorrupt: g.check.isCorrupt,
 	}
 	l.outbox = outbox{

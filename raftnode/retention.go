@@ -1,6 +1,7 @@
 package raftnode
 
 import (
+	"cmp"
 	"errors"
 	"maps"
 	"math"
@@ -30,10 +31,11 @@ const (
 	// receiverExpiry is how many election timeouts a follower keeps the log for a receiver after the leader last
 	// reported that receiver. By then the next leader has reported it.
 	receiverExpiry = 10
-	// keptWhenLow is how many bytes of log are kept for Config.KeepLog even when disk space is low. A reader that keeps
-	// up is always a little behind.
-	keptWhenLow = 16 << 20
 )
+
+// keptWhenLow returns how many bytes of log are kept for Config.KeepLog even when disk space is low. A reader that keeps
+// up is always a little behind. A small Config.SnapshotBurstBytes indicates a small volume.
+func keptWhenLow(burstBytes int64) int64 { return min(16<<20, cmp.Or(burstBytes, math.MaxInt64)) }
 
 // logRetention decides how much of the log to keep for lagging followers and for Config.KeepLog. The loop owns it.
 //
@@ -137,7 +139,7 @@ func (r *logRetention) readUpTo() uint64 {
 	}
 	after, limit := r.keep()
 	after = max(after, firstIndex(r.log)-1)
-	if bytes := r.log.BytesAfter(after); bytes > min(limit, max(r.freeBytes(), keptWhenLow)) {
+	if bytes := r.log.BytesAfter(after); bytes > min(limit, max(r.freeBytes(), keptWhenLow(r.burstBytes))) {
 		r.logger.Warn("truncating log entries that are not archived: they exceed the limit, or the free disk space",
 			zap.Uint64("after", after), zap.Int64("log_bytes", bytes), zap.Int64("limit_bytes", limit))
 		return math.MaxUint64

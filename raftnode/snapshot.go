@@ -15,6 +15,7 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/protobuf/proto"
 
+	"redoubt/internal/storage/engine"
 	"redoubt/internal/system/await"
 	"redoubt/internal/system/failpoint"
 	"redoubt/raftnode/raftlog"
@@ -51,6 +52,7 @@ type snapshotter struct {
 	stats                *Stats
 	logBytes, burstBytes int64 // see Config.SnapshotLogBytes
 	ownSpace             func() Space
+	freeBytes            func() int64
 	onSnapshot           func(took time.Duration)
 	truncationPoint      func(snapped uint64, size int64) uint64 // must run on the loop
 
@@ -58,6 +60,7 @@ type snapshotter struct {
 	logSinceSnapshot atomic.Int64 // bytes of log applied since the last snapshot
 	mu               await.Mutex  // held while a snapshot is made
 	making           atomic.Bool
+	senders          atomic.Int32                     // transfers that need the snapshot
 	results          atomic.Pointer[[]SnapshotResult] // the newest is the last
 }
 
@@ -74,7 +77,7 @@ func (s *snapshotter) isMaking() bool { return s.making.Load() }
 // reclaim frees disk space. It triggers the removal of spare log files, and requests a snapshot if entries were applied
 // since the last one or a large log was retained.
 func (s *snapshotter) reclaim() {
-	if id, _ := s.store.Latest(); s.index.applied() > id.Index || s.log.Bytes() > max(s.logBytes, keptWhenLow) {
+	if id, _ := s.store.Latest(); s.index.applied() > id.Index || s.log.Bytes() > max(s.logBytes, keptWhenLow(s.burstBytes)) {
 		s.logSinceSnapshot.Add(s.logBytes)
 	}
 	s.due.notify()
@@ -93,7 +96,7 @@ func (s *snapshotter) run() {
 		case <-s.due:
 		}
 		short := s.ownSpace() != SpaceOK
-		if pause != nil && s.logSinceSnapshot.Load() < s.burstBytes && !short {
+		if pause != nil && s.logSinceSnapshot.Load() < min(s.burstBytes, s.freeBytes()) && !short {
 			continue
 		}
 		made := s.makeIfDue()
@@ -132,7 +135,7 @@ func (s *snapshotter) create() (Position, error) {
 	s.making.Store(true)
 	defer s.making.Store(false)
 	start := time.Now()
-	grown := s.logSinceSnapshot.Load()
+	grown, applied := s.logSinceSnapshot.Load(), s.index.applied()
 	id, err := s.store.Create(func(dir string) (snapshot.ID, error) {
 		pos, err := s.machine.Checkpoint(dir)
 		return snapshot.ID(pos), err
@@ -143,20 +146,28 @@ func (s *snapshotter) create() (Position, error) {
 	s.addResult(SnapshotResult{Position: pos, At: time.Now(), Took: took, Size: size, Err: err})
 	if err != nil {
 		s.stats.SnapshotsFailed.Add(1)
+		if errors.Is(err, engine.ErrNoRoom) { // the state is durable, but there is no room to copy it
+			s.logSinceSnapshot.Add(-grown)
+			err = errors.Join(err, s.truncate(applied, 0))
+		}
 		return pos, err
 	}
 	s.stats.SnapshotsMade.Add(1)
 	s.stats.lastSnapshot.Store(time.Now().UnixNano())
 	s.logSinceSnapshot.Add(-grown)
 	s.logger.Info("snapshot made", zap.Uint64("index", pos.Index), zap.Duration("took", took))
-	upTo := pos.Index
-	if !s.life.onLoop(func() { upTo = s.truncationPoint(pos.Index, size) }) {
-		return pos, ErrClosed // the log may be closed by now
+	return pos, s.truncate(pos.Index, size)
+}
+
+// truncate removes the unneeded entries up to an index, which a state of the given size holds durably.
+func (s *snapshotter) truncate(upTo uint64, size int64) error {
+	if !s.life.onLoop(func() { upTo = s.truncationPoint(upTo, size) }) {
+		return ErrClosed // the log may be closed by now
 	}
 	if err := s.log.Truncate(upTo); err != nil && !errors.Is(err, raft.ErrCompacted) {
-		return pos, err
+		return err
 	}
-	return pos, s.log.Compact(s.life.ctx, math.MaxInt64) // frees the disk space of the truncated entries
+	return s.log.Compact(s.life.ctx, math.MaxInt64) // frees the disk space of the truncated entries
 }
 
 // wait returns when no snapshot is being made.
@@ -231,6 +242,7 @@ type snapshotSender struct {
 	retention *logRetention // used on the loop only
 	timeline  *ownTimeline
 	create    func() (Position, error)
+	running   *atomic.Int32
 	isCorrupt func() bool
 }
 
@@ -279,6 +291,8 @@ func (s *snapshotSender) stream(m *pb.Message) (size int64, err error) {
 	if s.isCorrupt() {
 		return 0, errors.New("this node is corrupt and sends no snapshots")
 	}
+	s.running.Add(1)
+	defer s.running.Add(-1)
 	conf, dir, release, err := s.hold(m.GetTo())
 	if err != nil {
 		return 0, err
@@ -305,13 +319,16 @@ func (s *snapshotSender) stream(m *pb.Message) (size int64, err error) {
 	return size, err
 }
 
-// hold pins the newest snapshot and returns it with its membership. If the snapshot predates the admission of the
-// receiver's incarnation, hold creates a new one.
+// hold pins the newest snapshot and returns it with its membership. If the snapshot was evicted, or predates the
+// admission of the receiver's incarnation, hold creates a new one.
 func (s *snapshotSender) hold(to uint64) (meta *pb.SnapshotMetadata, dir string, release func(), err error) {
 	for range 2 {
 		id, dir, release, ok := s.store.Hold()
 		if !ok {
-			return nil, "", nil, errors.New("there is no snapshot")
+			if _, err := s.create(); err != nil {
+				return nil, "", nil, err
+			}
+			continue
 		}
 		_, ms, err := inspectCheckpoint(s.machine, dir, s.peers.clusterID)
 		if err != nil {
@@ -389,6 +406,13 @@ func (in *incomingDir) reserve() bool {
 	in.ready = Position{}
 	in.bytes = 0
 	return true
+}
+
+// hasExpired reports whether the directory holds a snapshot that raft has ignored.
+func (in *incomingDir) hasExpired() bool {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	return in.ready != (Position{}) && in.clock() >= in.expires
 }
 
 func (in *incomingDir) count(bytes int) {

@@ -1,6 +1,7 @@
 package raftnode
 
 import (
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -35,10 +36,34 @@ const (
 	// smallAppend is the largest append, in bytes, that a node with a full disk still accepts. Every election needs to
 	// append an entry.
 	smallAppend = 64 << 10
-	// lowSnapshotEvery is how often a node that is short of space makes a snapshot. A new snapshot lets the
-	// log be truncated, and frees deleted data that the previous one keeps on the disk.
+	// lowSnapshotEvery is how often a node that is short of space makes a snapshot, so that it can truncate its log.
 	lowSnapshotEvery = 5 * time.Second
 )
+
+// diskBudget accounts for the disk space of log entries. Its methods must not block.
+type diskBudget interface {
+	Fits(bytes int64) bool
+	NoteAppend(bytes int64)
+}
+
+// SetDisk keeps the log within a budget. It must be called from Config.Begin.
+func (g *Internal) SetDisk(disk diskBudget) {
+	g.space.disk = disk
+	g.appender.disk = disk
+}
+
+// MakingSnapshot reports whether a snapshot is being made, after which the log will be truncated.
+func (g *Internal) MakingSnapshot() bool { return g.snapshots.isMaking() }
+
+// EvictSnapshots frees the disk space of the snapshots that are not being sent or installed.
+func (g *Internal) EvictSnapshots() {
+	if g.snapshots.senders.Load() == 0 {
+		g.cfg.Snapshots.Internal().Evict()
+	}
+	if g.incomingDir.hasExpired() && g.incomingDir.begin() == nil {
+		g.incomingDir.end()
+	}
+}
 
 // spaceReport is the last report of a node.
 type spaceReport struct {
@@ -54,7 +79,8 @@ type spaceMonitor struct {
 	time     *timing
 	logger   *zap.Logger
 	ownSpace func() Space
-	reclaim  func() // frees disk space in the background
+	disk     diskBudget // may be nil
+	reclaim  func()     // frees disk space in the background
 
 	level     atomic.Uint32 // the Space of the group
 	ticks     int
@@ -88,7 +114,9 @@ func (s *spaceMonitor) tick() {
 	if s.time.heartbeatDue(&s.ticks) {
 		s.report(own, verdict)
 	}
-	if now := s.time.now(); own != SpaceOK && now >= s.reclaimAt {
+	if now := s.time.now(); own == SpaceOK {
+		s.reclaimAt = 0
+	} else if now >= s.reclaimAt {
 		s.reclaimAt = now + lowSnapshotEvery
 		s.reclaim()
 	}
@@ -154,10 +182,14 @@ func (s *spaceMonitor) decideLevel(own Space) Space {
 // canStore reports whether a peer's message may go to raft. Entries that this node cannot store are dropped, as
 // if the network had lost them. The leader repeats them until there is free space.
 func (s *spaceMonitor) canStore(m *pb.Message) bool {
-	if m.GetType() != pb.MsgApp || len(m.GetEntries()) == 0 || s.ownSpace() != SpaceNone {
+	if m.GetType() != pb.MsgApp || len(m.GetEntries()) == 0 {
 		return true
 	}
-	return entriesSize(m.GetEntries()) <= smallAppend
+	size := entriesSize(m.GetEntries())
+	if s.disk != nil && !s.disk.Fits(size) {
+		return !slices.ContainsFunc(m.GetEntries(), func(e *pb.Entry) bool { return !isControlEntry(e) })
+	}
+	return size <= smallAppend || s.ownSpace() != SpaceNone
 }
 
 // levelOf returns the level of a member, on the leader.

@@ -108,7 +108,13 @@ func (g *Group) SentinelAddrs(id uint64) (plain, tls string) {
 }
 
 // Space returns the group's free disk space level, as reported by the leader. It does not block.
-func (g *Group) Space() Space { return g.space.groupLevel() }
+func (g *Group) Space() Space {
+	level := g.space.groupLevel()
+	if own := g.cfg.Space(); own > level && g.view.get().Role == roleLeader {
+		return own // a fast client could use up a small reserve before the next tick
+	}
+	return level
+}
 
 // Corrupt returns why this node's state is corrupt, or "".
 func (g *Group) Corrupt() string { return g.check.corruptReason() }

@@ -30,23 +30,18 @@ import (
 	"redoubt/snapshot"
 )
 
-const (
-	// stateMemTable is kept small so that the top of the memtable's skiplist stays in the CPU caches.
-	stateMemTable = 16 << 20
-	// logMemTable can be small because entry payloads stay in the WAL rather than the memtable.
-	logMemTable = 4 << 20
-)
-
 // prepareOn opens the data directory and creates the components that exist before Load.
 func prepareOn(p platform, cfg Config) (*Node, error) {
 	table, err := command.NewTable(cfg.Commands...)
 	if err != nil {
 		return nil, errors.Join(err, cfg.closeListener())
 	}
-	watchdog := &disk.Watchdog{FS: p.fs}
+	space := disk.NewMonitor(cfg.DataDir, cfg.MinFreeDisk, cfg.DiskUsage, cfg.Logger)
+	cfg.shortOfSpace = space.Tight()
+	watchdog := &disk.Watchdog{FS: space.Guard(p.fs)}
 	dir, auditor, err := openAudited(watchdog, p.rand, cfg)
 	if err != nil {
-		return nil, oneline.Error(errors.Join(err, cfg.closeListener()))
+		return nil, oneline.Error(errors.Join(space.Explain(err), cfg.closeListener()))
 	}
 	peers, err := listen(p, &cfg, dir.HasPeers())
 	if err != nil {
@@ -62,6 +57,7 @@ func prepareOn(p platform, cfg Config) (*Node, error) {
 		id:       dir.Identity(),
 		table:    table,
 		dir:      dir,
+		space:    space,
 		peers:    peers,
 		watchdog: watchdog,
 		timings:  newTimings(cfg.Logger),
@@ -81,6 +77,7 @@ func prepareOn(p platform, cfg Config) (*Node, error) {
 	}
 	n.relays = newRelays(peers, n.id, &cfg, p.clock, n.life)
 	n.state = replica.New(dir, n.stateOptions(), table.Newest(), n.timings.recorder(nodeinfo.EventApply))
+	n.state.CheckFlush = space.CheckFlush
 	n.shard = &shardNode{
 		self:    n.id.NodeID,
 		state:   n.state,
@@ -117,15 +114,17 @@ func (n *Node) load() ([]task, error) {
 		return nil, err
 	}
 	// The log and the state are opened concurrently, since each may take seconds. They are independent until the group
-	// compares their positions.
+	// compares their positions. On a full disk the state comes first, because opening it removes unfinished tables.
 	logOpened := make(chan error, 1)
 	openLog := func() { logOpened <- n.openLog() }
-	if n.platform.deterministic {
-		openLog()
-	} else {
+	inTurn := n.platform.deterministic || n.cfg.shortOfSpace
+	if !inTurn {
 		go openLog()
 	}
 	err = n.state.Load(meta)
+	if inTurn {
+		openLog()
+	}
 	if err := errors.Join(<-logOpened, err); err != nil {
 		return nil, err
 	}
@@ -151,8 +150,8 @@ func (n *Node) stateOptions() fsm.Options {
 		CacheBytes:      n.cfg.CacheBytes,
 		BlockCacheBytes: n.cfg.blockCacheBytes(),
 		RowInfoBytes:    n.cfg.headerBytes(),
-		BufferBytes:     stagger(n.id.NodeID, n.cfg.bufferBytes()),
-		MemTableBytes:   stateMemTable,
+		BufferBytes:     stagger(n.id.NodeID, min(n.cfg.bufferBytes(), 2*n.cfg.diskUnit)),
+		MemTableBytes:   n.cfg.stateMemTable(),
 		UnitMB:          n.cfg.unitMB(),
 		OpenTables:      openTables(openFilesMax()),
 		Internal:        n.platform.sizes,
@@ -170,7 +169,7 @@ func (n *Node) stateOptions() fsm.Options {
 		LongRow:       memory.MakeRoom,
 		MemoryShort:   memory.Short,
 		Clock:         func() int64 { return int64(clock()) },
-		Logger:        pebbleLogger{n.cfg.Logger.Sugar(), n.marker},
+		Logger:        pebbleLogger{n.cfg.Logger.Sugar(), n.marker, n.space},
 		Events:        timings.engine(),
 	}
 }
@@ -198,8 +197,8 @@ func (n *Node) openLog() (err error) {
 		Dir:           dir,
 		Boot:          n.platform.boot(),
 		TailBytes:     cmp.Or(n.platform.sizes.LogTail, n.cfg.logTailBytes()),
-		MemTableBytes: cmp.Or(n.platform.sizes.LogMemTable, logMemTable),
-		Logger:        pebbleLogger{n.cfg.Logger.Sugar(), n.marker},
+		MemTableBytes: cmp.Or(n.platform.sizes.LogMemTable, n.cfg.logMemTable()),
+		Logger:        pebbleLogger{n.cfg.Logger.Sugar(), n.marker, n.space},
 		BeforePieces:  n.dir.RecordPieces,
 		Expect:        expect,
 		AcceptLoss:    accept && !hasPeers,
@@ -259,7 +258,6 @@ func (n *Node) openGroup() (tasks []task, err error) {
 		return nil, err
 	}
 	tick := cfg.HeartbeatInterval / ticksPerHeartbeat
-	space := disk.NewMonitor(cfg.DataDir, uint64(max(cfg.MinFreeDisk, 0)), cfg.DiskUsage, cfg.Logger)
 	group := raftnode.Config{
 		NodeID:             id,
 		ClusterID:          n.id.ClusterID,
@@ -289,8 +287,8 @@ func (n *Node) openGroup() (tasks []task, err error) {
 		RequestTimeout:     cfg.RequestTimeout,
 		SnapshotLogBytes:   stagger(id, cfg.SnapshotLogBytes),
 		SnapshotBurstBytes: stagger(id, cfg.snapshotBurstBytes),
-		Space:              space.Level,
-		Room:               space.Available,
+		Space:              n.space.Level,
+		Room:               n.space.Available,
 		Lease:              cfg.Reads != ReadsLinearizable,
 		Priority:           cfg.LeaderPriority,
 		Broadcasts:         n.hub,
@@ -305,7 +303,7 @@ func (n *Node) openGroup() (tasks []task, err error) {
 		},
 		// The node must be fully assembled before the group runs, because the group calls into the server, which may
 		// use the node.
-		Begin: func(g *raftnode.Group) { tasks = n.assemble(g.Internal(), space, snapshots) },
+		Begin: func(g *raftnode.Group) { tasks = n.assemble(g.Internal(), snapshots) },
 	}
 	if err := n.connectArchiver(&group); err != nil {
 		return nil, err
@@ -318,7 +316,7 @@ func (n *Node) openGroup() (tasks []task, err error) {
 }
 
 // assemble creates the components that depend on the Raft group, and returns the background tasks.
-func (n *Node) assemble(g *raftnode.Internal, space *disk.Monitor, snapshots *snapshot.Store) []task {
+func (n *Node) assemble(g *raftnode.Internal, snapshots *snapshot.Store) []task {
 	cfg := &n.cfg
 	p := n.platform
 	state := n.state
@@ -329,14 +327,14 @@ func (n *Node) assemble(g *raftnode.Internal, space *disk.Monitor, snapshots *sn
 			Closing: closing.Done(),
 		}
 	}
+	g.SetDisk(n.space)
 	g.OnHint(func(samples []byte) { state.Machine().Internal().CountReads(samples) })
 	writer := &request.Writer{
-		Group:        g.Group,
-		State:        state,
-		Waits:        p.waits,
-		Closing:      closing,
-		Timeout:      cfg.RequestTimeout,
-		MeasureSpace: space.Measure,
+		Group:   g.Group,
+		State:   state,
+		Waits:   p.waits,
+		Closing: closing,
+		Timeout: cfg.RequestTimeout,
 	}
 	proposer := maintenance.NewProposer(writer.WriteChore, p.clock, cfg.Logger)
 	sweeper := &maintenance.Sweeper{
@@ -346,6 +344,7 @@ func (n *Node) assemble(g *raftnode.Internal, space *disk.Monitor, snapshots *sn
 	}
 	scrub := &scrubber{
 		check:   state.Check,
+		isShort: func() bool { return n.space.Level() != raftnode.SpaceOK },
 		group:   g,
 		closing: closing,
 		logger:  cfg.Logger,
@@ -377,6 +376,7 @@ func (n *Node) assemble(g *raftnode.Internal, space *disk.Monitor, snapshots *sn
 		Group:         g,
 		State:         state,
 		Writer:        writer,
+		Disk:          n.space,
 		Versions:      n.versions,
 		Keeper:        n.keeper,
 		Freshness:     n.catchUp,
@@ -415,7 +415,7 @@ func (n *Node) assemble(g *raftnode.Internal, space *disk.Monitor, snapshots *sn
 		id:            n.id,
 		group:         g,
 		state:         state,
-		space:         space,
+		space:         n.space,
 		catchUp:       n.catchUp,
 		versions:      n.versions,
 		leading:       n.Leading,
@@ -456,5 +456,5 @@ func (n *Node) assemble(g *raftnode.Internal, space *disk.Monitor, snapshots *sn
 		return err
 	}
 	n.group = g
-	return append(n.backgroundTasks(sweeper, scrub, space, snapshots, watchdog), endRollovers)
+	return append(n.backgroundTasks(sweeper, scrub, snapshots, watchdog), endRollovers)
 }

@@ -99,12 +99,14 @@ type Config struct {
 
 	listenLate bool // RaftListen is the default, which a single node does not open
 
-	existing  bool   // see datadir.Options
-	clusterID uint64 // see datadir.Options
+	shortOfSpace bool   // see datadir.Options
+	existing     bool   // see datadir.Options
+	clusterID    uint64 // see datadir.Options
 
 	spentMoment, refusedMoment int64 // see datadir.Options
 
 	snapshotBurstBytes int64 // see raftnode.Config
+	diskUnit           int64 // see withVolumeDefaults
 }
 
 func (c Config) env() *osenv.Env { return cmp.Or(c.Env, osenv.System) }
@@ -125,6 +127,7 @@ func (c Config) dirOptions() datadir.Options {
 		Root:          c.DataDir,
 		NodeID:        c.ID,
 		Cluster:       c.Cluster,
+		ShortOfSpace:  c.shortOfSpace,
 		Existing:      c.existing,
 		ClusterID:     c.clusterID,
 		SpentMoment:   c.spentMoment,
@@ -220,16 +223,12 @@ func (c Config) withDefaults() (Config, error) {
 		*addr = reachable(*addr)
 	}
 	c.MaxStaleness = cmp.Or(c.MaxStaleness, 10*time.Second)
-	if c.SnapshotLogBytes == 0 {
-		c.SnapshotLogBytes = 64 << 20
-		c.snapshotBurstBytes = 256 << 20
-	}
+	c = c.withVolumeDefaults()
 	if c.CacheBytes == 0 {
 		c.CacheBytes = defaultCacheBytes()
 	}
 	c.ArchiveKeep = cmp.Or(c.ArchiveKeep, 7*24*time.Hour)
 	c.ArchiveLogBytes = cmp.Or(c.ArchiveLogBytes, 1<<30)
-	c.MinFreeDisk = cmp.Or(c.MinFreeDisk, 256<<20)
 	if c.DiskUsage == nil {
 		c.DiskUsage = c.env().FreeBytes
 	}

@@ -16,6 +16,7 @@ import (
 	"redoubt/internal/cluster/history"
 	"redoubt/internal/node/audit"
 	"redoubt/internal/node/datadir"
+	"redoubt/internal/node/disk"
 	"redoubt/internal/node/inquiry"
 	"redoubt/internal/node/join"
 	"redoubt/internal/node/oneline"
@@ -152,6 +153,7 @@ func (m *damageMarker) close() error {
 type pebbleLogger struct {
 	*zap.SugaredLogger
 	marker *damageMarker
+	space  *disk.Monitor
 }
 
 func (l pebbleLogger) Infof(format string, args ...any) { l.Debugf(format, args...) }
@@ -162,7 +164,7 @@ func (l pebbleLogger) Fatalf(format string, args ...any) {
 	var cause error
 	for _, arg := range args {
 		if err, ok := arg.(error); ok {
-			cause = oneline.Error(l.marker.runFailed(engine.Classify(err)))
+			cause = oneline.Error(l.marker.runFailed(l.space.Explain(engine.Classify(err))))
 		}
 	}
 	l.Desugar().Fatal(fmt.Sprintf(format, args...), zap.Error(cause))

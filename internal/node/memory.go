@@ -32,8 +32,8 @@ func defaultCacheBytes() int64 {
 // and uncollected garbage.
 func (c Config) MemoryBytes() int64 {
 	c.CacheBytes = cmp.Or(c.CacheBytes, defaultCacheBytes())
-	return c.CacheBytes + 2*c.headerBytes() + c.blockCacheBytes() + 2*c.bufferBytes() + fsm.MemTables*stateMemTable +
-		raftlog.MemTables*logMemTable + c.logTailBytes()
+	return c.CacheBytes + 2*c.headerBytes() + c.blockCacheBytes() + 2*c.bufferBytes() +
+		fsm.MemTables*stateMemTableMax + raftlog.MemTables*logMemTableMax + c.logTailBytes()
 }
 
 // stateMemory returns the state machine's memory-related options.
@@ -43,7 +43,7 @@ func (c Config) stateMemory() fsm.Options {
 		BlockCacheBytes: c.blockCacheBytes(),
 		RowInfoBytes:    c.headerBytes(),
 		BufferBytes:     c.bufferBytes(),
-		MemTableBytes:   stateMemTable,
+		MemTableBytes:   c.stateMemTable(),
 		OpenTables:      openTables(openFilesMax()),
 		Internal:        c.env().Sizes,
 	}

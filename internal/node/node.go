@@ -50,6 +50,7 @@ type Node struct {
 
 	// Created by Prepare.
 	dir      *datadir.Dir
+	space    *disk.Monitor
 	marker   *damageMarker
 	auditor  auditor
 	peers    raftnode.Transport
@@ -121,7 +122,7 @@ func (n *Node) Load() error {
 		}
 		tasks, err := n.load()
 		if err != nil {
-			return nil, n.marker.loadFailed(err)
+			return nil, n.marker.loadFailed(n.space.Explain(err))
 		}
 		tasks = append(tasks, n.watchRivals)
 		if n.versions.beginBootstrap() {
@@ -185,7 +186,7 @@ func (n *Node) Go(f func()) { n.life.run(f) }
 func (n *Node) Failed() <-chan struct{} { return n.group.Failed() }
 
 // Err returns why the node has failed, or nil.
-func (n *Node) Err() error { return oneline.Error(n.marker.runFailed(n.group.Err())) }
+func (n *Node) Err() error { return oneline.Error(n.marker.runFailed(n.space.Explain(n.group.Err()))) }
 
 // Requests returns the request executor. It is nil before Load.
 func (n *Node) Requests() *request.Executor { return n.requests }

@@ -22,17 +22,26 @@ type scrubber struct {
 		MarkCorrupt(why string)
 		Fail(err error)
 	}
+	isShort func() bool // of disk space
 	closing context.Context
 	logger  *zap.Logger
 }
 
-// runOnce verifies the state in the background. It sleeps for as long as it works, and so uses at most half a CPU.
+// runOnce verifies the state in the background. A verification keeps deleted rows on disk, so it starts over after a
+// shortage of space.
 func (s *scrubber) runOnce() {
+	await.Until(s.closing, time.Second, func() bool {
+		return !s.isShort() && !errors.Is(s.verifySlowly(), context.Canceled)
+	})
+}
+
+// verifySlowly sleeps for as long as it works, and so uses at most half a CPU.
+func (s *scrubber) verifySlowly() error {
 	start := time.Now()
 	worked := start
 	pos, err := s.verify(func() error {
-		if !await.Sleep(s.closing, time.Since(worked)) {
-			return s.closing.Err()
+		if !await.Sleep(s.closing, time.Since(worked)) || s.isShort() {
+			return context.Canceled
 		}
 		worked = time.Now()
 		return nil
@@ -40,6 +49,7 @@ func (s *scrubber) runOnce() {
 	if err == nil {
 		s.logger.Info("state checked", zap.Uint64("index", pos.Index), zap.Duration("took", time.Since(start)))
 	}
+	return err
 }
 
 // verify checks all rows against their checksums. A mismatch marks the node as corrupt, and a read error stops it.

@@ -23,13 +23,11 @@ const (
 	expireInterval = 100 * time.Millisecond
 	// readsInterval is how often a follower reports its reads. It equals the resolution of idle times.
 	readsInterval = 100 * time.Millisecond
-	// spaceInterval is how often free disk space is measured. Even a fast disk cannot fill the reserve in that time.
-	spaceInterval = 200 * time.Millisecond
 )
 
 // backgroundTasks returns the tasks that run for the lifetime of the node.
-func (n *Node) backgroundTasks(sweeper *maintenance.Sweeper, scrub *scrubber, space *disk.Monitor,
-	snapshots *snapshot.Store, watchdog *replica.Watchdog) []task {
+func (n *Node) backgroundTasks(sweeper *maintenance.Sweeper, scrub *scrubber, snapshots *snapshot.Store,
+	watchdog *replica.Watchdog) []task {
 	cfg := &n.cfg
 	p := n.platform
 	g := n.group
@@ -46,6 +44,7 @@ func (n *Node) backgroundTasks(sweeper *maintenance.Sweeper, scrub *scrubber, sp
 	}
 	reclaimer := &disk.Reclaimer{
 		State:        state,
+		Space:        n.space,
 		MakeSnapshot: g.MakeSnapshot,
 		CompactLog:   n.log.Compact,
 		Logger:       cfg.Logger,
@@ -84,9 +83,20 @@ func (n *Node) backgroundTasks(sweeper *maintenance.Sweeper, scrub *scrubber, sp
 			}
 		}),
 		every(disk.RenewInterval, reclaimer.RenewSnapshot),
-		every(spaceInterval, func() { state.Machine().Internal().Tick(space.Available()) }),
-		every(spaceInterval, func() { n.releaseCheckpoints(space.Update(state.BufferedBytes())) }),
+		every(disk.MeasureInterval, func() { state.Machine().Internal().Tick(n.space.Available()) }),
+		func(ctx context.Context) { n.space.Run(ctx, n.diskDemand, g.EvictSnapshots, n.releaseCheckpoints) },
 	}
+}
+
+func (n *Node) diskDemand() disk.Demand {
+	applied, _ := n.state.State() // first, so that entries applied meanwhile are not missed
+	d := disk.Demand{
+		Unapplied: n.log.BytesAfter(applied.Index),
+		Work:      n.state.Work(),
+		Peers:     max(len(n.group.Members())-1, 0),
+	}
+	d.Backlogged = d.Backlogged || n.group.MakingSnapshot()
+	return d
 }
 
 // releaseCheckpoints aborts backups and base snapshots whose checkpoints pin needed disk space. An operator will want a

@@ -40,10 +40,5 @@ func LoadRedis(in Input, args []string) (*Node, error) {
 			"use --requirepass")
 	}
 	n.Redis = converted
-	// Redis often runs on a small volume or tmpfs, on which the default reserve would refuse every write.
-	given, _ := in.lookup(Setting{Name: "min-free-disk"})
-	if disk, err := in.Env.FS.GetDiskUsage(converted.Persistence.Dir); err == nil && given == nil {
-		n.Config.MinFreeDisk = min(n.Config.MinFreeDisk, int64(disk.TotalBytes/4))
-	}
 	return n, nil
 }

@@ -124,6 +124,8 @@ type Options struct {
 	Cluster   map[uint64]string // the initial members; empty for a single or joined node
 	Existing  bool              // the directory must have an identity
 	ClusterID uint64            // for a new identity; 0: derived from Cluster, or random without one
+	// ShortOfSpace removes the snapshots, which may pin the space that the node needs in order to start.
+	ShortOfSpace bool
 
 	SpentMoment, RefusedMoment int64 // each is stored in the identity, unless it is 0
 }
@@ -167,6 +169,9 @@ func Open(fs vfs.FS, rand func() uint64, opts Options) (*Dir, error) {
 		return nil, err
 	}
 	err = d.identify(opts)
+	if err == nil && opts.ShortOfSpace {
+		err = errors.Join(d.empty(SnapshotDir), d.empty(IncomingDir))
+	}
 	if err == nil && opts.SpentMoment != 0 && opts.SpentMoment != d.id.SpentMoment {
 		err = d.amend(func(id *Identity) { id.SpentMoment = opts.SpentMoment })
 	}

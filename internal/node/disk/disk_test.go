@@ -13,36 +13,6 @@ import (
 	"redoubt/raftnode"
 )
 
-// TestSpaceLevels: a level ends only when there is more free space than when it began.
-func TestSpaceLevels(t *testing.T) {
-	w := &Monitor{reserve: 800}
-	level := raftnode.SpaceOK
-	for _, step := range []struct {
-		free uint64
-		want raftnode.Space
-	}{
-		{800, raftnode.SpaceOK}, {799, raftnode.SpaceLow}, {800, raftnode.SpaceLow}, {899, raftnode.SpaceLow},
-		{900, raftnode.SpaceOK},
-		{200, raftnode.SpaceLow}, {199, raftnode.SpaceNone}, {224, raftnode.SpaceNone}, {225, raftnode.SpaceLow},
-		{1 << 40, raftnode.SpaceOK},
-	} {
-		level = levelOf(step.free, w.reserve, w.buffered.Load(), level)
-		if level != step.want {
-			t.Errorf("with %d free: %v, want %v", step.free, level, step.want)
-		}
-	}
-	w.buffered.Store(100)
-	level = levelOf(899, w.reserve, w.buffered.Load(), level)
-	if level != raftnode.SpaceLow {
-		t.Errorf("with 899 free, of which 100 are spoken for: %v", level)
-	}
-	w.reserve = 0
-	level = levelOf(0, w.reserve, w.buffered.Load(), raftnode.SpaceOK)
-	if level != raftnode.SpaceOK {
-		t.Errorf("without a reserve: %v", level)
-	}
-}
-
 // fakeState is a state whose files shrink only by a compaction. It records what the reclaimer does.
 type fakeState struct {
 	data, peak, disk int64
@@ -90,7 +60,8 @@ func TestReclaimer(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			s := &c.state
-			r := Reclaimer{State: s, SnapshotBytes: func() int64 { return 0 }, Logger: zap.NewNop(),
+			r := Reclaimer{State: s, Space: newVolume(1 << 40).Monitor,
+				SnapshotBytes: func() int64 { return 0 }, Logger: zap.NewNop(),
 				MakeSnapshot: func() (raftnode.Position, error) { return raftnode.Position{}, s.step("snapshot") },
 				CompactLog:   func(context.Context, int64) error { return s.step("log") }}
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -100,6 +71,34 @@ func TestReclaimer(t *testing.T) {
 				t.Errorf("%s: %q, want %q", name, got, c.want)
 			}
 		})
+	}
+}
+
+func TestReclaimerWhileShort(t *testing.T) {
+	const size = 100 * reserve
+	s, v := &fakeState{data: size, disk: size}, newVolume(reserve/2)
+	r := Reclaimer{State: s, Space: v.Monitor}
+	for _, step := range []struct {
+		what                       string
+		free, deleted, overwritten int64
+		want                       string
+	}{
+		{"a restart", reserve / 2, 0, 0, "flush compact"},
+		{"nothing has changed", reserve / 2, 0, 0, ""},
+		{"a few deletions", reserve / 2, reserve / 32, 0, ""},
+		{"a few more", reserve / 2, reserve / 32, 0, "flush compact"},
+		{"overwrites", reserve / 2, 0, reserve, "flush compact"},
+		{"deletions while writes succeed", reserve * 3 / 2, reserve, 0, ""},
+		{"many more", reserve * 3 / 2, size / 10, 0, "flush compact"},
+	} {
+		v.set(step.free, Demand{})
+		s.steps = nil
+		s.data -= step.deleted
+		s.disk += step.overwritten
+		err := r.relieve(t.Context(), s.data)
+		if got := strings.Join(s.steps, " "); err != nil || got != step.want {
+			t.Errorf("%s: %q, %v; want %q", step.what, got, err, step.want)
+		}
 	}
 }
 

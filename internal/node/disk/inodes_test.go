@@ -18,7 +18,7 @@ func TestInodesCountAsSpace(t *testing.T) {
 		{500, 1e6}:  raftnode.SpaceNone,
 	} {
 		m.inodes = func(string) Inodes { return inodes }
-		m.Measure()
+		m.update(Demand{}, func() {})
 		if m.Level() != want {
 			t.Errorf("%+v is %v, want %v", inodes, m.Level(), want)
 		}
@@ -26,9 +26,9 @@ func TestInodesCountAsSpace(t *testing.T) {
 }
 
 func TestUncountedInodes(t *testing.T) {
-	m := &Monitor{reserve: 1, logger: zap.NewNop(), usage: func(string) (uint64, error) { return 1 << 40, nil },
-		inodes: func(string) Inodes { return Inodes{Total: 1000} }}
-	m.Measure()
+	m := newVolume(1 << 40).Monitor
+	m.inodes = func(string) Inodes { return Inodes{Total: 1000} }
+	m.update(Demand{}, func() {})
 	if m.Level() != raftnode.SpaceOK {
 		t.Errorf("the level is %v", m.Level())
 	}

@@ -1,107 +1,295 @@
-// Package disk manages a node's disk space. Monitor measures free space, Reclaimer frees the space used by deleted
-// data, and Watchdog detects a disk that hangs during startup.
+// Package disk manages a node's disk space. Monitor shares out the free space, Reclaimer frees the space used by
+// deleted data, and Watchdog detects a disk that hangs during startup.
 package disk
 
 import (
+	"context"
+	"errors"
+	"fmt"
 	"sync"
 	"sync/atomic"
+	"syscall"
+	"time"
 
 	"go.uber.org/zap"
 
+	"redoubt/internal/storage/engine"
+	"redoubt/internal/system/await"
 	"redoubt/raftnode"
 )
 
 const (
-	// compactionDivisor sets aside reserve/compactionDivisor for compactions. Not even deletes may use that space.
-	compactionDivisor = 4
+	// The free space is measured every MeasureInterval, and whenever the node has used 1/stepDivisor of its reserve.
+	MeasureInterval, stepDivisor = 200 * time.Millisecond, 16
+	// These fractions of the reserve are off limits to writes in flight, to deletions and to compactions.
+	claimDivisor, deletionDivisor, compactionDivisor = 2, 4, 8
+	// floorMax is enough for Pebble's manifests, for elections and for a restart.
+	floorMax = 4 << 20
+	// copies is how often a write is stored until the next snapshot: in the log, and in the state.
+	copies = 2
 	// hysteresisDivisor sets the hysteresis. After the free space has fallen below a threshold, it must exceed the
 	// threshold by this fraction to recover. Otherwise writes would be rejected and accepted in turns.
 	hysteresisDivisor = 8
+	// A write tries to claim its space every claimRetry, for up to claimWait.
+	claimRetry, claimWait = 5 * time.Millisecond, time.Second
 )
 
-// Monitor measures the free space of the data directory's file system, and classifies it as a raftnode.Space.
+// Monitor measures the free space of the data directory's file system, and decides who may use it.
+//
+// Pebble cannot survive a failed write to its WAL or manifest, and freeing space takes space: a deletion must be logged
+// and flushed, and a compaction writes its output before it removes its input. A node that ran out would exit, and
+// could not even restart. The invariants are:
+//
+//   - Whatever is in the log can be flushed. Unapplied entries and unflushed rows are pending, and count as used.
+//   - Work that cannot be undone is admitted only if it fits. All other work is cancelled when it no longer fits.
+//   - Writes stop while the largest compaction still fits, even if that takes more than the reserve.
+//
+// As the free space falls, the node gives things up in this order:
+//
+//  1. Within one reserve of step 2, the files of its snapshot, whose hard links would keep compactions from freeing
+//     anything. A restart does not need them, and a lagging member gets a new snapshot.
+//  2. Below the reserve, writes that add data (raftnode.SpaceLow). The node truncates its log, and the Reclaimer
+//     compacts the state. The level takes a few ticks to reach all nodes, so each write also has to Claim its bytes.
+//  3. Below a quarter of the reserve, deletions (raftnode.SpaceNone).
+//  4. Below an eighth, compactions and copies of the state: see Guard. The space that a compaction borrows does not
+//     affect the level, since the compaction yields it to the log if necessary.
+//  5. At the floor, entries from the leader (Fits), and flushes that can wait (CheckFlush).
+//
+// Without a reserve, nothing is ever given up.
 type Monitor struct {
 	dir     string
-	reserve uint64 // bytes to keep free; 0: none
+	reserve int64 // bytes to keep free; 0: none
 	usage   func(dir string) (free uint64, err error)
 	inodes  func(dir string) Inodes
 	logger  *zap.Logger
+	stale   chan struct{} // requests an update
 
-	mu        sync.Mutex // held while measuring
-	hadInodes bool       // some file systems always report zero free inodes
-	free      atomic.Uint64
-	buffered  atomic.Uint64 // bytes of the state that are not on the disk yet
-	level     atomic.Uint32
+	mu      sync.Mutex // held while measuring
+	free    atomic.Int64
+	written atomic.Int64 // to guarded files since free was measured
+	logged  atomic.Int64 // what the entries appended since the last update will take
+	claimed atomic.Int64 // the payload of this node's writes in flight
+	warned  atomic.Bool  // about postponed work, at this level
 
-	updated raftnode.Space // the level after the last Update
+	// Set by update.
+	hadInodes bool // some file systems always report zero free inodes
+	verdict   atomic.Pointer[verdict]
+}
+
+// Demand is what a node is going to write.
+type Demand struct {
+	engine.Work
+	Unapplied int64 // bytes of log
+	Peers     int   // other members, which admit writes at the same time
+}
+
+func (d Demand) pending() int64 { return d.Unflushed + d.Unapplied }
+
+// verdict is the result of an update.
+type verdict struct {
+	Demand
+	level     raftnode.Space
+	room      int64 // the free space once the pending bytes are flushed and the running compactions have ended
+	threshold int64 // of raftnode.SpaceLow
 }
 
 // NewMonitor returns a monitor that has made its first measurement. usage returns the free bytes of a directory.
-func NewMonitor(dir string, reserve uint64, usage func(dir string) (uint64, error), logger *zap.Logger) *Monitor {
-	m := &Monitor{dir: dir, reserve: reserve, usage: usage, inodes: CountInodes, logger: logger}
-	m.Measure()
+func NewMonitor(dir string, reserve int64, usage func(dir string) (uint64, error), logger *zap.Logger) *Monitor {
+	m := &Monitor{
+		dir:     dir,
+		reserve: max(reserve, 0),
+		usage:   usage,
+		inodes:  CountInodes,
+		logger:  logger,
+		stale:   make(chan struct{}, 1),
+	}
+	m.free.Store(unlimited)
+	m.verdict.Store(&verdict{})
+	m.update(Demand{}, func() {})
 	return m
 }
 
-// Bytes returns the free bytes as of the last measurement, and the bytes to keep free.
-func (m *Monitor) Bytes() (free, reserve uint64) { return m.free.Load(), m.reserve }
+// unlimited is the free space of a file system that has never been measured.
+const unlimited = 1 << 62
 
-// Update records how many bytes the state has yet to flush, and calls Measure. It returns the levels after the previous
-// Update and after this one. Only one goroutine may call it.
-func (m *Monitor) Update(buffered int64) (before, now raftnode.Space) {
-	m.buffered.Store(uint64(buffered))
-	m.Measure()
-	before, m.updated = m.updated, m.Level()
-	return before, m.updated
+// Run keeps the monitor up to date until ctx ends. It calls release while space is Tight, and updated with the levels
+// before and after each update.
+func (m *Monitor) Run(ctx context.Context, demand func() Demand, release func(), updated func(was, is raftnode.Space)) {
+	ticker := time.NewTicker(MeasureInterval)
+	defer ticker.Stop()
+	for {
+		was, logged := m.Level(), m.logged.Load()
+		m.update(demand(), release)
+		m.logged.Add(-logged)
+		updated(was, m.Level())
+		select {
+		case <-ctx.Done():
+			return
+		case <-ticker.C:
+		case <-m.stale:
+		}
+	}
 }
 
-// Level returns what the last measurement found.
-func (m *Monitor) Level() raftnode.Space { return raftnode.Space(m.level.Load()) }
-
-// Available returns how many more bytes fit on the disk without touching the reserve.
-func (m *Monitor) Available() int64 {
-	return int64(m.free.Load()) - int64(m.reserve+m.buffered.Load())
-}
-
-// Measure measures the free space. A failed measurement changes nothing: if the disk is broken, the next write reveals
-// that.
-func (m *Monitor) Measure() {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	free, err := m.usage(m.dir)
-	if err != nil {
+func (m *Monitor) update(d Demand, release func()) {
+	v := &verdict{Demand: d}
+	defer m.verdict.Store(v)
+	v.room = m.measure() + d.Temporary - d.pending()
+	if m.reserve == 0 {
 		return
 	}
-	m.free.Store(free)
+	v.threshold = max(m.reserve, m.reserve/deletionDivisor+d.Compaction)
+	if m.isTight(v) {
+		release()
+		v.room = m.measure() + d.Temporary - d.pending()
+	}
 	was := m.Level()
-	is := levelOf(free, m.reserve, m.buffered.Load(), was)
+	v.level = levelOf(v.room, v.threshold, m.reserve/deletionDivisor, was)
 	inodes := m.inodes(m.dir)
 	m.hadInodes = m.hadInodes || inodes.Free > 0
-	if m.reserve > 0 && m.hadInodes {
-		is = max(is, levelOf(inodes.Free, inodes.Reserve(), 0, was))
+	if reserve := int64(inodes.Reserve()); m.hadInodes {
+		v.level = max(v.level, levelOf(int64(min(inodes.Free, unlimited)), reserve, reserve/deletionDivisor, was))
 	}
-	m.level.Store(uint32(is))
-	if is != was {
-		m.logger.Warn("free disk space of this node", zap.String("dir", m.dir), zap.Uint64("free_bytes", free),
-			zap.Uint64("reserve_bytes", m.reserve), zap.Uint64("free_inodes", inodes.Free), zap.Stringer("was", was),
-			zap.Stringer("is", is))
+	if v.level != was {
+		m.warned.Store(false)
+		m.logger.Warn("free disk space of this node", zap.String("dir", m.dir), zap.Int64("free_bytes", m.free.Load()),
+			zap.Int64("reserve_bytes", m.reserve), zap.Int64("missing_bytes", v.shortfall()),
+			zap.Uint64("free_inodes", inodes.Free), zap.Stringer("was", was), zap.Stringer("is", v.level))
 	}
 }
 
-// levelOf compares the free bytes or inodes with the thresholds. The buffered part of the state needs space in addition
-// to the reserve.
-func levelOf(free, reserve, buffered uint64, was raftnode.Space) raftnode.Space {
-	limit := func(bytes uint64, below bool) uint64 {
-		if below {
-			bytes += bytes / hysteresisDivisor
-		}
-		return bytes
+// measure returns the free bytes. A failed measurement changes nothing: if the disk is broken, the next write reveals
+// that.
+func (m *Monitor) measure() int64 {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	written := m.written.Load()
+	if free, err := m.usage(m.dir); err == nil {
+		m.free.Store(int64(min(free, unlimited)))
 	}
+	m.written.Add(-written)
+	return m.free.Load()
+}
+
+// levelOf compares the free bytes or inodes with the thresholds of the levels.
+func levelOf(free, low, none int64, was raftnode.Space) raftnode.Space {
 	switch {
-	case free < limit(reserve/compactionDivisor, was == raftnode.SpaceNone):
+	case free < none || was == raftnode.SpaceNone && free < withHysteresis(none):
 		return raftnode.SpaceNone
-	case reserve > 0 && free < limit(reserve, was != raftnode.SpaceOK)+buffered:
+	case free < low || was != raftnode.SpaceOK && free < withHysteresis(low):
 		return raftnode.SpaceLow
 	}
 	return raftnode.SpaceOK
+}
+
+func withHysteresis(threshold int64) int64 { return threshold + threshold/hysteresisDivisor }
+
+func (v *verdict) shortfall() int64 {
+	if v.level == raftnode.SpaceOK {
+		return 0
+	}
+	return max(withHysteresis(v.threshold)-v.room, 0)
+}
+
+// Bytes returns the free bytes as of the last measurement, or 0 if they are unknown, and the bytes to keep free.
+func (m *Monitor) Bytes() (free, reserve uint64) {
+	if measured := m.free.Load(); measured != unlimited {
+		free = uint64(measured)
+	}
+	return free, uint64(m.reserve)
+}
+
+// Level returns what the last update found.
+func (m *Monitor) Level() raftnode.Space { return m.verdict.Load().level }
+
+// Available returns how many more bytes fit on the disk before writes are rejected.
+func (m *Monitor) Available() int64 {
+	v := m.verdict.Load()
+	return v.room - v.threshold
+}
+
+// Tight reports whether the node should give up the files that it can do without.
+func (m *Monitor) Tight() bool { return m.reserve > 0 && m.isTight(m.verdict.Load()) }
+
+func (m *Monitor) isTight(v *verdict) bool { return v.room-v.Temporary-v.threshold < m.reserve }
+
+func (m *Monitor) floor() int64 { return min(m.reserve/compactionDivisor, floorMax) }
+
+// Fits reports whether the node can store log entries of the given size.
+func (m *Monitor) Fits(bytes int64) bool { return m.leaves(copies * bytes) }
+
+// leaves reports whether the node can write what is pending, and still have some bytes above the floor.
+func (m *Monitor) leaves(bytes int64) bool {
+	used := m.written.Load() + m.logged.Load() + m.verdict.Load().pending()
+	return m.reserve == 0 || m.free.Load()-used >= m.floor()+bytes
+}
+
+// NoteAppend records log entries that the node is about to store.
+func (m *Monitor) NoteAppend(bytes int64) { m.count(&m.logged, copies*bytes) }
+
+func (m *Monitor) count(counter *atomic.Int64, bytes int64) {
+	if m.reserve > 0 && counter.Add(bytes) >= m.reserve/stepDivisor {
+		await.Notify(m.stale)
+	}
+}
+
+// Claim sets space aside for a write until Release. It fails if the write may push the node into its reserve.
+func (m *Monitor) Claim(bytes int64) bool {
+	v := m.verdict.Load()
+	// Rows count twice more for a while: as they are flushed, and towards the next compaction.
+	room := v.threshold + 2*(m.claimed.Load()+bytes) + m.logged.Load()
+	if v.Backlogged {
+		room += 2*v.pending() + m.reserve/claimDivisor
+	}
+	return m.claimAbove(room, bytes)
+}
+
+// AwaitClaim is Claim with backpressure: a burst that outruns snapshots and compactions waits for them, rather than
+// being rejected on a half-empty disk. When there is nothing to wait for, the write may use part of the reserve.
+func (m *Monitor) AwaitClaim(bytes int64) bool {
+	for deadline := time.Now().Add(claimWait); !m.Claim(bytes); time.Sleep(claimRetry) {
+		v := m.verdict.Load()
+		busy := v.Backlogged || m.claimed.Load() > 0 || m.logged.Load() > 0
+		if !busy || v.level != raftnode.SpaceOK || time.Now().After(deadline) {
+			return m.claimAbove(m.reserve/claimDivisor, bytes)
+		}
+		await.Notify(m.stale)
+	}
+	return true
+}
+
+// claimAbove claims bytes if that leaves the given room. A node that is short of space while its cluster is not serves
+// its clients for as long as it can store their writes.
+func (m *Monitor) claimAbove(room, bytes int64) bool {
+	v := m.verdict.Load()
+	inFlight := m.claimed.Add(bytes) * int64(1+v.Peers)
+	left := v.room - m.logged.Load() - copies*inFlight
+	if m.reserve == 0 || bytes == 0 || m.Fits(inFlight) && (left >= room || v.level != raftnode.SpaceOK) {
+		return true
+	}
+	m.Release(bytes)
+	return false
+}
+
+// Release undoes Claim.
+func (m *Monitor) Release(bytes int64) { m.claimed.Add(-bytes) }
+
+// CheckFlush returns an error unless rows of the given size fit on the disk. They may take half of the floor, because
+// the log can be truncated afterwards.
+func (m *Monitor) CheckFlush(bytes int64) error {
+	if m.reserve > 0 && m.measure() < bytes+m.floor()/2 {
+		return m.Explain(fmt.Errorf("flush state: %w", syscall.ENOSPC))
+	}
+	return nil
+}
+
+// Explain adds the space that the node requires to an error caused by a full disk.
+func (m *Monitor) Explain(err error) error {
+	if !errors.Is(err, syscall.ENOSPC) {
+		return err
+	}
+	v := m.verdict.Load()
+	required := withHysteresis(v.threshold) + v.pending() + m.logged.Load()
+	return fmt.Errorf("%w (%s has %d MiB free, and the node requires %d MiB)", err, m.dir, m.measure()>>20,
+		max(required, floorMax)>>20+1)
 }

@@ -16,15 +16,19 @@ import (
 const (
 	// reclaimInterval is how often the size of the data is checked.
 	reclaimInterval = time.Second
+	// retryAfter is the pause after a failed attempt.
+	retryAfter = 3 * time.Second
 	// RenewInterval is how often to call RenewSnapshot, which reads the size of every file of the snapshot.
 	RenewInterval = 10 * time.Second
 	// ReclaimMin is the minimum number of deleted bytes worth reclaiming. They must also amount to 1/reclaimDivisor of
 	// the remaining data.
 	ReclaimMin, reclaimDivisor = 64 << 20, 4
+	// tightDivisor replaces reclaimDivisor while space is tight.
+	tightDivisor = 16
 	// Pebble gets up to pollsMax intervals of pollInterval to delete its files.
 	pollInterval, pollsMax = 100 * time.Millisecond, 100
 	// After compactAfterPolls intervals the whole state is compacted, provided that its size exceeds neither the
-	// deleted bytes nor compactMax. No snapshot can replace the state during a compaction.
+	// deleted bytes nor compactMax.
 	compactAfterPolls, compactMax = 10, 512 << 20
 )
 
@@ -37,10 +41,14 @@ type Reclaimer struct {
 		Flush() error
 		Compact(ctx context.Context) error
 	}
+	Space         *Monitor
 	SnapshotBytes func() int64 // the size of the latest snapshot
 	MakeSnapshot  func() (raftnode.Position, error)
 	CompactLog    func(ctx context.Context, minBytes int64) error
 	Logger        *zap.Logger
+
+	// The largest size of the data, and the smallest size of the state on disk, since relieve last compacted it.
+	dataPeak, diskLow int64
 }
 
 // Run reclaims space until ctx ends.
@@ -49,17 +57,45 @@ func (r *Reclaimer) Run(ctx context.Context) {
 	// disk.
 	peak := r.diskBytes()
 	for range await.Every(ctx, reclaimInterval) {
-		peak = max(peak, r.State.PeakDataBytes())
-		size := r.State.Memory().DataBytes
-		if !worthReclaiming(peak, size) {
-			continue
+		recent, size := r.State.PeakDataBytes(), r.State.Memory().DataBytes
+		peak = max(peak, recent)
+		r.dataPeak = max(r.dataPeak, recent)
+		var err error
+		if r.Space.Tight() {
+			err = r.relieve(ctx, size)
+		} else if worthReclaiming(peak, size) {
+			err = r.reclaim(ctx, size, peak)
+			peak = size
 		}
-		err := r.reclaim(ctx, size, peak)
-		if err != nil && ctx.Err() == nil && !errors.Is(err, raftnode.ErrClosed) {
+		if err != nil && !errors.Is(err, context.Canceled) && !errors.Is(err, raftnode.ErrClosed) {
 			r.Logger.Warn("failed to reclaim the disk space of deleted data", zap.Error(err))
+			await.Sleep(ctx, retryAfter)
 		}
-		peak = size
 	}
+}
+
+// relieve frees what it can while space is tight. Pebble compacts to keep reads fast, and may leave deleted rows alone
+// indefinitely. The whole state is therefore compacted after large deletions and, once writes are being rejected, after
+// any deletions or overwrites that might make a difference.
+func (r *Reclaimer) relieve(ctx context.Context, size int64) error {
+	v, disk := r.Space.verdict.Load(), r.State.DiskBytes()
+	r.diskLow = min(r.diskLow, disk)
+	deleted, step := r.dataPeak-size, r.Space.reserve/stepDivisor
+	compact := deleted >= max(step, size/tightDivisor) ||
+		v.shortfall() > 0 && max(deleted, disk-r.diskLow) >= min(step, v.shortfall())
+	// Rows count twice while they are being flushed, so a large write buffer would seem to exhaust the reserve.
+	if !compact && v.Unflushed < r.Space.reserve/claimDivisor {
+		return nil
+	}
+	if err := r.State.Flush(); err != nil || !compact {
+		return err
+	}
+	if err := r.State.Compact(ctx); err != nil {
+		return err
+	}
+	r.dataPeak = size
+	r.diskLow = min(disk, r.State.DiskBytes())
+	return nil
 }
 
 // RenewSnapshot replaces a snapshot that is much larger than the state, and therefore pins obsolete sstables. They may

@@ -17,6 +17,7 @@ import (
 	"redoubt/internal/command"
 	"redoubt/internal/node/datadir"
 	"redoubt/internal/storage/damage"
+	"redoubt/internal/storage/engine"
 	"redoubt/internal/system/await"
 	"redoubt/internal/system/failpoint"
 	"redoubt/raftnode"
@@ -26,6 +27,9 @@ import (
 // Replica is the state machine of the Raft group. Its methods are safe for concurrent use, except that Apply and
 // Restore must be called by one goroutine.
 type Replica struct {
+	// CheckFlush may postpone a Flush or Checkpoint that has to write so many bytes. It must be set before Load.
+	CheckFlush func(bytes int64) error
+
 	dir            *datadir.Dir
 	opts           fsm.Options // for every machine, except for its directory
 	newestCommands uint32      // the newest version of the program's commands that this build knows
@@ -33,7 +37,7 @@ type Replica struct {
 	timeApply      func(took time.Duration)
 	log            Log // nil until SetLog
 
-	// Restore takes swap, mu and statsMu in this order. swap excludes flushes, compactions and checkpoints. Readers of
+	// Restore takes swap, mu and statsMu in this order. swap excludes flushes and checkpoints. Readers of
 	// data hold mu, so they wait while the machine is replaced, which can take seconds. Reports must not wait that
 	// long: they load machine without a lock, and may get their answer from a closed machine.
 	swap    await.Mutex
@@ -74,6 +78,7 @@ var _ raftnode.StateMachine = (*Replica)(nil)
 // of each Apply.
 func New(dir *datadir.Dir, opts fsm.Options, newestCommands uint32, timeApply func(took time.Duration)) *Replica {
 	return &Replica{
+		CheckFlush:     func(int64) error { return nil },
 		dir:            dir,
 		opts:           opts,
 		newestCommands: newestCommands,
@@ -209,8 +214,8 @@ func (r *Replica) Memory() fsm.Memory { return r.machine.Load().Memory() }
 // PeakDataBytes is fsm.Machine.PeakDataBytes.
 func (r *Replica) PeakDataBytes() int64 { return r.machine.Load().PeakDataBytes() }
 
-// BufferedBytes returns how many bytes of the state exist only in memory.
-func (r *Replica) BufferedBytes() int64 { return r.machine.Load().BufferedBytes() }
+// Work returns the disk space that flushes and compactions use or will need.
+func (r *Replica) Work() engine.Work { return r.machine.Load().Internal().Work() }
 
 // Settings returns the cluster settings.
 func (r *Replica) Settings() fsm.Settings { return r.machine.Load().Settings() }
@@ -367,6 +372,9 @@ func (r *Replica) Flush() error {
 	r.swap.Lock()
 	defer r.swap.Unlock()
 	r.unflushed.Store(0)
+	if err := r.CheckFlush(r.Work().Unflushed); err != nil {
+		return err
+	}
 	return r.machine.Load().Flush()
 }
 
@@ -383,16 +391,15 @@ func (r *Replica) FlushIfDue() error {
 }
 
 // Compact rewrites the whole state, which drops deleted rows.
-func (r *Replica) Compact(ctx context.Context) error {
-	r.swap.Lock()
-	defer r.swap.Unlock()
-	return r.machine.Load().Compact(ctx)
-}
+func (r *Replica) Compact(ctx context.Context) error { return r.Machine().Compact(ctx) }
 
 // Checkpoint implements raftnode.StateMachine.
 func (r *Replica) Checkpoint(dir string) (raftnode.Position, error) {
 	r.swap.Lock()
 	defer r.swap.Unlock()
+	if err := r.CheckFlush(r.Work().Unflushed); err != nil {
+		return raftnode.Position{}, err
+	}
 	if err := r.machine.Load().Checkpoint(dir); err != nil {
 		return raftnode.Position{}, fmt.Errorf("checkpoint: %w", err)
 	}

@@ -20,6 +20,7 @@ type admission struct {
 	settings func() fsm.Settings
 	memory   func() fsm.Memory
 	space    func() raftnode.Space // on the disks of the cluster
+	disk     Disk
 	waits    Waits
 	reclaim  func(needed func() bool, timeout time.Duration)
 	timeout  time.Duration
@@ -35,6 +36,12 @@ type limits struct {
 	readOnly bool     // the node is a read-only learner
 }
 
+// reservation is what admitted calls hold until they have been applied.
+type reservation struct {
+	memory []room
+	disk   int64 // bytes
+}
+
 const everyCommand = -1
 
 var noLimits = limits{commands: everyCommand, space: raftnode.SpaceOK}
@@ -44,24 +51,49 @@ func (a *admission) lacksCommands() bool { return int64(a.table.Newest()) > a.se
 
 // reserve returns the limits that apply to calls, and reserves the bytes that they may add until release. It may wait
 // for evictions and sweeps.
-func (a *admission) reserve(calls []fsm.Call, waited *phase.Times) (l limits, reserved []room) {
+func (a *admission) reserve(calls []fsm.Call, waited *phase.Times) (l limits, reserved reservation) {
 	l = noLimits
 	if a.lacksCommands() {
 		l.commands = a.settings().Commands
 	}
 	l.space = a.space()
 	if l.space == raftnode.SpaceOK {
-		reserved, l.full = a.reserveRoom(calls, waited)
+		reserved.disk, l.space = a.claimDisk(calls)
+	}
+	if l.space == raftnode.SpaceOK {
+		reserved.memory, l.full = a.reserveRoom(calls, waited)
 	}
 	return l, reserved
 }
 
-// tryReserve is reserve without waiting. ok is false, and nothing is reserved, if any limit applies.
-func (a *admission) tryReserve(calls []fsm.Call) (reserved []room, ok bool) {
-	if a.lacksCommands() || a.space() != raftnode.SpaceOK {
-		return nil, false
+// claimDisk claims the disk space for calls, and returns the level that applies to them. Deletions never wait.
+func (a *admission) claimDisk(calls []fsm.Call) (claimed int64, level raftnode.Space) {
+	bytes := writtenBytes(calls)
+	if a.disk.Claim(bytes) {
+		return bytes, raftnode.SpaceOK
 	}
-	return a.tryReserveRoom(calls)
+	if slices.ContainsFunc(calls, func(c fsm.Call) bool { return a.addsData(&c) }) && a.disk.AwaitClaim(bytes) {
+		return bytes, a.space()
+	}
+	return 0, raftnode.SpaceLow
+}
+
+// tryReserve is reserve without waiting. ok is false, and nothing is reserved, if any limit applies.
+func (a *admission) tryReserve(calls []fsm.Call) (reserved reservation, ok bool) {
+	reserved.disk = writtenBytes(calls)
+	if a.lacksCommands() || a.space() != raftnode.SpaceOK || !a.disk.Claim(reserved.disk) {
+		return reservation{}, false
+	}
+	if reserved.memory, ok = a.tryReserveRoom(calls); !ok {
+		a.disk.Release(reserved.disk)
+		return reservation{}, false
+	}
+	return reserved, true
+}
+
+func (a *admission) release(r reservation) {
+	a.disk.Release(r.disk)
+	a.releaseRoom(r.memory)
 }
 
 // admitsNow reports whether no limit applies to calls at the moment.
@@ -78,6 +110,22 @@ func argBytes(c *fsm.Call) (size int64) {
 		size += int64(len(arg))
 	}
 	return size
+}
+
+// rowOverhead is about what a call stores in addition to its arguments, in bytes.
+const rowOverhead = 32
+
+func writtenBytes(calls []fsm.Call) (size int64) {
+	for i := range calls {
+		if !calls[i].Read {
+			size += rowOverhead + argBytes(&calls[i])
+		}
+	}
+	return size
+}
+
+func (a *admission) addsData(c *fsm.Call) bool {
+	return a.writesWith(c, command.DenyOOM|command.WriteSystem)
 }
 
 // writesWith reports whether a call is a write whose command has one of the flags.
@@ -98,7 +146,7 @@ func (a *admission) refusal(c *fsm.Call, l limits) resp.Reply {
 		return command.ErrFollowing
 	case l.space == raftnode.SpaceNone:
 		return command.NoRoomToDelete
-	case l.space == raftnode.SpaceLow && a.writesWith(c, command.DenyOOM|command.WriteSystem):
+	case l.space == raftnode.SpaceLow && a.addsData(c):
 		return command.NoRoom
 	case a.lacksRoom(c, l.full):
 		return command.OutOfMemory
@@ -189,14 +237,14 @@ func (a *admission) tryReserveRoom(calls []fsm.Call) (reserved []room, ok bool) 
 	needed := a.neededRoom(&m, calls)
 	for i, r := range needed {
 		if !a.budgets[r.limit].TryReserve(a.memoryFor(&m, r.limit, calls), r.bytes) {
-			a.release(needed[:i])
+			a.releaseRoom(needed[:i])
 			return nil, false
 		}
 	}
 	return needed, true
 }
 
-func (a *admission) release(reserved []room) {
+func (a *admission) releaseRoom(reserved []room) {
 	for _, r := range reserved {
 		a.budgets[r.limit].Release(r.bytes)
 	}
@@ -220,7 +268,6 @@ func isPiece(c fsm.Call) bool { return len(c.Args) > 0 && string(c.Args[0]) == s
 // neededRoom estimates how many bytes calls may add within each limit that is set. The log rejects the commands of a
 // script one by one, so a script needs room only in order to wait for evictions.
 func (a *admission) neededRoom(m *fsm.Memory, calls []fsm.Call) (needed []room) {
-	const rowOverhead = 32
 	if !hasLimits(m) {
 		return nil
 	}

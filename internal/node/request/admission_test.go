@@ -47,7 +47,9 @@ func TestHiddenRowsRefuseNothing(t *testing.T) {
 		if !n.admission.admitsNow(clientRequest(n, "INCR other").Calls) {
 			t.Errorf("%s: a write has to wait", state)
 		}
-		if l, _ := n.admission.reserve([]fsm.Call{shard.Call(&shard.Piece{})}, nil); l.full != 0 {
+		l, reserved := n.admission.reserve([]fsm.Call{shard.Call(&shard.Piece{})}, nil)
+		n.admission.release(reserved)
+		if l.full != 0 {
 			t.Errorf("%s: a piece is refused", state)
 		}
 		n.expect("20001 ", "APPEND other "+strings.Repeat("v", 20_000))

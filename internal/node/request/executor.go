@@ -40,6 +40,13 @@ type State interface {
 	draftState
 }
 
+// Disk sets this node's disk space aside for writes in flight. disk.Monitor documents the methods.
+type Disk interface {
+	Claim(bytes int64) bool
+	AwaitClaim(bytes int64) bool
+	Release(bytes int64)
+}
+
 // Versions delays requests while a version of the cluster is about to be raised.
 type Versions interface {
 	MustAwait(req *fsm.Request) bool
@@ -58,6 +65,7 @@ type Config struct {
 	Group         Group
 	State         State
 	Writer        *Writer // its Waits, Closing and Timeout apply to all requests
+	Disk          Disk
 	Versions      Versions
 	Keeper        Keeper // may be nil
 	Freshness     Freshness
@@ -101,6 +109,7 @@ func NewExecutor(c Config) *Executor {
 		settings: c.State.Settings,
 		memory:   c.State.Memory,
 		space:    c.Group.Space,
+		disk:     c.Disk,
 		waits:    w.Waits,
 		reclaim:  c.Reclaim,
 		timeout:  w.Timeout,

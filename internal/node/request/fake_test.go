@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -21,6 +22,7 @@ import (
 // fakeNode is an Executor on a real state machine in memory. It stands in for the Raft group, and applies each proposal
 // at once.
 type fakeNode struct {
+	disk fakeDisk
 	*Executor
 	t       *testing.T
 	machine *fsm.Machine
@@ -63,13 +65,17 @@ func newFakeNodeAt(t *testing.T, version uint32, halvings uint8) *fakeNode {
 	t.Cleanup(func() { _ = m.Close() })
 	ctx, cancel := context.WithCancel(t.Context())
 	n := &fakeNode{t: t, machine: m, close: cancel, space: raftnode.SpaceOK, logged: map[string]int{}}
+	t.Cleanup(func() {
+		if left := n.disk.claimed.Load(); left != 0 {
+			t.Errorf("%d bytes of disk space are still claimed", left)
+		}
+	})
 	w := &Writer{
-		Group:        n,
-		State:        m,
-		Waits:        hookedWaits{Blocking{n, ctx.Done()}, n},
-		Closing:      ctx,
-		Timeout:      time.Minute,
-		MeasureSpace: func() {},
+		Group:   n,
+		State:   m,
+		Waits:   hookedWaits{Blocking{n, ctx.Done()}, n},
+		Closing: ctx,
+		Timeout: time.Minute,
 	}
 	sweeper := &maintenance.Sweeper{
 		Proposer: maintenance.NewProposer(w.WriteChore, func() time.Duration { return 0 }, zap.NewNop()),
@@ -81,6 +87,7 @@ func newFakeNodeAt(t *testing.T, version uint32, halvings uint8) *fakeNode {
 		Group:         n,
 		State:         m,
 		Writer:        w,
+		Disk:          &n.disk,
 		Versions:      n,
 		Freshness:     n,
 		Reclaim:       sweeper.Reclaim,
@@ -92,6 +99,13 @@ func newFakeNodeAt(t *testing.T, version uint32, halvings uint8) *fakeNode {
 	})
 	return n
 }
+
+// fakeDisk has room for everything, and counts what is claimed.
+type fakeDisk struct{ claimed atomic.Int64 }
+
+func (d *fakeDisk) Claim(bytes int64) bool      { return d.claimed.Add(bytes) >= 0 }
+func (d *fakeDisk) AwaitClaim(bytes int64) bool { return d.Claim(bytes) }
+func (d *fakeDisk) Release(bytes int64)         { d.claimed.Add(-bytes) }
 
 const fakeTime = 1_700_000_000_000
 

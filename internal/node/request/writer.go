@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	// largeWriteBytes is the payload size at which free disk space is measured before a write.
+	// largeWriteBytes is the payload size from which memory is freed before a write.
 	largeWriteBytes = 1 << 20
 	// reusedPayloadMax limits the capacity of payload buffers that are reused.
 	reusedPayloadMax = 256 << 10
@@ -35,10 +35,9 @@ type Writer struct {
 		Ownership() *fsm.Ownership
 		OwnershipChanged() <-chan struct{}
 	}
-	Waits        Waits
-	Closing      context.Context // ends when the node closes
-	Timeout      time.Duration   // how long a request may wait
-	MeasureSpace func()
+	Waits   Waits
+	Closing context.Context // ends when the node closes
+	Timeout time.Duration   // how long a request may wait
 
 	proposals sync.Pool // of *raftnode.Proposal
 }
@@ -91,7 +90,6 @@ func (w *Writer) encode(req *fsm.Request) *raftnode.Proposal {
 	p.Abandoned = req.Abandoned
 	p.LargeResult = command.MayDeliver(req.Calls)
 	if len(p.Rest) > 0 || len(p.Payload) >= largeWriteBytes {
-		w.MeasureSpace()
 		memory.MakeRoom(p.Size())
 	}
 	return p

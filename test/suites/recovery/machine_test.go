@@ -54,22 +54,6 @@ func TestNoReplyWhileDiskHangs(t *testing.T) {
 	})
 }
 
-func TestDiskWithoutSpace(t *testing.T) {
-	scenario.Simulate(t, func(t *testing.T) {
-		c := harness.StartCluster(t)
-		leader := c.Leader(t)
-		full := c.Others(leader)[0]
-		full.Machine().Disk().Fill(0)
-		value := harness.Incompressible(1, 1<<20)
-		leader.MustDo("SET", "key", value)
-		full.MustExitWith(t, "no space left")
-		full.Machine().Disk().Repair()
-		full.Start()
-		full.AwaitCaughtUp()
-		full.AwaitValue("key", value)
-	})
-}
-
 // TestLoginBeforeCatchingUp restarts a node without its peers. It cannot know whether its users are current.
 func TestLoginBeforeCatchingUp(t *testing.T) {
 	scenario.Run(t, func(t *testing.T) {

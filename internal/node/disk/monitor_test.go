@@ -1,0 +1,129 @@
+package disk
+
+import (
+	"errors"
+	"path"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"go.uber.org/zap"
+
+	"redoubt/internal/storage/engine"
+	"redoubt/raftnode"
+)
+
+const reserve = 800
+
+// volume is a monitor whose free space the test sets.
+type volume struct {
+	*Monitor
+	reported int64
+}
+
+func newVolume(free int64) *volume {
+	v := &volume{reported: free}
+	v.Monitor = NewMonitor("data", reserve, func(string) (uint64, error) { return uint64(v.reported), nil }, zap.NewNop())
+	return v
+}
+
+func (v *volume) set(free int64, d Demand) {
+	v.reported = free
+	v.update(d, func() {})
+}
+
+func TestSpaceLevels(t *testing.T) {
+	const ok, low, none = raftnode.SpaceOK, raftnode.SpaceLow, raftnode.SpaceNone
+	v := newVolume(1 << 40)
+	for _, step := range []struct {
+		free int64
+		want raftnode.Space
+	}{{800, ok}, {799, low}, {899, low}, {900, ok}, {200, low}, {199, none}, {224, none}, {225, low}, {900, ok}} {
+		if v.set(step.free, Demand{}); v.Level() != step.want {
+			t.Errorf("with %d free: %v, want %v", step.free, v.Level(), step.want)
+		}
+	}
+	for demand, want := range map[Demand]raftnode.Space{
+		{Unapplied: 201}:                                    low,
+		{Work: engine.Work{Unflushed: 801}}:                 none,
+		{Work: engine.Work{Unflushed: 801, Temporary: 601}}: ok,
+		{Work: engine.Work{Compaction: 800}}:                ok,
+		{Work: engine.Work{Compaction: 801}}:                low,
+	} {
+		v := newVolume(1000)
+		if v.set(1000, demand); v.Level() != want {
+			t.Errorf("with %+v: %v, want %v", demand, v.Level(), want)
+		}
+	}
+}
+
+func TestNoReserve(t *testing.T) {
+	m := NewMonitor("data", -1, func(string) (uint64, error) { return 0, nil }, zap.NewNop())
+	if m.Level() != raftnode.SpaceOK || m.Tight() || !m.Fits(1) || !m.Claim(1) || m.CheckFlush(1) != nil {
+		t.Error("a monitor without a reserve restricts the node")
+	}
+}
+
+func TestSnapshotGoesBeforeWrites(t *testing.T) {
+	v := newVolume(2 * reserve)
+	v.update(Demand{}, func() { t.Error("the snapshot was evicted needlessly") })
+	v.reported = 0
+	v.update(Demand{}, func() { v.reported = reserve })
+	if v.Level() != raftnode.SpaceOK {
+		t.Errorf("the level is %v although the snapshot has made room", v.Level())
+	}
+}
+
+func TestClaims(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const pause = 20 * claimRetry
+		v := newVolume(2 * reserve)
+		expect := func(what string, bytes int64, want bool, wait time.Duration) {
+			t.Helper()
+			start := time.Now()
+			got := v.AwaitClaim(bytes)
+			if waited := time.Since(start); got != want || waited < wait || waited > wait+claimRetry {
+				t.Errorf("%s: %v after %v, want %v after %v", what, got, waited, want, wait)
+			}
+		}
+		expect("too large", reserve, false, 0)
+		expect("alone", 500, true, 0)
+		expect("beside a write that hangs", 500, false, claimWait)
+		time.AfterFunc(pause, func() { v.Release(500) })
+		expect("beside a write that ends", 500, true, pause)
+		v.Release(500)
+		v.set(2*reserve, Demand{Peers: 2})
+		expect("beside other members", 500, false, 0)
+		v.set(reserve+100, Demand{Work: engine.Work{Backlogged: true}})
+		time.AfterFunc(pause, func() { v.set(reserve+100, Demand{}) })
+		expect("behind a snapshot", 1, true, pause)
+		v.set(reserve/5, Demand{})
+		expect("on the only full node", 1, true, 0)
+	})
+}
+
+func TestGuard(t *testing.T) {
+	fs := newVolume(reserve).Guard(vfs.NewMem())
+	for _, c := range []struct {
+		name     string
+		category vfs.DiskWriteCategory
+		want     error
+	}{
+		{"data/state-1/1.sst", compactionCategory, engine.ErrNoRoom},
+		{"data/incoming/state/1.sst", "", engine.ErrNoRoom},
+		{"data/snapshots/making/1.sst", "", engine.ErrNoRoom},
+		{"data/state-1/2.sst", "pebble-memtable-flush", nil},
+		{"data/log/1.sst", compactionCategory, nil},
+	} {
+		dirErr := fs.MkdirAll(path.Dir(c.name), 0o700)
+		f, err := fs.Create(c.name, c.category)
+		if err := errors.Join(dirErr, err); err != nil {
+			t.Fatal(err)
+		}
+		_, small := f.Write(make([]byte, reserve/2))
+		if _, large := f.Write(make([]byte, reserve-1)); small != nil || !errors.Is(large, c.want) {
+			t.Errorf("%s: a small write returns %v, and a large one %v", c.name, small, large)
+		}
+	}
+}

@@ -1,0 +1,183 @@
+package recovery_test
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"redoubt/test/internal/harness"
+	"redoubt/test/internal/scenario"
+)
+
+const (
+	smallVolume = 16 << 20
+	fillerBytes = 30_000
+	// resumeLimit is how long writes may still be rejected after enough keys were deleted.
+	resumeLimit = 15 * time.Second
+)
+
+func startOnSmallVolume(t *testing.T, flags ...string) *harness.Node {
+	p := harness.NewNode(t, 1, flags...)
+	p.Machine().Disk().SetCapacity(p.Dir, smallVolume)
+	p.Start()
+	return p
+}
+
+func filler(i int) string { return harness.Incompressible(uint64(i), fillerBytes) }
+
+// fillUp numbers keys or fields from 0 until the node keeps rejecting them, and returns how many it has stored.
+func fillUp(t *testing.T, p *harness.Node, command ...string) (count int) {
+	t.Helper()
+	conn := harness.Dial(t, p.Addr)
+	for accepted := time.Now(); time.Since(accepted) < 3*time.Second; {
+		switch _, err := conn.Do(append(command, fmt.Sprint(count), filler(count))...); {
+		case err == nil:
+			count++
+			accepted = time.Now()
+		case strings.HasPrefix(err.Error(), "MISCONF"):
+			time.Sleep(time.Second)
+		default:
+			t.Fatal(err)
+		}
+	}
+	if count*fillerBytes < smallVolume/2 {
+		t.Fatalf("only %d bytes fit on the volume", count*fillerBytes)
+	}
+	return count
+}
+
+func TestFullVolume(t *testing.T) {
+	for name, c := range map[string]struct {
+		set, get, del []string
+	}{
+		"strings": {[]string{"SET"}, []string{"GET"}, []string{"DEL"}},
+		"hash":    {[]string{"HSET", "hash"}, []string{"HGET", "hash"}, []string{"HDEL", "hash"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			scenario.Simulate(t, func(t *testing.T) {
+				p := startOnSmallVolume(t)
+				count := fillUp(t, p, c.set...)
+				p.CutPower()
+				p.Start()
+				for i := 0; i < count; i += 4 {
+					p.MustAnswer("1", append(c.del, fmt.Sprint(i))...)
+				}
+				time.Sleep(resumeLimit)
+				for i := range count {
+					if i%16 == 0 {
+						p.MustDo(append(c.set, fmt.Sprint(i), filler(i))...)
+					} else if i%4 != 0 && p.MustDo(append(c.get, fmt.Sprint(i))...) != filler(i) {
+						t.Fatalf("value %d is wrong", i)
+					}
+				}
+			})
+		})
+	}
+}
+
+// TestCompactionWithoutRoom takes away the reserve that the compactions after a deletion need.
+func TestCompactionWithoutRoom(t *testing.T) {
+	scenario.Simulate(t, func(t *testing.T) {
+		p := startOnSmallVolume(t)
+		count := fillUp(t, p, "SET")
+		p.MustDo(harness.Numbered(count/4, func(i int) []string { return []string{fmt.Sprint(i)} }, "DEL")...)
+		p.Machine().Disk().Fill(400 << 10)
+		p.AwaitOutput("postponing compactions")
+		p.Kill()
+		p.Start()
+		time.Sleep(resumeLimit)
+		p.AwaitValue(fmt.Sprint(count-1), filler(count-1))
+		p.Machine().Disk().Repair()
+		time.Sleep(resumeLimit)
+		p.MustDo("SET", "key", "value")
+	})
+}
+
+func TestLogIsSizedFromVolume(t *testing.T) {
+	overwrite := func(p *harness.Node, bytes int) {
+		for i := range bytes / fillerBytes {
+			p.MustDo("SET", fmt.Sprint(i%30), filler(i))
+		}
+	}
+	scenario.Simulate(t, func(t *testing.T) {
+		p := startOnSmallVolume(t)
+		overwrite(p, smallVolume*3/2)
+		harness.WantRefusal(t, "MISCONF")(p.Do("SET", "huge", strings.Repeat("x", smallVolume/2)))
+		p.MustDo("SET", "key", "value")
+
+		explicit := startOnSmallVolume(t, "--snapshot-log-bytes=4mb")
+		overwrite(explicit, 2<<20)
+		if strings.Contains(explicit.Output(), "snapshot made") {
+			t.Error("--snapshot-log-bytes is ignored")
+		}
+	})
+}
+
+// TestStartOnFullVolume starts without a free byte, but with space that only the snapshot holds.
+func TestStartOnFullVolume(t *testing.T) {
+	scenario.Simulate(t, func(t *testing.T) {
+		p := startOnSmallVolume(t)
+		p.MustDo("SET", "old", "value")
+		p.MustDo("SAVE")
+		p.MustDo("SET", "new", "value")
+		p.Kill()
+		snapshots, _ := filepath.Glob(filepath.Join(p.Dir, "snapshots", "*"))
+		harness.WriteFile(t, snapshots[0], "999999.sst", strings.Repeat("x", smallVolume/2))
+		setAside := filepath.Join(p.Dir, "set-aside")
+		if err := os.Mkdir(setAside, 0o700); err != nil {
+			t.Fatal(err)
+		}
+		kept := harness.WriteFile(t, setAside, "000001.sst", "rows")
+		p.Machine().Disk().Fill(0)
+		p.Start()
+		p.MustAnswer("2", "EXISTS", "old", "new")
+		p.MustDo("SET", "key", "value")
+		if _, err := os.Stat(kept); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+// TestFollowerOnSmallerVolume also makes a leader send a snapshot that it has evicted.
+func TestFollowerOnSmallerVolume(t *testing.T) {
+	scenario.Simulate(t, func(t *testing.T) {
+		c := harness.StartCluster(t, "--snapshot-log-bytes=256kb")
+		leader := c.Leader(t)
+		full := c.Others(leader)[0]
+		leader.Machine().Disk().Fill(400 << 20)
+		full.Machine().Disk().Fill(5 << 20)
+		time.Sleep(time.Second)
+		const count = 6 << 20 / fillerBytes
+		for i := range count {
+			leader.MustDo("SET", fmt.Sprint(i), filler(i))
+			time.Sleep(10 * time.Millisecond)
+		}
+		time.Sleep(resumeLimit)
+		if !full.Running() {
+			t.Fatal("small writes have filled the follower's disk")
+		}
+		full.Machine().Disk().Repair()
+		full.AwaitOutput("snapshot installed")
+		full.AwaitValue(fmt.Sprint(count-1), filler(count-1))
+	})
+}
+
+// TestDiskWithoutSpace lets another program take the last byte before the node can notice.
+func TestDiskWithoutSpace(t *testing.T) {
+	scenario.Simulate(t, func(t *testing.T) {
+		c := harness.StartCluster(t)
+		leader := c.Leader(t)
+		full := c.Others(leader)[0]
+		full.Machine().Disk().Fill(0)
+		value := harness.Incompressible(1, 1<<20)
+		leader.MustDo("SET", "key", value)
+		full.MustExitWith(t, "no space left")
+		full.Machine().Disk().Repair()
+		full.Start()
+		full.AwaitCaughtUp()
+		full.AwaitValue("key", value)
+	})
+}
