@@ -94,7 +94,9 @@ func runFaults(c *cluster) {
 		c.runAmbush()
 	}
 	c.dice = newDice(seed, episodes+2)
-	if c.oneIn(2) {
+	if c.capacity() == smallVolume {
+		c.outgrowVolumes()
+	} else if c.oneIn(2) {
 		c.runLastingFault()
 	}
 	c.settle()

@@ -3,6 +3,7 @@ package chaos
 import (
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -23,15 +24,26 @@ var idleGauges = []string{
 const (
 	// connsPerPeer bounds the connections between two idle nodes: those of Raft, or the links and trunks of shards.
 	connsPerPeer = 12
-	// filesMax bounds the open files of a node with little data.
+	// filesMax bounds the open files of a node, apart from its tables.
 	filesMax = 60
 )
+
+// withoutLiveTables removes one descriptor for each existing table from sorted paths, since Pebble keeps those open.
+func withoutLiveTables(paths []string) (rest []string) {
+	for i, path := range paths {
+		if _, err := os.Stat(path); err != nil || !strings.HasSuffix(path, ".sst") || i > 0 && paths[i-1] == path {
+			rest = append(rest, path)
+		}
+	}
+	return rest
+}
 
 // checkLeaks checks that the nodes hold nothing for clients that have left. scenario.Simulate checks the goroutines.
 func (c *cluster) checkLeaks() {
 	for _, n := range c.nodes() {
 		c.await(func() error {
 			conns, files := n.Machine().Descriptors()
+			files = withoutLiveTables(files)
 			if len(conns) > connsPerPeer*len(c.nodes()) || len(files) > filesMax {
 				return fmt.Errorf("%v leaks descriptors: %v, %v", n, conns, files)
 			}

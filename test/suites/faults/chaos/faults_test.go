@@ -152,18 +152,6 @@ func hangDisk(c *cluster, v victim) {
 	v.Machine().Disk().Hang()
 }
 
-// fillDisk leaves one disk, or all disks of the group, with less than --min-free-disk.
-func fillDisk(c *cluster, v victim) {
-	v.group.mayHaveGap = true
-	for _, n := range pick(c.dice, []*node{v.node}, v.group.nodes) {
-		free := pick[int64](c.dice, 10<<20, 200<<20)
-		c.logf("  %v has %d bytes free", n, free)
-		c.note("disk-low", n)
-		n.diskFull = true
-		n.Machine().Disk().Fill(free)
-	}
-}
-
 // restartBehind restarts a node that cannot catch up, so that it relays its clients and later takes them back.
 func restartBehind(c *cluster, v victim) {
 	v.kill()

@@ -26,7 +26,6 @@ type node struct {
 	learner  bool
 
 	stopped     bool   // the test has ended its last run
-	diskFull    bool   // its present run may end for lack of space
 	dataLost    bool   // its directory was lost, damaged or rolled back, so it must return as a new incarnation
 	incarnation string // when the cluster was last healthy
 	logChecked  int    // the bytes of its output that checkNoHalt has read

@@ -90,14 +90,17 @@ func (p plan) homeFlags() []string {
 
 // nodeFlags returns the settings in which nodes may differ from each other, and from their own last run.
 func nodeFlags(d dice) []string {
-	return []string{
+	flags := []string{
 		"--election-timeout=" + pick(d, "400ms", "600ms", "600ms", "600ms", "1500ms"),
 		"--heartbeat-interval=" + pick(d, "70ms", "100ms", "100ms"),
 		"--request-timeout=" + pick(d, "1500ms", "2s", "5s"),
 		"--reads=" + pick(d, "lease", "lease", "linearizable"),
-		"--snapshot-log-bytes=" + pick(d, "64kb", "64mb"),
 		"--cache-bytes=" + pick(d, "1mb", "16mb"),
 		"--leader-priority=" + pick(d, "0", "0", "0", "0", "0", "1"),
 		"--stop-wait=" + pick(d, "0s", "0s", "2s"),
 	}
+	if d.oneIn(2) {
+		flags = append(flags, "--snapshot-log-bytes=64kb")
+	}
+	return flags
 }

@@ -59,7 +59,6 @@ func (c *cluster) followAdvice(g *group, n *node) {
 func (c *cluster) restart(n *node) {
 	switch output := n.LastOutput(); {
 	case n.stopped && n.ExitCode <= 0:
-	case n.diskFull && strings.Contains(output, "no space left"):
 	case n.dataLost && strings.Contains(output, "this is a copy of the data directory"):
 		c.logf("delete the copy at %v", n)
 		n.DropVolume()
@@ -137,7 +136,6 @@ func (g *group) noteIdentity(n *node, s info) error {
 	n.incarnation = s["raft_incarnation"]
 	n.ID = s.number("raft_node_id")
 	n.dataLost = false
-	n.diskFull = false
 	return nil
 }
 
