@@ -10,7 +10,8 @@ import (
 // haltedSince returns where the node's output announces its present halt, or -1.
 func (n *node) haltedSince() int {
 	output := n.LastOutput()
-	if at := strings.LastIndex(output, "HALTED: "); n.Running() && at > strings.LastIndex(output, "the halt has ended") {
+	at := strings.LastIndex(output, "HALTED: ")
+	if n.Running() && at > strings.LastIndex(output, "the halt has ended") {
 		return at
 	}
 	return -1
