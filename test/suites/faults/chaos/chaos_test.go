@@ -4,10 +4,6 @@
 //
 // The seed does not determine goroutine scheduling, so one passing run proves nothing. Rerun a failing seed with
 // -count.
-//
-// Post-quantum key exchange is off, because it takes a quarter of the time of each handshake.
-//
-//go:debug tlsmlkem=0
 package chaos
 
 import (
