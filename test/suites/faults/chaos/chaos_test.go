@@ -63,7 +63,7 @@ func runFaults(c *cluster) {
 		Nodes:             c.directory.nodes,
 		Silent:            c.directory.wasSilent,
 		Password:          c.plan.password,
-		UnitBytes:         c.plan.unitBytes(),
+		UnitBytes:         c.sizer.unitBytes(),
 		Sharded:           c.plan.sharded,
 		SplitKeys:         c.plan.splitKeys || c.plan.splitAll,
 		SplitTransactions: c.plan.splitAll,

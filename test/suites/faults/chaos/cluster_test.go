@@ -18,6 +18,7 @@ type cluster struct {
 	t          *testing.T
 	seed       uint64
 	plan       plan
+	sizer      sizer
 	dir        string
 	flags      []string // of all nodes
 	groups     []*group // the home comes first
@@ -73,7 +74,8 @@ func without(nodes []*node, excluded ...*node) []*node {
 func newCluster(t *testing.T, seed uint64) *cluster {
 	c := &cluster{dice: newDice(seed, 0), t: t, seed: seed, dir: t.TempDir()}
 	c.plan = newPlan(c.dice)
-	scenario.SetSizes(c.plan.sizes(c.dice))
+	c.sizer = newSizer(seed)
+	scenario.SetSizes(c.sizer.next())
 	c.flags = c.plan.commonFlags(t, c.dir)
 	c.logf("seed %d: %+v", seed, c.plan)
 	return c

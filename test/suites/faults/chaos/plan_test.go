@@ -1,3 +1,6 @@
+// The post-quantum key exchange would take a fifth of each of the many handshakes between peers.
+//go:debug tlsmlkem=0
+
 package chaos
 
 import (
@@ -25,7 +28,6 @@ type plan struct {
 	hostNames bool
 	secret    bool
 	password  string
-	halvings  uint8 // see sizes.Overrides
 }
 
 func newPlan(d dice) plan {
@@ -45,7 +47,6 @@ func newPlan(d dice) plan {
 		p.password = "password-of-the-default-user"
 	}
 	p.splitAll = p.sharded && !d.oneIn(4)
-	p.halvings = pick[uint8](d, 0, 8)
 	return p
 }
 
@@ -100,7 +101,7 @@ func nodeFlags(d dice) []string {
 		"--stop-wait=" + pick(d, "0s", "0s", "2s"),
 	}
 	if d.oneIn(2) {
-		flags = append(flags, "--snapshot-log-bytes=64kb")
+		flags = append(flags, "--snapshot-log-bytes="+pick(d, "64kb", "256kb"))
 	}
 	return flags
 }

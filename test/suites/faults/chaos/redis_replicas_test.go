@@ -65,7 +65,7 @@ func (rs *redisReplicas) roam(ctx context.Context, r *nodetest.Replica, d dice, 
 	defer r.Detach()
 	for ; ctx.Err() == nil; time.Sleep(beat) {
 		r.Detach()
-		if d.oneIn(3) { // the writes in between may push its position out of some backlogs
+		if d.oneIn(4) { // the writes in between may push its position out of some backlogs
 			time.Sleep(d.upTo(2 * time.Second))
 		}
 		addr := pick(d, nodes.nodes()...).Addr

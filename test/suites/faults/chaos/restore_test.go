@@ -49,7 +49,7 @@ const pointKey = "restore-point"
 // returns restores that point, once the clients have finished.
 func (c *cluster) markRestorePoint() (check func()) {
 	archived := c.plan.archive && !c.home().mayHaveGap
-	if c.plan.sharded || !archived && c.oneIn(2) {
+	if c.plan.sharded || !archived && !c.oneIn(3) {
 		return func() {}
 	}
 	if archived {

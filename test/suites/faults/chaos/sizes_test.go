@@ -1,6 +1,7 @@
 package chaos
 
 import (
+	"math"
 	"time"
 
 	"redoubt/internal/system/sizes"
@@ -8,28 +9,40 @@ import (
 
 const kb = 1 << 10
 
-// sizes returns the internal sizes for one run of a node or tool. The workloads store a few hundred kilobytes, so the
-// choices are crossed all the time, now and then, or never. 0 is the default.
-func (p plan) sizes(d dice) sizes.Overrides {
-	return sizes.Overrides{
-		Halvings: p.halvings,
+// sizer chooses internal sizes. It has its own dice, so that a new size changes no seed's schedule.
+type sizer struct {
+	dice     dice
+	halvings uint8 // of all nodes and tools
+}
 
-		RowCache: pick[int64](d, 16*kb, 128*kb, 512*kb, 0),
+func newSizer(seed uint64) sizer {
+	d := newDice(seed, math.MaxUint64)
+	return sizer{dice: d, halvings: pick[uint8](d, 0, 8)}
+}
+
+// next returns the internal sizes for one run of a node or tool. The workloads store a few hundred kilobytes, so the
+// choices are crossed all the time, now and then, or never. 0 is the default.
+func (s sizer) next() sizes.Overrides {
+	d := s.dice
+	return sizes.Overrides{
+		Halvings: s.halvings,
+
+		RowCache: pick[int64](d, 32*kb, 128*kb, 512*kb, 0, 0),
 		// By default, a small cache stops being complete by rejecting a long row, before it ever evicts one.
 		CachedRow:  pick[int64](d, 512*kb, 0),
 		RowInfos:   pick[int64](d, 1, 8*kb, 32*kb, 0),
-		BlockCache: pick[int64](d, 64*kb, 0),
+		BlockCache: rarely[int64](d, 256*kb),
 		WarmStep:   pick[int64](d, 2*kb, 0),
 
 		Publish:       pick[int64](d, 1, 4*kb, 0),
-		WriteBuffer:   pick[int64](d, 4*kb, 32*kb, 128*kb, 0),
+		WriteBuffer:   pick[int64](d, 8*kb, 32*kb, 128*kb, 0),
 		ReaderWrite:   pick[int64](d, 1, 8*kb, 0),
-		Ingest:        pick[int64](d, 24*kb, 64*kb, 0),
+		Ingest:        rarely[int64](d, 24*kb),
 		IngestedTable: pick(d, 16*kb, 0),
-		StateMemTable: pick[uint64](d, 64*kb, 256*kb, 1024*kb),
+		StateMemTable: pick[uint64](d, 128*kb, 512*kb, 1024*kb),
 
-		LogMemTable: pick[uint64](d, 64*kb, 256*kb, 0),
-		LogTail:     pick[int64](d, 1*kb, 32*kb, 0),
+		LogMemTable: rarely[uint64](d, 64*kb),
+		LogTail:     pick[int64](d, 4*kb, 32*kb, 0, 0),
 
 		WholeReply: pick[int64](d, 256, 4*kb, 0),
 		ReplyPart:  pick[int64](d, 200, 2*kb, 0),
@@ -39,22 +52,30 @@ func (p plan) sizes(d dice) sizes.Overrides {
 
 		Segment:      pick[int64](d, 8*kb, 64*kb, 0),
 		MergeParts:   pick(d, 3, 8, 0),
-		BaseReplay:   pick[int64](d, 64*kb, 0),
-		BaseInterval: pick(d, 10*time.Second, 0),
+		BaseReplay:   rarely[int64](d, 64*kb),
+		BaseInterval: 10 * time.Second,
 	}
 }
 
+// rarely chooses a size that costs much CPU time for one run in six, and otherwise the default.
+func rarely[T int64 | uint64](d dice, size T) T {
+	if d.oneIn(6) {
+		return size
+	}
+	return 0
+}
+
 // unitBytes returns workload.Config.UnitBytes.
-func (p plan) unitBytes() int {
-	if p.halvings == 0 {
+func (s sizer) unitBytes() int {
+	if s.halvings == 0 {
 		return 0
 	}
-	return 128 << 20 >> p.halvings
+	return 128 << 20 >> s.halvings
 }
 
 // resize chooses the internal sizes for the next run of a node.
 func (c *cluster) resize(n *node) {
-	chosen := c.plan.sizes(c.dice)
+	chosen := c.sizer.next()
 	c.logf("  sizes %+v", chosen)
 	n.Machine().SetSizes(chosen)
 }

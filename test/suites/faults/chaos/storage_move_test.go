@@ -9,7 +9,7 @@ import (
 // moveStorageSlot takes the keys of the storage workload to each shard. They change meanwhile, so that the later rounds
 // of a move have pages to copy.
 func (c *cluster) moveStorageSlot() {
-	if len(c.groups) == 1 {
+	if len(c.groups) == 1 || !c.clients.SpreadsStorage() {
 		return
 	}
 	slot := fmt.Sprint(workload.StorageSlot)

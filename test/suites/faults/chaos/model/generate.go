@@ -67,7 +67,7 @@ func (g Generator) someSmallKeys(s *State, n int) []string {
 }
 
 func (g Generator) timeToLive() int {
-	return pick(g, 1+g.IntN(50), 1+g.IntN(3000), (1+g.IntN(9))*dayMillis)
+	return pick(g, 1+g.IntN(50), 1+g.IntN(1500), (1+g.IntN(9))*dayMillis)
 }
 
 // Fill returns a command that writes n small keys.
@@ -150,7 +150,7 @@ func (g Generator) Change(s *State, key string) []string {
 
 func (g Generator) changeString(key string, v value) []string {
 	length := pick(g, 20, 20, 600, 6000, 36_000)
-	if g.oneIn(5) {
+	if g.oneIn(8) {
 		length = g.StringMax
 	}
 	switch g.IntN(5) {

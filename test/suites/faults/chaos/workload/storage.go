@@ -41,7 +41,7 @@ func newStorage(cfg Config) *storage {
 		s.generator.Flushes = cfg.Seed%5 < 2 // a flush empties client-side caches, which hides lost invalidations
 	}
 	s.generator.StringMax = 40 << 10
-	if cfg.UnitBytes == 0 { // beyond one part of a row, or beyond the size from which parts are read lazily
+	if cfg.UnitBytes == 0 && cfg.Seed%3 == 1 { // beyond one part of a row, or beyond the size from which parts are read lazily
 		s.generator.StringMax = []int{270 << 10, 1030 << 10}[cfg.Seed%2]
 	}
 	s.idKey = s.generator.Prefix + "revision"
@@ -52,7 +52,7 @@ func (s *storage) workload() *workload {
 	writer, reader := role{greet: s.greet, step: s.write}, role{greet: s.greet, step: s.read}
 	return &workload{
 		record: record{name: "storage"},
-		rate:   1.5,
+		rate:   1,
 		goals:  []string{"write", "read"},
 		roles:  []role{writer, reader},
 		setup:  s.setup,
@@ -84,15 +84,18 @@ func (s *storage) setup(c *client) error {
 	if err := c.insistOnAll(args); err != nil {
 		return err
 	}
-	for range 8 { // so that the first faults meet large values
+	for range 5 { // so that the first faults meet large values
 		s.write(c)
 	}
 	return nil
 }
 
+// SpreadsStorage reports whether the keys of the storage workload move with StorageSlot.
+func (s *Set) SpreadsStorage() bool { return s.storage.db != storageDB }
+
 // AmidWrites runs an operation that copies data, while the storage workload changes it much faster than usual.
 func (s *Set) AmidWrites(operation func()) error {
-	const writesMax = 20
+	const writesMax = 12
 	r := &record{name: "storage", seed: s.env.Seed + uint64(s.storage.depth())}
 	ctx, cancel := context.WithCancel(s.env.ctx)
 	defer cancel()
@@ -103,7 +106,7 @@ func (s *Set) AmidWrites(operation func()) error {
 		c.role.greet = s.storage.greet
 		for i := 0; i < writesMax && ctx.Err() == nil && c.connect(); i++ {
 			s.storage.write(c)
-			c.pause(beat / 5)
+			c.pause(beat / 3)
 		}
 	})
 	operation()
