@@ -75,7 +75,6 @@ func newCluster(t *testing.T, seed uint64) *cluster {
 	c := &cluster{dice: newDice(seed, 0), t: t, seed: seed, dir: t.TempDir()}
 	c.plan = newPlan(c.dice)
 	c.sizer = newSizer(seed)
-	scenario.SetSizes(c.sizer.next())
 	c.flags = c.plan.commonFlags(t, c.dir)
 	c.logf("seed %d: %+v", seed, c.plan)
 	return c

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"redoubt/internal/system/sizes"
+	"redoubt/test/internal/scenario"
 )
 
 const kb = 1 << 10
@@ -15,12 +16,15 @@ type sizer struct {
 	halvings uint8 // of all nodes and tools
 }
 
+// newSizer also sets the sizes of the tools.
 func newSizer(seed uint64) sizer {
 	d := newDice(seed, math.MaxUint64)
-	return sizer{dice: d, halvings: pick[uint8](d, 0, 8)}
+	s := sizer{dice: d, halvings: pick[uint8](d, 0, 8)}
+	scenario.SetSizes(sizes.Overrides{Halvings: s.halvings})
+	return s
 }
 
-// next returns the internal sizes for one run of a node or tool. The workloads store a few hundred kilobytes, so the
+// next returns the internal sizes for one run of a node. The workloads store a few hundred kilobytes, so the
 // choices are crossed all the time, now and then, or never. 0 is the default.
 func (s sizer) next() sizes.Overrides {
 	d := s.dice
@@ -76,6 +80,11 @@ func (s sizer) unitBytes() int {
 // resize chooses the internal sizes for the next run of a node.
 func (c *cluster) resize(n *node) {
 	chosen := c.sizer.next()
+	if c.plan.everysec {
+		// A rotation of the WAL waits for a deferred sync while it holds a sync.Mutex of Pebble. A truncation that
+		// blocks on that mutex would stop the fake clock.
+		chosen.LogMemTable = 0
+	}
 	c.logf("  sizes %+v", chosen)
 	n.Machine().SetSizes(chosen)
 }
