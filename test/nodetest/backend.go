@@ -7,7 +7,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"redoubt/internal/system/sizes"
 	"redoubt/test/internal/simnet"
 )
 
@@ -26,17 +25,12 @@ type Machine interface {
 	Start(Invocation) Run
 	// CutPower ends all processes without notice to their peers, and drops some of what they have not synced.
 	CutPower()
-	// Observe makes the processes call observe after each line of output, and with "sync " and a path before each
-	// sync. It must not block. nil ends the calls.
-	Observe(observe func(step string))
 	// SkewClock sets how far the time of day is ahead.
 	SkewClock(time.Duration)
 	// SetArchiveDown makes the machine's calls to its archive fail, or succeed again.
 	SetArchiveDown(down bool)
 	// SetEventLoops says whether the processes that start from now on have a poller. By default they do.
 	SetEventLoops(on bool)
-	// SetSizes sets the internal sizes of the processes that start from now on.
-	SetSizes(sizes.Overrides)
 	// Descriptors describes the connections and files that the running processes have open.
 	Descriptors() (conns, files []string)
 	Host() *simnet.Host
@@ -45,12 +39,9 @@ type Machine interface {
 
 // Disk has the faults of a simulated disk: see package simdisk.
 type Disk interface {
-	FailSync()
 	Slow(time.Duration)
 	Hang()
 	Fill(free int64)
-	// SetCapacity makes a directory a volume of the given size.
-	SetCapacity(root string, bytes int64)
 	Repair()
 	Forget()
 }

@@ -44,7 +44,14 @@ func (m *machine) SkewClock(d time.Duration) { m.skew.Store(int64(d)) }
 func (m *machine) SetArchiveDown(down bool)  { m.archiveDown.Store(down) }
 func (m *machine) SetEventLoops(on bool)     { m.noPoller.Store(!on) }
 
-func (m *machine) SetSizes(s sizes.Overrides) {
+func machineOf(p *nodetest.Process) *machine { return p.Machine().(*machine) }
+
+// DiskOf returns a node's disk, with the methods that the released interface nodetest.Disk lacks.
+func DiskOf(p *nodetest.Process) *simdisk.Disk { return machineOf(p).disk }
+
+// Resize sets the internal sizes of a node's next runs.
+func Resize(p *nodetest.Process, s sizes.Overrides) {
+	m := machineOf(p)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.sizes = s
@@ -168,7 +175,10 @@ func (m *machine) Descriptors() (conns, files []string) {
 	return conns, files
 }
 
-func (m *machine) Observe(observe func(step string)) {
+// Observe makes a node call observe after each line of output, and with "sync " and a path before each sync. It must
+// not block. nil ends the calls.
+func Observe(p *nodetest.Process, observe func(step string)) {
+	m := machineOf(p)
 	m.observer.Store(&observe)
 	m.disk.ObserveSyncs(func(name string) { m.announce("sync " + name) })
 }

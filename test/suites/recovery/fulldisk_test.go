@@ -21,7 +21,7 @@ const (
 
 func startOnSmallVolume(t *testing.T, flags ...string) *harness.Node {
 	p := harness.NewNode(t, 1, flags...)
-	p.Machine().Disk().SetCapacity(p.Dir, smallVolume)
+	scenario.DiskOf(p.Process).SetCapacity(p.Dir, smallVolume)
 	p.Start()
 	return p
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"redoubt/internal/shard"
+	"redoubt/test/internal/scenario"
 	"redoubt/test/internal/simnet"
 	"redoubt/test/suites/faults/chaos/workload"
 )
@@ -225,7 +226,7 @@ func (c *cluster) checkSentries() {
 // failSync requires a node to exit, since nobody knows what a failed sync has left on the disk.
 func failSync(a *ambush) {
 	n := a.victim.node
-	n.Machine().Disk().FailSync()
+	scenario.DiskOf(n.Process).FailSync()
 	a.await(func() error {
 		a.probe.Send()
 		if n.Running() {

@@ -176,7 +176,7 @@ func (c *cluster) newNode(g *group, flags ...string) *node {
 		syncTime: pick[time.Duration](c.dice, 0, 1, 1, 5) * time.Millisecond,
 	}
 	n.flags = slices.Concat(n.Args, c.flags, flags, []string{"--raft-listen", n.raftAddr})
-	n.Machine().Disk().SetCapacity(n.Dir, c.capacity())
+	scenario.DiskOf(n.Process).SetCapacity(n.Dir, c.capacity())
 	n.repairDisk()
 	g.nodes = append(g.nodes, n)
 	c.created = append(c.created, n)

@@ -6,10 +6,12 @@ import (
 	"strings"
 	"sync/atomic"
 	"time"
+
+	"redoubt/test/internal/scenario"
 )
 
 // A cue is a step of a node that opens a window too narrow for a fault at a random time. It matches the log lines and
-// syncs that nodetest.Machine.Observe reports.
+// syncs that scenario.Observe reports.
 type cue struct {
 	*regexp.Regexp
 	among int // one of this many first matches is chosen
@@ -36,13 +38,13 @@ func (c *cluster) awaitCue(q cue, limit time.Duration, nodes ...*node) *node {
 	var left atomic.Int64
 	left.Store(int64(1 + c.IntN(q.among)))
 	for _, n := range nodes {
-		n.Machine().Observe(func(step string) {
+		scenario.Observe(n.Process, func(step string) {
 			if q.MatchString(step) && left.Add(-1) == 0 {
 				seen <- sighting{n, step}
 				runtime.Gosched()
 			}
 		})
-		defer n.Machine().Observe(nil)
+		defer scenario.Observe(n.Process, nil)
 	}
 	select {
 	case s := <-seen:

@@ -86,5 +86,5 @@ func (c *cluster) resize(n *node) {
 		chosen.LogMemTable = 0
 	}
 	c.logf("  sizes %+v", chosen)
-	n.Machine().SetSizes(chosen)
+	scenario.Resize(n.Process, chosen)
 }
