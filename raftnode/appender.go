@@ -37,7 +37,7 @@ type appender struct {
 	syncs    *health.Gauge
 	incoming *incomingDir
 	syncer   *syncer
-	disk     diskBudget                           // may be nil
+	disk     diskBudget
 	restore  func(dir string, pos Position) error // replaces the state, on the applier
 
 	queue            fifo[*pb.Message]
@@ -49,8 +49,6 @@ type appender struct {
 func (a *appender) submit(m *pb.Message) {
 	if len(m.GetEntries()) > 0 {
 		a.writing.queue(a.time.now())
-	}
-	if a.disk != nil {
 		a.disk.NoteAppend(entriesSize(m.GetEntries()))
 	}
 	a.queue.put(m)

@@ -17,6 +17,7 @@ import (
 // taken early remains valid when its target is initialized later.
 func assemble(cfg Config, stepped bool) *Group {
 	g := &Group{cfg: cfg}
+	g.disk.diskBudget = unlimitedDisk{}
 	t := &timing{
 		now:            cfg.Clock,
 		tick:           cfg.TickInterval,
@@ -245,6 +246,7 @@ func (g *Group) assembleStorage(t *timing) {
 		syncs:    &l.localHealth.syncs,
 		incoming: &g.incomingDir,
 		restore:  g.applier.restoreInOrder,
+		disk:     &g.disk,
 		syncer:   &g.syncer,
 	}
 	g.syncer = syncer{
@@ -535,6 +537,7 @@ func (g *Group) assembleMaintenance(t *timing) {
 		time:     t,
 		logger:   cfg.Logger,
 		ownSpace: cfg.Space,
+		disk:     &g.disk,
 		reclaim:  g.snapshots.reclaim,
 		reports:  map[uint64]spaceReport{},
 	}

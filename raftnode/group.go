@@ -25,6 +25,7 @@ type Group struct {
 	cfg    Config
 	stats  Stats
 	onHint func(message []byte) // may be nil
+	disk   struct{ diskBudget } // the parts point here, because SetDisk comes after their assembly
 
 	// What all goroutines share.
 	life        lifecycle

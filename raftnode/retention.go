@@ -33,8 +33,8 @@ const (
 	receiverExpiry = 10
 )
 
-// keptWhenLow returns how many bytes of log are kept for Config.KeepLog even when disk space is low. A reader that keeps
-// up is always a little behind. A small Config.SnapshotBurstBytes indicates a small volume.
+// keptWhenLow returns how many bytes of log are kept for Config.KeepLog even when disk space is low. A reader that
+// keeps up is always a little behind. A small Config.SnapshotBurstBytes indicates a small volume.
 func keptWhenLow(burstBytes int64) int64 { return min(16<<20, cmp.Or(burstBytes, math.MaxInt64)) }
 
 // logRetention decides how much of the log to keep for lagging followers and for Config.KeepLog. The loop owns it.

@@ -77,7 +77,8 @@ func (s *snapshotter) isMaking() bool { return s.making.Load() }
 // reclaim frees disk space. It triggers the removal of spare log files, and requests a snapshot if entries were applied
 // since the last one or a large log was retained.
 func (s *snapshotter) reclaim() {
-	if id, _ := s.store.Latest(); s.index.applied() > id.Index || s.log.Bytes() > max(s.logBytes, keptWhenLow(s.burstBytes)) {
+	id, _ := s.store.Latest()
+	if s.index.applied() > id.Index || s.log.Bytes() > max(s.logBytes, keptWhenLow(s.burstBytes)) {
 		s.logSinceSnapshot.Add(s.logBytes)
 	}
 	s.due.notify()

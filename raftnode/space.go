@@ -46,11 +46,14 @@ type diskBudget interface {
 	NoteAppend(bytes int64)
 }
 
+// unlimitedDisk is the budget of a group without SetDisk.
+type unlimitedDisk struct{}
+
+func (unlimitedDisk) Fits(int64) bool  { return true }
+func (unlimitedDisk) NoteAppend(int64) {}
+
 // SetDisk keeps the log within a budget. It must be called from Config.Begin.
-func (g *Internal) SetDisk(disk diskBudget) {
-	g.space.disk = disk
-	g.appender.disk = disk
-}
+func (g *Internal) SetDisk(disk diskBudget) { g.disk.diskBudget = disk }
 
 // MakingSnapshot reports whether a snapshot is being made, after which the log will be truncated.
 func (g *Internal) MakingSnapshot() bool { return g.snapshots.isMaking() }
@@ -79,8 +82,8 @@ type spaceMonitor struct {
 	time     *timing
 	logger   *zap.Logger
 	ownSpace func() Space
-	disk     diskBudget // may be nil
-	reclaim  func()     // frees disk space in the background
+	disk     diskBudget
+	reclaim  func() // frees disk space in the background
 
 	level     atomic.Uint32 // the Space of the group
 	ticks     int
@@ -186,7 +189,7 @@ func (s *spaceMonitor) canStore(m *pb.Message) bool {
 		return true
 	}
 	size := entriesSize(m.GetEntries())
-	if s.disk != nil && !s.disk.Fits(size) {
+	if !s.disk.Fits(size) {
 		return !slices.ContainsFunc(m.GetEntries(), func(e *pb.Entry) bool { return !isControlEntry(e) })
 	}
 	return size <= smallAppend || s.ownSpace() != SpaceNone

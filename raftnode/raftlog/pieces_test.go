@@ -1,6 +1,7 @@
 package raftlog_test
 
 import (
+	"bytes"
 	"errors"
 	"io"
 	"math/rand/v2"
@@ -287,7 +288,7 @@ func TestMissingKeptFile(t *testing.T) {
 	fs := vfs.NewMem()
 	log := busyLog(t, fs)
 	last, _ := appendNext(t, log, 5)
-	long := &pb.Entry{Index: new(last + 1), Term: new(uint64(1)), Data: make([]byte, 9<<20)}
+	long := &pb.Entry{Index: new(last + 1), Term: new(uint64(1)), Data: bytes.Repeat([]byte("long"), 9<<18)}
 	if err := log.Append(nil, []*pb.Entry{long}, true); err != nil {
 		t.Fatal(err)
 	}
@@ -297,7 +298,9 @@ func TestMissingKeptFile(t *testing.T) {
 	}
 	names := slices.Concat(filesOf(t, fs, ".kept"), filesOf(t, fs, ".log"))
 	slices.Sort(names)
-	names = slices.DeleteFunc(names, func(name string) bool { return len(readAll(t, fs, "log/"+name)) < 3<<20 })
+	names = slices.DeleteFunc(names, func(name string) bool {
+		return !bytes.Contains(readAll(t, fs, "log/"+name), long.GetData()[:100])
+	})
 	if err := fs.Remove("log/" + names[1]); err != nil {
 		t.Fatal(err)
 	}

@@ -411,7 +411,7 @@ type throttle struct {
 	flushing   <-chan struct{} // closed when that flush has ended; nil if none is running
 	sublevels  int32           // the limit for level 0
 	compacted  chan struct{}   // signaled when level 0 may have shrunk
-	starved    atomic.Bool     // a compaction has lacked disk space since level 0 was last compacted
+	starved    func() bool     // see compactionPacer
 	events     pebble.EventListener
 	failure    *failure
 }
@@ -422,12 +422,13 @@ type throttledEngine interface {
 	Metrics() *pebble.Metrics
 }
 
-func newThrottle(o Options, f *failure) *throttle {
+func newThrottle(o Options, f *failure, starved func() bool) *throttle {
 	t := &throttle{
 		flushBytes: MemTables * int64(cmp.Or(o.MemTableBytes, defaultMemTableBytes)),
 		sublevels:  l0StopSublevels,
 		compacted:  make(chan struct{}, 1),
 		failure:    f,
+		starved:    starved,
 	}
 	if o.NoCompactions {
 		t.sublevels = math.MaxInt32
@@ -439,14 +440,7 @@ func newThrottle(o Options, f *failure) *throttle {
 	return t
 }
 
-func (t *throttle) compactionEnded(info pebble.CompactionInfo) {
-	if errors.Is(info.Err, engine.ErrNoRoom) {
-		t.starved.Store(true)
-	} else if len(info.Input) > 0 && info.Input[0].Level == 0 && info.Output.Level > 0 {
-		t.starved.Store(false)
-	}
-	await.Notify(t.compacted)
-}
+func (t *throttle) compactionEnded(pebble.CompactionInfo) { await.Notify(t.compacted) }
 
 // admit waits until the engine can take more bytes, or the store has failed.
 func (t *throttle) admit(db throttledEngine, bytes int64) error {
@@ -460,7 +454,7 @@ func (t *throttle) admit(db throttledEngine, bytes int64) error {
 		t.flushing = nil
 	}
 	// A stall without disk space would also hold up the deletions that can free some.
-	for !t.starved.Load() && db.Metrics().Levels[0].Sublevels >= t.sublevels {
+	for !t.starved() && db.Metrics().Levels[0].Sublevels >= t.sublevels {
 		if err := t.stall(t.compacted, "level 0 has too many tables"); err != nil {
 			return err
 		}

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"slices"
 	"sync/atomic"
-	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -29,8 +28,8 @@ const (
 	// debtMax caps the past compaction work that reads must outweigh before triggering more, since the read load may
 	// have only just started.
 	debtMax = 64 << 20
-	// The backoff after a compaction has run out of disk space.
-	retryMin, retryMax = 50 * time.Millisecond, 3 * time.Second
+	// backoffTicksMax limits the pause after a compaction has run out of disk space.
+	backoffTicksMax = 16
 )
 
 // A compactionPacer is a pebble.CompactionScheduler that delays compactions under heavy write load.
@@ -46,19 +45,19 @@ const (
 //   - Reads have lost less time to L0 than compactions have taken.
 //   - No manual compaction is waiting.
 //
-// Nothing is delayed before the first Store.Tick. While disk space is tight, compactions run one at a time, so that they
-// do not compete for it. One that fails with engine.ErrNoRoom is retried after a backoff.
+// Nothing is delayed before the first Store.Tick. While disk space is tight, compactions run one at a time, so that
+// they do not compete for it. One that fails with engine.ErrNoRoom is retried after a backoff.
 //
 // Pebble calls the pacer while holding locks that starting a compaction also needs. Those calls therefore only wake a
 // goroutine, which starts all compactions.
 type compactionPacer struct {
-	ctx             context.Context // ends the goroutine
-	stop            context.CancelFunc
-	wake, stopped   chan struct{}
-	running, manual atomic.Int32
-	baseLevelBytes  int64
-	tight           atomic.Bool // little disk space is left above the reserve
-	lackedRoom      atomic.Bool // the last compaction did
+	wake, stop, stopped chan struct{}
+	running, manual     atomic.Int32
+
+	baseLevelBytes       int64
+	tight                atomic.Bool  // little disk space is left above the reserve
+	starved              atomic.Bool  // a compaction has lacked disk space since level 0 was last compacted
+	backoff, pausedTicks atomic.Int32 // the length of the last pause, and what is left of it
 
 	db         atomic.Pointer[pebble.DB] // nil until the first tick
 	ticksLeft  atomic.Int32
@@ -71,17 +70,31 @@ type compactionPacer struct {
 }
 
 func newCompactionPacer() *compactionPacer {
-	ctx, stop := context.WithCancel(context.Background())
-	return &compactionPacer{ctx: ctx, stop: stop, wake: make(chan struct{}, 1), stopped: make(chan struct{})}
+	return &compactionPacer{wake: make(chan struct{}, 1), stop: make(chan struct{}), stopped: make(chan struct{})}
 }
 
 func (p *compactionPacer) tick(db *pebble.DB, dataBytes, freeBytes int64) {
 	p.backlogMax.Store(min(max(dataBytes, backlogBytesMin), backlogBytesMax, freeBytes/freeSpaceShare))
 	p.tight.Store(freeBytes < 2*p.baseLevelBytes)
 	p.db.Store(db)
-	if p.ticksLeft.Load() > 0 {
-		p.ticksLeft.Add(-1)
-		await.Notify(p.wake)
+	for _, ticks := range []*atomic.Int32{&p.ticksLeft, &p.pausedTicks} {
+		if ticks.Load() > 0 {
+			ticks.Add(-1)
+			await.Notify(p.wake)
+		}
+	}
+}
+
+func (p *compactionPacer) compactionEnded(info pebble.CompactionInfo) {
+	if errors.Is(info.Err, engine.ErrNoRoom) {
+		p.starved.Store(true)
+		p.backoff.Store(min(max(2*p.backoff.Load(), 1), backoffTicksMax))
+		p.pausedTicks.Store(p.backoff.Load())
+		return
+	}
+	p.backoff.Store(0)
+	if len(info.Input) > 0 && info.Input[0].Level == 0 && info.Output.Level > 0 {
+		p.starved.Store(false)
 	}
 }
 
@@ -126,11 +139,13 @@ func (s *Store) compactRange(ctx context.Context, from, to []byte) (skipped erro
 
 // allowance returns how many of the compactions requested by Pebble may run.
 func (p *compactionPacer) allowance(wanted int) int {
-	if p.tight.Load() {
-		return 1
-	}
 	db := p.db.Load()
-	if db == nil || p.ticksLeft.Load() == 0 || p.manual.Load() > 0 {
+	switch {
+	case p.pausedTicks.Load() > 0:
+		return 0
+	case p.tight.Load():
+		return 1
+	case db == nil || p.ticksLeft.Load() == 0 || p.manual.Load() > 0:
 		return wanted
 	}
 	return p.allowanceUnderLoad(wanted, db.Metrics())
@@ -164,12 +179,11 @@ func (p *compactionPacer) spanPolicy(start []byte) (_ pebble.SpanPolicy, end []b
 func (p *compactionPacer) Register(_ int, db pebble.DBForCompaction) {
 	go func() {
 		defer close(p.stopped)
-		var backoff await.Backoff
-		for await.Receive(p.ctx, p.wake) {
-			if !p.lackedRoom.Load() {
-				backoff = await.Backoff{}
-			} else if p.running.Load() > 0 || !await.Sleep(p.ctx, backoff.Next(retryMin, retryMax)) {
-				continue
+		for {
+			select {
+			case <-p.stop:
+				return
+			case <-p.wake:
 			}
 			if int(p.running.Load()) < p.allowance(db.GetAllowedWithoutPermission()) && db.Schedule(p) {
 				p.running.Add(1)
@@ -181,7 +195,7 @@ func (p *compactionPacer) Register(_ int, db pebble.DBForCompaction) {
 
 // Unregister stops the goroutine.
 func (p *compactionPacer) Unregister() {
-	p.stop()
+	close(p.stop)
 	<-p.stopped
 }
 

@@ -101,7 +101,7 @@ func Open(o Options) (_ *Store, err error) {
 		sizes:     o.Sizes,
 	}
 	s.cache.RowBytesMax = cmp.Or(o.Sizes.CachedRow, s.cache.RowBytesMax)
-	throttle := newThrottle(o, s.failure)
+	throttle := newThrottle(o, s.failure, s.pacer.starved.Load)
 	options := engineOptions(o)
 	s.pacer.baseLevelBytes = options.LBaseMaxBytes
 	options.EventListener = s.engineEvents(throttle, o.Events)
@@ -143,7 +143,7 @@ func (s *Store) engineEvents(t *throttle, more *pebble.EventListener) *pebble.Ev
 		TableIngested: func(pebble.TableIngestInfo) { await.Notify(s.pacer.wake) }, // Pebble does so only for a flush
 		FlushEnd:      s.flushEnded,
 		CompactionEnd: func(info pebble.CompactionInfo) {
-			s.pacer.lackedRoom.Store(errors.Is(info.Err, engine.ErrNoRoom))
+			s.pacer.compactionEnded(info)
 			t.compactionEnded(info)
 		},
 		BackgroundError: func(err error) {

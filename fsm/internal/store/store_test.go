@@ -318,12 +318,13 @@ func TestThrottle(t *testing.T) {
 		},
 		func() { _ = failure.set(io.ErrShortWrite) },
 	}
+	starved := false
 	throttle = newThrottle(Options{MemTableBytes: 100 / MemTables, Events: &pebble.EventListener{
 		WriteStallBegin: func(pebble.WriteStallBeginInfo) {
 			stalls[0]()
 			stalls = stalls[1:]
 		},
-	}}, failure)
+	}}, failure, func() bool { return starved })
 	if err := errors.Join(throttle.admit(db, 100), throttle.written(db, 100), throttle.admit(db, 100)); err != nil ||
 		db.flushes != 1 || len(stalls) != 3 {
 		t.Fatalf("within the limit: %d flushes, %d stalls, %v", db.flushes, 3-len(stalls), err)
@@ -332,6 +333,11 @@ func TestThrottle(t *testing.T) {
 		t.Fatalf("beyond the limit: %d stalls, %v", 3-len(stalls), err)
 	}
 	db.sublevels++
+	starved = true
+	if err := throttle.admit(db, 101); err != nil {
+		t.Fatalf("a write waits for compactions that lack room: %v", err)
+	}
+	starved = false
 	if err := throttle.admit(db, 101); !errors.Is(err, io.ErrShortWrite) {
 		t.Errorf("a failure ends a stall with %v", err)
 	}

@@ -16,7 +16,7 @@ import (
 const compactionCategory vfs.DiskWriteCategory = "pebble-compaction"
 
 // Guard returns a file system on which the tables that the node can do without fail with engine.ErrNoRoom before they
-// fill the disk. Pebble does not tell its scheduler how much a compaction will write, so this cannot be decided earlier.
+// fill the disk. Pebble does not tell its scheduler how much a compaction will write.
 func (m *Monitor) Guard(fs vfs.FS) vfs.FS { return guardedFS{FS: fs, space: m} }
 
 type guardedFS struct {

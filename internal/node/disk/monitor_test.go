@@ -40,7 +40,8 @@ func TestSpaceLevels(t *testing.T) {
 		free int64
 		want raftnode.Space
 	}{{800, ok}, {799, low}, {899, low}, {900, ok}, {200, low}, {199, none}, {224, none}, {225, low}, {900, ok}} {
-		if v.set(step.free, Demand{}); v.Level() != step.want {
+		v.set(step.free, Demand{})
+		if v.Level() != step.want {
 			t.Errorf("with %d free: %v, want %v", step.free, v.Level(), step.want)
 		}
 	}
@@ -52,7 +53,8 @@ func TestSpaceLevels(t *testing.T) {
 		{Work: engine.Work{Compaction: 801}}:                low,
 	} {
 		v := newVolume(1000)
-		if v.set(1000, demand); v.Level() != want {
+		v.set(1000, demand)
+		if v.Level() != want {
 			t.Errorf("with %+v: %v, want %v", demand, v.Level(), want)
 		}
 	}

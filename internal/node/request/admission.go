@@ -84,7 +84,8 @@ func (a *admission) tryReserve(calls []fsm.Call) (reserved reservation, ok bool)
 	if a.lacksCommands() || a.space() != raftnode.SpaceOK || !a.disk.Claim(reserved.disk) {
 		return reservation{}, false
 	}
-	if reserved.memory, ok = a.tryReserveRoom(calls); !ok {
+	reserved.memory, ok = a.tryReserveRoom(calls)
+	if !ok {
 		a.disk.Release(reserved.disk)
 		return reservation{}, false
 	}
