@@ -101,11 +101,10 @@ func (c *cluster) findRestorePoint() string {
 	c.must(err)
 	end, err := time.Parse(time.RFC3339, found[4])
 	c.must(err)
-	flags := []string{fmt.Sprint("--before=", first+1), "--before=" + found[3]}
-	if found[2] < found[4] {
-		flags = append(flags, "--at="+found[2], "--at="+archive.FormatTime(end.Add(-time.Millisecond)))
+	if found[2] < found[4] && !c.oneIn(3) {
+		return "--at=" + pick(c.dice, found[2], archive.FormatTime(end.Add(-time.Millisecond)))
 	}
-	return pick(c.dice, flags...)
+	return "--before=" + pick(c.dice, strconv.Itoa(first+1), found[3])
 }
 
 // checkRestore restores the marked point on a spare machine.

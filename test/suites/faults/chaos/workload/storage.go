@@ -95,7 +95,7 @@ func (s *Set) SpreadsStorage() bool { return s.storage.db != storageDB }
 
 // AmidWrites runs an operation that copies data, while the storage workload changes it much faster than usual.
 func (s *Set) AmidWrites(operation func()) error {
-	const writesMax = 12
+	const writesMax = 20
 	r := &record{name: "storage", seed: s.env.Seed + uint64(s.storage.depth())}
 	ctx, cancel := context.WithCancel(s.env.ctx)
 	defer cancel()
@@ -106,7 +106,7 @@ func (s *Set) AmidWrites(operation func()) error {
 		c.role.greet = s.storage.greet
 		for i := 0; i < writesMax && ctx.Err() == nil && c.connect(); i++ {
 			s.storage.write(c)
-			c.pause(beat / 3)
+			c.pause(beat / 5)
 		}
 	})
 	operation()
