@@ -41,7 +41,7 @@ func newStorage(cfg Config) *storage {
 		s.generator.Flushes = cfg.Seed%5 < 2 // a flush empties client-side caches, which hides lost invalidations
 	}
 	s.generator.StringMax = 40 << 10
-	if cfg.UnitBytes == 0 && cfg.Seed%3 == 1 { // beyond one part of a row, or beyond the size from which parts are read lazily
+	if cfg.UnitBytes == 0 && cfg.Seed%3 == 1 { // beyond one part of a row, or long enough to be read lazily
 		s.generator.StringMax = []int{270 << 10, 1030 << 10}[cfg.Seed%2]
 	}
 	s.idKey = s.generator.Prefix + "revision"
