@@ -496,7 +496,7 @@ type snapshotReceiver struct {
 // receive implements Group.ReceiveSnapshot.
 func (r *snapshotReceiver) receive(from uint64, chunks func() ([]byte, error)) error {
 	next := func() ([]byte, error) {
-		if r.ownSpace() != SpaceOK {
+		if r.ownSpace() == SpaceNone { // it may use the reserve, since installing it frees the old state
 			return nil, errors.New("this node is short of disk space")
 		}
 		chunk, err := chunks()

@@ -308,6 +308,9 @@ type engineWriter struct {
 	stored   keyspace.State // as last written to the engine
 }
 
+// wake makes a stalled write check again whether it is worth waiting.
+func (w *engineWriter) wake() { await.Notify(w.throttle.compacted) }
+
 // ingests reports whether a buffer is written as tables.
 func (w *engineWriter) ingests(b *buffer, urgent bool) bool {
 	threshold := min(max(w.bufferBytes+w.bufferBytes/2, ingestBytesMin), ingestBytesMax)
@@ -411,7 +414,7 @@ type throttle struct {
 	flushing   <-chan struct{} // closed when that flush has ended; nil if none is running
 	sublevels  int32           // the limit for level 0
 	compacted  chan struct{}   // signaled when level 0 may have shrunk
-	starved    func() bool     // see compactionPacer
+	isStuck    func() bool     // see compactionPacer
 	events     pebble.EventListener
 	failure    *failure
 }
@@ -422,13 +425,13 @@ type throttledEngine interface {
 	Metrics() *pebble.Metrics
 }
 
-func newThrottle(o Options, f *failure, starved func() bool) *throttle {
+func newThrottle(o Options, f *failure, isStuck func() bool) *throttle {
 	t := &throttle{
 		flushBytes: MemTables * int64(cmp.Or(o.MemTableBytes, defaultMemTableBytes)),
 		sublevels:  l0StopSublevels,
 		compacted:  make(chan struct{}, 1),
 		failure:    f,
-		starved:    starved,
+		isStuck:    isStuck,
 	}
 	if o.NoCompactions {
 		t.sublevels = math.MaxInt32
@@ -454,7 +457,7 @@ func (t *throttle) admit(db throttledEngine, bytes int64) error {
 		t.flushing = nil
 	}
 	// A stall without disk space would also hold up the deletions that can free some.
-	for !t.starved() && db.Metrics().Levels[0].Sublevels >= t.sublevels {
+	for !t.isStuck() && db.Metrics().Levels[0].Sublevels >= t.sublevels {
 		if err := t.stall(t.compacted, "level 0 has too many tables"); err != nil {
 			return err
 		}

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"math"
 	"slices"
 	"sync/atomic"
 
@@ -46,7 +47,8 @@ const (
 //   - No manual compaction is waiting.
 //
 // Nothing is delayed before the first Store.Tick. While disk space is tight, compactions run one at a time, so that
-// they do not compete for it. One that fails with engine.ErrNoRoom is retried after a backoff.
+// they do not compete for it. After one has failed with engine.ErrNoRoom, the pacer backs off. Pebble then avoids its
+// input for 30 s, except in manual compactions.
 //
 // Pebble calls the pacer while holding locks that starting a compaction also needs. Those calls therefore only wake a
 // goroutine, which starts all compactions.
@@ -105,33 +107,38 @@ func (s *Store) NoteSeek(passed int64) {
 	s.pacer.reads.Add(compactedPerSeek + passed*compactedPerStep/stepsPerMove)
 }
 
-// compactRange compacts a range of engine keys now. It proceeds table by table, so that each step needs little disk
-// space and frees some for the next. If a step lacks room all the same, the rest of its column is skipped.
-func (s *Store) compactRange(ctx context.Context, from, to []byte) (skipped error) {
+// compactRange compacts a range of engine keys now, including its end. Only Close may cancel it: see Unregister.
+func (s *Store) compactRange(from, to []byte) error {
 	s.pacer.manual.Add(1)
 	defer s.pacer.manual.Add(-1)
 	await.Notify(s.pacer.wake)
-	levels, err := s.db.SSTables(pebble.WithKeyRangeFilter(from, to))
+	return s.db.Compact(s.closing, from, to, false)
+}
+
+// compactInSteps compacts the state table by table, so that each step needs little disk space and frees some for the
+// next. If a step lacks room all the same, the rest of its column is skipped.
+func (s *Store) compactInSteps(ctx context.Context) (skipped error) {
+	levels, err := s.db.SSTables()
 	if err != nil {
 		return err
 	}
-	ends := [][]byte{to}
+	from, ends := []byte{0}, [][]byte{{math.MaxUint8}}
 	for _, table := range slices.Concat(levels...) {
-		ends = append(ends, table.Smallest.UserKey)
+		ends = append(ends, table.Largest.UserKey)
 	}
 	slices.SortFunc(ends, bytes.Compare)
 	for _, end := range ends {
 		if bytes.Compare(from, end) >= 0 {
 			continue
 		}
-		switch err := cmp.Or(s.db.Compact(ctx, from, end, false), ctx.Err()); {
+		switch err := cmp.Or(s.compactRange(from, end), ctx.Err()); {
 		case errors.Is(err, engine.ErrNoRoom):
 			skipped = err
 			from = layout.ColumnEnd(end)
 		case err != nil:
 			return err
 		default:
-			from = end
+			from = slices.Concat(end, []byte{0})
 		}
 	}
 	return skipped
@@ -193,11 +200,17 @@ func (p *compactionPacer) Register(_ int, db pebble.DBForCompaction) {
 	}()
 }
 
-// Unregister stops the goroutine.
+// Unregister stops the goroutine. The store calls it before it cancels manual compactions, because Pebble panics when
+// it is asked to run one that it had picked before the cancellation.
 func (p *compactionPacer) Unregister() {
-	close(p.stop)
+	if !await.IsClosed(p.stop) {
+		close(p.stop)
+	}
 	<-p.stopped
 }
+
+// isStuck reports whether waiting for level 0 to be compacted may take forever.
+func (p *compactionPacer) isStuck() bool { return p.starved.Load() || await.IsClosed(p.stop) }
 
 // TrySchedule leaves the decision to the goroutine.
 func (p *compactionPacer) TrySchedule() (bool, pebble.CompactionGrantHandle) {
@@ -226,7 +239,8 @@ const (
 	wastedStepsMin = 50_000
 	// compactedPerStep is roughly how many bytes are compacted in the time of one step.
 	compactedPerStep = 32
-	// compactedMax is the size of the largest range that is compacted. Larger ones are left to Pebble.
+	// compactedMax is the size of the largest range that is compacted. A compaction needs as much disk space again, and
+	// cannot be interrupted: Close waits for it, and so does a snapshot that replaces the state.
 	compactedMax = 512 << 20
 )
 
@@ -270,7 +284,7 @@ func (s *Store) collectGarbage(from, to []byte) {
 	before := s.compactedBytes()
 	// Compact looks for tables before it flushes the memtables, and would leave the flushed table above its last level.
 	if s.flushMemTables() == nil {
-		_ = s.compactRange(s.closing, from, to)
+		_ = s.compactRange(from, to)
 	}
 	// The tables of the range may overlap many others, which were rewritten with them.
 	g.wasted.Store((before - s.compactedBytes()) / compactedPerStep)

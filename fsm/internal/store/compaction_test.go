@@ -2,6 +2,7 @@ package store
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"redoubt/internal/storage/engine"
 	"redoubt/internal/system/sizes"
 )
 
@@ -80,6 +82,29 @@ func TestPostponedCompactions(t *testing.T) {
 				}
 				f.checkAll()
 			})
+		})
+	}
+}
+
+// TestAbandonedCompaction gives up on a manual compaction that Pebble has picked, but that the pacer has not started.
+func TestAbandonedCompaction(t *testing.T) {
+	for _, next := range []func(*fixture){func(f *fixture) { f.s.Tick(0) }, (*fixture).reopen} {
+		synctest.Test(t, func(t *testing.T) {
+			f := newFixture(t, Options{})
+			f.write("key", "value")
+			f.must(f.s.Flush())
+			f.s.pacer.compactionEnded(pebble.CompactionInfo{Err: engine.ErrNoRoom})
+			ctx, cancel := context.WithCancel(t.Context())
+			done := make(chan error)
+			go func() { done <- f.s.Compact(ctx) }()
+			synctest.Wait()
+			cancel()
+			if err := <-done; !errors.Is(err, context.Canceled) {
+				t.Errorf("a paused compaction ends with %v", err)
+			}
+			next(f)
+			synctest.Wait()
+			f.checkAll()
 		})
 	}
 }

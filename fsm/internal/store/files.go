@@ -3,7 +3,6 @@ package store
 import (
 	"context"
 	"fmt"
-	"math"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -72,11 +71,17 @@ func (s *Store) Compact(ctx context.Context) error {
 	if err := s.Enter(); err != nil {
 		return err
 	}
-	defer s.Leave()
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	defer context.AfterFunc(s.closing, cancel)()
-	return s.compactRange(ctx, []byte{0}, []byte{math.MaxUint8})
+	done := make(chan error, 1)
+	go func() { // ctx cannot cancel the current step, which may be waiting for disk space
+		defer s.Leave()
+		done <- s.compactInSteps(ctx)
+	}()
+	select {
+	case err := <-done:
+		return err
+	case <-ctx.Done():
+		return ctx.Err()
+	}
 }
 
 // Durable returns the last position that survives a crash.
@@ -105,7 +110,7 @@ func (s *Store) Work() (w engine.Work) {
 		return w
 	}
 	w.Temporary = m.Compact.InProgressBytes + int64(m.Table.ObsoleteSize)
-	w.Backlogged = m.Levels[0].FillFactor >= 1 && s.pacer.running.Load() > 0 && !s.pacer.starved.Load()
+	w.Backlogged = m.Levels[0].FillFactor >= 1 && s.pacer.running.Load() > 0 && !s.pacer.isStuck()
 	var baseLevel int64
 	for i := 1; i < len(m.Levels) && baseLevel == 0; i++ {
 		baseLevel = m.Levels[i].TablesSize

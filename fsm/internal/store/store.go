@@ -101,7 +101,7 @@ func Open(o Options) (_ *Store, err error) {
 		sizes:     o.Sizes,
 	}
 	s.cache.RowBytesMax = cmp.Or(o.Sizes.CachedRow, s.cache.RowBytesMax)
-	throttle := newThrottle(o, s.failure, s.pacer.starved.Load)
+	throttle := newThrottle(o, s.failure, s.pacer.isStuck)
 	options := engineOptions(o)
 	s.pacer.baseLevelBytes = options.LBaseMaxBytes
 	options.EventListener = s.engineEvents(throttle, o.Events)
@@ -253,6 +253,8 @@ func (s *Store) Close(release func()) error {
 	if wasClosed {
 		return ErrClosed
 	}
+	s.pacer.Unregister()
+	s.writer.wake()
 	s.beginClose()
 	s.entered.Wait()
 	release()

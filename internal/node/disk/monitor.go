@@ -42,7 +42,7 @@ const (
 //
 //   - Whatever is in the log can be flushed. Unapplied entries and unflushed rows are pending, and count as used.
 //   - Work that cannot be undone is admitted only if it fits. All other work is cancelled when it no longer fits.
-//   - Writes stop while the largest compaction still fits, even if that takes more than the reserve.
+//   - Writes stop while a compaction of level 0 still fits, even if that takes more than the reserve.
 //
 // As the free space falls, the node gives things up in this order:
 //

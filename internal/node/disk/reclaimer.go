@@ -66,6 +66,7 @@ func (r *Reclaimer) Run(ctx context.Context) {
 		} else if worthReclaiming(peak, size) {
 			err = r.reclaim(ctx, size, peak)
 			peak = size
+			r.dataPeak = size
 		}
 		if err != nil && !errors.Is(err, context.Canceled) && !errors.Is(err, raftnode.ErrClosed) {
 			r.Logger.Warn("failed to reclaim the disk space of deleted data", zap.Error(err))

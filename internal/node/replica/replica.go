@@ -27,7 +27,7 @@ import (
 // Replica is the state machine of the Raft group. Its methods are safe for concurrent use, except that Apply and
 // Restore must be called by one goroutine.
 type Replica struct {
-	// CheckFlush may postpone a Flush or Checkpoint that has to write so many bytes. It must be set before Load.
+	// CheckFlush may refuse a Flush or Checkpoint that has to write so many bytes. It must be set before Load.
 	CheckFlush func(bytes int64) error
 
 	dir            *datadir.Dir
@@ -371,10 +371,10 @@ func (r *Replica) DiskBytes() int64 { return int64(r.Engine().DiskBytes) }
 func (r *Replica) Flush() error {
 	r.swap.Lock()
 	defer r.swap.Unlock()
-	r.unflushed.Store(0)
 	if err := r.CheckFlush(r.Work().Unflushed); err != nil {
 		return err
 	}
+	r.unflushed.Store(0)
 	return r.machine.Load().Flush()
 }
 

@@ -6,7 +6,8 @@ import (
 )
 
 // ErrNoRoom cancels work that can be repeated later, such as a compaction, because disk space is short. Unlike other
-// write errors, it leaves the engine usable.
+// write errors, it leaves the engine usable. A flush never returns it, so a checkpoint that does has made the state
+// durable, and the log may be truncated.
 var ErrNoRoom = fmt.Errorf("postponed: %w", syscall.ENOSPC)
 
 // Work is the disk space, in bytes, that an engine's background work uses or will need.

@@ -11,6 +11,7 @@ type space struct {
 	capacity int64
 	used     int64
 	ballast  int64 // taken by Fill
+	noLinks  bool
 }
 
 func (s *space) free() int64 { return max(s.capacity-s.used-s.ballast, 0) }
@@ -43,6 +44,13 @@ func (d *Disk) SetCapacity(root string, bytes int64) {
 	d.space.root = absolute(root)
 	d.space.capacity = bytes
 	d.space.recount()
+}
+
+// DisableLinks makes hard links fail, as on exFAT and some network volumes.
+func (d *Disk) DisableLinks() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.space.noLinks = true
 }
 
 // Fill lets another program take all but the given free bytes, until Repair.
