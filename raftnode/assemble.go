@@ -532,14 +532,15 @@ func (g *Group) assembleMaintenance(t *timing) {
 		isLeaving: func() bool { return g.shutdownGuard.isCleared() || g.priorities.hasWithdrawn() },
 	}
 	g.space = spaceMonitor{
-		state:    state,
-		peers:    peers,
-		time:     t,
-		logger:   cfg.Logger,
-		ownSpace: cfg.Space,
-		disk:     &g.disk,
-		reclaim:  g.snapshots.reclaim,
-		reports:  map[uint64]spaceReport{},
+		state:      state,
+		peers:      peers,
+		time:       t,
+		logger:     cfg.Logger,
+		ownSpace:   cfg.Space,
+		disk:       &g.disk,
+		lastStored: cfg.Log.LastIndex,
+		reclaim:    g.snapshots.reclaim,
+		reports:    map[uint64]spaceReport{},
 	}
 	g.check = stateCheck{
 		state:         state,

@@ -496,7 +496,8 @@ type snapshotReceiver struct {
 // receive implements Group.ReceiveSnapshot.
 func (r *snapshotReceiver) receive(from uint64, chunks func() ([]byte, error)) error {
 	next := func() ([]byte, error) {
-		if r.ownSpace() == SpaceNone { // it may use the reserve, since installing it frees the old state
+		// A snapshot may use the reserve, since installing it frees the old state.
+		if r.ownSpace() == SpaceNone && r.dir.progress() > smallSnapshot {
 			return nil, errors.New("this node is short of disk space")
 		}
 		chunk, err := chunks()

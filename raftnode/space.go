@@ -19,7 +19,7 @@ type Space uint8
 const (
 	SpaceOK   Space = iota
 	SpaceLow        // nothing that makes the data grow should be proposed
-	SpaceNone       // nothing at all should be proposed; a node accepts only small entries
+	SpaceNone       // not even deletions should be proposed; a node accepts only small entries
 )
 
 func (s Space) String() string {
@@ -36,6 +36,8 @@ const (
 	// smallAppend is the largest append, in bytes, that a node with a full disk still accepts. Every election needs to
 	// append an entry.
 	smallAppend = 64 << 10
+	// smallSnapshot is the largest snapshot that it accepts, which lets it catch up after a FLUSHALL.
+	smallSnapshot = 16 << 20
 	// lowSnapshotEvery is how often a node that is short of space makes a snapshot, so that it can truncate its log.
 	lowSnapshotEvery = 5 * time.Second
 )
@@ -77,16 +79,18 @@ type spaceReport struct {
 // spaceMonitor exchanges levels of free space with the other nodes, and derives the level of the group. The loop
 // owns it; groupLevel may be called from any goroutine.
 type spaceMonitor struct {
-	state    *raftState
-	peers    *peerSet
-	time     *timing
-	logger   *zap.Logger
-	ownSpace func() Space
-	disk     diskBudget
-	reclaim  func() // frees disk space in the background
+	state      *raftState
+	peers      *peerSet
+	time       *timing
+	logger     *zap.Logger
+	ownSpace   func() Space
+	disk       diskBudget
+	lastStored func() (index uint64, _ error)
+	reclaim    func() // frees disk space in the background
 
 	level     atomic.Uint32 // the Space of the group
 	ticks     int
+	unwritten int64                  // at least the bytes of accepted entries that the appender has yet to store
 	reports   map[uint64]spaceReport // on the leader: the levels of the followers, in this term
 	verdict   spaceReport            // on a follower: the level of the group, from the leader
 	reclaimAt time.Duration          // when to call reclaim again
@@ -189,10 +193,20 @@ func (s *spaceMonitor) canStore(m *pb.Message) bool {
 		return true
 	}
 	size := entriesSize(m.GetEntries())
-	if !s.disk.Fits(size) {
-		return !slices.ContainsFunc(m.GetEntries(), func(e *pb.Entry) bool { return !isControlEntry(e) })
+	if stored, _ := s.lastStored(); stored >= m.GetIndex() {
+		s.unwritten = 0
 	}
-	return size <= smallAppend || s.ownSpace() != SpaceNone
+	switch {
+	case size > smallAppend && s.ownSpace() == SpaceNone:
+		return false
+	case s.disk.Fits(s.unwritten + size):
+		s.unwritten = min(s.unwritten+size, inflightMax)
+		return true
+	}
+	s.unwritten = 0 // raft rejects the messages that follow
+	// Elections must go on. So must expiry and FLUSHALL, which are all that a group without space still logs.
+	return s.groupLevel() == SpaceNone && size <= smallAppend ||
+		!slices.ContainsFunc(m.GetEntries(), func(e *pb.Entry) bool { return !isControlEntry(e) })
 }
 
 // levelOf returns the level of a member, on the leader.

@@ -43,6 +43,9 @@ func prepareOn(p platform, cfg Config) (*Node, error) {
 	if err != nil {
 		return nil, oneline.Error(errors.Join(space.Explain(err), cfg.closeListener()))
 	}
+	if cfg.shortOfSpace {
+		space.NoteRows(dir.LogBytes()) // all of it may have to be replayed
+	}
 	peers, err := listen(p, &cfg, dir.HasPeers())
 	if err != nil {
 		return nil,
@@ -78,6 +81,7 @@ func prepareOn(p platform, cfg Config) (*Node, error) {
 	n.relays = newRelays(peers, n.id, &cfg, p.clock, n.life)
 	n.state = replica.New(dir, n.stateOptions(), table.Newest(), n.timings.recorder(nodeinfo.EventApply))
 	n.state.CheckFlush = space.CheckFlush
+	n.state.NoteRows = space.NoteRows
 	n.shard = &shardNode{
 		self:    n.id.NodeID,
 		state:   n.state,
@@ -150,7 +154,7 @@ func (n *Node) stateOptions() fsm.Options {
 		CacheBytes:      n.cfg.CacheBytes,
 		BlockCacheBytes: n.cfg.blockCacheBytes(),
 		RowInfoBytes:    n.cfg.headerBytes(),
-		BufferBytes:     stagger(n.id.NodeID, min(n.cfg.bufferBytes(), 2*n.cfg.diskUnit)),
+		BufferBytes:     stagger(n.id.NodeID, n.cfg.bufferBytes()),
 		MemTableBytes:   n.cfg.stateMemTable(),
 		UnitMB:          n.cfg.unitMB(),
 		OpenTables:      openTables(openFilesMax()),

@@ -147,7 +147,7 @@ func (n *Node) Load() error {
 func (n *Node) Close() error {
 	n.life.cancel()
 	n.hub.subscribers.close()
-	return n.life.close()
+	return n.space.Explain(n.life.close())
 }
 
 // close shuts the components down in dependency order. The group stops before the tasks are awaited, because that fails

@@ -58,6 +58,7 @@ func (n *Node) backgroundTasks(sweeper *maintenance.Sweeper, scrub *scrubber, sn
 		n.newReconciler(proposer).Run,
 		evictor.Run,
 		reclaimer.Run,
+		reclaimer.RunFlushes,
 		n.archiver.Run,
 		n.checkPlacement,
 		n.auditor.onceCleared(n.warmCache),

@@ -78,6 +78,7 @@ const (
 type buffer struct {
 	*changeset.Set
 	changes int           // number of changes published, including overwrites
+	dropped int64         // bytes of rows that a FLUSHALL has deleted, and that will not reach the disk
 	state   State         // written together with the rows; Meta is nil if it has not changed
 	written chan struct{} // closed when the engine has the full buffer, or the store has failed
 }
@@ -247,7 +248,7 @@ func (s *Store) BufferedBytes() (bytes int64) {
 	for b := range s.Buffers {
 		bytes += b.Bytes()
 	}
-	return bytes
+	return max(bytes-s.active.Load().dropped, 0)
 }
 
 // Buffered returns the change that the buffers have for a key, or nil. Its row has Kind 0 if the key was deleted.

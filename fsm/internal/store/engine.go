@@ -56,7 +56,7 @@ func engineOptions(o Options) *pebble.Options {
 	}
 	// Compact three levels at once if that saves rewriting the middle one.
 	p.Experimental.MultiLevelCompactionHeuristic = pebble.WriteAmpHeuristic{AddPropensity: 2, AllowL0: true}
-	p.TargetFileSizes[0] = min(l0TableBytes, int64(memTable))
+	p.TargetFileSizes[0] = p.LBaseMaxBytes / (baseLevelBytes / l0TableBytes)
 	for i := range p.Levels {
 		p.Levels[i].FilterPolicy = bloom.FilterPolicy(bloomBitsPerKey)
 		// All levels but the last will be rewritten soon, so they are not compressed. The last level must set its

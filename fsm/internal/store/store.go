@@ -301,6 +301,7 @@ func (s *Store) publish(changes *changeset.Set, next *State, locked func()) {
 	cached.Close()
 	active.state.advance(next)
 	if flushed {
+		active.dropped = active.Bytes()
 		s.cache.Clear() // FLUSHALL frees the memory at once; rows of other dropped spaces are evicted over time
 		s.infos.Clear()
 	}

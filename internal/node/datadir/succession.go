@@ -265,6 +265,12 @@ func (d *Dir) moveFile(name string, to *Dir) error {
 	return d.fs.Remove(d.Path(name))
 }
 
+// LogBytes returns the size of the log's files, as far as they can be listed.
+func (d *Dir) LogBytes() (bytes int64) {
+	_ = d.walk(LogDir, func(_ string, info os.FileInfo) { bytes += info.Size() })
+	return bytes
+}
+
 // CheckRoom returns an error unless the disk can hold a second copy of the state and log, plus reserve bytes.
 func CheckRoom(fs vfs.FS, root string, reserve uint64) error {
 	d := Dir{fs: fs, root: root}

@@ -94,7 +94,7 @@ func TestReclaimerWhileShort(t *testing.T) {
 		v.set(step.free, Demand{})
 		s.steps = nil
 		s.data -= step.deleted
-		s.disk += step.overwritten
+		v.NoteRows(step.overwritten)
 		err := r.relieve(t.Context(), s.data)
 		if got := strings.Join(s.steps, " "); err != nil || got != step.want {
 			t.Errorf("%s: %q, %v; want %q", step.what, got, err, step.want)

@@ -30,39 +30,41 @@ func (fs guardedFS) Unwrap() vfs.FS { return fs.FS }
 // Create implements vfs.FS.
 func (fs guardedFS) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
 	f, err := fs.FS.Create(name, category)
+	keep, optional := fs.spaceToKeep(name, category)
 	switch {
-	case !fs.isOptional(name, category):
+	case !optional:
 		return f, err
 	case err != nil:
 		return nil, postponeIfFull(err)
 	}
-	return guardedFile{File: f, space: fs.space}, nil
+	return guardedFile{File: f, space: fs.space, keep: keep}, nil
 }
 
-// isOptional reports whether a file is a table of a state compaction, of a received snapshot, or of a checkpoint on a
-// file system without hard links.
-func (fs guardedFS) isOptional(name string, category vfs.DiskWriteCategory) bool {
-	dir := fs.PathDir(name)
-	if category == compactionCategory {
-		return fs.PathBase(dir) != datadir.LogDir
+// spaceToKeep returns how many bytes above the floor a file must leave, if the node can do without it.
+func (fs guardedFS) spaceToKeep(name string, category vfs.DiskWriteCategory) (bytes int64, optional bool) {
+	m, dir := fs.space, fs.PathDir(name)
+	isTableBelow := func(parent string) bool {
+		return strings.HasSuffix(name, ".sst") && fs.PathDir(dir) == fs.PathJoin(m.dir, parent)
 	}
-	for _, parent := range []string{datadir.IncomingDir, datadir.SnapshotDir, datadir.BackupDir} {
-		if fs.PathDir(dir) == fs.PathJoin(fs.space.dir, parent) {
-			return strings.HasSuffix(name, ".sst")
-		}
+	switch {
+	case category == compactionCategory && fs.PathBase(dir) != datadir.LogDir, isTableBelow(datadir.IncomingDir):
+		return m.reserve / compactionDivisor, true
+	case isTableBelow(datadir.SnapshotDir), isTableBelow(datadir.BackupDir): // a copy, for lack of hard links
+		return m.verdict.Load().threshold + m.reserve, true
 	}
-	return false
+	return 0, false
 }
 
 type guardedFile struct {
 	vfs.File
 	space *Monitor
+	keep  int64
 }
 
 // Write implements vfs.File.
 func (f guardedFile) Write(p []byte) (int, error) {
 	m := f.space
-	needed := int64(len(p)) + m.reserve/compactionDivisor
+	needed := int64(len(p)) + f.keep
 	if !m.leaves(needed) {
 		m.measure() // files may have been removed
 	}

@@ -21,8 +21,8 @@ import (
 const (
 	// The free space is measured every MeasureInterval, and whenever the node has used 1/stepDivisor of its reserve.
 	MeasureInterval, stepDivisor = 200 * time.Millisecond, 16
-	// These fractions of the reserve are off limits to writes in flight, to deletions and to compactions.
-	claimDivisor, deletionDivisor, compactionDivisor = 2, 4, 8
+	// These fractions of the reserve are off limits to writes in flight, to deletions, to the log and to compactions.
+	claimDivisor, deletionDivisor, logDivisor, compactionDivisor = 2, 4, 8, 16
 	// floorMax is enough for Pebble's manifests, for elections and for a restart.
 	floorMax = 4 << 20
 	// copies is how often a write is stored until the next snapshot: in the log, and in the state.
@@ -30,8 +30,9 @@ const (
 	// hysteresisDivisor sets the hysteresis. After the free space has fallen below a threshold, it must exceed the
 	// threshold by this fraction to recover. Otherwise writes would be rejected and accepted in turns.
 	hysteresisDivisor = 8
-	// A write tries to claim its space every claimRetry, for up to claimWait.
-	claimRetry, claimWait = 5 * time.Millisecond, time.Second
+	// The state is flushed when its unflushed rows exceed 1/flushDivisor of the usable space. They count twice during the
+	// flush, and their compaction needs as much again.
+	flushDivisor = 8
 )
 
 // Monitor measures the free space of the data directory's file system, and decides who may use it.
@@ -50,26 +51,31 @@ const (
 //     anything. A restart does not need them, and a lagging member gets a new snapshot.
 //  2. Below the reserve, writes that add data (raftnode.SpaceLow). The node truncates its log, and the Reclaimer
 //     compacts the state. The level takes a few ticks to reach all nodes, so each write also has to Claim its bytes.
-//  3. Below a quarter of the reserve, deletions (raftnode.SpaceNone).
-//  4. Below an eighth, compactions and copies of the state: see Guard. The space that a compaction borrows does not
-//     affect the level, since the compaction yields it to the log if necessary.
-//  5. At the floor, entries from the leader (Fits), and flushes that can wait (CheckFlush).
+//  3. When the next compaction would no longer fit, writes that replace rows: see ClaimReserve.
+//  4. Below a quarter of the reserve, deletions (raftnode.SpaceNone).
+//  5. An eighth above the floor, entries from the leader: see Fits.
+//  6. A sixteenth above the floor, compactions and received snapshots: see Guard. The space that a compaction borrows
+//     does not affect the level, since the compaction yields it to the log if necessary.
+//  7. Below the floor, flushes that can wait: see CheckFlush.
 //
 // Without a reserve, nothing is ever given up.
 type Monitor struct {
-	dir     string
-	reserve int64 // bytes to keep free; 0: none
-	usage   func(dir string) (free uint64, err error)
-	inodes  func(dir string) Inodes
-	logger  *zap.Logger
-	stale   chan struct{} // requests an update
+	dir      string
+	reserve  int64 // bytes to keep free; 0: none
+	usage    func(dir string) (free uint64, err error)
+	inodes   func(dir string) Inodes
+	logger   *zap.Logger
+	stale    chan struct{} // requests an update
+	flushDue chan struct{}
 
 	mu      sync.Mutex // held while measuring
 	free    atomic.Int64
 	written atomic.Int64 // to guarded files since free was measured
-	logged  atomic.Int64 // what the entries appended since the last update will take
-	claimed atomic.Int64 // the payload of this node's writes in flight
+	logged  atomic.Int64 // what the entries and rows added since the last update will take
+	claimed atomic.Int64 // the estimate for this node's writes in flight
 	warned  atomic.Bool  // about postponed work, at this level
+
+	uncompacted atomic.Int64 // the rows written since the Reclaimer last began to compact the state
 
 	// Set by update.
 	hadInodes bool // some file systems always report zero free inodes
@@ -91,19 +97,25 @@ type verdict struct {
 	level     raftnode.Space
 	room      int64 // the free space once the pending bytes are flushed and the running compactions have ended
 	threshold int64 // of raftnode.SpaceLow
+
+	// When room last changed by half a step, and its value then.
+	movedAt time.Time
+	movedTo int64
 }
 
 // NewMonitor returns a monitor that has made its first measurement. usage returns the free bytes of a directory.
 func NewMonitor(dir string, reserve int64, usage func(dir string) (uint64, error), logger *zap.Logger) *Monitor {
 	m := &Monitor{
-		dir:     dir,
-		reserve: max(reserve, 0),
-		usage:   usage,
-		inodes:  CountInodes,
-		logger:  logger,
-		stale:   make(chan struct{}, 1),
+		dir:      dir,
+		reserve:  max(reserve, 0),
+		usage:    usage,
+		inodes:   CountInodes,
+		logger:   logger,
+		stale:    make(chan struct{}, 1),
+		flushDue: make(chan struct{}, 1),
 	}
 	m.free.Store(unlimited)
+	m.uncompacted.Store(m.reserve) // an earlier run may have left any amount
 	m.verdict.Store(&verdict{})
 	m.update(Demand{}, func() {})
 	return m
@@ -132,7 +144,8 @@ func (m *Monitor) Run(ctx context.Context, demand func() Demand, release func(),
 }
 
 func (m *Monitor) update(d Demand, release func()) {
-	v := &verdict{Demand: d}
+	v := new(*m.verdict.Load())
+	v.Demand = d
 	defer m.verdict.Store(v)
 	v.room = m.measure() + d.Temporary - d.pending()
 	if m.reserve == 0 {
@@ -143,7 +156,14 @@ func (m *Monitor) update(d Demand, release func()) {
 		release()
 		v.room = m.measure() + d.Temporary - d.pending()
 	}
-	was := m.Level()
+	if max(v.room-v.movedTo, v.movedTo-v.room) > m.reserve/stepDivisor/2 {
+		v.movedAt = time.Now()
+		v.movedTo = v.room
+	}
+	if d.Unflushed > max(m.usable(v), m.floor())/flushDivisor {
+		await.Notify(m.flushDue)
+	}
+	was := v.level
 	v.level = levelOf(v.room, v.threshold, m.reserve/deletionDivisor, was)
 	inodes := m.inodes(m.dir)
 	m.hadInodes = m.hadInodes || inodes.Free > 0
@@ -213,10 +233,15 @@ func (m *Monitor) Tight() bool { return m.reserve > 0 && m.isTight(m.verdict.Loa
 
 func (m *Monitor) isTight(v *verdict) bool { return v.room-v.Temporary-v.threshold < m.reserve }
 
-func (m *Monitor) floor() int64 { return min(m.reserve/compactionDivisor, floorMax) }
+func (m *Monitor) floor() int64 { return min(m.reserve/logDivisor, floorMax) }
 
-// Fits reports whether the node can store log entries of the given size.
-func (m *Monitor) Fits(bytes int64) bool { return m.leaves(copies * bytes) }
+// usable returns the space that is left before deletions are rejected.
+func (m *Monitor) usable(v *verdict) int64 { return v.room - m.reserve/deletionDivisor }
+
+// Fits reports whether the node can store log entries of the given size, and still have room for small compactions.
+func (m *Monitor) Fits(bytes int64) bool {
+	return m.leaves(copies*bytes + max(m.reserve/logDivisor-m.verdict.Load().Temporary, 0))
+}
 
 // leaves reports whether the node can write what is pending, and still have some bytes above the floor.
 func (m *Monitor) leaves(bytes int64) bool {
@@ -227,52 +252,17 @@ func (m *Monitor) leaves(bytes int64) bool {
 // NoteAppend records log entries that the node is about to store.
 func (m *Monitor) NoteAppend(bytes int64) { m.count(&m.logged, copies*bytes) }
 
+// NoteRows records rows that the node will have to flush.
+func (m *Monitor) NoteRows(bytes int64) {
+	m.uncompacted.Add(bytes)
+	m.count(&m.logged, bytes)
+}
+
 func (m *Monitor) count(counter *atomic.Int64, bytes int64) {
 	if m.reserve > 0 && counter.Add(bytes) >= m.reserve/stepDivisor {
 		await.Notify(m.stale)
 	}
 }
-
-// Claim sets space aside for a write until Release. It fails if the write may push the node into its reserve.
-func (m *Monitor) Claim(bytes int64) bool {
-	v := m.verdict.Load()
-	// Rows count twice more for a while: as they are flushed, and towards the next compaction.
-	room := v.threshold + 2*(m.claimed.Load()+bytes) + m.logged.Load()
-	if v.Backlogged {
-		room += 2*v.pending() + m.reserve/claimDivisor
-	}
-	return m.claimAbove(room, bytes)
-}
-
-// AwaitClaim is Claim with backpressure: a burst that outruns snapshots and compactions waits for them, rather than
-// being rejected on a half-empty disk. When there is nothing to wait for, the write may use part of the reserve.
-func (m *Monitor) AwaitClaim(bytes int64) bool {
-	for deadline := time.Now().Add(claimWait); !m.Claim(bytes); time.Sleep(claimRetry) {
-		v := m.verdict.Load()
-		busy := v.Backlogged || m.claimed.Load() > 0 || m.logged.Load() > 0
-		if !busy || v.level != raftnode.SpaceOK || time.Now().After(deadline) {
-			return m.claimAbove(m.reserve/claimDivisor, bytes)
-		}
-		await.Notify(m.stale)
-	}
-	return true
-}
-
-// claimAbove claims bytes if that leaves the given room. A node that is short of space while its cluster is not serves
-// its clients for as long as it can store their writes.
-func (m *Monitor) claimAbove(room, bytes int64) bool {
-	v := m.verdict.Load()
-	inFlight := m.claimed.Add(bytes) * int64(1+v.Peers)
-	left := v.room - m.logged.Load() - copies*inFlight
-	if m.reserve == 0 || bytes == 0 || m.Fits(inFlight) && (left >= room || v.level != raftnode.SpaceOK) {
-		return true
-	}
-	m.Release(bytes)
-	return false
-}
-
-// Release undoes Claim.
-func (m *Monitor) Release(bytes int64) { m.claimed.Add(-bytes) }
 
 // CheckFlush returns an error unless rows of the given size fit on the disk. They may take half of the floor, because
 // the log can be truncated afterwards.
@@ -289,7 +279,7 @@ func (m *Monitor) Explain(err error) error {
 		return err
 	}
 	v := m.verdict.Load()
-	required := withHysteresis(v.threshold) + v.pending() + m.logged.Load()
-	return fmt.Errorf("%w (%s has %d MiB free, and the node requires %d MiB)", err, m.dir, m.measure()>>20,
+	required := withHysteresis(v.threshold) + max(v.pending(), m.logged.Load())
+	return fmt.Errorf("%w (%s has %d MiB free, and the node requires %d MiB free)", err, m.dir, m.measure()>>20,
 		max(required, floorMax)>>20+1)
 }

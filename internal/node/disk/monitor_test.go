@@ -100,7 +100,7 @@ func TestClaims(t *testing.T) {
 		v.set(reserve+100, Demand{Work: engine.Work{Backlogged: true}})
 		time.AfterFunc(pause, func() { v.set(reserve+100, Demand{}) })
 		expect("behind a snapshot", 1, true, pause)
-		v.set(reserve/5, Demand{})
+		v.set(reserve/3, Demand{})
 		expect("on the only full node", 1, true, 0)
 	})
 }
@@ -114,7 +114,6 @@ func TestGuard(t *testing.T) {
 	}{
 		{"data/state-1/1.sst", compactionCategory, engine.ErrNoRoom},
 		{"data/incoming/state/1.sst", "", engine.ErrNoRoom},
-		{"data/snapshots/making/1.sst", "", engine.ErrNoRoom},
 		{"data/state-1/2.sst", "pebble-memtable-flush", nil},
 		{"data/log/1.sst", compactionCategory, nil},
 	} {

@@ -47,8 +47,7 @@ type Reclaimer struct {
 	CompactLog    func(ctx context.Context, minBytes int64) error
 	Logger        *zap.Logger
 
-	// The largest size of the data, and the smallest size of the state on disk, since relieve last compacted it.
-	dataPeak, diskLow int64
+	dataPeak int64 // the largest size of the data since its space was last reclaimed
 }
 
 // Run reclaims space until ctx ends.
@@ -75,27 +74,43 @@ func (r *Reclaimer) Run(ctx context.Context) {
 	}
 }
 
+// RunFlushes keeps the unflushed rows small compared with the free space, until ctx ends. A smaller write buffer would
+// do the same, but would have to be flushed even if it did not fit.
+func (r *Reclaimer) RunFlushes(ctx context.Context) {
+	for await.Receive(ctx, r.Space.flushDue) {
+		err := r.State.Flush()
+		if err == nil && r.Space.Level() != raftnode.SpaceOK {
+			_, err = r.MakeSnapshot() // truncates the log
+		}
+		if err != nil { // the next periodic snapshot reports it
+			await.Sleep(ctx, retryAfter)
+		}
+		select {
+		case <-r.Space.flushDue: // it was about the same rows
+		default:
+		}
+	}
+}
+
 // relieve frees what it can while space is tight. Pebble compacts to keep reads fast, and may leave deleted rows alone
 // indefinitely. The whole state is therefore compacted after large deletions and, once writes are being rejected, after
 // any deletions or overwrites that might make a difference.
 func (r *Reclaimer) relieve(ctx context.Context, size int64) error {
-	v, disk := r.Space.verdict.Load(), r.State.DiskBytes()
-	r.diskLow = min(r.diskLow, disk)
+	v, written := r.Space.verdict.Load(), r.Space.uncompacted.Load()
 	deleted, step := r.dataPeak-size, r.Space.reserve/stepDivisor
 	compact := deleted >= max(step, size/tightDivisor) ||
-		v.shortfall() > 0 && max(deleted, disk-r.diskLow) >= min(step, v.shortfall())
-	// Rows count twice while they are being flushed, so a large write buffer would seem to exhaust the reserve.
-	if !compact && v.Unflushed < r.Space.reserve/claimDivisor {
+		v.shortfall() > 0 && max(deleted, written) >= min(step, v.shortfall())
+	if !compact {
 		return nil
 	}
-	if err := r.State.Flush(); err != nil || !compact {
+	if err := r.State.Flush(); err != nil {
 		return err
 	}
 	if err := r.State.Compact(ctx); err != nil {
 		return err
 	}
 	r.dataPeak = size
-	r.diskLow = min(disk, r.State.DiskBytes())
+	r.Space.uncompacted.Add(-written)
 	return nil
 }
 

@@ -27,8 +27,10 @@ import (
 // Replica is the state machine of the Raft group. Its methods are safe for concurrent use, except that Apply and
 // Restore must be called by one goroutine.
 type Replica struct {
-	// CheckFlush may refuse a Flush or Checkpoint that has to write so many bytes. It must be set before Load.
+	// CheckFlush may refuse a Flush or Checkpoint that has to write so many bytes. NoteRows is told how much each
+	// Apply has added to them. Both must be set before Load.
 	CheckFlush func(bytes int64) error
+	NoteRows   func(bytes int64)
 
 	dir            *datadir.Dir
 	opts           fsm.Options // for every machine, except for its directory
@@ -79,6 +81,7 @@ var _ raftnode.StateMachine = (*Replica)(nil)
 func New(dir *datadir.Dir, opts fsm.Options, newestCommands uint32, timeApply func(took time.Duration)) *Replica {
 	return &Replica{
 		CheckFlush:     func(int64) error { return nil },
+		NoteRows:       func(int64) {},
 		dir:            dir,
 		opts:           opts,
 		newestCommands: newestCommands,

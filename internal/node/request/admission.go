@@ -30,10 +30,10 @@ type admission struct {
 
 // limits are the reasons why calls may be rejected at the moment.
 type limits struct {
-	commands int64 // the version of the custom commands that the cluster has enabled, or everyCommand
-	space    raftnode.Space
-	full     limitSet // memory limits that are exceeded with nothing to evict
-	readOnly bool     // the node is a read-only learner
+	commands int64     // the version of the custom commands that the cluster has enabled, or everyCommand
+	admitted footprint // the first that the disks have space for
+	full     limitSet  // memory limits that are exceeded with nothing to evict
+	readOnly bool      // the node is a read-only learner
 }
 
 // reservation is what admitted calls hold until they have been applied.
@@ -44,7 +44,7 @@ type reservation struct {
 
 const everyCommand = -1
 
-var noLimits = limits{commands: everyCommand, space: raftnode.SpaceOK}
+var noLimits = limits{commands: everyCommand}
 
 // lacksCommands reports whether the cluster has yet to enable some custom commands.
 func (a *admission) lacksCommands() bool { return int64(a.table.Newest()) > a.settings().Commands }
@@ -56,31 +56,16 @@ func (a *admission) reserve(calls []fsm.Call, waited *phase.Times) (l limits, re
 	if a.lacksCommands() {
 		l.commands = a.settings().Commands
 	}
-	l.space = a.space()
-	if l.space == raftnode.SpaceOK {
-		reserved.disk, l.space = a.claimDisk(calls)
-	}
-	if l.space == raftnode.SpaceOK {
+	reserved.disk, l.admitted = a.claimDisk(calls)
+	if l.admitted == addsData {
 		reserved.memory, l.full = a.reserveRoom(calls, waited)
 	}
 	return l, reserved
 }
 
-// claimDisk claims the disk space for calls, and returns the level that applies to them. Deletions never wait.
-func (a *admission) claimDisk(calls []fsm.Call) (claimed int64, level raftnode.Space) {
-	bytes := writtenBytes(calls)
-	if a.disk.Claim(bytes) {
-		return bytes, raftnode.SpaceOK
-	}
-	if slices.ContainsFunc(calls, func(c fsm.Call) bool { return a.addsData(&c) }) && a.disk.AwaitClaim(bytes) {
-		return bytes, a.space()
-	}
-	return 0, raftnode.SpaceLow
-}
-
 // tryReserve is reserve without waiting. ok is false, and nothing is reserved, if any limit applies.
 func (a *admission) tryReserve(calls []fsm.Call) (reserved reservation, ok bool) {
-	reserved.disk = writtenBytes(calls)
+	reserved.disk = a.estimate(calls, addsData)
 	if a.lacksCommands() || a.space() != raftnode.SpaceOK || !a.disk.Claim(reserved.disk) {
 		return reservation{}, false
 	}
@@ -113,22 +98,6 @@ func argBytes(c *fsm.Call) (size int64) {
 	return size
 }
 
-// rowOverhead is about what a call stores in addition to its arguments, in bytes.
-const rowOverhead = 32
-
-func writtenBytes(calls []fsm.Call) (size int64) {
-	for i := range calls {
-		if !calls[i].Read {
-			size += rowOverhead + argBytes(&calls[i])
-		}
-	}
-	return size
-}
-
-func (a *admission) addsData(c *fsm.Call) bool {
-	return a.writesWith(c, command.DenyOOM|command.WriteSystem)
-}
-
 // writesWith reports whether a call is a write whose command has one of the flags.
 func (a *admission) writesWith(c *fsm.Call, flags command.Flags) bool {
 	return (!c.Read || command.StandsForWrite(c)) && a.table.HasFlag(c.Args, flags)
@@ -145,10 +114,8 @@ func (a *admission) refusal(c *fsm.Call, l limits) resp.Reply {
 	case c.Read && !command.StandsForWrite(c):
 	case l.readOnly && a.table.IsClientWrite(c.Args):
 		return command.ErrFollowing
-	case l.space == raftnode.SpaceNone:
-		return command.NoRoomToDelete
-	case l.space == raftnode.SpaceLow && a.addsData(c):
-		return command.NoRoom
+	case l.admitted > addsData && a.footprintOf(c) < l.admitted:
+		return l.admitted.noRoom()
 	case a.lacksRoom(c, l.full):
 		return command.OutOfMemory
 	}
@@ -157,7 +124,7 @@ func (a *admission) refusal(c *fsm.Call, l limits) resp.Reply {
 
 // spaceRefusal is refusal for the disk space alone.
 func (a *admission) spaceRefusal(c *fsm.Call) resp.Reply {
-	return a.refusal(c, limits{commands: everyCommand, space: a.space()})
+	return a.refusal(c, limits{commands: everyCommand, admitted: admittedAt[a.space()]})
 }
 
 // refusals returns the refusal of each call and the index of the first rejected call, or nil if all calls are admitted.
@@ -269,6 +236,7 @@ func isPiece(c fsm.Call) bool { return len(c.Args) > 0 && string(c.Args[0]) == s
 // neededRoom estimates how many bytes calls may add within each limit that is set. The log rejects the commands of a
 // script one by one, so a script needs room only in order to wait for evictions.
 func (a *admission) neededRoom(m *fsm.Memory, calls []fsm.Call) (needed []room) {
+	const rowOverhead = 32
 	if !hasLimits(m) {
 		return nil
 	}

@@ -40,13 +40,6 @@ type State interface {
 	draftState
 }
 
-// Disk sets this node's disk space aside for writes in flight. disk.Monitor documents the methods.
-type Disk interface {
-	Claim(bytes int64) bool
-	AwaitClaim(bytes int64) bool
-	Release(bytes int64)
-}
-
 // Versions delays requests while a version of the cluster is about to be raised.
 type Versions interface {
 	MustAwait(req *fsm.Request) bool
@@ -244,6 +237,7 @@ func (e *Executor) readNow(req *fsm.Request, passed bool, ready func(error)) nod
 func (e *Executor) BeginWrite(req *fsm.Request, done func(error)) nodeinfo.Progress {
 	req.NoWrites = e.readOnly()
 	if req.NoWrites || e.group.Corrupt() != "" || e.closing.Err() != nil || mayBeLarge(req) ||
+		len(req.Calls) > e.admission.portion() ||
 		e.versions.MustAwait(req) || e.needsKeeper(req) || e.lacksTenure() || e.isHalted(req) ||
 		e.quarantine.Awaited() != "" || !e.servesAll(req.Calls) || slices.ContainsFunc(req.Calls, command.IsEvalRO) ||
 		e.firstCostly(req, req.Calls, false) >= 0 {
@@ -351,6 +345,9 @@ func (e *Executor) attemptNext(req *fsm.Request) outcome {
 		return blockedBy(migratingSlot)
 	}
 	e.bindToSlot(req)
+	if portion := e.admission.portion(); len(calls) > portion && !isIndivisible(req) && hasWrite(req) {
+		calls = calls[:portion]
+	}
 	try, large := e.logOrRead, e.drafter.firstLarge(req, calls)
 	if large == 0 {
 		calls, try = calls[:1], e.draftOrLog

@@ -103,9 +103,12 @@ func newFakeNodeAt(t *testing.T, version uint32, halvings uint8) *fakeNode {
 // fakeDisk has room for everything, and counts what is claimed.
 type fakeDisk struct{ claimed atomic.Int64 }
 
-func (d *fakeDisk) Claim(bytes int64) bool      { return d.claimed.Add(bytes) >= 0 }
-func (d *fakeDisk) AwaitClaim(bytes int64) bool { return d.Claim(bytes) }
-func (d *fakeDisk) Release(bytes int64)         { d.claimed.Add(-bytes) }
+func (d *fakeDisk) Claim(bytes int64) bool                { return d.claimed.Add(bytes) >= 0 }
+func (d *fakeDisk) AwaitClaim(bytes int64) bool           { return d.Claim(bytes) }
+func (d *fakeDisk) ClaimReserve(bytes int64, _ bool) bool { return d.Claim(bytes) }
+func (*fakeDisk) Portion() int                            { return 1 << 30 }
+func (*fakeDisk) Estimate(_ int, bytes int64) int64       { return bytes }
+func (d *fakeDisk) Release(bytes int64)                   { d.claimed.Add(-bytes) }
 
 const fakeTime = 1_700_000_000_000
 

@@ -10,6 +10,7 @@ import (
 
 	"redoubt/test/internal/harness"
 	"redoubt/test/internal/scenario"
+	"redoubt/test/nodetest"
 )
 
 const (
@@ -52,13 +53,18 @@ func fillUp(t *testing.T, p *harness.Node, command ...string) (count int) {
 func TestFullVolume(t *testing.T) {
 	for name, c := range map[string]struct {
 		set, get, del []string
+		noLinks       bool
 	}{
-		"strings": {[]string{"SET"}, []string{"GET"}, []string{"DEL"}},
-		"hash":    {[]string{"HSET", "hash"}, []string{"HGET", "hash"}, []string{"HDEL", "hash"}},
+		"strings":       {[]string{"SET"}, []string{"GET"}, []string{"DEL"}, false},
+		"no hard links": {[]string{"SET"}, []string{"GET"}, []string{"DEL"}, true},
+		"hash":          {[]string{"HSET", "hash"}, []string{"HGET", "hash"}, []string{"HDEL", "hash"}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			scenario.Simulate(t, func(t *testing.T) {
 				p := startOnSmallVolume(t)
+				if c.noLinks {
+					scenario.DiskOf(p.Process).DisableLinks()
+				}
 				count := fillUp(t, p, c.set...)
 				p.CutPower()
 				p.Start()
@@ -76,6 +82,37 @@ func TestFullVolume(t *testing.T) {
 			})
 		})
 	}
+}
+
+// TestRewritesOnFullVolume pipelines short commands that add no data, but write each value again.
+func TestRewritesOnFullVolume(t *testing.T) {
+	scenario.Simulate(t, func(t *testing.T) {
+		p := startOnSmallVolume(t)
+		count := fillUp(t, p, "SET")
+		var pipeline []byte
+		for i := range count {
+			pipeline = append(pipeline, nodetest.Command("RENAME", fmt.Sprint(i), fmt.Sprint("new", i))...)
+		}
+		conn := harness.Dial(t, p.Addr)
+		if _, err := conn.Write(pipeline); err != nil {
+			t.Fatal(err)
+		}
+		for range count {
+			if _, err := conn.Receive(); err != nil && !strings.HasSuffix(err.Error(), "reads and deletes go on") {
+				t.Fatal(err)
+			}
+		}
+		time.Sleep(resumeLimit)
+		if free := p.Info("raft_free_disk_bytes"); free < smallVolume/5 {
+			t.Errorf("the old values stay on the disk, which has %d bytes free", free)
+		}
+
+		p.Machine().Disk().Fill(900 << 10)
+		p.AwaitReply("not even a delete", "DEL", "missing")
+		p.MustDo("FLUSHALL")
+		time.Sleep(resumeLimit)
+		p.MustDo("SET", "key", "value")
+	})
 }
 
 // TestCompactionWithoutRoom takes away the reserve that the compactions after a deletion need.
@@ -162,6 +199,35 @@ func TestFollowerOnSmallerVolume(t *testing.T) {
 		full.Machine().Disk().Repair()
 		full.AwaitOutput("snapshot installed")
 		full.AwaitValue(fmt.Sprint(count-1), filler(count-1))
+	})
+}
+
+// TestFlushWithoutRoom checks that a node keeps the rows that it cannot flush, and the log that has them.
+func TestFlushWithoutRoom(t *testing.T) {
+	scenario.Simulate(t, func(t *testing.T) {
+		p := harness.StartNode(t)
+		value := harness.Incompressible(1, 2<<20)
+		p.MustDo("SET", "key", value)
+		p.Machine().Disk().Fill(1 << 20)
+		p.AwaitOutput("has 1 MiB free, and the node requires")
+		p.AwaitValue("key", value)
+		p.Kill()
+		p.Start()
+		p.AwaitValue("key", value)
+		p.Kill()
+	})
+}
+
+// TestLowFollowerAcceptsSnapshot covers a node that has missed the deletions which would free its space.
+func TestLowFollowerAcceptsSnapshot(t *testing.T) {
+	scenario.Simulate(t, func(t *testing.T) {
+		c := harness.StartCluster(t, "--snapshot-log-bytes=64kb")
+		low := c.Others(c.Leader(t))[0]
+		low.Kill()
+		c.FillWithout(t, low, "key", 30, fillerBytes)
+		low.Machine().Disk().Fill(200 << 20)
+		low.Start()
+		low.AwaitOutput("snapshot installed")
 	})
 }
 
