@@ -41,6 +41,8 @@ var storageBugs = []mutant.Mutant{
 	mutant.New("backlog-edge", "a partial resync includes the bytes that only another node still has",
 		mutant.Replace("server/internal/remote/replicas/link.go", "return l.write(gap)",
 			"if MUTANT { return nil }; OLD")),
+	mutant.New("replica-expired", "a Redis replica deletes an expired key before a write that has not seen it",
+		mutant.Replace("fsm/replicate.go", "tx.wasHidden(key, before)", "OLD && !MUTANT")),
 	mutant.New("replica-persist", "PERSIST reaches Redis replicas",
 		mutant.Replace("fsm/replicate.go", `to.Add("PERSIST", key)`, "if !MUTANT { OLD }")),
 }

@@ -155,6 +155,21 @@ var plantedBugs = []struct {
 		symptom: `an expired key has returned`,
 	},
 	{
+		mutant: mutant.New("stale-draft", "a draft commits only if its sources are unchanged",
+			mutant.Replace("internal/node/request/draft.go", "commit.Watched = made.Watched", "if !MUTANT { OLD }")),
+		symptom: `acknowledged and lost|wrong count|already counted`,
+	},
+	{
+		mutant: mutant.New("partial-refusal", "a failed attempt keeps the replies of earlier ones",
+			mutant.Replace("internal/node/request/outcome.go", "if len(req.Replies) == 0", "OLD || MUTANT")),
+		symptom: `applied, but refused`,
+	},
+	{
+		mutant: mutant.New("early-broadcast", "a BCAST invalidation follows the reply that it invalidates",
+			mutant.Replace("server/internal/keywatch/tracking/table.go", "tr.reads[k.key]", "OLD && !MUTANT")),
+		symptom: staleCache,
+	},
+	{
 		mutant: mutant.New("mute-witness", "a member reports its last write",
 			mutant.Replace("raftnode/timeline.go", "w.Index > o.lastWrite.Index", "OLD && !MUTANT")),
 		symptom: `writes without consent`,

@@ -107,9 +107,34 @@ func (s *sentry) track() {
 	s.afterwards = func() { s.awaitPush("a cached key was not invalidated") }
 }
 
-func (s *sentry) noteInvalidation(push *call) {
+// trackInFlight has its key changed while a write in the same pipeline delays the reply to its read. An invalidation
+// that overtakes that reply does not count, since the client has yet to cache the value.
+func (s *sentry) trackInFlight() {
+	var invalidated int64
+	s.conn.onPush = func(push *call) {
+		if s.isInvalidatedBy(push) {
+			invalidated = push.end.seq
+		}
+	}
+	if !s.prepare(s.commands("HELLO 3; SET @ old; CLIENT TRACKING ON " + pick(s.random, "", "BCAST PREFIX @"))...) {
+		return
+	}
+	pipeline := append(s.commands("GET @; SET @other new"), rewrite(s.key+"other"))
+	calls, change := s.race(pipeline, time.Microsecond, command("SET", s.key, "new"))
+	if !allDone(calls) || !change.done() || calls[0].reply.text != "old" {
+		return
+	}
+	s.changed = change
+	s.notified = invalidated > calls[0].end.seq
+	s.conn.onPush = s.noteInvalidation
+	s.afterwards = func() { s.awaitPush("a cached key was not invalidated") }
+}
+
+func (s *sentry) noteInvalidation(push *call) { s.notified = s.notified || s.isInvalidatedBy(push) }
+
+func (s *sentry) isInvalidatedBy(push *call) bool {
 	keys := last(push.reply.elems, 1)[0]
-	s.notified = s.notified || keys.null() || slices.Contains(keys.texts(), s.key)
+	return keys.null() || slices.Contains(keys.texts(), s.key)
 }
 
 // redirect receives the invalidations of a second connection.

@@ -50,6 +50,7 @@ func (s *Set) StartProbe(nodes []Node, key string) *Probe {
 	}
 	looped := role{step: p.read, greet: func(c *client) bool { return c.enterLoop(key) }}
 	p.readers = append(p.readers, start(1, nodes[0], looped))
+	p.writers = append(p.writers, start(1, nodes[0], role{step: p.writeInParts}))
 	connecting.Wait()
 	return p
 }
@@ -82,11 +83,26 @@ func offer[T any](value T, channels ...chan T) {
 func (p *Probe) write(c *client) {
 	c.pause(jitter)
 	k := c.do("APPEND", p.key, c.env.unique())
-	p.ops.add(counterOp{call: k, key: p.key, token: k.args[2], length: k.reply.number()})
+	p.noteWrite(k)
 	if k.done() {
 		offer(struct{}{}, p.readers...)
 		offer(k, p.acks)
 	}
+}
+
+// writeInParts lets faults and another client's write fall between the attempts of one request. It has a counter of its
+// own, because more conflicts would make a draft lock the key.
+func (p *Probe) writeInParts(c *client) {
+	key := p.key + "parts"
+	increment := func() []string { return command("APPEND", key, c.env.unique()) }
+	delay := time.Duration(c.random.Int64N(int64(beat / 2)))
+	calls, rival := c.race([][]string{increment(), rewrite(key)}, delay, increment())
+	p.noteWrite(calls[0])
+	p.noteWrite(rival)
+}
+
+func (p *Probe) noteWrite(k *call) {
+	p.ops.add(counterOp{call: k, key: k.args[1], token: k.args[2], length: k.reply.number()})
 }
 
 func (p *Probe) read(c *client) { p.noteRead(c.do("STRLEN", p.key)) }

@@ -25,7 +25,7 @@ type sentry struct {
 // duties each prepare a sentry's connection, and set its change and its checks.
 var duties = []func(*sentry){
 	(*sentry).block, (*sentry).block, (*sentry).watchAbsent, (*sentry).watchPresent, (*sentry).track, (*sentry).track,
-	(*sentry).redirect, (*sentry).subscribe, (*sentry).readLocally, (*sentry).holdPermission,
+	(*sentry).redirect, (*sentry).subscribe, (*sentry).readLocally, (*sentry).holdPermission, (*sentry).trackInFlight,
 }
 
 // Sentries wait at one node while their keys change. The keys of the other workloads change so often that a missed

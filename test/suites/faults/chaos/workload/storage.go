@@ -11,7 +11,7 @@ import (
 )
 
 // The storage workload owns these databases. The model covers the first two.
-const storageDB, otherDB, scratchDB = 13, 14, 15
+const storageDB, otherDB, scratchDB, revivedDB = 13, 14, 15, 12
 
 // StorageSlot is the slot of storageTag. It lies in the middle, so every move of half of the slots includes it.
 const StorageSlot, storageTag = 8192, "{8209}"
@@ -27,6 +27,7 @@ type storage struct {
 	generator model.Generator // lacks the source of randomness
 	db        int
 	idKey     string
+	revived   journal[*call] // the APPENDs in revivedDB that have found their key expired
 }
 
 // newStorage uses spread keys in most sharded seeds, so that slot moves carry the data.
@@ -229,6 +230,8 @@ func (s *storage) read(c *client) {
 		s.scan(c, rev)
 	case lot < 6 && rev.state.Lasts(key):
 		s.changeCopy(c, rev, key)
+	case lot > 17 && !c.env.Sharded:
+		s.revive(c)
 	default:
 		for range 6 {
 			b.add(g.Read(b.state, g.Key()))
@@ -237,6 +240,21 @@ func (s *storage) read(c *client) {
 	if calls := b.send(c); len(calls) > 0 && s.current(c) == rev {
 		c.reach("read", b.checkPipeline(c, calls))
 	}
+}
+
+// revive modifies a key that has expired, but is probably still stored. The model only ever replaces such keys, which
+// hides whether a Redis replica has kept the old value.
+func (s *storage) revive(c *client) {
+	key := c.env.unique()
+	if !selectDB(c, revivedDB) {
+		return
+	}
+	if c.do("SET", key, "old", "PX", "1").done() && c.env.sleep(jitter) {
+		if k := c.do("APPEND", key, "new"); k.done() && k.reply.number() == len("new") {
+			s.revived.add(k)
+		}
+	}
+	selectDB(c, s.db)
 }
 
 // scan alternates between two nodes, since a cursor is valid on all of them.

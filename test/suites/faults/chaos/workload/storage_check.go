@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"redoubt/test/nodetest"
@@ -93,5 +94,18 @@ func (s *Set) CheckReplica(copied nodetest.Copy) (current bool, _ error) {
 	if err != nil {
 		return false, fmt.Errorf("a Redis replica differs from the model: %w", err)
 	}
-	return current, nil
+	if !current {
+		return false, nil
+	}
+	return s.storage.hasRevived(copied)
+}
+
+// hasRevived reports whether a Redis replica has only the new value of each revived key.
+func (s *storage) hasRevived(copied nodetest.Copy) (all bool, _ error) {
+	err := model.Replay(copied.File, copied.Commands, []int{revivedDB}, func(got *model.State) error {
+		differs := func(k *call) bool { return got.Text(revivedDB, k.args[1]) != k.args[2] }
+		all = !slices.ContainsFunc(s.revived.all(), differs)
+		return nil
+	})
+	return all, err
 }
