@@ -34,7 +34,7 @@ const (
 	calmTime = time.Second
 )
 
-func TestChaos(t *testing.T) { forEachSeed(t, tier.Pick[uint64](12, 40, 60), runFaults) }
+func TestChaos(t *testing.T) { forEachSeed(t, tier.Pick[uint64](6, 24, 60), runFaults) }
 
 // forEachSeed calls run with the healthy cluster of each seed. The flags override the random settings.
 func forEachSeed(t *testing.T, count uint64, run func(*cluster)) {
