@@ -202,6 +202,9 @@ func (c *cluster) hasReportedGap() bool {
 
 // checkArchive destroys all volumes, and lets the founders restore the cluster.
 func (c *cluster) checkArchive(want content) {
+	if c.oneIn(3) { // the other seeds replay a long log
+		c.pruneToHeir()
+	}
 	for _, g := range c.groups {
 		c.awaitArchive(g)
 	}

@@ -86,6 +86,18 @@ func (c *cluster) pruneBefore(point time.Time) {
 	_ = c.try(n, "RAFT", "ARCHIVE", "PRUNE", fmt.Sprint(int((time.Since(point) + margin).Seconds())))
 }
 
+// pruneToHeir leaves only a base that has inherited files from a deleted one. Under load, compactions replace the few
+// tables of a state between any two bases, so this needs an idle cluster.
+func (c *cluster) pruneToHeir() {
+	n := c.home().leader()
+	for range 2 {
+		c.insist(c.home(), "EXPIRE", "absent", "1") // gives the base an index of its own
+		_ = c.try(n, "RAFT", "ARCHIVE", "BASE")     // it may outlast the call
+	}
+	time.Sleep(time.Second + beat)
+	_ = c.try(n, "RAFT", "ARCHIVE", "PRUNE", "1")
+}
+
 // foundPoint matches the index and the time of the writes on both sides of the point.
 var foundPoint = regexp.MustCompile(`(?m)^(\d+) +(\S+) .*before.*\n(\d+) +(\S+) .*after`)
 
