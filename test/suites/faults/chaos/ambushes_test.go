@@ -186,6 +186,7 @@ func leaveBehind(a *ambush) {
 	_ = a.try(v.node, "CONFIG", "SET", "tracking-max-lag", maxLag.String())
 	sentries := a.clients.PostSentries(g.endpoint(v.node), a.newKey(g, "sentry"))
 
+	sentries.WakeWorker(g.endpoint(v.node))
 	a.disturb(others, []*node{v.node}, cut) // its last writes commit without its knowledge
 	a.probe.Send()
 	time.Sleep(2 * stretchMax)

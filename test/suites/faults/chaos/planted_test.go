@@ -170,6 +170,12 @@ var plantedBugs = []struct {
 		symptom: staleCache,
 	},
 	{
+		mutant: mutant.New("uncertain-pop", "a worker learns that its pop has an unknown outcome",
+			mutant.Replace("server/internal/keywatch/blocking/waiter.go", "errors.Is(err, nodeinfo.ErrStale)",
+				"OLD || MUTANT && errors.Is(err, nodeinfo.ErrUncertain)")),
+		symptom: `a worker was not woken|was lost`,
+	},
+	{
 		mutant: mutant.New("mute-witness", "a member reports its last write",
 			mutant.Replace("raftnode/timeline.go", "w.Index > o.lastWrite.Index", "OLD && !MUTANT")),
 		symptom: `writes without consent`,

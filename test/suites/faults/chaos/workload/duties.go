@@ -39,6 +39,12 @@ func (s *sentry) block() {
 	}
 }
 
+// blockInFlight must get its job or an error, even if its node never learns the outcome of the pop.
+func (s *sentry) blockInFlight() {
+	s.early = true
+	s.block()
+}
+
 // wait begins a blocking call, which must return a job.
 func (s *sentry) wait(text string) {
 	answer := make(chan *call, 1)

@@ -17,6 +17,7 @@ type sentry struct {
 	change   [][]string // what another client sends
 	changed  *call      // the last of those calls; nil unless all have succeeded
 	notified bool       // by a push
+	early    bool       // WakeWorker makes the change
 
 	whileCutOff func() // optional; checks that the node does not pass its old state off as current
 	afterwards  func() // optional; checks that the node has noticed
@@ -26,6 +27,7 @@ type sentry struct {
 var duties = []func(*sentry){
 	(*sentry).block, (*sentry).block, (*sentry).watchAbsent, (*sentry).watchPresent, (*sentry).track, (*sentry).track,
 	(*sentry).redirect, (*sentry).subscribe, (*sentry).readLocally, (*sentry).holdPermission, (*sentry).trackInFlight,
+	(*sentry).blockInFlight,
 }
 
 // Sentries wait at one node while their keys change. The keys of the other workloads change so often that a missed
@@ -72,17 +74,32 @@ func (g *Sentries) each(f func(*sentry)) {
 	running.Wait()
 }
 
-// ChangeKeys makes the changes through a node.
-func (g *Sentries) ChangeKeys(node Node) {
-	g.each(func(s *sentry) {
-		c := newClient(g.env, &g.record, fmt.Sprint(s.index, "b"), s.index)
-		defer c.disconnect()
-		if s.change != nil && c.connectTo(node) {
-			if calls := c.pipeline(s.change...); allDone(calls) {
-				s.changed = calls[len(calls)-1]
-			}
+// WakeWorker makes the change for one blocked sentry through the sentries' own node. It returns as that node begins to
+// serve the worker, so a fault that follows at once finds the pop in flight.
+func (g *Sentries) WakeWorker(own Node) {
+	for _, s := range g.all {
+		if s.early {
+			g.changeKey(s, own)
 		}
-	})
+	}
+}
+
+// ChangeKeys makes the remaining changes through a node.
+func (g *Sentries) ChangeKeys(node Node) {
+	g.each(func(s *sentry) { g.changeKey(s, node) })
+}
+
+func (g *Sentries) changeKey(s *sentry, node Node) {
+	c := newClient(g.env, &g.record, fmt.Sprint(s.index, "b"), s.index)
+	defer c.disconnect()
+	if s.change == nil || !c.connectTo(node) {
+		return
+	}
+	calls := c.pipeline(s.change...)
+	s.change = nil // a second change would cover up for the first
+	if allDone(calls) {
+		s.changed = calls[len(calls)-1]
+	}
 }
 
 // CheckStaleness checks the bounds that hold while the sentries' node is cut off.
