@@ -9,8 +9,8 @@ import (
 )
 
 const (
-	// callBytes is claimed for each call in addition to its arguments. Even EXPIRE rewrites a row, and most values leave
-	// their rows at copies*callBytes.
+	// callBytes is claimed for each call in addition to its arguments. Even EXPIRE rewrites a row, and few rows are
+	// larger than copies*callBytes.
 	callBytes = 8 << 10
 	// portions is how many long pipelines fit into the remaining space at a time.
 	portions = 8

@@ -30,8 +30,8 @@ const (
 	// hysteresisDivisor sets the hysteresis. After the free space has fallen below a threshold, it must exceed the
 	// threshold by this fraction to recover. Otherwise writes would be rejected and accepted in turns.
 	hysteresisDivisor = 8
-	// The state is flushed when its unflushed rows exceed 1/flushDivisor of the usable space. They count twice during the
-	// flush, and their compaction needs as much again.
+	// The state is flushed when its unflushed rows exceed 1/flushDivisor of the usable space. They count twice during
+	// the flush, and their compaction needs as much again.
 	flushDivisor = 8
 )
 
