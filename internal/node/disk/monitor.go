@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	// The free space is measured every MeasureInterval, and whenever the node has used 1/stepDivisor of its reserve.
+	// MeasureInterval is the time between updates, unless the node uses 1/stepDivisor of its reserve sooner.
 	MeasureInterval, stepDivisor = 200 * time.Millisecond, 16
 	// These fractions of the reserve are off limits to writes in flight, to deletions, to the log and to compactions.
 	claimDivisor, deletionDivisor, logDivisor, compactionDivisor = 2, 4, 8, 16
