@@ -280,6 +280,7 @@ func (m *Machine) Internal() interface {
 	CountReads(samples []byte)
 	Tick(freeBytes int64)
 	Work() engine.Work
+	TakeGrowth() int64
 } {
 	return struct {
 		*cache.Cache

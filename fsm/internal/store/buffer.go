@@ -251,6 +251,9 @@ func (s *Store) BufferedBytes() (bytes int64) {
 	return max(bytes-s.active.Load().dropped, 0)
 }
 
+// TakeGrowth returns how many bytes Publish has added to the buffers since the last call.
+func (s *Store) TakeGrowth() int64 { return max(s.growth.Swap(0), 0) }
+
 // Buffered returns the change that the buffers have for a key, or nil. Its row has Kind 0 if the key was deleted.
 func (s *Store) Buffered(space uint32, hash uint64, key []byte) *changeset.Change {
 	for b := range s.Buffers {

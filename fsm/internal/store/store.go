@@ -86,6 +86,7 @@ type Store struct {
 	journals     []*Journal
 	active, full atomic.Pointer[buffer] // full is nil unless a buffer is being written
 
+	growth       atomic.Int64 // see TakeGrowth
 	writingSoon  atomic.Bool
 	infosDamaged atomic.Bool // WarmInfos has found a damaged row and does not try again
 }
@@ -291,6 +292,7 @@ func (s *Store) publish(changes *changeset.Set, next *State, locked func()) {
 	for _, j := range s.journals {
 		j.note(changes)
 	}
+	before := active.Bytes()
 	cached := s.cache.Batch()
 	changes.ReleaseDropped(active.Set, cached.RemovePage)
 	changes.Drain(active.Set, func(c *changeset.Change) {
@@ -299,6 +301,7 @@ func (s *Store) publish(changes *changeset.Set, next *State, locked func()) {
 	})
 	cached.PublishInherited()
 	cached.Close()
+	s.growth.Add(active.Bytes() - before)
 	active.state.advance(next)
 	if flushed {
 		active.dropped = active.Bytes()

@@ -26,9 +26,8 @@ func (r *Replica) Apply(entries []raftnode.Entry) error {
 		r.applying.Store(entries[0].Index)
 	}
 	m := r.machine.Load() // without mu: only Restore replaces the machine, and it runs on this goroutine
-	buffered := m.BufferedBytes()
 	err := m.Apply(converted)
-	r.NoteRows(max(m.BufferedBytes()-buffered, 0))
+	r.NoteRows(m.Internal().TakeGrowth())
 	r.applying.Store(0)
 	if err == nil {
 		err = r.clearStuck()
