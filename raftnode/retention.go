@@ -1,7 +1,6 @@
 package raftnode
 
 import (
-	"cmp"
 	"errors"
 	"maps"
 	"math"
@@ -33,10 +32,6 @@ const (
 	receiverExpiry = 10
 )
 
-// keptWhenLow returns how many bytes of log are kept for Config.KeepLog even when disk space is low. A reader that
-// keeps up is always a little behind. A small Config.SnapshotBurstBytes indicates a small volume.
-func keptWhenLow(burstBytes int64) int64 { return min(16<<20, cmp.Or(burstBytes, math.MaxInt64)) }
-
 // logRetention decides how much of the log to keep for lagging followers and for Config.KeepLog. The loop owns it.
 //
 // A follower that is receiving a snapshot needs every entry logged during the transfer. If those were truncated it
@@ -51,6 +46,7 @@ type logRetention struct {
 	log                  *raftlog.Log
 	logBytes, burstBytes int64 // see Config.SnapshotLogBytes
 	ownSpace             func() Space
+	disk                 diskBudget
 	isHalted             func() bool
 	freeBytes            func() int64
 	keep                 func() (after uint64, limit int64) // see Config.KeepLog
@@ -139,7 +135,7 @@ func (r *logRetention) readUpTo() uint64 {
 	}
 	after, limit := r.keep()
 	after = max(after, firstIndex(r.log)-1)
-	if bytes := r.log.BytesAfter(after); bytes > min(limit, max(r.freeBytes(), keptWhenLow(r.burstBytes))) {
+	if bytes := r.log.BytesAfter(after); bytes > min(limit, max(r.freeBytes(), keptWhenLow(r.disk))) {
 		r.logger.Warn("truncating log entries that are not archived: they exceed the limit, or the free disk space",
 			zap.Uint64("after", after), zap.Int64("log_bytes", bytes), zap.Int64("limit_bytes", limit))
 		return math.MaxUint64

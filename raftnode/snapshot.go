@@ -52,6 +52,7 @@ type snapshotter struct {
 	stats                *Stats
 	logBytes, burstBytes int64 // see Config.SnapshotLogBytes
 	ownSpace             func() Space
+	disk                 diskBudget
 	freeBytes            func() int64
 	onSnapshot           func(took time.Duration)
 	truncationPoint      func(snapped uint64, size int64) uint64 // must run on the loop
@@ -78,7 +79,7 @@ func (s *snapshotter) isMaking() bool { return s.making.Load() }
 // since the last one or a large log was retained.
 func (s *snapshotter) reclaim() {
 	id, _ := s.store.Latest()
-	if s.index.applied() > id.Index || s.log.Bytes() > max(s.logBytes, keptWhenLow(s.burstBytes)) {
+	if s.index.applied() > id.Index || s.log.Bytes() > max(s.logBytes, keptWhenLow(s.disk)) {
 		s.logSinceSnapshot.Add(s.logBytes)
 	}
 	s.due.notify()

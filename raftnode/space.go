@@ -1,6 +1,8 @@
 package raftnode
 
 import (
+	"cmp"
+	"math"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -46,13 +48,23 @@ const (
 type diskBudget interface {
 	Fits(bytes int64) bool
 	NoteAppend(bytes int64)
+	Bytes() (free, reserve uint64)
 }
 
 // unlimitedDisk is the budget of a group without SetDisk.
 type unlimitedDisk struct{}
 
-func (unlimitedDisk) Fits(int64) bool  { return true }
-func (unlimitedDisk) NoteAppend(int64) {}
+func (unlimitedDisk) Fits(int64) bool               { return true }
+func (unlimitedDisk) NoteAppend(int64)              {}
+func (unlimitedDisk) Bytes() (free, reserve uint64) { return 0, 0 }
+
+// keptWhenLow returns how many bytes of log are kept for Config.KeepLog even when disk space is low. A reader that
+// keeps up is always a little behind.
+func keptWhenLow(disk diskBudget) int64 {
+	const keptMax, reserveDivisor = 16 << 20, 8
+	_, reserve := disk.Bytes()
+	return int64(min(cmp.Or(reserve, math.MaxUint64)/reserveDivisor, keptMax))
+}
 
 // SetDisk keeps the log within a budget. It must be called from Config.Begin.
 func (g *Internal) SetDisk(disk diskBudget) { g.disk.diskBudget = disk }
