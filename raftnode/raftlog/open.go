@@ -133,6 +133,7 @@ func openEngine(opts Options, fs walFS) (*pebble.DB, error) {
 		FormatMajorVersion:          pebble.FormatWALSyncChunks,
 		MemTableSize:                opts.MemTableBytes,
 		MemTableStopWritesThreshold: MemTables,
+		MaxManifestFileSize:         int64(opts.MemTableBytes), // the default of 128 MB would fill a small volume
 		L0CompactionThreshold:       l0Tables,
 		L0StopWritesThreshold:       4 * l0Tables,
 		Logger:                      opts.Logger,

@@ -49,7 +49,7 @@ func engineOptions(o Options) *pebble.Options {
 		L0CompactionThreshold:       l0Tables,
 		LBaseMaxBytes:               min(baseLevelBytes, baseLevelMemTables*int64(memTable)),
 		L0StopWritesThreshold:       math.MaxInt32,
-		MaxManifestFileSize:         manifestBytesMax,
+		MaxManifestFileSize:         min(manifestBytesMax, int64(memTable)),
 		MaxOpenFiles:                o.OpenTables,
 		DisableAutomaticCompactions: o.NoCompactions,
 		CompactionConcurrencyRange:  func() (lower, upper int) { return 1, compactionsMax },
