@@ -78,9 +78,11 @@ func (r *Reclaimer) Run(ctx context.Context) {
 // do the same, but would have to be flushed even if it did not fit.
 func (r *Reclaimer) RunFlushes(ctx context.Context) {
 	for await.Receive(ctx, r.Space.flushDue) {
-		err := r.State.Flush()
-		if err == nil && r.Space.Level() != raftnode.SpaceOK {
-			_, err = r.MakeSnapshot() // truncates the log
+		var err error
+		if r.Space.Level() == raftnode.SpaceOK {
+			err = r.State.Flush()
+		} else {
+			_, err = r.MakeSnapshot() // also truncates the log
 		}
 		if err != nil { // the next periodic snapshot reports it
 			await.Sleep(ctx, retryAfter)
