@@ -287,6 +287,7 @@ func (a *applier) runRequest(req *Request, together bool) error {
 		return nil
 	}
 	tx.setRequest(req)
+	tx.request.allowance = req.Internal.Allowance
 	tx.changes.SetClient(req.Client)
 	tx.replies.ofReads, tx.cost.ofReads = 0, 0
 	defer func() {
@@ -360,7 +361,13 @@ func (a *applier) runPayload(data []byte) error {
 		return nil
 	}
 	tx.result = requestResult{}
-	tx.request = requestInput{caller: caller, checked: users, clustered: clustered, census: d.Census()}
+	tx.request = requestInput{
+		caller:    caller,
+		checked:   users,
+		clustered: clustered,
+		census:    d.Census(),
+		allowance: d.Allowance(),
+	}
 	for d.HasWatched() {
 		w, err := d.NextWatched()
 		if err != nil || tx.hasChanged(w) || tx.failed() {

@@ -119,6 +119,9 @@ func (x executor) endUnit(reply *resp.Reply) {
 	if tx.Version() >= gate.BoundedCalls {
 		tx.entry.bytes += tx.replies.ofUnit
 	}
+	if u.failure.Kind != resp.Error {
+		tx.spendAllowance()
+	}
 	failed := u.failure.Kind == resp.Error
 	if failed {
 		tx.rollback(x.start)

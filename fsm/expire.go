@@ -145,10 +145,15 @@ const sweepNamesMax, sweepBytesMax = 1 << 20, 4 << 20
 // Sweep deletes up to limit expired keys and fields of hashes in all databases, oldest first, and returns how many.
 // Keys with the same time are deleted in the order of databases and storage, so that all nodes delete the same ones. It
 // deletes fewer if they have many bytes. The garbage of trims counts like keys.
-func (tx *Txn) Sweep(limit int) (swept int) {
+func (tx *Txn) Sweep(limit int) (swept int) { return tx.Internal().Sweep(limit, true) }
+
+// Sweep is Txn.Sweep. Unless build is set, search indexes do not grow.
+func (in Internal) Sweep(limit int, build bool) (swept int) {
+	tx := in.tx
 	s := sweep{
 		tx:    tx,
 		limit: limit,
+		build: build,
 	}
 	tx.runAs(modeOverride, func() { swept = s.run() }) // otherwise one locked key would stall the expiry of all keys
 	return swept
@@ -158,6 +163,7 @@ func (tx *Txn) Sweep(limit int) (swept int) {
 type sweep struct {
 	tx    *Txn
 	limit int
+	build bool
 	keys  int // deleted so far
 	parts int // fields, and the equivalent of garbage, deleted so far
 	steps int // index work, measured in keys
@@ -324,7 +330,7 @@ func (s *sweep) sweepGarbage(t task, limit int) int {
 func (s *sweep) sweepIndexes(t task) int {
 	tx := s.tx
 	taskQueue{tx}.run(t, func() taskOutcome {
-		switch worked, paused := tx.indexes().Step(!tx.OverMemoryLimit()); {
+		switch worked, paused := tx.indexes().Step(s.build && !tx.OverMemoryLimit()); {
 		case worked:
 			return taskContinues
 		case paused:

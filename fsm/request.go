@@ -60,6 +60,9 @@ type Request struct {
 		// Borrowed means that the memory of the arguments is reused after the replies were written. Apply replaces the
 		// elements of Call.Args of the writes: see Batch.rebind.
 		Borrowed bool
+		// Allowance limits the bytes of rows that the calls change, unless it is 0. It goes into the log. The unit that
+		// exceeds it is rolled back and postponed, and Needed is set to that unit's bytes.
+		Allowance, Needed int64
 	}
 
 	// Hooks of this node. Each may be nil, and none may block.
@@ -217,6 +220,7 @@ func (r *Request) content() *payload.Content {
 		Slot:      r.Slot,
 		HasSlot:   r.HasSlot,
 		Census:    r.Census,
+		Allowance: r.Internal.Allowance,
 	}
 }
 
@@ -265,6 +269,7 @@ type requestInput struct {
 	client    uint64
 	protocol  int
 	census    []byte
+	allowance int64 // 0 outside the log
 	clustered bool
 	noWrites  bool
 	tries     Tentative
@@ -284,6 +289,7 @@ type requestInput struct {
 type requestResult struct {
 	denied    []Denied
 	uncounted []string // of the last unit
+	changed   int64    // bytes of rows, which count towards the allowance
 	needsLog  bool
 	awaits    bool // a read has met a slot that may be about to arrive
 }

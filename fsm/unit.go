@@ -87,6 +87,7 @@ var (
 	errUnitCost = resp.NewFailure(resp.CauseCost,
 		"ERR this would keep all nodes busy for too long, and was not executed: "+
 			"do it in several steps")
+	errAllowance = resp.NewFailure(resp.CauseAllowance, "TRYAGAIN this write has to wait for disk space")
 	errUnitPanic = resp.NewError("ERR internal error: this call has failed on all nodes and has changed nothing. " +
 		"The log of the server says more")
 )
@@ -134,6 +135,16 @@ func (tx *Txn) UnitBytes() int64 {
 // boundBytes aborts the unit if its changes exceed its size limit.
 func (tx *Txn) boundBytes() { tx.unit.checkBytes(tx.changes.Charged()) }
 
+// spendAllowance charges a finished unit to its request, and fails the unit if that exceeds the allowance. Letting the
+// unit finish tells the proposer how much to ask for.
+func (tx *Txn) spendAllowance() {
+	tx.result.changed += tx.changes.Charged()
+	if allowance := tx.request.allowance; allowance > 0 && tx.result.changed > allowance {
+		tx.unit.failure = errAllowance
+		tx.unit.failure.Int = tx.changes.Charged()
+	}
+}
+
 // AddScriptCost charges the entry for a script's own cost, excluding its commands. The script itself is limited by
 // Settings.Instructions instead of unitCostMax.
 func (tx *Txn) AddScriptCost(units int64) {
@@ -145,13 +156,17 @@ func (tx *Txn) AddScriptCost(units int64) {
 }
 
 // mustWait reports whether the last unit was rolled back because it wrote to a locked key, touched a migrating slot, or
-// needs more subscriber counts.
+// needs more subscriber counts or a larger allowance.
 func (tx *Txn) mustWait() bool {
-	return tx.unit.failure.Cause == resp.CauseKeyLocked || tx.metMovingSlot() || tx.lacksCounts()
+	return tx.unit.failure.Cause == resp.CauseKeyLocked || tx.metMovingSlot() || tx.lacksCounts() || tx.lacksAllowance()
 }
 
 // explainWait records in req why its last unit must wait.
 func (tx *Txn) explainWait(req *Request) {
+	if tx.lacksAllowance() {
+		req.Internal.Needed = tx.unit.failure.Int
+		return
+	}
 	req.Held, req.Moving = !tx.lacksCounts(), tx.metMovingSlot()
 	if tx.lacksCounts() {
 		req.Uncounted = append(req.Uncounted, payload.Miss{
@@ -164,3 +179,5 @@ func (tx *Txn) explainWait(req *Request) {
 func (tx *Txn) metMovingSlot() bool { return tx.unit.failure.Cause == resp.CauseSlotMigrating }
 
 func (tx *Txn) lacksCounts() bool { return tx.unit.failure.Cause == resp.CauseUncounted }
+
+func (tx *Txn) lacksAllowance() bool { return tx.unit.failure.Cause == resp.CauseAllowance }

@@ -13,11 +13,10 @@ var NoRoom = resp.NewFailure(resp.CauseDiskFull,
 	"MISCONF Not enough free disk space for this write, which was not executed; "+
 		"reads and deletes go on")
 
-// NoRoomToDelete is the error for every write, deletions included, while too many nodes lack the disk space even for
-// their logs.
+// NoRoomToDelete replaces NoRoom when even a deletion does not fit.
 var NoRoomToDelete = resp.NewFailure(resp.CauseDiskFull,
-	"MISCONF Not enough free disk space for any write, not even a delete; nothing was executed. "+
-		"Make room on the disks; reads go on")
+	"MISCONF Not enough free disk space for this write, not even a delete; nothing was executed. "+
+		"Make room on the disks; reads, FLUSHDB and FLUSHALL go on")
 
 // Redis's errors with a fixed text.
 var (

@@ -134,7 +134,7 @@ var expireCommands = []Spec{
 	},
 	{
 		Name:       "SWEEPEXPIRED",
-		Arity:      2,
+		Arity:      -2,
 		Flags:      Write | Internal | WhileFollowing,
 		Category:   CategoryServer,
 		Since:      "0.1.0",
@@ -267,10 +267,11 @@ func persist(tx *fsm.Txn, key []byte) bool {
 	return true
 }
 
+// cmdSweepExpired executes SWEEPEXPIRED limit [NOBUILD]. The option needs gate.PausedBuilds.
 func cmdSweepExpired(tx *fsm.Txn, args [][]byte) resp.Reply {
 	limit, bad := parseInt32(args[1])
 	if bad.IsError() {
 		return bad
 	}
-	return resp.NewInt(int64(tx.Sweep(max(limit, 0))))
+	return resp.NewInt(int64(tx.Internal().Sweep(max(limit, 0), len(args) == 2)))
 }

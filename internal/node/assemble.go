@@ -345,6 +345,7 @@ func (n *Node) assemble(g *raftnode.Internal, snapshots *snapshot.Store) []task 
 		Proposer: proposer,
 		Memory:   state.Memory,
 		Due:      n.expireDue,
+		Room:     n.sweepRoom,
 	}
 	scrub := &scrubber{
 		check:   state.Check,
@@ -392,6 +393,7 @@ func (n *Node) assemble(g *raftnode.Internal, snapshots *snapshot.Store) []task 
 		Quarantine:    n.quarantine,
 		Tenure:        n.connectRepairer(g),
 		DraftBytes:    p.sizes.Draft,
+		AllowanceMax:  p.sizes.Allowance,
 		Logger:        cfg.Logger,
 	})
 	n.backups = backup.NewManager(backup.Env{

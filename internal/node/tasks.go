@@ -8,6 +8,7 @@ import (
 	"go.uber.org/zap"
 
 	"redoubt/fsm"
+	"redoubt/internal/cluster/gate"
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/node/disk"
 	"redoubt/internal/node/maintenance"
@@ -118,6 +119,12 @@ func (n *Node) expire(sweeper *maintenance.Sweeper) {
 	start := time.Now()
 	sweeper.CatchUp(n.Leading)
 	n.timings.record(nodeinfo.EventExpire, time.Since(start))
+}
+
+// sweepRoom implements maintenance.Sweeper.Room. Index builds pause when writes that add data would be rejected.
+func (n *Node) sweepRoom() (keys int, build bool) {
+	build = n.group.Space() == raftnode.SpaceOK && n.space.MayGrow()
+	return n.space.Deletions(), build || n.state.Version() < gate.PausedBuilds
 }
 
 // reportReads sends a follower's read samples to the leader, which uses them to choose keys to evict.

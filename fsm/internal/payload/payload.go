@@ -6,6 +6,7 @@
 //	prefixSlot and the slot in 2 bytes, optional and only after prefixUnit
 //	prefixClustered, optional
 //	prefixCensus and a string, optional
+//	prefixAllowance and an integer, optional
 //	the format, 1 byte
 //	in formatChecked: the user table version plus one (0 if unchecked), and the caller
 //	in formatChecked and formatWatched: the watched key count, then each key's database, space, version and name
@@ -38,6 +39,8 @@ const (
 	prefixSlot = 6
 	// prefixCensus precedes the subscriber counts that scripts see. It needs cluster version 4.
 	prefixCensus = 7
+	// prefixAllowance precedes the bytes of rows that the calls may change. It needs cluster version 6.
+	prefixAllowance = 8
 )
 
 // errPayload is wrapped by all errors of the decoder.
@@ -52,6 +55,9 @@ func appendRequest(dst []byte, req *Content, long *[]longArg) []byte {
 	}
 	if len(req.Census) > 0 {
 		dst = AppendText(append(dst, prefixCensus), req.Census)
+	}
+	if req.Allowance > 0 {
+		dst = binary.AppendUvarint(append(dst, prefixAllowance), uint64(req.Allowance))
 	}
 	switch {
 	case req.Users != 0 || req.Caller != "":
@@ -187,6 +193,7 @@ type Decoder struct {
 	caller     []byte
 	lastCaller string // avoids an allocation in Header while the caller is unchanged
 	census     []byte
+	allowance  uint64
 	clustered  bool
 	slot       uint16
 	hasSlot    bool
@@ -206,6 +213,9 @@ func (d *Decoder) Reset(payload []byte) error {
 		payload = payload[1:]
 	}
 	payload, err := d.takeCensus(payload)
+	if err == nil {
+		payload, err = d.takeAllowance(payload)
+	}
 	switch {
 	case err != nil:
 		return err
@@ -213,7 +223,7 @@ func (d *Decoder) Reset(payload []byte) error {
 		return fmt.Errorf("%w: no format", errPayload)
 	case payload[0] > formatChecked:
 		return fmt.Errorf("payload of format %d: it was %w, this one reads up to %d",
-			payload[0], fault.ErrNewerData, prefixCensus)
+			payload[0], fault.ErrNewerData, prefixAllowance)
 	}
 	d.rest = payload[1:]
 	d.watched = 0
@@ -239,6 +249,17 @@ func (d *Decoder) takeCensus(payload []byte) (rest []byte, err error) {
 	}
 	d.rest = payload[1:]
 	d.census, err = d.text()
+	return d.rest, err
+}
+
+// takeAllowance reads the allowance if the payload begins with one, and returns the rest.
+func (d *Decoder) takeAllowance(payload []byte) (rest []byte, err error) {
+	d.allowance = 0
+	if len(payload) == 0 || payload[0] != prefixAllowance {
+		return payload, nil
+	}
+	d.rest = payload[1:]
+	d.allowance, err = d.Number(math.MaxInt64)
 	return d.rest, err
 }
 
@@ -457,6 +478,7 @@ type Content struct {
 	Slot      uint16
 	HasSlot   bool
 	Census    []byte
+	Allowance int64
 }
 
 // Append appends the payload of a request. If unit is set, the calls are executed as a whole or not at all.
@@ -482,6 +504,9 @@ func (d *Decoder) Header() (users uint64, caller string, clustered bool) {
 
 // Census returns Content.Census.
 func (d *Decoder) Census() []byte { return d.census }
+
+// Allowance returns Content.Allowance.
+func (d *Decoder) Allowance() int64 { return int64(d.allowance) }
 
 // Slot returns Content.Slot and Content.HasSlot.
 func (d *Decoder) Slot() (slot uint16, ok bool) { return d.slot, d.hasSlot }

@@ -187,7 +187,8 @@ func (f *finder) checkMembers() {
 func (f *finder) checkRoom() {
 	f.add(f.Status.Space == "low", diskFull, 0,
 		"Too many nodes are low on disk space. Writes that grow the data set are rejected.")
-	f.add(f.Status.Space == "none", diskFull, 0, "Too many nodes have no disk space left. All writes are rejected.")
+	f.add(f.Status.Space == "none", diskFull, 0,
+		"Too many nodes have no disk space left. All writes but FLUSHALL and FLUSHDB are rejected.")
 	f.add(isFull(f.Memory), memoryFull, 0, "The data set exceeds maxmemory with %d of %d bytes.",
 		f.Memory.DataBytes, f.Memory.MaxMemory)
 	for db := range fsm.Databases {

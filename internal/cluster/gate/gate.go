@@ -264,3 +264,12 @@ const (
 	// RESTORE drop all replaced libraries before storing any, and logged ACL checks require all databases for PSYNC.
 	Replicas = 5
 )
+
+// The gates of cluster version 6.
+const (
+	// Allowances lets a request carry a limit on the bytes that it changes, so that its rows fit on the disk.
+	Allowances = Next
+
+	// PausedBuilds lets a sweep leave search indexes unbuilt while disk space is low.
+	PausedBuilds = Next
+)

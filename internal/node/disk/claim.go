@@ -1,6 +1,7 @@
 package disk
 
 import (
+	"context"
 	"math"
 	"time"
 
@@ -14,24 +15,47 @@ const (
 	callBytes = 8 << 10
 	// portions is how many long pipelines fit into the remaining space at a time.
 	portions = 8
-	// A write tries to claim its space every claimRetry, for up to claimWait.
-	claimRetry, claimWait = 5 * time.Millisecond, 2 * time.Second
+	// The writes in flight share 1/slackDivisor of the usable space in addition to their claims.
+	slackDivisor = 32
+	// claimRetry is how often a waiting write tries to claim its space.
+	claimRetry = 5 * time.Millisecond
 	// settleTime is how long the free space must stay the same before waiting for more is pointless.
 	settleTime = reclaimInterval * 3 / 2
 )
 
 // Portion returns how many calls of a pipeline should be logged at a time.
-func (m *Monitor) Portion() int {
+func (m *Monitor) Portion() int { return m.calls(portions * (1 + m.verdict.Load().Peers)) }
+
+// Deletions returns how many expired keys or fields should be deleted at a time. Each may rewrite a page.
+func (m *Monitor) Deletions() int { return m.calls(1) }
+
+// calls returns how many calls fit into a share of the usable space, and at least 1.
+func (m *Monitor) calls(shares int) int {
 	if m.reserve == 0 {
 		return math.MaxInt32
 	}
-	v := m.verdict.Load()
-	return int(min(max(m.usable(v)/int64(portions*copies*callBytes*(1+v.Peers)), 1), math.MaxInt32))
+	usable := m.usable(m.verdict.Load()) - m.logged.Load()
+	return int(min(max(usable/int64(shares*copies*callBytes), 1), math.MaxInt32))
 }
+
+// MayGrow reports whether the node is above its reserve, counting what it has applied since the last update.
+func (m *Monitor) MayGrow() bool { return m.reserve == 0 || m.Available() > m.logged.Load() }
 
 // Estimate returns the bytes to claim for some calls. A transaction cannot be split, and counts as one Portion at most.
 func (m *Monitor) Estimate(calls int, argBytes int64) int64 {
 	return argBytes + int64(min(calls, m.Portion()))*callBytes
+}
+
+// Allowance returns how many bytes of rows a write with the given claim may change, or 0 if there is no limit. The
+// slack spares most writes a second attempt. It shrinks with each claim in flight, so its sum grows only
+// logarithmically.
+func (m *Monitor) Allowance(claim int64) int64 {
+	if m.reserve == 0 || claim == 0 {
+		return 0
+	}
+	v := m.verdict.Load()
+	slack := max(m.usable(v)-v.Compaction-v.pending()-m.logged.Load(), 0) / int64(slackDivisor*(1+v.Peers))
+	return claim + slack/max(m.claimed.Load()/claim, 1)
 }
 
 // Claim sets space aside for a write until Release. It fails if the write may push the node into its reserve.
@@ -50,16 +74,16 @@ func (m *Monitor) Claim(bytes int64) bool {
 
 // AwaitClaim is Claim with backpressure: a burst that outruns snapshots and compactions waits for them, rather than
 // being rejected on a half-empty disk. When there is nothing to wait for, the write may use part of the reserve.
-func (m *Monitor) AwaitClaim(bytes int64) bool {
+func (m *Monitor) AwaitClaim(ctx context.Context, bytes int64) bool {
 	busy := func(v *verdict) bool {
 		return v.level == raftnode.SpaceOK && (v.Backlogged || m.claimed.Load() > 0 || m.logged.Load() > 0)
 	}
-	return m.retry(func() bool { return m.Claim(bytes) }, busy) || m.claimAbove(m.reserve/claimDivisor, bytes)
+	return m.retry(ctx, func() bool { return m.Claim(bytes) }, busy) || m.claimAbove(m.reserve/claimDivisor, bytes)
 }
 
 // ClaimReserve is AwaitClaim for writes that add no data, and may therefore use the reserve. Those that rewrite rows
 // must leave room for the compaction that removes the old versions.
-func (m *Monitor) ClaimReserve(bytes int64, rewrites bool) bool {
+func (m *Monitor) ClaimReserve(ctx context.Context, bytes int64, rewrites bool) bool {
 	claim := func() bool {
 		v := m.verdict.Load()
 		room := withHysteresis(m.reserve/deletionDivisor) + v.pending()
@@ -68,16 +92,29 @@ func (m *Monitor) ClaimReserve(bytes int64, rewrites bool) bool {
 		}
 		return m.claimAbove(room, bytes)
 	}
-	return m.retry(claim, func(v *verdict) bool { return m.claimed.Load() > 0 || time.Since(v.movedAt) < settleTime })
+	busy := func(v *verdict) bool { return m.claimed.Load() > 0 || time.Since(v.movedAt) < settleTime }
+	return m.retry(ctx, claim, busy)
 }
 
-// retry repeats a claim while the node is busy with work that may free space.
-func (m *Monitor) retry(claim func() bool, busy func(*verdict) bool) bool {
-	for deadline := time.Now().Add(claimWait); !claim(); time.Sleep(claimRetry) {
-		if !busy(m.verdict.Load()) && m.logged.Load() < m.reserve/stepDivisor || time.Now().After(deadline) {
+// ClaimRest is the last resort of a deletion. It succeeds if the node can store the write at all.
+func (m *Monitor) ClaimRest(bytes int64) bool {
+	if m.leaves(m.claimed.Add(bytes)) {
+		return true
+	}
+	m.Release(bytes)
+	return false
+}
+
+// retry repeats a claim while the node is busy with work that may free space, until ctx ends.
+func (m *Monitor) retry(ctx context.Context, claim func() bool, busy func(*verdict) bool) bool {
+	for !claim() {
+		if !busy(m.verdict.Load()) && m.logged.Load() < m.reserve/stepDivisor {
 			return false
 		}
 		await.Notify(m.stale)
+		if !await.Sleep(ctx, claimRetry) {
+			return false
+		}
 	}
 	return true
 }

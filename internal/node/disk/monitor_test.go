@@ -1,6 +1,7 @@
 package disk
 
 import (
+	"context"
 	"errors"
 	"path"
 	"testing"
@@ -79,12 +80,14 @@ func TestSnapshotGoesBeforeWrites(t *testing.T) {
 
 func TestClaims(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const pause = 20 * claimRetry
+		const pause, claimWait = 20 * claimRetry, time.Second
 		v := newVolume(2 * reserve)
 		expect := func(what string, bytes int64, want bool, wait time.Duration) {
 			t.Helper()
 			start := time.Now()
-			got := v.AwaitClaim(bytes)
+			ctx, cancel := context.WithTimeout(t.Context(), claimWait)
+			defer cancel()
+			got := v.AwaitClaim(ctx, bytes)
 			if waited := time.Since(start); got != want || waited < wait || waited > wait+claimRetry {
 				t.Errorf("%s: %v after %v, want %v after %v", what, got, waited, want, wait)
 			}
@@ -103,6 +106,17 @@ func TestClaims(t *testing.T) {
 		v.set(reserve/3, Demand{})
 		expect("on the only full node", 1, true, 0)
 	})
+}
+
+func TestAllowancesFitTogether(t *testing.T) {
+	const free = 1 << 30
+	v, sum := newVolume(free), int64(0)
+	for v.Claim(callBytes) {
+		sum += v.Allowance(callBytes)
+	}
+	if sum <= v.claimed.Load() || sum > free {
+		t.Errorf("claims of %d bytes may change %d", v.claimed.Load(), sum)
+	}
 }
 
 func TestGuard(t *testing.T) {

@@ -27,9 +27,12 @@ func SweepCall(limit int64) fsm.Call {
 // Before gate.BoundedChores only the number of keys bounds a sweep, and the state machine refuses a sweep whose keys
 // have too many bytes. After a refusal the sweeper asks for a single key, and doubles its limit with each success.
 type Sweeper struct {
-	Proposer  *Proposer
-	Memory    func() fsm.Memory
-	Due       func() bool  // whether a sweep would find something
+	Proposer *Proposer
+	Memory   func() fsm.Memory
+	Due      func() bool // whether a sweep would find something
+	// Room returns how many keys a proposal has the disk space to delete, and whether it may build search indexes.
+	Room func() (keys int, build bool)
+
 	reduction atomic.Int64 // how far the limit of the next sweep is below SweepMax
 }
 
@@ -60,8 +63,9 @@ func (s *Sweeper) CatchUp(leading func() bool) {
 func (s *Sweeper) Reclaim(needed func() bool, timeout time.Duration) {
 	deadline := s.Proposer.clock() + timeout
 	for needed() && s.Due() && s.Proposer.clock() < deadline {
+		room, _ := s.Room()
 		found, _ := s.sweep(1)
-		if found < SweepMax { // keys that expire one by one must not keep the write waiting
+		if found < int64(min(SweepMax, room)) { // keys that expire one by one must not keep the write waiting
 			return
 		}
 	}
@@ -70,7 +74,12 @@ func (s *Sweeper) Reclaim(needed func() bool, timeout time.Duration) {
 // sweep logs a number of sweeps, and returns how much the last one has deleted.
 func (s *Sweeper) sweep(count int) (last int64, err error) {
 	limit := SweepMax - s.reduction.Load()
-	reply, err := s.Proposer.Log(slices.Repeat([]fsm.Call{SweepCall(limit)}, count)...)
+	room, build := s.Room()
+	call := SweepCall(min(limit, int64(room)))
+	if !build {
+		call.Args = append(call.Args, []byte("NOBUILD"))
+	}
+	reply, err := s.Proposer.Log(slices.Repeat([]fsm.Call{call}, min(count, max(room/SweepMax, 1)))...)
 	if err == nil {
 		s.reduction.Store(max(SweepMax-2*limit, 0))
 	} else if errors.Is(err, errRefused) {

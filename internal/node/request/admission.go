@@ -1,6 +1,7 @@
 package request
 
 import (
+	"context"
 	"slices"
 	"time"
 
@@ -24,8 +25,10 @@ type admission struct {
 	waits    Waits
 	reclaim  func(needed func() bool, timeout time.Duration)
 	timeout  time.Duration
+	closing  context.Context
 
-	budgets [limitCount]maxmemory.Budget
+	allowanceMax int64
+	budgets      [limitCount]maxmemory.Budget
 }
 
 // limits are the reasons why calls may be rejected at the moment.
@@ -51,14 +54,14 @@ func (a *admission) lacksCommands() bool { return int64(a.table.Newest()) > a.se
 
 // reserve returns the limits that apply to calls, and reserves the bytes that they may add until release. It may wait
 // for evictions and sweeps.
-func (a *admission) reserve(calls []fsm.Call, waited *phase.Times) (l limits, reserved reservation) {
+func (a *admission) reserve(req *fsm.Request, calls []fsm.Call) (l limits, reserved reservation) {
 	l = noLimits
 	if a.lacksCommands() {
 		l.commands = a.settings().Commands
 	}
-	reserved.disk, l.admitted = a.claimDisk(calls)
+	reserved.disk, l.admitted = a.claimDisk(calls, req.Internal.Needed)
 	if l.admitted == addsData {
-		reserved.memory, l.full = a.reserveRoom(calls, waited)
+		reserved.memory, l.full = a.reserveRoom(calls, req.Internal.Waits)
 	}
 	return l, reserved
 }
@@ -120,11 +123,6 @@ func (a *admission) refusal(c *fsm.Call, l limits) resp.Reply {
 		return command.OutOfMemory
 	}
 	return resp.Reply{}
-}
-
-// spaceRefusal is refusal for the disk space alone.
-func (a *admission) spaceRefusal(c *fsm.Call) resp.Reply {
-	return a.refusal(c, limits{commands: everyCommand, admitted: admittedAt[a.space()]})
 }
 
 // refusals returns the refusal of each call and the index of the first rejected call, or nil if all calls are admitted.

@@ -47,7 +47,7 @@ func TestHiddenRowsRefuseNothing(t *testing.T) {
 		if !n.admission.admitsNow(clientRequest(n, "INCR other").Calls) {
 			t.Errorf("%s: a write has to wait", state)
 		}
-		l, reserved := n.admission.reserve([]fsm.Call{shard.Call(&shard.Piece{})}, nil)
+		l, reserved := n.admission.reserve(new(fsm.Request), []fsm.Call{shard.Call(&shard.Piece{})})
 		n.admission.release(reserved)
 		if l.full != 0 {
 			t.Errorf("%s: a piece is refused", state)

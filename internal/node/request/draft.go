@@ -50,7 +50,7 @@ type drafter struct {
 	table       *command.Table
 	state       draftState
 	writer      *Writer
-	refusal     func(c *fsm.Call) resp.Reply            // why a piece of the call must not be logged
+	claim       func(drafted []fsm.Call, piece *fsm.Call) (release func(), err error)
 	readError   func(req *fsm.Request, err error) error // handles an error of the state
 	advanceTime func() error
 	threshold   int64
@@ -220,11 +220,13 @@ func (d *drafter) draft(t *draftTry) error {
 
 // logPiece logs a piece of the value. The error is a nodeinfo.Refusal if disk space is short.
 func (d *drafter) logPiece(t *draftTry, piece fsm.Call) error {
-	if refusal := d.refusal(&t.req.Calls[0]); refusal.Kind != resp.None {
-		return nodeinfo.Refusal{Reply: refusal}
+	release, err := d.claim(t.req.Calls, &piece)
+	if err != nil {
+		return err
 	}
+	defer release()
 	t.logged = true
-	_, err := d.writer.writeCall(piece)
+	_, err = d.writer.writeCall(piece)
 	return err
 }
 
@@ -238,6 +240,7 @@ func (d *drafter) commit(t *draftTry, made *fsm.Draft) error {
 	commit.Trace = nil
 	commit.OnRead = nil
 	commit.SkipHeld = false
+	commit.Internal.Allowance = 0
 	if err := d.writer.write(&commit); err != nil {
 		return err
 	}

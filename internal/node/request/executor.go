@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -70,6 +71,7 @@ type Config struct {
 	LocalReads    bool
 	RefusesWrites func() bool // whether the node is a read-only learner; nil: never
 	DraftBytes    int64       // 0: draftBytes
+	AllowanceMax  int64       // see sizes.Overrides.Allowance
 	Logger        *zap.Logger
 }
 
@@ -106,6 +108,9 @@ func NewExecutor(c Config) *Executor {
 		waits:    w.Waits,
 		reclaim:  c.Reclaim,
 		timeout:  w.Timeout,
+		closing:  w.Closing,
+
+		allowanceMax: cmp.Or(c.AllowanceMax, math.MaxInt64),
 	}
 	r := &reader{
 		group:       c.Group,
@@ -120,7 +125,7 @@ func NewExecutor(c Config) *Executor {
 		table:       c.Table,
 		state:       c.State,
 		writer:      w,
-		refusal:     a.spaceRefusal,
+		claim:       a.claimPiece,
 		readError:   r.result,
 		advanceTime: c.AdvanceTime,
 		threshold:   cmp.Or(c.DraftBytes, draftBytes),
@@ -236,8 +241,9 @@ func (e *Executor) readNow(req *fsm.Request, passed bool, ready func(error)) nod
 // it.
 func (e *Executor) BeginWrite(req *fsm.Request, done func(error)) nodeinfo.Progress {
 	req.NoWrites = e.readOnly()
+	req.Internal.Needed = 0
 	if req.NoWrites || e.group.Corrupt() != "" || e.closing.Err() != nil || mayBeLarge(req) ||
-		len(req.Calls) > e.admission.portion() ||
+		len(req.Calls) > e.admission.portion(req) ||
 		e.versions.MustAwait(req) || e.needsKeeper(req) || e.lacksTenure() || e.isHalted(req) ||
 		e.quarantine.Awaited() != "" || !e.servesAll(req.Calls) || slices.ContainsFunc(req.Calls, command.IsEvalRO) ||
 		e.firstCostly(req, req.Calls, false) >= 0 {
@@ -249,6 +255,7 @@ func (e *Executor) BeginWrite(req *fsm.Request, done func(error)) nodeinfo.Progr
 		return nodeinfo.MustWait
 	}
 	req.Uncounted = nil
+	e.admission.setAllowance(req, reserved)
 	release := e.attachSubscriberCounts(req)
 	p, h := e.writer.encode(req), hintOf(e.table, req)
 	req.Replies = req.Replies[:0]
@@ -345,10 +352,13 @@ func (e *Executor) attemptNext(req *fsm.Request) outcome {
 		return blockedBy(migratingSlot)
 	}
 	e.bindToSlot(req)
-	if portion := e.admission.portion(); len(calls) > portion && !isIndivisible(req) && hasWrite(req) {
+	if portion := e.admission.portion(req); len(calls) > portion && !isIndivisible(req) && hasWrite(req) {
 		calls = calls[:portion]
 	}
 	try, large := e.logOrRead, e.drafter.firstLarge(req, calls)
+	if req.Internal.Needed > 0 { // the call has been logged already, so any draft has failed
+		large = -1
+	}
 	if large == 0 {
 		calls, try = calls[:1], e.draftOrLog
 	} else if large > 0 {
@@ -360,7 +370,8 @@ func (e *Executor) attemptNext(req *fsm.Request) outcome {
 	} else if costly > 0 {
 		calls = calls[:costly]
 	}
-	l, reserved := e.admission.reserve(calls, req.Internal.Waits)
+	l, reserved := e.admission.reserve(req, calls)
+	e.admission.setAllowance(req, reserved)
 	if large == 0 {
 		e.admission.release(reserved) // only one piece of a draft is in flight at a time
 	} else {

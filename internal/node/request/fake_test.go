@@ -80,6 +80,7 @@ func newFakeNodeAt(t *testing.T, version uint32, halvings uint8) *fakeNode {
 	sweeper := &maintenance.Sweeper{
 		Proposer: maintenance.NewProposer(w.WriteChore, func() time.Duration { return 0 }, zap.NewNop()),
 		Memory:   m.Memory,
+		Room:     func() (int, bool) { return 1 << 30, true },
 		Due:      func() bool { return m.ExpireDue(fakeTime) },
 	}
 	n.Executor = NewExecutor(Config{
@@ -100,15 +101,27 @@ func newFakeNodeAt(t *testing.T, version uint32, halvings uint8) *fakeNode {
 	return n
 }
 
-// fakeDisk has room for everything, and counts what is claimed.
-type fakeDisk struct{ claimed atomic.Int64 }
+// fakeDisk counts what is claimed. With a size, it limits the claims, and allows no slack.
+type fakeDisk struct {
+	size    int64
+	claimed atomic.Int64
+}
 
-func (d *fakeDisk) Claim(bytes int64) bool                { return d.claimed.Add(bytes) >= 0 }
-func (d *fakeDisk) AwaitClaim(bytes int64) bool           { return d.Claim(bytes) }
-func (d *fakeDisk) ClaimReserve(bytes int64, _ bool) bool { return d.Claim(bytes) }
-func (*fakeDisk) Portion() int                            { return 1 << 30 }
-func (*fakeDisk) Estimate(_ int, bytes int64) int64       { return bytes }
-func (d *fakeDisk) Release(bytes int64)                   { d.claimed.Add(-bytes) }
+func (d *fakeDisk) Claim(bytes int64) bool {
+	if d.size > 0 && bytes > d.size {
+		return false
+	}
+	d.claimed.Add(bytes)
+	return true
+}
+
+func (d *fakeDisk) AwaitClaim(_ context.Context, bytes int64) bool           { return d.Claim(bytes) }
+func (d *fakeDisk) ClaimReserve(_ context.Context, bytes int64, _ bool) bool { return d.Claim(bytes) }
+func (d *fakeDisk) ClaimRest(bytes int64) bool                               { return d.Claim(bytes) }
+func (d *fakeDisk) Allowance(claim int64) int64                              { return min(claim, d.size) }
+func (*fakeDisk) Portion() int                                               { return 1 << 30 }
+func (*fakeDisk) Estimate(calls int, bytes int64) int64                      { return bytes + int64(calls)<<10 }
+func (d *fakeDisk) Release(bytes int64)                                      { d.claimed.Add(-bytes) }
 
 const fakeTime = 1_700_000_000_000
 

@@ -92,6 +92,7 @@ func (w *Writer) execute(req *fsm.Request, next attempt) error {
 	req.Outdated = false
 	req.Refusal = resp.Reply{}
 	req.Uncounted = nil
+	req.Internal.Needed = 0
 	return w.drive(req, next(req), next)
 }
 
@@ -102,6 +103,7 @@ func (w *Writer) drive(req *fsm.Request, out outcome, next attempt) error {
 	for {
 		switch out.kind {
 		case answered:
+			req.Internal.Needed = 0
 			if len(req.Replies) == len(req.Calls) {
 				req.Held = skipped
 				return nil

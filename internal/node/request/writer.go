@@ -78,11 +78,11 @@ func (w *Writer) encode(req *fsm.Request) *raftnode.Proposal {
 	if !ok {
 		p = raftnode.NewProposal()
 	}
-	together := false
-	if req.Atomic || req.Clustered {
-		version := w.State.Version() // read once, since it may rise
-		together = req.Atomic && version >= gate.Bounds
-		req.Clustered = req.Clustered && version >= gate.ClusterRules // this node executes req, the others the payload
+	version := w.State.Version() // read once, since it may rise
+	together := req.Atomic && version >= gate.Bounds
+	req.Clustered = req.Clustered && version >= gate.ClusterRules // this node executes req, the others the payload
+	if version < gate.Allowances {
+		req.Internal.Allowance = 0
 	}
 	p.Payload, p.Rest = fsm.SplitRequest(p.Payload[:0], req, together)
 	p.Context = req

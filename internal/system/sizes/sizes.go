@@ -29,6 +29,7 @@ type Overrides struct {
 	WholeReply int64 // the largest reply that a read outside the log builds without streaming
 	ReplyPart  int64 // of a streamed reply
 	Draft      int64 // the input from which a call runs outside the log
+	Allowance  int64 // the most that a request may change before it has to claim disk space again
 
 	BacklogBlock int64 // the unit in which the backlog for Redis replicas grows and shrinks
 

@@ -50,6 +50,27 @@ func fillUp(t *testing.T, p *harness.Node, command ...string) (count int) {
 	return count
 }
 
+// pipelineUntilFull sends count commands at once, and returns how many of them had enough disk space.
+func pipelineUntilFull(t *testing.T, p *harness.Node, count int, command func(i int) []string) (executed int) {
+	t.Helper()
+	var pipeline []byte
+	for i := range count {
+		pipeline = append(pipeline, nodetest.Command(command(i)...)...)
+	}
+	conn := harness.Dial(t, p.Addr)
+	if _, err := conn.Write(pipeline); err != nil {
+		t.Fatal(err)
+	}
+	for range count {
+		if _, err := conn.Receive(); err == nil {
+			executed++
+		} else if !strings.HasSuffix(err.Error(), "reads and deletes go on") {
+			t.Fatal(err)
+		}
+	}
+	return executed
+}
+
 func TestFullVolume(t *testing.T) {
 	for name, c := range map[string]struct {
 		set, get, del []string
@@ -89,19 +110,9 @@ func TestRewritesOnFullVolume(t *testing.T) {
 	scenario.Simulate(t, func(t *testing.T) {
 		p := startOnSmallVolume(t)
 		count := fillUp(t, p, "SET")
-		var pipeline []byte
-		for i := range count {
-			pipeline = append(pipeline, nodetest.Command("RENAME", fmt.Sprint(i), fmt.Sprint("new", i))...)
-		}
-		conn := harness.Dial(t, p.Addr)
-		if _, err := conn.Write(pipeline); err != nil {
-			t.Fatal(err)
-		}
-		for range count {
-			if _, err := conn.Receive(); err != nil && !strings.HasSuffix(err.Error(), "reads and deletes go on") {
-				t.Fatal(err)
-			}
-		}
+		pipelineUntilFull(t, p, count, func(i int) []string {
+			return []string{"RENAME", fmt.Sprint(i), fmt.Sprint("new", i)}
+		})
 		time.Sleep(resumeLimit)
 		if free := p.Info("raft_free_disk_bytes"); free < smallVolume/5 {
 			t.Errorf("the old values stay on the disk, which has %d bytes free", free)
@@ -112,6 +123,44 @@ func TestRewritesOnFullVolume(t *testing.T) {
 		p.MustDo("FLUSHALL")
 		time.Sleep(resumeLimit)
 		p.MustDo("SET", "key", "value")
+	})
+}
+
+// TestShortCommandsCannotFillVolume asks for twice the volume in one pipeline of a few kilobytes.
+func TestShortCommandsCannotFillVolume(t *testing.T) {
+	const count, valueBytes = 32, 1 << 20
+	scenario.Simulate(t, func(t *testing.T) {
+		p := startOnSmallVolume(t)
+		p.MustDo("SET", "source", harness.Incompressible(1, valueBytes))
+		script := "for i = 1, ARGV[1] do redis.call('COPY', 'source', i) end"
+		harness.WantRefusal(t, "MISCONF")(p.Do("EVAL", script, "0", fmt.Sprint(count)))
+		stored := pipelineUntilFull(t, p, count, func(i int) []string { return []string{"COPY", "source", fmt.Sprint(i)} })
+		if stored*valueBytes < smallVolume/3 {
+			t.Errorf("only %d copies fit on the volume", stored)
+		}
+		p.MustDo("SAVE")
+		p.CutPower()
+		p.Start()
+		p.MustAnswer(fmt.Sprint(stored+1), "DBSIZE")
+	})
+}
+
+func TestIndexBuildPausesOnFullVolume(t *testing.T) {
+	const documents, tagBytes, fields = 2000, 500, 8
+	scenario.Simulate(t, func(t *testing.T) {
+		p := startOnSmallVolume(t)
+		pipelineUntilFull(t, p, documents, func(i int) []string {
+			return []string{"HSET", fmt.Sprint(i), "tag", fmt.Sprintf("%x", harness.Incompressible(uint64(i), tagBytes/2))}
+		})
+		p.Machine().Disk().Fill(smallVolume / 2)
+		field := func(i int) []string { return []string{"tag", "AS", fmt.Sprint("tag", i), "TAG"} }
+		p.MustDo(harness.Numbered(fields, field, "FT.CREATE", "index", "SCHEMA")...)
+		time.Sleep(resumeLimit)
+		p.AwaitReply("indexing 1", "FT.INFO", "index")
+		p.MustAnswer("1", "DEL", "0")
+		p.Machine().Disk().Repair()
+		scenario.DiskOf(p.Process).SetCapacity(p.Dir, 8*smallVolume)
+		p.AwaitReply("indexing 0", "FT.INFO", "index")
 	})
 }
 
@@ -149,6 +198,22 @@ func TestLogIsSizedFromVolume(t *testing.T) {
 		overwrite(explicit, 2<<20)
 		if strings.Contains(explicit.Output(), "snapshot made") {
 			t.Error("--snapshot-log-bytes is ignored")
+		}
+	})
+}
+
+// TestDiskUsageLevelsOff looks for files that grow with a node's age rather than with its data, as manifests do.
+func TestDiskUsageLevelsOff(t *testing.T) {
+	const rounds, keyBytes, usedMax = 400, 2000, 2 << 20
+	scenario.Simulate(t, func(t *testing.T) {
+		p := startOnSmallVolume(t)
+		for i := range rounds {
+			p.MustDo("SET", strings.Repeat("k", keyBytes), fmt.Sprint(i)) // a manifest names the bounds of each table
+			p.MustDo("SAVE")
+		}
+		time.Sleep(time.Second)
+		if used := smallVolume - p.Info("raft_free_disk_bytes"); used > usedMax {
+			t.Errorf("one key takes %d bytes", used)
 		}
 	})
 }

@@ -51,6 +51,7 @@ func (s sizer) next() sizes.Overrides {
 		WholeReply: pick[int64](d, 256, 4*kb, 0),
 		ReplyPart:  pick[int64](d, 200, 2*kb, 0),
 		Draft:      pick[int64](d, 1*kb, 0),
+		Allowance:  pick[int64](d, 2*kb, 0, 0),
 
 		BacklogBlock: pick[int64](d, 500, 4*kb, 0),
 
