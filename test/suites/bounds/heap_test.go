@@ -92,6 +92,7 @@ func TestHeapMeter(t *testing.T) {
 			}
 			for i := range pieces {
 				pieces[i] = make([]byte, piece)
+				runtime.Gosched() // the peak is shorter than a time slice, which the meter's finalizer may wait for
 			}
 			runtime.KeepAlive(pieces)
 		})
