@@ -21,6 +21,7 @@ type replicaLog struct {
 	gen     *generator
 	now     int64
 	entries []fsm.Entry // without what only the asked node has
+	changed []int64     // the bytes that each entry has changed on the asked node
 	asked   *replica
 	others  []*replica
 	cursor  fsm.EvictionCursor
@@ -39,6 +40,9 @@ func newReplicaLog(t *testing.T, random *grammar, seed uint64) *replicaLog {
 }
 
 func (l *replicaLog) run() {
+	if l.gen.IntN(2) == 0 { // few logs would get that far step by step
+		l.apply(0, &fsm.Request{Users: fsm.Unchecked, Calls: []fsm.Call{command.SetVersionCall(raftnode.VersionMax)}})
+	}
 	for range entriesOfLog {
 		l.now += int64(l.gen.IntN(300))
 		l.addEntry()
@@ -62,7 +66,7 @@ func (l *replicaLog) compare() {
 		if r.rand.IntN(3) == 0 {
 			r.restart()
 		}
-		r.catchUp(l.entries)
+		r.catchUp(l)
 		for i := range l.entries {
 			index := uint64(i + 1)
 			want, kept := l.asked.machine.Hash(index)
@@ -109,6 +113,7 @@ func (l *replicaLog) apply(seed uint64, requests ...*fsm.Request) {
 	if err := l.asked.machine.Apply([]fsm.Entry{local}); err != nil {
 		l.t.Fatalf("%v, after\n%s", err, describe(&entry))
 	}
+	l.changed = append(l.changed, l.asked.machine.LastWork().ChangedBytes)
 }
 
 // request returns the request of a client, or one of the nodes' own.
@@ -131,6 +136,9 @@ func (l *replicaLog) request() *fsm.Request {
 		req.Trace, req.OnRead = ignored{}, func([]byte, bool) {}
 	}
 	req.Clustered = l.asked.machine.Version() >= gate.ClusterRules && l.gen.IntN(4) == 0
+	if l.asked.machine.Version() >= gate.Allowances && l.gen.IntN(3) == 0 {
+		req.Internal.Allowance = l.gen.Int64N(2000)
+	}
 	if l.gen.IntN(10) == 0 {
 		req.Atomic, req.Watched = true, l.watch(pick(l.gen, keysOf(l.gen.family)))
 	}
@@ -168,7 +176,7 @@ func (l *replicaLog) ownCalls() []fsm.Call {
 // upgrade starts the node that has an old program with the new one.
 func (l *replicaLog) upgrade() {
 	r := l.others[0]
-	r.catchUp(l.entries)
+	r.catchUp(l)
 	r.install(ownCommands(2))
 	r.restart()
 }

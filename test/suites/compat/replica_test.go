@@ -151,13 +151,17 @@ func (r *replica) use(keys []string) {
 }
 
 // catchUp applies what the node lacks of the log, in pieces of any size.
-func (r *replica) catchUp(entries []fsm.Entry) {
+func (r *replica) catchUp(l *replicaLog) {
 	r.t.Helper()
-	entries = entries[r.machine.Applied().Index:]
+	entries := l.entries[r.machine.Applied().Index:]
 	for len(entries) > 0 {
 		n := 1 + r.rand.IntN(min(len(entries), 20))
 		if err := r.machine.Apply(entries[:n]); err != nil {
 			r.t.Fatal(err)
+		}
+		last := &entries[n-1]
+		if got, want := r.machine.LastWork().ChangedBytes, l.changed[last.Index-1]; got != want {
+			r.t.Fatalf("entry %d changes %d bytes instead of %d:\n%s", last.Index, got, want, describe(last))
 		}
 		entries = entries[n:]
 	}
