@@ -90,6 +90,7 @@ func (x executor) beginUnit(together bool) {
 	tx.beginReplicating()
 	tx.save(x.start)
 	u.together = together
+	u.maintenance = false
 	u.bytesMax = tx.UnitBytes()
 	u.failure = resp.Reply{}
 }

@@ -67,11 +67,13 @@ func (tx *Txn) walkExpiring(db int, at int64, fn func(at int64, key []byte) bool
 
 // beginMaintenance exempts a maintenance call of the leader, such as a sweep or an eviction, from the limits of a unit,
 // and reports whether the cluster version allows that. Such a call limits its own size. It must be able to delete a key
-// of any size, because the key may have been written under a higher limit.
+// of any size, because the key may have been written under a higher limit. Likewise, it stops when it has spent its
+// allowance, instead of being rolled back.
 func (tx *Txn) beginMaintenance() bool {
 	if tx.Version() < gate.BoundedChores {
 		return false
 	}
+	tx.unit.maintenance = true
 	tx.unit.bytesMax = 0
 	tx.cost.setLimit(0)
 	return true
@@ -173,7 +175,7 @@ func (s *sweep) left() int { return s.limit - s.keys - s.parts - s.steps }
 
 func (s *sweep) run() int {
 	tx := s.tx
-	if !tx.mayChange() {
+	if !tx.mayChange() || tx.allowanceLeft() <= 0 {
 		return 0
 	}
 	found := s.oldest(tx.beginMaintenance())
@@ -237,7 +239,7 @@ func (s *sweep) oldest(bounded bool) (found []expiringKey) {
 func (s *sweep) sweptEnough(more int) bool {
 	tx := s.tx
 	enough := tx.changes.Charged()+int64(more) >= tx.env.scaled(sweepBytesMax) ||
-		tx.Cost() >= tx.env.scaled(entryCostMax)
+		tx.Cost() >= tx.env.scaled(entryCostMax) || tx.allowanceLeft() <= 0
 	return enough && tx.Version() >= gate.BoundedChores
 }
 
@@ -329,8 +331,9 @@ func (s *sweep) sweepGarbage(t task, limit int) int {
 // limit, which ends the sweep. No index is built while the data set is too large for writes.
 func (s *sweep) sweepIndexes(t task) int {
 	tx := s.tx
+	costMax := tx.allowanceLeft() / copiedBytesPerUnit
 	taskQueue{tx}.run(t, func() taskOutcome {
-		switch worked, paused := tx.indexes().Step(s.build && !tx.OverMemoryLimit()); {
+		switch worked, paused := tx.indexes().Step(s.build && !tx.OverMemoryLimit(), costMax); {
 		case worked:
 			return taskContinues
 		case paused:

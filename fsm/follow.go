@@ -112,8 +112,11 @@ func (tx *Txn) Try(run func()) (failure resp.Reply) {
 }
 
 // FillsEntry reports whether the entry is full, including the work of the current call. A call that can leave work
-// for another entry should then do so.
-func (tx *Txn) FillsEntry() bool { return tx.entry.isFullWith(tx.cost.ofCall, tx.changes.Charged()) }
+// for another entry should then do so. Half of the request's allowance also counts as full, which leaves the other half
+// for the call's last step.
+func (tx *Txn) FillsEntry() bool {
+	return tx.entry.isFullWith(tx.cost.ofCall, tx.changes.Charged()) || tx.allowanceLeft() < tx.changes.Written()
+}
 
 // ExpectNew asserts that key has never existed in the current database, which saves a Pebble lookup. A false assertion
 // permanently corrupts the database's counters.

@@ -18,7 +18,8 @@ func (tx *Txn) DataSize(key []byte, row *Row) int64 {
 }
 
 // Evict deletes a key of the current database, unless it was written after version. From cluster version 5 on, 0
-// matches any version. It returns false if the database and the data set are within their limits already.
+// matches any version. It returns false if the database and the data set are within their limits already, or if the
+// request has spent its allowance.
 func (tx *Txn) Evict(key []byte, version uint64) (more bool) {
 	if tx.failed() || tx.ks.ExcessOf(tx.db) == 0 && tx.ks.SharedExcess() == 0 {
 		return false
@@ -29,7 +30,7 @@ func (tx *Txn) Evict(key []byte, version uint64) (more bool) {
 	if tx.isFrozen(tx.db, key) {
 		return true
 	}
-	if !tx.mayChange() {
+	if !tx.mayChange() || tx.allowanceLeft() <= 0 {
 		return false
 	}
 	tx.beginMaintenance()

@@ -289,7 +289,7 @@ type requestInput struct {
 type requestResult struct {
 	denied    []Denied
 	uncounted []string // of the last unit
-	changed   int64    // bytes of rows, which count towards the allowance
+	written   int64    // the part of the allowance that finished units have spent
 	needsLog  bool
 	awaits    bool // a read has met a slot that may be about to arrive
 }

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"fmt"
+	"math"
 
 	"redoubt/fsm/internal/layout"
 	"redoubt/fsm/internal/payload"
@@ -76,6 +77,7 @@ type unit struct {
 	failure  resp.Reply // the error with which the unit will be undone
 	views    openViews  // of its replies, which nobody receives if it is undone
 
+	maintenance  bool  // see Txn.beginMaintenance
 	messageBytes int64 // see Txn.chargeMessages
 	texts        recentTexts
 }
@@ -138,11 +140,20 @@ func (tx *Txn) boundBytes() { tx.unit.checkBytes(tx.changes.Charged()) }
 // spendAllowance charges a finished unit to its request, and fails the unit if that exceeds the allowance. Letting the
 // unit finish tells the proposer how much to ask for.
 func (tx *Txn) spendAllowance() {
-	tx.result.changed += tx.changes.Charged()
-	if allowance := tx.request.allowance; allowance > 0 && tx.result.changed > allowance {
+	written := tx.changes.Written()
+	if written > 0 && tx.allowanceLeft() < 0 && !tx.unit.maintenance {
 		tx.unit.failure = errAllowance
-		tx.unit.failure.Int = tx.changes.Charged()
+		tx.unit.failure.Int = written
 	}
+	tx.result.written += written
+}
+
+// allowanceLeft returns how many more bytes the current unit may write.
+func (tx *Txn) allowanceLeft() int64 {
+	if tx.request.allowance == 0 {
+		return math.MaxInt64
+	}
+	return tx.request.allowance - tx.result.written - tx.changes.Written()
 }
 
 // AddScriptCost charges the entry for a script's own cost, excluding its commands. The script itself is limited by

@@ -16,7 +16,7 @@ var NoRoom = resp.NewFailure(resp.CauseDiskFull,
 // NoRoomToDelete replaces NoRoom when even a deletion does not fit.
 var NoRoomToDelete = resp.NewFailure(resp.CauseDiskFull,
 	"MISCONF Not enough free disk space for this write, not even a delete; nothing was executed. "+
-		"Make room on the disks; reads, FLUSHDB and FLUSHALL go on")
+		"Delete less at a time, or make room on the disks; reads, FLUSHDB and FLUSHALL go on")
 
 // Redis's errors with a fixed text.
 var (

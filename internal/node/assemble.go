@@ -342,10 +342,11 @@ func (n *Node) assemble(g *raftnode.Internal, snapshots *snapshot.Store) []task 
 	}
 	proposer := maintenance.NewProposer(writer.WriteChore, p.clock, cfg.Logger)
 	sweeper := &maintenance.Sweeper{
-		Proposer: proposer,
-		Memory:   state.Memory,
-		Due:      n.expireDue,
-		Room:     n.sweepRoom,
+		Proposer:  proposer,
+		Memory:    state.Memory,
+		Due:       n.expireDue,
+		Allowance: n.space.DeletionAllowance,
+		MayBuild:  n.mayBuildIndexes,
 	}
 	scrub := &scrubber{
 		check:   state.Check,

@@ -464,7 +464,8 @@ func (n *simNode) sweep() {
 func (n *simNode) expire() {
 	node := n.node
 	if n.expiry == nil && node.Leading() && node.expireDue() {
-		sweeper := &maintenance.Sweeper{Proposer: node.versions.proposer, Due: node.expireDue, Room: node.sweepRoom,
+		sweeper := &maintenance.Sweeper{Proposer: node.versions.proposer, Due: node.expireDue,
+			Allowance: node.space.DeletionAllowance, MayBuild: node.mayBuildIndexes,
 			Memory: func() fsm.Memory { return fsm.Memory{Swept: node.state.Memory().Swept} }}
 		n.expiry = new(simTask)
 		n.expiry.launch(n, func() { sweeper.CatchUp(node.Leading) })

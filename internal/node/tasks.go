@@ -38,7 +38,7 @@ func (n *Node) backgroundTasks(sweeper *maintenance.Sweeper, scrub *scrubber, sn
 		State:     state,
 		OverLimit: state.OverLimit(),
 		Leading:   n.Leading,
-		Log:       proposer.Log,
+		Log:       sweeper.Delete,
 		Rand:      p.rand,
 		Fail:      g.Fail,
 		TimeCycle: n.timings.recorder(nodeinfo.EventEvict),
@@ -121,10 +121,9 @@ func (n *Node) expire(sweeper *maintenance.Sweeper) {
 	n.timings.record(nodeinfo.EventExpire, time.Since(start))
 }
 
-// sweepRoom implements maintenance.Sweeper.Room. Index builds pause when writes that add data would be rejected.
-func (n *Node) sweepRoom() (keys int, build bool) {
-	build = n.group.Space() == raftnode.SpaceOK && n.space.MayGrow()
-	return n.space.Deletions(), build || n.state.Version() < gate.PausedBuilds
+// mayBuildIndexes pauses index builds while writes that add data would be rejected.
+func (n *Node) mayBuildIndexes() bool {
+	return n.group.Space() == raftnode.SpaceOK && n.space.MayGrow() || n.state.Version() < gate.PausedBuilds
 }
 
 // reportReads sends a follower's read samples to the leader, which uses them to choose keys to evict.

@@ -128,7 +128,7 @@ func (db *database) upgrade(version uint32) {
 // step takes a step if one is scheduled, and reports whether it has found work.
 func (db *database) step() bool {
 	if db.scheduled {
-		db.scheduled, _ = index.Step(db, true)
+		db.scheduled, _ = index.Step(db, true, 1<<40)
 	}
 	return db.scheduled
 }

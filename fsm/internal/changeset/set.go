@@ -104,9 +104,11 @@ type Set struct {
 	overlay  *overlay              // nil until the first iteration
 	client   uint64                // see SetClient
 
-	bytes   int64 // of all keys and values
-	clean   int64 // of the changes that are not dirty
-	charged int64 // see Charged
+	bytes   int64  // of all keys and values
+	clean   int64  // of the changes that are not dirty
+	charged int64  // see Charged
+	written int64  // see Written
+	resetAt uint32 // the serial number of the last attempt before ResetCharged
 }
 
 // changesKeepMax is the largest set whose memory is reused for the next batch. It covers an entry of pipelined calls
@@ -124,6 +126,14 @@ func New() *Set {
 // Bytes returns the memory of all changes.
 func (s *Set) Bytes() int64 { return s.bytes }
 
+// diskOverhead is roughly the disk space that a row takes in addition to its key and value.
+const diskOverhead = 64
+
+// DiskBytes estimates the disk space of all changes.
+func (s *Set) DiskBytes() int64 {
+	return s.bytes - int64(s.list.count)*(cache.EntryOverhead-diskOverhead)
+}
+
 // Len returns the number of changes.
 func (s *Set) Len() int { return int(s.list.count) }
 
@@ -134,8 +144,16 @@ func (s *Set) CleanBytes() int64 { return s.clean }
 // nodes.
 func (s *Set) Charged() int64 { return s.charged }
 
-// ResetCharged begins a new count for Charged. An attempt must begin next.
-func (s *Set) ResetCharged() { s.charged = 0 }
+// Written is like Charged, but estimates disk space rather than memory, and counts a row once even if several attempts
+// change it.
+func (s *Set) Written() int64 { return s.written }
+
+// ResetCharged begins a new count for Charged and Written. An attempt must begin next.
+func (s *Set) ResetCharged() {
+	s.charged = 0
+	s.written = 0
+	s.resetAt = s.undo.serials
+}
 
 // SetClient sets the client of this node to which the following changes are attributed, or 0.
 func (s *Set) SetClient(client uint64) { s.client = client }
@@ -265,8 +283,12 @@ func (s *Set) set(c *Change, row *datatype.Row, sum uint64) {
 	s.markChanged(c)
 }
 
-// charge updates Charged for the row of c, whose value changes its size from before to after.
+// charge updates Charged and Written for the row of c, whose value changes its size from before to after.
 func (s *Set) charge(c *Change, before, after int) {
+	if c.chargedBy == 0 || int32(c.chargedBy-s.resetAt) <= 0 { // serial numbers wrap around
+		s.written += int64(len(c.Key)+before) + diskOverhead
+	}
+	s.written += int64(after - before)
 	if c.chargedBy != s.undo.attempt.serial {
 		c.chargedBy = s.undo.attempt.serial
 		before = 0

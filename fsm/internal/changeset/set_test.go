@@ -182,3 +182,23 @@ func TestDrainHandsMemoryOn(t *testing.T) {
 		}
 	}
 }
+
+func TestWrittenCountsARowOncePerUnit(t *testing.T) {
+	s := New()
+	s.undo.serials = math.MaxUint32 - 5
+	c := s.Add(1, 1, []byte("key"), nil, new(layout.RowInfo))
+	for range 3 {
+		var unit, attempt Savepoint
+		s.ResetCharged()
+		s.Save(&unit)
+		for i, end := range []func(*Savepoint){s.Rollback, s.Keep, s.Keep, s.Rollback} {
+			s.Save(&attempt)
+			s.SetRow(c, &datatype.Row{Kind: datatype.String, Value: make([]byte, 100*i)}, 0)
+			end(&attempt)
+		}
+		s.Keep(&unit)
+		if want := int64(len("key") + 200 + diskOverhead); s.Written() != want || s.DiskBytes() != want {
+			t.Errorf("%d bytes are written, and %d in all, want %d", s.Written(), s.DiskBytes(), want)
+		}
+	}
+}

@@ -6,7 +6,7 @@ import "redoubt/internal/datatype/btree"
 type Savepoint struct {
 	list                                         int32
 	records, counts, dropped, stale, collections int
-	bytes, clean, charged                        int64
+	bytes, clean, charged, written               int64
 	outer                                        attempt
 }
 
@@ -61,6 +61,7 @@ func (s *Set) Save(to *Savepoint) {
 	to.bytes = s.bytes
 	to.clean = s.clean
 	to.charged = s.charged
+	to.written = s.written
 	to.outer = s.undo.attempt
 	s.undo.serials = max(s.undo.serials+1, 1) // it wraps around after some hours of many writes
 	s.undo.attempt = attempt{s.undo.serials, s.list.count}
@@ -134,6 +135,7 @@ func (s *Set) Rollback(to *Savepoint) {
 	s.undo.attempt = to.outer
 	s.clean = to.clean
 	s.charged = to.charged
+	s.written = to.written
 	s.layers = nil
 }
 

@@ -40,8 +40,10 @@ func (k Keeper) Changed(key []byte, row datatype.Row, before layout.RowInfo) {
 }
 
 // Step does a bounded amount of work towards building or dropping one index, and reports whether there was any to do.
-// If grow is false it only drops, and paused reports whether a build is pending.
-func (k Keeper) Step(grow bool) (worked, paused bool) { return index.Step(k.db, grow) }
+// If grow is false it only drops, and paused reports whether a build is pending. costMax may shorten the step.
+func (k Keeper) Step(grow bool, costMax int64) (worked, paused bool) {
+	return index.Step(k.db, grow, costMax)
+}
 
 // Hides returns the keys that count as deleted although their rows exist. The set is valid until the next write.
 func (k Keeper) Hides() Dropped { return index.DroppedOf(k.db) }

@@ -248,10 +248,20 @@ func (s *Store) BufferedBytes() (bytes int64) {
 	for b := range s.Buffers {
 		bytes += b.Bytes()
 	}
+	return bytes
+}
+
+// bufferedDiskBytes returns roughly how much disk space those rows will take.
+func (s *Store) bufferedDiskBytes() (bytes int64) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	for b := range s.Buffers {
+		bytes += b.DiskBytes()
+	}
 	return max(bytes-s.active.Load().dropped, 0)
 }
 
-// TakeGrowth returns how many bytes Publish has added to the buffers since the last call.
+// TakeGrowth returns by how much Publish has raised that estimate since the last call.
 func (s *Store) TakeGrowth() int64 { return max(s.growth.Swap(0), 0) }
 
 // Buffered returns the change that the buffers have for a key, or nil. Its row has Kind 0 if the key was deleted.

@@ -104,7 +104,7 @@ func (s *Store) Metrics() *pebble.Metrics {
 
 // Work returns the disk space that flushes and compactions use or will need.
 func (s *Store) Work() (w engine.Work) {
-	w.Unflushed = s.BufferedBytes() + s.writer.inMemTables.Load()
+	w.Unflushed = s.bufferedDiskBytes() + s.writer.inMemTables.Load()
 	m := s.Metrics()
 	if m == nil {
 		return w

@@ -292,7 +292,7 @@ func (s *Store) publish(changes *changeset.Set, next *State, locked func()) {
 	for _, j := range s.journals {
 		j.note(changes)
 	}
-	before := active.Bytes()
+	before := active.DiskBytes()
 	cached := s.cache.Batch()
 	changes.ReleaseDropped(active.Set, cached.RemovePage)
 	changes.Drain(active.Set, func(c *changeset.Change) {
@@ -301,10 +301,10 @@ func (s *Store) publish(changes *changeset.Set, next *State, locked func()) {
 	})
 	cached.PublishInherited()
 	cached.Close()
-	s.growth.Add(active.Bytes() - before)
+	s.growth.Add(active.DiskBytes() - before)
 	active.state.advance(next)
 	if flushed {
-		active.dropped = active.Bytes()
+		active.dropped = active.DiskBytes()
 		s.cache.Clear() // FLUSHALL frees the memory at once; rows of other dropped spaces are evicted over time
 		s.infos.Clear()
 	}

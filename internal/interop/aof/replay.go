@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"fmt"
+	"math"
 	"strconv"
 	"time"
 
@@ -65,7 +66,7 @@ func NewReplay(dir string, refused func(Refusal)) (*Replay, error) {
 	exec := func(tx *fsm.Txn, args [][]byte) (reply resp.Reply) {
 		tx.Replay(func() {
 			if string(args[0]) == indexStep {
-				worked, _ := index.Step(fsm.IndexesOf(tx), true)
+				worked, _ := index.Step(fsm.IndexesOf(tx), true, math.MaxInt64)
 				reply = resp.NewBool(worked)
 			} else {
 				reply = table.Exec(tx, following.PublicForm(args))

@@ -15,7 +15,7 @@ const (
 	callBytes = 8 << 10
 	// portions is how many long pipelines fit into the remaining space at a time.
 	portions = 8
-	// The writes in flight share 1/slackDivisor of the usable space in addition to their claims.
+	// The writes in flight share 1/slackDivisor of the spare space in addition to their claims.
 	slackDivisor = 32
 	// claimRetry is how often a waiting write tries to claim its space.
 	claimRetry = 5 * time.Millisecond
@@ -24,18 +24,33 @@ const (
 )
 
 // Portion returns how many calls of a pipeline should be logged at a time.
-func (m *Monitor) Portion() int { return m.calls(portions * (1 + m.verdict.Load().Peers)) }
-
-// Deletions returns how many expired keys or fields should be deleted at a time. Each may rewrite a page.
-func (m *Monitor) Deletions() int { return m.calls(1) }
-
-// calls returns how many calls fit into a share of the usable space, and at least 1.
-func (m *Monitor) calls(shares int) int {
+func (m *Monitor) Portion() int {
 	if m.reserve == 0 {
 		return math.MaxInt32
 	}
-	usable := m.usable(m.verdict.Load()) - m.logged.Load()
-	return int(min(max(usable/int64(shares*copies*callBytes), 1), math.MaxInt32))
+	v := m.verdict.Load()
+	return int(min(max(m.usable(v)/int64(portions*copies*callBytes*(1+v.Peers)), 1), math.MaxInt32))
+}
+
+// spare returns the usable space that the next flush and compaction do not need.
+func (m *Monitor) spare(v *verdict) int64 {
+	return max(m.usable(v)-v.Compaction-2*(v.pending()+m.logged.Load()), 0)
+}
+
+// DeletionAllowance returns the allowance of a sweep or an eviction, or false if it should be tried later. Deleting an
+// indexed document or a field rewrites pages, and must not outrun the compactions that remove their old versions.
+func (m *Monitor) DeletionAllowance() (bytes int64, ok bool) {
+	if m.reserve == 0 {
+		return 0, true
+	}
+	v := m.verdict.Load()
+	bytes = m.spare(v) / portions
+	return max(bytes, callBytes), bytes >= callBytes || m.hasSettled(v) && m.Fits(callBytes)
+}
+
+// hasSettled reports whether waiting for more free space is pointless.
+func (m *Monitor) hasSettled(v *verdict) bool {
+	return time.Since(v.movedAt) >= settleTime && m.logged.Load() < m.reserve/stepDivisor
 }
 
 // MayGrow reports whether the node is above its reserve, counting what it has applied since the last update.
@@ -54,7 +69,7 @@ func (m *Monitor) Allowance(claim int64) int64 {
 		return 0
 	}
 	v := m.verdict.Load()
-	slack := max(m.usable(v)-v.Compaction-v.pending()-m.logged.Load(), 0) / int64(slackDivisor*(1+v.Peers))
+	slack := m.spare(v) / int64(slackDivisor*(1+v.Peers))
 	return claim + slack/max(m.claimed.Load()/claim, 1)
 }
 
@@ -92,7 +107,7 @@ func (m *Monitor) ClaimReserve(ctx context.Context, bytes int64, rewrites bool) 
 		}
 		return m.claimAbove(room, bytes)
 	}
-	busy := func(v *verdict) bool { return m.claimed.Load() > 0 || time.Since(v.movedAt) < settleTime }
+	busy := func(v *verdict) bool { return m.claimed.Load() > 0 || !m.hasSettled(v) }
 	return m.retry(ctx, claim, busy)
 }
 

@@ -18,6 +18,7 @@ const backoffMin, backoffMax = 100 * time.Millisecond, time.Minute
 
 var (
 	errRefused    = errors.New("the log has refused the call")
+	errNoRoom     = errors.New("the call has to wait for disk space")
 	errBackingOff = errors.New("the log has recently refused this command")
 )
 
@@ -39,12 +40,16 @@ func NewProposer(write func(*fsm.Request) error, clock func() time.Duration, log
 
 // Log proposes calls of a single command and returns the last reply. If the state machine rejects any of them, Log logs
 // a warning and backs off for that command.
-func (p *Proposer) Log(calls ...fsm.Call) (reply resp.Reply, err error) {
+func (p *Proposer) Log(calls ...fsm.Call) (resp.Reply, error) { return p.logWithin(0, calls) }
+
+// logWithin is Log with an allowance: see fsm.Request.
+func (p *Proposer) logWithin(allowance int64, calls []fsm.Call) (reply resp.Reply, err error) {
 	name := string(calls[0].Args[0])
 	if p.isBackingOff(name) {
 		return reply, errBackingOff
 	}
 	req := &fsm.Request{Calls: calls, Users: fsm.Unchecked}
+	req.Internal.Allowance = allowance
 	if err := p.write(req); err != nil {
 		return reply, err
 	}

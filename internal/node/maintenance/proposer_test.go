@@ -83,7 +83,7 @@ func TestSweeperAsksForLess(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	s := Sweeper{Proposer: c, Room: ampleRoom}
+	s := Sweeper{Proposer: c, Allowance: unlimited, MayBuild: always}
 	for range 50 {
 		now += tick
 		_, _ = s.sweep(1)

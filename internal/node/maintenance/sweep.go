@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"redoubt/fsm"
+	"redoubt/internal/redis/resp"
 )
 
 const (
@@ -27,11 +28,11 @@ func SweepCall(limit int64) fsm.Call {
 // Before gate.BoundedChores only the number of keys bounds a sweep, and the state machine refuses a sweep whose keys
 // have too many bytes. After a refusal the sweeper asks for a single key, and doubles its limit with each success.
 type Sweeper struct {
-	Proposer *Proposer
-	Memory   func() fsm.Memory
-	Due      func() bool // whether a sweep would find something
-	// Room returns how many keys a proposal has the disk space to delete, and whether it may build search indexes.
-	Room func() (keys int, build bool)
+	Proposer  *Proposer
+	Memory    func() fsm.Memory
+	Due       func() bool                   // whether a sweep would find something
+	Allowance func() (bytes int64, ok bool) // see disk.Monitor.DeletionAllowance
+	MayBuild  func() bool                   // whether search indexes may grow
 
 	reduction atomic.Int64 // how far the limit of the next sweep is below SweepMax
 }
@@ -63,9 +64,8 @@ func (s *Sweeper) CatchUp(leading func() bool) {
 func (s *Sweeper) Reclaim(needed func() bool, timeout time.Duration) {
 	deadline := s.Proposer.clock() + timeout
 	for needed() && s.Due() && s.Proposer.clock() < deadline {
-		room, _ := s.Room()
 		found, _ := s.sweep(1)
-		if found < int64(min(SweepMax, room)) { // keys that expire one by one must not keep the write waiting
+		if found < SweepMax { // keys that expire one by one must not keep the write waiting
 			return
 		}
 	}
@@ -74,12 +74,11 @@ func (s *Sweeper) Reclaim(needed func() bool, timeout time.Duration) {
 // sweep logs a number of sweeps, and returns how much the last one has deleted.
 func (s *Sweeper) sweep(count int) (last int64, err error) {
 	limit := SweepMax - s.reduction.Load()
-	room, build := s.Room()
-	call := SweepCall(min(limit, int64(room)))
-	if !build {
+	call := SweepCall(limit)
+	if !s.MayBuild() {
 		call.Args = append(call.Args, []byte("NOBUILD"))
 	}
-	reply, err := s.Proposer.Log(slices.Repeat([]fsm.Call{call}, min(count, max(room/SweepMax, 1)))...)
+	reply, err := s.Delete(slices.Repeat([]fsm.Call{call}, count)...)
 	if err == nil {
 		s.reduction.Store(max(SweepMax-2*limit, 0))
 	} else if errors.Is(err, errRefused) {
@@ -88,14 +87,23 @@ func (s *Sweeper) sweep(count int) (last int64, err error) {
 	return reply.Int, err
 }
 
+// Delete is Proposer.Log for sweeps and evictions, which delete only as much as the disk has room for.
+func (s *Sweeper) Delete(calls ...fsm.Call) (resp.Reply, error) {
+	allowance, ok := s.Allowance()
+	if !ok {
+		return resp.Reply{}, errNoRoom
+	}
+	return s.Proposer.logWithin(allowance, calls)
+}
+
 // AdvanceTime proposes an entry in order to bring log time up to date. The entry is a sweep, with a limit of zero while
-// sweeps are backing off.
+// sweeps are backing off or lack disk space.
 func (s *Sweeper) AdvanceTime() error {
 	_, err := s.sweep(1)
 	switch {
 	case errors.Is(err, errRefused):
 		return nil
-	case errors.Is(err, errBackingOff):
+	case errors.Is(err, errBackingOff), errors.Is(err, errNoRoom):
 		return s.Proposer.write(&fsm.Request{Calls: []fsm.Call{SweepCall(0)}, Users: fsm.Unchecked})
 	}
 	return err

@@ -10,7 +10,8 @@ import (
 	"redoubt/internal/redis/resp"
 )
 
-func ampleRoom() (keys int, build bool) { return SweepMax * sweepsMax, true }
+func unlimited() (bytes int64, ok bool) { return 0, true }
+func always() bool                      { return true }
 
 // TestSweepsFollowTheWriters: the backlog stays within some rounds of writes, and a backlog alone does not make clients
 // wait for more sweeps.
@@ -32,7 +33,8 @@ func TestSweepsFollowTheWriters(t *testing.T) {
 			}
 			return nil
 		}
-		s := Sweeper{Proposer: NewProposer(write, func() time.Duration { return 0 }, zap.NewNop()), Room: ampleRoom,
+		s := Sweeper{Proposer: NewProposer(write, func() time.Duration { return 0 }, zap.NewNop()),
+			Allowance: unlimited, MayBuild: always,
 			Memory: func() fsm.Memory { return state }, Due: func() bool { return state.DataBytes > 0 }}
 		s.CatchUp(func() bool { return round < rounds })
 		if state.DataBytes >= backlog || largest > max(SweepMax, 2*written) {

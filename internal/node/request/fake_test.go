@@ -78,10 +78,11 @@ func newFakeNodeAt(t *testing.T, version uint32, halvings uint8) *fakeNode {
 		Timeout: time.Minute,
 	}
 	sweeper := &maintenance.Sweeper{
-		Proposer: maintenance.NewProposer(w.WriteChore, func() time.Duration { return 0 }, zap.NewNop()),
-		Memory:   m.Memory,
-		Room:     func() (int, bool) { return 1 << 30, true },
-		Due:      func() bool { return m.ExpireDue(fakeTime) },
+		Proposer:  maintenance.NewProposer(w.WriteChore, func() time.Duration { return 0 }, zap.NewNop()),
+		Memory:    m.Memory,
+		Allowance: func() (int64, bool) { return 0, true },
+		MayBuild:  func() bool { return true },
+		Due:       func() bool { return m.ExpireDue(fakeTime) },
 	}
 	n.Executor = NewExecutor(Config{
 		Table:         table,

@@ -103,7 +103,7 @@ func (a *admission) claimDisk(calls []fsm.Call, needed int64) (claimed int64, ad
 	defer cancel()
 	for ; admitted < dropsDatabases; admitted++ {
 		present := slices.ContainsFunc(calls, func(c fsm.Call) bool { return !c.Read && a.footprintOf(&c) == admitted })
-		if bytes := size(); present && a.awaitClaim(ctx, bytes, admitted, needed > 0) {
+		if bytes := size(); present && a.awaitClaim(ctx, bytes, admitted, needed > a.estimate(calls, admitted)) {
 			return bytes, max(admitted, admittedAt[a.space()]) // the level may have changed during the wait
 		} else if !present && admitted == deletesRows {
 			break
@@ -112,7 +112,7 @@ func (a *admission) claimDisk(calls []fsm.Call, needed int64) (claimed int64, ad
 	return 0, admitted
 }
 
-// awaitClaim paces a deletion that has exceeded its allowance like a rewrite, since it changes many pages.
+// awaitClaim paces a deletion that has exceeded its estimate like a rewrite, since it changes many pages.
 func (a *admission) awaitClaim(ctx context.Context, bytes int64, f footprint, exceeded bool) bool {
 	if f == addsData {
 		return a.disk.AwaitClaim(ctx, bytes)

@@ -27,9 +27,11 @@ const (
 func firstPortion(db Database) int64 { return db.Cost() + db.Scaled(firstSteps*stepCost) }
 
 // Step does a bounded part of building, improving or dropping one index, and reports whether there was any work. Unless
-// grow is set, it only drops, and paused says whether other work waits.
-func Step(db Database, grow bool) (worked, paused bool) {
-	until := db.Cost() + db.Scaled(stepCost)
+// grow is set, it only drops, and paused says whether other work waits. costMax may shorten the step.
+func Step(db Database, grow bool, costMax int64) (worked, paused bool) {
+	const costMin = stepCost / 32
+	cost := min(db.Scaled(stepCost), max(costMax, costMin))
+	until := db.Cost() + cost
 	var improve func(until int64) // waits for all builds and drops, which change the results of searches
 	for _, d := range catalogOf(db).all {
 		if d.dropped {
@@ -54,7 +56,7 @@ func Step(db Database, grow bool) (worked, paused bool) {
 	if improve == nil || !grow {
 		return false, paused || improve != nil
 	}
-	improve(db.Cost() + db.Scaled(stepCost))
+	improve(db.Cost() + cost)
 	return true, false
 }
 

@@ -119,6 +119,9 @@ func (l *replicaLog) apply(seed uint64, requests ...*fsm.Request) {
 // request returns the request of a client, or one of the nodes' own.
 func (l *replicaLog) request() *fsm.Request {
 	req := &fsm.Request{Users: fsm.Unchecked, Client: l.gen.Uint64N(3), NoTouch: l.gen.IntN(4) == 0}
+	if l.asked.machine.Version() >= gate.Allowances && l.gen.IntN(3) == 0 {
+		req.Internal.Allowance = l.gen.Int64N(1000)
+	}
 	if l.follows && l.gen.IntN(2) == 0 {
 		req.Calls = []fsm.Call{l.followCall()}
 		return req
@@ -136,9 +139,6 @@ func (l *replicaLog) request() *fsm.Request {
 		req.Trace, req.OnRead = ignored{}, func([]byte, bool) {}
 	}
 	req.Clustered = l.asked.machine.Version() >= gate.ClusterRules && l.gen.IntN(4) == 0
-	if l.asked.machine.Version() >= gate.Allowances && l.gen.IntN(3) == 0 {
-		req.Internal.Allowance = l.gen.Int64N(2000)
-	}
 	if l.gen.IntN(10) == 0 {
 		req.Atomic, req.Watched = true, l.watch(pick(l.gen, keysOf(l.gen.family)))
 	}

@@ -164,6 +164,51 @@ func TestIndexBuildPausesOnFullVolume(t *testing.T) {
 	})
 }
 
+// TestIndexedDocumentsLeaveFullVolume lets the node delete documents, each of which rewrites a page for every word.
+func TestIndexedDocumentsLeaveFullVolume(t *testing.T) {
+	const documents, words, wordBytes = 200, 100, 50
+	for name, trigger := range map[string][]string{
+		"expiry":   {"EVAL", "for i = 0, ARGV[1] do redis.call('EXPIRE', i, 1) end", "0", fmt.Sprint(documents)},
+		"eviction": {"CONFIG", "SET", "maxmemory", "1", "maxmemory-policy", "allkeys-lru"},
+		"drop":     {"FT.DROPINDEX", "index", "DD"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			scenario.Simulate(t, func(t *testing.T) {
+				p := startOnSmallVolume(t)
+				p.MustDo("FT.CREATE", "index", "SCHEMA", "tags", "TAG")
+				for i := range documents {
+					tags := harness.Numbered(words, func(j int) []string {
+						return []string{fmt.Sprintf("%x", harness.Incompressible(uint64(i*words+j), wordBytes))}
+					})
+					p.AwaitReply("1", "HSET", fmt.Sprint(i), "tags", strings.Join(tags, ","))
+				}
+				time.Sleep(resumeLimit)
+				p.MustDo(trigger...)
+				p.Machine().Disk().Fill(smallVolume / 5)
+				time.Sleep(4 * resumeLimit)
+				if used, free := p.Info("used_memory_dataset"), p.Info("raft_free_disk_bytes"); free < smallVolume/4 {
+					t.Errorf("%d bytes are free beside %d bytes of data", free, used)
+				}
+			})
+		})
+	}
+}
+
+// TestManyShortKeysLeaveFullVolume deletes rows that take far more memory than disk space.
+func TestManyShortKeysLeaveFullVolume(t *testing.T) {
+	const count = 25_000
+	scenario.Simulate(t, func(t *testing.T) {
+		p := startOnSmallVolume(t)
+		p.MustDo(harness.Numbered(count, func(i int) []string { return []string{fmt.Sprint(i), "v"} }, "MSET")...)
+		p.MustDo("SAVE")
+		p.Machine().Disk().Fill(smallVolume / 5)
+		time.Sleep(time.Second)
+		keys := harness.Numbered(count, func(i int) []string { return []string{fmt.Sprint(i)} }, "DEL")
+		p.MustAnswer(fmt.Sprint(count), keys...)
+		p.MustDo("SAVE")
+	})
+}
+
 // TestCompactionWithoutRoom takes away the reserve that the compactions after a deletion need.
 func TestCompactionWithoutRoom(t *testing.T) {
 	scenario.Simulate(t, func(t *testing.T) {
