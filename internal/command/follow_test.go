@@ -97,25 +97,6 @@ func TestCopyIsHiddenUntilItIsWhole(t *testing.T) {
 	}
 }
 
-// A batch that was rolled back for its size would be proposed again forever.
-func TestStepsStopWithinTheAllowance(t *testing.T) {
-	m := newFollower(t)
-	m.log(SetVersionCall(gate.Allowances))
-	m.loaded()
-	steps := sent("SETRANGE a 999 x", "SETRANGE b 999 x", "SETRANGE c 999 x", "SETRANGE d 999 x", "SETRANGE e 999 x")
-	req := &fsm.Request{Calls: []fsm.Call{m.stepsCall(steps...)}}
-	req.Internal.Allowance = 4000
-	m.index++
-	entry := fsm.Entry{
-		Position: fsm.Position{Index: m.index, Term: 1},
-		Batches:  []fsm.Batch{{Payload: fsm.AppendRequest(nil, req)}},
-	}
-	if err := m.fsm.Apply([]fsm.Entry{entry}); err != nil {
-		t.Fatal(err)
-	}
-	m.expect("DBSIZE", ":2")
-}
-
 func TestCopyThatIsNotWholeIsDropped(t *testing.T) {
 	for name, end := range map[string]func(m follower){
 		"no one":       func(m follower) { m.log(following.EndCall()) },

@@ -119,6 +119,27 @@ func TestAllowancesFitTogether(t *testing.T) {
 	}
 }
 
+func TestDeletionsWaitForCompactions(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const free = 1 << 20
+		v := newVolume(free)
+		expect := func(what string, want bool) {
+			t.Helper()
+			if bytes, ok := v.DeletionAllowance(); ok != want || bytes <= 0 || bytes > free/portions {
+				t.Errorf("%s: %d bytes, %v", what, bytes, ok)
+			}
+		}
+		expect("with room", true)
+		v.set(free, Demand{Work: engine.Work{Compaction: free}})
+		expect("before a large compaction", false)
+		time.Sleep(settleTime)
+		expect("with nothing to wait for", true)
+		v.set(reserve, Demand{})
+		time.Sleep(settleTime)
+		expect("on a full disk", false)
+	})
+}
+
 func TestGuard(t *testing.T) {
 	fs := newVolume(reserve).Guard(vfs.NewMem())
 	for _, c := range []struct {

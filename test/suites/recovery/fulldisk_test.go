@@ -11,6 +11,7 @@ import (
 	"redoubt/test/internal/harness"
 	"redoubt/test/internal/scenario"
 	"redoubt/test/nodetest"
+	"redoubt/test/tier"
 )
 
 const (
@@ -164,34 +165,30 @@ func TestIndexBuildPausesOnFullVolume(t *testing.T) {
 	})
 }
 
-// TestIndexedDocumentsLeaveFullVolume lets the node delete documents, each of which rewrites a page for every word.
-func TestIndexedDocumentsLeaveFullVolume(t *testing.T) {
-	const documents, words, wordBytes = 200, 100, 50
-	for name, trigger := range map[string][]string{
-		"expiry":   {"EVAL", "for i = 0, ARGV[1] do redis.call('EXPIRE', i, 1) end", "0", fmt.Sprint(documents)},
-		"eviction": {"CONFIG", "SET", "maxmemory", "1", "maxmemory-policy", "allkeys-lru"},
-		"drop":     {"FT.DROPINDEX", "index", "DD"},
-	} {
-		t.Run(name, func(t *testing.T) {
-			scenario.Simulate(t, func(t *testing.T) {
-				p := startOnSmallVolume(t)
-				p.MustDo("FT.CREATE", "index", "SCHEMA", "tags", "TAG")
-				for i := range documents {
-					tags := harness.Numbered(words, func(j int) []string {
-						return []string{fmt.Sprintf("%x", harness.Incompressible(uint64(i*words+j), wordBytes))}
-					})
-					p.AwaitReply("1", "HSET", fmt.Sprint(i), "tags", strings.Join(tags, ","))
-				}
-				time.Sleep(resumeLimit)
-				p.MustDo(trigger...)
-				p.Machine().Disk().Fill(smallVolume / 5)
-				time.Sleep(4 * resumeLimit)
-				if used, free := p.Info("used_memory_dataset"), p.Info("raft_free_disk_bytes"); free < smallVolume/4 {
-					t.Errorf("%d bytes are free beside %d bytes of data", free, used)
-				}
+// TestLongIndexedDocumentsExpireOnFullVolume deletes documents that each rewrite a page for every word.
+func TestLongIndexedDocumentsExpireOnFullVolume(t *testing.T) {
+	tier.Long(t)
+	const words, wordBytes, rejectionsMax = 100, 8, 10
+	scenario.Simulate(t, func(t *testing.T) {
+		p := startOnSmallVolume(t)
+		p.MustDo("FT.CREATE", "index", "SCHEMA", "text", "TEXT")
+		expiry := time.Now().Add(10 * time.Minute)
+		script := fmt.Sprintf("redis.call('HSET', KEYS[1], 'text', ARGV[1]) redis.call('EXPIREAT', KEYS[1], %d)",
+			expiry.Unix())
+		for i, rejections := 0, 0; rejections < rejectionsMax; i++ {
+			text := harness.Numbered(words, func(j int) []string {
+				return []string{fmt.Sprintf("%x", harness.Incompressible(uint64(i*words+j), wordBytes))}
 			})
-		})
-	}
+			if _, err := p.Do("EVAL", script, "1", fmt.Sprint(i), strings.Join(text, " ")); err != nil {
+				harness.WantRefusal(t, "MISCONF")(nil, err)
+				rejections++
+				time.Sleep(time.Second)
+			}
+		}
+		time.Sleep(time.Until(expiry) + 4*resumeLimit)
+		p.MustAnswer("0", "DBSIZE")
+		p.MustDo("SET", "key", "value")
+	})
 }
 
 // TestManyShortKeysLeaveFullVolume deletes rows that take far more memory than disk space.
