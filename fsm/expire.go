@@ -310,10 +310,15 @@ func (s *sweep) sweepFields(d *expiringKey, limit int) int {
 // sweptPerKey is how many bytes of pages count as one key towards the limit of a sweep.
 const sweptPerKey = 4 << 10
 
+// rewrittenPerSwept bounds the bytes that freeing one byte of garbage changes: each member of a sorted set is also
+// removed from a page of its other tree.
+const rewrittenPerSwept = 16
+
 // sweepGarbage frees garbage in the task's collection and returns the effort spent. Both limit and the result are
 // measured in keys.
 func (s *sweep) sweepGarbage(t task, limit int) int {
 	tx, key := s.tx, t.key
+	limit = int(min(int64(limit), max(tx.allowanceLeft()/(sweptPerKey*rewrittenPerSwept), 1)))
 	effort := btree.Effort{Left: int64(limit) * tx.env.scaled(sweptPerKey)}
 	taskQueue{tx}.run(t, func() taskOutcome {
 		switch frozen := tx.isFrozen(tx.db, key); {

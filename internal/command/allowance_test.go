@@ -61,3 +61,19 @@ func TestMaintenanceStopsAtTheAllowance(t *testing.T) {
 		}
 	}
 }
+
+func TestGarbageIsFreedWithinTheAllowance(t *testing.T) {
+	const members, allowance = 30_000, 200_000
+	m := newMachineWith(t, fsm.Options{Version: gate.Allowances})
+	add := words("ZADD z")
+	for i := range members {
+		add = append(add, words(fmt.Sprintf("%d %080d", i, i*769%members))...)
+	}
+	m.logWithin(0, fsm.Call{Args: add})
+	m.expect("ZREMRANGEBYRANK z 0 14999", ":15000")
+	m.now += 1000
+	m.logWithin(allowance, fsm.Call{Args: words("SWEEPEXPIRED 500")})
+	if changed := m.fsm.LastWork().ChangedBytes; changed == 0 || changed > 2*allowance {
+		t.Errorf("%d bytes were changed", changed)
+	}
+}
