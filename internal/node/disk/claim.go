@@ -111,9 +111,9 @@ func (m *Monitor) ClaimReserve(ctx context.Context, bytes int64, rewrites bool) 
 	return m.retry(ctx, claim, busy)
 }
 
-// ClaimRest is the last resort of a deletion. It succeeds if the node can store the write at all.
+// ClaimRest is the last resort of a deletion. It succeeds if a single copy of the bytes Fits.
 func (m *Monitor) ClaimRest(bytes int64) bool {
-	if m.leaves(m.claimed.Add(bytes)) {
+	if m.Fits(m.claimed.Add(bytes) / copies) {
 		return true
 	}
 	m.Release(bytes)

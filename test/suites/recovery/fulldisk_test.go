@@ -193,12 +193,12 @@ func TestLongIndexedDocumentsExpireOnFullVolume(t *testing.T) {
 
 // TestManyShortKeysLeaveFullVolume deletes rows that take far more memory than disk space.
 func TestManyShortKeysLeaveFullVolume(t *testing.T) {
-	const count = 25_000
+	const count = 22_000
 	scenario.Simulate(t, func(t *testing.T) {
 		p := startOnSmallVolume(t)
 		p.MustDo(harness.Numbered(count, func(i int) []string { return []string{fmt.Sprint(i), "v"} }, "MSET")...)
 		p.MustDo("SAVE")
-		p.Machine().Disk().Fill(smallVolume / 5)
+		p.Machine().Disk().Fill(smallVolume / 4)
 		time.Sleep(time.Second)
 		keys := harness.Numbered(count, func(i int) []string { return []string{fmt.Sprint(i)} }, "DEL")
 		p.MustAnswer(fmt.Sprint(count), keys...)
