@@ -318,6 +318,10 @@ func (s *snapshotSender) stream(m *pb.Message) (size int64, err error) {
 		}
 		return failpoint.SnapshotSent.After(err)
 	})
+	if errors.As(err, new(transport.SnapshotRefusal)) {
+		required := s.store.Size(snapshot.ID(snapshotPosition(m)))
+		return size, fmt.Errorf("%w (the snapshot requires %d MiB of its disk)", err, required>>20+1)
+	}
 	return size, err
 }
 
