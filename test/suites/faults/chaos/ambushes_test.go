@@ -2,6 +2,7 @@ package chaos
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -25,6 +26,8 @@ var ambushes = []event{
 	{name: "cut off a leader as it hands over", weight: 3, run: probed(cutHandover), applies: isRedundant},
 	{name: "fail a leader as it commits", weight: 4, run: probed(failCommit)},
 	{name: "fail the pivot of two majorities", weight: 4, run: probed(failPivot), applies: isRedundant},
+	{name: "restart followers under a lease", weight: 3, run: restartUnderLease, applies: isRedundant},
+	{name: "disturb forwarding", weight: 4, run: probed(disturbForwarding), applies: isRedundant},
 	{name: "leave a node behind", weight: 12, run: probed(leaveBehind), applies: truncatesLog},
 	{name: "fail a sync", weight: 1, run: probed(failSync), applies: isHome},
 	{name: "blackout after an election", weight: 2, run: blackOutElection, applies: isRedundant},
@@ -175,6 +178,32 @@ func failPivot(a *ambush) {
 	a.probe.AwaitWrite(electionLimit)
 }
 
+// restartUnderLease cuts off a leader with a long lease. Its followers restart with a timeout that would let them elect
+// another well within that lease.
+func restartUnderLease(c *cluster, v victim) {
+	restart := func(nodes []*node, timeout time.Duration) {
+		for _, n := range nodes {
+			flags := n.flags
+			n.flags = append(slices.Clip(flags), "--reads=lease", fmt.Sprint("--election-timeout=", timeout))
+			bounce(c, victim{node: n})
+			n.flags = flags
+		}
+	}
+	restart(v.group.voters(), absence)
+	c.settle()
+	probed(func(a *ambush) {
+		a.disturbAround(sever, a.leader)
+		restart(a.followers, 400*time.Millisecond)
+		a.probe.AwaitWrite(absence)
+	})(c, v)
+}
+
+// outgrowLog lets the next snapshot truncate the log. One that is small beside the state is kept for absent nodes.
+func (c *cluster) outgrowLog(g *group, through *node) {
+	_, _ = through.call("SET", c.newKey(g, "ballast"), strings.Repeat("x", 64<<10), "PX", "1")
+	time.Sleep(absence)
+}
+
 // leaveBehind cuts a node off with calls in flight and sentries waiting. The others move on and truncate their logs, so
 // that it has to catch up from a snapshot.
 func leaveBehind(a *ambush) {
@@ -193,9 +222,7 @@ func leaveBehind(a *ambush) {
 	a.disturbAround(cut, v.node)
 	a.probe.AwaitWrite(electionLimit)
 	sentries.ChangeKeys(g.endpoint(others[0]))
-	// A log that is small beside the state is kept for absent nodes.
-	_, _ = others[0].call("SET", a.newKey(g, "ballast"), strings.Repeat("x", 64<<10), "PX", "1")
-	time.Sleep(absence)
+	a.outgrowLog(g, others[0])
 	sentries.CheckStaleness()
 	_ = a.try(g.leader(), "RAFT", "SNAPSHOT")
 
@@ -219,9 +246,19 @@ func (c *cluster) checkSentries() {
 	sentries := c.clients.PostSentries(anyNode(), c.newKey(pick(c.dice, c.groups...), "sentry"))
 	sentries.ChangeKeys(anyNode())
 	c.must(sentries.Finish())
+	sentries = c.clients.PostWorkers(c.home().endpoint(pick(c.dice, c.home().voters()...)), c.newKey(c.home(), "worker"))
+	c.must(sentries.Finish())
 	sentries = c.clients.PostDatabaseSentry(anyNode(), c.newKey(c.home(), "flushed"))
 	sentries.ChangeKeys(anyNode())
 	c.must(sentries.Finish())
+}
+
+// checkKeyLock lets writes meet the lock of a draft.
+func (c *cluster) checkKeyLock() {
+	g := c.home()
+	if i := slices.IndexFunc(g.voters(), func(n *node) bool { return n.drafts }); i >= 0 {
+		c.must(c.clients.Contend(g.endpoint(g.voters()[i]), c.newKey(g, "locked")))
+	}
 }
 
 // failSync requires a node to exit, since nobody knows what a failed sync has left on the disk.

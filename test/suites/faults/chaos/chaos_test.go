@@ -73,6 +73,7 @@ func runFaults(c *cluster) {
 	defer clients.Stop()
 	clients.ExpectCalm(calmTime)
 	c.checkSentries()
+	c.checkKeyLock()
 	if len(c.groups) > 1 {
 		if seed%3 == 1 { // at multiples of three, no cache shard may publish
 			c.checkGap()
@@ -117,6 +118,10 @@ func runFaults(c *cluster) {
 	if c.plan.archive {
 		c.checkArchive(content)
 	}
+	c.checkIdleWrites()
+	c.checkSkippedUsers()
+	c.checkFlush()
+	c.checkLongString()
 	c.checkStop()
 }
 

@@ -26,14 +26,14 @@ type ledger struct {
 }
 
 // startWriters writes at each node until stop is called.
-func (l *ledger) startWriters(nodes []*node) (stop func()) {
+func (l *ledger) startWriters(nodes []*node, pause time.Duration) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var writers sync.WaitGroup
 	for _, n := range nodes {
 		writers.Go(func() {
 			for ctx.Err() == nil {
 				_ = l.write(n) // only acknowledged writes count
-				time.Sleep(2 * beat)
+				time.Sleep(pause)
 			}
 		})
 	}

@@ -67,7 +67,7 @@ func (d *disaster) run() {
 		writers = nil
 		time.Sleep(memberLag + everysecLag)
 	}
-	stop := d.ledger.startWriters(writers)
+	stop := d.ledger.startWriters(writers, 2*beat)
 	defer func() { stop() }()
 	if d.plan.everysec && d.oneIn(3) {
 		d.cutMajority()
@@ -78,7 +78,7 @@ func (d *disaster) run() {
 	}
 	if idle {
 		d.ledger.excused = nil
-		stop = d.ledger.startWriters(d.nodes())
+		stop = d.ledger.startWriters(d.nodes(), 2*beat)
 	}
 	d.resolve()
 	stop()

@@ -24,6 +24,7 @@ type node struct {
 	flags    []string      // of every run
 	syncTime time.Duration // of its disk when that is healthy
 	learner  bool
+	drafts   bool // its current run drafts even small values
 
 	stopped     bool   // the test has ended its last run
 	dataLost    bool   // its directory was lost, damaged or rolled back, so it must return as a new incarnation

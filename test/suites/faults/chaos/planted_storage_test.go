@@ -48,6 +48,16 @@ var storageBugs = []mutant.Mutant{
 		mutant.Replace("fsm/replicate.go", "tx.wasHidden(key, before)", "OLD && !MUTANT")),
 	mutant.New("replica-persist", "PERSIST reaches Redis replicas",
 		mutant.Replace("fsm/replicate.go", `to.Add("PERSIST", key)`, "if !MUTANT { OLD }")),
+	mutant.New("replica-rollback", "a rollback keeps the earlier units in the stream",
+		mutant.Replace("internal/redis/replication/encoder.go", "e.out = e.out[:to.bytes]",
+			"OLD; if MUTANT { e.out = e.out[:0] }")),
+	mutant.New("replica-undone", "a unit that is rolled back does not reach Redis replicas",
+		mutant.Replace("fsm/savepoint.go", "tx.replicator.Rollback(s.replicated)", "if !MUTANT { OLD }")),
+	mutant.New("partial-flush", "FLUSHALL empties all databases",
+		mutant.Replace("internal/command/key.go", "tx.FlushDB(db)", "if !MUTANT || db == tx.DB() { OLD }")),
+	mutant.New("long-forward", "a follower forwards the long arguments of a write",
+		mutant.Replace("raftnode/forward.go", "frame = appendBytes(frame, p.Payload, p.Rest...)",
+			"if MUTANT { p.Rest = nil }; OLD")),
 }
 
 func TestStorageBugsApply(t *testing.T) { mutant.Check(t, storageBugs) }

@@ -176,6 +176,73 @@ var plantedBugs = []struct {
 		symptom: `a worker was not woken|was lost`,
 	},
 	{
+		mutant: mutant.New("rest-twice", "a postponed request keeps the replies of the calls that have run",
+			mutant.Replace("internal/node/request/outcome.go", "out.kind = postponed",
+				"OLD; if MUTANT { req.Discard() }")),
+		symptom: wrongCount,
+	},
+	{
+		mutant: mutant.New("locked-twice", "a request that meets a lock keeps its earlier replies",
+			mutant.Replace("internal/node/request/outcome.go", "out = blockedBy(lockedKey)",
+				"OLD; if MUTANT { req.Discard() }")),
+		symptom: wrongCount,
+	},
+	{
+		mutant: mutant.New("locked-rest", "all nodes end a pipeline at a locked key",
+			mutant.Replace("fsm/apply.go", "tx.failed() || tx.mustWait()", "OLD && !MUTANT")),
+		symptom: wrongCount,
+	},
+	{
+		mutant: mutant.New("outdated-twice", "a change of users repeats only the rest of a pipeline",
+			mutant.Replace("internal/node/request/outcome.go", "req.Unexecuted = len",
+				"if MUTANT { return out.err }; OLD")),
+		symptom: wrongCount,
+	},
+	{
+		mutant: mutant.New("costly-local", "a costly read in a writing pipeline is linearizable",
+			mutant.Replace("internal/node/request/costly.go", "err := e.read(req)",
+				"if MUTANT { req.Local, req.Latest = true, false }; OLD")),
+		symptom: staleRead,
+	},
+	{
+		mutant: mutant.New("resent-overlap", "a leader skips the known part of a resent frame",
+			mutant.Replace("raftnode/forward.go", "payloads = f.payloads[first-f.first:]",
+				"OLD; if MUTANT { first, payloads = f.first, f.payloads }")),
+		symptom: wrongCount,
+	},
+	{
+		mutant: mutant.New("old-frame", "a forwarded frame is only valid in its term",
+			mutant.Replace("raftnode/propose.go", "f.term != p.state.term", "OLD && !MUTANT")),
+		symptom: wrongCount,
+	},
+	{
+		mutant: mutant.New("restart-promise", "a node keeps the promise of its previous process",
+			mutant.Replace("raftnode/lease.go", "p.until = p.time.now() + max(stored, p.time.election())",
+				"OLD; if MUTANT { p.until = p.time.now() + p.time.election() }")),
+		symptom: staleRead,
+	},
+	{
+		mutant: mutant.New("starting-push", "a worker notices a push during its first attempt",
+			mutant.Replace("server/internal/keywatch/blocking/waiter.go", "p.skipped != p.queue.skipped",
+				"OLD && !MUTANT")),
+		symptom: `a worker was not woken|want the job`,
+	},
+	{
+		mutant: mutant.New("unsplit-push", "a worker is served before the producer's next command",
+			mutant.Replace("server/internal/keywatch/blocking/pipeline.go", "if last == 0", "OLD || MUTANT")),
+		symptom: `a worker was not woken|want the job`,
+	},
+	{
+		mutant: mutant.New("snapshot-users", "a snapshot replaces the users",
+			mutant.Replace("server/effects.go", "go e.users.Refresh()", "if !MUTANT { OLD }")),
+		symptom: `serves a deleted user`,
+	},
+	{
+		mutant: mutant.New("idle-logged", "a write that changes nothing bypasses the log",
+			mutant.Replace("internal/node/request/executor.go", "if e.hints.worthTrying(h)", "OLD && !MUTANT")),
+		symptom: `logs writes that change nothing`,
+	},
+	{
 		mutant: mutant.New("mute-witness", "a member reports its last write",
 			mutant.Replace("raftnode/timeline.go", "w.Index > o.lastWrite.Index", "OLD && !MUTANT")),
 		symptom: `writes without consent`,
@@ -199,6 +266,7 @@ var plantedBugs = []struct {
 
 const (
 	staleCache = `tracked:\S+ is wrong, or stale|did not invalidate its cache|was not invalidated`
+	wrongCount = `applied twice|applied, but refused|wrong count|acknowledged and lost`
 	staleRead  = `the counter went back|not linearizable|is wrong, or stale|missed a transfer`
 )
 

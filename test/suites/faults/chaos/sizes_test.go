@@ -86,6 +86,7 @@ func (c *cluster) resize(n *node) {
 		// blocks on that mutex would stop the fake clock.
 		chosen.LogMemTable = 0
 	}
+	n.drafts = chosen.Draft != 0
 	c.logf("  sizes %+v", chosen)
 	scenario.Resize(n.Process, chosen)
 }

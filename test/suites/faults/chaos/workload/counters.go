@@ -81,6 +81,10 @@ func (n *counters) step(c *client) {
 		n.incrementInTransactions(c)
 		return
 	}
+	if c.oneIn(3) {
+		n.incrementInParts(c, counterKey(c))
+		return
+	}
 	op := counterOp{key: counterKey(c), token: c.env.unique()}
 	switch c.random.IntN(3) {
 	case 0:
@@ -189,6 +193,9 @@ func checkCounter(ops []counterOp, final *call, powerCuts []time.Time) error {
 			pipelined := earlier.begin.seq == op.begin.seq && earlier.end.seq < op.end.seq
 			if earlier.length > op.length && (pipelined || op.token == "" && earlier.precedes(op.call)) {
 				return violation("the counter went back", earlier.call, op.call)
+			}
+			if pipelined && op.token != "" && earlier.length == op.length {
+				return violation("a read has seen a later write of its pipeline", earlier.call, op.call)
 			}
 		}
 	}

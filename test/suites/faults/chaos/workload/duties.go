@@ -45,6 +45,33 @@ func (s *sentry) blockInFlight() {
 	s.block()
 }
 
+// blockAmidPush has its job pushed right behind its first attempt, so that both are applied before it begins to wait.
+// The long key makes its node log that attempt.
+func (s *sentry) blockAmidPush() {
+	producer := s.neighbour("producer")
+	s.wait("BLPOP @ @" + strings.Repeat("-", 8<<10) + " 0")
+	s.env.sleep(time.Microsecond)
+	s.changeThrough(producer, s.commands("RPUSH @ job"))
+}
+
+// blockFirst must get a job before a later worker at any node, and before the producer's next command.
+func (s *sentry) blockFirst() {
+	producer, rival := s.neighbour("producer"), newClient(s.env, s.record, "rival", s.index)
+	rival.connect()
+	s.wait("BLPOP @ 0")
+	s.env.sleep(beat / 2)
+	go rival.do("BLPOP", s.key, "1")
+	s.env.sleep(beat / 2)
+	s.changeThrough(producer, s.commands(pick(s.random, "RPUSH @ job", "RPUSH @ job other", "RPUSH @ job; DEL @")))
+}
+
+// neighbour returns another client of the sentry's node.
+func (s *sentry) neighbour(name string) *client {
+	c := newClient(s.env, s.record, name, s.index)
+	c.connectTo(s.node)
+	return c
+}
+
 // wait begins a blocking call, which must return a job.
 func (s *sentry) wait(text string) {
 	answer := make(chan *call, 1)
@@ -54,7 +81,7 @@ func (s *sentry) wait(text string) {
 		case k := <-answer:
 			s.require(!k.done() || strings.Contains(k.reply.String(), "job"), "want the job", k, s.changed)
 		case <-time.After(sentryLimit):
-			s.fail("a worker was not woken from " + text)
+			s.fail("a worker was not woken from " + abbreviate(text))
 		}
 	}
 }

@@ -94,11 +94,19 @@ func (p *Probe) write(c *client) {
 // own, because more conflicts would make a draft lock the key.
 func (p *Probe) writeInParts(c *client) {
 	key := p.key + "parts"
-	increment := func() []string { return command("APPEND", key, c.env.unique()) }
 	delay := time.Duration(c.random.Int64N(int64(beat / 2)))
-	calls, rival := c.race([][]string{increment(), rewrite(key)}, delay, increment())
-	p.noteWrite(calls[0])
-	p.noteWrite(rival)
+	rivalArgs := command("APPEND", key, c.env.unique())
+	changesUsers := c.oneIn(3) // the rest of the pipeline must then be authorized again
+	if changesUsers {
+		rivalArgs = command("ACL", "SETUSER", "changing", "resetkeys", "~"+c.env.unique())
+	}
+	parts := &pipeline{client: c}
+	parts.increment(key).other(rewrite(key)...).costly(key).increment(key)
+	calls, rival := c.race(parts.commands, delay, rivalArgs)
+	parts.note(&p.counters, calls)
+	if !changesUsers {
+		p.noteWrite(rival)
+	}
 }
 
 func (p *Probe) noteWrite(k *call) {
@@ -139,6 +147,16 @@ func (p *Probe) readDespiteReadOnly(c *client, commands ...[]string) {
 func (p *Probe) Send() {
 	offer(struct{}{}, p.writers...)
 	offer(struct{}{}, p.readers...)
+}
+
+// WriteAt begins a write at one node, however busy its clients are.
+func (p *Probe) WriteAt(node Node) {
+	c := newClient(p.env, &p.record, p.env.unique(), 0)
+	p.running.Go(func() {
+		defer c.disconnect()
+		c.connectTo(node)
+		p.write(c)
+	})
 }
 
 // AwaitWrite keeps sending. It returns at the instant at which a new write is acknowledged, or after limit.

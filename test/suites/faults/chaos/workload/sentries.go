@@ -50,6 +50,12 @@ func (s *Set) PostDatabaseSentry(node Node, prefix string) *Sentries {
 	return s.post(node, prefix, (*sentry).guardDatabase)
 }
 
+// PostWorkers is PostSentries for workers that time the push themselves. The cluster must be calm, and node must have
+// the keys.
+func (s *Set) PostWorkers(node Node, prefix string) *Sentries {
+	return s.post(node, prefix, (*sentry).blockAmidPush, (*sentry).blockAmidPush, (*sentry).blockFirst)
+}
+
 func (s *Set) post(node Node, prefix string, duties ...func(*sentry)) *Sentries {
 	g := &Sentries{record: record{name: "sentries", seed: s.random.Uint64()}}
 	g.env, g.cancel = s.env.branch()
@@ -95,9 +101,12 @@ func (g *Sentries) changeKey(s *sentry, node Node) {
 	if s.change == nil || !c.connectTo(node) {
 		return
 	}
-	calls := c.pipeline(s.change...)
+	s.changeThrough(c, s.change)
 	s.change = nil // a second change would cover up for the first
-	if allDone(calls) {
+}
+
+func (s *sentry) changeThrough(c *client, commands [][]string) {
+	if calls := c.pipeline(commands...); allDone(calls) {
 		s.changed = calls[len(calls)-1]
 	}
 }

@@ -13,8 +13,8 @@ import (
 // The storage workload owns these databases. The model covers the first two.
 const storageDB, otherDB, scratchDB, revivedDB = 13, 14, 15, 12
 
-// StorageSlot is the slot of storageTag. It lies in the middle, so every move of half of the slots includes it.
-const StorageSlot, storageTag = 8192, "{8209}"
+// StorageSlot is the slot of StorageTag. It lies in the middle, so every move of half of the slots includes it.
+const StorageSlot, StorageTag = 8192, "{8209}"
 
 // storage compares every reply with a model of the data, which has all core types in sizes from a few bytes to many
 // pages.
@@ -34,7 +34,7 @@ type storage struct {
 func newStorage(cfg Config) *storage {
 	s := &storage{revisions: revisions{byID: map[string]*revision{}}}
 	if cfg.Sharded && cfg.Seed%4 != 0 {
-		s.generator.Prefix = SpreadPrefix + storageTag
+		s.generator.Prefix = SpreadPrefix + StorageTag
 	} else {
 		s.db = storageDB
 		s.generator.OtherDB = otherDB
