@@ -119,6 +119,7 @@ func runFaults(c *cluster) {
 		c.checkArchive(content)
 	}
 	c.checkIdleWrites()
+	c.checkJoinedTransactions()
 	c.checkSkippedUsers()
 	c.checkFlush()
 	c.checkLongString()

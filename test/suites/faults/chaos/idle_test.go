@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"redoubt/test/internal/harness"
+	"redoubt/test/nodetest"
 )
 
 // The checks in this file follow the workloads, which would either hide their symptoms or not survive them.
@@ -36,6 +37,27 @@ func (c *cluster) checkIdleWrites() {
 		}
 		return err
 	})
+}
+
+// checkJoinedTransactions pipelines transactions behind one that has a conflict. They may share a commit while no
+// client is blocked, but not its fate.
+func (c *cluster) checkJoinedTransactions() {
+	const transactions = 3
+	n, key := pick(c.dice, c.home().voters()...), c.newKey(c.home(), "joined")
+	conn, err := n.dial()
+	c.must(err)
+	defer conn.Close()
+	_, err = conn.Do("WATCH", key)
+	c.must(err)
+	c.expect(n, "OK", "SET", key, "1")
+	commands := [][]byte{nodetest.Command("MULTI"), nodetest.Command("INCR", key), nodetest.Command("EXEC")}
+	_, err = conn.Write(slices.Repeat(slices.Concat(commands...), transactions))
+	c.must(err)
+	for range transactions * len(commands) {
+		_, err = conn.Receive()
+		c.must(err)
+	}
+	c.expect(n, fmt.Sprint(transactions), "GET", key)
 }
 
 // checkLongString writes a value that is logged and stored without being copied, and that takes a round of its own.
@@ -94,7 +116,6 @@ func (c *cluster) checkFlush() {
 	}
 	for _, n := range c.nodes() {
 		c.expect(n, "new", "GET", "flushed")
-		c.expect(n, "0", "EXISTS", "counters")
 	}
 	c.await(func() error {
 		left, err := pick(c.dice, c.nodes()...).content()

@@ -149,7 +149,8 @@ func (s *sentry) trackInFlight() {
 			invalidated = push.end.seq
 		}
 	}
-	if !s.prepare(s.commands("HELLO 3; SET @ old; CLIENT TRACKING ON " + pick(s.random, "", "BCAST PREFIX @"))...) {
+	mode := pick(s.random, "", "; GET @", "BCAST PREFIX @")
+	if !s.prepare(s.commands("HELLO 3; SET @ old; CLIENT TRACKING ON " + mode)...) {
 		return
 	}
 	pipeline := append(s.commands("GET @; SET @other new"), rewrite(s.key+"other"))
