@@ -47,6 +47,7 @@ func (c *cluster) checkJoinedTransactions() {
 	conn, err := n.dial()
 	c.must(err)
 	defer conn.Close()
+	c.expect(n, "OK", "SET", key, "0") // a conflict on an absent key is found before the log
 	_, err = conn.Do("WATCH", key)
 	c.must(err)
 	c.expect(n, "OK", "SET", key, "1")
