@@ -54,16 +54,28 @@ func (c *cluster) checkLeaks() {
 				}
 			}
 			list, _ := n.call("CLIENT", "LIST")
-			want := 1                   // the client that asks
-			if !c.halfOpened.IsZero() { // a healing node uses the client port, whose keepalive takes five minutes
-				want += strings.Count(fmt.Sprint(list), "cmd=raft|join")
-			}
+			want := 1 + c.halfOpenClients(list) // with the client that asks
 			if count := gauges.number("connected_clients"); count < 1 || int(count) > want {
 				return fmt.Errorf("%v counts %d clients, want 1 to %d:\n%v", n, count, want, list)
 			}
 			return nil
 		})
 	}
+}
+
+// halfOpenClients counts the connections in a CLIENT LIST that come from a node which no longer has them, for example
+// after a power cut. Self-healing nodes use the client port, whose keepalive takes five minutes.
+func (c *cluster) halfOpenClients(list string) (count int) {
+	for _, n := range c.created {
+		conns, _ := n.Machine().Descriptors()
+		for field := range strings.FieldsSeq(list) {
+			addr, ok := strings.CutPrefix(field, "addr=")
+			if ok && strings.HasPrefix(addr, n.ip+":") && !strings.Contains(fmt.Sprint(conns), addr) {
+				count++
+			}
+		}
+	}
+	return count
 }
 
 var haltLine = regexp.MustCompile(`.*(HALTED|history-conflict|keeps its data and follows no leader).*`)
