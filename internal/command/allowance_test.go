@@ -41,7 +41,7 @@ func TestMaintenanceStopsAtTheAllowance(t *testing.T) {
 	for trigger, call := range map[string]string{
 		"PEXPIRE %d 500": "SWEEPEXPIRED 500",
 		"SETCONFIG ALWAYS maxmemory 1 maxmemory-policy allkeys-random": evict,
-		"FT.CREATE second SCHEMA tag TAG": "SWEEPEXPIRED 500",
+		"FT.CREATE second SCHEMA tag TAG":                              "SWEEPEXPIRED 500",
 	} {
 		m := newMachineWith(t, fsm.Options{Version: gate.Allowances})
 		m.expect("FT.CREATE index SCHEMA tag TAG", "+OK")

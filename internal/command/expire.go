@@ -4,6 +4,7 @@ import (
 	"math"
 
 	"redoubt/fsm"
+	"redoubt/internal/cluster/gate"
 	"redoubt/internal/redis/resp"
 )
 
@@ -267,8 +268,11 @@ func persist(tx *fsm.Txn, key []byte) bool {
 	return true
 }
 
-// cmdSweepExpired executes SWEEPEXPIRED limit [NOBUILD]. The option needs gate.PausedBuilds.
+// cmdSweepExpired executes SWEEPEXPIRED limit [NOBUILD].
 func cmdSweepExpired(tx *fsm.Txn, args [][]byte) resp.Reply {
+	if len(args) > 2 && tx.Version() < gate.PausedBuilds {
+		return wrongArity("sweepexpired")
+	}
 	limit, bad := parseInt32(args[1])
 	if bad.IsError() {
 		return bad
