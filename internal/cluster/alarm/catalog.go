@@ -84,7 +84,7 @@ var Catalog = map[Name]Kind{
 	Name(health.Snapshot): warning("The node is catching up from a snapshot.",
 		"Wait. If the transfer repeats then check the node's free space and bandwidth."),
 	Name(health.Behind): warning("The node is lagging for an unknown reason.",
-		"Check the bandwidth from the leader, the load of the node's machine, and that a snapshot fits on its disk."),
+		"Check the bandwidth from the leader and the load of the node's machine. A snapshot must fit on its disk."),
 	Name(health.LinkDown): warning("A link is down in at least one direction.",
 		"Check firewalls and routes to the Raft ports in both directions."),
 	Name(health.LinkStalled): warning("A link delivers heartbeats but not large frames.",
