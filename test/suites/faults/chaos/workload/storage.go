@@ -14,7 +14,10 @@ import (
 const storageDB, otherDB, scratchDB, revivedDB = 13, 14, 15, 12
 
 // StorageSlot is the slot of StorageTag. It lies in the middle, so every move of half of the slots includes it.
-const StorageSlot, StorageTag = 8192, "{8209}"
+const StorageSlot = 8192
+
+// StorageTag is the hash tag of the storage workload's spread keys.
+const StorageTag = "{8209}"
 
 // storage compares every reply with a model of the data, which has all core types in sizes from a few bytes to many
 // pages.
