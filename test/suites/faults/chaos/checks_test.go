@@ -63,10 +63,13 @@ func (c *cluster) checkLeaks() {
 	}
 }
 
-// halfOpenClients counts the connections in a CLIENT LIST that come from a node which no longer has them, for example
-// after a power cut. Self-healing nodes use the client port, whose keepalive takes five minutes.
+// halfOpenClients counts the connections in a CLIENT LIST that come from a node which no longer has them, after a
+// power cut or a half-open link. Self-healing nodes use the client port, whose keepalive takes five minutes.
 func (c *cluster) halfOpenClients(list string) (count int) {
 	for _, n := range c.created {
+		if !n.lostPower && c.halfOpened.IsZero() {
+			continue
+		}
 		conns, _ := n.Machine().Descriptors()
 		for field := range strings.FieldsSeq(list) {
 			addr, ok := strings.CutPrefix(field, "addr=")

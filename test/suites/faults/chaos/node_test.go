@@ -27,6 +27,7 @@ type node struct {
 	drafts   bool // its current run drafts even small values
 
 	stopped     bool   // the test has ended its last run
+	lostPower   bool   // at any time, so that its peers may hold half-open connections
 	dataLost    bool   // its directory was lost, damaged or rolled back, so it must return as a new incarnation
 	incarnation string // when the cluster was last healthy
 	logChecked  int    // the bytes of its output that checkNoHalt has read
@@ -41,6 +42,7 @@ func (n *node) kill() {
 
 func (n *node) cutPower() {
 	n.stopped = n.stopped || n.Running()
+	n.lostPower = true
 	n.CutPower()
 }
 
