@@ -67,9 +67,10 @@ func mayBeLarge(req *fsm.Request) bool {
 	return false
 }
 
-// firstLarge returns the index of the first call that should be drafted, or -1.
+// firstLarge returns the index of the first call that should be drafted, or -1. A call that has exceeded its allowance
+// was logged, so any draft of it has failed already.
 func (d *drafter) firstLarge(req *fsm.Request, calls []fsm.Call) int {
-	if isIndivisible(req) {
+	if isIndivisible(req) || req.Internal.Needed > 0 {
 		return -1
 	}
 	for i := range calls {

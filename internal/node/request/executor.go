@@ -356,9 +356,6 @@ func (e *Executor) attemptNext(req *fsm.Request) outcome {
 		calls = calls[:portion]
 	}
 	try, large := e.logOrRead, e.drafter.firstLarge(req, calls)
-	if req.Internal.Needed > 0 { // the call has been logged already, so any draft has failed
-		large = -1
-	}
 	if large == 0 {
 		calls, try = calls[:1], e.draftOrLog
 	} else if large > 0 {

@@ -94,16 +94,17 @@ func (a *admission) estimate(calls []fsm.Call, admitted footprint) int64 {
 // needed is how many bytes the calls have changed in an earlier attempt.
 func (a *admission) claimDisk(calls []fsm.Call, needed int64) (claimed int64, admitted footprint) {
 	const marginDivisor = 8 // the values may have grown since
-	size := func() int64 { return max(a.estimate(calls, admitted), needed+needed/marginDivisor) }
+	least := needed + needed/marginDivisor
 	admitted = admittedAt[a.space()]
-	if bytes := size(); bytes == 0 || admitted == addsData && a.disk.Claim(bytes) {
+	if bytes := max(a.estimate(calls, admitted), least); bytes == 0 || admitted == addsData && a.disk.Claim(bytes) {
 		return bytes, admitted
 	}
 	ctx, cancel := context.WithTimeout(a.closing, min(claimWait, a.timeout))
 	defer cancel()
 	for ; admitted < dropsDatabases; admitted++ {
 		present := slices.ContainsFunc(calls, func(c fsm.Call) bool { return !c.Read && a.footprintOf(&c) == admitted })
-		if bytes := size(); present && a.awaitClaim(ctx, bytes, admitted, needed > a.estimate(calls, admitted)) {
+		estimate := a.estimate(calls, admitted)
+		if bytes := max(estimate, least); present && a.awaitClaim(ctx, bytes, admitted, needed > estimate) {
 			return bytes, max(admitted, admittedAt[a.space()]) // the level may have changed during the wait
 		} else if !present && admitted == deletesRows {
 			break
