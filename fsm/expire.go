@@ -182,7 +182,8 @@ func (s *sweep) run() int {
 	s.readExpired(found)
 	back := tx.db
 	var swept [keyspace.AllDatabases]bool
-	for i := 0; i < len(found) && s.left() > 0 && (i == 0 || !s.sweptEnough(0)); i++ {
+	i := 0
+	for ; i < len(found) && s.left() > 0 && (i == 0 || !s.sweptEnough(0)); i++ {
 		d := &found[i]
 		tx.db = d.db
 		swept[d.db] = true
@@ -199,9 +200,13 @@ func (s *sweep) run() int {
 		}
 	}
 	tx.db = back
+	backlog := i < len(found) || s.left() <= 0
 	for db := range swept {
 		if swept[db] { // move the cursor to the next key that expires, for Machine.ExpireDue
-			tx.walkPending(db, tx.Now(), func(int64, []byte) bool { return false })
+			tx.walkPending(db, tx.Now(), func(int64, []byte) bool {
+				backlog = true
+				return false
+			})
 		}
 	}
 	if tx.failed() {
@@ -209,6 +214,7 @@ func (s *sweep) run() int {
 	}
 	tx.env.counters.expired.Add(uint64(s.keys))
 	tx.env.counters.swept.Add(int64(s.keys + s.parts))
+	tx.env.counters.sweepBacklog.Store(backlog)
 	return s.keys + s.parts + s.steps
 }
 

@@ -93,6 +93,8 @@ type memoryDetails struct {
 	Excess      int64 // bytes that are to be evicted for all limits together
 	SpreadDB    int   // the database that moves add to
 
+	SweepBacklog bool // the last sweep reached one of its limits before it had deleted all that was due
+
 	databases *[Databases]Memory // nil: no database has a limit or a policy
 }
 
@@ -152,6 +154,7 @@ func sizeOf(ks *keyspace.State, c *counters) dataSize {
 	size := dataSize{bytes: ks.Bytes(), evictable: ks.Evictable()}
 	size.HiddenBytes = ks.Hidden.Bytes
 	size.SpreadDB = ks.SpreadDB()
+	size.SweepBacklog = c.sweepBacklog.Load()
 	if ks.Settings.Following.Active {
 		return size
 	}

@@ -62,6 +62,7 @@ type counters struct {
 	databases              [keyspace.AllDatabases]databaseCounters
 	expired, expiredFields atomic.Uint64
 	evictedBytes, swept    atomic.Int64
+	sweepBacklog           atomic.Bool // see memoryDetails
 }
 
 type databaseCounters struct {

@@ -17,8 +17,8 @@ const (
 	portions = 8
 	// The writes in flight share 1/slackDivisor of the spare space in addition to their claims.
 	slackDivisor = 32
-	// claimRetry is how often a waiting write tries to claim its space.
-	claimRetry = 5 * time.Millisecond
+	// RetryInterval is how often a waiting write checks for space.
+	RetryInterval = 5 * time.Millisecond
 	// settleTime is how long the free space must stay the same before waiting for more is pointless.
 	settleTime = reclaimInterval * 3 / 2
 )
@@ -50,8 +50,11 @@ func (m *Monitor) DeletionAllowance() (bytes int64, ok bool) {
 
 // hasSettled reports whether waiting for more free space is pointless.
 func (m *Monitor) hasSettled(v *verdict) bool {
-	return time.Since(v.movedAt) >= settleTime && m.logged.Load() < m.reserve/stepDivisor
+	return time.Since(v.movedAt) >= settleTime && !m.isOutdated()
 }
+
+// isOutdated reports whether so much has been logged that an update is due.
+func (m *Monitor) isOutdated() bool { return m.logged.Load() >= m.reserve/stepDivisor }
 
 // MayGrow reports whether the node is above its reserve, counting what it has applied since the last update.
 func (m *Monitor) MayGrow() bool { return m.reserve == 0 || m.Available() > m.logged.Load() }
@@ -91,7 +94,10 @@ func (m *Monitor) Claim(bytes int64) bool {
 // being rejected on a half-empty disk. When there is nothing to wait for, the write may use part of the reserve.
 func (m *Monitor) AwaitClaim(ctx context.Context, bytes int64) bool {
 	busy := func(v *verdict) bool {
-		return v.level == raftnode.SpaceOK && (v.Backlogged || m.claimed.Load() > 0 || m.logged.Load() > 0)
+		if v.level != raftnode.SpaceOK {
+			return m.isOutdated()
+		}
+		return v.Backlogged || m.claimed.Load() > 0 || m.logged.Load() > 0
 	}
 	return m.retry(ctx, func() bool { return m.Claim(bytes) }, busy) || m.claimAbove(m.reserve/claimDivisor, bytes)
 }
@@ -123,11 +129,11 @@ func (m *Monitor) ClaimRest(bytes int64) bool {
 // retry repeats a claim while the node is busy with work that may free space, until ctx ends.
 func (m *Monitor) retry(ctx context.Context, claim func() bool, busy func(*verdict) bool) bool {
 	for !claim() {
-		if !busy(m.verdict.Load()) && m.logged.Load() < m.reserve/stepDivisor {
+		if !busy(m.verdict.Load()) {
 			return false
 		}
 		await.Notify(m.stale)
-		if !await.Sleep(ctx, claimRetry) {
+		if !await.Sleep(ctx, RetryInterval) {
 			return false
 		}
 	}

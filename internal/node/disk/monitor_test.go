@@ -80,7 +80,7 @@ func TestSnapshotGoesBeforeWrites(t *testing.T) {
 
 func TestClaims(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const pause, claimWait = 20 * claimRetry, time.Second
+		const pause, claimWait = 20 * RetryInterval, time.Second
 		v := newVolume(2 * reserve)
 		expect := func(what string, bytes int64, want bool, wait time.Duration) {
 			t.Helper()
@@ -88,7 +88,7 @@ func TestClaims(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), claimWait)
 			defer cancel()
 			got := v.AwaitClaim(ctx, bytes)
-			if waited := time.Since(start); got != want || waited < wait || waited > wait+claimRetry {
+			if waited := time.Since(start); got != want || waited < wait || waited > wait+RetryInterval {
 				t.Errorf("%s: %v after %v, want %v after %v", what, got, waited, want, wait)
 			}
 		}

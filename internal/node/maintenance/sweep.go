@@ -32,6 +32,7 @@ type Sweeper struct {
 	Memory    func() fsm.Memory
 	Due       func() bool                   // whether a sweep would find something
 	Allowance func() (bytes int64, ok bool) // see disk.Monitor.DeletionAllowance
+	AwaitDisk func() bool                   // pauses while there is no allowance; false: waiting is pointless
 	MayBuild  func() bool                   // whether search indexes may grow
 
 	reduction atomic.Int64 // how far the limit of the next sweep is below SweepMax
@@ -64,8 +65,12 @@ func (s *Sweeper) CatchUp(leading func() bool) {
 func (s *Sweeper) Reclaim(needed func() bool, timeout time.Duration) {
 	deadline := s.Proposer.clock() + timeout
 	for needed() && s.Due() && s.Proposer.clock() < deadline {
-		found, _ := s.sweep(1)
-		if found < SweepMax { // keys that expire one by one must not keep the write waiting
+		found, err := s.sweep(1)
+		if errors.Is(err, errNoRoom) && s.AwaitDisk() {
+			continue
+		}
+		// Keys that have expired since the sweep do not count, or a steady trickle would keep the write waiting.
+		if found == 0 || !s.Memory().Internal.SweepBacklog {
 			return
 		}
 	}

@@ -26,12 +26,14 @@ type fakeNode struct {
 	*Executor
 	t       *testing.T
 	machine *fsm.Machine
+	sweeper *maintenance.Sweeper
 	close   context.CancelFunc
 
 	// A test sets these fields while no request runs.
 	corrupt       string
 	space         raftnode.Space
 	view          raftnode.View
+	elapsed       int64 // milliseconds since fakeTime
 	stale         bool
 	readOnly      bool
 	barrier       func() error // if set, the node has no lease
@@ -77,12 +79,12 @@ func newFakeNodeAt(t *testing.T, version uint32, halvings uint8) *fakeNode {
 		Closing: ctx,
 		Timeout: time.Minute,
 	}
-	sweeper := &maintenance.Sweeper{
+	n.sweeper = &maintenance.Sweeper{
 		Proposer:  maintenance.NewProposer(w.WriteChore, func() time.Duration { return 0 }, zap.NewNop()),
 		Memory:    m.Memory,
 		Allowance: func() (int64, bool) { return 0, true },
 		MayBuild:  func() bool { return true },
-		Due:       func() bool { return m.ExpireDue(fakeTime) },
+		Due:       func() bool { return m.ExpireDue(fakeTime + n.elapsed) },
 	}
 	n.Executor = NewExecutor(Config{
 		Table:         table,
@@ -92,7 +94,7 @@ func newFakeNodeAt(t *testing.T, version uint32, halvings uint8) *fakeNode {
 		Disk:          &n.disk,
 		Versions:      n,
 		Freshness:     n,
-		Reclaim:       sweeper.Reclaim,
+		Reclaim:       n.sweeper.Reclaim,
 		RefusesWrites: func() bool { return n.readOnly },
 		AdvanceTime:   func() error { return nil },
 		Publish:       func(fsm.Message) {},
@@ -138,7 +140,7 @@ func (n *fakeNode) Propose(p *raftnode.Proposal) error {
 	}
 	payload := slices.Concat(append([][]byte{p.Payload}, p.Rest...)...)
 	return n.machine.Apply([]fsm.Entry{
-		{Position: fsm.Position{Index: n.machine.Applied().Index + 1, Term: 1}, Time: fakeTime,
+		{Position: fsm.Position{Index: n.machine.Applied().Index + 1, Term: 1}, Time: fakeTime + n.elapsed,
 			Batches: []fsm.Batch{{Payload: payload, Local: req}}},
 	})
 }
@@ -150,7 +152,7 @@ func (n *fakeNode) Corrupt() string                                     { return
 func (n *fakeNode) Space() raftnode.Space                               { return n.space }
 func (n *fakeNode) View() raftnode.View                                 { return n.view }
 func (n *fakeNode) Leaderless() time.Duration                           { return 0 }
-func (n *fakeNode) LogTime() (int64, bool)                              { return fakeTime, true }
+func (n *fakeNode) LogTime() (int64, bool)                              { return fakeTime + n.elapsed, true }
 func (n *fakeNode) Fail(err error)                                      { n.t.Error(err) }
 func (n *fakeNode) MustAwait(*fsm.Request) bool                         { return false }
 func (n *fakeNode) Await(context.Context) error                         { return nil }

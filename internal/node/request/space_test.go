@@ -2,9 +2,11 @@ package request
 
 import (
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 
+	"redoubt/fsm"
 	"redoubt/internal/cluster/gate"
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/command"
@@ -52,5 +54,61 @@ func TestDraftClaimsItsPieces(t *testing.T) {
 		if got, _ := n.must(clientRequest(n, "COPY list copy", "EXISTS copy")); got != c.want || n.logged["COPY"] > 0 {
 			t.Errorf("with room for %d bytes: %q, after logging %v", c.size, got, n.logged)
 		}
+	}
+}
+
+// newNodeOverItsLimit returns a node that has room for a write only after most of its keys are swept.
+func newNodeOverItsLimit(t *testing.T, ttl func(key int) int) *fakeNode {
+	n := newFakeNode(t, 0)
+	for i := range 300 {
+		n.must(clientRequest(n, fmt.Sprintf("SET %0200d v PX %d", i, ttl(i))))
+	}
+	n.must(clientRequest(n, "SETCONFIG ALWAYS maxmemory 10000"))
+	n.elapsed++
+	return n
+}
+
+func TestExpiredKeysMakeRoomOnATightDisk(t *testing.T) {
+	for _, c := range []struct {
+		allowance int64
+		pauses    int // before there is an allowance
+		recovers  bool
+		want      string
+	}{
+		{1000, 0, true, "+OK"},
+		{1 << 20, 3, true, "+OK"},
+		{1 << 20, 3, false, "-" + command.OutOfMemory.Text},
+	} {
+		n := newNodeOverItsLimit(t, func(int) int { return 1 })
+		pauses := 0
+		n.sweeper.Allowance = func() (int64, bool) { return c.allowance, pauses >= c.pauses }
+		n.sweeper.AwaitDisk = func() bool {
+			pauses++
+			return c.recovers
+		}
+		if got, _ := n.must(clientRequest(n, "SET k v")); got != c.want {
+			t.Errorf("%+v: %q", c, got)
+		}
+	}
+}
+
+func TestGarbageMakesRoomOnATightDisk(t *testing.T) {
+	n := newFakeNode(t, 0)
+	for range 4000 {
+		n.must(clientRequest(n, "RPUSH list "+strings.Repeat("x", 1000)))
+	}
+	n.must(clientRequest(n, "LTRIM list 0 1999", "SETCONFIG ALWAYS maxmemory 3000000"))
+	n.sweeper.Allowance = func() (int64, bool) { return 1 << 20, true }
+	if got, entries := n.must(clientRequest(n, "SET k v")); got != "+OK" || entries < 3 {
+		t.Errorf("%q after %d entries, want OK after several sweeps", got, entries)
+	}
+}
+
+func TestWritesDoNotWaitForKeysToExpire(t *testing.T) {
+	n := newNodeOverItsLimit(t, func(key int) int { return 1 + key })
+	n.sweeper.Due = func() bool { return true }
+	n.beforePropose = func(*fsm.Request) { n.elapsed++ }
+	if got, entries := n.must(clientRequest(n, "SET k v")); got != "-"+command.OutOfMemory.Text || entries != 1 {
+		t.Errorf("%q after %d entries", got, entries)
 	}
 }
