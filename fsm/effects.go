@@ -173,7 +173,9 @@ func (tx *Txn) noteExpired(key []byte) {
 	if tx.mode == modeDraft || layout.IsSystemKey(key) {
 		return
 	}
-	tx.env.counters.expired.Add(1)
+	if tx.mode.writes() {
+		tx.unit.expired.keys++
+	}
 	tx.Notify(EventExpired, "expired", key)
 }
 

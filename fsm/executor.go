@@ -89,6 +89,8 @@ func (x executor) beginUnit(together bool) {
 	tx.replies.beginUnit()
 	tx.beginReplicating()
 	tx.save(x.start)
+	tx.lookups.report(&tx.env.counters) // so that endUnit can discard those of this unit alone
+	u.firstDenied = len(tx.result.denied)
 	u.together = together
 	u.maintenance = false
 	u.bytesMax = tx.UnitBytes()
@@ -131,6 +133,11 @@ func (x executor) endUnit(reply *resp.Reply) {
 	} else {
 		tx.keep(x.start)
 	}
+	if failed && tx.mustWait() { // the next attempt reports these
+		tx.lookups.discard()
+		tx.result.denied = tx.result.denied[:u.firstDenied]
+	}
+	u.expired.report(&tx.env.counters)
 	if tx.replicator.active {
 		tx.endReplicating(failed)
 	}

@@ -212,7 +212,7 @@ func (s *sweep) run() int {
 	if tx.failed() {
 		return 0
 	}
-	tx.env.counters.expired.Add(uint64(s.keys))
+	tx.unit.expired.keys += uint64(s.keys)
 	tx.env.counters.swept.Add(int64(s.keys + s.parts))
 	tx.env.counters.sweepBacklog.Store(backlog)
 	return s.keys + s.parts + s.steps

@@ -45,6 +45,7 @@ type savepoint struct {
 	collections uint64
 	caller      string
 	checked     uint64
+	expired     expiryCounts
 	events      eventMark
 	replicated  replication.Mark
 	changes     changeset.Savepoint
@@ -58,6 +59,7 @@ func (tx *Txn) save(s *savepoint) {
 	s.collections = tx.entry.collections
 	s.caller = tx.request.caller
 	s.checked = tx.request.checked
+	s.expired = tx.unit.expired
 	tx.events.mark(&s.events)
 	s.replicated = tx.replicator.Mark()
 	tx.changes.Save(&s.changes)
@@ -84,6 +86,7 @@ func (tx *Txn) rollback(s *savepoint) {
 	tx.entry.collections = s.collections
 	tx.request.caller = s.caller
 	tx.request.checked = s.checked
+	tx.unit.expired = s.expired
 }
 
 // changeDB returns a database for modification. All database changes must go through it so that they can be undone.

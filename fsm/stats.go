@@ -65,6 +65,19 @@ type counters struct {
 	sweepBacklog           atomic.Bool // see memoryDetails
 }
 
+// expiryCounts counts the expired keys and fields that a unit has deleted. A rollback restores them, so they are
+// reported only when the unit ends.
+type expiryCounts struct{ keys, fields uint64 }
+
+// report moves the counts to the statistics of the machine.
+func (c *expiryCounts) report(to *counters) {
+	if *c != (expiryCounts{}) {
+		to.expired.Add(c.keys)
+		to.expiredFields.Add(c.fields)
+		*c = expiryCounts{}
+	}
+}
+
 type databaseCounters struct {
 	hits, misses, evicted atomic.Uint64
 	evictedBytes          atomic.Int64
@@ -113,14 +126,12 @@ func (m *Machine) Stats() Stats {
 		st.DB[i].Keys, st.DB[i].Expires = state.Keyspace.Visible(i)
 		st.DB[i].FieldsExpire = state.Keyspace.DBs[i].Timed
 	}
-	for db := range c.databases {
+	for db := range Databases { // lookups of users and scripts are not keyspace hits
 		use := useOf(&state.Keyspace, db, &c.databases[db])
 		st.KeyHits += use.Hits
 		st.KeyMisses += use.Misses
 		st.EvictedKeys += use.Evicted
-		if db < Databases {
-			st.Internal.DB[db] = use
-		}
+		st.Internal.DB[db] = use
 	}
 	st.Sessions = state.Keyspace.DBs[SessionDB].Keys
 	m.ttls.fill(&st, m.store.Cache(), state)

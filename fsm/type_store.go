@@ -98,7 +98,7 @@ func (s typeStore) ReadPart(key []byte, row Row, from int64) (part []byte, close
 
 func (s typeStore) NoteExpiredFields(key []byte, fields int) {
 	if !s.InDraft() && s.tx.mayChange() {
-		s.tx.env.counters.expiredFields.Add(uint64(fields))
+		s.tx.unit.expired.fields += uint64(fields)
 	}
 	s.tx.Notify(EventHash, "hexpired", key)
 }

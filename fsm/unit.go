@@ -80,6 +80,8 @@ type unit struct {
 	maintenance  bool  // see Txn.beginMaintenance
 	messageBytes int64 // see Txn.chargeMessages
 	texts        recentTexts
+	expired      expiryCounts
+	firstDenied  int // its first element of requestResult.denied
 }
 
 // cutOff is the panic that ends a unit.

@@ -112,3 +112,27 @@ func TestWritesDoNotWaitForKeysToExpire(t *testing.T) {
 		t.Errorf("%q after %d entries", got, entries)
 	}
 }
+
+func TestRetriedUnitsCountOnce(t *testing.T) {
+	const script = "EVAL redis.call('INCR','n');redis.call('GET','n');redis.call('GET',KEYS[1]);" +
+		"redis.call('HDEL',KEYS[2],'new');redis.pcall('DEL','n');redis.call('SET','k',string.rep('x',ARGV[1])) 2 "
+	for _, atomic := range []bool{false, true} {
+		n := newFakeNode(t, 0)
+		n.must(clientRequest(n, "ACL SETUSER app on nopass ~* +@all -del"))
+		for _, key := range []string{"a", "b"} {
+			n.must(clientRequest(n, "SET "+key+" v PX 1"))
+			n.must(clientRequest(n, "HSET h"+key+" old 1 new 1", "HPEXPIRE h"+key+" 1 FIELDS 1 old"))
+		}
+		n.elapsed += 2
+		n.disk.size = 100_000
+		req := clientRequest(n, "SET first 1", script+"a ha 1", script+"b hb 20000")
+		req.Caller = "app"
+		req.Atomic = atomic
+		replies, entries := n.must(req)
+		s := n.machine.Stats()
+		got := fmt.Sprint(entries, s.KeyHits, s.KeyMisses, s.ExpiredKeys, s.ExpiredFields, len(req.Denied))
+		if got != "2 2 2 2 2 2" {
+			t.Errorf("atomic %v, %s: entries, hits, misses, expired keys, fields and denials: %s", atomic, replies, got)
+		}
+	}
+}
