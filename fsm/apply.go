@@ -327,6 +327,9 @@ func (a *applier) runRequest(req *Request, together bool) error {
 		c := &req.Calls[i]
 		if !c.Read && !together && a.entryIsFull() {
 			req.postponeRest(tx.ks.Users)
+			if req.Internal.Allowance > 0 { // the rest gets only what is left, but 0 would mean no limit
+				req.Internal.Allowance = max(req.Internal.Allowance-tx.result.written, 1)
+			}
 			return nil
 		}
 		tx.request.call = i

@@ -3,6 +3,7 @@ package request
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -10,6 +11,7 @@ import (
 	"redoubt/internal/cluster/gate"
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/command"
+	"redoubt/internal/node/maintenance"
 )
 
 func TestWritesBeyondTheirAllowance(t *testing.T) {
@@ -134,5 +136,21 @@ func TestRetriedUnitsCountOnce(t *testing.T) {
 		if got != "2 2 2 2 2 2" {
 			t.Errorf("atomic %v, %s: entries, hits, misses, expired keys, fields and denials: %s", atomic, replies, got)
 		}
+	}
+}
+
+func TestPostponedSweepsShareTheirAllowance(t *testing.T) {
+	const halvings, keyBytes, allowance = 10, 1000, 100_000
+	n := newFakeNode(t, halvings)
+	for i := range 500 {
+		n.must(clientRequest(n, fmt.Sprintf("SET %0*d v PX 1", keyBytes, i)))
+	}
+	n.elapsed++
+	n.sweeper.Allowance = func() (int64, bool) { return allowance, true }
+	before := n.machine.Applied().Index
+	_, err := n.sweeper.Delete(slices.Repeat([]fsm.Call{maintenance.SweepCall(4)}, 100)...)
+	entries, bytes := n.machine.Applied().Index-before, n.machine.Stats().ExpiredKeys*keyBytes
+	if err != nil || entries < 3 || bytes < allowance/2 || bytes > allowance {
+		t.Errorf("%d entries deleted %d bytes: %v", entries, bytes, err)
 	}
 }
