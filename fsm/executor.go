@@ -133,7 +133,7 @@ func (x executor) endUnit(reply *resp.Reply) {
 	} else {
 		tx.keep(x.start)
 	}
-	if failed && tx.mustWait() { // the next attempt reports these
+	if failed && tx.mustWait() { // the unit counts as not executed
 		tx.lookups.discard()
 		tx.result.denied = tx.result.denied[:u.firstDenied]
 	}

@@ -169,6 +169,8 @@ type sweep struct {
 	keys  int // deleted so far
 	parts int // fields, and the equivalent of garbage, deleted so far
 	steps int // index work, measured in keys
+
+	metFrozen bool // some expired keys cannot be deleted
 }
 
 func (s *sweep) left() int { return s.limit - s.keys - s.parts - s.steps }
@@ -204,7 +206,7 @@ func (s *sweep) run() int {
 	for db := range swept {
 		if swept[db] { // move the cursor to the next key that expires, for Machine.ExpireDue
 			tx.walkPending(db, tx.Now(), func(int64, []byte) bool {
-				backlog = true
+				backlog = backlog || !s.metFrozen
 				return false
 			})
 		}
@@ -230,6 +232,7 @@ func (s *sweep) oldest(bounded bool) (found []expiringKey) {
 				return false
 			}
 			if s.tx.isFrozen(db, key) {
+				s.metFrozen = true
 				return true
 			}
 			found = append(found, expiringKey{at, db, bytes.Clone(key)})

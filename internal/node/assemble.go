@@ -22,7 +22,6 @@ import (
 	"redoubt/internal/node/request"
 	"redoubt/internal/node/settings"
 	"redoubt/internal/storage/damage"
-	"redoubt/internal/system/await"
 	"redoubt/internal/system/clock"
 	"redoubt/internal/system/failpoint"
 	"redoubt/internal/system/memory"
@@ -347,7 +346,7 @@ func (n *Node) assemble(g *raftnode.Internal, snapshots *snapshot.Store) []task 
 		Memory:    state.Memory,
 		Due:       n.expireDue,
 		Allowance: n.space.DeletionAllowance,
-		AwaitDisk: func() bool { return g.Space() == raftnode.SpaceOK && await.Sleep(closing, disk.RetryInterval) },
+		AwaitDisk: func() bool { return n.space.AwaitAllowance(closing) },
 		MayBuild:  n.mayBuildIndexes,
 	}
 	scrub := &scrubber{

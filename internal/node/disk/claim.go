@@ -17,8 +17,8 @@ const (
 	portions = 8
 	// The writes in flight share 1/slackDivisor of the spare space in addition to their claims.
 	slackDivisor = 32
-	// RetryInterval is how often a waiting write checks for space.
-	RetryInterval = 5 * time.Millisecond
+	// claimRetry is how often a waiting write tries to claim its space.
+	claimRetry = 5 * time.Millisecond
 	// settleTime is how long the free space must stay the same before waiting for more is pointless.
 	settleTime = reclaimInterval * 3 / 2
 )
@@ -46,6 +46,12 @@ func (m *Monitor) DeletionAllowance() (bytes int64, ok bool) {
 	v := m.verdict.Load()
 	bytes = m.spare(v) / portions
 	return max(bytes, callBytes), bytes >= callBytes || m.hasSettled(v) && m.Fits(callBytes)
+}
+
+// AwaitAllowance pauses before DeletionAllowance is tried again. It returns false at once if the node is low on space,
+// because then it lacks more than a flush or a compaction will free.
+func (m *Monitor) AwaitAllowance(ctx context.Context) bool {
+	return m.Level() == raftnode.SpaceOK && await.Sleep(ctx, claimRetry)
 }
 
 // hasSettled reports whether waiting for more free space is pointless.
@@ -133,7 +139,7 @@ func (m *Monitor) retry(ctx context.Context, claim func() bool, busy func(*verdi
 			return false
 		}
 		await.Notify(m.stale)
-		if !await.Sleep(ctx, RetryInterval) {
+		if !await.Sleep(ctx, claimRetry) {
 			return false
 		}
 	}

@@ -80,7 +80,7 @@ func TestSnapshotGoesBeforeWrites(t *testing.T) {
 
 func TestClaims(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const pause, claimWait = 20 * RetryInterval, time.Second
+		const pause, claimWait = 20 * claimRetry, time.Second
 		v := newVolume(2 * reserve)
 		expect := func(what string, bytes int64, want bool, wait time.Duration) {
 			t.Helper()
@@ -88,7 +88,7 @@ func TestClaims(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), claimWait)
 			defer cancel()
 			got := v.AwaitClaim(ctx, bytes)
-			if waited := time.Since(start); got != want || waited < wait || waited > wait+RetryInterval {
+			if waited := time.Since(start); got != want || waited < wait || waited > wait+claimRetry {
 				t.Errorf("%s: %v after %v, want %v after %v", what, got, waited, want, wait)
 			}
 		}
@@ -160,6 +160,14 @@ func TestGuard(t *testing.T) {
 		_, small := f.Write(make([]byte, reserve/2))
 		if _, large := f.Write(make([]byte, reserve-1)); small != nil || !errors.Is(large, c.want) {
 			t.Errorf("%s: a small write returns %v, and a large one %v", c.name, small, large)
+		}
+	}
+}
+
+func TestOnlyNodesWithSpaceAwaitAnAllowance(t *testing.T) {
+	for free, want := range map[int64]bool{2 * reserve: true, reserve / 2: false} {
+		if got := newVolume(free).AwaitAllowance(t.Context()); got != want {
+			t.Errorf("with %d bytes free: %v", free, got)
 		}
 	}
 }

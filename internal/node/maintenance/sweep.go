@@ -32,7 +32,7 @@ type Sweeper struct {
 	Memory    func() fsm.Memory
 	Due       func() bool                   // whether a sweep would find something
 	Allowance func() (bytes int64, ok bool) // see disk.Monitor.DeletionAllowance
-	AwaitDisk func() bool                   // pauses while there is no allowance; false: waiting is pointless
+	AwaitDisk func() bool                   // see disk.Monitor.AwaitAllowance
 	MayBuild  func() bool                   // whether search indexes may grow
 
 	reduction atomic.Int64 // how far the limit of the next sweep is below SweepMax
