@@ -109,12 +109,13 @@ func (m *Monitor) AwaitClaim(ctx context.Context, bytes int64) bool {
 }
 
 // ClaimReserve is AwaitClaim for writes that add no data, and may therefore use the reserve. Those that rewrite rows
-// must leave room for the compaction that removes the old versions.
+// must leave room for the compaction that removes the old versions. So must deletions once a compaction is due, because
+// deleting one element rewrites a page.
 func (m *Monitor) ClaimReserve(ctx context.Context, bytes int64, rewrites bool) bool {
 	claim := func() bool {
 		v := m.verdict.Load()
 		room := withHysteresis(m.reserve/deletionDivisor) + v.pending()
-		if rewrites {
+		if rewrites || m.uncompacted.Load() >= m.reserve/stepDivisor {
 			room += v.Compaction + m.reserve/stepDivisor + copies*(m.claimed.Load()+bytes) + m.logged.Load()
 		}
 		return m.claimAbove(room, bytes)
@@ -132,6 +133,23 @@ func (m *Monitor) ClaimRest(bytes int64) bool {
 	return false
 }
 
+// Throttle delays the next log entry while the next compaction is about to outgrow the disk. A proposer only waits for
+// its own compactions, and this node's may be slower. Reads wait too, so there is at most one pause for each step of
+// the reserve that is written, and none once it is too late.
+func (m *Monitor) Throttle(ctx context.Context) {
+	mayApply := func() bool {
+		v := m.verdict.Load()
+		return v.level == raftnode.SpaceNone || m.usable(v) >= v.Compaction+v.Unflushed+2*m.logged.Load()
+	}
+	if m.reserve == 0 || m.unthrottled.Load() < m.reserve/stepDivisor || mayApply() {
+		return
+	}
+	m.unthrottled.Store(0)
+	ctx, cancel := context.WithTimeout(ctx, settleTime)
+	defer cancel()
+	m.retry(ctx, mayApply, func(v *verdict) bool { return !m.hasSettled(v) })
+}
+
 // retry repeats a claim while the node is busy with work that may free space, until ctx ends.
 func (m *Monitor) retry(ctx context.Context, claim func() bool, busy func(*verdict) bool) bool {
 	for !claim() {
@@ -139,6 +157,7 @@ func (m *Monitor) retry(ctx context.Context, claim func() bool, busy func(*verdi
 			return false
 		}
 		await.Notify(m.stale)
+		await.Notify(m.awaited)
 		if !await.Sleep(ctx, claimRetry) {
 			return false
 		}

@@ -51,7 +51,8 @@ const (
 //     anything. A restart does not need them, and a lagging member gets a new snapshot.
 //  2. Below the reserve, writes that add data (raftnode.SpaceLow). The node truncates its log, and the Reclaimer
 //     compacts the state. The level takes a few ticks to reach all nodes, so each write also has to Claim its bytes.
-//  3. When the next compaction would no longer fit, writes that replace rows: see ClaimReserve.
+//  3. When the next compaction would no longer fit, writes that replace rows. Deletions and the writes that other
+//     nodes have admitted slow down: see ClaimReserve and Throttle.
 //  4. Below a quarter of the reserve, deletions (raftnode.SpaceNone).
 //  5. An eighth above the floor, entries from the leader: see Fits.
 //  6. A sixteenth above the floor, compactions and received snapshots: see Guard. The space that a compaction borrows
@@ -67,6 +68,7 @@ type Monitor struct {
 	logger   *zap.Logger
 	stale    chan struct{} // requests an update
 	flushDue chan struct{}
+	awaited  chan struct{} // tells the Reclaimer that somebody is waiting for space
 
 	mu      sync.Mutex // held while measuring
 	free    atomic.Int64
@@ -76,6 +78,7 @@ type Monitor struct {
 	warned  atomic.Bool  // about postponed work, at this level
 
 	uncompacted atomic.Int64 // the rows written since the Reclaimer last began to compact the state
+	unthrottled atomic.Int64 // the rows written since Throttle last paused
 
 	// Set by update.
 	hadInodes bool // some file systems always report zero free inodes
@@ -113,6 +116,7 @@ func NewMonitor(dir string, reserve int64, usage func(dir string) (uint64, error
 		logger:   logger,
 		stale:    make(chan struct{}, 1),
 		flushDue: make(chan struct{}, 1),
+		awaited:  make(chan struct{}, 1),
 	}
 	m.free.Store(unlimited)
 	m.uncompacted.Store(m.reserve) // an earlier run may have left any amount
@@ -255,6 +259,7 @@ func (m *Monitor) NoteAppend(bytes int64) { m.count(&m.logged, copies*bytes) }
 // NoteRows records rows that the node will have to flush.
 func (m *Monitor) NoteRows(bytes int64) {
 	m.uncompacted.Add(bytes)
+	m.unthrottled.Add(bytes)
 	m.count(&m.logged, bytes)
 }
 

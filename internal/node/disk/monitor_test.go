@@ -171,3 +171,30 @@ func TestOnlyNodesWithSpaceAwaitAnAllowance(t *testing.T) {
 		}
 	}
 }
+
+func TestBackpressureWhileACompactionIsDue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		v := newVolume(2 * reserve)
+		expect := func(what string, free, rows int64, wait func(context.Context), want time.Duration) {
+			t.Helper()
+			v.NoteRows(rows)
+			v.logged.Store(0)
+			v.set(0, Demand{}) // the space has not settled
+			v.set(free, Demand{Work: engine.Work{Compaction: reserve}})
+			start := time.Now()
+			wait(t.Context())
+			if waited := time.Since(start); waited != want {
+				t.Errorf("%s waits for %v, want %v", what, waited, want)
+			}
+		}
+		const step = reserve / stepDivisor
+		expect("an entry with room", 2*reserve, step, v.Throttle, 0)
+		expect("an entry without room", reserve, 0, v.Throttle, settleTime)
+		expect("the next entry", reserve, step-1, v.Throttle, 0)
+		expect("an entry on a full disk", 0, step, v.Throttle, 0)
+		deletion := func(ctx context.Context) { v.ClaimReserve(ctx, 1, false) }
+		expect("a deletion", reserve, 0, deletion, settleTime)
+		v.uncompacted.Store(0)
+		expect("a deletion after the compaction", reserve, 0, deletion, 0)
+	})
+}

@@ -55,7 +55,13 @@ func (r *Reclaimer) Run(ctx context.Context) {
 	// peak is the largest size of the data since space was last reclaimed. It starts with what a crash may have left on
 	// disk.
 	peak := r.diskBytes()
-	for range await.Every(ctx, reclaimInterval) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(reclaimInterval):
+		case <-r.Space.awaited:
+		}
 		recent, size := r.State.PeakDataBytes(), r.State.Memory().DataBytes
 		peak = max(peak, recent)
 		r.dataPeak = max(r.dataPeak, recent)

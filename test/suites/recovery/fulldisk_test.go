@@ -127,6 +127,36 @@ func TestRewritesOnFullVolume(t *testing.T) {
 	})
 }
 
+// TestPopsWithOneFullVolume pipelines deletions that each rewrite a page, and so outrun a slow follower's compactions.
+func TestPopsWithOneFullVolume(t *testing.T) {
+	const members, batch, memberBytes, pops = 16_000, 400, 300, 3000
+	scenario.Simulate(t, func(t *testing.T) {
+		c := harness.NewFounders(t)
+		for _, p := range c {
+			scenario.DiskOf(p.Process).SetCapacity(p.Dir, smallVolume)
+			p.Launch()
+		}
+		leader := c.Leader(t)
+		for first := 0; first < members; first += batch {
+			member := func(i int) []string { return []string{harness.Incompressible(uint64(first+i), memberBytes)} }
+			leader.MustDo(harness.Numbered(batch, member, "SADD", "set")...)
+			time.Sleep(200 * time.Millisecond)
+		}
+		low := c.Others(leader)[0]
+		for range 2 { // the node frees space the first time
+			low.Machine().Disk().Fill(2600 << 10)
+			time.Sleep(3 * time.Second)
+		}
+		low.Machine().Disk().Slow(5 * time.Millisecond)
+		pipelineUntilFull(t, leader, pops, func(int) []string { return []string{"SPOP", "set"} })
+		time.Sleep(resumeLimit)
+		low.MustAnswer(fmt.Sprint(members-pops), "SCARD", "set")
+		if strings.Contains(low.Output(), "postponing compactions") {
+			t.Error("the pops have taken the space that compactions need")
+		}
+	})
+}
+
 // TestShortCommandsCannotFillVolume asks for twice the volume in one pipeline of a few kilobytes.
 func TestShortCommandsCannotFillVolume(t *testing.T) {
 	const count, valueBytes = 32, 1 << 20
