@@ -40,6 +40,7 @@ type applier struct {
 	time            *timing
 	log             *raftlog.Log
 	machine         StateMachine
+	disk            diskBudget
 	life            *lifecycle
 	mail            *mailbox
 	index           *logIndexes
@@ -127,6 +128,9 @@ func (a *applier) apply(entries []*pb.Entry, responses []*pb.Message) error {
 	term, size := a.term, entriesSize(entries)
 	for len(entries) > 0 {
 		limit := min(len(entries), batchEntriesMax, 1+int(batchTime/(a.entryTime+1)))
+		if tight := a.disk.Throttle(a.life.ctx); tight {
+			limit = 1 // a few short entries may write more than is free
+		}
 		ms, changed, err := a.batch.decode(entries[:limit], *a.peers.members())
 		if errors.Is(err, errRolledBack) {
 			return markCopy(a.log, a.peers.self, err.Error())

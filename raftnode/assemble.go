@@ -260,6 +260,7 @@ func (g *Group) assembleStorage(t *timing) {
 	}
 	g.appender.queue.init()
 	g.applier = applier{
+		disk:            &g.disk,
 		time:            t,
 		peers:           peers,
 		log:             cfg.Log,

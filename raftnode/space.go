@@ -2,6 +2,7 @@ package raftnode
 
 import (
 	"cmp"
+	"context"
 	"math"
 	"slices"
 	"sync/atomic"
@@ -44,10 +45,11 @@ const (
 	lowSnapshotEvery = 5 * time.Second
 )
 
-// diskBudget accounts for the disk space of log entries. Its methods must not block.
+// diskBudget accounts for the disk space of log entries. Only Throttle may block.
 type diskBudget interface {
 	Fits(bytes int64) bool
 	NoteAppend(bytes int64)
+	Throttle(ctx context.Context) (tight bool)
 	Bytes() (free, reserve uint64)
 }
 
@@ -56,6 +58,7 @@ type unlimitedDisk struct{}
 
 func (unlimitedDisk) Fits(int64) bool               { return true }
 func (unlimitedDisk) NoteAppend(int64)              {}
+func (unlimitedDisk) Throttle(context.Context) bool { return false }
 func (unlimitedDisk) Bytes() (free, reserve uint64) { return 0, 0 }
 
 // keptWhenLow returns how many bytes of log are kept for Config.KeepLog even when disk space is low. A reader that

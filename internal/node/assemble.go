@@ -82,10 +82,6 @@ func prepareOn(p platform, cfg Config) (*Node, error) {
 	n.state = replica.New(dir, n.stateOptions(), table.Newest(), n.timings.recorder(nodeinfo.EventApply))
 	n.state.CheckFlush = space.CheckFlush
 	n.state.NoteRows = space.NoteRows
-	n.state.Throttle = func() bool {
-		space.Throttle(n.life.ctx)
-		return space.Tight()
-	}
 	n.shard = &shardNode{
 		self:    n.id.NodeID,
 		state:   n.state,

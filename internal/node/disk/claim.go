@@ -109,19 +109,22 @@ func (m *Monitor) AwaitClaim(ctx context.Context, bytes int64) bool {
 }
 
 // ClaimReserve is AwaitClaim for writes that add no data, and may therefore use the reserve. Those that rewrite rows
-// must leave room for the compaction that removes the old versions. So must deletions once a compaction is due, because
-// deleting one element rewrites a page.
+// must leave room for the compaction that removes the old versions. Deletions wait for that room too, since deleting
+// one element rewrites a page, but can fall back on ClaimRest.
 func (m *Monitor) ClaimReserve(ctx context.Context, bytes int64, rewrites bool) bool {
 	claim := func() bool {
 		v := m.verdict.Load()
 		room := withHysteresis(m.reserve/deletionDivisor) + v.pending()
-		if rewrites || m.uncompacted.Load() >= m.reserve/stepDivisor {
+		if rewrites || m.isThrottled() {
 			room += v.Compaction + m.reserve/stepDivisor + copies*(m.claimed.Load()+bytes) + m.logged.Load()
 		}
 		return m.claimAbove(room, bytes)
 	}
-	busy := func(v *verdict) bool { return m.claimed.Load() > 0 || !m.hasSettled(v) }
-	return m.retry(ctx, claim, busy)
+	claimed := m.retry(ctx, claim, func(v *verdict) bool { return m.claimed.Load() > 0 || !m.hasSettled(v) })
+	if !claimed && !rewrites {
+		m.unthrottled.Store(0)
+	}
+	return claimed
 }
 
 // ClaimRest is the last resort of a deletion. It succeeds if a single copy of the bytes Fits.
@@ -133,22 +136,28 @@ func (m *Monitor) ClaimRest(bytes int64) bool {
 	return false
 }
 
-// Throttle delays the next log entry while the next compaction is about to outgrow the disk. A proposer only waits for
-// its own compactions, and this node's may be slower. Reads wait too, so there is at most one pause for each step of
-// the reserve that is written, and none once it is too late.
-func (m *Monitor) Throttle(ctx context.Context) {
+// Throttle delays applying the log while the next compaction is about to outgrow the disk, and reports whether space is
+// Tight. A proposer only waits for its own compactions, and this node's may be slower.
+func (m *Monitor) Throttle(ctx context.Context) (tight bool) {
 	mayApply := func() bool {
 		v := m.verdict.Load()
-		return v.level == raftnode.SpaceNone || m.usable(v) >= v.Compaction+v.Unflushed+2*m.logged.Load()
+		tooLate := m.usable(v)+v.Unapplied < 0
+		return tooLate || m.usable(v) >= v.Compaction+v.Unflushed+2*m.logged.Load()
 	}
-	if m.reserve == 0 || m.unthrottled.Load() < m.reserve/stepDivisor || mayApply() {
-		return
+	tight = m.Tight()
+	if tight && m.isThrottled() && !mayApply() {
+		ctx, cancel := context.WithTimeout(ctx, settleTime)
+		defer cancel()
+		if !m.retry(ctx, mayApply, func(v *verdict) bool { return !m.hasSettled(v) }) {
+			m.unthrottled.Store(0)
+		}
 	}
-	m.unthrottled.Store(0)
-	ctx, cancel := context.WithTimeout(ctx, settleTime)
-	defer cancel()
-	m.retry(ctx, mayApply, func(v *verdict) bool { return !m.hasSettled(v) })
+	return tight
 }
+
+// isThrottled reports whether writes that cannot be rejected should wait for compactions. If another program has taken
+// the space, they wait in vain, so each failed wait lets a step of the reserve pass.
+func (m *Monitor) isThrottled() bool { return m.unthrottled.Load() >= m.reserve/stepDivisor }
 
 // retry repeats a claim while the node is busy with work that may free space, until ctx ends.
 func (m *Monitor) retry(ctx context.Context, claim func() bool, busy func(*verdict) bool) bool {

@@ -78,7 +78,7 @@ type Monitor struct {
 	warned  atomic.Bool  // about postponed work, at this level
 
 	uncompacted atomic.Int64 // the rows written since the Reclaimer last began to compact the state
-	unthrottled atomic.Int64 // the rows written since Throttle last paused
+	unthrottled atomic.Int64 // the rows written since a wait for a compaction last failed
 
 	// Set by update.
 	hadInodes bool // some file systems always report zero free inodes

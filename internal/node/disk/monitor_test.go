@@ -188,13 +188,13 @@ func TestBackpressureWhileACompactionIsDue(t *testing.T) {
 			}
 		}
 		const step = reserve / stepDivisor
-		expect("an entry with room", 2*reserve, step, v.Throttle, 0)
-		expect("an entry without room", reserve, 0, v.Throttle, settleTime)
-		expect("the next entry", reserve, step-1, v.Throttle, 0)
-		expect("an entry on a full disk", 0, step, v.Throttle, 0)
+		entry := func(ctx context.Context) { v.Throttle(ctx) }
+		expect("an entry with room", 2*reserve, step, entry, 0)
+		expect("an entry without room", reserve, 0, entry, settleTime)
+		expect("the next entry", reserve, step-1, entry, 0)
+		expect("an entry on a full disk", 0, step, entry, 0)
 		deletion := func(ctx context.Context) { v.ClaimReserve(ctx, 1, false) }
 		expect("a deletion", reserve, 0, deletion, settleTime)
-		v.uncompacted.Store(0)
-		expect("a deletion after the compaction", reserve, 0, deletion, 0)
+		expect("the next deletion", reserve, step-1, deletion, 0)
 	})
 }

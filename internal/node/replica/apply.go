@@ -26,7 +26,8 @@ func (r *Replica) Apply(entries []raftnode.Entry) error {
 		r.applying.Store(entries[0].Index)
 	}
 	m := r.machine.Load() // without mu: only Restore replaces the machine, and it runs on this goroutine
-	err := r.applyThrottled(m, converted)
+	err := m.Apply(converted)
+	r.NoteRows(m.Internal().TakeGrowth())
 	r.applying.Store(0)
 	if err == nil {
 		err = r.clearStuck()
@@ -40,20 +41,6 @@ func (r *Replica) Apply(entries []raftnode.Entry) error {
 	}
 	if m.Memory().Internal.Excess > 0 {
 		await.Notify(r.overLimit)
-	}
-	return err
-}
-
-// applyThrottled applies entries one at a time while disk space is tight.
-func (r *Replica) applyThrottled(m *fsm.Machine, entries []fsm.Entry) (err error) {
-	for len(entries) > 0 && err == nil {
-		n := len(entries)
-		if r.Throttle() {
-			n = 1
-		}
-		err = m.Apply(entries[:n])
-		r.NoteRows(m.Internal().TakeGrowth())
-		entries = entries[n:]
 	}
 	return err
 }

@@ -28,11 +28,9 @@ import (
 // Restore must be called by one goroutine.
 type Replica struct {
 	// CheckFlush may refuse a Flush or Checkpoint that has to write so many bytes. NoteRows is told how much each
-	// Apply has added to them. Throttle may wait for disk space, and reports whether it is tight. All must be set
-	// before Load.
+	// Apply has added to them. Both must be set before Load.
 	CheckFlush func(bytes int64) error
 	NoteRows   func(bytes int64)
-	Throttle   func() bool
 
 	dir            *datadir.Dir
 	opts           fsm.Options // for every machine, except for its directory
@@ -84,7 +82,6 @@ func New(dir *datadir.Dir, opts fsm.Options, newestCommands uint32, timeApply fu
 	return &Replica{
 		CheckFlush:     func(int64) error { return nil },
 		NoteRows:       func(int64) {},
-		Throttle:       func() bool { return false },
 		dir:            dir,
 		opts:           opts,
 		newestCommands: newestCommands,
