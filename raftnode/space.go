@@ -202,7 +202,8 @@ func (s *spaceMonitor) decideLevel(own Space) Space {
 }
 
 // canStore reports whether a peer's message may go to raft. Entries that this node cannot store are dropped, as
-// if the network had lost them. The leader repeats them until there is free space.
+// if the network had lost them. The leader's retries grow with the backlog and may never fit as a whole, so canStore
+// truncates the message to a prefix that does.
 func (s *spaceMonitor) canStore(m *pb.Message) bool {
 	if m.GetType() != pb.MsgApp || len(m.GetEntries()) == 0 {
 		return true
@@ -211,12 +212,15 @@ func (s *spaceMonitor) canStore(m *pb.Message) bool {
 	if stored, _ := s.lastStored(); stored >= m.GetIndex() {
 		s.unwritten = 0
 	}
-	switch {
-	case size > smallAppend && s.ownSpace() == SpaceNone:
+	if size > smallAppend && s.ownSpace() == SpaceNone {
 		return false
-	case s.disk.Fits(s.unwritten + size):
-		s.unwritten = min(s.unwritten+size, inflightMax)
-		return true
+	}
+	for prefix := m.GetEntries(); len(prefix) > 0; prefix = prefix[:len(prefix)/2] {
+		if bytes := s.unwritten + entriesSize(prefix); s.disk.Fits(bytes) {
+			s.unwritten = min(bytes, inflightMax)
+			m.Entries = prefix
+			return true
+		}
 	}
 	s.unwritten = 0 // raft rejects the messages that follow
 	// Elections must go on. So must expiry and FLUSHALL, which are all that a group without space still logs.

@@ -157,6 +157,26 @@ func TestPopsWithOneFullVolume(t *testing.T) {
 	})
 }
 
+// TestLowFollowerCatchesUp leaves a follower less space than the leader's retry of the missed entries takes.
+func TestLowFollowerCatchesUp(t *testing.T) {
+	const writes = 32
+	scenario.Simulate(t, func(t *testing.T) {
+		c := harness.NewFounders(t, "--min-free-disk", "4mb")
+		for _, p := range c {
+			p.Launch()
+		}
+		leader := c.Leader(t)
+		low := c.Others(leader)[0]
+		low.Kill()
+		for i := range writes {
+			leader.MustDo("SET", "key", filler(i))
+		}
+		low.Machine().Disk().Fill(2500 << 10)
+		low.Launch()
+		low.AwaitReply(filler(writes-1), "GET", "key")
+	})
+}
+
 // TestShortCommandsCannotFillVolume asks for twice the volume in one pipeline of a few kilobytes.
 func TestShortCommandsCannotFillVolume(t *testing.T) {
 	const count, valueBytes = 32, 1 << 20
