@@ -319,8 +319,8 @@ func (s *snapshotSender) stream(m *pb.Message) (size int64, err error) {
 		return failpoint.SnapshotSent.After(err)
 	})
 	if errors.As(err, new(transport.SnapshotRefusal)) {
-		required := s.store.Size(snapshot.ID(snapshotPosition(m)))
-		return size, fmt.Errorf("%w (the snapshot requires %d MiB of its disk)", err, required>>20+1)
+		total := s.store.Size(snapshot.ID(snapshotPosition(m)))
+		return size, fmt.Errorf("%w (snapshot size: %d MiB)", err, total>>20+1)
 	}
 	return size, err
 }
