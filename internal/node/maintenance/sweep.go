@@ -36,6 +36,7 @@ type Sweeper struct {
 	MayBuild  func() bool                   // whether search indexes may grow
 
 	reduction atomic.Int64 // how far the limit of the next sweep is below SweepMax
+	inFlight  atomic.Int64 // calls of Delete
 }
 
 // CatchUp sweeps until nothing is due or the node loses leadership.
@@ -92,13 +93,16 @@ func (s *Sweeper) sweep(count int) (last int64, err error) {
 	return reply.Int, err
 }
 
-// Delete is Proposer.Log for sweeps and evictions, which delete only as much as the disk has room for.
+// Delete is Proposer.Log for sweeps and evictions, which delete only as much as the disk has room for. Every waiting
+// client may start a sweep, so concurrent calls share the allowance.
 func (s *Sweeper) Delete(calls ...fsm.Call) (resp.Reply, error) {
 	allowance, ok := s.Allowance()
 	if !ok {
 		return resp.Reply{}, errNoRoom
 	}
-	return s.Proposer.logWithin(allowance, calls)
+	shares := s.inFlight.Add(1)
+	defer s.inFlight.Add(-1)
+	return s.Proposer.logWithin((allowance+shares-1)/shares, calls) // rounded up, because 0 means no limit
 }
 
 // AdvanceTime proposes an entry in order to bring log time up to date. The entry is a sweep, with a limit of zero while

@@ -1,6 +1,8 @@
 package maintenance
 
 import (
+	"errors"
+	"slices"
 	"testing"
 	"time"
 
@@ -39,6 +41,25 @@ func TestSweepsFollowTheWriters(t *testing.T) {
 		s.CatchUp(func() bool { return round < rounds })
 		if state.DataBytes >= backlog || largest > max(SweepMax, 2*written) {
 			t.Errorf("%d keys a round: %d are left, and one round has asked for %d", written, state.DataBytes, largest)
+		}
+	}
+}
+
+func TestConcurrentSweepsShareTheAllowance(t *testing.T) {
+	t.Parallel()
+	for allowance, want := range map[int64][]int64{60: {60, 30, 20, 60}, 1: {1, 1, 1, 1}, 0: {0, 0, 0, 0}} {
+		s := Sweeper{Allowance: func() (int64, bool) { return allowance, true }, MayBuild: always}
+		var got []int64
+		write := func(req *fsm.Request) error {
+			got = append(got, req.Internal.Allowance)
+			if len(got) < 3 {
+				return s.AdvanceTime() // while this sweep is in flight
+			}
+			return nil
+		}
+		s.Proposer = NewProposer(write, func() time.Duration { return 0 }, zap.NewNop())
+		if err := errors.Join(s.AdvanceTime(), s.AdvanceTime()); err != nil || !slices.Equal(got, want) {
+			t.Errorf("allowances %v, want %v: %v", got, want, err)
 		}
 	}
 }
