@@ -142,10 +142,10 @@ func (m *Monitor) Throttle(ctx context.Context) (tight bool) {
 	mayApply := func() bool {
 		v := m.verdict.Load()
 		tooLate := m.usable(v)+v.Unapplied < 0
-		return tooLate || m.usable(v) >= v.Compaction+v.Unflushed+2*m.logged.Load()
+		return tooLate || !m.isThrottled() || m.usable(v) >= v.Compaction+v.Unflushed+2*m.logged.Load()
 	}
 	tight = m.Tight()
-	if tight && m.isThrottled() && !mayApply() {
+	if tight && !mayApply() {
 		ctx, cancel := context.WithTimeout(ctx, settleTime)
 		defer cancel()
 		if !m.retry(ctx, mayApply, func(v *verdict) bool { return !m.hasSettled(v) }) {
@@ -156,8 +156,11 @@ func (m *Monitor) Throttle(ctx context.Context) (tight bool) {
 }
 
 // isThrottled reports whether writes that cannot be rejected should wait for compactions. If another program has taken
-// the space, they wait in vain, so each failed wait lets a step of the reserve pass.
-func (m *Monitor) isThrottled() bool { return m.unthrottled.Load() >= m.reserve/stepDivisor }
+// the space, the room that they wait for never appears. Each finished compaction and each failed wait therefore lets a
+// step of the reserve pass.
+func (m *Monitor) isThrottled() bool {
+	return min(m.uncompacted.Load(), m.unthrottled.Load()) >= m.reserve/stepDivisor
+}
 
 // retry repeats a claim while the node is busy with work that may free space, until ctx ends.
 func (m *Monitor) retry(ctx context.Context, claim func() bool, busy func(*verdict) bool) bool {

@@ -196,5 +196,19 @@ func TestBackpressureWhileACompactionIsDue(t *testing.T) {
 		deletion := func(ctx context.Context) { v.ClaimReserve(ctx, 1, false) }
 		expect("a deletion", reserve, 0, deletion, settleTime)
 		expect("the next deletion", reserve, step-1, deletion, 0)
+		for _, wait := range []func(context.Context){entry, deletion} {
+			const compaction = 10*claimRetry - 1
+			time.AfterFunc(compaction, func() { v.uncompacted.Store(0) })
+			expect("a write that a compaction has not helped", reserve, step, wait, compaction+1)
+		}
 	})
+}
+
+func TestFlushLeavesRoomForTableOverhead(t *testing.T) {
+	const rows = 10 * reserve
+	for free, fits := range map[int64]bool{rows + rows/50: false, rows + rows/10: true} {
+		if err := newVolume(free).CheckFlush(rows); (err == nil) != fits {
+			t.Errorf("with %d bytes free: %v", free, err)
+		}
+	}
 }
