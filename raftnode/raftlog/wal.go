@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -184,6 +185,9 @@ func (f *walFile) Write(p []byte) (int, error) {
 	for f.written.Load()+int64(len(p)) > f.filled && max(f.lastSync.Load(), int64(len(p))) < walFillBelow {
 		n, err := f.File.WriteAt(walZeroes[:], f.filled)
 		f.filled += int64(n)
+		if errors.Is(err, syscall.ENOSPC) {
+			break // p may still fit, and may be the truncation that frees space
+		}
 		if err != nil {
 			return 0, err
 		}

@@ -272,7 +272,8 @@ func (m *Monitor) count(counter *atomic.Int64, bytes int64) {
 // CheckFlush returns an error unless rows of the given size fit on the disk. They may take half of the floor, because
 // the log can be truncated afterwards.
 func (m *Monitor) CheckFlush(bytes int64) error {
-	if m.reserve > 0 && m.measure() < bytes+m.floor()/2 {
+	const overheadDivisor = 16 // for the indexes and filters of the tables
+	if m.reserve > 0 && m.measure() < bytes+bytes/overheadDivisor+m.floor()/2 {
 		return m.Explain(fmt.Errorf("flush state: %w", syscall.ENOSPC))
 	}
 	return nil
