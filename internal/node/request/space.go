@@ -60,10 +60,12 @@ func (a *admission) footprintOf(c *fsm.Call) footprint {
 		return addsData
 	}
 	updates := func(key command.KeySpec) bool { return key.Flags&(command.KeyUpdate|command.KeyInsert) != 0 }
-	switch spec := a.table.Find(c.Args); {
+	switch spec, _ := a.table.Find(c.Args).Unwrap(c.Args); {
 	case spec.Name == "FLUSHALL", spec.Name == "FLUSHDB":
 		return dropsDatabases
-	case c.Takes && len(spec.Keys) == 1: // such as XACK
+	case spec.Name == "XREADGROUP", spec.Name == "XAUTOCLAIM": // they add pending entries, but draining needs them
+		return rewritesRows
+	case spec.Name == "XACK", len(spec.Keys) == 1 && spec.Keys[0].Flags&command.KeyDelete != 0:
 	case slices.ContainsFunc(spec.Keys, updates):
 		return rewritesRows
 	}

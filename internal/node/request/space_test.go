@@ -59,6 +59,28 @@ func TestDraftClaimsItsPieces(t *testing.T) {
 	}
 }
 
+func TestFootprints(t *testing.T) {
+	n := newFakeNode(t, 0)
+	for line, want := range map[string]footprint{
+		"LMOVE a b LEFT LEFT": addsData, "BLMOVE a b LEFT LEFT 0": addsData,
+		"RENAME a b": rewritesRows, "SMOVE a b m": rewritesRows, "XAUTOCLAIM a g c 0 0": rewritesRows,
+		"XREADGROUP GROUP g c BLOCK 0 STREAMS a >": rewritesRows,
+		"BLPOP a 0": deletesRows, "XACK a g 1": deletesRows, "XACKDEL a g IDS 1 1": deletesRows,
+	} {
+		call := clientRequest(n, line).Calls[0]
+		try := command.TryCall(call, 1, 1)
+		calls := []fsm.Call{call, try, command.WouldWaitCall(try)}
+		if !n.table.HasFlag(call.Args, command.Blocking) {
+			calls = clientRequest(n, line, "ONCE session 1 0 "+line).Calls
+		}
+		for _, c := range calls {
+			if got := n.admission.footprintOf(&c); got != want {
+				t.Errorf("%s has footprint %d, want %d", c.Args, got, want)
+			}
+		}
+	}
+}
+
 // newNodeOverItsLimit returns a node that has room for a write only after most of its keys are swept.
 func newNodeOverItsLimit(t *testing.T, ttl func(key int) int) *fakeNode {
 	n := newFakeNode(t, 0)

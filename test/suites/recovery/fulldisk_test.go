@@ -127,6 +127,30 @@ func TestRewritesOnFullVolume(t *testing.T) {
 	})
 }
 
+// TestPendingEntriesLeaveRoomForDeletions runs a consumer that never acknowledges, and so grows its pending list.
+func TestPendingEntriesLeaveRoomForDeletions(t *testing.T) {
+	scenario.Simulate(t, func(t *testing.T) {
+		p := startOnSmallVolume(t)
+		const entries, groups = 20_000, 100
+		p.MustDo("EVAL", "for i = 1, ARGV[1] do redis.call('XADD', KEYS[1], '*', 'f', 1) end", "1", "q", fmt.Sprint(entries))
+		for i := range groups {
+			p.MustDo("XGROUP", "CREATE", "q", fmt.Sprint(i), "0")
+		}
+		fillUp(t, p, "SET")
+		for refusals, reads := 0, 0; refusals < 5; reads++ {
+			if reads == groups*entries/500 {
+				t.Fatal("no read was rejected")
+			}
+			_, err := p.Do("XREADGROUP", "GROUP", fmt.Sprint(reads%groups), "c", "COUNT", "500", "STREAMS", "q", ">")
+			if err != nil {
+				refusals++
+				time.Sleep(time.Second)
+			}
+		}
+		p.MustAnswer("1", "DEL", "q")
+	})
+}
+
 // TestPopsWithOneFullVolume pipelines deletions that each rewrite a page, and so outrun a slow follower's compactions.
 func TestPopsWithOneFullVolume(t *testing.T) {
 	const members, batch, memberBytes, pops = 16_000, 400, 300, 3000
