@@ -45,7 +45,8 @@ type StateMachine interface {
 	// ok is false if the entry is not applied yet or was applied too long ago. Hash does not block.
 	Hash(index uint64) (hash uint64, ok bool)
 	// Checkpoint writes the state into the new directory dir and returns the position that it holds. Entries
-	// are applied meanwhile. Afterwards the machine itself is durable up to that position, too.
+	// are applied meanwhile. Afterwards the machine itself is durable up to that position, too. With a full disk's
+	// ENOSPC, it may return the position that is durable all the same.
 	Checkpoint(dir string) (Position, error)
 	// Verify checks a received checkpoint without installing it.
 	Verify(dir string) error

@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -403,6 +404,26 @@ func TestLogCatchUp(t *testing.T) {
 		if got := n.Status().Stats.SnapshotsReceived.Load(); got != 0 {
 			t.Errorf("the node got %d snapshots", got)
 		}
+	})
+}
+
+// TestLogIsTruncatedOnFullDisk checks that a failed snapshot frees the log up to the durable state, and no further.
+func TestLogIsTruncatedOnFullDisk(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
+		c := newCluster(t, 1, 9, nil)
+		n := c.nodes[c.leader()]
+		flushed := c.propose(1, "flushed")
+		durable, _ := n.machine.State()
+		if err := errors.Join(flushed, c.propose(1, "unflushed")); err != nil {
+			t.Fatal(err)
+		}
+		n.machine.mu.Lock()
+		n.machine.stuckAt = durable
+		n.machine.mu.Unlock()
+		c.eventually("the log begins after the durable state", func() bool {
+			_, err := n.MakeSnapshot()
+			return errors.Is(err, syscall.ENOSPC) && n.Status().FirstIndex == durable.Index+1
+		})
 	})
 }
 

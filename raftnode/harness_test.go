@@ -11,6 +11,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -36,6 +37,8 @@ type listMachine struct {
 	state  listState
 	hashes map[uint64]uint64
 	broken error // returned by Apply from now on
+
+	stuckAt raftnode.Position // if set, the disk is too full to flush anything after it
 }
 
 type listState struct {
@@ -163,6 +166,9 @@ func (m *listMachine) falsify() {
 func (m *listMachine) Checkpoint(dir string) (raftnode.Position, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	if m.stuckAt.Index > 0 {
+		return m.stuckAt, syscall.ENOSPC
+	}
 	err := errors.Join(m.fs.MkdirAll(dir, 0o755), m.save(dir+machineFile), m.save(machineFile))
 	return m.state.Pos, err
 }

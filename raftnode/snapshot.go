@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -137,10 +138,11 @@ func (s *snapshotter) create() (Position, error) {
 	s.making.Store(true)
 	defer s.making.Store(false)
 	start := time.Now()
-	grown, applied := s.logSinceSnapshot.Load(), s.index.applied()
-	id, err := s.store.Create(func(dir string) (snapshot.ID, error) {
-		pos, err := s.machine.Checkpoint(dir)
-		return snapshot.ID(pos), err
+	grown := s.logSinceSnapshot.Load()
+	var durable Position
+	id, err := s.store.Create(func(dir string) (_ snapshot.ID, err error) {
+		durable, err = s.machine.Checkpoint(dir)
+		return snapshot.ID(durable), err
 	})
 	pos := Position(id)
 	took, size := time.Since(start), s.store.Size(id)
@@ -150,7 +152,9 @@ func (s *snapshotter) create() (Position, error) {
 		s.stats.SnapshotsFailed.Add(1)
 		if errors.Is(err, engine.ErrNoRoom) { // the state is durable, but there is no room to copy it
 			s.logSinceSnapshot.Add(-grown)
-			err = errors.Join(err, s.truncate(applied, 0))
+		}
+		if errors.Is(err, syscall.ENOSPC) && durable.Index > 0 { // truncating may make room for the next attempt
+			err = errors.Join(err, s.truncate(durable.Index, 0))
 		}
 		return pos, err
 	}

@@ -401,10 +401,10 @@ func (r *Replica) Checkpoint(dir string) (raftnode.Position, error) {
 	r.swap.Lock()
 	defer r.swap.Unlock()
 	if err := r.CheckFlush(r.Work().Unflushed); err != nil {
-		return raftnode.Position{}, err
+		return raftnode.Position(r.Durable()), err
 	}
 	if err := r.machine.Load().Checkpoint(dir); err != nil {
-		return raftnode.Position{}, fmt.Errorf("checkpoint: %w", err)
+		return raftnode.Position(r.Durable()), fmt.Errorf("checkpoint: %w", err)
 	}
 	pos, _, err := fsm.Inspect(r.dir.FS(), dir)
 	return raftnode.Position(pos), err
