@@ -46,6 +46,7 @@ func (n *Node) backgroundTasks(sweeper *maintenance.Sweeper, scrub *scrubber, sn
 	reclaimer := &disk.Reclaimer{
 		State:        state,
 		Space:        n.space,
+		MinBytes:     min(disk.ReclaimMin, cfg.diskUnit),
 		MakeSnapshot: g.MakeSnapshot,
 		CompactLog:   n.log.Compact,
 		Logger:       cfg.Logger,

@@ -60,7 +60,7 @@ func TestReclaimer(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			s := &c.state
-			r := Reclaimer{State: s, Space: newVolume(1 << 40).Monitor,
+			r := Reclaimer{State: s, Space: newVolume(1 << 40).Monitor, MinBytes: ReclaimMin,
 				SnapshotBytes: func() int64 { return 0 }, Logger: zap.NewNop(),
 				MakeSnapshot: func() (raftnode.Position, error) { return raftnode.Position{}, s.step("snapshot") },
 				CompactLog:   func(context.Context, int64) error { return s.step("log") }}
@@ -116,6 +116,7 @@ func TestRenewSnapshot(t *testing.T) {
 		renewed := false
 		r := Reclaimer{
 			State:         &fakeState{disk: c.state},
+			MinBytes:      ReclaimMin,
 			SnapshotBytes: func() int64 { return c.snapshot },
 			MakeSnapshot: func() (raftnode.Position, error) {
 				renewed = true

@@ -20,8 +20,8 @@ const (
 	retryAfter = 3 * time.Second
 	// RenewInterval is how often to call RenewSnapshot, which reads the size of every file of the snapshot.
 	RenewInterval = 10 * time.Second
-	// ReclaimMin is the minimum number of deleted bytes worth reclaiming. They must also amount to 1/reclaimDivisor of
-	// the remaining data.
+	// ReclaimMin is the minimum number of deleted bytes worth reclaiming on a large volume. They must also amount to
+	// 1/reclaimDivisor of the remaining data.
 	ReclaimMin, reclaimDivisor = 64 << 20, 4
 	// tightDivisor replaces reclaimDivisor while space is tight.
 	tightDivisor = 16
@@ -42,6 +42,7 @@ type Reclaimer struct {
 		Compact(ctx context.Context) error
 	}
 	Space         *Monitor
+	MinBytes      int64        // ReclaimMin, or less if the volume is small
 	SnapshotBytes func() int64 // the size of the latest snapshot
 	MakeSnapshot  func() (raftnode.Position, error)
 	CompactLog    func(ctx context.Context, minBytes int64) error
@@ -68,10 +69,9 @@ func (r *Reclaimer) Run(ctx context.Context) {
 		var err error
 		if r.Space.Tight() {
 			err = r.relieve(ctx, size)
-		} else if worthReclaiming(peak, size) {
+		} else if r.worthReclaiming(peak, size) {
 			err = r.reclaim(ctx, size, peak)
 			peak = size
-			r.dataPeak = size
 		}
 		if err != nil && !errors.Is(err, context.Canceled) && !errors.Is(err, raftnode.ErrClosed) {
 			r.Logger.Warn("failed to reclaim the disk space of deleted data", zap.Error(err))
@@ -125,7 +125,7 @@ func (r *Reclaimer) relieve(ctx context.Context, size int64) error {
 // RenewSnapshot replaces a snapshot that is much larger than the state, and therefore pins obsolete sstables. They may
 // become obsolete long after Run's snapshot, because Pebble keeps deleted rows while a scan can still read them.
 func (r *Reclaimer) RenewSnapshot() {
-	if !worthReclaiming(r.SnapshotBytes(), r.State.DiskBytes()) {
+	if !r.worthReclaiming(r.SnapshotBytes(), r.State.DiskBytes()) {
 		return
 	}
 	_, err := r.MakeSnapshot()
@@ -135,8 +135,8 @@ func (r *Reclaimer) RenewSnapshot() {
 }
 
 // worthReclaiming reports whether a size has fallen far enough to justify a snapshot.
-func worthReclaiming(before, now int64) bool {
-	return before-now >= max(ReclaimMin, now/reclaimDivisor)
+func (r *Reclaimer) worthReclaiming(before, now int64) bool {
+	return before-now >= max(r.MinBytes, now/reclaimDivisor)
 }
 
 // diskBytes returns the size of the state on disk, or that of the latest snapshot, which shares files with the state.
@@ -151,7 +151,7 @@ func (r *Reclaimer) reclaim(ctx context.Context, size, peak int64) error {
 	target := int64((1 + float64(size)/float64(peak)) / 2 * float64(r.diskBytes()))
 	compact := size <= min(peak/2, compactMax)
 	if compact {
-		target = size + (size+ReclaimMin)/reclaimDivisor
+		target = size + (size+r.MinBytes)/reclaimDivisor
 	}
 	if err := r.State.Flush(); err != nil {
 		return err
@@ -169,12 +169,13 @@ func (r *Reclaimer) reclaim(ctx context.Context, size, peak int64) error {
 			}
 			break
 		}
-		if !await.Sleep(ctx, pollInterval) {
+		if !await.Sleep(ctx, pollInterval) || r.Space.Tight() { // then relieve takes over
 			return nil
 		}
 	}
+	r.dataPeak = size
 	if _, err := r.MakeSnapshot(); err != nil {
 		return err
 	}
-	return r.CompactLog(ctx, ReclaimMin) // the entries that wrote the deleted data are now obsolete
+	return r.CompactLog(ctx, r.MinBytes) // the entries that wrote the deleted data are now obsolete
 }

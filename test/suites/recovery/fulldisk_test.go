@@ -399,6 +399,25 @@ func TestFlushWithoutRoom(t *testing.T) {
 	})
 }
 
+// TestDeletedDataLeavesSmallVolume matters to members with less space, which would otherwise get it in a snapshot.
+func TestDeletedDataLeavesSmallVolume(t *testing.T) {
+	const count = smallVolume / 8 / fillerBytes
+	scenario.Simulate(t, func(t *testing.T) {
+		p := startOnSmallVolume(t)
+		for i := range count {
+			p.MustDo("SET", fmt.Sprint(i), filler(i))
+		}
+		p.MustDo("SAVE")
+		time.Sleep(resumeLimit)
+		before := p.Info("raft_free_disk_bytes")
+		p.MustDo(harness.Numbered(count, func(i int) []string { return []string{fmt.Sprint(i)} }, "DEL")...)
+		time.Sleep(resumeLimit)
+		if freed := p.Info("raft_free_disk_bytes") - before; freed < count*fillerBytes*3/4 {
+			t.Errorf("only %d bytes were freed", freed)
+		}
+	})
+}
+
 // TestLowFollowerAcceptsSnapshot covers a node that has missed the deletions which would free its space.
 func TestLowFollowerAcceptsSnapshot(t *testing.T) {
 	scenario.Simulate(t, func(t *testing.T) {
