@@ -111,6 +111,7 @@ func (s *Store) Work() (w engine.Work) {
 	}
 	w.Temporary = m.Compact.InProgressBytes + int64(m.Table.ObsoleteSize)
 	w.Backlogged = m.Levels[0].FillFactor >= 1 && s.pacer.running.Load() > 0 && !s.pacer.isStuck()
+	w.Starved = s.pacer.starved.Load()
 	var baseLevel int64
 	for i := 1; i < len(m.Levels) && baseLevel == 0; i++ {
 		baseLevel = m.Levels[i].TablesSize

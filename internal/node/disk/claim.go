@@ -141,7 +141,7 @@ func (m *Monitor) ClaimRest(bytes int64) bool {
 func (m *Monitor) Throttle(ctx context.Context) (tight bool) {
 	mayApply := func() bool {
 		v := m.verdict.Load()
-		tooLate := m.usable(v)+v.Unapplied < 0
+		tooLate := v.Starved || m.usable(v)+v.Unapplied < 0
 		return tooLate || !m.isThrottled() || m.usable(v) >= v.Compaction+v.Unflushed+2*m.logged.Load()
 	}
 	tight = m.Tight()

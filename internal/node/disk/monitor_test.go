@@ -193,6 +193,11 @@ func TestBackpressureWhileACompactionIsDue(t *testing.T) {
 		expect("an entry without room", reserve, 0, entry, settleTime)
 		expect("the next entry", reserve, step-1, entry, 0)
 		expect("an entry on a full disk", 0, step, entry, 0)
+		starved := func(ctx context.Context) {
+			v.set(reserve, Demand{Work: engine.Work{Compaction: reserve, Starved: true}})
+			entry(ctx)
+		}
+		expect("an entry after a failed compaction", reserve, 0, starved, 0)
 		deletion := func(ctx context.Context) { v.ClaimReserve(ctx, 1, false) }
 		expect("a deletion", reserve, 0, deletion, settleTime)
 		expect("the next deletion", reserve, step-1, deletion, 0)

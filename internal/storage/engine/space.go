@@ -7,7 +7,7 @@ import (
 
 // ErrNoRoom cancels work that can be repeated later, such as a compaction, because disk space is short. Unlike other
 // write errors, it leaves the engine usable. A flush never returns it, so a checkpoint that does has made the state
-// durable, and the log may be truncated.
+// durable.
 var ErrNoRoom = fmt.Errorf("postponed: %w", syscall.ENOSPC)
 
 // Work is the disk space, in bytes, that an engine's background work uses or will need.
@@ -17,4 +17,6 @@ type Work struct {
 	Compaction int64 // the most that a compaction of level 0 may write
 	// Backlogged means that running work has fallen behind the writes, and will free space when it catches up.
 	Backlogged bool
+	// Starved means that a compaction has lacked disk space since level 0 was last compacted.
+	Starved bool
 }
