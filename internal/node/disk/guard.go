@@ -47,7 +47,9 @@ func (fs guardedFS) spaceToKeep(name string, category vfs.DiskWriteCategory) (by
 		return strings.HasSuffix(name, ".sst") && fs.PathDir(dir) == fs.PathJoin(m.dir, parent)
 	}
 	switch {
-	case category == compactionCategory && fs.PathBase(dir) != datadir.LogDir, isTableBelow(datadir.IncomingDir):
+	case isTableBelow(datadir.IncomingDir): // it may be the only way for a full node to learn of deletions
+		return 0, true
+	case category == compactionCategory && fs.PathBase(dir) != datadir.LogDir:
 		return m.reserve / compactionDivisor, true
 	case isTableBelow(datadir.SnapshotDir), isTableBelow(datadir.BackupDir): // a copy, for lack of hard links
 		return m.verdict.Load().threshold + m.reserve, true

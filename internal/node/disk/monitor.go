@@ -55,9 +55,9 @@ const (
 //     nodes have admitted slow down: see ClaimReserve and Throttle.
 //  4. Below a quarter of the reserve, deletions (raftnode.SpaceNone).
 //  5. An eighth above the floor, entries from the leader: see Fits.
-//  6. A sixteenth above the floor, compactions and received snapshots: see Guard. The space that a compaction borrows
-//     does not affect the level, since the compaction yields it to the log if necessary.
-//  7. Below the floor, flushes that can wait: see CheckFlush.
+//  6. A sixteenth above the floor, compactions: see Guard. The space that a compaction borrows does not affect the
+//     level, since the compaction yields it to the log if necessary.
+//  7. Below the floor, received snapshots, and then flushes that can wait: see CheckFlush.
 //
 // Without a reserve, nothing is ever given up.
 type Monitor struct {
@@ -155,7 +155,7 @@ func (m *Monitor) update(d Demand, release func()) {
 	if m.reserve == 0 {
 		return
 	}
-	v.threshold = max(m.reserve, m.reserve/deletionDivisor+d.Compaction)
+	v.threshold = max(m.reserve, m.reserve/claimDivisor+d.Compaction) // above the room that ClaimReserve leaves
 	if m.isTight(v) {
 		release()
 		v.room = m.measure() + d.Temporary - d.pending()

@@ -50,8 +50,8 @@ func TestSpaceLevels(t *testing.T) {
 		{Unapplied: 201}:                                    low,
 		{Work: engine.Work{Unflushed: 801}}:                 none,
 		{Work: engine.Work{Unflushed: 801, Temporary: 601}}: ok,
-		{Work: engine.Work{Compaction: 800}}:                ok,
-		{Work: engine.Work{Compaction: 801}}:                low,
+		{Work: engine.Work{Compaction: 600}}:                ok,
+		{Work: engine.Work{Compaction: 601}}:                low,
 	} {
 		v := newVolume(1000)
 		v.set(1000, demand)
@@ -145,20 +145,21 @@ func TestGuard(t *testing.T) {
 	for _, c := range []struct {
 		name     string
 		category vfs.DiskWriteCategory
-		want     error
+		fits     int
+		want     error // for one more byte
 	}{
-		{"data/state-1/1.sst", compactionCategory, engine.ErrNoRoom},
-		{"data/incoming/state/1.sst", "", engine.ErrNoRoom},
-		{"data/state-1/2.sst", "pebble-memtable-flush", nil},
-		{"data/log/1.sst", compactionCategory, nil},
+		{"data/state-1/1.sst", compactionCategory, reserve * 13 / 16, engine.ErrNoRoom},
+		{"data/incoming/state/1.sst", "", reserve * 14 / 16, engine.ErrNoRoom},
+		{"data/state-1/2.sst", "pebble-memtable-flush", reserve, nil},
+		{"data/log/1.sst", compactionCategory, reserve, nil},
 	} {
 		dirErr := fs.MkdirAll(path.Dir(c.name), 0o700)
 		f, err := fs.Create(c.name, c.category)
 		if err := errors.Join(dirErr, err); err != nil {
 			t.Fatal(err)
 		}
-		_, small := f.Write(make([]byte, reserve/2))
-		if _, large := f.Write(make([]byte, reserve-1)); small != nil || !errors.Is(large, c.want) {
+		_, small := f.Write(make([]byte, c.fits))
+		if _, large := f.Write(make([]byte, c.fits+1)); small != nil || !errors.Is(large, c.want) {
 			t.Errorf("%s: a small write returns %v, and a large one %v", c.name, small, large)
 		}
 	}
@@ -214,6 +215,21 @@ func TestFlushLeavesRoomForTableOverhead(t *testing.T) {
 	for free, fits := range map[int64]bool{rows + rows/50: false, rows + rows/10: true} {
 		if err := newVolume(free).CheckFlush(rows); (err == nil) != fits {
 			t.Errorf("with %d bytes free: %v", free, err)
+		}
+	}
+}
+
+// On a large volume, a compaction may take more than the whole reserve.
+func TestLowNodeHasRoomForRewrites(t *testing.T) {
+	for _, compaction := range []int64{0, reserve / 2, reserve, 10 * reserve} {
+		v, demand := newVolume(20*reserve), Demand{Work: engine.Work{Compaction: compaction}}
+		for v.Level() == raftnode.SpaceOK {
+			v.set(v.reported-1, demand)
+		}
+		ctx, cancel := context.WithCancel(t.Context())
+		cancel()
+		if !v.ClaimReserve(ctx, reserve/64, true) {
+			t.Errorf("a rewrite is rejected beside a compaction of %d bytes", compaction)
 		}
 	}
 }
