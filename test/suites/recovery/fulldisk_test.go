@@ -132,20 +132,17 @@ func TestPendingEntriesLeaveRoomForDeletions(t *testing.T) {
 	scenario.Simulate(t, func(t *testing.T) {
 		p := startOnSmallVolume(t)
 		const entries, groups = 20_000, 100
-		p.MustDo("EVAL", "for i = 1, ARGV[1] do redis.call('XADD', KEYS[1], '*', 'f', 1) end", "1", "q", fmt.Sprint(entries))
+		const fill = "for i = 1, ARGV[1] do redis.call('XADD', KEYS[1], '*', 'f', 1) end"
+		p.MustDo("EVAL", fill, "1", "q", fmt.Sprint(entries))
 		for i := range groups {
 			p.MustDo("XGROUP", "CREATE", "q", fmt.Sprint(i), "0")
 		}
 		fillUp(t, p, "SET")
-		for refusals, reads := 0, 0; refusals < 5; reads++ {
-			if reads == groups*entries/500 {
-				t.Fatal("no read was rejected")
+		for group, rejected := 0, false; !rejected; group++ { // it fails when the groups run out
+			read := func(int) []string {
+				return []string{"XREADGROUP", "GROUP", fmt.Sprint(group), "c", "COUNT", "500", "STREAMS", "q", ">"}
 			}
-			_, err := p.Do("XREADGROUP", "GROUP", fmt.Sprint(reads%groups), "c", "COUNT", "500", "STREAMS", "q", ">")
-			if err != nil {
-				refusals++
-				time.Sleep(time.Second)
-			}
+			rejected = pipelineUntilFull(t, p, entries/500, read) < entries/500
 		}
 		p.MustAnswer("1", "DEL", "q")
 	})
@@ -197,7 +194,10 @@ func TestLowFollowerCatchesUp(t *testing.T) {
 		}
 		low.Machine().Disk().Fill(2500 << 10)
 		low.Launch()
-		low.AwaitReply(filler(writes-1), "GET", "key")
+		low.AwaitCaughtUp()
+		if strings.Contains(low.Output(), "snapshot arriving") {
+			t.Error("the follower has not caught up from the log")
+		}
 	})
 }
 
