@@ -104,7 +104,8 @@ func (s *Store) Metrics() *pebble.Metrics {
 
 // Work returns the disk space that flushes and compactions use or will need.
 func (s *Store) Work() (w engine.Work) {
-	w.Unflushed = s.bufferedDiskBytes() + s.writer.inMemTables.Load()
+	rows := s.bufferedDiskBytes() + s.writer.inMemTables.Load()
+	w.Unflushed = rows + rows/s.flushedTableBytes*engine.TableOverhead
 	m := s.Metrics()
 	if m == nil {
 		return w

@@ -76,6 +76,8 @@ type Store struct {
 	onLongRow  func(bytes int)
 	sizes      sizes.Overrides
 
+	flushedTableBytes int64 // only a few blocks on a small volume
+
 	writerMu await.Mutex
 	entered  sync.WaitGroup // goroutines that use the engine without mu; incremented under mu
 
@@ -105,6 +107,7 @@ func Open(o Options) (_ *Store, err error) {
 	throttle := newThrottle(o, s.failure, s.pacer.isStuck)
 	options := engineOptions(o)
 	s.pacer.baseLevelBytes = options.LBaseMaxBytes
+	s.flushedTableBytes = options.TargetFileSizes[0]
 	options.EventListener = s.engineEvents(throttle, o.Events)
 	options.Experimental.CompactionScheduler = s.pacer
 	options.Experimental.SpanPolicyFunc = s.pacer.spanPolicy

@@ -37,6 +37,7 @@ func (fs guardedFS) Create(name string, category vfs.DiskWriteCategory) (vfs.Fil
 	case err != nil:
 		return nil, postponeIfFull(err)
 	}
+	fs.space.count(&fs.space.written, engine.TableOverhead)
 	return guardedFile{File: f, space: fs.space, keep: keep}, nil
 }
 

@@ -10,6 +10,9 @@ import (
 // durable.
 var ErrNoRoom = fmt.Errorf("postponed: %w", syscall.ENOSPC)
 
+// TableOverhead is what a table takes on disk besides its rows: the metadata, and the unused part of its last block.
+const TableOverhead = 4 << 10
+
 // Work is the disk space, in bytes, that an engine's background work uses or will need.
 type Work struct {
 	Unflushed  int64 // rows that exist only in memory

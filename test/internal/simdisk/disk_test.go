@@ -194,12 +194,13 @@ func TestFill(t *testing.T) {
 func TestCapacity(t *testing.T) {
 	d, m := start(t, 0)
 	must(errors.Join(create(m, "a", "1234").Close(), m.Link("a", "b")))
-	d.SetCapacity(".", 6)
-	expect(t, "usage", value(m.GetDiskUsage(".")), vfs.DiskUsage{AvailBytes: 2, TotalBytes: 6, UsedBytes: 4})
-	_, err := create(m, "c", "5").Write([]byte("67"))
+	d.SetCapacity(".", 2*blockBytes)
+	expect(t, "usage", value(m.GetDiskUsage(".")),
+		vfs.DiskUsage{AvailBytes: blockBytes, TotalBytes: 2 * blockBytes, UsedBytes: blockBytes})
+	_, err := create(m, "c", "5").Write(make([]byte, blockBytes))
 	expect(t, "ENOSPC", errors.Is(err, syscall.ENOSPC), true)
 	must(errors.Join(os.Remove("a"), os.Remove("b")))
 	next := d.Mount()
 	defer next.Release()
-	expect(t, "free after the test has removed files", value(next.GetDiskUsage(".")).AvailBytes, 5)
+	expect(t, "free after the test has removed files", value(next.GetDiskUsage(".")).AvailBytes, blockBytes)
 }

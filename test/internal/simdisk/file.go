@@ -59,7 +59,7 @@ func (f *file) writeAt(p []byte, offset int64) (int, error) {
 	}
 	d := f.mount.disk
 	size := stat(f.real).Size()
-	growth := max(0, offset+int64(len(p))-size)
+	growth := max(0, d.space.allocated(offset+int64(len(p)))-d.space.allocated(size))
 	if growth > d.space.free() {
 		return 0, &os.PathError{Op: "write", Path: f.name, Err: syscall.ENOSPC}
 	}

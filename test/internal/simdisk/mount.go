@@ -132,7 +132,7 @@ func (m *Mount) change(from, path string, op func() error) error {
 		return op()
 	}
 	freed, err := m.disk.journal.change(from, path, op)
-	m.disk.space.used -= freed
+	m.disk.space.used -= m.disk.space.allocated(freed)
 	return err
 }
 

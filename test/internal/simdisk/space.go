@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 )
 
+const blockBytes = 4096
+
 // space counts the bytes of a disk. Growth beyond the free bytes gets ENOSPC.
 type space struct {
 	root     string // the directory whose files count; "" if only the changes of mounts do
@@ -15,6 +17,14 @@ type space struct {
 }
 
 func (s *space) free() int64 { return max(s.capacity-s.used-s.ballast, 0) }
+
+// allocated returns the space that a file takes. A volume allocates whole blocks, which matters for small files.
+func (s *space) allocated(size int64) int64 {
+	if s.root == "" {
+		return size
+	}
+	return (size + blockBytes - 1) / blockBytes * blockBytes
+}
 
 // holds reports whether a path is on the volume. The parents of root are, because root may not exist yet.
 func (s *space) holds(path string) bool {
@@ -31,7 +41,7 @@ func (s *space) recount() {
 	_ = filepath.Walk(s.root, func(_ string, info fs.FileInfo, err error) error {
 		if err == nil && !info.IsDir() && !seen[idOf(info)] {
 			seen[idOf(info)] = true
-			s.used += info.Size()
+			s.used += s.allocated(info.Size())
 		}
 		return nil // what is missing takes no space
 	})
