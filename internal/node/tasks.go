@@ -94,7 +94,7 @@ func (n *Node) backgroundTasks(sweeper *maintenance.Sweeper, scrub *scrubber, sn
 func (n *Node) diskDemand() disk.Demand {
 	applied, _ := n.state.State() // first, so that entries applied meanwhile are not missed
 	d := disk.Demand{
-		Unapplied: n.log.BytesAfter(applied.Index),
+		Unapplied: n.log.BytesAfter(applied.Index) * 3 / 2, // tables are larger than the commands that fill them
 		Work:      n.state.Work(),
 		Peers:     max(len(n.group.Members())-1, 0),
 	}

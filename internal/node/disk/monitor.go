@@ -88,7 +88,7 @@ type Monitor struct {
 // Demand is what a node is going to write.
 type Demand struct {
 	engine.Work
-	Unapplied int64 // bytes of log
+	Unapplied int64 // what the unapplied log will take in the state
 	Peers     int   // other members, which admit writes at the same time
 }
 
