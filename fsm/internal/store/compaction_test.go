@@ -86,6 +86,28 @@ func TestPostponedCompactions(t *testing.T) {
 	}
 }
 
+func TestBaseLevelSize(t *testing.T) {
+	const limit = 100
+	for sizes, want := range map[[7]int64]int64{
+		{0: 500}:               0,
+		{6: 90}:                90,
+		{6: 110}:               limit,
+		{0: 30, 6: 90}:         0,
+		{6: 5000}:              0,
+		{5: 40, 6: 500}:        40,
+		{5: 400, 6: 5000}:      0,
+		{4: 20, 5: 40, 6: 500}: 20,
+	} {
+		var m pebble.Metrics
+		for level, size := range sizes {
+			m.Levels[level].TablesSize = size
+		}
+		if got := baseLevelSize(&m, limit); got != want {
+			t.Errorf("levels of %v bytes: %d, want %d", sizes, got, want)
+		}
+	}
+}
+
 // TestAbandonedCompaction gives up on a manual compaction that Pebble has picked, but that the pacer has not started.
 func TestAbandonedCompaction(t *testing.T) {
 	for _, next := range []func(*fixture){func(f *fixture) { f.s.Tick(0) }, (*fixture).reopen} {

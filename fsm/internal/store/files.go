@@ -113,13 +113,25 @@ func (s *Store) Work() (w engine.Work) {
 	w.Temporary = m.Compact.InProgressBytes + int64(m.Table.ObsoleteSize)
 	w.Backlogged = m.Levels[0].FillFactor >= 1 && s.pacer.running.Load() > 0 && !s.pacer.isStuck()
 	w.Starved = s.pacer.starved.Load()
-	var baseLevel int64
-	for i := 1; i < len(m.Levels) && baseLevel == 0; i++ {
-		baseLevel = m.Levels[i].TablesSize
-	}
-	// A much larger level is about to shrink, or has an empty level above it.
-	w.Compaction = m.Levels[0].TablesSize + min(baseLevel, s.pacer.baseLevelBytes)
+	w.Compaction = m.Levels[0].TablesSize + baseLevelSize(m, s.pacer.baseLevelBytes)
 	return w
+}
+
+// baseLevelSize returns the size of the level into which level 0 is compacted, or limit if it is about to shrink to
+// that. Pebble does not report this level. It is the lowest one whose target size is within the limit, unless a higher
+// one has tables. After a compaction of the whole state, it is usually empty.
+func baseLevelSize(m *pebble.Metrics, limit int64) int64 {
+	const levelMultiplier = 10
+	base, total := len(m.Levels)-1, m.Total().TablesSize
+	for target := total - total/levelMultiplier; base > 1 && target > limit; target /= levelMultiplier {
+		base--
+	}
+	for level := 1; level <= base; level++ {
+		if size := m.Levels[level].TablesSize; size > 0 {
+			return min(size, limit)
+		}
+	}
+	return 0
 }
 
 // Checkpoint copies the state to dir, which must not exist.
