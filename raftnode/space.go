@@ -203,7 +203,7 @@ func (s *spaceMonitor) decideLevel(own Space) Space {
 
 // canStore reports whether a peer's message may go to raft. Entries that this node cannot store are dropped, as
 // if the network had lost them. The leader's retries grow with the backlog and may never fit as a whole, so canStore
-// truncates the message to a prefix that does.
+// truncates the message to a prefix that does, unless the node is at SpaceNone.
 func (s *spaceMonitor) canStore(m *pb.Message) bool {
 	if m.GetType() != pb.MsgApp || len(m.GetEntries()) == 0 {
 		return true

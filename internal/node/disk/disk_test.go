@@ -74,6 +74,19 @@ func TestReclaimer(t *testing.T) {
 	}
 }
 
+func TestReclaimStopsPollingWhenSpaceIsTight(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, start := &fakeState{data: 2 * compactMax, disk: 8 * compactMax}, time.Now()
+		r := Reclaimer{State: s, Space: newVolume(reserve).Monitor, MinBytes: ReclaimMin,
+			SnapshotBytes: func() int64 { return 0 },
+			MakeSnapshot:  func() (raftnode.Position, error) { return raftnode.Position{}, nil },
+			CompactLog:    func(context.Context, int64) error { return nil }}
+		if err := r.reclaim(t.Context(), s.data, s.disk); err != nil || s.disk != s.data || time.Since(start) > 0 {
+			t.Errorf("%v after %v: %v", s.steps, time.Since(start), err)
+		}
+	})
+}
+
 func TestReclaimerWhileShort(t *testing.T) {
 	const size = 100 * reserve
 	s, v := &fakeState{data: size, disk: size}, newVolume(reserve/2)

@@ -28,7 +28,7 @@ const (
 	// Pebble gets up to pollsMax intervals of pollInterval to delete its files.
 	pollInterval, pollsMax = 100 * time.Millisecond, 100
 	// After compactAfterPolls intervals the whole state is compacted, provided that its size exceeds neither the
-	// deleted bytes nor compactMax.
+	// deleted bytes nor compactMax. If space becomes tight, it is compacted at once.
 	compactAfterPolls, compactMax = 10, 512 << 20
 )
 
@@ -72,6 +72,7 @@ func (r *Reclaimer) Run(ctx context.Context) {
 		} else if r.worthReclaiming(peak, size) {
 			err = r.reclaim(ctx, size, peak)
 			peak = size
+			r.dataPeak = size
 		}
 		if err != nil && !errors.Is(err, context.Canceled) && !errors.Is(err, raftnode.ErrClosed) {
 			r.Logger.Warn("failed to reclaim the disk space of deleted data", zap.Error(err))
@@ -163,17 +164,16 @@ func (r *Reclaimer) reclaim(ctx context.Context, size, peak int64) error {
 			break
 		}
 		before = now
-		if poll == compactAfterPolls && compact {
+		if poll == compactAfterPolls && compact || r.Space.Tight() {
 			if err := r.State.Compact(ctx); err != nil {
 				return err
 			}
 			break
 		}
-		if !await.Sleep(ctx, pollInterval) || r.Space.Tight() { // then relieve takes over
+		if !await.Sleep(ctx, pollInterval) {
 			return nil
 		}
 	}
-	r.dataPeak = size
 	if _, err := r.MakeSnapshot(); err != nil {
 		return err
 	}
