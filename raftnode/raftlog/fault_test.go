@@ -6,6 +6,7 @@ import (
 	"runtime"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -123,3 +124,45 @@ func logFault(t *testing.T, suffix string, kind errorfs.OpKind) {
 }
 
 var always = errorfs.InjectorFunc(func(errorfs.Op) error { return errors.New("on") })
+
+// TestTruncationLetsReadersPass truncates while Pebble syncs a batch that is too large for the memtable.
+func TestTruncationLetsReadersPass(t *testing.T) {
+	var hangs atomic.Bool
+	hanging, repaired := make(chan struct{}), make(chan struct{})
+	fs := errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
+		if op.Kind == errorfs.OpFileSyncData && strings.HasSuffix(op.Path, ".log") && hangs.Swap(false) {
+			close(hanging)
+			<-repaired
+		}
+		return nil
+	}))
+	log, err := raftlog.Open(raftlog.Options{FS: fs, Dir: "log", MemTableBytes: 64 << 10, Logger: silent{}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer log.Close()
+	if err := errors.Join(log.Bootstrap(), log.Append(nil, []*pb.Entry{entryAt(2, 1)}, true)); err != nil {
+		t.Fatal(err)
+	}
+	large := entryAt(3, 1)
+	large.Data = make([]byte, 1<<20)
+	hangs.Store(true)
+	done := make(chan error, 3)
+	go func() { done <- log.Append(nil, []*pb.Entry{large}, true) }()
+	<-hanging
+	go func() { done <- log.Truncate(2) }()
+	time.Sleep(10 * time.Millisecond) // lets the truncation begin; a correct one passes at any speed
+	go func() {
+		_, err := log.FirstIndex()
+		done <- err
+	}()
+	repair := time.AfterFunc(timeout, func() { close(repaired) })
+	err = <-done
+	if !repair.Stop() {
+		t.Fatal("a reader has waited for the disk")
+	}
+	close(repaired)
+	if err := errors.Join(err, <-done, <-done); err != nil {
+		t.Error(err)
+	}
+}

@@ -290,23 +290,34 @@ func (l *Log) Release(index uint64) {
 // the data of the entries still exist. The truncation is therefore synced only before files with such data are
 // released.
 func (l *Log) Truncate(index uint64) error {
-	if err := l.removeFront(index); err != nil {
+	freed, err := l.commitTruncation(index)
+	if err != nil || freed == 0 {
 		return err
 	}
-	freed := l.kept.frees(index)
-	if freed == 0 {
-		return nil
-	}
-	b := l.store.db.NewBatch()
-	defer b.Close()
-	err := errors.Join(b.LogData(nil, nil), l.store.commit(b)) // Pebble does not sync for an empty batch
-	if err == nil {
-		err = l.kept.release(index, min(max(freed, spareWALs), spareWALsMax))
-	}
-	if err != nil {
+	if err := l.kept.release(index, min(max(freed, spareWALs), spareWALsMax)); err != nil {
 		return fmt.Errorf("truncate log: %w", err)
 	}
 	return nil
+}
+
+// commitTruncation removes the entries, and returns how many files may be released. It first waits for a running
+// append. Pebble blocks other writers while it syncs a large batch, and waiting for that under mu would block readers.
+func (l *Log) commitTruncation(index uint64) (freed int, err error) {
+	l.ackMu.Lock()
+	defer l.ackMu.Unlock()
+	if err := l.removeFront(index); err != nil {
+		return 0, err
+	}
+	if freed = l.kept.frees(index); freed == 0 {
+		return 0, nil
+	}
+	b := l.store.db.NewBatch()
+	defer b.Close()
+	// Pebble does not sync for an empty batch.
+	if err := errors.Join(b.LogData(nil, nil), l.store.commit(b)); err != nil {
+		return 0, fmt.Errorf("truncate log: %w", err)
+	}
+	return freed, nil
 }
 
 func (l *Log) removeFront(index uint64) error {
