@@ -81,11 +81,6 @@ func (s sizer) unitBytes() int {
 // resize chooses the internal sizes for the next run of a node.
 func (c *cluster) resize(n *node) {
 	chosen := c.sizer.next()
-	if c.plan.everysec {
-		// A rotation of the WAL waits for a deferred sync while it holds a sync.Mutex of Pebble. A truncation that
-		// blocks on that mutex would stop the fake clock.
-		chosen.LogMemTable = 0
-	}
 	n.drafts = chosen.Draft != 0
 	c.logf("  sizes %+v", chosen)
 	scenario.Resize(n.Process, chosen)

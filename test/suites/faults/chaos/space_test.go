@@ -13,7 +13,7 @@ const smallVolume = 32 << 20
 
 // capacity returns the size of each node's volume.
 func (c *cluster) capacity() int64 {
-	if c.seed%5 == 2 && !c.plan.everysec { // small log files would stop the fake clock: see resize
+	if c.seed%5 == 2 {
 		return smallVolume
 	}
 	return 16 << 30
