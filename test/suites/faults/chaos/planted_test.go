@@ -162,7 +162,7 @@ var plantedBugs = []struct {
 	{
 		mutant: mutant.New("partial-refusal", "a failed attempt keeps the replies of earlier ones",
 			mutant.Replace("internal/node/request/outcome.go", "if len(req.Replies) == 0", "OLD || MUTANT")),
-		symptom: `applied, but refused`,
+		symptom: `applied, but refused|probe: wrong count`, // the latter if the node repeats the whole request
 	},
 	{
 		mutant: mutant.New("early-broadcast", "a BCAST invalidation follows the reply that it invalidates",
