@@ -308,7 +308,8 @@ func (l *Log) commitTruncation(index uint64) (freed int, err error) {
 	if err := l.removeFront(index); err != nil {
 		return 0, err
 	}
-	if freed = l.kept.frees(index); freed == 0 {
+	freed = l.kept.frees(index)
+	if freed == 0 {
 		return 0, nil
 	}
 	b := l.store.db.NewBatch()
