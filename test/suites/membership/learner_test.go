@@ -166,7 +166,8 @@ func TestReadOnlyLearnerRelaysNobody(t *testing.T) {
 		voter := harness.NewMember(t, 1)
 		voter.Start()
 		voter.MustDo("SET", "k", "v")
-		// The learner has no disk space for a snapshot, so it stays behind.
+		// The learner has no disk space and accepts only a small snapshot, so it stays behind.
+		voter.MustDo("SET", "large", harness.Incompressible(1, 20<<20))
 		for _, readOnly := range []string{"no", "yes"} {
 			learner := harness.NewMember(t, 2, voter.Addr)
 			learner.Args = append(learner.Args, "--learner", "--replica-read-only", readOnly,
