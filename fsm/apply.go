@@ -11,7 +11,6 @@ import (
 	"redoubt/fsm/internal/keyspace"
 	"redoubt/fsm/internal/payload"
 	"redoubt/fsm/internal/store"
-	"redoubt/internal/redis/resp"
 	"redoubt/internal/system/failpoint"
 	"redoubt/internal/system/fault"
 )
@@ -276,140 +275,9 @@ func (a *applier) entryIsFull() bool {
 	return a.tx.entry.isFullWith(0, 0) && !a.tx.isUnbounded()
 }
 
-// runRequest runs a request on the node that has proposed it. If together is set, the request is one unit.
-func (a *applier) runRequest(req *Request, together bool) error {
-	tx := a.tx
-	req.Replies = req.Replies[:0]
-	req.Refusal = resp.Reply{}
-	req.Held = false
-	req.Postponed = a.entryIsFull()
-	if req.Postponed {
-		return nil
-	}
-	tx.setRequest(req)
-	tx.request.allowance = req.Internal.Allowance
-	tx.changes.SetClient(req.Client)
-	tx.replies.ofReads, tx.cost.ofReads = 0, 0
-	defer func() {
-		req.Denied = tx.result.denied
-		req.NeedsLog = tx.result.needsLog
-		tx.setRequest(nil)
-		tx.changes.SetClient(0)
-	}()
-	req.Outdated = !tx.usersAreCurrent(req.Users)
-	if req.Outdated {
-		return nil
-	}
-	req.Stale = tx.anyChanged(req.Watched)
-	if req.Stale || tx.failed() {
-		return nil
-	}
-	if together {
-		a.executor().beginUnit(true)
-		defer func() {
-			if req.Refusal.IsError() {
-				req.Discard()
-			}
-			if tx.mustWait() {
-				req.Postponed = true
-				req.Refusal = resp.Reply{}
-				tx.explainWait(req)
-			}
-		}()
-		defer a.executor().endUnit(&req.Refusal)
-		a.executor().checkUnitSlot(req.Slot, req.HasSlot)
-	}
-	last := lastWrite(req.Calls)
-	for i, preloaded := 0, 0; i < len(req.Calls) && !tx.failed(); i++ {
-		if i == preloaded {
-			preloaded += a.preloader.preload(tx, req.Calls[i:])
-		}
-		c := &req.Calls[i]
-		if !c.Read && !together && a.entryIsFull() {
-			req.postponeRest(tx.ks.Users)
-			if req.Internal.Allowance > 0 { // the rest gets only what is left, but 0 would mean no limit
-				req.Internal.Allowance = max(req.Internal.Allowance-tx.result.written, 1)
-			}
-			return nil
-		}
-		tx.request.call = i
-		if err := a.begin(c); err != nil {
-			return err
-		}
-		limited := tx.limitTrailingRead(req, last)
-		var reply resp.Reply
-		a.executor().execute(c.Args, &reply)
-		if limited && reply.Cause == resp.CauseCost {
-			req.postponeRest(tx.ks.Users)
-			return nil
-		}
-		if !c.Read && tx.mustWait() && !tx.failed() {
-			req.postponeRest(tx.ks.Users)
-			tx.explainWait(req)
-			return nil
-		}
-		req.Replies = append(req.Replies, reply)
-	}
-	return nil
-}
-
-// runPayload runs the writes of a request that another node answers.
-func (a *applier) runPayload(data []byte) error {
-	tx, d := a.tx, &a.decoder
-	if err := d.Reset(data); err != nil {
-		return err
-	}
-	users, caller, clustered := d.Header()
-	if a.entryIsFull() || !tx.usersAreCurrent(users) {
-		return nil
-	}
-	tx.result = requestResult{}
-	tx.request = requestInput{
-		caller:    caller,
-		checked:   users,
-		clustered: clustered,
-		census:    d.Census(),
-		allowance: d.Allowance(),
-	}
-	for d.HasWatched() {
-		w, err := d.NextWatched()
-		if err != nil || tx.hasChanged(w) || tx.failed() {
-			return err
-		}
-	}
-	if payload.IsUnit(data, tx.Version()) {
-		refusal := resp.Reply{}
-		a.executor().beginUnit(true)
-		defer a.executor().endUnit(&refusal)
-		a.executor().checkUnitSlot(d.Slot())
-	}
-	for {
-		calls, err := d.NextBatch()
-		if err != nil || len(calls) == 0 {
-			return err
-		}
-		preloaded := 0
-		for i := range calls {
-			if i == preloaded {
-				preloaded += a.preloader.preload(tx, calls[i:])
-			}
-			if !tx.InTransaction() && a.entryIsFull() {
-				return nil
-			}
-			if err := a.begin(&calls[i]); err != nil {
-				return err
-			}
-			var reply resp.Reply
-			a.executor().execute(calls[i].Args, &reply)
-			reply.Drop()
-			if tx.failed() || tx.mustWait() {
-				return nil
-			}
-		}
-	}
-}
-
-func (a *applier) begin(c *Call) error {
+// begin prepares for a call. index is its position in a local request.
+func (a *applier) begin(c *Call, index int) error {
+	a.tx.request.call = index
 	a.tx.env.readAhead.calls++
 	return a.executor().begin(c, loggedMode(c))
 }

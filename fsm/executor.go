@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"fmt"
+	"slices"
 
 	"redoubt/internal/cluster/gate"
 	"redoubt/internal/redis/resp"
@@ -23,6 +24,7 @@ func (x executor) begin(c *Call, m mode) error {
 	}
 	x.enter(m)
 	tx.db = c.DB
+	tx.request.marked = c.Internal.Unit.InTransaction()
 	tx.random = randomSource{}
 	if m.writes() {
 		tx.entry.writes++
@@ -97,16 +99,19 @@ func (x executor) beginUnit(together bool) {
 	u.failure = resp.Reply{}
 }
 
-// checkUnitSlot is Txn.CheckSlot for a transaction that is about to begin: see Request.Slot.
-func (x executor) checkUnitSlot(slot uint16, ok bool) {
+// transact runs calls as one unit, which is bound to a slot if hasSlot is set: see Request.Slot. If the unit is rolled
+// back, refusal is set to the reason.
+func (x executor) transact(slot uint16, hasSlot bool, refusal *resp.Reply, calls func()) {
 	tx := x.tx
-	if !ok || tx.Ownership() == nil {
-		return
+	x.beginUnit(true)
+	defer x.endUnit(refusal)
+	if hasSlot && tx.Ownership() != nil {
+		x.enter(modeApply)
+		tx.db = 0
+		tx.replies.inScript = false
+		tx.CheckSlot(slot, true)
 	}
-	x.enter(modeApply)
-	tx.db = 0
-	tx.replies.inScript = false
-	tx.CheckSlot(slot, true)
+	calls()
 }
 
 // endUnit is deferred after beginUnit. It recovers from a panic, and undoes a unit that has failed.
@@ -167,7 +172,8 @@ func (x executor) runReads(req *Request) error {
 		x.writes = !c.Read && !c.Script
 		req.Replies = append(req.Replies, x.readThrottled(c))
 	}
-	if req.Atomic && req.Tentative != TryNothing && tx.request.quota.lacked != 0 {
+	inTransaction := func(c Call) bool { return req.Atomic || c.Internal.Unit.InTransaction() }
+	if req.Tentative != TryNothing && tx.request.quota.lacked != 0 && slices.ContainsFunc(req.Calls, inTransaction) {
 		tx.NeedLog() // the writes of a transaction cannot be left unanswered
 	}
 	return nil

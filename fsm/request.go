@@ -63,6 +63,8 @@ type Request struct {
 		// Allowance limits the bytes of rows that the calls change, unless it is 0. It goes into the log. The unit that
 		// exceeds it is rolled back and postponed, and Needed is set to that unit's bytes.
 		Allowance, Needed int64
+		// Failed is the number of trailing calls that were not executed, and have the error of a failed attempt.
+		Failed int
 	}
 
 	// Hooks of this node. Each may be nil, and none may block.
@@ -150,12 +152,14 @@ type Entry struct {
 }
 
 // Discard drops replies that nobody will receive.
-func (r *Request) Discard() {
-	for i := range r.Replies {
+func (r *Request) Discard() { r.discardFrom(0) }
+
+func (r *Request) discardFrom(first int) {
+	for i := first; i < len(r.Replies); i++ {
 		r.Replies[i].Drop()
 	}
-	clear(r.Replies)
-	r.Replies = r.Replies[:0]
+	clear(r.Replies[first:])
+	r.Replies = r.Replies[:first]
 }
 
 // rebind replaces the borrowed arguments of a local request's writes by their copies in the payload. Writes thus see
@@ -280,6 +284,7 @@ type requestInput struct {
 	call      int // index of the current call
 
 	atomic        bool
+	marked        bool // the current call has the mark of a transaction
 	clock         func() int64
 	timer         func(nanos int64) (expired <-chan struct{}, stop func())
 	searchTimeout int64

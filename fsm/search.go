@@ -168,7 +168,7 @@ type searchReading struct {
 }
 
 func (s *searchReading) Protocol() int            { return s.tx.Internal().Protocol() }
-func (s *searchReading) InTransaction() bool      { return s.tx.request.atomic }
+func (s *searchReading) InTransaction() bool      { return s.tx.request.atomic || s.tx.request.marked }
 func (s *searchReading) HasRoom(bytes int64) bool { return s.tx.HasRoom(bytes) }
 
 func (s *searchReading) Rand() uint64 {

@@ -139,7 +139,7 @@ func (t *dryRun) isCostly(c Call) bool {
 // nodes know nothing of trailing reads, so they can still be postponed.
 func (tx *Txn) limitTrailingRead(req *Request, lastWrite int) bool {
 	i := tx.request.call
-	if i <= lastWrite || !req.Calls[i].Slow || req.Atomic || tx.unit.together {
+	if i <= lastWrite || !req.Calls[i].Slow || req.Atomic || tx.request.marked || tx.unit.together {
 		return false
 	}
 	tx.cost.setLimit(max(1, 2*dryRunCostMax-tx.cost.ofReads))

@@ -32,7 +32,7 @@ type Txn struct {
 	entry   entryState
 	request requestInput
 	result  requestResult
-	unit    unit
+	unit    unitState
 
 	// The current call.
 	mode     mode

@@ -70,8 +70,8 @@ type Work struct {
 	ChangedBytes int64 // of the rows and pages that its units have changed, even if they were undone
 }
 
-// unit is the state of the unit that is being executed.
-type unit struct {
+// unitState is the state of the unit that is being executed.
+type unitState struct {
 	together bool       // the unit is a transaction
 	bytesMax int64      // of the rows that the unit may change; 0: no limit
 	failure  resp.Reply // the error with which the unit will be undone
@@ -105,13 +105,13 @@ func errUnitBytes(limit int64) resp.Reply {
 // writes remain, even if the caller recovers.
 func (tx *Txn) CutOff(reply resp.Reply) { tx.unit.abort(reply) }
 
-func (u *unit) abort(reply resp.Reply) {
+func (u *unitState) abort(reply resp.Reply) {
 	u.failure = reply
 	panic(cutOff{})
 }
 
 // checkBytes aborts the unit if bytes exceeds its size limit.
-func (u *unit) checkBytes(bytes int64) {
+func (u *unitState) checkBytes(bytes int64) {
 	if u.bytesMax > 0 && bytes > u.bytesMax {
 		u.abort(errUnitBytes(u.bytesMax))
 	}

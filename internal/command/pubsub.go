@@ -80,13 +80,13 @@ var pubSubCommands = []Spec{
 		},
 	},
 	{
-		Name:     "NODE|PUBLISH",
+		Name:     publishName,
 		Arity:    4,
 		Flags:    Write | Internal | WhileFollowing,
 		Version:  gate.AcknowledgedMessages,
 		Category: CategoryServer,
 		Since:    "0.9.0",
-		Summary:  "Publishes a message of a transaction.",
+		Summary:  "Publishes a message through the log.",
 		Run:      cmdNodePublish,
 	},
 	{
@@ -106,13 +106,15 @@ func ServesCall(channel []byte) fsm.Call {
 	return fsm.Call{Read: true, Args: [][]byte{[]byte("NODE|SERVES"), channel}}
 }
 
+const publishName = "NODE|PUBLISH"
+
 // PublishCall returns the call that publishes a message through the log. Its reply is OK.
 func PublishCall(m fsm.Message) fsm.Call {
 	kind := "CHANNEL"
 	if m.Shard {
 		kind = "SHARD"
 	}
-	return fsm.Call{Args: [][]byte{[]byte("NODE|PUBLISH"), []byte(kind), m.Channel, m.Text}}
+	return fsm.Call{Args: [][]byte{[]byte(publishName), []byte(kind), m.Channel, m.Text}}
 }
 
 func cmdNodePublish(tx *fsm.Txn, args [][]byte) resp.Reply {

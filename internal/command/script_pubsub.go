@@ -16,8 +16,8 @@ const (
 	// missedBytesMax bounds the total size of unanswered questions. A script that reaches it is aborted, since it may
 	// be looping until a count drops to 0. Each question counts as questionBytes plus its name.
 	missedBytesMax, questionBytes = 4 << 20, 32
-	// pipelineMissesMax is how many misses a pipeline remembers. The calls that had the earlier ones have been
-	// answered.
+	// pipelineMissesMax is how many misses a pipeline remembers per call of its first unit. The calls that had the
+	// earlier ones have been answered.
 	pipelineMissesMax = 8
 	// countCost is the cost of looking up a count. Pattern matching costs the pattern length times the channel length,
 	// divided by matchedBytesPerUnit.
@@ -58,7 +58,8 @@ func (s *Scripts) TakeCensus(req *fsm.Request) (encoded []byte, release func()) 
 		return nil, func() {}
 	}
 	if !req.Atomic {
-		req.Uncounted = req.Uncounted[max(0, len(req.Uncounted)-pipelineMissesMax):]
+		kept := pipelineMissesMax * len(FirstUnit(req.Calls))
+		req.Uncounted = req.Uncounted[max(0, len(req.Uncounted)-kept):]
 	}
 	var missed census.Misses
 	for _, m := range slices.Backward(req.Uncounted) {

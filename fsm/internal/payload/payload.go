@@ -11,6 +11,9 @@
 //	in formatChecked: the user table version plus one (0 if unchecked), and the caller
 //	in formatChecked and formatWatched: the watched key count, then each key's database, space, version and name
 //	the calls, until the end of the payload: database, argument count and arguments
+//
+// From cluster version 6 on, a call's database is increased by keyspace.Databases times its unit.Mark. Reads are not
+// logged, so the first write of a transaction carries the mark that begins it.
 package payload
 
 import (
@@ -23,6 +26,8 @@ import (
 	"redoubt/fsm/internal/keyspace"
 	"redoubt/fsm/internal/layout"
 	"redoubt/internal/cluster/gate"
+	"redoubt/internal/redis/slots"
+	"redoubt/internal/redis/unit"
 	"redoubt/internal/system/fault"
 )
 
@@ -68,7 +73,7 @@ func appendRequest(dst []byte, req *Content, long *[]longArg) []byte {
 	case len(req.Watched) > 0:
 		dst = append(dst, formatWatched)
 	default:
-		return appendWrites(append(dst, formatCalls), req.Calls, long)
+		return appendWrites(append(dst, formatCalls), req, long)
 	}
 	dst = binary.AppendUvarint(dst, uint64(len(req.Watched)))
 	for i := range req.Watched {
@@ -78,7 +83,7 @@ func appendRequest(dst []byte, req *Content, long *[]longArg) []byte {
 		dst = binary.AppendUvarint(dst, w.Version)
 		dst = AppendText(dst, w.Key)
 	}
-	return appendWrites(dst, req.Calls, long)
+	return appendWrites(dst, req, long)
 }
 
 // LongArgMin is the length of the shortest argument that Split does not copy.
@@ -118,15 +123,21 @@ func Split(dst []byte, req *Content, together bool) (payload []byte, rest [][]by
 }
 
 // appendWrites appends the write calls. If long is not nil, long arguments are collected there instead of copied.
-func appendWrites(dst []byte, calls []Call, long *[]longArg) []byte {
+func appendWrites(dst []byte, req *Content, long *[]longArg) []byte {
+	calls := req.Calls
 	// Preallocate, since growing incrementally would create four times as much garbage.
 	dst = slices.Grow(dst, writesSize(calls, long != nil))
+	var position unit.Mark // of the next write
 	for i := range calls {
 		c := &calls[i]
+		if c.Internal.Unit != unit.Continues && !req.Atomic {
+			position = c.Internal.Unit
+		}
 		if c.Read {
 			continue
 		}
-		dst = binary.AppendUvarint(dst, uint64(c.DB))
+		dst = binary.AppendUvarint(dst, uint64(c.DB)+uint64(position)*keyspace.Databases)
+		position = min(position, unit.Continues)
 		dst = binary.AppendUvarint(dst, uint64(len(c.Args)))
 		for _, arg := range c.Args {
 			dst = binary.AppendUvarint(dst, uint64(len(arg)))
@@ -315,16 +326,11 @@ func (d *Decoder) NextBatch() ([]Call, error) {
 	}
 	d.args, d.calls = d.args[:0], d.calls[:0]
 	for len(d.calls) < BatchCalls {
-		db, args, err := d.decodeCall()
-		if err != nil {
-			return nil, err
+		more := d.calls[:len(d.calls)+1]
+		if ok, err := d.decodeCall(&more[len(d.calls)]); !ok {
+			return d.calls, err
 		}
-		if args == nil {
-			break
-		}
-		d.calls = d.calls[:len(d.calls)+1]
-		c := &d.calls[len(d.calls)-1]
-		c.DB, c.Args = db, args
+		d.calls = more
 	}
 	return d.calls, nil
 }
@@ -332,46 +338,49 @@ func (d *Decoder) NextBatch() ([]Call, error) {
 // Next returns the next call, or ok = false at the end. Args is valid until Next is called again.
 func (d *Decoder) Next() (c Call, ok bool, err error) {
 	d.args = d.args[:0]
-	c.DB, c.Args, err = d.decodeCall()
-	return c, c.Args != nil, err
+	ok, err = d.decodeCall(&c)
+	return c, ok, err
 }
 
-// decodeCall appends the arguments of the next call to d.args, and returns them. It returns none at the end.
-func (d *Decoder) decodeCall() (db int, args [][]byte, err error) {
+// decodeCall reads the next call into c, and appends its arguments to d.args. It returns false at the end.
+func (d *Decoder) decodeCall(c *Call) (ok bool, err error) {
 	for d.HasWatched() { // skip the keys that the caller has not read
 		if _, err := d.NextWatched(); err != nil {
-			return 0, nil, err
+			return false, err
 		}
 	}
 	if len(d.rest) == 0 {
-		return 0, nil, nil
+		return false, nil
 	}
-	number, err := d.Number(keyspace.Databases - 1)
+	number, err := d.Number(uint64(unit.BeginsIn(slots.Home)+1)*keyspace.Databases - 1)
 	if err != nil {
-		return 0, nil, err
+		return false, err
 	}
 	count, err := d.Number(uint64(len(d.rest))) // an argument takes at least one byte
 	if err != nil {
-		return 0, nil, err
+		return false, err
 	}
 	if count == 0 {
-		return 0, nil, fmt.Errorf("%w: a call without a name", errPayload)
+		return false, fmt.Errorf("%w: a call without a name", errPayload)
 	}
 	first, rest := len(d.args), d.rest
 	// Preallocate, since growing incrementally would create four times as much garbage.
-	args = slices.Grow(d.args, int(min(count, argsAtOnceMax)))
+	args := slices.Grow(d.args, int(min(count, argsAtOnceMax)))
 	d.argsUsed = max(d.argsUsed, first+int(count))
 	for range count {
 		size, n := binary.Uvarint(rest)
 		if n <= 0 || size > uint64(len(rest)-n) {
-			return 0, nil, fmt.Errorf("%w: cut short", errPayload)
+			return false, fmt.Errorf("%w: cut short", errPayload)
 		}
 		end := n + int(size)
 		args = append(args, rest[n:end:end])
 		rest = rest[end:]
 	}
 	d.args, d.rest = args, rest
-	return int(number), slices.Clip(args[first:]), nil
+	c.DB = int(number % keyspace.Databases)
+	c.Internal.Unit = unit.Mark(number / keyspace.Databases)
+	c.Args = slices.Clip(args[first:])
+	return true, nil
 }
 
 // Number reads a varint that is not greater than limit.
@@ -432,6 +441,11 @@ type Call struct {
 	Makes bool // builds a value from other keys, so that Machine.Draft can execute it; Apply ignores this
 	Slow  bool // a read or a script whose cost may grow with the data: see Machine.FirstCostly
 	Aside bool // a read that no client has asked for: its lookups are neither hits nor misses
+
+	// Internal is for Redoubt's own server, and may change in any release.
+	Internal struct {
+		Unit unit.Mark // ignored in an Atomic request
+	}
 }
 
 // Watched records a key's state at the time of WATCH. Every write changes Version, even if the value stays the same,
@@ -481,9 +495,9 @@ type Content struct {
 	Allowance int64
 }
 
-// Append appends the payload of a request. If unit is set, the calls are executed as a whole or not at all.
-func Append(dst []byte, req *Content, unit bool) []byte {
-	if unit || req.HasSlot {
+// Append appends the payload of a request. If together is set, the calls are executed as a whole or not at all.
+func Append(dst []byte, req *Content, together bool) []byte {
+	if together || req.HasSlot {
 		dst = append(dst, prefixUnit)
 	}
 	return appendRequest(dst, req, nil)

@@ -272,4 +272,7 @@ const (
 
 	// PausedBuilds lets a sweep leave search indexes unbuilt while disk space is low.
 	PausedBuilds = Next
+
+	// Units lets a request contain several transactions and single calls, and logs the messages that follow its writes.
+	Units = Next
 )

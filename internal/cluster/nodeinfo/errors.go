@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"redoubt/internal/redis/resp"
+	"redoubt/internal/redis/unit"
 )
 
 // Errors of an engine that can't answer a request. ErrorReply has the texts for clients.
@@ -78,4 +79,12 @@ func ErrorReply(err error) resp.Reply {
 			"Use another node. INFO raft has the reason: keep the data directory until you know it")
 	}
 	return resp.NewFailure(resp.CauseInternal, "ERR "+strings.Trim(fmt.Sprint(err), "\r\n"))
+}
+
+// UnitReply is ErrorReply for a call that may be part of a transaction.
+func UnitReply(mark unit.Mark, err error) resp.Reply {
+	if refusal, refused := errors.AsType[Refusal](err); refused {
+		return mark.Refusal(refusal.Reply)
+	}
+	return mark.Failure(ErrorReply(err))
 }

@@ -36,15 +36,17 @@ const (
 
 // Reply is a command's result. The zero value encodes to nothing. Bytes may alias stored data and must not be modified.
 type Reply struct {
-	Kind   Kind
-	Cause  Cause  // of an Error
-	pooled bool   // Bytes returns to piecePool when AppendTo has written it
-	count  uint32 // of the elements of an aggregate whose Elems are pieces: see Builder
-	Int    int64
-	Float  float64
-	Text   string
-	Bytes  []byte
-	Elems  []Reply
+	Kind  Kind
+	Cause Cause // of an Error
+	// ForExec marks an Error that answers a whole transaction, rather than one of its calls: see package unit.
+	ForExec bool
+	pooled  bool   // Bytes returns to piecePool when AppendTo has written it
+	count   uint32 // of the elements of an aggregate whose Elems are pieces: see Builder
+	Int     int64
+	Float   float64
+	Text    string
+	Bytes   []byte
+	Elems   []Reply
 	// Stream is set for an aggregate or a Bulk that is produced while it is written. It replaces Elems or Bytes.
 	Stream *Stream
 }

@@ -67,6 +67,7 @@ var rules = map[string]rule{
 		"internal/shard", "server", "wire", "internal/cluster/alarm",
 	}, outside: []string{"go.uber.org/zap"}},
 	"server": {inside: []string{
+		"internal/redis/unit",
 		"internal/redis/replication",
 		".", "fsm", "internal/redis/acl", "internal/storage/atomicfile", "internal/system/await",
 		"internal/command", "internal/system/failpoint", "internal/interop/follow", "internal/redis/glob",
@@ -265,6 +266,7 @@ var rules = map[string]rule{
 	},
 	"server/internal/execute": {
 		inside: []string{
+			"internal/redis/unit",
 			"internal/system/lastknown",
 			"fsm", "internal/cluster/nodeinfo", "internal/command", "internal/redis/resp",
 			"internal/system/failpoint", "server/internal/admission/access", "server/internal/commands",
@@ -290,6 +292,7 @@ var rules = map[string]rule{
 		"internal/redis/slots", "raftnode", "wire", "internal/system/osenv",
 	}, outside: []string{"go.uber.org/zap"}},
 	"fsm": {inside: []string{
+		"internal/redis/unit",
 		"internal/redis/replication", "internal/redis/rdb",
 		"internal/datatype", "internal/storage/engine", "internal/system/failpoint", "internal/redis/resp",
 		"internal/system/scheduling", "internal/search/index", "internal/redis/slots", "internal/storage/tablefs",
@@ -309,6 +312,7 @@ var rules = map[string]rule{
 	"wire": {inside: []string{"internal/system/await"}, outside: []string{"go.uber.org/zap"}},
 
 	"internal/node": {inside: []string{
+		"internal/redis/unit",
 		"internal/cluster/alarm", "internal/system/lastknown",
 		"internal/cluster/protection", "internal/redis/peer", "fsm", "internal/archive",
 		"internal/archive/objectstore", "internal/storage/atomicfile", "internal/system/await",
@@ -320,6 +324,7 @@ var rules = map[string]rule{
 		"internal/system/osenv",
 	}, outside: anything, denied: []string{"github.com/tidwall/redcon"}},
 	"internal/command": {inside: []string{
+		"internal/redis/unit",
 		"internal/redis/replication",
 		"fsm", "internal/redis/acl", "internal/datatype", "internal/numeric/detmath", "internal/numeric/geo",
 		"internal/redis/glob", "internal/redis/rdb", "internal/redis/resp", "internal/script", "internal/search",
@@ -412,6 +417,7 @@ var rules = map[string]rule{
 	"internal/numeric/histogram": {},
 	"internal/system/memory":     {outside: []string{"github.com/KimMachineGun/automemlimit"}},
 	"internal/cluster/nodeinfo": {inside: []string{
+		"internal/redis/unit",
 		"internal/redis/replication",
 		"fsm", "internal/cluster/healing", "internal/redis/resp"}},
 	"internal/redis/replication": {inside: []string{"internal/redis/rdb"}, denied: impure},
@@ -419,6 +425,7 @@ var rules = map[string]rule{
 	"internal/cluster/phase":     {},
 	"internal/release":           {},
 	"internal/redis/resp":        {},
+	"internal/redis/unit":        {inside: []string{"internal/redis/resp"}},
 	"internal/system/scheduling": {inside: []string{"internal/system/await"}, outside: []string{
 		pebble + "/vfs", "github.com/prometheus/procfs", "golang.org/x/sys",
 	}},
@@ -426,6 +433,7 @@ var rules = map[string]rule{
 	"internal/shard": {inside: []string{"fsm", "internal/redis/resp", "internal/redis/slots"},
 		denied: impure},
 	"internal/shard/router": {inside: []string{
+		"internal/redis/unit",
 		"internal/cluster/nodeinfo", "internal/redis/peer", "fsm", "internal/system/await", "internal/command",
 		"internal/datatype", "internal/redis/resp", "internal/shard", "internal/redis/slots",
 	}},

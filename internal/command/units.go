@@ -1,0 +1,34 @@
+package command
+
+import (
+	"slices"
+
+	"redoubt/fsm"
+	"redoubt/internal/redis/unit"
+)
+
+// FirstUnit returns the calls of the first unit: see package unit.
+func FirstUnit(calls []fsm.Call) []fsm.Call {
+	end := min(1, len(calls))
+	for end < len(calls) && calls[end].Internal.Unit == unit.Continues {
+		end++
+	}
+	return calls[:end]
+}
+
+// UnitStart returns the index at which the unit of calls[i] begins. i may be len(calls).
+func UnitStart(calls []fsm.Call, i int) int {
+	for i < len(calls) && calls[i].Internal.Unit == unit.Continues {
+		i--
+	}
+	return i
+}
+
+// HasTransaction reports whether a request is a transaction, or contains one.
+func HasTransaction(req *fsm.Request) bool {
+	return req.Atomic ||
+		slices.ContainsFunc(req.Calls, func(c fsm.Call) bool { return c.Internal.Unit.InTransaction() })
+}
+
+// IsMessage reports whether a call was made by PublishCall.
+func IsMessage(c fsm.Call) bool { return !c.Read && string(c.Args[0]) == publishName }
