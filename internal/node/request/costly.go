@@ -5,18 +5,23 @@ import (
 	"slices"
 
 	"redoubt/fsm"
+	"redoubt/internal/command"
 )
 
 // The reads in a pipeline that also writes normally run in the log, so that the pipeline only needs one sync. An
 // expensive read would block all other clients there, so it gets a separate attempt, after the preceding writes are
 // applied and before the following ones are proposed. The same applies to an expensive script that changes nothing.
 
-// firstCostly returns the index of the first call that should run outside the log, or -1.
+// firstCostly returns the index of the first unit that should run outside the log, or -1.
 func (e *Executor) firstCostly(req *fsm.Request, calls []fsm.Call, mayBlock bool) int {
 	if isIndivisible(req) || req.SkipHeld || !needsDryRun(req, calls) {
 		return -1
 	}
-	return e.state.FirstCostly(req, calls, mayBlock)
+	costly := e.state.FirstCostly(req, calls, mayBlock)
+	if costly < 0 {
+		return -1
+	}
+	return command.UnitStart(calls, costly)
 }
 
 // needsDryRun reports whether calls include a slow one that would only be logged because another call writes.
@@ -46,10 +51,21 @@ func hasOtherWrite(req *fsm.Request, script *fsm.Call) bool {
 
 func sameScript(a, b *fsm.Call) bool { return a.Script && bytes.Equal(a.Args[1], b.Args[1]) }
 
-// untilWrite returns the leading reads in calls, or only the first call if that is a script that may write.
+// untilWrite returns the leading units that only read, or only the first call if that is a script that may write.
 func untilWrite(calls []fsm.Call) []fsm.Call {
 	end := slices.IndexFunc(calls, func(c fsm.Call) bool { return !c.Read })
-	return calls[:max(end, 1)]
+	return calls[:max(command.UnitStart(calls, max(end, 0)), 1)]
+}
+
+// readUnlessChanging attempts a costly transaction. It is only logged if it changes something.
+func (e *Executor) readUnlessChanging(req *fsm.Request) outcome {
+	if changed := req.NeedsLog; hasWrite(req) {
+		if done, err := e.tryAsRead(req, hint{}); done {
+			req.NeedsLog = changed
+			return outcomeOf(req, err)
+		}
+	}
+	return e.logOrRead(req)
 }
 
 // readSeparately runs the costly calls of a writing pipeline outside the log. If a script turns out to write, all calls

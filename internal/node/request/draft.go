@@ -74,7 +74,7 @@ func (d *drafter) firstLarge(req *fsm.Request, calls []fsm.Call) int {
 		return -1
 	}
 	for i := range calls {
-		if c := &calls[i]; c.Makes && !c.Read && d.isLarge(c) {
+		if c := &calls[i]; c.Makes && !c.Read && !c.Internal.Unit.InTransaction() && d.isLarge(c) {
 			return i
 		}
 	}

@@ -164,11 +164,16 @@ func NewExecutor(c Config) *Executor {
 //
 // After nodeinfo.ErrNoLeader, nodeinfo.ErrStale, nodeinfo.ErrClosed and nodeinfo.ErrCorrupt nothing was executed. After
 // nodeinfo.ErrUncertain the request must not be used again.
-func (e *Executor) Do(req *fsm.Request) error {
+func (e *Executor) Do(req *fsm.Request) (err error) {
 	if e.needsKeeper(req) {
-		return e.keeper.Do(req)
+		err = e.keeper.Do(req)
+	} else {
+		err = e.DoHere(req)
 	}
-	return e.DoHere(req)
+	if err == nil {
+		settleTransactions(req)
+	}
+	return err
 }
 
 func (e *Executor) needsKeeper(req *fsm.Request) bool {
@@ -352,8 +357,12 @@ func (e *Executor) attemptNext(req *fsm.Request) outcome {
 		return blockedBy(migratingSlot)
 	}
 	e.bindToSlot(req)
-	if portion := e.admission.portion(req); len(calls) > portion && !isIndivisible(req) && hasWrite(req) {
-		calls = calls[:portion]
+	if portion := e.admission.portion(req); len(calls) > portion && hasWrite(req) {
+		calls = wholeUnits(req, calls, portion)
+	}
+	unmarked := !req.Atomic && e.writer.State.Version() < gate.Units
+	if unmarked {
+		calls = e.withoutMarks(calls)
 	}
 	try, large := e.logOrRead, e.drafter.firstLarge(req, calls)
 	if large == 0 {
@@ -361,11 +370,16 @@ func (e *Executor) attemptNext(req *fsm.Request) outcome {
 	} else if large > 0 {
 		calls = calls[:large]
 	}
-	costly := e.firstCostly(req, calls, true)
-	if costly == 0 {
+	switch costly := e.firstCostly(req, calls, true); {
+	case costly == 0 && calls[0].Internal.Unit.InTransaction():
+		calls, try = command.FirstUnit(calls), e.readUnlessChanging
+	case costly == 0:
 		calls, try = untilWrite(calls), func(part *fsm.Request) outcome { return e.readSeparately(req.Calls, part) }
-	} else if costly > 0 {
+	case costly > 0:
 		calls = calls[:costly]
+	}
+	if inner := try; unmarked && isWritingTransaction(command.FirstUnit(calls)) {
+		try = func(part *fsm.Request) outcome { return e.attemptAtomic(part, inner) }
 	}
 	l, reserved := e.admission.reserve(req, calls)
 	e.admission.setAllowance(req, reserved)
@@ -374,14 +388,20 @@ func (e *Executor) attemptNext(req *fsm.Request) outcome {
 	} else {
 		defer e.admission.release(reserved)
 	}
-	if l.full != 0 && !isIndivisible(req) {
-		calls = calls[:e.admission.untilRoom(calls, l.full)]
+	if l.full != 0 {
+		calls = wholeUnits(req, calls, e.admission.untilRoom(calls, l.full))
 	}
 	l.readOnly = req.NoWrites
 	refusals, first := e.admission.refusals(calls, l)
 	refusals, first = withRedirects(refusals, first, away, len(calls))
 	if refusals != nil && isIndivisible(req) {
 		return failure(nodeinfo.Refusal{Reply: refusals[first]})
+	}
+	if refusals != nil {
+		calls = calls[:refuseUnits(calls, refusals)]
+	}
+	if refusals != nil && len(calls) == 0 {
+		return failure(nodeinfo.Refusal{Reply: command.NoRoom})
 	}
 	return attemptPart(req, len(req.Replies)+len(calls), refusals, try)
 }
@@ -468,12 +488,11 @@ func (e *Executor) draftOrLog(req *fsm.Request) outcome {
 	return e.writer.unlessCorrupt(req, outcomeOf(req, err))
 }
 
-// isIndivisible reports whether the calls of a request must be proposed together.
-func isIndivisible(req *fsm.Request) bool { return req.Atomic || len(req.Watched) > 0 }
+func hasWrite(req *fsm.Request) bool { return anyWrites(req.Calls) }
 
-func hasWrite(req *fsm.Request) bool {
-	for i := range req.Calls {
-		if !req.Calls[i].Read {
+func anyWrites(calls []fsm.Call) bool {
+	for i := range calls {
+		if !calls[i].Read {
 			return true
 		}
 	}

@@ -93,6 +93,7 @@ func (w *Writer) execute(req *fsm.Request, next attempt) error {
 	req.Refusal = resp.Reply{}
 	req.Uncounted = nil
 	req.Internal.Needed = 0
+	req.Internal.Failed = 0
 	return w.drive(req, next(req), next)
 }
 
@@ -138,9 +139,10 @@ func (w *Writer) drive(req *fsm.Request, out outcome, next attempt) error {
 				req.Unexecuted = len(req.Calls) - len(req.Replies)
 				req.LeaveRest()
 			}
-			for range req.Calls[len(req.Replies):] {
+			req.Internal.Failed = len(req.Calls) - len(req.Replies)
+			for _, c := range req.Calls[len(req.Replies):] {
 				// Returning the error would wrongly imply that the earlier calls were not executed.
-				req.Replies = append(req.Replies, nodeinfo.ErrorReply(out.err))
+				req.Replies = append(req.Replies, nodeinfo.UnitReply(c.Internal.Unit, out.err))
 			}
 			out = outcome{kind: answered}
 		case uncertain:

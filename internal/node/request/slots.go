@@ -5,6 +5,7 @@ import (
 	"redoubt/internal/command"
 	"redoubt/internal/redis/resp"
 	"redoubt/internal/redis/slots"
+	"redoubt/internal/redis/unit"
 )
 
 // The state machine rejects or postpones calls on slots that the shard cannot serve. Checking before proposing avoids
@@ -48,14 +49,31 @@ func (e *Executor) servesAll(calls []fsm.Call) bool {
 	return true
 }
 
-// bindToSlot makes a whole transaction conditional on the slot of its keys. Its reads are not logged, so its keyless
+// bindToSlot makes each transaction conditional on the slot of its keys. Its reads are not logged, so its keyless
 // writes would otherwise execute even though the reads were redirected.
 func (e *Executor) bindToSlot(req *fsm.Request) {
 	req.HasSlot = false
-	o := e.writer.State.Ownership()
-	for i := 0; req.Atomic && !req.HasSlot && i < len(req.Calls) && o != nil; i++ {
-		req.Slot, req.HasSlot = e.table.PlaceOf(o.Internal.Placement, req.Calls[i].DB, req.Calls[i].Args)
+	switch o := e.writer.State.Ownership(); {
+	case o == nil:
+	case req.Atomic:
+		req.Slot, req.HasSlot = e.firstSlot(o, req.Calls)
+	default:
+		for i := range req.Calls {
+			if mark := &req.Calls[i].Internal.Unit; mark.BeginsTransaction() {
+				*mark = unit.Begins
+				if slot, keyed := e.firstSlot(o, command.FirstUnit(req.Calls[i:])); keyed {
+					*mark = unit.BeginsIn(slot)
+				}
+			}
+		}
 	}
+}
+
+func (e *Executor) firstSlot(o *fsm.Ownership, calls []fsm.Call) (slot uint16, keyed bool) {
+	for i := 0; !keyed && i < len(calls); i++ {
+		slot, keyed = e.table.PlaceOf(o.Internal.Placement, calls[i].DB, calls[i].Args)
+	}
+	return slot, keyed
 }
 
 // checkSlots returns a request's unanswered calls up to the first one that must wait. away, if not nil, holds a
@@ -97,7 +115,7 @@ func (e *Executor) classifyBySlot(req *fsm.Request) (calls []fsm.Call, away []re
 		case state == slotMoving && req.Atomic:
 			return nil, nil
 		case state == slotMoving:
-			return calls[:i], away
+			return calls[:command.UnitStart(calls, i)], away
 		case state == slotAway:
 			if away == nil {
 				away = make([]resp.Reply, len(calls))

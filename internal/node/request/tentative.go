@@ -31,7 +31,8 @@ func (e *Executor) tryAsRead(req *fsm.Request, h hint) (done bool, err error) {
 		return true, err
 	case req.NeedsLog:
 		return false, nil
-	case e.newScripts(req.Calls) != nil && (req.Atomic || slices.ContainsFunc(req.Calls, command.FindsScripts)):
+	case e.newScripts(req.Calls) != nil &&
+		(command.HasTransaction(req) || slices.ContainsFunc(req.Calls, command.FindsScripts)):
 		req.Discard() // a read cannot store a script for the later calls
 		req.Denied = nil
 		req.KeyMisses = nil
@@ -68,7 +69,7 @@ func (e *Executor) mayTry(req *fsm.Request) fsm.Tentative {
 	switch {
 	case !req.NoWrites && e.admission.admitsNow(req.Calls):
 		return fsm.TryWrites
-	case req.Atomic || slices.ContainsFunc(req.Calls, func(c fsm.Call) bool { return c.Takes }):
+	case command.HasTransaction(req) || slices.ContainsFunc(req.Calls, func(c fsm.Call) bool { return c.Takes }):
 		return fsm.TryNothing
 	}
 	return fsm.TryScripts

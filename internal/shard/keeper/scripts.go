@@ -59,7 +59,8 @@ func (k *Keeper) fetchScripts(v *shard.View, req *fsm.Request) error {
 		}
 		missing = rest
 	}
-	if missing != nil && failed && req.Atomic {
+	seeksInTransaction := func(c fsm.Call) bool { return c.Internal.Unit.InTransaction() && c.Script }
+	if missing != nil && failed && (req.Atomic || slices.ContainsFunc(req.Calls, seeksInTransaction)) {
 		return errScriptAway
 	}
 	return nil
