@@ -124,7 +124,7 @@ func (s *stage) serve(at shard.ID, conn net.Conn) {
 
 func (s *stage) calls(lines ...string) (calls []Call) {
 	for _, line := range lines {
-		calls = append(calls, Call{s.table.Find(words(line)), words(line), 0})
+		calls = append(calls, Call{Spec: s.table.Find(words(line)), Args: words(line)})
 	}
 	return calls
 }

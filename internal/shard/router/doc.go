@@ -17,6 +17,7 @@
 //	retry.go        retries and redirects
 //	reply.go        buffers and decodes replies
 //	pipeline.go     runs a pipeline on several shards concurrently
+//	step.go         a call or a transaction in a pipeline
 //	async.go        the non-blocking variant for event loops
 //	split.go        splits multi-key commands by slot
 //	split_exec.go   splits transactions by slot

@@ -1,7 +1,6 @@
 package router
 
 import (
-	"slices"
 	"sync"
 
 	"redoubt/internal/redis/resp"
@@ -34,21 +33,17 @@ func (c *Client) BeginPipeline() { c.refusesWrites = false }
 
 // NoteOutcome is called with the reply to each call, for RefusesWrites.
 func (c *Client) NoteOutcome(call *Call, reply *resp.Reply) {
-	switch reply.Cause {
-	case resp.CauseTryAgain, resp.CauseClusterDown, resp.CauseUncertain:
-		c.refusesWrites = c.refusesWrites || call.writes()
-	}
+	c.refusesWrites = c.refusesWrites || isOutage(reply) && call.writes()
 }
 
-// step is one call in a pipeline. Its reply is buffered only while an earlier call is unanswered.
-type step struct {
-	Call
-	slot  uint16
-	leg   int // in the current stretch
-	reply resp.Reply
+func (c *Client) noteStep(s *step, reply *resp.Reply) {
+	c.refusesWrites = c.refusesWrites || isOutage(reply) && s.writes()
 }
 
-func (s *step) answered() bool { return s.reply.Kind != resp.None }
+func isOutage(reply *resp.Reply) bool {
+	return reply.Cause == resp.CauseTryAgain || reply.Cause == resp.CauseClusterDown ||
+		reply.Cause == resp.CauseUncertain
+}
 
 // leg is the part of a stretch that goes to one shard.
 type leg struct {
@@ -85,10 +80,7 @@ var pipelines = sync.Pool{New: func() any { return new(pipeline) }}
 func (c *Client) newPipeline(count int, call func(i int) Call) *pipeline {
 	p := pipelines.Get().(*pipeline)
 	p.client = c
-	p.steps = slices.Grow(p.steps, count)[:count]
-	for i := range p.steps {
-		p.steps[i].Call = call(i)
-	}
+	p.steps = appendSteps(p.steps, count, call)
 	return p
 }
 
@@ -108,7 +100,7 @@ func (p *pipeline) recycle() {
 	pipelines.Put(p)
 }
 
-// Run executes calls of the scope BySlot. emit gets the replies in order. It has to consume or close a Stream of kind
+// Run executes units of the scope BySlot. emit gets the replies in order. It has to consume or close a Stream of kind
 // Encoded before it returns.
 func (c *Client) Run(calls []Call, emit func(i int, reply *resp.Reply)) {
 	c.run(calls, c.host.DoSome, emit)
@@ -144,7 +136,7 @@ func (p *pipeline) finish() {
 // backOffOrGiveUp handles a stretch whose first call failed.
 func (p *pipeline) backOffOrGiveUp(retry *backoff) {
 	if s := &p.steps[p.next]; s.slot == nowhere {
-		s.reply = p.client.Do(s.Call)
+		s.reply = p.client.doAlone(s)
 		p.emitDue()
 		return
 	}
@@ -174,7 +166,7 @@ func (p *pipeline) plan(proxyAt func(shard.ID) (*proxy, resp.Reply)) {
 		if s.answered() {
 			continue
 		}
-		s.slot = s.place(v)
+		s.slot = p.client.placeOf(s, v)
 		to := p.client.owner(v, s.slot)
 		if p.refuse(s, to) {
 			continue
@@ -188,9 +180,7 @@ func (p *pipeline) plan(proxyAt func(shard.ID) (*proxy, resp.Reply)) {
 		if s.writes() {
 			p.legs[s.leg].lastWrite = p.end
 		}
-		for _, arg := range s.Args {
-			size += len(arg)
-		}
+		size += s.size()
 	}
 }
 
@@ -251,7 +241,7 @@ func (p *pipeline) send() {
 			continue
 		}
 		for i := p.nextOn(n, p.next); i < p.end; i = p.nextOn(n, i+1) {
-			p.args = append(p.args, p.steps[i].Args)
+			p.args = p.steps[i].appendArgs(p.args)
 		}
 		p.client.send(l.proxy, Begin{DB: p.steps[p.next].DB}, p.args...)
 		clear(p.args)
@@ -284,12 +274,21 @@ func (p *pipeline) receive() {
 func (p *pipeline) read(i int) {
 	s := &p.steps[i]
 	l := &p.legs[s.leg]
+	var reply resp.Reply
+	if s.queue == nil {
+		reply = l.proxy.read()
+	} else {
+		t := Transaction{Calls: s.queue, Streamed: i == p.next}
+		reply = execReply(p.client.readExec(l.to, l.proxy, &t, len(s.queue)+1))
+	}
 	// A read that precedes an uncertain write is not retried either, because it might then observe that write.
-	reply := p.client.settle(l.to, i <= l.lastWrite, l.proxy.read())
-	p.client.NoteOutcome(&s.Call, &reply)
+	reply = p.client.settle(l.to, i <= l.lastWrite, reply)
+	p.client.noteStep(s, &reply)
 	switch {
 	case mustRetry(&reply):
 		l.failure = reply
+	case s.queue != nil:
+		s.reply = reply
 	case i > p.next:
 		s.reply = p.client.keep(withoutForgedCause(s.Call, reply), s.writes())
 	default:
@@ -300,8 +299,8 @@ func (p *pipeline) read(i int) {
 func (p *pipeline) emitDue() {
 	for ; p.next < len(p.steps) && p.steps[p.next].answered(); p.next++ {
 		s := &p.steps[p.next]
-		p.client.NoteOutcome(&s.Call, &s.reply)
-		p.emit(p.next, &s.reply)
+		p.client.noteStep(s, &s.reply)
+		s.emit(p.emit)
 		*s = step{}
 	}
 }
@@ -312,9 +311,16 @@ func (p *pipeline) runHere() {
 	if len(p.own) == 0 {
 		return
 	}
-	calls := make([]Call, len(p.own))
-	for i, at := range p.own {
-		calls[i] = p.steps[at].Call
+	// The engine may pause a pipeline of reads at any call, but the first step has to be answered.
+	if s := &p.steps[p.own[0]]; s.queue != nil && !s.writes() {
+		p.settleOwn(s, execReply(p.client.host.Transact(s.queue)))
+		return
+	}
+	calls := make([]Call, 0, len(p.own))
+	for _, at := range p.own {
+		for i := range p.steps[at].calls() {
+			calls = append(calls, p.steps[at].call(i))
+		}
 	}
 	p.answerOwn(p.here(calls))
 }
@@ -334,13 +340,18 @@ func (p *pipeline) chooseOwn() {
 
 // answerOwn records the replies to a prefix of p.own.
 func (p *pipeline) answerOwn(replies []resp.Reply) {
-	for i := range replies {
+	for i := 0; len(replies) > 0; i++ {
 		s := &p.steps[p.own[i]]
-		if isMoved(&replies[i]) {
-			delete(p.client.hints, s.slot)
-			p.legs[s.leg].failure = replies[i]
-		} else {
-			s.reply = replies[i]
-		}
+		p.settleOwn(s, s.replyFrom(replies[:s.calls()]))
+		replies = replies[s.calls():]
+	}
+}
+
+func (p *pipeline) settleOwn(s *step, reply resp.Reply) {
+	if isMoved(&reply) {
+		delete(p.client.hints, s.slot)
+		p.legs[s.leg].failure = reply
+	} else {
+		s.reply = reply
 	}
 }

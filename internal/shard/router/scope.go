@@ -3,6 +3,7 @@ package router
 import (
 	"redoubt/internal/command"
 	"redoubt/internal/redis/slots"
+	"redoubt/internal/redis/unit"
 	"redoubt/internal/shard"
 )
 
@@ -11,6 +12,7 @@ type Call struct {
 	Spec *command.Spec
 	Args [][]byte
 	DB   int
+	Unit unit.Mark // only for Client.Run
 }
 
 // writes reports whether the call has side effects, and so is unsafe to retry.

@@ -85,7 +85,7 @@ func TestScope(t *testing.T) {
 		AtHome:    {"ONCE s 1 0 EVAL x 0"},
 	} {
 		for _, line := range lines {
-			if got, _ := (Call{table.Find(words(line)), words(line), 0}).Scope(nil); got != want {
+			if got, _ := (Call{Spec: table.Find(words(line)), Args: words(line)}).Scope(nil); got != want {
 				t.Errorf("%s: scope %d, want %d", line, got, want)
 			}
 		}
@@ -108,7 +108,7 @@ func TestScopeWithHomeKeys(t *testing.T) {
 		"SPUBLISH a b":    {false, false},
 	} {
 		for db := range want {
-			scope, slot := Call{table.Find(words(line)), words(line), db}.Scope(p)
+			scope, slot := Call{Spec: table.Find(words(line)), Args: words(line), DB: db}.Scope(p)
 			if got := scope == BySlot && slot == slots.Home; got != want[db] {
 				t.Errorf("%s in database %d goes to the home: %v", line, db, got)
 			}

@@ -64,7 +64,7 @@ func (c *Client) divide(v *shard.View, call Call) (parts []*part) {
 		slot := placeOf(v, call.DB, keys[i])
 		p := bySlot[slot]
 		if p == nil {
-			p = &part{Call: Call{call.Spec, head, call.DB}, slot: slot, owner: c.owner(v, slot)}
+			p = &part{Call: Call{Spec: call.Spec, Args: head, DB: call.DB}, slot: slot, owner: c.owner(v, slot)}
 			parts, bySlot[slot] = append(parts, p), p
 		}
 		p.Args, p.keys = append(p.Args, keys[i:i+how.keyWords]...), append(p.keys, i/how.keyWords)
@@ -101,7 +101,7 @@ func (c *Client) getByShard(call Call) resp.Reply {
 				return resp.Reply{}
 			}
 			ids = append(ids, to)
-			parts = append(parts, &part{Call: Call{call.Spec, call.Args[:1:1], call.DB}})
+			parts = append(parts, &part{Call: Call{Spec: call.Spec, Args: call.Args[:1:1], DB: call.DB}})
 		}
 		p := parts[slices.Index(ids, to)]
 		p.Args, p.keys = append(p.Args, key), append(p.keys, i)
