@@ -58,13 +58,13 @@ func (s *session) reconsider(refusal resp.Reply) (again bool) {
 func (s *session) admit(args [][]byte) (*commands.Entry, resp.Reply) {
 	s.RenewIdentity()
 	s.backend = s.Backends.Choose()
-	return s.check(args)
+	return s.check(s.NextDB(), args)
 }
 
 // check returns a call's table entry, or nil and an error reply if the call is rejected.
-func (s *session) check(args [][]byte) (*commands.Entry, resp.Reply) {
+func (s *session) check(db int, args [][]byte) (*commands.Entry, resp.Reply) {
 	last := s.Profile.Last.Load()
-	e, refusal := s.gateway.admit(&s.Who, last, s.NextDB(), args)
+	e, refusal := s.gateway.admit(&s.Who, last, db, args)
 	if e != nil && e != last {
 		s.Profile.Last.Store(e)
 	}
@@ -78,7 +78,7 @@ func (s *session) check(args [][]byte) (*commands.Entry, resp.Reply) {
 	if refusal := s.checkConnection(e, args); refusal != nil {
 		return nil, *refusal
 	}
-	refusal = s.backend.Admit(e, s.SelectedDB(), args)
+	refusal = s.backend.Admit(e, db, args)
 	if s.node.removed.Load() {
 		refusal = s.admitRemoved(e, refusal)
 	}

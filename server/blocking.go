@@ -40,7 +40,7 @@ func (s *session) blockOn(e *commands.Entry, args [][]byte, what command.Waiting
 	defer s.Profile.ShowArgs(args)()
 	s.exec.ShowBlocking(e, args)
 	cached := s.Cache.Wants()
-	s.Cache.Begin(&fsm.Request{Calls: []fsm.Call{{Args: args}}})
+	s.Cache.Begin(&fsm.Request{Calls: []fsm.Call{{Args: args}}}, nil)
 	defer s.Cache.End(nil)
 	resumable := s.handback != nil && s.backend.CanResume(e)
 	if resumable {
@@ -119,14 +119,6 @@ func (s *session) awaitReply(w *blocking.Waiter, deadline time.Time, waiting fun
 	s.work.Begun += s.clock.now() - asleep // the statistics do not count the time spent waiting
 	s.Leaving = s.Leaving || gone
 	return reply
-}
-
-// splitForWaiters truncates the segment at the first point where blocked clients must be served.
-func (s *session) splitForWaiters() {
-	p := s.work
-	p.Truncate(s.pauses.Split(s.queues, p.Request.Calls, func(call int) *command.Spec {
-		return p.Calls[call].Entry.Spec
-	}))
 }
 
 // blockedCall adapts a session to blocking.Client. It captures the user that authorized the call, because other

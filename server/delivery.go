@@ -12,9 +12,9 @@ import (
 	"redoubt/server/internal/execute"
 )
 
-// PUBLISH replies only after the other nodes have acknowledged the message. In a transaction that writes, the message
-// travels in the same log entry as the writes instead, so that a crash cannot separate them. See
-// docs/internals/design/pubsub.md.
+// PUBLISH replies only after the other nodes have acknowledged the message. In a transaction that writes, or after a
+// write in the same request, the message travels in the log instead, so that a crash cannot separate it from the
+// writes. See docs/internals/design/pubsub.md.
 
 // delivery tracks the current segment's unacknowledged messages.
 type delivery struct {
@@ -71,7 +71,7 @@ func (s *session) forwardMessages(e *commands.Entry, calls []redcon.Command) int
 	b.Begin(e, s.SelectedDB(), calls[0].Args)
 	s.exec.Add(&s.work.Segment, e, s.SelectedDB(), &calls[0].Args)
 	for n := 1; n < min(len(calls), requestCallsMax); n++ {
-		if next, _ := s.check(calls[n].Args); next != e {
+		if next, _ := s.check(s.SelectedDB(), calls[n].Args); next != e {
 			break
 		}
 		s.exec.Add(&s.work.Segment, e, s.SelectedDB(), &calls[n].Args)
@@ -100,7 +100,10 @@ func (s *session) chooseLoggedMessages() {
 	logs := s.node.reaches(s.Life.Ctx, gate.AcknowledgedMessages) && s.backend.IsOneRequest(t.Queue) &&
 		!slices.ContainsFunc(t.Queue, func(q execute.Queued) bool { return q.Entry.Subscribes })
 	for i := range t.Queue {
-		t.Queue[i].Logged = logs && t.Queue[i].Entry.Publishes
+		if q := &t.Queue[i]; logs && q.Entry.Publishes {
+			q.Logged = true
+			q.Receivers = s.broker.Receivers(execute.MessageOf(q.Entry.Spec, q.Args))
+		}
 	}
 }
 

@@ -67,7 +67,7 @@ func (r *loopRequest) makeRequest(input []byte) bool {
 	if !first.IsQuick() || s.isPaused(first) || s.Leaving || s.Life.Killed.Load() {
 		return false
 	}
-	s.makeRequest(first, p.commands)
+	s.planRequest(first, p.commands, false)
 	if len(p.Calls) < len(p.commands) || slices.ContainsFunc(p.Calls, isSlow) || !s.Backends.PlanAsync(&p.Segment) {
 		return false
 	}

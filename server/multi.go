@@ -1,9 +1,7 @@
 package server
 
 import (
-	"bytes"
 	"errors"
-	"slices"
 	"time"
 
 	"github.com/tidwall/redcon"
@@ -49,10 +47,7 @@ func cmdUnwatch(s *session, _ [][]byte) resp.Reply {
 // enqueue queues calls until it meets one that cannot be queued, such as EXEC, and returns how many it consumed.
 func (s *session) enqueue(first *commands.Entry, calls []redcon.Command) (n int) {
 	for e := first; ; {
-		var memory fsm.Memory
-		if s.node.hasStarted() && s.Backends.WritesHere() { // otherwise the node that gets EXEC decides
-			memory = s.engine.Memory()
-		}
+		memory := s.memoryForQueue()
 		args := s.work.memory.keep(calls[n])
 		if refusal := s.Multi.Add(e, args, len(calls[n].Raw), &memory); refusal.IsError() {
 			s.refuse(args, refusal)
@@ -70,6 +65,14 @@ func (s *session) enqueue(first *commands.Entry, calls []redcon.Command) (n int)
 	}
 }
 
+// memoryForQueue returns the memory usage against which a call is checked when it is queued.
+func (s *session) memoryForQueue() fsm.Memory {
+	if s.node.hasStarted() && s.Backends.WritesHere() {
+		return s.engine.Memory()
+	}
+	return fsm.Memory{} // the node that gets EXEC decides
+}
+
 // execQueued executes a transaction. The queued keyspace calls go to the engine as one request. Handlers run
 // afterwards, so that they have no effect if the engine rejects the request.
 func (s *session) execQueued(_ [][]byte) resp.Reply {
@@ -78,6 +81,7 @@ func (s *session) execQueued(_ [][]byte) resp.Reply {
 		return errExecAlone
 	}
 	defer t.End()
+	s.work.alone = false
 	if t.Failed {
 		return errExecAborted
 	}
@@ -97,13 +101,9 @@ func (s *session) execQueued(_ [][]byte) resp.Reply {
 	return s.transact()
 }
 
-// transact executes the queue, batched with any following transactions that can join it. It returns the last EXEC's
-// reply, or a reply of kind None if that has already been written.
-func (s *session) transact() (reply resp.Reply) {
-	t := &s.Multi
-	end := len(t.Queue)
-	joined := s.joinFollowing()
-	s.work.Joined = joined != nil
+// transact executes the queue as a request of its own. It returns EXEC's reply, or a reply of kind None if that has
+// already been written.
+func (s *session) transact() resp.Reply {
 	s.makeTransaction()
 	err := s.exec.Transact(s.backend, &s.work.Segment, func() error {
 		if s.Life.Killed.Load() {
@@ -112,34 +112,20 @@ func (s *session) transact() (reply resp.Reply) {
 		s.makeTransaction()
 		return nil
 	})
+	defer s.resetRequest(err)
 	stale := err == nil && s.work.Request.Stale
 	s.noteRace(stale)
-	next := 0
 	switch refusal, refused := errors.AsType[nodeinfo.Refusal](err); {
-	case refused && joined != nil:
-		s.resetRequest(err)
-		s.work.joinRefused = true
-		t.Queue = slices.Delete(t.Queue, end, len(t.Queue))
-		return s.transact()
 	case refused:
-		reply = resp.ExecAborted(refusal.Reply)
+		return resp.ExecAborted(refusal.Reply)
 	case err != nil:
-		reply = s.failures.Reply(err)
+		return s.failures.Reply(err)
 	case stale:
-		reply = resp.NilArray
-	default:
-		s.KeepReplies(s.work.Request)
-		next = s.writeTransaction(t.Queue[:end], next)
+		return resp.NilArray
 	}
-	for _, length := range joined {
-		s.answerJoined(reply, length)
-		if reply.Kind == resp.None {
-			next = s.writeTransaction(t.Queue[end:end+length], next)
-		}
-		end += length
-	}
-	s.resetRequest(err)
-	return reply
+	s.KeepReplies(s.work.Request)
+	s.writeTransaction(s.Multi.Queue)
+	return resp.Reply{}
 }
 
 // makeTransaction reauthorizes the queued calls, and builds the segment's request from the keyspace calls.
@@ -159,11 +145,10 @@ func (s *session) makeTransaction() {
 	}
 }
 
-// writeTransaction writes the EXEC reply array, running queued handlers as it goes. It consumes the engine's replies
-// starting at index next, and returns the first unused index. As in Redis, a handler that writes several replies or
-// none breaks the element count.
-func (s *session) writeTransaction(queue []execute.Queued, next int) int {
-	replies := s.work.Request.Replies
+// writeTransaction writes the EXEC reply array, running queued handlers as it goes. As in Redis, a handler that writes
+// several replies or none breaks the element count.
+func (s *session) writeTransaction(queue []execute.Queued) {
+	replies, next := s.work.Request.Replies, 0
 	s.Out.BeginArray(len(queue))
 	defer s.Out.EndArray()
 	for i := range queue {
@@ -186,7 +171,7 @@ func (s *session) writeTransaction(queue []execute.Queued, next int) int {
 			}
 			reply = replies[next]
 			if q.Logged && !reply.IsError() {
-				reply = s.broker.CountLogged(q.Message(), reply)
+				reply = s.broker.CountLogged(execute.MessageOf(q.Entry.Spec, q.Args), q.Receivers, reply)
 			}
 			call.Index = int32(next)
 			next++
@@ -197,7 +182,6 @@ func (s *session) writeTransaction(queue []execute.Queued, next int) int {
 		}
 		s.exec.AddAnswered(&s.work.Segment, call, reply)
 	}
-	return next
 }
 
 // handleQueued calls the handler of a queued call, if the user may still make the call.
@@ -249,82 +233,5 @@ func newContention(broadcast func(message []byte), leading func() bool) *content
 func (s *session) noteRace(lost bool) {
 	if len(s.Multi.Watched) > 0 && s.engine.Version() >= gate.WatchTurns {
 		s.Multi.EndTurn(s.SelectedDB(), lost)
-	}
-}
-
-// Consecutive short transactions in a pipeline are joined into one request, so that they share a commit round. That is
-// a valid schedule, since nothing needs to run between them. If the joined request is rejected, they run one by one.
-
-// isJoinable reports whether a call may appear in a joined transaction, given the earlier calls of its own transaction.
-// Only short writes qualify, and cheap reads of the key just written. Other reads would inherit their neighbours'
-// failures, and would not be rejected if their keys had moved.
-func isJoinable(e *commands.Entry, args [][]byte, earlier []execute.Queued) bool {
-	if !e.Borrows || e.IsAudited(args) || e.Spec.Flags&command.NoMulti != 0 {
-		return false
-	}
-	if e.Write || len(earlier) == 0 {
-		return e.Write
-	}
-	last := &earlier[len(earlier)-1]
-	return e.Spec.Flags&command.Fast != 0 && len(e.Spec.CallKeys(args)) == 1 &&
-		bytes.Equal(e.Spec.FirstKey(args), last.Entry.Spec.FirstKey(last.Args))
-}
-
-// mayJoin reports whether the current transaction may be joined with the following ones. Among other things, no client
-// may be blocked, since it would have to be served between them.
-func (s *session) mayJoin() bool {
-	queue := s.Multi.Queue
-	ok := len(s.work.following) > 0 && !s.work.joinRefused && s.Multi.Watched == nil && s.Cache.Tracker == nil &&
-		len(queue) > 0 && s.Backends.IsLocal() && !s.queues.AnyWaiters() && s.engine.Version() >= gate.Bounds
-	for i := 0; ok && i < len(queue); i++ {
-		ok = isJoinable(queue[i].Entry, queue[i].Args, queue[:i])
-	}
-	return ok
-}
-
-// joinFollowing appends the following transactions' calls to the queue, and returns each transaction's length.
-func (s *session) joinFollowing() (lengths []int) {
-	if !s.mayJoin() {
-		return nil
-	}
-	t := &s.Multi
-	last, memory := s.Profile.Last.Load(), s.engine.Memory()
-	end, size := len(t.Queue), t.Bytes
-	memory.DataBytes += size // as if the earlier transactions had run
-	open := false
-scan:
-	for _, c := range s.work.following {
-		size += int64(len(c.Raw))
-		memory.DataBytes += int64(len(c.Raw))
-		switch e, _ := s.check(c.Args); {
-		case e == nil || s.isPaused(e) || size > requestBytesMax:
-			break scan
-		case !open && e.Spec.Name == "MULTI":
-			open = true
-		case len(t.Queue) > end && e.Spec.Name == "EXEC":
-			open = false
-			lengths = append(lengths, len(t.Queue)-end)
-			end = len(t.Queue)
-		case open && len(t.Queue) < transaction.KeptQueue && isJoinable(e, c.Args, t.Queue[end:]) &&
-			!t.LacksRoom(e.Spec, c.Args, &memory):
-			t.Queue = append(t.Queue, execute.Queued{Entry: e, Args: c.Args})
-		default:
-			break scan
-		}
-	}
-	t.Queue = slices.Delete(t.Queue, end, len(t.Queue))
-	s.Profile.Last.Store(last)
-	return lengths
-}
-
-// answerJoined finishes the previous transaction's reply, and writes the OK and QUEUED replies of the next one.
-func (s *session) answerJoined(previous resp.Reply, length int) {
-	calls := s.work.following[:length+2]
-	s.work.following = s.work.following[len(calls):]
-	answer := func(c *redcon.Command, reply resp.Reply) { s.answer(s.entries.Lookup(c.Args[0]), &c.Args, reply) }
-	answer(&calls[length+1], previous) // the EXECs are interchangeable, and runHandler records the last
-	answer(&calls[0], resp.OK)
-	for range length {
-		s.Out.Emit(&queuedReply)
 	}
 }

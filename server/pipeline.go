@@ -26,13 +26,12 @@ type pipeline struct {
 	commands []redcon.Command
 	buffer   []byte // lent to the session's output.Writer
 	memory   commandMemory
-	// joinRefused prevents the remaining transactions from being joined: see session.transact.
-	joinRefused bool
+	alone    bool // the open transaction was not executed with its neighbours, and gets a request of its own
 
 	// The remaining fields describe the current segment: the calls that are executed together.
 	execute.Segment
-	handling  [][]byte         // the call that a handler is executing
-	following []redcon.Command // the calls behind the first one with a handler; EXEC removes those that it answers
+	handling [][]byte // the call that a handler is executing
+	plan     plan
 	// All calls of a segment arrived before it began, so one round trip to the leader covers them all. These flags
 	// record that it has been made for the users and for the whole state, respectively.
 	usersCurrent, stateCurrent bool
@@ -54,8 +53,8 @@ func (p *pipeline) recycle(buffer []byte) {
 	}
 	p.buffer = buffer
 	p.handling = nil
-	p.following = nil
-	p.joinRefused = false
+	p.LeftMessage = false
+	p.alone = false
 	if cap(buffer) > keptBufferBytes {
 		p.buffer = nil
 	}

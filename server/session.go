@@ -51,6 +51,7 @@ type session struct {
 type sessionEngine interface {
 	View() nodeinfo.View
 	Version() uint32
+	Members() []nodeinfo.Member
 	Memory() fsm.Memory
 	Loading() bool
 	Behind() bool

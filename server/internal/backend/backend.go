@@ -35,6 +35,9 @@ type Admission interface {
 	Begin(e *commands.Entry, db int, args [][]byte)
 	// Joins reports whether a call may be appended to that segment.
 	Joins(e *commands.Entry, db int, args [][]byte) bool
+	// SharesRequest reports whether a transaction may be one unit of a segment. Its lead call, as chosen by Lead, then
+	// stands for it in Begin and Joins.
+	SharesRequest(queue []execute.Queued) bool
 	// IsOneRequest reports whether a transaction will be executed as a single request.
 	IsOneRequest(queue []execute.Queued) bool
 	// CanResume reports whether Block will know how to continue a wait of this command.

@@ -18,6 +18,7 @@ func (local) Reconsider(resp.Reply) (again, current bool)     { return false, fa
 func (local) AdmitTransaction([]execute.Queued) resp.Reply    { return resp.Reply{} }
 func (local) Joins(*commands.Entry, int, [][]byte) bool       { return true }
 func (local) IsOneRequest([]execute.Queued) bool              { return true }
+func (local) SharesRequest([]execute.Queued) bool             { return true }
 func (local) CanResume(*commands.Entry) bool                  { return true }
 
 func (l local) Begin(*commands.Entry, int, [][]byte) { l.plan = runHere }
@@ -40,9 +41,6 @@ func (l local) Answer(seg *execute.Segment) {
 
 // Transact reselects the backend if the slot has moved away: see Answer.
 func (l local) Transact(seg *execute.Segment) error {
-	if seg.Joined && len(seg.Request.Calls) > 0 { // they may have different slots, and are routed after their refusal
-		return l.exec.Here(seg)
-	}
 	moved, err := l.transactHere(seg)
 	if !moved.IsError() {
 		return err

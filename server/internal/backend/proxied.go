@@ -41,8 +41,11 @@ func (p proxied) Begin(e *commands.Entry, db int, args [][]byte) {
 
 func (p proxied) Joins(e *commands.Entry, db int, args [][]byte) bool {
 	v := p.batch.View
-	return p.plan == runHere && (v == nil || p.batch.Add(callOf(e, db, args).Scope(v.Map.Placement)))
+	return p.plan == runHere && !p.PublishesAtHome(e) &&
+		(v == nil || p.batch.Add(callOf(e, db, args).Scope(v.Map.Placement)))
 }
+
+func (p proxied) SharesRequest(queue []execute.Queued) bool { return p.hasOneSlot(queue) }
 
 func (p proxied) Run(seg *execute.Segment) error { return p.runPlan(seg) }
 

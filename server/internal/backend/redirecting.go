@@ -135,7 +135,11 @@ func (r redirecting) Begin(e *commands.Entry, db int, args [][]byte) {
 }
 
 func (r redirecting) Joins(e *commands.Entry, db int, args [][]byte) bool {
-	return r.plan == runHere && !isRouted(r.batch.View, e, db, args)
+	return r.plan == runHere && !isRouted(r.batch.View, e, db, args) && !r.PublishesAtHome(e)
+}
+
+func (r redirecting) SharesRequest(queue []execute.Queued) bool {
+	return r.hasOneSlot(queue) && !r.AdmitTransaction(queue).IsError()
 }
 
 func isRouted(v *shard.View, e *commands.Entry, db int, args [][]byte) bool {

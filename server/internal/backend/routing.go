@@ -69,6 +69,9 @@ func (r routing) Joins(e *commands.Entry, db int, args [][]byte) bool {
 		return false
 	}
 	scope, slot := callOf(e, db, args).Scope(v.Map.Placement)
+	if r.PublishesAtHome(e) {
+		scope, slot = router.BySlot, slots.Home
+	}
 	r.routable = r.routable && isRoutable(v, scope, slot)
 	if r.plan == runHere && router.IsHere(v, scope, slot) {
 		return r.batch.Add(scope, slot)
@@ -77,6 +80,10 @@ func (r routing) Joins(e *commands.Entry, db int, args [][]byte) bool {
 		r.plan = routeBySlot
 	}
 	return r.routable
+}
+
+func (r routing) SharesRequest(queue []execute.Queued) bool {
+	return r.hasOneSlot(queue) && !r.scripts.mustSupply(queue, r.placement())
 }
 
 // isRoutable reports whether a call benefits from sharing a segment with calls for other shards. A local call on home
@@ -133,7 +140,9 @@ func (r routing) Run(seg *execute.Segment) error {
 func (r routing) route(seg *execute.Segment, first, end int) {
 	calls := make([]router.Call, 0, end-first)
 	for i := first; i < end; i++ {
-		calls = append(calls, segmentCall(seg, i))
+		call := segmentCall(seg, i)
+		call.Unit = seg.Request.Calls[i].Internal.Unit
+		calls = append(calls, call)
 	}
 	answer := func(i int, reply *resp.Reply) { r.answerRouted(seg, first+i, reply) }
 	if r.plan != routeEach {
@@ -195,7 +204,8 @@ func (r routing) reroute(seg *execute.Segment) {
 func (r routing) firstToSplit(seg *execute.Segment) int {
 	i := len(seg.Request.Replies)
 	for ; i > 0 && isCrossSlot(&seg.Request.Replies[i-1]); i-- {
-		if scope, _ := segmentCall(seg, i-1).Scope(r.placement()); scope != router.CrossSlot {
+		scope, _ := segmentCall(seg, i-1).Scope(r.placement())
+		if scope != router.CrossSlot || seg.Request.Calls[i-1].Internal.Unit.InTransaction() {
 			break
 		}
 	}

@@ -92,6 +92,18 @@ func (l *sentScripts) supply(queue []execute.Queued, entries *commands.Table, p 
 	l.slot = slot
 }
 
+// mustSupply reports whether supply would replace a call of a transaction that has keys.
+func (l *sentScripts) mustSupply(queue []execute.Queued, p *slots.Placement) bool {
+	return len(l.all) > 0 && slices.ContainsFunc(queue, func(q execute.Queued) bool {
+		s := l.calledBy(&q)
+		if s == nil {
+			return false
+		}
+		slot, _ := firstSlot(queue, p)
+		return !s.isStoredAt(slot)
+	})
+}
+
 // shareScripts stores the scripts that a transaction first sends and then calls by their digests. If it is split, those
 // calls may reach their shards before the text reaches any, and the shards then fetch it from this one.
 func (r routing) shareScripts(queue []execute.Queued) {

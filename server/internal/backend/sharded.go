@@ -66,3 +66,34 @@ func (l local) runPlan(seg *execute.Segment) error {
 	}
 	return nil
 }
+
+// Lead returns the keyspace call that determines where a transaction runs, or nil if there is none.
+func (c *Client) Lead(queue []execute.Queued) *execute.Queued {
+	v := c.cfg.Shards.View()
+	for i := range queue {
+		if q := &queue[i]; !q.Entry.Handled && (v == nil || hasSlot(v, q)) {
+			return q
+		}
+	}
+	return nil
+}
+
+func hasSlot(v *shard.View, q *execute.Queued) bool {
+	scope, _ := queuedCall(q).Scope(v.Map.Placement)
+	return scope == router.BySlot
+}
+
+// hasOneSlot reports whether a transaction concerns exactly one slot, or there are no shards.
+func (l local) hasOneSlot(queue []execute.Queued) bool {
+	v, first := l.cfg.Shards.View(), -1
+	for i := 0; v != nil && i < len(queue); i++ {
+		switch scope, slot := queuedCall(&queue[i]).Scope(v.Map.Placement); {
+		case scope == router.Anywhere:
+		case scope != router.BySlot, first >= 0 && int(slot) != first:
+			return false
+		default:
+			first = int(slot)
+		}
+	}
+	return v == nil || first >= 0
+}

@@ -2,11 +2,13 @@ package execute
 
 import (
 	"errors"
+	"slices"
 	"strings"
 
 	"redoubt/fsm"
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/command"
+	"redoubt/internal/redis/unit"
 	"redoubt/server/internal/keywatch/tracking"
 	"redoubt/server/internal/syntax"
 )
@@ -38,6 +40,9 @@ func (c *Cache) Wants() bool { return c.Tracker.On() && c.Tracker.Wants() }
 // AppliesToNext reports whether CLIENT CACHING was called for the next call.
 func (c *Cache) AppliesToNext() bool { return c.Tracker.On() && c.Tracker.Caching }
 
+// OptsIn reports whether the client caches only what follows CLIENT CACHING YES.
+func (c *Cache) OptsIn() bool { return c.Tracker.On() && c.Tracker.Mode().OptIn }
+
 // Defer holds back invalidations until End, for calls that run and register their keys on other shards.
 func (c *Cache) Defer() {
 	if c.Tracker.On() {
@@ -64,8 +69,8 @@ func (c *Cache) AppendHeld(replies []byte) []byte { return c.Table.AppendHeld(c.
 func (c *Cache) Settle() { c.Table.Settle(c.Tracker) }
 
 // Begin registers the keys that a request is about to read. It must be called before the engine gets the request,
-// and End after the replies are written.
-func (c *Cache) Begin(req *fsm.Request) {
+// and End after the replies are written. cached is Segment.Cached.
+func (c *Cache) Begin(req *fsm.Request, cached []int) {
 	tr := c.Tracker
 	if !tr.On() {
 		return
@@ -73,13 +78,15 @@ func (c *Cache) Begin(req *fsm.Request) {
 	req.OnRead = nil
 	var keys [][]byte
 	for i := range req.Calls {
+		// CLIENT CACHING applies to the next unit.
+		if i > 0 && !req.Atomic && req.Calls[i].Internal.Unit != unit.Continues {
+			_, tr.Caching = slices.BinarySearch(cached, i)
+		}
 		if tr.Wants() {
 			keys = c.appendReadKeys(keys, req, req.Calls[i].Args)
 		}
-		if !req.Atomic { // CLIENT CACHING applies to the next call, or to a whole transaction
-			tr.Caching = false
-		}
 	}
+	tr.Caching = tr.Caching && req.Atomic
 	c.Table.Begin(tr, keys)
 }
 

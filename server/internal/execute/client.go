@@ -250,6 +250,6 @@ func (c *Client) Here(seg *Segment) error {
 	req := seg.Request
 	c.Routed = false
 	c.describe(seg)
-	c.Cache.Begin(req)
+	c.Cache.Begin(req, seg.Cached)
 	return c.attempt(req, req.Atomic || !c.Pipelines)
 }

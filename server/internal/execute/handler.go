@@ -80,7 +80,11 @@ func (c *Client) DoSome(calls []fsm.Call, cached bool) (replies []resp.Reply) {
 func (c *Client) repliesTo(calls []fsm.Call, cached, whole bool) []resp.Reply {
 	req := &fsm.Request{}
 	if err := c.DoCalls(req, calls, cached, whole); err != nil {
-		return slices.Repeat([]resp.Reply{c.Config.Failures.Reply(err)}, len(calls))
+		replies := slices.Repeat([]resp.Reply{c.Config.Failures.Reply(err)}, len(calls))
+		for i := range calls {
+			replies[i] = calls[i].Internal.Unit.Failure(replies[i])
+		}
+		return replies
 	}
 	if !whole {
 		c.Front.KeepReplies(req)
@@ -98,6 +102,11 @@ func (c *Client) DoCalls(req *fsm.Request, calls []fsm.Call, cached, whole bool)
 			if refusal := c.Config.Users.Permits(c.Who, spec, call.DB, call.Args); refusal.IsError() {
 				c.Who.ForgetDenial()
 				return ReplyError{Reply: refusal}
+			}
+			if spec.Run == nil {
+				mark := call.Internal.Unit
+				call = handledCall(spec, call.Args, true)
+				call.Internal.Unit = mark
 			}
 			req.Calls = append(req.Calls, call)
 			if req.Trace == nil && (call.Script || spec.Wrapped != nil) {

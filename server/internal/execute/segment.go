@@ -2,6 +2,7 @@ package execute
 
 import (
 	"errors"
+	"slices"
 	"time"
 
 	"redoubt/fsm"
@@ -23,24 +24,39 @@ type Segment struct {
 	Request *fsm.Request // holds the keyspace calls
 	Queue   []Queued     // the queued calls from which Request was built, for a transaction
 	InExec  bool         // MULTI has accepted the calls in Queue, so their errors count as failures, not rejections
-	Joined  bool         // Queue has several transactions
 	Calls   []recorder.Call
 	Scripts *recorder.ScriptCalls // what its scripts have called; nil if it has none
 	Begun   time.Duration         // by Config.Clock, plus the time for which the client was blocked
+
+	// Interleave is set if the client's commands include more than the request's calls, such as MULTI or PING. It
+	// receives each call's reply, and passes it on to Client.Emit at its place among the others.
+	Interleave  func(call int, reply *resp.Reply)
+	Messages    []int // the first calls of the units that only publish
+	LeftMessage bool  // one of them has failed: see leaveMessages. Only the client resets this.
+	Cached      []int // the first calls of the units that follow CLIENT CACHING
 
 	reply resp.Reply // saves AddAnswered an allocation
 }
 
 // Add appends a keyspace call to a segment.
 func (c *Client) Add(seg *Segment, e *commands.Entry, db int, args *[][]byte) {
-	req := seg.Request
+	c.addCall(seg, e, db, args)
+	seg.Request.Calls = append(seg.Request.Calls, e.Spec.CallOf(db, *args))
+}
+
+// AddHandled is Add for a message or TIME, which have handlers but can also run in the engine.
+func (c *Client) AddHandled(seg *Segment, e *commands.Entry, db int, args *[][]byte, amongWrites bool) {
+	c.addCall(seg, e, db, args)
+	seg.Request.Calls = append(seg.Request.Calls, handledCall(e.Spec, *args, amongWrites))
+}
+
+func (c *Client) addCall(seg *Segment, e *commands.Entry, db int, args *[][]byte) {
 	seg.Calls = append(seg.Calls, recorder.Call{})
 	call := &seg.Calls[len(seg.Calls)-1] // filled in place, since copying fields that were just written stalls
 	call.Entry = e
 	call.Args = args
 	call.DB = int32(db)
-	call.Index = int32(len(req.Calls))
-	req.Calls = append(req.Calls, e.Spec.CallOf(db, *args))
+	call.Index = int32(len(seg.Request.Calls))
 	if e.MayRunScript() {
 		seg.Trace(c.Config.Recorder)
 	}
@@ -77,6 +93,7 @@ func (c *Client) answerAll(b Backend, seg *Segment, err error) {
 	case err == nil && req.Stale:
 		c.auditUnanswered(req, err)
 	case err == nil:
+		seg.leaveMessages(len(req.Calls) - req.Internal.Failed)
 		if n, lacking := quota.AnsweredCalls(req); lacking > 0 && c.Pipelines {
 			seg.Truncate(n)
 		}
@@ -87,30 +104,54 @@ func (c *Client) answerAll(b Backend, seg *Segment, err error) {
 	default:
 		failure := c.Config.Failures.Reply(err)
 		seg.Scripts = nil // see ResetRequest
+		uncertain := errors.Is(err, nodeinfo.ErrUncertain)
+		if !uncertain {
+			seg.leaveMessages(0)
+		}
 		for i := range seg.Calls {
 			reply := failure
-			seg.Calls[i].Refused = !errors.Is(err, nodeinfo.ErrUncertain)
+			if seg.Interleave != nil && req.Calls[i].Internal.Unit.InTransaction() {
+				reply = nodeinfo.UnitReply(req.Calls[i].Internal.Unit, err)
+			}
+			seg.Calls[i].Refused = !uncertain
 			c.Answer(seg, i, &reply)
 		}
 	}
 }
 
-// AddAnswered appends a call that has already been executed to a segment, and passes its reply to Answer.
+// leaveMessages ends the segment at the first message that was not executed, given how many calls were. The client
+// then broadcasts it, which does not depend on the writes around it.
+func (seg *Segment) leaveMessages(executed int) {
+	if i, _ := slices.BinarySearch(seg.Messages, executed); i < len(seg.Messages) && seg.Messages[i] < len(seg.Calls) {
+		seg.Truncate(seg.Messages[i])
+		seg.LeftMessage = true
+	}
+}
+
+// AddAnswered appends a call that has already been executed to a segment, and passes its reply to Emit.
 func (c *Client) AddAnswered(seg *Segment, call recorder.Call, reply resp.Reply) {
 	call.DB = int32(c.Front.SelectedDB())
 	seg.Calls = append(seg.Calls, call)
 	seg.reply = reply
-	c.Answer(seg, len(seg.Calls)-1, &seg.reply)
+	c.Emit(seg, &seg.Calls[len(seg.Calls)-1], &seg.reply)
 	seg.reply = resp.Reply{}
 }
 
-// Answer counts, audits and emits the reply to call i of a segment. Calls must be answered in order.
+// Answer passes on the reply to call i of a segment. Calls must be answered in order.
+func (c *Client) Answer(seg *Segment, i int, reply *resp.Reply) {
+	if seg.Interleave != nil {
+		seg.Interleave(i, reply)
+	} else {
+		c.Emit(seg, &seg.Calls[i], reply)
+	}
+}
+
+// Emit counts, audits and emits the reply to a call of a segment.
 //
 // This is the reply path for executed calls, whether they come from a pipeline, EXEC, an event loop, a handler, a
 // blocking call or HTTP. The reply is empty if the command has none, or writes its own: PUBLISH and SUBSCRIBE, for
 // example, delay theirs until the other nodes have acknowledged the call. EXEC passes each element separately.
-func (c *Client) Answer(seg *Segment, i int, reply *resp.Reply) {
-	call := &seg.Calls[i]
+func (c *Client) Emit(seg *Segment, call *recorder.Call, reply *resp.Reply) {
 	if reply.Stream != nil {
 		c.Config.Cursors.Open(c.Who.Name(), reply)
 	}
@@ -130,7 +171,9 @@ func (c *Client) Answer(seg *Segment, i int, reply *resp.Reply) {
 func (seg *Segment) ResetRequest(err error) {
 	seg.Queue = nil
 	seg.InExec = false
-	seg.Joined = false
+	seg.Interleave = nil
+	seg.Messages = seg.Messages[:0]
+	seg.Cached = seg.Cached[:0]
 	if err != nil {
 		seg.Scripts = nil // their calls do not count, and after ErrUncertain the engine may still write to it
 	}
@@ -205,11 +248,12 @@ type Queued struct {
 	DB    int // the database that is selected when the call is executed
 
 	// The rest is set by EXEC.
-	Denied resp.Reply // the reply, if the call is not allowed any more
-	Login  *fsm.Call  // the call with which the log checks the password of this AUTH or HELLO, or nil
-	Logged bool       // it publishes a message through the log
-	Timed  bool       // it is a TIME that the engine answers
-	ActAs  string     // the user from this call on; empty if the user stays the same
+	Denied    resp.Reply // the reply, if the call is not allowed any more
+	Login     *fsm.Call  // the call with which the log checks the password of this AUTH or HELLO, or nil
+	Logged    bool       // it publishes a message through the log
+	Receivers int        // of a logged message, before it is proposed
+	Timed     bool       // it is a TIME that the engine answers
+	ActAs     string     // the user from this call on; empty if the user stays the same
 }
 
 // IsForEngine reports whether the call is part of the request that EXEC makes.
@@ -217,20 +261,25 @@ func (q *Queued) IsForEngine() bool { return !q.Entry.Handled || q.Logged || q.T
 
 // EngineCall returns the call to put in EXEC's request.
 func (q *Queued) EngineCall(amongWrites bool) fsm.Call {
-	if q.Timed {
-		return command.TimeCall(!amongWrites)
-	}
-	if q.Logged {
-		return command.PublishCall(q.Message())
+	if q.Entry.Handled {
+		return handledCall(q.Entry.Spec, q.Args, amongWrites)
 	}
 	return q.Entry.Spec.CallOf(q.DB, q.Args)
 }
 
-// Message returns what a call of PUBLISH or SPUBLISH publishes.
-func (q *Queued) Message() fsm.Message {
+// handledCall returns the call with which the engine executes TIME, PUBLISH or SPUBLISH.
+func handledCall(spec *command.Spec, args [][]byte, amongWrites bool) fsm.Call {
+	if spec.Name == "TIME" {
+		return command.TimeCall(!amongWrites)
+	}
+	return command.PublishCall(MessageOf(spec, args))
+}
+
+// MessageOf returns what a call of PUBLISH or SPUBLISH publishes.
+func MessageOf(spec *command.Spec, args [][]byte) fsm.Message {
 	return fsm.Message{
-		Channel: q.Args[1],
-		Text:    q.Args[2],
-		Shard:   q.Entry.Spec.Name == "SPUBLISH",
+		Channel: args[1],
+		Text:    args[2],
+		Shard:   spec.Name == "SPUBLISH",
 	}
 }

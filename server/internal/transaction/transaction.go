@@ -90,8 +90,8 @@ const (
 	// A queue of up to freeQueueBytes is not charged to the budget. A longer one is charged in steps of budgetStep.
 	freeQueueBytes = 4 << 10
 	budgetStep     = 32 << 10
-	// KeptQueue is the capacity, in calls, that a session keeps for its next transaction.
-	KeptQueue = 64
+	// keptQueue is the capacity, in calls, that a session keeps for its next transaction.
+	keptQueue = 64
 )
 
 // Init prepares the state of a new connection.
@@ -139,7 +139,7 @@ func (t *State) Fail() {
 func (t *State) dropQueue() {
 	clear(t.Queue)
 	t.Queue = t.Queue[:0]
-	if cap(t.Queue) > KeptQueue {
+	if cap(t.Queue) > keptQueue {
 		t.Queue = nil
 	}
 	t.share.Give(connection.Requests, t.charged)
@@ -155,7 +155,7 @@ func (t *State) Add(e *commands.Entry, args [][]byte, size int, memory *fsm.Memo
 	switch {
 	case e.Spec.Flags&command.NoMulti != 0, e.Handled && e.Spec.Flags&command.AtNode != 0:
 		return errNoMulti
-	case t.LacksRoom(e.Spec, args, memory):
+	case LacksRoom(e.Spec, t.DB, args, memory):
 		return command.OutOfMemory
 	case t.Failed:
 		return resp.Reply{}
@@ -183,8 +183,8 @@ func (t *State) selectedAfter(q *execute.Queued, db int) int {
 }
 
 // LacksRoom reports whether a call may add to a data set or a database that is full.
-func (t *State) LacksRoom(spec *command.Spec, args [][]byte, memory *fsm.Memory) bool {
-	db, grows := spec.GrownDatabase(t.DB, args)
+func LacksRoom(spec *command.Spec, db int, args [][]byte, memory *fsm.Memory) bool {
+	db, grows := spec.GrownDatabase(db, args)
 	return spec.Flags&command.DenyOOM != 0 && command.IsOutOfMemory(*memory) ||
 		grows && command.IsOutOfMemory(memory.Internal.Database(db))
 }

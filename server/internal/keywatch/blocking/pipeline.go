@@ -1,7 +1,9 @@
 package blocking
 
 import (
+	"bytes"
 	"context"
+	"maps"
 	"slices"
 	"time"
 
@@ -25,42 +27,76 @@ const (
 // would never see it. The zero value is ready for a new pipeline.
 type Pipeline struct {
 	pauses int
-	fed    map[*queue]bool // the queues whose waiters are served before the next request
+	fed    []*queue // the queues whose waiters are served before the next request
 }
 
 // Split returns how many of the calls can share one request. If it returns fewer than all, the caller must call Pause
-// after executing them.
+// after executing them. It never splits a transaction, which may take back its own elements.
 func (p *Pipeline) Split(q *Queues, calls []fsm.Call, specOf func(call int) *command.Spec) int {
 	if len(calls) < 2 || q.keys.Load() == 0 || p.pauses == pausesMax {
 		return len(calls)
 	}
-	removes := func(i int) bool { return specOf(i).MayRemoveNew(calls[i].Args, len(calls)) }
+	removes := func(i int) bool {
+		return !calls[i].Read && specOf(i).Run != nil && mayRemove(specOf(i), calls[i].Args, len(calls))
+	}
 	last := len(calls) - 1
 	for last > 0 && !removes(last) {
 		last--
 	}
-	if last == 0 {
-		return len(calls)
-	}
-	fed := map[*queue]bool{}
-	for i, call := range calls[:last+1] {
-		if call.Read {
-			continue
-		}
-		keys := specOf(i).CallKeys(call.Args)
-		isFed := func(key command.Key) bool { return fed[q.find(call.DB, call.Args[key.Index])] }
-		if len(fed) > 0 && removes(i) && (keys == nil || slices.ContainsFunc(keys, isFed)) {
-			p.fed = fed
-			return i
-		}
-		for _, key := range keys {
-			if k := q.find(call.DB, call.Args[key.Index]); k != nil &&
-				key.Flags&(command.KeyInsert|command.KeyUpdate) != 0 {
-				fed[k] = true
+	fed := map[*queue]*fsm.Call{} // see noteFed
+	for first := 0; first <= last && last > 0; {
+		end := first + len(command.FirstUnit(calls[first:]))
+		for i := first; i < end && len(fed) > 0; i++ {
+			if removes(i) && q.takesFrom(fed, &calls[i], specOf(i)) {
+				p.fed = slices.Collect(maps.Keys(fed))
+				return first
 			}
+		}
+		for ; first < end; first++ {
+			q.noteFed(fed, &calls[first], specOf(first))
 		}
 	}
 	return len(calls)
+}
+
+// mayRemove is Spec.MayRemoveNew, but assumes the worst of a script.
+func mayRemove(spec *command.Spec, args [][]byte, n int) bool {
+	spec, args = spec.Unwrap(args)
+	return spec.Flags&command.RunsScript != 0 || spec.MayRemoveNew(args, n)
+}
+
+// takesFrom reports whether a call that may remove elements concerns one of the queues that were fed. Job queues add
+// each job with a script, so a run of like calls to one script counts as a producer.
+func (q *Queues) takesFrom(fed map[*queue]*fsm.Call, call *fsm.Call, spec *command.Spec) bool {
+	if spec.Name == "FLUSHALL" || spec.Name == "FLUSHDB" {
+		return true
+	}
+	return slices.ContainsFunc(spec.CallKeys(call.Args), func(key command.Key) bool {
+		by, isFed := fed[q.find(call.DB, call.Args[key.Index])]
+		return isFed && !areLikeScripts(by, call)
+	})
+}
+
+// noteFed maps the queues to which a call may add elements to that call, or to nil if unlike calls have fed them.
+func (q *Queues) noteFed(fed map[*queue]*fsm.Call, call *fsm.Call, spec *command.Spec) {
+	if call.Read || spec.Run == nil {
+		return
+	}
+	for _, key := range spec.CallKeys(call.Args) {
+		k := q.find(call.DB, call.Args[key.Index])
+		switch by, isFed := fed[k]; {
+		case k == nil, key.Flags&(command.KeyInsert|command.KeyUpdate) == 0:
+		case !isFed:
+			fed[k] = call
+		case !areLikeScripts(by, call):
+			fed[k] = nil
+		}
+	}
+}
+
+// areLikeScripts reports whether two calls run the same script with the same number of arguments. a may be nil.
+func areLikeScripts(a, b *fsm.Call) bool {
+	return a != nil && a.Script && b.Script && len(a.Args) == len(b.Args) && bytes.Equal(a.Args[1], b.Args[1])
 }
 
 // find returns the queue of a key, or nil.
@@ -77,7 +113,7 @@ func (p *Pipeline) Pause(ctx context.Context, q *Queues) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, pauseMax)
 	defer cancel()
-	for k := range p.fed {
+	for _, k := range p.fed {
 		waiters := q.alert(k)
 		for ctx.Err() == nil && q.hasDue(k, waiters) {
 			await.Sleep(ctx, pauseInterval)

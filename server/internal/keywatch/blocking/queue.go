@@ -228,9 +228,6 @@ func (q *Queues) dismiss(k *queue, reply resp.Reply) {
 // Count returns the number of local waiters.
 func (q *Queues) Count() int64 { return q.count.Load() }
 
-// AnyWaiters reports whether there are any waiters, local or remote.
-func (q *Queues) AnyWaiters() bool { return q.keys.Load() > 0 }
-
 // Attempting reports whether serve may have attempts in flight.
 func (q *Queues) Attempting() bool { return q.attempts.Load() }
 

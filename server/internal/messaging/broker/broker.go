@@ -95,15 +95,31 @@ func (b *Broker) PublishEvent(event, text string) {
 	}
 }
 
+// Receivers returns how many subscribers on all nodes would receive a message.
+func (b *Broker) Receivers(m fsm.Message) int {
+	kind, channel := KindOf(m), string(m.Channel)
+	return b.Local.Receivers(kind, channel) + b.Remote.Receivers(kind, channel)
+}
+
 // CountLogged replaces the engine's OK for a logged message with its receiver count. A reply from another shard already
-// contains the count.
-func (b *Broker) CountLogged(m fsm.Message, reply resp.Reply) resp.Reply {
+// contains the count. before is the result of Receivers before the message was proposed, which includes the subscribers
+// that have left on receiving it.
+func (b *Broker) CountLogged(m fsm.Message, before int, reply resp.Reply) resp.Reply {
 	if reply.Kind != resp.OK.Kind {
 		return reply
 	}
 	b.Deliveries.FollowLog() // the client's next message must not overtake this one
-	kind, channel := KindOf(m), string(m.Channel)
-	return resp.NewInt(int64(b.Local.Receivers(kind, channel) + b.Remote.Receivers(kind, channel)))
+	return resp.NewInt(int64(max(before, b.Receivers(m))))
+}
+
+// AwaitLogged waits until the other voters have delivered the messages in the entries that this node has applied.
+func (b *Broker) AwaitLogged() error {
+	b.Deliveries.FollowLog()
+	finish, err := b.Deliveries.Begin()
+	if err != nil {
+		return err
+	}
+	return finish()
 }
 
 // MergeNames adds the channels that other nodes have listed to those of this node.

@@ -87,6 +87,15 @@ func (c *Control) Intercept(args [][]byte) Action {
 	return Answered
 }
 
+// TransactionCommand returns MULTI or EXEC if a call is the corresponding verb, and otherwise nil.
+func TransactionCommand(args [][]byte) [][]byte {
+	if len(args) == 2 && string(args[0]) == router.Command &&
+		(string(args[1]) == router.VerbMulti || string(args[1]) == router.VerbExec) {
+		return args[1:]
+	}
+	return nil
+}
+
 // TryBegin executes a router.VerbBegin for an event loop. It returns false if args is another call, or might block.
 // The verb is idempotent, so the loop may still leave the whole pipeline to the connection's goroutine afterwards.
 func (c *Control) TryBegin(args [][]byte) bool {
