@@ -18,7 +18,7 @@ var features = []struct {
 }{
 	{"scripts", scriptCases}, {"transactions", transactionCases}, {"blocking", blockingCases},
 	{"messages", messageCases}, {"tracking", trackingCases}, {"expiry", expiryCases}, {"eviction", evictionCases},
-	{"users", userCases}, {"once", onceCases}, {"memory", memoryCases},
+	{"users", userCases}, {"once", onceCases}, {"memory", memoryCases}, {"pipelines", pipelineCases},
 }
 
 // TestFeatures runs each feature in each shape.

@@ -75,27 +75,31 @@ var callForms = []string{"CALL", "CALL&PING", "MULTI;CALL;EXEC", "EVAL return(re
 func TestRoutedLikeHome(t *testing.T) {
 	scenario.Simulate(t, func(t *testing.T) {
 		scenario.Network().SeparateWrites()
-		table, err := command.NewTable()
-		if err != nil {
-			t.Fatal(err)
-		}
-		var specs []*command.Spec
-		for _, spec := range table.All() {
-			for i := range spec.Sub {
-				specs = append(specs, &spec.Sub[i])
-			}
-			if spec.Sub == nil {
-				specs = append(specs, spec)
-			}
-		}
 		home, routed := startSide(t, 0), startSide(t, 1)
 		wanted := regexp.MustCompile(*comparedCommands)
-		for i, spec := range specs {
+		for i, spec := range allSpecs(t) {
 			if wanted.MatchString(spec.Name) && !isAmong(uncompared, spec) {
 				compareCommand(t, home, routed, spec, i)
 			}
 		}
 	})
+}
+
+// allSpecs returns the commands of the table, with subcommands in place of their containers.
+func allSpecs(t *testing.T) (specs []*command.Spec) {
+	table, err := command.NewTable()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, spec := range table.All() {
+		for i := range spec.Sub {
+			specs = append(specs, &spec.Sub[i])
+		}
+		if spec.Sub == nil {
+			specs = append(specs, spec)
+		}
+	}
+	return specs
 }
 
 // compareCommand looks for calls that succeed, and compares them in all modes. In tier 1, the forms take turns.

@@ -78,7 +78,7 @@ func (n *counters) step(c *client) {
 		return
 	}
 	if c.oneIn(4) {
-		n.incrementInTransactions(c)
+		n.incrementInUnits(c, counterKey(c))
 		return
 	}
 	if c.oneIn(3) {
@@ -99,19 +99,6 @@ func (n *counters) step(c *client) {
 		op.length = op.reply.number()
 	}
 	n.ops.add(op)
-}
-
-// incrementInTransactions pipelines transactions, which a node may log as one unit.
-func (n *counters) incrementInTransactions(c *client) {
-	key := counterKey(c)
-	var commands [][]string
-	for range 3 {
-		commands = append(commands, command("MULTI"), command("APPEND", key, c.env.unique()), command("EXEC"))
-	}
-	for calls := range slices.Chunk(c.pipeline(commands...), 3) {
-		exec := calls[2]
-		n.ops.add(counterOp{call: exec, key: key, token: calls[1].args[2], length: exec.reply.at(0).number()})
-	}
 }
 
 const onceSession = "counting"

@@ -15,6 +15,7 @@ type pipeline struct {
 	client   *client
 	commands [][]string
 	ops      []counterOp // for each command; without a key if its reply is no count
+	execs    map[int]int // for a command in a transaction, the index of its EXEC
 }
 
 func (p *pipeline) add(op counterOp, args ...string) *pipeline {
@@ -39,6 +40,15 @@ func (p *pipeline) costly(key string) *pipeline {
 	return p.add(counterOp{key: key, token: token}, "EVAL", costlyScript, "1", key, "APPEND", token)
 }
 
+// transaction encloses the commands that add appends in MULTI and EXEC. Only the first of them may have a count.
+func (p *pipeline) transaction(add func()) {
+	p.other("MULTI")
+	first := len(p.commands)
+	add()
+	p.execs[first] = len(p.commands)
+	p.other("EXEC")
+}
+
 func (p *pipeline) send(n *counters) { p.note(n, p.client.pipeline(p.commands...)) }
 
 // note adds the results to a history.
@@ -46,6 +56,9 @@ func (p *pipeline) note(n *counters, calls []*call) {
 	for i, k := range calls {
 		if op := p.ops[i]; op.key != "" {
 			op.call, op.length = k, k.reply.number()
+			if exec, queued := p.execs[i]; queued {
+				op.call, op.length = calls[exec], calls[exec].reply.at(0).number()
+			}
 			n.ops.add(op)
 		}
 	}
@@ -59,6 +72,24 @@ func (n *counters) incrementInParts(c *client, key string) {
 			p.costly(key)
 		} else {
 			p.increment(key)
+		}
+	}
+	p.send(n)
+}
+
+// incrementInUnits mixes transactions with single calls, all of which a node may log in one request.
+func (n *counters) incrementInUnits(c *client, key string) {
+	p := &pipeline{client: c, execs: map[int]int{}}
+	for range 4 {
+		switch c.random.IntN(8) {
+		case 0:
+			p.increment(key).other("PING")
+		case 1:
+			p.transaction(func() { p.add(counterOp{key: key}, "STRLEN", key) })
+		case 2:
+			p.transaction(func() { p.costly(key) })
+		default:
+			p.transaction(func() { p.increment(key).other("EXISTS", key) })
 		}
 	}
 	p.send(n)

@@ -125,11 +125,16 @@ func (p *subscriptions) publish(c *client) {
 	}
 	var commands [][]string
 	for range pick(c.random, 1, 1, 2) {
+		if c.oneIn(3) { // the later messages are logged, and must keep the guarantees of the others
+			commands = append(commands, command("SET", "published", "1"))
+		}
 		commands = append(commands, command("PUBLISH", channel, c.env.unique()))
 	}
 	for _, k := range c.pipeline(commands...) {
-		p.messages.add(directMessage(k))
-		c.reach("publish", k.done())
+		if k.args[0] == "PUBLISH" {
+			p.messages.add(directMessage(k))
+			c.reach("publish", k.done())
+		}
 	}
 }
 
