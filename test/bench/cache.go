@@ -61,17 +61,17 @@ func cache(b *bench, t *table) error {
 	if err != nil {
 		return err
 	}
-	if c.systems, err = b.startSystems(program); err != nil {
-		return err
-	}
-	defer c.close()
-	included, err := c.included()
-	if err != nil {
-		return err
-	}
+	var included []int
 	list := moments(b.fsync)
 	samples := make([][systemCount][]cacheMetrics, len(list))
-	for round := range b.rounds {
+	measure := func(round int) (err error) {
+		if c.systems, err = b.startSystems(program); err != nil {
+			return err
+		}
+		defer c.close()
+		if included, err = c.included(); err != nil {
+			return err
+		}
 		for i, m := range list {
 			for _, system := range included {
 				figures, err := c.measure(m, system, uint64(round*len(list)+i))
@@ -80,6 +80,12 @@ func cache(b *bench, t *table) error {
 				}
 				samples[i][system] = append(samples[i][system], figures)
 			}
+		}
+		return nil
+	}
+	for round := range b.rounds {
+		if err := measure(round); err != nil {
+			return err
 		}
 	}
 	c.describe(t, version)

@@ -14,14 +14,10 @@ var percentiles = []float64{50, 99, 99.9}
 func latency(b *bench, t *table) error {
 	t.title = "Latency of SET"
 	t.head = []string{"microseconds", "Redis", "one node", "three nodes", "one / Redis", "three / Redis", "mark"}
-	s, err := b.startShared()
-	if err != nil {
-		return err
-	}
 	var rates []float64
 	var samples [systemCount][3][]float64 // by percentile
 	var late [systemCount][]float64
-	for range b.rounds {
+	err := b.eachRound(func(s *systems) error {
 		peak, err := s.three.run(load.Load{
 			Conns:    50,
 			Duration: b.duration(5*time.Second, time.Second),
@@ -57,6 +53,10 @@ func latency(b *bench, t *table) error {
 			b.say("latency: %s at %s/s: median %s µs, 99 %% %s µs, worst %v", systemNames[system], whole(rate),
 				whole(result.Micros(50)), whole(result.Micros(99)), result.Max())
 		}
+		return nil
+	})
+	if err != nil {
+		return err
 	}
 	t.note = fmt.Sprintf("Open loop on 50 connections, at half the rate that three nodes can sustain: %s "+
 		"requests a second. Time counts from when a request was due.", whole(median(rates)))

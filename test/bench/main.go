@@ -58,45 +58,43 @@ type options struct {
 type section struct {
 	name string
 	run  func(*bench, *table) error
-	// alone marks a section that starts its own systems. The shared systems are stopped before it runs.
-	alone bool
 }
 
 var sections = []section{
-	{name: "sustained", run: sustained, alone: true},
-	{name: "throughput", run: throughput, alone: true},
+	{name: "sustained", run: sustained},
+	{name: "throughput", run: throughput},
 	{name: "types", run: types},
 	{name: "mixed", run: mixed},
 	{name: "follower", run: follower},
 	{name: "values", run: values},
 	{name: "latency", run: latency},
 	{name: "pubsub", run: pubSub},
-	{name: "cache", run: cache, alone: true},
-	{name: "jobs", run: jobs, alone: true},
-	{name: "marks", run: marks, alone: true},
-	{name: "ranges", run: ranges, alone: true},
-	{name: "juicefs", run: juiceFS, alone: true},
-	{name: "distance", run: distance, alone: true},
-	{name: "eviction", run: eviction, alone: true},
-	{name: "large", run: large, alone: true},
-	{name: "collections", run: collections, alone: true},
-	{name: "failover", run: failover, alone: true},
-	{name: "growth", run: growth, alone: true},
-	{name: "restart", run: restart, alone: true},
-	{name: "catchup", run: catchup, alone: true},
-	{name: "snapshot", run: snapshots, alone: true},
-	{name: "amplification", run: amplification, alone: true},
-	{name: "modules", run: modules, alone: true},
-	{name: "indexes", run: indexes, alone: true},
-	{name: "vectors", run: vectors, alone: true},
-	{name: "embeddings", run: embeddings, alone: true},
-	{name: "shards", run: shards, alone: true},
-	{name: "routing", run: routing, alone: true},
-	{name: "migration", run: migration, alone: true},
-	{name: "archive", run: archive, alone: true},
-	{name: "loss", run: loss, alone: true},
-	{name: "sites", run: sites, alone: true},
-	{name: "predictor", run: predictor, alone: true},
+	{name: "cache", run: cache},
+	{name: "jobs", run: jobs},
+	{name: "marks", run: marks},
+	{name: "ranges", run: ranges},
+	{name: "juicefs", run: juiceFS},
+	{name: "distance", run: distance},
+	{name: "eviction", run: eviction},
+	{name: "large", run: large},
+	{name: "collections", run: collections},
+	{name: "failover", run: failover},
+	{name: "growth", run: growth},
+	{name: "restart", run: restart},
+	{name: "catchup", run: catchup},
+	{name: "snapshot", run: snapshots},
+	{name: "amplification", run: amplification},
+	{name: "modules", run: modules},
+	{name: "indexes", run: indexes},
+	{name: "vectors", run: vectors},
+	{name: "embeddings", run: embeddings},
+	{name: "shards", run: shards},
+	{name: "routing", run: routing},
+	{name: "migration", run: migration},
+	{name: "archive", run: archive},
+	{name: "loss", run: loss},
+	{name: "sites", run: sites},
+	{name: "predictor", run: predictor},
 }
 
 // contests names the sections that call bench.contest.
@@ -229,7 +227,6 @@ type bench struct {
 	peer      string   // the name and version of the first of servers
 	env       []string // of the processes, beside that of this one
 	start     time.Time
-	shared    *systems // nil when they are not running
 }
 
 func run(ctx context.Context, args []string) (err error) {
@@ -244,7 +241,6 @@ func run(ctx context.Context, args []string) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(b.dir)) }()
-	defer b.endShared()
 	if err := b.build(); err != nil {
 		return err
 	}
@@ -273,9 +269,6 @@ func (b *bench) sections(out io.Writer) (tables []*table, failed error) {
 	for _, s := range sections {
 		if len(b.only) > 0 && !slices.Contains(b.only, s.name) {
 			continue
-		}
-		if s.alone {
-			b.endShared()
 		}
 		b.say("%s", s.name)
 		t := &table{}

@@ -48,22 +48,38 @@ func (p probe) run(ctx context.Context) (elapsed, cpu time.Duration, err error) 
 	return result.Elapsed / calls, cpu / calls, err
 }
 
-// comparePair runs two loads in each round, and adds a row with the speed of the first relative to the second.
-func (b *bench) comparePair(t *table, name string, first, second probe) (err error) {
-	probes := [2]probe{first, second}
-	var rates, costs []float64
-	for round := range b.rounds {
-		var elapsed, processor [2]time.Duration
-		for _, i := range alternate(round) {
-			elapsed[i], processor[i], err = probes[i].run(b.ctx)
-			if err != nil {
-				return fmt.Errorf("%s: %w", name, err)
-			}
+// pair holds the speed of one load relative to another, by round.
+type pair struct {
+	name         string
+	rates, costs []float64
+}
+
+// measure adds a round.
+func (p *pair) measure(ctx context.Context, probes [2]probe) (err error) {
+	var elapsed, processor [2]time.Duration
+	for _, i := range alternate(len(p.rates)) {
+		elapsed[i], processor[i], err = probes[i].run(ctx)
+		if err != nil {
+			return fmt.Errorf("%s: %w", p.name, err)
 		}
-		rates = append(rates, elapsed[1].Seconds()/elapsed[0].Seconds())
-		costs = append(costs, processor[1].Seconds()/processor[0].Seconds())
 	}
-	t.row(name, withRange(rates, ratio), withRange(costs, ratio))
+	p.rates = append(p.rates, elapsed[1].Seconds()/elapsed[0].Seconds())
+	p.costs = append(p.costs, processor[1].Seconds()/processor[0].Seconds())
+	return nil
+}
+
+func (p *pair) report(t *table) { t.row(p.name, withRange(p.rates, ratio), withRange(p.costs, ratio)) }
+
+// comparePair adds a row with the speed of one load relative to another. Both must use the same processes, so that no
+// restart is needed to cancel their bias.
+func (b *bench) comparePair(t *table, name string, first, second probe) error {
+	p := pair{name: name}
+	for range b.rounds {
+		if err := p.measure(b.ctx, [2]probe{first, second}); err != nil {
+			return err
+		}
+	}
+	p.report(t)
 	return nil
 }
 

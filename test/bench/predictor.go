@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -33,6 +34,20 @@ func predictor(b *bench, t *table) error {
 	if err := b.compileWithoutPredictor(trying); err != nil {
 		return err
 	}
+	pairs := map[string]*pair{}
+	for range b.rounds {
+		if err := b.predictorRound(trying, pairs); err != nil {
+			return err
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(pairs)) {
+		pairs[name].report(t)
+	}
+	return nil
+}
+
+// predictorRound starts a cluster of each build, and adds a round to the pair of each script and role.
+func (b *bench) predictorRound(trying string, pairs map[string]*pair) error {
 	var clusters [2]*cluster
 	for i, program := range []string{trying, b.bin} {
 		c, err := b.newCluster(3)
@@ -58,7 +73,9 @@ func predictor(b *bench, t *table) error {
 				nd := c.nodes[(leader.id-1+offset)%len(c.nodes)]
 				probes[i] = c.probe(nd, 50, b.count(30_000, 1000), request)
 			}
-			if err := b.comparePair(t, name+", at "+role, probes[0], probes[1]); err != nil {
+			row := name + ", at " + role
+			pairs[row] = cmp.Or(pairs[row], &pair{name: row})
+			if err := pairs[row].measure(b.ctx, probes); err != nil {
 				return err
 			}
 		}

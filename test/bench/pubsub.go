@@ -31,13 +31,9 @@ func pubSub(b *bench, t *table) error {
 	t.note = fmt.Sprintf("Deliveries: %d connections publish a fixed number of messages; time runs until all "+
 		"subscribers have received all of them. Latency: one connection sends %d messages a second; "+
 		"time runs from sending to each delivery.", publisherCount, pubSubRate)
-	s, err := b.startShared()
-	if err != nil {
-		return err
-	}
 	var deliveries [systemCount][]float64
 	var micros [systemCount][3][]float64
-	for range b.rounds {
+	err := b.eachRound(func(s *systems) error {
 		for system := range systemCount {
 			addrs := []string{s.redis.addr}
 			switch system {
@@ -56,6 +52,10 @@ func pubSub(b *bench, t *table) error {
 			}
 			b.say("pubsub: %s delivers %s/s, median %s µs", systemNames[system], whole(rate), whole(result.Micros(50)))
 		}
+		return nil
+	})
+	if err != nil {
+		return err
 	}
 	row := func(name string, of func(system int) []float64) {
 		redis := median(of(onRedis))

@@ -26,10 +26,11 @@ const (
 type routedMetric struct {
 	name     string
 	measure  func(*sharded) (float64, error)
-	mark     mark // for the ratio of four shards to one
-	absolute bool // the mark is for the worst value of four shards instead
-	queue    bool // the comparison is with a node without sharding
-	limited  bool // from here on, --shard-cores holds
+	mark     mark         // for the ratio of four shards to one
+	absolute bool         // the mark is for the worst value of four shards instead
+	queue    bool         // the comparison is with a node without sharding
+	limited  bool         // from here on, --shard-cores holds
+	values   [2][]float64 // of one shard and of four, by round
 }
 
 func (b *bench) routedKeys() int { return b.count(100_000, 2000) }
@@ -92,6 +93,20 @@ func routing(b *bench, t *table) error {
 	t.title = "Plain clients of shards"
 	t.note = "One node in each shard; the clients are spread over the nodes. Queues are compared with no sharding."
 	t.head = []string{"", "one shard", "four shards", "ratio", "mark"}
+	metrics := b.routedMetrics()
+	for range b.rounds {
+		if err := b.routingRound(metrics); err != nil {
+			return err
+		}
+	}
+	for _, f := range metrics {
+		f.report(t)
+	}
+	return nil
+}
+
+// routingRound starts the clusters, and adds a value for each to all metrics.
+func (b *bench) routingRound(metrics []routedMetric) error {
 	one, four := &sharded{b: b, plain: true}, &sharded{b: b, plain: true}
 	defer one.close()
 	defer four.close()
@@ -103,41 +118,36 @@ func routing(b *bench, t *table) error {
 		return err
 	}
 	defer single.close()
-	for _, f := range b.routedMetrics() {
+	for i, f := range metrics {
 		base := one
 		if f.queue {
 			base = &sharded{b: b, shards: []*cluster{single}}
 		}
 		if f.limited {
-			if failed := cmp.Or(one.limit(), four.limit()); failed != nil {
-				return errors.Join(err, failed)
+			if err := cmp.Or(one.limit(), four.limit()); err != nil {
+				return err
 			}
 		}
-		err = errors.Join(err, f.compare(t, base, four))
-	}
-	return err
-}
-
-// compare measures two clusters in turn, and adds the row.
-func (f routedMetric) compare(t *table, base, four *sharded) error {
-	var values [2][]float64
-	for range four.b.rounds {
-		for i, s := range []*sharded{base, four} {
+		for side, s := range []*sharded{base, four} {
 			value, err := f.measure(s)
 			if err != nil {
 				return fmt.Errorf("%s, %s: %w", f.name, plural(len(s.shards), "shard"), err)
 			}
-			values[i] = append(values[i], value)
+			metrics[i].values[side] = append(f.values[side], value)
 		}
 	}
-	judged := median(values[1]) / median(values[0])
+	return nil
+}
+
+func (f routedMetric) report(t *table) {
+	base, four := f.values[0], f.values[1]
+	judged := median(four) / median(base)
 	shown := ratio(judged)
 	if f.absolute {
-		judged, shown = slices.Max(values[1]), ""
+		judged, shown = slices.Max(four), ""
 	}
 	format := func(v float64) string { return fixed(v, 1) }
-	t.row(f.name, withRange(values[0], format), withRange(values[1], format), shown, t.check(f.name, judged, f.mark))
-	return nil
+	t.row(f.name, withRange(base, format), withRange(four, format), shown, t.check(f.name, judged, f.mark))
 }
 
 // startSpread starts shards that divide the keys of package load, and stores those keys.

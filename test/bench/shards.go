@@ -24,17 +24,18 @@ func shards(b *bench, t *table) error {
 	t.title = "Shards"
 	t.note = b.shardNote()
 	t.head = []string{"shards", "SETs a second", "to one shard", "CPU time of a write, µs", "data on a node, MB"}
-	var single float64
-	for _, count := range []int{1, 2, 4} {
-		f, err := b.measureShards(count)
-		if err != nil {
-			return fmt.Errorf("%s: %w", plural(count, "shard"), err)
+	counts := []int{1, 2, 4}
+	metrics := make([]shardMetrics, len(counts))
+	for range b.rounds {
+		for i, count := range counts {
+			if err := b.measureShards(count, &metrics[i]); err != nil {
+				return fmt.Errorf("%s: %w", plural(count, "shard"), err)
+			}
 		}
-		if count == 1 {
-			single = median(f.rates)
-		}
-		gain := median(f.rates) / single
-		t.row(whole(count), withRange(f.rates, whole), ratio(gain), whole(median(f.micros)), megabytes(f.bytes))
+	}
+	for i, f := range metrics {
+		gain := median(f.rates) / median(metrics[0].rates)
+		t.row(whole(counts[i]), withRange(f.rates, whole), ratio(gain), whole(median(f.micros)), megabytes(f.bytes))
 	}
 	return nil
 }
@@ -46,47 +47,46 @@ type shardMetrics struct {
 	bytes  int64     // of the data set of the home
 }
 
-func (b *bench) measureShards(count int) (f shardMetrics, err error) {
+// measureShards starts shards, and adds a round to their metrics.
+func (b *bench) measureShards(count int, f *shardMetrics) error {
 	s := &sharded{b: b}
 	defer s.close()
 	for range count {
 		if err := s.add(); err != nil {
-			return f, err
+			return err
 		}
 	}
 	if err := s.await("balance", shardView.balanced); err != nil {
-		return f, err
+		return err
 	}
 	keys := b.count(200_000, 2000)
 	client, err := s.startClient(keys)
 	if err != nil {
-		return f, err
+		return err
 	}
 	defer client.stop()
 	for client.sent.Load() < uint64(keys) { // afterwards all keys exist, and the client knows their shards
 		if _, err := client.rate(pollInterval); err != nil {
-			return f, err
+			return err
 		}
 	}
 	if err := s.limit(); err != nil {
-		return f, err
+		return err
 	}
-	for range b.rounds {
-		before, err1 := s.cpuTime()
-		rate, err2 := client.rate(b.shardInterval())
-		after, err3 := s.cpuTime()
-		if err := errors.Join(err1, err2, err3); err != nil {
-			return f, err
-		}
-		f.rates = append(f.rates, rate)
-		f.micros = append(f.micros, (after-before).Seconds()/b.shardInterval().Seconds()/rate*1e6)
+	before, err1 := s.cpuTime()
+	rate, err2 := client.rate(b.shardInterval())
+	after, err3 := s.cpuTime()
+	if err := errors.Join(err1, err2, err3); err != nil {
+		return err
 	}
+	f.rates = append(f.rates, rate)
+	f.micros = append(f.micros, (after-before).Seconds()/b.shardInterval().Seconds()/rate*1e6)
 	v, err := s.view()
 	if err != nil {
-		return f, err
+		return err
 	}
 	f.bytes = v.Reports[0].Bytes
-	return f, nil
+	return nil
 }
 
 // migration measures how long a second shard takes to get its half of the keys, and what clients notice of that.

@@ -33,27 +33,36 @@ const (
 
 var systemNames = [systemCount]string{"Redis", "one node", "three nodes"}
 
-// startShared starts and fills the three systems, unless they are running.
-func (b *bench) startShared() (*systems, error) {
-	if b.shared != nil {
-		return b.shared, nil
+// eachRound calls round once for each round, with new systems that hold all keys. One process can be a tenth slower
+// than another of the same program for as long as it runs, so rounds that shared it would only repeat its bias.
+func (b *bench) eachRound(round func(*systems) error) error {
+	for range b.rounds {
+		s, err := b.startSystems(b.servers[0])
+		if err != nil {
+			return err
+		}
+		if err = b.fillSystems(s); err == nil {
+			err = round(s)
+		}
+		s.close()
+		if err != nil {
+			return err
+		}
 	}
-	s, err := b.startSystems(b.servers[0])
-	if err != nil {
-		return nil, err
-	}
-	b.shared = s
+	return nil
+}
+
+func (b *bench) fillSystems(s *systems) error {
 	for system := range systemCount {
 		addr, err := s.addr(system)
 		if err == nil {
 			_, err = b.fill(addr, keyCount, valueBytes)
 		}
 		if err != nil {
-			b.endShared()
-			return nil, fmt.Errorf("fill %s: %w", systemNames[system], err)
+			return fmt.Errorf("fill %s: %w", systemNames[system], err)
 		}
 	}
-	return s, nil
+	return s.settle()
 }
 
 func (b *bench) startSystems(redis string) (_ *systems, err error) {
@@ -71,13 +80,6 @@ func (b *bench) startSystems(redis string) (_ *systems, err error) {
 	}
 	s.three, err = b.startCluster(3)
 	return s, err
-}
-
-func (b *bench) endShared() {
-	if b.shared != nil {
-		b.shared.close()
-		b.shared = nil
-	}
 }
 
 func (s *systems) close() {
@@ -155,28 +157,28 @@ type trial struct {
 }
 
 // compare runs each trial on each system in every round, and returns the values of all rounds.
-func (b *bench) compare(s *systems, trials []trial) ([][systemCount][]float64, error) {
+func (b *bench) compare(trials []trial) ([][systemCount][]float64, error) {
 	samples := make([][systemCount][]float64, len(trials))
-	for round := range b.rounds {
+	return samples, b.eachRound(func(s *systems) error {
 		for i, trial := range trials {
 			for system := range systemCount {
 				if err := s.settle(); err != nil {
-					return nil, err
+					return err
 				}
 				addr, err := s.addr(system)
 				if err != nil {
-					return nil, err
+					return err
 				}
 				value, err := trial.measure(b.ctx, addr)
 				if err != nil {
-					return nil, fmt.Errorf("%s on %s: %w", trial.name, systemNames[system], err)
+					return fmt.Errorf("%s on %s: %w", trial.name, systemNames[system], err)
 				}
-				b.say("round %d: %s: %s: %s", round+1, trial.name, systemNames[system], whole(value))
 				samples[i][system] = append(samples[i][system], value)
+				b.say("round %d: %s: %s: %s", len(samples[i][system]), trial.name, systemNames[system], whole(value))
 			}
 		}
-	}
-	return samples, nil
+		return nil
+	})
 }
 
 // redisBenchmark runs redis-benchmark and returns requests per second.

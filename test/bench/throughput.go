@@ -123,10 +123,6 @@ func values(b *bench, t *table) error {
 	t.title = "Larger values"
 	t.note = "redis-benchmark, and our own generator for MSET; 50 connections."
 	t.head = b.comparison()
-	s, err := b.startShared()
-	if err != nil {
-		return err
-	}
 	trials := []trial{
 		benchmarkTrial("SET of 1 KB", b.count(50_000, 10_000), 1<<10, keyCount, "-t set -c 50"),
 		// A gigabyte each: snapshots and Redis's rewrites come every 64 MB or later, and both must be part of it.
@@ -143,7 +139,7 @@ func values(b *bench, t *table) error {
 			return result.PerSecond(), err
 		}},
 	}
-	rates, err := b.compare(s, trials)
+	rates, err := b.compare(trials)
 	if err != nil {
 		return err
 	}
@@ -159,15 +155,11 @@ func mixed(b *bench, t *table) error {
 	t.title = "Reads and writes in one pipeline"
 	t.note = "Three nodes; 50 connections, pipelines of 32; microseconds of a command."
 	t.head = []string{"", "SETs alone", "GET, SET in turns", "ratio", "mark"}
-	s, err := b.startShared()
-	if err != nil {
-		return err
-	}
 	get := load.Get(load.Random(keyCount))
 	set := load.Set(load.Random(keyCount), valueBytes)
 	requests := []load.Request{set, load.Interleave(get, set)}
 	costs := make([][]float64, len(requests))
-	for range b.rounds {
+	err := b.eachRound(func(s *systems) error {
 		for i, request := range requests {
 			result, err := s.three.run(load.Load{
 				Conns:    50,
@@ -184,6 +176,10 @@ func mixed(b *bench, t *table) error {
 			costs[i] = append(costs[i], 1e6/result.PerSecond())
 			b.say("mixed: %s µs", fixed(1e6/result.PerSecond(), 2))
 		}
+		return nil
+	})
+	if err != nil {
+		return err
 	}
 	alone, both := median(costs[0]), median(costs[1])
 	const what = "cost of a command"
@@ -196,12 +192,8 @@ func follower(b *bench, t *table) error {
 	t.title = "Reads at a follower"
 	t.note = "redis-benchmark; three nodes; requests a second."
 	t.head = []string{"", "leader", "follower", "ratio", "mark"}
-	s, err := b.startShared()
-	if err != nil {
-		return err
-	}
 	rates := make([][]float64, 2)
-	for range b.rounds {
+	err := b.eachRound(func(s *systems) error {
 		leader, err := s.three.leader()
 		if err != nil {
 			return err
@@ -215,6 +207,10 @@ func follower(b *bench, t *table) error {
 			rates[i] = append(rates[i], rate)
 			b.say("follower: GET at node %d: %s", nd.id, whole(rate))
 		}
+		return nil
+	})
+	if err != nil {
+		return err
 	}
 	const what = "GET, 50 connections"
 	part := median(rates[1]) / median(rates[0])

@@ -36,16 +36,12 @@ func types(b *bench, t *table) error {
 	t.note = fmt.Sprintf("redis-benchmark, 50 connections; values of 64 bytes; one list, set, hash, sorted set, "+
 		"stream for all. A mark is %.1f of the ratio that SET has.", typeShare)
 	t.head = b.comparison()
-	s, err := b.startShared()
-	if err != nil {
-		return err
-	}
 	var trials []trial
 	for _, l := range typeLoads {
 		trials = append(trials,
 			benchmarkTrial(l.name, b.count(l.requests, 5000), valueBytes, keyCount, "-c 50 "+l.args))
 	}
-	rates, err := b.compare(s, trials)
+	rates, err := b.compare(trials)
 	if err != nil {
 		return err
 	}
