@@ -1,8 +1,12 @@
 package command
 
 import (
+	"cmp"
+	"encoding/binary"
+	"fmt"
 	"hash/fnv"
 	"math"
+	"math/big"
 	"math/rand/v2"
 	"strconv"
 	"strings"
@@ -10,6 +14,7 @@ import (
 
 	"redoubt/fsm"
 	"redoubt/internal/cluster/gate"
+	"redoubt/internal/numeric/geo"
 )
 
 // TestDigits computes with random numbers. The sums over all replies and over the state were made on amd64, and have to
@@ -71,6 +76,62 @@ redis.call('append', KEYS[1], s .. cjson.encode({a, b}) .. cmsgpack.pack(t)) ret
 	}
 	if got, state := sum.Sum64(), m.digest(); got != 0xfb0777fbdbb84a64 || state != 0xdf34260ee7349215 {
 		t.Errorf("replies %#x, state %#x", got, state)
+	}
+}
+
+// TestDigitsOfGeoSearches is TestDigits for distances that estimates cannot tell apart: the members lie on a lattice
+// around the centre and its antipode, and the shapes end at a member. The sum was made with exact distances alone.
+func TestDigitsOfGeoSearches(t *testing.T) {
+	m := newFirstMachine(t)
+	rnd, sum := rand.New(rand.NewPCG(9, 9)), fnv.New64a()
+	for range 40 {
+		m.do("DEL g")
+		lon := []float64{0, 13.4, 179.9999, -180}[rnd.IntN(4)]
+		lat := []float64{0, 52.5, 85.05, -85.05}[rnd.IntN(4)]
+		cells := math.Ldexp(1, rnd.IntN(22)-26)
+		var scores []float64
+		for i := range 100 {
+			x := lon + float64(float64(rnd.IntN(7)-3)*cells*360)
+			y := lat + float64(float64(rnd.IntN(7)-3)*cells*2*geo.LatitudeMax)
+			if i%10 == 9 {
+				x, y = x+180, -y
+			}
+			scores = append(scores, geo.Score(math.Remainder(x, 360), min(max(y, -85.051), 85.051)))
+			m.do(fmt.Sprintf("ZADD g %v %d", scores[i], i))
+		}
+		for range 20 {
+			centre := rnd.IntN(len(scores))
+			x1, y1 := geo.Position(scores[centre])
+			x2, y2 := geo.Position(scores[rnd.IntN(len(scores))])
+			shape := fmt.Sprint("BYRADIUS ", cmp.Or(geo.Distance(x1, y1, x2, y2), math.Inf(1)))
+			if rnd.IntN(2) == 0 {
+				shape = fmt.Sprint("BYBOX ", 2*geo.Distance(x2, y2, x1, y2), " ", 2*geo.LatitudeDistance(y2, y1))
+			}
+			options := []string{"", "ASC", "DESC", "COUNT 9", "DESC COUNT 30", "ASC COUNT 20 ANY"}[rnd.IntN(6)]
+			search := fmt.Sprintf("g FROMMEMBER %d %s m %s", centre, shape, options)
+			sum.Write([]byte(m.do("GEOSEARCH " + search + " WITHDIST WITHCOORD")))
+			sum.Write([]byte(m.do("GEOSEARCHSTORE d " + search + " STOREDIST")))
+			sum.Write(binary.BigEndian.AppendUint64(nil, m.digest()))
+		}
+	}
+	if got := sum.Sum64(); got != 0xf09369f067b09bd1 {
+		t.Errorf("replies and states %#x", got)
+	}
+}
+
+func TestDigitsOfCoordinates(t *testing.T) {
+	rnd := rand.New(rand.NewPCG(10, 10))
+	around := func(most float64) float64 { return math.Ldexp(float64(rnd.Float64()*2)-1, -rnd.IntN(28)) * most }
+	for range 20_000 {
+		for _, score := range []float64{geo.Score(around(180), around(geo.LatitudeMax)), around(1 << 65)} {
+			lon, lat := geo.Position(score)
+			halfway := math.Round(lon*(1<<18)) / (1 << 18) // often has a 5 as its 18th and last digit
+			for _, degrees := range []float64{lon, lat, halfway} {
+				if got, want := formatCoordinate(degrees), string(formatFloat(big.NewFloat(degrees))); got != want {
+					t.Fatalf("score %v: got %s, want %s", score, got, want)
+				}
+			}
+		}
 	}
 }
 

@@ -1,9 +1,10 @@
 package command
 
 import (
+	"bytes"
 	"fmt"
 	"math"
-	"math/big"
+	"math/bits"
 	"strconv"
 
 	"redoubt/fsm"
@@ -248,9 +249,12 @@ func cmdGeoAdd(tx *fsm.Txn, args [][]byte) resp.Reply {
 	return zadd(tx, args[1], members, o)
 }
 
+// distanceDigits rounds a distance to ten-thousandths of its unit.
+func distanceDigits(distance float64) int64 { return geo.Truncate(math.RoundToEven(distance * 1e4)) }
+
 // distanceReply returns a distance with four digits after the point.
 func distanceReply(distance float64) resp.Reply {
-	n := geo.Truncate(math.RoundToEven(distance * 1e4))
+	n := distanceDigits(distance)
 	magnitude, sign := uint64(n), ""
 	if n < 0 {
 		magnitude, sign = -magnitude, "-"
@@ -309,8 +313,26 @@ func eachPosition(tx *fsm.Txn, args [][]byte, none resp.Reply, show func(lon, la
 	})
 }
 
-// positionReply returns a position with 17 digits after the point, without trailing zeros.
+// positionReply returns a result of geo.Position.
 func positionReply(lon, lat float64) resp.Reply {
-	digits := func(f float64) resp.Reply { return resp.NewDoubleText(string(formatFloat(big.NewFloat(f)))) }
-	return resp.ArrayOf(digits(lon), digits(lat))
+	return resp.ArrayOf(resp.NewDoubleText(formatCoordinate(lon)), resp.NewDoubleText(formatCoordinate(lat)))
+}
+
+// formatCoordinate is a fast formatFloat for the results of geo.Position, whose fractions fit in 64 bits.
+func formatCoordinate(degrees float64) string {
+	const scale = 1e17
+	whole, fraction := math.Modf(math.Abs(degrees))
+	digits, rest := bits.Mul64(uint64(fraction*(1<<64)), scale)
+	if rest > 1<<63 || rest == 1<<63 && digits%2 == 1 {
+		digits++
+	}
+	text := make([]byte, 0, 24)
+	if degrees < 0 {
+		text = append(text, '-')
+	}
+	text = strconv.AppendUint(text, uint64(whole), 10)
+	point := len(text)
+	text = strconv.AppendUint(text, scale+digits, 10) // the leading 1 keeps the zeros that follow the point
+	text[point] = '.'
+	return string(bytes.TrimSuffix(bytes.TrimRight(text, "0"), []byte(".")))
 }

@@ -3,6 +3,7 @@ package command
 import (
 	"cmp"
 	"slices"
+	"sync"
 
 	"redoubt/fsm"
 	"redoubt/internal/numeric/geo"
@@ -28,19 +29,25 @@ type geoSearch struct {
 	stores              bool   // there is a destination: the reply is only the number of members
 	storeDist, storeAll bool   // storeAll: GEOSEARCHSTORE
 	found               fsm.ScoredMembers
-	estimates           bool // the reply is the number of members that the search would visit
+	tied                map[float64]float64 // exact distances by score, where estimates are too close to compare
+	estimates           bool                // the reply is the number of members that the search would visit
 }
 
-// geoPoint is a member that a search has found: its index in geoSearch.found, and its distance in metres.
+// geoPoint is a member that a search has found: its index in geoSearch.found, and its distance.
 type geoPoint struct {
 	index    int
-	distance float64
+	distance geo.Estimate
 }
 
 const (
 	geoPointBytes = 16
 	distanceCost  = 5 // see fsm.Txn.AddCost
 )
+
+// geoBuffer holds the points of most searches until they are sorted. With COUNT, few of them are needed afterwards.
+type geoBuffer [4096]geoPoint
+
+var geoBuffers = sync.Pool{New: func() any { return new(geoBuffer) }}
 
 func cmdGeoSearch(tx *fsm.Txn, args [][]byte) resp.Reply {
 	s := geoSearch{modern: true}
@@ -165,17 +172,20 @@ func (s *geoSearch) run(tx *fsm.Txn, args [][]byte, first int) resp.Reply {
 	var points []geoPoint
 	gathered := tx.Gather()
 	if s.z.Len() > 0 {
-		points = s.sorted(s.find(tx, &gathered))
+		buffer := geoBuffers.Get().(*geoBuffer)
+		points = slices.Clone(s.sorted(s.find(tx, &gathered, buffer[:0])))
+		geoBuffers.Put(buffer)
 	}
 	if !s.stores {
 		return gathered.Holding(s.reply(points))
 	}
 	members := s.found.Pick(len(points), func(i int) (index int, score float64) {
-		p := points[i]
+		index = points[i].index
+		score = s.found.At(index).Score
 		if s.storeDist {
-			return p.index, p.distance / s.shape.Unit
+			return index, s.shape.Distance(score) / s.shape.Unit
 		}
-		return p.index, s.found.At(p.index).Score
+		return index, score
 	})
 	event := "georadiusstore"
 	if s.storeAll {
@@ -309,8 +319,8 @@ func (s *geoSearch) firstFrom(score float64) int64 {
 	return s.z.First(0, func(m fsm.ScoredMember) bool { return m.Score >= score })
 }
 
-// find returns the members within the shape, box by box. With ANY it stops as soon as there are enough.
-func (s *geoSearch) find(tx *fsm.Txn, gathered *fsm.Gathered) (points []geoPoint) {
+// find appends the members within the shape to points, box by box. With ANY it stops as soon as there are enough.
+func (s *geoSearch) find(tx *fsm.Txn, gathered *fsm.Gathered, points []geoPoint) []geoPoint {
 	enough := func() bool { return s.any && int64(len(points)) >= s.count }
 	for _, box := range s.shape.Boxes() {
 		if enough() {
@@ -322,7 +332,7 @@ func (s *geoSearch) find(tx *fsm.Txn, gathered *fsm.Gathered) (points []geoPoint
 				return false
 			}
 			tx.AddWork(distanceCost)
-			if distance, within := s.shape.Distance(geo.Position(m.Score)); within {
+			if distance, within := s.shape.Contains(geo.Position(m.Score)); within {
 				gathered.Add(geoPointBytes + scoredBytes + int64(len(m.Member)))
 				points = append(points, geoPoint{s.found.Len(), distance})
 				s.found.Add(m)
@@ -338,7 +348,7 @@ func (s *geoSearch) sorted(points []geoPoint) []geoPoint {
 	if s.order == 0 && s.count > 0 && !s.any {
 		s.order = 1
 	}
-	compare := func(a, b *geoPoint) int { return s.order * cmp.Compare(a.distance, b.distance) }
+	compare := func(a, b *geoPoint) int { return s.order * s.compare(*a, *b) }
 	wanted := len(points)
 	if s.count > 0 && s.count < int64(wanted) {
 		wanted = int(s.count)
@@ -353,22 +363,56 @@ func (s *geoSearch) sorted(points []geoPoint) []geoPoint {
 	return points[:wanted]
 }
 
+// compare orders two points by their exact distances.
+func (s *geoSearch) compare(a, b geoPoint) int {
+	lowA, highA := a.distance.Range()
+	lowB, highB := b.distance.Range()
+	if highA < lowB || highB < lowA {
+		return cmp.Compare(a.distance, b.distance)
+	}
+	scoreA, scoreB := s.found.At(a.index).Score, s.found.At(b.index).Score
+	if scoreA == scoreB {
+		return 0
+	}
+	return cmp.Compare(s.tiedDistance(scoreA), s.tiedDistance(scoreB))
+}
+
+// tiedDistance returns an exact distance. It computes each only once, since a sort compares a point many times.
+func (s *geoSearch) tiedDistance(score float64) float64 {
+	if s.tied == nil {
+		s.tied = map[float64]float64{}
+	}
+	if _, known := s.tied[score]; !known {
+		s.tied[score] = s.shape.Distance(score)
+	}
+	return s.tied[score]
+}
+
+// printedDistance returns the distance of a point in the unit of the search, exact in the digits that a reply shows.
+func (s *geoSearch) printedDistance(p geoPoint) float64 {
+	low, high := p.distance.Range()
+	if distanceDigits(low/s.shape.Unit) == distanceDigits(high/s.shape.Unit) {
+		return high / s.shape.Unit
+	}
+	return s.shape.Distance(s.found.At(p.index).Score) / s.shape.Unit
+}
+
 // reply returns the members, with the distance, hash and coordinates if the options say so.
 func (s *geoSearch) reply(points []geoPoint) resp.Reply {
 	return resp.Sequence(resp.Array, len(points), func(i int) resp.Reply {
 		m := s.found.At(points[i].index)
-		parts := []resp.Reply{resp.NewBulk(m.Member)}
+		if !s.withDist && !s.withHash && !s.withCoord {
+			return resp.NewBulk(m.Member)
+		}
+		parts := append(make([]resp.Reply, 0, 4), resp.NewBulk(m.Member))
 		if s.withDist {
-			parts = append(parts, distanceReply(points[i].distance/s.shape.Unit))
+			parts = append(parts, distanceReply(s.printedDistance(points[i])))
 		}
 		if s.withHash {
 			parts = append(parts, resp.NewInt(geo.Truncate(m.Score)))
 		}
 		if s.withCoord {
 			parts = append(parts, positionReply(geo.Position(m.Score)))
-		}
-		if len(parts) == 1 {
-			return parts[0]
 		}
 		return resp.NewArray(parts)
 	})

@@ -1,5 +1,5 @@
-// Package geo implements Redis-compatible geohash scores and great-circle distances. Results are identical on every CPU
-// architecture.
+// Package geo implements Redis-compatible geohash scores and great-circle distances. All results but an Estimate are
+// identical on every CPU architecture.
 package geo
 
 import (

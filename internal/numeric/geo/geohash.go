@@ -136,16 +136,30 @@ type Shape struct {
 	Width, Height float64
 }
 
-// Distance returns the distance of a position from the centre in metres, and whether it is within the shape.
-func (s *Shape) Distance(lon, lat float64) (float64, bool) {
+// Contains reports whether a position is within the shape, and if so estimates its distance from the centre.
+func (s *Shape) Contains(lon, lat float64) (Estimate, bool) {
 	if s.Circle {
-		d := Distance(s.Lon, s.Lat, lon, lat)
-		return d, !(d > s.Radius*s.Unit)
+		// No distance is less than that of the latitudes, except the NaN of an antipode, which counts as within.
+		least, _ := Estimate(LatitudeDistance(lat, s.Lat)).Range()
+		if least > s.Radius*s.Unit && math.Abs(lon-s.Lon) < 90 {
+			return 0, false
+		}
+		distance, outside := exceeds(s.Lon, s.Lat, lon, lat, s.Radius*s.Unit)
+		return distance, !outside
 	}
-	if LatitudeDistance(lat, s.Lat) > s.Height*s.Unit/2 || Distance(lon, lat, s.Lon, lat) > s.Width*s.Unit/2 {
+	if LatitudeDistance(lat, s.Lat) > s.Height*s.Unit/2 {
 		return 0, false
 	}
-	return Distance(s.Lon, s.Lat, lon, lat), true
+	if _, outside := exceeds(lon, lat, s.Lon, lat, s.Width*s.Unit/2); outside {
+		return 0, false
+	}
+	return estimate(s.Lon, s.Lat, lon, lat), true
+}
+
+// Distance returns the distance in metres from the centre to the position of a score.
+func (s *Shape) Distance(score float64) float64 {
+	lon, lat := Position(score)
+	return Distance(s.Lon, s.Lat, lon, lat)
 }
 
 // bounds returns an area that contains the shape.
