@@ -23,12 +23,13 @@ func TestContests(t *testing.T) {
 		args string
 		rows int
 	}{
-		"throughput": {throughput, "--rows SET,.1", 2},
-		"jobs":       {jobs, "", 20},
-		"marks":      {marks, "", 15},
-		"ranges":     {ranges, "--against " + bin, 8},
-		"juicefs":    {juiceFS, "", 10},
-		"distance":   {distance, "--round-trips 1ms --against " + bin, 9},
+		"throughput":  {throughput, "--rows SET,.1", 2},
+		"jobs":        {jobs, "", 20},
+		"application": {application, "", 2},
+		"marks":       {marks, "", 15},
+		"ranges":      {ranges, "--against " + bin, 8},
+		"juicefs":     {juiceFS, "", 10},
+		"distance":    {distance, "--round-trips 1ms --against " + bin, 9},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -71,6 +71,7 @@ var sections = []section{
 	{name: "pubsub", run: pubSub},
 	{name: "cache", run: cache},
 	{name: "jobs", run: jobs},
+	{name: "application", run: application},
 	{name: "marks", run: marks},
 	{name: "ranges", run: ranges},
 	{name: "juicefs", run: juiceFS},
@@ -98,7 +99,7 @@ var sections = []section{
 }
 
 // contests names the sections that call bench.contest.
-const contests = "the contests (throughput, jobs, marks, ranges, juicefs, distance)"
+const contests = "the contests (throughput, jobs, application, marks, ranges, juicefs, distance)"
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, syscall.SIGINT)
