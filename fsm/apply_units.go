@@ -43,6 +43,7 @@ func (a *applier) runRequest(req *Request, together bool) error {
 	if req.Stale || tx.failed() {
 		return nil
 	}
+	req.Replies = slices.Grow(req.Replies, len(req.Calls))
 	r := requestRun{applier: a, req: req, lastWrite: lastWrite(req.Calls)}
 	if together {
 		req.Refusal = r.runTransaction(len(req.Calls), req.Slot, req.HasSlot)

@@ -115,7 +115,8 @@ func (p *planner) finish() {
 	seg.Truncate(p.pauses.Split(p.queues, seg.Request.Calls, func(call int) *command.Spec {
 		return seg.Calls[call].Entry.Spec
 	}))
-	if p.work.plan.isMixed() {
+	if plan := &p.work.plan; plan.isMixed() {
+		plan.ran = slices.Grow(plan.ran, len(seg.Calls)+len(plan.steps))
 		seg.Interleave = p.session.answerPlanned
 	}
 }
