@@ -5,12 +5,17 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
+
+	"redoubt/test/internal/scenario"
+	"redoubt/test/nodetest"
+	"redoubt/test/ports"
 )
 
 var pipelineCases = []featureCase{
 	{"units", unitsRunOnce}, {"waiters", waitersPrecedeLaterUnits}, {"tracking", unitsAreTracked},
 	{"messages", pipelinedMessagesOutliveRefusals}, {"replies", longTransactionRepliesArrive},
-	{"users", usersApplyToUnits},
+	{"users", usersApplyToUnits}, {"count", leavingSubscribersAreCounted},
 }
 
 // script splits calls at semicolons, and replaces the words that begin with @ by keys.
@@ -109,6 +114,44 @@ func pipelinedMessagesOutliveRefusals(t *testing.T, d *deployment) {
 	for i := range 4 {
 		subscriber.wantNext([]any{"message", channel, i})
 	}
+}
+
+// leavingSubscribersAreCounted has a subscriber leave while the reply to PUBLISH is held up by a long reply.
+func leavingSubscribersAreCounted(t *testing.T, d *deployment) {
+	publisher, subscriber, other := d.trio(t)
+	channel := d.key("news")
+	subscriber.must("SUBSCRIBE", channel)
+	other.must("SET", d.key("long"), strings.Repeat("v", 8<<20))
+	publisher.postAll(d.script("MULTI;INCR @n;GET @long;PUBLISH @news 1;EXEC")...)
+	subscriber.wantNext([]any{"message", channel, 1})
+	subscriber.must("UNSUBSCRIBE", channel)
+	for range 4 {
+		publisher.nextFrame()
+	}
+	if frame := publisher.nextFrame(); !strings.HasSuffix(frame, "v\r\n:1\r\n") {
+		t.Errorf("EXEC ends with %q, want one receiver", frame[max(0, len(frame)-20):])
+	}
+}
+
+// A node that lags must not deliver a broadcast ahead of a logged message that was acknowledged before it.
+func TestBroadcastFollowsLoggedMessage(t *testing.T) {
+	scenario.Simulate(t, func(t *testing.T) {
+		c := nodetest.NewCluster(t, "", ports.Behaviour, 3, suiteFlags...)
+		lagging := c.Nodes[2]
+		filter := c.FilterLog(lagging)
+		startFounders(t, c)
+		if c.Leader() == lagging {
+			lagging.MustDo("RAFT", "TRANSFER", "1")
+		}
+		subscriber := dialAddr(t, lagging.Addr)
+		subscriber.must("SUBSCRIBE", "news")
+		filter.Withhold()
+		time.AfterFunc(time.Second, filter.Release)
+		dialAddr(t, c.Nodes[0].Addr).mustAll([]string{"SET", "a", "1"}, []string{"PUBLISH", "news", "first"})
+		c.Nodes[1].MustDo("PUBLISH", "news", "second")
+		subscriber.wantNext([]string{"message", "news", "first"})
+		subscriber.wantNext([]string{"message", "news", "second"})
+	})
 }
 
 // longTransactionRepliesArrive exceeds the size at which a pipeline of reads pauses, in the middle of transactions.

@@ -189,7 +189,7 @@ var plantedBugs = []struct {
 	},
 	{
 		mutant: mutant.New("locked-rest", "all nodes end a pipeline at a locked key",
-			mutant.Replace("fsm/apply.go", "tx.failed() || tx.mustWait()", "OLD && !MUTANT")),
+			mutant.Replace("fsm/apply_units.go", "if tx.mustWait()", "OLD && !MUTANT")),
 		symptom: wrongCount,
 	},
 	{
