@@ -77,6 +77,9 @@ func (r *requestRun) runUnit() {
 	for isTransaction && end < len(req.Calls) && req.Calls[end].Internal.Unit == unit.Continues {
 		end++
 	}
+	if isTransaction { // its reads must not fail because of its neighbours', since its writes would still be executed
+		r.tx.cost.resetReads()
+	}
 	switch writes := slices.ContainsFunc(req.Calls[first:end], func(c Call) bool { return !c.Read }); {
 	case writes && r.entryIsFull():
 		req.postponeRest(r.tx.ks.Users)

@@ -180,3 +180,6 @@ func (tx *Txn) costWalk() {
 // Pad accounts for zero padding that a command is about to add to a value, and reports whether it is allowed. A tiny
 // command can request a huge amount of padding, all of which stays in memory until the end of the entry.
 func (tx *Txn) Pad(bytes int64) bool { return tx.entry.pad(bytes) }
+
+// resetReads gives the next reads between writes a limit of their own.
+func (m *costMeter) resetReads() { m.ofReads = 0 }

@@ -172,8 +172,9 @@ func (x executor) runReads(req *Request) error {
 		x.writes = !c.Read && !c.Script
 		req.Replies = append(req.Replies, x.readThrottled(c))
 	}
-	inTransaction := func(c Call) bool { return req.Atomic || c.Internal.Unit.InTransaction() }
-	if req.Tentative != TryNothing && tx.request.quota.lacked != 0 && slices.ContainsFunc(req.Calls, inTransaction) {
+	marked := func(c Call) bool { return c.Internal.Unit.InTransaction() }
+	if req.Tentative != TryNothing && tx.request.quota.lacked != 0 &&
+		(req.Atomic || slices.ContainsFunc(req.Calls, marked)) {
 		tx.NeedLog() // the writes of a transaction cannot be left unanswered
 	}
 	return nil

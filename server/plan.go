@@ -5,7 +5,6 @@ import (
 
 	"github.com/tidwall/redcon"
 
-	"redoubt/fsm"
 	"redoubt/internal/cluster/gate"
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/command"
@@ -41,7 +40,7 @@ const (
 // Steps:
 //
 //  1. The planner adds units until it meets a barrier. A transaction that contains a barrier is one itself, and takes
-//     the path in multi.go. So does a transaction that nothing follows, or that watches keys.
+//     the path in multi.go. So does a transaction that watches keys, or would be the only unit.
 //  2. It ends the request early where a blocked client must be served: see blocking.Pipeline.
 //  3. The backend executes the calls, and session.answerPlanned interleaves their replies with those of the steps.
 //
@@ -59,10 +58,11 @@ type planner struct {
 
 // planRequest plans a request that begins with a keyspace call. Unless mixed is set, it contains only such calls.
 func (s *session) planRequest(first *commands.Entry, calls []redcon.Command, mixed bool) {
-	p := planner{session: s, calls: calls, first: first, db: s.SelectedDB(), writes: first.Write}
+	p := planner{session: s, calls: calls, first: first, db: s.SelectedDB()}
 	s.backend.Begin(first, p.db, calls[0].Args)
 	s.exec.Add(&s.work.Segment, first, p.db, &calls[0].Args)
 	if len(calls) > 1 && !s.runsAlone(first, calls[0].Args) {
+		p.writes = !s.work.Request.Calls[0].Read
 		p.advance(1)
 		p.addUnits(mixed && !first.Slow && s.mayMix())
 		p.finish()
@@ -152,7 +152,7 @@ func (p *planner) addCall(e *commands.Entry, args *[][]byte) bool {
 		return false
 	}
 	p.exec.Add(&p.work.Segment, e, p.db, args)
-	p.writes = p.writes || e.Write
+	p.writes = p.writes || e.Write && e.Spec.MayWrite(*args)
 	p.advance(1)
 	return true
 }
@@ -223,7 +223,7 @@ func (p *planner) addStep(e *commands.Entry, args *[][]byte) {
 
 // addToEngine adds a message or TIME as a call.
 func (p *planner) addToEngine(e *commands.Entry, args *[][]byte, amongWrites bool) {
-	call := handledCall{index: len(p.work.Calls)}
+	call := handledCall{index: len(p.work.Calls), amongWrites: amongWrites}
 	if e.Publishes {
 		call.receivers = p.broker.Receivers(execute.MessageOf(e.Spec, *args))
 	}
@@ -236,12 +236,13 @@ func (p *planner) addToEngine(e *commands.Entry, args *[][]byte, amongWrites boo
 func (p *planner) addTransaction(queued []execute.Queued) bool {
 	n, exec, execArgs := p.scanTransaction(queued)
 	plan, seg := &p.work.plan, &p.work.Segment
-	if exec == nil || !p.admitTransaction(plan.queue) {
+	writes := slices.ContainsFunc(plan.queue, func(q execute.Queued) bool { return q.Entry.Spec.MayWrite(q.Args) })
+	onlyPublishes := !writes && slices.ContainsFunc(plan.queue, func(q execute.Queued) bool { return q.Logged })
+	if exec == nil || onlyPublishes && !(p.Backends.IsLocal() && p.mayLogMessages()) || !p.placeTransaction(plan.queue) {
 		return false
 	}
 	first := len(seg.Calls)
-	writes := slices.ContainsFunc(plan.queue, func(q execute.Queued) bool { return q.Entry.Write })
-	if !writes && slices.ContainsFunc(plan.queue, isMessage) {
+	if onlyPublishes {
 		seg.Messages = append(seg.Messages, first)
 	}
 	plan.transactions = append(plan.transactions, plannedTransaction{
@@ -267,7 +268,9 @@ func (p *planner) addTransaction(queued []execute.Queued) bool {
 		}
 	}
 	plan.transactions[len(plan.transactions)-1].end = len(seg.Calls)
-	markTransaction(seg.Request.Calls[first:])
+	for i := range seg.Request.Calls[first:] {
+		seg.Request.Calls[first+i].Internal.Unit = unit.At(i)
+	}
 	p.addStep(exec, execArgs)
 	p.writes = p.writes || writes
 	p.advance(n + 1)
@@ -322,15 +325,11 @@ func (p *planner) enqueuePlanned(e *commands.Entry, args [][]byte) bool {
 	return !e.Slow && e.Spec.Flags&command.NoMulti == 0 && !e.IsAudited(args) && (q.IsForEngine() || isEcho(e, args))
 }
 
-// admitTransaction reports whether a scanned transaction can be the next unit.
-func (p *planner) admitTransaction(queue []execute.Queued) bool {
-	onlyPublishes := slices.ContainsFunc(queue, isMessage) &&
-		!slices.ContainsFunc(queue, func(q execute.Queued) bool { return q.Entry.Write })
+// placeTransaction reports whether the backend accepts a scanned transaction as the next unit.
+func (p *planner) placeTransaction(queue []execute.Queued) bool {
 	lead := p.Backends.Lead(queue)
 	switch {
 	case p.Multi.Watched != nil || p.Backends.Watches() || !p.backend.SharesRequest(queue):
-		return false
-	case onlyPublishes && !(p.Backends.IsLocal() && p.mayLogMessages()):
 		return false
 	case p.first != nil:
 		return lead == nil && p.Backends.IsLocal() || lead != nil && p.backend.Joins(lead.Entry, p.db, lead.Args)
@@ -339,15 +338,4 @@ func (p *planner) admitTransaction(queue []execute.Queued) bool {
 		p.backend.Begin(lead.Entry, p.db, lead.Args)
 	}
 	return lead != nil
-}
-
-func isMessage(q execute.Queued) bool { return q.Entry.Publishes }
-
-// markTransaction makes calls one unit. If it is certain to be logged, its reads need no dry run.
-func markTransaction(calls []fsm.Call) {
-	logged := !(&fsm.Request{Calls: calls}).MayChangeNothing()
-	for i := range calls {
-		calls[i].Internal.Unit = unit.At(i)
-		calls[i].Slow = calls[i].Slow && !logged
-	}
 }

@@ -43,8 +43,9 @@ type plannedTransaction struct {
 
 // handledCall is a message or TIME among the calls.
 type handledCall struct {
-	index     int
-	receivers int // of a message, when it was planned
+	index       int
+	receivers   int  // of a message, when it was planned
+	amongWrites bool // its own transaction writes
 }
 
 func (p *plan) isMixed() bool { return len(p.steps)+len(p.handled) > 0 }
@@ -118,11 +119,14 @@ func (s *session) runStepBefore(i int, reply *resp.Reply) bool {
 	}
 	step := &p.steps[p.nextStep]
 	p.nextStep++
-	switch step.entry.Spec.Name {
-	case "EXEC":
+	switch name := step.entry.Spec.Name; {
+	case name == "EXEC":
 		s.Out.EndArray()
 		s.endExec(step, &resp.Reply{})
-	case "MULTI":
+	case name == "MULTI" && s.proxy != nil: // a control verb, which the statistics omit
+		s.Out.Emit(&resp.OK)
+		p.answeredCommands++
+	case name == "MULTI":
 		s.emitStep(step, new(resp.OK))
 	default:
 		s.emitStep(step, new(s.callHandler(step.entry, *step.args)))
@@ -182,8 +186,9 @@ func (s *session) completeHandled(call *recorder.Call, reply *resp.Reply) {
 	for p.handled[p.nextHandled].index < int(call.Index) {
 		p.nextHandled++
 	}
-	// PUBLISH is only acknowledged once no broadcast from any node can overtake it.
-	if reply.Kind == resp.OK.Kind && !s.Out.InArray() {
+	planned := &p.handled[p.nextHandled]
+	// A message that would otherwise be broadcast is only acknowledged once no other broadcast can overtake it.
+	if reply.Kind == resp.OK.Kind && !planned.amongWrites {
 		if !p.delivered {
 			p.delivered = true
 			p.deliveryErr = s.broker.AwaitLogged()
@@ -193,5 +198,5 @@ func (s *session) completeHandled(call *recorder.Call, reply *resp.Reply) {
 		}
 	}
 	message := execute.MessageOf(call.Entry.Spec, *call.Args)
-	*reply = s.broker.CountLogged(message, p.handled[p.nextHandled].receivers, *reply)
+	*reply = s.broker.CountLogged(message, planned.receivers, *reply)
 }

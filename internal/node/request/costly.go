@@ -59,7 +59,7 @@ func untilWrite(calls []fsm.Call) []fsm.Call {
 
 // readUnlessChanging attempts a costly transaction. It is only logged if it changes something.
 func (e *Executor) readUnlessChanging(req *fsm.Request) outcome {
-	if changed := req.NeedsLog; hasWrite(req) {
+	if changed := req.NeedsLog; hasWrite(req) && req.MayChangeNothing() {
 		if done, err := e.tryAsRead(req, hint{}); done {
 			req.NeedsLog = changed
 			return outcomeOf(req, err)

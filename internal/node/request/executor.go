@@ -160,7 +160,7 @@ func NewExecutor(c Config) *Executor {
 // log. Otherwise nothing is logged, and neither are most pops and scripts that change nothing: see tentative.go. A
 // write that lacks disk space or memory is answered with command.NoRoom, command.NoRoomToDelete or command.OutOfMemory,
 // and a write on a read-only learner with command.ErrFollowing. An Atomic request is then rejected as a whole, with a
-// nodeinfo.Refusal.
+// nodeinfo.Refusal. A transaction among other units is also rejected as a whole: see unit.Mark.Refusal.
 //
 // After nodeinfo.ErrNoLeader, nodeinfo.ErrStale, nodeinfo.ErrClosed and nodeinfo.ErrCorrupt nothing was executed. After
 // nodeinfo.ErrUncertain the request must not be used again.

@@ -1,6 +1,7 @@
 package keeper
 
 import (
+	"bytes"
 	"slices"
 	"strings"
 
@@ -59,8 +60,11 @@ func (k *Keeper) fetchScripts(v *shard.View, req *fsm.Request) error {
 		}
 		missing = rest
 	}
-	seeksInTransaction := func(c fsm.Call) bool { return c.Internal.Unit.InTransaction() && c.Script }
-	if missing != nil && failed && (req.Atomic || slices.ContainsFunc(req.Calls, seeksInTransaction)) {
+	failsTransaction := func(c fsm.Call) bool {
+		isSought := func(lookup fsm.Call) bool { return bytes.EqualFold(lookup.Args[1], command.SoughtScript(c)) }
+		return c.Internal.Unit.InTransaction() && slices.ContainsFunc(missing, isSought)
+	}
+	if missing != nil && failed && (req.Atomic || slices.ContainsFunc(req.Calls, failsTransaction)) {
 		return errScriptAway
 	}
 	return nil

@@ -73,7 +73,7 @@ func waitersPrecedeLaterUnits(t *testing.T, d *deployment) {
 		"MULTI;RPUSH @q job;EXEC;" + pop:                      "OK QUEUED [1] <nil>",
 		"MULTI;RPUSH @q job;EXEC;MULTI;LPOP @q;EXEC":          "OK QUEUED [1] OK QUEUED [<nil>]",
 		push + ";PING;MULTI;" + pop + ";EXEC":                 "1 PONG OK QUEUED [<nil>]",
-		either + " RPUSH job;" + either + " LPOP":             "1 <nil>",
+		either + " RPUSH job;" + either + " LPOP 1":           "1 <nil>",
 		"DEL @x;MULTI;RPUSH @q own;LPOP @q;EXEC;RPUSH @q job": "0 OK QUEUED QUEUED [1 own] 1",
 	} {
 		d.betweenMoves(func() {
@@ -135,6 +135,11 @@ func leavingSubscribersAreCounted(t *testing.T, d *deployment) {
 
 // A node that lags must not deliver a broadcast ahead of a logged message that was acknowledged before it.
 func TestBroadcastFollowsLoggedMessage(t *testing.T) {
+	broadcastAfter(t, "SET a 1;PUBLISH news first")
+	broadcastAfter(t, "SET a 1;MULTI;PUBLISH news first;EXEC")
+}
+
+func broadcastAfter(t *testing.T, pipeline string) {
 	scenario.Simulate(t, func(t *testing.T) {
 		c := nodetest.NewCluster(t, "", ports.Behaviour, 3, suiteFlags...)
 		lagging := c.Nodes[2]
@@ -147,7 +152,7 @@ func TestBroadcastFollowsLoggedMessage(t *testing.T) {
 		subscriber.must("SUBSCRIBE", "news")
 		filter.Withhold()
 		time.AfterFunc(time.Second, filter.Release)
-		dialAddr(t, c.Nodes[0].Addr).mustAll([]string{"SET", "a", "1"}, []string{"PUBLISH", "news", "first"})
+		dialAddr(t, c.Nodes[0].Addr).mustAll(new(deployment).script(pipeline)...)
 		c.Nodes[1].MustDo("PUBLISH", "news", "second")
 		subscriber.wantNext([]string{"message", "news", "first"})
 		subscriber.wantNext([]string{"message", "news", "second"})

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"time"
+	"unicode"
 
 	"redoubt/fsm"
 	"redoubt/internal/command"
@@ -94,9 +95,15 @@ func (q *Queues) noteFed(fed map[*queue]*fsm.Call, call *fsm.Call, spec *command
 	}
 }
 
-// areLikeScripts reports whether two calls run the same script with the same number of arguments. a may be nil.
+// areLikeScripts reports whether two calls run the same script, and their arguments differ only in data. A word of
+// letters alone may select an operation. a may be nil.
 func areLikeScripts(a, b *fsm.Call) bool {
-	return a != nil && a.Script && b.Script && len(a.Args) == len(b.Args) && bytes.Equal(a.Args[1], b.Args[1])
+	isWord := func(arg []byte) bool {
+		return len(arg) > 0 && !bytes.ContainsFunc(arg, func(r rune) bool { return !unicode.IsLetter(r) && r != '_' })
+	}
+	isLike := func(x, y []byte) bool { return bytes.Equal(x, y) || !isWord(x) && !isWord(y) }
+	return a != nil && a.Script && b.Script && bytes.Equal(a.Args[1], b.Args[1]) &&
+		slices.EqualFunc(a.Args[2:], b.Args[2:], isLike)
 }
 
 // find returns the queue of a key, or nil.
