@@ -77,10 +77,15 @@ func (s *session) forwardMessages(e *commands.Entry, calls []redcon.Command) int
 		s.exec.Add(&s.work.Segment, e, s.SelectedDB(), &calls[n].Args)
 	}
 	err := s.exec.Run(b, &s.work.Segment, nil)
-	if m := s.Subs.Mirror.Load(); m != nil {
-		m.SyncHome() // the client gets its own messages before its next reply
-	}
+	s.awaitOwnMessages()
 	return s.endRequest(err)
+}
+
+// awaitOwnMessages lets a subscriber receive what it has published at the home shard before its next reply.
+func (s *session) awaitOwnMessages() {
+	if m := s.Subs.Mirror.Load(); m != nil {
+		m.SyncHome()
+	}
 }
 
 // forwardsTransaction reports whether the transaction only publishes, and can be forwarded whole to the home shard.

@@ -175,14 +175,14 @@ func (p *planner) addHandled(e *commands.Entry, args *[][]byte) bool {
 		p.addStep(e, args)
 		p.db = db
 	case name == "CLIENT CACHING":
-		if !p.Cache.OptsIn() || !syntax.Is((*args)[2], "YES") || !p.backend.Joins(e, p.db, *args) {
+		if !p.Cache.OptsIn() || !syntax.Is((*args)[2], "YES") {
 			return false
 		}
 		seg.Cached = append(seg.Cached, len(seg.Calls))
 		p.addStep(e, args)
 	case isEcho(e, *args):
 		p.addStep(e, args)
-	case !p.runsInEngine(e) || e.Publishes && !p.mayLogMessages() || e.Routed && !p.Backends.IsLocal() ||
+	case !p.runsInEngine(e) || e.Publishes && !p.mayLogMessages() || e.Routed && p.Backends.IsSharded() ||
 		!p.backend.Joins(e, p.db, *args):
 		return false
 	default:
@@ -207,11 +207,11 @@ func (p *planner) runsInEngine(e *commands.Entry) bool {
 }
 
 // mayLogMessages reports whether messages that have no writes in their own unit may go through the log. That only pays
-// off in a request that is logged anyway. Publishers do not wait for learners or for the mirrors of their own
-// subscriptions, where a later broadcast could overtake a logged message.
+// off in a request that is logged anyway. Publishers do not wait for learners, where a later broadcast could therefore
+// overtake a logged message.
 func (p *planner) mayLogMessages() bool {
 	p.logs = p.logs || p.writes && !p.work.LeftMessage && p.engine.Version() >= gate.Units &&
-		p.Subs.Mirror.Load() == nil && !slices.ContainsFunc(p.engine.Members(), isLearner)
+		!slices.ContainsFunc(p.engine.Members(), isLearner)
 	return p.logs
 }
 
@@ -238,7 +238,7 @@ func (p *planner) addTransaction(queued []execute.Queued) bool {
 	plan, seg := &p.work.plan, &p.work.Segment
 	writes := slices.ContainsFunc(plan.queue, func(q execute.Queued) bool { return q.Entry.Spec.MayWrite(q.Args) })
 	onlyPublishes := !writes && slices.ContainsFunc(plan.queue, func(q execute.Queued) bool { return q.Logged })
-	if exec == nil || onlyPublishes && !(p.Backends.IsLocal() && p.mayLogMessages()) || !p.placeTransaction(plan.queue) {
+	if exec == nil || onlyPublishes && (p.Backends.IsSharded() || !p.mayLogMessages()) || !p.placeTransaction(plan.queue) {
 		return false
 	}
 	first := len(seg.Calls)
@@ -332,7 +332,7 @@ func (p *planner) placeTransaction(queue []execute.Queued) bool {
 	case p.Multi.Watched != nil || p.Backends.Watches() || !p.backend.SharesRequest(queue):
 		return false
 	case p.first != nil:
-		return lead == nil && p.Backends.IsLocal() || lead != nil && p.backend.Joins(lead.Entry, p.db, lead.Args)
+		return lead == nil && !p.Backends.IsSharded() || lead != nil && p.backend.Joins(lead.Entry, p.db, lead.Args)
 	case lead != nil:
 		p.first = lead.Entry
 		p.backend.Begin(lead.Entry, p.db, lead.Args)

@@ -81,6 +81,9 @@ func (s *session) endPlan() int {
 	if p.answeredCommands > 0 {
 		s.Cache.EndCaching()
 	}
+	if len(s.work.Messages) > 0 && s.exec.Routed {
+		s.awaitOwnMessages()
+	}
 	s.work.Calls, p.ran = p.ran, s.work.Calls
 	return p.answeredCommands
 }

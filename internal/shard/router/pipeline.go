@@ -274,6 +274,9 @@ func (p *pipeline) receive() {
 func (p *pipeline) read(i int) {
 	s := &p.steps[i]
 	l := &p.legs[s.leg]
+	if s.Cached {
+		l.proxy.readShort() // if CLIENT CACHING has failed, so does the step
+	}
 	var reply resp.Reply
 	if s.queue == nil {
 		reply = l.proxy.read()

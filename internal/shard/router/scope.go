@@ -12,7 +12,10 @@ type Call struct {
 	Spec *command.Spec
 	Args [][]byte
 	DB   int
-	Unit unit.Mark // only for Client.Run
+
+	// These are only for Client.Run.
+	Unit   unit.Mark
+	Cached bool // the unit follows CLIENT CACHING YES, and is tracked although the mode is Uncached
 }
 
 // writes reports whether the call has side effects, and so is unsafe to retry.

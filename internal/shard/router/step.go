@@ -78,6 +78,9 @@ func (c *Client) placeOf(s *step, v *shard.View) uint16 {
 
 // appendArgs appends what a proxy needs to execute the step.
 func (s *step) appendArgs(args [][][]byte) [][][]byte {
+	if s.Cached {
+		args = append(args, [][]byte{[]byte("CLIENT"), []byte("CACHING"), []byte("YES")})
+	}
 	if s.queue == nil {
 		return append(args, s.Args)
 	}
@@ -121,6 +124,9 @@ func (s *step) emit(emit func(i int, reply *resp.Reply)) {
 
 // doAlone executes a step that no longer maps to one slot.
 func (c *Client) doAlone(s *step) resp.Reply {
+	if s.Cached { // its keys may not be tracked
+		c.host.Invalidate(c.view().Self, nil)
+	}
 	if s.queue == nil {
 		return c.Do(s.Call)
 	}

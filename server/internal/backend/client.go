@@ -149,8 +149,8 @@ func (c *Client) Choose() Backend {
 	return base
 }
 
-// IsLocal reports whether the client uses the local backend, which ignores slots.
-func (c *Client) IsLocal() bool { return c.Choose() == local{Client: c} }
+// IsSharded reports whether sharding is on.
+func (c *Client) IsSharded() bool { return c.cfg.Shards.View() != nil }
 
 // SpeaksCluster reports whether the client is treated as a Cluster client.
 func (c *Client) SpeaksCluster() bool { return c.cfg.ClusterMode.Load() && !c.traits.Plain }

@@ -3,6 +3,7 @@ package backend
 import (
 	"context"
 	"net"
+	"slices"
 	"sync/atomic"
 
 	"redoubt/fsm"
@@ -118,16 +119,16 @@ func (h *host) Reserve(bytes int64) bool {
 }
 
 func (h *host) Do(calls []router.Call) []resp.Reply {
-	return h.exec.DoAll(engineCalls(calls), !h.uncached)
+	return h.exec.DoAll(engineCalls(calls), h.caches(calls))
 }
 
 func (h *host) DoSome(calls []router.Call) []resp.Reply {
-	return h.exec.DoSome(engineCalls(calls), !h.uncached)
+	return h.exec.DoSome(engineCalls(calls), h.caches(calls))
 }
 
 func (h *host) Transact(calls []router.Call) ([]resp.Reply, resp.Reply) {
 	req := &fsm.Request{Atomic: true}
-	if err := h.exec.DoCalls(req, engineCalls(calls), !h.uncached, true); err != nil {
+	if err := h.exec.DoCalls(req, engineCalls(calls), h.caches(calls), true); err != nil {
 		return nil, h.exec.Config.Failures.Reply(err)
 	}
 	if i := firstMoved(req.Replies); i >= 0 {
@@ -135,6 +136,11 @@ func (h *host) Transact(calls []router.Call) ([]resp.Reply, resp.Reply) {
 		return nil, req.Replies[i]
 	}
 	return req.Replies, resp.Reply{}
+}
+
+// caches reports whether to track the keys of calls. Tracking too many only causes needless invalidations.
+func (h *host) caches(calls []router.Call) bool {
+	return !h.uncached || slices.ContainsFunc(calls, func(c router.Call) bool { return c.Cached })
 }
 
 func engineCalls(calls []router.Call) []fsm.Call {

@@ -2,6 +2,7 @@ package backend
 
 import (
 	"errors"
+	"slices"
 
 	"redoubt/fsm"
 	"redoubt/internal/cluster/nodeinfo"
@@ -142,6 +143,9 @@ func (r routing) route(seg *execute.Segment, first, end int) {
 	for i := first; i < end; i++ {
 		call := segmentCall(seg, i)
 		call.Unit = seg.Request.Calls[i].Internal.Unit
+		if r.router.host.uncached {
+			_, call.Cached = slices.BinarySearch(seg.Cached, i)
+		}
 		calls = append(calls, call)
 	}
 	answer := func(i int, reply *resp.Reply) { r.answerRouted(seg, first+i, reply) }

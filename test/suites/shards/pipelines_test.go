@@ -144,7 +144,21 @@ func TestPipelinesShareCommits(t *testing.T) {
 	})
 }
 
-// TestPipelinesFallBack covers the clusters in which fewer units can share a commit.
+// TestStatefulClientsShareCommits covers clients that subscribe and cache on the connection on which they write.
+func TestStatefulClientsShareCommits(t *testing.T) {
+	unit := strings.Split("INCR a;PUBLISH news 1;CLIENT CACHING YES;MULTI;PTTL b;GET b;EXEC", ";")
+	scenario.Simulate(t, func(t *testing.T) {
+		for _, e := range []entrance{atFollower(t), atShard(0)(t), atShard(1)(t)} {
+			c := e.dial(t)
+			c.do("HELLO 3;CLIENT TRACKING ON OPTIN;SUBSCRIBE other")
+			if entries := e.entries(c, slices.Repeat(unit, 20)); entries > 2 || strings.Contains(c.stream, "\n-") {
+				t.Errorf("at %s, the pipeline took %d entries: %q", e.addr, entries, c.stream)
+			}
+		}
+	})
+}
+
+// TestPipelinesFallBack covers the cases in which fewer units can share a commit.
 func TestPipelinesFallBack(t *testing.T) {
 	const repeats = 32
 	transactions := slices.Repeat([]string{"MULTI", "INCR a", "EXPIRE a 100", "EXEC"}, repeats)
@@ -161,11 +175,16 @@ func TestPipelinesFallBack(t *testing.T) {
 
 		p := harness.NewMember(t, 1)
 		p.Start()
+		e := entrance{addr: p.Addr, leader: p.Process}
+		p.MustDo("SETRANGE", "long", "1000", "x")
+		costly := slices.Repeat([]string{"MULTI", "INCR a", "LCS long long LEN", "EXEC"}, repeats)
+		if entries := e.entries(e.dial(t), costly); entries < repeats {
+			t.Errorf("transactions with costly reads took only %d entries", entries)
+		}
 		learner := harness.NewMember(t, 2, p.Addr)
 		learner.Args = append(learner.Args, "--learner")
 		learner.Start()
 		learner.AwaitCaughtUp()
-		e := entrance{addr: p.Addr, leader: p.Process}
 		if entries := e.entries(e.dial(t), messages); entries < repeats {
 			t.Errorf("beside a learner, messages were logged: they took %d entries", entries)
 		}
