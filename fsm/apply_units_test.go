@@ -82,10 +82,12 @@ func TestOnlyWritingTransactionsWaitForTheirSlot(t *testing.T) {
 func TestUnitsEqualSeparateRequests(t *testing.T) {
 	open := func() *Machine {
 		o := testOptions(t, vfs.NewMem())
-		o.Exec, o.Version, o.Halvings = unitExec, gate.Units, 14
+		o.Exec, o.Version = unitExec, gate.Units
+		o.Halvings = 14
 		return openMachine(t, o)
 	}
-	m, other, reference := open(), open(), open()
+	m, other := open(), open()
+	reference := open()
 	r, postponed := rand.New(rand.NewPCG(1, 1)), 0
 	pick := func() string {
 		return []string{"INCR a", "INCR b", "GET a", "GET b", "INCR a", "PANIC c"}[r.IntN(5+r.IntN(2))]

@@ -238,7 +238,8 @@ func (p *planner) addTransaction(queued []execute.Queued) bool {
 	plan, seg := &p.work.plan, &p.work.Segment
 	writes := slices.ContainsFunc(plan.queue, func(q execute.Queued) bool { return q.Entry.Spec.MayWrite(q.Args) })
 	onlyPublishes := !writes && slices.ContainsFunc(plan.queue, func(q execute.Queued) bool { return q.Logged })
-	if exec == nil || onlyPublishes && (p.Backends.IsSharded() || !p.mayLogMessages()) || !p.placeTransaction(plan.queue) {
+	if exec == nil || onlyPublishes && (p.Backends.IsSharded() || !p.mayLogMessages()) ||
+		!p.placeTransaction(plan.queue) {
 		return false
 	}
 	first := len(seg.Calls)

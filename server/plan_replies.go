@@ -10,6 +10,9 @@ import (
 	"redoubt/server/internal/monitoring/recorder"
 )
 
+// keptQueue bounds the scratch space that a plan keeps, and has to clear after every transaction.
+const keptQueue = 64
+
 // plan describes the commands of a segment that are not plain keyspace calls, and tracks which have been answered. See
 // planner.
 type plan struct {
@@ -51,7 +54,7 @@ type handledCall struct {
 func (p *plan) isMixed() bool { return len(p.steps)+len(p.handled) > 0 }
 
 func (p *plan) reset() {
-	if cap(p.steps)+cap(p.queue)+cap(p.ran) > keptWords {
+	if cap(p.steps)+cap(p.ran) > keptWords || cap(p.queue) > keptQueue {
 		*p = plan{}
 		return
 	}
@@ -149,7 +152,8 @@ func (s *session) beginExec(t *plannedTransaction, reply *resp.Reply) {
 		s.Out.BeginArray(t.length)
 		return
 	}
-	p.nextStep += slices.IndexFunc(p.steps[p.nextStep:], func(s plannedStep) bool { return s.entry.Spec.Name == "EXEC" }) + 1
+	isExec := func(step plannedStep) bool { return step.entry.Spec.Name == "EXEC" }
+	p.nextStep += slices.IndexFunc(p.steps[p.nextStep:], isExec) + 1
 	p.answeredCalls = t.end
 	s.endExec(&p.steps[p.nextStep-1], reply)
 }

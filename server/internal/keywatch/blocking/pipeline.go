@@ -44,8 +44,11 @@ func (p *Pipeline) Split(q *Queues, calls []fsm.Call, specOf func(call int) *com
 	for last > 0 && !removes(last) {
 		last--
 	}
+	if last == 0 {
+		return len(calls)
+	}
 	fed := map[*queue]*fsm.Call{} // see noteFed
-	for first := 0; first <= last && last > 0; {
+	for first := 0; first <= last; {
 		end := first + len(command.FirstUnit(calls[first:]))
 		for i := first; i < end && len(fed) > 0; i++ {
 			if removes(i) && q.takesFrom(fed, &calls[i], specOf(i)) {
