@@ -55,7 +55,7 @@ func (n *Node) cpuSettings() []Setting {
 			Name:    "scheduling",
 			Value:   yesNo(&n.Scheduling),
 			Default: "yes",
-			Help:    "Adapt the Go scheduler to slow disks and competing processes.",
+			Help:    "Tune the Go scheduler for slow disks and few cores.",
 		},
 	}
 }

@@ -18,8 +18,7 @@ const (
 
 var (
 	countsDiskWaits atomic.Bool  // set by Start
-	diskWaits       atomic.Int64 // nanoseconds that all goroutines together have waited
-	largeSyncs      atomic.Int64 // the part of diskWaits spent in syncs of at least smallSync bytes
+	diskWaits       atomic.Int64 // nanoseconds that all goroutines together have waited since the last sample
 )
 
 // CountDiskWaits wraps fs so that the reads and syncs of its files count as disk waits. Writes do not count, because
@@ -68,14 +67,11 @@ func (f *countingFile) Write(p []byte) (int, error) {
 	return f.File.Write(p)
 }
 
-// addDiskWait counts the time since start if it reaches the threshold, and returns the time counted.
-func addDiskWait(start time.Time, threshold time.Duration) time.Duration {
-	waited := time.Since(start)
-	if waited < threshold {
-		return 0
+// addDiskWait counts the time since start if it reaches the threshold.
+func addDiskWait(start time.Time, threshold time.Duration) {
+	if waited := time.Since(start); waited >= threshold {
+		diskWaits.Add(int64(waited))
 	}
-	diskWaits.Add(int64(waited))
-	return waited
 }
 
 func addSyncWait(start time.Time, bytes int64) {
@@ -83,7 +79,7 @@ func addSyncWait(start time.Time, bytes int64) {
 		addDiskWait(start, minSmallSyncWait)
 		return
 	}
-	largeSyncs.Add(int64(addDiskWait(start, minDiskWait)))
+	addDiskWait(start, minDiskWait)
 }
 
 func (f *countingFile) Read(p []byte) (int, error) {

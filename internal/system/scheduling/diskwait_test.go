@@ -60,13 +60,12 @@ func TestCountDiskWaits(t *testing.T) {
 			}
 		}
 		takes = minDiskWait
-		want, large := total()+takes, largeSyncs.Load()
+		want := total() + takes
 		if _, err := files[0].Write(make([]byte, smallSync)); err != nil || files[0].Sync() != nil || total() != want {
 			t.Errorf("after a large write and its sync: waited for %v, want %v; %v", total(), want, err)
 		}
-		takes = time.Second
-		if err := files[0].Sync(); err != nil || largeSyncs.Load() != large+int64(minDiskWait) {
-			t.Errorf("a large sync and a small one count as %d ns of large ones; %v", largeSyncs.Load()-large, err)
+		if err := files[0].Sync(); err != nil || total() != want {
+			t.Errorf("after a small sync that follows it: waited for %v, want %v; %v", total(), want, err)
 		}
 		if _, err := fs.Open("none"); err == nil {
 			t.Error("there is a file that nobody made")

@@ -13,14 +13,7 @@
 //
 // A goroutine blocked in a system call keeps its processor until sysmon retakes it, so with a slow disk and few
 // processors, reads of cold keys barely overlap. Files opened through CountDiskWaits measure the time spent in reads
-// and syncs, and GOMAXPROCS grows by the average number of blocked goroutines. Large syncs add a processor sooner, so
-// that a node can receive large values while syncing earlier ones.
-//
-// # Shared cores
-//
-// When other processes keep the cores busy, waking a second thread takes longer than running the goroutine on the
-// current one. Five times per second, the package therefore adjusts GOMAXPROCS to the number of cores that other
-// processes leave idle. It keeps two processors during flushes and compactions, unless only one core is available.
+// and syncs, and GOMAXPROCS grows by the average number of blocked goroutines. It never falls below its initial value.
 //
 // # Yielding
 //

@@ -12,17 +12,9 @@ const stepsPerYield = 4096
 // awaitPoller is set by Start. It returns after Go has polled the network.
 var awaitPoller atomic.Pointer[func()]
 
-// yielded is set by Yield, as a sign of background work.
-var yielded atomic.Bool
-
 // Yield lets other goroutines run, including those that wait for a socket. Long-running work should call it a few times
 // per millisecond.
 func Yield() {
-	yielded.Store(true)
-	yield()
-}
-
-func yield() {
 	if await := awaitPoller.Load(); await != nil && runtime.GOMAXPROCS(0) == 1 {
 		(*await)()
 		return
@@ -52,7 +44,7 @@ type Turn struct{ begun time.Time }
 // runtime.Gosched would not help the sockets.
 func (t *Turn) Pass() {
 	if awaitPoller.Load() != nil && time.Since(t.begun) >= turnMax {
-		yield()
+		Yield()
 		t.begun = time.Now()
 	}
 }

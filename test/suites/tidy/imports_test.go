@@ -427,7 +427,7 @@ var rules = map[string]rule{
 	"internal/redis/resp":        {},
 	"internal/redis/unit":        {inside: []string{"internal/redis/resp"}},
 	"internal/system/scheduling": {inside: []string{"internal/system/await"}, outside: []string{
-		pebble + "/vfs", "github.com/prometheus/procfs", "golang.org/x/sys",
+		pebble + "/vfs", "golang.org/x/sys",
 	}},
 	"internal/script": {inside: []string{"internal/numeric/detmath", "internal/redis/resp"}, denied: impure},
 	"internal/shard": {inside: []string{"fsm", "internal/redis/resp", "internal/redis/slots"},
