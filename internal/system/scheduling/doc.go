@@ -8,6 +8,7 @@
 //
 // In a busy process, the runtime's monitor thread (sysmon) wakes every 20 microseconds. When nodes and clients share a
 // few cores, those wakeups consume much of the CPU time. Start allows the kernel to delay them by up to 10 ms.
+// Threads that run goroutines must not share that delay, so it is reset on them periodically.
 //
 // # Disk waits
 //

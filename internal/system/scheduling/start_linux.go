@@ -16,7 +16,7 @@ func Start(ctx context.Context) {
 	slowMonitor()
 	countsDiskWaits.Store(true)
 	yieldToSockets()
-	go adjustProcessors(ctx)
+	go adjust(ctx)
 }
 
 // yieldToSockets gives Yield a Bell for the life of the process. If that fails, Yield falls back to runtime.Gosched.
@@ -33,12 +33,13 @@ func yieldToSockets() {
 	}))
 }
 
-// adjustProcessors sets GOMAXPROCS until ctx is done.
-func adjustProcessors(ctx context.Context) {
+// adjust sets GOMAXPROCS, and corrects the timer slack of threads, until ctx is done.
+func adjust(ctx context.Context) {
 	current := runtime.GOMAXPROCS(0)
 	p := processors{base: current}
 	last := time.Now()
 	for range await.Every(ctx, sampleInterval) {
+		restoreSlack()
 		now := time.Now()
 		p.sampleDiskWaits(float64(diskWaits.Swap(0)) / float64(now.Sub(last)))
 		last = now

@@ -26,23 +26,29 @@ func slowMonitor() {
 	if _, _, errno := syscall.AllThreadsSyscall(unix.SYS_PRCTL, unix.PR_SET_TIMERSLACK, monitorSlack, 0); errno != 0 {
 		return
 	}
-	// A failure only makes the program slower. New threads inherit the slack of their creator, so this thread comes
-	// first.
-	restore := func() { _ = unix.Prctl(unix.PR_SET_TIMERSLACK, workerSlack, 0, 0, 0) }
-	restore()
-	// Each goroutine occupies a thread until all have run. A thread that stays idle is missed, which has no measurable
-	// effect.
+	restoreSlack() // new threads inherit the slack of their creator, so this thread comes first
+	// Each goroutine occupies a thread until all have run. This misses a thread that is in the network poller or in a
+	// system call: see restoreSlack.
 	var occupied, done sync.WaitGroup
 	occupied.Add(len(threads))
 	for range threads {
 		done.Go(func() {
-			restore() // the first LockOSThread starts the thread that creates other threads
+			restoreSlack() // the first LockOSThread starts the thread that creates other threads
 			runtime.LockOSThread()
 			defer runtime.UnlockOSThread()
-			restore()
+			restoreSlack()
 			occupied.Done()
 			occupied.Wait()
 		})
 	}
 	done.Wait()
+}
+
+// restoreSlack gives the calling thread the slack of a worker. With the monitor's, a thread that looks for work can
+// hold its processor for 10 ms in a sleep of a few microseconds.
+//
+// It has to be called periodically, because slowMonitor misses threads, and the monitor starts threads that inherit its
+// slack. The busier such a thread is, the sooner it runs the caller.
+func restoreSlack() {
+	_ = unix.Prctl(unix.PR_SET_TIMERSLACK, workerSlack, 0, 0, 0) // a failure only makes the program slower
 }
