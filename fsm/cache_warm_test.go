@@ -115,3 +115,28 @@ func TestWarmCacheWhileApplying(t *testing.T) {
 	}
 	checkRows(t, m)
 }
+
+// TestWarmCacheAfterFlush makes the cache complete while the engine still has the flushed rows. Warming must not add
+// them, because reads preload a complete cache without locks.
+func TestWarmCacheAfterFlush(t *testing.T) {
+	o := testOptions(t, vfs.NewMem())
+	o.CacheBytes = 64 << 20
+	m := coldMachine(t, o, 3000)
+	apply(t, m, 2, call(0, "FLUSHDB"))
+	if !m.store.Cache().Complete() {
+		t.Fatal("the cache of an empty state is incomplete")
+	}
+	var lines []string
+	for i := range preloadBatch {
+		lines = append(lines, fmt.Sprintf("GET key%d", i))
+	}
+	var warming sync.WaitGroup
+	warming.Go(m.WarmCache)
+	if _, err := m.Read(&Request{Calls: calls(0, lines...)}, 0); err != nil {
+		t.Error(err)
+	}
+	warming.Wait()
+	if cached := m.Stats().CacheKeys; cached != 0 {
+		t.Errorf("%d flushed rows are in the cache", cached)
+	}
+}

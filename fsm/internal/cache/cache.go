@@ -26,6 +26,8 @@ const (
 // A miss normally says nothing about whether a key exists. The cache therefore tracks whether it is complete, meaning
 // that it holds every row, in which case a miss is authoritative. Rejecting or evicting a row makes it incomplete. It
 // becomes complete again when the state is empty, or when warming at startup has loaded every row.
+//
+// Only publishing may add rows to a complete cache, or remove any: see Preload.
 type Cache struct {
 	shards   [shardCount]shard
 	capacity int64         // bytes of all shards

@@ -3,13 +3,19 @@ package cache
 import "redoubt/fsm/internal/prefetch"
 
 // Preload prefetches the rows with the given IDs and, if withValues is set, the start of long values.
+// The caller must be the writer, or hold the store's read lock.
 //
-// Each pass follows one level of indirection for all rows, so that their CPU cache misses overlap. The writer holds the
-// shard locks across passes; readers do not, to avoid contention.
+// Each pass follows one level of indirection for all rows, so that their CPU cache misses overlap. A complete cache
+// needs no shard locks: only publishing adds, moves or removes its rows, and the caller excludes that. Otherwise the
+// writer holds the shard locks across passes; readers do not, to avoid contention.
 func (c *Cache) Preload(ids []uint64, isWriter, withValues bool) {
 	b := c.Batch()
 	defer b.Close()
+	complete := c.Complete()
 	table := func(id uint64) *rowTable {
+		if complete {
+			return &c.shard(id).rows
+		}
 		if !isWriter {
 			b.Close()
 		}

@@ -42,7 +42,9 @@ func (s *Store) WarmCache() {
 func (s *Store) warm(from []byte, limit int64) (next []byte) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	if s.closed {
+	// FLUSHALL makes the cache complete while the engine still has the old rows. Adding those would race with
+	// cache.Cache.Preload.
+	if s.closed || s.cache.Complete() {
 		return nil
 	}
 	buffers := slices.Collect(s.Buffers)
