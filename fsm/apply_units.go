@@ -71,16 +71,16 @@ func (r *requestRun) hasMore() bool {
 // runUnit runs the next call, or the transaction that it begins.
 func (r *requestRun) runUnit() {
 	req := r.req
-	first := len(req.Replies)
-	mark, end := req.Calls[first].Internal.Unit, first+1
+	c, end := &req.Calls[len(req.Replies)], len(req.Replies)+1
+	mark, writes := c.Internal.Unit, !c.Read
 	isTransaction := mark.BeginsTransaction() && !req.Atomic
-	for isTransaction && end < len(req.Calls) && req.Calls[end].Internal.Unit == unit.Continues {
-		end++
+	if isTransaction {
+		for ; end < len(req.Calls) && req.Calls[end].Internal.Unit == unit.Continues; end++ {
+			writes = writes || !req.Calls[end].Read
+		}
+		r.tx.cost.resetReads() // its reads must not fail because of its neighbours', while its writes are executed
 	}
-	if isTransaction { // its reads must not fail because of its neighbours', since its writes would still be executed
-		r.tx.cost.resetReads()
-	}
-	switch writes := slices.ContainsFunc(req.Calls[first:end], func(c Call) bool { return !c.Read }); {
+	switch {
 	case writes && r.entryIsFull():
 		req.postponeRest(r.tx.ks.Users)
 		if req.Internal.Allowance > 0 { // the rest gets only what is left, but 0 would mean no limit
