@@ -65,6 +65,8 @@ type Request struct {
 		Allowance, Needed int64
 		// Failed is the number of trailing calls that were not executed, and have the error of a failed attempt.
 		Failed int
+		// Refuses, if not nil, returns the error with which a call's unit is rejected, or a reply of kind None.
+		Refuses func(c *Call) resp.Reply
 	}
 
 	// Hooks of this node. Each may be nil, and none may block.

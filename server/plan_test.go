@@ -30,7 +30,7 @@ func pipelineOf(calls string) (text string) {
 	return text
 }
 
-// writeRequests returns the database of each call, for the requests that begin with SET.
+// writeRequests returns the database of each call, for the requests that begin with a write.
 func (s *testServer) writeRequests() (requests [][]int) {
 	s.engine.mu.Lock()
 	defer s.engine.mu.Unlock()
@@ -39,7 +39,7 @@ func (s *testServer) writeRequests() (requests [][]int) {
 		for _, c := range calls {
 			dbs = append(dbs, c.DB)
 		}
-		if string(calls[0].Args[0]) == "SET" {
+		if !calls[0].Read {
 			requests = append(requests, dbs)
 		}
 	}

@@ -165,6 +165,7 @@ func NewExecutor(c Config) *Executor {
 // After nodeinfo.ErrNoLeader, nodeinfo.ErrStale, nodeinfo.ErrClosed and nodeinfo.ErrCorrupt nothing was executed. After
 // nodeinfo.ErrUncertain the request must not be used again.
 func (e *Executor) Do(req *fsm.Request) (err error) {
+	req.Internal.Refuses = nil // only the Keeper sets it
 	if e.needsKeeper(req) {
 		err = e.keeper.Do(req)
 	} else {
@@ -394,6 +395,9 @@ func (e *Executor) attemptNext(req *fsm.Request) outcome {
 	l.readOnly = req.NoWrites
 	refusals, first := e.admission.refusals(calls, l)
 	refusals, first = withRedirects(refusals, first, away, len(calls))
+	if refuses := req.Internal.Refuses; refuses != nil {
+		refusals = withRefused(refusals, calls, refuses)
+	}
 	if refusals != nil && isIndivisible(req) {
 		return failure(nodeinfo.Refusal{Reply: refusals[first]})
 	}

@@ -60,6 +60,19 @@ func refuseUnits(calls []fsm.Call, refusals []resp.Reply) int {
 	return len(calls)
 }
 
+// withRefused adds the results of Request.Internal.Refuses to refusals, which may be nil.
+func withRefused(refusals []resp.Reply, calls []fsm.Call, refuses func(*fsm.Call) resp.Reply) []resp.Reply {
+	for i := range calls {
+		if refusal := refuses(&calls[i]); refusal.IsError() {
+			if refusals == nil {
+				refusals = make([]resp.Reply, len(calls))
+			}
+			refusals[i] = refusal
+		}
+	}
+	return refusals
+}
+
 // fill replaces replies by copies of a failure.
 func fill(replies []resp.Reply, failure resp.Reply) {
 	for i := range replies {

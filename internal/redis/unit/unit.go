@@ -7,6 +7,7 @@ import "redoubt/internal/redis/resp"
 // Mark is the position of a call in its unit. Its values are stored in log entries.
 type Mark uint16
 
+// The values of Mark.
 const (
 	Single    Mark = iota // the call is a unit by itself
 	Continues             // the call is in the same transaction as the previous one

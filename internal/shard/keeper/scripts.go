@@ -60,12 +60,18 @@ func (k *Keeper) fetchScripts(v *shard.View, req *fsm.Request) error {
 		}
 		missing = rest
 	}
-	failsTransaction := func(c fsm.Call) bool {
-		isSought := func(lookup fsm.Call) bool { return bytes.EqualFold(lookup.Args[1], command.SoughtScript(c)) }
-		return c.Internal.Unit.InTransaction() && slices.ContainsFunc(missing, isSought)
+	if missing == nil || !failed {
+		return nil
 	}
-	if missing != nil && failed && (req.Atomic || slices.ContainsFunc(req.Calls, failsTransaction)) {
+	if req.Atomic {
 		return errScriptAway
+	}
+	req.Internal.Refuses = func(c *fsm.Call) resp.Reply {
+		isSought := func(lookup fsm.Call) bool { return bytes.EqualFold(lookup.Args[1], command.SoughtScript(*c)) }
+		if c.Internal.Unit.InTransaction() && slices.ContainsFunc(missing, isSought) {
+			return errScriptAway.Reply
+		}
+		return resp.Reply{}
 	}
 	return nil
 }
