@@ -125,22 +125,6 @@ func (a *admission) refusal(c *fsm.Call, l limits) resp.Reply {
 	return resp.Reply{}
 }
 
-// refusals returns the refusal of each call and the index of the first rejected call, or nil if all calls are admitted.
-func (a *admission) refusals(calls []fsm.Call, l limits) (all []resp.Reply, first int) {
-	if l == noLimits {
-		return nil, 0
-	}
-	for i := range calls {
-		if refusal := a.refusal(&calls[i], l); refusal.Kind != resp.None {
-			if all == nil {
-				all, first = make([]resp.Reply, len(calls)), i
-			}
-			all[i] = refusal
-		}
-	}
-	return all, first
-}
-
 // A write must fit within both its database's limit and the overall limit. Limits are identified by database number, or
 // by dataSet. The overall limit is reserved last, so that a write waiting on its own database does not tie up memory
 // that other databases could use.

@@ -393,13 +393,9 @@ func (e *Executor) attemptNext(req *fsm.Request) outcome {
 		calls = wholeUnits(req, calls, e.admission.untilRoom(calls, l.full))
 	}
 	l.readOnly = req.NoWrites
-	refusals, first := e.admission.refusals(calls, l)
-	refusals, first = withRedirects(refusals, first, away, len(calls))
-	if refuses := req.Internal.Refuses; refuses != nil {
-		refusals = withRefused(refusals, calls, refuses)
-	}
+	refusals := e.refusals(req, calls, away, l)
 	if refusals != nil && isIndivisible(req) {
-		return failure(nodeinfo.Refusal{Reply: refusals[first]})
+		return failure(nodeinfo.Refusal{Reply: refusals[decidingRefusal(refusals)]})
 	}
 	if refusals != nil {
 		calls = calls[:refuseUnits(calls, refusals)]

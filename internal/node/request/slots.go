@@ -125,18 +125,3 @@ func (e *Executor) classifyBySlot(req *fsm.Request) (calls []fsm.Call, away []re
 	}
 	return calls, away
 }
-
-// withRedirects merges the redirects from checkSlots into the result of admission.refusals. calls is the number of
-// calls being attempted.
-func withRedirects(refusals []resp.Reply, first int, away []resp.Reply, calls int) ([]resp.Reply, int) {
-	for i := min(calls, len(away)) - 1; i >= 0; i-- {
-		if away[i].Kind == resp.None {
-			continue
-		}
-		if refusals == nil {
-			refusals = make([]resp.Reply, calls)
-		}
-		refusals[i], first = away[i], i
-	}
-	return refusals, first
-}

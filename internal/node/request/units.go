@@ -43,12 +43,49 @@ func eachUnit(calls []fsm.Call) iter.Seq2[int, int] {
 	}
 }
 
+// refusals returns the refusal of each call, or nil if all are admitted. away holds the redirects from checkSlots.
+func (e *Executor) refusals(req *fsm.Request, calls []fsm.Call, away []resp.Reply, l limits) (all []resp.Reply) {
+	refuses := req.Internal.Refuses
+	if away == nil && refuses == nil && l == noLimits {
+		return nil
+	}
+	for i := range calls {
+		var refusal resp.Reply
+		if away != nil {
+			refusal = away[i]
+		}
+		if !refusal.IsError() && refuses != nil {
+			refusal = refuses(&calls[i])
+		}
+		if !refusal.IsError() {
+			refusal = e.admission.refusal(&calls[i], l)
+		}
+		if !refusal.IsError() {
+			continue
+		}
+		if all == nil {
+			all = make([]resp.Reply, len(calls))
+		}
+		all[i] = refusal
+	}
+	return all
+}
+
+// decidingRefusal returns the index of the refusal that answers a whole unit, or -1. A redirect takes precedence,
+// because the other shard may admit the unit.
+func decidingRefusal(refusals []resp.Reply) int {
+	if i := slices.IndexFunc(refusals, func(r resp.Reply) bool { return r.Cause == resp.CauseMoved }); i >= 0 {
+		return i
+	}
+	return slices.IndexFunc(refusals, resp.Reply.IsError)
+}
+
 // refuseUnits extends the refusal of a call to its whole transaction, and returns how many calls to attempt. A rejected
 // unit that only publishes ends the attempt: the server broadcasts its messages, and nothing may overtake them.
 func refuseUnits(calls []fsm.Call, refusals []resp.Reply) int {
 	changesData := func(c fsm.Call) bool { return !c.Read && !command.IsMessage(c) }
 	for first, end := range eachUnit(calls) {
-		i := first + slices.IndexFunc(refusals[first:end], resp.Reply.IsError)
+		i := first + decidingRefusal(refusals[first:end])
 		if i < first {
 			continue
 		}
@@ -58,19 +95,6 @@ func refuseUnits(calls []fsm.Call, refusals []resp.Reply) int {
 		fill(refusals[first:end], calls[first].Internal.Unit.Refusal(refusals[i]))
 	}
 	return len(calls)
-}
-
-// withRefused adds the results of Request.Internal.Refuses to refusals, which may be nil.
-func withRefused(refusals []resp.Reply, calls []fsm.Call, refuses func(*fsm.Call) resp.Reply) []resp.Reply {
-	for i := range calls {
-		if refusal := refuses(&calls[i]); refusal.IsError() {
-			if refusals == nil {
-				refusals = make([]resp.Reply, len(calls))
-			}
-			refusals[i] = refusal
-		}
-	}
-	return refusals
 }
 
 // fill replaces replies by copies of a failure.
