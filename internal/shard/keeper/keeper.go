@@ -111,13 +111,25 @@ func (k *Keeper) Do(req *fsm.Request) error {
 	if k.librariesMayBeStale(v) && slices.ContainsFunc(req.Calls, command.CallsFunction) {
 		k.compareLibraries()
 	}
-	if err := k.fetchScripts(v, req); err != nil {
-		return err
-	}
+	k.fetchScripts(v, req)
 	if v.Self == shard.Home {
 		return k.doAndSpread(req)
 	}
 	return k.doWithTickets(req)
+}
+
+// refuse rejects the units of a request that contain a matching call. The other units are still executed.
+func refuse(req *fsm.Request, refusal resp.Reply, matches func(fsm.Call) bool) {
+	earlier := req.Internal.Refuses
+	req.Internal.Refuses = func(c *fsm.Call) resp.Reply {
+		switch {
+		case matches(*c):
+			return refusal
+		case earlier != nil:
+			return earlier(c)
+		}
+		return resp.Reply{}
+	}
 }
 
 // Run unites the catalog after an upgrade, and keeps the libraries up to date, until the node closes.

@@ -6,14 +6,13 @@ import (
 	"strings"
 
 	"redoubt/fsm"
-	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/command"
 	"redoubt/internal/redis/resp"
 	"redoubt/internal/shard"
 )
 
-var errScriptAway = nodeinfo.Refusal{Reply: resp.NewFailure(resp.CauseClusterDown,
-	"CLUSTERDOWN A script of this transaction may be at a shard that is unreachable; nothing was executed")}
+var errScriptAway = resp.NewFailure(resp.CauseClusterDown,
+	"CLUSTERDOWN A script of this transaction may be at a shard that is unreachable; nothing was executed")
 
 // hasScript reports whether the node has a script in memory.
 func (k *Keeper) hasScript(digest []byte) bool {
@@ -25,17 +24,17 @@ func (k *Keeper) hasScript(digest []byte) bool {
 // as ioredis send the source once and cannot recover from NOSCRIPT inside a transaction, so a transaction is rejected
 // up front if its script may be on an unreachable shard. Cluster clients are exempt, since they expect per-shard
 // scripts.
-func (k *Keeper) fetchScripts(v *shard.View, req *fsm.Request) error {
+func (k *Keeper) fetchScripts(v *shard.View, req *fsm.Request) {
 	if req.Clustered {
-		return nil
+		return
 	}
 	missing := k.missingScripts(req.Calls)
 	if missing == nil {
-		return nil
+		return
 	}
 	own, err := k.here(missing...)
 	if err != nil {
-		return nil // the request will hit the same error, unless it can read locally
+		return // the request will hit the same error, unless it can read locally
 	}
 	missing, _ = partitionScripts(missing, own)
 	failed := false
@@ -61,19 +60,13 @@ func (k *Keeper) fetchScripts(v *shard.View, req *fsm.Request) error {
 		missing = rest
 	}
 	if missing == nil || !failed {
-		return nil
+		return
 	}
-	if req.Atomic {
-		return errScriptAway
-	}
-	req.Internal.Refuses = func(c *fsm.Call) resp.Reply {
-		isSought := func(lookup fsm.Call) bool { return bytes.EqualFold(lookup.Args[1], command.SoughtScript(*c)) }
-		if c.Internal.Unit.InTransaction() && slices.ContainsFunc(missing, isSought) {
-			return errScriptAway.Reply
-		}
-		return resp.Reply{}
-	}
-	return nil
+	atomic := req.Atomic
+	refuse(req, errScriptAway, func(c fsm.Call) bool {
+		isSought := func(lookup fsm.Call) bool { return bytes.EqualFold(lookup.Args[1], command.SoughtScript(c)) }
+		return (atomic || c.Internal.Unit.InTransaction()) && slices.ContainsFunc(missing, isSought)
+	})
 }
 
 // missingScripts returns a command.ScriptTextCall for each script that calls may not find.

@@ -22,8 +22,8 @@ const (
 	restPerSession = 250 * time.Microsecond
 )
 
-var errHomeDown = nodeinfo.Refusal{Reply: resp.NewFailure(resp.CauseClusterDown,
-	"CLUSTERDOWN The home shard, which keeps the sessions, is unavailable; nothing was executed")}
+var errHomeDown = resp.NewFailure(resp.CauseClusterDown,
+	"CLUSTERDOWN The home shard, which keeps the sessions, is unavailable; nothing was executed")
 
 // doWithTickets executes a request at a shard other than the home shard.
 func (k *Keeper) doWithTickets(req *fsm.Request) error {
@@ -31,13 +31,17 @@ func (k *Keeper) doWithTickets(req *fsm.Request) error {
 	if claims == nil {
 		return k.Node.DoHere(req)
 	}
-	asked, replies, err := k.claim(claims)
-	if err != nil {
+	if err := k.Node.Barrier(); err != nil { // the tickets of a node that lags would be too old
 		return err
+	}
+	asked, replies, ok := k.claim(claims)
+	if !ok {
+		refuse(req, errHomeDown, command.IsOnce)
+		return k.Node.DoHere(req)
 	}
 	calls := req.Calls
 	req.Calls = command.WithTickets(calls, asked, replies)
-	err = k.Node.DoHere(req)
+	err := k.Node.DoHere(req)
 	if !errors.Is(err, nodeinfo.ErrUncertain) { // otherwise the Raft group may still use the request
 		req.Calls = calls
 	}
@@ -46,18 +50,15 @@ func (k *Keeper) doWithTickets(req *fsm.Request) error {
 
 // claim logs claims on the home shard, retrying through an election. It leaves a quarter of the timeout for the request
 // itself, so that a router gets a definite reply.
-func (k *Keeper) claim(claims []fsm.Call) (asked shard.Moment, replies []resp.Reply, err error) {
-	if err := k.Node.Barrier(); err != nil { // the tickets of a node that lags would be too old
-		return asked, nil, err
-	}
+func (k *Keeper) claim(claims []fsm.Call) (asked shard.Moment, replies []resp.Reply, ok bool) {
 	for end := k.Node.Clock() + k.Timeout*3/4; ; {
 		asked = k.Node.View().Moment()
-		replies, err = k.ask(shard.Home, end-k.Node.Clock(), nil, claims...)
+		replies, err := k.ask(shard.Home, end-k.Node.Clock(), nil, claims...)
 		if err == nil && !slices.ContainsFunc(replies, resp.Reply.IsError) {
-			return asked, replies, nil
+			return asked, replies, true
 		}
 		if !k.Node.Sleep(retryInterval) || k.Node.Clock() >= end {
-			return asked, nil, errHomeDown
+			return asked, nil, false
 		}
 	}
 }
