@@ -81,10 +81,10 @@ func ErrorReply(err error) resp.Reply {
 	return resp.NewFailure(resp.CauseInternal, "ERR "+strings.Trim(fmt.Sprint(err), "\r\n"))
 }
 
-// UnitReply is ErrorReply for a call that may be part of a transaction.
-func UnitReply(mark unit.Mark, err error) resp.Reply {
-	if refusal, refused := errors.AsType[Refusal](err); refused {
-		return mark.Refusal(refusal.Reply)
+// UnitReply adapts the reply that reports err to a call that may be part of a transaction.
+func UnitReply(mark unit.Mark, reply resp.Reply, err error) resp.Reply {
+	if _, refused := errors.AsType[Refusal](err); refused {
+		return mark.Refusal(reply)
 	}
-	return mark.Failure(ErrorReply(err))
+	return mark.Failure(reply)
 }

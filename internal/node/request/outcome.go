@@ -140,9 +140,10 @@ func (w *Writer) drive(req *fsm.Request, out outcome, next attempt) error {
 				req.LeaveRest()
 			}
 			req.Internal.Failed = len(req.Calls) - len(req.Replies)
+			reply := nodeinfo.ErrorReply(out.err)
 			for _, c := range req.Calls[len(req.Replies):] {
 				// Returning the error would wrongly imply that the earlier calls were not executed.
-				req.Replies = append(req.Replies, nodeinfo.UnitReply(c.Internal.Unit, out.err))
+				req.Replies = append(req.Replies, nodeinfo.UnitReply(c.Internal.Unit, reply, out.err))
 			}
 			out = outcome{kind: answered}
 		case uncertain:

@@ -129,7 +129,7 @@ func (h *host) DoSome(calls []router.Call) []resp.Reply {
 func (h *host) Transact(calls []router.Call) ([]resp.Reply, resp.Reply) {
 	req := &fsm.Request{Atomic: true}
 	if err := h.exec.DoCalls(req, engineCalls(calls), h.caches(calls), true); err != nil {
-		return nil, h.exec.Config.Failures.Reply(err)
+		return nil, h.exec.Config.Failures.ExecReply(err)
 	}
 	if i := firstMoved(req.Replies); i >= 0 {
 		defer req.Discard()

@@ -14,6 +14,7 @@ import (
 	"redoubt/internal/command"
 	"redoubt/internal/redis/acl"
 	"redoubt/internal/redis/resp"
+	"redoubt/internal/redis/unit"
 	"redoubt/internal/settings/dynamic"
 	"redoubt/server/internal/admission/access"
 	"redoubt/server/internal/socket/connection"
@@ -110,6 +111,20 @@ func TestCallsOfBackendsAreCharged(t *testing.T) {
 	replies := c.DoAll([]fsm.Call{{Args: append(split("SET k"), make([]byte, size))}}, false)
 	if copies := budget.Taken(connection.Copies); replies[0].IsError() || copies != 0 {
 		t.Errorf("reply %q; %d bytes remain charged", replies[0].Text, copies)
+	}
+}
+
+func TestRefusalAbortsTransactionsOfBackends(t *testing.T) {
+	c, store := newClient(t)
+	store.do = func(*fsm.Request) error { return nodeinfo.Refusal{Reply: fsm.ErrMoving} }
+	calls := []fsm.Call{{Args: split("INCR a")}, {Args: split("INCR b")}}
+	calls[1].Internal.Unit = unit.Begins
+	replies := c.DoAll(calls, false)
+	if single := replies[0]; single.Text != fsm.ErrMoving.Text || single.ForExec {
+		t.Errorf("the single call got %+v", single)
+	}
+	if exec := replies[1]; exec.Text != resp.ExecAborted(fsm.ErrMoving).Text || !exec.ForExec {
+		t.Errorf("the transaction got %+v", exec)
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/redis/resp"
+	"redoubt/internal/redis/unit"
 )
 
 // ReplyError fails a whole request with a single reply. Unlike a nodeinfo.Refusal, it is not wrapped in EXECABORT when
@@ -33,5 +34,12 @@ func (f Failures) Reply(err error) resp.Reply {
 	if reply.Cause == resp.CauseInternal && f.Closing.Err() == nil {
 		f.Log.Error("a request failed", zap.Error(err))
 	}
+	return reply
+}
+
+// ExecReply returns the reply to EXEC for an Atomic request that has failed.
+func (f Failures) ExecReply(err error) resp.Reply {
+	reply := nodeinfo.UnitReply(unit.Begins, f.Reply(err), err)
+	reply.ForExec = false // a router may make it an element of a split transaction's reply
 	return reply
 }

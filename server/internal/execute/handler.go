@@ -82,7 +82,7 @@ func (c *Client) repliesTo(calls []fsm.Call, cached, whole bool) []resp.Reply {
 	if err := c.DoCalls(req, calls, cached, whole); err != nil {
 		replies := slices.Repeat([]resp.Reply{c.Config.Failures.Reply(err)}, len(calls))
 		for i := range calls {
-			replies[i] = calls[i].Internal.Unit.Failure(replies[i])
+			replies[i] = nodeinfo.UnitReply(calls[i].Internal.Unit, replies[i], err)
 		}
 		return replies
 	}

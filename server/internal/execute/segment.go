@@ -110,8 +110,8 @@ func (c *Client) answerAll(b Backend, seg *Segment, err error) {
 		}
 		for i := range seg.Calls {
 			reply := failure
-			if seg.Interleave != nil && req.Calls[i].Internal.Unit.InTransaction() {
-				reply = nodeinfo.UnitReply(req.Calls[i].Internal.Unit, err)
+			if seg.Interleave != nil {
+				reply = nodeinfo.UnitReply(req.Calls[i].Internal.Unit, failure, err)
 			}
 			seg.Calls[i].Refused = !uncertain
 			c.Answer(seg, i, &reply)
