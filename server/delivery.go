@@ -94,37 +94,46 @@ func (s *session) forwardsTransaction() bool {
 		!slices.ContainsFunc(s.Multi.Queue, func(q execute.Queued) bool { return !s.publishesAtHome(q.Entry) })
 }
 
-// chooseLoggedMessages marks the queued calls whose messages go through the log. It marks none if the transaction
-// changes who may publish or what the client itself receives, since that is decided when the handlers run.
-func (s *session) chooseLoggedMessages() {
-	t := &s.Multi
-	if t.ChangesUsers || !slices.ContainsFunc(t.Queue, func(q execute.Queued) bool { return q.Entry.Publishes }) ||
-		!t.Writes && !s.forwardsTransaction() {
-		return
+// engineVersion returns the cluster version from which the engine can take the place of a command's handler.
+func engineVersion(e *commands.Entry) (since uint32, ok bool) {
+	if e.Publishes {
+		return gate.AcknowledgedMessages, true
 	}
-	logs := s.node.reaches(s.Life.Ctx, gate.AcknowledgedMessages) && s.backend.IsOneRequest(t.Queue) &&
+	return gate.RisingTime, isTime(e)
+}
+
+func isTime(e *commands.Entry) bool    { return e.Spec.Name == "TIME" }
+func isMessage(e *commands.Entry) bool { return e.Publishes }
+
+// chooseEngineCalls marks the queued calls that the engine executes although they have handlers, which would only run
+// after the whole transaction. That logs messages with their writes, and orders TIME relative to scripts and other
+// clients' writes. Messages stay with their handlers if the transaction changes what the client itself receives.
+func (s *session) chooseEngineCalls() {
+	t := &s.Multi
+	logs := (t.Writes || s.forwardsTransaction()) && s.engineTakes(isMessage) &&
 		!slices.ContainsFunc(t.Queue, func(q execute.Queued) bool { return q.Entry.Subscribes })
+	hasRequest := logs || slices.ContainsFunc(t.Queue, func(q execute.Queued) bool { return !q.Entry.Handled })
+	timed := hasRequest && s.engineTakes(isTime)
 	for i := range t.Queue {
-		if q := &t.Queue[i]; logs && q.Entry.Publishes {
-			q.Logged = true
+		q := &t.Queue[i]
+		q.Timed = timed && isTime(q.Entry)
+		q.Logged = logs && q.Entry.Publishes
+		if q.Logged {
 			q.Receivers = s.broker.Receivers(execute.MessageOf(q.Entry.Spec, q.Args))
 		}
 	}
 }
 
-// chooseTimedCalls marks queued TIME calls for execution by the engine, which orders them relative to scripts and other
-// clients' writes. The TIME handler would only run after the whole transaction.
-func (s *session) chooseTimedCalls() {
+// engineTakes reports whether the transaction has calls of a kind, and the engine may execute them. It may not if the
+// transaction changes users, since permissions are then decided when the handlers run.
+func (s *session) engineTakes(isKind func(*commands.Entry) bool) bool {
 	t := &s.Multi
-	isTime := func(q execute.Queued) bool { return q.Entry.Spec.Name == "TIME" }
-	if t.ChangesUsers || !slices.ContainsFunc(t.Queue, isTime) ||
-		!slices.ContainsFunc(t.Queue, func(q execute.Queued) bool { return q.IsForEngine() }) {
-		return
+	i := slices.IndexFunc(t.Queue, func(q execute.Queued) bool { return isKind(q.Entry) })
+	if i < 0 || t.ChangesUsers {
+		return false
 	}
-	timed := s.node.reaches(s.Life.Ctx, gate.RisingTime) && s.backend.IsOneRequest(t.Queue)
-	for i := range t.Queue {
-		t.Queue[i].Timed = timed && isTime(t.Queue[i])
-	}
+	since, ok := engineVersion(t.Queue[i].Entry)
+	return ok && s.node.reaches(s.Life.Ctx, since) && s.backend.IsOneRequest(t.Queue)
 }
 
 // awaitCluster calls wait, which may block until there is a leader. It returns an error reply if wait fails, or if the

@@ -1,7 +1,6 @@
 package server
 
 import (
-	"errors"
 	"time"
 
 	"github.com/tidwall/redcon"
@@ -96,8 +95,7 @@ func (s *session) execQueued(_ [][]byte) resp.Reply {
 		return resp.NilArray
 	}
 	t.Executing = true
-	s.chooseLoggedMessages()
-	s.chooseTimedCalls()
+	s.chooseEngineCalls()
 	return s.transact()
 }
 
@@ -115,11 +113,9 @@ func (s *session) transact() resp.Reply {
 	defer s.resetRequest(err)
 	stale := err == nil && s.work.Request.Stale
 	s.noteRace(stale)
-	switch refusal, refused := errors.AsType[nodeinfo.Refusal](err); {
-	case refused:
-		return resp.ExecAborted(refusal.Reply)
+	switch {
 	case err != nil:
-		return s.failures.Reply(err)
+		return s.failures.ExecReply(err)
 	case stale:
 		return resp.NilArray
 	}

@@ -202,8 +202,8 @@ func isEcho(e *commands.Entry, args [][]byte) bool {
 
 // runsInEngine reports whether the engine can take the place of a command's handler.
 func (p *planner) runsInEngine(e *commands.Entry) bool {
-	return e.Spec.Name == "TIME" && p.engine.Version() >= gate.RisingTime ||
-		e.Publishes && p.engine.Version() >= gate.AcknowledgedMessages
+	since, ok := engineVersion(e)
+	return ok && p.engine.Version() >= since
 }
 
 // mayLogMessages reports whether messages that have no writes in their own unit may go through the log. That only pays

@@ -8,10 +8,8 @@ import (
 	"redoubt/server/internal/commands"
 	"redoubt/server/internal/execute"
 	"redoubt/server/internal/monitoring/recorder"
+	"redoubt/server/internal/transaction"
 )
-
-// keptQueue bounds the scratch space that a plan keeps, and has to clear after every transaction.
-const keptQueue = 64
 
 // plan describes the commands of a segment that are not plain keyspace calls, and tracks which have been answered. See
 // planner.
@@ -54,7 +52,7 @@ type handledCall struct {
 func (p *plan) isMixed() bool { return len(p.steps)+len(p.handled) > 0 }
 
 func (p *plan) reset() {
-	if cap(p.steps)+cap(p.ran) > keptWords || cap(p.queue) > keptQueue {
+	if cap(p.steps)+cap(p.ran) > keptWords || cap(p.queue) > transaction.KeptQueue {
 		*p = plan{}
 		return
 	}

@@ -36,10 +36,6 @@ func (c *Client) NoteOutcome(call *Call, reply *resp.Reply) {
 	c.refusesWrites = c.refusesWrites || isOutage(reply) && call.writes()
 }
 
-func (c *Client) noteStep(s *step, reply *resp.Reply) {
-	c.refusesWrites = c.refusesWrites || isOutage(reply) && s.writes()
-}
-
 func isOutage(reply *resp.Reply) bool {
 	return reply.Cause == resp.CauseTryAgain || reply.Cause == resp.CauseClusterDown ||
 		reply.Cause == resp.CauseUncertain
@@ -286,7 +282,7 @@ func (p *pipeline) read(i int) {
 	}
 	// A read that precedes an uncertain write is not retried either, because it might then observe that write.
 	reply = p.client.settle(l.to, i <= l.lastWrite, reply)
-	p.client.noteStep(s, &reply)
+	p.client.NoteOutcome(s.lead(), &reply)
 	switch {
 	case mustRetry(&reply):
 		l.failure = reply
@@ -302,7 +298,7 @@ func (p *pipeline) read(i int) {
 func (p *pipeline) emitDue() {
 	for ; p.next < len(p.steps) && p.steps[p.next].answered(); p.next++ {
 		s := &p.steps[p.next]
-		p.client.noteStep(s, &s.reply)
+		p.client.NoteOutcome(s.lead(), &s.reply)
 		s.emit(p.emit)
 		*s = step{}
 	}

@@ -37,7 +37,15 @@ func appendSteps(steps []step, count int, call func(i int) Call) []step {
 
 func (s *step) answered() bool { return s.reply.Kind != resp.None }
 
-func (s *step) writes() bool { return s.Call.writes() || slices.ContainsFunc(s.queue, Call.writes) }
+// lead returns the first call that writes, or else the first call.
+func (s *step) lead() *Call {
+	if i := slices.IndexFunc(s.queue, Call.writes); i >= 0 {
+		return &s.queue[i]
+	}
+	return &s.Call
+}
+
+func (s *step) writes() bool { return s.lead().writes() }
 
 func (s *step) keepsPlace() bool {
 	return s.Call.keepsPlace() || slices.ContainsFunc(s.queue, Call.keepsPlace)
@@ -84,11 +92,8 @@ func (s *step) appendArgs(args [][][]byte) [][][]byte {
 	if s.queue == nil {
 		return append(args, s.Args)
 	}
-	args = append(args, control(VerbMulti))
-	for i := range s.queue {
-		args = append(args, s.queue[i].Args)
-	}
-	return append(args, control(VerbExec))
+	args, _ = appendTransaction(args, s.DB, s.queue) // a step has one database
+	return args
 }
 
 // replyFrom combines the replies of the node's own shard to the step's calls.

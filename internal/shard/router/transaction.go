@@ -197,9 +197,9 @@ type outcome func() (replies []resp.Reply, whole resp.Reply)
 // sendExec sends a transaction to another shard.
 func (c *Client) sendExec(to shard.ID, p *proxy, t *Transaction) outcome {
 	db, calls, selects := t.encode()
-	c.send(p, Begin{DB: db}, append(calls, control(VerbExec))...)
+	c.send(p, Begin{DB: db}, calls...)
 	return func() ([]resp.Reply, resp.Reply) {
-		replies, whole := c.readExec(to, p, t, len(calls))
+		replies, whole := c.readExec(to, p, t, len(calls)-1)
 		return withoutSelects(replies, selects), whole
 	}
 }
@@ -227,35 +227,39 @@ func (c *Client) readExec(to shard.ID, p *proxy, t *Transaction, calls int) (rep
 	return replies, c.settle(to, writes, whole)
 }
 
-// encode returns the calls that precede VerbExec, and their initial database. selects marks the queued calls that are
-// inserted SELECTs.
-func (t *Transaction) encode() (db int, calls [][][]byte, selects []bool) {
+// encode returns the calls for a proxy, and their initial database. See appendTransaction for selects.
+func (t *Transaction) encode() (db int, calls [][][]byte, selects []int) {
 	if w := t.Expected; w != nil {
 		db = w.DB
 		calls = append(calls, control(VerbExpect, w.Key, strconv.AppendUint(nil, w.Version, 10)))
 	} else if len(t.Calls) > 0 {
 		db = t.Calls[0].DB
 	}
+	calls, selects = appendTransaction(calls, db, t.Calls)
+	return db, calls, selects
+}
+
+// appendTransaction appends a queue between VerbMulti and VerbExec, for a proxy that has selected db. selects holds the
+// positions of the inserted SELECTs in the reply to EXEC.
+func appendTransaction(calls [][][]byte, db int, queue []Call) (all [][][]byte, selects []int) {
 	calls = append(calls, control(VerbMulti))
-	selected := db
-	for _, call := range t.Calls {
-		if call.DB != selected {
-			selected = call.DB
-			calls = append(calls, [][]byte{[]byte("SELECT"), strconv.AppendInt(nil, int64(selected), 10)})
-			selects = append(selects, true)
+	for i, call := range queue {
+		if call.DB != db {
+			db = call.DB
+			calls = append(calls, [][]byte{[]byte("SELECT"), strconv.AppendInt(nil, int64(db), 10)})
+			selects = append(selects, i+len(selects))
 		}
 		calls = append(calls, call.Args)
-		selects = append(selects, false)
 	}
-	return db, calls, selects
+	return append(calls, control(VerbExec)), selects
 }
 
 // withoutSelects removes the replies to the calls that encode has added. They have no Stream, since a transaction with
 // SELECT is not Streamed.
-func withoutSelects(replies []resp.Reply, selects []bool) []resp.Reply {
+func withoutSelects(replies []resp.Reply, selects []int) []resp.Reply {
 	kept := replies[:0]
 	for i := range replies {
-		if !selects[i] {
+		if _, inserted := slices.BinarySearch(selects, i); !inserted {
 			kept = append(kept, replies[i])
 		}
 	}

@@ -110,16 +110,7 @@ func (r routing) catchUpFor(call router.Call) {
 // IsOneRequest reports whether all keys and shard channels have the same slot. Otherwise the router may split the
 // transaction.
 func (r routing) IsOneRequest(queue []execute.Queued) bool {
-	first := -1
-	for i := range queue {
-		switch scope, slot := queuedCall(&queue[i]).Scope(r.placement()); {
-		case scope == router.CrossSlot, scope == router.BySlot && first >= 0 && int(slot) != first:
-			return false
-		case scope == router.BySlot:
-			first = int(slot)
-		}
-	}
-	return true
+	return scopeOf(queue, r.placement()) != router.CrossSlot
 }
 
 // CanResume is false for XREAD, because only the router knows what its $ stands for.

@@ -3,6 +3,7 @@ package backend
 import (
 	"redoubt/internal/command"
 	"redoubt/internal/redis/resp"
+	"redoubt/internal/redis/slots"
 	"redoubt/internal/shard"
 	"redoubt/internal/shard/router"
 	"redoubt/server/internal/commands"
@@ -85,15 +86,27 @@ func hasSlot(v *shard.View, q *execute.Queued) bool {
 
 // hasOneSlot reports whether a transaction concerns exactly one slot, or there are no shards.
 func (l local) hasOneSlot(queue []execute.Queued) bool {
-	v, first := l.cfg.Shards.View(), -1
-	for i := 0; v != nil && i < len(queue); i++ {
-		switch scope, slot := queuedCall(&queue[i]).Scope(v.Map.Placement); {
+	v := l.cfg.Shards.View()
+	return v == nil || scopeOf(queue, v.Map.Placement) == router.BySlot
+}
+
+// scopeOf returns a transaction's scope: CrossSlot if its keys have several slots, and otherwise that of its most
+// demanding call.
+func scopeOf(queue []execute.Queued, p *slots.Placement) router.Scope {
+	whole, first := router.Anywhere, -1
+	for i := range queue {
+		scope, slot := queuedCall(&queue[i]).Scope(p)
+		switch {
 		case scope == router.Anywhere:
-		case scope != router.BySlot, first >= 0 && int(slot) != first:
-			return false
-		default:
+			continue
+		case scope == router.CrossSlot, scope == router.BySlot && first >= 0 && int(slot) != first:
+			return router.CrossSlot
+		case scope == router.BySlot:
 			first = int(slot)
 		}
+		if whole == router.Anywhere || whole == router.BySlot {
+			whole = scope
+		}
 	}
-	return v == nil || first >= 0
+	return whole
 }

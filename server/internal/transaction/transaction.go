@@ -90,9 +90,10 @@ const (
 	// A queue of up to freeQueueBytes is not charged to the budget. A longer one is charged in steps of budgetStep.
 	freeQueueBytes = 4 << 10
 	budgetStep     = 32 << 10
-	// keptQueue is the capacity, in calls, that a session keeps for its next transaction.
-	keptQueue = 64
 )
+
+// KeptQueue is the largest capacity, in calls, of a queue that is reused for the next transaction.
+const KeptQueue = 64
 
 // Init prepares the state of a new connection.
 func (t *State) Init(
@@ -139,7 +140,7 @@ func (t *State) Fail() {
 func (t *State) dropQueue() {
 	clear(t.Queue)
 	t.Queue = t.Queue[:0]
-	if cap(t.Queue) > keptQueue {
+	if cap(t.Queue) > KeptQueue {
 		t.Queue = nil
 	}
 	t.share.Give(connection.Requests, t.charged)
