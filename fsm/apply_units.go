@@ -27,6 +27,7 @@ func (a *applier) runRequest(req *Request, together bool) error {
 	}
 	tx.setRequest(req)
 	tx.request.allowance = req.Internal.Allowance
+	tx.request.awaited = req.Internal.Awaited
 	tx.changes.SetClient(req.Client)
 	tx.replies.ofReads, tx.cost.ofReads = 0, 0
 	defer func() {
@@ -161,6 +162,7 @@ func (a *applier) runPayload(data []byte) error {
 		clustered: clustered,
 		census:    d.Census(),
 		allowance: d.Allowance(),
+		awaited:   d.Awaited(),
 	}
 	for d.HasWatched() {
 		w, err := d.NextWatched()

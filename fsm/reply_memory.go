@@ -290,20 +290,27 @@ func LackedRoom(reply *resp.Reply) int64 {
 	return reply.Int
 }
 
-// LeaveRest cuts a postponed request short, and reports whether it did. This applies to a request with a Room whose
-// replies are already large, whose last reply exceeded the quota, or that is Outdated. The remaining calls get the
-// error that LackedRoom recognizes, which makes the server flush the finished replies and then recheck and retry those
-// calls.
+// LeaveRest cuts a postponed request short, and reports whether it did. This applies to a request that has yielded to
+// blocked clients, and to one with a Room whose replies are already large, whose last reply exceeded the quota, or that
+// is Outdated. The remaining calls get the error that LackedRoom recognizes, which makes the server flush the finished
+// replies and then recheck and retry those calls.
 func (r *Request) LeaveRest() bool {
-	if r.Room == nil || len(r.Replies) == 0 {
+	var bytes int64
+	switch {
+	case r.Internal.Yielded:
+	case r.Room == nil || len(r.Replies) == 0:
 		return false
-	}
-	bytes := LackedRoom(&r.Replies[len(r.Replies)-1])
-	if bytes == 0 {
-		bytes = (&resp.Reply{Elems: r.Replies}).Memory()
-		if bytes < loggedWholeMax && !r.Outdated {
-			return false
+	default:
+		bytes = LackedRoom(&r.Replies[len(r.Replies)-1])
+		if bytes == 0 {
+			bytes = (&resp.Reply{Elems: r.Replies}).Memory()
+			if bytes < loggedWholeMax && !r.Outdated {
+				return false
+			}
 		}
+	}
+	if r.Trace != nil && len(r.Replies) < len(r.Calls) {
+		r.Trace.Begin(len(r.Replies)) // forgets the commands of a unit that was rolled back
 	}
 	for range r.Calls[len(r.Replies):] {
 		r.Replies = append(r.Replies, errNoRoom(max(bytes, 1)))

@@ -63,6 +63,10 @@ type Request struct {
 		// Allowance limits the bytes of rows that the calls change, unless it is 0. It goes into the log. The unit that
 		// exceeds it is rolled back and postponed, and Needed is set to that unit's bytes.
 		Allowance, Needed int64
+		// Awaited lists the keys from which scripts must not take elements. It goes into the log, and is opaque here.
+		// A unit that tries is rolled back, Yielded is set, and the rest is left to the server: see LeaveRest.
+		Awaited []byte
+		Yielded bool
 		// Failed is the number of trailing calls that were not executed, and have the error of a failed attempt.
 		Failed int
 		// Refuses, if not nil, returns the error with which a call's unit is rejected, or a reply of kind None.
@@ -227,6 +231,7 @@ func (r *Request) content() *payload.Content {
 		HasSlot:   r.HasSlot,
 		Census:    r.Census,
 		Allowance: r.Internal.Allowance,
+		Awaited:   r.Internal.Awaited,
 	}
 }
 
@@ -275,7 +280,8 @@ type requestInput struct {
 	client    uint64
 	protocol  int
 	census    []byte
-	allowance int64 // 0 outside the log
+	allowance int64  // 0 outside the log
+	awaited   []byte // nil outside the log
 	clustered bool
 	noWrites  bool
 	tries     Tentative

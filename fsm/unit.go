@@ -92,6 +92,7 @@ var (
 		"ERR this would keep all nodes busy for too long, and was not executed: "+
 			"do it in several steps")
 	errAllowance = resp.NewFailure(resp.CauseAllowance, "TRYAGAIN this write has to wait for disk space")
+	errAwaited   = resp.NewFailure(resp.CauseAwaited, "TRYAGAIN this script has to wait for blocked clients")
 	errUnitPanic = resp.NewError("ERR internal error: this call has failed on all nodes and has changed nothing. " +
 		"The log of the server says more")
 )
@@ -168,29 +169,38 @@ func (tx *Txn) AddScriptCost(units int64) {
 	}
 }
 
-// mustWait reports whether the last unit was rolled back because it wrote to a locked key, touched a migrating slot, or
-// needs more subscriber counts or a larger allowance.
+// Awaited returns Request.Internal.Awaited in the log, and otherwise nil.
+func (in Internal) Awaited() []byte { return in.tx.request.awaited }
+
+// YieldToWaiters rolls back the current unit, and ends its request: see Request.Internal.Yielded. It panics.
+func (in Internal) YieldToWaiters() { in.tx.CutOff(errAwaited) }
+
+// mustWait reports whether the last unit was rolled back because it wrote to a locked key, touched a migrating slot,
+// yielded to blocked clients, or needs more subscriber counts or a larger allowance.
 func (tx *Txn) mustWait() bool {
-	return tx.unit.failure.Cause == resp.CauseKeyLocked || tx.metMovingSlot() || tx.lacksCounts() || tx.lacksAllowance()
+	switch tx.unit.failure.Cause {
+	case resp.CauseKeyLocked, resp.CauseSlotMigrating, resp.CauseAwaited, resp.CauseUncounted, resp.CauseAllowance:
+		return true
+	}
+	return false
 }
 
 // explainWait records in req why its last unit must wait.
 func (tx *Txn) explainWait(req *Request) {
-	if tx.lacksAllowance() {
+	switch tx.unit.failure.Cause {
+	case resp.CauseAllowance:
 		req.Internal.Needed = tx.unit.failure.Int
-		return
-	}
-	req.Held, req.Moving = !tx.lacksCounts(), tx.metMovingSlot()
-	if tx.lacksCounts() {
+	case resp.CauseAwaited:
+		req.Internal.Yielded = true
+	case resp.CauseUncounted:
 		req.Uncounted = append(req.Uncounted, payload.Miss{
 			Call:      &req.Calls[tx.request.call].Args[0],
 			Questions: tx.result.uncounted,
 		})
+	default:
+		req.Held = true
 	}
+	req.Moving = tx.metMovingSlot()
 }
 
 func (tx *Txn) metMovingSlot() bool { return tx.unit.failure.Cause == resp.CauseSlotMigrating }
-
-func (tx *Txn) lacksCounts() bool { return tx.unit.failure.Cause == resp.CauseUncounted }
-
-func (tx *Txn) lacksAllowance() bool { return tx.unit.failure.Cause == resp.CauseAllowance }

@@ -64,8 +64,9 @@ func (s *session) planRequest(first *commands.Entry, calls []redcon.Command, mix
 	if len(calls) > 1 && !s.runsAlone(first, calls[0].Args) {
 		p.writes = !s.work.Request.Calls[0].Read
 		p.advance(1)
-		p.addUnits(mixed && !first.Slow && s.mayMix())
-		p.finish()
+		mixed = mixed && !first.Slow && s.mayMix()
+		p.addUnits(mixed)
+		p.finish(mixed)
 	}
 }
 
@@ -81,7 +82,7 @@ func (s *session) planTransaction(calls []redcon.Command) bool {
 		own := len(s.work.Calls)
 		p.addUnits(true)
 		if len(s.work.Calls) > own {
-			p.finish()
+			p.finish(true)
 			return true
 		}
 	}
@@ -110,11 +111,11 @@ func (p *planner) addUnits(mixed bool) {
 }
 
 // finish ends the request where a blocked client must be served, and prepares it for execution.
-func (p *planner) finish() {
+func (p *planner) finish(mixed bool) {
 	seg := &p.work.Segment
-	seg.Truncate(p.pauses.Split(p.queues, seg.Request.Calls, func(call int) *command.Spec {
-		return seg.Calls[call].Entry.Spec
-	}))
+	specOf := func(call int) *command.Spec { return seg.Calls[call].Entry.Spec }
+	mayYield := mixed && p.Backends.IsDirect() && p.engine.Version() >= gate.AwaitedKeys
+	seg.Truncate(p.pauses.Split(p.queues, seg.Request, specOf, mayYield))
 	if plan := &p.work.plan; plan.isMixed() {
 		plan.ran = slices.Grow(plan.ran, len(seg.Calls)+len(plan.steps))
 		seg.Interleave = p.session.answerPlanned

@@ -348,6 +348,9 @@ func (c *scriptCall) runCommand(spec *Spec, args [][]byte) {
 			panic(cause)
 		}
 	}()
+	if in := c.tx.Internal(); spec.takesAwaited(in.Awaited(), c.tx.DB(), args) {
+		in.YieldToWaiters()
+	}
 	c.reply = spec.run(c.tx, args)
 	c.calling = false
 }

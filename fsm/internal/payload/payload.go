@@ -7,6 +7,7 @@
 //	prefixClustered, optional
 //	prefixCensus and a string, optional
 //	prefixAllowance and an integer, optional
+//	prefixAwaited and a string, optional
 //	the format, 1 byte
 //	in formatChecked: the user table version plus one (0 if unchecked), and the caller
 //	in formatChecked and formatWatched: the watched key count, then each key's database, space, version and name
@@ -46,6 +47,8 @@ const (
 	prefixCensus = 7
 	// prefixAllowance precedes the bytes of rows that the calls may change. It needs cluster version 6.
 	prefixAllowance = 8
+	// prefixAwaited precedes the keys from which scripts must not take elements. It needs cluster version 6.
+	prefixAwaited = 9
 )
 
 // errPayload is wrapped by all errors of the decoder.
@@ -63,6 +66,9 @@ func appendRequest(dst []byte, req *Content, long *[]longArg) []byte {
 	}
 	if req.Allowance > 0 {
 		dst = binary.AppendUvarint(append(dst, prefixAllowance), uint64(req.Allowance))
+	}
+	if len(req.Awaited) > 0 {
+		dst = AppendText(append(dst, prefixAwaited), req.Awaited)
 	}
 	switch {
 	case req.Users != 0 || req.Caller != "":
@@ -205,6 +211,7 @@ type Decoder struct {
 	lastCaller string // avoids an allocation in Header while the caller is unchanged
 	census     []byte
 	allowance  uint64
+	awaited    []byte
 	clustered  bool
 	slot       uint16
 	hasSlot    bool
@@ -223,9 +230,12 @@ func (d *Decoder) Reset(payload []byte) error {
 	if d.clustered {
 		payload = payload[1:]
 	}
-	payload, err := d.takeCensus(payload)
+	payload, err := d.takeText(payload, prefixCensus, &d.census)
 	if err == nil {
 		payload, err = d.takeAllowance(payload)
+	}
+	if err == nil {
+		payload, err = d.takeText(payload, prefixAwaited, &d.awaited)
 	}
 	switch {
 	case err != nil:
@@ -234,7 +244,7 @@ func (d *Decoder) Reset(payload []byte) error {
 		return fmt.Errorf("%w: no format", errPayload)
 	case payload[0] > formatChecked:
 		return fmt.Errorf("payload of format %d: it was %w, this one reads up to %d",
-			payload[0], fault.ErrNewerData, prefixAllowance)
+			payload[0], fault.ErrNewerData, prefixAwaited)
 	}
 	d.rest = payload[1:]
 	d.watched = 0
@@ -252,14 +262,14 @@ func (d *Decoder) Reset(payload []byte) error {
 	return err
 }
 
-// takeCensus reads the census if the payload begins with one, and returns the rest.
-func (d *Decoder) takeCensus(payload []byte) (rest []byte, err error) {
-	d.census = nil
-	if len(payload) == 0 || payload[0] != prefixCensus {
+// takeText reads a string if the payload begins with its prefix, and returns the rest.
+func (d *Decoder) takeText(payload []byte, prefix byte, text *[]byte) (rest []byte, err error) {
+	*text = nil
+	if len(payload) == 0 || payload[0] != prefix {
 		return payload, nil
 	}
 	d.rest = payload[1:]
-	d.census, err = d.text()
+	*text, err = d.text()
 	return d.rest, err
 }
 
@@ -404,6 +414,7 @@ func (d *Decoder) Release() {
 	d.rest = nil
 	d.caller = nil
 	d.census = nil
+	d.awaited = nil
 	if cap(d.args) > argsKeepMax {
 		d.args = nil
 	}
@@ -493,6 +504,7 @@ type Content struct {
 	HasSlot   bool
 	Census    []byte
 	Allowance int64
+	Awaited   []byte
 }
 
 // Append appends the payload of a request. If together is set, the calls are executed as a whole or not at all.
@@ -521,6 +533,9 @@ func (d *Decoder) Census() []byte { return d.census }
 
 // Allowance returns Content.Allowance.
 func (d *Decoder) Allowance() int64 { return int64(d.allowance) }
+
+// Awaited returns Content.Awaited.
+func (d *Decoder) Awaited() []byte { return d.awaited }
 
 // Slot returns Content.Slot and Content.HasSlot.
 func (d *Decoder) Slot() (slot uint16, ok bool) { return d.slot, d.hasSlot }

@@ -275,4 +275,7 @@ const (
 
 	// Units lets a request contain several transactions and single calls, and logs the messages that follow its writes.
 	Units = Next
+
+	// AwaitedKeys lets a request list the keys from which its scripts must not take elements.
+	AwaitedKeys = Next
 )

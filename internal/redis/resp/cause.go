@@ -42,6 +42,7 @@ const (
 	CauseSlotMigrating // the slot is fenced or awaited
 	CauseKeyLocked     // a draft has locked the key
 	CauseUncounted     // the census lacks a count of subscribers
+	CauseAwaited       // a script would take elements from blocked clients
 	CauseAllowance     // the unit changes Reply.Int bytes, which exceeds its request's allowance
 	CauseCost          // the call would keep the log busy for too long
 	CauseReplyQuota    // the replies lack memory, of which they need Reply.Int bytes

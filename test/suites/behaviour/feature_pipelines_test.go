@@ -68,13 +68,19 @@ func unitsRunOnce(t *testing.T, d *deployment) {
 func waitersPrecedeLaterUnits(t *testing.T, d *deployment) {
 	const push, pop = "EVAL return(redis.call('RPUSH',KEYS[1],'job')) 1 @q", "EVAL return(redis.call('LPOP',KEYS[1])) 1 @q"
 	const either = "EVAL return(redis.call(ARGV[1],KEYS[1],unpack(ARGV,2))) 1 @q"
+	const toggle = "EVAL return(redis.call('LPOP',KEYS[1])or(redis.call('RPUSH',KEYS[1],'job'))) 1 @q"
+	const counted = "EVAL return({redis.call('INCR',KEYS[2]),pcall(redis.pcall,'LPOP',KEYS[1])}) 2 @q @n"
 	for calls, want := range map[string]string{
-		"RPUSH @q job;" + pop:                                 "1 <nil>",
-		"MULTI;RPUSH @q job;EXEC;" + pop:                      "OK QUEUED [1] <nil>",
-		"MULTI;RPUSH @q job;EXEC;MULTI;LPOP @q;EXEC":          "OK QUEUED [1] OK QUEUED [<nil>]",
-		push + ";PING;MULTI;" + pop + ";EXEC":                 "1 PONG OK QUEUED [<nil>]",
-		either + " RPUSH job;" + either + " LPOP 1":           "1 <nil>",
-		"DEL @x;MULTI;RPUSH @q own;LPOP @q;EXEC;RPUSH @q job": "0 OK QUEUED QUEUED [1 own] 1",
+		"DEL @n;" + push + ";MULTI;INCR @n;" + counted + ";EXEC": "0 1 OK QUEUED QUEUED [1 [2 1 <nil>]]",
+		"MULTI;" + pop + ";EXEC;" + push + ";" + pop:             "OK QUEUED [<nil>] 1 <nil>",
+		push + ";" + either + " EXPIRE 0":                        "1 0",
+		toggle + ";" + toggle + ";DEL @q":                        "1 1 1",
+		"RPUSH @q job;" + pop:                                    "1 <nil>",
+		"MULTI;RPUSH @q job;EXEC;" + pop:                         "OK QUEUED [1] <nil>",
+		"MULTI;RPUSH @q job;EXEC;MULTI;LPOP @q;EXEC":             "OK QUEUED [1] OK QUEUED [<nil>]",
+		push + ";PING;MULTI;" + pop + ";EXEC":                    "1 PONG OK QUEUED [<nil>]",
+		either + " RPUSH job;" + either + " LPOP 1":              "1 <nil>",
+		"DEL @x;MULTI;RPUSH @q own;LPOP @q;EXEC;RPUSH @q job":    "0 OK QUEUED QUEUED [1 own] 1",
 	} {
 		d.betweenMoves(func() {
 			waiter, _ := d.blockClient(t, 0, "BLPOP", d.key("q"), "0")

@@ -158,6 +158,61 @@ func TestStatefulClientsShareCommits(t *testing.T) {
 	})
 }
 
+// TestScriptsBesideWaiters lets a script call each command of the table on a key that its pipeline has just fed. The
+// blocked client must get its element first, and the script must count as having run once.
+func TestScriptsBesideWaiters(t *testing.T) {
+	const script = "EVAL redis.call('INCR',KEYS[2])redis.pcall(unpack(ARGV)) 2 %s {k}runs %s"
+	scenario.Simulate(t, func(t *testing.T) {
+		calls := generateCalls(t)
+		for _, e := range []entrance{atFollower(t), atFollower(t, "--max-cluster-version=5"), atShard(1)(t)} {
+			c, waiter := e.dial(t), e.dial(t)
+			for _, call := range calls {
+				key := "{k}1" + string(call.spec.Category)
+				wait, feed := []string{"BLPOP", key, "5"}, "RPUSH "+key+" a"
+				if key == "{k}1sorted-set" {
+					wait, feed = []string{"BZPOPMIN", key, "5"}, "ZADD "+key+" -1 a"
+				}
+				if !call.spec.Flags.IsWrite() {
+					continue
+				}
+				c.do("FLUSHALL&CONFIG RESETSTAT")
+				_ = waiter.Send(wait...)
+				time.Sleep(100 * time.Millisecond)
+				c.do(feed + "&" + fmt.Sprintf(script, key, call.line))
+				if reply, err := waiter.Receive(); err != nil || reply == nil {
+					t.Errorf("beside %q, the blocked client got %v, %v", call.line, reply, err)
+				}
+				if stats := c.do("INFO commandstats"); !e.sharded && call.spec.Name != "INCR" &&
+					!strings.Contains(stats, "cmdstat_incr:calls=1,") {
+					t.Errorf("the script with %q has not run once: %s", call.line, stats)
+				}
+			}
+			if !e.sharded {
+				e.awaitAgreement(t)
+			}
+		}
+	})
+}
+
+// Job queues add each job with a script that declares the key of the idle workers.
+func TestProducerScriptsShareCommits(t *testing.T) {
+	const workers = 10
+	const add = "EVAL redis.call('ZADD',KEYS[1],0,0)redis.call('EXPIRE',KEYS[1],9)redis.call('DEL',KEYS[2]) 2 marker old"
+	scenario.Simulate(t, func(t *testing.T) {
+		for _, e := range []entrance{atFollower(t), atShard(0)(t), atShard(1)(t)} {
+			for range workers {
+				_ = e.dial(t).Send("BZPOPMIN", "marker", "0")
+			}
+			time.Sleep(time.Second)
+			c := e.dial(t)
+			entries := e.entries(c, slices.Repeat([]string{add}, 20))
+			if entries > 3 || c.stream != strings.Repeat("$-1\r\n", 20) {
+				t.Errorf("at %s, the pipeline took %d entries: %q", e.addr, entries, c.stream)
+			}
+		}
+	})
+}
+
 // TestPipelinesFallBack covers the cases in which fewer units can share a commit.
 func TestPipelinesFallBack(t *testing.T) {
 	const repeats = 32

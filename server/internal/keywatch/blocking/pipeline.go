@@ -1,12 +1,9 @@
 package blocking
 
 import (
-	"bytes"
 	"context"
-	"maps"
 	"slices"
 	"time"
-	"unicode"
 
 	"redoubt/fsm"
 	"redoubt/internal/command"
@@ -26,14 +23,24 @@ const (
 // Pipeline tracks the points at which a client's pipeline must pause for waiters. Redis serves waiters after each
 // command, so they receive the element of an RPUSH even if a DEL follows. If both commands shared a log entry, waiters
 // would never see it. The zero value is ready for a new pipeline.
+//
+// Whether a script takes elements only shows when it runs. Job queues add each job with a script, so pausing before
+// every one would cost their producers most of their batching. Scripts therefore run optimistically:
+//
+//  1. Split lists the keys that the request may feed in the request itself, and so in the log.
+//  2. All nodes roll back a script that is about to take from a listed key, and end the request before its unit.
+//  3. NoteYield makes the pipeline pause. From then on Split assumes the worst of its scripts, which ensures progress.
 type Pipeline struct {
-	pauses int
-	fed    []*queue // the queues whose waiters are served before the next request
+	pauses  int
+	yielded bool            // a script has been rolled back
+	fed     map[*queue]bool // the queues to which the last request may add elements
+	due     bool            // their waiters are served before the next request
 }
 
-// Split returns how many of the calls can share one request. If it returns fewer than all, the caller must call Pause
-// after executing them. It never splits a transaction, which may take back its own elements.
-func (p *Pipeline) Split(q *Queues, calls []fsm.Call, specOf func(call int) *command.Spec) int {
+// Split returns how many of a request's calls can stay in it. The caller must call Pause after executing them. It never
+// splits a transaction, which may take back its own elements. mayYield reports whether scripts can run optimistically.
+func (p *Pipeline) Split(q *Queues, req *fsm.Request, specOf func(call int) *command.Spec, mayYield bool) int {
+	calls := req.Calls
 	if len(calls) < 2 || q.keys.Load() == 0 || p.pauses == pausesMax {
 		return len(calls)
 	}
@@ -47,66 +54,76 @@ func (p *Pipeline) Split(q *Queues, calls []fsm.Call, specOf func(call int) *com
 	if last == 0 {
 		return len(calls)
 	}
-	fed := map[*queue]*fsm.Call{} // see noteFed
-	for first := 0; first <= last; {
+	p.fed = map[*queue]bool{}
+	n, optimistic := len(calls), false
+	for first := 0; first <= last && !p.due; {
 		end := first + len(command.FirstUnit(calls[first:]))
-		for i := first; i < end && len(fed) > 0; i++ {
-			if removes(i) && q.takesFrom(fed, &calls[i], specOf(i)) {
-				p.fed = slices.Collect(maps.Keys(fed))
-				return first
+		for i := first; i < end && len(p.fed) > 0; i++ {
+			switch {
+			case !removes(i) || !q.takesFrom(p.fed, &calls[i], specOf(i)):
+			case mayYield && !p.yielded && runsScript(specOf(i), calls[i].Args):
+				optimistic = true
+			default:
+				n = first
+				p.due = true
 			}
 		}
-		for ; first < end; first++ {
-			q.noteFed(fed, &calls[first], specOf(first))
+		for ; first < end && !p.due; first++ {
+			q.noteFed(p.fed, &calls[first], specOf(first))
 		}
 	}
-	return len(calls)
+	if optimistic {
+		req.Internal.Awaited = p.encodeFed(n)
+	}
+	return n
+}
+
+func (p *Pipeline) encodeFed(calls int) []byte {
+	hashes := make([]uint64, 0, len(p.fed))
+	for k := range p.fed {
+		hashes = append(hashes, command.AwaitedHash(k.db, []byte(k.key)))
+	}
+	return command.EncodeAwaited(calls, hashes)
+}
+
+// NoteYield records that a script of the last request was rolled back, after the given number of calls had run.
+func (p *Pipeline) NoteYield(executed int) {
+	p.yielded = true
+	p.due = executed > 0
+}
+
+func runsScript(spec *command.Spec, args [][]byte) bool {
+	spec, _ = spec.Unwrap(args)
+	return spec.Flags&command.RunsScript != 0
 }
 
 // mayRemove is Spec.MayRemoveNew, but assumes the worst of a script.
 func mayRemove(spec *command.Spec, args [][]byte, n int) bool {
 	spec, args = spec.Unwrap(args)
-	return spec.Flags&command.RunsScript != 0 || spec.MayRemoveNew(args, n)
+	return runsScript(spec, args) || spec.MayRemoveNew(args, n)
 }
 
-// takesFrom reports whether a call that may remove elements concerns one of the queues that were fed. Job queues add
-// each job with a script, so a run of like calls to one script counts as a producer.
-func (q *Queues) takesFrom(fed map[*queue]*fsm.Call, call *fsm.Call, spec *command.Spec) bool {
+// takesFrom reports whether a call that may remove elements concerns one of the queues that were fed.
+func (q *Queues) takesFrom(fed map[*queue]bool, call *fsm.Call, spec *command.Spec) bool {
 	if spec.Name == "FLUSHALL" || spec.Name == "FLUSHDB" {
 		return true
 	}
 	return slices.ContainsFunc(spec.CallKeys(call.Args), func(key command.Key) bool {
-		by, isFed := fed[q.find(call.DB, call.Args[key.Index])]
-		return isFed && !areLikeScripts(by, call)
+		return fed[q.find(call.DB, call.Args[key.Index])]
 	})
 }
 
-// noteFed maps the queues to which a call may add elements to that call, or to nil if unlike calls have fed them.
-func (q *Queues) noteFed(fed map[*queue]*fsm.Call, call *fsm.Call, spec *command.Spec) {
+// noteFed records the queues to which a call may add elements.
+func (q *Queues) noteFed(fed map[*queue]bool, call *fsm.Call, spec *command.Spec) {
 	if call.Read || spec.Run == nil {
 		return
 	}
 	for _, key := range spec.CallKeys(call.Args) {
 		k := q.find(call.DB, call.Args[key.Index])
-		switch by, isFed := fed[k]; {
-		case k == nil, key.Flags&(command.KeyInsert|command.KeyUpdate) == 0:
-		case !isFed:
-			fed[k] = call
-		case !areLikeScripts(by, call):
-			fed[k] = nil
+		if k != nil && key.Flags&(command.KeyInsert|command.KeyUpdate) != 0 {
+			fed[k] = true
 		}
 	}
-}
-
-// areLikeScripts reports whether two calls run the same script, and their arguments differ only in data. A word of
-// letters alone may select an operation. a may be nil.
-func areLikeScripts(a, b *fsm.Call) bool {
-	isWord := func(arg []byte) bool {
-		return len(arg) > 0 && !bytes.ContainsFunc(arg, func(r rune) bool { return !unicode.IsLetter(r) && r != '_' })
-	}
-	isLike := func(x, y []byte) bool { return bytes.Equal(x, y) || !isWord(x) && !isWord(y) }
-	return a != nil && a.Script && b.Script && bytes.Equal(a.Args[1], b.Args[1]) &&
-		slices.EqualFunc(a.Args[2:], b.Args[2:], isLike)
 }
 
 // find returns the queue of a key, or nil.
@@ -118,18 +135,18 @@ func (q *Queues) find(db int, key []byte) *queue {
 
 // Pause waits until the waiters that caused the last Split have taken what they can.
 func (p *Pipeline) Pause(ctx context.Context, q *Queues) {
-	if p.fed == nil {
+	if !p.due {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, pauseMax)
 	defer cancel()
-	for _, k := range p.fed {
+	for k := range p.fed {
 		waiters := q.alert(k)
 		for ctx.Err() == nil && q.hasDue(k, waiters) {
 			await.Sleep(ctx, pauseInterval)
 		}
 	}
-	p.fed = nil
+	p.due = false
 	p.pauses++
 	if ctx.Err() != nil {
 		p.pauses = pausesMax

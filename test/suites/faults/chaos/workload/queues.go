@@ -13,6 +13,9 @@ const (
 	closeNotice = 300 * time.Millisecond
 )
 
+// yieldingPush pushes a job, and then looks as if it took one. Beside a blocked worker it is rolled back and repeated.
+const yieldingPush = "redis.call('RPUSH', KEYS[1], ARGV[1]) return redis.call('LREM', KEYS[1], 1, 'none')"
+
 // queue has producers and blocking workers on one list or stream.
 type queue struct {
 	verb   string // BLPOP, BLMOVE or XREADGROUP
@@ -76,9 +79,12 @@ func (q *queue) produce(c *client) {
 func (q *queue) push(c *client, jobs int) {
 	var commands [][]string
 	for range jobs {
-		if q.isStream() {
+		switch {
+		case q.isStream():
 			commands = append(commands, command("XADD", q.key, "*", "job", c.env.unique()))
-		} else {
+		case jobs > 1 && jobs < busyJobs && c.oneIn(2):
+			commands = append(commands, command("EVAL", yieldingPush, "1", q.key, c.env.unique()))
+		default:
 			commands = append(commands, command("RPUSH", q.key, c.env.unique()))
 		}
 	}
