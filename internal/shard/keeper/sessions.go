@@ -36,7 +36,7 @@ func (k *Keeper) doWithTickets(req *fsm.Request) error {
 	}
 	asked, replies, ok := k.claim(claims)
 	if !ok {
-		refuse(req, errHomeDown, command.IsOnce)
+		refuse(req, errHomeDown, dependsOnOnce(req.Calls))
 		return k.Node.DoHere(req)
 	}
 	calls := req.Calls
@@ -46,6 +46,16 @@ func (k *Keeper) doWithTickets(req *fsm.Request) error {
 		req.Calls = calls
 	}
 	return err
+}
+
+// dependsOnOnce returns a function that matches the first ONCE and the writes after it, which may depend on it as a
+// queued job depends on its data.
+func dependsOnOnce(calls []fsm.Call) func(fsm.Call) bool {
+	dependent := map[*[]byte]bool{} // by the address of the first argument
+	for _, c := range calls[slices.IndexFunc(calls, command.IsOnce):] {
+		dependent[&c.Args[0]] = !c.Read && !command.IsMessage(c)
+	}
+	return func(c fsm.Call) bool { return command.IsOnce(c) || dependent[&c.Args[0]] }
 }
 
 // claim logs claims on the home shard, retrying through an election. It leaves a quarter of the timeout for the request

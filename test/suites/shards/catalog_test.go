@@ -174,14 +174,13 @@ func (c catalogCluster) testShardsDown(t *testing.T) {
 	p.gets("$40...", ":22", ":2")
 	p.is("ONCE late 3 0 INCR {a}late", "-CLUSTERDOWN The home shard...")
 
-	// Only the units that need the home shard fail.
+	// Only the units that need the home shard fail, and the writes after a ONCE.
 	const once, aborted = "ONCE late 3 0 INCR {a}late", "-EXECABORT Transaction discarded because of: CLUSTERDOWN "
 	unknown := "EVALSHA " + digest("return(23)") + " 1 a"
-	p.send("MULTI", "INCR {a}late", "EXEC", once, "MULTI", "INCR {a}late", once, "EXEC",
-		"MULTI", "INCR {a}late", unknown, "EXEC", "GET {a}late")
-	p.gets("+OK", "+QUEUED", "*1 :2", "-CLUSTERDOWN The home shard...",
-		"+OK", "+QUEUED", "+QUEUED", aborted+"The home shard...",
-		"+OK", "+QUEUED", "+QUEUED", aborted+"A script...", "$1 2")
+	p.send("MULTI", "INCR {a}late", unknown, "EXEC", "MULTI", "INCR {a}late", "EXEC",
+		"MULTI", "INCR {a}late", once, "EXEC", once, "INCR {a}late", "GET {a}late")
+	p.gets("+OK", "+QUEUED", "+QUEUED", aborted+"A script...", "+OK", "+QUEUED", "*1 :2",
+		"+OK", "+QUEUED", "+QUEUED", aborted+"The home shard...", "-CLUSTERDOWN...", "-CLUSTERDOWN...", "$1 2")
 	for _, call := range []string{once, unknown} {
 		p.send("WATCH {a}late", "MULTI", "INCR {a}late", call, "EXEC", "GET {a}late")
 		p.gets("+OK", "+OK", "+QUEUED", "+QUEUED", aborted+"...", "$1 2")
