@@ -336,6 +336,7 @@ func (s *Server) newSession(conn *connection.Conn, id int64) *session {
 		Account:   &c.Account,
 		Cache:     &c.Cache,
 		Pipelines: true,
+		Pacer:     c,
 		IsPeer:    c.Class == clientstate.Peer,
 		IsProxied: c.Class == clientstate.Proxied,
 	}

@@ -113,9 +113,6 @@ func (s *session) endRequest(err error) int {
 		s.work.memory.returned += len(s.work.Calls)
 	}
 	n := len(s.work.Calls)
-	if !errors.Is(err, nodeinfo.ErrUncertain) && s.work.Request.Internal.Yielded {
-		s.pauses.NoteYield(n)
-	}
 	if s.work.Interleave != nil {
 		n = s.endPlan()
 	}

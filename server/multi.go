@@ -119,6 +119,10 @@ func (s *session) transact() resp.Reply {
 	case stale:
 		return resp.NilArray
 	}
+	for i := range s.Multi.Queue {
+		q := &s.Multi.Queue[i]
+		s.pauses.NoteCall(s.queues, q.Entry.Spec, q.DB, q.Args)
+	}
 	s.KeepReplies(s.work.Request)
 	s.writeTransaction(s.Multi.Queue)
 	return resp.Reply{}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/tidwall/redcon"
 
+	"redoubt/fsm"
 	"redoubt/internal/cluster/gate"
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/command"
@@ -12,6 +13,7 @@ import (
 	"redoubt/server/internal/commands"
 	"redoubt/server/internal/commands/hello"
 	"redoubt/server/internal/execute"
+	"redoubt/server/internal/keywatch/blocking"
 	"redoubt/server/internal/remote/proxied"
 	"redoubt/server/internal/syntax"
 	"redoubt/server/internal/transaction"
@@ -113,14 +115,32 @@ func (p *planner) addUnits(mixed bool) {
 // finish ends the request where a blocked client must be served, and prepares it for execution.
 func (p *planner) finish(mixed bool) {
 	seg := &p.work.Segment
-	specOf := func(call int) *command.Spec { return seg.Calls[call].Entry.Spec }
-	mayYield := mixed && p.Backends.IsDirect() && p.engine.Version() >= gate.AwaitedKeys
-	seg.Truncate(p.pauses.Split(p.queues, seg.Request, specOf, mayYield))
+	if !mixed || p.Backends.IsDirect() { // otherwise the router builds the request: see session.Pace
+		seg.Truncate(p.pauses.Split(p.queues, blocking.Planned{
+			Request:  seg.Request,
+			MayYield: mixed && p.engine.Version() >= gate.AwaitedKeys,
+			Followed: len(p.calls) > 0,
+		}, func(call int) *command.Spec { return seg.Calls[call].Entry.Spec }))
+	}
 	if plan := &p.work.plan; plan.isMixed() {
 		plan.ran = slices.Grow(plan.ran, len(seg.Calls)+len(plan.steps))
 		seg.Interleave = p.session.answerPlanned
 	}
 }
+
+// Pace implements execute.Pacer.
+func (s *session) Pace(req *fsm.Request) {
+	s.pauses.Pause(s.Life.Ctx, s.queues)
+	n := s.pauses.Split(s.queues, blocking.Planned{
+		Request:  req,
+		MayYield: s.engine.Version() >= gate.AwaitedKeys,
+		Followed: true,
+	}, func(call int) *command.Spec { return s.table.Find(req.Calls[call].Args) })
+	req.Calls = req.Calls[:n]
+}
+
+// NoteYield implements execute.Pacer.
+func (s *session) NoteYield() { s.pauses.NoteYield() }
 
 // lookAhead returns a command's entry and arguments, or nil if it would be rejected or paused.
 func (p *planner) lookAhead(c *redcon.Command) (*commands.Entry, *[][]byte) {

@@ -305,24 +305,16 @@ func MayDeliver(calls []fsm.Call) bool {
 	return false
 }
 
-// MayRemoveNew reports whether a call is likely to remove any of the n elements most recently added to its keys. It
-// returns false for trims by age and trims to a greater length.
+// MayRemoveNew reports whether a call is likely to remove or consume any of the n elements most recently added to its
+// keys. It returns false for trims by age and trims to a greater length.
 func (s *Spec) MayRemoveNew(args [][]byte, n int) bool {
 	switch s.Name {
-	case "FLUSHALL", "FLUSHDB":
+	case "FLUSHALL", "FLUSHDB", "XREADGROUP", "XGROUP SETID":
 		return true
 	case "LTRIM":
-		start, _ := parseInt(args[2])
-		stop, _ := parseInt(args[3])
-		return stop-start < int64(n)
+		return trimsListBelow(args, int64(n))
 	case "XADD", "XTRIM":
-		const lengthWords = 2 // the length may follow "~" or "="
-		at := slices.IndexFunc(args[2:], func(arg []byte) bool { return isOption(arg, "MAXLEN") })
-		rest := args[2+at+1:]
-		return at >= 0 && slices.ContainsFunc(rest[:min(len(rest), lengthWords)], func(arg []byte) bool {
-			length, ok := parseInt(arg)
-			return ok && length < int64(n)
-		})
+		return trimsStreamBelow(args, int64(n))
 	}
 	return s.takes
 }

@@ -348,8 +348,8 @@ func (c *scriptCall) runCommand(spec *Spec, args [][]byte) {
 			panic(cause)
 		}
 	}()
-	if in := c.tx.Internal(); spec.takesAwaited(in.Awaited(), c.tx.DB(), args) {
-		in.YieldToWaiters()
+	if spec.takesAwaited(c.tx, args) {
+		c.tx.Internal().YieldToWaiters()
 	}
 	c.reply = spec.run(c.tx, args)
 	c.calling = false

@@ -94,6 +94,7 @@ func (w *Writer) execute(req *fsm.Request, next attempt) error {
 	req.Uncounted = nil
 	req.Internal.Needed = 0
 	req.Internal.Failed = 0
+	req.Internal.Yielded = false
 	return w.drive(req, next(req), next)
 }
 

@@ -73,6 +73,14 @@ type Backend interface {
 	Answer(seg *Segment)
 }
 
+// Pacer lets blocked clients be served between the requests of a pipeline: see blocking.Pipeline.
+type Pacer interface {
+	// Pace waits until a request that a Backend has derived may run, and drops the calls that have to wait longer.
+	Pace(req *fsm.Request)
+	// NoteYield is called after a request has ended with Internal.Yielded.
+	NoteYield()
+}
+
 // Client executes the calls of one client. It belongs to the goroutine that serves that client.
 type Client struct {
 	Config  *Config
@@ -80,6 +88,7 @@ type Client struct {
 	Who     *access.Identity
 	Account *quota.Account
 	Cache   *Cache
+	Pacer   Pacer // set together with Pipelines
 
 	// These describe the current segment. A Backend sets Routed when it turns to the router.
 	Waits  phase.Times
@@ -150,7 +159,7 @@ func (c *Client) do(req *fsm.Request, to target, recheck Recheck) error {
 		if recheck == nil {
 			return err
 		}
-		if errors.Is(err, nodeinfo.ErrUsersChanged) {
+		if errors.Is(err, nodeinfo.ErrUsersChanged) || req.Internal.Yielded {
 			req.Caller = ""
 			if err := recheck(); err != nil {
 				return err
@@ -169,7 +178,11 @@ func mustRepeat(err error) bool {
 func (c *Client) attempt(req *fsm.Request, whole bool) error {
 	charge, err := c.Account.Charge(req, whole)
 	if err == nil {
-		err = c.Account.Settle(charge, req, c.Config.Engine.do(req))
+		err = c.Config.Engine.do(req)
+		if err == nil && req.Internal.Yielded {
+			c.Pacer.NoteYield()
+		}
+		err = c.Account.Settle(charge, req, err)
 	} else if errors.Is(err, quota.ErrDisconnected) {
 		c.Front.Dismiss() // later calls must not be executed without this one
 	}

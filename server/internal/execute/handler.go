@@ -113,6 +113,9 @@ func (c *Client) DoCalls(req *fsm.Request, calls []fsm.Call, cached, whole bool)
 				req.Trace = c.Config.Recorder.NewScriptCalls() // for settle
 			}
 		}
+		if !whole {
+			c.Pacer.Pace(req)
+		}
 		return nil
 	}
 	if err := fill(); err != nil {

@@ -73,6 +73,9 @@ func waitersPrecedeLaterUnits(t *testing.T, d *deployment) {
 	for calls, want := range map[string]string{
 		"DEL @n;" + push + ";MULTI;INCR @n;" + counted + ";EXEC": "0 1 OK QUEUED QUEUED [1 [2 1 <nil>]]",
 		"MULTI;" + pop + ";EXEC;" + push + ";" + pop:             "OK QUEUED [<nil>] 1 <nil>",
+		push + ";" + either + " LTRIM 10 99999":                  "1 OK",
+		push + ";" + either + " PEXPIRE 1":                       "1 0",
+		"RPUSH @q job;LTRIM @q -1000 -2":                         "1 OK",
 		push + ";" + either + " EXPIRE 0":                        "1 0",
 		toggle + ";" + toggle + ";DEL @q":                        "1 1 1",
 		"RPUSH @q job;" + pop:                                    "1 <nil>",

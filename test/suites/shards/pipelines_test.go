@@ -103,6 +103,25 @@ func (e entrance) entries(c *recording, pipeline []string) int {
 	return e.index("commit_index") - before
 }
 
+// block lets n clients make a blocking call. served waits for their replies, and counts those that are not null.
+func (e entrance) block(t *testing.T, n int, line string) (served func() int) {
+	var waiters []*recording
+	for i := range n {
+		waiters = append(waiters, e.dial(t))
+		_ = waiters[i].Send(strings.Fields(line)...)
+	}
+	time.Sleep(100 * time.Millisecond)
+	return func() (count int) {
+		for _, w := range waiters {
+			if reply, err := w.Receive(); err == nil && reply != nil {
+				count++
+			}
+			w.Close()
+		}
+		return count
+	}
+}
+
 func atFollower(t *testing.T, flags ...string) entrance {
 	c := nodetest.NewCluster(t, "", ports.Shards, 3, append(flags, "--min-free-disk=0", "--sentinel-port=0")...)
 	c.Start()
@@ -165,22 +184,21 @@ func TestScriptsBesideWaiters(t *testing.T) {
 	scenario.Simulate(t, func(t *testing.T) {
 		calls := generateCalls(t)
 		for _, e := range []entrance{atFollower(t), atFollower(t, "--max-cluster-version=5"), atShard(1)(t)} {
-			c, waiter := e.dial(t), e.dial(t)
+			c := e.dial(t)
 			for _, call := range calls {
 				key := "{k}1" + string(call.spec.Category)
-				wait, feed := []string{"BLPOP", key, "5"}, "RPUSH "+key+" a"
+				wait, feed := "BLPOP "+key+" 5", "RPUSH "+key+" a"
 				if key == "{k}1sorted-set" {
-					wait, feed = []string{"BZPOPMIN", key, "5"}, "ZADD "+key+" -1 a"
+					wait, feed = "BZPOPMIN "+key+" 5", "ZADD "+key+" -1 a"
 				}
 				if !call.spec.Flags.IsWrite() {
 					continue
 				}
 				c.do("FLUSHALL&CONFIG RESETSTAT")
-				_ = waiter.Send(wait...)
-				time.Sleep(100 * time.Millisecond)
+				served := e.block(t, 1, wait)
 				c.do(feed + "&" + fmt.Sprintf(script, key, call.line))
-				if reply, err := waiter.Receive(); err != nil || reply == nil {
-					t.Errorf("beside %q, the blocked client got %v, %v", call.line, reply, err)
+				if served() == 0 {
+					t.Errorf("beside %q, the blocked client got nothing", call.line)
 				}
 				if stats := c.do("INFO commandstats"); !e.sharded && call.spec.Name != "INCR" &&
 					!strings.Contains(stats, "cmdstat_incr:calls=1,") {
@@ -200,15 +218,68 @@ func TestProducerScriptsShareCommits(t *testing.T) {
 	const add = "EVAL redis.call('ZADD',KEYS[1],0,0)redis.call('EXPIRE',KEYS[1],9)redis.call('DEL',KEYS[2]) 2 marker old"
 	scenario.Simulate(t, func(t *testing.T) {
 		for _, e := range []entrance{atFollower(t), atShard(0)(t), atShard(1)(t)} {
-			for range workers {
-				_ = e.dial(t).Send("BZPOPMIN", "marker", "0")
-			}
-			time.Sleep(time.Second)
+			e.block(t, workers, "BZPOPMIN marker 0")
 			c := e.dial(t)
 			entries := e.entries(c, slices.Repeat([]string{add}, 20))
 			if entries > 3 || c.stream != strings.Repeat("$-1\r\n", 20) {
 				t.Errorf("at %s, the pipeline took %d entries: %q", e.addr, entries, c.stream)
 			}
+		}
+	})
+}
+
+func TestPipelinesServeRemoteWaiters(t *testing.T) {
+	const push, pop = "EVAL redis.call('RPUSH',KEYS[1],1) 1 q&", "EVAL redis.call('LPOP',KEYS[1]) 1 q&"
+	const list, group = "BLPOP q 5", "XREADGROUP GROUP g w BLOCK 5000 STREAMS s >"
+	scenario.Simulate(t, func(t *testing.T) {
+		far := atFollower(t)
+		c := entrance{addr: far.leader.Addr}.dial(t)
+		for _, test := range []struct {
+			waiters        int
+			wait, pipeline string
+		}{
+			{8, list, strings.Repeat(push+pop, 8)},
+			{1, list, strings.Repeat(pop, 20) + push + pop},
+			{1, list, "RPUSH q 1&CLIENT ID&" + pop},
+			{1, list, "WATCH a&MULTI&RPUSH q 1&EXEC&" + pop},
+			{1, list, "RPUSH q 1&EVAL redis.call('LPOP','q') 0&"},
+			{1, group, "XADD s 1 f v&XREADGROUP GROUP g other STREAMS s >&"},
+			{1, group, "XADD s 1 f v&EVAL redis.call('XTRIM',KEYS[1],'MINID',2) 1 s&"},
+		} {
+			c.do("FLUSHALL&XGROUP CREATE s g $ MKSTREAM")
+			served := far.block(t, test.waiters, test.wait)
+			c.do(test.pipeline + "PING")
+			if n := served(); n != test.waiters {
+				t.Errorf("%q served %d of %d blocked clients", test.pipeline, n, test.waiters)
+			}
+		}
+	})
+}
+
+// A pipeline that also has calls for another shard reaches the node's own shard through the router.
+func TestRoutedPipelinesServeWaiters(t *testing.T) {
+	const script = "redis.call(ARGV[1],KEYS[1],1)"
+	push, pop := "EVALSHA "+digest(script)+" 1 b RPUSH", "EVALSHA "+digest(script)+" 1 b LPOP"
+	scenario.Simulate(t, func(t *testing.T) {
+		cluster := startCatalogCluster(t)
+		e := entrance{addr: cluster.plain, leader: cluster.Home().Any()}
+		c := e.dial(t)
+		c.do("SCRIPT LOAD " + script)
+		served := e.block(t, 10, "BLPOP b 5")
+		if entries := e.entries(c, slices.Repeat([]string{push, "GET a"}, 10)); entries > 3 || served() != 10 {
+			t.Errorf("the pushes took %d entries: %q", entries, c.stream)
+		}
+		served = e.block(t, 8, "BLPOP b 5")
+		c.do(strings.Repeat(push+"&GET a&"+pop+"&", 8) + "PING")
+		if n := served(); n != 8 {
+			t.Errorf("%d of 8 blocked clients were served", n)
+		}
+
+		// This waiter cannot use a list, so even a request's first script finds the key occupied and is rolled back.
+		e.block(t, 1, "BZPOPMIN b 5")
+		c.do("RPUSH b 1 2 3 4")
+		if left := c.do(strings.Repeat(pop+"&GET a&", 3) + "PING;LLEN b"); !strings.HasPrefix(left, ":1") {
+			t.Errorf("three pops left %q of four elements", left)
 		}
 	})
 }

@@ -18,6 +18,8 @@ const (
 	pauseMax = time.Second
 	// pauseInterval is how often a pipeline checks whether it may continue.
 	pauseInterval = time.Millisecond
+	// elementsPerCall is how many elements a script is assumed to add. A trim that keeps them all takes nothing.
+	elementsPerCall = 4
 )
 
 // Pipeline tracks the points at which a client's pipeline must pause for waiters. Redis serves waiters after each
@@ -29,53 +31,105 @@ const (
 //
 //  1. Split lists the keys that the request may feed in the request itself, and so in the log.
 //  2. All nodes roll back a script that is about to take from a listed key, and end the request before its unit.
-//  3. NoteYield makes the pipeline pause. From then on Split assumes the worst of its scripts, which ensures progress.
+//  3. After NoteYield, the pipeline pauses. The unit then runs alone and without a list, which ensures progress.
 type Pipeline struct {
 	pauses  int
-	yielded bool            // a script has been rolled back
+	yielded bool            // the next unit has been rolled back
 	fed     map[*queue]bool // the queues to which the last request may add elements
 	due     bool            // their waiters are served before the next request
 }
 
-// Split returns how many of a request's calls can stay in it. The caller must call Pause after executing them. It never
-// splits a transaction, which may take back its own elements. mayYield reports whether scripts can run optimistically.
-func (p *Pipeline) Split(q *Queues, req *fsm.Request, specOf func(call int) *command.Spec, mayYield bool) int {
-	calls := req.Calls
-	if len(calls) < 2 || q.keys.Load() == 0 || p.pauses == pausesMax {
-		return len(calls)
+// Planned is a request that is about to be executed.
+type Planned struct {
+	*fsm.Request
+	MayYield bool // its scripts can run optimistically
+	Followed bool // the pipeline may continue with commands that Split does not see
+}
+
+// Split returns how many of a request's calls can stay in it. The caller must call Pause before the next request. It
+// never splits a transaction, which may take back its own elements.
+func (p *Pipeline) Split(q *Queues, r Planned, specOf func(call int) *command.Spec) int {
+	repeated := p.yielded
+	*p = Pipeline{pauses: p.pauses}
+	r.Internal.Awaited = nil
+	n := len(r.Calls)
+	if q.keys.Load() == 0 || p.pauses == pausesMax {
+		return n
 	}
-	removes := func(i int) bool {
-		return !calls[i].Read && specOf(i).Run != nil && mayRemove(specOf(i), calls[i].Args, len(calls))
+	if repeated {
+		n = len(command.FirstUnit(r.Calls))
 	}
-	last := len(calls) - 1
-	for last > 0 && !removes(last) {
+	followed, last := r.Followed || n < len(r.Calls), n-1
+	for !followed && last > 0 && !r.mayRemove(last, specOf(last)) {
 		last--
 	}
-	if last == 0 {
-		return len(calls)
+	if !followed && last == 0 {
+		return n
 	}
-	p.fed = map[*queue]bool{}
-	n, optimistic := len(calls), false
-	for first := 0; first <= last && !p.due; {
-		end := first + len(command.FirstUnit(calls[first:]))
+	optimistic := false
+	for first := 0; first <= last && first < n; {
+		end := first + len(command.FirstUnit(r.Calls[first:]))
 		for i := first; i < end && len(p.fed) > 0; i++ {
-			switch {
-			case !removes(i) || !q.takesFrom(p.fed, &calls[i], specOf(i)):
-			case mayYield && !p.yielded && runsScript(specOf(i), calls[i].Args):
+			if r.MayYield && r.runsScript(i, specOf(i)) {
 				optimistic = true
-			default:
+			} else if r.mayRemove(i, specOf(i)) && p.concernsFed(q, &r.Calls[i], specOf(i)) {
 				n = first
-				p.due = true
 			}
 		}
-		for ; first < end && !p.due; first++ {
-			q.noteFed(p.fed, &calls[first], specOf(first))
+		for ; first < min(end, n); first++ {
+			p.NoteCall(q, specOf(first), r.Calls[first].DB, r.Calls[first].Args)
 		}
 	}
+	p.due = p.due && (r.Followed || n < len(r.Calls))
+	if repeated && p.due {
+		p.pauses-- // the pauses before and after a repeated unit count as one
+	}
 	if optimistic {
-		req.Internal.Awaited = p.encodeFed(n)
+		r.Internal.Awaited = p.encodeFed(n)
 	}
 	return n
+}
+
+func (r *Planned) runsScript(call int, spec *command.Spec) bool {
+	spec, _ = spec.Unwrap(r.Calls[call].Args)
+	return !r.Calls[call].Read && spec.Flags&command.RunsScript != 0
+}
+
+// mayRemove is Spec.MayRemoveNew, but assumes the worst of a script.
+func (r *Planned) mayRemove(call int, spec *command.Spec) bool {
+	if r.Calls[call].Read {
+		return false
+	}
+	spec, args := spec.Unwrap(r.Calls[call].Args)
+	return spec.Flags&command.RunsScript != 0 || spec.MayRemoveNew(args, len(r.Calls))
+}
+
+// concernsFed reports whether a call concerns one of the queues that were fed.
+func (p *Pipeline) concernsFed(q *Queues, call *fsm.Call, spec *command.Spec) bool {
+	if spec.Name == "FLUSHALL" || spec.Name == "FLUSHDB" {
+		return true
+	}
+	return slices.ContainsFunc(spec.CallKeys(call.Args), func(key command.Key) bool {
+		return p.fed[q.find(call.DB, call.Args[key.Index])]
+	})
+}
+
+// NoteCall makes the pipeline pause after the current request if one of its calls may add elements for a waiter.
+func (p *Pipeline) NoteCall(q *Queues, spec *command.Spec, db int, args [][]byte) {
+	if q.keys.Load() == 0 || p.pauses == pausesMax || spec.Run == nil || !spec.MayWrite(args) {
+		return
+	}
+	for _, key := range spec.CallKeys(args) {
+		k := q.find(db, args[key.Index])
+		if k == nil || key.Flags&(command.KeyInsert|command.KeyUpdate) == 0 {
+			continue
+		}
+		if p.fed == nil {
+			p.fed = map[*queue]bool{}
+		}
+		p.fed[k] = true
+		p.due = true
+	}
 }
 
 func (p *Pipeline) encodeFed(calls int) []byte {
@@ -83,47 +137,13 @@ func (p *Pipeline) encodeFed(calls int) []byte {
 	for k := range p.fed {
 		hashes = append(hashes, command.AwaitedHash(k.db, []byte(k.key)))
 	}
-	return command.EncodeAwaited(calls, hashes)
+	return command.EncodeAwaited(calls*elementsPerCall, hashes)
 }
 
-// NoteYield records that a script of the last request was rolled back, after the given number of calls had run.
-func (p *Pipeline) NoteYield(executed int) {
+// NoteYield records that a script of the last request was rolled back.
+func (p *Pipeline) NoteYield() {
 	p.yielded = true
-	p.due = executed > 0
-}
-
-func runsScript(spec *command.Spec, args [][]byte) bool {
-	spec, _ = spec.Unwrap(args)
-	return spec.Flags&command.RunsScript != 0
-}
-
-// mayRemove is Spec.MayRemoveNew, but assumes the worst of a script.
-func mayRemove(spec *command.Spec, args [][]byte, n int) bool {
-	spec, args = spec.Unwrap(args)
-	return runsScript(spec, args) || spec.MayRemoveNew(args, n)
-}
-
-// takesFrom reports whether a call that may remove elements concerns one of the queues that were fed.
-func (q *Queues) takesFrom(fed map[*queue]bool, call *fsm.Call, spec *command.Spec) bool {
-	if spec.Name == "FLUSHALL" || spec.Name == "FLUSHDB" {
-		return true
-	}
-	return slices.ContainsFunc(spec.CallKeys(call.Args), func(key command.Key) bool {
-		return fed[q.find(call.DB, call.Args[key.Index])]
-	})
-}
-
-// noteFed records the queues to which a call may add elements.
-func (q *Queues) noteFed(fed map[*queue]bool, call *fsm.Call, spec *command.Spec) {
-	if call.Read || spec.Run == nil {
-		return
-	}
-	for _, key := range spec.CallKeys(call.Args) {
-		k := q.find(call.DB, call.Args[key.Index])
-		if k != nil && key.Flags&(command.KeyInsert|command.KeyUpdate) != 0 {
-			fed[k] = true
-		}
-	}
+	p.due = true
 }
 
 // find returns the queue of a key, or nil.
@@ -133,7 +153,7 @@ func (q *Queues) find(db int, key []byte) *queue {
 	return q.queues[db][string(key)]
 }
 
-// Pause waits until the waiters that caused the last Split have taken what they can.
+// Pause waits, if necessary, until the waiters that the last request has fed have taken what they can.
 func (p *Pipeline) Pause(ctx context.Context, q *Queues) {
 	if !p.due {
 		return
