@@ -98,8 +98,9 @@ func (c *cluster) pruneToHeir() {
 	_ = c.try(n, "RAFT", "ARCHIVE", "PRUNE", "1")
 }
 
-// foundPoint matches the index and the time of the writes on both sides of the point.
-var foundPoint = regexp.MustCompile(`(?m)^(\d+) +(\S+) .*before.*\n(\d+) +(\S+) .*after`)
+// foundPoint matches the index and the time of the writes on both sides of the point. The listing includes the flushes
+// and swaps of other clients.
+var foundPoint = regexp.MustCompile(`(?m)^(\d+) +(\S+) .*before.*\n(?:.*(?:FLUSH|SWAPDB).*\n)*(\d+) +(\S+) .*after`)
 
 // findRestorePoint returns a flag that selects the first or the last state between the marks.
 func (c *cluster) findRestorePoint() string {
