@@ -115,6 +115,7 @@ func (c *Client) DoCalls(req *fsm.Request, calls []fsm.Call, cached, whole bool)
 		}
 		if !whole {
 			c.Pacer.Pace(req)
+			calls = calls[:len(req.Calls)] // a retry must not add reads, whose keys would not be tracked
 		}
 		return nil
 	}

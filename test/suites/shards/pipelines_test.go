@@ -256,6 +256,22 @@ func TestPipelinesServeRemoteWaiters(t *testing.T) {
 	})
 }
 
+func TestPausedNodeDelaysOnlyOnePipeline(t *testing.T) {
+	scenario.Simulate(t, func(t *testing.T) {
+		far := atFollower(t)
+		c := entrance{addr: far.leader.Addr}.dial(t)
+		far.block(t, 1, "BLPOP a 0")
+		far.block(t, 1, "BLPOP b 0")
+		far.dial(t).do("CLIENT PAUSE 9000 WRITE")
+		c.do("RPUSH a 1&CLIENT ID")
+		begun := time.Now()
+		c.do("RPUSH a 1&CLIENT ID;RPUSH b 1&CLIENT ID")
+		if took := time.Since(begun); took >= time.Second {
+			t.Errorf("the next pipelines took %v", took)
+		}
+	})
+}
+
 // A pipeline that also has calls for another shard reaches the node's own shard through the router.
 func TestRoutedPipelinesServeWaiters(t *testing.T) {
 	const script = "redis.call(ARGV[1],KEYS[1],1)"
@@ -280,6 +296,16 @@ func TestRoutedPipelinesServeWaiters(t *testing.T) {
 		c.do("RPUSH b 1 2 3 4")
 		if left := c.do(strings.Repeat(pop+"&GET a&", 3) + "PING;LLEN b"); !strings.HasPrefix(left, ":1") {
 			t.Errorf("three pops left %q of four elements", left)
+		}
+
+		// After the last pause, nothing would limit the repeated request to the calls that were tracked.
+		c.do("HELLO 3;CLIENT TRACKING ON")
+		c.do(strings.Repeat("RPUSH b 1&CLIENT ID&", 7) + pop + "&" + pop + "&LPOP b&GET {b}cached&GET a")
+		e.leader.MustDo("SET", "{b}cached", "1")
+		time.Sleep(time.Second)
+		c.drain()
+		if !strings.Contains(c.stream, "{b}cached") {
+			t.Error("a read after a repeated script was not tracked")
 		}
 	})
 }

@@ -2,6 +2,7 @@ package blocking
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -164,12 +165,29 @@ func (p *Pipeline) Pause(ctx context.Context, q *Queues) {
 		waiters := q.alert(k)
 		for ctx.Err() == nil && q.hasDue(k, waiters) {
 			await.Sleep(ctx, pauseInterval)
+			if errors.Is(ctx.Err(), context.DeadlineExceeded) {
+				q.markStalled(waiters)
+			}
 		}
 	}
 	p.due = false
 	p.pauses++
 	if ctx.Err() != nil {
 		p.pauses = pausesMax
+	}
+}
+
+// markStalled keeps a frozen or paused node from delaying every pipeline by pauseMax.
+func (q *Queues) markStalled(waiters []*Waiter) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for _, w := range waiters {
+		if w.state == remote && !w.stalled {
+			for _, neighbour := range w.node.waiters {
+				neighbour.stalled = true
+			}
+		}
+		w.stalled = true
 	}
 }
 
@@ -183,7 +201,7 @@ func (q *Queues) alert(k *queue) (waiters []*Waiter) {
 	defer q.mu.Unlock()
 	for at := k.waiters.Front(); at != nil; at = at.Next() {
 		w := at.Value.(*Waiter)
-		if w.state == starting || w.what.Kind != found[0].kind {
+		if w.state == starting || w.stalled || w.what.Kind != found[0].kind {
 			continue
 		}
 		if w.what.Takes == 0 {

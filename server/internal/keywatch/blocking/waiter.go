@@ -35,6 +35,7 @@ type Waiter struct {
 	answered bool     // an applied entry has served the call, so all nodes know that the client has stopped waiting
 
 	missedTurn bool        // its turn came during the first attempt
+	stalled    bool        // a pipeline has waited for it or its node in vain, so no other does
 	newEntries bool        // a stream that the client reads with XREAD has new entries
 	reading    bool        // the client is reading those entries
 	claimable  bool        // a pending stream entry may have become claimable: see nextClaim

@@ -224,7 +224,7 @@ var plantedBugs = []struct {
 	},
 	{
 		mutant: mutant.New("unsplit-push", "a worker is served before the producer's next command",
-			mutant.Replace("server/internal/keywatch/blocking/pipeline.go", "if last == 0", "OLD || MUTANT")),
+			mutant.Replace("server/internal/keywatch/blocking/pipeline.go", "&& last == 0", "OLD || MUTANT")),
 		symptom: `a worker was not woken|want the job`,
 	},
 	{
