@@ -1,6 +1,8 @@
 package scheduling
 
 import (
+	"runtime"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -17,8 +19,8 @@ const (
 )
 
 var (
-	countsDiskWaits atomic.Bool  // set by Start
-	diskWaits       atomic.Int64 // nanoseconds that all goroutines together have waited since the last sample
+	added     atomic.Pointer[processors] // set by Start
+	diskWaits atomic.Int64               // nanoseconds that all goroutines together have waited since the last sample
 )
 
 // CountDiskWaits wraps fs so that the reads and syncs of its files count as disk waits. Writes do not count, because
@@ -28,7 +30,7 @@ func CountDiskWaits(fs vfs.FS) vfs.FS { return countingFS{fs} }
 type countingFS struct{ vfs.FS }
 
 func countWaits(f vfs.File, err error) (vfs.File, error) {
-	if err != nil || !countsDiskWaits.Load() {
+	if err != nil || added.Load() == nil {
 		return f, err
 	}
 	return &countingFile{File: f}, nil
@@ -42,7 +44,11 @@ func (fs countingFS) Create(name string, category vfs.DiskWriteCategory) (vfs.Fi
 }
 
 func (fs countingFS) Open(name string, options ...vfs.OpenOption) (vfs.File, error) {
-	return countWaits(fs.FS.Open(name, options...))
+	f, err := countWaits(fs.FS.Open(name, options...))
+	if counting, ok := f.(*countingFile); ok {
+		counting.probes.Store(!slices.Contains(options, vfs.SequentialReadsOption))
+	}
+	return f, err
 }
 
 func (fs countingFS) OpenReadWrite(
@@ -60,6 +66,7 @@ func (fs countingFS) ReuseForWrite(from, name string, category vfs.DiskWriteCate
 type countingFile struct {
 	vfs.File
 	unsynced atomic.Int64 // bytes
+	probes   atomic.Bool  // it is read at random, and its file system may tell which reads will wait
 }
 
 func (f *countingFile) Write(p []byte) (int, error) {
@@ -88,6 +95,19 @@ func (f *countingFile) Read(p []byte) (int, error) {
 }
 
 func (f *countingFile) ReadAt(p []byte, at int64) (int, error) {
+	if f.probes.Load() {
+		switch filled, known := readCached(f.Fd(), p, at); {
+		case filled:
+			return len(p), nil
+		case known:
+			procs := added.Load()
+			procs.beginRead()
+			defer procs.endRead()
+			runtime.Gosched() // wakes an idle thread, or none might poll the network during the read
+			return f.File.ReadAt(p, at)
+		}
+		f.probes.Store(false)
+	}
 	defer addDiskWait(time.Now(), minDiskWait)
 	return f.File.ReadAt(p, at)
 }

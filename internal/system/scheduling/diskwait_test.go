@@ -13,8 +13,8 @@ import (
 // Reads and syncs that take long are counted, on files however they were opened; what the kernel does from
 // memory is not.
 func TestCountDiskWaits(t *testing.T) {
-	countsDiskWaits.Store(true)
-	defer countsDiskWaits.Store(false)
+	added.Store(&processors{set: func(int) {}})
+	defer added.Store(nil)
 	total := func() time.Duration { return time.Duration(diskWaits.Load()) }
 	synctest.Test(t, func(t *testing.T) {
 		var takes time.Duration

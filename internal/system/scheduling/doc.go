@@ -13,8 +13,11 @@
 // # Disk waits
 //
 // A goroutine blocked in a system call keeps its processor until sysmon retakes it, so with a slow disk and few
-// processors, reads of cold keys barely overlap. Files opened through CountDiskWaits measure the time spent in reads
-// and syncs, and GOMAXPROCS grows by the average number of blocked goroutines. It never falls below its initial value.
+// processors, reads of cold keys would barely overlap, and would stall all other clients. GOMAXPROCS therefore grows by
+// the number of goroutines that wait in the files of CountDiskWaits. It never falls below its initial value.
+//
+// A random read first tries the page cache, and adds its processor before it blocks. Syncs and sequential reads are
+// steadier, and count with their average.
 //
 // # Yielding
 //

@@ -2,26 +2,48 @@ package scheduling
 
 import "testing"
 
-// Goroutines that wait for the disk have processors of their own, which are given back step by step.
-func TestSampleDiskWaits(t *testing.T) {
-	p := processors{base: 2}
-	for i, step := range []struct {
-		waiting float64
-		times   int
-		want    int
-	}{
-		{0.4, 5, 2},
-		{1.6, 1, 4},
-		{3.9, 1, 6},
-		{0, 1, 6},
-		{0, 50, 2},
-		{1000, 1, 2 + maxDiskWaits},
-	} {
-		for range step.times {
-			p.sampleDiskWaits(step.waiting)
-		}
-		if n := p.count(); n != step.want {
-			t.Fatalf("step %d, %g waiting: %d processors, want %d", i, step.waiting, n, step.want)
+func TestProcessorsFollowDiskWaits(t *testing.T) {
+	const base = 2
+	count, changes := base, 0
+	p := processors{base: base, set: func(n int) {
+		count = n
+		changes++
+	}}
+	want := func(what string, from, to int) {
+		t.Helper()
+		if count < base+from || count > base+to {
+			t.Errorf("%s: %d processors, want %d to %d more than %d", what, count, from, to, base)
 		}
 	}
+	settle := func() {
+		for range 50 {
+			p.sample(0)
+		}
+		want("without waits", 0, 0)
+	}
+	p.sample(0.4)
+	want("short syncs", 0, 0)
+	p.sample(7.6)
+	want("many syncs", 8, 8)
+	p.sample(0)
+	want("a pause", 7, 7)
+	p.sample(1000)
+	want("too many", maxDiskWaits, maxDiskWaits)
+	settle()
+
+	const burst = 16
+	changes = 0
+	for i := range burst {
+		p.beginRead()
+		want("a burst of reads", i+1, i+4)
+	}
+	if changes > burst/2 {
+		t.Errorf("the burst has stopped the world %d times", changes)
+	}
+	for range burst {
+		p.endRead()
+	}
+	p.sample(0)
+	want("after the burst", burst, burst+3)
+	settle()
 }

@@ -2,7 +2,6 @@ package scheduling
 
 import (
 	"context"
-	"runtime"
 	"sync"
 	"time"
 
@@ -14,9 +13,10 @@ const sampleInterval = 200 * time.Millisecond
 // Start adapts the scheduler until ctx is done. Call it before a node is opened.
 func Start(ctx context.Context) {
 	slowMonitor()
-	countsDiskWaits.Store(true)
+	p := newProcessors()
+	added.Store(p)
 	yieldToSockets()
-	go adjust(ctx)
+	go adjust(ctx, p)
 }
 
 // yieldToSockets gives Yield a Bell for the life of the process. If that fails, Yield falls back to runtime.Gosched.
@@ -34,18 +34,12 @@ func yieldToSockets() {
 }
 
 // adjust sets GOMAXPROCS, and corrects the timer slack of threads, until ctx is done.
-func adjust(ctx context.Context) {
-	current := runtime.GOMAXPROCS(0)
-	p := processors{base: current}
+func adjust(ctx context.Context, p *processors) {
 	last := time.Now()
 	for range await.Every(ctx, sampleInterval) {
 		restoreSlack()
 		now := time.Now()
-		p.sampleDiskWaits(float64(diskWaits.Swap(0)) / float64(now.Sub(last)))
+		p.sample(float64(diskWaits.Swap(0)) / float64(now.Sub(last)))
 		last = now
-		if n := p.count(); n != current {
-			current = n
-			runtime.GOMAXPROCS(n)
-		}
 	}
 }

@@ -21,7 +21,7 @@ func TestLeakedSlackIsRestored(t *testing.T) {
 		t.Skipf("cannot set the slack of all threads, as in a build with cgo: %v", errno)
 	}
 	var adjusting sync.WaitGroup
-	adjusting.Go(func() { adjust(t.Context()) })
+	adjusting.Go(func() { adjust(t.Context(), newProcessors()) })
 	t.Cleanup(func() {
 		adjusting.Wait()
 		setAll(workerSlack)
