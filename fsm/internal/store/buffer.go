@@ -105,6 +105,7 @@ func (s *Store) rotate(urgent bool) {
 	full := s.active.Load()
 	s.full.Store(full)
 	s.active.Store(newBuffer())
+	s.pacer.trickleLeft.Store(trickleTicks)
 	if full.Bytes() >= backgroundIngestBytes {
 		s.pacer.ticksLeft.Store(lazyTicks)
 	}

@@ -29,6 +29,9 @@ const (
 	// debtMax caps the past compaction work that reads must outweigh before triggering more, since the read load may
 	// have only just started.
 	debtMax = 64 << 20
+	// Level 0 holds a trickle if the level below is trickleShare times larger. It is kept for up to trickleTicks after
+	// the last buffer, unless reads lose more than trickleLossMax per tick to it, which is about a tenth of a CPU.
+	trickleShare, trickleTicks, trickleLossMax = 16, 300, 8 << 20
 	// backoffTicksMax limits the pause after a compaction has run out of disk space.
 	backoffTicksMax = 16
 )
@@ -46,6 +49,10 @@ const (
 //   - Reads have lost less time to L0 than compactions have taken.
 //   - No manual compaction is waiting.
 //
+// A trickle of writes is the opposite extreme. The state is flushed whenever replaying the log would take a few
+// seconds, so cold writes produce tiny tables, and Pebble would rewrite the whole base level for every four of them.
+// Such tables are left in L0 until it is deep, reads suffer, or the trickle ends.
+//
 // Nothing is delayed before the first Store.Tick. While disk space is tight, compactions run one at a time, so that
 // they do not compete for it. After one has failed with engine.ErrNoRoom, the pacer backs off. Pebble then avoids its
 // input for 30 s, except in manual compactions.
@@ -61,14 +68,18 @@ type compactionPacer struct {
 	starved              atomic.Bool  // a compaction has lacked disk space since level 0 was last compacted
 	backoff, pausedTicks atomic.Int32 // the length of the last pause, and what is left of it
 
-	db         atomic.Pointer[pebble.DB] // nil until the first tick
-	ticksLeft  atomic.Int32
-	backlogMax atomic.Int64 // bytes of level 0
-	reads      atomic.Int64 // the sum of compactedPerLookup and compactedPerSeek since the last decision
+	db          atomic.Pointer[pebble.DB] // nil until the first tick
+	ticksLeft   atomic.Int32              // since the last large write
+	trickleLeft atomic.Int32              // likewise, since the last rotation of any buffer
+	tickReads   atomic.Int64              // what reads has grown by during the last tick
+	backlogMax  atomic.Int64              // bytes of level 0
+	reads       atomic.Int64              // the sum of compactedPerLookup and compactedPerSeek
+	readsAtTick atomic.Int64
 
 	// Only the goroutine uses these.
 	lost      int64 // by reads, in bytes that could have been compacted instead, minus those that were
 	compacted int64 // bytes, at the last decision
+	readsSeen int64 // likewise
 }
 
 func newCompactionPacer() *compactionPacer {
@@ -79,7 +90,9 @@ func (p *compactionPacer) tick(db *pebble.DB, dataBytes, freeBytes int64) {
 	p.backlogMax.Store(min(max(dataBytes, backlogBytesMin), backlogBytesMax, freeBytes/freeSpaceShare))
 	p.tight.Store(freeBytes < 2*p.baseLevelBytes)
 	p.db.Store(db)
-	for _, ticks := range []*atomic.Int32{&p.ticksLeft, &p.pausedTicks} {
+	reads := p.reads.Load()
+	p.tickReads.Store(reads - p.readsAtTick.Swap(reads))
+	for _, ticks := range []*atomic.Int32{&p.ticksLeft, &p.trickleLeft, &p.pausedTicks} {
 		if ticks.Load() > 0 {
 			ticks.Add(-1)
 			await.Notify(p.wake)
@@ -152,16 +165,30 @@ func (p *compactionPacer) allowance(wanted int) int {
 		return 0
 	case p.tight.Load():
 		return 1
-	case db == nil || p.ticksLeft.Load() == 0 || p.manual.Load() > 0:
+	case db == nil || p.manual.Load() > 0:
 		return wanted
+	case p.ticksLeft.Load() > 0:
+		return p.allowanceUnderLoad(wanted, db.Metrics())
+	case p.trickleLeft.Load() > 0 && p.holdsTrickle(db.Metrics()):
+		return 0
 	}
-	return p.allowanceUnderLoad(wanted, db.Metrics())
+	return wanted
+}
+
+// holdsTrickle reports whether level 0 is due for a compaction that is not worth its cost yet.
+func (p *compactionPacer) holdsTrickle(m *pebble.Metrics) bool {
+	l0 := &m.Levels[0]
+	return l0.FillFactor >= 1 && l0.Sublevels < lazySublevels &&
+		l0.TablesSize*trickleShare < baseLevelSize(m, p.baseLevelBytes) &&
+		p.tickReads.Load()*int64(l0.Sublevels) < trickleLossMax
 }
 
 func (p *compactionPacer) allowanceUnderLoad(wanted int, m *pebble.Metrics) int {
 	l0, backlogMax := &m.Levels[0], p.backlogMax.Load()
 	compacted := int64(m.Total().TableBytesCompacted)
-	p.lost += p.reads.Swap(0)*int64(l0.Sublevels) - (compacted - p.compacted)
+	reads := p.reads.Load()
+	p.lost += (reads-p.readsSeen)*int64(l0.Sublevels) - (compacted - p.compacted)
+	p.readsSeen = reads
 	p.lost = min(max(p.lost, -debtMax), backlogBytesMin) // the workload may change
 	p.compacted = compacted
 	switch {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -43,12 +44,68 @@ func TestAllowanceUnderLoad(t *testing.T) {
 	}
 }
 
+func TestHoldsTrickle(t *testing.T) {
+	for _, test := range []struct {
+		what             string
+		bytes, tickReads int64
+		sublevels        int32
+		want             bool
+	}{
+		{"tiny tables", 1 << 20, 200 * compactedPerLookup, lazySublevels - 1, true},
+		{"another level is due", 1 << 20, 0, 1, false},
+		{"deep", 1 << 20, 0, lazySublevels, false},
+		{"large", baseLevelBytes / trickleShare, 0, 4, false},
+		{"read often", 1 << 20, 10_000 * compactedPerLookup, 4, false},
+	} {
+		p := newCompactionPacer()
+		p.baseLevelBytes = baseLevelBytes
+		p.tickReads.Store(test.tickReads)
+		var m pebble.Metrics
+		m.Levels[0].TablesSize = test.bytes
+		m.Levels[0].Sublevels = test.sublevels
+		m.Levels[0].FillFactor = float64(2*test.sublevels) / l0Tables
+		m.Levels[6].TablesSize = baseLevelBytes
+		if got := p.holdsTrickle(&m); got != test.want {
+			t.Errorf("%s: %v", test.what, got)
+		}
+	}
+}
+
+// TestTrickleIsCompactedRarely flushes single rows on top of a much larger level of a real engine.
+func TestTrickleIsCompactedRarely(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const ample = 1 << 40
+		f := newFixture(t, Options{RowInfoBytes: 1 << 20})
+		noise := make([]byte, 3<<20)
+		_, _ = rand.NewChaCha8([32]byte{}).Read(noise) // never fails
+		f.write("large", string(noise))
+		f.must(f.s.Flush())
+		f.must(f.s.Compact(t.Context()))
+		depth := func(ticks int) int32 {
+			for range ticks {
+				f.s.Tick(ample)
+			}
+			synctest.Wait()
+			return f.s.Metrics().Levels[0].Sublevels
+		}
+		deepest := int32(0)
+		for i := range lazySublevels + l0Tables {
+			f.write("key", fmt.Sprint(i))
+			f.must(f.s.Flush())
+			deepest = max(deepest, depth(2*lazyTicks))
+		}
+		if deepest != lazySublevels-1 || depth(0) < l0Tables/2 || depth(trickleTicks) >= l0Tables/2 {
+			t.Errorf("level 0 had up to %d sublevels, and has %d after the trickle", deepest, depth(0))
+		}
+	})
+}
+
 // TestPostponedCompactions piles up level 0 of a real engine, and ends the postponement in each possible way.
 func TestPostponedCompactions(t *testing.T) {
 	const ample, sublevels = 1 << 40, 10
 	for name, end := range map[string]func(*fixture){
 		"idle": func(f *fixture) {
-			for range lazyTicks {
+			for range trickleTicks {
 				f.s.Tick(ample)
 			}
 		},
