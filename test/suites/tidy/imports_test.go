@@ -313,7 +313,7 @@ var rules = map[string]rule{
 
 	"internal/node": {inside: []string{
 		"internal/redis/unit",
-		"internal/cluster/alarm", "internal/system/lastknown",
+		"internal/cluster/alarm", "internal/system/lastknown", "internal/storage/bulk", "internal/storage/tablefs",
 		"internal/cluster/protection", "internal/redis/peer", "fsm", "internal/archive",
 		"internal/archive/objectstore", "internal/storage/atomicfile", "internal/system/await",
 		"internal/system/clock", "internal/command", "internal/system/dial", "internal/storage/engine",
@@ -583,6 +583,7 @@ var rules = map[string]rule{
 	},
 
 	"internal/redis/slots":     {denied: impure},
+	"internal/storage/bulk":    {inside: []string{"internal/system/await"}, outside: []string{pebble + "/vfs"}},
 	"internal/storage/tablefs": {inside: []string{"internal/system/scheduling"}, outside: []string{pebble + "/vfs"}},
 	"internal/redis/words":     {},
 }
