@@ -35,8 +35,10 @@ func (m *Machine) Apply(entries []Entry) error {
 		return err
 	}
 	a := m.applier
-	defer a.beginBatch(entries)()
+	a.beginBatch(entries)
 	defer a.endBatch()
+	m.ahead.begin(entries)
+	defer m.ahead.end()
 	defer m.store.ShrinkBlockCache(payloadBytes(entries))()
 	for i := range entries {
 		e := &entries[i]
@@ -103,21 +105,22 @@ func (m *Machine) LastWork() Work {
 
 // applier executes log entries on the writer, the only transaction that may change the state.
 type applier struct {
-	tx         *Txn
-	start      *savepoint  // of the current unit
-	state      store.State // after the last entry; Meta is nil unless it has changed since the last publish
-	decoder    payload.Decoder
-	preloader  preloader
-	prefetcher Prefetcher // may be nil
-	executing  atomic.Uint64
+	tx        *Txn
+	start     *savepoint  // of the current unit
+	state     store.State // after the last entry; Meta is nil unless it has changed since the last publish
+	decoder   payload.Decoder
+	preloader preloader
+	executing atomic.Uint64
+
+	// Totals of the current or last batch. The times are as in store.ReadStats.
+	calls, diskWait, blocked int64
 }
 
-func newApplier(env *environment, s *store.Store, o *Options) *applier {
+func newApplier(env *environment, s *store.Store, o *Options, p *prefetcher, afterDiskRead func()) *applier {
 	a := &applier{
-		start:      new(savepoint),
-		state:      *s.State(),
-		preloader:  preloader{isWriter: true},
-		prefetcher: o.Prefetcher,
+		start:     new(savepoint),
+		state:     *s.State(),
+		preloader: preloader{isWriter: true},
 	}
 	a.state.Meta = nil
 	a.tx = &Txn{
@@ -128,11 +131,10 @@ func newApplier(env *environment, s *store.Store, o *Options) *applier {
 		ks:      &a.state.Keyspace,
 		events:  eventLog{observer: o.Observer},
 
-		workspace: new(workspace),
+		prefetcher: p,
+		workspace:  new(workspace),
 	}
-	if o.Prefetcher != nil {
-		a.tx.rows.Clock = o.Clock
-	}
+	a.tx.rows.AfterDiskRead = afterDiskRead
 	return a
 }
 
@@ -183,19 +185,18 @@ func (a *applier) lastWork() Work {
 	return work
 }
 
-// beginBatch prepares for entries, and starts reading their rows ahead if the disk is slow. wait waits for these reads.
-func (a *applier) beginBatch(entries []Entry) (wait func()) {
+// beginBatch prepares for entries.
+func (a *applier) beginBatch(entries []Entry) {
+	a.calls = 0
+	a.diskWait = 0
+	a.blocked = 0
 	a.tx.replies.ofBatch = 0
 	a.tx.events.beginBatch()
-	for i := range entries { // rebind first, because the prefetch goroutines read the arguments
+	for i := range entries {
 		for _, b := range entries[i].Batches {
 			b.rebind(&a.decoder)
 		}
 	}
-	if !a.tx.env.readAhead.isWorthwhile() {
-		return func() {}
-	}
-	return a.tx.env.readAhead.start(a.prefetchesOf(entries))
 }
 
 // endBatch drops all references to the entries and to the engine.
@@ -203,6 +204,7 @@ func (a *applier) endBatch() {
 	a.decoder.Release()
 	a.tx.request.census = nil
 	a.tx.rows.Idle()
+	a.tx.prefetcher.writes.note(a.calls, a.diskWait)
 }
 
 // apply executes one entry. For a batch that was proposed locally, it runs the client's original request instead of the
@@ -226,7 +228,9 @@ func (a *applier) apply(e *Entry) error {
 		var err error
 		tx.replies.unwanted = b.Local == nil
 		if b.Local != nil {
+			waited := tx.rows.Stats.DiskWait
 			b.Local.run(func() { err = a.runRequest(b.Local, payload.IsUnit(b.Payload, tx.Version())) })
+			b.Local.Internal.Cold = b.Local.Internal.Cold || tx.rows.Stats.DiskWait > waited
 		} else {
 			err = a.runPayload(b.Payload)
 		}
@@ -239,7 +243,8 @@ func (a *applier) apply(e *Entry) error {
 	}
 	tx.entry.lasting = nil // the state may have dropped the value by the time of the next entry
 	tx.endEntry()
-	a.tx.env.readAhead.waited += tx.rows.Stats.DiskWait
+	a.diskWait += tx.rows.Stats.DiskWait
+	a.blocked += tx.rows.Stats.Blocked
 	return nil
 }
 
@@ -278,6 +283,6 @@ func (a *applier) entryIsFull() bool {
 // begin prepares for a call. index is its position in a local request.
 func (a *applier) begin(c *Call, index int) error {
 	a.tx.request.call = index
-	a.tx.env.readAhead.calls++
+	a.calls++
 	return a.executor().begin(c, loggedMode(c))
 }

@@ -146,7 +146,7 @@ func (tx *Txn) AddCost(units int64) {
 	}
 	tx.cost.setLimit(0)
 	tx.detach()
-	if tx.rows.MustRetry() {
+	if tx.willRerun() {
 		panic(cutOff{})
 	}
 	tx.watchMemory()

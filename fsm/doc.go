@@ -88,7 +88,8 @@
 //	reply_stream.go  streaming large replies from a snapshot
 //	tentative.go     keeping no-op writes and expensive reads out of the log
 //	draft.go         computing large values outside the log
-//	prefetch.go      loading rows from disk in parallel; preload.go fetches them into the CPU cache
+//	prefetch.go      loading rows from disk in parallel, for prefetch_reads.go and prefetch_writes.go
+//	preload.go       fetching rows into the CPU cache
 //	ownership.go     the slots that a shard serves; migration.go copies them
 //	follow.go        replicating from a Redis server; replicate.go feeds Redis replicas
 //	search.go        search indexes

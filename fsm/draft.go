@@ -13,6 +13,7 @@ import (
 	"redoubt/fsm/internal/keyspace"
 	"redoubt/fsm/internal/layout"
 	"redoubt/fsm/internal/payload"
+	"redoubt/fsm/internal/store"
 	"redoubt/internal/datatype"
 	"redoubt/internal/datatype/btree"
 	"redoubt/internal/datatype/stringtype"
@@ -223,9 +224,9 @@ func (m *Machine) PageBytes(db int, keys iter.Seq[[]byte]) int64 {
 // Estimate returns what a function computes from the published state of a database, to decide whether a call needs a
 // Draft. The function holds the read lock, so it must read few rows. Its lookups do not count as uses of keys.
 func (m *Machine) Estimate(db int, estimate func(tx *Txn) int64) (size int64) {
-	_ = m.readers.with(func(tx *Txn) error { // errors are left to the call that reads the keys
+	options := store.ReadOptions{NoTouch: true}
+	_ = m.readers.with(options, func(tx *Txn) error { // errors are left to the call that reads the keys
 		tx.db = db
-		tx.rows.NoTouch = true
 		size = estimate(tx)
 		return nil
 	})

@@ -127,7 +127,7 @@ func (tx *Txn) TraceCall(args [][]byte, reply *resp.Reply) {
 // client tracks them. The client may cache a key until the Observer reports its next change. If the read sees an
 // older state, that change may have been reported already, and Request.OnRead is told so.
 func (tx *Txn) TrackReads(keys iter.Seq[[]byte]) {
-	if onRead, late := tx.request.onRead, tx.rows.Detached(); onRead != nil {
+	if onRead, late := tx.request.onRead, tx.rows.Behind(); onRead != nil {
 		for key := range keys {
 			onRead(key, late)
 		}

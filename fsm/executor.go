@@ -26,6 +26,8 @@ func (x executor) begin(c *Call, m mode) error {
 	tx.db = c.DB
 	tx.request.marked = c.Internal.Unit.InTransaction()
 	tx.random = randomSource{}
+	tx.announce(0)
+	tx.rows.TakeCold() // that of an earlier call
 	if m.writes() {
 		tx.entry.writes++
 	}
@@ -157,6 +159,7 @@ func (x executor) endUnit(reply *resp.Reply) {
 func (x executor) runReads(req *Request) error {
 	tx := x.tx
 	req.Stale = len(req.Watched) > 0 && x.compareInRead(req.Watched)
+	tx.ahead.calls = req.Calls
 	for i, preloaded := 0, 0; i < len(req.Calls) && !req.Stale && !tx.Aborted(); i++ {
 		if i == preloaded && !tx.rows.Detached() { // without the lock, the writer may change cached rows
 			preloaded += tx.preloadReads(req.Calls[i:])
@@ -248,7 +251,7 @@ func (x executor) executeRead(args [][]byte) (reply resp.Reply) {
 	tx := x.tx
 	defer func() {
 		cause := recover()
-		if _, again := cause.(cutOff); cause != nil && !again {
+		if _, again := cause.(cutOff); cause != nil && !again && !tx.willRerun() {
 			reply = tx.env.reportPanic(cause)
 		}
 		tx.releaseLargeRead()

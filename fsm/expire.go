@@ -11,6 +11,7 @@ import (
 	"redoubt/fsm/internal/expiry"
 	"redoubt/fsm/internal/keyspace"
 	"redoubt/fsm/internal/layout"
+	"redoubt/fsm/internal/store"
 	"redoubt/internal/cluster/gate"
 	"redoubt/internal/datatype"
 	"redoubt/internal/datatype/btree"
@@ -28,7 +29,7 @@ func (tx *Txn) walkExpiring(db int, at int64, fn func(at int64, key []byte) bool
 	}
 	from := int64(0) // not later than the first expiry time
 	switch {
-	case tx.rows.Detached(): // the bounds belong to a later state
+	case tx.rows.Behind(): // the bounds belong to a later state
 	case !tx.InLog():
 		from = tx.env.expiry.Earliest(db)
 	case d.Space == tx.store.State().Keyspace.DBs[db].Space:
@@ -47,7 +48,6 @@ func (tx *Txn) walkExpiring(db int, at int64, fn func(at int64, key []byte) bool
 	}
 	lower := layout.AppendExpiryBound(nil, d.Space, from)
 	upper := layout.AppendExpiryBound(nil, d.Space, at+1)
-	tx.detach() // a million keys may expire together, and the sweeps that delete them need the lock
 	it := tx.iterate(lower, upper)
 	if it == nil {
 		return
@@ -93,16 +93,28 @@ func (tx *Txn) walkPending(db int, until int64, fn func(at int64, key []byte) bo
 // ExpireDue reports whether a key has expired at now, in milliseconds since 1970, so that a sweep would find
 // something. It usually needs no lookup. It returns false while the node prepares for a sweep that scans the keys.
 func (m *Machine) ExpireDue(now int64) bool {
-	state := m.store.RLock()
-	defer m.store.RUnlock()
-	if m.store.Closed() || m.store.WritingSoon() {
+	if m.store.WritingSoon() || m.store.Enter() != nil {
 		return false
 	}
-	due, err := m.env.expiry.Due(m.store, &state.Keyspace, now)
+	defer m.store.Leave()
+	due, err := m.env.expiry.Due(m.store, now)
 	if err != nil {
 		_ = m.store.Fail(fmt.Errorf("read the expiry table: %w", engine.Classify(err))) // the next Apply returns it
 	}
 	return due
+}
+
+// nextExpired predicts which stored keys a sweep at now would delete first. The caller has called Store.Enter.
+func nextExpired(env *environment, s *store.Store, now int64, limit int) (found []expiringKey) {
+	for db := range keyspace.AllDatabases {
+		left, names := limit, 0
+		_ = env.expiry.EachDue(s, db, now, func(row layout.ExpiryRow) bool { // the sweep meets the same error
+			found = append(found, expiringKey{row.At, db, bytes.Clone(row.Key)})
+			left, names = left-1, names+len(row.Key)
+			return left > 0 && names < sweepNamesMax
+		})
+	}
+	return oldestOf(found, limit)
 }
 
 // Elements of a value, such as hash fields, may expire. To let sweeps find such a value, its key has a companion row
@@ -240,8 +252,13 @@ func (s *sweep) oldest(bounded bool) (found []expiringKey) {
 			return true
 		})
 	}
-	slices.SortStableFunc(found, func(a, b expiringKey) int { return cmp.Compare(a.at, b.at) })
-	return found[:min(len(found), max(s.limit, 0))]
+	return oldestOf(found, s.limit)
+}
+
+// oldestOf sorts the keys of several databases, and returns up to limit of them.
+func oldestOf(keys []expiringKey, limit int) []expiringKey {
+	slices.SortStableFunc(keys, func(a, b expiringKey) int { return cmp.Compare(a.at, b.at) })
+	return keys[:min(len(keys), max(limit, 0))]
 }
 
 // sweptEnough reports whether the sweep must end. more is the number of bytes read, in addition to the changed rows.
@@ -254,18 +271,9 @@ func (s *sweep) sweptEnough(more int) bool {
 
 // readExpired prefetches what sweepKey needs to know of these keys, if the disk is slow.
 func (s *sweep) readExpired(keys []expiringKey) {
-	tx := s.tx
-	if !tx.env.readAhead.slowDisk {
-		return
+	if len(keys) > 1 && s.tx.prefetcher.writes.areCommon() {
+		s.tx.prefetchNow(replacedKeys(keys))
 	}
-	lookups := make([]Prefetch, len(keys))
-	for i := range keys {
-		lookups[i] = func(tx *Txn) {
-			tx.db = keys[i].db
-			tx.PrefetchReplaced(keys[i].key)
-		}
-	}
-	tx.env.readAhead.start(lookups)()
 }
 
 // sweepKey deletes a key that the expiry table lists.

@@ -41,7 +41,7 @@ type Options struct {
 	CheckMeta       func(meta []byte) error // may reject a state by its Meta, before its rows are read
 	Exec            Exec
 	Prefetcher      Prefetcher   // nil: nothing is read ahead
-	Clock           func() int64 // monotonic, in nanoseconds; measures whether reading ahead pays
+	Clock           func() int64 // monotonic, in nanoseconds; tells disk reads from cached ones
 	Observer        Observer     // may be nil
 	// ReadTimestamp returns log time for a read, in microseconds: see Internal.Timestamp. The time is odd, later than
 	// after, and was never returned before. early means that it is still in the future. If ReadTimestamp is nil, reads
@@ -82,6 +82,8 @@ type Machine struct {
 	lock    lockSignal
 
 	ownership ownershipGauge
+	ahead     batchPrefetch
+	internal  machineInternal
 }
 
 // environment is what the transactions of one machine share.
@@ -96,7 +98,8 @@ type environment struct {
 	users       atomic.Pointer[Users]
 	catalogs    indexing.Catalogs
 	counters    counters
-	readAhead   readAhead // only the writer uses it
+	clock       func() int64 // may be nil
+	onDiskWait  func(nanos int64)
 	views       viewSet
 	seeds       atomic.Uint64 // see localSeed
 	largeRead   chan struct{} // a semaphore: see Txn.throttleLargeRead
@@ -140,6 +143,7 @@ func Open(o Options) (*Machine, error) {
 		UnitMB:          o.UnitMB,
 		CheckMeta:       o.CheckMeta,
 		LongRow:         o.LongRow,
+		Clock:           o.Clock,
 		Failed:          o.Failed,
 		Events:          o.Events,
 		Logger:          o.Logger,
@@ -152,21 +156,26 @@ func Open(o Options) (*Machine, error) {
 	env.halvings = cmp.Or(o.Internal.Halvings, o.Halvings)
 	env.timestamp = o.ReadTimestamp
 	env.memoryShort = o.MemoryShort
+	env.clock = o.Clock
+	env.onDiskWait = func(int64) {}
 	env.interrupted, env.interrupt = context.WithCancel(context.Background())
-	readers := newReaderPool(env, s)
+	p := &prefetcher{
+		env:     env,
+		predict: o.Prefetcher,
+		budget:  s.Cache().Capacity() / prefetchCacheShare,
+	}
+	p.readers = newReaderPool(env, s, p)
 	m := &Machine{
 		store:   s,
 		env:     env,
-		readers: readers,
+		readers: p.readers,
+		ahead:   batchPrefetch{prefetcher: p},
 	}
 	if err := m.loadUsers(); err != nil {
 		return nil, errors.Join(fmt.Errorf("open state in %s: %w", o.Dir, err), s.Close(func() {}))
 	}
-	env.readAhead = readAhead{
-		budget: s.Cache().Capacity() / prefetchCacheShare,
-		lookup: func(p Prefetch) store.ReadStats { return readers.prefetch(p, o.Clock) },
-	}
-	m.applier = newApplier(env, s, &o)
+	m.applier = newApplier(env, s, &o, p, m.ahead.resume)
+	m.internal = machineInternal{Cache: s.Cache(), Store: s, env: env, applier: m.applier, prefetcher: p}
 	state := s.State()
 	m.hashes.record(state.Applied.Index, state.Keyspace.Hash(state.Time))
 	m.memory.update(&state.Keyspace, &env.counters)
@@ -177,7 +186,7 @@ func Open(o Options) (*Machine, error) {
 
 // loadUsers reads the ACL users of a state that was just opened.
 func (m *Machine) loadUsers() error {
-	return m.readers.with(func(tx *Txn) error {
+	return m.readers.with(store.ReadOptions{}, func(tx *Txn) error {
 		tx.db = keyspace.SystemDB
 		users := catalog.LoadUsers(tx, tx.Rows())
 		m.store.State().Keyspace.Users = users.Version
@@ -256,11 +265,11 @@ func (m *Machine) Digest() (uint64, error) { return m.store.Digest() }
 
 // WarmCache fills the cache of a machine that was just opened. It returns when the cache has all rows or is full, or
 // when the machine is closed.
-func (m *Machine) WarmCache() { m.store.WarmCache() }
+func (m *Machine) WarmCache() { m.store.WarmCache(func(int64) {}) }
 
 // WarmInfos loads the sizes and hashes of all rows if the rows themselves do not fit into the cache. It returns
 // immediately if there is nothing to do, so it can be called periodically. Only one goroutine may call it.
-func (m *Machine) WarmInfos() { m.store.WarmInfos() }
+func (m *Machine) WarmInfos() { m.store.WarmInfos(func(int64) {}) }
 
 // Inspect returns the position and Meta of the state in a directory that no machine has open.
 func Inspect(fs vfs.FS, dir string) (pos Position, meta []byte, err error) {
@@ -281,12 +290,37 @@ func (m *Machine) Internal() interface {
 	Tick(freeBytes int64)
 	Work() engine.Work
 	TakeGrowth() int64
+	IsCold(calls []Call) bool
+	Load(req *Request, calls []Call) (ready int)
+	LoadExpired(now int64, limit int, waitMax int64) (ready int, waited int64)
+	OnDiskWait(note func(nanos int64))
+	LastDiskWait() (nanos int64)
+	TakeWriteWaits() (nanos int64)
+	WarmCache(pace func(bytes int64))
+	WarmInfos(pace func(bytes int64))
+	VerifyRows(fs vfs.FS, dir string) error
 } {
-	return struct {
-		*cache.Cache
-		*store.Store
-	}{m.store.Cache(), m.store}
+	return &m.internal
 }
+
+// machineInternal implements Machine.Internal.
+type machineInternal struct {
+	*cache.Cache
+	*store.Store
+	env        *environment
+	applier    *applier
+	prefetcher *prefetcher
+}
+
+// OnDiskWait sets a function that is told whenever the disk has held up a request. It must be called before the
+// machine is used.
+func (in *machineInternal) OnDiskWait(note func(nanos int64)) { in.env.onDiskWait = note }
+
+// LastDiskWait returns how long the disk has held up the last Apply. Only the goroutine that calls Apply may call it.
+func (in *machineInternal) LastDiskWait() (nanos int64) { return in.applier.blocked }
+
+// VerifyRows is Verify for another state, whose tables have passed VerifyTable.
+func (*machineInternal) VerifyRows(fs vfs.FS, dir string) error { return store.VerifyRows(fs, dir) }
 
 // Settings returns the cluster settings.
 func (m *Machine) Settings() Settings { return *m.memory.settings.Load() }

@@ -91,6 +91,7 @@ type Memory struct {
 type memoryDetails struct {
 	HiddenBytes int64 // the part of DataBytes whose slots are not served
 	Excess      int64 // bytes that are to be evicted for all limits together
+	Expiring    int64 // keys with an expiry time
 	SpreadDB    int   // the database that moves add to
 
 	SweepBacklog bool // the last sweep reached one of its limits before it had deleted all that was due
@@ -154,6 +155,9 @@ func sizeOf(ks *keyspace.State, c *counters) dataSize {
 	size := dataSize{bytes: ks.Bytes(), evictable: ks.Evictable()}
 	size.HiddenBytes = ks.Hidden.Bytes
 	size.SpreadDB = ks.SpreadDB()
+	for db := range ks.DBs {
+		size.Expiring += ks.DBs[db].Expires
+	}
 	size.SweepBacklog = c.sweepBacklog.Load()
 	if ks.Settings.Following.Active {
 		return size

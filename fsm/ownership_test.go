@@ -149,13 +149,12 @@ func TestReadAheadOfSlotsThatAreNotServed(t *testing.T) {
 	s.write(func(tx *Txn) { tx.SetOwnership(&Ownership{}) })
 	s.env.panicked = func(cause any, _ []byte) { t.Errorf("a lookup was refused: %#v", cause) }
 	looked := false
-	s.applier.prefetcher = func([][]byte) []Prefetch {
+	p := s.ahead.prefetcher
+	p.predict = func([][]byte) []Prefetch {
 		return []Prefetch{func(tx *Txn) { looked = tx.Peek([]byte("key")) == nil }}
 	}
 	entry, _ := localEntry(s.Applied().Index+1, 1, call(0, "LOOK"))
-	for _, lookup := range s.applier.prefetchesOf([]Entry{entry}) {
-		s.readers.prefetch(lookup, nil)
-	}
+	p.round(p.queue(callsOf([]Entry{entry})), true)
 	if !looked {
 		t.Error("the key was not looked up")
 	}

@@ -79,7 +79,7 @@ func TestReadAhead(t *testing.T) {
 		t.Fatal("rows were read ahead though the disk was fast")
 	}
 	// As on a node that has started: many keys are new, and few of the others are in the page cache.
-	m.env.readAhead.calls, m.env.readAhead.waited = together, together/4*store.SlowRead
+	m.ahead.prefetcher.writes.note(together, together/3*store.SlowRead)
 	ahead.Store(true)
 	increase(together) // returns only if all are read at the same time
 	if reading.Load() != together {
@@ -87,39 +87,16 @@ func TestReadAhead(t *testing.T) {
 	}
 }
 
-// TestExpiredKeysAreReadTogether sweeps keys whose rows are on the disk. The clock, which times each look at the disk,
-// stands still until many look at the same time.
+// TestExpiredKeysAreReadTogether applies a sweep of cold keys, as a follower does.
 func TestExpiredKeysAreReadTogether(t *testing.T) {
-	const keys, together = 200, 40
-	o := testOptions(t, vfs.NewMem())
-	o.CacheBytes = 16 << 20
-	m := openMachine(t, o)
-	for i := range keys {
-		apply(t, m, 1, call(0, fmt.Sprintf("SET key%d %d 1000", i, i)))
-	}
-	if err := m.Close(); err != nil {
-		t.Fatal(err)
-	}
-	o.MustExist = true
-	o.Prefetcher = func([][]byte) []Prefetch { return nil }
-	var reading atomic.Int64
-	met := make(chan struct{})
-	o.Clock = func() int64 {
-		if reading.Add(1) == together {
-			close(met)
+	withSlowMachine(t, nil, func(t *testing.T, c *slowMachine) {
+		c.m.ahead.prefetcher.writes.note(0, int64(time.Second))
+		var swept string
+		took, reads := c.measure(func() { swept = show(apply(t, c.m, 2000, call(0, "SWEEP 1000"))...) })
+		if swept != fmt.Sprintf(":%d ", coldKeys) || took > time.Duration(reads)*readTime/8 {
+			t.Errorf("swept %s with %d reads in %v", swept, reads, took)
 		}
-		select {
-		case <-met:
-		case <-time.After(time.Minute):
-			t.Error("the sweep reads rows one after the other")
-		}
-		return 0
-	}
-	m = openMachine(t, o)
-	m.env.readAhead.slowDisk = true
-	if got := show(apply(t, m, 2000, call(0, "SWEEP 1000"))...); got != ":200 " {
-		t.Errorf("swept %s", got)
-	}
+	})
 }
 
 // TestReadAheadOfDamage reads a damaged page ahead. The call that needs it must fail, too.
@@ -144,8 +121,8 @@ func TestReadAheadOfDamage(t *testing.T) {
 	}
 	o.MustExist = true
 	m = openMachine(t, o)
-	m.env.readAhead.calls, m.env.readAhead.waited = sampleCalls, sampleCalls*slowCallNS
-	e, _ := localEntry(m.Applied().Index+1, 1, call(0, "LOOK"))
+	m.ahead.prefetcher.writes.note(0, int64(time.Second))
+	e := remoteEntry(m.Applied().Index+1, 1, call(0, "LOOK"))
 	if err := m.Apply([]Entry{e}); !errors.Is(err, btree.ErrDamaged) {
 		t.Fatalf("a damaged page was used: %v", err)
 	}

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"cmp"
+	"errors"
 	"sync"
 
 	"redoubt/fsm/internal/layout"
@@ -11,6 +12,9 @@ import (
 // readTries is how many times a read releases the lock to drain the write buffers before it drains them while holding
 // it. Fewer rows remain each time, even under heavy write load.
 const readTries = 4
+
+// conflictsMax is the number of conflicts after which a read uses a snapshot: see store.ErrConflict.
+const conflictsMax = 3
 
 // attachedCostMax is the total cost at which a request's reads are detached: a few tens of milliseconds.
 const attachedCostMax = 300_000
@@ -31,7 +35,6 @@ const (
 // happen if now is 0.
 func (m *Machine) Read(req *Request, now int64) (agree bool, err error) {
 	for tries := 0; ; tries++ {
-		req.Discard() // the replies of the previous try
 		agree, again, err := m.read(req, now, store.ReadOptions{LastTry: tries == readTries})
 		if !again || err != nil {
 			return agree, err
@@ -55,9 +58,10 @@ func (m *Machine) TryRead(req *Request, now int64) (done bool, err error) {
 
 // read runs the calls once. again means that they must run again because they have avoided waiting for the engine.
 func (m *Machine) read(req *Request, now int64, options store.ReadOptions) (agree, again bool, err error) {
+	var blocked int64
 	req.run(func() {
-		err = m.readers.with(func(tx *Txn) error {
-			tx.rows.ReadOptions = options
+		err = m.readers.with(options, func(tx *Txn) error {
+			req.Discard() // the replies of the previous try
 			tx.clock.now = max(now, tx.clock.now)
 			tx.setRequest(req)
 			req.Outdated = !tx.usersAreCurrent(req.Users)
@@ -66,12 +70,19 @@ func (m *Machine) read(req *Request, now int64, options store.ReadOptions) (agre
 			}
 			err := executor{tx: tx}.runReads(req)
 			req.Denied, req.KeyMisses = tx.result.denied, tx.events.takeKeyMisses()
+			blocked = tx.rows.Stats.Blocked
+			if tx.hasConflict() {
+				return nil
+			}
 			awaits := tx.result.awaits
 			again = tx.rows.MustRetry() || awaits && options.NonBlocking
 			req.NeedsLog = (tx.result.needsLog || awaits && req.Tentative != TryNothing) && !again
 			agree = tx.clock.needsLogTime && !req.NeedsLog
 			if agree || again || req.NeedsLog {
 				tx.lookups.discard() // the next run counts them
+			}
+			if req.NeedsLog {
+				tx.prefetcher.writes.note(0, tx.rows.Stats.DiskWait)
 			}
 			if req.NeedsLog || awaits {
 				req.Discard()
@@ -86,49 +97,89 @@ func (m *Machine) read(req *Request, now int64, options store.ReadOptions) (agre
 			tx.lookups.report(&m.env.counters)
 			return cmp.Or(err, tx.rows.Err())
 		})
+		if blocked > 0 {
+			m.env.noteDiskWait(req, blocked)
+		}
 	})
+	req.Ran = max(req.Ran-blocked, 0)
 	return agree, again, err
 }
 
 // readerPool reuses the transactions that read the published state.
 type readerPool struct{ idle sync.Pool }
 
-func newReaderPool(env *environment, s *store.Store) *readerPool {
+func newReaderPool(env *environment, s *store.Store, ahead *prefetcher) *readerPool {
 	p := &readerPool{}
 	p.idle.New = func() any {
 		tx := &Txn{
 			env:   env,
 			store: s,
 			rows:  s.NewReader(),
+
+			prefetcher: ahead,
 		}
 		tx.rows.BeforeLongRow = tx.willKeep
+		tx.rows.AfterDiskRead = tx.prefetchRest
 		return tx
 	}
 	return p
 }
 
-// with calls fn with a transaction on the published state. The transaction holds the read lock until it detaches.
-func (p *readerPool) with(fn func(tx *Txn) error) error {
+// with calls fn with a transaction on the published state. The transaction holds the read lock until it detaches,
+// except while it waits for the engine. If it has a conflict, with calls fn again on a later state. If options forbid
+// detaching, the last call may still end with a conflict.
+func (p *readerPool) with(options store.ReadOptions, fn func(tx *Txn) error) error {
 	tx := p.idle.Get().(*Txn)
+	defer p.idle.Put(tx)
+	if conflict, err := tx.readAttached(options, fn); !conflict || !options.MayDetach() {
+		return err
+	}
+	state, err := tx.rows.BeginDetached()
+	if err != nil {
+		return err
+	}
+	defer tx.rows.End()
+	return tx.readOnce(state, options, fn)
+}
+
+func (tx *Txn) readAttached(options store.ReadOptions, fn func(tx *Txn) error) (conflict bool, _ error) {
 	state, err := tx.rows.Begin()
+	defer tx.rows.End()
+	if err != nil {
+		return false, err
+	}
+	for conflicts := 1; ; conflicts++ {
+		err := tx.readOnce(state, options, fn)
+		if !tx.hasConflict() || conflicts == conflictsMax {
+			return tx.hasConflict(), err
+		}
+		state = tx.rows.Restart()
+	}
+}
+
+func (tx *Txn) readOnce(state *store.State, options store.ReadOptions, fn func(tx *Txn) error) error {
 	defer func() {
 		tx.releaseLargeRead()
-		tx.rows.End()
 		tx.setRequest(nil)
 		executor{tx: tx}.enter(modeInspect)
 		tx.ks = nil
 		tx.cost = costMeter{}
 		tx.lookups = lookupCounter{}
+		tx.ahead = readAhead{}
 		tx.replies.inScript = false
-		p.idle.Put(tx)
 	}()
-	if err != nil {
-		return err
-	}
+	tx.rows.ReadOptions = options
 	tx.ks = &state.Keyspace
 	tx.clock = callClock{now: state.Time, logTime: state.Time}
 	return fn(tx)
 }
+
+// hasConflict reports whether the results are void, because the read has to run again on a later state.
+func (tx *Txn) hasConflict() bool { return tx.failed() && errors.Is(tx.rows.Err(), store.ErrConflict) }
+
+// willRerun reports whether the read will run again. Its lookups then miss rows that exist, which may even make a
+// command panic.
+func (tx *Txn) willRerun() bool { return tx.rows.MustRetry() || tx.hasConflict() }
 
 // detach releases the lock in the middle of a read. The read continues on a snapshot of the same state, so that a walk
 // over many keys does not block Apply.

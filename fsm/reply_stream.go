@@ -15,11 +15,12 @@ import (
 	"redoubt/internal/cluster/gate"
 	"redoubt/internal/datatype/stringtype"
 	"redoubt/internal/redis/resp"
+	"redoubt/internal/system/await"
 )
 
 // A view pins a point-in-time state until a streamed reply has been written.
 type view struct {
-	mu      sync.Mutex
+	mu      await.Mutex
 	tx      *Txn
 	ks      keyspace.State
 	closed  bool
@@ -45,7 +46,10 @@ func (tx *Txn) newView() *view {
 // stream returns an aggregate whose elements are read from the view while the reply is written.
 func (v *view) stream(kind resp.Kind, ranks int64, each Elements) resp.Reply {
 	return v.tx.env.streamOf(kind, ranks, v.tx.request.protocol, func(from int64, yield func(resp.Reply) bool) error {
-		return v.read(func(tx *Txn) { each(tx, from, yield) })
+		return v.read(func(tx *Txn) {
+			tx.announce(ranks - from)
+			each(tx, from, yield)
+		})
 	}, v.close)
 }
 
@@ -133,6 +137,7 @@ type Elements func(tx *Txn, from int64, yield func(resp.Reply) bool)
 // and must look up its key itself. In the log, the elements are kept in a ReplyList: see LongReplyOf.
 func (tx *Txn) LongReply(kind resp.Kind, ranks int64, each Elements) resp.Reply {
 	counted := tx.lookups.suspend() // the lookup of the key was counted already
+	tx.announce(ranks)
 	if !tx.Streams() {
 		tx.WillVisit(ranks)
 	}
@@ -140,6 +145,7 @@ func (tx *Txn) LongReply(kind resp.Kind, ranks int64, each Elements) resp.Reply 
 		// The script converts the elements before it continues, so the transaction itself can read them part by part.
 		return tx.env.streamOf(kind, ranks, 0, func(from int64, yield func(resp.Reply) bool) error {
 			if from < ranks {
+				tx.announce(ranks - from)
 				each(tx, from, yield)
 			}
 			return tx.rows.Err()
@@ -245,6 +251,7 @@ func (tx *Txn) LongReplyOf(key []byte, kind resp.Kind, ranks int64, each Element
 	defer tx.lookups.resume(tx.lookups.suspend()) // the lookup of the key was counted already
 	list, width := tx.newList(kind), widthOf(kind)
 	list.Expect(int(ranks * width))
+	tx.announce(ranks)
 	each(tx, 0, func(r resp.Reply) bool {
 		list.add(&r)
 		return !list.IsLong() || list.Len()%width != 0
@@ -310,7 +317,7 @@ func (tx *Txn) replyWithString(s *LongStringValue, from, to int64) resp.Reply {
 	case !s.InChunks() && !s.InParts():
 		return resp.NewBulk(s.Row().Value[from:to])
 	case long && s.Streams() && (s.InParts() || !tx.InLog()):
-		if !s.InParts() && !tx.rows.EnsureWritten() {
+		if !tx.rows.Validate(tx.space(), layout.KeyHash(s.key), s.key) || !s.InParts() && !tx.rows.EnsureWritten() {
 			return resp.Reply{} // the read will run again
 		}
 		if !tx.mode.writes() {

@@ -67,6 +67,8 @@ type Request struct {
 		// A unit that tries is rolled back, Yielded is set, and the rest is left to the server: see LeaveRest.
 		Awaited []byte
 		Yielded bool
+		// Cold is set when a call has had to wait for the disk.
+		Cold bool
 		// Failed is the number of trailing calls that were not executed, and have the error of a failed attempt.
 		Failed int
 		// Refuses, if not nil, returns the error with which a call's unit is rejected, or a reply of kind None.

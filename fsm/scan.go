@@ -20,6 +20,7 @@ import (
 // iterate returns an iterator over the engine keys from lower to upper as the transaction sees them. It returns nil
 // after an error, and in a read that has to run again.
 func (tx *Txn) iterate(lower, upper []byte) *rowIterator {
+	tx.detach() // an iterator may wait for the disk at any step
 	if !tx.rows.EnsureWritten() {
 		return nil
 	}

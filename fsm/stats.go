@@ -44,7 +44,10 @@ type Stats struct {
 	ReadAmp             int64 // tables that a lookup may have to search, without bloom filters
 
 	// Internal is not part of the API.
-	Internal struct{ DB [Databases]databaseUse } `json:"-"`
+	Internal struct {
+		DB    [Databases]databaseUse
+		Reads store.DiskReads
+	} `json:"-"`
 }
 
 // databaseUse holds the size and the limit of a database, and its part of the counters of Stats.
@@ -120,6 +123,7 @@ func (m *Machine) Stats() Stats {
 		CompactionDebtBytes: int64(p.Compact.EstimatedDebt),
 		ReadAmp:             int64(p.ReadAmp()),
 	}
+	st.Internal.Reads = m.store.DiskReads()
 	state := m.store.RLock()
 	defer m.store.RUnlock()
 	for i := range st.DB {
@@ -204,6 +208,9 @@ func (st *Stats) Add(before *Stats) {
 	st.CacheMisses += before.CacheMisses
 	st.Flushes += before.Flushes
 	st.Compactions += before.Compactions
+	st.Internal.Reads.Lookups += before.Internal.Reads.Lookups
+	st.Internal.Reads.Slow += before.Internal.Reads.Slow
+	st.Internal.Reads.SlowNanos += before.Internal.Reads.SlowNanos
 	for db := range st.Internal.DB {
 		use, earlier := &st.Internal.DB[db], &before.Internal.DB[db]
 		use.Hits += earlier.Hits

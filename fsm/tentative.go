@@ -100,9 +100,10 @@ const dryRunCostMax = 50_000
 // includes calls whose cost cannot be determined without disk I/O.
 func (m *Machine) FirstCostly(req *Request, calls []Call, mayBlock bool) int {
 	first := -1
-	_ = m.readers.with(func(tx *Txn) error { // the execution meets the same error
+	options := store.ReadOptions{Attached: true, NonBlocking: !mayBlock}
+	_ = m.readers.with(options, func(tx *Txn) error { // the execution meets the same error
 		tx.setRequest(&Request{Users: req.Users, Caller: req.Caller, Clustered: req.Clustered, Tentative: TryWrites})
-		tx.rows.ReadOptions = store.ReadOptions{Attached: true, NonBlocking: !mayBlock, NoTouch: true}
+		tx.rows.NoTouch = true
 		if tx.usersAreCurrent(req.Users) {
 			t := dryRun{tx: tx}
 			first = slices.IndexFunc(calls, t.isCostly)
@@ -134,7 +135,7 @@ func (t *dryRun) isCostly(c Call) bool {
 		tx.cost.ofReads = before
 		tx.result.needsLog = false
 	}
-	return tx.rows.MustRetry() || tx.cost.ofReads > dryRunCostMax
+	return tx.willRerun() || tx.cost.ofReads > dryRunCostMax
 }
 
 // limitTrailingRead limits the cost of the current call if it is a slow read after a pipeline's last write, and reports

@@ -24,7 +24,8 @@ type Txn struct {
 	events  eventLog
 	draft   *Draft // the result of modeDraft
 
-	workspace  *workspace // nil except in the applier
+	prefetcher *prefetcher // nil in drafts and views
+	workspace  *workspace  // nil except in the applier
 	savedDBs   databaseLog
 	replicator replicator
 
@@ -42,6 +43,7 @@ type Txn struct {
 	replies  replyBudget
 	lookups  lookupCounter
 	random   randomSource
+	ahead    readAhead
 
 	pageKeyBuffer [layout.PageKeySize]byte
 }

@@ -104,15 +104,22 @@ func TestEventLogRollback(t *testing.T) {
 	}
 }
 
-func TestReadAheadFollowsTheDisk(t *testing.T) {
-	r := readAhead{budget: 1 << 20, calls: sampleCalls,
-		lookup: func(Prefetch) store.ReadStats { return store.ReadStats{DiskWait: slowCallNS} }}
-	r.start(make([]Prefetch, sampleCalls))()
-	if !r.isWorthwhile() {
-		t.Error("reading ahead does not pay on a slow disk")
-	}
-	r.calls = sampleCalls
-	if r.isWorthwhile() {
-		t.Error("reading ahead pays although no call has waited")
+func TestColdWritesFollowTheDisk(t *testing.T) {
+	var w coldWrites
+	for _, step := range []struct {
+		calls, waitedNS int64
+		want            bool
+	}{
+		{1, store.SlowRead, false},
+		{1, 1_000_000, true},
+		{50, 0, true},
+		{50, 0, false},
+		{0, 1 << 40, true},
+		{coldCallsMax, 0, false},
+	} {
+		w.note(step.calls, step.waitedNS)
+		if w.areCommon() != step.want {
+			t.Fatalf("wrong after %+v", step)
+		}
 	}
 }

@@ -88,12 +88,7 @@ func (s typeStore) DropPages(collection uint64) {
 }
 
 func (s typeStore) ReadPart(key []byte, row Row, from int64) (part []byte, closer io.Closer) {
-	engineKey := layout.AppendEntryKey(nil, s.tx.space(), layout.KeyHash(key), key)
-	part, closer, err := layout.ReadPart(s.tx.rows.Engine(), engineKey, &row, from)
-	if err != nil {
-		s.tx.Fail(fmt.Errorf("key %q: %w", layout.Shorten(key), err))
-	}
-	return part, closer
+	return s.tx.rows.ReadPart(s.tx.space(), key, &row, from)
 }
 
 func (s typeStore) NoteExpiredFields(key []byte, fields int) {

@@ -2,6 +2,7 @@ package metrics
 
 import (
 	"strconv"
+	"time"
 
 	"redoubt"
 )
@@ -56,6 +57,11 @@ var engineFamilies = []family{
 		func(e *redoubt.EngineFigures) uint64 { return e.BlockCacheHits }),
 	perEngine(counter, "redoubt_engine_block_cache_misses_total", "Blocks read from disk.",
 		func(e *redoubt.EngineFigures) uint64 { return e.BlockCacheMisses }),
+	single(counter, "redoubt_state_disk_read_seconds_total", "Total duration of redoubt_state_disk_reads_total.",
+		func(s *sample) float64 { return time.Duration(s.node.Status.FSM.Internal.Reads.SlowNanos).Seconds() }),
+	histogramOf("redoubt_state_disk_wait_duration_seconds",
+		"Time for which disk reads held up a request or the applier, including queueing.",
+		shortTimes, durations("disk-read")),
 	perEngine(counter, "redoubt_engine_filter_hits_total", "Table lookups that a Bloom filter avoided.",
 		func(e *redoubt.EngineFigures) uint64 { return e.FilterHits }),
 	perEngine(counter, "redoubt_engine_filter_misses_total", "Table lookups that a Bloom filter did not avoid.",

@@ -168,7 +168,7 @@ func (a *applier) applyDecoded(entries []*pb.Entry, ms membership, changed bool)
 	}
 	now := a.time.now()
 	a.entryTime = (now - start) / time.Duration(len(entries))
-	a.latency.Add(now, now-start, len(entries))
+	a.latency.Add(now, max(now-start-a.lastDiskWait(), 0), len(entries))
 	a.index.noteApplyTime(len(entries), now-start)
 	a.clock.noteApplied(a.machine.Time())
 	if err := a.applyChanges(b.changes, last.Index); err != nil {
@@ -204,6 +204,15 @@ func (a *applier) applyDecoded(entries []*pb.Entry, ms membership, changed bool)
 		return markRemoved(a.log, a.peers.self, "according to the log")
 	}
 	return nil
+}
+
+// lastDiskWait returns how much of the last Apply the state machine has spent on disk reads, if it can tell. That time
+// says nothing about a node's health: the proposer of a write reads its rows beforehand, and its peers cannot.
+func (a *applier) lastDiskWait() time.Duration {
+	if m, ok := a.machine.(interface{ LastDiskWait() time.Duration }); ok {
+		return m.LastDiskWait()
+	}
+	return 0
 }
 
 // applyChanges passes the batch's membership changes to raft.

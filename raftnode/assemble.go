@@ -223,7 +223,7 @@ func (g *Group) assembleStorage(t *timing) {
 	g.incoming = snapshotReceiver{
 		peers:    peers,
 		logger:   cfg.Logger,
-		fs:       cfg.FS,
+		fs:       cfg.transferFS(),
 		machine:  cfg.Machine,
 		mail:     &g.mail,
 		stats:    &g.stats,
@@ -315,7 +315,7 @@ func (g *Group) assembleConsensus(t *timing) {
 	sender := &snapshotSender{
 		peers:     peers,
 		logger:    cfg.Logger,
-		fs:        cfg.FS,
+		fs:        cfg.transferFS(),
 		machine:   cfg.Machine,
 		store:     cfg.Snapshots,
 		life:      &g.life,

@@ -236,6 +236,15 @@ const (
 	retryFactor                     = 9
 )
 
+// transferFS returns the file system through which snapshots are sent and received. A StateMachine may provide its own,
+// to pace them.
+func (c *Config) transferFS() vfs.FS {
+	if m, ok := c.Machine.(interface{ TransferFS() vfs.FS }); ok {
+		return m.TransferFS()
+	}
+	return c.FS
+}
+
 // snapshotSender streams snapshots to followers, each on its own goroutine. The loop calls start.
 type snapshotSender struct {
 	peers     *peerSet

@@ -11,6 +11,9 @@ type elementArgs struct {
 	step  int // the distance to the next one, or 0 if there is only one
 }
 
+// prefetchesMax bounds the memory for the lookups of one call. The cache would not hold the rows of many more.
+const prefetchesMax = 1 << 16
+
 // Prefetches returns functions that read what a call will need from disk into the cache. It is the Prefetcher
 // of fsm.Options. For commands that read whole collections it covers only the rows of the keys.
 func (t *Table) Prefetches(args [][]byte) (reads []fsm.Prefetch) {
@@ -21,16 +24,19 @@ func (t *Table) Prefetches(args [][]byte) (reads []fsm.Prefetch) {
 	if spec.Elements.first != 0 {
 		return prefetchElements(args, spec.Elements.first, spec.Elements.step)
 	}
-	for _, k := range spec.CallKeys(args) {
-		key := args[k.Index]
-		replaced := k.Flags&(KeyOW|KeyRM) != 0 && k.Flags&KeyInsert == 0
-		reads = append(reads, func(tx *fsm.Txn) {
-			if replaced {
-				tx.PrefetchReplaced(key)
-			} else {
-				tx.Peek(key)
-			}
-		})
+	keys := spec.CallKeys(args)
+	for _, k := range keys[:min(len(keys), prefetchesMax)] {
+		switch key := args[k.Index]; {
+		case k.Flags&NotKey != 0:
+		case k.Flags&(KeyOW|KeyRM) != 0 && k.Flags&KeyInsert == 0, spec.Name == "EVICT":
+			reads = append(reads, func(tx *fsm.Txn) { tx.PrefetchReplaced(key) })
+		case k.Flags&KeyRO != 0 && (k.Flags&KeyAccess == 0 || spec.Category == CategoryGeneric): // as in STRLEN or TTL
+			reads = append(reads, func(tx *fsm.Txn) { tx.Peek(key) })
+		case k.Flags&KeyRW != 0 && spec.Category != CategoryScripting:
+			reads = append(reads, func(tx *fsm.Txn) { prefetchWhole(tx, key) })
+		default:
+			reads = append(reads, func(tx *fsm.Txn) { tx.LookupLazy(key) })
+		}
 	}
 	return reads
 }
@@ -39,7 +45,7 @@ func prefetchElements(args [][]byte, at, step int) (reads []fsm.Prefetch) {
 	if at < 0 {
 		at += len(args)
 	}
-	for ; at > 1 && at < len(args); at += step {
+	for ; at > 1 && at < len(args) && len(reads) < prefetchesMax; at += step {
 		key, name := args[1], args[at]
 		reads = append(reads, func(tx *fsm.Txn) { prefetchElement(tx, key, name) })
 		if score, _, ok := strtod(args[at-1]); ok { // a sorted set will store the element at this score
@@ -50,6 +56,38 @@ func prefetchElements(args [][]byte, at, step int) (reads []fsm.Prefetch) {
 		if step == 0 {
 			break
 		}
+	}
+	return reads
+}
+
+// prefetchWhole reads a row that is about to be changed. A string that is too large for the cache at least reaches the
+// page cache.
+func prefetchWhole(tx *fsm.Txn, key []byte) {
+	if row := tx.LookupLazy(key); row != nil && row.IsInParts() {
+		s := tx.LongString(key, row)
+		s.Each(0, s.Len(), func([]byte) bool { return true })
+	}
+}
+
+// poppedAhead is the number of members that are prefetched when a pop finds its sorted set cold.
+const poppedAhead = 32
+
+// prefetchPops returns the lookups for the next pops from a sorted set that has so many members left. Neighbours by
+// score are on unrelated pages of the member tree, so each pop would wait for the disk in turn.
+func prefetchPops(key []byte, left int64, highest bool) (reads []fsm.Prefetch) {
+	for i := range min(left, poppedAhead) {
+		reads = append(reads, func(tx *fsm.Txn) {
+			row := tx.Peek(key)
+			if !row.InPages() || row.Kind != fsm.ZSet {
+				return
+			}
+			z := tx.ZSet(key, row)
+			next := max(z.Len()-left, 0) + i // the latest pops are not published yet
+			eachAtEnd(z, highest, min(next, z.Len()), min(next+1, z.Len()), func(m fsm.ScoredMember) bool {
+				z.Score(m.Member)
+				return true
+			})
+		})
 	}
 	return reads
 }

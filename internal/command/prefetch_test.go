@@ -149,14 +149,32 @@ func TestColdCallsReadAtOnce(t *testing.T) {
 			})
 			for round := range 2 {
 				disk.worst.Store(0)
-				disk.patient.Store(round > 0)
+				disk.patient.Store(true)
 				p.useCold(line, round)
 				p.apply(t)
-				if worst := disk.worst.Load(); worst > 1 != (round > 0) {
+				if worst := disk.worst.Load(); worst < 2 {
 					t.Fatalf("round %d: %d reads at once", round, worst)
 				}
 			}
 		})
+	}
+}
+
+// Pops from a cold sorted set must read the pages of the next members concurrently.
+func TestColdPopsReadAtOnce(t *testing.T) {
+	tier.E2E(t)
+	for _, line := range []string{"ZPOPMIN zset", "ZPOPMAX zset", "ZMPOP 1 zset MAX"} {
+		p, disk := coldPipeline(t, coldState(t), time.Millisecond/4, false)
+		nodetest.Eventually(t, "Pebble has read each table in the background", func() bool {
+			return p.m.EngineMetrics().Table.InitialStatsCollectionComplete
+		})
+		disk.worst.Store(0)
+		p.use(false, line)
+		p.apply(t)
+		if disk.worst.Load() < 2 {
+			t.Errorf("%s reads one page at a time", line)
+		}
+		p.check(t, p.m.Close())
 	}
 }
 

@@ -42,6 +42,8 @@ type Pages interface {
 	NewCollection() uint64
 	// Page returns a page, or nil after an error.
 	Page(collection, number uint64) btree.Node
+	// ReadAhead implements btree.Pages.ReadAhead. It is not charged.
+	ReadAhead(collection uint64, w btree.Walk)
 	// SetPage stores a page, or deletes it if n is nil. It returns by how many bytes the collection has grown, modulo
 	// 2^64.
 	SetPage(collection, number uint64, n btree.Node) (grown uint64)

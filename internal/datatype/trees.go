@@ -195,6 +195,8 @@ func (p *collectionPages) AddCount(number uint64, n btree.Node, i int, more uint
 	p.store.AddCount(p.id, number, n, i, more)
 }
 
+func (p *collectionPages) ReadAhead(w btree.Walk) { p.store.ReadAhead(p.id, w) }
+
 func (p *collectionPages) Recycle(number uint64) []byte { return p.store.Recycle(p.id, number) }
 
 func (p *collectionPages) KeepsNeighbours() bool { return p.store.Version() >= gate.ProportionalCost }

@@ -84,6 +84,7 @@ func (n *Node) connectArchiver(group *raftnode.Config) error {
 	cfg.Log = n.log
 	cfg.State = n.state
 	cfg.Verify = fsm.VerifyTable
+	cfg.Bulk = n.bulk
 	cfg.Clock = n.platform.clock
 	cfg.Rand = n.platform.rand
 	cfg.Logger = n.cfg.Logger.Named("archive")

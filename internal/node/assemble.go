@@ -21,7 +21,9 @@ import (
 	"redoubt/internal/node/replica"
 	"redoubt/internal/node/request"
 	"redoubt/internal/node/settings"
+	"redoubt/internal/storage/bulk"
 	"redoubt/internal/storage/damage"
+	"redoubt/internal/system/await"
 	"redoubt/internal/system/clock"
 	"redoubt/internal/system/failpoint"
 	"redoubt/internal/system/memory"
@@ -82,6 +84,11 @@ func prepareOn(p platform, cfg Config) (*Node, error) {
 	n.state = replica.New(dir, n.stateOptions(), table.Newest(), n.timings.recorder(nodeinfo.EventApply))
 	n.state.CheckFlush = space.CheckFlush
 	n.state.NoteRows = space.NoteRows
+	n.state.NoteDiskWait = n.timings.recorder(nodeinfo.EventDiskRead)
+	if !p.deterministic { // a simulation cannot sleep
+		n.bulk = bulk.NewBudget(n.life.ctx)
+	}
+	n.state.Bulk = n.bulk
 	n.shard = &shardNode{
 		self:    n.id.NodeID,
 		state:   n.state,
@@ -300,7 +307,7 @@ func (n *Node) openGroup() (tasks []task, err error) {
 		Program:            program,
 		VersionLimit:       cfg.MaxClusterVersion,
 		Changed:            n.changed.fire,
-		Timings:            n.timings.group(),
+		Timings:            n.timings.group(n.bulk),
 		// Validate forwarded writes before logging them, because an invalid entry would stop every node.
 		Check: func(payload []byte) error {
 			return fsm.EachCall(payload, func(c fsm.Call) error { return table.CheckWrite(c.Args) })
@@ -348,13 +355,17 @@ func (n *Node) assemble(g *raftnode.Internal, snapshots *snapshot.Store) []task 
 		Allowance: n.space.DeletionAllowance,
 		AwaitDisk: func() bool { return n.space.AwaitAllowance(closing) },
 		MayBuild:  n.mayBuildIndexes,
+		Load:      n.loadExpired,
+		Sleep:     func(d time.Duration) { await.Sleep(closing, d) },
 	}
 	scrub := &scrubber{
-		check:   state.Check,
-		isShort: func() bool { return n.space.Level() != raftnode.SpaceOK },
-		group:   g,
-		closing: closing,
-		logger:  cfg.Logger,
+		check:    state.Check,
+		restored: state.Restored,
+		bulk:     n.bulk,
+		isShort:  func() bool { return n.space.Level() != raftnode.SpaceOK },
+		group:    g,
+		closing:  closing,
+		logger:   cfg.Logger,
 	}
 	n.marker.attach(g.OwnReport)
 	n.hub.group = g
@@ -382,6 +393,7 @@ func (n *Node) assemble(g *raftnode.Internal, snapshots *snapshot.Store) []task 
 		Table:         n.table,
 		Group:         g,
 		State:         state,
+		Loader:        state,
 		Writer:        writer,
 		Disk:          n.space,
 		Versions:      n.versions,
@@ -399,7 +411,7 @@ func (n *Node) assemble(g *raftnode.Internal, snapshots *snapshot.Store) []task 
 		Logger:        cfg.Logger,
 	})
 	n.backups = backup.NewManager(backup.Env{
-		FS:         n.dir.FS(),
+		FS:         n.bulk.FS(n.dir.FS()),
 		Dir:        n.dir.Path(datadir.BackupDir),
 		Checkpoint: state.Checkpoint,
 		Shards:     n.shardCount,

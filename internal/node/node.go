@@ -30,6 +30,7 @@ import (
 	"redoubt/internal/shard/keeper"
 	"redoubt/internal/shard/link"
 	"redoubt/internal/shard/repair"
+	"redoubt/internal/storage/bulk"
 	"redoubt/internal/system/sizes"
 	"redoubt/raftnode"
 	"redoubt/raftnode/raftlog"
@@ -56,6 +57,7 @@ type Node struct {
 	peers    raftnode.Transport
 	state    *replica.Replica
 	timings  *timings
+	bulk     *bulk.Budget
 	offer    *settings.Offer
 	joinGate *join.Gate
 	hub      *hub

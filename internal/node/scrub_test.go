@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"go.uber.org/zap"
+
 	"redoubt/fsm"
 )
 
@@ -37,6 +39,27 @@ func TestVerify(t *testing.T) {
 		}}
 		if reply := s.command(c.ctx); got != c.want || reply.IsError() != (c.found != nil || c.ctx == expired) {
 			t.Errorf("%v: the node is %q, the reply %v", c.found, got, reply)
+		}
+	}
+}
+
+// TestStartupCheck verifies a state that was opened, but not one that has just arrived as a snapshot.
+func TestStartupCheck(t *testing.T) {
+	for _, restored := range []bool{false, true} {
+		checked := false
+		s := scrubber{
+			closing:  t.Context(),
+			logger:   zap.NewNop(),
+			isShort:  func() bool { return false },
+			restored: func() bool { return restored },
+			check: func(pause func() error) (fsm.Position, error) {
+				checked = true
+				return fsm.Position{}, pause()
+			},
+		}
+		s.runOnce()
+		if checked == restored {
+			t.Errorf("restored: %v, checked: %v", restored, checked)
 		}
 	}
 }

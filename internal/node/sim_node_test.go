@@ -465,7 +465,7 @@ func (n *simNode) expire() {
 	node := n.node
 	if n.expiry == nil && node.Leading() && node.expireDue() {
 		sweeper := &maintenance.Sweeper{Proposer: node.versions.proposer, Due: node.expireDue,
-			Allowance: node.space.DeletionAllowance, MayBuild: node.mayBuildIndexes,
+			Allowance: node.space.DeletionAllowance, MayBuild: node.mayBuildIndexes, Load: node.loadExpired,
 			Memory: func() fsm.Memory { return fsm.Memory{Swept: node.state.Memory().Swept} }}
 		n.expiry = new(simTask)
 		n.expiry.launch(n, func() { sweeper.CatchUp(node.Leading) })

@@ -139,16 +139,22 @@ func (n *Node) expireDue() bool {
 	return known && n.state.ExpireDue(now)
 }
 
+func (n *Node) loadExpired(limit int, waitMax time.Duration) (ready int, waited time.Duration) {
+	now, _ := n.group.LogTime()
+	ready, nanos := n.state.Machine().Internal().LoadExpired(now, limit, int64(waitMax))
+	return ready, time.Duration(nanos)
+}
+
 // warmCache warms the cache whenever a state machine is opened, and keeps its key index complete. It waits until the
 // node has caught up, to avoid competing with the log for disk I/O. Close does not wait for the reads, which stop when
 // the state machine closes.
 func (n *Node) warmCache(ctx context.Context) {
 	go every(time.Second, func() {
 		if n.catchUp.CaughtUp() {
-			n.state.Machine().WarmInfos()
+			n.state.Machine().Internal().WarmInfos(n.bulk.Take)
 		}
 	})(ctx)
 	for await.Receive(ctx, n.state.Cold()) && n.catchUp.AwaitLoaded(ctx) {
-		go func() { n.state.Machine().WarmCache() }()
+		go func() { n.state.Machine().Internal().WarmCache(n.bulk.Take) }()
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/cluster/phase"
 	"redoubt/internal/numeric/histogram"
+	"redoubt/internal/storage/bulk"
 	"redoubt/internal/system/await"
 	"redoubt/raftnode"
 )
@@ -18,7 +19,7 @@ import (
 // timedEvents are the kinds of background work that are timed.
 var timedEvents = []nodeinfo.Event{
 	nodeinfo.EventLogSync, nodeinfo.EventApply, nodeinfo.EventFlush, nodeinfo.EventWriteStall,
-	nodeinfo.EventSnapshot, nodeinfo.EventEvict, nodeinfo.EventExpire, nodeinfo.EventElection,
+	nodeinfo.EventSnapshot, nodeinfo.EventEvict, nodeinfo.EventExpire, nodeinfo.EventElection, nodeinfo.EventDiskRead,
 }
 
 // timings records latency histograms for background work and forwards each sample to the server. It also counts panics.
@@ -87,9 +88,13 @@ func (t *timings) recorder(event nodeinfo.Event) func(time.Duration) {
 	return func(took time.Duration) { t.record(event, took) }
 }
 
-func (t *timings) group() raftnode.Timings {
+// group returns the hooks of the Raft group. The syncs of its log also steer budget.
+func (t *timings) group(budget *bulk.Budget) raftnode.Timings {
 	return raftnode.Timings{
-		LogSync:    t.recorder(nodeinfo.EventLogSync),
+		LogSync: func(took time.Duration) {
+			t.record(nodeinfo.EventLogSync, took)
+			budget.NoteSync(took)
+		},
 		Snapshot:   t.recorder(nodeinfo.EventSnapshot),
 		Leaderless: t.recorder(nodeinfo.EventElection),
 	}

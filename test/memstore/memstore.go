@@ -231,6 +231,9 @@ func (s *Store) AddCount(collection, number uint64, n btree.Node, i int, more ui
 // Recycle implements datatype.Pages.
 func (s *Store) Recycle(_, _ uint64) []byte { return nil }
 
+// ReadAhead implements datatype.Pages.
+func (s *Store) ReadAhead(uint64, btree.Walk) {}
+
 // DropPages implements datatype.Pages.
 func (s *Store) DropPages(collection uint64) { delete(s.pages, collection) }
 

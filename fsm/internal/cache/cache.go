@@ -130,6 +130,14 @@ func (c *Cache) Get(space uint32, hash uint64, key []byte, l Lookup, row *dataty
 	return true
 }
 
+// Has reports whether a row is cached. It counts neither as a hit nor as a use.
+func (c *Cache) Has(n *Name) bool {
+	s := c.shard(n.ID())
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.has(n)
+}
+
 // Identify returns a copy of the key with the given hash, or nil if neither the cache nor the history stores its name.
 // If the row is cached, it also returns the row's info.
 func (c *Cache) Identify(space uint32, hash uint64) (key []byte, info layout.RowInfo) {

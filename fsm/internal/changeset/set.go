@@ -319,10 +319,10 @@ func (s *Set) DropPages(space uint32, collection uint64) {
 	s.dropped = append(s.dropped, rangeDeletion{space, collection})
 }
 
-// DroppedCollections iterates over the collections of DropPages.
-func (s *Set) DroppedCollections(yield func(uint64) bool) {
+// Dropped iterates over the arguments of DropPages, and those of DropSpace with a collection of 0.
+func (s *Set) Dropped(yield func(space uint32, collection uint64) bool) {
 	for _, d := range s.dropped {
-		if d.collection != 0 && !yield(d.collection) {
+		if !yield(d.space, d.collection) {
 			return
 		}
 	}

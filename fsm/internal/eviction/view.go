@@ -39,11 +39,11 @@ func newView(src Source, of scope, written bool) (*view, error) {
 		v.snapshot = src.Store.NewSnapshot()
 		v.ks = &v.snapshot.Keyspace
 		v.samples = v.ks.Settings.Limit.OrDefault().Samples
-		if written && v.policy == keyspace.VolatileTTL {
-			v.from, v.err = src.Bounds.Tighten(src.Store, v.ks)
-		}
 	}
 	if written {
+		if v.policy == keyspace.VolatileTTL {
+			defer func() { v.from, v.err = src.Bounds.Tighten(src.Store) }()
+		}
 		return v, src.Store.WhileWritten(open)
 	}
 	src.Store.RLock()

@@ -128,7 +128,8 @@ func (c *place) nextDatabase() {
 
 // appendExpiringFirst appends the first keys in the expiry table of a database, up to a number.
 func (v *view) appendExpiringFirst(dst []sample, db, limit int) []sample {
-	if v.ks.DBs[db].Expires == 0 || v.err != nil {
+	// The spaces differ if the database was swapped or flushed after the snapshot.
+	if d := &v.ks.DBs[db]; d.Expires == 0 || d.Space != v.from[db].Space || v.err != nil {
 		return dst
 	}
 	it, err := v.snapshot.Engine.NewIter(v.from[db].IterOptions())

@@ -13,13 +13,15 @@
 //   - Store.mu is shared by readers, and held exclusively to publish changes or rotate a buffer.
 //   - engineWriter.mu is held while a buffer is written to Pebble.
 //
-// A goroutine that uses Pebble without holding Store.mu must call Store.Enter first, so that Close waits for it.
+// Nobody holds Store.mu while reading from the disk. A goroutine that uses Pebble without that lock must call
+// Store.Enter first, so that Close waits for it.
 //
 // # Files
 //
 //	store.go       Open, Publish and Close
 //	buffer.go      the write buffer protocol and write stalls
 //	reader.go      readers and snapshots; lookup.go implements point lookups
+//	park.go        releasing the read lock during a lookup; disk.go queues and times such lookups
 //	engine.go      Pebble options
 //	compaction.go  compaction pacing, and compacting ranges that slow down scans
 //	budget.go      dividing memory between the caches; warm.go fills them at startup

@@ -54,9 +54,11 @@ func (j *Journal) note(changes *changeset.Set) {
 	if j.written == nil {
 		return
 	}
-	for collection := range changes.DroppedCollections {
-		j.written[collection] = nil
-		j.notes++
+	for _, collection := range changes.Dropped {
+		if collection != 0 {
+			j.written[collection] = nil
+			j.notes++
+		}
 	}
 	for c := range changes.Dirty {
 		if c.Space&layout.PageBit != 0 && j.notes <= journalNotesMax {

@@ -3,8 +3,7 @@ package store
 import (
 	"bytes"
 	"fmt"
-
-	"github.com/cockroachdb/pebble/v2"
+	"io"
 
 	"redoubt/fsm/internal/cache"
 	"redoubt/fsm/internal/layout"
@@ -25,6 +24,9 @@ func (r *Reader) RowAndInfo(space uint32, hash uint64, key []byte, info *layout.
 			return row
 		}
 		return r.snapshotRow(space, hash, key)
+	}
+	if !r.Validate(space, hash, key) {
+		return nil
 	}
 	var row datatype.Row
 	lookup := cache.Lookup{Copies: r.values, NoTouch: r.NoTouch}
@@ -71,13 +73,14 @@ func (r *Reader) ReleaseAll() {
 
 // uncachedRow is RowAndInfo for a row that the cache lacks, and caches it. A missing row has Kind 0.
 func (r *Reader) uncachedRow(space uint32, hash uint64, key []byte, info *layout.RowInfo) (row datatype.Row) {
+	name := cache.Name{Space: space, Hash: hash, Key: key}
 	switch c := r.store.Buffered(space, hash, key); {
 	case c != nil:
 		row = *c.Row
 		if info != nil {
 			*info = c.Info()
 		}
-	case r.infos.Lacks(space, key):
+	case r.infos.Lacks(space, key), r.isAbsent(&name):
 	case r.NonBlocking:
 		r.retry = true
 	default:
@@ -85,17 +88,20 @@ func (r *Reader) uncachedRow(space uint32, hash uint64, key []byte, info *layout
 		if info != nil && !row.IsInParts() {
 			*info = layout.InfoOf(space, hash, len(key), &row)
 		}
+		if row.Kind == 0 && r.err == nil {
+			r.noteAbsent(&name)
+		}
 	}
-	// Do not cache a damaged page, since cached pages are not verified again. Also skip the row if the lock was
-	// released while loading it, since it may be stale.
+	// After an error the row may be stale, or a damaged page, and cached pages are not verified again. It may also be
+	// stale if the Reader has detached while loading it.
 	if row.Kind != 0 && r.err == nil && r.snapshot == nil {
-		r.cache.Offer(&cache.Name{Space: space, Hash: hash, Key: key}, &row, r.NoTouch, r.Prefetching)
+		r.cache.Offer(&name, &row, r.NoTouch, r.Prefetching)
 	}
 	return row
 }
 
 // Info fills in info, which must be zero, for a key's published row. It avoids loading or copying the row, and only
-// returns it if it is already available.
+// returns it if it is already available. It is for the writer and for detached Readers.
 func (r *Reader) Info(space uint32, hash uint64, key []byte, info *layout.RowInfo) *datatype.Row {
 	if r.snapshot != nil {
 		row := r.snapshotRow(space, hash, key)
@@ -196,10 +202,12 @@ func (r *Reader) load(space uint32, hash uint64, key []byte) (row datatype.Row) 
 			return err
 		}
 		row = decoded
-		r.Fail(checkPage(&row))
 		r.Stats.EntryBytes += cache.EntryBytes(key, &row)
-		return nil
+		return checkPage(&row)
 	})
+	if r.err != nil {
+		return datatype.Row{}
+	}
 	return row
 }
 
@@ -221,10 +229,14 @@ func (r *Reader) decode(stored []byte) (row datatype.Row, err error) {
 	}
 	size := layout.WholeSize(stored)
 	long := size >= layout.LongRow
-	if r.NoValue && !r.Prefetching && layout.HasHeader(stored) || r.Lazy && long && !r.cache.Admits(size) {
-		if row, err = layout.LazyString(r.Engine(), r.scratch, stored); row.Kind != 0 || err != nil {
-			return row, err
-		}
+	switch lazy := r.Lazy && long && !r.cache.Admits(size); {
+	case layout.HasHeader(stored) && (r.NoValue || lazy):
+		row, err = layout.LazyString(nil, nil, stored)
+	case lazy:
+		r.access(func() { row, err = layout.LazyString(r.Engine(), r.scratch, stored) })
+	}
+	if row.Kind != 0 || err != nil {
+		return row, err
 	}
 	return r.WholeRow(r.scratch, stored)
 }
@@ -240,13 +252,31 @@ func (r *Reader) WholeRow(key, stored []byte) (row datatype.Row, err error) {
 		r.store.onLongRow(int(size))
 	}
 	if layout.IsInParts(stored) { // passing the engine allocates
-		stored, err = layout.WholeRow(r.Engine(), key, stored)
+		r.access(func() { stored, err = layout.WholeRow(r.Engine(), key, stored) })
 	}
 	if err != nil {
 		return row, err
 	}
 	r.Stats.LoadedBytes += size
 	return layout.DecodeRow(stored)
+}
+
+// ReadPart is layout.ReadPart for a string that a lookup has left on disk. After an error, closer is nil.
+func (r *Reader) ReadPart(space uint32, key []byte, row *datatype.Row, from int64) (part []byte, closer io.Closer) {
+	hash := layout.KeyHash(key)
+	var err error
+	r.access(func() {
+		part, closer, err = layout.ReadPart(r.Engine(), layout.AppendEntryKey(nil, space, hash, key), row, from)
+	})
+	switch valid := r.Validate(space, hash, key); {
+	case err != nil:
+		r.Fail(fmt.Errorf("key %q: %w", layout.Shorten(key), err))
+	case !valid:
+		closer.Close() // can only fail with the error of the search
+		return nil, nil
+	}
+	r.Stats.EntryBytes += int64(len(part))
+	return part, closer
 }
 
 // read calls use with the engine's value of a key, if there is one, and leaves the engine key in scratch.
@@ -257,32 +287,34 @@ func (r *Reader) read(space uint32, hash uint64, key []byte, use func(stored []b
 	if r.err != nil {
 		return
 	}
-	if r.Clock != nil {
-		defer r.measure(r.Clock())
-	}
-	if !r.isWriter && r.snapshot == nil {
+	if r.isAttached() {
 		defer r.closeIterator()
 	}
 	r.scratch = layout.AppendEntryKey(r.scratch[:0], space, hash, key)
 	r.store.noteLookup()
-	err := r.openIterator()
-	if err == nil && r.iter.SeekPrefixGE(r.scratch) {
-		var stored []byte
-		if stored, err = r.iter.ValueAndErr(); err == nil {
-			err = use(stored)
-		}
-	} else if err == nil {
-		err = r.iter.Error()
+	var stored []byte
+	var found bool
+	var err error
+	r.access(func() { stored, found, err = r.seek() })
+	if found && r.Validate(space, hash, key) {
+		err = use(stored)
 	}
-	if err != nil {
+	// A conflict takes precedence: the parts of a row that was replaced meanwhile look like damage.
+	if r.Validate(space, hash, key) && err != nil {
 		r.Fail(fmt.Errorf("read key %q: %w", layout.Shorten(key), engine.Classify(err)))
 	}
 }
 
-func (r *Reader) measure(start int64) {
-	if elapsed := r.Clock() - start; elapsed >= SlowRead {
-		r.Stats.DiskWait += min(elapsed, longRead)
+// seek returns the value of the engine key in scratch. It is valid until iter moves.
+func (r *Reader) seek() (stored []byte, found bool, err error) {
+	if err := r.openIterator(); err != nil {
+		return nil, false, err
 	}
+	if !r.iter.SeekPrefixGE(r.scratch) {
+		return nil, false, r.iter.Error()
+	}
+	stored, err = r.iter.ValueAndErr()
+	return stored, err == nil, err
 }
 
 // openIterator makes sure that iter sees every row that has left the write buffers.
@@ -292,7 +324,7 @@ func (r *Reader) openIterator() error {
 		return nil
 	}
 	r.closeIterator()
-	it, err := r.Engine().NewIter(&pebble.IterOptions{UseL6Filters: r.store.filtersFit()})
+	it, err := r.store.newPointIterator(r.Engine())
 	if err == nil {
 		r.iter = it
 		r.iterWrites = writes

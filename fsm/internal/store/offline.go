@@ -13,6 +13,7 @@ import (
 
 	"redoubt/fsm/internal/keyspace"
 	"redoubt/internal/storage/engine"
+	"redoubt/internal/storage/tablefs"
 )
 
 // Inspect returns the position and Meta of the state in a directory that no store has open.
@@ -41,6 +42,11 @@ func Verify(fs vfs.FS, dir string) error {
 			return err
 		}
 	}
+	return VerifyRows(fs, dir)
+}
+
+// VerifyRows is Verify for a state whose tables have passed VerifyTable.
+func VerifyRows(fs vfs.FS, dir string) error {
 	return withEngine(fs, dir, func(db *pebble.DB) error {
 		ks, err := keyspace.Read(db)
 		if err != nil {
@@ -63,7 +69,7 @@ func VerifyTable(fs vfs.FS, path string) error {
 
 func verifyTable(fs vfs.FS, path string) (err error) {
 	defer engine.Catch(&err)
-	f, err := fs.Open(path)
+	f, err := tablefs.New(fs).Open(path, vfs.SequentialReadsOption)
 	if err != nil {
 		return err
 	}

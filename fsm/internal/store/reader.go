@@ -22,7 +22,7 @@ type Snapshot struct {
 // NewSnapshot returns the published state with the rows that the engine has now. The caller must be the writer or hold
 // the read lock.
 func (s *Store) NewSnapshot() *Snapshot {
-	snap := &Snapshot{Engine: s.db.NewSnapshot(), State: s.state}
+	snap := &Snapshot{Engine: s.db.NewSnapshot(), State: *s.state}
 	snap.refs.Store(1)
 	return snap
 }
@@ -45,14 +45,13 @@ func (s *Snapshot) Release() {
 type ReadOptions struct {
 	NoTouch     bool // a lookup does not count as a use of the key
 	Lazy        bool // a string of layout.LongRow or more that is too large for the cache stays in the engine
-	NoValue     bool // do not load a string whose head includes the row header, except when prefetching
+	NoValue     bool // do not load a string whose head includes the row header
 	NonBlocking bool // ask for a retry instead of waiting for the engine
 	Attached    bool // ask for a retry instead of detaching or iterating
 	LastTry     bool // write the buffers, however large they are, instead of asking for a retry
 	Prefetching bool // keep loaded rows in the cache until they are used
 	Document    bool // a search index has the key, so it has not come from another shard
-	// Clock, if not nil, measures ReadStats.DiskWait. It returns nanoseconds.
-	Clock func() int64
+	Urgent      bool // the writer needs the rows, so they do not queue behind those of clients
 }
 
 // MayDetach reports whether a Reader may detach or iterate instead of asking for a retry.
@@ -64,19 +63,13 @@ type ReadStats struct {
 	EntryBytes  int64 // of these in memory: see cache.EntryBytes
 	Steps       int64 // rows that iterations have passed, including deleted ones
 	DiskWait    int64 // nanoseconds spent in reads that were slow enough to have used the disk
+	Blocked     int64 // nanoseconds for which the disk has held up the Reader, including queueing and prefetching
 }
-
-// A read that takes less than SlowRead nanoseconds was served by the kernel's page cache. A read that takes more than
-// longRead has mostly waited for a CPU.
-const (
-	SlowRead = 50_000
-	longRead = 1_000_000
-)
 
 // A Reader is one goroutine's view of a store. It is one of three kinds:
 //
 //   - The writer's Reader sees the latest published state.
-//   - An attached Reader holds the read lock from Begin to End.
+//   - An attached Reader holds the read lock from Begin to End, except while it waits for the engine: see parking.
 //   - A detached Reader sees a snapshot. It does not take the read lock.
 //
 // Lookups return no errors. The Reader records the first error, and reads nothing from the engine afterwards.
@@ -86,13 +79,21 @@ type Reader struct {
 	// BeforeLongRow, if not nil, is called with a long row's size before the row is loaded. It may detach the Reader or
 	// panic.
 	BeforeLongRow func(bytes int64)
+	// AfterDiskRead, if not nil, is called without the read lock when a lookup has had to wait for the disk.
+	AfterDiskRead func()
 
 	store    *Store
 	cache    *cache.Cache
 	infos    *cache.Infos
+	disk     *diskQueue
 	isWriter bool
 	err      error
 	retry    bool
+
+	state      *State // of an attached Reader
+	registered bool   // see parking
+	absent     map[absentRow]uint64
+	foundCold  bool
 
 	scan *changeset.Iterator // see KeepIterator
 
@@ -113,6 +114,7 @@ func (s *Store) NewReader() Reader {
 		store:  s,
 		cache:  s.cache,
 		infos:  s.infos,
+		disk:   s.disk,
 		values: new(cache.Arena),
 	}
 }
@@ -132,7 +134,8 @@ func (s *Store) NewSnapshotReader(snap *Snapshot) Reader {
 	return r
 }
 
-// Fork returns a detached Reader that sees what r sees now. EnsureWritten must have succeeded before.
+// Fork returns a detached Reader that sees what r sees now. EnsureWritten must have succeeded before, or else the fork
+// may only read the parts of a row that Validate has accepted.
 func (r *Reader) Fork() Reader {
 	if r.snapshot == nil {
 		return r.store.NewSnapshotReader(r.store.NewSnapshot())
@@ -148,21 +151,34 @@ func (r *Reader) SetPending(p changeset.Pending) { r.pending = p }
 
 // Begin takes the read lock and returns the published state. End must follow, even after an error.
 func (r *Reader) Begin() (*State, error) {
-	state := r.store.RLock()
+	r.state = r.store.RLock()
 	if r.store.closed {
-		return state, ErrClosed
+		return r.state, ErrClosed
 	}
-	return state, nil
+	return r.state, nil
+}
+
+// BeginDetached is Begin for a Reader that is detached from the start. End must only follow if it succeeds.
+func (r *Reader) BeginDetached() (_ *State, err error) {
+	if err := r.store.Enter(); err != nil {
+		return nil, err
+	}
+	if r.snapshot, err = r.store.Freeze(); err != nil {
+		r.store.Leave()
+		return nil, err
+	}
+	return &r.snapshot.State, nil
 }
 
 // Detach releases the read lock in the middle of a read, which continues on a snapshot of the same state. It returns
 // that state, or nil if the Reader is not attached, has failed, or asks for a retry.
 func (r *Reader) Detach() *State {
-	if r.isWriter || r.snapshot != nil || !r.EnsureWritten() {
+	if !r.isAttached() || !r.EnsureWritten() {
 		return nil
 	}
 	r.snapshot = r.store.NewSnapshot()
 	r.store.entered.Add(1)
+	r.unregister()
 	r.store.RUnlock()
 	return &r.snapshot.State
 }
@@ -172,10 +188,13 @@ func (r *Reader) Detached() bool { return r.snapshot != nil }
 
 // State returns the state that the Reader sees.
 func (r *Reader) State() *State {
-	if r.snapshot != nil {
+	switch {
+	case r.snapshot != nil:
 		return &r.snapshot.State
+	case r.isWriter:
+		return r.store.state
 	}
-	return r.store.State()
+	return r.state
 }
 
 // scratchKeepMax is the largest key buffer that is kept for the next read.
@@ -184,16 +203,25 @@ const scratchKeepMax = 64 << 10
 // End ends a read and prepares the Reader for the next Begin.
 func (r *Reader) End() {
 	if r.snapshot == nil {
+		r.unregister()
 		r.store.RUnlock()
 	} else {
 		r.Close()
 		r.snapshot = nil
 		r.store.Leave()
 	}
+	r.state = nil
+	r.Stats = ReadStats{}
+	r.reset()
+}
+
+// reset forgets the rows, the options and the outcome of a read.
+func (r *Reader) reset() {
 	r.ReleaseAll()
 	r.ReadOptions = ReadOptions{}
 	r.err = nil
 	r.retry = false
+	r.foundCold = false
 	if cap(r.scratch) > scratchKeepMax {
 		r.scratch = nil
 	}
@@ -263,6 +291,9 @@ func (r *Reader) EnsureWritten() bool {
 		return false
 	case r.snapshot != nil:
 		return true
+	case r.isOvertaken():
+		r.Fail(ErrConflict)
+		return false
 	case r.isWriter:
 		s.mu.RLock()
 		defer s.mu.RUnlock()
@@ -274,7 +305,8 @@ func (r *Reader) EnsureWritten() bool {
 	return r.err == nil
 }
 
-// Engine returns the engine or its snapshot. Commands never read Pebble directly: see engine.Reader.
+// Engine returns the engine or its snapshot. Commands never read Pebble directly: see engine.Reader. An attached Reader
+// must not use the result while it holds the read lock.
 func (r *Reader) Engine() engine.Reader {
 	if r.snapshot != nil {
 		return engine.NewReader(r.snapshot.Engine)

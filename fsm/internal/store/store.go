@@ -38,6 +38,7 @@ type Options struct {
 	Version, UnitMB uint32
 	CheckMeta       func(meta []byte) error
 	LongRow         func(bytes int)
+	Clock           func() int64
 	Failed          func(error)
 	Events          *pebble.EventListener
 	Logger          pebble.Logger
@@ -70,6 +71,8 @@ type Store struct {
 	infos      *cache.Infos
 	writer     engineWriter
 	garbage    garbageCollector
+	disk       *diskQueue
+	parking    parking
 	failure    *failure
 	closing    context.Context // ends when Close is called
 	beginClose context.CancelFunc
@@ -84,7 +87,7 @@ type Store struct {
 	// mu lets a reader see state, the caches, the buffers and the engine as of one position of the log.
 	mu           sync.RWMutex
 	closed       bool
-	state        State
+	state        *State // see parking
 	journals     []*Journal
 	active, full atomic.Pointer[buffer] // full is nil unless a buffer is being written
 
@@ -100,6 +103,8 @@ func Open(o Options) (_ *Store, err error) {
 		infos:     cache.NewInfos(o.RowInfoBytes),
 		failure:   newFailure(o.Failed),
 		pacer:     newCompactionPacer(),
+		disk:      newDiskQueue(o.Clock),
+		state:     new(State),
 		onLongRow: o.LongRow,
 		sizes:     o.Sizes,
 	}
@@ -193,19 +198,16 @@ func (s *Store) Cache() *cache.Cache { return s.cache }
 func (s *Store) Infos() *cache.Infos { return s.infos }
 
 // State returns the published state. The caller must be the writer or hold the read lock.
-func (s *Store) State() *State { return &s.state }
+func (s *Store) State() *State { return s.state }
 
 // RLock keeps the writer from publishing until RUnlock is called, and returns the published state.
 func (s *Store) RLock() *State {
 	s.mu.RLock()
-	return &s.state
+	return s.state
 }
 
 // RUnlock undoes RLock.
 func (s *Store) RUnlock() { s.mu.RUnlock() }
-
-// Closed reports whether Close was called. The caller must hold the read lock.
-func (s *Store) Closed() bool { return s.closed }
 
 // LockWriter makes the caller the writer until it calls UnlockWriter.
 func (s *Store) LockWriter() { s.writerMu.Lock() }
@@ -294,6 +296,10 @@ func (s *Store) publish(changes *changeset.Set, next *State, locked func()) {
 	active := s.active.Load()
 	for _, j := range s.journals {
 		j.note(changes)
+	}
+	if s.parking.readers.Load() > 0 {
+		s.parking.stamp(changes, next.Applied.Index)
+		s.state = new(*s.state)
 	}
 	before := active.DiskBytes()
 	cached := s.cache.Batch()

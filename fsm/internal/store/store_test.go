@@ -155,7 +155,7 @@ func (f *fixture) readInfos() *infoScan {
 	scan := f.s.beginInfoScan()
 	if scan != nil {
 		scan.writes = f.s.Writes()
-		if !scan.read(f.s.db, f.s.infos) {
+		if !scan.read(f.s.db, f.s.infos, func(int64) {}) {
 			f.t.Fatalf("the scan has found damage")
 		}
 	}
@@ -168,7 +168,7 @@ func TestRowsChangeDuringScan(t *testing.T) {
 		f := newFixture(t, Options{RowInfoBytes: 1 << 20})
 		f.write("a", "1", "b", "2", "c", "3")
 		f.reopen()
-		f.s.WarmCache()
+		f.s.WarmCache(func(int64) {})
 		scan := f.readInfos()
 		f.write("a", "", "b", "longer than before")
 		if written {

@@ -17,7 +17,7 @@ import (
 // are therefore warmed by a sequential scan, which runs concurrently with the writer and the readers.
 
 const (
-	// warmBytes is roughly how much is read under the read lock at a time.
+	// warmBytes is roughly how much is added to the cache at a time.
 	warmBytes = 256 << 10
 	// warmInfos is how many infos are added at a time, which takes about a millisecond.
 	warmInfos = 8192
@@ -26,83 +26,103 @@ const (
 )
 
 // WarmCache fills the cache of a store that was just opened. It returns when the cache has all rows or is full, or when
-// the store is closed. It also stops at an unreadable row, and leaves that error to the commands that need the row.
-func (s *Store) WarmCache() {
+// the store is closed. Errors are left to the commands that need the row. pace is told the bytes of each step.
+func (s *Store) WarmCache(pace func(bytes int64)) {
 	if s.Enter() != nil {
 		return
 	}
 	defer s.Leave()
 	// Pages come before rows, because one element of a collection needs several of them.
+	step := cmp.Or(s.sizes.WarmStep, warmBytes)
 	for next := []byte{layout.TablePage}; next != nil; scheduling.Yield() {
-		next = s.warm(next, cmp.Or(s.sizes.WarmStep, warmBytes))
+		next = s.warm(next, step)
+		pace(step)
 	}
 }
 
 // warm caches about limit bytes of rows from an engine key on. It returns the key to continue from, or nil.
 func (s *Store) warm(from []byte, limit int64) (next []byte) {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	// FLUSHALL makes the cache complete while the engine still has the old rows. Adding those would race with
-	// cache.Cache.Preload.
-	if s.closed || s.cache.Complete() {
+	r := s.NewReader()
+	_, err := r.Begin()
+	defer r.End()
+	if err != nil || s.cache.Complete() {
 		return nil
 	}
 	buffers := slices.Collect(s.Buffers)
-	it, err := s.db.NewIter(&pebble.IterOptions{LowerBound: from, UpperBound: []byte{layout.TableRow + 1}})
-	if err != nil {
+	var rows []namedRow
+	r.Park(func() { rows, next, err = s.readRows(from, limit) })
+	// FLUSHALL makes the cache complete while the engine still has the old rows. Adding those would race with
+	// cache.Cache.Preload.
+	if err != nil || r.Err() != nil || s.cache.Complete() {
 		return nil
 	}
+	for i := range rows {
+		n, row := &rows[i].Name, rows[i].row
+		switch {
+		case slices.ContainsFunc(buffers, func(b *changeset.Set) bool { return b.Find(n.Space, n.Hash, n.Key) != nil }):
+			// The row was cached when it was published.
+		case r.hasChanged(n): // not for certain, so the row must not be skipped
+			return layout.AppendEntryKey(nil, n.Space, n.Hash, n.Key)
+		case row.Kind == 0:
+			s.cache.MarkIncomplete()
+		case !s.cache.InsertWithoutEviction(n, row):
+			s.cache.MarkIncomplete()
+			return nil
+		}
+	}
+	if next == nil {
+		s.cache.MarkFilled()
+	}
+	return next
+}
+
+// readRows returns about limit bytes of rows from an engine key on, and the key to continue from, or nil. A row has
+// Kind 0 if it is too large for the cache, if it is damaged, or if its parts are being replaced or dropped.
+func (s *Store) readRows(from []byte, limit int64) (rows []namedRow, next []byte, _ error) {
+	it, err := s.db.NewIter(&pebble.IterOptions{LowerBound: from, UpperBound: []byte{layout.TableRow + 1}})
+	if err != nil {
+		return nil, nil, err
+	}
 	defer it.Close() // can only fail with the error that Error returns
+	var copies cache.Arena
 	for ok := it.First(); ok; ok = it.Next() {
 		if limit <= 0 {
-			return bytes.Clone(it.Key())
+			return rows, bytes.Clone(it.Key()), nil
 		}
 		value, err := it.ValueAndErr()
 		if err != nil {
-			return nil
+			return nil, nil, err
 		}
 		space, hash, key, err := layout.SplitEntryKey(it.Key())
 		if err != nil {
-			return nil
+			return nil, nil, err
 		}
 		limit -= cache.EntryOverhead + int64(len(key)) + layout.WholeSize(value)
-		// A row that has changed since was cached when it was published. Its parts may be replaced at any moment.
-		if slices.ContainsFunc(buffers, func(b *changeset.Set) bool { return b.Find(space, hash, key) != nil }) {
+		rows = append(rows, namedRow{Name: cache.Name{Space: space, Hash: hash, Key: copies.Clone(key)}})
+		if !layout.IsInParts(value) {
+			value = copies.Clone(value)
+		} else if !s.cache.Admits(layout.WholeSize(value)) {
+			continue
+		} else if value, err = layout.WholeRow(s.db, it.Key(), value); err != nil {
 			continue
 		}
-		tooLarge := layout.IsInParts(value) && !s.cache.Admits(layout.WholeSize(value))
-		if !tooLarge {
-			value, err = layout.WholeRow(s.db, it.Key(), value)
-		}
-		if tooLarge || err != nil { // parts are missing while their space or collection is being dropped
-			s.cache.MarkIncomplete()
-			continue
-		}
-		row, err := layout.DecodeRow(value)
-		if err != nil || checkPage(&row) != nil {
-			return nil
-		}
-		if !s.cache.InsertWithoutEviction(&cache.Name{Space: space, Hash: hash, Key: key}, row) {
-			s.cache.MarkIncomplete()
-			return nil
+		if row, err := layout.DecodeRow(value); err == nil && checkPage(&row) == nil {
+			rows[len(rows)-1].row = row
 		}
 	}
-	if it.Error() == nil {
-		s.cache.MarkFilled()
-	}
-	return nil
+	return rows, nil, it.Error()
 }
 
 // WarmInfos loads the infos of all rows if the rows themselves do not fit into the cache. It returns immediately if
 // there is nothing to do, so it can be called periodically. Only one goroutine may call it.
-func (s *Store) WarmInfos() {
+func (s *Store) WarmInfos(pace func(bytes int64)) {
 	if s.infosDamaged.Load() || s.Enter() != nil {
 		return
 	}
 	defer s.Leave()
 	for scan := s.beginInfoScan(); scan != nil; scheduling.Yield() {
 		scan.writes = s.Writes()
-		if !scan.read(s.db, s.infos) {
+		if !scan.read(s.db, s.infos, pace) {
 			s.infosDamaged.Store(true)
 			return
 		}
@@ -143,13 +163,14 @@ func (s *Store) beginInfoScan() *infoScan {
 }
 
 // read reads the next batch. It returns false at a damaged row.
-func (sc *infoScan) read(db *pebble.DB, infos *cache.Infos) bool {
+func (sc *infoScan) read(db *pebble.DB, infos *cache.Infos, pace func(bytes int64)) bool {
 	sc.rows, sc.keys = sc.rows[:0], sc.keys[:0]
 	it, err := db.NewIter(&pebble.IterOptions{LowerBound: sc.next, UpperBound: []byte{layout.TableRow + 1}})
 	if err != nil {
 		return false
 	}
 	defer it.Close() // can only fail with the error that Error returns
+	read := int64(0) // since the last call of pace
 	for ok := it.First(); ok; ok = it.Next() {
 		if len(sc.rows) == warmInfos || len(sc.keys) > warmBytes {
 			sc.next = bytes.Clone(it.Key())
@@ -170,6 +191,11 @@ func (sc *infoScan) read(db *pebble.DB, infos *cache.Infos) bool {
 			r.info = cache.Pack(layout.InfoOf(space, hash, len(key), &row))
 		}
 		sc.rows = append(sc.rows, r)
+		read += int64(len(it.Key()) + len(it.Value()))
+		if read >= warmBytes {
+			pace(read)
+			read = 0
+		}
 	}
 	sc.next = nil
 	return it.Error() == nil

@@ -78,7 +78,7 @@ var Catalog = map[Name]Kind{
 	Name(health.ApplierStalled): warning("The node is stuck on an entry that its peers have applied.",
 		"Check its disk and its memory. Then restart the node."),
 	Name(health.ApplierSlow): warning("The node applies entries much more slowly than its peers.",
-		"Give it the same CPU and memory as its peers. Check the read latency of its disk."),
+		"Give it the same CPU and memory as its peers."),
 	Name(health.CPUStarved): warning("The node is waiting for a CPU despite using little CPU time.",
 		"Raise its CPU limit or move other work off its machine."),
 	Name(health.Snapshot): warning("The node is catching up from a snapshot.",

@@ -77,4 +77,10 @@ var (
 		func(s *nodeinfo.Status) uint64 { return s.FSM.CacheHits })
 	CacheMisses = fromStatus("Stats", "cache_misses", "redoubt_cache_misses_total",
 		"Cache misses.", func(s *nodeinfo.Status) uint64 { return s.FSM.CacheMisses })
+	StateLookups = fromStatus("Stats", "state_lookups", "redoubt_state_lookups_total",
+		"Lookups in the on-disk state, including those that the block cache or the page cache served.",
+		func(s *nodeinfo.Status) uint64 { return s.FSM.Internal.Reads.Lookups })
+	StateDiskReads = fromStatus("Stats", "state_disk_reads", "redoubt_state_disk_reads_total",
+		"Lookups that took 50 µs or more, and so probably read from the disk.",
+		func(s *nodeinfo.Status) uint64 { return s.FSM.Internal.Reads.Slow })
 )

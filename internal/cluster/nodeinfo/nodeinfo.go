@@ -72,6 +72,7 @@ const (
 	EventSnapshot   Event = "snapshot"       // taking a snapshot, in the background
 	EventEvict      Event = "eviction-cycle" // evicting keys, by the leader
 	EventExpire     Event = "expire-cycle"   // deleting expired keys, by the leader
+	EventDiskRead   Event = "disk-read"      // a request or the applier waited for rows that were not in memory
 	EventElection   Event = "election"       // time without a known leader
 
 	// Events that the server reports.

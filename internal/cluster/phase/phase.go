@@ -25,10 +25,12 @@ const (
 	Shard
 	Delivery
 	Reply
+	DiskRead
 )
 
 var names = [...]string{
 	"disk", "applier", "leader", "commit", "locked-key", "migration", "memory", "shard", "delivery", "reply",
+	"disk-read",
 }
 
 func (p Phase) String() string { return names[p] }
@@ -40,6 +42,13 @@ type Times [len(names)]time.Duration
 func (t *Times) AddSince(p Phase, begun time.Time) {
 	if t != nil {
 		t[p] += time.Since(begun)
+	}
+}
+
+// AddNanos adds a wait that was measured in nanoseconds. t may be nil.
+func (t *Times) AddNanos(p Phase, nanos int64) {
+	if t != nil {
+		t[p] += time.Duration(nanos)
 	}
 }
 

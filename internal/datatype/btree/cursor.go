@@ -80,6 +80,28 @@ func (c *Cursor) descendFrom(d int, pick func(n Node) int) {
 	}
 }
 
+// enterNeighbour is descendFrom for a step to the first entry of the next leaf, or back to the last entry of the
+// previous one.
+func (c *Cursor) enterNeighbour(d int, back bool) {
+	passed := uint64(c.leaf().n.len())
+	for ; d < c.depth-1; d++ {
+		parent := &c.steps[d]
+		if d == c.depth-2 {
+			c.t.ReadAhead(Walk{passed: passed, branch: parent.n, next: parent.i, back: back})
+		}
+		page := parent.n.childPage(parent.i)
+		n := c.t.Page(page)
+		if n == nil {
+			c.depth = 0
+			return
+		}
+		c.steps[d+1] = step{page: page, n: n}
+		if back {
+			c.steps[d+1].i = n.len() - 1
+		}
+	}
+}
+
 // skipLeafEnd moves from the end of a leaf to the beginning of the next leaf, if there is one.
 func (c *Cursor) skipLeafEnd() {
 	if l := c.leaf(); l.i < l.n.len() {
@@ -93,7 +115,7 @@ func (c *Cursor) skipLeafEnd() {
 		return
 	}
 	c.steps[d].i++
-	c.descendFrom(d, func(Node) int { return 0 })
+	c.enterNeighbour(d, false)
 }
 
 // Valid reports whether the cursor is at an entry.
@@ -206,7 +228,7 @@ func (c *Cursor) Back() bool {
 		return false
 	}
 	c.steps[d].i--
-	c.descendFrom(d, func(n Node) int { return n.len() - 1 })
+	c.enterNeighbour(d, true)
 	return c.depth > 0
 }
 

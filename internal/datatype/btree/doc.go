@@ -13,6 +13,7 @@
 //
 //	node.go                         page layout
 //	descent.go, tree.go, cursor.go  lookup and iteration
+//	walk.go                         predicting the pages of an iteration
 //	search.go                       search by value
 //	change.go                       insertion and deletion
 //	trim.go                         range removal
@@ -49,6 +50,8 @@ type Pages interface {
 	// Recycle announces that a leaf is replaced next, and that nothing refers to what the last call of Page has
 	// returned for it. It returns a buffer of PageBytes for the new leaf, or nil.
 	Recycle(number uint64) []byte
+	// ReadAhead is called before a cursor moves from one leaf to the next.
+	ReadAhead(w Walk)
 	// Step is called whenever a cursor moves from one entry to the next.
 	Step()
 	// Fail reports an error that the tree has found.

@@ -69,6 +69,8 @@ func (m *memory) AddCount(number uint64, n Node, i int, more uint64) {
 }
 
 // Recycle returns a buffer that is not cleared.
+func (m *memory) ReadAhead(Walk) {}
+
 func (m *memory) Recycle(uint64) []byte { return []byte(strings.Repeat("?", PageBytes)) }
 
 func (m *memory) KeepsNeighbours() bool { return m.keeps && m.short }

@@ -20,6 +20,7 @@ import (
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/node/datadir"
 	"redoubt/internal/node/lineage"
+	"redoubt/internal/storage/bulk"
 	"redoubt/internal/system/await"
 	"redoubt/raftnode"
 )
@@ -73,6 +74,8 @@ type Config struct {
 	State State
 	// Verify checks one sstable of a checkpoint.
 	Verify func(fs vfs.FS, path string) error
+	// Bulk paces the reads of base snapshots. It may be nil.
+	Bulk   *bulk.Budget
 	Clock  func() time.Duration // monotonic
 	Rand   func() uint64
 	Logger *zap.Logger

@@ -154,7 +154,7 @@ func (b *baseMaker) checkpoint(ctx context.Context) error {
 		now = time.UnixMilli(last.Time + 1) // snapshots at the same index are ordered by time
 	}
 	b.pending = &archive.Checkpoint{
-		FS:     fs,
+		FS:     b.cfg.Bulk.FS(fs),
 		Dir:    b.dir(),
 		Index:  at.Index,
 		Term:   at.Term,

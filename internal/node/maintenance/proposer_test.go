@@ -86,7 +86,7 @@ func TestSweeperAsksForLess(t *testing.T) {
 	s := Sweeper{Proposer: c, Allowance: unlimited, MayBuild: always}
 	for range 50 {
 		now += tick
-		_, _ = s.sweep(1)
+		_, _ = s.sweep(1, s.limit())
 	}
 	if swept := m.Stats().ExpiredKeys; swept != keys || warnings.Len() == 0 || last != strconv.Itoa(SweepMax) {
 		t.Errorf("%d keys were swept with %d warnings, and the last sweep has asked for %s",

@@ -16,6 +16,10 @@ const (
 	SweepMax = 512
 	// sweepsMax limits the sweeps per proposal. That many sweeps delete more keys than one log entry can create.
 	sweepsMax = 512
+	// A sweep of cold keys is limited to those whose rows can be loaded in a time between these bounds.
+	loadTimeMin, loadTimeMax = 2 * time.Millisecond, 256 * time.Millisecond
+	// coldPatience is how long cold keys may expire faster than they are swept before their writers are slowed down.
+	coldPatience = time.Minute
 )
 
 // SweepCall returns the call that deletes up to limit expired keys.
@@ -34,6 +38,9 @@ type Sweeper struct {
 	Allowance func() (bytes int64, ok bool) // see disk.Monitor.DeletionAllowance
 	AwaitDisk func() bool                   // see disk.Monitor.AwaitAllowance
 	MayBuild  func() bool                   // whether search indexes may grow
+	// Load loads the rows of the next expired keys: see fsm.Machine.Internal.
+	Load  func(limit int, waitMax time.Duration) (ready int, waited time.Duration)
+	Sleep func(time.Duration)
 
 	reduction atomic.Int64 // how far the limit of the next sweep is below SweepMax
 	inFlight  atomic.Int64 // calls of Delete
@@ -44,10 +51,25 @@ type Sweeper struct {
 // Sweeps delay clients, so it proposes one per commit round as long as the data set is shrinking. Pipelined writers can
 // add far more keys per round than that. The number of sweeps then doubles until it keeps up, and falls again when
 // sweeps come back empty.
+//
+// Deleting a cold key takes a disk read on every node. The leader makes those reads before it proposes the sweep, but
+// the followers make them in their appliers. Sweeps of cold keys are therefore short, and followed by a pause. They
+// grow while writers add expiring keys faster than that. If the disk still cannot keep up after coldPatience, the rows
+// are no longer loaded ahead: the sweeps then hold up the writers, which bounds the backlog.
 func (s *Sweeper) CatchUp(leading func() bool) {
 	sweeps, before := int64(1), s.Memory()
+	start, loadTime := s.Proposer.clock(), loadTimeMin
+	expiring := before.Internal.Expiring // cold sweeps are long enough if they keep the count below this
 	for leading() && s.Due() {
-		last, err := s.sweep(int(sweeps))
+		count, limit := int(sweeps), s.limit()
+		var waited time.Duration
+		if loadTime < loadTimeMax || s.Proposer.clock() < start+coldPatience {
+			limit, waited = s.Load(limit, loadTime)
+		}
+		if waited >= loadTimeMin {
+			count = 1
+		}
+		last, err := s.sweep(count, limit)
 		after := s.Memory()
 		swept := after.Swept - before.Swept
 		if err != nil || last == 0 && swept == 0 {
@@ -57,6 +79,14 @@ func (s *Sweeper) CatchUp(leading func() bool) {
 			sweeps *= 2
 		}
 		sweeps = max(min(sweeps, 2*swept/SweepMax, sweepsMax), 1)
+		if after.Internal.Expiring >= expiring {
+			loadTime = min(2*loadTime, loadTimeMax)
+		} else {
+			loadTime = max(loadTime/2, loadTimeMin)
+		}
+		if waited >= loadTimeMin && loadTime == loadTimeMin {
+			s.Sleep(waited / 2)
+		}
 		before = after
 	}
 }
@@ -66,7 +96,7 @@ func (s *Sweeper) CatchUp(leading func() bool) {
 func (s *Sweeper) Reclaim(needed func() bool, timeout time.Duration) {
 	deadline := s.Proposer.clock() + timeout
 	for needed() && s.Due() && s.Proposer.clock() < deadline {
-		found, err := s.sweep(1)
+		found, err := s.sweepOnce()
 		if errors.Is(err, errNoRoom) && s.AwaitDisk() {
 			continue
 		}
@@ -77,16 +107,25 @@ func (s *Sweeper) Reclaim(needed func() bool, timeout time.Duration) {
 	}
 }
 
+// limit returns the most keys that the next sweep may ask for.
+func (s *Sweeper) limit() int { return SweepMax - int(s.reduction.Load()) }
+
+// sweepOnce logs one sweep, for which a client waits.
+func (s *Sweeper) sweepOnce() (deleted int64, err error) {
+	limit, _ := s.Load(s.limit(), loadTimeMin)
+	return s.sweep(1, limit)
+}
+
 // sweep logs a number of sweeps, and returns how much the last one has deleted.
-func (s *Sweeper) sweep(count int) (last int64, err error) {
-	limit := SweepMax - s.reduction.Load()
-	call := SweepCall(limit)
+func (s *Sweeper) sweep(count, limit int) (last int64, err error) {
+	allowed := int64(s.limit())
+	call := SweepCall(int64(limit))
 	if !s.MayBuild() {
 		call.Args = append(call.Args, []byte("NOBUILD"))
 	}
 	reply, err := s.Delete(slices.Repeat([]fsm.Call{call}, count)...)
 	if err == nil {
-		s.reduction.Store(max(SweepMax-2*limit, 0))
+		s.reduction.Store(max(SweepMax-2*allowed, 0))
 	} else if errors.Is(err, errRefused) {
 		s.reduction.Store(SweepMax - 1)
 	}
@@ -108,7 +147,7 @@ func (s *Sweeper) Delete(calls ...fsm.Call) (resp.Reply, error) {
 // AdvanceTime proposes an entry in order to bring log time up to date. The entry is a sweep, with a limit of zero while
 // sweeps are backing off or lack disk space.
 func (s *Sweeper) AdvanceTime() error {
-	_, err := s.sweep(1)
+	_, err := s.sweepOnce()
 	switch {
 	case errors.Is(err, errRefused):
 		return nil

@@ -25,7 +25,7 @@ func (r *Replica) Apply(entries []raftnode.Entry) error {
 	if len(entries) > 0 {
 		r.applying.Store(entries[0].Index)
 	}
-	m := r.machine.Load() // without mu: only Restore replaces the machine, and it runs on this goroutine
+	m := r.machine.Load() // only Restore replaces the machine, and it runs on this goroutine
 	err := m.Apply(converted)
 	r.NoteRows(m.Internal().TakeGrowth())
 	r.applying.Store(0)
@@ -34,7 +34,11 @@ func (r *Replica) Apply(entries []raftnode.Entry) error {
 	}
 	took := time.Since(start)
 	r.timeApply(took)
-	r.unflushed.Add(int64(took))
+	waited := r.LastDiskWait()
+	if waited > 0 {
+		r.NoteDiskWait(waited)
+	}
+	r.unflushed.Add(int64(took-waited) + m.Internal().TakeWriteWaits()/replayOverlap)
 	r.buffer.clear()
 	if err == nil {
 		err = r.followFsync()
@@ -43,6 +47,11 @@ func (r *Replica) Apply(entries []raftnode.Entry) error {
 		await.Notify(r.overLimit)
 	}
 	return err
+}
+
+// LastDiskWait returns how much of the last Apply was spent waiting for cold rows.
+func (r *Replica) LastDiskWait() time.Duration {
+	return time.Duration(r.machine.Load().Internal().LastDiskWait())
 }
 
 // Convert converts Raft entries to state machine entries, for replay.

@@ -16,6 +16,7 @@ import (
 	"redoubt/fsm"
 	"redoubt/internal/command"
 	"redoubt/internal/node/datadir"
+	"redoubt/internal/storage/bulk"
 	"redoubt/internal/storage/damage"
 	"redoubt/internal/storage/engine"
 	"redoubt/internal/system/await"
@@ -28,9 +29,12 @@ import (
 // Restore must be called by one goroutine.
 type Replica struct {
 	// CheckFlush may refuse a Flush or Checkpoint that has to write so many bytes. NoteRows is told how much each
-	// Apply has added to them. Both must be set before Load.
-	CheckFlush func(bytes int64) error
-	NoteRows   func(bytes int64)
+	// Apply has added to them, and NoteDiskWait how long disk reads have held up a request or Apply. Bulk paces
+	// snapshots and cache warming, and may be nil. All must be set before Load.
+	CheckFlush   func(bytes int64) error
+	NoteRows     func(bytes int64)
+	NoteDiskWait func(time.Duration)
+	Bulk         *bulk.Budget
 
 	dir            *datadir.Dir
 	opts           fsm.Options // for every machine, except for its directory
@@ -39,20 +43,22 @@ type Replica struct {
 	timeApply      func(took time.Duration)
 	log            Log // nil until SetLog
 
-	// Restore takes swap, mu and statsMu in this order. swap excludes flushes and checkpoints. Readers of
-	// data hold mu, so they wait while the machine is replaced, which can take seconds. Reports must not wait that
-	// long: they load machine without a lock, and may get their answer from a closed machine.
-	swap    await.Mutex
-	mu      sync.RWMutex
-	machine atomic.Pointer[fsm.Machine]
-	name    string // of the machine's directory
+	// Restore takes swap and statsMu in this order. swap excludes flushes and checkpoints. Readers of data hold no
+	// lock, since they may wait for the disk. They wait for switched while the machine is replaced, which can take
+	// seconds, and run again if theirs was closed. Reports must not wait that long, and may get their answer from a
+	// closed machine.
+	swap     await.Mutex
+	switched atomic.Pointer[chan struct{}] // nil unless the machine is being replaced
+	restored atomic.Bool                   // see Restored
+	machine  atomic.Pointer[fsm.Machine]
+	name     string // of the machine's directory
 
 	statsMu   sync.RWMutex
 	replacing bool         // the machine is closed, and its final statistics are in r.before
 	before    machineStats // of the machines that were replaced
 
 	buffer      entryBuffer
-	unflushed   atomic.Int64  // nanoseconds spent in Apply since the last Flush
+	unflushed   atomic.Int64  // nanoseconds that it would take to replay the entries since the last Flush
 	applying    atomic.Uint64 // the index of the first entry of the running Apply, or 0
 	markedStuck atomic.Bool   // see MarkStuck
 
@@ -82,6 +88,7 @@ func New(dir *datadir.Dir, opts fsm.Options, newestCommands uint32, timeApply fu
 	return &Replica{
 		CheckFlush:     func(int64) error { return nil },
 		NoteRows:       func(int64) {},
+		NoteDiskWait:   func(time.Duration) {},
 		dir:            dir,
 		opts:           opts,
 		newestCommands: newestCommands,
@@ -151,6 +158,7 @@ func (r *Replica) open(name string, expect bool) (*fsm.Machine, error) {
 	if used := m.Settings().Commands; used > int64(r.newestCommands) {
 		return nil, errors.Join(command.CommandsTooNew(used, r.newestCommands), m.Close())
 	}
+	m.Internal().OnDiskWait(func(nanos int64) { r.NoteDiskWait(time.Duration(nanos)) })
 	await.Notify(r.cold)
 	return m, nil
 }
@@ -240,10 +248,30 @@ func (r *Replica) Users() *fsm.Users {
 // Machine returns the current machine, for long operations that must not delay a Restore. It waits while the machine is
 // being replaced. A later Restore interrupts the operation, which then returns fsm.ErrClosed.
 func (r *Replica) Machine() *fsm.Machine {
-	r.mu.RLock()
-	defer r.mu.RUnlock()
+	if switched := r.switched.Load(); switched != nil {
+		<-*switched
+	}
 	return r.machine.Load()
 }
+
+// isCurrent reports whether m has not been replaced, and is not about to be. It does not block.
+func (r *Replica) isCurrent(m *fsm.Machine) bool {
+	return r.switched.Load() == nil && r.machine.Load() == m
+}
+
+// onCurrent calls read with the current machine, and again whenever that was replaced meanwhile.
+func (r *Replica) onCurrent(read func(m *fsm.Machine)) {
+	for {
+		m := r.Machine()
+		read(m)
+		if r.isCurrent(m) {
+			return
+		}
+	}
+}
+
+// Restored reports whether the state comes from a snapshot that this process has received and verified.
+func (r *Replica) Restored() bool { return r.restored.Load() }
 
 // EvictionCandidates is fsm.Machine.EvictionCandidates.
 func (r *Replica) EvictionCandidates(
@@ -282,50 +310,59 @@ func (r *Replica) Released() <-chan struct{} { return r.Machine().Released() }
 
 // Read executes reads on the applied state: see fsm.Machine.Read.
 func (r *Replica) Read(req *fsm.Request, now int64) (agree bool, err error) {
-	r.mu.RLock()
-	defer r.mu.RUnlock()
-	return r.machine.Load().Read(req, now)
+	r.onCurrent(func(m *fsm.Machine) { agree, err = m.Read(req, now) })
+	return agree, err
 }
 
 // TryRead is a non-blocking Read: see fsm.Machine.TryRead.
 func (r *Replica) TryRead(req *fsm.Request, now int64) (done bool, err error) {
-	if !r.mu.TryRLock() { // the machine is being replaced
+	m := r.machine.Load()
+	done, err = m.TryRead(req, now)
+	if !r.isCurrent(m) {
+		req.Discard()
 		return false, nil
 	}
-	defer r.mu.RUnlock()
-	return r.machine.Load().TryRead(req, now)
+	return done, err
 }
 
 // FirstCostly returns the first call that should not run in the log: see fsm.Machine.FirstCostly.
-func (r *Replica) FirstCostly(req *fsm.Request, calls []fsm.Call, mayBlock bool) int {
+func (r *Replica) FirstCostly(req *fsm.Request, calls []fsm.Call, mayBlock bool) (first int) {
 	if mayBlock {
-		r.mu.RLock()
-	} else if !r.mu.TryRLock() { // the machine is being replaced
+		r.onCurrent(func(m *fsm.Machine) { first = m.FirstCostly(req, calls, true) })
+		return first
+	}
+	m := r.machine.Load()
+	first = m.FirstCostly(req, calls, false)
+	if !r.isCurrent(m) {
 		return 0
 	}
-	defer r.mu.RUnlock()
-	return r.machine.Load().FirstCostly(req, calls, mayBlock)
+	return first
+}
+
+// IsCold reports whether LoadRows has anything to do. It does not block.
+func (r *Replica) IsCold(calls []fsm.Call) bool { return r.machine.Load().Internal().IsCold(calls) }
+
+// LoadRows loads the rows of calls that are about to be proposed, and returns how many calls are ready.
+func (r *Replica) LoadRows(req *fsm.Request, calls []fsm.Call) int {
+	return r.machine.Load().Internal().Load(req, calls)
 }
 
 // ExpireDue reports whether any keys have expired by the given time.
-func (r *Replica) ExpireDue(now int64) bool {
-	r.mu.RLock()
-	defer r.mu.RUnlock()
-	return r.machine.Load().ExpireDue(now)
+func (r *Replica) ExpireDue(now int64) (due bool) {
+	r.onCurrent(func(m *fsm.Machine) { due = m.ExpireDue(now) })
+	return due
 }
 
 // PageBytes returns how large the pages of some keys are: see fsm.Machine.PageBytes.
-func (r *Replica) PageBytes(db int, keys iter.Seq[[]byte]) int64 {
-	r.mu.RLock()
-	defer r.mu.RUnlock()
-	return r.machine.Load().PageBytes(db, keys)
+func (r *Replica) PageBytes(db int, keys iter.Seq[[]byte]) (size int64) {
+	r.onCurrent(func(m *fsm.Machine) { size = m.PageBytes(db, keys) })
+	return size
 }
 
 // Estimate returns what a function computes from the state: see fsm.Machine.Estimate.
-func (r *Replica) Estimate(db int, estimate func(tx *fsm.Txn) int64) int64 {
-	r.mu.RLock()
-	defer r.mu.RUnlock()
-	return r.machine.Load().Estimate(db, estimate)
+func (r *Replica) Estimate(db int, estimate func(tx *fsm.Txn) int64) (size int64) {
+	r.onCurrent(func(m *fsm.Machine) { size = m.Estimate(db, estimate) })
+	return size
 }
 
 // Durable returns the position up to which the state is on disk. It returns zero if the position cannot be read; the
@@ -385,7 +422,11 @@ func (r *Replica) Flush() error {
 // that time, because a short call can take seconds.
 const flushAfter = 5 * time.Second
 
-// FlushIfDue flushes the state if applying entries has taken flushAfter since the last flush.
+// replayOverlap is the number of disk reads that a replay is assumed to overlap. It has to repeat the reads of cold
+// writes, including those made before they were proposed, and a cloud volume soon limits their rate.
+const replayOverlap = 2
+
+// FlushIfDue flushes the state if replaying the entries since the last flush would take flushAfter.
 func (r *Replica) FlushIfDue() error {
 	if time.Duration(r.unflushed.Load()) < flushAfter {
 		return nil
@@ -409,9 +450,6 @@ func (r *Replica) Checkpoint(dir string) (raftnode.Position, error) {
 	pos, _, err := fsm.Inspect(r.dir.FS(), dir)
 	return raftnode.Position(pos), err
 }
-
-// Verify implements raftnode.StateMachine.
-func (r *Replica) Verify(dir string) error { return fsm.Verify(r.dir.FS(), dir) }
 
 // Inspect implements raftnode.StateMachine.
 func (r *Replica) Inspect(dir string) (raftnode.Position, []byte, error) {
@@ -452,9 +490,12 @@ func (r *Replica) Restore(dir string) error {
 
 // switchTo replaces the machine with the state in another directory, while readers wait.
 func (r *Replica) switchTo(name string) error {
+	switched := make(chan struct{})
+	r.switched.Store(&switched)
+	defer close(switched)
+	defer r.switched.Store(nil)
+	r.restored.Store(true)
 	r.machine.Load().Interrupt()
-	r.mu.Lock()
-	defer r.mu.Unlock()
 	last := machineStats{r.Stats(), r.Engine(), r.Durable()}
 	r.statsMu.Lock()
 	r.before = last
@@ -484,7 +525,5 @@ func (r *Replica) Close() error {
 		return nil
 	}
 	r.machine.Load().Interrupt()
-	r.mu.Lock()
-	defer r.mu.Unlock()
 	return r.machine.Load().Close()
 }

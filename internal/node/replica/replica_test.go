@@ -2,7 +2,9 @@ package replica
 
 import (
 	"errors"
+	"io"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -97,6 +99,37 @@ func TestReplacedStateIsFreed(t *testing.T) {
 		}
 	}
 	runtime.KeepAlive(r)
+}
+
+// TestReceivedTablesAreVerified copies a table through TransferFS, intact and with a flipped bit.
+func TestReceivedTablesAreVerified(t *testing.T) {
+	r := openReplica(t)
+	fs, dir := r.TransferFS(), r.dir.Path(r.Name())
+	names, err := fs.List(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	name := names[slices.IndexFunc(names, func(name string) bool { return strings.HasSuffix(name, ".sst") })]
+	from, err := fs.Open(fs.PathJoin(dir, name))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer from.Close()
+	table, err := io.ReadAll(from)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for flipped := range byte(2) {
+		table[10] ^= flipped
+		to, err := fs.Create(r.dir.Path(name), vfs.WriteCategoryUnspecified)
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, err = to.Write(slices.Clone(table))
+		if err := errors.Join(err, to.Close()); (err != nil) != (flipped == 1) {
+			t.Errorf("%d flipped bits: %v", flipped, err)
+		}
+	}
 }
 
 func TestLongPayloadIsNotKeptTwice(t *testing.T) {

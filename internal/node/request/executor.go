@@ -41,6 +41,13 @@ type State interface {
 	draftState
 }
 
+// Loader loads the cold rows of writes, so that the applier need not wait for the disk. replica.Replica documents the
+// methods.
+type Loader interface {
+	IsCold(calls []fsm.Call) bool
+	LoadRows(req *fsm.Request, calls []fsm.Call) (ready int)
+}
+
 // Versions delays requests while a version of the cluster is about to be raised.
 type Versions interface {
 	MustAwait(req *fsm.Request) bool
@@ -58,6 +65,7 @@ type Config struct {
 	Table         *command.Table
 	Group         Group
 	State         State
+	Loader        Loader
 	Writer        *Writer // its Waits, Closing and Timeout apply to all requests
 	Disk          Disk
 	Versions      Versions
@@ -80,6 +88,7 @@ type Executor struct {
 	table      *command.Table
 	group      Group
 	state      State
+	loader     Loader
 	versions   Versions
 	keeper     Keeper
 	quarantine *quarantine.Keeper
@@ -139,6 +148,7 @@ func NewExecutor(c Config) *Executor {
 		table:      c.Table,
 		group:      c.Group,
 		state:      c.State,
+		loader:     c.Loader,
 		versions:   c.Versions,
 		keeper:     c.Keeper,
 		quarantine: c.Quarantine,
@@ -192,6 +202,7 @@ func (e *Executor) DoHere(req *fsm.Request) error {
 		e.admission.reclaimForScripts(req.Calls)
 	}
 	h := hintOf(e.table, req)
+	req.Internal.Cold = false
 	if e.hints.worthTrying(h) {
 		view := e.group.View()
 		if done, err := e.tryAsRead(req, h); done {
@@ -248,11 +259,12 @@ func (e *Executor) readNow(req *fsm.Request, passed bool, ready func(error)) nod
 func (e *Executor) BeginWrite(req *fsm.Request, done func(error)) nodeinfo.Progress {
 	req.NoWrites = e.readOnly()
 	req.Internal.Needed = 0
+	req.Internal.Cold = false
 	if req.NoWrites || e.group.Corrupt() != "" || e.closing.Err() != nil || mayBeLarge(req) ||
 		len(req.Calls) > e.admission.portion(req) ||
 		e.versions.MustAwait(req) || e.needsKeeper(req) || e.lacksTenure() || e.isHalted(req) ||
 		e.quarantine.Awaited() != "" || !e.servesAll(req.Calls) || slices.ContainsFunc(req.Calls, command.IsEvalRO) ||
-		e.firstCostly(req, req.Calls, false) >= 0 {
+		e.firstCostly(req, req.Calls, false) >= 0 || e.loader.IsCold(req.Calls) {
 		return nodeinfo.MustWait
 	}
 	e.bindToSlot(req)
@@ -378,6 +390,9 @@ func (e *Executor) attemptNext(req *fsm.Request) outcome {
 		calls, try = untilWrite(calls), func(part *fsm.Request) outcome { return e.readSeparately(req.Calls, part) }
 	case costly > 0:
 		calls = calls[:costly]
+	}
+	if large != 0 && anyWrites(calls) {
+		calls = wholeUnits(req, calls, e.loader.LoadRows(req, calls))
 	}
 	if inner := try; unmarked && isWritingTransaction(command.FirstUnit(calls)) {
 		try = func(part *fsm.Request) outcome { return e.attemptAtomic(part, inner) }

@@ -84,12 +84,14 @@ func newFakeNodeAt(t *testing.T, version uint32, halvings uint8) *fakeNode {
 		Memory:    m.Memory,
 		Allowance: func() (int64, bool) { return 0, true },
 		MayBuild:  func() bool { return true },
+		Load:      func(limit int, _ time.Duration) (int, time.Duration) { return limit, 0 },
 		Due:       func() bool { return m.ExpireDue(fakeTime + n.elapsed) },
 	}
 	n.Executor = NewExecutor(Config{
 		Table:         table,
 		Group:         n,
 		State:         m,
+		Loader:        loader{m},
 		Writer:        w,
 		Disk:          &n.disk,
 		Versions:      n,
@@ -102,6 +104,15 @@ func newFakeNodeAt(t *testing.T, version uint32, halvings uint8) *fakeNode {
 		Logger:        zap.NewNop(),
 	})
 	return n
+}
+
+// loader implements Loader.
+type loader struct{ m *fsm.Machine }
+
+func (l loader) IsCold(calls []fsm.Call) bool { return l.m.Internal().IsCold(calls) }
+
+func (l loader) LoadRows(req *fsm.Request, calls []fsm.Call) int {
+	return l.m.Internal().Load(req, calls)
 }
 
 // fakeDisk counts what is claimed. With a size, it limits the claims, and allows no slack.

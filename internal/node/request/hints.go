@@ -17,6 +17,9 @@ const (
 	busyAfter = 7
 	// slowRun is the execution time above which a single request that changes something marks its kind as busy.
 	slowRun = 500 * time.Microsecond
+	// coldRuns is the number of calls of a script that are tried as reads after one has waited for the disk. The
+	// tentative run loads keys that the arguments do not name, which the applier would otherwise wait for.
+	coldRuns = 64
 	// hintSlots is the size of the tables of hints.
 	hintSlots = 1 << 12
 	// scriptTail is how many bytes at the end of a script identify it, together with its length.
@@ -58,22 +61,31 @@ type hints struct {
 	busy [hintSlots]atomic.Uint64
 	// idle stores the keys whose last request changed nothing, so that a busy queue does not mask an empty one.
 	idle [hintSlots]atomic.Uint64
+	// cold counts down the coldRuns of a request kind.
+	cold [hintSlots]atomic.Int32
 }
 
 func (t *hints) slots(h hint) (busy, idle *atomic.Uint64) {
-	return &t.busy[h.kind/(busyAfter+1)%hintSlots], &t.idle[h.key%hintSlots]
+	return &t.busy[h.kindSlot()], &t.idle[h.key%hintSlots]
 }
+
+func (h hint) kindSlot() uint64 { return h.kind / (busyAfter + 1) % hintSlots }
 
 // worthTrying reports whether to try a request as a read.
 func (t *hints) worthTrying(h hint) bool {
 	busy, idle := t.slots(h)
-	return h != hint{} && (busy.Load() != h.kind|busyAfter || idle.Load() == h.key)
+	return h != hint{} && (busy.Load() != h.kind|busyAfter || idle.Load() == h.key || t.cold[h.kindSlot()].Load() > 0)
 }
 
 // note updates the hints after a request has executed. It avoids redundant stores, because all CPUs share the tables.
 func (t *hints) note(h hint, req *fsm.Request) {
 	if h == (hint{}) || req.Stale {
 		return
+	}
+	if cold := &t.cold[h.kindSlot()]; req.Internal.Cold && slices.ContainsFunc(req.Calls, isScript) {
+		cold.Store(coldRuns)
+	} else if cold.Load() > 0 {
+		cold.Add(-1)
 	}
 	busy, idle := t.slots(h)
 	streak, wasIdle := busy.Load()^h.kind, idle.Load() == h.key

@@ -200,6 +200,26 @@ func TestHintsSeparateBusyAndIdleQueues(t *testing.T) {
 	}
 }
 
+func TestColdScriptsAreTriedAsReads(t *testing.T) {
+	n := newFakeNode(t, 0)
+	const line = "EVAL return(redis.call('incr','computed')) 0"
+	run := func(times int) (tried bool) {
+		for range times {
+			n.must(clientRequest(n, line))
+		}
+		return n.hints.worthTrying(hintOf(n.table, clientRequest(n, line)))
+	}
+	if run(busyAfter + 1) {
+		t.Fatal("a busy script is tried")
+	}
+	n.beforePropose = func(req *fsm.Request) { req.Internal.Cold = true }
+	run(1)
+	n.beforePropose = nil
+	if !run(coldRuns-1) || run(1) {
+		t.Error("the script is not tried exactly while it may be cold")
+	}
+}
+
 func TestSlowScriptsDoNotRunWithoutBlocking(t *testing.T) {
 	n := newFakeNode(t, 0)
 	eval := func(script string, times int) *fsm.Request {

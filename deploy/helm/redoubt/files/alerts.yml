@@ -216,7 +216,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: The node applies entries much more slowly than its peers."
-          description: "Give it the same CPU and memory as its peers. Check the read latency of its disk."
+          description: "Give it the same CPU and memory as its peers."
       - alert: RedoubtApplierStalled
         expr: max by (job, shard, node_id, peer) (redoubt_alarm{name="applier-stalled"}) unless on (job) ALERTS{alertname="RedoubtEntryStuck"}
         for: 1m

@@ -69,6 +69,7 @@ func infoStoreStats(t *infoText) {
 	t.line("keyspace_hits", st.KeyHits-before.KeyHits)
 	t.line("keyspace_misses", st.KeyMisses-before.KeyMisses)
 	t.metrics(metric.CacheKeys, metric.CacheBytes, metric.CacheCapacity, metric.CacheHits, metric.CacheMisses)
+	t.metrics(metric.StateLookups, metric.StateDiskReads)
 	t.line("disk_bytes", st.DiskBytes)
 	t.line("memtable_bytes", st.MemTableBytes)
 	t.line("block_cache_bytes", st.BlockCacheBytes)

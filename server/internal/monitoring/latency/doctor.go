@@ -15,6 +15,12 @@ var advice = []struct {
 	text  string
 }{
 	{
+		nodeinfo.EventDiskRead,
+		"Reading keys from the disk because they were not in memory. This can also explain samples of command, " +
+			"fast-command, apply and log-sync in the same seconds. Compare the growth of state_disk_reads in INFO " +
+			"stats with the IOPS of the volume, and give the node more IOPS or a larger --cache-bytes.",
+	},
+	{
 		nodeinfo.EventCommand,
 		"Calls of commands that may have much to do. SLOWLOG GET shows which; those that read whole collections " +
 			"or keyspaces (KEYS, SMEMBERS, LRANGE 0 -1, HGETALL, SORT) can be taken in parts with SCAN, " +

@@ -1,0 +1,234 @@
+package fsm
+
+import (
+	"iter"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"redoubt/fsm/internal/store"
+)
+
+const (
+	// Prefetching costs a few microseconds per call, and pays off once the average disk wait per call reaches
+	// slowCallNS nanoseconds.
+	slowCallNS = 10_000
+	// Writes count as cold if their disk waits pay for prefetching at least coldCallsMin more calls. After the last
+	// wait, they do so for at most coldCallsMax.
+	coldCallsMin, coldCallsMax = 16, 4096
+	// While writes are not cold, one lookup in sampledLookups is still tried, so that a batch job of cold writes does
+	// not stall the applier until it is noticed.
+	sampledLookups = 16
+)
+
+// coldWrites tracks whether prefetching the rows of writes pays off. It is safe for concurrent use.
+type coldWrites struct {
+	credit atomic.Int64
+	waited atomic.Int64 // see TakeWriteWaits
+}
+
+// note records that calls have executed, and that lookups for writes have waited for the disk.
+func (w *coldWrites) note(calls, waitedNS int64) {
+	if waitedNS > 0 {
+		w.waited.Add(waitedNS)
+	}
+	for {
+		old := w.credit.Load()
+		credit := min(max(old+waitedNS/slowCallNS-calls, 0), coldCallsMax)
+		if credit == old || w.credit.CompareAndSwap(old, credit) {
+			return
+		}
+	}
+}
+
+func (w *coldWrites) areCommon() bool { return w.credit.Load() >= coldCallsMin }
+
+// TakeWriteWaits returns how long the lookups for writes have waited for the disk in total since the last call, whether
+// in the applier or ahead of it.
+func (in *machineInternal) TakeWriteWaits() (nanos int64) { return in.prefetcher.writes.waited.Swap(0) }
+
+// batchPrefetch loads the rows for a batch of entries while the applier executes them.
+type batchPrefetch struct {
+	*prefetcher
+	entries []Entry
+	calls   *lookupQueue // nil until the first round
+	active  atomic.Bool  // a round is running
+	running sync.WaitGroup
+}
+
+// begin prefetches at once if cold writes are common, unless this node has loaded all rows before proposing them.
+func (b *batchPrefetch) begin(entries []Entry) {
+	b.entries = entries
+	isRemote := func(e Entry) bool {
+		return slices.ContainsFunc(e.Batches, func(batch Batch) bool { return batch.Local == nil })
+	}
+	if b.writes.areCommon() && slices.ContainsFunc(entries, isRemote) {
+		b.resume()
+	}
+}
+
+// resume starts the next round unless one is running. It is called whenever the applier has waited for the disk, which
+// is when it has used up the rows of the last round.
+func (b *batchPrefetch) resume() {
+	if b.predict == nil || !b.active.CompareAndSwap(false, true) {
+		return
+	}
+	if b.calls == nil {
+		b.calls = b.queue(callsOf(b.entries))
+	}
+	b.running.Go(func() {
+		b.writes.note(0, b.round(b.calls, true))
+		b.active.Store(false)
+	})
+}
+
+func (b *batchPrefetch) end() {
+	b.running.Wait()
+	b.entries = nil
+	b.calls = nil
+}
+
+// prefetchNow makes lookups for the applier, which waits for them.
+func (tx *Txn) prefetchNow(q *lookupQueue) {
+	p := tx.prefetcher
+	start := tx.env.now()
+	if waited := p.round(q, true); waited > 0 {
+		p.writes.note(0, waited)
+		tx.rows.Stats.Blocked += tx.env.now() - start
+	}
+}
+
+// PrefetchIfCold makes the lookups that later calls like the current one will need, if that is a logged write and has
+// had to wait for the disk. They see the published state, in the database of the call.
+func (in Internal) PrefetchIfCold(predict func() []Prefetch) {
+	if tx := in.tx; tx.mode.isReplicated() && tx.rows.TakeCold() {
+		tx.prefetchNow(&lookupQueue{calls: []Call{{DB: tx.db, Args: [][]byte{nil}}}, next: 1, pending: predict()})
+	}
+}
+
+// callsOf returns the calls of entries, in memory that the applier does not change.
+func callsOf(entries []Entry) (calls []Call) {
+	for i := range entries {
+		for _, b := range entries[i].Batches {
+			if b.Local == nil {
+				decoded, _ := DecodeCalls(b.Payload) // the same error occurs when the entry is applied
+				calls = append(calls, decoded...)
+				continue
+			}
+			for _, c := range b.Local.Calls {
+				c.Args = slices.Clone(c.Args)
+				calls = append(calls, c)
+			}
+		}
+	}
+	return calls
+}
+
+// IsCold reports whether Load has anything to do. It does not wait for the disk.
+func (in *machineInternal) IsCold(calls []Call) bool {
+	p := in.prefetcher
+	if p.predict == nil || in.Complete() {
+		return false
+	}
+	for c, lookup := range p.probes(calls) {
+		if _, missed := p.run(c, lookup, store.ReadOptions{NonBlocking: true}); missed {
+			return true
+		}
+	}
+	return false
+}
+
+// probes iterates over the lookups that decide whether calls are cold: all of them while cold writes are common, and
+// otherwise a sample.
+func (p *prefetcher) probes(calls []Call) iter.Seq2[*Call, Prefetch] {
+	return func(yield func(*Call, Prefetch) bool) {
+		step := sampledLookups
+		if p.writes.areCommon() {
+			step = 1
+		}
+		for i := range calls {
+			if (i+1)%step != 0 && len(calls[i].Args) < step {
+				continue
+			}
+			n := 0
+			for c, lookup := range p.queue(calls[i : i+1]).all(p.env) {
+				if n%step == 0 && !yield(c, lookup) {
+					return
+				}
+				n++
+			}
+		}
+	}
+}
+
+// Load loads the rows of calls that req is about to propose, so that the applier does not wait for the disk. It returns
+// how many calls are ready, which is fewer than all if their rows would take too much of the cache.
+func (in *machineInternal) Load(req *Request, calls []Call) (ready int) {
+	if !in.IsCold(calls) {
+		return len(calls)
+	}
+	p := in.prefetcher
+	start := in.env.now()
+	var waited int64
+	if !p.writes.areCommon() {
+		waited = p.untilWait(p.probes(calls))
+		if waited == 0 {
+			return len(calls)
+		}
+	}
+	q := p.queue(calls)
+	waited += p.round(q, false)
+	p.writes.note(0, waited)
+	if waited == 0 {
+		return len(calls)
+	}
+	in.env.noteDiskWait(req, in.env.now()-start)
+	return q.taken()
+}
+
+// untilWait makes lookups one by one until one waits for the disk, and returns that wait.
+func (p *prefetcher) untilWait(lookups iter.Seq2[*Call, Prefetch]) (waitedNS int64) {
+	for c, lookup := range lookups {
+		if stats, _ := p.run(c, lookup, store.ReadOptions{}); stats.DiskWait > 0 {
+			return stats.DiskWait
+		}
+	}
+	return 0
+}
+
+// replacedKeys returns a queue that loads what a write needs in order to delete keys.
+func replacedKeys(keys []expiringKey) *lookupQueue {
+	calls := make([]Call, len(keys))
+	for i := range keys {
+		calls[i].Args = [][]byte{keys[i].key, {byte(keys[i].db)}} // Call.DB cannot name the internal databases
+	}
+	return &lookupQueue{calls: calls, predict: func(args [][]byte) []Prefetch {
+		return []Prefetch{func(tx *Txn) {
+			tx.db = int(args[1][0])
+			tx.PrefetchReplaced(args[0])
+		}}
+	}}
+}
+
+// LoadExpired loads the rows that the next sweep will delete, of up to limit keys that have expired at now. It stops
+// early once it has waited for the disk for waitMax nanoseconds. The sweep should then delete only ready keys.
+func (in *machineInternal) LoadExpired(now int64, limit int, waitMax int64) (ready int, waited int64) {
+	if in.Complete() || in.Enter() != nil {
+		return limit, 0
+	}
+	defer in.Leave()
+	due := nextExpired(in.env, in.Store, now, limit)
+	for keys := range slices.Chunk(due, store.ParallelReads) {
+		if waited >= waitMax {
+			return ready, waited
+		}
+		p, q := in.prefetcher, replacedKeys(keys)
+		start := in.env.now()
+		if waited > 0 || p.untilWait(q.all(in.env)) > 0 {
+			p.round(q, false)
+			waited += in.env.now() - start
+		}
+		ready += len(keys)
+	}
+	return limit, waited
+}
