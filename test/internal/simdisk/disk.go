@@ -14,6 +14,11 @@
 //
 // The rotation of a write-ahead log waits under the commit mutex for a sync that is under way. The clock thus still
 // stops if a third commit arrives while one waits for its sync and another one rotates the log.
+//
+// # Delayed reads
+//
+// For the same reason, SlowReads applies only to the reads that commands make, and not to those of flushes, ingestions
+// and compactions. No lock that others need may be held across them, so a violation stops the clock.
 package simdisk
 
 import (
@@ -29,12 +34,14 @@ type Disk struct {
 	scratch string
 	hooks   syncHooks
 
-	mu       sync.Mutex // also guards all mounts and their files; never held over a wait
-	journal  journal
-	attached int // mounts
-	delay    time.Duration
-	repaired chan struct{} // nil unless the disk hangs
-	space    space
+	mu        sync.Mutex // also guards all mounts and their files; never held over a wait
+	journal   journal
+	attached  int // mounts
+	delay     time.Duration
+	readDelay time.Duration
+	slowReads int
+	repaired  chan struct{} // nil unless the disk hangs
+	space     space
 }
 
 // New returns a disk on which all existing files are durable. scratch is a real directory for its private use.
@@ -78,6 +85,30 @@ func (d *Disk) Slow(delay time.Duration) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.delay = delay
+}
+
+// SlowReads makes delayed reads take up to limit, at random. Repair does not end that.
+func (d *Disk) SlowReads(limit time.Duration) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.readDelay = limit
+}
+
+// DelayedReads returns how many reads SlowReads has delayed.
+func (d *Disk) DelayedReads() int {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.slowReads
+}
+
+// awaitRead waits for as long as a read takes. It releases d.mu meanwhile.
+func (d *Disk) awaitRead() {
+	if limit := d.readDelay; limit > 0 && isCalledBy("storage/engine.(*Iterator).", "engine.Reader.Get") {
+		d.slowReads++
+		d.mu.Unlock()
+		time.Sleep(rand.N(limit))
+		d.mu.Lock()
+	}
 }
 
 // Hang blocks delayed syncs until Repair, or until their mount is detached.

@@ -3,6 +3,7 @@ package simdisk
 import (
 	"os"
 	"runtime"
+	"slices"
 	"strings"
 	"syscall"
 
@@ -36,6 +37,7 @@ func (f *file) Read(p []byte) (int, error) {
 func (f *file) ReadAt(p []byte, offset int64) (int, error) {
 	f.mount.disk.mu.Lock()
 	defer f.mount.disk.mu.Unlock()
+	f.mount.disk.awaitRead()
 	return f.real.ReadAt(p, offset)
 }
 
@@ -89,12 +91,15 @@ func (f *file) Sync() error {
 
 // isClosingWAL reports whether Pebble is closing a write-ahead log in this goroutine. Only the stack tells that sync
 // from the sync of a commit.
-func isClosingWAL() bool {
-	var callers [24]uintptr
+func isClosingWAL() bool { return isCalledBy("record.(*LogWriter).closeInternal") }
+
+// isCalledBy reports whether the name of a recent caller contains one of the given parts.
+func isCalledBy(parts ...string) bool {
+	var callers [32]uintptr
 	frames := runtime.CallersFrames(callers[:runtime.Callers(3, callers[:])])
 	for {
 		frame, more := frames.Next()
-		if strings.HasSuffix(frame.Function, "record.(*LogWriter).closeInternal") {
+		if slices.ContainsFunc(parts, func(part string) bool { return strings.Contains(frame.Function, part) }) {
 			return true
 		}
 		if !more {

@@ -106,6 +106,7 @@ func runFaults(c *cluster) {
 	c.must(clients.Finish())
 	c.checkRedisReplicas(replicas)
 	checkRestorePoint()
+	c.checkColdReads()
 
 	c.dice = newDice(seed, episodes+1)
 	for _, g := range c.groups {

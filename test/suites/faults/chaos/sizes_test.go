@@ -1,6 +1,8 @@
 package chaos
 
 import (
+	"cmp"
+	"errors"
 	"math"
 	"time"
 
@@ -14,12 +16,17 @@ const kb = 1 << 10
 type sizer struct {
 	dice     dice
 	halvings uint8 // of all nodes and tools
+	// readTime limits the duration of a disk read. If it is set, cold reads race with writes, flushes and snapshots.
+	readTime time.Duration
 }
 
 // newSizer also sets the sizes of the tools.
 func newSizer(seed uint64) sizer {
 	d := newDice(seed, math.MaxUint64)
 	s := sizer{dice: d, halvings: pick[uint8](d, 0, 8)}
+	if seed%3 == 0 {
+		s.readTime = time.Duration(1+seed%4) * time.Millisecond
+	}
 	scenario.SetSizes(sizes.Overrides{Halvings: s.halvings})
 	return s
 }
@@ -81,7 +88,26 @@ func (s sizer) unitBytes() int {
 // resize chooses the internal sizes for the next run of a node.
 func (c *cluster) resize(n *node) {
 	chosen := c.sizer.next()
+	if c.sizer.readTime > 0 { // the reads have to reach the disk
+		chosen.RowCache = cmp.Or(chosen.RowCache, 32*kb)
+		chosen.BlockCache = 1
+		chosen.WriteBuffer = cmp.Or(chosen.WriteBuffer, 8*kb)
+		chosen.StateMemTable = 128 * kb
+		scenario.DiskOf(n.Process).SlowReads(c.sizer.readTime)
+	}
 	n.drafts = chosen.Draft != 0
 	c.logf("  sizes %+v", chosen)
 	scenario.Resize(n.Process, chosen)
+}
+
+// checkColdReads makes sure that the slow reads of a seed have taken place.
+func (c *cluster) checkColdReads() {
+	reads := 0
+	for _, n := range c.created {
+		reads += scenario.DiskOf(n.Process).DelayedReads()
+	}
+	c.logf("%d disk reads were delayed", reads)
+	if c.sizer.readTime > 0 && reads == 0 {
+		c.must(errors.New("no command has read from the disk"))
+	}
 }
