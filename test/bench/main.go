@@ -78,6 +78,7 @@ var sections = []section{
 	{name: "distance", run: distance},
 	{name: "eviction", run: eviction},
 	{name: "large", run: large},
+	{name: "cold", run: cold},
 	{name: "collections", run: collections},
 	{name: "failover", run: failover},
 	{name: "growth", run: growth},
