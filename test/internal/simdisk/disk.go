@@ -19,6 +19,9 @@
 //
 // For the same reason, SlowReads applies only to the reads that commands make, and not to those of flushes, ingestions
 // and compactions. No lock that others need may be held across them, so a violation stops the clock.
+//
+// Pebble checks an ingestion for overlaps under its mutex, and waits there for a block that a command is reading. It
+// links the tables first, so a link ends all delays for a moment.
 package simdisk
 
 import (
@@ -40,6 +43,8 @@ type Disk struct {
 	delay     time.Duration
 	readDelay time.Duration
 	slowReads int
+	linked    chan struct{} // closed by the next link; nil if no read has waited since the last one
+	linkedAt  time.Time
 	repaired  chan struct{} // nil unless the disk hangs
 	space     space
 }
@@ -103,11 +108,29 @@ func (d *Disk) DelayedReads() int {
 
 // awaitRead waits for as long as a read takes. It releases d.mu meanwhile.
 func (d *Disk) awaitRead() {
-	if limit := d.readDelay; limit > 0 && isCalledBy("storage/engine.(*Iterator).", "engine.Reader.Get") {
-		d.slowReads++
-		d.mu.Unlock()
-		time.Sleep(rand.N(limit))
-		d.mu.Lock()
+	if d.readDelay == 0 || time.Since(d.linkedAt) < time.Millisecond ||
+		!isCalledBy("storage/engine.(*Iterator).", "engine.Reader.Get") {
+		return
+	}
+	if d.linked == nil {
+		d.linked = make(chan struct{})
+	}
+	d.slowReads++
+	delay, linked := rand.N(d.readDelay), d.linked
+	d.mu.Unlock()
+	select {
+	case <-time.After(delay):
+	case <-linked:
+	}
+	d.mu.Lock()
+}
+
+// noteLink ends the delays of reads. It requires d.mu.
+func (d *Disk) noteLink() {
+	d.linkedAt = time.Now()
+	if d.linked != nil {
+		close(d.linked)
+		d.linked = nil
 	}
 }
 

@@ -233,6 +233,7 @@ func (m *Mount) Lock(name string) (io.Closer, error) {
 // Link is part of vfs.FS.
 func (m *Mount) Link(from, to string) error {
 	return m.run(from, func() error {
+		m.disk.noteLink()
 		if m.disk.space.noLinks {
 			return &os.LinkError{Op: "link", Old: from, New: to, Err: syscall.EOPNOTSUPP}
 		}

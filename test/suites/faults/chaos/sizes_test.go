@@ -25,7 +25,8 @@ func newSizer(seed uint64) sizer {
 	d := newDice(seed, math.MaxUint64)
 	s := sizer{dice: d, halvings: pick[uint8](d, 0, 8)}
 	if seed%3 == 0 {
-		s.readTime = time.Duration(1+seed%4) * time.Millisecond
+		// Without a block cache, longer reads let an applier lag by more than the workloads allow in calm periods.
+		s.readTime = time.Duration(1+seed%4) * 200 * time.Microsecond
 	}
 	scenario.SetSizes(sizes.Overrides{Halvings: s.halvings})
 	return s
