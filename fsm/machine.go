@@ -82,7 +82,7 @@ type Machine struct {
 	lock    lockSignal
 
 	ownership ownershipGauge
-	ahead     batchPrefetch
+	ahead     *batchPrefetch
 	internal  machineInternal
 }
 
@@ -169,7 +169,7 @@ func Open(o Options) (*Machine, error) {
 		store:   s,
 		env:     env,
 		readers: p.readers,
-		ahead:   batchPrefetch{prefetcher: p},
+		ahead:   &batchPrefetch{prefetcher: p},
 	}
 	if err := m.loadUsers(); err != nil {
 		return nil, errors.Join(fmt.Errorf("open state in %s: %w", o.Dir, err), s.Close(func() {}))
