@@ -26,7 +26,7 @@ func newSizer(seed uint64) sizer {
 	s := sizer{dice: d, halvings: pick[uint8](d, 0, 8)}
 	if seed%3 == 0 {
 		// Without a block cache, longer reads let an applier lag by more than the workloads allow in calm periods.
-		s.readTime = time.Duration(1+seed%4) * 200 * time.Microsecond
+		s.readTime = time.Duration(1+seed%4) * 100 * time.Microsecond
 	}
 	scenario.SetSizes(sizes.Overrides{Halvings: s.halvings})
 	return s
