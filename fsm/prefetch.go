@@ -41,6 +41,11 @@ type lookupQueue struct {
 	pending []Prefetch // of the call before it
 }
 
+// queueOf returns a queue of lookups that are already known.
+func queueOf(db int, lookups []Prefetch) *lookupQueue {
+	return &lookupQueue{calls: []Call{{DB: db, Args: [][]byte{nil}}}, next: 1, pending: lookups}
+}
+
 // take returns the next lookup and its call, or nil. A panic of the Prefetcher only ends the queue early.
 func (q *lookupQueue) take(env *environment) (c *Call, lookup Prefetch) {
 	q.mu.Lock()

@@ -102,7 +102,7 @@ func (tx *Txn) prefetchNow(q *lookupQueue) {
 // had to wait for the disk. They see the published state, in the database of the call.
 func (in Internal) PrefetchIfCold(predict func() []Prefetch) {
 	if tx := in.tx; tx.mode.isReplicated() && tx.rows.TakeCold() {
-		tx.prefetchNow(&lookupQueue{calls: []Call{{DB: tx.db, Args: [][]byte{nil}}}, next: 1, pending: predict()})
+		tx.prefetchNow(queueOf(tx.db, predict()))
 	}
 }
 
@@ -198,16 +198,14 @@ func (p *prefetcher) untilWait(lookups iter.Seq2[*Call, Prefetch]) (waitedNS int
 
 // replacedKeys returns a queue that loads what a write needs in order to delete keys.
 func replacedKeys(keys []expiringKey) *lookupQueue {
-	calls := make([]Call, len(keys))
-	for i := range keys {
-		calls[i].Args = [][]byte{keys[i].key, {byte(keys[i].db)}} // Call.DB cannot name the internal databases
+	lookups := make([]Prefetch, len(keys))
+	for i, k := range keys {
+		lookups[i] = func(tx *Txn) {
+			tx.db = k.db // may be an internal database, which no call can name
+			tx.PrefetchReplaced(k.key)
+		}
 	}
-	return &lookupQueue{calls: calls, predict: func(args [][]byte) []Prefetch {
-		return []Prefetch{func(tx *Txn) {
-			tx.db = int(args[1][0])
-			tx.PrefetchReplaced(args[0])
-		}}
-	}}
+	return queueOf(0, lookups)
 }
 
 // LoadExpired loads the rows that the next sweep will delete, of up to limit keys that have expired at now. It stops
