@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -209,6 +210,40 @@ func TestNoLockIsHeldAcrossDiskReads(t *testing.T) {
 			})
 		})
 	}
+}
+
+// TestCachedLargeReadsPassColdOnes starts a large read of a cached key while two others wait for the disk.
+func TestCachedLargeReadsPassColdOnes(t *testing.T) {
+	withSlowMachine(t, nil, func(t *testing.T, c *slowMachine) {
+		var cold atomic.Int32
+		c.m.env.exec = func(tx *Txn, args [][]byte) resp.Reply {
+			gathered := tx.Gather()
+			gathered.Add(tx.UnitBytes() / 16)
+			for i, key := range args[1:] {
+				tx.Lookup(key)
+				if i == 1 {
+					defer cold.Add(-1)
+					if cold.Add(1) > 1 {
+						t.Error("two cold reads keep their elements at the same time")
+					}
+				}
+			}
+			return resp.OK
+		}
+		var readers sync.WaitGroup
+		for keys := range slices.Chunk(coldLines("key%d", 100), 50) {
+			readers.Go(func() {
+				if got := c.readAll("GET " + strings.Join(keys, " ")); got != show(resp.OK) {
+					t.Errorf("a cold read got %s", got)
+				}
+			})
+		}
+		time.Sleep(10 * readTime)
+		if took, _ := c.measure(func() { c.readAll("GET hot") }); took > 2*readTime || cold.Load() != 1 {
+			t.Errorf("the cached read took %v, beside %d cold ones", took, cold.Load())
+		}
+		readers.Wait()
+	})
 }
 
 // TestParkedReadsAreAtomic changes the state while a read waits for the disk. The read must see either all of the entry

@@ -84,7 +84,7 @@
 //	expire.go        expiry sweeps and incremental background tasks
 //	maxmemory.go     memory limits and eviction
 //	effects.go       pub/sub messages and keyspace notifications
-//	reply_memory.go  memory limits for replies and large reads
+//	reply_memory.go  memory limits for replies; large_read.go bounds their sum
 //	reply_stream.go  streaming large replies from a snapshot
 //	tentative.go     keeping no-op writes and expensive reads out of the log
 //	draft.go         computing large values outside the log

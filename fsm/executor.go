@@ -183,7 +183,7 @@ func (x executor) runReads(req *Request) error {
 	return nil
 }
 
-// compareInRead is Txn.anyChanged outside the log. Loading a large watched key may acquire the large-read semaphore,
+// compareInRead is Txn.anyChanged outside the log. Loading a large watched key may acquire a seat for large reads,
 // just as a call would.
 func (x executor) compareInRead(watched []Watched) (stale bool) {
 	tx := x.tx
@@ -198,26 +198,27 @@ func (x executor) compareInRead(watched []Watched) (stale bool) {
 	return tx.anyChanged(watched)
 }
 
-// readThrottled is readWithinQuota outside the log. If the call aborts because the large-read semaphore is taken, it
-// waits for the semaphore and reruns the call on the same state.
+// readThrottled is readWithinQuota outside the log. If the call aborts because a seat for large reads is taken, it
+// waits for the seat and reruns the call on the same state. That happens at most once for each seat.
 func (x executor) readThrottled(c *Call) resp.Reply {
 	tx := x.tx
 	lookups, misses := tx.lookups, tx.events.keyMisses
 	reply := x.readWithinQuota(c.Args)
-	if !tx.replies.needsLargeRead {
+	seat := tx.replies.awaitedSeat
+	if seat == nil {
 		return reply
 	}
 	reply.Drop() // a script or a custom command may have caught the panic
 	tx.lookups = lookups
 	tx.events.keyMisses = misses
-	tx.replies.needsLargeRead = false
-	if !tx.waitForLargeRead() {
+	tx.replies.awaitedSeat = nil
+	if !tx.waitForSeat(seat) {
 		return errSearchTimeout
 	}
 	deadline := tx.cost.search.deadline
 	tx.Fail(x.begin(c, modeRead))
 	tx.cost.search.deadline = deadline
-	return x.readWithinQuota(c.Args)
+	return x.readThrottled(c)
 }
 
 // readWithinQuota is executeRead within the request's quota. If the reply exceeds the quota and cannot be deferred,

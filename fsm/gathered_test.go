@@ -73,10 +73,10 @@ func TestReadsTakeTheTurnUnasked(t *testing.T) {
 		tm.read(func(tx *Txn) {
 			tx.Lookup([]byte(c.key))
 			tx.AddCost(c.cost)
-			large = tx.replies.holdsLargeRead
+			large = tx.replies.seat != nil
 		})
-		if large != c.large || len(tm.m.env.largeRead) != 0 {
-			t.Errorf("%+v: the read had the turn: %v; turns left: %d", c, large, len(tm.m.env.largeRead))
+		if large != c.large || len(tm.m.env.largeReads.slow) != 0 {
+			t.Errorf("%+v: the read had the turn: %v; turns left: %d", c, large, len(tm.m.env.largeReads.slow))
 		}
 	}
 }

@@ -1,22 +1,54 @@
 package fsm
 
-// A read is large if it holds more than 1/largeReadShare of the limit in memory. It must first acquire a semaphore that
-// admits one large read per node.
-const largeReadShare = 64
+import "time"
 
-// throttleLargeRead lets large reads run one at a time. The limit applies to a single call, and a node does not have
-// enough memory for several calls that reach it. Logged calls run one at a time anyway.
+const (
+	// A read is large if it holds more than 1/largeReadShare of the size limit in memory.
+	largeReadShare = 64
+	// A large read stops being quick once it holds more than 1/quickReadShare of the limit, or has waited for the disk
+	// for quickWaitMax. Shorter waits are usually lookups in the page cache that were preempted.
+	quickReadShare = 4
+	quickWaitMax   = int64(time.Millisecond)
+)
+
+// A readSeat admits one large read at a time.
+type readSeat chan struct{}
+
+// largeReadSeats bound the memory of reads outside the log. The size limit applies to a single call, and a node does
+// not have enough memory for several calls that reach it. A read keeps that memory while it waits for the disk, so it
+// cannot give up its seat meanwhile. It moves from the quick seat to the slow one instead, which lets the large reads
+// of cached data pass.
+type largeReadSeats struct{ quick, slow readSeat }
+
+func newLargeReadSeats() largeReadSeats {
+	return largeReadSeats{quick: make(readSeat, 1), slow: make(readSeat, 1)}
+}
+
+// throttleLargeRead acquires a seat if a read is large. Logged calls run one at a time anyway.
 func (tx *Txn) throttleLargeRead(bytes, limit int64) {
-	if bytes > limit/largeReadShare && !tx.InLog() {
-		tx.acquireLargeRead()
+	if bytes <= limit/largeReadShare || tx.InLog() {
+		return
+	}
+	seats := &tx.env.largeReads
+	if bytes <= limit/quickReadShare && tx.mode == modeRead && tx.rows.Stats.DiskWait < quickWaitMax {
+		tx.acquireSeat(seats.quick)
+	} else {
+		tx.acquireSeat(seats.slow)
 	}
 }
 
-// acquireLargeRead acquires the large-read semaphore. Any number of reads may be waiting for it, so a command must not
-// hold on to its partial result while it waits: it aborts, and executor.readThrottled reruns it. Tentative writes and
-// streamed replies cannot be rerun, and wait in place.
-func (tx *Txn) acquireLargeRead() {
-	if tx.replies.holdsLargeRead {
+// vacateQuickSeat is called when a lookup has waited for the disk.
+func (tx *Txn) vacateQuickSeat() {
+	if seats := &tx.env.largeReads; tx.replies.seat == seats.quick && tx.rows.Stats.DiskWait >= quickWaitMax {
+		tx.acquireSeat(seats.slow)
+	}
+}
+
+// acquireSeat moves a read to a seat, unless it has the slow one. Any number of reads may be waiting, so a command must
+// not hold on to its partial result while it waits: it aborts, and executor.readThrottled reruns it. Tentative writes
+// and streamed replies cannot be rerun, and wait in place.
+func (tx *Txn) acquireSeat(seat readSeat) {
+	if tx.isSeated(seat) {
 		return
 	}
 	tx.detach() // release the read lock first, or the log would wait as well
@@ -24,26 +56,38 @@ func (tx *Txn) acquireLargeRead() {
 		panic(cutOff{})
 	}
 	switch {
-	case tx.tryAcquireLargeRead():
+	case tx.trySeat(seat):
 	case tx.mode == modeRead:
-		tx.replies.needsLargeRead = true
+		tx.replies.awaitedSeat = seat
 		panic(cutOff{})
-	case !tx.waitForLargeRead():
+	case !tx.waitForSeat(seat):
 		tx.refuse(errSearchTimeout)
 	}
 }
 
-func (tx *Txn) tryAcquireLargeRead() bool {
-	select {
-	case tx.env.largeRead <- struct{}{}:
-		tx.replies.holdsLargeRead = true
-	default:
-	}
-	return tx.replies.holdsLargeRead
+func (tx *Txn) isSeated(seat readSeat) bool {
+	return tx.replies.seat == seat || tx.replies.seat == tx.env.largeReads.slow
 }
 
-// waitForLargeRead returns false if the TIMEOUT of a search passes first.
-func (tx *Txn) waitForLargeRead() bool {
+func (tx *Txn) trySeat(seat readSeat) bool {
+	select {
+	case seat <- struct{}{}:
+		tx.replaceSeat(seat)
+	default:
+	}
+	return tx.isSeated(seat)
+}
+
+// replaceSeat releases the read's seat, if any, and records the one that it has acquired, if any.
+func (tx *Txn) replaceSeat(seat readSeat) {
+	if old := tx.replies.seat; old != nil {
+		<-old
+	}
+	tx.replies.seat = seat
+}
+
+// waitForSeat returns false if the TIMEOUT of a search passes first.
+func (tx *Txn) waitForSeat(seat readSeat) bool {
 	tx.rows.Idle()
 	var timeout <-chan struct{}
 	if deadline := tx.cost.search.deadline; deadline != 0 && tx.request.timer != nil {
@@ -52,23 +96,24 @@ func (tx *Txn) waitForLargeRead() bool {
 		defer stop()
 	}
 	select {
-	case tx.env.largeRead <- struct{}{}:
-		tx.replies.holdsLargeRead = true
+	case seat <- struct{}{}:
+		tx.replaceSeat(seat)
+		return true
 	case <-timeout:
+		return false
 	}
-	return tx.replies.holdsLargeRead
 }
 
 // willKeep declares memory that a call needs outside any limit, such as a row too large for the cache. If that makes it
-// a large read, it acquires the semaphore. It has no effect in the log.
+// a large read, it acquires the slow seat. It has no effect in the log.
 func (tx *Txn) willKeep(bytes int64) {
 	limit := tx.UnitBytes()
 	if tx.mode == modeInspect || tx.InLog() || limit == 0 || bytes <= limit/largeReadShare {
 		return
 	}
 	// Detaching writes the buffers, which is not worth it for a read that need not wait.
-	if !tx.rows.MayDetach() || !tx.tryAcquireLargeRead() {
-		tx.acquireLargeRead()
+	if slow := tx.env.largeReads.slow; !tx.rows.MayDetach() || !tx.trySeat(slow) {
+		tx.acquireSeat(slow)
 	}
 }
 
@@ -77,23 +122,22 @@ const watchCost = 50_000
 
 // watchMemory is a backstop for memory that commands do not account for. A command that allocates a lot also
 // accumulates cost, so under memory pressure every long read is treated as large. Scripts are exempt: they track their
-// own memory, and might never release the semaphore.
+// own memory, and might never release the seat.
 func (tx *Txn) watchMemory() {
 	if tx.env.memoryShort == nil || !tx.mode.isCall() || tx.replies.inScript {
 		return
 	}
 	tx.cost.setLimit(tx.Cost() + watchCost)
 	if tx.env.memoryShort() {
-		tx.acquireLargeRead()
+		tx.acquireSeat(tx.env.largeReads.slow)
 	}
 }
 
-// releaseLargeRead releases the semaphore for large reads, if the call holds it. It is called when a call has ended.
-// From then on, the reply is charged to the request's quota (Request.Room).
+// releaseLargeRead releases the seat of a call that has ended, if it holds one. From then on, the reply is charged to
+// the request's quota (Request.Room).
 func (tx *Txn) releaseLargeRead() {
-	if tx.replies.holdsLargeRead {
+	if tx.replies.seat != nil {
 		tx.rows.Idle() // it keeps the last row that was read
-		<-tx.env.largeRead
-		tx.replies.holdsLargeRead = false
+		tx.replaceSeat(nil)
 	}
 }

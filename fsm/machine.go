@@ -102,8 +102,8 @@ type environment struct {
 	onDiskWait  func(nanos int64)
 	views       viewSet
 	seeds       atomic.Uint64 // see localSeed
-	largeRead   chan struct{} // a semaphore: see Txn.throttleLargeRead
-	memoryShort func() bool   // may be nil
+	largeReads  largeReadSeats
+	memoryShort func() bool // may be nil
 	// interrupted is done once Machine.Interrupt was called.
 	interrupted context.Context
 	interrupt   context.CancelFunc
@@ -152,7 +152,7 @@ func Open(o Options) (*Machine, error) {
 	if err != nil {
 		return nil, err
 	}
-	env := &environment{exec: o.Exec, panicked: o.Panicked, sizes: o.Internal, largeRead: make(chan struct{}, 1)}
+	env := &environment{exec: o.Exec, panicked: o.Panicked, sizes: o.Internal, largeReads: newLargeReadSeats()}
 	env.halvings = cmp.Or(o.Internal.Halvings, o.Halvings)
 	env.timestamp = o.ReadTimestamp
 	env.memoryShort = o.MemoryShort

@@ -119,7 +119,10 @@ func newReaderPool(env *environment, s *store.Store, ahead *prefetcher) *readerP
 			prefetcher: ahead,
 		}
 		tx.rows.BeforeLongRow = tx.willKeep
-		tx.rows.AfterDiskRead = tx.prefetchRest
+		tx.rows.AfterDiskRead = func() {
+			tx.vacateQuickSeat()
+			tx.prefetchRest()
+		}
 		return tx
 	}
 	return p

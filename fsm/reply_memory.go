@@ -41,10 +41,11 @@ type replyBudget struct {
 	ofBatch   int64 // bytes of the lists of all reads between writes, since Apply was called
 	stored    int64 // bytes of the pages that the unit has stored since its last streamed reply
 
-	unwanted       bool // another node answers the request
-	inScript       bool // the replies go to a script
-	needsLargeRead bool // the call was abandoned, and runs again once it holds the large-read semaphore
-	holdsLargeRead bool // see Txn.throttleLargeRead
+	unwanted bool // another node answers the request
+	inScript bool // the replies go to a script
+
+	seat        readSeat // that the call holds, or nil: see largeReadSeats
+	awaitedSeat readSeat // the call was aborted, and runs again once it holds this seat
 
 	// State of the current read.
 	views   openViews

@@ -45,16 +45,16 @@ func TestResumedSearchTakesTheTurn(t *testing.T) {
 	tm, during := withLongDocument(t), 0
 	err := tm.resume(&Request{}, func(r index.Reading) {
 		r.Document([]byte("long"))
-		during = len(tm.m.env.largeRead)
+		during = len(tm.m.env.largeReads.slow)
 	})
-	if after := len(tm.m.env.largeRead); err != nil || during != 1 || after != 0 {
+	if after := len(tm.m.env.largeReads.slow); err != nil || during != 1 || after != 0 {
 		t.Errorf("%d turns were taken, and %d kept: %v", during, after, err)
 	}
 }
 
 func TestTimeoutEndsTheWaitForTheTurn(t *testing.T) {
 	tm := withLongDocument(t)
-	tm.m.env.largeRead <- struct{}{}
+	tm.m.env.largeReads.slow <- struct{}{}
 	req := &Request{Clock: func() int64 { return 7 }}
 	req.Internal.Timer = func(nanos int64) (<-chan struct{}, func()) {
 		if nanos != int64(time.Millisecond) {
@@ -74,18 +74,18 @@ func TestTimeoutEndsTheWaitForTheTurn(t *testing.T) {
 	if err := tm.resume(req, load); err == nil || err.Error() != errSearchTimeout.Text {
 		t.Errorf("a page: %v", err)
 	}
-	if len(tm.m.env.largeRead) != 1 {
+	if len(tm.m.env.largeReads.slow) != 1 {
 		t.Error("the turn of another read was released")
 	}
 }
 
 func TestTimeoutContinuesAfterTheWait(t *testing.T) {
 	tm := withLongDocument(t)
-	tm.m.env.largeRead <- struct{}{}
+	tm.m.env.largeReads.slow <- struct{}{}
 	var now time.Duration
 	got := tm.search(&Request{Clock: func() int64 { return int64(now) }}, func(r index.Reading) {
 		if now == 0 {
-			defer func() { <-tm.m.env.largeRead }()
+			defer func() { <-tm.m.env.largeReads.slow }()
 		}
 		r.SetTimeout(time.Hour.Milliseconds())
 		now += 40 * time.Minute
