@@ -214,36 +214,44 @@ func TestNoLockIsHeldAcrossDiskReads(t *testing.T) {
 
 // TestCachedLargeReadsPassColdOnes starts a large read of a cached key while two others wait for the disk.
 func TestCachedLargeReadsPassColdOnes(t *testing.T) {
-	withSlowMachine(t, nil, func(t *testing.T, c *slowMachine) {
-		var cold atomic.Int32
-		c.m.env.exec = func(tx *Txn, args [][]byte) resp.Reply {
-			gathered := tx.Gather()
-			gathered.Add(tx.UnitBytes() / 16)
-			for i, key := range args[1:] {
+	for name, walk := range map[string]func(tx *Txn, keys [][]byte){
+		"lookups": func(tx *Txn, keys [][]byte) {
+			for _, key := range keys {
 				tx.Lookup(key)
-				if i == 1 {
-					defer cold.Add(-1)
-					if cold.Add(1) > 1 {
-						t.Error("two cold reads keep their elements at the same time")
-					}
-				}
 			}
-			return resp.OK
+		},
+		"scan": func(tx *Txn, _ [][]byte) { testExec(tx, call(0, "SCAN 0 1000").Args) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			withSlowMachine(t, nil, func(t *testing.T, c *slowMachine) { passColdReads(t, c, walk) })
+		})
+	}
+}
+
+func passColdReads(t *testing.T, c *slowMachine, walk func(tx *Txn, keys [][]byte)) {
+	c.m.env.exec = func(tx *Txn, args [][]byte) resp.Reply {
+		gathered := tx.Gather()
+		gathered.Add(tx.UnitBytes() / 16)
+		if string(args[0]) == "WALK" {
+			walk(tx, args[1:])
 		}
-		var readers sync.WaitGroup
-		for keys := range slices.Chunk(coldLines("key%d", 100), 50) {
-			readers.Go(func() {
-				if got := c.readAll("GET " + strings.Join(keys, " ")); got != show(resp.OK) {
-					t.Errorf("a cold read got %s", got)
-				}
-			})
-		}
-		time.Sleep(10 * readTime)
-		if took, _ := c.measure(func() { c.readAll("GET hot") }); took > 2*readTime || cold.Load() != 1 {
-			t.Errorf("the cached read took %v, beside %d cold ones", took, cold.Load())
-		}
-		readers.Wait()
-	})
+		return resp.OK
+	}
+	var readers sync.WaitGroup
+	defer readers.Wait()
+	for keys := range slices.Chunk(coldLines("key%d", 100), 50) {
+		readers.Go(func() {
+			req := &Request{Calls: calls(0, "WALK "+strings.Join(keys, " "))}
+			req.Calls[0].Read = true
+			if _, err := c.m.Read(req, 0); err != nil || show(req.Replies...) != show(resp.OK) {
+				t.Errorf("a cold read got %v, %v", req.Replies, err)
+			}
+		})
+	}
+	time.Sleep(5 * readTime)
+	if took, _ := c.measure(func() { c.readAll("GET hot") }); took > 0 || len(c.m.env.largeReads.slow) == 0 {
+		t.Errorf("the cached read took %v", took)
+	}
 }
 
 // TestParkedReadsAreAtomic changes the state while a read waits for the disk. The read must see either all of the entry

@@ -149,6 +149,7 @@ func (tx *Txn) AddCost(units int64) {
 	if tx.willRerun() {
 		panic(cutOff{})
 	}
+	tx.vacateQuickSeat()
 	tx.watchMemory()
 }
 
@@ -174,6 +175,7 @@ func (tx *Txn) costStore(size int, growth int64) { tx.AddCost(tx.cost.store(size
 
 func (tx *Txn) costWalk() {
 	tx.replies.seen.open = true
+	tx.noteDiskUse()
 	tx.AddCost(tx.cost.walk(tx.Version()))
 }
 

@@ -33,6 +33,7 @@ func (x executor) begin(c *Call, m mode) error {
 	}
 	tx.lookups.beginCall(c.Aside)
 	tx.replies.beginCommand()
+	tx.replies.usesDisk = false
 	tx.cost.beginCall(x.costLimit(c))
 	return nil
 }

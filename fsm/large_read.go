@@ -1,14 +1,10 @@
 package fsm
 
-import "time"
-
 const (
 	// A read is large if it holds more than 1/largeReadShare of the size limit in memory.
 	largeReadShare = 64
-	// A large read stops being quick once it holds more than 1/quickReadShare of the limit, or has waited for the disk
-	// for quickWaitMax. Shorter waits are usually lookups in the page cache that were preempted.
+	// A large read is quick if it holds at most 1/quickReadShare of the limit, and does not use the disk.
 	quickReadShare = 4
-	quickWaitMax   = int64(time.Millisecond)
 )
 
 // A readSeat admits one large read at a time.
@@ -30,17 +26,28 @@ func (tx *Txn) throttleLargeRead(bytes, limit int64) {
 		return
 	}
 	seats := &tx.env.largeReads
-	if bytes <= limit/quickReadShare && tx.mode == modeRead && tx.rows.Stats.DiskWait < quickWaitMax {
+	// A script may go on to a tentative write, which cannot abort in order to change seats.
+	if bytes <= limit/quickReadShare && tx.mode == modeRead && !tx.replies.inScript && !tx.replies.usesDisk {
 		tx.acquireSeat(seats.quick)
 	} else {
 		tx.acquireSeat(seats.slow)
 	}
 }
 
-// vacateQuickSeat is called when a lookup has waited for the disk.
+func (tx *Txn) hasQuickSeat() bool { return tx.replies.seat == tx.env.largeReads.quick }
+
+// noteDiskUse records that the current call has waited for the disk, or is about to iterate over it. A read cannot
+// abort in the middle of a lookup, so it leaves the quick seat in its next AddCost.
+func (tx *Txn) noteDiskUse() {
+	tx.replies.usesDisk = true
+	if tx.hasQuickSeat() {
+		tx.cost.setLimit(1)
+	}
+}
+
 func (tx *Txn) vacateQuickSeat() {
-	if seats := &tx.env.largeReads; tx.replies.seat == seats.quick && tx.rows.Stats.DiskWait >= quickWaitMax {
-		tx.acquireSeat(seats.slow)
+	if tx.hasQuickSeat() && tx.replies.usesDisk {
+		tx.acquireSeat(tx.env.largeReads.slow)
 	}
 }
 

@@ -120,8 +120,10 @@ func newReaderPool(env *environment, s *store.Store, ahead *prefetcher) *readerP
 		}
 		tx.rows.BeforeLongRow = tx.willKeep
 		tx.rows.AfterDiskRead = func() {
-			tx.vacateQuickSeat()
-			tx.prefetchRest()
+			tx.noteDiskUse()
+			if !tx.hasQuickSeat() {
+				tx.prefetchRest()
+			}
 		}
 		return tx
 	}

@@ -79,8 +79,7 @@ type Reader struct {
 	// BeforeLongRow, if not nil, is called with a long row's size before the row is loaded. It may detach the Reader or
 	// panic.
 	BeforeLongRow func(bytes int64)
-	// AfterDiskRead, if not nil, is called without the read lock when a lookup has had to wait for the disk. It may
-	// panic.
+	// AfterDiskRead, if not nil, is called without the read lock when a lookup has had to wait for the disk.
 	AfterDiskRead func()
 
 	store    *Store
