@@ -3,6 +3,7 @@ package bulk
 
 import (
 	"context"
+	"math"
 	"sync"
 	"time"
 
@@ -14,8 +15,9 @@ import (
 const (
 	// The rate is in bytes per second.
 	rateMin, rateInitial = 32 << 20, 64 << 20
-	// window is the interval at which the rate is adjusted.
-	window = 100 * time.Millisecond
+	// window is the interval at which the rate is adjusted. While the log is in use, a window lasts until it has
+	// slowMin syncs, or for windowMax. Slow syncs are few, so a fixed window would miss the worst congestion.
+	window, windowMax = 100 * time.Millisecond, time.Second
 	// The rate grows by one of these factors per window.
 	slowGrowth, fastGrowth = 1.03, 1.25
 	// A sync is slow if it takes half as long again as usual, and at least slowMargin longer.
@@ -60,7 +62,7 @@ type sample struct {
 	syncs, slow int
 	syncTime    time.Duration
 
-	afterCongestion bool // of the previous window
+	afterSyncs, afterCongestion bool // of the previous window
 }
 
 // NewBudget returns a budget that stops limiting when closing ends.
@@ -115,10 +117,11 @@ func (b *Budget) reserve(bytes int64) (wait time.Duration) {
 func (b *Budget) adjust(now time.Time) {
 	last := b.now
 	elapsed := now.Sub(last.start)
-	if elapsed < window {
+	inUse := last.syncs > 0 || last.afterSyncs
+	if elapsed < window || elapsed < windowMax && inUse && last.syncs < slowMin {
 		return
 	}
-	b.now = sample{start: now}
+	b.now = sample{start: now, afterSyncs: last.syncs > 0}
 	blameless := last.bytes == 0 || b.rate == rateMin
 	switch {
 	case last.bytes > 0 && last.slow >= slowMin && last.slow*slowShare > last.syncs:
@@ -130,7 +133,7 @@ func (b *Budget) adjust(now time.Time) {
 	case last.limited && (last.syncs == 0 || b.rate < b.safe):
 		b.rate *= fastGrowth
 	case last.limited:
-		b.rate *= slowGrowth
+		b.rate *= math.Pow(slowGrowth, float64(min(elapsed, windowMax))/float64(window))
 	}
 	if last.syncs == 0 {
 		return

@@ -86,6 +86,37 @@ func TestBulkWorkYieldsToTheLog(t *testing.T) {
 	}
 }
 
+func TestFewSlowSyncsCount(t *testing.T) {
+	for _, c := range []struct{ sync, pause time.Duration }{
+		{300 * time.Millisecond, 0}, {5 * time.Millisecond, 250 * time.Millisecond},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			ctx, cancel := context.WithCancel(t.Context())
+			defer cancel()
+			b := NewBudget(ctx)
+			for range 300 {
+				time.Sleep(time.Millisecond)
+				b.NoteSync(time.Millisecond)
+			}
+			var job sync.WaitGroup
+			job.Go(func() {
+				for ctx.Err() == nil {
+					b.Take(mb)
+				}
+			})
+			for range 6 {
+				time.Sleep(c.sync + c.pause)
+				b.NoteSync(c.sync)
+			}
+			cancel()
+			job.Wait()
+			if b.rate >= rateInitial {
+				t.Errorf("%+v: the rate is %.0f MB/s", c, b.rate/mb)
+			}
+		})
+	}
+}
+
 func TestFilesShareTheBudget(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := NewBudget(t.Context())
