@@ -447,6 +447,24 @@ func TestLoadedWritesDoNotWait(t *testing.T) {
 	})
 }
 
+func TestOnlyRepeatedColdWritesPrefetch(t *testing.T) {
+	withSlowMachine(t, nil, func(t *testing.T, c *slowMachine) {
+		for i, queue := range []string{"a", "b", "c", "b"} {
+			predicted := false
+			c.do(func(tx *Txn) {
+				tx.Lookup(coldKey(10 * (i + 1)))
+				tx.Internal().PrefetchIfCold([]byte(queue), func() []Prefetch {
+					predicted = true
+					return nil
+				})
+			})
+			if predicted != (i == 3) {
+				t.Errorf("write %d has prefetched: %v", i, predicted)
+			}
+		}
+	})
+}
+
 func TestLoadStopsAtItsBudget(t *testing.T) {
 	withSlowMachine(t, nil, func(t *testing.T, c *slowMachine) {
 		c.m.ahead.prefetcher.budget = 50 * int64(len(coldValue(0)))

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"redoubt/fsm/internal/layout"
 	"redoubt/fsm/internal/store"
 )
 
@@ -24,7 +25,14 @@ const (
 // coldWrites tracks whether prefetching the rows of writes pays off. It is safe for concurrent use.
 type coldWrites struct {
 	credit atomic.Int64
-	waited atomic.Int64 // see TakeWriteWaits
+	waited atomic.Int64      // see TakeWriteWaits
+	recent [16]atomic.Uint64 // hashes of keys: see repeats
+}
+
+// repeats records a cold write to a key, and reports whether a recent one had the same key.
+func (w *coldWrites) repeats(key []byte) bool {
+	hash := layout.KeyHash(key)
+	return w.recent[hash%uint64(len(w.recent))].Swap(hash) == hash
 }
 
 // note records that calls have executed, and that lookups for writes have waited for the disk.
@@ -98,10 +106,11 @@ func (tx *Txn) prefetchNow(q *lookupQueue) {
 	}
 }
 
-// PrefetchIfCold makes the lookups that later calls like the current one will need, if that is a logged write and has
-// had to wait for the disk. They see the published state, in the database of the call.
-func (in Internal) PrefetchIfCold(predict func() []Prefetch) {
-	if tx := in.tx; tx.mode.isReplicated() && tx.rows.TakeCold() {
+// PrefetchIfCold makes the lookups that later calls like the current one will need, if that is a logged write that has
+// had to wait for the disk, as has a recent one on the same key. A single call does not justify making the applier wait
+// for rows that may never be used. The lookups see the published state, in the database of the call.
+func (in Internal) PrefetchIfCold(key []byte, predict func() []Prefetch) {
+	if tx := in.tx; tx.mode.isReplicated() && tx.rows.TakeCold() && tx.prefetcher.writes.repeats(key) {
 		tx.prefetchNow(queueOf(tx.db, predict()))
 	}
 }

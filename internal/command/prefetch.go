@@ -69,7 +69,7 @@ func prefetchWhole(tx *fsm.Txn, key []byte) {
 	}
 }
 
-// poppedAhead is the number of members that are prefetched when a pop finds its sorted set cold.
+// poppedAhead is the number of members that are prefetched when pops keep finding their sorted set cold.
 const poppedAhead = 32
 
 // prefetchPops returns the lookups for the next pops from a sorted set that has so many members left. Neighbours by
