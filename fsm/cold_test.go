@@ -248,7 +248,7 @@ func passColdReads(t *testing.T, c *slowMachine, walk func(tx *Txn, keys [][]byt
 			}
 		})
 	}
-	time.Sleep(5 * readTime)
+	time.Sleep(20 * readTime) // each of them learns from one lookup that it is cold
 	if took, _ := c.measure(func() { c.readAll("GET hot") }); took > 0 || len(c.m.env.largeReads.slow) == 0 {
 		t.Errorf("the cached read took %v", took)
 	}
