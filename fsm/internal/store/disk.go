@@ -24,6 +24,12 @@ const (
 	longRead = 1_000_000
 )
 
+// Misses count as cold while more than one in slowMissWeight+1 waits for the disk.
+const (
+	slowMissWeight = 3
+	missScoreMax   = 32
+)
+
 // diskQueue admits and times the engine lookups of all Readers.
 type diskQueue struct {
 	clock func() int64  // may be nil
@@ -32,6 +38,7 @@ type diskQueue struct {
 	prefetches chan struct{}
 
 	lookups, slow, slowNanos atomic.Uint64
+	missScore                atomic.Int64 // see noteMiss
 }
 
 func newDiskQueue(clock func() int64) *diskQueue {
@@ -75,6 +82,21 @@ func (q *diskQueue) measure(read func()) (waited int64) {
 	return waited
 }
 
+// noteMiss records a lookup that has found no row, and reports whether such lookups are cold. The bloom filters usually
+// answer them from memory, and the occasional false positive must not start any prefetching: missing rows are not
+// cached, so each would be looked up twice. The filters of a very large state do not fit into memory, though.
+func (q *diskQueue) noteMiss(slow bool) (cold bool) {
+	old := q.missScore.Load()
+	score := max(old-1, 0)
+	if slow {
+		score = min(old+slowMissWeight, missScoreMax)
+	}
+	if score != old {
+		q.missScore.Store(score) // a lost update is harmless
+	}
+	return score >= missScoreMax/2
+}
+
 // DiskReads count the engine lookups since the store was opened.
 type DiskReads struct {
 	Lookups   uint64
@@ -93,7 +115,10 @@ func (s *Store) DiskReads() DiskReads {
 
 // access calls read, which may have to wait for the disk, without holding the read lock. The writer does not queue,
 // because all clients wait for it. Neither does a detached Reader, which also looks up hot rows in the engine.
-func (r *Reader) access(read func()) {
+func (r *Reader) access(read func()) { r.search(read, new(true)) }
+
+// search is access for a read that sets found.
+func (r *Reader) search(read func(), found *bool) {
 	q := r.disk
 	r.Park(func() {
 		start := q.now()
@@ -103,7 +128,7 @@ func (r *Reader) access(read func()) {
 		} else {
 			waited = q.measure(read)
 		}
-		if waited > 0 {
+		if cold := *found || q.noteMiss(waited > 0); cold && waited > 0 {
 			r.Stats.DiskWait += min(waited, longRead)
 			r.foundCold = true
 			if r.AfterDiskRead != nil {

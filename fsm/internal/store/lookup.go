@@ -295,7 +295,7 @@ func (r *Reader) read(space uint32, hash uint64, key []byte, use func(stored []b
 	var stored []byte
 	var found bool
 	var err error
-	r.access(func() { stored, found, err = r.seek() })
+	r.search(func() { stored, found, err = r.seek() }, &found)
 	if found && r.Validate(space, hash, key) {
 		err = use(stored)
 	}

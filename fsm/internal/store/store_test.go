@@ -397,3 +397,15 @@ func TestSnapshotTakesUnchangedDocumentsFromTheCache(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyFrequentSlowMissesAreCold(t *testing.T) {
+	for oneIn, want := range map[int]bool{1: true, 3: true, 5: false, 40: false} {
+		q, cold := newDiskQueue(nil), false
+		for i := range 200 {
+			cold = q.noteMiss(i%oneIn == 0) || cold
+		}
+		if cold != want {
+			t.Errorf("one miss in %d is slow: cold is %v", oneIn, cold)
+		}
+	}
+}
