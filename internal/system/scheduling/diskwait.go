@@ -100,15 +100,22 @@ func (f *countingFile) ReadAt(p []byte, at int64) (int, error) {
 		case filled:
 			return len(p), nil
 		case known:
-			procs := added.Load()
-			procs.beginRead()
-			defer procs.endRead()
-			runtime.Gosched() // wakes an idle thread, or none might poll the network during the read
-			return f.File.ReadAt(p, at)
+			return f.readCold(p, at)
 		}
 		f.probes.Store(false)
 	}
 	defer addDiskWait(time.Now(), minDiskWait)
+	return f.File.ReadAt(p, at)
+}
+
+// readCold finishes a read that readCached has started. It yields first, so that other goroutines start their reads
+// before any blocks its processor. Yielding also wakes an idle thread, or none might poll the network meanwhile.
+func (f *countingFile) readCold(p []byte, at int64) (int, error) {
+	procs := added.Load()
+	procs.beginRead()
+	defer procs.endRead()
+	runtime.Gosched()
+	defer addDiskWait(time.Now(), 0)
 	return f.File.ReadAt(p, at)
 }
 

@@ -16,8 +16,8 @@
 // processors, reads of cold keys would barely overlap, and would stall all other clients. GOMAXPROCS therefore grows by
 // the number of goroutines that wait in the files of CountDiskWaits. It never falls below its initial value.
 //
-// A random read first tries the page cache, and adds its processor before it blocks. Syncs and sequential reads are
-// steadier, and count with their average.
+// Waits count with their recent average. A random read first tries the page cache, so that it knows in advance whether
+// it will block, and a burst of such reads adds its processors at once.
 //
 // # Yielding
 //

@@ -13,6 +13,9 @@ const (
 	maxDiskWaits = 32
 	// diskWaitDecay is the factor by which the added processors shrink per sample when fewer goroutines wait.
 	diskWaitDecay = 0.9
+	// burstMin is the number of concurrent reads from which processors are added at once. Fewer coincide by chance even
+	// if the disk is mostly idle, and idle processors make every wakeup more expensive.
+	burstMin = 12
 )
 
 // processors adds to GOMAXPROCS for the goroutines that wait for the disk. It is safe for concurrent use.
@@ -23,42 +26,43 @@ type processors struct {
 	reading, peak atomic.Int64 // goroutines between beginRead and endRead, now and at most since the last sample
 
 	mu      sync.Mutex
-	waiting float64 // how many goroutines are assumed to wait
-	added   int     // the same, rounded
+	waiting float64 // the decaying average of the goroutines that wait
+	added   int
 }
 
 func newProcessors() *processors {
 	return &processors{base: runtime.GOMAXPROCS(0), set: func(n int) { runtime.GOMAXPROCS(n) }}
 }
 
-// beginRead makes sure that there is a processor for a goroutine that is about to wait for the disk. A burst of reads
-// is over long before the next sample.
+// beginRead makes sure that there are processors for a burst of goroutines that are about to wait for the disk. The
+// burst is over long before the next sample.
 func (p *processors) beginRead() {
 	n := p.reading.Add(1)
-	if n <= p.peak.Load() {
+	if n < burstMin || n <= p.peak.Load() {
 		return
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.peak.Store(max(n, p.peak.Load()))
 	if n > int64(p.added) {
-		p.assume(float64(n + min(n-1, 3))) // in steps, because each change stops the world
+		p.add(int(n) + 4) // in steps, because each change stops the world
 	}
 }
 
 func (p *processors) endRead() { p.reading.Add(-1) }
 
-// sample records how many other goroutines have waited for the disk on average since the last sample.
-func (p *processors) sample(others float64) {
+// sample records how many goroutines have waited for the disk on average since the last sample.
+func (p *processors) sample(average float64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.assume(max(others+float64(p.peak.Swap(0)), p.waiting*diskWaitDecay))
+	p.waiting = min(max(average, p.waiting*diskWaitDecay), maxDiskWaits)
+	p.add(max(int(math.Round(p.waiting)), int(p.peak.Swap(0))))
 }
 
-func (p *processors) assume(waiting float64) {
-	p.waiting = min(waiting, maxDiskWaits)
-	if added := int(math.Round(p.waiting)); added != p.added {
-		p.added = added
-		p.set(p.base + added)
+// add sets the number of added processors.
+func (p *processors) add(count int) {
+	if count = min(count, maxDiskWaits); count != p.added {
+		p.added = count
+		p.set(p.base + count)
 	}
 }

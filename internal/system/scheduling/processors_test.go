@@ -35,15 +35,20 @@ func TestProcessorsFollowDiskWaits(t *testing.T) {
 	changes = 0
 	for i := range burst {
 		p.beginRead()
-		want("a burst of reads", i+1, i+4)
+		if i+1 < burstMin {
+			want("a few reads", 0, 0)
+		} else {
+			want("a burst of reads", i+1, i+5)
+		}
 	}
-	if changes > burst/2 {
+	if changes > 2 {
 		t.Errorf("the burst has stopped the world %d times", changes)
 	}
 	for range burst {
 		p.endRead()
 	}
 	p.sample(0)
-	want("after the burst", burst, burst+3)
-	settle()
+	want("after the burst", burst, burst)
+	p.sample(0)
+	want("an interval later", 0, 0)
 }
