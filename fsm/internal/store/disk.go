@@ -24,10 +24,11 @@ const (
 	longRead = 1_000_000
 )
 
-// Misses count as cold while more than one in slowMissWeight+1 waits for the disk.
 const (
-	slowMissWeight = 3
-	missScoreMax   = 32
+	// Misses count as cold while more than one in slowMissWeight+1 waits for the disk.
+	slowMissWeight, missScoreMax = 3, 32
+	// The writer's lookups are serial, so on a disk this slow, even its occasional miss is worth prefetching for.
+	costlyMiss = 400_000
 )
 
 // diskQueue admits and times the engine lookups of all Readers.
@@ -128,12 +129,13 @@ func (r *Reader) search(read func(), found *bool) {
 		} else {
 			waited = q.measure(read)
 		}
-		if cold := *found || q.noteMiss(waited > 0); cold && waited > 0 {
+		cold := (*found || q.noteMiss(waited > 0)) && waited > 0
+		if cold {
 			r.Stats.DiskWait += min(waited, longRead)
 			r.foundCold = true
-			if r.AfterDiskRead != nil {
-				r.AfterDiskRead()
-			}
+		}
+		if r.AfterDiskRead != nil && (cold || r.isWriter && waited >= costlyMiss) {
+			r.AfterDiskRead()
 		}
 		if blocked := q.now() - start; blocked >= SlowRead { // a fast lookup may still have queued
 			r.Stats.Blocked += blocked
