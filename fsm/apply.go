@@ -39,6 +39,7 @@ func (m *Machine) Apply(entries []Entry) error {
 	defer a.endBatch()
 	m.ahead.begin(entries)
 	defer m.ahead.end()
+	defer func() { m.ahead.misses.note(a.calls, a.missWait) }()
 	defer m.store.ShrinkBlockCache(payloadBytes(entries))()
 	for i := range entries {
 		e := &entries[i]
@@ -113,7 +114,7 @@ type applier struct {
 	executing atomic.Uint64
 
 	// Totals of the current or last batch. The times are as in store.ReadStats.
-	calls, diskWait, blocked int64
+	calls, diskWait, missWait, blocked int64
 }
 
 func newApplier(env *environment, s *store.Store, o *Options, p *prefetcher, afterDiskRead func()) *applier {
@@ -189,6 +190,7 @@ func (a *applier) lastWork() Work {
 func (a *applier) beginBatch(entries []Entry) {
 	a.calls = 0
 	a.diskWait = 0
+	a.missWait = 0
 	a.blocked = 0
 	a.tx.replies.ofBatch = 0
 	a.tx.events.beginBatch()
@@ -244,6 +246,7 @@ func (a *applier) apply(e *Entry) error {
 	tx.entry.lasting = nil // the state may have dropped the value by the time of the next entry
 	tx.endEntry()
 	a.diskWait += tx.rows.Stats.DiskWait
+	a.missWait += tx.rows.Stats.MissWait
 	a.blocked += tx.rows.Stats.Blocked
 	return nil
 }

@@ -130,3 +130,22 @@ func TestReadAheadOfDamage(t *testing.T) {
 		t.Fatalf("closed with %v", err)
 	}
 }
+
+func TestNewKeysArePrefetchedOnlyOnASlowDisk(t *testing.T) {
+	const batch = 40 // calls per false positive
+	for read, want := range map[time.Duration]int{100 * time.Microsecond: 0, time.Millisecond: 9} {
+		var s missSampler
+		prefetched := 0
+		for range 10_000 {
+			if s.prefetches() {
+				prefetched++
+				s.note(batch, 0)
+			} else {
+				s.note(batch, int64(read))
+			}
+		}
+		if prefetched/1000 != want {
+			t.Errorf("reads of %v: %d of 10,000 batches were prefetched", read, prefetched)
+		}
+	}
+}

@@ -55,6 +55,36 @@ func (w *coldWrites) areCommon() bool { return w.credit.Load() >= coldCallsMin }
 // in the applier or ahead of it.
 func (in *machineInternal) TakeWriteWaits() (nanos int64) { return in.prefetcher.writes.waited.Swap(0) }
 
+// missSampleCalls are timed in order to decide whether the missPrefetchCalls after them are prefetched.
+const missSampleCalls, missPrefetchCalls = 1 << 10, 1 << 14
+
+// missSampler decides whether the applier prefetches for writes of new keys. Few of them wait for the disk, so that
+// only pays off if the disk is slow. Prefetching distorts the waits, which are therefore sampled without it.
+type missSampler struct {
+	calls, waited int64 // of the current sample
+	left          int64 // calls to prefetch
+}
+
+// note records the calls of a batch, and its store.ReadStats.MissWait.
+func (s *missSampler) note(calls, waitedNS int64) {
+	if s.prefetches() {
+		s.left -= calls
+		return
+	}
+	s.calls += calls
+	s.waited += waitedNS
+	if s.calls < missSampleCalls {
+		return
+	}
+	isSlow := s.waited >= s.calls*slowCallNS
+	*s = missSampler{}
+	if isSlow {
+		s.left = missPrefetchCalls
+	}
+}
+
+func (s *missSampler) prefetches() bool { return s.left > 0 }
+
 // batchPrefetch loads the rows for a batch of entries while the applier executes them.
 type batchPrefetch struct {
 	*prefetcher
@@ -62,15 +92,16 @@ type batchPrefetch struct {
 	calls   *lookupQueue // nil until the first round
 	active  atomic.Bool  // a round is running
 	running sync.WaitGroup
+	misses  missSampler
 }
 
-// begin prefetches at once if cold writes are common, unless this node has loaded all rows before proposing them.
+// begin prefetches at once if that pays off. This node has already loaded the cold rows of its own proposals.
 func (b *batchPrefetch) begin(entries []Entry) {
 	b.entries = entries
 	isRemote := func(e Entry) bool {
 		return slices.ContainsFunc(e.Batches, func(batch Batch) bool { return batch.Local == nil })
 	}
-	if b.writes.areCommon() && slices.ContainsFunc(entries, isRemote) {
+	if b.misses.prefetches() || b.writes.areCommon() && slices.ContainsFunc(entries, isRemote) {
 		b.resume()
 	}
 }

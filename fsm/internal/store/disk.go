@@ -24,12 +24,8 @@ const (
 	longRead = 1_000_000
 )
 
-const (
-	// Misses count as cold while more than one in slowMissWeight+1 waits for the disk.
-	slowMissWeight, missScoreMax = 3, 32
-	// The writer's lookups are serial, so on a disk this slow, even its occasional miss is worth prefetching for.
-	costlyMiss = 400_000
-)
+// Misses count as cold while more than one in slowMissWeight+1 waits for the disk.
+const slowMissWeight, missScoreMax = 3, 32
 
 // diskQueue admits and times the engine lookups of all Readers.
 type diskQueue struct {
@@ -84,7 +80,7 @@ func (q *diskQueue) measure(read func()) (waited int64) {
 }
 
 // noteMiss records a lookup that has found no row, and reports whether such lookups are cold. The bloom filters usually
-// answer them from memory, and the occasional false positive must not start any prefetching: missing rows are not
+// answer them from memory, and the occasional false positive must not make requests prefetch: missing rows are not
 // cached, so each would be looked up twice. The filters of a very large state do not fit into memory, though.
 func (q *diskQueue) noteMiss(slow bool) (cold bool) {
 	old := q.missScore.Load()
@@ -129,13 +125,16 @@ func (r *Reader) search(read func(), found *bool) {
 		} else {
 			waited = q.measure(read)
 		}
-		cold := (*found || q.noteMiss(waited > 0)) && waited > 0
-		if cold {
+		switch cold := *found || q.noteMiss(waited > 0); {
+		case waited == 0:
+		case !cold:
+			r.Stats.MissWait += min(waited, longRead)
+		default:
 			r.Stats.DiskWait += min(waited, longRead)
 			r.foundCold = true
-		}
-		if r.AfterDiskRead != nil && (cold || r.isWriter && waited >= costlyMiss) {
-			r.AfterDiskRead()
+			if r.AfterDiskRead != nil {
+				r.AfterDiskRead()
+			}
 		}
 		if blocked := q.now() - start; blocked >= SlowRead { // a fast lookup may still have queued
 			r.Stats.Blocked += blocked

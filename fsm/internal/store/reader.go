@@ -62,7 +62,8 @@ type ReadStats struct {
 	LoadedBytes int64 // of the stored rows and pages
 	EntryBytes  int64 // of these in memory: see cache.EntryBytes
 	Steps       int64 // rows that iterations have passed, including deleted ones
-	DiskWait    int64 // nanoseconds spent in reads that were slow enough to have used the disk: see noteMiss
+	DiskWait    int64 // nanoseconds spent in reads that were slow enough to have used the disk
+	MissWait    int64 // the same for the occasional slow miss, which DiskWait omits: see diskQueue.noteMiss
 	Blocked     int64 // nanoseconds for which the disk has held up the Reader, including queueing and prefetching
 }
 
