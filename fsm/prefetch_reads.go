@@ -1,8 +1,11 @@
 package fsm
 
 import (
+	"math"
+
 	"redoubt/fsm/internal/cache"
 	"redoubt/fsm/internal/store"
+	"redoubt/internal/datatype"
 	"redoubt/internal/datatype/btree"
 )
 
@@ -58,4 +61,16 @@ func (s typeStore) ReadAhead(collection uint64, walk btree.Walk) {
 			}
 		}
 	})
+}
+
+// PrefetchPages loads all pages of a row, which may be nil. It is for use by a Prefetcher.
+func (in Internal) PrefetchPages(row *Row) {
+	if !row.InPages() {
+		return
+	}
+	in.tx.announce(math.MaxInt64)
+	trees := datatype.OpenTrees(StoreOf(in.tx), row.Value)
+	for i := range trees.Tree {
+		trees.Tree[i].EachPage(func(uint64, btree.Node) {})
+	}
 }

@@ -179,14 +179,15 @@ func (in *machineInternal) IsCold(calls []Call) bool {
 }
 
 // probes iterates over the lookups that decide whether calls are cold: all of them while cold writes are common, and
-// otherwise a sample.
+// otherwise a sample. A call that builds a value is always checked, because it may read hundreds of pages.
 func (p *prefetcher) probes(calls []Call) iter.Seq2[*Call, Prefetch] {
 	return func(yield func(*Call, Prefetch) bool) {
-		step := sampledLookups
-		if p.writes.areCommon() {
-			step = 1
-		}
+		common := p.writes.areCommon()
 		for i := range calls {
+			step := sampledLookups
+			if common || calls[i].Makes {
+				step = 1
+			}
 			if (i+1)%step != 0 && len(calls[i].Args) < step {
 				continue
 			}

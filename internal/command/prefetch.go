@@ -15,7 +15,7 @@ type elementArgs struct {
 const prefetchesMax = 1 << 16
 
 // Prefetches returns functions that read what a call will need from disk into the cache. It is the Prefetcher
-// of fsm.Options. For commands that read whole collections it covers only the rows of the keys.
+// of fsm.Options. For commands that only read whole collections, it covers only the rows of the keys.
 func (t *Table) Prefetches(args [][]byte) (reads []fsm.Prefetch) {
 	spec := t.Find(args)
 	if spec == nil || spec.CheckArity(args).IsError() {
@@ -38,7 +38,37 @@ func (t *Table) Prefetches(args [][]byte) (reads []fsm.Prefetch) {
 			reads = append(reads, func(tx *fsm.Txn) { tx.LookupLazy(key) })
 		}
 	}
+	if spec.BuildsLargeValue && spec.MayWrite(args) {
+		reads = append(reads, func(tx *fsm.Txn) { prefetchSources(tx, spec, args) })
+	}
 	return reads
+}
+
+// DraftBytes is the input size at which a call that builds a value runs outside the log. A smaller call occupies every
+// node for some ten milliseconds at most.
+const DraftBytes = 4 << 20
+
+// prefetchSources reads the values from which a call builds another, unless it is drafted or needs only a small part of
+// them.
+func prefetchSources(tx *fsm.Txn, spec *Spec, args [][]byte) {
+	var sources [][]byte
+	var size int64
+	for _, k := range spec.CallKeys(args) {
+		if k.Flags&KeyOW != 0 {
+			continue
+		}
+		if row := tx.Peek(args[k.Index]); row != nil {
+			sources = append(sources, args[k.Index])
+			size += row.PageBytes()
+		}
+	}
+	if size >= DraftBytes || spec.BytesNeeded != nil && spec.BytesNeeded(tx, args) < size/2 {
+		return
+	}
+	for _, key := range sources {
+		prefetchWhole(tx, key)
+		tx.Internal().PrefetchPages(tx.Peek(key))
+	}
 }
 
 func prefetchElements(args [][]byte, at, step int) (reads []fsm.Prefetch) {
@@ -60,8 +90,8 @@ func prefetchElements(args [][]byte, at, step int) (reads []fsm.Prefetch) {
 	return reads
 }
 
-// prefetchWhole reads a row that is about to be changed. A string that is too large for the cache at least reaches the
-// page cache.
+// prefetchWhole reads a row that is about to be changed or copied. A string that is too large for the cache at least
+// reaches the page cache.
 func prefetchWhole(tx *fsm.Txn, key []byte) {
 	if row := tx.LookupLazy(key); row != nil && row.IsInParts() {
 		s := tx.LongString(key, row)

@@ -178,6 +178,50 @@ func TestColdPopsReadAtOnce(t *testing.T) {
 	}
 }
 
+// A call that builds a value in the log must find its sources in memory, and must not load more than it needs.
+func TestSourcesAreLoadedBeforeTheLog(t *testing.T) {
+	tier.E2E(t)
+	fs := coldState(t)
+	table, err := NewTable()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for line, whole := range map[string]bool{
+		"COPY hash to":              true,
+		"MOVE zset 1":               true,
+		"SUNIONSTORE to set":        true,
+		"SDIFFSTORE to set key:1x":  true,
+		"ZUNIONSTORE to 2 zset set": true,
+		"ZRANGESTORE to zset 0 -1":  true,
+		"SORT set ALPHA STORE to":   true,
+		"ZRANGESTORE to zset 0 9":   false,
+		"SORT set ALPHA":            false,
+	} {
+		p, _ := coldPipeline(t, fs.CrashClone(vfs.CrashCloneCfg{}), time.Millisecond/4, true)
+		nodetest.Eventually(t, "Pebble has read each table in the background", func() bool {
+			return p.m.EngineMetrics().Table.InitialStatsCollectionComplete
+		})
+		args := words(line)
+		p.request.Calls = []fsm.Call{table.Find(args).CallOf(0, args)}
+		before := p.m.Stats().Internal.Reads.Lookups
+		p.m.Internal().Load(&p.request, p.request.Calls)
+		loaded := p.m.Stats().Internal.Reads.Lookups - before
+		const rows = 5 // the keys, and the path to one leaf
+		if !whole {
+			if loaded > rows {
+				t.Errorf("%s: %d rows were loaded", line, loaded)
+			}
+			p.check(t, p.m.Close())
+			continue
+		}
+		p.apply(t)
+		if late := p.m.Stats().Internal.Reads.Lookups - before - loaded; loaded <= rows || late > rows {
+			t.Errorf("%s: %d rows were loaded, and the applier read %d", line, loaded, late)
+		}
+		p.check(t, p.m.Close())
+	}
+}
+
 // BenchmarkCold executes such calls on a disk that needs about 300 us for a read.
 func BenchmarkCold(b *testing.B) {
 	const rounds = 50

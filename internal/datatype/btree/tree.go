@@ -84,6 +84,9 @@ func (t *Tree) eachPage(page uint64, fn func(page uint64, n Node)) {
 	}
 	fn(page, n)
 	for i := 0; n.level() > 0 && i < n.len(); i++ {
+		if n.level() == 1 && i > 0 {
+			t.ReadAhead(Walk{passed: n.Count(i - 1), branch: n, next: i})
+		}
 		t.eachPage(n.childPage(i), fn)
 	}
 }

@@ -1,6 +1,6 @@
 package btree
 
-// A Walk describes a cursor that has passed a leaf, and is about to read the next one.
+// A Walk describes a traversal that has passed a leaf, and is about to read the next one.
 type Walk struct {
 	passed uint64
 	branch Node // the parent of the next leaf
@@ -8,7 +8,7 @@ type Walk struct {
 	back   bool
 }
 
-// Passed returns the number of entries in the leaf that the cursor has left.
+// Passed returns the number of entries in the leaf that the traversal has left.
 func (w Walk) Passed() uint64 { return w.passed }
 
 // NextLeaves returns the pages of up to limit leaves that hold the next entries. They all have the same parent.

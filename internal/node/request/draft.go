@@ -17,9 +17,6 @@ import (
 )
 
 const (
-	// draftBytes is the input size at which a call runs outside the log. A smaller call occupies every node for some
-	// ten milliseconds at most.
-	draftBytes = 4 << 20
 	// draftTries limits the attempts to draft a call whose source keys keep changing. From attempt lockFrom on, those
 	// keys are locked, though the call may go on to read different ones. After the last attempt, the call is logged
 	// normally.

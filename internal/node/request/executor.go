@@ -78,7 +78,7 @@ type Config struct {
 	Publish       func(fsm.Message)                               // for keymiss events
 	LocalReads    bool
 	RefusesWrites func() bool // whether the node is a read-only learner; nil: never
-	DraftBytes    int64       // 0: draftBytes
+	DraftBytes    int64       // 0: command.DraftBytes
 	AllowanceMax  int64       // see sizes.Overrides.Allowance
 	Logger        *zap.Logger
 }
@@ -137,7 +137,7 @@ func NewExecutor(c Config) *Executor {
 		claim:       a.claimPiece,
 		readError:   r.result,
 		advanceTime: c.AdvanceTime,
-		threshold:   cmp.Or(c.DraftBytes, draftBytes),
+		threshold:   cmp.Or(c.DraftBytes, command.DraftBytes),
 		turn:        make(chan struct{}, 1),
 	}
 	d.turn <- struct{}{}
