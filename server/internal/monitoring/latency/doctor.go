@@ -30,7 +30,7 @@ var advice = []struct {
 		nodeinfo.EventFastCommand,
 		"Calls of commands that do little themselves. If they are writes, they waited for the log of a " +
 			"majority: look at log-sync on all nodes, and at the network between them. If they are reads, " +
-			"they waited for the leader, or for the processor: look at used_cpu_user, at apply, " +
+			"they waited for the disk, the leader or the processor: look at disk-read, apply and used_cpu_user, " +
 			"and at what else runs on the machine.",
 	},
 	{
