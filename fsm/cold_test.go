@@ -545,3 +545,53 @@ func TestCloseEndsParkedReads(t *testing.T) {
 		read.Wait()
 	})
 }
+
+// Reads on a snapshot do not take the lock, and so do not notice that the store is closed.
+func TestInterruptEndsColdWalks(t *testing.T) {
+	lookUp := func(tx *Txn) {
+		tx.detach()
+		for i := range coldKeys {
+			tx.Lookup(coldKey(i))
+		}
+	}
+	scan := func(tx *Txn) {
+		tx.Scan(0, func([]byte, *Row) bool {
+			tx.AddCost(attachedCostMax / 10)
+			return true
+		})
+	}
+	read := func(m *Machine, req *Request) error {
+		_, err := m.Read(req, 0)
+		return err
+	}
+	draft := func(m *Machine, req *Request) error {
+		_, err := m.Draft(req, nil)
+		return err
+	}
+	for name, walk := range map[string]struct {
+		call func(tx *Txn)
+		run  func(m *Machine, req *Request) error
+	}{"lookups": {lookUp, read}, "scan": {scan, read}, "draft": {lookUp, draft}} {
+		withSlowMachine(t, nil, func(t *testing.T, c *slowMachine) {
+			c.call = walk.call
+			c.onRead.Store(new(c.m.Interrupt))
+			req := &Request{Calls: calls(0, "F")}
+			req.Calls[0].Read = true
+			var err error
+			_, reads := c.measure(func() { err = walk.run(c.m, req) })
+			if !errors.Is(err, ErrClosed) || reads > coldKeys/10 {
+				t.Errorf("%s: %v after %d reads", name, err, reads)
+			}
+		})
+	}
+}
+
+func TestDraftReportsDiskWaits(t *testing.T) {
+	withSlowMachine(t, nil, func(t *testing.T, c *slowMachine) {
+		c.call = func(tx *Txn) { tx.Lookup(coldKey(7)) }
+		req := &Request{Calls: calls(0, "F"), Clock: c.o.Clock}
+		if _, err := c.m.Draft(req, nil); err != nil || !req.Internal.Cold || req.Ran != 0 {
+			t.Errorf("error %v, cold %v, ran for %d ns", err, req.Internal.Cold, req.Ran)
+		}
+	})
+}

@@ -22,6 +22,9 @@ const (
 	searchedBytesPerUnit = 64 // searched one entry after the other
 )
 
+// watchCost is the interval at which a long read checks for an interruption and for memory pressure.
+const watchCost = 50_000
+
 // costMeter accumulates call costs. Its per-operation methods return a price, which the caller passes to Txn.AddCost.
 type costMeter struct {
 	ofCall  int64
@@ -144,11 +147,12 @@ func (tx *Txn) AddCost(units int64) {
 	if tx.InLog() {
 		tx.refuse(errUnitCost)
 	}
-	tx.cost.setLimit(0)
+	tx.cost.setLimit(tx.Cost() + watchCost)
 	tx.detach()
 	if tx.willRerun() {
 		panic(cutOff{})
 	}
+	tx.failIfInterrupted()
 	tx.vacateQuickSeat()
 	tx.watchMemory()
 }

@@ -126,6 +126,7 @@ func (m *Machine) Draft(req *Request, emit EmitPiece) (made *Draft, _ error) {
 		entry:   entryState{index: draftIndex, seed: m.env.localSeed(state.Time), halvings: m.env.halvings},
 	}
 	defer tx.rows.Close()
+	tx.rows.AfterDiskRead = tx.failIfInterrupted
 	tx.setRequest(req)
 	tx.request.onRead = nil
 	tx.request.trace = nil
@@ -133,7 +134,11 @@ func (m *Machine) Draft(req *Request, emit EmitPiece) (made *Draft, _ error) {
 	if err := x.begin(&req.Calls[0], modeDraft); err != nil {
 		return nil, err
 	}
-	x.execute(req.Calls[0].Args, &d.Reply)
+	req.run(func() { x.execute(req.Calls[0].Args, &d.Reply) })
+	if blocked := tx.rows.Stats.Blocked; blocked > 0 {
+		m.env.noteDiskWait(req, blocked)
+		req.Ran = max(req.Ran-blocked, 0)
+	}
 	defer func() {
 		if made == nil {
 			d.Reply.Drop()

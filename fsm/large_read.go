@@ -124,9 +124,6 @@ func (tx *Txn) willKeep(bytes int64) {
 	}
 }
 
-// watchCost is the cost after which a long read looks at the memory of the process again.
-const watchCost = 50_000
-
 // watchMemory is a backstop for memory that commands do not account for. A command that allocates a lot also
 // accumulates cost, so under memory pressure every long read is treated as large. Scripts are exempt: they track their
 // own memory, and might never release the seat.
@@ -134,7 +131,6 @@ func (tx *Txn) watchMemory() {
 	if tx.env.memoryShort == nil || !tx.mode.isCall() || tx.replies.inScript {
 		return
 	}
-	tx.cost.setLimit(tx.Cost() + watchCost)
 	if tx.env.memoryShort() {
 		tx.acquireSeat(tx.env.largeReads.slow)
 	}

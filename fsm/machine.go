@@ -223,7 +223,7 @@ func (m *Machine) Err() error { return m.store.Err() }
 // SetClock sets the clock by which uses of keys are recorded for eviction, in milliseconds.
 func (m *Machine) SetClock(now int64) { m.store.Cache().SetClock(now) }
 
-// Interrupt makes Node.Yield end all long reads, because the machine is about to be closed.
+// Interrupt ends all long reads and drafts, because the machine is about to be closed.
 func (m *Machine) Interrupt() { m.env.interrupt() }
 
 // Close waits for running calls, makes the state durable and closes the engine.

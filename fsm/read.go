@@ -120,6 +120,7 @@ func newReaderPool(env *environment, s *store.Store, ahead *prefetcher) *readerP
 		}
 		tx.rows.BeforeLongRow = tx.willKeep
 		tx.rows.AfterDiskRead = func() {
+			tx.failIfInterrupted()
 			tx.noteDiskUse()
 			if !tx.hasQuickSeat() {
 				tx.prefetchRest()
@@ -191,6 +192,14 @@ func (tx *Txn) willRerun() bool { return tx.rows.MustRetry() || tx.hasConflict()
 func (tx *Txn) detach() {
 	if state := tx.rows.Detach(); state != nil {
 		tx.ks = &state.Keyspace
+	}
+}
+
+// failIfInterrupted ends a read or a draft if the machine is about to be closed. Close waits for them, which can take
+// minutes on cold data.
+func (tx *Txn) failIfInterrupted() {
+	if tx.env.interrupted.Err() != nil {
+		tx.rows.Fail(ErrClosed)
 	}
 }
 

@@ -189,11 +189,7 @@ func (d *drafter) draft(t *draftTry) error {
 	if t.inMemory {
 		emit = nil
 	}
-	begun := time.Now()
 	made, err := d.state.Draft(t.req, emit)
-	if t.req.Clock != nil {
-		t.req.Ran += int64(time.Since(begun))
-	}
 	var refused nodeinfo.Refusal
 	switch {
 	case errors.Is(err, fsm.ErrClosed) && d.writer.Closing.Err() == nil:
