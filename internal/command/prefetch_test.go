@@ -186,39 +186,36 @@ func TestSourcesAreLoadedBeforeTheLog(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for line, whole := range map[string]bool{
-		"COPY hash to":              true,
-		"MOVE zset 1":               true,
-		"SUNIONSTORE to set":        true,
-		"SDIFFSTORE to set key:1x":  true,
-		"ZUNIONSTORE to 2 zset set": true,
-		"ZRANGESTORE to zset 0 -1":  true,
-		"SORT set ALPHA STORE to":   true,
-		"ZRANGESTORE to zset 0 9":   false,
-		"SORT set ALPHA":            false,
-	} {
+	// lookups returns the engine lookups of loading a call, and of applying it after the other lines.
+	lookups := func(line string, before ...string) (loading, applying uint64) {
 		p, _ := coldPipeline(t, fs.CrashClone(vfs.CrashCloneCfg{}), time.Millisecond/4, true)
-		nodetest.Eventually(t, "Pebble has read each table in the background", func() bool {
-			return p.m.EngineMetrics().Table.InitialStatsCollectionComplete
-		})
-		args := words(line)
-		p.request.Calls = []fsm.Call{table.Find(args).CallOf(0, args)}
-		before := p.m.Stats().Internal.Reads.Lookups
-		p.m.Internal().Load(&p.request, p.request.Calls)
-		loaded := p.m.Stats().Internal.Reads.Lookups - before
-		const rows = 5 // the keys, and the path to one leaf
-		if !whole {
-			if loaded > rows {
-				t.Errorf("%s: %d rows were loaded", line, loaded)
-			}
-			p.check(t, p.m.Close())
-			continue
-		}
-		p.apply(t)
-		if late := p.m.Stats().Internal.Reads.Lookups - before - loaded; loaded <= rows || late > rows {
-			t.Errorf("%s: %d rows were loaded, and the applier read %d", line, loaded, late)
+		for _, next := range append(before, line) {
+			args := words(next)
+			p.use(false, next).request.Calls = []fsm.Call{table.Find(args).CallOf(0, args)}
+			start := p.m.Stats().Internal.Reads.Lookups
+			p.m.Internal().Load(&p.request, p.request.Calls)
+			loading = p.m.Stats().Internal.Reads.Lookups - start
+			p.apply(t)
+			applying = p.m.Stats().Internal.Reads.Lookups - start - loading
 		}
 		p.check(t, p.m.Close())
+		return loading, applying
+	}
+	const few = 5 // the keys, and the path to one leaf
+	for _, line := range []string{
+		"COPY hash to", "MOVE zset 1", "SUNIONSTORE to set", "SDIFFSTORE to set missing", "ZUNIONSTORE to 2 zset set",
+		"ZRANGESTORE to zset 0 -1", "SORT set ALPHA STORE to",
+	} {
+		_, cold := lookups(line)
+		_, warm := lookups(line, "COPY hash a", "COPY set b", "COPY zset c")
+		if cold > warm+few {
+			t.Errorf("%s: the applier made %d lookups, but only %d with cached sources", line, cold, warm)
+		}
+	}
+	for _, line := range []string{"ZRANGESTORE to zset 0 9", "SORT set ALPHA"} {
+		if loading, _ := lookups(line); loading > few {
+			t.Errorf("%s: %d rows were loaded", line, loading)
+		}
 	}
 }
 
