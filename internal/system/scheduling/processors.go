@@ -61,7 +61,8 @@ func (p *processors) sample(average float64) {
 
 // add sets the number of added processors.
 func (p *processors) add(count int) {
-	if count = min(count, maxDiskWaits); count != p.added {
+	count = min(count, maxDiskWaits)
+	if count != p.added {
 		p.added = count
 		p.set(p.base + count)
 	}
