@@ -49,6 +49,21 @@ var draftCommands = []Spec{
 // errDraftLost is the reply to the last call of a draft if pieces are missing.
 var errDraftLost = resp.NewError("ERR the value that was made is gone")
 
+// DraftBytes is the input size at which a call that builds a value runs outside the log. A smaller call occupies every
+// node for some ten milliseconds at most.
+const DraftBytes = 4 << 20
+
+// SourceKeys iterates over the keys from which a call builds a value.
+func (s *Spec) SourceKeys(args [][]byte) iter.Seq[[]byte] {
+	return func(yield func([]byte) bool) {
+		for _, key := range s.CallKeys(args) {
+			if key.Flags&KeyOW == 0 && !yield(args[key.Index]) {
+				return
+			}
+		}
+	}
+}
+
 // DraftCalls returns the calls that copy the large value of a draft into the state, under a name that is not in use.
 func DraftCalls(name []byte, d *fsm.Draft) iter.Seq[fsm.Call] {
 	return func(yield func(fsm.Call) bool) {

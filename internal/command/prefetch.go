@@ -1,6 +1,8 @@
 package command
 
 import (
+	"slices"
+
 	"redoubt/fsm"
 	"redoubt/internal/datatype/registry"
 )
@@ -38,36 +40,30 @@ func (t *Table) Prefetches(args [][]byte) (reads []fsm.Prefetch) {
 			reads = append(reads, func(tx *fsm.Txn) { tx.LookupLazy(key) })
 		}
 	}
-	if spec.BuildsLargeValue && spec.MayWrite(args) {
-		reads = append(reads, func(tx *fsm.Txn) { prefetchSources(tx, spec, args) })
+	if spec.BuildsLargeValue && spec.MayWrite(args) && len(keys) <= sourcesMax {
+		sources := slices.Collect(spec.SourceKeys(args))
+		reads = append(reads, func(tx *fsm.Txn) { prefetchSources(tx, spec, args, sources) })
 	}
 	return reads
 }
 
-// DraftBytes is the input size at which a call that builds a value runs outside the log. A smaller call occupies every
-// node for some ten milliseconds at most.
-const DraftBytes = 4 << 20
+// sourcesMax bounds the keys of prefetchSources, which holds the read lock while they are cached.
+const sourcesMax = 1024
 
-// prefetchSources reads the values from which a call builds another, unless it is drafted or needs only a small part of
-// them.
-func prefetchSources(tx *fsm.Txn, spec *Spec, args [][]byte) {
-	var sources [][]byte
+// prefetchSources reads the values from which a call builds another, unless they are large or it needs only a small part
+// of them.
+func prefetchSources(tx *fsm.Txn, spec *Spec, args, sources [][]byte) {
 	var size int64
-	for _, k := range spec.CallKeys(args) {
-		if k.Flags&KeyOW != 0 {
-			continue
-		}
-		if row := tx.Peek(args[k.Index]); row != nil {
-			sources = append(sources, args[k.Index])
-			size += row.PageBytes()
+	for _, key := range sources {
+		if row := tx.Peek(key); row != nil {
+			size += row.PageBytes() + int64(row.ValueSize())
 		}
 	}
 	if size >= DraftBytes || spec.BytesNeeded != nil && spec.BytesNeeded(tx, args) < size/2 {
 		return
 	}
 	for _, key := range sources {
-		prefetchWhole(tx, key)
-		tx.Internal().PrefetchPages(tx.Peek(key))
+		tx.Internal().PrefetchPages(prefetchWhole(tx, key))
 	}
 }
 
@@ -92,11 +88,13 @@ func prefetchElements(args [][]byte, at, step int) (reads []fsm.Prefetch) {
 
 // prefetchWhole reads a row that is about to be changed or copied. A string that is too large for the cache at least
 // reaches the page cache.
-func prefetchWhole(tx *fsm.Txn, key []byte) {
-	if row := tx.LookupLazy(key); row != nil && row.IsInParts() {
+func prefetchWhole(tx *fsm.Txn, key []byte) *fsm.Row {
+	row := tx.LookupLazy(key)
+	if row != nil && row.IsInParts() {
 		s := tx.LongString(key, row)
 		s.Each(0, s.Len(), func([]byte) bool { return true })
 	}
+	return row
 }
 
 // poppedAhead is the number of members that are prefetched when pops keep finding their sorted set cold.

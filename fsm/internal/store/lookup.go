@@ -263,6 +263,9 @@ func (r *Reader) WholeRow(key, stored []byte) (row datatype.Row, err error) {
 
 // ReadPart is layout.ReadPart for a string that a lookup has left on disk. After an error, closer is nil.
 func (r *Reader) ReadPart(space uint32, key []byte, row *datatype.Row, from int64) (part []byte, closer io.Closer) {
+	if r.err != nil {
+		return nil, nil
+	}
 	hash := layout.KeyHash(key)
 	var err error
 	r.access(func() {

@@ -86,14 +86,7 @@ func (d *drafter) isLarge(c *fsm.Call) bool {
 	if version < gate.Drafts || spec.BuildsLargeValueUntil != 0 && version >= spec.BuildsLargeValueUntil {
 		return false
 	}
-	sources := func(yield func([]byte) bool) {
-		for _, key := range spec.CallKeys(c.Args) {
-			if key.Flags&command.KeyOW == 0 && !yield(c.Args[key.Index]) {
-				return
-			}
-		}
-	}
-	needed := d.state.PageBytes(c.DB, sources)
+	needed := d.state.PageBytes(c.DB, spec.SourceKeys(c.Args))
 	if spec.BytesNeeded != nil && argBytes(c)+needed >= d.threshold {
 		needed = d.state.Estimate(c.DB, func(tx *fsm.Txn) int64 { return spec.BytesNeeded(tx, c.Args) })
 	}
