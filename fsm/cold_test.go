@@ -115,9 +115,15 @@ func (c *slowMachine) count(delta int) {
 
 // measure returns the fake time that work takes, and its disk reads.
 func (c *slowMachine) measure(work func()) (took time.Duration, reads int) {
-	start, before := time.Now(), c.reads
+	start, before := time.Now(), c.readCount()
 	work()
-	return time.Since(start), c.reads - before
+	return time.Since(start), c.readCount() - before
+}
+
+func (c *slowMachine) readCount() int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.reads
 }
 
 // whileParked calls write after the next disk read, but before its reader takes the lock again.

@@ -50,8 +50,8 @@ func (t *Table) Prefetches(args [][]byte) (reads []fsm.Prefetch) {
 // sourcesMax bounds the keys of prefetchSources, which holds the read lock while they are cached.
 const sourcesMax = 1024
 
-// prefetchSources reads the values from which a call builds another, unless they are large or it needs only a small part
-// of them.
+// prefetchSources reads the values from which a call builds another, unless they are large or it needs only a small
+// part of them.
 func prefetchSources(tx *fsm.Txn, spec *Spec, args, sources [][]byte) {
 	var size int64
 	for _, key := range sources {
