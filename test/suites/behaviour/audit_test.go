@@ -45,8 +45,17 @@ func auditedAs(call, outcome string) []string {
 	return []string{"ann: " + call + ": intent 0", "ann: " + call + ": " + outcome + " 0"}
 }
 
+// dialUnaudited connects from an address that has no audit lines yet. The kernel may reuse an earlier client's port.
+func dialUnaudited(t *testing.T, d *deployment) *client {
+	for {
+		if c := d.dial(t, 1); len(auditLines(d, c)) == 0 {
+			return c
+		}
+	}
+}
+
 func dialAnn(t *testing.T, d *deployment) *client {
-	c := d.dial(t, 1)
+	c := dialUnaudited(t, d)
 	c.must("AUTH", "ann", "hunter2")
 	return c
 }
@@ -155,7 +164,7 @@ func auditsAllPaths(t *testing.T, d *deployment) {
 
 func auditsDenials(t *testing.T, d *deployment) {
 	d.dial(t, 0).must("ACL", "SETUSER", "eve", "on", "nopass", "+get")
-	c := d.dial(t, 1)
+	c := dialUnaudited(t, d)
 	c.must("AUTH", "eve", "any")
 	c.wantError("NOPERM", "GET", d.key("k"))
 	c.wantError("NOPERM", "FLUSHALL")
