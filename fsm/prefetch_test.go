@@ -3,6 +3,7 @@ package fsm
 import (
 	"errors"
 	"fmt"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -24,10 +25,14 @@ func TestReadAhead(t *testing.T) {
 	met := make(chan struct{})
 	o.Prefetcher = func(args [][]byte) []Prefetch {
 		key := args[1]
-		return []Prefetch{func(tx *Txn) {
+		// A lookup runs again if the applier changes its row meanwhile, but only counts once.
+		count := sync.OnceFunc(func() {
 			if reading.Add(1) == together { // all others wait for this one
 				close(met)
 			}
+		})
+		return []Prefetch{func(tx *Txn) {
+			count()
 			<-met
 			now.Add(int64(time.Millisecond))
 			tx.Peek(key)
