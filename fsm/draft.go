@@ -135,10 +135,7 @@ func (m *Machine) Draft(req *Request, emit EmitPiece) (made *Draft, _ error) {
 		return nil, err
 	}
 	req.run(func() { x.execute(req.Calls[0].Args, &d.Reply) })
-	if blocked := tx.rows.Stats.Blocked; blocked > 0 {
-		m.env.noteDiskWait(req, blocked)
-		req.Ran = max(req.Ran-blocked, 0)
-	}
+	m.env.noteBlocked(req, tx.rows.Stats.Blocked)
 	defer func() {
 		if made == nil {
 			d.Reply.Drop()

@@ -158,6 +158,14 @@ func (env *environment) noteDiskWait(req *Request, nanos int64) {
 	env.onDiskWait(nanos)
 }
 
+// noteBlocked reports a part of the time that Request.run has measured as a disk wait instead of execution time.
+func (env *environment) noteBlocked(req *Request, nanos int64) {
+	if nanos > 0 {
+		env.noteDiskWait(req, nanos)
+		req.Ran = max(req.Ran-nanos, 0)
+	}
+}
+
 // recoverAndReport is deferred to report a panic and continue.
 func (env *environment) recoverAndReport() {
 	if cause := recover(); cause != nil {

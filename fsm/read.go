@@ -97,11 +97,8 @@ func (m *Machine) read(req *Request, now int64, options store.ReadOptions) (agre
 			tx.lookups.report(&m.env.counters)
 			return cmp.Or(err, tx.rows.Err())
 		})
-		if blocked > 0 {
-			m.env.noteDiskWait(req, blocked)
-		}
 	})
-	req.Ran = max(req.Ran-blocked, 0)
+	m.env.noteBlocked(req, blocked)
 	return agree, again, err
 }
 
