@@ -6,6 +6,7 @@ import (
 
 	"redoubt/fsm"
 	"redoubt/internal/cluster/alarm"
+	"redoubt/internal/cluster/load"
 	"redoubt/internal/cluster/metric"
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/command"
@@ -44,7 +45,10 @@ type Report struct {
 	ProcessBytes int64 // of memory that the process holds
 
 	// Internal is not part of the API.
-	Internal struct{ Alarms alarm.List }
+	Internal struct {
+		Alarms alarm.List
+		Load   load.Report
+	}
 }
 
 // Report returns the current report. It does not wait for other nodes. Before the node has opened its data, the report

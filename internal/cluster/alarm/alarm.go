@@ -37,7 +37,11 @@ type Alarm struct {
 	ID
 	Level    Level  `json:"level"`
 	Evidence string `json:"text"` // whole sentences
-	Remedy   string `json:"remedy"`
+	// Detail continues Evidence with keys and clients, which only users who may run SLOWLOG may see: see Redacted.
+	Detail string `json:"detail,omitempty"`
+	Remedy string `json:"remedy"`
+	// Consequence means that the closest earlier alarm without this mark explains this one: see Union.
+	Consequence bool `json:"consequence,omitempty"`
 }
 
 // New returns an alarm whose level and remedy come from Catalog.
@@ -79,6 +83,15 @@ func (l List) About(in shard.ID, node uint64) (names []string) {
 	return slices.Compact(names)
 }
 
+// Redacted returns a copy of the list without details.
+func (l List) Redacted() List {
+	l = slices.Clone(l)
+	for i := range l {
+		l[i].Detail = ""
+	}
+	return l
+}
+
 // Union returns the first alarm of each ID, critical ones first. The result is not nil.
 func Union(lists ...List) List {
 	all := List{}
@@ -105,8 +118,12 @@ func escape(text string) string {
 
 // Encode returns the value of the alarm's line in INFO.
 func (a Alarm) Encode() string {
-	return fmt.Sprintf("name=%s,level=%s,node=%d,peer=%d,shard=%d,evidence=%s,remedy=%s",
+	line := fmt.Sprintf("name=%s,level=%s,node=%d,peer=%d,shard=%d,evidence=%s,remedy=%s",
 		a.Name, a.Level, a.Node, a.Peer, a.Shard, escape(a.Evidence), escape(a.Remedy))
+	if a.Detail != "" {
+		line += ",detail=" + escape(a.Detail)
+	}
+	return line
 }
 
 // Decode is the inverse of Encode. It accepts the names and fields of later releases. Malformed fields remain zero.
@@ -121,5 +138,11 @@ func Decode(line string) Alarm {
 		return n
 	}
 	id := ID{Name: Name(fields["name"]), Shard: shard.ID(number("shard")), Node: number("node"), Peer: number("peer")}
-	return Alarm{ID: id, Level: Level(fields["level"]), Evidence: fields["evidence"], Remedy: fields["remedy"]}
+	return Alarm{
+		ID:       id,
+		Level:    Level(fields["level"]),
+		Evidence: fields["evidence"],
+		Detail:   fields["detail"],
+		Remedy:   fields["remedy"],
+	}
 }

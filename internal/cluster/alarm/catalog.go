@@ -32,6 +32,7 @@ const (
 	cpuThrottled        Name = "cpu-throttled"
 	entryStuck          Name = "entry-stuck"
 	scriptStuck         Name = "script-stuck"
+	requestsWaiting     Name = "requests-waiting"
 	clockSkew           Name = "clock-skew"
 	snapshotFailing     Name = "snapshot-failing"
 	certificateExpiring Name = "certificate-expiring"
@@ -137,6 +138,8 @@ var Catalog = map[Name]Kind{
 		"Restart the node if it alone is affected. If all nodes name the entry then see redoubt skip."),
 	scriptStuck: warning("A script has run for a minute without writing.",
 		"Send SCRIPT KILL or FUNCTION KILL to the node. SLOWLOG GET then names the client."),
+	requestsWaiting: critical("Requests wait for over a second. It is a warning if only costly requests wait.",
+		"Fix or stop the named client. If none is named then look up the phase in the guide to slow commands."),
 	clockSkew: warning("The node's clock differs from the cluster's by 2 s or more.",
 		"Restore time synchronisation on its machine. Keys still expire on time."),
 	snapshotFailing: warning("The node cannot take a snapshot.",

@@ -26,11 +26,13 @@ const (
 	Delivery
 	Reply
 	DiskRead
+	Queue
+	Paused
 )
 
 var names = [...]string{
 	"disk", "applier", "leader", "commit", "locked-key", "migration", "memory", "shard", "delivery", "reply",
-	"disk-read",
+	"disk-read", "queue", "paused",
 }
 
 func (p Phase) String() string { return names[p] }
