@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"redoubt/fsm"
+	"redoubt/internal/cluster/load"
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/cluster/phase"
 	"redoubt/internal/command"
@@ -125,6 +126,8 @@ type Internal interface {
 	BriefStatus() nodeinfo.Status
 	// Stalls reports what delayed the node during a wait that has just ended.
 	Stalls(wait time.Duration) phase.Times
+	// RecentLoad reports the costliest calls and their clients.
+	RecentLoad() load.Report
 	// OpeningStall returns the node's id, and how long disk writes have been stalled while it opens its data.
 	OpeningStall() (id uint64, stalled time.Duration)
 	// Durable returns the index of the last applied entry that a majority has synced.

@@ -234,6 +234,7 @@ func (a *applier) apply(e *Entry) error {
 			b.Local.run(func() { err = a.runRequest(b.Local, payload.IsUnit(b.Payload, tx.Version())) })
 			b.Local.Internal.Cold = b.Local.Internal.Cold || tx.rows.Stats.DiskWait > waited
 		} else {
+			tx.watch.foreign++
 			err = a.runPayload(b.Payload)
 		}
 		if err = cmp.Or(err, tx.rows.Err()); err != nil { // a transaction that has panicked returns no error

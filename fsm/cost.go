@@ -137,6 +137,7 @@ func (tx *Txn) Cost() int64 { return tx.cost.ofCall }
 // AddCost adds the cost of work on a value, besides its lookup and storage. When the cost exceeds its limit, a call in
 // the log is rejected, and a read continues on a snapshot.
 func (tx *Txn) AddCost(units int64) {
+	tx.progress(units)
 	if !tx.cost.add(units) {
 		return
 	}

@@ -186,6 +186,7 @@ func (d *Draft) send(tx *Txn, collection uint64, page draftPage) {
 			panic(cutOff{})
 		}
 	}
+	tx.restartSlice()
 	d.pages = nil
 	d.unsent = 0
 }

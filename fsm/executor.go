@@ -22,6 +22,8 @@ func (x executor) begin(c *Call, m mode) error {
 	if c.DB < 0 || c.DB >= Databases || len(c.Args) == 0 {
 		return fmt.Errorf("call of %d arguments on database %d", len(c.Args), c.DB)
 	}
+	tx.stopWatch() // that of an earlier call of the unit
+	tx.watch.args = c.Args
 	x.enter(m)
 	tx.db = c.DB
 	tx.request.marked = c.Internal.Unit.InTransaction()
@@ -124,6 +126,7 @@ func (x executor) endUnit(reply *resp.Reply) {
 	if cause := recover(); cause != nil {
 		tx.NotePanic(cause)
 	}
+	tx.stopWatch()
 	tx.entry.work.Cost += tx.cost.endUnit()
 	tx.entry.work.ChangedBytes += tx.changes.Charged()
 	tx.entry.bytes += tx.changes.Charged()
@@ -264,6 +267,7 @@ func (x executor) executeRead(args [][]byte) (reply resp.Reply) {
 			*refusal = resp.Reply{}
 			tx.replies.inScript = false
 		}
+		tx.stopWatch()
 		tx.entry.work.ReadCost += tx.cost.endRead()
 	}()
 	if x.writes {

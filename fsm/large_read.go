@@ -96,6 +96,7 @@ func (tx *Txn) replaceSeat(seat readSeat) {
 // waitForSeat returns false if the TIMEOUT of a search passes first.
 func (tx *Txn) waitForSeat(seat readSeat) bool {
 	tx.rows.Idle()
+	defer tx.restartSlice()
 	var timeout <-chan struct{}
 	if deadline := tx.cost.search.deadline; deadline != 0 && tx.request.timer != nil {
 		var stop func()

@@ -19,6 +19,7 @@ import (
 	"redoubt/fsm/internal/layout"
 	"redoubt/fsm/internal/randomkey"
 	"redoubt/fsm/internal/store"
+	"redoubt/internal/cluster/load"
 	"redoubt/internal/redis/resp"
 	"redoubt/internal/storage/engine"
 	"redoubt/internal/system/sizes"
@@ -100,6 +101,7 @@ type environment struct {
 	counters    counters
 	clock       func() int64 // may be nil
 	onDiskWait  func(nanos int64)
+	meter       load.Meter // may be nil
 	views       viewSet
 	seeds       atomic.Uint64 // see localSeed
 	largeReads  largeReadSeats
@@ -294,6 +296,7 @@ func (m *Machine) Internal() interface {
 	Load(req *Request, calls []Call) (ready int)
 	LoadExpired(now int64, limit int, waitMax int64) (ready int, waited int64)
 	OnDiskWait(note func(nanos int64))
+	SetMeter(meter load.Meter)
 	LastDiskWait() (nanos int64)
 	TakeWriteWaits() (nanos int64)
 	WarmCache(pace func(bytes int64))
@@ -315,6 +318,9 @@ type machineInternal struct {
 // OnDiskWait sets a function that is told whenever the disk has held up a request. It must be called before the
 // machine is used.
 func (in *machineInternal) OnDiskWait(note func(nanos int64)) { in.env.onDiskWait = note }
+
+// SetMeter sets the meter for costly calls. It must be called before the machine is used.
+func (in *machineInternal) SetMeter(meter load.Meter) { in.env.meter = meter }
 
 // LastDiskWait returns how long the disk has held up the last Apply. Only the goroutine that calls Apply may call it.
 func (in *machineInternal) LastDiskWait() (nanos int64) { return in.applier.blocked }

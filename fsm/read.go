@@ -71,7 +71,11 @@ func (m *Machine) read(req *Request, now int64, options store.ReadOptions) (agre
 			err := executor{tx: tx}.runReads(req)
 			req.Denied, req.KeyMisses = tx.result.denied, tx.events.takeKeyMisses()
 			blocked = tx.rows.Stats.Blocked
-			if tx.hasConflict() {
+			if tx.lacksTurn() {
+				req.Discard()
+				req.Internal.SearchDeadline = tx.result.deadline
+			}
+			if tx.hasConflict() || tx.lacksTurn() {
 				return nil
 			}
 			awaits := tx.result.awaits
@@ -182,7 +186,7 @@ func (tx *Txn) hasConflict() bool { return tx.failed() && errors.Is(tx.rows.Err(
 
 // willRerun reports whether the read will run again. Its lookups then miss rows that exist, which may even make a
 // command panic.
-func (tx *Txn) willRerun() bool { return tx.rows.MustRetry() || tx.hasConflict() }
+func (tx *Txn) willRerun() bool { return tx.rows.MustRetry() || tx.hasConflict() || tx.lacksTurn() }
 
 // detach releases the lock in the middle of a read. The read continues on a snapshot of the same state, so that a walk
 // over many keys does not block Apply.

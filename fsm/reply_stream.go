@@ -13,6 +13,7 @@ import (
 	"redoubt/fsm/internal/keyspace"
 	"redoubt/fsm/internal/layout"
 	"redoubt/internal/cluster/gate"
+	"redoubt/internal/cluster/load"
 	"redoubt/internal/datatype/stringtype"
 	"redoubt/internal/redis/resp"
 	"redoubt/internal/system/await"
@@ -23,13 +24,14 @@ type view struct {
 	mu      await.Mutex
 	tx      *Txn
 	ks      keyspace.State
+	run     load.Run // of the call that has made the view, or nil
 	closed  bool
 	onClose func() // may be nil
 }
 
 // newView returns a view of what tx sees of the engine. EnsureWritten must have succeeded before.
 func (tx *Txn) newView() *view {
-	v := &view{ks: *tx.ks}
+	v := &view{ks: *tx.ks, run: tx.watch.run}
 	v.tx = &Txn{env: tx.env, store: tx.store, rows: tx.rows.Fork(), ks: &v.ks, db: tx.db, clock: tx.clock}
 	v.tx.clock.needsLogTime = false
 	v.tx.request.protocol = tx.Internal().Protocol()
@@ -98,7 +100,13 @@ func (v *view) read(fn func(tx *Txn)) (err error) {
 	}
 	defer v.tx.rows.Idle() // the client may take the next part much later
 	defer v.tx.releaseLargeRead()
+	v.tx.restartSlice()
 	fn(v.tx)
+	ran := v.tx.timeSlice(0).Ran
+	if v.run != nil {
+		v.run.Charge(ran)
+	}
+	v.tx.yieldAfter(ran)
 	return v.tx.rows.Err()
 }
 
@@ -160,6 +168,7 @@ func (tx *Txn) LongReply(kind resp.Kind, ranks int64, each Elements) resp.Reply 
 		})
 		return all.Reply(kind)
 	}
+	tx.progress(ranks)
 	p := newReplyPart(kind, ranks, tx.Internal().Protocol(), tx.env.wholeReplyBytes())
 	tx.cost.setLimit(0) // the reply needs no lock from here on
 	each(tx, 0, p.adder())

@@ -3,8 +3,10 @@ package fsm
 import (
 	"bytes"
 	"slices"
+	"time"
 
 	"redoubt/fsm/internal/payload"
+	"redoubt/internal/cluster/load"
 	"redoubt/internal/cluster/phase"
 	"redoubt/internal/redis/resp"
 )
@@ -71,6 +73,14 @@ type Request struct {
 		Cold bool
 		// Failed is the number of trailing calls that were not executed, and have the error of a failed attempt.
 		Failed int
+		// Origin is the client. It is nil for the node's own requests, which do not queue behind costly ones.
+		Origin load.Origin
+		// Meter, if not nil, replaces the machine's. Timed is the execution time that it has seen in the log.
+		Meter load.Meter
+		Timed int64
+		// SearchDeadline is set if the Meter has stopped a search with a TIMEOUT. Queued is how long the request has
+		// waited since, which counts against that TIMEOUT.
+		SearchDeadline, Queued int64
 		// Refuses, if not nil, returns the error with which a call's unit is rejected, or a reply of kind None.
 		Refuses func(c *Call) resp.Reply
 	}
@@ -298,6 +308,9 @@ type requestInput struct {
 	clock         func() int64
 	timer         func(nanos int64) (expired <-chan struct{}, stop func())
 	searchTimeout int64
+	queued        int64
+	origin        load.Origin
+	meter         load.Meter
 }
 
 // requestResult is what the calls of a Request report besides their replies.
@@ -305,6 +318,8 @@ type requestResult struct {
 	denied    []Denied
 	uncounted []string // of the last unit
 	written   int64    // the part of the allowance that finished units have spent
+	timed     time.Duration
+	deadline  int64 // of a search that has to wait for its turn
 	needsLog  bool
 	awaits    bool // a read has met a slot that may be about to arrive
 }

@@ -139,7 +139,7 @@ func (s indexStore) SetTimeout(millis int64) {
 		millis = tx.request.searchTimeout
 	}
 	if w := &tx.cost.search; millis > 0 && w.deadline == 0 && tx.Streams() && tx.request.clock != nil {
-		w.deadline = tx.request.clock() + min(millis, millisMax)*nanosPerMilli
+		w.deadline = tx.request.clock() + min(millis, millisMax)*nanosPerMilli - tx.request.queued
 	}
 }
 

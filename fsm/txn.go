@@ -40,6 +40,7 @@ type Txn struct {
 	db       int
 	attempts int // see Attempt
 	cost     costMeter
+	watch    stopwatch
 	replies  replyBudget
 	lookups  lookupCounter
 	random   randomSource
@@ -81,6 +82,9 @@ func (tx *Txn) setRequest(req *Request) {
 		clock:         req.Clock,
 		timer:         req.Internal.Timer,
 		searchTimeout: req.Internal.SearchTimeout,
+		queued:        req.Internal.Queued,
+		origin:        req.Internal.Origin,
+		meter:         req.Internal.Meter,
 	}
 	tx.rows.NoTouch = req.NoTouch
 }

@@ -24,6 +24,7 @@ func (s *Server) alarms(status *nodeinfo.Status) alarm.List {
 		Shards:       s.shardSummary(),
 		Stalled:      s.shards.Stalled(),
 		Certificates: s.CertificateExpiry(),
+		Waits:        s.waits.latest(),
 		Throttled:    s.throttled.Load(),
 		ClientsFull:  s.clients.isFull(),
 		MaxClients:   s.clients.max.Load(),

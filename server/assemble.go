@@ -94,6 +94,7 @@ func (s *Server) assembleState(status nodeinfo.Status) {
 		shards:     s.shards,
 	}
 	s.clients = newRegistry(status.NodeID, s.shards.View, s.clock)
+	s.waits = &waitSampler{clients: s.clients, pause: s.pause, clock: s.clock}
 	s.users = access.New(access.Config{
 		Table:       s.table,
 		Password:    cmp.Or(cfg.RequirePass, cfg.Parameters["requirepass"]),

@@ -82,6 +82,12 @@ func (c handlerClient) BeginInterruptibleWait(unblock func(resp.Reply) bool) (en
 
 func (c handlerClient) CheckAgain() resp.Reply { return c.exec.CheckAgain(c.work.handling) }
 
+func (c handlerClient) SeesSlowLog() bool {
+	args := [][]byte{[]byte("SLOWLOG"), []byte("GET")}
+	defer c.Who.ForgetDenial()
+	return !c.users.Permits(&c.Who, c.table.Find(args), c.SelectedDB(), args).IsError()
+}
+
 // These methods concern pushes: invalidations, and published messages.
 
 func (c handlerClient) NoteRedirection()                  { c.handback.NoteRedirection() }

@@ -8,6 +8,7 @@ import (
 	"go.uber.org/zap"
 
 	"redoubt"
+	"redoubt/internal/cluster/load"
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/cluster/phase"
 	"redoubt/internal/shard/link"
@@ -132,6 +133,7 @@ func (n noExtensions) Internal() redoubt.Internal          { return n }
 func (n noExtensions) BriefStatus() nodeinfo.Status        { return n.status() }
 func (noExtensions) Stalls(time.Duration) phase.Times      { return phase.Times{} }
 func (noExtensions) OpeningStall() (uint64, time.Duration) { return 0, 0 }
+func (noExtensions) RecentLoad() load.Report               { return load.Report{} }
 func (noExtensions) Durable() uint64                       { return math.MaxUint64 }
 
 func (noExtensions) IsGuest() bool                        { return false }

@@ -12,6 +12,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"redoubt/internal/cluster/load"
 	"redoubt/internal/redis/acl"
 	"redoubt/internal/shard"
 	"redoubt/internal/system/await"
@@ -227,19 +228,32 @@ func (r *registry) closeIdle(ctx context.Context) {
 	}
 }
 
-// abandonedAfter is how long a disconnected client's calls may keep running on other shards. The delay lets a client
-// that has only half-closed its connection receive its replies.
-const abandonedAfter = 5 * time.Second
+const (
+	// hangUpAfter is how long a routed call must have waited before other shards learn that its client has given up.
+	hangUpAfter = 500 * time.Millisecond
+	// abandonedAfter is how long a disconnected client's calls may keep running on other shards. The delay lets a client
+	// that has only half-closed its connection receive its replies.
+	abandonedAfter = 5 * time.Second
+)
 
-// dropAbandoned closes the proxies of such clients until the context is done. A router that waits for a reply does not
-// watch its client, and the other shard ends a looping script only when the proxy hangs up.
-func (r *registry) dropAbandoned(ctx context.Context) {
-	for range await.Every(ctx, idleCheckInterval) {
+// watchRouted tells other shards about clients that have left, until the context is done. A router that waits for a
+// reply does not watch its client, and the other shard can only drop a queued call or end a looping script if it knows.
+func (r *registry) watchRouted(ctx context.Context) {
+	for interval := idleCheckInterval; await.Sleep(ctx, interval); {
+		interval = idleCheckInterval
 		if r.view() == nil {
 			continue
 		}
+		interval = load.AwaitedAfter
+		now := r.clock.now()
 		for _, c := range r.all() {
-			if c.IsExecutingSince(r.clock.now()-abandonedAfter) && c.Conn.HasLeft() {
+			if !c.IsExecutingSince(now - load.AwaitedAfter) {
+				continue
+			}
+			if c.Attention() == load.GaveUp && c.IsExecutingSince(now-hangUpAfter) {
+				c.Life.HangUpProxies()
+			}
+			if c.IsExecutingSince(now-abandonedAfter) && c.Conn.HasLeft() {
 				c.Life.CloseProxies()
 			}
 		}

@@ -76,6 +76,7 @@ func (s *Server) Report() Report {
 		ProcessBytes: stats.ReadMemory().Resident,
 	}
 	r.Internal.Alarms = s.alarms(&r.Status)
+	r.Internal.Load = s.waits.latest().Load()
 	r.Following = s.source.Status()
 	r.CertificateExpiry = s.CertificateExpiry()
 	r.Shards = s.shardSummary()

@@ -61,6 +61,7 @@ type Server struct {
 	settings dynamic.Values
 
 	throttled atomic.Int64 // see alarm.Facts
+	waits     *waitSampler
 
 	// Connections.
 	acceptor   *acceptor
@@ -109,7 +110,7 @@ func (s *Server) Serve(listeners ...net.Listener) error {
 	go s.startWhenOpen()
 	go s.logAlarms()
 	go s.clients.closeIdle(s.ctx)
-	go s.clients.dropAbandoned(s.ctx)
+	go s.clients.watchRouted(s.ctx)
 	return s.acceptor.serve(listeners)
 }
 
@@ -129,6 +130,7 @@ func (s *Server) startWhenOpen() {
 		go s.resetPassword(s.cfg.RequirePass)
 	}
 	go s.sampleThrottling()
+	go s.waits.run(s.ctx, s.extensions.Internal())
 	go s.home.Run()
 	go s.state.watchRemoval(s.ctx, s.clients, s.log)
 	go s.source.Follower.Run(s.ctx)

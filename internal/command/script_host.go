@@ -36,6 +36,8 @@ const (
 	// stopsAttached is the number of stop checks after which a read-only script releases the lock that blocks log
 	// application.
 	stopsAttached = 4
+	// stopCost is the work between two stop checks, in units of cost.
+	stopCost = 2500
 	// leftAfter is the run time in milliseconds after which a read-only script is stopped if its client has
 	// disconnected. A client that has only closed its sending side still gets the replies of quicker scripts.
 	leftAfter = 5000
@@ -214,6 +216,9 @@ func instructionLimit(s fsm.Settings) int64 {
 // before large allocations. Neither stops a script in the log, since the nodes would stop it at different instructions.
 func (c *scriptCall) stop(more int64) error {
 	c.stops++
+	if c.stops > 1 {
+		c.tx.Internal().Progress(stopCost)
+	}
 	switch {
 	case c.tx.Aborted() || c.missed.full():
 		return errScriptEnds

@@ -1,6 +1,7 @@
 package command
 
 import (
+	"bytes"
 	"slices"
 
 	"redoubt/fsm"
@@ -29,6 +30,14 @@ func HasTransaction(req *fsm.Request) bool {
 	return req.Atomic ||
 		slices.ContainsFunc(req.Calls, func(c fsm.Call) bool { return c.Internal.Unit.InTransaction() })
 }
+
+// HasOtherWrite reports whether a request contains any write other than calls to a script.
+func HasOtherWrite(req *fsm.Request, script *fsm.Call) bool {
+	return slices.ContainsFunc(req.Calls, func(c fsm.Call) bool { return !c.Read && !SameScript(&c, script) })
+}
+
+// SameScript reports whether a call runs the same script as another.
+func SameScript(c, script *fsm.Call) bool { return c.Script && bytes.Equal(c.Args[1], script.Args[1]) }
 
 // IsMessage reports whether a call was made by PublishCall.
 func IsMessage(c fsm.Call) bool { return !c.Read && string(c.Args[0]) == publishName }

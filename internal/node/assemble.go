@@ -16,6 +16,7 @@ import (
 	"redoubt/internal/node/datadir"
 	"redoubt/internal/node/disk"
 	"redoubt/internal/node/join"
+	"redoubt/internal/node/lane"
 	"redoubt/internal/node/maintenance"
 	"redoubt/internal/node/oneline"
 	"redoubt/internal/node/replica"
@@ -81,7 +82,12 @@ func prepareOn(p platform, cfg Config) (*Node, error) {
 		settings: n.offer,
 	}
 	n.relays = newRelays(peers, n.id, &cfg, p.clock, n.life)
-	n.state = replica.New(dir, n.stateOptions(), table.Newest(), n.timings.recorder(nodeinfo.EventApply))
+	n.lane = lane.New(table, p.clock, cfg.RequestTimeout)
+	n.state = replica.New(dir, n.stateOptions(), table.Newest(), func(took time.Duration) {
+		n.timings.record(nodeinfo.EventApply, took)
+		n.lane.NoteApply(took)
+	})
+	n.state.Meter = n.lane
 	n.state.CheckFlush = space.CheckFlush
 	n.state.NoteRows = space.NoteRows
 	n.state.NoteDiskWait = n.timings.recorder(nodeinfo.EventDiskRead)
@@ -395,6 +401,7 @@ func (n *Node) assemble(g *raftnode.Internal, snapshots *snapshot.Store) []task 
 		State:         state,
 		Loader:        state,
 		Writer:        writer,
+		Lane:          n.lane,
 		Disk:          n.space,
 		Versions:      n.versions,
 		Keeper:        n.keeper,
@@ -430,6 +437,7 @@ func (n *Node) assemble(g *raftnode.Internal, snapshots *snapshot.Store) []task 
 		Logger:  cfg.Logger,
 	}
 	n.reporter = &reporter{
+		lane:          n.lane,
 		stuckEntry:    watchdog.StuckEntry,
 		archive:       n.archiver.Status,
 		id:            n.id,

@@ -21,6 +21,7 @@ import (
 	"redoubt/internal/node/datadir"
 	"redoubt/internal/node/disk"
 	"redoubt/internal/node/join"
+	"redoubt/internal/node/lane"
 	"redoubt/internal/node/oneline"
 	"redoubt/internal/node/quarantine"
 	"redoubt/internal/node/replica"
@@ -73,6 +74,7 @@ type Node struct {
 	group      *raftnode.Internal
 	versions   *versions
 	requests   *request.Executor
+	lane       *lane.Lane
 	backups    *backup.Manager
 	archiver   *archiver.Archiver
 	quarantine *quarantine.Keeper

@@ -12,6 +12,7 @@ import (
 	"redoubt/internal/node/catchup"
 	"redoubt/internal/node/datadir"
 	"redoubt/internal/node/disk"
+	"redoubt/internal/node/lane"
 	"redoubt/internal/node/replica"
 	"redoubt/internal/node/request"
 	"redoubt/internal/numeric/histogram"
@@ -61,6 +62,7 @@ type reporter struct {
 	refusesWrites func() bool
 	awaited       func() string
 	stuckEntry    func() uint64
+	lane          *lane.Lane
 
 	// Reading these statistics can block on the disk, or on locks that are held during I/O.
 	ofLog     lastknown.Value[logFigures]
@@ -162,6 +164,7 @@ func (r *reporter) localStatus() nodeinfo.Status {
 	s.ClockSkewMS = r.group.ClockSkew().Milliseconds()
 	s.Space, s.NodeSpace = r.group.Space().String(), r.space.Level().String()
 	s.FreeDisk, s.MinFreeDisk = r.space.Bytes()
+	s.Internal.Queued, s.Internal.Dropped = r.lane.Counts()
 	s.Internal.StuckEntry = r.stuckEntry()
 	s.Archive = g.archive
 	s.RestoreAwaits = r.awaited()

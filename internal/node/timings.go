@@ -8,6 +8,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"go.uber.org/zap"
 
+	"redoubt/internal/cluster/load"
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/cluster/phase"
 	"redoubt/internal/numeric/histogram"
@@ -70,6 +71,9 @@ func (n *Node) Stalls(wait time.Duration) phase.Times {
 	}
 	return n.group.Stalls(wait)
 }
+
+// RecentLoad is lane.Lane.Report.
+func (n *Node) RecentLoad() load.Report { return n.lane.Report() }
 
 // OpeningStall returns the node ID and how long Load's disk writes have been stalled.
 func (n *Node) OpeningStall() (id uint64, stalled time.Duration) {

@@ -37,6 +37,7 @@ type Facts struct {
 	Stalled      map[shard.ID]string  // see link.Cluster.Stalled
 	Certificates map[string]time.Time // their expiry, by file
 
+	Waits       Waits
 	MaxClients  int64
 	ClientsFull bool
 	Script      time.Duration // the age of the oldest script that runs outside the log
@@ -56,7 +57,11 @@ func Find(facts Facts) List {
 	f.checkFollowing()
 	f.checkReplicas()
 	f.checkArchive()
-	return Union(f.found, f.ofHealth(), OfShards(facts.Shards))
+	blamed := f.checkRequests()
+	ofHealth := slices.DeleteFunc(f.ofHealth(), func(a Alarm) bool { // more CPU time is not the remedy then
+		return a.Name == Name(health.CPUStarved) && blamed != nil && (blamed.Logged || a.Node == f.Status.NodeID)
+	})
+	return Union(f.found, ofHealth, OfShards(facts.Shards))
 }
 
 // OfShards returns the alarms about whole shards. s may be nil.

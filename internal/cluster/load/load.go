@@ -2,7 +2,11 @@
 // Keys and clients may only be shown to users who may run SLOWLOG.
 package load
 
-import "time"
+import (
+	"cmp"
+	"net"
+	"time"
+)
 
 // Window is the period that a Report covers.
 const Window = 30 * time.Second
@@ -39,4 +43,13 @@ type Client struct {
 	Host, Name, User string
 	Connections      int
 	Busy             time.Duration
+}
+
+// TextMax limits the length of keys and names.
+const TextMax = 64
+
+// ClientOf returns the group of a connection, and the port that distinguishes it within the group.
+func ClientOf(addr, name, user string) (_ Client, port string) {
+	host, port, _ := net.SplitHostPort(addr)
+	return Client{Host: cmp.Or(host, addr, "unknown"), Name: name[:min(len(name), TextMax)], User: user}, port
 }

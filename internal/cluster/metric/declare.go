@@ -66,6 +66,11 @@ var (
 		"Reserved disk space (--min-free-disk).", func(s *nodeinfo.Status) uint64 { return s.MinFreeDisk })
 	Members = fromStatus("Raft", "raft_members", "redoubt_raft_members", "Cluster members, including learners.",
 		func(s *nodeinfo.Status) uint64 { return uint64(len(s.Members)) })
+	QueuedRequests = fromStatus("Stats", "queued_requests", "redoubt_requests_queued",
+		"Costly requests that are waiting for their turn.", func(s *nodeinfo.Status) uint64 { return s.Internal.Queued })
+	DroppedRequests = fromStatus("Stats", "dropped_requests", "redoubt_requests_dropped_total",
+		"Costly requests that were not executed because their clients had stopped waiting.",
+		func(s *nodeinfo.Status) uint64 { return s.Internal.Dropped })
 	CacheKeys = fromStatus("Stats", "cache_keys", "redoubt_cache_keys", "Rows in the cache.",
 		func(s *nodeinfo.Status) uint64 { return uint64(s.FSM.CacheKeys) })
 	CacheBytes = fromStatus("Stats", "cache_bytes", "redoubt_cache_bytes", "Memory used by the cache.",

@@ -30,6 +30,10 @@ var (
 	ErrUsersChanged = errors.New("the users were changed")
 	// ErrStale means that a local read was refused, since this node's state may be older than max-staleness.
 	ErrStale = errors.New("the state of this node may be too old")
+	// ErrBusy means that a costly request has waited too long behind others, and was not executed.
+	ErrBusy = errors.New("too many costly requests are waiting")
+	// ErrAbandoned means that a costly request was not executed, since its client had stopped waiting for it.
+	ErrAbandoned = errors.New("the client has stopped waiting")
 )
 
 // RestoringError means that a restored cluster serves no keys yet. It wraps ErrNoLeader, since the request may be sent
@@ -72,6 +76,10 @@ func ErrorReply(err error) resp.Reply {
 		return resp.NewFailure(resp.CauseTryAgain,
 			"MASTERDOWN This node has not heard from the leader within max-staleness; "+
 				"the read was not executed")
+	case errors.Is(err, ErrBusy):
+		return resp.NewError("BUSY Too many slow commands are waiting; nothing was executed")
+	case errors.Is(err, ErrAbandoned):
+		return resp.Abandoned
 	case errors.Is(err, ErrClosed):
 		return resp.Closing
 	case errors.Is(err, ErrCorrupt):

@@ -134,6 +134,8 @@ type Status struct {
 		Unverified bool   // this node was away for too long to check the history of its leader
 		Outdated   bool   // the state did not answer in time, so FSM has the last known statistics
 		Restore    RestoreSettings
+		// Queued and Dropped count the costly requests that are waiting, and those whose clients have given up.
+		Queued, Dropped uint64
 	}
 
 	Healings map[uint64]Healings // by id, of the members that have healed

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"redoubt/fsm"
+	"redoubt/internal/cluster/load"
 	"redoubt/internal/command"
 	"redoubt/internal/node/datadir"
 	"redoubt/internal/storage/bulk"
@@ -30,11 +31,12 @@ import (
 type Replica struct {
 	// CheckFlush may refuse a Flush or Checkpoint that has to write so many bytes. NoteRows is told how much each
 	// Apply has added to them, and NoteDiskWait how long disk reads have held up a request or Apply. Bulk paces
-	// snapshots and cache warming, and may be nil. All must be set before Load.
+	// snapshots and cache warming, and Meter times costly calls; both may be nil. All must be set before Load.
 	CheckFlush   func(bytes int64) error
 	NoteRows     func(bytes int64)
 	NoteDiskWait func(time.Duration)
 	Bulk         *bulk.Budget
+	Meter        load.Meter
 
 	dir            *datadir.Dir
 	opts           fsm.Options // for every machine, except for its directory
@@ -159,6 +161,7 @@ func (r *Replica) open(name string, expect bool) (*fsm.Machine, error) {
 		return nil, errors.Join(command.CommandsTooNew(used, r.newestCommands), m.Close())
 	}
 	m.Internal().OnDiskWait(func(nanos int64) { r.NoteDiskWait(time.Duration(nanos)) })
+	m.Internal().SetMeter(r.Meter)
 	await.Notify(r.cold)
 	return m, nil
 }

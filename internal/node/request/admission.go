@@ -7,6 +7,7 @@ import (
 
 	"redoubt/fsm"
 	"redoubt/internal/cluster/gate"
+	"redoubt/internal/cluster/load"
 	"redoubt/internal/cluster/phase"
 	"redoubt/internal/command"
 	"redoubt/internal/node/maxmemory"
@@ -61,7 +62,7 @@ func (a *admission) reserve(req *fsm.Request, calls []fsm.Call) (l limits, reser
 	}
 	reserved.disk, l.admitted = a.claimDisk(calls, req.Internal.Needed)
 	if l.admitted == addsData {
-		reserved.memory, l.full = a.reserveRoom(calls, req.Internal.Waits)
+		reserved.memory, l.full = a.reserveRoom(req, calls)
 	}
 	return l, reserved
 }
@@ -148,10 +149,10 @@ func (s limitSet) has(limit int) bool { return s&(1<<limit) != 0 }
 const reclaimsMax = 16
 
 // reserveRoom reserves the bytes that calls may add, and returns the limits that have no room.
-func (a *admission) reserveRoom(calls []fsm.Call, waited *phase.Times) (reserved []room, full limitSet) {
+func (a *admission) reserveRoom(req *fsm.Request, calls []fsm.Call) (reserved []room, full limitSet) {
 	m := a.memory()
 	for _, r := range a.neededRoom(&m, calls) {
-		if a.awaitRoom(calls, r, waited) {
+		if a.awaitRoom(req, calls, r) {
 			reserved = append(reserved, r)
 		} else {
 			full |= 1 << r.limit
@@ -162,12 +163,13 @@ func (a *admission) reserveRoom(calls []fsm.Call, waited *phase.Times) (reserved
 
 // awaitRoom waits to reserve memory, and reports whether it succeeded. Expired keys and garbage left by trims use
 // memory until they are swept, but must not cause a write to be rejected.
-func (a *admission) awaitRoom(calls []fsm.Call, r room, waited *phase.Times) bool {
+func (a *admission) awaitRoom(req *fsm.Request, calls []fsm.Call, r room) bool {
 	memory := func() fsm.Memory { return a.memoryFor(new(a.memory()), r.limit, calls) }
 	if a.budgets[r.limit].TryReserve(memory(), r.bytes) {
 		return true
 	}
-	defer waited.AddSince(phase.Memory, time.Now())
+	load.NoteWait(req.Internal.Origin, phase.Memory)
+	defer req.Internal.Waits.AddSince(phase.Memory, time.Now())
 	over := func() bool { return memory().Over() }
 	for tries := 0; !a.waits.Reserve(&a.budgets[r.limit], r.bytes, memory, a.timeout); tries++ {
 		a.reclaim(over, a.timeout)

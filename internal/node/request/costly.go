@@ -1,11 +1,11 @@
 package request
 
 import (
-	"bytes"
 	"slices"
 
 	"redoubt/fsm"
 	"redoubt/internal/command"
+	"redoubt/internal/node/lane"
 )
 
 // The reads in a pipeline that also writes normally run in the log, so that the pipeline only needs one sync. An
@@ -41,15 +41,8 @@ func needsDryRun(req *fsm.Request, calls []fsm.Call) bool {
 	if slowRead || script < 0 {
 		return slowRead && writes
 	}
-	return hasOtherWrite(req, &calls[script]) // otherwise tryAsRead has dealt with the script
+	return command.HasOtherWrite(req, &calls[script]) // otherwise tryAsRead has dealt with the script
 }
-
-// hasOtherWrite reports whether a request contains any write other than calls to this script.
-func hasOtherWrite(req *fsm.Request, script *fsm.Call) bool {
-	return slices.ContainsFunc(req.Calls, func(c fsm.Call) bool { return !c.Read && !sameScript(&c, script) })
-}
-
-func sameScript(a, b *fsm.Call) bool { return a.Script && bytes.Equal(a.Args[1], b.Args[1]) }
 
 // untilWrite returns the leading units that only read, or only the first call if that is a script that may write.
 func untilWrite(calls []fsm.Call) []fsm.Call {
@@ -60,7 +53,7 @@ func untilWrite(calls []fsm.Call) []fsm.Call {
 // readUnlessChanging attempts a costly transaction. It is only logged if it changes something.
 func (e *Executor) readUnlessChanging(req *fsm.Request) outcome {
 	if changed := req.NeedsLog; hasWrite(req) && req.MayChangeNothing() {
-		if done, err := e.tryAsRead(req, hint{}); done {
+		if done, err := e.tryAsRead(req, lane.Hint{}); done {
 			req.NeedsLog = changed
 			return outcomeOf(req, err)
 		}
@@ -80,7 +73,7 @@ func (e *Executor) readSeparately(pipeline []fsm.Call, req *fsm.Request) outcome
 	if err == nil && mayWrite && req.NeedsLog {
 		for i := range pipeline {
 			c := &pipeline[i]
-			c.Slow = c.Slow && (c.Read || !sameScript(c, &req.Calls[0]))
+			c.Slow = c.Slow && (c.Read || !command.SameScript(c, &req.Calls[0]))
 		}
 		return outcome{kind: postponed}
 	}

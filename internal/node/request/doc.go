@@ -5,12 +5,13 @@
 // slot, or it may contain an expensive call that has to run separately, outside the log. Each attempt starts at the
 // first unanswered call and produces an outcome, from which Writer.drive decides what to do next.
 //
-//	executor.go   the entry points, and the choice of how to make each attempt
+//	executor.go   the entry points
+//	attempt.go    the steps of each attempt, which include the turn of a costly request in package lane
 //	outcome.go    the retry loop
 //	admission.go  admission control for disk space, maxmemory and custom commands
 //	writer.go     proposing writes
 //	reader.go     linearizable and bounded-staleness reads
-//	tentative.go  running likely no-op writes as reads, as predicted by hints.go
+//	tentative.go  running likely no-op writes as reads
 //	costly.go     splitting expensive reads out of a write pipeline
 //	draft.go      computing large values outside the log
 //	slots.go      checking slot ownership before logging

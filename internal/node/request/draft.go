@@ -11,7 +11,6 @@ import (
 	"redoubt/fsm"
 	"redoubt/internal/cluster/gate"
 	"redoubt/internal/cluster/nodeinfo"
-	"redoubt/internal/cluster/phase"
 	"redoubt/internal/command"
 	"redoubt/internal/redis/resp"
 )
@@ -51,7 +50,6 @@ type drafter struct {
 	readError   func(req *fsm.Request, err error) error // handles an error of the state
 	advanceTime func() error
 	threshold   int64
-	turn        chan struct{} // holds a token while no call is being drafted
 }
 
 // mayBeLarge reports whether firstLarge would have to read stored values.
@@ -97,10 +95,9 @@ func (d *drafter) isLarge(c *fsm.Call) bool {
 // must be logged normally.
 func (d *drafter) execute(req *fsm.Request) (err error) {
 	// While the cluster follows a Redis or is fenced, the state machine rejects the call.
-	if s := d.state.Settings(); s.Following.Active || s.Internal.Replication.IsFenced() || !d.awaitTurn(req) {
+	if s := d.state.Settings(); s.Following.Active || s.Internal.Replication.IsFenced() {
 		return errNoDraft
 	}
-	defer func() { d.turn <- struct{}{} }()
 	inMemory := false
 	var sources []fsm.Watched
 	for try := 0; try < draftTries; try++ {
@@ -120,18 +117,6 @@ func (d *drafter) execute(req *fsm.Request) (err error) {
 	return err
 }
 
-// awaitTurn waits until no other call of this node is being drafted, since each draft takes the memory of its value. It
-// gives up after the request timeout, but not while keys are locked, because the call might write to them.
-func (d *drafter) awaitTurn(req *fsm.Request) bool {
-	defer req.Internal.Waits.AddSince(phase.Memory, time.Now())
-	for w := d.writer; !w.Waits.Receive(d.turn, w.Timeout); {
-		if w.Closing.Err() != nil || !w.anyLocked() {
-			return false
-		}
-	}
-	return true
-}
-
 // draftTry is one attempt to draft a call.
 type draftTry struct {
 	req      *fsm.Request
@@ -147,7 +132,7 @@ type draftTry struct {
 // run calls draft with the keys in t.locked locked, and cleans up after a failure.
 func (d *drafter) run(t *draftTry) error {
 	if len(t.locked) > 0 {
-		release, err := d.lock(t.name, t.locked, t.req.Internal.Waits)
+		release, err := d.lock(t.name, t.locked, t.req)
 		if err != nil {
 			return err
 		}
@@ -240,12 +225,12 @@ func (d *drafter) commit(t *draftTry, made *fsm.Draft) error {
 }
 
 // lock makes all writes to the keys wait until release is called: see fsm.Txn.Hold.
-func (d *drafter) lock(name []byte, keys []fsm.Watched, waited *phase.Times) (release func(), err error) {
+func (d *drafter) lock(name []byte, keys []fsm.Watched, req *fsm.Request) (release func(), err error) {
 	for locked := false; !locked; {
 		if locked, err = d.logLock(name, keys); err != nil {
 			_, _ = d.logLock(name, nil) // the lock may have been executed
 		} else if !locked {
-			err = d.writer.await(lockedKey, waited)
+			err = d.writer.await(lockedKey, req)
 		}
 		if err != nil {
 			return nil, err

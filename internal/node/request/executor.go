@@ -14,8 +14,11 @@ import (
 	"redoubt/fsm"
 	"redoubt/internal/cluster/gate"
 	"redoubt/internal/cluster/history"
+	"redoubt/internal/cluster/load"
 	"redoubt/internal/cluster/nodeinfo"
+	"redoubt/internal/cluster/phase"
 	"redoubt/internal/command"
+	"redoubt/internal/node/lane"
 	"redoubt/internal/node/quarantine"
 	"redoubt/raftnode"
 )
@@ -67,6 +70,7 @@ type Config struct {
 	State         State
 	Loader        Loader
 	Writer        *Writer // its Waits, Closing and Timeout apply to all requests
+	Lane          *lane.Lane
 	Disk          Disk
 	Versions      Versions
 	Keeper        Keeper // may be nil
@@ -102,7 +106,7 @@ type Executor struct {
 	reader    *reader
 	writer    *Writer
 	drafter   *drafter
-	hints     hints
+	lane      *lane.Lane
 }
 
 // NewExecutor returns an executor.
@@ -124,6 +128,8 @@ func NewExecutor(c Config) *Executor {
 	r := &reader{
 		group:       c.Group,
 		state:       c.State,
+		lane:        c.Lane,
+		awaitTurn:   w.awaitTurn,
 		waits:       w.Waits,
 		closing:     w.Closing,
 		advanceTime: c.AdvanceTime,
@@ -138,9 +144,7 @@ func NewExecutor(c Config) *Executor {
 		readError:   r.result,
 		advanceTime: c.AdvanceTime,
 		threshold:   cmp.Or(c.DraftBytes, command.DraftBytes),
-		turn:        make(chan struct{}, 1),
 	}
-	d.turn <- struct{}{}
 	if c.RefusesWrites == nil {
 		c.RefusesWrites = func() bool { return false }
 	}
@@ -161,6 +165,7 @@ func NewExecutor(c Config) *Executor {
 		reader:     r,
 		writer:     w,
 		drafter:    d,
+		lane:       c.Lane,
 	}
 }
 
@@ -201,9 +206,9 @@ func (e *Executor) DoHere(req *fsm.Request) error {
 	if slices.ContainsFunc(req.Calls, isScript) {
 		e.admission.reclaimForScripts(req.Calls)
 	}
-	h := hintOf(e.table, req)
+	h := e.lane.HintOf(req)
 	req.Internal.Cold = false
-	if e.hints.worthTrying(h) {
+	if e.lane.WorthTrying(h, req) {
 		view := e.group.View()
 		if done, err := e.tryAsRead(req, h); done {
 			return err
@@ -217,7 +222,7 @@ func (e *Executor) DoHere(req *fsm.Request) error {
 	if err := e.run(req); err != nil {
 		return err
 	}
-	e.hints.note(h, req)
+	e.lane.NoteChanges(h, req)
 	e.publishKeyMisses(req)
 	if slices.ContainsFunc(req.Calls, command.IsEvalRO) {
 		e.storeScripts(req.Calls)
@@ -264,7 +269,7 @@ func (e *Executor) BeginWrite(req *fsm.Request, done func(error)) nodeinfo.Progr
 		len(req.Calls) > e.admission.portion(req) ||
 		e.versions.MustAwait(req) || e.needsKeeper(req) || e.lacksTenure() || e.isHalted(req) ||
 		e.quarantine.Awaited() != "" || !e.servesAll(req.Calls) || slices.ContainsFunc(req.Calls, command.IsEvalRO) ||
-		e.firstCostly(req, req.Calls, false) >= 0 || e.loader.IsCold(req.Calls) {
+		!e.lane.Bypasses(req) || e.firstCostly(req, req.Calls, false) >= 0 || e.loader.IsCold(req.Calls) {
 		return nodeinfo.MustWait
 	}
 	e.bindToSlot(req)
@@ -275,14 +280,14 @@ func (e *Executor) BeginWrite(req *fsm.Request, done func(error)) nodeinfo.Progr
 	req.Uncounted = nil
 	e.admission.setAllowance(req, reserved)
 	release := e.attachSubscriberCounts(req)
-	p, h := e.writer.encode(req), hintOf(e.table, req)
+	p, h := e.writer.encode(req), e.lane.HintOf(req)
 	req.Replies = req.Replies[:0]
 	e.group.ProposeAsync(p, func(err error) {
 		release()
 		e.admission.release(reserved)
 		out := e.writer.unlessCorrupt(req, e.writer.finish(p, req, err))
 		if out.kind == answered {
-			e.hints.note(h, req)
+			e.lane.NoteChanges(h, req)
 		}
 		if out.ends() && !e.lacksTenure() && (out.err != nil || !e.wroteBeforeSuspension(req)) {
 			done(e.writer.drive(req, out, e.attemptNext))
@@ -356,70 +361,6 @@ func (e *Executor) publishKeyMisses(req *fsm.Request) {
 }
 
 func (e *Executor) run(req *fsm.Request) error { return e.writer.execute(req, e.attemptNext) }
-
-// attemptNext attempts a request's unanswered calls up to the next large call or costly read, which gets its own
-// attempt. Calls that fail admission get an error reply.
-func (e *Executor) attemptNext(req *fsm.Request) outcome {
-	if err := e.awaitReady(req); err != nil {
-		return failure(err)
-	}
-	calls, away, err := e.checkSlots(req)
-	if err != nil {
-		return failure(err)
-	} else if len(calls) == 0 && len(req.Calls) > 0 {
-		return blockedBy(migratingSlot)
-	}
-	e.bindToSlot(req)
-	if portion := e.admission.portion(req); len(calls) > portion && hasWrite(req) {
-		calls = wholeUnits(req, calls, portion)
-	}
-	unmarked := !req.Atomic && e.writer.State.Version() < gate.Units
-	if unmarked {
-		calls = e.withoutMarks(calls)
-	}
-	try, large := e.logOrRead, e.drafter.firstLarge(req, calls)
-	if large == 0 {
-		calls, try = calls[:1], e.draftOrLog
-	} else if large > 0 {
-		calls = calls[:large]
-	}
-	switch costly := e.firstCostly(req, calls, true); {
-	case costly == 0 && calls[0].Internal.Unit.InTransaction():
-		calls, try = command.FirstUnit(calls), e.readUnlessChanging
-	case costly == 0:
-		calls, try = untilWrite(calls), func(part *fsm.Request) outcome { return e.readSeparately(req.Calls, part) }
-	case costly > 0:
-		calls = calls[:costly]
-	}
-	if large != 0 && anyWrites(calls) {
-		calls = wholeUnits(req, calls, e.loader.LoadRows(req, calls))
-	}
-	if inner := try; unmarked && isWritingTransaction(command.FirstUnit(calls)) {
-		try = func(part *fsm.Request) outcome { return e.attemptAtomic(part, inner) }
-	}
-	l, reserved := e.admission.reserve(req, calls)
-	e.admission.setAllowance(req, reserved)
-	if large == 0 {
-		e.admission.release(reserved) // only one piece of a draft is in flight at a time
-	} else {
-		defer e.admission.release(reserved)
-	}
-	if l.full != 0 {
-		calls = wholeUnits(req, calls, e.admission.untilRoom(calls, l.full))
-	}
-	l.readOnly = req.NoWrites
-	refusals := e.refusals(req, calls, away, l)
-	if refusals != nil && isIndivisible(req) {
-		return failure(nodeinfo.Refusal{Reply: refusals[decidingRefusal(refusals)]})
-	}
-	if refusals != nil {
-		calls = calls[:refuseUnits(calls, refusals)]
-	}
-	if refusals != nil && len(calls) == 0 {
-		return failure(nodeinfo.Refusal{Reply: command.NoRoom})
-	}
-	return attemptPart(req, len(req.Replies)+len(calls), refusals, try)
-}
 
 // awaitReady waits for the versions that a request depends on. It returns an error if this node must not execute the
 // request.
@@ -521,10 +462,18 @@ func (e interrupted) Error() string { return fmt.Sprintf("%s: %s", nodeinfo.ErrU
 
 func (e interrupted) Unwrap() []error { return []error{nodeinfo.ErrUncertain, e.cause} }
 
+// embedder is the load.Origin of the embedding application.
+type embedder struct{ ctx context.Context }
+
+func (embedder) Identify() (addr, name, user string) { return "embedded", "", "" }
+func (embedder) NoteWait(phase.Phase)                {}
+func (e embedder) Attention() load.Attention         { return load.AttentionOf(e.ctx) }
+
 // DoContext is Do for the embedding application, which is not subject to ACLs. It returns when ctx ends, and then
 // leaves the request unchanged.
 func (e *Executor) DoContext(ctx context.Context, req *fsm.Request) error {
 	req.Users = fsm.Unchecked
+	req.Internal.Origin = embedder{ctx}
 	if err := ctx.Err(); err != nil {
 		return err
 	}

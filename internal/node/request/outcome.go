@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"redoubt/fsm"
+	"redoubt/internal/cluster/load"
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/cluster/phase"
 	"redoubt/internal/redis/resp"
@@ -121,7 +122,7 @@ func (w *Writer) drive(req *fsm.Request, out outcome, next attempt) error {
 				req.Replies = append(req.Replies, resp.Nil)
 				skipped = true
 				out = outcome{kind: answered}
-			} else if err := w.await(out.by, req.Internal.Waits); err != nil {
+			} else if err := w.await(out.by, req); err != nil {
 				out = failure(err)
 			} else if isAbandoned(req) {
 				out = failure(nodeinfo.ErrNoLeader)
@@ -271,8 +272,9 @@ var migratingSlot = &blocker{
 }
 
 // await waits until it is worth making another attempt at a blocked call.
-func (w *Writer) await(b *blocker, waited *phase.Times) error {
-	defer waited.AddSince(b.phase, time.Now())
+func (w *Writer) await(b *blocker, req *fsm.Request) error {
+	load.NoteWait(req.Internal.Origin, b.phase)
+	defer req.Internal.Waits.AddSince(b.phase, time.Now())
 	changed := b.changed(w)
 	for changed != nil && !w.Waits.Receive(changed, w.Timeout) {
 		switch {
@@ -285,6 +287,18 @@ func (w *Writer) await(b *blocker, waited *phase.Times) error {
 		case w.Group.Leaderless() > 0: // the next attempt reports that
 			return nil
 		}
+	}
+	return nil
+}
+
+// awaitTurn is a lane.Wait.
+func (w *Writer) awaitTurn(signal <-chan struct{}, limit, waited time.Duration) error {
+	switch {
+	case w.Waits.Receive(signal, limit):
+	case w.Closing.Err() != nil:
+		return nodeinfo.ErrClosed
+	case waited >= w.Timeout && w.Group.Leaderless() >= w.Timeout:
+		return nodeinfo.ErrNoLeader
 	}
 	return nil
 }

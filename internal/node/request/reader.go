@@ -8,6 +8,7 @@ import (
 
 	"redoubt/fsm"
 	"redoubt/internal/cluster/nodeinfo"
+	"redoubt/internal/node/lane"
 )
 
 // Freshness bounds the age of the state for local reads: see catchup.Tracker.
@@ -27,6 +28,8 @@ type reader struct {
 		Read(req *fsm.Request, now int64) (agree bool, err error)
 		TryRead(req *fsm.Request, now int64) (done bool, err error)
 	}
+	lane        *lane.Lane
+	awaitTurn   lane.Wait
 	waits       Waits
 	closing     context.Context
 	advanceTime func() error
@@ -51,8 +54,8 @@ func (r *reader) read(req *fsm.Request) error {
 		}
 	}
 	if now, known := r.group.LogTime(); known {
-		if expired, err := r.state.Read(req, now); err != nil || !expired {
-			return r.result(req, err)
+		if expired, err := r.readState(req, now); err != nil || !expired {
+			return err
 		}
 	}
 	// A key may have expired by now, but not by the time of the last entry. No client may see the key gone before the
@@ -60,8 +63,22 @@ func (r *reader) read(req *fsm.Request) error {
 	if r.advanceTime() != nil {
 		return nodeinfo.ErrNoLeader // a read has no effect, so nothing about it is uncertain
 	}
-	_, err := r.state.Read(req, 0)
-	return r.result(req, err)
+	_, err := r.readState(req, 0)
+	return err
+}
+
+// readState is State.Read within a turn, if the request turns out to need one.
+func (r *reader) readState(req *fsm.Request, now int64) (expired bool, err error) {
+	reading := r.lane.BeginRead(req)
+	defer reading.End()
+	expired, err = r.state.Read(req, now)
+	if err == nil && reading.MustWait() {
+		if err := reading.Wait(r.awaitTurn); err != nil {
+			return false, err
+		}
+		expired, err = r.state.Read(req, now)
+	}
+	return expired, r.result(req, err)
 }
 
 // isLocal reports whether a request may read stale state. Tentative writes may not, since they could miss the data that
@@ -96,8 +113,8 @@ func (r *reader) wouldWrite(req *fsm.Request) bool {
 // because only the leader could confirm a later time.
 func (r *reader) readLocal(req *fsm.Request) error {
 	freshAt := r.freshness.FreshAt()
-	_, err := r.state.Read(req, 0)
-	if err = r.result(req, err); err == nil && r.freshness.TooStale(freshAt) {
+	_, err := r.readState(req, 0)
+	if err == nil && r.freshness.TooStale(freshAt) {
 		return nodeinfo.ErrStale
 	}
 	return err
@@ -118,6 +135,7 @@ func (r *reader) tryRead(req *fsm.Request, passed bool, ready func(error)) nodei
 			return nodeinfo.MustWait
 		}
 	}
+	r.lane.NoteCheap(req)
 	now, known := r.group.LogTime()
 	if !known {
 		return nodeinfo.MustWait

@@ -6,6 +6,7 @@ import (
 	"redoubt/fsm"
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/command"
+	"redoubt/internal/node/lane"
 )
 
 // Workers poll queues with pops and scripts that usually change nothing, so such a request is first tried as a
@@ -13,7 +14,7 @@ import (
 // at that point. Otherwise it has had no effect, and the whole request is logged.
 
 // tryAsRead is like Do, for a request that might change nothing. If done is false, the request must be logged.
-func (e *Executor) tryAsRead(req *fsm.Request, h hint) (done bool, err error) {
+func (e *Executor) tryAsRead(req *fsm.Request, h lane.Hint) (done bool, err error) {
 	if err := e.awaitReady(req); err != nil {
 		return true, err
 	}
@@ -38,7 +39,7 @@ func (e *Executor) tryAsRead(req *fsm.Request, h hint) (done bool, err error) {
 		req.KeyMisses = nil
 		return false, nil
 	}
-	e.hints.note(h, req)
+	e.lane.NoteChanges(h, req)
 	e.publishKeyMisses(req)
 	e.storeScripts(req.Calls)
 	return true, nil
@@ -46,8 +47,8 @@ func (e *Executor) tryAsRead(req *fsm.Request, h hint) (done bool, err error) {
 
 // tryAsReadNow is tryAsRead without blocking: see TryRead.
 func (e *Executor) tryAsReadNow(req *fsm.Request, passed bool, ready func(error)) nodeinfo.Progress {
-	h := hintOf(e.table, req)
-	if !e.hints.worthTrying(h) {
+	h := e.lane.HintOf(req)
+	if !e.lane.WorthTrying(h, req) {
 		return nodeinfo.MustLog
 	}
 	req.NoWrites = e.readOnly()
@@ -58,7 +59,7 @@ func (e *Executor) tryAsReadNow(req *fsm.Request, passed bool, ready func(error)
 	progress := e.readNow(req, passed, ready)
 	req.Tentative = fsm.TryNothing
 	if progress == nodeinfo.Done {
-		e.hints.note(h, req)
+		e.lane.NoteChanges(h, req)
 	}
 	return progress
 }

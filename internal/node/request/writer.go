@@ -11,7 +11,6 @@ import (
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/command"
 	"redoubt/internal/redis/resp"
-	"redoubt/internal/system/await"
 	"redoubt/internal/system/memory"
 	"redoubt/raftnode"
 )
@@ -120,9 +119,6 @@ func (w *Writer) unlessCorrupt(req *fsm.Request, out outcome) outcome {
 	req.Discard()
 	return failure(nodeinfo.ErrUncertain)
 }
-
-// anyLocked reports whether any keys are locked.
-func (w *Writer) anyLocked() bool { return !await.IsClosed(w.State.Released()) }
 
 // ClientError translates an error of the Raft group into the error that clients get.
 func ClientError(err error) error {

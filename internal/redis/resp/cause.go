@@ -32,6 +32,7 @@ const (
 	CauseClusterDown // it finds no leader, or no shard that the call needs
 	CauseTryAgain    // any other condition that passes by itself
 	CauseClosing     // it stops
+	CauseAbandoned   // it has dropped the call, and must not execute the later calls of its client
 	CauseRemoved     // its shard has left the cluster
 	CauseUncertain   // it does not know whether the write takes effect
 	CauseInternal    // it has met an error that no engine documents
@@ -80,6 +81,10 @@ func (r Reply) WithCause(cause Cause) Reply {
 // Closing is the error for a call that was not executed because the node stops.
 var Closing = NewFailure(CauseClosing, "ERR Server is shutting down")
 
+// Abandoned is the reply to a costly call whose client had stopped waiting before its turn came.
+var Abandoned = NewFailure(CauseAbandoned,
+	"BUSY The client closed its connection while slow commands were waiting; nothing was executed")
+
 const abortedBecause = "EXECABORT Transaction discarded because of: "
 
 // ExecAborted returns the reply to EXEC for a transaction that was rejected. It inherits only a transient cause, since
@@ -112,8 +117,11 @@ var causeOfCode = map[string]Cause{
 // DecodeError converts another server's error text to a reply and infers its Cause. A script may have chosen the text,
 // so no text maps to a cause that would make the router or the state machine re-execute a script.
 func DecodeError(text string) Reply {
-	if text == Closing.Text {
+	switch text {
+	case Closing.Text:
 		return Closing
+	case Abandoned.Text:
+		return Abandoned
 	}
 	why, aborted := strings.CutPrefix(text, abortedBecause)
 	code, _, _ := strings.Cut(why, " ")

@@ -112,6 +112,16 @@ func (c *Client) Close() {
 	c.proxies.close()
 }
 
+// HangUp tells the shards that owe replies that the client has stopped waiting, so that they may drop its queued calls.
+// It only half-closes the proxies, since the client may have done the same. Any goroutine may call it.
+func (c *Client) HangUp() { c.proxies.hangUp() }
+
+// HangUpAfter calls HangUp if ctx ends before the client is closed.
+func (c *Client) HangUpAfter(ctx context.Context) {
+	stop := context.AfterFunc(ctx, c.HangUp)
+	context.AfterFunc(c.ctx, func() { stop() })
+}
+
 // Release returns the proxies that hold no client state to the pool. All replies must have been consumed.
 func (c *Client) Release() {
 	if len(c.proxies.list) == 0 {
@@ -121,7 +131,7 @@ func (c *Client) Release() {
 		switch lacksTrunk := p.stream == nil && !c.hasVersion(p.shard, gate.Trunks); {
 		case p == c.watch.proxy, p.tracks.Load(), lacksTrunk && !c.user.Standalone:
 			return false
-		case p.private && !lacksTrunk, p.owed.Load() > 0:
+		case p.private && !lacksTrunk, p.owed.Load() > 0, p.hungUp.Load():
 			p.close()
 		default:
 			p.hints = nil

@@ -38,7 +38,7 @@ func (c *Client) NoteOutcome(call *Call, reply *resp.Reply) {
 
 func isOutage(reply *resp.Reply) bool {
 	return reply.Cause == resp.CauseTryAgain || reply.Cause == resp.CauseClusterDown ||
-		reply.Cause == resp.CauseUncertain
+		reply.Cause == resp.CauseUncertain || reply.Cause == resp.CauseAbandoned
 }
 
 // leg is the part of a stretch that goes to one shard.

@@ -19,6 +19,7 @@ type Stream interface {
 	Peek(dst []byte, n int) []byte
 	Discard(n int)
 	SetSynchronous(on bool)
+	CloseWrite() error
 	// IsCurrent is false once new connections take another trunk, or go to another node of the shard.
 	IsCurrent() bool
 	// IsStranded reports whether, in addition, the node knows no leader.
@@ -43,6 +44,7 @@ type proxy struct {
 	owed    atomic.Int64                // replies that have not been read completely
 	tracks  atomic.Bool                 // the client relies on invalidations from this proxy
 	muted   atomic.Bool                 // the client has turned tracking off since the proxy was last used
+	hungUp  atomic.Bool                 // see Client.HangUp
 	stopped atomic.Bool                 // the proxy has sent Farewell
 	waiting atomic.Pointer[waitingCall] // a WaitingNotice that the client has yet to see
 	offered atomic.Bool                 // likewise, an OfferNotice
@@ -104,7 +106,8 @@ func (p *proxy) wakeClient() {
 // isReady reports whether the proxy can accept calls. Unsolicited input on a pooled proxy means that its session has
 // ended.
 func (p *proxy) isReady() bool {
-	return !p.closed() && p.owed.Load() == 0 && (p.private || p.conn.Buffered() == 0 && !p.stream.Readable())
+	return !p.closed() && !p.hungUp.Load() && p.owed.Load() == 0 &&
+		(p.private || p.conn.Buffered() == 0 && !p.stream.Readable())
 }
 
 func (p *proxy) isCurrent() bool { return p.stream == nil || p.stream.IsCurrent() }

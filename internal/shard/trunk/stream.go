@@ -143,6 +143,13 @@ func (s *Stream) Readable() bool {
 // HungUp returns a channel that is closed when no further input will arrive.
 func (s *Stream) HungUp() <-chan struct{} { return s.hungUp }
 
+// IsHalfClosed reports whether the other end has called CloseWrite, and still reads.
+func (s *Stream) IsHalfClosed() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.inputEnded && s.writeError == nil
+}
+
 // Read implements net.Conn.
 func (s *Stream) Read(p []byte) (int, error) {
 	s.mu.Lock()

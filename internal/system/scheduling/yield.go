@@ -22,6 +22,14 @@ func Yield() {
 	runtime.Gosched()
 }
 
+// AwaitPoll returns after Go has polled the network. Concurrent callers resume one per poll, so any number of them delay
+// other goroutines no more than one does. It does nothing without Start.
+func AwaitPoll() {
+	if await := awaitPoller.Load(); await != nil {
+		(*await)()
+	}
+}
+
 // Steps counts the short steps of long work. Its zero value is ready for use.
 type Steps int
 

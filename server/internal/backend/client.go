@@ -72,6 +72,8 @@ type Conn interface {
 	// OnKill sets the function that is called if the connection is ended by force. f must not block, and may be
 	// called more than once.
 	OnKill(f func())
+	// OnGiveUp is like OnKill, for a client that has stopped waiting for its replies.
+	OnGiveUp(f func())
 }
 
 // Traits are the properties of a connection that never change.

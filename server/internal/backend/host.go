@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"redoubt/fsm"
+	"redoubt/internal/cluster/phase"
 	"redoubt/internal/redis/resp"
 	"redoubt/internal/shard"
 	"redoubt/internal/shard/router"
@@ -38,11 +39,14 @@ func (c *Client) openRouter() *clientRouter {
 	case c.router != nil:
 	case c.conn == nil:
 		c.router = newRouter(c.cfg, c.exec, func(shard.ID, []string) {})
+		c.router.HangUpAfter(c.origin.(standalone).Context)
 	default:
 		c.router = newRouter(c.cfg, c.exec, c.conn.Invalidate)
 		c.conn.OnKill(c.router.Close) // a server that shuts down still answers what is being executed
+		c.conn.OnGiveUp(c.router.HangUp)
 	}
 	c.exec.Routed = true
+	c.exec.Front.NoteWait(phase.Shard)
 	c.router.host.serve(c.exec, c.origin)
 	return c.router
 }

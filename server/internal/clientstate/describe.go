@@ -19,6 +19,7 @@ func (s *State) Describe(req *fsm.Request) {
 	req.NoTouch = s.Profile.Labels.NoTouch
 	req.Client = s.AuthorID()
 	req.Abandoned = s.Life.abandoned
+	req.Internal.Origin = s
 	req.Clock = s.env.Nanoseconds
 	req.Clustered = s.Backends.SpeaksCluster()
 }
@@ -102,20 +103,23 @@ func (s *State) FillEntry(e *clientlist.Entry, now time.Duration) {
 	flag(e.Flags == "", "N")
 }
 
-// ShownAs is part of recorder.Origin.
+// ShownAs is part of recorder.Origin. Any goroutine may call it.
 func (s *State) ShownAs() (addr, name string) {
-	if s.Addr == "" {
-		s.Addr = s.Conn.RemoteAddr().String()
+	if s.addr.Load() == nil {
+		s.addr.CompareAndSwap(nil, new(s.Conn.RemoteAddr().String()))
 	}
-	return s.Addr, s.Profile.Get().Name
+	return *s.addr.Load(), s.Profile.Get().Name
 }
+
+// ShowAs replaces the address of a proxied connection by that of the client that it now represents.
+func (s *State) ShowAs(addr string) { s.addr.Store(&addr) }
 
 // ClientInfo is part of recorder.Origin.
 func (s *State) ClientInfo() string {
 	var entry clientlist.Entry
 	s.FillEntry(&entry, s.env.Now())
-	if s.Class == Proxied && s.Addr != "" {
-		entry.Addr = s.Addr
+	if s.Class == Proxied {
+		entry.Addr, _ = s.ShownAs()
 	}
 	return string(entry.Append(nil))
 }

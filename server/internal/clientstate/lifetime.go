@@ -17,6 +17,7 @@ type Lifetime struct {
 	abandoned func() bool
 	OnClose   []func() // see Client.OnClose
 	afterKill atomic.Pointer[func()]
+	hangUp    atomic.Pointer[func()]
 }
 
 func (l *Lifetime) init(ctx context.Context, conn *connection.Conn) {
@@ -58,5 +59,15 @@ func (s *State) OnKill(f func()) {
 	s.Life.afterKill.Store(&f)
 	if s.Life.Killed.Load() {
 		f()
+	}
+}
+
+// OnGiveUp is part of backend.Conn.
+func (s *State) OnGiveUp(f func()) { s.Life.hangUp.Store(&f) }
+
+// HangUpProxies tells other shards that the client has given up, by calling the function from State.OnGiveUp.
+func (l *Lifetime) HangUpProxies() {
+	if f := l.hangUp.Load(); f != nil {
+		(*f)()
 	}
 }

@@ -82,8 +82,9 @@ type State struct {
 	RemainingWait time.Duration
 	// Author, if not 0, replaces ID as the author of writes: see router.Begin.
 	Author int64
-	// Addr caches the client's address. On a proxied connection it changes with each request.
-	Addr string
+	// addr caches the client's address. On a proxied connection it changes with each request. It is shared.
+	addr  atomic.Pointer[string]
+	marks waitMarks
 	// secretProof is nil unless the client has logged in with the cluster secret: see watchSecret. It is shared.
 	secretProof atomic.Pointer[[][]byte]
 
@@ -181,7 +182,7 @@ func (s *State) Reset() {
 	s.Conn.Out.PassPushes() // the client would mistake messages that follow the reply for other replies
 	s.Out.SetProtocol(2)
 	s.Out.Mute(false)
-	s.Conn.Silent = false
+	s.Conn.Silent.Store(false)
 	s.Options.DB.Store(0)
 	s.Options.ExpectsSelect = false
 	s.Options.ReadOnly.Store(false)

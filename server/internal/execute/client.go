@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"redoubt/fsm"
+	"redoubt/internal/cluster/load"
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/cluster/phase"
 	"redoubt/internal/command"
@@ -42,6 +43,7 @@ type Config struct {
 // Frontend supplies a Client's calls and receives its replies.
 type Frontend interface {
 	recorder.Origin
+	load.Origin
 	// Describe copies the client's options into a request.
 	Describe(req *fsm.Request)
 	// Protocol returns the RESP version in which Emit writes replies, or 0 if it passes on their values.

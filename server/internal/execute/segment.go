@@ -161,6 +161,9 @@ func (c *Client) Emit(seg *Segment, call *recorder.Call, reply *resp.Reply) {
 		call.Refused = call.Refused || call.Index != recorder.NoIndex && !seg.InExec && isRefusal(reply)
 		c.Config.Recorder.CountFailure(seg.Scripts, int(call.Index), reply.Text)
 	}
+	if reply.Cause == resp.CauseAbandoned {
+		c.Front.Dismiss() // later calls must not be executed without this one
+	}
 	if len(c.intents) > 0 {
 		c.AuditOutcome(*call.Args, reply)
 	}

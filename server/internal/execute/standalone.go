@@ -7,7 +7,9 @@ import (
 	"sync/atomic"
 
 	"redoubt/fsm"
+	"redoubt/internal/cluster/load"
 	"redoubt/internal/cluster/nodeinfo"
+	"redoubt/internal/cluster/phase"
 	"redoubt/internal/redis/resp"
 	"redoubt/server/internal/admission/access"
 	"redoubt/server/internal/memory/quota"
@@ -111,8 +113,18 @@ func (s *Standalone) InfoAs(user string) string {
 // Describe is part of Frontend.
 func (s *Standalone) Describe(req *fsm.Request) {
 	req.Abandoned = s.HasLeft
+	req.Internal.Origin = s
 	req.Clock = s.Config.Clock
 }
+
+// Identify is part of Frontend.
+func (s *Standalone) Identify() (addr, name, user string) { return s.Addr.String(), "", s.Who.Name() }
+
+// Attention is part of Frontend.
+func (s *Standalone) Attention() load.Attention { return load.AttentionOf(s.Context) }
+
+// NoteWait is part of Frontend. Only connections are sampled.
+func (*Standalone) NoteWait(phase.Phase) {}
 
 // Protocol is part of Frontend.
 func (*Standalone) Protocol() int { return 0 }

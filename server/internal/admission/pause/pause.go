@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"redoubt/internal/cluster/load"
 	"redoubt/server/internal/socket/connection"
 )
 
@@ -17,6 +18,8 @@ type State struct {
 
 	mu      sync.Mutex
 	until   time.Time
+	by      load.Client                      // that has last begun or extended the pause
+	held    time.Time                        // when the pause first delayed a call; zero if it has not
 	changed chan struct{}                    // closed when mode or until changes
 	parked  map[*connection.Parking]struct{} // clients in Park; they are woken when changed is closed
 }
@@ -38,14 +41,16 @@ func (p *State) Holds(write bool) bool {
 }
 
 // Set begins or extends a pause. As in Redis, the mode never becomes weaker and the deadline never earlier.
-func (p *State) Set(mode Mode, until time.Time) {
+func (p *State) Set(mode Mode, until time.Time, by load.Client) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if !time.Now().Before(p.until) {
 		p.mode.Store(int32(None))
+		p.held = time.Time{}
 	}
 	if p.Mode() == None || until.After(p.until) {
 		p.until = until
+		p.by = by
 	}
 	p.mode.Store(int32(max(mode, p.Mode())))
 	p.signal()
@@ -58,6 +63,25 @@ func (p *State) End() {
 	p.mode.Store(int32(None))
 	p.until = time.Time{}
 	p.signal()
+}
+
+// Holding returns how long ago the current pause first delayed a call, or 0, and who has asked for the pause. The
+// clients may have timed out since.
+func (p *State) Holding() (time.Duration, load.Client) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.held.IsZero() || !time.Now().Before(p.until) {
+		return 0, load.Client{}
+	}
+	return time.Since(p.held), p.by
+}
+
+func (p *State) noteHeld() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.held.IsZero() {
+		p.held = time.Now()
+	}
 }
 
 func (p *State) signal() {
@@ -116,6 +140,7 @@ func (p *State) Enter(ctx context.Context, write bool) (leave func(), ok bool) {
 			return func() { p.writing.Add(-writes) }, true
 		}
 		p.writing.Add(-writes)
+		p.noteHeld()
 		p.AwaitEnd(ctx)
 		p.expire() // AwaitEnd ignores the deadline once the context is done
 		if ctx.Err() != nil && p.Holds(write) {
@@ -127,6 +152,7 @@ func (p *State) Enter(ctx context.Context, write bool) (leave func(), ok bool) {
 // Park blocks a connection until the pause changes or ends, or the context is done. It returns false if the client has
 // disconnected.
 func (p *State) Park(ctx context.Context, client *connection.Parking) bool {
+	p.noteHeld()
 	p.mu.Lock()
 	if !time.Now().Before(p.until) { // the pause has ended since the client checked
 		p.mu.Unlock()

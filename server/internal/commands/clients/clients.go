@@ -19,6 +19,7 @@ type Client interface {
 	commands.Client
 	Profile() *clientlist.Profile
 	Output() *output.Writer
+	Identify() (addr, name, user string)
 	// Line returns the line of CLIENT LIST, without the line break.
 	Line() string
 	// IsForeignSentinel reports whether the client was found to be a Sentinel of another server.
@@ -117,7 +118,7 @@ func clientReply(c Client, args [][]byte) resp.Reply {
 	switch off := syntax.Is(args[2], "OFF"); {
 	case off || syntax.Is(args[2], "ON"):
 		c.Output().Mute(off)
-		c.Conn().Silent = off
+		c.Conn().Silent.Store(off)
 		return resp.OK // dropped after OFF
 	case syntax.Is(args[2], "SKIP"):
 		c.Output().SkipNext()

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"redoubt/fsm"
+	"redoubt/internal/cluster/load"
 	"redoubt/internal/redis/resp"
 	"redoubt/internal/shard"
 	"redoubt/server/internal/admission/pause"
@@ -88,7 +89,8 @@ func (f *Family) beginPause(c Client, args [][]byte) resp.Reply {
 		return refusal
 	}
 	defer c.BeginWait()() // a client that begins another pause must not wait for this call
-	f.Pause.Set(mode, time.Now().Add(duration))
+	by, _ := load.ClientOf(c.Identify())
+	f.Pause.Set(mode, time.Now().Add(duration), by)
 	begun := f.Now()
 	for _, other := range f.Clients.All() {
 		f.Pause.Drain(func() bool { return other.IsExecutingSince(begun) })

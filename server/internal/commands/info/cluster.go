@@ -92,6 +92,9 @@ func infoArchive(t *infoText) {
 }
 
 func infoAlarms(t *infoText, alarms alarm.List) {
+	if len(alarms) > 0 && !t.client.SeesSlowLog() {
+		alarms = alarms.Redacted()
+	}
 	t.line("alarms", len(alarms))
 	for i, a := range alarms {
 		t.line("alarm"+strconv.Itoa(i), a.Encode())

@@ -39,6 +39,8 @@ type Client interface {
 	IsEarly() bool
 	// LoadingError returns the reply to a call that the node cannot execute yet.
 	LoadingError() resp.Reply
+	// SeesSlowLog reports whether the user may run SLOWLOG GET.
+	SeesSlowLog() bool
 }
 
 // Engine is the part of the node that the handlers use.

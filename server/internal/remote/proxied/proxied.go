@@ -192,7 +192,7 @@ func (c *Control) begin(begin router.Begin) {
 		}
 	}
 	if begin.Addr != "" {
-		c.client.Addr = begin.Addr
+		c.client.ShowAs(begin.Addr)
 		if begin.Name != c.client.Profile.Labels.Name {
 			c.client.Profile.Update(func(l *clientlist.Labels) { l.Name = begin.Name })
 		}

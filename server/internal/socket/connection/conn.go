@@ -49,7 +49,7 @@ type Conn struct {
 	// Plain is set if the client is never treated as a Cluster client.
 	Plain bool
 	// Silent is set if the client wants no replies, so it gets no errors about the protocol either.
-	Silent bool
+	Silent atomic.Bool
 }
 
 // The phases of a connection. Close depends on them: a request is either answered or never executed, so only one of
@@ -160,7 +160,7 @@ func (c *Conn) reject(violation string, scratch []byte) error {
 	if c.ViolationReply != "" {
 		text = c.ViolationReply
 	}
-	if !c.Silent {
+	if !c.Silent.Load() {
 		c.Out.Queue([]byte("-" + text + "\r\n"))
 	}
 	c.Out.halfClose()

@@ -1,0 +1,118 @@
+package fsm
+
+import (
+	"errors"
+	"time"
+
+	"redoubt/internal/cluster/load"
+	"redoubt/internal/system/scheduling"
+)
+
+const (
+	// sliceCost divides a call into slices of roughly 0.2 ms. Most calls end within the first and are never timed, so a
+	// SET does not look costly just because its thread was preempted.
+	sliceCost = 2000
+	// yieldInterval is how long a read that holds no lock runs before it lets the node poll its sockets.
+	yieldInterval = 500 * time.Microsecond
+)
+
+// errNoTurn ends a read that its load.Run has told to wait.
+var errNoTurn = errors.New("the read has to wait for its turn")
+
+// A stopwatch reports the slices of the current call to a load.Meter.
+type stopwatch struct {
+	args  [][]byte // of the call, until the end of its first slice
+	units int64    // of the current slice
+	run   load.Run // nil unless the call is being timed
+
+	lapAt, blocked int64         // the clock and store.ReadStats.Blocked when the slice began
+	unyielded      time.Duration // the execution time since the last yield
+	foreign        uint64        // see load.Metered
+}
+
+// Progress reports work that the cost of the call does not include yet, in units of cost.
+func (in Internal) Progress(units int64) { in.tx.progress(units) }
+
+func (tx *Txn) progress(units int64) {
+	tx.watch.units += units
+	if tx.watch.units >= sliceCost {
+		tx.endSlice()
+	}
+}
+
+func (tx *Txn) endSlice() {
+	w := &tx.watch
+	lap := load.Lap{Units: w.units}
+	w.units = 0
+	if w.run != nil {
+		lap = tx.timeSlice(lap.Units)
+	} else if w.args != nil {
+		w.run = tx.beginRun()
+		w.args = nil
+	}
+	if w.run == nil {
+		return
+	}
+	if !w.run.Lap(lap) && !tx.InLog() && !tx.failed() {
+		tx.rows.Fail(errNoTurn)
+		tx.result.deadline = tx.cost.search.deadline
+		tx.cost.setLimit(min(tx.cost.limit, 1)) // AddCost aborts the call, unless the limit was removed
+	}
+	tx.yieldAfter(lap.Ran)
+	tx.restartSlice()
+}
+
+func (tx *Txn) beginRun() load.Run {
+	meter := tx.request.meter
+	if meter == nil {
+		meter = tx.env.meter
+	}
+	if meter == nil {
+		return nil
+	}
+	return meter.Begin(load.Metered{
+		DB:      tx.db,
+		Args:    tx.watch.args,
+		Origin:  tx.request.origin,
+		Client:  tx.request.client,
+		Logged:  tx.InLog() && tx.mode != modeDraft,
+		Foreign: tx.watch.foreign,
+	})
+}
+
+// restartSlice excludes a wait that has just ended from the execution time.
+func (tx *Txn) restartSlice() {
+	tx.watch.lapAt = tx.env.now()
+	tx.watch.blocked = tx.rows.Stats.Blocked
+}
+
+func (tx *Txn) timeSlice(units int64) load.Lap {
+	diskWait := tx.rows.Stats.Blocked - tx.watch.blocked
+	return load.Lap{
+		Units:    units,
+		Ran:      time.Duration(max(tx.env.now()-tx.watch.lapAt-diskWait, 0)),
+		DiskWait: time.Duration(diskWait),
+	}
+}
+
+// yieldAfter time-slices the calls that hold no lock.
+func (tx *Txn) yieldAfter(ran time.Duration) {
+	tx.watch.unyielded += ran
+	if tx.watch.unyielded >= yieldInterval && tx.rows.Detached() {
+		tx.watch.unyielded = 0
+		scheduling.AwaitPoll()
+	}
+}
+
+// stopWatch ends the timing of the current call.
+func (tx *Txn) stopWatch() {
+	w := &tx.watch
+	if w.run != nil {
+		tx.result.timed += w.run.End(tx.timeSlice(w.units))
+		w.run = nil
+	}
+	w.args = nil
+	w.units = 0
+}
+
+func (tx *Txn) lacksTurn() bool { return tx.failed() && errors.Is(tx.rows.Err(), errNoTurn) }

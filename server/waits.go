@@ -1,0 +1,87 @@
+package server
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	"redoubt"
+	"redoubt/internal/cluster/alarm"
+	"redoubt/internal/cluster/phase"
+	"redoubt/internal/system/await"
+	"redoubt/server/internal/admission/pause"
+)
+
+// waitSampler measures how long requests are waiting, for the alarm requests-waiting. It looks at unanswered requests,
+// because an outage has no others.
+type waitSampler struct {
+	clients *registry
+	pause   *pause.State
+	clock   clock
+
+	waits     atomic.Pointer[alarm.Waits]
+	executing map[execution]time.Duration // when those of the last sample began to wait
+}
+
+// An execution is a pipeline of a session, until the session blocks in a command.
+type execution struct {
+	client, begun int64
+	blocked       uint32
+}
+
+// latest returns the recent samples.
+func (w *waitSampler) latest() alarm.Waits {
+	if waits := w.waits.Load(); waits != nil {
+		return *waits
+	}
+	return alarm.Waits{}
+}
+
+func (w *waitSampler) run(ctx context.Context, node redoubt.Internal) {
+	for range await.Every(ctx, alarm.SampleInterval) {
+		w.waits.Store(new(w.latest().With(w.sample(node))))
+	}
+}
+
+func (w *waitSampler) sample(node redoubt.Internal) alarm.Sample {
+	s := alarm.Sample{Load: node.RecentLoad()}
+	now, executing := w.clock.now(), map[execution]time.Duration{}
+	explained := false
+	for _, c := range w.clients.all() {
+		if !c.IsExecutingSince(now) {
+			continue
+		}
+		e := execution{client: c.ID, begun: c.Profile.LastUse.Load(), blocked: c.Wait.Count.Load()}
+		since, seen := w.executing[e]
+		if !seen { // until the last sample it may have been blocked
+			since = max(time.Duration(e.begun), now-alarm.SampleInterval)
+		}
+		executing[e] = since
+		switch p, noted := c.NotedWait(); {
+		case noted && p == phase.Queue:
+		case noted && p == phase.Shard:
+			s.Routed = max(s.Routed, now-since)
+		case now-since <= s.Load.Waiting:
+		case noted:
+			s.Load.Waiting, s.Phase, explained = now-since, p, true
+		default:
+			s.Load.Waiting, s.Phase, explained = now-since, usualPhase(c), false
+		}
+	}
+	w.executing = executing
+	if wait := s.Load.Waiting; wait > 0 && !explained {
+		s.Phase = new(node.Stalls(wait)).Longest(wait, s.Phase)
+	}
+	if held, by := w.pause.Holding(); held > s.Load.Waiting {
+		s.Load.Waiting, s.Phase, s.Pauser = held, phase.Paused, by
+	}
+	return s
+}
+
+// usualPhase returns what a session's request waits for on a healthy node.
+func usualPhase(c *session) phase.Phase {
+	if last := c.Profile.Last.Load(); last != nil && last.Write {
+		return phase.Commit
+	}
+	return phase.Leader
+}
