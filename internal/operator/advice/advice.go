@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"redoubt"
+	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/redis/redisreply"
 	"redoubt/internal/system/fault"
 	"redoubt/raftnode"
@@ -35,7 +36,7 @@ func (e toolError) Unwrap() error { return e.error }
 
 // Explain returns the text of an error and what to do about it, on one line.
 func Explain(err error) string {
-	text := InFlags(err.Error())
+	text := nodeinfo.InFlags(err.Error())
 	if remedy := advise(err); remedy != "" {
 		return strings.TrimSuffix(text, ".") + "; " + remedy
 	}

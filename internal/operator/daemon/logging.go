@@ -8,6 +8,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 
+	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/operator/advice"
 )
 
@@ -72,7 +73,7 @@ func newSink(out io.Writer, dropped string) *sink {
 // Write implements zapcore.WriteSyncer.
 func (s *sink) Write(line []byte) (int, error) {
 	select {
-	case s.lines <- []byte(advice.InFlags(string(line))):
+	case s.lines <- []byte(nodeinfo.InFlags(string(line))):
 	default:
 		s.dropped.Add(1)
 	}

@@ -12,8 +12,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"redoubt"
+	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/command"
-	"redoubt/internal/operator/advice"
 	"redoubt/internal/operator/dropin"
 	"redoubt/internal/redis/resp"
 	"redoubt/internal/settings"
@@ -100,7 +100,7 @@ func (loadingDesk) Raft([][]byte) (resp.Reply, bool) { return resp.Reply{}, fals
 // flagDesk wraps a Desk to replace Config field names in its messages with flag names.
 type flagDesk struct{ command.Desk }
 
-func (d flagDesk) WaitsFor() string { return advice.InFlags(d.Desk.WaitsFor()) }
+func (d flagDesk) WaitsFor() string { return nodeinfo.InFlags(d.Desk.WaitsFor()) }
 
 // serveWaiting answers clients, probes and systemd until ctx ends.
 func serveWaiting(ctx context.Context, f frontend, cfg server.Config, desk command.Desk) error {

@@ -392,7 +392,9 @@ var rules = map[string]rule{
 	"internal/operator/moment": {},
 	"internal/system/sizes":    {},
 	"internal/system/fault":    {},
-	"internal/operator/advice": {inside: []string{".", "internal/redis/redisreply", "raftnode", "snapshot"}},
+	"internal/operator/advice": {inside: []string{
+		".", "internal/cluster/nodeinfo", "internal/redis/redisreply", "raftnode", "snapshot",
+	}},
 	"internal/system/dial": {inside: []string{
 		"internal/system/network",
 	}},
