@@ -125,6 +125,7 @@ func (h *healthMonitor) raftFacts() *health.Facts {
 			Space:   uint8(space),
 			Heard:   h.state.isActive(m.ID) || mute && link.connected,
 			Refuses: link.portClosed,
+			Refusal: link.refusal,
 			Match:   matches[m.ID],
 		})
 	}

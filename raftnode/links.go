@@ -3,6 +3,7 @@ package raftnode
 import (
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"sync"
 	"syscall"
@@ -54,7 +55,13 @@ func (k *links) peerDown(id uint64, err error) {
 // dialFailed records a failed attempt to reach a peer.
 func (k *links) dialFailed(id uint64, addr string, err error) {
 	k.bootstrapGuard.noteAbsent(id, err)
-	k.states.update(id, func(s *linkState) { s.portClosed = errors.Is(err, syscall.ECONNREFUSED) })
+	k.states.update(id, func(s *linkState) {
+		s.portClosed = errors.Is(err, syscall.ECONNREFUSED)
+		s.refusal = ""
+		if errors.Is(err, io.EOF) {
+			s.refusal = fmt.Sprintf("node %d hangs up during the handshake, as if it were waiting to start", id)
+		}
+	})
 	if k.states.noteFailure(id, addr+": "+err.Error(), k.time.now()) {
 		k.logger.Warn("peer not reached", zap.Uint64("peer", id), zap.String("address", addr), zap.Error(err))
 	}
@@ -65,6 +72,7 @@ func (k *links) dialFailed(id uint64, addr string, err error) {
 func (k *links) refused(id uint64, err *transport.RefusedError) {
 	first, lasted := k.states.noteRefusal(id, k.time.now())
 	k.states.noteFailure(id, err.Detail, k.time.now())
+	k.states.update(id, func(s *linkState) { s.refusal = err.Detail })
 	switch err.Code {
 	case transport.RefusedCluster:
 		k.bootstrapGuard.failOnForeignCluster(id, k.peers.self, err)
@@ -220,6 +228,7 @@ type linkState struct {
 	reports    bool          // the peer sends health reports
 	portClosed bool          // its host refused the last attempt to connect
 	why        string        // why the last dial failed
+	refusal    string        // see health.Member
 	logAt      time.Duration // when to log a failed attempt; 0 before the first one
 
 	refused      bool // one of the two nodes has rejected the other

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"os"
 	"strconv"
 	"time"
 
@@ -237,6 +238,8 @@ func (t *TCP) negotiateTLS(ctx context.Context, to target, first opening) (*stre
 	switch {
 	case err == nil, ctx.Err() != nil, errors.As(err, new(*RefusedError)),
 		errors.As(err, &dialled) && dialled.Op == "dial":
+		return s, hello, err
+	case t.tls.required() && errors.Is(err, os.ErrDeadlineExceeded): // a frozen peer has refused nothing
 		return s, hello, err
 	case t.tls.required():
 		t.avoid(to, err)

@@ -68,6 +68,8 @@ func warning(meaning, remedy string) Kind {
 var Catalog = map[Name]Kind{
 	Name(health.NodeDown): warning("No member has heard from the node.",
 		"Read its log and restart it. If it runs then check its network. Replace it if its disk is lost."),
+	Name(health.Refused): warning("The node answers, but it and its peers do not accept each other's connections.",
+		"Correct the reported problem. Compare the certificates and secrets of the nodes. Their logs have details."),
 	Name(health.Corrupt): critical("The node's state is damaged, or differs from the majority's. It serves no keys.",
 		"Keep its files and check its disk. Then replace the node: see redoubt help corrupt."),
 	Name(health.DiskLow): warning("The node has less free space than --min-free-disk.",

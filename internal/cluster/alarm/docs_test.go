@@ -23,6 +23,7 @@ const (
 // other metrics, which also works for nodes of earlier releases. The rest are intended, or follow from another alarm.
 var coveredBy = map[Name]string{
 	"node-down":         "RedoubtPeerLost",
+	"peer-refused":      "RedoubtPeerLost",
 	"corrupt":           "RedoubtCorrupt",
 	"disk-low":          "RedoubtDiskLow",
 	"behind":            "RedoubtFollowerLag",

@@ -23,6 +23,7 @@ type Member struct {
 	Heard   bool          // the observer hears it
 	Silence time.Duration // since the observer last did
 	Refuses bool          // its host answers, but nothing listens at its address
+	Refusal string        // why the last handshake failed although it answered, or ""
 	Report  *Report       // nil without a recent one
 
 	// Match is the last entry that it has acknowledged to the observer, if the observer leads.
@@ -121,9 +122,8 @@ func (a *assessor) findAlive() (findings []Finding) {
 			return l.Peer == m.ID && !l.Silent
 		}
 		if !m.Heard && !slices.ContainsFunc(a.Members, hears) {
-			evidence := fmt.Sprintf("nothing has arrived from it for %v", round(m.Silence))
-			findings = append(findings, Finding{Fault{Cause: NodeDown, Node: m.ID}, evidence})
-			anyRefuses = anyRefuses || m.Refuses
+			findings = append(findings, explainSilence(m))
+			anyRefuses = anyRefuses || m.Refuses || m.Refusal != ""
 			continue
 		}
 		a.alive = append(a.alive, m)
@@ -135,7 +135,19 @@ func (a *assessor) findAlive() (findings []Finding) {
 		const evidence = "it hears no other member, so it is cut off or they are all down"
 		return []Finding{{Fault{Cause: LinkDown, Node: a.Self}, evidence}}
 	}
+	allRefused := !slices.ContainsFunc(findings, func(f Finding) bool { return f.Cause != Refused })
+	if len(a.alive) == 1 && len(findings) > 0 && allRefused { // the fault may be on either side
+		return []Finding{{Fault{Cause: Refused}, findings[0].Evidence}}
+	}
 	return findings
+}
+
+func explainSilence(m *Member) Finding {
+	if m.Refusal != "" {
+		return Finding{Fault{Cause: Refused, Node: m.ID}, m.Refusal}
+	}
+	evidence := fmt.Sprintf("nothing has arrived from it for %v", round(m.Silence))
+	return Finding{Fault{Cause: NodeDown, Node: m.ID}, evidence}
 }
 
 // examine records and returns the faults of a live member itself.

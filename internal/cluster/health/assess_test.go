@@ -138,6 +138,10 @@ func TestAssess(t *testing.T) {
 	check("delayed leader", 3, "[{link-slow 1 0}] [1 2 3] yields", delays(50*ms, 1, 2, 3))
 	check("delayed network", 3, "[{link-slow 1 0}] [1 2 3]", delays(16*ms, 1, 2, 3), delays(14*ms, 2, 3))
 	check("isolated", 3, "[{link-down 1 0}] [1] no quorum", down(2), down(3))
+	refuse := func(ids ...uint64) change { return at(func(m *Member, _ *Report) { m.Refusal = "why" }, ids...) }
+	check("refused", 3, "[{peer-refused 3 0}] [1 2]", down(3), refuse(3))
+	check("refused and down", 3, "[{node-down 2 0} {peer-refused 3 0}] [1] no quorum", down(2), down(3), refuse(3))
+	check("refused by all", 3, "[{peer-refused 0 0}] [1] no quorum", down(2), down(3), refuse(2, 3))
 	check("older release", 3, "[{behind 2 0}] [1 3]", oldAndBehind)
 }
 

@@ -8,6 +8,7 @@ type Cause string
 // The faults of nodes.
 const (
 	NodeDown       Cause = "node-down"       // no member hears it
+	Refused        Cause = "peer-refused"    // it answers, but the handshake fails; Node is 0 if all peers do that
 	Corrupt        Cause = "corrupt"         // its state differs from the majority's, or is damaged
 	DiskLow        Cause = "disk-low"        // it has less than its reserve of free space
 	DiskStalled    Cause = "disk-stalled"    // a write to its log does not finish

@@ -140,5 +140,6 @@ func TestStatusShowsAWaitingMember(t *testing.T) {
 		c[1].DropVolume()
 		c[1].Launch()
 		awaitStatus("node 2 waits to start: ")
+		c[0].AwaitReply("name=peer-refused", "INFO", "alarms")
 	})
 }
