@@ -2,6 +2,7 @@ package server
 
 import (
 	"slices"
+	"strings"
 
 	"redoubt/fsm"
 	"redoubt/internal/command"
@@ -18,14 +19,25 @@ func (s *session) isPaused(e *commands.Entry) bool {
 			slices.ContainsFunc(s.Multi.Queue, func(q execute.Queued) bool { return q.Entry.Replicates }))
 }
 
-// passesPause reports whether a paused call may run all the same, because its scripts declare that they do not write.
-// It reads the state, so event loops must not call it.
+// passesPause reports whether a paused call may run all the same, because it is an inspection, or because its scripts
+// declare that they do not write. It reads the state, so event loops must not call it.
 func (s *session) passesPause(e *commands.Entry, args [][]byte) bool {
+	s.inspects = s.inspects || e.ShowsNode && strings.HasPrefix(e.Spec.Name, "RAFT ")
+	if s.isInspection(e, args) {
+		return true
+	}
 	calls := []execute.Queued{{Entry: e, Args: args}}
 	if e.Spec.Name == "EXEC" {
 		calls = s.Multi.Queue
 	}
 	return s.pause.Mode() != pause.All && !slices.ContainsFunc(calls, s.mayReplicate)
+}
+
+// isInspection reports whether a call may come from redoubt status, which has to work in order to reveal a forgotten
+// pause. Redis pauses diagnostics such as INFO too, so those only pass after a RAFT command that Redis clients never
+// send.
+func (s *session) isInspection(e *commands.Entry, args [][]byte) bool {
+	return e.Spec.Name == "AUTH" || isDiagnostic(e, args) && (s.inspects || command.ProvesSecret(e.Spec, args))
 }
 
 // mayReplicate refines Entry.Replicates for a specific call.

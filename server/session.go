@@ -45,6 +45,7 @@ type session struct {
 
 	early     bool // the session has not seen the node start yet: see loading.go
 	misplaced bool // this node could not answer a call because it is behind
+	inspects  bool // see isInspection
 }
 
 // sessionEngine is the part of Engine that sessions need. Their requests go through package execute.
