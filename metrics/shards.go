@@ -7,7 +7,7 @@ import (
 )
 
 var shardStates = []shard.State{
-	shard.StateOK, shard.StateJoining, shard.StateDraining, shard.StateDown, shard.StateSuspended,
+	shard.StateOK, shard.StateJoining, shard.StateDraining, shard.StateDown, shard.StateSuspended, shard.StateHalted,
 }
 
 // shardFamilies describe all shards, as this node sees them. They are absent while sharding is off.
@@ -18,7 +18,7 @@ var shardFamilies = []family{
 	ofShards("redoubt_shard_suspended", "1 if this node's shard is waiting for SHARD REPAIR.",
 		func(s *shard.Summary) int64 { return int64(boolToInt(s.State == shard.StateSuspended)) }),
 	labelled(gauge, "redoubt_shard_state", "shard state",
-		"1 for a shard's current state: ok, joining, draining, down or suspended.", func(s *sample, to *out) {
+		"1 for a shard's current state: ok, joining, draining, down, suspended or halted.", func(s *sample, to *out) {
 			eachShard(s, func(id string, one *shard.ShardSummary) {
 				for _, state := range shardStates {
 					to.add(float64(boolToInt(state == one.State)), id, string(state))

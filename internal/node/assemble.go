@@ -436,6 +436,7 @@ func (n *Node) assemble(g *raftnode.Internal, snapshots *snapshot.Store) []task 
 		Replica: state,
 		Logger:  cfg.Logger,
 	}
+	n.recent = newRecentFaults(n.dir.Elections())
 	n.reporter = &reporter{
 		lane:          n.lane,
 		stuckEntry:    watchdog.StuckEntry,
@@ -452,6 +453,7 @@ func (n *Node) assemble(g *raftnode.Internal, snapshots *snapshot.Store) []task 
 		awaited:       n.restoreAwaits,
 		restore:       n.restoreSettings(),
 		machine:       cfg.Machine,
+		recent:        n.recent,
 	}
 	late, _ := cfg.RaftListener.(*lateListener)
 	n.raft = &raftCommand{

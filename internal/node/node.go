@@ -80,6 +80,7 @@ type Node struct {
 	quarantine *quarantine.Keeper
 	repairer   *repair.Repairer // nil if link is nil
 	reporter   *reporter
+	recent     *recentFaults
 	raft       *raftCommand
 
 	// Referenced from Prepare on, and connected to the group by Load.

@@ -53,6 +53,7 @@ type reporter struct {
 	space     *disk.Monitor
 	catchUp   *catchup.Tracker
 	versions  *versions
+	recent    *recentFaults
 	restore   nodeinfo.RestoreSettings
 	leading   func() bool
 	archive   func() nodeinfo.Archive
@@ -171,9 +172,14 @@ func (r *reporter) localStatus() nodeinfo.Status {
 	s.Internal.Restore = r.restore
 	s.StopAwaits = r.group.StopAwaits()
 	s.Internal.Health = r.group.Health()
+	s.Internal.Recent = r.recent.count()
 	s.Internal.Halt = r.group.Halt().Describe(r.id.ClusterID)
 	s.Internal.Conflict = r.group.Conflict()
 	s.Internal.Unverified = r.group.Unverified()
+	// A node that gets no entries has nothing to ship, which says nothing about the writes of the others.
+	if s.Archive.State == nodeinfo.ArchiveShipping && (s.Leader == 0 || s.Internal.Health.CutOff) {
+		s.Archive.State = nodeinfo.ArchiveStandby
+	}
 	return s
 }
 

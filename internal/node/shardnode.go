@@ -121,6 +121,7 @@ func (s *shardNode) Describe() shard.Report {
 		Leader:  v.Leader,
 		Term:    v.Term,
 		Version: s.Version(),
+		Halted:  s.group.Halt() != nil,
 
 		LastMessage: s.state.Settings().Internal.LastMessage,
 	}

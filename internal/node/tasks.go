@@ -71,6 +71,7 @@ func (n *Node) backgroundTasks(sweeper *maintenance.Sweeper, scrub *scrubber, sn
 			scrub.runOnce()
 		}),
 		every(cfg.HeartbeatInterval, n.quarantine.Tick),
+		every(recentInterval, n.sampleFaults),
 		every(expireInterval, func() { n.expire(sweeper) }),
 		every(expireInterval, func() {
 			state.SetClock(p.clock().Milliseconds())

@@ -25,6 +25,7 @@ type Fault string
 const (
 	FaultDown      Fault = "shard-down"
 	FaultSuspended Fault = "shard-suspended"
+	FaultHalted    Fault = "shard-halted"
 	FaultFull      Fault = "shard-full"
 	FaultRemoved   Fault = "shard-removed"
 	FaultStuck     Fault = "slots-stuck"
@@ -53,6 +54,8 @@ func (s *Summary) Problems() (list []Notice) {
 			add(one.State == StateDown, FaultDown, one.ID, !one.Slots.Empty(),
 				"Shard %d is down, or this node cannot reach it.", one.ID)
 			add(one.State == StateSuspended, FaultSuspended, one.ID, true, "Shard %d waits for SHARD REPAIR.", one.ID)
+			add(one.State == StateHalted, FaultHalted, one.ID, true,
+				"Shard %d has lost acknowledged writes, and serves no keys.", one.ID)
 			add(one.Full, FaultFull, one.ID, false, "Shard %d exceeds a memory limit and refuses writes.", one.ID)
 		}
 	}

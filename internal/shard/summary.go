@@ -36,6 +36,7 @@ const (
 	StateDraining  State = "draining"  // its slots are moving away
 	StateDown      State = "down"      // it cannot be reached, or has no leader
 	StateSuspended State = "suspended" // it waits for SHARD REPAIR
+	StateHalted    State = "halted"    // it has lost acknowledged writes, and waits for the operator
 	StateRemoved   State = "removed"   // the map no longer lists it, and its nodes can be stopped
 )
 
@@ -153,6 +154,8 @@ func summarize(entry *Shard, r *Report) ShardSummary {
 		s.State = StateDown
 		s.Writes = 0
 		s.Commands = 0
+	case r.Halted:
+		s.State = StateHalted
 	case r.Suspended:
 		s.State = StateSuspended
 	case entry.Draining:

@@ -20,6 +20,7 @@ type Report struct {
 	Epoch     uint64 // the epoch of the shard's copy of the map
 	Version   uint32 // its cluster version
 	Suspended bool
+	Halted    bool     `json:",omitempty"` // it has lost acknowledged writes: see package history
 	In        Incoming // its last incoming move
 
 	LastMessage uint64 `json:",omitempty"` // see fsm.Settings

@@ -6,12 +6,12 @@
 package alarm
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
 	"strings"
 
+	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/shard"
 )
 
@@ -47,8 +47,14 @@ type Alarm struct {
 // New returns an alarm whose level and remedy come from Catalog.
 func New(id ID, evidence string) Alarm {
 	kind := Catalog[id.Name]
-	return Alarm{ID: id, Level: kind.Level, Evidence: evidence, Remedy: kind.Remedy}
+	return Alarm{ID: id, Level: kind.Level, Evidence: nodeinfo.InFlags(evidence), Remedy: kind.Remedy}
 }
+
+// MostlyFrom precedes the offending client in the Detail of requests-waiting. Only that client's node can name it.
+const MostlyFrom = "mostly from"
+
+func (a Alarm) namesClient() bool { return strings.Contains(a.Detail, MostlyFrom) }
+func (a Alarm) isCritical() bool  { return a.Level == Critical }
 
 // String returns the name and the location.
 func (id ID) String() string {
@@ -73,14 +79,19 @@ func (l List) Has(name Name) bool {
 	return slices.ContainsFunc(l, func(a Alarm) bool { return a.Name == name })
 }
 
+// StallsRequests reports whether ordinary requests are waiting at some node.
+func (l List) StallsRequests() bool {
+	return slices.ContainsFunc(l, func(a Alarm) bool { return a.Name == requestsWaiting && a.isCritical() })
+}
+
 // About returns the names of the alarms that blame a node, or one of its links.
 func (l List) About(in shard.ID, node uint64) (names []string) {
 	for _, a := range l {
-		if a.Shard == in && (a.Node == node || a.Peer == node) {
+		if a.Shard == in && (a.Node == node || a.Peer == node) && !slices.Contains(names, string(a.Name)) {
 			names = append(names, string(a.Name))
 		}
 	}
-	return slices.Compact(names)
+	return names
 }
 
 // Redacted returns a copy of the list without details.
@@ -90,22 +101,6 @@ func (l List) Redacted() List {
 		l[i].Detail = ""
 	}
 	return l
-}
-
-// Union returns the first alarm of each ID, critical ones first. The result is not nil.
-func Union(lists ...List) List {
-	all := List{}
-	seen := map[ID]bool{}
-	for _, a := range slices.Concat(lists...) {
-		if !seen[a.ID] {
-			seen[a.ID] = true
-			all = append(all, a)
-		}
-	}
-	slices.SortStableFunc(all, func(a, b Alarm) int {
-		return cmp.Or(cmp.Compare(a.Level, b.Level), cmp.Compare(a.Shard, b.Shard), cmp.Compare(a.Name, b.Name))
-	})
-	return all
 }
 
 // Clients split a line of INFO at commas and equals signs.

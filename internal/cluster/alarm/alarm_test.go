@@ -86,6 +86,14 @@ func TestFind(t *testing.T) {
 			f.Status.Members[2].Voter = false
 			f.Status.Internal.Health.Dependable = []uint64{1, 2}
 		},
+		"flapping, nodes 1 and 3; leader-unstable": func(f *Facts) {
+			outages := []nodeinfo.Outages{{Node: 1, Peer: 3, Count: 3}, {Node: 2, Count: 2}}
+			f.Status.Internal.Recent = nodeinfo.Recent{LeaderChanges: 5, Outages: outages}
+		},
+		"certificate-expiring, node 1; peer-refused": func(f *Facts) {
+			f.Certificates["ca.pem"] = f.Now.Add(-time.Second)
+			f.Status.Internal.Health.Findings = finding(health.Refused, 0, 0)
+		},
 		"corrupt, node 1": func(f *Facts) {
 			f.Status.Corrupt = "why"
 			f.Status.Internal.Health.Findings = finding(health.Corrupt, 1, 0)

@@ -1,6 +1,8 @@
 package alarm
 
 import (
+	"slices"
+
 	"redoubt/internal/cluster/health"
 	"redoubt/internal/shard"
 )
@@ -14,6 +16,8 @@ const (
 	NoQuorum            Name = "no-quorum"
 	cutOff              Name = "cut-off"
 	noRedundancy        Name = "no-redundancy"
+	leaderUnstable      Name = "leader-unstable"
+	flapping            Name = "flapping"
 	waiting             Name = "waiting"
 	Halted              Name = "halted"
 	historyConflict     Name = "history-conflict"
@@ -102,6 +106,10 @@ var Catalog = map[Name]Kind{
 		"Send its clients to other nodes. Repair the node or link that the other alarms name."),
 	noRedundancy: warning("One more voter failure would stop the cluster.",
 		"Restart no healthy voter until the others are repaired. Add a voter if there are only two."),
+	leaderUnstable: warning("The leader has changed at least 5 times in 5 minutes.",
+		"Look for crashes and step-downs in the logs of the former leaders. Otherwise check the network."),
+	flapping: warning("A node or link has failed at least 3 times in 5 minutes.",
+		"Look for restarts in the log of the node. Otherwise check its network."),
 	waiting: critical("The node has no usable data, and cannot yet bootstrap, join or restore a cluster.",
 		"Provide what it waits for. Its log has the details."),
 	Halted: critical("The cluster is missing acknowledged writes found on a member or in the archive. It serves no "+
@@ -146,7 +154,7 @@ var Catalog = map[Name]Kind{
 		"Restore time synchronisation on its machine. Keys still expire on time."),
 	snapshotFailing: warning("The node cannot take a snapshot.",
 		"Read the reason in its log. A full disk is typical."),
-	certificateExpiring: warning("A certificate or CA in use expires within 7 days.",
+	certificateExpiring: warning("A certificate or CA in use expires within 7 days. Critical once it has expired.",
 		"Replace the file. The node reloads it or logs why it cannot."),
 	followsSource: warning("The cluster is following a Redis server and rejects writes.",
 		"Cut over when the cluster has caught up: see docs/guides/migrate-from-redis.md."),
@@ -176,10 +184,62 @@ var Catalog = map[Name]Kind{
 		"Check firewalls and the MTU between the node and the reported address in both directions."),
 	Name(shard.FaultSuspended): critical("A shard was restored or replaced, and serves nothing.",
 		"Wait if all shards are restoring themselves to one moment. Otherwise send SHARD REPAIR."),
+	Name(shard.FaultHalted): critical("Another shard reports halted.",
+		"Keep all volumes. Run redoubt status to see the choices."),
 	Name(shard.FaultFull): warning("Another shard reports memory-full or database-full.",
 		"Run redoubt status to see which limit it has reached."),
 	Name(shard.FaultRemoved): warning("The shard is no longer part of the cluster.", "Stop its nodes."),
 	Name(shard.FaultStuck):   warning("Slots are too large to move. Clients are not affected.", "Raise move-pause."),
 	Name(shard.FaultMove): warning("The last slot move was aborted. Clients are not affected.",
 		"Correct the reported problem. The target may need more room."),
+}
+
+// cause lists the alarms that a fault explains within its shard.
+type cause struct {
+	name Name
+	when func(Alarm) bool // nil means always
+	// local alarms must concern the same node, unless one of the two concerns no single node.
+	local    []Name
+	anywhere []Name
+}
+
+var (
+	// lagging are the signs of a node that does not keep up.
+	lagging = []Name{entryStuck, scriptStuck, cutOff, Name(health.Behind), Name(health.ApplierSlow)}
+	// slowed are the effects of a slow node, and stopped those of a node that takes no part in the cluster.
+	slowed  = []Name{requestsWaiting, cutOff, Name(health.Behind), noRedundancy, leaderUnstable}
+	stopped = slices.Concat(slowed, []Name{NoLeader, NoQuorum, Name(shard.FaultDown)})
+	// unreached are the signs of a node to which the others have no connection.
+	unreached = []Name{Name(health.Refused), Name(health.NodeDown), Name(health.LinkDown)}
+	// leaderless spreads to healthy nodes when too many others are missing.
+	leaderless = []Name{NoLeader}
+)
+
+// causes declares which alarms explain which. An alarm can only explain those that come later here, or are not listed.
+var causes = []cause{
+	{name: Halted, anywhere: slices.Concat(stopped, unreached, []Name{Name(shard.FaultHalted), historyConflict})},
+	{name: requestsWaiting, when: Alarm.namesClient,
+		anywhere: slices.Concat(lagging, []Name{requestsWaiting, Name(health.CPUStarved)})},
+	{name: historyConflict, local: slices.Concat(stopped, unreached)},
+	{name: waiting, local: slices.Concat(stopped, unreached), anywhere: leaderless},
+	{name: certificateExpiring, when: Alarm.isCritical,
+		anywhere: []Name{certificateExpiring, Name(health.Refused), Name(health.LinkDown)}},
+	{name: Name(health.Refused), local: stopped, anywhere: leaderless},
+	{name: Name(health.DiskStalled),
+		local: slices.Concat(stopped, []Name{Name(health.NodeDown), Name(health.ApplierStalled), entryStuck})},
+	{name: Name(health.LinkDown), local: slices.Concat(stopped, []Name{Name(health.NodeDown)})},
+	{name: Name(health.NodeDown), local: slices.Concat(stopped, []Name{healingStalled}), anywhere: leaderless},
+	{name: Name(health.LinkStalled), local: stopped},
+	{name: flapping, local: []Name{leaderUnstable}},
+	{name: Name(health.DiskLow), local: []Name{diskFull, snapshotFailing, noRedundancy}},
+	{name: Name(health.ApplierStalled), local: slices.Concat(slowed, []Name{entryStuck})},
+	{name: cpuThrottled, local: slices.Concat(slowed, []Name{Name(health.CPUStarved), Name(health.ApplierSlow)})},
+	{name: Name(health.CPUStarved), local: slowed},
+	{name: Name(health.DiskSlow), local: slowed},
+	{name: Name(health.LinkSlow), local: slowed},
+	{name: Name(health.Snapshot), local: slowed},
+	{name: NoQuorum, local: []Name{requestsWaiting}},
+	{name: NoLeader, local: []Name{requestsWaiting, Name(shard.FaultDown)}},
+	{name: requestsWaiting, local: lagging},
+	{name: archiveFailing, local: []Name{archiveBehind, archiveGap, archiveIncomplete}},
 }

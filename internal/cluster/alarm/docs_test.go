@@ -33,6 +33,7 @@ var coveredBy = map[Name]string{
 	"slots-stuck":       "RedoubtMovesFailing",
 	"move-failing":      "RedoubtMovesFailing",
 	NoLeader:            "RedoubtNodeWithoutLeader",
+	leaderUnstable:      "RedoubtElectionStorm",
 	waiting:             "RedoubtNodeWaits",
 	healingStalled:      "RedoubtHealingStalled",
 	healingLimit:        "RedoubtHealingLimitReached",
@@ -52,6 +53,7 @@ var coveredBy = map[Name]string{
 	noRedundancy:        noAlert,
 	followsSource:       noAlert,
 	"shard-removed":     noAlert,
+	"shard-halted":      noAlert,
 	"shard-full":        noAlert,
 }
 
@@ -74,7 +76,11 @@ func alertOf(name Name) string {
 
 func ruleOf(name Name) string {
 	kind := Catalog[name]
-	expr := fmt.Sprintf("max by (job, shard, node_id, peer) (redoubt_alarm{name=%q})", name)
+	selector := fmt.Sprintf("name=%q", name)
+	if name == requestsWaiting { // a queue of costly requests delays only their senders, so it must not page
+		selector += fmt.Sprintf(", level=%q", Critical)
+	}
+	expr := fmt.Sprintf("max by (job, shard, node_id, peer) (redoubt_alarm{%s})", selector)
 	if other := yieldsTo[name]; other != "" {
 		expr += fmt.Sprintf(" unless on (job) ALERTS{alertname=%q}", other)
 	}

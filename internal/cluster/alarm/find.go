@@ -24,6 +24,8 @@ const (
 	scriptMax         = time.Minute
 	openingStallMax   = 10 * time.Second
 	throttledMax      = 25 // percent
+	leaderChangesMax  = 5  // within nodeinfo.RecentWindow
+	outagesMax        = 3  // likewise
 )
 
 // Facts are the inputs to Find. Collecting them must not involve disk or network I/O.
@@ -51,6 +53,7 @@ func Find(facts Facts) List {
 		f.shard = facts.Shards.Self
 	}
 	f.checkNode()
+	f.checkCertificates()
 	f.checkQuorum()
 	f.checkMembers()
 	f.checkRoom()
@@ -61,7 +64,7 @@ func Find(facts Facts) List {
 	ofHealth := slices.DeleteFunc(f.ofHealth(), func(a Alarm) bool { // more CPU time is not the remedy then
 		return a.Name == Name(health.CPUStarved) && blamed != nil && (blamed.Logged || a.Node == f.Status.NodeID)
 	})
-	return Union(f.found, ofHealth, OfShards(facts.Shards))
+	return Union(f.found, ofHealth, f.ofOutages(), OfShards(facts.Shards))
 }
 
 // OfShards returns the alarms about whole shards. s may be nil.
@@ -113,10 +116,12 @@ func (f *finder) add(when bool, name Name, node uint64, format string, args ...a
 
 func (f *finder) ofHealth() (list List) {
 	for _, h := range f.Status.Internal.Health.Findings {
-		subject := fmt.Sprintf("Node %d", h.Node)
+		subject := nameLocation(h.Node, h.Peer)
 		switch {
-		case h.Peer != 0:
-			subject = fmt.Sprintf("The link between nodes %d and %d", h.Node, h.Peer)
+		case h.Cause == health.Refused && h.Node == 0:
+			subject = fmt.Sprintf("Node %d cannot connect to any other member", f.Status.NodeID)
+		case h.Cause == health.Refused:
+			subject = fmt.Sprintf("Node %d cannot connect to node %d", f.Status.NodeID, h.Node)
 		case h.Cause == health.NodeDown:
 			subject += " is down"
 		}
@@ -124,6 +129,24 @@ func (f *finder) ofHealth() (list List) {
 		list = append(list, New(id, subject+": "+strings.TrimSuffix(h.Evidence, ".")+"."))
 	}
 	return list
+}
+
+func (f *finder) ofOutages() (list List) {
+	for _, o := range f.Status.Internal.Recent.Outages {
+		if o.Count >= outagesMax {
+			evidence := fmt.Sprintf("%s has failed %d times in the last %.0f minutes.",
+				nameLocation(o.Node, o.Peer), o.Count, nodeinfo.RecentWindow.Minutes())
+			list = append(list, New(ID{Name: flapping, Shard: f.shard, Node: o.Node, Peer: o.Peer}, evidence))
+		}
+	}
+	return list
+}
+
+func nameLocation(node, peer uint64) string {
+	if peer != 0 {
+		return fmt.Sprintf("The link between nodes %d and %d", node, peer)
+	}
+	return fmt.Sprintf("Node %d", node)
 }
 
 func (f *finder) checkNode() {
@@ -143,10 +166,19 @@ func (f *finder) checkNode() {
 	for _, id := range slices.Sorted(maps.Keys(f.Stalled)) {
 		f.add(true, shardLinkStalled, self, "Shard %d does not answer this node at %s.", id, f.Stalled[id])
 	}
+}
+
+func (f *finder) checkCertificates() {
 	for _, file := range slices.Sorted(maps.Keys(f.Certificates)) {
-		end := f.Certificates[file]
-		f.add(end.Sub(f.Now) < certificateNotice, certificateExpiring, self,
-			"A certificate in %s is valid only until %s.", file, end.UTC().Format(time.RFC3339))
+		left := f.Certificates[file].Sub(f.Now)
+		end := f.Certificates[file].UTC().Format(time.RFC3339)
+		if left < 0 {
+			f.add(true, certificateExpiring, f.Status.NodeID, "A certificate in %s expired at %s.", file, end)
+			f.found[len(f.found)-1].Level = Critical
+		} else {
+			f.add(left < certificateNotice, certificateExpiring, f.Status.NodeID,
+				"A certificate in %s is valid only until %s.", file, end)
+		}
 	}
 }
 
@@ -167,6 +199,9 @@ func (f *finder) checkQuorum() {
 	f.add(h.CutOff, cutOff, s.NodeID, "Writes through this node do not complete.")
 	f.add(s.Leader != 0 && !h.NoQuorum && voters > 1 && len(h.Dependable) == voters/2+1, noRedundancy, 0,
 		"The cluster can count on %d of %d voters. One more failure makes it unavailable.", len(h.Dependable), voters)
+	f.add(s.Internal.Recent.LeaderChanges >= leaderChangesMax, leaderUnstable, 0,
+		"The leader has changed %d times in the last %.0f minutes.", s.Internal.Recent.LeaderChanges,
+		nodeinfo.RecentWindow.Minutes())
 	f.add(s.RestoreAwaits != "", restoreWaiting, 0, "The restored cluster serves no keys yet. It waits for %s.",
 		s.RestoreAwaits)
 }

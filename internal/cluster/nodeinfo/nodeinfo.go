@@ -4,6 +4,8 @@
 package nodeinfo
 
 import (
+	"time"
+
 	"redoubt/fsm"
 	"redoubt/internal/cluster/healing"
 	"redoubt/internal/cluster/health"
@@ -134,6 +136,7 @@ type Status struct {
 		Unverified bool   // this node was away for too long to check the history of its leader
 		Outdated   bool   // the state did not answer in time, so FSM has the last known statistics
 		Restore    RestoreSettings
+		Recent     Recent
 		// Queued and Dropped count the costly requests that are waiting, and those whose clients have given up.
 		Queued, Dropped uint64
 	}
@@ -167,4 +170,19 @@ const RoleLeader = "leader"
 type RestoreSettings struct {
 	Armed   bool // the deprecated switch is set
 	Refused bool // the restore time was in the future
+}
+
+// RecentWindow is the period that Recent covers.
+const RecentWindow = 5 * time.Minute
+
+// Recent counts faults that end too quickly for a lasting alarm of their own.
+type Recent struct {
+	LeaderChanges int
+	Outages       []Outages // ordered by node and peer
+}
+
+// Outages says how often a node, or its link to a peer, has failed.
+type Outages struct {
+	Node, Peer uint64 // as in health.Fault
+	Count      int
 }

@@ -146,6 +146,7 @@ func (d *Dir) CheckEmpty() error {
 		replacementDir, SetAsideDir,
 	}
 	harmless = append(harmless, endpointsFile, endpointsFile+".tmp", RolloverFile+".tmp")
+	harmless = append(harmless, electionsFile, electionsFile+".tmp")
 	if logFiles, err := d.list(LogDir); err == nil && len(logFiles) == 0 { // a mount point
 		harmless = append(harmless, LogDir)
 	}

@@ -266,6 +266,13 @@ groups:
         annotations:
           summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: The node has been executing one log entry for 30 s. Later writes wait."
           description: "Restart the node if it alone is affected. If all nodes name the entry then see redoubt skip."
+      - alert: RedoubtFlapping
+        expr: max by (job, shard, node_id, peer) (redoubt_alarm{name="flapping"})
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: A node or link has failed at least 3 times in 5 minutes."
+          description: "Look for restarts in the log of the node. Otherwise check its network."
       - alert: RedoubtFollowSkipped
         expr: max by (job, shard, node_id, peer) (redoubt_alarm{name="follow-skipped"})
         for: 1m
@@ -343,6 +350,13 @@ groups:
         annotations:
           summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: replicate-for is set, but no Redis replica has been online for 30 s."
           description: "Wait if a full sync is in progress. Otherwise read the log of the replica or set replicate-for to none."
+      - alert: RedoubtRequestsWaiting
+        expr: max by (job, shard, node_id, peer) (redoubt_alarm{name="requests-waiting", level="critical"})
+        for: 15s
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: Requests wait for over a second. It is a warning if only costly requests wait."
+          description: "Fix or stop the named client. If none is named then look up the phase in the guide to slow commands."
       - alert: RedoubtRestoreArmed
         expr: max by (job, shard, node_id, peer) (redoubt_alarm{name="restore-armed"})
         for: 1m
