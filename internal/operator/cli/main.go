@@ -30,7 +30,7 @@ type cli struct {
 	ConvertConfig convertConfigCmd `cmd:"" help:"Convert a redis.conf to a Redoubt settings file."`
 
 	Health  healthCmd  `cmd:"" help:"Exit 0 if a node responds and is neither waiting to start nor corrupt."`
-	Status  statusCmd  `cmd:"" help:"Show the status of every node. Exits 0 if the cluster has a leader."`
+	Status  statusCmd  `cmd:"" help:"Show the status of every node. Exits 1 if the cluster cannot serve or its archive is unhealthy."`
 	Rollout rolloutCmd `cmd:"" help:"Reconcile a cluster's members and shards with its pods. Used by the Helm chart."`
 	Backup  backupCmd  `cmd:"" help:"Back up a running cluster, or verify a backup."`
 	Restore restoreCmd `cmd:"" help:"Restore a backup or an archive into a data directory for a new cluster (--data-dir, --id, --cluster)."`

@@ -16,7 +16,7 @@ type statusCmd struct {
 	Timeout         time.Duration `help:"How long to wait for each node." default:"2s"`
 	JSON            bool          `name:"json" help:"Print JSON."`
 	Report          string        `placeholder:"FILE" help:"Also write a support report containing every node's INFO, settings and diagnostic logs."`
-	ReportArguments bool          `help:"Include command arguments in the report. They may contain keys and values."`
+	ReportArguments bool          `help:"Include command arguments and alarm details in the report. They may contain keys and values."`
 	loginFlags      `embed:""`
 }
 

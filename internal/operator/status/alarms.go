@@ -8,6 +8,7 @@ import (
 	"unicode"
 
 	"redoubt/internal/cluster/alarm"
+	"redoubt/internal/cluster/health"
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/redis/redisreply"
 	"redoubt/internal/shard"
@@ -29,10 +30,10 @@ func (c *clusterStatus) mergeAlarms() {
 	}
 	nodes := slices.Concat(c.Nodes, c.others)
 	led := map[shard.ID]bool{}
+	all := alarm.OfShards(c.Sharding)
 	for _, n := range nodes {
 		led[n.shard] = led[n.shard] || n.Role == nodeinfo.RoleLeader
 	}
-	all := alarm.OfShards(c.Sharding)
 	for _, n := range nodes {
 		if n.Waiting != "" {
 			a := alarm.OfWaiting(n.Waiting)
@@ -51,16 +52,54 @@ func (c *clusterStatus) mergeAlarms() {
 			}
 		}
 	}
-	c.Alarms = slices.DeleteFunc(alarm.Union(all), func(a alarm.Alarm) bool {
-		return a.Name == alarm.Name(shard.FaultFull) && led[a.Shard] // its own nodes name the limit
+	all = slices.DeleteFunc(all, func(a alarm.Alarm) bool {
+		fault := shard.Fault(a.Name)
+		return (fault == shard.FaultFull || fault == shard.FaultHalted) && led[a.Shard] // its own nodes know more
 	})
+	for _, n := range nodes {
+		all = n.correct(all)
+	}
+	c.Alarms = alarm.Union(all)
 }
 
-func alarmLines(alarms alarm.List) (lines string) {
+// correct revises what other members, which cannot reach the node, conclude from its silence.
+func (n *nodeStatus) correct(alarms alarm.List) (corrected alarm.List) {
+	knowsReason := n.Waiting != "" || n.alarms.Has(alarm.Halted)
 	for _, a := range alarms {
-		// Evidence may quote the errors of other servers, which must not control the terminal.
-		evidence := strings.Join(strings.FieldsFunc(a.Evidence, unicode.IsControl), " ")
-		lines += fmt.Sprintf("%s %s: %s\n    %s\n", a.Level, a.ID, evidence, a.Remedy)
+		cause := health.Cause(a.Name)
+		switch {
+		case a.Shard != n.shard || a.Node != uint64(n.ID) || a.Peer != 0:
+		case knowsReason && (cause == health.NodeDown || cause == health.LinkDown || cause == health.Refused):
+			continue
+		case cause == health.NodeDown && n.answersAt != "":
+			a.Name = alarm.Name(health.LinkDown)
+			a = alarm.New(a.ID, fmt.Sprintf("Node %d is running, but other members do not hear from it.", n.ID))
+		}
+		corrected = append(corrected, a)
+	}
+	return corrected
+}
+
+// alarmLines returns the alarms with their remedies. Consequences are indented beneath their cause.
+func alarmLines(alarms alarm.List) (lines string) {
+	var advised []string // for the current cause
+	for _, a := range alarms {
+		indent := "    "
+		if !a.Consequence {
+			indent = ""
+			advised = nil
+		}
+		lines += fmt.Sprintf("%s%s %s: %s\n", indent, a.Level, a.ID, printable(a.Evidence+" "+a.Detail))
+		if !slices.Contains(advised, a.Remedy) {
+			advised = append(advised, a.Remedy)
+			lines += indent + "    " + a.Remedy + "\n"
+		}
 	}
 	return lines
+}
+
+// printable keeps keys, client names and the errors of other servers from controlling the terminal.
+func printable(text string) string {
+	isHidden := func(r rune) bool { return !unicode.IsGraphic(r) }
+	return strings.TrimSpace(strings.Join(strings.FieldsFunc(strings.ToValidUTF8(text, "?"), isHidden), " "))
 }

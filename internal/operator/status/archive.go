@@ -31,10 +31,12 @@ type archiveStatus struct {
 	Shortened    bool  `json:"shortened"`
 	Encrypted    bool  `json:"encrypted"`
 	ShippingNode int64 `json:"shipping_node"`
+
+	leaderless bool // the node may not know the latest writes
 }
 
 // newArchiveStatus reads the section Archive of INFO. It returns nil if the node has no archive.
-func newArchiveStatus(node int64, info redisreply.Fields) *archiveStatus {
+func newArchiveStatus(node, leader int64, info redisreply.Fields) *archiveStatus {
 	text := func(name string) string { return info.Text("archive_" + name) }
 	number := func(name string) int64 { return info.Number("archive_" + name) }
 	if number("enabled") == 0 {
@@ -58,6 +60,7 @@ func newArchiveStatus(node int64, info redisreply.Fields) *archiveStatus {
 		Shortened:    number("shortened") == 1,
 		Encrypted:    number("encrypted") == 1,
 		ShippingNode: number("shipping_node"),
+		leaderless:   leader == 0,
 	}
 }
 
@@ -70,6 +73,8 @@ func (a *archiveStatus) rank() int {
 		return 1
 	case a.State != nodeinfo.ArchiveShipping && a.State != nodeinfo.ArchiveIncomplete:
 		return 2
+	case a.leaderless:
+		return 1
 	}
 	return 3
 }

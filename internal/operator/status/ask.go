@@ -114,6 +114,6 @@ func (n *nodeStatus) ask(node client.Target, cluster string) error {
 	n.Priority, n.ReadOnly = raft.Number("leader_priority"), raft.Number("read_only") == 1
 	n.Version = cmp.Or(info.Text("redoubt_build"), info.Text("redoubt_version")) // redoubt_build is more detailed
 	n.Uptime, n.DiskBytes = info.Number("uptime_in_seconds"), info.Number("disk_bytes")
-	n.archive = newArchiveStatus(n.ID, info)
+	n.archive = newArchiveStatus(n.ID, raft.Number("leader"), info)
 	return nil
 }

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/redis/redisreply"
 )
 
@@ -40,8 +41,9 @@ func decodeMember(f redisreply.Fields) member {
 			Active:      f.Number("active") == 1,
 			Lag:         f.Number("lag"),
 			Supports:    f.Number("version"),
-			Unreached:   f.Text("unreached"),
+			Unreached:   nodeinfo.InFlags(f.Text("unreached")),
 			Healings:    decodeHealings(f),
+			match:       f.Number("match"),
 		},
 		self:       f.Number("self") == 1,
 		tlsAddress: f.Text("tls_address"),

@@ -28,6 +28,9 @@ func writeReport(node client.Target, c *clusterStatus, failure error, opts Optio
 	}
 	summary := *c
 	summary.Following = nil // it may name keys, and INFO has the rest
+	if !opts.ReportArguments {
+		summary.Alarms = c.Alarms.Redacted()
+	}
 	if err := summary.print(&out, false); err != nil {
 		return err
 	}
@@ -52,10 +55,11 @@ var inspections = []struct {
 	call   string
 	format func(reply any, withArguments bool) string
 }{
+	{call: "RAFT STATUS", format: formatReply}, // it is first, because it exempts the others from CLIENT PAUSE
 	{call: "INFO everything", format: formatInfo},
 	{call: "CONFIG GET *", format: formatSettings},
 	{call: "SLOWLOG GET 128", format: formatCalls},
-	{call: "LATENCY LATEST", format: func(reply any, _ bool) string { return redisreply.Readable(reply) }},
+	{call: "LATENCY LATEST", format: formatReply},
 	{call: "LATENCY DOCTOR", format: formatInfo},
 	{call: "ACL LOG 128", format: formatDenials},
 	// This call is last, because it may time out in a cluster that has never had a leader to enable it.
@@ -81,14 +85,20 @@ func inspect(node client.Target, opts Options) (text string) {
 	return text
 }
 
-var skippedKey = regexp.MustCompile(`(?m)^follow_left_out\d+:.*\n`)
+func formatReply(reply any, _ bool) string { return redisreply.Readable(reply) }
+
+// The parts of INFO that name keys.
+var (
+	skippedKey  = regexp.MustCompile(`(?m)^follow_left_out\d+:.*\n`)
+	alarmDetail = regexp.MustCompile(`(?m)^(alarm\d+:.*),detail=[^,\n]*`)
+)
 
 func formatInfo(reply any, withArguments bool) string {
 	text := strings.ReplaceAll(redisreply.Raw(reply), "\r\n", "\n")
 	if withArguments {
 		return text
 	}
-	return skippedKey.ReplaceAllString(text, "")
+	return alarmDetail.ReplaceAllString(skippedKey.ReplaceAllString(text, ""), "$1")
 }
 
 func formatSettings(reply any, _ bool) (text string) {

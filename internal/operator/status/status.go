@@ -51,7 +51,7 @@ type nodeStatus struct {
 	Active      bool   `json:"active"` // the leader hears from it
 	Term        int64  `json:"term"`
 	Index       int64  `json:"index"` // applied
-	Lag         int64  `json:"lag"`   // entries behind, according to the leader; -1 without a leader
+	Lag         int64  `json:"lag"`   // entries behind; -1 if that is unknown
 	DataBytes   int64  `json:"data_bytes"`
 	DiskBytes   int64  `json:"disk_bytes"`
 	Uptime      int64  `json:"uptime_seconds"`
@@ -72,6 +72,7 @@ type nodeStatus struct {
 
 	cluster         string   // the id that the node at this address reports
 	refusedClusters []string // the ids of both sides, if Unreached is a refusal by another cluster
+	match           int64    // the last entry that it has acknowledged to the leader
 	archive         *archiveStatus
 	shard           shard.ID
 	alarms          alarm.List // that this node reports
@@ -133,6 +134,8 @@ func (c *clusterStatus) check() error {
 		return errors.New("the archive has a newer cluster with writes that this one lacks: see the alarms")
 	case c.RestoreAwaits != "":
 		return errors.New("the restored cluster serves no keys yet: it waits for " + c.RestoreAwaits)
+	case c.Alarms.StallsRequests():
+		return errors.New("requests are waiting for too long: see the alarms")
 	}
 	return cmp.Or(checkShards(c.Sharding), c.Archive.check())
 }
@@ -155,8 +158,11 @@ func (c *clusterStatus) summarize(term int64) {
 	})
 	reported := slices.ContainsFunc(c.Nodes, func(n nodeStatus) bool { return n.Active })
 	for i, n := range c.Nodes {
-		if !reported {
+		switch {
+		case !reported, n.match == 0 && n.answersAt == "":
 			c.Nodes[i].Lag = -1
+		case n.match == 0: // it has acknowledged nothing to this leader, which therefore counts its whole log
+			c.Nodes[i].Lag = max(0, n.Lag-n.Index)
 		}
 		if n.archive.rank() > c.Archive.rank() {
 			c.Archive = n.archive

@@ -58,7 +58,7 @@ func (c *clusterStatus) print(w io.Writer, colour bool) error {
 	})
 	for _, n := range c.Nodes {
 		lag, supports := "", ""
-		if n.Active { // a node that the leader does not hear falls behind with the next write
+		if n.Active && n.Lag >= 0 { // a node that the leader does not hear falls behind with the next write
 			lag = fmt.Sprint(n.Lag)
 		}
 		if n.Supports != 0 {

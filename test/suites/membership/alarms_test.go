@@ -107,3 +107,49 @@ func TestStartOnHungDiskRaisesAlarm(t *testing.T) {
 		n.AwaitOutput("alarm cleared")
 	})
 }
+
+func TestStatusAnswersWhileClientsArePaused(t *testing.T) {
+	scenario.Simulate(t, func(t *testing.T) {
+		c := harness.StartCluster(t)
+		c.AwaitNewestVersion(t)
+		c[0].MustDo("CLIENT", "PAUSE", "600000", "ALL")
+		file := filepath.Join(t.TempDir(), "report")
+		out := harness.MustRun(t, "status", "--addr", c[0].Addr, "--report", file)
+		report, err := os.ReadFile(file)
+		if err != nil || strings.Contains(out, "asked") || !strings.Contains(string(report), "raft_node_id:1") {
+			t.Errorf("%v: status prints:\n%s\nand reports:\n%s", err, out, report)
+		}
+		if _, err := nodetest.Do(c[0].Addr, time.Second, "INFO"); err == nil {
+			t.Error("INFO alone passes the pause")
+		}
+	})
+}
+
+// Every node may crash in turn, so the count has to survive restarts.
+func TestLeaderCrashesRaiseAlarm(t *testing.T) {
+	scenario.Simulate(t, func(t *testing.T) {
+		c := harness.StartCluster(t)
+		for range 7 {
+			leader := c.Leader(t)
+			leader.Kill()
+			c.Others(leader).Leader(t)
+			leader.Start()
+			time.Sleep(3 * time.Second)
+		}
+		for _, n := range c {
+			n.AwaitReply("name=leader-unstable", "INFO", "alarms")
+		}
+	})
+}
+
+func TestLeaderlessNodeDoesNotClaimToShip(t *testing.T) {
+	scenario.Simulate(t, func(t *testing.T) {
+		c := harness.StartCluster(t, "--archive", t.TempDir())
+		leader := c.Leader(t)
+		leader.AwaitReply("archive_state:shipping", "INFO", "archive")
+		for _, n := range c.Others(leader) {
+			n.Kill()
+		}
+		leader.AwaitReply("archive_state:standby", "INFO", "archive")
+	})
+}
