@@ -122,9 +122,7 @@ until live call SET drill "in the second line"; do sleep 0.5; done`)
 func TestProductionAlertsExist(t *testing.T) {
 	steps, _, _ := strings.Cut(readManual(t, "docs/guides/set-up-alerts.md"), "\n## Alerts\n")
 	names := regexp.MustCompile(`Redoubt[A-Z]\w+`).FindAllString(steps, -1)
-	if len(names) != 5 {
-		t.Errorf("the page names the alerts %v, not five", names)
-	}
+	harness.MustContain(t, steps, "every alert with `severity: critical`")
 	for _, name := range names {
 		harness.MustContain(t, readManual(t, "deploy/prometheus/alerts.yml"), "alert: "+name+"\n")
 	}
