@@ -224,7 +224,7 @@ var causes = []cause{
 	{name: waiting, local: slices.Concat(stopped, unreached), anywhere: leaderless},
 	{name: certificateExpiring, when: Alarm.isCritical,
 		anywhere: []Name{certificateExpiring, Name(health.Refused), Name(health.LinkDown)}},
-	{name: Name(health.Refused), local: stopped, anywhere: leaderless},
+	{name: Name(health.Refused), local: slices.Concat(stopped, unreached), anywhere: leaderless},
 	{name: Name(health.DiskStalled),
 		local: slices.Concat(stopped, []Name{Name(health.NodeDown), Name(health.ApplierStalled), entryStuck})},
 	{name: Name(health.LinkDown), local: slices.Concat(stopped, []Name{Name(health.NodeDown)})},

@@ -21,8 +21,9 @@ func TestUnionPutsCausesFirst(t *testing.T) {
 	stale := on(NoLeader, 1)
 	stale.Consequence = true
 	for want, list := range map[string]List{
-		"no-leader, node 1":                 {stale},
-		"node-down, node 3 > no-redundancy": {on(noRedundancy, 0), on("node-down", 3)},
+		"no-leader, node 1":                        {stale},
+		"node-down, node 3 > no-redundancy":        {on(noRedundancy, 0), on("node-down", 3)},
+		"peer-refused, node 3 > link-down, node 3": {on("link-down", 3), on("peer-refused", 3)},
 		"node-down, node 2 > no-leader, node 1 > requests-waiting, node 1; node-down, node 3; clock-skew, node 1": {
 			on(clockSkew, 1), on(requestsWaiting, 1), on(NoLeader, 1), on("node-down", 2), on("node-down", 3),
 		},
