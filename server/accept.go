@@ -63,6 +63,7 @@ type acceptor struct {
 	loginGate  *wire.Gate // see registry
 	stats      *stats.Server
 	newSession func(conn *connection.Conn, id int64) *session
+	sendReport func(conn net.Conn)
 
 	keepAlive   atomic.Int64 // tcp-keepalive in seconds; 0 disables it
 	handed      chan arrival // see serveHere

@@ -274,6 +274,7 @@ func (s *Server) assembleConnections() {
 		protection:     s.protection,
 		stats:          s.recorder.Stats,
 		newSession:     s.newSession,
+		sendReport:     s.sendReport,
 		handed:         make(chan arrival),
 		joiningGate:    wire.NewGate(joiningMax),
 		reserve:        newReserve(&s.cfg),

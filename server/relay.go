@@ -48,6 +48,9 @@ func (a *acceptor) takeRelayed(from uint64, about []byte, conn net.Conn) error {
 	switch {
 	case err != nil:
 		return err
+	case c.Report:
+		go a.sendReport(conn)
+		return nil
 	case c.Probe:
 		_, _ = conn.Write([]byte{byte(a.readiness())})
 		return conn.Close()

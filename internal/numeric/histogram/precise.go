@@ -109,6 +109,15 @@ func (h *Precise) Percentiles(wanted []float64) []time.Duration {
 	return found
 }
 
+// TakeQuantile is Read().Quantile(q), and empties the histogram. Durations that are noted concurrently are not lost.
+func (h *Precise) TakeQuantile(q float64) time.Duration {
+	d := h.Read()
+	for _, b := range d.Buckets {
+		h.counts[bucketOf(b.UpTo)].Add(-b.Count)
+	}
+	return d.Quantile(q)
+}
+
 func rankOf(q float64, count int64) int64 { return max(1, int64(q*float64(count)+0.5)) }
 
 // Quantile returns the q-quantile, for q from 0 to 1, with a precision of 1 %. It returns 0 if the distribution is

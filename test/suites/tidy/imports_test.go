@@ -64,10 +64,14 @@ var rules = map[string]rule{
 	}, outside: []string{"github.com/prometheus", "go.uber.org/zap"}},
 	"web": {inside: []string{
 		"fsm", "internal/system/await", "internal/command", "internal/cluster/nodeinfo", "internal/redis/resp",
-		"internal/shard", "server", "wire", "internal/cluster/alarm",
+		"internal/shard", "server", "wire", "internal/cluster/alarm", "internal/cluster/overview",
+		"internal/system/cpu",
 	}, outside: []string{"go.uber.org/zap"}},
+	"internal/cluster/overview": {inside: []string{
+		"internal/cluster/alarm", "internal/cluster/load", "internal/cluster/nodeinfo",
+	}},
 	"server": {inside: []string{
-		"internal/redis/unit",
+		"internal/redis/unit", "internal/cluster/overview",
 		"internal/redis/replication",
 		".", "fsm", "internal/redis/acl", "internal/storage/atomicfile", "internal/system/await",
 		"internal/command", "internal/system/failpoint", "internal/interop/follow", "internal/redis/glob",
@@ -138,7 +142,7 @@ var rules = map[string]rule{
 			"fsm", "internal/cluster/nodeinfo", "internal/command", "internal/redis/resp",
 			"server/internal/commands", "server/internal/socket/connection", "server/internal/monitoring/latency",
 			"server/internal/monitoring/monitor", "server/internal/params", "server/internal/monitoring/slowlog",
-			"server/internal/monitoring/hotkeys",
+			"server/internal/monitoring/hotkeys", "internal/numeric/histogram",
 			"server/internal/monitoring/stats", "server/internal/monitoring/auditlog",
 		},
 	},

@@ -14,6 +14,7 @@ import (
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/cluster/phase"
 	"redoubt/internal/command"
+	"redoubt/internal/numeric/histogram"
 	"redoubt/internal/settings/dynamic"
 	"redoubt/server/internal/commands"
 	"redoubt/server/internal/monitoring/auditlog"
@@ -40,6 +41,9 @@ type Recorder struct {
 	SlowLog, SlowWaits, LargeRequests, LargeReplies slowlog.Log // of COMMANDLOG; SLOWLOG shows the first
 	// Stalls returns what has held up the node during a wait that ends now.
 	Stalls func(wait time.Duration) phase.Times
+
+	// Ordinary and Queued have the latencies of all commands, by whether they waited in the queue for costly calls.
+	Ordinary, Queued histogram.Precise
 
 	LatencyTracking atomic.Bool               // whether the latencies of commands are measured
 	percentiles     atomic.Pointer[[]float64] // that INFO shows, from 0 to 100
@@ -169,8 +173,13 @@ func (rec *Recorder) Record(e *Segment) {
 		rec.noteHotKeys(e)
 	}
 	latency := e.Took
-	if !rec.LatencyTracking.Load() {
+	switch {
+	case !rec.LatencyTracking.Load():
 		latency = -1
+	case e.Waits[phase.Queue] > 0:
+		rec.Queued.Note(latency, int64(len(e.Ran)))
+	case !isSlowHandler(e.Ran[0]): // WAIT or SAVE is slow by design
+		rec.Ordinary.Note(latency, int64(len(e.Ran)))
 	}
 	share := e.busyTime() / time.Duration(len(e.Ran))
 	for i := 0; i < len(e.Ran); {

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"redoubt/internal/cluster/phase"
 	"redoubt/internal/command"
 	"redoubt/internal/redis/resp"
 	"redoubt/internal/settings/dynamic"
@@ -29,6 +30,22 @@ func TestRecorderThreshold(t *testing.T) {
 	want("MONITOR", math.MinInt64)
 	remove()
 	want("LATENCY", 2*time.Millisecond)
+}
+
+func TestQueuedLatencyIsApart(t *testing.T) {
+	specs, err := command.NewTable()
+	if err != nil {
+		t.Fatal(err)
+	}
+	rec := New(&stats.Server{}, commands.NewTable(specs), nil, dynamic.NewValues())
+	get := []Call{{Entry: rec.Entries.Lookup([]byte("get")), Args: &[][]byte{}}}
+	rec.Record(&Segment{Ran: get, Took: 100, Waits: &phase.Times{}})
+	rec.Record(&Segment{Ran: get, Took: 200, Waits: &phase.Times{phase.Queue: 1}})
+	for _, want := range [][2]time.Duration{{100, 200}, {0, 0}} {
+		if got := [2]time.Duration{rec.Ordinary.TakeQuantile(1), rec.Queued.TakeQuantile(1)}; got != want {
+			t.Errorf("the ordinary and queued latencies are %v, want %v", got, want)
+		}
+	}
 }
 
 // If a script runs again, the calls of its discarded run are neither counted nor shown.

@@ -55,6 +55,8 @@ type Client struct {
 	Ticket uint64 `json:",omitempty"`
 	// Probe is set if the serving node asks for the Readiness of the relaying node.
 	Probe bool `json:",omitempty"`
+	// Report turns a Probe into a request for the node's alarms and load: see AskReport.
+	Report bool `json:",omitempty"`
 	// Returns is set if the connection carries the Session for the client identified by Ticket.
 	Returns bool `json:",omitempty"`
 	// StandIn is set if the connection carries the subscriptions for the client identified by Ticket: see
@@ -187,6 +189,18 @@ func Ask(engine Engine, node uint64, client Client, args ...[]byte) (resp.Reply,
 		return resp.Reply{}, err
 	}
 	return peer.New(bytes.NewBuffer(encoded), peer.ValueMax).Receive()
+}
+
+// AskReport decodes the JSON report of another node. Unlike a call, it needs no session there, so it does not show in
+// statistics or logs. Releases up to 0.10.0 answer with their Readiness, which fails to decode.
+func AskReport(engine Engine, node uint64, report any) error {
+	carry, err := Open(engine, node, Client{Probe: true, Report: true})
+	if err != nil {
+		return err
+	}
+	probe := &exchange{request: bytes.NewReader(nil)}
+	carry(probe)
+	return json.Unmarshal(probe.reply.Bytes(), report)
 }
 
 // Timeout is how long other nodes have to answer a call that is sent to all of them.
