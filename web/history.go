@@ -3,6 +3,7 @@ package web
 import (
 	"cmp"
 	"context"
+	"math"
 	"net/http"
 	"sort"
 	"strconv"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"redoubt/internal/system/await"
+	"redoubt/internal/system/cpu"
 )
 
 const (
@@ -27,6 +29,38 @@ type sample struct {
 	LagEntries  uint64 `json:"lag_entries"` // the greatest lag of a member that is up
 	Data        int64  `json:"data"`
 	Connected   int    `json:"connected"`
+
+	// The latencies of calls that completed since the previous sample, and the ages of the oldest that have not.
+	P99US          int64 `json:"p99_us"`
+	QueuedP99US    int64 `json:"queued_p99_us"`
+	OldestUS       int64 `json:"oldest_us"`
+	QueuedOldestUS int64 `json:"queued_oldest_us"`
+
+	ErrorRate   int64 `json:"errors_per_second"`
+	HitRate     int64 `json:"hits_per_second"`
+	MissRate    int64 `json:"misses_per_second"`
+	EvictedRate int64 `json:"evicted_per_second"`
+	ExpiredRate int64 `json:"expired_per_second"`
+	CPUPercent  int64 `json:"cpu_percent"` // of one core
+}
+
+// counters holds the totals from which the rates of a sample are computed.
+type counters struct {
+	at                                     time.Time
+	errors, hits, misses, evicted, expired uint64
+	cpu                                    time.Duration
+}
+
+// setRates computes the rates between two readings. A counter that was reset has the rate 0.
+func (s *sample) setRates(before, now counters) {
+	seconds := max(now.at.Sub(before.at), time.Millisecond).Seconds()
+	rate := func(before, now uint64) int64 { return int64(math.Round(float64(now-min(before, now)) / seconds)) }
+	s.ErrorRate = rate(before.errors, now.errors)
+	s.HitRate = rate(before.hits, now.hits)
+	s.MissRate = rate(before.misses, now.misses)
+	s.EvictedRate = rate(before.evicted, now.evicted)
+	s.ExpiredRate = rate(before.expired, now.expired)
+	s.CPUPercent = int64(100 * (now.cpu - before.cpu).Seconds() / seconds)
 }
 
 func newSample(at time.Time, st status) sample {
@@ -72,13 +106,40 @@ func (h *history) after(atMS int64) []sample {
 // record takes samples until ctx ends, so that a page that is opened after an incident shows the incident.
 func (s *Server) record(ctx context.Context) {
 	start := time.Now()
+	var before counters
 	for range await.Every(ctx, sampleInterval) {
 		if s.node.IsOpen() {
-			report := s.report.get()
 			at := start.Add(time.Since(start)) // keeps the order if the clock is set back
-			s.history.add(newSample(at, newStatus(&report)))
+			before = s.takeSample(at, before)
+			s.overview.get() // notes events, whether or not anyone is watching
 		}
 	}
+}
+
+// takeSample adds a sample to the history, and returns the counters for the next one.
+func (s *Server) takeSample(at time.Time, before counters) counters {
+	report := s.report.get()
+	out := newSample(at, newStatus(&report))
+	ordinary, queued := s.node.Internal().TakeLatencies()
+	out.P99US = ordinary.Microseconds()
+	out.QueuedP99US = queued.Microseconds()
+	out.OldestUS = report.Internal.Load.Waiting.Microseconds()
+	out.QueuedOldestUS = report.Internal.Load.Queued.Microseconds()
+
+	store := &report.Status.FSM
+	user, system := cpu.Times()
+	now := counters{
+		at:      at,
+		errors:  s.node.Internal().ErrorReplies(),
+		hits:    store.KeyHits,
+		misses:  store.KeyMisses,
+		evicted: store.EvictedKeys,
+		expired: store.ExpiredKeys,
+		cpu:     user + system,
+	}
+	out.setRates(cmp.Or(before, now), now)
+	s.history.add(out)
+	return now
 }
 
 func (s *Server) historyJSON(w http.ResponseWriter, r *http.Request) {

@@ -9,14 +9,15 @@ import (
 	"time"
 
 	"redoubt/internal/cluster/alarm"
+	"redoubt/internal/cluster/overview"
 	"redoubt/server"
 )
 
 // statusNeeds is the command that a user must be permitted to call in order to see the status page.
 var statusNeeds = []string{"INFO"}
 
-// slowNeeds is the command that a user must be permitted to call in order to see slow commands, whose arguments may
-// contain stored data.
+// slowNeeds is the command that a user must be permitted to call in order to see slow commands, and the keys and
+// clients in alarms and costly calls. They may contain stored data.
 var slowNeeds = [][]byte{[]byte("SLOWLOG"), []byte("GET")}
 
 // The maximum numbers of slow log entries and of command statistics that the page shows.
@@ -38,6 +39,8 @@ type status struct {
 	Snapshot snapshotStatus `json:"snapshot"`
 	Keys     []keyStatus    `json:"keys"`
 
+	Overview overview.Overview `json:"overview"` // of all nodes
+
 	Snapshots []snapshotAttempt `json:"snapshots"`      // the newest first
 	Commands  []commandStatus   `json:"commands"`       // by their total time, longest first
 	Slow      *slowStatus       `json:"slow,omitempty"` // omitted if the user may not call SLOWLOG GET
@@ -56,6 +59,8 @@ type nodeStatus struct {
 	ClockSkewMS int64  `json:"clock_skew_ms"`
 	Applied     uint64 `json:"applied"`
 	Elections   uint64 `json:"elections_won"`
+
+	NotReady []string `json:"not_ready,omitempty"` // why /readyz fails
 }
 
 type clusterStatus struct {
@@ -178,10 +183,25 @@ func (s *Server) statusJSON(w http.ResponseWriter, r *http.Request) {
 	report := s.report.get()
 	st := newStatus(&report)
 	st.Commands = s.busiest.get()
+	st.Overview = s.overview.get()
 	if c.Sees(slowNeeds...) {
 		st.Slow = newSlow(s.node.SlowCalls(slowCallsMax))
+	} else {
+		st.Alarms = st.Alarms.Redacted()
+		st.Overview = st.Overview.Redacted()
 	}
 	sendJSON(w, st)
+}
+
+func (s *Server) updateOverview(tracker *overview.Tracker) overview.Overview {
+	r := s.report.get()
+	var others []uint64
+	for _, m := range r.Members {
+		if !m.Self {
+			others = append(others, m.ID)
+		}
+	}
+	return tracker.Update(s.node.Internal().Summarize(&r), r.View, others)
 }
 
 func sendJSON(w http.ResponseWriter, value any) {
@@ -267,6 +287,11 @@ func newStatus(r *server.Report) status {
 				Misses:  use.Misses,
 				Evicted: use.Evicted,
 			})
+		}
+	}
+	for _, p := range readyProbes {
+		if reason := p.check(r); reason != "" {
+			out.Node.NotReady = append(out.Node.NotReady, reason)
 		}
 	}
 	out.Following = newFollow(r.Following)

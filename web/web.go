@@ -16,6 +16,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"redoubt/internal/cluster/overview"
 	"redoubt/internal/system/await"
 	"redoubt/server"
 )
@@ -62,7 +63,9 @@ type Server struct {
 	report cached[server.Report]
 	// busiest is cached separately from report, because it is more expensive to compute and few requests need it.
 	busiest cached[[]commandStatus]
-	history history
+	// overview is shared by all viewers, so that their number does not affect the other nodes.
+	overview cached[overview.Overview]
+	history  history
 	// startRecording starts the recording of the history once, however many listeners there are.
 	startRecording func()
 }
@@ -86,6 +89,8 @@ func New(cfg Config, node *server.Server) *Server {
 	s := &Server{cfg: cfg, node: node, log: cfg.Logger.Named("web"), pages: map[string]page{}}
 	s.report.compute = node.Report
 	s.busiest.compute = func() []commandStatus { return newCommands(node.Statistics().Commands) }
+	tracker := &overview.Tracker{Ask: node.Internal().AskReport}
+	s.overview.compute = func() overview.Overview { return s.updateOverview(tracker) }
 	quiet, _ := zap.NewStdLogAt(s.log, zap.DebugLevel) // fails only for unknown levels
 	s.http = &http.Server{
 		Handler:           s,

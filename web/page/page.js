@@ -4,14 +4,27 @@ const byId = id => document.getElementById(id);
 const count = new Intl.NumberFormat("en");
 let samples = [], last = null, paused = false, timer = 0;
 
+// An outage completes no calls, so a latency is at least the age of the oldest unanswered call.
+const vitals = [
+  { title: "Latency, p99", of: s => Math.max(s.p99_us, s.oldest_us), show: formatMicros },
+  { title: "Queued calls, p99", of: s => Math.max(s.queued_p99_us, s.queued_oldest_us), show: formatMicros },
+  { title: "Commands per second", of: s => s.commands_per_second, show: n => count.format(n) },
+  { title: "Errors per second", of: s => s.errors_per_second, show: n => count.format(n) },
+  { title: "Hit rate", of: s => 100 * s.hits_per_second / (s.hits_per_second + s.misses_per_second), show: percent, top: 100 },
+  { title: "CPU, of one core", of: s => s.cpu_percent, show: percent },
+];
+
 const series = [
-  { title: "Commands per second, this node", of: s => s.commands_per_second, show: n => count.format(n) },
   { title: "Bytes received per second", of: s => s.in_bytes_per_second, show: size },
   { title: "Bytes sent per second", of: s => s.out_bytes_per_second, show: size },
   { title: "Maximum replication lag (entries)", of: s => s.lag_entries, show: n => count.format(n) },
   { title: "Data set size", of: s => s.data, show: size },
   { title: "Connected clients, this node", of: s => s.connected, show: n => count.format(n) },
+  { title: "Evicted keys per second", of: s => s.evicted_per_second, show: n => count.format(n) },
+  { title: "Expired keys per second", of: s => s.expired_per_second, show: n => count.format(n) },
 ];
+
+function percent(n) { return Math.round(n) + " %"; }
 
 function size(n) {
   const units = ["B", "KiB", "MiB", "GiB", "TiB"];
@@ -37,6 +50,11 @@ function formatMicros(us) {
 // ago returns an element that shows the time elapsed since ms, by the browser's clock.
 function ago(ms) {
   return make("time", { datetime: new Date(ms).toISOString() }, duration(Math.max(0, Date.now() - ms)) + " ago");
+}
+
+// clock returns an element that shows the time of day at ms, in the browser's time zone.
+function clock(ms) {
+  return make("time", { datetime: new Date(ms).toISOString() }, new Date(ms).toLocaleTimeString("en-GB"));
 }
 
 const maxCommandLength = 300;
@@ -67,7 +85,7 @@ function fill(e, children) {
 
 function stateOf(m) {
   if (m.state === "down") return "down" + (m.heard_ms >= 1000 ? " for " + duration(m.heard_ms) : "");
-  const alarm = last.alarms.find(a => a.name !== "no-leader" && (a.node === m.id || a.peer === m.id));
+  const alarm = last.overview.alarms.find(a => a.name !== "no-leader" && (a.node === m.id || a.peer === m.id));
   return alarm ? alarm.name : m.state;
 }
 
@@ -118,34 +136,39 @@ function draw(s) {
   fill(byId("picture"), [make("svg:svg", { role: "img", "aria-label": label, viewBox: `0 0 ${width} ${height}`, height }, ...shapes)]);
 }
 
-// runs splits the samples at the times when the node was stopped or frozen.
-function runs() {
+// runs splits samples at their gaps, such as the times when the node was stopped or frozen.
+function runs(points) {
   const all = [];
-  samples.forEach((p, i) => {
-    if (i === 0 || p.at_ms - samples[i - 1].at_ms > gapMax) all.push([]);
+  points.forEach((p, i) => {
+    if (i === 0 || p.at_ms - points[i - 1].at_ms > gapMax) all.push([]);
     all.at(-1).push(p);
   });
   return all;
 }
 
-// chart draws a series over the last `shown` milliseconds.
+// chart draws a series over the last `shown` milliseconds. A series is NaN where it has no value. One with a
+// fixed top is best when it is high, so its lowest value is shown instead of its peak.
 function chart(one, shown) {
   const newest = samples.at(-1), w = 300, h = 56;
-  const peak = Math.max(0, ...samples.map(one.of));
+  const points = samples.filter(p => !isNaN(one.of(p))), values = points.map(one.of);
+  const peak = one.top ?? Math.max(0, ...values);
+  const extreme = !values.length ? "" : one.top ? "low " + one.show(Math.min(...values)) : "peak " + one.show(peak);
   const x = p => (w - (newest.at_ms - p.at_ms) / shown * w).toFixed(1), y = p => (h - 1 - one.of(p) / (peak || 1) * (h - 4)).toFixed(1);
   const svg = make("svg:svg", { viewBox: `0 0 ${w} ${h}`, height: h, preserveAspectRatio: "none", "aria-hidden": "true" },
     make("svg:path", { class: "axis", d: `M0 ${h - .5}H${w}` }));
   if (samples.length > 1) {
     const line = run => "M" + run.map(p => x(p) + " " + y(p)).join("L"), area = run => line(run) + `V${h}H${x(run[0])}Z`;
-    svg.append(make("svg:path", { class: "area", d: runs().map(area).join("") }), make("svg:path", { class: "curve", d: runs().map(line).join("") }));
+    svg.append(make("svg:path", { class: "area", d: runs(points).map(area).join("") }), make("svg:path", { class: "curve", d: runs(points).map(line).join("") }));
   }
-  return make("div", { class: "chart" }, make("h3", {}, one.title), make("p", {}, one.show(newest ? one.of(newest) : 0), make("small", {}, "peak " + one.show(peak))), svg);
+  return make("div", { class: "chart" }, make("h3", {}, one.title), make("p", {}, newest && newest === points.at(-1) ? one.show(one.of(newest)) : "–", make("small", {}, extreme)), svg);
 }
 
 function showCharts() {
   const recorded = samples.length ? samples.at(-1).at_ms - samples[0].at_ms : 0;
   const shown = Math.max(1, Math.ceil(recorded / spanMin)) * spanMin;
   change(byId("plots"), "Activity in the last " + duration(shown));
+  change(byId("vitals"), "This node in the last " + duration(shown));
+  fill(byId("vital-charts"), vitals.map(one => chart(one, shown)));
   fill(byId("charts"), series.map(one => chart(one, shown)));
 }
 
@@ -181,18 +204,78 @@ function figures(s) {
   ];
 }
 
+// prose formats the evidence or remedy of an alarm. Commands are in backticks, and a halt numbers its choices.
+function prose(text) {
+  const marked = part => part.split("`").map((piece, i) => i % 2 ? make("code", {}, piece) : piece);
+  const [first, ...choices] = text.split(/ (?=\(\d\) )/);
+  return [...marked(first), ...choices.map(choice => make("span", { class: "choice" }, ...marked(choice)))];
+}
+
+const sentence = a => [...prose(a.text), a.detail ? " " + a.detail : ""];
+const place = a => a.peer ? `, nodes ${a.node} and ${a.peer}` : a.node ? ", node " + a.node : "";
+
+// alarmItem shows consequences, and further nodes with the same alarm, briefly, to keep the causes on the first screen.
+function alarmItem(a, i, all) {
+  const name = [make("code", {}, a.name), place(a)];
+  if (a.consequence || all.slice(0, i).some(other => other.name === a.name)) {
+    return make("li", { class: a.level + " minor" + (a.consequence ? " consequence" : ""), title: a.remedy.replaceAll("`", "") },
+      make("b", {}, ...name), " since ", clock(a.since_ms), ". ", ...sentence(a));
+  }
+  return make("li", { class: a.level }, make("b", {}, a.level === "critical" ? "Critical" : "Warning", " since ", clock(a.since_ms), ", ", ago(a.since_ms), ". "),
+    ...sentence(a), make("small", {}, ...name, ": ", ...prose(a.remedy)));
+}
+
+function showState(s) {
+  const { alarms, silent } = s.overview, unready = s.node.not_ready, items = alarms.map(alarmItem);
+  if (unready) items.push(make("li", { class: "critical minor" }, make("b", {}, "This node is not ready: "), unready.join("; ") + "."));
+  if (silent.length) {
+    items.push(make("li", { class: "warning minor" }, make("b", {}, `No report from ${silent.length > 1 ? "nodes" : "node"} ${silent.join(", ")}. `),
+      "A node that is down, slow or on an older release cannot add its alarms and clients."));
+  }
+  const critical = unready || alarms.some(a => a.level === "critical");
+  const title = critical ? "Critical problems" : items.length ? "Operational, with warnings" : "Healthy";
+  change(byId("state"), title);
+  byId("state").className = critical ? "bad" : items.length ? "warn" : "good";
+  document.title = (alarms.length ? "(" + alarms.length + ") " : "") + "Redoubt: " + title;
+  fill(byId("alarms"), items.length ? items : [make("li", { class: "calm" }, `Node ${s.cluster.leader} is the leader. ${s.sharding ? "This shard" : "The cluster"} has ${counted(s.members.length, "node")}.`)]);
+}
+
+const brief = text => truncate(formatCommand([text]), 300);
+const callOf = c => [c.command.split(" ").map(brief).join(" "), c.key ? make("small", {}, " " + brief(c.key)) : ""];
+
+function clientsOf(shape) {
+  const [c, ...others] = shape.clients ?? [];
+  if (!c) return make("td");
+  const about = c => `user ${brief(c.user)}, ${counted(c.connections, "connection")}, node ${c.node}`;
+  const who = c => c.host + (c.name ? " " + brief(c.name) : "");
+  return make("td", { class: "addr", title: shape.clients.map(c => who(c) + ": " + about(c)).join("\n") },
+    make("span", {}, who(c), " ", make("small", {}, about(c), others.length ? "; also " + others.map(who).join(", ") : "")));
+}
+
+function showCostliest({ running, costliest }) {
+  fill(byId("running"), running ? [make("b", {}, `Running for ${formatMicros(running.age_ms * 1000)} on node ${running.node}: `), ...callOf(running)] : []);
+  rows("costliest", costliest.map(c => [make("th", { scope: "row" }, ...callOf(c)), clientsOf(c), cell(percent(100 * c.share), c.share >= .5 ? "n warn" : "n"),
+    cell(count.format(c.queued), c.queued ? "n warn" : "n"), cell(count.format(c.dropped), c.dropped ? "n bad" : "n")]), "None");
+}
+
+// eventItem repeats the sentence of a cleared alarm, which is shown nowhere else.
+function eventItem(e) {
+  const a = e.alarm, item = (kind, ...text) => make("li", { class: kind }, clock(e.at_ms), ...text);
+  switch (e.kind) {
+    case "started": return item("", `Node ${e.node} started`);
+    case "elected": return item("", `Node ${e.node} was elected for term ${e.term}`);
+    case "raised": return item(a.level, make("b", {}, a.name), place(a), ": raised as ", a.level);
+    default: return item("", a.name, place(a), ": cleared after ", duration(e.lasted_ms), make("small", {}, ...sentence(a)));
+  }
+}
+
 function show(s) {
-  const leader = s.members.find(m => m.role === "leader");
   byId("main").classList.remove("old");
   change(byId("where"), "Node " + s.node.id + ", cluster " + s.cluster.id);
-  const critical = s.alarms.filter(a => a.level === "critical").length;
-  const title = critical ? "Critical problems" : s.alarms.length ? "Operational, with warnings" : "Healthy";
-  change(byId("state"), title);
-  byId("state").className = critical ? "bad" : s.alarms.length ? "warn" : "good";
-  document.title = (s.alarms.length ? "(" + s.alarms.length + ") " : "") + "Redoubt: " + title;
-  fill(byId("alarms"), s.alarms.map(a => make("li", { class: a.level }, make("b", {}, a.level === "critical" ? "Critical. " : "Warning. "), a.text,
-    make("small", {}, make("code", {}, a.name), ": ", a.remedy))));
-  if (!s.alarms.length && leader) fill(byId("alarms"), [make("li", { class: "calm" }, "Node " + leader.id + " is the leader. " + (s.sharding ? "This shard" : "The cluster") + " has " + counted(s.members.length, "node") + ".")]);
+  showState(s);
+  change(byId("costly"), `Costliest commands ${s.sharding ? "in this shard" : "on all nodes"}, last 30 s`);
+  showCostliest(s.overview);
+  fill(byId("events"), s.overview.events.length ? s.overview.events.map(eventItem) : [make("li", { class: "calm" }, "None")]);
   change(byId("summary"), counted(keyCount(s), "key") + " in " + size(s.memory.data) + (s.sharding ? " in this shard." : "."));
   draw(s);
   rows("members", s.members.map(m => [head(m.id + (m.self ? " (this node)" : "")), cell(m.role), cell(stateOf(m), stateOf(m) === "up" ? "" : "bad"),
@@ -285,7 +368,7 @@ function lost(reason) {
   byId("main").classList.add("old");
   change(byId("state"), "This node is not responding");
   byId("state").className = "bad";
-  fill(byId("alarms"), [make("li", { class: "critical" }, make("b", {}, "Critical. "), reason + " The data below is stale.")]);
+  fill(byId("alarms"), [make("li", { class: "critical" }, make("b", {}, "Critical. "), reason + " The data on this page is stale.")]);
   document.title = "(1) Redoubt: not responding";
 }
 

@@ -88,6 +88,41 @@ func TestHungDisksFailProbesOnlyWithoutQuorum(t *testing.T) {
 	})
 }
 
+// Only node 2 has an HTTP listener, and only node 1 knows that it is full.
+func TestStatusPageShowsOtherNodes(t *testing.T) {
+	scenario.Simulate(t, func(t *testing.T) {
+		c := harness.NewFounders(t)
+		web := ports.Cluster.Free(t)
+		c[1].Args = append(c[1].Args, "--http-listen", web)
+		for _, n := range c {
+			n.Launch()
+		}
+		c.AwaitNewestVersion(t)
+		await := func(text string, count int) {
+			t.Helper()
+			nodetest.Eventually(t, text, func() bool {
+				_, page := harness.WebRequest(t, "GET", "http://"+web+"/status.json")
+				return strings.Count(page, text) >= count
+			})
+		}
+		await(`"silent":[]`, 1)
+		c[0].MustDo("CONFIG", "SET", "maxclients", "2")
+		for range 2 {
+			conn, err := nodetest.Dial(c[0].Addr)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer conn.Close()
+		}
+		await("Node 1 has reached its limit of 2 clients.", 1)
+		c[0].Kill()
+		await(`"silent":[1]`, 1)
+		c[0].Launch()
+		await(`"kind":"started","node":1`, 2)
+		await(`"kind":"cleared","alarm":{"name":"clients-full"`, 1)
+	})
+}
+
 func TestStartOnHungDiskRaisesAlarm(t *testing.T) {
 	scenario.Simulate(t, func(t *testing.T) {
 		c := harness.StartCluster(t)

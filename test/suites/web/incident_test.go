@@ -1,6 +1,7 @@
 package web_test
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -10,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/chromedp/cdproto/page"
 	"github.com/chromedp/chromedp"
 
 	"redoubt/test/nodetest"
@@ -61,4 +63,66 @@ func TestPageAfterAnIncident(t *testing.T) {
 	b.await("an amber warning",
 		`[...document.querySelectorAll("#state, #alarms b")].every(e => getComputedStyle(e).color === "rgb(154, 87, 0)")`)
 	b.shoot("incident")
+}
+
+// incident is a script that lets a test change the responses, by setting window.edit.
+const incident = `{
+	const ask = window.fetch;
+	window.fetch = async (...args) => {
+		const body = await (await ask(...args)).json();
+		if (body.overview) window.edit?.(body);
+		else for (const sample of body) sample.oldest_us = 77e6;
+		return new Response(JSON.stringify(body));
+	};
+}`
+
+// overload is a script that makes the page show a costly client.
+const overload = `window.edit = ({overview}) => {
+	const alarm = node => ({
+		name: "requests-waiting", level: "critical", node, consequence: node > 1, since_ms: Date.now() - 125000,
+		text: "Requests have waited up to 2.1 s for the applier. EVAL 2c21b416 used 52% of it in the last 30 s.",
+		detail: 'It runs on key "<i>jobs</i>", mostly from 10.0.3.7 (name "mailer", user "app", 31 connections).',
+		remedy: "Run \x60CLIENT KILL\x60.",
+	});
+	overview.alarms = [1, 2, 3].map(alarm);
+	overview.events.unshift({at_ms: Date.now(), kind: "cleared", alarm: alarm(4), lasted_ms: 5000});
+	overview.running = {command: "EVAL 2c21b416", key: "<i>jobs</i>", node: 1, age_ms: 1400};
+	overview.costliest = Array(5).fill({
+		command: "EVAL 2c21b416", key: "<i>jobs</i>", share: .52, queued: 30, dropped: 412,
+		clients: [{host: "10.0.3.7", name: "<i>mailer</i>", user: "app", node: 2, connections: 31}],
+	});
+}`
+
+// TestFirstScreen checks that an operator need not scroll to see what is wrong, who causes it, and since when.
+func TestFirstScreen(t *testing.T) {
+	m := startCluster(t, 1)[0]
+	b := openBrowser(t)
+	b.do(chromedp.EmulateViewport(1280, 800), chromedp.ActionFunc(func(ctx context.Context) error {
+		_, err := page.AddScriptToEvaluateOnNewDocument(incident).Do(ctx)
+		return err
+	}), chromedp.Navigate("http://"+m.web+"/"))
+	b.await("a healthy node", state+` === "Healthy"`)
+	b.do(chromedp.Evaluate(`window.edit = s => s.node.not_ready = ["stopping"]`, nil))
+	b.await("a node that is not ready, without an alarm", state+` === "Critical problems"`)
+
+	b.do(chromedp.Evaluate(overload, nil))
+	for id, want := range map[string]string{
+		"alarms":       "2 min 5 s ago. Requests have waited",
+		"running":      "1.40 s on node 1: EVAL 2c21b416 <i>jobs</i>",
+		"costliest":    "10.0.3.7 <i>mailer</i> user app, 31 connections, node 252 %30412",
+		"vital-charts": "Latency, p9977.0 s",
+		"events":       "cleared after 5 s",
+	} {
+		element := fmt.Sprintf(`document.getElementById(%q)`, id)
+		b.await("its content", fmt.Sprintf(`%s.textContent.includes(%q)`, element, want))
+		b.await("the incident", `document.querySelectorAll("#alarms .consequence").length === 2`)
+		if !b.is(element + `.getBoundingClientRect().bottom <= innerHeight`) {
+			t.Errorf("%s is not on the first screen", id)
+		}
+	}
+	if b.is(`document.querySelector("main i") || document.querySelector("main").textContent.includes("\x60")`) {
+		t.Error("the page has markup from a user, or a backtick")
+	}
+	b.shoot("first-screen")
+	b.clean(m.web)
 }

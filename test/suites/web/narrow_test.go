@@ -19,6 +19,10 @@ const longNames = `{
 		const status = await (await ask(...args)).json();
 		for (const m of status.members) [m.client_addr, m.raft_addr] = [host + ":16379", host + ":17379"];
 		for (const c of status.slow.calls) c.addr = "[fe80:1234:5678:9abc:def0:1234:5678:9abc%enx0123456789ab]:65535";
+		status.overview.costliest = [{
+			command: "FCALL " + host, key: host, share: 1, queued: 1, dropped: 1,
+			clients: [{host: "fe80:1234:5678:9abc:def0:1234:5678:9abc", name: host, user: host, node: 1, connections: 1}],
+		}];
 		return new Response(JSON.stringify(status));
 	};
 }`
@@ -58,7 +62,7 @@ func TestNarrowPage(t *testing.T) {
 		}
 	}
 	b.do(chromedp.EmulateViewport(320, 800))
-	for _, id := range []string{"members", "commands", "slow-calls", "made", "databases"} {
+	for _, id := range []string{"costliest", "members", "commands", "slow-calls", "made", "databases"} {
 		if !b.is(fmt.Sprintf(`[...document.querySelectorAll("#%s tr > *")].every(c => !c.textContent || getComputedStyle(c, "::before").content.includes(c.dataset.label))`, id)) {
 			b.t.Errorf("some cells of %s have no label", id)
 		}

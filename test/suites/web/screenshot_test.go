@@ -34,7 +34,7 @@ func TestScreenshots(t *testing.T) {
 	}
 	members := startCluster(t, 3)
 	b := openBrowser(t)
-	b.do(chromedp.EmulateViewport(1000, 1100), chromedp.Navigate("http://"+members[0].web+"/"))
+	b.do(chromedp.EmulateViewport(1280, 800), chromedp.Navigate("http://"+members[0].web+"/"))
 	b.await("a healthy cluster", state+` === "Healthy"`)
 	l := startLoad(t)
 	for step := range clientsPerNode {
@@ -45,8 +45,6 @@ func TestScreenshots(t *testing.T) {
 			fmt.Sprintf(`document.querySelector(".curve")?.getAttribute("d").split("L").length >= %d`,
 				(step+1)*pointsPerStep))
 	}
-	members[0].call(t, "RAFT SNAPSHOT")
-	b.await("a snapshot", `document.getElementById("made").textContent.includes("succeeded")`)
 	for _, scheme := range []string{"light", "dark"} {
 		b.do(emulation.SetEmulatedMedia().WithFeatures([]*emulation.MediaFeature{
 			{Name: "prefers-color-scheme", Value: scheme},

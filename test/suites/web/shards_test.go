@@ -22,7 +22,7 @@ func TestPageOfShards(t *testing.T) {
 	b.await("the end of the moves", `document.getElementById("move").textContent === "No slots are moving."`)
 
 	second.Kill()
-	b.await("an alarm", `document.getElementById("alarms").textContent.includes("Critical. Shard 2 is down")`)
+	b.await("an alarm", `/Critical since [^.]+ ago. Shard 2 is down/.test(document.getElementById("alarms").textContent)`)
 	b.clean(home.web)
 	answer, err := http.Get("http://" + home.web + "/metrics")
 	if err != nil {
