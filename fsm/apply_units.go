@@ -33,7 +33,7 @@ func (a *applier) runRequest(req *Request, together bool) error {
 	defer func() {
 		req.Denied = tx.result.denied
 		req.NeedsLog = tx.result.needsLog
-		req.Internal.Timed += int64(tx.result.timed)
+		req.Internal.Timed += tx.result.timed
 		tx.setRequest(nil)
 		tx.changes.SetClient(0)
 	}()

@@ -3,7 +3,6 @@ package fsm
 import (
 	"bytes"
 	"slices"
-	"time"
 
 	"redoubt/fsm/internal/payload"
 	"redoubt/internal/cluster/load"
@@ -318,8 +317,8 @@ type requestResult struct {
 	denied    []Denied
 	uncounted []string // of the last unit
 	written   int64    // the part of the allowance that finished units have spent
-	timed     time.Duration
-	deadline  int64 // of a search that has to wait for its turn
+	timed     int64    // see Request.Internal.Timed
+	deadline  int64    // of a search that has to wait for its turn
 	needsLog  bool
 	awaits    bool // a read has met a slot that may be about to arrive
 }

@@ -2,7 +2,6 @@ package fsm
 
 import (
 	"errors"
-	"time"
 
 	"redoubt/internal/cluster/load"
 	"redoubt/internal/system/scheduling"
@@ -12,8 +11,8 @@ const (
 	// sliceCost divides a call into slices of roughly 0.2 ms. Most calls end within the first and are never timed, so a
 	// SET does not look costly just because its thread was preempted.
 	sliceCost = 2000
-	// yieldInterval is how long a read that holds no lock runs before it lets the node poll its sockets.
-	yieldInterval = 500 * time.Microsecond
+	// yieldInterval is how many nanoseconds a read that holds no lock runs before it lets the node poll its sockets.
+	yieldInterval = 500_000
 )
 
 // errNoTurn ends a read that its load.Run has told to wait.
@@ -25,9 +24,9 @@ type stopwatch struct {
 	units int64    // of the current slice
 	run   load.Run // nil unless the call is being timed
 
-	lapAt, blocked int64         // the clock and store.ReadStats.Blocked when the slice began
-	unyielded      time.Duration // the execution time since the last yield
-	foreign        uint64        // see load.Metered
+	lapAt, blocked int64  // the clock and store.ReadStats.Blocked when the slice began
+	unyielded      int64  // the execution time since the last yield
+	foreign        uint64 // see load.Metered
 }
 
 // Progress reports work that the cost of the call does not include yet, in units of cost.
@@ -90,13 +89,13 @@ func (tx *Txn) timeSlice(units int64) load.Lap {
 	diskWait := tx.rows.Stats.Blocked - tx.watch.blocked
 	return load.Lap{
 		Units:    units,
-		Ran:      time.Duration(max(tx.env.now()-tx.watch.lapAt-diskWait, 0)),
-		DiskWait: time.Duration(diskWait),
+		Ran:      max(tx.env.now()-tx.watch.lapAt-diskWait, 0),
+		DiskWait: diskWait,
 	}
 }
 
 // yieldAfter time-slices the calls that hold no lock.
-func (tx *Txn) yieldAfter(ran time.Duration) {
+func (tx *Txn) yieldAfter(ran int64) {
 	tx.watch.unyielded += ran
 	if tx.watch.unyielded >= yieldInterval && tx.rows.Detached() {
 		tx.watch.unyielded = 0

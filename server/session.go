@@ -138,7 +138,7 @@ func (s *session) executePipeline(calls []redcon.Command) {
 		s.Leaving = s.Leaving || s.engine.CanRelay()
 	}
 	s.Leaving = s.Leaving || s.Conn.FinishRequests(s.InTransaction())
-	if s.Leaving && s.stop.isStopping() {
+	if s.Leaving && (s.stop.isStopping() || s.Conn.HasLeft()) { // unread input must not cause a reset
 		s.Conn.EndGracefully()
 	} else if s.Leaving { // once the client has its last reply, CLIENT LIST must not show it any more
 		s.Conn.EndAfterReply()

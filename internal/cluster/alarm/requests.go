@@ -165,7 +165,7 @@ func describeShape(s *load.Shape) string {
 func describeSource(s *load.Shape) string {
 	text := "The calls came through other nodes"
 	if len(s.Clients) > 0 {
-		text = "The calls came mostly from " + describeClient(s.Clients[0])
+		text = "The calls came " + MostlyFrom + " " + describeClient(s.Clients[0])
 	}
 	if s.Key != "" {
 		text += fmt.Sprintf(". Their costliest key is %q", s.Key)

@@ -66,14 +66,13 @@ type Run interface {
 	// Lap is called after each slice. If it returns false for a read outside the log, that read ends without replies.
 	Lap(l Lap) (proceed bool)
 	// End is called after the last slice, and returns the call's execution time.
-	End(l Lap) time.Duration
+	End(l Lap) (nanos int64)
 	// Charge adds the time that a part of the call's streamed reply took. It may be called after End.
-	Charge(took time.Duration)
+	Charge(nanos int64)
 }
 
 // Lap describes one slice of a call. The first is not timed.
 type Lap struct {
-	Units    int64 // of cost
-	Ran      time.Duration
-	DiskWait time.Duration
+	Units         int64 // of cost
+	Ran, DiskWait int64 // in nanoseconds
 }

@@ -76,7 +76,7 @@ func (r *run) readFlow() flowID { return flowID{class: reads, kind: r.kind} }
 // add returns the execution time so far. Units of cost stand in for a clock that has not advanced.
 func (r *run) add(lap load.Lap) time.Duration {
 	r.units += lap.Units
-	r.ran += lap.Ran
+	r.ran += time.Duration(lap.Ran)
 	if r.ran == 0 {
 		return time.Duration(r.units) * unitTime
 	}
@@ -87,7 +87,7 @@ func (r *run) add(lap load.Lap) time.Duration {
 func (r *run) Lap(lap load.Lap) bool {
 	took := r.add(lap)
 	if r.ran-r.charged >= chargeInterval {
-		r.Charge(r.ran - r.charged)
+		r.Charge(int64(r.ran - r.charged))
 		r.charged = r.ran
 	}
 	if r.call.Logged && took >= costly {
@@ -100,19 +100,19 @@ func (r *run) Lap(lap load.Lap) bool {
 }
 
 // End implements load.Run.
-func (r *run) End(lap load.Lap) time.Duration {
+func (r *run) End(lap load.Lap) int64 {
 	took := r.add(lap)
-	r.Charge(took - r.charged)
+	r.Charge(int64(took - r.charged))
 	for _, e := range r.learners {
 		r.lane.costs.set(e.shape, average(e.before, took))
 	}
 	if r.call.Logged && (took >= costly || r.lane.applying.Load() != nil) {
 		r.lane.applied(r, took)
 	}
-	return took
+	return int64(took)
 }
 
 // Charge implements load.Run.
-func (r *run) Charge(took time.Duration) {
-	r.lane.tally.add(r.lane.clock(), r.usage, usage{busy: took})
+func (r *run) Charge(nanos int64) {
+	r.lane.tally.add(r.lane.clock(), r.usage, usage{busy: time.Duration(nanos)})
 }

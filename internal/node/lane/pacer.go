@@ -13,8 +13,8 @@ const (
 	// That covers the round trip to distant followers.
 	idleFactor = 8
 	idleMax    = 30 * time.Millisecond
-	// passesMax is the number of other nodes' long writes after which this node's next one does not wait for a pause.
-	passesMax = 6
+	// usualPasses is how many long writes of other nodes precede one of this node's if three nodes take turns.
+	usualPasses = 2
 )
 
 // A pacer decides how much costly work may be in the log, and when.
@@ -28,7 +28,9 @@ type pacer struct {
 	// The remaining fields are guarded by Lane.mu.
 	shared            bool // the last long write has delayed other clients
 	foreign           uint64
-	passes            int
+	passes            int           // other nodes' long writes, while this node has had one waiting
+	streak            int           // consecutive long writes of this node
+	stagger           time.Duration // shifts the end of the pause at this node
 	lastEnd, pauseEnd time.Duration
 }
 
@@ -48,21 +50,38 @@ func (p *pacer) noteCheap(client uint64) {
 }
 
 // noteLong is called after the applier has run a long write of any node. If that has delayed other clients, a pause of
-// nearly the same length begins. It is shortest at the node that has waited longest, so that the nodes take turns.
+// about the same length begins.
 func (p *pacer) noteLong(r *run, took, now time.Duration, waiting bool) {
-	foreign := r.call.Foreign - p.foreign
+	own, foreign := r.call.Origin != nil, r.call.Foreign-p.foreign
 	p.foreign = r.call.Foreign
-	p.passes++
-	if r.call.Origin != nil || !waiting {
-		p.passes = 0
-	}
-	p.shared = p.othersActive.Swap(false) || foreign > 1 || foreign == 1 && r.call.Origin != nil
+	p.shared = p.othersActive.Swap(false) || foreign > 1 || foreign == 1 && own
 	p.longClient.Store(r.call.Client)
 	p.lastEnd = now
+	pause := min(took, 2*(took-long))
 	if p.shared {
-		p.pauseEnd = max(p.pauseEnd, now+(took-long)*time.Duration(passesMax-p.passes)/passesMax)
+		p.pauseEnd = now + pause + max(p.pauseEnd-r.begun, 0) // a write does not cancel the pause that it interrupts
+	}
+	p.takeTurns(own, waiting, pause)
+}
+
+// takeTurns ends the pause first at the node that has waited longest. The others then see its write being applied, and
+// hold theirs back, so the nodes alternate without any messages.
+func (p *pacer) takeTurns(own, waiting bool, pause time.Duration) {
+	p.passes++
+	p.streak++
+	if own || !waiting {
+		p.passes = 0
+	}
+	if !own {
+		p.streak = 0
+	}
+	p.stagger = 0
+	if waiting && p.streak <= 1 {
+		p.stagger = time.Duration(usualPasses-p.passes) * max(pause/4, 2*time.Duration(p.idle.Load()))
 	}
 }
 
 // due returns when a long write may be proposed. It does not sit out the pause of a much longer one.
-func (p *pacer) due(cost time.Duration) time.Duration { return min(p.pauseEnd, p.lastEnd+2*cost) }
+func (p *pacer) due(cost time.Duration) time.Duration {
+	return min(p.pauseEnd, p.lastEnd+3*cost) + p.stagger
+}

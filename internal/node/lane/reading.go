@@ -53,7 +53,7 @@ func (r *Reading) proceed(current *run, lap load.Lap) bool {
 	p.Ran += lap.Ran
 	p.DiskWait += lap.DiskWait
 	switch {
-	case p.Ran > readTurnMax || p.DiskWait > max(p.Ran, costly): // a turn is for using a CPU
+	case p.Ran > int64(readTurnMax) || p.DiskWait > max(p.Ran, int64(costly)): // a turn is for using a CPU
 		r.leave()
 	case !r.claimed && time.Duration(p.Units)*unitTime >= costly:
 		r.claimed = true

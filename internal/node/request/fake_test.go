@@ -15,7 +15,9 @@ import (
 	"redoubt/fsm"
 	"redoubt/internal/cluster/history"
 	"redoubt/internal/command"
+	"redoubt/internal/node/lane"
 	"redoubt/internal/node/maintenance"
+	"redoubt/internal/system/await"
 	"redoubt/raftnode"
 )
 
@@ -93,6 +95,7 @@ func newFakeNodeAt(t *testing.T, version uint32, halvings uint8) *fakeNode {
 		State:         m,
 		Loader:        loader{m},
 		Writer:        w,
+		Lane:          lane.New(table, func() time.Duration { return 0 }, w.Timeout),
 		Disk:          &n.disk,
 		Versions:      n,
 		Freshness:     n,
@@ -210,3 +213,6 @@ func call(words ...string) fsm.Call {
 	}
 	return c
 }
+
+// anyLocked reports whether any keys are locked.
+func (w *Writer) anyLocked() bool { return !await.IsClosed(w.State.Released()) }

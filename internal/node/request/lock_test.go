@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"redoubt/fsm"
 	"redoubt/internal/cluster/nodeinfo"
@@ -18,7 +17,7 @@ import (
 // lockKey holds a key as another node would do it.
 func lockKey(t *testing.T, n *fakeNode, key string) (release func()) {
 	t.Helper()
-	release, err := n.drafter.lock([]byte(strings.Repeat("x", 26)), []fsm.Watched{{Key: []byte(key)}}, nil)
+	release, err := n.drafter.lock([]byte(strings.Repeat("x", 26)), []fsm.Watched{{Key: []byte(key)}}, &fsm.Request{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -89,7 +88,7 @@ func TestHoldOfManyKeys(t *testing.T) {
 	keys := slices.Repeat([]fsm.Watched{{Key: []byte("k")}}, 8)
 	before := n.machine.Memory().DataBytes
 	for _, first := range "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567" {
-		release, err := n.drafter.lock(fsm.DraftName(string(first)+strings.Repeat("A", 25)), keys, nil)
+		release, err := n.drafter.lock(fsm.DraftName(string(first)+strings.Repeat("A", 25)), keys, &fsm.Request{})
 		if err != nil || !n.writer.anyLocked() || n.machine.Memory().DataBytes > before+1000 {
 			t.Fatalf("%c: %v, anyLocked %v, %d bytes of data",
 				first, err, n.writer.anyLocked(), n.machine.Memory().DataBytes)
@@ -123,15 +122,17 @@ func TestLargeCallsWaitForHeldKeys(t *testing.T) {
 	n := newFakeNode(t, 0)
 	members := storeLarge(t, n, "s")
 	release := lockKey(t, n, "out")
-	<-n.drafter.turn
-	n.writer.Timeout = time.Millisecond
+	other := clientRequest(n, "SUNIONSTORE other s")
+	turn, err := n.lane.EnterDraft(other, &other.Calls[0], n.writer.awaitTurn)
+	if err != nil {
+		t.Fatal(err)
+	}
 	timeouts := 0
 	n.beforeReceive = func(<-chan struct{}) {
 		timeouts++
 		if timeouts == 4 {
-			n.writer.Timeout = time.Minute
-			n.drafter.turn <- struct{}{}
-		} else if timeouts == 5 { // the draft has met the hold, or the turn was missed by a timeout
+			turn.Leave()
+		} else if timeouts == 5 { // the draft has met the hold
 			release()
 		}
 	}

@@ -179,9 +179,17 @@ func TestPipelineFindsItsNewScript(t *testing.T) {
 	}
 }
 
+// These repeat the constants of package lane.
+const busyAfter, coldRuns = 7, 64
+
+func (n *fakeNode) isTried(line string) bool {
+	req := clientRequest(n, line)
+	return n.lane.WorthTrying(n.lane.HintOf(req), req)
+}
+
 func TestHintsSeparateBusyAndIdleQueues(t *testing.T) {
 	n := newFakeNode(t, 0)
-	tried := func(line string) bool { return n.hints.worthTrying(hintOf(n.table, clientRequest(n, line))) }
+	tried := n.isTried
 	n.must(clientRequest(n, "LPOP idle"))
 	for range busyAfter {
 		if !tried("LPOP q") {
@@ -207,7 +215,7 @@ func TestColdScriptsAreTriedAsReads(t *testing.T) {
 		for range times {
 			n.must(clientRequest(n, line))
 		}
-		return n.hints.worthTrying(hintOf(n.table, clientRequest(n, line)))
+		return n.isTried(line)
 	}
 	if run(busyAfter + 1) {
 		t.Fatal("a busy script is tried")

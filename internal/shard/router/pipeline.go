@@ -33,12 +33,12 @@ func (c *Client) BeginPipeline() { c.refusesWrites = false }
 
 // NoteOutcome is called with the reply to each call, for RefusesWrites.
 func (c *Client) NoteOutcome(call *Call, reply *resp.Reply) {
-	c.refusesWrites = c.refusesWrites || isOutage(reply) && call.writes()
+	c.refusesWrites = c.refusesWrites || isOutage(reply) && call.writes() || reply.Cause == resp.CauseAbandoned
 }
 
 func isOutage(reply *resp.Reply) bool {
 	return reply.Cause == resp.CauseTryAgain || reply.Cause == resp.CauseClusterDown ||
-		reply.Cause == resp.CauseUncertain || reply.Cause == resp.CauseAbandoned
+		reply.Cause == resp.CauseUncertain
 }
 
 // leg is the part of a stretch that goes to one shard.

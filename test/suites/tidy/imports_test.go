@@ -34,10 +34,10 @@ type rule struct {
 
 const pebble = "github.com/cockroachdb/pebble/v2"
 
-// everywhere lists the packages that all others may import. They import nothing of this module.
+// everywhere lists the packages that all others may import. They import only each other.
 var everywhere = []string{
 	"internal/system/fault", "internal/storage/damage", "internal/cluster/gate", "internal/cluster/phase",
-	"internal/cluster/health",
+	"internal/cluster/health", "internal/cluster/load",
 	"internal/cluster/history", "internal/system/sizes",
 }
 
@@ -419,6 +419,7 @@ var rules = map[string]rule{
 	"internal/cluster/healing":   {},
 	"internal/cluster/health":    {},
 	"internal/cluster/history":   {},
+	"internal/cluster/load":      {},
 	"internal/system/cpu":        {},
 	"internal/numeric/histogram": {},
 	"internal/system/memory":     {outside: []string{"github.com/KimMachineGun/automemlimit"}},

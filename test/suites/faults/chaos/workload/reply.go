@@ -159,7 +159,7 @@ func classify(args []string, r reply) (result outcome, legal bool) {
 	}
 	switch r.code() {
 	case "":
-	case "CLUSTERDOWN", "LOADING", "MASTERDOWN", "TRYAGAIN", "OOM", "MISCONF", "READONLY", "CORRUPT":
+	case "CLUSTERDOWN", "LOADING", "MASTERDOWN", "TRYAGAIN", "OOM", "MISCONF", "READONLY", "CORRUPT", "BUSY":
 		return refused, true
 	default:
 		return unknown, r.code() == "UNCERTAIN"

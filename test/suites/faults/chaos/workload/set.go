@@ -116,7 +116,7 @@ func Start(cfg Config) (*Set, error) {
 	s := &Set{env: env, cancel: cancel, random: rand.New(rand.NewPCG(cfg.Seed, 1))}
 	s.workloads = slices.Concat(newQueues(cfg), []*workload{
 		newRegisters(), newCounters(), newLedger(), newLocks(), newTransactions(), newSubscriptions(),
-		newTracking(), newCache(), newSearch(), newSessions(), newLocalReads(), newExpiry(),
+		newTracking(), newCache(), newSearch(), newSessions(), newLocalReads(), newExpiry(), newHeavy(),
 	})
 	random := rand.New(rand.NewPCG(cfg.Seed, 0))
 	s.storage = newStorage(cfg)
