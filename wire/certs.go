@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
@@ -26,7 +27,8 @@ type Files struct {
 type Certs struct {
 	current atomic.Pointer[material]
 	source  source
-	warned  time.Time // when expiring certificates were last logged
+	isPeer  atomic.Bool // see certsInternal.UseForPeers
+	warned  time.Time   // when expiring certificates were last logged
 }
 
 type material struct {
@@ -35,6 +37,8 @@ type material struct {
 	// end is when the presented certificate or an intermediate one expires, and rootEnds is when each of the CAs does.
 	end      time.Time
 	rootEnds []time.Time
+	// untrusted is why a peer with the same CAs would reject the certificate, or nil.
+	untrusted error
 }
 
 const (
@@ -119,8 +123,43 @@ func (c *Certs) take(texts [][]byte) error {
 		}
 		m.rootEnds = endsIn(texts[2])
 	}
+	if err := m.verifyOwn(); err != nil {
+		m.untrusted = fmt.Errorf("certificate %s is not trusted by the CA file %s: %w", names[0], names[2], err)
+	}
+	if m.untrusted != nil && c.isPeer.Load() {
+		if c.current.Load().untrusted == nil {
+			return m.untrusted
+		}
+		c.warnUntrusted(m)
+	}
 	c.current.Store(m)
 	return nil
+}
+
+// verifyOwn checks the certificate against the CAs, as that of both a server and a client.
+func (m *material) verifyOwn() error {
+	if len(m.certs) == 0 || m.roots == nil {
+		return nil
+	}
+	chain, err := x509.ParseCertificates(slices.Concat(m.certs[0].Certificate...))
+	if err != nil {
+		return err
+	}
+	return cmp.Or(m.verify(chain, x509.ExtKeyUsageServerAuth), m.verify(chain, x509.ExtKeyUsageClientAuth))
+}
+
+// verify checks a certificate, which is followed by intermediate ones, except for its host name.
+func (m *material) verify(chain []*x509.Certificate, usage x509.ExtKeyUsage) error {
+	options := x509.VerifyOptions{Roots: m.roots, Intermediates: x509.NewCertPool(), KeyUsages: []x509.ExtKeyUsage{usage}}
+	for _, cert := range chain[1:] {
+		options.Intermediates.AddCert(cert)
+	}
+	_, err := chain[0].Verify(options)
+	return err
+}
+
+func (c *Certs) warnUntrusted(m *material) {
+	c.source.log.Warn("peers with the same CA file will reject this node's certificate", zap.Error(m.untrusted))
 }
 
 func checkValidity(cert *x509.Certificate, now time.Time) error {
@@ -181,16 +220,11 @@ func (c *Certs) Client(minVersion uint16) *tls.Config {
 
 // verify checks the certificate of a server, except for the host name.
 func (c *Certs) verify(state tls.ConnectionState) error {
-	roots := c.current.Load().roots
-	if roots == nil || len(state.PeerCertificates) == 0 {
+	m := c.current.Load()
+	if m.roots == nil || len(state.PeerCertificates) == 0 {
 		return errors.New("no CA, or no certificate from the server")
 	}
-	intermediates := x509.NewCertPool()
-	for _, cert := range state.PeerCertificates[1:] {
-		intermediates.AddCert(cert)
-	}
-	_, err := state.PeerCertificates[0].Verify(x509.VerifyOptions{Roots: roots, Intermediates: intermediates})
-	if err != nil {
+	if err := m.verify(state.PeerCertificates, x509.ExtKeyUsageServerAuth); err != nil {
 		return &tls.CertificateVerificationError{UnverifiedCertificates: state.PeerCertificates, Err: err}
 	}
 	return nil

@@ -3,6 +3,7 @@ package wire_test
 import (
 	"bytes"
 	"crypto/tls"
+	"fmt"
 	"io"
 	"net"
 	"os"
@@ -187,6 +188,60 @@ func shake(t *testing.T, server, client *tls.Config) (string, error) {
 		return "", err
 	}
 	return conn.ConnectionState().PeerCertificates[0].Subject.CommonName, nil
+}
+
+func TestPeerCertificateMustMatchOwnCA(t *testing.T) {
+	later := time.Now().Add(time.Hour)
+	old, next := certs.NewCA(t, "old"), certs.NewCA(t, "next")
+	pair := old.Issue("one", later)
+	files := wire.Files{Cert: pair.Cert, Key: pair.Key, CA: filepath.Join(t.TempDir(), "ca.crt")}
+	trust := func(cas ...*certs.CA) {
+		var bundle []byte
+		for _, ca := range cas {
+			text, err := os.ReadFile(ca.File)
+			if err != nil {
+				t.Fatal(err)
+			}
+			bundle = append(bundle, text...)
+		}
+		writeFile(t, files.CA, string(bundle))
+	}
+	core, logged := observer.New(zapcore.WarnLevel)
+	var c *wire.Certs
+	start := func(ca *certs.CA) {
+		trust(ca)
+		var err error
+		c, err = wire.LoadCerts(files, zap.New(core))
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.Internal().UseForPeers()
+	}
+	for i, step := range []struct {
+		change    func()
+		shown     string
+		complains bool
+	}{
+		{func() { start(old) }, "one", false},
+		{func() { next.Renew(pair, "two", later) }, "one", true},
+		{func() { trust(old, next) }, "two", false},
+		{func() { trust(old) }, "two", true},
+		{func() { trust(next) }, "two", false},
+		// Each node may trust only the CAs of the others.
+		{func() { start(old) }, "two", true},
+		{func() { next.Renew(pair, "three", later) }, "three", true},
+	} {
+		step.change()
+		c.Reload()
+		shown, err := shake(t, c.Server(wire.AuthNo, tls.VersionTLS12), &tls.Config{InsecureSkipVerify: true})
+		complains := logged.Filter(func(e observer.LoggedEntry) bool {
+			return strings.Contains(fmt.Sprint(e.ContextMap()), "is not trusted by the CA file")
+		}).Len() > 0
+		if shown != step.shown || complains != step.complains {
+			t.Errorf("step %d: shows %q (%v), and logs %v", i, shown, err, logged.All())
+		}
+		logged.TakeAll()
+	}
 }
 
 func TestCertsAreReadAgain(t *testing.T) {

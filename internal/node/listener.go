@@ -25,6 +25,9 @@ func listenTCP(cfg Config) (raftnode.Transport, error) {
 	if err != nil {
 		return nil, err
 	}
+	if cfg.PeerCerts != nil {
+		cfg.PeerCerts.Internal().UseForPeers()
+	}
 	tcp := transport.NewTCP(ln, transport.Protection{
 		TLS:     cfg.PeerTLS,
 		Certs:   cfg.PeerCerts,

@@ -48,6 +48,7 @@ func loadProtection(s *settings.Node, cfg *redoubt.Config, log *zap.Logger) (p p
 		return p, err
 	}
 	if cfg.PeerCerts != nil {
+		cfg.PeerCerts.Internal().UseForPeers()
 		p.reload = append(p.reload, cfg.PeerCerts)
 	}
 	cfg.Secrets, err = s.Secrets(log)

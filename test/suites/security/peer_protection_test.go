@@ -325,3 +325,16 @@ func TestSnapshotOnTheWire(t *testing.T) {
 		})
 	}
 }
+
+// The systemd unit runs check-config, which must not stop a node whose peers trust another CA than it does.
+func TestCheckConfigReportsUntrustedPeerCertificate(t *testing.T) {
+	t.Parallel()
+	ours, other := certs.NewCA(t, "ours"), certs.NewCA(t, "other")
+	for issuer, want := range map[*certs.CA]string{ours: "the settings are good", other: "is not trusted by the CA"} {
+		flags := peerTLS("require", ours, issuer.Issue("node", time.Now().Add(time.Hour)))
+		out, err := harness.Run(append([]string{"check-config"}, flags...)...)
+		if err != nil || !strings.Contains(out, want) || issuer == other && strings.Contains(out, "good") {
+			t.Errorf("%v, want %q in:\n%s", err, want, out)
+		}
+	}
+}
