@@ -16,6 +16,9 @@ import (
 const (
 	// entryMax limits the proposals in one round, in bytes. A larger proposal gets a round of its own.
 	entryMax = 1 << 20
+	// proposeMax limits the bytes that the loop proposes before it turns to other work. It copies them twice, and sends
+	// no heartbeats meanwhile.
+	proposeMax = 4 * entryMax
 	// entryCalls is the number of calls that amortizes an entry's fixed cost. A round of this size does not wait for
 	// more, and a larger one is split into several entries.
 	entryCalls = 250
@@ -28,7 +31,7 @@ const (
 	forwardedCallBytes = 128
 	// forwardedMax limits the bytes of forwarded proposals in the leader's queue.
 	forwardedMax = 64 << 20
-	// abandonedAfter is how long a proposal is queued under one leader before Proposal.Abandoned is consulted.
+	// abandonedAfter is how long the queue stands still under one leader before Proposal.Abandoned is consulted.
 	abandonedAfter = time.Second
 )
 
@@ -104,6 +107,7 @@ type proposer struct {
 
 	queue     []queuedProposal // neither in the log nor on their way to the leader yet
 	forwarded int              // about the memory that other nodes' proposals take in the queue
+	movedAt   time.Duration    // when the last round left the queue
 	nextSeq   uint64
 	buffer    []byte // for the entries of the next round; raft copies them
 	batching  batching.Policy
@@ -125,13 +129,17 @@ func (p *proposer) proposeQueued() {
 	p.dropAbandoned()
 	// Splitting a round only speeds up replies if the applier can start on it right away.
 	entries := roundEntries - int(min(p.index.lag(0), roundEntries-1))
-	for ; len(p.queue) > 0; entries = 1 {
-		if !p.proposeRound(entries) {
+	for left := proposeMax; len(p.queue) > 0; entries = 1 {
+		if left <= 0 {
+			return // the rest follows when these rounds are appended
+		}
+		size, accepted := p.proposeRound(entries)
+		if !accepted {
 			return // leadership is being transferred: the queue waits until that has ended
 		}
+		left -= size
 	}
 	p.queue = nil
-	p.forwarded = 0
 }
 
 // shouldWait reports whether to delay the next round. Waiting is free while the leader's disk or applier is busy with
@@ -171,8 +179,8 @@ func entryLength(proposals []queuedProposal, calls int) (n int) {
 }
 
 // proposeRound proposes the front of the queue in one message, so that its entries share one sync on every node. It
-// returns whether raft has accepted them.
-func (p *proposer) proposeRound(entriesMax int) bool {
+// returns their size, and whether raft has accepted them.
+func (p *proposer) proposeRound(entriesMax int) (size int, accepted bool) {
 	n, size, calls := p.nextRound()
 	round := p.queue[:n]
 	entries := p.encode(round, size, calls, entriesMax)
@@ -184,7 +192,7 @@ func (p *proposer) proposeRound(entriesMax int) bool {
 		p.buffer = nil
 	}
 	if p.state.rn.Step(&pb.Message{Type: pb.MsgProp.Enum(), From: &p.state.self, Entries: entries}) != nil {
-		return false
+		return size, false
 	}
 	// No entry can be applied before the loop handles the next Ready, so the proposals are registered in time.
 	for _, it := range round {
@@ -192,12 +200,16 @@ func (p *proposer) proposeRound(entriesMax int) bool {
 			it.local.seq = p.nextSeq
 			it.local.term = p.state.term
 			p.pending.add(it.local)
+		} else {
+			p.forwarded -= it.size() + forwardedCallBytes
 		}
 		p.nextSeq++
 	}
-	p.batching.Proposed(p.state.lastIndex, len(entries), n, p.time.now())
+	p.movedAt = p.time.now()
+	p.batching.Proposed(p.state.lastIndex, len(entries), n, p.movedAt)
+	clear(round) // or the queue would retain their payloads
 	p.queue = p.queue[n:]
-	return true
+	return size, true
 }
 
 // encode divides a round of the given size and number of calls into entries with about equally many calls. They are
@@ -283,14 +295,17 @@ func (p *proposer) dropForwarded() {
 }
 
 // dropAbandoned fails the queued proposals whose clients have left. Most proposals are queued for a moment only, so
-// it checks only those that have waited for a leader, or for a long time.
+// it checks only those that have waited for a leader, or in a queue that stands still.
 func (p *proposer) dropAbandoned() {
 	now := p.time.now()
 	p.queue = slices.DeleteFunc(p.queue, func(it queuedProposal) bool {
 		one := it.local
-		if one == nil || one.Abandoned == nil ||
-			p.state.lead != raft.None && one.since >= p.state.ledSince && now-one.since < abandonedAfter ||
-			!one.Abandoned() {
+		if one == nil || one.Abandoned == nil {
+			return false
+		}
+		onTime := p.state.lead != raft.None && one.since >= p.state.ledSince &&
+			now-max(one.since, p.movedAt) < abandonedAfter
+		if onTime || !one.Abandoned() {
 			return false
 		}
 		one.finish(ErrNoLeader)

@@ -99,6 +99,28 @@ func TestRoundsWaitForApplier(t *testing.T) {
 	}
 }
 
+// The loop must get to its heartbeats while it works through a queue of large values, and must not drop any of them
+// just because its client has left.
+func TestLargeProposalsTakeTurns(t *testing.T) {
+	s := newSteppedGroup(t)
+	s.elect()
+	s.acknowledge()
+	const count = 4
+	for range count {
+		p := &Proposal{Payload: make([]byte, proposeMax), Abandoned: func() bool { return true }}
+		s.ProposeAsync(p, func(error) {})
+	}
+	first := s.lastIndex()
+	for want := uint64(1); want <= count; want++ {
+		s.steps.Loop()
+		s.steps.Append()
+		if got := s.lastIndex() - first; got != want {
+			t.Fatalf("%d entries after %d turns", got, want)
+		}
+		s.now += abandonedAfter / 2
+	}
+}
+
 // appendResponse is the acknowledgement of node 2 for the entries up to index.
 func appendResponse(term, index uint64) *pb.Message {
 	return &pb.Message{Type: pb.MsgAppResp.Enum(), From: new(uint64(2)), To: new(uint64(1)), Term: &term, Index: &index}
