@@ -112,6 +112,7 @@ type applier struct {
 	decoder   payload.Decoder
 	preloader preloader
 	executing atomic.Uint64
+	reads     localReads
 
 	// Totals of the current or last batch. The times are as in store.ReadStats.
 	calls, diskWait, missWait, blocked int64

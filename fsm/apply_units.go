@@ -134,7 +134,7 @@ func (r *requestRun) runCall() {
 	}
 	limited := tx.limitTrailingRead(req, r.lastWrite)
 	var reply resp.Reply
-	r.executor().execute(c.Args, &reply)
+	r.execute(c, &reply)
 	switch {
 	case limited && reply.Cause == resp.CauseCost:
 		req.postponeRest(tx.ks.Users)

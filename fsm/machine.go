@@ -298,6 +298,7 @@ func (m *Machine) Internal() interface {
 	OnDiskWait(note func(nanos int64))
 	SetMeter(meter load.Meter)
 	LastDiskWait() (nanos int64)
+	LocalReadTime() (nanos int64)
 	TakeWriteWaits() (nanos int64)
 	WarmCache(pace func(bytes int64))
 	WarmInfos(pace func(bytes int64))

@@ -315,8 +315,9 @@ type syncer struct {
 	// When the oldest unsynced entry was written, on the monotonic clock, in ns; 0 if there is none.
 	unsynced atomic.Int64
 	// Only the loop uses these.
-	durable uint64
-	busyAt  time.Duration // when the durable index last advanced, or an append was under way
+	durable     uint64
+	busyAt      time.Duration // when the durable index last advanced, or an append was under way
+	behindUntil time.Duration // shortly after the log last had entries older than unsyncedMax
 }
 
 // noteUnsynced records that the log has entries that are not synced.
@@ -333,8 +334,14 @@ func (s *syncer) unsyncedFor() time.Duration {
 	return 0
 }
 
+// delaysNobody reports whether syncs are deferred, and have recently been fast enough for appends not to wait.
+func (s *syncer) delaysNobody() bool { return s.log.SyncsLate() && s.time.now() >= s.behindUntil }
+
 func (s *syncer) tick(appending bool) {
 	now := s.time.now()
+	if s.unsyncedFor() >= unsyncedMax {
+		s.behindUntil = now + health.StallTime(s.time.election())
+	}
 	if t, _ := s.log.Internal().Durable(); appending || t.Durable != s.durable {
 		s.durable = t.Durable
 		s.busyAt = now

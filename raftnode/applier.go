@@ -163,12 +163,14 @@ func (a *applier) applyDecoded(entries []*pb.Entry, ms membership, changed bool)
 		return err
 	}
 	start := a.time.now()
+	readBefore := localReadTime(a.machine)
 	if err := failpoint.ApplyAfter.After(a.machine.Apply(b.entries)); err != nil {
 		return fmt.Errorf("apply log entries up to %d: %w", last.Index, err)
 	}
 	now := a.time.now()
 	a.entryTime = (now - start) / time.Duration(len(entries))
-	a.latency.Add(now, max(now-start-a.lastDiskWait(), 0), len(entries))
+	local := a.lastDiskWait() + localReadTime(a.machine) - readBefore
+	a.latency.Add(now, max(now-start-local, 0), len(entries))
 	a.index.noteApplyTime(len(entries), now-start)
 	a.clock.noteApplied(a.machine.Time())
 	if err := a.applyChanges(b.changes, last.Index); err != nil {

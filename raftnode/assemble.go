@@ -511,7 +511,7 @@ func (g *Group) assembleMaintenance(t *timing) {
 		index:    &g.index,
 		isFit:    l.isFitToLead,
 		mustWait: func() bool { return l.changes.isPending() || l.stepDown.isBackingOff() },
-		transfer: transfer,
+		transfer: l.stepDown.transferByPriority,
 		bids:     map[uint64]*bid{},
 		offers:   map[uint64]offerHistory{},
 	}
@@ -636,6 +636,7 @@ func (g *Group) assembleHealth(t *timing, stepped bool) {
 		check:       &g.check,
 		stepDown:    &l.stepDown,
 		mayTakeOver: l.elections.mayTakeOver,
+		syncsLate:   l.syncer.delaysNobody,
 		traffic:     traffic,
 	}
 	l.stepDown = stepDown{

@@ -2,6 +2,7 @@ package raftnode
 
 import (
 	"math"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -35,6 +36,7 @@ type healthMonitor struct {
 	check       *stateCheck
 	stepDown    *stepDown
 	mayTakeOver func() bool
+	syncsLate   func() bool // see health.Facts.SyncsLate
 	traffic     func(from uint64) health.Traffic
 
 	health.Assessment
@@ -57,6 +59,7 @@ func (h *healthMonitor) verdict(id uint64) health.Verdict { return h.Verdicts[id
 func (h *healthMonitor) own() health.Verdict              { return h.Verdicts[h.peers.self] }
 func (h *healthMonitor) lacksQuorum() bool                { return h.NoQuorum }
 func (h *healthMonitor) awaitsDisks() bool                { return h.AwaitsDisks }
+func (h *healthMonitor) distance(id uint64) time.Duration { return h.tracker.Distance(id) }
 func (h *healthMonitor) forget(id uint64)                 { h.tracker.Forget(id) }
 
 // isCutOff reports whether this node is stalled while the others can still commit, in which case its clients should
@@ -111,7 +114,7 @@ func (h *healthMonitor) refresh() {
 
 // raftFacts returns what this node knows without reports.
 func (h *healthMonitor) raftFacts() *health.Facts {
-	f := &health.Facts{Self: h.peers.self, Leader: h.state.lead, Election: h.time.election()}
+	f := &health.Facts{Self: h.peers.self, Leader: h.state.lead, Election: h.time.election(), SyncsLate: h.syncsLate()}
 	matches := h.state.matches()
 	for _, m := range h.peers.members().Members {
 		link := h.links.get(m.ID)
@@ -132,7 +135,8 @@ func (h *healthMonitor) raftFacts() *health.Facts {
 	return f
 }
 
-func (h *healthMonitor) handleReport(from uint64, r *health.Report) {
+func (h *healthMonitor) handleReport(from, run uint64, r *health.Report) {
+	h.tracker.NoteRun(h.time.now(), from, run)
 	h.tracker.NoteReport(h.time.now(), from, h.peers.self, r, h.traffic(from))
 	if from == h.state.lead {
 		h.stepDown.noteLeader(r)
@@ -193,7 +197,10 @@ const (
 	// The maximum is carried over to later long entries for longApplyMemory.
 	longApply       = 300 * time.Millisecond
 	longApplyMemory = time.Minute
-	cpuInterval     = 2 * time.Second
+	// The highest CPU usage of the last cpuSamples intervals is reported. That outlasts a burst's samples in the gauges,
+	// which would otherwise look like starvation once the burst has ended.
+	cpuInterval = 2 * time.Second
+	cpuSamples  = 4
 )
 
 // localHealth measures this node's disk, applier and CPU. The loop calls its methods.
@@ -212,15 +219,26 @@ type localHealth struct {
 	last       health.Vitals
 	executing  uint64        // see entryReporter
 	progressAt time.Duration // when the applier was last idle or began an entry
+	readTime   time.Duration // localReadTime at progressAt
 	longAt     time.Duration // when it last finished a long entry
 	cpuAt      time.Duration
 	cpuTime    time.Duration
+	cpuUsed    [cpuSamples]float32 // in cores, the newest first
 }
 
 // entryReporter is a StateMachine that reports its progress during Apply.
 type entryReporter interface {
 	// Executing returns the index of the entry that is being applied, or 0. It does not block.
 	Executing() uint64
+}
+
+// localReadTime returns the total time that Apply has spent on reads, if the state machine can tell. Only the node that
+// proposed a request executes its reads, so they must not count when appliers are compared. It does not block.
+func localReadTime(machine StateMachine) time.Duration {
+	if m, ok := machine.(interface{ LocalReadTime() time.Duration }); ok {
+		return m.LocalReadTime()
+	}
+	return 0
 }
 
 // noteWakeup records how late a tick has arrived.
@@ -238,9 +256,9 @@ func (v *localHealth) measure(now time.Duration) health.Vitals {
 	m.Wakeup = v.wakeups.Read(now)
 	if elapsed := now - v.cpuAt; elapsed >= cpuInterval {
 		stats := v.readCPU()
-		// The average decays about as slowly as the gauges, which would otherwise look like starvation after a burst.
-		used := float32(stats.Time-v.cpuTime) / float32(elapsed)
-		m.CPUUsed = max(used, (used+m.CPUUsed)/2)
+		copy(v.cpuUsed[1:], v.cpuUsed[:])
+		v.cpuUsed[0] = float32(stats.Time-v.cpuTime) / float32(elapsed)
+		m.CPUUsed = slices.Max(v.cpuUsed[:])
 		m.CPULimit = float32(stats.Limit)
 		v.cpuAt = now
 		v.cpuTime = stats.Time
@@ -255,8 +273,9 @@ func (v *localHealth) measureApplier(now time.Duration) {
 	if machine, ok := v.machine.(entryReporter); ok {
 		executing = machine.Executing()
 	}
+	readTime := localReadTime(v.machine)
 	if applied == m.Applied && executing == v.executing && applied < m.Stored {
-		m.Applying = now - v.progressAt
+		m.Applying = max(0, now-v.progressAt-max(0, readTime-v.readTime)) // a snapshot resets the total
 		return
 	}
 	if m.Applying >= longApply {
@@ -271,6 +290,7 @@ func (v *localHealth) measureApplier(now time.Duration) {
 	m.Applying = 0
 	v.executing = executing
 	v.progressAt = now
+	v.readTime = readTime
 }
 
 // pendingWrite publishes the deadline of the log write in progress, so that the loop can detect a hung disk.

@@ -233,7 +233,8 @@ func (l *loop) decodeCall(sender transport.Hello, kind byte, body []byte) func()
 		return func() { l.health.handleProbe(from, body) }
 	case kind == frameHealth:
 		if r := health.DecodeReport(body); r != nil {
-			return func() { l.health.handleReport(from, r) }
+			run := sender.Run
+			return func() { l.health.handleReport(from, run, r) }
 		}
 	case kind == frameTail:
 		if r, ask, ok := decodeReport(from, body); ok {

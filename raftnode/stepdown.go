@@ -13,6 +13,9 @@ const (
 	// A leader that yields for slowness doubles the backoff, within these limits.
 	backoffMin = 10 * time.Second
 	backoffMax = 10 * time.Minute
+	// backoffMemory is the least time for which a leader must stay healthy to reset the backoff. It exceeds the minute
+	// that detecting slowness can take.
+	backoffMemory = 2 * time.Minute
 	// resignElections is the number of election timeouts to wait for a transfer.
 	resignElections = 2
 )
@@ -51,8 +54,8 @@ const (
 //
 // A leader may also be slow merely because it carries the leader's load, in which case leadership would rotate forever.
 // Each leader that yields for slowness therefore doubles a backoff, which its successor inherits and must wait out
-// before yielding for the same reason. A leader that stays healthy resets the backoff. Priority-based transfers wait
-// for that reset; otherwise a slow node could regain leadership and be protected by its own backoff.
+// before yielding for the same reason. A leader that stays healthy resets the backoff. A priority-based transfer waits
+// out the backoff too, and then resets it; otherwise a slow node could regain leadership and be protected by it.
 //
 // The loop owns stepDown, and none of its state is persisted.
 type stepDown struct {
@@ -80,7 +83,21 @@ func (s *stepDown) noteLeader(r *health.Report) {
 	}
 }
 
-func (s *stepDown) isBackingOff() bool { return s.backoff > 0 }
+func (s *stepDown) isBackingOff() bool { return s.healthyFor() < s.backoff }
+
+// healthyFor returns how long this node has led without a reason to yield.
+func (s *stepDown) healthyFor() time.Duration {
+	return s.time.now() - max(s.unfitAt, s.state.leadsSince)
+}
+
+// transferByPriority hands leadership to a preferred voter, which does not inherit the backoff.
+func (s *stepDown) transferByPriority(to uint64) error {
+	if s.backoff > 0 {
+		s.backoff = 0
+		s.report()
+	}
+	return s.transfer(to)
+}
 
 func (s *stepDown) tick() {
 	if !s.state.isLeader() {
@@ -89,7 +106,7 @@ func (s *stepDown) tick() {
 	now := s.time.now()
 	s.ledAt = now
 	if !s.health.ShouldYield(s.state.self) {
-		if now-max(s.unfitAt, s.state.leadsSince) > s.backoff {
+		if s.healthyFor() > max(s.backoff, backoffMemory) {
 			s.backoff = 0
 		}
 		return

@@ -53,7 +53,7 @@ type leaderTransfer struct {
 }
 
 // start begins a leadership transfer, or returns why it cannot. If to is 0, it chooses among the active voters that are
-// not shutting down: the fittest, then the one with the highest priority, and then the one with the longest log.
+// not shutting down: the fittest, then by highest priority, by longest log, and by shortest round trip.
 //
 // The lease ends first, for the rest of the term, because the message that makes the other node campaign may arrive
 // late.
@@ -84,7 +84,8 @@ func (t *leaderTransfer) start(to uint64) error {
 		order := cmp.Or(cmp.Compare(t.reliability(m.ID), t.reliability(best)),
 			cmp.Compare(t.health.verdict(m.ID).Fitness, t.health.verdict(best).Fitness),
 			cmp.Compare(t.priorities.priorityOf(m.ID), t.priorities.priorityOf(best)),
-			cmp.Compare(progress[m.ID].Match, progress[best].Match))
+			cmp.Compare(progress[m.ID].Match, progress[best].Match),
+			cmp.Compare(t.health.distance(best), t.health.distance(m.ID)))
 		better := best == 0 || best == failed || m.ID != failed && order > 0
 		if why == "" && better {
 			best = m.ID

@@ -11,6 +11,8 @@ type Facts struct {
 	Self, Leader uint64        // Leader is 0 if none is known
 	Election     time.Duration // the election timeout
 	Members      []*Member     // ordered by ID
+	// SyncsLate means that the observer syncs its log in the background, and fast enough that no write waits for it.
+	SyncsLate bool
 }
 
 // Member is what the observer knows about one member.
@@ -61,6 +63,8 @@ type Assessment struct {
 	Verdicts map[uint64]Verdict
 	Findings []Finding
 	NoQuorum bool // see Summary
+	// KeepsPace is Summary.KeepsPace at this moment.
+	KeepsPace bool
 	// AwaitsDisks means that every majority of live voters includes a member with a WAL write in progress.
 	AwaitsDisks bool
 
@@ -96,6 +100,7 @@ func Assess(f *Facts) Assessment {
 		Verdicts:    verdicts,
 		Findings:    findings,
 		NoQuorum:    a.leader != nil && countVoters(a.alive, a.acknowledges) < a.quorum,
+		KeepsPace:   slices.ContainsFunc(a.alive, func(m *Member) bool { return m.ID == f.Self && a.keepsPace(m) }),
 		AwaitsDisks: countVoters(a.alive, everyMember) >= a.quorum && countVoters(a.alive, hasIdleDisk) < a.quorum,
 		quorum:      a.quorum,
 	}
@@ -205,12 +210,31 @@ func (a *assessor) judge(m *Member) Verdict {
 	switch {
 	case !m.Voter, m.Corrupt, stalled, lacksRoom, !a.reachesQuorum(m, false):
 		v.Fitness = Unable
-	case cause != "", m.Report != nil && m.Report.Reluctant, !a.reachesQuorum(m, true):
+	case cause != "" && !a.isTolerable(m, cause), m.Report != nil && m.Report.Reluctant, !a.reachesQuorum(m, true):
 		v.Fitness = Degraded
 	default:
 		v.Fitness = Fit
 	}
 	return v
+}
+
+// isTolerable reports whether m is the leader and has a fault that a step-down would not help with. Commits wait for
+// neither its applier nor its background syncs, and the load that makes it lag would move to its successor.
+func (a *assessor) isTolerable(m *Member, cause Cause) bool {
+	if m != a.leader || m.Report == nil {
+		return false
+	}
+	return cause == ApplierSlow || cause == Behind || cause == DiskSlow && a.SyncsLate && m.Report.Writing <= a.Election
+}
+
+// keepsPace reports whether m is working through committed entries about as fast as a leader that makes progress.
+func (a *assessor) keepsPace(m *Member) bool {
+	if a.leader == nil || a.leader.Report == nil || m.Report == nil || m.Report.Snapshot > 0 {
+		return false
+	}
+	return m.Report.Applied < a.leader.Report.Commit && a.leader.Report.Applying <= endlessApply &&
+		a.acknowledges(m) && a.causes[m.ID] != ApplierStalled &&
+		m.ApplyLag-a.leader.ApplyLag <= a.applyLimit(m.Report)
 }
 
 // reachesQuorum reports whether m can reach a majority with working disks. A disk stops counting well before it is

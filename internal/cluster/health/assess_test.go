@@ -62,6 +62,10 @@ func stuck(id uint64) change {
 	}, id)
 }
 
+func lags(d time.Duration, ids ...uint64) change {
+	return at(func(m *Member, _ *Report) { m.ApplyLag = d }, ids...)
+}
+
 func full(ids ...uint64) change { return at(func(m *Member, _ *Report) { m.Space = 2 }, ids...) }
 
 func stalls(from uint64, to ...uint64) change {
@@ -125,7 +129,11 @@ func TestAssess(t *testing.T) {
 		syncs(200*ms, 1), writes(10*ms, 1), committed, old)
 	check("equal old followers", 3, "[] [1 2 3]", syncs(200*ms, 1), writes(190*ms, 1), committed, old)
 	check("long script", 3, "[] [1 2 3]", stuck(1), ranScript)
-	check("slow applier", 3, "[{applier-slow 1 0}] [1 2 3] yields", slowApplier)
+	check("slow applier", 3, "[{applier-slow 1 0}] [1 2 3]", slowApplier)
+	check("lagging applier", 3, "[{behind 1 0}] [1 2 3]", lags(time.Minute, 1))
+	late := func(g *group) { g.SyncsLate = true }
+	check("slow background syncs", 3, "[{disk-slow 1 0}] [1 2 3]", syncs(100*ms, 1), late)
+	check("hanging background sync", 3, "[{disk-slow 1 0}] [1 2 3] yields", syncs(100*ms, 1), writes(700*ms, 1), late)
 	check("starved", 3, "[{cpu-starved 1 0}] [1 2 3] yields", waitsForCPU(0.1, 1))
 	check("overloaded", 3, "[] [1 2 3]", waitsForCPU(1, 1), slowApplier, delays(100*ms, 1, 2, 3))
 	check("equal quotas", 3, "[] [1 2 3]", waitsForCPU(0.1, 1), limited)
@@ -166,6 +174,37 @@ func describe(a Assessment) string {
 		text += " no quorum"
 	}
 	return text
+}
+
+func TestKeepsPace(t *testing.T) {
+	applying := func(d time.Duration) change { return at(func(_ *Member, r *Report) { r.Applying = d }, 1, 2, 3) }
+	check := func(name string, want bool, changes ...change) {
+		t.Helper()
+		g := newGroup(3)
+		g.Self = 2
+		g.Members[0].Report.Commit = 200
+		for _, c := range changes {
+			c(g)
+		}
+		var d Debouncer
+		a := Assess(&g.Facts)
+		if got := d.Summarize(time.Hour, &g.Facts, &a).KeepsPace; got != want {
+			t.Errorf("%s: got %v", name, got)
+		}
+		if d.Summarize(time.Hour+paceGap, &g.Facts, &Assessment{}).KeepsPace {
+			t.Errorf("%s: the verdict does not expire", name)
+		}
+	}
+	check("backlog", true)
+	check("long entry", true, applying(20*time.Second))
+	check("as far behind as the leader", true, lags(time.Minute, 1, 2))
+	check("no backlog", false, at(func(_ *Member, r *Report) { r.Commit = r.Applied }, 1))
+	check("endless entry", false, applying(2*endlessApply))
+	check("behind the leader", false, lags(time.Minute, 2))
+	check("stuck like the leader", false, stuck(1), stuck(2))
+	check("snapshot", false, at(func(_ *Member, r *Report) { r.Snapshot = 1 }, 2))
+	check("stalled link", false, stalls(1, 2))
+	check("leader down", false, down(1))
 }
 
 func TestGaugeIgnoresHiccups(t *testing.T) {

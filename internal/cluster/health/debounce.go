@@ -15,13 +15,18 @@ const (
 	// A fault that recurs within these gaps, such as after a few lost reports, counts as the same episode.
 	briefGap = time.Second
 	longGap  = 4 * time.Second
+	// paceGap bridges the pauses in a backlog, and the time from its end until the node has confirmed its freshness.
+	paceGap = 2 * time.Second
 )
 
 // noQuorum tracks Assessment.NoQuorum like a finding.
 var noQuorum = Fault{}
 
 // Debouncer turns a series of assessments into summaries. Its zero value is ready for use.
-type Debouncer struct{ episodes map[Fault]episode }
+type Debouncer struct {
+	episodes   map[Fault]episode
+	pacedUntil time.Duration
+}
 
 type episode struct {
 	first, last time.Duration
@@ -39,6 +44,10 @@ func (d *Debouncer) Summarize(now time.Duration, f *Facts, a *Assessment) (s Sum
 	if a.NoQuorum {
 		d.note(now, Finding{Fault: noQuorum})
 	}
+	if a.KeepsPace && !a.NoQuorum {
+		d.pacedUntil = now + paceGap
+	}
+	s.KeepsPace = now < d.pacedUntil
 	for fault, e := range d.episodes {
 		switch {
 		case e.last-e.first < fault.Cause.raiseAfter():

@@ -31,7 +31,7 @@ func (f *Facts) diagnoseNode(m *Member) (_ Cause, evidence string) {
 		}
 		return "", ""
 	}
-	applyLimit := stall + slowRatio*f.applyTimeAfter(r.Applied)
+	applyLimit := f.applyLimit(r)
 	switch {
 	case r.Writing > stall:
 		return DiskStalled, fmt.Sprintf("a write to its log has been pending for %v", round(r.Writing))
@@ -65,6 +65,11 @@ func diagnoseAlone(r *Report) (_ Cause, evidence string) {
 		return DiskSlow, fmt.Sprintf("its syncs take %v", round(r.Sync.Mean))
 	}
 	return "", ""
+}
+
+// applyLimit is how long a member may take for its next entry.
+func (f *Facts) applyLimit(r *Report) time.Duration {
+	return StallTime(f.Election) + slowRatio*f.applyTimeAfter(r.Applied)
 }
 
 // applyTimeAfter bounds the time needed to apply an entry after index. It uses the fastest member that is past index,

@@ -24,6 +24,7 @@
 //     elsewhere.
 //   - Slowness is relative. The same work is compared across members, using a ratio and an absolute floor, and
 //     discounting the time that a busy process waits for a CPU.
+//   - Work that only one member does, such as the reads in its clients' transactions, does not count against it.
 //   - A link is compared with its own best round-trip time, so a distant member is not considered unhealthy.
 //   - A stalled link recovers only when a large frame gets through, so its sender pads the probes until then. The other
 //     links of both ends are also padded, which shows whether the link or a node is at fault.

@@ -54,6 +54,9 @@ type Summary struct {
 	// CutOff means that the others commit, but that a stall of this node or of its link to the leader keeps its own
 	// clients' writes from completing.
 	CutOff bool
+	// KeepsPace means that this node is working through a backlog together with its leader, so that another node would
+	// not serve its clients much sooner.
+	KeepsPace bool
 }
 
 // IsLinkStalled reports whether large frames do not pass between two members.

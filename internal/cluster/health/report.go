@@ -23,7 +23,7 @@ type Vitals struct {
 	Snapshot  uint64 // the bytes so far of the snapshot that it is receiving or installing
 
 	Writing  time.Duration // how long the current write to the log has taken, beyond what its size explains
-	Applying time.Duration // how long the applier has worked on the current entry
+	Applying time.Duration // how long the applier has worked on the current entry, apart from local reads
 	// LongApply is the longest time that a recent entry took to apply. No entry after LongIndex took long.
 	LongApply time.Duration
 	LongIndex uint64

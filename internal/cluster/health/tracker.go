@@ -3,6 +3,7 @@ package health
 import (
 	"cmp"
 	"maps"
+	"math"
 	"slices"
 	"time"
 )
@@ -17,7 +18,7 @@ const (
 	suspectAfter = time.Second
 	// busyRate is the throughput, in bytes per second, above which a long round trip is attributed to queueing.
 	busyRate = 512 << 10
-	// baselineExpiry is how long the best round-trip time remains the baseline, since members may be relocated.
+	// baselineExpiry is how long the best round-trip time remains the baseline, since routes change.
 	baselineExpiry = 24 * time.Hour
 )
 
@@ -39,6 +40,7 @@ type Tracker struct {
 
 // peer is the state of the link from one member.
 type peer struct {
+	run     uint64        // see NoteRun
 	since   time.Duration // when the tracking began
 	heardAt time.Duration // initially equal to since
 	report  *Report
@@ -70,6 +72,22 @@ func (t *Tracker) peer(id uint64, now time.Duration) *peer {
 
 // Forget drops what is known about a member that was replaced.
 func (t *Tracker) Forget(id uint64) { delete(t.peers, id) }
+
+// NoteRun records which process of a member is reporting. A new one starts afresh, since it may run at another site.
+func (t *Tracker) NoteRun(now time.Duration, id, run uint64) {
+	if last := t.peer(id, now).run; last != 0 && last != run {
+		t.Forget(id)
+	}
+	t.peer(id, now).run = run
+}
+
+// Distance returns the best recent round-trip time to a member, or the longest duration if none is known.
+func (t *Tracker) Distance(id uint64) time.Duration {
+	if p := t.peers[id]; p != nil && p.baselineAt != 0 {
+		return p.baseline
+	}
+	return math.MaxInt64
+}
 
 // NoteProbe records the arrival of a probe with the sender's timestamp.
 func (t *Tracker) NoteProbe(now time.Duration, from uint64, sent time.Duration, size int) {

@@ -54,6 +54,11 @@ func (r *Replica) LastDiskWait() time.Duration {
 	return time.Duration(r.machine.Load().Internal().LastDiskWait())
 }
 
+// LocalReadTime returns the total time that Apply has spent on reads for this node's clients.
+func (r *Replica) LocalReadTime() time.Duration {
+	return time.Duration(r.machine.Load().Internal().LocalReadTime())
+}
+
 // Convert converts Raft entries to state machine entries, for replay.
 func Convert(entries []raftnode.Entry) []fsm.Entry { return new(entryBuffer).convert(entries) }
 

@@ -99,6 +99,54 @@ func TestEquallySlowNodesKeepTheirLeader(t *testing.T) {
 	}
 }
 
+func TestBackgroundSyncsMoveLeadershipOnlyIfWritesWait(t *testing.T) {
+	for sync, moves := range map[time.Duration]bool{100 * time.Millisecond: false, 700 * time.Millisecond: true} {
+		t.Run(sync.String(), func(t *testing.T) {
+			scenario.Simulate(t, func(t *testing.T) {
+				c := harness.StartCluster(t)
+				leader := c.Leader(t)
+				leader.MustDo("CONFIG", "SET", "appendfsync", "everysec")
+				keepWriting(leader.Process, 2*time.Second)
+				leader.Machine().Disk().Slow(sync)
+				keepWriting(leader.Process, 25*time.Second)
+				if moved := c.Leader(t) != leader; moved != moves {
+					t.Errorf("leadership has moved: %v", moved)
+				}
+				leader.AwaitReply("name=disk-slow", "INFO", "alarms")
+			})
+		})
+	}
+}
+
+// A node that has restarted far away is the last choice as a leader, but is not faulty.
+func TestDistantVoter(t *testing.T) {
+	scenario.Simulate(t, func(t *testing.T) {
+		c := harness.StartCluster(t)
+		leader := c.Leader(t)
+		far, near := c.Others(leader)[0], c.Others(leader)[1] // the lower ID would win a tie
+		keepWriting(leader.Process, 2*time.Second)
+		far.Kill()
+		for _, peer := range c.Others(far) {
+			slowLinks(far.Process, peer.Process)
+		}
+		far.Launch()
+		keepWriting(leader.Process, 25*time.Second)
+		if info := fmt.Sprint(leader.MustDo("INFO", "alarms")); strings.Contains(info, "link-slow") {
+			t.Errorf("the distance raises an alarm:\n%s", info)
+		}
+		time.Sleep(time.Second) // until both have the whole log
+		leader.MustDo("RAFT", "TRANSFER")
+		if c.Leader(t) != near {
+			t.Error("the near node does not lead")
+		}
+		near.MustDo("RAFT", "TRANSFER", fmt.Sprint(far.ID))
+		keepWriting(far.Process, 10*time.Second)
+		if c.Leader(t) != far {
+			t.Error("the distant node has stepped down")
+		}
+	})
+}
+
 func TestElectionWaitsForSlowVoters(t *testing.T) {
 	scenario.Simulate(t, func(t *testing.T) {
 		c := harness.StartCluster(t)
