@@ -14,8 +14,8 @@ import (
 // The paths of the probes. The probes respond even before the node has opened its data.
 const livePath, readyPath = "/healthz", "/readyz"
 
-// staleAfter is the maximum staleness of a ready node. Staleness grows while the node is partitioned or is
-// receiving a snapshot.
+// staleAfter is the maximum staleness of a ready node, unless it is due to a backlog that the leader has too. Staleness
+// also grows while the node is partitioned or is receiving a snapshot.
 const staleAfter = 5 * time.Second
 
 // probe checks one aspect of a node. check returns "" if the node passes, and otherwise a short reason.
@@ -28,7 +28,8 @@ type probe struct {
 // solve, because restarting a node for lack of a leader would make things worse.
 var liveProbes = []probe{{"state", probeState}}
 
-// readyProbes fail if the node can't execute writes.
+// readyProbes fail if the node can't execute writes. They ignore load and CLIENT PAUSE, which only delay writes, and
+// would take all nodes out of service at once.
 var readyProbes = []probe{
 	{"state", probeState}, {"leader", probeLeader}, {"fresh", probeFresh}, {"space", probeSpace},
 	{"running", probeRunning}, {"shard", probeShard}, {"commit", probeCommit},
@@ -63,7 +64,7 @@ func probeLeader(r *server.Report) string {
 	switch {
 	case r.View.Leader == 0:
 		return "no leader"
-	case !r.View.Live:
+	case !r.View.Live && !isCurrent(r): // a busy leader misses a few heartbeats
 		return "the leader does not answer"
 	}
 	return ""
@@ -87,10 +88,14 @@ func probeFresh(r *server.Report) string {
 		return "the restored cluster waits for " + r.Status.RestoreAwaits
 	case r.Staleness < 0:
 		return "loading"
-	case r.Staleness > staleAfter:
+	case !isCurrent(r):
 		return "behind, or without a majority"
 	}
 	return ""
+}
+
+func isCurrent(r *server.Report) bool {
+	return r.Staleness >= 0 && (r.Staleness <= staleAfter || r.Status.Internal.Health.KeepsPace)
 }
 
 func probeSpace(r *server.Report) string {

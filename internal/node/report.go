@@ -173,6 +173,7 @@ func (r *reporter) localStatus() nodeinfo.Status {
 	s.StopAwaits = r.group.StopAwaits()
 	s.Internal.Health = r.group.Health()
 	s.Internal.Recent = r.recent.count()
+	s.Internal.Health.KeepsPace = s.Internal.Health.KeepsPace && r.catchUp.CaughtUp() // until then it is loading
 	s.Internal.Halt = r.group.Halt().Describe(r.id.ClusterID)
 	s.Internal.Conflict = r.group.Conflict()
 	s.Internal.Unverified = r.group.Unverified()
