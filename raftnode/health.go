@@ -197,8 +197,8 @@ const (
 	// The maximum is carried over to later long entries for longApplyMemory.
 	longApply       = 300 * time.Millisecond
 	longApplyMemory = time.Minute
-	// The highest CPU usage of the last cpuSamples intervals is reported. That outlasts a burst's samples in the gauges,
-	// which would otherwise look like starvation once the burst has ended.
+	// The highest CPU usage of the last cpuSamples intervals is reported. That outlasts a burst's samples in the
+	// gauges, which would otherwise look like starvation once the burst has ended.
 	cpuInterval = 2 * time.Second
 	cpuSamples  = 4
 )

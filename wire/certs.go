@@ -150,7 +150,11 @@ func (m *material) verifyOwn() error {
 
 // verify checks a certificate, which is followed by intermediate ones, except for its host name.
 func (m *material) verify(chain []*x509.Certificate, usage x509.ExtKeyUsage) error {
-	options := x509.VerifyOptions{Roots: m.roots, Intermediates: x509.NewCertPool(), KeyUsages: []x509.ExtKeyUsage{usage}}
+	options := x509.VerifyOptions{
+		Roots:         m.roots,
+		Intermediates: x509.NewCertPool(),
+		KeyUsages:     []x509.ExtKeyUsage{usage},
+	}
 	for _, cert := range chain[1:] {
 		options.Intermediates.AddCert(cert)
 	}
