@@ -59,9 +59,10 @@ func TestCPUUsageOutlastsTheWaitsOfABurst(t *testing.T) {
 	var stats cpu.Stats
 	local.readCPU = func() cpu.Stats { return stats }
 	const burst, step = 20 * time.Second, 50 * time.Millisecond
-	for ; s.now < 2*burst; s.now += step {
+	local.measure(s.now)
+	for start := s.now; s.now-start < 2*burst; s.now += step {
 		var wait time.Duration
-		if s.now < burst {
+		if s.now-start < burst {
 			wait = 200 * time.Millisecond
 			stats.Time += step / 2
 		}
