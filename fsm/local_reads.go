@@ -10,7 +10,7 @@ import (
 // sooner, unless it hangs.
 const localReadMax = 20e9
 
-// localReads times the reads that the applier executes for this node's clients. It is safe for concurrent use.
+// localReads times the slow reads that the applier executes for this node's clients. It is safe for concurrent use.
 type localReads struct {
 	mu           sync.Mutex
 	running      bool
@@ -45,7 +45,7 @@ func (in *machineInternal) LocalReadTime() (nanos int64) {
 
 // execute runs a call of a local request.
 func (a *applier) execute(c *Call, reply *resp.Reply) {
-	if c.Read {
+	if c.Read && c.Slow {
 		a.reads.begin(a.tx.env.now())
 		defer func() { a.reads.end(a.tx.env.now()) }()
 	}

@@ -18,6 +18,7 @@ func TestLocalReadTime(t *testing.T) {
 		}
 		req := &Request{Calls: calls(0, "F", "F")}
 		req.Calls[1].Read = true
+		req.Calls[1].Slow = true
 		e := Entry{Position: Position{Index: 1000, Term: 1}, Batches: []Batch{{AppendRequest(nil, req), req}}}
 		if err := c.m.Apply([]Entry{e}); err != nil {
 			t.Fatal(err)
