@@ -118,7 +118,9 @@ func (l *Lane) Portion(req *fsm.Request, calls []fsm.Call) int {
 	var known time.Duration
 	for i := range calls {
 		cost := l.addCall(&p, calls, i)
-		if cost > 0 && i > 0 && (known > 0 && known+cost > l.pacer.window() || known == 0 && l.hasQueue(p.flow)) {
+		switch {
+		case cost == 0 || i == 0:
+		case known > 0 && known+cost > l.pacer.window(p.each), known == 0 && l.hasQueue(p.flow):
 			return i
 		}
 		known += cost

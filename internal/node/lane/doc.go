@@ -13,8 +13,9 @@
 //     the wrong identity: a pool has many, and a retry opens a new one. Cheap writes bypass the lane.
 //  3. Queue. Costly requests wait in one flow for each command or script, and the flows are served round robin
 //     (lane.go). A flow may have a window of work in the log, which is just large enough to keep the applier busy.
-//  4. Pause. While other clients are active, long writes run one at a time with a pause after each (pacer.go).
-//     Otherwise a client that waits for each reply would complete only one command per long write.
+//  4. Pause. While other clients are active, writes of several milliseconds get about half of the applier (pacer.go).
+//     Otherwise a client that waits for each reply would complete only one command per window, and a follower that is
+//     slightly slower would fall ever further behind.
 //  5. Drop. A request leaves a standing queue unexecuted once its client has given up (turn.go).
 //
 // Reads need no prediction, because they can be abandoned and repeated: see reading.go. hints.go predicts which writes

@@ -1,6 +1,7 @@
 package lane
 
 import (
+	"cmp"
 	"runtime"
 	"slices"
 	"sync"
@@ -24,9 +25,9 @@ type Lane struct {
 	applying atomic.Pointer[run] // the costly call that the applier is executing, or nil
 	queued   atomic.Int64        // waiting turns
 
-	mu         sync.Mutex
-	flows      []*flow // that have turns; the least recently served first
-	longWrites int     // granted turns
+	mu            sync.Mutex
+	flows         []*flow       // that have turns; the least recently served first
+	pacedInFlight time.Duration // the part of all flows' inFlight that is paced
 }
 
 // turnTimeouts is how many request timeouts a request waits for its turn. Proposals have the same limit.
@@ -119,8 +120,8 @@ func (l *Lane) remove(t *Turn) {
 func (l *Lane) count(t *Turn, sign int) {
 	t.flow.running += sign
 	t.flow.inFlight += time.Duration(sign) * t.total
-	if t.each > long {
-		l.longWrites += sign
+	if t.each >= paced {
+		l.pacedInFlight += time.Duration(sign) * t.total
 	}
 }
 
@@ -154,19 +155,21 @@ func (l *Lane) admits(f *flow) bool {
 	}
 	t := f.waiting[0]
 	t.updatePrediction()
-	switch {
-	case t.each < long, t.each > long && !l.pacer.shared:
-		return f.inFlight < l.pacer.window()
-	case f.running > 0 || l.applying.Load() != nil: // the applier may be running another node's call
-		return false
-	case t.each == long: // so far there was only one long run, which may have taken any time
-		return true
+	window := l.pacer.window(t.each)
+	if !l.pacer.isPaced(t.each) {
+		return f.inFlight < window
 	}
-	if due := l.pacer.due(t.each); due > l.clock() {
+	// The applier may be running another node's write.
+	if l.applying.Load() != nil || l.pacedInFlight >= window || t.each >= long && f.running > 0 {
+		return false
+	}
+	now := l.clock()
+	t.ready = cmp.Or(t.ready, now)
+	due := l.pacer.due(t.each, t.ready)
+	if due > now {
 		t.wakeAt(due)
-		return false
 	}
-	return l.longWrites == 0
+	return due <= now
 }
 
 // idleTime returns the total time for which the applier has not been working, plus a constant.
@@ -180,8 +183,6 @@ func (l *Lane) applied(r *run, took time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.applying.Store(nil)
-	if took > long {
-		l.pacer.noteLong(r, took, l.clock(), l.queued.Load() > 0)
-	}
+	l.pacer.noteCostly(r, took, l.clock(), l.queued.Load() > 0)
 	l.dispatch()
 }

@@ -50,8 +50,8 @@ func inRig(t *testing.T, test func(t *testing.T, r rig)) {
 		begun := time.Now()
 		r := rig{Lane: New(table, func() time.Duration { return time.Since(begun) }, requestTimeout), t: t}
 		test(t, r)
-		if len(r.flows) > 0 || r.queued.Load() != 0 || r.longWrites != 0 {
-			t.Errorf("left over: %d flows, %d queued, %d long writes", len(r.flows), r.queued.Load(), r.longWrites)
+		if len(r.flows) > 0 || r.queued.Load() != 0 || r.pacedInFlight != 0 {
+			t.Errorf("left over: %d flows, %d queued, %v paced", len(r.flows), r.queued.Load(), r.pacedInFlight)
 		}
 	})
 }
@@ -172,7 +172,7 @@ func TestWindowCoversRoundTrip(t *testing.T) {
 			turn.NoteExecuted(req)
 			turn.Leave()
 		}
-		if got := r.pacer.window(); got < roundTrip || got > 3*roundTrip {
+		if got := r.pacer.window(costly) - soloWindow; got < roundTrip || got > 5*roundTrip {
 			t.Errorf("the window is %v", got)
 		}
 	})
@@ -183,7 +183,7 @@ func TestLongWritesPauseForOthersOnly(t *testing.T) {
 	for other, want := range map[uint64]time.Duration{1: 0, 2: took} {
 		inRig(t, func(t *testing.T, r rig) {
 			r.learn(line, took)
-			r.pacer.longClient.Store(1)
+			r.pacer.lastClient.Store(1)
 			cheap := r.request("SET k v")
 			cheap.Client = other
 			r.NoteCheap(cheap)

@@ -71,6 +71,9 @@ func (l *Lane) learnersOf(spec *command.Spec, c *fsm.Call, kind shape) []learner
 	return learners[:1]
 }
 
+// expected returns the predicted cost of a logged call.
+func (r *run) expected() time.Duration { return r.learners[len(r.learners)-1].before }
+
 func (r *run) readFlow() flowID { return flowID{class: reads, kind: r.kind} }
 
 // add returns the execution time so far. Units of cost stand in for a clock that has not advanced.

@@ -9,11 +9,17 @@ const (
 	// bulkWindow is the window of writes that are merely large. They keep the disk and the network busy rather than the
 	// applier, so its idle time says nothing about them.
 	bulkWindow = 20 * time.Millisecond
-	// The window of other writes exceeds long by this multiple of the time for which the applier waits for each of them.
-	// That covers the round trip to distant followers.
-	idleFactor = 8
-	idleMax    = 30 * time.Millisecond
-	// usualPasses is how many long writes of other nodes precede one of this node's if three nodes take turns.
+	// Writes that take at least paced get pauses while other clients are active. The pauses also let followers keep up.
+	paced = 4 * time.Millisecond
+	// A window is long plus the time for which the applier is idle during a turn, which covers the round trip to distant
+	// followers. Writes without pauses get a multiple of that time, since the applier should not be idle at all.
+	idleFactor, idleMax = 8, 60 * time.Millisecond
+	// Once no other client has been active for soloAfter, there are no pauses, and writes that are not long get
+	// soloWindow on top. Larger batches need fewer syncs and messages.
+	soloAfter, soloWindow = 250 * time.Millisecond, 100 * time.Millisecond
+	// A write sits out pauses for at most this multiple of its own cost.
+	patience = 8
+	// usualPasses is how many bursts of other nodes precede one of this node's if three nodes take turns.
 	usualPasses = 2
 )
 
@@ -21,21 +27,38 @@ const (
 type pacer struct {
 	busy atomic.Int64 // the applier's total execution time
 	idle atomic.Int64 // the moving average of how long it was idle during a turn
+	solo atomic.Bool  // see soloAfter
 
-	othersActive atomic.Bool   // a cheap request has arrived since the last long write
-	longClient   atomic.Uint64 // the client of that write, whose own requests do not count
+	othersActive atomic.Bool   // a cheap request has arrived since the last costly write
+	lastClient   atomic.Uint64 // the client of that write, whose own requests do not count
 
 	// The remaining fields are guarded by Lane.mu.
-	shared            bool // the last long write has delayed other clients
-	foreign           uint64
-	passes            int           // other nodes' long writes, while this node has had one waiting
-	streak            int           // consecutive long writes of this node
+	foreign  uint64        // load.Metered.Foreign of the last costly write
+	othersAt time.Duration // the end of the last costly write that has followed other clients' requests
+
+	lastEnd, pauseEnd time.Duration // of the last paced write, and of its pause
+	passes            int           // other nodes' bursts of paced writes, while this node has had one waiting
+	streak            int           // consecutive bursts of this node
 	stagger           time.Duration // shifts the end of the pause at this node
-	lastEnd, pauseEnd time.Duration
 }
 
-// window limits the predicted cost of one flow's writes in the log.
-func (p *pacer) window() time.Duration { return long + idleFactor*time.Duration(p.idle.Load()) }
+func (p *pacer) roundTrip() time.Duration { return time.Duration(p.idle.Load()) }
+
+// isPaced reports whether writes of the given cost have to pause. One long run so far may have taken any time.
+func (p *pacer) isPaced(each time.Duration) bool {
+	return each >= paced && !p.solo.Load() || each == long
+}
+
+// window limits the predicted cost of the writes in the log, given the cost of each.
+func (p *pacer) window(each time.Duration) time.Duration {
+	switch {
+	case each >= long || p.isPaced(each):
+		return long + p.roundTrip()
+	case p.solo.Load():
+		return long + idleFactor*p.roundTrip() + soloWindow
+	}
+	return long + idleFactor*p.roundTrip()
+}
 
 func (p *pacer) noteIdle(idle time.Duration) {
 	const weight = 16
@@ -44,29 +67,43 @@ func (p *pacer) noteIdle(idle time.Duration) {
 }
 
 func (p *pacer) noteCheap(client uint64) {
-	if !p.othersActive.Load() && (client == 0 || client != p.longClient.Load()) {
+	if !p.othersActive.Load() && (client == 0 || client != p.lastClient.Load()) {
 		p.othersActive.Store(true)
+		p.solo.Store(false)
 	}
 }
 
-// noteLong is called after the applier has run a long write of any node. If that has delayed other clients, a pause of
-// about the same length begins.
-func (p *pacer) noteLong(r *run, took, now time.Duration, waiting bool) {
+// noteCostly is called after the applier has run a costly write of any node. A paced write begins a pause of about its
+// own length, unless it is an outlier. waiting is set if this node has queued requests.
+func (p *pacer) noteCostly(r *run, took, now time.Duration, waiting bool) {
 	own, foreign := r.call.Origin != nil, r.call.Foreign-p.foreign
 	p.foreign = r.call.Foreign
-	p.shared = p.othersActive.Swap(false) || foreign > 1 || foreign == 1 && own
-	p.longClient.Store(r.call.Client)
-	p.lastEnd = now
-	pause := min(took, 2*(took-long))
-	if p.shared {
-		p.pauseEnd = now + pause + max(p.pauseEnd-r.begun, 0) // a write does not cancel the pause that it interrupts
+	p.lastClient.Store(r.call.Client)
+	if active := p.othersActive.Swap(false); active || foreign > 1 || foreign == 1 && own {
+		p.othersAt = now
 	}
-	p.takeTurns(own, waiting, pause)
+	p.solo.Store(now-p.othersAt > soloAfter)
+	expected := r.expected()
+	if expected < paced || p.solo.Load() {
+		return
+	}
+	const outlier = 4
+	pause := min(took, outlier*expected)
+	owed := min(max(p.pauseEnd-r.begun, 0), outlier*max(pause, long)) // by the earlier writes of a burst
+	p.pauseEnd = max(p.pauseEnd, now+pause+owed)
+	if took > long || r.begun-p.lastEnd > costly || own != (p.streak > 0) {
+		p.countBurst(own, waiting)
+	}
+	p.lastEnd = now
+	p.stagger = 0
+	if waiting && p.streak <= 1 {
+		p.stagger = time.Duration(usualPasses-p.passes) * max(pause/4, 2*p.roundTrip())
+	}
 }
 
-// takeTurns ends the pause first at the node that has waited longest. The others then see its write being applied, and
-// hold theirs back, so the nodes alternate without any messages.
-func (p *pacer) takeTurns(own, waiting bool, pause time.Duration) {
+// countBurst ranks this node among those that have paced writes. The pause ends first at the node that has waited
+// longest. The others then see its write being applied, and hold theirs back, so they alternate without any messages.
+func (p *pacer) countBurst(own, waiting bool) {
 	p.passes++
 	p.streak++
 	if own || !waiting {
@@ -75,13 +112,9 @@ func (p *pacer) takeTurns(own, waiting bool, pause time.Duration) {
 	if !own {
 		p.streak = 0
 	}
-	p.stagger = 0
-	if waiting && p.streak <= 1 {
-		p.stagger = time.Duration(usualPasses-p.passes) * max(pause/4, 2*time.Duration(p.idle.Load()))
-	}
 }
 
-// due returns when a long write may be proposed. It does not sit out the pause of a much longer one.
-func (p *pacer) due(cost time.Duration) time.Duration {
-	return min(p.pauseEnd, p.lastEnd+3*cost) + p.stagger
+// due returns when a paced write may be proposed. It has waited for pauses since the given time.
+func (p *pacer) due(cost, since time.Duration) time.Duration {
+	return min(p.pauseEnd+p.stagger, since+patience*max(cost, long))
 }

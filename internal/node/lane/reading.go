@@ -6,6 +6,7 @@ import (
 
 	"redoubt/fsm"
 	"redoubt/internal/cluster/load"
+	"redoubt/internal/system/scheduling"
 )
 
 // The cost of a read depends on its arguments as much as on its key, so a prediction would queue cheap reads behind
@@ -78,6 +79,7 @@ func (r *Reading) Wait(wait Wait) (err error) {
 	}
 	begun := r.lane.clock()
 	r.turn, err = r.lane.enter(r.req, &Turn{usage: r.refused.usage}, r.refused.readFlow(), limit, wait)
+	scheduling.AwaitPoll() // reads that hand their turns to each other would never let Go poll the network
 	r.req.Internal.Queued = int64(r.lane.clock() - begun)
 	r.refused = nil
 	r.progress = load.Lap{}

@@ -38,7 +38,7 @@ type Turn struct {
 	// These fields are guarded by Lane.mu until the turn is granted.
 	prediction
 	granted    bool
-	due        time.Duration // the end of the pause that the turn waits for
+	ready, due time.Duration // when it began to wait for a pause, and when that ends
 	idleBefore time.Duration // Lane.idleTime when it was granted
 }
 
