@@ -321,7 +321,7 @@ type machineInternal struct {
 func (in *machineInternal) OnDiskWait(note func(nanos int64)) { in.env.onDiskWait = note }
 
 // SetMeter sets the meter for costly calls. It must be called before the machine is used.
-func (in *machineInternal) SetMeter(meter load.Meter) { in.env.meter = meter }
+func (in *machineInternal) SetMeter(meter load.Meter) { in.env.setMeter(meter) }
 
 // LastDiskWait returns how long the disk has held up the last Apply. Only the goroutine that calls Apply may call it.
 func (in *machineInternal) LastDiskWait() (nanos int64) { return in.applier.blocked }

@@ -167,6 +167,7 @@ func (tx *Txn) readAttached(options store.ReadOptions, fn func(tx *Txn) error) (
 func (tx *Txn) readOnce(state *store.State, options store.ReadOptions, fn func(tx *Txn) error) error {
 	defer func() {
 		tx.releaseLargeRead()
+		tx.stopWatch() // a prefetch begins calls without ending them
 		tx.setRequest(nil)
 		executor{tx: tx}.enter(modeInspect)
 		tx.ks = nil

@@ -13,7 +13,6 @@ import (
 	"redoubt/fsm/internal/keyspace"
 	"redoubt/fsm/internal/layout"
 	"redoubt/internal/cluster/gate"
-	"redoubt/internal/cluster/load"
 	"redoubt/internal/datatype/stringtype"
 	"redoubt/internal/redis/resp"
 	"redoubt/internal/system/await"
@@ -24,16 +23,16 @@ type view struct {
 	mu      await.Mutex
 	tx      *Txn
 	ks      keyspace.State
-	run     load.Run // of the call that has made the view, or nil
 	closed  bool
 	onClose func() // may be nil
 }
 
 // newView returns a view of what tx sees of the engine. EnsureWritten must have succeeded before.
 func (tx *Txn) newView() *view {
-	v := &view{ks: *tx.ks, run: tx.watch.run}
+	v := &view{ks: *tx.ks}
 	v.tx = &Txn{env: tx.env, store: tx.store, rows: tx.rows.Fork(), ks: &v.ks, db: tx.db, clock: tx.clock}
 	v.tx.clock.needsLogTime = false
+	v.tx.watch.streamed = tx.watch.run
 	v.tx.request.protocol = tx.Internal().Protocol()
 	tx.workspace.leaveValues()
 	tx.env.views.open.Store(v, nil)
@@ -100,13 +99,7 @@ func (v *view) read(fn func(tx *Txn)) (err error) {
 	}
 	defer v.tx.rows.Idle() // the client may take the next part much later
 	defer v.tx.releaseLargeRead()
-	v.tx.restartSlice()
-	fn(v.tx)
-	ran := v.tx.timeSlice(0).Ran
-	if v.run != nil {
-		v.run.Charge(ran)
-	}
-	v.tx.yieldAfter(ran)
+	v.tx.timePart(fn)
 	return v.tx.rows.Err()
 }
 

@@ -72,7 +72,7 @@ type Request struct {
 		Cold bool
 		// Failed is the number of trailing calls that were not executed, and have the error of a failed attempt.
 		Failed int
-		// Origin is the client. It is nil for the node's own requests, which do not queue behind costly ones.
+		// Origin is the client. It is nil for the node's own requests, which only queue for drafts.
 		Origin load.Origin
 		// Meter, if not nil, replaces the machine's. Timed is the execution time that it has seen in the log.
 		Meter load.Meter

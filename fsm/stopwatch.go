@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"errors"
 
 	"redoubt/internal/cluster/load"
@@ -23,6 +24,8 @@ type stopwatch struct {
 	args  [][]byte // of the call, until the end of its first slice
 	units int64    // of the current slice
 	run   load.Run // nil unless the call is being timed
+	// streamed is set in a view, to the run of the call that has made it, if there was one.
+	streamed load.Run
 
 	lapAt, blocked int64  // the clock and store.ReadStats.Blocked when the slice began
 	unyielded      int64  // the execution time since the last yield
@@ -62,14 +65,7 @@ func (tx *Txn) endSlice() {
 }
 
 func (tx *Txn) beginRun() load.Run {
-	meter := tx.request.meter
-	if meter == nil {
-		meter = tx.env.meter
-	}
-	if meter == nil {
-		return nil
-	}
-	return meter.Begin(load.Metered{
+	return tx.env.beginRun(tx.request.meter, load.Metered{
 		DB:      tx.db,
 		Args:    tx.watch.args,
 		Origin:  tx.request.origin,
@@ -77,6 +73,27 @@ func (tx *Txn) beginRun() load.Run {
 		Logged:  tx.InLog() && tx.mode != modeDraft,
 		Foreign: tx.watch.foreign,
 	})
+}
+
+func (env *environment) setMeter(meter load.Meter) { env.meter = meter }
+
+// beginRun prefers a request's own meter, which may be nil.
+func (env *environment) beginRun(own load.Meter, call load.Metered) load.Run {
+	if meter := cmp.Or(own, env.meter); meter != nil {
+		return meter.Begin(call)
+	}
+	return nil
+}
+
+// timePart reads one part of a streamed reply as a slice.
+func (tx *Txn) timePart(read func(tx *Txn)) {
+	tx.restartSlice()
+	read(tx)
+	ran := tx.timeSlice(0).Ran
+	if run := tx.watch.streamed; run != nil {
+		run.Charge(ran)
+	}
+	tx.yieldAfter(ran)
 }
 
 // restartSlice excludes a wait that has just ended from the execution time.

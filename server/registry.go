@@ -231,8 +231,8 @@ func (r *registry) closeIdle(ctx context.Context) {
 const (
 	// hangUpAfter is how long a routed call must have waited before other shards learn that its client has given up.
 	hangUpAfter = 500 * time.Millisecond
-	// abandonedAfter is how long a disconnected client's calls may keep running on other shards. The delay lets a client
-	// that has only half-closed its connection receive its replies.
+	// abandonedAfter is how long a disconnected client's calls may keep running on other shards. The delay lets a
+	// client that has only half-closed its connection receive its replies.
 	abandonedAfter = 5 * time.Second
 )
 

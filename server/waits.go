@@ -46,7 +46,7 @@ func (w *waitSampler) run(ctx context.Context, node redoubt.Internal) {
 func (w *waitSampler) sample(node redoubt.Internal) alarm.Sample {
 	s := alarm.Sample{Load: node.RecentLoad()}
 	now, executing := w.clock.now(), map[execution]time.Duration{}
-	explained := false
+	var oldest *session
 	for _, c := range w.clients.all() {
 		if !c.IsExecutingSince(now) {
 			continue
@@ -61,27 +61,31 @@ func (w *waitSampler) sample(node redoubt.Internal) alarm.Sample {
 		case noted && p == phase.Queue:
 		case noted && p == phase.Shard:
 			s.Routed = max(s.Routed, now-since)
-		case now-since <= s.Load.Waiting:
-		case noted:
-			s.Load.Waiting, s.Phase, explained = now-since, p, true
-		default:
-			s.Load.Waiting, s.Phase, explained = now-since, usualPhase(c), false
+		case now-since > s.Load.Waiting:
+			s.Load.Waiting = now - since
+			oldest = c
 		}
 	}
 	w.executing = executing
-	if wait := s.Load.Waiting; wait > 0 && !explained {
-		s.Phase = new(node.Stalls(wait)).Longest(wait, s.Phase)
+	if oldest != nil {
+		s.Phase = phaseOf(oldest, s.Load.Waiting, node)
 	}
 	if held, by := w.pause.Holding(); held > s.Load.Waiting {
-		s.Load.Waiting, s.Phase, s.Pauser = held, phase.Paused, by
+		s.Load.Waiting = held
+		s.Phase = phase.Paused
+		s.Pauser = by
 	}
 	return s
 }
 
-// usualPhase returns what a session's request waits for on a healthy node.
-func usualPhase(c *session) phase.Phase {
-	if last := c.Profile.Last.Load(); last != nil && last.Write {
-		return phase.Commit
+// phaseOf returns what a session's request has mainly been waiting for.
+func phaseOf(c *session, wait time.Duration, node redoubt.Internal) phase.Phase {
+	if p, noted := c.NotedWait(); noted {
+		return p
 	}
-	return phase.Leader
+	usual := phase.Leader
+	if last := c.Profile.Last.Load(); last != nil && last.Write {
+		usual = phase.Commit
+	}
+	return new(node.Stalls(wait)).Longest(wait, usual)
 }

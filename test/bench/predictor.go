@@ -14,9 +14,9 @@ import (
 )
 
 // predictorFile decides which scripts and pops are tried as reads before they are logged.
-const predictorFile = "internal/node/request/hints.go"
+const predictorFile = "internal/node/lane/hints.go"
 
-var prediction = regexp.MustCompile(`(?s)(worthTrying\(h hint\) bool \{\n).*?\n\}`)
+var prediction = regexp.MustCompile(`(?s)(WorthTrying\(h Hint, req \*fsm.Request\) bool \{\n).*?\n\}`)
 
 // predictedScripts always write, so that each try is wasted. Calls that change nothing are tried by both programs.
 var predictedScripts = map[string]string{
@@ -110,5 +110,5 @@ func withoutPredictor(file string) ([]byte, error) {
 	if !prediction.Match(source) {
 		return nil, fmt.Errorf("nothing in %s matches %s", file, prediction)
 	}
-	return prediction.ReplaceAll(source, []byte("${1}return h != hint{}\n}")), nil
+	return prediction.ReplaceAll(source, []byte("${1}return h != Hint{}\n}")), nil
 }

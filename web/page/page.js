@@ -333,7 +333,7 @@ function showShards(all) {
   change(byId("move"), all.activity);
   change(byId("spread"), all.spread ? "Only these keys are spread: database " + all.spread + ". All others stay at shard 1, even if it has no slots." : "");
   rows("shard-list", all.shards.map(s => [head(s.id + (s.id === all.self ? " (this shard)" : "")),
-    s.full && s.state === "ok" ? cell("full", "warn") : cell(s.state, s.state === "down" || s.state === "suspended" ? "bad" : ""),
+    s.full && s.state === "ok" ? cell("full", "warn") : cell(s.state, ["down", "suspended", "halted"].includes(s.state) ? "bad" : ""),
     cell(s.leader?.address || s.leader?.tls_address || "", "addr"),
     cell(count.format(s.slot_count), "n"), cell(truncate(s.slots.replaceAll(",", ", "), 600), "words"), cell(count.format(s.keys), "n"),
     cell(size(s.bytes) + (s.maxmemory ? " of " + size(s.maxmemory) : ""), "n"), cell(count.format(s.writes_per_sec), "n")]), "None");

@@ -20,7 +20,7 @@ const (
 	// have queued in queuedSamples. It clears after clearSamples that show neither.
 	stalledSamples, queuedSamples, clearSamples = 10, 27, 5
 
-	// The shares of load.Window, in percent, from which a shape is blamed for a busy applier, and for unexplained waits.
+	// The percentages of load.Window from which a shape is blamed for a busy applier, and for unexplained waits.
 	applierShareMin, cpuShareMin = 10, 25
 )
 

@@ -67,7 +67,8 @@ var (
 	Members = fromStatus("Raft", "raft_members", "redoubt_raft_members", "Cluster members, including learners.",
 		func(s *nodeinfo.Status) uint64 { return uint64(len(s.Members)) })
 	QueuedRequests = fromStatus("Stats", "queued_requests", "redoubt_requests_queued",
-		"Costly requests that are waiting for their turn.", func(s *nodeinfo.Status) uint64 { return s.Internal.Queued })
+		"Costly requests that are waiting for their turn.",
+		func(s *nodeinfo.Status) uint64 { return s.Internal.Queued })
 	DroppedRequests = fromStatus("Stats", "dropped_requests", "redoubt_requests_dropped_total",
 		"Costly requests that were not executed because their clients had stopped waiting.",
 		func(s *nodeinfo.Status) uint64 { return s.Internal.Dropped })

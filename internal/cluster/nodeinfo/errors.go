@@ -77,7 +77,7 @@ func ErrorReply(err error) resp.Reply {
 			"MASTERDOWN This node has not heard from the leader within max-staleness; "+
 				"the read was not executed")
 	case errors.Is(err, ErrBusy):
-		return resp.NewError("BUSY Too many slow commands are waiting; nothing was executed")
+		return resp.Busy
 	case errors.Is(err, ErrAbandoned):
 		return resp.Abandoned
 	case errors.Is(err, ErrClosed):

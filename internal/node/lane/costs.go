@@ -92,7 +92,9 @@ func (l *Lane) addCall(p *prediction, calls []fsm.Call, i int) time.Duration {
 	if cost > 0 {
 		exact := s.withKey(l.table.Find(c.Args), c)
 		if known := l.costs.get(exact); known > 0 {
-			s, flow, cost = exact, kind, known
+			s = exact
+			flow = kind
+			cost = known
 		}
 	}
 	p.total += max(size, cost)

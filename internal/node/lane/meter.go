@@ -53,7 +53,6 @@ func (l *Lane) begin(c load.Metered, reading *Reading) load.Run {
 	if c.Logged {
 		r.learners = l.learnersOf(spec, call, r.kind)
 	}
-	load.NoteWait(c.Origin, phase.Queue)
 	return r
 }
 
@@ -74,8 +73,6 @@ func (l *Lane) learnersOf(spec *command.Spec, c *fsm.Call, kind shape) []learner
 // expected returns the predicted cost of a logged call.
 func (r *run) expected() time.Duration { return r.learners[len(r.learners)-1].before }
 
-func (r *run) readFlow() flowID { return flowID{class: reads, kind: r.kind} }
-
 // add returns the execution time so far. Units of cost stand in for a clock that has not advanced.
 func (r *run) add(lap load.Lap) time.Duration {
 	r.units += lap.Units
@@ -93,13 +90,16 @@ func (r *run) Lap(lap load.Lap) bool {
 		r.Charge(int64(r.ran - r.charged))
 		r.charged = r.ran
 	}
+	if took >= costly {
+		load.NoteWait(r.call.Origin, phase.Queue)
+	}
 	if r.call.Logged && took >= costly {
 		r.lane.applying.Store(r)
 		for _, e := range r.learners {
 			r.lane.costs.set(e.shape, max(e.before, average(e.before, took)))
 		}
 	}
-	return r.reading == nil || r.reading.proceed(r, lap)
+	return r.reading == nil || r.reading.proceed(r.kind, r.usage, lap)
 }
 
 // End implements load.Run.

@@ -11,8 +11,8 @@ const (
 	bulkWindow = 20 * time.Millisecond
 	// Writes that take at least paced get pauses while other clients are active. The pauses also let followers keep up.
 	paced = 4 * time.Millisecond
-	// A window is long plus the time for which the applier is idle during a turn, which covers the round trip to distant
-	// followers. Writes without pauses get a multiple of that time, since the applier should not be idle at all.
+	// A window is long plus the time for which the applier is idle during a turn, which covers the round trip to
+	// distant followers. Writes without pauses get a multiple of that time, to keep the applier busy.
 	idleFactor, idleMax = 8, 60 * time.Millisecond
 	// Once no other client has been active for soloAfter, there are no pauses, and writes that are not long get
 	// soloWindow on top. Larger batches need fewer syncs and messages.

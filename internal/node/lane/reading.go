@@ -27,8 +27,10 @@ type Reading struct {
 	req  *fsm.Request
 
 	turn     *Turn
-	claimed  bool // the request has had its turn, or does without
-	refused  *run // the call that has found no free turn, or nil
+	claimed  bool   // the request has had its turn, or does without
+	refused  bool   // it has found no free turn
+	flow     flowID // of the call that has claimed the turn
+	usage    usageKey
 	progress load.Lap
 }
 
@@ -48,7 +50,7 @@ func (l *Lane) BeginRead(req *fsm.Request) *Reading {
 func (r *Reading) Begin(c load.Metered) load.Run { return r.lane.begin(c, r) }
 
 // proceed is called after each slice of a read, and reports whether the read may go on.
-func (r *Reading) proceed(current *run, lap load.Lap) bool {
+func (r *Reading) proceed(kind shape, usage usageKey, lap load.Lap) bool {
 	p := &r.progress
 	p.Units += lap.Units
 	p.Ran += lap.Ran
@@ -58,10 +60,12 @@ func (r *Reading) proceed(current *run, lap load.Lap) bool {
 		r.leave()
 	case !r.claimed && time.Duration(p.Units)*unitTime >= costly:
 		r.claimed = true
-		r.turn = &Turn{usage: current.usage}
-		if !r.lane.enqueue(r.turn, current.readFlow()) {
+		r.flow = flowID{class: reads, kind: kind}
+		r.usage = usage
+		r.turn = &Turn{usage: usage}
+		if !r.lane.enqueue(r.turn, r.flow) {
 			r.leave()
-			r.refused = current
+			r.refused = true
 			return false
 		}
 	}
@@ -69,7 +73,7 @@ func (r *Reading) proceed(current *run, lap load.Lap) bool {
 }
 
 // MustWait reports whether the reads were abandoned, and have to run again after Wait.
-func (r *Reading) MustWait() bool { return r != nil && r.refused != nil }
+func (r *Reading) MustWait() bool { return r != nil && r.refused }
 
 // Wait waits for a turn, or until the TIMEOUT of a search has passed.
 func (r *Reading) Wait(wait Wait) (err error) {
@@ -78,10 +82,10 @@ func (r *Reading) Wait(wait Wait) (err error) {
 		limit = time.Duration(deadline - r.req.Clock())
 	}
 	begun := r.lane.clock()
-	r.turn, err = r.lane.enter(r.req, &Turn{usage: r.refused.usage}, r.refused.readFlow(), limit, wait)
+	r.turn, err = r.lane.enter(r.req, &Turn{usage: r.usage}, r.flow, limit, wait)
 	scheduling.AwaitPoll() // reads that hand their turns to each other would never let Go poll the network
 	r.req.Internal.Queued = int64(r.lane.clock() - begun)
-	r.refused = nil
+	r.refused = false
 	r.progress = load.Lap{}
 	return err
 }

@@ -58,7 +58,8 @@ func (t *table) get(s shape) uint64 {
 
 // set avoids redundant stores, because all CPUs share the table.
 func (t *table) set(s shape, value uint64) {
-	if value = min(value, valueMax); t.get(s) != value {
+	value = min(value, valueMax)
+	if t.get(s) != value {
 		t[s%tableSlots].Store(uint64(s)&^valueMax | value)
 	}
 }

@@ -99,7 +99,7 @@ func (t *Turn) await(origin load.Origin, limit time.Duration, wait Wait) (grante
 	for {
 		granted, due, stood := t.poll()
 		now := l.clock()
-		waited, attention := now-t.since, load.Waiting
+		waited, attention := now-t.since, load.Indifferent
 		if origin != nil && (stood > standingAfter || !granted) {
 			attention = origin.Attention()
 		}

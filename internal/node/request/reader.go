@@ -54,7 +54,7 @@ func (r *reader) read(req *fsm.Request) error {
 		}
 	}
 	if now, known := r.group.LogTime(); known {
-		if expired, err := r.readState(req, now); err != nil || !expired {
+		if expired, err := r.readState(req, now, func() {}); err != nil || !expired {
 			return err
 		}
 	}
@@ -63,12 +63,13 @@ func (r *reader) read(req *fsm.Request) error {
 	if r.advanceTime() != nil {
 		return nodeinfo.ErrNoLeader // a read has no effect, so nothing about it is uncertain
 	}
-	_, err := r.readState(req, 0)
+	_, err := r.readState(req, 0, func() {})
 	return err
 }
 
-// readState is State.Read within a turn, if the request turns out to need one.
-func (r *reader) readState(req *fsm.Request, now int64) (expired bool, err error) {
+// readState is State.Read within a turn, if the request turns out to need one. It calls afterWait if it has
+// had to wait for that turn.
+func (r *reader) readState(req *fsm.Request, now int64, afterWait func()) (expired bool, err error) {
 	reading := r.lane.BeginRead(req)
 	defer reading.End()
 	expired, err = r.state.Read(req, now)
@@ -76,6 +77,7 @@ func (r *reader) readState(req *fsm.Request, now int64) (expired bool, err error
 		if err := reading.Wait(r.awaitTurn); err != nil {
 			return false, err
 		}
+		afterWait()
 		expired, err = r.state.Read(req, now)
 	}
 	return expired, r.result(req, err)
@@ -113,7 +115,7 @@ func (r *reader) wouldWrite(req *fsm.Request) bool {
 // because only the leader could confirm a later time.
 func (r *reader) readLocal(req *fsm.Request) error {
 	freshAt := r.freshness.FreshAt()
-	_, err := r.readState(req, 0)
+	_, err := r.readState(req, 0, func() { freshAt = r.freshness.FreshAt() })
 	if err == nil && r.freshness.TooStale(freshAt) {
 		return nodeinfo.ErrStale
 	}

@@ -81,6 +81,9 @@ func (r Reply) WithCause(cause Cause) Reply {
 // Closing is the error for a call that was not executed because the node stops.
 var Closing = NewFailure(CauseClosing, "ERR Server is shutting down")
 
+// Busy is the reply to a costly call that has waited too long for its turn.
+var Busy = NewFailure(CauseTryAgain, "BUSY Too many slow commands are waiting; nothing was executed")
+
 // Abandoned is the reply to a costly call whose client had stopped waiting before its turn came.
 var Abandoned = NewFailure(CauseAbandoned,
 	"BUSY The client closed its connection while slow commands were waiting; nothing was executed")
@@ -120,6 +123,8 @@ func DecodeError(text string) Reply {
 	switch text {
 	case Closing.Text:
 		return Closing
+	case Busy.Text:
+		return Busy
 	case Abandoned.Text:
 		return Abandoned
 	}

@@ -55,6 +55,7 @@ const (
 	Uncached // the client does not cache what these calls read
 	Busy     // with Begin.Router: the first attempt of the blocking call needs no offer
 	Traced   // the node of the client has monitors: see TraceNotice
+	Silent   // the client has sent CLIENT REPLY OFF, so its calls may queue for any time
 )
 
 // Begin holds the arguments of VerbBegin.

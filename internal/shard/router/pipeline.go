@@ -24,8 +24,9 @@ const (
 var ErrAfterFailure = resp.NewFailure(resp.CauseTryAgain,
 	"CLUSTERDOWN An earlier write of the pipeline has found its shard unavailable; nothing was executed")
 
-// RefusesWrites reports whether a write has failed since BeginPipeline because its shard was unavailable. Later writes
-// must then fail too, even on healthy shards, because they may depend on it as a queued job depends on its data.
+// RefusesWrites reports whether a write has failed since BeginPipeline because its shard was unavailable or busy, or a
+// call was dropped. Later writes must then fail too, even on healthy shards, because they may depend on it as a queued
+// job depends on its data.
 func (c *Client) RefusesWrites() bool { return c.refusesWrites }
 
 // BeginPipeline resets RefusesWrites. It is called once the client may have seen all earlier replies.

@@ -89,7 +89,7 @@ func (pool *Pool) trim(key poolKey) {
 	pool.trimLater(key)
 }
 
-// proxySet holds one client's proxies, at most one per shard. Other goroutines may only call close.
+// proxySet holds one client's proxies, at most one per shard. Other goroutines may only call close and hangUp.
 type proxySet struct {
 	mu     sync.Mutex
 	list   []*proxy

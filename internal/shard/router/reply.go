@@ -116,9 +116,10 @@ func Decode(reply resp.Reply) resp.Reply {
 	return value
 }
 
-// withoutForgedCause clears a cause that was inferred from error text if a script may have produced that text.
+// withoutForgedCause clears a cause that was inferred from error text if a script may have produced that text. It
+// keeps resp.CauseAbandoned, with which a script can only end its own client's connection.
 func withoutForgedCause(call Call, reply resp.Reply) resp.Reply {
-	if reply.Cause == resp.NoCause || mustRetry(&reply) {
+	if reply.Cause == resp.NoCause || reply.Cause == resp.CauseAbandoned || mustRetry(&reply) {
 		return reply
 	}
 	if spec, _ := call.Spec.Unwrap(call.Args); spec.Flags&command.RunsScript != 0 {

@@ -22,8 +22,8 @@ func Yield() {
 	runtime.Gosched()
 }
 
-// AwaitPoll returns after Go has polled the network. Concurrent callers resume one per poll, so any number of them delay
-// other goroutines no more than one does. It does nothing without Start.
+// AwaitPoll returns after Go has polled the network. Concurrent callers resume one per poll, so any number of them
+// delay other goroutines no more than one does. It does nothing without Start.
 func AwaitPoll() {
 	if await := awaitPoller.Load(); await != nil {
 		(*await)()

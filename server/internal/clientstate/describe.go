@@ -68,6 +68,7 @@ func (s *State) RouterMode() (mode router.Mode) {
 	add(s.Profile.Labels.NoTouch, router.NoTouch)
 	add(s.Cache.Tracker.On() && !tracks.Broadcast, router.Tracking)
 	add(tracks.NoLoop, router.NoLoop)
+	add(s.Conn.Silent.Load(), router.Silent)
 	return mode
 }
 

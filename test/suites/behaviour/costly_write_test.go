@@ -119,7 +119,11 @@ func TestAbandonedWritesAreDropped(t *testing.T) {
 		late := send("late", []string{"INCR", d.key("earlier")})
 		transaction := d.dial(t, 0)
 		transaction.postAll([]string{"MULTI"}, b.long("transaction"), []string{"EXEC"})
+		single := d.dial(t, 0)
+		single.post(b.long("single")...)
 		time.Sleep(time.Second)
+		single.post("INCR", d.key("single"))
+		single.closeWrite()
 		late.post("INCR", d.key("late"))
 		late.closeWrite()
 		transaction.Close()
@@ -141,9 +145,9 @@ func TestAbandonedWritesAreDropped(t *testing.T) {
 		b.stop()
 		nodetest.Eventually(t, "the queue is empty", func() bool { return b.stat("queued_requests") == 0 })
 		time.Sleep(time.Second)
-		d.dial(t, 0).want("[2 2 <nil> <nil>]",
-			"MGET", d.key("forgotten"), d.key("muted"), d.key("late"), d.key("transaction"))
-		if dropped := b.stat("dropped_requests"); dropped != 2 {
+		d.dial(t, 0).want("[2 2 <nil> <nil> <nil>]",
+			"MGET", d.key("forgotten"), d.key("muted"), d.key("late"), d.key("single"), d.key("transaction"))
+		if dropped := b.stat("dropped_requests"); dropped != 3 {
 			t.Errorf("%d requests count as dropped", dropped)
 		}
 	}, backlogShapes)
@@ -185,8 +189,8 @@ func TestAlarmNamesTheClient(t *testing.T) {
 
 func TestAlarmNamesThePause(t *testing.T) {
 	inShapes(t, func(t *testing.T, d *deployment) {
-		operator, writer, worker := d.dial(t, 0), d.dial(t, 0), d.dial(t, 0)
-		worker.post("BLPOP", d.key("jobs"), "0")
+		operator, writer := d.dial(t, 0), d.dial(t, 0)
+		d.dial(t, 0).post("BLPOP", d.key("jobs"), "0")
 		time.Sleep(time.Minute)
 		operator.must("CLIENT", "SETNAME", "failover")
 		operator.must("CLIENT", "PAUSE", "600000", "WRITE")

@@ -210,7 +210,7 @@ func TestShortCommandsCannotFillVolume(t *testing.T) {
 		script := "for i = 1, ARGV[1] do redis.call('COPY', 'source', i) end"
 		harness.WantRefusal(t, "MISCONF")(p.Do("EVAL", script, "0", fmt.Sprint(count)))
 		stored := pipelineUntilFull(t, p, count, func(i int) []string { return []string{"COPY", "source", fmt.Sprint(i)} })
-		if stored*valueBytes < smallVolume/3 {
+		if stored*valueBytes < smallVolume/4 { // a row counts three times until it is compacted
 			t.Errorf("only %d copies fit on the volume", stored)
 		}
 		p.MustDo("SAVE")

@@ -198,6 +198,7 @@ func (c *Control) begin(begin router.Begin) {
 		}
 	}
 	mode := begin.Mode
+	c.client.Conn.Silent.Store(mode&router.Silent != 0)
 	c.exec.SendTrace = nil
 	if mode&router.Traced != 0 {
 		c.exec.SendTrace = func(call, trace string) {

@@ -234,7 +234,7 @@ var plantedBugs = []struct {
 	},
 	{
 		mutant: mutant.New("idle-logged", "a write that changes nothing bypasses the log",
-			mutant.Replace("internal/node/request/executor.go", "if e.hints.worthTrying(h)", "OLD && !MUTANT")),
+			mutant.Replace("internal/node/request/executor.go", "if e.lane.WorthTrying(h, req)", "OLD && !MUTANT")),
 		symptom: `logs writes that change nothing`,
 	},
 	{
