@@ -133,7 +133,8 @@ func (f *finder) checkRequests() *load.Shape {
 	shape := culprit(f.Waits.Load(), s.phase)
 	switch {
 	case s.phase == phase.Paused:
-		a.Evidence += " CLIENT PAUSE is in effect, until it expires or CLIENT UNPAUSE ends it."
+		a.Evidence += " CLIENT PAUSE is in effect."
+		a.Remedy = "Send CLIENT UNPAUSE to this node or wait for the pause to expire."
 		a.Detail = "The pause came from " + describeClient(s.pauser) + "."
 	case shape != nil:
 		a.Evidence += " " + describeShape(shape)

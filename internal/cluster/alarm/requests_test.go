@@ -38,8 +38,8 @@ func TestRequestsWaiting(t *testing.T) {
 		{waiting(phase.Disk), 10, 0, waited + `"disk".|`},
 		{waiting(phase.Leader), 10, 0,
 			waited + `"leader". KEYS used 66% of a CPU in the last 30s.|The calls came through other nodes.`},
-		{waiting(phase.Paused), 10, 0, waited + `"paused". CLIENT PAUSE is in effect, until it expires or ` +
-			"CLIENT UNPAUSE ends it.|The pause came from " + client},
+		{waiting(phase.Paused), 10, 0, waited + `"paused". CLIENT PAUSE is in effect.` +
+			"|The pause came from " + client},
 		{queued, 26, 0, ""},
 		{queued, 100, 0, `warning Costly requests have waited up to 300ms in the phase "queue".` + script + source},
 		{Sample{Routed: 2 * time.Second}, 30, 0, `warning Requests have waited up to 2s in the phase "shard".|`},

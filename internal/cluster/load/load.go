@@ -45,11 +45,17 @@ type Client struct {
 	Busy             time.Duration
 }
 
-// TextMax limits the length of keys and names.
-const TextMax = 64
+// Shorten limits the length of a key or a name.
+func Shorten[T string | []byte](text T) string {
+	const bytesMax = 64
+	if len(text) > bytesMax {
+		return string(text[:bytesMax]) + "..."
+	}
+	return string(text)
+}
 
 // ClientOf returns the group of a connection, and the port that distinguishes it within the group.
 func ClientOf(addr, name, user string) (_ Client, port string) {
 	host, port, _ := net.SplitHostPort(addr)
-	return Client{Host: cmp.Or(host, addr, "unknown"), Name: name[:min(len(name), TextMax)], User: user}, port
+	return Client{Host: cmp.Or(host, addr, "unknown"), Name: Shorten(name), User: user}, port
 }

@@ -30,6 +30,7 @@ type Attention uint8
 const (
 	Waiting     Attention = iota
 	GaveUp                // it has waited for the reply and then left, so it may send the request again
+	Killed                // the server has ended its connection
 	Indifferent           // it reads no reply, and relies on the request being executed
 )
 

@@ -67,6 +67,7 @@ type prediction struct {
 	index int
 	each  time.Duration
 	shape shape // the entry of costs that predicts it
+	exact shape // its own entry, which differs from shape if that is a guess
 	flow  shape
 }
 
@@ -88,9 +89,9 @@ func (l *Lane) addCall(p *prediction, calls []fsm.Call, i int) time.Duration {
 	c := &calls[i]
 	size, kind := sizeCost(c), kindOf(c)
 	s, flow := kind.sized(c, size), ^kind // a guess must not wait behind calls that are known to be costly
-	cost := l.costs.get(s)
+	cost, exact := l.costs.get(s), s
 	if cost > 0 {
-		exact := s.withKey(l.table.Find(c.Args), c)
+		exact = s.withKey(l.table.Find(c.Args), c)
 		if known := l.costs.get(exact); known > 0 {
 			s = exact
 			flow = kind
@@ -105,6 +106,7 @@ func (l *Lane) addCall(p *prediction, calls []fsm.Call, i int) time.Duration {
 		p.index = i
 		p.each = cost
 		p.shape = s
+		p.exact = exact
 		p.flow = flow
 	}
 	return cost

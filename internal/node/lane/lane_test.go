@@ -141,6 +141,19 @@ func TestOutlierIsForgotten(t *testing.T) {
 	})
 }
 
+func TestCheapKeyEscapesTheGuess(t *testing.T) {
+	inRig(t, func(t *testing.T, r rig) {
+		r.apply(r.request("EVAL script 1 first"), time.Second)
+		req := r.request("EVAL script 1 cheap")
+		turn := r.enter(req)
+		turn.NoteExecuted(req)
+		turn.Leave()
+		if !r.Bypasses(req) || r.Bypasses(r.request("EVAL script 1 next")) {
+			t.Error("a cheap key is not told apart from new ones")
+		}
+	})
+}
+
 func TestPortion(t *testing.T) {
 	inRig(t, func(t *testing.T, r rig) {
 		const cheap, short = "SET k v", "LREM list 0 x"
@@ -237,6 +250,7 @@ func TestWaitingEnds(t *testing.T) {
 	}{
 		{"gives up in a burst", slow, load.GaveUp, standingAfter, nil},
 		{"gives up in a standing queue", slow, load.GaveUp, 2 * standingAfter, nodeinfo.ErrAbandoned},
+		{"is killed in a burst", slow, load.Killed, standingAfter, nodeinfo.ErrAbandoned},
 		{"bulk load", large + strings.Repeat("v", 16<<20), load.GaveUp, 2 * standingAfter, nil},
 		{"waits too long", slow, load.Waiting, time.Minute, nodeinfo.ErrBusy},
 		{"reads no reply", slow, load.Indifferent, time.Minute, nil},

@@ -34,6 +34,7 @@ type pacer struct {
 
 	// The remaining fields are guarded by Lane.mu.
 	foreign  uint64        // load.Metered.Foreign of the last costly write
+	costlyAt time.Duration // its end
 	othersAt time.Duration // the end of the last costly write that has followed other clients' requests
 
 	lastEnd, pauseEnd time.Duration // of the last paced write, and of its pause
@@ -73,21 +74,30 @@ func (p *pacer) noteCheap(client uint64) {
 	}
 }
 
+// noteOthers updates solo from the requests since the last costly write. If that was long ago, so may they be, and they
+// count only until the next one.
+func (p *pacer) noteOthers(r *run, now time.Duration) {
+	foreign := r.call.Foreign - p.foreign
+	active := p.othersActive.Swap(false) || foreign > 1 || foreign == 1 && r.call.Origin != nil
+	if active && r.begun-p.costlyAt <= soloAfter {
+		p.othersAt = now
+	}
+	p.solo.Store(!active && now-p.othersAt > soloAfter)
+	p.lastClient.Store(r.call.Client)
+	p.foreign = r.call.Foreign
+	p.costlyAt = now
+}
+
 // noteCostly is called after the applier has run a costly write of any node. A paced write begins a pause of about its
 // own length, unless it is an outlier. waiting is set if this node has queued requests.
 func (p *pacer) noteCostly(r *run, took, now time.Duration, waiting bool) {
-	own, foreign := r.call.Origin != nil, r.call.Foreign-p.foreign
-	p.foreign = r.call.Foreign
-	p.lastClient.Store(r.call.Client)
-	if active := p.othersActive.Swap(false); active || foreign > 1 || foreign == 1 && own {
-		p.othersAt = now
-	}
-	p.solo.Store(now-p.othersAt > soloAfter)
+	p.noteOthers(r, now)
 	expected := r.expected()
 	if expected < paced || p.solo.Load() {
 		return
 	}
 	const outlier = 4
+	own := r.call.Origin != nil
 	pause := min(took, outlier*expected)
 	owed := min(max(p.pauseEnd-r.begun, 0), outlier*max(pause, long)) // by the earlier writes of a burst
 	p.pauseEnd = max(p.pauseEnd, now+pause+owed)

@@ -49,8 +49,7 @@ func (l *Lane) describe(req *fsm.Request, c *fsm.Call, logged bool) usageKey {
 }
 
 func newUsageKey(spec *command.Spec, c *fsm.Call, origin load.Origin, logged bool) usageKey {
-	key := spec.FirstKey(c.Args)
-	k := usageKey{call: load.Call{Command: spec.Name, Logged: logged, Key: string(key[:min(len(key), load.TextMax)])}}
+	k := usageKey{call: load.Call{Command: spec.Name, Logged: logged, Key: load.Shorten(spec.FirstKey(c.Args))}}
 	if c.Script {
 		k.call.Command += " " + scriptName(spec, c.Args[1])
 	}
@@ -63,7 +62,7 @@ func newUsageKey(spec *command.Spec, c *fsm.Call, origin load.Origin, logged boo
 // scriptName returns printable text that identifies a script or function, and reveals none of its code.
 func scriptName(spec *command.Spec, script []byte) string {
 	if strings.HasPrefix(spec.Name, "FCALL") {
-		return strings.Trim(strconv.QuoteToASCII(string(script[:min(len(script), load.TextMax)])), `"`)
+		return strings.Trim(strconv.QuoteToASCII(load.Shorten(script)), `"`)
 	}
 	digest, err := hex.DecodeString(string(script[:min(len(script), digestMax)]))
 	if err != nil || !strings.HasPrefix(spec.Name, "EVALSHA") {

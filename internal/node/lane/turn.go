@@ -81,12 +81,14 @@ func (l *Lane) EnterDraft(req *fsm.Request, c *fsm.Call, wait Wait) (*Turn, erro
 func (l *Lane) enter(req *fsm.Request, t *Turn, id flowID, limit time.Duration, wait Wait) (*Turn, error) {
 	t.timed = req.Internal.Timed
 	load.NoteWait(req.Internal.Origin, phase.Queue)
-	if l.enqueue(t, id) {
-		return t, nil
+	queued := !l.enqueue(t, id)
+	if queued {
+		l.tally.add(t.since, t.usage, usage{}) // the client is responsible even if none of its calls gets to run
 	}
-	l.tally.add(t.since, t.usage, usage{}) // the client is responsible even if none of its calls gets to run
 	granted, err := t.await(req.Internal.Origin, limit, wait)
-	req.Internal.Waits.AddNanos(phase.Queue, int64(l.clock()-t.since))
+	if queued {
+		req.Internal.Waits.AddNanos(phase.Queue, int64(l.clock()-t.since))
+	}
 	if err != nil || !granted {
 		l.remove(t)
 		return nil, err
@@ -100,11 +102,11 @@ func (t *Turn) await(origin load.Origin, limit time.Duration, wait Wait) (grante
 		granted, due, stood := t.poll()
 		now := l.clock()
 		waited, attention := now-t.since, load.Indifferent
-		if origin != nil && (stood > standingAfter || !granted) {
+		if origin != nil {
 			attention = origin.Attention()
 		}
 		switch {
-		case attention == load.GaveUp && stood > standingAfter && t.flow.class != bulk:
+		case t.flow.class != bulk && (attention == load.Killed || attention == load.GaveUp && stood > standingAfter):
 			l.tally.add(now, t.usage, usage{dropped: 1})
 			return false, nodeinfo.ErrAbandoned
 		case granted, waited >= limit:
@@ -158,6 +160,9 @@ func (t *Turn) NoteExecuted(req *fsm.Request) {
 	// The meter does not see a call that has become cheap.
 	if timed := time.Duration(req.Internal.Timed - t.timed); timed < t.each/4 {
 		l.costs.set(t.shape, average(l.costs.get(t.shape), timed))
+		if t.exact != t.shape { // so that a cheap key escapes the guess, which other keys may keep high
+			l.costs.set(t.exact, timed)
+		}
 	}
 }
 

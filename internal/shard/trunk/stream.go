@@ -27,6 +27,7 @@ type Stream struct {
 	consumed    int // bytes read but not yet credited back to the peer
 	credit      int // bytes that may be written
 	inputEnded  bool
+	halfClosed  bool  // the other end has called CloseWrite
 	writeError  error // set when nothing can be written any more
 	closed      bool
 	notify      func()
@@ -76,6 +77,7 @@ func (s *Stream) handle(kind frameKind, payload []byte) error {
 		}
 		s.credit += int(binary.BigEndian.Uint32(payload))
 	case frameEnd:
+		s.halfClosed = true
 		s.endInput()
 	case frameClose:
 		s.endInput()
@@ -143,11 +145,11 @@ func (s *Stream) Readable() bool {
 // HungUp returns a channel that is closed when no further input will arrive.
 func (s *Stream) HungUp() <-chan struct{} { return s.hungUp }
 
-// IsHalfClosed reports whether the other end has called CloseWrite, and still reads.
+// IsHalfClosed reports whether the other end has called CloseWrite, whether or not it has closed the stream since.
 func (s *Stream) IsHalfClosed() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.inputEnded && s.writeError == nil
+	return s.halfClosed
 }
 
 // Read implements net.Conn.

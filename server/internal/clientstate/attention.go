@@ -31,7 +31,7 @@ func (s *State) Identify() (addr, name, user string) {
 func (s *State) Attention() load.Attention {
 	switch {
 	case s.Life.Killed.Load():
-		return load.GaveUp
+		return load.Killed
 	case s.Conn.Silent.Load():
 		return load.Indifferent
 	case !s.Conn.HasLeft():

@@ -44,6 +44,7 @@ func (l *Lifetime) Kill() {
 	l.Killed.Store(true)
 	l.conn.Kill() // before the context is cancelled: the client must not get the reply of a cancelled command
 	l.cancel()
+	l.HangUpProxies()
 	l.CloseProxies()
 }
 

@@ -121,7 +121,11 @@ func TestAbandonedWritesAreDropped(t *testing.T) {
 		transaction.postAll([]string{"MULTI"}, b.long("transaction"), []string{"EXEC"})
 		single := d.dial(t, 0)
 		single.post(b.long("single")...)
+		killed := d.dial(t, 0)
+		id := fmt.Sprint(killed.must("CLIENT", "ID"))
+		killed.post(b.long("killed")...)
 		time.Sleep(time.Second)
+		d.dial(t, 0).want(1, "CLIENT", "KILL", "ID", id)
 		single.post("INCR", d.key("single"))
 		single.closeWrite()
 		late.post("INCR", d.key("late"))
@@ -145,9 +149,10 @@ func TestAbandonedWritesAreDropped(t *testing.T) {
 		b.stop()
 		nodetest.Eventually(t, "the queue is empty", func() bool { return b.stat("queued_requests") == 0 })
 		time.Sleep(time.Second)
-		d.dial(t, 0).want("[2 2 <nil> <nil> <nil>]",
-			"MGET", d.key("forgotten"), d.key("muted"), d.key("late"), d.key("single"), d.key("transaction"))
-		if dropped := b.stat("dropped_requests"); dropped != 3 {
+		d.dial(t, 0).want("[2 2 <nil> <nil> <nil> <nil>]",
+			"MGET", d.key("forgotten"), d.key("muted"), d.key("late"), d.key("single"), d.key("transaction"),
+			d.key("killed"))
+		if dropped := b.stat("dropped_requests"); dropped != 4 {
 			t.Errorf("%d requests count as dropped", dropped)
 		}
 	}, backlogShapes)
