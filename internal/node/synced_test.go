@@ -43,7 +43,7 @@ func TestSyncedOnlyAfterTheSync(t *testing.T) {
 	write := func(c fsm.Call) {
 		req := &fsm.Request{Calls: []fsm.Call{c}, Users: fsm.Unchecked}
 		if err := n.requests.Do(req); err != nil || req.Replies[0].IsError() {
-			t.Fatal(err, req.Replies)
+			t.Error(err, req.Replies)
 		}
 	}
 	write(call("SET", "k", "always"))
@@ -51,12 +51,20 @@ func TestSyncedOnlyAfterTheSync(t *testing.T) {
 		t.Error("a write with appendfsync always does not count as synced")
 	}
 	write(command.SetConfigCall(false, "appendfsync", "everysec"))
-	if _, err := n.WaitReplicas(t.Context(), 0); err != nil { // no entry is left that would be synced at once
-		t.Fatal(err)
-	}
 
-	disk.Lock()
-	write(call("SET", "k", "everysec"))
+	// An append waits for its own sync if it closely follows a control entry, or if the last sync is overdue.
+	for attempt, deferred := 0, false; !deferred; attempt++ {
+		if attempt == 30 {
+			t.Fatal("every write waits for its sync")
+		}
+		if _, err := n.WaitReplicas(t.Context(), 0); err != nil {
+			t.Fatal(err)
+		}
+		disk.Lock()
+		release := time.AfterFunc(time.Second, disk.Unlock)
+		write(call("SET", "k", "everysec"))
+		deferred = release.Stop()
+	}
 	synced := n.Synced()
 	short, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
