@@ -56,6 +56,7 @@ type report struct {
 type run struct {
 	output       map[string][]string // of the unfinished tests, and under "" that of the package
 	user, system float64
+	panicked     bool
 }
 
 var (
@@ -94,6 +95,11 @@ func (r report) read(in io.Reader) error {
 }
 
 func (p *run) add(e event) {
+	// If a parallel test hangs, go test may attribute the stacks to the last test that passed.
+	p.panicked = p.panicked || strings.HasPrefix(e.Output, "panic: test timed out")
+	if p.panicked {
+		e.Test = ""
+	}
 	_, err := fmt.Sscanf(e.Output, "processor seconds: %f %f", &p.user, &p.system)
 	if err != nil && !framing.MatchString(e.Output) {
 		p.output[e.Test] = append(p.output[e.Test], e.Output)
@@ -124,7 +130,7 @@ func (r report) endPackage(p *run, e event) {
 	switch e.Action {
 	case "skip": // it has no tests
 		return
-	case "fail": // the stacks of a crash or a timeout are the output of a test that never ended
+	case "fail": // the stacks of a crash are the output of a test that never ended
 		for _, test := range slices.Backward(slices.Sorted(maps.Keys(p.output))) {
 			fmt.Fprint(r.out, strings.Join(p.output[test], ""))
 		}

@@ -15,8 +15,10 @@ func TestReport(t *testing.T) {
 {"Action":"skip","Package":"a","Test":"TestGood/redis"}
 {"Action":"pass","Package":"a","Test":"TestGood","Elapsed":1}
 {"Action":"fail","Package":"a","Test":"TestBad","Elapsed":2}
-{"Action":"output","Package":"a","Test":"TestHangs","Output":"panic: test timed out\n"}
-{"Action":"output","Package":"a","Test":"TestHangs","Output":"processor seconds: 1.5 0.5\n"}
+{"Action":"output","Package":"a","Test":"TestHangs","Output":"    a_test.go:4: waiting\n"}
+{"Action":"output","Package":"a","Test":"TestLast/x","Output":"panic: test timed out\n"}
+{"Action":"output","Package":"a","Test":"TestLast/x","Output":"processor seconds: 1.5 0.5\n"}
+{"Action":"pass","Package":"a","Test":"TestLast/x"}
 {"Action":"output","Package":"a","Output":"FAIL\ta\n"}
 {"Action":"fail","Package":"a","Elapsed":9}
 {"Action":"skip","Package":"c"}
@@ -33,7 +35,7 @@ func TestReport(t *testing.T) {
 	}
 	for got, want := range map[*strings.Builder]string{
 		&out: "go: a warning\nb.go:1:1: wrong\n--- FAIL: TestBad (a)\n    a_test.go:2: got 1\n" +
-			"panic: test timed out\nFAIL\ta\n",
+			"    a_test.go:4: waiting\npanic: test timed out\nFAIL\ta\n",
 		&packages: "   9.0    2.0  a\n",
 		&tests:    "   1.0  a TestGood\n   2.0  a TestBad\n",
 		&skips:    "needs Redis\tTestGood/redis\n",
