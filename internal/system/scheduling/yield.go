@@ -15,8 +15,8 @@ var awaitPoller atomic.Pointer[func()]
 // Yield lets other goroutines run, including those that wait for a socket. Long-running work should call it a few times
 // per millisecond.
 func Yield() {
-	if await := awaitPoller.Load(); await != nil && runtime.GOMAXPROCS(0) == 1 {
-		(*await)()
+	if awaitPoller.Load() != nil && runtime.GOMAXPROCS(0) == 1 {
+		AwaitPoll()
 		return
 	}
 	runtime.Gosched()
