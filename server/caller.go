@@ -124,8 +124,7 @@ func (c *Caller) May(args ...[]byte) resp.Reply {
 // neither counted nor added to ACL LOG.
 func (c *Caller) Sees(args ...[]byte) bool {
 	c.client.RenewIdentity()
-	spec, _ := c.table.Resolve(args)
-	return spec != nil && !c.users.Permits(c.client.Who, spec, acl.AnyDatabase, args).IsError()
+	return c.users.Sees(c.client.Who, args)
 }
 
 // admit returns a call's table entry, or counts and returns its rejection.

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"redoubt/fsm"
+	"redoubt/internal/cluster/load"
 	"redoubt/internal/redis/resp"
 	"redoubt/server/internal/admission/access"
 	"redoubt/server/internal/admission/emulation"
@@ -82,11 +83,7 @@ func (c handlerClient) BeginInterruptibleWait(unblock func(resp.Reply) bool) (en
 
 func (c handlerClient) CheckAgain() resp.Reply { return c.exec.CheckAgain(c.work.handling) }
 
-func (c handlerClient) SeesSlowLog() bool {
-	args := [][]byte{[]byte("SLOWLOG"), []byte("GET")}
-	defer c.Who.ForgetDenial()
-	return !c.users.Permits(&c.Who, c.table.Find(args), c.SelectedDB(), args).IsError()
-}
+func (c handlerClient) SeesSlowLog() bool { return c.users.Sees(&c.Who, load.DetailsNeed) }
 
 // These methods concern pushes: invalidations, and published messages.
 

@@ -9,16 +9,13 @@ import (
 	"time"
 
 	"redoubt/internal/cluster/alarm"
+	"redoubt/internal/cluster/load"
 	"redoubt/internal/cluster/overview"
 	"redoubt/server"
 )
 
 // statusNeeds is the command that a user must be permitted to call in order to see the status page.
 var statusNeeds = []string{"INFO"}
-
-// slowNeeds is the command that a user must be permitted to call in order to see slow commands, and the keys and
-// clients in alarms and costly calls. They may contain stored data.
-var slowNeeds = [][]byte{[]byte("SLOWLOG"), []byte("GET")}
 
 // The maximum numbers of slow log entries and of command statistics that the page shows.
 const (
@@ -184,7 +181,7 @@ func (s *Server) statusJSON(w http.ResponseWriter, r *http.Request) {
 	st := newStatus(&report)
 	st.Commands = s.busiest.get()
 	st.Overview = s.overview.get()
-	if c.Sees(slowNeeds...) {
+	if c.Sees(load.DetailsNeed...) {
 		st.Slow = newSlow(s.node.SlowCalls(slowCallsMax))
 	} else {
 		st.Alarms = st.Alarms.Redacted()

@@ -1,5 +1,4 @@
 // Package load describes what keeps a node busy: how long its requests wait, and which calls and clients are the cause.
-// Keys and clients may only be shown to users who may run SLOWLOG.
 package load
 
 import (
@@ -10,6 +9,10 @@ import (
 
 // Window is the period that a Report covers.
 const Window = 30 * time.Second
+
+// DetailsNeed is the call that a user must be permitted to make in order to see the keys and clients of slow and costly
+// calls. They may contain stored data.
+var DetailsNeed = [][]byte{[]byte("SLOWLOG"), []byte("GET")}
 
 // Report describes the recent load of one node.
 type Report struct {

@@ -28,6 +28,13 @@ func (u *Users) Permits(who *Identity, spec *command.Spec, db int, args [][]byte
 	return u.cfg.Table.NoPermission(who.user.Name, spec, args, who.denial)
 }
 
+// Sees reports whether the client may make a call, without preparing an entry for ACL LOG.
+func (u *Users) Sees(who *Identity, args [][]byte) bool {
+	defer who.ForgetDenial()
+	spec, _ := u.cfg.Table.Resolve(args)
+	return spec != nil && !u.Permits(who, spec, acl.AnyDatabase, args).IsError()
+}
+
 // IsPremature reports whether a keyspace call must wait for ProposeInitial, and records that in who. Until then, the
 // state machine would run a restricted user's scripts without restrictions, and any change to the users would prevent
 // the initial users from being created.
