@@ -39,7 +39,9 @@ type Alarm struct {
 	Evidence string `json:"text"` // whole sentences
 	// Detail continues Evidence with keys and clients, which only users who may run SLOWLOG may see: see Redacted.
 	Detail string `json:"detail,omitempty"`
-	Remedy string `json:"remedy"`
+	// NamesClient is set if the client in Detail has caused the waits of all nodes. Only its own node can name it.
+	NamesClient bool   `json:"names_client,omitempty"`
+	Remedy      string `json:"remedy"`
 	// Consequence means that the closest earlier alarm without this mark explains this one: see Union.
 	Consequence bool `json:"consequence,omitempty"`
 }
@@ -50,10 +52,7 @@ func New(id ID, evidence string) Alarm {
 	return Alarm{ID: id, Level: kind.Level, Evidence: nodeinfo.InFlags(evidence), Remedy: kind.Remedy}
 }
 
-// MostlyFrom precedes the offending client in the Detail of requests-waiting. Only that client's node can name it.
-const MostlyFrom = "mostly from"
-
-func (a Alarm) namesClient() bool { return strings.Contains(a.Detail, MostlyFrom) }
+func (a Alarm) namesClient() bool { return a.NamesClient }
 func (a Alarm) isCritical() bool  { return a.Level == Critical }
 
 // String returns the name and the location.
@@ -77,6 +76,13 @@ type List []Alarm
 // Has reports whether the list contains an alarm with the given name.
 func (l List) Has(name Name) bool {
 	return slices.ContainsFunc(l, func(a Alarm) bool { return a.Name == name })
+}
+
+// Credible returns those of a node's alarms that others should believe. To a node without a leader, in a shard that has
+// one, everybody else seems to be down.
+func (l List) Credible(reporter uint64, hasLeader bool) List {
+	isolated := hasLeader && l.Has(NoLeader)
+	return slices.DeleteFunc(slices.Clone(l), func(a Alarm) bool { return isolated && a.Node != reporter })
 }
 
 // StallsRequests reports whether ordinary requests are waiting at some node.
@@ -118,6 +124,9 @@ func (a Alarm) Encode() string {
 	if a.Detail != "" {
 		line += ",detail=" + escape(a.Detail)
 	}
+	if a.NamesClient {
+		line += ",names_client=1"
+	}
 	return line
 }
 
@@ -134,10 +143,11 @@ func Decode(line string) Alarm {
 	}
 	id := ID{Name: Name(fields["name"]), Shard: shard.ID(number("shard")), Node: number("node"), Peer: number("peer")}
 	return Alarm{
-		ID:       id,
-		Level:    Level(fields["level"]),
-		Evidence: fields["evidence"],
-		Detail:   fields["detail"],
-		Remedy:   fields["remedy"],
+		ID:          id,
+		Level:       Level(fields["level"]),
+		Evidence:    fields["evidence"],
+		Detail:      fields["detail"],
+		NamesClient: number("names_client") != 0,
+		Remedy:      fields["remedy"],
 	}
 }

@@ -139,6 +139,7 @@ func (f *finder) checkRequests() *load.Shape {
 	case shape != nil:
 		a.Evidence += " " + describeShape(shape)
 		a.Detail = describeSource(shape)
+		a.NamesClient = len(shape.Clients) > 0
 	}
 	f.found = append(f.found, a)
 	return shape
@@ -166,7 +167,7 @@ func describeShape(s *load.Shape) string {
 func describeSource(s *load.Shape) string {
 	text := "The calls came through other nodes"
 	if len(s.Clients) > 0 {
-		text = "The calls came " + MostlyFrom + " " + describeClient(s.Clients[0])
+		text = "The calls came mostly from " + describeClient(s.Clients[0])
 	}
 	if s.Key != "" {
 		text += fmt.Sprintf(". Their costliest key is %q", s.Key)

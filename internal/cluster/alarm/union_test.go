@@ -17,7 +17,7 @@ func TestUnionPutsCausesFirst(t *testing.T) {
 	on := func(name Name, node uint64) Alarm { return New(ID{Name: name, Node: node}, "") }
 	blames := on(requestsWaiting, 3)
 	blames.Level = Warning
-	blames.Detail = "EVAL 2c21b416 used 52% of it, " + MostlyFrom + " 10.0.3.7."
+	blames.NamesClient = true
 	stale := on(NoLeader, 1)
 	stale.Consequence = true
 	for want, list := range map[string]List{
@@ -30,9 +30,9 @@ func TestUnionPutsCausesFirst(t *testing.T) {
 		"requests-waiting, node 3 > requests-waiting, node 1 > entry-stuck, node 2 > behind, node 1": {
 			on("behind", 1), on(entryStuck, 2), on(requestsWaiting, 1), blames,
 		},
-		"requests-waiting, node 1; requests-waiting, node 3 > script-stuck, node 3": List{
-			blames, on(scriptStuck, 3), on(requestsWaiting, 1),
-		}.Redacted(),
+		"requests-waiting, node 1; requests-waiting, node 3 > script-stuck, node 3": {
+			on(requestsWaiting, 3), on(scriptStuck, 3), on(requestsWaiting, 1),
+		},
 		"disk-stalled, node 2 > no-quorum > requests-waiting, node 1": {
 			on(requestsWaiting, 1), on(NoQuorum, 0), on("disk-stalled", 2),
 		},

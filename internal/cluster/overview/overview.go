@@ -98,12 +98,9 @@ func joinAlarms(reports []Report, hasLeader bool) alarm.List {
 	for _, r := range reports[1:] {
 		name := strconv.FormatUint(r.Node, 10)
 		reword := strings.NewReplacer("This node", "Node "+name, "this node", "node "+name)
-		isolated := hasLeader && r.Alarms.Has(alarm.NoLeader) // to such a node, everybody else seems to be down
-		for _, a := range r.Alarms {
-			if !isolated || a.Node == r.Node {
-				a.Evidence = reword.Replace(a.Evidence)
-				all = append(all, a)
-			}
+		for _, a := range r.Alarms.Credible(r.Node, hasLeader) {
+			a.Evidence = reword.Replace(a.Evidence)
+			all = append(all, a)
 		}
 	}
 	return alarm.Union(all)

@@ -41,15 +41,11 @@ func (c *clusterStatus) mergeAlarms() {
 			a.Node = uint64(n.ID)
 			all = append(all, a)
 		}
-		// To an isolated node, everybody else seems to be down.
-		isolated := led[n.shard] && n.alarms.Has(alarm.NoLeader)
-		for _, a := range n.alarms {
+		for _, a := range n.alarms.Credible(uint64(n.ID), led[n.shard]) {
 			if a.Name == alarm.Name(shard.FaultDown) {
 				a.Evidence = fmt.Sprintf("Node %d of shard %d reports: %s", n.ID, n.shard, a.Evidence)
 			}
-			if !isolated || a.Node == uint64(n.ID) {
-				all = append(all, a)
-			}
+			all = append(all, a)
 		}
 	}
 	all = slices.DeleteFunc(all, func(a alarm.Alarm) bool {

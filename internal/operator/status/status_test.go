@@ -81,7 +81,9 @@ func TestReportsOfStaleNodes(t *testing.T) {
 
 func TestWaitingRequests(t *testing.T) {
 	a := raised("requests-waiting", 2)
-	a.Detail = "On key \x1b[2J\u009b\x9b\u202ejobs,detail=private, " + alarm.MostlyFrom + " mailer."
+	a.Detail = "On key \x1b[2J\u009b\x9b\u202ejobs,detail=private, mostly from mailer."
+	a.NamesClient = true
+	a = alarm.Decode(a.Encode())
 	c := clusterStatus{Leader: 1, Alarms: alarm.Union(alarm.List{raised("requests-waiting", 1), a})}
 	want := "critical requests-waiting, node 2: Why. On key  [2J ? jobs,detail=private, mostly from mailer.\n" +
 		"    " + a.Remedy + "\n    critical requests-waiting, node 1: Why.\n"
