@@ -4,14 +4,13 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"strings"
-	"unicode"
 
 	"redoubt/internal/cluster/alarm"
 	"redoubt/internal/cluster/health"
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/redis/redisreply"
 	"redoubt/internal/shard"
+	"redoubt/internal/system/console"
 )
 
 func decodeAlarms(info redisreply.Fields) (list alarm.List) {
@@ -85,17 +84,11 @@ func alarmLines(alarms alarm.List) (lines string) {
 			indent = ""
 			advised = nil
 		}
-		lines += fmt.Sprintf("%s%s %s: %s\n", indent, a.Level, a.ID, printable(a.Evidence+" "+a.Detail))
+		lines += fmt.Sprintf("%s%s %s: %s\n", indent, a.Level, a.ID, console.Printable(a.Evidence+" "+a.Detail))
 		if !slices.Contains(advised, a.Remedy) {
 			advised = append(advised, a.Remedy)
 			lines += indent + "    " + a.Remedy + "\n"
 		}
 	}
 	return lines
-}
-
-// printable keeps keys, client names and the errors of other servers from controlling the terminal.
-func printable(text string) string {
-	isHidden := func(r rune) bool { return !unicode.IsGraphic(r) }
-	return strings.TrimSpace(strings.Join(strings.FieldsFunc(strings.ToValidUTF8(text, "?"), isHidden), " "))
 }
