@@ -16,8 +16,10 @@ package objectstore
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"iter"
+	"os"
 	"strings"
 	"time"
 )
@@ -69,6 +71,39 @@ func Open(location string, options S3Options) (Store, error) {
 		return nil, errors.New("the location is neither a directory nor of the form s3://bucket/prefix")
 	}
 	return Dir(location), nil
+}
+
+// OpenBucket returns the bucket and the key that a name of the form s3://bucket/key stands for.
+func OpenBucket(name string, options S3Options) (_ Store, key string, _ error) {
+	bucket, key, _ := strings.Cut(strings.TrimPrefix(name, s3Scheme), "/")
+	if bucket == "" || key == "" {
+		return nil, "", fmt.Errorf("%q is not of the form s3://bucket/key", name)
+	}
+	store, err := NewS3(bucket, "", options)
+	return store, key, err
+}
+
+// OpenObject opens a file, or an object named s3://bucket/key.
+func OpenObject(ctx context.Context, name string, options S3Options) (r io.ReadCloser, size int64, _ error) {
+	if IsS3(name) {
+		bucket, key, err := OpenBucket(name, options)
+		if err != nil {
+			return nil, 0, err
+		}
+		if r, size, err = bucket.Get(ctx, key); err != nil {
+			return nil, 0, fmt.Errorf("%s: %w", name, err)
+		}
+		return r, size, nil
+	}
+	f, err := os.Open(name)
+	if err != nil {
+		return nil, 0, err
+	}
+	info, err := f.Stat()
+	if err != nil {
+		return nil, 0, errors.Join(err, f.Close())
+	}
+	return f, info.Size(), nil
 }
 
 // ReadAll returns the content of an object.

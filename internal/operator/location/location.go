@@ -8,7 +8,6 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"strings"
 	"sync"
 	"time"
 
@@ -24,16 +23,6 @@ type Store struct {
 	S3  objectstore.S3Options
 }
 
-// object returns the bucket and the key that a name of the form s3://bucket/key stands for.
-func (s Store) object(name string) (objectstore.Store, string, error) {
-	bucket, key, _ := strings.Cut(strings.TrimPrefix(name, "s3://"), "/")
-	if bucket == "" || key == "" {
-		return nil, "", fmt.Errorf("%q is not of the form s3://bucket/key", name)
-	}
-	store, err := objectstore.NewS3(bucket, "", s.S3)
-	return store, key, err
-}
-
 // sweepTimeout bounds the time that an upload spends on removing abandoned uploads.
 const sweepTimeout = 10 * time.Second
 
@@ -45,7 +34,7 @@ func (s Store) Put(ctx context.Context, name string, r io.Reader, size int64) er
 		_, err := io.Copy(s.Env.Stdout(), r)
 		return err
 	case objectstore.IsS3(name):
-		bucket, key, err := s.object(name)
+		bucket, key, err := objectstore.OpenBucket(name, s.S3)
 		if err != nil {
 			return err
 		}
@@ -82,29 +71,10 @@ func PutFile(name string, r io.Reader) error {
 
 // Get opens a file, an object, or standard input if the name is "-". size is -1 if it is unknown.
 func (s Store) Get(ctx context.Context, name string) (r io.ReadCloser, size int64, err error) {
-	switch {
-	case name == "-":
+	if name == "-" {
 		return io.NopCloser(s.Env.Stdin()), -1, nil
-	case objectstore.IsS3(name):
-		bucket, key, err := s.object(name)
-		if err != nil {
-			return nil, 0, err
-		}
-		r, size, err := bucket.Get(ctx, key)
-		if err != nil {
-			return nil, 0, fmt.Errorf("%s: %w", name, err)
-		}
-		return r, size, nil
 	}
-	f, err := os.Open(name)
-	if err != nil {
-		return nil, 0, err
-	}
-	info, err := f.Stat()
-	if err != nil {
-		return nil, 0, errors.Join(err, f.Close())
-	}
-	return f, info.Size(), nil
+	return objectstore.OpenObject(ctx, name, s.S3)
 }
 
 // PutFrom stores the output of write under a name. A file appears only if write succeeds.
