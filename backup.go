@@ -11,7 +11,6 @@ import (
 
 	"redoubt/internal/archive"
 	"redoubt/internal/archive/objectstore"
-	"redoubt/internal/cluster/history"
 	"redoubt/internal/node/backup"
 	"redoubt/internal/node/oneline"
 	"redoubt/internal/node/recovery"
@@ -393,12 +392,8 @@ type Survivor struct {
 	Corrupt string
 
 	// Internal is not part of the API.
-	Internal survivorInternal
-
-	survivor *recovery.Survivor
+	Internal *recovery.Survivor
 }
-
-type survivorInternal struct{ Halt *history.Halt }
 
 // OpenSurvivor opens cfg.DataDir, whose node must be stopped. Opening it does not change the data.
 func OpenSurvivor(cfg Config) (*Survivor, error) {
@@ -410,7 +405,7 @@ func OpenSurvivor(cfg Config) (*Survivor, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Survivor{s.ClusterID, s.NodeID, s.Members, s.Committed, s.Last, s.Corrupt, survivorInternal{s.Halt}, s}, nil
+	return &Survivor{s.ClusterID, s.NodeID, s.Members, s.Committed, s.Last, s.Corrupt, s}, nil
 }
 
 // Recover converts the directory into a new single-node cluster with the given node id, and returns the new cluster id.
@@ -419,7 +414,7 @@ func OpenSurvivor(cfg Config) (*Survivor, error) {
 // The old files are kept in the before-recovery subdirectory, and UndoRecovery can restore them until the new node is
 // started. If Recover fails, either the directory is unchanged or the next process to use it completes the recovery.
 func (s *Survivor) Recover(nodeID uint64) (clusterID uint64, err error) {
-	return s.survivor.Recover(nodeID)
+	return s.Internal.Recover(nodeID)
 }
 
 // UndoRecovery returns the directory cfg.DataDir to its state before Survivor.Recover. It fails if the node was
@@ -434,18 +429,18 @@ func UndoRecovery(cfg Config) error {
 
 // Trust lets Recover use a state that is marked corrupt. Use it when the nodes have diverged and no majority agrees on
 // the correct state.
-func (s *Survivor) Trust() { s.survivor.Trust() }
+func (s *Survivor) Trust() { s.Internal.Trust() }
 
 // FirstFailing searches the log for an entry that the node cannot execute. It returns the index of the entry and the
 // reason, or the index 0 if there is none. It calls begin before each entry, because an entry may also kill the
 // process, for example by exhausting its memory. The directory is left unchanged.
 func (s *Survivor) FirstFailing(begin func(index uint64)) (index uint64, why, err error) {
-	return s.survivor.FirstFailing(begin)
+	return s.Internal.FirstFailing(begin)
 }
 
 // Skip replaces a log entry that no node can execute with an empty one. It must be called on every node before any of
 // them restarts.
-func (s *Survivor) Skip(index uint64) error { return s.survivor.Skip(index) }
+func (s *Survivor) Skip(index uint64) error { return s.Internal.Skip(index) }
 
 // Close unlocks the directory.
-func (s *Survivor) Close() error { return s.survivor.Close() }
+func (s *Survivor) Close() error { return s.Internal.Close() }

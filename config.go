@@ -35,7 +35,8 @@ type Config struct {
 	// Open waits for them. Default: the node can rejoin only after RAFT REPLACE.
 	SelfHeal bool
 	// Installation distinguishes this cluster from others with the same Cluster or Archive. All initial members must
-	// use the same name. Default: no name.
+	// use the same name. A directory that has run under another name counts as a copy, and waits for Recovery.
+	// Default: no name.
 	Installation string
 	// RaftListen is the listen address for peer connections. Default: this node's address in Cluster, or
 	// 127.0.0.1:16379.
@@ -157,6 +158,9 @@ type Config struct {
 	// to an empty location. It also lets any cluster start over in a directory whose archive has disappeared. Setting
 	// it once, on one node, is enough.
 	ArchiveNewLine bool
+	// Recovery is a token from `redoubt recover --plan`. The nodes that it names stay out of the cluster until the
+	// chosen copy has replaced the others, so all must be opened concurrently. A token is ignored an hour after its plan.
+	Recovery string
 	// RestoreTo restores the last state in Archive at or before this time, provided that all initial members are empty
 	// and specify the same time. It has no effect on a node with data, or once it has been used. Default: empty initial
 	// members that find their history in the archive do not start.
@@ -171,7 +175,7 @@ type Config struct {
 	// RestoreWithout lets a restore discard writes that precede the restore point and exist on a member but not in
 	// Archive. Each value acknowledges one such loss, as reported by the waiting nodes. Default: the restore waits.
 	RestoreWithout []string
-	// RestoreIdentities are the private keys for restoring from an encrypted archive. Each is the content of an
+	// RestoreIdentities are the private keys for restoring an encrypted archive or backup. Each is the content of an
 	// age-keygen file.
 	RestoreIdentities []string
 	// S3Endpoint is the URL of the S3-compatible object store, and S3Region is the bucket's region. Defaults: Amazon
@@ -296,6 +300,7 @@ func (c Config) resolve() node.Config {
 		ArchiveLogBytes:      c.ArchiveLogBytes,
 		ArchiveRecipients:    c.ArchiveRecipients,
 		ArchiveNewLine:       c.ArchiveNewLine,
+		Recovery:             c.Recovery,
 		RestoreTo:            c.RestoreTo,
 		OverwriteTo:          c.OverwriteTo,
 		RestoreWithout:       c.RestoreWithout,

@@ -55,6 +55,35 @@ func (g *Internal) AcceptLoss(fork history.ForkID, timeout time.Duration) error 
 	return err
 }
 
+// Record logs a Loss or a Foreign fork that was found outside the group, unless the log has it already or the cluster
+// version predates gate.Clones. Errors: see Change.
+func (g *Internal) Record(e history.Event, timeout time.Duration) error {
+	isLogged := func() bool { return g.peers.members().History.Reflects(e) }
+	if g.peers.version() < gate.Clones || isLogged() {
+		return nil
+	}
+	_, err := g.requests.ask(request{History: &e}, timeout, isLogged)
+	return err
+}
+
+// Claimant returns a process that has lately called from another address than its member's, with acknowledged writes
+// that this node lacks, while that member is unreachable. It is either a witness that has moved or a clone.
+func (g *Internal) Claimant() (_ history.Holder, found bool) {
+	c := g.forks.claim.Load()
+	if c == nil || g.forks.time.now() > c.at+claimLifetime || g.links.states.get(c.Node).connected {
+		return history.Holder{}, false
+	}
+	return c.Holder, true
+}
+
+// claimLifetime spans several attempts of a peer to connect.
+const claimLifetime = 10 * time.Second
+
+type claim struct {
+	history.Holder
+	at time.Duration
+}
+
 // refusedFork rejects a member of another branch.
 const refusedFork transport.RefusedCode = 10
 
@@ -84,6 +113,7 @@ type forkMonitor struct {
 	askAt     time.Duration // when to ask the leader again to log a loss
 	ledAt     time.Duration // when this node last had a leader, or started
 	published atomic.Pointer[forkView]
+	claim     atomic.Pointer[claim] // see Internal.Claimant
 }
 
 // forkView is the immutable result of forkMonitor.reevaluate.
@@ -127,6 +157,9 @@ func (f *forkMonitor) start() error {
 
 // admit rejects a member of another branch. It precedes all other checks, because the memberships of two branches say
 // nothing about each other.
+//
+// A caller may be a clone, whose writes are no loss. Evidence about a listed member therefore comes only from the
+// refusal that this node receives when it dials the listed address (see Group.Refused).
 func (f *forkMonitor) admit(h transport.Hello) error {
 	own, other := f.current().report, h.Internal.History
 	if other == nil || h.To != f.peers.self || h.ClusterID != f.peers.clusterID {
@@ -136,7 +169,12 @@ func (f *forkMonitor) admit(h transport.Hello) error {
 	if c.Relation != history.Forked {
 		return nil
 	}
-	f.mail.deliverReport(other)
+	switch m, isListed := f.peers.members().find(h.From); {
+	case !isListed:
+		f.mail.deliverReport(other)
+	case c.Lacks && h.Addr != m.RaftAddr:
+		f.claim.Store(&claim{other.Holder, f.time.now()})
+	}
 	refusal := f.peers.refuse(refusedFork, h, "the histories of nodes %d and %d differ after entry %d",
 		h.From, h.To, c.Index)
 	refusal.Internal.History = &own
@@ -229,12 +267,6 @@ func (f *forkMonitor) reevaluate() {
 		r.Led = r.Led && !view.report.Led // a member with a leader of its own is no witness
 		f.reports[r.Holder.Node] = r
 	}
-	if h := found.Halt; h != nil && h.Member.Node == f.peers.self {
-		// Under appendfsync everysec, acknowledged writes may extend beyond the durable timeline.
-		if applied := f.timeline.latestWrite(); applied.Index > h.LastWrite.Index {
-			h.LastWrite = applied
-		}
-	}
 	view.halt = found.Halt
 	view.report.Halted = found.Halt != nil || f.conflict() != ""
 	f.unsettled = found.Suspect || found.Halt != nil && len(f.peers.members().History.Losses) == 0
@@ -245,7 +277,7 @@ func (f *forkMonitor) reevaluate() {
 func (f *forkMonitor) publish(view *forkView) {
 	switch before := f.published.Swap(view).halt; {
 	case view.halt != nil && !history.SameLosses(before, view.halt):
-		f.logger.Error("HALTED: " + view.halt.Describe(f.peers.clusterID))
+		f.logger.Error("HALTED: " + view.halt.Describe())
 	case view.halt == nil && before != nil:
 		f.logger.Warn("the halt has ended")
 	}
@@ -306,7 +338,7 @@ func (t *leaderTrust) isUnverified() bool { return int64(t.time.now()) < t.unver
 
 func (t *leaderTrust) setConflict(why string) {
 	t.conflict.Store(why)
-	t.logger.Error("this node keeps its data and follows no leader: see redoubt status", zap.String("why", why))
+	t.logger.Error("this node keeps its data and follows no leader. "+history.PlanAdvice, zap.String("why", why))
 }
 
 // follows reports whether the last leader whose log this node has checked is the given member.

@@ -438,6 +438,9 @@ type Roster struct {
 
 type rosterInternal struct {
 	Ancestors []uint64 // the clusters from which this one descends by restores
+	Epochs    []history.Epoch
+	// Incarnations are those of all past and present members.
+	Incarnations []uint64
 }
 
 // DecodeRoster decodes what Group.Membership has returned.
@@ -449,6 +452,6 @@ func DecodeRoster(meta []byte) (Roster, error) {
 		LastID:    ms.LastID,
 		Version:   ms.version(),
 		Ledger:    ms.Ledger,
-		Internal:  rosterInternal{Ancestors: ms.Ancestors},
+		Internal:  rosterInternal{ms.Ancestors, ms.History.Epochs, ms.incarnations()},
 	}, err
 }

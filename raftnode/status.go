@@ -74,8 +74,9 @@ func (g *Group) Members() []Member { return g.peers.members().Members }
 
 // Incarnations returns the known incarnations of the members, and of the members that were removed or replaced last.
 // Unlike the ID of the cluster, they are random, so no other cluster has any of them.
-func (g *Group) Incarnations() []uint64 {
-	ms := g.peers.members()
+func (g *Group) Incarnations() []uint64 { return g.peers.members().incarnations() }
+
+func (ms *membership) incarnations() []uint64 {
 	all := slices.Clone(ms.Gone)
 	for _, m := range ms.Members {
 		if m.Incarnation != 0 {

@@ -121,27 +121,27 @@ func (o *ownTimeline) timeAt(index uint64) int64 {
 	return o.timed.Time
 }
 
-// read returns the log's timeline and recorded losses. The log ends at index last, in term or an earlier one. read
+// read returns the log's timeline and the state at its end. The log ends at index last, in term or an earlier one. read
 // fails if the log changes concurrently.
-func (o *ownTimeline) read(last, term uint64) (t history.Timeline, losses []history.Loss, err error) {
+func (o *ownTimeline) read(last, term uint64) (t history.Timeline, s history.State, err error) {
 	o.noteDurable()
 	t, _ = o.log.Internal().Durable()
 	ms, at := o.peers.membersAsOf(o.index.applied())
 	if at == 0 { // the membership came from another node
-		return history.Timeline{}, nil, nil
+		return history.Timeline{}, s, nil
 	}
-	s := ms.History
+	s = ms.History
 	for _, index := range o.log.Internal().Events(at) {
 		entries, err := o.log.Entries(index, index+1, 0)
 		if err != nil {
-			return t, nil, err
+			return t, s, err
 		}
 		event, err := decodeEvent(entries[0])
 		if err != nil {
-			return t, nil, err
+			return t, s, err
 		}
 		if s, err = o.advance(s, at, index); err != nil {
-			return t, nil, err
+			return t, s, err
 		}
 		if index <= t.Durable || event.Waiver == nil { // a recorded loss is valid even before it commits
 			s = s.Apply(index, entries[0].GetTerm(), event)
@@ -152,7 +152,7 @@ func (o *ownTimeline) read(last, term uint64) (t history.Timeline, losses []hist
 		s, err = o.advance(s, at, last)
 	}
 	t.Epochs = s.Epochs
-	return t, s.Losses, err
+	return t, s, err
 }
 
 // advance is history.State.Advance for all entries after from, up to and including to.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"redoubt/internal/archive/objectstore"
+	"redoubt/internal/cluster/history"
 	"redoubt/internal/system/fault"
 )
 
@@ -72,6 +73,9 @@ type Line struct {
 	// RestoredTo is the time to which the cluster was automatically restored, or zero.
 	RestoredTo   time.Time `json:"restored_to,omitzero"`
 	Installation string    `json:"installation,omitempty"`
+	// Closes has the last index of each superseded timeline, if the operator has given those up by a recovery token.
+	Closes  map[ClusterID]uint64 `json:"closes,omitempty"`
+	Descent history.Descent      `json:"descent,omitzero"`
 }
 
 func lineName(id ClusterID) string { return linesDir + id.String() + ".json" }

@@ -33,10 +33,20 @@ func (h *History) BasesFor(index uint64) ([]Base, error) {
 	return nil, h.refusal(why)
 }
 
-// WithLastGood annotates a replay error with the last reachable restore point.
-func WithLastGood(err error, good Moment) error {
-	return fmt.Errorf("%w. The last good moment is %s: restore it with --before %d", err, good, good.Index+1)
+// LastGoodError is a replay error with the last reachable restore point.
+type LastGoodError struct {
+	Err  error
+	Good Moment
 }
+
+func (e *LastGoodError) Error() string {
+	return fmt.Sprintf("%v. The last good moment is %s: restore it with --before %d", e.Err, e.Good, e.Good.Index+1)
+}
+
+func (e *LastGoodError) Unwrap() error { return e.Err }
+
+// WithLastGood returns a LastGoodError.
+func WithLastGood(err error, good Moment) error { return &LastGoodError{err, good} }
 
 // refusal annotates an error with the restorable ranges.
 func (h *History) refusal(why error) error {

@@ -5,6 +5,8 @@ import (
 	"context"
 	"slices"
 	"time"
+
+	"redoubt/internal/archive/objectstore"
 )
 
 // outlineSegments is how many trailing segments with writes are searched for the latest time, since time can step back
@@ -18,12 +20,23 @@ type Outline struct {
 	Fault     error // see History.Fault
 	Roster    Roster
 	End       uint64    // the index of the last entry of the log
+	Listed    uint64    // the first entry that the outline covers: the start of the log, if that has no write
 	LastWrite time.Time // zero if the log has no write
 	Base      Base      // the newest, or zero
 }
 
 // Owner returns the installation that writes the timeline, or "" if the timeline names none.
 func (o Outline) Owner() string { return cmp.Or(o.Roster.Installation, o.Installation) }
+
+// ReadOwner returns Outline.Owner without reading the rest of the outline.
+func ReadOwner(ctx context.Context, store objectstore.Store, id ClusterID) (string, error) {
+	line, err := getLine(ctx, store, id)
+	if err := unlessLoss(err); err != nil {
+		return "", err
+	}
+	roster, err := newestRoster(ctx, store, id)
+	return Outline{Line: line, Roster: roster}.Owner(), err
+}
 
 // Newest returns a restore time that selects the timeline's last state.
 func (o Outline) Newest() time.Time {
@@ -73,6 +86,7 @@ func (r *Reader) outline(ctx context.Context, line Line) (Outline, error) {
 			return o, err
 		}
 		o.End = max(o.End, s.Last)
+		o.Listed = min(cmp.Or(o.Listed, s.First), s.First)
 		if s.Latest != 0 {
 			times = append(times, s.Latest)
 		}
@@ -92,7 +106,9 @@ func (r *Reader) outline(ctx context.Context, line Line) (Outline, error) {
 func (all Outlines) Heads() Outlines {
 	return slices.DeleteFunc(slices.Clone(all), func(o Outline) bool {
 		return slices.ContainsFunc(all, func(next Outline) bool {
-			return next.follows(o) && o.LastWrite.Sub(next.Created) <= clockNoise*time.Millisecond
+			end, isClosed := next.Closes[o.Cluster]
+			return isClosed && o.End <= end ||
+				next.follows(o) && o.LastWrite.Sub(next.Created) <= clockNoise*time.Millisecond
 		})
 	})
 }

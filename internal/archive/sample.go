@@ -8,27 +8,28 @@ import (
 )
 
 // Sample checks with a few small downloads that the state at an index can be restored: that a base snapshot has all of
-// its files, and that the private keys open both that base snapshot and the log after it.
-func (h *History) Sample(ctx context.Context, index uint64) error {
+// its files, and that the private keys open both that base snapshot and the log after it. It returns the size of
+// that snapshot.
+func (h *History) Sample(ctx context.Context, index uint64) (bytes int64, _ error) {
 	bases, err := h.BasesFor(index)
 	for _, b := range bases {
-		err = h.sampleBase(ctx, b)
+		var m Manifest
+		m, err = h.Manifest(ctx, b)
 		if err == nil {
-			return h.sampleLog(ctx, b.Index+1, index)
+			err = h.sampleBase(ctx, m)
+		}
+		if err == nil {
+			return m.Bytes(), h.sampleLog(ctx, b.Index+1, index)
 		}
 		if !IsLoss(err) {
 			break
 		}
 	}
-	return err
+	return 0, err
 }
 
-func (h *History) sampleBase(ctx context.Context, b Base) error {
-	m, err := h.Manifest(ctx, b)
-	if err != nil {
-		return err
-	}
-	err = checkFiles(ctx, h.store, m, func(name string) error { // a listing does not show whether an object was thawed
+func (h *History) sampleBase(ctx context.Context, m Manifest) error {
+	err := checkFiles(ctx, h.store, m, func(name string) error { // a listing does not show whether an object was thawed
 		object, _, err := h.store.Get(ctx, name)
 		if err != nil {
 			return getError(name, err)

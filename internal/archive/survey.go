@@ -35,17 +35,25 @@ type Survey struct {
 	Writers   []WriterID  // the writers of the node's own timeline
 }
 
-// ReadSurvey surveys an archive for the nodes of a cluster. It writes nothing.
-func ReadSurvey(ctx context.Context, store objectstore.Store, line ClusterID) (s Survey, _ error) {
+// ReadWriters returns the writers of a timeline.
+func ReadWriters(ctx context.Context, store objectstore.Store, line ClusterID) (writers []WriterID, _ error) {
 	for o, err := range store.List(ctx, writersDir(line), "") {
 		if err != nil {
-			return Survey{}, fmt.Errorf("list the writers: %w", err)
+			return nil, fmt.Errorf("list the writers: %w", err)
 		}
 		var id WriterID
 		if _, err := fmt.Sscanf(o.Name, writersDir(line)+writerFormat, &id.Incarnation, &id.Token); err == nil &&
 			id.name(line) == o.Name {
-			s.Writers = append(s.Writers, id)
+			writers = append(writers, id)
 		}
+	}
+	return writers, nil
+}
+
+// ReadSurvey surveys an archive for the nodes of a cluster. It writes nothing.
+func ReadSurvey(ctx context.Context, store objectstore.Store, line ClusterID) (s Survey, err error) {
+	if s.Writers, err = ReadWriters(ctx, store, line); err != nil {
+		return Survey{}, err
 	}
 	// List the timelines second, because a writer stores its EncryptionMark before it registers.
 	for o, err := range store.List(ctx, linesDir, "") {

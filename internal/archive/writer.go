@@ -75,7 +75,7 @@ func (w *Writer) beginLine(ctx context.Context, line Line) (Line, error) {
 		if err != nil {
 			return line, err
 		}
-		if !slices.Contains(ids, line.Parent) {
+		if !slices.Contains(ids, line.Parent) && len(line.Closes) == 0 {
 			return line, fmt.Errorf(
 				"%w: %s was begun by cluster %s, and cluster %s was not restored from it. Choose another prefix",
 				ErrUnrelated, w.store, w.root.Founder, line.Cluster)

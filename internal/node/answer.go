@@ -3,7 +3,10 @@ package node
 import (
 	"slices"
 
+	"redoubt/internal/cluster/history"
 	"redoubt/internal/node/inquiry"
+	"redoubt/internal/node/recovery"
+	"redoubt/internal/shard"
 	"redoubt/internal/system/await"
 	"redoubt/raftnode"
 	"redoubt/raftnode/transport"
@@ -11,7 +14,7 @@ import (
 
 // answer returns the part of an inquiry response that comes from the configuration.
 func (c *Config) answer(state inquiry.State) inquiry.Answer {
-	return inquiry.Answer{
+	a := inquiry.Answer{
 		State:           state,
 		RaftAddr:        c.RaftAdvertise,
 		ClientAddr:      c.ClientAdvertise,
@@ -21,7 +24,12 @@ func (c *Config) answer(state inquiry.State) inquiry.Answer {
 		Founders:        c.Cluster,
 		Installation:    c.Installation,
 		RestoreTo:       c.restoreTime(),
+		ArchiveAt:       c.Archive,
 	}
+	if c.Shards == nil || len(c.Shards.ShardOf) == 0 {
+		a.Shard = uint32(shard.Home)
+	}
+	return a
 }
 
 // answerInquiries starts answering inquiries on the peer port, even while the node is loading.
@@ -31,7 +39,7 @@ func (n *Node) answerInquiries() {
 	}
 }
 
-// answer describes this node to a starting node. It does not block.
+// answer describes this node to a starting node or to a recovery plan. It does not wait for the Raft loop.
 func (n *Node) answer() inquiry.Answer {
 	id := n.dir.Identity()
 	a := n.cfg.answer(inquiry.Loading)
@@ -42,7 +50,9 @@ func (n *Node) answer() inquiry.Answer {
 	a.Restored = id.Restored
 	a.Quarantine = id.Quarantine
 	a.RefusedMoment = id.RefusedMoment
+	a.FreeBytes = uint64(max(n.space.Available(), 1))
 	if !await.IsClosed(n.Opened()) {
+		a.Copy = new(n.identityCopy())
 		if !id.Initialized && !id.Restored && id.Members == nil {
 			a.State = inquiry.Bootstrapping
 		}
@@ -51,8 +61,8 @@ func (n *Node) answer() inquiry.Answer {
 	a.State = inquiry.Member
 	hello := n.group.Hello(0)
 	if hello.Last == 0 {
-		a.Waiting = "it has entered a cluster, and has yet to receive the data. Start the other members; if they " +
-			"are lost for good, stop that node and move its data directory aside"
+		a.Waiting = "it has entered a cluster, and has yet to receive the data. Start the other members, or run " +
+			"`redoubt recover --plan` if they are lost for good"
 	}
 	if !id.Restored && inquiry.StateOf(hello) == inquiry.Bootstrapping {
 		a.State = inquiry.Bootstrapping
@@ -60,13 +70,47 @@ func (n *Node) answer() inquiry.Answer {
 	a.Index = n.group.Applied()
 	a.Membership, _ = n.group.Membership() // numbers and strings can always be encoded
 	a.Leader = n.liveLeader()
-	a.Timeline = n.group.OwnReport().Timeline
+	a.Copy = new(n.ownCopy())
+	a.Timeline = a.Copy.Timeline
 	if halt := n.group.Halt(); halt != nil {
 		a.Leader = 0
-		a.Waiting = halt.Describe(id.ClusterID)
+		a.Waiting = halt.Describe()
 	}
 	a.Met = n.log.AdmittedPeers()
+	claimant, _ := n.group.Claimant()
+	a.Claimant = claimant.Addr
+	a.ArchiveForks = n.archiver.Forks()
+	if v := n.Shards().View(); v != nil {
+		a.Shard = uint32(v.Self)
+		a.Shards = map[uint32][]string{}
+		for _, s := range v.Map.Shards {
+			a.Shards[uint32(s.ID)] = s.Peers
+		}
+	}
 	return a
+}
+
+// identityCopy returns what is known of the directory before Load.
+func (n *Node) identityCopy() history.Copy {
+	c := n.dir.Identity().Copy()
+	c.Holder.Addr = n.cfg.RaftAdvertise
+	c.Installation = n.cfg.Installation
+	return c
+}
+
+// ownCopy describes the directory of a loaded node.
+func (n *Node) ownCopy() history.Copy {
+	c := n.identityCopy()
+	report := n.group.OwnReport()
+	c.Timeline = report.Timeline
+	c.Last = report.Last
+	c.Term, _ = n.log.Term(c.Last) // 0 means unknown
+	c.Tail = recovery.LastLogged(n.log, c.Durable, c.Last)
+	c.Incarnations = n.group.Incarnations()
+	c.Halt = n.group.Halt()
+	c.Contradicted = n.group.Conflict() != ""
+	c.Defect = n.group.Corrupt()
+	return c
 }
 
 // liveLeader returns the leader, or 0. A learner never campaigns, so Raft would report a dead leader indefinitely.

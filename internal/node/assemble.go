@@ -9,6 +9,7 @@ import (
 	"go.uber.org/zap"
 
 	"redoubt/fsm"
+	"redoubt/internal/cluster/history"
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/command"
 	"redoubt/internal/node/backup"
@@ -423,6 +424,9 @@ func (n *Node) assemble(g *raftnode.Internal, snapshots *snapshot.Store) []task 
 		Checkpoint: state.Checkpoint,
 		Shards:     n.shardCount,
 		Logger:     cfg.Logger,
+		Epochs: func() []history.Epoch {
+			return history.Copy{Timeline: g.Timeline(), Descent: n.id.Descent}.AllEpochs()
+		},
 		NewHeader: func() backup.Header {
 			return backup.Header{
 				ID:        p.rand() | 1,

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"maps"
 	"net"
-	"os"
 	"slices"
 	"strconv"
 	"time"
@@ -19,6 +18,7 @@ import (
 	"redoubt/internal/command"
 	"redoubt/internal/node/datadir"
 	"redoubt/internal/shard/link"
+	"redoubt/internal/system/dial"
 	"redoubt/internal/system/osenv"
 	"redoubt/raftnode"
 	"redoubt/raftnode/transport"
@@ -34,6 +34,7 @@ type Config struct {
 	Join              []string
 	SelfHeal          bool
 	Installation      string
+	Recovery          string
 	RestoreTo         time.Time
 	OverwriteTo       time.Time
 	RestoreOver       bool
@@ -103,7 +104,8 @@ type Config struct {
 	existing     bool   // see datadir.Options
 	clusterID    uint64 // see datadir.Options
 
-	spentMoment, refusedMoment int64 // see datadir.Options
+	spentMoment, refusedMoment int64   // see datadir.Options
+	renamedFrom                *string // see datadir.Options
 
 	snapshotBurstBytes int64 // see raftnode.Config
 	diskUnit           int64 // see withVolumeDefaults
@@ -132,6 +134,9 @@ func (c Config) dirOptions() datadir.Options {
 		ClusterID:     c.clusterID,
 		SpentMoment:   c.spentMoment,
 		RefusedMoment: c.refusedMoment,
+		Installation:  c.Installation,
+		HasArchive:    c.Archive != "",
+		RenamedFrom:   c.renamedFrom,
 	}
 }
 
@@ -216,11 +221,11 @@ func (c Config) withDefaults() (Config, error) {
 	def(&c.RaftAdvertise, c.RaftListen)
 	def(&c.ClientAdvertise, c.ClientTLSAdvertise)
 	def((*string)(&c.Reads), string(ReadsLease))
-	c.RaftAdvertise = reachable(c.RaftAdvertise)
+	c.RaftAdvertise = dial.Advertised(c.RaftAdvertise)
 	for _, addr := range []*string{
 		&c.ClientAdvertise, &c.ClientTLSAdvertise, &c.SentinelAdvertise, &c.SentinelTLSAdvertise,
 	} {
-		*addr = reachable(*addr)
+		*addr = dial.Advertised(*addr)
 	}
 	c.MaxStaleness = cmp.Or(c.MaxStaleness, 10*time.Second)
 	c = c.withVolumeDefaults()
@@ -260,6 +265,9 @@ func (c Config) validate() error {
 		return err
 	}
 	if _, err := c.archiveConfig(); err != nil {
+		return err
+	}
+	if _, err := c.readChoice(); err != nil {
 		return err
 	}
 	switch {
@@ -341,20 +349,4 @@ func (c Config) limit() fsm.Limit {
 	l.LogFactor = max(cmp.Or(c.LFULogFactor, l.LogFactor), 0)
 	l.DecayTime = max(cmp.Or(c.LFUDecayTime, l.DecayTime), 0)
 	return l
-}
-
-// reachable replaces a wildcard host by the name of this machine, because other nodes cannot connect to a wildcard.
-// Text that is not an address is returned unchanged.
-func reachable(addr string) string {
-	host, port, err := net.SplitHostPort(addr)
-	if err != nil {
-		return addr
-	}
-	if ip := net.ParseIP(host); host != "" && (ip == nil || !ip.IsUnspecified()) {
-		return addr
-	}
-	if name, err := os.Hostname(); err == nil {
-		return net.JoinHostPort(name, port)
-	}
-	return addr
 }

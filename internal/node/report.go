@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"redoubt/fsm"
@@ -42,6 +43,7 @@ type reporter struct {
 		HearsLeader() bool
 		Halt() *history.Halt
 		Conflict() string
+		Claimant() (history.Holder, bool)
 		Unverified() bool
 	}
 	state interface {
@@ -174,8 +176,13 @@ func (r *reporter) localStatus() nodeinfo.Status {
 	s.Internal.Health = r.group.Health()
 	s.Internal.Recent = r.recent.count()
 	s.Internal.Health.KeepsPace = s.Internal.Health.KeepsPace && r.catchUp.CaughtUp() // until then it is loading
-	s.Internal.Halt = r.group.Halt().Describe(r.id.ClusterID)
+	s.Internal.Halt = r.group.Halt().Describe()
 	s.Internal.Conflict = r.group.Conflict()
+	if claimant, found := r.group.Claimant(); found && s.Internal.Halt == "" {
+		s.Internal.Conflict = fmt.Sprintf("A process calls as %v, which is not the address of that member, with "+
+			"acknowledged writes that this cluster lacks. Either the member has moved, or the process is a clone.",
+			claimant)
+	}
 	s.Internal.Unverified = r.group.Unverified()
 	// A node that gets no entries has nothing to ship, which says nothing about the writes of the others.
 	if s.Archive.State == nodeinfo.ArchiveShipping && (s.Leader == 0 || s.Internal.Health.CutOff) {

@@ -53,6 +53,9 @@ func (c Config) adjustQuarantine(dir *datadir.Dir) error {
 		return nil
 	}
 	beginsLine := id.Quarantine.Base || c.ArchiveNewLine || c.SelfHeal
+	if id.Descent.Consent.Choice != 0 { // its builder has decided
+		beginsLine = id.Quarantine.Base
+	}
 	isRecovered := !dir.Missing(datadir.BeforeRecovery)
 	return dir.RecordQuarantine(&datadir.Quarantine{
 		Founders: id.Quarantine.Founders,

@@ -1,12 +1,16 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
 	"slices"
 	"time"
 
+	"go.uber.org/zap"
+
+	"redoubt/internal/cluster/history"
 	"redoubt/internal/node/datadir"
 	"redoubt/internal/node/inquiry"
 	"redoubt/internal/storage/damage"
@@ -21,62 +25,102 @@ const (
 	rivalInterval = time.Second
 )
 
-// watchRivals repeats checkRivals whenever the cluster is leaderless, quarantined or halted.
+// watchRivals repeats checkRivals. A serving cluster asks only the members that it is not connected to.
 func (n *Node) watchRivals(ctx context.Context) {
 	for range await.Every(ctx, rivalInterval) {
-		if n.liveLeader() != 0 && n.quarantine.Awaited() == "" && n.group.Halt() == nil {
-			continue
-		}
-		if err := n.checkRivals(ctx, rivalInterval); err != nil {
+		serves := n.liveLeader() != 0 && n.quarantine.Awaited() == "" && n.group.Halt() == nil
+		links := n.group.Peers()
+		peers := maps.Clone(n.dir.Identity().Peers)
+		maps.DeleteFunc(peers, func(id uint64, _ string) bool { return serves && links[id].Unreached == "" })
+		if err := n.checkRivals(ctx, peers, 0); err != nil {
 			n.group.Fail(err)
 			return
 		}
 	}
 }
 
-// checkRivals returns an error if another cluster has taken over this cluster's addresses. The handshake keeps the two
-// clusters from mixing, but they could still take turns holding a majority, each hiding the other's writes.
+// checkRivals returns an error if another cluster has taken over this cluster's members. The handshake keeps the two
+// clusters from mixing, but they could still serve side by side or in turns, each hiding the other's writes. Only the
+// members' own addresses are asked, so a copy that runs elsewhere has no effect.
 //
 // This check is separate from start.Decide because a rival can appear at any time while the node is running.
-func (n *Node) checkRivals(ctx context.Context, limit time.Duration) error {
-	id := n.dir.Identity()
+func (n *Node) checkRivals(ctx context.Context, peers map[uint64]string, limit time.Duration) error {
 	tcp, ok := n.peers.(*transport.TCP)
-	if !ok || !n.cfg.SelfHeal && id.Quarantine == nil {
+	if !ok || len(peers) == 0 {
 		return nil
 	}
-	round := inquiry.Round{Raft: slices.Collect(maps.Values(id.Peers)), Limit: limit}
+	round := inquiry.Round{Raft: slices.Collect(maps.Values(peers)), Limit: limit}
 	for _, a := range inquiry.NewAsker(tcp).Ask(ctx, round) {
-		if n.group != nil && a.Parent.ClusterID == id.ClusterID && n.group.Halt().Concerns(a.Parent.Fork) {
-			return fmt.Errorf("%w: the operator has recovered %s", damage.ErrAbandoned, a.Addr)
+		id := n.dir.Identity()
+		own := n.identityCopy()
+		if n.group != nil {
+			own = n.ownCopy()
 		}
-		if displaces(a, id, n.cfg.RaftAdvertise) {
+		switch {
+		case supersedes(a, own):
+			err := fmt.Errorf("%w: %s belongs to its successor %s", damage.ErrSuperseded, a.Addr, hex(a.ClusterID))
+			return cmp.Or(n.dir.RecordSuperseded(), err)
+		case id.Quarantine != nil && a.Leader != 0 && a.ClusterID != id.ClusterID && hasServed(a) &&
+			listsMember(a, own.Holder.Addr):
 			return fmt.Errorf("the data directory belongs to cluster %s, but %s belongs to cluster %s, which has "+
 				"gone into service at these addresses. Each may have writes that the other lacks. To join that "+
 				"cluster, move the directory away. To use the directory, first stop all nodes of that cluster",
 				hex(id.ClusterID), a.Addr, hex(a.ClusterID))
+		case n.group != nil && n.Leading():
+			n.checkBootstrap(a, own)
 		}
 	}
 	return nil
 }
 
-// displaces reports whether the answering cluster takes precedence over the directory at addr. A cluster yields to a
-// descendant that has served clients, and a quarantined cluster yields to any that is serving. A copy running at other
-// addresses displaces nothing.
-func displaces(a inquiry.Answer, id datadir.Identity, addr string) bool {
-	if a.State != inquiry.Member || a.ClusterID == id.ClusterID || a.Quarantine != nil {
+// supersedes reports whether the answering cluster has taken the place of own's. Usually its consent says so. For a
+// cluster without one, as after `redoubt restore` or in releases up to 0.10.0, the choice is inferred: a descendant that
+// lists own's address was meant to replace it.
+func supersedes(a inquiry.Answer, own history.Copy) bool {
+	other := a.Data()
+	switch {
+	case a.State != inquiry.Member || other.Cluster == own.Cluster:
 		return false
-	}
-	roster, err := raftnode.DecodeRoster(a.Membership)
-	if err != nil { // an unreadable membership proves nothing
+	case other.Resolves(own): // it cannot serve until the halted members have joined it
+		return true
+	case !hasServed(a):
 		return false
+	case slices.Contains(other.Descent.Consent.Replaces, own.Cluster):
+		return other.Installation == own.Installation
 	}
-	claimsAddr := slices.ContainsFunc(roster.Members, func(m raftnode.Member) bool { return m.RaftAddr == addr })
-	// Initial members that were restored individually are not quarantined. Recording an incarnation takes a majority,
-	// so use that as the sign that the cluster has served.
-	hasServed := slices.ContainsFunc(roster.Members, func(m raftnode.Member) bool { return m.Incarnation != 0 })
-	descends := a.Parent.ClusterID == id.ClusterID || a.Parent.Supersedes == id.ClusterID ||
-		slices.Contains(roster.Internal.Ancestors, id.ClusterID)
-	return claimsAddr && hasServed && (descends || id.Quarantine != nil && a.Leader != 0)
+	descends := a.Parent.ClusterID == own.Cluster || a.Parent.Supersedes == own.Cluster ||
+		slices.Contains(a.Roster().Internal.Ancestors, own.Cluster)
+	return descends && listsMember(a, own.Holder.Addr)
+}
+
+// hasServed reports whether the answering cluster may have taken writes. Initial members that were restored
+// individually are not quarantined, but recording an incarnation takes a majority.
+func hasServed(a inquiry.Answer) bool {
+	return a.State == inquiry.Member && a.Quarantine == nil && len(a.Roster().Internal.Incarnations) > 0
+}
+
+func listsMember(a inquiry.Answer, addr string) bool {
+	return slices.ContainsFunc(a.Roster().Members, func(m raftnode.Member) bool { return m.RaftAddr == addr })
+}
+
+// checkBootstrap halts the cluster if an initial member that it has never admitted holds unrelated writes. The other
+// initial members then bootstrapped on empty directories while the survivor was down.
+func (n *Node) checkBootstrap(a inquiry.Answer, own history.Copy) {
+	founders, _ := datadir.ParseCluster(n.id.Cluster) // a node that has only joined has none
+	other := a.Data()
+	i := slices.IndexFunc(n.group.Members(), func(m raftnode.Member) bool {
+		return m.Incarnation == 0 && m.RaftAddr == a.Addr && founders[m.ID] == a.Addr
+	})
+	gap := history.Lost(own, other)
+	if i < 0 || own.Parent.Cluster != 0 || len(own.Epochs) == 0 || other.Installation != own.Installation ||
+		!listsMember(a, own.Holder.Addr) || !gap.Proven || gap.After.Index != 0 {
+		return
+	}
+	first := own.Epochs[0]
+	loss := history.Loss{Fork: history.ForkID(first.Nonce), Term: first.Term, Holder: other.Holder, LastWrite: gap.Until}
+	if err := n.group.Record(history.Event{Loss: &loss}, n.cfg.RequestTimeout); err != nil {
+		n.cfg.Logger.Warn("failed to record that a member holds lost writes", zap.Error(err))
+	}
 }
 
 // checkSeeds rejects a restored directory if the node is configured to join a cluster that is already serving, because

@@ -14,11 +14,13 @@ import (
 	"go.uber.org/zap"
 
 	"redoubt/fsm"
+	"redoubt/internal/cluster/history"
 	"redoubt/internal/node/datadir"
 	"redoubt/internal/node/inquiry"
 	"redoubt/internal/node/join"
 	"redoubt/internal/node/lineage"
 	"redoubt/internal/node/oneline"
+	"redoubt/internal/node/recovery"
 	"redoubt/internal/node/start"
 	"redoubt/internal/storage/engine"
 	"redoubt/internal/system/await"
@@ -126,8 +128,8 @@ func Join(ctx context.Context, cfg Config, seeds []string) error {
 // so that tools such as `redoubt recover` can work on it. For that reason enter inspects it again after taking the
 // lock, and starts over if it has changed.
 //
-// See start_restore.go for restores over existing data, healing.go for how a running node returns here, and rival.go
-// for the checks that continue after startup.
+// See start_recovery.go for recovery tokens, start_restore.go for restore times, healing.go for how a running node
+// returns here, and rival.go for the checks that continue after startup.
 type starter struct {
 	given    Config // as passed by the application
 	cfg      Config // with defaults applied
@@ -147,6 +149,14 @@ type starter struct {
 	incumbent sighting
 	log       logReading
 	holdings  []start.Holding
+
+	choice       history.Choice
+	recovery     *history.Step // nil unless the node takes part in the choice
+	recoverer    recoverer
+	described    recovery.Description
+	describedDir *start.Directory // the state of the directory when it was described
+	sawSuccessor bool
+	freeBytes    uint64
 
 	waitsFor string
 	logged   string
@@ -169,6 +179,8 @@ func newStarter(given Config) (*starter, error) {
 	}
 	cfg.loadRollover()
 	s := &starter{given: given, cfg: cfg, began: time.Now(), newID: rand.Uint64() | 1}
+	s.recoverer.starter = s
+	s.choice, _ = cfg.readChoice() // forStart has checked it
 	s.settings = start.Settings{
 		HasSeeds: len(cfg.Join) > 0,
 		Learner:  cfg.Learner,
@@ -194,11 +206,13 @@ func (s *starter) prepare(ctx context.Context) (*Node, error) {
 		}
 		return prepareOn(s.cfg.platform(), s.cfg)
 	}
-	if s.mayOverwrite() {
+	if s.mayOverwrite() || s.recovery != nil {
 		s.adoptRestoredRole(s.found.Identity)
 	}
 	p := s.cfg.platform()
-	peers, err := listen(p, &s.cfg, len(s.cfg.Cluster) > 1 || s.settings.HasSeeds || s.found.Identity.Others)
+	hasPeers := len(s.cfg.Cluster) > 1 || s.settings.HasSeeds || s.found.Identity.Others ||
+		s.recovery != nil && len(s.recovery.Members)+len(s.recovery.Unseen) > 1
+	peers, err := listen(p, &s.cfg, hasPeers)
 	if err != nil {
 		return nil, oneline.Error(errors.Join(fmt.Errorf("listen for peers: %w", err), s.cfg.closeListener()))
 	}
@@ -226,12 +240,52 @@ func (s *starter) needsAnswers() bool {
 			"of its own. Restore only one node, and start the others on empty directories",
 			zap.Strings("join", s.cfg.Join))
 	}
-	dir := directoryFacts(s.found)
-	if s.settings.Future && dir.Condition != start.Empty && dir.Spent != s.settings.Over {
+	s.adoptChoice()
+	dir := s.directory()
+	if s.settings.Future && s.settings.Over != 0 && dir.Condition != start.Empty && dir.Spent != s.settings.Over {
 		s.refuseRestoreTime()
 	}
 	dir.Requested = s.isDirRequested()
-	return err == nil && start.NeedsAnswers(dir, s.settings)
+	if s.settings.Restore && s.settings.Over == 0 && dir.Condition == start.Sound {
+		s.cfg.Logger.Info("Config.RestoreTo is ignored, because this node has data. To rewind the cluster, run " +
+			"`redoubt recover --plan --at TIME`")
+	}
+	return err == nil && (s.recovery != nil || start.NeedsAnswers(dir, s.settings))
+}
+
+// directory returns the value of start.Facts.Dir.
+func (s *starter) directory() start.Directory {
+	dir := directoryFacts(s.found)
+	name := s.found.Identity.Installation
+	dir.Foreign = name != nil && *name != s.cfg.Installation && s.cfg.renamedFrom == nil
+	return dir
+}
+
+// describeDirectory reads the directory unless it is unchanged, so that the node can publish its copy.
+func (s *starter) describeDirectory() (err error) {
+	dir := directoryFacts(s.found)
+	dir.Pending = 0
+	if s.describedDir != nil && *s.describedDir == dir {
+		return nil
+	}
+	s.described, err = recovery.Describe(s.lineage.Config().Recovery, s.found, s.recovery != nil || dir.Superseded)
+	s.describedDir = &dir
+	return err
+}
+
+func (s *starter) ownCopy() history.Copy {
+	c := s.described.Copy
+	if s.describedDir == nil {
+		c = s.found.Identity.Copy()
+	}
+	if s.describedDir == nil && s.found.Condition != datadir.Empty {
+		c.Defect = "the node has yet to read it"
+	}
+	c.Holder.Addr = s.settings.Addr
+	if s.found.Identity.Installation == nil {
+		c.Installation = s.cfg.Installation
+	}
+	return c
 }
 
 // run is the startup loop. It returns nil once the data directory is ready to be opened.
@@ -275,8 +329,15 @@ func (s *starter) openAgent(peers *transport.TCP) (err error) {
 	}
 	s.survey = &survey{cfg: &s.cfg, founders: s.given.Cluster, settings: s.settings, agent: s.agent, client: s.client}
 	s.survey.moment = s.history.At
+	s.survey.seeksSuccessor = s.found.Identity.Superseded
 	s.survey.add(slices.Sorted(maps.Values(s.given.Cluster))...)
-	s.survey.add(slices.Sorted(maps.Values(s.found.Identity.Peers))...)
+	if !s.directory().Foreign { // otherwise they are the members of the original
+		s.survey.add(slices.Sorted(maps.Values(s.found.Identity.Peers))...)
+	}
+	if s.recovery != nil {
+		s.survey.add(slices.Concat(s.recovery.Members, s.recovery.Unseen)...)
+		s.survey.add(cmp.Or(s.recovery.Builder, s.settings.Addr))
+	}
 	s.lineage, err = s.watchLineage()
 	return err
 }
@@ -307,7 +368,16 @@ func (s *starter) answer() inquiry.Answer {
 		a.Holding = new(s.holding())
 		a.Members = s.members()
 	}
+	a.FreeBytes = s.freeBytes
+	a.Copy = new(s.ownCopy())
+	a.Membership = s.described.Membership
 	switch dir := directoryFacts(s.found); {
+	case s.recovery != nil: // even an empty node knows that there was a cluster
+		a.State = inquiry.Bad
+		if s.describedDir != nil {
+			a.Choice = s.choice.ID()
+		}
+		a.IsReady = s.recoverer.isReady
 	case s.mayOverwrite() && s.fate() == start.Overwritten:
 	case dir.Condition != start.Empty, dir.Pending != 0 && s.settings.FounderID != 0 && !s.settings.Restore:
 		a.State = inquiry.Bad
@@ -374,20 +444,41 @@ func (s *starter) gather(ctx context.Context) (f start.Facts, err error) {
 	if err != nil {
 		return f, err
 	}
+	if err := s.describeDirectory(); err != nil {
+		return f, err
+	}
+	s.freeBytes, _ = s.cfg.DiskUsage(s.cfg.DataDir) // 0 means unknown
+	s.agent.Set(s.answer())
 	waited := time.Since(s.began)
 	f = start.Facts{
-		Dir:          s.identifyByState(directoryFacts(s.found)),
+		Dir:          s.identifyByState(s.directory()),
+		Copy:         s.ownCopy(),
+		Step:         s.recovery,
 		Timeline:     s.found.Timeline,
 		Settings:     s.settings,
 		NewClusterID: s.newID,
 		Announced:    s.announced,
+	}
+	if f.Dir.Foreign && f.Step == nil {
+		return f, nil
+	}
+	if s.cfg.Recovery != "" {
+		f.Choice = s.choice.ID()
 	}
 	f.Listened = waited > callersWait
 	f.Overdue = s.settings.BoundedWait || waited > resumeWait+2*s.cfg.ElectionTimeout
 	if f.Dir.Condition == start.Restored && s.settings.Strict() {
 		f.Overdue = false
 	}
+	s.survey.own = f.Copy
 	f.Peers = s.survey.ask(ctx, s.roundLimit(waited))
+	s.sawSuccessor = s.sawSuccessor || slices.ContainsFunc(f.Peers, func(p start.Peer) bool { return p.Supersedes })
+	if f.Dir.Superseded && s.sawSuccessor { // an outage of the successor must not bring the old cluster back
+		f.Overdue = false
+	}
+	if f.Step != nil {
+		return f, nil
+	}
 	f.Incumbent = s.findIncumbent(ctx, f)
 	hasCluster := slices.ContainsFunc(f.Peers, func(p start.Peer) bool { return p.State == start.Running })
 	mayOverwrite := s.mayOverwrite() && !start.IsRefused(f.Dir.ClusterID, f.Peers)
@@ -471,6 +562,7 @@ func directoryFacts(found datadir.Findings) start.Directory {
 		Incarnation: id.Incarnation,
 		Pending:     found.Pending,
 		Refused:     id.RefusedMoment,
+		Superseded:  id.Superseded,
 	}
 	dir.Spent = cmp.Or(id.SpentMoment, id.Parent.RestoredTo)
 	switch {

@@ -42,6 +42,8 @@ func (s *starter) act(ctx context.Context, d start.Decision) error {
 		return s.enter(ctx, d)
 	case start.Restore:
 		return s.restore(ctx)
+	case start.Recover:
+		return s.recoverer.run(ctx)
 	case start.Wait:
 		if d.Reason.IsRoutine() && !s.settings.Restore {
 			return notYet{routine{s.explain(d)}}
@@ -101,6 +103,9 @@ func (s *starter) enter(ctx context.Context, d start.Decision) (err error) {
 		return err
 	}
 	place := datadir.Place{Founders: s.cfg.Cluster, FounderID: s.settings.FounderID}
+	if !s.given.onlyJoins() { // the next start checks the configured ID against the directory
+		place.FounderID = cmp.Or(place.FounderID, s.given.ID)
+	}
 	if d.Admission == start.Vacant || d.Admission == start.ByHandshake {
 		place.Vacant = d.Member.ID
 	}
@@ -115,6 +120,7 @@ func (s *starter) enter(ctx context.Context, d start.Decision) (err error) {
 	}
 	place.Quarantine = witness.Quarantine
 	place.Parent = witness.Parent
+	place.Descent = witness.Data().Descent
 	setAside, err := dir.TakePlace(place, s.cfg.env().Wall())
 	if err != nil {
 		return err
@@ -137,7 +143,8 @@ func (s *starter) enter(ctx context.Context, d start.Decision) (err error) {
 func (s *starter) admission(ctx context.Context, d start.Decision, incarnation uint64) (members []byte, err error) {
 	witness := s.survey.answerOf(d.Peer)
 	seeds := s.survey.seeds(d.Peer)
-	if directoryFacts(s.found).Condition == start.Suspect { // do not wait for a leader that needs our vote
+	// Do not wait for a leader that needs our vote.
+	if dir := directoryFacts(s.found); dir.Condition == start.Suspect && s.recovery == nil && !dir.Superseded {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithDeadline(ctx, s.began.Add(resumeWait+2*s.cfg.ElectionTimeout))
 		defer cancel()
@@ -207,7 +214,10 @@ func (s *starter) explain(d start.Decision) error {
 		text = fmt.Sprintf("node %d still runs with its data at %s, or did within the last %v: %s",
 			d.Member.ID, s.incumbent.addr, incumbentGrace*s.cfg.ElectionTimeout, text)
 	case d.Reason == start.LosesWrites:
-		text += s.explainLosses()
+		text += describeShortfalls(start.Shortfalls(s.holdings))
+	case d.Reason == start.IsCopy:
+		text = fmt.Sprintf("the installation was %q, and is now %q: %s", *s.found.Identity.Installation,
+			s.cfg.Installation, text)
 	case d.Reason == start.PeerReads, d.Reason == start.PeerHasData && a.Holding != nil && !a.Holding.Read:
 		text = strings.ReplaceAll(string(start.PeerReads), "{peer}", d.Peer.Addr)
 	case d.Reason == start.ArchiveObjects:

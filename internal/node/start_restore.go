@@ -100,6 +100,8 @@ func (s *starter) adoptRestoredRole(stored datadir.Identity) {
 		s.cfg.ID = s.given.initialMemberID()
 		s.cfg.Cluster = s.given.Cluster
 		s.settings.FounderID = s.cfg.ID
+	case len(s.given.Cluster) == 0 && s.recovery != nil:
+		s.settings.FounderID = 0 // it has no reserved place, so it joins unless it builds
 	case len(s.given.Cluster) == 0 && stored.Others && stored.NodeID != 1:
 		// Members can restart without Cluster or Join. Only node 1 restores then, or each would create its own cluster.
 		s.settings.FounderID = 0
@@ -222,56 +224,14 @@ func (s *starter) members() []string {
 	return slices.AppendSeq(slices.Clone(s.history.Members), maps.Values(s.found.Identity.Peers))
 }
 
-// explainLosses tells the operator which nodes hold writes that the restore would lose, and how to keep or discard
-// them.
-func (s *starter) explainLosses() (text string) {
+// describeShortfalls completes the reason start.LosesWrites.
+func describeShortfalls(all []start.Shortfall) (text string) {
 	var spans []string
-	for _, loss := range start.Losses(s.holdings) {
-		var holders []string
-		for _, h := range loss.Holders {
-			where, w := "data directory", h.Logged
-			verb := "has"
-			if !w.Exceeds(loss.Source.End) {
-				where, w = "archive", h.Archived
-			} else if w.AtMost {
-				verb = "may have"
-			}
-			holders = append(holders,
-				fmt.Sprintf("the %s of %s %s writes until %s", where, h.Addr, verb, history.FormatTime(w.Time)))
-		}
-		text += fmt.Sprintf(". The archive of %s ends at %s, but %s. To keep them, %s",
-			loss.Source.Addr, history.FormatTime(loss.From), strings.Join(holders, ", and "), s.howToKeep(loss))
-		spans = append(spans, loss.String())
+	for _, s := range all {
+		text += fmt.Sprintf(". The archive of %s ends at %s, but %s may hold writes until %s", s.Archive,
+			history.FormatTime(s.From), strings.Join(s.Holders, " and "), history.FormatTime(s.To))
+		spans = append(spans, s.String())
 	}
-	return text + ". To give them up, restart all nodes with the same moment and Config.RestoreWithout " +
-		strings.Join(spans, ",")
-}
-
-func (s *starter) howToKeep(loss start.Loss) string {
-	for _, h := range loss.Holders {
-		hasMore := func(o start.Holding) bool { return o.Archived.Exceeds(h.End) || o.Logged.Exceeds(h.End) }
-		if !slices.ContainsFunc(loss.Holders, hasMore) {
-			return fmt.Sprintf("restart %s with a copy of the archive of %s as its Config.Archive",
-				loss.Source.Addr, h.Addr)
-		}
-	}
-	resume := "restart all nodes without " + s.cfg.overSettings()
-	margin := 0 // initial members with data, minus those without
-	for _, h := range s.holdings {
-		switch {
-		case h.Shard != loss.Source.Shard || h.FounderID == 0:
-		case h.Logged.Cluster != 0:
-			margin++
-		default:
-			margin--
-		}
-	}
-	if margin <= 0 {
-		return resume + ", and run `redoubt recover` if they elect no leader. That gives the newest state"
-	}
-	canShip := func(h start.Holding) bool { return h.Logged.Index > h.End.Index && h.Truncated <= h.End.Index }
-	if !slices.ContainsFunc(loss.Holders, canShip) {
-		return resume + ", and do without the restore: no log continues the archive"
-	}
-	return resume + ", wait until INFO archive shows archive_lag_ms:0 at every node, and repeat this restore"
+	return fmt.Sprintf("%s. %s, or give them up with Config.RestoreWithout %s", text, history.PlanAdvice,
+		strings.Join(spans, ","))
 }

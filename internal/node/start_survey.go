@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"redoubt/internal/cluster/gate"
+	"redoubt/internal/cluster/history"
 	"redoubt/internal/node/datadir"
 	"redoubt/internal/node/inquiry"
 	"redoubt/internal/node/join"
@@ -26,6 +27,9 @@ type survey struct {
 	agent    *inquiry.Agent
 	client   *join.Client
 
+	own            history.Copy
+	seeksSuccessor bool // see datadir.Identity.Superseded
+
 	known   []string        // Raft addresses from the configuration, the directory and earlier answers
 	hadData map[string]bool // addresses whose last answer showed a cluster; kept while they are unreachable
 
@@ -36,7 +40,9 @@ type survey struct {
 
 // reliesOnSeeds reports whether the node neither bootstraps nor heals, and so joins whichever cluster its seeds belong
 // to.
-func (v *survey) reliesOnSeeds() bool { return v.settings.FounderID == 0 && !v.settings.SelfHeal }
+func (v *survey) reliesOnSeeds() bool {
+	return v.settings.FounderID == 0 && !v.settings.SelfHeal && !v.seeksSuccessor
+}
 
 // add includes Raft addresses in later rounds.
 func (v *survey) add(addrs ...string) {
@@ -170,8 +176,8 @@ func (v *survey) describe(a inquiry.Answer) start.Peer {
 		Seed:        a.ClientPort,
 		State:       peerStates[a.State],
 		ClusterID:   a.ClusterID,
-		Parent:      a.Parent.ClusterID,
-		Branch:      a.Parent.Index,
+		Copy:        a.Data(),
+		Supersedes:  supersedes(a, v.own),
 		Quarantined: a.Quarantine != nil,
 		Met:         slices.Collect(maps.Keys(a.Met)),
 		Archive:     start.Archive(max(slices.Index(archiveNames, a.Archive), 0)),

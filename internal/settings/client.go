@@ -10,6 +10,7 @@ import (
 	"redoubt/internal/operator/client"
 	"redoubt/internal/operator/location"
 	"redoubt/internal/system/dial"
+	"redoubt/raftnode/transport"
 )
 
 // Client returns the settings that a tool uses to connect to nodes. The address is left unset.
@@ -48,6 +49,15 @@ func (n *Node) Target(addr string, timeout time.Duration, login client.Login) cl
 		OnlyTLS:  n.Server.Listen == "",
 	}
 	return t
+}
+
+// Inquirer returns the means to ask the nodes of the target's cluster what they hold.
+func (n *Node) Inquirer(t client.Target) (client.Inquirer, error) {
+	certs, err := n.PeerCerts(nil)
+	if err != nil {
+		return client.Inquirer{}, err
+	}
+	return t.Inquirer(transport.Protection{TLS: transport.TLSMode(n.PeerTLS), Certs: certs})
 }
 
 // ClientTLS returns how this process connects to the client ports of nodes. The files default to the node's own.

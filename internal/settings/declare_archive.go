@@ -1,5 +1,7 @@
 package settings
 
+const earlierRecovery = "See [earlier interfaces](recovery.md#earlier-interfaces)."
+
 func (n *Node) archiveSettings() []Setting {
 	return []Setting{
 		{
@@ -43,39 +45,42 @@ func (n *Node) archiveSettings() []Setting {
 				"an emptied directory. Needed once, on one node.",
 		},
 		{
+			Name:        "recovery",
+			Value:       text(&n.Config.Recovery),
+			Placeholder: "TOKEN",
+			Help:        "Carry out a choice from \"redoubt recover --plan\". Safe to leave set.",
+			More:        "See [recover a cluster](../guides/recover-a-cluster.md).",
+		},
+		{
 			Name:        "restore-to",
 			Value:       text(&n.restoreTo),
 			Placeholder: "TIME",
-			Help: "If all initial members are empty, restore --archive to this point in time, such as " +
-				"2026-12-24T18:00:00Z. Safe to leave set.",
-			More: "The date and time zone are required.",
+			Help:        "Superseded by --recovery. If all initial members are empty, restore --archive to this time.",
+			More:        earlierRecovery,
 		},
 		{
 			Name:        "overwrite-to",
 			Value:       text(&n.overwriteTo),
 			Placeholder: "TIME",
-			Help: "Like --restore-to, but nodes with data set it aside once all have restarted with the same value. " +
-				"Safe to leave set.",
-			More: "See [restoring over data](../guides/rewind-a-cluster.md).",
+			Help:        "Superseded by --recovery. Like --restore-to, but also for nodes with data.",
+			More:        earlierRecovery,
 		},
 		{
 			Name:  "restore-over",
 			Value: yesNo(&n.Config.RestoreOver),
-			Help:  "Deprecated: use --overwrite-to. While this is set, every new --restore-to overwrites data.",
+			Help:  "Superseded by --recovery. While this is set, every new --restore-to overwrites data.",
 		},
 		{
 			Name:        "restore-without",
 			Value:       list(&n.Config.RestoreWithout),
 			Placeholder: "FROM/TO",
-			Help: "Let a restore discard this range of unarchived writes. The waiting nodes print the value to use. " +
-				"Safe to leave set.",
-			More: "See [unarchived writes](../guides/rewind-a-cluster.md#writes-missing-from-the-archive).",
+			Help:        "Superseded by --recovery. Let a restore to a time discard this range of unarchived writes.",
 		},
 		{
 			Name:        "restore-identity",
 			Value:       list(&n.restoreKeyFiles),
 			Placeholder: "FILE",
-			Help:        "Files of age private keys, for restoring an encrypted archive.",
+			Help:        "Files of age private keys, for restoring an encrypted archive or backup.",
 		},
 		{
 			Name:    "s3-endpoint",

@@ -14,6 +14,7 @@ import (
 	"redoubt/internal/operator/client"
 	"redoubt/internal/operator/location"
 	"redoubt/internal/operator/moment"
+	"redoubt/internal/system/dial"
 	"redoubt/internal/system/memory"
 	"redoubt/internal/system/osenv"
 	"redoubt/server"
@@ -121,7 +122,7 @@ func (n *Node) NodeConfig() (redoubt.Config, error) {
 // configureRestore reads the private keys only if a restore is requested, so that the files may be absent at other
 // times.
 func (n *Node) configureRestore(cfg *redoubt.Config) (err error) {
-	if n.restoreTo == "" && n.overwriteTo == "" {
+	if n.restoreTo == "" && n.overwriteTo == "" && cfg.Recovery == "" {
 		return nil
 	}
 	if n.restoreTo != "" {
@@ -134,8 +135,13 @@ func (n *Node) configureRestore(cfg *redoubt.Config) (err error) {
 			return fmt.Errorf("--overwrite-to: %w", err)
 		}
 	}
-	cfg.RestoreIdentities, err = location.ReadKeys("--restore-identity", n.restoreKeyFiles)
+	cfg.RestoreIdentities, err = n.RestoreKeys()
 	return err
+}
+
+// RestoreKeys reads the files of --restore-identity.
+func (n *Node) RestoreKeys() ([]string, error) {
+	return location.ReadKeys("--restore-identity", n.restoreKeyFiles)
 }
 
 // addresses checks the addresses for clients, and derives the defaults of others from them.
@@ -158,6 +164,12 @@ func (n *Node) addresses(cfg *redoubt.Config) error {
 		cfg.RaftListen = net.JoinHostPort(host, strconv.FormatUint(n+10000, 10))
 	}
 	return nil
+}
+
+// RaftAddr returns the Raft address by which others know the node of a NodeConfig, and whether a setting states it.
+func (n *Node) RaftAddr(cfg redoubt.Config) (addr string, isStated bool) {
+	addr = dial.Advertised(cmp.Or(cfg.RaftAdvertise, cfg.Cluster[cfg.ID], cfg.RaftListen))
+	return addr, cmp.Or(n.Config.RaftAdvertise, cfg.Cluster[cfg.ID], n.Config.RaftListen) != ""
 }
 
 // ServerConfig returns the part of the server's configuration that derives from the settings.

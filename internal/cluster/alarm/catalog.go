@@ -99,7 +99,8 @@ var Catalog = map[Name]Kind{
 	Name(health.LinkSlow): warning("Round trips take much longer than usual.",
 		"Look for congestion and packet loss on the path."),
 	NoLeader: critical("The node has no leader, so its clients get CLUSTERDOWN.",
-		"Start the nodes that are down and check that they reach each other."),
+		"Start the nodes that are down and check that they reach each other. If a majority has lost its data then "+
+			"run redoubt recover --plan."),
 	NoQuorum: critical("The leader cannot replicate to a majority.",
 		"Repair the nodes or links that the other alarms name."),
 	cutOff: critical("The cluster is committing, but writes through this node do not complete.",
@@ -114,18 +115,16 @@ var Catalog = map[Name]Kind{
 		"Provide what it waits for. Its log has the details."),
 	Halted: critical("The cluster is missing acknowledged writes found on a member or in the archive. It serves no "+
 		"keys.",
-		"Keep all volumes. Run the command for one of the choices that redoubt status lists: see "+
-			"docs/guides/resume-a-halted-cluster.md."),
-	historyConflict: critical("The node has durable entries that the leader lacks. It keeps its data and waits.",
-		"Stop the other nodes and run redoubt recover on it to keep its history. Otherwise move its data aside."),
+		"Keep all volumes. "+planRemedy),
+	historyConflict: critical("A node holds writes that the cluster lacks. It keeps its data and waits.", planRemedy),
 	historyUnverified: warning("The node missed too many elections to verify that its writes survived.",
 		"Look for missing writes if volumes were rolled back. The alarm ends after an hour."),
-	Superseded: critical("The cluster's volumes predate a restore or recovery, so later writes are missing.",
-		"Restore the newer line of the archive. To give its writes up delete that line and restart the nodes."),
+	Superseded: critical("Another cluster has replaced this one in the archive, so later writes may be missing.",
+		planRemedy),
 	restoreWaiting: critical("A restored cluster is not serving keys yet.",
-		"Provide what it waits for: see docs/concepts/recovery.md."),
+		"Provide what it waits for: see docs/guides/recover-a-cluster.md."),
 	restoreArmed: warning("The deprecated --restore-over is set, so any new --restore-to overwrites the data.",
-		"Remove --restore-over. Use --overwrite-to to restore over data."),
+		"Remove --restore-over. Use redoubt recover --plan to restore over data."),
 	restoreRefused: warning("Nothing was restored, because the requested time was in the future.",
 		"Check the zone of the moment. Correct or remove --overwrite-to."),
 	healingStalled: warning("A healed voter has not regained its vote for 15 minutes.",
@@ -243,3 +242,6 @@ var causes = []cause{
 	{name: requestsWaiting, local: lagging},
 	{name: archiveFailing, local: []Name{archiveBehind, archiveGap, archiveIncomplete}},
 }
+
+const planRemedy = "Run redoubt recover --plan to compare all copies and choose one: see " +
+	"docs/guides/recover-a-cluster.md."

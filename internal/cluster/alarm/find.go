@@ -9,6 +9,7 @@ import (
 
 	"redoubt/fsm"
 	"redoubt/internal/cluster/health"
+	"redoubt/internal/cluster/history"
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/command/following"
 	"redoubt/internal/shard"
@@ -84,7 +85,11 @@ func OfShards(s *shard.Summary) (list List) {
 
 // OfWaiting returns the alarm of a node that waits to start. Such a node may not know its id.
 func OfWaiting(reason string) Alarm {
-	return New(ID{Name: waiting}, "This node waits to start: "+reason)
+	name := waiting
+	if strings.Contains(reason, history.Conflict) {
+		name = historyConflict
+	}
+	return New(ID{Name: name}, "This node waits to start: "+reason)
 }
 
 // OfOpening returns the alarms of a node that is opening its data. Such a node does not know its shard.

@@ -278,4 +278,7 @@ const (
 
 	// AwaitedKeys lets a request list the keys from which its scripts must not take elements.
 	AwaitedKeys = Next
+	// Clones logs that a fork in the archive belongs to a clone, and halts a cluster that empty initial members have
+	// bootstrapped beside a survivor.
+	Clones = Next
 )

@@ -40,10 +40,11 @@ type Findings struct {
 	Suspect bool
 }
 
-// Examine decides whether a member must halt. logged are the losses recorded in its log, and reports holds each
+// Examine decides whether a member must halt. logged is the state at the end of its log, and reports holds each
 // holder's latest report. timeAt returns the time of the member's last write up to an index.
-func Examine(own Report, logged []Loss, reports map[uint64]Report, timeAt func(index uint64) int64) (f Findings) {
-	state := State{Epochs: own.Epochs, Losses: logged}
+func Examine(own Report, logged State, reports map[uint64]Report, timeAt func(index uint64) int64) (f Findings) {
+	state := logged
+	state.Epochs = own.Epochs
 	var witness *Halt
 	for _, id := range slices.Sorted(maps.Keys(reports)) {
 		other := reports[id]
@@ -62,12 +63,12 @@ func Examine(own Report, logged []Loss, reports map[uint64]Report, timeAt func(i
 		loss.LastWrite = other.LastWrite
 		// If both branches have writes and neither has a leader, they must still agree on the witness. The one that
 		// wrote last counts as the cluster, unless this one has already logged a loss.
-		superseded := id != 0 && c.Lacks && len(logged) == 0 && own.LastWrite.Time < other.LastWrite.Time
+		superseded := id != 0 && c.Lacks && len(logged.Losses) == 0 && own.LastWrite.Time < other.LastWrite.Time
 		switch {
 		case c.Holds && !own.Led && (other.Led || superseded):
 			loss.Holder = own.Holder
 			loss.LastWrite = own.LastWrite
-			witness = &Halt{Losses: []Loss{loss}, LastWrite: other.LastWrite, Member: other.Holder}
+			witness = &Halt{Losses: []Loss{loss}, Member: other.Holder}
 		case !own.Led && !c.Holds: // the other branch may be the live cluster, and is missing nothing of ours
 			continue
 		case c.Lacks && !state.Knows(loss):
@@ -80,7 +81,7 @@ func Examine(own Report, logged []Loss, reports map[uint64]Report, timeAt func(i
 	}
 	f.Halt = witness
 	if witness == nil && len(state.Losses) > 0 {
-		f.Halt = &Halt{Losses: state.Losses, LastWrite: own.LastWrite, Member: own.Holder}
+		f.Halt = &Halt{Losses: state.Losses, Member: own.Holder}
 	}
 	return f
 }

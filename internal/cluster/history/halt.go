@@ -1,7 +1,6 @@
 package history
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -11,9 +10,7 @@ import (
 // Halt describes why a member has stopped serving and is waiting for the operator.
 type Halt struct {
 	Losses []Loss // not empty
-	// LastWrite is the last write on the branch that is missing the lost writes.
-	LastWrite Write
-	// Member is on that branch. It is this member, unless this member is a witness.
+	// Member is on the branch that is missing the lost writes. It is this member, unless this member is a witness.
 	Member Holder
 }
 
@@ -27,46 +24,37 @@ func (h *Halt) Concerns(id ForkID) bool {
 	return h != nil && slices.ContainsFunc(h.Losses, func(l Loss) bool { return l.Fork == id })
 }
 
-// Describe tells the operator where the lost writes are, and gives the command for each option. It describes only the
-// first fork, and returns "" if h is nil.
-func (h *Halt) Describe(cluster uint64) string {
+// PlanAdvice ends every message about a situation in which the operator has to choose a copy.
+const PlanAdvice = "Run `redoubt recover --plan` to compare all copies and choose one"
+
+// Conflict begins the reason of a node that waits in order to protect its writes, which alarms recognize.
+const Conflict = "this data directory holds writes"
+
+// Describe tells the operator where the lost writes are. It returns "" if h is nil.
+func (h *Halt) Describe() string {
 	if h == nil {
 		return ""
 	}
-	fork := h.Losses[0]
-	losses := slices.DeleteFunc(slices.Clone(h.Losses), func(l Loss) bool { return l.Fork != fork.Fork })
-	slices.SortStableFunc(losses, func(a, b Loss) int { return cmp.Compare(b.LastWrite.Index, a.LastWrite.Index) })
-
-	taken, forfeit := "no writes since", ""
-	if h.LastWrite.Index > fork.Shared.Index {
-		taken = fmt.Sprintf("new writes since, up to %v", h.LastWrite)
-		forfeit = " and the new ones"
+	var holders []string
+	for _, l := range h.Losses {
+		holders = append(holders, fmt.Sprintf("%v holds acknowledged writes until %v", l.Holder, l.LastWrite))
 	}
-	var text strings.Builder
-	fmt.Fprintf(&text, "The cluster has lost the acknowledged writes after %v, as when it starts from old copies of "+
-		"its volumes. It has taken %s. Choose what to keep.", fork.Shared, taken)
-	for i, l := range losses {
-		command := fmt.Sprintf("run `redoubt recover --lose-what-was-not-copied=%016x` on that node", cluster)
-		if l.Holder.Node == 0 {
-			command = fmt.Sprintf("restart all members with `--overwrite-to %s`, which takes any other shards back too",
-				FormatTime(l.LastWrite.Time))
-		}
-		fmt.Fprintf(&text, " (%d) The lost writes up to %v are in %v. To keep them, and give up any later ones%s, %s.",
-			i+1, l.LastWrite, l.Holder, forfeit, command)
-	}
-	fmt.Fprintf(&text, " (%d) To keep the cluster as it is, and give up all lost writes wherever they are, run "+
-		"`redoubt call RAFT ACCEPT-LOSS %v` on %v.", len(losses)+1, fork.Fork, h.Member)
-	if slices.ContainsFunc(losses, func(l Loss) bool { return l.Holder.Node == 0 }) {
-		text.WriteString(" That cluster then archives nothing until its --archive names an empty location.")
-	}
-	text.WriteString(" These are Raft addresses: run each command with the settings of its node, such as --addr, " +
-		"--data-dir and --self-heal.")
-	return text.String()
+	return fmt.Sprintf("The history has forked (loss %v): %s, which %v lacks. Volumes were reverted to snapshots, "+
+		"replaced by empty ones, or cloned. %s.", h.Losses[0].Fork, strings.Join(holders, ", and "), h.Member,
+		PlanAdvice)
 }
 
+// Backup is the Holder of any backup.
+var Backup = Holder{Addr: "the backup"}
+
 func (h Holder) String() string {
-	if h.Node == 0 {
+	switch {
+	case h == Backup:
+		return h.Addr
+	case h.Node == 0:
 		return "the archive " + h.Addr
+	case h.Node == UnknownNode:
+		return "the node at " + h.Addr
 	}
 	return fmt.Sprintf("node %d at %s", h.Node, h.Addr)
 }

@@ -2,6 +2,7 @@ package history
 
 import (
 	"fmt"
+	"math"
 	"slices"
 )
 
@@ -15,6 +16,9 @@ type Holder struct {
 	Node uint64 `json:"node,omitempty"` // 0 for an archive
 	Addr string `json:"addr"`           // the Raft address, or the location of the archive
 }
+
+// UnknownNode is the Holder.Node of a directory without a readable identity.
+const UnknownNode = math.MaxUint64
 
 // Loss records that a holder has writes that are missing from the cluster.
 type Loss struct {
@@ -46,6 +50,8 @@ type Event struct {
 	Beginning *Beginning `json:"beginning,omitempty"`
 	Loss      *Loss      `json:"loss,omitempty"`
 	Waiver    *Waiver    `json:"waiver,omitempty"`
+	// Foreign is a fork in the archive that a clone of the cluster has caused. It needs gate.Clones.
+	Foreign ForkID `json:"foreign,omitempty"`
 }
 
 // AcceptsLoss reports whether the event records the operator's consent to a loss.
@@ -57,7 +63,12 @@ func (e Event) AcceptsLoss() bool {
 type State struct {
 	Epochs []Epoch `json:"epochs,omitempty"`
 	Losses []Loss  `json:"losses,omitempty"` // the cluster is halted while there are any
+	// Foreign lists the latest forks at which the archive's writes belong to a clone, and so are no loss.
+	Foreign []ForkID `json:"foreign,omitempty"`
 }
+
+// foreignMax bounds State.Foreign.
+const foreignMax = 16
 
 // OpenTerm returns the term of the epoch that has yet to end, or 0.
 func (s State) OpenTerm() uint64 {
@@ -90,13 +101,25 @@ func (s State) Apply(index, term uint64, e Event) State {
 		s.Losses = append(slices.DeleteFunc(slices.Clone(s.Losses), e.Loss.covers), *e.Loss)
 	case e.Waiver != nil:
 		return s.waive(*e.Waiver)
+	case e.Foreign != 0 && !slices.Contains(s.Foreign, e.Foreign):
+		s.Foreign = append(slices.Clone(s.Foreign[max(0, len(s.Foreign)+1-foreignMax):]), e.Foreign)
+		s.Losses = slices.DeleteFunc(slices.Clone(s.Losses), s.isForeign)
 	}
 	return s
 }
 
-// Knows reports whether a loss is recorded or was accepted.
+// Reflects reports whether logging a Loss or a Foreign fork would have no effect.
+func (s State) Reflects(e Event) bool {
+	return e.Loss != nil && s.Knows(*e.Loss) || slices.Contains(s.Foreign, e.Foreign)
+}
+
+func (s State) isForeign(l Loss) bool {
+	return l.Holder.Node == 0 && slices.Contains(s.Foreign, l.Fork)
+}
+
+// Knows reports whether a loss is recorded, was accepted, or is none.
 func (s State) Knows(l Loss) bool {
-	return epochAt(s.Epochs, indexOf(s.Epochs, l.Term)).waives(l.LastWrite) ||
+	return epochAt(s.Epochs, indexOf(s.Epochs, l.Term)).waives(l.LastWrite) || s.isForeign(l) ||
 		slices.ContainsFunc(s.Losses, func(known Loss) bool { return known.covers(l) })
 }
 
@@ -105,7 +128,7 @@ func (l Loss) covers(other Loss) bool {
 }
 
 func (s State) waive(w Waiver) State {
-	next := State{Epochs: slices.Clone(s.Epochs)}
+	next := State{Epochs: slices.Clone(s.Epochs), Foreign: s.Foreign}
 	for _, l := range s.Losses {
 		if l.Fork != w.Fork {
 			next.Losses = append(next.Losses, l)

@@ -1,4 +1,5 @@
-// Package history detects that a cluster has lost acknowledged writes. All of its functions are pure.
+// Package history compares the copies of a cluster's data. It detects lost writes, and records what the operator has
+// chosen to give up. All of its functions are pure.
 //
 // Raft assumes that disks never forget. If a majority restarts from old copies of its volumes, it elects a leader that
 // is missing committed entries, and may reuse their indexes and even their terms. The history has forked. A member or
@@ -25,9 +26,16 @@
 //  1. A member discovers that another member or the archive holds writes that its own branch lacks. It persists the
 //     evidence and halts. So does the member with those writes, called the witness.
 //  2. The leader logs the Loss, which halts every member of its branch even if the witness goes away.
-//  3. The operator chooses a branch: see Halt.Describe. Recovering the witness or restoring the archive creates a new
-//     cluster. Otherwise the leader logs a Waiver, which marks the last shared epoch.
+//  3. The operator chooses a branch, and the nodes build a new cluster from it. Alternatively the leader logs a Waiver,
+//     which marks the last shared epoch.
 //  4. The mark is part of the Timeline. A witness that sees it abandons its directory, however late it returns.
+//
+// # Discarding a copy
+//
+// A Copy describes a directory, an archived timeline or a backup, and Lost returns what keeping one would lose of
+// another. An intact copy is set aside only if that is nothing, or if a Consent covers it (see Copy.MayDiscard). The
+// operator consents by giving all nodes a Choice, and the cluster that they build stores it in its Descent. Package
+// node carries a Choice out: see start_recovery.go.
 package history
 
 import "slices"
@@ -107,10 +115,10 @@ const (
 	Unrelated                 // they share no epoch, although they would if they were one history
 )
 
-// Comparison is the result of Compare. The fields after Relation are set only for Forked.
+// Comparison is the result of Compare. The fields after Fork are set only for Forked.
 type Comparison struct {
 	Relation Relation
-	Fork     ForkID
+	Fork     ForkID // for Ahead, the fork that arises if this timeline continues on its own
 	Index    uint64 // the last shared entry
 	Term     uint64 // of the last shared epoch
 	// Lacks is set if the other branch has writes that have not been waived. Holds is the same for this branch.
@@ -119,36 +127,40 @@ type Comparison struct {
 
 // Compare relates another timeline to the caller's own.
 func Compare(own, other Timeline) Comparison {
-	ours, theirs := own.DurableEpochs(), other.DurableEpochs()
-	for j, e := range slices.Backward(theirs) {
-		if i := indexOf(ours, e.Term); i >= 0 && ours[i].Nonce == e.Nonce {
-			return compareFrom(own, other, ours[i:], theirs[j:])
-		}
+	if ours, theirs := fromLastShared(own, other); ours != nil {
+		return compareFrom(own, other, ours, theirs)
 	}
-	if len(ours) == 0 || len(theirs) == 0 || own.hasForgotten(other) || other.hasForgotten(own) {
+	if own.Current().Term == 0 || other.Current().Term == 0 || own.hasForgotten(other) || other.hasForgotten(own) {
 		return Comparison{Relation: Unknown}
 	}
 	return Comparison{Relation: Unrelated}
 }
 
-// compareFrom implements Compare. ours and theirs are each side's durable epochs, starting at the last shared one.
+// fromLastShared returns each side's durable epochs, starting at the last shared one, or nil if they share none.
+func fromLastShared(own, other Timeline) (ours, theirs []Epoch) {
+	ours, theirs = own.DurableEpochs(), other.DurableEpochs()
+	for j, e := range slices.Backward(theirs) {
+		if i := indexOf(ours, e.Term); i >= 0 && ours[i].Nonce == e.Nonce {
+			return ours[i:], theirs[j:]
+		}
+	}
+	return nil, nil
+}
+
+// compareFrom implements Compare, given the result of fromLastShared.
 func compareFrom(own, other Timeline, ours, theirs []Epoch) Comparison {
 	ownEnd, otherEnd := own.endOf(ours[0]), other.endOf(theirs[0])
+	shared := min(ownEnd, otherEnd)
+	c := Comparison{Relation: Forked, Fork: ForkID(ours[0].Nonce + shared), Index: shared, Term: ours[0].Term}
 	switch {
 	case len(theirs) == 1 && otherEnd <= ownEnd:
 		return Comparison{Relation: Contained}
 	case len(ours) == 1 && ownEnd <= otherEnd:
-		return Comparison{Relation: Ahead}
+		return Comparison{Relation: Ahead, Fork: c.Fork}
 	}
-	shared := min(ownEnd, otherEnd)
-	return Comparison{
-		Relation: Forked,
-		Fork:     ForkID(ours[0].Nonce + shared),
-		Index:    shared,
-		Term:     ours[0].Term,
-		Lacks:    other.LastWrite.Index > shared && !ours[0].waives(other.LastWrite),
-		Holds:    own.LastWrite.Index > shared && !theirs[0].waives(own.LastWrite),
-	}
+	c.Lacks = Lost(Copy{Timeline: own}, Copy{Timeline: other}).Proven
+	c.Holds = Lost(Copy{Timeline: other}, Copy{Timeline: own}).Proven
+	return c
 }
 
 // ReusesTerm reports whether two logs have different epochs in the same term, committed or not. Raft would mistake the

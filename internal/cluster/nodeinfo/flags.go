@@ -18,6 +18,7 @@ var flagNames = strings.NewReplacer(
 	"Config.Join", "--join",
 	"Config.SelfHeal", "--self-heal",
 	"Config.Installation", "--installation",
+	"Config.Recovery", "--recovery",
 	"Config.RestoreTo", "--restore-to",
 	"Config.RestoreIdentities", "--restore-identity",
 	"Config.ArchiveNewLine", "--archive-new-line",

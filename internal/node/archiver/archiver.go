@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -31,8 +32,10 @@ const (
 	StepInterval = 100 * time.Millisecond
 	// reportInterval is how often an unchanged report is repeated.
 	reportInterval = time.Second
-	// flushTimeout bounds the final upload at shutdown. It allows for one deferred WAL sync.
-	flushTimeout = 1500 * time.Millisecond
+	// flushTimeout bounds the final upload at shutdown, which may take several requests to a slow object store.
+	flushTimeout = 10 * time.Second
+	// stopWait bounds the other waits at shutdown. It allows for one deferred WAL sync.
+	stopWait = 1500 * time.Millisecond
 )
 
 // Config holds an Archiver's settings and dependencies.
@@ -91,6 +94,7 @@ type Group interface {
 	Durable() uint64
 	Timeline() history.Timeline
 	ReportArchive(location string, t history.Timeline)
+	Record(e history.Event, timeout time.Duration) error
 	Halt() *history.Halt
 	Incarnations() []uint64
 	Gossip(message []byte)
@@ -141,7 +145,8 @@ type State interface {
 // While the object store is failing, each step retries with backoff, and KeepLog holds back Raft log truncation by up
 // to Config.LogBytes. If no node has the next entry any more, the shipper declares a gap and a new base snapshot
 // becomes due. Times between the gap and that snapshot cannot be restored. If the archive holds a different branch of
-// history, the node stops writing to it and passes the evidence to the Raft group (see package history).
+// history, the node stops writing to it and passes the evidence to the Raft group (see package history), unless that
+// branch belongs to a clone (see clone.go).
 //
 // Run uses four goroutines, so that a slow upload or listing delays nothing else. Ship owns the shipper and the opener,
 // and Base owns the baseMaker and the auditor. Prune shares the pruner with PruneNow under pruner.mu. Tick sends
@@ -338,6 +343,12 @@ func (a *Archiver) Status() nodeinfo.Archive {
 	status.MaxBytes, status.Encrypted = a.cfg.MaxBytes, a.cfg.Recipients.Encrypts()
 	status.Lag, status.PendingBytes = a.backlog.size(s.Applied, status.Index)
 	return status
+}
+
+// Forks reports whether only a recovery, which begins a new timeline, can put the archive in order. It does not block.
+func (a *Archiver) Forks() bool {
+	_, _, problems := a.tracker.state()
+	return problems.superseded != "" || strings.Contains(problems.why, history.PlanAdvice)
 }
 
 func isMember(s raftnode.Status, id uint64) bool {

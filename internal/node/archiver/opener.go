@@ -66,8 +66,14 @@ type opener struct {
 	archived   history.Timeline // as of the last readTimeline
 	listed     uint64           // the term of an epoch known to be archived, or 0
 	claim      claim
-	roster     *archive.Roster // the roster known to be archived, or nil
+	owner      string // the installation that writes the cluster's timeline, as of the last survey before stageOpen
+	// successorDue is when findSuccessor is tried again, or 0.
+	successorDue time.Duration
+	roster       *archive.Roster // the roster known to be archived, or nil
 }
+
+// line returns the ID of the cluster's timeline.
+func (o *opener) line() archive.ClusterID { return archive.ClusterID(o.id.ClusterID) }
 
 // step runs the current stage, and reports whether it made progress.
 func (o *opener) step(ctx context.Context, s raftnode.Status, hasWrites bool) (worked bool, err error) {
@@ -109,6 +115,9 @@ func (o *opener) step(ctx context.Context, s raftnode.Status, hasWrites bool) (w
 		o.roster = nil
 		err = o.compare(ctx, s)
 	case stageOpen:
+		if o.successorDue != 0 && o.cfg.Clock() >= o.successorDue {
+			o.findSuccessor(ctx)
+		}
 		err = o.recordRoster(ctx, s)
 	}
 	return o.stage != before, err
@@ -116,15 +125,19 @@ func (o *opener) step(ctx context.Context, s raftnode.Status, hasWrites bool) (w
 
 // runSurvey lists the archive's timelines and the writers registered for this cluster's timeline.
 func (o *opener) runSurvey(ctx context.Context, s raftnode.Status, sought []uint64) error {
-	survey, err := archive.ReadSurvey(ctx, o.cfg.Store, archive.ClusterID(o.id.ClusterID))
+	survey, err := archive.ReadSurvey(ctx, o.cfg.Store, o.line())
 	if err != nil {
 		return err
 	}
-	if o.stage < stageOpen && slices.Contains(survey.Lines, archive.ClusterID(o.id.ClusterID)) {
-		// Look for a fork now, so that it is detected even if this node is never admitted or cannot write.
-		if err := o.readTimeline(ctx); err != nil {
-			return err
-		}
+	o.tracker.noteWriters(survey.Writers)
+	o.owner = ""
+	if o.stage < stageOpen && slices.Contains(survey.Lines, o.line()) {
+		err = o.inspectTimeline(ctx)
+	} else if o.stage == stageOpen {
+		err = o.refuseClone(ctx)
+	}
+	if err != nil || o.stage == stageDiverged {
+		return err
 	}
 	o.listed = 0
 	var tokens []uint64
@@ -142,7 +155,7 @@ func (o *opener) runSurvey(ctx context.Context, s raftnode.Status, sought []uint
 		o.stage = stageSurvey
 		o.archived = history.Timeline{}
 	}
-	if o.stage > stageAdmit && o.wouldExpose(archive.ClusterID(o.id.ClusterID)) {
+	if o.stage > stageAdmit && o.wouldExpose(o.line()) {
 		o.tracker.open(0, progress{})
 		o.stage = stageAdmit
 	}
@@ -151,6 +164,22 @@ func (o *opener) runSurvey(ctx context.Context, s raftnode.Status, sought []uint
 		o.repair(ctx)
 	}
 	return nil
+}
+
+// inspectTimeline looks for a fork now, so that it is detected even if this node is never admitted or cannot write. A
+// copy has lost nothing, however far the original has moved on.
+func (o *opener) inspectTimeline(ctx context.Context) (err error) {
+	if o.owner, err = archive.ReadOwner(ctx, o.cfg.Store, o.line()); err != nil || o.isCopy() {
+		return err
+	}
+	return o.readTimeline(ctx)
+}
+
+// isCopy reports whether the cluster's timeline belongs to another installation. The data directory does not show that
+// if it was copied from a release up to 0.10.0.
+func (o *opener) isCopy() bool {
+	isRenamed := o.id.RenamedFrom != nil && *o.id.RenamedFrom == o.owner
+	return o.owner != "" && o.cfg.Installation != "" && o.owner != o.cfg.Installation && !isRenamed
 }
 
 // repair rewrites lost metadata objects. The caller has just found this node's token, which proves that the location
@@ -193,7 +222,7 @@ func (o *opener) admit(ctx context.Context, s raftnode.Status) (err error) {
 		o.cfg.Logger.Warn(
 			"the cluster has its line in the archive: remove --archive-new-line, or a restored copy may inherit it")
 	}
-	o.token = o.cfg.Rand() | 1
+	o.token = o.tracker.noteToken(o.cfg.Rand() | 1)
 	o.proceed(stageRegister)
 	return nil
 }
@@ -203,30 +232,39 @@ func (o *opener) objection(parent datadir.Parent) (nodeinfo.ArchiveState, string
 	lines, store := o.survey.Lines, o.cfg.Store
 	const unencrypted = "%s is encrypted, and this node has no --archive-recipient. Add that flag, " +
 		"or delete %s to allow unencrypted data"
-	switch own, from := archive.ClusterID(o.id.ClusterID), archive.ClusterID(parent.ClusterID); {
+	switch own, from := o.line(), archive.ClusterID(parent.ClusterID); {
 	case o.wouldExpose(own):
 		return nodeinfo.ArchiveRefused, fmt.Sprintf(unencrypted, store, archive.EncryptionMark(own))
 	case len(lines) == 0:
+	case o.isCopy():
+		return nodeinfo.ArchiveRefused,
+			fmt.Sprintf("the timeline of this cluster in %s belongs to the installation %q, so this is a copy or was "+
+				"renamed. Run `redoubt recover --plan` to make it a separate cluster or to confirm the new name",
+				store, o.owner)
 	case slices.Contains(lines, own):
 		if !o.knowsWriter() {
 			return nodeinfo.ArchiveRefused,
-				fmt.Sprintf("%s belongs to an unrelated cluster that was founded with the same addresses. "+
-					"Restore that cluster from the archive, or give this one an empty prefix. If both were "+
-					"restored from the same state, restore this one again with --as", store)
+				fmt.Sprintf("%s belongs to an unrelated cluster that was founded with the same addresses, or restored "+
+					"from the same state without --as. Give this one an empty prefix. %s", store, history.PlanAdvice)
 		}
-	case !slices.Contains(lines, from):
+	case o.id.Descent.Consent.Separate:
 		return nodeinfo.ArchiveRefused,
-			fmt.Sprintf("%s belongs to the unrelated cluster %s. Give this cluster an empty prefix", store, lines[0])
+			fmt.Sprintf("this cluster is a separate copy, and %s is not empty. Give it an empty prefix", store)
+	case o.isChosen() && o.claim.objection != nil:
+		return nodeinfo.ArchiveRefused, o.claim.objection.Error()
+	case !o.isChosen() && !slices.Contains(lines, from):
+		return nodeinfo.ArchiveRefused, fmt.Sprintf("%s belongs to the unrelated cluster %s. Give this cluster an "+
+			"empty prefix, unless one replaces the other. %s", store, lines[0], history.PlanAdvice)
 	case o.needsClaim(parent) && o.claim.objection != nil:
 		return nodeinfo.ArchiveWaiting,
-			fmt.Sprintf("this cluster was restored from cluster %s, and counts as a copy: %v. If it replaces "+
-				"that cluster in %s, stop the old nodes, and start a node once with --archive-new-line", from,
-				o.claim.objection, store)
+			fmt.Sprintf("this cluster was restored from cluster %s, and counts as a copy: %v. Give it an empty "+
+				"prefix, unless it replaces that cluster in %s. %s, or stop the old nodes and start a node once with "+
+				"--archive-new-line", from, o.claim.objection, store, history.PlanAdvice)
 	case o.needsClaim(parent) && len(o.claim.heads) == 0:
 		return nodeinfo.ArchiveWaiting,
-			fmt.Sprintf("this cluster was restored from cluster %s, which has its history in %s. If this cluster "+
-				"replaces that one, start a node once with --archive-new-line. Otherwise give it an empty prefix, "+
-				"or no archive", from, store)
+			fmt.Sprintf("this cluster was restored from cluster %s, which has its history in %s. Give it an empty "+
+				"prefix, unless it replaces that cluster. %s, or start a node once with --archive-new-line", from,
+				store, history.PlanAdvice)
 	case o.wouldExpose(from):
 		return nodeinfo.ArchiveRefused, fmt.Sprintf(unencrypted, store, archive.EncryptionMark(from))
 	}
@@ -254,7 +292,7 @@ func (o *opener) register(ctx context.Context) error {
 
 // probe checks that the object store accepts writes.
 func (o *opener) probe(ctx context.Context) error {
-	return o.writer.Probe(ctx, archive.WriterID{Incarnation: o.id.Incarnation, Token: o.cfg.Rand()})
+	return o.writer.Probe(ctx, archive.WriterID{Incarnation: o.id.Incarnation, Token: o.tracker.noteToken(o.cfg.Rand())})
 }
 
 // proceed advances to the given stage and clears any refusal.
@@ -333,7 +371,10 @@ func (o *opener) storedProgress(ctx context.Context) (progress, error) {
 
 // readTimeline reads the archived epoch history and passes it to the Raft group, which checks it for lost writes.
 func (o *opener) readTimeline(ctx context.Context) error {
-	t, err := archive.ReadTimeline(ctx, o.cfg.Store, archive.ClusterID(o.id.ClusterID))
+	t, err := archive.ReadTimeline(ctx, o.cfg.Store, o.line())
+	if err == nil {
+		err = o.disownClone(t)
+	}
 	if err == nil {
 		o.archived = t
 		o.cfg.Group.ReportArchive(o.cfg.Store.String(), t)
@@ -358,8 +399,12 @@ func (o *opener) diverge() {
 }
 
 func (o *opener) describeLoss() string {
-	return fmt.Sprintf("%s has entries up to %d that this cluster has lost, as after a start from old files. Restore "+
-		"the cluster from the archive, or give it an empty prefix", o.cfg.Store, max(o.end.Last, o.archived.Durable))
+	cause := "that this cluster lacks, as after a start from old files"
+	if o.tracker.hasClone(o.cfg.Group.Status()) {
+		cause = "from a clone of this cluster: stop the clone, or give it an empty prefix"
+	}
+	return fmt.Sprintf("%s has entries up to %d %s. %s", o.cfg.Store, max(o.end.Last, o.archived.Durable), cause,
+		history.PlanAdvice)
 }
 
 // compare checks that the local log continues the archive. A lagging node waits until it has caught up. Epochs do not
@@ -401,23 +446,32 @@ func (o *opener) findSuccessor(ctx context.Context) {
 	if len(o.survey.Lines) < 2 {
 		return
 	}
-	lines, _ := lineage.ReadOutlines(ctx, o.cfg.Store) // best effort: must not block shipping
-	if next, found := lines.Successor(archive.ClusterID(o.id.ClusterID)); found {
-		last := history.FormatTime(next.Newest().UnixMilli())
+	o.successorDue = 0
+	lines, err := lineage.ReadOutlines(ctx, o.cfg.Store)
+	if err != nil { // it must not block shipping
+		o.successorDue = o.cfg.Clock() + retryMax
+	}
+	if next, found := lines.Successor(o.line()); found {
 		o.tracker.update(func(_ *report, t *problemSet) {
 			t.superseded = fmt.Sprintf("Cluster %v has replaced this one in the archive, and has served until %s. "+
-				"This cluster lacks its writes. To return to it, restart all members with `--overwrite-to %[2]s`.",
-				next.Cluster, last)
+				"Either these volumes predate a recovery, or that cluster was a drill.", next.Cluster,
+				history.FormatTime(next.Newest().UnixMilli()))
 		})
 	}
 }
 
 // shippable returns the last entry that this node may ship, or 0. It first ensures that the entry's epoch is archived
-// and that no other branch has extended the timeline.
-func (o *opener) shippable(ctx context.Context, s raftnode.Status) (uint64, error) {
+// and that no other branch has extended the timeline, which may have happened after a pause.
+func (o *opener) shippable(ctx context.Context, s raftnode.Status, afterPause bool) (uint64, error) {
 	own := o.cfg.Group.Timeline()
 	epoch := own.Current()
-	if epoch.Term == 0 || epoch.Term == o.listed && s.Leader != 0 {
+	isListed := epoch.Term == o.listed && s.Leader != 0
+	if epoch.Term != 0 && (afterPause || !isListed) {
+		if err := o.checkClone(ctx); err != nil || o.stage == stageDiverged {
+			return 0, err
+		}
+	}
+	if epoch.Term == 0 || isListed {
 		return own.End(), nil
 	}
 	if err := o.readTimeline(ctx); err != nil || o.refuseFork(own) {
@@ -442,35 +496,65 @@ const successionInterval = lineage.QuietPeriod / 3
 type claim struct {
 	next      time.Duration
 	objection error
-	heads     []archive.ClusterID // the timelines to supersede; empty until that is allowed
+	heads     archive.Outlines // the timelines to supersede; empty until that is allowed
 }
+
+// isChosen reports whether the cluster was built for a recovery token, which decides what it may supersede.
+func (o *opener) isChosen() bool { return o.id.Descent.Consent.Choice != 0 }
 
 // needsClaim reports whether the cluster has no timeline in its parent's archive, and the operator has not requested
 // one.
 func (o *opener) needsClaim(parent datadir.Parent) bool {
-	return !o.cfg.NewLine && parent.RestoredTo == 0 &&
-		slices.Contains(o.survey.Lines, archive.ClusterID(parent.ClusterID)) &&
-		!slices.Contains(o.survey.Lines, archive.ClusterID(o.id.ClusterID))
+	lines := o.survey.Lines
+	if len(lines) == 0 || slices.Contains(lines, o.line()) || o.id.Descent.Consent.Separate {
+		return false
+	}
+	return o.isChosen() ||
+		!o.cfg.NewLine && parent.RestoredTo == 0 && slices.Contains(lines, archive.ClusterID(parent.ClusterID))
 }
 
 // pursueClaim periodically checks whether the cluster may succeed its parent.
 func (o *opener) pursueClaim(ctx context.Context) error {
 	succession, now := o.cfg.Succession, o.cfg.Clock()
-	if succession == nil || succession.IsCopy() || now < o.claim.next {
+	if !o.isChosen() && (succession == nil || succession.IsCopy()) || now < o.claim.next {
 		return nil
 	}
 	lines, err := lineage.ReadOutlines(ctx, o.cfg.Store)
 	if err != nil {
 		return err
 	}
-	if own := archive.ClusterID(o.id.ClusterID); slices.Contains(lines.Clusters(), own) { // another member was faster
+	if own := o.line(); slices.Contains(lines.Clusters(), own) { // another member was faster
 		o.claim = claim{next: now + successionInterval, objection: lineage.ErrWatching}
 		o.stage = stageSurvey
 		return nil
 	}
-	o.claim = claim{next: now + successionInterval, objection: succession.Check(ctx, lines, now)}
-	if o.claim.objection == nil {
-		o.claim.heads = lines.Heads().Clusters()
+	next := claim{next: now + successionInterval}
+	if o.isChosen() {
+		heads, err := lineage.DescribeLines(ctx, o.cfg.Store, lines.Heads())
+		if err != nil {
+			return err
+		}
+		next.next = now + surveyInterval
+		next.objection = cmp.Or(lineage.Archive{Lines: lines}.CheckOwner(o.cfg.Installation), o.checkGivenUp(heads))
+	} else {
+		next.objection = succession.Check(ctx, lines, now)
+	}
+	if next.objection == nil {
+		next.heads = lines.Heads()
+	}
+	o.claim = next
+	return nil
+}
+
+// checkGivenUp returns an error if the archive holds writes that the recovery has neither kept nor given up. The
+// builder may have been unable to read it.
+func (o *opener) checkGivenUp(heads []history.Copy) error {
+	own := o.id.Copy()
+	for _, head := range heads {
+		if !own.MayDiscard(head) {
+			return fmt.Errorf("the recovery did not give up %v, in %v. %s", history.Lost(own, head), head.Holder,
+				history.PlanAdvice)
+		}
 	}
 	return nil
 }
@@ -478,16 +562,25 @@ func (o *opener) pursueClaim(ctx context.Context) error {
 // newLine returns the manifest for the cluster's new timeline.
 func (o *opener) newLine(parent datadir.Parent) archive.Line {
 	line := archive.Line{
-		Cluster:      archive.ClusterID(o.id.ClusterID),
+		Cluster:      o.line(),
 		Parent:       archive.ClusterID(parent.ClusterID),
 		ParentIndex:  parent.Index,
 		Created:      o.cfg.Group.TimeOfDay(),
-		Supersedes:   o.claim.heads,
+		Supersedes:   o.claim.heads.Clusters(),
+		Descent:      o.id.Descent,
 		Installation: cmp.Or(parent.Installation, o.cfg.Installation),
 	}
 	if parent.RestoredTo != 0 {
 		line.RestoredTo = time.UnixMilli(parent.RestoredTo).UTC()
+	}
+	if parent.Supersedes != 0 {
 		line.Supersedes = []archive.ClusterID{archive.ClusterID(parent.Supersedes)}
+	}
+	if o.isChosen() {
+		line.Closes = map[archive.ClusterID]uint64{}
+		for _, head := range o.claim.heads {
+			line.Closes[head.Cluster] = head.End
+		}
 	}
 	return line
 }

@@ -46,6 +46,7 @@ type shipper struct {
 
 	retry     await.Backoff
 	next      time.Duration // when the next segment may begin
+	shippedAt time.Duration
 	stuckAt   uint64        // the archived index, if the local log no longer holds the next entry; otherwise 0
 	stuckFrom time.Duration // when stuckAt was set
 }
@@ -133,7 +134,7 @@ func (s *shipper) ship(ctx context.Context, status raftnode.Status) (more bool, 
 	own, writer, _ := s.tracker.state()
 	began := s.cfg.Clock()
 	first := own.Index + 1
-	durable, err := s.opener.shippable(ctx, status)
+	durable, err := s.opener.shippable(ctx, status, began-s.shippedAt > clonePause)
 	if durable == 0 {
 		return false, err
 	}
@@ -159,6 +160,7 @@ func (s *shipper) ship(ctx context.Context, status raftnode.Status) (more bool, 
 	if _, err := writer.Append(ctx, entries, hashes); err != nil {
 		return false, err
 	}
+	s.shippedAt = s.cfg.Clock()
 	s.tracker.update(func(own *report, t *problemSet) {
 		if !s.cfg.deletes() || t.prune != "" { // otherwise small segments are merged
 			size += segmentCost
@@ -235,6 +237,11 @@ func (s *shipper) reread(ctx context.Context) error {
 
 // flush ships the remaining writes at shutdown, unless the object store is already failing.
 func (s *shipper) flush(ctx context.Context) {
+	brief, cancel := context.WithTimeout(ctx, stopWait)
+	defer cancel()
+	if s.retry.Delay == 0 && s.opener.stage == stageOpen && s.backlog.oldest().index == 0 { // otherwise ship checks
+		_ = s.opener.checkClone(brief) // best effort
+	}
 	for s.retry.Delay == 0 {
 		status := s.cfg.Group.Status()
 		more, err := s.opener.step(ctx, status, s.backlog.oldest().index != 0)
@@ -245,7 +252,7 @@ func (s *shipper) flush(ctx context.Context) {
 			}
 			if oldest.index <= s.cfg.Group.Timeline().End() {
 				_, err = s.ship(ctx, status)
-			} else if !await.Sleep(ctx, StepInterval/4) {
+			} else if !await.Sleep(brief, StepInterval/4) {
 				err = errors.New("a majority has not synced them")
 			}
 		}

@@ -122,6 +122,7 @@ type tracker struct {
 	tokens   []uint64 // the tokens found in this node's object store
 	peers    map[uint64]*peer
 	gaps     int
+	writers  writerLog
 }
 
 func (tr *tracker) report() report {
@@ -193,6 +194,7 @@ func (tr *tracker) hear(from uint64, r report) {
 		tr.peers[from] = &peer{}
 	}
 	tr.hearUsage(tr.peers[from], r)
+	tr.writers.account(r.Token)
 	tr.peers[from].report, tr.peers[from].at = r, tr.clock()
 	tr.own.Parent = cmp.Or(tr.own.Parent, r.Parent)
 	tr.mergeReports()

@@ -3,7 +3,10 @@
 package backup
 
 import (
+	"cmp"
+	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -13,6 +16,9 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"redoubt/fsm"
+	"redoubt/internal/archive"
+	"redoubt/internal/archive/objectstore"
+	"redoubt/internal/cluster/history"
 	"redoubt/internal/node/datadir"
 	"redoubt/internal/node/oneline"
 	"redoubt/internal/system/fault"
@@ -32,6 +38,51 @@ type Header struct {
 	Index     uint64    `json:"index"`   // the last log entry that it includes
 	Term      uint64    `json:"term"`
 	Time      time.Time `json:"time"`
+}
+
+// storedHeader is a Header as it is written.
+type storedHeader struct {
+	Header
+	Epochs []history.Epoch `json:"epochs,omitempty"` // releases up to 0.10.0 write none
+}
+
+var errHeaderRead = errors.New("the header has been read")
+
+// Describe reads only the start of a backup, and returns the Copy that it stands for.
+func Describe(r io.Reader) (history.Copy, error) {
+	var h storedHeader
+	err := snapshot.CheckArchive(r, func(header []byte) error {
+		return cmp.Or(h.decode(header), json.Unmarshal(header, &h), errHeaderRead)
+	})
+	if !errors.Is(err, errHeaderRead) {
+		return history.Copy{}, err
+	}
+	c := history.Copy{Holder: history.Backup, Cluster: h.ClusterID, Timeline: history.Timeline{Epochs: h.Epochs}}
+	return c.UpTo(h.Index, history.Write{Index: h.Index, Time: h.Time.UnixMilli()}), nil
+}
+
+// Reader reads the plaintext of a stored backup.
+type Reader struct {
+	io.Reader
+	Bytes int64 // as stored
+}
+
+// ReadAt passes the backup in a file or an S3 object to read.
+func ReadAt(
+	ctx context.Context, name string, s3 objectstore.S3Options, keys archive.Identities, read func(*Reader) error,
+) error {
+	file, size, err := objectstore.OpenObject(ctx, name, s3)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	plain, err := keys.Decrypt(file)
+	if errors.Is(err, archive.ErrIdentity) {
+		return errors.New("the backup is encrypted: give its private key with Config.RestoreIdentities")
+	} else if err != nil {
+		return err
+	}
+	return read(&Reader{plain, size})
 }
 
 // decode reads the header of an archive.

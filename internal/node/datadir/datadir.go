@@ -15,6 +15,7 @@ package datadir
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -85,6 +86,14 @@ type Identity struct {
 	// Parent is the cluster from whose state this node's cluster was restored or recovered. A node that joins learns it
 	// from the other members.
 	Parent Parent `json:"parent,omitzero"`
+	// Descent is shared by all members of a restored or recovered cluster, like Parent.
+	Descent history.Descent `json:"descent,omitzero"`
+	// Installation is the name under which the directory runs. It is nil until the node has peers or an archive, which
+	// are all that a copy could harm. RenamedFrom is the previous name, which the archive may still show.
+	Installation *string `json:"installation,omitempty"`
+	RenamedFrom  *string `json:"renamed_from,omitempty"`
+	// Superseded tells the next startup that the node has seen the successor of its cluster.
+	Superseded bool `json:"superseded,omitempty"`
 	// Quarantine is what the restored cluster awaits before it serves keys, or nil.
 	Quarantine *Quarantine `json:"hold,omitempty"`
 	// HasLine is set once a restored node has opened its cluster's timeline in an archive.
@@ -114,6 +123,21 @@ type Parent struct {
 	Restoration
 }
 
+// Copy returns the part of the directory's history.Copy that does not depend on its log.
+func (id Identity) Copy() history.Copy {
+	c := history.Copy{
+		Holder:      history.Holder{Node: cmp.Or(id.NodeID, history.UnknownNode)},
+		Cluster:     id.ClusterID,
+		Parent:      history.Ancestor{Cluster: id.Parent.ClusterID, Index: id.Parent.Index, Fork: id.Parent.Fork},
+		Descent:     id.Descent,
+		Incarnation: id.Incarnation,
+	}
+	if id.Installation != nil {
+		c.Installation = *id.Installation
+	}
+	return c
+}
+
 // UpToDate reports whether a node has completed a start in the directory with the current format.
 func (id Identity) UpToDate() bool { return id.Initialized && id.Format >= dirFormat }
 
@@ -128,6 +152,10 @@ type Options struct {
 	ShortOfSpace bool
 
 	SpentMoment, RefusedMoment int64 // each is stored in the identity, unless it is 0
+
+	Installation string
+	HasArchive   bool
+	RenamedFrom  *string // set if the operator has confirmed that Installation is a new name of the same cluster
 }
 
 // Dir is an open data directory.
@@ -137,6 +165,8 @@ type Dir struct {
 	root string
 	id   Identity
 	lock io.Closer
+
+	installation *string // from Options; nil if the directory was only locked
 
 	mu sync.Mutex // guards id while the node runs
 }
@@ -177,6 +207,17 @@ func Open(fs vfs.FS, rand func() uint64, opts Options) (*Dir, error) {
 	}
 	if err == nil && opts.RefusedMoment != 0 {
 		err = d.amend(func(id *Identity) { id.RefusedMoment = opts.RefusedMoment })
+	}
+	d.installation = &opts.Installation
+	adoptsName := d.id.Installation == nil && (d.HasPeers() || opts.HasArchive) || opts.RenamedFrom != nil
+	if err == nil && adoptsName {
+		err = d.amend(func(id *Identity) {
+			id.Installation = d.installation
+			id.RenamedFrom = opts.RenamedFrom
+		})
+	}
+	if err == nil && d.id.Superseded { // the startup has found the successor gone
+		err = d.amend(func(id *Identity) { id.Superseded = false })
 	}
 	if err == nil && !d.id.Initialized {
 		// If a power cut removed the new directory, the next start would create another incarnation.
@@ -312,7 +353,13 @@ func (d *Dir) RecordPeers(members []byte) error {
 	}
 	d.id.Peers = peers
 	d.id.Others = len(peers) > 0
+	d.id.Installation = cmp.Or(d.id.Installation, d.installation)
 	return d.saveIdentity()
+}
+
+// RecordSuperseded sets Identity.Superseded.
+func (d *Dir) RecordSuperseded() error {
+	return d.amend(func(id *Identity) { id.Superseded = true })
 }
 
 // RecordParent stores the parent of the cluster, unless the directory has one.

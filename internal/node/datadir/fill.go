@@ -20,19 +20,18 @@ type Restoration struct {
 	Partial bool `json:"partial,omitempty"`
 }
 
-// RecordRestoration stores s in the Parent of a directory restored by Fill's build function.
-func RecordRestoration(fs vfs.FS, root string, s Restoration) error {
+// Amend changes the identity of a directory that the build function of Fill or FillOver has created.
+func Amend(fs vfs.FS, root string, change func(*Identity)) error {
 	d := &Dir{fs: fs, root: root}
 	if err := d.ReadIdentity(); err != nil {
 		return err
 	}
-	d.id.Parent.Restoration = s
-	return d.saveIdentity()
+	return d.amend(change)
 }
 
-// Fill atomically populates an unused directory. build must create a data directory at the path it is given. Leftovers
-// from a crash are removed by the next call.
-func Fill(fs vfs.FS, rand func() uint64, root string, build func(root string) error) (err error) {
+// Fill atomically populates an unused directory. build gets the locked directory, and must create a data directory at
+// root. Leftovers from a crash are removed by the next call.
+func Fill(fs vfs.FS, rand func() uint64, root string, build func(old *Dir, root string) error) (err error) {
 	d, err := Lock(fs, rand, root)
 	if err != nil {
 		return err
@@ -47,7 +46,7 @@ func Fill(fs vfs.FS, rand func() uint64, root string, build func(root string) er
 // FillOver is like Fill, but for a directory that may have data, which remains valid until the new content appears. It
 // returns the path at which the data was set aside, or "" if there was none.
 func FillOver(
-	fs vfs.FS, rand func() uint64, root string, now time.Time, build func(root string) error,
+	fs vfs.FS, rand func() uint64, root string, now time.Time, build func(old *Dir, root string) error,
 ) (setAside string, err error) {
 	d, err := Lock(fs, rand, root)
 	if err != nil {
@@ -61,8 +60,8 @@ func FillOver(
 	if name == "" {
 		return "", d.fill(build)
 	}
-	return d.Path(name), d.fill(func(root string) error {
-		if err := build(root); err != nil {
+	return d.Path(name), d.fill(func(old *Dir, root string) error {
+		if err := build(old, root); err != nil {
 			return err
 		}
 		if err := d.linkAside(d.Sub(name)); err != nil {
@@ -90,12 +89,12 @@ func (d *Dir) linkAside(to *Dir) error {
 	return to.Sync()
 }
 
-func (d *Dir) fill(build func(root string) error) error {
+func (d *Dir) fill(build func(old *Dir, root string) error) error {
 	next, err := d.Replacement()
 	if err != nil {
 		return err
 	}
-	if err := build(next.root); err != nil {
+	if err := build(d, next.root); err != nil {
 		return errors.Join(err, next.Remove(), d.fs.Remove(d.Path(lockFile)))
 	}
 	if err := atomicfile.SyncDir(d.fs, d.parent()); err != nil {

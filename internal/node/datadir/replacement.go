@@ -9,6 +9,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"redoubt/internal/cluster/history"
 	"redoubt/internal/storage/atomicfile"
 )
 
@@ -170,8 +171,11 @@ func (d *Dir) BeginRestore(clusterID, nodeID uint64, founders map[uint64]string)
 	}
 }
 
-// SetParent sets Identity.Parent after BeginRestore.
-func (d *Dir) SetParent(parent Parent) { d.id.Parent = parent }
+// SetParent sets Identity.Parent and Identity.Descent after BeginRestore.
+func (d *Dir) SetParent(parent Parent, descent history.Descent) {
+	d.id.Parent = parent
+	d.id.Descent = descent
+}
 
 // SetSpentMoment sets Identity.SpentMoment during a restore.
 func (d *Dir) SetSpentMoment(moment int64) { d.id.SpentMoment = moment }

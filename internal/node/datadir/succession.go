@@ -11,6 +11,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"redoubt/internal/cluster/history"
 	"redoubt/internal/storage/atomicfile"
 	"redoubt/raftnode"
 )
@@ -85,6 +86,7 @@ type Place struct {
 	Vacant     uint64      // the member ID to take, if Members does not list the pending incarnation yet
 	Quarantine *Quarantine // see Identity
 	Parent     Parent      // see Identity
+	Descent    history.Descent
 
 	Founders  map[uint64]string // from the settings of the node
 	FounderID uint64            // the ID of the node in Founders, or 0
@@ -101,6 +103,7 @@ func (p Place) identity(incarnation uint64) (id *Identity, err error) {
 		Members:     p.Members,
 		Quarantine:  p.Quarantine,
 		Parent:      p.Parent,
+		Descent:     p.Descent,
 	}
 	if p.Vacant != 0 {
 		id.ClusterID, err = raftnode.StateCluster(p.Members)

@@ -13,6 +13,7 @@ import (
 	"redoubt/internal/node/join"
 	"redoubt/internal/node/start"
 	"redoubt/internal/redis/resp"
+	"redoubt/raftnode"
 	"redoubt/raftnode/raftlog"
 	"redoubt/raftnode/transport"
 )
@@ -73,7 +74,7 @@ type Answer struct {
 
 	RefusedMoment int64 `json:"refused_moment,omitempty"` // see datadir.Identity
 
-	// What a running node knows about its cluster.
+	// What a running node knows about its cluster. A waiting node may send the Membership of its directory.
 	Membership []byte `json:"membership,omitempty"` // as of Index, or of a later entry
 	Index      uint64 `json:"index,omitempty"`
 	Leader     uint64 `json:"leader,omitempty"` // 0 while the node is halted
@@ -90,6 +91,50 @@ type Answer struct {
 	// its directory.
 	Holding *start.Holding `json:"holding,omitempty"`
 	Members []string       `json:"members,omitempty"`
+
+	// Releases up to 0.10.0 send none of the following.
+	Copy *history.Copy `json:"copy,omitempty"` // use Data
+	// Choice is the ID of the recovery token with which the node waits. IsReady is set if it is about to build.
+	Choice  uint32 `json:"choice,omitempty"`
+	IsReady bool   `json:"ready,omitempty"`
+	// Claimant is the address of a possible member that has moved: see raftnode.Internal.Claimant.
+	Claimant string `json:"claimant,omitempty"`
+	// Shards has the Raft addresses of all shards that the node knows. Shard is 0 if it does not know its own number.
+	Shard  uint32              `json:"shard,omitempty"`
+	Shards map[uint32][]string `json:"shards,omitempty"`
+	// ArchiveAt is the configured location. ArchiveForks is set if only a new timeline can continue that archive.
+	ArchiveAt    string `json:"archive_at,omitempty"`
+	ArchiveForks bool   `json:"archive_forks,omitempty"`
+	FreeBytes    uint64 `json:"free_bytes,omitempty"`
+}
+
+// Roster decodes Membership. It is zero if that is missing or unreadable.
+func (a Answer) Roster() raftnode.Roster {
+	roster, err := raftnode.DecodeRoster(a.Membership)
+	if err != nil {
+		return raftnode.Roster{}
+	}
+	return roster
+}
+
+// Data describes the node's directory, as well as its release allows.
+func (a Answer) Data() history.Copy {
+	if a.Copy != nil {
+		return *a.Copy
+	}
+	id := datadir.Identity{NodeID: a.NodeID, ClusterID: a.ClusterID, Incarnation: a.Incarnation, Parent: a.Parent}
+	c := id.Copy()
+	c.Holder.Addr = a.RaftAddr
+	c.Installation = a.Installation
+	c.Incarnations = a.Roster().Internal.Incarnations
+	c.Timeline = a.Timeline
+	switch {
+	case a.State == Bad, a.State == Member && a.Old:
+		c.Defect = "it runs an earlier release, which does not describe its data"
+	case c.Durable == 0:
+		c.Timeline = history.Timeline{Durable: a.Index, LastWrite: history.Write{Index: a.Index}}
+	}
+	return c
 }
 
 // Encode returns the answer as nodes send it.

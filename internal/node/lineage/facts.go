@@ -8,6 +8,7 @@
 //	shards.go      identifies the node's shard, and aligns the restore points of all shards
 //	succession.go  distinguishes a cluster's successor from a copy
 //	plan.go        checks a restore in advance, while the cluster is still running
+//	copies.go      describes the archive for a recovery plan, and restores what the operator has chosen from one
 package lineage
 
 import (

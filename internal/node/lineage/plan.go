@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"redoubt/internal/node/recovery"
 	"redoubt/internal/shard"
 )
 
@@ -60,11 +61,17 @@ func (w *Watch) checkArchive(ctx context.Context) error {
 	}
 	target, err := w.findTarget(ctx, served)
 	if err != nil {
-		return err
+		return inTimes(err)
 	}
-	h, err := w.history(ctx, target.Line, 0)
+	_, err = w.sample(ctx, target)
+	return err
+}
+
+// sample implements archive.History.Sample for a target.
+func (w *Watch) sample(ctx context.Context, target recovery.Target) (bytes int64, _ error) {
+	h, err := w.history(ctx, target.Line, target.Before-1)
 	if err != nil {
-		return err
+		return 0, err
 	}
 	return h.Sample(ctx, target.Before-1)
 }

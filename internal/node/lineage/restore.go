@@ -11,6 +11,7 @@ import (
 
 	"redoubt/internal/archive"
 	"redoubt/internal/archive/objectstore"
+	"redoubt/internal/cluster/history"
 	"redoubt/internal/node/datadir"
 	"redoubt/internal/node/recovery"
 	"redoubt/internal/node/start"
@@ -27,11 +28,15 @@ func (w *Watch) checkRestore(ctx context.Context) error {
 	}
 	members := append(archive.Outlines{head, served[0]}.Members(), w.members...)
 	if err := w.checkStopped(ctx, members); err != nil {
+		w.writtenSince = nil
 		return err
 	}
 	switch {
 	case ctx.Err() != nil: // cancelled, so the members' silence proves nothing
 		return ctx.Err()
+	case w.isCopy(idleErr):
+		return errors.New("a cluster that this node cannot reach has kept writing to the archive, so this node " +
+			"counts as a copy until it restarts. Give a copy an empty Config.Archive")
 	case errors.Is(idleErr, errWritten):
 		return idleErr
 	case w.cfg.Clock() < w.backoff.RetryAt:
@@ -47,22 +52,36 @@ func (w *Watch) checkRestore(ctx context.Context) error {
 	return idleErr
 }
 
+// isCopy reports whether the archive has been written for QuietPeriod although none of its members answers. That is
+// final, so that a copy cannot take over the archive when the original next pauses.
+func (w *Watch) isCopy(idleErr error) bool {
+	switch {
+	case w.sawOriginal:
+	case !errors.Is(idleErr, errWritten):
+		w.writtenSince = nil
+	case w.writtenSince == nil:
+		w.writtenSince = new(w.idle.since)
+	default:
+		w.sawOriginal = w.idle.since-*w.writtenSince >= QuietPeriod
+	}
+	return w.sawOriginal
+}
+
 // chain returns the newest timeline, and those in its chain that have served clients, newest first.
 func (w *Watch) chain() (head archive.Outline, served archive.Outlines, _ error) {
 	heads := w.own.lines.Heads()
 	if err := checkOwner(heads, w.cfg.Installation); err != nil {
-		return head, nil, fmt.Errorf("%w: correct Config.Installation", err)
+		return head, nil, fmt.Errorf("%w. %s", err, ownerAdvice)
 	}
 	for _, line := range w.own.lines {
 		if line.Fault != nil {
-			return head, nil, fmt.Errorf("the order of the lines is unknown: %w. Run `redoubt restore` on one founder",
-				line.Fault)
+			return head, nil, fmt.Errorf("the order of the timelines is unknown: %w. %s", line.Fault,
+				history.PlanAdvice)
 		}
 	}
 	if len(heads) != 1 {
 		return head, nil,
-			fmt.Errorf("the history forks into the lines %v. Choose one with `redoubt restore --line` on one founder",
-				heads.Clusters())
+			fmt.Errorf("the history forks into the timelines %v. %s", heads.Clusters(), history.PlanAdvice)
 	}
 	served = slices.DeleteFunc(w.own.lines.Chain(heads[0]), archive.Outline.NeverServed)
 	if len(served) == 0 {
@@ -73,7 +92,7 @@ func (w *Watch) chain() (head archive.Outline, served archive.Outlines, _ error)
 
 // checkStopped returns an error if a node whose data the restore would replace is still running.
 func (w *Watch) checkStopped(ctx context.Context, members []string) error {
-	advice := "Use `redoubt recover` on that node, or stop it"
+	advice := history.PlanAdvice
 	if w.cfg.Over {
 		advice = "Restart that node with the same settings, or stop it"
 	}
@@ -85,8 +104,8 @@ func (w *Watch) checkStopped(ctx context.Context, members []string) error {
 	}
 	for _, p := range w.others {
 		if w.cfg.Over && p.unrestored != "" {
-			return fmt.Errorf("shard %d still runs at %s. To restore this shard alone, move its data directories "+
-				"away and set only Config.RestoreTo. To take all shards back, restart that node with the same settings",
+			return fmt.Errorf("shard %d still runs at %s. To rewind all shards, restart that node with the same "+
+				"settings. To restore this shard alone, run `redoubt recover --plan`",
 				p.shard, p.unrestored)
 		}
 	}
@@ -182,6 +201,7 @@ func (w *Watch) fail(err error) error {
 	if errors.Is(err, archive.ErrIdentity) {
 		err = errIdentity
 	}
+	err = inTimes(err)
 	w.failure = err
 	w.target = recovery.Target{}
 	w.backoff.Fail(w.cfg.Clock(), retryMin, retryMax)
@@ -199,7 +219,7 @@ func (w *Watch) Restore(ctx context.Context) error {
 		zap.String("moment", formatRestoreTime(w.cfg.RestoreTo)),
 		zap.String("last write", formatRestoreTime(w.facts.LastWrite)))
 	var restored recovery.Restored
-	err := w.fill(func(root string) (err error) {
+	err := w.fill(func(_ *datadir.Dir, root string) (err error) {
 		restored, err = w.build(ctx, root)
 		return err
 	})
@@ -211,7 +231,7 @@ func (w *Watch) Restore(ctx context.Context) error {
 	return nil
 }
 
-func (w *Watch) fill(build func(root string) error) error {
+func (w *Watch) fill(build func(old *datadir.Dir, root string) error) error {
 	opts := w.cfg.Recovery
 	if !w.cfg.Over {
 		return datadir.Fill(opts.FS, opts.Rand, opts.Root, build)
@@ -239,17 +259,8 @@ func (w *Watch) build(ctx context.Context, root string) (none recovery.Restored,
 	opts.Cluster = nil
 	opts.Quarantine = &datadir.Quarantine{Base: true}
 	opts.KeepTTL = false
-	opts.Now = func() time.Time { return w.cfg.RestoreTo } // a future time selects the newest state
-	target, err := w.agreedTarget(ctx, opts)
-	if err != nil {
-		return none, err
-	}
-	reader, err := archive.OpenReader(ctx, w.own.store, w.cfg.Identities)
-	if err != nil {
-		return none, err
-	}
 	head := w.own.lines.Heads()[0]
-	restored, err := recovery.RestoreArchive(ctx, opts, reader, target, nil)
+	restored, err := w.restoreAgreed(ctx, opts)
 	if err != nil {
 		return none, err
 	}
@@ -260,10 +271,26 @@ func (w *Watch) build(ctx context.Context, root string) (none recovery.Restored,
 		return none, err
 	}
 	isPartial := slices.ContainsFunc(w.others, func(p part) bool { return p.unrestored != "" })
-	return restored, datadir.RecordRestoration(opts.FS, root, datadir.Restoration{
-		RestoredTo:   w.cfg.RestoreTo.UnixMilli(),
-		Supersedes:   uint64(head.Cluster),
-		Installation: w.cfg.Installation,
-		Partial:      isPartial,
+	return restored, datadir.Amend(opts.FS, root, func(id *datadir.Identity) {
+		id.Parent.Restoration = datadir.Restoration{
+			RestoredTo:   w.cfg.RestoreTo.UnixMilli(),
+			Supersedes:   uint64(head.Cluster),
+			Installation: w.cfg.Installation,
+			Partial:      isPartial,
+		}
 	})
+}
+
+// restoreAgreed restores the result of agreedTarget.
+func (w *Watch) restoreAgreed(ctx context.Context, opts recovery.Options) (none recovery.Restored, _ error) {
+	opts.Now = func() time.Time { return w.cfg.RestoreTo } // a future time selects the newest state
+	target, err := w.agreedTarget(ctx, opts)
+	if err != nil {
+		return none, err
+	}
+	reader, err := archive.OpenReader(ctx, w.own.store, w.cfg.Identities)
+	if err != nil {
+		return none, err
+	}
+	return recovery.RestoreArchive(ctx, opts, reader, target, nil)
 }

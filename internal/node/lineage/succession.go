@@ -42,11 +42,24 @@ func survivorError(s Sighting) error {
 	return fmt.Errorf("%s, a member of the archived cluster, still answers and may have newer data", s.Addr)
 }
 
+// ownerAdvice follows an error of checkOwner.
+const ownerAdvice = "If this cluster is a copy, give it an empty Config.Archive. Set that name as " +
+	"Config.Installation only if it replaces the original for good"
+
+// CheckOwner returns an error if the archive belongs to another installation.
+func (a Archive) CheckOwner(installation string) error {
+	if err := checkOwner(a.Lines.Heads(), installation); err != nil {
+		return fmt.Errorf("%w. %s", err, ownerAdvice)
+	}
+	return nil
+}
+
 // checkOwner returns an error if a timeline belongs to another installation.
 func checkOwner(lines archive.Outlines, installation string) error {
 	for _, line := range lines {
 		if owner := line.Owner(); owner != "" && owner != installation {
-			return fmt.Errorf("line %s belongs to the installation %q, not to %q", line.Cluster, owner, installation)
+			return fmt.Errorf("timeline %s belongs to the installation %q, not to %q", line.Cluster, owner,
+				installation)
 		}
 	}
 	return nil

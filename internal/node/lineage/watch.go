@@ -66,12 +66,19 @@ type Watch struct {
 	listed   bool            // the store has answered
 	members  []string        // found by replay, for a timeline without a roster
 
+	// See isCopy.
+	writtenSince *time.Duration
+	sawOriginal  bool
+
 	failure error
 	backoff await.Backoff
 }
 
 // NewWatch returns a Watch. It does not access the object store.
 func NewWatch(cfg Config) *Watch { return &Watch{cfg: cfg} }
+
+// Config returns the configuration of the Watch.
+func (w *Watch) Config() Config { return w.cfg }
 
 // Look returns the current facts. It writes nothing, and may be called as often as the caller likes.
 func (w *Watch) Look(ctx context.Context) Facts {
@@ -206,15 +213,17 @@ func (w *Watch) describeHistory(ctx context.Context) Facts {
 	if w.cfg.HasData {
 		setting = "Config.OverwriteTo"
 	}
-	advice := fmt.Sprintf("Bring back the data directories, or set %s %s on all founders, "+
-		"which gives up any later writes", setting, last)
+	advice := "Bring back the data directories, or run `redoubt recover --plan`"
+	if !w.cfg.RestoreTo.IsZero() {
+		advice += fmt.Sprintf(", or set %s %s on all initial members, which gives up any later writes", setting, last)
+	}
 	if w.cfg.Armed {
 		advice = "First remove Config.RestoreOver from all nodes, or a new moment overwrites their data. " + advice
 	}
 	foreign := checkOwner(w.own.lines.Heads(), w.cfg.Installation)
 	switch {
 	case w.cfg.RestoreTo.IsZero() && foreign != nil:
-		f.Why += fmt.Sprintf(". Its %v: correct Config.Installation, or choose an empty Config.Archive", foreign)
+		f.Why += fmt.Sprintf(". Its %v. %s", foreign, ownerAdvice)
 		return f
 	case w.cfg.RestoreTo.IsZero():
 		f.Why += ". " + advice

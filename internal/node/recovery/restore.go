@@ -5,6 +5,7 @@
 //	replay.go     replays archived log onto a base snapshot
 //	shards.go     finds consistent restore points for all shards
 //	find.go       searches the archived log for a command or key
+//	describe.go   describes a directory as a history.Copy
 //	lastwrite.go  finds the last write before a given time
 //	survivor.go   turns a surviving node into a new cluster, and undoes that
 //	reserve.go    adds the other initial members to a restored cluster
@@ -23,6 +24,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"redoubt/fsm"
+	"redoubt/internal/cluster/history"
 	"redoubt/internal/command"
 	"redoubt/internal/node/backup"
 	"redoubt/internal/node/datadir"
@@ -178,11 +180,17 @@ func bootstrapCluster(
 		return err
 	}
 	at := m.Applied()
-	parent, err := raftnode.StateCluster(m.Meta())
+	parent, err := raftnode.DecodeRoster(m.Meta())
 	if err != nil {
 		return err
 	}
-	d.SetParent(datadir.Parent{ClusterID: parent, Index: at.Index})
+	logTime, ahead := m.Time()
+	source := history.Copy{Timeline: history.Timeline{
+		Epochs:    parent.Internal.Epochs,
+		Durable:   at.Index,
+		LastWrite: history.Write{Index: at.Index, Time: logTime - ahead},
+	}}
+	d.SetParent(datadir.Parent{ClusterID: parent.ClusterID, Index: at.Index}, source.Bequeath(history.Consent{}))
 	at.Index++
 	first.Position = at
 	first.Meta = meta

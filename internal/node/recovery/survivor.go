@@ -28,6 +28,8 @@ type Survivor struct {
 	Corrupt string
 	// Halt is why the node was halted, or nil.
 	Halt *history.Halt
+	// Consent is what Recover records as given up. The caller may set it.
+	Consent history.Consent
 
 	trusted bool
 	opts    Options
@@ -155,6 +157,18 @@ func (s *Survivor) replay(r *replica.Replica) error {
 	return err
 }
 
+// replayInto creates the first state of another directory, with all entries of the log applied.
+func (s *Survivor) replayInto(d *datadir.Dir) error {
+	if err := s.copyState(d.Path(datadir.FirstState)); err != nil {
+		return err
+	}
+	m, err := openState(d, datadir.FirstState, s.opts.Commands)
+	if err != nil {
+		return err
+	}
+	return errors.Join(s.replay(replica.Wrap(d, m)), m.Close())
+}
+
 // Recover turns the directory into that of a new cluster whose only node has the given ID, and returns the ID of the
 // cluster. It applies all entries of the log, including those that were never acknowledged. The old files remain in the
 // subdirectory before-recovery, and Undo can put them back until the node is started. If Recover fails or is
@@ -185,15 +199,19 @@ func (s *Survivor) fill(next *datadir.Dir) error {
 			addr = m.RaftAddr
 		}
 	}
+	source, err := s.Describe() // unlike the state, it has the epochs that only the log holds
+	if err != nil {
+		return err
+	}
 	replay := func(m *fsm.Machine, _ *fsm.Entry) error { return s.replay(replica.Wrap(next, m)) }
 	if err := s.succeed(next, []raftnode.Member{{ID: next.Identity().NodeID, RaftAddr: addr}}, replay); err != nil {
 		return err
 	}
+	parent := next.Identity().Parent
 	if s.Halt != nil {
-		parent := next.Identity().Parent
 		parent.Fork = s.Halt.Losses[0].Fork
-		next.SetParent(parent)
 	}
+	next.SetParent(parent, source.Copy.Bequeath(s.Consent))
 	if err := s.dir.CloneTo(next.Sub(datadir.BeforeRecovery)); err != nil {
 		return err
 	}

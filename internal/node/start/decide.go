@@ -22,7 +22,7 @@ import (
 // none, because peers reject a stale directory in the handshake. Neither does a damaged one without SelfHeal: opening
 // the directory reports the damage.
 func NeedsAnswers(dir Directory, s Settings) bool {
-	if dir.Requested || MayOverwrite(dir, s) {
+	if dir.Requested || dir.Foreign || dir.Superseded || MayOverwrite(dir, s) {
 		return true
 	}
 	switch dir.Condition {
@@ -39,8 +39,14 @@ func Decide(f Facts) Decision {
 	switch {
 	case f.Dir.Requested:
 		return wait(DirRequested, nil)
+	case f.Step != nil:
+		return f.recover()
+	case f.Dir.Foreign:
+		return wait(IsCopy, nil)
 	case MayOverwrite(f.Dir, f.Settings):
 		return f.restoreOver()
+	case f.Dir.Superseded:
+		return f.recover()
 	case !NeedsAnswers(f.Dir, f.Settings):
 		return Decision{Action: Resume}
 	}
@@ -196,8 +202,7 @@ func (f Facts) witnesses() (witness, rival *Peer) {
 	for i := range f.Peers {
 		p := &f.Peers[i]
 		switch {
-		case p.State != Running:
-		case f.find(func(child *Peer) bool { return child.succeeds(p) }) != nil:
+		case p.State != Running, f.isObsolete(p):
 		case witness == nil:
 			witness = p
 		case p.ClusterID != witness.ClusterID:
@@ -238,12 +243,6 @@ func (f Facts) find(match func(*Peer) bool) *Peer {
 		}
 	}
 	return nil
-}
-
-// succeeds reports whether p's cluster has replaced parent's. The parent may have returned to service after the
-// restore. In that case only an operator may discard its newer entries in favour of a child that has not yet served.
-func (p *Peer) succeeds(parent *Peer) bool {
-	return p.Parent == parent.ClusterID && (!p.Quarantined || parent.View.Index <= p.Branch)
 }
 
 func (p *Peer) isSilent() bool { return p.State == Absent || p.State == Unclear }

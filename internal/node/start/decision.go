@@ -1,5 +1,7 @@
 package start
 
+import "redoubt/internal/cluster/history"
+
 // Decision is what a node does next.
 type Decision struct {
 	Action Action
@@ -27,6 +29,7 @@ const (
 	Join      Action = "join"
 	TakePlace Action = "take the place of a member"
 	Restore   Action = "restore"
+	Recover   Action = "recover" // the node builds the cluster of its Step, or waits for the one that does
 	Wait      Action = "wait"
 	Refuse    Action = "refuse"
 )
@@ -52,13 +55,15 @@ const (
 	NoAnswer  Reason = "{peer} has to answer before a cluster is founded or restored"
 	NoCluster Reason = "no running member of the cluster answers"
 	NoLeader  Reason = "the cluster of {peer} has no leader, so no majority can admit this node: start the " +
-		"members that are down, or recover the cluster if a majority is lost for good"
+		"members that are down, or run `redoubt recover --plan` if a majority is lost for good"
 	NotEmpty Reason = NoCluster + ", and this data directory shows that there was one: start the members, " +
-		"recover one of them, or use an empty directory"
+		"or run `redoubt recover --plan`"
 	CannotHeal Reason = "{peer} runs an earlier release, which admits no healing: upgrade it, " +
 		"or use an empty data directory"
-	TwoClusters   Reason = "nodes of two clusters answer, one of them at {peer}: stop those that do not belong here"
-	PeerHasData   Reason = "{peer} shows an earlier cluster, but no running member of that cluster answers"
+	TwoClusters Reason = "nodes of two clusters answer, one of them at {peer}: stop those that do not belong here, " +
+		"or run `redoubt recover --plan`"
+	PeerHasData Reason = "{peer} shows an earlier cluster, but no running member of that cluster answers: start the " +
+		"members, or run `redoubt recover --plan`"
 	PeerIsEarlier Reason = "{peer} runs an earlier release and may have a cluster: upgrade it, or start this node " +
 		"with redoubt.Join and without Config.Cluster"
 	PeerDiffers Reason = "{peer} was started with another Config.Cluster, Config.Installation or moment to restore"
@@ -73,9 +78,8 @@ const (
 	Listening     Reason = "members of an earlier cluster may still call"
 	Announcing    Reason = "the other founders have to agree on the id of the cluster"
 	DirRequested  Reason = "a command such as `redoubt recover` has locked the data directory"
-	HasLostWrites Reason = "this data directory has acknowledged writes that the cluster of {peer} lacks: repair " +
-		"and recover it, or move it aside to give them up"
-	Occupied Reason = "two processes have the same id, so stop one of them"
+	HasLostWrites Reason = history.Conflict + " that the cluster of {peer} lacks. " + history.PlanAdvice
+	Occupied      Reason = "two processes have the same id, so stop one of them"
 )
 
 // IsRoutine reports whether this wait is a normal part of a healthy bootstrap.

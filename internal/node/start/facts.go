@@ -11,6 +11,13 @@ type Facts struct {
 	Archive  Archive
 	Fate     Fate // only meaningful if MayOverwrite is true
 
+	// Copy describes the directory. Its log has been read if there is a Step, or if Dir.Superseded is set.
+	Copy history.Copy
+	// Choice is the ID of the configured recovery token, or 0. Step is its part that concerns this node, or nil.
+	Choice    uint32
+	Step      *history.Step
+	successor *Peer // if not nil, only its cluster counts
+
 	// Holdings covers every node waiting for the same restore, including this node and nodes of other shards.
 	Holdings []Holding
 	// Accepted lists the losses that the operator has accepted.
@@ -42,6 +49,10 @@ type Directory struct {
 	Refused int64
 	// Requested is set while a tool is working on the directory.
 	Requested bool
+	// Foreign is set if the directory has run under another installation name.
+	Foreign bool
+	// Superseded is set if the last process has seen the successor of its cluster.
+	Superseded bool
 }
 
 // Condition is the state of a directory as far as local inspection can tell. Only the cluster can detect that a
@@ -95,13 +106,15 @@ type Peer struct {
 	Seed      bool   // the settings list it as a client address
 	State     State
 
-	ClusterID, Parent uint64  // 0 if unknown
-	Branch            uint64  // the last entry that its cluster inherited from Parent
-	Quarantined       bool    // its cluster was restored, and has yet to serve
-	Differs           bool    // its initial members, installation or restore time differ from ours
-	SameRestoreTime   bool    // it has the same restore time
-	Refused           bool    // it has rejected the restore time in Settings.Over
-	Archive           Archive // the state of its archive, if it is Blank
+	Copy       history.Copy // what it holds, if it is Running
+	Supersedes bool         // its cluster has taken the place of ours
+
+	ClusterID       uint64  // 0 if unknown
+	Quarantined     bool    // its cluster was restored, and has yet to serve
+	Differs         bool    // its initial members, installation or restore time differ from ours
+	SameRestoreTime bool    // it has the same restore time
+	Refused         bool    // it has rejected the restore time in Settings.Over
+	Archive         Archive // the state of its archive, if it is Blank
 	// Met lists the members whose incarnation the peer has recorded, which it does before exchanging any Raft message.
 	Met  []uint64
 	View View // if it is Running

@@ -22,8 +22,8 @@ const (
 const (
 	OldClusterRuns Reason = "{peer} still runs the cluster that the restore replaces: " +
 		"restart all nodes with the same settings"
-	NotInArchive Reason = "the archive has no line of the cluster of this data directory: correct Config.Archive, " +
-		"or use an empty directory"
+	NotInArchive Reason = "the archive has no timeline of the cluster of this data directory: correct " +
+		"Config.Archive, or run `redoubt recover --plan`"
 )
 
 // MayOverwrite reports whether the settings allow a restore to replace the directory's contents. Whether it actually
@@ -80,16 +80,17 @@ type Write struct {
 	AtMost bool `json:"at_most,omitempty"`
 }
 
-// Exceeds reports whether w may be missing from a history that stops at end. Comparing only indexes would miss a fork,
-// and comparing only times would miss writes within the same millisecond.
-func (w Write) Exceeds(end Write) bool {
+// asCopy returns a copy that ends with w, for comparison with the archive that ends at end. Releases up to 0.10.0 report
+// no more than a Write, so the copy has no epochs.
+func (w Write) asCopy(end Write) history.Copy {
+	last := history.Write{Index: w.Index, Time: w.Time}
 	switch {
-	case w.Cluster != end.Cluster:
-		return w.Time > end.Time
-	case w.AtMost:
-		return w.Time > end.Time && w.Index > end.Index
+	case w.Cluster != end.Cluster, w.Index == 0: // only the time is comparable
+		last.Index = 1
+	case w.AtMost && (w.Index <= end.Index || w.Time <= end.Time): // a bound within the archive settles it
+		last = history.Write{}
 	}
-	return w.Time > end.Time || w.Index > end.Index
+	return history.Copy{Timeline: history.Timeline{Durable: last.Index, LastWrite: last}}
 }
 
 // Holding describes how much of the history up to the restore time a node holds. Nodes exchange it as JSON.
@@ -114,36 +115,38 @@ type Span struct{ From, To int64 }
 // String formats the span as an ISO 8601 interval.
 func (s Span) String() string { return history.FormatTime(s.From) + "/" + history.FormatTime(s.To) }
 
-// Loss is what the restore of one shard would lose.
-type Loss struct {
+// Shortfall is what the restore of one shard would lose.
+type Shortfall struct {
 	Span
-	Source  Holding   // the initial member whose archive is restored
-	Holders []Holding // the nodes that hold later writes
+	Archive string   // the address of the initial member whose archive is restored
+	Holders []string // the addresses of the nodes that hold later writes
 }
 
-// Losses returns a Loss for each shard that would lose writes. The tail of a log counts even though it may be
-// uncommitted, because it may equally have been acknowledged.
-func Losses(all []Holding) (losses []Loss) {
-	for _, source := range all {
+// Shortfalls compares each shard's holdings with the archive that is restored. The tail of a log counts even though it
+// may be uncommitted, because it may equally have been acknowledged.
+func Shortfalls(all []Holding) (found []Shortfall) {
+	byShard := func(a, b Holding) int { return cmp.Compare(a.Shard, b.Shard) }
+	for _, source := range slices.SortedStableFunc(slices.Values(all), byShard) {
 		precedes := func(h Holding) bool {
 			return h.Shard == source.Shard && h.FounderID != 0 && h.FounderID < source.FounderID
 		}
 		if source.FounderID == 0 || source.End.Cluster == 0 || slices.ContainsFunc(all, precedes) {
 			continue
 		}
-		loss := Loss{Span: Span{source.End.Time, source.End.Time}, Source: source}
+		end := source.End
+		isLost := func(w Write) bool { return !history.Lost(end.asCopy(end), w.asCopy(end)).IsEmpty() }
+		s := Shortfall{Span: Span{end.Time, end.Time}, Archive: source.Addr}
 		for _, h := range all {
-			if h.Shard == source.Shard && (h.Archived.Exceeds(source.End) || h.Logged.Exceeds(source.End)) {
-				loss.To = max(loss.To, h.Archived.Time, h.Logged.Time)
-				loss.Holders = append(loss.Holders, h)
+			if h.Shard == source.Shard && (isLost(h.Archived) || isLost(h.Logged)) {
+				s.To = max(s.To, h.Archived.Time, h.Logged.Time)
+				s.Holders = append(s.Holders, h.Addr)
 			}
 		}
-		if len(loss.Holders) > 0 {
-			losses = append(losses, loss)
+		if len(s.Holders) > 0 {
+			found = append(found, s)
 		}
 	}
-	slices.SortFunc(losses, func(a, b Loss) int { return cmp.Compare(a.Source.Shard, b.Source.Shard) })
-	return losses
+	return found
 }
 
 // lossObjection returns why the restore must wait to avoid losing writes, or "". All shards wait together: if one went
@@ -154,7 +157,7 @@ func (f Facts) lossObjection() (Reason, *Peer) {
 			return PeerReads, &Peer{Addr: h.Addr}
 		}
 	}
-	for _, loss := range Losses(f.Holdings) {
+	for _, loss := range Shortfalls(f.Holdings) {
 		// Accepting a loss takes a restart. If a holder stays down afterwards the loss shrinks, and is still accepted.
 		if !slices.ContainsFunc(f.Accepted, func(s Span) bool { return s.From == loss.From && s.To >= loss.To }) {
 			return LosesWrites, nil

@@ -2,9 +2,13 @@ package cli
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"time"
 
+	"redoubt/internal/operator/advice"
 	"redoubt/internal/operator/client"
+	"redoubt/internal/operator/moment"
 	"redoubt/internal/operator/restore"
 	"redoubt/internal/settings"
 )
@@ -23,7 +27,7 @@ type restoreCmd struct {
 }
 
 func (*restoreCmd) uses() []string {
-	return storeSettings("id", "data-dir", "cluster", "raft-listen", "raft-advertise", "cache-bytes")
+	return storeSettings("id", "data-dir", "cluster", "raft-listen", "raft-advertise", "cache-bytes", "archive")
 }
 
 // Run is called by kong.
@@ -44,34 +48,76 @@ func (r *restoreCmd) Run(ctx context.Context, node *settings.Node) error {
 	})
 }
 
-// recoverCmd makes a new cluster of one node from the directory of a stopped node. It is the last resort.
+// recoverCmd plans a recovery. Without --plan, it makes a new cluster of one node from the directory of a stopped node.
 type recoverCmd struct {
-	LoseWhatWasNotCopied string   `placeholder:"CLUSTER-ID" help:"Skip the confirmation prompt by giving the id of the cluster to abandon."`
-	OtherLogEnd          []string `placeholder:"TERM/INDEX" help:"Last log position of another surviving node, as printed by recover on that node. If it is more recent, nothing is changed."`
-	Undo                 bool     `help:"Restore the directory to its state before the recovery. The node must not have been started since."`
-	TrustState           bool     `help:"Use this node's state even though it is marked corrupt, because the nodes have diverged and no majority agrees."`
+	Plan       bool    `env:"-" help:"Show every copy of the data, what each choice gives up, and its token for --recovery. Changes nothing."`
+	At         *string `env:"-" placeholder:"TIME" help:"With --plan: rewind to this time in the archive, such as 2026-12-24T18:00:00Z or \"10m ago\"." xor:"source"`
+	From       *string `env:"-" placeholder:"BACKUP" help:"With --plan: restore this backup, a file or s3://bucket/key, on the node at --addr." xor:"source"`
+	Addr       string  `help:"Client address of a node. Default: the locally configured node, or 127.0.0.1:6379."`
+	loginFlags `embed:""`
+
+	LoseWhatWasNotCopied string   `hidden:""`
+	OtherLogEnd          []string `hidden:""`
+	Undo                 bool     `hidden:""`
+	TrustState           bool     `hidden:""`
 }
 
 func (*recoverCmd) uses() []string {
-	return storeSettings("id", "data-dir", "raft-listen", "raft-advertise", "archive")
+	return connectSettings(storeSettings("id", "data-dir", "cluster", "raft-listen", "raft-advertise", "archive",
+		"archive-recipient", "restore-identity", "installation")...)
 }
 
+// inquiryTimeout bounds the login at a node.
+const inquiryTimeout = 3 * time.Second
+
 // Run is called by kong.
-func (r *recoverCmd) Run(node *settings.Node) error {
+func (r *recoverCmd) Run(ctx context.Context, node *settings.Node) error {
+	node.Config.Recovery = "" // a mistyped token must not prevent a new plan
 	cfg, err := node.NodeConfig()
 	if err != nil {
 		return err
 	}
-	if r.Undo {
+	switch changes := r.Undo || r.TrustState || r.LoseWhatWasNotCopied != "" || len(r.OtherLogEnd) > 0; {
+	case r.Plan && changes:
+		return errors.New("--plan changes nothing, so it takes no flag that confirms or undoes a recovery")
+	case !r.Plan && (r.At != nil || r.From != nil):
+		return errors.New("--at and --from need --plan")
+	case r.Undo:
 		return restore.UndoRecovery(cfg)
 	}
-	return restore.Recover(cfg, restore.Recovery{
+	site := restore.Site{Config: cfg, IsRemote: r.Addr != ""}
+	site.RaftAddr, site.StatesRaftAddr = node.RaftAddr(cfg)
+	site.Nodes, err = node.Inquirer(node.Target(r.Addr, inquiryTimeout, client.Login(r.loginFlags)))
+	if err != nil {
+		return advice.ToolError(err)
+	}
+	if r.Plan {
+		return advice.ToolError(r.plan(ctx, node, site))
+	}
+	return restore.Recover(ctx, site, restore.Recovery{
 		ID:           node.Config.ID,
 		Confirmed:    r.LoseWhatWasNotCopied,
 		OtherLogEnds: r.OtherLogEnd,
 		TrustState:   r.TrustState,
-		Peers:        node.Target("", time.Second, client.Login{}),
 	})
+}
+
+func (r *recoverCmd) plan(ctx context.Context, node *settings.Node, site restore.Site) (err error) {
+	var o restore.PlanOptions
+	if r.At != nil {
+		if o.At, err = moment.Parse(*r.At, node.Env.Wall()); err != nil {
+			return fmt.Errorf("--at: %w", err)
+		}
+	}
+	if r.From != nil {
+		if o.From = *r.From; o.From == "" || o.From == "-" {
+			return errors.New("--from needs a file or an S3 object, which a node can read too")
+		}
+	}
+	if site.Config.RestoreIdentities, err = node.RestoreKeys(); err != nil {
+		return err
+	}
+	return restore.Plan(ctx, site, o)
 }
 
 // skipCmd skips a log entry that no node can execute.

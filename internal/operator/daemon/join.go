@@ -13,7 +13,8 @@ import (
 
 // startLogin configures how a node without data logs in to other nodes' client ports.
 func startLogin(s *settings.Node, cfg *redoubt.Config) error {
-	if len(s.Config.Join) == 0 && !s.Config.SelfHeal {
+	heals := s.Config.SelfHeal || s.Config.Recovery != ""
+	if len(s.Config.Join) == 0 && !heals {
 		return nil
 	}
 	if err := checkJoin(s, cfg); err != nil {
@@ -22,7 +23,7 @@ func startLogin(s *settings.Node, cfg *redoubt.Config) error {
 	if err := joinLogin(s, cfg); err != nil {
 		return err
 	}
-	if cfg.JoinPassword == "" && cfg.JoinUser == "" && cfg.Secrets == nil && (s.Config.SelfHeal || cfg.Founder()) {
+	if cfg.JoinPassword == "" && cfg.JoinUser == "" && cfg.Secrets == nil && (heals || cfg.Founder()) {
 		cfg.JoinPassword = s.Server.RequirePass
 	}
 	return nil

@@ -27,7 +27,7 @@ const (
 )
 
 func needsRestart(err error) bool {
-	return errors.As(err, new(*damage.Marked)) || errors.Is(err, errLent)
+	return errors.As(err, new(*damage.Marked)) || errors.Is(err, errLent) || errors.Is(err, damage.ErrSuperseded)
 }
 
 func isRemoval(err error) bool { return errors.As(err, new(*redoubt.RemovedError)) }
@@ -48,10 +48,13 @@ func (p *process) restart(cause error) error {
 	restarts, _ := strconv.Atoi(count) // the first process has none
 	pause, next := restartBackoff(restarts, time.Since(p.started))
 	logger, out := p.newLogger(zap.NewAtomicLevel())
-	if isRemoval(cause) {
+	switch {
+	case isRemoval(cause):
 		logger.Warn("this node was removed, and restarts in order to ask whether it was added again",
 			zap.Duration("after", pause))
-	} else {
+	case errors.Is(cause, damage.ErrSuperseded):
+		logger.Error("restarting in order to stop serving", zap.Error(cause), zap.Duration("after", pause))
+	default:
 		logger.Error("restarting in order to heal", zap.Error(cause), zap.Duration("after", pause))
 	}
 	out.close()

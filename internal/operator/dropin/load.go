@@ -45,7 +45,7 @@ func (l loader) found(ctx context.Context) error {
 		return advice.ToolError(l.dir.Record(all))
 	}
 	l.log.Warn("loading the data of Redis", zap.String("file", file))
-	return datadir.Fill(l.settings.Env.FS, rand.Uint64, l.dir.DataDir, func(root string) error {
+	return datadir.Fill(l.settings.Env.FS, rand.Uint64, l.dir.DataDir, func(_ *datadir.Dir, root string) error {
 		if err := l.build(ctx, root, file); err != nil {
 			return advice.ToolError(fmt.Errorf("nothing was loaded from Redis's files: %w", err))
 		}

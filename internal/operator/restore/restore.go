@@ -1,6 +1,6 @@
-// Package restore implements the subcommands that modify a stopped node's data directory. Run populates it from a
-// backup or an archive, Recover turns it into a new cluster, and Skip disables a log entry that no node can execute.
-// All three require Config.Internal to be set.
+// Package restore implements the subcommands that compare and modify data directories. Plan lists the ways to recover
+// a cluster, Run populates a directory from a backup or an archive, Recover turns one into a new cluster, and Skip
+// disables a log entry that no node can execute. All require Config.Internal to be set.
 package restore
 
 import (
@@ -10,12 +10,15 @@ import (
 	"io"
 	"net"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
 	"redoubt"
 	"redoubt/internal/archive"
 	"redoubt/internal/archive/objectstore"
+	"redoubt/internal/cluster/history"
+	"redoubt/internal/node/datadir"
 	"redoubt/internal/operator/backup"
 	"redoubt/internal/operator/moment"
 	"redoubt/internal/system/console"
@@ -77,7 +80,7 @@ func Run(ctx context.Context, cfg redoubt.Config, o Options) error {
 		return fmt.Errorf("%s is a backup, which holds one moment: --at, --before and --line need an archive",
 			o.From.Name)
 	}
-	return o.fromBackup(cfg, console.Interruptible(ctx, from), size)
+	return o.fromBackup(ctx, cfg, console.Interruptible(ctx, from), size)
 }
 
 // isS3Prefix reports whether a location in S3 can't be the name of an object.
@@ -104,7 +107,7 @@ func (o *Options) target() (t redoubt.RestoreTarget, err error) {
 	return t, err
 }
 
-func (o *Options) fromBackup(cfg redoubt.Config, from io.Reader, size int64) error {
+func (o *Options) fromBackup(ctx context.Context, cfg redoubt.Config, from io.Reader, size int64) error {
 	bar := console.NewProgress(cfg.Internal.Stderr(), size, "restore")
 	var h redoubt.BackupHeader
 	var cluster uint64
@@ -122,6 +125,7 @@ func (o *Options) fromBackup(cfg redoubt.Config, from io.Reader, size int64) err
 	fmt.Fprintf(cfg.Internal.Stdout(),
 		"%s holds log index %d of cluster %016x, as cluster %016x: start the node\n", cfg.DataDir, h.Index,
 		h.ClusterID, cluster)
+	warnOfArchive(ctx, cfg)
 	adviseOtherMembers(cfg, "from the same backup")
 	return nil
 }
@@ -154,8 +158,32 @@ func (o *Options) fromArchive(ctx context.Context, cfg redoubt.Config, target re
 	} else if !at.IsZero() {
 		fmt.Fprintf(cfg.Internal.Stdout(), "Its last write is of %s.\n", archive.FormatTime(at))
 	}
+	warnOfArchive(ctx, cfg)
 	adviseOtherMembers(cfg, fmt.Sprint("with --before ", restored.Moment.Index+1))
 	return nil
+}
+
+// warnOfArchive names the writes in the configured archive that the restored directory lacks.
+func warnOfArchive(ctx context.Context, cfg redoubt.Config) {
+	if cfg.Archive == "" {
+		return
+	}
+	archives, err := readArchives(ctx, cfg)
+	if err != nil {
+		fmt.Fprintf(cfg.Internal.Stderr(), "Warning: the archive cannot be read, and may hold later writes: %v\n", err)
+	}
+	restored := datadir.IdentityIn(cfg.DataDir).Copy()
+	for _, a := range archives {
+		if len(archives) > 1 && !slices.Contains(a.Lines.Clusters(), archive.ClusterID(restored.Parent.Cluster)) {
+			continue // another shard
+		}
+		for _, head := range a.Heads {
+			if gap := history.Lost(restored, head); !gap.IsEmpty() {
+				fmt.Fprintf(cfg.Internal.Stderr(), "Warning: %v holds later writes, so this directory lacks %v. If it "+
+					"is to replace the cluster, first run `redoubt recover --plan`.\n", head.Holder, gap)
+			}
+		}
+	}
 }
 
 // adviceToStart tells the operator what to do after restoring or recovering one directory.

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"redoubt/internal/cluster/alarm"
+	"redoubt/internal/cluster/history"
 	"redoubt/internal/operator/client"
 	"redoubt/internal/shard"
 	"redoubt/internal/system/console"
@@ -120,18 +121,17 @@ func (c *clusterStatus) printJSON(w io.Writer) error {
 func (c *clusterStatus) check() error {
 	switch {
 	case len(c.OtherClusters) > 0:
-		return fmt.Errorf("the nodes belong to different clusters, %s and %s, which do not share their writes: "+
-			"decide which one to keep, move the data of the others aside, and start their nodes with --join on "+
-			"empty directories", c.Cluster, strings.Join(c.OtherClusters, " and "))
+		return fmt.Errorf("the nodes belong to different clusters, %s and %s, which do not share their writes. %s",
+			c.Cluster, strings.Join(c.OtherClusters, " and "), history.PlanAdvice)
 	case c.Alarms.Has(alarm.Halted):
-		return errors.New("the cluster is halted because it has lost acknowledged writes: choose what to keep")
+		return errors.New("the cluster is halted because it has lost acknowledged writes. " + history.PlanAdvice)
 	case c.Leader == 0:
-		return errors.New(
-			"the cluster has no leader: start the nodes that are down, and check that they can reach each other")
+		return errors.New("the cluster has no leader: start the nodes that are down, and check that they can reach " +
+			"each other. If a majority has lost its data, run `redoubt recover --plan`")
 	case c.Alarms.Has(alarm.NoQuorum):
 		return errors.New("no majority can store writes: repair the nodes or links that the alarms name")
 	case c.Alarms.Has(alarm.Superseded):
-		return errors.New("the archive has a newer cluster with writes that this one lacks: see the alarms")
+		return errors.New("another cluster has replaced this one in the archive. " + history.PlanAdvice)
 	case c.RestoreAwaits != "":
 		return errors.New("the restored cluster serves no keys yet: it waits for " + c.RestoreAwaits)
 	case c.Alarms.StallsRequests():

@@ -21,6 +21,10 @@ var ErrForgotten = Errorf("the log was damaged, truncated or lost")
 // history.
 var ErrAbandoned = Errorf("the cluster has given up the history of this node")
 
+// ErrSuperseded indicates that another cluster has replaced that of the directory. It is no damage, but as with Marked,
+// the next start decides what becomes of the files.
+var ErrSuperseded = errors.New("the cluster of this data directory was replaced")
+
 // Errorf is fmt.Errorf for an error that matches Err.
 func Errorf(format string, args ...any) error { return Wrap(fmt.Errorf(format, args...)) }
 

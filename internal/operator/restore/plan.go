@@ -1,0 +1,513 @@
+package restore
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"redoubt/internal/archive"
+	"redoubt/internal/archive/objectstore"
+	"redoubt/internal/cluster/history"
+	"redoubt/internal/node/backup"
+	"redoubt/internal/node/inquiry"
+	"redoubt/internal/node/lineage"
+	"redoubt/internal/node/oneline"
+	"redoubt/raftnode"
+)
+
+// PlanOptions ask for a state other than the latest ones.
+type PlanOptions struct {
+	At   time.Time // a restore point in the archive, or zero
+	From string    // a backup, or ""
+}
+
+// Plan prints every copy of a cluster's data, and the choices among them with their tokens. It changes nothing.
+func Plan(ctx context.Context, site Site, o PlanOptions) error {
+	cfg := site.Config
+	now := cfg.Internal.Wall()
+	if o.At.After(now) {
+		return fmt.Errorf("--at %s is in the future: check its zone", history.FormatTime(o.At.UnixMilli()))
+	}
+	identities, err := archive.ParseIdentities(cfg.RestoreIdentities)
+	if err != nil {
+		return fmt.Errorf("--restore-identity: %w", err)
+	}
+	found, err := site.survey(ctx, nil)
+	if err != nil {
+		return err
+	}
+	p := &planner{
+		scene:   found,
+		at:      o.At,
+		expires: now.Add(history.ChoiceLifetime).UnixMilli(),
+		keys:    lineage.Config{Identities: identities, Encrypts: len(cfg.ArchiveRecipients) > 0},
+	}
+	var rows []row
+	switch {
+	case o.From != "":
+		rows, err = p.fromBackup(ctx, o.From, objectstore.S3Options{Endpoint: cfg.S3Endpoint, Region: cfg.S3Region})
+	case !o.At.IsZero():
+		rows, err = p.rewind(ctx)
+	default:
+		rows, err = p.resolve(ctx)
+	}
+	p.print(cfg.Internal.Stdout(), rows, err == nil)
+	return err
+}
+
+// planner turns a scene into choices.
+type planner struct {
+	*scene
+	at      time.Time
+	expires int64
+	keys    lineage.Config
+	notes   []string // about copies that cannot be chosen
+}
+
+// row is one choice, with an option for each shard that it changes.
+type row struct {
+	options     []option
+	renamedFrom *string
+	at          int64
+}
+
+// option is one way to recover a shard.
+type option struct {
+	shard  *shardScene
+	name   string
+	keep   history.Copy
+	step   history.Step
+	losses []loss
+	until  time.Time // for a source in the archive: see lineage.Point
+	bytes  int64     // the size of the source, or 0 if unknown
+}
+
+// loss is what an option gives up of one branch.
+type loss struct {
+	history.Gap
+	holders []string
+	isOpen  bool // the branch is still taking writes
+}
+
+func (p *planner) choice(r row) history.Choice {
+	c := history.Choice{Expires: p.expires, Installation: p.installation, RenamedFrom: r.renamedFrom, At: r.at}
+	for _, o := range r.options {
+		c.Steps = append(c.Steps, o.step)
+	}
+	return c
+}
+
+// newOption returns an option that involves all members of a shard, and gives up nothing yet.
+func (p *planner) newOption(sh *shardScene, name string, keep history.Copy, source history.Source) option {
+	step := history.Step{Shard: sh.id, Source: source, Unseen: slices.Sorted(maps.Keys(sh.unseen))}
+	step.ArchiveUnseen = p.archiveFault != ""
+	for _, m := range sh.members {
+		step.Members = append(step.Members, m.RaftAddr)
+		if c := m.data.Cluster; c != 0 && !slices.Contains(step.Consent.Replaces, c) {
+			step.Consent.Replaces = append(step.Consent.Replaces, c)
+		}
+	}
+	for _, head := range sh.archive.Heads { // their members may be unseen
+		if !slices.Contains(step.Consent.Replaces, head.Cluster) {
+			step.Consent.Replaces = append(step.Consent.Replaces, head.Cluster)
+		}
+	}
+	return option{shard: sh, name: name, keep: keep, step: step}
+}
+
+// replace gives up whatever the members and the archive hold beyond the kept copy.
+func (p *planner) replace(o *option, members []member, heads []history.Copy) {
+	for _, m := range members {
+		other := m.data
+		if m.serves() { // it takes writes until it is stopped
+			other.Durable = history.Unbounded
+			other.LastWrite = history.Write{Index: history.Unbounded, Time: p.expires}
+		}
+		o.giveUp(other, shortName(m.data), m.serves())
+	}
+	for _, head := range heads {
+		o.giveUp(head, shortName(head), false)
+	}
+}
+
+func (o *option) giveUp(other history.Copy, holder string, isOpen bool) {
+	gap := history.Lost(o.keep, other)
+	if gap.IsEmpty() {
+		return
+	}
+	o.step.Consent.GiveUp(gap)
+	i := slices.IndexFunc(o.losses, func(l loss) bool { return l.Branch == gap.Branch })
+	if i < 0 {
+		i = len(o.losses)
+		o.losses = append(o.losses, loss{Gap: gap})
+	}
+	l := &o.losses[i]
+	l.holders = append(l.holders, holder)
+	l.isOpen = l.isOpen || isOpen
+	l.Proven = l.Proven || gap.Proven
+	l.After.Time = max(l.After.Time, gap.After.Time)
+	l.Until = history.Write{Index: max(l.Until.Index, gap.Until.Index), Time: max(l.Until.Time, gap.Until.Time)}
+}
+
+// heads returns the archive's copies. Without epochs, only a node can tell that they contradict its log.
+func (sh *shardScene) heads() []history.Copy {
+	heads := slices.Clone(sh.archive.Heads)
+	for i, head := range heads {
+		heads[i].Contradicted = len(head.Epochs) == 0 && slices.ContainsFunc(sh.members, func(m member) bool {
+			return m.ArchiveForks && m.data.Cluster == head.Cluster
+		})
+	}
+	return heads
+}
+
+// resolve returns the choices for the shards that need one.
+func (p *planner) resolve(ctx context.Context) ([]row, error) {
+	if former := p.formerName(); former != nil {
+		return p.separateOrRename(*former), nil
+	}
+	var all [][]option
+	for _, sh := range p.shards {
+		options, needsChoice := p.options(ctx, sh)
+		if needsChoice && len(options) == 0 {
+			p.notes = append(p.notes, fmt.Sprintf("No usable copy%s was found. Start the members that were not seen, "+
+				"or name a backup with --from.", p.ofShard(sh)))
+		}
+		if len(options) > 0 {
+			all = append(all, options)
+		}
+	}
+	if len(all) == 0 && len(p.notes) > 0 && slices.ContainsFunc(p.shards, (*shardScene).isDown) {
+		return nil, errors.New("there is nothing to choose from")
+	}
+	return p.combine(all), nil
+}
+
+func (sh *shardScene) isDown() bool { return !slices.ContainsFunc(sh.members, member.serves) }
+
+// combine returns the row with each shard's first option, followed by those that differ from it in one shard.
+func (p *planner) combine(all [][]option) (rows []row) {
+	var first []option
+	for _, options := range all {
+		first = append(first, options[0])
+	}
+	for i, options := range all {
+		for _, o := range options[min(i, 1):] {
+			r := row{options: slices.Clone(first)}
+			r.options[i] = o
+			r.at = p.jointTime(r.options)
+			rows = append(rows, r)
+		}
+	}
+	return rows
+}
+
+// jointTime returns the value of history.Choice.At.
+func (p *planner) jointTime(options []option) (ms int64) {
+	if !p.at.IsZero() {
+		return p.at.UnixMilli()
+	}
+	for _, o := range options {
+		if o.step.Source.Kind != history.FromArchive || len(options) < len(p.shards) {
+			return 0
+		}
+		ms = max(ms, o.until.UnixMilli())
+	}
+	return ms
+}
+
+// options returns the ways to recover a shard, starting with any that loses nothing, and then by the last write kept.
+func (p *planner) options(ctx context.Context, sh *shardScene) (options []option, needsChoice bool) {
+	var leaders []member // one for each serving cluster
+	for _, m := range sh.members {
+		i := slices.IndexFunc(leaders, func(l member) bool { return areOneCluster(l, m) })
+		switch {
+		case !m.serves():
+		case i < 0:
+			leaders = append(leaders, m)
+		case m.data.Last > leaders[i].data.Last:
+			leaders[i] = m
+		}
+	}
+	for _, leader := range leaders {
+		o := p.keepServing(sh, leader)
+		if o.step.Source.Kind == history.InPlace && len(o.step.Members) == 0 {
+			return nil, false
+		}
+		options = append(options, o)
+	}
+	for _, o := range append(p.directories(sh, sh.members), p.timelines(ctx, sh)...) {
+		contains := func(l member) bool { return history.Lost(l.data, o.keep).IsEmpty() }
+		i := slices.IndexFunc(options, func(other option) bool { return areEqual(other.keep, o.keep) })
+		switch {
+		case slices.ContainsFunc(leaders, contains):
+		case i >= 0 && o.step.Source.Kind == history.FromArchive:
+			options[i].name += ", which the archive matches"
+		default:
+			options = append(options, o)
+		}
+	}
+	slices.SortStableFunc(options, func(a, b option) int {
+		return cmp.Or(min(len(a.losses), 1)-min(len(b.losses), 1), cmp.Compare(b.keep.Newest().Time, a.keep.Newest().Time))
+	})
+	return options, true
+}
+
+func areOneCluster(a, b member) bool {
+	return a.data.Cluster == b.data.Cluster && history.Related(a.data, b.data)
+}
+
+func areEqual(a, b history.Copy) bool {
+	return history.Lost(a, b).IsEmpty() && history.Lost(b, a).IsEmpty()
+}
+
+// keepServing returns the option to keep a serving cluster. Unless its archive needs a new timeline, only the members
+// that cannot follow it restart.
+func (p *planner) keepServing(sh *shardScene, leader member) option {
+	keep := leader.data
+	var own, dissenters []member
+	for _, m := range sh.members {
+		isFollower := m.State == inquiry.Member && areOneCluster(m, leader) && m.data.Halt == nil &&
+			!m.data.Contradicted && (m.serves() || m.data.Defect == "" && !history.Lost(keep, m.data).Proven)
+		switch {
+		case isFollower:
+			own = append(own, m)
+		case m.data.Cluster != 0, m.data.Defect != "", m.Choice != 0:
+			dissenters = append(dissenters, m)
+		}
+	}
+	source := history.Source{Kind: history.InPlace, Cluster: keep.Cluster, Incarnation: keep.Incarnation}
+	source.Index = min(keep.Newest().Index, keep.LastWrite.Index)
+	o := p.newOption(sh, "the serving cluster of "+shortNames(own), keep, source)
+	isDispensable := func(head history.Copy) bool { return keep.MayDiscard(head) }
+	heads := sh.heads()
+	hasTimeline := slices.Contains(sh.archive.Lines.Clusters(), archive.ClusterID(keep.Cluster))
+	if slices.ContainsFunc(own, func(m member) bool { return m.ArchiveForks }) && sh.foreign.Store == nil ||
+		hasTimeline && len(heads) > 1 || len(slices.DeleteFunc(slices.Clone(heads), isDispensable)) > 0 {
+		o.name += ", on a new timeline"
+		o.step.Source.Kind = history.FromCluster
+		p.replace(&o, dissenters, heads)
+		return o
+	}
+	o.step.Members, o.step.Unseen = nil, nil
+	o.step.Consent.Replaces = nil
+	for _, m := range dissenters {
+		o.step.Members = append(o.step.Members, m.RaftAddr)
+		o.step.Dissenters = append(o.step.Dissenters, m.data.Incarnation)
+	}
+	o.step.Builder = leader.RaftAddr
+	p.replace(&o, dissenters, nil)
+	return o
+}
+
+// directories returns an option for each distinct directory that is not serving. A corrupt state is offered only if
+// there is no other.
+func (p *planner) directories(sh *shardScene, members []member) (options []option) {
+	isIntact := func(m member) bool { return m.data.Defect == "" && m.data.Last > 1 }
+	hasIntact := slices.ContainsFunc(members, isIntact)
+	var classes [][]member
+	for _, m := range members {
+		i := slices.IndexFunc(classes, func(class []member) bool { return areEqual(class[0].data, m.data) })
+		switch {
+		case m.serves() && !m.isCopy() && sh.foreign.Store == nil, m.data.Last <= 1, hasIntact && !isIntact(m):
+		case i < 0:
+			classes = append(classes, []member{m})
+		default:
+			classes[i] = append(classes[i], m)
+		}
+	}
+	for _, class := range classes {
+		builder := class[0]
+		keep := builder.data
+		last := keep.Newest()
+		o := p.newOption(sh, shortNames(class), keep, history.Source{
+			Kind:        history.FromDirectory,
+			Cluster:     keep.Cluster,
+			Incarnation: keep.Incarnation,
+			Index:       last.Index,
+			Time:        last.Time,
+		})
+		if keep.Defect != "" {
+			o.name += ", although its state is corrupt"
+		}
+		o.step.Builder = builder.RaftAddr
+		others := slices.DeleteFunc(slices.Clone(members), func(m member) bool { return m.RaftAddr == builder.RaftAddr })
+		p.replace(&o, others, sh.heads())
+		options = append(options, o)
+	}
+	return options
+}
+
+// timelines returns an option for each branch of the archive, at p.at or at its end.
+func (p *planner) timelines(ctx context.Context, sh *shardScene) (options []option) {
+	builder := sh.members[max(0, slices.IndexFunc(sh.members, func(m member) bool { return m.ArchiveAt != "" }))]
+	for _, head := range sh.archive.Lines.Heads() {
+		point, err := sh.archive.Point(ctx, p.keys, head, p.at)
+		var keep history.Copy
+		if err == nil {
+			keep, err = sh.archive.Describe(ctx, point.Source)
+		}
+		if err != nil {
+			p.notes = append(p.notes, fmt.Sprintf("Timeline %v%s cannot be restored: %v", head.Cluster, p.ofShard(sh),
+				oneline.Error(err)))
+			continue
+		}
+		if slices.ContainsFunc(options, func(o option) bool { return o.step.Source == point.Source }) {
+			continue
+		}
+		o := p.newOption(sh, shortName(keep), keep, point.Source)
+		o.step.Builder = builder.RaftAddr
+		o.until = point.Until
+		o.bytes = point.Bytes
+		p.replace(&o, sh.members, sh.heads())
+		options = append(options, o)
+	}
+	return options
+}
+
+// rewind returns the choices that take all shards back to p.at.
+func (p *planner) rewind(ctx context.Context) ([]row, error) {
+	if p.archiveFault != "" || len(p.archives) == 0 {
+		return nil, fmt.Errorf("--at needs the archive: %s", cmp.Or(p.archiveFault, "there is none with a timeline"))
+	}
+	isDone := func(sh *shardScene) bool {
+		return slices.ContainsFunc(sh.members, func(m member) bool {
+			return m.State == inquiry.Member && m.Parent.RestoredTo == p.at.UnixMilli()
+		})
+	}
+	isInterrupted := slices.ContainsFunc(p.shards, func(sh *shardScene) bool { return !isDone(sh) })
+	var all [][]option
+	for _, sh := range p.shards {
+		lines := sh.archive.Lines
+		switch {
+		case isDone(sh) && isInterrupted:
+			p.notes = append(p.notes, fmt.Sprintf("Shard %d has been restored to that time already.", sh.id))
+			continue
+		case sh.id > 1 && len(lines) > 0 && lines[0].Created.After(p.at):
+			p.notes = append(p.notes, fmt.Sprintf("Shard %d did not exist at that time. Stop its nodes for good: "+
+				"all its writes are given up.", sh.id))
+			continue
+		}
+		options := p.timelines(ctx, sh)
+		if len(options) == 0 {
+			return nil, fmt.Errorf("the archive%s cannot be restored to %s", p.ofShard(sh),
+				history.FormatTime(p.at.UnixMilli()))
+		}
+		all = append(all, options)
+	}
+	return p.combine(all), nil
+}
+
+// fromBackup returns the choice to restore a backup on the node that the operator has named.
+func (p *planner) fromBackup(ctx context.Context, name string, s3 objectstore.S3Options) (_ []row, err error) {
+	if !objectstore.IsS3(name) {
+		if name, err = filepath.Abs(name); err != nil {
+			return nil, err
+		}
+	}
+	var keep history.Copy
+	describe := func(r *backup.Reader) (err error) {
+		keep, err = backup.Describe(r)
+		return err
+	}
+	var bytes int64
+	check := func(r *backup.Reader) error {
+		bytes = r.Bytes
+		_, err := backup.Check(r)
+		return err
+	}
+	for _, read := range []func(*backup.Reader) error{describe, check} {
+		if err := backup.ReadAt(ctx, name, s3, p.keys.Identities, read); err != nil {
+			return nil, fmt.Errorf("--from: %w", err)
+		}
+	}
+	sh := p.contactShard()
+	o := p.newOption(sh, "the backup "+name, keep, history.Source{
+		Kind:     history.FromBackup,
+		Cluster:  keep.Cluster,
+		Index:    keep.Durable,
+		Location: name,
+	})
+	o.step.Builder = cmp.Or(p.contact, sh.members[0].RaftAddr)
+	o.bytes = bytes
+	p.replace(&o, sh.members, sh.heads())
+	return []row{{options: []option{o}}}, nil
+}
+
+// contactShard returns the shard of the node that the operator has named, or else the first.
+func (s *scene) contactShard() *shardScene {
+	return s.shards[max(0, slices.IndexFunc(s.shards, func(sh *shardScene) bool {
+		return slices.ContainsFunc(sh.members, func(m member) bool { return m.RaftAddr == s.contact })
+	}))]
+}
+
+// formerName returns the installation to which the directories belonged, if it is not the configured one. A directory
+// from before release 0.11.0 has no name, but its timeline may have one.
+func (p *planner) formerName() *string {
+	for _, sh := range p.shards {
+		for _, m := range sh.members {
+			i := slices.Index(sh.foreign.Lines.Clusters(), archive.ClusterID(m.data.Cluster))
+			switch {
+			case m.isCopy():
+				return &m.data.Installation
+			case i >= 0 && sh.foreign.Lines[i].Owner() != "":
+				return new(sh.foreign.Lines[i].Owner())
+			}
+		}
+	}
+	return nil
+}
+
+// separateOrRename returns the choices for directories of another installation.
+func (p *planner) separateOrRename(former string) (rows []row) {
+	var all [][]option
+	hasMoved := false
+	for _, sh := range p.shards {
+		options := p.directories(sh, sh.members)
+		for i := range options {
+			options[i].name = "a separate cluster with the data of " + options[i].name
+			options[i].step.Consent.Separate = true
+		}
+		slices.SortStableFunc(options, func(a, b option) int { return len(a.losses) - len(b.losses) })
+		if len(options) > 0 {
+			all = append(all, options)
+		}
+		hasMoved = hasMoved || slices.ContainsFunc(sh.members, p.originalRunsWithout)
+	}
+	rows = p.combine(all)
+	if hasMoved {
+		p.notes = append(p.notes, fmt.Sprintf("The installation %q still runs at other addresses, so this is a copy.",
+			former))
+		return rows
+	}
+	return append(rows, row{renamedFrom: &former})
+}
+
+// originalRunsWithout reports whether the cluster of a directory runs under another name, and does not list its node.
+func (p *planner) originalRunsWithout(m member) bool {
+	isListed := func(peer raftnode.Member) bool { return peer.RaftAddr == m.RaftAddr }
+	return slices.ContainsFunc(p.strangers, func(a inquiry.Answer) bool {
+		return a.ClusterID == m.data.Cluster && !slices.ContainsFunc(a.Roster().Members, isListed)
+	})
+}
+
+// shortName names a copy within its shard.
+func shortName(c history.Copy) string {
+	if c.Holder.Node == 0 {
+		return fmt.Sprintf("timeline %v of the archive", archive.ClusterID(c.Cluster))
+	}
+	return c.Holder.Addr
+}
+
+func shortNames(members []member) string {
+	var names []string
+	for _, m := range members {
+		names = append(names, shortName(m.data))
+	}
+	return strings.Join(names, ", ")
+}

@@ -1,0 +1,352 @@
+package restore
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"redoubt"
+	"redoubt/internal/archive"
+	"redoubt/internal/archive/objectstore"
+	"redoubt/internal/cluster/history"
+	"redoubt/internal/node/datadir"
+	"redoubt/internal/node/inquiry"
+	"redoubt/internal/node/lineage"
+	"redoubt/internal/node/oneline"
+	"redoubt/internal/node/recovery"
+	"redoubt/internal/operator/client"
+	"redoubt/internal/shard"
+	"redoubt/raftnode"
+)
+
+// archiveTimeout bounds the wait for an archive, which may have been lost together with the majority.
+const archiveTimeout = 20 * time.Second
+
+// Site says where to look for the copies of a cluster.
+type Site struct {
+	Config redoubt.Config
+	Nodes  client.Inquirer
+	// IsRemote is set if the operator has named a node, so that the local settings may describe none.
+	IsRemote bool
+	// RaftAddr is the local node's address. If no setting states it, the address in its directory takes precedence.
+	RaftAddr       string
+	StatesRaftAddr bool
+}
+
+// scene is everything that a survey has found.
+type scene struct {
+	installation string
+	shards       []*shardScene // ordered by number
+	// contact is the Raft address of the node that the operator has named, or of the local one.
+	contact string
+	// strangers are the nodes of other installations that have answered.
+	strangers []inquiry.Answer
+	// mayServe is set if something that could be a serving member is running, but does not count as one.
+	mayServe bool
+	// archiveFault says why the archive was not read, or is "".
+	archiveFault string
+	archives     []lineage.Archive
+}
+
+// shardScene holds the copies of one Raft group.
+type shardScene struct {
+	id      uint32 // 0 if unknown
+	members []member
+	unseen  map[string]string // the reason, by Raft address
+	archive lineage.Archive   // zero if there is none
+	// foreign is set instead of archive if that belongs to another installation.
+	foreign lineage.Archive
+}
+
+// member is a node that has answered, or the local directory.
+type member struct {
+	inquiry.Answer
+	data      history.Copy
+	isStopped bool
+}
+
+func newMember(a inquiry.Answer) member { return member{Answer: a, data: a.Data()} }
+
+// serves reports whether the node belongs to a cluster that can take writes.
+func (m member) serves() bool {
+	return m.State == inquiry.Member && m.Leader != 0 && m.data.Defect == "" && !m.data.Contradicted
+}
+
+// isCopy reports whether the directory has run under another installation name.
+func (m member) isCopy() bool { return m.data.Installation != m.Installation }
+
+func (m member) isInitial() bool {
+	return slices.Contains(slices.Collect(maps.Values(m.Founders)), m.RaftAddr)
+}
+
+// peers returns the addresses of the other members that the node's data lists.
+func (m member) peers() (addrs []string) {
+	for _, peer := range m.Roster().Members {
+		if peer.ID != m.data.Holder.Node && peer.RaftAddr != "" {
+			addrs = append(addrs, peer.RaftAddr)
+		}
+	}
+	if m.Claimant != "" {
+		addrs = append(addrs, m.Claimant)
+	}
+	return addrs
+}
+
+// surveyor finds the copies by following every address that it learns of.
+type surveyor struct {
+	Site
+	scene
+	members map[string]member // by the address that the node advertises
+	asked   map[string]string // why an address has given no usable answer, or "" if it has
+}
+
+// survey asks all nodes and reads the archive. local describes the local directory if the caller has opened it.
+func (site Site) survey(ctx context.Context, local *recovery.Description) (*scene, error) {
+	s := &surveyor{Site: site, members: map[string]member{}, asked: map[string]string{}}
+	s.installation = site.Config.Installation
+	s.readArchives(ctx) // first, so that it is not ahead of the nodes that ship to it
+	var first inquiry.Answer
+	if local == nil {
+		first = site.Nodes.AskContact(ctx)
+		s.setContact(first)
+		s.add(site.Nodes.AskClientPorts(ctx, site.Config.Join)...)
+		s.askKnown(ctx)
+		local = s.describeStopped()
+	}
+	if local != nil {
+		s.addLocal(*local)
+		s.askKnown(ctx)
+	}
+	if len(s.members) == 0 {
+		return nil, fmt.Errorf("no node answers, and %s has no data. Start the nodes, even on empty directories, and "+
+			"run this command with the settings of one of them: %s is %s: %w", site.Config.DataDir, first.Addr,
+			first.State, cmp.Or(first.Err, errors.New("it is opening its data")))
+	}
+	s.group()
+	return &s.scene, ctx.Err()
+}
+
+func (s *surveyor) setContact(a inquiry.Answer) {
+	if isUsable(a) {
+		s.installation = a.Installation
+		s.contact = a.RaftAddr
+		s.asked[a.RaftAddr] = ""
+		s.add(a)
+	}
+}
+
+func (s *surveyor) readArchives(ctx context.Context) {
+	if s.Config.Archive == "" {
+		return
+	}
+	var err error
+	s.archives, err = readArchives(ctx, s.Config)
+	if err != nil {
+		s.archiveFault = fmt.Sprintf("%s cannot be read: %v", s.Config.Archive, oneline.Error(err))
+	}
+}
+
+func readArchives(ctx context.Context, cfg redoubt.Config) ([]lineage.Archive, error) {
+	ctx, cancel := context.WithTimeout(ctx, archiveTimeout)
+	defer cancel()
+	store, err := objectstore.Open(cfg.Archive, objectstore.S3Options{Endpoint: cfg.S3Endpoint, Region: cfg.S3Region})
+	if err != nil {
+		return nil, err
+	}
+	return lineage.ReadArchives(ctx, cfg.Internal.Mount(store))
+}
+
+// isUsable reports whether an answer describes the node's data.
+func isUsable(a inquiry.Answer) bool {
+	return slices.Contains([]inquiry.State{inquiry.Member, inquiry.Bootstrapping, inquiry.Empty, inquiry.Bad}, a.State)
+}
+
+func (s *surveyor) add(answers ...inquiry.Answer) {
+	for _, a := range answers {
+		why := ""
+		switch {
+		case a.State == inquiry.Loading:
+			why = "it is opening its data"
+		case !isUsable(a):
+			why = fmt.Sprintf("%s: %v", a.State, cmp.Or(a.Err, errors.New("it runs an earlier release")))
+		case a.Installation != s.installation:
+			why = fmt.Sprintf("it belongs to the installation %q", a.Installation)
+			s.strangers = append(s.strangers, a)
+		default:
+			s.members[a.RaftAddr] = newMember(a)
+		}
+		if !a.ClientPort {
+			s.asked[a.Addr] = why
+			s.mayServe = s.mayServe || why != "" && a.State != inquiry.Absent && a.State != inquiry.Unreachable
+		}
+	}
+}
+
+// askKnown asks the Raft addresses that the settings, the archive and the answers name, until no new ones turn up.
+func (s *surveyor) askKnown(ctx context.Context) {
+	for {
+		addrs := slices.Collect(maps.Values(s.Config.Cluster))
+		for _, a := range s.archives {
+			addrs = append(addrs, a.Lines.Heads().Members()...)
+		}
+		for _, m := range s.members {
+			addrs = slices.AppendSeq(append(addrs, m.peers()...), maps.Values(m.Founders))
+			addrs = append(addrs, slices.Concat(slices.Collect(maps.Values(m.Shards))...)...)
+		}
+		slices.Sort(addrs)
+		addrs = slices.DeleteFunc(slices.Compact(addrs), func(addr string) bool {
+			_, wasAsked := s.asked[addr]
+			return wasAsked
+		})
+		if len(addrs) == 0 {
+			return
+		}
+		s.add(s.Nodes.AskPeerPorts(ctx, addrs)...)
+	}
+}
+
+// describeStopped reads the local directory, unless its node is running. An empty one counts only if no node answers.
+func (s *surveyor) describeStopped() *recovery.Description {
+	cfg := s.Config
+	opts := recovery.Options{FS: cfg.Internal.FS, Boot: cfg.Internal.Boot(), Rand: rand.Uint64, Root: cfg.DataDir}
+	found, err := datadir.Inspect(opts.FS, opts.Root)
+	isLocal := func(m member) bool {
+		return m.RaftAddr == s.RaftAddr || m.data.Incarnation == found.Identity.Incarnation
+	}
+	if slices.ContainsFunc(slices.Collect(maps.Values(s.members)), isLocal) ||
+		found.Identity.NodeID == 0 && (len(s.members) > 0 || s.IsRemote) {
+		return nil
+	}
+	var d recovery.Description
+	if err == nil {
+		err = keepOwner(cfg.DataDir, func() (err error) {
+			d, err = recovery.Describe(opts, found, false)
+			return err
+		})
+	}
+	if err != nil {
+		fmt.Fprintf(cfg.Internal.Stderr(), "Warning: %v\n", oneline.Error(err))
+		return nil
+	}
+	return &d
+}
+
+// addLocal adds the stopped local node.
+func (s *surveyor) addLocal(d recovery.Description) {
+	a := inquiry.Answer{State: inquiry.Bad, Membership: d.Membership, Founders: s.Config.Cluster, Copy: &d.Copy}
+	a.RaftAddr = s.RaftAddr
+	for _, m := range a.Roster().Members {
+		if m.ID == d.Copy.Holder.Node && !s.StatesRaftAddr {
+			a.RaftAddr = cmp.Or(m.RaftAddr, a.RaftAddr)
+		}
+	}
+	if s.contact == "" { // the command may lack the settings of the node
+		s.installation = cmp.Or(s.installation, d.Copy.Installation)
+	}
+	if datadir.IdentityIn(s.Config.DataDir).Installation == nil {
+		d.Copy.Installation = s.installation
+	}
+	a.Installation = s.installation
+	a.Shard = uint32(shard.Home)
+	d.Copy.Holder.Addr = a.RaftAddr
+	s.contact = cmp.Or(s.contact, a.RaftAddr)
+	if _, isTaken := s.members[a.RaftAddr]; !isTaken {
+		s.members[a.RaftAddr] = member{Answer: a, data: d.Copy, isStopped: true}
+		s.asked[a.RaftAddr] = ""
+	}
+}
+
+// group assigns the members and the archives to shards.
+func (s *surveyor) group() {
+	byID := map[uint32]*shardScene{}
+	for _, addr := range slices.Sorted(maps.Keys(s.members)) {
+		m := s.members[addr]
+		id := s.shardOf(m)
+		if byID[id] == nil {
+			byID[id] = &shardScene{id: id, unseen: map[string]string{}}
+		}
+		byID[id].members = append(byID[id].members, m)
+		if m.ArchiveAt != "" && s.Config.Archive == "" {
+			s.archiveFault = fmt.Sprintf("pass --archive %s, as the nodes do", m.ArchiveAt)
+		}
+	}
+	for _, id := range slices.Sorted(maps.Keys(byID)) {
+		s.complete(byID[id])
+		s.shards = append(s.shards, byID[id])
+	}
+}
+
+// shardOf returns the number of a member's shard, or 0. A node that is not running does not know it.
+func (s *surveyor) shardOf(m member) uint32 {
+	if m.Shards != nil {
+		return m.Shard
+	}
+	group := slices.AppendSeq(append(m.peers(), m.RaftAddr), maps.Values(m.Founders))
+	overlaps := func(addrs []string) bool {
+		return slices.ContainsFunc(addrs, func(addr string) bool { return slices.Contains(group, addr) })
+	}
+	for _, other := range s.members {
+		for id, addrs := range other.Shards {
+			if overlaps(addrs) {
+				return id
+			}
+		}
+	}
+	for _, a := range slices.Backward(s.archives) {
+		if slices.Contains(a.Lines.Clusters(), archive.ClusterID(m.data.Cluster)) || overlaps(a.Lines.Heads().Members()) {
+			return a.Shard
+		}
+	}
+	return m.Shard
+}
+
+// complete orders a shard's members, attaches its archive, and finds out who is missing.
+func (s *surveyor) complete(sh *shardScene) {
+	rank := map[bool]int{true: 0, false: 1}
+	slices.SortStableFunc(sh.members, func(a, b member) int { return rank[a.isInitial()] - rank[b.isInitial()] })
+	isSeparate := func(m member) bool { return m.isCopy() || m.data.Descent.Consent.Separate }
+	for _, a := range s.archives {
+		isOwn := func(m member) bool {
+			return !m.isCopy() && slices.Contains(a.Lines.Clusters(), archive.ClusterID(m.data.Cluster))
+		}
+		switch {
+		case a.Shard != sh.id:
+		case a.CheckOwner(s.installation) != nil,
+			slices.ContainsFunc(sh.members, isSeparate) && !slices.ContainsFunc(sh.members, isOwn):
+			sh.foreign = a
+		default:
+			sh.archive = a
+		}
+	}
+	expected := sh.archive.Lines.Heads().Members()
+	for _, m := range sh.members {
+		if !m.isCopy() {
+			expected = append(expected, m.peers()...)
+		}
+	}
+	for _, m := range sh.members { // the settings may list members that were removed long ago
+		if len(expected) == 0 {
+			expected = slices.Collect(maps.Values(m.Founders))
+		}
+	}
+	for _, addr := range expected {
+		if _, answers := s.members[addr]; !answers && s.asked[addr] != "" {
+			sh.unseen[addr] = s.asked[addr]
+		}
+	}
+}
+
+// hasUnseenMajority reports whether the members that did not answer could elect a leader among themselves.
+func (sh *shardScene) hasUnseenMajority() bool {
+	return slices.ContainsFunc(sh.members, func(m member) bool {
+		voters := slices.DeleteFunc(m.Roster().Members, func(v raftnode.Member) bool { return v.Learner })
+		total := len(voters)
+		unseen := slices.DeleteFunc(voters, func(v raftnode.Member) bool { return sh.unseen[v.RaftAddr] == "" })
+		return len(unseen) > total/2
+	})
+}
