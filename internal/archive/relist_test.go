@@ -124,11 +124,12 @@ func TestSample(t *testing.T) {
 	f.log(3, 4)
 	f.ids = must(ParseIdentities([]string{next.String()}))
 	for index, want := range map[uint64]error{1: ErrIdentity, 2: nil, 4: nil} {
-		if err := f.history().Sample(t.Context(), index); !errors.Is(err, want) {
+		if _, err := f.history().Sample(t.Context(), index); !errors.Is(err, want) {
 			t.Errorf("index %d: %v", index, err)
 		}
 	}
 	f.store.Freeze(filesDir(testLine) + must(f.w.NewestBase(t.Context())).Files[1].Object)
 	must(0, f.store.Delete(t.Context(), f.history().Bases[0].name(testLine)))
-	f.wantError(f.history().Sample(t.Context(), 4), "cold storage")
+	_, err := f.history().Sample(t.Context(), 4)
+	f.wantError(err, "cold storage")
 }

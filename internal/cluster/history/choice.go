@@ -112,10 +112,12 @@ func (c *Consent) GiveUp(g Gap) {
 	b.Time = max(b.Time, g.Until.Time)
 }
 
-func (c Consent) covers(g Gap) bool {
+// covers reports whether a gap was given up. An archive knows only an upper bound on the time of its last write, and
+// may have received the rest of a named log since the plan.
+func (c Consent) covers(g Gap, isArchive bool) bool {
 	return slices.ContainsFunc(c.GivenUp, func(b Bound) bool {
-		// An archive knows only an upper bound on the time of its last write, so an equal index suffices.
-		return b.Branch == g.Branch && (g.Until.Index == b.Index || g.Until.Index < b.Index && g.Until.Time <= b.Time)
+		isInTime := g.Until.Time <= b.Time || isArchive && g.Until.Index == b.Index
+		return b.Branch == g.Branch && g.Until.Index <= b.Index && isInTime
 	})
 }
 

@@ -66,6 +66,9 @@ func (c Copy) orInherited(w Write) Write {
 	if w.Time != 0 && c.Parent.Cluster == 0 || w.Index > c.Parent.Index+foundingEntries {
 		return w
 	}
+	if len(c.Descent.Epochs) > 0 {
+		return c.Descent.LastWrite
+	}
 	return cmp.Or(c.Descent.LastWrite, Write{Index: c.Parent.Index})
 }
 
@@ -234,7 +237,7 @@ func (c Copy) inherited() Copy {
 // up the rest when c's cluster was built, or by further consents.
 func (c Copy) MayDiscard(other Copy, further ...Consent) bool {
 	gap := Lost(c, other)
-	covers := func(consent Consent) bool { return consent.covers(gap) }
+	covers := func(consent Consent) bool { return consent.covers(gap, other.Holder.Node == 0) }
 	// Recovering a halted node gives up the other side of its fork, but not what continues the recovered side.
 	isOtherSide := c.Resolves(other) && !gap.Unknown && gap.After.Index < c.Parent.Index
 	return gap.IsEmpty() || covers(c.Descent.Consent) || slices.ContainsFunc(further, covers) || isOtherSide

@@ -122,7 +122,7 @@ func TestOnlyALeaderMakesABranchTheCluster(t *testing.T) {
 		reports := map[uint64]Report{node: {Holder: Holder{Node: node}, Timeline: snapshot.lead().write(20).timeline()}}
 		for _, led := range []bool{false, true} {
 			own := Report{Timeline: snapshot.lead().timeline(), Led: led}
-			if halt := Examine(own, nil, reports, func(uint64) int64 { return 0 }).Halt; (halt != nil) != led {
+			if halt := Examine(own, State{}, reports, func(uint64) int64 { return 0 }).Halt; (halt != nil) != led {
 				t.Errorf("holder %d, with a leader %v: got %+v", node, led, halt)
 			}
 		}
@@ -139,7 +139,8 @@ func TestBranchesAgreeOnWitness(t *testing.T) {
 		reverted.Led = leader == 2
 		for _, pair := range [][2]Report{{original, reverted}, {reverted, original}} {
 			own, other := pair[0], pair[1]
-			halt := Examine(own, nil, map[uint64]Report{other.Holder.Node: other}, func(uint64) int64 { return 0 }).Halt
+			reports := map[uint64]Report{other.Holder.Node: other}
+			halt := Examine(own, State{}, reports, func(uint64) int64 { return 0 }).Halt
 			if halt == nil || halt.Losses[0].Holder.Node != witness || halt.Member.Node == witness {
 				t.Errorf("leader %d: node %d reports %+v, want witness %d", leader, own.Holder.Node, halt, witness)
 			}
@@ -151,7 +152,7 @@ func TestConsentCoversOneLoss(t *testing.T) {
 	examine := func(own, other model) *Halt {
 		reports := map[uint64]Report{3: {Holder: Holder{Node: 3}, Timeline: other.timeline()}}
 		report := Report{Timeline: own.timeline(), Led: true}
-		return Examine(report, own.state.Losses, reports, func(uint64) int64 { return 0 }).Halt
+		return Examine(report, own.state, reports, func(uint64) int64 { return 0 }).Halt
 	}
 	snapshot := model{}.lead().write(10)
 	witness := snapshot.write(20)

@@ -115,10 +115,10 @@ const (
 	Unrelated                 // they share no epoch, although they would if they were one history
 )
 
-// Comparison is the result of Compare. The fields after Fork are set only for Forked.
+// Comparison is the result of Compare. The fields after Relation are set only for Forked.
 type Comparison struct {
 	Relation Relation
-	Fork     ForkID // for Ahead, the fork that arises if this timeline continues on its own
+	Fork     ForkID
 	Index    uint64 // the last shared entry
 	Term     uint64 // of the last shared epoch
 	// Lacks is set if the other branch has writes that have not been waived. Holds is the same for this branch.
@@ -150,17 +150,30 @@ func fromLastShared(own, other Timeline) (ours, theirs []Epoch) {
 // compareFrom implements Compare, given the result of fromLastShared.
 func compareFrom(own, other Timeline, ours, theirs []Epoch) Comparison {
 	ownEnd, otherEnd := own.endOf(ours[0]), other.endOf(theirs[0])
-	shared := min(ownEnd, otherEnd)
-	c := Comparison{Relation: Forked, Fork: ForkID(ours[0].Nonce + shared), Index: shared, Term: ours[0].Term}
 	switch {
 	case len(theirs) == 1 && otherEnd <= ownEnd:
 		return Comparison{Relation: Contained}
 	case len(ours) == 1 && ownEnd <= otherEnd:
-		return Comparison{Relation: Ahead, Fork: c.Fork}
+		return Comparison{Relation: Ahead}
 	}
-	c.Lacks = Lost(Copy{Timeline: own}, Copy{Timeline: other}).Proven
-	c.Holds = Lost(Copy{Timeline: other}, Copy{Timeline: own}).Proven
-	return c
+	return Comparison{
+		Relation: Forked,
+		Fork:     ForkOf(own, other),
+		Index:    min(ownEnd, otherEnd),
+		Term:     ours[0].Term,
+		Lacks:    Lost(Copy{Timeline: own}, Copy{Timeline: other}).Proven,
+		Holds:    Lost(Copy{Timeline: other}, Copy{Timeline: own}).Proven,
+	}
+}
+
+// ForkOf identifies the point at which two timelines diverge, or will once each continues on its own. It returns 0 if
+// they share no epoch.
+func ForkOf(a, b Timeline) ForkID {
+	ours, theirs := fromLastShared(a, b)
+	if ours == nil {
+		return 0
+	}
+	return ForkID(ours[0].Nonce + min(a.endOf(ours[0]), b.endOf(theirs[0])))
 }
 
 // ReusesTerm reports whether two logs have different epochs in the same term, committed or not. Raft would mistake the

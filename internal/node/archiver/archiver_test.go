@@ -61,7 +61,7 @@ func (c *cluster) add(recipients ...string) *Archiver {
 		NodeID:  n.id,
 		Cluster: map[uint64]string{1: c.founder},
 	}))
-	dir.SetParent(c.parent)
+	dir.SetParent(c.parent, history.Descent{})
 	c.id, c.incarnations = dir.Identity().ClusterID, append(c.incarnations, dir.Identity().Incarnation)
 	a := New(Config{
 		Mount:      osenv.System.Mount,
@@ -115,6 +115,8 @@ func (c *cluster) TimeOfDay() time.Time                 { return time.Unix(1_800
 func (c *cluster) Timeline() history.Timeline           { return history.Timeline{Durable: c.Durable()} }
 func (*cluster) ReportArchive(string, history.Timeline) {}
 func (*cluster) Halt() *history.Halt                    { return nil }
+
+func (*cluster) Record(history.Event, time.Duration) error { return nil }
 
 func (c *cluster) Durable() uint64                { return uint64(len(c.log)) }
 func (c *cluster) Incarnations() []uint64         { return c.incarnations }

@@ -103,8 +103,9 @@ func (o *opener) refuseClone(ctx context.Context) error {
 // disownClone logs that the archive's epochs beyond this cluster's history belong to a clone, if one has registered.
 func (o *opener) disownClone(archived history.Timeline) error {
 	own := o.cfg.Group.Timeline()
-	fork := history.Compare(own, archived).Fork
-	if fork == 0 || archived.Current().Nonce == own.Current().Nonce || !o.tracker.hasClone(o.cfg.Group.Status()) {
+	isOurs := slices.ContainsFunc(own.Epochs, func(e history.Epoch) bool { return e.Nonce == archived.Current().Nonce })
+	fork := history.ForkOf(own, archived)
+	if fork == 0 || isOurs || !o.tracker.hasClone(o.cfg.Group.Status()) {
 		return nil
 	}
 	return o.cfg.Group.Record(history.Event{Foreign: fork}, recordTimeout)

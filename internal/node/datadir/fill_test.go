@@ -13,13 +13,13 @@ import (
 func fillWithRestored(fs vfs.FS) error { return Fill(fs, rand.Uint64, "/data", buildRestored(fs, 7)) }
 
 // buildRestored returns a function that creates a directory whose only table holds the id of its cluster.
-func buildRestored(fs vfs.FS, cluster byte) func(root string) error {
-	return func(root string) error {
+func buildRestored(fs vfs.FS, cluster byte) func(old *Dir, root string) error {
+	return func(_ *Dir, root string) error {
 		d := &Dir{fs: fs, rand: rand.Uint64, root: root}
 		d.BeginRestore(uint64(cluster), 1, nil)
 		return errors.Join(d.CheckEmpty(), fs.MkdirAll(d.Path(FirstState), 0o700),
 			d.Sub(FirstState).write("table", []byte{cluster}),
-			d.FinishRestore(), RecordRestoration(fs, root, Restoration{RestoredTo: 5}))
+			d.FinishRestore(), Amend(fs, root, func(id *Identity) { id.Parent.RestoredTo = 5 }))
 	}
 }
 

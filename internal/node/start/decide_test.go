@@ -36,10 +36,16 @@ func running(members ...Member) Peer {
 	}
 }
 
+func childOfOurs(p Peer) Peer {
+	p.ClusterID = theirs
+	p.Copy = history.Copy{Cluster: theirs, Parent: history.Ancestor{Cluster: ours, Index: 7}}
+	return p
+}
+
 // answers returns every kind of answer to the node with an id.
 func answers(id uint64) []Peer {
 	all := []Peer{
-		{State: Absent}, {State: Unclear}, {State: HasData}, {State: HasData, ClusterID: theirs, Parent: ours},
+		{State: Absent}, {State: Unclear}, {State: HasData}, childOfOurs(Peer{State: HasData}),
 		{State: Earlier, ClusterID: fresh}, {State: Earlier, ClusterID: theirs},
 		{State: EarlierFounder, ClusterID: fresh},
 		{State: Blank, Archive: ArchiveUnknown}, {State: Blank, Archive: ArchiveClean},
@@ -62,7 +68,7 @@ func answers(id uint64) []Peer {
 			func(p *Peer) { p.Met = []uint64{id} },
 			func(p *Peer) { p.Differs = true },
 			func(p *Peer) { p.ClusterID = theirs },
-			func(p *Peer) { p.ClusterID, p.Parent = theirs, ours },
+			func(p *Peer) { *p = childOfOurs(*p) },
 		} {
 			p := running(Member{id, self, incarnation})
 			change(&p)
@@ -230,7 +236,7 @@ func brokenRuleOfPlaces(f Facts, d Decision) string {
 		return ""
 	case !slices.Contains(d.Peer.View.Members, d.Member):
 		return "there is no such member"
-	case some(func(p Peer) bool { return p.Parent == cluster }):
+	case some(func(p Peer) bool { return p.Copy.Parent.Cluster == cluster }):
 		return "the cluster was abandoned"
 	case some(func(p Peer) bool { return p.ClusterID == cluster && p.View.Index > d.Peer.View.Index }):
 		return "the membership is outdated"
@@ -249,7 +255,9 @@ func brokenRuleOfPlaces(f Facts, d Decision) string {
 	case f.Dir.ClusterID != 0 && (f.Dir.ClusterID != cluster || d.Member.Incarnation == usurping):
 		return "a stale or foreign directory heals"
 	case d.Peer.Differs,
-		some(func(p Peer) bool { return p.State == Running && p.ClusterID != cluster && p.ClusterID != d.Peer.Parent }):
+		some(func(p Peer) bool {
+			return p.State == Running && p.ClusterID != cluster && p.ClusterID != d.Peer.Copy.Parent.Cluster
+		}):
 		return "it may enter the wrong cluster"
 	}
 	return ""
@@ -260,13 +268,11 @@ func TestWaysIntoARunningCluster(t *testing.T) {
 	t.Parallel()
 	me := Member{2, self, stored}
 	damaged := Directory{Condition: Damaged, ClusterID: ours, NodeID: 2, Incarnation: stored}
-	child := running(Member{ID: 2, Addr: self})
-	child.ClusterID, child.Parent = theirs, ours
+	child := childOfOurs(running(Member{ID: 2, Addr: self}))
 	held := child
 	held.Quarantined = true
-	held.Branch = running().View.Index
 	ahead := running(me)
-	ahead.View.Index++
+	ahead.Copy = history.Copy{Cluster: ours, Last: 8, Tail: history.Write{Index: 8, Time: 1}}
 	barred := running()
 	barred.View.Bars = true
 	for name, c := range map[string]struct {

@@ -51,7 +51,7 @@ func TestRestoreLosesOnlyAcceptedWrites(t *testing.T) {
 	}
 }
 
-func TestWriteExceeds(t *testing.T) {
+func TestShortfallOfOneWrite(t *testing.T) {
 	end := Write{Cluster: 1, Index: 10, Time: 100}
 	for name, c := range map[string]struct {
 		w    Write
@@ -65,7 +65,7 @@ func TestWriteExceeds(t *testing.T) {
 		"truncated, after the end": {Write{1, 11, 101, true}, true},
 		"the moment is the end":    {Write{1, 11, 100, true}, false},
 	} {
-		if c.w.Exceeds(end) != c.want {
+		if found := Shortfalls([]Holding{{FounderID: 1, End: end, Logged: c.w}}); (len(found) > 0) != c.want {
 			t.Errorf("%s: want %v", name, c.want)
 		}
 	}

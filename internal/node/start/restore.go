@@ -134,7 +134,8 @@ func Shortfalls(all []Holding) (found []Shortfall) {
 			continue
 		}
 		end := source.End
-		isLost := func(w Write) bool { return !history.Lost(end.asCopy(end), w.asCopy(end)).IsEmpty() }
+		archived := history.Copy{}.UpTo(end.Index, history.Write{Index: end.Index, Time: end.Time})
+		isLost := func(w Write) bool { return !history.Lost(archived, w.asCopy(end)).IsEmpty() }
 		s := Shortfall{Span: Span{end.Time, end.Time}, Archive: source.Addr}
 		for _, h := range all {
 			if h.Shard == source.Shard && (isLost(h.Archived) || isLost(h.Logged)) {

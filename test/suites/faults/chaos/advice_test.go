@@ -1,12 +1,12 @@
 package chaos
 
 import (
-	"fmt"
 	"regexp"
 	"slices"
 	"strings"
 	"time"
 
+	"redoubt/internal/cluster/history"
 	"redoubt/test/nodetest"
 )
 
@@ -19,17 +19,13 @@ const retryAdvice = "Start this node again. If it says the same, move its data d
 const entryTime = `entry \d+(?: \((\S+)\))?`
 
 var (
-	haltMessage = regexp.MustCompile(`lost the acknowledged writes after ` + entryTime +
-		`.*? It has taken (?:no writes since|new writes since, up to ` + entryTime + `).*`)
-	keepChoice = regexp.MustCompile(`The lost writes up to ` + entryTime +
-		" are in (?:node \\d+ at|the archive) (\\S+)\\. [^`]*`(?:redoubt )?([^`]+)`")
-	acceptChoice = regexp.MustCompile("`redoubt (call [^`]+)` on node \\d+ at (\\S+)\\.")
-	emptyAdvice  = regexp.MustCompile(`on an empty (data directory|one)|move the directory away`)
-	copyExit     = regexp.MustCompile(`(\S+)\tERROR\t.*the replica is stopping.*this is a copy`)
-	restoreOffer = regexp.MustCompile(`set --restore-to (\S+) on all founders`)
-	shardAdvice  = regexp.MustCompile(`The moment (\S+) is not restored: shard \d+ still runs.*set only --restore-to`)
-	lossOffer    = regexp.MustCompile(`--restore-without ((\S+?Z)/(\S+?Z)(?:,\S+Z)?)`)
-	recoverOffer = regexp.MustCompile(`(?s)In short that is (\d+/\d+).*say (--lose-what-was-not-copied=\w+)`)
+	haltMessage = regexp.MustCompile(`The history has forked \(loss (\w+)\).*?, which node \d+ at (\S+) lacks`)
+	emptyAdvice = regexp.MustCompile(`on an empty (data directory|one)|move the directory away`)
+	copyExit    = regexp.MustCompile(`(\S+)\tERROR\t.*the replica is stopping.*this is a copy`)
+	planRow     = regexp.MustCompile(`(?ms)^[A-Z]  Keep .*?--recovery (\S+)`)
+	// planLoss captures the times of the last kept and the last lost write, and whether the branch is still open.
+	planLoss = regexp.MustCompile(`Gives up (?:whatever|all writes|the (?:possibly acknowledged )?writes after ` +
+		entryTime + `)(?: until ` + entryTime + `|(, including))?`)
 )
 
 // parseTime returns the zero time for an entry without one.
@@ -56,6 +52,7 @@ func (d *disaster) restartWith(nodes []*node, flag, value string) {
 	d.logf("restart %v with %s=%s", nodes, flag, value)
 	for _, n := range nodes {
 		n.kill()
+		n.stopped, n.ExitCode = true, 0
 		n.flags = slices.DeleteFunc(n.flags, func(f string) bool { return strings.HasPrefix(f, flag+"=") })
 		if value != "" {
 			n.flags = append(n.flags, flag+"="+value)
@@ -87,6 +84,7 @@ func (d *disaster) restartExited() {
 		case !n.wasTurnedAway():
 			d.restart(n)
 		case d.hasLeader() || !strings.Contains(n.LastOutput(), "once the others have a leader"):
+			d.excuseLastWrites(n)
 			d.empty(n)
 			d.launch(n)
 		}
@@ -97,101 +95,79 @@ func (d *disaster) restartExited() {
 func (d *disaster) operate() {
 	n := pick(d.dice, without(d.group.nodes, d.away...)...)
 	status := d.status(n)
-	switch loss, restore := lossOffer.FindStringSubmatch(status), restoreOffer.FindStringSubmatch(status); {
-	case haltMessage.MatchString(status):
-		d.choose(n, haltMessage.FindStringSubmatch(status))
-	case loss != nil && d.oneIn(2):
-		d.excuse(parseTime(loss[2]), parseTime(loss[3]))
-		d.restartWith(d.group.nodes, "--restore-without", loss[1])
-	case loss != nil:
-		d.restartWith(d.group.nodes, "--overwrite-to", "")
-	case shardAdvice.MatchString(status):
-		for _, member := range d.group.nodes {
-			d.empty(member)
-		}
-		d.restartWith(d.group.nodes, "--overwrite-to", "")
-		d.restartWith(d.group.founders, "--restore-to", shardAdvice.FindStringSubmatch(status)[1])
+	halt := haltMessage.FindStringSubmatch(status)
+	if halt != nil {
+		d.checkHalted()
+	}
+	switch {
 	case strings.Contains(status, "SHARD REPAIR") && d.try(n, "SHARD", "REPAIR") == nil:
-	case time.Since(d.acted) < operatorWait || time.Since(d.struck) < operatorWait:
-	case strings.Contains(status, "history-conflict") && strings.Contains(n.LastOutput(), "follows no leader"):
-		d.empty(n)
-	case strings.Contains(status, "belong to different clusters") && d.hasLeader() && n.info("raft")["raft_term"] == "1":
-		d.empty(n) // without --self-heal, an empty founder that reaches nobody founds a cluster
-	case restore != nil:
-		d.restartWith(d.group.founders, "--restore-to", restore[1])
-	case !d.hasLeader():
-		d.recoverMajority()
-	case strings.Contains(status, "an empty prefix"):
-		d.dir = d.t.TempDir()
-		for _, flag := range []string{"--overwrite-to", "--restore-to", "--restore-without"} {
-			d.restartWith(d.nodes(), flag, "")
+	case time.Since(d.acted) < operatorWait && (halt == nil || time.Since(d.chosen) < operatorWait):
+	case time.Since(d.struck) < operatorWait && halt == nil:
+	case halt != nil && d.oneIn(8):
+		if err := d.try(d.nodeAt(halt[2]), "RAFT", "ACCEPT-LOSS", halt[1]); err == nil || isUncertain(err) {
+			d.excuse(time.Time{}, time.Now())
+			d.acted, d.chosen = time.Now(), time.Now()
 		}
-		d.restartWith(d.nodes(), "--archive", archiveIn(d.dir))
+	case n.learner && slices.Contains([]string{"leader", "follower"}, n.info("raft")["raft_role"]) && halt == nil:
+		_ = d.try(n, "RAFT", "DEMOTE", n.info("raft")["raft_node_id"]) // it has built the cluster
+	default:
+		d.followPlan(n)
 	}
 }
 
-// choose takes one of the choices in the message of a halted node, and excuses what that choice says it gives up.
-func (d *disaster) choose(n *node, halt []string) {
-	if time.Since(d.chosen) < operatorWait {
-		return
-	}
-	d.logf("%v says: %s", n, halt[0])
-	d.checkHalted()
-	keep := pick(d.dice, append(keepChoice.FindAllStringSubmatch(halt[0], -1), nil)...)
-	if keep == nil {
-		accept := acceptChoice.FindStringSubmatch(halt[0])
-		n = d.nodeAt(accept[2])
-		out, err := d.redoubt(slices.Insert(strings.Fields(accept[1]), 1, "--addr", n.Addr)...)
-		d.logf("%s at %v: %q, error %v", accept[1], n, out, err)
-		if err == nil || strings.Contains(out, "UNCERTAIN") {
-			d.excuse(parseTime(halt[1]), d.struck)
-		}
-	} else {
-		d.excuse(parseTime(keep[1]), d.struck)
-		if strings.Contains(keep[0], "and the new ones") {
-			d.excuse(d.struck, parseTime(halt[2]))
-		}
-		if command := strings.Fields(keep[3]); command[0] == "recover" {
-			d.must(d.recoverAt(d.nodeAt(keep[2]), !d.plan.selfHeal, command...))
-		} else {
-			d.restartWith(d.group.nodes, command[0], command[1])
-		}
-	}
-	d.chosen = time.Now()
-	d.acted = time.Now()
-}
+func isUncertain(err error) bool { return strings.Contains(err.Error(), "UNCERTAIN") }
 
-// recoverMajority continues from the longest log or from the archive, as `redoubt recover` advises.
-func (d *disaster) recoverMajority() {
-	var ends []string
-	offers := map[*node]string{}
-	for _, n := range d.group.nodes {
-		if n.wasTurnedAway() {
-			d.excuseLastWrites(n)
-			d.empty(n)
-		}
-		n.kill()
-		args := []string{"recover", "--data-dir", n.Dir}
-		if d.plan.archive {
-			args = append(args, "--archive", archiveIn(d.dir))
-		}
-		out, _ := d.redoubt(args...) // it fails for lack of a confirmation
+// followPlan takes any row of the plan, and excuses what that row says it gives up.
+func (d *disaster) followPlan(n *node) {
+	args := slices.Concat([]string{"recover", "--plan"}, n.flags)
+	switch {
+	case d.chosen.After(d.struck):
+	case d.backupFile != "" && d.oneIn(8):
+		args = append(args, "--from", d.backupFile)
+	case d.plan.archive && d.oneIn(6):
+		args = append(args, "--at", d.struck.Add(-d.upTo(5*time.Second)).Format(time.RFC3339Nano))
+	}
+	out, err := d.redoubt(args...)
+	if !n.Running() {
 		n.Machine().Disk().Forget()
-		if offer := recoverOffer.FindStringSubmatch(out); offer != nil && !strings.Contains(out, "IS LONGER") {
-			ends = append(ends, "--other-log-end", offer[1])
-			offers[n] = offer[2]
-		}
 	}
-	if d.plan.archive && (len(offers) == 0 || len(d.groups) == 1 && d.oneIn(2)) {
-		d.restartWith(d.group.nodes, "--overwrite-to", time.Now().Format(time.RFC3339Nano))
+	d.logf("plan at %v, error %v:\n%s", n, err, out)
+	rows := planRow.FindAllStringSubmatch(out, -1)
+	if len(rows) == 0 {
 		return
 	}
-	for _, n := range d.group.nodes {
-		if offers[n] != "" && d.recoverAt(n, true, append([]string{"recover", offers[n]}, ends...)...) == nil {
-			return
-		}
+	row := pick(d.dice, rows...)
+	d.logf("choose %.1s", row[0])
+	choice, err := history.ParseToken(row[1])
+	d.must(err)
+	if d.oneIn(6) { // the token may go stale
+		time.Sleep(d.upTo(3 * time.Second))
 	}
-	d.must(fmt.Errorf("no node can be recovered: %v", offers))
+	named := d.nodes()
+	if d.oneIn(2) {
+		named = slices.DeleteFunc(named, func(n *node) bool {
+			return !slices.ContainsFunc(choice.Steps, func(s history.Step) bool {
+				return slices.Contains(slices.Concat(s.Members, s.Unseen), n.raftAddr)
+			})
+		})
+	}
+	for _, n := range named {
+		d.excuseLastWrites(n)
+		n.dataLost = true
+		n.incarnation = ""
+	}
+	for _, g := range d.groups {
+		g.clusterID = ""
+	}
+	d.restartWith(named, "--recovery", row[1])
+	d.chosen = time.Now()
+	for _, loss := range planLoss.FindAllStringSubmatch(row[0], -1) {
+		until := parseTime(loss[2])
+		if until.IsZero() {
+			until = time.Now()
+		}
+		d.excuse(parseTime(loss[1]), until)
+	}
 }
 
 // excuseLastWrites covers old copies that elect a leader while the handshake that rejects them is in flight. As with a
@@ -202,36 +178,4 @@ func (d *disaster) excuseLastWrites(n *node) {
 		d.must(err)
 		d.excuse(slices.MaxFunc([]time.Time{d.struck, at.Add(-memberLag)}, time.Time.Compare), at)
 	}
-}
-
-// recoverAt runs `redoubt recover` on a node, and takes the steps that it prints.
-func (d *disaster) recoverAt(n *node, emptyOthers bool, command ...string) error {
-	d.logf("%s at %v", command, n)
-	n.kill()
-	out, err := d.redoubt(append(command, "--data-dir", n.Dir)...)
-	n.Machine().Disk().Forget()
-	if err != nil {
-		return fmt.Errorf("%w: %s", err, out)
-	}
-	if n.learner { // docs/concepts/recovery.md moves its directory to a founder
-		founder := without(d.group.founders, d.away...)[0]
-		founder.kill()
-		founder.RestoreVolume(n.Dir)
-		d.empty(n)
-		n = founder
-	}
-	for _, other := range without(d.group.nodes, n) {
-		if emptyOthers || other.learner { // only founders are sure to learn of the recovery
-			d.empty(other)
-		}
-	}
-	flags := n.flags
-	if d.plan.archive && !d.plan.selfHeal {
-		n.flags = append(n.flags, "--archive-new-line")
-	}
-	d.launch(n)
-	n.flags = flags
-	time.Sleep(time.Second)
-	d.acted = time.Now()
-	return nil
 }

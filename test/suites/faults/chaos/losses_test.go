@@ -2,6 +2,7 @@ package chaos
 
 import (
 	"fmt"
+	"path/filepath"
 	"slices"
 	"testing"
 	"time"
@@ -17,8 +18,8 @@ const (
 	archiveLag  = 2 * time.Second
 )
 
-// TestLosses takes more from a shard than Raft tolerates. An operator who follows the messages must get it back into
-// service, and lose only the writes that those messages have named.
+// TestLosses takes more from a shard than Raft tolerates. An operator who picks any row of the recovery plan must get
+// it serving and archiving again, and lose only the writes that the row has named. Tokens stay set afterwards.
 func TestLosses(t *testing.T) {
 	forEachSeed(t, tier.Pick[uint64](8, 13, 100), runLosses)
 }
@@ -46,8 +47,11 @@ type disaster struct {
 	struck      time.Time
 	away        []*node // down or cut off
 	archiveDown bool
-	chosen      time.Time // when the operator last answered a halt
-	acted       time.Time // when the operator or a fault last changed something
+	// mayRebootstrap is set if empty initial members may found another cluster.
+	mayRebootstrap bool
+	backupFile     string
+	chosen         time.Time // when the operator last made a choice
+	acted          time.Time // when the operator or a fault last changed something
 }
 
 // backup has a copy of each volume of a group.
@@ -60,7 +64,7 @@ func (d *disaster) run() {
 	if d.plan.archive {
 		d.awaitArchive(d.group)
 	}
-	idle := d.oneIn(6)
+	idle := d.oneIn(5)
 	writers := d.nodes()
 	if idle {
 		d.logf("no writes until the loss")
@@ -69,12 +73,15 @@ func (d *disaster) run() {
 	}
 	stop := d.ledger.startWriters(writers, 2*beat)
 	defer func() { stop() }()
-	if d.plan.everysec && d.oneIn(3) {
+	switch {
+	case idle && !d.plan.sharded && d.oneIn(2):
+		d.runClones()
+	case d.plan.everysec && d.oneIn(3):
 		d.cutMajority()
-	} else {
+	default:
 		outvoted := d.strike(d.backUp(), d.backUp())
 		d.checkNoHalt()
-		d.mayHalt = outvoted && !idle
+		d.mayHalt = outvoted && (!idle || d.mayRebootstrap)
 	}
 	if idle {
 		d.ledger.excused = nil
@@ -99,6 +106,12 @@ func (d *disaster) backUp() backup {
 		b.volumes[n] = n.SnapshotVolume()
 	}
 	v := victim{node: pick(d.dice, d.group.nodes...), group: d.group}
+	if !d.plan.sharded {
+		d.backupFile = filepath.Join(d.t.TempDir(), "backup")
+		if out, err := d.redoubt("backup", "--addr", v.Addr, "--out", d.backupFile); err != nil {
+			d.must(fmt.Errorf("%w: %s", err, out))
+		}
+	}
 	events := []event{{name: "transfer leadership", run: transfer}, {name: "kill", run: kill},
 		{name: "kill the group", run: killGroup}}
 	if isRedundant(d.cluster, v) {
@@ -161,15 +174,16 @@ func (d *disaster) strike(backups ...backup) (outvoted bool) {
 	if d.oneIn(3) {
 		count = 1 + d.IntN(len(g.nodes))
 	}
-	// Empty founders that find no trace of their cluster found another.
+	// Empty founders that find no trace of their cluster found another, which only a survivor can expose.
 	emptyMax := len(g.voters()) - quorum
-	if d.plan.selfHeal {
+	if d.plan.selfHeal || !d.plan.sharded {
 		emptyMax = len(g.voters()) - 1
 	}
 	if d.plan.selfHeal && d.plan.archive {
 		emptyMax = count
 	}
-	empty := min(pick(d.dice, 0, 0, 0, 0, 0, 0, 1, count), emptyMax)
+	empty := min(pick(d.dice, 0, 0, 0, 0, 0, 1, count, count), emptyMax)
+	d.mayRebootstrap = !d.plan.selfHeal && empty >= quorum
 	backups = pick(d.dice, backups, backups[:1], backups[1:])
 	begun := time.Now()
 	var hit []*node
@@ -208,7 +222,7 @@ func (d *disaster) strike(backups ...backup) (outvoted bool) {
 		n.incarnation = ""
 		n.dataLost = true
 	}
-	return count >= quorum && empty < count
+	return count >= quorum && empty < count || d.mayRebootstrap
 }
 
 func (d *disaster) excuse(from, to time.Time) {
