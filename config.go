@@ -159,7 +159,8 @@ type Config struct {
 	// it once, on one node, is enough.
 	ArchiveNewLine bool
 	// Recovery is a token from `redoubt recover --plan`. The nodes that it names stay out of the cluster until the
-	// chosen copy has replaced the others, so all must be opened concurrently. A token is ignored an hour after its plan.
+	// chosen copy has replaced the others, so all must be opened concurrently. A token is ignored an hour after
+	// its plan.
 	Recovery string
 	// RestoreTo restores the last state in Archive at or before this time, provided that all initial members are empty
 	// and specify the same time. It has no effect on a node with data, or once it has been used. Default: empty initial

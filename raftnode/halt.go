@@ -69,8 +69,13 @@ func (g *Internal) Record(e history.Event, timeout time.Duration) error {
 // Claimant returns a process that has lately called from another address than its member's, with acknowledged writes
 // that this node lacks, while that member is unreachable. It is either a witness that has moved or a clone.
 func (g *Internal) Claimant() (_ history.Holder, found bool) {
-	c := g.forks.claim.Load()
-	if c == nil || g.forks.time.now() > c.at+claimLifetime || g.links.states.get(c.Node).connected {
+	holder, found := g.forks.claimant()
+	return holder, found && !g.links.isConnected(holder.Node)
+}
+
+func (f *forkMonitor) claimant() (_ history.Holder, found bool) {
+	c := f.claim.Load()
+	if c == nil || f.time.now() > c.at+claimLifetime {
 		return history.Holder{}, false
 	}
 	return c.Holder, true

@@ -38,6 +38,8 @@ func (k *links) noteHello(h transport.Hello) {
 	k.states.update(h.From, func(s *linkState) { s.reports = h.Internal.Monitors })
 }
 
+func (k *links) isConnected(id uint64) bool { return k.states.get(id).connected }
+
 // peerUp records that a peer and this node have admitted each other.
 func (k *links) peerUp(id uint64) {
 	k.states.update(id, func(s *linkState) { *s = linkState{connected: true, reports: s.reports} })

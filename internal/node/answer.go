@@ -77,8 +77,9 @@ func (n *Node) answer() inquiry.Answer {
 		a.Waiting = halt.Describe()
 	}
 	a.Met = n.log.AdmittedPeers()
-	claimant, _ := n.group.Claimant()
-	a.Claimant = claimant.Addr
+	if claimant, found := n.group.Claimant(); found {
+		a.Claimant = claimant.Addr
+	}
 	a.ArchiveForks = n.archiver.Forks()
 	if v := n.Shards().View(); v != nil {
 		a.Shard = uint32(v.Self)

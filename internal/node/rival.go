@@ -74,8 +74,8 @@ func (n *Node) checkRivals(ctx context.Context, peers map[uint64]string, limit t
 }
 
 // supersedes reports whether the answering cluster has taken the place of own's. Usually its consent says so. For a
-// cluster without one, as after `redoubt restore` or in releases up to 0.10.0, the choice is inferred: a descendant that
-// lists own's address was meant to replace it.
+// cluster without one, as after `redoubt restore` or in releases up to 0.10.0, the choice is inferred: a descendant
+// that lists own's address was meant to replace it.
 func supersedes(a inquiry.Answer, own history.Copy) bool {
 	other := a.Data()
 	switch {
@@ -117,7 +117,9 @@ func (n *Node) checkBootstrap(a inquiry.Answer, own history.Copy) {
 		return
 	}
 	first := own.Epochs[0]
-	loss := history.Loss{Fork: history.ForkID(first.Nonce), Term: first.Term, Holder: other.Holder, LastWrite: gap.Until}
+	loss := history.Loss{Fork: history.ForkID(first.Nonce), Term: first.Term}
+	loss.Holder = other.Holder
+	loss.LastWrite = gap.Until
 	if err := n.group.Record(history.Event{Loss: &loss}, n.cfg.RequestTimeout); err != nil {
 		n.cfg.Logger.Warn("failed to record that a member holds lost writes", zap.Error(err))
 	}

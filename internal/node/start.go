@@ -128,7 +128,7 @@ func Join(ctx context.Context, cfg Config, seeds []string) error {
 // so that tools such as `redoubt recover` can work on it. For that reason enter inspects it again after taking the
 // lock, and starts over if it has changed.
 //
-// See start_recovery.go for recovery tokens, start_restore.go for restore times, healing.go for how a running node
+// See recoverer for recovery tokens, start_restore.go for restore times, healing.go for how a running node
 // returns here, and rival.go for the checks that continue after startup.
 type starter struct {
 	given    Config // as passed by the application
@@ -152,7 +152,7 @@ type starter struct {
 
 	choice       history.Choice
 	recovery     *history.Step // nil unless the node takes part in the choice
-	recoverer    recoverer
+	recoverer    *recoverer    // likewise
 	described    recovery.Description
 	describedDir *start.Directory // the state of the directory when it was described
 	sawSuccessor bool
@@ -179,7 +179,6 @@ func newStarter(given Config) (*starter, error) {
 	}
 	cfg.loadRollover()
 	s := &starter{given: given, cfg: cfg, began: time.Now(), newID: rand.Uint64() | 1}
-	s.recoverer.starter = s
 	s.choice, _ = cfg.readChoice() // forStart has checked it
 	s.settings = start.Settings{
 		HasSeeds: len(cfg.Join) > 0,
@@ -339,6 +338,9 @@ func (s *starter) openAgent(peers *transport.TCP) (err error) {
 		s.survey.add(cmp.Or(s.recovery.Builder, s.settings.Addr))
 	}
 	s.lineage, err = s.watchLineage()
+	if err == nil && s.recovery != nil {
+		s.recoverer = s.newRecoverer()
+	}
 	return err
 }
 
@@ -377,7 +379,7 @@ func (s *starter) answer() inquiry.Answer {
 		if s.describedDir != nil {
 			a.Choice = s.choice.ID()
 		}
-		a.IsReady = s.recoverer.isReady
+		a.IsReady = s.recoverer.isReadyToBuild()
 	case s.mayOverwrite() && s.fate() == start.Overwritten:
 	case dir.Condition != start.Empty, dir.Pending != 0 && s.settings.FounderID != 0 && !s.settings.Restore:
 		a.State = inquiry.Bad

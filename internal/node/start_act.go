@@ -43,7 +43,7 @@ func (s *starter) act(ctx context.Context, d start.Decision) error {
 	case start.Restore:
 		return s.restore(ctx)
 	case start.Recover:
-		return s.recoverer.run(ctx)
+		return s.recover(ctx)
 	case start.Wait:
 		if d.Reason.IsRoutine() && !s.settings.Restore {
 			return notYet{routine{s.explain(d)}}

@@ -5,63 +5,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
-	"slices"
 	"time"
 
 	"go.uber.org/zap"
 
-	"redoubt/internal/archive/objectstore"
 	"redoubt/internal/cluster/history"
-	"redoubt/internal/node/backup"
-	"redoubt/internal/node/datadir"
-	"redoubt/internal/node/inquiry"
-	"redoubt/internal/node/lineage"
 	"redoubt/internal/node/oneline"
-	"redoubt/internal/node/recovery"
 	"redoubt/internal/storage/damage"
-	"redoubt/internal/system/await"
+	"redoubt/internal/system/clock"
 )
-
-const (
-	// recheckMin and recheckMax bound the backoff after a builder has read its source in vain. Each attempt may
-	// download the whole state.
-	recheckMin, recheckMax = time.Second, time.Minute
-)
-
-// recoverer carries out a history.Choice, which the operator has picked from `redoubt recover --plan` and given to all
-// nodes as Config.Recovery.
-//
-// A cluster without a quorum can agree on nothing, and its users may have been reverted along with its volumes. The
-// authority to discard writes therefore comes from the settings, and the restart freezes the copies. Copies may still
-// have changed since the plan, and the token may have been forgotten in the settings, so the invariants are:
-//
-//   - A copy is set aside only if the new cluster makes it dispensable (history.Copy.MayDiscard), as judged from the
-//     copy's present contents.
-//   - No directory changes until the builder has committed. Up to then, removing the setting resumes the old data.
-//   - The new cluster has a random ID and its own timeline, so a builder that loses its disk may build again.
-//   - A node that starts after Choice.Expires ignores the choice.
-//
-// The steps are:
-//
-//  1. Freeze. A node that the choice names (see Choice.StepFor) stays out of Raft, and publishes its copy.
-//  2. Check. The builder waits until all members that the plan has seen have done so, and until every copy that it can
-//     reach, including the archive, is dispensable. It then publishes that it is ready, and waits for the builders of
-//     the other shards.
-//  3. Build. It creates the new cluster in a subdirectory, with places for the other initial members, and repeats
-//     step 2. One write of NODE commits the result, which records the consent.
-//  4. Join. The other nodes find the new cluster, compare it with their own copies (start.Facts.follow) and take their
-//     places. Package quarantine keeps it from serving until a majority has.
-//
-// A crash repeats the current step. A member that returns later joins in the same way, even without the token (see
-// rival.go), or waits if it holds writes that nobody has given up.
-type recoverer struct {
-	*starter
-	backoff  await.Backoff
-	failure  error
-	isReady  bool
-	archives []lineage.Archive
-}
 
 // readChoice parses Recovery. The result is zero without one.
 func (c Config) readChoice() (history.Choice, error) {
@@ -111,292 +63,37 @@ func (s *starter) adoptChoice() {
 	s.settings.Restore = false
 }
 
-// run performs steps 2 and 3. It returns nil once this node has committed the new cluster.
-func (r *recoverer) run(ctx context.Context) error {
-	if time.Since(r.began) < r.backoff.RetryAt {
-		return notYet{r.failure}
+func (s *starter) newRecoverer() *recoverer {
+	return &recoverer{
+		choice:    s.choice,
+		step:      *s.recovery,
+		cfg:       &s.cfg,
+		founders:  s.given.Cluster,
+		founderID: s.settings.FounderID,
+		nodeID:    cmp.Or(s.settings.FounderID, s.given.ID, s.found.Identity.NodeID, 1),
+		lineage:   s.lineage.Config(),
+		survey:    s.survey,
+		agent:     s.agent,
+		ownCopy:   s.ownCopy,
+		clock:     clock.Steady(),
 	}
-	r.isReady = false
-	copies, err := r.frozenCopies()
-	if err == nil {
-		err = r.checkBuilder(copies)
-	}
+}
+
+// recover builds the chosen cluster if it is this node's turn. It returns nil once the directory holds the result.
+func (s *starter) recover(ctx context.Context) error {
+	keep, err := s.recoverer.prepare(ctx)
 	if err != nil {
 		return notYet{err}
 	}
-	keep, _, err := r.check(ctx, copies)
-	if err == nil {
-		r.isReady = true
-		err = r.awaitShards(ctx)
+	s.loggedAt = time.Time{} // bypass the log rate limit, since the build may take a long time
+	s.report(fmt.Errorf("this node builds the new cluster from %v", keep.Holder))
+	defer s.logProgress(ctx, "still building the new cluster")()
+	err = s.recoverer.build(ctx, keep)
+	if errors.Is(err, damage.Err) && keep.Incarnation != 0 { // so that the next plan offers another copy
+		s.described.Copy.Defect = oneline.Error(err).Error()
 	}
 	if err != nil {
-		r.failure = err
-		r.backoff.RetryAt = time.Since(r.began) + recheckMin
-		return notYet{err}
+		return notYet{s.recoverer.fail(err)}
 	}
-	if err := r.build(ctx, keep); err != nil {
-		r.failure = fmt.Errorf("the new cluster cannot be built: %w. %s", oneline.Error(err), history.PlanAdvice)
-		r.backoff.Fail(time.Since(r.began), recheckMin, recheckMax)
-		return notYet{r.failure}
-	}
-	return r.resume(false)
-}
-
-// frozenCopies returns the directories of the shard in the order of Step.Members, followed by any others that answer.
-func (r *recoverer) frozenCopies() ([]history.Copy, error) {
-	byAddr := map[string]history.Copy{r.settings.Addr: r.ownCopy()}
-	for _, a := range r.survey.answers {
-		switch {
-		case a.Installation != r.cfg.Installation:
-		case a.Choice == r.choice.ID() && a.Copy != nil:
-			byAddr[a.RaftAddr] = *a.Copy
-		case a.State == inquiry.Member, a.State == inquiry.Loading, a.State == inquiry.Bad,
-			a.State == inquiry.Bootstrapping:
-			return nil, fmt.Errorf("%s has yet to restart with the same Config.Recovery. If it has, the token is "+
-				"stale or has expired: run `redoubt recover --plan` again", a.Addr)
-		}
-	}
-	var copies []history.Copy
-	for _, addr := range r.recovery.Members {
-		c, answers := byAddr[addr]
-		if !answers {
-			return nil, fmt.Errorf("%s has yet to start with the same Config.Recovery. If it cannot, run "+
-				"`redoubt recover --plan` again", addr)
-		}
-		copies = append(copies, c)
-		delete(byAddr, addr)
-	}
-	return slices.AppendSeq(copies, maps.Values(byAddr)), nil
-}
-
-// checkBuilder returns what this node waits for, unless it is the builder. All members come to the same result.
-func (r *recoverer) checkBuilder(copies []history.Copy) error {
-	builder := r.recovery.Builder
-	if r.recovery.Source.Kind == history.FromCluster {
-		members := copies[:len(r.recovery.Members)]
-		i := slices.IndexFunc(members, func(c history.Copy) bool {
-			return r.recovery.Source.IsIn(c) && r.checkCovered(c, members) == nil
-		})
-		if i < 0 {
-			return errors.New("the token is stale: no member holds all that it keeps. " + history.PlanAdvice)
-		}
-		builder = members[i].Holder.Addr
-	}
-	if builder == r.settings.Addr {
-		return nil
-	}
-	i := slices.IndexFunc(r.survey.answers, func(a inquiry.Answer) bool { return a.RaftAddr == builder })
-	if i < 0 {
-		return fmt.Errorf("the token names no builder that answers. %s", history.PlanAdvice)
-	}
-	return fmt.Errorf("%s builds the new cluster, and reports: %s", builder, r.survey.answers[i].Waiting)
-}
-
-// check returns the source and all copies that it replaces, or an error unless those are dispensable.
-func (r *recoverer) check(ctx context.Context, copies []history.Copy) (history.Copy, []history.Copy, error) {
-	own, err := r.readArchive(ctx)
-	if err != nil {
-		return history.Copy{}, nil, err
-	}
-	keep, err := r.describeSource(ctx, own)
-	if err != nil {
-		return keep, nil, fmt.Errorf("the chosen copy is not available: %w. %s", err, history.PlanAdvice)
-	}
-	if !r.recovery.Consent.Separate {
-		copies = append(copies, own.Heads...)
-	}
-	return keep, copies, r.checkCovered(keep, copies)
-}
-
-func (r *recoverer) checkCovered(keep history.Copy, copies []history.Copy) error {
-	for _, other := range copies {
-		isSource := other.Incarnation != 0 && other.Incarnation == keep.Incarnation && other.Holder == keep.Holder
-		if !isSource && !keep.MayDiscard(other, r.recovery.Consent) {
-			return fmt.Errorf("nothing was changed: the token does not give up %v, in %v. %s",
-				history.Lost(keep, other), other.Holder, history.PlanAdvice)
-		}
-	}
-	return nil
-}
-
-// readArchive returns this shard's archive, which is zero if there is none or if the choice does without it.
-func (r *recoverer) readArchive(ctx context.Context) (none lineage.Archive, _ error) {
-	cfg := r.lineage.Config()
-	if r.recovery.ArchiveUnseen {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, archiveCheckTimeout)
-		defer cancel()
-	}
-	var err error
-	r.archives, err = lineage.ReadArchives(ctx, cfg.Location)
-	if err != nil && !r.recovery.ArchiveUnseen {
-		return none, fmt.Errorf("the archive cannot be read: %w. If it is lost, run `redoubt recover --plan` again",
-			oneline.Error(err))
-	}
-	for _, a := range r.archives {
-		if a.Shard == r.recovery.Shard && a.CheckOwner(r.cfg.Installation) == nil {
-			return a, nil
-		}
-	}
-	return none, nil
-}
-
-func (r *recoverer) describeSource(ctx context.Context, own lineage.Archive) (keep history.Copy, err error) {
-	source := r.recovery.Source
-	switch source.Kind {
-	case history.FromArchive:
-		return own.Describe(ctx, source)
-	case history.FromBackup:
-		err = r.readBackup(ctx, func(from *backup.Reader) (err error) {
-			keep, err = backup.Describe(from)
-			return err
-		})
-		if err == nil && (keep.Cluster != source.Cluster || keep.Durable != source.Index) {
-			err = fmt.Errorf("%s is another backup than in the plan", source.Location)
-		}
-		return keep, err
-	}
-	keep = r.ownCopy()
-	if !source.IsIn(keep) {
-		err = errors.New(cmp.Or(keep.Defect, "this data directory has changed since the plan"))
-	}
-	return keep, err
-}
-
-func (r *recoverer) readBackup(ctx context.Context, read func(*backup.Reader) error) error {
-	s3 := objectstore.S3Options{Endpoint: r.cfg.S3Endpoint, Region: r.cfg.S3Region}
-	return backup.ReadAt(ctx, r.recovery.Source.Location, s3, r.lineage.Config().Identities, read)
-}
-
-// awaitShards returns an error until the builders of the other shards are ready or done. A shard that went ahead would
-// not match the others if their checks failed.
-func (r *recoverer) awaitShards(ctx context.Context) error {
-	id := r.choice.ID()
-	for _, step := range r.choice.Steps {
-		if step.Shard == r.recovery.Shard || step.Source.Kind == history.InPlace {
-			continue
-		}
-		answers := r.agent.Ask(ctx, inquiry.Round{Raft: step.Members})
-		if !slices.ContainsFunc(answers, func(a inquiry.Answer) bool {
-			return a.Choice == id && a.IsReady || a.Data().Descent.Consent.Choice == id
-		}) {
-			return fmt.Errorf("shard %d is not ready for the recovery: see the status of %s", step.Shard,
-				cmp.Or(step.Builder, step.Members[0]))
-		}
-	}
-	return nil
-}
-
-// build performs step 3.
-func (r *recoverer) build(ctx context.Context, keep history.Copy) error {
-	r.loggedAt = time.Time{} // bypass the log rate limit, since the build may take a long time
-	r.report(fmt.Errorf("this node builds the new cluster from %v", keep.Holder))
-	defer r.logProgress(ctx, "still building the new cluster")()
-	cfg := r.lineage.Config()
-	opts := cfg.Recovery
-	reservation := r.reservation()
-	build := func(old *datadir.Dir, root string) error {
-		cfg.Recovery = r.buildOptions(opts, root)
-		if err := r.fill(ctx, cfg, old); err != nil {
-			return err
-		}
-		if len(reservation.Founders) > 0 {
-			if err := recovery.Reserve(cfg.Recovery, reservation); err != nil {
-				return err
-			}
-		}
-		return r.confirm(ctx, keep, root)
-	}
-	setAside, err := datadir.FillOver(opts.FS, opts.Rand, opts.Root, opts.Now(), build)
-	if err != nil {
-		return err
-	}
-	if setAside != "" {
-		r.cfg.Logger.Warn("the content of the data directory was set aside", zap.String("path", setAside))
-	}
-	r.cfg.Logger.Warn("built a new cluster", zap.Stringer("from", keep.Holder),
-		zap.Stringer("last write", keep.Newest()))
-	return nil
-}
-
-func (r *recoverer) buildOptions(opts recovery.Options, root string) recovery.Options {
-	kind := r.recovery.Source.Kind
-	opts.Root = root
-	opts.NodeID = cmp.Or(r.settings.FounderID, r.given.ID, r.found.Identity.NodeID, 1)
-	opts.Cluster = nil
-	opts.KeepTTL = false
-	// A cluster built from a directory does not wait for the object store, which may have failed with the majority.
-	needsBase := (kind == history.FromArchive || kind == history.FromBackup) && !r.recovery.ArchiveUnseen
-	opts.Quarantine = &datadir.Quarantine{Base: needsBase}
-	return opts
-}
-
-// fill creates a single-node cluster from the source.
-func (r *recoverer) fill(ctx context.Context, cfg lineage.Config, old *datadir.Dir) error {
-	switch r.recovery.Source.Kind {
-	case history.FromArchive:
-		return lineage.RestoreStep(ctx, cfg, r.archives, r.choice, *r.recovery)
-	case history.FromBackup:
-		return r.readBackup(ctx, func(from *backup.Reader) error {
-			_, _, err := recovery.Restore(cfg.Recovery, from)
-			return err
-		})
-	}
-	err := recovery.CopyDirectory(cfg.Recovery, old)
-	if errors.Is(err, damage.Err) { // so that the next plan offers another copy
-		r.described.Copy.Defect = oneline.Error(err).Error()
-	}
-	return err
-}
-
-// reservation returns the places of the new cluster: the initial members, except those that had been removed. A builder
-// that has only joined learns them from the others.
-func (r *recoverer) reservation() recovery.Reservation {
-	founders := r.given.Cluster
-	named := slices.Concat(r.recovery.Members, r.recovery.Unseen)
-	answering := []uint64{r.settings.FounderID}
-	for _, a := range r.survey.answers {
-		if a.Choice == r.choice.ID() && len(a.Founders) > 0 {
-			answering = append(answering, a.NodeID)
-			if len(founders) == 0 {
-				founders = a.Founders
-			}
-		}
-	}
-	founders = maps.Clone(founders)
-	maps.DeleteFunc(founders, func(id uint64, addr string) bool {
-		return !slices.Contains(named, addr) && !slices.Contains(answering, id)
-	})
-	if founders[r.settings.FounderID] == "" {
-		return recovery.Reservation{Founders: founders}
-	}
-	return recovery.Reservation{Founders: founders, Self: r.settings.FounderID}
-}
-
-// confirm repeats the check, because the old cluster may have returned during a long build, and records the choice in
-// the new directory.
-func (r *recoverer) confirm(ctx context.Context, keep history.Copy, root string) error {
-	r.survey.ask(ctx, r.roundLimit(time.Since(r.began)))
-	copies, err := r.frozenCopies()
-	if err == nil {
-		_, copies, err = r.check(ctx, copies)
-	}
-	if err := cmp.Or(ctx.Err(), err); err != nil { // a cancelled survey makes live peers look absent
-		return err
-	}
-	return datadir.Amend(r.cfg.env().FS, root, func(id *datadir.Identity) {
-		consent := r.recovery.Consent
-		consent.Choice = r.choice.ID()
-		consent.GivenUp = slices.Clone(consent.GivenUp)
-		id.Descent = keep.Bequeath(consent)
-		// The new cluster knows less about its source than the source did, so it may see gaps where the check saw none.
-		for _, other := range copies {
-			if gap := history.Lost(id.Copy(), other); !gap.IsEmpty() {
-				id.Descent.Consent.GiveUp(gap)
-			}
-		}
-		id.Parent.RestoredTo = r.choice.At
-		id.SpentMoment = r.cfg.spentMoment
-		id.Installation = &r.cfg.Installation
-	})
+	return s.resume(false)
 }

@@ -115,7 +115,8 @@ func TestLostWithoutEpochs(t *testing.T) {
 		"a defect":        func(_, other *Copy) { *other = Copy{Defect: "unreadable"} },
 	} {
 		keep, other := old(long), old(short)
-		if mark(&keep, &other); Lost(keep, other).IsEmpty() {
+		mark(&keep, &other)
+		if Lost(keep, other).IsEmpty() {
 			t.Errorf("nothing is lost despite %s", name)
 		}
 	}

@@ -245,7 +245,8 @@ func (o *opener) objection(parent datadir.Parent) (nodeinfo.ArchiveState, string
 		if !o.knowsWriter() {
 			return nodeinfo.ArchiveRefused,
 				fmt.Sprintf("%s belongs to an unrelated cluster that was founded with the same addresses, or restored "+
-					"from the same state without --as. Give this one an empty prefix. %s", store, history.PlanAdvice)
+					"from the same state without --as. Give this one an empty prefix, unless one replaces the "+
+					"other. %s", store, history.PlanAdvice)
 		}
 	case o.id.Descent.Consent.Separate:
 		return nodeinfo.ArchiveRefused,

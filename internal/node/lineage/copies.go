@@ -24,6 +24,11 @@ type Archive struct {
 	Heads []history.Copy
 }
 
+// Has reports whether a cluster has a timeline in the archive.
+func (a Archive) Has(cluster uint64) bool {
+	return slices.Contains(a.Lines.Clusters(), archive.ClusterID(cluster))
+}
+
 // ReadArchives returns the archives of all shards that have a timeline.
 func ReadArchives(ctx context.Context, location objectstore.Store) (all []Archive, _ error) {
 	parts, err := NewWatch(Config{Location: location}).readParts(ctx)

@@ -80,8 +80,8 @@ type Write struct {
 	AtMost bool `json:"at_most,omitempty"`
 }
 
-// asCopy returns a copy that ends with w, for comparison with the archive that ends at end. Releases up to 0.10.0 report
-// no more than a Write, so the copy has no epochs.
+// asCopy returns a copy that ends with w, for comparison with the archive that ends at end. Releases up to 0.10.0
+// report no more than a Write, so the copy has no epochs.
 func (w Write) asCopy(end Write) history.Copy {
 	last := history.Write{Index: w.Index, Time: w.Time}
 	switch {

@@ -110,7 +110,8 @@ func (r *recoverCmd) plan(ctx context.Context, node *settings.Node, site restore
 		}
 	}
 	if r.From != nil {
-		if o.From = *r.From; o.From == "" || o.From == "-" {
+		o.From = *r.From
+		if o.From == "" || o.From == "-" {
 			return errors.New("--from needs a file or an S3 object, which a node can read too")
 		}
 	}

@@ -21,7 +21,8 @@ func (t Target) Inquirer(peers transport.Protection) (Inquirer, error) {
 	if err != nil {
 		return Inquirer{}, err
 	}
-	login := &join.Client{Network: t.Env.Network, TLS: secure, Secrets: t.Secrets, Timeout: t.Timeout, User: t.Login.User}
+	login := &join.Client{Network: t.Env.Network, TLS: secure, Secrets: t.Secrets, Timeout: t.Timeout}
+	login.User = t.Login.User
 	login.Password, err = t.Login.ReadPassword()
 	if login.Password == "" && login.User == "" && login.Secrets == nil {
 		login.Password = t.Local.Password

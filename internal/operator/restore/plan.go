@@ -190,6 +190,11 @@ func (p *planner) resolve(ctx context.Context) ([]row, error) {
 
 func (sh *shardScene) isDown() bool { return !slices.ContainsFunc(sh.members, member.serves) }
 
+// except returns the members but one.
+func (sh *shardScene) except(addr string) []member {
+	return slices.DeleteFunc(slices.Clone(sh.members), func(m member) bool { return m.RaftAddr == addr })
+}
+
 // combine returns the row with each shard's first option, followed by those that differ from it in one shard.
 func (p *planner) combine(all [][]option) (rows []row) {
 	var first []option
@@ -241,7 +246,7 @@ func (p *planner) options(ctx context.Context, sh *shardScene) (options []option
 		}
 		options = append(options, o)
 	}
-	for _, o := range append(p.directories(sh, sh.members), p.timelines(ctx, sh)...) {
+	for _, o := range append(p.directories(sh), p.timelines(ctx, sh)...) {
 		contains := func(l member) bool { return history.Lost(l.data, o.keep).IsEmpty() }
 		i := slices.IndexFunc(options, func(other option) bool { return areEqual(other.keep, o.keep) })
 		switch {
@@ -253,7 +258,8 @@ func (p *planner) options(ctx context.Context, sh *shardScene) (options []option
 		}
 	}
 	slices.SortStableFunc(options, func(a, b option) int {
-		return cmp.Or(min(len(a.losses), 1)-min(len(b.losses), 1), cmp.Compare(b.keep.Newest().Time, a.keep.Newest().Time))
+		byLoss := min(len(a.losses), 1) - min(len(b.losses), 1)
+		return cmp.Or(byLoss, cmp.Compare(b.keep.Newest().Time, a.keep.Newest().Time))
 	})
 	return options, true
 }
@@ -286,9 +292,9 @@ func (p *planner) keepServing(sh *shardScene, leader member) option {
 	o := p.newOption(sh, "the serving cluster of "+shortNames(own), keep, source)
 	isDispensable := func(head history.Copy) bool { return keep.MayDiscard(head) }
 	heads := sh.heads()
-	hasTimeline := slices.Contains(sh.archive.Lines.Clusters(), archive.ClusterID(keep.Cluster))
 	if slices.ContainsFunc(own, func(m member) bool { return m.ArchiveForks }) && sh.foreign.Store == nil ||
-		hasTimeline && len(heads) > 1 || len(slices.DeleteFunc(slices.Clone(heads), isDispensable)) > 0 {
+		sh.archive.Has(keep.Cluster) && len(heads) > 1 ||
+		len(slices.DeleteFunc(slices.Clone(heads), isDispensable)) > 0 {
 		o.name += ", on a new timeline"
 		o.step.Source.Kind = history.FromCluster
 		p.replace(&o, dissenters, heads)
@@ -307,11 +313,11 @@ func (p *planner) keepServing(sh *shardScene, leader member) option {
 
 // directories returns an option for each distinct directory that is not serving. A corrupt state is offered only if
 // there is no other.
-func (p *planner) directories(sh *shardScene, members []member) (options []option) {
+func (p *planner) directories(sh *shardScene) (options []option) {
 	isIntact := func(m member) bool { return m.data.Defect == "" && m.data.Last > 1 }
-	hasIntact := slices.ContainsFunc(members, isIntact)
+	hasIntact := slices.ContainsFunc(sh.members, isIntact)
 	var classes [][]member
-	for _, m := range members {
+	for _, m := range sh.members {
 		i := slices.IndexFunc(classes, func(class []member) bool { return areEqual(class[0].data, m.data) })
 		switch {
 		case m.serves() && !m.isCopy() && sh.foreign.Store == nil, m.data.Last <= 1, hasIntact && !isIntact(m):
@@ -336,8 +342,7 @@ func (p *planner) directories(sh *shardScene, members []member) (options []optio
 			o.name += ", although its state is corrupt"
 		}
 		o.step.Builder = builder.RaftAddr
-		others := slices.DeleteFunc(slices.Clone(members), func(m member) bool { return m.RaftAddr == builder.RaftAddr })
-		p.replace(&o, others, sh.heads())
+		p.replace(&o, sh.except(builder.RaftAddr), sh.heads())
 		options = append(options, o)
 	}
 	return options
@@ -345,7 +350,12 @@ func (p *planner) directories(sh *shardScene, members []member) (options []optio
 
 // timelines returns an option for each branch of the archive, at p.at or at its end.
 func (p *planner) timelines(ctx context.Context, sh *shardScene) (options []option) {
-	builder := sh.members[max(0, slices.IndexFunc(sh.members, func(m member) bool { return m.ArchiveAt != "" }))]
+	// Each node may have an archive of its own, and this command has read that of its contact.
+	i := slices.IndexFunc(sh.members, func(m member) bool { return m.RaftAddr == p.contact && m.ArchiveAt != "" })
+	if i < 0 {
+		i = slices.IndexFunc(sh.members, func(m member) bool { return m.ArchiveAt != "" })
+	}
+	builder := sh.members[max(i, 0)]
 	for _, head := range sh.archive.Lines.Heads() {
 		point, err := sh.archive.Point(ctx, p.keys, head, p.at)
 		var keep history.Copy
@@ -373,7 +383,7 @@ func (p *planner) timelines(ctx context.Context, sh *shardScene) (options []opti
 // rewind returns the choices that take all shards back to p.at.
 func (p *planner) rewind(ctx context.Context) ([]row, error) {
 	if p.archiveFault != "" || len(p.archives) == 0 {
-		return nil, fmt.Errorf("--at needs the archive: %s", cmp.Or(p.archiveFault, "there is none with a timeline"))
+		return nil, fmt.Errorf("--at needs the archive: %s", cmp.Or(p.archiveFault, "the nodes have none"))
 	}
 	isDone := func(sh *shardScene) bool {
 		return slices.ContainsFunc(sh.members, func(m member) bool {
@@ -447,7 +457,7 @@ func (s *scene) contactShard() *shardScene {
 }
 
 // formerName returns the installation to which the directories belonged, if it is not the configured one. A directory
-// from before release 0.11.0 has no name, but its timeline may have one.
+// of a release up to 0.10.0 has no name, but its timeline may have one.
 func (p *planner) formerName() *string {
 	for _, sh := range p.shards {
 		for _, m := range sh.members {
@@ -468,7 +478,7 @@ func (p *planner) separateOrRename(former string) (rows []row) {
 	var all [][]option
 	hasMoved := false
 	for _, sh := range p.shards {
-		options := p.directories(sh, sh.members)
+		options := p.directories(sh)
 		for i := range options {
 			options[i].name = "a separate cluster with the data of " + options[i].name
 			options[i].step.Consent.Separate = true

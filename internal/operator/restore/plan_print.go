@@ -22,10 +22,11 @@ func (p *planner) print(out io.Writer, rows []row, isComplete bool) {
 		p.printCopies(out, sh)
 	}
 	for _, note := range p.notes {
-		fmt.Fprintf(out, "%s\n\n", console.Printable(nodeinfo.InFlags(note)))
+		printLine(out, "%s", nodeinfo.InFlags(note))
+		fmt.Fprintln(out)
 	}
 	if len(rows) == 0 && isComplete {
-		fmt.Fprintln(out, "Nothing needs to be recovered. To return to an earlier state, add --at TIME or --from BACKUP.")
+		printLine(out, "Nothing needs to be recovered. To return to an earlier state, add --at TIME or --from BACKUP.")
 	}
 	for i, r := range rows {
 		p.printRow(out, 'A'+rune(i%26), r)
@@ -35,6 +36,11 @@ func (p *planner) print(out io.Writer, rows []row, isComplete bool) {
 			"Compose takes it as REDOUBT_RECOVERY, and the Helm chart as the value recovery.\n",
 			history.FormatTime(p.expires))
 	}
+}
+
+// printLine prints a line that may contain the words of other nodes or of an object store.
+func printLine(out io.Writer, format string, args ...any) {
+	fmt.Fprintln(out, console.Printable(fmt.Sprintf(format, args...)))
 }
 
 // ofShard names a shard for use after a noun, unless the cluster has only one.
@@ -65,13 +71,13 @@ func (s *scene) printCopies(out io.Writer, sh *shardScene) {
 	}
 	_ = table.Flush() // nothing can be done about a closed output
 	for _, addr := range slices.Sorted(maps.Keys(sh.unseen)) {
-		fmt.Fprintln(out, console.Printable(fmt.Sprintf("Not seen: %s, which may hold more (%s).", addr, sh.unseen[addr])))
+		printLine(out, "Not seen: %s, which may hold more (%s).", addr, sh.unseen[addr])
 	}
 	if s.archiveFault != "" {
-		fmt.Fprintln(out, console.Printable(fmt.Sprintf("Not seen: the archive, which may hold more (%s).", s.archiveFault)))
+		printLine(out, "Not seen: the archive, which may hold more (%s).", s.archiveFault)
 	}
 	if sh.foreign.Store != nil {
-		fmt.Fprintf(out, "The archive %v belongs to another installation. A separate cluster needs an empty --archive.\n",
+		printLine(out, "The archive %v belongs to another installation. A separate cluster needs an empty --archive.",
 			sh.foreign.Store)
 	}
 	if sh.hasUnseenMajority() && !sh.members[0].isCopy() {
@@ -169,7 +175,7 @@ func (p *planner) describeOption(o option) []string {
 		}
 	}
 	if len(o.step.Unseen) > 0 && slices.ContainsFunc(o.shard.members, member.isInitial) {
-		lines = append(lines, "It serves once a majority of the initial members has started, if need be on empty disks.")
+		lines = append(lines, "It serves once a majority of the initial members has started, even on empty disks.")
 	}
 	return lines
 }

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"redoubt"
-	"redoubt/internal/archive"
 	"redoubt/internal/archive/objectstore"
 	"redoubt/internal/cluster/history"
 	"redoubt/internal/node/datadir"
@@ -148,6 +147,8 @@ func (s *surveyor) readArchives(ctx context.Context) {
 	s.archives, err = readArchives(ctx, s.Config)
 	if err != nil {
 		s.archiveFault = fmt.Sprintf("%s cannot be read: %v", s.Config.Archive, oneline.Error(err))
+	} else if len(s.archives) == 0 { // its volume may not be mounted
+		s.archiveFault = s.Config.Archive + " is empty"
 	}
 }
 
@@ -298,7 +299,7 @@ func (s *surveyor) shardOf(m member) uint32 {
 		}
 	}
 	for _, a := range slices.Backward(s.archives) {
-		if slices.Contains(a.Lines.Clusters(), archive.ClusterID(m.data.Cluster)) || overlaps(a.Lines.Heads().Members()) {
+		if a.Has(m.data.Cluster) || overlaps(a.Lines.Heads().Members()) {
 			return a.Shard
 		}
 	}
@@ -311,9 +312,7 @@ func (s *surveyor) complete(sh *shardScene) {
 	slices.SortStableFunc(sh.members, func(a, b member) int { return rank[a.isInitial()] - rank[b.isInitial()] })
 	isSeparate := func(m member) bool { return m.isCopy() || m.data.Descent.Consent.Separate }
 	for _, a := range s.archives {
-		isOwn := func(m member) bool {
-			return !m.isCopy() && slices.Contains(a.Lines.Clusters(), archive.ClusterID(m.data.Cluster))
-		}
+		isOwn := func(m member) bool { return !m.isCopy() && a.Has(m.data.Cluster) }
 		switch {
 		case a.Shard != sh.id:
 		case a.CheckOwner(s.installation) != nil,

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"slices"
 	"strings"
 
 	"redoubt"
@@ -42,8 +41,8 @@ func (r Recovery) recover(ctx context.Context, site Site, survivor *redoubt.Surv
 	if r.TrustState {
 		survivor.Trust()
 	} else if survivor.Corrupt != "" {
-		return fmt.Errorf("nothing was changed: the state of this node is corrupt, %s. %s", survivor.Corrupt,
-			history.PlanAdvice)
+		return fmt.Errorf("nothing was changed: the state of this node is corrupt, %s. %s, or say --trust-state",
+			survivor.Corrupt, history.PlanAdvice)
 	}
 	own, err := survivor.Internal.Describe()
 	if err != nil {
@@ -55,7 +54,7 @@ func (r Recovery) recover(ctx context.Context, site Site, survivor *redoubt.Surv
 	}
 	p := &planner{scene: found, expires: cfg.Internal.Wall().Add(history.ChoiceLifetime).UnixMilli()}
 	sh := p.contactShard()
-	others := slices.DeleteFunc(slices.Clone(sh.members), func(m member) bool { return m.isStopped })
+	others := sh.except(found.contact)
 	o := p.newOption(sh, "", own.Copy, history.Source{})
 	p.replace(&o, others, sh.heads())
 	p.printCopies(cfg.Internal.Stderr(), sh)
@@ -64,7 +63,8 @@ func (r Recovery) recover(ctx context.Context, site Site, survivor *redoubt.Surv
 		return err
 	}
 	if sh.isDown() && !found.mayServe { // otherwise this may be a rehearsal, which must not stop the cluster
-		survivor.Internal.Consent = history.Consent{Replaces: []uint64{own.Copy.Cluster}, GivenUp: o.step.Consent.GivenUp}
+		o.step.Consent.Replaces = []uint64{own.Copy.Cluster}
+		survivor.Internal.Consent = o.step.Consent
 	}
 	id := r.ID
 	if id == 0 {

@@ -10,7 +10,6 @@ import (
 	"io"
 	"net"
 	"os"
-	"slices"
 	"strings"
 	"time"
 
@@ -174,7 +173,7 @@ func warnOfArchive(ctx context.Context, cfg redoubt.Config) {
 	}
 	restored := datadir.IdentityIn(cfg.DataDir).Copy()
 	for _, a := range archives {
-		if len(archives) > 1 && !slices.Contains(a.Lines.Clusters(), archive.ClusterID(restored.Parent.Cluster)) {
+		if len(archives) > 1 && !a.Has(restored.Parent.Cluster) {
 			continue // another shard
 		}
 		for _, head := range a.Heads {

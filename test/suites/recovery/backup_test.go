@@ -301,7 +301,7 @@ func TestRecover(t *testing.T) {
 		})
 		survivor.Kill()
 		if out, err := harness.Run("recover", "--data-dir", survivor.Dir); err == nil ||
-			strings.Count(out, "STILL ANSWERS") != 2 {
+			!strings.Contains(out, "STILL SERVES") {
 			t.Errorf("recover while the others serve: %v, %s", err, out)
 		}
 		for _, p := range c {

@@ -124,7 +124,7 @@ func TestTrustState(t *testing.T) {
 		}
 		chosen, give := c[1], []string{"--lose-what-was-not-copied", id}
 		if out, err := harness.Run(append([]string{"recover", "--data-dir", chosen.Dir}, give...)...); err == nil ||
-			!strings.Contains(out, "redoubt help corrupt") {
+			!strings.Contains(out, "recover --plan") {
 			t.Errorf("recover without --trust-state: %v, %s", err, out)
 		}
 		harness.MustRun(t, append([]string{"recover", "--data-dir", chosen.Dir, "--trust-state"}, give...)...)

@@ -95,20 +95,19 @@ func (r *rollback) awaitHalt(nodes ...*nodetest.Process) {
 	}
 }
 
-// advice returns the words of the command in the status that begins with a prefix.
-func (r *rollback) advice(prefix string) (words []string) {
+// acceptance returns the command that gives up the loss which the status names.
+func (r *rollback) acceptance() []string {
 	r.t.Helper()
-	nodetest.Eventually(r.t, "the status fails, and advises "+prefix, func() bool {
+	var found []string
+	nodetest.Eventually(r.t, "the status fails, and names a loss", func() bool {
 		out, err := harness.Run("status", "--addr", r.old[0].Addr)
-		if found := regexp.MustCompile("`(?:redoubt )?(" + prefix + "[^`]*)`").FindStringSubmatch(out); found != nil {
-			words = strings.Fields(found[1])
-		}
-		return err != nil && words != nil
+		found = regexp.MustCompile(`\(loss (\w+)\).*recover --plan`).FindStringSubmatch(out)
+		return err != nil && found != nil
 	})
-	return words
+	return []string{"RAFT", "ACCEPT-LOSS", found[1]}
 }
 
-func (r *rollback) acceptLoss() { r.old[0].MustDo(r.advice("call")[1:]...) }
+func (r *rollback) acceptLoss() { r.old[0].MustDo(r.acceptance()...) }
 
 func (r *rollback) mustNotHaveHalted() {
 	r.t.Helper()
@@ -139,7 +138,7 @@ var lostHistories = map[string]func(*nodetest.Cluster){
 func TestWitnessHaltsTheCluster(t *testing.T) {
 	choices := map[string]func(r *rollback){
 		"accept": func(r *rollback) {
-			if _, err := r.witnesses[0].Do(r.advice("call")[1:]...); err == nil {
+			if _, err := r.witnesses[0].Do(r.acceptance()...); err == nil {
 				r.t.Fatal("a witness has accepted the loss for the cluster")
 			}
 			r.witnesses[0].Kill()
@@ -151,7 +150,8 @@ func TestWitnessHaltsTheCluster(t *testing.T) {
 			}
 		},
 		"recover": func(r *rollback) {
-			command, witness := r.advice("recover"), r.witnesses[0]
+			witness := r.witnesses[0]
+			command := []string{"recover", "--lose-what-was-not-copied", witness.RaftField("cluster")}
 			r.old[0].Kill()
 			out, _ := harness.Run(append(command, "--data-dir", r.old[0].Dir)...)
 			harness.MustContain(r.t, out, "nothing was changed", "LACKS")
@@ -162,6 +162,13 @@ func TestWitnessHaltsTheCluster(t *testing.T) {
 			witness.Launch()
 			r.awaitKeys(r.all, "early", "lost")
 		},
+	}
+	for side, key := range []string{"new", "lost"} {
+		choices["plan for "+key] = func(r *rollback) {
+			kept := [][]*nodetest.Process{r.old, r.witnesses}[side][0]
+			harness.Recover(harness.Token(r.t, r.old[0], keeps(kept)), r.all...)
+			r.awaitKeys(r.all, "early", key)
+		}
 	}
 	for name, meanwhile := range lostHistories {
 		for choice, choose := range choices {
@@ -202,7 +209,7 @@ func TestHaltSurvivesRestarts(t *testing.T) {
 
 		r.witnesses[0].DropVolume()
 		launch(r.all...)
-		awaitInLog(t, r.witnesses[0], "RAFT ACCEPT-LOSS")
+		awaitInLog(t, r.witnesses[0], "The history has forked")
 		r.awaitHalt(r.old...)
 		if _, err := r.old[0].Do("RAFT", "ACCEPT-LOSS", "1234"); err == nil {
 			t.Fatal("the cluster has accepted a loss that it never named")
@@ -289,7 +296,11 @@ func TestLearnerIsAWitness(t *testing.T) {
 func TestArchiveHaltsTheCluster(t *testing.T) {
 	choices := map[string]func(r *rollback, archive string){
 		"restore": func(r *rollback, _ string) {
-			relaunchOver(r.advice("--overwrite-to")[1], r.all...)
+			relaunchOver(time.Now().Format(time.RFC3339Nano), r.all...)
+			r.awaitKeys(r.all, "early", "lost")
+		},
+		"plan": func(r *rollback, _ string) {
+			harness.Recover(harness.Token(r.t, r.all[0], "Keep timeline.*Recommended"), r.all...)
 			r.awaitKeys(r.all, "early", "lost")
 		},
 		"accept": func(r *rollback, archive string) {
@@ -297,6 +308,9 @@ func TestArchiveHaltsTheCluster(t *testing.T) {
 			launch(r.all...)
 			r.awaitKeys(r.all, "early")
 			r.mustSpareArchive(archive)
+			harness.Recover(harness.Token(r.t, r.all[0], "Keep the serving cluster.*on a new timeline"), r.all...)
+			r.awaitKeys(r.all, "early", "new")
+			harness.SetArchived(r.t, r.all[0], "archived")
 		},
 	}
 	for choice, choose := range choices {
@@ -340,7 +354,7 @@ func TestEvidenceComesAfterNewWrites(t *testing.T) {
 		r.fork()
 		r.all[2].Machine().SetArchiveDown(false)
 		r.awaitHalt(r.all...)
-		awaitInLog(t, r.all[0], "It has taken new writes since")
+		harness.Token(t, r.all[0], `Keep timeline.*Gives up the writes after`)
 	})
 }
 
@@ -353,9 +367,7 @@ func TestHaltReportsUnsyncedWrites(t *testing.T) {
 		r.old[0].MustDo("SET", "new", "1")
 		launch(r.witnesses...)
 		r.awaitHalt(r.all...)
-		if strings.Contains(r.old[0].Output(), "It has taken no writes since") {
-			t.Error("the halt message omits an acknowledged write")
-		}
+		harness.Token(t, r.old[0], keeps(r.witnesses[0])+`.*Gives up the .*writes after`)
 	})
 }
 
@@ -458,8 +470,14 @@ func TestCopiesFromBeforeARestore(t *testing.T) {
 		launch(r.all...)
 		awaitInLog(t, r.all[0], "set --overwrite-to 2")
 		relaunchOver("", r.all...)
-		relaunchOver(r.advice("--overwrite-to")[1], r.all...)
+		r.awaitKeys(r.all, "early")
+		harness.SetArchived(t, r.all[0], "on the old volumes") // the archive now has two heads
+		harness.Token(t, r.all[0], "Keep the serving cluster.*Gives up the writes after")
+		harness.Recover(harness.Token(t, r.all[0], "Keep timeline.*including any made until"), r.all...)
 		r.awaitKeys(r.all, "early", "lost")
+		harness.SetArchived(t, r.all[0], "later")
+		relaunchOver(passMoment(), r.all...) // one head is left
+		r.awaitKeys(r.all, "early", "lost", "later")
 	})
 }
 

@@ -97,7 +97,7 @@ func TestRestoreAwaitsUnshippedWrites(t *testing.T) {
 				moment := writeUnarchived(t, nodes, archives)
 				relaunchOver(moment, nodes...)
 				for _, p := range nodes {
-					awaitInLog(t, p, "restart all nodes without --overwrite-to, wait until")
+					awaitInLog(t, p, "would lose writes")
 				}
 				relaunchOver("", nodes...)
 				awaitNoLag(t, nodes...)
@@ -147,7 +147,7 @@ func TestRestoreAwaitsTruncatedWrites(t *testing.T) {
 			}
 		})
 		relaunchOver(moment, nodes...)
-		awaitInLog(t, nodes[0], "no log continues the archive")
+		awaitInLog(t, nodes[0], "would lose writes")
 		acceptNamedLoss(t, nodes)
 		relaunchOver(moment, nodes...)
 		harness.AwaitKeyCount(t, nodes[0], 1, "first", "unarchived", "late")
@@ -162,7 +162,7 @@ func TestRestoreAwaitsLongerArchive(t *testing.T) {
 		awaitNoLag(t, nodes[1:]...)
 		moment := passMoment()
 		relaunchEmpty(t, moment, nodes...)
-		awaitReason(t, nodes[0], "with a copy of the archive of")
+		awaitReason(t, nodes[0], "may hold writes until")
 		longer := t.TempDir()
 		if err := os.CopyFS(longer, os.DirFS(archives[1])); err != nil {
 			t.Fatal(err)

@@ -122,7 +122,7 @@ func TestRestoreOverKeepsData(t *testing.T) {
 		stranger.Start()
 		stranger.Args = append(stranger.Args, "--archive", archive)
 		relaunchOver(moment, stranger)
-		awaitInLog(t, stranger, "no line of the cluster of this data directory")
+		awaitInLog(t, stranger, "no timeline of the cluster of this data directory")
 
 		p.Kill()
 		p.Env = append(p.Env, "REDOUBT_OVERWRITE_TO=", "REDOUBT_RESTORE_TO="+moment)

@@ -179,7 +179,10 @@ func TestOnlyOneOfTwoRestoredDirectoriesServes(t *testing.T) {
 		expectHeld(c[1], awaitsFounders)
 		c[0].Launch()
 		c[2].Launch()
-		expectDisplaced(c[1]) // or a founder that loses its volume could join the second copy
+		// Otherwise a founder that loses its volume could join the second copy.
+		if c[1].AwaitExit(nodetest.Patience) == 0 || !strings.Contains(c[1].LastOutput(), "has gone into service") {
+			t.Fatalf("the second copy: %s", c[1].LastOutput())
+		}
 		if files, err := os.ReadDir(archive); err != nil || len(files) > 0 {
 			t.Errorf("the copy without a majority has archived %v, %v", files, err)
 		}
@@ -283,9 +286,9 @@ func TestRecoverComparesWithArchive(t *testing.T) {
 		p.AwaitArchive()
 		p.Kill()
 		for _, tc := range []struct{ dir, archive, want string }{
-			{behind, archive, "THE ARCHIVE IS LONGER"},
-			{p.Dir, archive, "This log is at least as long"},
-			{p.Dir, t.TempDir(), "The archive could not be read"},
+			{behind, archive, "It gives up the writes after"},
+			{p.Dir, archive, "are LOST.\n\n"},
+			{p.Dir, t.TempDir(), "Not seen: the archive"},
 		} {
 			// fails for lack of a confirmation
 			out, _ := harness.Run("recover", "--data-dir", tc.dir, "--archive", tc.archive)

@@ -3,7 +3,6 @@ package recovery_test
 import (
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"redoubt/test/internal/harness"
@@ -11,12 +10,11 @@ import (
 	"redoubt/test/nodetest"
 )
 
-// expectDisplaced waits until a node exits because another cluster has its address.
-func expectDisplaced(p *harness.Node) {
-	p.T.Helper()
-	if p.AwaitExit(nodetest.Patience) == 0 || !strings.Contains(p.LastOutput(), "has gone into service") {
-		p.T.Fatalf("node %d: %s", p.ID, p.LastOutput())
-	}
+// expectReplaced waits until a node has set its directory aside, and serves the keys of its cluster's successor.
+func expectReplaced(t *testing.T, p *harness.Node) {
+	t.Helper()
+	awaitInLog(t, p.Process, "was set aside")
+	p.AwaitReply("saved", "GET", "key")
 }
 
 // recoverFirst returns three stopped founders on which "key" is "saved". The directory of the first is recovered.
@@ -55,16 +53,16 @@ func TestParentDoesNotServeBesideItsChild(t *testing.T) {
 		c[2].Launch()
 		nodetest.Eventually(t, "the old node runs", func() bool { return c[2].RaftField("last") != "" })
 		c[0].Launch()
-		expectDisplaced(c[2])
+		awaitInLog(t, c[2].Process, "has no leader")
 
 		c[1].DropVolume()
 		if err := os.Rename(old, c[1].Dir); err != nil {
 			t.Fatal(err)
 		}
 		c[1].Launch()
-		c[2].Launch()
-		expectDisplaced(c[1])
-		expectDisplaced(c[2])
+		awaitInLog(t, c[1].Process, "has no leader")
+		launch(c[2].Process) // together, the two old directories are a majority
+		awaitInLog(t, c[2].Process, "has no leader")
 	})
 }
 
@@ -101,7 +99,7 @@ func TestClusterYieldsToItsGrandchild(t *testing.T) {
 		harness.MustRun(t, "recover", "--data-dir", c[0].Dir, "--lose-what-was-not-copied", child)
 		serve()
 		c[2].Launch()
-		expectDisplaced(c[2])
+		expectReplaced(t, c[2])
 	})
 }
 
@@ -120,6 +118,6 @@ func TestLoneLearnerYieldsToRecovery(t *testing.T) {
 		nodetest.Eventually(t, "node 3 has no leader", func() bool { return c[2].RaftField("leader") == "0" })
 		harness.MustRun(t, "recover", "--self-heal", "--data-dir", c[2].Dir, "--lose-what-was-not-copied", parent)
 		expectRestored(t, c[1:], "saved")
-		expectDisplaced(c[0])
+		expectReplaced(t, c[0])
 	})
 }

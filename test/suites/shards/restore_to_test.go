@@ -72,7 +72,7 @@ func awaitRepaired(t *testing.T, nodes ...*nodetest.Process) {
 	}
 }
 
-const namedMoment = `--restore-to (\d\S+Z)`
+const namedMoment = `last written at (\d\S+Z)`
 
 func TestLostShardRestoresItself(t *testing.T) { scenario.Run(t, testLostShardRestoresItself) }
 

@@ -488,6 +488,7 @@ var rules = map[string]rule{
 		inside: []string{
 			"internal/interop/remote", "internal/operator/credential", "internal/redis/redisreply",
 			"internal/system/dial", "wire", "internal/system/console", "internal/system/osenv",
+			"internal/node/inquiry", "internal/node/join", "raftnode/transport",
 		},
 		outside: []string{"github.com/gomodule/redigo"},
 	},
@@ -509,9 +510,12 @@ var rules = map[string]rule{
 	"internal/operator/restore": {
 		inside: []string{
 			".", "internal/archive", "internal/archive/objectstore", "internal/operator/backup",
-			"internal/operator/moment", "internal/system/console", "internal/system/dial", "internal/system/dirrequest",
-			"internal/system/osenv", "internal/node/inquiry", "internal/node/join", "internal/operator/client",
+			"internal/operator/moment", "internal/system/console", "internal/system/dirrequest",
+			"internal/system/osenv", "internal/node/inquiry", "internal/operator/client", "internal/node/backup",
+			"internal/node/datadir", "internal/node/lineage", "internal/node/oneline", "internal/node/recovery",
+			"internal/cluster/nodeinfo", "internal/shard", "raftnode",
 		},
+		outside: []string{"github.com/dustin/go-humanize"},
 	},
 	"internal/system/lastknown": {},
 	"internal/cluster/alarm": {inside: []string{
@@ -554,7 +558,7 @@ var rules = map[string]rule{
 			".", "internal/archive/objectstore", "internal/interop/redisconf", "internal/operator/advice",
 			"internal/operator/client", "internal/operator/location", "internal/operator/moment",
 			"internal/redis/conffile", "internal/redis/words", "internal/system/dial", "internal/system/memory",
-			"server", "wire", "internal/system/osenv",
+			"server", "wire", "internal/system/osenv", "raftnode/transport",
 		},
 		outside: []string{"go.uber.org/zap"},
 	},

@@ -1,0 +1,378 @@
+package recovery_test
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"filippo.io/age"
+
+	"redoubt/internal/cluster/history"
+	"redoubt/raftnode/raftlog"
+	"redoubt/test/internal/harness"
+	"redoubt/test/internal/scenario"
+	"redoubt/test/nodetest"
+	"redoubt/test/ports"
+)
+
+// startWith starts a cluster that has the key "early".
+func startWith(t *testing.T, size int, flags ...string) *rollback {
+	c := nodetest.NewCluster(t, "", ports.Cluster, size, flags...)
+	c.Start()
+	c.AwaitCaughtUp()
+	r := &rollback{t: t, all: c.Nodes}
+	r.write("early")
+	return r
+}
+
+func launchEmpty(nodes ...*nodetest.Process) {
+	for _, p := range nodes {
+		p.Kill()
+		p.DropVolume()
+	}
+	launch(nodes...)
+}
+
+func keeps(p *nodetest.Process) string {
+	return "Keep [^\n]*" + harness.RaftAddr(p) + "[^\n]*Last write"
+}
+
+func mustKeepDirectories(t *testing.T, nodes ...*nodetest.Process) {
+	t.Helper()
+	for _, p := range nodes {
+		if _, err := os.Stat(filepath.Join(p.Dir, "set-aside")); err == nil {
+			t.Fatalf("node %d has set its data aside", p.ID)
+		}
+	}
+}
+
+func TestPlanOfHealthyCluster(t *testing.T) {
+	scenario.Run(t, func(t *testing.T) {
+		r := startWith(t, 3, "--archive", filepath.Join(t.TempDir(), "archive"))
+		harness.MustContain(t, harness.Plan(r.all[0]), "Nothing needs to be recovered", "of the archive")
+		harness.MustContain(t, harness.Plan(r.all[0], "--at", "2001-01-01T00:00:00Z"), "does not go back")
+		harness.MustContain(t, harness.Plan(r.all[0], "--at", "2101-01-01T00:00:00Z"), "in the future")
+		harness.MustContain(t, harness.Plan(r.all[0], "--from", r.all[0].Dir+"/NODE"), "--from: ")
+		harness.Recover("r1-mistyped", r.all[0])
+		if r.all[0].AwaitExit(nodetest.Patience) == 0 || !strings.Contains(r.all[0].LastOutput(), "copy it whole") {
+			t.Errorf("a mistyped token: %s", r.all[0].LastOutput())
+		}
+	})
+}
+
+func TestTokenRecoversLostMajority(t *testing.T) {
+	for _, flag := range []string{"--self-heal=yes", "--self-heal=no", "--max-cluster-version=4"} {
+		t.Run(flag, func(t *testing.T) {
+			scenario.Run(t, func(t *testing.T) {
+				r := startWith(t, 3, flag)
+				launchEmpty(r.all[:2]...)
+				harness.Recover(harness.Token(t, r.all[2], "Recommended"), r.all...)
+				r.awaitKeys(r.all, "early")
+				r.write("later")
+				launch(r.all...)
+				r.awaitKeys(r.all, "early", "later")
+			})
+		})
+	}
+}
+
+// Nodes that have only joined have no list of initial members, and the first has no flag that leads to the others.
+func TestTokenWithoutInitialMembers(t *testing.T) {
+	scenario.Run(t, func(t *testing.T) {
+		first := harness.NewMember(t, 1).Process
+		second := harness.NewMember(t, 2, first.Addr).Process
+		third := harness.NewMember(t, 3, first.Addr).Process
+		r := &rollback{t: t, all: []*nodetest.Process{first, second, third}}
+		for _, p := range r.all {
+			p.Start()
+			p.AwaitCaughtUp()
+		}
+		r.write("early")
+		for _, p := range []*nodetest.Process{first, third} {
+			p.Kill()
+			p.DropVolume()
+		}
+		harness.Recover(harness.Token(t, second, "Recommended"), r.all...)
+		r.awaitKeys(r.all, "early")
+	})
+}
+
+// The cluster regains its majority between the plan and the restart.
+func TestStaleTokenDiscardsNothing(t *testing.T) {
+	scenario.Run(t, func(t *testing.T) {
+		r := startWith(t, 3)
+		r.all[0].Kill()
+		r.all[1].Kill()
+		token := harness.Token(t, r.all[2], "Recommended")
+		r.all[2].Kill()
+		launch(r.all[:2]...)
+		r.awaitKeys(r.all[:2], "early")
+		r.write("unnamed")
+		harness.Recover(token, r.all[:2]...) // first, because the builder need not wait for them
+		awaitInLog(t, r.all[0], "has yet to start")
+		harness.Recover(token, r.all[2])
+		awaitInLog(t, r.all[2], "the token does not give up")
+		mustKeepDirectories(t, r.all...)
+		harness.Recover("", r.all...)
+		r.awaitKeys(r.all, "early", "unnamed")
+	})
+}
+
+func TestElectionLeavesTokenValid(t *testing.T) {
+	scenario.Run(t, func(t *testing.T) {
+		r := startWith(t, 3)
+		r.all[0].Kill()
+		r.all[1].Kill()
+		token, before := harness.Token(t, r.all[2], "Recommended"), r.all[2].RaftField("cluster")
+		launch(r.all...)
+		r.awaitKeys(r.all, "early")
+		harness.Recover(token, r.all...)
+		r.awaitKeys(r.all, "early")
+		if r.all[2].RaftField("cluster") == before {
+			t.Error("nothing was built")
+		}
+	})
+}
+
+func TestRewindTokenExpires(t *testing.T) {
+	scenario.Simulate(t, func(t *testing.T) {
+		r := startWith(t, 1, "--archive", filepath.Join(t.TempDir(), "archive"))
+		at := passMoment()
+		token := harness.Token(t, r.all[0], "including any made until", "--at", at)
+		r.write("within the hour")
+		r.all[0].Machine().SkewClock(history.ChoiceLifetime + time.Minute)
+		harness.Recover(token, r.all...)
+		r.awaitKeys(r.all, "early", "within the hour")
+		awaitInLog(t, r.all[0], "it has expired")
+
+		r.write("after the hour")
+		r.all[0].Machine().SkewClock(0) // the node no longer knows that the token has expired
+		launch(r.all...)
+		awaitInLog(t, r.all[0], "the token does not give up")
+		mustKeepDirectories(t, r.all...)
+	})
+}
+
+func TestForgottenToken(t *testing.T) {
+	scenario.Run(t, func(t *testing.T) {
+		r := startWith(t, 3, "--self-heal", "--archive", filepath.Join(t.TempDir(), "archive"))
+		at := passMoment()
+		r.write("mistake")
+		harness.Recover(harness.Token(t, r.all[0], "Keep timeline", "--at", at), r.all...)
+		r.awaitKeys(r.all, "early")
+		r.write("later")
+		launchEmpty(r.all[0]) // the builder
+		r.awaitKeys(r.all, "early", "later")
+
+		launchEmpty(r.all...)
+		awaitInLog(t, r.all[0], "the token does not give up")
+		harness.Recover(harness.Token(t, r.all[1], "Recommended"), r.all...)
+		r.awaitKeys(r.all, "early", "later")
+	})
+}
+
+func TestBuilderLosesItsDisk(t *testing.T) {
+	scenario.Run(t, func(t *testing.T) {
+		r := startWith(t, 3, "--archive", filepath.Join(t.TempDir(), "archive"))
+		for _, p := range r.all {
+			p.Kill()
+			p.DropVolume()
+		}
+		builder := r.all[0]
+		token := harness.Token(t, builder, "Recommended")
+		harness.Recover(token, builder) // the plan has seen no other member
+		builder.AwaitAnswer()
+		first := builder.RaftField("cluster")
+		launchEmpty(builder)
+		harness.Recover(token, r.all[1:]...)
+		r.awaitKeys(r.all, "early")
+		if second := builder.RaftField("cluster"); second == first {
+			t.Errorf("both attempts have built cluster %s", first)
+		}
+	})
+}
+
+// A member that the plan has not seen returns with more writes, and with or without the means to heal.
+func TestUnseenMemberReturns(t *testing.T) {
+	for _, flag := range []string{"--self-heal=yes", "--self-heal=no"} {
+		for _, kept := range []string{"later", "unseen"} {
+			t.Run(flag+"/"+kept, func(t *testing.T) {
+				scenario.Run(t, func(t *testing.T) { testUnseenMemberReturns(t, flag, kept) })
+			})
+		}
+	}
+}
+
+func testUnseenMemberReturns(t *testing.T, flag, kept string) {
+	r := startWith(t, 3, flag)
+	unseen, stale := r.all[0], r.all[2]
+	stale.Kill()
+	r.awaitKeys(r.all[:2], "early")
+	r.write("unseen")
+	unseen.Kill()
+	r.all[1].Kill()
+	r.all[1].DropVolume()
+	harness.MustContain(t, harness.Plan(stale), "Not seen: "+harness.RaftAddr(unseen), "form a majority")
+	harness.Recover(harness.Token(t, stale, keeps(stale)), r.all[1:]...)
+	r.awaitKeys(r.all[1:], "early")
+	stale.MustDo("SET", "later", "1")
+
+	launch(unseen)
+	nodetest.Eventually(t, "the node raises an alarm", func() bool {
+		out, _ := harness.Run("status", "--addr", stale.Addr)
+		return strings.Contains(out, "history-conflict")
+	})
+	mustKeepDirectories(t, unseen)
+	r.awaitKeys(r.all[1:], "early", "later")
+	if kept == "later" {
+		harness.Recover(harness.Token(t, stale, "Restart only "+harness.RaftAddr(unseen)), unseen)
+	} else {
+		harness.Recover(harness.Token(t, stale, keeps(unseen)), r.all...)
+	}
+	r.awaitKeys(r.all, "early", kept)
+	r.mustNotHaveHalted()
+}
+
+func TestEmptyMajorityHalts(t *testing.T) {
+	for _, kept := range []string{"early", "new"} {
+		t.Run(kept, func(t *testing.T) {
+			scenario.Run(t, func(t *testing.T) {
+				r := startWith(t, 3)
+				empty, survivor := r.all[:2], r.all[2]
+				survivor.Kill()
+				launchEmpty(empty...)
+				harness.AwaitKeyCount(t, empty[0], 0, "early")
+				r.write("new")
+				launch(survivor)
+				r.awaitHalt(empty...)
+				choice := map[string]*nodetest.Process{"early": survivor, "new": empty[0]}[kept]
+				harness.Recover(harness.Token(t, empty[0], keeps(choice)+".*Gives up all writes"), r.all...)
+				r.awaitKeys(r.all, kept)
+			})
+		})
+	}
+}
+
+func TestOldSiteYieldsToStandby(t *testing.T) {
+	start := func(t *testing.T) (*rollback, *nodetest.Process) {
+		r := startWith(t, 3)
+		standby := harness.NewMember(t, 4, r.all[0].Addr).Process
+		standby.Args = append(standby.Args, "--learner")
+		standby.Start()
+		r.write("replicated")
+		standby.Kill()
+		return r, standby
+	}
+	bareRecover := func(t *testing.T, p *nodetest.Process, cluster string) {
+		harness.MustRun(t, "recover", "--data-dir", p.Dir, "--lose-what-was-not-copied", cluster)
+		p.Launch()
+	}
+	for _, how := range []string{"token", "bare"} {
+		t.Run(how, func(t *testing.T) {
+			scenario.Run(t, func(t *testing.T) {
+				r, standby := start(t)
+				r.write("only at the main site")
+				cluster := r.all[0].RaftField("cluster")
+				for _, p := range r.all {
+					p.Kill()
+				}
+				if how == "bare" {
+					bareRecover(t, standby, cluster)
+				} else {
+					harness.Recover(harness.Token(t, standby, "Recommended"), standby)
+				}
+				r.awaitKeys([]*nodetest.Process{standby}, "early", "replicated")
+				launch(r.all...)
+				for _, p := range r.all {
+					awaitInLog(t, p, "holds writes that the cluster of")
+				}
+				harness.Recover(harness.Token(t, standby, "Restart only"), r.all...)
+				r.awaitKeys(r.all, "early", "replicated")
+			})
+		})
+	}
+	t.Run("rehearsal", func(t *testing.T) {
+		scenario.Run(t, func(t *testing.T) {
+			r, standby := start(t)
+			standby.Args = standby.Args[:slices.Index(standby.Args, "--join")] // or it would refuse to start
+			bareRecover(t, standby, r.all[0].RaftField("cluster"))
+			standby.AwaitAnswer()
+			r.write("later")
+			r.awaitKeys(r.all, "early", "replicated", "later")
+		})
+	})
+}
+
+func TestBareRecoverAsksOtherSurvivors(t *testing.T) {
+	scenario.Run(t, func(t *testing.T) {
+		r := startWith(t, 3)
+		stale := r.all[2]
+		cluster := stale.RaftField("cluster")
+		stale.Kill()
+		r.awaitKeys(r.all[:2], "early")
+		r.write("later")
+		r.all[1].Kill()
+		nodetest.Eventually(t, "there is no leader", func() bool { return r.all[0].RaftField("leader") == "0" })
+		out, _ := harness.Run("recover", "--data-dir", stale.Dir, "--lose-what-was-not-copied", cluster)
+		harness.MustContain(t, out, "nothing was changed", "holds all writes of this node, and more")
+	})
+}
+
+func TestHaltedRecoverNamesLongerCopies(t *testing.T) {
+	scenario.Run(t, func(t *testing.T) {
+		r := rollBack(t, 3, 2, nil)
+		r.fork()
+		r.awaitHalt(r.all...)
+		witness := r.witnesses[0]
+		args := []string{"recover", "--data-dir", witness.Dir, "--lose-what-was-not-copied", witness.RaftField("cluster")}
+		witness.Kill()
+		out, _ := harness.Run(append(args, "--other-log-end", "99/9999")...)
+		harness.MustContain(t, out, "It gives up the writes after", "nothing was changed", "99/9999")
+	})
+}
+
+func TestTokenRestoresEncryptedBackup(t *testing.T) {
+	scenario.Run(t, func(t *testing.T) {
+		key, err := age.GenerateX25519Identity()
+		if err != nil {
+			t.Fatal(err)
+		}
+		dir := t.TempDir()
+		archive, backup := filepath.Join(dir, "archive"), filepath.Join(dir, "backup")
+		r := startWith(t, 3, "--archive", archive, "--archive-recipient", key.Recipient().String())
+		harness.MustRun(t, "backup", "--addr", r.all[0].Addr, "--out", backup, "--recipient", key.Recipient().String())
+		r.write("archived")
+		launchEmpty(r.all...)
+		awaitInLog(t, r.all[0], "recover --plan")
+		harness.MustContain(t, harness.Plan(r.all[0]), "cannot be restored", "--restore-identity")
+		keyFile := harness.WriteFile(t, dir, "key", key.String())
+		out := harness.MustRun(t, "restore", "--from", backup, "--identity", keyFile, "--archive", archive,
+			"--data-dir", filepath.Join(dir, "copy"))
+		harness.MustContain(t, out, "holds later writes")
+		for _, p := range r.all {
+			p.Args = append(p.Args, "--restore-identity", keyFile)
+		}
+		harness.Recover(harness.Token(t, r.all[1], "Gives up the writes after.*archive", "--from", backup), r.all...)
+		r.awaitKeys(r.all, "early")
+		harness.SetArchived(t, r.all[0], "later")
+	})
+}
+
+func TestTokenChoosesAmongCorruptStates(t *testing.T) {
+	scenario.Run(t, func(t *testing.T) {
+		r := startWith(t, 3)
+		for _, p := range r.all {
+			p.Kill()
+			node := harness.Node{Process: p}
+			node.EditLog(t, func(log *raftlog.Log) error { return log.MarkCorrupt("the states of the nodes differ") })
+		}
+		launch(r.all...)
+		pattern := fmt.Sprintf("%s.*(Gives up whatever.*){2}", keeps(r.all[1]))
+		harness.Recover(harness.Token(t, r.all[0], pattern), r.all...)
+		r.awaitKeys(r.all, "early")
+	})
+}

@@ -1,0 +1,82 @@
+package shards_test
+
+import (
+	"testing"
+	"time"
+
+	"redoubt/internal/cluster/history"
+	"redoubt/test/internal/harness"
+	"redoubt/test/internal/scenario"
+	"redoubt/test/nodetest"
+)
+
+func TestTokenRecoversOneShard(t *testing.T) {
+	scenario.Run(t, func(t *testing.T) {
+		c := startFilled(t, "--self-heal", "--archive", t.TempDir())
+		home, second := c.Home().Nodes[0], c.Shard(2).Nodes[0]
+		cluster := home.RaftField("cluster")
+		loseArchived(t, second)
+		launchWaiting(t, second, "recover --plan")
+		harness.Recover(harness.Token(t, home, "of shard 2.*SHARD REPAIR"), home, second)
+		awaitLogged(t, second, "the restored cluster serves keys")
+		wantRepair(t, second, "")
+		wantKeys(t, []*nodetest.Process{home, second})
+		if home.RaftField("cluster") != cluster {
+			t.Error("the home shard was rebuilt")
+		}
+	})
+}
+
+func TestTokenRestoresAllShards(t *testing.T) {
+	scenario.Run(t, func(t *testing.T) {
+		c := startFilled(t, "--self-heal", "--archive", t.TempDir())
+		home, second := c.Home().Nodes[0], c.Shard(2).Nodes[0]
+		loseArchived(t, home, second)
+		launchWaiting(t, second, "the home shard has not said")
+		launchWaiting(t, home, "recover --plan")
+		token := harness.Token(t, second, "of shard 1.*of shard 2")
+		harness.Recover(token, home)
+		awaitLogged(t, home, "shard 2 is not ready")
+		harness.Recover(token, second)
+		awaitRepaired(t, home, second)
+		wantKeys(t, []*nodetest.Process{home, second})
+	})
+}
+
+// The second shard loses its result and is down until the token has expired. A new plan leaves the first one alone.
+func TestInterruptedRewindOfShards(t *testing.T) {
+	scenario.Simulate(t, func(t *testing.T) {
+		c := startFilled(t, "--self-heal", "--archive", t.TempDir())
+		home, second := c.Home().Nodes[0], c.Shard(2).Nodes[0]
+		awaitAllShipped(t, home)
+		awaitAllShipped(t, second)
+		time.Sleep(time.Second)
+		at := time.Now().Format(time.RFC3339Nano)
+		time.Sleep(time.Second)
+		home.MustDo("FLUSHALL")
+		second.MustDo("FLUSHALL")
+		awaitAllShipped(t, second)
+		token := harness.Token(t, home, "of shard 1.*of shard 2", "--at", at)
+		second.Kill()
+		before := second.SnapshotVolume()
+		harness.Recover(token, home, second)
+		awaitLogged(t, home, "built a new")
+		awaitLogged(t, second, "built a new")
+		second.Kill()
+		second.RestoreVolume(before)
+		awaitLogged(t, home, "the restored cluster serves keys")
+		cluster := home.RaftField("cluster")
+		home.Kill()
+		second.Machine().SkewClock(history.ChoiceLifetime + time.Minute)
+		harness.Recover(token, home, second)
+		awaitLogged(t, second, "it has expired")
+		second.Machine().SkewClock(0)
+		home.AwaitAnswer()
+		harness.Recover(harness.Token(t, second, `^A  Keep timeline \w+ of the archive of shard 2`, "--at", at), home, second)
+		awaitRepaired(t, home, second)
+		wantKeys(t, []*nodetest.Process{home, second})
+		if home.RaftField("cluster") != cluster {
+			t.Error("the home shard was restored again")
+		}
+	})
+}
