@@ -55,6 +55,7 @@ func assemble(cfg Config, stepped bool) *Group {
 		state: raftState{
 			time:  t,
 			self:  cfg.NodeID,
+			ledAt: t.now(),
 			heard: map[uint64]time.Duration{},
 		},
 	}
@@ -377,12 +378,13 @@ func (g *Group) assembleConsensus(t *timing) {
 		stepDown:       &l.stepDown,
 	}
 	l.tail = lostTail{
-		state:  state,
-		peers:  peers,
-		time:   t,
-		logger: cfg.Logger,
-		log:    cfg.Log,
-		index:  &g.index,
+		explained: &g.awaitedVotes,
+		state:     state,
+		peers:     peers,
+		time:      t,
+		logger:    cfg.Logger,
+		log:       cfg.Log,
+		index:     &g.index,
 	}
 	l.transfer = leaderTransfer{
 		state:           state,
@@ -590,7 +592,6 @@ func (g *Group) assembleHistory(t *timing) {
 		rand:      cfg.Rand,
 		addr:      cfg.RaftAddr,
 		reports:   map[uint64]history.Report{},
-		ledAt:     t.now(),
 	}
 	if cfg.Log.Internal().AcceptedLoss() {
 		g.forks.waived = cfg.Wall().UnixMilli()

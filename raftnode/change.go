@@ -25,14 +25,11 @@ import (
 // Errors: *RefusalError, ErrNoLeader and ErrClosed if it had no effect; ErrUncertain.
 func (g *Group) Change(c Change, timeout time.Duration) (Member, error) {
 	var m Member
-	_, err := g.requests.ask(request{Change: &c}, timeout, func() (done bool) {
+	err := g.requests.commit(request{Change: &c}, timeout, func() (done bool) {
 		m, done = g.peers.members().after(c)
 		removed := (*RemovedError)(nil)
 		return done || c.Op == OpRemove && c.Member.ID == g.cfg.NodeID && errors.As(g.Err(), &removed)
 	})
-	if errors.Is(err, ErrTimeout) {
-		err = ErrUncertain
-	}
 	return m, err
 }
 

@@ -62,6 +62,7 @@ type Group struct {
 	timeline      ownTimeline
 	forks         forkMonitor
 	trust         leaderTrust
+	awaitedVotes  atomic.Value // written by lostTail
 
 	// The parts that the transport's goroutines call.
 	admission         admission

@@ -2,8 +2,8 @@ package raftnode
 
 import (
 	"encoding/json"
-	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -48,11 +48,7 @@ func (g *Internal) AcceptLoss(fork history.ForkID, timeout time.Duration) error 
 		return &RefusalError{fmt.Sprintf("this node has the lost writes: send the command to %v", halt.Member)}
 	}
 	event := history.Event{Waiver: &history.Waiver{Fork: fork, Time: g.TimeOfDay().UnixMilli()}}
-	_, err := g.requests.ask(request{History: &event}, timeout, func() bool { return !g.Halt().Concerns(fork) })
-	if errors.Is(err, ErrTimeout) {
-		return ErrUncertain
-	}
-	return err
+	return g.requests.commit(request{History: &event}, timeout, func() bool { return !g.Halt().Concerns(fork) })
 }
 
 // Record logs a Loss or a Foreign fork that was found outside the group, unless the log has it already or the cluster
@@ -62,8 +58,7 @@ func (g *Internal) Record(e history.Event, timeout time.Duration) error {
 	if g.peers.version() < gate.Clones || isLogged() {
 		return nil
 	}
-	_, err := g.requests.ask(request{History: &e}, timeout, isLogged)
-	return err
+	return g.requests.commit(request{History: &e}, timeout, isLogged)
 }
 
 // Claimant returns a process that has lately called from another address than its member's, with acknowledged writes
@@ -116,7 +111,6 @@ type forkMonitor struct {
 	stored    history.Evidence
 	unsettled bool          // see isUnsettled
 	askAt     time.Duration // when to ask the leader again to log a loss
-	ledAt     time.Duration // when this node last had a leader, or started
 	published atomic.Pointer[forkView]
 	claim     atomic.Pointer[claim] // see Internal.Claimant
 }
@@ -241,7 +235,7 @@ func (f *forkMonitor) handleReport(r history.Report) {
 	f.reports[r.Holder.Node] = r
 	f.reevaluate()
 	c := history.Compare(f.current().report.Timeline, r.Timeline)
-	if c.Relation == history.Forked && !c.Holds && serves && f.time.now()-f.ledAt > 2*f.time.election() {
+	if c.Relation == history.Forked && !c.Holds && serves && f.state.isLeaderlessFor(2) {
 		f.life.fail(fmt.Errorf("%w: %v serves without the entries after %d, which have no writes or whose loss was "+
 			"accepted", damage.ErrAbandoned, r.Holder, c.Index))
 	}
@@ -262,9 +256,10 @@ func (f *forkMonitor) reevaluate() {
 		Last:     last,
 		Led:      f.state.hasLeader(),
 	}}
-	if view.report.Led {
-		f.ledAt = f.time.now()
-	}
+	// A member on this branch has nothing more to say once it has been removed.
+	maps.DeleteFunc(f.reports, func(id uint64, r history.Report) bool {
+		return f.peers.members().removed(id) && history.Compare(t, r.Timeline).Relation == history.Contained
+	})
 	found := history.Examine(view.report, logged, f.reports, f.timeline.timeAt)
 	for _, r := range found.Forked {
 		view.forked = append(view.forked, r.Run)

@@ -331,10 +331,7 @@ func (g *Internal) Readmit(raftAddr string, timeout time.Duration) (bool, error)
 	if done() {
 		return false, nil
 	}
-	_, err := g.requests.ask(request{Readmission: &r}, timeout, done)
-	if errors.Is(err, ErrTimeout) {
-		err = ErrUncertain
-	}
+	err := g.requests.commit(request{Readmission: &r}, timeout, done)
 	return err == nil, err
 }
 

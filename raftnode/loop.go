@@ -229,6 +229,9 @@ func (l *loop) tick() {
 	l.clock.tick()
 	l.syncer.tick(l.state.appending > 0)
 	l.durability.tick()
+	if l.state.hasLeader() {
+		l.state.ledAt = l.time.now()
+	}
 	l.forks.reevaluate()
 	l.tail.tick()
 	l.endpoints.tick()

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	pb "go.etcd.io/raft/v3/raftpb"
@@ -49,8 +50,7 @@ type lostTail struct {
 	committed uint64        // the commit index at that time
 	ticks     int           // since this node last asked for reports
 	reports   map[uint64]heardReport
-	ledAt     time.Duration // when this node last had a leader, or started
-	explained string        // what has been logged since then
+	explained *atomic.Value // a string: see Internal.AwaitedVotes
 }
 
 // heardReport is the last report of another member.
@@ -63,7 +63,6 @@ type heardReport struct {
 // start is called once, when raft has started.
 func (t *lostTail) start() {
 	t.started = t.time.now()
-	t.ledAt = t.time.now()
 	t.committed = t.index.committed()
 	t.reports = make(map[uint64]heardReport)
 }
@@ -156,14 +155,13 @@ func (t *lostTail) mayElect(end Position) bool {
 func (t *lostTail) tick() {
 	led := t.state.hasLeader()
 	if led {
-		t.ledAt = t.time.now()
-		t.explained = ""
+		t.explained.Store("")
 	}
 	if !t.time.heartbeatDue(&t.ticks) {
 		return
 	}
 	maps.DeleteFunc(t.reports, func(_ uint64, r heardReport) bool { return !t.isFresh(r) })
-	if t.time.now()-t.ledAt > explainAfter*t.time.election() {
+	if t.state.isLeaderlessFor(explainAfter) {
 		t.explainWait()
 	}
 	if t.log.Incomplete() == 0 && (led || len(t.log.Changes(t.index.committed())) == 0) {
@@ -187,6 +185,10 @@ func (t *lostTail) explainWait() {
 	}
 	why, nodes := "", lost
 	switch o := b.objectTo(b.own.end); {
+	case len(o.silent) > 0 && o.expires:
+		why = fmt.Sprintf("most nodes have lost power, and wait for nodes that may have the writes that they have "+
+			"lost. The wait ends by itself, %v after this node has started", tailWaitElections*t.time.election())
+		nodes = o.silent
 	case len(o.silent) > 0:
 		why = "this node has lost power, and waits for nodes that may have the writes that it has lost. Start " +
 			"them. If they are gone for good, start this node once with --accept-loss"
@@ -199,10 +201,15 @@ func (t *lostTail) explainWait() {
 	default:
 		return
 	}
-	if now := fmt.Sprint(why, nodes); now != t.explained {
-		t.explained = now
+	if now := fmt.Sprintf("%s (nodes %v)", why, nodes); t.explained.Swap(now) != now {
 		t.logger.Warn("no leader: "+why, zap.Uint64s("nodes", nodes))
 	}
+}
+
+// AwaitedVotes returns why there is no leader if a power failure is the reason, or "". It does not block.
+func (g *Internal) AwaitedVotes() string {
+	why, _ := g.awaitedVotes.Load().(string)
+	return why
 }
 
 // sendReport sends this node's report to a member, and asks for the member's report if ask is set. Older builds drop a
@@ -337,8 +344,9 @@ type ballot struct {
 
 // objection is why a node does not vote. The zero value means no objection.
 type objection struct {
-	longer uint64   // the voter with the longest log, if that is longer than the candidate's
-	silent []uint64 // members that may have what this node has lost, and do not answer
+	expires bool     // the silent members count only until ballot.waited
+	longer  uint64   // the voter with the longest log, if that is longer than the candidate's
+	silent  []uint64 // members that may have what this node has lost, and do not answer
 }
 
 func (o objection) none() bool { return o.longer == 0 && len(o.silent) == 0 }
@@ -365,6 +373,7 @@ func (b *ballot) objectTo(candidate Position) (o objection) {
 		}
 	}
 	mostLost := incomplete > len(voters)/2
+	o.expires = mostLost
 	vouched := false
 	longest := candidate
 	for _, id := range voters {

@@ -1,6 +1,7 @@
 package raftnode
 
 import (
+	"errors"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -71,6 +72,15 @@ func (q *requests) register(r *request) (answers <-chan answer, release func()) 
 	r.ID = id
 	q.waiting.Store(id, c)
 	return c, func() { q.waiting.Delete(id) }
+}
+
+// commit is ask for a request that appends to the log. It returns ErrUncertain instead of ErrTimeout.
+func (q *requests) commit(r request, timeout time.Duration, done func() bool) error {
+	_, err := q.ask(r, timeout, done)
+	if errors.Is(err, ErrTimeout) {
+		return ErrUncertain
+	}
+	return err
 }
 
 // ask sends a request to the leader and returns the answer. If done is not nil, it waits until done

@@ -3,6 +3,7 @@ package raftnode
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
 	"slices"
 	"sort"
 	"sync"
@@ -35,7 +36,8 @@ type ownTimeline struct {
 	machine StateMachine
 	durable func() uint64
 
-	timed history.Write // the last argument and result of timeAt
+	timed  history.Write              // the last argument and result of timeAt
+	events map[Position]history.Event // the unapplied ones, which every tick needs
 
 	mu        sync.Mutex
 	lastWrite history.Write // no applied write is later
@@ -43,6 +45,7 @@ type ownTimeline struct {
 
 // start loads the stored timeline and accounts for entries applied beyond its durable index.
 func (o *ownTimeline) start() {
+	o.events = map[Position]history.Event{}
 	stored, _ := o.log.Internal().Durable()
 	applied := o.index.applied()
 	o.noteWrite(stored.LastWrite)
@@ -131,12 +134,9 @@ func (o *ownTimeline) read(last, term uint64) (t history.Timeline, s history.Sta
 		return history.Timeline{}, s, nil
 	}
 	s = ms.History
+	maps.DeleteFunc(o.events, func(p Position, _ history.Event) bool { return p.Index <= at })
 	for _, index := range o.log.Internal().Events(at) {
-		entries, err := o.log.Entries(index, index+1, 0)
-		if err != nil {
-			return t, s, err
-		}
-		event, err := decodeEvent(entries[0])
+		event, eventTerm, err := o.eventAt(index)
 		if err != nil {
 			return t, s, err
 		}
@@ -144,7 +144,7 @@ func (o *ownTimeline) read(last, term uint64) (t history.Timeline, s history.Sta
 			return t, s, err
 		}
 		if index <= t.Durable || event.Waiver == nil { // a recorded loss is valid even before it commits
-			s = s.Apply(index, entries[0].GetTerm(), event)
+			s = s.Apply(index, eventTerm, event)
 		}
 		at = index
 	}
@@ -153,6 +153,23 @@ func (o *ownTimeline) read(last, term uint64) (t history.Timeline, s history.Sta
 	}
 	t.Epochs = s.Epochs
 	return t, s, err
+}
+
+func (o *ownTimeline) eventAt(index uint64) (_ history.Event, term uint64, err error) {
+	term, err = o.log.Term(index)
+	event, isCached := o.events[Position{Index: index, Term: term}]
+	if isCached || err != nil {
+		return event, term, err
+	}
+	entries, err := o.log.Entries(index, index+1, 0)
+	if err == nil {
+		term = entries[0].GetTerm()
+		event, err = decodeEvent(entries[0])
+	}
+	if err == nil {
+		o.events[Position{Index: index, Term: term}] = event
+	}
+	return event, term, err
 }
 
 // advance is history.State.Advance for all entries after from, up to and including to.

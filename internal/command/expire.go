@@ -134,7 +134,7 @@ var expireCommands = []Spec{
 		Run:           cmdPersist,
 	},
 	{
-		Name:       "SWEEPEXPIRED",
+		Name:       sweepExpired,
 		Arity:      -2,
 		Flags:      Write | Internal | WhileFollowing,
 		Category:   CategoryServer,

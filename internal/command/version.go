@@ -18,7 +18,7 @@ var versionCommands = []Spec{
 		Run:      cmdSetVersion,
 	},
 	{
-		Name:     "SETUNITMB",
+		Name:     setUnitMB,
 		Arity:    2,
 		Flags:    Write | Internal | WhileFollowing,
 		Category: CategoryServer,
@@ -58,11 +58,6 @@ func SucceedCall() fsm.Call { return fsm.Call{Args: [][]byte{[]byte("NODE|SUCCEE
 func cmdSucceed(tx *fsm.Txn, _ [][]byte) resp.Reply {
 	tx.Succeed()
 	return resp.OK
-}
-
-// SetUnitMBCall returns the call that sets how many megabytes a call or a transaction may change: see fsm/unit.go.
-func SetUnitMBCall(n uint32) fsm.Call {
-	return fsm.Call{Args: [][]byte{[]byte("SETUNITMB"), formatInt(int64(n))}}
 }
 
 func cmdSetUnitMB(tx *fsm.Txn, args [][]byte) resp.Reply {

@@ -43,6 +43,7 @@ type reporter struct {
 		HearsLeader() bool
 		Halt() *history.Halt
 		Conflict() string
+		AwaitedVotes() string
 		Claimant() (history.Holder, bool)
 		Unverified() bool
 	}
@@ -177,6 +178,7 @@ func (r *reporter) localStatus() nodeinfo.Status {
 	s.Internal.Recent = r.recent.count()
 	s.Internal.Health.KeepsPace = s.Internal.Health.KeepsPace && r.catchUp.CaughtUp() // until then it is loading
 	s.Internal.Halt = r.group.Halt().Describe()
+	s.Internal.PowerWait = r.group.AwaitedVotes()
 	s.Internal.Conflict = r.group.Conflict()
 	if claimant, found := r.group.Claimant(); found && s.Internal.Halt == "" {
 		s.Internal.Conflict = fmt.Sprintf("A process calls as %v, which is not the address of that member, with "+

@@ -131,7 +131,7 @@ func (s *starter) resume(alone bool) error {
 // logReading is the result of recovery.LastWrite for a directory.
 type logReading struct {
 	dir       start.Directory
-	last      start.Write
+	last      start.Mark
 	truncated uint64
 }
 
@@ -186,7 +186,7 @@ func (s *starter) holding() start.Holding {
 		h.Logged.Cluster = parent.ClusterID
 		h.Logged.Index = parent.Index
 	default: // the directory's cluster was not in service at the restore time
-		h.Logged = start.Write{}
+		h.Logged = start.Mark{}
 	}
 	return h
 }

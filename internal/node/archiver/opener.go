@@ -293,7 +293,8 @@ func (o *opener) register(ctx context.Context) error {
 
 // probe checks that the object store accepts writes.
 func (o *opener) probe(ctx context.Context) error {
-	return o.writer.Probe(ctx, archive.WriterID{Incarnation: o.id.Incarnation, Token: o.tracker.noteToken(o.cfg.Rand())})
+	token := o.tracker.noteToken(o.cfg.Rand())
+	return o.writer.Probe(ctx, archive.WriterID{Incarnation: o.id.Incarnation, Token: token})
 }
 
 // proceed advances to the given stage and clears any refusal.

@@ -137,14 +137,9 @@ func (w *Watch) holding() start.Holding {
 	}
 	at := w.cfg.RestoreTo.UnixMilli()
 	line := inService(served, w.cfg.RestoreTo)
-	h.End = start.Write{
-		Cluster: uint64(line.Cluster),
-		Index:   max(line.End, line.Base.Index),
-		Time:    line.Newest().UnixMilli(),
-	}
+	h.End = start.MarkAt(uint64(line.Cluster), max(line.End, line.Base.Index), line.Newest().UnixMilli())
 	if line.Created.UnixMilli() <= at {
-		h.Archived = h.End
-		h.Archived.AtMost = true
+		h.Archived = h.End.AsBound()
 		if w.target.Line != 0 {
 			h.Archived = w.archived
 		}

@@ -62,7 +62,7 @@ type Watch struct {
 	others   []part
 	idle     idleTimer
 	target   recovery.Target // zero until computed for the current own.lines
-	archived start.Write     // the last write up to target
+	archived start.Mark      // the last write up to target
 	listed   bool            // the store has answered
 	members  []string        // found by replay, for a timeline without a roster
 

@@ -45,7 +45,7 @@ func TestRefusedChoreIsToldAndPaused(t *testing.T) {
 		t.Errorf("another command: %v", err)
 	}
 	now += backoffMax
-	if _, err := c.Log(SweepCall(1)); err != nil || len(c.backoffs) != 0 {
+	if _, err := c.Log(command.SweepCall(1)); err != nil || len(c.backoffs) != 0 {
 		t.Errorf("after the pause: %v, %v", err, c.backoffs)
 	}
 }

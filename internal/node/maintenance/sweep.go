@@ -3,11 +3,11 @@ package maintenance
 import (
 	"errors"
 	"slices"
-	"strconv"
 	"sync/atomic"
 	"time"
 
 	"redoubt/fsm"
+	"redoubt/internal/command"
 	"redoubt/internal/redis/resp"
 )
 
@@ -21,11 +21,6 @@ const (
 	// coldPatience is how long cold keys may expire faster than they are swept before their writers are slowed down.
 	coldPatience = time.Minute
 )
-
-// SweepCall returns the call that deletes up to limit expired keys.
-func SweepCall(limit int64) fsm.Call {
-	return fsm.Call{Args: [][]byte{[]byte("SWEEPEXPIRED"), strconv.AppendInt(nil, limit, 10)}}
-}
 
 // Sweeper deletes expired keys and the garbage of trims through the log.
 //
@@ -119,7 +114,7 @@ func (s *Sweeper) sweepOnce() (deleted int64, err error) {
 // sweep logs a number of sweeps, and returns how much the last one has deleted.
 func (s *Sweeper) sweep(count, limit int) (last int64, err error) {
 	allowed := int64(s.limit())
-	call := SweepCall(int64(limit))
+	call := command.SweepCall(int64(limit))
 	if !s.MayBuild() {
 		call.Args = append(call.Args, []byte("NOBUILD"))
 	}
@@ -152,7 +147,7 @@ func (s *Sweeper) AdvanceTime() error {
 	case errors.Is(err, errRefused):
 		return nil
 	case errors.Is(err, errBackingOff), errors.Is(err, errNoRoom):
-		return s.Proposer.write(&fsm.Request{Calls: []fsm.Call{SweepCall(0)}, Users: fsm.Unchecked})
+		return s.Proposer.write(&fsm.Request{Calls: []fsm.Call{command.SweepCall(0)}, Users: fsm.Unchecked})
 	}
 	return err
 }

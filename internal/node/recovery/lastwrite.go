@@ -8,8 +8,8 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"redoubt/internal/archive"
+	"redoubt/internal/command"
 	"redoubt/internal/node/datadir"
-	"redoubt/internal/node/replica"
 	"redoubt/internal/node/start"
 	"redoubt/internal/storage/engine"
 	"redoubt/raftnode"
@@ -17,7 +17,7 @@ import (
 
 // LastWrite returns a directory's last write at or before at, in Unix milliseconds, and the last entry truncated from
 // its log. If the directory is damaged, the results cover what could be read.
-func LastWrite(d *datadir.Dir, boot string, at int64) (w start.Write, truncated uint64, err error) {
+func LastWrite(d *datadir.Dir, boot string, at int64) (w start.Mark, truncated uint64, err error) {
 	defer engine.Catch(&err)
 	s := &Survivor{opts: Options{Boot: boot}, dir: d}
 	damage := s.open()
@@ -40,10 +40,10 @@ func LastWrite(d *datadir.Dir, boot string, at int64) (w start.Write, truncated 
 		t := raftnode.TimeOfDay(entries[0])
 		timed = timed || t != 0
 		if t <= at && isWrite(entries[0]) {
-			return start.Write{Cluster: s.ClusterID, Index: index, Time: t}, truncated, nil
+			return start.MarkAt(s.ClusterID, index, t), truncated, nil
 		}
 	}
-	w = start.Write{Cluster: s.ClusterID, Index: truncated, Time: at, AtMost: true}
+	w = start.MarkAt(s.ClusterID, truncated, at).AsBound()
 	m, err := s.openState()
 	if err != nil {
 		return w, truncated, err
@@ -51,15 +51,15 @@ func LastWrite(d *datadir.Dir, boot string, at int64) (w start.Write, truncated 
 	now, ahead := m.Time()
 	w.Time = min(now-ahead, at)
 	if w.Time < at && !timed { // the state has the time of the last truncated write
-		w = start.Write{Cluster: s.ClusterID, Time: w.Time}
+		w = start.MarkAt(s.ClusterID, 0, w.Time)
 	}
 	return w, truncated, m.Close()
 }
 
 // LastArchived returns a timeline's last write up to index, which must not be later than at. If that write cannot be
 // read, it returns an upper bound.
-func LastArchived(ctx context.Context, h *archive.History, index uint64, at int64) start.Write {
-	w := start.Write{Cluster: uint64(h.Line.Cluster), Index: index, Time: at, AtMost: true}
+func LastArchived(ctx context.Context, h *archive.History, index uint64, at int64) start.Mark {
+	w := start.MarkAt(uint64(h.Line.Cluster), index, at).AsBound()
 	for _, s := range slices.Backward(h.Segments) {
 		if s.First > w.Index {
 			continue
@@ -73,7 +73,7 @@ func LastArchived(ctx context.Context, h *archive.History, index uint64, at int6
 		}
 		for _, e := range slices.Backward(entries) {
 			if isWrite(e) {
-				return start.Write{Cluster: w.Cluster, Index: e.GetIndex(), Time: raftnode.TimeOfDay(e)}
+				return start.MarkAt(w.Cluster, e.GetIndex(), raftnode.TimeOfDay(e))
 			}
 		}
 		w.Index = s.First - 1
@@ -84,6 +84,6 @@ func LastArchived(ctx context.Context, h *archive.History, index uint64, at int6
 func isWrite(e *pb.Entry) bool {
 	entry, err := raftnode.Effects(e)
 	return err != nil || slices.ContainsFunc(entry.Proposals, func(p raftnode.Committed) bool {
-		return !replica.IsUpkeep(p.Payload)
+		return !command.IsUpkeep(p.Payload)
 	})
 }

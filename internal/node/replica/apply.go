@@ -1,11 +1,11 @@
 package replica
 
 import (
-	"errors"
 	"slices"
 	"time"
 
 	"redoubt/fsm"
+	"redoubt/internal/command"
 	"redoubt/internal/system/await"
 	"redoubt/internal/system/memory"
 	"redoubt/raftnode"
@@ -151,21 +151,5 @@ func (r *Replica) clearStuck() error {
 	return r.machine.Load().Flush()
 }
 
-// upkeepMax is the largest payload that IsUpkeep inspects, which avoids decoding large writes.
-const upkeepMax = 32 << 10
-
-var errWrite = errors.New("the proposal has a write")
-
-// IsUpkeep reports whether a proposal consists only of maintenance calls that any leader would log again, so that
-// losing it is harmless. Even an idle cluster logs them, to advance log time for a read or after an election.
-func IsUpkeep(payload []byte) bool {
-	return len(payload) <= upkeepMax && fsm.EachCall(payload, func(c fsm.Call) error {
-		if len(c.Args) > 0 && (string(c.Args[0]) == "SWEEPEXPIRED" || string(c.Args[0]) == "SETUNITMB") {
-			return nil
-		}
-		return errWrite
-	}) == nil
-}
-
-// IsUpkeep exposes the package-level IsUpkeep to the Raft group.
-func (*Replica) IsUpkeep(payload []byte) bool { return IsUpkeep(payload) }
+// IsUpkeep tells the Raft group which proposals hold no writes.
+func (*Replica) IsUpkeep(payload []byte) bool { return command.IsUpkeep(payload) }

@@ -11,7 +11,6 @@ import (
 	"redoubt/internal/cluster/gate"
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/command"
-	"redoubt/internal/node/maintenance"
 )
 
 func TestWritesBeyondTheirAllowance(t *testing.T) {
@@ -170,7 +169,7 @@ func TestPostponedSweepsShareTheirAllowance(t *testing.T) {
 	n.elapsed++
 	n.sweeper.Allowance = func() (int64, bool) { return allowance, true }
 	before := n.machine.Applied().Index
-	_, err := n.sweeper.Delete(slices.Repeat([]fsm.Call{maintenance.SweepCall(4)}, 100)...)
+	_, err := n.sweeper.Delete(slices.Repeat([]fsm.Call{command.SweepCall(4)}, 100)...)
 	entries, bytes := n.machine.Applied().Index-before, n.machine.Stats().ExpiredKeys*keyBytes
 	if err != nil || entries < 3 || bytes < allowance/2 || bytes > allowance {
 		t.Errorf("%d entries deleted %d bytes: %v", entries, bytes, err)

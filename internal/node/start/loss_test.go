@@ -15,11 +15,11 @@ func TestRestoreLosesOnlyAcceptedWrites(t *testing.T) {
 		for i := range times {
 			times[i] = r.Int64N(2) * int64(i)
 		}
-		lastWrite := func(end int, at int64) Write {
+		lastWrite := func(end int, at int64) Mark {
 			for end > 0 && (times[end] == 0 || times[end] > at) {
 				end--
 			}
-			return Write{Cluster: 1, Index: uint64(end), Time: times[end]}
+			return MarkAt(1, uint64(end), times[end])
 		}
 		f := Facts{Settings: Settings{FounderID: 1, Restore: true}, Archive: ArchiveRestorable, Listened: true}
 		moment := r.Int64N(entries)
@@ -30,8 +30,8 @@ func TestRestoreLosesOnlyAcceptedWrites(t *testing.T) {
 			f.Holdings = append(f.Holdings, Holding{
 				FounderID: founder,
 				Read:      true,
-				End:       Write{Cluster: 1, Index: uint64(archived), Time: lastWrite(archived, never).Time},
-				Archived:  Write{1, uint64(archived), lastWrite(archived, moment).Time, true},
+				End:       MarkAt(1, uint64(archived), lastWrite(archived, never).Time),
+				Archived:  MarkAt(1, uint64(archived), lastWrite(archived, moment).Time).AsBound(),
 				Logged:    lastWrite(logged, moment),
 			})
 		}
@@ -52,18 +52,18 @@ func TestRestoreLosesOnlyAcceptedWrites(t *testing.T) {
 }
 
 func TestShortfallOfOneWrite(t *testing.T) {
-	end := Write{Cluster: 1, Index: 10, Time: 100}
+	end := MarkAt(1, 10, 100)
 	for name, c := range map[string]struct {
-		w    Write
+		w    Mark
 		want bool
 	}{
-		"the same millisecond":     {Write{1, 11, 100, false}, true},
-		"a shorter fork":           {Write{1, 9, 101, false}, true},
-		"an earlier cluster":       {Write{2, 11, 99, false}, false},
-		"a later cluster":          {Write{2, 9, 101, false}, true},
-		"truncated and archived":   {Write{1, 10, 101, true}, false},
-		"truncated, after the end": {Write{1, 11, 101, true}, true},
-		"the moment is the end":    {Write{1, 11, 100, true}, false},
+		"the same millisecond":     {MarkAt(1, 11, 100), true},
+		"a shorter fork":           {MarkAt(1, 9, 101), true},
+		"an earlier cluster":       {MarkAt(2, 11, 99), false},
+		"a later cluster":          {MarkAt(2, 9, 101), true},
+		"truncated and archived":   {MarkAt(1, 10, 101).AsBound(), false},
+		"truncated, after the end": {MarkAt(1, 11, 101).AsBound(), true},
+		"the moment is the end":    {MarkAt(1, 11, 100).AsBound(), false},
 	} {
 		if found := Shortfalls([]Holding{{FounderID: 1, End: end, Logged: c.w}}); (len(found) > 0) != c.want {
 			t.Errorf("%s: want %v", name, c.want)

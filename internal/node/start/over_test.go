@@ -49,7 +49,7 @@ func brokenOverRule(f Facts, d Decision) string {
 	future.Settings.Future = true
 	refused.Dir.Refused = f.Settings.Over
 	unread.Holdings = []Holding{{}}
-	lossy.Holdings = []Holding{{FounderID: 1, Read: true, End: Write{Cluster: 1}, Logged: Write{Cluster: 1, Time: 1}}}
+	lossy.Holdings = []Holding{{FounderID: 1, Read: true, End: Mark{Cluster: 1}, Logged: MarkAt(1, 0, 1)}}
 	usual := Decide(without)
 	mayHaveData := func(p Peer) bool { return p.State != Blank }
 	switch {

@@ -71,19 +71,29 @@ const (
 	LosesWrites Reason = "the restore would lose writes from before its moment"
 )
 
-// Write is a position in the history of a cluster.
-type Write struct {
-	Cluster uint64 `json:"cluster"`
-	Index   uint64 `json:"index"` // 0 if unknown
-	Time    int64  `json:"time"`  // wall-clock time in Unix milliseconds
+// Mark locates a history.Write in a cluster, in the form in which releases up to 0.10.0 exchange it.
+type Mark struct {
+	Cluster       uint64 `json:"cluster"`
+	history.Write        // Index is 0 if unknown
 	// AtMost is set if Index and Time are only upper bounds.
 	AtMost bool `json:"at_most,omitempty"`
 }
 
+// MarkAt returns an exact Mark.
+func MarkAt(cluster, index uint64, ms int64) Mark {
+	return Mark{Cluster: cluster, Write: history.Write{Index: index, Time: ms}}
+}
+
+// AsBound returns the mark with AtMost set.
+func (w Mark) AsBound() Mark {
+	w.AtMost = true
+	return w
+}
+
 // asCopy returns a copy that ends with w, for comparison with the archive that ends at end. Releases up to 0.10.0
-// report no more than a Write, so the copy has no epochs.
-func (w Write) asCopy(end Write) history.Copy {
-	last := history.Write{Index: w.Index, Time: w.Time}
+// report no more than a Mark, so the copy has no epochs.
+func (w Mark) asCopy(end Mark) history.Copy {
+	last := w.Write
 	switch {
 	case w.Cluster != end.Cluster, w.Index == 0: // only the time is comparable
 		last.Index = 1
@@ -101,10 +111,10 @@ type Holding struct {
 	// Read is set once the node has read its log and its archive.
 	Read bool `json:"read"`
 	// End is the end of the node's archive, on the timeline that was in service at the restore time.
-	End Write `json:"end,omitzero"`
+	End Mark `json:"end,omitzero"`
 	// Archived and Logged are the last writes up to the restore time in the node's archive and data directory.
-	Archived Write `json:"archived,omitzero"`
-	Logged   Write `json:"logged,omitzero"`
+	Archived Mark `json:"archived,omitzero"`
+	Logged   Mark `json:"logged,omitzero"`
 	// Truncated is the last entry that the node can no longer ship.
 	Truncated uint64 `json:"truncated"`
 }
@@ -134,8 +144,8 @@ func Shortfalls(all []Holding) (found []Shortfall) {
 			continue
 		}
 		end := source.End
-		archived := history.Copy{}.UpTo(end.Index, history.Write{Index: end.Index, Time: end.Time})
-		isLost := func(w Write) bool { return !history.Lost(archived, w.asCopy(end)).IsEmpty() }
+		archived := history.Copy{}.UpTo(end.Index, end.Write)
+		isLost := func(w Mark) bool { return !history.Lost(archived, w.asCopy(end)).IsEmpty() }
 		s := Shortfall{Span: Span{end.Time, end.Time}, Archive: source.Addr}
 		for _, h := range all {
 			if h.Shard == source.Shard && (isLost(h.Archived) || isLost(h.Logged)) {

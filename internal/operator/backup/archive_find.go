@@ -46,7 +46,16 @@ func (a Archive) Find(ctx context.Context, what Query) error {
 		if found == 0 && err == nil {
 			fmt.Fprintln(a.env().Stderr(), "No call in the log matches. The log has only writes.")
 		}
-		return errors.Join(err, printErr)
+		if err := errors.Join(err, printErr); err != nil {
+			return err
+		}
+		ranges, err := opened.Ranges(ctx, uint64(a.Line))
+		if len(ranges) > 0 {
+			end := ranges[len(ranges)-1].To
+			fmt.Fprintf(a.env().Stderr(), "The archive ends with entry %d, at %s. Later writes were not searched.\n",
+				end.Index, archive.FormatTime(end.Time))
+		}
+		return err
 	})
 }
 

@@ -223,7 +223,7 @@ func testUnseenMemberReturns(t *testing.T, flag, kept string) {
 
 	launch(unseen)
 	nodetest.Eventually(t, "the node raises an alarm", func() bool {
-		out, _ := harness.Run("status", "--addr", stale.Addr)
+		out, _ := harness.Run("status", "--addr", unseen.Addr)
 		return strings.Contains(out, "history-conflict")
 	})
 	mustKeepDirectories(t, unseen)
