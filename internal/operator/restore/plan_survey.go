@@ -303,6 +303,11 @@ func (s *surveyor) shardOf(m member) uint32 {
 			return a.Shard
 		}
 	}
+	for _, other := range s.members { // releases up to 0.10.0 do not report their shard
+		if m.Shard == 0 && other.Shard != 0 && slices.Contains(group, other.RaftAddr) {
+			return other.Shard
+		}
+	}
 	return m.Shard
 }
 
