@@ -25,7 +25,7 @@ type rolloutCmd struct {
 	Prepare rolloutPrepareCmd `cmd:"" help:"Run before the pods change: wait until a pod is safe to stop, drain surplus shards and demote surplus pods."`
 	Finish  rolloutFinishCmd  `cmd:"" help:"Run after the pods change: remove stopped members and wait for new ones."`
 	Apply   rolloutApplyCmd   `cmd:"" help:"Run prepare and finish in one step while all old and new nodes are up. With --compose, also stop surplus nodes."`
-	Restore rolloutRestoreCmd `cmd:"" help:"Run before prepare: check that the archive covers --restore-to, and delete the StatefulSets whose pods must be restored."`
+	Restore rolloutRestoreCmd `cmd:"" help:"Run before prepare: delete the StatefulSets whose pods must restart to carry out --recovery or --restore-to."`
 	Check   rolloutCheckCmd   `cmd:"" help:"Exit 0 if all pods are healthy voters, writes commit and archiving works."`
 }
 
@@ -44,6 +44,7 @@ type rolloutFlags struct {
 	// The chart sets these through the environment, where an older image ignores them.
 	PasswordRequired bool   `hidden:"" help:"Reject an empty password."`
 	NodeArgs         string `hidden:"" help:"Flags of the new pods to validate."`
+	NodeInstallation string `hidden:"" help:"Installation name of the new pods."`
 
 	certsMayBePending bool
 }
@@ -109,7 +110,7 @@ func (f *rolloutFlags) run(node *settings.Node, phase func(*rollout.Rollout, con
 	if err := cmp.Or(passwordErr, secretsErr, certsErr); err != nil {
 		return advice.ToolError(err)
 	}
-	return phase(&rollout.Rollout{
+	r := &rollout.Rollout{
 		Layout:     f.layout(),
 		Login:      node.Client(f.Timeout, login).DialAt,
 		User:       login.User,
@@ -122,7 +123,19 @@ func (f *rolloutFlags) run(node *settings.Node, phase func(*rollout.Rollout, con
 
 		PasswordRequired: f.PasswordRequired,
 		CertsPending:     certsPending,
-	}, context.Background())
+		Installation:     f.NodeInstallation,
+	}
+	if !certsPending {
+		nodes, err := node.Inquirer(client.Target{Env: node.Env, Secrets: secrets}) // only for Raft ports
+		if err != nil {
+			return advice.ToolError(err)
+		}
+		r.Inquire = nodes.AskPeerPorts
+	}
+	if err := r.SetRecovery(node.Config.Recovery); err != nil {
+		return err
+	}
+	return phase(r, context.Background())
 }
 
 type (
@@ -156,7 +169,7 @@ func (c *rolloutCheckCmd) Run(node *settings.Node) error {
 	return c.run(node, (*rollout.Rollout).Check)
 }
 
-// rolloutRestoreCmd stops the pods that have to restore the archive.
+// rolloutRestoreCmd stops the pods that have to carry out a recovery token, or to restore the archive.
 type rolloutRestoreCmd struct {
 	rolloutFlags
 	Refuse     bool   `env:"-" help:"Fail without changing anything if a restore is pending."`
@@ -166,16 +179,16 @@ type rolloutRestoreCmd struct {
 }
 
 func (*rolloutRestoreCmd) uses() []string {
-	return connectSettings(
-		storeSettings("archive", "restore-to", "overwrite-to", "restore-over", "restore-identity", "installation")...)
+	return connectSettings(storeSettings("recovery", "archive", "restore-to", "overwrite-to", "restore-over",
+		"restore-identity", "installation")...)
 }
 
 // Run is called by kong.
 func (c *rolloutRestoreCmd) Run(node *settings.Node) error {
 	if c.UnorderedHooks {
-		return fmt.Errorf("nothing was restored: the hooks were applied as ordinary objects. Delete the Jobs and "+
-			"the ConfigMap with the label app=%s-rollout, and use Helm or hooks.enabled=false: "+
-			"see docs/guides/deploy-with-gitops.md", c.Name)
+		return fmt.Errorf("nothing was restored yet, but the pods WILL RESTORE at their next start: the hooks were "+
+			"applied as ordinary objects. Apply the manifests again now, with hooks.enabled=false, and delete the "+
+			"Jobs and the ConfigMap with the label app=%s-rollout: see docs/guides/deploy-with-gitops.md", c.Name)
 	}
 	if err := checkNodeArgs(node.Env, c.NodeArgs); err != nil {
 		return err

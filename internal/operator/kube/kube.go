@@ -58,7 +58,11 @@ func InPod(accountDir string, timeout time.Duration) (*Client, error) {
 }
 
 type statefulSet struct {
-	Spec   struct{ PersistentVolumeClaimRetentionPolicy struct{ WhenDeleted string } }
+	Metadata struct{ DeletionTimestamp string }
+	Spec     struct {
+		PersistentVolumeClaimRetentionPolicy struct{ WhenDeleted string }
+		VolumeClaimTemplates                 []struct{}
+	}
 	Status struct{ ReadyReplicas int }
 }
 
@@ -69,6 +73,25 @@ func (c *Client) get(ctx context.Context, set string) (object statefulSet, _ err
 	}
 	err = json.Unmarshal(body, &object)
 	return object, err
+}
+
+// Set is the state of a StatefulSet.
+type Set struct {
+	Exists    bool
+	IsEnding  bool // its deletion has begun
+	HasClaims bool // the data outlives the pods
+	Ready     int
+}
+
+// Describe returns the state of a StatefulSet.
+func (c *Client) Describe(ctx context.Context, set string) (Set, error) {
+	object, err := c.get(ctx, set)
+	return Set{
+		Exists:    err == nil,
+		IsEnding:  object.Metadata.DeletionTimestamp != "",
+		HasClaims: len(object.Spec.VolumeClaimTemplates) > 0,
+		Ready:     object.Status.ReadyReplicas,
+	}, err
 }
 
 // ReadyPods returns the number of ready pods of a StatefulSet.

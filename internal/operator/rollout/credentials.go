@@ -10,6 +10,7 @@ import (
 
 	"github.com/gomodule/redigo/redis"
 
+	"redoubt/internal/cluster/history"
 	"redoubt/internal/operator/credential"
 )
 
@@ -111,11 +112,22 @@ func (r *Rollout) adoptPassword(ctx context.Context) error {
 	if r.Password == "" || r.User != "" {
 		return nil
 	}
-	conn, err := r.connect(ctx, 1)
-	if errors.Is(err, errUnseen) && len(r.guess(ctx, 1).members) == 0 {
-		r.logf(`no pod is ready: if the volumes have another password, run "redoubt reset-password" in a pod later`)
+	err := r.ensurePassword(ctx)
+	if err == nil {
 		return nil
 	}
+	switch home := r.ask(ctx, r.raftAddrs(1)); {
+	case home.isHalted(), home.isWaiting():
+		r.logf("the cluster is halted or waiting. %s", history.PlanAdvice)
+	case !errors.Is(err, errUnseen) || len(r.guess(ctx, 1).members) > 0:
+		return err
+	}
+	r.logf(`no pod is ready: if the volumes have another password, run "redoubt reset-password" in a pod later`)
+	return nil
+}
+
+func (r *Rollout) ensurePassword(ctx context.Context) error {
+	conn, err := r.connect(ctx, 1)
 	if err != nil {
 		return err
 	}

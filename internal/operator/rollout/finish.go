@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"redoubt/internal/cluster/history"
 	"redoubt/internal/system/await"
 )
 
@@ -59,6 +60,9 @@ func (r *Rollout) settle(ctx context.Context) error {
 			lack := r.grow(ctx, shard)
 			return cmp.Or(err, lack)
 		})
+		if err != nil && r.ask(ctx, r.raftAddrs(1)).isHalted() {
+			return final{fmt.Errorf("the cluster is halted. %s", history.PlanAdvice)}
+		}
 		if len(failures) == 0 && time.Since(began) > r.Patience/4 && len(r.guess(ctx, 1).members) == 0 {
 			return final{err}
 		}

@@ -60,6 +60,21 @@ func (l Layout) RaftAddr(shard, ordinal int) string {
 	return net.JoinHostPort(l.Host(shard, ordinal), raftPort)
 }
 
+// raftAddrs returns the Raft addresses of a shard's pods.
+func (l Layout) raftAddrs(shard int) (addrs []string) {
+	for ordinal := range l.Replicas {
+		addrs = append(addrs, l.RaftAddr(shard, ordinal))
+	}
+	return addrs
+}
+
+func (l Layout) allRaftAddrs() (addrs []string) {
+	for shard := 1; shard <= l.Shards; shard++ {
+		addrs = append(addrs, l.raftAddrs(shard)...)
+	}
+	return addrs
+}
+
 // seeds returns the client addresses at which a shard may answer. The address of the Service is never stale in DNS.
 func (l Layout) seeds(shard int) (addrs []string) {
 	for ordinal := range l.Replicas {

@@ -30,6 +30,9 @@ func (r *Rollout) prepare(ctx context.Context) error {
 		// outlasts the stale names of a removed shard
 		return r.until(ctx, r.Patience/2, func() error { return r.checkStop(ctx) })
 	}
+	if err := r.checkInstallation(ctx); err != nil {
+		return fmt.Errorf("refused, and no pod was changed: %w", err)
+	}
 	seen, err := r.awaitSafety(ctx)
 	if err == nil {
 		err = r.checkProtection(ctx)
@@ -96,6 +99,9 @@ func (r *Rollout) checkSeen(ctx context.Context, g *group) error {
 			fmt.Errorf("%s is at cluster version %d, and this image supports at most version %d: keep the newer image",
 				r.Set(g.number), g.version, raftnode.VersionMax),
 		}
+	}
+	if g.demotion() == nil && r.hasDissenters(ctx, g.number) { // only this change lets them recover
+		return nil
 	}
 	if g.promotion() == nil {
 		return g.checkQuorum()

@@ -14,14 +14,19 @@ import (
 
 // RestoreRequest is the restore that the settings of a revision ask for.
 type RestoreRequest struct {
-	Archive lineage.Config // as lineage.Preflight needs it
+	Archive lineage.Config // as lineage.Preflight needs it, or zero without a moment
 	Refuse  bool           // a restore that is due is an error
 }
 
 // NewRestoreRequest returns the restoration that the settings of the new pods ask for.
 func NewRestoreRequest(cfg redoubt.Config) (RestoreRequest, error) {
-	if cfg.RestoreTo.IsZero() && cfg.OverwriteTo.IsZero() || cfg.Archive == "" {
-		return RestoreRequest{}, errors.New("rollout restore needs --archive, and --restore-to or --overwrite-to")
+	hasMoment := cfg.Archive != "" && !(cfg.RestoreTo.IsZero() && cfg.OverwriteTo.IsZero())
+	switch {
+	case !hasMoment && cfg.Recovery != "":
+		return RestoreRequest{}, nil
+	case !hasMoment:
+		return RestoreRequest{},
+			errors.New("rollout restore needs --recovery, or --archive with --restore-to or --overwrite-to")
 	}
 	store, err := objectstore.Open(cfg.Archive, objectstore.S3Options{Endpoint: cfg.S3Endpoint, Region: cfg.S3Region})
 	if err != nil {
@@ -47,6 +52,16 @@ func NewRestoreRequest(cfg redoubt.Config) (RestoreRequest, error) {
 // Restore deletes the StatefulSets whose pods have to restore, and Helm then creates them with the new settings. A
 // rolling update would stall, because no pod is ready before all have restarted.
 func (r *Rollout) Restore(ctx context.Context, api *kube.Client, want RestoreRequest) error {
+	if r.Choice != nil {
+		overrides, err := r.recover(ctx, api, want.Refuse)
+		if err != nil || overrides || want.Archive.RestoreTo.IsZero() {
+			return err
+		}
+	}
+	return r.restoreMoment(ctx, api, want)
+}
+
+func (r *Rollout) restoreMoment(ctx context.Context, api *kube.Client, want RestoreRequest) error {
 	plan, unfit := lineage.Preflight(ctx, want.Archive)
 	var sets []string
 	err := r.until(ctx, r.Patience/8, func() (err error) { // a new role may not be in effect yet

@@ -19,6 +19,8 @@ import (
 
 	"github.com/gomodule/redigo/redis"
 
+	"redoubt/internal/cluster/history"
+	"redoubt/internal/node/inquiry"
 	"redoubt/internal/operator/credential"
 	"redoubt/internal/system/await"
 	"redoubt/internal/system/network"
@@ -40,6 +42,12 @@ type Rollout struct {
 	CertsPending bool
 	// Protection holds the new pods' peer security settings.
 	Protection credential.Protection
+	// Installation is the new pods' name, or "" if it is unknown.
+	Installation string
+	// Choice is the new pods' recovery token, or nil.
+	Choice *history.Choice
+	// Inquire asks the nodes at Raft addresses what they hold. It is nil while CertsPending.
+	Inquire func(ctx context.Context, raftAddrs []string) []inquiry.Answer
 	// Network carries the probes of pods.
 	Network network.Network
 	// Timeout bounds the wait for an answer.
@@ -48,6 +56,19 @@ type Rollout struct {
 	Patience time.Duration
 	// Out gets a line for each step, and for each reason to wait.
 	Out io.Writer
+}
+
+// SetRecovery sets Choice from a token, which may be "".
+func (r *Rollout) SetRecovery(token string) error {
+	if token == "" {
+		return nil
+	}
+	choice, err := history.ParseToken(token)
+	if err != nil {
+		return fmt.Errorf("nothing was changed: %w", err)
+	}
+	r.Choice = &choice
+	return nil
 }
 
 // final marks an error that should not be retried.

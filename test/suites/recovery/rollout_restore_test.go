@@ -15,6 +15,7 @@ import (
 
 	"filippo.io/age"
 
+	"redoubt/internal/cluster/history"
 	"redoubt/test/internal/harness"
 	"redoubt/test/nodetest"
 	"redoubt/test/partition"
@@ -116,6 +117,11 @@ func TestRolloutRestore(t *testing.T) {
 	} {
 		check(1, flags, says, outcome{fails: true})
 	}
+	expired := " --recovery=" + history.Choice{Installation: "own"}.Token()
+	check(1, "--recovery=r1-mistyped", "mistyped", outcome{fails: true})
+	check(0, "--restore-to= --archive= --refuse"+expired, "expired", outcome{})
+	check(0, "--restore-to= --archive= --node-installation=other"+expired, `installation "own"`, outcome{})
+	check(1, over+expired, "the pods have stopped", outcome{stops: true})
 	p.Kill()
 	sharded := t.TempDir()
 	for _, dir := range []string{sharded, filepath.Join(sharded, "shard-2")} {

@@ -567,6 +567,7 @@ var rules = map[string]rule{
 		"internal/archive/objectstore", "internal/operator/credential", "fsm", "internal/system/await",
 		"internal/cluster/nodeinfo", "internal/redis/redisreply", "internal/shard", "internal/redis/slots",
 		"raftnode", "internal/system/network", "internal/operator/client", "internal/settings", "internal/shard/link",
+		"internal/cluster/history", "internal/node/inquiry",
 	}, outside: []string{"github.com/gomodule/redigo"}},
 
 	"internal/shard/admin": {inside: []string{
