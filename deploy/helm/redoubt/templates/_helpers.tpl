@@ -25,11 +25,12 @@ $(NAMESPACE)/{{ .Release.Name }}
 {{- merge (dict "app" (index . 1)) (last .) $root.Values.commonLabels $standard | toYaml }}
 {{- end }}
 
-{{/* An object's labels and namespace, from the same arguments. "default" is left to kubectl, because "helm template"
-reports it when given no namespace, and the running release may be elsewhere. */}}
+{{/* An object's labels and namespace, from the same arguments. Only "kubectl apply" needs the namespace. In a release
+record that was copied to another namespace, it would make "helm uninstall" delete the original. "default" is left to
+kubectl, because "helm template" reports it when given no namespace, and the running release may be elsewhere. */}}
 {{- define "redoubt.metadata" -}}
 labels: {{- include "redoubt.labels" . | nindent 2 }}
-{{- if ne (first .).Release.Namespace "default" }}
+{{- if and (not (first .).Values.hooks.enabled) (ne (first .).Release.Namespace "default") }}
 namespace: {{ quote (first .).Release.Namespace }}
 {{- end }}
 {{- end }}

@@ -72,7 +72,7 @@ func TestEveryObjectHasCommonMetadata(t *testing.T) {
 	for _, object := range install(t, "123", ownSecret+withRules+variants["restore"]+
 		"\ncommonLabels: {team: a}\nfullnameOverride: db") {
 		o := object.(meta.Object)
-		if o.GetNamespace() != namespace || !strings.HasPrefix(o.GetName(), "db") ||
+		if o.GetNamespace() != "" || !strings.HasPrefix(o.GetName(), "db") ||
 			!selects(map[string]string{"team": "a", "app.kubernetes.io/instance": "123"}, o.GetLabels()) {
 			t.Errorf("%T %s/%s has the labels %v", o, o.GetNamespace(), o.GetName(), o.GetLabels())
 		}
