@@ -32,7 +32,12 @@ stopWaitSeconds: 270
 minReadySeconds: 30
 
 # The name that tells this cluster from others in its archive. Set it to restore the archive of another namespace or release.
+# An upgrade that changes it in a running release is refused, and prints the token that confirms the new name.
 installation: "" # default: NAMESPACE/RELEASE, followed by /NAME if the name is overridden
+
+# A token from "redoubt recover --plan": see docs/guides/recover-a-cluster.md. The upgrade that sets it restarts the
+# shards that it names. It may stay set, and overrides archive.restoreTo and archive.overwriteTo.
+recovery: ""
 
 # Each shard is a StatefulSet with this many replicas and founders: see docs/concepts/sharding.md. A second shard turns sharding on.
 # To divide only a cache, name its database and prefixes first, as in extraArgs: ["--spread=0,cache:"].
@@ -91,7 +96,7 @@ archive:
   overwriteTo: "" # like restoreTo, but pods with data restore it too, and set their data aside; it may stay set
   restoreWithout: "" # the writes that a restore may give up, as the waiting pods name them; it may stay set
   restoreOver: false # deprecated: while it is set, every new restoreTo acts as overwriteTo
-  identitySecret: "" # for a restore from an encrypted archive: a Secret whose key "identity" has the private age key
+  identitySecret: "" # to plan and restore from encrypted data: a Secret whose key "identity" has the private age key
 
 # Each Secret has the keys tls.crt, tls.key and ca.crt, as cert-manager writes them. Nodes reload renewed certificates.
 tls:

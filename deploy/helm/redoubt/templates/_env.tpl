@@ -21,8 +21,14 @@
 {{- $all = append $all . }}
 {{- end }}
 {{- end }}
-{{- with and (has $step (list "prepare" "restore")) .Values.extraArgs }} {{- /* last, so that $(NAME) expands */}}
-{{- $all = append $all (dict "name" "REDOUBT_NODE_ARGS" "value" (join "\u001f" .)) }}
+{{- if has $step (list "prepare" "restore") }} {{- /* last, so that $(NAME) expands */}}
+{{- $args := join "\u001f" .Values.extraArgs }}
+{{- if $args }}
+{{- $all = append $all (dict "name" "REDOUBT_NODE_ARGS" "value" $args) }}
+{{- end }}
+{{- if not (or (contains "--installation" $args) (hasKey $extra "REDOUBT_INSTALLATION")) }}
+{{- $all = append $all (dict "name" "REDOUBT_NODE_INSTALLATION" "value" "$(REDOUBT_INSTALLATION)") }}
+{{- end }}
 {{- end }}
 {{- toYaml $all }}
 {{- end }}
@@ -62,6 +68,9 @@
 - {name: REDOUBT_TLS_AUTH_CLIENTS, value: {{ quote .authClients }}}
 {{- end }}
 {{- end }}
+{{- if not .Values.hooks.enabled }} {{- /* in the ConfigMap alone, they would wait unseen for the next restart */}}
+{{- include "redoubt.consentEnv" . }}
+{{- end }}
 {{- end }}
 
 {{/* The settings of a hook, which may run before the Secret and the ConfigMap of its revision exist. */}}
@@ -78,13 +87,24 @@
 - name: REDOUBT_UNORDERED_HOOKS
   valueFrom: {configMapKeyRef: {name: {{ include "redoubt.name" . }}-unordered, key: unordered, optional: true}}
 {{- end }}
+{{- if not .Values.archive.restoreOver }}
 {{- with .Values.archive.restoreTo }}
 - {name: REDOUBT_RESTORE_TO, value: {{ quote . }}}
+{{- end }}
+{{- end }}
+{{- include "redoubt.consentEnv" . }}
+{{- end }}
+
+{{/* The settings with which a starting node sets its data aside. */}}
+{{- define "redoubt.consentEnv" -}}
+{{- with .Values.recovery }}
+- {name: REDOUBT_RECOVERY, value: {{ quote . }}}
 {{- end }}
 {{- with .Values.archive.overwriteTo }}
 - {name: REDOUBT_OVERWRITE_TO, value: {{ quote . }}}
 {{- end }}
 {{- if .Values.archive.restoreOver }}
+- {name: REDOUBT_RESTORE_TO, value: {{ quote .Values.archive.restoreTo }}}
 - {name: REDOUBT_RESTORE_OVER, value: "true"}
 {{- end }}
 {{- end }}

@@ -8,9 +8,9 @@ so lacks all values that the chart of the running release did not have. */}}
 
 {{/* The defaults of the values that an earlier chart lacks, or that null may remove. They must match values.yaml. */}}
 {{- define "redoubt.defaults" -}}
-{global: {}, nameOverride: "", fullnameOverride: "", installation: "", maxClusterVersion: 0, podsPerMachine: 0,
- stopWaitSeconds: 270, minReadySeconds: 30, commonLabels: {}, podLabels: {}, priorityClassName: "", resources: {},
- fixedUser: true, supplementalGroups: [], podSecurityContext: {}, securityContext: {},
+{global: {}, nameOverride: "", fullnameOverride: "", installation: "", recovery: "", maxClusterVersion: 0,
+ podsPerMachine: 0, stopWaitSeconds: 270, minReadySeconds: 30, commonLabels: {}, podLabels: {}, priorityClassName: "",
+ resources: {}, fixedUser: true, supplementalGroups: [], podSecurityContext: {}, securityContext: {},
  extraArgs: [], extraEnv: [], extraVolumes: [], extraVolumeMounts: [], initContainers: [], sidecars: [],
  startupProbe: {}, readinessProbe: {}, livenessProbe: {},
  auth: {enabled: true, password: "", passwordKey: password, clusterSecretKey: cluster-secret,
@@ -103,8 +103,6 @@ so lacks all values that the chart of the running release did not have. */}}
 {{- fail "archive.endpoint, archive.region and archive.existingSecret need archive.url" }}
 {{- else if and (not .url) (not .existingClaim) (or .keep .maxBytes .recipient .restoreTo .overwriteTo) }}
 {{- fail "archive.keep, archive.maxBytes, archive.recipient, archive.restoreTo and archive.overwriteTo need archive.url or archive.existingClaim" }}
-{{- else if and .identitySecret (not .restoreTo) (not .overwriteTo) }}
-{{- fail "archive.identitySecret needs archive.restoreTo or archive.overwriteTo" }}
 {{- else if and .restoreOver (not .restoreTo) }}
 {{- fail "archive.restoreOver needs archive.restoreTo" }}
 {{- else if and (or .restoreTo .overwriteTo) (not $.Values.founders) }}

@@ -13,6 +13,9 @@ data:
   FOUNDERS: {{ include "redoubt.founders" (dict "Name" $name "Values" .Values) | quote }}
   # List every replica. The headless name omits pods that have no address at present, and those may have the data.
   PEERS: {{ range until (int .Values.replicas) }}{{ $name }}-{{ . }}.{{ $name }}-peers:{{ include "redoubt.port" $ }},{{ end }}{{ $name }}-peers:{{ include "redoubt.port" $ }}
+  {{- with .Values.recovery }}
+  REDOUBT_RECOVERY: {{ quote . }}
+  {{- end }}
   {{- with .Values.archive.restoreTo }}
   REDOUBT_RESTORE_TO: {{ quote . }}
   {{- end }}

@@ -1,7 +1,7 @@
 {{- include "redoubt.values" . }}
 {{- /* A restore needs all pods to start anew at once, whereas a rolling update stalls at the first pod that is not ready. So a hook
 deletes the StatefulSets, and the upgrade creates them again. The right to do so lasts only while the hooks run. */}}
-{{- if and .Values.hooks.enabled (or .Values.archive.restoreTo .Values.archive.overwriteTo) }}
+{{- if and .Values.hooks.enabled (or .Values.recovery .Values.archive.restoreTo .Values.archive.overwriteTo) }}
 {{- $name := print (include "redoubt.name" .) "-restore" }}
 {{- $account := .Values.serviceAccountName | default $name }} {{- /* the account of the nodes may have the role for the bucket */}}
 {{- $hook := include "redoubt.hookMetadata" (list . (dict "helm.sh/hook" "pre-upgrade,pre-rollback")) | fromYaml }}

@@ -216,6 +216,7 @@ func TestWrongValues(t *testing.T) {
 	t.Parallel()
 	for values, want := range map[string]string{
 		"replica: 3":                             "replica",
+		"recovery: --recovery r1-a":              "recovery",
 		"shards: 0":                              "shards",
 		"founders: 2":                            "founders",
 		"auth: {password: a}":                    "both auth.password and auth.clusterSecret",
@@ -238,7 +239,6 @@ func TestWrongValues(t *testing.T) {
 		"archive: {existingClaim: a, restoreTo: 1h ago}":                            "restoreTo",
 		"archive: {existingClaim: a, restoreOver: true}":                            "needs archive.restoreTo",
 		"tls: {clients: {existingSecret: a, keepPlain: true}}":                      "another port",
-		"archive: {existingClaim: a, identitySecret: b}":                            "needs archive.restoreTo",
 		"founders: 0\narchive: {existingClaim: a, restoreTo: 2026-01-02T18:00:00Z}": "needs founders",
 	} {
 		if _, err := render(t, "redoubt", values); err == nil || !strings.Contains(err.Error(), want) {

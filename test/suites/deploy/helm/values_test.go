@@ -17,6 +17,7 @@ import (
 func TestValuesReachTheirObjects(t *testing.T) {
 	t.Parallel()
 	const mirror = "global: {imageRegistry: mirror.test}\n"
+	const inVolume, at = "archive:\n  existingClaim: a\n  ", "2026-12-24T18:00:00Z"
 	// want is a part of the objects' JSON. With "!", it must be absent.
 	for _, c := range []struct{ values, kind, want string }{
 		{"auth: {password: 12345678, clusterSecret: s}", "Secret", `"password":"12345678"`},
@@ -46,6 +47,14 @@ func TestValuesReachTheirObjects(t *testing.T) {
 		{"livenessProbe: {tcpSocket: {port: http}}", "StatefulSet", `"livenessProbe":{"tcpSocket"`},
 		{"podDisruptionBudget: {enabled: false}", "PodDisruptionBudget", `!redoubt`},
 		{"podDisruptionBudget: {unhealthyPodEvictionPolicy: AlwaysAllow}", "PodDisruptionBudget", `AlwaysAllow`},
+		{noHooks, "StatefulSet", `"namespace":"data"`},
+		{"recovery: r1-a", "ConfigMap", `"REDOUBT_RECOVERY":"r1-a"`},
+		{"recovery: r1-a", "StatefulSet", `!r1-a`},
+		{noHooks + "recovery: r1-a", "StatefulSet", `r1-a`},
+		{noHooks + inVolume + "overwriteTo: " + at, "StatefulSet", at},
+		{noHooks + inVolume + "restoreTo: " + at + "\n  restoreOver: true", "StatefulSet", at},
+		{noHooks + inVolume + "restoreTo: " + at, "StatefulSet", "!" + at},
+		{"extraArgs: [--installation=a]", "Job", `!REDOUBT_NODE_INSTALLATION`},
 		{mirror, "Job", `"mirror.test/redoubt:`},
 		{mirror + "image: {repository: team/db}", "StatefulSet", `"mirror.test/team/db:`},
 		{mirror + "image: {repository: own.test/db}", "StatefulSet", `"own.test/db:`},
