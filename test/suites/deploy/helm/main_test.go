@@ -23,7 +23,7 @@ var (
 	updates  = flag.Int("updates", 16, "the number of rolling updates with -realtime")
 	program  = flag.String("program", "", "the program under test; default: build it")
 	released = flag.String("released", "", "a directory with the sources of 0.8.0 and its program; default: build it")
-	previous = flag.String("previous", "", "the same for 0.9.0")
+	previous = flag.String("previous", "", "the same for 0.9.0, or for 0.10.0 if the test needs that")
 )
 
 // releasedCommit is 0.8.0, the first release with a chart.
@@ -31,6 +31,9 @@ const releasedCommit = "3a486da4d98907f92e9b9c86c2149e71a50b35d0"
 
 // previousCommit is 0.9.0.
 const previousCommit = "6988fcebf3824c8fff8cdb8578dd2a407918d420"
+
+// beforeTokensCommit is 0.10.0.
+const beforeTokensCommit = "6127fa73cc95269538fc9f21c0563796a3dfecb3"
 
 // buildDir has the programs. They are built outside the namespaces of the tests, which have no access to a module
 // proxy.
@@ -56,6 +59,8 @@ var buildProgram = sync.OnceValue(func() string {
 var (
 	buildReleased = sync.OnceValues(func() (string, error) { return buildCommit(releasedCommit, *released) })
 	buildPrevious = sync.OnceValues(func() (string, error) { return buildCommit(previousCommit, *previous) })
+
+	buildBeforeTokens = sync.OnceValues(func() (string, error) { return buildCommit(beforeTokensCommit, *previous) })
 )
 
 // buildCommit returns a directory with a commit's sources and binary, unless one is given.

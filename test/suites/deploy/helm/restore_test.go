@@ -100,10 +100,7 @@ func TestRestoreWithoutUnarchivedWrites(t *testing.T) {
 		}
 		early := segments()
 		s.call(pod0, "SET", "unarchived", "1")
-		s.must(s.tryUpgrade("replicas: 0\n" + archived))
-		s.eventually("the pods are gone", func() bool {
-			return !s.Pod(pod0).Exists && !s.Pod(pod1).Exists && !s.Pod(pod2).Exists
-		})
+		s.upgradeToNoPods(archived)
 		for _, name := range segments() {
 			if !slices.Contains(early, name) {
 				s.must(os.Remove(name))

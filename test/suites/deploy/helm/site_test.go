@@ -48,6 +48,8 @@ type setup struct {
 	speed    int
 	released bool // whether the test needs the chart and the image of 0.8.0
 	previous bool // or those of 0.9.0
+
+	beforeTokens bool // or those of 0.10.0, which then take the place of 0.9.0
 }
 
 // onKubernetes runs a test in parallel with others, on a site that has the Secrets and the claim to which the values
@@ -68,7 +70,11 @@ func onKubernetes(t *testing.T, with setup, test func(*site)) {
 		build = buildReleased
 		flag, tag = "-released=", ":v0.8.0"
 	}
-	if with.released || with.previous {
+	if with.beforeTokens {
+		build = buildBeforeTokens
+		tag = ":v0.10.0"
+	}
+	if with.released || with.previous || with.beforeTokens {
 		dir, err := build()
 		if err != nil {
 			nodetest.Missing(t, fmt.Sprint("the history of git: ", err))
@@ -202,6 +208,15 @@ func (s *site) complete(err error) {
 func (s *site) upgrade(values string) {
 	s.t.Helper()
 	s.complete(s.tryUpgrade(values))
+}
+
+// upgradeToNoPods stops the home shard, and keeps its volumes.
+func (s *site) upgradeToNoPods(values string) {
+	s.t.Helper()
+	s.must(s.tryUpgrade("replicas: 0\n" + values))
+	s.eventually("the pods are gone", func() bool {
+		return !s.Pod(pod0).Exists && !s.Pod(pod1).Exists && !s.Pod(pod2).Exists
+	})
 }
 
 // restart replaces all pods by a rolling update that runs no hook.
