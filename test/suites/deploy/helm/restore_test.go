@@ -52,7 +52,7 @@ func TestRestoreLostVolumes(t *testing.T) {
 				s.awaitArchived(pod0)
 				moment := restoreToNow()
 				s.LoseVolumes("data", pod0, pod1, pod2)
-				s.expectWaiting("--restore-to", pod0)
+				s.expectWaiting("recover --plan", pod0)
 				s.upgrade(c.values + c.key + moment)
 				s.awaitHealed(keys)
 

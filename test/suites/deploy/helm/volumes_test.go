@@ -92,7 +92,7 @@ func TestRecoverFromLastPod(t *testing.T) {
 		}
 		s.eventually("recover recognizes the empty pods", func() bool { // their names may be stale
 			out, _ := s.Exec(pod2, nil, "redoubt", "recover")
-			return strings.Count(out, "is waiting, and") == 2 && !strings.Contains(out, "STILL ANSWERS")
+			return strings.Count(out, " empty\n") == 2 && !strings.Contains(out, "STILL SERVES")
 		})
 		if out := s.exec(pod2, "recover", confirmation); strings.Contains(out, "The cluster id is") {
 			s.t.Errorf("recover prints an id that the restart replaces: %s", out)
