@@ -25,5 +25,5 @@ func (e lineError) Error() string {
 			kept = append(kept, line)
 		}
 	}
-	return strings.Join(kept, "; ")
+	return strings.ReplaceAll(strings.Join(kept, "; "), ":; ", ": ")
 }

@@ -159,7 +159,11 @@ func (p *planner) printRow(out io.Writer, letter rune, r row) {
 
 func (p *planner) describeOption(o option) []string {
 	lines := []string{fmt.Sprintf("Keep %s%s. Last write: %s.", o.name, p.ofShard(o.shard), lastWrite(o.keep))}
-	if len(o.losses) == 0 {
+	switch {
+	case len(o.losses) > 0:
+	case o.step.Consent.Separate: // only the operator can tell a copy from a renamed cluster
+		lines = append(lines, "Gives up nothing. It leaves the original cluster and its archive alone.")
+	default:
 		lines = append(lines, "Recommended: it contains all copies that were seen.")
 	}
 	for _, l := range o.losses {

@@ -96,6 +96,15 @@ func (m member) peers() (addrs []string) {
 	return addrs
 }
 
+// group returns the addresses that the node's data or settings place in its shard, including its own.
+func (m member) group() []string {
+	return slices.AppendSeq(append(m.peers(), m.RaftAddr), maps.Values(m.Founders))
+}
+
+func (m member) listsAny(addrs []string) bool {
+	return slices.ContainsFunc(m.group(), func(addr string) bool { return slices.Contains(addrs, addr) })
+}
+
 // surveyor finds the copies by following every address that it learns of.
 type surveyor struct {
 	Site
@@ -264,21 +273,25 @@ func (s *surveyor) addLocal(d recovery.Description) {
 
 // group assigns the members and the archives to shards.
 func (s *surveyor) group() {
-	byID := map[uint32]*shardScene{}
 	for _, addr := range slices.Sorted(maps.Keys(s.members)) {
 		m := s.members[addr]
 		id := s.shardOf(m)
-		if byID[id] == nil {
-			byID[id] = &shardScene{id: id, unseen: map[string]string{}}
+		sharesGroup := func(other member) bool { return m.listsAny(other.group()) }
+		i := slices.IndexFunc(s.shards, func(sh *shardScene) bool {
+			return sh.id == id && (id != 0 || slices.ContainsFunc(sh.members, sharesGroup))
+		})
+		if i < 0 {
+			i = len(s.shards)
+			s.shards = append(s.shards, &shardScene{id: id, unseen: map[string]string{}})
 		}
-		byID[id].members = append(byID[id].members, m)
+		s.shards[i].members = append(s.shards[i].members, m)
 		if m.ArchiveAt != "" && s.Config.Archive == "" {
 			s.archiveFault = fmt.Sprintf("pass --archive %s, as the nodes do", m.ArchiveAt)
 		}
 	}
-	for _, id := range slices.Sorted(maps.Keys(byID)) {
-		s.complete(byID[id])
-		s.shards = append(s.shards, byID[id])
+	slices.SortStableFunc(s.shards, func(a, b *shardScene) int { return cmp.Compare(a.id, b.id) })
+	for _, sh := range s.shards {
+		s.complete(sh)
 	}
 }
 
@@ -287,24 +300,20 @@ func (s *surveyor) shardOf(m member) uint32 {
 	if m.Shards != nil {
 		return m.Shard
 	}
-	group := slices.AppendSeq(append(m.peers(), m.RaftAddr), maps.Values(m.Founders))
-	overlaps := func(addrs []string) bool {
-		return slices.ContainsFunc(addrs, func(addr string) bool { return slices.Contains(group, addr) })
-	}
 	for _, other := range s.members {
 		for id, addrs := range other.Shards {
-			if overlaps(addrs) {
+			if m.listsAny(addrs) {
 				return id
 			}
 		}
 	}
 	for _, a := range slices.Backward(s.archives) {
-		if a.Has(m.data.Cluster) || overlaps(a.Lines.Heads().Members()) {
+		if a.Has(m.data.Cluster) || m.listsAny(a.Lines.Heads().Members()) {
 			return a.Shard
 		}
 	}
 	for _, other := range s.members { // releases up to 0.10.0 do not report their shard
-		if m.Shard == 0 && other.Shard != 0 && slices.Contains(group, other.RaftAddr) {
+		if m.Shard == 0 && other.Shard != 0 && slices.Contains(m.group(), other.RaftAddr) {
 			return other.Shard
 		}
 	}

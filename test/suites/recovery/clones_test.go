@@ -90,6 +90,9 @@ func TestRenamedClusterLosesNothing(t *testing.T) {
 				}
 				launch(r.all[2])
 				token := harness.Token(t, r.all[2], `renamed from "before" to "after"`)
+				if plan := harness.Plan(r.all[2]); strings.Contains(plan, "Recommended") {
+					t.Errorf("only the operator knows whether this is a copy:\n%s", plan)
+				}
 				for _, p := range []*nodetest.Process{r.all[2], r.all[1], r.all[0]} {
 					harness.Recover(token, p)
 					r.awaitKeys(r.all, "early")

@@ -41,6 +41,22 @@ func TestOnlyPowerCutsLoseUnsyncedWrites(t *testing.T) {
 	}
 }
 
+func TestAlarmSaysThatPowerWaitEnds(t *testing.T) {
+	scenario.Simulate(t, func(t *testing.T) {
+		c := harness.StartCluster(t)
+		c[0].MustDo("CONFIG", "SET", "appendfsync", "everysec")
+		c[0].MustDo("SET", "key", "value")
+		c.AwaitAgreement(t)
+		for _, p := range c {
+			p.CutPower()
+		}
+		c[0].Launch()
+		c[1].Launch()
+		c[0].AwaitReply("The wait ends by itself", "INFO", "alarms")
+		c[0].AwaitReply("OK", "SET", "key", "later")
+	})
+}
+
 func TestNoReplyWhileDiskHangs(t *testing.T) {
 	scenario.Simulate(t, func(t *testing.T) {
 		p := harness.StartNode(t)

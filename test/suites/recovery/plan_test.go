@@ -193,6 +193,12 @@ func TestBuilderLosesItsDisk(t *testing.T) {
 		if second := builder.RaftField("cluster"); second == first {
 			t.Errorf("both attempts have built cluster %s", first)
 		}
+		// A member that was not seen heals, and restarts with the token still set.
+		r.all[2].Args = append(r.all[2].Args, "--self-heal")
+		launchEmpty(r.all[2])
+		r.awaitKeys(r.all, "early")
+		launch(r.all...)
+		r.awaitKeys(r.all, "early")
 	})
 }
 
@@ -222,10 +228,9 @@ func testUnseenMemberReturns(t *testing.T, flag, kept string) {
 	stale.MustDo("SET", "later", "1")
 
 	launch(unseen)
-	nodetest.Eventually(t, "the node raises an alarm", func() bool {
-		out, _ := harness.Run("status", "--addr", unseen.Addr)
-		return strings.Contains(out, "history-conflict")
-	})
+	awaitInLog(t, unseen, "holds writes that the cluster of")
+	out, _ := harness.Run("status", "--json", "--addr", unseen.Addr)
+	harness.MustContain(t, out, "history-conflict")
 	mustKeepDirectories(t, unseen)
 	r.awaitKeys(r.all[1:], "early", "later")
 	if kept == "later" {
