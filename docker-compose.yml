@@ -353,7 +353,7 @@ services:
     healthcheck: {disable: true}
     command: [rollout, apply, --compose, "--profiles=${COMPOSE_PROFILES:-}"]
     volumes: [*files]
-  # A single node outside the cluster, which serves a restored state: see docs/guides/recover-with-compose.md.
+  # A single node outside the cluster, which serves a restored state: see docs/guides/make-a-copy.md.
   copy:
     <<: *node
     profiles: [copy]

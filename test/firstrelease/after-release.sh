@@ -39,10 +39,10 @@ edit internal/command/spec.go "s/^(const sinceNextRelease = ).*/\1\"$next\"/"
 
 edit CHANGELOG.md "s/^## Unreleased$/&\n\nCluster version $((version + 1)).\n\n## Release $number/"
 edit docs/internals/releasing.md "s/^\| $number \| not released .*/| $number | $name | $version |\n| $next | not released | $((version + 1)) |/"
-for page in rehearse-recovery recover-with-compose; do
+for page in rehearse-recovery upgrade; do
 	edit "docs/guides/$page.md" "s/release [0-9.]+, which has cluster version [0-9]+/release $number, which has cluster version $version/"
 done
-for page in guides/rehearse-recovery guides/recover-with-compose guides/change-a-helm-release; do
+for page in guides/rehearse-recovery guides/upgrade guides/change-a-helm-release; do
 	edit "docs/$page.md" "s/(REDOUBT_MAX_CLUSTER_VERSION=|NEW,maxClusterVersion=)[0-9]+/\1$version/"
 done
 edit test/suites/deploy/container/stories.sh "s/^(released_commit=).*/\1$name/; s/^(released_version=).*/\1$version/"

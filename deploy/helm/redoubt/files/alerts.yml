@@ -293,7 +293,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: The cluster is missing acknowledged writes found on a member or in the archive. It serves no keys."
-          description: "Keep all volumes. Run the command for one of the choices that redoubt status lists: see docs/guides/resume-a-halted-cluster.md."
+          description: "Keep all volumes. Run the command for one of the choices that redoubt status lists: see docs/guides/recover-a-cluster.md."
       - alert: RedoubtHistoryConflict
         expr: max by (job, shard, node_id, peer) (redoubt_alarm{name="history-conflict"})
         for: 15s
