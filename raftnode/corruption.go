@@ -8,6 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"redoubt/internal/cluster/history"
 	"redoubt/raftnode/transport"
 )
 
@@ -125,8 +126,7 @@ func (g *Internal) ProvenCorrupt() bool {
 // may hold the only correct copy.
 func (c *stateCheck) advice() string {
 	if len(c.suspects) > 0 || strings.HasPrefix(c.corruptReason(), undecidedWhy) {
-		return "keep all data directories: docs/guides/recover-a-corrupt-cluster.md " +
-			"says how to choose the state that counts"
+		return "keep all data directories. " + history.PlanAdvice
 	}
 	return "replace its data directory"
 }

@@ -42,11 +42,12 @@ Every setting can also be given as an environment variable (REDOUBT_LOG_LEVEL) o
 `,
 	"backup verify": `  redoubt backup verify /backups/monday
 `,
-	"restore": `Restore the first node of a new cluster, which the others then join:
+	"restore": `Make a copy: restore the first node of a new cluster, which others can then join:
   redoubt restore --from /backups/monday --data-dir /var/lib/redoubt
   redoubt restore --from s3://bucket/archive --at "10m ago" --data-dir /var/lib/redoubt
 Restore the first node of every shard to the same time, then run SHARD REPAIR:
   redoubt restore --from s3://bucket/archive --shard 2 --at 18:00:05 --data-dir /var/lib/redoubt
+To replace the data of an existing cluster, run "redoubt recover --plan" instead.
 `,
 	"archive list": `  redoubt archive list s3://bucket/archive
 `,
@@ -60,7 +61,13 @@ Restore the first node of every shard to the same time, then run SHARD REPAIR:
   redoubt archive find s3://bucket/archive --command FLUSHALL
   redoubt restore --from s3://bucket/archive --before INDEX --data-dir /var/lib/redoubt
 `,
-	"recover": `  redoubt recover --data-dir /var/lib/redoubt
+	"recover": `Start every node that can start, and run the plan with the settings of one of them:
+  redoubt recover --plan --config /etc/redoubt/redoubt.conf
+Or plan a return to an earlier state:
+  redoubt recover --plan --config /etc/redoubt/redoubt.conf --at "10m ago"
+  redoubt recover --plan --config /etc/redoubt/redoubt.conf --from /backups/monday
+Pick a row, restart the nodes with its --recovery TOKEN, and check "redoubt status".
+See docs/guides/recover-a-cluster.md.
 `,
 	"import": `  redoubt import --addr 127.0.0.1:6379 /var/lib/redis/dump.rdb
   redoubt import --addr 127.0.0.1:6379 /var/lib/redis/appendonlydir
@@ -136,7 +143,8 @@ to another node. After RAFT REPLACE, start the node again.
 Without --cluster and --join, the node would create a new, empty cluster. Never start a
 node on an older copy of its directory.
 
-For a single node, restore a backup (see "redoubt help restore"). Alternatively, copy the
+If this is the only node, or a majority is damaged, run "redoubt recover --plan" to compare
+all copies and choose one. For a single node without an archive or a backup, copy the
 directory and start the node once with --accept-loss. It keeps the writes that precede the
 damage in its log; later writes are lost permanently.
 `,
@@ -148,12 +156,12 @@ rejects commands with CORRUPT, while the other nodes still hold all the data. Wi
 "redoubt help damage".
 
 If all nodes are corrupt, their states differ and no majority can decide which is right.
-Stop all nodes, choose the one whose state you trust, and make a new cluster from it:
+Keep all data directories, and list the states that you can choose from:
 
-  redoubt recover --data-dir /var/lib/redoubt --trust-state
+  redoubt recover --plan
 
-Then start all nodes with their usual arguments, giving the others empty directories.
-docs/guides/recover-a-corrupt-cluster.md explains how to compare the states first.
+Pick the row of the node whose state you trust, and restart all nodes with its token.
+docs/reference/recovery.md#read-a-directory explains how to compare the states first.
 `,
 	"exit": `Exit codes
 

@@ -35,7 +35,7 @@ type cli struct {
 	Backup  backupCmd  `cmd:"" help:"Back up a running cluster, or verify a backup."`
 	Restore restoreCmd `cmd:"" help:"Restore a backup or an archive into a data directory for a new cluster (--data-dir, --id, --cluster)."`
 	Archive archiveCmd `cmd:"" help:"List, verify, search or prune a continuous archive, or add a base snapshot."`
-	Recover recoverCmd `cmd:"" help:"Abandon a cluster that has permanently lost its majority, and create a new one from a stopped node's --data-dir."`
+	Recover recoverCmd `cmd:"" help:"With --plan, compare all copies of the data and show how to recover or rewind the cluster."`
 	Skip    skipCmd    `cmd:"" help:"Find and skip a log entry that halts every node. Run it on each stopped node's --data-dir."`
 	Import  importCmd  `cmd:"" help:"Import a Redis or Valkey RDB or append-only file into a running cluster."`
 	Export  exportCmd  `cmd:"" help:"Export a running cluster's keys as commands for redis-cli --pipe, or as an RDB file."`
