@@ -19,13 +19,17 @@ import (
 	"redoubt/test/tier"
 )
 
-const recoveryPage = "docs/guides/rehearse-recovery.md"
+const (
+	rehearsalPage = "docs/guides/rehearse-recovery.md"
+	recoveryPage  = "docs/guides/recover-a-cluster.md"
+	copyPage      = "docs/guides/make-a-copy.md"
+)
 
 // storyNodes is the highest number of a node in the stories.
-const storyNodes = 4
+const storyNodes = 7
 
-// story executes the commands of recoveryPage in one shell, in an empty directory. PATH has this build as redoubt.
-// The only changes to the printed text are that the ports 700N and 800N become free ones, and that INDEX is filled in.
+// story executes the commands of the manual in one shell, in an empty directory. PATH has this build as redoubt. The
+// ports 700N and 800N become free ones, and the tests fill in placeholders such as INDEX and TOKEN.
 type story struct {
 	t            *testing.T
 	dir          string
@@ -66,7 +70,7 @@ func newStory(t *testing.T) *story {
 		close(s.exited)
 	}()
 	t.Cleanup(func() { s.end(shell.Process.Pid) })
-	s.run(s.section("## Set up")[0])
+	s.run(s.tell(rehearsalPage, "Set up", 2)[0])
 	return s
 }
 
@@ -112,26 +116,14 @@ func (s *story) read(name string) string {
 	return string(text)
 }
 
-// section returns the blocks of commands between a heading and the next one.
-func (s *story) section(heading string) []string {
-	page, err := os.ReadFile(harness.Path(recoveryPage))
-	if err != nil {
-		s.t.Fatal(err)
-	}
-	_, text, _ := strings.Cut(string(page), "\n"+heading+"\n")
+// tell returns the blocks of commands in a section of a page. Its test must know of them all.
+func (s *story) tell(page, title string, want int) []string {
+	s.t.Helper()
+	_, text, _ := strings.Cut(readManual(s.t, page), "\n## "+title+"\n")
 	text, _, _ = strings.Cut(text, "\n#")
-	blocks := regexp.MustCompile(`(?m)(^    .*\n)+`).FindAllString(text, -1)
-	if len(blocks) == 0 {
-		s.t.Fatalf("%s has no commands under %q", recoveryPage, heading)
-	}
-	return blocks
-}
-
-// tell is section for a story, whose test must know of all its blocks.
-func (s *story) tell(title string, want int) []string {
-	blocks := s.section("## " + title)
+	blocks := codeBlock.FindAllString(text, -1)
 	if len(blocks) != want {
-		s.t.Fatalf("%q has %d blocks of commands, and its test executes %d", title, len(blocks), want)
+		s.t.Fatalf("%q in %s has %d blocks of commands, and its test executes %d", title, page, len(blocks), want)
 	}
 	return blocks
 }
@@ -154,6 +146,23 @@ func (s *story) run(commands string) string {
 		return strings.Contains(s.read("shell.log")[before:], done)
 	})
 	return s.read("shell.log")[before:]
+}
+
+// plan repeats a command until its output has a row that matches, and returns that row's token. Nodes that have just
+// started may not answer at first.
+func (s *story) plan(command, row string) (token string) {
+	s.t.Helper()
+	pattern := regexp.MustCompile(row + `(?s:.*?)--recovery (r1-\w+)`)
+	nodetest.Eventually(s.t, "the plan has the row "+row, func() bool {
+		out := s.run(strings.TrimSpace(command) + " || true")
+		found := pattern.FindStringSubmatch(out)
+		if found == nil || strings.Contains(out, "Not seen") {
+			return false
+		}
+		token = found[len(found)-1]
+		return true
+	})
+	return token
 }
 
 // node returns a client of a node that the shell runs.
@@ -183,38 +192,77 @@ func (s *story) awaitVoters() {
 	}
 }
 
-// newArchivedStory starts the cluster of the first three stories.
+// newArchivedStory starts the cluster of the rehearsals.
 func newArchivedStory(t *testing.T) *story {
 	s := newStory(t)
-	s.run(s.section("## Set up")[1])
+	s.run(s.tell(rehearsalPage, "Set up", 2)[1])
 	s.awaitVoters()
 	s.node(1).AwaitArchive()
 	return s
 }
 
+// inRehearsal adapts the commands of copyPage to the cluster of newArchivedStory.
+var inRehearsal = strings.NewReplacer("s3://bucket/production", "my-archive", "-h 10.0.0.1", "-p 7001")
+
+// startCopy starts node 4 on a restored directory, and waits until it serves.
+func (s *story) startCopy() {
+	s.run(s.tell(copyPage, "From a backup or the archive", 2)[1] + "pid[4]=$!; ready 4")
+}
+
+func TestStoryOfCopies(t *testing.T) {
+	t.Parallel()
+	s := newArchivedStory(t)
+	s.run("redoubt backup --addr 127.0.0.1:7002 --out nightly.backup")
+	s.node(1).MustDo("SET", "visits", "8")
+	s.run("sleep 1; at=$(date -u +%FT%TZ)")
+	s.node(1).MustDo("SET", "visits", "9")
+	s.node(1).AwaitArchive()
+	restores := strings.Split(s.tell(copyPage, "From a backup or the archive", 2)[0], "\n")
+	for i, want := range []string{"7", "8"} {
+		s.run(strings.Replace(inRehearsal.Replace(restores[i]), "TIME", "$at", 1))
+		s.startCopy()
+		if got := s.node(4).MustDo("GETDEL", "visits"); got != want {
+			t.Errorf("%s: the copy has %v, not %s", restores[i], got, want)
+		}
+		s.run("stop 4; rm -r copy")
+	}
+	s.expect("visits", "9")
+}
+
 func TestStoryOfFlush(t *testing.T) {
 	t.Parallel()
 	s := newArchivedStory(t)
-	blocks := s.tell("Undo a flush", 5)
-	flush := blocks[0]
-	find := blocks[1]
-	restore := blocks[2]
-	copyBack := blocks[3]
-	replace := blocks[4]
-	s.run(flush)
+	blocks := s.tell(copyPage, "Undo a flush", 3)
+	find := inRehearsal.Replace(blocks[0])
+	restore := inRehearsal.Replace(blocks[1])
+	copyBack := inRehearsal.Replace(blocks[2])
+	s.node(1).MustDo("FLUSHALL")
 	s.node(2).MustDo("SET", "later", "1")
-	s.expect("cart:1", nil)
 	s.node(1).AwaitArchive()
 	found := regexp.MustCompile(`(?m)^(\d+) .* FLUSHALL$`).FindStringSubmatch(s.run(find))
 	if found == nil {
 		t.Fatal("the flush was not found")
 	}
 	s.run(strings.Replace(restore, "INDEX", found[1], 1))
+	s.startCopy()
 	s.run(copyBack)
 	for key, want := range map[string]any{"cart:1": "apples", "cart:2": "pears", "visits": nil, "later": "1"} {
 		s.expect(key, want)
 	}
-	s.run(replace)
+}
+
+func TestStoryOfRewind(t *testing.T) {
+	t.Parallel()
+	s := newArchivedStory(t)
+	blocks := s.tell(rehearsalPage, "Rewind a flush", 3)
+	flush := blocks[0]
+	plan := blocks[1]
+	restart := blocks[2]
+	s.run(flush)
+	s.expect("cart:1", nil)
+	token := s.plan(plan, "Keep timeline")
+	s.node(2).MustDo("SET", "later", "1")
+	s.run(strings.Replace(restart, "TOKEN", token, 1))
 	for key, want := range map[string]any{"cart:1": "apples", "visits": "7", "later": nil} {
 		s.expect(key, want)
 	}
@@ -225,7 +273,7 @@ func TestStoryOfLostDisk(t *testing.T) {
 	t.Parallel()
 	s := newArchivedStory(t)
 	lost := s.node(2).RaftField("incarnation")
-	s.run(s.tell("Lose one disk", 1)[0])
+	s.run(s.tell(rehearsalPage, "Lose one disk", 1)[0])
 	s.awaitVoters()
 	s.expect("cart:1", "apples")
 	if s.node(2).RaftField("incarnation") == lost {
@@ -236,13 +284,14 @@ func TestStoryOfLostDisk(t *testing.T) {
 func TestStoryOfLostDisks(t *testing.T) {
 	t.Parallel()
 	s := newArchivedStory(t)
-	blocks := s.tell("Lose all disks", 3)
+	blocks := s.tell(rehearsalPage, "Lose all disks", 4)
 	lose := blocks[0]
-	restore := blocks[1]
-	list := blocks[2]
+	plan := blocks[1]
+	restart := blocks[2]
+	list := blocks[3]
 	lost := s.node(1).RaftField("cluster")
 	s.run(lose)
-	s.run(restore)
+	s.run(strings.Replace(restart, "TOKEN", s.plan(plan, "Keep timeline"), 1))
 	s.expect("cart:1", "apples")
 	s.awaitVoters()
 	s.node(1).AwaitArchive()
@@ -259,7 +308,7 @@ func TestLongStoryOfBadUpgrade(t *testing.T) {
 	old := firstrelease.Last.Program(t)
 	s := newStory(t)
 	s.install("redoubt-old", old)
-	blocks := s.tell("Roll back an upgrade", 4)
+	blocks := s.tell(rehearsalPage, "Roll back an upgrade", 4)
 	found := blocks[0]
 	upgrade := blocks[1]
 	goBack := blocks[2]
