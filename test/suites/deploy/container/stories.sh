@@ -1,5 +1,5 @@
 # shellcheck shell=bash disable=SC2154 # test/suites/deploy/container/run sets the variables
-# Tells the stories of docs/guides/recover-with-compose.md.
+# Tells the manual's Compose stories about lost data, copies and upgrades.
 
 # tell PAGE HEADING N [PLACEHOLDER VALUE] executes block N under a heading as it is printed, but with the names, ports and
 # directories of this test. It fails at the first command that fails, and bounds the loops that wait.
@@ -14,31 +14,46 @@ tell() {
 	block=${block//redoubt:/$project:}
 	block=${block//redis-cli/patient_cli 1}
 	block=${block//\/srv\/redoubt/$work/mounted}
-	block=${block//nightly.backup/$work/nightly.backup}
+	block=${block// nightly.backup/ $work/mounted/nightly.backup}
+	block=${block//=staging/=$project-staging}
 	block=${block//until /wait_until eval \"}
 	block=${block//; do sleep 1; done/\"}
 	[[ -z ${4:-} ]] || block=${block//$4/$5}
 	eval "$block"
 }
 
-tell_recovery() { tell guides/recover-with-compose "$@"; }
+tell_recovery() { tell guides/recover-a-cluster "With Docker Compose" "$@"; }
+tell_copy() { tell guides/make-a-copy "With Docker Compose" "$@"; }
+tell_upgrade() { tell guides/upgrade "With Docker Compose" "$@"; }
+
+# find_token ROW COMMAND... runs a plan that must see all copies, and saves the token of the first row that matches.
+find_token() {
+	"${@:2}" >"$work/plan" 2>&1
+	cat "$work/plan"
+	! grep -q "Not seen" "$work/plan" && sed -n "/$1/,\$p" "$work/plan" | grep -oP -m 1 -e '--recovery \Kr1-\w+' >"$work/token"
+}
+
+# recover ROW COMMAND... carries out a row of the plan that the command prints.
+recover() { wait_until find_token "$@" && tell_recovery 2 TOKEN "$(<"$work/token")"; }
+
+remove_volumes() { compose rm --stop --force "$@" && docker volume rm "${@/#/${project}_}"; }
 
 # cluster_is_back waits for three voters that have all keys and archive them.
 cluster_is_back() {
 	nodes_answer && wait_until has_voters 1 3 && read_keys 2 300 && wait_until status_shows "no write is waiting; last base backup"
 }
 
-lost_volume_heals() { tell_recovery "Replace one volume" 1 && cluster_is_back; }
+lost_volume_heals() { tell guides/replace-a-node "With Docker Compose" 1 && cluster_is_back; }
 
-tell_flush() { tell_recovery "Undo a flush" "$@"; }
-find_flush() { tell_flush 2 | awk 'tolower($4) ~ /^flushall/ { print $1, $2 }' | grep . >"$work/flush"; }
+find_flush() { tell_copy 1 | awk 'tolower($4) ~ /^flushall/ { print $1, $2 }' | grep . >"$work/flush"; }
 
 keys_are_copied_back() {
 	expect OK cli 1 FT.CREATE carts PREFIX 1 cart: SCHEMA item TAG && expect 1 cli 1 HSET cart:3 item plums &&
-		tell_flush 1 && expect OK cli 1 SET later yes && wait_until find_flush || return 1
+		expect OK cli 1 MSET cart:1 apples visits 7 && sleep 1 && expect OK cli 1 FLUSHALL &&
+		expect OK cli 1 SET later yes && wait_until find_flush || return 1
 	read -r flush_index flush_time <"$work/flush"
 	before_flush=$(date --utc --date "$flush_time - 0.001 seconds" +%FT%T.%3NZ)
-	tell_flush 3 INDEX "$flush_index" && expect $'apples\n\nyes' cli 2 MGET cart:1 visits later &&
+	tell_copy 2 INDEX "$flush_index" && expect $'apples\n\nyes' cli 2 MGET cart:1 visits later &&
 		wait_until expect $'1\ncart:3' cli 2 FT.SEARCH carts '@item:{plums}' NOCONTENT
 }
 
@@ -51,35 +66,66 @@ zone_is_known() {
 	((status == 0)) && grep -E 'JST|\+09' "$work/restored"
 }
 
-cluster_is_taken_back() { tell_flush 4 TIME "$before_flush" && cluster_is_back && expect $'\n7' cli 3 MGET later visits; }
+is_before_flush() { cluster_is_back && expect $'\n7' cli 3 MGET later visits && expect OK cli 2 SET later yes; }
 
-# The node that has restored the archive loses its volume, while the variables of the restore are still set.
-restore_is_spent() {
-	expect OK cli 2 SET later yes && compose rm --stop --force node1 && docker volume rm "${project}_node1" && up &&
-		cluster_is_back && expect yes cli 1 GET later
-}
+cluster_is_rewound() { recover "Keep timeline" tell_recovery 1 --plan "--plan --at $before_flush" && is_before_flush; }
 
-find_cluster_id() { { tell_recovery "Recover from one surviving volume" 2 2>&1 || true; } | grep -oP 'not-copied=\K\w+' >"$work/id"; }
+# The node that has built the cluster loses its volume, while the variable is still set.
+token_is_spent() { remove_volumes node1 && up && cluster_is_back && expect yes cli 1 GET later; }
 
 survivor_is_recovered() {
-	tell_recovery "Recover from one surviving volume" 1 && wait_until find_cluster_id && ! accepts_write 1 &&
-		tell_recovery "Recover from one surviving volume" 3 CLUSTER-ID "$(<"$work/id")" && cluster_is_back && expect yes cli 1 GET later
+	remove_volumes node1 node2 && up && ! accepts_write 1 && recover "Keep node3" tell_recovery 1 && cluster_is_back &&
+		expect yes cli 1 GET later
 }
 
-waits_for_setting() { docker logs "$(container_of "$1")" 2>&1 | grep -e --restore-to; }
+waits_for_plan() { docker logs "$(container_of "$1")" 2>&1 | grep "redoubt recover --plan"; }
 
 lost_volumes_are_restored() {
 	local id
-	tell_recovery "Restore the archive" 1 || return 1
+	remove_volumes node1 node2 node3 && up || return 1
 	for id in 1 2 3; do
-		wait_until waits_for_setting "$id" && ! accepts_write "$id" || return 1
+		wait_until waits_for_plan "$id" && ! accepts_write "$id" || return 1
 	done
-	tell_recovery "Restore the archive" 2 && cluster_is_back && expect yes cli 1 GET later
+	recover "Keep timeline" tell_recovery 1 && cluster_is_back && expect yes cli 1 GET later
 }
 
-backup_is_restored() {
-	tell_recovery "Restore a backup" 1 && remove_project && tell_recovery "Restore a backup" 2 && cluster_is_back
+# The variable is that of the earlier releases. A time that the token has used would be spent.
+time_is_overwritten() {
+	unset REDOUBT_RECOVERY
+	export REDOUBT_OVERWRITE_TO
+	REDOUBT_OVERWRITE_TO=$(date --utc --date "$before_flush - 0.001 seconds" +%FT%T.%3NZ)
+	up && is_before_flush && unset REDOUBT_OVERWRITE_TO
 }
+
+backup_is_copied() {
+	mkdir -p "$work/mounted" && tell_copy 3 && compose up --detach copy &&
+		wait_until expect yes compose exec -T copy redoubt call GET later
+}
+
+# Without an archive, the empty nodes bootstrap. A plan from before that would not give up their first writes.
+backup_is_restored() {
+	chmod -R a+rX "$work" && remove_project && recover "including any made until" tell_recovery 3 && cluster_is_back
+}
+
+# snapshot_volumes fills the volumes of the staging project.
+snapshot_volumes() {
+	local id target
+	compose stop && COMPOSE_PROJECT_NAME=$project-staging compose up --no-start || return 1
+	for id in 1 2 3; do
+		target=$(project=$project-staging container_of "$id") &&
+			docker cp "$(container_of "$id"):/data" - | docker cp - "$target:/" || return 1
+	done
+	up
+}
+
+# The subshell keeps the variables of the copy away from the original.
+staging_is_flushed() (
+	recover "Keep a separate cluster" tell_copy 4 &&
+		wait_until expect "value 300" compose exec -T node2 redoubt call GET container:300 &&
+		compose exec -T node1 redoubt call FLUSHALL && remove_project
+)
+
+snapshots_are_copied() { snapshot_volumes && staging_is_flushed && cluster_is_back; }
 
 released_commit=6127fa7
 released_version=5
@@ -98,21 +144,25 @@ has_versions() { [[ $(cli 1 RAFT STATUS | paste -s -d ' ') == *" version $1 "*"v
 
 upgrade_has_way_back() {
 	local old=$released_version new=$((released_version + 1))
+	unset REDOUBT_RECOVERY
 	build_release && remove_project && REDOUBT_IMAGE=$project:old up && nodes_answer && wait_until has_versions "$old" "$old" &&
 		write_keys 1 1 100 || return 1
-	tell_recovery "Roll back an upgrade" 1 && nodes_answer && write_keys 2 101 200 && has_versions "$old" "$new" &&
-		tell_recovery "Roll back an upgrade" 2 && nodes_answer && write_keys 3 201 300 && has_versions "$old" "$old" &&
-		tell_recovery "Roll back an upgrade" 3 && cluster_is_back && wait_until has_versions "$new" "$new"
+	tell_upgrade 1 && nodes_answer && write_keys 2 101 200 && has_versions "$old" "$new" &&
+		tell_upgrade 2 && nodes_answer && write_keys 3 201 300 && has_versions "$old" "$old" &&
+		tell_upgrade 3 && cluster_is_back && wait_until has_versions "$new" "$new"
 }
 
 check_stories() {
 	check "story: one volume is gone" lost_volume_heals
 	check "story: after a flush, keys and search indexes are copied back" keys_are_copied_back
 	check "image: a moment is read in the zone of TZ" zone_is_known
-	check "story: after a flush, the cluster is taken back" cluster_is_taken_back
-	check "story: the variables of the restore do no harm later" restore_is_spent
+	check "story: after a flush, the cluster is rewound" cluster_is_rewound
+	check "story: the token does no harm later" token_is_spent
 	check "story: two volumes are gone" survivor_is_recovered
 	check "story: all volumes are gone" lost_volumes_are_restored
+	check "story: REDOUBT_OVERWRITE_TO still rewinds the cluster" time_is_overwritten
+	check "story: a backup is restored into a copy" backup_is_copied
 	check "story: only a backup is left" backup_is_restored
+	check "story: snapshots of the volumes become a separate cluster" snapshots_are_copied
 	check "story: the new image was bad" upgrade_has_way_back
 }
