@@ -293,14 +293,14 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: The cluster is missing acknowledged writes found on a member or in the archive. It serves no keys."
-          description: "Keep all volumes. Run the command for one of the choices that redoubt status lists: see docs/guides/recover-a-cluster.md."
+          description: "Keep all volumes. Run redoubt recover --plan to compare all copies and choose one: see docs/guides/recover-a-cluster.md."
       - alert: RedoubtHistoryConflict
         expr: max by (job, shard, node_id, peer) (redoubt_alarm{name="history-conflict"})
         for: 15s
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: The node has durable entries that the leader lacks. It keeps its data and waits."
-          description: "Stop the other nodes and run redoubt recover on it to keep its history. Otherwise move its data aside."
+          summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: A node holds writes that the cluster lacks. It keeps its data and waits."
+          description: "Run redoubt recover --plan to compare all copies and choose one: see docs/guides/recover-a-cluster.md."
       - alert: RedoubtHistoryUnverified
         expr: max by (job, shard, node_id, peer) (redoubt_alarm{name="history-unverified"})
         for: 1m
@@ -363,7 +363,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: The deprecated --restore-over is set, so any new --restore-to overwrites the data."
-          description: "Remove --restore-over. Use --overwrite-to to restore over data."
+          description: "Remove --restore-over. Use redoubt recover --plan to restore over data."
       - alert: RedoubtRestoreRefused
         expr: max by (job, shard, node_id, peer) (redoubt_alarm{name="restore-refused"})
         for: 1m
@@ -377,7 +377,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: A restored cluster is not serving keys yet."
-          description: "Provide what it waits for: see docs/concepts/recovery.md."
+          description: "Provide what it waits for: see docs/guides/recover-a-cluster.md."
       - alert: RedoubtScriptStuck
         expr: max by (job, shard, node_id, peer) (redoubt_alarm{name="script-stuck"})
         for: 1m
@@ -397,8 +397,8 @@ groups:
         for: 15s
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: The cluster's volumes predate a restore or recovery, so later writes are missing."
-          description: "Restore the newer line of the archive. To give its writes up delete that line and restart the nodes."
+          summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: Another cluster has replaced this one in the archive, so later writes may be missing."
+          description: "Run redoubt recover --plan to compare all copies and choose one: see docs/guides/recover-a-cluster.md."
       - alert: RedoubtWriteFence
         expr: max by (job, shard, node_id, peer) (redoubt_alarm{name="write-fence"})
         for: 1m
