@@ -51,7 +51,9 @@ func (n *Node) answer() inquiry.Answer {
 	a.Quarantine = id.Quarantine
 	a.RefusedMoment = id.RefusedMoment
 	a.FreeBytes = uint64(max(n.space.Available(), 1))
-	if !await.IsClosed(n.Opened()) {
+	n.answerMu.RLock()
+	defer n.answerMu.RUnlock()
+	if !await.IsClosed(n.Opened()) || n.isLogClosed {
 		a.Copy = new(n.identityCopy())
 		if !id.Initialized && !id.Restored && id.Members == nil {
 			a.State = inquiry.Bootstrapping

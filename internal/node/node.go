@@ -6,6 +6,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -86,6 +87,9 @@ type Node struct {
 	// Referenced from Prepare on, and connected to the group by Load.
 	timestamps readTimestamps
 	deliveries deliveries
+
+	answerMu    sync.RWMutex // keeps the log open for an inquiry on a client port, which Close does not wait for
+	isLogClosed bool
 }
 
 // platform holds the dependencies that the deterministic simulation replaces in order to drive a node from one
@@ -168,6 +172,9 @@ func (n *Node) close() error {
 	}
 	err := stop()
 	n.life.tasks.Wait()
+	n.answerMu.Lock()
+	n.isLogClosed = true
+	n.answerMu.Unlock()
 	err = errors.Join(err, n.state.Close())
 	if n.log != nil {
 		err = errors.Join(err, n.log.Close())

@@ -35,7 +35,7 @@ const recheckMin, recheckMax = time.Second, time.Minute
 //
 //   - A copy is set aside only if the new cluster makes it dispensable (history.Copy.MayDiscard), as judged from the
 //     copy's present contents.
-//   - No directory changes until the builder has committed. Up to then, removing the setting resumes the old data.
+//   - No data changes until the builder has committed. Up to then, removing the setting resumes the old data.
 //   - The new cluster has a random ID and its own timeline, so a builder that loses its disk may build again.
 //   - A node that starts after Choice.Expires ignores the choice.
 //
@@ -177,7 +177,8 @@ func (r *recoverer) checkCovered(keep history.Copy, copies []history.Copy) error
 	for _, other := range copies {
 		isSource := other.Incarnation != 0 && other.Incarnation == keep.Incarnation && other.Holder == keep.Holder
 		if !isSource && !keep.MayDiscard(other, r.step.Consent) {
-			return fmt.Errorf("nothing was changed: the token does not give up %v, in %v. %s",
+			return fmt.Errorf("nothing was changed: the token does not give up %v, in %v. %s, or restart without "+
+				"Config.Recovery to resume the old data",
 				history.Lost(keep, other), other.Holder, history.PlanAdvice)
 		}
 	}
@@ -198,7 +199,7 @@ func (r *recoverer) readArchive(ctx context.Context) (none lineage.Archive, _ er
 			oneline.Error(err))
 	}
 	for _, a := range r.archives {
-		if a.Shard == r.step.Shard && a.CheckOwner(r.cfg.Installation) == nil {
+		if a.Shard == r.step.Shard && a.CheckOwner(r.cfg.Installation, r.step.Consent.RenamedFrom) == nil {
 			return a, nil
 		}
 	}

@@ -64,7 +64,7 @@ func (n *Node) checkRivals(ctx context.Context, peers map[uint64]string, limit t
 			listsMember(a, own.Holder.Addr):
 			return fmt.Errorf("the data directory belongs to cluster %s, but %s belongs to cluster %s, which has "+
 				"gone into service at these addresses. Each may have writes that the other lacks. To join that "+
-				"cluster, move the directory away. To use the directory, first stop all nodes of that cluster",
+				"cluster, move the directory away. To compare the two, run `redoubt recover --plan` here",
 				hex(id.ClusterID), a.Addr, hex(a.ClusterID))
 		case n.group != nil && n.Leading():
 			n.checkBootstrap(a, own)

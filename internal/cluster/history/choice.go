@@ -88,6 +88,8 @@ type Consent struct {
 	GivenUp  []Bound  `json:"g,omitempty"`
 	// Separate is set if the cluster was built from a copy, and leaves the original and its archive alone.
 	Separate bool `json:"s,omitempty"`
+	// RenamedFrom is the former name of the installation, which the archive may still show.
+	RenamedFrom string `json:"n,omitempty"`
 }
 
 // Bound gives up the writes of a branch up to an index and a time.
@@ -135,6 +137,7 @@ func (c Choice) StepFor(dir Copy) *Step {
 		isUnseen := slices.Contains(s.Unseen, dir.Holder.Addr)
 		switch {
 		case dir.Cluster == 0 && (isMember || isUnseen),
+			s.Source.Kind != InPlace && isMember && dir.Parent.Cluster == 0, // it may have bootstrapped since the plan
 			s.Source.Kind == InPlace && isMember && slices.Contains(s.Dissenters, dir.Incarnation),
 			s.Source.Kind != InPlace && (isUnseen || slices.Contains(s.Consent.Replaces, dir.Cluster)):
 			return &c.Steps[i]

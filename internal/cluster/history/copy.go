@@ -12,6 +12,7 @@ import (
 type Copy struct {
 	Holder       Holder `json:"holder"`
 	Installation string `json:"installation,omitempty"`
+	RenamedFrom  string `json:"renamed_from,omitempty"` // the former name, which the archive may still show
 	Cluster      uint64 `json:"cluster,omitempty"`
 	Timeline
 	// Term and Last locate the end of the log, and Tail is its last write. Entries beyond Durable may or may not have
@@ -110,7 +111,7 @@ func (c Copy) Bequeath(consent Consent) Descent {
 // would not do: a cluster that forks keeps its ID, and empty nodes may derive the ID of their predecessor.
 type Branch struct {
 	Cluster uint64 `json:"c,omitempty"`
-	// Nonce is that of the epoch, or 0 without epochs. For a copy with a Defect it is a hash of the holder's address.
+	// Nonce is that of the epoch, or 0 if it has none. For a copy with a Defect it is a hash of the holder's address.
 	Nonce uint64 `json:"n,omitempty"`
 }
 
@@ -149,18 +150,21 @@ func Lost(keep, other Copy) Gap {
 	}
 	gap := Gap{Branch: Branch{Cluster: other.Cluster}, Until: other.Newest()}
 	var shared uint64
-	var last Epoch // the last shared one, as keep knows it
-	overruled := other.Term != 0 && other.Term < keep.Term && len(keep.Epochs) == 0
+	var last Epoch     // the last shared one, as keep knows it
+	var overruled bool // keep has had a leader since the last shared entry
 	kept, theirs := keep.log(), other.log()
-	if ours, rest := fromLastShared(kept, theirs); ours != nil {
+	ours, rest := fromLastShared(kept, theirs)
+	if ours != nil {
 		last = ours[0]
 		shared = min(kept.endOf(last), theirs.endOf(rest[0]))
 		overruled = keep.Current().First > shared
-		if i := slices.IndexFunc(rest, func(e Epoch) bool { return theirs.endOf(e) > shared }); i >= 0 {
-			gap.Branch.Nonce = rest[i].Nonce
-		}
 	} else {
+		rest = theirs.Epochs
 		shared = sharedWithoutEpochs(keep, other)
+		overruled = other.Term != 0 && other.Term < keep.Term && len(keep.Epochs) == 0
+	}
+	if i := slices.IndexFunc(rest, func(e Epoch) bool { return theirs.endOf(e) > shared }); i >= 0 {
+		gap.Branch.Nonce = rest[i].Nonce
 	}
 	durable := other.orInherited(other.LastWrite)
 	gap.Proven = durable.Index > shared && !last.waives(durable)
@@ -193,6 +197,12 @@ func (c Copy) timeAt(index uint64) (ms int64) {
 // for unrelated histories, but also before gate.Epochs, after a very long absence, and across a restore that recorded
 // no Descent.
 func sharedWithoutEpochs(keep, other Copy) uint64 {
+	fork := uint64(Unbounded)
+	if other.Halt != nil && !keep.Resolves(other) { // nothing shows on which side of the fork keep is
+		for _, l := range other.Halt.Losses {
+			fork = min(fork, l.Shared.Index)
+		}
+	}
 	switch {
 	case keep.Cluster == other.Cluster:
 	case keep.Parent.Cluster == other.Cluster:
@@ -208,9 +218,9 @@ func sharedWithoutEpochs(keep, other Copy) uint64 {
 	if !Related(keep, other) || keep.Contradicted || other.Contradicted {
 		return 0
 	}
-	shared := min(kept.Durable, theirs.Durable)
+	shared := min(kept.Durable, theirs.Durable, fork)
 	if keep.Term != 0 && other.Term > keep.Term { // a later leader may have replaced the uncommitted entries
-		shared = min(keep.Durable, max(theirs.Durable, 1)-1)
+		shared = min(keep.Durable, max(theirs.Durable, 1)-1, fork)
 	}
 	if ours, last := keep.Newest(), other.Newest(); ours.Time != 0 && last.Time > ours.Time { // indexes were reused
 		shared = min(shared, max(last.Index, 1)-1)

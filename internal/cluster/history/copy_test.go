@@ -112,6 +112,7 @@ func TestLostWithoutEpochs(t *testing.T) {
 	for name, mark := range map[string]func(keep, other *Copy){
 		"a contradiction": func(_, other *Copy) { other.Contradicted = true },
 		"other members":   func(keep, other *Copy) { keep.Incarnations, other.Incarnations = []uint64{1}, []uint64{2} },
+		"a halt":          func(_, other *Copy) { other.Halt = &Halt{Losses: []Loss{{Fork: 1, Shared: Write{Index: 1}}}} },
 		"a defect":        func(_, other *Copy) { *other = Copy{Defect: "unreadable"} },
 	} {
 		keep, other := old(long), old(short)
@@ -119,6 +120,18 @@ func TestLostWithoutEpochs(t *testing.T) {
 		if Lost(keep, other).IsEmpty() {
 			t.Errorf("nothing is lost despite %s", name)
 		}
+	}
+}
+
+// Empty nodes may derive the ID of their predecessor, and an old backup shares an epoch with neither.
+func TestConsentTellsBootstrapsApart(t *testing.T) {
+	survivor := lineage{cluster: 1}.led().wrote(1).wrote(2).copy()
+	impostor := lineage{cluster: 1}.led().wrote(3).wrote(4).copy()
+	backup := Copy{Cluster: 1}.UpTo(1, Write{Index: 1, Time: 1})
+	var consent Consent
+	consent.GiveUp(Lost(backup, impostor))
+	if !backup.MayDiscard(impostor, consent) || backup.MayDiscard(survivor, consent) {
+		t.Errorf("%+v must cover only the second bootstrap", consent)
 	}
 }
 

@@ -178,8 +178,8 @@ func (o *opener) inspectTimeline(ctx context.Context) (err error) {
 // isCopy reports whether the cluster's timeline belongs to another installation. The data directory does not show that
 // if it was copied from a release up to 0.10.0.
 func (o *opener) isCopy() bool {
-	isRenamed := o.id.RenamedFrom != nil && *o.id.RenamedFrom == o.owner
-	return o.owner != "" && o.cfg.Installation != "" && o.owner != o.cfg.Installation && !isRenamed
+	ownNames := []string{"", o.cfg.Installation, o.id.Copy().RenamedFrom}
+	return o.cfg.Installation != "" && !slices.Contains(ownNames, o.owner)
 }
 
 // repair rewrites lost metadata objects. The caller has just found this node's token, which proves that the location
@@ -537,7 +537,8 @@ func (o *opener) pursueClaim(ctx context.Context) error {
 			return err
 		}
 		next.next = now + surveyInterval
-		next.objection = cmp.Or(lineage.Archive{Lines: lines}.CheckOwner(o.cfg.Installation), o.checkGivenUp(heads))
+		foreign := lineage.Archive{Lines: lines}.CheckOwner(o.cfg.Installation, o.id.Copy().RenamedFrom)
+		next.objection = cmp.Or(foreign, o.checkGivenUp(heads))
 	} else {
 		next.objection = succession.Check(ctx, lines, now)
 	}

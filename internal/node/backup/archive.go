@@ -58,7 +58,9 @@ func Describe(r io.Reader) (history.Copy, error) {
 		return history.Copy{}, err
 	}
 	c := history.Copy{Holder: history.Backup, Cluster: h.ClusterID, Timeline: history.Timeline{Epochs: h.Epochs}}
-	return c.UpTo(h.Index, history.Write{Index: h.Index, Time: h.Time.UnixMilli()}), nil
+	c = c.UpTo(h.Index, history.Write{Index: h.Index, Time: h.Time.UnixMilli()})
+	c.Term = h.Term
+	return c, nil
 }
 
 // Reader reads the plaintext of a stored backup.

@@ -135,6 +135,10 @@ func (id Identity) Copy() history.Copy {
 	if id.Installation != nil {
 		c.Installation = *id.Installation
 	}
+	c.RenamedFrom = id.Descent.Consent.RenamedFrom
+	if id.RenamedFrom != nil {
+		c.RenamedFrom = *id.RenamedFrom
+	}
 	return c
 }
 

@@ -46,18 +46,18 @@ func survivorError(s Sighting) error {
 const ownerAdvice = "If this cluster is a copy, give it an empty Config.Archive. Set that name as " +
 	"Config.Installation only if it replaces the original for good"
 
-// CheckOwner returns an error if the archive belongs to another installation.
-func (a Archive) CheckOwner(installation string) error {
-	if err := checkOwner(a.Lines.Heads(), installation); err != nil {
+// CheckOwner returns an error if the archive belongs to an installation that has neither of two names.
+func (a Archive) CheckOwner(installation, renamedFrom string) error {
+	if err := checkOwner(a.Lines.Heads(), installation, renamedFrom); err != nil {
 		return fmt.Errorf("%w. %s", err, ownerAdvice)
 	}
 	return nil
 }
 
 // checkOwner returns an error if a timeline belongs to another installation.
-func checkOwner(lines archive.Outlines, installation string) error {
+func checkOwner(lines archive.Outlines, installation string, formerNames ...string) error {
 	for _, line := range lines {
-		if owner := line.Owner(); owner != "" && owner != installation {
+		if owner := line.Owner(); owner != "" && owner != installation && !slices.Contains(formerNames, owner) {
 			return fmt.Errorf("timeline %s belongs to the installation %q, not to %q", line.Cluster, owner,
 				installation)
 		}

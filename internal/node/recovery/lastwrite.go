@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -75,6 +76,7 @@ func LastArchived(ctx context.Context, h *archive.History, index uint64, at int6
 			if isWrite(e) {
 				return start.MarkAt(w.Cluster, e.GetIndex(), raftnode.TimeOfDay(e))
 			}
+			w.Time = cmp.Or(raftnode.TimeOfDay(e), w.Time)
 		}
 		w.Index = s.First - 1
 	}

@@ -10,8 +10,8 @@ import (
 const (
 	IsCopy Reason = "this data directory is a copy, or its cluster was renamed, so the node contacts neither its " +
 		"members nor its archive. Run `redoubt recover --plan` to make it a separate cluster or to confirm the new name"
-	Replaced Reason = "the cluster of {peer} has replaced that of this data directory, and lacks nothing that was " +
-		"not given up. Run `redoubt recover --plan` for a token with which this node joins it"
+	Replaced Reason = "the cluster of {peer} has replaced that of this data directory, whose writes it has " +
+		"kept or given up. Run `redoubt recover --plan` for a token with which this node joins it"
 	WasReplaced Reason = "another cluster has replaced that of this data directory, but does not answer now. " +
 		"Start it, or restart this node if it is gone for good"
 )

@@ -67,8 +67,8 @@ func (*recoverCmd) uses() []string {
 		"archive-recipient", "restore-identity", "installation")...)
 }
 
-// inquiryTimeout bounds the login at a node.
-const inquiryTimeout = 3 * time.Second
+// inquiryTimeout bounds the login at a node. One that has just lost its leader first waits for its request timeout.
+const inquiryTimeout = 10 * time.Second
 
 // Run is called by kong.
 func (r *recoverCmd) Run(ctx context.Context, node *settings.Node) error {

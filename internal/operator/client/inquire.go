@@ -38,7 +38,7 @@ func (t Target) Inquirer(peers transport.Protection) (Inquirer, error) {
 
 // AskContact asks the node at the target's address.
 func (q Inquirer) AskContact(ctx context.Context) inquiry.Answer {
-	return q.AskClientPorts(ctx, []string{q.contact})[0]
+	return q.agent.Ask(ctx, inquiry.Round{Clients: []string{q.contact}, Client: q.login, Limit: q.login.Timeout})[0]
 }
 
 // AskClientPorts asks the nodes at client addresses.

@@ -107,6 +107,8 @@ func (p *planner) choice(r row) history.Choice {
 func (p *planner) newOption(sh *shardScene, name string, keep history.Copy, source history.Source) option {
 	step := history.Step{Shard: sh.id, Source: source, Unseen: slices.Sorted(maps.Keys(sh.unseen))}
 	step.ArchiveUnseen = p.archiveFault != ""
+	step.Consent.Separate = sh.foreign.Store != nil
+	step.Consent.RenamedFrom = sh.renamedFrom
 	for _, m := range sh.members {
 		step.Members = append(step.Members, m.RaftAddr)
 		if c := m.data.Cluster; c != 0 && !slices.Contains(step.Consent.Replaces, c) {
@@ -175,7 +177,7 @@ func (p *planner) resolve(ctx context.Context) ([]row, error) {
 	for _, sh := range p.shards {
 		options, needsChoice := p.options(ctx, sh)
 		if needsChoice && len(options) == 0 {
-			p.notes = append(p.notes, fmt.Sprintf("No usable copy%s was found. Start the members that were not seen, "+
+			p.notes = append(p.notes, fmt.Sprintf("No usable copy%s was found. Start any members that were not seen, "+
 				"or name a backup with --from.", p.ofShard(sh)))
 		}
 		if len(options) > 0 {
@@ -390,15 +392,16 @@ func (p *planner) rewind(ctx context.Context) ([]row, error) {
 			return m.State == inquiry.Member && m.Parent.RestoredTo == p.at.UnixMilli()
 		})
 	}
-	isInterrupted := slices.ContainsFunc(p.shards, func(sh *shardScene) bool { return !isDone(sh) })
+	isInterrupted := slices.ContainsFunc(p.shards, func(sh *shardScene) bool {
+		return !isDone(sh) && !sh.isYoungerThan(p.at) && !sh.descendsFromRewind(p.at)
+	})
 	var all [][]option
 	for _, sh := range p.shards {
-		lines := sh.archive.Lines
 		switch {
 		case isDone(sh) && isInterrupted:
 			p.notes = append(p.notes, fmt.Sprintf("Shard %d has been restored to that time already.", sh.id))
 			continue
-		case sh.id > 1 && len(lines) > 0 && lines[0].Created.After(p.at):
+		case sh.isYoungerThan(p.at):
 			p.notes = append(p.notes, fmt.Sprintf("Shard %d did not exist at that time. Stop its nodes for good: "+
 				"all its writes are given up.", sh.id))
 			continue
@@ -411,6 +414,18 @@ func (p *planner) rewind(ctx context.Context) ([]row, error) {
 		all = append(all, options)
 	}
 	return p.combine(all), nil
+}
+
+func (sh *shardScene) isYoungerThan(t time.Time) bool {
+	return sh.id > 1 && len(sh.archive.Lines) > 0 && sh.archive.Lines[0].Created.After(t)
+}
+
+// descendsFromRewind reports whether the shard has been restored to a time, and then been recovered again.
+func (sh *shardScene) descendsFromRewind(t time.Time) bool {
+	isRewind := func(line archive.Outline) bool { return line.RestoredTo.UnixMilli() == t.UnixMilli() }
+	return slices.ContainsFunc(sh.archive.Lines.Heads(), func(head archive.Outline) bool {
+		return slices.ContainsFunc(sh.archive.Lines.Chain(head)[1:], isRewind)
+	})
 }
 
 // fromBackup returns the choice to restore a backup on the node that the operator has named.

@@ -1,6 +1,7 @@
 package restore
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"maps"
@@ -77,8 +78,12 @@ func (s *scene) printCopies(out io.Writer, sh *shardScene) {
 		printLine(out, "Not seen: the archive, which may hold more (%s).", s.archiveFault)
 	}
 	if sh.foreign.Store != nil {
-		printLine(out, "The archive %v belongs to another installation. A separate cluster needs an empty --archive.",
-			sh.foreign.Store)
+		owner := ""
+		for _, head := range sh.foreign.Heads {
+			owner = cmp.Or(owner, head.Installation)
+		}
+		printLine(out, "The archive %v belongs to the installation %q.", sh.foreign.Store, owner)
+		printLine(out, "A separate cluster needs an empty --archive. To restore the original, use its --installation.")
 	}
 	if sh.hasUnseenMajority() && !sh.members[0].isCopy() {
 		fmt.Fprintln(out, "WARNING: the members that were not seen form a majority, and may still be serving. If they "+
@@ -89,6 +94,8 @@ func (s *scene) printCopies(out io.Writer, sh *shardScene) {
 
 func lastWrite(c history.Copy) string {
 	switch w := c.Newest(); {
+	case w.Index != 0 && w.Time == 0: // it precedes the log
+		return "up to " + w.String()
 	case w.Index != 0:
 		return w.String()
 	case c.Defect != "":

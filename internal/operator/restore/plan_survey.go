@@ -20,7 +20,6 @@ import (
 	"redoubt/internal/node/recovery"
 	"redoubt/internal/operator/client"
 	"redoubt/internal/shard"
-	"redoubt/raftnode"
 )
 
 // archiveTimeout bounds the wait for an archive, which may have been lost together with the majority.
@@ -60,6 +59,8 @@ type shardScene struct {
 	archive lineage.Archive   // zero if there is none
 	// foreign is set instead of archive if that belongs to another installation.
 	foreign lineage.Archive
+	// renamedFrom is the former name of the installation, if the operator has confirmed a new one.
+	renamedFrom string
 }
 
 // member is a node that has answered, or the local directory.
@@ -121,6 +122,9 @@ func (site Site) survey(ctx context.Context, local *recovery.Description) (*scen
 	var first inquiry.Answer
 	if local == nil {
 		first = site.Nodes.AskContact(ctx)
+		if first.State == inquiry.Silent && site.StatesRaftAddr && !site.IsRemote { // a login may wait for a leader
+			first = site.Nodes.AskPeerPorts(ctx, []string{site.RaftAddr})[0]
+		}
 		s.setContact(first)
 		s.add(site.Nodes.AskClientPorts(ctx, site.Config.Join)...)
 		s.askKnown(ctx)
@@ -324,12 +328,17 @@ func (s *surveyor) shardOf(m member) uint32 {
 func (s *surveyor) complete(sh *shardScene) {
 	rank := map[bool]int{true: 0, false: 1}
 	slices.SortStableFunc(sh.members, func(a, b member) int { return rank[a.isInitial()] - rank[b.isInitial()] })
+	for _, m := range sh.members {
+		if !m.isCopy() {
+			sh.renamedFrom = cmp.Or(sh.renamedFrom, m.data.RenamedFrom)
+		}
+	}
 	isSeparate := func(m member) bool { return m.isCopy() || m.data.Descent.Consent.Separate }
 	for _, a := range s.archives {
 		isOwn := func(m member) bool { return !m.isCopy() && a.Has(m.data.Cluster) }
 		switch {
 		case a.Shard != sh.id:
-		case a.CheckOwner(s.installation) != nil,
+		case a.CheckOwner(s.installation, sh.renamedFrom) != nil,
 			slices.ContainsFunc(sh.members, isSeparate) && !slices.ContainsFunc(sh.members, isOwn):
 			sh.foreign = a
 		default:
@@ -356,10 +365,18 @@ func (s *surveyor) complete(sh *shardScene) {
 
 // hasUnseenMajority reports whether the members that did not answer could elect a leader among themselves.
 func (sh *shardScene) hasUnseenMajority() bool {
-	return slices.ContainsFunc(sh.members, func(m member) bool {
-		voters := slices.DeleteFunc(m.Roster().Members, func(v raftnode.Member) bool { return v.Learner })
+	groups := [][]string{sh.archive.Lines.Heads().Members()} // the members that answer may all be empty
+	for _, m := range sh.members {
+		var voters []string
+		for _, v := range m.Roster().Members {
+			if !v.Learner {
+				voters = append(voters, v.RaftAddr)
+			}
+		}
+		groups = append(groups, voters)
+	}
+	return slices.ContainsFunc(groups, func(voters []string) bool {
 		total := len(voters)
-		unseen := slices.DeleteFunc(voters, func(v raftnode.Member) bool { return sh.unseen[v.RaftAddr] == "" })
-		return len(unseen) > total/2
+		return len(slices.DeleteFunc(voters, func(addr string) bool { return sh.unseen[addr] == "" })) > total/2
 	})
 }

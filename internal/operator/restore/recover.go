@@ -163,7 +163,9 @@ Do it only if a majority is permanently lost. "redoubt recover --plan" shows the
   - Acknowledged writes that this log lacks, if there are any, are LOST.
 `)
 	for _, l := range o.losses {
-		fmt.Fprintf(out, "  - It gives up %s.\n", console.Printable(l.describe()))
+		if !l.isOpen {
+			fmt.Fprintf(out, "  - It gives up %s.\n", console.Printable(l.describe()))
+		}
 	}
 	if !o.shard.isDown() {
 		fmt.Fprintln(out, "  - The cluster STILL SERVES, so the result is only a copy.")

@@ -105,6 +105,18 @@ func (c census) awaits(choice history.Choice, step history.Step) bool {
 	return hasData || len(c.missing(step.Members)) == 0 // an empty node may be healing
 }
 
+// hasResumed reports whether a step would stop a cluster that did not serve at the time of the plan. The builder would
+// refuse to discard its writes, and all pods would wait.
+func (c census) hasResumed(step history.Step) bool {
+	kind := step.Source.Kind
+	isOpen := func(b history.Bound) bool { return b.Index == history.Unbounded }
+	if kind == history.InPlace || kind == history.FromCluster || step.Consent.Separate ||
+		slices.ContainsFunc(step.Consent.GivenUp, isOpen) {
+		return false
+	}
+	return slices.ContainsFunc(step.Members, func(addr string) bool { return serves(c[addr]) })
+}
+
 // dissenters returns the Raft addresses of the nodes whose directories a step of the kind InPlace has yet to discard.
 func (c census) dissenters(choice history.Choice, step history.Step) []string {
 	return slices.DeleteFunc(slices.Clone(step.Members), func(addr string) bool {
@@ -165,6 +177,9 @@ func (r *Rollout) recover(ctx context.Context, api *kube.Client, refuse bool) (o
 		r.logf(pendingRollback)
 		return true, errors.New("nothing was changed: this revision would carry out its recovery token. " +
 			"Only helm upgrade recovers")
+	case slices.ContainsFunc(r.Choice.Steps, c.hasResumed):
+		return true, errors.New("nothing was changed: the cluster has resumed service since the plan, so the token " +
+			"is stale. Unset it, or run `redoubt recover --plan` again")
 	}
 	sets, err := r.setsToRecover(ctx, api, c)
 	if err != nil {

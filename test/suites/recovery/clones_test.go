@@ -109,6 +109,41 @@ func TestRenamedClusterLosesNothing(t *testing.T) {
 	}
 }
 
+func TestRenamedSurvivorIsRecovered(t *testing.T) {
+	scenario.Run(t, func(t *testing.T) {
+		r := startWith(t, 3, "--archive", filepath.Join(t.TempDir(), "archive"), "--installation", "before")
+		for _, p := range r.all {
+			p.Kill()
+			p.Args = append(p.Args, "--installation", "after")
+		}
+		survivor := r.all[2]
+		launchEmpty(r.all[:2]...)
+		launch(survivor)
+		harness.Recover(harness.Token(t, survivor, "renamed from"), survivor)
+		harness.Recover(harness.Token(t, survivor, "Recommended"), r.all...)
+		r.awaitKeys(r.all, "early")
+		harness.SetArchived(t, survivor, "later")
+	})
+}
+
+// The original has no name, so only the choice keeps the copy out of its archive.
+func TestRecoveredCopyStaysSeparate(t *testing.T) {
+	scenario.Run(t, func(t *testing.T) {
+		archive := filepath.Join(t.TempDir(), "archive")
+		original := startWith(t, 3, "--archive", archive)
+		copied := original.clone("--archive", archive, "--installation", "staging")
+		launch(copied.all...)
+		harness.Recover(harness.Token(t, copied.all[0], "a separate cluster"), copied.all...)
+		copied.awaitKeys(copied.all, "early")
+		harness.SetArchived(t, original.all[0], "later")
+		copied.all[1].Kill()
+		copied.all[2].Kill()
+		harness.Recover(harness.Token(t, copied.all[0], keeps(copied.all[0])), copied.all...)
+		copied.awaitKeys(copied.all, "early")
+		harness.AwaitArchiveInfo(t, copied.all[0], "archive_state:refused")
+	})
+}
+
 // The clones take a write behind a firewall, and keep dialling while their originals restart.
 func TestCloneCannotHaltThroughRaftPort(t *testing.T) {
 	scenario.Simulate(t, func(t *testing.T) {

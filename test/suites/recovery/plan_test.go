@@ -175,6 +175,51 @@ func TestForgottenToken(t *testing.T) {
 	})
 }
 
+// The nodes are empty when the plan is made, and bootstrap a cluster before they get the token.
+func TestTokenOutlastsBootstrap(t *testing.T) {
+	scenario.Run(t, func(t *testing.T) {
+		r := startWith(t, 3)
+		backup := filepath.Join(t.TempDir(), "backup")
+		harness.MustRun(t, "backup", "--addr", r.all[0].Addr, "--out", backup)
+		for _, p := range r.all {
+			p.Kill()
+			p.DropVolume()
+		}
+		token := harness.Token(t, r.all[0], "Keep the backup", "--from", backup)
+		launch(r.all...)
+		harness.AwaitKeyCount(t, r.all[0], 0, "early")
+		harness.Recover(token, r.all...)
+		r.awaitKeys(r.all, "early")
+	})
+}
+
+// Only the archive knows the members that could still be serving.
+func TestPlanWarnsOfUnseenMajority(t *testing.T) {
+	scenario.Run(t, func(t *testing.T) {
+		r := startWith(t, 3, "--archive", filepath.Join(t.TempDir(), "archive"))
+		for _, p := range r.all {
+			p.Kill()
+		}
+		launchEmpty(r.all[0])
+		awaitInLog(t, r.all[0], "waiting to start")
+		harness.MustContain(t, harness.Plan(r.all[0]), "form a majority")
+	})
+}
+
+func TestPlanAtStrandedLearner(t *testing.T) {
+	scenario.Run(t, func(t *testing.T) {
+		r := startWith(t, 1)
+		standby := harness.NewMember(t, 2, r.all[0].Addr).Process
+		standby.Args = append(standby.Args, "--learner")
+		standby.Start()
+		standby.AwaitCaughtUp()
+		standby.MustDo("CONFIG", "SET", "requirepass", "secret")
+		standby.Args = append(standby.Args, "--requirepass", "secret") // for the plan
+		r.all[0].Kill()
+		harness.Token(t, standby, "Recommended")
+	})
+}
+
 func TestBuilderLosesItsDisk(t *testing.T) {
 	scenario.Run(t, func(t *testing.T) {
 		r := startWith(t, 3, "--archive", filepath.Join(t.TempDir(), "archive"))

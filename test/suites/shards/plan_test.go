@@ -43,6 +43,25 @@ func TestTokenRestoresAllShards(t *testing.T) {
 	})
 }
 
+// A shard that was recovered alone after a rewind does not make that rewind look interrupted.
+func TestRepeatedRewindOfShards(t *testing.T) {
+	scenario.Run(t, func(t *testing.T) {
+		c := startFilled(t, "--self-heal", "--archive", t.TempDir())
+		home, second := c.Home().Nodes[0], c.Shard(2).Nodes[0]
+		awaitAllShipped(t, home)
+		awaitAllShipped(t, second)
+		at := time.Now().Format(time.RFC3339Nano)
+		harness.Recover(harness.Token(t, home, "of shard 1.*of shard 2", "--at", at), home, second)
+		awaitRepaired(t, home, second)
+		loseArchived(t, second)
+		second.Env = append(second.Env, "REDOUBT_RECOVERY=")
+		launchWaiting(t, second, "recover --plan")
+		harness.Recover(harness.Token(t, home, "of shard 2.*SHARD REPAIR"), second)
+		awaitLogged(t, second, "the restored cluster serves keys")
+		harness.Token(t, home, "of shard 1.*of shard 2", "--at", at)
+	})
+}
+
 // The second shard loses its result and is down until the token has expired. A new plan leaves the first one alone.
 func TestInterruptedRewindOfShards(t *testing.T) {
 	scenario.Simulate(t, func(t *testing.T) {

@@ -85,6 +85,26 @@ func TestRecoverLostMajority(t *testing.T) {
 	}
 }
 
+// The majority returns between the plan and the upgrade.
+func TestStaleTokenStopsNoPod(t *testing.T) {
+	onKubernetes(t, setup{}, func(s *site) {
+		s.upgrade("")
+		keys := s.writeKeys()
+		resume := s.Crash(pod0, pod1)
+		var row []string
+		nodetest.Eventually(s.t, "the plan offers the survivor", func() bool {
+			out, _ := s.Exec(pod2, nil, "redoubt", "recover", "--plan")
+			row = planRow.FindStringSubmatch(out)
+			return row != nil
+		})
+		resume()
+		s.awaitHealed(keys)
+		expectNoRestart := s.watchRestarts()
+		s.expectError(s.tryUpgrade("recovery: "+row[2]+"\n"), "has resumed service")
+		expectNoRestart()
+	})
+}
+
 func TestLeftoverToken(t *testing.T) {
 	onKubernetes(t, setup{}, func(s *site) {
 		s.upgrade("")
