@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"redoubt/internal/cluster/nodeinfo"
+	"redoubt/internal/node/inquiry"
 	"redoubt/internal/node/join"
 	"redoubt/internal/redis/resp"
 	"redoubt/internal/shard"
@@ -26,7 +27,7 @@ func (n *Node) newLink() *link.Link {
 	return link.New(link.Config{
 		Options: *n.cfg.Shards,
 		Node:    n.shard,
-		Network: tcp.Internal(),
+		Network: copyFence{tcp.Internal(), inquiry.NewAsker(tcp), n.dir, n.cfg.Installation, n.isUnrepairedCopy},
 		NodeID:  n.id.NodeID,
 		Group:   n.id.ClusterID,
 		Addr:    n.cfg.RaftAdvertise,

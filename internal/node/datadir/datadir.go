@@ -88,8 +88,8 @@ type Identity struct {
 	Parent Parent `json:"parent,omitzero"`
 	// Descent is shared by all members of a restored or recovered cluster, like Parent.
 	Descent history.Descent `json:"descent,omitzero"`
-	// Installation is the name under which the directory runs. It is nil until the node has peers or an archive, which
-	// are all that a copy could harm. RenamedFrom is the previous name, which the archive may still show.
+	// Installation is the name under which the directory runs. It is nil until the node has peers, other shards or an
+	// archive, which are all that a copy could harm. RenamedFrom is the previous name, which the archive may show.
 	Installation *string `json:"installation,omitempty"`
 	RenamedFrom  *string `json:"renamed_from,omitempty"`
 	// Superseded tells the next startup that the node has seen the successor of its cluster.
@@ -359,6 +359,14 @@ func (d *Dir) RecordPeers(members []byte) error {
 	d.id.Others = len(peers) > 0
 	d.id.Installation = cmp.Or(d.id.Installation, d.installation)
 	return d.saveIdentity()
+}
+
+// RecordInstallation stores the installation name, unless the directory has one.
+func (d *Dir) RecordInstallation() error {
+	if d.Identity().Installation != nil {
+		return nil
+	}
+	return d.amend(func(id *Identity) { id.Installation = d.installation })
 }
 
 // RecordSuperseded sets Identity.Superseded.
