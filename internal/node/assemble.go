@@ -424,8 +424,10 @@ func (n *Node) assemble(g *raftnode.Internal, snapshots *snapshot.Store) []task 
 		Checkpoint: state.Checkpoint,
 		Shards:     n.shardCount,
 		Logger:     cfg.Logger,
-		Epochs: func() []history.Epoch {
-			return history.Copy{Timeline: g.Timeline(), Descent: n.id.Descent}.AllEpochs()
+		Origin: func() backup.Origin {
+			id, _ := n.shardNumber()
+			own := history.Copy{Timeline: g.Timeline(), Descent: n.id.Descent}
+			return backup.Origin{Epochs: own.AllEpochs(), Shard: id}
 		},
 		NewHeader: func() backup.Header {
 			return backup.Header{

@@ -11,6 +11,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"redoubt/internal/archive"
 	"redoubt/internal/archive/objectstore"
 	"redoubt/internal/cluster/history"
 	"redoubt/internal/node/backup"
@@ -99,6 +100,10 @@ func (r *recoverer) prepare(ctx context.Context) (keep history.Copy, _ error) {
 // fail delays the next build, and returns what to report until then.
 func (r *recoverer) fail(err error) error {
 	r.failure = fmt.Errorf("the new cluster cannot be built: %w. %s", oneline.Error(err), history.PlanAdvice)
+	if damaged, ok := errors.AsType[*archive.LastGoodError](err); ok && !damaged.Good.Time.IsZero() {
+		r.failure = fmt.Errorf("the new cluster cannot be built: %w. Run `redoubt recover --plan --at %s` for the "+
+			"last good state", oneline.Error(damaged.Err), history.FormatTime(damaged.Good.Time.UnixMilli()))
+	}
 	r.isReady = false
 	r.backoff.Fail(r.clock(), recheckMin, recheckMax)
 	return r.failure
@@ -213,7 +218,7 @@ func (r *recoverer) describeSource(ctx context.Context, own lineage.Archive) (ke
 		return own.Describe(ctx, source)
 	case history.FromBackup:
 		err = r.readBackup(ctx, func(from *backup.Reader) (err error) {
-			keep, err = backup.Describe(from)
+			keep, _, err = backup.Describe(from)
 			return err
 		})
 		if err == nil && (keep.Cluster != source.Cluster || keep.Durable != source.Index) {

@@ -43,24 +43,30 @@ type Header struct {
 // storedHeader is a Header as it is written.
 type storedHeader struct {
 	Header
-	Epochs []history.Epoch `json:"epochs,omitempty"` // releases up to 0.10.0 write none
+	Origin
+}
+
+// Origin places a backup among other copies. Releases up to 0.10.0 write none.
+type Origin struct {
+	Epochs []history.Epoch `json:"epochs,omitempty"` // of the applied entries, including inherited ones
+	Shard  uint32          `json:"shard,omitempty"`
 }
 
 var errHeaderRead = errors.New("the header has been read")
 
-// Describe reads only the start of a backup, and returns the Copy that it stands for.
-func Describe(r io.Reader) (history.Copy, error) {
+// Describe reads only the start of a backup, and returns the Copy that it stands for, and its shard or 0.
+func Describe(r io.Reader) (_ history.Copy, shard uint32, _ error) {
 	var h storedHeader
 	err := snapshot.CheckArchive(r, func(header []byte) error {
 		return cmp.Or(h.decode(header), json.Unmarshal(header, &h), errHeaderRead)
 	})
 	if !errors.Is(err, errHeaderRead) {
-		return history.Copy{}, err
+		return history.Copy{}, 0, err
 	}
 	c := history.Copy{Holder: history.Backup, Cluster: h.ClusterID, Timeline: history.Timeline{Epochs: h.Epochs}}
 	c = c.UpTo(h.Index, history.Write{Index: h.Index, Time: h.Time.UnixMilli()})
 	c.Term = h.Term
-	return c, nil
+	return c, h.Shard, nil
 }
 
 // Reader reads the plaintext of a stored backup.

@@ -13,7 +13,6 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"go.uber.org/zap"
 
-	"redoubt/internal/cluster/history"
 	"redoubt/internal/redis/resp"
 	"redoubt/internal/system/await"
 	"redoubt/raftnode"
@@ -50,9 +49,8 @@ type Env struct {
 	Checkpoint func(dir string) (raftnode.Position, error)
 	// NewHeader returns a header with the IDs and the time of a new backup.
 	NewHeader func() Header
-	// Epochs returns the epochs of the applied entries, including inherited ones.
-	Epochs func() []history.Epoch
-	Logger *zap.Logger
+	Origin    func() Origin
+	Logger    *zap.Logger
 }
 
 // Manager owns a node's running backups. Each has its own checkpoint directory, so it is unaffected by later changes to
@@ -177,7 +175,7 @@ func (m *Manager) checkpoint(h *Header, dir string) (header []byte, size int64, 
 	}
 	h.Index = pos.Index
 	h.Term = pos.Term
-	if header, err = json.Marshal(storedHeader{*h, m.env.Epochs()}); err != nil {
+	if header, err = json.Marshal(storedHeader{*h, m.env.Origin()}); err != nil {
 		return nil, 0, err
 	}
 	size, err = snapshot.ArchiveSize(m.env.FS, dir, header)

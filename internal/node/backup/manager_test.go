@@ -10,7 +10,6 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"go.uber.org/zap"
 
-	"redoubt/internal/cluster/history"
 	"redoubt/internal/storage/atomicfile"
 	"redoubt/raftnode"
 )
@@ -22,7 +21,7 @@ func newTestManager() (m *Manager, checkpoints func() int) {
 		id++
 		return Header{ID: id}
 	},
-		Epochs: func() []history.Epoch { return nil },
+		Origin: func() Origin { return Origin{} },
 		Checkpoint: func(dir string) (raftnode.Position, error) {
 			return raftnode.Position{Index: 7}, errors.Join(fs.MkdirAll(dir, 0o700),
 				atomicfile.WriteIn(fs, fs.PathJoin(dir, "file"), []byte("data"), func() error { return nil }))

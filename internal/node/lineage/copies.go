@@ -96,6 +96,9 @@ func (a Archive) Point(ctx context.Context, cfg Config, head archive.Outline, at
 		w.cfg.RestoreTo = gap.Good.Time
 		target, err = w.findTarget(ctx, served)
 	}
+	if err == nil {
+		target, err = w.avoidDamage(ctx, target, at.IsZero())
+	}
 	if err != nil {
 		return p, inTimes(err)
 	}
@@ -108,6 +111,25 @@ func (a Archive) Point(ctx context.Context, cfg Config, head archive.Outline, at
 	}
 	p.Bytes, err = w.sample(ctx, target)
 	return p, err
+}
+
+// checkedLogMax is the size up to which a plan reads all of the log that a restore would replay, instead of a sample.
+const checkedLogMax = 256 << 20
+
+// avoidDamage returns an error if the log up to a target is damaged, or with mayRetreat the last target before that.
+func (w *Watch) avoidDamage(ctx context.Context, target recovery.Target, mayRetreat bool) (recovery.Target, error) {
+	h, err := w.history(ctx, target.Line, target.Before-1)
+	if err != nil {
+		return target, err
+	}
+	err = recovery.CheckReplay(ctx, h, target.Before-1, checkedLogMax)
+	if damaged, ok := errors.AsType[*archive.LastGoodError](err); ok && mayRetreat {
+		good := damaged.Good
+		w.cfg.RestoreTo = good.Time
+		w.archived = recovery.LastArchived(ctx, h, good.Index, good.Time.UnixMilli())
+		return recovery.Target{Line: target.Line, Before: good.Index + 1}, nil
+	}
+	return target, err
 }
 
 // inTimes rewords an error for an operator who selects restore points by time.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
@@ -81,6 +82,30 @@ func LastArchived(ctx context.Context, h *archive.History, index uint64, at int6
 		w.Index = s.First - 1
 	}
 	return w
+}
+
+// CheckReplay reads the log between an index and the base snapshot before it, unless that is more than limit bytes.
+// Damage yields an archive.LastGoodError.
+func CheckReplay(ctx context.Context, h *archive.History, index uint64, limit int64) error {
+	bases, err := h.BasesFor(index)
+	if err != nil || bases[0].Index == index || h.LogBytes(bases[0].Index+1, index) > limit {
+		return err
+	}
+	good := archive.Moment(bases[0])
+	for chunk, err := range h.Read(ctx, good.Index+1, index) {
+		if archive.IsLoss(err) {
+			return archive.WithLastGood(err, good)
+		} else if err != nil {
+			return err
+		}
+		for _, e := range chunk.Entries {
+			good.Index = e.GetIndex()
+			if ms := raftnode.TimeOfDay(e); ms != 0 {
+				good.Time = time.UnixMilli(ms)
+			}
+		}
+	}
+	return nil
 }
 
 func isWrite(e *pb.Entry) bool {

@@ -18,6 +18,7 @@ import (
 	"redoubt/internal/node/inquiry"
 	"redoubt/internal/node/lineage"
 	"redoubt/internal/node/oneline"
+	"redoubt/internal/system/console"
 	"redoubt/raftnode"
 )
 
@@ -41,6 +42,10 @@ func Plan(ctx context.Context, site Site, o PlanOptions) error {
 	found, err := site.survey(ctx, nil)
 	if err != nil {
 		return err
+	}
+	if found.archiveAt != "" && cfg.Archive == "" { // the nodes would find it, and refuse a token that ignores it
+		return fmt.Errorf("the nodes have an archive: add --archive %s, or run this command with their settings",
+			console.Printable(found.archiveAt))
 	}
 	p := &planner{
 		scene:   found,
@@ -81,6 +86,7 @@ type row struct {
 type option struct {
 	shard  *shardScene
 	name   string
+	remark string // follows the name and the shard
 	keep   history.Copy
 	step   history.Step
 	losses []loss
@@ -254,7 +260,7 @@ func (p *planner) options(ctx context.Context, sh *shardScene) (options []option
 		switch {
 		case slices.ContainsFunc(leaders, contains):
 		case i >= 0 && o.step.Source.Kind == history.FromArchive:
-			options[i].name += ", which the archive matches"
+			options[i].remark = ", which the archive matches"
 		default:
 			options = append(options, o)
 		}
@@ -297,7 +303,7 @@ func (p *planner) keepServing(sh *shardScene, leader member) option {
 	if slices.ContainsFunc(own, func(m member) bool { return m.ArchiveForks }) && sh.foreign.Store == nil ||
 		sh.archive.Has(keep.Cluster) && len(heads) > 1 ||
 		len(slices.DeleteFunc(slices.Clone(heads), isDispensable)) > 0 {
-		o.name += ", on a new timeline"
+		o.remark = ", on a new timeline"
 		o.step.Source.Kind = history.FromCluster
 		p.replace(&o, dissenters, heads)
 		return o
@@ -341,7 +347,7 @@ func (p *planner) directories(sh *shardScene) (options []option) {
 			Time:        last.Time,
 		})
 		if keep.Defect != "" {
-			o.name += ", although its state is corrupt"
+			o.remark = ", although its state is corrupt"
 		}
 		o.step.Builder = builder.RaftAddr
 		p.replace(&o, sh.except(builder.RaftAddr), sh.heads())
@@ -436,8 +442,9 @@ func (p *planner) fromBackup(ctx context.Context, name string, s3 objectstore.S3
 		}
 	}
 	var keep history.Copy
+	var origin uint32
 	describe := func(r *backup.Reader) (err error) {
-		keep, err = backup.Describe(r)
+		keep, origin, err = backup.Describe(r)
 		return err
 	}
 	var bytes int64
@@ -452,6 +459,10 @@ func (p *planner) fromBackup(ctx context.Context, name string, s3 objectstore.S3
 		}
 	}
 	sh := p.contactShard()
+	origin = cmp.Or(origin, p.shardOfCluster(keep.Cluster))
+	if origin != 0 && sh.id != 0 && origin != sh.id && p.isSharded() {
+		return nil, fmt.Errorf("%s is a backup of shard %d: ask a node of that shard", name, origin)
+	}
 	o := p.newOption(sh, "the backup "+name, keep, history.Source{
 		Kind:     history.FromBackup,
 		Cluster:  keep.Cluster,
@@ -462,6 +473,17 @@ func (p *planner) fromBackup(ctx context.Context, name string, s3 objectstore.S3
 	o.bytes = bytes
 	p.replace(&o, sh.members, sh.heads())
 	return []row{{options: []option{o}}}, nil
+}
+
+// shardOfCluster returns the shard that a cluster is or was, or 0.
+func (s *scene) shardOfCluster(cluster uint64) uint32 {
+	isOfCluster := func(m member) bool { return m.data.Cluster == cluster || m.data.Parent.Cluster == cluster }
+	for _, sh := range s.shards {
+		if sh.archive.Has(cluster) || slices.ContainsFunc(sh.members, isOfCluster) {
+			return sh.id
+		}
+	}
+	return 0
 }
 
 // contactShard returns the shard of the node that the operator has named, or else the first.

@@ -56,8 +56,9 @@ func (s *scene) ofShard(sh *shardScene) string {
 }
 
 func (s *scene) isSharded() bool {
-	return len(s.shards) > 1 || s.shards[0].id != 1 || len(s.archives) > 1 ||
-		slices.ContainsFunc(s.shards[0].members, func(m member) bool { return m.Shards != nil })
+	isShard := func(m member) bool { return m.Shards != nil || m.Shard == 0 && m.Copy != nil } // 0.10.0 tells neither
+	return len(s.shards) > 1 || s.shards[0].id > 1 || len(s.archives) > 1 ||
+		slices.ContainsFunc(s.shards[0].members, isShard)
 }
 
 func (s *scene) printCopies(out io.Writer, sh *shardScene) {
@@ -165,7 +166,8 @@ func (p *planner) printRow(out io.Writer, letter rune, r row) {
 }
 
 func (p *planner) describeOption(o option) []string {
-	lines := []string{fmt.Sprintf("Keep %s%s. Last write: %s.", o.name, p.ofShard(o.shard), lastWrite(o.keep))}
+	lines := []string{fmt.Sprintf("Keep %s%s%s. Last write: %s.", o.name, p.ofShard(o.shard), o.remark,
+		lastWrite(o.keep))}
 	switch {
 	case len(o.losses) > 0:
 	case o.step.Consent.Separate: // only the operator can tell a copy from a renamed cluster

@@ -49,6 +49,7 @@ type scene struct {
 	// archiveFault says why the archive was not read, or is "".
 	archiveFault string
 	archives     []lineage.Archive
+	archiveAt    string // according to the nodes
 }
 
 // shardScene holds the copies of one Raft group.
@@ -135,9 +136,9 @@ func (site Site) survey(ctx context.Context, local *recovery.Description) (*scen
 		s.askKnown(ctx)
 	}
 	if len(s.members) == 0 {
-		return nil, fmt.Errorf("no node answers, and %s has no data. Start the nodes, even on empty directories, and "+
-			"run this command with the settings of one of them: %s is %s: %w", site.Config.DataDir, first.Addr,
-			first.State, cmp.Or(first.Err, errors.New("it is opening its data")))
+		return nil, fmt.Errorf("neither a node nor %s shows any data. Start the nodes, even on empty directories, "+
+			"and run this command with the settings and secrets of one of them: %s is %s: %w", site.Config.DataDir,
+			first.Addr, first.State, cmp.Or(first.Err, errors.New("it is opening its data")))
 	}
 	s.group()
 	return &s.scene, ctx.Err()
@@ -290,6 +291,7 @@ func (s *surveyor) group() {
 		}
 		s.shards[i].members = append(s.shards[i].members, m)
 		if m.ArchiveAt != "" && s.Config.Archive == "" {
+			s.archiveAt = m.ArchiveAt
 			s.archiveFault = fmt.Sprintf("pass --archive %s, as the nodes do", m.ArchiveAt)
 		}
 	}

@@ -54,6 +54,8 @@ func TestPlanOfHealthyCluster(t *testing.T) {
 	scenario.Run(t, func(t *testing.T) {
 		r := startWith(t, 3, "--archive", filepath.Join(t.TempDir(), "archive"))
 		harness.MustContain(t, harness.Plan(r.all[0]), "Nothing needs to be recovered", "of the archive")
+		out, _ := harness.Run("recover", "--plan", "--addr", r.all[0].Addr)
+		harness.MustContain(t, out, "add --archive")
 		harness.MustContain(t, harness.Plan(r.all[0], "--at", "2001-01-01T00:00:00Z"), "does not go back")
 		harness.MustContain(t, harness.Plan(r.all[0], "--at", "2101-01-01T00:00:00Z"), "in the future")
 		harness.MustContain(t, harness.Plan(r.all[0], "--from", r.all[0].Dir+"/NODE"), "--from: ")
@@ -410,6 +412,36 @@ func TestTokenRestoresEncryptedBackup(t *testing.T) {
 		r.awaitKeys(r.all, "early")
 		harness.SetArchived(t, r.all[0], "later")
 	})
+}
+
+func TestPlanStopsBeforeDamagedSegment(t *testing.T) {
+	for name, fromEnd := range map[string]int{"last": 1, "middle": 2} {
+		t.Run(name, func(t *testing.T) {
+			scenario.Run(t, func(t *testing.T) {
+				archive := filepath.Join(t.TempDir(), "archive")
+				r := startWith(t, 1, "--archive", archive)
+				var segments []string
+				for _, key := range []string{"kept", "damaged", "later"}[:fromEnd+1] {
+					harness.SetArchived(t, r.all[0], key)
+					if key == "damaged" {
+						segments, _ = filepath.Glob(filepath.Join(archive, "*", "*", "*", "*.seg"))
+					}
+				}
+				r.all[0].Kill()
+				r.all[0].DropVolume()
+				path := segments[0] // the newest sorts first
+				data, err := os.ReadFile(path)
+				if err != nil {
+					t.Fatal(err)
+				}
+				data[len(data)-2] ^= 1
+				harness.WriteFile(t, filepath.Dir(path), filepath.Base(path), string(data))
+				harness.Recover(harness.Token(t, r.all[0], "Keep timeline.*Gives up the writes after"), r.all...)
+				harness.AwaitKeyCount(t, r.all[0], 2, "early", "kept", "damaged", "later")
+				harness.SetArchived(t, r.all[0], "after")
+			})
+		})
+	}
 }
 
 func TestTokenChoosesAmongCorruptStates(t *testing.T) {

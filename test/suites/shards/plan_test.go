@@ -1,6 +1,8 @@
 package shards_test
 
 import (
+	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -8,6 +10,7 @@ import (
 	"redoubt/test/internal/harness"
 	"redoubt/test/internal/scenario"
 	"redoubt/test/nodetest"
+	"redoubt/test/ports"
 )
 
 func TestTokenRecoversOneShard(t *testing.T) {
@@ -39,6 +42,36 @@ func TestTokenRestoresAllShards(t *testing.T) {
 		awaitLogged(t, home, "shard 2 is not ready")
 		harness.Recover(token, second)
 		awaitRepaired(t, home, second)
+		wantKeys(t, []*nodetest.Process{home, second})
+	})
+}
+
+func TestPlanRejectsBackupOfOtherShard(t *testing.T) {
+	scenario.Run(t, func(t *testing.T) {
+		c := startFilled(t)
+		home, second := c.Home().Nodes[0], c.Shard(2).Nodes[0]
+		backup := filepath.Join(t.TempDir(), "backup")
+		harness.MustRun(t, "backup", "--addr", home.Addr, "--out", backup)
+		harness.MustContain(t, harness.Plan(home, "--from", backup+".shard2"), "is a backup of shard 2")
+		harness.Token(t, second, "Keep the backup", "--from", backup+".shard2")
+	})
+}
+
+// The copy has the map and the secret of its original, and tries to take the place of a shard that is down.
+func TestSeparateCopyLeavesShardsAlone(t *testing.T) {
+	scenario.Run(t, func(t *testing.T) {
+		c := startFilled(t)
+		home, second := c.Home().Nodes[0], c.Shard(2).Nodes[0]
+		second.Kill()
+		copied := nodetest.NewCluster(t, "", ports.Cluster, 1, "--installation", "staging").Nodes[0]
+		copied.RestoreVolume(second.SnapshotVolume())
+		copied.Launch()
+		harness.Recover(harness.Token(t, copied, "a separate cluster"), copied)
+		awaitLogged(t, copied, "the restored cluster serves keys")
+		if reply, err := copied.Do("SHARD", "REPAIR"); err == nil || !strings.Contains(err.Error(), "not answer") {
+			t.Fatalf("SHARD REPAIR: %v, %v", reply, err)
+		}
+		second.Start()
 		wantKeys(t, []*nodetest.Process{home, second})
 	})
 }
