@@ -30,6 +30,9 @@ func TestTokenIsDueOnlyOnEvidence(t *testing.T) {
 		r.Inquire = func(_ context.Context, addrs []string) (answers []inquiry.Answer) {
 			for i, addr := range addrs {
 				a := inquiry.Answer{Addr: addr, RaftAddr: addr, ClusterID: clusters[i]}
+				if clusters[i] == later {
+					a.Parent.ClusterID = old
+				}
 				if clusters[i] == down {
 					a = inquiry.Answer{Addr: addr, RaftAddr: "another pod at a stale address", ClusterID: old}
 				}

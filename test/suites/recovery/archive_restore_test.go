@@ -73,7 +73,7 @@ func TestRestoreAcrossUpgrade(t *testing.T) {
 			`"a\x0d\x0a\xff"`); !strings.Contains(out, `SET "a\x0d\x0a\xff" binary`) {
 			t.Error(out)
 		}
-		harness.MustContain(t, harness.MustRun(t, "archive", "find", archive, "--identity", key, "--key", "absent"),
+		harness.MustContain(t, harness.MustRun(t, "archive", "find", archive, "--identity", key, "--command", "LPOP"),
 			"No call in the log matches", "The archive ends with entry")
 		flush, _ := harness.AwaitFound(t, archive, "--identity", key, "--command", "FLUSHALL")
 		before := harness.StartRestored(t, "--from", archive, "--identity", key, "--before", flush)
