@@ -43,12 +43,10 @@ func (a Archive) Find(ctx context.Context, what Query) error {
 			return printErr == nil
 		})
 		bar.Clear()
-		if found == 0 && err == nil {
-			fmt.Fprintln(a.env().Stderr(), "No call in the log matches. The log has only writes.")
+		if found > 0 || err != nil {
+			return errors.Join(err, printErr)
 		}
-		if err := errors.Join(err, printErr); err != nil {
-			return err
-		}
+		fmt.Fprintln(a.env().Stderr(), "No call in the log matches. The log has only writes.")
 		ranges, err := opened.Ranges(ctx, uint64(a.Line))
 		if len(ranges) > 0 {
 			end := ranges[len(ranges)-1].To

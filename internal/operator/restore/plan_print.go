@@ -75,7 +75,7 @@ func (s *scene) printCopies(out io.Writer, sh *shardScene) {
 	for _, addr := range slices.Sorted(maps.Keys(sh.unseen)) {
 		printLine(out, "Not seen: %s, which may hold more (%s).", addr, sh.unseen[addr])
 	}
-	if s.archiveFault != "" {
+	if s.archiveFault != "" && !sh.members[0].isCopy() { // no choice for a copy reads the archive
 		printLine(out, "Not seen: the archive, which may hold more (%s).", s.archiveFault)
 	}
 	if sh.foreign.Store != nil {
