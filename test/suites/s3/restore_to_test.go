@@ -17,7 +17,7 @@ const (
 	identity  = "AGE-SECRET-KEY-1QANWAYH3LFCDWQDVP8Q7Q79RR30PNDTDM2T5YSRLM04SRN38D0DSNZQ9YU"
 )
 
-const namedMoment = `--restore-to (\d\S+Z)`
+const namedMoment = `was last written at (\d\S+Z)`
 
 // relaunchEmpty kills the nodes, and starts them on empty directories with a moment to restore, which may be "".
 func relaunchEmpty(moment string, nodes ...*nodetest.Process) {

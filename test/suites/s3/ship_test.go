@@ -396,7 +396,7 @@ func TestOtherClusters(t *testing.T) {
 		t.Errorf("unrelated clusters have made %d changes", puts)
 	}
 	n.Args = append(n.Args, "--data-dir", old)
-	refused(n, "that this cluster has lost")
+	refused(n, "that this cluster lacks")
 	if got := s.restored("key", location); got != "first9" {
 		t.Errorf("the newest state has %v", got)
 	}
