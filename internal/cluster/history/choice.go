@@ -84,6 +84,7 @@ func (s Source) IsIn(c Copy) bool {
 type Consent struct {
 	// Choice is the ID of the Choice that has built the cluster, or 0 after `redoubt recover`.
 	Choice   uint32   `json:"i,omitempty"`
+	Expires  int64    `json:"e,omitempty"` // of that Choice, which orders it among others
 	Replaces []uint64 `json:"r,omitempty"` // the clusters whose members the new one takes over
 	GivenUp  []Bound  `json:"g,omitempty"`
 	// Separate is set if the cluster was built from a copy, and leaves the original and its archive alone.
@@ -134,7 +135,8 @@ func (c Choice) StepFor(dir Copy) *Step {
 	}
 	for i, s := range c.Steps {
 		isMember := slices.Contains(s.Members, dir.Holder.Addr)
-		isUnseen := slices.Contains(s.Unseen, dir.Holder.Addr)
+		// The plan knows nothing of an unseen member's cluster, but cannot have meant the result of a later plan.
+		isUnseen := slices.Contains(s.Unseen, dir.Holder.Addr) && dir.Descent.Consent.Expires <= c.Expires
 		switch {
 		case dir.Cluster == 0 && (isMember || isUnseen),
 			s.Source.Kind != InPlace && isMember && dir.Parent.Cluster == 0, // it may have bootstrapped since the plan

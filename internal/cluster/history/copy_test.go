@@ -174,6 +174,16 @@ func TestConsentCoversOnlyWhatItNames(t *testing.T) {
 	}
 }
 
+func TestUnseenMemberIgnoresEarlierChoice(t *testing.T) {
+	c := Choice{Expires: 10, Steps: []Step{{Source: Source{Kind: FromBackup}, Unseen: []string{"a"}}}}
+	for expires, concerns := range map[int64]bool{0: true, 9: true, 11: false} {
+		dir := Copy{Holder: Holder{Addr: "a"}, Cluster: 2, Descent: Descent{Consent: Consent{Expires: expires}}}
+		if (c.StepFor(dir) != nil) != concerns {
+			t.Errorf("built by a choice that expires at %d: concerned is not %v", expires, concerns)
+		}
+	}
+}
+
 func TestToken(t *testing.T) {
 	want := Choice{Expires: 1, Installation: "a/b", RenamedFrom: new(""), Steps: []Step{{
 		Source:  Source{Kind: FromBackup, Location: "s3://a b/ü"},
