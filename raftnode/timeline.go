@@ -100,20 +100,12 @@ func (o *ownTimeline) lastWriteOf(entries ...Entry) history.Write {
 	return history.Write{}
 }
 
-// findWrite returns the last write in a range of the log, or zero. An entry that cannot be read counts as a write
-// without a time.
+// findWrite returns the last write among the entries in (after, last], or zero.
 func (o *ownTimeline) findWrite(after, last uint64) history.Write {
-	for index := last; index > after; index-- {
-		entries, err := o.log.Entries(index, index+1, 0)
-		if err != nil {
-			return history.Write{Index: index}
-		}
-		e, _ := Effects(entries[0]) // the applier reports the error
-		if w := o.lastWriteOf(e); w.Index != 0 {
-			return w
-		}
-	}
-	return history.Write{}
+	return o.log.Internal().LastWrite(after, last, func(logged *pb.Entry) history.Write {
+		e, _ := Effects(logged) // the applier reports the error
+		return o.lastWriteOf(e)
+	})
 }
 
 // timeAt returns the time of the last write up to a durable index, or 0.

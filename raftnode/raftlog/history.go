@@ -90,6 +90,21 @@ func isEvent(e *pb.Entry) bool {
 // Events is Log.Changes for the entries with a history.Event.
 func (l *Internal) Events(after uint64) []uint64 { return l.log.tracked(&l.log.events, after) }
 
+// LastWrite returns the last write among the entries in (after, last], or zero. writeIn returns zero for an entry
+// without a write. An entry that cannot be read counts as a write without a time.
+func (l *Internal) LastWrite(after, last uint64, writeIn func(*pb.Entry) history.Write) history.Write {
+	for index := last; index > after; index-- {
+		entries, err := l.log.Entries(index, index+1, 0)
+		if err != nil {
+			return history.Write{Index: index}
+		}
+		if w := writeIn(entries[0]); w.Index != 0 {
+			return w
+		}
+	}
+	return history.Write{}
+}
+
 // MarkConflict durably records that this log contradicts that of a leader. The mark is permanent.
 func (l *Internal) MarkConflict(why string) error {
 	return l.notes.setMark(keyConflict, why, "the log contradicts that of the leader")

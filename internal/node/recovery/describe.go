@@ -113,19 +113,9 @@ func (s *Survivor) lastMembership() ([]byte, error) {
 	return meta, nil
 }
 
-// LastLogged returns the last write among the entries in (after, last], or zero. An entry that cannot be read counts as
-// a write without a time.
+// LastLogged returns the last write among the entries in (after, last], or zero.
 func LastLogged(log *raftlog.Log, after, last uint64) history.Write {
-	for index := last; index > after; index-- {
-		entries, err := log.Entries(index, index+1, 0)
-		if err != nil {
-			return history.Write{Index: index}
-		}
-		if isWrite(entries[0]) {
-			return history.Write{Index: index, Time: raftnode.TimeOfDay(entries[0])}
-		}
-	}
-	return history.Write{}
+	return log.Internal().LastWrite(after, last, writeIn)
 }
 
 // CopyDirectory is like Restore, but takes the state from a locked data directory, and applies all of its log.

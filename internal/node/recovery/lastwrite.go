@@ -10,6 +10,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"redoubt/internal/archive"
+	"redoubt/internal/cluster/history"
 	"redoubt/internal/command"
 	"redoubt/internal/node/datadir"
 	"redoubt/internal/node/start"
@@ -41,7 +42,7 @@ func LastWrite(d *datadir.Dir, boot string, at int64) (w start.Mark, truncated u
 		}
 		t := raftnode.TimeOfDay(entries[0])
 		timed = timed || t != 0
-		if t <= at && isWrite(entries[0]) {
+		if t <= at && writeIn(entries[0]).Index != 0 {
 			return start.MarkAt(s.ClusterID, index, t), truncated, nil
 		}
 	}
@@ -74,8 +75,8 @@ func LastArchived(ctx context.Context, h *archive.History, index uint64, at int6
 			entries = append(entries, chunk.Entries...)
 		}
 		for _, e := range slices.Backward(entries) {
-			if isWrite(e) {
-				return start.MarkAt(w.Cluster, e.GetIndex(), raftnode.TimeOfDay(e))
+			if last := writeIn(e); last.Index != 0 {
+				return start.MarkAt(w.Cluster, last.Index, last.Time)
 			}
 			w.Time = cmp.Or(raftnode.TimeOfDay(e), w.Time)
 		}
@@ -108,9 +109,12 @@ func CheckReplay(ctx context.Context, h *archive.History, index uint64, limit in
 	return nil
 }
 
-func isWrite(e *pb.Entry) bool {
+// writeIn returns zero if an entry holds only upkeep commands. An entry that cannot be decoded counts as a write.
+func writeIn(e *pb.Entry) history.Write {
 	entry, err := raftnode.Effects(e)
-	return err != nil || slices.ContainsFunc(entry.Proposals, func(p raftnode.Committed) bool {
-		return !command.IsUpkeep(p.Payload)
-	})
+	isWrite := func(p raftnode.Committed) bool { return !command.IsUpkeep(p.Payload) }
+	if err == nil && !slices.ContainsFunc(entry.Proposals, isWrite) {
+		return history.Write{}
+	}
+	return history.Write{Index: e.GetIndex(), Time: raftnode.TimeOfDay(e)}
 }
