@@ -28,13 +28,13 @@ func (w *Watch) checkRestore(ctx context.Context) error {
 	}
 	members := append(archive.Outlines{head, served[0]}.Members(), w.members...)
 	if err := w.checkStopped(ctx, members); err != nil {
-		w.writtenSince = nil
+		w.idle.excuseWrites()
 		return err
 	}
 	switch {
 	case ctx.Err() != nil: // cancelled, so the members' silence proves nothing
 		return ctx.Err()
-	case w.isCopy(idleErr):
+	case w.idle.hasSeenWriter(idleErr, QuietPeriod): // a stopping member may finish an upload after it falls silent
 		return errors.New("a cluster that this node cannot reach has kept writing to the archive, so this node " +
 			"counts as a copy until it restarts. Give a copy an empty Config.Archive")
 	case errors.Is(idleErr, errWritten):
@@ -50,21 +50,6 @@ func (w *Watch) checkRestore(ctx context.Context) error {
 	}
 	w.target = target
 	return idleErr
-}
-
-// isCopy reports whether the archive has been written for QuietPeriod although none of its members answers. That is
-// final, so that a copy cannot take over the archive when the original next pauses.
-func (w *Watch) isCopy(idleErr error) bool {
-	switch {
-	case w.sawOriginal:
-	case !errors.Is(idleErr, errWritten):
-		w.writtenSince = nil
-	case w.writtenSince == nil:
-		w.writtenSince = new(w.idle.since)
-	default:
-		w.sawOriginal = w.idle.since-*w.writtenSince >= QuietPeriod
-	}
-	return w.sawOriginal
 }
 
 // chain returns the newest timeline, and those in its chain that have served clients, newest first.

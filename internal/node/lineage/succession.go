@@ -1,6 +1,7 @@
 package lineage
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -71,12 +72,17 @@ type idleTimer struct {
 	last    archive.Outlines
 	since   time.Duration
 	written bool
+
+	writtenSince *time.Duration // the first of the changes that hasSeenWriter is counting
+	sawWriter    bool
 }
 
 // observe records a listing, and returns nil once the archive has been idle for QuietPeriod.
 func (s *idleTimer) observe(lines archive.Outlines, now time.Duration) error {
 	if !lines.EndLike(s.last) {
-		*s = idleTimer{last: lines, since: now, written: s.last != nil}
+		s.written = s.last != nil
+		s.last = lines
+		s.since = now
 	}
 	switch {
 	case now-s.since >= QuietPeriod:
@@ -86,6 +92,21 @@ func (s *idleTimer) observe(lines archive.Outlines, now time.Duration) error {
 	}
 	return ErrWatching
 }
+
+// hasSeenWriter reports whether the archive has ever kept changing for the given time. idleErr is the last result of
+// observe. The answer is final, so that a copy cannot take over the archive when the original next pauses.
+func (s *idleTimer) hasSeenWriter(idleErr error, atLeast time.Duration) bool {
+	if !errors.Is(idleErr, errWritten) {
+		s.excuseWrites()
+		return s.sawWriter
+	}
+	s.writtenSince = cmp.Or(s.writtenSince, new(s.since))
+	s.sawWriter = s.sawWriter || s.since-*s.writtenSince >= atLeast
+	return s.sawWriter
+}
+
+// excuseWrites makes hasSeenWriter disregard the changes so far.
+func (s *idleTimer) excuseWrites() { s.writtenSince = nil }
 
 // ReadOutlines returns the outlines of the archive in a store.
 func ReadOutlines(ctx context.Context, store objectstore.Store) (archive.Outlines, error) {
@@ -120,7 +141,7 @@ func (s *Succession) Check(ctx context.Context, lines archive.Outlines, now time
 		return s.isCopy
 	}
 	idleErr := s.idle.observe(lines, now)
-	if errors.Is(idleErr, errWritten) {
+	if s.idle.hasSeenWriter(idleErr, 0) {
 		s.isCopy = idleErr
 		return s.isCopy
 	}

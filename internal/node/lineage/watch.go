@@ -66,10 +66,6 @@ type Watch struct {
 	listed   bool            // the store has answered
 	members  []string        // found by replay, for a timeline without a roster
 
-	// See isCopy.
-	writtenSince *time.Duration
-	sawOriginal  bool
-
 	failure error
 	backoff await.Backoff
 }
