@@ -47,6 +47,11 @@ type Step struct {
 	Consent    Consent  `json:"c"`
 }
 
+// IsDissenter reports whether the step discards a directory although its cluster continues.
+func (s Step) IsDissenter(dir Copy) bool {
+	return s.Source.Kind == InPlace && slices.Contains(s.Dissenters, dir.Incarnation)
+}
+
 // SourceKind says where the kept data comes from.
 type SourceKind int
 
@@ -140,7 +145,7 @@ func (c Choice) StepFor(dir Copy) *Step {
 		switch {
 		case dir.Cluster == 0 && (isMember || isUnseen),
 			s.Source.Kind != InPlace && isMember && dir.Parent.Cluster == 0, // it may have bootstrapped since the plan
-			s.Source.Kind == InPlace && isMember && slices.Contains(s.Dissenters, dir.Incarnation),
+			isMember && s.IsDissenter(dir),
 			s.Source.Kind != InPlace && (isUnseen || slices.Contains(s.Consent.Replaces, dir.Cluster)):
 			return &c.Steps[i]
 		}

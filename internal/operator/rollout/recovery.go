@@ -121,8 +121,7 @@ func (c census) hasResumed(step history.Step) bool {
 func (c census) dissenters(choice history.Choice, step history.Step) []string {
 	return slices.DeleteFunc(slices.Clone(step.Members), func(addr string) bool {
 		a, answers := c[addr]
-		isNamed := slices.Contains(step.Dissenters, a.Data().Incarnation)
-		return !answers || !isNamed || a.Installation != choice.Installation
+		return !answers || !step.IsDissenter(a.Data()) || a.Installation != choice.Installation
 	})
 }
 
