@@ -255,8 +255,7 @@ func (s *starter) needsAnswers() bool {
 // directory returns the value of start.Facts.Dir.
 func (s *starter) directory() start.Directory {
 	dir := directoryFacts(s.found)
-	name := s.found.Identity.Installation
-	dir.Foreign = name != nil && *name != s.cfg.Installation && s.cfg.renamedFrom == nil
+	dir.Foreign = s.ownCopy().IsCopyIn(s.cfg.Installation) && s.cfg.renamedFrom == nil
 	return dir
 }
 
@@ -281,9 +280,7 @@ func (s *starter) ownCopy() history.Copy {
 		c.Defect = "the node has yet to read it"
 	}
 	c.Holder.Addr = s.settings.Addr
-	if s.found.Identity.Installation == nil {
-		c.Installation = s.cfg.Installation
-	}
+	c.Installation = s.found.Identity.NameIn(s.cfg.Installation)
 	return c
 }
 

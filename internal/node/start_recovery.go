@@ -32,9 +32,9 @@ func (s *starter) adoptChoice() {
 	dir := s.found.Identity.Copy()
 	dir.Holder.Addr = s.cfg.RaftAdvertise
 	step := s.choice.StepFor(dir)
-	stored := s.found.Identity.Installation
+	name := s.found.Identity.NameIn(s.cfg.Installation)
 	from := s.choice.RenamedFrom
-	renames := from != nil && (stored == nil || *stored == *from || *stored == s.cfg.Installation)
+	renames := from != nil && (name == *from || name == s.cfg.Installation)
 	switch {
 	case s.cfg.Recovery == "":
 		return

@@ -131,7 +131,7 @@ func (v *survey) isMisdirected(a inquiry.Answer) bool {
 	case a.State != inquiry.Empty && a.State != inquiry.Bootstrapping:
 		return false
 	case a.ClientPort:
-		return v.isOfOtherInstallation(a) || areSiblings(a.Addr, a.RaftAddr)
+		return history.IsStranger(v.cfg.Installation, a.Installation) || areSiblings(a.Addr, a.RaftAddr)
 	}
 	id := v.initialMemberAt(a)
 	// A different list of initial members is reported separately, as start.PeerDiffers.
@@ -156,10 +156,6 @@ func (v *survey) initialMemberAt(a inquiry.Answer) uint64 {
 		}
 	}
 	return 0
-}
-
-func (v *survey) isOfOtherInstallation(a inquiry.Answer) bool {
-	return a.Installation != v.cfg.Installation && a.Installation != "" && v.cfg.Installation != ""
 }
 
 var peerStates = map[inquiry.State]start.State{
@@ -210,7 +206,7 @@ func (v *survey) describe(a inquiry.Answer) start.Peer {
 // isForeign reports whether a running member belongs to another installation, or to another shard of this one.
 // Configuration changes roll out node by node, so lists of initial members count as foreign only if they are disjoint.
 func (v *survey) isForeign(a inquiry.Answer, view start.View) bool {
-	if v.isOfOtherInstallation(a) {
+	if history.IsStranger(v.cfg.Installation, a.Installation) {
 		return true
 	}
 	if len(a.Founders) == 0 || len(v.founders) == 0 || v.reliesOnSeeds() ||

@@ -178,8 +178,7 @@ func (o *opener) inspectTimeline(ctx context.Context) (err error) {
 // isCopy reports whether the cluster's timeline belongs to another installation. The data directory does not show that
 // if it was copied from a release up to 0.10.0.
 func (o *opener) isCopy() bool {
-	ownNames := []string{"", o.cfg.Installation, o.id.Copy().RenamedFrom}
-	return o.cfg.Installation != "" && !slices.Contains(ownNames, o.owner)
+	return history.IsStranger(o.cfg.Installation, o.owner, o.id.Copy().RenamedFrom)
 }
 
 // repair rewrites lost metadata objects. The caller has just found this node's token, which proves that the location

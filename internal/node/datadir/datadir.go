@@ -142,6 +142,9 @@ func (id Identity) Copy() history.Copy {
 	return c
 }
 
+// NameIn returns the name of the directory when an installation holds it. A directory without a name adopts any.
+func (id Identity) NameIn(installation string) string { return *cmp.Or(id.Installation, &installation) }
+
 // UpToDate reports whether a node has completed a start in the directory with the current format.
 func (id Identity) UpToDate() bool { return id.Initialized && id.Format >= dirFormat }
 
@@ -213,12 +216,14 @@ func Open(fs vfs.FS, rand func() uint64, opts Options) (*Dir, error) {
 		err = d.amend(func(id *Identity) { id.RefusedMoment = opts.RefusedMoment })
 	}
 	d.installation = &opts.Installation
-	adoptsName := d.id.Installation == nil && (d.HasPeers() || opts.HasArchive) || opts.RenamedFrom != nil
-	if err == nil && adoptsName {
+	if err == nil && opts.RenamedFrom != nil {
 		err = d.amend(func(id *Identity) {
 			id.Installation = d.installation
 			id.RenamedFrom = opts.RenamedFrom
 		})
+	}
+	if err == nil && (d.HasPeers() || opts.HasArchive) {
+		err = d.RecordInstallation()
 	}
 	if err == nil && d.id.Superseded { // the startup has found the successor gone
 		err = d.amend(func(id *Identity) { id.Superseded = false })
@@ -349,16 +354,18 @@ func (d *Dir) create(opts Options) error {
 
 // RecordPeers stores the other members of a membership. It must be called before they can acknowledge anything.
 func (d *Dir) RecordPeers(members []byte) error {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	peers, err := raftnode.PeersOf(members, d.id.NodeID)
-	if err != nil || maps.Equal(peers, d.id.Peers) && d.id.Others == (len(peers) > 0) {
+	old := d.Identity()
+	peers, err := raftnode.PeersOf(members, old.NodeID)
+	if err != nil || maps.Equal(peers, old.Peers) && old.Others == (len(peers) > 0) {
 		return err
 	}
-	d.id.Peers = peers
-	d.id.Others = len(peers) > 0
-	d.id.Installation = cmp.Or(d.id.Installation, d.installation)
-	return d.saveIdentity()
+	if err := d.RecordInstallation(); err != nil {
+		return err
+	}
+	return d.amend(func(id *Identity) {
+		id.Peers = peers
+		id.Others = len(peers) > 0
+	})
 }
 
 // RecordInstallation stores the installation name, unless the directory has one.

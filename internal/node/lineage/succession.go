@@ -10,6 +10,7 @@ import (
 
 	"redoubt/internal/archive"
 	"redoubt/internal/archive/objectstore"
+	"redoubt/internal/cluster/history"
 )
 
 // QuietPeriod is how long an archive must stay unchanged before its cluster is considered stopped. It exceeds the
@@ -58,7 +59,7 @@ func (a Archive) CheckOwner(installation, renamedFrom string) error {
 // checkOwner returns an error if a timeline belongs to another installation.
 func checkOwner(lines archive.Outlines, installation string, formerNames ...string) error {
 	for _, line := range lines {
-		if owner := line.Owner(); owner != "" && owner != installation && !slices.Contains(formerNames, owner) {
+		if owner := line.Owner(); !history.Owns(installation, owner, formerNames...) {
 			return fmt.Errorf("timeline %s belongs to the installation %q, not to %q", line.Cluster, owner,
 				installation)
 		}

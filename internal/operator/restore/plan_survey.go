@@ -79,7 +79,7 @@ func (m member) serves() bool {
 }
 
 // isCopy reports whether the directory has run under another installation name.
-func (m member) isCopy() bool { return m.data.Installation != m.Installation }
+func (m member) isCopy() bool { return m.data.IsCopyIn(m.Installation) }
 
 func (m member) isInitial() bool {
 	return slices.Contains(slices.Collect(maps.Values(m.Founders)), m.RaftAddr)
@@ -263,9 +263,7 @@ func (s *surveyor) addLocal(d recovery.Description) {
 	if s.contact == "" { // the command may lack the settings of the node
 		s.installation = cmp.Or(s.installation, d.Copy.Installation)
 	}
-	if datadir.IdentityIn(s.Config.DataDir).Installation == nil {
-		d.Copy.Installation = s.installation
-	}
+	d.Copy.Installation = datadir.IdentityIn(s.Config.DataDir).NameIn(s.installation)
 	a.Installation = s.installation
 	a.Shard = uint32(shard.Home)
 	d.Copy.Holder.Addr = a.RaftAddr
