@@ -83,6 +83,7 @@ func (n *Node) answer() inquiry.Answer {
 		a.Claimant = claimant.Addr
 	}
 	a.ArchiveForks = n.archiver.Forks()
+	a.ArchiveOwner = n.archiver.Owner()
 	if v := n.Shards().View(); v != nil {
 		a.Shard = uint32(v.Self)
 		a.Shards = map[uint32][]string{}

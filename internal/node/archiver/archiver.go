@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -348,7 +347,14 @@ func (a *Archiver) Status() nodeinfo.Archive {
 // Forks reports whether only a recovery, which begins a new timeline, can put the archive in order. It does not block.
 func (a *Archiver) Forks() bool {
 	_, _, problems := a.tracker.state()
-	return problems.superseded != "" || strings.Contains(problems.why, history.PlanAdvice)
+	return problems.superseded != "" || problems.refusal.forks
+}
+
+// Owner returns the name of the installation that writes the cluster's timeline, if that is another one. It does not
+// block.
+func (a *Archiver) Owner() string {
+	_, _, problems := a.tracker.state()
+	return problems.refusal.owner
 }
 
 func isMember(s raftnode.Status, id uint64) bool {

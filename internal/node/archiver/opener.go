@@ -200,8 +200,8 @@ func (o *opener) admit(ctx context.Context, s raftnode.Status) (err error) {
 			return err
 		}
 	}
-	if state, why := o.objection(parent); state != "" {
-		o.refuseIfLasting(s.Leader != 0, state, why)
+	if r := o.objection(parent); r.state != "" {
+		o.refuseIfLasting(s.Leader != 0, r)
 		return nil
 	}
 	line := o.newLine(parent)
@@ -226,49 +226,56 @@ func (o *opener) admit(ctx context.Context, s raftnode.Status) (err error) {
 	return nil
 }
 
-// objection returns why the cluster must not write to the archive, or empty values if it may.
-func (o *opener) objection(parent datadir.Parent) (nodeinfo.ArchiveState, string) {
+// objection returns why the cluster must not write to the archive, or zero if it may.
+func (o *opener) objection(parent datadir.Parent) refusal {
 	lines, store := o.survey.Lines, o.cfg.Store
 	const unencrypted = "%s is encrypted, and this node has no --archive-recipient. Add that flag, " +
 		"or delete %s to allow unencrypted data"
+	r := refusal{state: nodeinfo.ArchiveRefused}
 	switch own, from := o.line(), archive.ClusterID(parent.ClusterID); {
 	case o.wouldExpose(own):
-		return nodeinfo.ArchiveRefused, fmt.Sprintf(unencrypted, store, archive.EncryptionMark(own))
+		r.why = fmt.Sprintf(unencrypted, store, archive.EncryptionMark(own))
 	case len(lines) == 0:
+		return refusal{}
 	case o.isCopy():
-		return nodeinfo.ArchiveRefused,
-			fmt.Sprintf("the timeline of this cluster in %s belongs to the installation %q, so this is a copy or was "+
-				"renamed. Run `redoubt recover --plan` to make it a separate cluster or to confirm the new name",
-				store, o.owner)
+		r.owner = o.owner
+		r.why = fmt.Sprintf("the timeline of this cluster in %s belongs to the installation %q, so this is a copy or "+
+			"was renamed. Run `redoubt recover --plan` to make it a separate cluster or to confirm the new name",
+			store, o.owner)
+	case slices.Contains(lines, own) && o.knowsWriter():
+		return refusal{}
 	case slices.Contains(lines, own):
-		if !o.knowsWriter() {
-			return nodeinfo.ArchiveRefused,
-				fmt.Sprintf("%s belongs to an unrelated cluster that was founded with the same addresses, or restored "+
-					"from the same state without --as. Give this one an empty prefix, unless one replaces the "+
-					"other. %s", store, history.PlanAdvice)
-		}
+		r.forks = true
+		r.why = fmt.Sprintf("%s belongs to an unrelated cluster that was founded with the same addresses, or restored "+
+			"from the same state without --as. Give this one an empty prefix, unless one replaces the other. %s",
+			store, history.PlanAdvice)
 	case o.id.Descent.Consent.Separate:
-		return nodeinfo.ArchiveRefused,
-			fmt.Sprintf("this cluster is a separate copy, and %s is not empty. Give it an empty prefix", store)
+		r.why = fmt.Sprintf("this cluster is a separate copy, and %s is not empty. Give it an empty prefix", store)
 	case o.isChosen() && o.claim.objection != nil:
-		return nodeinfo.ArchiveRefused, o.claim.objection.Error()
+		r.forks = errors.Is(o.claim.objection, errNotGivenUp)
+		r.why = o.claim.objection.Error()
 	case !o.isChosen() && !slices.Contains(lines, from):
-		return nodeinfo.ArchiveRefused, fmt.Sprintf("%s belongs to the unrelated cluster %s. Give this cluster an "+
-			"empty prefix, unless one replaces the other. %s", store, lines[0], history.PlanAdvice)
+		r.forks = true
+		r.why = fmt.Sprintf("%s belongs to the unrelated cluster %s. Give this cluster an empty prefix, unless one "+
+			"replaces the other. %s", store, lines[0], history.PlanAdvice)
 	case o.needsClaim(parent) && o.claim.objection != nil:
-		return nodeinfo.ArchiveWaiting,
-			fmt.Sprintf("this cluster was restored from cluster %s, and counts as a copy: %v. Give it an empty "+
-				"prefix, unless it replaces that cluster in %s. %s, or stop the old nodes and start a node once with "+
-				"--archive-new-line", from, o.claim.objection, store, history.PlanAdvice)
+		r.state = nodeinfo.ArchiveWaiting
+		r.forks = true
+		r.why = fmt.Sprintf("this cluster was restored from cluster %s, and counts as a copy: %v. Give it an empty "+
+			"prefix, unless it replaces that cluster in %s. %s, or stop the old nodes and start a node once with "+
+			"--archive-new-line", from, o.claim.objection, store, history.PlanAdvice)
 	case o.needsClaim(parent) && len(o.claim.heads) == 0:
-		return nodeinfo.ArchiveWaiting,
-			fmt.Sprintf("this cluster was restored from cluster %s, which has its history in %s. Give it an empty "+
-				"prefix, unless it replaces that cluster. %s, or start a node once with --archive-new-line", from,
-				store, history.PlanAdvice)
+		r.state = nodeinfo.ArchiveWaiting
+		r.forks = true
+		r.why = fmt.Sprintf("this cluster was restored from cluster %s, which has its history in %s. Give it an empty "+
+			"prefix, unless it replaces that cluster. %s, or start a node once with --archive-new-line", from,
+			store, history.PlanAdvice)
 	case o.wouldExpose(from):
-		return nodeinfo.ArchiveRefused, fmt.Sprintf(unencrypted, store, archive.EncryptionMark(from))
+		r.why = fmt.Sprintf(unencrypted, store, archive.EncryptionMark(from))
+	default:
+		return refusal{}
 	}
-	return "", ""
+	return r
 }
 
 // wouldExpose reports whether this node would upload an encrypted timeline's data in plaintext.
@@ -300,34 +307,28 @@ func (o *opener) probe(ctx context.Context) error {
 func (o *opener) proceed(next stage) {
 	o.stage = next
 	o.doubts = 0
-	o.tracker.update(func(_ *report, t *problemSet) {
-		t.refusal = ""
-		t.why = ""
-	})
+	o.tracker.update(func(_ *report, t *problemSet) { t.refusal = refusal{} })
 }
 
 // refuseIfLasting refuses when the reason has been evident in refusalSteps consecutive calls.
-func (o *opener) refuseIfLasting(evident bool, state nodeinfo.ArchiveState, why string) {
+func (o *opener) refuseIfLasting(evident bool, r refusal) {
 	o.doubts++
 	if !evident {
 		o.doubts = 0
 	} else if o.doubts >= refusalSteps {
-		o.refuse(state, why)
+		o.refuse(r)
 	}
 }
 
-func (o *opener) refuse(state nodeinfo.ArchiveState, why string) {
-	if _, _, t := o.tracker.state(); t.why == why {
+func (o *opener) refuse(r refusal) {
+	if _, _, t := o.tracker.state(); t.refusal == r {
 		return
 	}
-	o.tracker.update(func(_ *report, t *problemSet) {
-		t.refusal = state
-		t.why = why
-	})
-	if state == nodeinfo.ArchiveWaiting {
-		o.cfg.Logger.Warn("nothing is archived: " + why)
+	o.tracker.update(func(_ *report, t *problemSet) { t.refusal = r })
+	if r.state == nodeinfo.ArchiveWaiting {
+		o.cfg.Logger.Warn("nothing is archived: " + r.why)
 	} else {
-		o.cfg.Logger.Error("nothing is archived: " + why)
+		o.cfg.Logger.Error("nothing is archived: " + r.why)
 	}
 }
 
@@ -394,18 +395,19 @@ func (o *opener) refuseFork(own history.Timeline) bool {
 }
 
 func (o *opener) diverge() {
-	o.refuse(nodeinfo.ArchiveRefused, o.describeLoss())
+	o.refuse(o.refusalOfLoss())
 	o.stage = stageDiverged
 	o.tracker.open(0, progress{})
 }
 
-func (o *opener) describeLoss() string {
+func (o *opener) refusalOfLoss() refusal {
 	cause := "that this cluster lacks, as after a start from old files"
 	if o.tracker.hasClone(o.cfg.Group.Status()) {
 		cause = "from a clone of this cluster: stop the clone, or give it an empty prefix"
 	}
-	return fmt.Sprintf("%s has entries up to %d %s. %s", o.cfg.Store, max(o.end.Last, o.archived.Durable), cause,
+	why := fmt.Sprintf("%s has entries up to %d %s. %s", o.cfg.Store, max(o.end.Last, o.archived.Durable), cause,
 		history.PlanAdvice)
+	return refusal{state: nodeinfo.ArchiveRefused, why: why, forks: true}
 }
 
 // compare checks that the local log continues the archive. A lagging node waits until it has caught up. Epochs do not
@@ -418,7 +420,7 @@ func (o *opener) compare(ctx context.Context, s raftnode.Status) error {
 	}
 	if own.Durable < last {
 		evident := s.Leader == o.id.NodeID && max(s.Commit, s.LastIndex) < last
-		o.refuseIfLasting(evident, nodeinfo.ArchiveRefused, o.describeLoss())
+		o.refuseIfLasting(evident, o.refusalOfLoss())
 		return nil
 	}
 	var diverged bool
@@ -548,14 +550,15 @@ func (o *opener) pursueClaim(ctx context.Context) error {
 	return nil
 }
 
+var errNotGivenUp = errors.New("the recovery did not give up")
+
 // checkGivenUp returns an error if the archive holds writes that the recovery has neither kept nor given up. The
 // builder may have been unable to read it.
 func (o *opener) checkGivenUp(heads []history.Copy) error {
 	own := o.id.Copy()
 	for _, head := range heads {
 		if !own.MayDiscard(head) {
-			return fmt.Errorf("the recovery did not give up %v, in %v. %s", history.Lost(own, head), head.Holder,
-				history.PlanAdvice)
+			return fmt.Errorf("%w %v, in %v. %s", errNotGivenUp, history.Lost(own, head), head.Holder, history.PlanAdvice)
 		}
 	}
 	return nil

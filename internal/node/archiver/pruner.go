@@ -55,7 +55,7 @@ type round struct {
 // opening the archive, without saying why. A failed upload therefore also counts, since only an admitted node uploads.
 func (p *pruner) mayPrune() bool {
 	_, writer, problems := p.tracker.state()
-	return problems.refusal == "" && (problems.putFailed || writer != nil && problems.ship == "")
+	return problems.refusal.state == "" && (problems.putFailed || writer != nil && problems.ship == "")
 }
 
 func (p *pruner) step(ctx context.Context) {

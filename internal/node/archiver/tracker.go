@@ -99,14 +99,21 @@ type peer struct {
 
 // problemSet records what keeps this node from archiving. The zero value means healthy.
 type problemSet struct {
-	refusal                  nodeinfo.ArchiveState // ArchiveRefused or ArchiveWaiting
-	why                      string                // the reason for the refusal
-	ship, base, prune, audit string                // the last errors
-	shipFull, baseFull       bool                  // the error is objectstore.ErrFull
+	refusal                  refusal
+	ship, base, prune, audit string // the last errors
+	shipFull, baseFull       bool   // the error is objectstore.ErrFull
 	// putFailed is set if the ship error came from an upload, in which case listing and deleting may still work.
 	putFailed bool
 
 	superseded string // see nodeinfo.Archive
+}
+
+// refusal is why a cluster must not write to the archive. It is zero if the cluster may.
+type refusal struct {
+	state nodeinfo.ArchiveState // ArchiveRefused or ArchiveWaiting
+	why   string
+	forks bool   // only a new timeline can continue the archive
+	owner string // the other installation that writes the cluster's timeline, or ""
 }
 
 // tracker combines this node's view of the archive with its peers' reports, and assigns the work. All nodes apply the
@@ -346,7 +353,7 @@ func (tr *tracker) status(s raftnode.Status) nodeinfo.Archive {
 		Index:     own.Index,
 		BaseIndex: own.Base.Index,
 		Gaps:      tr.gaps,
-		Error:     cmp.Or(t.why, t.ship, t.base, t.prune),
+		Error:     cmp.Or(t.refusal.why, t.ship, t.base, t.prune),
 	}
 	a.Internal.Superseded = t.superseded
 	a.Bytes = own.Usage.Bytes
@@ -366,8 +373,8 @@ func (tr *tracker) status(s raftnode.Status) nodeinfo.Archive {
 		a.Gaps++
 	}
 	switch {
-	case t.refusal != "":
-		a.State = t.refusal
+	case t.refusal.state != "":
+		a.State = t.refusal.state
 	case t.ship != "" || t.base != "":
 		a.State = nodeinfo.ArchiveFailing
 	case tr.writer == nil || tr.shipper(s) != tr.self:

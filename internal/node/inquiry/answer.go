@@ -103,7 +103,9 @@ type Answer struct {
 	Shard  uint32              `json:"shard,omitempty"`
 	Shards map[uint32][]string `json:"shards,omitempty"`
 	// ArchiveAt is the configured location. ArchiveForks is set if only a new timeline can continue that archive.
+	// ArchiveOwner is set if the cluster's timeline belongs to another installation.
 	ArchiveAt    string `json:"archive_at,omitempty"`
+	ArchiveOwner string `json:"archive_owner,omitempty"`
 	ArchiveForks bool   `json:"archive_forks,omitempty"`
 	FreeBytes    uint64 `json:"free_bytes,omitempty"`
 }

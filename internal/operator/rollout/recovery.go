@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -75,19 +74,17 @@ func (c census) hasCarriedOut(choice history.Choice) bool {
 // a cluster, so silence does not count.
 func (r *Rollout) isDue(c census) bool {
 	if from := r.Choice.RenamedFrom; from != nil {
-		return c.has(func(a inquiry.Answer) bool { return r.hasName(a, *from) })
+		return c.has(func(a inquiry.Answer) bool { return hasName(a, *from) })
 	}
 	return slices.ContainsFunc(r.Choice.Steps, func(s history.Step) bool { return c.awaits(*r.Choice, s) })
 }
 
 // hasName reports whether a node's data belongs to an installation. A directory from release 0.10.0 adopts any name,
 // and only the refusal of its archive shows the former one.
-func (r *Rollout) hasName(a inquiry.Answer, installation string) bool {
-	if data := a.Data(); data.Cluster == 0 || data.Installation == installation {
-		return data.Cluster != 0
-	}
-	info, _ := r.archiveInfo(r.Addr(r.locate(a.Addr))) // without a reply there is no refusal
-	return strings.Contains(info.Text("archive_error"), strconv.Quote(installation))
+func hasName(a inquiry.Answer, installation string) bool {
+	data := a.Data()
+	ownsArchive := installation != "" && a.ArchiveOwner == installation
+	return data.Cluster != 0 && (data.Installation == installation || ownsArchive)
 }
 
 func (c census) awaits(choice history.Choice, step history.Step) bool {
