@@ -90,18 +90,19 @@ func (w Mark) AsBound() Mark {
 	return w
 }
 
-// asCopy returns a copy that ends with w, for comparison with the archive that ends at end. Releases up to 0.10.0
-// report no more than a Mark, so the copy has no epochs.
-func (w Mark) asCopy(end Mark) history.Copy {
-	last := w.Write
+// isMissingFrom reports whether an archive that ends at end lacks the write. Releases up to 0.10.0 report no more than
+// a Mark, so there are no epochs to compare.
+func (w Mark) isMissingFrom(end Mark) bool {
 	switch {
-	case w.Cluster != end.Cluster, w.Index == 0: // only the time is comparable
-		last.Index = 1
+	case w.Cluster != end.Cluster, w.Index == 0: // there is no common log, so only the time is comparable
+		return w.Time > end.Time
 	case w.AtMost && (w.Index <= end.Index || w.Time <= end.Time): // a bound within the archive settles it
-		last = history.Write{}
+		return false
 	}
-	return history.Copy{Timeline: history.Timeline{Durable: last.Index, LastWrite: last}}
+	return !history.Lost(end.asCopy(), w.asCopy()).IsEmpty()
 }
+
+func (w Mark) asCopy() history.Copy { return history.Copy{}.UpTo(w.Index, w.Write) }
 
 // Holding describes how much of the history up to the restore time a node holds. Nodes exchange it as JSON.
 type Holding struct {
@@ -144,11 +145,9 @@ func Shortfalls(all []Holding) (found []Shortfall) {
 			continue
 		}
 		end := source.End
-		archived := history.Copy{}.UpTo(end.Index, end.Write)
-		isLost := func(w Mark) bool { return !history.Lost(archived, w.asCopy(end)).IsEmpty() }
 		s := Shortfall{Span: Span{end.Time, end.Time}, Archive: source.Addr}
 		for _, h := range all {
-			if h.Shard == source.Shard && (isLost(h.Archived) || isLost(h.Logged)) {
+			if h.Shard == source.Shard && (h.Archived.isMissingFrom(end) || h.Logged.isMissingFrom(end)) {
 				s.To = max(s.To, h.Archived.Time, h.Logged.Time)
 				s.Holders = append(s.Holders, h.Addr)
 			}

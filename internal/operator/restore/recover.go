@@ -129,14 +129,14 @@ func ask(out io.Writer, in *bufio.Reader, question string) (string, error) {
 // preferOthers returns an error if another survivor continues the log of this one. ends holds the TERM/INDEX at which
 // the operator says that other logs end.
 func preferOthers(own history.Copy, ends []string, others []member) error {
-	bare := history.Copy{Timeline: history.Timeline{Durable: own.Durable}, Term: own.Term, Last: own.Last}
+	ownEnd := history.EndingAt(own.Term, own.Last)
+	ownEnd.Durable = own.Durable
 	for _, end := range ends {
-		var other history.Copy
-		if n, err := fmt.Sscanf(end+" ", "%d/%d ", &other.Term, &other.Last); n != 2 || err != nil {
+		var term, last uint64
+		if n, err := fmt.Sscanf(end+" ", "%d/%d ", &term, &last); n != 2 || err != nil {
 			return fmt.Errorf("%q is not of the form TERM/INDEX", end)
 		}
-		other.Tail = history.Write{Index: other.Last, Time: 1} // any entry may be a write
-		if !history.Lost(bare, other).IsEmpty() {
+		if !history.Lost(ownEnd, history.EndingAt(term, last)).IsEmpty() {
 			return fmt.Errorf("recover the survivor whose log ends at %s, since this one may lack acknowledged writes",
 				end)
 		}
