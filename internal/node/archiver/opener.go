@@ -558,7 +558,8 @@ func (o *opener) checkGivenUp(heads []history.Copy) error {
 	own := o.id.Copy()
 	for _, head := range heads {
 		if !own.MayDiscard(head) {
-			return fmt.Errorf("%w %v, in %v. %s", errNotGivenUp, history.Lost(own, head), head.Holder, history.PlanAdvice)
+			return fmt.Errorf("%w %v, in %v. %s", errNotGivenUp, history.Lost(own, head), head.Holder,
+				history.PlanAdvice)
 		}
 	}
 	return nil
