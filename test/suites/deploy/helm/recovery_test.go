@@ -32,17 +32,22 @@ func (s *site) copyVolumes(from, to string, pods ...string) {
 
 var planRow = regexp.MustCompile(`(?ms)^[A-Z]  (.*?)--recovery (\S+)`)
 
-// choose repeats the plan in a pod until no name is stale, and a row matches a pattern. It returns the row's token as a
-// value.
+// choose runs the plan in a pod, and returns the token of the row that matches a pattern, as a value.
 func (s *site) choose(pod, pattern string, flags ...string) string {
 	s.t.Helper()
+	return "recovery: " + s.chooseWith(pod, pattern, append([]string{"redoubt", "recover", "--plan"}, flags...)) + "\n"
+}
+
+// chooseWith repeats a plan command until no name is stale, and a row matches a pattern. It returns the row's token.
+func (s *site) chooseWith(pod, pattern string, command []string) string {
+	s.t.Helper()
 	for start := time.Now(); ; time.Sleep(500 * time.Millisecond) {
-		out, err := s.Exec(pod, nil, append([]string{"redoubt", "recover", "--plan"}, flags...)...)
+		out, err := s.Exec(pod, nil, command...)
 		isComplete := strings.Count(out, "Not seen") == strings.Count(out, "(it belongs to the installation")
 		for _, row := range planRow.FindAllStringSubmatch(out, -1) {
 			if isComplete && regexp.MustCompile("(?s)"+pattern).MatchString(row[1]) {
 				s.Logf("the plan:\n%s", out)
-				return "recovery: " + row[2] + "\n"
+				return row[2]
 			}
 		}
 		if time.Since(start) > nodetest.Patience {
