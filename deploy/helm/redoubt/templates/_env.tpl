@@ -68,9 +68,10 @@
 - {name: REDOUBT_TLS_AUTH_CLIENTS, value: {{ quote .authClients }}}
 {{- end }}
 {{- end }}
-{{- if not .Values.hooks.enabled }} {{- /* in the ConfigMap alone, they would wait unseen for the next restart */}}
-{{- include "redoubt.consentEnv" . }}
+{{- with and (not .Values.hooks.enabled) .Values.recovery }} {{- /* a hook restarts only the shards that it names */}}
+- {name: REDOUBT_RECOVERY, value: {{ quote . }}}
 {{- end }}
+{{- include "redoubt.overwriteEnv" . }}
 {{- end }}
 
 {{/* The settings of a hook, which may run before the Secret and the ConfigMap of its revision exist. */}}
@@ -92,14 +93,15 @@
 - {name: REDOUBT_RESTORE_TO, value: {{ quote . }}}
 {{- end }}
 {{- end }}
-{{- include "redoubt.consentEnv" . }}
-{{- end }}
-
-{{/* The settings with which a starting node sets its data aside. */}}
-{{- define "redoubt.consentEnv" -}}
 {{- with .Values.recovery }}
 - {name: REDOUBT_RECOVERY, value: {{ quote . }}}
 {{- end }}
+{{- include "redoubt.overwriteEnv" . }}
+{{- end }}
+
+{{/* The settings with which a starting node restores over its data. They never expire, so they belong in the pod
+template: in the ConfigMap, they would wait unseen for the next restart if no hook ran. */}}
+{{- define "redoubt.overwriteEnv" -}}
 {{- with .Values.archive.overwriteTo }}
 - {name: REDOUBT_OVERWRITE_TO, value: {{ quote . }}}
 {{- end }}

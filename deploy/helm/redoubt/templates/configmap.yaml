@@ -19,14 +19,8 @@ data:
   {{- with .Values.archive.restoreTo }}
   REDOUBT_RESTORE_TO: {{ quote . }}
   {{- end }}
-  {{- with .Values.archive.overwriteTo }}
-  REDOUBT_OVERWRITE_TO: {{ quote . }}
-  {{- end }}
   {{- with .Values.archive.restoreWithout }}
   REDOUBT_RESTORE_WITHOUT: {{ quote . }}
-  {{- end }}
-  {{- if .Values.archive.restoreOver }}
-  REDOUBT_RESTORE_OVER: "true"
   {{- end }}
 {{- end }}
 {{- end }}

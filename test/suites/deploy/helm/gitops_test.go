@@ -80,15 +80,20 @@ func TestAppliedHooksDeleteNothing(t *testing.T) {
 		s.must(s.AwaitRollout())
 		s.writeKeys()
 		restore := archived + overwriteToNow()
-		s.writeKeys()
+		keys := s.writeKeys()
 		s.awaitArchived(pod0)
-		expectNoRestart := s.watchRestarts()
 		wait, err := s.Apply(s.template(restore))
 		s.must(err)
 		s.expectError(wait(), "hooks.enabled=false")
-		expectNoRestart()
+		s.awaitStatus(pod2, "the pending rewind", containing("restart all nodes"))
+		s.expectKeys(keys)
 		_, err = s.Apply(s.template(restore + "hooks: {podAnnotations: {a: b}}"))
 		s.expectError(err, "immutable")
+
+		s.apply(s.template(noHooks + archived)...)
+		s.must(s.AwaitRollout())
+		s.DeletePods(pod0, pod1, pod2)
+		s.awaitHealed(keys)
 	})
 }
 
