@@ -106,6 +106,9 @@ func (s *idleTimer) hasSeenWriter(idleErr error, atLeast time.Duration) bool {
 	return s.sawWriter
 }
 
+// restart discards all observations, but not the verdict of hasSeenWriter.
+func (s *idleTimer) restart() { *s = idleTimer{sawWriter: s.sawWriter} }
+
 // excuseWrites makes hasSeenWriter disregard the changes so far.
 func (s *idleTimer) excuseWrites() { s.writtenSince = nil }
 

@@ -97,7 +97,7 @@ func (w *Watch) refresh(ctx context.Context) {
 	switch {
 	case err != nil:
 		f.Why = oneline.Error(err).Error()
-		w.idle = idleTimer{} // an outage may also have silenced the writers
+		w.idle.restart() // an outage may also have silenced the writers
 	case state == History:
 		f = w.describeHistory(ctx)
 	case f.RestoreStatus == Blocked:

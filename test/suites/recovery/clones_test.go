@@ -1,7 +1,9 @@
 package recovery_test
 
 import (
+	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -231,14 +233,27 @@ func TestWaitingRestoreStaysACopy(t *testing.T) {
 	scenario.Simulate(t, func(t *testing.T) {
 		archive := filepath.Join(t.TempDir(), "archive")
 		original := startWith(t, 1, "--archive", archive)
+		mount := filepath.Join(t.TempDir(), "mount")
+		mountOver := func(target string) {
+			if err := errors.Join(os.RemoveAll(mount), os.Symlink(target, mount)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		mountOver(archive)
 		copied := harness.NewMember(t, 1).Process
-		copied.Args = append(copied.Args, "--archive", archive, "--restore-to", passMoment())
+		copied.Args = append(copied.Args, "--archive", mount, "--restore-to", passMoment())
 		copied.LinkTo(original.all[0]).Cut()
 		copied.Launch()
 		for range 40 {
 			original.all[0].MustDo("INCR", "early")
 			time.Sleep(time.Second)
 		}
+		time.Sleep(time.Minute)
+		awaitReason(t, copied, "counts as a copy")
+
+		mountOver(mount) // a loop, which makes the archive unreadable
+		awaitReason(t, copied, "symbolic links")
+		mountOver(archive)
 		time.Sleep(time.Minute)
 		awaitReason(t, copied, "counts as a copy")
 	})
