@@ -18,8 +18,7 @@ import (
 	"time"
 )
 
-// ErrNotFound means that there is no such StatefulSet.
-var ErrNotFound = errors.New("not found")
+var errNotFound = errors.New("not found")
 
 // Client acts in one namespace. It is for short tasks, because it never renews its token.
 type Client struct {
@@ -66,58 +65,42 @@ type statefulSet struct {
 	Status struct{ ReadyReplicas int }
 }
 
-func (c *Client) get(ctx context.Context, set string) (object statefulSet, _ error) {
-	body, err := c.do(ctx, http.MethodGet, set, "")
-	if err != nil {
-		return object, fmt.Errorf("get the StatefulSet %s: %w", set, err)
-	}
-	err = json.Unmarshal(body, &object)
-	return object, err
-}
-
 // Set is the state of a StatefulSet.
 type Set struct {
-	Exists    bool
-	IsEnding  bool // its deletion has begun
-	HasClaims bool // the data outlives the pods
-	Ready     int
+	Exists        bool
+	IsEnding      bool // its deletion has begun
+	HasClaims     bool // the data outlives the pods
+	DeletesClaims bool // the data does not outlive the StatefulSet
+	Ready         int
 }
 
-// Describe returns the state of a StatefulSet.
+// Describe returns the state of a StatefulSet, which is zero if there is none.
 func (c *Client) Describe(ctx context.Context, set string) (Set, error) {
-	object, err := c.get(ctx, set)
-	return Set{
-		Exists:    err == nil,
-		IsEnding:  object.Metadata.DeletionTimestamp != "",
-		HasClaims: len(object.Spec.VolumeClaimTemplates) > 0,
-		Ready:     object.Status.ReadyReplicas,
-	}, err
-}
-
-// ReadyPods returns the number of ready pods of a StatefulSet.
-func (c *Client) ReadyPods(ctx context.Context, set string) (int, error) {
-	object, err := c.get(ctx, set)
-	return object.Status.ReadyReplicas, err
-}
-
-// CheckKeepsClaims returns an error if deleting a StatefulSet would delete its volumes.
-func (c *Client) CheckKeepsClaims(ctx context.Context, set string) error {
-	object, err := c.get(ctx, set)
-	switch {
-	case errors.Is(err, ErrNotFound):
-		return nil
-	case object.Spec.PersistentVolumeClaimRetentionPolicy.WhenDeleted == "Delete":
-		return fmt.Errorf("%s would lose its volumes: first upgrade with only "+
-			"storage.retentionPolicy.whenDeleted=Retain", set)
+	var object statefulSet
+	body, err := c.do(ctx, http.MethodGet, set, "")
+	if err == nil {
+		err = json.Unmarshal(body, &object)
 	}
-	return err
+	switch {
+	case errors.Is(err, errNotFound):
+		return Set{}, nil
+	case err != nil:
+		return Set{}, fmt.Errorf("get the StatefulSet %s: %w", set, err)
+	}
+	return Set{
+		Exists:        true,
+		IsEnding:      object.Metadata.DeletionTimestamp != "",
+		HasClaims:     len(object.Spec.VolumeClaimTemplates) > 0,
+		DeletesClaims: object.Spec.PersistentVolumeClaimRetentionPolicy.WhenDeleted == "Delete",
+		Ready:         object.Status.ReadyReplicas,
+	}, nil
 }
 
 // Delete begins to delete a StatefulSet, which exists until all its pods have ended.
 func (c *Client) Delete(ctx context.Context, set string) error {
 	_, err := c.do(ctx, http.MethodDelete, set,
 		`{"apiVersion":"v1","kind":"DeleteOptions","propagationPolicy":"Foreground"}`)
-	if err != nil && !errors.Is(err, ErrNotFound) {
+	if err != nil && !errors.Is(err, errNotFound) {
 		return fmt.Errorf("delete the StatefulSet %s: %w", set, err)
 	}
 	return nil
@@ -141,7 +124,7 @@ func (c *Client) do(ctx context.Context, method, set, content string) ([]byte, e
 		return body, err
 	}
 	if response.StatusCode == http.StatusNotFound {
-		return nil, ErrNotFound
+		return nil, errNotFound
 	}
 	var status struct{ Message string }
 	_ = json.Unmarshal(body, &status) // a proxy may answer in another format

@@ -210,9 +210,6 @@ func (r *Rollout) awaitEndingSets(ctx context.Context, api *kube.Client) error {
 func (r *Rollout) describeSet(ctx context.Context, api *kube.Client, shard int) (set kube.Set, _ error) {
 	err := r.until(ctx, r.Patience/8, func() (err error) { // a new role may not be in effect yet
 		set, err = api.Describe(ctx, r.Set(shard))
-		if errors.Is(err, kube.ErrNotFound) {
-			return nil
-		}
 		return err
 	})
 	return set, err
@@ -237,12 +234,7 @@ func (r *Rollout) setsToRecover(ctx context.Context, api *kube.Client, c census)
 			sets = append(sets, r.Set(shard))
 		}
 	}
-	for _, set := range sets {
-		if err := api.CheckKeepsClaims(ctx, set); err != nil {
-			return nil, err
-		}
-	}
-	return sets, nil
+	return sets, checkKeepClaims(ctx, api, sets)
 }
 
 // stepOf returns the step of the choice that names the pods of a shard.

@@ -63,11 +63,7 @@ func (r *Rollout) Restore(ctx context.Context, api *kube.Client, want RestoreReq
 
 func (r *Rollout) restoreMoment(ctx context.Context, api *kube.Client, want RestoreRequest) error {
 	plan, unfit := lineage.Preflight(ctx, want.Archive)
-	var sets []string
-	err := r.until(ctx, r.Patience/8, func() (err error) { // a new role may not be in effect yet
-		sets, err = r.setsToRestart(ctx, api, plan.Over)
-		return err
-	})
+	sets, err := r.setsToRestart(ctx, api, plan.Over)
 	moment := archive.FormatTime(plan.At)
 	switch {
 	case err != nil:
@@ -101,10 +97,8 @@ func (r *Rollout) restoreMoment(ctx context.Context, api *kube.Client, want Rest
 	if err := checkServing(ctx, api, sets, plan.At, plan.LastWrite); err != nil {
 		return fmt.Errorf("nothing was changed: %w", err)
 	}
-	for _, set := range sets {
-		if err := api.CheckKeepsClaims(ctx, set); err != nil {
-			return fmt.Errorf("nothing was changed: %w", err)
-		}
+	if err := checkKeepClaims(ctx, api, sets); err != nil {
+		return fmt.Errorf("nothing was changed: %w", err)
 	}
 	r.logf("the archive has %s, and was last written at %s", moment, archive.FormatTime(plan.LastWrite))
 	if err := r.deleteSets(ctx, api, sets); err != nil {
@@ -119,16 +113,28 @@ func (r *Rollout) restoreMoment(ctx context.Context, api *kube.Client, want Rest
 // included only for an overwriting restore (over).
 func (r *Rollout) setsToRestart(ctx context.Context, api *kube.Client, over bool) (sets []string, _ error) {
 	for shard := 1; shard <= r.Shards; shard++ {
-		ready, err := api.ReadyPods(ctx, r.Set(shard))
-		switch {
-		case errors.Is(err, kube.ErrNotFound):
+		switch set, err := r.describeSet(ctx, api, shard); {
 		case err != nil:
 			return nil, err
-		case over || ready == 0:
+		case set.Exists && (over || set.Ready == 0):
 			sets = append(sets, r.Set(shard))
 		}
 	}
 	return sets, nil
+}
+
+// checkKeepClaims returns an error if deleting one of the sets would delete its volumes.
+func checkKeepClaims(ctx context.Context, api *kube.Client, sets []string) error {
+	for _, set := range sets {
+		switch state, err := api.Describe(ctx, set); {
+		case err != nil:
+			return err
+		case state.DeletesClaims:
+			return fmt.Errorf("%s would lose its volumes: first upgrade with only "+
+				"storage.retentionPolicy.whenDeleted=Retain", set)
+		}
+	}
+	return nil
 }
 
 // deleteSets returns when all pods of the sets have ended.
@@ -140,12 +146,11 @@ func (r *Rollout) deleteSets(ctx context.Context, api *kube.Client, sets []strin
 	}
 	return r.until(ctx, 2*r.Patience, func() error {
 		for _, set := range sets {
-			_, err := api.ReadyPods(ctx, set)
-			if err == nil {
-				return fmt.Errorf("the pods of %s have yet to stop", set)
-			}
-			if !errors.Is(err, kube.ErrNotFound) {
+			switch state, err := api.Describe(ctx, set); {
+			case err != nil:
 				return err
+			case state.Exists:
+				return fmt.Errorf("the pods of %s have yet to stop", set)
 			}
 		}
 		return nil

@@ -2,7 +2,6 @@ package rollout
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
@@ -15,13 +14,12 @@ import (
 func checkServing(ctx context.Context, api *kube.Client, sets []string, moment, lastWrite time.Time) error {
 	var serving, down string
 	for _, set := range sets {
-		switch ready, err := api.ReadyPods(ctx, set); {
-		case errors.Is(err, kube.ErrNotFound):
+		switch state, err := api.Describe(ctx, set); {
 		case err != nil:
 			return err
-		case ready > 0:
+		case state.Ready > 0:
 			serving = set
-		default:
+		case state.Exists:
 			down = set
 		}
 	}
