@@ -38,7 +38,6 @@ func (s *starter) adoptChoice() {
 	switch {
 	case s.cfg.Recovery == "":
 		return
-	case dir.Descent.Consent.Choice == s.choice.ID():
 	case step == nil && !renames:
 		s.cfg.Logger.Info("the recovery token does not concern this node")
 		return

@@ -36,7 +36,7 @@ minReadySeconds: 30
 installation: "" # default: NAMESPACE/RELEASE, followed by /NAME if the name is overridden
 
 # A token from "redoubt recover --plan": see docs/guides/recover-a-cluster.md. The upgrade that sets it restarts the
-# shards that it names. It may stay set, and overrides archive.restoreTo and archive.overwriteTo.
+# shards that it names. It may stay set.
 recovery: ""
 
 # Each shard is a StatefulSet with this many replicas and founders: see docs/concepts/sharding.md. A second shard turns sharding on.

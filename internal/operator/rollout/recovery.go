@@ -12,6 +12,7 @@ import (
 	"redoubt/internal/archive/objectstore"
 	"redoubt/internal/cluster/history"
 	"redoubt/internal/node/inquiry"
+	"redoubt/internal/node/lineage"
 	"redoubt/internal/operator/kube"
 )
 
@@ -155,27 +156,30 @@ func (r *Rollout) survey(ctx context.Context) (c census) {
 	return c
 }
 
-// recover deletes the StatefulSets that must restart with a pending token. It reports whether the token overrides the
-// restore times, by the rule that the nodes apply.
-func (r *Rollout) recover(ctx context.Context, api *kube.Client, refuse bool) (overrides bool, _ error) {
+// recover deletes the StatefulSets that must restart with a pending token. It reports whether the token is pending, and
+// so overrides the restore times.
+func (r *Rollout) recover(ctx context.Context, api *kube.Client, want RestoreRequest) (isPending bool, _ error) {
 	c := r.survey(ctx)
 	switch ignored := r.checkToken(); {
 	case c.hasCarriedOut(*r.Choice):
-		r.logf("nothing is recovered: the token has been carried out. It overrides any moment while it is set")
-		return true, nil
+		r.logf("nothing is recovered: the token has been carried out")
+		return false, nil
 	case ignored != nil:
 		r.logf("the token is ignored: %v", ignored)
 		return false, nil
 	case !r.isDue(c):
 		r.logf("nothing is recovered: the token concerns no pod that answers")
 		return false, r.awaitEndingSets(ctx, api)
-	case refuse:
+	case want.Refuse:
 		r.logf(pendingRollback)
 		return true, errors.New("nothing was changed: this revision would carry out its recovery token. " +
 			"Only helm upgrade recovers")
 	case slices.ContainsFunc(r.Choice.Steps, c.hasResumed):
 		return true, errors.New("nothing was changed: the cluster has resumed service since the plan, so the token " +
 			"is stale. Unset it, or run `redoubt recover --plan` again")
+	case r.rewindsOthers(ctx, c, want.Archive):
+		return true, errors.New("nothing was changed: the pods that the token does not name would wait to restore " +
+			"over their data. Unset archive.overwriteTo and archive.restoreOver")
 	}
 	sets, err := r.setsToRecover(ctx, api, c)
 	if err != nil {
@@ -189,6 +193,18 @@ func (r *Rollout) recover(ctx context.Context, api *kube.Client, refuse bool) (o
 		r.logf("done: the pods of %s have stopped, and recover at their next start", strings.Join(sets, ", "))
 	}
 	return true, nil
+}
+
+// rewindsOthers reports whether an overwriting restore time would take effect on serving nodes that ignore the token.
+func (r *Rollout) rewindsOthers(ctx context.Context, c census, want lineage.Config) bool {
+	wouldRewind := func(a inquiry.Answer) bool {
+		return serves(a) && r.Choice.StepFor(a.Data()) == nil && a.SpentMoment != want.RestoreTo.UnixMilli()
+	}
+	if !want.Over || !c.has(wouldRewind) {
+		return false
+	}
+	plan, _ := lineage.Preflight(ctx, want) // the nodes would also wait for a time that cannot be restored
+	return plan.Over && !plan.Spent
 }
 
 // awaitEndingSets completes the deletions of an interrupted upgrade. Helm would update such a set, and then lose it.

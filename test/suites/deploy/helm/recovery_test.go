@@ -169,7 +169,25 @@ func TestRecoverAfterRevertedVolumes(t *testing.T) {
 		s.awaitArchived(pod0)
 		expectNoRestart := s.watchRestarts()
 		s.upgrade(values)
+		s.upgrade(archived + leftover)
 		expectNoRestart()
+	})
+}
+
+func TestLeftoverTokenAllowsRewind(t *testing.T) {
+	onKubernetes(t, setup{}, func(s *site) {
+		s.upgrade(archived)
+		s.writeKeys()
+		token := s.loseMajority()
+		s.upgrade(archived + token)
+		s.awaitArchived(pod0)
+		keys := s.writeKeys()
+		moment := overwriteToNow()
+		s.writeKeys()
+		s.call(pod0, "FLUSHALL")
+		s.awaitArchived(pod0)
+		s.upgrade(archived + moment + token)
+		s.awaitHealed(keys)
 	})
 }
 
@@ -272,7 +290,9 @@ func TestRecoverOneShard(t *testing.T) {
 		expectNoRestart := s.watchRestarts()
 		const row = "^Keep timeline.* of shard 2"
 		s.choose(shard2[0], row)
-		s.must(s.tryUpgrade(values + s.choose(pod0, row)))
+		token := s.choose(pod0, row)
+		s.expectError(s.tryUpgrade(values+overwriteToNow()+token), "Unset archive.overwriteTo")
+		s.must(s.tryUpgrade(values + token))
 		s.call(shard2[0], "SHARD", "REPAIR")
 		s.must(s.helm.Test())
 		expectNoRestart()
