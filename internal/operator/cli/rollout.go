@@ -186,8 +186,8 @@ func (*rolloutRestoreCmd) uses() []string {
 // Run is called by kong.
 func (c *rolloutRestoreCmd) Run(node *settings.Node) error {
 	if c.UnorderedHooks {
-		return fmt.Errorf("nothing was restored yet, but the pods WILL RESTORE at their next start: the hooks were "+
-			"applied as ordinary objects. Apply the manifests again now, with hooks.enabled=false, and delete the "+
+		return fmt.Errorf("the hooks were applied as ordinary objects, so nothing was checked, and the pods WILL "+
+			"RESTORE once all have restarted. Apply the manifests again now, with hooks.enabled=false, and delete the "+
 			"Jobs and the ConfigMap with the label app=%s-rollout: see docs/guides/deploy-with-gitops.md", c.Name)
 	}
 	if err := checkNodeArgs(node.Env, c.NodeArgs); err != nil {

@@ -46,9 +46,13 @@ func (s *site) parseExec(command string) (pod string, args []string, hasInput bo
 	return match[2], strings.Fields(match[3]), match[1] != "" && match[4] != ""
 }
 
-// execPrinted runs a printed kubectl exec. input is the content of the file that it may redirect.
-func (s *site) execPrinted(command, input string) {
+// kubectl runs a printed command. input is the content of the file that it may redirect.
+func (s *site) kubectl(command, input string) {
 	s.t.Helper()
+	if strings.TrimSpace(command) == "kubectl rollout status statefulset redoubt" {
+		s.must(s.AwaitRollout())
+		return
+	}
 	pod, args, hasInput := s.parseExec(command)
 	var stdin io.Reader
 	if hasInput {
@@ -114,8 +118,8 @@ func TestGuideCopiesBackup(t *testing.T) {
 		s.setAuth(newPassword, newClusterSecret)
 		s.must(s.tryUpgrade(impatient + "founders: 0\ninstallation: staging"))
 		s.eventually("the empty pods are alive", func() bool { return s.Live(pod0) && s.Live(pod1) && s.Live(pod2) })
-		for _, command := range s.printed(copyPage, "On Kubernetes", 2) {
-			s.execPrinted(command, backup)
+		for _, command := range s.printed(copyPage, "On Kubernetes", 3) {
+			s.kubectl(command, backup)
 		}
 		s.access = plain(newPassword)
 		s.awaitHealed(keys)
