@@ -35,9 +35,6 @@ type Copy struct {
 	Defect string `json:"defect,omitempty"`
 }
 
-// EndingAt describes a log of which only the last entry is known. That entry counts as a write of unknown time.
-func EndingAt(term, last uint64) Copy { return Copy{Term: term, Last: last, Tail: Write{Index: last}} }
-
 // Ancestor is the cluster from whose state another one was built.
 type Ancestor struct {
 	Cluster uint64 `json:"cluster"`

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"time"
 
 	"redoubt"
 	"redoubt/internal/cluster/history"
@@ -129,14 +130,14 @@ func ask(out io.Writer, in *bufio.Reader, question string) (string, error) {
 // preferOthers returns an error if another survivor continues the log of this one. ends holds the TERM/INDEX at which
 // the operator says that other logs end.
 func preferOthers(own history.Copy, ends []string, others []member) error {
-	ownEnd := history.EndingAt(own.Term, own.Last)
-	ownEnd.Durable = own.Durable
+	ownEnd := history.Copy{Timeline: history.Timeline{Durable: own.Durable}, Term: own.Term, Last: own.Last}
 	for _, end := range ends {
 		var term, last uint64
 		if n, err := fmt.Sscanf(end+" ", "%d/%d ", &term, &last); n != 2 || err != nil {
 			return fmt.Errorf("%q is not of the form TERM/INDEX", end)
 		}
-		if !history.Lost(ownEnd, history.EndingAt(term, last)).IsEmpty() {
+		atMost := history.Write{Index: last, Time: time.Now().UnixMilli()} // bounds the last write of that log
+		if !history.Lost(ownEnd, history.Copy{Term: term, Last: last, Tail: atMost}).IsEmpty() {
 			return fmt.Errorf("recover the survivor whose log ends at %s, since this one may lack acknowledged writes",
 				end)
 		}
