@@ -10,6 +10,7 @@ import (
 
 	"github.com/gomodule/redigo/redis"
 
+	"redoubt/fsm"
 	"redoubt/internal/cluster/history"
 	"redoubt/internal/operator/credential"
 )
@@ -95,7 +96,16 @@ func (r *Rollout) adoptCredentials(ctx context.Context) error {
 		r.logf("warning: %v", errEmptyPassword)
 	}
 	began := time.Now()
-	if err := r.until(ctx, r.Patience, func() error { return r.adoptPassword(ctx) }); err != nil {
+	err := r.until(ctx, r.Patience, func() error {
+		err := r.adoptPassword(ctx)
+		// Shards that were restored together repair themselves. Any other waits for the operator, who waits for Helm.
+		if errors.Is(err, redis.Error(fsm.ErrSuspended.Text)) && time.Since(began) > r.Patience/4 {
+			r.logf(`the home shard awaits SHARD REPAIR. If it has another password, then run "redoubt reset-password"`)
+			return nil
+		}
+		return err
+	})
+	if err != nil {
 		return fmt.Errorf("the password was not set: %w. Without a cluster secret, "+
 			"a new password needs --reset-password on the nodes", err)
 	}

@@ -76,6 +76,9 @@ func (s *site) recoverAsPrinted(values, row string, planFlags ...string) {
 	}
 	s.helm.Wait = upgrade[1] != ""
 	s.must(s.tryUpgrade(values + upgrade[2] + ": " + upgrade[3]))
+	if strings.Contains(row, "SHARD REPAIR") {
+		s.kubectl(s.printed(recoveryPage, "With shards", 1)[0], "")
+	}
 	s.must(s.helm.Test())
 }
 
@@ -101,6 +104,20 @@ func TestGuideRewindsShards(t *testing.T) {
 		s.awaitArchived(pod0)
 		s.awaitArchived(shard2[0])
 		s.recoverAsPrinted(values, "shard 1.*shard 2", "--at", moment)
+		s.expectKeys(keys)
+	})
+}
+
+func TestGuideRecoversHomeShard(t *testing.T) {
+	onKubernetes(t, setup{}, func(s *site) {
+		const values = "shards: 2\n" + archived
+		s.helm.Wait = true
+		s.upgrade(values)
+		keys := s.writeKeys()
+		s.awaitArchived(pod0)
+		s.LoseVolumes("data", pod0, pod1, pod2)
+		s.expectWaiting("recover --plan", pod0)
+		s.recoverAsPrinted(values, "^Keep timeline.* of shard 1.*SHARD REPAIR")
 		s.expectKeys(keys)
 	})
 }
