@@ -63,7 +63,11 @@ func (s *scene) isSharded() bool {
 
 func (s *scene) printCopies(out io.Writer, sh *shardScene) {
 	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	fmt.Fprintf(table, "COPY%s\tLAST WRITE\tSTATE\n", strings.ToUpper(s.ofShard(sh)))
+	heading := "COPY"
+	if sh.id != 0 {
+		heading += strings.ToUpper(s.ofShard(sh))
+	}
+	fmt.Fprintf(table, "%s\tLAST WRITE\tSTATE\n", heading)
 	for _, m := range sh.members {
 		fmt.Fprintf(table, "%s\t%s\t%s\n", console.Printable(shortName(m.data)), lastWrite(m.data),
 			console.Printable(m.describe()))
@@ -95,6 +99,8 @@ func (s *scene) printCopies(out io.Writer, sh *shardScene) {
 
 func lastWrite(c history.Copy) string {
 	switch w := c.Newest(); {
+	case w.Index != 0 && c.Defect != "":
+		return "at least " + w.String()
 	case w.Index != 0 && w.Time == 0: // it precedes the log
 		return "up to " + w.String()
 	case w.Index != 0:
@@ -177,6 +183,9 @@ func (p *planner) describeOption(o option) []string {
 	}
 	for _, l := range o.losses {
 		lines = append(lines, "Gives up "+l.describe()+".")
+	}
+	if o.step.Consent.Separate && o.shard.foreign.Store != nil {
+		lines = append(lines, "Also change --archive to an empty one, or nothing is archived.")
 	}
 	if o.step.Source.Kind == history.FromBackup {
 		lines = append(lines, fmt.Sprintf("The node at %s must be able to read that file.", o.step.Builder))
