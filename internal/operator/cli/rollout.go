@@ -45,6 +45,8 @@ type rolloutFlags struct {
 	PasswordRequired bool   `hidden:"" help:"Reject an empty password."`
 	NodeArgs         string `hidden:"" help:"Flags of the new pods to validate."`
 	NodeInstallation string `hidden:"" help:"Installation name of the new pods."`
+	ReleaseNamespace string `hidden:"" help:"Namespace in Helm's record of the release."`
+	PodNamespace     string `hidden:"" help:"Namespace in which the hook runs."`
 
 	certsMayBePending bool
 }
@@ -96,6 +98,11 @@ func checkNodeArgs(env *osenv.Env, joined string) error {
 
 // run runs one phase of a rollout.
 func (f *rolloutFlags) run(node *settings.Node, phase func(*rollout.Rollout, context.Context) error) error {
+	if f.ReleaseNamespace != f.PodNamespace {
+		return fmt.Errorf("refused, and no pod was changed: Helm's record of this release was copied from the "+
+			"namespace %q, where an upgrade, a rollback or helm uninstall could delete the original. Delete the "+
+			"record, and install again: see docs/guides/make-a-copy.md", f.ReleaseNamespace)
+	}
 	login := client.Login(f.loginFlags)
 	if login.Password == "" && login.User == "" {
 		login.Password = node.Server.RequirePass

@@ -29,6 +29,10 @@
 {{- if not (or (contains "--installation" $args) (hasKey $extra "REDOUBT_INSTALLATION")) }}
 {{- $all = append $all (dict "name" "REDOUBT_NODE_INSTALLATION" "value" "$(REDOUBT_INSTALLATION)") }}
 {{- end }}
+{{- if .Release.IsUpgrade }} {{- /* "helm template" may not know the namespace */}}
+{{- $all = append $all (dict "name" "REDOUBT_RELEASE_NAMESPACE" "value" .Release.Namespace) }}
+{{- $all = append $all (dict "name" "REDOUBT_POD_NAMESPACE" "value" "$(NAMESPACE)") }}
+{{- end }}
 {{- end }}
 {{- toYaml $all }}
 {{- end }}

@@ -25,13 +25,16 @@ $(NAMESPACE)/{{ .Release.Name }}
 {{- merge (dict "app" (index . 1)) (last .) $root.Values.commonLabels $standard | toYaml }}
 {{- end }}
 
-{{/* An object's labels and namespace, from the same arguments. Only "kubectl apply" needs the namespace. In a release
-record that was copied to another namespace, it would make "helm uninstall" delete the original. "default" is left to
-kubectl, because "helm template" reports it when given no namespace, and the running release may be elsewhere. */}}
+{{/* An object's labels and namespace, from the same arguments. Only "helm template | kubectl apply" needs the namespace,
+and a lookup finds nothing there. In a release record that was copied to another namespace, it would make Helm change or
+delete the original. "default" is left to kubectl, because "helm template" reports it when given no namespace, and the
+running release may be elsewhere. */}}
 {{- define "redoubt.metadata" -}}
+{{- $root := first . -}}
+{{- $namespace := $root.Release.Namespace -}}
 labels: {{- include "redoubt.labels" . | nindent 2 }}
-{{- if and (not (first .).Values.hooks.enabled) (ne (first .).Release.Namespace "default") }}
-namespace: {{ quote (first .).Release.Namespace }}
+{{- if not (or $root.Values.hooks.enabled (eq $namespace "default") (lookup "v1" "ConfigMap" $namespace "kube-root-ca.crt")) }}
+namespace: {{ quote $namespace }}
 {{- end }}
 {{- end }}
 

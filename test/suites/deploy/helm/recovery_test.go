@@ -9,6 +9,10 @@ import (
 	"testing"
 	"time"
 
+	"helm.sh/helm/v4/pkg/chart/common"
+	core "k8s.io/api/core/v1"
+	meta "k8s.io/apimachinery/pkg/apis/meta/v1"
+
 	"redoubt/test/deploy/helm/kube"
 	"redoubt/test/nodetest"
 )
@@ -366,6 +370,28 @@ func TestCopyBecomesSeparateCluster(t *testing.T) {
 		}
 		clients.expectUndisturbed()
 		s.awaitArchived(pod0)
+	})
+}
+
+// Helm takes the namespace from its record of the release, and deletes what the record lists there.
+func TestCopiedRecordLeavesOriginalAlone(t *testing.T) {
+	onKubernetes(t, setup{}, func(s *site) {
+		s.apply(&core.ConfigMap{ObjectMeta: meta.ObjectMeta{Name: "kube-root-ca.crt"}})
+		s.upgrade(oneNode)
+		copied := func(values string) []kube.Object {
+			options := common.ReleaseOptions{Name: "redoubt", Namespace: "original", Revision: 2, IsUpgrade: true}
+			text, err := s.renderWith(loadChart(t, chartDir), options, values)
+			s.must(err)
+			return all[kube.Object](decode(t, text))
+		}
+		for _, values := range []string{oneNode, "replicas: 0", oneNode + archived + overwriteToNow()} {
+			s.expectError(s.helm.Upgrade(copied(values)), `copied from the namespace "original"`)
+		}
+		for _, o := range copied(noHooks) {
+			if o.GetNamespace() != "" {
+				t.Errorf("%s names the namespace %q", o.GetName(), o.GetNamespace())
+			}
+		}
 	})
 }
 

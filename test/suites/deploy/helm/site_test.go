@@ -179,6 +179,10 @@ func (s *site) render(chart *charts.Chart, values string) (string, error) {
 		IsInstall: revision == 1,
 		IsUpgrade: revision > 1,
 	}
+	return s.renderWith(chart, options, values)
+}
+
+func (s *site) renderWith(chart *charts.Chart, options common.ReleaseOptions, values string) (string, error) {
 	return renderChart(s.t, engine.Engine{CustomTemplateFuncs: template.FuncMap{"lookup": s.Lookup}}, chart,
 		options, values)
 }
