@@ -50,7 +50,6 @@ func (n *Node) answer() inquiry.Answer {
 	a.Restored = id.Restored
 	a.Quarantine = id.Quarantine
 	a.RefusedMoment = id.RefusedMoment
-	a.SpentMoment = id.SpentMoment
 	a.FreeBytes = uint64(max(n.space.Available(), 1))
 	n.answerMu.RLock()
 	defer n.answerMu.RUnlock()

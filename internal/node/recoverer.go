@@ -351,6 +351,7 @@ func (r *recoverer) confirm(ctx context.Context, keep history.Copy, root string)
 		consent := r.step.Consent
 		consent.Choice = r.choice.ID()
 		consent.Expires = r.choice.Expires
+		consent.Overrides = r.cfg.spentMoment
 		consent.GivenUp = slices.Clone(consent.GivenUp)
 		id.Descent = keep.Bequeath(consent)
 		// The new cluster knows less about its source than the source did, so it may see gaps where the check saw none.

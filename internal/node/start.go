@@ -563,7 +563,7 @@ func directoryFacts(found datadir.Findings) start.Directory {
 		Refused:     id.RefusedMoment,
 		Superseded:  id.Superseded,
 	}
-	dir.Spent = cmp.Or(id.SpentMoment, id.Parent.RestoredTo)
+	dir.Spent = cmp.Or(id.SpentMoment, id.Descent.Consent.Overrides, id.Parent.RestoredTo)
 	switch {
 	case found.Abandoned:
 		dir.Condition = start.Abandoned

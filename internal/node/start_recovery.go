@@ -52,11 +52,10 @@ func (s *starter) adoptChoice() {
 	case renames:
 		s.cfg.renamedFrom = from
 		return
-	default:
-		s.recovery = step
-		s.settings.SelfHeal = true
-		s.settings.BoundedWait = false
 	}
+	s.recovery = step
+	s.settings.SelfHeal = true
+	s.settings.BoundedWait = false
 	// The token overrides a restore time that has led nowhere, and spends it.
 	s.settings.Over = 0
 	s.settings.Restore = false

@@ -17,6 +17,9 @@ import (
 // ChoiceLifetime is how long after its plan a node may start with a Choice.
 const ChoiceLifetime = time.Hour
 
+// ExpiryOf returns the value of Choice.Expires for a plan that is made at the given time.
+func ExpiryOf(plannedAt time.Time) int64 { return plannedAt.Add(ChoiceLifetime).UnixMilli() }
+
 // Choice is one row of a recovery plan: which copy of each shard to keep, and what that gives up. The operator passes
 // it to all nodes as a token. The field names are short because they are part of the token.
 type Choice struct {
@@ -88,10 +91,13 @@ func (s Source) IsIn(c Copy) bool {
 // Consent records what the operator has given up in favour of a cluster.
 type Consent struct {
 	// Choice is the ID of the Choice that has built the cluster, or 0 after `redoubt recover`.
-	Choice   uint32   `json:"i,omitempty"`
-	Expires  int64    `json:"e,omitempty"` // of that Choice, which orders it among others
-	Replaces []uint64 `json:"r,omitempty"` // the clusters whose members the new one takes over
-	GivenUp  []Bound  `json:"g,omitempty"`
+	Choice uint32 `json:"i,omitempty"`
+	// Expires is that of the Choice, or of one planned when the cluster was built. It orders the two among others.
+	Expires int64 `json:"e,omitempty"`
+	// Overrides is the overwriting restore time that was set beside the Choice, and must never be restored.
+	Overrides int64    `json:"o,omitempty"`
+	Replaces  []uint64 `json:"r,omitempty"` // the clusters whose members the new one takes over
+	GivenUp   []Bound  `json:"g,omitempty"`
 	// Separate is set if the cluster was built from a copy, and leaves the original and its archive alone.
 	Separate bool `json:"s,omitempty"`
 	// RenamedFrom is the former name of the installation, which the archive may still show.

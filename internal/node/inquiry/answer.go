@@ -94,8 +94,6 @@ type Answer struct {
 
 	// Releases up to 0.10.0 send none of the following.
 	Copy *history.Copy `json:"copy,omitempty"` // use Data
-	// SpentMoment is sent only by a node that has opened its directory: see datadir.Identity.
-	SpentMoment int64 `json:"spent_moment,omitempty"`
 	// Choice is the ID of the recovery token with which the node waits. IsReady is set if it is about to build.
 	Choice  uint32 `json:"choice,omitempty"`
 	IsReady bool   `json:"ready,omitempty"`

@@ -4,6 +4,7 @@ import (
 	"math/rand/v2"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	pb "go.etcd.io/raft/v3/raftpb"
@@ -36,7 +37,7 @@ func (s *site) serveState(hashes ...archive.Hash) {
 		Verify: fsm.VerifyTable,
 	})
 	must(0, err)
-	s.Recovery = recovery.Options{FS: fs, Rand: rand.Uint64, Root: "/data", NodeID: 1, RaftAddr: "a:1"}
+	s.Recovery = recovery.Options{FS: fs, Rand: rand.Uint64, Now: time.Now, Root: "/data", NodeID: 1, RaftAddr: "a:1"}
 	s.RestoreTo = minute(1)
 	s.Logger = zap.NewNop()
 }

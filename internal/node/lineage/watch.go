@@ -294,11 +294,12 @@ func (w *Watch) allLines() archive.Outlines {
 
 // hasSpent reports whether any archived cluster has served after a restore to the given time, or with that time
 // configured. The latter is ignored with Over, so that an operator who forgot that setting can add it and keep the same
-// time.
+// time, unless a recovery token overrode it.
 func (c Config) hasSpent(lines archive.Outlines, moment time.Time) bool {
 	return slices.ContainsFunc(lines, func(line archive.Outline) bool {
 		wasSet := !c.Over && !line.Roster.RestoreTo.IsZero() && line.Roster.RestoreTo.Equal(moment)
-		return (wasSet || records(line, moment)) && !line.NeverServed()
+		wasOverridden := line.Descent.Consent.Overrides != 0 && line.Descent.Consent.Overrides == moment.UnixMilli()
+		return (wasSet || wasOverridden || records(line, moment)) && !line.NeverServed()
 	})
 }
 

@@ -211,7 +211,9 @@ func (s *Survivor) fill(next *datadir.Dir) error {
 	if s.Halt != nil {
 		parent.Fork = s.Halt.Losses[0].Fork
 	}
-	next.SetParent(parent, source.Copy.Bequeath(s.Consent))
+	consent := s.Consent
+	consent.Expires = history.ExpiryOf(s.opts.Now())
+	next.SetParent(parent, source.Copy.Bequeath(consent))
 	if err := s.dir.CloneTo(next.Sub(datadir.BeforeRecovery)); err != nil {
 		return err
 	}

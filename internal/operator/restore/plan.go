@@ -50,7 +50,7 @@ func Plan(ctx context.Context, site Site, o PlanOptions) error {
 	p := &planner{
 		scene:   found,
 		at:      o.At,
-		expires: now.Add(history.ChoiceLifetime).UnixMilli(),
+		expires: history.ExpiryOf(now),
 		keys:    lineage.Config{Identities: identities, Encrypts: len(cfg.ArchiveRecipients) > 0},
 	}
 	var rows []row

@@ -53,7 +53,7 @@ func (r Recovery) recover(ctx context.Context, site Site, survivor *redoubt.Surv
 	if err != nil {
 		return err
 	}
-	p := &planner{scene: found, expires: cfg.Internal.Wall().Add(history.ChoiceLifetime).UnixMilli()}
+	p := &planner{scene: found, expires: history.ExpiryOf(cfg.Internal.Wall())}
 	sh := p.contactShard()
 	others := sh.except(found.contact)
 	o := p.newOption(sh, "", own.Copy, history.Source{})

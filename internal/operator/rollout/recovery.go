@@ -195,12 +195,10 @@ func (r *Rollout) recover(ctx context.Context, api *kube.Client, want RestoreReq
 	return true, nil
 }
 
-// rewindsOthers reports whether an overwriting restore time would take effect on serving nodes that ignore the token.
+// rewindsOthers reports whether an overwriting restore time would take effect on nodes that no step names.
 func (r *Rollout) rewindsOthers(ctx context.Context, c census, want lineage.Config) bool {
-	wouldRewind := func(a inquiry.Answer) bool {
-		return serves(a) && r.Choice.StepFor(a.Data()) == nil && a.SpentMoment != want.RestoreTo.UnixMilli()
-	}
-	if !want.Over || !c.has(wouldRewind) {
+	isUnnamed := func(a inquiry.Answer) bool { return a.Data().Cluster != 0 && r.Choice.StepFor(a.Data()) == nil }
+	if !want.Over || !c.has(isUnnamed) {
 		return false
 	}
 	plan, _ := lineage.Preflight(ctx, want) // the nodes would also wait for a time that cannot be restored
@@ -323,7 +321,7 @@ func (r *Rollout) checkInstallation(ctx context.Context) error {
 		return nil
 	}
 	rename := history.Choice{
-		Expires:      time.Now().Add(history.ChoiceLifetime).UnixMilli(),
+		Expires:      history.ExpiryOf(time.Now()),
 		Installation: r.Installation,
 		RenamedFrom:  &running.Installation,
 	}

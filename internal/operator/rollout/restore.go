@@ -4,12 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
 	"redoubt"
 	"redoubt/internal/archive"
 	"redoubt/internal/archive/objectstore"
-	"redoubt/internal/node/inquiry"
 	"redoubt/internal/node/lineage"
 	"redoubt/internal/operator/kube"
 )
@@ -67,14 +65,13 @@ func (r *Rollout) restoreMoment(ctx context.Context, api *kube.Client, want Rest
 	plan, unfit := lineage.Preflight(ctx, want.Archive)
 	sets, err := r.setsToRestart(ctx, api, plan.Over)
 	moment := archive.FormatTime(plan.At)
-	isSpent := plan.Spent || plan.Over && r.hasRunWith(ctx, plan.At)
 	switch {
 	case err != nil:
 		return err
 	case len(sets) == 0 && !plan.Over:
 		r.logf("nothing is restored: pods with data restore only with a new archive.overwriteTo")
 		return nil
-	case isSpent:
+	case plan.Spent:
 		r.logf("nothing is restored: the cluster has already served with the moment %s. To restore, choose another one",
 			moment)
 		return nil
@@ -110,12 +107,6 @@ func (r *Rollout) restoreMoment(ctx context.Context, api *kube.Client, want Rest
 	}
 	r.logf("done: the pods have stopped, and restore at their next start")
 	return nil
-}
-
-// hasRunWith reports whether a node has spent an overwriting restore time. The archive does not show that if a token
-// overrode the time.
-func (r *Rollout) hasRunWith(ctx context.Context, moment time.Time) bool {
-	return r.ask(ctx, r.allRaftAddrs()).has(func(a inquiry.Answer) bool { return a.SpentMoment == moment.UnixMilli() })
 }
 
 // setsToRestart returns the existing StatefulSets that must be restored. A set with a ready pod has data, so it is

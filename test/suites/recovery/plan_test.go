@@ -177,6 +177,46 @@ func TestForgottenToken(t *testing.T) {
 	})
 }
 
+// The time stays set after a token has overridden it, and outlives all directories.
+func TestOverriddenTimeStaysSpent(t *testing.T) {
+	scenario.Run(t, func(t *testing.T) {
+		r := startWith(t, 1, "--self-heal", "--archive", filepath.Join(t.TempDir(), "archive"))
+		p := r.all[0]
+		overridden := passMoment()
+		harness.SetArchived(t, p, "later")
+		token := harness.Token(t, p, "Keep timeline", "--at", passMoment())
+		p.Env = append(p.Env, "REDOUBT_OVERWRITE_TO="+overridden)
+		harness.Recover(token, p)
+		r.awaitKeys(r.all, "early", "later")
+		harness.SetArchived(t, p, "last")
+
+		p.Env = append(p.Env, "REDOUBT_RECOVERY=")
+		launchEmpty(p)
+		awaitInLog(t, p, "is spent")
+	})
+}
+
+// A leftover token neither overrides a new time, nor mistakes the result for the cluster of an unseen member.
+func TestLeftoverTokenAllowsRewind(t *testing.T) {
+	scenario.Run(t, func(t *testing.T) {
+		r := startWith(t, 3, "--self-heal", "--archive", filepath.Join(t.TempDir(), "archive"))
+		survivor, unseen := r.all[0], r.all[1:]
+		for _, p := range unseen {
+			p.Kill()
+			p.DropVolume()
+		}
+		harness.Recover(harness.Token(t, survivor, keeps(survivor)), r.all...)
+		r.awaitKeys(r.all, "early")
+		harness.SetArchived(t, survivor, "later")
+		moment := passMoment()
+		harness.SetArchived(t, survivor, "mistake")
+		relaunchOver(moment, r.all...)
+		r.awaitKeys(r.all, "early", "later")
+		launch(unseen...)
+		r.awaitKeys(r.all, "early", "later")
+	})
+}
+
 // The nodes are empty when the plan is made, and bootstrap a cluster before they get the token.
 func TestTokenOutlastsBootstrap(t *testing.T) {
 	scenario.Run(t, func(t *testing.T) {
