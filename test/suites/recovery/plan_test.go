@@ -329,6 +329,33 @@ func testUnseenMemberReturns(t *testing.T, flag, kept string) {
 	r.mustNotHaveHalted()
 }
 
+// Two nodes return to snapshots beside a survivor that has seen their later runs.
+func TestTokenRecoversRejectedMajority(t *testing.T) {
+	scenario.Run(t, func(t *testing.T) {
+		r := startWith(t, 3)
+		reverted, survivor := r.all[:2], r.all[2]
+		var snapshots []string
+		for _, p := range reverted {
+			p.Kill()
+			snapshots = append(snapshots, p.SnapshotVolume())
+			p.Start()
+			r.awaitKeys(r.all, "early")
+			r.write("early") // the log records the new run meanwhile
+		}
+		r.write("later")
+		for i, p := range reverted {
+			p.Kill()
+			p.RestoreVolume(snapshots[i])
+		}
+		for _, p := range reverted {
+			p.Launch()
+			awaitInLog(t, p, "run `redoubt recover --plan` at one of them")
+		}
+		harness.Recover(harness.Token(t, survivor, keeps(survivor)), r.all...)
+		r.awaitKeys(r.all, "early", "later")
+	})
+}
+
 func TestEmptyMajorityHalts(t *testing.T) {
 	for _, kept := range []string{"early", "new"} {
 		t.Run(kept, func(t *testing.T) {

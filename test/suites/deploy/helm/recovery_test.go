@@ -209,7 +209,9 @@ func TestChoicesAfterAHalt(t *testing.T) {
 				s.awaitArchived(pod2)
 				resume := s.Crash(pod2)
 				s.copyVolumes(".old", "", pod0, pod1)
-				s.awaitStatus(pod0, "the plan", containing("recover --plan"))
+				for _, pod := range []string{pod0, pod1} { // before that, the survivor would reject them as copies
+					s.awaitStatus(pod, "the halt", containing("forked"))
+				}
 				resume()
 
 				s.upgrade(archived + s.choose(pod0, row))
