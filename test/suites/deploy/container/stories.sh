@@ -102,9 +102,12 @@ backup_is_copied() {
 		wait_until expect yes compose exec -T copy redoubt call GET later
 }
 
-# Without an archive, the empty nodes bootstrap. A plan from before that would not give up their first writes.
+is_at_newest_version() { has_versions "$((released_version + 1))" "$((released_version + 1))"; }
+
+# Without an archive, the empty nodes bootstrap. A plan from before their first epoch would not give up its writes.
 backup_is_restored() {
-	chmod -R a+rX "$work" && remove_project && recover "including any made until" tell_recovery 3 && cluster_is_back
+	chmod -R a+rX "$work" && remove_project && up && wait_until is_at_newest_version &&
+		recover "including any made until" tell_recovery 3 && cluster_is_back
 }
 
 # snapshot_volumes fills the volumes of the staging project.
