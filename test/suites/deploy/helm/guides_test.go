@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 )
 
 const (
@@ -88,22 +87,6 @@ func TestGuideRecoversLostMajority(t *testing.T) {
 		keys := s.writeKeys()
 		s.loseMajority()
 		s.recoverAsPrinted(archived, "Recommended")
-		s.expectKeys(keys)
-	})
-}
-
-func TestGuideRewindsShards(t *testing.T) {
-	onKubernetes(t, setup{}, func(s *site) {
-		const values = "shards: 2\n" + archived
-		s.helm.Wait = true
-		s.upgrade(values)
-		keys := s.writeKeys()
-		moment := time.Now().Format(time.RFC3339Nano)
-		s.writeKeys()
-		s.call(pod0, "FLUSHALL")
-		s.awaitArchived(pod0)
-		s.awaitArchived(shard2[0])
-		s.recoverAsPrinted(values, "shard 1.*shard 2", "--at", moment)
 		s.expectKeys(keys)
 	})
 }

@@ -272,7 +272,7 @@ func TestRewindShards(t *testing.T) {
 		s.call(pod0, "FLUSHALL")
 		s.awaitArchived(pod0)
 		s.awaitArchived(shard2[0])
-		s.upgrade(values + s.choose(pod0, "shard 1.*shard 2", "--at", moment))
+		s.recoverAsPrinted(values, "shard 1.*shard 2", "--at", moment)
 		s.expectKeys(keys)
 		s.startWriters().expectUndisturbed()
 
