@@ -152,7 +152,9 @@ func (w *Watch) findTarget(ctx context.Context, chain archive.Outlines) (none re
 		return none, fmt.Errorf("line %s has no log", line.Cluster)
 	}
 	index := h.End()
-	if at.Before(line.Newest()) {
+	// A serving cluster may have archived more since the outline was read.
+	isTooLate := func(s archive.Segment) bool { return s.Last > line.End && s.Latest > at.UnixMilli() }
+	if at.Before(line.Newest()) || slices.ContainsFunc(h.Segments, isTooLate) {
 		index, err = h.IndexAt(ctx, at, at)
 	}
 	if err == nil {

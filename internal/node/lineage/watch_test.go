@@ -351,3 +351,16 @@ func TestCopyNeverSucceeds(t *testing.T) {
 		})
 	}
 }
+
+// A plan runs while the cluster serves, so the accident may reach the archive between two reads.
+func TestTargetExcludesWritesArchivedMeanwhile(t *testing.T) {
+	s := newSite(t)
+	l := s.serve(1, first)
+	l.write(minute(1))
+	outlines := must(ReadOutlines(t.Context(), s.store))
+	l.write(minute(3))
+	w := Watch{cfg: Config{RestoreTo: minute(2)}, own: part{store: s.store}}
+	if got := must(w.findTarget(t.Context(), outlines)); got.Before != 3 {
+		t.Errorf("the target is %+v, want entry 2", got)
+	}
+}
