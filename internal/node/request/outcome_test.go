@@ -186,3 +186,23 @@ func TestRestOfARequest(t *testing.T) {
 		t.Errorf("the scripts that have begun, and those that have called a command: %v", scripts)
 	}
 }
+
+func TestPartsShareReplyQuota(t *testing.T) {
+	const size = 1 << 20
+	req := clientRequest(newFakeNode(t, 0), "GET a", "GET a", "GET a")
+	var asked []int64
+	req.Room = func(_, after int64) bool {
+		asked = append(asked, after/size)
+		return true
+	}
+	for range req.Calls {
+		attemptPart(req, len(req.Replies)+1, nil, func(part *fsm.Request) outcome {
+			part.Room(0, size)
+			part.Replies = append(part.Replies, resp.NewBulk(make([]byte, size)))
+			return outcome{kind: answered}
+		})
+	}
+	if want := []int64{1, 2, 3}; !slices.Equal(asked, want) {
+		t.Errorf("the parts have asked for %v MB, want %v", asked, want)
+	}
+}
