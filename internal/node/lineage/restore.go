@@ -142,7 +142,7 @@ func (w *Watch) findTarget(ctx context.Context, chain archive.Outlines) (none re
 	}
 	var from uint64
 	if !at.Before(line.Newest()) {
-		from = archive.Newest
+		from = max(line.End, line.Base.Index)
 	}
 	h, err := w.history(ctx, line.Cluster, from)
 	if err != nil {
@@ -152,9 +152,7 @@ func (w *Watch) findTarget(ctx context.Context, chain archive.Outlines) (none re
 		return none, fmt.Errorf("line %s has no log", line.Cluster)
 	}
 	index := h.End()
-	// A serving cluster may have archived more since the outline was read.
-	isTooLate := func(s archive.Segment) bool { return s.Last > line.End && s.Latest > at.UnixMilli() }
-	if at.Before(line.Newest()) || slices.ContainsFunc(h.Segments, isTooLate) {
+	if at.Before(line.Newest()) || index > from { // a serving cluster may have archived more since the outline was read
 		index, err = h.IndexAt(ctx, at, at)
 	}
 	if err == nil {

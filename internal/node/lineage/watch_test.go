@@ -79,11 +79,17 @@ func (s *site) begin(id shard.ID, manifest archive.Line, members ...string) *lin
 // serve adds a line with a base.
 func (s *site) serve(id shard.ID, manifest archive.Line, members ...string) *line {
 	l := s.begin(id, manifest, members...)
+	l.writeBase(manifest.Created)
+	return l
+}
+
+// writeBase adds a base at the last entry.
+func (l *line) writeBase(at time.Time) {
 	fs := vfs.NewMem()
 	must(0, atomicfile.WriteIn(fs, "/table", []byte("rows"), func() error { return nil }))
-	_, _, err := l.WriteBase(l.ctx, archive.Checkpoint{FS: fs, Dir: "/", Index: 1, Time: manifest.Created,
+	_, _, err := l.WriteBase(l.ctx, archive.Checkpoint{FS: fs, Dir: "/", Index: l.last, Time: at,
 		Verify: func(vfs.FS, string) error { return nil }})
-	return must(l, err)
+	must(0, err)
 }
 
 func (l *line) write(times ...time.Time) {
@@ -354,13 +360,30 @@ func TestCopyNeverSucceeds(t *testing.T) {
 
 // A plan runs while the cluster serves, so the accident may reach the archive between two reads.
 func TestTargetExcludesWritesArchivedMeanwhile(t *testing.T) {
-	s := newSite(t)
-	l := s.serve(1, first)
-	l.write(minute(1))
-	outlines := must(ReadOutlines(t.Context(), s.store))
-	l.write(minute(3))
-	w := Watch{cfg: Config{RestoreTo: minute(2)}, own: part{store: s.store}}
-	if got := must(w.findTarget(t.Context(), outlines)); got.Before != 3 {
-		t.Errorf("the target is %+v, want entry 2", got)
+	for name, afterAccident := range map[string]func(*line){
+		"nothing": func(*line) {},
+		"base":    func(l *line) { l.writeBase(minute(3)) },
+		"empty entry and base": func(l *line) {
+			l.last++
+			must(l.Append(l.ctx, []*pb.Entry{{Index: new(l.last), Term: new(uint64(1))}}, nil))
+			l.writeBase(minute(3))
+		},
+		"base and write": func(l *line) {
+			l.writeBase(minute(3))
+			l.write(minute(4))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newSite(t)
+			l := s.serve(1, first)
+			l.write(minute(1))
+			outlines := must(ReadOutlines(t.Context(), s.store))
+			l.write(minute(3))
+			afterAccident(l)
+			w := Watch{cfg: Config{RestoreTo: minute(2)}, own: part{store: s.store}}
+			if got, err := w.findTarget(t.Context(), outlines); err != nil || got.Before != 3 {
+				t.Errorf("the target is %+v, %v; want entry 2", got, err)
+			}
+		})
 	}
 }
