@@ -252,7 +252,7 @@ func (w *Watch) build(ctx context.Context, root string) (none recovery.Restored,
 	}
 	isPartial := slices.ContainsFunc(w.others, func(p part) bool { return p.unrestored != "" })
 	return restored, datadir.Amend(opts.FS, root, func(id *datadir.Identity) {
-		id.Descent.Consent.Expires = history.ExpiryOf(w.cfg.Recovery.Now())
+		id.Descent.Consent.Expires = history.ExpiryOf(w.cfg.Recovery.Now()) // restoreAgreed ran on the restore time
 		id.Parent.Restoration = datadir.Restoration{
 			RestoredTo:   w.cfg.RestoreTo.UnixMilli(),
 			Supersedes:   uint64(head.Cluster),

@@ -148,7 +148,7 @@ func finish(d *datadir.Dir, opts Options, o origin) error {
 		}
 		return err
 	}
-	if err := bootstrapCluster(d, opts.Commands, members, prepare); err != nil {
+	if err := bootstrapCluster(d, opts, members, prepare); err != nil {
 		return err
 	}
 	return d.FinishRestore()
@@ -156,14 +156,14 @@ func finish(d *datadir.Dir, opts Options, o origin) error {
 
 // bootstrapCluster turns the first state of a directory into that of a new cluster with the given members, and creates
 // an empty log that continues from it. prepare may apply more entries first, and may change the first entry of the new
-// cluster. The result is the same on every node.
+// cluster. The resulting state is the same on every node.
 func bootstrapCluster(
 	d *datadir.Dir,
-	commands []command.Spec,
+	opts Options,
 	members []raftnode.Member,
 	prepare func(m *fsm.Machine, first *fsm.Entry) error,
 ) (err error) {
-	m, err := openState(d, datadir.FirstState, commands)
+	m, err := openState(d, datadir.FirstState, opts.Commands)
 	if err != nil {
 		return err
 	}
@@ -190,7 +190,8 @@ func bootstrapCluster(
 		Durable:   at.Index,
 		LastWrite: history.Write{Index: at.Index, Time: logTime - ahead},
 	}}
-	d.SetParent(datadir.Parent{ClusterID: parent.ClusterID, Index: at.Index}, source.Bequeath(history.Consent{}))
+	consent := history.Consent{Expires: history.ExpiryOf(opts.Now())}
+	d.SetParent(datadir.Parent{ClusterID: parent.ClusterID, Index: at.Index}, source.Bequeath(consent))
 	at.Index++
 	first.Position = at
 	first.Meta = meta

@@ -227,7 +227,7 @@ func (s *Survivor) succeed(
 	if err := s.copyState(next.Path(datadir.FirstState)); err != nil {
 		return err
 	}
-	if err := bootstrapCluster(next, s.opts.Commands, members, prepare); err != nil {
+	if err := bootstrapCluster(next, s.opts, members, prepare); err != nil {
 		return err
 	}
 	err := s.log.Close()

@@ -217,6 +217,30 @@ func TestLeftoverTokenAllowsRewind(t *testing.T) {
 	})
 }
 
+func TestLeftoverTokenAllowsOfflineRestore(t *testing.T) {
+	scenario.Run(t, func(t *testing.T) {
+		r := startWith(t, 3, "--self-heal")
+		survivor, unseen := r.all[0], r.all[1:]
+		for _, p := range unseen {
+			p.Kill()
+			p.DropVolume()
+		}
+		harness.Recover(harness.Token(t, survivor, keeps(survivor)), r.all...)
+		r.awaitKeys(r.all, "early")
+		backup := filepath.Join(t.TempDir(), "backup")
+		harness.MustRun(t, "backup", "--addr", survivor.Addr, "--out", backup)
+		for _, p := range r.all {
+			p.Kill()
+			p.DropVolume()
+		}
+		harness.MustRun(t, "restore", "--from", backup, "--data-dir", survivor.Dir)
+		launch(r.all...)
+		r.awaitKeys(r.all, "early")
+		launch(unseen...)
+		r.awaitKeys(r.all, "early")
+	})
+}
+
 // The nodes are empty when the plan is made, and bootstrap a cluster before they get the token.
 func TestTokenOutlastsBootstrap(t *testing.T) {
 	scenario.Run(t, func(t *testing.T) {
