@@ -139,6 +139,7 @@ func TestAsRedis(t *testing.T) {
 		if got := converse(t, s.addr, c.sent); got != c.got {
 			t.Errorf("%.200q\n got %q\nwant %q", c.sent, got, c.got)
 		}
+		<-s.clients.whenEmpty() // a session outlives its socket briefly, and CLIENT KILL would count it
 	}
 }
 
