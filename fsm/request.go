@@ -68,6 +68,8 @@ type Request struct {
 		// A unit that tries is rolled back, Yielded is set, and the rest is left to the server: see LeaveRest.
 		Awaited []byte
 		Yielded bool
+		// Replied is the memory of earlier replies that share the quota of Room.
+		Replied int64
 		// Cold is set when a call has had to wait for the disk.
 		Cold bool
 		// Failed is the number of trailing calls that were not executed, and have the error of a failed attempt.

@@ -76,7 +76,7 @@ func (tx *Txn) setRequest(req *Request) {
 		onRead:    req.OnRead,
 		trace:     req.Trace,
 		abandoned: req.Abandoned,
-		quota:     replyQuota{ask: req.Room},
+		quota:     replyQuota{ask: req.Room, taken: req.Internal.Replied},
 
 		atomic:        req.Atomic,
 		clock:         req.Clock,

@@ -204,10 +204,7 @@ func newPart(whole *fsm.Request, end int, refusals []resp.Reply) *part {
 	}
 	if first > 0 {
 		p.Watched = nil // they were compared before the first call, which may have changed them
-	}
-	if room := whole.Room; room != nil && first > 0 { // the earlier replies still occupy their share of the quota
-		held := (&resp.Reply{Elems: whole.Replies}).Memory()
-		p.Room = func(before, after int64) bool { return room(held+before, held+after) }
+		p.Internal.Replied += (&resp.Reply{Elems: whole.Replies}).Memory()
 	}
 	if whole.Trace != nil {
 		p.Trace = p
@@ -226,7 +223,7 @@ func (p *part) mergeInto(whole *fsm.Request, end int, refusals []resp.Reply) {
 	merged.Calls = whole.Calls
 	merged.Watched = whole.Watched
 	merged.Trace = whole.Trace
-	merged.Room = whole.Room
+	merged.Internal.Replied = whole.Internal.Replied
 	merged.Replies = whole.Replies
 	merged.KeyMisses, merged.Denied = append(whole.KeyMisses, p.KeyMisses...), append(whole.Denied, p.Denied...)
 	for i := first; i < end; i++ {

@@ -188,21 +188,26 @@ func TestRestOfARequest(t *testing.T) {
 }
 
 func TestPartsShareReplyQuota(t *testing.T) {
-	const size = 1 << 20
-	req := clientRequest(newFakeNode(t, 0), "GET a", "GET a", "GET a")
-	var asked []int64
-	req.Room = func(_, after int64) bool {
-		asked = append(asked, after/size)
-		return true
+	const size = 100_000
+	n := newFakeNode(t, 0)
+	if err := n.Do(clientRequest(n, "SET a "+strings.Repeat("x", size))); err != nil {
+		t.Fatal(err)
 	}
+	req := clientRequest(n, "GET a", "GET a", "GET a")
+	req.Room = func(_, after int64) bool { return after < 3*size }
 	for range req.Calls {
 		attemptPart(req, len(req.Replies)+1, nil, func(part *fsm.Request) outcome {
-			part.Room(0, size)
-			part.Replies = append(part.Replies, resp.NewBulk(make([]byte, size)))
+			if err := n.Do(part); err != nil {
+				t.Fatal(err)
+			}
 			return outcome{kind: answered}
 		})
 	}
-	if want := []int64{1, 2, 3}; !slices.Equal(asked, want) {
-		t.Errorf("the parts have asked for %v MB, want %v", asked, want)
+	var lacked []int64
+	for i := range req.Replies {
+		lacked = append(lacked, fsm.LackedRoom(&req.Replies[i])/size)
+	}
+	if want := []int64{0, 0, 3}; !slices.Equal(lacked, want) {
+		t.Errorf("the replies lacked room for %v values, want %v", lacked, want)
 	}
 }
