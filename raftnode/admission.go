@@ -481,6 +481,7 @@ func (e *CopyError) Error() string {
 		"with one id, or one that has forgotten what it acknowledged, would lose writes. If the other one runs, "+
 		"leave this one stopped. To move a node, stop it before its directory is copied. If the newest directory is "+
 		"gone for good, move this one aside, and start the node on an empty one once the others have a leader: it "+
-		"says how to replace its old self. If they are no majority, run `redoubt recover --plan` at one of them",
+		"says how to replace its old self. If the others are not a majority, run `redoubt recover --plan` at one "+
+		"of them",
 		e.NodeID, e.Detail)
 }
