@@ -104,6 +104,11 @@ type Consent struct {
 	RenamedFrom string `json:"n,omitempty"`
 }
 
+// IsOverriding reports whether Overrides is the given restore time.
+func (c Consent) IsOverriding(moment time.Time) bool {
+	return c.Overrides != 0 && c.Overrides == moment.UnixMilli()
+}
+
 // Bound gives up the writes of a branch up to an index and a time.
 type Bound struct {
 	Branch

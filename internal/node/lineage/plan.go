@@ -34,7 +34,7 @@ func Preflight(ctx context.Context, cfg Config) (Plan, error) {
 	}
 	all.others = parts
 	lines := all.allLines()
-	isSpent := func() bool { return all.cfg.hasSpent(lines, all.cfg.RestoreTo) || all.isRefused(all.cfg.RestoreTo) }
+	isSpent := func() bool { return all.cfg.hasSpent(lines, all.cfg.RestoreTo) || all.isSpent(all.cfg.RestoreTo) }
 	all.fallBack(isSpent())
 	cfg = all.cfg
 	plan = Plan{At: cfg.RestoreTo, Over: cfg.Over, Spent: isSpent(), LastWrite: lines.Newest()}

@@ -273,7 +273,14 @@ func (w *Watch) isSpent(moment time.Time) bool {
 			}
 		}
 	}
-	return w.cfg.hasSpent(w.own.lines, moment) || w.isRefused(moment)
+	return w.cfg.hasSpent(w.own.lines, moment) || w.isRefused(moment) || w.isOverridden(moment)
+}
+
+// isOverridden reports whether any shard has served after a recovery token overrode the restore time.
+func (w *Watch) isOverridden(moment time.Time) bool {
+	return slices.ContainsFunc(w.allLines(), func(line archive.Outline) bool {
+		return line.Descent.Consent.IsOverriding(moment) && !line.NeverServed()
+	})
 }
 
 // isRefused reports whether any shard has rejected the restore time.
@@ -294,12 +301,11 @@ func (w *Watch) allLines() archive.Outlines {
 
 // hasSpent reports whether any archived cluster has served after a restore to the given time, or with that time
 // configured. The latter is ignored with Over, so that an operator who forgot that setting can add it and keep the same
-// time, unless a recovery token overrode it.
+// time.
 func (c Config) hasSpent(lines archive.Outlines, moment time.Time) bool {
 	return slices.ContainsFunc(lines, func(line archive.Outline) bool {
 		wasSet := !c.Over && !line.Roster.RestoreTo.IsZero() && line.Roster.RestoreTo.Equal(moment)
-		wasOverridden := line.Descent.Consent.Overrides != 0 && line.Descent.Consent.Overrides == moment.UnixMilli()
-		return (wasSet || wasOverridden || records(line, moment)) && !line.NeverServed()
+		return (wasSet || records(line, moment)) && !line.NeverServed()
 	})
 }
 

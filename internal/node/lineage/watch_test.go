@@ -17,6 +17,7 @@ import (
 
 	"redoubt/internal/archive"
 	"redoubt/internal/archive/objectstore"
+	"redoubt/internal/cluster/history"
 	"redoubt/internal/node/recovery"
 	"redoubt/internal/shard"
 	"redoubt/internal/storage/atomicfile"
@@ -319,6 +320,20 @@ func TestShardsShareOneMoment(t *testing.T) {
 	s.wantTarget(minute(5), 1, 1)
 	home.write(minute(11))
 	s.want(History, Spent, "")
+}
+
+func TestOverriddenTimeIsSpentForAllShards(t *testing.T) {
+	s := newSite(t)
+	s.serve(1, first, "a:1").write(minute(9))
+	s.serve(2, archive.Line{Cluster: 2, Created: minute(1)}, "b:1")
+	descent := history.Descent{Consent: history.Consent{Overrides: minute(5).UnixMilli()}}
+	s.serve(2, archive.Line{Cluster: 3, Parent: 2, Created: minute(10), Descent: descent}, "b:1")
+	s.RestoreTo = minute(5)
+	s.Over = true
+	s.want(History, Spent, "")
+	if plan := must(Preflight(t.Context(), s.Config)); !plan.Spent {
+		t.Errorf("the hook's plan is %+v, want a spent time", plan)
+	}
 }
 
 func TestCopyNeverSucceeds(t *testing.T) {

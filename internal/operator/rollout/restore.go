@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"redoubt"
 	"redoubt/internal/archive"
 	"redoubt/internal/archive/objectstore"
+	"redoubt/internal/node/inquiry"
 	"redoubt/internal/node/lineage"
 	"redoubt/internal/operator/kube"
 )
@@ -71,7 +73,7 @@ func (r *Rollout) restoreMoment(ctx context.Context, api *kube.Client, want Rest
 	case len(sets) == 0 && !plan.Over:
 		r.logf("nothing is restored: pods with data restore only with a new archive.overwriteTo")
 		return nil
-	case plan.Spent:
+	case plan.Spent, plan.Over && r.isOverridden(ctx, plan.At):
 		r.logf("nothing is restored: the cluster has already served with the moment %s. To restore, choose another one",
 			moment)
 		return nil
@@ -107,6 +109,12 @@ func (r *Rollout) restoreMoment(ctx context.Context, api *kube.Client, want Rest
 	}
 	r.logf("done: the pods have stopped, and restore at their next start")
 	return nil
+}
+
+// isOverridden reports whether a recovery token has overridden a restore time. The pods know before the archive does.
+func (r *Rollout) isOverridden(ctx context.Context, moment time.Time) bool {
+	overrides := func(a inquiry.Answer) bool { return a.Data().Descent.Consent.IsOverriding(moment) }
+	return r.ask(ctx, r.allRaftAddrs()).has(overrides)
 }
 
 // setsToRestart returns the existing StatefulSets that must be restored. A set with a ready pod has data, so it is

@@ -6,6 +6,7 @@ import (
 	"os/exec"
 	"regexp"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -174,6 +175,25 @@ func TestRecoverAfterRevertedVolumes(t *testing.T) {
 		expectNoRestart := s.watchRestarts()
 		s.upgrade(values)
 		s.upgrade(archived + leftover)
+		expectNoRestart()
+	})
+}
+
+// Only the pods know that the token has overridden the time, because the archive has failed with the majority.
+func TestOverriddenTimeWithoutArchive(t *testing.T) {
+	onKubernetes(t, setup{}, func(s *site) {
+		s.upgrade(archived)
+		keys := s.writeKeys()
+		s.awaitArchived(pod0)
+		values := archived + overwriteToNow() + s.loseMajority()
+		s.must(syscall.Mount(s.ClaimDir("shared"), s.ClaimDir("shared"), "", syscall.MS_BIND, ""))
+		defer func() { s.must(syscall.Unmount(s.ClaimDir("shared"), syscall.MNT_DETACH)) }()
+		s.must(syscall.Mount("", s.ClaimDir("shared"), "", syscall.MS_BIND|syscall.MS_REMOUNT|syscall.MS_RDONLY, ""))
+		s.must(s.tryUpgrade(values)) // helm test and redoubt status would report the archive
+		s.must(s.AwaitRollout())
+		s.expectKeys(keys)
+		expectNoRestart := s.watchRestarts()
+		s.must(s.tryUpgrade(values))
 		expectNoRestart()
 	})
 }
