@@ -367,8 +367,12 @@ const baseTimeout = 2 * retryMax
 
 // MakeBase requests a base snapshot, waits until some node has uploaded it, and returns its index.
 func (a *Archiver) MakeBase(ctx context.Context) (uint64, error) {
-	if _, writer, _ := a.tracker.state(); writer == nil {
-		return 0, a.whyUnable()
+	isOpen := func() bool {
+		_, writer, _ := a.tracker.state()
+		return writer != nil
+	}
+	if err := a.awaitOpening(ctx, isOpen); err != nil {
+		return 0, err
 	}
 	done := a.RequestBase()
 	began := a.cfg.Clock()
@@ -390,15 +394,23 @@ func (a *Archiver) MakeBase(ctx context.Context) (uint64, error) {
 
 // PruneNow prunes the timeline immediately and returns the amount deleted. A non-zero keep overrides Config.Keep.
 func (a *Archiver) PruneNow(ctx context.Context, keep time.Duration) (archive.Size, error) {
-	if !a.pruner.mayPrune() {
-		return archive.Size{}, a.whyUnable()
+	if err := a.awaitOpening(ctx, a.pruner.mayPrune); err != nil {
+		return archive.Size{}, err
 	}
 	return a.pruner.command(ctx, cmp.Or(keep, a.cfg.Keep))
 }
 
-func (a *Archiver) whyUnable() error {
+// awaitOpening returns an error unless isOpen holds. A node serves clients before it has opened the archive, so this
+// waits briefly while no failure is known.
+func (a *Archiver) awaitOpening(ctx context.Context, isOpen func() bool) error {
 	if a.cfg.Store == nil {
 		return errors.New("this node has no --archive")
+	}
+	ctx, cancel := context.WithTimeout(ctx, retryMax)
+	defer cancel()
+	await.Until(ctx, StepInterval, func() bool { return isOpen() || a.Status().Error != "" })
+	if isOpen() {
+		return nil
 	}
 	return errors.New(cmp.Or(a.Status().Error, "this node has not opened the archive yet"))
 }

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"filippo.io/age"
@@ -268,6 +269,31 @@ func (c *cluster) restart(i int, newLine bool) {
 	cfg := *c.nodes[i].cfg
 	cfg.Store, cfg.NewLine = c.store, newLine
 	c.nodes[i] = New(cfg)
+}
+
+func TestCommandsAwaitOpening(t *testing.T) {
+	c := newCluster(t)
+	synctest.Test(t, func(t *testing.T) {
+		c.t = t
+		a := c.add()
+		results := make(chan error, 2)
+		go func() {
+			_, err := a.MakeBase(t.Context())
+			results <- err
+		}()
+		go func() {
+			_, err := a.PruneNow(t.Context(), 0)
+			results <- err
+		}()
+		for len(results) < 2 {
+			time.Sleep(StepInterval)
+			synctest.Wait()
+			c.step()
+		}
+		if err := errors.Join(<-results, <-results); err != nil {
+			t.Error(err)
+		}
+	})
 }
 
 // TestDirectoryAway: a directory that is moved or unmounted counts as a store that is down, also after a restart.
