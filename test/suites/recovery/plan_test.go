@@ -196,17 +196,23 @@ func TestOverriddenTimeStaysSpent(t *testing.T) {
 	})
 }
 
+// leaveToken loses the majority and recovers from the first node, with a token that stays in the nodes' settings.
+func leaveToken(t *testing.T, r *rollback) (survivor *nodetest.Process, unseen []*nodetest.Process) {
+	survivor, unseen = r.all[0], r.all[1:]
+	for _, p := range unseen {
+		p.Kill()
+		p.DropVolume()
+	}
+	harness.Recover(harness.Token(t, survivor, keeps(survivor)), r.all...)
+	r.awaitKeys(r.all, "early")
+	return survivor, unseen
+}
+
 // A leftover token neither overrides a new time, nor mistakes the result for the cluster of an unseen member.
 func TestLeftoverTokenAllowsRewind(t *testing.T) {
 	scenario.Run(t, func(t *testing.T) {
 		r := startWith(t, 3, "--self-heal", "--archive", filepath.Join(t.TempDir(), "archive"))
-		survivor, unseen := r.all[0], r.all[1:]
-		for _, p := range unseen {
-			p.Kill()
-			p.DropVolume()
-		}
-		harness.Recover(harness.Token(t, survivor, keeps(survivor)), r.all...)
-		r.awaitKeys(r.all, "early")
+		survivor, unseen := leaveToken(t, r)
 		harness.SetArchived(t, survivor, "later")
 		moment := passMoment()
 		harness.SetArchived(t, survivor, "mistake")
@@ -220,13 +226,7 @@ func TestLeftoverTokenAllowsRewind(t *testing.T) {
 func TestLeftoverTokenAllowsOfflineRestore(t *testing.T) {
 	scenario.Run(t, func(t *testing.T) {
 		r := startWith(t, 3, "--self-heal")
-		survivor, unseen := r.all[0], r.all[1:]
-		for _, p := range unseen {
-			p.Kill()
-			p.DropVolume()
-		}
-		harness.Recover(harness.Token(t, survivor, keeps(survivor)), r.all...)
-		r.awaitKeys(r.all, "early")
+		survivor, unseen := leaveToken(t, r)
 		backup := filepath.Join(t.TempDir(), "backup")
 		harness.MustRun(t, "backup", "--addr", survivor.Addr, "--out", backup)
 		for _, p := range r.all {
