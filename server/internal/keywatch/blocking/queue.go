@@ -158,6 +158,7 @@ type queue struct {
 	starting int     // local waiters in the starting state
 	groups   int     // local consumer-group readers, which also react to the key's deletion
 	demand   int64   // the elements that all waiters may take together
+	taken    int64   // the elements that remote waiters may have taken since this round began: see content.deduct
 	skipped  uint64  // times that serve was not scheduled because all local waiters were starting
 	examined uint64  // the last round of serve that has chosen among its waiters
 	changed  bool    // it is in Queues.changed
@@ -338,6 +339,9 @@ func (q *Queues) remove(w *Waiter) {
 		k := p.queue
 		k.waiters.Remove(p.at)
 		k.count(w, -1)
+		if w.state == remote {
+			k.taken += min(w.what.Takes, math.MaxInt32)
+		}
 		if k.remote == w {
 			k.remote = nil
 		}

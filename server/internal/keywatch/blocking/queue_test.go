@@ -3,6 +3,7 @@ package blocking
 import (
 	"context"
 	"net"
+	"runtime"
 	"slices"
 	"sync"
 	"testing"
@@ -27,6 +28,7 @@ type lists struct {
 	sent   []string                    // broadcasts
 	held   int                         // how many more calls of waiters meet a held key
 	popped func(resp.Reply) resp.Reply // if set, it runs while a pop is in flight, and replaces its reply
+	peeked func()                      // if set, it runs once, after a peek has read the lists
 	peer   uint64                      // another member; 0: there is none
 }
 
@@ -47,6 +49,10 @@ func (n *lists) Execute(req *fsm.Request) (replies []resp.Reply, err error) {
 				kind = fsm.List
 			}
 			replies = append(replies, resp.ArrayOf(resp.NewInt(int64(kind)), resp.NewInt(int64(count))))
+			if run := n.peeked; run != nil {
+				n.peeked = nil
+				run()
+			}
 		case "LINEUP", "NODE|WOULDWAIT":
 			replies = append(replies, resp.Nil)
 		default:
@@ -204,6 +210,41 @@ func TestWaitersWhoseKeysAreHeld(t *testing.T) {
 		if reply, _ := w.Await(time.Time{}); string(reply.Bytes) != []string{"1", "2"}[i] {
 			t.Errorf("waiter %d got %v", i, reply)
 		}
+	}
+}
+
+// TestOutdatedPeek serves a remote waiter between this node's peek and its choice. The element that it took must not be
+// assigned again, or the local waiter overtakes the last remote one.
+func TestOutdatedPeek(t *testing.T) {
+	const ahead = 2 * inTurnMax
+	n := newLists(t)
+	q := n.queues
+	event := func(i uint64, waiting bool) *fsm.Effects {
+		return &fsm.Effects{Waits: []fsm.WaitEvent{{Node: 2, Number: 7<<runBits + i, Waiting: waiting, Index: i + 1,
+			Keys: [][]byte{[]byte("q")}, Kind: fsm.List, Takes: 1}}}
+	}
+	n.peer = 2
+	q.SetGrace(time.Hour)
+	for i := range uint64(ahead) {
+		q.Applied(event(i, true))
+	}
+	n.blpop(t, "q")
+	settle := func() {
+		for serving := true; serving; runtime.Gosched() {
+			q.mu.Lock()
+			serving = q.serving
+			q.mu.Unlock()
+		}
+	}
+	settle()
+	n.peeked = func() {
+		n.pop("q")
+		q.Applied(event(0, false))
+	}
+	n.push("q", slices.Repeat([]string{"job"}, ahead)...)
+	settle()
+	if left := len(n.lists["q"]); left != ahead-1 {
+		t.Errorf("%d elements are left for %d earlier waiters", left, ahead-1)
 	}
 }
 

@@ -58,6 +58,7 @@ func (q *Queues) nextRound() []*queue {
 	q.changed = nil
 	for _, k := range queues {
 		k.changed = false
+		k.taken = 0
 	}
 	end := len(queues) == 0 || q.Closed() // q.closed is set later than awaitUnpaused gives up
 	q.rounds++
@@ -91,6 +92,16 @@ type content struct {
 	groups map[string]int64 // new entries that no waiter has been chosen for: see command.PeekCall
 	// released marks the groups with an entry released by XNACK, until a waiter is chosen to claim it.
 	released map[string]bool
+}
+
+// deduct discounts the elements of remote waiters that left the queue during the peek. They no longer hold a place, so
+// their elements would be assigned twice, and later local waiters would overtake earlier remote ones. Deducting too
+// much is harmless, because each departure schedules another round.
+func (c *content) deduct(taken int64) {
+	c.count -= taken
+	for name := range c.groups {
+		c.groups[name] -= taken
+	}
 }
 
 // has reports whether w could be served, given the number of remaining elements.
@@ -197,6 +208,7 @@ type batch struct {
 func (b *batch) addFrom(k *queue, c *content) (first *Waiter) {
 	q := b.queues
 	k.examined = q.rounds
+	c.deduct(k.taken)
 	remaining := c.count
 	held := false                                  // a waiter ahead has yet to accept its offer
 	shared := k.groups > 0 || c.kind == fsm.Stream // one entry may be for several readers
