@@ -132,6 +132,10 @@ type Internal interface {
 	OpeningStall() (id uint64, stalled time.Duration)
 	// Durable returns the index of the last applied entry that a majority has synced.
 	Durable() uint64
+	// Published returns the last entry that readers see, and the highest key version after it.
+	Published() (index, version uint64)
+	// PaceBulk charges bytes to the bulk I/O budget, and waits until they are within it.
+	PaceBulk(bytes int64)
 }
 
 // Internal returns methods that are not part of the API.

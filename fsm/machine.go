@@ -303,6 +303,7 @@ func (m *Machine) Internal() interface {
 	WarmCache(pace func(bytes int64))
 	WarmInfos(pace func(bytes int64))
 	VerifyRows(fs vfs.FS, dir string) error
+	Published() (index, version uint64)
 } {
 	return &m.internal
 }
@@ -319,6 +320,13 @@ type machineInternal struct {
 // OnDiskWait sets a function that is told whenever the disk has held up a request. It must be called before the
 // machine is used.
 func (in *machineInternal) OnDiskWait(note func(nanos int64)) { in.env.onDiskWait = note }
+
+// Published returns the last entry that readers see, and the highest key version after it.
+func (in *machineInternal) Published() (index, version uint64) {
+	state := in.RLock()
+	defer in.RUnlock()
+	return state.Applied.Index, state.Keyspace.Version
+}
 
 // SetMeter sets the meter for costly calls. It must be called before the machine is used.
 func (in *machineInternal) SetMeter(meter load.Meter) { in.env.setMeter(meter) }

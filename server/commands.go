@@ -47,6 +47,7 @@ func (s *Server) newHandlers(status nodeinfo.Status) *commands.Handlers[handlerC
 		Engine:  s.engine,
 		Log:     s.log,
 		Started: s.clock.started,
+		Files:   s.saver(),
 	}
 
 	h := commands.NewHandlers[handlerClient](s.entries)
@@ -114,6 +115,7 @@ func (s *Server) newHandlers(status nodeinfo.Status) *commands.Handlers[handlerC
 		Recorder:       s.recorder,
 		Resources:      s.resources,
 		Saver:          saver,
+		Files:          s.saver(),
 		Shards:         cluster,
 		Source:         s.source,
 		Topology:       s.topology,
@@ -137,6 +139,7 @@ func (s *Server) newHandlers(status nodeinfo.Status) *commands.Handlers[handlerC
 		Features: features,
 		Table:    s.table,
 		Stop:     cfg.Shutdown,
+		Files:    s.saver(),
 		Log:      s.log,
 	})
 	roles.Register(h, &roles.Family{

@@ -7,6 +7,8 @@ import (
 	"redoubt/fsm"
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/command"
+	"redoubt/internal/redis/saving"
+	"redoubt/server/internal/params"
 )
 
 // Internal holds the Server methods reserved for the redoubt binary. It is not part of the supported API.
@@ -14,6 +16,48 @@ type Internal struct{ s *Server }
 
 // Internal is not part of the supported API.
 func (s *Server) Internal() Internal { return Internal{s} }
+
+// saver returns nil unless the process runs as redis-server.
+func (s *Server) saver() *saving.Saver {
+	if dropIn := s.cfg.env().DropIn; dropIn != nil {
+		return dropIn.Saver
+	}
+	return nil
+}
+
+// saverParameters returns the parameters in which a node that runs as redis-server describes Redis's files.
+func saverParameters(saver *saving.Saver) []params.Parameter {
+	if saver == nil {
+		return nil
+	}
+	files := saver.Status().Config
+	return []params.Parameter{
+		params.Fixed("dir", files.Dir),
+		params.Fixed("dbfilename", files.DumpName),
+		params.Immutable("appenddirname", files.AppendDir),
+		params.Immutable("appendfilename", files.AppendName),
+		{
+			Name:  "appendonly",
+			Get:   func() string { return params.YesNo(saver.Status().AppendOnly) },
+			Check: params.Bool,
+			Apply: func(value string) { saver.SetAppendOnly(value == "yes") },
+		},
+		{
+			Name: "save",
+			Get:  func() string { return saver.Status().Rules.String() },
+			Check: func(value string) (string, error) {
+				if _, err := saving.ParseRules(value); err != nil {
+					return "", params.RedisError("Invalid save parameters")
+				}
+				return value, nil
+			},
+			Apply: func(value string) {
+				rules, _ := saving.ParseRules(value) // it was checked
+				saver.SetRules(rules)
+			},
+		},
+	}
+}
 
 // ApplyConfig replaces the users and cluster-wide settings of a single node by the configured ones, as a restart of
 // Redis does. It must be called after the node has loaded its data, and before any client is served.

@@ -120,7 +120,8 @@ func (s *Server) newParameters() *params.Table {
 		},
 	})
 	return params.New(params.BufferLimits(&s.replicas.Limit, &s.resources.Limits.Pushed), declared,
-		s.fixedParameters(), declaredParameters(&s.cfg), params.Tuning(), params.Unsupported())
+		s.fixedParameters(), declaredParameters(&s.cfg), params.Tuning(), params.Unsupported(),
+		saverParameters(s.saver()))
 }
 
 // fixedParameters returns read-only parameters that describe the server in Redis's terms.

@@ -2,6 +2,8 @@ package command
 
 import "redoubt/internal/cluster/gate"
 
+const savesFiles = "Only as `redis-server` does it write Redis's files."
+
 // serverCommands are commands for the node as a whole.
 var serverCommands = []Spec{
 	{
@@ -145,7 +147,7 @@ var serverCommands = []Spec{
 		Since:      "1.0.0",
 		Complexity: "O(1)",
 		Summary:    "Takes a snapshot and waits for it.",
-		Differs:    "Other calls are served meanwhile. Durability does not depend on snapshots.",
+		Differs:    "Other calls are served meanwhile. Durability does not depend on snapshots. " + savesFiles,
 	},
 	{
 		Name:       "BGSAVE",
@@ -156,6 +158,7 @@ var serverCommands = []Spec{
 		Since:      "1.0.0",
 		Complexity: "O(1)",
 		Summary:    "Takes a snapshot in the background.",
+		Differs:    savesFiles,
 	},
 	{
 		Name:       "BGREWRITEAOF",
@@ -166,6 +169,7 @@ var serverCommands = []Spec{
 		Since:      "1.0.0",
 		Complexity: "O(1)",
 		Summary:    "Takes a snapshot in the background, so that the log may become shorter.",
+		Differs:    savesFiles,
 	},
 	{
 		Name:          "LOLWUT",
@@ -213,7 +217,7 @@ var serverCommands = []Spec{
 		Since:      "1.0.0",
 		Complexity: "O(1)",
 		Summary:    "Stops this node.",
-		Differs:    "SAVE and NOSAVE have no effect: no acknowledged write is lost.",
+		Differs:    "No acknowledged write is lost. SAVE and NOSAVE matter only as `redis-server`.",
 	},
 	{
 		Name:       "DEBUG",

@@ -1,6 +1,9 @@
 package command
 
 import (
+	"errors"
+	"fmt"
+	"io"
 	"maps"
 	"slices"
 
@@ -10,6 +13,7 @@ import (
 	"redoubt/internal/redis/acl"
 	"redoubt/internal/redis/rdb"
 	"redoubt/internal/redis/resp"
+	"redoubt/internal/search/index"
 )
 
 // syncCommands are the commands that Redis replicas and redis-cli --rdb use to request a full sync.
@@ -59,7 +63,7 @@ var syncCommands = []Spec{
 		Since:      "0.6.0",
 		Complexity: "O(N), N bytes of all data",
 		Run:        cmdSyncDump,
-		Summary:    "Returns an RDB file for a loader, with ALL or only the FUNCTIONS; for SYNC.",
+		Summary:    "Returns an RDB file for a loader, with ALL or only the FUNCTIONS; for SYNC and SAVE.",
 	},
 }
 
@@ -80,7 +84,8 @@ func Loaders() []string { return slices.Sorted(maps.Keys(loaders)) }
 // cmdSyncDump streams all data as an RDB file: see fsm.Txn.LongText.
 func cmdSyncDump(tx *fsm.Txn, args [][]byte) resp.Reply {
 	loader, now := loaders[string(args[1])], tx.ToClock(tx.Now())
-	format, keys := loader.usual, isOption(args[2], "ALL")
+	format, keys := loader.usual, !isOption(args[2], "FUNCTIONS")
+	summarize := isOption(args[2], "SUMMARY")
 	if keys && tx.FieldsExpire() {
 		format = loader.withFieldTimes
 	}
@@ -91,7 +96,55 @@ func cmdSyncDump(tx *fsm.Txn, args [][]byte) resp.Reply {
 			exportDatabases(tx, w)
 		}
 		w.End()
+		if summarize {
+			out(nil)
+			out(fmt.Appendf(nil, saveSummaryFormat, format, w.HasModules(), hasIndexes(tx)))
+		}
 	})
+}
+
+func hasIndexes(tx *fsm.Txn) bool {
+	for db := range fsm.Databases {
+		if tx.Use(db); len(index.All(fsm.IndexesOf(tx))) > 0 {
+			return true
+		}
+	}
+	return false
+}
+
+// SaveCall returns the read whose reply CopySave takes: the RDB file for one of Loaders, an empty part, and a summary.
+func SaveCall(loader string) fsm.Call {
+	return fsm.Call{Read: true, Args: [][]byte{[]byte("SYNCDUMP"), []byte(loader), []byte("SUMMARY")}}
+}
+
+// SaveSummary describes an RDB file.
+type SaveSummary struct {
+	Format  rdb.Format
+	Modules bool // it has keys of module types
+	Indexes bool // it omits search indexes
+}
+
+const saveSummaryFormat = "%d %t %t"
+
+// CopySave copies the RDB file in the reply to SaveCall, and closes the reply.
+func CopySave(to io.Writer, reply resp.Reply) (s SaveSummary, err error) {
+	if reply.Stream == nil {
+		return s, errors.New(reply.Text)
+	}
+	defer reply.Stream.Close()
+	ended := false
+	err = reply.Stream.EachPart(func(parts []resp.Reply) (err error) {
+		switch part := parts[0].Bytes; {
+		case ended:
+			_, err = fmt.Sscanf(string(part), saveSummaryFormat, &s.Format, &s.Modules, &s.Indexes)
+		case len(part) == 0:
+			ended = true
+		default:
+			_, err = to.Write(part)
+		}
+		return err
+	})
+	return s, err
 }
 
 // ReadsAll reports whether a user may make a call that needs no selected database, and read all keys.

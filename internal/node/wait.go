@@ -53,6 +53,12 @@ func (n *Node) Synced() func() bool {
 // Durable is raftnode.Group.Durable.
 func (n *Node) Durable() uint64 { return n.group.Durable() }
 
+// Published returns the last entry that readers see, and the highest key version after it.
+func (n *Node) Published() (index, version uint64) { return n.state.Machine().Internal().Published() }
+
+// PaceBulk is bulk.Budget.Take.
+func (n *Node) PaceBulk(bytes int64) { n.bulk.Take(bytes) }
+
 // syncAll waits until everything acknowledged before the call is durable on a majority. It returns a log index that
 // covers those writes, or 0 if ctx ends first.
 func (n *Node) syncAll(ctx context.Context) (index uint64, err error) {

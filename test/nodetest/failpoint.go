@@ -1,10 +1,17 @@
 package nodetest
 
+import "strings"
+
 // Failpoint is a failpoint as DEBUG FAILPOINT lists it.
 type Failpoint struct {
 	Name     string
 	Fallible bool
 	Hits     int
+}
+
+// IsOfDropIn reports whether only a node that runs as redis-server reaches the point. test/suites/migrate covers those.
+func (f Failpoint) IsOfDropIn() bool {
+	return strings.HasPrefix(f.Name, "save-") || strings.HasPrefix(f.Name, "reload-")
 }
 
 // Failpoints lists the failpoints of the process, which must have been built with them.

@@ -78,6 +78,7 @@ func (c *converter) convert() {
 	if c.dropIn {
 		for _, l := range c.lines {
 			c.refuseUnsafe(l)
+			acceptPersistence(l)
 		}
 		if c.last["protected-mode"] == nil {
 			c.same("protected-mode no", "as in the image of Redis")

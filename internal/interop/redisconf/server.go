@@ -1,12 +1,10 @@
 package redisconf
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"io"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -21,18 +19,6 @@ type Server struct {
 	ACLFile     string // Redis's ACL file; may be empty
 
 	userLines []line // the lines that define users, without verdicts
-}
-
-// Persistence describes where Redis keeps its data. All paths are absolute.
-type Persistence struct {
-	Dir        string
-	Dump       string
-	NoDump     bool // dbfilename is empty, so Redis does not load Dump
-	AppendOnly bool
-	Manifest   string // of the append-only directory
-	AppendFile string // the single append-only file of Redis before 7.0
-	// LoadTruncated accepts an append-only file whose last command is incomplete.
-	LoadTruncated bool
 }
 
 // ConvertArgs translates the arguments of redis-server: a file, options, and "-" for lines on standard input. The error
@@ -53,18 +39,9 @@ func ConvertArgs(args []string, stdin io.Reader) (*Server, error) {
 		}
 	}
 	c.convert()
+	s.Persistence = c.persistence()
 	s.Conversion = c.Conversion
 	s.ACLFile = c.path(c.value("aclfile", ""))
-	appendFile := c.value("appendfilename", "appendonly.aof")
-	s.Persistence = Persistence{
-		Dir:           c.dir,
-		Dump:          filepath.Join(c.dir, cmp.Or(c.value("dbfilename", ""), "dump.rdb")),
-		AppendOnly:    c.isYes("appendonly", "no"),
-		Manifest:      filepath.Join(c.dir, c.value("appenddirname", "appendonlydir"), appendFile+".manifest"),
-		AppendFile:    filepath.Join(c.dir, appendFile),
-		LoadTruncated: c.isYes("aof-load-truncated", "yes"),
-	}
-	s.Persistence.NoDump = c.value("dbfilename", "dump.rdb") == ""
 	return s, c.refusals()
 }
 

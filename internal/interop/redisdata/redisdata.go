@@ -1,226 +1,218 @@
-// Package redisdata guards against serving stale data when a node takes over a Redis server's directory.
+// Package redisdata lets a node and a Redis server take turns in one directory without silently losing writes.
 //
-// The node loads Redis's files on first startup and never modifies them, so after its first write the directory holds
-// two diverging data sets. Writes could then be lost silently in two ways: the node's data directory is lost and the
-// old files are loaded again, or Redis runs in the directory for a while and the node later resumes without those
-// writes. A marker file (the note) next to Redis's files detects both cases. It maintains two invariants:
+// The directory holds two data sets: Redis's files, and the node's data directory. The node loads the files on its
+// first start, and rewrites them at each save. In between it is ahead of them. After a rollback, Redis is ahead of the
+// node, and if the node's last writes were never saved, each side has writes that the other lacks. Timestamps cannot
+// tell these cases apart, so a marker file (the note) records the fingerprints of the files, and the position in the
+// node's log that they equal. The node is "saved" if no write follows that position. At startup:
 //
-//   - Before a load is committed, the note records the fingerprints of the files that were read.
+//	files      node's data   result
+//	unchanged  present       the node wins; deleted files count as unchanged
+//	changed    saved         the files win, and the node's data is set aside
+//	changed    unsaved       refuse, and keep both
+//	any        missing       load the files, but refuse if the node has served before
+//
+// The note maintains three invariants:
+//
+//   - Every file that the node has loaded or written has its fingerprint in the note. A load or a save first records
+//     its result as the next generation, then commits, and only then drops the previous generation. After a crash, the
+//     files may be any mixture of the two.
+//   - The files hold every write up to the recorded position. An interrupted save keeps the older position.
 //   - Before the node serves any client, the note records that it has started serving.
 //
-// On first startup the node calls ToLoad, loads the result, calls Record and commits the data directory. Every startup
-// then calls Confirm. A crash before the commit repeats the load; a crash after it leaves a note for Confirm to
-// complete. To resolve a conflict, the operator deletes the note along with the unwanted data set.
+// Every startup calls Claim. If the node has data it calls Resolve, and otherwise ToLoad. After a load it calls Record,
+// and commits the data directory. It calls Confirm before it serves, and Save from then on. To resolve a conflict, the
+// operator deletes the note, which keeps the node's data.
 package redisdata
 
 import (
-	"bytes"
-	"crypto/sha256"
-	"encoding/hex"
-	"encoding/json"
-	"errors"
-	"fmt"
-	"io"
-	"io/fs"
+	"cmp"
 	"maps"
-	"os"
-	"path/filepath"
 	"slices"
-	"strings"
 
 	"go.uber.org/zap"
 
 	"redoubt/internal/interop/redisconf"
-	"redoubt/internal/storage/atomicfile"
+	"redoubt/internal/redis/rdb"
 	"redoubt/internal/system/fault"
 )
 
-// Warning is shown to operators of a node that has taken over Redis's files.
-const Warning = "Redis's files are never updated, not even by SAVE or BGSAVE: switching the image back serves the " +
-	`old data. "redoubt export --rdb" writes a current dump`
-
-// Dir is the working directory of Redis.
+// Dir is one instance's part of Redis's working directory. It is not safe for concurrent use.
 type Dir struct {
 	redisconf.Persistence
-	DataDir string // of the node
-	Log     *zap.Logger
+	log    *zap.Logger
+	suffix string // of the node's names in the directory
+	shared bool   // other instances use the directory too
+
+	note   note
+	saved  bool    // the node's data equals the files at startup
+	loaded bool    // this process has built the data from the files
+	warned Content // of the last save
 }
 
-type note struct {
-	Warning string `json:"warning"`
-	Served  bool   `json:"served"`
-	Ignored bool   `json:"ignored,omitempty"` // the node has started empty
-	Files   Files  `json:"files"`
+// Position identifies a state of a node.
+type Position struct {
+	Incarnation uint64 `json:"incarnation"` // of the data directory; every load and restore makes a new one
+	Index       uint64 `json:"index"`       // in the log
 }
 
-// Files maps paths relative to the directory to their fingerprints.
-type Files map[string]fingerprint
-
-type fingerprint struct {
-	Size     int64  `json:"size"`
-	Modified int64  `json:"modified"`
-	SHA256   string `json:"sha256"`
+// Resolve reports whether Redis's files must replace the node's data, and fails if both have changed. lastWrite is at
+// or after the last write in the node's log. The caller must hold the lock of the data directory.
+func (d *Dir) Resolve(lastWrite Position, hasArchive bool) (reload bool, err error) {
+	if err := d.readNote(); err != nil {
+		return false, err
+	}
+	now, changed, err := d.survey(lastWrite.Incarnation)
+	if err != nil {
+		return false, err
+	}
+	at := d.note.Equals
+	d.saved = at.Incarnation == lastWrite.Incarnation && at.Index >= lastWrite.Index && at.Index != 0 &&
+		(at.AppendOnly || !d.AppendOnly)
+	if changed == nil {
+		d.saved = d.saved && d.isIntact(now)
+		return false, nil
+	}
+	why := ""
+	switch {
+	case !d.saved:
+		why = "the node has writes that it never saved"
+	case !slices.ContainsFunc(changed, d.isLoaded) || d.choice() == "":
+		why = "Redis would ignore that file with this value of appendonly"
+	case hasArchive:
+		why = "loading it would orphan the node's archive, so choose a new one if you do"
+	default:
+		why = d.whyIncomplete(at.Content)
+	}
+	if why != "" {
+		return false, d.conflict(changed[0], why)
+	}
+	d.saved = false
+	return true, nil
 }
 
-func (d Dir) notePath() string { return filepath.Join(d.Dir, "redoubt-loaded.json") }
+func (d *Dir) conflict(name, why string) error {
+	return fault.Remedyf("%s has changed since this node last loaded or saved it, and %s. Redis and this node may "+
+		"each have writes that the other lacks. To keep the data of this node, delete %s. "+
+		"To load Redis's files instead, delete that file and rename %s, which keeps the writes of this node",
+		d.path(name), why, d.notePath(), d.DataDir())
+}
 
-// Paths returns all files and subdirectories that belong to Redis or to the node. They need not exist.
-func (d Dir) Paths() []string {
-	return []string{d.Dump, d.AppendFile, filepath.Dir(d.Manifest), d.notePath(), d.DataDir}
+// survey returns the current files, and the sorted names of those that something else has written.
+func (d *Dir) survey(incarnation uint64) (now Files, changed []string, err error) {
+	n := &d.note
+	if n.Next.Equals.Incarnation != incarnation { // a load that never committed
+		n.Next = generation{}
+	}
+	if now, err = d.fingerprints(n.Files, n.Next.Files); err != nil {
+		return nil, nil, err
+	}
+	if n.Files == nil && n.Next.Files == nil { // there is no note
+		return now, nil, nil
+	}
+	for _, name := range now.changed(n.Files, n.Next.Files) {
+		if !d.shared || d.isLoaded(name) { // another instance may write the files that this one does not load
+			changed = append(changed, name)
+		}
+	}
+	return now, changed, nil
+}
+
+// isIntact reports whether the files that Redis would load are those of the note.
+func (d *Dir) isIntact(now Files) bool {
+	return !slices.ContainsFunc(slices.Concat(now.changed(d.note.Files), d.note.Files.changed(now)), d.isLoaded)
 }
 
 // ToLoad returns the file that Redis would load, or "" if it would start empty, and the fingerprints for Record. It
-// fails if the file would be loaded a second time.
-func (d Dir) ToLoad() (file string, all Files, err error) {
-	n, err := d.readNote()
-	if err != nil {
+// fails if the node has lost its data, which may be newer than the file.
+func (d *Dir) ToLoad() (file string, all Files, err error) {
+	if err := d.readNote(); err != nil {
 		return "", nil, err
 	}
-	file = d.choice()
-	if file != "" && n.Served {
-		return "", nil, fault.Remedyf("%s is missing or empty, and %s lacks all that was written to this node. "+
+	if file = d.choice(); file != "" && d.note.Served {
+		return "", nil, fault.Remedyf("%s is missing or empty, and %s lacks any writes since the last save. "+
 			"Restore that directory, or delete %s to load Redis's files anyway, or move them away to start empty",
-			d.DataDir, file, d.notePath())
+			d.DataDir(), file, d.notePath())
 	}
-	if n.Served {
-		d.Log.Warn("the data of an earlier run is gone, and the node starts empty", zap.String("data", d.DataDir))
+	if d.note.Served {
+		d.log.Warn("the data of an earlier run is gone, and the node starts empty", zap.String("data", d.DataDir()))
 	}
-	all, err = d.fingerprints(nil)
-	return file, all, err
+	return d.ToReload()
 }
 
-func (d Dir) choice() string {
-	var candidates []string
-	if d.AppendOnly {
-		candidates = []string{d.Manifest, d.AppendFile}
-	} else if !d.NoDump {
-		candidates = []string{d.Dump}
-	}
-	for _, name := range candidates {
-		if _, err := os.Lstat(name); !errors.Is(err, fs.ErrNotExist) {
-			return name
-		}
-	}
-	return ""
+// ToReload is ToLoad after Resolve has chosen the files.
+func (d *Dir) ToReload() (file string, all Files, err error) {
+	all, err = d.fingerprints()
+	return d.choice(), all, err
 }
 
-// Record notes the files that ToLoad has found. It fails if they have changed since.
-func (d Dir) Record(loaded Files) error {
+// Record notes that a data directory was built from the files that ToLoad has found, and is about to be committed. The
+// incarnation is 0 if the node starts empty. Record fails if the files have changed since.
+func (d *Dir) Record(loaded Files, incarnation uint64) error {
 	now, err := d.fingerprints(loaded)
 	if err != nil {
 		return err
 	}
-	if name := now.changedSince(loaded); name != "" {
-		return fault.Remedyf("%s has changed during the load: stop Redis first", name)
+	if changed := now.changed(loaded); changed != nil {
+		return fault.Remedyf("%s has changed during the load: stop Redis first", changed[0])
 	}
-	return d.writeNote(note{Ignored: d.choice() == "", Files: now})
+	next := generation{Files: now, Equals: equality{Position: Position{Incarnation: incarnation}}}
+	d.note.Ignored = d.choice() == ""
+	d.note.Next = next
+	if d.note.Ignored {
+		d.note.generation = next
+	}
+	d.saved = true
+	d.loaded = true
+	return d.writeNote()
 }
 
-// Confirm notes that the node is about to serve. It fails if Redis has written files since the load. Without a note,
-// it accepts the files as they are.
-func (d Dir) Confirm() error {
-	n, err := d.readNote()
+// Confirm notes that the node is about to serve from the given position, and reports whether the files are current.
+// mayHaveWritten says that the keys may have changed since Resolve or Record. Confirm fails if Redis has written files
+// meanwhile. Without a note, it accepts the files as they are.
+func (d *Dir) Confirm(at Position, mayHaveWritten bool) (saved bool, _ error) {
+	if err := d.readNote(); err != nil {
+		return false, err
+	}
+	now, changed, err := d.survey(at.Incarnation)
 	if err != nil {
-		return err
+		return false, err
 	}
-	now, err := d.fingerprints(n.Files)
-	if err != nil {
-		return err
+	if changed != nil {
+		return false, d.conflict(changed[0], "the node has other data")
 	}
-	if name := now.changedSince(n.Files); n.Files != nil && name != "" {
-		return fault.Remedyf("%s has changed since this node first started, so Redis and this node may each have "+
-			"writes that the other lacks. To keep the data of this node, delete %s. "+
-			"To load Redis's files instead, delete that file and rename %s, which keeps the writes of this node",
-			filepath.Join(d.Dir, name), d.notePath(), d.DataDir)
+	n := &d.note
+	n.Origin = cmp.Or(d.readOrigin(), n.Origin)
+	if d.loaded {
+		n.Equals = equality{AppendOnly: d.AppendOnly}
 	}
-	if n.Ignored && len(now) > 0 {
-		d.Log.Warn("files of Redis were NOT loaded, because Redis would have ignored them too at the first start. "+
+	// The node logs its configuration at every start, so the position moves on although the data is the same.
+	saved = d.saved && !mayHaveWritten && at.Index >= n.Equals.Index
+	n.Equals.Position = at
+	if !saved {
+		n.Equals = equality{}
+	}
+	n.Files = now
+	n.Next = generation{}
+	n.Served = true
+	d.logState(saved)
+	d.removeTemporary()
+	return saved, d.writeNote()
+}
+
+func (d *Dir) logState(saved bool) {
+	paths := []zap.Field{zap.String("note", d.notePath()), zap.String("data", d.DataDir())}
+	switch files := slices.Sorted(maps.Keys(d.note.Files)); {
+	case d.note.Ignored && files != nil:
+		d.log.Warn("files of Redis were NOT loaded, because Redis would have ignored them too at the first start. "+
 			"To replace the data of this node with them, correct appendonly, delete the note and rename the data",
-			zap.Strings("files", slices.Sorted(maps.Keys(now))), zap.String("note", d.notePath()),
-			zap.String("data", d.DataDir))
+			append(paths, zap.Strings("files", files))...)
+	case !saved && d.choice() != "":
+		d.log.Warn("the node uses its own data, which may be ahead of Redis's files until the next save. "+
+			"To load the files instead, stop the node with SHUTDOWN NOSAVE, delete the note and rename the data", paths...)
 	}
-	if n.Served {
-		return nil
+	if o := d.note.Origin; !o.loads(rdb.Redis70) {
+		d.log.Warn("a rollback needs Redis 7.0 or later: "+o.String()+" cannot load the files that this node saves",
+			zap.String("originals", d.keptPath(keptOriginals)))
 	}
-	return d.writeNote(note{Served: true, Ignored: n.Ignored, Files: now})
-}
-
-// changedSince returns the name of a new or modified file, or "". Deleted files are ignored.
-func (f Files) changedSince(before Files) string {
-	for name, now := range f {
-		if now.SHA256 != before[name].SHA256 {
-			return name
-		}
-	}
-	return ""
-}
-
-// fingerprints covers both the dump and the append-only files, since appendonly may differ when Redis runs again. It
-// reads only the files whose size or modification time differs from the known one, as after a copy of the volume.
-func (d Dir) fingerprints(known Files) (Files, error) {
-	names := []string{filepath.Base(d.Dump), filepath.Base(d.AppendFile)}
-	appendDir := filepath.Dir(d.Manifest)
-	entries, err := os.ReadDir(appendDir)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, err
-	}
-	for _, entry := range entries {
-		if strings.HasPrefix(entry.Name(), filepath.Base(d.AppendFile)) {
-			names = append(names, filepath.Join(filepath.Base(appendDir), entry.Name()))
-		}
-	}
-	files := Files{}
-	for _, name := range names {
-		path := filepath.Join(d.Dir, name)
-		info, err := os.Stat(path)
-		if errors.Is(err, fs.ErrNotExist) || err == nil && !info.Mode().IsRegular() {
-			continue
-		}
-		if err != nil {
-			return nil, err
-		}
-		f := fingerprint{Size: info.Size(), Modified: info.ModTime().UnixNano(), SHA256: known[name].SHA256}
-		if f != known[name] {
-			if f.SHA256, err = hashFile(path); err != nil {
-				return nil, err
-			}
-		}
-		files[name] = f
-	}
-	return files, nil
-}
-
-func hashFile(path string) (string, error) {
-	file, err := os.Open(path)
-	if err != nil {
-		return "", err
-	}
-	defer file.Close()
-	hash := sha256.New()
-	_, err = io.Copy(hash, file)
-	return hex.EncodeToString(hash.Sum(nil)), err
-}
-
-// readNote returns the zero note if there is none.
-func (d Dir) readNote() (n note, _ error) {
-	text, err := os.ReadFile(d.notePath())
-	if errors.Is(err, fs.ErrNotExist) {
-		return n, nil
-	}
-	if err != nil {
-		return n, err
-	}
-	if err := json.Unmarshal(text, &n); err != nil {
-		return n, fmt.Errorf("%s is damaged: %w", d.notePath(), err)
-	}
-	return n, nil
-}
-
-func (d Dir) writeNote(n note) error {
-	n.Warning = Warning
-	text, err := json.MarshalIndent(n, "", "  ")
-	if err != nil {
-		return err
-	}
-	return atomicfile.Write(d.notePath(), 0o644, bytes.NewReader(append(text, '\n')))
 }

@@ -14,7 +14,7 @@ const redisUsage = `Usage: redis-server [redis.conf] [--name value]... [-]
 
 Runs a single Redoubt node with the settings of Redis or Valkey. "-" reads further settings from standard input.
 The first start loads the dump or the append-only files in --dir. From then on, the data is in its subdirectory
-redoubt-data. See docs/reference/redis-server-mode.md.`
+redoubt-data, and each save writes those files. See docs/reference/redis-server-mode.md.`
 
 // MainAs is Main for a program that was invoked by the given path. The names of Redis's and Valkey's servers select
 // their command line.

@@ -61,8 +61,10 @@ func (p *process) serve(s *settings.Node, version string) error {
 	logger, out := p.newLogger(level)
 	p.env.Own(out.close) // a failed node logs until the process ends
 	defer func() { _ = out.Sync() }()
+	var asRedis *dropin.Instance
 	if s.Redis != nil {
-		if err := dropin.Prepare(s, logger); err != nil {
+		var err error
+		if asRedis, err = dropin.Prepare(s, logger); err != nil {
 			return err
 		}
 	}
@@ -80,6 +82,7 @@ func (p *process) serve(s *settings.Node, version string) error {
 	r := running{
 		process:  p,
 		logger:   logger,
+		asRedis:  asRedis,
 		dataDir:  s.Config.DataDir,
 		stopWait: s.StopWait,
 		served:   make(chan error, 3),
@@ -94,6 +97,11 @@ func (p *process) serve(s *settings.Node, version string) error {
 	serving.LogLevel = level
 	serving.ACLFileMissing = func() { r.served <- missingACLFile(s) }
 	serving.Shutdown = sync.OnceFunc(func() { close(r.shutdown) })
+	if asRedis != nil {
+		if err := whileLoading(ports, serving, func() error { return asRedis.Reload(ctx) }); err != nil {
+			return err
+		}
+	}
 	node, err := p.prepareNode(cfg, ports, serving)
 	if errors.Is(err, errStoppedWaiting) {
 		logger.Info("stopped")
@@ -104,10 +112,11 @@ func (p *process) serve(s *settings.Node, version string) error {
 	}
 	r.node = node
 	r.server = server.New(serving, node.Table(), node.Engine())
-	if s.Redis != nil {
-		if err := r.startAsRedis(s, ports, serving); err != nil {
+	if asRedis != nil {
+		if err := whileLoading(ports, serving, func() error { return asRedis.Start(node, r.server) }); err != nil {
 			return errors.Join(err, r.server.Close(), node.Close())
 		}
+		defer asRedis.Close()
 	}
 	r.pages = ports.serve(r.server, metrics.Handler(node, r.server, logger), r.served)
 	r.closeAtExit()
@@ -128,6 +137,7 @@ type running struct {
 	node     *redoubt.Node
 	server   *server.Server
 	pages    *web.Server
+	asRedis  *dropin.Instance // nil unless the node runs as redis-server
 	logger   *zap.Logger
 	dataDir  string
 	stopWait time.Duration

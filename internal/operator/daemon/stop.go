@@ -22,6 +22,8 @@ const (
 	outcomeTimeout = 12 * time.Second
 	// drainTimeout is when the remaining connections are cut.
 	drainTimeout = 19 * time.Second
+	// drainBeforeSave replaces it if Redis's files have to be saved within the 10 s that docker stop allows.
+	drainBeforeSave = 3 * time.Second
 )
 
 // wait returns when the node has stopped, with an error unless the stop was requested.
@@ -51,11 +53,14 @@ func (r *running) wait() error {
 	r.resetSignals() // a second signal ends the process at once
 	stopping, stopped := context.WithCancel(context.Background())
 	defer stopped()
-	go watchStop(stopping, r.dataDir, r.logger)
+	go watchStop(stopping, r.dataDir, r.asRedis, r.logger)
 	r.server.BeginShutdown()
 	r.node.HandOver()
 	if err := r.endClients(); err != nil {
 		r.logger.Warn("clients did not finish before the shutdown timeout", zap.Error(err))
+	}
+	if r.asRedis != nil {
+		failure = errors.Join(failure, r.asRedis.Stop())
 	}
 	if err := r.node.Close(); err != nil {
 		return err
@@ -66,7 +71,11 @@ func (r *running) wait() error {
 
 // endClients answers the clients of a stopping node, and closes its servers. HTTP is last, so that probes see the stop.
 func (r *running) endClients() error {
-	ctx, cancel := context.WithTimeout(context.Background(), drainTimeout)
+	timeout := drainTimeout
+	if r.asRedis != nil && r.asRedis.SavesAtShutdown() {
+		timeout = drainBeforeSave
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	giveUp := time.AfterFunc(outcomeTimeout, func() { _ = r.node.Close() }) // the next Close returns the error
 	defer giveUp.Stop()

@@ -14,9 +14,7 @@ import (
 	"redoubt"
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/command"
-	"redoubt/internal/operator/dropin"
 	"redoubt/internal/redis/resp"
-	"redoubt/internal/settings"
 	"redoubt/internal/system/await"
 	"redoubt/internal/system/console"
 	"redoubt/metrics"
@@ -45,7 +43,7 @@ func (p *process) prepareNode(cfg redoubt.Config, f frontend, serving server.Con
 	defer stop()
 	preparing, prepared := context.WithCancel(context.Background())
 	defer prepared()
-	defer context.AfterFunc(signalled, func() { watchStop(preparing, cfg.DataDir, cfg.Logger) })()
+	defer context.AfterFunc(signalled, func() { watchStop(preparing, cfg.DataDir, nil, cfg.Logger) })()
 	waiting, endWait := context.WithCancel(signalled)
 	telling, waiting := errgroup.WithContext(waiting)
 	cfg.Starting = func(desk command.Desk) {
@@ -74,9 +72,9 @@ func (p *process) prepareNode(cfg redoubt.Config, f frontend, serving server.Con
 	return node, err
 }
 
-// startAsRedis loads the node and applies its configuration. Meanwhile, a server that knows only the configured users
-// answers on the ports, because the node's own would still accept the passwords of the last run.
-func (r *running) startAsRedis(s *settings.Node, f frontend, serving server.Config) error {
+// whileLoading runs a startup step of redis-server. Meanwhile, a server that knows only the configured users answers on
+// the ports, because the node's own would still accept the passwords of the last run.
+func whileLoading(f frontend, serving server.Config, step func() error) error {
 	loading, loaded := context.WithCancel(context.Background())
 	var answering errgroup.Group
 	answering.Go(func() error {
@@ -85,7 +83,7 @@ func (r *running) startAsRedis(s *settings.Node, f frontend, serving server.Conf
 		}
 		return serveWaiting(loading, f, serving, loadingDesk{})
 	})
-	err := dropin.Start(s, r.node, r.server, r.logger)
+	err := step()
 	loaded()
 	return cmp.Or(err, answering.Wait())
 }

@@ -8,6 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"redoubt/internal/operator/dropin"
 	"redoubt/internal/system/await"
 )
 
@@ -19,8 +20,9 @@ const (
 	stopSilence = 10 * time.Second
 )
 
-// watchStop ends the process if its stop makes no progress before ctx ends. That is as safe as a crash.
-func watchStop(ctx context.Context, dir string, logger *zap.Logger) {
+// watchStop ends the process if its stop makes no progress before ctx ends. That is as safe as a crash. asRedis may be
+// nil.
+func watchStop(ctx context.Context, dir string, asRedis *dropin.Instance, logger *zap.Logger) {
 	if !await.Sleep(ctx, stopUnwatched) {
 		return
 	}
@@ -31,7 +33,11 @@ func watchStop(ctx context.Context, dir string, logger *zap.Logger) {
 	defer watchdog.Stop()
 	last := lastChange(dir)
 	for range await.Every(ctx, time.Second) {
-		if changed := lastChange(dir); !changed.Equal(last) {
+		changed := lastChange(dir)
+		if asRedis != nil && asRedis.Progress().After(changed) {
+			changed = asRedis.Progress()
+		}
+		if !changed.Equal(last) {
 			last = changed
 			watchdog.Reset(stopSilence)
 		}

@@ -1,5 +1,5 @@
-// Package dropin implements the extra startup steps for running as redis-server: dropping root privileges, importing
-// the Redis data files once, and applying the configuration before the first client is served.
+// Package dropin implements the extra steps for running as redis-server: dropping root privileges, loading and saving
+// Redis's data files, and applying the configuration before the first client is served.
 package dropin
 
 import (
@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"go.uber.org/zap"
 
@@ -15,6 +16,7 @@ import (
 	"redoubt/internal/interop/redisdata"
 	"redoubt/internal/node/datadir"
 	"redoubt/internal/operator/advice"
+	"redoubt/internal/redis/saving"
 	"redoubt/internal/settings"
 	"redoubt/internal/system/osenv"
 	"redoubt/internal/system/privilege"
@@ -25,43 +27,91 @@ import (
 // itself, because an entry point sees neither a server below sh -c nor the directory in a redis.conf.
 const userVariable = "REDIS_SERVER_USER"
 
-func dirOf(s *settings.Node, log *zap.Logger) redisdata.Dir {
-	return redisdata.Dir{Persistence: s.Redis.Persistence, DataDir: s.Config.DataDir, Log: log}
+// Instance is a node that runs as redis-server.
+type Instance struct {
+	*saving.Saver
+	settings *settings.Node
+	dir      *redisdata.Dir
+	log      *zap.Logger
+	store    *store // set by Start
 }
 
 // Prepare runs before the node opens any file or port, and completes its settings.
-func Prepare(s *settings.Node, log *zap.Logger) error {
+func Prepare(s *settings.Node, log *zap.Logger) (*Instance, error) {
 	logFindings(s.Redis.Findings, log)
-	dir := dirOf(s, log)
-	if redoubt.HasData(dir.Dir) {
-		return fmt.Errorf("%s is the data directory of a node, not that of Redis: start the program as redoubt",
-			dir.Dir)
+	files := s.Redis.Persistence
+	if redoubt.HasData(files.Dir) {
+		return nil, fmt.Errorf("%s is the data directory of a node, not that of Redis: start the program as redoubt",
+			files.Dir)
 	}
-	if err := dropRoot(s, dir, log); err != nil {
-		return advice.ToolError(err)
+	if err := dropRoot(s, log); err != nil {
+		return nil, advice.ToolError(err)
 	}
-	if datadir.IdentityIn(dir.DataDir).Others {
-		return fmt.Errorf("%s belongs to a cluster of several nodes, and redis-server runs a single one: "+
-			"start the program as redoubt", dir.DataDir)
+	dir, err := redisdata.Claim(files, log)
+	if err != nil {
+		return nil, advice.ToolError(err)
 	}
-	l := loader{settings: s, dir: dir, log: log}
+	if datadir.IdentityIn(dir.DataDir()).Others {
+		return nil, fmt.Errorf("%s belongs to a cluster of several nodes, and redis-server runs a single one: "+
+			"start the program as redoubt", dir.DataDir())
+	}
+	in := &Instance{Saver: saving.New(files.Config, log), settings: s, dir: dir, log: log}
 	env := *s.Env
-	env.DropIn = &osenv.DropIn{Found: l.found, Users: s.Redis.Users, ReloadUsers: s.Redis.ReloadUsers}
+	env.DropIn = &osenv.DropIn{
+		Found:       in.loader().found,
+		Users:       s.Redis.Users,
+		ReloadUsers: s.Redis.ReloadUsers,
+		Saver:       in.Saver,
+	}
+	s.Config.DataDir = dir.DataDir()
 	s.Config.Internal = &env
 	s.Server.Internal = &env
-	return nil
+	return in, nil
 }
 
-// Start loads a prepared node, and applies its users and settings. The server must not serve before Start returns.
-func Start(s *settings.Node, node *redoubt.Node, srv *server.Server, log *zap.Logger) error {
-	if err := dirOf(s, log).Confirm(); err != nil {
-		return advice.ToolError(err)
-	}
+func (in *Instance) loader() loader { return loader{settings: in.settings, dir: in.dir, log: in.log} }
+
+// Start loads a prepared node, applies its users and settings, and starts the Saver. The server must not serve before
+// Start returns.
+func (in *Instance) Start(node *redoubt.Node, srv *server.Server) error {
 	if err := node.Load(); err != nil {
 		return err
 	}
-	return srv.Internal().ApplyConfig()
+	if err := srv.Internal().ApplyConfig(); err != nil {
+		return err
+	}
+	in.store = &store{
+		env:         in.settings.Env,
+		engine:      node.Engine(),
+		dir:         in.dir,
+		incarnation: datadir.IdentityIn(in.dir.DataDir()).Incarnation,
+		log:         in.log,
+	}
+	at := in.store.counts()
+	follows := node.Engine().Settings().Following.Active // such a node writes without any client
+	saved, err := in.dir.Confirm(in.store.position(at), follows)
+	if err != nil {
+		return advice.ToolError(err)
+	}
+	if !saved {
+		at = counts{}
+	}
+	in.store.saved.Store(&at)
+	in.Saver.Start(in.store)
+	return nil
 }
+
+// Stop ends the saves. It must be called after the last client has gone, and before the node is closed.
+func (in *Instance) Stop() error {
+	defer in.Close()
+	if err := in.SaveAtShutdown(); err != nil {
+		return advice.ToolError(fmt.Errorf("the node has all its data, but Redis's files are not current: %w", err))
+	}
+	return nil
+}
+
+// Progress returns when a save last wrote something.
+func (in *Instance) Progress() time.Time { return time.Unix(0, in.store.progress.Load()) }
 
 func logFindings(findings []redisconf.Finding, log *zap.Logger) {
 	var ignored []string
@@ -83,7 +133,7 @@ func logFindings(findings []redisconf.Finding, log *zap.Logger) {
 
 // dropRoot drops root privileges, honouring the same environment variables as Redis's entry point. Like that script, it
 // stays root if it lacks a required capability.
-func dropRoot(s *settings.Node, dir redisdata.Dir, log *zap.Logger) error {
+func dropRoot(s *settings.Node, log *zap.Logger) error {
 	variable := func(name string) string {
 		value, _ := s.Env.LookupEnv(name)
 		return value
@@ -97,7 +147,7 @@ func dropRoot(s *settings.Node, dir redisdata.Dir, log *zap.Logger) error {
 	}
 	err = user.Probe()
 	if err == nil && variable("SKIP_FIX_PERMS") == "" {
-		err = takeOver(s, dir, user)
+		err = takeOver(s, user)
 	}
 	if err != nil {
 		log.Warn("the node runs as root, because it cannot change its user or the owner of its files", zap.Error(err))
@@ -108,13 +158,14 @@ func dropRoot(s *settings.Node, dir redisdata.Dir, log *zap.Logger) error {
 }
 
 // takeOver gives the user the files of Redis, and any new volume for the archive or the Unix socket.
-func takeOver(s *settings.Node, dir redisdata.Dir, user privilege.User) error {
+func takeOver(s *settings.Node, user privilege.User) error {
 	for _, volume := range []string{s.Config.Archive, filepath.Dir(s.Server.UnixSocket)} {
 		if entries, err := os.ReadDir(volume); err == nil && len(entries) == 0 && filepath.IsAbs(volume) {
 			_ = user.TakeOver(volume, nil) // its first use reports a missing permission
 		}
 	}
-	files := dir.Paths()
+	dir := s.Redis.Persistence
+	files := redisdata.Paths(dir)
 	if filepath.Dir(s.Redis.ACLFile) == filepath.Clean(dir.Dir) {
 		files = append(files, s.Redis.ACLFile)
 	}

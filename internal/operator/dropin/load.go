@@ -21,6 +21,7 @@ import (
 	"redoubt/internal/node/datadir"
 	"redoubt/internal/operator/advice"
 	"redoubt/internal/settings"
+	"redoubt/internal/system/failpoint"
 	"redoubt/internal/system/network"
 	"redoubt/internal/system/process"
 	"redoubt/server"
@@ -31,7 +32,7 @@ import (
 // data set, and no key is rejected or evicted.
 type loader struct {
 	settings *settings.Node
-	dir      redisdata.Dir
+	dir      *redisdata.Dir
 	log      *zap.Logger
 }
 
@@ -42,15 +43,21 @@ func (l loader) found(ctx context.Context) error {
 		return advice.ToolError(err)
 	}
 	if file == "" {
-		return advice.ToolError(l.dir.Record(all))
+		return advice.ToolError(l.dir.Record(all, 0))
 	}
 	l.log.Warn("loading the data of Redis", zap.String("file", file))
-	return datadir.Fill(l.settings.Env.FS, rand.Uint64, l.dir.DataDir, func(_ *datadir.Dir, root string) error {
+	return datadir.Fill(l.settings.Env.FS, rand.Uint64, l.dir.DataDir(), l.builder(ctx, file, all))
+}
+
+// builder returns the build function for datadir.Fill and datadir.FillOver.
+func (l loader) builder(ctx context.Context, file string, all redisdata.Files) func(*datadir.Dir, string) error {
+	return func(_ *datadir.Dir, root string) error {
 		if err := l.build(ctx, root, file); err != nil {
 			return advice.ToolError(fmt.Errorf("nothing was loaded from Redis's files: %w", err))
 		}
-		return advice.ToolError(l.dir.Record(all))
-	})
+		err := l.dir.Record(all, datadir.IdentityIn(root).Incarnation)
+		return advice.ToolError(failpoint.ReloadNoted.After(err))
+	}
 }
 
 // build creates a data directory with the content of a file.

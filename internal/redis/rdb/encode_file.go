@@ -28,11 +28,12 @@ const filePart = 128 << 10
 // Writer writes an RDB file in little memory, whatever the size of its values. It uses the plain types, which begin
 // with the number of their elements: a server packs small values by its own settings when it loads them.
 type Writer struct {
-	format Format
-	out    func(part []byte)
-	b      []byte // unflushed output
-	sum    uint64 // checksum of the flushed output
-	bare   bool   // values have no keys: see Payload
+	format     Format
+	out        func(part []byte)
+	b          []byte // unflushed output
+	sum        uint64 // checksum of the flushed output
+	bare       bool   // values have no keys: see Payload
+	hasModules bool
 }
 
 // Key is a key of a file.
@@ -80,6 +81,9 @@ func (w *Writer) Aux(name string, value []byte) {
 
 // Format returns the format of the file.
 func (w *Writer) Format() Format { return w.format }
+
+// HasModules reports whether a key so far has a type that only a module loads.
+func (w *Writer) HasModules() bool { return w.hasModules }
 
 // Library writes the source of a function library.
 func (w *Writer) Library(text []byte) {
@@ -182,6 +186,7 @@ func (w *Writer) End() {
 func (w *Writer) begin(key Key, form byte) {
 	w.expiry(key.ExpireAt)
 	w.b = append(w.b, form)
+	w.hasModules = w.hasModules || form == typeModule
 	if !w.bare {
 		w.string(key.Name)
 	}

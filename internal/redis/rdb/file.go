@@ -44,6 +44,9 @@ type Entry struct {
 	Unknown string
 }
 
+// IsModule reports whether the key has a type that only a module loads.
+func (e *Entry) IsModule() bool { return e.Value[0] == typeModule }
+
 // Opcodes, which stand in place of the type of a value.
 const (
 	opRAMIdle      = 107 // of Redis Enterprise
@@ -148,6 +151,27 @@ func NewFile(r io.Reader) (*File, error) {
 		return nil, errors.New("it is not an RDB file")
 	}
 	return f, nil
+}
+
+// Origin returns the server that a file names as its writer. The version is "" if the file names none, or is no RDB
+// file.
+func Origin(r io.Reader) (valkey bool, version string) {
+	f, err := NewFile(r)
+	if err != nil {
+		return false, ""
+	}
+	for f.byte() == opAux {
+		f.raw.Reset()
+		f.walk(layouts[opAux])
+		field := &reader{b: f.raw.Bytes()}
+		switch name, value := string(field.string()), string(field.string()); name {
+		case "valkey-ver":
+			return true, value
+		case "redis-ver":
+			version = value
+		}
+	}
+	return f.valkey, version
 }
 
 // Next returns the next key. After the last one it checks the checksum of the file and returns io.EOF.

@@ -81,6 +81,16 @@ var (
 	RestoreOpened    = newErrPoint("restore-opened")
 	InstallRestored  = newErrPoint("install-restored") // the new state is in use, with the old log
 	InstallReset     = newErrPoint("install-reset")    // the log begins after the snapshot
+
+	// A node that runs as redis-server saves Redis's files, or loads them again.
+	SaveWrite       = newErrPoint("save-write") // for each chunk
+	SaveWritten     = newErrPoint("save-written")
+	SaveKept        = newErrPoint("save-kept")
+	SaveNoted       = newErrPoint("save-noted")
+	SaveRenamed     = newErrPoint("save-renamed") // for each file
+	SavePruned      = newErrPoint("save-pruned")  // likewise
+	ReloadNoted     = newErrPoint("reload-noted") // a load is in the note, but not committed
+	ReloadCommitted = newErrPoint("reload-committed")
 )
 
 // ShardSteps has the points before and after a shard logs a step of a move or of a repair, such as move-fence-before.

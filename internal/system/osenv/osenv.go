@@ -13,6 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"redoubt/internal/archive/objectstore"
+	"redoubt/internal/redis/saving"
 	"redoubt/internal/system/clock"
 	"redoubt/internal/system/network"
 	"redoubt/internal/system/process"
@@ -46,6 +47,8 @@ type DropIn struct {
 	// Users has the configured users in the syntax of an ACL file, and ReloadUsers reads them again.
 	Users       string
 	ReloadUsers func() (string, error)
+	// Saver writes Redis's files.
+	Saver *saving.Saver
 }
 
 // System is the environment that the operating system provides.

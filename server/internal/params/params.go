@@ -92,10 +92,15 @@ type Table struct {
 	byName map[string]*Parameter // also by alias
 }
 
-// New returns a table of the given parameters. CONFIG GET lists them in this order.
+// New returns a table of the given parameters. CONFIG GET lists them in this order. A later parameter replaces an
+// earlier one with the same name.
 func New(lists ...[]Parameter) *Table {
 	t := &Table{byName: map[string]*Parameter{}}
 	for _, p := range slices.Concat(lists...) {
+		if earlier := t.byName[p.Name]; earlier != nil {
+			*earlier = p
+			continue
+		}
 		t.all = append(t.all, &p)
 		t.byName[p.Name] = &p
 		if p.Alias != "" {

@@ -18,7 +18,10 @@ import (
 	"redoubt/test/ports"
 )
 
-const loadNote = "redoubt-loaded.json"
+const (
+	loadNote  = "redoubt-loaded.json"
+	originals = "redoubt-kept/original"
+)
 
 // service is a directory and a port, on which Redis and a node under its name take turns.
 type service struct {
@@ -75,8 +78,17 @@ func (s *service) mustRefuse(options string, reasons ...string) {
 // runRedis lets Redis execute steps, and stops it without a final dump.
 func (s *service) runRedis(options string, steps ...string) {
 	s.t.Helper()
-	s.launch(nodetest.RedisProgram(s.t, "7.0"), "--enable-debug-command yes "+options+" --save")
-	s.AwaitAnswer()
+	s.runServer(nodetest.RedisProgram(s.t, "7.0"), "--enable-debug-command yes "+options+" --save", steps...)
+}
+
+// runServer lets a real server execute steps, and stops it cleanly.
+func (s *service) runServer(program, options string, steps ...string) {
+	s.t.Helper()
+	s.launch(program, options)
+	nodetest.Eventually(s.t, "the server has loaded its files", func() bool {
+		_, err := s.Do("DBSIZE")
+		return err == nil || !s.Running()
+	})
 	s.expect(steps...)
 	s.Stop()
 }
@@ -98,14 +110,14 @@ func (s *service) expect(steps ...string) {
 	}
 }
 
-// redisFiles returns the content of all files but the node's.
-func (s *service) redisFiles() map[string]string {
+// filesIn returns the content of the files below a subdirectory, except the node's.
+func (s *service) filesIn(dir string) map[string]string {
 	files := map[string]string{}
-	s.must(fs.WalkDir(os.DirFS(s.dir), ".", func(name string, entry fs.DirEntry, err error) error {
+	s.must(fs.WalkDir(os.DirFS(s.path(dir)), ".", func(name string, entry fs.DirEntry, err error) error {
 		if err != nil || entry.IsDir() || strings.HasPrefix(name, "redoubt-") {
 			return err
 		}
-		content, err := os.ReadFile(s.path(name))
+		content, err := os.ReadFile(s.path(filepath.Join(dir, name)))
 		files[name] = string(content)
 		return err
 	}))
@@ -123,17 +135,19 @@ func TestDropInLoadsFilesOfAllServers(t *testing.T) {
 			s.expect("SET s v EXAT 4000000000", "HSET h f v", "XADD x 1-1 f v", "XGROUP CREATE x g 0", "INCR n",
 				"SETRANGE large 3000000 x", "SELECT 15", "RPUSH l a b")
 			s.Stop()
-			before := s.redisFiles()
+			before := s.filesIn("")
 			s.start(options)
-			harness.MustContain(t, s.LastOutput(), "switching the image back serves the old data")
+			harness.MustContain(t, s.LastOutput(), "stop the writers and send SAVE")
 			s.expect("INCR n -> (2)", "SAVE")
 			s.start(options)
 			s.expect("GET n -> (2)", "EXPIRETIME s -> 4000000000", "HGET h f -> (v)", "FCALL f 0 -> (7)",
 				"XREADGROUP GROUP g c STREAMS x > -> 1-1", "STRLEN large -> 3000001", "SELECT 15", "LLEN l -> (2)")
 			s.Stop()
-			if !maps.Equal(before, s.redisFiles()) {
-				t.Errorf("%s %s: the files have changed", program, options)
+			if !maps.Equal(before, s.filesIn(originals)) {
+				t.Errorf("%s %s: the original files were not kept", program, options)
 			}
+			s.runServer(program, options, "GET n -> (2)", "EXPIRETIME s -> 4000000000", "FCALL f 0 -> (7)",
+				"XPENDING x g -> 1-1", "STRLEN large -> 3000001", "SELECT 15", "LLEN l -> (2)")
 		}
 	}
 }

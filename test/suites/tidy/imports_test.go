@@ -72,7 +72,7 @@ var rules = map[string]rule{
 	}},
 	"server": {inside: []string{
 		"internal/redis/unit", "internal/cluster/overview",
-		"internal/redis/replication",
+		"internal/redis/replication", "internal/redis/saving",
 		".", "fsm", "internal/redis/acl", "internal/storage/atomicfile", "internal/system/await",
 		"internal/command", "internal/system/failpoint", "internal/interop/follow", "internal/redis/glob",
 		"internal/numeric/histogram", "internal/system/memory", "internal/node/disk", "internal/cluster/nodeinfo",
@@ -107,7 +107,7 @@ var rules = map[string]rule{
 	"server/internal/commands": {
 		inside: []string{
 			"internal/redis/replication", "server/internal/remote/replicas",
-			"internal/cluster/alarm",
+			"internal/cluster/alarm", "internal/redis/saving",
 			"fsm", "internal/cluster/nodeinfo", "internal/command", "internal/numeric/histogram",
 			"internal/redis/acl", "internal/redis/glob", "internal/redis/resp", "internal/redis/slots",
 			"internal/script", "internal/shard", "internal/storage/atomicfile", "internal/system/await",
@@ -374,6 +374,7 @@ var rules = map[string]rule{
 		outside: []string{"github.com/gomodule/redigo"}},
 	"internal/interop/redisconf": {inside: []string{
 		"internal/redis/acl", "internal/command", "internal/redis/conffile", "internal/redis/words", "server",
+		"internal/redis/saving",
 	}},
 	"internal/storage/atomicfile": {outside: []string{pebble + "/vfs"}},
 	"internal/system/await":       {},
@@ -531,14 +532,19 @@ var rules = map[string]rule{
 			"github.com/jedib0t/go-pretty"},
 	},
 	"internal/system/privilege": {},
-	"internal/interop/redisdata": {inside: []string{"internal/interop/redisconf", "internal/storage/atomicfile"},
-		outside: []string{"go.uber.org/zap"}},
+	"internal/redis/saving":     {inside: []string{"internal/system/await"}, outside: []string{"go.uber.org/zap"}},
+	"internal/interop/redisdata": {
+		inside: []string{
+			"internal/interop", "internal/redis", "internal/storage/atomicfile", "internal/system/failpoint",
+		},
+		outside: []string{"go.uber.org/zap", pebble + "/vfs"},
+	},
 	"internal/operator/dropin": {
 		inside: []string{
 			".", "internal/interop", "internal/node/datadir", "internal/operator/advice", "internal/settings",
-			"internal/system", "server",
+			"internal/system", "server", "fsm", "internal/command", "internal/node/recovery", "internal/redis/saving",
 		},
-		outside: []string{"github.com/gomodule/redigo", "go.uber.org/zap"},
+		outside: []string{"github.com/dustin/go-humanize", "github.com/gomodule/redigo", "go.uber.org/zap"},
 	},
 	"internal/operator/daemon": {
 		inside: []string{
@@ -590,7 +596,7 @@ var rules = map[string]rule{
 	"internal/system/network": {inside: []string{"internal/system/poller"}, outside: []string{"golang.org/x/sys"}},
 	"internal/system/process": {inside: []string{"internal/system/gctune", "internal/system/scheduling"}},
 	"internal/system/osenv": {
-		inside:  []string{"internal/archive/objectstore", "internal/system"},
+		inside:  []string{"internal/archive/objectstore", "internal/redis/saving", "internal/system"},
 		outside: []string{pebble + "/vfs"},
 	},
 

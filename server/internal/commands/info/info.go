@@ -17,6 +17,7 @@ import (
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/command"
 	"redoubt/internal/redis/resp"
+	"redoubt/internal/redis/saving"
 	"redoubt/internal/shard/link"
 	"redoubt/server/internal/admission/access"
 	"redoubt/server/internal/admission/emulation"
@@ -79,6 +80,7 @@ type Family struct {
 	Recorder  *recorder.Recorder
 	Resources *budget.Resources
 	Saver     Saver
+	Files     *saving.Saver // nil unless the node runs as redis-server
 	Shards    link.Cluster
 	Source    *source.Source
 	Topology  *topology.Tracker

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"redoubt/internal/cluster/metric"
+	"redoubt/internal/redis/saving"
 	"redoubt/internal/system/cpu"
 	"redoubt/server/internal/admission/emulation"
 	"redoubt/server/internal/syntax"
@@ -73,7 +74,7 @@ func infoClients(t *infoText) {
 	t.line("total_blocking_keys_on_nokey", ends)
 }
 
-// infoPersistence reports snapshots in Redis's RDB fields, and the log in its AOF fields.
+// infoPersistence reports saves in Redis's RDB fields, and the size of the log in its AOF fields.
 func infoPersistence(t *infoText) {
 	st := &t.status
 	t.line("loading",
@@ -81,22 +82,44 @@ func infoPersistence(t *infoText) {
 	t.lines(0, "async_loading", "current_cow_peak", "current_cow_size", "current_cow_size_age")
 	t.line("current_fork_perc", "0.00")
 	t.lines(0, "current_save_keys_processed", "current_save_keys_total")
-	t.line("rdb_changes_since_last_save", st.Applied-min(st.SnapshotIndex, st.Applied))
-	t.line("rdb_bgsave_in_progress", syntax.OneIf(st.SnapshotInProgress || t.Saver.Running()))
+	saves, changes := t.saves()
+	t.line("rdb_changes_since_last_save", changes)
+	t.line("rdb_bgsave_in_progress", syntax.OneIf(saves.Dump.Busy))
 	t.line("rdb_last_save_time", t.Saver.LastSave(st))
-	t.line("rdb_last_bgsave_status", okOrErr(st.LastSnapshotOK))
-	t.lines(-1, "rdb_last_bgsave_time_sec", "rdb_current_bgsave_time_sec") // not measured
+	t.line("rdb_last_bgsave_status", okOrErr(saves.Dump.Failures == 0))
+	t.line("rdb_last_bgsave_time_sec", int64(saves.Dump.Took.Seconds()))
+	t.line("rdb_current_bgsave_time_sec", int64(saves.Dump.Running.Seconds()))
+	if t.Files != nil { // snapshots are not counted
+		t.line("rdb_saves", saves.Dump.Count)
+	}
 	t.lines(0, "rdb_last_cow_size", "rdb_last_load_keys_expired", "rdb_last_load_keys_loaded")
-	t.line("aof_enabled", 1)
-	t.lines(0, "aof_rewrite_in_progress", "aof_rewrite_scheduled")
-	t.lines(-1, "aof_last_rewrite_time_sec", "aof_current_rewrite_time_sec")
-	t.line("aof_last_bgrewrite_status", "ok")
-	t.lines(0, "aof_rewrites", "aof_rewrites_consecutive_failures")
+	t.line("aof_enabled", syntax.OneIf(saves.AppendOnly))
+	t.line("aof_rewrite_in_progress", syntax.OneIf(saves.Rewrite.Busy))
+	t.line("aof_rewrite_scheduled", 0)
+	t.line("aof_last_rewrite_time_sec", int64(saves.Rewrite.Took.Seconds()))
+	t.line("aof_current_rewrite_time_sec", int64(saves.Rewrite.Running.Seconds()))
+	t.line("aof_last_bgrewrite_status", okOrErr(saves.Rewrite.Failures == 0))
+	t.line("aof_rewrites", saves.Rewrite.Count)
+	t.line("aof_rewrites_consecutive_failures", saves.Rewrite.Failures)
 	t.line("aof_last_write_status", "ok") // a node that fails to write its log stops
 	t.lines(0, "aof_last_cow_size", "module_fork_in_progress", "module_fork_last_cow_size")
 	t.line("aof_current_size", st.LogBytes)
 	t.lines(0, "aof_base_size", "aof_pending_rewrite", "aof_buffer_length", "aof_pending_bio_fsync",
 		"aof_delayed_fsync")
+}
+
+// saves describes Redis's files if the node writes them, and otherwise its snapshots.
+func (t *infoText) saves() (_ saving.Status, changes int64) {
+	if t.Files != nil {
+		return t.Files.Status(), t.Files.Changes()
+	}
+	st := &t.status
+	s := saving.Status{Config: saving.Config{AppendOnly: true}, Dump: saving.NoProgress, Rewrite: saving.NoProgress}
+	s.Dump.Busy = st.SnapshotInProgress || t.Saver.Running()
+	if !st.LastSnapshotOK {
+		s.Dump.Failures = 1
+	}
+	return s, int64(st.Applied - min(st.SnapshotIndex, st.Applied))
 }
 
 func okOrErr(ok bool) string {

@@ -11,6 +11,7 @@ import (
 	"redoubt/fsm"
 	"redoubt/internal/command"
 	"redoubt/internal/redis/resp"
+	"redoubt/internal/redis/saving"
 	"redoubt/server/internal/admission/emulation"
 	"redoubt/server/internal/commands"
 	"redoubt/server/internal/syntax"
@@ -27,7 +28,8 @@ type Family struct {
 	Engine   Engine
 	Features *emulation.Features
 	Table    *command.Table
-	Stop     func() // stops the process; may be nil
+	Stop     func()        // stops the process; may be nil
+	Files    *saving.Saver // nil unless the node runs as redis-server
 	Log      *zap.Logger
 }
 
@@ -96,26 +98,32 @@ func (f *Family) lolwut(_ commands.Client, args [][]byte) resp.Reply {
 // shutdown stops the process and does not answer. SAVE and NOSAVE make no difference: no acknowledged write
 // is lost either way.
 func (f *Family) shutdown(c commands.Client, args [][]byte) resp.Reply {
-	var save, nosave, abort, other bool
+	var save, nosave, abort, now, force bool
 	for _, arg := range args[1:] {
 		switch {
 		case syntax.Is(arg, "NOSAVE"):
 			nosave = true
 		case syntax.Is(arg, "SAVE"):
 			save = true
-		case syntax.Is(arg, "NOW"), syntax.Is(arg, "FORCE"):
-			other = true
+		case syntax.Is(arg, "NOW"):
+			now = true
+		case syntax.Is(arg, "FORCE"):
+			force = true
 		case syntax.Is(arg, "ABORT"):
 			abort = true
 		default:
 			return syntax.ErrSyntax
 		}
 	}
-	if abort && (save || nosave || other) || save && nosave {
+	if abort && (save || nosave || now || force) || save && nosave {
 		return syntax.ErrSyntax
 	}
 	if abort {
 		return errNoShutdown
+	}
+	if f.Files != nil && !f.saveFirst(c, save, nosave) && !force {
+		f.Files.Choose(saving.AsConfigured)
+		return errShutdown
 	}
 	c.Dismiss()
 	f.Log.Info("a client asks this node to shut down",
@@ -124,6 +132,19 @@ func (f *Family) shutdown(c commands.Client, args [][]byte) resp.Reply {
 		go f.Stop()
 	}
 	return resp.Reply{}
+}
+
+var errShutdown = resp.NewError("ERR Errors trying to SHUTDOWN. Check logs.")
+
+func (f *Family) saveFirst(c commands.Client, save, nosave bool) (ok bool) {
+	defer c.BeginWait()()
+	choice := saving.AsConfigured
+	if save {
+		choice = saving.MustSave
+	} else if nosave {
+		choice = saving.NoSave
+	}
+	return f.Files.Shutdown(choice) == nil
 }
 
 func (f *Family) raft(c commands.Client, args [][]byte) resp.Reply {

@@ -1,4 +1,5 @@
-// Package snapshots implements SAVE, BGSAVE, BGREWRITEAOF and LASTSAVE. Only one snapshot runs at a time.
+// Package snapshots implements SAVE, BGSAVE, BGREWRITEAOF and LASTSAVE. They take a Raft snapshot, one at a time,
+// unless the node runs as redis-server and writes Redis's files.
 package snapshots
 
 import (
@@ -11,6 +12,7 @@ import (
 
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/redis/resp"
+	"redoubt/internal/redis/saving"
 	"redoubt/server/internal/commands"
 	"redoubt/server/internal/syntax"
 )
@@ -26,7 +28,8 @@ type Family struct {
 	Ctx     context.Context // done when the server closes
 	Engine  Engine
 	Log     *zap.Logger
-	Started time.Time // when the server started
+	Started time.Time     // when the server started
+	Files   *saving.Saver // nil unless the node runs as redis-server
 
 	running atomic.Bool
 }
@@ -52,7 +55,10 @@ func (f *Family) run(ctx context.Context) error {
 }
 
 // start takes a snapshot in the background. It returns false if one is already being taken.
-func (f *Family) start() bool {
+func (f *Family) start(reason saving.Reason) bool {
+	if f.Files != nil {
+		return f.Files.Begin(reason)
+	}
 	if !f.running.CompareAndSwap(false, true) {
 		return false
 	}
@@ -69,6 +75,9 @@ func (f *Family) Running() bool { return f.running.Load() }
 
 // LastSave returns the Unix time of the last snapshot. As in Redis, the start of the server counts as one.
 func (f *Family) LastSave(status *nodeinfo.Status) int64 {
+	if f.Files != nil {
+		return f.Files.Status().LastSave.Unix()
+	}
 	return cmp.Or(status.LastSave, f.Started.Unix())
 }
 
@@ -77,10 +86,16 @@ func (f *Family) showLastSave(_ commands.Client, _ [][]byte) resp.Reply {
 }
 
 func (f *Family) save(c commands.Client, _ [][]byte) resp.Reply {
+	defer c.BeginWait()()
+	if f.Files != nil {
+		if err := f.Files.Save(c.Context()); err != nil {
+			return syntax.Errorf("Redis's files were not saved: %v", err)
+		}
+		return resp.OK
+	}
 	if !f.running.CompareAndSwap(false, true) {
 		return errSaving
 	}
-	defer c.BeginWait()()
 	if err := f.run(c.Context()); err != nil {
 		return c.ErrorReply(err)
 	}
@@ -92,7 +107,7 @@ func (f *Family) backgroundSave(c commands.Client, args [][]byte) resp.Reply {
 		return syntax.ErrSyntax
 	}
 	switch {
-	case !f.start():
+	case !f.start(saving.BackgroundSave):
 		return errSaving
 	case c.InExec():
 		return resp.NewSimple("Background saving scheduled")
@@ -100,10 +115,10 @@ func (f *Family) backgroundSave(c commands.Client, args [][]byte) resp.Reply {
 	return resp.NewSimple("Background saving started")
 }
 
-// rewriteLog implements BGREWRITEAOF by taking a snapshot, after which the earlier log can be truncated.
+// rewriteLog implements BGREWRITEAOF. After a snapshot, the earlier log can be truncated.
 func (f *Family) rewriteLog(c commands.Client, _ [][]byte) resp.Reply {
 	switch {
-	case !f.start():
+	case !f.start(saving.Rewrite):
 		return errRewriting
 	case c.InExec():
 		return resp.NewSimple("Background append only file rewriting scheduled")

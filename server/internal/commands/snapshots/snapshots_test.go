@@ -7,6 +7,8 @@ import (
 	"testing/synctest"
 
 	"go.uber.org/zap"
+
+	"redoubt/internal/redis/saving"
 )
 
 type slowEngine struct {
@@ -25,10 +27,10 @@ func TestOneSnapshotAtATime(t *testing.T) {
 			Log:    zap.NewNop(),
 		}
 		for _, outcome := range []error{errors.New("the disk is full"), nil} {
-			if !f.start() {
+			if !f.start(saving.BackgroundSave) {
 				t.Fatal("no snapshot has started")
 			}
-			if f.start() {
+			if f.start(saving.BackgroundSave) {
 				t.Fatal("a second snapshot has started")
 			}
 			done <- outcome

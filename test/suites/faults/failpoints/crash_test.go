@@ -178,7 +178,7 @@ func TestLongCrash(t *testing.T) {
 	// Only shards reach the steps of moves and repairs. TestLongShards in test/suites/faults/torture and
 	// TestRecoverDuringMove in test/suites/shards crash them there.
 	points := slices.DeleteFunc(c.nodes[0].Failpoints(), func(f nodetest.Failpoint) bool {
-		return strings.HasPrefix(f.Name, "move-") || strings.HasPrefix(f.Name, "repair-")
+		return strings.HasPrefix(f.Name, "move-") || strings.HasPrefix(f.Name, "repair-") || f.IsOfDropIn()
 	})
 	c.during(points, func(f nodetest.Failpoint) {
 		again := false

@@ -38,7 +38,7 @@ func TestLongError(t *testing.T) {
 	c := newCluster(t)
 	var fallible []nodetest.Failpoint
 	for _, f := range c.nodes[0].Failpoints() {
-		if f.Fallible {
+		if f.Fallible && !f.IsOfDropIn() {
 			fallible = append(fallible, f)
 		}
 	}

@@ -1,0 +1,7 @@
+//go:build !unix
+
+package redisdata
+
+import "os"
+
+func awaitLock(*os.File) {}

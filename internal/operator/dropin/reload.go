@@ -1,0 +1,70 @@
+package dropin
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"math"
+	"math/rand/v2"
+	"path/filepath"
+
+	"go.uber.org/zap"
+
+	"redoubt"
+	"redoubt/internal/interop/redisdata"
+	"redoubt/internal/node/datadir"
+	"redoubt/internal/node/recovery"
+	"redoubt/internal/operator/advice"
+	"redoubt/internal/system/failpoint"
+)
+
+// Reload replaces the node's data by Redis's files if only those have changed since the last save. It runs before the
+// node opens its data.
+func (in *Instance) Reload(ctx context.Context) error {
+	env, root := in.settings.Env, in.dir.DataDir()
+	if !redoubt.HasData(root) {
+		return nil
+	}
+	if reload, err := in.resolve(); err != nil || !reload {
+		return advice.ToolError(err)
+	}
+	file, all, err := in.dir.ToReload()
+	if err != nil {
+		return advice.ToolError(err)
+	}
+	in.log.Warn("Redis's files have changed since the node saved all its data, and replace that data",
+		zap.String("file", file))
+	setAside, err := datadir.FillOver(env.FS, rand.Uint64, root, env.Wall(), in.loader().builder(ctx, file, all))
+	if err := failpoint.ReloadCommitted.After(err); err != nil {
+		return err
+	}
+	in.log.Warn("the previous data of the node was set aside; delete it when you no longer need it",
+		zap.String("path", setAside), zap.Int64("bytes of all that is set aside", sizeOf(filepath.Dir(setAside))))
+	return nil
+}
+
+func (in *Instance) resolve() (reload bool, err error) {
+	env := in.settings.Env
+	data, err := datadir.Lock(env.FS, rand.Uint64, in.dir.DataDir())
+	if err != nil {
+		return false, err
+	}
+	defer func() { err = errors.Join(err, data.Close()) }()
+	last, truncated, damage := recovery.LastWrite(data, env.Boot(), math.MaxInt64)
+	at := redisdata.Position{Incarnation: data.Identity().Incarnation, Index: max(last.Index, truncated)}
+	if damage != nil { // the node reports it
+		at.Index = math.MaxUint64
+	}
+	return in.dir.Resolve(at, in.settings.Config.Archive != "")
+}
+
+// sizeOf returns the size of the readable files below a directory.
+func sizeOf(dir string) (size int64) {
+	_ = filepath.Walk(dir, func(_ string, info fs.FileInfo, err error) error {
+		if err == nil && !info.IsDir() {
+			size += info.Size()
+		}
+		return nil
+	})
+	return size
+}
