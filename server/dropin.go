@@ -3,6 +3,7 @@ package server
 import (
 	"errors"
 	"fmt"
+	"math"
 
 	"redoubt/fsm"
 	"redoubt/internal/cluster/nodeinfo"
@@ -41,6 +42,12 @@ func saverParameters(saver *saving.Saver) []params.Parameter {
 			Get:   func() string { return params.YesNo(saver.Status().AppendOnly) },
 			Check: params.Bool,
 			Apply: func(value string) { saver.SetAppendOnly(value == "yes") },
+		},
+		{
+			Name:  "auto-aof-rewrite-percentage",
+			Value: "100",
+			Check: params.Int(0, math.MaxInt32),
+			Apply: func(value string) { saver.Hold(value == "0") },
 		},
 		{
 			Name: "save",

@@ -102,7 +102,7 @@ func Claim(p redisconf.Persistence, log *zap.Logger) (*Dir, error) {
 		log.Warn("this instance claims the existing data, and any other instance in the directory will get its own",
 			zap.String("data", d.DataDir()), zap.String("dbfilename", d.DumpName))
 	}
-	return d, d.writeNote()
+	return d, d.updateNote(d.note.Served)
 }
 
 // readNotes returns the notes of all instances by their suffixes.

@@ -8,6 +8,8 @@ import (
 	"io/fs"
 	"os"
 
+	"go.uber.org/zap"
+
 	"redoubt/internal/storage/atomicfile"
 )
 
@@ -58,6 +60,16 @@ func readNote(path string) (n note, _ error) {
 		return n, fmt.Errorf("%s is damaged: %w", path, err)
 	}
 	return n, nil
+}
+
+// updateNote ignores a failure if the old note is still true, so that a node starts on a full volume.
+func (d *Dir) updateNote(stillTrue bool) error {
+	err := d.writeNote()
+	if err != nil && stillTrue {
+		d.log.Warn("the note on Redis's files was not updated", zap.Error(err))
+		return nil
+	}
+	return err
 }
 
 func (d *Dir) writeNote() error {

@@ -59,6 +59,7 @@ type Position struct {
 // Resolve reports whether Redis's files must replace the node's data, and fails if both have changed. lastWrite is at
 // or after the last write in the node's log. The caller must hold the lock of the data directory.
 func (d *Dir) Resolve(lastWrite Position, hasArchive bool) (reload bool, err error) {
+	d.removeTemporary()
 	if err := d.readNote(); err != nil {
 		return false, err
 	}
@@ -194,10 +195,10 @@ func (d *Dir) Confirm(at Position, mayHaveWritten bool) (saved bool, _ error) {
 	}
 	n.Files = now
 	n.Next = generation{}
+	wasServed := n.Served
 	n.Served = true
 	d.logState(saved)
-	d.removeTemporary()
-	return saved, d.writeNote()
+	return saved, d.updateNote(wasServed && !d.loaded)
 }
 
 func (d *Dir) logState(saved bool) {

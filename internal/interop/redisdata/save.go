@@ -159,8 +159,12 @@ func (d *Dir) removeTemporary() {
 func (d *Dir) writeTemporary(l layout, write func(io.Writer) (Content, error)) (_ Files, c Content, err error) {
 	var all []*output
 	var copies []io.Writer
+	mode := fs.FileMode(0o666)
+	if info, err := os.Stat(d.choice()); err == nil { // Redis may have run with a stricter umask
+		mode = info.Mode().Perm() | 0o600
+	}
 	for _, f := range l.files {
-		file, err := os.OpenFile(d.temporary(f.name), os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o666)
+		file, err := os.OpenFile(d.temporary(f.name), os.O_WRONLY|os.O_CREATE|os.O_TRUNC, mode)
 		if err != nil {
 			return nil, c, err
 		}

@@ -116,7 +116,7 @@ func (p *process) serve(s *settings.Node, version string) error {
 		if err := whileLoading(ports, serving, func() error { return asRedis.Start(node, r.server) }); err != nil {
 			return errors.Join(err, r.server.Close(), node.Close())
 		}
-		defer asRedis.Close()
+		p.env.Own(asRedis.Close)
 	}
 	r.pages = ports.serve(r.server, metrics.Handler(node, r.server, logger), r.served)
 	r.closeAtExit()

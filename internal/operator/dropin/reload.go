@@ -47,7 +47,7 @@ func (in *Instance) resolve() (reload bool, err error) {
 	env := in.settings.Env
 	data, err := datadir.Lock(env.FS, rand.Uint64, in.dir.DataDir())
 	if err != nil {
-		return false, err
+		return false, nil // the node waits for the directory or reports the error, and Confirm checks the files
 	}
 	defer func() { err = errors.Join(err, data.Close()) }()
 	last, truncated, damage := recovery.LastWrite(data, env.Boot(), math.MaxInt64)

@@ -100,9 +100,9 @@ func (s *store) report(size int64, took time.Duration) {
 		s.log.Warn("a save may outlast the 10 s that docker stop allows, which would leave the previous files: "+
 			"raise stop_grace_period", fields...)
 	}
-	if limit := memory.Available(); limit > 0 && size > limit {
+	if data, limit := s.engine.Memory().DataBytes, memory.Available(); limit > 0 && data > limit {
 		s.log.Warn("a rollback needs more memory: Redis could not hold the data here",
-			zap.Int64("bytes", size), zap.Int64("memory", limit))
+			zap.Int64("bytes", data), zap.Int64("memory", limit))
 	}
 }
 

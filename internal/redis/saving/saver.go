@@ -20,6 +20,8 @@ const (
 	restFactor = 9
 	// retryDelay is the shortest pause after a failed save, as in Redis.
 	retryDelay = 5 * time.Second
+	// holdMax ends a Hold that nobody releases.
+	holdMax = time.Hour
 )
 
 // Config is Redis's persistence configuration.
@@ -102,6 +104,7 @@ type Saver struct {
 	status          Status
 	running, queued *job
 	restUntil       time.Time
+	heldUntil       time.Time
 	atShutdown      Choice
 }
 
@@ -161,9 +164,9 @@ func (s *Saver) rules() Rules {
 func (s *Saver) isDue() bool {
 	s.mu.Lock()
 	needed, possible := s.rules().changesNeeded(time.Since(s.status.LastSave))
-	possible = possible && s.queued == nil && s.atShutdown != NoSave && !time.Now().Before(s.restUntil)
+	waits := s.queued != nil || s.atShutdown == NoSave || time.Now().Before(s.restUntil) || time.Now().Before(s.heldUntil)
 	s.mu.Unlock()
-	return possible && s.store.Changes() >= needed
+	return possible && !waits && s.store.Changes() >= needed
 }
 
 // submit queues a save. An automatic save gives way to any other, and every save gives way to a shutdown.
@@ -276,6 +279,21 @@ func (s *Saver) SetAppendOnly(on bool) {
 	s.status.AppendOnly = on
 	s.mu.Unlock()
 	if on && !was {
+		s.submit(Rewrite)
+	}
+}
+
+// Hold serves Redis's documented backup of append-only files, which turns automatic rewrites off, waits for any rewrite
+// to end, and copies the files. They must be current by then, and stay in place until the hold is released.
+func (s *Saver) Hold(on bool) {
+	s.mu.Lock()
+	on = on && s.status.AppendOnly
+	s.heldUntil = time.Time{}
+	if on {
+		s.heldUntil = time.Now().Add(holdMax)
+	}
+	s.mu.Unlock()
+	if on {
 		s.submit(Rewrite)
 	}
 }

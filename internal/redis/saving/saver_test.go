@@ -96,6 +96,19 @@ func TestRequestsShareNextSave(t *testing.T) {
 	})
 }
 
+func TestHoldSuspendsRules(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := &slowStore{changes: 1}
+		start(t, Config{AppendOnly: true, Rules: Rules{{1, 1}}}, store).Hold(true)
+		time.Sleep(holdMax - time.Second)
+		during := len(store.done())
+		time.Sleep(time.Minute)
+		if after := len(store.done()); during != 1 || after == 1 {
+			t.Errorf("%d saves during the hold, and %d after it", during, after)
+		}
+	})
+}
+
 func TestShutdownPreemptsSave(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := &slowStore{takes: time.Minute}

@@ -102,6 +102,11 @@ func TestDropInServesBackupJobs(t *testing.T) {
 		t.Errorf("the append-only files are %q", slices.Sorted(maps.Keys(parts)))
 	}
 
+	s.expect("SET b 2", "CONFIG SET auto-aof-rewrite-percentage 0")
+	s.awaitInfo("aof_rewrite_in_progress:0")
+	s.backup().runRedis("--appendonly yes", "GET b -> (2)")
+	s.expect("CONFIG SET auto-aof-rewrite-percentage 100")
+
 	s.MustDo("CONFIG", "SET", "save", "1 3")
 	s.expect("MSET g 1 h 1 i 1") // one log entry, but three changes
 	s.awaitInfo("rdb_changes_since_last_save:0")
@@ -129,7 +134,8 @@ func TestDropInSavesAtShutdownLikeRedis(t *testing.T) {
 func TestDropInSurvivesFailedSaves(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
-	s.runRedis("", "SET k old", "SAVE")
+	s.start("")
+	s.expect("SET k old", "SAVE")
 	before := s.filesIn("")
 	s.Env = []string{"REDOUBT_MIN_FREE_DISK=1000000gb"}
 	s.start("")
