@@ -48,6 +48,7 @@ metadata:
     app.kubernetes.io/name: redoubt
 spec:
   maxUnavailable: 1
+  unhealthyPodEvictionPolicy: AlwaysAllow
   selector:
     matchLabels: {app: redoubt}
 ---
@@ -93,8 +94,8 @@ metadata:
     app.kubernetes.io/instance: redoubt
     app.kubernetes.io/name: redoubt
   annotations:
+    redoubt/chart: redoubt
     redoubt/pods-per-machine: "1"
-    redoubt/chart: "redoubt"
 spec:
   serviceName: redoubt-peers
   replicas: 3

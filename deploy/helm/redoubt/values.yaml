@@ -1,17 +1,19 @@
 # The settings of the chart, which values.schema.json checks. docs/guides/deploy-on-kubernetes.md has the steps of each task.
 
-# A parent chart may also set "enabled" for its condition, and global.imageRegistry, which applies unless you name a
-# registry in image.repository.
+# A parent chart may also set "enabled" for its condition, and global.imageRegistry, global.imagePullSecrets and
+# global.storageClass: see docs/reference/helm-chart.md.
 
 # The objects are named RELEASE-redoubt, also under an alias. The name selects the volumes, so never change it later.
 nameOverride: "" # replaces "redoubt"; a second alias of this chart needs it
 fullnameOverride: "" # replaces the whole name
 commonLabels: {} # for all objects and pods; claims take storage.labels
+commonAnnotations: {} # for all objects; pods take podAnnotations, and claims storage.annotations
 
 # No registry has the image: build it with "make image", and push it to yours.
 image:
   repository: registry.example/redoubt
   tag: v1.2.0
+  digest: "" # such as sha256:...; while it is set, the tag has no effect
   pullPolicy: IfNotPresent
   pullSecrets: [] # such as [{name: registry}]
 
@@ -52,13 +54,13 @@ auth:
   existingClusterSecret: "" # a separate Secret for the cluster secret
   passwordKey: password
   clusterSecretKey: cluster-secret # "" installs without one: only the network policy and tls.peers then protect Raft
-  password: "" # if this and clusterSecret are set, the chart creates the Secret; quote a number that starts with 0
+  password: "" # if this and clusterSecret are set, the chart creates the Secret, and adds a key "url"; quote a number that starts with 0
   clusterSecret: "" # such as the output of "openssl rand -hex 32"
 
 storage:
   enabled: true # false uses an emptyDir, which is lost with its pod; fixed after the install
   size: 20Gi # Kubernetes refuses a change: see docs/guides/change-a-helm-release.md
-  className: "" # default: the default storage class
+  className: "" # default: that of the running release, or global.storageClass, or the default storage class
   labels: {} # for the claims; as with size, Kubernetes refuses a change
   annotations: {} # likewise
   retentionPolicy: {} # such as {whenDeleted: Delete, whenScaled: Retain}; default: keep all claims
@@ -80,7 +82,7 @@ hooks:
 
 podDisruptionBudget:
   enabled: true
-  unhealthyPodEvictionPolicy: "" # IfHealthyBudget or AlwaysAllow
+  unhealthyPodEvictionPolicy: "" # default: AlwaysAllow, or IfHealthyBudget without storage.enabled
 
 # The continuous archive, from which "redoubt restore" returns to any moment. Set either url or existingClaim.
 archive:
@@ -145,7 +147,7 @@ fixedUser: true # false omits runAsUser and fsGroup, which OpenShift assigns its
 
 resources:
   requests: {cpu: "1", memory: 1Gi}
-  limits: {memory: 2Gi}
+  limits: {memory: 2Gi} # below 512Mi, one large command can crash all pods
 
 serviceAccountName: ""
 priorityClassName: ""

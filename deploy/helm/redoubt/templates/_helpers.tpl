@@ -25,14 +25,21 @@ $(NAMESPACE)/{{ .Release.Name }}
 {{- merge (dict "app" (index . 1)) (last .) $root.Values.commonLabels $standard | toYaml }}
 {{- end }}
 
-{{/* An object's labels and namespace, from the same arguments. Only "helm template | kubectl apply" needs the namespace,
-and a lookup finds nothing there. In a release record that was copied to another namespace, it would make Helm change or
-delete the original. "default" is left to kubectl, because "helm template" reports it when given no namespace, and the
-running release may be elsewhere. */}}
+{{/* An object's labels, annotations and namespace, from the same arguments and any maps of annotations.
+Only "helm template | kubectl apply" needs the namespace, and a lookup finds nothing there. In a release record that was
+copied to another namespace, it would make Helm change or delete the original. "default" is left to kubectl, because
+"helm template" reports it when given no namespace, and the running release may be elsewhere. */}}
 {{- define "redoubt.metadata" -}}
 {{- $root := first . -}}
 {{- $namespace := $root.Release.Namespace -}}
-labels: {{- include "redoubt.labels" . | nindent 2 }}
+labels: {{- include "redoubt.labels" (slice . 0 3) | nindent 2 }}
+{{- $annotations := dict }}
+{{- range append (slice . 3) $root.Values.commonAnnotations }}
+{{- $_ := merge $annotations . }}
+{{- end }}
+{{- with $annotations }}
+annotations: {{- toYaml . | nindent 2 }}
+{{- end }}
 {{- if not (or $root.Values.hooks.enabled (eq $namespace "default") (lookup "v1" "ConfigMap" $namespace "kube-root-ca.crt")) }}
 namespace: {{ quote $namespace }}
 {{- end }}
@@ -54,7 +61,51 @@ namespace: {{ quote $namespace }}
 {{- with and (not (regexMatch "^([^/]*[.:][^/]*|localhost)/" $path)) (get .Values.global "imageRegistry") }}
 {{- $repository = print (trimSuffix "/" .) "/" $path }}
 {{- end }}
-{{- $repository }}:{{ include "redoubt.text" .Values.image.tag }}
+{{- $repository }}{{ with .Values.image.digest }}@{{ . }}{{ else }}:{{ include "redoubt.text" .Values.image.tag }}{{ end }}
+{{- end }}
+
+{{/* The chart's pull secrets and the global ones, which parent charts give either as names or as references. */}}
+{{- define "redoubt.pullSecrets" -}}
+{{- $all := .Values.image.pullSecrets }}
+{{- $global := get .Values.global "imagePullSecrets" }}
+{{- range kindIs "slice" $global | ternary $global (list $global) | compact }}
+{{- with kindIs "map" . | ternary . (dict "name" .) | dig "name" "" }}
+{{- $all = append $all (dict "name" (include "redoubt.text" .)) }}
+{{- end }}
+{{- end }}
+{{- uniq $all | toYaml }}
+{{- end }}
+
+{{/* The quoted storage class of the StatefulSet .Name, if it has one. Kubernetes refuses to change it, and a parent may
+have set the global one for other charts long ago. So that applies only if a lookup shows that the StatefulSet is new,
+and has no volumes of another class. "helm template" finds nothing at all, not even the ConfigMap that every namespace
+has. kube-system stands in for a namespace that Helm has yet to create. */}}
+{{- define "redoubt.storageClass" -}}
+{{- $namespace := .Release.Namespace }}
+{{- $set := lookup "apps/v1" "StatefulSet" $namespace .Name }}
+{{- $global := get .Values.global "storageClass" }}
+{{- if .Values.storage.className }}
+{{- quote .Values.storage.className }}
+{{- else if $set }}
+{{- range dig "spec" "volumeClaimTemplates" list $set }}
+{{- if hasKey .spec "storageClassName" }}{{ quote .spec.storageClassName }}{{ end }}
+{{- end }}
+{{- else if and $global (kindIs "string" $global) }}
+{{- if or (lookup "v1" "ConfigMap" $namespace "kube-root-ca.crt") (lookup "v1" "ConfigMap" "kube-system" "kube-root-ca.crt") }}
+{{- $class := eq $global "-" | ternary "" $global }} {{- /* by convention, "-" turns provisioning off */}}
+{{- $claim := lookup "v1" "PersistentVolumeClaim" $namespace (print "data-" .Name "-0") }}
+{{- if dig "spec" "storageClassName" $class $claim | eq $class }}{{ quote $class }}{{ end }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{/* The nodes' memory limit, if it is below the documented minimum. */}}
+{{- define "redoubt.smallMemory" -}}
+{{- $limit := get .Values.resources "limits" | default dict | dig "memory" "" | default "" | include "redoubt.text" }}
+{{- $unit := regexFind "[a-zA-Z]*$" $limit }}
+{{- $units := dict "m" 0.001 "" 1 "k" 1e3 "Ki" 1024 "M" 1e6 "Mi" 1048576 "G" 1e9 "Gi" 1073741824 }}
+{{- $bytes := dig $unit 1e12 $units | mulf (trimSuffix $unit $limit) }}
+{{- if and $bytes (lt $bytes 512e6) }}{{ $limit }}{{ end }}
 {{- end }}
 
 {{- define "redoubt.secret" -}}
@@ -106,6 +157,13 @@ namespace: {{ quote $namespace }}
 {{/* The client port through which nodes and hooks talk to a node. */}}
 {{- define "redoubt.port" -}}
 {{- if include "redoubt.onlyTLS" . }}{{ int .Values.tls.clients.port }}{{ else }}6379{{ end }}
+{{- end }}
+
+{{/* The URL for clients. It omits the namespace, so that a copy of the Secret cannot lead to the original cluster.
+Some clients take an empty user name literally, and none reads "+" as a space. */}}
+{{- define "redoubt.url" -}}
+{{- $password := urlquery .Values.auth.password | replace "+" "%20" -}}
+redis{{ if include "redoubt.onlyTLS" . }}s{{ end }}://default:{{ $password }}@{{ include "redoubt.name" . }}:{{ include "redoubt.port" . }}
 {{- end }}
 
 {{/* The ports for clients by their names. During an update, a Service leads each name only to the pods that have it. */}}

@@ -10,7 +10,8 @@ enableServiceLinks: false # their variables would look like settings
 {{- $_ := set $security "supplementalGroups" . }}
 {{- end }}
 securityContext: {{- include "redoubt.overlay" (list $security .Values.podSecurityContext) | nindent 2 }}
-{{- range $field, $value := dict "nodeSelector" .Values.nodeSelector "tolerations" .Values.tolerations "imagePullSecrets" .Values.image.pullSecrets }}
+{{- $pullSecrets := include "redoubt.pullSecrets" . | fromYamlArray }}
+{{- range $field, $value := dict "nodeSelector" .Values.nodeSelector "tolerations" .Values.tolerations "imagePullSecrets" $pullSecrets }}
 {{- with $value }}
 {{ dict $field . | toYaml }}
 {{- end }}
@@ -142,9 +143,9 @@ volumes: {{- nindent 2 . }}
 {{/* Takes the context and a hook's annotations. The Services and the disruption budget must not select its labels. */}}
 {{- define "redoubt.hookMetadata" -}}
 {{- $root := first . }}
-{{- include "redoubt.metadata" (list $root (print (include "redoubt.name" $root) "-rollout") $root.Values.podLabels) }}
+{{- $app := print (include "redoubt.name" $root) "-rollout" }}
 {{- $policy := dict "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" }}
-annotations: {{- merge dict (last .) $root.Values.hooks.annotations $policy | toYaml | nindent 2 }}
+{{- include "redoubt.metadata" (list $root $app $root.Values.podLabels (last .) $root.Values.hooks.annotations $policy) }}
 {{- end }}
 
 {{/* A Job with such a pod, which Helm runs at the .Events. Helm keeps a Job that has failed, and prints its log. */}}

@@ -18,8 +18,8 @@ apiVersion: v1
 kind: ConfigMap
 metadata:
   name: {{ include "redoubt.name" . }}-unordered
-  {{- include "redoubt.metadata" (list . (print (include "redoubt.name" .) "-rollout") dict) | nindent 2 }}
-  annotations: {helm.sh/hook: post-delete, helm.sh/hook-delete-policy: "before-hook-creation,hook-succeeded"}
+  {{- $marker := dict "helm.sh/hook" "post-delete" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" }}
+  {{- include "redoubt.metadata" (list . (print (include "redoubt.name" .) "-rollout") dict $marker) | nindent 2 }}
 data: {unordered: "true"}
 ---
 {{- if not .Values.serviceAccountName }}

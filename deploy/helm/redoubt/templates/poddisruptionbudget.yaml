@@ -12,7 +12,8 @@ metadata:
   {{- include "redoubt.metadata" (list . $name dict) | nindent 2 }}
 spec:
   maxUnavailable: 1
-  {{- with .Values.podDisruptionBudget.unhealthyPodEvictionPolicy }}
+  {{- /* A halted cluster has no ready pod, and would block every drain. But an emptyDir does not outlive its pod. */}}
+  {{- with .Values.podDisruptionBudget.unhealthyPodEvictionPolicy | default (and .Values.storage.enabled "AlwaysAllow") }}
   unhealthyPodEvictionPolicy: {{ . }}
   {{- end }}
   selector:

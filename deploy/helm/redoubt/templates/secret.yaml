@@ -8,11 +8,14 @@ apiVersion: v1
 kind: Secret
 metadata:
   name: {{ $name }}
-  {{- include "redoubt.metadata" (list . $name dict) | nindent 2 }}
-  annotations: {helm.sh/resource-policy: keep} # as the volumes are kept
+  {{- $keep := dict "helm.sh/resource-policy" "keep" }} {{- /* as the volumes are kept */}}
+  {{- include "redoubt.metadata" (list . $name dict $keep) | nindent 2 }}
 stringData:
   {{- with .Values.auth.password }}
   {{ quote $.Values.auth.passwordKey }}: {{ quote . }}
+  {{- if not (has "url" (list $.Values.auth.passwordKey $.Values.auth.clusterSecretKey)) }}
+  url: {{ include "redoubt.url" $ | quote }}
+  {{- end }}
   {{- end }}
   {{- with .Values.auth.clusterSecret }}
   {{ quote $.Values.auth.clusterSecretKey }}: {{ quote . }}

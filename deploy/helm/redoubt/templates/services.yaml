@@ -24,10 +24,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ $name }} # for clients: every node accepts every command
-  {{- include "redoubt.metadata" (list . $name dict) | nindent 2 }}
-  {{- with .Values.service.annotations }}
-  annotations: {{- toYaml . | nindent 4 }}
-  {{- end }}
+  {{- include "redoubt.metadata" (list . $name dict .Values.service.annotations) | nindent 2 }}
 spec:
   {{- if ne .Values.service.type "ClusterIP" }} {{- /* the default must not undo a type that was set with kubectl */}}
   type: {{ .Values.service.type }}

@@ -12,12 +12,11 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: {{ $name }}
-  {{- include "redoubt.metadata" (list . $name dict) | nindent 2 }}
-  annotations:
-    redoubt/pods-per-machine: {{ quote $shard.Limit }}
-    {{- if not $index }}
-    redoubt/chart: {{ dir .Template.BasePath | quote }}
-    {{- end }}
+  {{- $annotations := dict "redoubt/pods-per-machine" $shard.Limit }}
+  {{- if not $index }}
+  {{- $_ := set $annotations "redoubt/chart" (dir .Template.BasePath) }}
+  {{- end }}
+  {{- include "redoubt.metadata" (list . $name dict $annotations) | nindent 2 }}
 spec:
   serviceName: {{ $name }}-peers
   replicas: {{ .Values.replicas }}
@@ -121,8 +120,12 @@ spec:
         {{- end }}
       spec:
         accessModes: [ReadWriteOnce]
-        {{- with .Values.storage.className }}
-        storageClassName: {{ quote . }}
+        {{- with include "redoubt.storageClass" $shard }}
+        storageClassName: {{ . }}
+        {{- else }}
+        {{- if get .Values.global "storageClass" }}
+        # global.storageClass applies only if Helm can see that the volumes are new. Otherwise, set storage.className.
+        {{- end }}
         {{- end }}
         resources:
           requests: {storage: {{ .Values.storage.size }}}

@@ -231,6 +231,7 @@ func TestWrongValues(t *testing.T) {
 		"commonLabels: {app: other}":                      "commonLabels",
 		"auth: {enabled: false, password: a}":             "excludes auth.password",
 		"auth: {password: 12345678901234567890}":          "auth/password",
+		"image: {digest: latest}":                         "digest",
 		"prometheusRule: {enabled: true}":                 "needs serviceMonitor",
 
 		"{replicas: 0, storage: {retentionPolicy: {whenScaled: Delete}}}": "delete all volumes",

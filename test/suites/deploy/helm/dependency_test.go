@@ -122,6 +122,26 @@ queue: {nameOverride: queue, replicas: 1, founders: 1, auth: {existingSecret: re
 	})
 }
 
+func TestUpgradeUnderParentWithGlobals(t *testing.T) {
+	onKubernetes(t, setup{beforeTokens: true}, func(s *site) {
+		const globals = "global: {storageClass: fast, imagePullSecrets: [registry]}\n"
+		s.apply(&core.ConfigMap{ObjectMeta: meta.ObjectMeta{Name: "kube-root-ca.crt"}})
+		former := parentOf(t, previousChartDir(), "cache")
+		s.complete(s.helm.Upgrade(s.manifest(former, globals+"cache: {image: {tag: v0.10.0}}")))
+		keys := s.writeKeys()
+		next := s.manifest(parentOf(t, chartDir, "cache", "queue"),
+			globals+"queue: {nameOverride: queue, replicas: 1, founders: 1, auth: {existingSecret: redoubt}}")
+		for _, o := range next {
+			set, ok := o.(*apps.StatefulSet)
+			if ok && (set.Spec.VolumeClaimTemplates[0].Spec.StorageClassName == nil) != (set.Name == "redoubt") {
+				t.Errorf("%s has the claims %v", set.Name, set.Spec.VolumeClaimTemplates)
+			}
+		}
+		s.complete(s.helm.Upgrade(next))
+		s.expectKeys(keys)
+	})
+}
+
 // fromParent returns the objects that the values of the next tests refer to, as a parent chart brings them.
 func (s *site) fromParent() []kube.Object {
 	data := s.certificate(s.ca, "node")
