@@ -98,7 +98,7 @@ type Config struct {
 	Logger     *zap.Logger
 	Env        *osenv.Env // nil: osenv.System
 
-	listenLate bool // RaftListen is the default, which a single node does not open
+	listenLate bool // RaftListen is the default or that of redis-server, which a single node does not open
 
 	shortOfSpace bool   // see datadir.Options
 	existing     bool   // see datadir.Options
@@ -215,7 +215,7 @@ func (c Config) withDefaults() (Config, error) {
 		def(&c.RaftListen, c.RaftListener.Addr().String())
 	}
 	def(&c.RaftListen, c.Cluster[c.ID])
-	c.listenLate = c.listenLate || c.RaftListen == "" && c.RaftListener == nil
+	c.listenLate = c.listenLate || c.RaftListener == nil && (c.RaftListen == "" || c.env().DropIn != nil)
 	def(&c.RaftListen, defaultRaftListen.String())
 	def(&c.RaftAdvertise, c.Cluster[c.ID])
 	def(&c.RaftAdvertise, c.RaftListen)

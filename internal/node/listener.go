@@ -3,6 +3,7 @@ package node
 import (
 	"fmt"
 	"net"
+	"net/netip"
 	"strconv"
 	"sync"
 
@@ -44,7 +45,11 @@ func listenTCP(cfg Config) (raftnode.Transport, error) {
 // listen opens the transport, and updates cfg with the listener and with the port that the system has chosen, if any.
 func listen(p platform, cfg *Config, hasPeers bool) (raftnode.Transport, error) {
 	if cfg.listenLate && !hasPeers {
-		cfg.RaftListener = newLateListener(cfg.env().Network, defaultRaftListen)
+		addr, err := netip.ParseAddrPort(cfg.RaftListen)
+		if err != nil {
+			return nil, err
+		}
+		cfg.RaftListener = newLateListener(cfg.env().Network, *net.TCPAddrFromAddrPort(addr))
 	}
 	peers, err := p.listen(*cfg)
 	if tcp, ok := peers.(*transport.TCP); ok {

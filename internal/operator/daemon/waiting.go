@@ -80,7 +80,7 @@ func (r *running) startAsRedis(s *settings.Node, f frontend, serving server.Conf
 	loading, loaded := context.WithCancel(context.Background())
 	var answering errgroup.Group
 	answering.Go(func() error {
-		if !await.Sleep(loading, 3*quietWait) { // a first start listens for earlier members before it elects itself
+		if !await.Sleep(loading, 3*quietWait) { // clients expect no LOADING from a Redis with little data
 			return nil
 		}
 		return serveWaiting(loading, f, serving, loadingDesk{})
