@@ -3,9 +3,11 @@ package cli
 import (
 	"fmt"
 	"path/filepath"
+	"strconv"
 
 	"redoubt/internal/operator/advice"
 	"redoubt/internal/operator/daemon"
+	"redoubt/internal/redis/resp"
 	"redoubt/internal/settings"
 	"redoubt/internal/system/osenv"
 )
@@ -38,7 +40,8 @@ func runAsRedis(env *osenv.Env, built build, args []string) error {
 	if len(args) > 0 {
 		switch args[0] {
 		case "-v", "--version":
-			fmt.Fprintln(env.Stdout(), "redoubt", built)
+			fmt.Fprintf(env.Stdout(), "Redis server v=%s sha=00000000:0 malloc=go bits=%d build=redoubt-%s\n",
+				resp.RedisVersion, strconv.IntSize, built.Version)
 			return nil
 		case "-h", "--help":
 			fmt.Fprintln(env.Stdout(), redisUsage)

@@ -54,7 +54,7 @@ var rules = map[string]rule{
 	"cmd": {inside: []string{"internal/operator/cli", "internal/system/osenv"}},
 	"internal/operator/cli": {
 		inside: []string{"internal/archive", "internal/interop/importer", "internal/operator", "internal/settings",
-			"internal/system"},
+			"internal/system", "internal/redis/resp"},
 		outside: []string{"github.com/alecthomas/kong"},
 	},
 	"examples": {inside: []string{".", "server"}, outside: []string{"github.com/gomodule/redigo", "go.uber.org/zap"}},

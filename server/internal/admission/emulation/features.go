@@ -13,19 +13,15 @@ type Features struct {
 	Shards  link.Cluster
 }
 
-// The versions of Redis that the server reports, from which clients infer the commands that they can use. From 8.4
-// on, the locks of the .NET client would need DELEX.
-const (
-	redisVersion  = "8.0.6"
-	redisVersion1 = "7.2.6" // in a cluster of version 1, which lacks the commands of Redis 8
-)
+// redisVersion1 replaces resp.RedisVersion in a cluster of version 1, which lacks the commands of Redis 8.
+const redisVersion1 = "7.2.6"
 
 // RedisVersion returns the version of Redis that the server reports.
 func (f *Features) RedisVersion() string {
 	if f.Version() < gate.Redis8 {
 		return redisVersion1
 	}
-	return redisVersion
+	return resp.RedisVersion
 }
 
 // ModuleVersion is how Redis 8.0.0 numbers its modules.
