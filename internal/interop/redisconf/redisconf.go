@@ -50,6 +50,7 @@ type converter struct {
 	reading []string         // the include stack
 	dir     string           // Redis's working directory; "" for its startup directory
 	dropIn  bool             // the result is for ConvertArgs
+	onHost  Host
 }
 
 // Convert translates a file.
@@ -82,6 +83,7 @@ func (c *converter) convert() {
 		if c.last["protected-mode"] == nil {
 			c.same("protected-mode no", "as in the image of Redis")
 		}
+		c.hostSettings()
 	}
 	c.network()
 	c.users()

@@ -59,7 +59,8 @@ func (c *converter) refuseUnsafe(l *line) {
 		l.notNeeded("the module is built in")
 	case name == "loadmodule":
 		l.blocks("only JSON, Bloom filters and search are built in, and no other module can be loaded")
-	case (name == "appendonly" || name == "aof-load-truncated") && value != "yes" && value != "no":
+	case (name == "appendonly" || name == "aof-load-truncated" || name == "daemonize") &&
+		value != "yes" && value != "no":
 		l.blocks("yes or no is expected")
 	case value == "" && (name == "dbfilename" || name == "maxmemory"):
 		l.notNeeded("it asks for none")

@@ -17,6 +17,7 @@ import (
 // stricter than in Convert; see refuseUnsafe.
 type Server struct {
 	Conversion
+	Host        Host
 	Persistence Persistence
 	ACLFile     string // Redis's ACL file; may be empty
 
@@ -54,6 +55,7 @@ func ConvertArgs(args []string, stdin io.Reader) (*Server, error) {
 	}
 	c.convert()
 	s.Conversion = c.Conversion
+	s.Host = c.onHost
 	s.ACLFile = c.path(c.value("aclfile", ""))
 	appendFile := c.value("appendfilename", "appendonly.aof")
 	s.Persistence = Persistence{
@@ -119,6 +121,7 @@ func (c *converter) readArgs(args []string, stdin io.Reader) error {
 		if err != nil {
 			return err
 		}
+		c.onHost.Input = text
 		if err := c.parse("standard input", "input line ", text); err != nil {
 			return err
 		}

@@ -123,7 +123,7 @@ func (c *converter) translated(l *line, name, value string) bool {
 		l.notNeeded("peer-tls protects the connections between nodes; here this name is for MIGRATE")
 	case "databases":
 		if n, err := strconv.Atoi(value); err != nil || n > 16 {
-			l.noEquivalent("there are 16 databases; import --move-db moves higher ones")
+			l.noEquivalent("there are 16 databases, so SELECT 16 fails; import --move-db moves higher ones")
 		}
 		l.notNeeded("there are 16 databases")
 	case "appendfsync":

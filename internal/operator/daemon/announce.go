@@ -15,6 +15,7 @@ import (
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/settings"
 	"redoubt/internal/system/console"
+	system "redoubt/internal/system/process"
 )
 
 // announce reports to the log, the terminal and systemd that the node accepts commands.
@@ -32,13 +33,28 @@ func announce(s *settings.Node, version string, status nodeinfo.Status, cfg redo
 		zap.String("data", data), zap.String("version", version),
 		zap.Int("pid", os.Getpid()))
 	if s.Redis != nil {
-		logger.Info("Ready to accept connections") // scripts wait for this Redis log message
+		announceAsRedis(s, logger)
 	}
 	if s.LogFormat != logJSON && console.IsTerminal(s.Env.Stderr()) {
 		_ = logger.Sync() // the greeting comes after all log lines
 		printBanner(s, s.Env.Stderr(), status, version, peers, data)
 	}
 	notify(systemd.SdNotifyReady, logger)
+}
+
+// announceAsRedis logs the lines of Redis that scripts wait for, and lets the command that has daemonized return.
+func announceAsRedis(s *settings.Node, logger *zap.Logger) {
+	for _, listener := range []struct{ kind, addr string }{
+		{"tcp", s.Server.Listen}, {"unix", s.Server.UnixSocket}, {"tls", s.Server.TLS.Listen},
+	} {
+		if listener.addr != "" {
+			logger.Info("* Ready to accept connections " + listener.kind)
+		}
+	}
+	_ = logger.Sync() // the caller may read the log at once
+	if err := system.Detach(); err != nil {
+		logger.Warn("could not detach from the terminal", zap.Error(err))
+	}
 }
 
 // printBanner tells a person at a terminal how to reach the node.

@@ -14,6 +14,7 @@ import (
 	"go.uber.org/zap/zapcore"
 
 	"redoubt"
+	"redoubt/internal/operator/advice"
 	"redoubt/internal/operator/dropin"
 	"redoubt/internal/settings"
 	"redoubt/internal/system/osenv"
@@ -27,12 +28,23 @@ import (
 // build version.
 func Run(s *settings.Node, version string) error {
 	p := &process{env: s.Env, logFormat: s.LogFormat, started: time.Now(), signals: make(chan os.Signal, 1)}
+	if s.Redis != nil {
+		if err := p.settleOnHost(s.Redis); err != nil {
+			return err
+		}
+	}
 	err := p.serve(s, version)
 	if needsRestart(err) {
 		err = p.restart(err)
 	}
-	if err != nil && s.LogFormat == logJSON {
-		p.failJSON(err)
+	p.pid.remove()
+	switch {
+	case err == nil:
+	case p.log != nil: // the caller reports it on standard error, too
+		p.logFailure(err)
+	case s.LogFormat == logJSON:
+		p.logFailure(err)
+		p.env.Exit(advice.ExitCode(err))
 	}
 	return err
 }
@@ -42,7 +54,9 @@ type process struct {
 	env       *osenv.Env
 	logFormat string
 	started   time.Time
-	signals   chan os.Signal // the only channel that is registered for signals
+	signals   chan os.Signal // the only channel that is registered for signals that stop the node
+	log       *logFile       // nil for standard error
+	pid       *pidFile
 }
 
 // resetSignals lets the next signal end the process at once.
@@ -75,6 +89,7 @@ func (p *process) serve(s *settings.Node, version string) error {
 	if err != nil {
 		return err
 	}
+	p.pid.claim(logger) // a second start of a running server has failed by now
 	p.env.TuneGC(ctx, cfg.MemoryBytes())
 	go wire.Watch(ctx, protect.reload...)
 	r := running{

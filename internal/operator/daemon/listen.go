@@ -82,7 +82,11 @@ func listen(s *settings.Node) (l clientListeners, err error) {
 		return l, err
 	}
 	if s.Server.UnixSocket != "" {
-		l.local, err = listenLocally(s.Env.Network, s.Server.UnixSocket, s.Server.UnixSocketPerm)
+		var gid *int
+		if s.Redis != nil {
+			gid = s.Redis.Host.SocketGID
+		}
+		l.local, err = listenLocally(s.Env.Network, s.Server.UnixSocket, s.Server.UnixSocketPerm, gid)
 	}
 	return l, err
 }

@@ -27,7 +27,11 @@ func (p *process) newLogger(level zap.AtomicLevel) (*zap.Logger, *sink) {
 		encoder = zapcore.NewConsoleEncoder(enc)
 		dropped = linesDropped
 	}
-	out := newSink(p.env.Stderr(), dropped)
+	to := p.env.Stderr()
+	if p.log != nil {
+		to = p.log
+	}
+	out := newSink(to, dropped)
 	return zap.New(zapcore.NewCore(encoder, out, level), zap.WithFatalHook(fatalHook(p.onFatal))), out
 }
 
@@ -104,10 +108,9 @@ func (s *sink) close() {
 	close(s.closed)
 }
 
-// failJSON reports the error as a line of a JSON log, and ends the process.
-func (p *process) failJSON(err error) {
+// logFailure logs the error with which the process ends.
+func (p *process) logFailure(err error) {
 	logger, out := p.newLogger(zap.NewAtomicLevel())
 	logger.Error("failed", zap.String("error", advice.Explain(err)))
 	out.close()
-	p.env.Exit(advice.ExitCode(err))
 }

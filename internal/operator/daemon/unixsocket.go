@@ -11,8 +11,8 @@ import (
 )
 
 // listenLocally opens the Unix socket for clients of this machine. As in Redis, a stale socket is replaced, and perm
-// is an octal mode; 0 leaves the permissions unchanged.
-func listenLocally(on network.Network, path, perm string) (net.Listener, error) {
+// is an octal mode; 0 leaves the permissions unchanged. gid is the socket's group, and may be nil.
+func listenLocally(on network.Network, path, perm string, gid *int) (net.Listener, error) {
 	mode, err := parseSocketMode(perm)
 	if err != nil {
 		return nil, err
@@ -25,6 +25,12 @@ func listenLocally(on network.Network, path, perm string) (net.Listener, error) 
 	ln, err := on.Listen("unix", path)
 	if err != nil {
 		return nil, fmt.Errorf("--unixsocket: %w", err)
+	}
+	if gid != nil {
+		if err := os.Lchown(path, -1, *gid); err != nil {
+			_ = ln.Close()
+			return nil, fmt.Errorf("unixsocketgroup: %w", err)
+		}
 	}
 	if mode != 0 {
 		if err := os.Chmod(path, mode); err != nil {

@@ -18,7 +18,7 @@ func TestListenLocally(t *testing.T) {
 	}
 	left.SetUnlinkOnClose(false)
 	_ = left.Close()
-	ln, err := listenLocally(network.System, path, "700")
+	ln, err := listenLocally(network.System, path, "700", nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -44,7 +44,7 @@ func TestListenLocally(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, wrong := range [][2]string{{file, "0"}, {path, "888"}} {
-		if _, err := listenLocally(network.System, wrong[0], wrong[1]); err == nil {
+		if _, err := listenLocally(network.System, wrong[0], wrong[1], nil); err == nil {
 			t.Errorf("%q is accepted", wrong)
 		}
 	}

@@ -118,5 +118,8 @@ func takeOver(s *settings.Node, dir redisdata.Dir, user privilege.User) error {
 	if filepath.Dir(s.Redis.ACLFile) == filepath.Clean(dir.Dir) {
 		files = append(files, s.Redis.ACLFile)
 	}
+	if info, err := os.Lstat(s.Redis.Host.LogFile); err == nil && info.Mode().IsRegular() {
+		files = append(files, s.Redis.Host.LogFile) // a restart opens it again
+	}
 	return user.TakeOver(dir.Dir, files)
 }

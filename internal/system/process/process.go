@@ -62,7 +62,7 @@ func (system) Own(func())                                      {}
 func (system) Exit(code int)                                   { os.Exit(code) }
 
 func (system) Restart(variable, value string) error {
-	program, err := os.Executable()
+	program, err := executable()
 	if err != nil {
 		return err
 	}

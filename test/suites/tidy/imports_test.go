@@ -546,6 +546,7 @@ var rules = map[string]rule{
 			"internal/shard/link", "internal/storage/damage", "internal/system/await", "internal/system/dirrequest",
 			"internal/system/predecessor", "metrics", "server", "web", "wire", "internal/system/console",
 			"internal/system/network", "internal/system/osenv", "internal/operator/dropin", "internal/redis/resp",
+			"internal/interop/redisconf", "internal/system/process",
 		},
 		outside: []string{"github.com/coreos/go-systemd", "go.uber.org/zap", "golang.org/x/sync"},
 	},
@@ -588,7 +589,8 @@ var rules = map[string]rule{
 	"internal/shard/internal/history": {inside: []string{"internal/shard", "internal/redis/slots"}},
 
 	"internal/system/network": {inside: []string{"internal/system/poller"}, outside: []string{"golang.org/x/sys"}},
-	"internal/system/process": {inside: []string{"internal/system/gctune", "internal/system/scheduling"}},
+	"internal/system/process": {inside: []string{"internal/system/gctune", "internal/system/scheduling"},
+		outside: []string{"golang.org/x/sys"}},
 	"internal/system/osenv": {
 		inside:  []string{"internal/archive/objectstore", "internal/system"},
 		outside: []string{pebble + "/vfs"},
