@@ -8,6 +8,7 @@ import (
 	"strings"
 	"syscall"
 
+	"redoubt/internal/operator/dropin"
 	"redoubt/internal/settings"
 	"redoubt/internal/system/predecessor"
 	"redoubt/server"
@@ -84,6 +85,9 @@ func listen(s *settings.Node) (l clientListeners, err error) {
 	if s.Server.UnixSocket != "" {
 		var gid *int
 		if s.Redis != nil {
+			if err := dropin.CheckUnused(s); err != nil {
+				return l, err
+			}
 			gid = s.Redis.Host.SocketGID
 		}
 		l.local, err = listenLocally(s.Env.Network, s.Server.UnixSocket, s.Server.UnixSocketPerm, gid)

@@ -28,7 +28,10 @@ const (
 // runToEnd runs a server's command until it returns and nothing holds its output open.
 func (s *service) runToEnd(program, input, options string) (string, error) {
 	host, port, _ := net.SplitHostPort(s.Addr)
-	args := slices.Concat(strings.Fields(options), []string{"--bind", host, "--port", port, "--dir", s.dir})
+	args := append(strings.Fields(options), "--bind", host, "--dir", s.dir)
+	if !slices.Contains(args, "--port") {
+		args = append(args, "--port", port)
+	}
 	return nodetest.Invocation{
 		Prefix:  s.Prefix,
 		Program: program,
@@ -123,11 +126,15 @@ func TestDropInDaemonReportsFailure(t *testing.T) {
 	s.mustLack("pid")
 
 	s.must(os.Remove(s.path("dump.rdb")))
-	pid := s.daemonize(s.link, "", hostOptions, s.path("pid"))
-	mustFail("", hostOptions, "redoubt: ")
+	pid := s.daemonize(s.link, "", hostOptions+" --unixsocket sock", s.path("pid"))
+	mustFail("", hostOptions, "in use")
+	mustFail("", hostOptions+" --unixsocket sock --port 0", "in use")
 	if got := contentOf(s.path("pid")); got != fmt.Sprintln(pid) {
 		t.Errorf("after a second start, the pid file has %q instead of %d", got, pid)
 	}
+	conn, err := net.Dial("unix", s.path("sock"))
+	s.must(err)
+	s.must(conn.Close())
 }
 
 func TestDropInWritesFilesInForeground(t *testing.T) {
