@@ -15,6 +15,7 @@ import (
 // stricter than in Convert; see refuseUnsafe.
 type Server struct {
 	Conversion
+	Host        Host
 	Persistence Persistence
 	ACLFile     string // Redis's ACL file; may be empty
 
@@ -41,6 +42,7 @@ func ConvertArgs(args []string, stdin io.Reader) (*Server, error) {
 	c.convert()
 	s.Persistence = c.persistence()
 	s.Conversion = c.Conversion
+	s.Host = c.onHost
 	s.ACLFile = c.path(c.value("aclfile", ""))
 	return s, c.refusals()
 }
@@ -96,6 +98,7 @@ func (c *converter) readArgs(args []string, stdin io.Reader) error {
 		if err != nil {
 			return err
 		}
+		c.onHost.Input = text
 		if err := c.parse("standard input", "input line ", text); err != nil {
 			return err
 		}

@@ -78,7 +78,7 @@ func whileLoading(f frontend, serving server.Config, step func() error) error {
 	loading, loaded := context.WithCancel(context.Background())
 	var answering errgroup.Group
 	answering.Go(func() error {
-		if !await.Sleep(loading, 3*quietWait) { // a first start listens for earlier members before it elects itself
+		if !await.Sleep(loading, 3*quietWait) { // clients expect no LOADING from a Redis with little data
 			return nil
 		}
 		return serveWaiting(loading, f, serving, loadingDesk{})
