@@ -75,6 +75,8 @@ type Follower struct {
 const (
 	// watchInterval is the interval at which a node checks whether it should take over the connection.
 	watchInterval = 50 * time.Millisecond
+	// idleInterval replaces it while the cluster has no source.
+	idleInterval = 250 * time.Millisecond
 	// silenceMax is how long the connection's owner may go without logging anything, while there is a leader, before
 	// another node takes over. The timeout is longer during a full sync, which a new owner would have to restart.
 	silenceMax, silenceMaxLoading = time.Second, 10 * time.Second
@@ -88,11 +90,13 @@ func (f *Follower) Run(ctx context.Context) {
 	var calls, term uint64
 	var since time.Time // no following activity has been logged since this time
 	var spread time.Duration
-	for sleep(ctx, watchInterval) {
+	for interval := watchInterval; sleep(ctx, interval); {
 		state := f.Engine.Settings().Following
 		if !state.Active {
+			interval = idleInterval
 			continue
 		}
+		interval = watchInterval
 		now := following.RecordOf(state)
 		view := f.Engine.View()
 		if now.Halted {

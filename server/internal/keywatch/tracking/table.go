@@ -34,6 +34,7 @@ const (
 type Table struct {
 	find      func(id int64) Client
 	staleness func() time.Duration // age of this node's state; negative if unknown
+	enabled   chan struct{}        // wakes Watch
 
 	count   atomic.Int64 // clients
 	keysMax atomic.Int64 // 0: no limit
@@ -56,6 +57,7 @@ func New(staleness func() time.Duration, find func(id int64) Client) *Table {
 	return &Table{
 		find:      find,
 		staleness: staleness,
+		enabled:   make(chan struct{}, 1),
 		clients:   map[int64]*Tracker{},
 		keys:      map[string]*holders{},
 		prefixes:  map[string]map[*Tracker]bool{},
@@ -93,6 +95,7 @@ func (t *Table) Enable(tr *Tracker, mode Mode, prefixes []string) {
 	tr.uncertain = false
 	t.clients[tr.id] = tr
 	t.count.Store(int64(len(t.clients)))
+	await.Notify(t.enabled)
 	if mode.Broadcast && len(prefixes) == 0 {
 		prefixes = []string{""}
 	}
@@ -481,10 +484,15 @@ func (t *Table) isStale() bool {
 	return limit > 0 && (age < 0 || age > limit)
 }
 
-// Watch checks the age of the state until ctx ends.
+// Watch checks the age of the state while there are clients, until ctx ends.
 func (t *Table) Watch(ctx context.Context) {
-	for range await.Every(ctx, lagInterval) {
-		t.checkLag()
+	for await.Receive(ctx, t.enabled) {
+		for range await.Every(ctx, lagInterval) {
+			if t.count.Load() == 0 {
+				break
+			}
+			t.checkLag()
+		}
 	}
 }
 
@@ -492,9 +500,6 @@ func (t *Table) Watch(ctx context.Context) {
 // invalidation is for clients whose invalidations go to another connection: such a client may have processed an
 // invalidation before the reply that it refers to, and then cached the reply.
 func (t *Table) checkLag() {
-	if t.count.Load() == 0 {
-		return
-	}
 	stale := t.isStale()
 	t.mu.Lock()
 	defer t.mu.Unlock()

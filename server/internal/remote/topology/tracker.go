@@ -44,14 +44,22 @@ func New(cfg Config, engine Engine) *Tracker {
 
 // Run keeps the tracker up to date until the context is done.
 func (t *Tracker) Run(ctx context.Context) {
-	go poll(ctx, leaderInterval, t.checkLeader)
+	go t.watchLeader(ctx)
 	t.checkMembers(ctx)
-	poll(ctx, progressInterval, func() { t.checkMembers(ctx) })
+	for range await.Every(ctx, progressInterval) {
+		t.checkMembers(ctx)
+	}
 }
 
-func poll(ctx context.Context, interval time.Duration, check func()) {
-	for range await.Every(ctx, interval) {
-		check()
+// watchLeader calls checkLeader until the context is done. The only node of a cluster has no failover to report, and
+// frequent checks would be its largest cost while idle.
+func (t *Tracker) watchLeader(ctx context.Context) {
+	for interval := leaderInterval; await.Sleep(ctx, interval); {
+		t.checkLeader()
+		interval = leaderInterval
+		if t.LastLeader() != 0 && len(t.engine.Members()) == 1 {
+			interval = progressInterval
+		}
 	}
 }
 
