@@ -109,7 +109,7 @@ type Config struct {
 	CacheBytes int64
 	// SnapshotLogBytes is how much the log may grow before the node takes a snapshot and truncates it. Each node lowers
 	// the threshold by up to a quarter to stagger snapshots across the cluster. Default: 64 MiB, or up to 256 MiB
-	// within a second of the last snapshot; less on a small volume.
+	// within a second of the last snapshot; less with little disk or memory.
 	SnapshotLogBytes int64
 	// MinFreeDisk is the space to keep free on DataDir's file system. Below it, writes that add data are rejected. A
 	// negative value reserves no space. Default: 256 MiB, and at most a quarter of the volume.

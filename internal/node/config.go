@@ -109,6 +109,7 @@ type Config struct {
 
 	snapshotBurstBytes int64 // see raftnode.Config
 	diskUnit           int64 // see withVolumeDefaults
+	availableMemory    int64 // 0: unknown
 }
 
 func (c Config) env() *osenv.Env { return cmp.Or(c.Env, osenv.System) }
@@ -170,7 +171,11 @@ func (c Config) forStart() (Config, error) {
 		c.Cluster = nil
 	}
 	c.existing = true
-	return c.withStoredID().withDefaults()
+	c, err := c.withStoredID().withDefaults()
+	if err != nil {
+		return c, err
+	}
+	return c, c.checkVolume()
 }
 
 func (c Config) onlyJoins() bool { return len(c.Join) > 0 && !c.Founder() }
@@ -228,10 +233,7 @@ func (c Config) withDefaults() (Config, error) {
 		*addr = dial.Advertised(*addr)
 	}
 	c.MaxStaleness = cmp.Or(c.MaxStaleness, 10*time.Second)
-	c = c.withVolumeDefaults()
-	if c.CacheBytes == 0 {
-		c.CacheBytes = defaultCacheBytes()
-	}
+	c = c.withMemoryDefaults().withVolumeDefaults()
 	c.ArchiveKeep = cmp.Or(c.ArchiveKeep, 7*24*time.Hour)
 	c.ArchiveLogBytes = cmp.Or(c.ArchiveLogBytes, 1<<30)
 	if c.DiskUsage == nil {
@@ -280,7 +282,7 @@ func (c Config) validate() error {
 			raftnode.VersionMin, raftnode.VersionMax, c.MaxClusterVersion)
 	case c.SnapshotLogBytes < 64<<10:
 		return fmt.Errorf("snapshot log bytes must be at least 64 KiB, not %d", c.SnapshotLogBytes)
-	case c.CacheBytes < 1<<20:
+	case c.CacheBytes < cacheMin:
 		return fmt.Errorf("cache bytes must be at least 1 MiB, not %d", c.CacheBytes)
 	case !c.limit().Valid() || c.MaxMemoryPolicy != "" && c.limit().Policy.String() != c.MaxMemoryPolicy:
 		return fmt.Errorf("maxmemory %d, maxmemory-policy %q or maxmemory-samples %d is not valid", c.MaxMemory,

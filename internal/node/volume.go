@@ -2,8 +2,11 @@ package node
 
 import (
 	"cmp"
+	"fmt"
 	"math"
 	"path/filepath"
+
+	"redoubt/internal/node/datadir"
 )
 
 const (
@@ -17,6 +20,8 @@ const (
 	// A node's log, its recycled log files and the upper levels of its state take about eight units of disk space.
 	unitsPerVolume, unitsPerFreeSpace = 32, 8
 	unitMin, memTableMin              = 256 << 10, 64 << 10
+	// volumeMin holds the smallest log beside the reserve. On less, the log's files alone stop writes for good.
+	volumeMin = 2 << 20
 )
 
 // withVolumeDefaults fills in the sizes that depend on the volume of the data directory. They reach their usual values
@@ -27,10 +32,22 @@ func (c Config) withVolumeDefaults() Config {
 	usable := total - min(max(c.MinFreeDisk, 0), total/8*7)
 	c.diskUnit = max(min(usable/unitsPerVolume, max(free, defaultMinFreeDisk)/unitsPerFreeSpace), unitMin)
 	if c.SnapshotLogBytes == 0 {
-		c.SnapshotLogBytes = min(defaultSnapshotLog, c.diskUnit)
-		c.snapshotBurstBytes = min(defaultBurstLog, c.diskUnit)
+		// On a tmpfs, the log counts against a container's memory. Bursts only save time, so they shrink faster.
+		c.SnapshotLogBytes = min(c.scaled(defaultSnapshotLog), c.diskUnit)
+		c.snapshotBurstBytes = min(c.scaled(c.scaled(defaultBurstLog)), c.diskUnit)
 	}
 	return c
+}
+
+// checkVolume rejects a volume that is too small for a new node. Existing data is opened regardless, so that it can be
+// read.
+func (c Config) checkVolume() error {
+	total, _ := c.volume()
+	if total >= volumeMin || c.MinFreeDisk < 0 || datadir.Check(c.env().FS, c.DataDir) == nil {
+		return nil
+	}
+	return fmt.Errorf("the volume of %s has %d KiB, which cannot hold the log: a node needs at least %d MiB "+
+		"besides its data", c.DataDir, total>>10, volumeMin>>20)
 }
 
 // volume returns the size and the free bytes of the file system that holds the data directory, or will hold it.
@@ -49,10 +66,10 @@ func (c Config) volume() (total, free int64) {
 
 // stateMemTable returns the size of the state's memtables, from which it derives the sizes of its tables and levels.
 func (c Config) stateMemTable() uint64 {
-	return uint64(min(max(c.diskUnit/16, memTableMin), stateMemTableMax))
+	return uint64(min(max(c.diskUnit/16, memTableMin), c.scaled(stateMemTableMax)))
 }
 
 // logMemTable returns the size of the log's memtables. A log file holds raftlog.MemTables times as much.
 func (c Config) logMemTable() uint64 {
-	return uint64(min(max(c.diskUnit/16, memTableMin), logMemTableMax))
+	return uint64(min(max(c.diskUnit/16, memTableMin), c.scaled(logMemTableMax)))
 }

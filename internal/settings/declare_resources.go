@@ -5,7 +5,7 @@ func (n *Node) storageSettings() []Setting {
 		{
 			Name:        "snapshot-log-bytes",
 			Value:       size(&n.Config.SnapshotLogBytes, positive),
-			Otherwise:   "64mb, and up to 256mb within a second of the last snapshot; less on a small volume",
+			Otherwise:   "64mb, and up to 256mb within a second of the last snapshot; less with little disk or memory",
 			Placeholder: "SIZE",
 			Help:        "Log growth that triggers a snapshot and log truncation.",
 			More:        "Each node lowers it by up to a quarter, to stagger snapshots.",

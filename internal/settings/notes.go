@@ -147,17 +147,17 @@ func exists(name string) bool {
 	return err == nil
 }
 
-// minMemory is the memory that a node needs under load, with the smallest caches.
-const minMemory = 480 << 20
+// minMemory is the memory that a node needs under load. With less, the kernel keeps evicting the program itself.
+const minMemory = 64 << 20
 
-// lowMemory returns a warning if the process risks an OOM kill under load, or "" if it does not. available is 0 if
+// lowMemory returns a warning if the process may stall or be killed under load, and "" otherwise. available is 0 if
 // unknown, and budget is the maximum size of the caches and buffers.
 func lowMemory(available, budget int64) string {
 	need := max(budget, minMemory)
 	if available == 0 || available >= need {
 		return ""
 	}
-	return fmt.Sprintf("the system may end this node under load: it has %d MB of memory and may need %d MB; "+
+	return fmt.Sprintf("this node may stall or be killed under load: it has %d MB of memory and may need %d MB; "+
 		"give it more, or lower --cache-bytes if that is set",
 		available>>20, need>>20)
 }

@@ -83,7 +83,7 @@ func TestLowMemory(t *testing.T) {
 	for _, c := range []struct {
 		available, most int64 // MB
 		low             bool
-	}{{0, 300, false}, {256, 200, true}, {512, 300, false}, {2000, 980, false}, {2000, 4500, true}} {
+	}{{0, 300, false}, {48, 20, true}, {64, 30, false}, {256, 200, false}, {2000, 980, false}, {2000, 4500, true}} {
 		if warning := lowMemory(c.available<<20, c.most<<20); (warning != "") != c.low {
 			t.Errorf("%d MB for a node of %d MB: %q", c.available, c.most, warning)
 		}

@@ -18,6 +18,7 @@ import (
 	"redoubt/internal/redis/resp"
 	"redoubt/internal/search/index"
 	"redoubt/internal/storage/engine"
+	"redoubt/internal/system/memory"
 	"redoubt/raftnode"
 )
 
@@ -35,8 +36,9 @@ type Replay struct {
 	index   uint64
 	dbs     databases
 
-	calls []fsm.Call // queued for execution
-	bytes int
+	calls    []fsm.Call // queued for execution
+	bytes    int
+	bytesMax int
 }
 
 // Refusal is a command that could not be executed.
@@ -74,7 +76,7 @@ func NewReplay(dir string, refused func(Refusal)) (*Replay, error) {
 		})
 		return reply
 	}
-	state, err := fsm.Open(fsm.Options{
+	options := fsm.Options{
 		FS:              vfs.Default,
 		Dir:             dir,
 		Exec:            exec,
@@ -84,11 +86,27 @@ func NewReplay(dir string, refused func(Refusal)) (*Replay, error) {
 		BlockCacheBytes: 64 << 20,
 		MemTableBytes:   32 << 20,
 		Logger:          engine.Quiet{},
-	})
+	}
+	available := memory.Available()
+	if unit := memory.Scale(options.CacheBytes, available); unit < options.CacheBytes {
+		// A first load fills a node's caches in the same process, so only the buffer gets its full share.
+		options.BufferBytes = min(2*unit, options.CacheBytes)
+		options.CacheBytes = unit / 4
+		options.BlockCacheBytes = unit
+		options.MemTableBytes = uint64(unit)
+	}
+	state, err := fsm.Open(options)
 	if err != nil {
 		return nil, err
 	}
-	return &Replay{refused: refused, table: table, state: state, now: time.Now().UnixMilli(), dbs: newDatabases()}, nil
+	return &Replay{
+		refused:  refused,
+		table:    table,
+		state:    state,
+		now:      time.Now().UnixMilli(),
+		dbs:      newDatabases(),
+		bytesMax: int(memory.Scale(batchBytes, available)),
+	}, nil
 }
 
 // Close closes the keyspace. The caller removes the directory.
@@ -173,7 +191,7 @@ func (r *Replay) queue(db int, args [][]byte) (err error) {
 	if db, err = r.dbs.place(db, args); err != nil {
 		return err
 	}
-	if len(r.calls) >= batchCalls || r.bytes >= batchBytes {
+	if len(r.calls) >= batchCalls || r.bytes >= r.bytesMax {
 		if err := r.execute(); err != nil {
 			return err
 		}

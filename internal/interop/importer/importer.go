@@ -20,6 +20,7 @@ import (
 	"redoubt/internal/redis/rdb"
 	"redoubt/internal/redis/redisreply"
 	"redoubt/internal/system/console"
+	"redoubt/internal/system/memory"
 	"redoubt/internal/system/process"
 )
 
@@ -182,6 +183,7 @@ func (o *Options) write(ctx context.Context, dbs []int, left *skipReport, source
 	_, err = conn.Do("FT.SUGLEN", "")
 	left.lacks[rdb.SuggestionsType] = isRefusal(err) && !redisreply.Is(err, redisreply.WrongType)
 	im := importer{ctx: ctx, conn: conn, db: -1, moved: o.MoveDB, left: left}
+	im.bytesMax = int(memory.Scale(pipelineBytes, memory.Available()))
 	if err := cmp.Or(source(&im), im.flush()); err != nil {
 		if o.Tentative {
 			return err

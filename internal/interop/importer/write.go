@@ -34,6 +34,8 @@ type importer struct {
 	moved remote.MovedDatabases
 	left  *skipReport
 
+	bytesMax int // of a pipeline
+
 	db      int
 	key     *sentKey   // the key that is being written
 	pending []*sentKey // the key of each command whose reply is outstanding
@@ -156,7 +158,7 @@ func (i *importer) Command(int, [][]byte) error {
 
 // send sends a command. It first reads the replies to the earlier ones if enough are pending.
 func (i *importer) send(args ...[]byte) error {
-	if len(i.pending) >= pipelineCommands || i.bytes >= pipelineBytes {
+	if len(i.pending) >= pipelineCommands || i.bytes >= i.bytesMax {
 		if err := i.flush(); err != nil {
 			return err
 		}

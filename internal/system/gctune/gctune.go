@@ -25,6 +25,10 @@ const (
 	// 1/gcSmallPart of the machine's memory.
 	gcSmallHeap, gcSmallPart, gcSmallGrowth = 256 << 20, 8, 128 << 20
 
+	// headroomMin is what the memory limit leaves above a small live heap, for garbage and for the runtime itself.
+	// programBytes is left to the pages of the executable, which the kernel would otherwise evict and read in turns.
+	headroomMin, programBytes = 32 << 20, 24 << 20
+
 	gcInterval = 100 * time.Millisecond
 	liveHeap   = "/gc/heap/live:bytes"
 	allocated  = "/gc/heap/allocs:bytes"
@@ -110,9 +114,9 @@ func gcPercent(live uint64, available int64) int {
 // do not accumulate. If the live heap exceeds that, the limit rises with it, or the collector would run continuously.
 // The limit always stays below the available memory (0 if unknown), to avoid an OOM kill.
 func memoryLimit(budget int64, live uint64, available int64) int64 {
-	limit := max(budget+budget/4, int64(live+live/8))
+	limit := max(budget+budget/4, int64(live+max(live/8, headroomMin)))
 	if available > 0 {
-		limit = min(limit, available/5*4)
+		limit = min(limit, available/5*4, max(available-programBytes, available/2))
 	}
 	return limit
 }

@@ -33,6 +33,20 @@ func TestMemoryLimit(t *testing.T) {
 	}
 }
 
+func TestMemoryLimitOfSmallContainers(t *testing.T) {
+	const mb = 1 << 20
+	for name, c := range map[string]struct{ budget, live, available, want int64 }{
+		"the plan":             {56, 10, 100, 70},
+		"room for garbage":     {56, 40, 100, 72},
+		"room for the program": {56, 60, 100, 76},
+		"at least half":        {12, 10, 32, 16},
+	} {
+		if got := memoryLimit(c.budget*mb, uint64(c.live*mb), c.available*mb); got != c.want*mb {
+			t.Errorf("%s: %d MB, want %d", name, got/mb, c.want)
+		}
+	}
+}
+
 func TestRest(t *testing.T) {
 	var r idleDetector
 	total := uint64(0)

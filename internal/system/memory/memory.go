@@ -23,6 +23,23 @@ func Available() int64 {
 }
 
 const (
+	// ample is the memory from which caches and buffers have their usual sizes.
+	ample = 480 << 20
+	// fixed is what a process needs besides them: its code, the runtime, and room for garbage.
+	fixed = 40 << 20
+	// scaleDivisorMax bounds how far they shrink.
+	scaleDivisorMax = 32
+)
+
+// Scale returns the size of a cache or buffer in a process with the available memory, which is 0 if unknown.
+func Scale(usual, available int64) int64 {
+	if available == 0 || available >= ample {
+		return usual
+	}
+	return max(usual*(available-fixed)/(ample-fixed), usual/scaleDivisorMax)
+}
+
+const (
 	// clientsPart is the part of the memory that clients get by default.
 	clientsPart = 4
 	// clientsMin is the smallest default, and clientsUnknown the one where the system does not say how much memory it
