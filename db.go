@@ -333,7 +333,7 @@ func (n *Node) configGet(names [][]byte) Reply {
 		if !ok {
 			return notOfCluster(name)
 		}
-		pairs = append(pairs, resp.NewBulkString(name), resp.NewBulkString(value))
+		pairs = append(pairs, resp.NewBulkString(name), resp.NewBulkString(command.AsShown(name, value)))
 	}
 	return ReplyOf(resp.NewMap(pairs))
 }

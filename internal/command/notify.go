@@ -79,13 +79,13 @@ next:
 	return events, true
 }
 
-// FormatEvents prints classes of events as Redis does.
+// FormatEvents is the inverse of ParseEvents.
 func FormatEvents(events fsm.EventClass) string {
 	var out strings.Builder
 	hidden := fsm.EventClass(0)
 	if events&eventsAll == eventsAll {
 		out.WriteByte('A')
-		hidden = eventsAll | fsm.EventNew // as in Redis, which does not print n together with A
+		hidden = eventsAll
 	}
 	for _, e := range eventLetters {
 		if events&^hidden&e.class != 0 {

@@ -34,16 +34,18 @@ func (o *observed) Applied(e *fsm.Effects) {
 	}
 }
 
-// Like Redis, FormatEvents omits n after A.
 func TestEventSettings(t *testing.T) {
 	for value, want := range map[string]string{
-		"": "", "KEA": "AKE", "AKE": "AKE", "EK": "KE", "Kg$lshzxetdmn": "AKm", "g$lshzxetd": "A", "nK": "nK",
+		"": "", "KEA": "AKE", "AKE": "AKE", "EK": "KE", "Kg$lshzxetdmn": "AnKm", "g$lshzxetd": "A", "nK": "nK",
 		"mx$": "$xm", "KK": "K",
 	} {
 		events, ok := ParseEvents(value)
 		if got := FormatEvents(events); !ok || got != want {
 			t.Errorf("%q is %q %v, want %q", value, got, ok, want)
 		}
+	}
+	if got := AsShown(eventsName, "AnKm"); got != "AKm" {
+		t.Errorf("CONFIG GET shows %q, but Redis omits n after A", got)
 	}
 	if _, ok := ParseEvents("KEy"); ok {
 		t.Error("an unknown letter is taken")

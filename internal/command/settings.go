@@ -3,6 +3,7 @@ package command
 import (
 	"slices"
 	"strconv"
+	"strings"
 
 	"redoubt/fsm"
 	"redoubt/internal/cluster/gate"
@@ -156,6 +157,15 @@ func SettingValue(s fsm.Settings, name string) (value string, ok bool) {
 		return "", false
 	}
 	return strconv.FormatInt(*number(&s), 10), true
+}
+
+// AsShown returns a value from SettingValue as CONFIG GET shows it. Redis omits the event class n after A, although A
+// does not include it.
+func AsShown(name, value string) string {
+	if name == eventsName && strings.HasPrefix(value, "An") {
+		return "A" + value[2:]
+	}
+	return value
 }
 
 // setSetting sets a parameter. It returns false if the parameter is unknown or the value is invalid.

@@ -98,10 +98,11 @@ func MustInt(checked string) int64 {
 
 // eventClasses checks Redis's letters for classes of events.
 func eventClasses(value string) (string, error) {
-	if _, ok := command.ParseEvents(value); !ok {
+	events, ok := command.ParseEvents(value)
+	if !ok {
 		return "", RedisError("Invalid event class character. Use 'Ag$lshzxeKEtmdn'.")
 	}
-	return value, nil // CONFIG GET may show fewer letters
+	return command.FormatEvents(events), nil
 }
 
 // OneOf returns a Parameter.Check that accepts the given names, ignoring case.

@@ -73,7 +73,7 @@ func (t *Table) changed(
 		}
 		// If the parameter rejects the written value, the line is meant for the flag with the same name.
 		if checked, err := p.Check(old); isWritten &&
-			(err == nil && asShown(p.Name, checked) == current || err != nil && !p.isSet && !p.setting) {
+			(err == nil && command.AsShown(p.Name, checked) == current || err != nil && !p.isSet && !p.setting) {
 			continue
 		}
 		if name == "loglevel" &&
@@ -85,15 +85,6 @@ func (t *Table) changed(
 		}
 	}
 	return changed
-}
-
-// asShown returns a checked value as CONFIG GET shows it.
-func asShown(name, value string) string {
-	if name == "notify-keyspace-events" {
-		events, _ := command.ParseEvents(value)
-		return command.FormatEvents(events)
-	}
-	return value
 }
 
 // linesOf returns the lines that set a parameter.

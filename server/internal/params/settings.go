@@ -28,7 +28,7 @@ func Declared(values dynamic.Values, current func() fsm.Settings, custom map[*dy
 			p.Get = func() string { return values.Text(s) }
 			p.Apply = func(value string) { values.SetText(s, value) }
 		case p.setting && p.Get == nil:
-			p.Get = func() string { return settingValue(current(), s.Name) }
+			p.Get = func() string { return command.AsShown(s.Name, settingValue(current(), s.Name)) }
 		}
 		all = append(all, p)
 	}
@@ -94,11 +94,6 @@ func (t *Table) SettingChanges(parameters map[string]string, current fsm.Setting
 	for _, name := range slices.Concat(command.SettingGroups()...) {
 		want, given := configured[name]
 		switch {
-		case name == "notify-keyspace-events": // CONFIG GET may show fewer letters
-			if events, _ := command.ParseEvents(parameters[name]); events != current.Events {
-				pairs = append(pairs, name, parameters[name])
-			}
-			continue
 		case given:
 		case command.IsForReplicas(name): // a restart must neither cut off replicas nor lift the fence
 			continue
@@ -125,7 +120,7 @@ func (t *Table) SettingsIn(parameters map[string]string, log *zap.Logger) map[st
 		if checked, err := p.Check(value); err != nil {
 			log.Warn("a setting is ignored", zap.String("name", name), zap.Error(err))
 		} else {
-			settings[p.Name] = asShown(p.Name, checked)
+			settings[p.Name] = checked
 		}
 	}
 	return settings

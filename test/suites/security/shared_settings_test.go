@@ -38,6 +38,20 @@ func mustRepeat(t *testing.T, p *harness.Node, words ...string) {
 	})
 }
 
+// The class A does not include n, although CONFIG GET hides n behind it.
+func TestConfiguredEventsKeepNew(t *testing.T) {
+	t.Parallel()
+	file := harness.WriteFile(t, t.TempDir(), "redoubt.conf", "notify-keyspace-events KEAn\n")
+	p := harness.StartNode(t, "--config", file)
+	awaitSetting(t, p, "notify-keyspace-events", "AKE")
+	subscriber := harness.Dial(t, p.Addr)
+	harness.DoAll(t, subscriber, []string{"SUBSCRIBE", "__keyevent@0__:new"})
+	p.MustDo("SET", "k", "v")
+	if got, err := subscriber.Receive(); fmt.Sprint(got) != "[message __keyevent@0__:new k]" {
+		t.Errorf("the subscriber gets %v: %v", got, err)
+	}
+}
+
 // TestFlagsCountWhenAllNodesAgree follows the flags of a node that joins, leads, and is then matched by the other node.
 func TestFlagsCountWhenAllNodesAgree(t *testing.T) {
 	t.Parallel()
