@@ -5,7 +5,9 @@ import (
 	"strconv"
 
 	"redoubt/fsm/internal/layout"
+	"redoubt/internal/cluster/gate"
 	"redoubt/internal/datatype"
+	"redoubt/internal/datatype/bloomtype"
 	"redoubt/internal/datatype/jsontype"
 	"redoubt/internal/datatype/registry"
 	"redoubt/internal/redis/rdb"
@@ -72,8 +74,31 @@ func (in Internal) InStyle(style replication.Style, run func()) (changed bool) {
 	outer, before := r.style, r.changes
 	defer func() { r.style = outer }()
 	r.style = style
-	run()
+	if style == replication.ByElements {
+		in.tx.replicateElements(run)
+	} else {
+		run()
+	}
 	return r.changes != before
+}
+
+// replicateElements runs a command, and then sends the whole value of each key that it stored without reporting its
+// elements. That cannot be decided when the key is stored, because the report may come later.
+func (tx *Txn) replicateElements(run func()) {
+	r := &tx.replicator
+	r.ForgetKeys()
+	run()
+	for _, key := range r.Unreported() {
+		tx.replicateKey(key.DB, []byte(key.Name))
+	}
+}
+
+func (tx *Txn) replicateKey(db int, key []byte) {
+	defer tx.cost.waive()()
+	defer tx.Use(tx.Use(db))
+	if row := tx.findKey(key); row != nil {
+		tx.replicateValue(tx.replicasIn(db), key, row)
+	}
 }
 
 // Lacks reports whether the replicate-for target lacks the features f.
@@ -132,6 +157,9 @@ func (tx *Txn) replicateRow(key []byte, row *Row, before *layout.RowInfo) {
 		}
 	}
 	tx.replicator.changes++
+	if style == replication.ByElements && tx.Version() >= gate.FaithfulEffects {
+		to.NoteRow(key, row.Kind != 0)
+	}
 	switch {
 	case style == replication.ByCall:
 	case row.Kind == 0:
@@ -175,9 +203,12 @@ func (tx *Txn) replicateValue(to *replication.Encoder, key []byte, row *Row) {
 	case row.Kind == String:
 		to.Add("SET", key, row.Value, []byte("PXAT"), tx.appendExpiry(digits[:0], row.ExpireAt))
 	default:
-		stored := *row              // a copy, so that the rows of all other writes stay on the stack
-		if row.Kind == LongString { // runs of zeros have no pages
+		stored := *row // a copy, so that the rows of all other writes stay on the stack
+		// In these types, runs of zeros have no pages.
+		if row.Kind == LongString {
 			size = tx.LongString(key, &stored).Len()
+		} else if row.Kind == bloomtype.Kind && tx.Version() >= gate.FaithfulEffects {
+			size = int64(bloomtype.Open(StoreOf(tx), key, &stored).Bytes())
 		}
 		if to.Spend(size) {
 			to.AddMeasured(size, "RESTORE", key, tx.appendExpiry(digits[:0], row.ExpireAt), tx.payloadOf(key, &stored),

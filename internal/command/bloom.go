@@ -9,6 +9,7 @@ import (
 	"redoubt/fsm"
 	"redoubt/internal/cluster/gate"
 	"redoubt/internal/datatype/bloomtype"
+	"redoubt/internal/redis/replication"
 	"redoubt/internal/redis/resp"
 )
 
@@ -275,9 +276,10 @@ func cmdBloomReserve(tx *fsm.Txn, args [][]byte) resp.Reply {
 	return resp.OK
 }
 
-// addToBloom adds items to the filter at key and calls answer with the reply for each. It stops after the first item
-// that a full, non-scaling filter rejects.
-func addToBloom(tx *fsm.Txn, key []byte, o *bloomOptions, items [][]byte, answer func(resp.Reply)) (bad resp.Reply) {
+// addToBloom adds the items at the end of args to the call's filter, and calls answer with the reply for each. It stops
+// after the first item that a full, non-scaling filter rejects.
+func addToBloom(tx *fsm.Txn, args [][]byte, o *bloomOptions, items [][]byte, answer func(resp.Reply)) (bad resp.Reply) {
+	key := args[1]
 	f, bad := lookupBloom(tx, key)
 	if f == nil && !bad.IsError() {
 		f, bad = o.create(tx, key)
@@ -286,6 +288,11 @@ func addToBloom(tx *fsm.Txn, key []byte, o *bloomOptions, items [][]byte, answer
 		return bad
 	}
 	changed := false // a new filter always takes its first item
+	// Replicas repeat the call without the other items, because they would count a rejected one as an error.
+	repeated, omits := args, tx.Internal().Replicas() != nil && tx.Version() >= gate.FaithfulEffects
+	if omits {
+		repeated = slices.Clone(args[:len(args)-len(items)])
+	}
 	for _, item := range items {
 		added, err := f.Add(item)
 		if errors.Is(err, bloomtype.ErrFull) {
@@ -293,6 +300,9 @@ func addToBloom(tx *fsm.Txn, key []byte, o *bloomOptions, items [][]byte, answer
 			break
 		}
 		changed = changed || added
+		if added && omits {
+			repeated = append(repeated, item)
+		}
 		if err != nil {
 			answer(errBloomNoGrowth)
 		} else {
@@ -300,30 +310,32 @@ func addToBloom(tx *fsm.Txn, key []byte, o *bloomOptions, items [][]byte, answer
 		}
 	}
 	if changed {
-		f.Save()
+		if tx.Internal().InStyle(replication.ByCall, f.Save) {
+			repeatAtReplicas(tx, tx.DB(), repeated)
+		}
 		tx.Notify(fsm.EventModule, "bf.add", key)
 	}
 	return resp.Reply{}
 }
 
 func cmdBloomAdd(tx *fsm.Txn, args [][]byte) (reply resp.Reply) {
-	if bad := addToBloom(tx, args[1], &bloomDefaults, args[2:], func(r resp.Reply) { reply = r }); bad.IsError() {
+	if bad := addToBloom(tx, args, &bloomDefaults, args[2:], func(r resp.Reply) { reply = r }); bad.IsError() {
 		return bad
 	}
 	return reply
 }
 
-func addAllToBloom(tx *fsm.Txn, key []byte, o *bloomOptions, items [][]byte) resp.Reply {
+func addAllToBloom(tx *fsm.Txn, args [][]byte, o *bloomOptions, items [][]byte) resp.Reply {
 	replies := tx.NewList()
 	replies.Expect(len(items))
-	if bad := addToBloom(tx, key, o, items, replies.Add); bad.IsError() {
+	if bad := addToBloom(tx, args, o, items, replies.Add); bad.IsError() {
 		return bad
 	}
 	return replies.Reply(resp.Array)
 }
 
 func cmdBloomMAdd(tx *fsm.Txn, args [][]byte) resp.Reply {
-	return addAllToBloom(tx, args[1], &bloomDefaults, args[2:])
+	return addAllToBloom(tx, args, &bloomDefaults, args[2:])
 }
 
 func cmdBloomInsert(tx *fsm.Txn, args [][]byte) resp.Reply {
@@ -340,7 +352,7 @@ func cmdBloomInsert(tx *fsm.Txn, args [][]byte) resp.Reply {
 			return resp.NewError("Unknown argument received")
 		case len(rest) == 1:
 		case isOption(option, "ITEMS"):
-			return addAllToBloom(tx, args[1], &o, rest[1:])
+			return addAllToBloom(tx, args, &o, rest[1:])
 		default:
 			rest = rest[1:]
 			if bad := o.set(option, rest[0]); bad.IsError() {

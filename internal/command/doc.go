@@ -96,7 +96,9 @@
 // If the work legitimately grows with something else, add an exception and its reason to
 // test/suites/bounds/growths_test.go. HINCRBYMAX needs one, because a field lookup slows down as neighbouring fields
 // grow. TestGrowth also fails if a small change sends a whole collection to Redis replicas, which is correct but
-// wasteful. To avoid that, list HINCRBYMAX next to HINCRBY in effects.go.
+// wasteful. To avoid that, list HINCRBYMAX next to HINCRBY in effects.go. Hashes and streams report their changed
+// elements themselves. A command on another type must also report all of its changes to a key through Encoder.For,
+// as SPOP does, or the key is still sent in full.
 //
 // If the command exists in Redis, copy its flags, keys, ACL categories and tips from COMMAND INFO and COMMAND DOCS, set
 // Origin and Since, and describe any difference in Differs. If it exists in Redis 7.2, recorded replies replace step 3:

@@ -131,13 +131,16 @@ func cmdAddToDraft(tx *fsm.Txn, args [][]byte) resp.Reply {
 
 func cmdCommitDraft(tx *fsm.Txn, args [][]byte) resp.Reply {
 	style, origin := replication.ByRows, args[3:]
+	var db int64
 	if len(origin) > 1 {
-		style = replication.ByCall
+		db, _ = parseInt(origin[0])
+		if canRepeat(tx, int(db), origin[1:]) {
+			style = replication.ByCall
+		}
 	}
 	committed := false
 	changed := tx.Internal().InStyle(style, func() { committed = tx.CommitDraft(args[1], args[2]) })
 	if changed && style == replication.ByCall {
-		db, _ := parseInt(origin[0])
 		repeatAtReplicas(tx, int(db), origin[1:])
 	}
 	if !committed {

@@ -7,6 +7,9 @@ import (
 	"strings"
 
 	"redoubt/fsm"
+	"redoubt/internal/cluster/gate"
+	"redoubt/internal/datatype/registry"
+	"redoubt/internal/redis/rdb"
 	"redoubt/internal/redis/replication"
 	"redoubt/internal/redis/resp"
 )
@@ -18,6 +21,8 @@ type effects struct {
 	style replication.Style
 	// rewrite adapts a call that has succeeded to all targets. It may replace elements of args, and may be nil.
 	rewrite func(args [][]byte) [][]byte
+	// revise replaces rewrite from gate.FaithfulEffects on, and also sees the reply. It may be nil.
+	revise func(args [][]byte, reply resp.Reply) [][]byte
 	// draftsByCall makes replicas re-execute the call when its value was large enough to be built outside the log.
 	draftsByCall bool
 }
@@ -43,19 +48,25 @@ var builtinEffects = func() map[string]effects {
 	}
 	// Redis 7.0 has these commands with all their options, and their results depend only on the arguments and keys.
 	repeat(nil, `APPEND SETRANGE SETBIT RENAME RENAMENX HSET HMSET SADD SREM SMOVE XSETID
-		LPUSH RPUSH LPUSHX RPUSHX LPOP RPOP LMPOP LINSERT LSET LTRIM LMOVE RPOPLPUSH ZREM ZPOPMIN ZPOPMAX ZMPOP
-		BF.ADD BF.MADD BF.INSERT BF.RESERVE BF.LOADCHUNK FT.SUGADD FT.SUGDEL`)
+		LPUSH RPUSH LPUSHX RPUSHX LPOP RPOP LINSERT LSET LTRIM LMOVE RPOPLPUSH ZREM ZPOPMIN ZPOPMAX
+		BF.RESERVE BF.LOADCHUNK FT.SUGADD FT.SUGDEL`)
 	repeat(withoutLowestCount, "LREM")
-	repeat(asCStrings, "BITFIELD")
 	repeat(withPlainNumbers(1), "ZADD ZINCRBY")
 	repeat(withPlainNumbers(2), "GEOADD")
-	repeat(asMultiPop("LMPOP", "LEFT"), "BLPOP")
-	repeat(asMultiPop("LMPOP", "RIGHT"), "BRPOP")
-	repeat(asMultiPop("ZMPOP", "MIN"), "BZPOPMIN")
-	repeat(asMultiPop("ZMPOP", "MAX"), "BZPOPMAX")
-	repeat(withoutTimeout(1), "BLMPOP BZMPOP")
 	repeat(withoutTimeout(3), "BRPOPLPUSH")
 	repeat(withoutTimeout(5), "BLMOVE")
+	revised := func(rewrite func([][]byte) [][]byte, revise func([][]byte, resp.Reply) [][]byte, names string) {
+		add(effects{style: replication.ByCall, rewrite: rewrite, revise: revise}, names)
+	}
+	revised(asCStrings, asPersistedBitField, "BITFIELD")
+	revised(asMultiPop("LMPOP", "LEFT"), asPop, "BLPOP")
+	revised(asMultiPop("LMPOP", "RIGHT"), asPop, "BRPOP")
+	revised(asMultiPop("ZMPOP", "MIN"), asPop, "BZPOPMIN")
+	revised(asMultiPop("ZMPOP", "MAX"), asPop, "BZPOPMAX")
+	revised(nil, asCountedPop(1, "LEFT", "RIGHT", "LPOP", "RPOP"), "LMPOP")
+	revised(nil, asCountedPop(1, "MIN", "MAX", "ZPOPMIN", "ZPOPMAX"), "ZMPOP")
+	revised(withoutTimeout(1), asCountedPop(2, "LEFT", "RIGHT", "LPOP", "RPOP"), "BLMPOP")
+	revised(withoutTimeout(1), asCountedPop(2, "MIN", "MAX", "ZPOPMIN", "ZPOPMAX"), "BZMPOP")
 	add(effects{style: replication.ByCall, draftsByCall: true}, "COPY MOVE")
 	add(effects{draftsByCall: true}, "SUNIONSTORE SINTERSTORE SDIFFSTORE ZDIFFSTORE BITOP")
 	add(effects{draftsByCall: true, rewrite: withPlainWeights}, "ZUNIONSTORE ZINTERSTORE")
@@ -71,20 +82,71 @@ var builtinEffects = func() map[string]effects {
 // runAndReplicate calls Run and emits the call's effects for Redis replicas.
 func (s *Spec) runAndReplicate(tx *fsm.Txn, args [][]byte) (reply resp.Reply) {
 	in, e := tx.Internal(), &s.effects
-	if e.style == replication.ByRows || in.Replicas() == nil { // only commands in this style call other commands
+	// Only commands in the style ByRows call other commands.
+	if e.style == replication.ByRows || in.Replicas() == nil || !canRepeat(tx, tx.DB(), args) {
 		return s.Run(tx, args)
 	}
 	db := tx.DB()
-	if in.InStyle(e.style, func() { reply = s.Run(tx, args) }) && e.style == replication.ByCall {
+	switch changed := in.InStyle(e.style, func() { reply = s.Run(tx, args) }); {
+	case !changed || e.style != replication.ByCall:
+	case e.revise != nil && tx.Version() >= gate.FaithfulEffects:
+		repeatAtReplicas(tx, db, e.revise(args, reply))
+	default:
 		repeatAtReplicas(tx, db, e.callFor(args))
 	}
 	return reply
+}
+
+// canRepeat reports false for a call in db that replicas might reject although it succeeds here. That is a COPY of a
+// module's type, which the module need not support, and RedisBloom does not.
+func canRepeat(tx *fsm.Txn, db int, args [][]byte) bool {
+	if !isOption(args[0], "COPY") || tx.Version() < gate.FaithfulEffects {
+		return true
+	}
+	defer fsm.StoreOf(tx).WaiveCost()()
+	defer tx.Use(tx.Use(db))
+	row := tx.Peek(args[1])
+	return row != nil && registry.Of(row.Kind).Serialised != rdb.Module
 }
 
 // repeatAtReplicas sends a call to Redis replicas, to be executed in db.
 func repeatAtReplicas(tx *fsm.Txn, db int, args [][]byte) {
 	defer tx.Use(tx.Use(db))
 	tx.Internal().Replicas().Add(string(args[0]), args[1:]...)
+}
+
+// asPop revises a blocking pop as the plain pop of the key that served it. Change capture tools know no other form.
+func asPop(args [][]byte, reply resp.Reply) [][]byte {
+	return [][]byte{args[0][1:], reply.Elems[0].Bytes}
+}
+
+// asCountedPop is asPop for a call like LMPOP, whose number of keys is args[at].
+func asCountedPop(at int, firstEnd, secondEnd, firstName, secondName string) func([][]byte, resp.Reply) [][]byte {
+	return func(args [][]byte, reply resp.Reply) [][]byte {
+		name := secondName
+		_, first, count, _ := parseMPop(args[at:], firstEnd, secondEnd)
+		if first {
+			name = firstName
+		}
+		return [][]byte{[]byte(name), reply.Elems[0].Bytes, formatInt(count)}
+	}
+}
+
+// asPersistedBitField revises a BITFIELD in which every write has overflowed. It has still grown the key, but Redis
+// counts no change, so a replica would omit it from its append-only file.
+func asPersistedBitField(args [][]byte, reply resp.Reply) [][]byte {
+	ops, _ := parseFieldOps(args[2:], longStringMax)
+	lastBit := int64(0)
+	for i, op := range ops {
+		switch {
+		case op.kind == fieldGet:
+		case reply.Elems[i].Kind != resp.Null:
+			return asCStrings(slices.Clone(args))
+		default:
+			lastBit = max(lastBit, op.offset+op.width-1)
+		}
+	}
+	return [][]byte{[]byte("SETBIT"), args[1], formatInt(lastBit), []byte("0")}
 }
 
 // asMultiPop rewrites a blocking pop whose keys precede its timeout.

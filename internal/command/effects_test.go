@@ -2,6 +2,7 @@ package command
 
 import (
 	"bytes"
+	"slices"
 	"strings"
 	"testing"
 
@@ -69,6 +70,119 @@ func TestEffectsOfVersion5(t *testing.T) {
 		if got := m.takeEffects(); got != step[1] {
 			t.Errorf("%s: replicas get %q, want %q", step[0], got, step[1])
 		}
+	}
+}
+
+// Version 5 sends the second of each row, and version 6 the third.
+func TestFaithfulEffects(t *testing.T) {
+	const overflow = "BITFIELD b OVERFLOW FAIL SET u8 8 256 GET u8 80"
+	steps := [][3]string{
+		{"TRY 1 1 BLPOP none l 0", "LMPOP 2 none l LEFT", "LPOP l"},
+		{"BRPOP l 0", "LMPOP 1 l RIGHT", "RPOP l"},
+		{"LMPOP 2 none l left", "LMPOP 2 none l left", "LPOP l 1"},
+		{"BLMPOP 0 1 l RIGHT COUNT 9", "LMPOP 1 l RIGHT COUNT 9", "RPOP l 9"},
+		{"BZPOPMIN none z 0", "ZMPOP 2 none z MIN", "ZPOPMIN z"},
+		{"BZPOPMAX z 0", "ZMPOP 1 z MAX", "ZPOPMAX z"},
+		{"ZMPOP 1 z MAX", "ZMPOP 1 z MAX", "ZPOPMAX z 1"},
+		{"BZMPOP 0 1 z MIN COUNT 2", "ZMPOP 1 z MIN COUNT 2", "ZPOPMIN z 2"},
+		{overflow, overflow, "SETBIT b 15 0"},
+		{overflow, "", ""},
+		{overflow + " SET u8\x00 0 1", overflow + " SET u8 0 1", overflow + " SET u8 0 1"},
+		{"BF.MADD f a a", "BF.MADD f a a", "BF.MADD f a"},
+		{"BF.INSERT f NOCREATE ITEMS b c d", "BF.INSERT f NOCREATE ITEMS b c d", "BF.INSERT f NOCREATE ITEMS b"},
+		{"BF.ADD f e", "", ""},
+		{"COPY b c", "COPY b c", "COPY b c"},
+		{"NODE|PSYNC ? -1", "", ""},
+		{"SET k 1", "SET k 1", "SELECT 0; SET k 1"}, // the file of the full sync may be read before or after this
+		{"SET k 2", "SET k 2", "SELECT 0; SET k 2"},
+		{"NODE|SENDINDEXES", "", ""},
+		{"SET k 3", "SET k 3", "SELECT 0; SET k 3"},
+		{"SET k 4", "SET k 4", "SET k 4"},
+		{"NODE|PSYNC ? -1", "", ""},
+		{"NODE|PING", "PING", "PING"},
+		{"SET k 5", "SET k 5", "SELECT 0; SET k 5"},
+		{"SET k 6", "SET k 6", "SET k 6"},
+	}
+	for i, version := range []uint32{gate.Replicas, gate.FaithfulEffects} {
+		m := newMachineWith(t, fsm.Options{Version: version})
+		m.replicateFor("redis-8+modules")
+		m.expect("RPUSH l a b c d", ":4", "ZADD z 1 a 2 b 3 c 4 d", ":4", "BF.RESERVE f 0.001 2 NONSCALING", "+OK")
+		m.takeEffects()
+		for _, step := range steps {
+			m.do(step[0])
+			if got := m.takeEffects(); got != step[1+i] {
+				t.Errorf("version %d, %s: replicas get %q, want %q", version, step[0], got, step[1+i])
+			}
+		}
+	}
+}
+
+func TestCopiedModuleTypeIsSentInFull(t *testing.T) {
+	for version, want := range map[uint32]string{gate.Replicas: "COPY f copy", gate.FaithfulEffects: "RESTORE copy "} {
+		m := newMachineWith(t, fsm.Options{Version: version})
+		m.replicateFor("redis-8+modules")
+		m.expect("BF.RESERVE f 0.01 100000", "+OK")
+		m.takeEffects()
+		m.expect("COPY f copy", ":1")
+		inLog := m.takeEffects()
+
+		call := fsm.Call{Args: words("COPY f copy REPLACE")}
+		d, err := m.fsm.Draft(&fsm.Request{Calls: []fsm.Call{call}, Users: fsm.Unchecked}, nil)
+		if err != nil || d == nil {
+			t.Fatalf("no draft: %v", err)
+		}
+		name := []byte("name")
+		m.calls(slices.Collect(DraftCalls(name, d)))
+		m.calls([]fsm.Call{CommitDraftCall(name, d, m.table.OriginOf(call, d, m.fsm.Settings())...)})
+		if drafted := m.takeEffects(); !strings.HasPrefix(inLog, want) || !strings.HasPrefix(drafted, want) {
+			t.Errorf("version %d: replicas get %.30q, and %.30q for a draft, want %q", version, inLog, drafted, want)
+		}
+	}
+}
+
+// An empty filter takes almost no space here, but encoding all its bits would stall the log.
+func TestCopyOfHugeFilterBeginsAGeneration(t *testing.T) {
+	m := newMachine(t)
+	m.replicateFor("redis-8+modules")
+	m.expect("BF.RESERVE f 0.01 200000000", "+OK")
+	before := m.replication().ID
+	m.expect("COPY f copy", ":1")
+	if m.replication().ID == before {
+		t.Error("the filter is sent in the stream")
+	}
+}
+
+func TestRedis74NeedsItsVersion(t *testing.T) {
+	for _, target := range []string{"redis-7.4", "redis-7.4+modules"} {
+		newMachineWith(t, fsm.Options{Version: gate.Replicas}).
+			expect("SETCONFIG ALWAYS replicate-for "+target, "-ERR syntax error")
+		m := newMachine(t)
+		m.replicateFor(target)
+		m.expect("HSETEX h EX 9 FIELDS 1 f v", ":1")
+		if format := m.replication().Target.Format(true); format != rdb.Redis74 {
+			t.Errorf("%s gets files of the format %v", target, format)
+		}
+	}
+}
+
+func TestFullSyncSkipsNeedlessCheck(t *testing.T) {
+	for target, checks := range map[string]bool{"redis-8": true, "redis-8+modules": false, "redis-7.0+modules": false} {
+		m := newMachine(t)
+		m.reply([]string{"EVAL", "for i = 1, 1000 do redis.call('set', i, i) end", "0"})
+		m.replicateFor(target)
+		req := &fsm.Request{Users: fsm.Unchecked, Calls: []fsm.Call{ReplicaFileCall(false)}}
+		if _, err := m.fsm.Read(req, 0); err != nil {
+			t.Fatal(err)
+		}
+		steps := 0
+		_, err := ReadReplicaHeader(req.Replies[0].Stream, func() error {
+			steps++
+			return nil
+		})
+		if err != nil || (steps > 0) != checks {
+			t.Errorf("%s: the check takes %d steps: %v", target, steps, err)
+		}
+		req.Discard()
 	}
 }
 
@@ -149,6 +263,20 @@ func TestIndexesFollowAFullSync(t *testing.T) {
 	m.calls([]fsm.Call{ReplicateIndexesCall()})
 	m.expectText("the effects", m.takeEffects(), "MULTI; FT._CREATEIFNX i SCHEMA t TEXT n NUMERIC; "+
 		"FT.ALIASUPDATE a i; FT.SYNUPDATE i g SKIPINITIALSCAN word; EXEC")
+}
+
+func TestIndexKeepsWordsNamedLikeAnOption(t *testing.T) {
+	const definition = "PREFIX 1 skipinitialscan SCHEMA SKIPINITIALSCAN TEXT"
+	for version, want := range map[uint32]string{
+		gate.Replicas:        "PREFIX 1 SCHEMA TEXT",
+		gate.FaithfulEffects: definition,
+	} {
+		m := newMachineWith(t, fsm.Options{Version: version})
+		m.expect("FT.CREATE i skipinitialscan "+definition, "+OK")
+		m.replicateFor("redis-8+modules")
+		m.calls([]fsm.Call{ReplicateIndexesCall()})
+		m.expectText("the effects", m.takeEffects(), "FT._CREATEIFNX i "+want)
+	}
 }
 
 func TestRestoreMovesAFunctionToAnEarlierLibrary(t *testing.T) {

@@ -146,8 +146,8 @@ func (m *listMove) run(tx *fsm.Txn, source, destination []byte) resp.Reply {
 	}
 	to.Push(m.toHead, values...)
 	if replicas := tx.Internal().Replicas(); replicas != nil { // the events have the names of the commands
-		replicas.Add(popEvent(m.fromHead), source, formatInt(count))
-		replicas.Add(pushEvent(m.toHead), append([][]byte{destination}, values...)...)
+		replicas.For(source).Add(popEvent(m.fromHead), source, formatInt(count))
+		replicas.For(destination).Add(pushEvent(m.toHead), append([][]byte{destination}, values...)...)
 	}
 	to.Save()
 	if rotates { // as in Redis, the event order is the reverse of LMOVE's

@@ -65,6 +65,9 @@ func cmdAdmitReplica(tx *fsm.Txn, args [][]byte) resp.Reply {
 	if err := tx.Internal().Replication().Admit(string(args[1]), offset); err != nil {
 		return errorf("%s", err)
 	}
+	if tx.Version() >= gate.FaithfulEffects {
+		tx.Internal().Replication().BeginSelecting()
+	}
 	return resp.OK
 }
 
@@ -73,6 +76,7 @@ func PingReplicasCall() fsm.Call { return fsm.Call{Args: [][]byte{[]byte("NODE|P
 
 func cmdPingReplicas(tx *fsm.Txn, _ [][]byte) resp.Reply {
 	if to, state := tx.Internal().Replicas(), tx.Internal().Replication(); to != nil {
+		state.EndSelecting() // a replica that resumed needs no SELECT
 		to.In(int(state.DB)).Add("PING")
 		state.Heartbeat = tx.ToClock(tx.Now())
 	}
@@ -93,8 +97,8 @@ type ReplicaHeader struct {
 
 const replicaHeaderFormat = "+%d %d %d %d"
 
-// ReadReplicaHeader reads the reply to ReplicaFileCall up to the first byte of the file. That takes a pass over all
-// keys, during which it calls progress. The error names a key if the replica cannot hold the data.
+// ReadReplicaHeader reads the reply to ReplicaFileCall up to the first byte of the file. That may take a pass over
+// all keys, during which it calls progress. The error names a key if the replica cannot hold the data.
 func ReadReplicaHeader(file *resp.Stream, progress func() error) (h ReplicaHeader, err error) {
 	for err == nil {
 		var parts []resp.Reply
@@ -127,7 +131,7 @@ func cmdReplicaFile(tx *fsm.Txn, args [][]byte) resp.Reply {
 			w := rdb.NewWriter(out, state.Target.Format(tx.FieldsExpire()), tx.ToClock(tx.Now()))
 			// A replica that saves the file unchanged recovers its replication position from these fields after a
 			// restart.
-			w.Aux("repl-stream-db", formatInt(int64(state.DB)))
+			w.Aux("repl-stream-db", formatInt(state.StartDB()))
 			w.Aux("repl-id", []byte(state.ID.String()))
 			w.Aux("repl-offset", formatInt(state.Offset))
 			exportLibraries(tx, w)
@@ -153,11 +157,16 @@ func findUnsupported(tx *fsm.Txn, progress func()) string {
 			return fmt.Sprintf("%s, such as %q", valkeyLibraries, name)
 		}
 	}
+	// Only a pass over all keys finds module types, but hashes with expiring fields are counted.
+	lacks := tx.Internal().Lacks
+	if !lacks(replication.JSON|replication.RedisModules) && !(lacks(replication.FieldExpiry) && tx.FieldsExpire()) {
+		return ""
+	}
 	const keysPerStep = 256
 	keys := 0
 	for db := range fsm.Databases {
 		tx.Use(db)
-		if all := index.All(fsm.IndexesOf(tx)); len(all) > 0 && tx.Internal().Lacks(replication.RedisModules) {
+		if all := index.All(fsm.IndexesOf(tx)); len(all) > 0 && lacks(replication.RedisModules) {
 			return fmt.Sprintf("%s, such as %+.100q", searchIndexes, all[0].Name)
 		}
 		for key, row := range tx.Rows() {

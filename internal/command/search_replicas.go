@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"redoubt/fsm"
+	"redoubt/internal/cluster/gate"
 	"redoubt/internal/redis/replication"
 	"redoubt/internal/redis/resp"
 	"redoubt/internal/search/index"
@@ -46,12 +47,15 @@ func replicatedAs(name string, run func(*fsm.Txn, [][]byte) resp.Reply) func(*fs
 func ReplicateIndexesCall() fsm.Call { return fsm.Call{Args: [][]byte{[]byte("NODE|SENDINDEXES")}} }
 
 func cmdReplicateIndexes(tx *fsm.Txn, _ [][]byte) resp.Reply {
+	tx.Internal().Replication().EndSelecting()
 	db := fsm.IndexesOf(tx)
 	for _, d := range index.All(db) {
-		// The replica has its keys before it gets the index.
-		arguments := slices.DeleteFunc(slices.Clone(d.Arguments()), func(word string) bool {
-			return strings.EqualFold(word, "SKIPINITIALSCAN")
-		})
+		arguments := d.WithoutSkipScan(d.Arguments()) // the replica has its keys before it gets the index
+		if tx.Version() < gate.FaithfulEffects {
+			arguments = slices.DeleteFunc(arguments, func(word string) bool {
+				return strings.EqualFold(word, "SKIPINITIALSCAN")
+			})
+		}
 		replicateSearch(tx, "FT._CREATEIFNX", append([]string{d.Name}, arguments...)...)
 		for _, alias := range d.Aliases {
 			replicateSearch(tx, "FT.ALIASUPDATE", alias, d.Name)

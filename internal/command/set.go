@@ -424,7 +424,7 @@ func popMembers(tx *fsm.Txn, s *fsm.SetValue, count int64) resp.Reply {
 	var reply resp.Reply
 	before, gathered := count > 1 && s.Bulky() && tx.Version() >= gate.BoundedCalls, tx.NewList()
 	pop := func(member []byte) {
-		tx.Internal().Replicas().Add("SREM", s.Key(), member)
+		tx.Internal().Replicas().For(s.Key()).Add("SREM", s.Key(), member)
 		if !before {
 			gathered.Add(resp.NewBulk(member))
 		}

@@ -97,6 +97,14 @@ func HasSetting(s fsm.Settings, name string) bool {
 	return name != fsyncName || s.Version >= gate.AppendFsync
 }
 
+// ValueVersion returns the cluster version that added a value to a setting that existed before, or 0.
+func ValueVersion(name, value string) uint32 {
+	if name == TargetName && strings.HasPrefix(value, "redis-7.4") {
+		return gate.Redis74Replicas
+	}
+	return 0
+}
+
 // AwaitsDefault reports whether a setting may still change automatically when a new cluster advances past version 1.
 func AwaitsDefault(s fsm.Settings, name string) bool {
 	return name == ApproximationName && s.Version <= gate.First
@@ -193,7 +201,7 @@ func setSetting(s *fsm.Settings, name, value string) bool {
 	if name == TargetName && HasSetting(*s, name) {
 		target, ok := replication.ParseTarget(value)
 		s.Internal.Replication.Target = target
-		return ok
+		return ok && s.Version >= ValueVersion(name, value)
 	}
 	if name == FenceName && HasSetting(*s, name) {
 		n, err := strconv.ParseUint(value, 10, 31)

@@ -125,6 +125,6 @@ type Context interface {
 	// Rand returns a random number. In a write it is the same on all nodes.
 	Rand() uint64
 	// Replicas returns where the type reports the elements that it changes. It is nil unless the command is replicated
-	// in the style ByElements.
+	// in the style ByElements. See Encoder.For.
 	Replicas() *replication.Encoder
 }

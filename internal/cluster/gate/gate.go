@@ -278,6 +278,15 @@ const (
 
 	// AwaitedKeys lets a request list the keys from which its scripts must not take elements.
 	AwaitedKeys = Next
+
+	// FaithfulEffects sends Redis replicas the whole value of a key whose changes a command did not report, and of a
+	// copied module type. It also sends plain pops, a SELECT after each full sync, only the items that a Bloom filter
+	// took, SETBIT for a BITFIELD that only grew its key, and the fields of an index that are named like an option.
+	FaithfulEffects = Next
+
+	// Redis74Replicas adds the values redis-7.4 and redis-7.4+modules to replicate-for.
+	Redis74Replicas = Next
+
 	// Clones logs that a fork in the archive belongs to a clone, and halts a cluster that empty initial members have
 	// bootstrapped beside a survivor.
 	Clones = Next

@@ -241,7 +241,7 @@ func (h *Value) SetExpiry(field []byte, at int64) {
 }
 
 func (h *Value) replicateExpiry(field []byte, at int64) {
-	switch to := h.dict.Store.Replicas(); {
+	switch to := h.dict.Store.Replicas().For(h.dict.Key); {
 	case to == nil:
 	case at == 0: // a Redis replica ignores HPERSIST for a field that has expired by its own clock
 		defer h.dict.Store.WaiveCost()()
@@ -473,7 +473,7 @@ func sweepFields(
 		return n, true
 	}
 	if h.dict.Trees == nil {
-		if to := store.Replicas(); to != nil && n > 0 {
+		if to := store.Replicas().For(key); to != nil && n > 0 {
 			fields := [][]byte{key}
 			for _, kv := range datatype.PackedEntries(h.dict.Packed) {
 				fields = append(fields, kv[0])
@@ -502,7 +502,7 @@ func (h *Value) sweepPages(n int, enough func(bytes int) bool) (deleted int) {
 		h.byTime(int64(step), func(field []byte, _ int64) { fields = append(fields, field) })
 		for _, field := range fields {
 			h.setExpiry(field, 0)
-			h.dict.Store.Replicas().Add("HDEL", h.dict.Key, field)
+			h.dict.Store.Replicas().For(h.dict.Key).Add("HDEL", h.dict.Key, field)
 			names += len(field)
 		}
 		h.dict.DeleteAll(fields)

@@ -83,7 +83,7 @@ func (h *Value) store(field, value []byte) (created bool) {
 	if h.dict.Trees != nil && len(h.times) > 0 {
 		h.timesToTree(packed)
 	}
-	h.dict.Store.Replicas().Add("HSET", h.dict.Key, field, value)
+	h.dict.Store.Replicas().For(h.dict.Key).Add("HSET", h.dict.Key, field, value)
 	return created
 }
 
@@ -93,7 +93,7 @@ func (h *Value) Delete(field []byte) bool {
 	h.setExpiry(field, 0)
 	stored := h.dict.Delete(field)
 	if stored {
-		h.dict.Store.Replicas().Add("HDEL", h.dict.Key, field)
+		h.dict.Store.Replicas().For(h.dict.Key).Add("HDEL", h.dict.Key, field)
 	}
 	return stored && !expired
 }

@@ -286,6 +286,7 @@ func (c *Consumer) Save() {
 		active = s.pageTime(c.Active) + 1
 	}
 	s.put(c.g.consumerName(c.Name), appendUvarints(c.number, s.pageTime(c.Seen), active))
+	s.replicateNothing()
 }
 
 // pageTime returns a log time as the second tree stores it.

@@ -70,6 +70,7 @@ func (p *Producers) AreUsed() bool {
 // Save stores the fields.
 func (p *Producers) Save() {
 	p.s.put([]byte{producersKey}, appendUvarints(p.Duration, p.MostOfEach, p.Added, p.Repeated))
+	p.s.replicateNothing()
 }
 
 // oldest returns the lowest id that is still remembered.

@@ -14,28 +14,31 @@ func (id ID) text() []byte {
 	return strconv.AppendUint(append(strconv.AppendUint(make([]byte, 0, 24), id.MS, 10), '-'), id.Seq, 10)
 }
 
+// replicateNothing reports a change that replicas do not receive, so that the stream is not sent in full for it.
+func (s *Value) replicateNothing() { s.store.Replicas().For(s.key) }
+
 func (s *Value) replicateAdd(id ID, fields [][]byte) {
-	if to := s.store.Replicas(); to != nil {
+	if to := s.store.Replicas().For(s.key); to != nil {
 		to.Add("XADD", append([][]byte{s.key, id.text()}, fields...)...)
 	}
 }
 
 func (s *Value) replicateDelete(id ID) {
-	if to := s.store.Replicas(); to != nil {
+	if to := s.store.Replicas().For(s.key); to != nil {
 		to.Add("XDEL", s.key, id.text())
 	}
 }
 
 // replicateTrim tells Redis replicas that the first n entries were removed.
 func (s *Value) replicateTrim(n int64) {
-	if to := s.store.Replicas(); to != nil && n > 0 {
+	if to := s.store.Replicas().For(s.key); to != nil && n > 0 {
 		to.Add("XTRIM", s.key, []byte("MAXLEN"), replication.Int(s.Len()))
 	}
 }
 
 // replicateRemoval tells Redis replicas about a trim that may have skipped entries. ids must be ascending.
 func (s *Value) replicateRemoval(ids []ID) {
-	to := s.store.Replicas()
+	to := s.store.Replicas().For(s.key)
 	if to == nil || len(ids) == 0 {
 		return
 	}
@@ -53,7 +56,7 @@ func (s *Value) replicateRemoval(ids []ID) {
 
 // replicate sends a subcommand of XGROUP.
 func (g *Group) replicate(subcommand string, args ...[]byte) {
-	if to := g.s.store.Replicas(); to != nil {
+	if to := g.s.store.Replicas().For(g.s.key); to != nil {
 		to.Add("XGROUP", append([][]byte{[]byte(subcommand), g.s.key, g.Name}, args...)...)
 	}
 }
@@ -65,14 +68,14 @@ func (g *Group) replicatePosition() {
 }
 
 func (g *Group) replicateAck(id ID) {
-	if to := g.s.store.Replicas(); to != nil {
+	if to := g.s.store.Replicas().For(g.s.key); to != nil {
 		to.Add("XACK", g.s.key, g.Name, id.text())
 	}
 }
 
 func (c *Consumer) replicateDelivery(p Pending) {
 	s := c.g.s
-	if to := s.store.Replicas(); to != nil {
+	if to := s.store.Replicas().For(s.key); to != nil {
 		to.Add("XCLAIM", s.key, c.g.Name, c.Name, []byte("0"), p.ID.text(),
 			[]byte("TIME"), replication.Int(s.store.ToClock(p.Time)),
 			[]byte("RETRYCOUNT"), replication.Int(int64(min(p.Count, math.MaxInt64))),

@@ -69,7 +69,8 @@ func (r *Reconciler) reconcile(ctx context.Context) {
 				return true
 			}
 			switch {
-			case len(silent) == 0 && command.HasSetting(cluster, g[0]):
+			case len(silent) == 0 && command.HasSetting(cluster, g[0]) &&
+				cluster.Version >= command.ValueVersion(g[0], own[g[0]]):
 				r.adopt(g, own, cluster) // the next attempt checks the result
 			case asked != quietAttempts:
 			case len(silent) > 0:

@@ -34,6 +34,8 @@ func TestReconcile(t *testing.T) {
 		"only defaults":     {Values{"appendfsync": "always"}, nil, gate.Next, "", ""},
 		"old version": {Values{"appendfsync": "everysec"}, Values{"appendfsync": "everysec"},
 			gate.First, "", "too old"},
+		"newer value": {Values{"replicate-for": "redis-7.4"}, Values{"replicate-for": "redis-7.4"},
+			gate.Replicas, "", "too old"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -12,6 +12,7 @@
 //     version gate, and even heartbeats go through the log.
 //   - A replica holds the same rows as the cluster, including expired keys and fields that have not been deleted yet.
 //     It never expires anything itself, so every deletion is sent, ahead of any command that found the key missing.
+//   - No change to a key is omitted by mistake. If a command does not report its elements, the whole value is sent.
 //   - The stream contains only commands that the Target supports, because a replica silently drops a transaction that
 //     contains an unknown command.
 //   - A position never identifies two different histories. Nodes send only bytes that a majority has synced, and a

@@ -13,7 +13,8 @@ const (
 	ByRows Style = iota
 	// ByCall has the caller send commands that make the same changes.
 	ByCall
-	// ByElements has the data type or the command send the elements that change.
+	// ByElements has the data type or the command send the elements that change. The state machine sends the whole
+	// value of any other key that is stored.
 	ByElements
 )
 
@@ -34,6 +35,8 @@ type Encoder struct {
 	db       uint8  // the next command's database
 	// A rollback does not refund spent, so limit bounds time as well as memory.
 	spent, limit int64
+	// In the style ByElements, these are the keys whose elements a command has reported, and those that it has stored.
+	reported, stored []Key
 }
 
 // Begin starts a transaction whose effects may take up to limit bytes.
@@ -41,7 +44,7 @@ func (e *Encoder) Begin(s *State, limit int64) {
 	e.follow(s)
 	e.start = len(e.out)
 	e.commands = 0
-	e.selected = s.DB
+	e.selected = min(s.DB, selectOnce)
 	e.spent = 0
 	e.limit = limit
 }
@@ -122,7 +125,9 @@ func (e *Encoder) Commit(s *State, random uint64) {
 		e.out = appendCommand(slices.Insert(e.out, e.start, multi...), "EXEC")
 	}
 	s.Offset += int64(len(e.out) - e.start)
-	s.DB = e.selected
+	if s.DB != selectAlways {
+		s.DB = e.selected
+	}
 }
 
 // Len returns the number of bytes that Take would return.

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 )
 
@@ -48,7 +49,7 @@ type State struct {
 	Lost        [4]int64
 	MinReplicas int32 // the setting min-replicas-to-write
 	Target      Target
-	DB          uint8 // the database that the stream has selected
+	DB          uint8 // the database that the stream has selected, or selectOnce or selectAlways
 	// Confirmed is set once an operator has set the target after the cluster was bootstrapped or last lost writes. A
 	// configuration file does not count, because it would apply equally to an empty cluster.
 	Confirmed bool
@@ -80,6 +81,28 @@ func (s *State) SetMinReplicas(n int32) {
 		s.FenceOffset = s.Offset
 	}
 	s.MinReplicas = n
+}
+
+// Values of State.DB that are no database, so that the next command is preceded by SELECT.
+const (
+	selectOnce = math.MaxUint8 - 1 + iota
+	selectAlways
+)
+
+// BeginSelecting makes each transaction begin with SELECT, up to the first one after EndSelecting. Change capture tools
+// ignore the database that an RDB file names, and need a SELECT after a full sync. The log does not know the position
+// of that file, only that it lies between two calls.
+func (s *State) BeginSelecting() { s.DB = selectAlways }
+
+// EndSelecting ends the effect of BeginSelecting, if any.
+func (s *State) EndSelecting() { s.DB = min(s.DB, selectOnce) }
+
+// StartDB returns the database in which a replica starts at this position.
+func (s State) StartDB() int64 {
+	if s.DB >= selectOnce {
+		return 0
+	}
+	return int64(s.DB)
 }
 
 // Break begins a new generation. It skips an offset, so that no replica of the old one seems to have reached a fence.

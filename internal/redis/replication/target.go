@@ -36,6 +36,8 @@ var targets = []struct {
 	{"redis-8+modules", FieldExpiry | JSON | RedisModules},
 	{"valkey-9", Valkey | FieldExpiry},
 	{"valkey-9+modules", Valkey | FieldExpiry | JSON},
+	{"redis-7.4", FieldExpiry},
+	{"redis-7.4+modules", FieldExpiry | JSON | RedisModules},
 }
 
 // TargetNames returns the values of replicate-for.

@@ -124,6 +124,22 @@ func Parse(arguments []string, version uint32) (*Schema, error) {
 	return s, r.Err()
 }
 
+// WithoutSkipScan returns the arguments that s was parsed from, without the option SKIPINITIALSCAN. A field, a prefix
+// or a stop word may have that name too.
+func (s *Schema) WithoutSkipScan(arguments []string) (kept []string) {
+	scratch, r := Schema{Version: s.Version}, args.NewReader(arguments)
+	for r.Len() > 0 && r.Peek() != "SCHEMA" {
+		skips := r.Peek() == "SKIPINITIALSCAN"
+		scratch.parseOption(r)
+		n := len(arguments) - r.Len()
+		if !skips {
+			kept = append(kept, arguments[:n]...)
+		}
+		arguments = arguments[n:]
+	}
+	return append(kept, arguments...)
+}
+
 func (s *Schema) parseOption(r *args.Reader) {
 	switch option := r.Option(); option {
 	case "ON":

@@ -28,12 +28,15 @@ import (
 var effectsRuns = flag.Uint64("effects.runs", tier.Pick[uint64](2, 9, 72), "how many logs each replica gets")
 
 // TestRedisReplicasAgree makes real servers the replicas of random logs. Each loads a full sync, follows the stream,
-// loses its connection at a random byte, and resumes with the bytes of another node.
+// loses its connection at a random byte, resumes with the bytes of another node, and reloads its
+// append-only file.
 func TestRedisReplicasAgree(t *testing.T) {
 	programs := nodetest.SourcePrograms(t)
 	for _, program := range programs[slices.Index(programs, nodetest.RedisProgram(t, "7.0")):] {
 		t.Run(filepath.Base(program), func(t *testing.T) {
-			server, target := nodetest.StartSource(t, program, ports.Redis.Free(t)), "redis-7.0"
+			server := nodetest.StartSource(t, program, ports.Redis.Free(t),
+				"--appendonly", "yes", "--appendfsync", "no", "--enable-debug-command", "yes")
+			target := "redis-7.0"
 			if info := server.MustDo("INFO", "server").(string); strings.Contains(info, "valkey_version:9") {
 				target = "valkey-9"
 			} else if strings.Contains(info, "redis_version:8") {
@@ -52,10 +55,13 @@ func TestModuleEffects(t *testing.T) {
 		mirror.log(command.SetVersionCall(gate.Next))
 		db := 0
 		for range 4 {
-			from := l.position().Offset
+			from := l.position()
 			l.addEntries()
 			l.settle()
-			for in := resp.NewReader(bytes.NewReader(l.asked.stream[from:]), 1<<30); ; {
+			if l.position().ID != from.ID { // a huge filter was copied, and a replica would need a full sync
+				return
+			}
+			for in := resp.NewReader(bytes.NewReader(l.asked.stream[from.Offset:]), 1<<30); ; {
 				args, err := in.ReadCommand(nil, func(size int64) ([]byte, error) { return make([]byte, size), nil })
 				if err != nil {
 					break
@@ -231,6 +237,12 @@ func (l *effectsLog) feedServer(server *nodetest.Source) {
 		}
 		l.expectSame(ask)
 	}
+	nodetest.Eventually(t, "the replica has rewritten its append-only file", func() bool {
+		info := string(ask(0, "INFO", "persistence").Bytes)
+		return strings.Contains(info, "aof_rewrite_in_progress:0") && strings.Contains(info, "aof_rewrite_scheduled:0")
+	})
+	server.MustDo("DEBUG", "LOADAOF")
+	l.expectSame(ask)
 }
 
 // acceptReplica answers a handshake up to PSYNC, and returns the offset of the replica.

@@ -105,6 +105,8 @@ func (f *Family) storeSettings(c Client, settings []string) resp.Reply {
 				return params.Failed(pair[0],
 					errors.New("some nodes run a version without Redis replicas: upgrade them first"))
 			}
+		case !f.Reaches(c.Context(), command.ValueVersion(pair[0], pair[1])):
+			return params.Failed(pair[0], errors.New("some nodes run a version without this value: upgrade them first"))
 		case pair[0] != "appendfsync":
 			pairs = append(pairs, pair...)
 		case f.Reaches(c.Context(), gate.AppendFsync):
