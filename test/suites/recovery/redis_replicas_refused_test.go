@@ -91,7 +91,7 @@ func TestLossNeverWipesReplica(t *testing.T) {
 				}
 				overtake(r, p)
 				anonymous := nodetest.NewReplica(t, "?")
-				awaitRefusal(anonymous, p, "NOMASTERLINK this cluster is new or restored")
+				awaitRefusal(anonymous, p, "NOMASTERLINK this cluster is new or restored.*"+keepAdvice)
 				promoted := attach(nodetest.NewReplica(t, strings.Repeat("a", 40)), p) // as after REPLICAOF NO ONE
 
 				p.MustDo("CONFIG", "SET", "replicate-for", "redis-7.0")
@@ -107,6 +107,28 @@ func TestLossNeverWipesReplica(t *testing.T) {
 			})
 		})
 	}
+}
+
+const keepAdvice = "last copy of your data, first send it REPLICAOF NO ONE$"
+
+// A node that has lost its volume has lost replicate-for too, and setting that again admits a restarted replica.
+func TestEmptyNodeWarnsOfOverwriting(t *testing.T) {
+	scenario.Run(t, func(t *testing.T) {
+		p := harness.StartNode(t)
+		awaitRefusal(nodetest.NewReplica(t, "?"), p, "NOMASTERLINK .*may overwrite the replica.*"+keepAdvice)
+		p.AwaitReply("replica_refusal:nodes replicate by Raft", "INFO", "replicas")
+	})
+}
+
+func TestRedis74NeedsVersion6(t *testing.T) {
+	scenario.Run(t, func(t *testing.T) {
+		capped := harness.StartNode(t, "--max-cluster-version", "5")
+		harness.WantRefusal(t, "upgrade them first")(capped.DoInTime("CONFIG", "SET", "replicate-for", "redis-7.4"))
+		p := harness.StartNode(t)
+		p.MustDo("CONFIG", "SET", "replicate-for", "redis-7.4")
+		p.Restart()
+		p.MustAnswer("[replicate-for redis-7.4]", "CONFIG", "GET", "replicate-for")
+	})
 }
 
 func TestReplicaAheadStaysRefused(t *testing.T) {

@@ -24,6 +24,10 @@ import (
 // fetchTimeout bounds a read of the backlog of another node, which may wait 2 s for syncs under appendfsync everysec.
 const fetchTimeout = 3 * time.Second
 
+// keepAdvice ends each refusal that CONFIG SET replicate-for lifts, because a cluster that has lost its data has lost
+// that setting too. A replica logs only 255 bytes of a refusal.
+const keepAdvice = ". If it has the last copy of your data, first send it REPLICAOF NO ONE"
+
 var (
 	errFailover = resp.NewError("ERR PSYNC FAILOVER is not supported: cut over with REPLICAOF NO ONE")
 	errRelayed  = errors.New("this node is behind its cluster")
@@ -56,6 +60,9 @@ func (f *Family) partialSync(c Client, args [][]byte) resp.Reply {
 		return f.refuse(c, nodeinfo.Refusal{Reply: refusal})
 	}
 	if err := f.Replicas.Log(command.AdmitReplicaCall(fmt.Sprintf("%.40s", args[1]), at.Offset)); err != nil {
+		if string(args[1]) == "?" && !f.Replicas.State().Confirmed {
+			err = fmt.Errorf("%w%s", err, keepAdvice)
+		}
 		return f.refuse(c, err)
 	}
 	return f.serveReplica(c, at)

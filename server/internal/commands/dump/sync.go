@@ -23,8 +23,8 @@ import (
 
 var (
 	errNoReplicas = resp.NewError(
-		"ERR nodes replicate by Raft, and have no other replicas unless replicate-for is set: see " +
-			"docs/guides/migrate-from-redis.md")
+		"ERR nodes replicate by Raft, and have no other replicas unless replicate-for is set. " +
+			"Setting it may overwrite the replica" + keepAdvice)
 	errOnlyPSync  = resp.NewError("ERR nodes replicate by Raft, and serve other replicas only by PSYNC")
 	errSyncSize   = resp.NewError("ERR the size of the file is not known in advance: send REPLCONF capa eof first")
 	errSyncShards = resp.NewError(

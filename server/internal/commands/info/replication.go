@@ -175,6 +175,9 @@ func infoRedisReplicas(t *infoText) {
 	t.line("replicate_for", r.Target.String())
 	t.line("write_fence", syntax.OneIf(r.IsFenced()))
 	if r.Target == replication.None {
+		if r.Refusal != "" {
+			t.line("replica_refusal", r.Refusal)
+		}
 		return
 	}
 	if r.IsFenced() {
