@@ -47,6 +47,14 @@ type Counts struct {
 	IndexesErr               error // why a side did not list its search indexes
 	// keys of an unknown type, which agree in type and expiry time but may have different values
 	Unread int
+	Full   []FullServer
+}
+
+// FullServer is a server whose data exceeds its maxmemory. A replica or a following cluster ignores that limit, so the
+// excess has no effect until it takes over.
+type FullServer struct {
+	Addr        string
+	Used, Limit int64
 }
 
 // comparison is a run of Compare.
@@ -83,6 +91,7 @@ func Compare(ctx context.Context, o Options) (Counts, error) {
 	if err = c.libraries(); err == nil {
 		err = c.indexes()
 	}
+	c.Full = append(c.here.fullServers(), c.there.fullServers()...)
 	return c.Counts, err
 }
 

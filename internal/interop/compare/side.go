@@ -119,6 +119,18 @@ func (s *side) findMasters() error {
 	return err
 }
 
+// fullServers returns the masters that exceed maxmemory, as far as they answer INFO.
+func (s *side) fullServers() (full []FullServer) {
+	for _, addr := range s.masters {
+		info, _ := redisreply.ToInfo(s.do(addr, "INFO", "memory"))
+		used, limit := info.Number("used_memory")-info.Number("mem_not_counted_for_evict"), info.Number("maxmemory")
+		if limit > 0 && used > limit {
+			full = append(full, FullServer{Addr: addr, Used: used, Limit: limit})
+		}
+	}
+	return full
+}
+
 func (s *side) masterOf(key string) string {
 	if s.slots == nil {
 		return s.Addr

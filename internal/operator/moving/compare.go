@@ -70,6 +70,11 @@ func Compare(ctx context.Context, c Comparison) error {
 		fmt.Fprintf(c.Here.Env.Stdout(),
 			"%d keys have types that can't be read: their values were not compared\n", counts.Unread)
 	}
+	for _, s := range counts.Full {
+		fmt.Fprintf(c.Here.Env.Stdout(), "warning: %s uses %.1f MB, but its maxmemory is %.1f MB: "+
+			"raise the limit, or it will evict keys or reject writes as a master\n",
+			s.Addr, float64(s.Used)/(1<<20), float64(s.Limit)/(1<<20))
+	}
 	switch {
 	case differ > 0:
 		return fmt.Errorf("%s (here) and %s (there) differ", c.Here.Addr, c.There.Addr)

@@ -113,6 +113,21 @@ func TestCompareFieldTimes(t *testing.T) {
 	}
 }
 
+func TestCompareWarnsOfMaxMemory(t *testing.T) {
+	t.Parallel()
+	withEachRedis(t, func(t *testing.T, program string) {
+		p := harness.StartNode(t)
+		addr := startProgramOfRedis(t, program, t.TempDir())
+		for limit, warns := range map[string]bool{"0": false, "1gb": false, "1kb": true} {
+			harness.DoAll(t, typesConn(t, addr), []string{"CONFIG", "SET", "maxmemory", limit})
+			out := harness.MustRun(t, "compare", "--addr", p.Addr, "--with", addr)
+			if strings.Contains(out, "warning: "+addr+" uses") != warns {
+				t.Errorf("with maxmemory %s: %s", limit, out)
+			}
+		}
+	})
+}
+
 // serveCounter is a server with one key, whose value is what next returns.
 func serveCounter(t *testing.T, next func() string) (addr string) {
 	return nodetest.Serve(t, func(args []any) string {
