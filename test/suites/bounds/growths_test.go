@@ -34,6 +34,7 @@ var growthOfRedis = []growth{
 var growthBeyondRedis = []growth{
 	{"MOVE", "", "elements size",
 		"Pages are stored under their database, so it copies them. A large value is copied outside the log."},
+	{"COPY", "bloom", "size", "RedisBloom rejects COPY, so replicas receive all bits, even runs of zeros."},
 	{"RENAME, RENAMENX", "plain-string", "elements size", "A string that SET has stored is stored under its key."},
 	{"EXPIRE, EXPIREAT, PERSIST, PEXPIRE, PEXPIREAT", "plain-string", "elements size",
 		"The expiry time is part of the row, so it loads a string that SET has stored, and pays for storing it."},
