@@ -3,6 +3,7 @@ package command
 import (
 	"slices"
 	"strconv"
+	"strings"
 
 	"redoubt/fsm"
 	"redoubt/internal/cluster/gate"
@@ -96,6 +97,14 @@ func HasSetting(s fsm.Settings, name string) bool {
 	return name != fsyncName || s.Version >= gate.AppendFsync
 }
 
+// ValueVersion returns the cluster version that added a value to a setting that existed before, or 0.
+func ValueVersion(name, value string) uint32 {
+	if name == TargetName && strings.HasPrefix(value, "redis-7.4") {
+		return gate.Redis74Replicas
+	}
+	return 0
+}
+
 // AwaitsDefault reports whether a setting may still change automatically when a new cluster advances past version 1.
 func AwaitsDefault(s fsm.Settings, name string) bool {
 	return name == ApproximationName && s.Version <= gate.First
@@ -158,6 +167,15 @@ func SettingValue(s fsm.Settings, name string) (value string, ok bool) {
 	return strconv.FormatInt(*number(&s), 10), true
 }
 
+// AsShown returns a value from SettingValue as CONFIG GET shows it. Redis omits the event class n after A, although A
+// does not include it.
+func AsShown(name, value string) string {
+	if name == eventsName && strings.HasPrefix(value, "An") {
+		return "A" + value[2:]
+	}
+	return value
+}
+
 // setSetting sets a parameter. It returns false if the parameter is unknown or the value is invalid.
 func setSetting(s *fsm.Settings, name, value string) bool {
 	if s.Version >= gate.ChosenSettings {
@@ -183,7 +201,7 @@ func setSetting(s *fsm.Settings, name, value string) bool {
 	if name == TargetName && HasSetting(*s, name) {
 		target, ok := replication.ParseTarget(value)
 		s.Internal.Replication.Target = target
-		return ok
+		return ok && s.Version >= ValueVersion(name, value)
 	}
 	if name == FenceName && HasSetting(*s, name) {
 		n, err := strconv.ParseUint(value, 10, 31)
