@@ -186,6 +186,30 @@ func TestFullSyncSkipsNeedlessCheck(t *testing.T) {
 	}
 }
 
+func TestFullSyncNeedsPendingSelect(t *testing.T) {
+	m := newMachine(t)
+	m.replicateFor("redis-7.0")
+	opens := func() bool {
+		req := &fsm.Request{Users: fsm.Unchecked, Calls: []fsm.Call{AdmittedFileCall(false)}}
+		if _, err := m.fsm.Read(req, 0); err != nil {
+			t.Fatal(err)
+		}
+		defer req.Discard()
+		return req.Replies[0].Stream != nil
+	}
+	for _, step := range []struct {
+		call  string
+		opens bool
+	}{
+		{"NODE|PSYNC other 0", true}, {"SET a 1", true}, {"NODE|PING", true}, {"SET a 2", false},
+		{"NODE|PSYNC other 0", true},
+	} {
+		if m.reply(strings.Fields(step.call)); opens() != step.opens {
+			t.Errorf("after %s, a full sync can begin: %v", step.call, !step.opens)
+		}
+	}
+}
+
 func TestWritesThatReplicasCannotHold(t *testing.T) {
 	const library = "#!lua name=l\nserver.register_function('f', function() end)"
 	for _, c := range []struct {

@@ -97,9 +97,12 @@ func (s *State) BeginSelecting() { s.DB = selectAlways }
 // EndSelecting ends the effect of BeginSelecting, if any.
 func (s *State) EndSelecting() { s.DB = min(s.DB, selectOnce) }
 
+// WillSelect reports whether the next command is preceded by SELECT, whatever its database.
+func (s State) WillSelect() bool { return s.DB >= selectOnce }
+
 // StartDB returns the database in which a replica starts at this position.
 func (s State) StartDB() int64 {
-	if s.DB >= selectOnce {
+	if s.WillSelect() {
 		return 0
 	}
 	return int64(s.DB)

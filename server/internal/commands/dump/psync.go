@@ -59,13 +59,14 @@ func (f *Family) partialSync(c Client, args [][]byte) resp.Reply {
 		}
 		return f.refuse(c, nodeinfo.Refusal{Reply: refusal})
 	}
-	if err := f.Replicas.Log(command.AdmitReplicaCall(fmt.Sprintf("%.40s", args[1]), at.Offset)); err != nil {
+	admit := command.AdmitReplicaCall(fmt.Sprintf("%.40s", args[1]), at.Offset)
+	if err := f.Replicas.Log(admit); err != nil {
 		if string(args[1]) == "?" && !f.Replicas.State().Confirmed {
 			err = fmt.Errorf("%w%s", err, keepAdvice)
 		}
 		return f.refuse(c, err)
 	}
-	return f.serveReplica(c, at)
+	return f.serveReplica(c, at, admit)
 }
 
 // checkReplica returns an error unless the settings and the rules of its user admit a replica.
@@ -98,7 +99,7 @@ func (f *Family) refuse(c Client, err error) resp.Reply {
 	return resp.NewError("NOMASTERLINK " + why)
 }
 
-func (f *Family) serveReplica(c Client, at replication.Position) resp.Reply {
+func (f *Family) serveReplica(c Client, at replication.Position, admit fsm.Call) resp.Reply {
 	c.Dismiss()
 	c.Output().Begin() // never ended: no push may be sent inside the stream
 	if err := c.Output().Drain(c.Context(), 0, syncStallTimeout); err != nil {
@@ -109,7 +110,7 @@ func (f *Family) serveReplica(c Client, at replication.Position) resp.Reply {
 	link := f.Replicas.Attach(c.Conn(), c.SyncOptions().port, at)
 	defer link.Close()
 	log := f.Log.With(zap.Stringer("client", c.Conn().RemoteAddr()))
-	resumed, err := f.synchronize(c, link, at)
+	resumed, err := f.synchronize(c, link, at, admit)
 	if !link.IsAccepted() {
 		return f.refuse(c, err)
 	}
@@ -123,16 +124,24 @@ func (f *Family) serveReplica(c Client, at replication.Position) resp.Reply {
 }
 
 // synchronize catches a replica up to the link's start position, by a partial resync if possible or else a full sync.
-func (f *Family) synchronize(c Client, link *replicas.Link, at replication.Position) (resumed bool, _ error) {
+func (f *Family) synchronize(
+	c Client, link *replicas.Link, at replication.Position, admit fsm.Call,
+) (resumed bool, _ error) {
 	if start := link.Start(); at.ID == start.ID && at.ID.Lineage != 0 {
 		if gap, ok := f.fetchGap(c, at, start.Offset); ok {
 			return true, link.Resume(gap)
 		}
 	}
-	file := commands.ReplyTo(c, &fsm.Request{
-		Latest: true,
-		Calls:  []fsm.Call{command.ReplicaFileCall(!c.SyncOptions().marks)},
-	})
+	open := func() resp.Reply {
+		call := command.AdmittedFileCall(!c.SyncOptions().marks)
+		return commands.ReplyTo(c, &fsm.Request{Latest: true, Calls: []fsm.Call{call}})
+	}
+	file := open()
+	for ; file.IsNull(); file = open() {
+		if err := f.Replicas.Log(admit); err != nil {
+			return false, err
+		}
+	}
 	if file.Stream == nil {
 		return false, nodeinfo.Refusal{Reply: file}
 	}
