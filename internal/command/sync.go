@@ -144,6 +144,9 @@ func CopySave(to io.Writer, reply resp.Reply) (s SaveSummary, err error) {
 		}
 		return err
 	})
+	if err == nil && s.Format == 0 {
+		err = io.ErrUnexpectedEOF
+	}
 	return s, err
 }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -44,35 +45,54 @@ func Paths(p redisconf.Persistence) []string {
 
 // owner identifies an instance by what separates its data from that of other Redis servers in the directory.
 type owner struct {
-	Dump       string `json:"dump"`
-	AppendFile string `json:"append_file,omitempty"` // only with appendonly
-	Address    string `json:"address,omitempty"`     // only if the instance persists nothing
+	Dump string `json:"dump"`
+	// Source is the file that the instance both writes and loads. It is empty for a cache that saves nothing.
+	Source  string `json:"source,omitempty"`
+	Address string `json:"address"`
 }
 
 func (d *Dir) owner() owner {
-	o := owner{Dump: d.dump()}
+	o := owner{Dump: d.dump(), Address: d.Address}
 	switch {
 	case d.AppendOnly:
-		o.AppendFile = d.manifest()
-	case len(d.Rules) == 0:
-		o.Address = d.Address
+		o.Source = d.manifest()
+	case len(d.Rules) > 0:
+		o.Source = d.DumpName
 	}
 	return o
 }
 
-// is reports whether Redis would have the same data with both configurations. Turning persistence on or off does not
-// make a new instance.
-func (o owner) is(other owner) bool {
-	if o.AppendFile != "" && other.AppendFile != "" {
-		return o.AppendFile == other.AppendFile
+// likeness is 0 for different instances, and otherwise higher the surer it is that two are the same. An instance stays
+// the same if it changes either its address or its kind of persistence.
+func (o owner) likeness(other owner) int {
+	switch {
+	case o == other:
+		return 3
+	case o.Source != "" && o.Source == other.Source:
+		return 2
+	case o.Dump == other.Dump && o.Address == other.Address:
+		return 1
 	}
-	return o.Dump == other.Dump && (o.Address == "" || other.Address == "" || o.Address == other.Address)
+	return 0
 }
 
 // suffix returns a suffix that is readable, and unique even if the names are unusual.
 func (o owner) suffix() string {
 	sum := sha256.Sum256(fmt.Append(nil, o))
-	return fmt.Sprintf("-%.40s-%x", strings.TrimSuffix(o.Dump, ".rdb"), sum[:3])
+	return fmt.Sprintf("%s%x", o.stem(), sum[:hashBytes])
+}
+
+const hashBytes = 3
+
+func (o owner) stem() string { return fmt.Sprintf("-%.40s-", strings.TrimSuffix(o.Dump, ".rdb")) }
+
+// isShared reports whether another instance may write a file, so that a change says nothing about this one.
+func (d *Dir) isShared(name string) bool {
+	if !d.isLoaded(name) {
+		return len(d.others) > 0
+	}
+	return d.owner().Source == "" &&
+		slices.ContainsFunc(d.others, func(o owner) bool { return o.Dump == name && o.Source != "" })
 }
 
 // Claim finds the names of an instance in Redis's directory, and reserves them if it is new.
@@ -90,8 +110,11 @@ func Claim(p redisconf.Persistence, log *zap.Logger) (*Dir, error) {
 	}
 	d.suffix = d.chooseSuffix(notes)
 	d.note = notes[d.suffix]
-	delete(notes, d.suffix)
-	d.shared = len(notes) > 0
+	for suffix, n := range notes {
+		if suffix != d.suffix {
+			d.others = append(d.others, n.Owner)
+		}
+	}
 	if d.note.Owner != (owner{}) {
 		return d, nil
 	}
@@ -117,22 +140,23 @@ func (d *Dir) readNotes() (map[string]note, error) {
 	return notes, err
 }
 
-func (d *Dir) chooseSuffix(notes map[string]note) string {
-	me := d.owner()
-	var similar []string
-	for suffix, n := range notes {
-		if n.Owner == me {
-			return suffix
-		}
-		if n.Owner.is(me) {
-			similar = append(similar, suffix)
+func (d *Dir) chooseSuffix(notes map[string]note) (suffix string) {
+	me, best := d.owner(), 0
+	for _, s := range slices.Sorted(maps.Keys(notes)) {
+		if likeness := notes[s].Owner.likeness(me); likeness > best {
+			suffix = s
+			best = likeness
 		}
 	}
-	if _, err := os.Stat(d.path(dataName + me.suffix())); err == nil { // its note was deleted
-		return me.suffix()
+	if best > 0 {
+		return suffix
 	}
-	if len(similar) > 0 {
-		return slices.Min(similar)
+	entries, _ := os.ReadDir(d.Dir) // readNotes has succeeded
+	for _, entry := range entries {
+		hash, isMine := strings.CutPrefix(entry.Name(), dataName+me.stem())
+		if _, hasNote := notes[me.stem()+hash]; isMine && len(hash) == 2*hashBytes && !hasNote {
+			return me.stem() + hash // the operator has deleted the note to keep this data
+		}
 	}
 	if first := notes[""]; first.Owner != (owner{}) || d.listsOtherFiles(first) {
 		return me.suffix()

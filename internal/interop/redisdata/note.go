@@ -38,9 +38,22 @@ type generation struct {
 // equality says which state of the node the files hold. It is zero if that is unknown.
 type equality struct {
 	Position
-	Content         // zero for files that Redis has written
-	AppendOnly bool `json:"append_only,omitempty"` // it applies to the append-only files
+	Kinds
+	Content // zero for files that Redis has written
 }
+
+// Kinds is a set of Redis's two kinds of files.
+type Kinds struct {
+	Dump       bool `json:"dump,omitempty"`
+	AppendOnly bool `json:"append_only,omitempty"`
+}
+
+func (k Kinds) covers(other Kinds) bool {
+	return (k.Dump || !other.Dump) && (k.AppendOnly || !other.AppendOnly)
+}
+
+// loadedKind returns the kind that Redis loads with this configuration.
+func (d *Dir) loadedKind() Kinds { return Kinds{Dump: !d.AppendOnly, AppendOnly: d.AppendOnly} }
 
 func (d *Dir) readNote() (err error) {
 	d.note, err = readNote(d.notePath())

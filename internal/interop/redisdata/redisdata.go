@@ -41,8 +41,8 @@ import (
 type Dir struct {
 	redisconf.Persistence
 	log    *zap.Logger
-	suffix string // of the node's names in the directory
-	shared bool   // other instances use the directory too
+	suffix string  // of the node's names in the directory
+	others []owner // the other instances in the directory
 
 	note   note
 	saved  bool    // the node's data equals the files at startup
@@ -68,8 +68,7 @@ func (d *Dir) Resolve(lastWrite Position, hasArchive bool) (reload bool, err err
 		return false, err
 	}
 	at := d.note.Equals
-	d.saved = at.Incarnation == lastWrite.Incarnation && at.Index >= lastWrite.Index && at.Index != 0 &&
-		(at.AppendOnly || !d.AppendOnly)
+	d.saved = at.Incarnation == lastWrite.Incarnation && at.Index >= lastWrite.Index && at.covers(d.loadedKind())
 	if changed == nil {
 		d.saved = d.saved && d.isIntact(now)
 		return false, nil
@@ -112,7 +111,7 @@ func (d *Dir) survey(incarnation uint64) (now Files, changed []string, err error
 		return now, nil, nil
 	}
 	for _, name := range now.changed(n.Files, n.Next.Files) {
-		if !d.shared || d.isLoaded(name) { // another instance may write the files that this one does not load
+		if !d.isShared(name) {
 			changed = append(changed, name)
 		}
 	}
@@ -185,10 +184,13 @@ func (d *Dir) Confirm(at Position, mayHaveWritten bool) (saved bool, _ error) {
 	n := &d.note
 	n.Origin = cmp.Or(d.readOrigin(), n.Origin)
 	if d.loaded {
-		n.Equals = equality{AppendOnly: d.AppendOnly}
+		n.Equals = equality{Kinds: d.loadedKind()}
+	} else if was := n.Equals; was.Index != 0 && (was.Incarnation != at.Incarnation || was.Index > at.Index) {
+		n.Kept = false // the data directory was restored, so the files may have writes that it lacks
+		d.saved = false
 	}
 	// The node logs its configuration at every start, so the position moves on although the data is the same.
-	saved = d.saved && !mayHaveWritten && at.Index >= n.Equals.Index
+	saved = d.saved && !mayHaveWritten
 	n.Equals.Position = at
 	if !saved {
 		n.Equals = equality{}
@@ -209,7 +211,7 @@ func (d *Dir) logState(saved bool) {
 			"To replace the data of this node with them, correct appendonly, delete the note and rename the data",
 			append(paths, zap.Strings("files", files))...)
 	case !saved && d.choice() != "":
-		d.log.Warn("the node uses its own data, which may be ahead of Redis's files until the next save. "+
+		d.log.Warn("the node uses its own data, which may differ from Redis's files until the next save. "+
 			"To load the files instead, stop the node with SHUTDOWN NOSAVE, delete the note and rename the data", paths...)
 	}
 	if o := d.note.Origin; !o.loads(rdb.Redis70) {

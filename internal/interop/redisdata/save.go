@@ -26,23 +26,48 @@ import (
 
 // IsCurrent reports whether there are files, and Redis would start from them with the state at the given position.
 func (d *Dir) IsCurrent(at Position, appendOnly bool) bool {
-	now, err := d.fingerprints(d.note.Files)
 	equals := d.note.Equals
-	return err == nil && len(now) > 0 && equals.Position == at && (equals.AppendOnly || !appendOnly) && d.isIntact(now)
+	if equals.Format == 0 && d.choice() == d.path(d.manifest()) {
+		return false // unlike the node's manifest, Redis's own would not show that Redis has run again
+	}
+	now, err := d.fingerprints(d.note.Files)
+	return err == nil && len(now) > 0 && equals.Position == at && d.isIntact(now) &&
+		equals.covers(Kinds{Dump: !appendOnly, AppendOnly: appendOnly})
 }
 
-// Save replaces the dump, and the append-only files if asked to, by the RDB file that write produces. That file must
-// have every write up to the given position. After a crash at any point, Redis loads either the old or the new state.
-func (d *Dir) Save(at Position, appendOnly bool, write func(io.Writer) (Content, error)) error {
+// Save replaces files by the RDB file that write produces, which must have every write up to the given position. After
+// a crash at any point, Redis loads either the old or the new state.
+func (d *Dir) Save(at Position, kinds Kinds, write func(io.Writer) (Content, error)) error {
 	defer d.removeTemporary()
-	l, err := d.plan(appendOnly)
+	steps, err := d.plan(kinds)
 	if err != nil {
 		return err
 	}
-	written, content, err := d.writeTemporary(l, write)
+	written, content, err := d.writeTemporary(steps[0], write)
 	if err = failpoint.SaveWritten.After(err); err != nil {
 		return err
 	}
+	equals := equality{Position: at, Kinds: kinds, Content: content}
+	if err := d.replace(steps[0], written, equals); err != nil {
+		return err
+	}
+	for _, l := range steps[1:] {
+		if written, _, err = d.writeTemporary(l, nil); err == nil {
+			err = d.replace(l, written, equals)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if content != d.warned {
+		d.warned = content
+		d.warnOf(content)
+	}
+	return nil
+}
+
+// replace makes temporary files the next generation.
+func (d *Dir) replace(l layout, written Files, equals equality) error {
 	old, err := d.fingerprints(d.note.Files, d.note.Next.Files)
 	if err != nil {
 		return err
@@ -50,7 +75,7 @@ func (d *Dir) Save(at Position, appendOnly bool, write func(io.Writer) (Content,
 	if err := failpoint.SaveKept.After(d.keep(old, l)); err != nil {
 		return err
 	}
-	next := generation{Files: maps.Clone(old), Equals: equality{at, content, appendOnly}}
+	next := generation{Files: maps.Clone(old), Equals: equals}
 	maps.DeleteFunc(next.Files, func(name string, _ fingerprint) bool { return slices.Contains(l.obsolete, name) })
 	maps.Copy(next.Files, written)
 	d.note.Files = old
@@ -61,17 +86,13 @@ func (d *Dir) Save(at Position, appendOnly bool, write func(io.Writer) (Content,
 	if err := d.commit(l); err != nil {
 		return err
 	}
-	if content != d.warned {
-		d.warned = content
-		d.warnOf(content)
-	}
 	d.note.generation = next
 	d.note.Next = generation{}
 	d.note.Ignored = false
 	return d.writeNote()
 }
 
-// layout lists the files of one save.
+// layout lists the files of one step of a save.
 type layout struct {
 	files    []newFile // in the order of their renames
 	obsolete []string
@@ -89,23 +110,24 @@ func (l *layout) replaces(name string) bool {
 }
 
 // plan chooses the files. The base is a copy of the dump rather than a link, since cp over one would alter both.
-func (d *Dir) plan(appendOnly bool) (l layout, err error) {
-	if d.DumpName != "" {
+func (d *Dir) plan(kinds Kinds) ([]layout, error) {
+	var l layout
+	if kinds.Dump {
 		l.files = []newFile{{name: d.DumpName, isRDB: true}}
 	}
 	switch {
-	case !appendOnly && l.files == nil:
-		return l, errors.New("dbfilename is empty")
-	case !appendOnly:
-		return l, nil
+	case kinds == Kinds{}:
+		return nil, errors.New("dbfilename is empty")
+	case !kinds.AppendOnly:
+		return []layout{l}, nil
 	case d.choice() == d.path(d.AppendName): // Redis 6 would ignore a directory, and silently load the old file
 		l.files = append(l.files, newFile{name: d.AppendName, isRDB: true})
-		return l, nil
+		return []layout{l}, nil
+	}
+	if err := os.MkdirAll(d.path(d.AppendDir), 0o755); err != nil {
+		return nil, err
 	}
 	names, err := d.names()
-	if err != nil {
-		return l, err
-	}
 	sequence := 1
 	for _, name := range names {
 		if part, ok := strings.CutPrefix(name, filepath.Join(d.AppendDir, d.AppendName)); ok && name != d.manifest() {
@@ -114,17 +136,24 @@ func (d *Dir) plan(appendOnly bool) (l layout, err error) {
 			sequence = max(sequence, number+1)
 		}
 	}
-	// The manifest names a new, empty increment. Otherwise Redis would choose the name, and might append to an obsolete
-	// increment that a crash has left behind.
-	base := fmt.Sprintf("%s.%d.base.rdb", d.AppendName, sequence)
-	increment := fmt.Sprintf("%s.%d.incr.aof", d.AppendName, sequence)
-	manifest := fmt.Sprintf("file %s seq %d type b\nfile %s seq %d type i\n",
-		quote(base), sequence, quote(increment), sequence)
-	l.files = append(l.files,
-		newFile{name: filepath.Join(d.AppendDir, base), isRDB: true},
-		newFile{name: filepath.Join(d.AppendDir, increment)},
-		newFile{name: d.manifest(), text: manifest})
-	return l, os.MkdirAll(d.path(d.AppendDir), 0o755)
+	// The manifest lists only the base. Redis adds an increment at startup, which shows that it has run.
+	base, baseLine := d.part(sequence, "base.rdb")
+	manifest := newFile{name: d.manifest(), text: baseLine}
+	l.files = append(l.files, newFile{name: base, isRDB: true})
+	if first, _ := d.part(1, "incr.aof"); !slices.Contains(l.obsolete, first) {
+		l.files = append(l.files, manifest)
+		return []layout{l}, err
+	}
+	// Redis would append to that obsolete file and replay it later, so an empty increment stands in until it is gone.
+	standIn, standInLine := d.part(sequence, "incr.aof")
+	l.files = append(l.files, newFile{name: standIn}, newFile{name: d.manifest(), text: baseLine + standInLine})
+	return []layout{l, {files: []newFile{manifest}, obsolete: []string{standIn}}}, err
+}
+
+// part returns the name of a file in the append-only directory, and its line in the manifest.
+func (d *Dir) part(sequence int, extension string) (name, line string) {
+	name = fmt.Sprintf("%s.%d.%s", d.AppendName, sequence, extension)
+	return filepath.Join(d.AppendDir, name), fmt.Sprintf("file %s seq %d type %.1s\n", quote(name), sequence, extension)
 }
 
 // quote quotes a name only if it has to, because scripts read the manifest too.
@@ -177,8 +206,10 @@ func (d *Dir) writeTemporary(l layout, write func(io.Writer) (Content, error)) (
 			return nil, c, err
 		}
 	}
-	if c, err = write(io.MultiWriter(copies...)); err != nil {
-		return nil, c, err
+	if copies != nil {
+		if c, err = write(io.MultiWriter(copies...)); err != nil {
+			return nil, c, err
+		}
 	}
 	written := Files{}
 	for i, out := range all {

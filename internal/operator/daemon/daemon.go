@@ -132,6 +132,12 @@ func (p *process) serve(s *settings.Node, version string) error {
 			return errors.Join(err, r.server.Close(), node.Close())
 		}
 		p.env.Own(asRedis.Close)
+		// The ports stay taken until the last save has ended, which would replace the files of a successor.
+		held, err := ports.duplicate()
+		if err != nil {
+			return errors.Join(err, r.server.Close(), node.Close())
+		}
+		defer held.close()
 	}
 	r.pages = ports.serve(r.server, metrics.Handler(node, r.server, logger), r.served)
 	r.closeAtExit()

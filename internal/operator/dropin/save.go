@@ -68,11 +68,12 @@ func (s *store) Save(ctx context.Context, o saving.Options) error {
 		return nil
 	}
 	out := &pacedWriter{ctx: ctx, store: s, urgent: o.Urgent, copies: 1}
-	if o.AppendOnly {
+	if o.Dump && o.AppendOnly {
 		out.copies++
 	}
 	out.reserve = s.engine.Internal().BriefStatus().MinFreeDisk
-	err := s.dir.Save(s.position(at), o.AppendOnly, func(to io.Writer) (redisdata.Content, error) {
+	kinds := redisdata.Kinds{Dump: o.Dump, AppendOnly: o.AppendOnly}
+	err := s.dir.Save(s.position(at), kinds, func(to io.Writer) (redisdata.Content, error) {
 		out.to = to
 		return s.export(out)
 	})

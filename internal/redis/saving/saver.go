@@ -44,7 +44,8 @@ type Store interface {
 
 // Options describe one save.
 type Options struct {
-	AppendOnly bool // write the append-only files as well as the dump
+	Dump       bool
+	AppendOnly bool
 	Urgent     bool // do not yield disk bandwidth to clients
 	IfChanged  bool // do nothing if the files are current
 }
@@ -64,6 +65,7 @@ const (
 // job is a save that runs or waits for its turn.
 type job struct {
 	reasons Reason
+	options Options
 	begun   time.Time
 	cancel  context.CancelFunc // nil until it runs
 	done    chan struct{}
@@ -187,11 +189,11 @@ func (s *Saver) submit(r Reason) *job {
 func (s *Saver) runQueued(ctx context.Context) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	j, options := s.begin(cancel)
+	j := s.begin(cancel)
 	if j == nil {
 		return
 	}
-	j.err = s.store.Save(ctx, options)
+	j.err = s.store.Save(ctx, j.options)
 	abandoned := j.err != nil && ctx.Err() != nil
 	if j.err != nil && !abandoned {
 		s.log.Error("Redis's files were not saved; the node still has all data", zap.Error(j.err))
@@ -200,23 +202,26 @@ func (s *Saver) runQueued(ctx context.Context) {
 	close(j.done)
 }
 
-func (s *Saver) begin(cancel context.CancelFunc) (*job, Options) {
+func (s *Saver) begin(cancel context.CancelFunc) *job {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	j := s.queued
 	if j == nil {
-		return nil, Options{}
+		return nil
 	}
 	s.running = j
 	s.queued = nil
 	j.begun = time.Now()
 	j.cancel = cancel
-	return j, Options{
+	j.options = Options{
+		// A cache would revive a dump that nobody has asked for.
+		Dump: s.status.DumpName != "" && (j.reasons != Rewrite || len(s.rules()) > 0),
 		// Redis restarts with the configured value, whatever CONFIG SET has said.
 		AppendOnly: s.configured.AppendOnly || s.status.AppendOnly || j.has(Rewrite),
 		Urgent:     j.has(stopping),
 		IfChanged:  j.reasons == stopping,
 	}
+	return j
 }
 
 func (s *Saver) end(j *job, abandoned bool) {
@@ -228,13 +233,13 @@ func (s *Saver) end(j *job, abandoned bool) {
 	}
 	took := time.Since(j.begun)
 	s.restUntil = time.Now().Add(restFactor * took)
-	if j.err == nil {
-		s.status.LastSave = time.Now()
-	} else {
+	if j.err != nil {
 		s.restUntil = s.restUntil.Add(retryDelay)
+	} else if !s.queued.has(BackgroundSave) { // its caller takes a new LASTSAVE to mean that its own save has ended
+		s.status.LastSave = time.Now()
 	}
 	s.status.Dump.record(took, j.err)
-	if j.has(Rewrite) || s.status.AppendOnly {
+	if j.options.AppendOnly {
 		s.status.Rewrite.record(took, j.err)
 	}
 }
@@ -253,13 +258,16 @@ func (s *Saver) Status() Status {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	status := s.status
-	for reasons, p := range map[Reason]*Progress{^Rewrite: &status.Dump, Rewrite: &status.Rewrite} {
-		p.Busy = s.running.has(reasons) || s.queued.has(reasons)
-		if s.running.has(reasons) {
-			p.Running = time.Since(s.running.begun)
-		}
-	}
+	s.describe(&status.Dump, ^Rewrite)
+	s.describe(&status.Rewrite, Rewrite)
 	return status
+}
+
+func (s *Saver) describe(p *Progress, r Reason) {
+	p.Busy = s.running.has(r) || s.queued.has(r)
+	if s.running.has(r) {
+		p.Running = time.Since(s.running.begun)
+	}
 }
 
 // Changes estimates how many changes the files lack.
@@ -331,8 +339,8 @@ const (
 	NoSave
 )
 
-// Shutdown does the save of the command SHUTDOWN, whose caller may copy the files as soon as it is disconnected. The
-// choice also applies to SaveAtShutdown, which covers any writes since.
+// Shutdown does the save of the command SHUTDOWN. The choice also applies to SaveAtShutdown, which covers any writes
+// since.
 func (s *Saver) Shutdown(c Choice) error {
 	s.Choose(c)
 	if c == MustSave {

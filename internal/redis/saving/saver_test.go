@@ -90,7 +90,24 @@ func TestRequestsShareNextSave(t *testing.T) {
 		if err := s.Save(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		if got := store.done(); !slices.Equal(got, []Options{{}, {AppendOnly: true}}) {
+		if got := store.done(); !slices.Equal(got, []Options{{Dump: true}, {Dump: true, AppendOnly: true}}) {
+			t.Errorf("the saves were %+v", got)
+		}
+	})
+}
+
+func TestLastSaveAwaitsRequestedSave(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := &slowStore{takes: time.Minute}
+		s := start(t, Config{}, store)
+		before := s.Status().LastSave
+		s.Begin(Rewrite)
+		synctest.Wait()
+		s.Begin(BackgroundSave)
+		for s.Status().LastSave.Equal(before) {
+			time.Sleep(time.Second)
+		}
+		if got := store.done(); !slices.Equal(got, []Options{{AppendOnly: true}, {Dump: true}}) {
 			t.Errorf("the saves were %+v", got)
 		}
 	})
@@ -118,7 +135,7 @@ func TestShutdownPreemptsSave(t *testing.T) {
 		if err := s.SaveAtShutdown(); err != nil {
 			t.Fatal(err)
 		}
-		if got := store.done(); !slices.Equal(got, []Options{{Urgent: true, IfChanged: true}}) {
+		if got := store.done(); !slices.Equal(got, []Options{{Dump: true, Urgent: true, IfChanged: true}}) {
 			t.Errorf("the saves were %+v", got)
 		}
 	})

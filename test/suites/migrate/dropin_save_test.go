@@ -70,7 +70,11 @@ func TestDropInSwitchesBackAndForth(t *testing.T) {
 			s.runServer(program, options, "INCR n -> (5)")
 			s.start(options)
 			s.expect("GET n -> (5)")
-			if aside, _ := os.ReadDir(s.path("redoubt-data/set-aside")); len(aside) != 2 {
+			s.Stop()
+			s.runServer(program, options, "GET n -> (5)", "SAVE") // a visit without a write
+			s.start(options)
+			s.expect("GET n -> (5)")
+			if aside, _ := os.ReadDir(s.path("redoubt-data/set-aside")); len(aside) != 3 {
 				t.Errorf("%s %s: %d data sets are set aside", program, options, len(aside))
 			}
 			if !maps.Equal(first, s.filesIn(originals)) {
@@ -98,7 +102,7 @@ func TestDropInServesBackupJobs(t *testing.T) {
 	s.expect("DEL a", "BGREWRITEAOF -> started")
 	s.awaitInfo("aof_rewrite_in_progress:0", "aof_rewrites:2")
 	s.backup().runRedis("--appendonly yes", "DBSIZE -> (5)")
-	if parts := s.filesIn("appendonlydir"); len(parts) != 3 {
+	if parts := s.filesIn("appendonlydir"); len(parts) != 2 {
 		t.Errorf("the append-only files are %q", slices.Sorted(maps.Keys(parts)))
 	}
 
@@ -131,6 +135,72 @@ func TestDropInSavesAtShutdownLikeRedis(t *testing.T) {
 	}
 }
 
+// TestDropInSavesLastWrite checks that the files are final once the caller of SHUTDOWN is disconnected.
+func TestDropInSavesLastWrite(t *testing.T) {
+	t.Parallel()
+	s := newService(t)
+	s.start("--appendonly yes")
+	s.expect("SETRANGE large 30000000 x")
+	writer, acknowledged := harness.Dial(t, s.Addr), make(chan int)
+	defer writer.Close()
+	go func() {
+		for n := 0; ; n++ {
+			if _, err := writer.Do("INCR", "n"); err != nil {
+				acknowledged <- n
+				return
+			}
+		}
+	}()
+	s.shutDown()
+	copied := s.backup()
+	copied.runRedis("--appendonly yes", fmt.Sprintf("INCRBY n 0 -> (%d)", <-acknowledged))
+}
+
+func TestDropInTracksEachKindOfFile(t *testing.T) {
+	t.Parallel()
+	s := newService(t)
+	s.runRedis("--appendonly yes", "SET k old", "SAVE", "SET k new")
+	s.start("--appendonly yes")
+	s.start("")
+	s.Stop()
+	s.runRedis("", "GET k -> new")
+}
+
+func TestDropInKeepsFilesNewerThanItsData(t *testing.T) {
+	t.Parallel()
+	s, older := newService(t), t.TempDir()
+	s.start("")
+	s.Stop()
+	s.must(os.CopyFS(older, os.DirFS(s.path("redoubt-data"))))
+	s.start("")
+	for range 20 {
+		s.expect("INCR n")
+	}
+	s.Stop()
+	newer := s.filesIn("")
+	s.must(os.RemoveAll(s.path("redoubt-data")))
+	s.must(os.CopyFS(s.path("redoubt-data"), os.DirFS(older)))
+	s.start("")
+	s.Stop()
+	if !maps.Equal(newer, s.filesIn(originals)) {
+		t.Error("the newer dump was not kept")
+	}
+}
+
+func TestDropInFindsDataWithoutNote(t *testing.T) {
+	t.Parallel()
+	first := newService(t)
+	first.start("")
+	s := first.sibling()
+	s.start("--dbfilename q.rdb")
+	s.expect("SET k v")
+	s.start("--dbfilename q.rdb --appendonly yes")
+	notes, _ := filepath.Glob(s.path("redoubt-loaded-*"))
+	s.must(os.Remove(notes[0]))
+	s.start("--dbfilename q.rdb --appendonly yes")
+	s.expect("GET k -> (v)")
+}
+
 func TestDropInSurvivesFailedSaves(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -139,7 +209,7 @@ func TestDropInSurvivesFailedSaves(t *testing.T) {
 	before := s.filesIn("")
 	s.Env = []string{"REDOUBT_MIN_FREE_DISK=1000000gb"}
 	s.start("")
-	s.expect("SAVE -> do not fit", "SHUTDOWN SAVE -> Errors trying to SHUTDOWN", "DEL k")
+	s.expect("SAVE -> do not fit", "SHUTDOWN SAVE -> Errors trying to SHUTDOWN", "GET k -> old")
 	s.awaitInfo("rdb_last_bgsave_status:err")
 	s.shutDown("FORCE")
 	if code := s.AwaitExit(nodetest.Patience); code != 1 || !maps.Equal(before, s.filesIn("")) {
@@ -238,6 +308,8 @@ func TestDropInInstancesShareDirectory(t *testing.T) {
 		{"--dbfilename queue.rdb --appendonly yes", "--dbfilename cache.rdb"},
 		{"--appendonly yes --appendfilename a.aof", "--appendonly yes --appendfilename b.aof"},
 		{"--save", "--save"},
+		{"--appendonly yes", "--save"},
+		{"", "--save"},
 	} {
 		a := newService(t)
 		b := a.sibling()
@@ -332,13 +404,23 @@ func (s *service) crashInSave(options, point string, skipped int) (crashed bool)
 	}
 	s.Env = nil
 
-	// Redis has the old or the new state, also when it starts again. The node then refuses to choose.
+	// Redis has the old or the new state, also when it starts again. The node never sets the new one aside
+	// for the old one.
 	back := s.sibling()
 	back.dir = s.t.TempDir()
 	s.must(os.CopyFS(back.dir, os.DirFS(s.dir)))
 	back.runRedis(options, "EXISTS n -> (1)", "RENAME n m", "SAVE")
 	back.runRedis(options, "KEYS * -> ([m])")
-	back.mustRefuse(options, "never saved")
+	back.launch(back.link, options)
+	nodetest.Eventually(s.t, "the node has decided", func() bool {
+		return !back.Running() || strings.Contains(back.LastOutput(), "Ready to accept connections")
+	})
+	if back.Running() {
+		back.expect("GET m -> (2)")
+		back.Kill()
+	} else {
+		harness.MustContain(s.t, back.LastOutput(), "never saved")
+	}
 
 	s.start(options)
 	s.expect("GET n -> (2)", "SAVE")

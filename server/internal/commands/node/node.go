@@ -4,6 +4,7 @@ package node
 import (
 	"context"
 	"strconv"
+	"sync"
 	"time"
 
 	"go.uber.org/zap"
@@ -31,6 +32,8 @@ type Family struct {
 	Stop     func()        // stops the process; may be nil
 	Files    *saving.Saver // nil unless the node runs as redis-server
 	Log      *zap.Logger
+
+	callers sync.Map // the sockets that close with the process
 }
 
 // Register registers the family's commands.
@@ -95,8 +98,7 @@ func (f *Family) lolwut(_ commands.Client, args [][]byte) resp.Reply {
 	return resp.NewVerbatim("txt", fort+"Redis ver. "+f.Features.RedisVersion()+"\n")
 }
 
-// shutdown stops the process and does not answer. SAVE and NOSAVE make no difference: no acknowledged write
-// is lost either way.
+// shutdown stops the process and does not answer. SAVE and NOSAVE only concern Redis's files.
 func (f *Family) shutdown(c commands.Client, args [][]byte) resp.Reply {
 	var save, nosave, abort, now, force bool
 	for _, arg := range args[1:] {
@@ -121,9 +123,13 @@ func (f *Family) shutdown(c commands.Client, args [][]byte) resp.Reply {
 	if abort {
 		return errNoShutdown
 	}
-	if f.Files != nil && !f.saveFirst(c, save, nosave) && !force {
-		f.Files.Choose(saving.AsConfigured)
-		return errShutdown
+	if f.Files != nil {
+		if !f.saveFirst(c, save, nosave) && !force {
+			f.Files.Choose(saving.AsConfigured)
+			return errShutdown
+		}
+		// Once the caller is disconnected, scripts copy the files or start Redis. That must wait for the last save.
+		f.callers.Store(c.Conn().KeepOpen(), nil)
 	}
 	c.Dismiss()
 	f.Log.Info("a client asks this node to shut down",
@@ -136,6 +142,7 @@ func (f *Family) shutdown(c commands.Client, args [][]byte) resp.Reply {
 
 var errShutdown = resp.NewError("ERR Errors trying to SHUTDOWN. Check logs.")
 
+// saveFirst saves while a failure can still cancel the shutdown.
 func (f *Family) saveFirst(c commands.Client, save, nosave bool) (ok bool) {
 	defer c.BeginWait()()
 	choice := saving.AsConfigured

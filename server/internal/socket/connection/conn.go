@@ -200,6 +200,12 @@ func (c *Conn) Kill() {
 	_ = c.Out.hangUp()
 }
 
+// KeepOpen leaves the socket open when the connection ends, for as long as the caller references the result.
+func (c *Conn) KeepOpen() net.Conn {
+	c.Out.keptOpen.Store(true)
+	return c.Conn
+}
+
 // Refuse sends a last reply to a client that will not be served.
 func (c *Conn) Refuse(reply []byte) {
 	c.Out.Queue(reply)

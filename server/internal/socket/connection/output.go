@@ -39,9 +39,11 @@ type Output struct {
 	instant wire.Instant // to the socket
 	secure  *secureConn  // conn if it uses TLS, or nil
 	stream  Stream       // below conn, or nil
-	traffic *metric.Values
-	share   *Share
-	limits  *Limits
+
+	keptOpen atomic.Bool // see Conn.KeepOpen
+	traffic  *metric.Values
+	share    *Share
+	limits   *Limits
 	// receiveAhead is called while the client reads nothing: see source.receiveAhead.
 	receiveAhead func(drained <-chan struct{}) bool
 	stallTimeout time.Duration // stalledMax, unless a test overrides it
@@ -435,8 +437,12 @@ func (o *Output) finish() error {
 }
 
 // hangUp closes the connection at once.
-func (o *Output) hangUp() error {
-	err := o.conn.Close()
+func (o *Output) hangUp() (err error) {
+	if o.keptOpen.Load() {
+		err = o.conn.SetDeadline(time.Now()) // it interrupts reads and writes, as Close would
+	} else {
+		err = o.conn.Close()
+	}
 	o.share.Interrupt()
 	if o.OnClose != nil {
 		o.OnClose()
@@ -446,7 +452,7 @@ func (o *Output) hangUp() error {
 
 // halfClose shuts down the writing side, unless output is still queued.
 func (o *Output) halfClose() {
-	if c, ok := o.conn.(interface{ CloseWrite() error }); ok && !o.writing.Load() {
+	if c, ok := o.conn.(interface{ CloseWrite() error }); ok && !o.writing.Load() && !o.keptOpen.Load() {
 		_ = c.CloseWrite()
 	}
 }
