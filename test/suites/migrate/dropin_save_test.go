@@ -205,11 +205,11 @@ func TestDropInSurvivesFailedSaves(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
 	s.start("")
-	s.expect("SET k old", "SAVE")
+	s.expect("SET k old", "SAVE", "SET k new")
 	before := s.filesIn("")
 	s.Env = []string{"REDOUBT_MIN_FREE_DISK=1000000gb"}
 	s.start("")
-	s.expect("SAVE -> do not fit", "SHUTDOWN SAVE -> Errors trying to SHUTDOWN", "GET k -> old")
+	s.expect("SAVE -> do not fit", "SHUTDOWN -> Errors trying to SHUTDOWN", "GET k -> new")
 	s.awaitInfo("rdb_last_bgsave_status:err")
 	s.shutDown("FORCE")
 	if code := s.AwaitExit(nodetest.Patience); code != 1 || !maps.Equal(before, s.filesIn("")) {
