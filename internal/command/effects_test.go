@@ -204,7 +204,8 @@ func TestFullSyncNeedsPendingSelect(t *testing.T) {
 		{"NODE|PSYNC other 0", true}, {"SET a 1", true}, {"NODE|PING", true}, {"SET a 2", false},
 		{"NODE|PSYNC other 0", true},
 	} {
-		if m.reply(strings.Fields(step.call)); opens() != step.opens {
+		m.reply(strings.Fields(step.call))
+		if opens() != step.opens {
 			t.Errorf("after %s, a full sync can begin: %v", step.call, !step.opens)
 		}
 	}

@@ -105,7 +105,8 @@ func cmdSyncDump(tx *fsm.Txn, args [][]byte) resp.Reply {
 
 func hasIndexes(tx *fsm.Txn) bool {
 	for db := range fsm.Databases {
-		if tx.Use(db); len(index.All(fsm.IndexesOf(tx))) > 0 {
+		tx.Use(db)
+		if len(index.All(fsm.IndexesOf(tx))) > 0 {
 			return true
 		}
 	}

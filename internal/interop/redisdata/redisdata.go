@@ -129,7 +129,8 @@ func (d *Dir) ToLoad() (file string, all Files, err error) {
 	if err := d.readNote(); err != nil {
 		return "", nil, err
 	}
-	if file = d.choice(); file != "" && d.note.Served {
+	file = d.choice()
+	if file != "" && d.note.Served {
 		return "", nil, fault.Remedyf("%s is missing or empty, and %s lacks any writes since the last save. "+
 			"Restore that directory, or delete %s to load Redis's files anyway, or move them away to start empty",
 			d.DataDir(), file, d.notePath())
@@ -212,7 +213,8 @@ func (d *Dir) logState(saved bool) {
 			append(paths, zap.Strings("files", files))...)
 	case !saved && d.choice() != "":
 		d.log.Warn("the node uses its own data, which may differ from Redis's files until the next save. "+
-			"To load the files instead, stop the node with SHUTDOWN NOSAVE, delete the note and rename the data", paths...)
+			"To load the files instead, stop the node with SHUTDOWN NOSAVE, delete the note and rename the data",
+			paths...)
 	}
 	if o := d.note.Origin; !o.loads(rdb.Redis70) {
 		d.log.Warn("a rollback needs Redis 7.0 or later: "+o.String()+" cannot load the files that this node saves",

@@ -233,7 +233,8 @@ type output struct {
 func (o *output) Write(b []byte) (int, error) {
 	o.hash.Write(b)
 	n, err := o.file.Write(b)
-	if o.unsynced += n; err == nil && o.unsynced >= syncBytes {
+	o.unsynced += n
+	if err == nil && o.unsynced >= syncBytes {
 		o.unsynced = 0
 		err = o.file.Sync()
 	}

@@ -166,7 +166,8 @@ func (s *Saver) rules() Rules {
 func (s *Saver) isDue() bool {
 	s.mu.Lock()
 	needed, possible := s.rules().changesNeeded(time.Since(s.status.LastSave))
-	waits := s.queued != nil || s.atShutdown == NoSave || time.Now().Before(s.restUntil) || time.Now().Before(s.heldUntil)
+	now := time.Now()
+	waits := s.queued != nil || s.atShutdown == NoSave || now.Before(s.restUntil) || now.Before(s.heldUntil)
 	s.mu.Unlock()
 	return possible && !waits && s.store.Changes() >= needed
 }

@@ -343,7 +343,7 @@ var rules = map[string]rule{
 		outside: []string{"github.com/tidwall/btree"}, denied: impure},
 	"internal/interop/aof": {inside: []string{
 		"fsm", "internal/command", "internal/storage/engine", "internal/redis/rdb", "internal/interop/rebuild",
-		"internal/redis/resp", "internal/search/index", "internal/redis/words", "raftnode",
+		"internal/redis/resp", "internal/search/index", "internal/redis/words", "raftnode", "internal/system/memory",
 	}, outside: []string{pebble + "/vfs"}},
 	"internal/archive": {inside: []string{
 		"internal/storage/atomicfile", "internal/archive/objectstore", "raftnode", "internal/system/await",
@@ -473,7 +473,7 @@ var rules = map[string]rule{
 		inside: []string{
 			"internal/command", "internal/interop/aof", "internal/interop/rebuild", "internal/interop/remote",
 			"internal/redis/rdb", "internal/redis/redisreply", "internal/redis/resp", "internal/system/console",
-			"internal/system/process",
+			"internal/system/process", "internal/system/memory",
 		},
 		outside: []string{"github.com/gomodule/redigo"},
 	},
