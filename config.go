@@ -104,8 +104,9 @@ type Config struct {
 	// custom commands (see Command.Added). Default: the newest version that this build supports.
 	MaxClusterVersion uint32
 
-	// CacheBytes is the size of the hot-key cache. Pebble's block cache gets the same amount, but at least 32 MiB.
-	// MemoryBytes returns the total for all buffers and caches. Default: 1/16 of the memory available to the process.
+	// CacheBytes is the size of the hot-key cache. Pebble's block cache gets the same amount, but at least 32 MiB
+	// unless memory is short. MemoryBytes returns the total for all buffers and caches. Default: 1/16 of the
+	// memory available to the process.
 	CacheBytes int64
 	// SnapshotLogBytes is how much the log may grow before the node takes a snapshot and truncates it. Each node lowers
 	// the threshold by up to a quarter to stagger snapshots across the cluster. Default: 64 MiB, or up to 256 MiB

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"redoubt/fsm"
+	"redoubt/internal/node/recovery"
 	"redoubt/internal/node/request"
 	"redoubt/internal/system/await"
 	"redoubt/raftnode"
@@ -55,6 +56,13 @@ func (n *Node) Durable() uint64 { return n.group.Durable() }
 
 // Published returns the last entry that readers see, and the highest key version after it.
 func (n *Node) Published() (index, version uint64) { return n.state.Machine().Internal().Published() }
+
+// LastWrite returns the last write in the log, or else the last entry that was truncated from it.
+func (n *Node) LastWrite() uint64 {
+	first, _ := n.log.FirstIndex() // both are in memory
+	last, _ := n.log.LastIndex()
+	return max(recovery.LastLogged(n.log, first-1, last).Index, first-1)
+}
 
 // PaceBulk is bulk.Budget.Take.
 func (n *Node) PaceBulk(bytes int64) { n.bulk.Take(bytes) }

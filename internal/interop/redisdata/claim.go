@@ -1,13 +1,13 @@
 package redisdata
 
 import (
+	"cmp"
 	"crypto/sha256"
-	"errors"
 	"fmt"
-	"io/fs"
 	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -79,12 +79,24 @@ func (o owner) likeness(other owner) int {
 // suffix returns a suffix that is readable, and unique even if the names are unusual.
 func (o owner) suffix() string {
 	sum := sha256.Sum256(fmt.Append(nil, o))
-	return fmt.Sprintf("%s%x", o.stem(), sum[:hashBytes])
+	return fmt.Sprintf("-%.40s-%x", strings.TrimSuffix(o.Dump, ".rdb"), sum[:3])
 }
 
-const hashBytes = 3
+// instanceName captures the suffix of a note or a data directory. It does not match one that the operator has renamed.
+var instanceName = regexp.MustCompile(`^(?:` + noteName + `|` + dataName + `)(-.*-[0-9a-f]{6})?(?:\.json)?$`)
 
-func (o owner) stem() string { return fmt.Sprintf("-%.40s-", strings.TrimSuffix(o.Dump, ".rdb")) }
+// ownerName is a note in the data directory that has only the owner, because operators delete the other one.
+const ownerName = "redis-server.json"
+
+func (d *Dir) markData() {
+	path := filepath.Join(d.DataDir(), ownerName)
+	if n, err := readNote(path); err == nil && n.Owner == d.owner() {
+		return
+	}
+	if err := writeJSON(path, map[string]owner{"owner": d.owner()}); err != nil {
+		d.log.Warn("the data directory does not name its instance", zap.Error(err))
+	}
+}
 
 // isShared reports whether another instance may write a file, so that a change says nothing about this one.
 func (d *Dir) isShared(name string) bool {
@@ -130,14 +142,25 @@ func Claim(p redisconf.Persistence, log *zap.Logger) (*Dir, error) {
 
 // readNotes returns the notes of all instances by their suffixes.
 func (d *Dir) readNotes() (map[string]note, error) {
-	names, err := fs.Glob(os.DirFS(d.Dir), noteName+"*.json")
-	notes := map[string]note{}
-	for _, name := range names {
-		n, unreadable := readNote(d.path(name))
-		notes[strings.TrimSuffix(strings.TrimPrefix(name, noteName), ".json")] = n
-		err = errors.Join(err, unreadable)
+	entries, err := os.ReadDir(d.Dir)
+	if err != nil {
+		return nil, err
 	}
-	return notes, err
+	notes := map[string]note{}
+	for _, entry := range entries {
+		match := instanceName.FindStringSubmatch(entry.Name())
+		if match == nil {
+			continue
+		}
+		instance := Dir{Persistence: d.Persistence, suffix: match[1]}
+		if err := instance.readNote(); err != nil {
+			return nil, err
+		}
+		marked, _ := readNote(filepath.Join(instance.DataDir(), ownerName)) // it may belong to another user
+		instance.note.Owner = cmp.Or(instance.note.Owner, marked.Owner)
+		notes[instance.suffix] = instance.note
+	}
+	return notes, nil
 }
 
 func (d *Dir) chooseSuffix(notes map[string]note) (suffix string) {
@@ -150,13 +173,6 @@ func (d *Dir) chooseSuffix(notes map[string]note) (suffix string) {
 	}
 	if best > 0 {
 		return suffix
-	}
-	entries, _ := os.ReadDir(d.Dir) // readNotes has succeeded
-	for _, entry := range entries {
-		hash, isMine := strings.CutPrefix(entry.Name(), dataName+me.stem())
-		if _, hasNote := notes[me.stem()+hash]; isMine && len(hash) == 2*hashBytes && !hasNote {
-			return me.stem() + hash // the operator has deleted the note to keep this data
-		}
 	}
 	if first := notes[""]; first.Owner != (owner{}) || d.listsOtherFiles(first) {
 		return me.suffix()

@@ -88,9 +88,13 @@ func (d *Dir) updateNote(stillTrue bool) error {
 func (d *Dir) writeNote() error {
 	d.note.Warning = Warning
 	d.note.Owner = d.owner()
-	text, err := json.MarshalIndent(d.note, "", "  ")
+	return writeJSON(d.notePath(), d.note)
+}
+
+func writeJSON[T note | map[string]owner](path string, content T) error {
+	text, err := json.MarshalIndent(content, "", "  ")
 	if err != nil {
 		return err
 	}
-	return atomicfile.Write(d.notePath(), 0o644, bytes.NewReader(append(text, '\n')))
+	return atomicfile.Write(path, 0o644, bytes.NewReader(append(text, '\n')))
 }

@@ -27,6 +27,7 @@ package redisdata
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"slices"
 
@@ -45,7 +46,6 @@ type Dir struct {
 	others []owner // the other instances in the directory
 
 	note   note
-	saved  bool    // the node's data equals the files at startup
 	loaded bool    // this process has built the data from the files
 	warned Content // of the last save
 }
@@ -56,39 +56,38 @@ type Position struct {
 	Index       uint64 `json:"index"`       // in the log
 }
 
-// Resolve reports whether Redis's files must replace the node's data, and fails if both have changed. lastWrite is at
-// or after the last write in the node's log. The caller must hold the lock of the data directory.
-func (d *Dir) Resolve(lastWrite Position, hasArchive bool) (reload bool, err error) {
+// Resolve reports whether Redis's files must replace the node's data, and fails if both have changed. lastWrite returns
+// an index at or after the last write in the node's log, and is only called if the files have changed. The caller must
+// hold the lock of the data directory.
+func (d *Dir) Resolve(incarnation uint64, lastWrite func() (uint64, error), hasArchive bool) (reload bool, _ error) {
 	d.removeTemporary()
-	if err := d.readNote(); err != nil {
+	_, changed, err := d.survey(incarnation)
+	if err != nil || changed == nil {
 		return false, err
-	}
-	now, changed, err := d.survey(lastWrite.Incarnation)
-	if err != nil {
-		return false, err
-	}
-	at := d.note.Equals
-	d.saved = at.Incarnation == lastWrite.Incarnation && at.Index >= lastWrite.Index && at.covers(d.loadedKind())
-	if changed == nil {
-		d.saved = d.saved && d.isIntact(now)
-		return false, nil
 	}
 	why := ""
-	switch {
-	case !d.saved:
+	switch index, err := lastWrite(); {
+	case err != nil:
+		why = fmt.Sprintf("the node's log cannot be read (%v)", err)
+	case !d.isSaved(Position{Incarnation: incarnation, Index: index}):
 		why = "the node has writes that it never saved"
 	case !slices.ContainsFunc(changed, d.isLoaded) || d.choice() == "":
-		why = "Redis would ignore that file with this value of appendonly"
+		why = "Redis would ignore that file with this value of appendonly: start once with the other value to load it"
 	case hasArchive:
 		why = "loading it would orphan the node's archive, so choose a new one if you do"
 	default:
-		why = d.whyIncomplete(at.Content)
+		why = d.whyIncomplete(d.note.Equals.Content)
 	}
 	if why != "" {
 		return false, d.conflict(changed[0], why)
 	}
-	d.saved = false
 	return true, nil
+}
+
+// isSaved reports whether the node has loaded or saved, since its last write, the files that Redis would load.
+func (d *Dir) isSaved(lastWrite Position) bool {
+	at := d.note.Equals
+	return at.Incarnation == lastWrite.Incarnation && at.Index >= lastWrite.Index && at.covers(d.loadedKind())
 }
 
 func (d *Dir) conflict(name, why string) error {
@@ -98,8 +97,11 @@ func (d *Dir) conflict(name, why string) error {
 		d.path(name), why, d.notePath(), d.DataDir())
 }
 
-// survey returns the current files, and the sorted names of those that something else has written.
+// survey reads the note. It returns the current files, and the sorted names of those that something else has written.
 func (d *Dir) survey(incarnation uint64) (now Files, changed []string, err error) {
+	if err := d.readNote(); err != nil {
+		return nil, nil, err
+	}
 	n := &d.note
 	if n.Next.Equals.Incarnation != incarnation { // a load that never committed
 		n.Next = generation{}
@@ -163,18 +165,14 @@ func (d *Dir) Record(loaded Files, incarnation uint64) error {
 	if d.note.Ignored {
 		d.note.generation = next
 	}
-	d.saved = true
 	d.loaded = true
 	return d.writeNote()
 }
 
-// Confirm notes that the node is about to serve from the given position, and reports whether the files are current.
-// mayHaveWritten says that the keys may have changed since Resolve or Record. Confirm fails if Redis has written files
-// meanwhile. Without a note, it accepts the files as they are.
-func (d *Dir) Confirm(at Position, mayHaveWritten bool) (saved bool, _ error) {
-	if err := d.readNote(); err != nil {
-		return false, err
-	}
+// Confirm notes that the node is about to serve from the given position, and reports whether the files are current. No
+// key may have changed between the index lastWrite and that position. Confirm fails if Redis has written files since
+// Resolve or Record. Without a note, it accepts the files as they are.
+func (d *Dir) Confirm(at Position, lastWrite uint64) (saved bool, _ error) {
 	now, changed, err := d.survey(at.Incarnation)
 	if err != nil {
 		return false, err
@@ -184,14 +182,18 @@ func (d *Dir) Confirm(at Position, mayHaveWritten bool) (saved bool, _ error) {
 	}
 	n := &d.note
 	n.Origin = cmp.Or(d.readOrigin(), n.Origin)
-	if d.loaded {
+	switch was := n.Equals; {
+	case d.loaded:
+		saved = true
 		n.Equals = equality{Kinds: d.loadedKind()}
-	} else if was := n.Equals; was.Index != 0 && (was.Incarnation != at.Incarnation || was.Index > at.Index) {
+	case was.Index != 0 && (was.Incarnation != at.Incarnation || was.Index > at.Index):
 		n.Kept = false // the data directory was restored, so the files may have writes that it lacks
-		d.saved = false
+	case d.isSaved(Position{Incarnation: at.Incarnation, Index: lastWrite}):
+		saved = d.isIntact(now)
+	case n.Next.Files == nil && d.wasRewritten(now):
+		n.Kept = false // the operator may have put the last save back, and expects the node to load it
 	}
 	// The node logs its configuration at every start, so the position moves on although the data is the same.
-	saved = d.saved && !mayHaveWritten
 	n.Equals.Position = at
 	if !saved {
 		n.Equals = equality{}
@@ -201,7 +203,26 @@ func (d *Dir) Confirm(at Position, mayHaveWritten bool) (saved bool, _ error) {
 	wasServed := n.Served
 	n.Served = true
 	d.logState(saved)
+	d.markData()
 	return saved, d.updateNote(wasServed && !d.loaded)
+}
+
+// wasRewritten reports whether a file that Redis would load has another modification time than in the note.
+func (d *Dir) wasRewritten(now Files) bool {
+	for name, f := range now {
+		if d.isLoaded(name) && !d.isShared(name) && f != d.note.Files[name] {
+			return true
+		}
+	}
+	return false
+}
+
+// SaveBytes estimates the space that a save needs, from the size of the present files.
+func (d *Dir) SaveBytes() (size int64) {
+	for _, f := range d.note.Files {
+		size += f.Size
+	}
+	return size
 }
 
 func (d *Dir) logState(saved bool) {

@@ -133,11 +133,11 @@ func (p *process) serve(s *settings.Node, version string) error {
 		}
 		p.env.Own(asRedis.Close)
 		// The ports stay taken until the last save has ended, which would replace the files of a successor.
-		held, err := ports.duplicate()
+		release, err := ports.hold()
 		if err != nil {
 			return errors.Join(err, r.server.Close(), node.Close())
 		}
-		defer held.close()
+		defer release()
 	}
 	r.pages = ports.serve(r.server, metrics.Handler(node, r.server, logger), r.served)
 	r.closeAtExit()

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"os"
 	"slices"
 
 	"go.uber.org/zap"
@@ -106,6 +107,24 @@ func (f frontend) duplicate() (_ frontend, err error) {
 		}
 	}
 	return f, nil
+}
+
+// hold keeps the ports and the Unix socket's path taken, even after a server has closed them, until release is called.
+func (f frontend) hold() (release func(), _ error) {
+	held, err := f.duplicate()
+	local, hasSocket := f.clients.local.(localListener)
+	if err != nil || !hasSocket {
+		return held.close, err
+	}
+	local.Listener.(*net.UnixListener).SetUnlinkOnClose(false)
+	path := local.Listener.Addr().String()
+	ours, _ := os.Lstat(path) // without it, nothing is removed
+	return func() {
+		if now, _ := os.Lstat(path); os.SameFile(ours, now) {
+			_ = os.Remove(path) // the next start replaces a stale socket
+		}
+		held.close()
+	}, nil
 }
 
 func (f frontend) duplicateListener(ln net.Listener) (net.Listener, error) {

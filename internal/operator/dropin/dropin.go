@@ -77,6 +77,7 @@ func (in *Instance) Start(node *redoubt.Node, srv *server.Server) error {
 	if err := node.Load(); err != nil {
 		return err
 	}
+	lastWrite := node.Engine().Internal().LastWrite()
 	if err := srv.Internal().ApplyConfig(); err != nil {
 		return err
 	}
@@ -88,8 +89,10 @@ func (in *Instance) Start(node *redoubt.Node, srv *server.Server) error {
 		log:         in.log,
 	}
 	at := in.store.counts()
-	follows := node.Engine().Settings().Following.Active // such a node writes without any client
-	saved, err := in.dir.Confirm(in.store.position(at), follows)
+	if node.Engine().Settings().Following.Active { // such a node writes without any client
+		lastWrite = at.index
+	}
+	saved, err := in.dir.Confirm(in.store.position(at), lastWrite)
 	if err != nil {
 		return advice.ToolError(err)
 	}
@@ -97,6 +100,9 @@ func (in *Instance) Start(node *redoubt.Node, srv *server.Server) error {
 		at = counts{}
 	}
 	in.store.saved.Store(&at)
+	if err := in.store.checkRoom(in.dir.SaveBytes(), in.store.reserve()); err != nil {
+		in.log.Warn("saves, and so a rollback, will probably fail", zap.Error(err))
+	}
 	in.Saver.Start(in.store)
 	return nil
 }
@@ -104,6 +110,9 @@ func (in *Instance) Start(node *redoubt.Node, srv *server.Server) error {
 // Stop ends the saves. It must be called after the last client has gone, and before the node is closed.
 func (in *Instance) Stop() error {
 	defer in.Close()
+	if !in.SavesAtShutdown() && in.Changes() > 0 {
+		in.log.Warn("stopping without a save: the node keeps the latest writes, but Redis's files lack them")
+	}
 	if err := in.SaveAtShutdown(); err != nil {
 		return advice.ToolError(fmt.Errorf("the node has all its data, but Redis's files are not current: %w", err))
 	}

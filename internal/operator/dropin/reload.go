@@ -11,7 +11,6 @@ import (
 	"go.uber.org/zap"
 
 	"redoubt"
-	"redoubt/internal/interop/redisdata"
 	"redoubt/internal/node/datadir"
 	"redoubt/internal/node/recovery"
 	"redoubt/internal/operator/advice"
@@ -50,12 +49,12 @@ func (in *Instance) resolve() (reload bool, err error) {
 		return false, nil // the node waits for the directory or reports the error, and Confirm checks the files
 	}
 	defer func() { err = errors.Join(err, data.Close()) }()
-	last, truncated, damage := recovery.LastWrite(data, env.Boot(), math.MaxInt64)
-	at := redisdata.Position{Incarnation: data.Identity().Incarnation, Index: max(last.Index, truncated)}
-	if damage != nil { // the node reports it
-		at.Index = math.MaxUint64
+	lastWrite := func() (uint64, error) {
+		last, truncated, err := recovery.LastWrite(data, env.Boot(), math.MaxInt64)
+		return max(last.Index, truncated), err
 	}
-	return in.dir.Resolve(at, in.settings.Config.Archive != "")
+	_ = data.ReadIdentity() // the node reports a damaged one
+	return in.dir.Resolve(data.Identity().Incarnation, lastWrite, in.settings.Config.Archive != "")
 }
 
 // sizeOf returns the size of the readable files below a directory.

@@ -67,11 +67,10 @@ func (s *store) Save(ctx context.Context, o saving.Options) error {
 	if o.IfChanged && s.dir.IsCurrent(s.position(at), o.AppendOnly) {
 		return nil
 	}
-	out := &pacedWriter{ctx: ctx, store: s, urgent: o.Urgent, copies: 1}
+	out := &pacedWriter{ctx: ctx, store: s, urgent: o.Urgent, copies: 1, reserve: s.reserve()}
 	if o.Dump && o.AppendOnly {
 		out.copies++
 	}
-	out.reserve = s.engine.Internal().BriefStatus().MinFreeDisk
 	kinds := redisdata.Kinds{Dump: o.Dump, AppendOnly: o.AppendOnly}
 	err := s.dir.Save(s.position(at), kinds, func(to io.Writer) (redisdata.Content, error) {
 		out.to = to
@@ -107,6 +106,18 @@ func (s *store) report(size int64, took time.Duration) {
 	}
 }
 
+func (s *store) reserve() uint64 { return s.engine.Internal().BriefStatus().MinFreeDisk }
+
+// checkRoom fails if more bytes would bring the volume close to the reserve. The margin is for the writes that arrive
+// before a failed save has removed its files.
+func (s *store) checkRoom(bytes int64, reserve uint64) error {
+	if free, err := s.env.FreeBytes(s.dir.Dir); err != nil || free >= reserve+reserve/8+uint64(bytes) {
+		return nil
+	}
+	return fmt.Errorf("the new files do not fit above min-free-disk (%s): enlarge the volume, delete old copies in "+
+		"redoubt-kept and redoubt-data/set-aside, or lower REDOUBT_MIN_FREE_DISK", humanize.IBytes(reserve))
+}
+
 // pacedWriter keeps a save from taking the disk bandwidth and the space that clients' writes need.
 type pacedWriter struct {
 	ctx     context.Context
@@ -123,11 +134,8 @@ func (w *pacedWriter) Write(b []byte) (int, error) {
 		return 0, err
 	}
 	size := w.copies * int64(len(b))
-	// The margin is for the writes that arrive before the files are removed again.
-	needed := w.reserve + w.reserve/8 + uint64(size)
-	if free, err := w.store.env.FreeBytes(w.store.dir.Dir); err == nil && free < needed {
-		return 0, fmt.Errorf("the new files do not fit above min-free-disk (%s): enlarge the volume",
-			humanize.IBytes(w.reserve))
+	if err := w.store.checkRoom(size, w.reserve); err != nil {
+		return 0, err
 	}
 	if !w.urgent {
 		w.store.engine.Internal().PaceBulk(size)

@@ -236,10 +236,14 @@ func (s *Saver) end(j *job, abandoned bool) {
 	s.restUntil = time.Now().Add(restFactor * took)
 	if j.err != nil {
 		s.restUntil = s.restUntil.Add(retryDelay)
-	} else if !s.queued.has(BackgroundSave) { // its caller takes a new LASTSAVE to mean that its own save has ended
-		s.status.LastSave = time.Now()
 	}
-	s.status.Dump.record(took, j.err)
+	if j.reasons != Rewrite || j.options.Dump {
+		s.status.Dump.record(took, j.err)
+		// The caller of a queued BGSAVE takes a new LASTSAVE to mean that its own save has ended.
+		if j.err == nil && !s.queued.has(BackgroundSave) {
+			s.status.LastSave = time.Now()
+		}
+	}
 	if j.options.AppendOnly {
 		s.status.Rewrite.record(took, j.err)
 	}

@@ -99,7 +99,7 @@ func TestRequestsShareNextSave(t *testing.T) {
 func TestLastSaveAwaitsRequestedSave(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := &slowStore{takes: time.Minute}
-		s := start(t, Config{}, store)
+		s := start(t, Config{Rules: DefaultRules}, store)
 		before := s.Status().LastSave
 		s.Begin(Rewrite)
 		synctest.Wait()
@@ -107,7 +107,7 @@ func TestLastSaveAwaitsRequestedSave(t *testing.T) {
 		for s.Status().LastSave.Equal(before) {
 			time.Sleep(time.Second)
 		}
-		if got := store.done(); !slices.Equal(got, []Options{{AppendOnly: true}, {Dump: true}}) {
+		if got := store.done(); !slices.Equal(got, []Options{{Dump: true, AppendOnly: true}, {Dump: true}}) {
 			t.Errorf("the saves were %+v", got)
 		}
 	})

@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -39,8 +40,9 @@ func IsMainCommand() bool {
 
 // endsWithProgram reports whether a shell script has nothing left to do once it has run this program.
 func endsWithProgram(script string) bool {
-	_, rest, found := strings.Cut(notSeparators.Replace(script), filepath.Base(os.Args[0]))
-	return found && !strings.ContainsAny(strings.TrimRight(rest, "; \t\n"), ";&|\n")
+	script = strings.TrimRight(notSeparators.Replace(script), "; \t\n")
+	last := strings.Fields(script[strings.LastIndexAny(script, ";&|\n")+1:])
+	return slices.ContainsFunc(last, func(word string) bool { return filepath.Base(word) == filepath.Base(os.Args[0]) })
 }
 
 // readProc returns a file that describes a process, or "" if the system has none.

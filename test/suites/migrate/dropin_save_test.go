@@ -10,7 +10,9 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
+	"time"
 
 	"redoubt/internal/redis/rdb"
 	"redoubt/test/internal/harness"
@@ -156,6 +158,33 @@ func TestDropInSavesLastWrite(t *testing.T) {
 	copied.runRedis("--appendonly yes", fmt.Sprintf("INCRBY n 0 -> (%d)", <-acknowledged))
 }
 
+func TestDropInCacheRewritesWithoutDump(t *testing.T) {
+	t.Parallel()
+	s := newService(t)
+	s.start("--save")
+	s.expect("SET k v", "BGREWRITEAOF")
+	s.awaitInfo("aof_rewrites:1", "rdb_saves:0")
+	s.Stop()
+	s.runRedis("", "DBSIZE -> (0)")
+	s.runRedis("--appendonly yes", "GET k -> (v)")
+}
+
+func TestDropInKeepsSocketUntilLastSave(t *testing.T) {
+	t.Parallel()
+	s, socket := newService(t), filepath.Join(t.TempDir(), "s")
+	s.start("--unixsocket " + socket)
+	s.expect("SETRANGE large 30000000 x")
+	s.Signal(syscall.SIGTERM)
+	nodetest.Eventually(t, "the socket is gone", func() bool {
+		_, err := os.Lstat(socket)
+		return err != nil
+	})
+	if _, err := os.Stat(s.path("dump.rdb")); err != nil {
+		t.Error(err)
+	}
+	s.AwaitExit(nodetest.Patience)
+}
+
 func TestDropInTracksEachKindOfFile(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -187,6 +216,24 @@ func TestDropInKeepsFilesNewerThanItsData(t *testing.T) {
 	}
 }
 
+func TestDropInKeepsDumpThatWasPutBack(t *testing.T) {
+	t.Parallel()
+	s := newService(t)
+	s.start("")
+	s.expect("SET k v", "SAVE", "FLUSHALL")
+	s.shutDown("NOSAVE")
+	harness.MustContain(t, s.LastOutput(), "stopping without a save")
+	backup := s.filesIn("")
+	harness.WriteFile(t, s.dir, "dump.rdb", backup["dump.rdb"])
+	s.must(os.Chtimes(s.path("dump.rdb"), time.Time{}, time.Unix(1, 0)))
+	s.start("")
+	harness.MustContain(t, s.LastOutput(), "To load the files instead")
+	s.expect("DBSIZE -> (0)", "SAVE")
+	if !maps.Equal(backup, s.filesIn(originals)) {
+		t.Error("the dump was not kept")
+	}
+}
+
 func TestDropInFindsDataWithoutNote(t *testing.T) {
 	t.Parallel()
 	first := newService(t)
@@ -197,6 +244,14 @@ func TestDropInFindsDataWithoutNote(t *testing.T) {
 	s.start("--dbfilename q.rdb --appendonly yes")
 	notes, _ := filepath.Glob(s.path("redoubt-loaded-*"))
 	s.must(os.Remove(notes[0]))
+	first.expect("SET k first")
+	first.Kill()
+	s.must(os.Remove(s.path(loadNote)))
+	third := s.sibling()
+	third.start("--dbfilename new.rdb")
+	third.expect("DBSIZE -> (0)")
+	first.start("")
+	first.expect("GET k -> first")
 	s.start("--dbfilename q.rdb --appendonly yes")
 	s.expect("GET k -> (v)")
 }
@@ -209,6 +264,7 @@ func TestDropInSurvivesFailedSaves(t *testing.T) {
 	before := s.filesIn("")
 	s.Env = []string{"REDOUBT_MIN_FREE_DISK=1000000gb"}
 	s.start("")
+	harness.MustContain(t, s.LastOutput(), "will probably fail")
 	s.expect("SAVE -> do not fit", "SHUTDOWN -> Errors trying to SHUTDOWN", "GET k -> new")
 	s.awaitInfo("rdb_last_bgsave_status:err")
 	s.shutDown("FORCE")

@@ -99,7 +99,7 @@ has. kube-system stands in for a namespace that Helm has yet to create. */}}
 {{- end }}
 {{- end }}
 
-{{/* The nodes' memory limit, if it is below the documented minimum. */}}
+{{/* The nodes' memory limit, if it is below the 512 MB that large commands need. */}}
 {{- define "redoubt.smallMemory" -}}
 {{- $limit := get .Values.resources "limits" | default dict | dig "memory" "" | default "" | include "redoubt.text" }}
 {{- $unit := regexFind "[a-zA-Z]*$" $limit }}

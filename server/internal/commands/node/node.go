@@ -33,7 +33,7 @@ type Family struct {
 	Files    *saving.Saver // nil unless the node runs as redis-server
 	Log      *zap.Logger
 
-	callers sync.Map // the sockets that close with the process
+	callers sync.Map // references their sockets, so that the garbage collector does not close them
 }
 
 // Register registers the family's commands.
