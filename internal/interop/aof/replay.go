@@ -255,7 +255,7 @@ func (r *Replay) End() (dbs []int, err error) {
 			dbs = append(dbs, db)
 		}
 	}
-	return dbs, nil
+	return dbs, r.state.Flush() // the node that receives the keys may need the buffers' memory
 }
 
 // read executes a command that only reads, and returns its whole reply.

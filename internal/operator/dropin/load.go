@@ -22,6 +22,7 @@ import (
 	"redoubt/internal/operator/advice"
 	"redoubt/internal/settings"
 	"redoubt/internal/system/failpoint"
+	"redoubt/internal/system/memory"
 	"redoubt/internal/system/network"
 	"redoubt/internal/system/process"
 	"redoubt/server"
@@ -60,9 +61,14 @@ func (l loader) builder(ctx context.Context, file string, all redisdata.Files) f
 	}
 }
 
+const smallestCache = 1 << 20
+
 // build creates a data directory with the content of a file.
 func (l loader) build(ctx context.Context, root, file string) (err error) {
 	env, cfg := l.settings.Env, l.settings.Config
+	if memory.Scale(smallestCache, memory.Available()) < smallestCache {
+		cfg.CacheBytes = smallestCache // a load reads nothing back, and garbage collection needs the room
+	}
 	node, err := redoubt.Open(redoubt.Config{
 		DataDir:           root,
 		RaftAdvertise:     cfg.RaftListen,

@@ -116,7 +116,7 @@ func gcPercent(live uint64, available int64) int {
 func memoryLimit(budget int64, live uint64, available int64) int64 {
 	limit := max(budget+budget/4, int64(live+max(live/8, headroomMin)))
 	if available > 0 {
-		limit = min(limit, available/5*4, max(available-programBytes, available/2))
+		limit = min(limit, available/5*4, max(available-outsideHeap, available/2))
 	}
 	return limit
 }

@@ -34,11 +34,11 @@ func TestMemoryLimit(t *testing.T) {
 }
 
 func TestMemoryLimitOfSmallContainers(t *testing.T) {
-	const mb = 1 << 20
+	const mb, extra = 1 << 20, (outsideHeap - programBytes) >> 20
 	for name, c := range map[string]struct{ budget, live, available, want int64 }{
-		"the plan":             {56, 10, 100, 70},
-		"room for garbage":     {56, 40, 100, 72},
-		"room for the program": {56, 60, 100, 76},
+		"the plan":             {56, 10, 100 + extra, 70},
+		"room for garbage":     {56, 40, 100 + extra, 72},
+		"room for the program": {56, 70, 100 + extra, 76},
 		"at least half":        {12, 10, 32, 16},
 	} {
 		if got := memoryLimit(c.budget*mb, uint64(c.live*mb), c.available*mb); got != c.want*mb {

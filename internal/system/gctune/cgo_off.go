@@ -1,0 +1,5 @@
+//go:build !cgo
+
+package gctune
+
+const outsideHeap = programBytes
