@@ -134,8 +134,9 @@ type Internal interface {
 	Durable() uint64
 	// Published returns the last entry that readers see, and the highest key version after it.
 	Published() (index, version uint64)
-	// LastWrite returns an index at or after the last entry that is more than upkeep, such as the sweep of expired keys.
-	LastWrite() uint64
+	// LastWrite returns an index at or after the last entry that is more than upkeep, such as a sweep of expired keys.
+	// It does not look at the entries up to after.
+	LastWrite(after uint64) uint64
 	// PaceBulk charges bytes to the bulk I/O budget, and waits until they are within it.
 	PaceBulk(bytes int64)
 }

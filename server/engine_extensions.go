@@ -136,7 +136,7 @@ func (noExtensions) OpeningStall() (uint64, time.Duration) { return 0, 0 }
 func (noExtensions) RecentLoad() load.Report               { return load.Report{} }
 func (noExtensions) Durable() uint64                       { return math.MaxUint64 }
 func (noExtensions) Published() (index, version uint64)    { return 0, 0 }
-func (noExtensions) LastWrite() uint64                     { return math.MaxUint64 }
+func (noExtensions) LastWrite(uint64) uint64               { return math.MaxUint64 }
 func (noExtensions) PaceBulk(int64)                        {}
 
 func (noExtensions) IsGuest() bool                        { return false }

@@ -57,11 +57,12 @@ func (n *Node) Durable() uint64 { return n.group.Durable() }
 // Published returns the last entry that readers see, and the highest key version after it.
 func (n *Node) Published() (index, version uint64) { return n.state.Machine().Internal().Published() }
 
-// LastWrite returns the last write in the log, or else the last entry that was truncated from it.
-func (n *Node) LastWrite() uint64 {
+// LastWrite returns the last write in the log, but at least after and the last entry that was truncated.
+func (n *Node) LastWrite(after uint64) uint64 {
 	first, _ := n.log.FirstIndex() // both are in memory
 	last, _ := n.log.LastIndex()
-	return max(recovery.LastLogged(n.log, first-1, last).Index, first-1)
+	after = max(after, first-1)
+	return max(recovery.LastLogged(n.log, after, last).Index, after)
 }
 
 // PaceBulk is bulk.Budget.Take.

@@ -77,7 +77,7 @@ func (in *Instance) Start(node *redoubt.Node, srv *server.Server) error {
 	if err := node.Load(); err != nil {
 		return err
 	}
-	lastWrite := node.Engine().Internal().LastWrite()
+	lastWrite := node.Engine().Internal().LastWrite(0)
 	if err := srv.Internal().ApplyConfig(); err != nil {
 		return err
 	}
@@ -99,7 +99,7 @@ func (in *Instance) Start(node *redoubt.Node, srv *server.Server) error {
 	if !saved {
 		at = counts{}
 	}
-	in.store.saved.Store(&at)
+	in.store.saved.Store(&baseline{counts: at})
 	if err := in.store.checkRoom(in.dir.SaveBytes(), in.store.reserve()); err != nil {
 		in.log.Warn("saves, and so a rollback, will probably fail", zap.Error(err))
 	}

@@ -33,7 +33,7 @@ type store struct {
 	incarnation uint64
 	log         *zap.Logger
 
-	saved    atomic.Pointer[counts] // when the last save began
+	saved    atomic.Pointer[baseline]
 	changes  lastknown.Value[int64]
 	progress atomic.Int64 // when a save last wrote something, in Unix nanoseconds
 }
@@ -46,11 +46,24 @@ func (s *store) counts() (c counts) {
 	return c
 }
 
+// baseline is a state whose keys the files hold. It moves past upkeep, so that each entry is only examined once.
+type baseline struct {
+	counts
+	outdated bool // a write has followed
+}
+
 // Changes is part of saving.Store. An entry that only deletes keys counts as one change.
 func (s *store) Changes() int64 {
 	changes, _ := s.changes.Get(func() int64 {
 		saved := s.saved.Load()
 		now := s.counts()
+		if !saved.outdated {
+			if s.engine.Internal().LastWrite(saved.index) == saved.index {
+				s.saved.CompareAndSwap(saved, &baseline{counts: now})
+				return 0
+			}
+			s.saved.CompareAndSwap(saved, &baseline{counts: saved.counts, outdated: true})
+		}
 		return int64(max(now.index-saved.index, now.version-saved.version))
 	})
 	return changes
@@ -79,7 +92,7 @@ func (s *store) Save(ctx context.Context, o saving.Options) error {
 	if err != nil {
 		return err
 	}
-	s.saved.Store(&at)
+	s.saved.Store(&baseline{counts: at})
 	s.report(out.written, time.Since(begun))
 	return nil
 }

@@ -68,6 +68,7 @@ func TestDropInSwitchesBackAndForth(t *testing.T) {
 			nodetest.Eventually(t, "the key is swept", func() bool {
 				return strings.Contains(fmt.Sprint(s.MustDo("INFO", "stats")), "expired_keys:1")
 			})
+			s.awaitInfo("rdb_changes_since_last_save:0")
 			s.start(options) // neither expiry nor a restart is a write
 			s.runServer(program, options, "INCR n -> (5)")
 			s.start(options)
