@@ -9,9 +9,13 @@ import (
 	"strings"
 )
 
+// separators end a shell command.
+const separators = ";&|\n"
+
 var (
 	containerInit = regexp.MustCompile(`^(tini.*|(docker|podman|dumb)-init|catatonit)$`)
 	shellScript   = regexp.MustCompile(`(?s)^[^\x00]*sh\x00(?:-[^\x00]*\x00)*?-[a-z]*c\x00([^\x00]*)`)
+	shellWord     = regexp.MustCompile(`[^\s()` + separators + `]+`)
 	// notSeparators removes the characters that would look like the end of a command.
 	notSeparators = strings.NewReplacer("\\\n", "", ">&", "", "&>", "")
 )
@@ -30,7 +34,7 @@ func IsMainCommand() bool {
 		if program, _, _ := strings.Cut(command, "\x00"); containerInit.MatchString(filepath.Base(program)) {
 			return group == pid // unlike the orphans that an init adopts
 		}
-		if script := shellScript.FindStringSubmatch(command); script == nil || !endsWithProgram(script[1]) {
+		if script := shellScript.FindStringSubmatch(command); script == nil || !endsWithProgram(script[1], os.Args[0]) {
 			return false
 		}
 		pid = parent
@@ -38,11 +42,17 @@ func IsMainCommand() bool {
 	return true
 }
 
-// endsWithProgram reports whether a shell script has nothing left to do once it has run this program.
-func endsWithProgram(script string) bool {
+// endsWithProgram reports whether a shell script has nothing left to do once it has run a program with arguments. A
+// script that names the program twice may have started it earlier. When in doubt the answer is no, since Redis would
+// then behave the same, whereas a wrong yes makes the script hang.
+func endsWithProgram(script, program string) bool {
+	isProgram := func(word string) bool { return filepath.Base(strings.Trim(word, `"'`)) == filepath.Base(program) }
 	script = strings.TrimRight(notSeparators.Replace(script), "; \t\n")
-	last := strings.Fields(script[strings.LastIndexAny(script, ";&|\n")+1:])
-	return slices.ContainsFunc(last, func(word string) bool { return filepath.Base(word) == filepath.Base(os.Args[0]) })
+	split := strings.LastIndexAny(script, separators) + 1
+	earlier := shellWord.FindAllString(script[:split], -1)
+	last := strings.Fields(script[split:])
+	at := slices.IndexFunc(last, isProgram)
+	return at >= 0 && at < len(last)-1 && !slices.ContainsFunc(earlier, isProgram)
 }
 
 // readProc returns a file that describes a process, or "" if the system has none.

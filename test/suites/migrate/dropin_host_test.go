@@ -190,10 +190,12 @@ func TestDropInStaysAsMainCommand(t *testing.T) {
 		s.Kill()
 	}
 
-	s := newService(t)
-	s.Prefix = append(container, "bash", "-c", inShell+" && echo the application starts")
-	out, _ := s.runToEnd(s.link, "", hostOptions)
-	harness.MustContain(t, out, "the application starts")
+	for _, next := range []string{"echo the application starts", "echo the application uses redis-server now"} {
+		s := newService(t)
+		s.Prefix = append(container, "bash", "-c", inShell+" && "+next)
+		out, _ := s.runToEnd(s.link, "", hostOptions)
+		harness.MustContain(t, out, "the application")
+	}
 }
 
 func TestDropInKeepsHostFilesWithoutRoot(t *testing.T) {
