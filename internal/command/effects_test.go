@@ -165,15 +165,22 @@ func TestRedis74NeedsItsVersion(t *testing.T) {
 	}
 }
 
+func (m *machine) readReplicaFile(t *testing.T) *fsm.Request {
+	t.Helper()
+	req := &fsm.Request{Users: fsm.Unchecked, Calls: []fsm.Call{ReplicaFileCall(false)}}
+	if _, err := m.fsm.Read(req, 0); err != nil {
+		t.Fatal(err)
+	}
+	return req
+}
+
 func TestFullSyncSkipsNeedlessCheck(t *testing.T) {
 	for target, checks := range map[string]bool{"redis-8": true, "redis-8+modules": false, "redis-7.0+modules": false} {
 		m := newMachine(t)
 		m.reply([]string{"EVAL", "for i = 1, 1000 do redis.call('set', i, i) end", "0"})
 		m.replicateFor(target)
-		req := &fsm.Request{Users: fsm.Unchecked, Calls: []fsm.Call{ReplicaFileCall(false)}}
-		if _, err := m.fsm.Read(req, 0); err != nil {
-			t.Fatal(err)
-		}
+		m.expect("NODE|PSYNC other 0", "+OK")
+		req := m.readReplicaFile(t)
 		steps := 0
 		_, err := ReadReplicaHeader(req.Replies[0].Stream, func() error {
 			steps++
@@ -190,10 +197,7 @@ func TestFullSyncNeedsPendingSelect(t *testing.T) {
 	m := newMachine(t)
 	m.replicateFor("redis-7.0")
 	opens := func() bool {
-		req := &fsm.Request{Users: fsm.Unchecked, Calls: []fsm.Call{AdmittedFileCall(false)}}
-		if _, err := m.fsm.Read(req, 0); err != nil {
-			t.Fatal(err)
-		}
+		req := m.readReplicaFile(t)
 		defer req.Discard()
 		return req.Replies[0].Stream != nil
 	}
@@ -239,10 +243,8 @@ func TestWritesThatReplicasCannotHold(t *testing.T) {
 			t.Errorf("%q is not replicated for %s: %v", c.call, c.holds, reply.Text)
 		}
 		m.replicateFor(c.lacks)
-		req := &fsm.Request{Users: fsm.Unchecked, Calls: []fsm.Call{ReplicaFileCall(false)}}
-		if _, err := m.fsm.Read(req, 0); err != nil {
-			t.Fatal(err)
-		}
+		m.expect("NODE|PSYNC other 0", "+OK")
+		req := m.readReplicaFile(t)
 		_, err := ReadReplicaHeader(req.Replies[0].Stream, func() error { return nil })
 		if err == nil || !strings.Contains(err.Error(), c.culprit) {
 			t.Errorf("after %q, the full sync for %s ends with %v", c.call, c.lacks, err)

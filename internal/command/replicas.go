@@ -17,7 +17,7 @@ import (
 var replicaCommands = []Spec{
 	replicaSpec("NODE|PSYNC", 3, Write|WhileFollowing, cmdAdmitReplica,
 		"Decides whether a replica with an id and an offset may be served."),
-	replicaSpec("NODE|RDB", -2, ReadOnly|Scan, cmdReplicaFile, "Returns the position and the RDB file of a full sync."),
+	replicaSpec("NODE|RDB", 2, ReadOnly|Scan, cmdReplicaFile, "Returns the position and the RDB file of a full sync."),
 	replicaSpec("NODE|SENDINDEXES", 1, Write|WhileFollowing, cmdReplicateIndexes,
 		"Sends replicas the definitions of all search indexes, which an RDB file lacks."),
 	replicaSpec("NODE|PING", 1, Write|WhileFollowing, cmdPingReplicas, "Sends replicas a heartbeat."),
@@ -85,16 +85,11 @@ func cmdPingReplicas(tx *fsm.Txn, _ [][]byte) resp.Reply {
 
 // ReplicaFileCall returns the read for a full sync, whose reply is a stream for ReadReplicaHeader. With sized, the file
 // is encoded twice, so that its size is known in advance.
+//
+// The read must follow AdmitReplicaCall. Its reply is null if no SELECT would follow the file, because a heartbeat or
+// another full sync has ended the effect of that call. The caller then repeats both.
 func ReplicaFileCall(sized bool) fsm.Call {
 	return fsm.Call{Read: true, Args: [][]byte{[]byte("NODE|RDB"), strconv.AppendBool(nil, sized)}}
-}
-
-// AdmittedFileCall is ReplicaFileCall after AdmitReplicaCall. Its reply is null if no SELECT would follow the file,
-// because a heartbeat or another full sync has ended the effect of that call. The caller then repeats both.
-func AdmittedFileCall(sized bool) fsm.Call {
-	call := ReplicaFileCall(sized)
-	call.Args = append(call.Args, []byte("ADMITTED"))
-	return call
 }
 
 // ReplicaHeader describes the file of a full sync.
@@ -128,7 +123,7 @@ func ReadReplicaHeader(file *resp.Stream, progress func() error) (h ReplicaHeade
 
 func cmdReplicaFile(tx *fsm.Txn, args [][]byte) resp.Reply {
 	sized := isOption(args[1], "TRUE")
-	if len(args) > 2 && tx.Version() >= gate.FaithfulEffects && !tx.Internal().Replication().WillSelect() {
+	if tx.Version() >= gate.FaithfulEffects && !tx.Internal().Replication().WillSelect() {
 		return resp.Nil
 	}
 	return tx.LongText(func(tx *fsm.Txn, out func(part []byte)) {

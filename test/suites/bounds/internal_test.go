@@ -43,7 +43,7 @@ var internalCases = []internalCase{
 	{call: "SLOTCOUNT 1", kinds: "keys"},
 	{call: "SLOTKEYS 1 <huge>", kinds: "keys"},
 	{call: "SYNCDUMP redis-8.6 ALL"},
-	{call: "NODE|RDB true", before: feeding},
+	{call: "NODE|RDB true", before: feeding + "; NODE|PSYNC other 0"},
 	{call: "NODE|PSYNC ? -1", kinds: "keys", before: feeding},
 	{call: "NODE|PING", kinds: "keys", before: feeding},
 	{call: "NODE|SENDINDEXES", kinds: "keys", before: feeding + "; FT.CREATE index SCHEMA n NUMERIC"},

@@ -263,6 +263,7 @@ func acceptReplica(t *testing.T, listener net.Listener) (link *nodetest.Conn, of
 }
 
 func (l *effectsLog) sendFile(link *nodetest.Conn) (offset int64) {
+	l.log(command.AdmitReplicaCall("other", 0))
 	file := l.read(command.ReplicaFileCall(true)).Stream
 	defer file.Close()
 	header, err := command.ReadReplicaHeader(file, func() error { return nil })

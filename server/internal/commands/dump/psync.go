@@ -61,7 +61,7 @@ func (f *Family) partialSync(c Client, args [][]byte) resp.Reply {
 	}
 	admit := command.AdmitReplicaCall(fmt.Sprintf("%.40s", args[1]), at.Offset)
 	if err := f.Replicas.Log(admit); err != nil {
-		if string(args[1]) == "?" && !f.Replicas.State().Confirmed {
+		if errors.As(err, new(nodeinfo.Refusal)) && string(args[1]) == "?" && !f.Replicas.State().Confirmed {
 			err = fmt.Errorf("%w%s", err, keepAdvice)
 		}
 		return f.refuse(c, err)
@@ -133,7 +133,7 @@ func (f *Family) synchronize(
 		}
 	}
 	open := func() resp.Reply {
-		call := command.AdmittedFileCall(!c.SyncOptions().marks)
+		call := command.ReplicaFileCall(!c.SyncOptions().marks)
 		return commands.ReplyTo(c, &fsm.Request{Latest: true, Calls: []fsm.Call{call}})
 	}
 	file := open()
