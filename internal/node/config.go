@@ -19,6 +19,7 @@ import (
 	"redoubt/internal/node/datadir"
 	"redoubt/internal/shard/link"
 	"redoubt/internal/system/dial"
+	"redoubt/internal/system/memory"
 	"redoubt/internal/system/osenv"
 	"redoubt/raftnode"
 	"redoubt/raftnode/transport"
@@ -282,7 +283,7 @@ func (c Config) validate() error {
 			raftnode.VersionMin, raftnode.VersionMax, c.MaxClusterVersion)
 	case c.SnapshotLogBytes < 64<<10:
 		return fmt.Errorf("snapshot log bytes must be at least 64 KiB, not %d", c.SnapshotLogBytes)
-	case c.CacheBytes < cacheMin:
+	case c.CacheBytes < memory.MinCache:
 		return fmt.Errorf("cache bytes must be at least 1 MiB, not %d", c.CacheBytes)
 	case !c.limit().Valid() || c.MaxMemoryPolicy != "" && c.limit().Policy.String() != c.MaxMemoryPolicy:
 		return fmt.Errorf("maxmemory %d, maxmemory-policy %q or maxmemory-samples %d is not valid", c.MaxMemory,

@@ -15,8 +15,6 @@ const (
 	cacheDivisor = 16
 	// cacheFallback is the default if the amount of memory is unknown.
 	cacheFallback = 256 << 20
-	// cacheMin is the smallest cache.
-	cacheMin = 1 << 20
 )
 
 // withMemoryDefaults fills in what depends on the memory of the machine, or on the container's limit.
@@ -25,7 +23,7 @@ func (c Config) withMemoryDefaults() Config {
 	if c.availableMemory == 0 {
 		c.CacheBytes = cmp.Or(c.CacheBytes, cacheFallback)
 	}
-	c.CacheBytes = cmp.Or(c.CacheBytes, max(c.availableMemory/cacheDivisor, cacheMin))
+	c.CacheBytes = cmp.Or(c.CacheBytes, max(c.availableMemory/cacheDivisor, memory.MinCache))
 	return c
 }
 

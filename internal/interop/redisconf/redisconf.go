@@ -118,10 +118,10 @@ func (c *Conversion) File(aclFile string) string {
 
 // setting formats a settings line with a single value, quoting it if necessary.
 func setting(name, value string) string {
-	if quoted := words.Quote(value); value == "" || quoted != `"`+value+`"` || strings.ContainsAny(value, " '=") {
-		value = quoted
+	if strings.Contains(value, "=") { // our configuration files also accept "name = value"
+		return name + " " + words.Quote(value)
 	}
-	return name + " " + value
+	return name + " " + words.QuoteIfNeeded(value)
 }
 
 // value returns the value of a single-valued setting, or otherwise if it is unset.

@@ -56,14 +56,20 @@ type Position struct {
 	Index       uint64 `json:"index"`       // in the log
 }
 
-// Resolve reports whether Redis's files must replace the node's data, and fails if both have changed. lastWrite returns
-// an index at or after the last write in the node's log, and is only called if the files have changed. The caller must
-// hold the lock of the data directory.
-func (d *Dir) Resolve(incarnation uint64, lastWrite func() (uint64, error), hasArchive bool) (reload bool, _ error) {
+// Source is what a load reads.
+type Source struct {
+	Path  string // of the file that Redis would load, or "" if there is nothing to load
+	files Files  // when the load began
+}
+
+// Resolve returns the files that must replace the node's data, if any, and fails if both have changed. lastWrite
+// returns an index at or after the last write in the node's log, and is only called if the files have changed. The
+// caller must hold the lock of the data directory.
+func (d *Dir) Resolve(incarnation uint64, lastWrite func() (uint64, error), hasArchive bool) (Source, error) {
 	d.removeTemporary()
-	_, changed, err := d.survey(incarnation)
+	now, changed, err := d.survey(incarnation)
 	if err != nil || changed == nil {
-		return false, err
+		return Source{}, err
 	}
 	why := ""
 	switch index, err := lastWrite(); {
@@ -79,9 +85,9 @@ func (d *Dir) Resolve(incarnation uint64, lastWrite func() (uint64, error), hasA
 		why = d.whyIncomplete(d.note.Equals.Content)
 	}
 	if why != "" {
-		return false, d.conflict(changed[0], why)
+		return Source{}, d.conflict(changed[0], why)
 	}
-	return true, nil
+	return Source{Path: d.choice(), files: now}, nil
 }
 
 // isSaved reports whether the node has loaded or saved, since its last write, the files that Redis would load.
@@ -125,38 +131,32 @@ func (d *Dir) isIntact(now Files) bool {
 	return !slices.ContainsFunc(slices.Concat(now.changed(d.note.Files), d.note.Files.changed(now)), d.isLoaded)
 }
 
-// ToLoad returns the file that Redis would load, or "" if it would start empty, and the fingerprints for Record. It
-// fails if the node has lost its data, which may be newer than the file.
-func (d *Dir) ToLoad() (file string, all Files, err error) {
+// ToLoad returns the files for a node without data. It fails if the node has lost its data, which may be newer.
+func (d *Dir) ToLoad() (Source, error) {
 	if err := d.readNote(); err != nil {
-		return "", nil, err
+		return Source{}, err
 	}
-	file = d.choice()
+	file := d.choice()
 	if file != "" && d.note.Served {
-		return "", nil, fault.Remedyf("%s is missing or empty, and %s lacks any writes since the last save. "+
+		return Source{}, fault.Remedyf("%s is missing or empty, and %s lacks any writes since the last save. "+
 			"Restore that directory, or delete %s to load Redis's files anyway, or move them away to start empty",
 			d.DataDir(), file, d.notePath())
 	}
 	if d.note.Served {
 		d.log.Warn("the data of an earlier run is gone, and the node starts empty", zap.String("data", d.DataDir()))
 	}
-	return d.ToReload()
+	files, err := d.fingerprints()
+	return Source{Path: file, files: files}, err
 }
 
-// ToReload is ToLoad after Resolve has chosen the files.
-func (d *Dir) ToReload() (file string, all Files, err error) {
-	all, err = d.fingerprints()
-	return d.choice(), all, err
-}
-
-// Record notes that a data directory was built from the files that ToLoad has found, and is about to be committed. The
-// incarnation is 0 if the node starts empty. Record fails if the files have changed since.
-func (d *Dir) Record(loaded Files, incarnation uint64) error {
-	now, err := d.fingerprints(loaded)
+// Record notes that a data directory was built from a source, and is about to be committed. The incarnation is 0 if the
+// node starts empty. Record fails if the files have changed since the load began.
+func (d *Dir) Record(loaded Source, incarnation uint64) error {
+	now, err := d.fingerprints(loaded.files)
 	if err != nil {
 		return err
 	}
-	if changed := now.changed(loaded); changed != nil {
+	if changed := now.changed(loaded.files); changed != nil {
 		return fault.Remedyf("%s has changed during the load: stop Redis first", changed[0])
 	}
 	next := generation{Files: now, Equals: equality{Position: Position{Incarnation: incarnation}}}

@@ -153,15 +153,8 @@ func (d *Dir) plan(kinds Kinds) ([]layout, error) {
 // part returns the name of a file in the append-only directory, and its line in the manifest.
 func (d *Dir) part(sequence int, extension string) (name, line string) {
 	name = fmt.Sprintf("%s.%d.%s", d.AppendName, sequence, extension)
-	return filepath.Join(d.AppendDir, name), fmt.Sprintf("file %s seq %d type %.1s\n", quote(name), sequence, extension)
-}
-
-// quote quotes a name only if it has to, because scripts read the manifest too.
-func quote(name string) string {
-	if quoted := words.Quote(name); quoted != `"`+name+`"` || strings.ContainsAny(name, " '") {
-		return quoted
-	}
-	return name
+	line = fmt.Sprintf("file %s seq %d type %.1s\n", words.QuoteIfNeeded(name), sequence, extension)
+	return filepath.Join(d.AppendDir, name), line
 }
 
 // temporaryPrefix begins the names of a save's files until they are renamed. Each is in the directory of its final

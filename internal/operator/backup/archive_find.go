@@ -83,10 +83,7 @@ const shownArgs, shownBytes = 10, 100
 func formatCall(args [][]byte) string {
 	var shown []string
 	for _, arg := range args[:min(len(args), shownArgs)] {
-		word := string(arg[:min(len(arg), shownBytes)])
-		if quoted := words.Quote(word); len(quoted) > len(word)+2 || word == "" || strings.ContainsAny(word, " '") {
-			word = quoted
-		}
+		word := words.QuoteIfNeeded(string(arg[:min(len(arg), shownBytes)]))
 		if len(arg) > shownBytes {
 			word += fmt.Sprintf("...(%d bytes)", len(arg))
 		}

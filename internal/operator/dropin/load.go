@@ -39,35 +39,33 @@ type loader struct {
 
 // found is osenv.DropIn.Found.
 func (l loader) found(ctx context.Context) error {
-	file, all, err := l.dir.ToLoad()
+	source, err := l.dir.ToLoad()
 	if err != nil {
 		return advice.ToolError(err)
 	}
-	if file == "" {
-		return advice.ToolError(l.dir.Record(all, 0))
+	if source.Path == "" {
+		return advice.ToolError(l.dir.Record(source, 0))
 	}
-	l.log.Warn("loading the data of Redis", zap.String("file", file))
-	return datadir.Fill(l.settings.Env.FS, rand.Uint64, l.dir.DataDir(), l.builder(ctx, file, all))
+	l.log.Warn("loading the data of Redis", zap.String("file", source.Path))
+	return datadir.Fill(l.settings.Env.FS, rand.Uint64, l.dir.DataDir(), l.builder(ctx, source))
 }
 
 // builder returns the build function for datadir.Fill and datadir.FillOver.
-func (l loader) builder(ctx context.Context, file string, all redisdata.Files) func(*datadir.Dir, string) error {
+func (l loader) builder(ctx context.Context, source redisdata.Source) func(*datadir.Dir, string) error {
 	return func(_ *datadir.Dir, root string) error {
-		if err := l.build(ctx, root, file); err != nil {
+		if err := l.build(ctx, root, source.Path); err != nil {
 			return advice.ToolError(fmt.Errorf("nothing was loaded from Redis's files: %w", err))
 		}
-		err := l.dir.Record(all, datadir.IdentityIn(root).Incarnation)
+		err := l.dir.Record(source, datadir.IdentityIn(root).Incarnation)
 		return advice.ToolError(failpoint.ReloadNoted.After(err))
 	}
 }
 
-const smallestCache = 1 << 20
-
 // build creates a data directory with the content of a file.
 func (l loader) build(ctx context.Context, root, file string) (err error) {
 	env, cfg := l.settings.Env, l.settings.Config
-	if memory.Scale(smallestCache, memory.Available()) < smallestCache {
-		cfg.CacheBytes = smallestCache // a load reads nothing back, and garbage collection needs the room
+	if memory.Scale(memory.MinCache, memory.Available()) < memory.MinCache {
+		cfg.CacheBytes = memory.MinCache // a load reads nothing back, and garbage collection needs the room
 	}
 	node, err := redoubt.Open(redoubt.Config{
 		DataDir:           root,

@@ -11,6 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	"redoubt"
+	"redoubt/internal/interop/redisdata"
 	"redoubt/internal/node/datadir"
 	"redoubt/internal/node/recovery"
 	"redoubt/internal/operator/advice"
@@ -24,16 +25,13 @@ func (in *Instance) Reload(ctx context.Context) error {
 	if !redoubt.HasData(root) {
 		return nil
 	}
-	if reload, err := in.resolve(); err != nil || !reload {
-		return advice.ToolError(err)
-	}
-	file, all, err := in.dir.ToReload()
-	if err != nil {
+	source, err := in.resolve()
+	if err != nil || source.Path == "" {
 		return advice.ToolError(err)
 	}
 	in.log.Warn("Redis's files have changed since the node saved all its data, and replace that data",
-		zap.String("file", file))
-	setAside, err := datadir.FillOver(env.FS, rand.Uint64, root, env.Wall(), in.loader().builder(ctx, file, all))
+		zap.String("file", source.Path))
+	setAside, err := datadir.FillOver(env.FS, rand.Uint64, root, env.Wall(), in.loader().builder(ctx, source))
 	if err := failpoint.ReloadCommitted.After(err); err != nil {
 		return err
 	}
@@ -42,11 +40,11 @@ func (in *Instance) Reload(ctx context.Context) error {
 	return nil
 }
 
-func (in *Instance) resolve() (reload bool, err error) {
+func (in *Instance) resolve() (source redisdata.Source, err error) {
 	env := in.settings.Env
 	data, err := datadir.Lock(env.FS, rand.Uint64, in.dir.DataDir())
 	if err != nil {
-		return false, nil // the node waits for the directory or reports the error, and Confirm checks the files
+		return source, nil // the node waits for the directory or reports the error, and Confirm checks the files
 	}
 	defer func() { err = errors.Join(err, data.Close()) }()
 	lastWrite := func() (uint64, error) {

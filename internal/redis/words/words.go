@@ -4,6 +4,7 @@ package words
 import (
 	"fmt"
 	"strconv"
+	"strings"
 )
 
 // Split splits a line into words like Redis's sdssplitargs. Double quotes support the escapes \n \r \t \b \a \xHH and
@@ -113,4 +114,12 @@ func Quote(word string) string {
 		}
 	}
 	return string(append(quoted, '"'))
+}
+
+// QuoteIfNeeded quotes a word only if Split would not return it unchanged.
+func QuoteIfNeeded(word string) string {
+	if quoted := Quote(word); word == "" || quoted != `"`+word+`"` || strings.ContainsAny(word, " '") {
+		return quoted
+	}
+	return word
 }

@@ -22,6 +22,9 @@ func Available() int64 {
 	return int64(min(available, throttledFrom(os.DirFS("/"))))
 }
 
+// MinCache is the smallest cache that a node accepts.
+const MinCache = 1 << 20
+
 const (
 	// ample is the memory from which caches and buffers have their usual sizes.
 	ample = 480 << 20
