@@ -82,18 +82,27 @@ func (o owner) suffix() string {
 	return fmt.Sprintf("-%.40s-%x", strings.TrimSuffix(o.Dump, ".rdb"), sum[:3])
 }
 
-// instanceName captures the suffix of a note or a data directory. It does not match one that the operator has renamed.
+// instanceName captures the suffix of a note or a data directory. It also matches some backups, such as
+// redoubt-data-20270105-132400, so each records the name that it was written under.
 var instanceName = regexp.MustCompile(`^(?:` + noteName + `|` + dataName + `)(-.*-[0-9a-f]{6})?(?:\.json)?$`)
 
-// ownerName is a note in the data directory that has only the owner, because operators delete the other one.
+// label says whose a note or a data directory is.
+type label struct {
+	Owner owner  `json:"owner,omitzero"`
+	Data  string `json:"data,omitempty"` // the name of the data directory
+}
+
+func (d *Dir) label() label { return label{Owner: d.owner(), Data: dataName + d.suffix} }
+
+// ownerName is a note in the data directory that has only the label, because operators delete the other one.
 const ownerName = "redis-server.json"
 
 func (d *Dir) markData() {
 	path := filepath.Join(d.DataDir(), ownerName)
-	if n, err := readNote(path); err == nil && n.Owner == d.owner() {
+	if n, err := readNote(path); err == nil && n.label == d.label() {
 		return
 	}
-	if err := writeJSON(path, map[string]owner{"owner": d.owner()}); err != nil {
+	if err := writeJSON(path, d.label()); err != nil {
 		d.log.Warn("the data directory does not name its instance", zap.Error(err))
 	}
 }
@@ -157,8 +166,11 @@ func (d *Dir) readNotes() (map[string]note, error) {
 			return nil, err
 		}
 		marked, _ := readNote(filepath.Join(instance.DataDir(), ownerName)) // it may belong to another user
-		instance.note.Owner = cmp.Or(instance.note.Owner, marked.Owner)
-		notes[instance.suffix] = instance.note
+		n := instance.note
+		n.label = cmp.Or(n.label, marked.label)
+		if isBackup := instance.suffix != "" && n.Data != "" && n.Data != instance.label().Data; !isBackup {
+			notes[instance.suffix] = n
+		}
 	}
 	return notes, nil
 }

@@ -20,7 +20,7 @@ const Warning = "Redis's files hold the last save only: before you switch the im
 // note is the content of the marker file. Release 0.10.0 knows only Served, Ignored and Files.
 type note struct {
 	Warning string `json:"warning"`
-	Owner   owner  `json:"owner,omitzero"`
+	label
 	Origin  origin `json:"origin,omitzero"`
 	Served  bool   `json:"served"`
 	Ignored bool   `json:"ignored,omitempty"` // the node has started empty, and has not saved since
@@ -87,11 +87,11 @@ func (d *Dir) updateNote(stillTrue bool) error {
 
 func (d *Dir) writeNote() error {
 	d.note.Warning = Warning
-	d.note.Owner = d.owner()
+	d.note.label = d.label()
 	return writeJSON(d.notePath(), d.note)
 }
 
-func writeJSON[T note | map[string]owner](path string, content T) error {
+func writeJSON[T note | label](path string, content T) error {
 	text, err := json.MarshalIndent(content, "", "  ")
 	if err != nil {
 		return err

@@ -77,15 +77,15 @@ func (d *Dir) Resolve(incarnation uint64, lastWrite func() (uint64, error), hasA
 		why = fmt.Sprintf("the node's log cannot be read (%v)", err)
 	case !d.isSaved(Position{Incarnation: incarnation, Index: index}):
 		why = "the node has writes that it never saved"
-	case !slices.ContainsFunc(changed, d.isLoaded) || d.choice() == "":
-		why = "Redis would ignore that file with this value of appendonly: start once with the other value to load it"
+	case d.ignores(changed):
+		why = "Redis would ignore that file with this value of appendonly"
 	case hasArchive:
 		why = "loading it would orphan the node's archive, so choose a new one if you do"
 	default:
 		why = d.whyIncomplete(d.note.Equals.Content)
 	}
 	if why != "" {
-		return Source{}, d.conflict(changed[0], why)
+		return Source{}, d.conflict(changed, why)
 	}
 	return Source{Path: d.choice(), files: now}, nil
 }
@@ -96,11 +96,20 @@ func (d *Dir) isSaved(lastWrite Position) bool {
 	return at.Incarnation == lastWrite.Incarnation && at.Index >= lastWrite.Index && at.covers(d.loadedKind())
 }
 
-func (d *Dir) conflict(name, why string) error {
+// ignores reports whether Redis would load none of these files with this configuration.
+func (d *Dir) ignores(names []string) bool {
+	return !slices.ContainsFunc(names, d.isLoaded) || d.choice() == ""
+}
+
+func (d *Dir) conflict(changed []string, why string) error {
+	then := ""
+	if d.ignores(changed) {
+		then = ", and start once with the other value of appendonly"
+	}
 	return fault.Remedyf("%s has changed since this node last loaded or saved it, and %s. Redis and this node may "+
 		"each have writes that the other lacks. To keep the data of this node, delete %s. "+
-		"To load Redis's files instead, delete that file and rename %s, which keeps the writes of this node",
-		d.path(name), why, d.notePath(), d.DataDir())
+		"To load Redis's files instead, delete that file and rename %s, which keeps the writes of this node%s",
+		d.path(changed[0]), why, d.notePath(), d.DataDir(), then)
 }
 
 // survey reads the note. It returns the current files, and the sorted names of those that something else has written.
@@ -178,7 +187,7 @@ func (d *Dir) Confirm(at Position, lastWrite uint64) (saved bool, _ error) {
 		return false, err
 	}
 	if changed != nil {
-		return false, d.conflict(changed[0], "the node has other data")
+		return false, d.conflict(changed, "the node has other data")
 	}
 	n := &d.note
 	n.Origin = cmp.Or(d.readOrigin(), n.Origin)

@@ -92,7 +92,9 @@ func (s *store) Save(ctx context.Context, o saving.Options) error {
 	if err != nil {
 		return err
 	}
-	s.saved.Store(&baseline{counts: at})
+	if o.Dump || s.dir.DumpName == "" { // otherwise it was a rewrite of files that Redis would not load
+		s.saved.Store(&baseline{counts: at})
+	}
 	s.report(out.written, time.Since(begun))
 	return nil
 }

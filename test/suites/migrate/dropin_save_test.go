@@ -165,6 +165,9 @@ func TestDropInCacheRewritesWithoutDump(t *testing.T) {
 	s.start("--save")
 	s.expect("SET k v", "BGREWRITEAOF")
 	s.awaitInfo("aof_rewrites:1", "rdb_saves:0")
+	if strings.Contains(fmt.Sprint(s.MustDo("INFO", "persistence")), "rdb_changes_since_last_save:0") {
+		t.Error("the rewrite counts as a save")
+	}
 	s.Stop()
 	s.runRedis("", "DBSIZE -> (0)")
 	s.runRedis("--appendonly yes", "GET k -> (v)")
@@ -340,6 +343,23 @@ func TestDropInWritesDialectOfItsName(t *testing.T) {
 	harness.MustContain(t, s.filesIn("")["dump.rdb"], "VALKEY080")
 }
 
+func TestDropInIgnoresRenamedData(t *testing.T) {
+	t.Parallel()
+	const stamp = "-20270105-132400" // it looks like the suffix of another instance
+	for _, noteAs := range []string{"deleted", "redoubt-loaded" + stamp + ".json"} {
+		s := newService(t)
+		s.start("")
+		s.expect("SET k ours")
+		s.Kill()
+		s.runRedis("", "SET k theirs", "SAVE")
+		s.mustRefuse("", "never saved")
+		s.must(os.Rename(s.path(loadNote), s.path(noteAs)))
+		s.must(os.Rename(s.path("redoubt-data"), s.path("redoubt-data"+stamp)))
+		s.start("")
+		s.expect("GET k -> theirs")
+	}
+}
+
 func TestDropInRefusesDoubtfulReloads(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
@@ -347,7 +367,7 @@ func TestDropInRefusesDoubtfulReloads(t *testing.T) {
 	s.expect("SET k v")
 	s.Stop()
 	s.runRedis("", "SET k other", "SAVE")
-	s.mustRefuse("--appendonly yes", "Redis would ignore that file")
+	s.mustRefuse("--appendonly yes", "Redis would ignore that file", "start once with the other value of appendonly")
 	s.Env = []string{"REDOUBT_ARCHIVE=" + t.TempDir()}
 	s.mustRefuse("", "orphan")
 	s.Env = nil
