@@ -24,13 +24,17 @@ import (
 // fetchTimeout bounds a read of the backlog of another node, which may wait 2 s for syncs under appendfsync everysec.
 const fetchTimeout = 3 * time.Second
 
+// admitAttempts bounds how often one PSYNC tries to begin a full sync. A refused replica asks again after a second.
+const admitAttempts = 5
+
 // keepAdvice ends each refusal that CONFIG SET replicate-for lifts, because a cluster that has lost its data has lost
 // that setting too. A replica logs only 255 bytes of a refusal.
 const keepAdvice = ". If it has the last copy of your data, first send it REPLICAOF NO ONE"
 
 var (
-	errFailover = resp.NewError("ERR PSYNC FAILOVER is not supported: cut over with REPLICAOF NO ONE")
-	errRelayed  = errors.New("this node is behind its cluster")
+	errFailover  = resp.NewError("ERR PSYNC FAILOVER is not supported: cut over with REPLICAOF NO ONE")
+	errRelayed   = errors.New("this node is behind its cluster")
+	errOvertaken = errors.New("heartbeats keep overtaking the start of the full sync")
 )
 
 // partialSync implements PSYNC. If it accepts the replica, it returns when the connection has ended. Another node calls
@@ -137,10 +141,14 @@ func (f *Family) synchronize(
 		return commands.ReplyTo(c, &fsm.Request{Latest: true, Calls: []fsm.Call{call}})
 	}
 	file := open()
-	for ; file.IsNull(); file = open() {
+	for attempt := 1; file.IsNull(); attempt++ {
+		if attempt == admitAttempts {
+			return false, errOvertaken
+		}
 		if err := f.Replicas.Log(admit); err != nil {
 			return false, err
 		}
+		file = open()
 	}
 	if file.Stream == nil {
 		return false, nodeinfo.Refusal{Reply: file}
