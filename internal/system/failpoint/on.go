@@ -204,6 +204,9 @@ func (p *point) hit() error {
 // crash kills the process immediately. It prints the name of the point for the log.
 func crash(name string) {
 	fmt.Fprintf(os.Stderr, "failpoint %s: crash\n", name)
+	if os.Getpid() == 1 { // the first process of a container cannot kill itself
+		os.Exit(137)
+	}
 	if self, err := os.FindProcess(os.Getpid()); err == nil {
 		_ = self.Kill()
 	}
