@@ -78,7 +78,7 @@ func newTrunk(ctx context.Context, conn Conn) *Trunk {
 	t.ctx, t.cancel = context.WithCancel(ctx)
 	context.AfterFunc(t.ctx, conn.Close)
 	go t.send()
-	go t.ping()
+	await.Keepalive(t.ctx, pingInterval, func() { t.queue(framePing, 0, nil) })
 	return t
 }
 
@@ -170,12 +170,6 @@ func (t *Trunk) send() {
 		if t.conn.Send(last) != nil {
 			return
 		}
-	}
-}
-
-func (t *Trunk) ping() {
-	for range await.Every(t.ctx, pingInterval) {
-		t.queue(framePing, 0, nil)
 	}
 }
 

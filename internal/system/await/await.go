@@ -1,5 +1,5 @@
-// Package await provides context-aware helpers for sleeping, polling and backing off, and a mutex that works under
-// testing/synctest.
+// Package await provides context-aware helpers for sleeping, polling, pinging and backing off, and a mutex that works
+// under testing/synctest.
 package await
 
 import (
@@ -15,6 +15,16 @@ func Every(ctx context.Context, interval time.Duration) func(yield func() bool) 
 		for Receive(ctx, ticker.C) && yield() {
 		}
 	}
+}
+
+// Keepalive calls ping at every interval until ctx ends, so that a peer can tell an idle connection from a dead one. It
+// uses a goroutine of its own, so ping may block. Detecting a failure is left to whoever reads the connection.
+func Keepalive(ctx context.Context, interval time.Duration, ping func()) {
+	go func() {
+		for range Every(ctx, interval) {
+			ping()
+		}
+	}()
 }
 
 // Receive receives from c and returns true, or returns false when ctx ends first.
