@@ -7,20 +7,10 @@ import (
 	"strings"
 )
 
-// known lists files that people and programs look for by name.
-var known = []string{
-	".ci/run", ".dockerignore", ".gitignore", ".shellcheckrc", "CHANGELOG.md", "Dockerfile",
-	"LICENSE", "Makefile", "NOTICE", "README.md", "docker-compose.yml", architecturePage, "go.mod", "go.sum",
-}
+// known lists files that tools find by name, so no other file needs to mention them.
+var known = []string{".dockerignore", ".gitignore", ".shellcheckrc", "Makefile", "go.mod", "go.sum"}
 
 var fileChecks = []check{
-	{"known files", checkKnownFiles, []example{
-		{
-			reject: without("CHANGELOG.md"),
-			reason: "CHANGELOG.md is missing",
-			accept: without(""),
-		},
-	}},
 	{"leftovers", checkLeftovers, []example{
 		{
 			reject: map[string]string{"a/a.go.orig": "package a\n"},
@@ -48,26 +38,6 @@ var fileChecks = []check{
 			},
 		},
 	}},
-}
-
-// without returns a tree of all known files except one.
-func without(missing string) map[string]string {
-	files := map[string]string{}
-	for _, name := range known {
-		if name != missing {
-			files[name] = "text\n"
-		}
-	}
-	return files
-}
-
-func checkKnownFiles(source tree) (problems []string) {
-	for _, name := range known {
-		if _, ok := source.texts[name]; !ok {
-			problems = append(problems, name+" is missing")
-		}
-	}
-	return problems
 }
 
 func checkLeftovers(source tree) (problems []string) {

@@ -107,8 +107,8 @@ func (p *product) declaredNames() map[string]bool {
 
 // membersOf returns the names of a type's fields and methods.
 func membersOf(t types.Type) (names []string) {
-	if s := structOf(t); s != nil {
-		for _, field := range fieldsOf(s) {
+	if s, ok := t.Underlying().(*types.Struct); ok {
+		for field := range s.Fields() {
 			names = append(names, field.Name())
 		}
 	}

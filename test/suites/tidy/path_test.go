@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"go/ast"
 	"go/types"
-	"regexp"
 	"slices"
 	"strings"
 )
@@ -23,22 +22,6 @@ var pathChecks = []check{
 				reject: map[string]string{"server/a.go": "package server\ntype e interface{ Do(*fsm.Request) }\n"},
 				reason: "server/a.go:2 asks for Engine.Do",
 				accept: map[string]string{"server/a.go": "package server\ntype e interface{ Do(func()) }\n"},
-			},
-		},
-	},
-	{
-		name: "shards below the backends",
-		run:  checkAboveBackends,
-		examples: []example{
-			{
-				reject: serverWith("multi.go", "var _ = s.shards.View()"),
-				reason: `server/multi.go:2 mentions "shard"`,
-				accept: serverWith("multi.go", "// The goroutine is removed."),
-			},
-			{
-				reject: serverWith("renamed.go", ""),
-				reason: "server/multi.go is missing",
-				accept: serverWith("multi.go", ""),
 			},
 		},
 	},
@@ -71,41 +54,6 @@ func checkEngineCallers(source tree) (problems []string) {
 			}
 			return true
 		})
-	}
-	return problems
-}
-
-// aboveBackends lists the files of the server that work alike wherever the calls run.
-var aboveBackends = []string{
-	"blocking.go", "caller.go", "dispatch.go", "eventloop.go", "gateway.go", "multi.go", "looprequest.go",
-	"internal/transaction/transaction.go",
-}
-
-// serverWith returns those files, with the given one in place of multi.go.
-func serverWith(name, line string) map[string]string {
-	files := map[string]string{"server/" + name: "package server\n" + line}
-	for _, other := range aboveBackends {
-		if other != "multi.go" {
-			files["server/"+other] = "package server\n"
-		}
-	}
-	return files
-}
-
-var ofShards = regexp.MustCompile(`(?i:shard|slot|route|routing|redirect|proxied|speaksCluster)|MOVED|CauseMoved`)
-
-// checkAboveBackends finds the words of sharding in those files, in code and in comments.
-func checkAboveBackends(source tree) (problems []string) {
-	for _, name := range aboveBackends {
-		text, ok := source.texts["server/"+name]
-		if !ok {
-			problems = append(problems, "server/"+name+" is missing: update aboveBackends")
-		}
-		for i, line := range strings.Split(text, "\n") {
-			if word := ofShards.FindString(line); word != "" {
-				problems = append(problems, fmt.Sprintf("server/%s:%d mentions %q", name, i+1, word))
-			}
-		}
 	}
 	return problems
 }

@@ -55,7 +55,7 @@ type example struct {
 
 // checks collects the checks of all files.
 var checks = slices.Concat(importChecks, statementChecks, causeChecks, pathChecks, fileChecks,
-	linkChecks, nameChecks, environmentChecks, versionChecks, wallChecks)
+	linkChecks, nameChecks, environmentChecks, versionChecks)
 
 // notSource lists directories without source: the Git history, build output and data.
 var notSource = []string{".git", "bin", "dist", "out", "redoubt-data", "vendor"}

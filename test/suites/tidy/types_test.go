@@ -9,11 +9,10 @@ import (
 	"strings"
 )
 
-// product is the source without tests and examples, with the types of its expressions. Other modules and the standard
+// product is the source without tests and examples, with the types of its declarations. Other modules and the standard
 // library are not read, which is quick and needs no compiler. Their types appear as invalid.
 type product struct {
-	files []goFile
-	info  *types.Info
+	info *types.Info
 
 	set      *token.FileSet
 	syntax   map[string][]*ast.File    // by import path
@@ -22,11 +21,7 @@ type product struct {
 
 func resolveTypes(set *token.FileSet, files []goFile) *product {
 	p := &product{
-		info: &types.Info{
-			Types: map[ast.Expr]types.TypeAndValue{},
-			Defs:  map[*ast.Ident]types.Object{},
-			Uses:  map[*ast.Ident]types.Object{},
-		},
+		info:     &types.Info{Defs: map[*ast.Ident]types.Object{}},
 		set:      set,
 		syntax:   map[string][]*ast.File{},
 		packages: map[string]*types.Package{},
@@ -36,7 +31,6 @@ func resolveTypes(set *token.FileSet, files []goFile) *product {
 			continue
 		}
 		name := path.Join(module, file.dir())
-		p.files = append(p.files, file)
 		p.syntax[name] = append(p.syntax[name], file.syntax)
 	}
 	for name := range p.syntax {
@@ -64,32 +58,4 @@ func (p *product) check(name string) *types.Package {
 		_ = types.NewChecker(config, p.set, p.packages[name], p.info).Files(p.syntax[name])
 	}
 	return p.packages[name]
-}
-
-// field returns the field that an expression selects, or nil.
-func (p *product) field(e ast.Expr) *types.Var {
-	if selector, ok := ast.Unparen(e).(*ast.SelectorExpr); ok {
-		if v, ok := p.info.Uses[selector.Sel].(*types.Var); ok && v.IsField() {
-			return v
-		}
-	}
-	return nil
-}
-
-// structOf returns the declared struct that a type is or points to, or nil.
-func structOf(t types.Type) *types.Named {
-	if pointer, ok := types.Unalias(t).(*types.Pointer); ok {
-		t = pointer.Elem()
-	}
-	if named, ok := types.Unalias(t).(*types.Named); ok {
-		if _, ok := named.Underlying().(*types.Struct); ok {
-			return named.Origin()
-		}
-	}
-	return nil
-}
-
-func isPointer(t types.Type) bool {
-	_, ok := types.Unalias(t).(*types.Pointer)
-	return ok
 }
