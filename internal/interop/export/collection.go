@@ -70,7 +70,9 @@ func (m *master) collection(k key) error {
 	err := read(k.name, func(args ...[]byte) error {
 		if !found { // the collection replaces any value in the target
 			found = true
-			_ = m.out.send([]byte("DEL"), k.name) // the next call returns the error again
+			if err := m.out.send([]byte("DEL"), k.name); err != nil {
+				return err
+			}
 		}
 		return m.out.send(args...)
 	})

@@ -4,7 +4,6 @@
 package export
 
 import (
-	"bufio"
 	"cmp"
 	"context"
 	"errors"
@@ -21,6 +20,7 @@ import (
 	"redoubt/internal/interop/rebuild"
 	"redoubt/internal/interop/remote"
 	"redoubt/internal/redis/redisreply"
+	"redoubt/internal/redis/resp"
 )
 
 // Databases is the number of databases that a node has, and Redis by default.
@@ -68,9 +68,9 @@ func Write(ctx context.Context, w io.Writer, o Options) (Result, error) {
 		Options: o,
 		dbs:     make(map[string][]int),
 		sources: make(map[string]string),
-		out:     &output{ctx: ctx, w: bufio.NewWriterSize(w, 1<<20), progress: o.Progress, db: -1},
+		out:     &output{ctx: ctx, w: w, progress: o.Progress, db: -1},
 	}
-	err := cmp.Or(x.run(), x.out.w.Flush())
+	err := cmp.Or(x.run(), x.out.flush())
 	x.Masters = len(x.dbs)
 	x.Libraries = len(x.sources)
 	x.Longest = x.out.longest
@@ -219,13 +219,14 @@ func (x *export) keys(conn redis.Conn, dbs []int, targets map[int]int) (err erro
 	return nil
 }
 
-// output writes commands as a client sends them.
+// output buffers and writes the exported commands.
 type output struct {
 	ctx      context.Context
-	w        *bufio.Writer
+	w        io.Writer
+	pending  []byte // not yet written to w
 	progress func(bytes int)
 	db       int // the database selected by the output so far
-	longest  int
+	longest  int // the length of the longest argument
 }
 
 // send is a rebuild.Send. It fails once the context has ended.
@@ -234,15 +235,20 @@ func (o *output) send(args ...[]byte) (err error) {
 		return err
 	}
 	size := 0
-	fmt.Fprintf(o.w, "*%d\r\n", len(args))
 	for _, arg := range args {
-		fmt.Fprintf(o.w, "$%d\r\n", len(arg))
-		_, _ = o.w.Write(arg)
-		_, err = o.w.WriteString("\r\n") // a bufio.Writer keeps its first error
 		size += len(arg)
 		o.longest = max(o.longest, len(arg))
 	}
 	o.progress(size)
+	o.pending, err = resp.WriteCommand(o.w, o.pending, args)
+	return err
+}
+
+func (o *output) flush() error {
+	if len(o.pending) == 0 {
+		return nil
+	}
+	_, err := o.w.Write(o.pending)
 	return err
 }
 
@@ -253,7 +259,9 @@ func (o *output) use(db int) error {
 	}
 	o.db = db
 	if db != 0 {
-		_ = o.send([]byte("ECHO"), []byte(command.ExpectSelect)) // the next call returns the error again
+		if err := o.send([]byte("ECHO"), []byte(command.ExpectSelect)); err != nil {
+			return err
+		}
 	}
 	return o.send([]byte("SELECT"), rebuild.Decimal(int64(db)))
 }

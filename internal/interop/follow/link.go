@@ -18,7 +18,9 @@ import (
 	"go.uber.org/zap"
 
 	"redoubt/internal/command/following"
+	"redoubt/internal/interop/rebuild"
 	"redoubt/internal/redis/redisreply"
+	"redoubt/internal/redis/resp"
 	"redoubt/internal/system/await"
 )
 
@@ -93,15 +95,7 @@ func (l *link) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// write sends words to the master. Without words it sends an empty line, which serves as a keepalive.
-func (l *link) write(words ...string) error {
-	b := []byte("\n")
-	if len(words) > 0 {
-		b = fmt.Appendf(nil, "*%d\r\n", len(words))
-	}
-	for _, word := range words {
-		b = fmt.Appendf(b, "$%d\r\n%s\r\n", len(word), word)
-	}
+func (l *link) write(b []byte) error {
 	_ = l.conn.SetWriteDeadline(time.Now().Add(commandTimeout))
 	_, err := l.conn.Write(b)
 	return err
@@ -145,7 +139,7 @@ func (l *link) connect(ctx context.Context, whole bool) error {
 	if whole || id == "" {
 		id, next = "?", -1
 	}
-	if err := l.write("PSYNC", id, strconv.FormatInt(next, 10)); err != nil {
+	if err := l.write(resp.AppendCommand(nil, "PSYNC", []byte(id), rebuild.Decimal(next))); err != nil {
 		return err
 	}
 	answer, err := l.line()
@@ -221,9 +215,9 @@ func (l *link) readAll(out *batcher) error {
 // as a replica. It ignores errors, since the next read fails as well.
 func (l *link) acknowledge() {
 	if applied := l.applied.Load(); applied >= 0 {
-		_ = l.write("REPLCONF", "ACK", strconv.FormatInt(applied, 10))
+		_ = l.write(resp.AppendCommand(nil, "REPLCONF", []byte("ACK"), rebuild.Decimal(applied)))
 	} else {
-		_ = l.write()
+		_ = l.write([]byte("\n"))
 	}
 }
 

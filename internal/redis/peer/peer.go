@@ -5,8 +5,6 @@ package peer
 import (
 	"io"
 	"math"
-	"net"
-	"strconv"
 	"sync"
 
 	"redoubt/internal/redis/resp"
@@ -14,9 +12,6 @@ import (
 
 // ValueMax is the limit for connections that carry the data of clients. No client can send a longer string.
 const ValueMax = math.MaxUint32
-
-// pendingMax is about how many bytes Send copies for one write.
-const pendingMax = 256 << 10
 
 // Error is an error reply of the other server. The connection remains usable.
 type Error struct {
@@ -51,17 +46,9 @@ func (c *Conn) SendAfter(encoded []byte, calls ...[][]byte) error {
 	defer buffers.Put(buffer)
 	b := append((*buffer)[:0], encoded...)
 	for _, call := range calls {
-		b = appendHead(b, '*', len(call))
-		for _, arg := range call {
-			b = appendHead(b, '$', len(arg))
-			if len(b)+len(arg) <= pendingMax {
-				b = append(b, arg...)
-			} else if _, err := (&net.Buffers{b, arg}).WriteTo(c.out); err != nil {
-				return err
-			} else {
-				b = b[:0]
-			}
-			b = append(b, "\r\n"...)
+		var err error
+		if b, err = resp.WriteCommand(c.out, b, call); err != nil {
+			return err
 		}
 	}
 	*buffer = b
@@ -70,10 +57,6 @@ func (c *Conn) SendAfter(encoded []byte, calls ...[][]byte) error {
 	}
 	_, err := c.out.Write(b)
 	return err
-}
-
-func appendHead(dst []byte, mark byte, n int) []byte {
-	return append(strconv.AppendInt(append(dst, mark), int64(n), 10), "\r\n"...)
 }
 
 // Receive returns the next reply. An error reply is returned as an Error.

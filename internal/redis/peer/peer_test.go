@@ -11,7 +11,7 @@ import (
 func TestPipelineArrivesWhole(t *testing.T) {
 	var calls [][][]byte
 	var want []byte
-	for _, size := range []int{0, pendingMax / 2, pendingMax / 2, pendingMax + 1, 1} {
+	for _, size := range []int{0, resp.PartBytes / 2, resp.PartBytes / 2, resp.PartBytes + 1, 1} {
 		call := [][]byte{[]byte("ECHO"), bytes.Repeat([]byte("x"), size)}
 		calls = append(calls, call)
 		want = resp.ArrayFrom(call, resp.NewBulk).Append(want, 2)

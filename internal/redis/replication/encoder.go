@@ -3,6 +3,8 @@ package replication
 import (
 	"slices"
 	"strconv"
+
+	"redoubt/internal/redis/resp"
 )
 
 // Style selects how a command's effects are sent to replicas.
@@ -81,10 +83,10 @@ func (e *Encoder) AddMeasured(counted int64, name string, args ...[]byte) {
 	}
 	if e.selected != e.db {
 		e.selected = e.db
-		e.out = appendCommand(e.out, "SELECT", Int(int64(e.db)))
+		e.out = resp.AppendCommand(e.out, "SELECT", Int(int64(e.db)))
 	}
 	e.commands++
-	e.out = appendCommand(slices.Grow(e.out, size), name, args...)
+	e.out = resp.AppendCommand(slices.Grow(e.out, size), name, args...)
 }
 
 // Spend counts bytes towards the limit, and reports whether the transaction is still within it.
@@ -112,7 +114,7 @@ func (e *Encoder) Rollback(to Mark) {
 	e.selected = to.selected
 }
 
-var multi = appendCommand(nil, "MULTI")
+var multi = resp.AppendCommand(nil, "MULTI")
 
 // Commit ends the transaction and advances the position. If the transaction exceeded its limit, Commit uses random to
 // start a new generation.
@@ -122,7 +124,7 @@ func (e *Encoder) Commit(s *State, random uint64) {
 	}
 	e.follow(s)
 	if e.commands > 1 {
-		e.out = appendCommand(slices.Insert(e.out, e.start, multi...), "EXEC")
+		e.out = resp.AppendCommand(slices.Insert(e.out, e.start, multi...), "EXEC")
 	}
 	s.Offset += int64(len(e.out) - e.start)
 	if s.DB != selectAlways {
@@ -147,16 +149,3 @@ func (e *Encoder) Take(s *State, index uint64) Segment {
 
 // Int formats an argument.
 func Int(n int64) []byte { return strconv.AppendInt(nil, n, 10) }
-
-func appendCommand(b []byte, name string, args ...[]byte) []byte {
-	b = appendLength(b, '*', 1+len(args))
-	b = append(append(appendLength(b, '$', len(name)), name...), '\r', '\n')
-	for _, arg := range args {
-		b = append(append(appendLength(b, '$', len(arg)), arg...), '\r', '\n')
-	}
-	return b
-}
-
-func appendLength(b []byte, mark byte, n int) []byte {
-	return append(strconv.AppendInt(append(b, mark), int64(n), 10), '\r', '\n')
-}

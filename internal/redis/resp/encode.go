@@ -83,7 +83,7 @@ func appendNumber(dst []byte, mark byte, n int64) []byte {
 	return append(dst, crlf...)
 }
 
-func appendString(dst []byte, mark byte, s string) []byte {
+func appendString[S string | []byte](dst []byte, mark byte, s S) []byte {
 	dst = appendNumber(dst, mark, int64(len(s)))
 	dst = append(dst, s...)
 	return append(dst, crlf...)
@@ -178,9 +178,7 @@ func (r *Reply) appendDouble(dst []byte, proto int) []byte {
 		dst = append(append(dst, ','), digits...)
 		return append(dst, crlf...)
 	}
-	dst = appendNumber(dst, '$', int64(len(digits)))
-	dst = append(dst, digits...)
-	return append(dst, crlf...)
+	return appendString(dst, '$', digits)
 }
 
 // AppendDouble writes f as Redis 7.2 prints scores: integers up to half of the int64 range in

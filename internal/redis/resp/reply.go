@@ -5,7 +5,8 @@
 // elements eagerly, a List keeps elements in compact form, and a Stream produces them while the reply is being written.
 // Reply.Elems therefore does not always hold one entry per element.
 //
-// Reader decodes RESP from other servers and from files. Client requests are parsed by the server, not by this package.
+// AppendCommand encodes commands for other servers and for files, and Reader decodes what comes from them. Client
+// requests are parsed by the server, not by this package.
 package resp
 
 // Kind is the RESP type of a Reply. It determines which fields are used.

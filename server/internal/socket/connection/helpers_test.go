@@ -3,16 +3,12 @@ package connection
 import (
 	"testing"
 	"time"
+
+	"redoubt/internal/redis/resp"
 )
 
 // request encodes a call as clients send it.
-func request(args ...string) string {
-	words := make([][]byte, len(args))
-	for i, arg := range args {
-		words[i] = []byte(arg)
-	}
-	return string(AppendRequest(nil, words))
-}
+func request(args ...string) string { return string(resp.BulkArray(args).Append(nil, 2)) }
 
 func eventually(t testing.TB, what string, condition func() bool) {
 	t.Helper()

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync"
 
+	"redoubt/internal/redis/resp"
 	"redoubt/internal/redis/words"
 )
 
@@ -416,7 +417,7 @@ func (in *Input) findLine() bool {
 		return false
 	}
 	if len(call) > 0 {
-		in.inline = AppendRequest(nil, call)
+		in.inline = resp.AppendCommand(nil, call[0], call[1:]...)
 		in.found = true
 	}
 	return true
