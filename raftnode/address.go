@@ -235,13 +235,13 @@ func (e *endpointSearch) tick() {
 	}
 }
 
-func (e *endpointSearch) handleRequest(from uint64) {
+func (e *endpointSearch) receiveRequest(from uint64, _ []byte) {
 	if e.transport != nil {
 		e.peers.send(from, encodeJSON(frameEndpoints, e.transport.Endpoints()))
 	}
 }
 
-func (e *endpointSearch) handleAnswer(body []byte) {
+func (e *endpointSearch) receiveAnswer(_ uint64, body []byte) {
 	var endpoints map[string]string
 	if err := json.Unmarshal(body, &endpoints); err == nil && e.transport != nil {
 		e.transport.HintEndpoints(endpoints)

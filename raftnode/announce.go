@@ -60,6 +60,14 @@ func (a *announcer) announce() {
 	a.peers.send(a.state.lead, encodeJSON(frameAnnounce, want))
 }
 
+func (a *announcer) handleAnnouncement(from uint64, m Member) {
+	if m.ID == from {
+		a.logMember(m)
+	} else {
+		a.handleMoved(m)
+	}
+}
+
 // logMember proposes a member's announcement, on the leader.
 func (a *announcer) logMember(m Member) {
 	if _, changes := a.peers.members().with(m); !changes || !dialable(m.RaftAddr) {

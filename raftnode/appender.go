@@ -453,8 +453,11 @@ func (d *durability) report() {
 	}
 }
 
-func (d *durability) handleReport(from uint64, synced Position) { d.synced[from] = synced }
-func (d *durability) forget(id uint64)                          { delete(d.synced, id) }
+func (d *durability) handleReport(from, index, term uint64) {
+	d.synced[from] = Position{Index: index, Term: term}
+}
+
+func (d *durability) forget(id uint64) { delete(d.synced, id) }
 
 // confirm counts the reports. They are about this node's entries only if it has applied one of the current term.
 func (d *durability) confirm() {

@@ -41,7 +41,6 @@ func assemble(cfg Config, stepped bool) *Group {
 		syncer:        &g.syncer,
 		broadcaster:   &g.broadcaster,
 		links:         &g.links.states,
-		validForward:  g.validForward,
 		seemsDown:     g.broadcastReceiver.seemsDown,
 		priorities:    &g.priorities,
 		durability:    &g.durability,
@@ -119,6 +118,7 @@ func assemble(cfg Config, stepped bool) *Group {
 	// match a new request.
 	l.reads.nextID = run
 	g.requests.lastID.Store(run)
+	g.handlers = g.frameHandlers()
 	return g
 }
 
@@ -408,6 +408,8 @@ func (g *Group) assembleConsensus(t *timing) {
 		timedOut:    timedOut,
 		lacksQuorum: g.health.lacksQuorum,
 		nextSeq:     1,
+		logger:      cfg.Logger,
+		check:       cfg.Check,
 		forwarder:   &l.forwarder,
 		forwards:    newForwardReceiver(state, peers, t),
 	}
@@ -556,6 +558,7 @@ func (g *Group) assembleMaintenance(t *timing) {
 		hash:          cfg.Machine.Hash,
 		transfer:      transfer,
 		sharesHistory: l.tail.sharesHistory,
+		follows:       g.trust.follows,
 		bad:           map[uint64]bool{},
 		persist: func(why string) bool {
 			err := cfg.Log.MarkCorrupt(why)

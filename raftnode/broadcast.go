@@ -231,7 +231,7 @@ type broadcastReceiver struct {
 	leader  func() uint64
 	process func(id uint64) processID // see runs.current
 
-	mu         sync.Mutex // held while the handler is called, and by the callers of all methods below reportSilence
+	mu         sync.Mutex // guards the following, and is held while the handler is called
 	sources    map[uint64]*broadcastSource
 	leadership broadcastSource          // tracks when this node last knew a leader
 	detours    map[detour]time.Duration // when each detour ends
@@ -254,41 +254,61 @@ type broadcastSource struct {
 
 func (b *broadcastReceiver) isEnabled() bool { return b.handler != nil }
 
-// receive handles a frame about broadcasts.
-func (b *broadcastReceiver) receive(from uint64, kind byte, body []byte) {
+func (b *broadcastReceiver) receiveBroadcast(from uint64, body []byte) {
+	b.deliver(from, nil, body, false)
+}
+
+func (b *broadcastReceiver) receiveDelivery(from uint64, body []byte) {
+	r := reader{b: body}
+	if header := readDeliveryHeader(&r); !r.bad {
+		b.deliver(from, header, r.b, false)
+	}
+}
+
+func (b *broadcastReceiver) receiveRelayedBroadcast(_ uint64, body []byte) {
+	r := reader{b: body}
+	if origin := r.uint64(); !r.bad && b.isPeer(origin) {
+		b.deliver(origin, nil, r.b, true)
+	}
+}
+
+func (b *broadcastReceiver) receiveRelayedDelivery(_ uint64, body []byte) {
+	r := reader{b: body}
+	if origin, header := r.uint64(), readDeliveryHeader(&r); !r.bad && b.isPeer(origin) {
+		b.deliver(origin, header, r.b, true)
+	}
+}
+
+func (b *broadcastReceiver) isPeer(id uint64) bool { return id != b.peers.self && b.peers.isMember(id) }
+
+func (b *broadcastReceiver) receiveNotice(from uint64, message []byte) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	if b.isEnabled() {
+		b.handler.Heard(from, [][]byte{message})
+	}
+}
+
+func (b *broadcastReceiver) receiveDetour(from uint64, body []byte) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	var id uint64
+	if decodeNumbers(body, &id) && b.peers.isMember(id) && id != from {
+		b.detours[detour{id, from}] = b.time.now() + detourElections*b.time.election()
+	}
+}
+
+func (b *broadcastReceiver) receiveFarewell(from uint64, body []byte) {
 	r := reader{b: body}
-	switch {
-	case kind == frameDetour:
-		var id uint64
-		if decodeNumbers(body, &id) && b.peers.isMember(id) && id != from {
-			b.detours[detour{id, from}] = b.time.now() + detourElections*b.time.election()
-		}
-	case !b.isEnabled():
-	case kind == frameBroadcast:
-		b.deliver(from, nil, r, false)
-	case kind == frameDelivery:
-		terms := readDeliveryHeader(&r)
-		b.deliver(from, terms, r, false)
-	case kind == frameNotice:
-		b.handler.Heard(from, [][]byte{body})
-	case kind == framePassedOn, kind == frameDeliveryPassedOn:
-		sender := r.uint64()
-		var terms *deliveryHeader
-		if kind == frameDeliveryPassedOn {
-			terms = readDeliveryHeader(&r)
-		}
-		if b.peers.isMember(sender) && sender != b.peers.self {
-			b.deliver(sender, terms, r, true)
-		}
-	case kind == frameFarewell:
-		if run, next := r.uint64(), r.uint64(); !r.bad {
-			if s := b.source(from, b.time.now()); run == s.run && next == s.next {
-				s.left = b.process(from)
-				s.silent = true
-			}
-		}
+	run, next := r.uint64(), r.uint64()
+	if r.bad || !b.isEnabled() {
+		return
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if s := b.source(from, b.time.now()); run == s.run && next == s.next {
+		s.left = b.process(from)
+		s.silent = true
 	}
 }
 
@@ -381,16 +401,18 @@ func (b *broadcastReceiver) reportLoss(from uint64, promised bool) {
 // deliver passes a frame's new messages to the handler. passedOn is set if the frame came through the leader. Frames
 // from a broken connection may arrive after those from its replacement. terms is nil if the sender's cluster version
 // predates receipts, which can also happen while it replays its log.
-func (b *broadcastReceiver) deliver(from uint64, terms *deliveryHeader, r reader, passedOn bool) {
-	body := r.b
+func (b *broadcastReceiver) deliver(from uint64, terms *deliveryHeader, body []byte, passedOn bool) {
+	r := reader{b: body}
 	run, first := r.uint64(), r.uint64()
 	var messages [][]byte
 	for len(r.b) > 0 && !r.bad {
 		messages = append(messages, r.bytes())
 	}
-	if r.bad || run == 0 {
+	if r.bad || run == 0 || !b.isEnabled() {
 		return
 	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
 	now := b.time.now()
 	s := b.source(from, now)
 	if passedOn {

@@ -46,8 +46,8 @@ func TestHear(t *testing.T) {
 			for _, m := range f.messages {
 				body = appendBytes(body, []byte(string(m)))
 			}
-			b.receive(2, frameBroadcast, body)
-			b.receive(2, frameBroadcast, body[:len(body)-1]) // truncated frames are ignored
+			b.receiveBroadcast(2, body)
+			b.receiveBroadcast(2, body[:len(body)-1]) // truncated frames are ignored
 		}
 		if got := fmt.Sprint(h.got); got != test.want {
 			t.Errorf("%s: heard %s, want %s", test.name, got, test.want)

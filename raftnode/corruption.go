@@ -55,7 +55,8 @@ type stateCheck struct {
 	hash          func(index uint64) (uint64, bool)
 	persist       func(why string) bool // records the corruption durably; false means that the group has failed
 	transfer      func(to uint64) error
-	sharesHistory func() bool // see lostTail.sharesHistory
+	sharesHistory func() bool              // see lostTail.sharesHistory
+	follows       func(leader uint64) bool // see leaderTrust.follows
 
 	corrupt atomic.Pointer[string] // why this node's state is corrupt; nil if it is not
 	checked atomic.Uint64          // see Status.Checked
@@ -165,6 +166,9 @@ func (c *stateCheck) beginRound() {
 
 // handleRequest handles the leader's request for a hash.
 func (c *stateCheck) handleRequest(from, index uint64) {
+	if !c.follows(from) { // the state of another branch would count as corrupt
+		return
+	}
 	c.askedBy = from
 	c.asked = index
 	c.answerRequest()
@@ -268,7 +272,7 @@ func (c *stateCheck) reportAgreement() {
 	}
 }
 
-func (c *stateCheck) handleAgreement(index uint64) { c.checked.Store(max(index, c.lastChecked())) }
+func (c *stateCheck) handleAgreement(_, index uint64) { c.checked.Store(max(index, c.lastChecked())) }
 
 // reportCorrupt tells a member, or this node itself, that its state differs from that of a majority. If the
 // message is lost the next round repeats it.

@@ -134,14 +134,14 @@ func (s *deliveries) headerFor(first uint64, wantsReceipt bool) deliveryHeader {
 	return t
 }
 
-// handleReceipt takes a frameReceipt, or passes it on to the node that it is for.
-func (s *deliveries) handleReceipt(sender uint64, frame []byte) {
+// receiveReceipt records a receipt, or relays it to the node that it is for.
+func (s *deliveries) receiveReceipt(sender uint64, body []byte) {
 	var from, to, run uint64
 	var r receipt
 	switch {
-	case !decodeNumbers(frame[1:], &from, &to, &run, &r.next, &r.applied), !s.peers.isMember(from):
+	case !decodeNumbers(body, &from, &to, &run, &r.next, &r.applied), !s.peers.isMember(from):
 	case to != s.peers.self && from == sender:
-		s.peers.send(to, slices.Clone(frame))
+		s.peers.send(to, append([]byte{frameReceipt}, body...))
 	case to == s.peers.self && run == s.peers.process.run:
 		s.mu.Lock()
 		was := s.receipts[from]

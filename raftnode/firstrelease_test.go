@@ -120,7 +120,7 @@ func TestReleasedFrames(t *testing.T) {
 			t.Errorf("%s is sent as %q, releases send %q", name, frame, released)
 		}
 		if !slices.Contains([]byte{frameBroadcast, frameFarewell, frameNotice, frameGossip}, released[0]) &&
-			g.decodeCall(transport.Hello{From: 2}, released[0], released[1:]) == nil {
+			g.handlers[released[0]](transport.Hello{From: 2}, released[1:]) == nil {
 			t.Errorf("%s is dropped", name)
 		}
 	}
@@ -134,8 +134,8 @@ func TestReleasedDetour(t *testing.T) {
 	if frame := encodeNumbers(frameDetour, 3); !bytes.Equal(frame, detour) {
 		t.Errorf("a detour is asked for with %q, by releases with %q", frame, detour)
 	}
-	b.receive(2, frameDetour, detour[1:])
-	b.receive(3, frameBroadcast, firstrelease.Frame(t, "broadcast")[1:])
+	b.receiveDetour(2, detour[1:])
+	b.receiveBroadcast(3, firstrelease.Frame(t, "broadcast")[1:])
 	if released := firstrelease.Frame(t, "passed-on"); !bytes.Equal(out.frame, released) {
 		t.Errorf("a broadcast is passed on as %q, by releases as %q", out.frame, released)
 	}

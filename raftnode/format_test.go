@@ -8,8 +8,6 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
-
-	"redoubt/raftnode/transport"
 )
 
 func TestBatchRoundTrip(t *testing.T) {
@@ -116,7 +114,8 @@ func FuzzFrame(f *testing.F) {
 				t.Fatal("a forward does not survive its encoding")
 			}
 		}
-		group.decodeCall(transport.Hello{From: 2}, frame[0], frame[1:])
+		group.receive(2, frame)
+		group.mail.take() // a full mailbox would keep frames from their decoders
 	})
 }
 

@@ -150,7 +150,7 @@ func (f *forwarder) unacked(pending []*Proposal) (runs [][]*Proposal, bytes int)
 	return runs, bytes
 }
 
-func (f *forwarder) handleAck(term, origin, next uint64) {
+func (f *forwarder) handleAck(_, term, origin, next uint64) {
 	if term == f.state.term && origin == f.peers.process.run && next > f.acked && next <= f.next {
 		f.acked = next
 		f.quiet = 0

@@ -6,55 +6,165 @@ import (
 
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
+
+	"redoubt/raftnode/transport"
 )
 
-// The first byte of a frame between nodes is its kind.
+// The first byte of a frame between nodes is its kind. To add a frame:
+//
+//  1. Give it the next number, and a row in frameHandlers below. Never reuse a number or change a released layout.
+//  2. Write the handler as a method of the component that the frame concerns, and send the frame with peerSet.send.
+//  3. Expect it to be lost: the transport drops frames, and older releases ignore unknown kinds. If the cluster depends
+//     on every member handling it, add a gate (docs/internals/design/versions.md).
+//
+// A component that keeps state per member or per term also implements forget or newTerm: see component.
 const (
-	frameRaft       = 1 // a raft message: see encodeRaft
-	frameForward    = 2 // proposals, from a follower to the leader
-	frameForwardAck = 3 // the leader has received them
-	frameRead       = 4 // a follower asks the leader for a read index
-	frameReadResp   = 5
-	frameAnnounce   = 6  // a Member, as JSON: the sender, to be logged, or a member that has moved
-	frameRequest    = 7  // a request for the leader, as JSON: see request.go
-	frameAnswer     = 8  // an answer, as JSON
-	frameRemoved    = 9  // tells a node that it was removed
-	frameCheck      = 11 // asks a member for the hash of its state after an entry: see corruption.go
-	frameCheckResp  = 12
-	frameVerdict    = 13 // tells a member that its state is corrupt
-	frameAgreed     = 36 // tells a member that a majority had the same hash
-	frameSpace      = 14 // a level of free space: a follower's own, or the group's from the leader
-	frameBroadcast  = 15 // messages outside the log: see broadcast.go
-	frameWall       = 16 // the wall clock of a follower, for the leader: see logtime.go
-	frameTime       = 17 // log time and the time of day, from the leader, or for a new one
-	frameReceiver   = 18 // a node to which the leader sends a snapshot: see retention.go
-	frameTail       = 19 // a report about a node's log: see losttail.go
-	frameDetour     = 20 // asks the leader for the broadcasts of a member: see broadcast.go
-	framePassedOn   = 21 // a broadcast that the leader relays on such a detour
-	frameFarewell   = 22 // the end of a node's broadcasts: see broadcast.go
-	frameNotice     = 23 // a message outside the log that may be lost: see Group.Notify
-	frameBid        = 30 // a voter asks for leadership: see transfer.go
-	frameChosen     = 31 // an operator has chosen the receiver to lead
-	frameSynced     = 24 // how far a node has synced its log: see appender.go
-	frameGossip     = 25 // see Group.Gossip
-
-	frameDelivery         = 26 // a frameBroadcast with deliveryHeader: see delivery.go
-	frameDeliveryPassedOn = 27 // a framePassedOn with deliveryHeader
+	frameRaft             = 1  // a raft message: see encodeRaft
+	frameForward          = 2  // a follower's proposals: see forward
+	frameForwardAck       = 3  // the leader has received them
+	frameRead             = 4  // a follower asks the leader for a read index
+	frameReadResp         = 5  // the answer
+	frameAnnounce         = 6  // a Member: the sender, to be logged, or a member that has moved
+	frameRequest          = 7  // a request for the leader
+	frameAnswer           = 8  // the answer
+	frameRemoved          = 9  // tells a node that it was removed
+	frameCheck            = 11 // asks a member for the hash of its state after an entry
+	frameCheckResp        = 12 // the answer
+	frameVerdict          = 13 // tells a member that its state is corrupt
+	frameSpace            = 14 // a level of free space: a follower's own, or the group's from the leader
+	frameBroadcast        = 15 // messages that bypass the log
+	frameWall             = 16 // a follower's wall clock, for the leader
+	frameTime             = 17 // log time and the time of day, from the leader, or for a new one
+	frameReceiver         = 18 // names a node to which the leader is sending a snapshot
+	frameTail             = 19 // a logReport
+	frameDetour           = 20 // asks the leader to relay a member's broadcasts
+	framePassedOn         = 21 // a frameBroadcast that the leader relays
+	frameFarewell         = 22 // the end of a node's broadcasts
+	frameNotice           = 23 // see Group.Notify
+	frameSynced           = 24 // how far a node has synced its log
+	frameGossip           = 25 // see Group.Gossip
+	frameDelivery         = 26 // a frameBroadcast with a deliveryHeader
+	frameDeliveryPassedOn = 27 // a framePassedOn with a deliveryHeader
 	frameReceipt          = 28 // the answer to both
-
-	frameWhere         = 32 // asks where the receiver reaches the other members: see address.go
-	frameEndpoints     = 33 // the answer, as JSON
-	frameRollCall      = 34 // a call, as JSON: see shutdown.go
-	frameRollCallReply = 35 // the answer, as JSON
-
-	frameHealth = 37 // a health.Report
-	frameProbe  = 38 // a timestamp and optional padding, on the bulk stream
-
-	frameHistory    = 39 // a history.Report, as JSON
-	frameHistoryAsk = 40 // likewise, and the receiver answers with its own
-
-	frameHint = 41 // see Internal.HintLeader
+	frameBid              = 30 // a voter asks for leadership
+	frameChosen           = 31 // an operator has chosen the receiver to lead
+	frameWhere            = 32 // asks where the receiver reaches the other members
+	frameEndpoints        = 33 // the answer
+	frameRollCall         = 34 // a rollCallRequest
+	frameRollCallReply    = 35 // the answer
+	frameAgreed           = 36 // tells a member that a majority had the same hash
+	frameHealth           = 37 // a health.Report
+	frameProbe            = 38 // a timestamp and optional padding, on the bulk stream
+	frameHistory          = 39 // a history.Report
+	frameHistoryAsk       = 40 // likewise, and the receiver answers with its own
+	frameHint             = 41 // see Internal.HintLeader
 )
+
+// frameHandlers returns the handlers by kind of frame.
+func (g *Group) frameHandlers() []frameHandler {
+	l, broadcasts := &g.loop, &g.broadcastReceiver
+	return []frameHandler{
+		frameRaft:             g.receiveRaft,
+		frameForward:          l.proposer.receiveForward,
+		frameForwardAck:       threeNumbers(l.forwarder.handleAck),
+		frameRead:             l.reads.receiveRequest,
+		frameReadResp:         twoNumbers(l.reads.handleResponse),
+		frameAnnounce:         jsonBody(l.announcer.handleAnnouncement),
+		frameRequest:          jsonBody(g.requests.handleRequest),
+		frameAnswer:           jsonBody(g.requests.handleAnswer),
+		frameRemoved:          rawBody(g.handleRemoval),
+		frameCheck:            oneNumber(g.check.handleRequest),
+		frameCheckResp:        threeNumbers(g.check.handleAnswer),
+		frameVerdict:          threeNumbers(g.check.handleVerdict),
+		frameSpace:            twoNumbers(g.space.handleReport),
+		frameBroadcast:        offLoop(broadcasts.receiveBroadcast),
+		frameWall:             twoNumbers(g.clock.handleWall),
+		frameTime:             threeNumbers(g.clock.handleTime),
+		frameReceiver:         threeNumbers(l.retention.handleReport),
+		frameTail:             l.tail.receiveReport,
+		frameDetour:           offLoop(broadcasts.receiveDetour),
+		framePassedOn:         offLoop(broadcasts.receiveRelayedBroadcast),
+		frameFarewell:         offLoop(broadcasts.receiveFarewell),
+		frameNotice:           offLoop(broadcasts.receiveNotice),
+		frameSynced:           twoNumbers(g.durability.handleReport),
+		frameGossip:           offLoop(g.cfg.Gossip),
+		frameDelivery:         offLoop(broadcasts.receiveDelivery),
+		frameDeliveryPassedOn: offLoop(broadcasts.receiveRelayedDelivery),
+		frameReceipt:          offLoop(g.deliveries.receiveReceipt),
+		frameBid:              threeNumbers(g.priorities.handleBid),
+		frameChosen:           oneNumber(g.priorities.handleChosen),
+		frameWhere:            offLoop(g.endpoints.receiveRequest),
+		frameEndpoints:        offLoop(g.endpoints.receiveAnswer),
+		frameRollCall:         jsonBody(g.roll.handleCall),
+		frameRollCallReply:    jsonBody(g.roll.handleReply),
+		frameAgreed:           oneNumber(g.check.handleAgreement),
+		frameHealth:           g.health.receiveReport,
+		frameProbe:            rawBody(g.health.handleProbe),
+		frameHistory:          g.forks.receiveReport,
+		frameHistoryAsk:       g.forks.receiveRequest,
+		frameHint:             offLoop(g.receiveHint),
+	}
+}
+
+// frameHandler decodes the body of a frame on one of the transport's goroutines. It returns what the loop has to do
+// about the frame, or nil. A malformed frame is dropped.
+//
+// By convention, methods named receiveX run on the transport's goroutines, and those named handleX on the loop. The
+// functions below turn such methods into frameHandlers.
+type frameHandler func(sender transport.Hello, body []byte) (onLoop func())
+
+// offLoop is for a frame that bypasses the loop.
+func offLoop(receive func(from uint64, body []byte)) frameHandler {
+	return func(sender transport.Hello, body []byte) func() {
+		receive(sender.From, body)
+		return nil
+	}
+}
+
+func rawBody(handle func(from uint64, body []byte)) frameHandler {
+	return func(sender transport.Hello, body []byte) func() {
+		from := sender.From // capturing sender would move it to the heap
+		return func() { handle(from, body) }
+	}
+}
+
+// jsonBody is for a frame from encodeJSON.
+func jsonBody[T any](handle func(from uint64, value T)) frameHandler {
+	return func(sender transport.Hello, body []byte) func() {
+		var value T
+		if json.Unmarshal(body, &value) != nil {
+			return nil
+		}
+		from := sender.From
+		return func() { handle(from, value) }
+	}
+}
+
+// oneNumber, twoNumbers and threeNumbers are for a frame from encodeNumbers.
+func oneNumber(handle func(from, a uint64)) frameHandler {
+	return numbers(1, func(from, a, _, _ uint64) { handle(from, a) })
+}
+
+func twoNumbers(handle func(from, a, b uint64)) frameHandler {
+	return numbers(2, func(from, a, b, _ uint64) { handle(from, a, b) })
+}
+
+func threeNumbers(handle func(from, a, b, c uint64)) frameHandler { return numbers(3, handle) }
+
+func numbers(count int, handle func(from, a, b, c uint64)) frameHandler {
+	return func(sender transport.Hello, body []byte) func() {
+		var n [3]uint64
+		r := reader{b: body}
+		for i := range count {
+			n[i] = r.uvarint()
+		}
+		if r.bad || len(r.b) > 0 {
+			return nil
+		}
+		from := sender.From
+		return func() { handle(from, n[0], n[1], n[2]) }
+	}
+}
 
 // forward is the body of a frameForward: see forwarder. first is the sequence number of payloads[0], and base is the
 // lowest one that the leader should still wait for.

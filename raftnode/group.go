@@ -22,10 +22,11 @@ import (
 // Group is one node's replica of a Raft group. It starts and stops its parts, and forwards calls and frames to them.
 // The package comment lists the parts.
 type Group struct {
-	cfg    Config
-	stats  Stats
-	onHint func(message []byte) // may be nil
-	disk   struct{ diskBudget } // the parts point here, because SetDisk comes after their assembly
+	cfg      Config
+	handlers []frameHandler // by kind of frame
+	stats    Stats
+	onHint   func(message []byte) // may be nil
+	disk     struct{ diskBudget } // the parts point here, because SetDisk comes after their assembly
 
 	// What all goroutines share.
 	life        lifecycle

@@ -89,7 +89,7 @@ const refusedFork transport.RefusedCode = 10
 
 // forkMonitor connects the group to package history, which explains the protocol. It logs epochs, compares the reports
 // of other members and of the archive with this node's timeline, and halts the node. The loop drives it; current,
-// isHalted, isForked, admit and receive may be called from any goroutine.
+// isHalted, isForked and admit may be called from any goroutine.
 type forkMonitor struct {
 	state     *raftState
 	peers     *peerSet
@@ -185,15 +185,30 @@ func (f *forkMonitor) sendReport(to uint64, kind byte) {
 	f.peers.send(to, encodeJSON(kind, f.current().report))
 }
 
-func (f *forkMonitor) receive(from uint64, kind byte, body []byte) {
+// receiveReport queues a member's report ahead of raft's messages, which may depend on it.
+func (f *forkMonitor) receiveReport(sender transport.Hello, body []byte) func() {
+	f.mail.deliverReport(decodeHistory(sender.From, body))
+	return nil
+}
+
+// receiveRequest is like receiveReport, but also answers with this node's report.
+func (f *forkMonitor) receiveRequest(sender transport.Hello, body []byte) func() {
+	from := sender.From
+	r := decodeHistory(from, body)
+	if r == nil {
+		return nil
+	}
+	f.mail.deliverReport(r)
+	return func() { f.sendReport(from, frameHistory) }
+}
+
+// decodeHistory returns nil unless body is the sender's report about itself.
+func decodeHistory(from uint64, body []byte) *history.Report {
 	var r history.Report
 	if json.Unmarshal(body, &r) != nil || r.Holder.Node != from {
-		return
+		return nil
 	}
-	f.mail.deliverReport(&r)
-	if kind == frameHistoryAsk {
-		f.mail.call(func() { f.sendReport(from, frameHistory) })
-	}
+	return &r
 }
 
 // becameLeader sends the report ahead of the first entries and heartbeats, so that followers need not ask for it.

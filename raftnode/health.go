@@ -135,6 +135,15 @@ func (h *healthMonitor) raftFacts() *health.Facts {
 	return f
 }
 
+func (h *healthMonitor) receiveReport(sender transport.Hello, body []byte) func() {
+	r := health.DecodeReport(body)
+	if r == nil {
+		return nil
+	}
+	from, run := sender.From, sender.Run
+	return func() { h.handleReport(from, run, r) }
+}
+
 func (h *healthMonitor) handleReport(from, run uint64, r *health.Report) {
 	h.tracker.NoteRun(h.time.now(), from, run)
 	h.tracker.NoteReport(h.time.now(), from, h.peers.self, r, h.traffic(from))

@@ -197,7 +197,8 @@ func (c *logClock) handleWall(from, term, wall uint64) {
 // handleTime adopts the leader's estimate. Frames can be delayed, and arrive in a burst when the network recovers. So
 // a time that is earlier than expected slows the clock only a little, in proportion to the elapsed time. A leader
 // records the estimate of a follower instead.
-func (c *logClock) handleTime(from, term uint64, now, day time.Duration) {
+func (c *logClock) handleTime(from, term, logTime, timeOfDay uint64) {
+	now, day := time.Duration(logTime), time.Duration(timeOfDay)
 	if from != c.state.lead && !c.state.isLeader() || term != c.state.term || now < 0 || day < 0 {
 		return
 	}

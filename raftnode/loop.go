@@ -31,8 +31,7 @@ type loop struct {
 	broadcaster *broadcaster
 	links       *linkStates
 
-	validForward func(from uint64, f forward) bool
-	seemsDown    func(id uint64) bool // see broadcastReceiver.seemsDown
+	seemsDown func(id uint64) bool // see broadcastReceiver.seemsDown
 
 	// Parts that the loop drives, and that have some methods for other goroutines.
 	priorities    *priorities

@@ -12,6 +12,7 @@ import (
 
 	"redoubt/internal/cluster/gate"
 	"redoubt/raftnode/raftlog"
+	"redoubt/raftnode/transport"
 )
 
 // With deferred syncs, a power failure can truncate a node's log and lose entries that it has acknowledged. Its vote
@@ -242,6 +243,14 @@ func decodeReport(from uint64, body []byte) (r logReport, ask, ok bool) {
 		r.voters = append(r.voters, in.uvarint())
 	}
 	return r, ask, !in.bad
+}
+
+func (t *lostTail) receiveReport(sender transport.Hello, body []byte) func() {
+	r, ask, ok := decodeReport(sender.From, body)
+	if !ok {
+		return nil
+	}
+	return func() { t.handleReport(r, ask) }
 }
 
 // handleReport records the report of a member, and answers it if the member asks for that.

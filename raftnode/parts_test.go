@@ -182,8 +182,8 @@ func TestFollowerRepeatsRead(t *testing.T) {
 		r.tick()
 	}
 	e.expectSent(t, numbersTo(2, frameRead, 1), numbersTo(2, frameRead, 1))
-	r.handleResponse(2, 40)
-	r.handleResponse(1, 41)
+	r.handleResponse(2, 2, 40)
+	r.handleResponse(2, 1, 41)
 	if w.index != 41 {
 		t.Errorf("the read got index %d", w.index)
 	}
@@ -201,9 +201,9 @@ func TestFollowerOverlapsReads(t *testing.T) {
 		r.process()
 		e.expectSent(t, numbersTo(2, frameRead, uint64(i+1)))
 	}
-	r.handleResponse(2, 40)
-	r.handleResponse(1, 39)
-	r.handleResponse(2, 41)
+	r.handleResponse(2, 2, 40)
+	r.handleResponse(2, 1, 39)
+	r.handleResponse(2, 2, 41)
 	for i, want := range []uint64{40, 40, 0} {
 		if waiters[i].index != want {
 			t.Errorf("read %d got index %d, want %d", i, waiters[i].index, want)
@@ -211,8 +211,8 @@ func TestFollowerOverlapsReads(t *testing.T) {
 	}
 	r.requeue()
 	r.process()
-	r.handleResponse(3, 42)
-	r.handleResponse(4, 43)
+	r.handleResponse(2, 3, 42)
+	r.handleResponse(2, 4, 43)
 	if waiters[2].index != 43 {
 		t.Errorf("after a change of leader, the last read got index %d", waiters[2].index)
 	}
@@ -248,7 +248,7 @@ func TestForwarderRepeatsUnacknowledged(t *testing.T) {
 	repeated := sentFrame{2, string(encodeForward(forward{3, run, 2, 2, [][]byte{[]byte("b")}}, 0))}
 	for next, want := range [][]sentFrame{{repeated}, nil} {
 		e.sent = nil
-		f.handleAck(3, run, uint64(2+next))
+		f.handleAck(2, 3, run, uint64(2+next))
 		for range resendTicks {
 			f.tick()
 		}

@@ -8,9 +8,11 @@ import (
 
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
+	"go.uber.org/zap"
 
 	"redoubt/internal/system/failpoint"
 	"redoubt/raftnode/internal/batching"
+	"redoubt/raftnode/transport"
 )
 
 const (
@@ -97,6 +99,7 @@ type proposer struct {
 	state       *raftState
 	peers       *peerSet
 	time        *timing
+	logger      *zap.Logger
 	index       *logIndexes
 	pending     *pendingSet
 	forwarder   *forwarder
@@ -104,6 +107,7 @@ type proposer struct {
 	entryHead   func(dst []byte) []byte // starts an entry with log time and a random seed
 	timedOut    func(since time.Duration) bool
 	lacksQuorum func() bool
+	check       func(payload []byte) error // see Config.Check; may be nil
 
 	queue     []queuedProposal // neither in the log nor on their way to the leader yet
 	forwarded int              // about the memory that other nodes' proposals take in the queue
@@ -269,6 +273,22 @@ func (p *proposer) forwardQueued() {
 	}
 	p.queue = nil
 	p.forwarder.forward(batch)
+}
+
+// receiveForward drops a frame unless the state machine can apply all of its proposals.
+func (p *proposer) receiveForward(sender transport.Hello, body []byte) func() {
+	from := sender.From
+	f, ok := decodeForward(body)
+	if !ok {
+		return nil
+	}
+	for i := 0; p.check != nil && i < len(f.payloads); i++ {
+		if err := p.check(f.payloads[i]); err != nil {
+			p.logger.Error("forwarded proposals refused", zap.Uint64("from", from), zap.Error(err))
+			return nil
+		}
+	}
+	return func() { p.handleForward(from, f) }
 }
 
 // handleForward queues a follower's proposals, provided that this node is the leader for the frame's term.

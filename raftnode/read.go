@@ -9,6 +9,7 @@ import (
 
 	"redoubt/internal/system/await"
 	"redoubt/internal/system/failpoint"
+	"redoubt/raftnode/transport"
 )
 
 // ReadBarrier waits until this node's state includes every write that was acknowledged, on any node, before the call. A
@@ -237,6 +238,15 @@ func (r *reads) finishRound(rs raft.ReadState) {
 	r.finish(round.waiters, rs.Index, nil)
 }
 
+func (r *reads) receiveRequest(sender transport.Hello, body []byte) func() {
+	var id uint64
+	if !decodeNumbers(body, &id) {
+		return nil
+	}
+	from, byRound := sender.From, sender.Internal.ReadsByRound
+	return func() { r.handleRequest(from, id, byRound) }
+}
+
 // handleRequest queues a follower's request for a read index.
 func (r *reads) handleRequest(from, id uint64, byRound bool) {
 	if r.state.isLeader() {
@@ -251,7 +261,7 @@ func (r *reads) handleRequest(from, id uint64, byRound bool) {
 
 // handleResponse completes a read index request, and all earlier ones: their reads also began before the leader chose
 // the index.
-func (r *reads) handleResponse(id, index uint64) {
+func (r *reads) handleResponse(_, id, index uint64) {
 	answered := 1 + slices.IndexFunc(r.asked, func(round *readRound) bool { return round.id == id })
 	for _, round := range r.asked[:answered] {
 		r.finish(round.waiters, index, nil)

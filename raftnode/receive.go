@@ -1,14 +1,11 @@
 package raftnode
 
 import (
-	"encoding/json"
 	"fmt"
-	"time"
 
+	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
-	"go.uber.org/zap"
 
-	"redoubt/internal/cluster/health"
 	"redoubt/raftnode/transport"
 )
 
@@ -102,155 +99,49 @@ func (g *Group) Receive(from transport.Hello, frame []byte) bool {
 	})
 }
 
-// receive routes a frame to the part that handles it.
+// receive passes a frame to its handler: see frameHandlers.
 func (g *Group) receive(sender transport.Hello, frame []byte) {
-	from := sender.From
 	if len(frame) == 0 || g.mail.isFull() {
 		return
 	}
-	if g.peers.members().removed(from) {
-		g.peers.send(from, []byte{frameRemoved})
+	if g.peers.members().removed(sender.From) {
+		g.peers.send(sender.From, []byte{frameRemoved})
 		return
 	}
-	switch kind, body := frame[0], frame[1:]; kind {
-	case frameRaft:
-		m, ok := decodeRaft(body, from, g.cfg.NodeID)
-		if ok && m.GetType() == pb.MsgHeartbeatResp {
-			g.promises.noteAnswer(sender)
-		}
-		if ok && isRaftResponse(frame) {
-			g.mail.deliverResponse(m, g.runs.current(from).incarnation)
-		} else if ok {
-			g.mail.deliver(m)
-		}
-	case frameBroadcast, frameNotice, framePassedOn, frameDetour, frameFarewell, frameDelivery, frameDeliveryPassedOn:
-		g.broadcastReceiver.receive(from, kind, body)
-	case frameReceipt:
-		g.deliveries.handleReceipt(from, frame)
-	case frameWhere:
-		g.endpoints.handleRequest(from)
-	case frameEndpoints:
-		g.endpoints.handleAnswer(body)
-	case frameHistory, frameHistoryAsk:
-		g.forks.receive(from, kind, body)
-	case frameHint:
-		if g.onHint != nil {
-			g.onHint(body)
-		}
-	case frameGossip:
-		g.cfg.Gossip(from, body)
-	default:
-		if f := g.decodeCall(sender, kind, body); f != nil {
-			g.mail.call(f)
-		}
+	kind := int(frame[0])
+	if kind >= len(g.handlers) || g.handlers[kind] == nil { // the sender runs a newer release
+		return
+	}
+	if call := g.handlers[kind](sender, frame[1:]); call != nil {
+		g.mail.call(call)
 	}
 }
 
-// decodeCall returns the function with which the loop handles a frame, or nil if the frame is malformed.
-func (g *Group) decodeCall(sender transport.Hello, kind byte, body []byte) func() {
-	from := sender.From
-	switch kind {
-	case frameRequest:
-		if r := (request{}); json.Unmarshal(body, &r) == nil {
-			return func() { g.requests.handleRequest(from, r) }
-		}
-	case frameAnswer:
-		if a := (answer{}); json.Unmarshal(body, &a) == nil {
-			return func() { g.requests.handleAnswer(a) }
-		}
-	case frameRollCall:
-		if c := (rollCallRequest{}); json.Unmarshal(body, &c) == nil {
-			return func() { g.roll.handleCall(from, c) }
-		}
-	case frameRollCallReply:
-		if p := (rollCallReply{}); json.Unmarshal(body, &p) == nil {
-			return func() { g.roll.handleReply(from, p) }
-		}
-	case frameRemoved:
-		return func() { g.Fail(markRemoved(g.cfg.Log, g.cfg.NodeID, fmt.Sprintf("as reported by node %d", from))) }
+// receiveRaft puts a raft message into the mailbox.
+func (g *Group) receiveRaft(sender transport.Hello, body []byte) func() {
+	m, ok := decodeRaft(body, sender.From, g.cfg.NodeID)
+	if !ok {
+		return nil
 	}
-	return g.loop.decodeCall(sender, kind, body)
-}
-
-// validForward reports whether the state machine can apply all forwarded proposals.
-func (g *Group) validForward(from uint64, f forward) bool {
-	for _, payload := range f.payloads {
-		if g.cfg.Check == nil {
-			break
-		}
-		if err := g.cfg.Check(payload); err != nil {
-			g.cfg.Logger.Error("forwarded proposals refused", zap.Uint64("from", from), zap.Error(err))
-			return false
-		}
+	if m.GetType() == pb.MsgHeartbeatResp {
+		g.promises.noteAnswer(sender)
 	}
-	return true
-}
-
-// decodeCall is Group.decodeCall for the frames that concern only the parts of the loop. It may be called from any
-// goroutine.
-func (l *loop) decodeCall(sender transport.Hello, kind byte, body []byte) func() {
-	from := sender.From
-	var a, b, c uint64
-	switch {
-	case kind == frameForward:
-		if f, ok := decodeForward(body); ok && l.validForward(from, f) {
-			return func() { l.proposer.handleForward(from, f) }
-		}
-	case kind == frameForwardAck && decodeNumbers(body, &a, &b, &c):
-		return func() { l.forwarder.handleAck(a, b, c) }
-	case kind == frameRead && decodeNumbers(body, &a):
-		byRound := sender.Internal.ReadsByRound // capturing sender would move it to the heap for every frame
-		return func() { l.reads.handleRequest(from, a, byRound) }
-	case kind == frameReadResp && decodeNumbers(body, &a, &b):
-		return func() { l.reads.handleResponse(a, b) }
-	case kind == frameSpace && decodeNumbers(body, &a, &b):
-		return func() { l.space.handleReport(from, a, b) }
-	case kind == frameBid && decodeNumbers(body, &a, &b, &c):
-		return func() { l.priorities.handleBid(from, a, b, c) }
-	case kind == frameChosen && decodeNumbers(body, &a):
-		return func() { l.priorities.handleChosen(a) }
-	case kind == frameWall && decodeNumbers(body, &a, &b):
-		return func() { l.clock.handleWall(from, a, b) }
-	case kind == frameTime && decodeNumbers(body, &a, &b, &c):
-		return func() { l.clock.handleTime(from, a, time.Duration(b), time.Duration(c)) }
-	case kind == frameReceiver && decodeNumbers(body, &a, &b, &c):
-		return func() { l.retention.handleReport(from, a, b, c) }
-	case kind == frameSynced && decodeNumbers(body, &a, &b):
-		return func() { l.durability.handleReport(from, Position{Index: a, Term: b}) }
-	case kind == frameCheck && decodeNumbers(body, &a):
-		return func() {
-			if l.trust.follows(from) { // the state of another branch would count as corrupt
-				l.check.handleRequest(from, a)
-			}
-		}
-	case kind == frameCheckResp && decodeNumbers(body, &a, &b, &c):
-		return func() { l.check.handleAnswer(from, a, b, c) }
-	case kind == frameVerdict && decodeNumbers(body, &a, &b, &c):
-		return func() { l.check.handleVerdict(from, a, b, c) }
-	case kind == frameAgreed && decodeNumbers(body, &a):
-		return func() { l.check.handleAgreement(a) }
-	case kind == frameProbe:
-		return func() { l.health.handleProbe(from, body) }
-	case kind == frameHealth:
-		if r := health.DecodeReport(body); r != nil {
-			run := sender.Run
-			return func() { l.health.handleReport(from, run, r) }
-		}
-	case kind == frameTail:
-		if r, ask, ok := decodeReport(from, body); ok {
-			return func() { l.tail.handleReport(r, ask) }
-		}
-	case kind == frameAnnounce:
-		var m Member
-		switch {
-		case json.Unmarshal(body, &m) != nil:
-		case m.ID == from:
-			return func() { l.announcer.logMember(m) }
-		default:
-			return func() { l.announcer.handleMoved(m) }
-		}
+	if raft.IsResponseMsg(m.GetType()) {
+		g.mail.deliverResponse(m, g.runs.current(sender.From).incarnation)
+	} else {
+		g.mail.deliver(m)
 	}
 	return nil
+}
+
+func (g *Group) receiveHint(_ uint64, message []byte) {
+	if g.onHint != nil {
+		g.onHint(message)
+	}
+}
+
+func (g *Group) handleRemoval(from uint64, _ []byte) {
+	g.Fail(markRemoved(g.cfg.Log, g.cfg.NodeID, fmt.Sprintf("as reported by node %d", from)))
 }
 
 // matchOf returns a member's match index, or 0 if this node is not the leader. It also returns 0 if the member has seen

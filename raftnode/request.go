@@ -140,7 +140,7 @@ func (q *requests) ask(r request, timeout time.Duration, done func() bool) (answ
 func (q *requests) send(r request) bool {
 	switch {
 	case q.state.isLeader():
-		q.handleAnswer(q.serve(q.peers.self, r))
+		q.handleAnswer(q.peers.self, q.serve(q.peers.self, r))
 		return true
 	case q.state.lead != raft.None:
 		q.peers.send(q.state.lead, encodeJSON(frameRequest, r))
@@ -155,7 +155,7 @@ func (q *requests) handleRequest(from uint64, r request) {
 }
 
 // handleAnswer hands an answer to the goroutine that waits for it.
-func (q *requests) handleAnswer(a answer) {
+func (q *requests) handleAnswer(_ uint64, a answer) {
 	if waiting, ok := q.waiting.Load(a.ID); ok {
 		select {
 		case waiting.(chan answer) <- a:

@@ -326,7 +326,7 @@ func (p *priorities) chosen(id, requester uint64) {
 	}
 }
 
-func (p *priorities) handleChosen(term uint64) {
+func (p *priorities) handleChosen(_, term uint64) {
 	p.cooldownTerm, p.cooldownUntil = term, p.time.now()+priorityCooldown
 }
 
