@@ -17,8 +17,7 @@ import (
 // Addresses normally come from the log, but one advertised in a later handshake takes precedence. This lets nodes reach
 // a member that has moved before the move is logged, and lets a new node reply to a leader that is not in its log yet.
 type addressBook struct {
-	peers *peerSet
-	time  *timing
+	shared
 	hints map[uint64]string // see Config.Hints
 	own   clientAddrs
 
@@ -35,9 +34,20 @@ type addressBook struct {
 	switchAt map[uint64]time.Duration
 }
 
-func (b *addressBook) init() {
-	b.moved, b.gone = map[uint64]string{}, map[uint64]formerMember{}
-	b.fallback, b.switchAt = map[uint64]bool{}, map[uint64]time.Duration{}
+func (b *addressBook) wire(g *Group) {
+	*b = addressBook{
+		shared: g.shared(),
+		hints:  g.cfg.Hints,
+		own: clientAddrs{
+			tls:         g.cfg.ClientTLSAddr,
+			sentinel:    g.cfg.SentinelAddr,
+			sentinelTLS: g.cfg.SentinelTLSAddr,
+		},
+		moved:    map[uint64]string{},
+		gone:     map[uint64]formerMember{},
+		fallback: map[uint64]bool{},
+		switchAt: map[uint64]time.Duration{},
+	}
 	b.clients.Store(&map[uint64]clientAddrs{})
 }
 
@@ -218,11 +228,17 @@ type endpointTransport interface {
 // that moved at the same time find each other without waiting for DNS. The loop calls tick; the other methods run on
 // the transport's goroutines.
 type endpointSearch struct {
-	peers     *peerSet
-	time      *timing
+	shared
 	transport endpointTransport // nil if the transport has no endpoints
 
 	ticks int
+}
+
+func (e *endpointSearch) wire(g *Group) {
+	e.shared = g.shared()
+	if tcp, ok := g.cfg.Transport.(*transport.TCP); ok {
+		e.transport = tcp.Internal()
+	}
 }
 
 func (e *endpointSearch) tick() {

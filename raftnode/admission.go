@@ -15,15 +15,25 @@ import (
 
 // admission decides during the handshake whether to accept a peer. It runs on the transport's goroutines.
 type admission struct {
-	peers          *peerSet
-	time           *timing
-	life           *lifecycle
+	shared
 	incarnations   *incarnations
 	runs           *runs
 	addresses      *addressBook
 	bootstrapGuard *bootstrapGuard
 	admitProgram   func(from uint64, description []byte) error // may be nil
 	matchOf        func(id, term uint64) uint64                // see loop.matchOf
+}
+
+func (a *admission) wire(g *Group) {
+	*a = admission{
+		shared:         g.shared(),
+		incarnations:   &g.incarnations,
+		runs:           &g.runs,
+		addresses:      &g.addresses,
+		bootstrapGuard: &g.bootstrapGuard,
+		admitProgram:   g.cfg.Program.Admit,
+		matchOf:        g.loop.matchOf,
+	}
 }
 
 // admit implements Group.Admit.
@@ -134,13 +144,19 @@ const (
 
 // incarnations decides which incarnation of a peer is the member. It is safe for concurrent use.
 type incarnations struct {
-	peers *peerSet
-	index *logIndexes
-	log   *raftlog.Log
+	shared
 
 	mu       sync.RWMutex
 	listings map[uint64]listing // by id: the latest listing that each peer reported for itself
 	used     map[uint64]uint64  // by id: the last rejected incarnation that has log entries
+}
+
+func (c *incarnations) wire(g *Group) {
+	*c = incarnations{
+		shared:   g.shared(),
+		listings: map[uint64]listing{},
+		used:     map[uint64]uint64{},
+	}
 }
 
 // listing records that an incarnation was a member as of a committed index.
@@ -328,6 +344,13 @@ type runs struct {
 	// from the old process is handled after one from the new.
 	last      map[uint64]processID
 	switching sync.RWMutex
+}
+
+func (r *runs) wire(*Group) {
+	*r = runs{
+		peers: map[uint64]*admitted{},
+		last:  map[uint64]processID{},
+	}
 }
 
 // processID identifies one process in a node's lifetime. The first release only sets incarnation.

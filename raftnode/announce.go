@@ -11,10 +11,8 @@ import (
 // announcer keeps the members' addresses and supported versions up to date in the log, and raises the cluster version
 // accordingly. The loop owns it.
 type announcer struct {
+	shared
 	state                *raftState
-	peers                *peerSet
-	time                 *timing
-	logger               *zap.Logger
 	addresses            *addressBook
 	links                *linkStates
 	raftAddr, clientAddr string // of this node
@@ -26,10 +24,24 @@ type announcer struct {
 	raiseAt    time.Duration // when to propose the cluster version again
 }
 
-func (a *announcer) tickAddresses() {
+func (a *announcer) wire(g *Group) {
+	*a = announcer{
+		shared:       g.shared(),
+		state:        &g.loop.state,
+		addresses:    &g.addresses,
+		links:        &g.links.states,
+		raftAddr:     g.cfg.RaftAddr,
+		clientAddr:   g.cfg.ClientAddr,
+		program:      g.cfg.Program.Version,
+		versionLimit: g.cfg.VersionLimit,
+	}
+}
+
+func (a *announcer) tick() {
 	a.announce()
 	a.reportMoved()
 	a.addresses.expireFormerMembers()
+	a.raiseVersion()
 }
 
 // announce sends this node's addresses, incarnation and versions to the leader until the log has them.
@@ -105,14 +117,14 @@ func (a *announcer) handleMoved(m Member) {
 	}
 }
 
-// tickVersion runs on the leader, and raises the cluster version once all members support a newer one. Initial members
+// raiseVersion runs on the leader, and raises the cluster version once all members support a newer one. Initial members
 // that have never started are ignored.
 //
 // Every release only applies an entryVersion if all member records allow it, and changing that rule would make replicas
 // diverge. The leader therefore first announces the version on behalf of each missing member. Such a record has no
 // incarnation, so it can never overwrite the member's own announcement. If the member announces a lower version before
 // the entryVersion is logged, that entry has no effect.
-func (a *announcer) tickVersion() {
+func (a *announcer) raiseVersion() {
 	ms := a.peers.members()
 	if !a.state.isLeader() || a.time.now() < a.raiseAt || ms.version() >= a.versionLimit {
 		return

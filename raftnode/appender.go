@@ -23,15 +23,8 @@ import (
 // appender makes log entries, votes and received snapshots durable, and then sends the messages that depend on them.
 // It is raft's append thread, and has its own goroutine. The loop calls submit.
 type appender struct {
-	peers    *peerSet
-	time     *timing
-	logger   *zap.Logger
-	log      *raftlog.Log
-	life     *lifecycle
-	mail     *mailbox
-	index    *logIndexes
+	shared
 	view     *roleView
-	stats    *Stats
 	onSync   func(took time.Duration)
 	writing  *pendingWrite
 	syncs    *health.Gauge
@@ -44,6 +37,21 @@ type appender struct {
 	hard             *pb.HardState // the last hard state that raft has provided
 	lastControlEntry uint64        // index of the last non-client entry: see loop.proposeBarrier
 	history          phase.History
+}
+
+func (a *appender) wire(g *Group) {
+	*a = appender{
+		shared:   g.shared(),
+		view:     &g.view,
+		onSync:   g.cfg.Timings.LogSync,
+		writing:  &g.loop.localHealth.appending,
+		syncs:    &g.loop.localHealth.syncs,
+		incoming: &g.incomingDir,
+		syncer:   &g.syncer,
+		disk:     &g.disk,
+		restore:  g.applier.restoreInOrder,
+	}
+	a.queue.init()
 }
 
 func (a *appender) submit(m *pb.Message) {
@@ -303,10 +311,8 @@ const (
 // syncer performs the deferred syncs of the log (raftlog.Log.SyncLate) within a second of each append. It has its own
 // goroutine, which the loop wakes. The appender reports the appends.
 type syncer struct {
-	peers   *peerSet
-	time    *timing
-	log     *raftlog.Log
-	life    *lifecycle
+	shared
+	state   *raftState // only tick uses it
 	writing *pendingWrite
 	syncs   *health.Gauge
 
@@ -318,6 +324,16 @@ type syncer struct {
 	durable     uint64
 	busyAt      time.Duration // when the durable index last advanced, or an append was under way
 	behindUntil time.Duration // shortly after the log last had entries older than unsyncedMax
+}
+
+func (s *syncer) wire(g *Group) {
+	*s = syncer{
+		shared:  g.shared(),
+		state:   &g.loop.state,
+		writing: &g.loop.localHealth.syncing,
+		syncs:   &g.loop.localHealth.syncs,
+		due:     newSignal(),
+	}
 }
 
 // noteUnsynced records that the log has entries that are not synced.
@@ -337,12 +353,12 @@ func (s *syncer) unsyncedFor() time.Duration {
 // delaysNobody reports whether syncs are deferred, and have recently been fast enough for appends not to wait.
 func (s *syncer) delaysNobody() bool { return s.log.SyncsLate() && s.time.now() >= s.behindUntil }
 
-func (s *syncer) tick(appending bool) {
+func (s *syncer) tick() {
 	now := s.time.now()
 	if s.unsyncedFor() >= unsyncedMax {
 		s.behindUntil = now + health.StallTime(s.time.election())
 	}
-	if t, _ := s.log.Internal().Durable(); appending || t.Durable != s.durable {
+	if t, _ := s.log.Internal().Durable(); s.state.appending > 0 || t.Durable != s.durable {
 		s.durable = t.Durable
 		s.busyAt = now
 	}
@@ -402,17 +418,25 @@ const syncRequestAfter = 3 * unsyncedMax / 2
 // It mirrors raft's commit rule: an entry is durable once a majority of voters report having synced it, or a later one,
 // in the current term. An applied barrier entry proves the same for everything before it: see loop.proposeBarrier.
 type durability struct {
+	shared
 	state       *raftState
-	peers       *peerSet
-	time        *timing
-	log         *raftlog.Log
-	index       *logIndexes
 	requestSync func() // nil if nobody on this node waits for durable entries
 
 	confirmed atomic.Uint64       // the last entry that a majority has reported
 	synced    map[uint64]Position // by member, including this node: the last report
 	awaited   uint64              // an applied entry that was not durable at awaitedAt
 	awaitedAt time.Duration
+}
+
+func (d *durability) wire(g *Group) {
+	*d = durability{
+		shared: g.shared(),
+		state:  &g.loop.state,
+		synced: map[uint64]Position{},
+	}
+	if g.cfg.KeepLog != nil {
+		d.requestSync = func() { g.requests.send(request{Sync: true}) }
+	}
 }
 
 // last implements Group.Durable.

@@ -14,7 +14,6 @@ import (
 	"redoubt/internal/cluster/phase"
 	"redoubt/internal/system/failpoint"
 	"redoubt/internal/system/scheduling"
-	"redoubt/raftnode/raftlog"
 )
 
 // applyTask is a unit of work for the applier: either committed entries, or a function to run between batches.
@@ -36,15 +35,9 @@ const (
 // applier applies committed entries to the state machine and to the membership, in order. It is raft's apply
 // thread, and has its own goroutine. The loop calls submit, and the appender calls restoreInOrder.
 type applier struct {
-	peers           *peerSet
-	time            *timing
-	log             *raftlog.Log
+	shared
 	machine         StateMachine
 	disk            diskBudget
-	life            *lifecycle
-	mail            *mailbox
-	index           *logIndexes
-	stats           *Stats
 	latency         *health.Gauge
 	pending         *pendingSet
 	clock           *logClock
@@ -63,6 +56,27 @@ type applier struct {
 	entryTime time.Duration // the mean of the last batch
 
 	history phase.History
+}
+
+func (a *applier) wire(g *Group) {
+	*a = applier{
+		shared:          g.shared(),
+		machine:         g.cfg.Machine,
+		disk:            &g.disk,
+		latency:         &g.loop.localHealth.applies,
+		pending:         &g.pending,
+		clock:           &g.clock,
+		snapshots:       &g.snapshots,
+		addresses:       &g.addresses,
+		hasReader:       g.cfg.KeepLog != nil,
+		changed:         g.cfg.Changed,
+		broadcaster:     &g.broadcaster,
+		applyChange:     g.loop.applyChange,
+		reevaluateForks: g.forks.reevaluate,
+		timeline:        &g.timeline,
+		batch:           applyBatch{origin: g.peers.process.run, pending: &g.pending},
+	}
+	a.queue.init()
 }
 
 func (a *applier) submit(m *pb.Message) { a.queue.put(applyTask{message: m}) }

@@ -26,9 +26,7 @@ const (
 
 // bootstrapGuard delays a new cluster's first election. It is safe for concurrent use.
 type bootstrapGuard struct {
-	peers *peerSet
-	time  *timing
-	life  *lifecycle
+	shared
 
 	mu      sync.Mutex
 	waiting bool
@@ -36,6 +34,8 @@ type bootstrapGuard struct {
 	wait    time.Duration
 	others  map[uint64]bootstrapPeerState
 }
+
+func (f *bootstrapGuard) wire(g *Group) { f.shared = g.shared() }
 
 // bootstrapPeerState is what is known about another initial member.
 type bootstrapPeerState uint8

@@ -51,12 +51,11 @@ type numberedHandler interface {
 // broadcaster sends broadcasts. It has its own goroutine, so that messages that arrive while it sends one frame go into
 // the next. The loop calls tick; add and notify may be called from any goroutine.
 type broadcaster struct {
-	peers      *peerSet
-	time       *timing
-	life       *lifecycle
+	shared
 	receiver   *broadcastReceiver
 	deliveries *deliveries
 	askLeader  func(request) bool // on the loop
+	hasLeader  func() bool        // likewise
 
 	wake  signal
 	ticks int // since the last keepalive
@@ -70,6 +69,17 @@ type broadcaster struct {
 
 	// uncertain is set if the group stopped with unresolved proposals, which might have produced messages.
 	uncertain bool
+}
+
+func (b *broadcaster) wire(g *Group) {
+	*b = broadcaster{
+		shared:     g.shared(),
+		receiver:   &g.broadcastReceiver,
+		deliveries: &g.deliveries,
+		askLeader:  g.requests.send,
+		hasLeader:  g.loop.state.hasLeader,
+		wake:       newSignal(),
+	}
 }
 
 // add implements Group.Broadcast.
@@ -133,11 +143,11 @@ func (b *broadcaster) notify(message []byte) {
 func (b *broadcaster) run() { b.wake.serve(b.life.ctx, b.flush) }
 
 // tick sends a keepalive every heartbeat interval, and requests missing receipts again.
-func (b *broadcaster) tick(hasLeader bool) {
+func (b *broadcaster) tick() {
 	if !b.receiver.isEnabled() || !b.time.heartbeatDue(&b.ticks) {
 		return
 	}
-	absences, waits := b.deliveries.beat(hasLeader)
+	absences, waits := b.deliveries.beat(b.hasLeader())
 	for _, r := range absences {
 		b.askLeader(r)
 	}
@@ -222,11 +232,9 @@ type detour struct{ from, to uint64 }
 
 // broadcastReceiver delivers the broadcasts of other members, and detects losses. It is safe for concurrent use.
 type broadcastReceiver struct {
-	peers   *peerSet
-	time    *timing
+	shared
 	handler BroadcastHandler  // nil if this node ignores broadcasts
 	missed  func(from uint64) // see Config.Missed
-	index   *logIndexes
 	links   *linkStates
 	leader  func() uint64
 	process func(id uint64) processID // see runs.current
@@ -235,6 +243,19 @@ type broadcastReceiver struct {
 	sources    map[uint64]*broadcastSource
 	leadership broadcastSource          // tracks when this node last knew a leader
 	detours    map[detour]time.Duration // when each detour ends
+}
+
+func (b *broadcastReceiver) wire(g *Group) {
+	*b = broadcastReceiver{
+		shared:  g.shared(),
+		handler: g.cfg.Broadcasts,
+		missed:  g.cfg.Missed,
+		links:   &g.links.states,
+		leader:  func() uint64 { return g.view.get().Leader },
+		process: g.runs.current,
+		sources: map[uint64]*broadcastSource{},
+		detours: map[detour]time.Duration{},
+	}
 }
 
 // broadcastSource is what this node knows about the messages of another member.

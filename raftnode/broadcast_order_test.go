@@ -70,18 +70,19 @@ func TestBroadcastIsBounded(t *testing.T) {
 
 // newTestBroadcaster returns the broadcaster of node 1 of three, on a clock that stands still.
 func newTestBroadcaster(out Transport, handler BroadcastHandler) *broadcaster {
-	peers, clock := testPeers(out), testTiming(new(time.Duration))
-	return &broadcaster{
-		peers:      peers,
-		time:       clock,
-		life:       &lifecycle{stepped: true},
-		wake:       newSignal(),
-		deliveries: newDeliveries(peers, clock),
-		receiver: &broadcastReceiver{peers: peers, time: clock, handler: handler, process: new(runs).current,
-			missed: func(uint64) {}, index: &logIndexes{},
-			leader: func() uint64 { return 1 }, sources: map[uint64]*broadcastSource{},
-			detours: map[detour]time.Duration{}},
+	g := &Group{time: *testTiming(new(time.Duration))}
+	g.cfg.Broadcasts = handler
+	g.cfg.Missed = func(uint64) {}
+	g.life.stepped = true
+	g.view.current.Store(&View{Leader: 1})
+	for _, c := range []component{&g.broadcaster, &g.broadcastReceiver, &g.deliveries} {
+		c.wire(g)
 	}
+	peers := testPeers(out)
+	g.broadcaster.peers = peers
+	g.broadcastReceiver.peers = peers
+	g.deliveries.peers = peers
+	return &g.broadcaster
 }
 
 // testPeers returns the peers of node 1 of three voters.

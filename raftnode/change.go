@@ -11,7 +11,6 @@ import (
 	"go.uber.org/zap"
 
 	"redoubt/internal/cluster/healing"
-	"redoubt/raftnode/raftlog"
 	"redoubt/raftnode/transport"
 )
 
@@ -36,11 +35,8 @@ func (g *Group) Change(c Change, timeout time.Duration) (Member, error) {
 // memberChanges validates and proposes membership changes on the leader, and passes applied changes to raft on every
 // node. The loop owns it.
 type memberChanges struct {
+	shared
 	state           *raftState
-	peers           *peerSet
-	time            *timing
-	logger          *zap.Logger
-	index           *logIndexes
 	admitProgram    func(from uint64, description []byte) error // may be nil
 	transfer        func(to uint64) error
 	isCorruptMember func(id uint64) bool
@@ -63,6 +59,26 @@ type memberChanges struct {
 	unproven  *requestedChange // waits for a syncProbe
 }
 
+func (mc *memberChanges) wire(g *Group) {
+	*mc = memberChanges{
+		shared:          g.shared(),
+		state:           &g.loop.state,
+		admitProgram:    g.cfg.Program.Admit,
+		transfer:        g.loop.transfer.start,
+		isCorruptMember: g.check.isCorruptMember,
+		isLeaving:       g.shutdownGuard.isLeaving,
+		isCorrupt:       g.check.isCorrupt,
+		isDisputed:      g.check.isDisputed,
+		isHalted:        g.forks.isHalted,
+		timeOfDay:       g.clock.timeOfDay,
+		logMember:       g.loop.announcer.logMember,
+		isDependable:    g.health.isDependable,
+		proof:           &g.loop.proof,
+		learners:        learners{shared: g.shared(), state: &g.loop.state, rounds: map[uint64]*catchUp{}},
+		replacements:    replacements{state: &g.loop.state, time: &g.time, hasHistory: g.incarnations.hasHistory},
+	}
+}
+
 type requestedChange struct {
 	Change
 	by      requestID
@@ -78,6 +94,8 @@ func (mc *memberChanges) newTerm() {
 	mc.unproven = nil
 	mc.learners.reset()
 }
+
+func (mc *memberChanges) forget(id uint64) { delete(mc.learners.rounds, id) }
 
 // isPending reports whether this leader has proposed a change that is not applied yet.
 func (mc *memberChanges) isPending() bool {
@@ -330,9 +348,6 @@ func (mc *memberChanges) apply(c appliedChange) {
 			mc.state.rn.ApplyConfChange(c.conf)
 		}
 	}
-	if c.Op == OpRemove || c.Op == OpReplace {
-		mc.learners.forget(id)
-	}
 	if c.isHealing() {
 		mc.logger.Warn("a member heals with a new data directory", zap.Uint64("node", id),
 			zap.String("cause", string(c.Healing.Cause)),
@@ -344,10 +359,8 @@ func (mc *memberChanges) apply(c appliedChange) {
 // learners measures on the leader whether each learner keeps up with the log. On a learner it makes sure that the node
 // finds out about its own removal. The loop owns it.
 type learners struct {
+	shared
 	state *raftState
-	peers *peerSet
-	time  *timing
-	log   *raftlog.Log
 
 	rounds   map[uint64]*catchUp
 	probedAt time.Duration
@@ -362,7 +375,6 @@ type catchUp struct {
 }
 
 func (ls *learners) reset()                    { clear(ls.rounds) }
-func (ls *learners) forget(id uint64)          { delete(ls.rounds, id) }
 func (ls *learners) isMeasured(id uint64) bool { return ls.rounds[id] != nil }
 
 // caughtUp reports whether a learner keeps up with the log, on the leader.

@@ -47,10 +47,8 @@ const (
 // stateCheck compares the states of the nodes, and knows which are corrupt. The loop drives it; corruptReason,
 // isCorrupt and lastChecked may be called from any goroutine.
 type stateCheck struct {
+	shared
 	state         *raftState
-	peers         *peerSet
-	time          *timing
-	logger        *zap.Logger
 	applied       func() uint64
 	hash          func(index uint64) (uint64, bool)
 	persist       func(why string) bool // records the corruption durably; false means that the group has failed
@@ -72,6 +70,26 @@ type stateCheck struct {
 	// that was compared. No other node may know the verdict, so this node resends it until they confirm.
 	suspects map[uint64]uint64
 	repeated time.Duration
+}
+
+func (c *stateCheck) wire(g *Group) {
+	*c = stateCheck{
+		shared:  g.shared(),
+		state:   &g.loop.state,
+		applied: g.index.applied,
+		hash:    g.cfg.Machine.Hash,
+		persist: func(why string) bool {
+			err := g.cfg.Log.MarkCorrupt(why)
+			if err != nil {
+				g.life.fail(err)
+			}
+			return err == nil
+		},
+		transfer:      g.loop.transfer.start,
+		sharesHistory: g.loop.tail.sharesHistory,
+		follows:       g.trust.follows,
+		bad:           map[uint64]bool{},
+	}
 }
 
 // hashRound is one comparison of the states.

@@ -66,8 +66,7 @@ type delivery struct {
 
 // deliveries tracks this node's deliveries in progress. It is safe for concurrent use.
 type deliveries struct {
-	peers *peerSet
-	time  *timing
+	shared
 
 	mu        sync.Mutex
 	open      map[*delivery]bool // those that may have sent messages
@@ -77,8 +76,12 @@ type deliveries struct {
 	after     uint64             // see Internal.OrderDeliveries
 }
 
-func newDeliveries(peers *peerSet, t *timing) *deliveries {
-	return &deliveries{peers: peers, time: t, open: map[*delivery]bool{}, receipts: map[uint64]receipt{}}
+func (s *deliveries) wire(g *Group) {
+	*s = deliveries{
+		shared:   g.shared(),
+		open:     map[*delivery]bool{},
+		receipts: map[uint64]receipt{},
+	}
 }
 
 func (s *deliveries) orderAfter(index uint64) {

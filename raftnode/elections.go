@@ -5,8 +5,6 @@ import (
 
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
-
-	"redoubt/raftnode/raftlog"
 )
 
 // transferContext marks the vote requests of an election that the old leader asked for. That leader has given up
@@ -20,11 +18,8 @@ const maxApplyLag = time.Second
 
 // elections decides when this node votes and when it campaigns, beyond raft's own rules. The loop owns it.
 type elections struct {
+	shared
 	state          *raftState
-	peers          *peerSet
-	time           *timing
-	log            *raftlog.Log
-	index          *logIndexes
 	bootstrapGuard *bootstrapGuard
 	tail           *lostTail
 	trust          *leaderTrust
@@ -35,6 +30,21 @@ type elections struct {
 	joined         bool // see Config.Joined
 
 	abstained bool // at the last tick it was too early for an election
+}
+
+func (e *elections) wire(g *Group) {
+	*e = elections{
+		shared:         g.shared(),
+		state:          &g.loop.state,
+		bootstrapGuard: &g.bootstrapGuard,
+		tail:           &g.loop.tail,
+		trust:          &g.trust,
+		promise:        &g.loop.promise,
+		stepDown:       &g.loop.stepDown,
+		health:         &g.health,
+		isCorrupt:      g.check.isCorrupt,
+		joined:         g.cfg.Joined,
+	}
 }
 
 // start is called once, when raft has started. The only voter of a group campaigns at once.
@@ -48,8 +58,8 @@ func (e *elections) start() error {
 	return nil
 }
 
-// tickRaft advances raft's clock, by which it calls elections.
-func (e *elections) tickRaft() {
+// tick advances raft's clock, by which it calls elections.
+func (e *elections) tick() {
 	waited := e.abstained
 	if waited && e.state.lead != raft.None {
 		e.bootstrapGuard.end()

@@ -67,6 +67,14 @@ type forwarder struct {
 	quiet int    // ticks spent waiting for an acknowledgement since the last retransmission
 }
 
+func (f *forwarder) wire(g *Group) {
+	*f = forwarder{
+		state:   &g.loop.state,
+		peers:   &g.peers,
+		pending: &g.pending,
+	}
+}
+
 func (f *forwarder) newTerm() {
 	f.base = 0
 	f.acked = 0
@@ -162,20 +170,18 @@ const recentForwardWindow = 50 * time.Millisecond
 
 // forwardReceiver deduplicates and orders forwarded proposals on the leader: see forwarder. The loop owns it.
 type forwardReceiver struct {
+	shared
 	state *raftState
-	peers *peerSet
-	time  *timing
 
 	next    map[uint64]uint64        // by origin: the sequence number that is expected
 	unacked map[uint64]uint64        // by follower: the origin of its frames since the last tick
 	lastAt  map[uint64]time.Duration // by follower: when its last frame arrived
 }
 
-func newForwardReceiver(state *raftState, peers *peerSet, t *timing) *forwardReceiver {
+func newForwardReceiver(s shared, state *raftState) *forwardReceiver {
 	return &forwardReceiver{
+		shared:  s,
 		state:   state,
-		peers:   peers,
-		time:    t,
 		next:    map[uint64]uint64{},
 		unacked: map[uint64]uint64{},
 		lastAt:  map[uint64]time.Duration{},

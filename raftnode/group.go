@@ -19,14 +19,15 @@ import (
 	"redoubt/raftnode/transport"
 )
 
-// Group is one node's replica of a Raft group. It starts and stops its parts, and forwards calls and frames to them.
-// The package comment lists the parts.
+// Group is one node's replica of a Raft group. It starts and stops its components, and forwards calls and frames to
+// them.
 type Group struct {
 	cfg      Config
-	handlers []frameHandler // by kind of frame
+	time     timing
 	stats    Stats
+	handlers []frameHandler       // by kind of frame
 	onHint   func(message []byte) // may be nil
-	disk     struct{ diskBudget } // the parts point here, because SetDisk comes after their assembly
+	disk     struct{ diskBudget } // the components point here, because SetDisk comes after their assembly
 
 	// What all goroutines share.
 	life        lifecycle
@@ -39,18 +40,19 @@ type Group struct {
 	clock       logClock
 	pending     pendingSet
 	requests    requests
-	deliveries  *deliveries
+	deliveries  deliveries
 	incomingDir incomingDir
 
-	// The parts with goroutines of their own.
+	// Components with goroutines of their own.
 	loop        loop
 	appender    appender
 	syncer      syncer
 	applier     applier
 	snapshots   snapshotter
+	outgoing    snapshotSender
 	broadcaster broadcaster
 
-	// The parts that the loop drives, and that have some methods for other goroutines.
+	// Components that the loop drives, and that have some methods for other goroutines.
 	priorities    priorities
 	durability    durability
 	space         spaceMonitor
@@ -65,7 +67,7 @@ type Group struct {
 	trust         leaderTrust
 	awaitedVotes  atomic.Value // written by lostTail
 
-	// The parts that the transport's goroutines call.
+	// Components that the transport's goroutines call.
 	admission         admission
 	incarnations      incarnations
 	runs              runs
@@ -309,6 +311,14 @@ type lifecycle struct {
 	ended     chan struct{} // closed when every waiting request has been answered
 	failed    chan struct{} // closed when failure is set
 	failure   atomic.Pointer[error]
+}
+
+func (l *lifecycle) wire(g *Group) {
+	l.logger = g.cfg.Logger
+	l.mail = &g.mail
+	l.ended = make(chan struct{})
+	l.failed = make(chan struct{})
+	l.ctx, l.beginStop = context.WithCancel(context.Background())
 }
 
 // errStopping is the result of work that the end of the group has interrupted. Nothing may depend on that work.

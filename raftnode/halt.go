@@ -14,7 +14,6 @@ import (
 	"redoubt/internal/cluster/gate"
 	"redoubt/internal/cluster/history"
 	"redoubt/internal/storage/damage"
-	"redoubt/raftnode/raftlog"
 	"redoubt/raftnode/transport"
 )
 
@@ -91,20 +90,15 @@ const refusedFork transport.RefusedCode = 10
 // of other members and of the archive with this node's timeline, and halts the node. The loop drives it; current,
 // isHalted, isForked and admit may be called from any goroutine.
 type forkMonitor struct {
-	state     *raftState
-	peers     *peerSet
-	time      *timing
-	logger    *zap.Logger
-	log       *raftlog.Log
-	life      *lifecycle
-	mail      *mailbox
-	timeline  *ownTimeline
-	askLeader func(request) bool
-	forget    func(id uint64) // drops the incarnation reported by a member on another branch
-	conflict  func() string   // see Internal.Conflict
-	rand      func() uint64
-	addr      string
-	waived    int64 // for the next history.Beginning
+	shared
+	state         *raftState
+	timeline      *ownTimeline
+	askLeader     func(request) bool
+	forgetListing func(id uint64) // drops the incarnation reported by a member on another branch
+	conflict      func() string   // see Internal.Conflict
+	rand          func() uint64
+	addr          string
+	waived        int64 // for the next history.Beginning
 
 	reports   map[uint64]history.Report // the last of each holder, by Holder.Node
 	epochTerm uint64                    // the last term for which this node has proposed an epoch
@@ -113,6 +107,23 @@ type forkMonitor struct {
 	askAt     time.Duration // when to ask the leader again to log a loss
 	published atomic.Pointer[forkView]
 	claim     atomic.Pointer[claim] // see Internal.Claimant
+}
+
+func (f *forkMonitor) wire(g *Group) {
+	*f = forkMonitor{
+		shared:        g.shared(),
+		state:         &g.loop.state,
+		timeline:      &g.timeline,
+		askLeader:     g.requests.send,
+		forgetListing: g.incarnations.forgetListing,
+		conflict:      g.trust.conflictReason,
+		rand:          g.cfg.Rand,
+		addr:          g.cfg.RaftAddr,
+		reports:       map[uint64]history.Report{},
+	}
+	if g.cfg.Log.Internal().AcceptedLoss() {
+		f.waived = g.cfg.Wall().UnixMilli()
+	}
 }
 
 // forkView is the immutable result of forkMonitor.reevaluate.
@@ -256,6 +267,8 @@ func (f *forkMonitor) handleReport(r history.Report) {
 	}
 }
 
+func (f *forkMonitor) tick() { f.reevaluate() }
+
 // reevaluate compares all reports with this node's present timeline, and publishes the result.
 func (f *forkMonitor) reevaluate() {
 	last := lastIndex(f.log)
@@ -278,7 +291,7 @@ func (f *forkMonitor) reevaluate() {
 	found := history.Examine(view.report, logged, f.reports, f.timeline.timeAt)
 	for _, r := range found.Forked {
 		view.forked = append(view.forked, r.Run)
-		f.forget(r.Holder.Node)
+		f.forgetListing(r.Holder.Node)
 		r.Led = r.Led && !view.report.Led // a member with a leader of its own is no witness
 		f.reports[r.Holder.Node] = r
 	}
@@ -330,18 +343,24 @@ type leadership struct{ id, term, run uint64 }
 // majority restarts from old volumes. Raft assumes that this is impossible, and would let such a leader overwrite or
 // outvote the only remaining copy. The loop owns it; conflictReason and isUnverified may be called from any goroutine.
 type leaderTrust struct {
-	state  *raftState
-	time   *timing
-	logger *zap.Logger
-	log    *raftlog.Log
-	life   *lifecycle
-	forks  *forkMonitor
+	shared
+	state *raftState
+	forks *forkMonitor
 
 	started  time.Duration
 	trusted  leadership
 	conflict atomic.Value // a string
 
 	unverifiedUntil atomic.Int64 // on the monotonic clock, in ns
+}
+
+func (t *leaderTrust) wire(g *Group) {
+	*t = leaderTrust{
+		shared:  g.shared(),
+		state:   &g.loop.state,
+		forks:   &g.forks,
+		started: g.time.now(),
+	}
 }
 
 func (t *leaderTrust) conflictReason() string {

@@ -11,7 +11,6 @@ import (
 
 	"redoubt/internal/cluster/health"
 	"redoubt/internal/system/cpu"
-	"redoubt/raftnode/raftlog"
 	"redoubt/raftnode/transport"
 )
 
@@ -27,9 +26,8 @@ var probePadding [health.LargeFrame]byte
 // health explains the model, and stepDown acts on the result. The loop drives it; summary and hearsLeader may be called
 // from any goroutine.
 type healthMonitor struct {
+	shared
 	state       *raftState
-	peers       *peerSet
-	time        *timing
 	links       *linkStates
 	localHealth *localHealth
 	space       *spaceMonitor
@@ -46,6 +44,24 @@ type healthMonitor struct {
 
 	published      atomic.Value // a health.Summary
 	leaderLiveTill atomic.Int64 // on the monotonic clock, in ns
+}
+
+func (h *healthMonitor) wire(g *Group) {
+	*h = healthMonitor{
+		shared:      g.shared(),
+		state:       &g.loop.state,
+		links:       &g.links.states,
+		localHealth: &g.loop.localHealth,
+		space:       &g.space,
+		check:       &g.check,
+		stepDown:    &g.loop.stepDown,
+		mayTakeOver: g.loop.elections.mayTakeOver,
+		syncsLate:   g.syncer.delaysNobody,
+		traffic:     func(uint64) health.Traffic { return health.Traffic{Unknown: !g.life.stepped} },
+	}
+	if tcp, ok := g.cfg.Transport.(*transport.TCP); ok {
+		h.traffic = tcp.Internal().Traffic
+	}
 }
 
 func (h *healthMonitor) summary() health.Summary {
@@ -174,6 +190,13 @@ type syncProbe struct {
 	expires     time.Duration
 }
 
+func (p *syncProbe) wire(g *Group) {
+	*p = syncProbe{
+		state: &g.loop.state,
+		time:  &g.time,
+	}
+}
+
 // probeIndex returns the index of a recent probe entry, proposing one if necessary. The entry is empty, so members sync
 // it regardless of appendfsync. It runs on the leader.
 func (p *syncProbe) probeIndex() uint64 {
@@ -214,9 +237,7 @@ const (
 
 // localHealth measures this node's disk, applier and CPU. The loop calls its methods.
 type localHealth struct {
-	time     *timing
-	log      *raftlog.Log
-	index    *logIndexes
+	shared
 	incoming *incomingDir
 	machine  StateMachine
 	readCPU  func() cpu.Stats
@@ -233,6 +254,18 @@ type localHealth struct {
 	cpuAt      time.Duration
 	cpuTime    time.Duration
 	cpuUsed    [cpuSamples]float32 // in cores, the newest first
+}
+
+func (v *localHealth) wire(g *Group) {
+	*v = localHealth{
+		shared:   g.shared(),
+		incoming: &g.incomingDir,
+		machine:  g.cfg.Machine,
+		readCPU:  cpu.Read,
+	}
+	if g.life.stepped { // a simulation must be repeatable
+		v.readCPU = func() cpu.Stats { return cpu.Stats{} }
+	}
 }
 
 // entryReporter is a StateMachine that reports its progress during Apply.

@@ -64,8 +64,7 @@ const (
 // Only the loop extends or ends the lease. The expiry times are atomic, so readIndex and remaining may be called from
 // any goroutine, and a lease read never involves the loop.
 type lease struct {
-	time     *timing
-	index    *logIndexes
+	shared
 	forReads bool   // reads may rely on the lease
 	changed  func() // called when the lease ends early
 
@@ -75,6 +74,14 @@ type lease struct {
 
 	revokedTerm uint64        // the term in which this node began to transfer leadership, and so takes no lease
 	notBefore   time.Duration // rounds that began earlier grant no lease, because the members have changed since
+}
+
+func (l *lease) wire(g *Group) {
+	*l = lease{
+		shared:   g.shared(),
+		forReads: g.cfg.Lease,
+		changed:  g.cfg.Changed,
+	}
 }
 
 // readIndex returns the commit index, and whether the lease permits a read at that index.
@@ -149,6 +156,15 @@ type ownPromise struct {
 	shortenAt time.Duration // when the longer promise of an earlier process runs out; 0 if there is none
 }
 
+func (p *ownPromise) wire(g *Group) {
+	*p = ownPromise{
+		time:   &g.time,
+		logger: g.cfg.Logger,
+		log:    g.cfg.Log.Internal(),
+		life:   &g.life,
+	}
+}
+
 // recover takes over the promise of the previous process. It must return before this one sends a Hello.
 func (p *ownPromise) recover() error {
 	stored, err := p.log.Promise()
@@ -204,6 +220,15 @@ type peerPromises struct {
 
 	mu    sync.Mutex
 	peers map[uint64]peerPromise
+}
+
+func (p *peerPromises) wire(g *Group) {
+	*p = peerPromises{
+		state:  &g.loop.state,
+		time:   &g.time,
+		logger: g.cfg.Logger,
+		peers:  map[uint64]peerPromise{},
+	}
 }
 
 type peerPromise struct {

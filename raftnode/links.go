@@ -19,12 +19,7 @@ import (
 // links tracks the connection to each peer, including why it is down. It stops the node if a peer's rejection proves
 // that it must not run. It is called from the transport's goroutines.
 type links struct {
-	peers          *peerSet
-	time           *timing
-	logger         *zap.Logger
-	log            *raftlog.Log
-	index          *logIndexes
-	life           *lifecycle
+	shared
 	addresses      *addressBook
 	bootstrapGuard *bootstrapGuard
 	yieldTo        func(id uint64) // queues leaderTransfer.yieldTo for the loop
@@ -34,10 +29,22 @@ type links struct {
 	roundTrips roundTrips
 }
 
+func (k *links) wire(g *Group) {
+	*k = links{
+		shared:         g.shared(),
+		addresses:      &g.addresses,
+		bootstrapGuard: &g.bootstrapGuard,
+		yieldTo:        func(id uint64) { g.mail.call(func() { g.loop.transfer.yieldTo(id) }) },
+		lost:           g.loop.peerLost,
+		states:         linkStates{peers: map[uint64]linkState{}},
+	}
+}
+
 func (k *links) noteHello(h transport.Hello) {
 	k.states.update(h.From, func(s *linkState) { s.reports = h.Internal.Monitors })
 }
 
+func (k *links) forget(id uint64)           { k.states.forget(id) }
 func (k *links) isConnected(id uint64) bool { return k.states.get(id).connected }
 
 // peerUp records that a peer and this node have admitted each other.

@@ -35,12 +35,10 @@ const (
 // logClock is this node's estimate of log time. Times are durations since the Unix epoch. The methods up to noteApplied
 // use only the atomic fields, and may be called from any goroutine. The others belong to the loop.
 type logClock struct {
-	state  *raftState
-	peers  *peerSet
-	time   *timing
-	logger *zap.Logger
-	wall   func() time.Time
-	rand   func() uint64
+	shared
+	state *raftState
+	wall  func() time.Time
+	rand  func() uint64
 
 	offset atomic.Int64 // log time minus the monotonic clock
 	ahead  atomic.Int64 // log time minus the time of day: see Entry.Ahead
@@ -58,6 +56,16 @@ type logClock struct {
 	synced       bool          // this follower has received the time of the current leader
 	differ       int           // heartbeats in a row in which a majority of clocks was off by more than clockErrorMax
 	wrong        int           // the same for this node's own clock
+}
+
+func (c *logClock) wire(g *Group) {
+	*c = logClock{
+		shared:  g.shared(),
+		state:   &g.loop.state,
+		wall:    g.cfg.Wall,
+		rand:    g.cfg.Rand,
+		reports: map[uint64]clockReport{},
+	}
 }
 
 // clockReport is what a leader knows of a follower's wall clock.

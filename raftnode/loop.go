@@ -16,35 +16,24 @@ import (
 // loop is the goroutine that drives the RawNode. It dispatches messages, ticks and raft's Ready to its components in a
 // fixed order, and leaves policy to them.
 type loop struct {
-	// Parts that the loop shares with other goroutines.
-	peers       *peerSet
-	time        *timing
-	life        *lifecycle
-	mail        *mailbox
-	index       *logIndexes
-	view        *roleView
-	clock       *logClock
-	incoming    *snapshotReceiver
-	appender    *appender
-	applier     *applier
-	syncer      *syncer
-	broadcaster *broadcaster
-	links       *linkStates
+	shared
+	components []component
+	seemsDown  func(id uint64) bool // see broadcastReceiver.seemsDown
 
-	seemsDown func(id uint64) bool // see broadcastReceiver.seemsDown
+	// Components that other goroutines use too.
+	view       *roleView
+	clock      *logClock
+	incoming   *snapshotReceiver
+	appender   *appender
+	applier    *applier
+	priorities *priorities
+	space      *spaceMonitor
+	check      *stateCheck
+	health     *healthMonitor
+	forks      *forkMonitor
+	trust      *leaderTrust
 
-	// Parts that the loop drives, and that have some methods for other goroutines.
-	priorities    *priorities
-	durability    *durability
-	space         *spaceMonitor
-	check         *stateCheck
-	endpoints     *endpointSearch
-	shutdownGuard *shutdownGuard
-	health        *healthMonitor
-	forks         *forkMonitor
-	trust         *leaderTrust
-
-	// Parts that only the loop uses.
+	// Components that only the loop uses.
 	state       raftState
 	outbox      outbox
 	validator   validator
@@ -63,6 +52,32 @@ type loop struct {
 	proof       syncProbe
 
 	waitLeft time.Duration // if positive, the queues have to be processed again after this time
+}
+
+// wire overwrites the components that the loop contains, so it has to precede theirs.
+func (l *loop) wire(g *Group) {
+	*l = loop{
+		shared:     g.shared(),
+		components: g.components(),
+		seemsDown:  g.broadcastReceiver.seemsDown,
+		view:       &g.view,
+		clock:      &g.clock,
+		incoming:   &g.incoming,
+		appender:   &g.appender,
+		applier:    &g.applier,
+		priorities: &g.priorities,
+		space:      &g.space,
+		check:      &g.check,
+		health:     &g.health,
+		forks:      &g.forks,
+		trust:      &g.trust,
+		state: raftState{
+			time:  &g.time,
+			self:  g.cfg.NodeID,
+			ledAt: g.time.now(),
+			heard: map[uint64]time.Duration{},
+		},
+	}
 }
 
 // start creates the RawNode, before the loop runs.
@@ -204,37 +219,19 @@ func (l *loop) step(m *pb.Message, now time.Duration) {
 	}
 }
 
-// tick advances raft's clock, and lets each part handle its timeouts, renewals and retries.
 func (l *loop) tick() {
-	l.elections.tickRaft()
-	l.promise.tick()
-	l.proposer.tick()
-	l.reads.tick()
-	l.announcer.tickAddresses()
-	l.changes.tick()
-	l.retention.tick()
-	if m := l.incoming.takeDeferred(); m != nil {
-		l.step(m, l.time.now())
-	}
-	l.announcer.tickVersion()
-	l.health.tick()
-	l.stepDown.tick()
-	l.transfer.repeatOffer()
-	l.transfer.tick()
-	l.priorities.tick()
-	l.check.tick()
-	l.space.tick()
-	l.broadcaster.tick(l.state.hasLeader())
-	l.clock.tick()
-	l.syncer.tick(l.state.appending > 0)
-	l.durability.tick()
 	if l.state.hasLeader() {
 		l.state.ledAt = l.time.now()
 	}
-	l.forks.reevaluate()
-	l.tail.tick()
-	l.endpoints.tick()
-	l.shutdownGuard.tick()
+	notify(l.components, tickObserver.tick)
+	if m := l.incoming.takeDeferred(); m != nil {
+		l.step(m, l.time.now())
+	}
+}
+
+// timedOut reports whether a proposal or a read that has waited since the given time must fail.
+func (l *loop) timedOut(since time.Duration) bool {
+	return l.state.timedOut(since, l.health.isCutOff())
 }
 
 // processQueues proposes the queued proposals or forwards them to the leader, and does the same for reads.
@@ -261,7 +258,7 @@ func (l *loop) processQueues() {
 	}
 }
 
-// applyChange tells raft and the parts of a membership change that the applier has applied.
+// applyChange tells raft and the components of a membership change that the applier has applied.
 func (l *loop) applyChange(c appliedChange) {
 	if c.Op == OpReplace {
 		// Raft knows a member only by its ID. A response of the former incarnation that is still on its way would count
@@ -272,14 +269,7 @@ func (l *loop) applyChange(c appliedChange) {
 	l.reads.membersChanged()
 	if id := c.Member.ID; c.Op == OpRemove || c.Op == OpReplace {
 		delete(l.state.heard, id)
-		l.outbox.forget(id)
-		l.check.forget(id)
-		l.space.forget(id)
-		l.retention.forget(id)
-		l.links.forget(id)
-		l.priorities.forget(id)
-		l.durability.forget(id)
-		l.health.forget(id)
+		notify(l.components, func(o memberObserver) { o.forget(id) })
 	}
 }
 
@@ -369,12 +359,7 @@ func (l *loop) updateRole(soft *raft.SoftState, term uint64) {
 	wasTerm := s.term
 	s.term = term
 	if term != wasTerm {
-		l.proposer.newTerm()
-		l.reads.newTerm()
-		l.changes.newTerm()
-		l.space.newTerm()
-		l.priorities.newTerm()
-		l.outbox.newTerm()
+		notify(l.components, termObserver.newTerm)
 	}
 	if soft != nil {
 		s.role = soft.RaftState

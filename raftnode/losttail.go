@@ -11,7 +11,6 @@ import (
 	"go.uber.org/zap"
 
 	"redoubt/internal/cluster/gate"
-	"redoubt/raftnode/raftlog"
 	"redoubt/raftnode/transport"
 )
 
@@ -39,12 +38,8 @@ const (
 // lostTail exchanges reports about logs with the other members, and decides whom a node with an incomplete log may
 // help to elect. The loop owns it.
 type lostTail struct {
-	state  *raftState
-	peers  *peerSet
-	time   *timing
-	logger *zap.Logger
-	log    *raftlog.Log
-	index  *logIndexes
+	shared
+	state *raftState
 
 	led       uint64        // the last term in which this process was the leader
 	started   time.Duration // when this process started
@@ -52,6 +47,14 @@ type lostTail struct {
 	ticks     int           // since this node last asked for reports
 	reports   map[uint64]heardReport
 	explained *atomic.Value // a string: see Internal.AwaitedVotes
+}
+
+func (t *lostTail) wire(g *Group) {
+	*t = lostTail{
+		shared:    g.shared(),
+		state:     &g.loop.state,
+		explained: &g.awaitedVotes,
+	}
 }
 
 // heardReport is the last report of another member.

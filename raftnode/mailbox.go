@@ -36,6 +36,13 @@ type mailbox struct {
 	fences map[uint64]uint64
 }
 
+func (b *mailbox) wire(*Group) {
+	*b = mailbox{
+		wake:   newSignal(),
+		fences: map[uint64]uint64{},
+	}
+}
+
 // mailMax is the backlog at which incoming frames are dropped. It is only reached if the loop hangs, for example while
 // reading the log.
 const mailMax = 1 << 16

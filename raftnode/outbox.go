@@ -13,8 +13,7 @@ import (
 
 // outbox sends raft's messages to peers, and holds back or drops those that are not needed. The loop owns it.
 type outbox struct {
-	peers          *peerSet
-	time           *timing
+	shared
 	roundTrips     *roundTrips
 	mayRequest     func(m *pb.Message) bool // whether a request for pre-votes may be sent
 	mayDelayCommit func(follower uint64) bool
@@ -22,6 +21,18 @@ type outbox struct {
 
 	long          longMessages
 	commitNotices map[uint64]*pb.Message // by follower: see holdCommitNotice
+}
+
+func (o *outbox) wire(g *Group) {
+	*o = outbox{
+		shared:         g.shared(),
+		roundTrips:     &g.links.roundTrips,
+		mayRequest:     g.loop.elections.mayRequest,
+		mayDelayCommit: g.loop.proposer.mayDelayCommit,
+		sendSnapshot:   g.outgoing.start,
+		long:           longMessages{Log: g.cfg.Log, last: map[uint64]sentMessage{}},
+		commitNotices:  map[uint64]*pb.Message{},
+	}
 }
 
 func (o *outbox) submit(m *pb.Message) {

@@ -13,15 +13,13 @@ import (
 	"go.uber.org/zap"
 )
 
-// The tests in this file run single parts, without a Group around them.
+// The tests in this file run single components, without a Group around them.
 
-// testEnv has what most parts use. It stands for node 1 of three voters, which leads in term 3.
+// testEnv has what most components use. It stands for node 1 of three voters, which leads in term 3.
 type testEnv struct {
+	shared
 	now       time.Duration
-	time      *timing
-	peers     *peerSet
 	state     *raftState
-	index     *logIndexes
 	sent      []sentFrame
 	transfers []uint64
 }
@@ -32,7 +30,10 @@ type sentFrame struct {
 }
 
 func newTestEnv() *testEnv {
-	e := &testEnv{now: time.Hour, index: &logIndexes{}}
+	e := &testEnv{now: time.Hour}
+	e.logger = zap.NewNop()
+	e.index = &logIndexes{}
+	e.stats = &Stats{}
 	e.time = testTiming(&e.now)
 	e.peers = testPeers(heardBy{
 		to: func(to uint64, frame []byte) { e.sent = append(e.sent, sentFrame{to, string(frame)}) },
@@ -124,7 +125,7 @@ func TestIndexesWakeWaiters(t *testing.T) {
 func TestViewMeasuresLeaderless(t *testing.T) {
 	e, changes := newTestEnv(), 0
 	var gaps []time.Duration
-	v := &roleView{time: e.time, logger: zap.NewNop(), stats: &Stats{}, changed: func() { changes++ },
+	v := &roleView{shared: e.shared, changed: func() { changes++ },
 		onLeaderless: func(d time.Duration) { gaps = append(gaps, d) }}
 	v.start(1)
 	for _, view := range []View{
@@ -145,7 +146,7 @@ func TestViewMeasuresLeaderless(t *testing.T) {
 
 func TestLeaseLifetime(t *testing.T) {
 	e := newTestEnv()
-	l := &lease{time: e.time, index: e.index, forReads: true, changed: func() {}}
+	l := &lease{shared: e.shared, forReads: true, changed: func() {}}
 	expect := func(when string, want bool) {
 		t.Helper()
 		if _, ok := l.readIndex(); ok != want || (l.remaining() > 0) != want {
@@ -173,7 +174,7 @@ func TestLeaseLifetime(t *testing.T) {
 func TestFollowerRepeatsRead(t *testing.T) {
 	e := newTestEnv()
 	e.follow(2)
-	r := &reads{state: e.state, peers: e.peers, time: e.time, timedOut: func(time.Duration) bool { return false },
+	r := &reads{shared: e.shared, state: e.state, timedOut: func(time.Duration) bool { return false },
 		sharesHistory: func() bool { return true }}
 	w := &readWaiter{done: make(chan struct{})}
 	r.enqueue([]*readWaiter{w}, e.now)
@@ -193,7 +194,7 @@ func TestFollowerRepeatsRead(t *testing.T) {
 func TestFollowerOverlapsReads(t *testing.T) {
 	e := newTestEnv()
 	e.follow(2)
-	r := &reads{state: e.state, peers: e.peers, time: e.time, sharesHistory: func() bool { return true }}
+	r := &reads{shared: e.shared, state: e.state, sharesHistory: func() bool { return true }}
 	var waiters [3]*readWaiter
 	for i := range waiters {
 		waiters[i] = &readWaiter{done: make(chan struct{})}
@@ -224,7 +225,7 @@ func TestBacklogIsTime(t *testing.T) {
 		entries uint64
 		lagging bool
 	}{{50 * time.Microsecond, 10_000, false}, {20 * time.Millisecond, 100, true}, {time.Second, 1 << 63, true}} {
-		e := elections{index: &logIndexes{}}
+		e := elections{shared: newTestEnv().shared}
 		for range entryTimeWindow {
 			e.index.noteApplyTime(5, 5*c.each)
 		}
@@ -258,7 +259,7 @@ func TestForwarderRepeatsUnacknowledged(t *testing.T) {
 
 func TestProposerTakesForwardsOnceAndInOrder(t *testing.T) {
 	e := newTestEnv()
-	p := &proposer{state: e.state, peers: e.peers, forwards: newForwardReceiver(e.state, e.peers, e.time)}
+	p := &proposer{shared: e.shared, state: e.state, forwards: newForwardReceiver(e.shared, e.state)}
 	for _, c := range []struct{ first, next uint64 }{{1, 3}, {1, 3}, {5, 3}, {2, 4}} {
 		p.handleForward(2, forward{term: 3, origin: 9, base: 1, first: c.first, payloads: make([][]byte, 2)})
 		p.forwards.tick()
@@ -273,8 +274,7 @@ func TestProposerTakesForwardsOnceAndInOrder(t *testing.T) {
 func TestOutboxHoldsOneCommitNotice(t *testing.T) {
 	e := newTestEnv()
 	o := &outbox{
-		peers:          e.peers,
-		time:           e.time,
+		shared:         e.shared,
 		mayDelayCommit: func(uint64) bool { return true },
 		commitNotices:  map[uint64]*pb.Message{},
 	}
@@ -295,7 +295,7 @@ func TestOutboxHoldsOneCommitNotice(t *testing.T) {
 
 func TestFullLeaderLetsFollowerRepeat(t *testing.T) {
 	e := newTestEnv()
-	p := &proposer{state: e.state, peers: e.peers, forwards: newForwardReceiver(e.state, e.peers, e.time)}
+	p := &proposer{shared: e.shared, state: e.state, forwards: newForwardReceiver(e.shared, e.state)}
 	for _, c := range []struct {
 		drained bool
 		seq     uint64
@@ -347,9 +347,7 @@ func TestSpaceOfTheGroup(t *testing.T) {
 		e, reclaimed := newTestEnv(), false
 		m := &spaceMonitor{
 			state:    e.state,
-			peers:    e.peers,
-			time:     e.time,
-			logger:   zap.NewNop(),
+			shared:   e.shared,
 			reports:  map[uint64]spaceReport{},
 			ownSpace: func() Space { return c.levels[0] },
 			reclaim:  func() { reclaimed = true },
@@ -369,9 +367,7 @@ func TestStateCheckFindsTheMinority(t *testing.T) {
 		e, persisted := newTestEnv(), false
 		c := &stateCheck{
 			state:    e.state,
-			peers:    e.peers,
-			time:     e.time,
-			logger:   zap.NewNop(),
+			shared:   e.shared,
 			transfer: e.transfer,
 			bad:      map[uint64]bool{},
 			applied:  func() uint64 { return 40 },
@@ -439,7 +435,7 @@ func TestFoundingWaitsForAllFounders(t *testing.T) {
 		peerSilent: bootstrapWaitMax,
 	} {
 		e := newTestEnv()
-		f := &bootstrapGuard{peers: e.peers, time: e.time}
+		f := &bootstrapGuard{shared: e.shared}
 		f.begin("a:1")
 		f.note(2, peerAgrees)
 		f.note(3, third)

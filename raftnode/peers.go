@@ -22,6 +22,15 @@ type peerSet struct {
 	current atomic.Pointer[membership]
 }
 
+func (p *peerSet) wire(g *Group) {
+	*p = peerSet{
+		self:      g.cfg.NodeID,
+		clusterID: g.cfg.ClusterID,
+		process:   processID{incarnation: g.cfg.Incarnation, run: g.cfg.Rand()},
+		transport: g.cfg.Transport,
+	}
+}
+
 // members returns the membership as of the last applied entry. The caller must not modify it.
 func (p *peerSet) members() *membership { return p.current.Load() }
 

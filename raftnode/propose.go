@@ -96,11 +96,8 @@ func (q *queuedProposal) calls() int {
 //
 // The loop owns the proposer. The pendingSet is shared with the applier and has its own mutex.
 type proposer struct {
+	shared
 	state       *raftState
-	peers       *peerSet
-	time        *timing
-	logger      *zap.Logger
-	index       *logIndexes
 	pending     *pendingSet
 	forwarder   *forwarder
 	forwards    *forwardReceiver
@@ -115,6 +112,21 @@ type proposer struct {
 	nextSeq   uint64
 	buffer    []byte // for the entries of the next round; raft copies them
 	batching  batching.Policy
+}
+
+func (p *proposer) wire(g *Group) {
+	*p = proposer{
+		shared:      g.shared(),
+		state:       &g.loop.state,
+		pending:     &g.pending,
+		forwarder:   &g.loop.forwarder,
+		forwards:    newForwardReceiver(g.shared(), &g.loop.state),
+		entryHead:   g.clock.entryHead,
+		timedOut:    g.loop.timedOut,
+		lacksQuorum: g.health.lacksQuorum,
+		check:       g.cfg.Check,
+		nextSeq:     1,
+	}
 }
 
 func (p *proposer) enqueue(proposals []*Proposal, now time.Duration) {
@@ -347,7 +359,7 @@ func (p *proposer) resolve(term uint64) {
 	p.queue = append(queue, p.queue...)
 }
 
-// tick fails the proposals that have waited too long, and repeats or acknowledges forwarded ones.
+// tick fails the proposals that have waited too long, and acknowledges forwarded ones.
 func (p *proposer) tick() {
 	p.dropAbandoned()
 	p.queue = slices.DeleteFunc(p.queue, func(it queuedProposal) bool {
@@ -360,14 +372,12 @@ func (p *proposer) tick() {
 	for _, one := range p.pending.takeAll(func(one *Proposal) bool { return p.timedOut(one.since) }) {
 		one.finish(ErrUncertain)
 	}
-	p.forwarder.tick()
 	p.forwards.tick()
 }
 
 func (p *proposer) newTerm() {
 	p.forwards.newTerm()
 	p.batching = batching.Policy{}
-	p.forwarder.newTerm()
 }
 
 // failAll fails the proposals of a halted node, including those that may be in the log.

@@ -154,9 +154,8 @@ type readRound struct {
 // The loop owns reads, and owns each readWaiter until it closes the waiter's done channel. The wait in step 5 is timed
 // by a separate goroutine (Group.expireWaits), because a hung disk can also block the loop.
 type reads struct {
+	shared
 	state             *raftState
-	peers             *peerSet
-	time              *timing
 	lease             *lease
 	promises          *peerPromises
 	timedOut          func(since time.Duration) bool
@@ -171,6 +170,21 @@ type reads struct {
 	nextID uint64
 	rounds uint64 // the number of ReadIndex rounds begun in this term
 	ticks  int    // since the last renewal of the lease
+}
+
+func (r *reads) wire(g *Group) {
+	*r = reads{
+		shared:            g.shared(),
+		state:             &g.loop.state,
+		lease:             &g.lease,
+		promises:          &g.promises,
+		timedOut:          g.loop.timedOut,
+		sharesHistory:     g.loop.tail.sharesHistory,
+		flushCommitNotice: g.loop.outbox.flushCommitNotice,
+		sendTime:          g.clock.sendTime,
+		isUnsettled:       g.forks.isUnsettled,
+		nextID:            g.peers.process.run, // random, so that answers to an earlier process match no request
+	}
 }
 
 func (r *reads) enqueue(waiters []*readWaiter, now time.Duration) {

@@ -56,14 +56,21 @@ func (e *RefusalError) Error() string { return e.Reason }
 // requests carries requests to the leader and their answers back. ask may be called from any goroutine, and the other
 // methods run on the loop.
 type requests struct {
+	shared
 	state *raftState
-	peers *peerSet
-	time  *timing
-	life  *lifecycle
 	serve func(from uint64, r request) answer
 
 	lastID  atomic.Uint64
 	waiting sync.Map // a chan answer by request id
+}
+
+func (q *requests) wire(g *Group) {
+	*q = requests{
+		shared: g.shared(),
+		state:  &g.loop.state,
+		serve:  g.loop.serve,
+	}
+	q.lastID.Store(g.peers.process.run) // random, so that answers to an earlier process match no request
 }
 
 // register gives a request its ID. The caller must call release when it no longer waits for answers.

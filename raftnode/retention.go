@@ -11,7 +11,6 @@ import (
 	"go.etcd.io/raft/v3/tracker"
 	"go.uber.org/zap"
 
-	"redoubt/raftnode/raftlog"
 	"redoubt/raftnode/transport"
 )
 
@@ -39,11 +38,8 @@ const (
 // until they have caught up. The leader also reports them to the other nodes, which retain the same entries in case
 // leadership changes.
 type logRetention struct {
+	shared
 	state                *raftState
-	peers                *peerSet
-	time                 *timing
-	logger               *zap.Logger
-	log                  *raftlog.Log
 	logBytes, burstBytes int64 // see Config.SnapshotLogBytes
 	ownSpace             func() Space
 	disk                 diskBudget
@@ -54,6 +50,21 @@ type logRetention struct {
 	receivers    map[uint64]receiver
 	ledFrom      uint64        // the entry before this node's log when it became the leader
 	awayReported time.Duration // when inactive members were last reported
+}
+
+func (r *logRetention) wire(g *Group) {
+	*r = logRetention{
+		shared:     g.shared(),
+		state:      &g.loop.state,
+		logBytes:   g.cfg.SnapshotLogBytes,
+		burstBytes: g.cfg.SnapshotBurstBytes,
+		ownSpace:   g.cfg.Space,
+		disk:       &g.disk,
+		isHalted:   g.forks.isHalted,
+		freeBytes:  g.cfg.Room,
+		keep:       g.cfg.KeepLog,
+		receivers:  map[uint64]receiver{},
+	}
 }
 
 // receiver is the receiver of a snapshot.

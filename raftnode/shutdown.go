@@ -33,9 +33,7 @@ func (g *Internal) StopAwaits() string {
 // at once does not cause an outage. It gets replication progress from the leader, which all releases support, and
 // everything else from a rollCall. The loop drives it; cleared and awaits may be read from any goroutine.
 type shutdownGuard struct {
-	peers    *peerSet
-	time     *timing
-	index    *logIndexes
+	shared
 	view     *roleView
 	requests *requests
 	roll     *rollCall
@@ -56,6 +54,17 @@ type shutdownGuard struct {
 	progressAt time.Duration
 	goal       uint64 // the entry that a voter must have stored
 	commit     uint64 // as of the previous answer; the goal if the leader provides no proof
+}
+
+func (d *shutdownGuard) wire(g *Group) {
+	*d = shutdownGuard{
+		shared:   g.shared(),
+		view:     &g.view,
+		requests: &g.requests,
+		roll:     &g.roll,
+		health:   &g.health,
+		cleared:  make(chan struct{}),
+	}
 }
 
 func (d *shutdownGuard) begin() {
@@ -83,7 +92,6 @@ func (d *shutdownGuard) isLeaving(id uint64) bool {
 }
 
 func (d *shutdownGuard) tick() {
-	d.roll.tick()
 	if !d.waiting {
 		return
 	}
@@ -210,8 +218,7 @@ type rollCallReply struct {
 // exclusion. A node only relies on members that have seen its ticket and hold either a later one or none. The node with
 // the last ticket thus relies only on members that keep running.
 type rollCall struct {
-	peers     *peerSet
-	time      *timing
+	shared
 	links     *linkStates
 	isFit     func() bool
 	isLeaving func() bool
@@ -222,6 +229,16 @@ type rollCall struct {
 	callUntil  time.Duration
 	ticks      int
 	answers    map[uint64]rollCallReply
+}
+
+func (r *rollCall) wire(g *Group) {
+	*r = rollCall{
+		shared:    g.shared(),
+		links:     &g.links.states,
+		isFit:     g.loop.elections.mayTakeOver,
+		isLeaving: func() bool { return g.shutdownGuard.isCleared() || g.priorities.hasWithdrawn() },
+		answers:   map[uint64]rollCallReply{},
+	}
 }
 
 func (r *rollCall) noteHello(h transport.Hello) { r.takesPart.Store(h.From, h.RollCall) }

@@ -19,7 +19,6 @@ import (
 	"redoubt/internal/storage/engine"
 	"redoubt/internal/system/await"
 	"redoubt/internal/system/failpoint"
-	"redoubt/raftnode/raftlog"
 	"redoubt/raftnode/transport"
 	"redoubt/snapshot"
 )
@@ -44,13 +43,9 @@ type SnapshotResult struct {
 // snapshotter makes snapshots of the state and truncates the log behind them. It has its own goroutine, and is safe
 // for concurrent use.
 type snapshotter struct {
-	logger               *zap.Logger
-	log                  *raftlog.Log
+	shared
 	machine              StateMachine
 	store                *snapshot.Store
-	life                 *lifecycle
-	index                *logIndexes
-	stats                *Stats
 	logBytes, burstBytes int64 // see Config.SnapshotLogBytes
 	ownSpace             func() Space
 	disk                 diskBudget
@@ -64,6 +59,22 @@ type snapshotter struct {
 	making           atomic.Bool
 	senders          atomic.Int32                     // transfers that need the snapshot
 	results          atomic.Pointer[[]SnapshotResult] // the newest is the last
+}
+
+func (s *snapshotter) wire(g *Group) {
+	*s = snapshotter{
+		shared:          g.shared(),
+		machine:         g.cfg.Machine,
+		store:           g.cfg.Snapshots,
+		logBytes:        g.cfg.SnapshotLogBytes,
+		burstBytes:      g.cfg.SnapshotBurstBytes,
+		ownSpace:        g.cfg.Space,
+		disk:            &g.disk,
+		freeBytes:       g.cfg.Room,
+		onSnapshot:      g.cfg.Timings.Snapshot,
+		truncationPoint: g.loop.retention.truncationPoint,
+		due:             newSignal(),
+	}
 }
 
 // countLog counts applied log bytes towards the next snapshot.
@@ -247,18 +258,29 @@ func (c *Config) transferFS() vfs.FS {
 
 // snapshotSender streams snapshots to followers, each on its own goroutine. The loop calls start.
 type snapshotSender struct {
-	peers     *peerSet
-	logger    *zap.Logger
+	shared
 	fs        vfs.FS
 	machine   StateMachine
 	store     *snapshot.Store
-	life      *lifecycle
-	stats     *Stats
 	retention *logRetention // used on the loop only
 	timeline  *ownTimeline
 	create    func() (Position, error)
 	running   *atomic.Int32
 	isCorrupt func() bool
+}
+
+func (s *snapshotSender) wire(g *Group) {
+	*s = snapshotSender{
+		shared:    g.shared(),
+		fs:        g.cfg.transferFS(),
+		machine:   g.cfg.Machine,
+		store:     g.cfg.Snapshots,
+		retention: &g.loop.retention,
+		timeline:  &g.timeline,
+		create:    g.snapshots.create,
+		running:   &g.snapshots.senders,
+		isCorrupt: g.check.isCorrupt,
+	}
 }
 
 func (s *snapshotSender) start(m *pb.Message) {
@@ -383,6 +405,14 @@ type incomingDir struct {
 	clock   func() time.Duration
 }
 
+func (in *incomingDir) wire(g *Group) {
+	*in = incomingDir{
+		fs:    g.cfg.FS,
+		dir:   g.cfg.IncomingDir,
+		clock: g.cfg.Clock,
+	}
+}
+
 // errBusy rejects a snapshot. Its text tells the sender that the receiver may soon have another snapshot: see
 // logRetention.transferEnded.
 var errBusy = errors.New("another snapshot is being received or installed")
@@ -498,17 +528,25 @@ func (in *incomingDir) claim(pos Position) error {
 // snapshotReceiver receives and verifies snapshots, and offers them to raft. The transport's goroutines call
 // receive, and the loop calls the other methods. The appender installs what raft accepts.
 type snapshotReceiver struct {
-	peers    *peerSet
-	logger   *zap.Logger
+	shared
 	fs       vfs.FS
 	machine  StateMachine
-	mail     *mailbox
-	stats    *Stats
 	ownSpace func() Space
 	dir      *incomingDir
 	timeline *ownTimeline
 
 	deferred *pb.Message // a snapshot that waits for a leader: see admit
+}
+
+func (r *snapshotReceiver) wire(g *Group) {
+	*r = snapshotReceiver{
+		shared:   g.shared(),
+		fs:       g.cfg.transferFS(),
+		machine:  g.cfg.Machine,
+		ownSpace: g.cfg.Space,
+		dir:      &g.incomingDir,
+		timeline: &g.timeline,
+	}
 }
 
 // receive implements Group.ReceiveSnapshot.

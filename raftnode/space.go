@@ -94,10 +94,8 @@ type spaceReport struct {
 // spaceMonitor exchanges levels of free space with the other nodes, and derives the level of the group. The loop
 // owns it; groupLevel may be called from any goroutine.
 type spaceMonitor struct {
+	shared
 	state      *raftState
-	peers      *peerSet
-	time       *timing
-	logger     *zap.Logger
 	ownSpace   func() Space
 	disk       diskBudget
 	lastStored func() (index uint64, _ error)
@@ -109,6 +107,18 @@ type spaceMonitor struct {
 	reports   map[uint64]spaceReport // on the leader: the levels of the followers, in this term
 	verdict   spaceReport            // on a follower: the level of the group, from the leader
 	reclaimAt time.Duration          // when to call reclaim again
+}
+
+func (s *spaceMonitor) wire(g *Group) {
+	*s = spaceMonitor{
+		shared:     g.shared(),
+		state:      &g.loop.state,
+		ownSpace:   g.cfg.Space,
+		disk:       &g.disk,
+		lastStored: g.cfg.Log.LastIndex,
+		reclaim:    g.snapshots.reclaim,
+		reports:    map[uint64]spaceReport{},
+	}
 }
 
 func (s *spaceMonitor) groupLevel() Space { return Space(s.level.Load()) }

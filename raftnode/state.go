@@ -15,6 +15,16 @@ type timing struct {
 	heartbeatTicks, electionTicks int
 }
 
+func newTiming(cfg Config) timing {
+	return timing{
+		now:            cfg.Clock,
+		tick:           cfg.TickInterval,
+		requestTimeout: cfg.RequestTimeout,
+		heartbeatTicks: cfg.HeartbeatTicks,
+		electionTicks:  cfg.ElectionTicks,
+	}
+}
+
 func (t *timing) heartbeat() time.Duration { return time.Duration(t.heartbeatTicks) * t.tick }
 func (t *timing) election() time.Duration  { return time.Duration(t.electionTicks) * t.tick }
 
@@ -31,8 +41,23 @@ func (t *timing) heartbeatDue(ticks *int) bool {
 	return true
 }
 
-// raftState is the RawNode and what the loop has last learned from it. The parts of the loop read these fields,
-// and only the loop itself writes them. No other goroutine may use it.
+// raftState is the RawNode and what the loop has last learned from it. Components read these fields, and only the loop
+// itself writes them. No other goroutine may use it.
+//
+// Any component may query rn with BasicStatus, WithProgress and HasReady, or with Status, which allocates. It may also
+// Propose a control entry on the leader. Every other call belongs to one owner, which keeps state that depends on it:
+//
+//	Ready, ReportUnreachable             the loop
+//	Step                                 the loop, which vets messages first; proposer, for client proposals
+//	Tick, Campaign                       elections, because this node may have to abstain
+//	ReadIndex                            reads, which counts the rounds and renews the lease
+//	TransferLeader                       leaderTransfer, which revokes the lease first
+//	ProposeConfChange, ApplyConfChange   memberChanges, which allows one change at a time
+//	ReportSnapshot                       logRetention, which keeps the log for the receiver
+//	ForgetLeader                         leaderTrust, and lostTail after it has stepped a heartbeat of its own making
+//
+// The effects of a call reach the fields below only when the loop handles the next Ready. Nobody calls Advance, which
+// AsyncStorageWrites replaces with messages.
 type raftState struct {
 	time *timing
 	self uint64

@@ -277,9 +277,7 @@ func roleName(role raft.StateType) string {
 // roleView publishes the role of this node and the leader that it knows, and counts and logs their changes. The
 // loop updates it, and any goroutine may read it.
 type roleView struct {
-	time         *timing
-	logger       *zap.Logger
-	stats        *Stats
+	shared
 	changed      func()
 	onLeaderless func(took time.Duration)
 
@@ -287,6 +285,14 @@ type roleView struct {
 	leaderlessSince atomic.Int64  // on the monotonic clock, in ns; 0 while a leader is known
 	ledSince        atomic.Int64  // when the last leader became known, likewise
 	leaderLost      time.Duration // when the last leader was lost; 0 before the first one
+}
+
+func (v *roleView) wire(g *Group) {
+	*v = roleView{
+		shared:       g.shared(),
+		changed:      g.cfg.Changed,
+		onLeaderless: g.cfg.Timings.Leaderless,
+	}
 }
 
 func (v *roleView) get() View { return *v.current.Load() }

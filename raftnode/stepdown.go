@@ -59,9 +59,8 @@ const (
 //
 // The loop owns stepDown, and none of its state is persisted.
 type stepDown struct {
+	shared
 	state    *raftState
-	time     *timing
-	logger   *zap.Logger
 	lease    *lease
 	health   *health.Assessment
 	report   func() // sends a health report at once
@@ -73,6 +72,17 @@ type stepDown struct {
 	triedTerm    uint64        // the term of the last attempt
 	triedAt      time.Duration
 	resignedTerm uint64
+}
+
+func (s *stepDown) wire(g *Group) {
+	*s = stepDown{
+		shared:   g.shared(),
+		state:    &g.loop.state,
+		lease:    &g.lease,
+		health:   &g.health.Assessment,
+		report:   g.health.refresh,
+		transfer: g.loop.transfer.start,
+	}
 }
 
 // noteLeader handles a report of the current leader, on a follower.

@@ -11,7 +11,6 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"redoubt/internal/cluster/history"
-	"redoubt/raftnode/raftlog"
 )
 
 // Timeline describes the applied entries of this node. It does not block.
@@ -30,9 +29,7 @@ type upkeepClassifier interface{ IsUpkeep(payload []byte) bool }
 // ownTimeline derives this node's timeline from its state and from the entries that it has yet to apply. Those matter
 // after a restart, when the state may be old, and on a new leader. Only the loop may call read and timeAt.
 type ownTimeline struct {
-	peers   *peerSet
-	log     *raftlog.Log
-	index   *logIndexes
+	shared
 	machine StateMachine
 	durable func() uint64
 
@@ -41,6 +38,14 @@ type ownTimeline struct {
 
 	mu        sync.Mutex
 	lastWrite history.Write // no applied write is later
+}
+
+func (o *ownTimeline) wire(g *Group) {
+	*o = ownTimeline{
+		shared:  g.shared(),
+		machine: g.cfg.Machine,
+		durable: g.durability.last,
+	}
 }
 
 // start loads the stored timeline and accounts for entries applied beyond its durable index.

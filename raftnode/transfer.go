@@ -36,10 +36,8 @@ func (g *Group) Transfer(to uint64, timeout time.Duration) error {
 
 // leaderTransfer transfers leadership to another member. The loop owns it.
 type leaderTransfer struct {
+	shared
 	state           *raftState
-	peers           *peerSet
-	time            *timing
-	logger          *zap.Logger
 	lease           *lease
 	links           *linkStates
 	isCorruptMember func(id uint64) bool
@@ -50,6 +48,19 @@ type leaderTransfer struct {
 	offered    uint64        // the member to which leadership was last offered
 	offerAgain time.Duration // when to try another member
 	offer      *pb.Message   // raft's MsgTimeoutNow of the last transfer; nil until the member has the whole log
+}
+
+func (t *leaderTransfer) wire(g *Group) {
+	*t = leaderTransfer{
+		shared:          g.shared(),
+		state:           &g.loop.state,
+		lease:           &g.lease,
+		links:           &g.links.states,
+		isCorruptMember: g.check.isCorruptMember,
+		reliability:     g.shutdownGuard.reliability,
+		priorities:      &g.priorities,
+		health:          &g.health,
+	}
 }
 
 // start begins a leadership transfer, or returns why it cannot. If to is 0, it chooses among the active voters that are
@@ -113,6 +124,11 @@ func (t *leaderTransfer) noteSent(m *pb.Message) {
 	}
 }
 
+func (t *leaderTransfer) tick() {
+	t.repeatOffer()
+	t.retry()
+}
+
 // repeatOffer resends MsgTimeoutNow. Raft only sends it once, and the successor ignores it while it has an unapplied
 // membership change, which would block writes for an election timeout.
 func (t *leaderTransfer) repeatOffer() {
@@ -121,9 +137,9 @@ func (t *leaderTransfer) repeatOffer() {
 	}
 }
 
-// tick offers leadership to another member if the last transfer has failed. Otherwise this leader would have no
+// retry offers leadership to another member if the last transfer has failed. Otherwise this leader would have no
 // lease until the next election, however far away that is.
-func (t *leaderTransfer) tick() {
+func (t *leaderTransfer) retry() {
 	if !t.state.isLeader() || !t.lease.isRevoked(t.state.term) || t.time.now() < t.offerAgain {
 		return
 	}
@@ -184,11 +200,8 @@ func (g *Group) Resign(timeout time.Duration) error {
 // priorities moves leadership to the voter with the highest priority. The loop drives it; own may be used from any
 // goroutine.
 type priorities struct {
+	shared
 	state    *raftState
-	peers    *peerSet
-	time     *timing
-	logger   *zap.Logger
-	index    *logIndexes
 	isFit    func() bool // whether this node could lead at once
 	mustWait func() bool // whether the members are changing, or a slow leader has just yielded
 	transfer func(to uint64) error
@@ -203,6 +216,19 @@ type priorities struct {
 	offers        map[uint64]offerHistory
 	cooldownTerm  uint64 // the term of the leader that an operator has chosen
 	cooldownUntil time.Duration
+}
+
+func (p *priorities) wire(g *Group) {
+	*p = priorities{
+		shared:   g.shared(),
+		state:    &g.loop.state,
+		isFit:    g.loop.isFitToLead,
+		mustWait: func() bool { return g.loop.changes.isPending() || g.loop.stepDown.isBackingOff() },
+		transfer: g.loop.stepDown.transferByPriority,
+		bids:     map[uint64]*bid{},
+		offers:   map[uint64]offerHistory{},
+	}
+	p.own.Store(g.cfg.Priority)
 }
 
 // bid tracks one voter's consecutive bids.

@@ -14,7 +14,6 @@ import (
 
 	"redoubt/internal/storage/damage"
 	"redoubt/internal/system/fault"
-	"redoubt/raftnode/raftlog"
 )
 
 // termMax is a bound that no real term will reach. Raft increments terms and panics on overflow.
@@ -82,18 +81,21 @@ func dialable(addr string) bool {
 // validator checks the messages of peers against the state of this node. Raft trusts its peers, and panics or waits
 // forever if a message contradicts its state. The loop owns it.
 type validator struct {
+	shared
 	state       *raftState
-	peers       *peerSet
-	time        *timing
-	logger      *zap.Logger
-	log         *raftlog.Log
-	life        *lifecycle
-	index       *logIndexes
 	roundsBegun func() uint64 // the number of ReadIndex rounds in this term
 
 	// The leader has been sending commit indexes beyond this node's log since contradictedSince.
 	contradicted      bool
 	contradictedSince time.Duration
+}
+
+func (v *validator) wire(g *Group) {
+	*v = validator{
+		shared:      g.shared(),
+		state:       &g.loop.state,
+		roundsBegun: g.loop.reads.roundsBegun,
+	}
 }
 
 // plausible reports whether a message may go to raft.
