@@ -223,7 +223,7 @@ func (n *Node) healWhenAdmissible(ctx context.Context) {
 		notBefore = notBefore.Add(healAgainAfter)
 	}
 	var logged string
-	var loginBackoff time.Duration
+	var loginBackoff await.Backoff
 	for range await.Every(ctx, damageCheckInterval/4) {
 		if n.defect() == nil {
 			logged = ""
@@ -249,11 +249,10 @@ func (n *Node) healWhenAdmissible(ctx context.Context) {
 				zap.NamedError("defect", oneline.Error(defect)), zap.Error(obstacle))
 		}
 		if !errors.Is(obstacle, errLoginFails) {
-			loginBackoff = 0
+			loginBackoff = await.Backoff{}
 			continue
 		}
-		loginBackoff = min(2*loginBackoff+damageCheckInterval, loginBackoffMax)
-		await.Sleep(ctx, loginBackoff)
+		await.Sleep(ctx, loginBackoff.Next(damageCheckInterval, loginBackoffMax))
 	}
 }
 

@@ -3,7 +3,6 @@ package daemon
 import (
 	"errors"
 	"fmt"
-	"strconv"
 	"time"
 
 	"go.uber.org/zap"
@@ -12,16 +11,18 @@ import (
 	"redoubt"
 	"redoubt/internal/operator/advice"
 	"redoubt/internal/storage/damage"
+	"redoubt/internal/system/await"
 )
 
 // A self-healing node that has found damage replaces its process by a new one with the same arguments. That needs no
 // supervisor, and leaves nothing behind of a storage engine that hangs or has panicked.
 
 const (
-	// restartsVariable passes the number of restarts in quick succession to the next process.
-	restartsVariable = "_REDOUBT_RESTARTS"
-	// restartGapMax bounds the time from one start to the next. A process that has lived longer resets the count.
-	restartGapMax = 16 * time.Second
+	// backoffVariable passes the backoff to the next process.
+	backoffVariable = "_REDOUBT_RESTART_BACKOFF"
+	// restartGapMin and restartGapMax bound the backoff, which is the time from one start to the next. A process that
+	// has lived longer resets it.
+	restartGapMin, restartGapMax = time.Second, 16 * time.Second
 	// closeTimeout bounds the wait for a damaged node to close.
 	closeTimeout = 3 * time.Second
 )
@@ -32,21 +33,23 @@ func needsRestart(err error) bool {
 
 func isRemoval(err error) bool { return errors.As(err, new(*redoubt.RemovedError)) }
 
-// restartBackoff returns how long a process of the given age waits before it restarts, and the count for its successor.
-func restartBackoff(restarts int, age time.Duration) (pause time.Duration, next int) {
-	if restarts <= 0 || age > restartGapMax {
-		return 0, 1
+// restartPause advances the backoff, and returns how long a process of the given age waits before it restarts. The first
+// restart is immediate.
+func restartPause(backoff *await.Backoff, age time.Duration) time.Duration {
+	if backoff.Delay == 0 || age > restartGapMax {
+		backoff.Delay = restartGapMin
+		return 0
 	}
-	gap := min(time.Second<<min(restarts, 16), restartGapMax)
-	return max(gap-age, 0), restarts + 1
+	return max(backoff.Next(restartGapMin, restartGapMax)-age, 0)
 }
 
 // restart replaces the process. It returns only if that fails.
 func (p *process) restart(cause error) error {
 	p.resetSignals()
-	count, _ := p.env.LookupEnv(restartsVariable)
-	restarts, _ := strconv.Atoi(count) // the first process has none
-	pause, next := restartBackoff(restarts, time.Since(p.started))
+	var backoff await.Backoff
+	inherited, _ := p.env.LookupEnv(backoffVariable)
+	backoff.Delay, _ = time.ParseDuration(inherited) // the first process has none
+	pause := restartPause(&backoff, time.Since(p.started))
 	logger, out := p.newLogger(zap.NewAtomicLevel())
 	switch {
 	case isRemoval(cause):
@@ -59,7 +62,7 @@ func (p *process) restart(cause error) error {
 	}
 	out.close()
 	time.Sleep(pause)
-	err := p.env.Restart(restartsVariable, strconv.Itoa(next))
+	err := p.env.Restart(backoffVariable, backoff.Delay.String())
 	return fmt.Errorf("%w; the restart has failed: %v", cause, err)
 }
 

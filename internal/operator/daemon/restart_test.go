@@ -3,17 +3,18 @@ package daemon
 import (
 	"testing"
 	"time"
+
+	"redoubt/internal/system/await"
 )
 
 func TestRestartsSlowDown(t *testing.T) {
-	restarts := 0
-	for _, step := range []struct{ age, pause time.Duration }{
+	var backoff await.Backoff
+	for restarts, step := range []struct{ age, pause time.Duration }{
 		{1, 0}, {1, 1}, {1, 3}, {9, 0}, {1, 15}, {1, 15}, {30, 0}, {1, 1},
 	} {
-		pause, next := restartBackoff(restarts, step.age*time.Second)
+		pause := restartPause(&backoff, step.age*time.Second)
 		if pause != step.pause*time.Second {
 			t.Errorf("after %d restarts, at the age of %d s: a pause of %v", restarts, step.age, pause)
 		}
-		restarts = next
 	}
 }
