@@ -11,7 +11,6 @@ import (
 	"redoubt/internal/node"
 	"redoubt/internal/node/datadir"
 	"redoubt/internal/shard/link"
-	"redoubt/internal/system/osenv"
 	"redoubt/raftnode/transport"
 	"redoubt/wire"
 )
@@ -190,8 +189,8 @@ type Config struct {
 	//
 	// Deprecated: Its parameter has an internal type, so applications should leave it nil.
 	Starting func(command.Desk)
-	// Internal is reserved for the redoubt binary and is not part of the API.
-	Internal *osenv.Env
+	// Internal holds the options that only the redoubt binary sets. It is not part of the API.
+	Internal node.Options
 
 	// Commands are the application's custom commands. Nodes with different commands reject each other, except for
 	// commands introduced by a later version of the application (see Command.Added).
@@ -315,7 +314,7 @@ func (c Config) resolve() node.Config {
 		Commands:             specs(c.Commands),
 		CommandSet:           c.CommandSet,
 		Logger:               c.Logger,
-		Env:                  c.Internal,
+		Options:              c.Internal,
 	}
 }
 

@@ -67,7 +67,7 @@ func New(cfg Config, table *command.Table, engine Engine) *Server {
 	s.watchSettings()
 	s.params = s.newParameters()
 	s.params.Load(cfg.Parameters, s.log)
-	if cfg.env().DropIn == nil { // see Internal.ApplyConfig
+	if s.saver() == nil { // see Internal.ApplyConfig
 		s.extensions.OfferSettings(s.params.SettingsIn(cfg.Parameters, s.log))
 	}
 	s.sessionEnv.handlers = s.newHandlers(status)
@@ -100,7 +100,8 @@ func (s *Server) assembleState(status nodeinfo.Status) {
 		Password:    cmp.Or(cfg.RequirePass, cfg.Parameters["requirepass"]),
 		File:        cfg.ACLFile,
 		FileMissing: cfg.ACLFileMissing,
-		DropIn:      cfg.env().DropIn,
+		Text:        cfg.Internal.Users,
+		Reload:      cfg.Internal.ReloadUsers,
 		Logger:      s.log,
 		HasJoined:   s.state.hasJoined,
 		Loading:     s.state.isLoading,
@@ -146,7 +147,7 @@ func (s *Server) assembleState(status nodeinfo.Status) {
 		Context:      s.ctx,
 		Engine:       s.selfEngine(),
 		Durable:      s.extensions.Internal().Durable,
-		BlockBytes:   s.cfg.env().Sizes.BacklogBlock,
+		BlockBytes:   cfg.Internal.Sizes.BacklogBlock,
 		Settings:     s.settings,
 		DefaultLimit: s.resources.Limits.Budget.Size(),
 	}
@@ -377,6 +378,8 @@ type engineStatus interface {
 	Loading() bool
 	Current() bool
 	TimeOfDay() time.Time
+	Members() []nodeinfo.Member
+	Opened() <-chan struct{}
 }
 
 func (s *Server) selfEngine() selfEngine {

@@ -19,12 +19,7 @@ type Internal struct{ s *Server }
 func (s *Server) Internal() Internal { return Internal{s} }
 
 // saver returns nil unless the process runs as redis-server.
-func (s *Server) saver() *saving.Saver {
-	if dropIn := s.cfg.env().DropIn; dropIn != nil {
-		return dropIn.Saver
-	}
-	return nil
-}
+func (s *Server) saver() *saving.Saver { return s.cfg.Internal.Saver }
 
 // saverParameters returns the parameters in which a node that runs as redis-server describes Redis's files.
 func saverParameters(saver *saving.Saver) []params.Parameter {

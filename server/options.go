@@ -8,8 +8,10 @@ import (
 	"go.uber.org/zap"
 
 	"redoubt"
+	"redoubt/internal/redis/saving"
 	"redoubt/internal/settings/dynamic"
 	"redoubt/internal/system/osenv"
+	"redoubt/internal/system/sizes"
 	"redoubt/wire"
 )
 
@@ -91,13 +93,27 @@ type Config struct {
 	// Shutdown is called by SHUTDOWN, in a goroutine of its own. It should stop the process.
 	Shutdown func()
 
-	// Internal is reserved for the redoubt binary. It is not part of the API.
-	Internal *osenv.Env
+	// Internal holds the options that only the redoubt binary sets. It is not part of the API.
+	Internal internalOptions
+}
+
+// internalOptions are the settings of a server that are not public API.
+type internalOptions struct {
+	// Env is the operating system that the server runs on. The default is osenv.System.
+	Env *osenv.Env
+	// Sizes is zero except in tests.
+	Sizes sizes.Overrides
+
+	// The remaining fields are set if the process runs as redis-server. Saver writes Redis's files. Users has the
+	// configured users in the syntax of an ACL file, and ReloadUsers reads them again.
+	Saver       *saving.Saver
+	Users       string
+	ReloadUsers func() (string, error)
 }
 
 const sentinelMasterDefault = "mymaster"
 
-func (cfg *Config) env() *osenv.Env { return cmp.Or(cfg.Internal, osenv.System) }
+func (cfg *Config) env() *osenv.Env { return cmp.Or(cfg.Internal.Env, osenv.System) }
 
 // withDefaults replaces zero values by the defaults.
 func (cfg Config) withDefaults() Config {

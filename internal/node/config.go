@@ -2,6 +2,7 @@ package node
 
 import (
 	"cmp"
+	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -21,6 +22,7 @@ import (
 	"redoubt/internal/system/dial"
 	"redoubt/internal/system/memory"
 	"redoubt/internal/system/osenv"
+	"redoubt/internal/system/sizes"
 	"redoubt/raftnode"
 	"redoubt/raftnode/transport"
 	"redoubt/wire"
@@ -97,7 +99,7 @@ type Config struct {
 	Commands   []command.Spec
 	CommandSet string
 	Logger     *zap.Logger
-	Env        *osenv.Env // nil: osenv.System
+	Options
 
 	listenLate bool // RaftListen is the default or that of redis-server, which a single node does not open
 
@@ -113,7 +115,20 @@ type Config struct {
 	availableMemory    int64 // 0: unknown
 }
 
-func (c Config) env() *osenv.Env { return cmp.Or(c.Env, osenv.System) }
+// Options are the settings of a node that are not public API. They are the type of redoubt.Config.Internal.
+type Options struct {
+	// Env is the operating system that the node runs on. The default is osenv.System.
+	Env *osenv.Env
+	// Sizes is zero except in tests.
+	Sizes sizes.Overrides
+	// LoadRedis is set if the node runs as redis-server. It is called when the node has decided to bootstrap a cluster,
+	// and may populate the data directory from Redis's files.
+	LoadRedis func(context.Context) error
+}
+
+func (o Options) env() *osenv.Env { return cmp.Or(o.Env, osenv.System) }
+
+func (o Options) replacesRedis() bool { return o.LoadRedis != nil }
 
 // Reads is the consistency mode for reads.
 type Reads string
@@ -221,7 +236,7 @@ func (c Config) withDefaults() (Config, error) {
 		def(&c.RaftListen, c.RaftListener.Addr().String())
 	}
 	def(&c.RaftListen, c.Cluster[c.ID])
-	c.listenLate = c.listenLate || c.RaftListener == nil && (c.RaftListen == "" || c.env().DropIn != nil)
+	c.listenLate = c.listenLate || c.RaftListener == nil && (c.RaftListen == "" || c.replacesRedis())
 	def(&c.RaftListen, defaultRaftListen.String())
 	def(&c.RaftAdvertise, c.Cluster[c.ID])
 	def(&c.RaftAdvertise, c.RaftListen)

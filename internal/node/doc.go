@@ -2,7 +2,7 @@
 //
 // A node starts in two phases. Prepare runs the startup protocol, locks the data directory and listens for peers. Load
 // opens the log and the state machine, joins the Raft group and starts the background tasks. Node wires the components
-// together and delegates to them. No component refers back to the Node, which test/suites/tidy enforces.
+// together and delegates to them. No component refers back to the Node.
 //
 // # Files
 //

@@ -16,7 +16,7 @@ func onMachine(memory, volume int64) Config {
 	fs.TestingSetDiskUsage(vfs.DiskUsage{AvailBytes: uint64(volume), TotalBytes: uint64(volume)})
 	env := *osenv.System
 	env.FS = fs
-	return Config{DataDir: "/no/such/data", Env: &env, availableMemory: memory}
+	return Config{DataDir: "/no/such/data", Options: Options{Env: &env}, availableMemory: memory}
 }
 
 func TestSizesWithAmpleMemory(t *testing.T) {

@@ -93,7 +93,7 @@ type Node struct {
 }
 
 // platform holds the dependencies that the deterministic simulation replaces in order to drive a node from one
-// goroutine. Real nodes derive them from Config.Env.
+// goroutine. Real nodes derive them from Config.Options.
 type platform struct {
 	fs      vfs.FS
 	rand    func() uint64        // for IDs and seeds
@@ -118,7 +118,7 @@ func (c Config) platform() platform {
 		boot:   env.Boot,
 		listen: listenTCP,
 		group:  raftnode.Open,
-		sizes:  env.Sizes,
+		sizes:  c.Sizes,
 	}
 }
 

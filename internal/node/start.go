@@ -181,11 +181,12 @@ func newStarter(given Config) (*starter, error) {
 	s := &starter{given: given, cfg: cfg, began: time.Now(), newID: rand.Uint64() | 1}
 	s.choice, _ = cfg.readChoice() // forStart has checked it
 	s.settings = start.Settings{
-		HasSeeds: len(cfg.Join) > 0,
-		Learner:  cfg.Learner,
-		SelfHeal: cfg.SelfHeal,
-		Restore:  !cfg.restoreTime().IsZero(),
-		Over:     cfg.overwriteTime(),
+		HasSeeds:      len(cfg.Join) > 0,
+		ReplacesRedis: cfg.replacesRedis(),
+		Learner:       cfg.Learner,
+		SelfHeal:      cfg.SelfHeal,
+		Restore:       !cfg.restoreTime().IsZero(),
+		Over:          cfg.overwriteTime(),
 	}
 	s.settings.Future = s.settings.Over > cfg.env().Wall().Add(futureSlack).UnixMilli()
 	s.cfg.spentMoment = s.settings.Over
@@ -520,7 +521,7 @@ func (s *starter) roundLimit(waited time.Duration) time.Duration {
 }
 
 func (s *starter) inspectArchive(ctx context.Context) {
-	if !s.settings.Strict() && s.cfg.env().DropIn == nil {
+	if !s.settings.NeedsArchive() {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, archiveCheckTimeout)
 		defer cancel()

@@ -27,9 +27,6 @@ func (s *starter) act(ctx context.Context, d start.Decision) error {
 	case start.Resume:
 		return s.resume(d.Alone)
 	case start.Found:
-		if s.archive == start.ArchiveUnknown && s.cfg.env().DropIn != nil {
-			return notYet{errors.New("the archive may have newer data than Redis's files: " + s.history.Why)}
-		}
 		if s.archive == start.ArchiveUnknown {
 			s.cfg.Logger.Warn("founding a cluster, although an earlier one cannot be ruled out: "+
 				"with --self-heal the node would wait",
@@ -55,14 +52,13 @@ func (s *starter) act(ctx context.Context, d start.Decision) error {
 
 // loadRedis imports the data files of the Redis server that this node replaces, if any.
 func (s *starter) loadRedis(ctx context.Context) error {
-	dropIn := s.cfg.env().DropIn
-	if dropIn == nil {
+	if !s.cfg.replacesRedis() {
 		return nil
 	}
 	s.waitsFor = "this node loads the files of Redis"
 	s.agent.Set(s.answer())
 	defer s.logProgress(ctx, "still loading the files of Redis")()
-	return dropIn.Found(ctx)
+	return s.cfg.LoadRedis(ctx)
 }
 
 func (s *starter) restore(ctx context.Context) error {
@@ -220,6 +216,8 @@ func (s *starter) explain(d start.Decision) error {
 			s.cfg.Installation, text)
 	case d.Reason == start.PeerReads, d.Reason == start.PeerHasData && a.Holding != nil && !a.Holding.Read:
 		text = strings.ReplaceAll(string(start.PeerReads), "{peer}", d.Peer.Addr)
+	case d.Reason == start.ArchiveObjects && s.settings.ReplacesRedis && s.archive == start.ArchiveUnknown:
+		text = "the archive may have newer data than Redis's files: " + s.history.Why
 	case d.Reason == start.ArchiveObjects:
 		text = cmp.Or(s.history.Why, text)
 	case a.Waiting != "" && (a.State == inquiry.Loading || d.Reason == start.NoLeader):

@@ -30,8 +30,9 @@
 // # Adding a startup-only setting
 //
 //  1. Add a [Setting] to its group in a declare_*.go file. The value types and ranges are in value.go.
-//  2. Point its Value at a new field of [Node], and read it in package daemon (see stop-wait). If the node needs
-//     the value while it opens, pass it in the osenv.Env that redoubt.Config.Internal carries (see Env.DropIn).
+//  2. Point its Value at a new field of the struct whose owner reads it: [Node] for package daemon (see stop-wait),
+//     Options in internal/node/config.go for the node, or internalOptions in server/options.go for the server. A
+//     declaration reaches the last two as n.Config.Internal and n.Server.Internal.
 //  3. Set InConfig to immutable if CONFIG GET should show it, and PerNode if its value differs between nodes.
 //
 // # Adding a setting that affects a logged command

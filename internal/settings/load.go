@@ -6,6 +6,7 @@ import (
 	"maps"
 
 	"redoubt/internal/system/osenv"
+	"redoubt/internal/system/sizes"
 )
 
 // Input is what the command line and the environment contribute to the settings.
@@ -13,6 +14,7 @@ type Input struct {
 	Env       *osenv.Env
 	Flags     map[string][]string // command-line values by setting name, in the order given
 	ToolFlags []ToolFlag
+	Sizes     sizes.Overrides // zero except in tests
 }
 
 // ToolFlag is a subcommand flag. It is not a node setting, but may appear in the same file.
@@ -56,8 +58,10 @@ func Load(in Input) (*Node, error) {
 
 func loadWith(f file, in Input) (*Node, error) {
 	n := &Node{Env: in.Env, file: f, toolFlags: in.ToolFlags}
-	n.Config.Internal = in.Env
-	n.Server.Internal = in.Env
+	n.Config.Internal.Env = in.Env
+	n.Config.Internal.Sizes = in.Sizes
+	n.Server.Internal.Env = in.Env
+	n.Server.Internal.Sizes = in.Sizes
 	n.Server.File = n.file.name
 	n.Server.Parameters = make(map[string]string)
 	maps.Copy(n.Server.Parameters, n.file.parameters)

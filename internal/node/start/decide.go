@@ -348,5 +348,5 @@ func (f Facts) objectionOf(p *Peer) (Reason, *Peer) {
 }
 
 func (f Facts) forbidsFounding(a Archive) bool {
-	return a != ArchiveClean && (a != ArchiveUnknown || f.Settings.Strict())
+	return a != ArchiveClean && (a != ArchiveUnknown || f.Settings.NeedsArchive())
 }

@@ -344,6 +344,18 @@ func TestHealingKeepsLostWrites(t *testing.T) {
 	}
 }
 
+func TestUnreachableArchive(t *testing.T) {
+	for settings, want := range map[Settings]Action{
+		{FounderID: 1}:                      Found,
+		{FounderID: 1, SelfHeal: true}:      Wait,
+		{FounderID: 1, ReplacesRedis: true}: Wait,
+	} {
+		if d := Decide(Facts{Settings: settings, Archive: ArchiveUnknown, Listened: true}); d.Action != want {
+			t.Errorf("%+v: got %+v, want %s", settings, d, want)
+		}
+	}
+}
+
 func awaitsSelf(v View) bool {
 	return slices.ContainsFunc(v.Members, func(m Member) bool { return m.Addr == self && m.Incarnation == 0 })
 }

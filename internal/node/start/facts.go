@@ -79,6 +79,8 @@ type Settings struct {
 	SelfHeal    bool
 	Restore     bool // a restore time is configured
 	BoundedWait bool // the application may not open the other nodes until this one is open
+	// ReplacesRedis is set if the node fills a new cluster from the files of a Redis server.
+	ReplacesRedis bool
 	// Over is the restore time in Unix milliseconds if the restore may overwrite existing data, and otherwise 0.
 	Over int64
 	// Future is set if Over was in the future when the node started.
@@ -87,6 +89,10 @@ type Settings struct {
 
 // Strict reports whether an unreachable peer or archive prevents the node from bootstrapping.
 func (s Settings) Strict() bool { return s.SelfHeal || s.Restore }
+
+// NeedsArchive reports whether an unreachable archive prevents the node from bootstrapping. The archive of a node that
+// replaces Redis may be newer than Redis's files.
+func (s Settings) NeedsArchive() bool { return s.Strict() || s.ReplacesRedis }
 
 // Archive is what a listing of the archive shows.
 type Archive int

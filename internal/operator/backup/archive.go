@@ -92,9 +92,8 @@ func (a Archive) List(ctx context.Context) error {
 	})
 }
 
-// Verify replays the archive, and compares it with its state hashes. cacheBytes is that of redoubt.Config.
-func (a Archive) Verify(ctx context.Context, cacheBytes int64) error {
-	cfg := redoubt.Config{CacheBytes: cacheBytes, Internal: a.env()}
+// Verify replays the archive, and compares it with its state hashes.
+func (a Archive) Verify(ctx context.Context, cfg redoubt.Config) error {
 	bar := &console.GrowingProgress{Out: a.env().Stderr(), What: "verify"}
 	return a.inspect(ctx, bar, func(opened *redoubt.Archive) error {
 		a.env().TuneGC(ctx, cfg.MemoryBytes())

@@ -22,7 +22,7 @@ type Query struct {
 }
 
 // Find prints the logged calls that match a query.
-func (a Archive) Find(ctx context.Context, what Query) error {
+func (a Archive) Find(ctx context.Context, cfg redoubt.Config, what Query) error {
 	query, err := what.parse()
 	if err != nil {
 		return err
@@ -31,7 +31,6 @@ func (a Archive) Find(ctx context.Context, what Query) error {
 	return a.inspect(ctx, bar, func(opened *redoubt.Archive) error {
 		found := 0
 		var printErr error
-		cfg := redoubt.Config{Internal: a.env()}
 		err := opened.Find(ctx, cfg, uint64(a.Line), query, func(c redoubt.LoggedCall) bool {
 			bar.Clear()
 			found++

@@ -5,6 +5,7 @@ import (
 	"context"
 	"time"
 
+	"redoubt"
 	"redoubt/internal/archive"
 	"redoubt/internal/operator/backup"
 	"redoubt/internal/operator/moment"
@@ -57,7 +58,10 @@ func (*verifyArchiveCmd) uses() []string { return storeSettings("archive", "cach
 
 // Run is called by kong.
 func (v *verifyArchiveCmd) Run(ctx context.Context, node *settings.Node) error {
-	return v.archive(node, v.identityFlags).Verify(ctx, node.Config.CacheBytes)
+	return v.archive(node, v.identityFlags).Verify(ctx, redoubt.Config{
+		CacheBytes: node.Config.CacheBytes,
+		Internal:   node.Config.Internal,
+	})
 }
 
 // findArchiveCmd searches the log of an archive.
@@ -71,7 +75,7 @@ type findArchiveCmd struct {
 
 // Run is called by kong.
 func (f *findArchiveCmd) Run(ctx context.Context, node *settings.Node) error {
-	return f.archive(node, f.identityFlags).Find(ctx, backup.Query{
+	return f.archive(node, f.identityFlags).Find(ctx, redoubt.Config{Internal: node.Config.Internal}, backup.Query{
 		Key:     f.Key,
 		Command: f.Command,
 		Since:   f.Since,

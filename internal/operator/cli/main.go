@@ -17,6 +17,7 @@ import (
 	"redoubt/internal/settings"
 	"redoubt/internal/system/console"
 	"redoubt/internal/system/osenv"
+	"redoubt/internal/system/sizes"
 )
 
 // cli is the command line. Every flag is also an environment variable (--log-level is REDOUBT_LOG_LEVEL) and
@@ -50,6 +51,7 @@ type cli struct {
 	Explain      helpCmd       `cmd:"" name:"help" help:"Show help for a command or a topic: cluster, settings, damage, corrupt, exit."`
 
 	given map[string][]string // node settings from the command line
+	sizes sizes.Overrides
 }
 
 // newParser returns the parser of the command line.
@@ -76,8 +78,9 @@ func newParser(c *cli, env *osenv.Env, built build, args ...string) *kong.Kong {
 }
 
 // Main runs the program, whose name is not among args. Some paths end in env.Exit or env.Restart and do not return.
-func Main(env *osenv.Env, stamp Stamp, args []string) (exitCode int) {
-	if err := run(newParser(&cli{}, env, builtAs(stamp), args...), args); err != nil {
+// overrides is zero except in tests.
+func Main(env *osenv.Env, stamp Stamp, overrides sizes.Overrides, args []string) (exitCode int) {
+	if err := run(newParser(&cli{sizes: overrides}, env, builtAs(stamp), args...), args); err != nil {
 		return advice.Report(env.Stderr(), err)
 	}
 	return 0

@@ -7,6 +7,7 @@ import (
 
 	"redoubt/internal/system/osenv"
 	"redoubt/internal/system/process"
+	"redoubt/internal/system/sizes"
 )
 
 // fakeProcess has its own variables and output.
@@ -39,7 +40,7 @@ func TestVariablesComeFromTheGivenProcess(t *testing.T) {
 		{line: "version", variable: "REDOUBT_LOG_LEVEL", value: "x", want: `not "x"`, code: 1},
 	} {
 		p := &fakeProcess{Process: process.System, variables: map[string]string{c.variable: c.value}}
-		code := Main(&osenv.Env{Process: p}, Stamp{Version: "1.2"}, strings.Fields(c.line))
+		code := Main(&osenv.Env{Process: p}, Stamp{Version: "1.2"}, sizes.Overrides{}, strings.Fields(c.line))
 		if code != c.code || !strings.Contains(p.out.String(), c.want) {
 			t.Errorf("%+v: exit code %d, output %q", c, code, p.out.String())
 		}

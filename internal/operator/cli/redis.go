@@ -10,6 +10,7 @@ import (
 	"redoubt/internal/redis/resp"
 	"redoubt/internal/settings"
 	"redoubt/internal/system/osenv"
+	"redoubt/internal/system/sizes"
 )
 
 const redisUsage = `Usage: redis-server [redis.conf] [--name value]... [-]
@@ -28,7 +29,7 @@ func MainAs(program string, env *osenv.Env, stamp Stamp, args []string) (exitCod
 	case "redis-sentinel", "valkey-sentinel":
 		err = runAsRedis(env, builtAs(stamp), []string{"--sentinel"})
 	default:
-		return Main(env, stamp, args)
+		return Main(env, stamp, sizes.Overrides{}, args)
 	}
 	if err != nil {
 		return advice.Report(env.Stderr(), err)

@@ -39,6 +39,7 @@ func (r *restoreCmd) Run(ctx context.Context, node *settings.Node) error {
 	cfg.RestoreAs = r.As
 	cfg.RestoreKeepTTL = r.KeepTTL
 	return restore.Run(ctx, cfg, restore.Options{
+		Env:      node.Env,
 		From:     r.source(node, r.From),
 		At:       r.At,
 		Before:   r.Before,
@@ -83,9 +84,9 @@ func (r *recoverCmd) Run(ctx context.Context, node *settings.Node) error {
 	case !r.Plan && (r.At != nil || r.From != nil):
 		return errors.New("--at and --from need --plan")
 	case r.Undo:
-		return restore.UndoRecovery(cfg)
+		return restore.UndoRecovery(node.Env.Stdout(), cfg)
 	}
-	site := restore.Site{Config: cfg, IsRemote: r.Addr != ""}
+	site := restore.Site{Env: node.Env, Config: cfg, IsRemote: r.Addr != ""}
 	site.RaftAddr, site.StatesRaftAddr = node.RaftAddr(cfg)
 	site.Nodes, err = node.Inquirer(node.Target(r.Addr, inquiryTimeout, client.Login(r.loginFlags)))
 	if err != nil {
@@ -135,5 +136,5 @@ func (c *skipCmd) Run(node *settings.Node) error {
 	if err != nil {
 		return err
 	}
-	return restore.Skip(cfg, restore.SkipOptions{Entry: c.Entry, Untried: c.Untried})
+	return restore.Skip(node.Env, cfg, restore.SkipOptions{Entry: c.Entry, Untried: c.Untried})
 }

@@ -18,7 +18,6 @@ import (
 	"redoubt/internal/operator/advice"
 	"redoubt/internal/redis/saving"
 	"redoubt/internal/settings"
-	"redoubt/internal/system/osenv"
 	"redoubt/internal/system/privilege"
 	"redoubt/server"
 )
@@ -56,16 +55,11 @@ func Prepare(s *settings.Node, log *zap.Logger) (*Instance, error) {
 			"start the program as redoubt", dir.DataDir())
 	}
 	in := &Instance{Saver: saving.New(files.Config, log), settings: s, dir: dir, log: log}
-	env := *s.Env
-	env.DropIn = &osenv.DropIn{
-		Found:       in.loader().found,
-		Users:       s.Redis.Users,
-		ReloadUsers: s.Redis.ReloadUsers,
-		Saver:       in.Saver,
-	}
 	s.Config.DataDir = dir.DataDir()
-	s.Config.Internal = &env
-	s.Server.Internal = &env
+	s.Config.Internal.LoadRedis = in.loader().load
+	s.Server.Internal.Saver = in.Saver
+	s.Server.Internal.Users = s.Redis.Users
+	s.Server.Internal.ReloadUsers = s.Redis.ReloadUsers
 	return in, nil
 }
 

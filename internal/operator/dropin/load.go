@@ -37,8 +37,8 @@ type loader struct {
 	log      *zap.Logger
 }
 
-// found is osenv.DropIn.Found.
-func (l loader) found(ctx context.Context) error {
+// load implements node.Options.LoadRedis.
+func (l loader) load(ctx context.Context) error {
 	source, err := l.dir.ToLoad()
 	if err != nil {
 		return advice.ToolError(err)
@@ -67,15 +67,16 @@ func (l loader) build(ctx context.Context, root, file string) (err error) {
 	if memory.Scale(memory.MinCache, memory.Available()) < memory.MinCache {
 		cfg.CacheBytes = memory.MinCache // a load reads nothing back, and garbage collection needs the room
 	}
-	node, err := redoubt.Open(redoubt.Config{
+	cfg = redoubt.Config{
 		DataDir:           root,
 		RaftAdvertise:     cfg.RaftListen,
 		CacheBytes:        cfg.CacheBytes,
 		MinFreeDisk:       cfg.MinFreeDisk,
 		MaxClusterVersion: cfg.MaxClusterVersion,
 		RequestTimeout:    time.Hour, // a slow disk must not fail the load
-		Internal:          env,
-	})
+	}
+	cfg.Internal.Env = env
+	node, err := redoubt.Open(cfg)
 	if err != nil {
 		return err
 	}
@@ -83,7 +84,9 @@ func (l loader) build(ctx context.Context, root, file string) (err error) {
 	if err := node.Engine().AwaitVersions(ctx); err != nil {
 		return err
 	}
-	srv := server.New(server.Config{Internal: env}, node.Table(), node.Engine())
+	var serverCfg server.Config
+	serverCfg.Internal.Env = env
+	srv := server.New(serverCfg, node.Table(), node.Engine())
 	defer srv.Close()
 	ln := &privateListener{network: env.Network, conns: make(chan net.Conn), closed: make(chan struct{})}
 	go func() { _ = srv.Serve(ln) }() // the import reports a server that has failed

@@ -31,7 +31,7 @@ type PlanOptions struct {
 // Plan prints every copy of a cluster's data, and the choices among them with their tokens. It changes nothing.
 func Plan(ctx context.Context, site Site, o PlanOptions) error {
 	cfg := site.Config
-	now := cfg.Internal.Wall()
+	now := site.Env.Wall()
 	if o.At.After(now) {
 		return fmt.Errorf("--at %s is in the future: check its zone", history.FormatTime(o.At.UnixMilli()))
 	}
@@ -62,7 +62,7 @@ func Plan(ctx context.Context, site Site, o PlanOptions) error {
 	default:
 		rows, err = p.resolve(ctx)
 	}
-	p.print(cfg.Internal.Stdout(), rows, err == nil)
+	p.print(site.Env.Stdout(), rows, err == nil)
 	return err
 }
 

@@ -20,6 +20,7 @@ import (
 	"redoubt/internal/node/recovery"
 	"redoubt/internal/operator/client"
 	"redoubt/internal/shard"
+	"redoubt/internal/system/osenv"
 )
 
 // archiveTimeout bounds the wait for an archive, which may have been lost together with the majority.
@@ -27,6 +28,7 @@ const archiveTimeout = 20 * time.Second
 
 // Site says where to look for the copies of a cluster.
 type Site struct {
+	Env    *osenv.Env
 	Config redoubt.Config
 	Nodes  client.Inquirer
 	// IsRemote is set if the operator has named a node, so that the local settings may describe none.
@@ -158,7 +160,7 @@ func (s *surveyor) readArchives(ctx context.Context) {
 		return
 	}
 	var err error
-	s.archives, err = readArchives(ctx, s.Config)
+	s.archives, err = readArchives(ctx, s.Env, s.Config)
 	if err != nil {
 		s.archiveFault = fmt.Sprintf("%s cannot be read: %v", s.Config.Archive, oneline.Error(err))
 	} else if len(s.archives) == 0 { // its volume may not be mounted
@@ -166,14 +168,14 @@ func (s *surveyor) readArchives(ctx context.Context) {
 	}
 }
 
-func readArchives(ctx context.Context, cfg redoubt.Config) ([]lineage.Archive, error) {
+func readArchives(ctx context.Context, env *osenv.Env, cfg redoubt.Config) ([]lineage.Archive, error) {
 	ctx, cancel := context.WithTimeout(ctx, archiveTimeout)
 	defer cancel()
 	store, err := objectstore.Open(cfg.Archive, objectstore.S3Options{Endpoint: cfg.S3Endpoint, Region: cfg.S3Region})
 	if err != nil {
 		return nil, err
 	}
-	return lineage.ReadArchives(ctx, cfg.Internal.Mount(store))
+	return lineage.ReadArchives(ctx, env.Mount(store))
 }
 
 // isUsable reports whether an answer describes the node's data.
@@ -228,7 +230,7 @@ func (s *surveyor) askKnown(ctx context.Context) {
 // describeStopped reads the local directory, unless its node is running. An empty one counts only if no node answers.
 func (s *surveyor) describeStopped() *recovery.Description {
 	cfg := s.Config
-	opts := recovery.Options{FS: cfg.Internal.FS, Boot: cfg.Internal.Boot(), Rand: rand.Uint64, Root: cfg.DataDir}
+	opts := recovery.Options{FS: s.Env.FS, Boot: s.Env.Boot(), Rand: rand.Uint64, Root: cfg.DataDir}
 	found, err := datadir.Inspect(opts.FS, opts.Root)
 	isLocal := func(m member) bool {
 		return m.RaftAddr == s.RaftAddr || m.data.Incarnation == found.Identity.Incarnation
@@ -245,7 +247,7 @@ func (s *surveyor) describeStopped() *recovery.Description {
 		})
 	}
 	if err != nil {
-		fmt.Fprintf(cfg.Internal.Stderr(), "Warning: %v\n", oneline.Error(err))
+		fmt.Fprintf(s.Env.Stderr(), "Warning: %v\n", oneline.Error(err))
 		return nil
 	}
 	return &d

@@ -12,6 +12,7 @@ import (
 	"redoubt/internal/cluster/history"
 	"redoubt/internal/node/recovery"
 	"redoubt/internal/system/console"
+	"redoubt/internal/system/osenv"
 )
 
 // Recovery holds the operator's answers to `redoubt recover` without --plan.
@@ -29,16 +30,16 @@ func Recover(ctx context.Context, site Site, r Recovery) error {
 }
 
 // UndoRecovery puts back what Recover has replaced.
-func UndoRecovery(cfg redoubt.Config) error {
+func UndoRecovery(out io.Writer, cfg redoubt.Config) error {
 	if err := keepOwner(cfg.DataDir, func() error { return redoubt.UndoRecovery(cfg) }); err != nil {
 		return err
 	}
-	fmt.Fprintf(cfg.Internal.Stdout(), "%s is what it was before it was recovered.\n", cfg.DataDir)
+	fmt.Fprintf(out, "%s is what it was before it was recovered.\n", cfg.DataDir)
 	return nil
 }
 
 func (r Recovery) recover(ctx context.Context, site Site, survivor *redoubt.Survivor) error {
-	cfg := site.Config
+	env, cfg := site.Env, site.Config
 	if r.TrustState {
 		survivor.Trust()
 	} else if survivor.Corrupt != "" {
@@ -53,14 +54,14 @@ func (r Recovery) recover(ctx context.Context, site Site, survivor *redoubt.Surv
 	if err != nil {
 		return err
 	}
-	p := &planner{scene: found, expires: history.ExpiryOf(cfg.Internal.Wall())}
+	p := &planner{scene: found, expires: history.ExpiryOf(env.Wall())}
 	sh := p.contactShard()
 	others := sh.except(found.contact)
 	o := p.newOption(sh, "", own.Copy, history.Source{})
 	p.replace(&o, others, sh.heads())
-	p.printCopies(cfg.Internal.Stderr(), sh)
-	describe(cfg.Internal.Stderr(), survivor, cfg.DataDir, o)
-	if err := r.confirm(survivor, own, cfg, others); err != nil {
+	p.printCopies(env.Stderr(), sh)
+	describe(env.Stderr(), survivor, cfg.DataDir, o)
+	if err := r.confirm(env, survivor, own, others); err != nil {
 		return err
 	}
 	if sh.isDown() && !found.mayServe { // otherwise this may be a rehearsal, which must not stop the cluster
@@ -75,36 +76,34 @@ func (r Recovery) recover(ctx context.Context, site Site, survivor *redoubt.Surv
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(cfg.Internal.Stdout(), "%s is now node %d of a new cluster, which has no other node.\n"+
+	fmt.Fprintf(env.Stdout(), "%s is now node %d of a new cluster, which has no other node.\n"+
 		"What was replaced is in %s/before-recovery.\n"+
 		"Until the node has run, \"redoubt recover --undo\" puts it back.\n", cfg.DataDir, id, cfg.DataDir)
 	if !cfg.SelfHeal { // a self-healing node restarts with its initial members, which immediately changes the id
-		fmt.Fprintf(cfg.Internal.Stdout(), "The cluster id is %016x. A start with --cluster may change it.\n", cluster)
+		fmt.Fprintf(env.Stdout(), "The cluster id is %016x. A start with --cluster may change it.\n", cluster)
 	}
-	adviseStart(cfg)
+	adviseStart(env.Stdout(), cfg)
 	return nil
 }
 
 // confirm returns an error unless the operator has confirmed the recovery, and no other survivor is the better choice.
-func (r Recovery) confirm(
-	survivor *redoubt.Survivor, own recovery.Description, cfg redoubt.Config, others []member,
-) error {
+func (r Recovery) confirm(env *osenv.Env, survivor *redoubt.Survivor, own recovery.Description, others []member) error {
 	// The side of a fork without the lost writes has a confirmation of its own, in case this is the wrong node.
 	want, warning := fmt.Sprintf("%016x", survivor.ClusterID), ""
 	if halt := own.Copy.Halt; halt != nil && halt.Member.Node == survivor.NodeID {
 		want, warning = halt.Losses[0].Fork.String(), "this node LACKS the lost writes: "
 	}
 	typed, ends := r.Confirmed, r.OtherLogEnds
-	if typed == "" && warning == "" && console.IsTerminal(cfg.Internal.Stdin()) {
-		in := bufio.NewReader(cfg.Internal.Stdin())
-		answer, err := ask(cfg.Internal.Stderr(), in,
+	if typed == "" && warning == "" && console.IsTerminal(env.Stdin()) {
+		in := bufio.NewReader(env.Stdin())
+		answer, err := ask(env.Stderr(), in,
 			"Where do the logs of the other survivors end? Type TERM/INDEX of each, "+
 				"or nothing if this is the only one: ")
 		if err != nil {
 			return err
 		}
 		ends = append(ends, strings.Fields(answer)...)
-		if typed, err = ask(cfg.Internal.Stderr(), in, "Type the id of the cluster to give it up: "); err != nil {
+		if typed, err = ask(env.Stderr(), in, "Type the id of the cluster to give it up: "); err != nil {
 			return err
 		}
 	}

@@ -1,6 +1,6 @@
 // Package restore implements the subcommands that compare and modify data directories. Plan lists the ways to recover
 // a cluster, Run populates a directory from a backup or an archive, Recover turns one into a new cluster, and Skip
-// disables a log entry that no node can execute. All require Config.Internal to be set.
+// disables a log entry that no node can execute.
 package restore
 
 import (
@@ -21,10 +21,12 @@ import (
 	"redoubt/internal/operator/backup"
 	"redoubt/internal/operator/moment"
 	"redoubt/internal/system/console"
+	"redoubt/internal/system/osenv"
 )
 
 // Options select the state to restore.
 type Options struct {
+	Env      *osenv.Env
 	From     backup.Source
 	At       *string // for moment.Parse
 	Before   *uint64 // a log index; if both are nil, the newest state is restored
@@ -49,7 +51,7 @@ func Run(ctx context.Context, cfg redoubt.Config, o Options) error {
 		return err
 	}
 	if o.At != nil {
-		fmt.Fprintf(cfg.Internal.Stderr(), "--at %q is %s.\n", *o.At, archive.FormatTime(target.At))
+		fmt.Fprintf(o.Env.Stderr(), "--at %q is %s.\n", *o.At, archive.FormatTime(target.At))
 	}
 	if o.Shard != nil {
 		return o.shardOfCluster(ctx, cfg, target)
@@ -107,7 +109,7 @@ func (o *Options) target() (t redoubt.RestoreTarget, err error) {
 }
 
 func (o *Options) fromBackup(ctx context.Context, cfg redoubt.Config, from io.Reader, size int64) error {
-	bar := console.NewProgress(cfg.Internal.Stderr(), size, "restore")
+	bar := console.NewProgress(o.Env.Stderr(), size, "restore")
 	var h redoubt.BackupHeader
 	var cluster uint64
 	plain, err := o.From.Decrypt(io.TeeReader(from, bar))
@@ -121,17 +123,17 @@ func (o *Options) fromBackup(ctx context.Context, cfg redoubt.Config, from io.Re
 		return fmt.Errorf("restore %s: %w", o.From.Name, err)
 	}
 	_ = bar.Finish()
-	fmt.Fprintf(cfg.Internal.Stdout(),
+	fmt.Fprintf(o.Env.Stdout(),
 		"%s holds log index %d of cluster %016x, as cluster %016x: start the node\n", cfg.DataDir, h.Index,
 		h.ClusterID, cluster)
-	warnOfArchive(ctx, cfg)
-	adviseOtherMembers(cfg, "from the same backup")
+	o.warnOfArchive(ctx, cfg)
+	adviseOtherMembers(o.Env.Stdout(), cfg, "from the same backup")
 	return nil
 }
 
 func (o *Options) fromArchive(ctx context.Context, cfg redoubt.Config, target redoubt.RestoreTarget) error {
-	cfg.Internal.TuneGC(ctx, cfg.MemoryBytes())
-	bar := &console.GrowingProgress{Out: cfg.Internal.Stderr(), What: "restore"}
+	o.Env.TuneGC(ctx, cfg.MemoryBytes())
+	bar := &console.GrowingProgress{Out: o.Env.Stderr(), What: "restore"}
 	var restored redoubt.Restored
 	a, err := o.From.OpenArchive(ctx, bar)
 	if err == nil {
@@ -141,35 +143,35 @@ func (o *Options) fromArchive(ctx context.Context, cfg redoubt.Config, target re
 		})
 	}
 	bar.Clear()
-	backup.WarnOverruled(cfg.Internal.Stderr(), restored.Overruled)
+	backup.WarnOverruled(o.Env.Stderr(), restored.Overruled)
 	for _, bad := range restored.BadBases {
-		fmt.Fprintf(cfg.Internal.Stderr(), "Warning: %v. An earlier base was used instead.\n", bad)
+		fmt.Fprintf(o.Env.Stderr(), "Warning: %v. An earlier base was used instead.\n", bad)
 	}
 	if err != nil {
 		return backup.ArchiveError(ctx, "restore "+o.From.Name, err)
 	}
-	fmt.Fprintf(cfg.Internal.Stdout(), "%s holds log index %d of cluster %016x, as cluster %016x: start the node\n",
+	fmt.Fprintf(o.Env.Stdout(), "%s holds log index %d of cluster %016x, as cluster %016x: start the node\n",
 		cfg.DataDir, restored.Moment.Index,
 		restored.Line, restored.ClusterID)
 	if at := restored.Moment.Time; !at.IsZero() && restored.Newest {
-		fmt.Fprintf(cfg.Internal.Stdout(),
+		fmt.Fprintf(o.Env.Stdout(),
 			"Its last write is of %s. The archive has no later one.\n", archive.FormatTime(at))
 	} else if !at.IsZero() {
-		fmt.Fprintf(cfg.Internal.Stdout(), "Its last write is of %s.\n", archive.FormatTime(at))
+		fmt.Fprintf(o.Env.Stdout(), "Its last write is of %s.\n", archive.FormatTime(at))
 	}
-	warnOfArchive(ctx, cfg)
-	adviseOtherMembers(cfg, fmt.Sprint("with --before ", restored.Moment.Index+1))
+	o.warnOfArchive(ctx, cfg)
+	adviseOtherMembers(o.Env.Stdout(), cfg, fmt.Sprint("with --before ", restored.Moment.Index+1))
 	return nil
 }
 
 // warnOfArchive names the writes in the configured archive that the restored directory lacks.
-func warnOfArchive(ctx context.Context, cfg redoubt.Config) {
+func (o *Options) warnOfArchive(ctx context.Context, cfg redoubt.Config) {
 	if cfg.Archive == "" {
 		return
 	}
-	archives, err := readArchives(ctx, cfg)
+	archives, err := readArchives(ctx, o.Env, cfg)
 	if err != nil {
-		fmt.Fprintf(cfg.Internal.Stderr(), "Warning: the archive cannot be read, and may hold later writes: %v\n", err)
+		fmt.Fprintf(o.Env.Stderr(), "Warning: the archive cannot be read, and may hold later writes: %v\n", err)
 	}
 	restored := datadir.IdentityIn(cfg.DataDir).Copy()
 	for _, a := range archives {
@@ -178,7 +180,7 @@ func warnOfArchive(ctx context.Context, cfg redoubt.Config) {
 		}
 		for _, head := range a.Heads {
 			if gap := history.Lost(restored, head); !gap.IsEmpty() {
-				fmt.Fprintf(cfg.Internal.Stderr(), "Warning: %v holds later writes, so this directory lacks %v. If it "+
+				fmt.Fprintf(o.Env.Stderr(), "Warning: %v holds later writes, so this directory lacks %v. If it "+
 					"is to replace the cluster, first run `redoubt recover --plan`.\n", head.Holder, gap)
 			}
 		}
@@ -191,22 +193,22 @@ With --cluster, the nodes serve once a majority of that list has the data. Witho
 To go on archiving in the same place, this node needs --self-heal, or --archive-new-line once.
 `
 
-func adviseStart(cfg redoubt.Config) {
+func adviseStart(out io.Writer, cfg redoubt.Config) {
 	if cfg.SelfHeal {
-		fmt.Fprintln(cfg.Internal.Stdout(), "If the node is running, it now starts by itself, "+
+		fmt.Fprintln(out, "If the node is running, it now starts by itself, "+
 			"and the nodes that wait without data join it. Otherwise:")
 	}
-	fmt.Fprint(cfg.Internal.Stdout(), adviceToStart)
+	fmt.Fprint(out, adviceToStart)
 }
 
 // adviseOtherMembers prints instructions for starting this node and the other members.
-func adviseOtherMembers(cfg redoubt.Config, how string) {
-	adviseStart(cfg)
+func adviseOtherMembers(out io.Writer, cfg redoubt.Config, how string) {
+	adviseStart(out, cfg)
 	if len(cfg.Cluster) > 1 {
-		fmt.Fprintf(cfg.Internal.Stdout(),
+		fmt.Fprintf(out,
 			"Since restore was given --cluster, all other nodes of that list have to start empty, or else be "+
 				"restored %s.\nIf they start empty and keep waiting, restart this node.\n", how)
 	} else {
-		fmt.Fprintln(cfg.Internal.Stdout(), "A start with --cluster may change the cluster id.")
+		fmt.Fprintln(out, "A start with --cluster may change the cluster id.")
 	}
 }

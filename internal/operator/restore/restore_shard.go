@@ -27,14 +27,14 @@ func (o *Options) shardOfCluster(ctx context.Context, cfg redoubt.Config, target
 	}
 	i := slices.IndexFunc(all, func(t redoubt.ShardTarget) bool { return t.Shard == *o.Shard && t.Location != "" })
 	if i < 0 {
-		printShardTargets(cfg.Internal.Stdout(), all)
+		printShardTargets(o.Env.Stdout(), all)
 		return fmt.Errorf("nothing was restored: the cluster had no shard %d with an archive at that time", *o.Shard)
 	}
 	o.From.Name = all[i].Location
 	if err := o.fromArchive(ctx, cfg, all[i].Target); err != nil {
 		return err
 	}
-	printShardTargets(cfg.Internal.Stdout(), all)
+	printShardTargets(o.Env.Stdout(), all)
 	return nil
 }
 

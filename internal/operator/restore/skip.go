@@ -15,8 +15,8 @@ type SkipOptions struct {
 }
 
 // Skip makes a stopped node skip a log entry that no node can execute.
-func Skip(cfg redoubt.Config, s SkipOptions) error {
-	return withStoppedNode(cfg, func(node *redoubt.Survivor) error { return s.skip(cfg.Internal, node, cfg.DataDir) })
+func Skip(env *osenv.Env, cfg redoubt.Config, s SkipOptions) error {
+	return withStoppedNode(cfg, func(node *redoubt.Survivor) error { return s.skip(env, node, cfg.DataDir) })
 }
 
 func (s SkipOptions) skip(env *osenv.Env, node *redoubt.Survivor, dir string) error {

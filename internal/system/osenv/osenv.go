@@ -4,7 +4,6 @@
 package osenv
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"syscall"
@@ -13,12 +12,10 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"redoubt/internal/archive/objectstore"
-	"redoubt/internal/redis/saving"
 	"redoubt/internal/system/clock"
 	"redoubt/internal/system/network"
 	"redoubt/internal/system/process"
 	"redoubt/internal/system/scheduling"
-	"redoubt/internal/system/sizes"
 )
 
 // Env is the environment of one process.
@@ -34,21 +31,6 @@ type Env struct {
 	Wall func() time.Time
 	// Boot identifies the current boot of the machine.
 	Boot func() string
-	// DropIn is nil unless the process runs as redis-server.
-	DropIn *DropIn
-	// Sizes is zero except in tests.
-	Sizes sizes.Overrides
-}
-
-// DropIn is what a node inherits from the Redis server that it replaces.
-type DropIn struct {
-	// Found is called when the node has decided to bootstrap a cluster. It may populate the data directory.
-	Found func(context.Context) error
-	// Users has the configured users in the syntax of an ACL file, and ReloadUsers reads them again.
-	Users       string
-	ReloadUsers func() (string, error)
-	// Saver writes Redis's files.
-	Saver *saving.Saver
 }
 
 // System is the environment that the operating system provides.

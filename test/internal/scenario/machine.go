@@ -75,10 +75,10 @@ func (m *machine) newRun(in nodetest.Invocation) *run {
 // exec gives a run a new process. m.mu is held.
 func (m *machine) exec(r *run) {
 	p := m.newProcess(r)
-	env := m.envOf(p)
+	env, overrides := m.envOf(p), m.sizes
 	go func() {
 		defer close(p.returned)
-		p.Exit(cli.Main(env, cli.Stamp{}, r.in.Args))
+		p.Exit(cli.Main(env, cli.Stamp{}, overrides, r.in.Args))
 	}()
 }
 
@@ -109,7 +109,6 @@ func (m *machine) envOf(p *process) *osenv.Env {
 		Process: p,
 		Network: sockets{Stack: p.sockets, hasPoller: !m.noPoller.Load()},
 		FS:      p.files,
-		Sizes:   m.sizes,
 		Mount: func(s objectstore.Store) objectstore.Store {
 			return mountedStore{Store: s, down: func() bool { return p.dead.Load() || m.archiveDown.Load() }}
 		},

@@ -223,7 +223,7 @@ func TestConfigIsPassedOn(t *testing.T) {
 	for field := range reflect.TypeFor[redoubt.Config]().Fields() {
 		key := field.Name
 		if key == "Internal" {
-			key = "Env"
+			key = "Options"
 		}
 		element := regexp.MustCompile(`\t` + key + `: +([\w.]+\()?c\.` + field.Name + `\)?,`)
 		if field.Name != "Hooks" && !element.Match(literal) {

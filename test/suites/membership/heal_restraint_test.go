@@ -205,8 +205,8 @@ func TestEmbeddedNodeHealsOnlyWhenProvenCorrupt(t *testing.T) {
 
 // openAndServe opens an embedded node with a client port, on which other nodes can ask for admission.
 func openAndServe(t *testing.T, cfg redoubt.Config) *redoubt.Node {
-	cfg.Internal = scenario.Env()
-	listener, err := cfg.Internal.Network.Listen("tcp", "127.0.0.1:0")
+	cfg.Internal.Env = scenario.Env()
+	listener, err := cfg.Internal.Env.Network.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Error(err)
 		return nil
@@ -217,7 +217,9 @@ func openAndServe(t *testing.T, cfg redoubt.Config) *redoubt.Node {
 		t.Error(errors.Join(err, listener.Close()))
 		return nil
 	}
-	s := server.New(server.Config{Internal: cfg.Internal}, n.Table(), n.Engine())
+	var serverCfg server.Config
+	serverCfg.Internal.Env = cfg.Internal.Env
+	s := server.New(serverCfg, n.Table(), n.Engine())
 	go func() { _ = s.Serve(listener) }() // it ends with Close
 	t.Cleanup(func() { _ = errors.Join(s.Close(), n.Close()) })
 	return n

@@ -95,7 +95,8 @@ func inquireDuringFounding(t *testing.T, program string, before, after inquiry.S
 
 func TestNodeAnswersInquiriesWhileItLoads(t *testing.T) {
 	scenario.Run(t, func(t *testing.T) {
-		cfg := redoubt.Config{DataDir: t.TempDir(), RaftListen: ports.Cluster.Free(t), Internal: scenario.Env()}
+		cfg := redoubt.Config{DataDir: t.TempDir(), RaftListen: ports.Cluster.Free(t)}
+		cfg.Internal.Env = scenario.Env()
 		node, err := redoubt.Open(cfg)
 		if err != nil {
 			t.Fatal(err)

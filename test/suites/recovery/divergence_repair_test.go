@@ -195,8 +195,8 @@ func TestChooseState(t *testing.T) {
 			CacheBytes: 1 << 20,
 			RaftListen: ports.Cluster.Free(t),
 			Commands:   []redoubt.Command{dice},
-			Internal:   scenario.Env(),
 		}
+		cfg.Internal.Env = scenario.Env()
 		s, err := redoubt.OpenSurvivor(cfg)
 		if err != nil {
 			t.Fatal(err)

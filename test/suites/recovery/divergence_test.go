@@ -168,14 +168,15 @@ func embeddedIn(t *testing.T, roll func(id uint64) string) (dirs map[uint64]stri
 				return tx.Call("SET", args[1], roll(id))
 			},
 		}
-		n, err := redoubt.Open(redoubt.Config{
+		cfg := redoubt.Config{
 			ID:         id,
 			DataDir:    dirs[id],
 			Cluster:    members,
 			CacheBytes: 1 << 20,
 			Commands:   []redoubt.Command{dice},
-			Internal:   scenario.Env(),
-		})
+		}
+		cfg.Internal.Env = scenario.Env()
+		n, err := redoubt.Open(cfg)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -42,8 +42,8 @@ func (u *Users) readConfigured() (c configured) {
 		c.password, c.lock = &hash, table.DefaultUser(hash)
 	}
 	var err error
-	if u.cfg.DropIn != nil {
-		c.file, err = table.LoadUsers(u.cfg.File, []byte(u.cfg.DropIn.Users))
+	if u.cfg.Reload != nil {
+		c.file, err = table.LoadUsers(u.cfg.File, []byte(u.cfg.Text))
 	} else if u.cfg.File != "" {
 		c.file, err = u.ReadFile()
 	}

@@ -18,7 +18,6 @@ import (
 	"redoubt/internal/command"
 	"redoubt/internal/redis/acl"
 	"redoubt/internal/settings/dynamic"
-	"redoubt/internal/system/osenv"
 )
 
 const (
@@ -50,8 +49,10 @@ type Config struct {
 	Password, File string
 	// FileMissing is server.Config.ACLFileMissing.
 	FileMissing func()
-	// DropIn, unless it is nil, supplies the users in place of File, whose rules are those of Redis.
-	DropIn *osenv.DropIn
+	// Reload is set if File was written for Redis. It returns the converted users, in place of File's content. Text is
+	// what it returned at startup.
+	Reload func() (string, error)
+	Text   string
 	// HasJoined reports whether this node has joined a cluster of other nodes. It is called only after the node has
 	// opened its data.
 	HasJoined func() bool
@@ -100,8 +101,8 @@ func New(cfg Config, engine Engine) *Users {
 
 // ReadFile returns the users in the ACL file.
 func (u *Users) ReadFile() ([]*acl.User, error) {
-	if u.cfg.DropIn != nil {
-		text, err := u.cfg.DropIn.ReloadUsers()
+	if u.cfg.Reload != nil {
+		text, err := u.cfg.Reload()
 		if err != nil {
 			return nil, err
 		}
