@@ -16,6 +16,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"redoubt/internal/archive/objectstore"
+	"redoubt/internal/cluster/history"
 	"redoubt/internal/storage/atomicfile"
 )
 
@@ -429,5 +430,19 @@ func TestLostLineManifest(t *testing.T) {
 		if h := must(r.History(t.Context(), id)); len(r.Lines()) != 2 || !IsLoss(h.Fault) || h.End() != end {
 			t.Errorf("line %s of %v ends at %d, with the fault %v", id, r.Lines(), h.End(), h.Fault)
 		}
+	}
+}
+
+func TestDamagedHeaderHidesNoWrite(t *testing.T) {
+	f := newFixture(t)
+	f.w.LastWrite = func() uint64 { return 7 }
+	must(0, f.w.RecordEpochs(f.Context(), history.Timeline{Epochs: []history.Epoch{{Term: 2, First: 1}}, Durable: 9}))
+	name := f.log(1, 9)
+	if got := must(ReadTimeline(f.Context(), f.store, testLine)); got.LastWrite.Index != 7 {
+		t.Errorf("an intact segment has the timeline %+v", got)
+	}
+	f.put(name, bytes.Replace(f.content(name), []byte(" 7\n"), []byte(" 3\n"), 1))
+	if got := must(ReadTimeline(f.Context(), f.store, testLine)); got.LastWrite.Index != 9 || len(got.Epochs) != 1 {
+		t.Errorf("a damaged segment has the timeline %+v", got)
 	}
 }

@@ -45,7 +45,14 @@ func ReadTimeline(ctx context.Context, store objectstore.Store, line ClusterID) 
 		if err != nil || h.term != last.Term {
 			return t, unlessLoss(err)
 		}
-		t.LastWrite = t.LastWrite.UpTo(h.lastWrite)
+		// A damaged header could hide a write, so it lowers the bound only if the segment's checksum is right.
+		if h.lastWrite < t.LastWrite.Index {
+			if err := verifySegment(ctx, store, end.name(line)); err == nil {
+				t.LastWrite = t.LastWrite.UpTo(h.lastWrite)
+			} else if !IsLoss(err) {
+				return t, err
+			}
+		}
 	}
 	t.Epochs = list.Epochs
 	t.Durable = max(t.Durable, last.First) // the list claims the timeline even before its segments arrive

@@ -169,6 +169,24 @@ func readHead(ctx context.Context, store objectstore.Store, name string) (head, 
 	return parseHead(line), getError(name, err)
 }
 
+// verifySegment checks a segment's checksum. It streams the object, because a small node has no room for a large entry.
+func verifySegment(ctx context.Context, store objectstore.Store, name string) error {
+	r, size, err := store.Get(ctx, name)
+	if err != nil {
+		return getError(name, err)
+	}
+	defer r.Close()
+	sum := crc32.New(castagnoli)
+	if _, err := io.CopyN(sum, r, size-crc32.Size); err != nil {
+		return getError(name, err)
+	}
+	stored, err := io.ReadAll(r)
+	if err == nil && !bytes.Equal(stored, sum.Sum(nil)) {
+		return fmt.Errorf("%s is %w: wrong checksum", name, ErrDamaged)
+	}
+	return getError(name, err)
+}
+
 // segmentBody verifies the checksum of an object, and returns its body.
 func segmentBody(name string, object []byte) ([]byte, error) {
 	line, body, _ := bytes.Cut(object, []byte("\n"))
