@@ -15,12 +15,31 @@ import (
 // Such a name is neither promised nor an addition, and neither are the members of such a type.
 const internalName = "Internal"
 
+// isMachinery reports whether a name, prefixed by its package's path, is in fsm or raftnode. Applications do not need
+// these packages, so only the names of release 0.10.0 are promised there.
+func isMachinery(name string) bool {
+	return strings.HasPrefix(name, "./fsm") || strings.HasPrefix(name, "./raftnode")
+}
+
+// promised removes the machinery's additions from an api, given the api that was promised before.
+func promised(api, before []string) []string {
+	names := map[string]bool{}
+	for _, line := range before {
+		name, _, _ := strings.Cut(line, "\t")
+		names[name] = true
+	}
+	return slices.DeleteFunc(api, func(line string) bool {
+		name, _, _ := strings.Cut(line, "\t")
+		return isMachinery(name) && !names[name]
+	})
+}
+
 // surface returns the exported names of a module with their fields and methods, as in "server.Config.Listen". It leaves
-// out the packages below test.
+// out the machinery and the packages below test.
 func (m module) surface() map[string]types.Object {
 	all := map[string]types.Object{}
 	for key, o := range m.exported() {
-		if strings.HasPrefix(key, "./test/") {
+		if isMachinery(key) || strings.HasPrefix(key, "./test/") {
 			continue
 		}
 		name := o.Pkg().Name() + "." + o.Name()
