@@ -170,8 +170,9 @@ type Config struct {
 	// restarted with the same time, and moves its previous data to the set-aside subdirectory. A time in the future is
 	// rejected. A time that has already been restored or rejected is ignored; any other overrides RestoreTo.
 	OverwriteTo time.Time
-	// RestoreOver makes OverwriteTo default to RestoreTo. It is deprecated because, if left set, it makes every later
-	// RestoreTo overwrite the data as well.
+	// RestoreOver makes OverwriteTo default to RestoreTo.
+	//
+	// Deprecated: Use Recovery or OverwriteTo. If RestoreOver is left set, every later RestoreTo overwrites the data.
 	RestoreOver bool
 	// RestoreWithout lets a restore discard writes that precede the restore point and exist on a member but not in
 	// Archive. Each value acknowledges one such loss, as reported by the waiting nodes. Default: the restore waits.
@@ -185,9 +186,8 @@ type Config struct {
 
 	// Shards is reserved for the redoubt binary. An embedded node cannot be part of a sharded cluster.
 	Shards *link.Options
-	// Starting lets the redoubt binary answer clients while the node waits to start. It must not block.
-	//
-	// Deprecated: Its parameter has an internal type, so applications should leave it nil.
+	// Starting is reserved for the redoubt binary, which answers clients while the node waits to start. It must not
+	// block.
 	Starting func(command.Desk)
 	// Internal holds the options that only the redoubt binary sets. It is not part of the API.
 	Internal node.Options

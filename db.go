@@ -313,7 +313,7 @@ func (n *Node) doWithoutKeys(ctx context.Context, spec *command.Spec, args [][]b
 	case name == "COMMAND", strings.HasPrefix(name, "COMMAND "):
 		return ReplyOf(n.Table().CommandReply(args))
 	case strings.HasPrefix(name, "RAFT "):
-		return ReplyOf(n.Raft(ctx, args))
+		return ReplyOf(n.node.Raft(ctx, args))
 	}
 	return ReplyOf(Error("ERR '" + spec.FullName() +
 		"' needs a connection: a program can't call it in its own process"))
@@ -329,7 +329,7 @@ func (n *Node) configGet(names [][]byte) Reply {
 	var pairs []resp.Reply
 	for _, word := range names {
 		name := strings.ToLower(string(word))
-		value, ok := command.SettingValue(n.Settings(), name)
+		value, ok := command.SettingValue(n.node.Settings(), name)
 		if !ok {
 			return notOfCluster(name)
 		}
@@ -343,7 +343,7 @@ func (n *Node) configSet(ctx context.Context, pairs [][]byte) Reply {
 	var words []string
 	for i := 0; i < len(pairs); i += 2 {
 		name := strings.ToLower(string(pairs[i]))
-		if _, ok := command.SettingValue(n.Settings(), name); !ok {
+		if _, ok := command.SettingValue(n.node.Settings(), name); !ok {
 			return notOfCluster(name)
 		}
 		words = append(words, name, string(pairs[i+1]))

@@ -117,9 +117,6 @@ func (e Engine) Members() []nodeinfo.Member { return e.node.Members() }
 // Progress is Node.Progress.
 func (e Engine) Progress(ctx context.Context) ([]nodeinfo.Member, error) { return e.node.Progress(ctx) }
 
-// Status returns what INFO, ROLE and RAFT STATUS report. Only the leader knows the progress of the other members.
-func (e Engine) Status() nodeinfo.Status { return e.node.Status() }
-
 // Internal holds additional methods for Redoubt's own server. It may change in any release.
 type Internal interface {
 	// BriefStatus is cheap enough to poll. It omits state machine statistics and replication progress.
@@ -184,38 +181,53 @@ type (
 	Peer = raftnode.Peer
 )
 
-// The remaining methods are kept for compatibility with earlier releases.
-
 // Awaited always returns 0.
+//
+// Deprecated: Nothing uses the result.
 func (Engine) Awaited() int { return 0 }
 
 // Broadcast sends a message to all other nodes, bypassing the log. Delivery is at most once and ordered per sender.
 // Broadcast does not block.
+//
+// Deprecated: Send PUBLISH with Node.Do.
 func (n *Node) Broadcast(message []byte) { n.node.Broadcast(message) }
 
-// Status is Engine.Status.
-func (n *Node) Status() nodeinfo.Status { return n.Engine().Status() }
-
-// Version is Engine.Version.
+// Version forwards to Engine.
+//
+// Deprecated: Use [Engine.Version].
 func (n *Node) Version() uint32 { return n.Engine().Version() }
 
-// Memory is Engine.Memory.
+// Memory forwards to Engine.
+//
+// Deprecated: Use [Engine.Memory].
 func (n *Node) Memory() fsm.Memory { return n.Engine().Memory() }
 
-// Settings is Engine.Settings.
+// Settings forwards to Engine.
+//
+// Deprecated: Use [Engine.Settings].
 func (n *Node) Settings() fsm.Settings { return n.Engine().Settings() }
 
-// Users is Engine.Users.
+// Users forwards to Engine.
+//
+// Deprecated: Use [Engine.Users].
 func (n *Node) Users() *fsm.Users { return n.Engine().Users() }
 
-// Raft is Engine.Raft.
+// Raft forwards to Engine.
+//
+// Deprecated: Use [Engine.Raft].
 func (n *Node) Raft(ctx context.Context, args [][]byte) resp.Reply { return n.Engine().Raft(ctx, args) }
 
-// Observe is Engine.Observe.
+// Observe forwards to Engine.
+//
+// Deprecated: Use [Engine.Observe].
 func (n *Node) Observe(o fsm.Observer) { n.Engine().Observe(o) }
 
-// Listen is Engine.Listen.
+// Listen forwards to Engine.
+//
+// Deprecated: Use [Engine.Listen].
 func (n *Node) Listen(h nodeinfo.BroadcastHandler) { n.Engine().Listen(h) }
 
-// Time is Engine.Time.
+// Time forwards to Engine.
+//
+// Deprecated: Use [Engine.Time].
 func (n *Node) Time(note func(event Event, took time.Duration)) { n.Engine().Time(note) }

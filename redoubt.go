@@ -234,6 +234,10 @@ type Member struct {
 	SentinelAddr, SentinelTLSAddr string
 }
 
+// Status returns the node's id, and everything else that INFO, ROLE and RAFT STATUS report. Only the leader knows the
+// progress of the other members.
+func (n *Node) Status() nodeinfo.Status { return n.node.Status() }
+
 // View returns this node's view of the leadership. It does not block.
 func (n *Node) View() View { return View(n.node.View()) }
 

@@ -96,7 +96,7 @@ func TestForeignProgramsDoNotJoin(t *testing.T) {
 	// promoted.
 	var got string
 	eventually(t, "the members may change again", func() bool {
-		got = text(nodes[leader], "RAFT", "JOIN", "127.0.0.1:1", "127.0.0.1:2", "5", nodes[leader].Version())
+		got = text(nodes[leader], "RAFT", "JOIN", "127.0.0.1:1", "127.0.0.1:2", "5", nodes[leader].Status().Version)
 		return !strings.Contains(got, "another change of the members is under way")
 	})
 	if strings.HasPrefix(got, "(error)") {

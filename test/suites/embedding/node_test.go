@@ -434,7 +434,9 @@ func TestSubscriptionEnds(t *testing.T) {
 func TestSubscriberLosesNodes(t *testing.T) {
 	t.Parallel()
 	nodes := cluster(t, 3, nil)
-	eventually(t, "nodes say farewell", func() bool { return nodes[0].Version() >= 2 && nodes[2].Version() >= 2 })
+	eventually(t, "nodes say farewell", func() bool {
+		return nodes[0].Status().Version >= 2 && nodes[2].Status().Version >= 2
+	})
 	awaitConnections(t, nodes)
 	lost, err := nodes[0].Subscribe(background, "*")
 	if err != nil {
