@@ -105,7 +105,7 @@ func (h *healthMonitor) refresh() {
 	own.Space = uint8(h.space.ownSpace())
 	own.Corrupt = h.check.isCorrupt()
 	own.Reluctant = !h.state.isLeader() && !h.mayTakeOver()
-	own.Backoff = h.stepDown.backoff
+	own.Backoff = h.stepDown.backoff.Delay
 	own.Resigned = h.stepDown.resignedTerm
 	facts := h.raftFacts()
 	report := h.tracker.Complete(now, facts, own).Append([]byte{frameHealth})

@@ -82,15 +82,15 @@ func TestBackoffOutlastsDetection(t *testing.T) {
 	s.elect()
 	down := &s.loop.stepDown
 	down.health = &health.Assessment{}
-	down.backoff = backoffMin
+	down.backoff.Delay = backoffMin
 	s.now += time.Minute
 	down.tick()
-	if down.backoff != backoffMin || down.isBackingOff() {
-		t.Errorf("after a minute: backoff %v, priorities wait: %v", down.backoff, down.isBackingOff())
+	if down.backoff.Delay != backoffMin || down.isBackingOff() {
+		t.Errorf("after a minute: backoff %v, priorities wait: %v", down.backoff.Delay, down.isBackingOff())
 	}
 	s.now += backoffMemory
 	down.tick()
-	if down.backoff != 0 {
-		t.Errorf("a healthy leader keeps a backoff of %v", down.backoff)
+	if down.backoff.Delay != 0 {
+		t.Errorf("a healthy leader keeps a backoff of %v", down.backoff.Delay)
 	}
 }

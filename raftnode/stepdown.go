@@ -7,6 +7,7 @@ import (
 	"go.uber.org/zap"
 
 	"redoubt/internal/cluster/health"
+	"redoubt/internal/system/await"
 )
 
 const (
@@ -66,7 +67,7 @@ type stepDown struct {
 	report   func() // sends a health report at once
 	transfer func(to uint64) error
 
-	backoff      time.Duration
+	backoff      await.Backoff
 	unfitAt      time.Duration // when this leader last had a reason to yield
 	ledAt        time.Duration // when this node last led
 	triedTerm    uint64        // the term of the last attempt
@@ -87,13 +88,13 @@ func (s *stepDown) wire(g *Group) {
 
 // noteLeader handles a report of the current leader, on a follower.
 func (s *stepDown) noteLeader(r *health.Report) {
-	s.backoff = min(r.Backoff, backoffMax)
+	s.backoff.Delay = min(r.Backoff, backoffMax)
 	if r.Resigned == s.state.term {
 		s.resignedTerm = r.Resigned
 	}
 }
 
-func (s *stepDown) isBackingOff() bool { return s.healthyFor() < s.backoff }
+func (s *stepDown) isBackingOff() bool { return s.healthyFor() < s.backoff.Delay }
 
 // healthyFor returns how long this node has led without a reason to yield.
 func (s *stepDown) healthyFor() time.Duration {
@@ -102,8 +103,8 @@ func (s *stepDown) healthyFor() time.Duration {
 
 // transferByPriority hands leadership to a preferred voter, which does not inherit the backoff.
 func (s *stepDown) transferByPriority(to uint64) error {
-	if s.backoff > 0 {
-		s.backoff = 0
+	if s.backoff.Delay > 0 {
+		s.backoff.Delay = 0
 		s.report()
 	}
 	return s.transfer(to)
@@ -116,8 +117,8 @@ func (s *stepDown) tick() {
 	now := s.time.now()
 	s.ledAt = now
 	if !s.health.ShouldYield(s.state.self) {
-		if s.healthyFor() > max(s.backoff, backoffMemory) {
-			s.backoff = 0
+		if s.healthyFor() > max(s.backoff.Delay, backoffMemory) {
+			s.backoff.Delay = 0
 		}
 		return
 	}
@@ -132,8 +133,8 @@ func (s *stepDown) tick() {
 		}
 	case !onlySlow:
 		s.yield()
-	case tenure >= s.backoff:
-		s.backoff = min(max(2*s.backoff, backoffMin), backoffMax)
+	case tenure >= s.backoff.Delay:
+		s.backoff.Next(backoffMin, backoffMax)
 		s.report() // the successor has to learn the backoff first
 		s.yield()
 	}

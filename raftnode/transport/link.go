@@ -61,7 +61,8 @@ func (l *link) send(frame [][]byte) {
 
 // run keeps a stream open until the peer is removed.
 func (l *link) run() {
-	for retry := linkRetryMin; ; retry = min(2*retry, linkRetryMax) {
+	var backoff await.Backoff
+	for {
 		began := time.Now()
 		err := l.serve()
 		if l.ctx.Err() != nil {
@@ -81,10 +82,10 @@ func (l *link) run() {
 			l.handler.Unreached(l.to.id, l.to.addr, err)
 		}
 		if time.Since(began) > linkRetryMax {
-			retry = linkRetryMin
+			backoff = await.Backoff{}
 		}
 		select {
-		case <-time.After(retry):
+		case <-time.After(backoff.Next(linkRetryMin, linkRetryMax)):
 		case <-l.again:
 		case <-l.ctx.Done():
 			return
@@ -135,19 +136,13 @@ func (l *link) serve() error {
 	l.use(s)
 	broken := make(chan error, 1)
 	go func() { broken <- s.awaitEnd() }()
-	var pings <-chan time.Time
 	if s.heartbeats {
-		ticker := time.NewTicker(pingInterval)
-		defer ticker.Stop()
-		pings = ticker.C
+		await.Keepalive(ctx, pingInterval, func() { l.send(nil) })
 	}
 	for {
 		select {
 		case err := <-broken:
 			return err
-		case <-pings:
-			l.send(nil)
-			continue
 		case <-l.wakeup:
 		}
 		if err := l.flush(s); err != nil {

@@ -208,11 +208,9 @@ func (r *Relay) watch() {
 	}
 	r.padding = 1
 	r.s.limitSilence(relaySilence)
-	go func() {
-		for range await.Every(r.ctx, relayHeartbeat) {
-			_ = r.send(make([]byte, r.padding)) // the reader notices a failure, after the last replies
-		}
-	}()
+	await.Keepalive(r.ctx, relayHeartbeat, func() {
+		_ = r.send(make([]byte, r.padding)) // the reader notices a failure, after the last replies
+	})
 }
 
 func (r *Relay) send(record []byte) error {

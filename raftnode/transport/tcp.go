@@ -92,18 +92,18 @@ func (t *TCP) Addr() net.Addr { return t.ln.Addr() }
 
 // accept serves incoming connections.
 func (t *TCP) accept() {
-	for wait := linkRetryMin; ; {
+	var backoff await.Backoff
+	for {
 		conn, err := t.ln.Accept()
 		if errors.Is(err, net.ErrClosed) || t.ctx.Err() != nil {
 			return
 		}
 		if err != nil { // such as too many open files
 			t.protect.Logger.Warn("a connection of another node could not be accepted", zap.Error(err))
-			await.Sleep(t.ctx, wait)
-			wait = min(2*wait, linkRetryMax)
+			await.Sleep(t.ctx, backoff.Next(linkRetryMin, linkRetryMax))
 			continue
 		}
-		wait = linkRetryMin
+		backoff = await.Backoff{}
 		t.running.Go(func() { t.serve(conn) })
 	}
 }
