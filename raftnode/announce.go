@@ -149,6 +149,6 @@ func (a *announcer) raiseVersion() {
 // isSilent reports whether a member has had time to contact this leader and has not done so. The grace period is short
 // because a new cluster's first writes only wait half a request timeout for the version to rise.
 func (a *announcer) isSilent(id uint64) bool {
-	hadTime := a.time.now()-a.state.leadsSince > min(a.time.election(), a.time.requestTimeout/4)
+	hadTime := a.time.now()-a.state.electedAt > min(a.time.election(), a.time.requestTimeout/4)
 	return hadTime && !a.state.isActive(id) && !a.links.get(id).connected
 }

@@ -347,7 +347,6 @@ type leaderTrust struct {
 	state *raftState
 	forks *forkMonitor
 
-	started  time.Duration
 	trusted  leadership
 	conflict atomic.Value // a string
 
@@ -356,10 +355,9 @@ type leaderTrust struct {
 
 func (t *leaderTrust) wire(g *Group) {
 	*t = leaderTrust{
-		shared:  g.shared(),
-		state:   &g.loop.state,
-		forks:   &g.forks,
-		started: g.time.now(),
+		shared: g.shared(),
+		state:  &g.loop.state,
+		forks:  &g.forks,
 	}
 }
 
@@ -451,5 +449,5 @@ func (t *leaderTrust) refuse(leader leadership) {
 // entry can only win with votes from rolled-back nodes, so a healthy cluster loses nothing by waiting for a better one.
 // The wait is bounded because only a learner may hold the entry.
 func (t *leaderTrust) mayElect(last uint64) bool {
-	return t.time.now()-t.started > tailWaitElections*t.time.election() || last >= t.forks.durableElsewhere()
+	return t.time.now()-t.state.startedAt > tailWaitElections*t.time.election() || last >= t.forks.durableElsewhere()
 }

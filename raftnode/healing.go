@@ -221,7 +221,7 @@ func (mc *memberChanges) checkHealing(ms membership, id uint64) error {
 	switch {
 	case mc.isHalted():
 		return healing.Refuse(healing.Unavailable, "the cluster is halted: see redoubt status")
-	case !mc.state.ownTermApplied() || mc.time.now()-mc.state.leadsSince <= mc.time.election():
+	case !mc.state.ownTermApplied() || mc.time.now()-mc.state.electedAt <= mc.time.election():
 		return healing.Refuse(healing.Unavailable, "the leader is new, and does not know yet which members are healthy")
 	case ms.removed(id):
 		return healing.Refuse(healing.Removed, "node %d was removed from the cluster", id)
@@ -276,7 +276,7 @@ func (c *replacements) awaitSilence(m Member) answer {
 
 // mayRun reports whether a member may still be running. A new leader has not heard from every member yet.
 func (c *replacements) mayRun(id uint64) bool {
-	return c.state.isActive(id) || c.time.now()-c.state.leadsSince <= c.time.election()
+	return c.state.isActive(id) || c.time.now()-c.state.electedAt <= c.time.election()
 }
 
 // Ledger returns the record of healings and removals, as of the last applied entry. The caller must not modify it.

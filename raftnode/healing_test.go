@@ -71,7 +71,7 @@ func TestHealingNeedsHealthyMajorityOfOthers(t *testing.T) {
 
 func TestNewLeaderAdmitsNoHealing(t *testing.T) {
 	l := newHealingLeader(t)
-	l.loop.state.leadsSince = l.now
+	l.loop.state.electedAt = l.now
 	l.refuses(healingOf(5, 15, 25), healing.Unavailable)
 }
 

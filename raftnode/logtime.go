@@ -300,7 +300,7 @@ func (c *logClock) catchUpWithClocks() bool {
 	case now < longDowntime: // the log is new, and any clock is better than none
 		right = sinceEpoch(c.wall())
 	default:
-		if !c.warned && c.time.now()-c.state.leadsSince > c.time.election() {
+		if !c.warned && c.time.now()-c.state.electedAt > c.time.election() {
 			c.warned = true
 			c.logger.Warn(
 				"writes wait for the clocks of a majority, which tell how much time has passed since the last entry",

@@ -74,7 +74,6 @@ func (l *loop) wire(g *Group) {
 		state: raftState{
 			time:  &g.time,
 			self:  g.cfg.NodeID,
-			ledAt: g.time.now(),
 			heard: map[uint64]time.Duration{},
 		},
 	}
@@ -91,6 +90,8 @@ func (l *loop) start(cfg *raft.Config) error {
 	l.state.rn = rn
 	l.state.term = hard.GetTerm()
 	l.state.role = raft.StateFollower
+	l.state.startedAt = l.time.now()
+	l.state.hadLeaderAt = l.state.startedAt
 	l.index.setCommitted(hard.GetCommit())
 	l.view.start(hard.GetTerm())
 	if err := l.promise.recover(); err != nil {
@@ -221,7 +222,7 @@ func (l *loop) step(m *pb.Message, now time.Duration) {
 
 func (l *loop) tick() {
 	if l.state.hasLeader() {
-		l.state.ledAt = l.time.now()
+		l.state.hadLeaderAt = l.time.now()
 	}
 	notify(l.components, tickObserver.tick)
 	if m := l.incoming.takeDeferred(); m != nil {
@@ -376,7 +377,7 @@ func (l *loop) updateRole(soft *raft.SoftState, term uint64) {
 		l.reads.requeue()
 	}
 	if s.isLeader() && wasRole != raft.StateLeader {
-		s.leadsSince = l.time.now()
+		s.electedAt = l.time.now()
 		l.retention.becameLeader()
 		l.forks.becameLeader()
 	}
@@ -384,7 +385,4 @@ func (l *loop) updateRole(soft *raft.SoftState, term uint64) {
 		l.clock.leaderChanged()
 	}
 	l.view.update(View{Role: roleName(s.role), Term: term, Leader: s.lead})
-	if s.lead != wasLead && s.lead != raft.None {
-		s.ledSince = l.time.now()
-	}
 }

@@ -41,10 +41,9 @@ type lostTail struct {
 	shared
 	state *raftState
 
-	led       uint64        // the last term in which this process was the leader
-	started   time.Duration // when this process started
-	committed uint64        // the commit index at that time
-	ticks     int           // since this node last asked for reports
+	led       uint64 // the last term in which this process was the leader
+	committed uint64 // the commit index when raft started
+	ticks     int    // since this node last asked for reports
 	reports   map[uint64]heardReport
 	explained *atomic.Value // a string: see Internal.AwaitedVotes
 }
@@ -66,7 +65,6 @@ type heardReport struct {
 
 // start is called once, when raft has started.
 func (t *lostTail) start() {
-	t.started = t.time.now()
 	t.committed = t.index.committed()
 	t.reports = make(map[uint64]heardReport)
 }
@@ -130,9 +128,9 @@ func (t *lostTail) ownReport() (r logReport, next []uint64) {
 func (t *lostTail) ballot() *ballot {
 	now := t.time.now()
 	timeout := tailWaitElections * t.time.election()
-	b := &ballot{until: t.log.Incomplete(), waited: now-t.started > timeout}
+	b := &ballot{until: t.log.Incomplete(), waited: now-t.state.startedAt > timeout}
 	b.own, b.next = t.ownReport()
-	returned := t.started // an election may have been impossible until the last member returned
+	returned := t.state.startedAt // an election may have been impossible until the last member returned
 	for _, heard := range t.reports {
 		returned = max(returned, heard.since)
 	}

@@ -98,6 +98,7 @@ func (q *queuedProposal) calls() int {
 type proposer struct {
 	shared
 	state       *raftState
+	view        *roleView
 	pending     *pendingSet
 	forwarder   *forwarder
 	forwards    *forwardReceiver
@@ -118,6 +119,7 @@ func (p *proposer) wire(g *Group) {
 	*p = proposer{
 		shared:      g.shared(),
 		state:       &g.loop.state,
+		view:        &g.view,
 		pending:     &g.pending,
 		forwarder:   &g.loop.forwarder,
 		forwards:    newForwardReceiver(g.shared(), &g.loop.state),
@@ -330,12 +332,13 @@ func (p *proposer) dropForwarded() {
 // it checks only those that have waited for a leader, or in a queue that stands still.
 func (p *proposer) dropAbandoned() {
 	now := p.time.now()
+	leaderSince := time.Duration(p.view.leaderKnownSince.Load())
 	p.queue = slices.DeleteFunc(p.queue, func(it queuedProposal) bool {
 		one := it.local
 		if one == nil || one.Abandoned == nil {
 			return false
 		}
-		onTime := p.state.lead != raft.None && one.since >= p.state.ledSince &&
+		onTime := p.state.lead != raft.None && one.since >= leaderSince &&
 			now-max(one.since, p.movedAt) < abandonedAfter
 		if onTime || !one.Abandoned() {
 			return false

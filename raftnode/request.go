@@ -248,7 +248,7 @@ func (s *raftState) proposeControl(data []byte) answer {
 // refusal returns the answer for a failed liveness check. A new leader has not heard from every node yet, so it asks
 // for a retry instead of rejecting the request.
 func refusal(s *raftState, err error) answer {
-	if s.time.now()-s.leadsSince < s.time.election() {
+	if s.time.now()-s.electedAt < s.time.election() {
 		return answer{Again: err.Error()}
 	}
 	return answer{Refused: err.Error()}

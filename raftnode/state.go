@@ -65,9 +65,9 @@ type raftState struct {
 
 	term, lead  uint64
 	role        raft.StateType
-	ledSince    time.Duration // when the current leader became known
-	ledAt       time.Duration // the last tick with a leader, or when this node started
-	leadsSince  time.Duration // when this node last became the leader
+	startedAt   time.Duration // when raft started
+	hadLeaderAt time.Duration // the last tick with a leader, or startedAt
+	electedAt   time.Duration // when this node last became the leader
 	lastIndex   uint64        // the last entry that raft has handed to the appender
 	appending   int           // the number of appends with entries that the appender has not finished
 	appliedTerm uint64        // the term of the last applied entry
@@ -89,7 +89,7 @@ func (s *raftState) hasLeader() bool {
 
 // isLeaderlessFor reports whether this node has had no leader for more than a number of election timeouts.
 func (s *raftState) isLeaderlessFor(elections time.Duration) bool {
-	return !s.hasLeader() && s.time.now()-s.ledAt > elections*s.time.election()
+	return !s.hasLeader() && s.time.now()-s.hadLeaderAt > elections*s.time.election()
 }
 
 // isActive reports whether this node has heard from a node within an election timeout. That shows only that the node is

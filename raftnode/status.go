@@ -253,7 +253,7 @@ func (g *Internal) Stalls(wait time.Duration) (t phase.Times) {
 	t[phase.Disk] = g.appender.history.Stalled(wait)
 	t[phase.Applier] = g.applier.history.Stalled(wait)
 	// The old leader was gone before this node noticed, so attribute everything up to the end of the election to it.
-	t[phase.Leader] = max(0, wait-g.view.ledFor()-t[phase.Disk]-t[phase.Applier])
+	t[phase.Leader] = max(0, wait-g.view.leaderKnownFor()-t[phase.Disk]-t[phase.Applier])
 	return t
 }
 
@@ -281,10 +281,10 @@ type roleView struct {
 	changed      func()
 	onLeaderless func(took time.Duration)
 
-	current         atomic.Pointer[View]
-	leaderlessSince atomic.Int64  // on the monotonic clock, in ns; 0 while a leader is known
-	ledSince        atomic.Int64  // when the last leader became known, likewise
-	leaderLost      time.Duration // when the last leader was lost; 0 before the first one
+	current          atomic.Pointer[View]
+	leaderlessSince  atomic.Int64  // on the monotonic clock, in ns; 0 while a leader is known
+	leaderKnownSince atomic.Int64  // likewise; when the last leader became known
+	leaderLost       time.Duration // when the last leader was lost; 0 before the first one
 }
 
 func (v *roleView) wire(g *Group) {
@@ -322,7 +322,7 @@ func (v *roleView) update(view View) {
 		v.leaderlessSince.Store(max(1, int64(now)))
 	default:
 		v.stats.LeaderChanges.Add(1)
-		v.ledSince.Store(int64(now))
+		v.leaderKnownSince.Store(int64(now))
 		v.leaderlessSince.Store(0)
 		if was.Leader == raft.None && v.leaderLost > 0 {
 			v.onLeaderless(now - v.leaderLost)
@@ -343,12 +343,12 @@ func (v *roleView) leaderless() time.Duration {
 	return max(1, v.time.now()-time.Duration(since))
 }
 
-// ledFor returns how long this node has known its current leader; 0 if it knows none.
-func (v *roleView) ledFor() time.Duration {
+// leaderKnownFor returns how long this node has known its current leader; 0 if it knows none.
+func (v *roleView) leaderKnownFor() time.Duration {
 	if v.leaderless() > 0 {
 		return 0
 	}
-	return v.time.now() - time.Duration(v.ledSince.Load())
+	return v.time.now() - time.Duration(v.leaderKnownSince.Load())
 }
 
 // Stats holds the group's counters since startup.

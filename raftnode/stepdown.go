@@ -69,7 +69,7 @@ type stepDown struct {
 
 	backoff      await.Backoff
 	unfitAt      time.Duration // when this leader last had a reason to yield
-	ledAt        time.Duration // when this node last led
+	wasLeaderAt  time.Duration // when this node last led
 	triedTerm    uint64        // the term of the last attempt
 	triedAt      time.Duration
 	resignedTerm uint64
@@ -98,7 +98,7 @@ func (s *stepDown) isBackingOff() bool { return s.healthyFor() < s.backoff.Delay
 
 // healthyFor returns how long this node has led without a reason to yield.
 func (s *stepDown) healthyFor() time.Duration {
-	return s.time.now() - max(s.unfitAt, s.state.leadsSince)
+	return s.time.now() - max(s.unfitAt, s.state.electedAt)
 }
 
 // transferByPriority hands leadership to a preferred voter, which does not inherit the backoff.
@@ -115,7 +115,7 @@ func (s *stepDown) tick() {
 		return
 	}
 	now := s.time.now()
-	s.ledAt = now
+	s.wasLeaderAt = now
 	if !s.health.ShouldYield(s.state.self) {
 		if s.healthyFor() > max(s.backoff.Delay, backoffMemory) {
 			s.backoff.Delay = 0
@@ -123,7 +123,7 @@ func (s *stepDown) tick() {
 		return
 	}
 	s.unfitAt = now
-	tenure := now - s.state.leadsSince
+	tenure := now - s.state.electedAt
 	onlySlow := s.health.Verdicts[s.state.self].Fitness == health.Degraded
 	switch {
 	case s.hasResigned(), tenure < s.time.election(): // the reports may be from before the election
@@ -173,6 +173,6 @@ func (s *stepDown) suppresses(m *pb.Message) bool {
 // delaysCampaign reports whether this node should leave an election to the others. promiseEnded is the time since its
 // promise to the last leader expired.
 func (s *stepDown) delaysCampaign(promiseEnded time.Duration) bool {
-	leaderless := min(promiseEnded, s.time.now()-s.ledAt)
+	leaderless := min(promiseEnded, s.time.now()-s.wasLeaderAt)
 	return leaderless < laggingCampaignDelay*s.time.election() && s.health.ShouldYield(s.state.self)
 }
