@@ -178,14 +178,6 @@ func (a *assessor) examine(m *Member) (findings []Finding) {
 	return findings
 }
 
-func (a *assessor) linkFault(from, to *Member) Cause {
-	if from == nil || from == to {
-		return ""
-	}
-	cause, _ := a.diagnoseLink(from, to)
-	return cause
-}
-
 // acknowledges reports whether the leader's entries reach a member's disk, and its responses reach the leader.
 func (a *assessor) acknowledges(m *Member) bool {
 	return a.causes[m.ID] != DiskStalled && a.linkFault(a.leader, m) != LinkDown &&

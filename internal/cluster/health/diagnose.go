@@ -175,29 +175,35 @@ func isOverloaded(own, peer *Report) bool {
 	return own.CPUUsed > capacity/slowRatio && !hasLowerQuota
 }
 
-// diagnoseLink returns the worst fault in either direction between two members, or "".
-func (f *Facts) diagnoseLink(a, b *Member) (_ Cause, evidence string) {
-	directions := [][2]*Member{{a, b}, {b, a}}
-	for _, d := range directions {
-		if from, to := d[0], d[1]; to.Report.link(from.ID).Silent {
-			return LinkDown, fmt.Sprintf("node %d does not hear node %d", to.ID, from.ID)
-		}
+// linkFault returns the worst fault in either direction between two members, or "". a may be nil.
+func (f *Facts) linkFault(a, b *Member) Cause {
+	switch {
+	case a == nil, a == b:
+	case isSilent(a, b), isSilent(b, a):
+		return LinkDown
+	case f.isStalled(a, b), f.isStalled(b, a):
+		return LinkStalled
+	case a.Report == nil, b.Report == nil:
+	case delayBetween(a, b).Sustained > slowFloor+handoffs*(a.Report.Wakeup.Mean+b.Report.Wakeup.Mean):
+		return LinkSlow
 	}
-	for _, d := range directions {
-		if from, to := d[0], d[1]; f.isStalled(from, to) {
-			return LinkStalled, fmt.Sprintf("only small frames of node %d have reached node %d for %v",
-				from.ID, to.ID, round(to.Report.link(from.ID).Stalled))
-		}
+	return ""
+}
+
+// describeLink returns the evidence for a result of linkFault.
+func (f *Facts) describeLink(cause Cause, from, to *Member) string {
+	if cause == LinkDown && !isSilent(from, to) || cause == LinkStalled && !f.isStalled(from, to) {
+		from, to = to, from
 	}
-	if a.Report == nil || b.Report == nil {
-		return "", ""
+	switch cause {
+	case LinkDown:
+		return fmt.Sprintf("node %d does not hear node %d", to.ID, from.ID)
+	case LinkStalled:
+		return fmt.Sprintf("only small frames of node %d have reached node %d for %v",
+			from.ID, to.ID, round(to.Report.link(from.ID).Stalled))
 	}
-	delay := delayBetween(a, b).Sustained
-	if delay > slowFloor+handoffs*(a.Report.Wakeup.Mean+b.Report.Wakeup.Mean) {
-		return LinkSlow, fmt.Sprintf("round trips between nodes %d and %d take over %v longer than usual",
-			a.ID, b.ID, round(delay))
-	}
-	return "", ""
+	return fmt.Sprintf("round trips between nodes %d and %d take over %v longer than usual",
+		from.ID, to.ID, round(delayBetween(from, to).Sustained))
 }
 
 // delayBetween returns the worse of the measurements at the two ends of a link.
@@ -223,6 +229,8 @@ func (f *Facts) hasFasterLink(than Latency) bool {
 	return false
 }
 
+func isSilent(from, to *Member) bool { return to.Report.link(from.ID).Silent }
+
 func (f *Facts) isStalled(from, to *Member) bool {
 	return to.Report.link(from.ID).Stalled >= max(2*suspectAfter, 2*f.Election)
 }
@@ -233,8 +241,8 @@ func (f *Facts) blameLinks(alive []*Member) (findings []Finding) {
 	var faulty []Finding
 	for i, a := range alive {
 		for _, b := range alive[i+1:] {
-			if cause, evidence := f.diagnoseLink(a, b); cause != "" {
-				faulty = append(faulty, Finding{Fault{cause, a.ID, b.ID}, evidence})
+			if cause := f.linkFault(a, b); cause != "" {
+				faulty = append(faulty, Finding{Fault{cause, a.ID, b.ID}, f.describeLink(cause, a, b)})
 			}
 		}
 	}
