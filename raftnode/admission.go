@@ -249,7 +249,7 @@ func (c *incarnations) checkHistory(h transport.Hello) error {
 		NodeID:      c.peers.self,
 		Incarnation: own,
 		Peer:        h.From,
-		Detail:      "this node has founded another cluster with the same id",
+		Detail:      "this node has bootstrapped another cluster with the same id",
 	}
 }
 

@@ -136,7 +136,8 @@ func (a *announcer) raiseVersion() {
 	}
 	a.raiseAt = a.time.now() + a.time.requestTimeout/4
 	for _, m := range missing {
-		a.logger.Info("the cluster version rises without a founder that has never started, whose build must support it",
+		a.logger.Info("raising the cluster version without an initial member that has never started: "+
+			"its release must support the new version",
 			zap.Uint64("node", m.ID), zap.Uint32("version", version))
 		m.Version = version
 		a.logMember(m)

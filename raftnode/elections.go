@@ -107,7 +107,8 @@ func (e *elections) isAdmitted() bool {
 	case listed != 0 || e.joined:
 		return listed == e.peers.process.incarnation
 	case !e.peers.isOnlyVoter() || e.state.rn.BasicStatus().HardState.GetVote() == e.peers.self:
-		return true // a founder can announce itself only after the first election, and its peers check its incarnation
+		// An initial member can announce itself only after the first election. Its peers check its incarnation.
+		return true
 	}
 	// A sole voter has no peer to check its incarnation. If it receives entries without having been elected, it must be
 	// replacing an earlier incarnation.

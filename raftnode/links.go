@@ -105,7 +105,7 @@ func (k *links) refused(id uint64, err *transport.RefusedError) {
 	if first && err.Code == transport.RefusedCluster {
 		k.logger.Error("peer belongs to another cluster: a new node joins that one by --join, on an empty data "+
 			"directory. After a restore, keep the restored directory instead: the peer was restored differently, "+
-			"or has founded an empty cluster. Keep any directory with data, which may be the last copy",
+			"or has bootstrapped an empty cluster. Keep any directory with data, which may be the last copy",
 			zap.Uint64("peer", id), zap.Error(err))
 	} else if first {
 		k.logger.Error("peer refuses this node", zap.Uint64("peer", id), zap.Error(err))

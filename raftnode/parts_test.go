@@ -428,7 +428,7 @@ func TestIncomingDirHoldsOneSnapshot(t *testing.T) {
 	begin("after it is installed", nil)
 }
 
-func TestFoundingWaitsForAllFounders(t *testing.T) {
+func TestBootstrapWaitsForAllInitialMembers(t *testing.T) {
 	for third, wait := range map[bootstrapPeerState]time.Duration{
 		peerAgrees: 0,
 		peerAbsent: bootstrapWait,
@@ -444,7 +444,7 @@ func TestFoundingWaitsForAllFounders(t *testing.T) {
 			e.now += e.time.tick
 		}
 		if e.now-began != wait {
-			t.Errorf("state %d of the third founder: waited %v, want %v", third, e.now-began, wait)
+			t.Errorf("state %d of the third member: waited %v, want %v", third, e.now-began, wait)
 		}
 	}
 }

@@ -58,7 +58,7 @@ func (s Step) IsDissenter(dir Copy) bool {
 // SourceKind says where the kept data comes from.
 type SourceKind int
 
-// The kinds of sources. All but InPlace found a new cluster.
+// The kinds of sources. All but InPlace bootstrap a new cluster.
 const (
 	FromDirectory SourceKind = iota + 1 // the builder's data directory
 	FromCluster                         // whichever directory of a serving cluster is the newest once it has stopped
@@ -105,8 +105,8 @@ type Consent struct {
 }
 
 // IsOverriding reports whether Overrides is the given restore time.
-func (c Consent) IsOverriding(moment time.Time) bool {
-	return c.Overrides != 0 && c.Overrides == moment.UnixMilli()
+func (c Consent) IsOverriding(at time.Time) bool {
+	return c.Overrides != 0 && c.Overrides == at.UnixMilli()
 }
 
 // Bound gives up the writes of a branch up to an index and a time.

@@ -50,8 +50,8 @@ type Descent struct {
 	Consent   Consent `json:"consent,omitzero"`
 }
 
-// foundingEntries is how many entries a restore appends to the inherited ones. They hold no writes.
-const foundingEntries = 2
+// bootstrapEntries is how many entries a restore appends to the inherited ones. They hold no writes.
+const bootstrapEntries = 2
 
 // Newest returns the last write of the copy, whether or not it was acknowledged. It is zero if there is none.
 func (c Copy) Newest() Write {
@@ -64,7 +64,7 @@ func (c Copy) Newest() Write {
 
 // orInherited resolves the placeholder that a node uses for the entries before the start of its log.
 func (c Copy) orInherited(w Write) Write {
-	if w.Time != 0 && c.Parent.Cluster == 0 || w.Index > c.Parent.Index+foundingEntries {
+	if w.Time != 0 && c.Parent.Cluster == 0 || w.Index > c.Parent.Index+bootstrapEntries {
 		return w
 	}
 	if len(c.Descent.Epochs) > 0 {
@@ -107,7 +107,7 @@ func (c Copy) Bequeath(consent Consent) Descent {
 	return Descent{Epochs: epochs, LastWrite: c.Newest(), Consent: consent}
 }
 
-// Branch identifies a line of history by the first epoch with entries that the kept copy lacks. The cluster ID alone
+// Branch identifies one side of a fork by the first epoch with entries that the kept copy lacks. The cluster ID alone
 // would not do: a cluster that forks keeps its ID, and empty nodes may derive the ID of their predecessor.
 type Branch struct {
 	Cluster uint64 `json:"c,omitempty"`
