@@ -44,12 +44,14 @@ const (
 //     incoming and outgoing vote requests (elections.breaksPromise).
 //  4. When a majority has answered, the leader takes the shortest promise among the responding voters
 //     (peerPromises.shortest), deducts the drift allowance, and extends the lease by that much from the start of the
-//     round. Every promise began after that start, so network delays can only shorten the lease.
+//     round. Every promise began after that start, so network delays can only shorten the lease. A round grants no
+//     lease if a voter may have answered it under two different lengths.
 //
 // A leader that loses contact with its majority simply lets the lease expire. These cases need more care:
 //
 //   - Leadership transfer. The successor's election overrides all promises, and the message that triggers it may be
-//     delayed indefinitely. The leader therefore first revokes its lease for the rest of the term.
+//     delayed indefinitely. The leader therefore first revokes its lease for the rest of the term. If the transfer
+//     fails, it later tries another member, so that a new term restores the lease.
 //   - Membership change. The majority that granted the lease need not intersect future majorities, so each change ends
 //     the lease and invalidates the rounds in progress.
 //   - Restart. A process may have answered a heartbeat just before it died, so its successor starts by waiting out that
