@@ -212,9 +212,9 @@ func (m *model) look(s *modelState) {
 			commit:     n.log.position(n.applied),
 			voters:     idsOf[n.voters()],
 		}
-		r.vouch(n.log.position(n.written), n.log.position(n.held), n.leads, uint64(n.led))
+		r.setEnd(n.log.position(n.written), n.log.position(n.held), n.leads, uint64(n.led))
 		if m.leaderAlwaysVouches {
-			r.led = uint64(n.led)
+			r.ledTerm = uint64(n.led)
 		}
 	}
 }
@@ -227,11 +227,11 @@ func (m *model) grants(s *modelState, voter, candidate int, hears nodeSet) bool 
 		return false
 	}
 	b := ballot{
-		own:    m.reports[voter],
-		until:  uint64(n.until),
-		next:   idsOf[n.log[n.held].voters],
-		others: m.others[:0],
-		waited: true,
+		own:           m.reports[voter],
+		completeAt:    uint64(n.until),
+		pendingVoters: idsOf[n.log[n.held].voters],
+		others:        m.others[:0],
+		waited:        true,
 	}
 	for i := range m.size {
 		if r := m.reports[i]; i != voter && hears.has(i) && n.until != 0 {
@@ -243,7 +243,7 @@ func (m *model) grants(s *modelState, voter, candidate int, hears nodeSet) bool 
 	}
 	m.others = b.others
 	if m.ownVotersOnly {
-		b.next = b.own.voters
+		b.pendingVoters = b.own.voters
 	}
 	return b.objectTo(end).none()
 }
@@ -581,10 +581,10 @@ func TestUnelectedVoterIsPassedOver(t *testing.T) {
 		longer              uint64
 	}{{false, false, 3}, {false, true, 3}, {true, false, 3}, {true, true, 0}} {
 		b := ballot{
-			own:    logReport{id: 1, end: end, incomplete: true, voters: voters},
-			until:  3,
-			next:   voters,
-			waited: true,
+			own:           logReport{id: 1, end: end, incomplete: true, voters: voters},
+			completeAt:    3,
+			pendingVoters: voters,
+			waited:        true,
 			others: []logReport{
 				{id: 2, end: end, incomplete: c.mostLost},
 				{id: 3, end: Position{Index: 6, Term: 2}, unelected: c.unelected},

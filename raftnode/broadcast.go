@@ -26,8 +26,8 @@ const (
 	// broadcastQueueMax limits the bytes queued for the next frame. Further messages are dropped.
 	broadcastQueueMax = transport.QueueMax
 	// silenceElections is the number of election timeouts after which a silent member is reported.
-	silenceElections = 4
-	broadcastHeader  = 1 + 8 + 8 // kind, run of the sender, number of the first message
+	silenceElections  = 4
+	broadcastHeadSize = 1 + 8 + 8 // kind, run of the sender, number of the first message
 )
 
 // BroadcastHandler receives what other members broadcast. One goroutine at a time calls its methods, which
@@ -87,13 +87,14 @@ func (b *broadcaster) add(message []byte) (number uint64) {
 	b.mu.Lock()
 	switch {
 	case b.frame == nil:
-		b.frame = make([]byte, broadcastHeader, broadcastHeader+len(message)+binary.MaxVarintLen64)
+		b.frame = make([]byte, broadcastHeadSize, broadcastHeadSize+len(message)+binary.MaxVarintLen64)
 		b.first = b.next
 	case len(b.frame)+len(message) > broadcastQueueMax:
-		b.frame = b.frame[:broadcastHeader]
+		// Drop this message and the queued ones. Receivers see the gap in the numbers.
+		b.frame = b.frame[:broadcastHeadSize]
 		b.first = b.next + 1
 	}
-	if b.first <= b.next {
+	if b.first <= b.next { // the message was not dropped
 		b.frame = appendBytes(b.frame, message)
 	}
 	number = b.next
@@ -147,7 +148,7 @@ func (b *broadcaster) tick() {
 	if !b.receiver.isEnabled() || !b.time.heartbeatDue(&b.ticks) {
 		return
 	}
-	absences, waits := b.deliveries.beat(b.hasLeader())
+	absences, waits := b.deliveries.heartbeat(b.hasLeader())
 	for _, r := range absences {
 		b.askLeader(r)
 	}
@@ -170,7 +171,7 @@ func (b *broadcaster) flush() {
 	keepalive := b.keepalive
 	wantsReceipt := b.wantsReceipt
 	if frame == nil {
-		frame = make([]byte, broadcastHeader)
+		frame = make([]byte, broadcastHeadSize)
 		first = b.next
 	}
 	b.frame = nil
@@ -181,7 +182,7 @@ func (b *broadcaster) flush() {
 		b.receiver.reportOwnKeepalive(first)
 		b.receiver.reportSilence()
 	}
-	if len(frame) == broadcastHeader && !keepalive && !wantsReceipt {
+	if len(frame) == broadcastHeadSize && !keepalive && !wantsReceipt {
 		return
 	}
 	frame[0] = frameBroadcast
@@ -191,8 +192,8 @@ func (b *broadcaster) flush() {
 		b.peers.sendAll(transport.Broadcast, frame)
 		return
 	}
-	terms := b.deliveries.headerFor(first, wantsReceipt)
-	b.peers.sendAll(transport.Broadcast, terms.appendTo([]byte{frameDelivery}), frame[1:])
+	header := b.deliveries.headerFor(first, wantsReceipt)
+	b.peers.sendAll(transport.Broadcast, header.appendTo([]byte{frameDelivery}), frame[1:])
 }
 
 // withholdFarewell is called if the outcome of a proposal is unknown when the group ends.
@@ -212,7 +213,7 @@ func (b *broadcaster) sendFarewell() {
 }
 
 // Two followers may both reach the leader but not each other. A node that stops hearing from a member therefore asks
-// the leader for a detour, and the leader passes on that member's broadcasts for as long as the request is renewed.
+// the leader for a detour, and the leader relays that member's broadcasts for as long as the request is renewed.
 // Both routes can be active at once; message numbers identify the duplicates. The first release ignores these frames.
 
 // detourElections is the number of election timeouts without a frame from a member after which a node asks for a
@@ -260,17 +261,20 @@ func (b *broadcastReceiver) wire(g *Group) {
 
 // broadcastSource is what this node knows about the messages of another member.
 type broadcastSource struct {
-	run, before uint64 // the member's current and previous run; 0 if unknown
-	next        uint64 // number of the next message
-	heard       time.Duration
-	direct      time.Duration // when the last frame came from the member itself
-	passedOn    time.Duration // when the last frame came through the leader, or 0
-	silent      bool          // its silence was reported, or needs no report
-	left        processID     // the process whose farewell confirmed that nothing is missing, if any
+	run, previousRun uint64 // 0 if unknown
+	next             uint64 // the number of the next message
 
-	unawaited bool   // this node was a learner, and no frame since has shown that its deliveries wait for this node
-	confirmed uint64 // next, as of the last receipt
-	awaited   uint64 // the highest index for which a follow-up receipt is scheduled
+	heardAt   time.Duration // when the last frame was accepted
+	directAt  time.Duration // when the last frame came from the member itself
+	relayedAt time.Duration // when the last frame came through the leader, or 0
+	silent    bool          // its silence was reported, or needs no report
+	departed  processID     // the process whose farewell confirmed that nothing is missing, if any
+
+	// mayIgnoreUs is set if the member's deliveries may succeed without a receipt from this node. That is so while this
+	// node is a learner, and until a frame shows that the member knows of its promotion.
+	mayIgnoreUs   bool
+	receiptNext   uint64 // next, as of the last receipt
+	followUpIndex uint64 // the highest log index at which another receipt is scheduled
 }
 
 func (b *broadcastReceiver) isEnabled() bool { return b.handler != nil }
@@ -328,7 +332,7 @@ func (b *broadcastReceiver) receiveFarewell(from uint64, body []byte) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if s := b.source(from, b.time.now()); run == s.run && next == s.next {
-		s.left = b.process(from)
+		s.departed = b.process(from)
 		s.silent = true
 	}
 }
@@ -341,7 +345,7 @@ func (b *broadcastReceiver) seemsDown(id uint64) bool {
 	if s == nil {
 		return false
 	}
-	silence := b.time.now() - s.heard
+	silence := b.time.now() - s.heardAt
 	broken := s.run != 0 && !b.links.get(id).connected
 	return s.silent || silence > downElections*b.time.election() ||
 		broken && silence > downHeartbeats*b.time.heartbeat()
@@ -358,7 +362,7 @@ func (b *broadcastReceiver) membersChanged(before *membership) {
 	demoted := before.hasReceipts(self) && !now.hasReceipts(self)
 	for _, s := range b.sources {
 		missed = missed || demoted && s.silent
-		s.unawaited = s.unawaited || was.Learner // even if the source has been silent since
+		s.mayIgnoreUs = s.mayIgnoreUs || was.Learner // even if the source has been silent since
 	}
 	if missed {
 		b.missed(self)
@@ -389,7 +393,7 @@ func (b *broadcastReceiver) reportSilence() {
 		}
 	}
 	if b.leader() != 0 {
-		b.leadership = broadcastSource{heard: now}
+		b.leadership = broadcastSource{heardAt: now}
 	}
 	if b.becameSilent(&b.leadership, now) {
 		b.reportLoss(0, true)
@@ -408,95 +412,109 @@ func (b *broadcastReceiver) reportSilence() {
 
 // isAwaitedBy reports whether the deliveries of a member have waited for this node since its last frame.
 func (b *broadcastReceiver) isAwaitedBy(s *broadcastSource) bool {
-	return !s.unawaited && b.peers.members().hasReceipts(b.peers.self)
+	return !s.mayIgnoreUs && b.peers.members().hasReceipts(b.peers.self)
 }
 
-// reportLoss reports that messages may be lost. promised means that some may be part of a delivery that succeeds.
-func (b *broadcastReceiver) reportLoss(from uint64, promised bool) {
+// reportLoss reports that messages may be lost. mayBeConfirmed means that some may belong to a successful delivery.
+func (b *broadcastReceiver) reportLoss(from uint64, mayBeConfirmed bool) {
 	b.handler.Lost(from)
-	if promised {
+	if mayBeConfirmed {
 		b.missed(from)
 	}
 }
 
-// deliver passes a frame's new messages to the handler. passedOn is set if the frame came through the leader. Frames
-// from a broken connection may arrive after those from its replacement. terms is nil if the sender's cluster version
-// predates receipts, which can also happen while it replays its log.
-func (b *broadcastReceiver) deliver(from uint64, terms *deliveryHeader, body []byte, passedOn bool) {
-	r := reader{b: body}
-	run, first := r.uint64(), r.uint64()
-	var messages [][]byte
-	for len(r.b) > 0 && !r.bad {
-		messages = append(messages, r.bytes())
-	}
-	if r.bad || run == 0 || !b.isEnabled() {
+// deliver passes a frame's new messages to the handler. relayed is set if the frame came through the leader. header is
+// nil if the sender's cluster version predates receipts, which can also happen while it replays its log.
+//
+// Frames may arrive twice and out of order: a detour duplicates them, and those from a broken connection may follow
+// those from its replacement.
+func (b *broadcastReceiver) deliver(from uint64, header *deliveryHeader, body []byte, relayed bool) {
+	run, first, messages, ok := decodeBroadcast(body)
+	if !ok || !b.isEnabled() {
 		return
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	now := b.time.now()
 	s := b.source(from, now)
-	if passedOn {
-		s.passedOn = now
+	if relayed {
+		s.relayedAt = now
 	} else {
-		s.direct = now
-		b.passOn(from, terms, body)
+		s.directAt = now
+		b.relay(from, header, body)
 	}
-	if run == s.before {
+	if run == s.previousRun {
 		return
 	}
-	if !passedOn && run == s.run && first > s.next && s.passedOn > 0 && now-s.passedOn < b.time.election() {
-		return // the missing messages and these will still arrive through the leader
+	hasDetour := s.relayedAt > 0 && now-s.relayedAt < b.time.election()
+	if hasDetour && !relayed && run == s.run && first > s.next {
+		return // this frame has overtaken the detour, which will bring both the missing messages and these
 	}
-	lostEnd := false // of the previous run
-	if run != s.run {
-		current := b.process(from)
-		lostEnd = s.run != 0 && (current.run != run || !current.follows(s.left))
-		s.before = s.run
-		s.run = run
-		s.next = 0
-		s.awaited = 0
+
+	lostPreviousRun := run != s.run && s.beginRun(run, b.process(from))
+	if lostPreviousRun || first > s.next {
+		// The header tells which messages of this run matter. Any other message is harmless only if the sender's
+		// deliveries have waited for this node.
+		unexplained := (lostPreviousRun || header == nil) && !b.isAwaitedBy(s)
+		b.reportLoss(from, unexplained || header != nil && header.harmlessFrom > s.next)
 	}
-	if lostEnd || first > s.next {
-		unknown := lostEnd || terms == nil
-		b.reportLoss(from, unknown && !b.isAwaitedBy(s) || terms != nil && terms.promised > s.next)
-	}
-	if first < s.next {
+	if first < s.next { // drop the duplicates
 		messages = messages[min(s.next-first, uint64(len(messages))):]
 		first = s.next
 	}
 	s.next = first + uint64(len(messages))
-	s.heard = now
+	s.heardAt = now
 	s.silent = false
-	s.left = processID{}
-	s.unawaited = !b.peers.members().hasReceipts(b.peers.self) || s.unawaited && !terms.hasVoter(b.peers.self)
+	s.departed = processID{}
+	s.mayIgnoreUs = !b.peers.members().hasReceipts(b.peers.self) || s.mayIgnoreUs && !header.hasVoter(b.peers.self)
+
 	if len(messages) > 0 {
 		b.handler.Heard(from, messages)
 	}
 	if h, ok := b.handler.(numberedHandler); ok {
 		h.HeardNumbered(from, run, first, messages)
 	}
-	if terms != nil && terms.wantsReceipt {
-		b.sendReceipt(from, s, terms.applied, passedOn)
+	if header != nil && header.wantsReceipt {
+		b.sendReceipt(from, s, header.applied, relayed)
 	}
 }
 
+// decodeBroadcast decodes the body of a frameBroadcast. first is the number of the first message.
+func decodeBroadcast(body []byte) (run, first uint64, messages [][]byte, ok bool) {
+	r := reader{b: body}
+	run, first = r.uint64(), r.uint64()
+	for len(r.b) > 0 && !r.bad {
+		messages = append(messages, r.bytes())
+	}
+	return run, first, messages, !r.bad && run != 0
+}
+
+// beginRun switches to another run of the member, whose latest admitted process is current. It reports whether earlier
+// messages may be missing, as they may unless the new process directly follows one that said farewell.
+func (s *broadcastSource) beginRun(run uint64, current processID) (lost bool) {
+	lost = s.run != 0 && (current.run != run || !current.follows(s.departed))
+	s.previousRun = s.run
+	s.run = run
+	s.next = 0
+	s.followUpIndex = 0
+	return lost
+}
+
 // sendReceipt sends a receipt to a member now, and another once index is applied. Receipts are also routed through the
-// leader if the request came that way, or if the same messages were already confirmed.
-func (b *broadcastReceiver) sendReceipt(to uint64, s *broadcastSource, index uint64, passedOn bool) {
-	run := s.run
-	next := s.next
-	indirect := passedOn || s.confirmed == s.next
-	s.confirmed = next
+// leader if the request came that way, or if it is a repetition, which suggests that the direct route is broken.
+func (b *broadcastReceiver) sendReceipt(to uint64, s *broadcastSource, index uint64, relayed bool) {
+	run, next := s.run, s.next // send may run later, without the lock
+	viaLeader := relayed || s.receiptNext == next
+	s.receiptNext = next
 	send := func() {
 		frame := encodeNumbers(frameReceipt, b.peers.self, to, run, next, b.index.applied())
 		b.peers.send(to, frame)
-		if leader := b.leader(); indirect && leader != 0 && leader != to && leader != b.peers.self {
+		if leader := b.leader(); viaLeader && leader != 0 && leader != to && leader != b.peers.self {
 			b.peers.send(leader, frame)
 		}
 	}
-	if index > s.awaited && b.index.lag(index) <= receiptLagMax {
-		s.awaited = index
+	if index > s.followUpIndex && b.index.lag(index) <= receiptLagMax {
+		s.followUpIndex = index
 		b.index.whenApplied(&appliedWaiter{index: index, then: func(error) { send() }})
 	}
 	send()
@@ -506,7 +524,7 @@ func (b *broadcastReceiver) sendReceipt(to uint64, s *broadcastSource, index uin
 func (b *broadcastReceiver) source(id uint64, now time.Duration) *broadcastSource {
 	s := b.sources[id]
 	if s == nil {
-		s = &broadcastSource{heard: now, direct: now}
+		s = &broadcastSource{heardAt: now, directAt: now}
 		b.sources[id] = s
 	}
 	return s
@@ -514,7 +532,7 @@ func (b *broadcastReceiver) source(id uint64, now time.Duration) *broadcastSourc
 
 // becameSilent reports whether a source has become silent. It returns true once for each silence.
 func (b *broadcastReceiver) becameSilent(s *broadcastSource, now time.Duration) bool {
-	if s.silent || now-s.heard <= silenceElections*b.time.election() {
+	if s.silent || now-s.heardAt <= silenceElections*b.time.election() {
 		return false
 	}
 	s.silent = true
@@ -524,24 +542,24 @@ func (b *broadcastReceiver) becameSilent(s *broadcastSource, now time.Duration) 
 // askForDetour asks the leader for the broadcasts of a member that this node does not hear.
 func (b *broadcastReceiver) askForDetour(id uint64, s *broadcastSource, now time.Duration) {
 	leader := b.leader()
-	if now-s.direct > detourElections*b.time.election() && leader != 0 && leader != id && leader != b.peers.self {
+	if now-s.directAt > detourElections*b.time.election() && leader != 0 && leader != id && leader != b.peers.self {
 		b.peers.send(leader, encodeNumbers(frameDetour, id))
 	}
 }
 
-// passOn relays a member's frame to the nodes that have asked for a detour.
-func (b *broadcastReceiver) passOn(from uint64, terms *deliveryHeader, body []byte) {
-	for way, until := range b.detours {
+// relay passes on a member's frame to the nodes that have asked for a detour.
+func (b *broadcastReceiver) relay(from uint64, header *deliveryHeader, body []byte) {
+	for route, until := range b.detours {
 		switch {
 		case b.time.now() > until:
-			delete(b.detours, way)
-		case way.from == from:
-			head := binary.BigEndian.AppendUint64([]byte{framePassedOn}, from)
-			if terms != nil {
-				head[0] = frameDeliveryPassedOn
-				head = terms.appendTo(head)
+			delete(b.detours, route)
+		case route.from == from:
+			head := binary.BigEndian.AppendUint64([]byte{frameRelayedBroadcast}, from)
+			if header != nil {
+				head[0] = frameRelayedDelivery
+				head = header.appendTo(head)
 			}
-			b.peers.sendOn(way.to, transport.Broadcast, head, body)
+			b.peers.sendOn(route.to, transport.Broadcast, head, body)
 		}
 	}
 }

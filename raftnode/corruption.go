@@ -49,7 +49,6 @@ const (
 type stateCheck struct {
 	shared
 	state         *raftState
-	applied       func() uint64
 	hash          func(index uint64) (uint64, bool)
 	persist       func(why string) bool // records the corruption durably; false means that the group has failed
 	transfer      func(to uint64) error
@@ -59,25 +58,24 @@ type stateCheck struct {
 	corrupt atomic.Pointer[string] // why this node's state is corrupt; nil if it is not
 	checked atomic.Uint64          // see Status.Checked
 
-	round     hashRound // on the leader
-	since     time.Duration
-	undecided int             // rounds in a row without a majority
-	bad       map[uint64]bool // corrupt members
+	round          hashRound     // on the leader
+	roundAt        time.Duration // when the last round began
+	undecided      int           // rounds in a row without a majority
+	corruptMembers map[uint64]bool
 
-	askedBy, asked uint64 // on a follower: the sender and the index of a request that it cannot answer yet
+	askedBy, askedIndex uint64 // on a follower: a request that it cannot answer yet
 
 	// suspects maps the members that were declared corrupt along with this node, for lack of a majority, to the index
 	// that was compared. No other node may know the verdict, so this node resends it until they confirm.
-	suspects map[uint64]uint64
-	repeated time.Duration
+	suspects   map[uint64]uint64
+	repeatedAt time.Duration
 }
 
 func (c *stateCheck) wire(g *Group) {
 	*c = stateCheck{
-		shared:  g.shared(),
-		state:   &g.loop.state,
-		applied: g.index.applied,
-		hash:    g.cfg.Machine.Hash,
+		shared: g.shared(),
+		state:  &g.loop.state,
+		hash:   g.cfg.Machine.Hash,
 		persist: func(why string) bool {
 			err := g.cfg.Log.MarkCorrupt(why)
 			if err != nil {
@@ -85,10 +83,10 @@ func (c *stateCheck) wire(g *Group) {
 			}
 			return err == nil
 		},
-		transfer:      g.loop.transfer.start,
-		sharesHistory: g.loop.tail.sharesHistory,
-		follows:       g.trust.follows,
-		bad:           map[uint64]bool{},
+		transfer:       g.loop.transfer.start,
+		sharesHistory:  g.loop.tail.sharesHistory,
+		follows:        g.trust.follows,
+		corruptMembers: map[uint64]bool{},
 	}
 }
 
@@ -107,12 +105,12 @@ func (c *stateCheck) corruptReason() string {
 }
 
 func (c *stateCheck) isCorrupt() bool                { return c.corruptReason() != "" }
-func (c *stateCheck) isCorruptMember(id uint64) bool { return c.bad[id] }
+func (c *stateCheck) isCorruptMember(id uint64) bool { return c.corruptMembers[id] }
 func (c *stateCheck) lastChecked() uint64            { return c.checked.Load() }
 func (c *stateCheck) interval() time.Duration        { return checkElections * c.time.election() }
 
 func (c *stateCheck) forget(id uint64) {
-	delete(c.bad, id)
+	delete(c.corruptMembers, id)
 	delete(c.round.answers, id)
 	delete(c.suspects, id)
 }
@@ -157,13 +155,13 @@ func (c *stateCheck) tick() {
 	if !c.state.isLeader() {
 		c.round = hashRound{}
 		c.undecided = 0
-		clear(c.bad)
+		clear(c.corruptMembers)
 		return
 	}
-	if c.time.now()-c.since < c.interval() {
+	if c.time.now()-c.roundAt < c.interval() {
 		return
 	}
-	c.since = c.time.now()
+	c.roundAt = c.time.now()
 	if c.isCorrupt() {
 		return
 	}
@@ -173,7 +171,7 @@ func (c *stateCheck) tick() {
 
 func (c *stateCheck) beginRound() {
 	ms := c.peers.members()
-	index := c.applied()
+	index := c.index.applied()
 	hash, ok := c.hash(index)
 	if !ok || len(ms.Members) == 1 {
 		return
@@ -188,7 +186,7 @@ func (c *stateCheck) handleRequest(from, index uint64) {
 		return
 	}
 	c.askedBy = from
-	c.asked = index
+	c.askedIndex = index
 	c.answerRequest()
 }
 
@@ -198,18 +196,18 @@ func (c *stateCheck) answerRequest() {
 	if c.askedBy == 0 {
 		return
 	}
-	applied := c.applied() // read before the hash is looked up
+	applied := c.index.applied() // read before the hash is looked up
 	if c.corruptReason() != "" {
-		c.peers.send(c.askedBy, encodeNumbers(frameCheckResp, c.asked, 0, checkCorrupt))
+		c.peers.send(c.askedBy, encodeNumbers(frameCheckResp, c.askedIndex, 0, checkCorrupt))
 	} else if !c.sharesHistory() {
 		return // this node may be about to stop
-	} else if hash, ok := c.hash(c.asked); ok {
-		c.peers.send(c.askedBy, encodeNumbers(frameCheckResp, c.asked, hash, checkAnswer))
-	} else if applied < c.asked {
+	} else if hash, ok := c.hash(c.askedIndex); ok {
+		c.peers.send(c.askedBy, encodeNumbers(frameCheckResp, c.askedIndex, hash, checkAnswer))
+	} else if applied < c.askedIndex {
 		return
 	}
 	c.askedBy = 0
-	c.asked = 0
+	c.askedIndex = 0
 }
 
 // handleAnswer handles a member's answer.
@@ -227,31 +225,31 @@ func (c *stateCheck) handleAnswer(from, index, hash, kind uint64) {
 	if index != c.round.index || c.round.answers == nil {
 		return
 	}
-	delete(c.bad, from) // it was replaced
+	delete(c.corruptMembers, from) // it was replaced
 	c.round.answers[from] = hash
 	c.compareHashes()
 }
 
 func (c *stateCheck) noteCorruptMember(id uint64) {
-	if !c.bad[id] {
-		c.bad[id] = true
+	if !c.corruptMembers[id] {
+		c.corruptMembers[id] = true
 		c.logger.Error("a member is corrupt: "+c.advice(), zap.Uint64("node", id))
 	}
 }
 
 // compareHashes looks for a majority, and reports the members that differ from it.
 func (c *stateCheck) compareHashes() {
-	right, ok := majority(c.peers.members().Members, c.round.answers)
+	majorityHash, ok := majority(c.peers.members().Members, c.round.answers)
 	if !ok {
 		return
 	}
 	c.undecided = 0
-	if c.round.answers[c.peers.self] == right {
+	if c.round.answers[c.peers.self] == majorityHash {
 		c.checked.Store(c.round.index)
 	}
 	for id, hash := range c.round.answers {
-		if hash != right {
-			c.reportCorrupt(id, right)
+		if hash != majorityHash {
+			c.reportCorrupt(id, majorityHash)
 		}
 	}
 }
@@ -281,10 +279,10 @@ func (c *stateCheck) endRound() {
 // reportAgreement notifies the peers whose hash matches the majority's. They only use this for status reporting.
 func (c *stateCheck) reportAgreement() {
 	members := c.peers.members().Members
-	right, decided := majority(members, c.round.answers)
+	majorityHash, decided := majority(members, c.round.answers)
 	for _, m := range members {
 		hash, answered := c.round.answers[m.ID]
-		if decided && answered && hash == right && m.ID != c.peers.self {
+		if decided && answered && hash == majorityHash && m.ID != c.peers.self {
 			c.peers.send(m.ID, encodeNumbers(frameAgreed, c.round.index))
 		}
 	}
@@ -294,13 +292,13 @@ func (c *stateCheck) handleAgreement(_, index uint64) { c.checked.Store(max(inde
 
 // reportCorrupt tells a member, or this node itself, that its state differs from that of a majority. If the
 // message is lost the next round repeats it.
-func (c *stateCheck) reportCorrupt(id, right uint64) {
+func (c *stateCheck) reportCorrupt(id, majorityHash uint64) {
 	if id == c.peers.self {
-		c.handleVerdict(id, c.round.index, right, verdictProven)
+		c.handleVerdict(id, c.round.index, majorityHash, verdictProven)
 		return
 	}
 	c.noteCorruptMember(id)
-	c.peers.send(id, encodeNumbers(frameVerdict, c.round.index, right, verdictProven))
+	c.peers.send(id, encodeNumbers(frameVerdict, c.round.index, majorityHash, verdictProven))
 }
 
 // reportUndecided declares all members that have answered corrupt, this node last.
@@ -312,32 +310,32 @@ func (c *stateCheck) reportUndecided() {
 			c.noteCorruptMember(id)
 		}
 	}
-	c.repeated = c.time.now() - c.interval()
+	c.repeatedAt = c.time.now() - c.interval()
 	c.repeatUndecided()
 	c.handleVerdict(c.peers.self, c.round.index, 0, verdictNoMajority)
 }
 
 func (c *stateCheck) repeatUndecided() {
-	if len(c.suspects) == 0 || c.time.now()-c.repeated < c.interval() {
+	if len(c.suspects) == 0 || c.time.now()-c.repeatedAt < c.interval() {
 		return
 	}
-	c.repeated = c.time.now()
+	c.repeatedAt = c.time.now()
 	for id, index := range c.suspects {
 		c.peers.send(id, encodeNumbers(frameVerdict, index, 0, verdictNoMajority))
 	}
 }
 
 // handleVerdict handles the verdict that this node is corrupt.
-func (c *stateCheck) handleVerdict(from, index, right, kind uint64) {
+func (c *stateCheck) handleVerdict(from, index, majorityHash, kind uint64) {
 	hash, ok := c.hash(index)
 	if kind == verdictNoMajority {
 		c.markCorrupt(fmt.Sprintf("%s after log entry %d, and no majority shows which is right", undecidedWhy, index))
 		if from != c.peers.self {
 			c.peers.send(from, encodeNumbers(frameCheckResp, index, 0, checkCorrupt))
 		}
-	} else if ok && hash != right {
+	} else if ok && hash != majorityHash {
 		c.markCorrupt(fmt.Sprintf("after log entry %d the state has hash %016x, and %016x on a majority of the nodes",
-			index, hash, right))
+			index, hash, majorityHash))
 	}
 }
 

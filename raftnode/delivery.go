@@ -58,22 +58,23 @@ type receipt struct {
 type delivery struct {
 	first uint64 // the number of its first message
 	want  receipt
-	since time.Duration // when it began to wait
-	beats int           // heartbeats spent waiting while there was a leader
-	alone int           // consecutive heartbeats during which this node was partitioned
 	done  chan error
+
+	since                time.Duration // when it began to wait
+	heartbeatsWithLeader int           // consecutive heartbeats of that wait during which there was a leader
+	heartbeatsCutOff     int           // and during which this node was partitioned
 }
 
 // deliveries tracks this node's deliveries in progress. It is safe for concurrent use.
 type deliveries struct {
 	shared
 
-	mu        sync.Mutex
-	open      map[*delivery]bool // those that may have sent messages
-	waiting   []*delivery        // the oldest first
-	receipts  map[uint64]receipt // by member
-	succeeded uint64             // the number after the last message of a delivery that has succeeded
-	after     uint64             // see Internal.OrderDeliveries
+	mu           sync.Mutex
+	open         map[*delivery]bool // those that may have sent messages
+	waiting      []*delivery        // those that lack receipts, the oldest first
+	receipts     map[uint64]receipt // by member
+	succeededEnd uint64             // the number after the last message of a delivery that has succeeded
+	orderIndex   uint64             // the log index that receivers must have applied: see Internal.OrderDeliveries
 }
 
 func (s *deliveries) wire(g *Group) {
@@ -87,14 +88,14 @@ func (s *deliveries) wire(g *Group) {
 func (s *deliveries) orderAfter(index uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.after = max(s.after, index)
+	s.orderIndex = max(s.orderIndex, index)
 }
 
 // newProbe returns a delivery without messages.
 func (s *deliveries) newProbe() *delivery {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return &delivery{want: receipt{applied: s.after}, done: make(chan error, 1)}
+	return &delivery{want: receipt{applied: s.orderIndex}, done: make(chan error, 1)}
 }
 
 func (s *deliveries) begin(first uint64) *delivery {
@@ -109,7 +110,8 @@ func (s *deliveries) begin(first uint64) *delivery {
 func (s *deliveries) end(d *delivery, next uint64) (waits bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	d.want.next, d.since = next, s.time.now()
+	d.want.next = next
+	d.since = s.time.now()
 	if s.trySucceed(d) {
 		return false
 	}
@@ -121,34 +123,39 @@ func (s *deliveries) end(d *delivery, next uint64) (waits bool) {
 func (s *deliveries) headerFor(first uint64, wantsReceipt bool) deliveryHeader {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	t := deliveryHeader{promised: min(s.succeeded, first), applied: s.after, wantsReceipt: wantsReceipt}
+	h := deliveryHeader{harmlessFrom: min(s.succeededEnd, first), applied: s.orderIndex, wantsReceipt: wantsReceipt}
 	for d := range s.open {
-		if d.first < first {
-			t.promised = first
+		if d.first < first { // it may yet succeed, so the messages just before this frame matter
+			h.harmlessFrom = first
 			break
 		}
 	}
+	if s.succeededEnd > first { // a delivery in this frame has already succeeded, possibly with other voters
+		return h
+	}
 	ms := s.peers.members()
 	for _, m := range ms.Members {
-		if s.succeeded <= first && ms.hasReceipts(m.ID) { // completed deliveries may have used a different voter set
-			t.voters = append(t.voters, m.ID)
+		if ms.hasReceipts(m.ID) {
+			h.voters = append(h.voters, m.ID)
 		}
 	}
-	return t
+	return h
 }
 
 // receiveReceipt records a receipt, or relays it to the node that it is for.
 func (s *deliveries) receiveReceipt(sender uint64, body []byte) {
 	var from, to, run uint64
 	var r receipt
+	if !decodeNumbers(body, &from, &to, &run, &r.next, &r.applied) || !s.peers.isMember(from) {
+		return
+	}
 	switch {
-	case !decodeNumbers(body, &from, &to, &run, &r.next, &r.applied), !s.peers.isMember(from):
-	case to != s.peers.self && from == sender:
+	case to != s.peers.self && from == sender: // a receipt is relayed at most once
 		s.peers.send(to, append([]byte{frameReceipt}, body...))
 	case to == s.peers.self && run == s.peers.process.run:
 		s.mu.Lock()
 		was := s.receipts[from]
-		s.receipts[from] = receipt{max(was.next, r.next), max(was.applied, r.applied)}
+		s.receipts[from] = receipt{next: max(was.next, r.next), applied: max(was.applied, r.applied)}
 		s.mu.Unlock()
 		s.settle()
 	}
@@ -161,22 +168,16 @@ func (s *deliveries) settle() {
 	s.waiting = slices.DeleteFunc(s.waiting, s.trySucceed)
 }
 
-// beat runs every heartbeat interval. It expires old deliveries, and returns requests to mark absent the members that
-// are blocking the oldest remaining one. Delays are counted in heartbeats rather than elapsed time, so that a node that
-// was itself suspended or partitioned does not blame its peers.
-func (s *deliveries) beat(hasLeader bool) (absences []request, waits bool) {
+// heartbeat runs every heartbeat interval. It expires old deliveries, and returns requests to mark absent the members
+// that are blocking the oldest remaining one. Delays are counted in heartbeats rather than elapsed time, so that a node
+// that was itself suspended or partitioned does not blame its peers.
+func (s *deliveries) heartbeat(hasLeader bool) (absences []request, waits bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	cutOff := !hasLeader && !s.hearsMajority()
 	for _, d := range s.waiting {
-		d.beats++
-		if !hasLeader {
-			d.beats = 0
-		}
-		d.alone++
-		if !cutOff {
-			d.alone = 0
-		}
+		d.heartbeatsWithLeader = countStreak(d.heartbeatsWithLeader, hasLeader)
+		d.heartbeatsCutOff = countStreak(d.heartbeatsCutOff, cutOff)
 	}
 	s.waiting = slices.DeleteFunc(s.waiting, s.tryExpire)
 	if !hasLeader {
@@ -186,13 +187,21 @@ func (s *deliveries) beat(hasLeader bool) (absences []request, waits bool) {
 		return nil, false
 	}
 	oldest, ms := s.waiting[0], s.peers.members()
-	overdue := oldest.beats*s.time.heartbeatTicks > silenceElections*s.time.electionTicks
+	overdue := oldest.heartbeatsWithLeader*s.time.heartbeatTicks > silenceElections*s.time.electionTicks
 	for _, m := range ms.Members {
-		if oldest.beats > 1 && s.waitsFor(oldest, ms, m.ID) {
+		if oldest.heartbeatsWithLeader > 1 && s.waitsFor(oldest, ms, m.ID) {
 			absences = append(absences, request{Attendance: new(ms.nextAttendance(m.ID)), Overdue: overdue})
 		}
 	}
 	return absences, true
+}
+
+// countStreak returns how many times in a row a condition has held, given the previous count.
+func countStreak(count int, holds bool) int {
+	if holds {
+		return count + 1
+	}
+	return 0
 }
 
 // The remaining methods are called with mu held.
@@ -212,7 +221,7 @@ func (s *deliveries) trySucceed(d *delivery) bool {
 			return false
 		}
 	}
-	s.succeeded = max(s.succeeded, d.want.next)
+	s.succeededEnd = max(s.succeededEnd, d.want.next)
 	delete(s.open, d)
 	d.done <- nil
 	return true
@@ -233,8 +242,10 @@ func (s *deliveries) hearsMajority() bool {
 // and the messages are lost. If the delivery were still open when it reconnected, every healthy node would see a gap
 // and disconnect its subscribers.
 func (s *deliveries) tryExpire(d *delivery) bool {
-	stranded := s.open[d] && d.alone*s.time.heartbeatTicks >= s.time.electionTicks
-	if !stranded && s.time.now()-d.since <= max(s.time.requestTimeout, 2*silenceElections*s.time.election()) {
+	partitioned := s.open[d] && d.heartbeatsCutOff*s.time.heartbeatTicks >= s.time.electionTicks
+	// Allow enough time for a silent member to be marked absent.
+	timeout := max(s.time.requestTimeout, 2*silenceElections*s.time.election())
+	if !partitioned && s.time.now()-d.since <= timeout {
 		return false
 	}
 	delete(s.open, d)
@@ -244,9 +255,9 @@ func (s *deliveries) tryExpire(d *delivery) bool {
 
 // deliveryHeader is the header that a frameDelivery adds to the body of a frameBroadcast.
 type deliveryHeader struct {
-	// promised bounds the earlier messages that matter. Those from this number up to the frame belong to no delivery
-	// that has succeeded or still can, so losing them is harmless.
-	promised     uint64
+	// The messages from number harmlessFrom up to this frame belong to no delivery that has succeeded or still can, so
+	// losing them is harmless.
+	harmlessFrom uint64
 	applied      uint64 // the index at which the sender wants another receipt
 	wantsReceipt bool
 	// voters lists members that deliveries wait for, starting with this frame. A new voter learns from it that the
@@ -254,29 +265,26 @@ type deliveryHeader struct {
 	voters []uint64
 }
 
-// hasVoter reports whether id is in t.voters. It returns false if t is nil.
-func (t *deliveryHeader) hasVoter(id uint64) bool { return t != nil && slices.Contains(t.voters, id) }
+// hasVoter reports whether id is in h.voters. It returns false if h is nil.
+func (h *deliveryHeader) hasVoter(id uint64) bool { return h != nil && slices.Contains(h.voters, id) }
 
-func (t *deliveryHeader) appendTo(b []byte) []byte {
-	b = binary.AppendUvarint(b, t.promised)
-	b = binary.AppendUvarint(b, t.applied)
-	for _, id := range t.voters {
+func (h *deliveryHeader) appendTo(b []byte) []byte {
+	b = binary.AppendUvarint(b, h.harmlessFrom)
+	b = binary.AppendUvarint(b, h.applied)
+	for _, id := range h.voters {
 		b = binary.AppendUvarint(b, id)
 	}
-	b = append(b, 0) // no member has this id
-	if t.wantsReceipt {
-		return append(b, 1)
-	}
-	return append(b, 0)
+	b = append(b, 0) // ends the list, since no member has this ID
+	return append(b, boolBit(h.wantsReceipt))
 }
 
 func readDeliveryHeader(r *reader) *deliveryHeader {
-	t := &deliveryHeader{promised: r.uvarint(), applied: r.uvarint()}
+	h := &deliveryHeader{harmlessFrom: r.uvarint(), applied: r.uvarint()}
 	for id := r.uvarint(); id != 0 && !r.bad; id = r.uvarint() {
-		t.voters = append(t.voters, id)
+		h.voters = append(h.voters, id)
 	}
-	t.wantsReceipt = r.byte() != 0
-	return t
+	h.wantsReceipt = r.byte() != 0
+	return h
 }
 
 // A delivery waits for every voter, so one dead voter would block all deliveries. The sender therefore asks the leader

@@ -148,8 +148,22 @@ func (e *elections) mayTakeOver() bool {
 func (e *elections) mayRequest(m *pb.Message) bool {
 	now := e.time.now()
 	free := e.promise.sinceEnd(now)
-	stands := mayCampaign(e.isCorrupt(), e.isLagging(), int(free/e.time.election())) && !e.stepDown.delaysCampaign(free)
-	return !e.breaksPromise(m, now) && e.mayElect(e.tail.ownEnd()) && (m.GetType() != pb.MsgPreVote || stands)
+	timeouts := int(free / e.time.election())
+	isDue := mayCampaign(e.isCorrupt(), e.isLagging(), timeouts) && !e.stepDown.delaysCampaign(free)
+	return !e.breaksPromise(m, now) && e.mayElect(e.tail.ownEnd()) && (m.GetType() != pb.MsgPreVote || isDue)
 }
 
 func (e *elections) isLagging() bool { return e.index.backlog(0) > maxApplyLag }
+
+// The number of leaderless election timeouts for which a lagging or corrupt node waits before campaigning.
+const (
+	laggingCampaignDelay = 3
+	corruptCampaignDelay = 2 * laggingCampaignDelay
+)
+
+// mayCampaign reports whether a node may campaign after the given number of election timeouts without a leader. A
+// corrupt node waits longest but must campaign eventually: if it has the longest log, nobody else can win until it has
+// replicated that log.
+func mayCampaign(corrupt, farBehind bool, timeouts int) bool {
+	return (!corrupt || timeouts >= corruptCampaignDelay) && (!farBehind || timeouts >= laggingCampaignDelay)
+}

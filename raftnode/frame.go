@@ -38,13 +38,13 @@ const (
 	frameReceiver         = 18 // names a node to which the leader is sending a snapshot
 	frameTail             = 19 // a logReport
 	frameDetour           = 20 // asks the leader to relay a member's broadcasts
-	framePassedOn         = 21 // a frameBroadcast that the leader relays
+	frameRelayedBroadcast = 21 // a frameBroadcast that the leader relays
 	frameFarewell         = 22 // the end of a node's broadcasts
 	frameNotice           = 23 // see Group.Notify
 	frameSynced           = 24 // how far a node has synced its log
 	frameGossip           = 25 // see Group.Gossip
 	frameDelivery         = 26 // a frameBroadcast with a deliveryHeader
-	frameDeliveryPassedOn = 27 // a framePassedOn with a deliveryHeader
+	frameRelayedDelivery  = 27 // a frameRelayedBroadcast with a deliveryHeader
 	frameReceipt          = 28 // the answer to both
 	frameBid              = 30 // a voter asks for leadership
 	frameChosen           = 31 // an operator has chosen the receiver to lead
@@ -83,13 +83,13 @@ func (g *Group) frameHandlers() []frameHandler {
 		frameReceiver:         threeNumbers(l.retention.handleReport),
 		frameTail:             l.tail.receiveReport,
 		frameDetour:           offLoop(broadcasts.receiveDetour),
-		framePassedOn:         offLoop(broadcasts.receiveRelayedBroadcast),
+		frameRelayedBroadcast: offLoop(broadcasts.receiveRelayedBroadcast),
 		frameFarewell:         offLoop(broadcasts.receiveFarewell),
 		frameNotice:           offLoop(broadcasts.receiveNotice),
 		frameSynced:           twoNumbers(g.durability.handleReport),
 		frameGossip:           offLoop(g.cfg.Gossip),
 		frameDelivery:         offLoop(broadcasts.receiveDelivery),
-		frameDeliveryPassedOn: offLoop(broadcasts.receiveRelayedDelivery),
+		frameRelayedDelivery:  offLoop(broadcasts.receiveRelayedDelivery),
 		frameReceipt:          offLoop(g.deliveries.receiveReceipt),
 		frameBid:              threeNumbers(g.priorities.handleBid),
 		frameChosen:           oneNumber(g.priorities.handleChosen),

@@ -297,7 +297,8 @@ func (f *forkMonitor) reevaluate() {
 	}
 	view.halt = found.Halt
 	view.report.Halted = found.Halt != nil || f.conflict() != ""
-	f.unsettled = found.Suspect || found.Halt != nil && len(f.peers.members().History.Losses) == 0
+	lossIsApplied := len(f.peers.members().History.Losses) > 0 // which halts the followers too
+	f.unsettled = found.Suspect || found.Halt != nil && !lossIsApplied
 	f.publish(view)
 	f.record(found)
 }
@@ -319,7 +320,8 @@ func (f *forkMonitor) record(found history.Findings) {
 			f.life.fail(err)
 		}
 	}
-	if now := f.time.now(); now >= f.askAt && f.state.hasLeader() && f.current().report.Current().Term == f.state.term {
+	epochIsDurable := f.current().report.Current().Term == f.state.term
+	if now := f.time.now(); now >= f.askAt && f.state.hasLeader() && epochIsDurable {
 		for _, loss := range found.Unlogged {
 			f.askAt = now + f.time.election()
 			f.askLeader(request{History: &history.Event{Loss: &loss}})
@@ -401,18 +403,20 @@ func (t *leaderTrust) accepts(m *pb.Message) bool {
 func (t *leaderTrust) check(leader leadership) bool {
 	t.forks.reevaluate()
 	own, theirs := t.forks.current().report, t.forks.reportOf(leader.id)
-	relation := history.Compare(theirs.Log(), own.Timeline).Relation
-	epoch := own.Current().Term
-	switch unnumbered := epoch != 0 && len(theirs.Epochs) == 0; {
-	case len(own.Epochs) == 0:
-	case theirs.Term != leader.term, relation == history.Ahead, relation == history.Forked,
-		unnumbered && epoch == leader.term:
+	relation := history.Compare(theirs.Log(), own.Timeline).Relation // of this node's log to the leader's
+	epochTerm := own.Current().Term                                  // 0 without a durable epoch
+	reportIsStale := theirs.Term != leader.term
+	leaderLacksEntries := relation == history.Ahead || relation == history.Forked
+	leaderLacksEpochs := epochTerm != 0 && len(theirs.Epochs) == 0
+	switch {
+	case len(own.Epochs) == 0: // there is nothing to compare
+	case reportIsStale, leaderLacksEntries, leaderLacksEpochs && epochTerm == leader.term:
 		t.forks.sendReport(leader.id, frameHistoryAsk)
 		return false
-	case relation == history.Unrelated, unnumbered, history.ReusesTerm(own.Epochs, theirs.Epochs):
+	case relation == history.Unrelated, leaderLacksEpochs, history.ReusesTerm(own.Epochs, theirs.Epochs):
 		t.refuse(leader)
 		return false
-	case relation == history.Unknown && epoch != 0:
+	case relation == history.Unknown && epochTerm != 0:
 		// Almost certainly this node was just offline for a long time, and the majority may need it.
 		t.unverifiedUntil.Store(int64(t.time.now() + unverifiedNotice))
 	}

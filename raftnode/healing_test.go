@@ -61,7 +61,7 @@ func TestHealingNeedsHealthyMajorityOfOthers(t *testing.T) {
 	l := newHealingLeader(t)
 	c := healingOf(5, 15, 25)
 	delete(l.loop.state.heard, 4)
-	l.loop.check.bad[3] = true
+	l.loop.check.corruptMembers[3] = true
 	l.refuses(c, healing.NoMajority) // neither the member itself nor the learner counts
 	l.loop.check.forget(3)
 	l.admits(c)
@@ -155,7 +155,7 @@ func TestCorruptMemberHealsOnceSilent(t *testing.T) {
 	s.peers.current.Store(&ms)
 	s.now += time.Minute
 	s.acknowledge()
-	s.loop.check.bad[3], s.loop.state.heard[3] = true, s.now
+	s.loop.check.corruptMembers[3], s.loop.state.heard[3] = true, s.now
 	if a := s.loop.serve(3, request{CheckHealing: 3}); a.Again == "" {
 		t.Errorf("before node 2 has synced a fresh entry: %+v", a)
 	}
@@ -177,7 +177,8 @@ func TestCorruptMemberHealsOnceSilent(t *testing.T) {
 	s.acknowledge() // the proof
 	s.acknowledge()
 	if s.Internal().Ledger().Underway != 3 || s.loop.check.isCorruptMember(3) {
-		t.Errorf("the ledger is %+v, and the corrupt members are %v", s.Internal().Ledger(), s.loop.check.bad)
+		t.Errorf("the ledger is %+v, and the corrupt members are %v",
+			s.Internal().Ledger(), s.loop.check.corruptMembers)
 	}
 }
 

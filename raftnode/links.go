@@ -91,24 +91,11 @@ func (k *links) refused(id uint64, err *transport.RefusedError) {
 	if err.Code == transport.RefusedNode || err.Code == transport.RefusedCluster { // another node has the address
 		k.addresses.tryAlternative(id)
 	}
-	if err.Node != k.peers.self { // this node rejects the peer
-		if first && err.Code == transport.RefusedIncarnation {
-			k.logger.Warn("peer refused: it has another data directory than before, as after a restore or a failed "+
-				"mount. Keep the directory of this node, which may be the last copy of the data, and check the "+
-				"volume of the peer",
-				zap.Uint64("peer", id), zap.Error(err))
-		} else if first {
-			k.logger.Warn("peer refused", zap.Uint64("peer", id), zap.Error(err))
-		}
-		return
+	if first {
+		k.logRefusal(id, err)
 	}
-	if first && err.Code == transport.RefusedCluster {
-		k.logger.Error("peer belongs to another cluster: a new node joins that one by --join, on an empty data "+
-			"directory. After a restore, keep the restored directory instead: the peer was restored differently, "+
-			"or has bootstrapped an empty cluster. Keep any directory with data, which may be the last copy",
-			zap.Uint64("peer", id), zap.Error(err))
-	} else if first {
-		k.logger.Error("peer refuses this node", zap.Uint64("peer", id), zap.Error(err))
+	if err.Node != k.peers.self { // this node rejects the peer
+		return
 	}
 	switch err.Code {
 	case transport.RefusedRemoved:
@@ -125,6 +112,23 @@ func (k *links) refused(id uint64, err *transport.RefusedError) {
 		if fatal := k.fatalRefusal(id, err, lasted); fatal != nil {
 			k.life.fail(fatal)
 		}
+	}
+}
+
+func (k *links) logRefusal(id uint64, err *transport.RefusedError) {
+	logger := k.logger.With(zap.Uint64("peer", id), zap.Error(err))
+	switch rejectsPeer := err.Node != k.peers.self; {
+	case rejectsPeer && err.Code == transport.RefusedIncarnation:
+		logger.Warn("peer refused: it has another data directory than before, as after a restore or a failed mount. " +
+			"Keep the directory of this node, which may be the last copy of the data, and check the volume of the peer")
+	case rejectsPeer:
+		logger.Warn("peer refused")
+	case err.Code == transport.RefusedCluster:
+		logger.Error("peer belongs to another cluster: a new node joins that one by --join, on an empty data " +
+			"directory. After a restore, keep the restored directory instead: the peer was restored differently, " +
+			"or has bootstrapped an empty cluster. Keep any directory with data, which may be the last copy")
+	default:
+		logger.Error("peer refuses this node")
 	}
 }
 
@@ -175,23 +179,24 @@ func (k *links) fatalRefusal(id uint64, err *transport.RefusedError, lasted time
 	decisive := listed && index > 0 && k.isFromThisCluster(id, err)
 	replaced := &ReplacedError{NodeID: self, Incarnation: incarnation, Peer: id, Detail: err.Detail}
 	switch {
-	case decisive && err.Index <= index:
+	case decisive && err.Index <= index: // the peer has yet to apply this node's admission
 		return nil
 	case decisive || err.Former:
 		return replaced
 	}
 	k.states.update(id, func(s *linkState) { s.rejects = true })
-	all := !slices.ContainsFunc(ms.Members, func(m Member) bool { return m.ID != self && !k.states.get(m.ID).rejects })
+	mayAccept := func(m Member) bool { return m.ID != self && !k.states.get(m.ID).rejects }
+	allReject := !slices.ContainsFunc(ms.Members, mayAccept)
 	isolated := lasted > k.time.requestTimeout && !k.states.anyConnected()
 	isNew := !listed && !k.hasEntries()
 	switch {
-	case isNew && (all || isolated || lasted > bootstrapWaitMax/3 && k.bootstrapGuard.isWaiting()):
+	case isNew && (allReject || isolated || lasted > bootstrapWaitMax/3 && k.bootstrapGuard.isWaiting()):
 		return &WipedError{NodeID: self, Incarnation: incarnation, Peer: id, Detail: err.Detail}
 	case len(k.log.Changes(index)) > 0 && index < k.index.committed(): // the applied membership is stale
 		return nil
 	case listed && len(ms.Members) == 1: // a second cluster that accepts writes
 		return replaced
-	case all && isolated:
+	case allReject && isolated:
 		replaced.Presumed = true
 		return replaced
 	}

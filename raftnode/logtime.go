@@ -47,15 +47,15 @@ type logClock struct {
 	known atomic.Bool
 	skew  atomic.Int64 // this node's wall clock minus the time of day, at the last heartbeat
 
-	ticks        int
-	waitingSince time.Duration // when this leader got a majority of clocks and began waiting for the rest, or 0
-	warned       bool          // this leader has logged that it has too few clocks
-	reports      map[uint64]clockReport
-	peerEstimate *estimate     // the latest estimate that a follower has sent to this leader, or nil
-	heard        time.Duration // when this follower last received the leader's time
-	synced       bool          // this follower has received the time of the current leader
-	differ       int           // heartbeats in a row in which a majority of clocks was off by more than clockErrorMax
-	wrong        int           // the same for this node's own clock
+	ticks            int
+	waitingSince     time.Duration // when this leader got a majority of clocks and began waiting for the rest, or 0
+	warned           bool          // this leader has logged that it has too few clocks
+	reports          map[uint64]clockReport
+	peerEstimate     *estimate     // the latest estimate that a follower has sent to this leader, or nil
+	heard            time.Duration // when this follower last received the leader's time
+	synced           bool          // this follower has received the time of the current leader
+	majorityOffBeats int           // consecutive heartbeats in which most clocks were off by more than clockErrorMax
+	ownOffBeats      int           // the same for this node's own clock
 }
 
 func (c *logClock) wire(g *Group) {
@@ -137,7 +137,9 @@ func (c *logClock) entryHead(dst []byte) []byte {
 	seed := c.rand()
 	if c.peers.version() >= gate.RisingTime {
 		exact, _ := c.bothTimes()
-		now, seed = exact.Milliseconds(), seed>>10*1000+uint64(exact.Microseconds()%1000) // see Entry.Seed
+		now = exact.Milliseconds()
+		// The seed's last three decimal digits carry the microseconds. The shift keeps the product from overflowing.
+		seed = (seed>>10)*1000 + uint64(exact.Microseconds()%1000)
 	}
 	ahead := time.Duration(c.ahead.Load()).Milliseconds() // 0 without a time of its own
 	return entryHead(dst, max(now, 0), ahead, seed)
@@ -187,7 +189,7 @@ func (c *logClock) leaderChanged() {
 	clear(c.reports)
 	c.peerEstimate = nil
 	c.waitingSince = 0
-	c.differ = 0
+	c.majorityOffBeats = 0
 	c.warned = false
 	c.synced = false
 	c.ticks = c.time.heartbeatTicks // the new leader may need to know this node's clock at once
@@ -246,26 +248,26 @@ func (c *logClock) wallClocks() (clocks []time.Duration, voters int) {
 }
 
 // majorityTime returns the time nearest to now that a majority of voters does not contradict: no majority shows a later
-// time, and none an earlier one. ok is false if there are too few clocks. agree is true if more clocks would make no
-// difference.
-func majorityTime(clocks []time.Duration, voters int, now time.Duration) (t time.Duration, agree, ok bool) {
+// time, and none an earlier one. ok is false if there are too few clocks. conclusive is true if more clocks would make
+// no difference.
+func majorityTime(clocks []time.Duration, voters int, now time.Duration) (t time.Duration, conclusive, ok bool) {
 	majority := voters/2 + 1
 	if len(clocks) < majority {
 		return now, false, false
 	}
 	slices.Sort(clocks)
-	first := clocks[len(clocks)-majority]
-	last := clocks[majority-1]
-	return min(max(now, first), last), len(clocks) == voters || last-first <= clockErrorMax, true
+	earliest := clocks[len(clocks)-majority] // a majority shows this time or a later one
+	latest := clocks[majority-1]             // a majority shows this time or an earlier one
+	return min(max(now, earliest), latest), len(clocks) == voters || latest-earliest <= clockErrorMax, true
 }
 
-// preferOwnClock returns the local wall clock if it is within tolerance of right, and right otherwise. The local clock
-// is more precise because it is not subject to network delay.
-func (c *logClock) preferOwnClock(right time.Duration) time.Duration {
-	if own := sinceEpoch(c.wall()); (own - right).Abs() <= clockErrorMax {
+// preferOwnClock returns the local wall clock if it is within tolerance of the agreed time, and otherwise that time.
+// The local clock is more precise because it is not subject to network delay.
+func (c *logClock) preferOwnClock(agreed time.Duration) time.Duration {
+	if own := sinceEpoch(c.wall()); (own - agreed).Abs() <= clockErrorMax {
 		return own
 	}
-	return right
+	return agreed
 }
 
 // canStamp reports whether this leader can stamp entries. After startup it first has to find out how much time has
@@ -291,14 +293,14 @@ func (c *logClock) canStamp() bool {
 // catchUpWithClocks advances log time by the wall-clock time elapsed since the last entry. It runs on the leader after
 // a full cluster restart, and returns false while waiting for more clocks.
 func (c *logClock) catchUpWithClocks() bool {
-	_, now := c.bothTimes()
+	_, last := c.bothTimes() // about the time of day of the last entry
 	clocks, voters := c.wallClocks()
-	right, agree, ok := majorityTime(clocks, voters, now)
+	agreed, conclusive, ok := majorityTime(clocks, voters, last)
 	switch {
 	case ok:
-		right = c.preferOwnClock(right)
-	case now < longDowntime: // the log is new, and any clock is better than none
-		right = sinceEpoch(c.wall())
+		agreed = c.preferOwnClock(agreed)
+	case last < longDowntime: // the log is new, and any clock is better than none
+		agreed = sinceEpoch(c.wall())
 	default:
 		if !c.warned && c.time.now()-c.state.electedAt > c.time.election() {
 			c.warned = true
@@ -311,13 +313,13 @@ func (c *logClock) catchUpWithClocks() bool {
 	if c.waitingSince == 0 {
 		c.waitingSince = c.time.now()
 	}
-	if (!agree || c.expectsClock()) && c.time.now()-c.waitingSince < c.time.election() {
+	if (!conclusive || c.expectsClock()) && c.time.now()-c.waitingSince < c.time.election() {
 		return false
 	}
-	switch passed := right - now; {
+	switch passed := agreed - last; {
 	case passed >= 0:
 		c.offset.Add(int64(passed))
-		c.logDowntime(passed, now)
+		c.logDowntime(passed, last)
 	case passed < -clockErrorMax:
 		c.moveDay(passed)
 		c.logger.Warn("the log is ahead of the clocks: they are wrong, or were. Keys keep their times to live",
@@ -351,23 +353,23 @@ func (c *logClock) logDowntime(passed, last time.Duration) {
 // correctTime slews log time towards the time of day, on the leader. If a majority of the wall clocks have jumped, it
 // adjusts the offset between the two instead, so that TTLs are unaffected.
 func (c *logClock) correctTime() {
-	_, now := c.bothTimes()
+	_, day := c.bothTimes()
 	clocks, voters := c.wallClocks()
-	right, _, _ := majorityTime(clocks, voters, now)
-	wrong := c.preferOwnClock(right) - now
-	if wrong.Abs() <= clockErrorMax {
-		c.differ = 0
+	agreed, _, _ := majorityTime(clocks, voters, day)
+	correction := c.preferOwnClock(agreed) - day
+	if correction.Abs() <= clockErrorMax {
+		c.majorityOffBeats = 0
 		limit := c.time.heartbeat() / clockSlew
-		c.offset.Add(int64(min(max(wrong, -limit), limit)))
+		c.offset.Add(int64(min(max(correction, -limit), limit)))
 		return
 	}
-	c.differ++
-	if c.differ < clockErrorBeats {
+	c.majorityOffBeats++
+	if c.majorityOffBeats < clockErrorBeats {
 		return
 	}
-	c.differ = 0
-	c.moveDay(wrong)
-	c.logger.Warn("the clocks were set. Keys keep their times to live", zap.Duration("by", wrong))
+	c.majorityOffBeats = 0
+	c.moveDay(correction)
+	c.logger.Warn("the clocks were set. Keys keep their times to live", zap.Duration("by", correction))
 	if err := c.state.rn.Propose(c.entryHead(nil)); err != nil { // the next entry carries the same times
 		c.logger.Debug("failed to propose the current time", zap.Error(err))
 	}
@@ -375,20 +377,16 @@ func (c *logClock) correctTime() {
 
 // watchOwnClock logs when this node's wall clock becomes wrong, and when it is right again.
 func (c *logClock) watchOwnClock() {
-	const limit = 2 * clockErrorBeats
+	const warnAt = 2 * clockErrorBeats
 	skew := c.skewOf(c.wall())
 	c.skew.Store(int64(skew))
-	switch off := skew.Abs() > clockErrorMax; {
-	case !off && c.wrong >= limit:
+	hasWarned := c.ownOffBeats >= warnAt
+	c.ownOffBeats = countStreak(c.ownOffBeats, skew.Abs() > clockErrorMax)
+	switch {
+	case c.ownOffBeats == warnAt:
+		c.logger.Warn("the clock of this node is wrong: it differs from the clocks of the other nodes",
+			zap.Duration("ahead", skew))
+	case c.ownOffBeats == 0 && hasWarned:
 		c.logger.Info("the clock of this node is right again")
-		fallthrough
-	case !off:
-		c.wrong = 0
-	case c.wrong < limit:
-		c.wrong++
-		if c.wrong == limit {
-			c.logger.Warn("the clock of this node is wrong: it differs from the clocks of the other nodes",
-				zap.Duration("ahead", skew))
-		}
 	}
 }

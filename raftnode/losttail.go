@@ -41,7 +41,7 @@ type lostTail struct {
 	shared
 	state *raftState
 
-	led       uint64 // the last term in which this process was the leader
+	ledTerm   uint64 // the last term in which this process was the leader
 	committed uint64 // the commit index when raft started
 	ticks     int    // since this node last asked for reports
 	reports   map[uint64]heardReport
@@ -76,7 +76,7 @@ func (t *lostTail) warnIfIncomplete() {
 	}
 }
 
-func (t *lostTail) noteLed(term uint64) { t.led = term }
+func (t *lostTail) noteLed(term uint64) { t.ledTerm = term }
 
 // termAt returns the term of an entry on the disk, or 0. It can ignore a disk error, because the next append fails too.
 func (t *lostTail) termAt(index uint64) uint64 {
@@ -97,18 +97,19 @@ func (t *lostTail) describeLog() logReport {
 		inMemory = Position{Index: t.state.lastIndex, Term: t.state.term} // exact for a leader
 	}
 	r := logReport{id: t.peers.self, incomplete: t.log.Incomplete() != 0}
-	r.vouch(written, inMemory, t.state.isLeader(), t.led)
+	r.setEnd(written, inMemory, t.state.isLeader(), t.ledTerm)
 	return r
 }
 
 // ownReport returns this node's report, and the voters after all entries of its log. A membership change counts as soon
 // as it is known to be committed: after startup the node may take a long time to reapply its log.
-func (t *lostTail) ownReport() (r logReport, next []uint64) {
+func (t *lostTail) ownReport() (r logReport, pendingVoters []uint64) {
 	applied := t.index.applied() // read first: the membership may be newer, but reapplying a change is a no-op
 	ms := *t.peers.members()
 	r = t.describeLog()
 	r.commit.Index = max(applied, t.committed)
-	r.commit.Term, r.voters = t.termAt(r.commit.Index), ms.confState().Voters
+	r.commit.Term = t.termAt(r.commit.Index)
+	r.voters = ms.confState().Voters
 	for _, index := range t.log.Changes(applied) {
 		entries, err := t.log.Entries(index, index+1, replayBytes)
 		if err != nil { // a leader has just replaced it, or the applier fails, too
@@ -128,15 +129,15 @@ func (t *lostTail) ownReport() (r logReport, next []uint64) {
 func (t *lostTail) ballot() *ballot {
 	now := t.time.now()
 	timeout := tailWaitElections * t.time.election()
-	b := &ballot{until: t.log.Incomplete(), waited: now-t.state.startedAt > timeout}
-	b.own, b.next = t.ownReport()
-	returned := t.state.startedAt // an election may have been impossible until the last member returned
+	b := &ballot{completeAt: t.log.Incomplete(), waited: now-t.state.startedAt > timeout}
+	b.own, b.pendingVoters = t.ownReport()
+	lastReturn := t.state.startedAt // an election may have been impossible until the last member returned
 	for _, heard := range t.reports {
-		returned = max(returned, heard.since)
+		lastReturn = max(lastReturn, heard.since)
 	}
 	for _, id := range slices.Sorted(maps.Keys(t.reports)) {
 		if heard := t.reports[id]; t.isFresh(heard) {
-			heard.unelected = now-returned > 2*timeout
+			heard.unelected = now-lastReturn > 2*timeout
 			b.others = append(b.others, heard.logReport)
 		}
 	}
@@ -155,8 +156,8 @@ func (t *lostTail) mayElect(end Position) bool {
 
 // tick asks the other members for their reports, while this node needs them.
 func (t *lostTail) tick() {
-	led := t.state.hasLeader()
-	if led {
+	hasLeader := t.state.hasLeader()
+	if hasLeader {
 		t.explained.Store("")
 	}
 	if !t.time.heartbeatDue(&t.ticks) {
@@ -166,7 +167,7 @@ func (t *lostTail) tick() {
 	if t.state.isLeaderlessFor(explainAfter) {
 		t.explainWait()
 	}
-	if t.log.Incomplete() == 0 && (led || len(t.log.Changes(t.index.committed())) == 0) {
+	if t.log.Incomplete() == 0 && (hasLeader || len(t.log.Changes(t.index.committed())) == 0) {
 		return
 	}
 	for _, m := range t.peers.members().Members {
@@ -185,7 +186,8 @@ func (t *lostTail) explainWait() {
 			lost = append(lost, r.id)
 		}
 	}
-	why, nodes := "", lost
+	var why string
+	nodes := lost
 	switch o := b.objectTo(b.own.end); {
 	case len(o.silent) > 0 && o.expires:
 		why = fmt.Sprintf("most nodes have lost power, and wait for nodes that may have the writes that they have "+
@@ -196,14 +198,14 @@ func (t *lostTail) explainWait() {
 			"them. If they are gone for good, start this node once with --accept-loss"
 		nodes = o.silent
 	case o.longer != 0:
-		why, nodes = "this node has lost power, and waits until the node with the longest log is elected",
-			[]uint64{o.longer}
+		why = "this node has lost power, and waits until the node with the longest log is elected"
+		nodes = []uint64{o.longer}
 	case len(lost) > 0:
 		why = "this node waits for the votes of nodes that have lost power. Their logs say what they wait for"
 	default:
 		return
 	}
-	if now := fmt.Sprintf("%s (nodes %v)", why, nodes); t.explained.Swap(now) != now {
+	if text := fmt.Sprintf("%s (nodes %v)", why, nodes); t.explained.Swap(text) != text {
 		t.logger.Warn("no leader: "+why, zap.Uint64s("nodes", nodes))
 	}
 }
@@ -218,11 +220,11 @@ func (g *Internal) AwaitedVotes() string {
 // frame with more than the first five numbers, so these are also sent alone while such builds may be members.
 func (t *lostTail) sendReport(to uint64, ask bool) {
 	r, _ := t.ownReport()
-	short := []uint64{uint64(boolBit(ask)), uint64(boolBit(r.incomplete)), r.end.Index, r.end.Term, r.led}
+	basic := []uint64{uint64(boolBit(ask)), uint64(boolBit(r.incomplete)), r.end.Index, r.end.Term, r.ledTerm}
 	t.peers.send(to,
-		encodeNumbers(frameTail, slices.Concat(short, []uint64{r.commit.Index, r.commit.Term}, r.voters)...))
+		encodeNumbers(frameTail, slices.Concat(basic, []uint64{r.commit.Index, r.commit.Term}, r.voters)...))
 	if t.peers.version() < gate.ReportedVoters {
-		t.peers.send(to, encodeNumbers(frameTail, short...))
+		t.peers.send(to, encodeNumbers(frameTail, basic...))
 	}
 }
 
@@ -234,7 +236,7 @@ func decodeReport(from uint64, body []byte) (r logReport, ask, ok bool) {
 		id:         from,
 		incomplete: in.uvarint() != 0,
 		end:        Position{Index: in.uvarint(), Term: in.uvarint()},
-		led:        in.uvarint(),
+		ledTerm:    in.uvarint(),
 	}
 	if len(in.b) > 0 {
 		r.commit = Position{Index: in.uvarint(), Term: in.uvarint()}
@@ -308,7 +310,7 @@ type logReport struct {
 	id         uint64
 	end        Position
 	incomplete bool   // a power failure may have cut off the end of the log
-	led        uint64 // a term that the member led and for which it holds every entry, or 0
+	ledTerm    uint64 // a term that the member led and for which it holds every entry, or 0
 	// commit is a committed entry, and voters are the voters as of that entry, in ascending order. Older builds
 	// report neither.
 	commit Position
@@ -318,22 +320,22 @@ type logReport struct {
 	unelected bool
 }
 
-// vouch sets end and led. written and inMemory are the end of the log on disk and in raft's memory, and led is the last
-// term in which this process was the leader.
+// setEnd sets end and ledTerm. written and inMemory are the end of the log on disk and in raft's memory, and ledTerm is
+// the last term in which this process was the leader.
 //
 // Followers can acknowledge entries before the leader has written them. A leader therefore reports its in-memory log,
 // and a former leader only claims to hold its whole term once its disk has caught up.
-func (r *logReport) vouch(written, inMemory Position, leads bool, led uint64) {
+func (r *logReport) setEnd(written, inMemory Position, leads bool, ledTerm uint64) {
 	switch {
 	case leads:
 		r.end = inMemory
-		r.led = led
+		r.ledTerm = ledTerm
 	case written == inMemory:
 		r.end = written
-		r.led = led
+		r.ledTerm = ledTerm
 	default:
 		r.end = written
-		r.led = 0
+		r.ledTerm = 0
 	}
 }
 
@@ -345,11 +347,11 @@ func (r *logReport) confirms(index uint64, termAt func(index uint64) uint64) boo
 
 // ballot holds the inputs to a decision about voting or campaigning.
 type ballot struct {
-	own    logReport
-	until  uint64      // the term that completes this node's log, or 0 if it is complete: see raftlog.Log.Incomplete
-	next   []uint64    // the voters after all entries of this node's log, committed or not
-	others []logReport // of the members that have answered recently
-	waited bool        // absent members have had enough time to return
+	own           logReport
+	completeAt    uint64      // see raftlog.Log.Incomplete: the term that completes this node's log, or 0
+	pendingVoters []uint64    // the voters after all entries of this node's log, committed or not
+	others        []logReport // of the members that have answered recently
+	waited        bool        // absent members have had enough time to return
 }
 
 // objection is why a node does not vote. The zero value means no objection.
@@ -367,13 +369,13 @@ func (o objection) none() bool { return o.longer == 0 && len(o.silent) == 0 }
 // Control entries, such as a term's first entry or a membership change, are always synced along with everything before
 // them, so only client entries after the last control entry can be lost. Any lost entries therefore belong to the last
 // term in this node's log, and were committed either by the committed configuration (own.voters) or by a pending one
-// (next).
+// (pendingVoters).
 func (b *ballot) objectTo(candidate Position) (o objection) {
-	if b.until == 0 || candidate.Term > b.own.end.Term { // a later leader holds every committed entry
+	if b.completeAt == 0 || candidate.Term > b.own.end.Term { // a later leader holds every committed entry
 		return o
 	}
 	voters := b.newestVoters()
-	if !slices.Equal(voters, b.own.voters) && !slices.Equal(voters, b.next) {
+	if !slices.Equal(voters, b.own.voters) && !slices.Equal(voters, b.pendingVoters) {
 		return o // a majority without this node has synced a later membership change, and with it all that came before
 	}
 	incomplete := 0
@@ -382,9 +384,9 @@ func (b *ballot) objectTo(candidate Position) (o objection) {
 			incomplete++
 		}
 	}
-	mostLost := incomplete > len(voters)/2
-	o.expires = mostLost
-	vouched := false
+	majorityLost := incomplete > len(voters)/2
+	o.expires = majorityLost
+	leaderHasAll := false
 	longest := candidate
 	for _, id := range voters {
 		r := b.reportOf(id)
@@ -392,19 +394,19 @@ func (b *ballot) objectTo(candidate Position) (o objection) {
 			o.silent = append(o.silent, id)
 			continue
 		}
-		if longest.Before(r.end) && !(mostLost && r.unelected) {
+		if longest.Before(r.end) && !(majorityLost && r.unelected) {
 			o.longer = id
 			longest = r.end
 		}
-		// The leader from which the lost entries came, or a later one.
-		vouched = vouched || !r.incomplete && r.led+1 >= b.until
+		// completeAt is the term after that of the lost entries. Their leader holds them all, and so does a later one.
+		leaderHasAll = leaderHasAll || !r.incomplete && r.ledTerm+1 >= b.completeAt
 	}
-	for _, id := range b.next { // a learner may be the only one to know that it was promoted
+	for _, id := range b.pendingVoters { // a learner may be the only one to know that it was promoted
 		if !slices.Contains(voters, id) && b.reportOf(id) == nil {
 			o.silent = append(o.silent, id)
 		}
 	}
-	if vouched || mostLost && b.waited {
+	if leaderHasAll || majorityLost && b.waited { // the silent members no longer matter
 		o.silent = nil
 	}
 	return o
@@ -432,17 +434,4 @@ func (b *ballot) reportOf(id uint64) *logReport {
 		}
 	}
 	return nil
-}
-
-// The number of leaderless election timeouts for which a lagging or corrupt node waits before campaigning.
-const (
-	laggingCampaignDelay = 3
-	corruptCampaignDelay = 2 * laggingCampaignDelay
-)
-
-// mayCampaign reports whether a node may campaign after the given number of election timeouts without a leader. A
-// corrupt node waits longest but must campaign eventually: if it has the longest log, nobody else can win until it has
-// replicated that log.
-func mayCampaign(corrupt, farBehind bool, timeouts int) bool {
-	return (!corrupt || timeouts >= corruptCampaignDelay) && (!farBehind || timeouts >= laggingCampaignDelay)
 }

@@ -365,13 +365,13 @@ func TestSpaceOfTheGroup(t *testing.T) {
 func TestStateCheckFindsTheMinority(t *testing.T) {
 	for bad, hashes := range map[uint64][2]uint64{0: {7, 7}, 1: {8, 8}, 3: {7, 8}} { // this node has the hash 7
 		e, persisted := newTestEnv(), false
+		e.index.setApplied(40)
 		c := &stateCheck{
-			state:    e.state,
-			shared:   e.shared,
-			transfer: e.transfer,
-			bad:      map[uint64]bool{},
-			applied:  func() uint64 { return 40 },
-			hash:     func(uint64) (uint64, bool) { return 7, true },
+			state:          e.state,
+			shared:         e.shared,
+			transfer:       e.transfer,
+			corruptMembers: map[uint64]bool{},
+			hash:           func(uint64) (uint64, bool) { return 7, true },
 			persist: func(string) bool {
 				persisted = true
 				return true
@@ -384,7 +384,7 @@ func TestStateCheckFindsTheMinority(t *testing.T) {
 		if self := bad == 1; c.isCorrupt() != self || persisted != self || (len(e.transfers) > 0) != self ||
 			c.isCorruptMember(3) != (bad == 3) {
 			t.Errorf("node %d differs: reason %q, persisted %v, corrupt members %v",
-				bad, c.corruptReason(), persisted, c.bad)
+				bad, c.corruptReason(), persisted, c.corruptMembers)
 		}
 	}
 }

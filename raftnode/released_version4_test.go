@@ -12,15 +12,15 @@ import (
 
 // TestReleasedVersion4 compares the frames and entries that came with cluster version 4.
 func TestReleasedVersion4(t *testing.T) {
-	terms := &deliveryHeader{
-		promised:     4,
+	header := &deliveryHeader{
+		harmlessFrom: 4,
 		applied:      302,
 		wantsReceipt: true,
 		voters:       []uint64{1, 2, 3},
 	}
 	for name, frame := range map[string][]byte{
-		"delivery":           terms.appendTo([]byte{frameDelivery}),
-		"delivery-passed-on": {frameDeliveryPassedOn},
+		"delivery":           header.appendTo([]byte{frameDelivery}),
+		"delivery-passed-on": {frameRelayedDelivery},
 		"receipt":            encodeNumbers(frameReceipt, 2, 1, 1<<60, 5, 302),
 		"agreed":             encodeNumbers(frameAgreed, 300),
 		"where":              {frameWhere},
@@ -29,8 +29,8 @@ func TestReleasedVersion4(t *testing.T) {
 			t.Errorf("%s is sent as %x, releases send %x", name, frame, released)
 		}
 	}
-	if got := readDeliveryHeader(&reader{b: firstrelease.Frame(t, "delivery")[1:]}); !reflect.DeepEqual(got, terms) {
-		t.Errorf("the terms of a delivery are read as %+v", got)
+	if got := readDeliveryHeader(&reader{b: firstrelease.Frame(t, "delivery")[1:]}); !reflect.DeepEqual(got, header) {
+		t.Errorf("the header of a delivery are read as %+v", got)
 	}
 	checkReleasedJSON[map[string]string](t, "endpoints", frameEndpoints)
 	checkReleasedJSON[rollCallRequest](t, "roll-call", frameRollCall)

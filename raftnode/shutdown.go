@@ -56,8 +56,8 @@ type shutdownGuard struct {
 	commit     uint64 // as of the previous answer; the goal if the leader provides no proof
 }
 
-func (d *shutdownGuard) wire(g *Group) {
-	*d = shutdownGuard{
+func (s *shutdownGuard) wire(g *Group) {
+	*s = shutdownGuard{
 		shared:   g.shared(),
 		view:     &g.view,
 		requests: &g.requests,
@@ -67,87 +67,87 @@ func (d *shutdownGuard) wire(g *Group) {
 	}
 }
 
-func (d *shutdownGuard) begin() {
-	if d.roll.ticket != 0 {
+func (s *shutdownGuard) begin() {
+	if s.roll.ticket != 0 { // the stop was requested before
 		return
 	}
-	d.waiting = true
-	d.since = d.time.now()
-	d.commit = d.index.committed()
-	d.query = request{Status: true, Proof: d.peers.members().voters(everyMember) > 1}
-	d.answers, d.release = d.requests.register(&d.query)
-	d.requests.send(d.query)
-	d.roll.drawTicket()
+	s.waiting = true
+	s.since = s.time.now()
+	s.commit = s.index.committed()
+	s.query = request{Status: true, Proof: s.peers.members().voters(everyMember) > 1}
+	s.answers, s.release = s.requests.register(&s.query)
+	s.requests.send(s.query)
+	s.roll.drawTicket()
 }
 
-func (d *shutdownGuard) isCleared() bool { return d.roll.ticket != 0 && !d.waiting }
+func (s *shutdownGuard) isCleared() bool { return s.roll.ticket != 0 && !s.waiting }
 
 // isLeaving reports whether a member is known to have begun its shutdown.
-func (d *shutdownGuard) isLeaving(id uint64) bool {
-	if id == d.peers.self {
-		return d.isCleared()
+func (s *shutdownGuard) isLeaving(id uint64) bool {
+	if id == s.peers.self {
+		return s.isCleared()
 	}
-	p, _ := d.roll.answerOf(id)
-	return p.Leaving
+	reply, _ := s.roll.answerOf(id)
+	return reply.Leaving
 }
 
-func (d *shutdownGuard) tick() {
-	if !d.waiting {
+func (s *shutdownGuard) tick() {
+	if !s.waiting {
 		return
 	}
-	d.followProgress()
+	s.followProgress()
 	var awaits string
-	d.majority, awaits = d.decide()
-	d.awaits.Store(awaits)
+	s.majority, awaits = s.decide()
+	s.awaits.Store(awaits)
 	if awaits == "" {
-		d.waiting = false
-		d.release()
-		close(d.cleared)
+		s.waiting = false
+		s.release()
+		close(s.cleared)
 	}
 }
 
-func (d *shutdownGuard) followProgress() {
-	now := d.time.now()
-	if due := d.time.heartbeatDue(&d.ticks); due {
-		d.requests.send(d.query)
+func (s *shutdownGuard) followProgress() {
+	now := s.time.now()
+	if due := s.time.heartbeatDue(&s.ticks); due {
+		s.requests.send(s.query)
 	}
 	select {
-	case a := <-d.answers:
+	case a := <-s.answers:
 		if a.Status != nil {
-			d.progress = a.Status.Progress
-			d.progressAt = now
-			d.goal = cmp.Or(a.Status.Proof, d.commit)
-			d.commit = a.Status.Commit
+			s.progress = a.Status.Progress
+			s.progressAt = now
+			s.goal = cmp.Or(a.Status.Proof, s.commit)
+			s.commit = a.Status.Commit
 		}
 	default:
 	}
-	if now-d.progressAt > d.time.election() {
-		d.progress = nil
+	if now-s.progressAt > s.time.election() {
+		s.progress = nil
 	}
 }
 
 // decide returns either the voters that can form a majority without this node, or a description of what it is waiting
 // for. It returns neither if waiting cannot help.
-func (d *shutdownGuard) decide() (majority []uint64, awaits string) {
-	ms := d.peers.members()
+func (s *shutdownGuard) decide() (majority []uint64, awaits string) {
+	ms := s.peers.members()
 	var others otherVoters
 	for _, m := range ms.Members {
-		if m.ID != d.peers.self && (!m.Learner || m.Promote) {
-			others = append(others, d.describe(m))
+		if m.ID != s.peers.self && (!m.Learner || m.Promote) {
+			others = append(others, s.describe(m))
 		}
 	}
-	self, isMember := ms.find(d.peers.self)
+	self, isMember := ms.find(s.peers.self)
 	// Silence only shows that a voter is down if the leader confirms it. This node might itself have been suspended.
-	knowsWhoRuns := d.progress != nil && d.time.now()-d.since > d.time.election()
+	knowsWhoRuns := s.progress != nil && s.time.now()-s.since > s.time.election()
 	switch {
 	case !isMember, self.Learner, len(others) < 2:
 		return nil, ""
-	case others.allStop(knowsWhoRuns), d.view.leaderless() > leaderlessStopElections*d.time.election():
+	case others.allStop(knowsWhoRuns), s.view.leaderless() > leaderlessStopElections*s.time.election():
 		return nil, ""
 	case knowsWhoRuns && ms.voters(everyMember) == 1 && others.allDown():
 		// Members that were added in advance may never start.
 		return nil, ""
-	case d.progress == nil:
+	case s.progress == nil:
 		return nil, "an answer of the leader"
 	}
 	quorum := ms.voters(everyMember)/2 + 1
@@ -157,39 +157,44 @@ func (d *shutdownGuard) decide() (majority []uint64, awaits string) {
 	return nil, fmt.Sprintf("%d other voters that work together: %s", quorum, others.obstacles())
 }
 
-func (d *shutdownGuard) describe(m Member) otherVoter {
-	p, answered := d.roll.answerOf(m.ID)
-	progress := d.progress[m.ID]
-	verdict := d.health.verdict(m.ID)
-	v := otherVoter{id: m.ID, condition: voterReady, wantsToStop: p.Ticket != 0 || p.Leaving, unreached: p.Unreached}
+func (s *shutdownGuard) describe(m Member) otherVoter {
+	reply, answered := s.roll.answerOf(m.ID)
+	progress := s.progress[m.ID]
+	verdict := s.health.verdict(m.ID)
+	v := otherVoter{
+		id:          m.ID,
+		condition:   voterReady,
+		wantsToStop: reply.Ticket != 0 || reply.Leaving,
+		unreached:   reply.Unreached,
+	}
 	switch {
 	case !answered && !progress.Active:
 		v.condition = voterDown
 	case m.Learner:
 		v.condition = voterFuture
-	case p.Call.Ticket == 0 && !d.roll.isExempt(m.ID):
+	case reply.Call.Ticket == 0 && !s.roll.isExempt(m.ID):
 		v.condition = voterSilent
-	case d.roll.stopsFirst(m.ID, p):
+	case s.roll.stopsFirst(m.ID, reply):
 		v.condition = voterStopping
 	case progress.Corrupt:
 		v.condition = voterCorrupt
 	case verdict.Stall != "":
 		v.condition = voterStalled
-	case !progress.Active, progress.Match < d.goal, !verdict.Dependable, answered && !p.Fit:
+	case !progress.Active, progress.Match < s.goal, !verdict.Dependable, answered && !reply.Fit:
 		v.condition = voterBehind
 	}
 	return v
 }
 
 // reliability ranks the voters as successors of this leader. All are equal unless a node wants to stop.
-func (d *shutdownGuard) reliability(id uint64) int {
-	switch p, _ := d.roll.answerOf(id); {
-	case p.Leaving:
-		return -2
-	case p.Ticket != 0:
-		return -1
-	case slices.Contains(d.majority, id):
-		return 1
+func (s *shutdownGuard) reliability(id uint64) int {
+	switch reply, _ := s.roll.answerOf(id); {
+	case reply.Leaving:
+		return -2 // it is stopping
+	case reply.Ticket != 0:
+		return -1 // it waits to stop
+	case slices.Contains(s.majority, id):
+		return 1 // this node relies on it to keep running
 	}
 	return 0
 }
@@ -277,33 +282,34 @@ func (r *rollCall) handleCall(from uint64, c rollCallRequest) {
 		r.lastTicket = max(r.lastTicket, c.Ticket)
 		r.callUntil = r.time.now() + r.time.election()
 	}
-	p := rollCallReply{Call: c, Ticket: r.ticket, Leaving: r.isLeaving(), Fit: r.isFit()}
+	reply := rollCallReply{Call: c, Ticket: r.ticket, Leaving: r.isLeaving(), Fit: r.isFit()}
 	for _, m := range r.peers.members().Members {
 		if _, answered := r.answerOf(m.ID); !answered && m.ID != r.peers.self && !r.isExempt(m.ID) {
-			p.Unreached = append(p.Unreached, m.ID)
+			reply.Unreached = append(reply.Unreached, m.ID)
 		}
 	}
-	r.peers.send(from, encodeJSON(frameRollCallReply, p))
+	r.peers.send(from, encodeJSON(frameRollCallReply, reply))
 }
 
-func (r *rollCall) handleReply(from uint64, p rollCallReply) {
-	if p.Call.Run == r.peers.process.run && p.Call.At >= r.answers[from].Call.At {
-		r.answers[from] = p
+func (r *rollCall) handleReply(from uint64, reply rollCallReply) {
+	if reply.Call.Run == r.peers.process.run && reply.Call.At >= r.answers[from].Call.At {
+		r.answers[from] = reply
 	}
 }
 
 // answerOf returns the answer of a member to a recent call.
 func (r *rollCall) answerOf(id uint64) (rollCallReply, bool) {
-	p, ok := r.answers[id]
-	if !ok || r.time.now()-p.Call.At > r.time.election() {
+	reply, ok := r.answers[id]
+	if !ok || r.time.now()-reply.Call.At > r.time.election() {
 		return rollCallReply{}, false
 	}
-	return p, true
+	return reply, true
 }
 
 // stopsFirst reports whether the sender of an answer may stop before this node.
-func (r *rollCall) stopsFirst(id uint64, p rollCallReply) bool {
-	return p.Leaving || p.Ticket != 0 && (p.Ticket < r.ticket || p.Ticket == r.ticket && id > r.peers.self)
+func (r *rollCall) stopsFirst(id uint64, reply rollCallReply) bool {
+	isEarlier := reply.Ticket < r.ticket || reply.Ticket == r.ticket && id > r.peers.self
+	return reply.Leaving || reply.Ticket != 0 && isEarlier
 }
 
 // voterCondition describes whether a voter can be relied on after this node stops. The values are used in messages of

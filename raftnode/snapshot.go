@@ -106,19 +106,20 @@ func (s *snapshotter) run() {
 		case <-s.life.ctx.Done():
 			return
 		case <-pause:
-			pause, pauseEnded = nil, true
+			pause = nil
+			pauseEnded = true
 		case <-s.due:
 		}
-		short := s.ownSpace() != SpaceOK
-		if pause != nil && s.logSinceSnapshot.Load() < min(s.burstBytes, s.freeBytes()) && !short {
+		lowOnSpace := s.ownSpace() != SpaceOK
+		if pause != nil && s.logSinceSnapshot.Load() < min(s.burstBytes, s.freeBytes()) && !lowOnSpace {
 			continue
 		}
 		made := s.makeIfDue()
 		if made {
 			pause = time.After(snapshotCooldown)
 		}
-		if short || pauseEnded && !made {
-			if err := s.log.DropSpares(short); err != nil {
+		if lowOnSpace || pauseEnded && !made {
+			if err := s.log.DropSpares(lowOnSpace); err != nil {
 				s.logger.Error("failed to remove spare log files", zap.Error(err))
 			}
 		}
@@ -483,7 +484,8 @@ func (in *incomingDir) progress() uint64 {
 func (in *incomingDir) offer(pos Position) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	in.ready, in.expires = pos, in.clock()+offerTTL
+	in.ready = pos
+	in.expires = in.clock() + offerTTL
 }
 
 // renew extends the expiry of the complete snapshot at pos. It returns false if that snapshot is gone.
@@ -628,7 +630,8 @@ func (r *snapshotReceiver) admit(m *pb.Message, status raft.BasicStatus) bool {
 		r.deferred = m
 		return false
 	}
-	m.From, m.Term = new(status.Lead), new(status.HardState.GetTerm())
+	m.From = new(status.Lead)
+	m.Term = new(status.HardState.GetTerm())
 	return status.Lead != r.peers.self // a leader lacks nothing
 }
 

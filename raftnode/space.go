@@ -185,8 +185,9 @@ func (s *spaceMonitor) isFresh(r spaceReport) bool { return s.time.now()-r.at <=
 // majority suffices to commit. A leader that is short of space itself steps down. If too few nodes
 // can store an entry, nothing is proposed, because clients would only wait until their requests time out.
 func (s *spaceMonitor) decideLevel(own Space) Space {
-	voters, able := 0, [SpaceNone + 1]int{} // by level: how many voters have at least as much free space
-	lowest := own
+	voters := 0
+	var atLevel [SpaceNone + 1]int // how many responsive voters are at this level or a better one
+	worst := own
 	for _, m := range s.peers.members().Members {
 		if m.Learner {
 			continue
@@ -196,16 +197,16 @@ func (s *spaceMonitor) decideLevel(own Space) Space {
 		if r, known := s.reports[m.ID]; m.ID != s.peers.self {
 			level, heard = r.level, !known || s.isFresh(r)
 		}
-		lowest = max(lowest, level)
+		worst = max(worst, level)
 		for at := level; heard && at <= SpaceNone; at++ {
-			able[at]++
+			atLevel[at]++
 		}
 	}
-	if lowest == SpaceOK {
+	if worst == SpaceOK {
 		return SpaceOK // raft finds out whether enough voters are active
 	}
-	verdict := own
-	for verdict < SpaceNone && able[verdict] <= voters/2 {
+	verdict := own // the best level that both the leader and a majority have
+	for verdict < SpaceNone && atLevel[verdict] <= voters/2 {
 		verdict++
 	}
 	return verdict

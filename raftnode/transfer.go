@@ -63,59 +63,69 @@ func (t *leaderTransfer) wire(g *Group) {
 	}
 }
 
-// start begins a leadership transfer, or returns why it cannot. If to is 0, it chooses among the active voters that are
-// not shutting down: the fittest, then by highest priority, by longest log, and by shortest round trip.
-//
-// The lease ends first, for the rest of the term, because the message that makes the other node campaign may arrive
-// late.
+// start begins a leadership transfer, or returns why it cannot. If to is 0, it chooses the successor.
 func (t *leaderTransfer) start(to uint64) error {
 	if !t.state.isLeader() || to == t.peers.self || t.state.rn.BasicStatus().LeadTransferee != raft.None {
 		return nil // that node leads already, or a transfer is in progress
 	}
-	failed := uint64(0) // the member that did not take leadership in this term
+	if to == 0 {
+		to = t.bestSuccessor()
+	}
+	if to == 0 {
+		return errors.New("no other voter is there to lead")
+	}
+	if why := t.whyIneligible(to); why != "" {
+		return fmt.Errorf("node %d %s", to, why)
+	}
+	t.offered = to
+	t.offer = nil
+	t.offerAgain = t.time.now() + transferBackoff*t.time.election()
+	// The lease ends for the rest of the term, because the message that makes the successor campaign may arrive late.
+	t.lease.revoke(t.state.term)
+	t.state.rn.TransferLeader(to)
+	return nil
+}
+
+// whyIneligible returns why a node cannot take over, or "".
+func (t *leaderTransfer) whyIneligible(id uint64) string {
+	switch m, isMember := t.peers.members().find(id); {
+	case !isMember:
+		return "is not a member"
+	case m.Learner:
+		return "is a learner"
+	case t.isCorruptMember(id):
+		return "is corrupt"
+	case !t.state.isActive(id):
+		return "is not active"
+	case t.health.verdict(id).Stall != "":
+		return fmt.Sprintf("makes no progress (%s)", t.health.verdict(id).Stall)
+	}
+	return ""
+}
+
+// bestSuccessor returns the best of the eligible voters, or 0. It prefers those that are not shutting down, and then
+// the fittest, the highest priority, the longest log and the shortest round trip.
+func (t *leaderTransfer) bestSuccessor() (best uint64) {
+	var failed uint64 // the target of this term's last transfer, which is the last resort
 	if t.lease.isRevoked(t.state.term) {
 		failed = t.offered
 	}
-	progress := t.state.rn.Status().Progress
-	best := uint64(0)
+	matches := t.state.matches()
 	for _, m := range t.peers.members().Members {
-		why := ""
-		switch {
-		case m.ID == t.peers.self, to != 0 && m.ID != to:
+		if m.ID == t.peers.self || t.whyIneligible(m.ID) != "" {
 			continue
-		case m.Learner:
-			why = "is a learner"
-		case t.isCorruptMember(m.ID):
-			why = "is corrupt"
-		case !t.state.isActive(m.ID):
-			why = "is not active"
-		case t.health.verdict(m.ID).Stall != "":
-			why = fmt.Sprintf("makes no progress (%s)", t.health.verdict(m.ID).Stall)
 		}
-		order := cmp.Or(cmp.Compare(t.reliability(m.ID), t.reliability(best)),
+		order := cmp.Or(
+			cmp.Compare(t.reliability(m.ID), t.reliability(best)),
 			cmp.Compare(t.health.verdict(m.ID).Fitness, t.health.verdict(best).Fitness),
 			cmp.Compare(t.priorities.priorityOf(m.ID), t.priorities.priorityOf(best)),
-			cmp.Compare(progress[m.ID].Match, progress[best].Match),
+			cmp.Compare(matches[m.ID], matches[best]),
 			cmp.Compare(t.health.distance(best), t.health.distance(m.ID)))
-		better := best == 0 || best == failed || m.ID != failed && order > 0
-		if why == "" && better {
+		if best == 0 || best == failed || m.ID != failed && order > 0 {
 			best = m.ID
-		} else if why != "" && to != 0 {
-			return fmt.Errorf("node %d %s", to, why)
 		}
 	}
-	switch {
-	case best == 0 && to != 0:
-		return fmt.Errorf("node %d is not a member", to)
-	case best == 0:
-		return errors.New("no other voter is there to lead")
-	}
-	t.offered = best
-	t.offer = nil
-	t.offerAgain = t.time.now() + transferBackoff*t.time.election()
-	t.lease.revoke(t.state.term)
-	t.state.rn.TransferLeader(best)
-	return nil
+	return best
 }
 
 func (t *leaderTransfer) noteSent(m *pb.Message) {
@@ -156,7 +166,7 @@ func (t *leaderTransfer) yieldTo(id uint64) {
 	if !t.peers.isMember(id) || !t.state.isLeader() || t.links.hasYielded(id) {
 		return
 	}
-	next := uint64(0)
+	var next uint64 // the first candidate after this node, or else the first of all
 	for _, m := range t.peers.members().Members {
 		if m.ID != t.peers.self && m.ID != id && !m.Learner && t.health.isDependable(m.ID) &&
 			(next == 0 || next < t.peers.self && m.ID > t.peers.self) {
@@ -296,8 +306,9 @@ func (p *priorities) handleBid(from, term, priority, applied uint64) {
 		p.bids[from] = b
 	}
 	b.priority = priority
+	// The bidder's lag is the time that it takes to apply what was the leader's last entry.
 	behind := now - b.goalAt
-	if behind > p.time.election() {
+	if behind > p.time.election() { // its probation starts over
 		b.since = now
 	}
 	if applied < b.goal {
@@ -353,7 +364,8 @@ func (p *priorities) chosen(id, requester uint64) {
 }
 
 func (p *priorities) handleChosen(_, term uint64) {
-	p.cooldownTerm, p.cooldownUntil = term, p.time.now()+priorityCooldown
+	p.cooldownTerm = term
+	p.cooldownUntil = p.time.now() + priorityCooldown
 }
 
 // isFitToLead reports whether this node would win an election at once, and has no reason to give leadership away again.
