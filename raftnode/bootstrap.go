@@ -110,12 +110,12 @@ func (f *bootstrapGuard) failOnForeignCluster(from, id uint64, why error) {
 		return
 	}
 	if !f.peers.isOnlyVoter() {
-		f.life.fail(fault.Remedyf("nothing was founded: node %d has a cluster already (%w). If that was restored "+
-			"from a backup, restore this node from the same one. Otherwise start this node with redoubt.Join and "+
-			"without Config.Cluster, on an empty data directory", from, why))
+		f.life.fail(fault.Remedyf("nothing was bootstrapped: node %d has a cluster already (%w). If that was "+
+			"restored from a backup, restore this node from the same one. Otherwise start this node with "+
+			"redoubt.Join and without Config.Cluster, on an empty data directory", from, why))
 		return
 	}
-	f.life.fail(fault.Remedyf("nothing was founded: node %d looks for a member at the address of this one (%w), "+
+	f.life.fail(fault.Remedyf("nothing was bootstrapped: node %d looks for a member at this node's address (%w), "+
 		"whose data directory was lost or replaced. Put the old one back. If it is gone for good, send RAFT REMOVE "+
 		"%d to another node, and start this one with redoubt.Join on an empty data directory", from, why, id))
 }

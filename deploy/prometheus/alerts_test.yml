@@ -500,7 +500,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: redoubt}
             exp_annotations:
-              summary: "The archive of redoubt has a new gap: some moments cannot be restored"
+              summary: "The archive of redoubt has a new gap: some points in time cannot be restored"
   - name: RedoubtArchiveShort
     interval: 1m
     input_series:
@@ -515,7 +515,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: redoubt}
             exp_annotations:
-              summary: "The archive of redoubt lacks room, and gives up its oldest moments early"
+              summary: "The archive of redoubt lacks room, and gives up its oldest history early"
   - name: RedoubtArchiveBaseOld
     interval: 4m
     input_series:
@@ -534,7 +534,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: redoubt}
             exp_annotations:
-              summary: "The archive of redoubt has no recent base backup: a restore is slow or impossible"
+              summary: "The archive of redoubt has no recent base snapshot: a restore is slow or impossible"
   - name: RedoubtArchiveBaseOld, not for an idle cluster
     interval: 4m
     input_series:
@@ -562,7 +562,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: redoubt}
             exp_annotations:
-              summary: "The archive of redoubt has no recent base backup: a restore is slow or impossible"
+              summary: "The archive of redoubt has no recent base snapshot: a restore is slow or impossible"
   - name: RedoubtShardUnreachable
     interval: 1m
     input_series:

@@ -172,9 +172,9 @@ func TestLines(t *testing.T) {
 	must(0, open(Line{Cluster: 2, Parent: testLine, ParentIndex: 9, Created: at(1)}))
 	r := must(OpenReader(t.Context(), f.store, f.ids))
 	_, err := r.History(t.Context(), 0)
-	f.wantError(err, "several lines", "--line 00000000000000a1", "restored from index 9")
+	f.wantError(err, "several timelines", "--line 00000000000000a1", "restored from index 9")
 	_, err = must(r.History(t.Context(), 2)).BasesFor(12)
-	f.wantError(err, "no base", "--line 00000000000000a1 --before 10")
+	f.wantError(err, "no base snapshot", "--line 00000000000000a1 --before 10")
 
 	f.put(rootName, []byte(`{"format": 2, "founder": []}`))
 	_, err = OpenReader(t.Context(), f.store, f.ids)
@@ -420,7 +420,7 @@ func TestLostLineManifest(t *testing.T) {
 	must(0, f.store.Delete(t.Context(), spareLineName(2)))
 	must(0, f.store.Delete(t.Context(), spareLineName(testLine)))
 	_, err := must(OpenReader(t.Context(), f.store, f.ids)).History(t.Context(), 0)
-	f.wantError(err, "several lines", "--line 0000000000000002  of unknown age")
+	f.wantError(err, "several timelines", "--line 0000000000000002  of unknown age")
 	if h := f.history(); h.Fault != nil {
 		t.Errorf("the intact line: %v", h.Fault)
 	}

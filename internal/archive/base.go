@@ -75,7 +75,7 @@ func (b Base) compare(other Base) int {
 func listBases(ctx context.Context, store objectstore.Store, line ClusterID) (bases []Base, _ error) {
 	for o, err := range store.List(ctx, basesDir(line), "") {
 		if err != nil {
-			return nil, fmt.Errorf("list bases: %w", err)
+			return nil, fmt.Errorf("list base snapshots: %w", err)
 		}
 		if b, ok := parseBase(line, o.Name); ok {
 			bases = append(bases, b)
@@ -89,7 +89,7 @@ func getBase(ctx context.Context, store objectstore.Store, line ClusterID, b Bas
 		return Manifest{}, err
 	}
 	if m.Cluster != line || !m.equal(b) || len(m.Files) == 0 {
-		return Manifest{}, fmt.Errorf("%s is %w: it describes another base than its name says",
+		return Manifest{}, fmt.Errorf("%s is %w: it describes another base snapshot than its name says",
 			b.name(line), ErrDamaged)
 	}
 	return m, nil
@@ -107,7 +107,7 @@ type storedFile struct {
 func listFiles(ctx context.Context, store objectstore.Store, line ClusterID) (files []storedFile, _ error) {
 	for o, err := range store.List(ctx, filesDir(line), "") {
 		if err != nil {
-			return nil, fmt.Errorf("list the files of the bases: %w", err)
+			return nil, fmt.Errorf("list the files of the base snapshots: %w", err)
 		}
 		object := strings.TrimPrefix(o.Name, filesDir(line))
 		if parts := strings.Split(object, "-"); len(parts) == 3 {

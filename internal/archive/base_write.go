@@ -24,7 +24,7 @@ import (
 //     the predecessor later will see the new manifest. If not, the new snapshot is withdrawn.
 
 // ErrOvertaken means that a base snapshot was withdrawn because another node wrote one concurrently.
-var ErrOvertaken = errors.New("another node has written a base in the meantime")
+var ErrOvertaken = errors.New("another node has written a base snapshot in the meantime")
 
 // Checkpoint is a local copy of the state, to be uploaded as a base snapshot.
 type Checkpoint struct {

@@ -32,7 +32,7 @@ func OpenReader(ctx context.Context, store objectstore.Store, ids Identities) (*
 	}
 	clusters, err := listLines(ctx, store)
 	if err != nil {
-		return nil, fmt.Errorf("list the lines of %s: %w", store, err)
+		return nil, fmt.Errorf("list the timelines of %s: %w", store, err)
 	}
 	if len(clusters) == 0 && errors.Is(rootErr, fs.ErrNotExist) {
 		return nil, fmt.Errorf("%w at %s: it has no %s", ErrNoArchive, store, rootName)
@@ -129,9 +129,9 @@ func (r *Reader) askForLine(id ClusterID) error {
 	if len(r.lines) == 0 {
 		return fmt.Errorf("the archive at %s is empty", r.store)
 	}
-	text := "the archive has several lines of history"
+	text := "the archive has several timelines"
 	if id != 0 {
-		text = "the archive has no line " + id.String()
+		text = "the archive has no timeline " + id.String()
 	}
 	text += ". Choose one:"
 	for _, l := range r.lines {

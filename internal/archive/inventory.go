@@ -82,7 +82,7 @@ func (v *Inventory) ListBases(ctx context.Context) error {
 	var manifests Size
 	for o, err := range v.store.List(ctx, basesDir(v.line), "") {
 		if err != nil {
-			return fmt.Errorf("list bases: %w", err)
+			return fmt.Errorf("list base snapshots: %w", err)
 		}
 		if b, ok := parseBase(v.line, o.Name); ok {
 			bases = append(bases, b)

@@ -103,7 +103,7 @@ func getLine(ctx context.Context, store objectstore.Store, id ClusterID) (Line, 
 func getLineAt(ctx context.Context, store objectstore.Store, name string, id ClusterID) (line Line, _ error) {
 	err := getManifest(ctx, store, name, &line)
 	if err == nil && line.Cluster != id {
-		err = fmt.Errorf("%s is %w: it describes another line than its name says", name, ErrDamaged)
+		err = fmt.Errorf("%s is %w: it describes another timeline than its name says", name, ErrDamaged)
 	}
 	return line, err
 }

@@ -40,7 +40,7 @@ type LastGoodError struct {
 }
 
 func (e *LastGoodError) Error() string {
-	return fmt.Sprintf("%v. The last good moment is %s: restore it with --before %d", e.Err, e.Good, e.Good.Index+1)
+	return fmt.Sprintf("%v. The last good state is %s: restore it with --before %d", e.Err, e.Good, e.Good.Index+1)
 }
 
 func (e *LastGoodError) Unwrap() error { return e.Err }
@@ -53,17 +53,17 @@ func (h *History) refusal(why error) error {
 	ranges := h.Ranges()
 	switch {
 	case len(ranges) == 0 && h.Line.Parent != 0:
-		return fmt.Errorf("line %s has no base, so nothing can be restored from it. "+
+		return fmt.Errorf("timeline %s has no base snapshot, so nothing can be restored from it. "+
 			"It began with the state of --line %s --before %d",
 			h.Line.Cluster, h.Line.Parent, h.Line.ParentIndex+1)
 	case len(ranges) == 0:
-		return fmt.Errorf("line %s has no base, so nothing can be restored from it", h.Line.Cluster)
+		return fmt.Errorf("timeline %s has no base snapshot, so nothing can be restored from it", h.Line.Cluster)
 	}
 	var list strings.Builder
 	for _, r := range ranges {
 		list.WriteString("\n  " + r.String())
 	}
-	return fmt.Errorf("%w. These moments can be restored:%s", why, &list)
+	return fmt.Errorf("%w. These ranges can be restored:%s", why, &list)
 }
 
 // clockNoise is the largest backwards step of the wall clock, in milliseconds, that is not treated as a clock reset.

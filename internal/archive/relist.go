@@ -13,7 +13,7 @@ import (
 // segment and its parts, and a listed object may vanish. Readers report a loss only after a second listing confirms it.
 
 // ErrExpired means that a restore point was pruned while it was being read. It does not indicate damage.
-var ErrExpired = errors.New("the moment has expired: the cluster has pruned it in the meantime")
+var ErrExpired = errors.New("the restore point has expired: the cluster has just pruned it")
 
 // listingsMax limits how many times a timeline is listed while its gaps keep changing.
 const listingsMax = 4

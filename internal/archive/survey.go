@@ -58,7 +58,7 @@ func ReadSurvey(ctx context.Context, store objectstore.Store, line ClusterID) (s
 	// List the timelines second, because a writer stores its EncryptionMark before it registers.
 	for o, err := range store.List(ctx, linesDir, "") {
 		if err != nil {
-			return Survey{}, fmt.Errorf("list the lines of history: %w", err)
+			return Survey{}, fmt.Errorf("list the timelines: %w", err)
 		}
 		var id ClusterID
 		switch text, _, _ := strings.Cut(o.Name[len(linesDir):], "."); {
@@ -74,7 +74,7 @@ func ReadSurvey(ctx context.Context, store objectstore.Store, line ClusterID) (s
 	}
 	lines, err := listLines(ctx, store) // a timeline may have lost its manifest
 	if err != nil {
-		return Survey{}, fmt.Errorf("list the lines of history: %w", err)
+		return Survey{}, fmt.Errorf("list the timelines: %w", err)
 	}
 	s.Lines = lines
 	return s, nil

@@ -46,7 +46,7 @@ func (c Config) archiveConfig() (a archiver.Config, err error) {
 	case c.ArchiveMaxBytes != 0 && c.ArchiveMaxBytes < archiveBytesMin:
 		return a, fmt.Errorf("archive max bytes must be 0 or at least 1 MiB, not %d", c.ArchiveMaxBytes)
 	case c.Archive == "" && c.ArchiveNewLine:
-		return a, errors.New("a new line of history needs an archive")
+		return a, errors.New("a new timeline needs an archive")
 	case c.Archive == "" && !c.RestoreTo.IsZero():
 		return a, errors.New("a restore to Config.RestoreTo needs Config.Archive")
 	case c.Archive == "" && !c.OverwriteTo.IsZero():

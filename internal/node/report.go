@@ -181,7 +181,7 @@ func (r *reporter) localStatus() nodeinfo.Status {
 	s.Internal.PowerWait = r.group.AwaitedVotes()
 	s.Internal.Conflict = r.group.Conflict()
 	if claimant, found := r.group.Claimant(); found && s.Internal.Halt == "" {
-		s.Internal.Conflict = fmt.Sprintf("A process calls as %v, which is not the address of that member, with "+
+		s.Internal.Conflict = fmt.Sprintf("A process connects as %v, which is not the address of that member, with "+
 			"acknowledged writes that this cluster lacks. Either the member has moved, or the process is a clone.",
 			claimant)
 	}

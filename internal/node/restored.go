@@ -35,7 +35,8 @@ func (c Config) reserveInitialMembers(othersEmpty bool) error {
 	}
 	err = recovery.Reserve(opts, r)
 	if err == nil && c.Logger != nil {
-		c.Logger.Info("the restored directory begins a cluster, which the other founders join from empty directories")
+		c.Logger.Info("the restored directory begins a cluster, " +
+			"which the other initial members join from empty directories")
 	}
 	return err
 }

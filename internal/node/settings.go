@@ -73,7 +73,7 @@ func (n *Node) offerUnit(chores *maintenance.Proposer) {
 	if cluster, mb := n.state.Settings(), n.cfg.unitMB(); n.Leading() && cluster.Version >= gate.Bounds &&
 		cluster.UnitMB != mb {
 		if _, err := chores.Log(command.SetUnitMBCall(mb)); err != nil {
-			n.cfg.Logger.Debug("failed to set the limit on the changes of one call", zap.Error(err))
+			n.cfg.Logger.Debug("failed to set the limit on the changes of one command", zap.Error(err))
 		}
 	}
 }

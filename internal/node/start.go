@@ -304,7 +304,7 @@ func (s *starter) run(ctx context.Context, peers raftnode.Transport) error {
 			backoff = await.Backoff{}
 		}
 		if s.settings.BoundedWait && time.Since(s.began) > s.cfg.RequestTimeout {
-			return fmt.Errorf("nothing was founded: %w", why.error)
+			return fmt.Errorf("nothing was bootstrapped: %w", why.error)
 		}
 		if !await.Sleep(ctx, backoff.Next(startBackoffMin, startBackoffMax)) {
 			return fmt.Errorf("not started (%w): %s", context.Cause(ctx), s.waitsFor)

@@ -28,7 +28,7 @@ func (s *starter) act(ctx context.Context, d start.Decision) error {
 		return s.resume(d.Alone)
 	case start.Found:
 		if s.archive == start.ArchiveUnknown {
-			s.cfg.Logger.Warn("founding a cluster, although an earlier one cannot be ruled out: "+
+			s.cfg.Logger.Warn("bootstrapping a cluster, although an earlier one cannot be ruled out: "+
 				"with --self-heal the node would wait",
 				zap.String("reason", s.history.Why))
 		}

@@ -56,8 +56,8 @@ func (n *Node) restoreSettings() nodeinfo.RestoreSettings {
 // after that time would unexpectedly roll the cluster back.
 func (s *starter) refuseRestoreTime() {
 	s.cfg.refusedMoment = s.settings.Over
-	s.cfg.Logger.Warn("nothing is restored: the moment was in the future when it was set. Check its zone, and "+
-		"choose another moment", zap.Time("moment", s.cfg.restoreTime()))
+	s.cfg.Logger.Warn("nothing is restored: the time was in the future when it was set. Check its zone, and "+
+		"choose another time", zap.Time("moment", s.cfg.restoreTime()))
 }
 
 // inheritRestoreTime adopts the status of the restore time (refused, spent or pending) from the cluster being joined.
@@ -116,8 +116,8 @@ func (s *starter) resume(alone bool) error {
 	case s.history.Refused, start.IsRefused(s.found.Identity.ClusterID, s.survey.peers):
 		s.refuseRestoreTime()
 	default:
-		s.cfg.Logger.Warn("nothing is restored over this node's data: the moment was restored before. To restore, " +
-			"choose another moment")
+		s.cfg.Logger.Warn("nothing is restored over this node's data: this time was restored before. To restore, " +
+			"choose another time")
 	}
 	if err := s.given.reserveInitialMembers(alone); err != nil {
 		return err

@@ -29,7 +29,7 @@ func (n *Node) AwaitSpare(ctx context.Context) error {
 		case <-ticker.C:
 		}
 		if awaits := n.group.StopAwaits(); awaits != logged && awaits != "" {
-			n.cfg.Logger.Warn("the cluster cannot spare this node yet", zap.String("awaits", awaits))
+			n.cfg.Logger.Warn("this node is not safe to stop yet", zap.String("awaits", awaits))
 			logged = awaits
 		}
 	}

@@ -129,6 +129,6 @@ func (t *timings) recordLogStall(begins bool) {
 // recordPanic logs and counts a panic of a command. If the command ran in the log, its writes were undone.
 func (t *timings) recordPanic(who string, cause any, stack []byte) {
 	t.panics.Add(1)
-	t.logger.Error(who+" panicked: its call has failed", zap.String("panic", fmt.Sprint(cause)),
+	t.logger.Error(who+" panicked: its command has failed", zap.String("panic", fmt.Sprint(cause)),
 		zap.ByteString("stack", stack))
 }

@@ -117,9 +117,9 @@ func (v *versions) logCap(upToDate bool) {
 	if cappedBy := v.cappedBy(); upToDate && cappedBy != v.loggedCappedBy {
 		v.loggedCappedBy = cappedBy
 		if cappedBy == "" {
-			v.logger.Info("the cluster version is no longer held", zap.Uint32("version", version))
+			v.logger.Info("the cluster version is no longer capped", zap.Uint32("version", version))
 		} else {
-			v.logger.Info("the cluster version is held by nodes that have max-cluster-version, "+
+			v.logger.Info("the cluster version is capped by nodes that have max-cluster-version, "+
 				"run an older build or have never started",
 				zap.Uint32("version", version), zap.String("nodes", cappedBy))
 		}

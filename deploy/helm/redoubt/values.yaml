@@ -21,14 +21,14 @@ image:
 maxClusterVersion: 0
 
 replicas: 3
-# The first pods found the cluster once all replicas have met, and further pods join it. With 0, no pod founds or restores a
+# The first pods bootstrap the cluster once all replicas have met, and further pods join it. With 0, no pod bootstraps or restores a
 # cluster. Do not change this number while any volume has data.
 founders: 3
 
 # The most pods of one shard that a machine may run. Further pods stay Pending. A trial on one machine needs 3.
 podsPerMachine: 0 # default: 1, or as many as share a machine in the running release
 
-# How long a stopping pod waits until the cluster can spare it. Its grace period is 30 s longer.
+# How long a stopping pod waits until it is safe to stop. Its grace period is 30 s longer.
 stopWaitSeconds: 270
 # The pause between two pods of an update. It outlasts the DNS cache, on which Sentinel and Cluster clients depend.
 minReadySeconds: 30
@@ -84,7 +84,7 @@ podDisruptionBudget:
   enabled: true
   unhealthyPodEvictionPolicy: "" # default: AlwaysAllow, or IfHealthyBudget without storage.enabled
 
-# The continuous archive, from which "redoubt restore" returns to any moment. Set either url or existingClaim.
+# The continuous archive, from which "redoubt restore" returns to any point in time. Set either url or existingClaim.
 archive:
   url: "" # s3://bucket/prefix
   endpoint: "" # default: Amazon S3
@@ -94,7 +94,7 @@ archive:
   keep: "" # as --archive-keep, such as 30d; default: 7d
   maxBytes: "" # as --archive-max-bytes, such as 500gb; default: no limit
   recipient: "" # the public age key that encrypts the archive
-  restoreTo: "" # a moment such as 2026-12-24T18:00:00Z, which the pods restore if all their volumes are empty; it may stay set
+  restoreTo: "" # a time such as 2026-12-24T18:00:00Z, which the pods restore if all their volumes are empty; it may stay set
   overwriteTo: "" # like restoreTo, but pods with data restore it too, and set their data aside; it may stay set
   restoreWithout: "" # the writes that a restore may give up, as the waiting pods name them; it may stay set
   restoreOver: false # deprecated: while it is set, every new restoreTo acts as overwriteTo

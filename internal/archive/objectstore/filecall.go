@@ -31,7 +31,7 @@ func fileCall[T any](ctx context.Context, path string, call func() (T, error)) (
 		return none, ctx.Err()
 	}
 	if hangingCalls.Load() >= hangingCallsMax {
-		return none, fmt.Errorf("%s: too many calls of the file system hang: repair the mount, and restart the node",
+		return none, fmt.Errorf("%s: too many file system operations hang: repair the mount, and restart the node",
 			path)
 	}
 	done := make(chan error, 1)

@@ -167,7 +167,7 @@ func (f *finder) checkNode() {
 	f.add(skew.Abs() >= clockSkewMax, clockSkew, self, "This node's clock is off by %v.", skew.Round(time.Second))
 	f.add(!s.LastSnapshotOK, snapshotFailing, self, "The last snapshot of this node failed.")
 	f.add(s.Internal.Restore.Armed, restoreArmed, self, "Any new --restore-to would overwrite this node's data.")
-	f.add(s.Internal.Restore.Refused, restoreRefused, self, "This node has refused to restore a future moment.")
+	f.add(s.Internal.Restore.Refused, restoreRefused, self, "This node has refused to restore a time in the future.")
 	for _, id := range slices.Sorted(maps.Keys(f.Stalled)) {
 		f.add(true, shardLinkStalled, self, "Shard %d does not answer this node at %s.", id, f.Stalled[id])
 	}
@@ -289,13 +289,13 @@ func (f *finder) checkArchive() {
 	case nodeinfo.ArchiveRefused, nodeinfo.ArchiveWaiting:
 		f.add(true, archiveFailing, f.Status.NodeID, "Nothing is archived: %s", a.Error)
 	case nodeinfo.ArchiveIncomplete:
-		f.add(a.Error != "", archiveIncomplete, 0, "The archive needs a new base: %s", a.Error)
+		f.add(a.Error != "", archiveIncomplete, 0, "The archive needs a new base snapshot: %s", a.Error)
 	default:
 		f.add(a.Error != "", archiveFailing, f.Status.NodeID, "Writing to the archive fails: %s", a.Error)
 	}
 	f.add(a.Lag >= archiveLagMax, archiveBehind, 0, "The writes of the last %v are not archived.",
 		a.Lag.Round(time.Second))
 	f.add(a.Internal.Superseded != "", Superseded, 0, "%s", a.Internal.Superseded)
-	f.add(a.Shortened, archiveShort, 0, "The archive lacks room and gives up its oldest moments early.")
-	f.add(a.Gaps > 0, archiveGap, 0, "The archive has a gap. Some moments cannot be restored.")
+	f.add(a.Shortened, archiveShort, 0, "The archive lacks room and gives up its oldest history early.")
+	f.add(a.Gaps > 0, archiveGap, 0, "The archive has a gap. Some points in time cannot be restored.")
 }

@@ -159,15 +159,15 @@ func describeShape(s *load.Shape) string {
 	}
 	text := fmt.Sprintf("%s used %d%% of %s in the last %v.", s.Command, shareOf(s), resource, load.Window)
 	if s.Queued+s.Dropped > 0 {
-		text += fmt.Sprintf(" Calls queued: %d; dropped: %d.", s.Queued, s.Dropped)
+		text += fmt.Sprintf(" Commands queued: %d; dropped: %d.", s.Queued, s.Dropped)
 	}
 	return text
 }
 
 func describeSource(s *load.Shape) string {
-	text := "The calls came through other nodes"
+	text := "The commands came through other nodes"
 	if len(s.Clients) > 0 {
-		text = "The calls came mostly from " + describeClient(s.Clients[0])
+		text = "The commands came mostly from " + describeClient(s.Clients[0])
 	}
 	if s.Key != "" {
 		text += fmt.Sprintf(". Their costliest key is %q", s.Key)

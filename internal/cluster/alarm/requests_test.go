@@ -22,9 +22,9 @@ func TestRequestsWaiting(t *testing.T) {
 	}
 	queued := Sample{Load: load.Report{Queued: 300 * time.Millisecond, Shapes: shapes}}
 	const (
-		script = " EVALSHA 2c21b416 used 50% of the applier in the last 30s. Calls queued: 30; dropped: 412."
+		script = " EVALSHA 2c21b416 used 50% of the applier in the last 30s. Commands queued: 30; dropped: 412."
 		client = `10.0.3.7 (name "mailer"; user "app"; 31 connections).`
-		source = "|The calls came mostly from " + client + ` Their costliest key is "jobs\r\n".`
+		source = "|The commands came mostly from " + client + ` Their costliest key is "jobs\r\n".`
 		waited = "critical Requests have waited up to 2.1s in the phase "
 	)
 	for _, c := range []struct {
@@ -37,7 +37,7 @@ func TestRequestsWaiting(t *testing.T) {
 		{waiting(phase.Applier), 20, 5, ""},
 		{waiting(phase.Disk), 10, 0, waited + `"disk".|`},
 		{waiting(phase.Leader), 10, 0,
-			waited + `"leader". KEYS used 66% of a CPU in the last 30s.|The calls came through other nodes.`},
+			waited + `"leader". KEYS used 66% of a CPU in the last 30s.|The commands came through other nodes.`},
 		{waiting(phase.Paused), 10, 0, waited + `"paused". CLIENT PAUSE is in effect.` +
 			"|The pause came from " + client},
 		{queued, 26, 0, ""},

@@ -386,7 +386,7 @@ func (a *Archiver) MakeBase(ctx context.Context) (uint64, error) {
 			busyAt = a.cfg.Clock()
 		case s.State == nodeinfo.ArchiveFailing && a.cfg.Clock()-began > baseTimeout,
 			a.cfg.Clock()-busyAt > 2*baseRetryMax:
-			return 0, errors.New(cmp.Or(s.Error, "no node makes the base") + "; the nodes keep trying")
+			return 0, errors.New(cmp.Or(s.Error, "no node takes the base snapshot") + "; the nodes keep trying")
 		}
 	}
 	return 0, ctx.Err()

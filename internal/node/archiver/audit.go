@@ -74,7 +74,7 @@ func (a *auditor) auditBase(ctx context.Context, w *archive.Writer, newest base)
 	if !archive.IsLoss(err) {
 		return err
 	}
-	a.cfg.Logger.Error("the newest base of the archive cannot be restored: a new one follows", zap.Error(err))
+	a.cfg.Logger.Error("the archive's newest base snapshot cannot be restored: a new one follows", zap.Error(err))
 	a.tracker.markFlawed(newest, err.Error())
 	return nil
 }
@@ -106,8 +106,8 @@ func (a *auditor) auditLog(ctx context.Context, w *archive.Writer, p progress) e
 		}
 	}
 	if lost > from && ctx.Err() == nil {
-		a.cfg.Logger.Error("the archive has a gap: segments are lost or in cold storage. Moments from there to the "+
-			"next base cannot be restored", zap.Uint64("last", lost))
+		a.cfg.Logger.Error("the archive has a gap: segments are lost or in cold storage. Times from there to the "+
+			"next base snapshot cannot be restored", zap.Uint64("last", lost))
 		a.tracker.loseLog(lost)
 	}
 	return nil

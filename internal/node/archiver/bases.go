@@ -36,7 +36,7 @@ const (
 	baseRetryMin, baseRetryMax = time.Second, time.Minute
 )
 
-var errDiskLow = errors.New("the base was aborted: it keeps obsolete files, and disk space is running low")
+var errDiskLow = errors.New("the base snapshot was aborted: it keeps obsolete files, and disk space is running low")
 
 // baseMaker creates and uploads base snapshots. Only abort is safe for concurrent use.
 type baseMaker struct {
@@ -187,7 +187,7 @@ func (b *baseMaker) write(ctx context.Context, writer *archive.Writer) error {
 		b.repairs.Fail(b.cfg.Clock(), baseRetryMin, repairBackoffMax)
 	}
 	b.tracker.advance(progress{Base: baseOf(m), Replay: max(b.tracker.report().Replay-b.replay, 0)})
-	b.cfg.Logger.Info("base archived", zap.Uint64("index", m.Index), zap.Int64("bytes", m.Bytes()),
+	b.cfg.Logger.Info("archived a base snapshot", zap.Uint64("index", m.Index), zap.Int64("bytes", m.Bytes()),
 		zap.Int64("sent_bytes", sent))
 	return nil
 }
@@ -204,9 +204,9 @@ func (b *baseMaker) finish(ctx context.Context, err error) {
 		// The competing snapshot may also be withdrawn, so keep retrying until its maker reports it.
 		b.retry.Fail(b.cfg.Clock(), baseRetryMin, baseRetryMax)
 	case ctx.Err() == nil:
-		text = "base: " + err.Error()
+		text = "base snapshot: " + err.Error()
 		b.retry.Fail(b.cfg.Clock(), baseRetryMin, baseRetryMax)
-		b.cfg.Logger.Warn("failed to archive a base: retrying", zap.Error(err))
+		b.cfg.Logger.Warn("failed to archive a base snapshot: retrying", zap.Error(err))
 	}
 	b.tracker.update(func(own *report, t *problemSet) {
 		own.WritingBase = false

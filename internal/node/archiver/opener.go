@@ -219,7 +219,7 @@ func (o *opener) admit(ctx context.Context, s raftnode.Status) (err error) {
 	}
 	if o.cfg.NewLine && slices.Contains(o.survey.Lines, line.Cluster) {
 		o.cfg.Logger.Warn(
-			"the cluster has its line in the archive: remove --archive-new-line, or a restored copy may inherit it")
+			"the cluster has its own timeline: remove --archive-new-line, or a restored copy may inherit it")
 	}
 	o.token = o.tracker.noteToken(o.cfg.Rand() | 1)
 	o.proceed(stageRegister)
@@ -246,9 +246,9 @@ func (o *opener) objection(parent datadir.Parent) refusal {
 		return refusal{}
 	case slices.Contains(lines, own):
 		r.forks = true
-		r.why = fmt.Sprintf("%s belongs to an unrelated cluster that was founded with the same addresses, or restored "+
-			"from the same state without --as. Give this one an empty prefix, unless one replaces the other. %s",
-			store, history.PlanAdvice)
+		r.why = fmt.Sprintf("%s belongs to an unrelated cluster that was bootstrapped with the same addresses, or "+
+			"restored from the same state without --as. Give this one an empty prefix, unless one replaces the "+
+			"other. %s", store, history.PlanAdvice)
 	case o.id.Descent.Consent.Separate:
 		r.why = fmt.Sprintf("this cluster is a separate copy, and %s is not empty. Give it an empty prefix", store)
 	case o.isChosen() && o.claim.objection != nil:

@@ -342,7 +342,7 @@ func (p *pruner) dropOldest(ctx context.Context) (dropped bool, err error) {
 		return false, err
 	}
 	if p.cfg.Keep > 0 && !p.tracker.report().Usage.Shortened {
-		p.cfg.Logger.Warn("the archive lacks the room for --archive-keep: giving up its oldest moments")
+		p.cfg.Logger.Warn("the archive lacks the room for --archive-keep: giving up its oldest history")
 	}
 	p.tracker.update(func(own *report, _ *problemSet) { own.Usage.Shortened = true })
 	return true, err

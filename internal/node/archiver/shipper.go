@@ -218,8 +218,8 @@ func (s *shipper) awaitGap(
 		return false, err
 	}
 	if s.tracker.report().Index == archived {
-		s.cfg.Logger.Error("the archive has a gap: these entries left the log before they were archived. Moments "+
-			"from there to the next base cannot be restored", zap.Uint64("first", archived+1),
+		s.cfg.Logger.Error("the archive has a gap: these entries left the log before they were archived. Times "+
+			"from there to the next base snapshot cannot be restored", zap.Uint64("first", archived+1),
 			zap.Uint64("last", resume))
 		s.tracker.advance(progress{Index: resume, Since: resume})
 	}

@@ -76,7 +76,7 @@ func (c *Config) admitBase(checkpoint *archive.Checkpoint) error {
 		bytes += info.Size()
 	}
 	if bytes > c.MaxBytes-c.MaxBytes/shares {
-		return fmt.Errorf("a base of %s and its log do not fit into %s: raise --archive-max-bytes",
+		return fmt.Errorf("a base snapshot of %s and its log do not fit into %s: raise --archive-max-bytes",
 			inBytes(bytes), inBytes(c.MaxBytes))
 	}
 	return nil

@@ -420,7 +420,7 @@ func (tr *tracker) markFlawed(flawed base, why string) {
 // state hashes do not prove that the rows in this node's earlier snapshot were intact.
 func (tr *tracker) distrustOwnBase() {
 	if p := tr.askForBase(); p.Base.Node == tr.self {
-		tr.markFlawed(p.Base, fmt.Sprintf("node %d has made the newest base, and is corrupt", tr.self))
+		tr.markFlawed(p.Base, fmt.Sprintf("node %d took the newest base snapshot, and is corrupt", tr.self))
 	}
 }
 
@@ -455,12 +455,12 @@ func (r *report) obstacle(s raftnode.Status) string {
 	case r.Base.Index == 0:
 		return ""
 	case r.Base.Index < r.Since:
-		return fmt.Sprintf("the log after the newest base has a gap that ends with entry %d", r.Since)
+		return fmt.Sprintf("the log after the newest base snapshot has a gap that ends with entry %d", r.Since)
 	case r.Index != 0 && s.FirstIndex > r.Index+1:
 		return fmt.Sprintf("entry %d has left the log before it was archived", r.Index+1)
 	case r.needsOtherKey():
 		return "a restore needs the key of other recipients, " +
-			"until all nodes have the same --archive-recipient and a base has followed"
+			"until all nodes have the same --archive-recipient and a base snapshot has followed"
 	}
 	return ""
 }

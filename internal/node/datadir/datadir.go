@@ -332,7 +332,7 @@ func (d *Dir) create(opts Options) error {
 		return err
 	}
 	if opts.Existing {
-		return fault.Remedyf("%s is missing, and nothing was founded: start the node again", d.Path(identityFile))
+		return fault.Remedyf("%s is missing, and nothing was bootstrapped: start the node again", d.Path(identityFile))
 	}
 	d.id = Identity{
 		Format:      dirFormat,

@@ -70,7 +70,7 @@ func (w *Watch) chain() (head archive.Outline, served archive.Outlines, _ error)
 	}
 	served = slices.DeleteFunc(w.own.lines.Chain(heads[0]), archive.Outline.NeverServed)
 	if len(served) == 0 {
-		return head, nil, fmt.Errorf("line %s has no base", heads[0].Cluster)
+		return head, nil, fmt.Errorf("timeline %s has no base snapshot", heads[0].Cluster)
 	}
 	return heads[0], served, nil
 }
@@ -149,7 +149,7 @@ func (w *Watch) findTarget(ctx context.Context, chain archive.Outlines) (none re
 		return none, err
 	}
 	if len(h.Segments) == 0 { // every timeline starts with a segment, and pruning keeps the last one
-		return none, fmt.Errorf("line %s has no log", line.Cluster)
+		return none, fmt.Errorf("timeline %s has no log", line.Cluster)
 	}
 	index := h.End()
 	if at.Before(line.Newest()) || index > from { // a serving cluster may have archived more since the outline was read

@@ -69,8 +69,8 @@ func (w *Watch) identifyShard(ctx context.Context) (shard.ID, State, error) {
 			return p.shard, History, silence
 		case p.shard > home.LastID:
 			return p.shard, History,
-				fmt.Errorf("these nodes were shard %d, which the home does not know, as after a restore to an "+
-					"earlier moment. To found a new shard, move %s away, and leave Config.RestoreTo out",
+				fmt.Errorf("these nodes were shard %d, which the home shard does not know, as after a restore to an "+
+					"earlier time. To bootstrap a new shard, move %s away, and leave Config.RestoreTo out",
 					p.shard, p.store)
 		case listed != nil && !listed.Joining: // the map of a restored home shard may have older addresses
 			return p.shard, History, nil
@@ -132,11 +132,11 @@ func (w *Watch) agreedTarget(ctx context.Context, opts recovery.Options) (recove
 	case err != nil:
 		return recovery.Target{}, fmt.Errorf("find states of all shards that agree: %w", err)
 	case !isPart:
-		return recovery.Target{}, fmt.Errorf("the cluster had no shard %d at that moment", w.own.shard)
+		return recovery.Target{}, fmt.Errorf("the cluster had no shard %d at that time", w.own.shard)
 	case own.Last < own.Start:
 		return recovery.Target{},
 			fmt.Errorf("the archive of another shard lacks slots that this shard gave away, so %d log entries "+
-				"have to be left out. To accept that, run `redoubt restore --shard %d` on one founder",
+				"have to be left out. To accept that, run `redoubt restore --shard %d` on one initial member",
 				own.Start-own.Last, w.own.shard)
 	}
 	return recovery.Target{Line: own.Line, Before: own.Last + 1}, nil

@@ -101,8 +101,8 @@ func (w *Watch) refresh(ctx context.Context) {
 	case state == History:
 		f = w.describeHistory(ctx)
 	case f.RestoreStatus == Blocked:
-		f.Why = "a moment to restore is set, but Config.Archive has no history of this cluster: correct the " +
-			"location, or remove the moment to found an empty cluster"
+		f.Why = "a restore time is set, but Config.Archive has no history of this cluster: correct the " +
+			"location, or remove the time to bootstrap an empty cluster"
 	}
 	f.At = w.cfg.RestoreTo
 	f.Holding = w.holding()
@@ -150,8 +150,8 @@ func (w *Watch) readShard(ctx context.Context, id shard.ID) error {
 	i := slices.IndexFunc(parts, func(p part) bool { return p.shard == id })
 	switch {
 	case i < 0 && id == shard.Home:
-		return fmt.Errorf("%s has the archives of other shards, but none of the home: restore a backup, or choose an "+
-			"empty Config.Archive", w.cfg.Location)
+		return fmt.Errorf("%s has the archives of other shards, but none of the home shard: restore a backup, or "+
+			"choose an empty Config.Archive", w.cfg.Location)
 	case i < 0:
 		return fmt.Errorf("these nodes were shard %d, which has no archive: bring back its data directories, "+
 			"restore a backup, or give up its keys with SHARD REPAIR LOST %[1]d", id)
@@ -214,7 +214,7 @@ func (w *Watch) describeHistory(ctx context.Context) Facts {
 		advice += fmt.Sprintf(", or set %s %s on all initial members, which gives up any later writes", setting, last)
 	}
 	if w.cfg.Armed {
-		advice = "First remove Config.RestoreOver from all nodes, or a new moment overwrites their data. " + advice
+		advice = "First remove Config.RestoreOver from all nodes, or a new time overwrites their data. " + advice
 	}
 	foreign := checkOwner(w.own.lines.Heads(), w.cfg.Installation)
 	switch {
@@ -228,7 +228,7 @@ func (w *Watch) describeHistory(ctx context.Context) Facts {
 		f.RestoreStatus = Spent
 		f.Refused = w.isRefused(w.cfg.RestoreTo)
 		f.Replaced = w.replaced()
-		f.Why += fmt.Sprintf(". %s. The moment %s is spent, because the cluster has served with that setting",
+		f.Why += fmt.Sprintf(". %s. The restore time %s is spent, because the cluster has served with it",
 			advice, chosen)
 		return f
 	}
@@ -240,7 +240,7 @@ func (w *Watch) describeHistory(ctx context.Context) Facts {
 		f.Why += ": " + err.Error()
 	default:
 		f.RestoreStatus = Blocked
-		f.Why += fmt.Sprintf(". The moment %s is not restored: %v", chosen, oneline.Error(err))
+		f.Why += fmt.Sprintf(". The time %s is not restored: %v", chosen, oneline.Error(err))
 	}
 	return f
 }

@@ -17,8 +17,8 @@ import (
 const backoffMin, backoffMax = 100 * time.Millisecond, time.Minute
 
 var (
-	errRefused    = errors.New("the log has refused the call")
-	errNoRoom     = errors.New("the call has to wait for disk space")
+	errRefused    = errors.New("the log has refused the command")
+	errNoRoom     = errors.New("the command has to wait for disk space")
 	errBackingOff = errors.New("the log has recently refused this command")
 )
 

@@ -54,7 +54,7 @@ type Keeper struct {
 func NewKeeper(cfg Config) *Keeper {
 	k := &Keeper{cfg: cfg}
 	if cfg.Quarantine != nil {
-		k.awaited.Store(new("a majority of its founders"))
+		k.awaited.Store(new("a majority of its initial members"))
 	}
 	return k
 }
@@ -147,7 +147,7 @@ func (k *Keeper) awaitedInitialMembers() (absent []string) {
 // lacking describes the first condition that is not met, or returns "".
 func (k *Keeper) lacking() string {
 	if absent := k.awaitedInitialMembers(); len(absent) > 0 {
-		return fmt.Sprintf("a majority of its founders (not voting yet: %s)", strings.Join(absent, ", "))
+		return fmt.Sprintf("a majority of its initial members (not voting yet: %s)", strings.Join(absent, ", "))
 	}
 	if k.lacksVoters() {
 		return fmt.Sprintf("a majority of its pods (%d voters)", k.cfg.Quarantine.Voters)
@@ -158,7 +158,7 @@ func (k *Keeper) lacking() string {
 	case k.cfg.MayBeCopy && (archive.State == nodeinfo.ArchiveWaiting || archive.State == nodeinfo.ArchiveRefused):
 		return ""
 	case archive.Error != "":
-		return "its first base in the archive (INFO archive shows an error)"
+		return "its first base snapshot in the archive (INFO archive shows an error)"
 	}
-	return "its first base in the archive"
+	return "its first base snapshot in the archive"
 }

@@ -167,7 +167,7 @@ func openNewestBase(
 		}
 		bad = append(bad, err)
 	}
-	err := baseError{fmt.Errorf("%w. No earlier base leads to index %d", errors.Join(bad...), index)}
+	err := baseError{fmt.Errorf("%w. No earlier base snapshot leads to index %d", errors.Join(bad...), index)}
 	for _, earlier := range slices.Backward(h.Ranges()) {
 		if earlier.To.Index < index {
 			return nil, nil, archive.WithLastGood(err, earlier.To)

@@ -69,13 +69,13 @@ func openBase(
 		return nil, err
 	}
 	if err := h.Download(ctx, m, opts.FS, dir, p.add); err != nil {
-		return nil, fmt.Errorf("base %s: %w", m.Name(), err)
+		return nil, fmt.Errorf("base snapshot %s: %w", m.Name(), err)
 	}
 	pos, meta, err := fsm.Inspect(opts.FS, dir)
 	if err == nil {
 		// Check the version first: rows from an unknown cluster version could look like damage.
 		if _, err := raftnode.StateVersion(meta); err != nil {
-			return nil, fmt.Errorf("base %s: %w", m.Name(), err)
+			return nil, fmt.Errorf("base snapshot %s: %w", m.Name(), err)
 		}
 		err = fsm.Verify(opts.FS, dir)
 	}
@@ -83,7 +83,7 @@ func openBase(
 		err = fmt.Errorf("its files have the state at index %d", pos.Index)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("base %s is %w: %w", m.Name(), archive.ErrDamaged, oneline.Error(err))
+		return nil, fmt.Errorf("base snapshot %s is %w: %w", m.Name(), archive.ErrDamaged, oneline.Error(err))
 	}
 	r := &replayer{history: h, progress: p, checked: archive.Moment(m.Base)}
 	if r.decoder, err = raftnode.NewDecoder(meta); err != nil {

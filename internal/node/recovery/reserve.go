@@ -48,7 +48,7 @@ func Reserve(opts Options, r Reservation) (err error) {
 		return nil
 	}
 	if err := s.reserve(r); err != nil {
-		return fmt.Errorf("prepare the restored directory %s for its founders: %w", opts.Root, err)
+		return fmt.Errorf("prepare the restored directory %s for its initial members: %w", opts.Root, err)
 	}
 	return nil
 }
@@ -60,7 +60,8 @@ func (s *Survivor) reserve(r Reservation) error {
 			return err
 		}
 		if ran {
-			return errors.New(`the node has run with other founders, which have lost their data: use "redoubt recover"`)
+			return errors.New("the node has run with other initial members, which have lost their data: " +
+				`use "redoubt recover"`)
 		}
 	}
 	if err := s.open(); err != nil {

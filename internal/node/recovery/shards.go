@@ -85,7 +85,7 @@ func lineAt(ctx context.Context, from *archive.Reader, at time.Time) (oldest *ar
 		case err != nil:
 			return nil, false, err
 		case h.Fault != nil && len(from.Lines()) > 1:
-			return nil, false, fmt.Errorf("the order of the lines is unknown: %w", h.Fault)
+			return nil, false, fmt.Errorf("the order of the timelines is unknown: %w", h.Fault)
 		case len(h.Bases) == 0:
 		case at.IsZero() || !h.Bases[0].Time.After(at):
 			return h, false, nil

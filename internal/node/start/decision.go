@@ -52,7 +52,7 @@ type Reason string
 
 // The reasons to wait.
 const (
-	NoAnswer  Reason = "{peer} has to answer before a cluster is founded or restored"
+	NoAnswer  Reason = "{peer} has to answer before a cluster is bootstrapped or restored"
 	NoCluster Reason = "no running member of the cluster answers"
 	NoLeader  Reason = "the cluster of {peer} has no leader, so no majority can admit this node: start the " +
 		"members that are down, or run `redoubt recover --plan` if a majority is lost for good"
@@ -66,17 +66,17 @@ const (
 		"members, or run `redoubt recover --plan`"
 	PeerIsEarlier Reason = "{peer} runs an earlier release and may have a cluster: upgrade it, or start this node " +
 		"with redoubt.Join and without Config.Cluster"
-	PeerDiffers Reason = "{peer} was started with another Config.Cluster, Config.Installation or moment to restore"
-	FounderLost Reason = "{peer} has met a founder that has lost its data since. The others have to elect a " +
+	PeerDiffers Reason = "{peer} was started with another Config.Cluster, Config.Installation or restore time"
+	FounderLost Reason = "{peer} knows an initial member that has since lost its data. The others have to elect a " +
 		"leader; if too few are left and the cluster was never used, move all data directories aside"
 	ArchiveObjects     Reason = "the archive does not permit a new cluster"
 	PeerArchiveObjects Reason = "the archive of {peer} shows an earlier cluster"
 	PeerArchiveUnknown Reason = "{peer} has yet to list its archive"
-	NothingToRestore   Reason = "a moment to restore is set, but the archive has no history: check Config.Archive, " +
+	NothingToRestore   Reason = "a restore time is set, but the archive has no history: check Config.Archive, " +
 		"or remove the setting"
-	NotFirst      Reason = "the first founder, {peer}, has to begin"
-	Listening     Reason = "members of an earlier cluster may still call"
-	Announcing    Reason = "the other founders have to agree on the id of the cluster"
+	NotFirst      Reason = "the first initial member, {peer}, has to begin"
+	Listening     Reason = "members of an earlier cluster may still connect"
+	Announcing    Reason = "the other initial members have to agree on the id of the cluster"
 	DirRequested  Reason = "a command such as `redoubt recover` has locked the data directory"
 	HasLostWrites Reason = history.Conflict + " that the cluster of {peer} lacks. " + history.PlanAdvice
 	Occupied      Reason = "two processes have the same id, so stop one of them"
@@ -92,12 +92,12 @@ const (
 	Removed      Reason = "{peer} reports that this node was removed"
 	Stale        Reason = "{peer} reports that another data directory has taken the place of this one"
 	OtherCluster Reason = "the data directory belongs to another cluster than {peer}, and is left as it is"
-	NotListed    Reason = "nothing was founded: {peer} has a cluster already. To enter it, start this node with " +
-		"redoubt.Join and without Config.Cluster"
+	NotListed    Reason = "nothing was bootstrapped: {peer} has a cluster already. To join it, start this node " +
+		"with redoubt.Join and without Config.Cluster"
 	OnlyCopy   Reason = "the data directory has held a cluster, and there is no other node to get its data from"
-	HalfJoined Reason = "the data directory is of a node that has not finished joining a cluster: " +
+	HalfJoined Reason = "the data directory belongs to a node that has not finished joining a cluster: " +
 		"start it with redoubt.Join"
-	LearnerAlone Reason = "a learner can't found a cluster: start the node with redoubt.Join"
+	LearnerAlone Reason = "a learner cannot bootstrap a cluster: start the node with redoubt.Join"
 )
 
 func wait(why Reason, p *Peer) Decision   { return Decision{Action: Wait, Reason: why, Peer: p} }

@@ -68,7 +68,7 @@ func (f Facts) restoreOver() Decision {
 // Reasons to wait that protect writes made before the restore time.
 const (
 	PeerReads   Reason = "{peer} has yet to read its log and its archive, which may have more writes"
-	LosesWrites Reason = "the restore would lose writes from before its moment"
+	LosesWrites Reason = "the restore would lose writes from before the restore time"
 )
 
 // Mark locates a history.Write in a cluster, in the form in which releases up to 0.10.0 exchange it.

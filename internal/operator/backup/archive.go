@@ -41,7 +41,7 @@ func (a Archive) eachTimeline(opened *redoubt.Archive, run func(line uint64) err
 	var errs []error
 	for _, l := range opened.Lines() {
 		if line := archive.ClusterID(l.ClusterID); a.Line == 0 || a.Line == line {
-			fmt.Fprintf(a.env().Stdout(), "line %s, %s\n", line, archive.Line{
+			fmt.Fprintf(a.env().Stdout(), "timeline %s, %s\n", line, archive.Line{
 				Cluster:     line,
 				Parent:      archive.ClusterID(l.Parent),
 				ParentIndex: l.ParentIndex,
@@ -73,13 +73,13 @@ func (a Archive) List(ctx context.Context) error {
 		return a.eachTimeline(opened, func(line uint64) error {
 			ranges, err := opened.Ranges(ctx, line)
 			if err == nil && len(ranges) == 0 {
-				fmt.Fprintln(a.env().Stdout(), "  nothing can be restored: the line has no base yet")
+				fmt.Fprintln(a.env().Stdout(), "  nothing can be restored: the timeline has no base snapshot yet")
 			}
 			for _, r := range ranges {
 				fmt.Fprintf(a.env().Stdout(),
 					"  from %s to %s, with %s of log\n", r.From, r.To, humanize.IBytes(uint64(r.LogBytes)))
 				for _, base := range r.Bases {
-					fmt.Fprintf(a.env().Stdout(), "    base of %s\n", base)
+					fmt.Fprintf(a.env().Stdout(), "    base snapshot of %s\n", base)
 				}
 				if r.Missing > 0 {
 					fmt.Fprintf(a.env().Stdout(),
@@ -102,7 +102,7 @@ func (a Archive) Verify(ctx context.Context, cfg redoubt.Config) error {
 			bar.Clear()
 			for _, r := range intact {
 				fmt.Fprintf(a.env().Stdout(),
-					"  verified from %s to %s: %d bases, %d state hashes\n", r.From, r.To, r.Bases, r.Hashes)
+					"  verified from %s to %s: %d base snapshots, %d state hashes\n", r.From, r.To, r.Bases, r.Hashes)
 				WarnOverruled(a.env().Stderr(), r.Overruled)
 			}
 			return err

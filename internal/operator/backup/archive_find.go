@@ -35,7 +35,8 @@ func (a Archive) Find(ctx context.Context, cfg redoubt.Config, what Query) error
 			bar.Clear()
 			found++
 			if found == 1 {
-				fmt.Fprintf(a.env().Stderr(), "%-10s %-*s DB CALL\n", "INDEX", len(archive.FormatTime(c.Time)), "TIME")
+				fmt.Fprintf(a.env().Stderr(), "%-10s %-*s DB COMMAND\n",
+					"INDEX", len(archive.FormatTime(c.Time)), "TIME")
 			}
 			_, printErr = fmt.Fprintf(a.env().Stdout(), "%-10d %s %-2d %s\n",
 				c.Index, archive.FormatTime(c.Time), c.DB, formatCall(c.Args))
@@ -45,7 +46,7 @@ func (a Archive) Find(ctx context.Context, cfg redoubt.Config, what Query) error
 		if found > 0 || err != nil {
 			return errors.Join(err, printErr)
 		}
-		fmt.Fprintln(a.env().Stderr(), "No call in the log matches. The log has only writes.")
+		fmt.Fprintln(a.env().Stderr(), "No command in the log matches. The log has only writes.")
 		ranges, err := opened.Ranges(ctx, uint64(a.Line))
 		if len(ranges) > 0 {
 			end := ranges[len(ranges)-1].To

@@ -18,7 +18,7 @@ func MakeBase(node client.Target) error {
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(node.Env.Stdout(), "the archive has a new base at index %d\n", index)
+	fmt.Fprintf(node.Env.Stdout(), "the archive has a new base snapshot at index %d\n", index)
 	return nil
 }
 

@@ -135,7 +135,7 @@ func ParseAbsolute(text string) (time.Time, error) {
 	there, errThere := Parse(text, time.Unix(1e9, 0).In(time.FixedZone("", 3600)))
 	if errHere != nil || errThere != nil || !here.Equal(there) {
 		return time.Time{},
-			fmt.Errorf("%q is not an absolute moment with a date and a zone, such as 2026-12-24T18:00:00Z", text)
+			fmt.Errorf("%q is not an absolute time with a date and a zone, such as 2026-12-24T18:00:00Z", text)
 	}
 	return here.UTC(), nil
 }

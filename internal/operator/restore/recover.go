@@ -151,7 +151,7 @@ func preferOthers(own history.Copy, ends []string, others []member) error {
 
 // describe prints what recovery does, and what it may lose.
 func describe(out io.Writer, survivor *redoubt.Survivor, dir string, o option) {
-	fmt.Fprintf(out, "%s is of node %d of cluster %016x.\n", dir, survivor.NodeID, survivor.ClusterID)
+	fmt.Fprintf(out, "%s belongs to node %d of cluster %016x.\n", dir, survivor.NodeID, survivor.ClusterID)
 	fmt.Fprintf(out, "Its log ends at index %[1]d, in term %[2]d. In short that is %[2]d/%[1]d.\n",
 		survivor.Last.Index, survivor.Last.Term)
 	if halt := survivor.Internal.Halt; halt != nil {

@@ -78,7 +78,7 @@ func Run(ctx context.Context, cfg redoubt.Config, o Options) error {
 	}
 	defer from.Close()
 	if target != (redoubt.RestoreTarget{}) {
-		return fmt.Errorf("%s is a backup, which holds one moment: --at, --before and --line need an archive",
+		return fmt.Errorf("%s is a backup, which holds one point in time: --at, --before and --line need an archive",
 			o.From.Name)
 	}
 	return o.fromBackup(ctx, cfg, console.Interruptible(ctx, from), size)
@@ -145,7 +145,7 @@ func (o *Options) fromArchive(ctx context.Context, cfg redoubt.Config, target re
 	bar.Clear()
 	backup.WarnOverruled(o.Env.Stderr(), restored.Overruled)
 	for _, bad := range restored.BadBases {
-		fmt.Fprintf(o.Env.Stderr(), "Warning: %v. An earlier base was used instead.\n", bad)
+		fmt.Fprintf(o.Env.Stderr(), "Warning: %v. An earlier base snapshot was used instead.\n", bad)
 	}
 	if err != nil {
 		return backup.ArchiveError(ctx, "restore "+o.From.Name, err)
@@ -155,9 +155,9 @@ func (o *Options) fromArchive(ctx context.Context, cfg redoubt.Config, target re
 		restored.Line, restored.ClusterID)
 	if at := restored.Moment.Time; !at.IsZero() && restored.Newest {
 		fmt.Fprintf(o.Env.Stdout(),
-			"Its last write is of %s. The archive has no later one.\n", archive.FormatTime(at))
+			"Its last write was at %s. The archive has no later one.\n", archive.FormatTime(at))
 	} else if !at.IsZero() {
-		fmt.Fprintf(o.Env.Stdout(), "Its last write is of %s.\n", archive.FormatTime(at))
+		fmt.Fprintf(o.Env.Stdout(), "Its last write was at %s.\n", archive.FormatTime(at))
 	}
 	o.warnOfArchive(ctx, cfg)
 	adviseOtherMembers(o.Env.Stdout(), cfg, fmt.Sprint("with --before ", restored.Moment.Index+1))

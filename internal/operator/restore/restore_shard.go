@@ -15,7 +15,7 @@ import (
 func (o *Options) shardOfCluster(ctx context.Context, cfg redoubt.Config, target redoubt.RestoreTarget) error {
 	if target.Line != 0 || target.Before != 0 {
 		return errors.New(
-			"--shard chooses the line and the log entry of every shard itself: leave out --line and --before")
+			"--shard chooses the timeline and the log entry of every shard itself: leave out --line and --before")
 	}
 	source, err := o.From.AsArchive()
 	if err != nil {

@@ -134,7 +134,7 @@ func (g *group) checkQuorum() error {
 	case g.demotion() != nil && len(voters)-len(down) < majority:
 		return fmt.Errorf("the remaining pods would have no majority without %s", names(append(down, g.missing()...)))
 	case !g.Compose && len(stillDown) > 0 && len(voters)-len(stillDown)-1 < majority:
-		return fmt.Errorf("no pod can be spared until these are healthy voters: %s", names(stillDown))
+		return fmt.Errorf("no pod is safe to stop until these are healthy voters: %s", names(stillDown))
 	}
 	return nil
 }

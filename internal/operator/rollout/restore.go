@@ -74,11 +74,11 @@ func (r *Rollout) restoreMoment(ctx context.Context, api *kube.Client, want Rest
 		r.logf("nothing is restored: pods with data restore only with a new archive.overwriteTo")
 		return nil
 	case plan.Spent, plan.Over && r.isOverridden(ctx, plan.At):
-		r.logf("nothing is restored: the cluster has already served with the moment %s. To restore, choose another one",
+		r.logf("nothing is restored: the cluster has already served with the time %s. To restore, choose another one",
 			moment)
 		return nil
 	case unfit != nil:
-		return fmt.Errorf("nothing was changed: correct the values, or unset the moment. "+
+		return fmt.Errorf("nothing was changed: correct the values, or unset the restore time. "+
 			"%s cannot be restored: %w", moment, unfit)
 	case want.Refuse:
 		r.logf(pendingRollback)
@@ -105,7 +105,7 @@ func (r *Rollout) restoreMoment(ctx context.Context, api *kube.Client, want Rest
 	r.logf("the archive has %s, and was last written at %s", moment, archive.FormatTime(plan.LastWrite))
 	if err := r.deleteSets(ctx, api, sets); err != nil {
 		return fmt.Errorf("%w. The volumes are untouched: repeat the upgrade to restore, "+
-			"or upgrade without the moment to resume", err)
+			"or upgrade without the restore time to resume", err)
 	}
 	r.logf("done: the pods have stopped, and restore at their next start")
 	return nil

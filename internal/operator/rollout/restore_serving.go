@@ -28,10 +28,10 @@ func checkServing(ctx context.Context, api *kube.Client, sets []string, moment, 
 	case down != "":
 		return fmt.Errorf("%s is down, but %s serves and would be taken back too. To restore only the shards "+
 			"without data, set archive.restoreTo, without archive.overwriteTo and archive.restoreOver. "+
-			"To restore all, first upgrade with replicas=0 and without the moment", down, serving)
+			"To restore all, first upgrade with replicas=0 and without the restore time", down, serving)
 	case moment.After(lastWrite):
-		return fmt.Errorf("the archive ends before the moment, at %s, and %s may have later writes. Check the "+
-			"moment's zone and the archive's status. To restore that end, set archive.overwriteTo=%s",
+		return fmt.Errorf("the archive ends before the restore time, at %s, and %s may have later writes. Check the "+
+			"time zone and the archive's status. To restore that end, set archive.overwriteTo=%s",
 			archive.FormatTime(lastWrite), serving,
 			lastWrite.UTC().Format(time.RFC3339Nano))
 	}

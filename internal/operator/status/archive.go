@@ -20,7 +20,7 @@ type archiveStatus struct {
 	LagMS        int64                 `json:"lag_ms"`
 	PendingBytes int64                 `json:"pending_bytes"`
 	BaseIndex    int64                 `json:"base_index"`
-	BaseAge      int64                 `json:"base_age_seconds"` // negative: there is no base backup
+	BaseAge      int64                 `json:"base_age_seconds"` // negative: there is no base snapshot
 	Gaps         int64                 `json:"gaps"`
 	Error        string                `json:"error,omitempty"`
 
@@ -130,9 +130,9 @@ func (a *archiveStatus) backlog() string {
 
 func (a *archiveStatus) base() string {
 	if a.BaseAge < 0 {
-		return "no base backup yet"
+		return "no base snapshot yet"
 	}
-	return fmt.Sprintf("last base backup %v ago, at index %d", time.Duration(a.BaseAge)*time.Second, a.BaseIndex)
+	return fmt.Sprintf("last base snapshot %v ago, at index %d", time.Duration(a.BaseAge)*time.Second, a.BaseIndex)
 }
 
 func (a *archiveStatus) contents() string {
@@ -140,7 +140,8 @@ func (a *archiveStatus) contents() string {
 	if a.MaxBytes != 0 {
 		text += " of " + humanize.IBytes(uint64(a.MaxBytes))
 	}
-	text += fmt.Sprintf(" in %d objects; oldest moment %s", a.Objects, archive.FormatTime(time.UnixMilli(a.OldestAtMS)))
+	text += fmt.Sprintf(" in %d objects; restorable from %s",
+		a.Objects, archive.FormatTime(time.UnixMilli(a.OldestAtMS)))
 	if a.Shortened {
 		text += ", for lack of room"
 	}

@@ -58,7 +58,7 @@ func checkState(node client.Target, conn redis.Conn) error {
 		return nil
 	}
 	if redisreply.Is(err, redisreply.NoPerm) || redisreply.Is(err, redisreply.MaxClients) {
-		fmt.Fprintln(node.Env.Stdout(), "ok, as far as the node tells a user who may not call RAFT STATUS")
+		fmt.Fprintln(node.Env.Stdout(), "ok, as far as the node tells a user who may not run RAFT STATUS")
 		return nil
 	}
 	if err != nil {

@@ -45,7 +45,7 @@ func TestOpenReturnsWhatItWouldWaitFor(t *testing.T) {
 	})
 	cfg := configure(t, 1)[0]
 	cfg.Join, cfg.RequestTimeout = []string{seed}, 600*time.Millisecond
-	if _, err := redoubt.Open(cfg); err == nil || !strings.Contains(err.Error(), "nothing was founded: "+seed) {
+	if _, err := redoubt.Open(cfg); err == nil || !strings.Contains(err.Error(), "nothing was bootstrapped: "+seed) {
 		t.Fatalf("the error is %v", err)
 	}
 	joined := open(t, redoubt.Config{

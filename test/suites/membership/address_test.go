@@ -97,7 +97,7 @@ func TestWipedNodeWithNewList(t *testing.T) {
 		c[0].MustDo("SET", "key", "value")
 		p := c[2]
 		args := p.Args[:len(p.Args)-2]
-		if says := p.FoundAnother(); !strings.Contains(says, "nothing was founded") ||
+		if says := p.FoundAnother(); !strings.Contains(says, "nothing was bootstrapped") ||
 			!strings.Contains(says, "start this node with --join") {
 			t.Errorf("the node says: %s", says)
 		}

@@ -270,7 +270,7 @@ func TestLearnerFoundsNothing(t *testing.T) {
 		p := harness.NewNode(t, 1, "--learner")
 		p.Launch()
 		if code := p.AwaitExit(nodetest.Patience); code == 0 ||
-			!regexp.MustCompile(`learner can't found.*--join`).MatchString(p.Output()) {
+			!regexp.MustCompile(`learner cannot bootstrap.*--join`).MatchString(p.Output()) {
 			t.Errorf("exit code %d: %s", code, p.Output())
 		}
 		if _, err := os.Stat(p.Dir); err == nil {

@@ -38,7 +38,7 @@ func TestStopWaitsForVoterThatIsDown(t *testing.T) {
 		c[0].Stop()
 		awaitRefusedStop(c[2], "node 1 is down")
 		c[2].MustDo("SET", "key", "value")
-		c[2].AwaitOutput("the cluster cannot spare this node yet")
+		c[2].AwaitOutput("this node is not safe to stop yet")
 		out, err := harness.Run("status", "--addr", c[1].Addr, "--timeout=30s")
 		if !strings.Contains(out, "node 3 wants to stop, and waits for 2 other voters") {
 			t.Errorf("status: %v\n%s", err, out)

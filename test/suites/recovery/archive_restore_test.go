@@ -74,7 +74,7 @@ func TestRestoreAcrossUpgrade(t *testing.T) {
 			t.Error(out)
 		}
 		harness.MustContain(t, harness.MustRun(t, "archive", "find", archive, "--identity", key, "--command", "LPOP"),
-			"No call in the log matches", "The archive ends with entry")
+			"No command in the log matches", "The archive ends with entry")
 		flush, _ := harness.AwaitFound(t, archive, "--identity", key, "--command", "FLUSHALL")
 		before := harness.StartRestored(t, "--from", archive, "--identity", key, "--before", flush)
 		got := fmt.Sprint(before.MustDo("SORT", "old", "ALPHA"), before.MustDo("HGET", "new", "f"))
@@ -111,7 +111,7 @@ func TestRestoreToMoments(t *testing.T) {
 		}
 		dir := filepath.Join(t.TempDir(), "d")
 		restore := []string{"restore", "--from", archive, "--data-dir", dir}
-		mustRefuse(t, "These moments can be restored", append(restore, "--at", "1h ago")...)
+		mustRefuse(t, "These ranges can be restored", append(restore, "--at", "1h ago")...)
 		mustRefuse(t, "does not reach", append(restore, "--before", "1000000")...)
 
 		founder := func(id, before string) string {
@@ -130,8 +130,8 @@ func TestRestoreToMoments(t *testing.T) {
 			t.Fatalf("the segment of k2: %q", segments)
 		}
 		mustRefuse(t, filepath.Base(segments[0])+" is damaged", restore...)
-		mustRefuse(t, "last good moment is "+times[0], "archive", "verify", archive)
-		// The last good moment can be restored even if the damaged segment overlaps it.
+		mustRefuse(t, "last good state is "+times[0], "archive", "verify", archive)
+		// The last good state can be restored even if the damaged segment overlaps it.
 		overlapping := regexp.MustCompile(`_\d+-`+indexes[1]+"_").ReplaceAllString(segments[0],
 			"_"+indexes[0]+"-"+indexes[1]+"_")
 		if err := os.Rename(segments[0], overlapping); err != nil {
@@ -143,7 +143,7 @@ func TestRestoreToMoments(t *testing.T) {
 		if err := os.Remove(overlapping); err != nil {
 			t.Fatal(err)
 		}
-		mustRefuse(t, "last good moment is "+times[0], restore...)
+		mustRefuse(t, "last good state is "+times[0], restore...)
 		if out := mustRefuse(t, indexes[1]+" is missing", "archive", "find", archive, "--command",
 			"SET"); !strings.Contains(out, "SET k3 1") {
 			t.Errorf("find ends at a gap: %s", out)

@@ -147,7 +147,7 @@ var symptoms = map[string]func(t *testing.T) string{
 		c[2].AwaitExit(nodetest.Patience)
 		return c[2].LastOutput()
 	},
-	"nothing was founded": func(t *testing.T) string {
+	"nothing was bootstrapped": func(t *testing.T) string {
 		c := harness.StartCluster(t)
 		c[0].MustDo("SET", "k", "v")
 		return c[2].FoundAnother()

@@ -15,7 +15,7 @@ import (
 	"redoubt/test/ports"
 )
 
-const awaitsFounders = "waits for a majority of its founders"
+const awaitsFounders = "waits for a majority of its initial members"
 
 // idleFounders prepares three founders without starting them, and returns their --cluster.
 func idleFounders(t *testing.T, args ...string) (c harness.Nodes, list string) {

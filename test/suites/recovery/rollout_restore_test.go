@@ -108,7 +108,7 @@ func TestRolloutRestore(t *testing.T) {
 			filepath.Join(keys, "wrong"): "cannot be restored",
 
 		over + "--restore-to=2001-01-01T00:00:00Z": "cannot be restored",
-		over + "--restore-to=2200-01-01T00:00:00Z": "the archive ends before the moment",
+		over + "--restore-to=2200-01-01T00:00:00Z": "the archive ends before the restore time",
 		over + "--archive=" + t.TempDir():          "has no history",
 		over + "--installation=other":              "belongs to the installation",
 		over + "--refuse":                          "Only helm upgrade restores",

@@ -296,8 +296,8 @@ func TestStoryOfLostDisks(t *testing.T) {
 	s.awaitVoters()
 	s.node(1).AwaitArchive()
 	restored := s.node(1).RaftField("cluster")
-	if out := s.run(list); restored == lost || !strings.Contains(out, "line "+lost) ||
-		!strings.Contains(out, "line "+restored) {
+	if out := s.run(list); restored == lost || !strings.Contains(out, "timeline "+lost) ||
+		!strings.Contains(out, "timeline "+restored) {
 		t.Errorf("the archive lacks the line %s or %s: %s", lost, restored, out)
 	}
 }

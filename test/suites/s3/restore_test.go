@@ -23,7 +23,7 @@ func TestRestoreFromPrefix(t *testing.T) {
 	node := p.node(t)
 	node.Args = append(node.Args, "--archive", location)
 	fill(node, 1)
-	await("base of", "archive", "list", location)
+	await("base snapshot of", "archive", "list", location)
 	node.MustDo("SET", "last", "value")
 	await("SET last value", "archive", "find", location, "--key", "last")
 	node.Kill()

@@ -391,7 +391,7 @@ func TestOtherClusters(t *testing.T) {
 	refused(unrelated, "belongs to the unrelated cluster")
 	n.Args = append(n.Args, "--data-dir", filepath.Join(t.TempDir(), "empty"))
 	foundWithoutArchive(n)
-	refused(n, "founded with the same addresses")
+	refused(n, "bootstrapped with the same addresses")
 	if puts := s.puts.Load() - before; puts != 0 {
 		t.Errorf("unrelated clusters have made %d changes", puts)
 	}

@@ -60,7 +60,7 @@ func TestBaseAndPruneCommands(t *testing.T) {
 		}
 		return out
 	}
-	bases := func() int { return strings.Count(run("archive", "list", location), "base of") }
+	bases := func() int { return strings.Count(run("archive", "list", location), "base snapshot of") }
 	nodetest.Eventually(t, "the size on node 3", func() bool { return archiveOf(nodes[2])["oldest_time_ms"] != "0" })
 	run("archive", "base", "--addr", nodes[2].Addr)
 	run("archive", "prune", "--addr", nodes[2].Addr)
@@ -75,7 +75,7 @@ func TestBaseAndPruneCommands(t *testing.T) {
 	nodetest.Eventually(t, "another oldest moment on node 1", func() bool {
 		return archiveOf(nodes[0])["oldest_time_ms"] > oldest
 	})
-	if out := run("status", "--addr", nodes[0].Addr); !strings.Contains(out, "objects; oldest moment") {
+	if out := run("status", "--addr", nodes[0].Addr); !strings.Contains(out, "objects; restorable from") {
 		t.Errorf("status:\n%s", out)
 	}
 	if v := s.restored("k", location); v != "v" {

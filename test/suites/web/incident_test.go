@@ -48,7 +48,7 @@ func TestPageAfterAnIncident(t *testing.T) {
 		b.do(chromedp.Navigate("http://" + each.web + "/"))
 		b.await("the keys", `document.getElementById("summary").textContent.startsWith("3 keys")`)
 		b.await("a verified index in any role", `/^\d/.test(`+figure("State verified up to index")+`.textContent)`)
-		b.await("a base", figure("Last base backup")+`.textContent.endsWith("ago")`)
+		b.await("a base", figure("Last base snapshot")+`.textContent.endsWith("ago")`)
 	}
 	if charts := b.text(`document.getElementById("charts").textContent`); !strings.Contains(charts, " Bpeak 30 KiB") {
 		t.Errorf("the charts lack the flush: %s", charts)

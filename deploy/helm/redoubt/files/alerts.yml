@@ -169,14 +169,14 @@ groups:
         expr: max by (job) (increase(redoubt_archive_gaps_total[1h])) > 0
         labels: {severity: warning}
         annotations:
-          summary: "The archive of {{ $labels.job }} has a new gap: some moments cannot be restored"
+          summary: "The archive of {{ $labels.job }} has a new gap: some points in time cannot be restored"
       - alert: RedoubtArchiveShort
         expr: max by (job) (redoubt_archive_shortened) == 1
         labels: {severity: warning}
         annotations:
-          summary: "The archive of {{ $labels.job }} lacks room, and gives up its oldest moments early"
+          summary: "The archive of {{ $labels.job }} lacks room, and gives up its oldest history early"
       - alert: RedoubtArchiveBaseOld
-        # A base backup is replaced after a day, but only if there were writes.
+        # A base snapshot is replaced after a day, but only if there were writes.
         expr: >
           max by (job) (redoubt_archive_base_timestamp_seconds) == 0
           or time() - max by (job) (redoubt_archive_base_timestamp_seconds) > 2 * 86400
@@ -184,7 +184,7 @@ groups:
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: "The archive of {{ $labels.job }} has no recent base backup: a restore is slow or impossible"
+          summary: "The archive of {{ $labels.job }} has no recent base snapshot: a restore is slow or impossible"
       - alert: RedoubtShardUnreachable
         expr: max by (job, shard) (redoubt_shard_state{state="down"}) == 1
         for: 1m
@@ -370,7 +370,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: Nothing was restored, because the requested time was in the future."
-          description: "Check the zone of the moment. Correct or remove --overwrite-to."
+          description: "Check its time zone. Correct or remove --overwrite-to."
       - alert: RedoubtRestoreWaiting
         expr: max by (job, shard, node_id, peer) (redoubt_alarm{name="restore-waiting"})
         for: 15s

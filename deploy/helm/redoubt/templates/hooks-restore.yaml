@@ -7,7 +7,7 @@ deletes the StatefulSets, and the upgrade creates them again. The right to do so
 {{- $hook := include "redoubt.hookMetadata" (list . (dict "helm.sh/hook" "pre-upgrade,pre-rollback")) | fromYaml }}
 {{- $metadata := set $hook "name" $name | toJson }}
 {{- $sets := include "redoubt.shards" . | splitList "," }}
-{{- range untilStep (len $sets) 1024 1 }} {{- /* the shards that are younger than the moment stop, too */}}
+{{- range untilStep (len $sets) 1024 1 }} {{- /* the shards that are younger than the restore time stop, too */}}
 {{- $surplus := print (first $sets) "-shard" (add1 .) }}
 {{- if not (lookup "v1" "Service" $.Release.Namespace $surplus) }}{{ break }}{{ end }} {{- /* it outlasts an interrupted restore */}}
 {{- $sets = append $sets $surplus }}

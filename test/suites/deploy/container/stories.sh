@@ -40,7 +40,7 @@ remove_volumes() { compose rm --stop --force "$@" && docker volume rm "${@/#/${p
 
 # cluster_is_back waits for three voters that have all keys and archive them.
 cluster_is_back() {
-	nodes_answer && wait_until has_voters 1 3 && read_keys 2 300 && wait_until status_shows "no write is waiting; last base backup"
+	nodes_answer && wait_until has_voters 1 3 && read_keys 2 300 && wait_until status_shows "no write is waiting; last base snapshot"
 }
 
 lost_volume_heals() { tell guides/replace-a-node "With Docker Compose" 1 && cluster_is_back; }
