@@ -246,19 +246,21 @@ func (p *peer) watch() {
 	warned := false
 	lost := ""
 	p.note(func(r *shard.Report) { r.Up = false })
-	for delay := retryMin; p.ctx.Err() == nil; delay = min(2*delay, retryMax) {
+	var backoff await.Backoff
+	for p.ctx.Err() == nil {
 		w, err := p.find(lost)
+		delay := backoff.Next(retryMin, retryMax)
 		if err == nil {
 			logger.Info("shard connected", zap.String("address", w.addr))
-			for next := w; next != nil; {
-				w, next = next, p.listen(next)
+			for ; w != nil; w = p.listen(w) {
+				lost = w.addr
 			}
 			p.setContact(nil)
 			p.note(func(r *shard.Report) { r.Up = false })
 			lostAt = time.Now()
 			warned = false
-			lost = w.addr
-			delay = retryMin / 2
+			backoff = await.Backoff{}
+			delay = retryMin / 2 // another node of the shard is probably up
 		} else if !warned && time.Since(lostAt) > warnAfter && p.ctx.Err() == nil {
 			warned = true
 			logger.Warn("shard not reached", zap.Error(err))

@@ -57,6 +57,7 @@ const (
 type backoff struct {
 	begun   time.Time
 	retries int
+	delays  await.Backoff
 }
 
 func newBackoff() backoff { return backoff{begun: time.Now()} }
@@ -68,6 +69,7 @@ func (c *Client) again(retry *backoff, to shard.ID, reply *resp.Reply) bool {
 		return false
 	}
 	retry.retries++
+	delay := retry.delays.Next(backoffMin, backoffMax)
 	if retry.retries <= promptRetries && isMoved(reply) {
 		return true
 	}
@@ -75,7 +77,7 @@ func (c *Client) again(retry *backoff, to shard.ID, reply *resp.Reply) bool {
 		clear(c.hints)
 	}
 	if time.Since(retry.begun) < c.timeout {
-		await.Sleep(c.ctx, min(backoffMin<<min(retry.retries-1, 8), backoffMax))
+		await.Sleep(c.ctx, delay)
 		if c.ctx.Err() == nil && !c.host.Abandoned() {
 			return true
 		}

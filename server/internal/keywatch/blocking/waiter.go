@@ -199,8 +199,9 @@ func (w *Waiter) Args() [][]byte {
 // Await waits for a reply until a deadline; the zero time means no deadline. gone reports that the client has
 // disconnected.
 func (w *Waiter) Await(deadline time.Time) (reply resp.Reply, gone bool) {
-	q, until := w.queues, deadline
+	q := w.queues
 	var retry time.Time
+	var overdue await.Backoff
 	for {
 		if !w.updateRouter() {
 			gone = true
@@ -224,15 +225,15 @@ func (w *Waiter) Await(deadline time.Time) (reply resp.Reply, gone bool) {
 		if w.what.Claims {
 			retry = w.nextClaim()
 		}
-		reason := w.parking.Park(sooner(until, retry))
+		reason := w.parking.Park(sooner(deadline, retry))
 		switch {
 		case reason == connection.ClientGone:
 			gone = true
 			w.abandon()
-		case reason == connection.TimedOut && !retry.IsZero() && (until.IsZero() || retry.Before(until)):
+		case reason == connection.TimedOut && !retry.IsZero() && (deadline.IsZero() || retry.Before(deadline)):
 			retry = time.Time{}
 		case reason == connection.TimedOut:
-			until = w.timeOut(deadline)
+			deadline = w.timeOut(&overdue)
 		}
 	}
 }
@@ -567,7 +568,7 @@ const overdueDelayMin = 2 * time.Millisecond
 // timeOut ends a wait whose deadline has passed, provided that the keys have been empty during the call. Otherwise the
 // client keeps its place until it is served or those ahead of it have taken everything, and the result is when to call
 // timeOut again.
-func (w *Waiter) timeOut(deadline time.Time) (again time.Time) {
+func (w *Waiter) timeOut(backoff *await.Backoff) (again time.Time) {
 	if w.sawEmpty {
 		w.Unblock(TimedOut)
 		return time.Time{}
@@ -584,7 +585,7 @@ func (w *Waiter) timeOut(deadline time.Time) (again time.Time) {
 	case failed >= 0:
 		w.Unblock(peeked[failed])
 	case slices.ContainsFunc(peeked, w.canTake):
-		return time.Now().Add(min(max(time.Since(deadline), overdueDelayMin), retryDelay))
+		return time.Now().Add(backoff.Next(overdueDelayMin, retryDelay))
 	default:
 		w.Unblock(TimedOut)
 	}

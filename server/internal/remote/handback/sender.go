@@ -20,7 +20,8 @@ const (
 	probeInterval = 100 * time.Millisecond
 	// originTimeout is how long a call that is better executed on the origin waits for it.
 	originTimeout = 2 * time.Second
-	// retryMax caps the backoff between attempts to move a subscriber, each of which briefly counts it twice.
+	// retryMax caps the delay between attempts to move a subscriber, each of which briefly counts it twice. The delay
+	// grows linearly rather than exponentially, so that the subscriber returns soon after a member's long outage.
 	retryMax = 30 * time.Second
 )
 
