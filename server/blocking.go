@@ -27,6 +27,18 @@ const blockedKeysMax = 100_000
 
 var errBlockedKeys = syntax.Errorf("a call can wait for %d keys", blockedKeysMax)
 
+// blockUnlessStopping executes a blocking call, or returns false if the node is stopping.
+func (s *session) blockUnlessStopping(e *commands.Entry, args [][]byte, what command.Waiting) bool {
+	stop := s.stop
+	stop.jobs.taking.Add(1) // first, so that a stop that begins now waits for this call
+	defer stop.jobs.taking.Add(-1)
+	if s.isStopping() {
+		return false
+	}
+	s.blockOn(e, args, what)
+	return true
+}
+
 // blockOn executes a blocking call such as BLPOP, and returns once it has a reply. The call forms a segment of its own.
 // See blocking.Queues for the protocol.
 func (s *session) blockOn(e *commands.Entry, args [][]byte, what command.Waiting) {

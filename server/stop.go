@@ -9,11 +9,9 @@ import (
 
 	"github.com/tidwall/redcon"
 
-	"redoubt/internal/command"
 	"redoubt/internal/redis/resp"
 	"redoubt/internal/system/await"
 	"redoubt/server/internal/clientstate"
-	"redoubt/server/internal/commands"
 	"redoubt/server/internal/keywatch/blocking"
 )
 
@@ -143,18 +141,6 @@ func (s *session) noteJob(reply *resp.Reply) {
 	if isJob(reply) && s.Class != clientstate.Proxied {
 		s.stop.jobs.last.Store(int64(s.clock.now()))
 	}
-}
-
-// blockUnlessStopping executes a blocking call, or returns false if the node is stopping.
-func (s *session) blockUnlessStopping(e *commands.Entry, args [][]byte, what command.Waiting) bool {
-	stop := s.stop
-	stop.jobs.taking.Add(1) // first, so that a stop that begins now waits for this call
-	defer stop.jobs.taking.Add(-1)
-	if s.isStopping() {
-		return false
-	}
-	s.blockOn(e, args, what)
-	return true
 }
 
 // isStopping reports whether this node, or a relayed client's origin, is shutting down.
