@@ -413,7 +413,7 @@ func (n *Node) assemble(g *raftnode.Internal, snapshots *snapshot.Store) []task 
 		LocalReads:    cfg.Reads == ReadsLocal,
 		RefusesWrites: n.refusesWrites,
 		Quarantine:    n.quarantine,
-		Tenure:        n.connectRepairer(g),
+		Repairer:      n.connectRepairer(g),
 		DraftBytes:    p.sizes.Draft,
 		AllowanceMax:  p.sizes.Allowance,
 		Logger:        cfg.Logger,

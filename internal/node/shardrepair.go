@@ -66,7 +66,7 @@ func (r repairNode) Measure(set slots.Set) (fsm.Size, error) {
 }
 
 // connectRepairer lets the node take part in repairs. It returns nil if the node can never be a shard.
-func (n *Node) connectRepairer(group *raftnode.Internal) request.Tenure {
+func (n *Node) connectRepairer(group *raftnode.Internal) request.Repairer {
 	if n.link == nil {
 		return nil
 	}
@@ -90,7 +90,7 @@ func (n *Node) restoreAwaits() string {
 	if what := n.quarantine.Awaited(); what != "" || n.repairer == nil {
 		return what
 	}
-	return n.repairer.Awaited()
+	return n.repairer.PendingRepair()
 }
 
 // shardCount implements backup.Env.Shards.

@@ -76,7 +76,7 @@ type Config struct {
 	Keeper        Keeper // may be nil
 	Freshness     Freshness
 	Quarantine    *quarantine.Keeper
-	Tenure        Tenure                                          // nil: the node is never a shard
+	Repairer      Repairer                                        // nil: the node is never a shard
 	AdvanceTime   func() error                                    // maintenance.Sweeper.AdvanceTime
 	Reclaim       func(needed func() bool, timeout time.Duration) // maintenance.Sweeper.Reclaim
 	Publish       func(fsm.Message)                               // for keymiss events
@@ -96,7 +96,7 @@ type Executor struct {
 	versions   Versions
 	keeper     Keeper
 	quarantine *quarantine.Keeper
-	tenure     Tenure
+	repairer   Repairer
 	publish    func(fsm.Message)
 	readOnly   func() bool
 	closing    context.Context
@@ -156,7 +156,7 @@ func NewExecutor(c Config) *Executor {
 		versions:   c.Versions,
 		keeper:     c.Keeper,
 		quarantine: c.Quarantine,
-		tenure:     c.Tenure,
+		repairer:   c.Repairer,
 		publish:    c.Publish,
 		readOnly:   c.RefusesWrites,
 		closing:    w.Closing,
@@ -236,7 +236,7 @@ func (e *Executor) DoHere(req *fsm.Request) error {
 // writes gets nodeinfo.MustLog, and is unchanged too, unless it turns out to change nothing.
 func (e *Executor) TryRead(req *fsm.Request, passed bool, ready func(error)) nodeinfo.Progress {
 	if e.group.Corrupt() != "" || e.admission.lacksCommands() || e.quarantine.Awaited() != "" || e.needsKeeper(req) ||
-		e.lacksTenure() {
+		e.ownershipInDoubt() {
 		return nodeinfo.MustWait
 	}
 	if hasWrite(req) {
@@ -267,7 +267,7 @@ func (e *Executor) BeginWrite(req *fsm.Request, done func(error)) nodeinfo.Progr
 	req.Internal.Cold = false
 	if req.NoWrites || e.group.Corrupt() != "" || e.closing.Err() != nil || mayBeLarge(req) ||
 		len(req.Calls) > e.admission.portion(req) ||
-		e.versions.MustAwait(req) || e.needsKeeper(req) || e.lacksTenure() || e.isHalted(req) ||
+		e.versions.MustAwait(req) || e.needsKeeper(req) || e.ownershipInDoubt() || e.isHalted(req) ||
 		e.quarantine.Awaited() != "" || !e.servesAll(req.Calls) || slices.ContainsFunc(req.Calls, command.IsEvalRO) ||
 		!e.lane.Bypasses(req) || e.firstCostly(req, req.Calls, false) >= 0 || e.loader.IsCold(req.Calls) {
 		return nodeinfo.MustWait
@@ -289,7 +289,7 @@ func (e *Executor) BeginWrite(req *fsm.Request, done func(error)) nodeinfo.Progr
 		if out.kind == answered {
 			e.lane.NoteChanges(h, req)
 		}
-		if out.ends() && !e.lacksTenure() && (out.err != nil || !e.wroteBeforeSuspension(req)) {
+		if out.ends() && !e.ownershipInDoubt() && (out.err != nil || !e.wroteBeforeSuspension(req)) {
 			done(e.writer.drive(req, out, e.attemptNext))
 			return
 		}
@@ -374,7 +374,7 @@ func (e *Executor) awaitReady(req *fsm.Request) error {
 	if what := e.quarantine.Awaited(); what != "" && slices.ContainsFunc(req.Calls, e.isQuarantined) {
 		return nodeinfo.RestoringError{Awaited: what}
 	}
-	if err := e.awaitTenure(req); err != nil {
+	if err := e.awaitOwnership(req); err != nil {
 		return err
 	}
 	if e.versions.MustAwait(req) {
@@ -425,7 +425,7 @@ func (e *Executor) read(req *fsm.Request) error {
 		req.Discard()
 		return nodeinfo.ErrHalted
 	}
-	if err == nil && !e.hadTenure(req) {
+	if err == nil && !e.stillOwnsSlots(req) {
 		req.Discard()
 		return nodeinfo.ErrNoLeader
 	}

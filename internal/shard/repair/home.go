@@ -7,9 +7,10 @@ import (
 	"redoubt/internal/shard"
 )
 
-// Awaited returns what the node is waiting for if it has taken the address of another cluster's home shard, or "". This
-// state is not logged, so a cluster that merely inherited the address serves again once those shards stop.
-func (r *Repairer) Awaited() string {
+// PendingRepair names the repair that the node waits for if it has taken the address of another cluster's home shard,
+// and is otherwise empty. This state is not logged, so a cluster that merely inherited the address serves again once
+// those shards stop.
+func (r *Repairer) PendingRepair() string {
 	o := r.node.Orphan()
 	if o == nil || o.Cluster == r.left.Load() {
 		return ""

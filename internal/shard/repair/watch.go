@@ -167,9 +167,9 @@ func (d *stallDetector) confirm(stretch time.Duration) {
 	}
 }
 
-// Doubts reports whether key commands must wait because another cluster may be serving their slots. It is called for
-// every request and does not block.
-func (r *Repairer) Doubts() bool {
+// MayBeReplaced reports whether keyspace commands must wait because another cluster may be serving their slots. It is
+// called for every request and does not block.
+func (r *Repairer) MayBeReplaced() bool {
 	v := r.node.View()
 	switch {
 	case v == nil || v.Solitary():
@@ -180,8 +180,8 @@ func (r *Repairer) Doubts() bool {
 	return !r.stalls.isConfirmed() || r.isSuperseded()
 }
 
-// IsDownFor reports whether the node's shard is one of several, and has had no leader for at least d.
-func (r *Repairer) IsDownFor(d time.Duration) bool {
+// IsLeaderlessFor reports whether the node's shard is one of several, and has had no leader for at least d.
+func (r *Repairer) IsLeaderlessFor(d time.Duration) bool {
 	v := r.node.View()
 	return v != nil && !v.Solitary() && r.node.IsDownFor(v.Self, d)
 }
@@ -230,7 +230,7 @@ func (r *Repairer) awaitOrphans(ctx context.Context) {
 		return
 	}
 	r.awaitsOrphans.Store(false)
-	if what := r.Awaited(); what != "" {
+	if what := r.PendingRepair(); what != "" {
 		r.logger.Error("this node serves no keys: it waits for " + what)
 	}
 }
