@@ -49,14 +49,20 @@ type Member struct {
 	SentinelTLSAddr string `json:"sentinel_tls_address,omitempty"`
 }
 
-// Report returns the report of a shard, or nil.
+// Report returns the report of a shard, or nil. v may be nil.
 func (v *View) Report(id ID) *Report {
-	for i := range v.Reports {
+	for i := 0; v != nil && i < len(v.Reports); i++ {
 		if v.Reports[i].ID == id {
 			return &v.Reports[i]
 		}
 	}
 	return nil
+}
+
+// IsUp reports whether a shard is reachable and has a leader. v may be nil.
+func (v *View) IsUp(id ID) bool {
+	r := v.Report(id)
+	return r != nil && r.Up
 }
 
 // OthersUp returns the other shards that are up. v may be nil.

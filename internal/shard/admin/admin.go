@@ -77,16 +77,11 @@ func view(cluster link.Cluster) (*shard.View, error) {
 	}
 }
 
-func isUp(cluster link.Cluster, id shard.ID) bool {
-	v := cluster.View()
-	return v != nil && v.Report(id) != nil && v.Report(id).Up
-}
-
 // awaitUp reports whether a shard is up, or comes up soon.
 func awaitUp(ctx context.Context, cluster link.Cluster, id shard.ID) bool {
 	ctx, cancel := context.WithTimeout(ctx, downAfter)
 	defer cancel()
-	return await.Until(ctx, retryInterval, func() bool { return isUp(cluster, id) })
+	return await.Until(ctx, retryInterval, func() bool { return cluster.View().IsUp(id) })
 }
 
 func submit(
@@ -185,7 +180,7 @@ func (o Operator) Balance(ctx context.Context, on bool) error {
 // Summary describes the cluster using the home shard's map, or the local copy if the home shard does not answer.
 func (o Operator) Summary(ctx context.Context) (*shard.Summary, error) {
 	var newest *shard.Map
-	if isUp(o.Cluster, shard.Home) {
+	if o.Cluster.View().IsUp(shard.Home) {
 		newest, _ = o.homeMap(ctx, nil, bestEffortTimeout)
 	}
 	v := o.Cluster.View()

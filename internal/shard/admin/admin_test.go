@@ -43,7 +43,7 @@ func (f *fakeCluster) View() *shard.View {
 func (f *fakeCluster) Handle(string, link.Handler) {}
 
 func (f *fakeCluster) Call(ctx context.Context, to shard.ID, _ string, _ []byte) ([]byte, error) {
-	if !isUp(f, to) {
+	if !f.View().IsUp(to) {
 		return nil, link.ErrUnreachable
 	}
 	if f.lost {

@@ -105,7 +105,7 @@ func (c *Copier) Run(ctx context.Context) {
 			continue
 		}
 		var err error
-		if !v.Suspended && c.cfg.Leading() && isUp(c.cfg.Cluster, shard.Home) {
+		if !v.Suspended && c.cfg.Leading() && c.cfg.Cluster.View().IsUp(shard.Home) {
 			err = c.fetch(ctx, !v.Prepared())
 		}
 		if err == nil {

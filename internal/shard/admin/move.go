@@ -97,9 +97,9 @@ func (o Operator) stallReason(m *shard.Map, order shard.Order) string {
 	v := o.Cluster.View()
 	for _, id := range parties(m, order) {
 		switch {
-		case !isUp(o.Cluster, id):
+		case !v.IsUp(id):
 			return fmt.Sprintf("shard %d is down", id)
-		case v != nil && v.Report(id) != nil && v.Report(id).Suspended:
+		case v.Report(id).Suspended:
 			return fmt.Sprintf("shard %d waits for SHARD REPAIR", id)
 		}
 	}

@@ -86,11 +86,11 @@ func (o Operator) setRule(ctx context.Context, rule *slots.Placement) (*shard.Ma
 func (o Operator) checkVersions(ctx context.Context, m *shard.Map, command string, needed uint32) error {
 	for _, s := range m.Shards {
 		up := awaitUp(ctx, o.Cluster, s.ID)
-		v := o.Cluster.View()
-		if !up || v == nil || v.Report(s.ID) == nil {
+		r := o.Cluster.View().Report(s.ID)
+		if !up || r == nil {
 			return refusef("CLUSTERDOWN Shard %d is unreachable; nothing was changed", s.ID)
 		}
-		if err := shard.CheckVersion(command, needed, s.ID, v.Report(s.ID).Version); err != nil {
+		if err := shard.CheckVersion(command, needed, s.ID, r.Version); err != nil {
 			return err
 		}
 	}

@@ -138,7 +138,7 @@ func (k *Keeper) Run() {
 		delay = interval
 		switch v := k.Node.View(); {
 		case v == nil || v.Suspended || !v.Listed():
-		case v.HasCopies() && isUp(v, shard.Home):
+		case v.HasCopies() && v.IsUp(shard.Home):
 			k.compareLibraries()
 		case v.Self == shard.Home && k.Node.Leading() && mayUnite(v):
 			if v.Map.Move != nil {
@@ -178,14 +178,9 @@ func (k *Keeper) log(step shard.Step) error {
 	return err
 }
 
-func isUp(v *shard.View, id shard.ID) bool {
-	r := v.Report(id)
-	return r != nil && r.Up
-}
-
 // timeoutFor returns the timeout for a best-effort call to a shard.
 func (k *Keeper) timeoutFor(v *shard.View, id shard.ID) time.Duration {
-	if isUp(v, id) {
+	if v.IsUp(id) {
 		return k.Timeout / 2
 	}
 	return downTimeout

@@ -44,7 +44,7 @@ func (k *Keeper) doAndSpread(req *fsm.Request) error {
 
 func (k *Keeper) librariesMayBeStale(v *shard.View) bool {
 	return v.HasCopies() && int64(k.Node.Clock()) >= k.trustedUntil.Load() &&
-		(isUp(v, shard.Home) || k.trustedUntil.Load() == 0)
+		(v.IsUp(shard.Home) || k.trustedUntil.Load() == 0)
 }
 
 // compareLibraries brings the local libraries in line with the home shard's. If that fails, the shard keeps using the
@@ -65,41 +65,53 @@ func (k *Keeper) FetchLibraries() error {
 
 // copyLibraries logs steps until the libraries match the home shard's. If forced, it logs at least one, to invalidate
 // older steps that are still in flight.
+//
+// It follows the same rule as admin.Copier does for users: a step names the copy that it builds on, and fails with
+// shard.ErrOvertaken if another came first. Unlike users, libraries may not fit in one step.
 func (k *Keeper) copyLibraries(forced bool) error {
-	for {
-		v := k.view()
-		if v == nil || !v.HasCopies() {
-			return nil
-		}
-		own, err := k.here(command.LibrariesCall())
-		if err != nil {
-			return err
-		}
-		if k.Node.View().CopiedLibraries != v.CopiedLibraries {
+	for v := k.view(); v != nil && v.HasCopies(); v = k.view() {
+		done, err := k.copyStep(v, forced)
+		if errors.Is(err, shard.ErrOvertaken) {
 			continue
 		}
-		libraries, first := command.ReadLibraries(own[0]), v.CopiedLibraries == 0
-		if first {
-			if err := k.offer(v, libraries); err != nil {
-				return err
-			}
-		}
-		home, err := k.ask(shard.Home, k.timeoutFor(v, shard.Home), own, command.LibrariesCall())
-		if err != nil {
-			return err
-		}
-		changes, whole := difference(libraries, command.ReadLibraries(home[0]))
-		if changes == nil && !forced && !first {
-			return nil
-		}
-		err = k.log(&shard.CopyLibraries{After: v.CopiedLibraries, Changes: changes})
-		if err == nil && first {
-			k.warnOfConflicts(libraries, changes)
-		}
-		if err == nil && whole || err != nil && !errors.Is(err, shard.ErrOvertaken) {
+		if done || err != nil {
 			return err
 		}
 	}
+	return nil
+}
+
+// copyStep logs at most one step, and reports whether the libraries now match.
+func (k *Keeper) copyStep(v *shard.View, forced bool) (done bool, err error) {
+	own, err := k.here(command.LibrariesCall())
+	if err != nil {
+		return false, err
+	}
+	if k.Node.View().CopiedLibraries != v.CopiedLibraries { // own may be newer than v
+		return false, shard.ErrOvertaken
+	}
+	libraries := command.ReadLibraries(own[0])
+	first := v.CopiedLibraries == 0
+	if first {
+		if err := k.offer(v, libraries); err != nil {
+			return false, err
+		}
+	}
+	home, err := k.ask(shard.Home, k.timeoutFor(v, shard.Home), own, command.LibrariesCall())
+	if err != nil {
+		return false, err
+	}
+	changes, whole := difference(libraries, command.ReadLibraries(home[0]))
+	if changes == nil && !forced && !first {
+		return true, nil
+	}
+	if err := k.log(&shard.CopyLibraries{After: v.CopiedLibraries, Changes: changes}); err != nil {
+		return false, err
+	}
+	if first {
+		k.warnOfConflicts(libraries, changes)
+	}
+	return whole, nil
 }
 
 // offer loads local libraries into the home shard, which rejects names that it already has. Before shard.Unite, clients

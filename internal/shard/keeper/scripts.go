@@ -102,7 +102,7 @@ func othersByHealth(v *shard.View) []shard.ID {
 	for i := range v.Map.Shards {
 		switch id := v.Map.Shards[i].ID; {
 		case id == v.Self:
-		case isUp(v, id):
+		case v.IsUp(id):
 			up = append(up, id)
 		default:
 			down = append(down, id)

@@ -77,7 +77,7 @@ func (k *Keeper) claim(claims []fsm.Call) (asked shard.Moment, replies []resp.Re
 func (k *Keeper) Sweep() {
 	for alive := 0; k.Node.Sleep(interval + time.Duration(alive)*restPerSession); {
 		v := k.view()
-		if v == nil || !v.HasCopies() || !v.Listed() || !isUp(v, shard.Home) || !k.Node.Leading() {
+		if v == nil || !v.HasCopies() || !v.Listed() || !v.IsUp(shard.Home) || !k.Node.Leading() {
 			continue
 		}
 		ended, all, err := k.endedSessions()

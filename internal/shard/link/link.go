@@ -278,7 +278,7 @@ func (l *Link) Changed() <-chan struct{} {
 
 // IsDownFor implements Cluster.
 func (l *Link) IsDownFor(id shard.ID, d time.Duration) bool {
-	if v := l.View(); v == nil || v.Report(id) == nil || v.Report(id).Up { // lock-free fast path
+	if r := l.View().Report(id); r == nil || r.Up { // lock-free fast path
 		return false
 	}
 	l.mu.Lock()

@@ -91,7 +91,7 @@ func (l *Link) Adopt(ctx context.Context, addr string) error {
 	if own := l.View(); own != nil && own.Map.Cluster == v.Map.Cluster {
 		return nil
 	}
-	if home := v.Report(shard.Home); v.Self == shard.Home || home != nil && home.Up {
+	if v.Self == shard.Home || v.IsUp(shard.Home) {
 		return shard.Refusal("ERR the home of the shard at " + addr + " is running")
 	}
 	return l.logOwn(&shard.Adopt{Map: &v.Map})

@@ -183,8 +183,8 @@ func (p *peer) addresses() (addrs []string) {
 			addrs = append(addrs, addr)
 		}
 	}
-	if v := p.view(); v != nil && v.Report(p.Shard) != nil {
-		r := v.Report(p.Shard)
+	v := p.view()
+	if r := v.Report(p.Shard); r != nil {
 		if m := r.Master(); m != nil {
 			add(m.PeerAddr)
 		}
@@ -208,7 +208,8 @@ type watch struct {
 	last update
 }
 
-// receive waits for the next record, and reports whether it was an update rather than a heartbeat.
+// receive waits for the next record, and reports whether it was an update rather than a heartbeat. It does not use
+// Network.LimitSilence, which may overshoot by a second: this limit is how long a frozen leader holds up routed calls.
 func (w *watch) receive() (news bool, err error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()

@@ -119,12 +119,8 @@ func (p *peer) connect(ctx context.Context, c *contact, about []byte) (net.Conn,
 
 // lacksTrunks reports whether the shard may have nodes that do not support trunks.
 func (p *peer) lacksTrunks() bool {
-	v := p.view()
-	if v == nil || v.Report(p.Shard) == nil {
-		return false
-	}
-	version := v.Report(p.Shard).Version
-	return version != 0 && version < gate.Trunks
+	r := p.view().Report(p.Shard)
+	return r != nil && r.Version != 0 && r.Version < gate.Trunks
 }
 
 // serveTrunk hands the streams of a trunk to the server. It checks the sender for each, since the map may have changed.

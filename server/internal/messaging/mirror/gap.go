@@ -41,10 +41,10 @@ func isOptional(v *shard.View, id shard.ID) bool {
 
 // reportOf returns a shard's report, or an empty one. v may be nil.
 func reportOf(v *shard.View, id shard.ID) *shard.Report {
-	if v == nil || v.Report(id) == nil {
-		return &shard.Report{}
+	if r := v.Report(id); r != nil {
+		return r
 	}
-	return v.Report(id)
+	return &shard.Report{}
 }
 
 // eventPrefixes returns the prefixes of the channels on which the client can get events of spread keys.
@@ -166,19 +166,14 @@ func (m *Mirror) replace(lost *proxyGroup) bool {
 	}
 	m.changing.Lock()
 	defer m.changing.Unlock()
-	m.mu.Lock()
-	calls := m.subscribeAll()
-	m.mu.Unlock()
-	for _, call := range calls {
-		g.change(call)
-	}
+	subscribed := g.subscribe()
 	witness := g.askPrimary([]byte(VerbComplete), mark)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	switch {
 	case witness == nil:
 		g.end()
-	case len(calls) > 0 && (!witness.complete || g.withheld || !g.toleratesGap()):
+	case subscribed && (!witness.complete || g.withheld || !g.toleratesGap()):
 		m.fail()
 	default:
 		g.opened = true

@@ -25,7 +25,7 @@ func (p position) covers(stamps ...pubsub.Stamp) bool {
 }
 
 // proxyGroup holds a subscriber's proxies on one shard. subscriber.mu guards it, and must be held when calling any
-// method except dial, run, take, askPrimary, change, catchUp, maintain and limitWait.
+// method except dial, run, take, askPrimary, change, subscribe, catchUp, maintain and limitWait.
 type proxyGroup struct {
 	subscriber *subscriber
 	client     Client

@@ -303,6 +303,8 @@ func (m *Mirror) extend() {
 	}
 }
 
+// addGroup adds a group for a shard that has just joined. No earlier group has left a watermark to compare, as replace
+// does, so a majority of the voters must confirm that the subscriptions have missed nothing.
 func (m *Mirror) addGroup(id shard.ID) error {
 	v := m.shards.View()
 	if voters(v, id) == nil && !isOptional(v, id) {
@@ -318,10 +320,9 @@ func (m *Mirror) addGroup(id shard.ID) error {
 	g := newProxyGroup(&m.subscriber, m.shards, m.about, id)
 	defer g.limitWait().Stop()
 	g.wait(nil, func() bool { return g.primary != nil })
-	calls := m.subscribeAll()
 	m.mu.Unlock()
 	go g.maintain()
-	err := g.catchUp(calls, all/2+1)
+	err := g.catchUp(all/2 + 1)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if err != nil {
@@ -336,14 +337,24 @@ func (m *Mirror) addGroup(id shard.ID) error {
 	return nil
 }
 
-// catchUp subscribes with calls, and opens the group if the client has missed nothing.
-func (g *proxyGroup) catchUp(calls [][][]byte, majority int) error {
-	if !g.stamped {
-		return errTooFew
-	}
+// subscribe sends the client's subscriptions to a new group, and reports whether there are any. The caller holds
+// Mirror.changing.
+func (g *proxyGroup) subscribe() bool {
+	g.subscriber.mu.Lock()
+	calls := g.subscriber.subscribeAll()
+	g.subscriber.mu.Unlock()
 	for _, call := range calls {
 		g.change(call)
 	}
+	return len(calls) > 0
+}
+
+// catchUp subscribes, and opens the group if a majority confirms that the client has missed nothing.
+func (g *proxyGroup) catchUp(majority int) error {
+	if !g.stamped {
+		return errTooFew
+	}
+	g.subscribe()
 	g.subscriber.mu.Lock()
 	defer g.subscriber.mu.Unlock()
 	witnesses := slices.DeleteFunc(slices.Clone(g.proxies), func(p *proxy) bool { return p.probation != nil })
