@@ -27,7 +27,9 @@ type Engine interface {
 	//     return. After ready(nil), call TryRead again with passed set; after an error, pass the request to Do.
 	TryRead(req *fsm.Request, passed bool, ready func(error)) nodeinfo.Progress
 	BeginWrite(req *fsm.Request, done func(error)) nodeinfo.Progress
-	// Awaited is never called. It remains for API compatibility.
+	// Awaited is never called.
+	//
+	// Deprecated: An implementation should return 0.
 	Awaited() int
 	// Observe registers an observer for the entries that this node applies from now on.
 	Observe(o fsm.Observer)
