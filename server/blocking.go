@@ -58,7 +58,7 @@ func (s *session) blockOn(e *commands.Entry, args [][]byte, what command.Waiting
 	if resumable {
 		s.handback.BeginBlocking()
 	}
-	var outcome waitOutcome
+	var ranHere, refused bool
 	waits := s.Wait.Count.Load()
 	reply, next := s.backend.Block(backend.Blocking{
 		DB:       s.SelectedDB(),
@@ -67,12 +67,15 @@ func (s *session) blockOn(e *commands.Entry, args [][]byte, what command.Waiting
 		Deadline: deadline,
 		Cached:   cached,
 		Busy:     s.JobStreak.IsBusy(),
-		Here: func(args [][]byte, waiting func(next [][]byte)) resp.Reply {
-			return s.blockHere(e, args, deadline, waiting, &outcome)
+		Here: func(args [][]byte, waiting func(next [][]byte)) (reply resp.Reply) {
+			ranHere = true
+			reply, refused = s.blockHere(e, args, deadline, waiting)
+			return reply
 		},
 	})
-	s.JobStreak.Note(e.Write && isJob(&reply) && s.Wait.Count.Load() == waits)
-	if !outcome.atOnce {
+	foundJob := e.Write && isJob(&reply) && s.Wait.Count.Load() == waits
+	s.JobStreak.Note(foundJob)
+	if !foundJob || !ranHere { // an event loop could not have served the call
 		s.loop.endStreak()
 	}
 	if resumable && s.handback.Suspend(&reply, next, deadline) {
@@ -85,20 +88,14 @@ func (s *session) blockOn(e *commands.Entry, args [][]byte, what command.Waiting
 	}
 	s.Backends.Complete(&reply)
 	s.KeepReply(e, &reply)
-	call := recorder.Call{Entry: e, Args: &args, Index: recorder.NoIndex, Shown: true, Refused: outcome.refused}
+	call := recorder.Call{Entry: e, Args: &args, Index: recorder.NoIndex, Shown: true, Refused: refused}
 	s.exec.AddAnswered(&s.work.Segment, call, reply)
 }
 
-// waitOutcome reports how the wait queues handled a call.
-type waitOutcome struct {
-	refused bool // see recorder.Call
-	atOnce  bool // it has taken a job without waiting
-}
-
-// blockHere implements backend.Blocking.Here with the wait queues of this node.
+// blockHere implements backend.Blocking.Here with the wait queues of this node. For refused, see recorder.Call.
 func (s *session) blockHere(
-	e *commands.Entry, args [][]byte, deadline time.Time, waiting func(next [][]byte), outcome *waitOutcome,
-) resp.Reply {
+	e *commands.Entry, args [][]byte, deadline time.Time, waiting func(next [][]byte),
+) (_ resp.Reply, refused bool) {
 	call := fsm.Call{
 		DB:   s.SelectedDB(),
 		Args: args,
@@ -114,12 +111,10 @@ func (s *session) blockHere(
 	what, _ := e.Waits(args)
 	w := s.queues.Enter(client, s.proxy.ForQueues(), connection.NewParking(s.Life.Ctx, s.Conn), call.DB, what)
 	reply, waits := w.Start(call, s.JobStreak.IsBusy())
-	outcome.atOnce = e.Write && isJob(&reply)
 	if waits {
 		reply = s.awaitReply(w, deadline, waiting)
 	}
-	outcome.refused = w.Refused()
-	return reply
+	return reply, w.Refused()
 }
 
 func (s *session) awaitReply(w *blocking.Waiter, deadline time.Time, waiting func(next [][]byte)) resp.Reply {

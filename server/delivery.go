@@ -7,7 +7,6 @@ import (
 
 	"redoubt/internal/cluster/gate"
 	"redoubt/internal/redis/resp"
-	"redoubt/server/internal/clientstate"
 	"redoubt/server/internal/commands"
 	"redoubt/server/internal/execute"
 )
@@ -61,14 +60,15 @@ func (s *session) confirmTransaction() {
 	}
 }
 
-func (s *session) publishesAtHome(e *commands.Entry) bool {
-	return s.Backends.PublishesAtHome(e) && !s.Conn.Sentinel
+// isForwarded reports whether the backend executes a command in place of its handler. A Sentinel port has channels of
+// its own.
+func (s *session) isForwarded(e *commands.Entry) bool {
+	return s.backend.Forwards(e) && !s.Conn.Sentinel
 }
 
-// forwardMessages sends consecutive PUBLISH calls to the home shard as a batch, and returns how many it answered.
-func (s *session) forwardMessages(e *commands.Entry, calls []redcon.Command) int {
-	b := s.Backends.Choose() // s.backend may date from before sharding
-	b.Begin(e, s.SelectedDB(), calls[0].Args)
+// forward passes consecutive calls of such a command to the backend as one segment, and returns how many it answered.
+func (s *session) forward(e *commands.Entry, calls []redcon.Command) int {
+	s.backend.Begin(e, s.SelectedDB(), calls[0].Args)
 	s.exec.Add(&s.work.Segment, e, s.SelectedDB(), &calls[0].Args)
 	for n := 1; n < min(len(calls), requestCallsMax); n++ {
 		if next, _ := s.check(s.SelectedDB(), calls[n].Args); next != e {
@@ -76,22 +76,16 @@ func (s *session) forwardMessages(e *commands.Entry, calls []redcon.Command) int
 		}
 		s.exec.Add(&s.work.Segment, e, s.SelectedDB(), &calls[n].Args)
 	}
-	err := s.exec.Run(b, &s.work.Segment, nil)
+	err := s.exec.Run(s.backend, &s.work.Segment, nil)
 	s.awaitOwnMessages()
 	return s.endRequest(err)
 }
 
-// awaitOwnMessages lets a subscriber receive what it has published at the home shard before its next reply.
+// awaitOwnMessages lets a subscriber receive its own forwarded messages before its next reply.
 func (s *session) awaitOwnMessages() {
 	if m := s.Subs.Mirror.Load(); m != nil {
 		m.SyncHome()
 	}
-}
-
-// forwardsTransaction reports whether the transaction only publishes, and can be forwarded whole to the home shard.
-func (s *session) forwardsTransaction() bool {
-	return s.Class != clientstate.Proxied && !s.Backends.WritesHere() && !s.Backends.Watches() &&
-		!slices.ContainsFunc(s.Multi.Queue, func(q execute.Queued) bool { return !s.publishesAtHome(q.Entry) })
 }
 
 // engineVersion returns the cluster version from which the engine can take the place of a command's handler.
@@ -110,7 +104,7 @@ func isMessage(e *commands.Entry) bool { return e.Publishes }
 // clients' writes. Messages stay with their handlers if the transaction changes what the client itself receives.
 func (s *session) chooseEngineCalls() {
 	t := &s.Multi
-	logs := (t.Writes || s.forwardsTransaction()) && s.engineTakes(isMessage) &&
+	logs := (t.Writes || s.backend.ForwardsTransaction(t.Queue)) && s.engineTakes(isMessage) &&
 		!slices.ContainsFunc(t.Queue, func(q execute.Queued) bool { return q.Entry.Subscribes })
 	hasRequest := logs || slices.ContainsFunc(t.Queue, func(q execute.Queued) bool { return !q.Entry.Handled })
 	timed := hasRequest && s.engineTakes(isTime)

@@ -65,8 +65,8 @@ func (s *session) dispatchNow(first *commands.Entry, calls []redcon.Command) int
 		s.Out.HoldPushes()
 		defer s.ReleasePushes()
 	}
-	if s.publishesAtHome(first) {
-		return s.forwardMessages(first, calls)
+	if s.isForwarded(first) {
+		return s.forward(first, calls)
 	}
 	defer s.confirm()
 	s.runHandler(first, &calls[0].Args)
@@ -75,7 +75,7 @@ func (s *session) dispatchNow(first *commands.Entry, calls []redcon.Command) int
 	for ; !alone && n < len(calls) && !s.Leaving && !s.Multi.Open; n++ {
 		next, _ := s.admit(calls[n].Args)
 		if next == nil || !next.Handled || next.Slow || next.Subscribes != first.Subscribes || s.isPaused(next) ||
-			s.publishesAtHome(next) {
+			s.isForwarded(next) {
 			break
 		}
 		if !next.Publishes {

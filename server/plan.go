@@ -203,8 +203,7 @@ func (p *planner) addHandled(e *commands.Entry, args *[][]byte) bool {
 		p.addStep(e, args)
 	case isEcho(e, *args):
 		p.addStep(e, args)
-	case !p.runsInEngine(e) || e.Publishes && !p.mayLogMessages() || e.Routed && p.Backends.IsSharded() ||
-		!p.backend.Joins(e, p.db, *args):
+	case !p.runsInEngine(e) || e.Publishes && !p.mayLogMessages() || !p.backend.Joins(e, p.db, *args):
 		return false
 	default:
 		if e.Publishes {
@@ -258,9 +257,8 @@ func (p *planner) addTransaction(queued []execute.Queued) bool {
 	n, exec, execArgs := p.scanTransaction(queued)
 	plan, seg := &p.work.plan, &p.work.Segment
 	writes := slices.ContainsFunc(plan.queue, func(q execute.Queued) bool { return q.Entry.Spec.MayWrite(q.Args) })
-	onlyPublishes := !writes && slices.ContainsFunc(plan.queue, func(q execute.Queued) bool { return q.Logged })
-	if exec == nil || onlyPublishes && (p.Backends.IsSharded() || !p.mayLogMessages()) ||
-		!p.placeTransaction(plan.queue) {
+	onlyPublishes := execute.OnlyPublishes(plan.queue)
+	if exec == nil || onlyPublishes && !p.mayLogMessages() || !p.placeTransaction(plan.queue) {
 		return false
 	}
 	first := len(seg.Calls)
@@ -354,7 +352,7 @@ func (p *planner) placeTransaction(queue []execute.Queued) bool {
 	case p.Multi.Watched != nil || p.Backends.Watches() || !p.backend.SharesRequest(queue):
 		return false
 	case p.first != nil:
-		return lead == nil && !p.Backends.IsSharded() || lead != nil && p.backend.Joins(lead.Entry, p.db, lead.Args)
+		return lead == nil || p.backend.Joins(lead.Entry, p.db, lead.Args)
 	case lead != nil:
 		p.first = lead.Entry
 		p.backend.Begin(lead.Entry, p.db, lead.Args)

@@ -31,6 +31,11 @@ type Admission interface {
 	Reconsider(refusal resp.Reply) (again, current bool)
 	// AdmitTransaction is like Admit for a whole transaction. It may replace calls with equivalent ones.
 	AdmitTransaction(queue []execute.Queued) resp.Reply
+	// Forwards reports whether Run executes a command in place of its handler. Consecutive calls of that command form a
+	// segment, for which Begin is called but Joins is not.
+	Forwards(e *commands.Entry) bool
+	// ForwardsTransaction reports whether Transact does so for all queued calls.
+	ForwardsTransaction(queue []execute.Queued) bool
 	// Begin begins a segment with a keyspace call.
 	Begin(e *commands.Entry, db int, args [][]byte)
 	// Joins reports whether a call may be appended to that segment.

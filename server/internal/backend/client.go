@@ -61,8 +61,8 @@ type Conn interface {
 	IsReadOnly() bool
 	// InMulti reports whether the client is between MULTI and the end of EXEC.
 	InMulti() bool
-	// Send sends the buffered replies, followed by a notice, which may be nil.
-	Send(notice []byte)
+	// Flush sends the buffered replies.
+	Flush()
 	// KeepReply is execute.Frontend.KeepReplies for a reply that is not from the engine.
 	KeepReply(e *commands.Entry, reply *resp.Reply)
 	// NewSleeper returns a Sleeper for a call that blocks on another shard, either on keys or, for WAIT, on replicas.
@@ -151,9 +151,6 @@ func (c *Client) Choose() Backend {
 	return base
 }
 
-// IsSharded reports whether sharding is on.
-func (c *Client) IsSharded() bool { return c.cfg.Shards.View() != nil }
-
 // SpeaksCluster reports whether the client is treated as a Cluster client.
 func (c *Client) SpeaksCluster() bool { return c.cfg.ClusterMode.Load() && !c.traits.Plain }
 
@@ -206,9 +203,9 @@ func (c *Client) CheckServed(channel []byte) resp.Reply {
 	return resp.Reply{}
 }
 
-// PublishesAtHome reports whether a command is a PUBLISH that this node must forward. Consecutive PUBLISH calls may
-// form a segment, for which Begin is called but Joins is not.
-func (c *Client) PublishesAtHome(e *commands.Entry) bool {
+// publishesAtHome reports whether a command is a PUBLISH that this node must forward to the home shard. The router
+// normally gets such calls in bulk, as a segment or a transaction: see Admission.Forwards.
+func (c *Client) publishesAtHome(e *commands.Entry) bool {
 	if !e.Publishes || !callOf(e, 0, nil).IsPublish() {
 		return false
 	}
@@ -216,10 +213,11 @@ func (c *Client) PublishesAtHome(e *commands.Entry) bool {
 	return v != nil && v.ForwardsMessages()
 }
 
-// ForwardMessage executes a single call if PublishesAtHome holds. Otherwise its reply is of kind None.
+// ForwardMessage forwards a PUBLISH that has reached its handler, because the node's map was stale or the call is part
+// of a transaction with other commands. The reply is of kind None if the message is to be published here.
 func (c *Client) ForwardMessage(args [][]byte) resp.Reply {
 	e := c.cfg.Entries.Lookup(args[0])
-	if !c.PublishesAtHome(e) {
+	if !c.publishesAtHome(e) {
 		return resp.Reply{}
 	}
 	return c.openRouter().Forward(callOf(e, 0, args), func() resp.Reply { return resp.Reply{} })

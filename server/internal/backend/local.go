@@ -20,39 +20,42 @@ func (local) Joins(*commands.Entry, int, [][]byte) bool       { return true }
 func (local) IsOneRequest([]execute.Queued) bool              { return true }
 func (local) SharesRequest([]execute.Queued) bool             { return true }
 func (local) CanResume(*commands.Entry) bool                  { return true }
+func (local) Forwards(*commands.Entry) bool                   { return false }
+func (local) ForwardsTransaction([]execute.Queued) bool       { return false }
 
 func (l local) Begin(*commands.Entry, int, [][]byte) { l.plan = runHere }
 
 func (l local) Run(seg *execute.Segment) error { return l.exec.Here(seg) }
 
-// Answer reselects the backend if a slot has moved away, since sharding may have begun while the request waited.
+// reroutes reports whether the routing backend retries a call whose slot has moved away. It chooses again because
+// sharding may have begun while the call waited. Otherwise the client gets a redirect: see Client.Complete.
+func (l local) reroutes() bool {
+	_, routes := l.Choose().(routing)
+	return routes
+}
+
 func (l local) Answer(seg *execute.Segment) {
 	replies := seg.Request.Replies
-	if !IsFinal(replies) {
-		if r, routes := l.Choose().(routing); routes {
-			r.reroute(seg)
-			return
-		}
+	if !IsFinal(replies) && l.reroutes() {
+		routing{local: l}.reroute(seg)
+		return
 	}
 	for i := range replies {
 		l.exec.Answer(seg, i, &replies[i])
 	}
 }
 
-// Transact reselects the backend if the slot has moved away: see Answer.
 func (l local) Transact(seg *execute.Segment) error {
-	moved, err := l.transactHere(seg)
-	if !moved.IsError() {
+	switch moved, err := l.transactHere(seg); {
+	case !moved.IsError():
 		return err
-	}
-	switch r, routes := l.Choose().(routing); {
-	case !routes:
+	case !l.reroutes():
 		return execute.ReplyError{Reply: moved}
 	case len(seg.Request.Watched) > 0: // a key whose slot has left counts as changed
 		seg.Request.Stale = true
 		return nil
 	default:
-		return r.Transact(seg)
+		return routing{local: l}.Transact(seg)
 	}
 }
 
@@ -78,13 +81,12 @@ func (l local) transactHere(seg *execute.Segment) (moved resp.Reply, err error) 
 	return moved, nil
 }
 
-// Block reselects the backend if the slot has moved away: see Answer.
 func (l local) Block(call Blocking) (reply resp.Reply, next [][]byte) {
 	next = call.Args
 	reply = call.Here(next, func(args [][]byte) { next = args })
-	if r, routes := l.Choose().(routing); routes && isMoved(&reply) {
+	if isMoved(&reply) && l.reroutes() {
 		call.Args = next
-		return r.Block(call)
+		return routing{local: l}.Block(call)
 	}
 	return reply, next
 }
@@ -94,11 +96,10 @@ func (l local) ChangeUsers(call [][]byte, change fsm.Call) resp.Reply {
 	return l.cfg.Home.changeFor(l.ctx, l.exec, l.traits.ID, call, change)
 }
 
-// Handle reselects the backend if the slot has moved away: see Answer.
 func (l local) Handle(e *commands.Entry, db int, args [][]byte, here func() resp.Reply) resp.Reply {
 	reply := here()
-	if r, routes := l.Choose().(routing); routes && isMoved(&reply) {
-		return r.Handle(e, db, args, here)
+	if isMoved(&reply) && l.reroutes() {
+		return routing{local: l}.Handle(e, db, args, here)
 	}
 	return reply
 }

@@ -41,11 +41,12 @@ func (p proxied) Begin(e *commands.Entry, db int, args [][]byte) {
 
 func (p proxied) Joins(e *commands.Entry, db int, args [][]byte) bool {
 	v := p.batch.View
-	return p.plan == runHere && !p.PublishesAtHome(e) &&
+	return p.plan == runHere && !p.needsHandler(e) &&
 		(v == nil || p.batch.Add(callOf(e, db, args).Scope(v.Map.Placement)))
 }
 
-func (p proxied) SharesRequest(queue []execute.Queued) bool { return p.hasOneSlot(queue) }
+func (p proxied) SharesRequest(queue []execute.Queued) bool { return p.mayShare(queue) }
+func (p proxied) Forwards(e *commands.Entry) bool           { return p.publishesAtHome(e) }
 
 func (p proxied) Run(seg *execute.Segment) error { return p.runPlan(seg) }
 

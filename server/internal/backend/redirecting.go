@@ -127,6 +127,8 @@ func (r redirecting) AdmitTransaction(queue []execute.Queued) resp.Reply {
 	return resp.Reply{}
 }
 
+func (r redirecting) Forwards(e *commands.Entry) bool { return r.publishesAtHome(e) }
+
 // Begin routes the few calls that involve other shards but that Cluster clients treat as keyless.
 func (r redirecting) Begin(e *commands.Entry, db int, args [][]byte) {
 	if v := r.beginPlan(e); isRouted(v, e, db, args) {
@@ -135,11 +137,11 @@ func (r redirecting) Begin(e *commands.Entry, db int, args [][]byte) {
 }
 
 func (r redirecting) Joins(e *commands.Entry, db int, args [][]byte) bool {
-	return r.plan == runHere && !isRouted(r.batch.View, e, db, args) && !r.PublishesAtHome(e)
+	return r.plan == runHere && !isRouted(r.batch.View, e, db, args) && !r.needsHandler(e)
 }
 
 func (r redirecting) SharesRequest(queue []execute.Queued) bool {
-	return r.hasOneSlot(queue) && !r.AdmitTransaction(queue).IsError()
+	return r.mayShare(queue) && !r.AdmitTransaction(queue).IsError()
 }
 
 func isRouted(v *shard.View, e *commands.Entry, db int, args [][]byte) bool {

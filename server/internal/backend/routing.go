@@ -46,6 +46,13 @@ func (r routing) AdmitTransaction(queue []execute.Queued) resp.Reply {
 	return resp.Reply{}
 }
 
+func (r routing) Forwards(e *commands.Entry) bool { return r.publishesAtHome(e) }
+
+// ForwardsTransaction is false after WATCH, which ties the transaction to the shard of the watched keys.
+func (r routing) ForwardsTransaction(queue []execute.Queued) bool {
+	return !r.Watches() && !slices.ContainsFunc(queue, func(q execute.Queued) bool { return !r.Forwards(q.Entry) })
+}
+
 func (r routing) Begin(e *commands.Entry, db int, args [][]byte) {
 	r.routable = false
 	v := r.beginPlan(e)
@@ -66,12 +73,13 @@ func (r routing) Begin(e *commands.Entry, db int, args [][]byte) {
 
 func (r routing) Joins(e *commands.Entry, db int, args [][]byte) bool {
 	v := r.batch.View
-	if v == nil { // sharding has just ended
+	if v == nil || e.Routed { // without a view, sharding has just ended
 		return false
 	}
 	scope, slot := callOf(e, db, args).Scope(v.Map.Placement)
-	if r.PublishesAtHome(e) {
-		scope, slot = router.BySlot, slots.Home
+	if r.publishesAtHome(e) {
+		scope = router.BySlot
+		slot = slots.Home
 	}
 	r.routable = r.routable && isRoutable(v, scope, slot)
 	if r.plan == runHere && router.IsHere(v, scope, slot) {
@@ -84,7 +92,7 @@ func (r routing) Joins(e *commands.Entry, db int, args [][]byte) bool {
 }
 
 func (r routing) SharesRequest(queue []execute.Queued) bool {
-	return r.hasOneSlot(queue) && !r.scripts.mustSupply(queue, r.placement())
+	return r.mayShare(queue) && !r.scripts.mustSupply(queue, r.placement())
 }
 
 // isRoutable reports whether a call benefits from sharing a segment with calls for other shards. A local call on home

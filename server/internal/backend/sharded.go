@@ -53,7 +53,7 @@ func (l local) runPlan(seg *execute.Segment) error {
 	case runHere:
 		return l.exec.Here(seg)
 	case changeUsers:
-		l.conn.Send(nil) // the change waits for all shards
+		l.conn.Flush() // the change waits for all shards
 		call := *seg.Calls[0].Args
 		reply := l.exec.CheckLatest(call, 0)
 		if !reply.IsError() {
@@ -84,10 +84,18 @@ func hasSlot(v *shard.View, q *execute.Queued) bool {
 	return scope == router.BySlot
 }
 
-// hasOneSlot reports whether a transaction concerns exactly one slot, or there are no shards.
-func (l local) hasOneSlot(queue []execute.Queued) bool {
+// mayShare is Admission.SharesRequest for a cluster that may be sharded. With shards, the transaction needs a single
+// slot and a lead call. Messages without writes are left to their handlers, which may have to forward them.
+func (l local) mayShare(queue []execute.Queued) bool {
 	v := l.cfg.Shards.View()
-	return v == nil || scopeOf(queue, v.Map.Placement) == router.BySlot
+	return v == nil ||
+		scopeOf(queue, v.Map.Placement) == router.BySlot && l.Lead(queue) != nil && !execute.OnlyPublishes(queue)
+}
+
+// needsHandler reports whether the engine must not take the place of a command's handler, because the call may belong
+// to another shard than the current segment.
+func (l local) needsHandler(e *commands.Entry) bool {
+	return l.batch.View != nil && e.Routed || l.publishesAtHome(e)
 }
 
 // scopeOf returns a transaction's scope: CrossSlot if its keys have several slots, and otherwise that of its most

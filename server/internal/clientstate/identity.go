@@ -79,7 +79,8 @@ func (s *State) LogInBySecret(args [][]byte, verdict resp.Reply) resp.Reply {
 const secretCheckInterval = 100 * time.Millisecond
 
 // watchSecret disconnects the client once the node no longer accepts the secret of its login, whose arguments are
-// proof. The watch ends with the next login.
+// proof. The watch ends with the next login. It polls, because an Engine does not announce a change of its secrets, and
+// only the redoubt tools log in this way.
 func (s *State) watchSecret(proof [][]byte) {
 	check := [][]byte{[]byte("RAFT"), []byte(command.CheckLogin)}
 	for _, arg := range proof {

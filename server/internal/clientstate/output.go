@@ -36,11 +36,8 @@ func (s *State) Emit(reply *resp.Reply) int64 {
 	return s.Out.Emit(reply)
 }
 
-// Send is part of backend.Conn.
-func (s *State) Send(notice []byte) {
-	s.Out.Buffer = append(s.Out.Buffer, notice...)
-	s.Out.Flush()
-}
+// Flush is part of backend.Conn.
+func (s *State) Flush() { s.Out.Flush() }
 
 // Invalidate is part of backend.Conn.
 func (s *State) Invalidate(from shard.ID, keys []string) {

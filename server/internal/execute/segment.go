@@ -262,6 +262,12 @@ type Queued struct {
 // IsForEngine reports whether the call is part of the request that EXEC makes.
 func (q *Queued) IsForEngine() bool { return !q.Entry.Handled || q.Logged || q.Timed }
 
+// OnlyPublishes reports whether a transaction has messages for the log, but no writes.
+func OnlyPublishes(queue []Queued) bool {
+	return slices.ContainsFunc(queue, func(q Queued) bool { return q.Logged }) &&
+		!slices.ContainsFunc(queue, func(q Queued) bool { return q.Entry.Spec.MayWrite(q.Args) })
+}
+
 // EngineCall returns the call to put in EXEC's request.
 func (q *Queued) EngineCall(amongWrites bool) fsm.Call {
 	if q.Entry.Handled {

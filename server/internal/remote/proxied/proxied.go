@@ -219,16 +219,22 @@ func (c *Control) begin(begin router.Begin) {
 	}
 }
 
+// notify sends the buffered replies, followed by a notice for the router.
+func (c *Control) notify(notice []byte) {
+	c.client.Out.Buffer = append(c.client.Out.Buffer, notice...)
+	c.client.Flush()
+}
+
 // Waits is part of blocking.Router.
 func (c *Control) Waits(args [][]byte, sawEmpty bool) {
-	c.client.Send(router.WaitingNotice(args, sawEmpty && c.routerID != 0))
+	c.notify(router.WaitingNotice(args, sawEmpty && c.routerID != 0))
 }
 
 // Offer is part of blocking.Router.
 func (c *Control) Offer() bool {
 	defer context.AfterFunc(c.client.Life.Ctx, c.client.Life.Kill)() // a frozen router must not hold up a stop
 	for {
-		c.client.Send(router.OfferNotice())
+		c.notify(router.OfferNotice())
 		switch answer, err := c.client.Conn.ReadByte(); {
 		case err != nil:
 			c.client.Dismiss()
