@@ -12,7 +12,6 @@ import (
 	"redoubt/server/internal/clientstate"
 	"redoubt/server/internal/commands"
 	"redoubt/server/internal/remote/relay"
-	"redoubt/server/internal/socket/connection"
 )
 
 const (
@@ -242,7 +241,7 @@ func (s *Sender) send(calls []redcon.Command) bool {
 		return true
 	}
 	for _, call := range calls {
-		state.Input = connection.AppendRequest(state.Input, call.Args)
+		state.Input = resp.AppendCommand(state.Input, call.Args[0], call.Args[1:]...)
 	}
 	state.Input = append(state.Input, rest...)
 	state.Received = received
