@@ -27,8 +27,8 @@
 // An event loop performs the same steps without blocking (looprequest.go). Relayed clients (package handback) and
 // clients routed from another shard (package proxied) get ordinary sessions: see clientstate.Class.
 //
-// test/suites/tidy enforces two layering rules: only package execute calls Engine.Do, TryRead and BeginWrite; and
-// dispatch, transactions, blocking calls and Caller are unaware of shards.
+// Only package execute calls Engine.Do, TryRead and BeginWrite, which test/suites/tidy enforces. Dispatch,
+// transactions, blocking calls and Caller are unaware of shards: whatever depends on them is a method of the backend.
 //
 // # Components
 //
