@@ -197,7 +197,8 @@ func (s *splicer) add(c Chunk) (Chunk, error) {
 		switch index := e.GetIndex(); {
 		case index < known || index > s.last:
 		case index == s.next:
-			fresh, s.seen = append(fresh, e), append(s.seen, seenEntry{markOf(e), c.Name})
+			fresh = append(fresh, e)
+			s.seen = append(s.seen, seenEntry{markOf(e), c.Name})
 			s.next++
 		case s.seen[index-known].mark != markOf(e):
 			return c, &ForkError{index, s.seen[index-known].segment, c.Name}

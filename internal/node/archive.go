@@ -153,7 +153,8 @@ func (a *archiveDisk) ask() (d archiver.Disk, _ error) {
 		return d, errors.Join(err, dataErr)
 	}
 	inodes := disk.CountInodes(a.dir)
-	d.Free.Bytes, d.Free.Objects = knownFree(free), knownFree(inodes.Free)
+	d.Free.Bytes = knownFree(free)
+	d.Free.Objects = knownFree(inodes.Free)
 	if a.reserve > 0 && max(free, dataFree)-min(free, dataFree) < sameSpaceBytes {
 		d.Reserve.Bytes, d.Reserve.Objects = a.reserve, int64(inodes.Reserve())
 	}

@@ -166,7 +166,8 @@ func (r *reporter) localStatus() nodeinfo.Status {
 	}
 	s.MaxStalenessMS = r.catchUp.MaxStaleness().Milliseconds()
 	s.ClockSkewMS = r.group.ClockSkew().Milliseconds()
-	s.Space, s.NodeSpace = r.group.Space().String(), r.space.Level().String()
+	s.Space = r.group.Space().String()
+	s.NodeSpace = r.space.Level().String()
 	s.FreeDisk, s.MinFreeDisk = r.space.Bytes()
 	s.Internal.Queued, s.Internal.Dropped = r.lane.Counts()
 	s.Internal.StuckEntry = r.stuckEntry()

@@ -63,11 +63,11 @@ func (v *survey) ask(ctx context.Context, limit time.Duration) []start.Peer {
 	v.round(ctx, limit)
 	before := len(v.known)
 	for _, p := range v.peers {
-		isOurs := slices.ContainsFunc(p.View.Members, v.isSelf)
+		if !slices.ContainsFunc(p.View.Members, v.isSelf) {
+			continue
+		}
 		for _, m := range p.View.Members {
-			if isOurs {
-				v.add(m.Addr)
-			}
+			v.add(m.Addr)
 		}
 	}
 	if len(v.known) > before {
@@ -78,17 +78,18 @@ func (v *survey) ask(ctx context.Context, limit time.Duration) []start.Peer {
 
 func (v *survey) isSelf(m start.Member) bool { return m.Addr == v.settings.Addr }
 
+// round asks the known members, the seeds and the nodes that have dialled this one, and replaces answers and peers.
 func (v *survey) round(ctx context.Context, limit time.Duration) {
 	r := inquiry.Round{Raft: slices.Clone(v.known), Client: v.client, Limit: limit}
 	r.Clients = slices.DeleteFunc(slices.Clone(v.cfg.Join), func(addr string) bool {
 		return addr == v.cfg.ClientAdvertise
 	})
-	called := map[string]bool{}
+	dialled := map[string]bool{}
 	for _, h := range v.agent.Callers() {
 		if inquiry.StateOf(h) == inquiry.Bootstrapping || v.settings.FounderID == 0 {
 			continue
 		}
-		called[h.Addr] = true
+		dialled[h.Addr] = true
 		if !slices.Contains(r.Raft, h.Addr) {
 			r.Raft = append(r.Raft, h.Addr)
 		}
@@ -109,19 +110,27 @@ func (v *survey) round(ctx context.Context, limit time.Duration) {
 	hasData := map[string]bool{}
 	for i, a := range v.answers {
 		p := v.describe(a)
-		isSilent := p.State == start.Absent || p.State == start.Unclear
-		// A node that dialled us may have been looking for the previous owner of our address. It represents our cluster
-		// only if its membership lists us.
-		isStranger := !p.Seed && !slices.Contains(v.known, a.Addr) && !slices.ContainsFunc(p.View.Members, v.isSelf)
-		remembers := v.settings.FounderID != 0 && (v.hadData[a.Addr] || called[a.Addr])
-		if isSilent && remembers || isStranger && p.State != start.Blank {
+		if v.isOnlyEvidence(p, dialled[a.Addr]) {
 			p = start.Peer{Addr: p.Addr, FounderID: p.FounderID, Seed: p.Seed, State: start.HasData}
 		}
-		hasData[a.Addr] = hasData[a.Addr] || p.State == start.HasData || p.State == start.Running ||
-			p.State == start.EarlierFounder
+		if p.State == start.HasData || p.State == start.Running || p.State == start.EarlierFounder {
+			hasData[a.Addr] = true
+		}
 		v.peers[i] = p
 	}
 	v.hadData = hasData
+}
+
+// isOnlyEvidence reports whether a peer shows that a cluster exists, although its answer must not be acted on.
+func (v *survey) isOnlyEvidence(p start.Peer, hasDialled bool) bool {
+	// A node that dialled us may have been looking for the previous owner of our address. It represents our cluster
+	// only if its membership lists us.
+	if !p.Seed && !slices.Contains(v.known, p.Addr) && !slices.ContainsFunc(p.View.Members, v.isSelf) {
+		return p.State != start.Blank
+	}
+	// An initial member must not bootstrap just because a peer with data has gone silent.
+	isSilent := p.State == start.Absent || p.State == start.Unclear
+	return isSilent && v.settings.FounderID != 0 && (v.hadData[p.Addr] || hasDialled)
 }
 
 // isMisdirected reports whether an empty node answered in place of the intended one, which may have data. This happens
@@ -159,13 +168,19 @@ func (v *survey) initialMemberAt(a inquiry.Answer) uint64 {
 }
 
 var peerStates = map[inquiry.State]start.State{
-	inquiry.Absent: start.Absent, inquiry.Unreachable: start.Absent, inquiry.Silent: start.Unclear,
-	inquiry.Unclear: start.Unclear,
-	inquiry.Earlier: start.Earlier, inquiry.Empty: start.Blank, inquiry.Bad: start.HasData,
+	inquiry.Absent:        start.Absent,
+	inquiry.Unreachable:   start.Absent,
+	inquiry.Silent:        start.Unclear,
+	inquiry.Unclear:       start.Unclear,
+	inquiry.Earlier:       start.Earlier,
+	inquiry.Empty:         start.Blank,
+	inquiry.Bad:           start.HasData,
 	inquiry.Loading:       start.HasData,
-	inquiry.Bootstrapping: start.Bootstrapping, inquiry.Member: start.Running,
+	inquiry.Bootstrapping: start.Bootstrapping,
+	inquiry.Member:        start.Running,
 }
 
+// describe reduces an answer to what start.Decide needs.
 func (v *survey) describe(a inquiry.Answer) start.Peer {
 	p := start.Peer{
 		Addr:        a.Addr,
@@ -182,6 +197,7 @@ func (v *survey) describe(a inquiry.Answer) start.Peer {
 	p.SameRestoreTime = a.RestoreTo.Equal(v.moment)
 	p.Refused = a.RefusedMoment != 0 && a.RefusedMoment == v.settings.Over
 	switch {
+	// An older release sends no membership, but derives its cluster ID from the list of initial members.
 	case a.Old && p.State == start.Running && p.FounderID != 0 &&
 		a.ClusterID == datadir.DerivedClusterID(v.cfg.Cluster, ""):
 		p.State = start.EarlierFounder

@@ -643,7 +643,8 @@ func (s *shardStore) moveTo(shard uint32) bool {
 	}
 	p := &place{Store: archive.ShardStore(s.location, shard), shard: shard}
 	if dir, isDir := p.Store.(objectstore.Dir); isDir {
-		p.Store, p.dir = archive.Volume(dir, s.existed(dir.String())), dir.String()
+		p.dir = dir.String()
+		p.Store = archive.Volume(dir, s.existed(p.dir))
 	}
 	s.current.Store(p)
 	return true

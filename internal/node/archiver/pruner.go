@@ -58,6 +58,7 @@ func (p *pruner) mayPrune() bool {
 	return problems.refusal.state == "" && (problems.putFailed || writer != nil && problems.ship == "")
 }
 
+// step tells the other nodes whether this one can prune. If it is the chosen pruner, it runs a round when one is due.
 func (p *pruner) step(ctx context.Context) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -99,14 +100,18 @@ func (p *pruner) isOutdated(own report) bool {
 	return p.inventory == nil || !own.Pruning && !p.last.failed || own.Token != p.last.began.Token
 }
 
+// isDue reports whether a round should run now. Each round costs requests to the store, so one runs only if it has
+// something to measure, merge or delete.
 func (p *pruner) isDue(ctx context.Context) bool {
 	own, now := p.tracker.report(), p.cfg.Clock()
 	written := own.Index != p.last.began.Index
+	overdue := now-p.last.at >= roundInterval
 	switch {
 	case now < p.retry.RetryAt:
 		return false
-	case p.isOutdated(own), p.last.failed, p.last.unsettled, own.Base != p.last.began.Base,
-		written && now-p.last.at >= roundInterval:
+	case p.isOutdated(own), p.last.failed, p.last.unsettled:
+		return true
+	case own.Base != p.last.began.Base, written && overdue: // the measured size is stale
 		return true
 	case written && p.last.began.Index < own.Base.Index: // the previous last segment may now be prunable
 		return true
@@ -114,16 +119,22 @@ func (p *pruner) isDue(ctx context.Context) bool {
 		return false
 	}
 	since, covered := p.inventory.CoveredSince()
-	unmerged := len(p.inventory.Recent()) + int(own.Usage.Objects-p.last.size.Objects)
 	switch {
-	case covered && now-since >= p.merger.grace(), p.quota.reached && now-p.last.at >= roundInterval:
+	case covered && now-since >= p.merger.grace(): // the parts of a merged segment can go
 		return true
-	case written &&
-		(unmerged >= p.merger.parts() ||
-			unmerged >= mergePartsMin && p.cfg.Log.BytesAfter(own.Usage.Merged) > segmentBytes):
+	case written && p.canMerge(own), p.quota.reached && overdue:
 		return true
+	case p.last.blocked && !overdue: // the last round could not delete the surplus either
+		return false
 	}
-	return (!p.last.blocked || now-p.last.at >= roundInterval) && p.hasSurplus(ctx)
+	return p.hasSurplus(ctx)
+}
+
+// canMerge reports whether enough segments have been shipped since the last merge, by number or by size.
+func (p *pruner) canMerge(own report) bool {
+	unmerged := len(p.inventory.Recent()) + int(own.Usage.Objects-p.last.size.Objects)
+	return unmerged >= p.merger.parts() ||
+		unmerged >= mergePartsMin && p.cfg.Log.BytesAfter(own.Usage.Merged) > segmentBytes
 }
 
 // hasSurplus reports whether anything has expired or must be deleted to free space.
@@ -238,6 +249,7 @@ func (p *pruner) droppable() int {
 	return n
 }
 
+// expired returns the number of base snapshots that are older than the retention period needs, and can be dropped.
 func (p *pruner) expired(keep time.Duration) int {
 	if keep <= 0 {
 		return 0
@@ -260,6 +272,7 @@ func (p *pruner) expire(ctx context.Context, keep time.Duration) error {
 	return p.inventory.PruneFiles(ctx)
 }
 
+// measure lists the new segments and publishes the size of the timeline.
 func (p *pruner) measure(ctx context.Context) error {
 	own := p.tracker.report()
 	settled := max(own.Usage.Merged+1, p.cfg.Group.Status().FirstIndex) - 1
@@ -389,11 +402,12 @@ func (p *pruner) watchRoom(ctx context.Context, s raftnode.Status) {
 	capacity := p.capacity(ctx, own.Usage.Size)
 	capacity.Bytes = min(capacity.Bytes, cmp.Or(p.quota.bytes, Unlimited))
 	tail := p.inventory.Tail().Plus(own.Usage.Minus(p.last.size))
-	long := own.Index > own.Base.Index && tail.Exceeds(capacity.Over(shares))
+	tailIsLong := own.Index > own.Base.Index && tail.Exceeds(capacity.Over(shares))
 	// If two base snapshots do not fit, a new one displaces all earlier history, so it is a last resort.
-	stuck := full && p.droppable() == 0
-	old := p.cfg.Group.TimeOfDay().Sub(time.UnixMilli(own.Base.Time)) >= baseInterval
-	if long && 2*own.Base.Bytes <= capacity.Bytes || stuck && (long || old) {
+	twoFit := 2*own.Base.Bytes <= capacity.Bytes
+	isStuck := full && p.droppable() == 0
+	baseIsOld := p.cfg.Group.TimeOfDay().Sub(time.UnixMilli(own.Base.Time)) >= baseInterval
+	if tailIsLong && twoFit || isStuck && (tailIsLong || baseIsOld) {
 		p.tracker.update(func(r *report, _ *problemSet) { r.Usage.Outgrown = own.Base.Index })
 	}
 }

@@ -243,7 +243,8 @@ func (f *growingFile) Close() error {
 	defer f.fs.mu.Unlock()
 	f.record.growing = false
 	f.record.due = true
-	f.record.size, f.record.modified = info.Size(), info.ModTime()
+	f.record.size = info.Size()
+	f.record.modified = info.ModTime()
 	return nil
 }
 

@@ -79,7 +79,8 @@ func Find(
 				break
 			}
 			if archive.IsLoss(err) {
-				faults, next = append(faults, err), afterFault(h, next, last)
+				faults = append(faults, err)
+				next = afterFault(h, next, last)
 				break
 			}
 			for i := 0; i < len(chunk.Entries) && err == nil; i++ {

@@ -138,7 +138,8 @@ func finish(d *datadir.Dir, opts Options, o origin) error {
 	clusterID := opts.Rand() | 1
 	members := []raftnode.Member{{ID: opts.NodeID, RaftAddr: opts.RaftAddr}}
 	if len(opts.Cluster) > 0 {
-		clusterID, members = o.clusterID(opts), datadir.Founders(opts.Cluster)
+		clusterID = o.clusterID(opts)
+		members = datadir.Founders(opts.Cluster)
 	}
 	d.BeginRestore(clusterID, opts.NodeID, opts.Cluster)
 	d.SetQuarantine(opts.Quarantine)

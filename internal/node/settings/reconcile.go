@@ -48,7 +48,8 @@ func (r *Reconciler) Run(ctx context.Context) {
 
 // reconcile returns when each value is in effect or has been warned of, or when ctx ends.
 func (r *Reconciler) reconcile(ctx context.Context) {
-	groups, asked := command.SettingGroups(), 0
+	groups := command.SettingGroups() // those that are undecided
+	attempts := 0
 	var others []uint64 // it only grows, since the removal of a node is not its consent
 	for ok := true; ok && len(groups) > 0; ok = await.Sleep(ctx, retryInterval) {
 		if r.CatchUp(ctx) != nil {
@@ -63,27 +64,34 @@ func (r *Reconciler) reconcile(ctx context.Context) {
 		slices.Sort(others)
 		others = slices.Compact(others)
 		answers, silent := r.ask(ctx, others)
-		asked++
-		groups = slices.DeleteFunc(groups, func(g []string) bool {
-			if r.isDisputed(g, own, answers, cluster) {
-				return true
-			}
-			switch {
-			case len(silent) == 0 && command.HasSetting(cluster, g[0]) &&
-				cluster.Version >= command.ValueVersion(g[0], own[g[0]]):
+		attempts++
+		groups = slices.DeleteFunc(groups, func(g []string) bool { return r.isDisputed(g, own, answers, cluster) })
+		for _, g := range groups {
+			if len(silent) == 0 && isSupported(g, own, cluster) {
 				r.adopt(g, own, cluster) // the next attempt checks the result
-			case asked != quietAttempts:
-			case len(silent) > 0:
-				r.Logger.Warn("settings of this node have no effect yet: all nodes must agree, "+
-					"and some are down or run an older release; CONFIG SET does not wait",
-					zap.Strings("settings", own.pairs(g)), zap.Uint64s("nodes", silent))
-			default:
-				r.Logger.Warn("settings of this node have no effect yet: the version of the cluster is too old",
-					zap.Strings("settings", own.pairs(g)))
+			} else if attempts == quietAttempts {
+				r.warnOfDelay(own.pairs(g), silent)
 			}
-			return false
-		})
+		}
 	}
+}
+
+// isSupported reports whether the cluster version permits this node's values for a group of settings.
+func isSupported(group []string, own Values, cluster fsm.Settings) bool {
+	name := group[0]
+	return command.HasSetting(cluster, name) && cluster.Version >= command.ValueVersion(name, own[name])
+}
+
+// warnOfDelay logs why settings are still undecided: some nodes are silent, or else the cluster version is too low.
+func (r *Reconciler) warnOfDelay(pairs []string, silent []uint64) {
+	if len(silent) > 0 {
+		r.Logger.Warn("settings of this node have no effect yet: all nodes must agree, "+
+			"and some are down or run an older release; CONFIG SET does not wait",
+			zap.Strings("settings", pairs), zap.Uint64s("nodes", silent))
+		return
+	}
+	r.Logger.Warn("settings of this node have no effect yet: the version of the cluster is too old",
+		zap.Strings("settings", pairs))
 }
 
 // isDecided reports whether a group of settings needs no further action: it either matches this node's values or has

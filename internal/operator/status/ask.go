@@ -36,7 +36,8 @@ func askCluster(node client.Target) (*clusterStatus, error) {
 	for i, m := range members {
 		asked.Go(func() { c.Nodes[i] = askMember(node, m, c.Cluster) })
 	}
-	c.Following, c.Sharding = askFollowing(conn), askShards(conn)
+	c.Following = askFollowing(conn)
+	c.Sharding = askShards(conn)
 	others := membersOfOtherShards(c.Sharding)
 	c.others = make([]nodeStatus, len(others))
 	for i, m := range others {
@@ -111,9 +112,11 @@ func (n *nodeStatus) ask(node client.Target, cluster string) error {
 	n.Corrupt = raft.Text("corrupt")
 	n.StopAwaits = raft.Text("stop_awaits")
 	n.Machine = raft.Text("machine")
-	n.Priority, n.ReadOnly = raft.Number("leader_priority"), raft.Number("read_only") == 1
+	n.Priority = raft.Number("leader_priority")
+	n.ReadOnly = raft.Number("read_only") == 1
 	n.Version = cmp.Or(info.Text("redoubt_build"), info.Text("redoubt_version")) // redoubt_build is more detailed
-	n.Uptime, n.DiskBytes = info.Number("uptime_in_seconds"), info.Number("disk_bytes")
+	n.Uptime = info.Number("uptime_in_seconds")
+	n.DiskBytes = info.Number("disk_bytes")
 	n.archive = newArchiveStatus(n.ID, raft.Number("leader"), info)
 	return nil
 }
