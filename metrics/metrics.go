@@ -1,13 +1,10 @@
 // Package metrics exports a node's metrics to Prometheus. It counts nothing itself: each scrape reads the counters that
-// other packages maintain.
-//
-// To add a plain counter or gauge, follow the checklist in internal/cluster/metric, which also adds it to INFO. To add
-// a histogram or a labelled metric, append a family to one of the lists in allFamilies and run "make generate". Pass
-// any new input in an Internal field of server.Figures or of the node's status, so that it does not become public API.
+// other packages maintain. To add a metric, follow the checklist in internal/cluster/metric.
 package metrics
 
 import (
 	"net/http"
+	"strings"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -18,6 +15,8 @@ import (
 	"go.uber.org/zap/zapcore"
 
 	"redoubt"
+	"redoubt/internal/cluster/alarm"
+	"redoubt/internal/cluster/metric"
 	"redoubt/internal/system/await"
 	"redoubt/server"
 )
@@ -51,16 +50,31 @@ var _ certificateHolder = (*server.Server)(nil)
 
 // Handler returns the HTTP handler for scrapes. It supports Prometheus's text format and OpenMetrics.
 func Handler(node Node, srv Server, logger *zap.Logger) http.Handler {
-	return handlerOf(logger, newCollector(node, srv))
+	return handlerOf(logger, newCollector(func() *metric.Sample { return sampleOf(node, srv) }, metric.All...))
 }
 
-func handlerOf(logger *zap.Logger, own ...prometheus.Collector) http.Handler {
+func sampleOf(node Node, srv Server) *metric.Sample {
+	figures := node.Figures()
+	s := &metric.Sample{Status: figures.Status, Node: &figures, Server: srv.Figures(), Statistics: srv.Statistics()}
+	if holder, ok := srv.(certificateHolder); ok {
+		s.Certificates = holder.CertificateExpiry()
+	}
+	return s
+}
+
+// WaitingHandler serves metrics while a node is waiting to start.
+func WaitingHandler(logger *zap.Logger) http.Handler {
+	s := &metric.Sample{Waiting: true}
+	s.Server.Internal.Alarms = &alarm.List{alarm.OfWaiting("")}
+	return handlerOf(logger, newCollector(func() *metric.Sample { return s }, metric.Waiting, metric.Alarms))
+}
+
+func handlerOf(logger *zap.Logger, own prometheus.Collector) http.Handler {
 	if logger == nil {
 		logger = zap.NewNop()
 	}
 	registry := prometheus.NewRegistry()
-	registry.MustRegister(own...)
-	registry.MustRegister(collectors.NewGoCollector(),
+	registry.MustRegister(own, collectors.NewGoCollector(),
 		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	// A client that disconnects during a scrape causes one error per metric, so the log is sampled.
 	sampled := logger.Named("metrics").WithOptions(zap.WrapCore(func(core zapcore.Core) zapcore.Core {
@@ -90,17 +104,16 @@ func (g *serialGatherer) Gather() ([]*dto.MetricFamily, error) {
 	return g.of.Gather()
 }
 
-// collector produces the metrics of a node.
+// collector exports declared metrics.
 type collector struct {
-	node  Node
-	srv   Server
-	descs []*prometheus.Desc // in the order of allFamilies
+	sample func() *metric.Sample
+	descs  map[*metric.Metric]*prometheus.Desc
 }
 
-func newCollector(node Node, srv Server) *collector {
-	c := &collector{node: node, srv: srv}
-	for _, f := range allFamilies {
-		c.descs = append(c.descs, prometheus.NewDesc(f.name, f.help, f.labels, nil))
+func newCollector(sample func() *metric.Sample, metrics ...*metric.Metric) *collector {
+	c := &collector{sample: sample, descs: map[*metric.Metric]*prometheus.Desc{}}
+	for _, m := range metrics {
+		c.descs[m] = prometheus.NewDesc(m.Name, m.Help, m.Labels, nil)
 	}
 	return c
 }
@@ -114,11 +127,27 @@ func (c *collector) Describe(to chan<- *prometheus.Desc) {
 
 // Collect implements prometheus.Collector.
 func (c *collector) Collect(to chan<- prometheus.Metric) {
-	s := sample{node: c.node.Figures(), server: c.srv.Figures(), stats: c.srv.Statistics()}
-	if secured, ok := c.srv.(certificateHolder); ok {
-		s.expiry = secured.CertificateExpiry()
+	s := c.sample()
+	for m, desc := range c.descs {
+		m.Read(s, func(v metric.Value, labels ...string) {
+			series, err := newSeries(desc, m.Kind, v, labels)
+			if err != nil {
+				series = prometheus.NewInvalidMetric(desc, err)
+			}
+			to <- series
+		})
 	}
-	for i, f := range allFamilies {
-		f.read(&s, &out{desc: c.descs[i], kind: f.kind, to: to})
+}
+
+func newSeries(desc *prometheus.Desc, kind metric.Kind, v metric.Value, labels []string) (prometheus.Metric, error) {
+	for i, label := range labels {
+		labels[i] = strings.ToValidUTF8(label, "?") // a custom command may have any name
 	}
+	switch kind {
+	case metric.KindHistogram:
+		return prometheus.NewConstHistogram(desc, v.Histogram.Count, v.Histogram.Sum, v.Histogram.Buckets, labels...)
+	case metric.KindCounter:
+		return prometheus.NewConstMetric(desc, prometheus.CounterValue, v.Number, labels...)
+	}
+	return prometheus.NewConstMetric(desc, prometheus.GaugeValue, v.Number, labels...)
 }

@@ -17,6 +17,7 @@ import (
 	"go.uber.org/zap"
 
 	"redoubt"
+	"redoubt/internal/cluster/metric"
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/numeric/histogram"
 	"redoubt/raftnode"
@@ -58,7 +59,9 @@ func newFake() *fake {
 	return f
 }
 
-func (f *fake) collector() *collector { return newCollector(f, fakeServer{f}) }
+func (f *fake) collector() *collector {
+	return newCollector(func() *metric.Sample { return sampleOf(f, fakeServer{f}) }, metric.All...)
+}
 
 func TestNamesAndHelp(t *testing.T) {
 	problems, err := testutil.CollectAndLint(newFake().collector())
@@ -68,9 +71,11 @@ func TestNamesAndHelp(t *testing.T) {
 	for _, p := range problems {
 		t.Errorf("%s: %s", p.Metric, p.Text)
 	}
-	for _, f := range allFamilies {
-		if !strings.HasSuffix(f.help, ".") || strings.HasSuffix(f.name, "_total") != (f.kind == counter) {
-			t.Errorf("%s: the help text is not a sentence, or the name does not fit a %s", f.name, f.kind)
+	// The reference relies on a metric's name to tell its type.
+	histogramName := regexp.MustCompile(`_(duration_seconds|round_trip_seconds|batch_size)$`)
+	for _, m := range metric.All {
+		if !strings.HasSuffix(m.Help, ".") || histogramName.MatchString(m.Name) != (m.Kind == metric.KindHistogram) {
+			t.Errorf("%s: the help text is not a sentence, or the name does not fit a %s", m.Name, m.Kind)
 		}
 	}
 }
@@ -185,13 +190,13 @@ func TestDocs(t *testing.T) {
 
 func generatePage() []byte {
 	b := []byte(pageHead)
-	byName := func(a, b family) int { return strings.Compare(a.name, b.name) }
-	for _, f := range slices.SortedFunc(slices.Values(allFamilies), byName) {
-		name := f.name
-		if len(f.labels) > 0 {
-			name += "{" + strings.Join(f.labels, ",") + "}"
+	byName := func(a, b *metric.Metric) int { return strings.Compare(a.Name, b.Name) }
+	for _, f := range slices.SortedFunc(slices.Values(metric.All), byName) {
+		name := f.Name
+		if len(f.Labels) > 0 {
+			name += "{" + strings.Join(f.Labels, ",") + "}"
 		}
-		b = fmt.Appendf(b, "| `%s` | %s |\n", name, f.help)
+		b = fmt.Appendf(b, "| `%s` | %s |\n", name, f.Help)
 	}
 	return b
 }

@@ -107,7 +107,6 @@ func (s *Server) newHandlers(status nodeinfo.Status) *commands.Handlers[handlerC
 	})
 	info.Register(h, &info.Family{
 		Engine:         s.engine,
-		Broker:         s.broker,
 		Denials:        &s.users.Denials,
 		Features:       features,
 		Modes:          s.modes,
@@ -120,6 +119,7 @@ func (s *Server) newHandlers(status nodeinfo.Status) *commands.Handlers[handlerC
 		Source:         s.source,
 		Topology:       s.topology,
 		Tracking:       s.tracking,
+		Figures:        s.cheapFigures,
 		Alarms:         s.alarms,
 		Replication:    s.replicas.Status,
 		OpeningAlarms:  s.openingAlarms,

@@ -4,12 +4,10 @@ import (
 	"maps"
 	"time"
 
-	"redoubt/fsm"
 	"redoubt/internal/cluster/alarm"
 	"redoubt/internal/cluster/load"
 	"redoubt/internal/cluster/metric"
 	"redoubt/internal/cluster/nodeinfo"
-	"redoubt/internal/command"
 	"redoubt/internal/command/following"
 	"redoubt/internal/numeric/histogram"
 	"redoubt/internal/redis/replication"
@@ -116,74 +114,13 @@ type MemberReport struct {
 
 // Figures holds a server's gauges and counters; see Statistics for per-command ones. Counters start at 0. CONFIG
 // RESETSTAT resets those that Redis also reports in INFO.
-type Figures struct {
-	Version string // of Redoubt
-	Uptime  time.Duration
-
-	Clients, MaxClients        int64
-	Blocked, Tracking, Monitor int64 // of the clients
-	Relayed                    int64 // clients that another node serves, since this one was behind
-
-	Connections int64 // counter: accepted, refused ones included
-	Rejected    int64 // counter: refused because of MaxClients or protected mode
-	Stalled     int64 // counter: disconnected for the memory that they held
-	Commands    int64 // counter
-	In, Out     int64 // counters: bytes
-
-	Channels, Patterns, ShardChannels int64 // with subscribers
-	TrackedKeys, TrackedItems         int64 // keys that clients may have cached, and total key-client pairs
-	SlowCalls                         int64 // counter: entries added to SLOWLOG
-
-	// ClientBytes is the memory of all clients. RequestBytes is the part of it for requests and the copies of writes.
-	// RequestBytesMax is maxmemory-clients, the limit of both.
-	ClientBytes, RequestBytes, RequestBytesMax int64
-	WaitingForMemory                           int64 // clients
-	// Programs are the scripts and libraries of the cluster. They are unknown unless HasPrograms.
-	Programs    fsm.Programs
-	HasPrograms bool
-	Shards      *shard.Summary // nil while sharding is off
-
-	// Internal is not part of the API. The pointers keep Figures comparable.
-	Internal struct {
-		Alarms      *alarm.List           // nil without alarms
-		Replication *nodeinfo.Replication // nil without replicate-for
-		Metrics     [metric.Max]int64     `json:"-"`
-	}
-}
+type Figures = metric.ServerFigures
 
 // Figures returns the current metrics. It does not wait for other nodes.
 func (s *Server) Figures() Figures {
-	st := s.recorder.Stats
-	f := Figures{
-		Version:          s.cfg.Version,
-		Uptime:           s.clock.now(),
-		Clients:          int64(s.clients.count()),
-		MaxClients:       s.clients.max.Load(),
-		Relayed:          st.Load(metric.RelayedClients),
-		Blocked:          st.Load(metric.BlockedClients),
-		Tracking:         s.tracking.Clients(),
-		Monitor:          s.recorder.Monitors.Count(),
-		Connections:      st.Load(metric.Connections),
-		Rejected:         st.Load(metric.RejectedConnections),
-		Stalled:          st.Load(metric.EvictedClients),
-		Commands:         st.Load(metric.Commands),
-		In:               st.Load(metric.BytesIn),
-		Out:              st.Load(metric.BytesOut),
-		Channels:         s.broker.Local.Count(pubsub.Channels),
-		Patterns:         s.broker.Local.Count(pubsub.Patterns),
-		ShardChannels:    s.broker.Local.Count(pubsub.ShardChannels),
-		SlowCalls:        s.recorder.SlowLog.Added(),
-		RequestBytes:     s.resources.RequestBytes(),
-		RequestBytesMax:  s.resources.Limits.Budget.Size(),
-		ClientBytes:      s.resources.ClientBytes(),
-		WaitingForMemory: int64(s.resources.Limits.Budget.Waiting()),
-	}
-	for id := range metric.All {
-		f.Internal.Metrics[id] = st.Values[id].Load()
-	}
-	keys, items, _ := s.tracking.Counts()
-	f.TrackedKeys = int64(keys)
-	f.TrackedItems = int64(items)
+	f := s.cheapFigures()
+	f.Clients = int64(s.clients.count())
+	f.MaxClients = s.clients.max.Load()
 	p, err := s.requests.CountPrograms(true)
 	f.Programs = p
 	f.HasPrograms = err == nil
@@ -194,6 +131,29 @@ func (s *Server) Figures() Figures {
 	if s.IsOpen() && s.replicas.State().Target != replication.None {
 		f.Internal.Replication = s.replicas.Status()
 	}
+	return f
+}
+
+// cheapFigures returns the part of Figures that is cheap enough to read for every INFO.
+func (s *Server) cheapFigures() Figures {
+	keys, items, _ := s.tracking.Counts()
+	f := Figures{
+		Version:          s.cfg.Version,
+		Uptime:           s.clock.now(),
+		Tracking:         s.tracking.Clients(),
+		TrackedKeys:      int64(keys),
+		TrackedItems:     int64(items),
+		Monitor:          s.recorder.Monitors.Count(),
+		Channels:         s.broker.Local.Count(pubsub.Channels),
+		Patterns:         s.broker.Local.Count(pubsub.Patterns),
+		ShardChannels:    s.broker.Local.Count(pubsub.ShardChannels),
+		SlowCalls:        s.recorder.SlowLog.Added(),
+		RequestBytes:     s.resources.RequestBytes(),
+		RequestBytesMax:  s.resources.Limits.Budget.Size(),
+		ClientBytes:      s.resources.ClientBytes(),
+		WaitingForMemory: int64(s.resources.Limits.Budget.Waiting()),
+	}
+	s.recorder.Stats.CopyTo(&f)
 	return f
 }
 
@@ -225,29 +185,12 @@ func (s *Server) SlowCalls(count int) (calls []SlowCall, above int64) {
 	return calls, s.recorder.SlowLog.Threshold()
 }
 
-// CommandStat holds a command's or subcommand's counters since startup or the last CONFIG RESETSTAT.
-type CommandStat struct {
-	Name  string // as Redis prints it: "get", "config|set"
-	Group command.Category
-	// Calls counts executed calls, including those in transactions and scripts. Failed counts the subset that returned
-	// an error.
-	Calls, Failed int64
-	// Rejected counts calls that were refused, for their syntax or for the state of the client or the node.
-	Rejected int64
-	// Busy is the total time of the calls, INFO's usec. Calls that were executed together share their time
-	// evenly, so that the sum over all commands is the time that the sessions were busy.
-	Busy time.Duration
-	// Took is the server-side latency. It includes consensus and the log sync, but not time spent blocked in commands
-	// such as BLPOP. Pipelined calls that execute together each report the latency of the whole batch. Took is empty
-	// while latency-tracking is off, and for commands that only scripts have called.
-	Took Distribution
-}
-
-// Statistics holds command and error counters since startup or the last CONFIG RESETSTAT.
-type Statistics struct {
-	Commands []CommandStat    // of the commands that were called, ordered by name
-	Errors   map[string]int64 // the number of error replies by their code, the first word: at most 129 codes
-}
+type (
+	// CommandStat holds a command's or subcommand's counters since startup or the last CONFIG RESETSTAT.
+	CommandStat = metric.CommandStat
+	// Statistics holds command and error counters since startup or the last CONFIG RESETSTAT.
+	Statistics = metric.Statistics
+)
 
 // Statistics returns the counters of commands and errors. Any goroutine may call it. It takes a few
 // microseconds for each command that was called.

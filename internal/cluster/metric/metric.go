@@ -1,108 +1,146 @@
-// Package metric declares a node's plain counters and gauges. INFO, the Prometheus endpoint, CONFIG RESETSTAT and
-// docs/reference/metrics.md all derive from the declarations in declare.go.
+// Package metric declares all of a node's metrics. The Prometheus endpoint, the matching INFO fields, CONFIG RESETSTAT
+// and docs/reference/metrics.md derive from the declarations.
 //
 // # Adding a metric
 //
-// First declare it, with its INFO section, INFO field, Prometheus name and help text:
+// Declare it in the file for its subject, and run "make generate". There are two ways to get its value.
 //
-//	LongPipelines = counter("Stats", "long_pipelines", "redoubt_long_pipelines_total",
-//		"Pipelines that exceeded long-pipeline-threshold.")
+// To count something in the server, declare a counter or gauge, and update it with one atomic add:
 //
-// Then update it. Each server's [Values] are embedded in its recorder's Stats, and an update is one atomic add:
+//	LongPipelines = counter("redoubt_long_pipelines_total", "Pipelines that exceeded long-pipeline-threshold.").
+//		info("Stats", "long_pipelines")
 //
 //	c.Config.Recorder.Stats.Add(metric.LongPipelines, 1)
 //
-// Finally run "make generate". INFO prints the new field at the end of its section. Do not add a field to
-// server.Figures or redoubt.Figures: it would become permanent public API.
+// To report a number that a component already maintains, name its source and read it from there:
 //
-// Two kinds of metric take a different route:
+//	declare(archive, "redoubt_archive_lag_seconds", "Age of the oldest unarchived write, or 0.",
+//		func(a *nodeinfo.Archive) time.Duration { return a.Lag }).info("Archive", "archive_lag_ms")
 //
-//   - A number measured below the server, such as in Raft or the state machine, travels in nodeinfo.Status. Put it in
-//     Status.Internal or Status.FSM.Internal, which are not public API, and declare it with fromStatus. Remember that
-//     every replica applies a log entry, and may replay it after a restart. To count a client's command only once,
-//     count it in the server.
-//   - A histogram, or a metric that has labels or is sometimes absent, does not fit a single INFO field. Declare it as
-//     a family in package metrics. The same goes for a metric that INFO omits or reports in another unit.
+// The source determines the labels and when the metric is absent; series declares a metric with labels of its own. The
+// Go type determines the unit (see quantity). A name that ends in _total makes a counter. The call to info is optional,
+// and adds a field at the end of an INFO section.
+//
+// If the number is not in a [Sample] yet, add it to an Internal field of nodeinfo.Status, fsm.Stats or [ServerFigures];
+// any other field would become permanent public API. Every replica applies a log entry, and may replay it after a
+// restart, so count in the server to count a client's command only once.
 package metric
 
 import (
+	"slices"
 	"strings"
-	"sync/atomic"
-
-	"redoubt/internal/cluster/nodeinfo"
 )
 
-// ID identifies a metric. It is an index into All and Values.
-type ID uint8
+// Kind is a Prometheus metric type.
+type Kind string
 
-// Max is the number of distinct IDs.
-const Max = 1 << 8
+// The values of Kind.
+const (
+	KindGauge     Kind = "gauge"
+	KindCounter   Kind = "counter"
+	KindHistogram Kind = "histogram"
+)
 
 // Metric is the declaration of a metric.
 type Metric struct {
-	ID             ID
-	Section, Field string // in INFO
-	Name, Help     string // in Prometheus; empty for a metric that only INFO reports
-	// FromStatus extracts the value from the node's status. It is nil for a metric that is stored in Values.
-	FromStatus func(*nodeinfo.Status) uint64
-
-	resets bool
+	Name, Help string
+	Kind       Kind
+	Labels     []string
+	// Read calls add for each time series, with the values of its labels.
+	Read func(s *Sample, add adder[Value])
 }
 
-// IsCounter reports whether Prometheus treats the metric as a counter rather than a gauge.
-func (m *Metric) IsCounter() bool { return strings.HasSuffix(m.Name, "_total") }
+// Field is an INFO field that reports one time series of a metric.
+type Field struct {
+	Section, Name string
+	MetricName    string // in Prometheus
 
-// All lists the declared metrics. It must not be modified.
-var All []Metric
-
-func declare(m Metric) ID {
-	if len(All) == Max {
-		panic("metric: too many metrics for the type ID")
-	}
-	m.ID = ID(len(All))
-	All = append(All, m)
-	return m.ID
+	read     func(s *Sample, add adder[Value])
+	labels   []string // select the time series
+	ifAbsent string
 }
 
-// counter declares a count that CONFIG RESETSTAT clears. Its name must end in _total.
-func counter(section, field, name, help string) ID {
-	return declare(Metric{Section: section, Field: field, Name: name, Help: help, resets: true})
+// All lists the metrics that Prometheus gets, and Fields lists those that INFO reports. They must not be modified.
+var (
+	All    []*Metric
+	Fields []*Field
+)
+
+// An adder receives an item along with the values of its labels.
+type adder[T any] = func(item T, labels ...string)
+
+// A source finds the things in a Sample that several metrics describe, such as the peers or the archive. Each one is a
+// time series, so a metric is absent while its source finds none.
+type source[T any] struct {
+	labels string // names, separated by spaces
+	each   func(s *Sample, add adder[T])
 }
 
-// gauge declares a value that can go up and down.
-func gauge(section, field, name, help string) ID {
-	return declare(Metric{Section: section, Field: field, Name: name, Help: help})
+// single returns a source without labels that always has one item.
+func single[T any](find func(*Sample) T) source[T] {
+	return source[T]{each: func(s *Sample, add adder[T]) { add(find(s)) }}
 }
 
-// fromStatus declares a non-negative value that the node reports in its status.
-func fromStatus(section, field, name, help string, read func(*nodeinfo.Status) uint64) ID {
-	return declare(Metric{Section: section, Field: field, Name: name, Help: help, FromStatus: read})
+// optional is like single, but has no item while find returns nil.
+func optional[T any](find func(*Sample) *T) source[*T] {
+	return single(find).where(func(item *T) bool { return item != nil })
 }
 
-// condition declares a gauge that is 1 while a condition holds for the node's status, and 0 otherwise.
-func condition(section, field, name, help string, holds func(*nodeinfo.Status) bool) ID {
-	return fromStatus(section, field, name, help, func(s *nodeinfo.Status) uint64 {
-		if holds(s) {
-			return 1
-		}
-		return 0
+// where returns a source with only the items that satisfy keep.
+func (from source[T]) where(keep func(T) bool) source[T] {
+	return source[T]{labels: from.labels, each: func(s *Sample, add adder[T]) {
+		from.each(s, func(item T, labels ...string) {
+			if keep(item) {
+				add(item, labels...)
+			}
+		})
+	}}
+}
+
+// infoOnly is the name of a metric that Prometheus does not get.
+const infoOnly = ""
+
+// declare declares a metric that has a value for each item of a source.
+func declare[T any, Q quantity](from source[T], name, help string, read func(T) Q) *Metric {
+	return series(name, from.labels, help, func(s *Sample, add adder[Q]) {
+		from.each(s, func(item T, labels ...string) { add(read(item), labels...) })
 	})
 }
 
-// Values holds one server's counters and gauges. The zero value is ready for concurrent use.
-type Values [Max]atomic.Int64
-
-// Add adds delta to a metric.
-func (v *Values) Add(id ID, delta int64) { v[id].Add(delta) }
-
-// Load returns the value of a metric.
-func (v *Values) Load(id ID) int64 { return v[id].Load() }
-
-// ResetCounters clears the metrics that were declared with counter.
-func (v *Values) ResetCounters() {
-	for _, m := range All {
-		if m.resets {
-			v[m.ID].Store(0)
-		}
+// series declares a metric that lists its own time series. The label names are separated by spaces.
+func series[Q quantity](name, labels, help string, read func(s *Sample, add adder[Q])) *Metric {
+	m := &Metric{Name: name, Help: help, Kind: KindGauge, Labels: strings.Fields(labels)}
+	m.Read = func(s *Sample, add adder[Value]) {
+		read(s, func(q Q, labels ...string) { add(valueOf(q), labels...) })
 	}
+	if _, ok := any(*new(Q)).(*Histogram); ok {
+		m.Kind = KindHistogram
+	} else if strings.HasSuffix(name, "_total") {
+		m.Kind = KindCounter
+	}
+	if name != infoOnly {
+		All = append(All, m)
+	}
+	return m
+}
+
+// info adds an INFO field. For a metric with labels, it takes the label values of the time series to report.
+func (m *Metric) info(section, name string, labels ...string) *Field {
+	f := &Field{Section: section, Name: name, MetricName: m.Name, read: m.Read, labels: labels}
+	Fields = append(Fields, f)
+	return f
+}
+
+// orElse sets the text of the field while its metric is absent. By default, INFO omits the field.
+func (f *Field) orElse(text string) { f.ifAbsent = text }
+
+// Text returns the field's value, or "" if INFO omits it.
+func (f *Field) Text(s *Sample) string {
+	text := f.ifAbsent
+	f.read(s, func(v Value, labels ...string) {
+		if slices.Equal(labels, f.labels) {
+			text = v.text
+		}
+	})
+	return text
 }

@@ -7,38 +7,34 @@ import (
 	"strings"
 
 	"redoubt/internal/cluster/alarm"
-	"redoubt/internal/cluster/metric"
 	"redoubt/internal/shard"
 	"redoubt/server/internal/syntax"
 )
 
 func infoRaft(t *infoText) {
-	st := &t.status
+	st := &t.sample.Status
 	t.line("raft_cluster_id", fmt.Sprintf("%016x", st.ClusterID))
 	t.line("raft_node_id", st.NodeID)
 	t.line("raft_incarnation", fmt.Sprintf("%016x", st.Incarnation))
 	t.line("raft_role", st.Role)
-	t.metrics(metric.Term, metric.LeaderID)
+	t.metrics("raft_term", "raft_leader_id")
 	t.line("raft_leader_addr", st.LeaderClientAddr)
 	t.line("raft_leader_priority", st.LeaderPriority)
-	t.metrics(metric.CommitIndex, metric.AppliedIndex)
+	t.metrics("raft_commit_index", "raft_applied_index")
 	t.line("raft_applied_term", st.AppliedTerm)
-	t.metrics(metric.FirstIndex, metric.LastIndex, metric.SnapshotIndex, metric.DurableIndex, metric.CheckedIndex)
-	t.metrics(metric.ClusterVersion, metric.NodeVersion)
+	t.metrics("raft_first_index", "raft_last_index", "raft_snapshot_index", "raft_durable_index", "raft_checked_index",
+		"raft_version", "raft_version_max")
 	t.line("raft_version_limit", st.VersionLimit)
 	t.line("raft_version_held_by", st.VersionHeldBy)
-	t.metrics(metric.Corrupt)
+	t.metrics("raft_corrupt")
 	t.line("raft_corrupt_reason", st.Corrupt)
-	t.metrics(metric.LogBytes, metric.SnapshotInProgress)
-	t.line("raft_elections", st.Elections)
-	t.line("raft_lease_reads", st.LeaseReads)
-	t.line("raft_round_reads", st.RoundReads)
-	t.line("raft_staleness_ms", st.StalenessMS)
+	t.metrics("raft_log_bytes", "raft_snapshot_in_progress", "raft_elections", "raft_lease_reads", "raft_round_reads",
+		"raft_staleness_ms")
 	t.line("raft_max_staleness_ms", st.MaxStalenessMS)
-	t.line("raft_clock_skew_ms", st.ClockSkewMS)
+	t.metrics("raft_clock_skew_ms")
 	t.line("raft_space", st.Space)
 	t.line("raft_node_space", st.NodeSpace)
-	t.metrics(metric.FreeDisk, metric.MinFreeDisk, metric.Members)
+	t.metrics("raft_free_disk_bytes", "raft_min_free_disk_bytes", "raft_members")
 	for i, m := range st.Members {
 		t.line("raft_member"+strconv.Itoa(i), fmt.Sprintf(
 			"id=%d,raft_addr=%s,client_addr=%s,voter=%d,leader=%d,self=%d,"+
@@ -51,8 +47,8 @@ func infoRaft(t *infoText) {
 
 func infoHealings(t *infoText) {
 	var total uint64
-	for i, m := range t.status.Members {
-		if h, healed := t.status.Healings[m.ID]; healed {
+	for i, m := range t.sample.Status.Members {
+		if h, healed := t.sample.Status.Healings[m.ID]; healed {
 			total += h.Total()
 			t.line("raft_healed"+strconv.Itoa(i),
 				fmt.Sprintf("id=%d,count=%d,last_cause=%s,last_time=%d,underway=%d,limit_reached=%d",
@@ -64,7 +60,7 @@ func infoHealings(t *infoText) {
 }
 
 func infoArchive(t *infoText) {
-	a := &t.status.Archive
+	a := &t.sample.Status.Archive
 	t.line("archive_enabled", syntax.OneIf(a.State != ""))
 	if a.State == "" {
 		return
@@ -72,18 +68,10 @@ func infoArchive(t *infoText) {
 	t.line("archive_location", noFields.Replace(a.Location))
 	t.line("archive_state", a.State)
 	t.line("archive_error", noFields.Replace(strings.Join(strings.Fields(a.Error), " ")))
-	t.line("archive_gaps", a.Gaps)
-	t.line("archive_index", a.Index)
-	t.line("archive_lag_ms", a.Lag.Milliseconds())
-	t.line("archive_pending_bytes", a.PendingBytes)
+	t.metrics("archive_gaps", "archive_index", "archive_lag_ms", "archive_pending_bytes")
 	t.line("archive_shipping_node", a.Shipper)
-	t.line("archive_encrypted", syntax.OneIf(a.Encrypted))
-	t.line("archive_bytes", a.Bytes)
-	t.line("archive_objects", a.Objects)
-	t.line("archive_max_bytes", a.MaxBytes)
-	t.line("archive_oldest_time_ms", max(a.OldestAt.UnixMilli(), 0))
-	t.line("archive_shortened", syntax.OneIf(a.Shortened))
-	t.line("archive_base_index", a.BaseIndex)
+	t.metrics("archive_encrypted", "archive_bytes", "archive_objects", "archive_max_bytes", "archive_oldest_time_ms",
+		"archive_shortened", "archive_base_index")
 	if a.BaseAt.IsZero() {
 		t.line("archive_base_age_seconds", -1)
 	} else {
@@ -117,16 +105,17 @@ func infoSharding(t *infoText) {
 	for i := range s.Shards {
 		down += syntax.OneIf(s.Shards[i].State == shard.StateDown)
 	}
-	t.line("shard_id", s.Self)
+	t.sample.Server.Shards = s
+	t.metrics("shard_id")
 	t.line("shard_state", s.State)
 	t.line("shard_slots", v.Owned.Len())
 	t.line("shards", len(s.Shards))
 	t.line("shards_down", down)
-	t.line("shard_map_epoch", s.Epoch)
+	t.metrics("shard_map_epoch")
 	t.line("shard_balance", syntax.OneIf(s.Balance))
-	t.line("shard_balanced", syntax.OneIf(s.Balanced))
+	t.metrics("shard_balanced")
 	t.line("shard_moves", v.Map.Moves)
 	t.line("shard_move_in_progress", syntax.OneIf(s.Move != nil))
-	t.line("shard_stuck_slots", s.Stuck.Len())
+	t.metrics("shard_stuck_slots")
 	t.line("shard_problem", cmp.Or(s.Problem.Cause, "none"))
 }

@@ -25,7 +25,6 @@ import (
 	"redoubt/server/internal/keywatch/blocking"
 	"redoubt/server/internal/keywatch/tracking"
 	"redoubt/server/internal/memory/budget"
-	"redoubt/server/internal/messaging/broker"
 	"redoubt/server/internal/monitoring/recorder"
 	"redoubt/server/internal/remote/source"
 	"redoubt/server/internal/remote/topology"
@@ -72,7 +71,6 @@ const runIDBytes = 20
 // Family holds the handlers' dependencies.
 type Family struct {
 	Engine    Engine
-	Broker    *broker.Broker
 	Denials   *access.Log
 	Features  *emulation.Features
 	Modes     *emulation.Modes
@@ -86,6 +84,7 @@ type Family struct {
 	Topology  *topology.Tracker
 	Tracking  *tracking.Table
 
+	Figures       func() metric.ServerFigures // without the costly fields, which their sections load
 	Alarms        func(*nodeinfo.Status) alarm.List
 	Replication   func() *nodeinfo.Replication
 	OpeningAlarms func() alarm.List
@@ -132,16 +131,16 @@ type section struct {
 type infoText struct {
 	*Family
 	client  Client
-	status  nodeinfo.Status
+	sample  metric.Sample
 	entries []*commands.Entry // see called
 	text    []byte
-	written [metric.Max]bool
+	placed  []string // the fields that metrics has written in this section
 }
 
 var infoTexts = sync.Pool{New: func() any { return new(infoText) }}
 
 func (t *infoText) release() {
-	*t = infoText{text: t.text[:0]}
+	*t = infoText{text: t.text[:0], placed: t.placed[:0]}
 	infoTexts.Put(t)
 }
 
@@ -189,26 +188,38 @@ func (t *infoText) lines(value any, names ...string) {
 	}
 }
 
-// metrics writes declared metrics at a fixed position, to preserve the field order that clients know.
-func (t *infoText) metrics(ids ...metric.ID) {
-	for _, id := range ids {
-		t.written[id] = true
-		if m := &metric.All[id]; m.FromStatus != nil {
-			t.line(m.Field, m.FromStatus(&t.status))
-		} else {
-			t.line(m.Field, t.Recorder.Stats.Load(id))
-		}
+// metrics writes declared metrics at a fixed position. The order matters: redis-cli, for one, takes the first field
+// whose name contains the one that it wants.
+func (t *infoText) metrics(fields ...string) {
+	for _, name := range fields {
+		t.metric(declaredFields[name])
 	}
+	t.placed = append(t.placed, fields...)
 }
 
 // remainingMetrics ends a section with the declared metrics that have no fixed position.
 func (t *infoText) remainingMetrics(section string) {
-	for i := range metric.All {
-		if m := &metric.All[i]; !t.written[i] && m.Section == section {
-			t.metrics(m.ID)
+	for _, f := range metric.Fields {
+		if f.Section == section && !slices.Contains(t.placed, f.Name) {
+			t.metric(f)
 		}
 	}
+	t.placed = t.placed[:0]
 }
+
+func (t *infoText) metric(f *metric.Field) {
+	if text := f.Text(&t.sample); text != "" {
+		t.line(f.Name, text)
+	}
+}
+
+var declaredFields = func() map[string]*metric.Field {
+	byName := map[string]*metric.Field{}
+	for _, f := range metric.Fields {
+		byName[f.Name] = f
+	}
+	return byName
+}()
 
 var sections = []section{
 	{title: "Server", ofSentinel: true, write: infoServer},
@@ -221,7 +232,7 @@ var sections = []section{
 	{title: "Raft", write: infoRaft},
 	{title: "Sharding", write: infoSharding},
 	{title: "Archive", write: infoArchive},
-	{title: "Alarms", write: func(t *infoText) { infoAlarms(t, t.Alarms(&t.status)) }},
+	{title: "Alarms", write: func(t *infoText) { infoAlarms(t, t.Alarms(&t.sample.Status)) }},
 	{title: "CPU", ofSentinel: true, write: infoCPU},
 	{title: "Modules", write: infoModules},
 	{title: "Search", extra: true, write: infoSearch},
@@ -249,7 +260,7 @@ func (f *Family) info(c Client, args [][]byte) resp.Reply {
 	t := infoTexts.Get().(*infoText)
 	defer t.release()
 	t.Family, t.client = f, c
-	t.status = f.Engine.Status()
+	t.sample = metric.Sample{Status: f.Engine.Status(), Server: f.Figures(), Baseline: f.Recorder.Stats.StoreBaseline()}
 	for _, sec := range sections {
 		if sec.isWanted(wanted, c.Kind()) {
 			t.beginSection(sec.title)

@@ -8,9 +8,12 @@ import (
 )
 
 func TestMetricsNameExistingSections(t *testing.T) {
-	for _, m := range metric.All {
-		if !slices.ContainsFunc(sections, func(s section) bool { return s.title == m.Section }) {
-			t.Errorf("%s: INFO has no section %q", m.Field, m.Section)
+	for _, f := range metric.Fields {
+		if !slices.ContainsFunc(sections, func(s section) bool { return s.title == f.Section }) {
+			t.Errorf("%s: INFO has no section %q", f.Name, f.Section)
+		}
+		if declaredFields[f.Name] != f {
+			t.Errorf("%s is declared twice", f.Name)
 		}
 	}
 }

@@ -19,11 +19,12 @@ import (
 // same on all nodes. The other fields describe process memory. They are listed in docs/reference/settings.md.
 func infoMemory(t *infoText) {
 	m := t.Engine.Memory()
+	t.sample.Status.FSM.Memory = m // current even if the rest of the status is outdated
 	used := m.DataBytes
 	process := stats.ReadMemory()
 	heap, resident := process.Heap, process.Resident
 	peak := t.Recorder.Stats.NotePeak(used)
-	t.line("used_memory", used)
+	t.metrics("used_memory")
 	t.line("used_memory_human", human(used))
 	t.line("used_memory_rss", resident)
 	t.line("used_memory_rss_human", human(resident))
@@ -42,19 +43,19 @@ func infoMemory(t *infoText) {
 	t.lines("0B", "used_memory_lua_human", "used_memory_vm_total_human")
 	t.line("used_memory_heap", heap)
 	t.line("used_memory_heap_human", human(heap))
-	t.line("mem_clients_requests", t.Resources.RequestBytes())
+	t.metrics("mem_clients_requests")
 	t.line("mem_clients_replies", t.Resources.Limits.Budget.Taken(connection.Replies))
-	t.line("mem_clients_normal", t.Resources.ClientBytes())
+	t.metrics("mem_clients_normal")
 	if p, err := t.CountPrograms(true); err == nil {
-		t.line("number_of_cached_scripts", p.Scripts)
-		t.line("number_of_functions", p.Functions)
-		t.line("number_of_libraries", p.Libraries)
+		t.sample.Server.Programs = p
+		t.sample.Server.HasPrograms = true
+		t.metrics("number_of_cached_scripts", "number_of_functions", "number_of_libraries")
 		t.line("used_memory_scripts_eval", p.ScriptBytes)
 		t.line("used_memory_functions", p.LibraryBytes)
-		t.line("used_memory_scripts", p.ScriptBytes+p.LibraryBytes)
+		t.metrics("used_memory_scripts")
 		t.line("used_memory_scripts_human", human(p.ScriptBytes+p.LibraryBytes))
 	}
-	t.line("maxmemory", m.MaxMemory)
+	t.metrics("maxmemory")
 	t.line("maxmemory_human", human(m.MaxMemory))
 	policy := m.Policy
 	if m.Internal.LimitsDatabases() { // libraries check whether their own keys may be evicted

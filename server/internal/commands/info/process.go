@@ -9,7 +9,6 @@ import (
 	"strconv"
 	"time"
 
-	"redoubt/internal/cluster/metric"
 	"redoubt/internal/redis/saving"
 	"redoubt/internal/system/cpu"
 	"redoubt/server/internal/admission/emulation"
@@ -59,14 +58,14 @@ const ticksPerSecond = 10
 
 func infoClients(t *infoText) {
 	clients := t.Clients()
-	t.line("connected_clients", clients.Count)
+	t.sample.Server.Clients = int64(clients.Count)
+	t.sample.Server.MaxClients = clients.Max
+	t.metrics("connected_clients")
 	t.line("cluster_connections", 0)
-	t.metrics(metric.RelayedClients)
-	t.line("maxclients", clients.Max)
+	t.metrics("relayed_clients", "maxclients")
 	t.line("client_recent_max_input_buffer", clients.LargestInput)
 	t.line("client_recent_max_output_buffer", clients.LargestOutput)
-	t.metrics(metric.BlockedClients)
-	t.line("tracking_clients", t.Tracking.Clients())
+	t.metrics("blocked_clients", "tracking_clients")
 	t.line("pubsub_clients", clients.Subscribers)
 	t.line("clients_in_timeout_table", 0) // each waiting client has a deadline of its own
 	keys, ends := t.Queues.Keys()
@@ -76,7 +75,7 @@ func infoClients(t *infoText) {
 
 // infoPersistence reports saves in Redis's RDB fields, and the size of the log in its AOF fields.
 func infoPersistence(t *infoText) {
-	st := &t.status
+	st := &t.sample.Status
 	t.line("loading",
 		syntax.OneIf(t.client.Relayed() == nil && (t.Engine.Behind() || t.Engine.Staleness() < 0 || t.IsJoining())))
 	t.lines(0, "async_loading", "current_cow_peak", "current_cow_size", "current_cow_size_age")
@@ -113,7 +112,7 @@ func (t *infoText) saves() (_ saving.Status, changes int64) {
 	if t.Files != nil {
 		return t.Files.Status(), t.Files.Changes()
 	}
-	st := &t.status
+	st := &t.sample.Status
 	s := saving.Status{Config: saving.Config{AppendOnly: true}, Dump: saving.NoProgress, Rewrite: saving.NoProgress}
 	s.Dump.Busy = st.SnapshotInProgress || t.Saver.Running()
 	if !st.LastSnapshotOK {

@@ -17,7 +17,7 @@ import (
 // infoReplication shows the leader as the master of the other nodes, with log indexes as offsets. While the cluster
 // follows a server, all nodes are shown as replicas of that server.
 func infoReplication(t *infoText) {
-	st := &t.status
+	st := &t.sample.Status
 	c := t.Topology.Cluster(t.client.Conn().IsTLS())
 	record := t.Source.Status()
 	id := fmt.Sprintf("%040x", st.ClusterID)
@@ -58,7 +58,7 @@ func infoReplicas(t *infoText, followers topology.Nodes) {
 }
 
 func infoMaster(t *infoText, view nodeinfo.View) {
-	st := &t.status
+	st := &t.sample.Status
 	host, port := topology.LeaderAddr(view)
 	age := st.StalenessMS
 	if age > 0 {
@@ -185,11 +185,10 @@ func infoRedisReplicas(t *infoText) {
 	}
 	t.line("stream_id", r.ID.String())
 	t.line("stream_offset", r.Offset)
-	t.line("stream_backlog_bytes", r.BacklogBytes)
-	t.line("replica_full_syncs", r.FullSyncs)
-	t.line("replica_partial_syncs", r.PartialSyncs)
+	t.sample.Server.Internal.Replication = r
+	t.metrics("stream_backlog_bytes", "replica_full_syncs", "replica_partial_syncs")
 	t.line("replica_refusal", r.Refusal)
-	t.line("attached_replicas", len(r.Replicas))
+	t.metrics("attached_replicas")
 	for i, replica := range r.Replicas {
 		state := "online"
 		if replica.Offset == 0 {

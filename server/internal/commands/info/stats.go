@@ -7,9 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"redoubt/internal/cluster/metric"
 	"redoubt/internal/redis/acl"
-	"redoubt/server/internal/messaging/pubsub"
 	"redoubt/server/internal/monitoring/recorder"
 )
 
@@ -19,28 +17,24 @@ func infoStats(t *infoText) {
 	for _, n := range s.Errors() {
 		total += n
 	}
-	t.metrics(metric.Connections, metric.Commands)
+	t.metrics("total_connections_received", "total_commands_processed")
 	t.line("instantaneous_ops_per_sec", s.CommandRate.Load())
-	t.metrics(metric.BytesIn, metric.BytesOut)
+	t.metrics("total_net_input_bytes", "total_net_output_bytes")
 	t.line("instantaneous_input_kbps", kib(s.InRate.Load()))
 	t.line("instantaneous_output_kbps", kib(s.OutRate.Load()))
-	t.metrics(metric.RejectedConnections)
+	t.metrics("rejected_connections")
 	replication := t.Replication()
-	t.line("sync_full", int64(t.status.SnapshotsSent)+replication.FullSyncs)
+	t.line("sync_full", int64(t.sample.Status.SnapshotsSent)+replication.FullSyncs)
 	t.line("sync_partial_ok", replication.PartialSyncs)
 	t.line("sync_partial_err", 0)
 	infoStoreStats(t)
-	t.line("pubsub_channels", t.Broker.Local.Count(pubsub.Channels))
-	t.line("pubsub_patterns", t.Broker.Local.Count(pubsub.Patterns))
-	t.line("pubsubshard_channels", t.Broker.Local.Count(pubsub.ShardChannels))
-	keys, items, prefixes := t.Tracking.Counts()
-	t.line("tracking_total_keys", keys)
-	t.line("tracking_total_items", items)
+	t.metrics("pubsub_channels", "pubsub_patterns", "pubsubshard_channels", "tracking_total_keys",
+		"tracking_total_items")
+	_, _, prefixes := t.Tracking.Counts()
 	t.line("tracking_total_prefixes", prefixes)
 	t.lines(0, "latest_fork_usec", "total_forks", "migrate_cached_sockets", "slave_expires_tracked_keys",
-		"active_defrag_hits",
-		"active_defrag_misses", "active_defrag_key_hits", "active_defrag_key_misses", "total_active_defrag_time",
-		"current_active_defrag_time", "unexpected_error_replies")
+		"active_defrag_hits", "active_defrag_misses", "active_defrag_key_hits", "active_defrag_key_misses",
+		"total_active_defrag_time", "current_active_defrag_time", "unexpected_error_replies")
 	t.line("acl_access_denied_auth", t.Denials.Count(acl.DeniedAuth))
 	t.line("acl_access_denied_cmd", t.Denials.Count(acl.DeniedCommand))
 	t.line("acl_access_denied_key", t.Denials.Count(acl.DeniedKey))
@@ -49,7 +43,7 @@ func infoStats(t *infoText) {
 	t.line("acl_access_denied_db", t.Denials.Count(acl.DeniedDatabase))
 	t.line("total_error_replies", total)
 	t.lines(0, "dump_payload_sanitizations")
-	t.metrics(metric.SocketReads, metric.SocketWrites)
+	t.metrics("total_reads_processed", "total_writes_processed")
 	t.lines(0, "io_threaded_reads_processed", "io_threaded_writes_processed")
 }
 
@@ -57,19 +51,15 @@ func kib(bytes int64) string { return fmt.Sprintf("%.2f", float64(bytes)/1024) }
 
 // infoStoreStats writes the lines of Stats that the store counts.
 func infoStoreStats(t *infoText) {
-	st := &t.status.FSM
-	before := t.Recorder.Stats.StoreBaseline()
-	t.line("expired_keys", st.ExpiredKeys-before.ExpiredKeys)
-	t.line("expired_subkeys", st.ExpiredFields-before.ExpiredFields)
+	t.metrics("expired_keys", "expired_subkeys")
 	t.line("expired_stale_perc", "0.00")
 	t.lines(0, "expired_time_cap_reached_count", "expire_cycle_cpu_milliseconds")
-	t.line("evicted_keys", st.EvictedKeys-before.EvictedKeys)
-	t.metrics(metric.EvictedClients)
+	t.metrics("evicted_keys", "evicted_clients")
 	t.lines(0, "total_eviction_exceeded_time", "current_eviction_exceeded_time")
-	t.line("keyspace_hits", st.KeyHits-before.KeyHits)
-	t.line("keyspace_misses", st.KeyMisses-before.KeyMisses)
-	t.metrics(metric.CacheKeys, metric.CacheBytes, metric.CacheCapacity, metric.CacheHits, metric.CacheMisses)
-	t.metrics(metric.StateLookups, metric.StateDiskReads)
+	t.metrics("keyspace_hits", "keyspace_misses", "cache_keys", "cache_bytes", "cache_capacity_bytes", "cache_hits",
+		"cache_misses", "state_lookups", "state_disk_reads")
+	// These describe the current Pebble database. The redoubt_engine metrics also count those that it has replaced.
+	st := &t.sample.Status.FSM
 	t.line("disk_bytes", st.DiskBytes)
 	t.line("memtable_bytes", st.MemTableBytes)
 	t.line("block_cache_bytes", st.BlockCacheBytes)
@@ -82,7 +72,7 @@ func infoStoreStats(t *infoText) {
 // infoKeyspace sums all shards for a standalone client when a placement rule is set, because tools use this section to
 // discover databases.
 func infoKeyspace(t *infoText) {
-	counts := t.status.FSM.DB
+	counts := t.sample.Status.FSM.DB
 	if v := t.Shards.View(); v != nil && v.Map.Placement != nil && !t.client.SpeaksCluster() {
 		v.AddDatabases(&counts)
 	}
@@ -98,9 +88,8 @@ func infoKeyspace(t *infoText) {
 // infoDatabases avoids field names that start with "db": tools parse all such lines as Keyspace entries, and some count
 // their fields.
 func infoDatabases(t *infoText) {
-	baseline := t.Recorder.Stats.StoreBaseline()
-	for db, use := range t.status.FSM.Internal.DB {
-		if before := baseline.Internal.DB[db]; use.InUse {
+	for db, use := range t.sample.Status.FSM.Internal.DB {
+		if before := t.sample.Baseline.Internal.DB[db]; use.InUse {
 			t.line("database_"+strconv.Itoa(db), fmt.Sprintf(
 				"used_memory=%d,maxmemory=%d,maxmemory_policy=%s,hits=%d,misses=%d,evicted_keys=%d",
 				use.Bytes, use.MaxMemory, use.Policy,
