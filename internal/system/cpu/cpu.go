@@ -4,12 +4,12 @@ package cpu
 import (
 	"io/fs"
 	"os"
-	"path"
 	"slices"
 	"strconv"
-	"strings"
 	"syscall"
 	"time"
+
+	"redoubt/internal/system/cgroup"
 )
 
 // Stats are cumulative, except for Limit.
@@ -23,7 +23,7 @@ type Stats struct {
 
 // Read returns the current statistics. Values that the system does not provide are 0.
 func Read() Stats {
-	s := readCgroups(os.DirFS("/"))
+	s := readQuota(os.DirFS("/"))
 	user, system := Times()
 	s.Time = user + system
 	return s
@@ -36,46 +36,23 @@ func Times() (user, system time.Duration) {
 	return time.Duration(usage.Utime.Nano()), time.Duration(usage.Stime.Nano())
 }
 
-func readCgroups(root fs.FS) (s Stats) {
-	mount, group, quotaFiles := findCgroup(root)
-	// A container may have its own cgroup mounted as the root, so missing directories are skipped.
-	for dir := path.Join(mount, group); strings.HasPrefix(dir, mount); dir = path.Dir(dir) {
-		quota := readWords(root, dir, quotaFiles...)
+// readQuota returns the statistics of the cgroup with the lowest quota.
+func readQuota(root fs.FS) (s Stats) {
+	for group := range cgroup.Ancestry(root, "cpu") {
+		// The quota and the period are in one file in version 2, and in two in version 1.
+		quota := group.Words("cpu.max", "cpu.cfs_quota_us", "cpu.cfs_period_us")
 		if len(quota) != 2 {
 			continue
 		}
 		limit := float64(parse(quota[0])) / float64(parse(quota[1]))
 		if limit > 0 && (s.Limit == 0 || limit < s.Limit) {
-			counters := readWords(root, dir, "cpu.stat")
+			counters := group.Words("cpu.stat")
 			s.Limit = limit
 			s.Periods = valueOf(counters, "nr_periods")
 			s.Throttled = valueOf(counters, "nr_throttled")
 		}
 	}
 	return s
-}
-
-// findCgroup locates the CPU controller. The files hold the quota and then the period.
-func findCgroup(root fs.FS) (mount, group string, quotaFiles []string) {
-	for _, line := range readWords(root, "proc/self", "cgroup") {
-		_, line, _ = strings.Cut(line, ":")
-		controllers, dir, _ := strings.Cut(line, ":")
-		if slices.Contains(strings.Split(controllers, ","), "cpu") { // cgroup v1
-			return "sys/fs/cgroup/cpu", dir, []string{"cpu.cfs_quota_us", "cpu.cfs_period_us"}
-		}
-		if controllers == "" {
-			group = dir
-		}
-	}
-	return "sys/fs/cgroup", group, []string{"cpu.max"}
-}
-
-func readWords(root fs.FS, dir string, files ...string) (words []string) {
-	for _, name := range files {
-		text, _ := fs.ReadFile(root, path.Join(dir, name)) // a missing file has no words
-		words = append(words, strings.Fields(string(text))...)
-	}
-	return words
 }
 
 func valueOf(pairs []string, name string) uint64 {

@@ -5,7 +5,7 @@ import (
 	"testing/fstest"
 )
 
-func TestReadCgroups(t *testing.T) {
+func TestReadQuota(t *testing.T) {
 	const counters = "usage_usec 5\nnr_periods 10\nnr_throttled 4\n"
 	limited := Stats{Limit: 0.5, Periods: 10, Throttled: 4}
 	for name, c := range map[string]struct {
@@ -34,7 +34,7 @@ func TestReadCgroups(t *testing.T) {
 		for path, text := range c.files {
 			root[path] = &fstest.MapFile{Data: []byte(text)}
 		}
-		if got := readCgroups(root); got != c.want {
+		if got := readQuota(root); got != c.want {
 			t.Errorf("%s: got %+v, want %+v", name, got, c.want)
 		}
 	}
