@@ -53,8 +53,8 @@ func TestOperatorNamesOfLastRelease(t *testing.T) {
 	}
 }
 
-// operatorNames returns the settings, metrics, HTTP routes and chart values of a source tree. All but the last come
-// from the manual, whose tables of settings and metrics are generated from the code.
+// operatorNames returns the settings, metrics with their labels, HTTP routes and chart values of a source tree. All but
+// the last come from the manual, whose tables of settings and metrics are generated from the code.
 func operatorNames(t *testing.T, sources string) []string {
 	t.Helper()
 	var chart valueSchema
@@ -69,7 +69,7 @@ func operatorNames(t *testing.T, sources string) []string {
 		if len(cells) == 0 {
 			t.Fatalf("the %s reference lists no %s", page, kind)
 		}
-		for _, name := range regexp.MustCompile("`"+prefix+"[^`{ ]*").FindAllString(strings.Join(cells, " "), -1) {
+		for _, name := range regexp.MustCompile("`"+prefix+"[^` ]*").FindAllString(strings.Join(cells, " "), -1) {
 			names = append(names, kind+" "+name[1:])
 		}
 	}
