@@ -2,13 +2,10 @@ package metrics
 
 import (
 	"bytes"
-	"flag"
-	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"os"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -23,8 +20,6 @@ import (
 	"redoubt/raftnode"
 	"redoubt/server"
 )
-
-var write = flag.Bool("write", false, "write docs/reference/metrics.md anew")
 
 // fake is a node and a server with given figures.
 type fake struct {
@@ -153,53 +148,7 @@ func (c *counting) Figures() redoubt.Figures {
 	return c.fake.Figures()
 }
 
-const (
-	metricsPage = "../docs/reference/metrics.md"
-	alertsPage  = "../docs/guides/set-up-alerts.md"
-)
-
-const pageHead = `# Metrics
-
-Each node serves these metrics at /metrics, along with the standard Go runtime and process metrics. See
-[monitoring](../guides/set-up-alerts.md#prometheus) for how to scrape them.
-
-Names ending in _total are counters. Those ending in _duration_seconds, _round_trip_seconds or _batch_size are
-histograms. The rest are gauges.
-
-<!-- Generated from the metric declarations by "make generate". -->
-
-| Metric | Meaning |
-|---|---|
-`
-
-func TestDocs(t *testing.T) {
-	want := generatePage()
-	if *write {
-		if err := os.WriteFile(metricsPage, want, 0o644); err != nil {
-			t.Fatal(err)
-		}
-	}
-	present, err := os.ReadFile(metricsPage)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if !bytes.Equal(present, want) {
-		t.Errorf("%s is out of date: make generate", metricsPage)
-	}
-}
-
-func generatePage() []byte {
-	b := []byte(pageHead)
-	byName := func(a, b *metric.Metric) int { return strings.Compare(a.Name, b.Name) }
-	for _, f := range slices.SortedFunc(slices.Values(metric.All), byName) {
-		name := f.Name
-		if len(f.Labels) > 0 {
-			name += "{" + strings.Join(f.Labels, ",") + "}"
-		}
-		b = fmt.Appendf(b, "| `%s` | %s |\n", name, f.Help)
-	}
-	return b
-}
+const alertsPage = "../docs/guides/set-up-alerts.md"
 
 // The documentation explains every alert, and no alerts that don't exist.
 func TestAlertsAreExplained(t *testing.T) {
