@@ -29,7 +29,7 @@ func TestListsMatchLastRelease(t *testing.T) {
 	sources := firstrelease.Last.Sources(t)
 	released := loadModule(t, sources)
 	for path, want := range map[string][]string{
-		apiList:      released.api(),
+		apiList:      promised(released.api(), readList(t, apiList)),
 		surfaceList:  slices.Sorted(maps.Keys(released.surface())),
 		operatorList: operatorNames(t, sources),
 	} {
