@@ -4,8 +4,8 @@
 // Each setting is declared once: in dynamic/declare.go if CONFIG SET can change it, and otherwise in one of this
 // package's declare_*.go files. The flag, environment variable, settings file entry, help and shell completion are
 // derived from the declaration at run time. "make generate" writes the rest: docs/reference/settings.md,
-// deploy/redoubt.conf, docker-compose.yml and server/parameters_generated.go. TestDocs fails while any of them is
-// stale.
+// deploy/redoubt.conf, docker-compose.yml and server/parameters_generated.go. A test in internal/generate fails while
+// any of them is stale.
 //
 // After following one of the checklists below, run "make generate" and add a line to CHANGELOG.md. Do not add a field
 // to server.Config or redoubt.Config, where it would become permanent public API. Applications that embed a server pass
@@ -50,10 +50,8 @@
 //     cluster version, both in command.HasSetting and in storeSettings (server/internal/commands/config).
 //  2. Add a field to Settings.Internal in fsm/internal/keyspace. Persist it (meta.go, keyspace.go) and hash it
 //     (digest.go). Its zero value must leave behaviour and the hash unchanged, so that old logs replay identically.
-//  3. Handle its name in SettingValue, setSetting, WasSet and SettingGroups (internal/command/settings.go). Do not
-//     append it to chosenNames: Settings.Chosen has no free bit. Named settings use the low 16 bits and the databases
-//     the high 16, so another name would collide with database 15. Reserve the zero value for "never set" instead, as
-//     appendfsync does.
+//  3. Handle its name in SettingValue and setSetting (internal/command/settings.go), and add it to unsetChecks: its
+//     zero value means "never set".
 //  4. If all shards share the value, add it to internal/shard/common.go; otherwise to command.IsOfOneShard.
 //  5. Declare it with replicated in dynamic/declare.go, and read it from Txn.Settings.
 package settings

@@ -86,7 +86,7 @@ type compareCmd struct {
 
 	MoveDB    map[int]int   `placeholder:"FROM=TO" help:"Compare database FROM of the other server with database TO of this cluster, as after import --move-db. May be repeated."`
 	Tolerance time.Duration `default:"1s" help:"Treat expiry times as equal if they differ by no more than this."`
-	Settle    time.Duration `default:"2s" help:"How long a difference must persist to be reported. Set it above the replication lag between the two sides."`
+	Settle    time.Duration `default:"2s" help:"How long a difference must persist to be reported. The lag of a following cluster is added; for any other replica, set it above the lag."`
 	Show      int           `default:"100" help:"Maximum number of differences to list. All are counted."`
 }
 
