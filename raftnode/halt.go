@@ -21,6 +21,9 @@ import (
 // read barriers pass, so the caller has to reject reads. Halt does not block.
 func (g *Internal) Halt() *history.Halt { return g.forks.current().halt }
 
+// ExplainHalt adds h.Commands to the result of Halt, for as long as that has the same losses. It does not block.
+func (g *Internal) ExplainHalt(h history.Halt) { g.forks.explained.Store(&h) }
+
 // BackupBarrier is like ReadBarrier, but a halted node only waits for its own durable entries, since the node that
 // holds the lost writes has no leader.
 func (g *Internal) BackupBarrier() error {
@@ -106,7 +109,8 @@ type forkMonitor struct {
 	unsettled bool          // see isUnsettled
 	askAt     time.Duration // when to ask the leader again to log a loss
 	published atomic.Pointer[forkView]
-	claim     atomic.Pointer[claim] // see Internal.Claimant
+	claim     atomic.Pointer[claim]        // see Internal.Claimant
+	explained atomic.Pointer[history.Halt] // see Internal.ExplainHalt
 }
 
 func (f *forkMonitor) wire(g *Group) {
@@ -295,6 +299,9 @@ func (f *forkMonitor) reevaluate() {
 		r.Led = r.Led && !view.report.Led // a member with a leader of its own is no witness
 		f.reports[r.Holder.Node] = r
 	}
+	if explained := f.explained.Load(); found.Halt != nil && history.SameLosses(found.Halt, explained) {
+		found.Halt.Commands = explained.Commands
+	}
 	view.halt = found.Halt
 	view.report.Halted = found.Halt != nil || f.conflict() != ""
 	lossIsApplied := len(f.peers.members().History.Losses) > 0 // which halts the followers too
@@ -305,7 +312,7 @@ func (f *forkMonitor) reevaluate() {
 
 func (f *forkMonitor) publish(view *forkView) {
 	switch before := f.published.Swap(view).halt; {
-	case view.halt != nil && !history.SameLosses(before, view.halt):
+	case view.halt != nil && (!history.SameLosses(before, view.halt) || view.halt.Commands != before.Commands):
 		f.logger.Error("HALTED: " + view.halt.Describe())
 	case view.halt == nil && before != nil:
 		f.logger.Warn("the halt has ended")

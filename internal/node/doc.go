@@ -12,6 +12,7 @@
 //	tasks.go               the list of background tasks
 //	start*.go, rival.go    the startup protocol: see starter
 //	healing.go             self-healing: see damageMarker
+//	halt.go                counts the lost commands for the halt message
 //	versions.go            raises the cluster version, and holds requests that depend on it
 //	hub.go, subscribe.go   dispatch messages to peers, the server and embedded subscribers
 //	relay.go               relays clients to another node while this one is behind

@@ -133,7 +133,7 @@ func (n *Node) Load() error {
 		if err != nil {
 			return nil, n.marker.loadFailed(n.space.Explain(err))
 		}
-		tasks = append(tasks, n.watchRivals)
+		tasks = append(tasks, n.watchRivals, n.explainHalts)
 		if n.versions.beginBootstrap() {
 			tasks = append(tasks, n.versions.endBootstrap)
 		}

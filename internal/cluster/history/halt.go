@@ -12,6 +12,8 @@ type Halt struct {
 	Losses []Loss // not empty
 	// Member is on the branch that is missing the lost writes. It is this member, unless this member is a witness.
 	Member Holder
+	// Commands counts the lost commands by name. It is "" unless this member can read them, and has done so.
+	Commands string `json:"-"`
 }
 
 // SameLosses reports whether two halts, which may be nil, have the same reasons.
@@ -39,9 +41,13 @@ func (h *Halt) Describe() string {
 	for _, l := range h.Losses {
 		holders = append(holders, fmt.Sprintf("%v holds acknowledged writes until %v", l.Holder, l.LastWrite))
 	}
-	return fmt.Sprintf("The history has forked (loss %v): %s, which %v lacks. Volumes were reverted to snapshots, "+
+	commands := ""
+	if h.Commands != "" {
+		commands = fmt.Sprintf("The lost commands are: %s. ", h.Commands)
+	}
+	return fmt.Sprintf("The history has forked (loss %v): %s, which %v lacks. %sVolumes were reverted to snapshots, "+
 		"replaced by empty ones, or cloned. %s.", h.Losses[0].Fork, strings.Join(holders, ", and "), h.Member,
-		PlanAdvice)
+		commands, PlanAdvice)
 }
 
 // Backup is the Holder of any backup.

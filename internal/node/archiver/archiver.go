@@ -357,6 +357,19 @@ func (a *Archiver) Owner() string {
 	return problems.refusal.owner
 }
 
+// History lists the cluster's timeline from an entry on. Nodes have no private keys, so they cannot read the entries of
+// an encrypted archive.
+func (a *Archiver) History(ctx context.Context, from uint64) (*archive.History, error) {
+	if a.cfg.Store == nil {
+		return nil, archive.ErrNoArchive
+	}
+	r, err := archive.OpenReader(ctx, a.cfg.Store, archive.Identities{})
+	if err != nil {
+		return nil, err
+	}
+	return r.HistoryFor(ctx, archive.ClusterID(a.cfg.Dir.Identity().ClusterID), from)
+}
+
 func isMember(s raftnode.Status, id uint64) bool {
 	return slices.ContainsFunc(s.Members, func(m raftnode.Member) bool { return m.ID == id })
 }

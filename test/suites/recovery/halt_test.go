@@ -371,6 +371,31 @@ func TestHaltReportsUnsyncedWrites(t *testing.T) {
 	})
 }
 
+func TestHaltCountsTheLostCommands(t *testing.T) {
+	const want = "The lost commands are: 2 INCR, 1 SET, 1 read-only EVAL."
+	meanwhile := func(c *nodetest.Cluster) {
+		c.Leader().MustDo("EVAL", "return 1", "0")
+		c.Leader().MustDo("incr", "n")
+		c.Leader().MustDo("INCR", "n")
+	}
+	t.Run("witness", func(t *testing.T) {
+		scenario.Simulate(t, func(t *testing.T) {
+			r := rollBack(t, 3, 2, meanwhile)
+			r.fork()
+			awaitInLog(t, r.witnesses[0], want)
+		})
+	})
+	t.Run("archive", func(t *testing.T) {
+		scenario.Simulate(t, func(t *testing.T) {
+			r := rollBack(t, 1, 1, meanwhile, "--archive", filepath.Join(t.TempDir(), "archive"))
+			launch(r.all...)
+			awaitInLog(t, r.all[0], want)
+			out, _ := harness.Run("status", "--addr", r.all[0].Addr)
+			harness.MustContain(t, out, want)
+		})
+	})
+}
+
 func TestRollbackWithoutWritesHaltsNothing(t *testing.T) {
 	scenario.Run(t, func(t *testing.T) {
 		c := nodetest.NewCluster(t, "", ports.Cluster, 3, "--self-heal", "--archive", filepath.Join(t.TempDir(), "a"))

@@ -1,0 +1,138 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+	"go.uber.org/zap"
+
+	"redoubt/fsm"
+	"redoubt/internal/cluster/history"
+	"redoubt/internal/command"
+	"redoubt/internal/system/await"
+	"redoubt/raftnode"
+)
+
+const (
+	// lostBytesMax limits how much of the lost log a halted node reads.
+	lostBytesMax = 16 << 20
+	// lostNamesMax is how many command names a halt message lists.
+	lostNamesMax = 10
+)
+
+// explainHalts adds the lost commands to the message of each halt. Any logged command counts as a write, even if it
+// changed no key, so only their names tell the operator whether the loss matters.
+func (n *Node) explainHalts(ctx context.Context) {
+	var last *history.Halt
+	for range await.Every(ctx, time.Second) {
+		if halt := n.group.Halt(); halt != nil && !history.SameLosses(halt, last) {
+			last = halt
+			explained := *halt
+			explained.Commands = n.describeLostCommands(ctx, halt)
+			n.group.ExplainHalt(explained)
+		}
+	}
+}
+
+// describeLostCommands reads the lost commands from this node's log if it is the witness, or else from the archive. It
+// returns "" if neither has them.
+func (n *Node) describeLostCommands(ctx context.Context, halt *history.Halt) string {
+	isWitness := halt.Member.Node != n.id.NodeID
+	i := slices.IndexFunc(halt.Losses, func(l history.Loss) bool { return isWitness || l.Holder.Node == 0 })
+	if i < 0 {
+		return ""
+	}
+	loss := halt.Losses[i]
+	first, last := loss.Shared.Index+1, loss.LastWrite.Index
+	tally := commandTally{table: n.table, counts: map[string]int{}}
+	var err error
+	if isWitness {
+		err = n.tallyLog(&tally, first, last)
+	} else {
+		err = n.tallyArchive(ctx, &tally, first, last)
+	}
+	if err != nil {
+		n.cfg.Logger.Warn("failed to read the lost commands", zap.Stringer("holder", loss.Holder), zap.Error(err))
+	}
+	hasMore := func(l history.Loss) bool { return l.Fork != loss.Fork || l.LastWrite.Index > last }
+	if len(tally.counts) > 0 && (tally.last < last || slices.ContainsFunc(halt.Losses, hasMore)) {
+		return "at least " + tally.String()
+	}
+	return tally.String()
+}
+
+func (n *Node) tallyLog(tally *commandTally, first, last uint64) error {
+	entries, err := n.log.Entries(first, last+1, lostBytesMax)
+	return errors.Join(err, tally.add(entries))
+}
+
+func (n *Node) tallyArchive(ctx context.Context, tally *commandTally, first, last uint64) error {
+	h, err := n.archiver.History(ctx, first)
+	if err != nil {
+		return err
+	}
+	for chunk, err := range h.Read(ctx, first, last) {
+		if err := errors.Join(err, tally.add(chunk.Entries)); err != nil || tally.bytes >= lostBytesMax {
+			return err
+		}
+	}
+	return nil
+}
+
+// commandTally counts the commands in consecutive log entries, except for upkeep.
+type commandTally struct {
+	table  *command.Table
+	counts map[string]int // by name
+	bytes  int
+	last   uint64 // the index of the last entry that was counted
+}
+
+func (t *commandTally) add(entries []*pb.Entry) error {
+	for _, e := range entries {
+		entry, err := raftnode.Effects(e)
+		for _, p := range entry.Proposals {
+			if err == nil && !command.IsUpkeep(p.Payload) {
+				err = fsm.EachCall(p.Payload, t.count)
+			}
+		}
+		if err != nil {
+			return fmt.Errorf("log entry %d: %w", e.GetIndex(), err)
+		}
+		t.bytes += len(e.GetData())
+		t.last = e.GetIndex()
+	}
+	return nil
+}
+
+func (t *commandTally) count(logged fsm.Call) error {
+	for c := range t.table.ClientCalls(logged) {
+		name := strings.ToUpper(string(c.Args[0]))
+		if name == "REMEMBERSCRIPT" { // all that is logged of a script that wrote nothing
+			name = "read-only EVAL"
+		}
+		t.counts[name]++
+	}
+	return nil
+}
+
+// String lists the most frequent commands first, as in "12 SET, 1 DEL".
+func (t *commandTally) String() string {
+	names := slices.SortedFunc(maps.Keys(t.counts), func(a, b string) int {
+		return cmp.Or(cmp.Compare(t.counts[b], t.counts[a]), cmp.Compare(a, b))
+	})
+	var parts []string
+	for _, name := range names[:min(len(names), lostNamesMax)] {
+		parts = append(parts, fmt.Sprintf("%d %s", t.counts[name], name))
+	}
+	if len(names) > lostNamesMax {
+		parts = append(parts, "and others")
+	}
+	return strings.Join(parts, ", ")
+}
