@@ -41,7 +41,7 @@ lint: ## Run gofmt, go vet, staticcheck and revive.
 	go -C test/bench vet ./... && go -C test/suites/s3 vet ./...
 
 generate: ## Regenerate the files derived from the setting, command, alarm and metric declarations.
-	go test -count=1 ./internal/settings ./internal/command ./internal/cluster/alarm ./metrics -run Docs -write
+	go run ./internal/generate
 
 ci: ## Run tier 2, as CI does: about 30 minutes; needs root on Debian, and Docker.
 	.ci/run

@@ -49,7 +49,7 @@ var layers = []layer{
 	}},
 	{"server", []string{"server/...", "web", "metrics"}},
 	{"program", []string{
-		"cmd/...", "examples/...", "internal/operator/...", "internal/settings", "internal/release",
+		"cmd/...", "examples/...", "internal/operator/...", "internal/settings", "internal/generate", "internal/release",
 		"internal/interop/redisconf", "internal/interop/redisdata",
 	}},
 }
