@@ -28,8 +28,10 @@ const (
 	// pingSecondsMax caps repl-ping-replica-period, because heartbeats also tell all nodes that a replica is online.
 	pingSecondsMax = 10
 	missingAfter   = 3 * pingSecondsMax * time.Second
-	// isolatedMax is how long a node keeps its replicas while it is not up to date. It outlasts an election.
-	isolatedMax = 5 * time.Second
+	// staleChecksMax is the number of consecutive checks, a second apart, for which a node keeps its replicas while it
+	// is not up to date. They outlast an election. Elapsed time would not do: a node that has stalled is briefly out of
+	// date when it resumes, and would drop its replicas just as it can serve them again.
+	staleChecksMax = 5
 )
 
 // The reasons why the node closes a link.
@@ -148,14 +150,17 @@ func (f *Feed) readDurable(at replication.Position) (_ []byte, pending bool) {
 
 // Run logs heartbeats while a replica is online at this node, and watches the links, until the server closes.
 func (f *Feed) Run() {
-	current := time.Now()
+	staleChecks := 0
 	for range await.Every(f.Context, time.Second) {
+		staleChecks++
 		if f.Engine.Current() {
-			current = time.Now()
+			staleChecks = 0
 		}
+		online := f.checkLinks(staleChecks > staleChecksMax)
 		// Ticks are not exact, and a heartbeat should be early rather than late.
 		period := time.Duration(min(dynamic.ReplPingPeriod.Get(f.Settings), pingSecondsMax))*time.Second - time.Second/2
-		if f.checkLinks(time.Since(current) > isolatedMax) && f.silence().Abs() >= period {
+		// A stale node logs no heartbeat, which would block and delay the next check.
+		if online && staleChecks == 0 && f.silence().Abs() >= period {
 			_ = f.Log(command.PingReplicasCall()) // the next tick tries again
 		}
 	}
@@ -174,7 +179,7 @@ func (f *Feed) checkLinks(isolated bool) (online bool) {
 		l.noteEnd(f.backlog.end.Offset)
 		online = online || l.acked > 0
 	}
-	return online && !isolated
+	return online
 }
 
 // silence returns the time since the last heartbeat.
