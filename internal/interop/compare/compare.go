@@ -21,7 +21,7 @@ type Options struct {
 	Moved       map[int]int   // maps the other side's databases to local ones, where they differ
 	Tolerance   time.Duration // allowed difference between expiry times
 	// Settle is the time for which a key must stay unchanged before a difference counts, because writes take time to
-	// replicate.
+	// replicate. The lag of a following cluster is added to it.
 	Settle   time.Duration
 	Report   func(Difference)
 	Progress func(keys int)

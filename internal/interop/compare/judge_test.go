@@ -29,7 +29,7 @@ func TestUnknownTypes(t *testing.T) {
 	if err := c.firstCheck(t.Context(), []string{"a", "b"}); err != nil || c.Unread != 2 {
 		t.Errorf("after the first check, %d keys are unread: %v", c.Unread, err)
 	}
-	if left, err := c.recheck([]suspect{{key: "c"}}, false); err != nil || left != nil || c.Unread != 3 {
+	if left, err := c.recheck([]suspect{{key: "c"}}, 0, false); err != nil || left != nil || c.Unread != 3 {
 		t.Errorf("after another check, %d keys are unread and %d are left: %v", c.Unread, len(left), err)
 	}
 }

@@ -33,11 +33,11 @@ const (
 	suspectBytesMax = 16 << 20
 )
 
-// Suspects are checked checksPerSettle times per Options.Settle. A key that keeps changing is reported after maxSettles
-// times that period.
+// A difference counts once it has lasted for the settle time, which is Options.Settle plus the replication lag.
 const (
 	checksPerSettle = 4
-	maxSettles      = 3
+	maxSettles      = 3           // settle times after which a key that keeps changing is reported
+	lagMax          = time.Minute // bounds the wait for a cluster that is stuck
 )
 
 // check reads keys on both sides, and describes the difference of each key, or returns "" for an equal one.
@@ -86,11 +86,12 @@ func (c *comparison) firstCheck(ctx context.Context, keys []string) error {
 
 // settle checks the suspects again until each is equal or reported.
 func (c *comparison) settle(ctx context.Context) error {
-	for looks := 1; len(c.suspects) > 0; looks++ {
-		next := time.After(c.Settle / checksPerSettle)
+	settleTime := c.Settle + min(max(c.here.lag(), c.there.lag()), lagMax)
+	for checks := 1; len(c.suspects) > 0; checks++ {
+		next := time.After(settleTime / checksPerSettle)
 		var left []suspect
 		for page := range slices.Chunk(c.suspects, pageKeys) {
-			still, err := c.recheck(page, looks > maxSettles*checksPerSettle)
+			still, err := c.recheck(page, settleTime, checks > maxSettles*checksPerSettle)
 			if err != nil {
 				return err
 			}
@@ -109,7 +110,7 @@ func (c *comparison) settle(ctx context.Context) error {
 }
 
 // recheck returns the suspects that are neither cleared nor reported.
-func (c *comparison) recheck(suspects []suspect, isLast bool) (left []suspect, err error) {
+func (c *comparison) recheck(suspects []suspect, settleTime time.Duration, isLast bool) (left []suspect, err error) {
 	keys := make([]string, len(suspects))
 	for i := range suspects {
 		keys[i] = suspects[i].key
@@ -120,8 +121,8 @@ func (c *comparison) recheck(suspects []suspect, isLast bool) (left []suspect, e
 		return nil, err
 	}
 	for i, s := range suspects {
-		stands := max(c.standsFor(&s.here, &here[i], now), c.standsFor(&s.there, &there[i], now))
-		settled := stands >= c.Settle && !here[i].torn && !there[i].torn
+		stable := max(c.stableFor(&s.here, &here[i], now), c.stableFor(&s.there, &there[i], now))
+		settled := stable >= settleTime && !here[i].torn && !there[i].torn
 		switch {
 		case what[i] == "" && here[i].unread:
 			c.Unread++
@@ -135,8 +136,8 @@ func (c *comparison) recheck(suspects []suspect, isLast bool) (left []suspect, e
 	return left, nil
 }
 
-// standsFor records the current summary of a side, and returns for how long it has been unchanged.
-func (c *comparison) standsFor(before *seen, has *summary, now time.Time) time.Duration {
+// stableFor records the current summary of a side, and returns for how long it has been unchanged.
+func (c *comparison) stableFor(before *seen, has *summary, now time.Time) time.Duration {
 	if c.difference(&before.summary, has) != "" || before.parts != has.parts {
 		*before = seen{*has, now}
 	}

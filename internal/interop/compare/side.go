@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/gomodule/redigo/redis"
 
@@ -129,6 +130,12 @@ func (s *side) fullServers() (full []FullServer) {
 		}
 	}
 	return full
+}
+
+// lag returns how far the side is behind a server that it follows, or 0 if it does not report that.
+func (s *side) lag() time.Duration {
+	info, _ := redisreply.ToInfo(s.do(s.Addr, "INFO", "replication"))
+	return time.Duration(max(info.Number("follow_lag_ms"), 0)) * time.Millisecond
 }
 
 func (s *side) masterOf(key string) string {

@@ -128,12 +128,13 @@ func TestCompareWarnsOfMaxMemory(t *testing.T) {
 	})
 }
 
-// serveCounter is a server with one key, whose value is what next returns.
-func serveCounter(t *testing.T, next func() string) (addr string) {
+// serveCounter is a server with one key, whose value is what next returns. info is a further line of its INFO.
+func serveCounter(t *testing.T, info string, next func() string) (addr string) {
+	bulk := func(text string) string { return fmt.Sprintf("$%d\r\n%s\r\n", len(text), text) }
 	return nodetest.Serve(t, func(args []any) string {
 		switch args[0] {
 		case "INFO":
-			return "$11\r\ndb0:keys=1\n\r\n"
+			return bulk("db0:keys=1\n" + info)
 		case "SCAN":
 			return "*2\r\n$1\r\n0\r\n*1\r\n$1\r\nk\r\n"
 		case "TYPE":
@@ -143,8 +144,7 @@ func serveCounter(t *testing.T, next func() string) (addr string) {
 		case "PING", "EXISTS":
 			return ":1\r\n"
 		case "GETRANGE":
-			value := next()
-			return fmt.Sprintf("$%d\r\n%s\r\n", len(value), value)
+			return bulk(next())
 		}
 		return "-ERR unknown command\r\n"
 	})
@@ -167,13 +167,22 @@ func TestCompareChanges(t *testing.T) {
 		{"stands still", constant, counting("b", 1000), 1},
 		{"both change", counting("a", 1000), counting("b", 1000), 2},
 	} {
-		out, err := harness.Run("compare", "--addr", serveCounter(t, c.here), "--with", serveCounter(t, c.there),
-			"--settle", "40ms")
+		out, err := harness.Run("compare", "--addr", serveCounter(t, "", c.here),
+			"--with", serveCounter(t, "", c.there), "--settle", "40ms")
 		if exit := new(exec.ExitError); err == nil && c.exit != 0 ||
 			errors.As(err, &exit) && exit.ExitCode() != c.exit {
 			t.Errorf("%s: %v: %s", c.name, err, out)
 		}
 	}
+}
+
+// TestCompareWaitsOutLag has a following cluster that receives a write only after the key was rechecked.
+func TestCompareWaitsOutLag(t *testing.T) {
+	t.Parallel()
+	var reads atomic.Int64
+	here := serveCounter(t, "follow_lag_ms:8000", func() string { return fmt.Sprint(reads.Add(1) > 2) })
+	there := serveCounter(t, "", func() string { return "true" })
+	harness.MustRun(t, "compare", "--addr", here, "--with", there, "--settle", "0s")
 }
 
 // startRedisCluster starts two masters, which have the keys b and a.
