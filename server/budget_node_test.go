@@ -17,8 +17,8 @@ import (
 
 	"redoubt"
 	"redoubt/fsm"
+	"redoubt/internal/redis/resp"
 	"redoubt/server"
-	"redoubt/server/internal/socket/connection"
 	"redoubt/test/tier"
 )
 
@@ -162,13 +162,7 @@ func (n *smallNode) hasLogged(words string) bool {
 	}).Len() > 0
 }
 
-func call(args ...string) string {
-	words := make([][]byte, len(args))
-	for i, arg := range args {
-		words[i] = []byte(arg)
-	}
-	return string(connection.AppendRequest(nil, words))
-}
+func call(args ...string) string { return string(resp.BulkArray(args).Append(nil, 2)) }
 
 func bulk(value string) string { return fmt.Sprintf("$%d\r\n%s\r\n", len(value), value) }
 

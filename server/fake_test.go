@@ -22,7 +22,6 @@ import (
 	"redoubt/internal/command/following"
 	"redoubt/internal/redis/resp"
 	"redoubt/internal/shard/link"
-	"redoubt/server/internal/socket/connection"
 	"redoubt/server/internal/syntax"
 )
 
@@ -512,13 +511,7 @@ func (c *client) reply() string {
 	return line
 }
 
-func request(args ...string) string {
-	words := make([][]byte, len(args))
-	for i, arg := range args {
-		words[i] = []byte(arg)
-	}
-	return string(connection.AppendRequest(nil, words))
-}
+func request(args ...string) string { return string(resp.BulkArray(args).Append(nil, 2)) }
 
 // eventually waits until another goroutine makes a condition true.
 func eventually(t testing.TB, what string, condition func() bool) {

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"redoubt/fsm"
-	"redoubt/server/internal/socket/connection"
 )
 
 // tracker3 connects a client with RESP3 and turns on tracking.
@@ -21,17 +20,10 @@ func tracker3(t *testing.T, s *testServer, options ...string) *client {
 }
 
 func invalidated(keys ...string) string {
-	return ">2\r\n$10\r\ninvalidate\r\n" + string(connection.AppendRequest(nil, bytesOf(keys)))
+	return ">2\r\n$10\r\ninvalidate\r\n" + request(keys...)
 }
 
 const invalidatedAll = ">2\r\n$10\r\ninvalidate\r\n_\r\n"
-
-func bytesOf(words []string) (all [][]byte) {
-	for _, w := range words {
-		all = append(all, []byte(w))
-	}
-	return all
-}
 
 // silent checks that the client has received nothing since its last reply.
 func (c *client) silent() {

@@ -258,7 +258,7 @@ func (c *Client) send(p *proxy, begin Begin, calls ...[][]byte) {
 	}
 	if begin != c.begin || c.encodedBegin == nil {
 		c.begin = begin
-		c.encodedBegin = appendCall(c.encodedBegin[:0], begin.call())
+		c.encodedBegin = begin.append(c.encodedBegin[:0])
 	}
 	p.send(c.encodedBegin, calls...)
 }

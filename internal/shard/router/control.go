@@ -39,10 +39,6 @@ func control(verb string, args ...[]byte) [][]byte {
 	return append([][]byte{[]byte(Command), []byte(verb)}, args...)
 }
 
-func appendCall(dst []byte, call [][]byte) []byte {
-	return resp.ArrayFrom(call, resp.NewBulk).Append(dst, 2)
-}
-
 // Mode holds the connection options that a client's proxies inherit.
 type Mode uint32
 
@@ -76,14 +72,17 @@ type Begin struct {
 // nameMax bounds Begin.Name, which travels with each request.
 const nameMax = 256
 
-func (b Begin) call() [][]byte {
+// append appends the encoded VerbBegin call.
+func (b Begin) append(dst []byte) []byte {
 	number := func(n int64) []byte { return strconv.AppendInt(nil, n, 10) }
-	call := control(VerbBegin, number(int64(b.Mode)), number(int64(b.Wait)), number(b.Author), number(int64(b.DB)),
-		[]byte(b.Addr), []byte(b.Name[:min(len(b.Name), nameMax)]))
-	if b.Router != 0 {
-		call = append(call, strconv.AppendUint(nil, b.Router, 10))
+	args := [][]byte{
+		[]byte(VerbBegin), number(int64(b.Mode)), number(int64(b.Wait)), number(b.Author), number(int64(b.DB)),
+		[]byte(b.Addr), []byte(b.Name[:min(len(b.Name), nameMax)]),
 	}
-	return call
+	if b.Router != 0 {
+		args = append(args, strconv.AppendUint(nil, b.Router, 10))
+	}
+	return resp.AppendCommand(dst, Command, args...)
 }
 
 // ParseBegin parses the arguments of VerbBegin. It ignores further ones, which a later release may add.

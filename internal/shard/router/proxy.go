@@ -204,7 +204,7 @@ func (p *proxy) send(preamble []byte, calls ...[][]byte) {
 // unwatch ends WATCH immediately, because other clients may be queued behind it. p may be nil.
 func (p *proxy) unwatch() {
 	if p != nil {
-		p.send(appendCall(nil, control(VerbUnwatch)))
+		p.send(resp.AppendCommand(nil, Command, []byte(VerbUnwatch)))
 	}
 }
 

@@ -11,7 +11,7 @@ import (
 func TestReleasedMessages(t *testing.T) {
 	begin := Begin{Mode: RESP3 | Busy | Traced, Wait: 5000, Author: 7, DB: 1, Addr: "c:1", Name: "worker", Router: 9}
 	for name, message := range map[string][]byte{
-		"proxy-begin":   appendCall(nil, begin.call()),
+		"proxy-begin":   begin.append(nil),
 		"proxy-offer":   OfferNotice(),
 		"proxy-answers": {AcceptOffer, repeatOffer},
 		"proxy-idle":    WaitingNotice([][]byte{[]byte("BLPOP")}, true),

@@ -9,11 +9,11 @@ import (
 	"sync"
 	"time"
 
+	"redoubt/internal/redis/resp"
 	"redoubt/internal/shard"
 	"redoubt/internal/shard/link"
 	"redoubt/internal/system/await"
 	"redoubt/server/internal/remote/relay"
-	"redoubt/server/internal/socket/connection"
 )
 
 // redialInterval is how often feeds are opened to nodes that have started or could not be reached.
@@ -115,7 +115,7 @@ func (l *Feeds) open(ctx context.Context) *sync.WaitGroup {
 		f := &feed{
 			show:    l.Show,
 			begun:   sync.OnceFunc(opened.Done),
-			request: bytes.NewReader(connection.AppendRequest(nil, [][]byte{[]byte("MONITOR")})),
+			request: bytes.NewReader(resp.AppendCommand(nil, "MONITOR")),
 		}
 		f.ctx, f.cancel = context.WithCancel(ctx)
 		go l.carry(from, f)

@@ -12,7 +12,6 @@ import (
 	"redoubt/internal/redis/resp"
 	"redoubt/internal/shard"
 	"redoubt/internal/shard/router"
-	"redoubt/server/internal/socket/connection"
 )
 
 // ControlCommand begins the calls with which a node controls a proxied session.
@@ -70,7 +69,7 @@ func SendTrusted(ctx context.Context, shards Shards, to shard.ID, client Client,
 		return nil, err
 	}
 	context.AfterFunc(ctx, func() { _ = conn.Close() })
-	_, err = conn.Write(connection.AppendRequest(nil, args))
+	_, err = conn.Write(resp.AppendCommand(nil, args[0], args[1:]...))
 	return conn, err
 }
 

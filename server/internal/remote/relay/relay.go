@@ -173,7 +173,7 @@ func Call(engine Engine, node uint64, client Client, args ...[]byte) ([]byte, er
 	if err != nil {
 		return nil, err
 	}
-	call := &exchange{request: bytes.NewReader(connection.AppendRequest(nil, args))}
+	call := &exchange{request: bytes.NewReader(resp.AppendCommand(nil, args[0], args[1:]...))}
 	carry(call)
 	_, err = peer.New(bytes.NewBuffer(call.reply.Bytes()), peer.ValueMax).Receive()
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {

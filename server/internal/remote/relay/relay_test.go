@@ -38,8 +38,8 @@ func TestCallAllLeavesOutSlowNodes(t *testing.T) {
 				_, _ = fmt.Fprintf(conn, ":%d\r\n", to)
 			}, nil
 		})
-		if replies := CallAll(t.Context(), engine, []uint64{2, 3}, Client{}, nil); len(replies) != 1 ||
-			replies[0].Int != 2 {
+		replies := CallAll(t.Context(), engine, []uint64{2, 3}, Client{}, [][]byte{[]byte("PING")})
+		if len(replies) != 1 || replies[0].Int != 2 {
 			t.Errorf("got %v", replies)
 		}
 	})
