@@ -131,8 +131,8 @@ func (t *versionTable) wrappedInONCE(args [][]byte) (*Spec, resp.Reply) {
 	switch {
 	case bad.IsError():
 		return nil, bad
-	case spec.Run == nil || !spec.Flags.IsWrite() || spec.Flags&(Blocking|NoMulti) != 0, spec.Name == "ACL SETUSER":
-		// Its passwords would get into the log.
+	case spec.Run == nil || !spec.Flags.IsWrite() || spec.Flags&(Blocking|NoMulti) != 0,
+		spec.Name == "ACL SETUSER": // its passwords would reach the log
 		return nil, notOnce(spec)
 	}
 	return spec, resp.Reply{}
@@ -197,9 +197,9 @@ type onceCall struct {
 
 func (t *versionTable) findSession(tx *fsm.Txn, args [][]byte) (onceCall, resp.Reply) {
 	if r := t.scripts.records.Of(tx); r.HasCopies() {
-		return t.copiedSession(tx, r, args)
+		return t.findSessionCopy(tx, r, args)
 	}
-	sequence, acknowledged, bad := parseSequence(args)
+	sequence, acknowledged, bad := parseSequenceNumbers(args)
 	if bad.IsError() {
 		return onceCall{}, bad
 	}
@@ -208,7 +208,7 @@ func (t *versionTable) findSession(tx *fsm.Txn, args [][]byte) (onceCall, resp.R
 	if session == nil {
 		return onceCall{}, errNoSession
 	}
-	return onceCall{key, session, sequence, acknowledged}, resp.Reply{}
+	return onceCall{key: key, session: session, sequence: sequence, acknowledged: acknowledged}, resp.Reply{}
 }
 
 // sessionKey returns the key under which the session with this name is stored. Since sessions keep replies,
@@ -255,18 +255,25 @@ func storedReply(tx *fsm.Txn, done *fsm.Done) resp.Reply {
 	return reply
 }
 
-// parseSequence parses the sequence number of a call, and the one up to which the client has received the
-// replies.
-func parseSequence(args [][]byte) (sequence, acknowledged uint64, bad resp.Reply) {
-	n, ok := parseInt(args[2])
-	if !ok || n < 1 {
-		return 0, 0, errSequence
+// parseSequenceNumbers parses the sequence number of a ONCE call or a claim, and the one up to which the client has
+// received the replies.
+func parseSequenceNumbers(args [][]byte) (sequence, acknowledged uint64, bad resp.Reply) {
+	if sequence, bad = parseSequence(args[2]); bad.IsError() {
+		return 0, 0, bad
 	}
-	a, ok := parseInt(args[3])
-	if !ok || a < 0 || a >= n {
+	n, ok := parseInt(args[3])
+	if !ok || n < 0 || uint64(n) >= sequence {
 		return 0, 0, errAcknowledge
 	}
-	return uint64(n), uint64(a), resp.Reply{}
+	return sequence, uint64(n), resp.Reply{}
+}
+
+func parseSequence(arg []byte) (uint64, resp.Reply) {
+	n, ok := parseInt(arg)
+	if !ok || n < 1 {
+		return 0, errSequence
+	}
+	return uint64(n), resp.Reply{}
 }
 
 func (t *versionTable) sessionOpen(tx *fsm.Txn, args [][]byte) resp.Reply {

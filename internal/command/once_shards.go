@@ -10,9 +10,15 @@ import (
 	"redoubt/internal/shard"
 )
 
-// In a sharded cluster, sessions live on the home shard. Any other shard executes a ONCE call only with a ticket, which
-// the home shard issues by logging a claim, and then records the call in its own copy of the session. See
-// docs/internals/design/clients.md#key-versions-and-sessions.
+// In a sharded cluster, a ONCE call must be recorded by the shard that executes it, but only the home shard knows
+// whether its session exists and what the client has acknowledged. Any other shard therefore takes three steps:
+//
+//  1. It has the home shard log a claim (ClaimCalls), which renews the session and returns its state (claimResult).
+//  2. It puts that state into the call as a ticket (WithTickets), and logs the call.
+//  3. Applying the call checks that the ticket is still valid, and records the reply in the shard's own copy of the
+//     session (findSessionCopy).
+//
+// See docs/internals/design/clients.md#sessions-with-shards.
 
 // sessionCopiesMax leaves room for the copies of sessions that have ended since the last sweep.
 const sessionCopiesMax = 4 * fsm.SessionsMax
@@ -24,24 +30,47 @@ var (
 		"OOM This shard has not deleted the sessions that have ended yet; nothing was executed")
 )
 
-// ticket replaces the acknowledged sequence number in a logged ONCE call. It is encoded as ticketMark, the 8-byte
-// integer fields, the reply and the key.
+// claimResult is the state of a session on the home shard just before a claim.
+type claimResult struct {
+	key          []byte // the session's key; empty if there is no such session
+	generation   uint64 // distinguishes successive sessions with the same key
+	floor        uint64 // see fsm.Session
+	acknowledged uint64 // the client's argument, whose place in the call the ticket takes
+
+	// executed is set if the home shard has itself executed the call. Sessions normally travel with their keys' slots,
+	// but widening the placement rule reassigns a deleted key without a slot move.
+	executed bool
+	reply    []byte // the stored reply of that execution; empty if it was not kept
+}
+
+// A ticket permits a shard to execute one ONCE call. It is encoded as follows, with big-endian integers of 8 bytes:
+//
+//	ticketMark | sweeps | moves | generation | floor | acknowledged | reply size | reply | key
+//
+// The part from the generation on is the encoded claimResult. The reply size is 0 unless the call was executed, and
+// otherwise one more than the reply's length.
 type ticket struct {
-	asked        shard.Moment // of the executing shard, before the claim
-	born, floor  uint64       // of the session, before the claim
-	acknowledged uint64
-	// done is len(reply)+1 if the home shard has already recorded the call, and otherwise 0. This can happen because
-	// widening the placement rule reassigns a deleted key without a slot move, which is what normally carries sessions
-	// along.
-	done  uint64
-	reply []byte
-	key   []byte // of the session; empty if the home has none
+	claimedAfter shard.Moment // the executing shard's position before it sent the claim
+	claimResult
 }
 
 const (
-	ticketArg  = 3
-	ticketMark = 'T'
+	ticketArg         = 3 // the ticket replaces ONCE's acknowledged sequence number
+	ticketMark        = 'T'
+	ticketHeaderBytes = 1 + 6*8
 )
+
+func (c *claimResult) encode() []byte {
+	var replySize uint64
+	if c.executed {
+		replySize = uint64(len(c.reply)) + 1
+	}
+	return slices.Concat(appendNumbers(nil, c.generation, c.floor, c.acknowledged, replySize), c.reply, c.key)
+}
+
+func encodeTicket(claimedAfter shard.Moment, result []byte) []byte {
+	return append(appendNumbers([]byte{ticketMark}, claimedAfter.Sweeps, claimedAfter.Moves), result...)
+}
 
 func appendNumbers(b []byte, numbers ...uint64) []byte {
 	for _, n := range numbers {
@@ -50,25 +79,34 @@ func appendNumbers(b []byte, numbers ...uint64) []byte {
 	return b
 }
 
+// parseTicket must not trust b. If a shard starts to require tickets (shard.Unite) while a call is on its way to the
+// log, b is the client's own argument.
 func parseTicket(b []byte) (t ticket, ok bool) {
-	numbers := []*uint64{&t.asked.Sweeps, &t.asked.Moves, &t.born, &t.floor, &t.acknowledged, &t.done}
-	if len(b) <= 8*len(numbers) || b[0] != ticketMark {
+	if len(b) < ticketHeaderBytes || b[0] != ticketMark {
 		return t, false
 	}
-	for i, n := range numbers {
-		*n = binary.BigEndian.Uint64(b[1+8*i:])
+	var replySize uint64
+	rest := b[1:]
+	for _, n := range []*uint64{
+		&t.claimedAfter.Sweeps, &t.claimedAfter.Moves, &t.generation, &t.floor, &t.acknowledged, &replySize,
+	} {
+		*n = binary.BigEndian.Uint64(rest)
+		rest = rest[8:]
 	}
-	rest, size := b[1+8*len(numbers):], max(t.done, 1)-1
-	if size > uint64(len(rest)) {
+	t.executed = replySize > 0
+	if t.executed {
+		replySize--
+	}
+	if replySize > uint64(len(rest)) {
 		return t, false
 	}
-	t.reply, t.key = rest[:size], rest[size:]
-	if size > 0 { // a client's own argument gets here if the shard learns of shard.Unite while the call is on its way
-		if _, err := resp.ParseStored(t.reply); err != nil {
-			return t, false
-		}
+	t.reply = rest[:replySize]
+	t.key = rest[replySize:]
+	if len(t.reply) == 0 {
+		return t, true
 	}
-	return t, true
+	_, err := resp.ParseStored(t.reply)
+	return t, err == nil
 }
 
 // IsOnce reports whether c is a ONCE call.
@@ -76,78 +114,87 @@ func IsOnce(c fsm.Call) bool { return len(c.Args) > onceArgs && isOption(c.Args[
 
 // ClaimCalls returns one claim for each ONCE call in req, to be sent to the home shard.
 func ClaimCalls(req *fsm.Request) (claims []fsm.Call) {
-	caller := []byte(req.Caller)
+	user := []byte(req.Caller)
 	for _, c := range req.Calls {
 		if IsOnce(c) {
-			args := [][]byte{[]byte(claimCommand), c.Args[1], c.Args[2], c.Args[3], caller}
+			args := [][]byte{[]byte(claimCommand), c.Args[1], c.Args[2], c.Args[3], user}
 			claims = append(claims, fsm.Call{Args: args})
-		} else if string(c.Args[0]) == "ACTAS" {
-			caller = c.Args[1]
+		} else if string(c.Args[0]) == "ACTAS" { // the following calls belong to another user
+			user = c.Args[1]
 		}
 	}
 	return claims
 }
 
-// WithTickets returns a copy of calls in which each ONCE carries a ticket built from the replies to ClaimCalls. asked
-// must have been read before the claims were made. The argument is always overwritten, so clients cannot forge a
-// ticket.
-func WithTickets(calls []fsm.Call, asked shard.Moment, replies []resp.Reply) []fsm.Call {
+// WithTickets returns a copy of calls in which each ONCE carries a ticket built from the replies to ClaimCalls.
+// claimedAfter must have been read before the claims were sent. The argument is always overwritten, so clients cannot
+// forge a ticket.
+func WithTickets(calls []fsm.Call, claimedAfter shard.Moment, replies []resp.Reply) []fsm.Call {
 	calls = slices.Clone(calls)
 	for i, c := range calls {
 		if IsOnce(c) {
-			head := appendNumbers([]byte{ticketMark}, asked.Sweeps, asked.Moves)
 			calls[i].Args = slices.Clone(c.Args)
-			calls[i].Args[ticketArg] = append(head, replies[0].Bytes...)
+			calls[i].Args[ticketArg] = encodeTicket(claimedAfter, replies[0].Bytes)
 			replies = replies[1:]
 		}
 	}
 	return calls
 }
 
-// claim updates a session as ONCE would, without executing the wrapped command, and returns the home shard's part of
-// the ticket. For invalid sequence numbers that part is empty, which makes ONCE reject them.
+// claim runs on the home shard, with the arguments "session sequence acknowledged user". It updates the session as ONCE
+// would, without executing a command, and replies with a claimResult. If the sequence numbers are invalid the reply is
+// empty, which yields an invalid ticket.
 func (t *versionTable) claim(tx *fsm.Txn, args [][]byte) resp.Reply {
-	sequence, acknowledged, bad := parseSequence(args)
+	sequence, acknowledged, bad := parseSequenceNumbers(args)
 	if bad.IsError() {
 		return resp.NewBulkString("")
 	}
+	result := claimResult{acknowledged: acknowledged}
 	key := t.sessionKeyOf(tx, string(args[4]), args[1])
 	session, _ := tx.Session(key)
 	if session == nil {
-		return resp.NewBulk(appendNumbers(nil, 0, 0, acknowledged, 0))
+		return resp.NewBulk(result.encode())
 	}
-	part := appendNumbers(nil, session.Internal.Born, session.Floor, acknowledged)
+	result.key = key
+	result.generation = session.Internal.Born
+	result.floor = session.Floor
 	if done := session.Find(sequence); done != nil {
-		part = append(appendNumbers(part, uint64(1+len(done.Reply))), done.Reply...)
-	} else {
-		part = appendNumbers(part, 0)
+		result.executed = true
+		result.reply = done.Reply
 	}
-	part = append(part, key...)
+	reply := resp.NewBulk(result.encode())
 	if sequence > session.Floor {
 		session.Merge(&fsm.Session{Floor: acknowledged, Highest: sequence})
 		tx.SaveSession(key, session)
 	}
-	return resp.NewBulk(part)
+	return reply
 }
 
-// copiedSession is the equivalent of findSession on shards other than the home shard.
-func (t *versionTable) copiedSession(tx *fsm.Txn, r *shard.Record, args [][]byte) (onceCall, resp.Reply) {
-	ticket, found := parseTicket(args[ticketArg])
-	sequence, _, bad := parseSequence(args)
-	if found {
-		sequence, _, bad = parseSequence([][]byte{2: args[2], ticketArg: {'0'}})
+// findSessionCopy is findSession for a shard other than the home shard. It validates the call's ticket, and returns the
+// shard's copy of the session, brought up to date with the ticket.
+func (t *versionTable) findSessionCopy(tx *fsm.Txn, r *shard.Record, args [][]byte) (onceCall, resp.Reply) {
+	sequence, bad := parseSequence(args[2])
+	ticket, hasTicket := parseTicket(args[ticketArg])
+	if !hasTicket {
+		// Report invalid numbers as such, since no retry would get a ticket for them.
+		_, _, bad = parseSequenceNumbers(args)
 	}
 	if bad.IsError() {
 		return onceCall{}, bad
 	}
 	key := t.sessionKey(tx, args[1])
 	session, _ := tx.Session(key)
-	if found && (!bytes.Equal(ticket.key, key) || session != nil && session.Internal.Born > ticket.born) {
+
+	// The home shard had no such session, or it has since been replaced by a newer one.
+	if hasTicket && (!bytes.Equal(ticket.key, key) || session != nil && session.Internal.Born > ticket.generation) {
 		return onceCall{}, errNoSession
 	}
-	slot, keyed, _ := t.Lookup(args[0]).CallSlot(args)
-	if !found || r.SweptSince(ticket.asked) || keyed && r.ArrivedSince(ticket.asked, slot) {
-		if keyed {
+
+	// After a sweep or a slot move, this shard may have forgotten that it executed the call. Only a ticket issued
+	// since then proves that the session is alive, and so that nothing was forgotten. CutOff does not return.
+	slot, hasKeys, _ := t.Lookup(args[0]).CallSlot(args)
+	if !hasTicket || r.SweptSince(ticket.claimedAfter) || hasKeys && r.ArrivedSince(ticket.claimedAfter, slot) {
+		if hasKeys {
 			tx.CutOff(Moved(slot)) // routers and Cluster clients repeat the call, which gets a new ticket
 		}
 		tx.CutOff(errTicketOld)
@@ -155,10 +202,11 @@ func (t *versionTable) copiedSession(tx *fsm.Txn, r *shard.Record, args [][]byte
 	if session == nil && tx.Sessions() >= sessionCopiesMax {
 		tx.CutOff(errSessionCopies)
 	}
-	session = tx.Internal().CopyOfSession(session, ticket.born)
+
+	session = tx.Internal().CopyOfSession(session, ticket.generation)
 	session.Forget(ticket.floor)
-	if ticket.done != 0 && sequence > session.Floor && session.Find(sequence) == nil {
+	if ticket.executed && sequence > session.Floor && session.Find(sequence) == nil {
 		session.Add(sequence, ticket.reply)
 	}
-	return onceCall{key, session, sequence, ticket.acknowledged}, resp.Reply{}
+	return onceCall{key: key, session: session, sequence: sequence, acknowledged: ticket.acknowledged}, resp.Reply{}
 }
