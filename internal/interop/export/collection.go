@@ -37,15 +37,15 @@ func (m *master) reader(kind string) func(key []byte, to rebuild.Send) error {
 	return nil
 }
 
-// inPieces exports a collection. It starts over if the key's type changes during the export.
-func (m *master) inPieces(k key) error {
+// exportIncrementally exports a collection a page at a time. It starts over if the key's type has changed.
+func (m *master) exportIncrementally(k keyInfo) error {
 	var err error
 	if k.kind != "string" {
-		err = m.collection(k)
+		err = m.exportCollection(k)
 	}
 	if k.kind == "string" || isWrongType(err) { // a string comes here only if GET has found another type
-		if k.retyped < retypedMax {
-			return m.page([][]byte{k.name}, k.retyped+1)
+		if k.retries < retriesMax {
+			return m.exportKeys([][]byte{k.name}, k.retries+1)
 		}
 		err = errors.New("the type of the key keeps changing")
 	}
@@ -55,10 +55,7 @@ func (m *master) inPieces(k key) error {
 	return nil
 }
 
-// retypedMax limits the retries for a key whose type keeps changing.
-const retypedMax = 3
-
-func (m *master) collection(k key) error {
+func (m *master) exportCollection(k keyInfo) error {
 	read := m.reader(k.kind)
 	if read == nil {
 		if k.kind != "none" {
@@ -79,7 +76,7 @@ func (m *master) collection(k key) error {
 	if err != nil || !found {
 		return err
 	}
-	at, err := m.expiry(m.conn.Do(m.expiryCommand(), k.name))
+	at, err := m.parseExpiry(m.conn.Do(m.expiryCommand(), k.name))
 	if err != nil {
 		return err
 	}
@@ -115,7 +112,8 @@ func (m *master) scan(command string, key []byte, group int, take func(items [][
 		if err := take(items); err != nil {
 			return err
 		}
-		cursor, count = next, nextPage(count, items)
+		cursor = next
+		count = nextPage(count, items)
 	}
 	return nil
 }
@@ -174,7 +172,8 @@ func (m *master) fieldTimes(key []byte, items [][]byte) (left [][]byte, times []
 	}
 	for i, at := range all {
 		if at != noKey {
-			left, times = append(left, items[2*i], items[2*i+1]), append(times, at)
+			left = append(left, items[2*i], items[2*i+1])
+			times = append(times, at)
 		}
 	}
 	return left, times, err
@@ -189,6 +188,7 @@ func (m *master) list(key []byte, to rebuild.Send) error {
 		if err != nil || len(elements) < count {
 			return err
 		}
-		from, count = from+count, nextPage(count, elements)
+		from += count
+		count = nextPage(count, elements)
 	}
 }

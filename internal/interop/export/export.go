@@ -211,7 +211,7 @@ func (x *export) keys(conn redis.Conn, dbs []int, targets map[int]int) (err erro
 	}
 	slices.SortFunc(dbs, func(a, b int) int { return targets[b] - targets[a] })
 	for _, db := range dbs {
-		if err := m.database(db, targets[db]); err != nil {
+		if err := m.exportDatabase(db, targets[db]); err != nil {
 			return fmt.Errorf("database %d: %w", db, err)
 		}
 	}

@@ -15,15 +15,26 @@ import (
 const (
 	pageMax   = 500     // keys or elements in one request
 	pageBytes = 4 << 20 // value bytes per request, unless a single value is larger
-	// dumpMax is the size of the largest value that is written as one RESTORE. It stays well below the default of
-	// proto-max-bulk-len of a node.
+	// dumpMax is the size of the largest value that is written as one RESTORE. It stays well below a node's default
+	// proto-max-bulk-len.
 	dumpMax = 32 << 20
+	// retriesMax limits the retries for a key whose type keeps changing.
+	retriesMax = 3
 )
 
-// noKey is the expiry time of a key or a field that is gone.
+// noKey is the expiry time that a server reports for a missing key or hash field.
 const noKey = -2
 
 // master exports the keys of one server.
+//
+// It scans each database a page of keys at a time, and pipelines the reads of a page to save round trips. The first
+// pipelines find the keys' types and sizes. Values that one command can read are then fetched in batches of bounded
+// size, and the others are read incrementally, key by key (collection.go).
+//
+// Clients may write in the meantime. A key that has disappeared is omitted, and one that has changed its type is
+// exported again from the start.
+//
+// Errors of conn.Send are ignored throughout: the connection remembers them, and the next Do or Flush returns them.
 type master struct {
 	*Options
 	conn redis.Conn
@@ -31,91 +42,100 @@ type master struct {
 	db   int // the database selected on conn
 	keys int // number of keys written
 
-	hasExpireTime bool // since Redis 7.0
-	noFieldTimes  bool // the server does not know that fields of hashes can expire
+	hasExpireTime bool // the server has PEXPIRETIME (Redis 7.0)
+	noFieldTimes  bool // the server has rejected HPEXPIRETIME (Redis 7.4)
 }
 
-// database exports the keys in db, directing them to database target.
-func (m *master) database(db, target int) error {
+// keyInfo is what is known about a key before its value is read.
+type keyInfo struct {
+	name    []byte
+	kind    string // the reply to TYPE
+	size    int64  // approximate; 0 if unknown
+	retries int    // earlier attempts that failed because the type changed
+}
+
+// exportDatabase exports the keys of database db, directing them to database target.
+func (m *master) exportDatabase(db, target int) error {
 	if db != m.db {
 		if _, err := m.conn.Do("SELECT", db); err != nil {
 			return err
 		}
 		m.db = db
 	}
-	for cursor := ""; cursor != "0"; {
-		next, keys, err := m.scanPage("SCAN", cmp.Or(cursor, "0"), "MATCH", cmp.Or(m.Match, "*"), "COUNT", pageMax)
-		if err = cmp.Or(err, m.out.ctx.Err()); err == nil && len(keys) > 0 {
-			err = cmp.Or(m.out.use(target), m.page(keys, 0))
-		}
-		if err != nil {
+	for cursor := "0"; ; {
+		next, names, err := m.scanPage("SCAN", cursor, "MATCH", cmp.Or(m.Match, "*"), "COUNT", pageMax)
+		// Writing also checks the context, but a selective pattern may leave nothing to write for a long time.
+		if err := cmp.Or(err, m.out.ctx.Err()); err != nil {
 			return err
+		}
+		if len(names) > 0 {
+			if err := m.out.use(target); err != nil {
+				return err
+			}
+			if err := m.exportKeys(names, 0); err != nil {
+				return err
+			}
+		}
+		if next == "0" {
+			return nil
 		}
 		cursor = next
 	}
-	return nil
 }
 
 // scanPage sends a command of the SCAN family, and returns the next cursor and the items.
 func (m *master) scanPage(command string, args ...any) (next string, items [][]byte, err error) {
-	var list []any
 	reply, err := m.conn.Do(command, args...)
-	if err == nil {
-		err = redisreply.Unpack(reply, &next, &list)
+	if err != nil {
+		return "", nil, err
 	}
+	var list []any
+	err = redisreply.Unpack(reply, &next, &list)
 	items, err = redis.ByteSlices(list, err)
 	return next, items, err
 }
 
-// key holds a key's name, type and approximate value size.
-type key struct {
-	name    []byte
-	kind    string
-	size    int64
-	retyped int // retries so far because the type changed
-}
-
-// page exports keys. Keys that were deleted in the meantime are omitted.
-func (m *master) page(names [][]byte, retyped int) error {
+// exportKeys exports one page of keys. retries counts the earlier attempts to export them.
+func (m *master) exportKeys(names [][]byte, retries int) error {
 	keys, err := m.describe(names)
 	if err != nil {
 		return err
 	}
-	var batch []key
-	var size int64
+	var batch []keyInfo
+	var batchBytes int64
 	for _, k := range keys {
-		k.retyped = retyped
+		k.retries = retries
 		if m.readCommand(k) == "" {
-			if err := m.inPieces(k); err != nil {
+			if err := m.exportIncrementally(k); err != nil {
 				return err
 			}
 			continue
 		}
-		size += k.size
-		if size > pageBytes {
-			if err := m.wholeValues(batch); err != nil {
+		if batchBytes+k.size > pageBytes {
+			if err := m.exportBatch(batch); err != nil {
 				return err
 			}
-			batch, size = nil, k.size
+			batch, batchBytes = nil, 0
 		}
 		batch = append(batch, k)
+		batchBytes += k.size
 	}
-	return m.wholeValues(batch)
+	return m.exportBatch(batch)
 }
 
-// describe reads the types of keys, and the sizes of those that may be read whole.
-func (m *master) describe(names [][]byte) ([]key, error) {
-	keys := make([]key, len(names))
+// describe reads the types of keys, and the sizes of those that a single command may read.
+func (m *master) describe(names [][]byte) ([]keyInfo, error) {
 	for _, name := range names {
-		_ = m.conn.Send("TYPE", name) // Do returns the error
+		_ = m.conn.Send("TYPE", name)
 	}
-	kinds, err := redis.Strings(m.conn.Do(""))
+	kinds, err := redis.Strings(m.receiveAll())
 	if err != nil {
 		return nil, err
 	}
-	var sized []*key
+	keys := make([]keyInfo, len(names))
+	var measured []*keyInfo
 	for i, name := range names {
-		keys[i] = (key{name: name, kind: kinds[i]})
+		keys[i] = keyInfo{name: name, kind: kinds[i]}
 		switch {
 		case kinds[i] == "string":
 			_ = m.conn.Send("STRLEN", name)
@@ -124,22 +144,26 @@ func (m *master) describe(names [][]byte) ([]key, error) {
 		default:
 			continue
 		}
-		sized = append(sized, &keys[i])
+		measured = append(measured, &keys[i])
 	}
-	if len(sized) == 0 {
+	if len(measured) == 0 {
 		return keys, nil
 	}
-	sizes, err := redis.Values(m.conn.Do(""))
+	sizes, err := redis.Values(m.receiveAll())
 	for i, size := range sizes {
-		sized[i].size, _ = redis.Int64(size, nil) // 0 for a key that is gone, or if the server refuses to tell
+		measured[i].size, _ = redis.Int64(size, nil) // 0 if the key is gone or the server rejects the command
 	}
 	return keys, err
 }
 
-// readCommand returns the command that reads the whole value of a key, or "" if the value is read in pieces.
-func (m *master) readCommand(k key) string {
+// receiveAll flushes the pipeline and returns its replies, which redigo does for an empty command name.
+func (m *master) receiveAll() (any, error) { return m.conn.Do("") }
+
+// readCommand returns the command that reads a key's whole value, or "" if the value must be read incrementally.
+func (m *master) readCommand(k keyInfo) string {
+	hasOnlyDump := k.kind != "string" && m.reader(k.kind) == nil // the type of an unknown module
 	switch {
-	case m.Dump && (k.size <= dumpMax || k.kind != "string" && m.reader(k.kind) == nil):
+	case m.Dump && (k.size <= dumpMax || hasOnlyDump):
 		return "DUMP"
 	case k.kind == "string":
 		return "GET"
@@ -147,44 +171,57 @@ func (m *master) readCommand(k key) string {
 	return ""
 }
 
-// wholeValues exports keys that have a readCommand. It reads the value and the expiry time in one pipeline, so that
-// they match.
-func (m *master) wholeValues(keys []key) error {
+// exportBatch exports keys that have a readCommand. Each key's expiry time is read right after its value, so that the
+// two are likely to match.
+func (m *master) exportBatch(keys []keyInfo) error {
 	for _, k := range keys {
-		_, _ = m.conn.Send(m.readCommand(k), k.name), m.conn.Send(m.expiryCommand(), k.name) // Flush returns the error
+		_ = m.conn.Send(m.readCommand(k), k.name)
+		_ = m.conn.Send(m.expiryCommand(), k.name)
 	}
 	if err := m.conn.Flush(); err != nil {
 		return err
 	}
-	var again []key
+	var postponed []keyInfo // the connection is busy until all replies have been received
 	for _, k := range keys {
-		value, err := redis.Bytes(m.conn.Receive())
-		at, atErr := m.expiry(m.conn.Receive())
-		dumped := m.readCommand(k) == "DUMP"
-		switch tooLarge := len(value) > dumpMax ||
-			redisreply.Is(err, redisreply.Generic) && !redisreply.Is(err, redisreply.Unknown); {
-		case isWrongType(err), dumped && tooLarge && m.reader(k.kind) != nil:
-			again, err = append(again, k), nil
-		case errors.Is(err, redis.ErrNil), at == noKey:
-			err = nil
-		case err != nil, atErr != nil:
-		case dumped:
-			m.keys++
-			err = m.out.send([]byte("RESTORE"), k.name, rebuild.Decimal(at), value, []byte("REPLACE"), []byte("ABSTTL"))
-		default:
-			m.keys++
-			err = rebuild.String(m.out.send, k.name, value, at)
-		}
-		if err = cmp.Or(err, atErr); err != nil {
+		done, err := m.receiveKey(k)
+		if err != nil {
 			return fmt.Errorf("key %.100q: %w", k.name, err)
 		}
+		if !done {
+			postponed = append(postponed, k)
+		}
 	}
-	for _, k := range again {
-		if err := m.inPieces(k); err != nil {
+	for _, k := range postponed {
+		if err := m.exportIncrementally(k); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// receiveKey receives the two replies that exportBatch has requested for a key, and writes the key. done is false if
+// the key has changed its type or is too large for one command after all.
+func (m *master) receiveKey(k keyInfo) (done bool, _ error) {
+	value, err := redis.Bytes(m.conn.Receive())
+	expireAt, expiryErr := m.parseExpiry(m.conn.Receive())
+	isDump := m.readCommand(k) == "DUMP"
+	// A node rejects a DUMP that exceeds its limits with a generic error.
+	tooLarge := len(value) > dumpMax ||
+		redisreply.Is(err, redisreply.Generic) && !redisreply.Is(err, redisreply.Unknown)
+	switch {
+	case isWrongType(err), isDump && tooLarge && m.reader(k.kind) != nil:
+		return false, expiryErr
+	case errors.Is(err, redis.ErrNil), expireAt == noKey: // deleted or expired since the scan
+		return true, expiryErr
+	case err != nil, expiryErr != nil:
+		return false, cmp.Or(err, expiryErr)
+	}
+	m.keys++
+	if !isDump {
+		return true, rebuild.String(m.out.send, k.name, value, expireAt)
+	}
+	return true, m.out.send([]byte("RESTORE"), k.name, rebuild.Decimal(expireAt), value,
+		[]byte("REPLACE"), []byte("ABSTTL"))
 }
 
 func (m *master) expiryCommand() string {
@@ -194,16 +231,18 @@ func (m *master) expiryCommand() string {
 	return "PTTL"
 }
 
-// expiry converts the reply to expiryCommand into an expiry time, which is 0 for a key that does not expire, or noKey.
-func (m *master) expiry(reply any, err error) (int64, error) {
-	at, err := redis.Int64(reply, err)
+// parseExpiry converts the reply to expiryCommand into Unix milliseconds. It returns 0 for a key that does not expire,
+// and noKey for a missing one.
+func (m *master) parseExpiry(reply any, err error) (int64, error) {
+	const persistent = -1
+	n, err := redis.Int64(reply, err)
 	switch {
-	case err != nil, at == -1:
+	case err != nil, n == persistent:
 		return 0, err
-	case at >= 0 && !m.hasExpireTime:
-		return max(at, at+time.Now().UnixMilli()), nil // the sum may overflow
+	case n >= 0 && !m.hasExpireTime: // a TTL
+		return max(n, n+time.Now().UnixMilli()), nil // the sum may overflow
 	}
-	return at, nil
+	return n, nil
 }
 
 func isWrongType(err error) bool { return redisreply.Is(err, redisreply.WrongType) }

@@ -84,7 +84,8 @@ func (m *master) entries(key []byte, last rdb.StreamID, yield func(rdb.StreamID,
 			items = append(items, fields...)
 			from, more = after(id)
 		}
-		count, more = nextPage(count, items), more && len(page) == count
+		more = more && len(page) == count
+		count = nextPage(count, items)
 	}
 	return nil
 }
