@@ -28,10 +28,10 @@ type batch struct {
 	mayMigrate bool
 }
 
-// stop is a boundary between two steps that are not joined.
+// stop is a boundary between transactions, at which a logged call may end.
 type stop struct {
-	offset int64
-	args   int
+	offset int64 // the replication offset
+	args   int   // the index in batch.args
 }
 
 // batcher collects steps, and hands over batches.
@@ -42,7 +42,7 @@ type batcher struct {
 	chunk []byte
 }
 
-// room allocates memory for an argument.
+// alloc allocates memory for an argument.
 func (b *batcher) alloc(size int) []byte {
 	b.bytes += size + 1
 	if size > chunkBytes/4 {
@@ -56,7 +56,7 @@ func (b *batcher) alloc(size int) []byte {
 	return room
 }
 
-// keep returns a copy.
+// keep returns a copy of arg that belongs to the batch.
 func (b *batcher) keep(arg []byte) []byte { return append(b.alloc(len(arg))[:0], arg...) }
 
 // add adds a step, whose arguments then belong to the batch.
@@ -124,7 +124,7 @@ func (l *link) logBatch(ctx context.Context, b *batch) error {
 		}
 		at := slices.IndexFunc(b.stops, func(s stop) bool { return s.offset == reply.Int && s.args > done })
 		if at < 0 {
-			return fmt.Errorf("the cluster is at offset %d, and not behind %d", reply.Int, from)
+			return fmt.Errorf("the cluster is at offset %d, which is no boundary of the batch after %d", reply.Int, from)
 		}
 		done = b.stops[at].args
 		l.applied.Store(reply.Int)

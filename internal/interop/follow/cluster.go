@@ -19,22 +19,22 @@ import (
 
 // Each master of a Redis Cluster sends the keys of its own slots. A key that migrates is deleted by one master and
 // written by another, and nothing orders the two connections. A batch that may hold a part of a migration is therefore
-// logged only if the master's slots have not changed and are not migrating. The cluster loads a new full copy when the
+// logged only if the master's slots have not changed and are not migrating. The cluster starts a new full sync when the
 // migration is over.
 
-var errSlotsMove = errors.New("slots of the Redis Cluster are moving: following goes on when they have stopped")
+var errSlotsMove = errors.New("slots of the Redis Cluster are moving: following resumes when they have stopped")
 
 // settleTime is how long the slots must have stayed in place before a migration counts as over. Tools move one slot
 // after another, and no slot is migrating in between.
 const settleTime = 3 * time.Second
 
-// awaitSettled delays the full copy after slots have moved, and returns an error if they move again during the wait.
+// awaitSettled delays the full sync after slots have moved, and returns an error if they move again during the wait.
 func (t *turn) awaitSettled(ctx context.Context, before *following.Following, masters []following.Master) error {
 	same := slices.EqualFunc(masters, before.Copy.Masters, func(a, b following.Master) bool {
 		return a.Slots == b.Slots
 	})
-	if isFirst := len(before.Copy.Masters) == 0 && before.Link.Problem == ""; masters[0].Slots == "" ||
-		same || isFirst {
+	isFirstAttempt := len(before.Copy.Masters) == 0 && before.Link.Problem == ""
+	if masters[0].Slots == "" || same || isFirstAttempt {
 		return nil
 	}
 	sleep(ctx, settleTime)
@@ -56,7 +56,7 @@ type clusterNode struct {
 
 // nodes returns the cluster's nodes as reported by CLUSTER NODES. addr is the address of s.
 func (s *source) nodes(addr string) (nodes []clusterNode, err error) {
-	text, err := redis.String(s.ask("CLUSTER", "NODES"))
+	text, err := redis.String(s.do("CLUSTER", "NODES"))
 	if err != nil {
 		return nil, err
 	}

@@ -25,9 +25,9 @@ type stream struct {
 	in    *resp.Reader
 	table *command.Table
 	// index is this master's position among all masters. slots is nil unless the source is a Redis Cluster.
-	index, masters int
-	slots          *slotSet
-	clamps         func() bool // see command.MarkClamped
+	index, masterCount int
+	slots              *slotSet
+	clampsEntriesRead  func() bool // see command.MarkClamped
 
 	out    *batcher
 	offset int64
@@ -37,18 +37,20 @@ type stream struct {
 	args   [][]byte // reused
 }
 
-// commands reads the commands of the master until that fails.
-func (l *link) commands(out *batcher) error {
+// receiveCommands passes the command stream to out until reading fails.
+func (l *link) receiveCommands(out *batcher) error {
 	s := stream{
-		in:      resp.NewReader(l.in, readBytes),
-		table:   l.Table,
-		index:   l.index,
-		masters: l.masters,
-		slots:   l.slots,
-		clamps:  func() bool { return l.clamps && l.Engine.Settings().Version >= gate.ClampingSources },
-		out:     out,
-		offset:  l.master.Offset,
-		db:      l.master.DB,
+		in:          resp.NewReader(l.in, readBufferBytes),
+		table:       l.Table,
+		index:       l.index,
+		masterCount: l.masterCount,
+		slots:       l.slots,
+		clampsEntriesRead: func() bool {
+			return l.clampsEntriesRead && l.Engine.Settings().Version >= gate.ClampingSources
+		},
+		out:    out,
+		offset: l.master.Offset,
+		db:     l.master.DB,
 	}
 	for {
 		if !s.multi {
@@ -72,8 +74,8 @@ func (l *link) commands(out *batcher) error {
 		out.add(step)
 		l.received.Store(s.offset)
 		switch {
-		case s.multi:
-		case l.in.Buffered() == 0:
+		case s.multi: // a transaction is never split between batches
+		case l.in.Buffered() == 0: // the next read may block
 			err = out.flush()
 		default:
 			err = out.flushFull()
@@ -94,7 +96,7 @@ func (s *stream) next() ([][]byte, error) {
 	}
 	s.offset += s.in.Offset() - begin
 	if errors.Is(err, resp.ErrMalformed) {
-		err = fmt.Errorf("it sends %w in place of a command", err)
+		err = fmt.Errorf("expected a command, but received %w", err)
 	}
 	return s.args, err
 }
@@ -110,7 +112,7 @@ func (s *stream) skipEmptyLines() error {
 			return err
 		}
 		if len(bytes.TrimSpace(line)) > 0 {
-			return fmt.Errorf("it sends %.100q in place of a command", line)
+			return fmt.Errorf("expected a command, but received %.100q", line)
 		}
 	}
 }
@@ -124,7 +126,7 @@ func (s *stream) alloc(size int64) ([]byte, error) {
 	return s.out.alloc(int(size)), nil
 }
 
-// errFlushed triggers a new full copy when one of several masters is flushed. The log cannot cheaply find the keys of
+// errFlushed triggers a new full sync when one of several masters is flushed. The log cannot cheaply find the keys of
 // that one master.
 var errFlushed = errors.New("a master of the Redis Cluster was flushed")
 
@@ -138,18 +140,20 @@ func (s *stream) step(args [][]byte) (step following.Step, err error) {
 	switch {
 	case is(name, "SELECT"):
 		if s.db, err = strconv.Atoi(string(second)); err != nil || s.db < 0 {
-			return step, fmt.Errorf("it selects the database %.20q", second)
+			return step, fmt.Errorf("invalid database %.20q in SELECT", second)
 		}
 	case is(name, "MULTI"), is(name, "EXEC"):
 		s.multi = is(name, "MULTI")
 	case is(name, "SFLUSH"), is(name, "CLUSTER") && is(second, "FLUSHSLOT"),
-		s.masters > 1 && (is(name, "FLUSHALL") || is(name, "FLUSHDB")):
+		s.masterCount > 1 && (is(name, "FLUSHALL") || is(name, "FLUSHDB")):
 		return step, errFlushed
 	case is(name, "PING"), is(name, "REPLCONF"), is(name, "CLUSTER"):
+		// These only advance the offset.
 	case is(name, "PUBLISH") && string(second) == "__sentinel__:hello":
 		// Dropped, because it would mislead Sentinels that monitor this cluster.
 	case s.index > 0 && following.ChangesIndexes(args): // every master has all indexes
-	case is(name, "FUNCTION") && s.index > 0, is(name, "SCRIPT") && is(second, "FLUSH") && s.masters > 1:
+	case is(name, "FUNCTION") && s.index > 0, is(name, "SCRIPT") && is(second, "FLUSH") && s.masterCount > 1:
+		// Libraries come from the first master, and one master's flush must not drop the scripts of the others.
 	default:
 		return s.dataStep(args), nil
 	}
@@ -160,7 +164,7 @@ func (s *stream) step(args [][]byte) (step following.Step, err error) {
 func (s *stream) dataStep(args [][]byte) following.Step {
 	spec, refusal := s.table.Replayed(following.PublicForm(args))
 	if spec == nil || spec.Name == "DEL" || spec.Name == "UNLINK" {
-		// later versions have commands that drop whole slots
+		// A migration deletes keys, and an unknown command might drop whole slots.
 		s.out.mayMigrate = true
 	}
 	if spec == nil {
@@ -183,7 +187,7 @@ func (s *stream) dataStep(args [][]byte) following.Step {
 	case "FUNCTION RESTORE":
 		args[2] = rdb.Resealed(args[2])
 	case "XGROUP CREATE", "XGROUP SETID":
-		if s.clamps() {
+		if s.clampsEntriesRead() {
 			command.MarkClamped(args)
 		}
 	case "XADD":

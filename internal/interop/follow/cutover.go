@@ -13,15 +13,15 @@ import (
 )
 
 const (
-	// cutOverPatience is how long a cut-over waits for a server to reply, or for the cluster to make progress.
-	cutOverPatience = 10 * time.Second
-	// cutOverLook is the interval at which a cut-over checks the progress.
-	cutOverLook = 5 * time.Millisecond
-	// quietFor is the minimum time that a cut-over spends watching an unfenced source for writes.
+	// cutoverTimeout is how long a cutover waits for a server to reply, or for the cluster to make progress.
+	cutoverTimeout = 10 * time.Second
+	// cutoverPollInterval is the interval at which a cutover checks the progress.
+	cutoverPollInterval = 5 * time.Millisecond
+	// quietFor is the minimum time that a cutover spends watching an unfenced source for writes.
 	quietFor = 500 * time.Millisecond
 )
 
-// Goal is the state of the source's masters at a cut-over, in the order of Copy.Masters.
+// Goal is the state of the source's masters at a cutover, in the order of Copy.Masters.
 type Goal []masterStatus
 
 // Missing returns how many bytes of commands a copy lacks, or -1 if that is not known.
@@ -47,8 +47,8 @@ func (g Goal) Unfenced() (why string) {
 }
 
 // CatchUp waits until the cluster has all writes of the source, for as long as the cluster makes progress. A master
-// acknowledges writes before its replicas have them, so a cut-over without this wait would lose the last ones. After an
-// error, a cut-over would or might lose writes, and the goal is the last one that was known.
+// acknowledges writes before its replicas have them, so a cutover without this wait would lose the last ones. After an
+// error, a cutover would or might lose writes, and the goal is the last one that was known.
 func (f *Follower) CatchUp(ctx context.Context) (Goal, error) {
 	begun := time.Now()
 	first, err := f.reach(ctx, f.inspect)
@@ -73,7 +73,7 @@ func (f *Follower) CatchUp(ctx context.Context) (Goal, error) {
 }
 
 // reach inspects all masters, and waits until the cluster is at their offsets. It also waits if an inspection fails, so
-// that a forced cut-over loses no write that the source can still send.
+// that a forced cutover loses no write that the source can still send.
 func (f *Follower) reach(
 	ctx context.Context, inspect func(context.Context, following.Master) (masterStatus, error),
 ) (Goal, error) {
@@ -85,9 +85,9 @@ func (f *Follower) reach(
 		return nil, fmt.Errorf("the cluster has not synchronised with its new source %s yet", now.Addr)
 	}
 	goal := make(Goal, len(now.Copy.Masters))
-	var asking errgroup.Group
+	var group errgroup.Group
 	for i, m := range now.Copy.Masters {
-		asking.Go(func() (err error) {
+		group.Go(func() (err error) {
 			goal[i], err = inspect(ctx, m)
 			if goal[i].id != m.ID { // the offset is unknown, or in another stream
 				goal[i] = masterStatus{id: m.ID, offset: m.Offset}
@@ -95,7 +95,7 @@ func (f *Follower) reach(
 			return err
 		})
 	}
-	err := asking.Wait()
+	err := group.Wait()
 	return goal, cmp.Or(err, f.await(ctx, goal))
 }
 
@@ -112,11 +112,11 @@ func (f *Follower) await(ctx context.Context, goal Goal) error {
 			return errors.New("another client has ended following")
 		case missing != before:
 			before, since = missing, time.Now()
-		case time.Since(since) > cutOverPatience:
+		case time.Since(since) > cutoverTimeout:
 			return fmt.Errorf("the cluster lacks %d bytes of the source's writes, and has made no progress for %v (%s)",
-				missing, cutOverPatience, cmp.Or(now.Link.Problem, "nothing arrives"))
+				missing, cutoverTimeout, cmp.Or(now.Link.Problem, "nothing arrives"))
 		}
-		if !sleep(ctx, cutOverLook) {
+		if !sleep(ctx, cutoverPollInterval) {
 			return context.Cause(ctx)
 		}
 	}

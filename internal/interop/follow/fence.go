@@ -62,20 +62,20 @@ func (f *Follower) inspect(ctx context.Context, m following.Master) (masterStatu
 	return below, errors.New("the source is a replica of replicas without a master")
 }
 
-var errNoAnswer = errors.New("it does not say how far it is")
+var errNoOffset = errors.New("its replication offset is unavailable")
 
 // inspectOne returns the status of a server, and the address of its master if the server is a replica.
 func (f *Follower) inspectOne(ctx context.Context, m *following.Master) (now masterStatus, master string, err error) {
-	ctx, hangUp := context.WithTimeout(ctx, cutOverPatience)
-	defer hangUp()
+	ctx, cancel := context.WithTimeout(ctx, cutoverTimeout)
+	defer cancel()
 	s, err := f.open(ctx, m.Addr)
 	if err != nil {
-		return now, "", fmt.Errorf("%w: %w", errNoAnswer, err)
+		return now, "", fmt.Errorf("%w: %w", errNoOffset, err)
 	}
 	now.unfenced = s.unfenced(m.Addr) // check first: the offset is final only if the fence precedes it
-	info, err := redisreply.ToInfo(s.ask("INFO", "default"))
+	info, err := redisreply.ToInfo(s.do("INFO", "default"))
 	if err != nil {
-		return now, "", fmt.Errorf("%w: %w", errNoAnswer, err)
+		return now, "", fmt.Errorf("%w: %w", errNoOffset, err)
 	}
 	now.id, now.offset = info.Text("master_replid"), info.Number("master_repl_offset")
 	now.changes, now.replicas = info.Number("rdb_changes_since_last_save"), replicasOf(info)
@@ -84,7 +84,7 @@ func (f *Follower) inspectOne(ctx context.Context, m *following.Master) (now mas
 	}
 	switch {
 	case cmp.Or(info.Text("master_failover_state"), "no-failover") != "no-failover":
-		err = errors.New("it is in a fail-over")
+		err = errors.New("it is failing over")
 	case master != "" && info.Text("master_link_status") != "up":
 		err = fmt.Errorf("it is a replica whose link to its master %s is down", master)
 	case now.id != m.ID:
@@ -106,20 +106,20 @@ func (f *Follower) inspectWithReplicas(ctx context.Context, m following.Master) 
 	if err != nil {
 		return now, err
 	}
-	ctx, hangUp := context.WithTimeout(ctx, cutOverPatience)
-	defer hangUp()
+	ctx, cancel := context.WithTimeout(ctx, cutoverTimeout)
+	defer cancel()
 	replicas := union(now.replicas, m.Peers)
 	unfenced := make([]string, len(replicas))
-	var asking errgroup.Group
+	var group errgroup.Group
 	for i, addr := range replicas {
-		asking.Go(func() error {
+		group.Go(func() error {
 			s, err := f.openWith(ctx, addr, (*source).logInIfAsked)
 			if err != nil {
 				return nil
 			}
 			why := s.unfenced(addr)
-			switch info, _ := redisreply.ToInfo(s.ask("INFO", "replication")); m.ID {
-			// There are no fields after an error.
+			info, _ := redisreply.ToInfo(s.do("INFO", "replication")) // there are no fields after an error
+			switch m.ID {
 			case info.Text("master_replid2"):
 				return fmt.Errorf("the source has failed over: its replica %s has left it for a new master, or is one",
 					addr)
@@ -129,14 +129,14 @@ func (f *Follower) inspectWithReplicas(ctx context.Context, m following.Master) 
 			return nil
 		})
 	}
-	err = asking.Wait()
+	err = group.Wait()
 	now.unfenced = cmp.Or(now.unfenced, cmp.Or(unfenced...))
 	return now, err
 }
 
 // unfenced explains why the server at addr could accept writes as a master, or returns "" if it is fenced.
 func (s *source) unfenced(addr string) string {
-	config, err := redisreply.ToFields(s.ask("CONFIG", "GET", "min-replicas-*"))
+	config, err := redisreply.ToFields(s.do("CONFIG", "GET", "min-replicas-*"))
 	switch {
 	case err != nil:
 		return addr + " does not show by CONFIG GET whether it is fenced"
@@ -154,7 +154,7 @@ func (s *source) unfenced(addr string) string {
 // If the result is true, the connection is closed.
 func (s *source) isPaused() bool {
 	timeout := time.AfterFunc(pauseTimeout, func() { s.Close() })
-	_, _ = s.ask("EVAL", "return", 0) // any answer will do
+	_, _ = s.do("EVAL", "return", 0) // any answer will do
 	return !timeout.Stop()
 }
 

@@ -4,8 +4,8 @@
 // and offset are therefore part of the replicated state (package following), and any node can resume from them:
 //
 //  1. A node claims the connection through the log, which starts a new turn and invalidates the previous owner's calls.
-//  2. It sends PSYNC to each of the source's masters. Unless all of them accept a partial resynchronisation, it loads a
-//     full copy, which replaces the cluster's keys only once it is complete.
+//  2. It sends PSYNC to each of the source's masters. Unless all of them accept a partial resync, it performs a full
+//     sync, which replaces the cluster's keys only once it is complete.
 //  3. It batches the command stream into logged calls. Each call names the offset it starts from, so retrying a call
 //     with an unknown outcome cannot apply a command twice.
 //  4. It acknowledges to the master only offsets that are durable in the cluster.
@@ -17,7 +17,8 @@
 //	turn.go      the owner's main loop and status reports
 //	source.go    authenticating with and identifying a server
 //	cluster.go   discovering the masters of a Redis Cluster
-//	link.go      the connection to one master: PSYNC, acknowledgements and lag
+//	link.go      the connection to one master: PSYNC and acknowledgements
+//	lag.go       measuring the replication lag
 //	load.go      full sync
 //	commands.go  the command stream
 //	batch.go     batching steps into the log
@@ -68,8 +69,8 @@ type Follower struct {
 	Log    *zap.Logger
 	Dialer dial.Dialer
 
-	logged    string   // the last problem that this node logged
-	masterIDs []string // the replication ids that this node was last connected to
+	lastProblem string   // the last problem that this node logged
+	masterIDs   []string // the replication IDs that this node was last connected to
 }
 
 const (
@@ -89,7 +90,7 @@ const (
 func (f *Follower) Run(ctx context.Context) {
 	var calls, term uint64
 	var since time.Time // no following activity has been logged since this time
-	var spread time.Duration
+	var jitter time.Duration
 	for interval := watchInterval; sleep(ctx, interval); {
 		state := f.Engine.Settings().Following
 		if !state.Active {
@@ -110,9 +111,9 @@ func (f *Follower) Run(ctx context.Context) {
 			calls = now.Calls
 			term = view.Term
 			since = time.Now()
-			spread = rand.N(takeoverJitter)
+			jitter = rand.N(takeoverJitter)
 		}
-		if now.Node != f.Node && time.Since(since) < takeoverTimeout(now)+spread {
+		if now.Node != f.Node && time.Since(since) < takeoverTimeout(now)+jitter {
 			continue
 		}
 		if reply, err := f.do(following.ClaimCall(f.Node, now.Calls)); err == nil && !reply.IsError() {

@@ -12,7 +12,7 @@ import (
 	"redoubt/internal/redis/redisreply"
 )
 
-// checkRestart returns an error if a full copy would replace the cluster's keys with those of a source that has
+// checkRestart returns an error if a full sync would replace the cluster's keys with those of a source that has
 // restarted without its own. Usually the log decides that when the copy is complete. Before gate.FormerMasterID,
 // however, the log forgets the replication id of a master when a new copy is needed, and then accepts any copy. Only
 // the node that had the connection still knows the id, and the other nodes assume a restart.
@@ -26,7 +26,7 @@ func (t *turn) checkRestart(ctx context.Context, before *following.Following, ma
 	for i := range masters {
 		var info redisreply.Fields
 		err := t.visit(ctx, masters[i].Addr, func(s *source) (err error) {
-			info, err = redisreply.ToInfo(s.ask("INFO", "default"))
+			info, err = redisreply.ToInfo(s.do("INFO", "default"))
 			return err
 		})
 		if redisreply.Is(err, redisreply.NoPerm, redisreply.UnknownCommand) {

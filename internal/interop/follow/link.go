@@ -2,7 +2,6 @@ package follow
 
 import (
 	"bufio"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,7 +10,6 @@ import (
 	"os"
 	"strconv"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -25,94 +23,55 @@ import (
 )
 
 const (
-	// readTimeout is the read timeout of the connection, like Redis's repl-timeout. A master sends a PING every ten
-	// seconds.
-	readTimeout = time.Minute
-	// readBytes is the read buffer size.
-	readBytes = 256 << 10
+	// readTimeout corresponds to Redis's repl-timeout. An idle master sends a PING every ten seconds.
+	readTimeout     = time.Minute
+	readBufferBytes = 256 << 10
 	// valkeyVersion is announced to Valkey to indicate which RDB files this replica can read. Otherwise Valkey refuses
 	// to send hashes with expiring fields.
 	valkeyVersion = "9.0.0"
-	// samplesMax bounds the number of remembered offsets of a master that the cluster has not reached yet.
-	samplesMax = 1024
-	// muteAfter is the time that a master may take to report its offset before the lag counts as unknown.
-	muteAfter = 2 * time.Second
 )
 
-// link is the connection to one master.
+// A link replicates from one master of the source.
+//
+// After connect has performed the PSYNC handshake, three loops run until one of them fails:
+//
+//   - run reads the RDB file, if the master sends one, and then the command stream, and logs both in batches.
+//   - keepAlive acknowledges the logged offset, so that the master keeps the connection while the cluster is stalled.
+//   - monitor measures the lag, and checks that a Redis Cluster master still has its slots.
+//
+// A master answers no commands on a replication connection, so queries use a second one.
 type link struct {
 	*turn
-	index, masters int
-	slots          *slotSet
+	index       int // among the source's masters
+	masterCount int
 
-	// master holds the position from which replication continues. If whole is set, the master sends all keys first.
-	// After connect, only run uses these fields.
-	master following.Master
-	whole  bool
-	clamps bool // see source
-	conn   net.Conn
-	in     *bufio.Reader
+	// connect sets these fields. Afterwards, only run changes master.
+	master            following.Master // the position at which the command stream starts
+	fullSync          bool             // an RDB file precedes the command stream
+	slots             *slotSet         // nil unless the source is a Redis Cluster
+	clampsEntriesRead bool             // see source
+	conn              net.Conn
+	in                *bufio.Reader // reads conn through link.Read
 
-	asking await.Mutex
-	asked  *source // second connection, for queries; may be nil
-	hangUp context.CancelFunc
+	// These are the replication offsets up to which the stream has been read, and committed by the cluster. During a
+	// full sync, applied is negative: see loader.offset.
+	received, applied atomic.Int64
 
-	applied, received    atomic.Int64 // offsets; negative while keys are loaded
-	heardAt, read, total atomic.Int64 // see following.Link
+	lastReadAt atomic.Int64 // in Unix milliseconds
+	bytesRead  atomic.Int64 // since the start of the RDB file, if there is one
+	fileBytes  atomic.Int64 // the announced size of the RDB file, or 0
+	lag        lagTracker
 
-	mu      sync.Mutex
-	samples []sample  // offsets not yet applied as of the last check
-	waiting time.Time // when the wait for the master's reply began; zero if it replied
-}
-
-// sample is an offset that the master had at a time.
-type sample struct {
-	offset int64
-	at     time.Time
-}
-
-// named adds the address of the master to an error.
-func (l *link) named(err error) error {
-	switch {
-	case err == nil:
-		return nil
-	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
-		err = errors.New("it has closed the connection")
-	case errors.Is(err, os.ErrDeadlineExceeded):
-		err = errors.New("it does not answer")
-	}
-	return fmt.Errorf("%s: %w", l.master.Addr, err)
-}
-
-// Read reads from the connection for the buffered reader in.
-func (l *link) Read(p []byte) (int, error) {
-	_ = l.conn.SetReadDeadline(time.Now().Add(readTimeout)) // fails only if the connection is closed
-	n, err := l.conn.Read(p)
-	if n > 0 {
-		l.heardAt.Store(time.Now().UnixMilli())
-		l.read.Add(int64(n))
-	}
-	return n, err
-}
-
-func (l *link) write(b []byte) error {
-	_ = l.conn.SetWriteDeadline(time.Now().Add(commandTimeout))
-	_, err := l.conn.Write(b)
-	return err
-}
-
-// line reads the next line that is not empty. A master sends empty ones while it prepares its file.
-func (l *link) line() (string, error) {
-	for {
-		b, err := l.in.ReadSlice('\n')
-		if text := strings.TrimSpace(string(b)); text != "" || err != nil {
-			return text, err
-		}
+	queries struct {
+		await.Mutex
+		conn  *source // nil until the first query, and after a failed one
+		close context.CancelFunc
 	}
 }
 
-// connect makes the node a replica of the master. If whole is set, it requests a full sync.
-func (l *link) connect(ctx context.Context, whole bool) error {
+// connect makes the node a replica of the master. It requests a partial resync unless forceFullSync is set or the
+// cluster has no position in the master's stream. The connection is closed when ctx ends.
+func (l *link) connect(ctx context.Context, forceFullSync bool) error {
 	if l.conn != nil {
 		l.conn.Close()
 	}
@@ -126,65 +85,71 @@ func (l *link) connect(ctx context.Context, whole bool) error {
 			return err
 		}
 	}
+	// The options are sent separately, because a server rejects a whole REPLCONF if it does not know one of them.
 	for _, options := range [][]any{
-		{"listening-port", l.Login().Port}, {"capa", "eof", "capa", "psync2"}, {"version", valkeyVersion},
+		{"listening-port", l.Login().Port},
+		{"capa", "eof", "capa", "psync2"},
+		{"version", valkeyVersion},
 	} {
-		if _, err := s.ask("REPLCONF", options...); err != nil && !redisreply.Is(err, redisreply.UnknownOption) {
+		if _, err := s.do("REPLCONF", options...); err != nil && !redisreply.Is(err, redisreply.UnknownOption) {
 			return err
 		}
 	}
-	l.clamps = s.clamps
-	l.conn, l.in = s.Conn, bufio.NewReaderSize(l, readBytes)
-	id, next := l.master.ID, l.master.Offset+1
-	if whole || id == "" {
-		id, next = "?", -1
+	l.clampsEntriesRead = s.clampsEntriesRead
+
+	// What follows PSYNC is not all RESP, so the link reads the socket itself from here on.
+	l.conn = s.Conn
+	l.in = bufio.NewReaderSize(l, readBufferBytes)
+	return l.psync(!forceFullSync && l.master.ID != "")
+}
+
+// psync sends PSYNC and moves the link to the position that the master grants. A master may answer a request to resume
+// with a full sync.
+func (l *link) psync(resume bool) error {
+	id, next := "?", int64(-1)
+	if resume {
+		id, next = l.master.ID, l.master.Offset+1
 	}
 	if err := l.write(resp.AppendCommand(nil, "PSYNC", []byte(id), rebuild.Decimal(next))); err != nil {
 		return err
 	}
-	answer, err := l.line()
+	reply, err := l.readLine()
 	if err != nil {
 		return err
 	}
-	return l.takeAnswer(answer, id != "?")
+	switch words := strings.Fields(following.Printable(reply)); {
+	case words[0] == "+CONTINUE" && resume: // +CONTINUE [id]
+		if len(words) > 1 { // a server's replication ID changes when it is promoted
+			l.master.ID = words[1]
+		}
+		l.applied.Store(l.master.Offset)
+	case words[0] == "+FULLRESYNC" && len(words) == 3: // +FULLRESYNC id offset
+		offset, err := strconv.ParseInt(words[2], 10, 64)
+		if err != nil || offset < 0 {
+			return fmt.Errorf("invalid offset in the reply to PSYNC: %.200s", reply)
+		}
+		l.master.ID = words[1]
+		l.master.Offset = offset
+		l.master.DB = 0
+		l.fullSync = true
+		l.applied.Store(-1)
+	default:
+		return fmt.Errorf("unexpected reply to PSYNC: %.200s", reply)
+	}
+	l.received.Store(l.master.Offset)
+	return nil
 }
 
-// takeAnswer parses the reply to PSYNC.
-func (l *link) takeAnswer(answer string, mayGoOn bool) error {
-	words := strings.Fields(following.Printable(answer))
-	m := &l.master
-	if words[0] == "+CONTINUE" && mayGoOn {
-		if len(words) > 1 { // the server's ID changes when it is promoted
-			m.ID = words[1]
-		}
-		l.applied.Store(m.Offset)
-		l.received.Store(m.Offset)
-		return nil
-	}
-	if words[0] == "+FULLRESYNC" && len(words) == 3 {
-		if offset, err := strconv.ParseInt(words[2], 10, 64); err == nil && offset >= 0 {
-			m.ID = words[1]
-			m.Offset = offset
-			m.DB = 0
-			l.whole = true
-			l.applied.Store(-1)
-			l.received.Store(offset)
-			return nil
-		}
-	}
-	return fmt.Errorf("it answers PSYNC with %.200s", answer)
-}
-
-// run logs the master's stream until an error occurs. It reads the next batch while the previous one is being logged.
+// run logs what the master sends until an error occurs. It reads the next batch while the previous one is being logged.
 func (l *link) run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	batches := make(chan *batch)
-	out := &batcher{ctx: ctx, to: batches}
-	var readErr error
+	var readErr error // valid once batches is closed
 	go func() {
 		defer close(batches)
-		readErr = l.readAll(out)
+		out := &batcher{ctx: ctx, to: batches}
+		readErr = l.receive(out)
 		_ = out.flush() // keep what arrived before the failure; flush fails only if ctx is done
 	}()
 	for b := range batches {
@@ -195,33 +160,24 @@ func (l *link) run(ctx context.Context) error {
 	return readErr
 }
 
-func (l *link) readAll(out *batcher) error {
-	if l.whole {
-		if err := l.load(out); err != nil {
+// receive passes the RDB file, if any, and the command stream to out. It always ends with an error.
+func (l *link) receive(out *batcher) error {
+	if l.fullSync {
+		if err := l.receiveFile(out); err != nil {
 			return err
 		}
-		l.Log.Info("a master has sent all its keys", zap.String("master", l.master.Addr),
-			zap.Int64("bytes", l.read.Load()))
+		l.Log.Info("received the RDB file of a master", zap.String("master", l.master.Addr),
+			zap.Int64("bytes", l.bytesRead.Load()))
 	}
 	out.add(following.ResumeStep(l.master))
 	out.mayMigrate = true // the file may lack keys that have migrated
 	if err := out.flush(); err != nil {
 		return err
 	}
-	return l.commands(out)
+	return l.receiveCommands(out)
 }
 
-// acknowledge tells the master the offset that is durable in the cluster, so that the master's WAIT counts the cluster
-// as a replica. It ignores errors, since the next read fails as well.
-func (l *link) acknowledge() {
-	if applied := l.applied.Load(); applied >= 0 {
-		_ = l.write(resp.AppendCommand(nil, "REPLCONF", []byte("ACK"), rebuild.Decimal(applied)))
-	} else {
-		_ = l.write([]byte("\n"))
-	}
-}
-
-// keepAlive acknowledges regularly until ctx ends, even while the cluster accepts no writes.
+// keepAlive acknowledges regularly until ctx ends.
 func (l *link) keepAlive(ctx context.Context) error {
 	for sleep(ctx, reportInterval) {
 		l.acknowledge()
@@ -229,22 +185,49 @@ func (l *link) keepAlive(ctx context.Context) error {
 	return nil
 }
 
-// ask calls question with a second connection to the master, which it opens on first use.
-func (l *link) ask(ctx context.Context, question func(s *source) error) (err error) {
-	l.asking.Lock()
-	defer l.asking.Unlock()
-	if l.asked == nil {
-		ctx, l.hangUp = context.WithCancel(ctx)
-		l.asked, err = l.open(ctx, l.master.Addr)
+// acknowledge tells the master the offset that is durable in the cluster, so that the master's WAIT counts the cluster
+// as a replica. During a full sync there is no such offset, and it sends the empty line that Redis uses as a keepalive.
+func (l *link) acknowledge() {
+	ack := []byte("\n")
+	if applied := l.applied.Load(); applied >= 0 {
+		ack = resp.AppendCommand(nil, "REPLCONF", []byte("ACK"), rebuild.Decimal(applied))
 	}
-	if err == nil {
-		err = question(l.asked)
+	_ = l.write(ack) // the next read fails as well
+}
+
+// monitor checks the master's slots and samples its offset regularly, until ctx ends or the slots have changed.
+func (l *link) monitor(ctx context.Context) error {
+	var nextQuery time.Time
+	for sleep(ctx, reportInterval) {
+		if err := l.checkSlots(ctx); err != nil {
+			return err
+		}
+		// The master is at least at the received offset, which stands in if it does not report its own.
+		s := offsetSample{offset: l.received.Load(), at: time.Now()}
+		if s.at.After(nextQuery) {
+			offset, err := l.queryOffset(ctx)
+			s.offset = max(s.offset, offset)
+			if redisreply.Is(err, redisreply.Any) { // probably a missing permission, which an early retry would not fix
+				nextQuery = s.at.Add(readTimeout)
+			}
+		}
+		l.lag.add(s)
 	}
-	if err != nil {
-		l.hangUp()
-		l.asked = nil
+	return nil
+}
+
+// queryOffset returns the master's replication offset.
+func (l *link) queryOffset(ctx context.Context) (offset int64, err error) {
+	l.lag.noteQuery()
+	err = l.query(ctx, func(s *source) error {
+		info, err := redisreply.ToInfo(s.do("INFO", "replication"))
+		offset = info.Number("master_repl_offset")
+		return err
+	})
+	if err == nil || redisreply.Is(err, redisreply.Any) {
+		l.lag.noteReply()
 	}
-	return err
+	return offset, err
 }
 
 // checkSlots returns an error if a Redis Cluster master may have sent data for slots other than its original ones.
@@ -252,74 +235,81 @@ func (l *link) checkSlots(ctx context.Context) error {
 	if l.slots == nil {
 		return nil
 	}
-	return l.ask(ctx, func(s *source) error { return s.checkSlots(l.master.Slots) })
+	return l.query(ctx, func(s *source) error { return s.checkSlots(l.master.Slots) })
 }
 
-// watch samples the master's offset regularly until ctx ends. If the master does not report it, the received offset is
-// used instead.
-func (l *link) watch(ctx context.Context) error {
-	var askAgain time.Time
-	for sleep(ctx, reportInterval) {
-		if err := l.checkSlots(ctx); err != nil {
-			return err
-		}
-		now := sample{l.received.Load(), time.Now()}
-		if now.at.After(askAgain) {
-			offset, err := l.askOffset(ctx)
-			now.offset = max(now.offset, offset)
-			if redisreply.Is(err, redisreply.Any) {
-				askAgain = now.at.Add(readTimeout)
-			}
-		}
-		l.mu.Lock()
-		if len(l.samples) == samplesMax {
-			now.at, l.samples = l.samples[samplesMax-1].at, l.samples[:samplesMax-1]
-		}
-		l.samples = append(l.samples, now)
-		l.mu.Unlock()
+// query calls fn with exclusive use of the second connection, which it opens if necessary and closes after an error.
+func (l *link) query(ctx context.Context, fn func(s *source) error) (err error) {
+	q := &l.queries
+	q.Lock()
+	defer q.Unlock()
+	if q.conn == nil {
+		ctx, q.close = context.WithCancel(ctx)
+		q.conn, err = l.open(ctx, l.master.Addr)
 	}
-	return nil
-}
-
-// askOffset asks the master for its replication offset.
-func (l *link) askOffset(ctx context.Context) (offset int64, err error) {
-	l.mu.Lock()
-	l.waiting = cmp.Or(l.waiting, time.Now())
-	l.mu.Unlock()
-	err = l.ask(ctx, func(s *source) error {
-		info, err := redisreply.ToInfo(s.ask("INFO", "replication"))
-		offset = info.Number("master_repl_offset")
-		return err
-	})
-	if err == nil || redisreply.Is(err, redisreply.Any) {
-		l.mu.Lock()
-		l.waiting = time.Time{}
-		l.mu.Unlock()
+	if err == nil {
+		err = fn(q.conn)
 	}
-	return offset, err
+	if err != nil {
+		q.close()
+		q.conn = nil
+	}
+	return err
 }
 
-// describe adds the link to a report.
-func (l *link) describe(to *following.Link) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
+// addStatus merges the link into the status of all links. Offsets and sizes add up; otherwise the worst link counts.
+func (l *link) addStatus(to *following.Link) {
 	applied := l.applied.Load()
-	for len(l.samples) > 0 && l.samples[0].offset <= applied {
-		l.samples = l.samples[1:]
-	}
-	offset := max(applied, l.received.Load())
-	if n := len(l.samples); n > 0 {
-		offset = max(offset, l.samples[n-1].offset)
-		to.LagMS = max(to.LagMS, time.Since(l.samples[0].at).Milliseconds())
-	}
-	to.Offset += offset
-	to.Mute = to.Mute || !l.waiting.IsZero() && time.Since(l.waiting) > muteAfter
+	sampled, lag := l.lag.measure(applied)
+	to.Offset += max(applied, l.received.Load(), sampled)
+	to.LagMS = max(to.LagMS, lag.Milliseconds())
+	to.Mute = to.Mute || l.lag.isUnknown()
 	to.Up = to.Up && applied >= 0
-	if heard := l.heardAt.Load(); to.HeardAt == 0 || heard < to.HeardAt {
-		to.HeardAt = heard
+	if at := l.lastReadAt.Load(); to.HeardAt == 0 || at < to.HeardAt {
+		to.HeardAt = at
 	}
-	if l.whole {
-		to.Read += l.read.Load()
-		to.Total += l.total.Load()
+	if l.fullSync {
+		to.Read += l.bytesRead.Load()
+		to.Total += l.fileBytes.Load()
 	}
+}
+
+// Read implements io.Reader for the replication connection, with a timeout and progress counters.
+func (l *link) Read(p []byte) (int, error) {
+	_ = l.conn.SetReadDeadline(time.Now().Add(readTimeout)) // fails only if the connection is closed
+	n, err := l.conn.Read(p)
+	if n > 0 {
+		l.lastReadAt.Store(time.Now().UnixMilli())
+		l.bytesRead.Add(int64(n))
+	}
+	return n, err
+}
+
+// readLine returns the next line that is not empty. A master sends empty lines while it prepares its RDB file.
+func (l *link) readLine() (string, error) {
+	for {
+		b, err := l.in.ReadSlice('\n')
+		if text := strings.TrimSpace(string(b)); text != "" || err != nil {
+			return text, err
+		}
+	}
+}
+
+func (l *link) write(b []byte) error {
+	_ = l.conn.SetWriteDeadline(time.Now().Add(commandTimeout)) // fails only if the connection is closed
+	_, err := l.conn.Write(b)
+	return err
+}
+
+// annotate words an error for the operator, and adds the master's address.
+func (l *link) annotate(err error) error {
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
+		err = errors.New("it has closed the connection")
+	case errors.Is(err, os.ErrDeadlineExceeded):
+		err = errors.New("it does not answer")
+	}
+	return fmt.Errorf("%s: %w", l.master.Addr, err)
 }

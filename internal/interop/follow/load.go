@@ -22,7 +22,7 @@ const pieceBytesMax = 2*rdb.StringBytesMax + 2<<20
 type loader struct {
 	*link
 	out     *batcher
-	offset  int64
+	offset  int64 // numbers the steps downwards from -2, so that they cannot be mistaken for offsets in the stream
 	seen    keyFilter
 	version uint32 // cluster version
 }
@@ -33,33 +33,33 @@ func (l *loader) lacksType(value []byte) bool {
 	return name != "" && l.version < gate.Documents || name == rdb.SuggestionsType && l.version < gate.SearchLanguage
 }
 
-// load reads the RDB file that a master sends first. The file is preceded by its length or, in a diskless transfer, by
-// a mark that is repeated at its end.
-func (l *link) load(out *batcher) error {
-	head, err := l.line()
+// receiveFile reads the RDB file that a master sends first. The file is preceded by its length or, in a diskless
+// transfer, by a mark that is repeated at its end.
+func (l *link) receiveFile(out *batcher) error {
+	head, err := l.readLine()
 	if err != nil {
 		return err
 	}
 	mark, isMarked := strings.CutPrefix(head, "$EOF:")
 	size, err := strconv.ParseInt(head[1:], 10, 64)
 	if !isMarked && (head[0] != '$' || err != nil) {
-		return fmt.Errorf("it sends %.200q in place of its keys", head)
+		return fmt.Errorf("expected an RDB file, but received %.200q", head)
 	}
-	l.read.Store(int64(l.in.Buffered()))
-	l.total.Store(size)
+	l.bytesRead.Store(int64(l.in.Buffered()))
+	l.fileBytes.Store(size)
 	to := loader{
 		link:    l,
 		out:     out,
 		offset:  -1,
-		seen:    newKeyFilter(filterBytes / l.masters),
+		seen:    newKeyFilter(filterBytes / l.masterCount),
 		version: l.Engine.Settings().Version,
 	}
 	if err := rdb.ReadPieces(l.in, to.add); err != nil {
-		return fmt.Errorf("the file with its keys: %w", err)
+		return fmt.Errorf("RDB file: %w", err)
 	}
 	if !isMarked {
-		if l.read.Load()-int64(l.in.Buffered()) != size {
-			return errors.New("the file with its keys does not have the length that it has announced")
+		if l.bytesRead.Load()-int64(l.in.Buffered()) != size {
+			return errors.New("the RDB file does not have the announced length")
 		}
 		return nil
 	}
@@ -68,7 +68,7 @@ func (l *link) load(out *batcher) error {
 		return err
 	}
 	if string(end) != mark {
-		return errors.New("the file with its keys does not end with its mark")
+		return errors.New("the RDB file lacks its end mark")
 	}
 	return nil
 }

@@ -25,14 +25,14 @@ const (
 // another address.
 var ErrRedoubt = errors.New("it is a node of Redoubt, and only Redis and Valkey can be followed")
 
-// source is a connection to a server at which the node has logged in.
+// source is a connection to a server, after authentication.
 type source struct {
 	net.Conn
-	client   redis.Conn
-	password string
-	cluster  bool // it is a node of a Redis Cluster
-	major    int  // major version; 0 if unknown
-	clamps   bool // it limits ENTRIESREAD of XGROUP, as Redis does since 8.2.2
+	client            redis.Conn
+	password          string
+	cluster           bool // it is a node of a Redis Cluster
+	major             int  // major version; 0 if unknown
+	clampsEntriesRead bool // it caps the ENTRIESREAD of XGROUP, as Redis does since 8.2.2
 }
 
 // Check returns an error if this node cannot follow the server at addr.
@@ -53,9 +53,9 @@ func (s *source) checkTakesReplica() error {
 		psync = []any{"?", "no-offset"}
 	}
 	refusals := []redisreply.Cause{redisreply.NoPerm, redisreply.NoMasterLink, redisreply.UnknownCommand}
-	_, err := s.ask("REPLCONF")
+	_, err := s.do("REPLCONF")
 	if !redisreply.Is(err, refusals...) {
-		_, err = s.ask("PSYNC", psync...)
+		_, err = s.do("PSYNC", psync...)
 	}
 	if redisreply.Is(err, refusals...) {
 		return fmt.Errorf("it does not take this node as a replica: %w", err)
@@ -70,7 +70,7 @@ func (f *Follower) masters(ctx context.Context, addr string) (masters []followin
 			masters, err = s.clusterMasters(addr)
 			return err
 		}
-		info, _ := redisreply.ToInfo(s.ask("INFO", "replication")) // there are no fields after an error
+		info, _ := redisreply.ToInfo(s.do("INFO", "replication")) // there are no fields after an error
 		masters = []following.Master{{Addr: addr, Peers: replicasOf(info)}}
 		return nil
 	})
@@ -79,8 +79,8 @@ func (f *Follower) masters(ctx context.Context, addr string) (masters []followin
 
 // visit calls use with a connection to a server, and adds the address to an error.
 func (f *Follower) visit(ctx context.Context, addr string, use func(s *source) error) error {
-	ctx, hangUp := context.WithCancel(ctx)
-	defer hangUp()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
 	s, err := f.open(ctx, addr)
 	if err == nil {
 		err = use(s)
@@ -124,15 +124,15 @@ func (f *Follower) openWith(ctx context.Context, addr string, logIn func(*source
 	return s, nil
 }
 
-// ask sends a command and returns its reply. It redacts the password from errors, since a server may echo it.
-func (s *source) ask(name string, args ...any) (any, error) {
+// do sends a command and returns its reply. It redacts the password from errors, since a server may echo it.
+func (s *source) do(name string, args ...any) (any, error) {
 	reply, err := s.client.Do(name, args...)
 	var refusal redis.Error
 	switch {
 	case errors.As(err, &refusal) && s.password != "":
 		return nil, redis.Error(strings.ReplaceAll(string(refusal), s.password, "(redacted)"))
 	case err != nil && refusal == "":
-		return nil, fmt.Errorf("no answer to %s (see tls-replication if the server wants TLS): %w", name, err)
+		return nil, fmt.Errorf("no answer to %s (see tls-replication if the server requires TLS): %w", name, err)
 	}
 	return reply, err
 }
@@ -142,15 +142,15 @@ const unknownCommand = "ERR unknown command"
 func (s *source) logIn(login Login) (err error) {
 	switch {
 	case login.User != "":
-		_, err = s.ask("AUTH", login.User, login.Password)
+		_, err = s.do("AUTH", login.User, login.Password)
 	case login.Password != "":
-		_, err = s.ask("AUTH", login.Password)
+		_, err = s.do("AUTH", login.Password)
 	}
 	if redisreply.Is(err, redisreply.UnknownCommand) { // it quotes a part of the password
 		err = redis.Error(unknownCommand)
 	}
 	if redisreply.Is(err, redisreply.Any) {
-		return fmt.Errorf("it refuses masteruser and masterauth of this node: %w", err)
+		return fmt.Errorf("it rejects this node's masteruser and masterauth: %w", err)
 	}
 	return err
 }
@@ -158,9 +158,9 @@ func (s *source) logIn(login Login) (err error) {
 // logInIfAsked sends the password only to a server that demands it for an inspection. The address that a replica
 // announces may lead to an unrelated program, for example behind NAT.
 func (s *source) logInIfAsked(login Login) error {
-	_, err := s.ask("INFO", "replication")
+	_, err := s.do("INFO", "replication")
 	if err == nil {
-		_, err = s.ask("CONFIG", "GET", "min-replicas-*")
+		_, err = s.do("CONFIG", "GET", "min-replicas-*")
 	}
 	if redisreply.Is(err, redisreply.NoAuth, redisreply.NoPerm) {
 		return s.logIn(login)
@@ -170,23 +170,23 @@ func (s *source) logInIfAsked(login Login) error {
 
 // identify detects the server's type.
 func (s *source) identify() error {
-	info, err := redisreply.ToInfo(s.ask("INFO", "server"))
+	info, err := redisreply.ToInfo(s.do("INFO", "server"))
 	mode, version := info.Text("redis_mode")+info.Text("server_mode"), info.Text("redis_version")
 	valkey := false // Valkey reports itself as Redis 7.2 in INFO
 	if redisreply.Is(err, redisreply.NoPerm, redisreply.UnknownCommand) {
 		// A replication user may lack permission to run INFO.
-		if _, err = s.ask("RAFT"); !redisreply.Is(err, redisreply.UnknownCommand) &&
+		if _, err = s.do("RAFT"); !redisreply.Is(err, redisreply.UnknownCommand) &&
 			redisreply.Is(err, redisreply.Any) {
 			return ErrRedoubt
 		}
 		var hello redisreply.Fields
-		hello, err = redisreply.ToFields(s.ask("HELLO", 2))
+		hello, err = redisreply.ToFields(s.do("HELLO", 2))
 		mode, version = hello.Text("mode"), hello.Text("version")
 		valkey = hello.Text("server") == "valkey"
 	}
 	switch {
 	case redisreply.Is(err, redisreply.NoAuth):
-		return errors.New("it wants a password: set masterauth on all nodes")
+		return errors.New("it requires a password: set masterauth on all nodes")
 	case err != nil:
 		return err
 	case info.Text("redoubt_version") != "":
@@ -197,6 +197,6 @@ func (s *source) identify() error {
 	s.cluster = strings.Contains(mode, "cluster")
 	var minor, patch int
 	_, _ = fmt.Sscanf(version, "%d.%d.%d", &s.major, &minor, &patch) // what is missing stays 0
-	s.clamps = !valkey && slices.Compare([]int{s.major, minor, patch}, []int{8, 2, 2}) >= 0
+	s.clampsEntriesRead = !valkey && slices.Compare([]int{s.major, minor, patch}, []int{8, 2, 2}) >= 0
 	return nil
 }

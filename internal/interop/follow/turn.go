@@ -17,15 +17,16 @@ import (
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/command/following"
 	"redoubt/internal/redis/resp"
+	"redoubt/internal/system/await"
 )
 
 const (
 	// reportInterval is the interval at which a node reports to the cluster and to the source, and asks the source for
 	// its offset.
 	reportInterval = 200 * time.Millisecond
-	// retryAfter is the backoff after a failure. It doubles up to retryAfterMax after each full copy that has not
-	// brought the cluster up to date, because a full copy is expensive for the source.
-	retryAfter, retryAfterMax = 250 * time.Millisecond, time.Minute
+	// retryMin is the delay after a failure. It doubles up to retryMax with each full sync that has not brought the
+	// cluster up to date, because a full sync is expensive for the source.
+	retryMin, retryMax = 250 * time.Millisecond, time.Minute
 )
 
 var errTurnOver = errors.New("another node has the connection, or following has ended")
@@ -64,22 +65,27 @@ func (f *Follower) takeTurn(ctx context.Context, number uint64) {
 	wasConnected := t.links.Swap(nil) != nil
 	now := f.state()
 	if wasConnected && now.FailedLoads > 1 {
-		err = fmt.Errorf("%w; %d copies in a row were in vain: is client-output-buffer-limit replica large "+
-			"enough there?", err, now.FailedLoads)
+		err = fmt.Errorf("%w; %d full syncs in a row have failed: is the source's client-output-buffer-limit "+
+			"for replicas large enough?", err, now.FailedLoads)
 	}
 	t.setProblem(err.Error())
-	if text := err.Error(); text != f.logged || wasConnected {
-		f.logged = text
+	if text := err.Error(); text != f.lastProblem || wasConnected {
+		f.lastProblem = text
 		f.Log.Warn("following the source makes no progress", zap.String("source", before.Addr), zap.Error(err))
 	}
 	switch {
 	case now.Load != nil, wasConnected && now.FailedLoads > 1:
-		sleep(ctx, min(retryAfter<<min(now.FailedLoads, 16), retryAfterMax))
+		// The failures are counted in the replicated state, so that the delay keeps growing when nodes take turns.
+		backoff := await.Backoff{Delay: retryMin}
+		for range now.FailedLoads {
+			backoff.Next(retryMin, retryMax)
+		}
+		sleep(ctx, backoff.Delay)
 	case wasConnected && time.Since(begun) > silenceMax:
 		t.report(false)
 		return // this node tries again at once, while the source's backlog lasts
 	default:
-		sleep(ctx, retryAfter)
+		sleep(ctx, retryMin)
 	}
 	t.report(true)
 }
@@ -97,7 +103,7 @@ func (t *turn) report(release bool) {
 	if links := t.links.Load(); links != nil {
 		state.Up = true
 		for _, l := range *links {
-			l.describe(&state)
+			l.addStatus(&state)
 		}
 	}
 	if reply, err := t.do(following.ReportCall(t.number, state)); err == nil && reply.Cause == resp.CauseTurnOver {
@@ -114,9 +120,9 @@ func (t *turn) log(ctx context.Context, call func() fsm.Call) (resp.Reply, error
 			return reply, err
 		case err != nil: // there is no leader, or the leader changed
 		case reply.Cause == resp.CauseDiskFull:
-			t.setProblem("waits for free disk space")
+			t.setProblem("waiting for free disk space")
 			if !waited {
-				t.Log.Warn("following waits for free disk space")
+				t.Log.Warn("following is waiting for free disk space")
 			}
 			waited = true
 		case reply.Cause == resp.CauseTurnOver:
@@ -138,8 +144,8 @@ func (t *turn) log(ctx context.Context, call func() fsm.Call) (resp.Reply, error
 
 // follow connects to all masters, and logs what they send until something fails.
 func (t *turn) follow(ctx context.Context, before *following.Following) error {
-	ctx, hangUp := context.WithCancel(ctx)
-	defer hangUp()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
 	masters, err := t.discover(ctx, before)
 	if err != nil {
 		return err
@@ -152,30 +158,31 @@ func (t *turn) follow(ctx context.Context, before *following.Following) error {
 	}
 	links := make([]*link, len(masters))
 	for i := range masters {
-		links[i] = &link{turn: t, index: i, master: masters[i], masters: len(masters)}
+		links[i] = &link{turn: t, index: i, master: masters[i], masterCount: len(masters)}
 	}
-	whole, err := t.connect(ctx, links)
+	fullSync, err := t.connect(ctx, links)
 	if err != nil {
 		return err
 	}
-	if whole {
-		t.Log.Info("loading a copy of the source", zap.String("source", before.Addr), zap.Int("masters", len(masters)))
+	if fullSync {
+		t.Log.Info("starting a full sync from the source", zap.String("source", before.Addr),
+			zap.Int("masters", len(masters)))
 		if _, err := t.log(ctx, func() fsm.Call { return following.LoadCall(t.number, masters) }); err != nil {
 			return err
 		}
 	} else {
-		t.Log.Info("the source has accepted a partial resynchronisation", zap.String("source", before.Addr),
+		t.Log.Info("the source has accepted a partial resync", zap.String("source", before.Addr),
 			zap.Int64("offset", before.Copy.Offset()))
 	}
 	t.setProblem("")
 	t.links.Store(&links)
 	running, runCtx := errgroup.WithContext(ctx)
-	context.AfterFunc(runCtx, hangUp)
+	context.AfterFunc(runCtx, cancel)
 	t.masterIDs = nil
 	for _, l := range links {
 		t.masterIDs = append(t.masterIDs, l.master.ID)
-		running.Go(func() error { return l.named(l.run(runCtx)) })
-		running.Go(func() error { return l.named(l.watch(runCtx)) })
+		running.Go(func() error { return l.annotate(l.run(runCtx)) })
+		running.Go(func() error { return l.annotate(l.monitor(runCtx)) })
 		running.Go(func() error { return l.keepAlive(runCtx) })
 	}
 	return running.Wait()
@@ -214,22 +221,23 @@ func (t *turn) discover(ctx context.Context, before *following.Following) ([]fol
 	return masters, nil
 }
 
-// connect asks all masters for a partial resynchronisation. Unless all of them grant it, all send a full copy, and
-// whole is true.
-func (t *turn) connect(ctx context.Context, links []*link) (whole bool, err error) {
-	for {
-		var connecting errgroup.Group
+// connect requests a partial resync from all masters. A full sync replaces all of the cluster's keys, so if one master
+// insists on it, connect requests one from the others too.
+func (t *turn) connect(ctx context.Context, links []*link) (fullSync bool, _ error) {
+	connectAll := func(forceFullSync bool) error {
+		var group errgroup.Group
 		for _, l := range links {
-			if !l.whole {
-				connecting.Go(func() error { return l.named(l.connect(ctx, whole)) })
+			if !l.fullSync {
+				group.Go(func() error { return l.annotate(l.connect(ctx, forceFullSync)) })
 			}
 		}
-		if err := connecting.Wait(); err != nil || whole {
-			return whole, err
-		}
-		whole = slices.ContainsFunc(links, func(l *link) bool { return l.whole })
-		if !whole {
-			return false, nil
-		}
+		return group.Wait()
 	}
+	if err := connectAll(false); err != nil {
+		return false, err
+	}
+	if !slices.ContainsFunc(links, func(l *link) bool { return l.fullSync }) {
+		return false, nil
+	}
+	return true, connectAll(true)
 }

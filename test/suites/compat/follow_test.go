@@ -75,7 +75,7 @@ func TestFollowWithFullDisk(t *testing.T) {
 	nodetest.Eventually(t, "the node waits for room", func() bool {
 		source.MustDo("INCR", "count")
 		info := nodetest.Following(node)
-		return strings.Contains(info["follow_problem"], "waits for free disk space") &&
+		return strings.Contains(info["follow_problem"], "waiting for free disk space") &&
 			info["follow_behind_bytes"] != "0"
 	})
 	free.Store(1 << 40)
