@@ -97,22 +97,26 @@ func (t *Table) of(v versions) *versionTable {
 	return table
 }
 
-// summariesOfVersion1 holds the original text of summaries that have changed since the first release. Scripts may have
-// stored the reply of COMMAND DOCS, so a replayed log needs the same text.
-var summariesOfVersion1 = map[string]string{
-	"BITOP":          "Combines strings bit by bit (AND, OR, XOR, NOT) and stores the result.",
-	"ASKING":         "Does nothing: slots never move.",
-	"CLUSTER":        "Shows the nodes as a Redis Cluster of one shard, on nodes with cluster-face.",
-	"CLUSTER SHARDS": "Returns the nodes of the one shard.",
-	"CONFIG REWRITE": "Would write the configuration to its file.",
-	"VERSION": "Returns the version of a key, a number that is higher than that of every change before, also of " +
-		"one of another key or of a key that was deleted since; null when there is no key or, with IFEQ, when " +
-		"the key has another string. It is a fencing token.",
-	"ONCE": "Executes a command that writes for a session, under a sequence number, and forgets the " +
-		"replies up to an acknowledged one. If that number was executed before, " +
-		"it returns the reply from then.",
-	"SESSION OPEN": "Opens a session, which expires when it is not used for its time to live, or goes on " +
-		"with one, and returns the highest sequence number that it has executed.",
+// formerSummaries holds the text that a command's summary had before a gate. Scripts may have stored the reply of
+// COMMAND DOCS, so a replayed log needs the same text.
+var formerSummaries = map[string]struct {
+	until uint32
+	text  string
+}{
+	"BITOP":          {gate.ArgumentDocs, "Combines strings bit by bit (AND, OR, XOR, NOT) and stores the result."},
+	"ASKING":         {gate.ArgumentDocs, "Does nothing: slots never move."},
+	"CLUSTER SHARDS": {gate.ArgumentDocs, "Returns the nodes of the one shard."},
+	"CONFIG REWRITE": {gate.ArgumentDocs, "Would write the configuration to its file."},
+	"CLUSTER": {gate.ArgumentDocs,
+		"Shows the nodes as a Redis Cluster of one shard, on nodes with cluster-face."},
+	"VERSION": {gate.ArgumentDocs, "Returns the version of a key, a number that is higher than that of every change " +
+		"before, also of one of another key or of a key that was deleted since; null when there is no key or, with " +
+		"IFEQ, when the key has another string. It is a fencing token."},
+	"ONCE": {gate.ArgumentDocs, "Executes a command that writes for a session, under a sequence number, and forgets " +
+		"the replies up to an acknowledged one. If that number was executed before, it returns the reply from then."},
+	"SESSION OPEN": {gate.ArgumentDocs, "Opens a session, which expires when it is not used for its time to live, or " +
+		"goes on with one, and returns the highest sequence number that it has executed."},
+	"PSYNC": {gate.Replicas, "Is refused: nodes replicate by Raft."},
 }
 
 func newVersionTable(v versions, custom []Spec, p *sharedState) (*versionTable, error) {
@@ -168,25 +172,19 @@ func (t *versionTable) add(spec Spec) error {
 		spec.Flags |= MovableKeys
 	}
 	spec.Sub = slices.DeleteFunc(slices.Clone(spec.Sub), func(sub Spec) bool { return !t.versions.has(&sub) })
-	if t.versions.cluster < gate.UsedKeys {
-		for _, s := range append(pointers(spec.Sub), &spec) {
+	for _, s := range append(pointers(spec.Sub), &spec) {
+		if t.versions.cluster < gate.UsedKeys {
 			s.KeysOf = s.keysOfVersion1()
 		}
-	}
-	if t.versions.cluster < gate.ArgumentDocs {
-		for _, s := range append(pointers(spec.Sub), &spec) {
-			s.Summary = cmp.Or(summariesOfVersion1[s.Name], s.Summary)
+		if spec.custom { // it may have the name of a later built-in command
+			continue
 		}
-	}
-	if t.versions.cluster < gate.Replicas && spec.Name == "PSYNC" && !spec.custom {
-		spec.Summary = "Is refused: nodes replicate by Raft." // see summariesOfVersion1
+		if former := formerSummaries[s.Name]; t.versions.cluster < former.until {
+			s.Summary = former.text
+		}
+		s.effects = builtinEffects[s.Name]
 	}
 	spec.limitOptions()
-	for _, s := range append(pointers(spec.Sub), &spec) {
-		if !spec.custom {
-			s.effects = builtinEffects[s.Name]
-		}
-	}
 	spec.records = onlyRecords([]byte(spec.Name))
 	spec.takes = spec.mayBeTried() && spec.removesFromKeys()
 	for i := range spec.Sub {
