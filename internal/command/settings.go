@@ -1,6 +1,7 @@
 package command
 
 import (
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -53,9 +54,16 @@ func IsForReplicas(name string) bool { return name == TargetName || name == Fenc
 // of them as set.
 var limitNames = []string{"maxmemory", policyName, "maxmemory-samples", "lfu-log-factor", "lfu-decay-time"}
 
-// chosenNames are the settings that have a bit in fsm.Settings.Chosen, in the order of the bits. New names go to the
-// end. The databases have the highest bits.
-var chosenNames = []string{
+// unsetChecks report whether a setting was never set. Node configurations only supply such settings, so the state must
+// tell them from ones that were set to their defaults. A new setting reserves the zero value of its field for "never
+// set", which also leaves the state hash unchanged, and adds an entry here.
+var unsetChecks = map[string]func(s fsm.Settings) bool{
+	fsyncName: func(s fsm.Settings) bool { return s.Fsync == fsm.FsyncDefault },
+}
+
+// chosenNames are the settings whose zero value is valid, and which have a bit in fsm.Settings.Chosen instead, in the
+// order of the bits. The databases take the remaining, highest bits, so the array cannot grow.
+var chosenNames = [32 - fsm.Databases]string{
 	eventsName, "lua-instruction-limit", "hash-max-listpack-entries", "hash-max-listpack-value",
 	"set-max-intset-entries", "set-max-listpack-entries", "set-max-listpack-value", "zset-max-listpack-entries",
 	"zset-max-listpack-value", "list-max-listpack-size", "stream-node-max-bytes", "stream-node-max-entries",
@@ -64,7 +72,7 @@ var chosenNames = []string{
 
 // chosenBit returns the bit of a setting in fsm.Settings.Chosen, or 0.
 func chosenBit(name string) uint32 {
-	if i := slices.Index(chosenNames, name); i >= 0 {
+	if i := slices.Index(chosenNames[:], name); i >= 0 {
 		return 1 << i
 	}
 	if d, found := findDatabaseSetting(name); found {
@@ -76,8 +84,9 @@ func chosenBit(name string) uint32 {
 // SettingGroups returns the names of all cluster-wide settings. WasSet is the same for all names in a group.
 func SettingGroups() [][]string {
 	// The databases come first, so that the policy of the data set never applies to one that has its own.
-	groups := slices.Collect(slices.Chunk(databaseNames, 2))
-	return slices.AppendSeq(append(groups, limitNames, []string{fsyncName}), slices.Chunk(chosenNames, 1))
+	groups := append(slices.Collect(slices.Chunk(databaseNames, 2)), limitNames)
+	singles := append(slices.Sorted(maps.Keys(unsetChecks)), chosenNames[:]...)
+	return slices.AppendSeq(groups, slices.Chunk(singles, 1))
 }
 
 // IsOfOneShard reports whether a cluster-wide setting has a separate value on each shard.
@@ -114,8 +123,8 @@ func AwaitsDefault(s fsm.Settings, name string) bool {
 // of being set to their defaults.
 func WasSet(s fsm.Settings, name string) bool {
 	switch {
-	case name == fsyncName:
-		return s.Fsync != fsm.FsyncDefault
+	case unsetChecks[name] != nil:
+		return !unsetChecks[name](s)
 	case name == ApproximationName:
 		return s.Chosen&chosenBit(name) != 0
 	case slices.Contains(limitNames, name):
