@@ -39,6 +39,9 @@ func TestEncodedElements(t *testing.T) {
 				if variant >= 2 && n > 0 {
 					reply = NewStream(reply.AsStream())
 				}
+				if reply.Len() != int64(n) {
+					t.Errorf("%d elements of kind %d, variant %d: Len is %d", n, kind, variant, reply.Len())
+				}
 				writePrevious()
 				writePrevious = func() {
 					got, err := reply.AppendTo(nil, proto, noSink{})

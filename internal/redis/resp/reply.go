@@ -3,7 +3,7 @@
 // A Reply is normally independent of the protocol version, which is chosen when it is encoded. Holding a Reply for
 // every element of a large aggregate is expensive, so there are cheaper representations: a Builder encodes short
 // elements eagerly, a List keeps elements in compact form, and a Stream produces them while the reply is being written.
-// Reply.Elems therefore does not always hold one entry per element.
+// Reply.Elems therefore does not always hold one entry per element, and Reply.Len counts them.
 //
 // AppendCommand encodes commands for other servers and for files, and Reader decodes what comes from them. Client
 // requests are parsed by the server, not by this package.
@@ -47,7 +47,9 @@ type Reply struct {
 	Float   float64
 	Text    string
 	Bytes   []byte
-	Elems   []Reply
+	// Elems holds the elements of an aggregate, but an entry may be a run of encoded elements (see Builder), and with a
+	// Stream there are none. Use Len to count the elements.
+	Elems []Reply
 	// Stream is set for an aggregate or a Bulk that is produced while it is written. It replaces Elems or Bytes.
 	Stream *Stream
 }
@@ -146,6 +148,19 @@ func (r *Reply) In(proto int) *Reply {
 
 // NewEncoded returns a reply that is already RESP-encoded, such as one received from another server.
 func NewEncoded(b []byte) Reply { return Reply{Kind: Encoded, Bytes: b} }
+
+// Len returns the number of elements of an aggregate in any representation. Keys and values count separately. It is 0
+// for all other kinds, including Encoded and Either.
+func (r *Reply) Len() int64 {
+	switch {
+	case r.Kind == Bulk, r.Kind == Either:
+		return 0
+	case r.Stream != nil:
+		return r.Stream.Len
+	}
+	_, count := r.written()
+	return int64(count)
+}
 
 // Field returns the value for a name in a Map, or in the Array that stands for one in RESP2. The result has the kind
 // None if the name is missing.

@@ -3,7 +3,7 @@ package resp
 // Stream is an aggregate or a string that is too large to hold in memory, and is produced while it is written.
 type Stream struct {
 	Kind Kind  // Array, Set, Map, Pairs, PairMap or Bulk
-	Len  int64 // element count, as in Reply.Elems; byte count for a Bulk
+	Len  int64 // element count, as in Reply.Len; byte count for a Bulk
 	// Next returns the next elements, or the pieces of a Builder, and none after the last one. For a Map or Pairs it
 	// returns whole pairs. The slice is valid until Next is called again, and so are the elements of a Bulk, which are
 	// the parts of its text, in their Bytes. After an error the reply cannot be completed, and the client has to be
@@ -46,12 +46,12 @@ func (r *Reply) AsStream() *Stream {
 		return nil
 	}
 	whole := *r
-	rest, count := r.written()
+	rest, _ := r.written()
 	next := func() (part []Reply, _ error) {
 		part, rest = rest, nil
 		return part, nil
 	}
-	return &Stream{Kind: r.Kind, Len: int64(count), Next: next, Close: whole.Drop}
+	return &Stream{Kind: r.Kind, Len: r.Len(), Next: next, Close: whole.Drop}
 }
 
 // AppendHead appends the RESP header that precedes the elements.
