@@ -248,7 +248,8 @@ func (d *Draft) watch(tx *Txn, key []byte, row *Row, seen visibility) {
 	}
 	w := Watched{DB: tx.db, Key: slices.Clone(key)}
 	if seen == visible {
-		w.Space, w.Version = tx.space(), tx.VersionOf(row)
+		w.Space = tx.space()
+		w.Version = tx.VersionOf(row)
 	}
 	d.watched[id] = true
 	d.Watched = append(d.Watched, w)

@@ -314,7 +314,8 @@ func (l *eventLog) mark(m *eventMark) {
 
 func (l *eventLog) rollback(to *eventMark) {
 	e := &l.effects
-	e.Messages, e.Waits = truncate(e.Messages, to.messages), truncate(e.Waits, to.waits)
+	e.Messages = truncate(e.Messages, to.messages)
+	e.Waits = truncate(e.Waits, to.waits)
 	l.userChanges = truncate(l.userChanges, to.userChanges)
 	e.Replaced = to.replaced
 	e.ReplacedBy = to.replacedBy

@@ -211,7 +211,8 @@ func (c *lookupCounter) report(to *counters) {
 func (tx *Txn) Watch(key []byte) Watched {
 	w := Watched{DB: tx.db, Key: key}
 	if row := tx.LookupHeader(key); row != nil {
-		w.Space, w.Version = tx.space(), tx.VersionOf(row)
+		w.Space = tx.space()
+		w.Version = tx.VersionOf(row)
 	}
 	return w
 }

@@ -56,7 +56,8 @@ func (tx *Txn) victimInfo(key []byte) (info layout.RowInfo) {
 	if !unread && tx.Peek(key) == nil {
 		return info
 	}
-	space, hash := tx.space(), layout.KeyHash(key)
+	space := tx.space()
+	hash := layout.KeyHash(key)
 	if c := tx.changes.Find(space, hash, key); c != nil {
 		info = c.Info()
 	} else {

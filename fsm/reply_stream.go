@@ -251,7 +251,8 @@ func (tx *Txn) LongReplyOf(key []byte, kind resp.Kind, ranks int64, each Element
 		return tx.LongReply(kind, ranks, each)
 	}
 	defer tx.lookups.resume(tx.lookups.suspend()) // the lookup of the key was counted already
-	list, width := tx.newList(kind), widthOf(kind)
+	list := tx.newList(kind)
+	width := widthOf(kind)
 	list.Expect(int(ranks * width))
 	tx.announce(ranks)
 	each(tx, 0, func(r resp.Reply) bool {
@@ -341,7 +342,8 @@ func (tx *Txn) replyWithString(s *LongStringValue, from, to int64) resp.Reply {
 }
 
 func (s *LongStringValue) stream(v *view, from, to int64) resp.Reply {
-	key, row := bytes.Clone(s.key), s.Row()
+	key := bytes.Clone(s.key)
+	row := s.Row()
 	if s.InChunks() {
 		row.Value = bytes.Clone(row.Value) // the end of the entry updates the sum of the pages in place
 	}

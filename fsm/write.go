@@ -218,7 +218,8 @@ func (tx *Txn) FlushDB(db int) {
 // SwapDB exchanges the contents of two logical databases.
 func (tx *Txn) SwapDB(a, b int) {
 	if tx.mayChange() {
-		x, y := tx.changeDB(a), tx.changeDB(b)
+		x := tx.changeDB(a)
+		y := tx.changeDB(b)
 		*x, *y = *y, *x
 		tx.Internal().Replicas().Add("SWAPDB", replication.Int(int64(a)), replication.Int(int64(b)))
 		tx.noteReplaced(a)
@@ -262,7 +263,8 @@ func (tx *Txn) CopyTo(db int, key []byte, row Row) {
 // storeUnseen stores a row that clients cannot tell from the current row of its key. The key keeps its version, so
 // that neither WATCH nor observers notice.
 func (tx *Txn) storeUnseen(key []byte, row Row) (before, after layout.RowInfo) {
-	space, hash := tx.space(), layout.KeyHash(key)
+	space := tx.space()
+	hash := layout.KeyHash(key)
 	c := tx.changes.Find(space, hash, key)
 	unseen := c == nil || !c.Dirty || c.Unseen
 	var r replacement

@@ -80,7 +80,8 @@ func (c *userCompiler) compileUsers(rows []fsm.UserRow) (all []*acl.User, gone [
 		}
 		u, err := c.compileUser(row)
 		if err != nil {
-			u, errs = acl.New(c.rules, row.Name, row.Born), append(errs, err)
+			u = acl.New(c.rules, row.Name, row.Born)
+			errs = append(errs, err)
 		}
 		all = append(all, u)
 	}

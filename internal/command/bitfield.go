@@ -134,7 +134,8 @@ func parseFieldOps(args [][]byte, maximum int64) (ops []fieldOp, bad resp.Reply)
 		if bad.IsError() {
 			return nil, bad
 		}
-		ops, args = append(ops, op), args[words:]
+		ops = append(ops, op)
+		args = args[words:]
 	}
 	return ops, resp.Reply{}
 }

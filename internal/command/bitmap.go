@@ -227,7 +227,8 @@ func parseBitUnit(arg []byte) (int64, bool) {
 // end) of a string with this number of bytes.
 func bitRange(bytes, start, last, unit int64) (from, end int64) {
 	size := bytes * 8 / unit
-	start, last = fromEnd(start, size), min(fromEnd(last, size), size-1)
+	start = fromEnd(start, size)
+	last = min(fromEnd(last, size), size-1)
 	if start > last {
 		return 0, 0
 	}

@@ -152,10 +152,12 @@ func combineBits(out, source []byte, word wordFunc) {
 	// Any function of two bits a and b is the XOR of some of 1, a, b and a&b. That form needs no call for each word.
 	const ones = ^uint64(0)
 	constant := word(0, 0)
-	withA, withB := word(ones, 0)^constant, word(0, ones)^constant
+	withA := word(ones, 0) ^ constant
+	withB := word(0, ones) ^ constant
 	withBoth := word(ones, ones) ^ constant ^ withA ^ withB
 	combine := func(out, source []byte) {
-		a, b := binary.LittleEndian.Uint64(out), binary.LittleEndian.Uint64(source)
+		a := binary.LittleEndian.Uint64(out)
+		b := binary.LittleEndian.Uint64(source)
 		binary.LittleEndian.PutUint64(out, constant^a&withA^b&(withB^a&withBoth))
 	}
 	i := 0

@@ -158,7 +158,8 @@ func digestOf(tx *fsm.Txn, key []byte, row *fsm.Row) []byte {
 	if row.Kind == fsm.String {
 		sum = xxh3.Hash(row.Value)
 	} else {
-		s, hash := tx.LongString(key, row), xxh3.New()
+		s := tx.LongString(key, row)
+		hash := xxh3.New()
 		s.Each(0, s.Len(), func(part []byte) bool {
 			_, _ = hash.Write(part) // never fails
 			return true

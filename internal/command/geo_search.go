@@ -370,7 +370,8 @@ func (s *geoSearch) compare(a, b geoPoint) int {
 	if highA < lowB || highB < lowA {
 		return cmp.Compare(a.distance, b.distance)
 	}
-	scoreA, scoreB := s.found.At(a.index).Score, s.found.At(b.index).Score
+	scoreA := s.found.At(a.index).Score
+	scoreB := s.found.At(b.index).Score
 	if scoreA == scoreB {
 		return 0
 	}

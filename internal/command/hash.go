@@ -298,7 +298,9 @@ func fieldValues(tx *fsm.Txn, key []byte, h *fsm.HashValue, fields [][]byte, wit
 	if values.Len() == int64(len(fields)) {
 		return values.Reply(resp.Array)
 	}
-	name, names := bytes.Clone(key), collect(slices.Values(fields)) // the caller may reuse the arguments
+	// the caller may reuse the arguments
+	name := bytes.Clone(key)
+	names := collect(slices.Values(fields))
 	return tx.LongReplyOf(name, resp.Array, int64(len(names)),
 		func(tx *fsm.Txn, from int64, yield func(resp.Reply) bool) {
 			h, _ := lookupHash(tx, name)

@@ -143,7 +143,8 @@ func cmdMigrateDump(tx *fsm.Txn, args [][]byte) resp.Reply {
 func cmdMigrateDel(tx *fsm.Txn, args [][]byte) resp.Reply {
 	var replies []resp.Reply
 	for i := 1; i+1 < len(args); i += 2 {
-		row, reply := tx.Lookup(args[i]), resp.NewInt(0)
+		row := tx.Lookup(args[i])
+		reply := resp.NewInt(0)
 		if version, ok := parseInt(args[i+1]); ok && row != nil && row.Version == uint64(version) {
 			remove(tx, args[i])
 			reply = resp.NewInt(1)

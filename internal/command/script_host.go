@@ -141,7 +141,8 @@ func (c *scriptCall) start(ro bool, keys, argv [][]byte) (reply resp.Reply) {
 		o.Seed = 0 // as in the versions of Redis that send scripts to their replicas
 	}
 	if c.tx.InLog() {
-		o.Limits.Instructions, o.Limits.Memory = instructionLimit(c.tx.Settings()), c.tx.UnitBytes()
+		o.Limits.Instructions = instructionLimit(c.tx.Settings())
+		o.Limits.Memory = c.tx.UnitBytes()
 	} else {
 		o.Large, o.Limits.Memory = c.largeFunc, min(max(c.tx.UnitBytes()/largeShare, largeBytesMin), largeBytesMax)
 	}

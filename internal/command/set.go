@@ -422,7 +422,8 @@ func popMembers(tx *fsm.Txn, s *fsm.SetValue, count int64) resp.Reply {
 	// A reply that may be long is streamed from the stored set as it was before the change. A short reply is collected
 	// while members are removed.
 	var reply resp.Reply
-	before, gathered := count > 1 && s.Bulky() && tx.Version() >= gate.BoundedCalls, tx.NewList()
+	before := count > 1 && s.Bulky() && tx.Version() >= gate.BoundedCalls
+	gathered := tx.NewList()
 	pop := func(member []byte) {
 		tx.Internal().Replicas().For(s.Key()).Add("SREM", s.Key(), member)
 		if !before {

@@ -357,7 +357,8 @@ func cmdXAutoClaim(tx *fsm.Txn, args [][]byte) resp.Reply {
 // the stream. It returns both lists and the ID at which the next call resumes, or 0-0 at the end.
 func (o *xautoClaimArgs) claim(tx *fsm.Txn, s *fsm.StreamValue, g *fsm.StreamGroup,
 	c *fsm.StreamConsumer) (claimed, deleted fsm.ReplyList, next fsm.StreamID) {
-	claimed, deleted = tx.NewList(), tx.NewList()
+	claimed = tx.NewList()
+	deleted = tx.NewList()
 	attempts := o.count * autoClaimAttempts
 	var give []fsm.StreamPending
 	var forget []fsm.StreamID

@@ -733,7 +733,8 @@ func cmdGetRange(tx *fsm.Txn, args [][]byte) resp.Reply {
 		return resp.NewBulk(nil)
 	}
 	s := tx.LongString(args[1], row)
-	start, end = fromEnd(start, s.Len()), min(fromEnd(end, s.Len()), s.Len()-1)
+	start = fromEnd(start, s.Len())
+	end = min(fromEnd(end, s.Len()), s.Len()-1)
 	if start > end {
 		return resp.NewBulk(nil)
 	}

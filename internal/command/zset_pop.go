@@ -94,7 +94,8 @@ func zpopFirst(tx *fsm.Txn, keys [][]byte, highest bool, count int64) resp.Reply
 
 // zpopPairs removes up to count members from one end of z, and returns the key and the members with their scores.
 func zpopPairs(tx *fsm.Txn, key []byte, z *fsm.ZSetValue, highest bool, count int64) resp.Reply {
-	key, count = bytes.Clone(key), min(count, z.Len())
+	key = bytes.Clone(key)
+	count = min(count, z.Len())
 	pairs := tx.LongReplyOf(key, resp.Array, count, func(at *fsm.Txn, from int64, yield func(resp.Reply) bool) {
 		z := z
 		if at != tx {

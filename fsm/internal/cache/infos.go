@@ -130,7 +130,8 @@ func (s *infoSet) free(hole int) {
 func (c *Infos) Preload(prints []Fingerprint) {
 	for _, print := range prints {
 		if shard := c.shard(print); shard.count > 0 {
-			set, i := shard.set(print), firstSlot(print[1])
+			set := shard.set(print)
+			i := firstSlot(print[1])
 			prefetch.Value(&set.fingerprints[i])
 			prefetch.Value(&set.rows[i])
 		}

@@ -183,7 +183,8 @@ func (t *rowTable) at(ref cellRef) (c cell) {
 		return c
 	}
 	class := &t.classes[ref.class()]
-	s, i := &class.slabs[ref.number()/class.perSlab], ref.number()%class.perSlab
+	s := &class.slabs[ref.number()/class.perSlab]
+	i := ref.number() % class.perSlab
 	c.header = (*header)(unsafe.Pointer(&s.cells[i*class.cellBytes]))
 	if s.shared != nil {
 		c.shared = &s.shared[i]
@@ -247,7 +248,8 @@ func (t *rowTable) remove(id uint64) {
 	}
 	class := &t.classes[ref.class()]
 	class.count--
-	gap, last := t.at(ref), t.at(refOf(ref.class(), class.count))
+	gap := t.at(ref)
+	last := t.at(refOf(ref.class(), class.count))
 	var row datatype.Row
 	gap.view(&row)
 	t.bytes -= footprint(gap.key(), &row)

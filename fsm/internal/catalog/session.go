@@ -215,7 +215,8 @@ func decodeSession(b []byte) (*Session, error) {
 	s.Highest = number()
 	last := s.Floor
 	for len(b) > 0 && !damaged {
-		step, size := number(), number()
+		step := number()
+		size := number()
 		if step == 0 || last+step < last || size > uint64(len(b)) {
 			return nil, errSession
 		}

@@ -97,7 +97,8 @@ func (s *Set) EndEntry(ks *keyspace.State) {
 	for _, i := range p.collections {
 		c := s.list.at(i)
 		c.stale = false
-		id, d := c.Row.CollectionID(), ks.BySpace(c.Space)
+		id := c.Row.CollectionID()
+		d := ks.BySpace(c.Space)
 		if d == nil || !isHashedLate(c.Row) {
 			continue
 		}

@@ -20,7 +20,8 @@ func ColumnEnd(key []byte) []byte {
 	case TablePart:
 		return append([]byte{TablePart}, ColumnEnd(key[1:])...)
 	case TableRow:
-		space, slot := binary.BigEndian.Uint32(prefix[1:]), binary.BigEndian.Uint16(prefix[SpacePrefix:])
+		space := binary.BigEndian.Uint32(prefix[1:])
+		slot := binary.BigEndian.Uint16(prefix[SpacePrefix:])
 		if slot < Slots-slotsPerColumn {
 			return binary.BigEndian.AppendUint16(prefix[:SpacePrefix], (slot/slotsPerColumn+1)*slotsPerColumn)
 		}

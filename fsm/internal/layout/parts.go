@@ -102,9 +102,11 @@ func Part(r *datatype.Row, key []byte, number int, version uint32) (header, valu
 	if !ShouldSplit(r, version) {
 		return nil, nil
 	}
-	from, to := number*PartSize(key), (number+1)*PartSize(key)
+	from := number * PartSize(key)
+	to := (number + 1) * PartSize(key)
 	if !keepsHeader(r.Kind, version) {
-		from, to = max(from-r.HeaderSize(), 0), to-r.HeaderSize()
+		from = max(from-r.HeaderSize(), 0)
+		to = to - r.HeaderSize()
 		if number == 0 {
 			header = appendHeader(nil, r)
 		}

@@ -61,7 +61,8 @@ func (c *census) total() uint64 {
 }
 
 func (c *census) add(slot, keys uint64) {
-	c.slots, c.sums = append(c.slots, uint16(slot)), append(c.sums, c.total()+keys)
+	c.slots = append(c.slots, uint16(slot))
+	c.sums = append(c.sums, c.total()+keys)
 }
 
 // draw chooses a slot by a random number, and returns it with its number of keys.

@@ -213,7 +213,8 @@ func (w *walker) open(s *Snapshot, rows span) *rowCursor {
 	c := &rowCursor{}
 	w.cursors = append(w.cursors, c)
 	if s != nil && !w.failed() {
-		c.engine, c.rest = s.Engine(), rows(s.Keyspace())
+		c.engine = s.Engine()
+		c.rest = rows(s.Keyspace())
 		w.seek(c)
 	}
 	return c

@@ -243,7 +243,8 @@ func (s *Store) Tick(freeBytes int64) {
 	}
 	defer s.Leave()
 	ks := &s.RLock().Keyspace
-	keys, bytes := ks.Keys(), ks.Bytes()
+	keys := ks.Keys()
+	bytes := ks.Bytes()
 	s.RUnlock()
 	s.budget.rebalance(keys, bytes)
 	s.pacer.tick(s.db, bytes, freeBytes)

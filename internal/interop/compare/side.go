@@ -124,7 +124,8 @@ func (s *side) findMasters() error {
 func (s *side) fullServers() (full []FullServer) {
 	for _, addr := range s.masters {
 		info, _ := redisreply.ToInfo(s.do(addr, "INFO", "memory"))
-		used, limit := info.Number("used_memory")-info.Number("mem_not_counted_for_evict"), info.Number("maxmemory")
+		used := info.Number("used_memory") - info.Number("mem_not_counted_for_evict")
+		limit := info.Number("maxmemory")
 		if limit > 0 && used > limit {
 			full = append(full, FullServer{Addr: addr, Used: used, Limit: limit})
 		}

@@ -99,7 +99,8 @@ func (m *master) consumers(key []byte, g *rdb.Group) error {
 	index := make(map[string]int)
 	indexOf := func(name string) int {
 		if _, known := index[name]; !known {
-			index[name], g.Consumers = len(g.Consumers), append(g.Consumers, rdb.Consumer{Name: []byte(name)})
+			index[name] = len(g.Consumers)
+			g.Consumers = append(g.Consumers, rdb.Consumer{Name: []byte(name)})
 		}
 		return index[name]
 	}

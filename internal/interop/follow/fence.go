@@ -77,8 +77,10 @@ func (f *Follower) inspectOne(ctx context.Context, m *following.Master) (now mas
 	if err != nil {
 		return now, "", fmt.Errorf("%w: %w", errNoOffset, err)
 	}
-	now.id, now.offset = info.Text("master_replid"), info.Number("master_repl_offset")
-	now.changes, now.replicas = info.Number("rdb_changes_since_last_save"), replicasOf(info)
+	now.id = info.Text("master_replid")
+	now.offset = info.Number("master_repl_offset")
+	now.changes = info.Number("rdb_changes_since_last_save")
+	now.replicas = replicasOf(info)
 	if info.Text("role") == "slave" {
 		master = net.JoinHostPort(info.Text("master_host"), info.Text("master_port"))
 	}

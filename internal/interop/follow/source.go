@@ -171,7 +171,8 @@ func (s *source) logInIfAsked(login Login) error {
 // identify detects the server's type.
 func (s *source) identify() error {
 	info, err := redisreply.ToInfo(s.do("INFO", "server"))
-	mode, version := info.Text("redis_mode")+info.Text("server_mode"), info.Text("redis_version")
+	mode := info.Text("redis_mode") + info.Text("server_mode")
+	version := info.Text("redis_version")
 	valkey := false // Valkey reports itself as Redis 7.2 in INFO
 	if redisreply.Is(err, redisreply.NoPerm, redisreply.UnknownCommand) {
 		// A replication user may lack permission to run INFO.
@@ -181,7 +182,8 @@ func (s *source) identify() error {
 		}
 		var hello redisreply.Fields
 		hello, err = redisreply.ToFields(s.do("HELLO", 2))
-		mode, version = hello.Text("mode"), hello.Text("version")
+		mode = hello.Text("mode")
+		version = hello.Text("version")
 		valkey = hello.Text("server") == "valkey"
 	}
 	switch {

@@ -43,7 +43,8 @@ type turn struct {
 
 // takeTurn follows the source until that fails, and reports why.
 func (f *Follower) takeTurn(ctx context.Context, number uint64) {
-	before, begun := f.state(), time.Now()
+	before := f.state()
+	begun := time.Now()
 	if before.Turn != number {
 		return
 	}

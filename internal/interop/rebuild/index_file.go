@@ -137,7 +137,8 @@ func (r *indexReader) texts() (all []string) {
 }
 
 func (r *indexReader) index() Index {
-	x, flags := Index{Name: r.text()}, r.Unsigned()
+	x := Index{Name: r.text()}
+	flags := r.Unsigned()
 	var w, schema words
 	r.each(func() { r.field(&schema) })
 	r.rule(&w)
@@ -154,7 +155,8 @@ func (r *indexReader) index() Index {
 	w.addIf(flags&storesHighlights == 0, "NOHL")
 	w.addIf(flags&storesFields == 0, "NOFIELDS")
 	w.addIf(flags&storesFrequencies == 0, "NOFREQS")
-	x.Definition, x.Aliases = slices.Concat(w, words{"SCHEMA"}, schema), r.texts()
+	x.Definition = slices.Concat(w, words{"SCHEMA"}, schema)
+	x.Aliases = r.texts()
 	return x
 }
 
@@ -167,7 +169,8 @@ func (r *indexReader) rule(w *words) {
 	for _, option := range []string{"LANGUAGE_FIELD", "SCORE_FIELD", "PAYLOAD_FIELD"} {
 		w.addSource(option, r.optionalText())
 	}
-	score, language := r.float(), r.name(languages)
+	score := r.float()
+	language := r.name(languages)
 	w.addIf(score != "1", "SCORE", score)
 	w.addIf(language != languages[0], "LANGUAGE", language)
 	w.addIf(r.encoding >= encodingIndexAll && r.Unsigned() != 0, "INDEXALL", "ENABLE")
@@ -188,7 +191,8 @@ func (r *indexReader) field(w *words) {
 	case flags&isDynamic != 0:
 		r.strange = true
 	case kind == textField:
-		_, weight := r.Unsigned(), r.float()
+		_ = r.Unsigned()
+		weight := r.float()
 		w.add("TEXT")
 		w.addIf(weight != "1", "WEIGHT", weight)
 		w.addIf(flags&isPhonetic != 0, "PHONETIC", "dm:en") // Redis has one matcher for all languages

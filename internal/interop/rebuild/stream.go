@@ -57,7 +57,8 @@ func (s *stream) writeEntries(entries iter.Seq2[rdb.StreamID, [][]byte]) (err er
 	}
 	standIn := func() {
 		add(pending[0], []byte("f"), []byte("v"))
-		s.standIns, pending = append(s.standIns, pending[0]), pending[1:]
+		s.standIns = append(s.standIns, pending[0])
+		pending = pending[1:]
 		if s.length == 0 {
 			s.leading++
 		}

@@ -207,7 +207,8 @@ func (c *converter) addUser(table *command.Table, u user, denied []string) {
 			selectors = append(selectors,
 				"("+strings.Join(ownRules(table, slices.Concat(channels, rules, denied)), " ")+")")
 		case strings.EqualFold(rule, "reset"), strings.EqualFold(rule, "clearselectors"):
-			own, selectors = append(own, rule), nil
+			own = append(own, rule)
+			selectors = nil
 		default:
 			own = append(own, rule)
 		}

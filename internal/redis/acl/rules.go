@@ -106,7 +106,8 @@ func MergeSelectors(rules []string) ([]string, error) {
 		default:
 			open += " " + cString(rule)
 			if ends {
-				merged, start = append(merged, open), -1
+				merged = append(merged, open)
+				start = -1
 			}
 		}
 	}

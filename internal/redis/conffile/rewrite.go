@@ -45,7 +45,8 @@ func Rewrite(file []byte, settings []Setting) (string, error) {
 			continue
 		}
 		if !signed {
-			lines, signed = append(lines, signature), true
+			lines = append(lines, signature)
+			signed = true
 		}
 		lines = append(lines, s.Lines...)
 	}

@@ -22,7 +22,8 @@ func (r *reader) longString() LongString {
 		return LongString{Len: uint64(len(s)), data: s}
 	}
 	r.byte()
-	packed, size := r.length(), r.length()
+	packed := r.length()
+	size := r.length()
 	data := r.take(packed)
 	if r.bad || !decompressesTo(data, size) {
 		r.fail()

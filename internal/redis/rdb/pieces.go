@@ -183,7 +183,8 @@ func (r *pieceReader) text() {
 			return
 		}
 		data := &reader{b: r.raw.Bytes()[1:]}
-		packed, _ := data.length(), data.length()
+		packed := data.length()
+		_ = data.length()
 		whole := decompress(data.take(packed), size)
 		if whole == nil {
 			r.fail(errors.New("a string in it is damaged"))

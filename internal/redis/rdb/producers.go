@@ -38,7 +38,8 @@ func (r *reader) producers() *Producers {
 		}
 		p.All = append(p.All, one)
 	}
-	p.Added, p.Repeated = r.length(), r.length()
+	p.Added = r.length()
+	p.Repeated = r.length()
 	return p
 }
 

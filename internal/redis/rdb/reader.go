@@ -130,7 +130,8 @@ func (r *reader) string() []byte {
 }
 
 func (r *reader) compressed() []byte {
-	packed, size := r.length(), r.length()
+	packed := r.length()
+	size := r.length()
 	b := r.take(packed)
 	if size > StringBytesMax && !r.anyLength || size > uint64(valueBytesMax-r.expanded) {
 		r.fail()

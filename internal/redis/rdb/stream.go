@@ -90,7 +90,8 @@ func (r *reader) stream(form byte, yield func(id StreamID, fields [][]byte) bool
 		s.FirstID = first
 		s.EntriesAdded = count
 	} else {
-		s.FirstID, s.MaxDeletedID = r.id(), r.id()
+		s.FirstID = r.id()
+		s.MaxDeletedID = r.id()
 		s.EntriesAdded = r.length()
 	}
 	names := make(map[string]bool)
@@ -138,7 +139,8 @@ func (r *reader) entries(yield func(id StreamID, fields [][]byte) bool) {
 // deleted ones, the fields of the first entry, 0, and the entries. Their ids are relative to the key of the
 // listpack.
 func (r *reader) streamNode(name StreamID, l *listpack, yield func(id StreamID, fields [][]byte) bool) bool {
-	live, deleted := l.integer(), l.integer()
+	live := l.integer()
+	deleted := l.integer()
 	common := l.items(nil, l.integer())
 	if l.integer() != 0 || live < 0 || deleted < 0 {
 		r.fail()
@@ -286,7 +288,8 @@ func (g Group) WithoutReleased() Group {
 	}
 	nameless := slices.IndexFunc(g.Consumers, func(c Consumer) bool { return len(c.Name) == 0 })
 	if nameless < 0 {
-		nameless, g.Consumers = len(g.Consumers), append(slices.Clip(g.Consumers), Consumer{ActiveTime: -1})
+		nameless = len(g.Consumers)
+		g.Consumers = append(slices.Clip(g.Consumers), Consumer{ActiveTime: -1})
 	}
 	g.Pending = slices.Clone(g.Pending)
 	for _, i := range g.Released {
