@@ -3,7 +3,6 @@ package connection
 import (
 	"fmt"
 	"math"
-	"strconv"
 )
 
 // Redis's limits for requests.
@@ -304,19 +303,4 @@ func (s *scanner) lineTooLong() string {
 func (s *scanner) breaks(text string) verdict {
 	s.violation = text
 	return broken
-}
-
-// AppendRequest writes a call as a RESP array.
-func AppendRequest(dst []byte, words [][]byte) []byte {
-	dst = append(dst, '*')
-	dst = strconv.AppendInt(dst, int64(len(words)), 10)
-	dst = append(dst, '\r', '\n')
-	for _, word := range words {
-		dst = append(dst, '$')
-		dst = strconv.AppendInt(dst, int64(len(word)), 10)
-		dst = append(dst, '\r', '\n')
-		dst = append(dst, word...)
-		dst = append(dst, '\r', '\n')
-	}
-	return dst
 }
