@@ -37,9 +37,9 @@ const (
 // The reasons why the node closes a link.
 var (
 	errSlow     = errors.New("the replica exceeds client-output-buffer-limit")
-	errBreak    = errors.New("a new stream has begun, or this node has received a snapshot")
+	errBreak    = errors.New("the replication ID has changed, or this node has installed a snapshot")
 	errIsolated = errors.New("this node is not up to date")
-	errStopping = errors.New("the node stops")
+	errStopping = errors.New("the node is stopping")
 )
 
 // Engine is the part of the node that a Feed uses.
