@@ -124,7 +124,7 @@ func (l *link) logBatch(ctx context.Context, b *batch) error {
 		}
 		at := slices.IndexFunc(b.stops, func(s stop) bool { return s.offset == reply.Int && s.args > done })
 		if at < 0 {
-			return fmt.Errorf("the cluster is at offset %d, which is no boundary of the batch after %d", reply.Int, from)
+			return fmt.Errorf("the cluster is at unexpected offset %d after a batch from %d", reply.Int, from)
 		}
 		done = b.stops[at].args
 		l.applied.Store(reply.Int)

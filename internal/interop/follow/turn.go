@@ -41,7 +41,8 @@ type turn struct {
 	problem atomic.Pointer[string]
 }
 
-// takeTurn follows the source until that fails, and reports why.
+// takeTurn follows the source until that fails or the turn is over. Throughout, it logs regular reports, which keep
+// other nodes from claiming the connection.
 func (f *Follower) takeTurn(ctx context.Context, number uint64) {
 	before := f.state()
 	begun := time.Now()
@@ -60,31 +61,37 @@ func (f *Follower) takeTurn(ctx context.Context, number uint64) {
 		}
 	})
 	err := t.follow(ctx, before)
-	if ctx.Err() != nil {
-		return
+	if ctx.Err() == nil {
+		t.fail(ctx, err, before.Addr, time.Since(begun))
 	}
+}
+
+// fail publishes the error that has ended a turn of the given length. It usually waits and then releases the turn,
+// since another node may have the right password or a route to the source.
+func (t *turn) fail(ctx context.Context, err error, addr string, lasted time.Duration) {
 	wasConnected := t.links.Swap(nil) != nil
-	now := f.state()
-	if wasConnected && now.FailedLoads > 1 {
+	now := t.state()
+	repeatsFullSync := wasConnected && now.FailedLoads > 1
+	if repeatsFullSync {
 		err = fmt.Errorf("%w; %d full syncs in a row have failed: is the source's client-output-buffer-limit "+
 			"for replicas large enough?", err, now.FailedLoads)
 	}
 	t.setProblem(err.Error())
-	if text := err.Error(); text != f.lastProblem || wasConnected {
-		f.lastProblem = text
-		f.Log.Warn("following the source makes no progress", zap.String("source", before.Addr), zap.Error(err))
+	if text := err.Error(); text != t.lastProblem || wasConnected {
+		t.lastProblem = text
+		t.Log.Warn("following the source makes no progress", zap.String("source", addr), zap.Error(err))
 	}
 	switch {
-	case now.Load != nil, wasConnected && now.FailedLoads > 1:
+	case now.Load != nil, repeatsFullSync:
 		// The failures are counted in the replicated state, so that the delay keeps growing when nodes take turns.
 		backoff := await.Backoff{Delay: retryMin}
 		for range now.FailedLoads {
 			backoff.Next(retryMin, retryMax)
 		}
 		sleep(ctx, backoff.Delay)
-	case wasConnected && time.Since(begun) > silenceMax:
+	case wasConnected && lasted > silenceMax:
 		t.report(false)
-		return // this node tries again at once, while the source's backlog lasts
+		return // the connection worked, so this node retries at once, while the source's backlog lasts
 	default:
 		sleep(ctx, retryMin)
 	}
@@ -178,7 +185,7 @@ func (t *turn) follow(ctx context.Context, before *following.Following) error {
 	t.setProblem("")
 	t.links.Store(&links)
 	running, runCtx := errgroup.WithContext(ctx)
-	context.AfterFunc(runCtx, cancel)
+	context.AfterFunc(runCtx, cancel) // the first failure closes all connections, which ends the other loops
 	t.masterIDs = nil
 	for _, l := range links {
 		t.masterIDs = append(t.masterIDs, l.master.ID)
@@ -191,7 +198,7 @@ func (t *turn) follow(ctx context.Context, before *following.Following) error {
 
 // discover returns the masters of the source. If they are the masters of the cluster's copy, they carry its offsets.
 func (t *turn) discover(ctx context.Context, before *following.Following) ([]following.Master, error) {
-	var others []string // nodes of a Redis Cluster
+	var others []string // the known nodes of a Redis Cluster, any of which can stand in for the configured address
 	known := before.Copy.Masters
 	for i := range known {
 		if known[i].Slots != "" && known[i].Peers != nil {
@@ -207,6 +214,7 @@ func (t *turn) discover(ctx context.Context, before *following.Following) ([]fol
 	if err != nil {
 		return nil, err
 	}
+	// The stored positions are only of use if all masters have the same slots as before.
 	if slices.EqualFunc(masters, known,
 		func(found, had following.Master) bool { return found.Slots == had.Slots && had.ID != "" }) {
 		for i := range masters {
