@@ -11,17 +11,20 @@ import (
 
 var errBitNot = resp.NewError("ERR BITOP NOT must be called with a single source key.")
 
+// wordFunc is a bitwise function: each bit of its result depends only on the same bit of a and of b.
 type wordFunc func(a, b uint64) uint64
 
-// bitOperation is an operation of BITOP.
+// bitOperation is an operation of BITOP, expressed as a fold over the source strings.
 type bitOperation struct {
 	name    string
 	version uint32 // see Spec.Version
-	// word combines the first string with the second one, the result with the third one, and so on. It is nil for NOT.
-	word wordFunc
-	// last, if not nil, combines the first string with the result of applying word to all the other strings.
-	last wordFunc
-	once bool // bits that are set in several strings are cleared at the end
+	// fold combines the result so far with the next source. It is nil for NOT.
+	fold wordFunc
+	// withFirst is set if the first source has a role of its own. It is left out of the fold, and withFirst then
+	// combines the fold's result with it.
+	withFirst wordFunc
+	// exactlyOne clears the bits that are set in more than one source.
+	exactlyOne bool
 }
 
 func bitAnd(a, b uint64) uint64    { return a & b }
@@ -30,19 +33,19 @@ func bitXor(a, b uint64) uint64    { return a ^ b }
 func bitAndNot(a, b uint64) uint64 { return a &^ b }
 
 var bitOperations = []bitOperation{
-	{name: "AND", word: bitAnd},
-	{name: "OR", word: bitOr},
-	{name: "XOR", word: bitXor},
+	{name: "AND", fold: bitAnd},
+	{name: "OR", fold: bitOr},
+	{name: "XOR", fold: bitXor},
 	{name: "NOT"},
 	{
-		name:    "DIFF",
-		version: gate.Redis8,
-		word:    bitOr,
-		last:    func(others, first uint64) uint64 { return first &^ others },
+		name:      "DIFF",
+		version:   gate.Redis8,
+		fold:      bitOr,
+		withFirst: func(others, first uint64) uint64 { return first &^ others },
 	},
-	{name: "DIFF1", version: gate.Redis8, word: bitOr, last: bitAndNot},
-	{name: "ANDOR", version: gate.Redis8, word: bitOr, last: bitAnd},
-	{name: "ONE", version: gate.Redis8, word: bitOr, once: true},
+	{name: "DIFF1", version: gate.Redis8, fold: bitOr, withFirst: bitAndNot},
+	{name: "ANDOR", version: gate.Redis8, fold: bitOr, withFirst: bitAnd},
+	{name: "ONE", version: gate.Redis8, fold: bitOr, exactlyOne: true},
 }
 
 func findBitOperation(arg []byte) *bitOperation {
@@ -66,9 +69,9 @@ func cmdBitOp(tx *fsm.Txn, args [][]byte) resp.Reply {
 	switch {
 	case op == nil:
 		return errSyntax
-	case op.word == nil && len(args) != 4:
+	case op.fold == nil && len(args) != 4:
 		return errBitNot
-	case op.last != nil && len(args) < 5:
+	case op.withFirst != nil && len(args) < 5:
 		return errorf("BITOP %s must be called with at least two source keys.", op.name)
 	}
 	sources := make([]*fsm.LongStringValue, len(args)-3)
@@ -82,23 +85,21 @@ func cmdBitOp(tx *fsm.Txn, args [][]byte) resp.Reply {
 		longest = max(longest, sources[i].Len())
 		tx.AddByteCost(sources[i].Len())
 	}
-	if op.last != nil {
-		sources = append(sources[1:], sources[0])
+	if op.withFirst != nil {
+		sources = append(sources[1:], sources[0]) // combineStrings applies withFirst to the last one
 	}
-	result := func(part []byte, from int64) {
-		combineStrings(part, from, sources, op)
-	}
+	compute := func(part []byte, from int64) { combineStrings(part, from, sources, op) }
 	switch {
 	case longest == 0:
 		remove(tx, args[2])
 		return resp.NewInt(0)
 	case longest >= longBitOpMin && tx.Version() >= gate.LongStrings:
 		s := tx.LongString(args[2], nil)
-		s.Fill(longest, result)
+		s.Fill(longest, compute)
 		s.Save()
 	default:
 		out := make([]byte, longest)
-		result(out, 0)
+		compute(out, 0)
 		putSharedString(tx, args[2], out, 0)
 	}
 	tx.Notify(fsm.EventString, "set", args[2])
@@ -111,26 +112,27 @@ const longBitOpMin = 1 << 20
 // combineStrings computes the part of BITOP's result that begins at an offset. out must be zeroed.
 func combineStrings(out []byte, from int64, sources []*fsm.LongStringValue, op *bitOperation) {
 	var repeated []byte // bits that are set in several strings
-	if op.once {
+	if op.exactlyOne {
 		repeated = make([]byte, len(out))
 	}
 	for i, s := range sources {
-		word, at := op.word, 0
-		if i == len(sources)-1 && op.last != nil {
-			word = op.last
+		word := op.fold
+		if i == len(sources)-1 && op.withFirst != nil {
+			word = op.withFirst
 		}
+		at := 0
 		s.Each(min(from, s.Len()), min(from+int64(len(out)), s.Len()), func(part []byte) bool {
-			done := out[at : at+len(part)]
+			dst := out[at : at+len(part)]
 			switch {
 			case i == 0:
-				copy(done, part)
-			case op.once:
+				copy(dst, part)
+			case op.exactlyOne:
 				both := bytes.Clone(part)
-				combineBits(both, done, bitAnd)
+				combineBits(both, dst, bitAnd)
 				combineBits(repeated[at:at+len(part)], both, bitOr)
 				fallthrough
 			default:
-				combineBits(done, part, word)
+				combineBits(dst, part, word)
 			}
 			at += len(part)
 			return true
@@ -139,17 +141,18 @@ func combineStrings(out []byte, from int64, sources []*fsm.LongStringValue, op *
 			clear(out[at:])
 		}
 	}
-	if op.once {
+	if op.exactlyOne {
 		combineBits(out, repeated, bitAndNot)
 	}
-	if op.word == nil {
+	if op.fold == nil {
 		combineBits(out, out, func(a, _ uint64) uint64 { return ^a })
 	}
 }
 
 // combineBits combines out with a source of the same length.
 func combineBits(out, source []byte, word wordFunc) {
-	// Any function of two bits a and b is the XOR of some of 1, a, b and a&b. That form needs no call for each word.
+	// Calling word for every eight bytes would be slow. Any function of two bits a and b is the XOR of some of the
+	// terms 1, a, b and a&b (its algebraic normal form), so four calls yield masks that select its terms.
 	const ones = ^uint64(0)
 	constant := word(0, 0)
 	withA := word(ones, 0) ^ constant
@@ -161,7 +164,7 @@ func combineBits(out, source []byte, word wordFunc) {
 		binary.LittleEndian.PutUint64(out, constant^a&withA^b&(withB^a&withBoth))
 	}
 	i := 0
-	for ; i+32 <= len(out); i += 32 {
+	for ; i+32 <= len(out); i += 32 { // unrolled, and on arrays to avoid bounds checks
 		a, b := (*[32]byte)(out[i:i+32]), (*[32]byte)(source[i:i+32])
 		combine(a[:], b[:])
 		combine(a[8:], b[8:])

@@ -276,6 +276,7 @@ func cmdXClaim(tx *fsm.Txn, args [][]byte) resp.Reply {
 	if elems.Len() == int64(len(claimed)) {
 		return elems.Reply(resp.Array)
 	}
+	// The entries are too large to collect, so they are read again while the reply is written.
 	key := bytes.Clone(args[1])
 	return tx.LongReplyOf(key, resp.Array, int64(len(claimed)),
 		func(tx *fsm.Txn, from int64, yield func(resp.Reply) bool) {
@@ -360,6 +361,7 @@ func (o *xautoClaimArgs) claim(tx *fsm.Txn, s *fsm.StreamValue, g *fsm.StreamGro
 	claimed = tx.NewList()
 	deleted = tx.NewList()
 	attempts := o.count * autoClaimAttempts
+	// The changes are applied after the loop, which iterates over the list that they modify.
 	var give []fsm.StreamPending
 	var forget []fsm.StreamID
 	for p := range g.Pending(o.from) {

@@ -26,7 +26,8 @@ func (e *CorruptError) Error() string {
 // checkChunk is how many bytes of rows are read between two calls of pause.
 const checkChunk = 1 << 20
 
-// Check compares the rows in r with the counters and sums.
+// Check reads all rows in r, and returns a CorruptError if they do not match the running counters and checksums. It
+// calls pause regularly, and stops if that fails.
 func (ks *State) Check(r pebble.Reader, pause func() error) error {
 	for i, want := range ks.everyDB() {
 		fresh := checker{r: r, pause: pause, found: Database{Space: want.Space}}
@@ -54,35 +55,41 @@ func (ks *State) Check(r pebble.Reader, pause func() error) error {
 
 // check reads the tables of the database and describes the first difference, if there is one.
 func (c *checker) check(want *Database) (detail string, err error) {
-	for _, table := range []func() error{c.rows, c.pageRows, c.expiries} {
+	for _, table := range []func() error{c.readRows, c.readPages, c.readExpiries} {
 		if err := table(); err != nil {
 			return "", err
 		}
 	}
-	return c.differs(want), nil
+	return c.mismatch(want), nil
 }
 
-// checker counts and adds up the rows of one database.
+// checker recomputes the counters and checksums of one database from its three tables.
+//
+// The keys' rows also determine the other two tables: each has its expiry time and a checksum of its pages. Both sides
+// of these relations are added up and compared at the end. A sum does not depend on the order, so each table is read
+// once, sequentially.
 type checker struct {
-	r         pebble.Reader
-	pause     func() error
-	read      int // bytes since the last pause
-	found     Database
-	rowsDue   uint64 // sum over the rows with an expiry time
-	listed    uint64 // sum over the expiry table; must equal rowsDue
-	owned     uint64 // sum of the pages according to the rows of their collections
-	pages     uint64 // sum over the pages themselves; must equal owned
-	stored    int64  // bytes of all tables
-	malformed string // describes a malformed row, if there is one
+	r          pebble.Reader
+	pause      func() error
+	sincePause int // bytes read
+
+	found       Database
+	storedBytes int64  // of all tables
+	malformed   string // describes a malformed row, if there is one
+
+	expirySumOfRows, expirySumOfTable uint64
+	pageSumOfRows, pageSumOfTable     uint64
+
 	// owners is the set of collection IDs, used to skip orphaned pages. If it is nil, all pages are counted.
 	owners map[uint64]bool
 
-	hides     func(key []byte) bool // nil: no row is hidden
-	uncounted Size                  // State.Hidden less the hidden rows that were found
+	// A shard hides the rows of slots that it does not serve, and State.Hidden tracks their size.
+	hides     func(key []byte) bool // nil if no row is hidden
+	uncounted Size                  // State.Hidden less the hidden rows that were found; must end at zero
 }
 
-// differs describes the first difference, or returns "".
-func (c *checker) differs(want *Database) string {
+// mismatch describes the first difference, or returns "".
+func (c *checker) mismatch(want *Database) string {
 	switch {
 	case c.malformed != "":
 		return c.malformed
@@ -93,19 +100,21 @@ func (c *checker) differs(want *Database) string {
 		return fmt.Sprintf("%d hashes have fields that expire, want %d", c.found.Timed, want.Timed)
 	case c.found.Sum != want.Sum:
 		return fmt.Sprintf("the rows add up to %016x, want %016x", c.found.Sum, want.Sum)
-	case c.rowsDue != c.listed:
+	case c.expirySumOfRows != c.expirySumOfTable:
 		return "the expiry table does not list the expiry times of the rows"
-	case c.owned != c.pages:
-		return fmt.Sprintf("the pages of collections add up to %016x, want %016x", c.pages, c.owned)
-	case c.found.Bytes != want.Bytes || c.stored != want.Bytes:
-		return fmt.Sprintf("the tables have %d bytes and the rows say %d, want %d", c.stored, c.found.Bytes, want.Bytes)
+	case c.pageSumOfRows != c.pageSumOfTable:
+		return fmt.Sprintf("the pages of collections add up to %016x, want %016x",
+			c.pageSumOfTable, c.pageSumOfRows)
+	case c.found.Bytes != want.Bytes || c.storedBytes != want.Bytes:
+		return fmt.Sprintf("the tables have %d bytes and the rows say %d, want %d",
+			c.storedBytes, c.found.Bytes, want.Bytes)
 	case c.uncounted != (Size{}):
 		return fmt.Sprintf("the size of the hidden rows is too high by %+v", c.uncounted)
 	}
 	return ""
 }
 
-func (c *checker) rows() error {
+func (c *checker) readRows() error {
 	return c.walk(layout.TableRow, func(k, stored []byte) error {
 		position, key, err := layout.SplitRowKey(k)
 		hash := layout.KeyHash(key)
@@ -122,18 +131,18 @@ func (c *checker) rows() error {
 			c.uncounted.Expires -= min(h.ExpireAt, 1)
 			c.uncounted.Bytes -= h.Bytes
 		}
-		c.owned += row.PagesSum()
+		c.pageSumOfRows += row.PagesSum()
 		if c.owners != nil {
 			c.owners[h.Collection] = true
 		}
 		if h.ExpireAt != 0 {
-			c.rowsDue += layout.Mix(hash + layout.Mix(uint64(h.ExpireAt)))
+			c.expirySumOfRows += layout.Mix(hash + layout.Mix(uint64(h.ExpireAt)))
 		}
 		return nil
 	})
 }
 
-func (c *checker) pageRows() error {
+func (c *checker) readPages() error {
 	return c.walk(layout.TablePage, func(k, stored []byte) error {
 		v, err := layout.WholeRow(c.r, k, stored)
 		if err != nil {
@@ -145,21 +154,21 @@ func (c *checker) pageRows() error {
 			return datatype.ErrRow
 		}
 		if c.owners != nil && !c.owners[binary.BigEndian.Uint64(k[layout.SpacePrefix:])] {
-			c.stored -= int64(len(k) + len(v))
+			c.storedBytes -= int64(len(k) + len(v))
 			return nil
 		}
-		c.pages += layout.RowSum(hash, &row)
+		c.pageSumOfTable += layout.RowSum(hash, &row)
 		return nil
 	})
 }
 
-func (c *checker) expiries() error {
+func (c *checker) readExpiries() error {
 	return c.walk(layout.TableExpiry, func(k, _ []byte) error {
 		row, err := layout.SplitExpiryRow(k)
 		if err != nil {
 			return datatype.ErrRow
 		}
-		c.listed += layout.Mix(layout.KeyHash(row.Key) + layout.Mix(uint64(row.At)))
+		c.expirySumOfTable += layout.Mix(layout.KeyHash(row.Key) + layout.Mix(uint64(row.At)))
 		return nil
 	})
 }
@@ -187,10 +196,10 @@ func (c *checker) walk(table byte, fn func(k, stored []byte) error) error {
 		if layout.IsInParts(v) {
 			size = int(layout.WholeSize(v))
 		}
-		c.stored += int64(len(it.Key()) + size)
-		c.read += len(it.Key()) + size
-		if c.read >= checkChunk {
-			c.read = 0
+		c.storedBytes += int64(len(it.Key()) + size)
+		c.sincePause += len(it.Key()) + size
+		if c.sincePause >= checkChunk {
+			c.sincePause = 0
 			if err := c.pause(); err != nil {
 				return err
 			}
