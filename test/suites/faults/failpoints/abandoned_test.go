@@ -8,14 +8,12 @@ import (
 	"testing"
 
 	"redoubt/test/nodetest"
-	"redoubt/test/tier"
 )
 
 // TestClientsThatGaveUp: clients of a follower leave while their calls are on the way to a leader that dies. The next
 // leader must not get these calls: no element is taken for a waiter who is gone, and no write is executed that its
 // client may have sent again.
 func TestClientsThatGaveUp(t *testing.T) {
-	tier.Long(t)
 	t.Parallel()
 	nodes := launchNodes(t)
 	leader := nodetest.Leader(t, nodes, nil)

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"redoubt/test/nodetest"
-	"redoubt/test/tier"
 )
 
 // life is the time to live of keys that must stay, in seconds.
@@ -110,7 +109,6 @@ func (p *process) skew() time.Duration {
 // TestWrongClock lets the clock of the leader be ten days ahead for a while, and of a node while all of them
 // start.
 func TestWrongClock(t *testing.T) {
-	tier.Long(t)
 	t.Parallel()
 	c := newTimed(t, 3)
 	c.launch()

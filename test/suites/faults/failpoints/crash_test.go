@@ -11,7 +11,6 @@ import (
 
 	"redoubt/test/nodetest"
 	"redoubt/test/ports"
-	"redoubt/test/tier"
 )
 
 // where says on which node a point is armed, and what makes that node reach it.
@@ -172,7 +171,6 @@ func (p *process) otherAddress() {
 // TestLongCrash crashes a node at every point in turn and restarts it. At points that every node reaches, a
 // follower crashes a second time during its recovery.
 func TestLongCrash(t *testing.T) {
-	tier.Long(t)
 	t.Parallel()
 	c := newCluster(t)
 	// Only shards reach the steps of moves and repairs. TestLongShards in test/suites/faults/torture and
@@ -214,7 +212,6 @@ func (p *process) checkCrash(point string) {
 
 // TestCrashAtFirstStart crashes a node while it creates its data directory. The next start must complete it.
 func TestCrashAtFirstStart(t *testing.T) {
-	tier.Long(t)
 	for _, point := range []string{"file-rename-before=crash", "file-rename-before=crash after 1",
 		"file-rename-before=crash after 2", "state-write-before=crash", "state-write-after=crash",
 		"state-flush-before=crash", "state-flush-after=crash", "publish-before=crash", "log-sync-before=crash",

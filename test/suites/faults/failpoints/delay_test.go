@@ -7,7 +7,6 @@ import (
 	"testing"
 
 	"redoubt/test/nodetest"
-	"redoubt/test/tier"
 )
 
 // delayed lists the points on the path of a write and of a read, in the order in which a leader reaches them.
@@ -19,7 +18,6 @@ var delayed = []string{"forward-taken", "log-append-before", "log-sync-before", 
 // meanwhile, so that another node takes over. The old leader's replies to its clients, and to the nodes that
 // forwarded calls to it, must still be true: the writers check that.
 func TestDelay(t *testing.T) {
-	tier.Long(t)
 	t.Parallel()
 	c := newCluster(t)
 	var points []nodetest.Failpoint
@@ -49,7 +47,6 @@ func TestDelay(t *testing.T) {
 // TestSlowDisk delays every log sync of a leader. The leader still sends heartbeats, so that no follower
 // starts an election: the leader has to hand over by itself.
 func TestSlowDisk(t *testing.T) {
-	tier.Long(t)
 	t.Parallel()
 	c := newCluster(t)
 	c.during([]nodetest.Failpoint{{Name: "log-sync-before"}}, func(f nodetest.Failpoint) {

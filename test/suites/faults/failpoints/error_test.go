@@ -7,7 +7,6 @@ import (
 	"testing"
 
 	"redoubt/test/nodetest"
-	"redoubt/test/tier"
 )
 
 // effect is what an error at a point does to the node.
@@ -33,7 +32,6 @@ var effects = map[string]effect{
 
 // TestLongError injects an error at every point that can return one.
 func TestLongError(t *testing.T) {
-	tier.Long(t)
 	t.Parallel()
 	c := newCluster(t)
 	var fallible []nodetest.Failpoint
