@@ -170,8 +170,9 @@ func (d *disaster) followPlan(n *node) {
 	}
 }
 
-// excuseLastWrites covers old copies that elect a leader while the handshake that rejects them is in flight. As with a
-// crash, nothing proves the writes that they acknowledge just before exiting.
+// excuseLastWrites excuses the writes just before n exited as a rejected copy, if it did. Old copies can elect a leader
+// while the handshake that rejects them is in flight, and the guarantees exempt writes that an exit follows so closely.
+// It reads the output of n's last run, so it must precede any restart.
 func (d *disaster) excuseLastWrites(n *node) {
 	if exit := copyExit.FindStringSubmatch(n.LastOutput()); exit != nil {
 		at, err := time.Parse("2006-01-02T15:04:05.000Z0700", exit[1])

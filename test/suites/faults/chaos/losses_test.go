@@ -79,7 +79,14 @@ func (d *disaster) run() {
 	case d.plan.everysec && d.oneIn(3):
 		d.cutMajority()
 	default:
-		outvoted := d.strike(d.backUp(), d.backUp())
+		var backups []backup
+		for range 2 {
+			time.Sleep(time.Second + d.upTo(2*time.Second))
+			v := victim{node: pick(d.dice, d.group.nodes...), group: d.group}
+			backups = append(backups, d.backUp(v.node))
+			d.moveOn(v)
+		}
+		outvoted := d.strike(backups)
 		d.checkNoHalt()
 		d.mayHalt = outvoted && (!idle || d.mayRebootstrap)
 	}
@@ -97,21 +104,24 @@ func (d *disaster) run() {
 	d.mayHalt = false
 }
 
-// backUp copies the volumes, and lets the group move on.
-func (d *disaster) backUp() backup {
-	time.Sleep(time.Second + d.upTo(2*time.Second))
+// backUp copies the volumes. In an unsharded cluster, it also saves a backup file from source.
+func (d *disaster) backUp(source *node) backup {
 	d.logf("copy the volumes")
 	b := backup{taken: time.Now(), volumes: map[*node]string{}}
 	for _, n := range d.group.nodes {
 		b.volumes[n] = n.SnapshotVolume()
 	}
-	v := victim{node: pick(d.dice, d.group.nodes...), group: d.group}
 	if !d.plan.sharded {
 		d.backupFile = filepath.Join(d.t.TempDir(), "backup")
-		if out, err := d.redoubt("backup", "--addr", v.Addr, "--out", d.backupFile); err != nil {
+		if out, err := d.redoubt("backup", "--addr", source.Addr, "--out", d.backupFile); err != nil {
 			d.must(fmt.Errorf("%w: %s", err, out))
 		}
 	}
+	return b
+}
+
+// moveOn may give the group a new term or a new member, which earlier copies know nothing of.
+func (d *disaster) moveOn(v victim) {
 	events := []event{{name: "transfer leadership", run: transfer}, {name: "kill", run: kill},
 		{name: "kill the group", run: killGroup}}
 	if isRedundant(d.cluster, v) {
@@ -124,7 +134,6 @@ func (d *disaster) backUp() backup {
 		d.repair()
 		d.settle()
 	}
-	return b
 }
 
 // cutMajority cuts the power of a majority while the others keep what they have applied. That loss halts nothing,
@@ -155,7 +164,7 @@ func (d *disaster) cutMajority() {
 }
 
 // strike rolls back or empties some volumes. It reports whether old copies can outvote the sound ones.
-func (d *disaster) strike(backups ...backup) (outvoted bool) {
+func (d *disaster) strike(backups []backup) (outvoted bool) {
 	g := d.group
 	var proven []time.Time // by each copy that remains
 	if d.plan.archive {

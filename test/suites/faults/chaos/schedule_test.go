@@ -3,10 +3,11 @@ package chaos
 import (
 	"slices"
 	"time"
+
+	"redoubt/test/suites/faults/chaos/workload"
 )
 
-// beat is the interval at which the clients begin their bursts.
-const beat = 100 * time.Millisecond
+const beat = workload.Beat
 
 // victim is the node at which an event aims, with its group.
 type victim struct {

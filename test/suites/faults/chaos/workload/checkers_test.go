@@ -176,7 +176,7 @@ func TestCheckFreshness(t *testing.T) {
 	}
 	expect(t, "", cmp.Or(check("new", 0), check("late", 0), check("old", time.Second)))
 	for _, value := range []string{"", "old", "refused", "future"} {
-		expect(t, "stale", check(value, beat))
+		expect(t, "stale", check(value, Beat))
 	}
 }
 

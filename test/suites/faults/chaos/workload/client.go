@@ -287,7 +287,7 @@ func (c *client) insist(args ...string) (*call, error) {
 			return k, nil
 		}
 		c.disconnect()
-		if time.Now().After(deadline) || !c.env.sleep(beat) {
+		if time.Now().After(deadline) || !c.env.sleep(Beat) {
 			return nil, violation("a call keeps failing in a healthy cluster", k)
 		}
 	}

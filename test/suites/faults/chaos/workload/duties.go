@@ -59,9 +59,9 @@ func (s *sentry) blockFirst() {
 	producer, rival := s.neighbour("producer"), newClient(s.env, s.record, "rival", s.index)
 	rival.connect()
 	s.wait("BLPOP @ 0")
-	s.env.sleep(beat / 2)
+	s.env.sleep(Beat / 2)
 	go rival.do("BLPOP", s.key, "1")
-	s.env.sleep(beat / 2)
+	s.env.sleep(Beat / 2)
 	s.changeThrough(producer, s.commands(pick(s.random, "RPUSH @ job", "RPUSH @ job other", "RPUSH @ job; DEL @")))
 }
 

@@ -37,7 +37,7 @@ func (e *expiry) setup(c *client) (err error) {
 // step reads a key when it has just expired, between two bursts, so that no other entry advances the log time. A local
 // read then shows whether the node has reported an expiry that the log lacks.
 func (e *expiry) step(c *client) {
-	const life = beat / 3
+	const life = Beat / 3
 	key := "short-lived:" + c.env.unique()
 	set := c.do("SET", key, "value", "PX", fmt.Sprint(life.Milliseconds()))
 	if !set.done() {

@@ -27,7 +27,7 @@ func (s *Set) ExpectIsolation(outage func()) error {
 				select {
 				case <-over:
 					return
-				case <-time.After(5 * beat):
+				case <-time.After(5 * Beat):
 				}
 			}
 		})

@@ -38,7 +38,7 @@ func newLocks() *workload {
 }
 
 func (l *locks) step(c *client) {
-	a := lockAttempt{key: fmt.Sprint(c.burstPrefix(), "lock:", c.env.Seed%100), ttl: pick(c.random, 2*beat, 9*beat)}
+	a := lockAttempt{key: fmt.Sprint(c.burstPrefix(), "lock:", c.env.Seed%100), ttl: pick(c.random, 2*Beat, 9*Beat)}
 	owner := c.env.unique()
 	a.acquire = c.do("SET", a.key, owner, "NX", "PX", fmt.Sprint(a.ttl.Milliseconds()))
 	if a.granted() {

@@ -94,7 +94,7 @@ func (p *Probe) write(c *client) {
 // own, because more conflicts would make a draft lock the key.
 func (p *Probe) writeInParts(c *client) {
 	key := p.key + "parts"
-	delay := time.Duration(c.random.Int64N(int64(beat / 2)))
+	delay := time.Duration(c.random.Int64N(int64(Beat / 2)))
 	rivalArgs := command("APPEND", key, c.env.unique())
 	changesUsers := c.oneIn(3) // the rest of the pipeline must then be authorized again
 	if changesUsers {
@@ -168,7 +168,7 @@ func (p *Probe) AwaitWrite(limit time.Duration) {
 			if k.begin.seq > since.seq {
 				return
 			}
-		case <-time.After(beat):
+		case <-time.After(Beat):
 		}
 	}
 }

@@ -70,7 +70,7 @@ func (q *queue) setup(c *client) error {
 func (q *queue) produce(c *client) {
 	if c.oneIn(2) {
 		// The workers are blocked by then, and the shortest timeout races with the push and with the pop that follows.
-		c.env.sleep(beat - 4*jitter)
+		c.env.sleep(Beat - 4*jitter)
 		c.pause(4 * jitter)
 	}
 	q.push(c, pick(c.random, 1, 1, 1, 3))
@@ -134,7 +134,7 @@ func (q *queue) stayBusy(c *client) {
 // take reports whether it has popped a number of jobs in a row.
 func (q *queue) take(c *client, jobs int) bool {
 	for range jobs {
-		op := q.pop(c, sendOptions{blocks: pick(c.random, beat, 8*beat, 15*beat)})
+		op := q.pop(c, sendOptions{blocks: pick(c.random, Beat, 8*Beat, 15*Beat)})
 		q.pops.add(op)
 		if op.job == "" || c.env.paused.Load() || c.env.finishing.Load() {
 			return false
@@ -145,7 +145,7 @@ func (q *queue) take(c *client, jobs int) bool {
 
 // abandon disconnects while it is blocked, and then pushes a job that the dead call must not take.
 func (q *queue) abandon(c *client) {
-	op := q.pop(c, sendOptions{blocks: 3 * time.Second, abandonAfter: pick(c.random, jitter, beat/2, beat)})
+	op := q.pop(c, sendOptions{blocks: 3 * time.Second, abandonAfter: pick(c.random, jitter, Beat/2, Beat)})
 	if op.abandoned && c.env.sleep(closeNotice) && c.connectTo(op.node) {
 		op.fence = c.do("SET", q.key+"fence", c.env.unique())
 		q.push(c, 1)
@@ -182,7 +182,7 @@ func (q *queue) pop(c *client, opts sendOptions) (op jobOp) {
 func (q *queue) drain(c *client) error {
 	for deadline := time.Now().Add(patience); ; {
 		c.connect()
-		op := q.pop(c, sendOptions{blocks: beat})
+		op := q.pop(c, sendOptions{blocks: Beat})
 		q.pops.add(op)
 		switch {
 		case op.reply.null():
@@ -191,7 +191,7 @@ func (q *queue) drain(c *client) error {
 			return violation("the queue cannot be drained", op.call)
 		case !op.done():
 			c.disconnect()
-			time.Sleep(beat)
+			time.Sleep(Beat)
 		default:
 			time.Sleep(time.Millisecond) // an endless supply of jobs must not stop the clock
 		}

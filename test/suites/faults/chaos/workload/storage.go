@@ -110,7 +110,7 @@ func (s *Set) AmidWrites(operation func()) error {
 		c.role.greet = s.storage.greet
 		for i := 0; i < writesMax && ctx.Err() == nil && c.connect(); i++ {
 			s.storage.write(c)
-			c.pause(beat / 5)
+			c.pause(Beat / 5)
 		}
 	})
 	operation()
@@ -220,7 +220,7 @@ func (s *storage) script(parent *revision, b *batch, excess int) []string {
 }
 
 func (s *storage) read(c *client) {
-	c.pause(beat / 4)
+	c.pause(Beat / 4)
 	rev := s.current(c)
 	if rev == nil {
 		return

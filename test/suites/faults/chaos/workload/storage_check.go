@@ -51,7 +51,7 @@ func (s *storage) audit(c *client, floor int) error {
 }
 
 func awaitExpiry(c *client, state *model.State) error {
-	for deadline := time.Now().Add(patience); time.Now().Before(deadline); time.Sleep(2 * beat) {
+	for deadline := time.Now().Add(patience); time.Now().Before(deadline); time.Sleep(2 * Beat) {
 		c.connect()
 		forgetExpired(c, state)
 		if len(state.Fading()) == 0 {

@@ -216,7 +216,7 @@ func (s *subscriber) outstanding() (calls []*call) {
 }
 
 func (s *subscriber) leave(c *client) {
-	for deadline := time.Now().Add(patience); ; c.env.sleep(beat) {
+	for deadline := time.Now().Add(patience); ; c.env.sleep(Beat) {
 		ping := s.ping(c)
 		missing := s.outstanding()
 		if c.conn == nil || len(missing) == 0 {

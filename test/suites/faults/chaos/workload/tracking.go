@@ -86,7 +86,7 @@ func (r *trackingClient) greet(c *client) bool {
 func (r *trackingClient) step(c *client) {
 	key := trackedKey(c)
 	r.fill(c, key) // races with the writer
-	c.pause(beat / 2)
+	c.pause(Beat / 2)
 	r.useCache(c)
 	r.fill(c, key)
 	// No other client writes this key, so it is in the cache whenever a fault makes the nodes forget what they track.

@@ -84,7 +84,7 @@ func (t *transactions) transact(c *client) {
 			c.disconnect()
 			return
 		}
-		c.pause(pick(c.random, jitter, jitter, 6*beat))
+		c.pause(pick(c.random, jitter, jitter, 6*Beat))
 	}
 	op := bankOp{call: c.exec(b.transfer(strconv.Itoa(1 + c.random.IntN(9)))...), bank: b, transfer: true}
 	if op.reply.null() {
@@ -155,7 +155,7 @@ func (t *transactions) abort(c *client) {
 		c.provoke("EXECABORT", "EXEC")
 	case 2:
 		c.pipeline(command("MULTI"), b.unbalance())
-		c.pause(3 * beat)
+		c.pause(3 * Beat)
 		c.disconnect()
 	default:
 		t.watchAbsent(c, b)
@@ -166,7 +166,7 @@ func (t *transactions) abort(c *client) {
 func (t *transactions) watchAbsent(c *client, b bank) {
 	key, other := b.serial+c.env.unique(), c.elsewhere()
 	watch := c.do("WATCH", key)
-	c.pause(pick(c.random, jitter, 4*beat))
+	c.pause(pick(c.random, jitter, 4*Beat))
 	write := other.do("SET", key, "present")
 	if !watch.done() || !write.done() {
 		c.disconnect()

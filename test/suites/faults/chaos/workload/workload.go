@@ -9,8 +9,10 @@ import (
 	"time"
 )
 
+// Beat is the interval at which the clients begin their bursts.
+const Beat = 100 * time.Millisecond
+
 const (
-	beat     = 100 * time.Millisecond
 	jitter   = 3 * time.Millisecond
 	emphasis = 2.5 // multiplies the rate of the workloads that a seed favours
 	// failuresShown limits the report of one workload, because later failures tend to follow from the first.
@@ -89,14 +91,14 @@ func (w *workload) run(env *environment, index int) {
 	c := newClient(env, &w.record, strconv.Itoa(index), index)
 	c.role = w.roles[index]
 	defer c.disconnect()
-	origin := time.Now().Truncate(beat)
-	for env.sleep(beat-time.Since(origin)%beat) && !env.finishing.Load() {
+	origin := time.Now().Truncate(Beat)
+	for env.sleep(Beat-time.Since(origin)%Beat) && !env.finishing.Load() {
 		c.age = time.Since(origin)
 		c.burst = rand.New(rand.NewPCG(w.seed, uint64(c.age)))
 		c.followLure()
 		awaited := env.awaited.Load()
-		urgent := awaited != 0 && c.age/beat%2 == 0 && len(w.unmet(awaited)) > 0
-		due := c.burst.Float64() < w.rate*beat.Seconds()
+		urgent := awaited != 0 && c.age/Beat%2 == 0 && len(w.unmet(awaited)) > 0
+		due := c.burst.Float64() < w.rate*Beat.Seconds()
 		atRisk := w.survivesLoss && env.paused.Load() // a power failure is coming, and should meet recent writes
 		if due || urgent || atRisk || c.awaitsNode() {
 			w.step(c)
@@ -129,7 +131,7 @@ func (w *workload) step(c *client) {
 		if c.oneIn(3) || !slices.Contains(c.env.Nodes(), c.conn.node) {
 			c.disconnect()
 		}
-		c.pause(3 * beat)
+		c.pause(3 * Beat)
 	case !c.role.settled && c.oneIn(15):
 		c.disconnect()
 	}
