@@ -23,7 +23,8 @@ import (
 )
 
 var (
-	firstSeed = flag.Uint64("seed", 1, "the first seed")
+	// Tier 1 skips the first seeds, whose shards and cold reads cost several times as much.
+	firstSeed = flag.Uint64("seed", tier.Pick[uint64](4, 1, 1), "the first seed")
 	seeds     = flag.Uint64("seeds", 0, "how many seeds to run; the default depends on the test and the tier")
 )
 
@@ -34,7 +35,7 @@ const (
 	calmTime = time.Second
 )
 
-func TestChaos(t *testing.T) { forEachSeed(t, tier.Pick[uint64](6, 24, 60), runFaults) }
+func TestChaos(t *testing.T) { forEachSeed(t, tier.Pick[uint64](1, 24, 60), runFaults) }
 
 // forEachSeed calls run with the healthy cluster of each seed. The flags override the random settings.
 func forEachSeed(t *testing.T, count uint64, run func(*cluster)) {

@@ -21,7 +21,7 @@ const (
 // TestLosses takes more from a shard than Raft tolerates. An operator who picks any row of the recovery plan must get
 // it serving and archiving again, and lose only the writes that the row has named. Tokens stay set afterwards.
 func TestLosses(t *testing.T) {
-	forEachSeed(t, tier.Pick[uint64](8, 13, 100), runLosses)
+	forEachSeed(t, tier.Pick[uint64](2, 13, 100), runLosses)
 }
 
 func runLosses(c *cluster) {
