@@ -79,7 +79,7 @@ func (e *cache) get(c *client, key string) (hit bool) {
 
 func (e *cache) finish(c *client) error {
 	c.role.greet = selectCache
-	for deadline := time.Now().Add(patience); ; time.Sleep(Beat) {
+	for deadline := time.Now().Add(patience()); ; time.Sleep(Beat) {
 		size, err := c.insist("DBSIZE")
 		switch {
 		case err != nil:

@@ -210,3 +210,26 @@ func TestCheckSubscription(t *testing.T) {
 		expect(t, want, s.check(messages, calmLater()))
 	}
 }
+
+func TestCheckSubscriptionInRealTime(t *testing.T) {
+	messages := []message{{call: made(10, 11, "PUBLISH", ":1"), id: "a", topics: []string{mainChannel}}}
+	for pinged, want := range map[int64]string{3000: "", 30_000: "stayed connected"} {
+		s := subscription{topic: mainChannel, confirmed: made(1, 2, "SUBSCRIBE", "*0")}
+		s.pings = append(s.pings, made(pinged, pinged+1, "PING", "+PONG"))
+		expect(t, want, s.check(messages, &conditions{realTime: true}))
+	}
+}
+
+func TestCheckItem(t *testing.T) {
+	it := &item{}
+	read := func(version int) error {
+		return it.checkRead(&call{outcome: done, reply: reply{kind: '$', text: it.value(version)}})
+	}
+	for version, result := range []outcome{done, unknown, done, refused} {
+		it.noteWrite(&call{outcome: result}, version)
+	}
+	expect(t, "lost version 2", read(0))
+	expect(t, "lost version 2", read(3))
+	expect(t, "", cmp.Or(read(2), read(1)))
+	expect(t, "lost version 1", read(2))
+}

@@ -128,6 +128,9 @@ func (c *client) connectTo(node Node) bool {
 	c.conn = &conn{Conn: nodetest.NewConn(socket), node: node, proto: 2, proven: dial.begin.at}
 	c.conn.release = context.AfterFunc(c.env.ctx, c.conn.Close)
 	c.conn.Timeout = pick(c.random, replyTimeouts...)
+	if c.env.realTime && c.role.step == nil { // not every call of a setup can be repeated
+		c.conn.Timeout = patience()
+	}
 	if !c.logIn() || c.role.greet != nil && !c.role.greet(c) {
 		c.disconnect()
 	}
@@ -280,7 +283,7 @@ func (c *client) exec(commands ...[]string) *call {
 
 // insist repeats an idempotent call at random nodes until it succeeds.
 func (c *client) insist(args ...string) (*call, error) {
-	for deadline := time.Now().Add(patience); ; {
+	for deadline := time.Now().Add(patience()); ; {
 		c.connect()
 		k := c.do(args...)
 		if k.done() {

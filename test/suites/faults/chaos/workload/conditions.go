@@ -11,6 +11,8 @@ const (
 	replyLimit = 400 * time.Millisecond
 	// noticeLimit is how long it may take to wake a blocked client, or to deliver a message or an invalidation.
 	noticeLimit = 200 * time.Millisecond
+	// stallLimit is how long a busy machine may hold up a real process.
+	stallLimit = 3 * time.Second
 )
 
 // conditions tells the checkers what the cluster has been through.
@@ -20,6 +22,8 @@ type conditions struct {
 	maxLags   journal[time.Duration] // the values that tracking-max-lag has had
 	silent    func(addr string, from, to time.Time) bool
 	addrs     sync.Map // has a key for each node that was ever listed
+	// realTime means that the nodes are processes, which may stall at any time, so the cluster is never calm.
+	realTime bool
 }
 
 // calm is a period in which the cluster is healthy.
@@ -61,7 +65,7 @@ func (c *conditions) anySilent(from, to time.Time) bool {
 			return true
 		}
 	}
-	return false
+	return c.realTime
 }
 
 // checkCalm requires prompt success on connections that have worked in the same calm period.

@@ -79,7 +79,7 @@ func (s *Set) ExpectNoSilentGap(addr, key string, partition, heal func()) error 
 // listenAt connects, and subscribes to the channel that is named after the node.
 func (c *client) listenAt(node Node, verb string) {
 	if c.connectTo(node) {
-		c.conn.Timeout = patience
+		c.conn.Timeout = patience()
 		c.conn.onPush = func(*call) {}
 		c.do(verb, node.Addr)
 	}

@@ -64,7 +64,7 @@ func (p *Probe) serve(c *client, wake <-chan struct{}) {
 		case <-wake:
 		}
 		if c.conn != nil || c.connectTo(c.node) {
-			c.conn.Timeout = patience // a node does not repeat the writes of a client that has left
+			c.conn.Timeout = patience() // a node does not repeat the writes of a client that has left
 			c.role.step(c)
 		}
 	}

@@ -180,7 +180,7 @@ func (q *queue) pop(c *client, opts sendOptions) (op jobOp) {
 }
 
 func (q *queue) drain(c *client) error {
-	for deadline := time.Now().Add(patience); ; {
+	for deadline := time.Now().Add(patience()); ; {
 		c.connect()
 		op := q.pop(c, sendOptions{blocks: Beat})
 		q.pops.add(op)

@@ -1,5 +1,6 @@
-// Package workload implements the clients for the randomized cluster test, and checks what they observe against
-// docs/concepts/guarantees.md and docs/concepts/client-modes.md. It runs on the fake clock of testing/synctest.
+// Package workload implements the clients for the randomized cluster tests, and checks what they observe against
+// docs/concepts/guarantees.md and docs/concepts/client-modes.md. A Set runs on the fake clock of testing/synctest, and
+// Rounds runs one Set after another on real processes.
 //
 // Calls are expensive and idle time is not, so the clients work in bursts. At each multiple of 100 ms, the seed selects
 // a few workloads, and all their clients take a step within 3 ms. A fault in that window meets calls in flight.
@@ -19,6 +20,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"redoubt/test/nodetest"
 )
 
 // SpreadPrefix begins the spread keys of database 0. All other keys are home keys.
@@ -27,9 +30,15 @@ const SpreadPrefix = "s:"
 const (
 	homeShard    = 1
 	pollInterval = 20 * time.Millisecond
-	// patience bounds the wait for something that a healthy cluster must do eventually.
-	patience = 15 * time.Second
 )
+
+// patience bounds the wait for something that a healthy cluster must do eventually.
+func patience() time.Duration {
+	if nodetest.Simulated() {
+		return 15 * time.Second
+	}
+	return nodetest.Patience
+}
 
 // Node is where clients connect.
 type Node struct {
@@ -78,6 +87,14 @@ type environment struct {
 	awaited   atomic.Int64 // the sequence number after which AwaitProgress needs successes, or 0
 }
 
+func newEnvironment(ctx context.Context, cfg Config) *environment {
+	return &environment{
+		Config:     cfg,
+		conditions: conditions{silent: cfg.Silent, realTime: !nodetest.Simulated()},
+		ctx:        ctx,
+	}
+}
+
 // branch returns an environment for clients that stop before the others, and share no keys with them.
 func (e *environment) branch() (*environment, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(e.ctx)
@@ -109,10 +126,12 @@ type Set struct {
 }
 
 // Start prepares a healthy cluster, and starts the clients.
-func Start(cfg Config) (*Set, error) {
+func Start(cfg Config) (*Set, error) { return start(cfg) }
+
+// start adds extra workloads, which have their seeds and need no setup.
+func start(cfg Config, extra ...*workload) (*Set, error) {
 	ctx, cancel := context.WithCancel(context.Background())
-	env := &environment{Config: cfg, ctx: ctx}
-	env.silent = cfg.Silent
+	env := newEnvironment(ctx, cfg)
 	s := &Set{env: env, cancel: cancel, random: rand.New(rand.NewPCG(cfg.Seed, 1))}
 	s.workloads = slices.Concat(newQueues(cfg), []*workload{
 		newRegisters(), newCounters(), newLedger(), newLocks(), newTransactions(), newSubscriptions(),
@@ -131,9 +150,11 @@ func Start(cfg Config) (*Set, error) {
 			return nil, err
 		}
 	}
+	s.workloads = append(s.workloads, extra...)
+	origin := time.Now().Truncate(Beat)
 	for _, w := range s.workloads {
 		for i := range w.roles {
-			s.running.Go(func() { w.run(env, i) })
+			s.running.Go(func() { w.run(env, i, origin) })
 		}
 	}
 	return s, nil

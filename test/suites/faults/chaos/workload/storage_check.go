@@ -51,7 +51,7 @@ func (s *storage) audit(c *client, floor int) error {
 }
 
 func awaitExpiry(c *client, state *model.State) error {
-	for deadline := time.Now().Add(patience); time.Now().Before(deadline); time.Sleep(2 * Beat) {
+	for deadline := time.Now().Add(patience()); time.Now().Before(deadline); time.Sleep(2 * Beat) {
 		c.connect()
 		forgetExpired(c, state)
 		if len(state.Fading()) == 0 {
@@ -63,7 +63,7 @@ func awaitExpiry(c *client, state *model.State) error {
 
 // CheckRestored checks that a restored node holds exactly one revision of the storage workload. It follows Finish.
 func (s *Set) CheckRestored(addr string) error {
-	env := &environment{Config: s.env.Config, ctx: context.Background()}
+	env := newEnvironment(context.Background(), s.env.Config)
 	env.Nodes = func() []Node { return []Node{{Addr: addr, Shard: homeShard}} }
 	return s.storage.workload().runAlone(env, "restored", func(c *client) error { return s.storage.audit(c, 0) })
 }

@@ -15,6 +15,10 @@ const (
 	eventPattern   = "__keyspace@0__:*event:*"
 )
 
+// gapLimit is how long a subscriber that has missed a PUBLISH may stay connected: four election timeouts, and time for
+// a busy machine. On the fake clock, where disks hang for longer, ExpectNoSilentGap checks this instead.
+const gapLimit = 8 * time.Second
+
 const publishScript = "return redis.call('PUBLISH', ARGV[1], ARGV[2])"
 
 // route is how a message travels. A connection's messages keep their order on one route.
@@ -216,7 +220,7 @@ func (s *subscriber) outstanding() (calls []*call) {
 }
 
 func (s *subscriber) leave(c *client) {
-	for deadline := time.Now().Add(patience); ; c.env.sleep(Beat) {
+	for deadline := time.Now().Add(patience()); ; c.env.sleep(Beat) {
 		ping := s.ping(c)
 		missing := s.outstanding()
 		if c.conn == nil || len(missing) == 0 {
@@ -254,12 +258,14 @@ func (s *subscription) check(messages []message, c *conditions) error {
 			}
 		}
 	}
-	calmPings := filter(s.pings, func(ping *call) bool { return c.calmFor(noticeLimit, ping) })
 	for _, m := range filter(messages, s.isOwed) {
-		for _, ping := range calmPings {
-			absent := received[m.id] == nil || ping.precedes(received[m.id])
-			if absent && ping.begin.at.Sub(m.end.at) > noticeLimit && c.calmFor(0, m.call) {
+		for _, ping := range s.pings {
+			switch delay := ping.begin.at.Sub(m.end.at); {
+			case received[m.id] != nil && !ping.precedes(received[m.id]):
+			case delay > noticeLimit && c.calmFor(noticeLimit, ping) && c.calmFor(0, m.call):
 				return violation(m.id+" did not arrive in a calm cluster", s.confirmed, m.call, ping)
+			case delay > gapLimit && c.realTime && m.route == direct:
+				return violation(m.id+" did not arrive, and its subscriber stayed connected", s.confirmed, m.call, ping)
 			}
 		}
 	}

@@ -140,6 +140,9 @@ func (t *tracking) finish(c *client) error {
 		return err
 	}
 	bound := slices.Max(c.env.maxLags.all()) + networkDelay
+	if c.env.realTime {
+		bound += stallLimit
+	}
 	for _, hit := range t.hits.all() {
 		hit.lag = bound
 		if c.env.calmFor(noticeLimit, hit.call) {

@@ -86,14 +86,13 @@ func (w *workload) runAlone(env *environment, name string, task func(*client) er
 	return w.err()
 }
 
-// run is the life of one client.
-func (w *workload) run(env *environment, index int) {
+// run is the life of one client. The beats count from origin.
+func (w *workload) run(env *environment, index int, origin time.Time) {
 	c := newClient(env, &w.record, strconv.Itoa(index), index)
 	c.role = w.roles[index]
 	defer c.disconnect()
-	origin := time.Now().Truncate(Beat)
 	for env.sleep(Beat-time.Since(origin)%Beat) && !env.finishing.Load() {
-		c.age = time.Since(origin)
+		c.age = time.Since(origin).Truncate(Beat)
 		c.burst = rand.New(rand.NewPCG(w.seed, uint64(c.age)))
 		c.followLure()
 		awaited := env.awaited.Load()
