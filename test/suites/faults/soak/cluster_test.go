@@ -9,24 +9,27 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
 	"redoubt/test/certs"
 	"redoubt/test/nodetest"
 	"redoubt/test/partition"
+	"redoubt/test/suites/faults/chaos/workload"
 )
 
 const (
 	// machines is one more than there are members, so that a new one can take the place of another.
-	machines              = 4
-	diskSize, diskReserve = "1200m", "200mb"
+	machines      = 4
+	diskBytes     = 512 << 20
+	reserveBytes  = 128 << 20
+	cacheBytes    = 16 << 20
+	cacheMultiple = 4 // the size of the data
 	// certificateLife is short, so that a renewed certificate that is not used soon cuts its node off.
 	certificateLife = 2 * time.Minute
-	httpPort        = ":9000"
 	removedCode     = 3 // a node that was removed exits with this
 )
 
@@ -42,10 +45,11 @@ func (m *machine) name() string { return fmt.Sprintf("node%d.test", m.number) }
 
 // cluster is three members and a machine without a node.
 type cluster struct {
-	t     *testing.T
-	rnd   *rand.Rand // of the faults
-	net   *partition.Network
-	names *nodetest.NameServer
+	t      *testing.T
+	rnd    *rand.Rand // of the faults
+	net    *partition.Network
+	names  *nodetest.NameServer
+	spared *machine // the member whose process no fault ends, or nil
 
 	mu      sync.Mutex
 	members []*machine
@@ -74,43 +78,46 @@ func newCluster(t *testing.T, rnd *rand.Rand) *cluster {
 	for _, m := range c.members {
 		m.AwaitAnswer()
 	}
-	c.awaitService(nil)
+	c.awaitService()
 	return c
 }
 
 func newMachine(t *testing.T, number int, ca *certs.CA) *machine {
 	t.Helper()
 	pair := ca.Issue(fmt.Sprint("node", number), time.Now().Add(certificateLife))
-	p := nodetest.NewProcess(t, nodetest.BuildOnce(t), number, partition.Host(number)+":7000",
-		"--http-listen", partition.Host(number)+httpPort, "--protected-mode", "no", "--min-free-disk", diskReserve,
-		"--snapshot-log-bytes", "4mb", "--cache-bytes", "16mb",
+	dir := filepath.Join(outDir, fmt.Sprint("machine", number))
+	p := nodetest.NewProcessIn(t, dir, nodetest.BuildOnce(t), number, partition.Host(number)+":7000",
+		"--protected-mode", "no", "--min-free-disk", fmt.Sprint(reserveBytes),
+		"--snapshot-log-bytes", "4mb", "--cache-bytes", fmt.Sprint(cacheBytes),
 		"--peer-tls", "require", "--peer-tls-cert-file", pair.Cert, "--peer-tls-key-file", pair.Key,
 		"--peer-tls-ca-cert-file", ca.File)
 	p.Prefix = partition.Command(number)
 	m := &machine{Service: nodetest.NewService(t, p), number: number, pair: pair, args: slices.Clone(p.Args)}
-	if err := os.Mkdir(m.Dir, 0o755); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.Mkdir(m.Dir, 0o755))
 	m.mountDisk()
 	t.Cleanup(m.unmountDisk)
 	return m
 }
 
 func (m *machine) mountDisk() {
-	run(m.T, "mount", "-t", "tmpfs", "-o", "size="+diskSize, "tmpfs", m.Dir)
+	run(m.T, "mount", "-t", "tmpfs", "-o", fmt.Sprint("size=", diskBytes), "tmpfs", m.Dir)
 }
 
 // unmountDisk takes the disk away with all data, even if a node still uses it.
 func (m *machine) unmountDisk() { run(m.T, "umount", "--lazy", m.Dir) }
+
+func (m *machine) freeBytes() int {
+	var stat syscall.Statfs_t
+	must(m.T, syscall.Statfs(m.Dir, &stat))
+	return int(stat.Bavail) * int(stat.Bsize)
+}
 
 // useNameServer lets all nodes ask a name server of the test.
 func (c *cluster) useNameServer() {
 	c.t.Helper()
 	c.names = nodetest.NewNameServer(c.t, partition.Host(partition.Clients)+":53")
 	config := filepath.Join(c.t.TempDir(), "resolv.conf")
-	if err := os.WriteFile(config, []byte("nameserver "+partition.Host(partition.Clients)+"\n"), 0o644); err != nil {
-		c.t.Fatal(err)
-	}
+	must(c.t, os.WriteFile(config, []byte("nameserver "+partition.Host(partition.Clients)+"\n"), 0o644))
 	const used = "/etc/resolv.conf"
 	if _, err := os.Stat(used); err != nil { // a link into /run, which is empty here
 		target, _ := filepath.EvalSymlinks(filepath.Dir(used))
@@ -133,56 +140,47 @@ func renewCertificates(t *testing.T, ca *certs.CA, all []*machine) {
 	}
 }
 
-func run(t *testing.T, words ...string) string {
+func run(t *testing.T, words ...string) {
 	t.Helper()
 	out, err := exec.Command(words[0], words[1:]...).CombinedOutput()
 	if err != nil {
 		t.Fatalf("%s: %v: %s", strings.Join(words, " "), err, out)
 	}
-	return string(out)
 }
 
-// anyAddr returns the address of a member for clients.
-func (c *cluster) anyAddr(rnd *rand.Rand) string {
+// nodes returns the members for the clients.
+func (c *cluster) nodes() (nodes []workload.Node) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.members[rnd.Intn(len(c.members))].Addr
+	for _, m := range c.members {
+		nodes = append(nodes, workload.Node{Addr: m.Addr, Shard: 1})
+	}
+	return nodes
 }
 
 // any returns a member.
 func (c *cluster) any() *machine { return c.members[c.rnd.Intn(len(c.members))] }
 
-// leader waits for a member that leads with the consent of another.
-func (c *cluster) leader() *machine {
-	c.t.Helper()
-	var leader *machine
-	nodetest.Eventually(c.t, "a leader", func() bool {
-		votes := make(map[string]int)
-		for _, m := range c.members {
-			votes[m.RaftField("leader")]++
-		}
-		for _, m := range c.members {
-			if id := m.RaftField("id"); id != "" && votes[id] > len(c.members)/2 {
-				leader = m
-			}
-		}
-		return leader != nil
-	})
-	return leader
+// victims returns the members whose processes a fault may end, in a random order.
+func (c *cluster) victims() []*machine {
+	victims := slices.DeleteFunc(slices.Clone(c.members), func(m *machine) bool { return m == c.spared })
+	c.rnd.Shuffle(len(victims), func(i, j int) { victims[i], victims[j] = victims[j], victims[i] })
+	return victims
 }
 
-// awaitService waits until all members take writes and all loads go on.
-func (c *cluster) awaitService(all []load) {
+func (c *cluster) leader() *machine { return nodetest.Leader(c.t, c.members, nil) }
+
+// awaitService waits until all members take writes.
+func (c *cluster) awaitService() {
 	c.t.Helper()
 	for _, m := range c.members {
 		nodetest.Eventually(c.t, fmt.Sprintf("machine %d takes writes", m.number), func() bool {
-			_, err := m.Do("SET", "written", strconv.Itoa(m.number))
-			return err == nil
+			return m.write() == nil
 		})
 	}
-	for _, l := range all {
-		n := l.counts()
-		goal := n.done.Load() + 50
-		nodetest.Eventually(c.t, n.name+" go on", func() bool { return n.done.Load() >= goal })
-	}
+}
+
+func (m *machine) write() error {
+	_, err := m.Do("SET", "written", m.name())
+	return err
 }

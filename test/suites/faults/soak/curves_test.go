@@ -3,141 +3,109 @@
 package soak_test
 
 import (
-	"bufio"
 	"fmt"
-	"math"
-	"net/http"
 	"os"
-	"path/filepath"
-	"strconv"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
-	"redoubt/test/partition"
+	"redoubt/test/suites/faults/chaos/workload"
 )
 
-// measures are the metrics whose curves are drawn.
-var measures = []struct {
-	title, metric string
-	unit          float64
+const (
+	// growthMax is the factor by which a bounded measure may rise from the second quarter of a run to the last.
+	growthMax = 1.25
+	// warmUp is how long a node may take to fill its caches and buffers.
+	warmUp = 5 * time.Minute
+)
+
+// columns names the measures of a sample.
+var columns = [...]struct {
+	title   string
+	bounded bool
 }{
-	{"memory, MB", "process_resident_memory_bytes", 1e6},
-	{"open files", "process_open_fds", 1},
-	{"free disk, MB", "redoubt_disk_free_bytes", 1e6},
+	{title: "minute"},
+	{title: "RSS MB", bounded: true},
+	{title: "disk MB", bounded: true},
+	{title: "open files"},
+	{title: "data/cache"},
+	{title: "p99 ms"},
+	{title: "quiet p99"},
 }
 
-const curveWidth = 60
+type sample [len(columns)]float64
 
-// curves asks all machines for their metrics now and then, and writes them to a file that can be read meanwhile.
-type curves struct {
-	file    *os.File
-	stop    chan struct{}
-	stopped chan struct{}
-	samples [machines][][]float64 // of each machine, one value for each measure; nil if no node answered
+// curves has a sample for each round of the clients.
+type curves []sample
+
+// measure takes a sample, and checks that the data is as much larger than the cache as it should be.
+func measure(m *machine, p99 workload.Latency, diary *diary) sample {
+	process := fmt.Sprint("/proc/", m.Cmd.Process.Pid)
+	files, err := os.ReadDir(process + "/fd")
+	must(m.T, err)
+	status, err := os.ReadFile(process + "/status")
+	must(m.T, err)
+	ratio := numberAfter(m.T, "used_memory:", m.MustDo("INFO", "memory").(string)) / cacheBytes
+	if ratio < cacheMultiple {
+		m.T.Errorf("the data is only %.1f times the cache", ratio)
+	}
+	s := sample{
+		time.Since(diary.start).Minutes(),
+		numberAfter(m.T, "VmRSS:", string(status)) / (1 << 10),
+		float64(diskBytes-m.freeBytes()) / (1 << 20),
+		float64(len(files)),
+		ratio,
+		p99.Overall.Seconds() * 1e3,
+		p99.Quiet.Seconds() * 1e3,
+	}
+	diary.note("a round ends\n%v", curves{s})
+	return s
 }
 
-// watchNodes measures until report is called.
-func watchNodes(t *testing.T) *curves {
-	t.Helper()
-	file, err := os.Create(filepath.Join(outDir, "curves.csv"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	w := &curves{file: file, stop: make(chan struct{}), stopped: make(chan struct{})}
-	fmt.Fprint(file, "seconds,machine")
-	for _, m := range measures {
-		fmt.Fprint(file, ",", m.metric)
-	}
-	fmt.Fprintln(file)
-	go w.run(max(time.Second, *duration/(5*curveWidth)))
-	return w
+func numberAfter(t *testing.T, label, text string) (number float64) {
+	_, rest, _ := strings.Cut(text, label)
+	_, err := fmt.Sscan(rest, &number)
+	must(t, err)
+	return number
 }
 
-func (w *curves) run(interval time.Duration) {
-	defer close(w.stopped)
-	defer w.file.Close()
-	for start := time.Now(); ; {
-		for i := range w.samples {
-			values := scrape(i + 1)
-			w.samples[i] = append(w.samples[i], values)
-			if values != nil {
-				line := fmt.Sprintf("%.0f,%d", time.Since(start).Seconds(), i+1)
-				for _, v := range values {
-					line += fmt.Sprintf(",%.0f", v)
-				}
-				fmt.Fprintln(w.file, line)
-			}
-		}
-		select {
-		case <-w.stop:
-			return
-		case <-time.After(interval):
-		}
+// median returns the median of a column in one of several equal parts of the run.
+func (c curves) median(column, part, parts int) float64 {
+	var values []float64
+	for _, s := range c[part*len(c)/parts : (part+1)*len(c)/parts] {
+		values = append(values, s[column])
 	}
+	slices.Sort(values)
+	return values[len(values)/2]
 }
 
-// scrape returns the measures of a machine, or nil.
-func scrape(number int) []float64 {
-	client := http.Client{Timeout: time.Second}
-	reply, err := client.Get("http://" + partition.Host(number) + httpPort + "/metrics")
-	if err != nil {
-		return nil
+// String returns a table with a row for each tenth of the run.
+func (c curves) String() string {
+	var table strings.Builder
+	for _, column := range columns {
+		fmt.Fprintf(&table, "%12s", column.title)
 	}
-	defer reply.Body.Close()
-	values := make([]float64, len(measures))
-	found := 0
-	for lines := bufio.NewScanner(reply.Body); lines.Scan(); {
-		name, value, _ := strings.Cut(lines.Text(), " ")
-		for i, m := range measures {
-			if n, err := strconv.ParseFloat(value, 64); name == m.metric && err == nil {
-				values[i] = n
-				found++
-			}
+	rows := min(10, len(c))
+	for row := range rows {
+		table.WriteString("\n")
+		for column := range columns {
+			fmt.Fprintf(&table, "%12.1f", c.median(column, row, rows))
 		}
 	}
-	if found < len(measures) {
-		return nil
-	}
-	return values
+	return table.String()
 }
 
-// report stops measuring and draws the curves.
-func (w *curves) report(diary *diary) {
-	close(w.stop)
-	<-w.stopped
-	for i, measure := range measures {
-		lines := measure.title
-		for number, samples := range w.samples {
-			lines += fmt.Sprintf("\n  machine %d %s", number+1, draw(samples, i, measure.unit))
-		}
-		diary.note("%s", lines)
+// checkGrowth fails if memory or disk use still rises after the first quarter of the run, although the data does not.
+func (c curves) checkGrowth(t *testing.T) {
+	if *duration < 4*warmUp {
+		t.Logf("growth is only judged in a run of at least %v", 4*warmUp)
+		return
 	}
-}
-
-// draw returns one measure of a machine as a row of blocks between its least and greatest value.
-func draw(samples [][]float64, measure int, unit float64) string {
-	var columns [curveWidth]float64 // the greatest value of each
-	least, greatest := math.Inf(1), 0.0
-	for i, values := range samples {
-		if values != nil {
-			v := values[measure] / unit
-			column := &columns[i*curveWidth/len(samples)]
-			*column = max(*column, v)
-			least, greatest = min(least, v), max(greatest, v)
+	for i, column := range columns {
+		early, late := c.median(i, 1, 4), c.median(i, 3, 4)
+		if column.bounded && late > growthMax*early {
+			t.Errorf("%s keeps growing: from %.0f in the second quarter to %.0f in the last", column.title, early, late)
 		}
 	}
-	if greatest == 0 {
-		return "never ran"
-	}
-	blocks := []rune("▁▂▃▄▅▆▇█")
-	curve := ""
-	for _, v := range columns {
-		if v == 0 {
-			curve += " " // no node ran
-			continue
-		}
-		curve += string(blocks[int((v-least)/max(greatest-least, 1)*float64(len(blocks)-1))])
-	}
-	return fmt.Sprintf("%s %.0f to %.0f", curve, least, greatest)
 }

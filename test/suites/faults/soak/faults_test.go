@@ -3,10 +3,11 @@
 package soak_test
 
 import (
+	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"syscall"
 	"time"
@@ -21,35 +22,43 @@ type fault struct {
 	do   func(*cluster)
 }
 
-func faults(c *cluster) []fault {
+func (c *cluster) shuffledFaults() []fault {
 	all := []fault{
 		{"a node is killed", func(c *cluster) {
-			m := c.any()
+			m := c.victims()[0]
 			m.Kill()
 			c.hold()
 			m.Launch()
 		}},
-		{"all nodes are killed", func(c *cluster) {
-			for _, m := range c.members {
+		{"a majority is killed, or all nodes if none is spared", func(c *cluster) {
+			victims := c.victims()
+			for _, m := range victims {
 				m.End(syscall.SIGKILL)
 			}
-			for _, m := range c.members {
+			for _, m := range victims {
 				<-m.Exited
 				m.Launch()
 			}
 		}},
-		{"each node is restarted", func(c *cluster) {
-			for _, m := range c.members {
+		{"the nodes restart in turn", func(c *cluster) {
+			for _, m := range c.victims() {
 				m.Terminate()
 				m.Launch()
 				m.AwaitAnswer()
 			}
 		}},
-		{"the leader hands over", func(c *cluster) { _, _ = c.any().Do("RAFT", "TRANSFER") }},
+		{"the leader hands over", func(c *cluster) {
+			nodetest.Eventually(c.t, "RAFT TRANSFER", func() bool {
+				_, err := c.any().Do("RAFT", "TRANSFER")
+				return err == nil
+			})
+		}},
 		{"the leader's clock jumps", func(c *cluster) { c.shiftClock(c.leader()) }},
 		{"a clock jumps", func(c *cluster) { c.shiftClock(c.any()) }},
 		{"the name server is slow while a node restarts", (*cluster).slowNames},
-		{"a disk is nearly full", (*cluster).fillDisk},
+		{"a disk is nearly full", func(c *cluster) { c.crowdDisks(c.any()) }},
+		{"all disks are nearly full", func(c *cluster) { c.crowdDisks(c.members...) }},
+		{"a disk is full to the last byte", (*cluster).fillDisk},
 		{"another machine takes the place of a member", (*cluster).exchange},
 	}
 	for _, f := range c.net.Faults() {
@@ -59,6 +68,7 @@ func faults(c *cluster) []fault {
 			heal()
 		}})
 	}
+	c.rnd.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
 	return all
 }
 
@@ -82,45 +92,77 @@ func (c *cluster) shiftClock(m *machine) {
 func (c *cluster) slowNames() {
 	c.names.Delay(3 * time.Second)
 	defer c.names.Delay(0)
-	m := c.any()
+	m := c.victims()[0]
 	m.Kill()
 	m.Launch()
 	m.AwaitAnswer()
 	c.hold()
 }
 
-// fillDisk leaves a member less than its reserve.
+// fillDisk takes the last byte of a disk, and whatever its node frees. The node may exit, but must recover.
 func (c *cluster) fillDisk() {
-	m := c.any()
-	ballast := filepath.Join(m.Dir, "ballast")
-	free, err := strconv.Atoi(strings.Fields(run(c.t, "df", "--output=avail", "-m", m.Dir))[1])
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	if free > 100 {
-		run(c.t, "fallocate", "--length", fmt.Sprint(free-100, "MiB"), ballast)
-	}
+	m := c.victims()[0]
+	m.ExpectExit()
+	nodetest.Eventually(c.t, "the node runs out of space", func() bool {
+		m.addBallast(0)
+		info, _ := m.Do("INFO", "raft")
+		return !m.Running() || strings.Contains(fmt.Sprint(info), "raft_node_space:none")
+	})
 	c.hold()
-	run(c.t, "rm", "--force", ballast)
+	m.dropBallast()
+	nodetest.Eventually(c.t, "the node recovers from its full disk", func() bool {
+		if !m.Running() {
+			m.Launch()
+			m.ExpectExit()
+		}
+		return m.write() == nil
+	})
+	m.Revive()
 }
+
+// crowdDisks leaves members less than their reserves until they reject writes or, if they are a minority, for a while.
+func (c *cluster) crowdDisks(members ...*machine) {
+	nodetest.Eventually(c.t, "writes are rejected", func() bool {
+		for _, m := range members {
+			m.addBallast(reserveBytes * 3 / 4)
+		}
+		return len(members) == 1 || strings.HasPrefix(fmt.Sprint(members[0].write()), "MISCONF")
+	})
+	c.hold()
+	for _, m := range members {
+		m.dropBallast()
+	}
+}
+
+func (m *machine) ballast() string { return filepath.Join(m.Dir, "ballast") }
+
+// addBallast leaves at most free bytes on the disk.
+func (m *machine) addBallast(free int) {
+	file, err := os.OpenFile(m.ballast(), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
+	must(m.T, err)
+	defer file.Close()
+	if _, err := file.Write(make([]byte, max(0, m.freeBytes()-free))); !errors.Is(err, syscall.ENOSPC) {
+		must(m.T, err)
+	}
+}
+
+func (m *machine) dropBallast() { must(m.T, os.Remove(m.ballast())) }
 
 // exchange lets the spare machine join, and removes another member, whose machine becomes the spare one.
 func (c *cluster) exchange() {
 	c.t.Helper()
 	m := c.spare
-	m.Args = append(slices.Clone(m.args), "--raft-listen", partition.Host(m.number)+":8000", "--raft-advertise",
-		m.name()+":8000",
-		"--join", c.any().Addr)
+	m.Args = append(slices.Clone(m.args), "--raft-listen", partition.Host(m.number)+":8000",
+		"--raft-advertise", m.name()+":8000", "--join", c.any().Addr)
 	m.Launch()
 	nodetest.Eventually(c.t, fmt.Sprintf("machine %d has a vote", m.number), func() bool {
 		role := m.RaftField("role")
 		return role == "follower" || role == "leader"
 	})
-	i := c.rnd.Intn(len(c.members))
-	old := c.members[i]
+	old := c.victims()[0]
 	id := old.RaftField("id")
 	c.mu.Lock()
-	c.members[i], c.spare = m, old
+	c.members[slices.Index(c.members, old)], c.spare = m, old
 	c.mu.Unlock()
 	old.ExpectExit()
 	nodetest.Eventually(c.t, "RAFT REMOVE "+id, func() bool {

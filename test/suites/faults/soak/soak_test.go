@@ -1,104 +1,86 @@
 //go:build e2e
 
-// Package soak_test runs typical application workloads on a cluster for a configurable duration, while clocks jump, DNS
-// slows down, disks fill, certificates rotate, networks fail, nodes restart and membership changes. It reports lost,
-// duplicated and late operations, and the trends in each node's memory, file and disk usage.
+// Package soak_test runs the clients of package workload on three processes, with more data than the caches hold, while
+// nodes are killed, disks fill, clocks jump, DNS slows down, certificates rotate, networks fail and membership changes.
+// It reports the trends of memory, disk use and latency.
 package soak_test
 
 import (
-	"context"
+	"cmp"
 	"flag"
 	"fmt"
+	"maps"
 	"math/rand"
 	"os"
 	"path/filepath"
-	"strings"
-	"sync"
+	"slices"
 	"testing"
 	"time"
 
 	"redoubt/test/nodetest"
 	"redoubt/test/partition"
+	"redoubt/test/suites/faults/chaos/workload"
 	"redoubt/test/tier"
 )
 
 var (
-	duration = flag.Duration("duration", 0, "how long new rounds of faults begin; 0: one round")
+	duration = flag.Duration("duration", 0, "how long the faults spare one process, before each occurs once more")
 	seedFlag = flag.Int64("seed", 0, "seed of the faults and requests; 0 takes one from the clock")
 )
 
-// outDir receives the events and the curves while the test runs.
+// outDir receives the events and the logs of the nodes while the test runs.
 const outDir = "out"
 
-// TestLongSoak fails if anything is lost, doubled or late, or if a node exits by itself.
+// TestLongSoak fails if a client sees a guarantee broken, if a node exits by itself, or if its memory or disk use keeps
+// growing.
 func TestLongSoak(t *testing.T) {
 	tier.Long(t)
 	nodetest.BuildOnce(t)
-	seed := *seedFlag
-	if seed == 0 {
-		seed = time.Now().UnixNano() % 1e6
-	}
+	seed := cmp.Or(*seedFlag, time.Now().UnixNano()%1e6)
 	if !partition.Inside(t, fmt.Sprint("-seed=", seed), fmt.Sprint("-duration=", *duration)) {
 		return
 	}
-	rnd := rand.New(rand.NewSource(seed))
 	diary := newDiary(t)
 	diary.note("seed %d", seed)
-	c := newCluster(t, rnd)
-	watch := watchNodes(t)
-	users, leave := context.WithCancel(context.Background())
-	defer leave()
-	var running sync.WaitGroup
-	all := loads()
-	for _, l := range all {
-		for range clientsOfLoad {
-			one := newClient(c, l.counts(), rnd.Int63())
-			running.Go(func() { one.use(users, l) })
-		}
-	}
-	injectFaults(c, diary, all)
-	leave()
-	running.Wait()
-	report(t, c, all, diary)
-	watch.report(diary)
-}
-
-// injectFaults injects one fault after the other, each at least once. In between, all loads go on for a while.
-func injectFaults(c *cluster, diary *diary, all []load) {
-	c.t.Helper()
-	faults := faults(c)
-	for end := time.Now().Add(*duration); ; {
-		c.rnd.Shuffle(len(faults), func(i, j int) { faults[i], faults[j] = faults[j], faults[i] })
-		for _, f := range faults {
+	c := newCluster(t, rand.New(rand.NewSource(seed)))
+	clients := workload.NewRounds(t, workload.Config{Seed: uint64(seed), Nodes: c.nodes}, cacheMultiple*cacheBytes)
+	counts := make(map[string]int)
+	inject := func(f fault) {
+		clients.Survive(func() {
 			diary.note("%s", f.name)
 			f.do(c)
-			c.awaitService(all)
-		}
-		if time.Now().After(end) {
-			return
-		}
+			c.awaitService()
+			counts[f.name]++
+		})
 	}
-}
 
-// report compares the books of all loads with the data, and prints them.
-func report(t *testing.T, c *cluster, all []load, diary *diary) {
-	t.Helper()
-	lines := []string{
-		fmt.Sprintf("%-10s %9s %9s %9s %6s %8s %6s", "", "done", "refused", "unknown", "lost", "doubled", "late"),
-	}
-	for _, l := range all {
-		n := l.counts()
-		l.settle(newClient(c, n, 0))
-		lines = append(lines, fmt.Sprintf("%-10s %9d %9d %9d %6d %8d %6d", n.name, n.done.Load(), n.refused.Load(),
-			n.unknown.Load(), n.lost.Load(), n.doubled.Load(), n.late.Load()))
-		if n.lost.Load()+n.doubled.Load()+n.late.Load() > 0 {
-			t.Errorf("%s: something was lost, doubled or late", n.name)
+	// A restart would hide a leak, so one process lives through this phase.
+	veteran := c.any()
+	c.spared = veteran
+	var trend curves
+	clients.OnRound = func(p99 workload.Latency) { trend = append(trend, measure(veteran, p99, diary)) }
+	var due []fault
+	for end := time.Now().Add(*duration); time.Now().Before(end); due = due[1:] {
+		if len(due) == 0 {
+			due = c.shuffledFaults()
 		}
-		if n.done.Load() == 0 {
-			t.Errorf("%s: nothing was done", n.name)
-		}
+		inject(due[0])
 	}
-	diary.note("what clients saw\n%s", strings.Join(lines, "\n"))
+
+	// A last pass makes sure that every fault occurs, and kills all nodes with all that they have accumulated.
+	c.spared = nil
+	clients.OnRound = nil
+	for _, f := range c.shuffledFaults() {
+		inject(f)
+	}
+	clients.Finish()
+
+	report := "no acknowledged write was lost through these faults:\n"
+	for _, name := range slices.Sorted(maps.Keys(counts)) {
+		report += fmt.Sprintf("%6d %s\n", counts[name], name)
+	}
+	diary.note("%s\nmedians on machine %d, which never restarted:\n%v", report, veteran.number, trend)
+	trend.checkGrowth(t)
 }
 
 // diary prints what happens, and writes it to a file that can be read meanwhile.
@@ -110,13 +92,10 @@ type diary struct {
 
 func newDiary(t *testing.T) *diary {
 	t.Helper()
-	if err := os.MkdirAll(outDir, 0o755); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.RemoveAll(outDir))
+	must(t, os.Mkdir(outDir, 0o755))
 	file, err := os.Create(filepath.Join(outDir, "events"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	t.Cleanup(func() { file.Close() })
 	return &diary{t, time.Now(), file}
 }
@@ -126,4 +105,11 @@ func (d *diary) note(format string, args ...any) {
 	line := fmt.Sprintf("%9v ", time.Since(d.start).Round(time.Second)) + fmt.Sprintf(format, args...)
 	d.t.Log(line)
 	fmt.Fprintln(d.file, line)
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
 }

@@ -12,11 +12,22 @@ import (
 	"time"
 
 	"redoubt/test/nodetest"
+	"redoubt/test/suites/faults/chaos/workload"
 )
+
+func (n *node) addr() string { return n.ip.Load().String() + ":6379" }
+
+// addresses returns the nodes for the clients.
+func (c *cluster) addresses() (nodes []workload.Node) {
+	for _, n := range c.nodes {
+		nodes = append(nodes, workload.Node{Addr: n.addr(), Shard: 1})
+	}
+	return nodes
+}
 
 // dial connects to the present address of a node. The timeouts are short, because an abandoned address never answers.
 func (n *node) dial() (*nodetest.Conn, error) {
-	socket, err := net.DialTimeout("tcp", n.ip.Load().String()+":6379", 500*time.Millisecond)
+	socket, err := net.DialTimeout("tcp", n.addr(), 500*time.Millisecond)
 	if err != nil {
 		return nil, err
 	}

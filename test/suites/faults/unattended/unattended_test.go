@@ -1,8 +1,8 @@
 //go:build e2e
 
-// Package unattended_test kills, wipes, damages and moves the nodes of a cluster in containers, while clients check
-// every reply. The cluster must return to three voters without any command. Run it with make unattended, which needs
-// Docker on Linux.
+// Package unattended_test kills, wipes, damages and moves the nodes of a cluster in containers, while the clients of
+// package workload check every reply. The cluster must return to three voters without any command. Run it with make
+// unattended, which needs Docker on Linux.
 package unattended_test
 
 import (
@@ -13,6 +13,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"redoubt/test/suites/faults/chaos/workload"
 )
 
 var (
@@ -34,23 +36,23 @@ func TestClusterHealsUnattended(t *testing.T) {
 	t.Logf("seed %d", chosen)
 	c := newCluster(t)
 	c.awaitVoters()
-	data := loadRecords(c, *megabytes<<20)
-	c.awaitArchive()
-	t.Logf("%d records with %d MB are loaded", len(data.reads), *megabytes)
-
-	clients := startClients(c, data)
-	injectFaults(c, rand.New(rand.NewPCG(chosen, 0)))
-	written := clients.stop()
-
-	for _, n := range c.nodes {
-		c.await(n.name+" has answered all reads", func() error { return n.verify(slices.Concat(data.reads, written)) })
+	cfg := workload.Config{Seed: chosen, Nodes: c.addresses, Password: password}
+	clients := workload.NewRounds(t, cfg, *megabytes<<20)
+	for _, n := range c.nodes { // little data would otherwise be in no table that could be damaged
+		c.await(n.name+" has tables", func() error {
+			_, err := n.do("RAFT", "SNAPSHOT")
+			return err
+		})
 	}
 	c.awaitArchive()
-	t.Logf("all records and %d acknowledged keys were read from each node", len(written))
+
+	injectFaults(c, clients, rand.New(rand.NewPCG(chosen, 0)))
+	clients.Finish()
+	c.awaitArchive()
 }
 
 // injectFaults goes through all faults in a random order, again and again, and reports how long each has lasted.
-func injectFaults(c *cluster, random *rand.Rand) {
+func injectFaults(c *cluster, clients *workload.Rounds, random *rand.Rand) {
 	times := map[string][]time.Duration{}
 	defer summarize(c.t, times)
 	var order []int
@@ -64,10 +66,13 @@ func injectFaults(c *cluster, random *rand.Rand) {
 			victim:  c.nodes[random.IntN(len(c.nodes))],
 			random:  rand.New(rand.NewPCG(random.Uint64(), 0)),
 		}
-		e.before = c.awaitVoters()[e.victim.id-1]
-		c.t.Logf("fault %d: %s (%s) %s", i+1, e.victim.name, e.before["role"], f.name)
-		e.begun = time.Now()
-		f.inject(e)
+		clients.Survive(func() {
+			e.before = c.awaitVoters()[e.victim.id-1]
+			c.t.Logf("fault %d: %s (%s) %s", i+1, e.victim.name, e.before["role"], f.name)
+			e.begun = time.Now()
+			f.inject(e)
+			time.Sleep(time.Until(e.begun.Add(*interval)))
+		})
 
 		name := f.name
 		if e.harmless {
@@ -78,7 +83,6 @@ func injectFaults(c *cluster, random *rand.Rand) {
 		if *limit > 0 && e.lasted > *limit {
 			c.t.Errorf("fault %d has lasted longer than %v", i+1, *limit)
 		}
-		time.Sleep(time.Until(e.begun.Add(*interval)))
 		c.checkNoExits()
 	}
 }
