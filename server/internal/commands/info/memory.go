@@ -71,8 +71,7 @@ func infoMemory(t *infoText) {
 	t.line("mem_fragmentation_ratio", ratio(resident, heap))
 	t.line("mem_fragmentation_bytes", resident-heap)
 	t.lines(0, "mem_not_counted_for_evict", "mem_replication_backlog", "mem_total_replication_buffers",
-		"mem_clients_slaves",
-		"mem_cluster_links", "mem_aof_buffer")
+		"mem_clients_slaves", "mem_cluster_links", "mem_aof_buffer")
 	t.line("mem_allocator", "go")
 	// deleted values are not freed later
 	t.lines(0, "active_defrag_running", "lazyfree_pending_objects", "lazyfreed_objects")
@@ -197,38 +196,36 @@ func (f *Family) memoryDoctor(Client, [][]byte) resp.Reply {
 		}
 	}
 	say(command.IsOutOfMemory(m),
-		"The data set has %d bytes, which is more than maxmemory, and the policy %s finds nothing to evict: writes "+
-			"are refused. Delete data, raise maxmemory, or choose a policy that evicts.", m.DataBytes, m.Policy)
-	say(m.Over() && m.Evictable, "The data set has %d bytes, which is more than maxmemory: keys are being evicted.",
-		m.DataBytes)
+		"The data set (%d bytes) exceeds maxmemory and the policy %s finds nothing to evict, so writes are rejected. "+
+			"Delete data, raise maxmemory, or choose a policy that evicts.", m.DataBytes, m.Policy)
+	say(m.Over() && m.Evictable, "The data set (%d bytes) exceeds maxmemory, so keys are being evicted.", m.DataBytes)
 	for db := range fsm.Databases {
 		d := m.Internal.Database(db)
 		say(command.IsOutOfMemory(d),
-			"Database %d has %d bytes, which is more than db%d-maxmemory, and the policy %s finds nothing to evict: "+
-				"writes to it are refused.", db, d.DataBytes, db, d.Policy)
+			"Database %d (%d bytes) exceeds db%d-maxmemory and the policy %s finds nothing to evict, so writes to it "+
+				"are rejected.", db, d.DataBytes, db, d.Policy)
 	}
 	say(peak > doctorSmall && float64(peak) > doctorPeak*float64(m.DataBytes),
-		"The data set had %s once, and has %s now. The space on disk comes "+
-			"back as the storage is compacted.", human(peak), human(m.DataBytes))
+		"The data set has shrunk from %s to %s. Compaction will reclaim the disk space.",
+		human(peak), human(m.DataBytes))
 	count := max(int64(f.Clients().Count), 1)
 	say(clients/count > doctorClient,
-		"%d clients take %s. Some send large requests or do not read their replies: see tot-mem and omem in "+
+		"%d clients use %s. Some send large requests or do not read their replies: see tot-mem and omem in "+
 			"CLIENT LIST.", count, human(clients))
 	waiting := f.Resources.Limits.Budget.Waiting()
-	say(waiting > 0, "%d clients wait for memory. Raise maxmemory-clients if the machine has room for it.", waiting)
+	say(waiting > 0, "%d clients are waiting for memory. Raise maxmemory-clients if the machine has room.", waiting)
 	process := stats.ReadMemory()
 	used, resident := process.Heap, process.Resident
 	say(used > doctorSmall && resident-used > resident/2,
-		"More than half of the %s that this process has from the system are not in use. They are "+
-			"for what comes; MEMORY PURGE gives them back.", human(resident))
+		"More than half of this process's %s is free, and kept for future allocations. MEMORY PURGE returns it to "+
+			"the system.", human(resident))
 	if p, err := f.CountPrograms(true); err == nil {
 		say(p.Scripts > doctorScripts,
-			"%d scripts are stored, on all nodes. Programs that make a new text for each call should give "+
-				"what differs as KEYS and ARGV. SCRIPT FLUSH deletes them.", p.Scripts)
+			"%d scripts are stored on every node. Instead of generating a script for each call, pass what varies in "+
+				"KEYS and ARGV. SCRIPT FLUSH deletes the scripts.", p.Scripts)
 	}
 	if text.Len() == 0 {
-		return resp.NewVerbatim("txt",
-			"There is nothing remarkable about the memory of this node, and the data set is within its limit.\n")
+		return resp.NewVerbatim("txt", "This node's memory use is normal, and the data set is within its limit.\n")
 	}
 	return resp.NewVerbatim("txt", text.String())
 }
