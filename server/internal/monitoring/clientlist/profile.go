@@ -19,7 +19,7 @@ type Profile struct {
 	fd       int           // -1 if the connection has no socket
 	Received int           // commands that redcon has delivered
 
-	// Shared.
+	// Other goroutines read these for CLIENT LIST.
 	PipelineBytes atomic.Int64                   // the size of the last pipeline
 	argBytes      atomic.Int64                   // see ShowArgs
 	LastUse       atomic.Int64                   // when the last pipeline began, on the server's clock

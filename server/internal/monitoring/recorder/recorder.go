@@ -81,8 +81,8 @@ func New(counters *stats.Server, entries *commands.Table, limits *connection.Lim
 // Reset implements CONFIG RESETSTAT. store holds the store's current counters.
 func (rec *Recorder) Reset(store *fsm.Stats) {
 	rec.Stats.Reset(store)
-	for _, r := range rec.Entries.Called() {
-		r.Stats.Reset()
+	for _, entry := range rec.Entries.Called() {
+		entry.Stats.Reset()
 	}
 }
 
@@ -160,82 +160,83 @@ type Segment struct {
 }
 
 // Record adds a segment to the statistics, and reports it if it has reached reportThreshold.
-func (rec *Recorder) Record(e *Segment) {
-	rec.Stats.Add(metric.Commands, int64(len(e.Ran)))
-	if e.Scripts != nil {
-		rec.recordScripts(e.Scripts)
+func (rec *Recorder) Record(seg *Segment) {
+	rec.Stats.Add(metric.Commands, int64(len(seg.Ran)))
+	if seg.Scripts != nil {
+		rec.recordScripts(seg.Scripts)
 	}
-	if e.Took >= rec.ReportThreshold() {
-		rec.reportCalls(e)
+	if seg.Took >= rec.ReportThreshold() {
+		rec.reportCalls(seg)
 	}
-	rec.noteLarge(e)
+	rec.noteLarge(seg)
 	if rec.HotKeys.Active() {
-		rec.noteHotKeys(e)
+		rec.noteHotKeys(seg)
 	}
-	latency := e.Took
+	latency := seg.Took
 	switch {
 	case !rec.LatencyTracking.Load():
 		latency = -1
-	case e.Waits[phase.Queue] > 0:
-		rec.Queued.Note(latency, int64(len(e.Ran)))
-	case !isSlowHandler(e.Ran[0]): // WAIT or SAVE is slow by design
-		rec.Ordinary.Note(latency, int64(len(e.Ran)))
+	case seg.Waits[phase.Queue] > 0:
+		rec.Queued.Note(latency, int64(len(seg.Ran)))
+	case !isSlowHandler(seg.Ran[0]): // WAIT or SAVE is slow by design
+		rec.Ordinary.Note(latency, int64(len(seg.Ran)))
 	}
-	share := e.busyTime() / time.Duration(len(e.Ran))
-	for i := 0; i < len(e.Ran); {
-		r := e.Ran[i].Entry
+	share := seg.busyTime() / time.Duration(len(seg.Ran))
+	// A pipeline often repeats a command, so each run of one command updates its shared counters only once.
+	for i := 0; i < len(seg.Ran); {
+		entry := seg.Ran[i].Entry
 		var calls, failed int64
-		for ; i < len(e.Ran) && e.Ran[i].Entry == r; i++ {
+		for ; i < len(seg.Ran) && seg.Ran[i].Entry == entry; i++ {
 			switch {
-			case e.Ran[i].Refused:
-				r.Stats.Reject()
+			case seg.Ran[i].Refused:
+				entry.Stats.Reject()
 				continue
-			case e.Ran[i].Failed:
+			case seg.Ran[i].Failed:
 				failed++
 			}
 			calls++
 		}
 		if calls > 0 {
-			r.Stats.Add(calls, failed, share, latency)
+			entry.Stats.Add(calls, failed, share, latency)
 		}
 	}
 }
 
 // reportCalls passes a segment to COMMANDLOG, LATENCY and MONITOR.
-func (rec *Recorder) reportCalls(e *Segment) {
-	rec.noteSlow(e)
-	rec.noteWait(e)
-	if rec.Latency.Wants(e.Took) {
-		if slices.ContainsFunc(e.Ran, lacksFastFlag) {
-			rec.Latency.Note(nodeinfo.EventCommand, e.Took)
+func (rec *Recorder) reportCalls(seg *Segment) {
+	rec.noteSlow(seg)
+	rec.noteWait(seg)
+	if rec.Latency.Wants(seg.Took) {
+		if slices.ContainsFunc(seg.Ran, lacksFastFlag) {
+			rec.Latency.Note(nodeinfo.EventCommand, seg.Took)
 		}
-		if slices.ContainsFunc(e.Ran, hasFastFlag) {
-			rec.Latency.Note(nodeinfo.EventFastCommand, e.Took)
+		if slices.ContainsFunc(seg.Ran, hasFastFlag) {
+			rec.Latency.Note(nodeinfo.EventFastCommand, seg.Took)
 		}
 	}
 	if rec.Monitors.Count() > 0 {
-		rec.Show(e)
+		rec.Show(seg)
 	}
 }
 
 // CountRefusal counts a call that is not executed.
 func (rec *Recorder) CountRefusal(args [][]byte, text string) {
 	if spec := rec.Entries.Specs.Lookup(args[0]); spec != nil {
-		if r := rec.Entries.Of(spec); r != nil {
-			r.Stats.Reject()
+		if entry := rec.Entries.Of(spec); entry != nil {
+			entry.Stats.Reject()
 		}
 	}
 	rec.Stats.CountError(text)
 }
 
 // Show shows a segment to MONITOR, with the calls that its scripts have made.
-func (rec *Recorder) Show(e *Segment) {
-	if e.ForPeer {
+func (rec *Recorder) Show(seg *Segment) {
+	if seg.ForPeer {
 		return
 	}
 	size := 0
-	for i := range e.Ran {
-		if c := &e.Ran[i]; !c.Entry.Hidden && !c.Shown {
+	for i := range seg.Ran {
+		if c := &seg.Ran[i]; !c.Entry.Hidden && !c.Shown {
 			size += monitor.WordsSize(*c.Args)
 		}
 	}
@@ -243,50 +244,50 @@ func (rec *Recorder) Show(e *Segment) {
 		rec.Monitors.DisconnectAll()
 		return
 	}
-	text := make([]byte, 0, size+len(e.Ran)*monitor.LineOverhead)
+	text := make([]byte, 0, size+len(seg.Ran)*monitor.LineOverhead)
 	now := time.Now()
-	addr, _ := e.From.ShownAs()
-	for i := range e.Ran {
-		c := &e.Ran[i]
+	addr, _ := seg.From.ShownAs()
+	for i := range seg.Ran {
+		c := &seg.Ran[i]
 		if !c.Entry.Hidden && !c.Shown {
 			text = monitor.AppendWords(monitor.AppendHead(text, now, int(c.DB), addr), redacted(c.Entry, *c.Args))
 		}
 		if c.Entry.MayRunScript() {
-			text = appendTrace(text, now, cmp.Or(e.Traces.take(*c.Args), e.Scripts.trace(int(c.Index))))
+			text = appendTrace(text, now, cmp.Or(seg.Traces.take(*c.Args), seg.Scripts.trace(int(c.Index))))
 		}
 	}
-	rec.Monitors.Show(text, e.Proxied)
+	rec.Monitors.Show(text, seg.Proxied)
 }
 
-// noteSlow adds the calls of a slow segment to SLOWLOG. If the share of each call exceeds the threshold, all calls
-// are added. Otherwise it is unknown which call was slow, and the first call of a command without the flag Fast
-// stands for the segment. As in Redis, time spent waiting does not count: see noteWait.
-func (rec *Recorder) noteSlow(e *Segment) {
+// noteSlow adds the calls of a slow segment to SLOWLOG. If each call's share of the time reaches the threshold, all are
+// added. Otherwise it is unknown which one was slow, and the first without the Fast flag stands for the segment. As in
+// Redis, time spent waiting does not count; noteWait reports that.
+func (rec *Recorder) noteSlow(seg *Segment) {
 	threshold := rec.SlowLog.Threshold()
-	took := e.busyTime()
+	took := seg.busyTime()
 	if threshold < 0 || took.Microseconds() < threshold {
 		return
 	}
-	note := func(c *Call) { c.addTo(&rec.SlowLog, e.From, took.Microseconds()) }
-	if share := took / time.Duration(len(e.Ran)); share.Microseconds() < threshold {
-		at := slices.IndexFunc(e.Ran, lacksFastFlag)
-		note(&e.Ran[max(0, at)])
+	note := func(c *Call) { c.addTo(&rec.SlowLog, seg.From, took.Microseconds()) }
+	if share := took / time.Duration(len(seg.Ran)); share.Microseconds() < threshold {
+		at := slices.IndexFunc(seg.Ran, lacksFastFlag)
+		note(&seg.Ran[max(0, at)])
 		return
 	}
-	for i := range e.Ran {
-		note(&e.Ran[i])
+	for i := range seg.Ran {
+		note(&seg.Ran[i])
 	}
 }
 
 // noteLarge adds the calls with large requests or replies to COMMANDLOG.
-func (rec *Recorder) noteLarge(e *Segment) {
-	for i := range e.Ran {
-		c := &e.Ran[i]
+func (rec *Recorder) noteLarge(seg *Segment) {
+	for i := range seg.Ran {
+		c := &seg.Ran[i]
 		if size := requestBytes(*c.Args); rec.LargeRequests.Wants(size) {
-			c.addTo(&rec.LargeRequests, e.From, size)
+			c.addTo(&rec.LargeRequests, seg.From, size)
 		}
 		if rec.LargeReplies.Wants(c.ReplyBytes) {
-			c.addTo(&rec.LargeReplies, e.From, c.ReplyBytes)
+			c.addTo(&rec.LargeReplies, seg.From, c.ReplyBytes)
 		}
 	}
 }
@@ -320,11 +321,11 @@ func (c *Call) entry(from Origin, amount int64) slowlog.Entry {
 }
 
 // redacted returns a call in a form that is safe to show to other clients, who may lack permission to list users.
-func redacted(r *commands.Entry, args [][]byte) [][]byte {
-	if r.Spec.Name == "ACL SETUSER" {
+func redacted(entry *commands.Entry, args [][]byte) [][]byte {
+	if entry.Spec.Name == "ACL SETUSER" {
 		return append(args[:2:2], slices.Repeat([][]byte{[]byte(command.Redacted)}, len(args)-2)...)
 	}
-	return r.Spec.WithoutSecrets(args)
+	return entry.Spec.WithoutSecrets(args)
 }
 
 // recordScripts adds the commands that scripts have called to the statistics. Their time is charged to the script.
@@ -343,7 +344,7 @@ func (rec *Recorder) recordScripts(scripts *ScriptCalls) {
 
 // CountFailure counts the error reply to a call, unless recordScripts counts it for a command inside a script.
 func (rec *Recorder) CountFailure(scripts *ScriptCalls, call int, text string) {
-	if !scripts.passesOn(call, text) {
+	if !scripts.propagates(call, text) {
 		rec.Stats.CountError(text)
 	}
 }
@@ -352,7 +353,7 @@ func (rec *Recorder) CountFailure(scripts *ScriptCalls, call int, text string) {
 func (rec *Recorder) NewScriptCalls() *ScriptCalls {
 	c := idleScriptCalls.Get().(*ScriptCalls)
 	c.entries = rec.Entries
-	c.shown = rec.Monitors.Count() > 0
+	c.monitored = rec.Monitors.Count() > 0
 	return c
 }
 

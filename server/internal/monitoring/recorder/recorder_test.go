@@ -55,7 +55,7 @@ func TestCallsOfDiscardedScripts(t *testing.T) {
 		t.Fatal(err)
 	}
 	rec := New(&stats.Server{}, commands.NewTable(specs), nil, dynamic.NewValues())
-	n := &ScriptCalls{entries: rec.Entries, shown: true}
+	n := &ScriptCalls{entries: rec.Entries, monitored: true}
 	bad, ok := resp.NewError("WRONGTYPE no"), resp.OK
 	called := func(call int, word string, reply *resp.Reply) {
 		n.Called(call, 2, [][]byte{[]byte("set"), []byte(word)}, reply)
@@ -91,10 +91,10 @@ func TestReleasedScriptCallsKeepOnlyMemory(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := &ScriptCalls{entries: commands.NewTable(specs), shown: true}
+	c := &ScriptCalls{entries: commands.NewTable(specs), monitored: true}
 	c.Called(0, 0, [][]byte{[]byte("get"), []byte("key")}, new(resp.NewError("WRONGTYPE no")))
 	c.Release()
-	if len(c.counts)+len(c.lines)+len(c.failed)+c.bytes > 0 || cap(c.counts) == 0 {
+	if len(c.counts)+len(c.lines)+len(c.failures)+c.lineBytes > 0 || cap(c.counts) == 0 {
 		t.Errorf("the next request gets %+v", c)
 	}
 }

@@ -15,26 +15,26 @@ import (
 // scriptTextMax limits the bytes of MONITOR output that a request buffers for its scripts' commands.
 const scriptTextMax = 16 << 20
 
-// ScriptCalls notes which commands the scripts of a request call, for the statistics, MONITOR and the audit log. It
-// is the request's fsm.Tracer.
+// ScriptCalls records the commands that a request's scripts call, for the statistics, MONITOR and the audit log. It is
+// the request's fsm.Tracer. Each record has the index of its script in the request, and the lists are ordered by it.
 type ScriptCalls struct {
-	entries *commands.Table
-	shown   bool // some client has called MONITOR
-	counts  []scriptCount
-	lines   []scriptLine
-	bytes   int             // of the lines
-	failed  []scriptFailure // the last failure in each script
+	entries   *commands.Table
+	monitored bool // some client is in MONITOR, so lines are needed
+	counts    []scriptCount
+	lines     []scriptLine
+	lineBytes int
+	failures  []scriptFailure // the last one of each script
 }
 
 // idleScriptCalls pools tracers, so that the applier does not reallocate counts for each script.
 var idleScriptCalls = sync.Pool{New: func() any { return new(ScriptCalls) }}
 
-// keptCounts bounds the memory of an idle ScriptCalls.
-const keptCounts = 256
+// countsMax limits the counts that a pooled ScriptCalls keeps, and those that quote an audited call in full.
+const countsMax = 256
 
 // Release lets another request use c, which may be nil. The engine must be done with it.
 func (c *ScriptCalls) Release() {
-	if c == nil || cap(c.counts) > keptCounts {
+	if c == nil || cap(c.counts) > countsMax {
 		return
 	}
 	clear(c.counts)
@@ -42,91 +42,93 @@ func (c *ScriptCalls) Release() {
 	idleScriptCalls.Put(c)
 }
 
-// In the following, call is the index of the script in the request.
-
-// scriptCount is how often a script has called a command with the same outcome.
+// scriptCount is how often a script has made calls with the same outcome.
 type scriptCount struct {
-	call    int
+	scriptOutcome
+	calls int64
+}
+
+type scriptOutcome struct {
+	script  int
 	entry   *commands.Entry
 	code    string // of the error, if there was one
-	calls   int64
 	audited string // the text of the call, if it is audited
 	db      int    // of an audited call
 }
 
 // scriptLine is a command as MONITOR shows it.
 type scriptLine struct {
-	call, db int
-	words    string
+	script, db int
+	words      string
 }
 
 type scriptFailure struct {
-	call int
-	text string
+	script int
+	text   string
 }
 
-// Begin is part of fsm.Tracer. A request may run again: the calls of an earlier run are forgotten.
-func (c *ScriptCalls) Begin(call int) {
-	for len(c.counts) > 0 && c.counts[len(c.counts)-1].call >= call {
+// Begin implements fsm.Tracer. A request may be retried from this script, so Begin drops the records from there on.
+func (c *ScriptCalls) Begin(script int) {
+	for len(c.counts) > 0 && c.counts[len(c.counts)-1].script >= script {
 		c.counts = c.counts[:len(c.counts)-1]
 	}
-	for len(c.lines) > 0 && c.lines[len(c.lines)-1].call >= call {
-		c.bytes -= len(c.lines[len(c.lines)-1].words)
+	for len(c.lines) > 0 && c.lines[len(c.lines)-1].script >= script {
+		c.lineBytes -= len(c.lines[len(c.lines)-1].words)
 		c.lines = c.lines[:len(c.lines)-1]
 	}
-	for len(c.failed) > 0 && c.failed[len(c.failed)-1].call >= call {
-		c.failed = c.failed[:len(c.failed)-1]
+	for len(c.failures) > 0 && c.failures[len(c.failures)-1].script >= script {
+		c.failures = c.failures[:len(c.failures)-1]
 	}
 }
 
-// Called is part of fsm.Tracer.
-func (c *ScriptCalls) Called(call, db int, args [][]byte, reply *resp.Reply) {
-	r, code := c.entries.Find(args), ""
+// Called implements fsm.Tracer.
+func (c *ScriptCalls) Called(script, db int, args [][]byte, reply *resp.Reply) {
+	entry := c.entries.Find(args)
+	outcome := scriptOutcome{script: script, entry: entry}
 	if reply.IsError() {
-		code = stats.ErrorCode(reply.Text)
-		if last := len(c.failed) - 1; last >= 0 && c.failed[last].call == call {
-			c.failed[last].text = reply.Text
+		outcome.code = stats.ErrorCode(reply.Text)
+		if last := len(c.failures) - 1; last >= 0 && c.failures[last].script == script {
+			c.failures[last].text = reply.Text
 		} else {
-			c.failed = append(c.failed, scriptFailure{call, reply.Text})
+			c.failures = append(c.failures, scriptFailure{script: script, text: reply.Text})
 		}
 	}
-	n := scriptCount{call: call, entry: r, code: code, calls: 1}
-	if r.IsAudited(args) {
-		n.audited, n.db = r.Spec.Name, db
-		if len(c.counts) < keptCounts { // a loop can make any number of different calls
-			n.audited = auditlog.Format(r.Spec.WithoutSecrets(args))
+	if entry.IsAudited(args) {
+		outcome.db = db
+		outcome.audited = entry.Spec.Name
+		if len(c.counts) < countsMax { // a loop can make any number of different calls
+			outcome.audited = auditlog.Format(entry.Spec.WithoutSecrets(args))
 		}
 	}
-	c.count(n)
-	if c.shown && !r.Hidden && c.bytes < scriptTextMax {
-		words := string(monitor.AppendWords(nil, redacted(r, args)))
-		c.bytes += len(words)
-		c.lines = append(c.lines, scriptLine{call, db, words})
+	c.count(outcome)
+	if c.monitored && !entry.Hidden && c.lineBytes < scriptTextMax {
+		words := string(monitor.AppendWords(nil, redacted(entry, args)))
+		c.lineBytes += len(words)
+		c.lines = append(c.lines, scriptLine{script: script, db: db, words: words})
 	}
 }
 
-func (c *ScriptCalls) count(n scriptCount) {
-	for i := len(c.counts) - 1; i >= 0 && c.counts[i].call == n.call; i-- {
-		if old := &c.counts[i]; old.entry == n.entry && old.code == n.code && old.audited == n.audited &&
-			old.db == n.db {
-			old.calls++
+func (c *ScriptCalls) count(outcome scriptOutcome) {
+	for i := len(c.counts) - 1; i >= 0 && c.counts[i].script == outcome.script; i-- {
+		if c.counts[i].scriptOutcome == outcome {
+			c.counts[i].calls++
 			return
 		}
 	}
-	c.counts = append(c.counts, n)
+	c.counts = append(c.counts, scriptCount{scriptOutcome: outcome, calls: 1})
 }
 
 // Audited returns audit events for the calls that the scripts made. replies holds the scripts' own replies.
 func (c *ScriptCalls) Audited(replies []resp.Reply) (events []auditlog.Event) {
 	for i := range c.counts {
 		n := &c.counts[i]
-		if n.audited == "" || n.call >= len(replies) {
+		if n.audited == "" || n.script >= len(replies) {
 			continue
 		}
 		outcome := auditlog.OK
 		if n.code != "" {
 			outcome = auditlog.Failed
-		} else if replies[n.call].IsError() { // some errors undo the script
+		} else if replies[n.script].IsError() { // some errors undo the script
 			outcome = auditlog.Unknown
 		}
 		events = append(events, auditlog.Event{
@@ -142,22 +144,22 @@ func (c *ScriptCalls) Audited(replies []resp.Reply) (events []auditlog.Event) {
 }
 
 // trace returns one script's MONITOR lines, without timestamps.
-func (c *ScriptCalls) trace(call int) string {
+func (c *ScriptCalls) trace(script int) string {
 	if c == nil {
 		return ""
 	}
 	var text []byte
 	for _, line := range c.lines {
-		if line.call == call {
+		if line.script == script {
 			text = append(monitor.AppendSource(text, line.db, "lua"), line.words...)
 		}
 	}
 	return string(text)
 }
 
-// passesOn reports whether a script's error was propagated from a command that it called.
-func (c *ScriptCalls) passesOn(call int, text string) bool {
-	return c != nil && slices.ContainsFunc(c.failed, func(f scriptFailure) bool {
-		return f.call == call && strings.HasPrefix(text, f.text)
+// propagates reports whether a script's error was propagated from a command that it called.
+func (c *ScriptCalls) propagates(script int, text string) bool {
+	return c != nil && slices.ContainsFunc(c.failures, func(f scriptFailure) bool {
+		return f.script == script && strings.HasPrefix(text, f.text)
 	})
 }

@@ -61,7 +61,7 @@ func digest(args [][]byte) string {
 
 // EachTrace calls add with the arguments of Traces.Add for each script that a request has run.
 func EachTrace(req *fsm.Request, add func(call, trace string)) {
-	if scripts, ok := req.Trace.(*ScriptCalls); ok && scripts.shown {
+	if scripts, ok := req.Trace.(*ScriptCalls); ok && scripts.monitored {
 		for i := range req.Calls {
 			if trace := scripts.trace(i); trace != "" {
 				add(digest(req.Calls[i].Args), trace)

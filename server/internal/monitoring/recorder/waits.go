@@ -20,55 +20,62 @@ func isForEngine(c Call) bool {
 
 // busyTime returns the time this node spent working on the segment. Handlers do not measure it, so their elapsed time
 // is used instead.
-func (e *Segment) busyTime() time.Duration {
-	last := e.Ran[len(e.Ran)-1]
-	if !last.Entry.Handled || isForEngine(last) && !slices.ContainsFunc(e.Ran, isSlowHandler) {
-		return e.Busy
+func (seg *Segment) busyTime() time.Duration {
+	last := seg.Ran[len(seg.Ran)-1]
+	if !last.Entry.Handled || isForEngine(last) && !slices.ContainsFunc(seg.Ran, isSlowHandler) {
+		return seg.Busy
 	}
-	return e.Took
+	return seg.Took
 }
 
-// noteWait records a slow wait in COMMANDLOG, under the segment's first write or, failing that, its first call.
-func (rec *Recorder) noteWait(e *Segment) {
-	waited := e.Took - e.Busy
-	if waited < 0 || !rec.SlowWaits.Wants(waited.Microseconds()) || slices.ContainsFunc(e.Ran, isSlowHandler) {
+// noteWait records a slow wait in COMMANDLOG, under the call that most likely caused it.
+func (rec *Recorder) noteWait(seg *Segment) {
+	waited := seg.Took - seg.Busy
+	if waited < 0 || !rec.SlowWaits.Wants(waited.Microseconds()) || slices.ContainsFunc(seg.Ran, isSlowHandler) {
 		return
 	}
-	at, rest := slices.IndexFunc(e.Ran, isWrite), phase.Commit
-	if at < 0 {
-		at, rest = slices.IndexFunc(e.Ran, publishes), phase.Delivery
+	for _, kind := range waitKinds {
+		if i := slices.IndexFunc(seg.Ran, kind.matches); i >= 0 {
+			entry := seg.Ran[i].entry(seg.From, waited.Microseconds())
+			entry.Phase = rec.longestPhase(seg, kind.usual).String()
+			rec.SlowWaits.Add(entry)
+			return
+		}
 	}
-	if at < 0 {
-		at, rest = slices.IndexFunc(e.Ran, isForEngine), phase.Leader
-	}
-	if at < 0 {
-		return
-	}
-	entry := e.Ran[at].entry(e.From, waited.Microseconds())
-	entry.Phase = rec.longestPhase(e, rest).String()
-	rec.SlowWaits.Add(entry)
 }
 
-// longestPhase returns the phase that dominated a segment's wait. rest is the phase expected on a healthy node.
-func (rec *Recorder) longestPhase(e *Segment, rest phase.Phase) phase.Phase {
+// waitKinds lists the kinds of call that wait, the likeliest cause of a slow wait first, with what each usually waits
+// for.
+var waitKinds = []struct {
+	matches func(Call) bool
+	usual   phase.Phase
+}{
+	{isWrite, phase.Commit},
+	{publishes, phase.Delivery},
+	{isForEngine, phase.Leader},
+}
+
+// longestPhase returns the phase that dominated a segment's wait. Time that no stall explains is attributed to the
+// usual phase.
+func (rec *Recorder) longestPhase(seg *Segment, usual phase.Phase) phase.Phase {
 	var times phase.Times
-	if !e.Routed || e.Busy > 0 {
-		times = rec.Stalls(e.Took)
+	if !seg.Routed || seg.Busy > 0 { // this node's stalls do not delay calls that ran entirely on other shards
+		times = rec.Stalls(seg.Took)
 	}
-	if rest == phase.Commit { // the applier has spent that long on the segment itself
-		times[phase.Applier] = max(0, times[phase.Applier]-e.Busy)
+	if usual == phase.Commit { // the applier has spent that long on the segment itself
+		times[phase.Applier] = max(0, times[phase.Applier]-seg.Busy)
 	}
-	for p, d := range e.Waits {
+	for p, d := range seg.Waits {
 		times[p] += d
 	}
 	var replyBytes int64
-	for i := range e.Ran {
-		replyBytes += e.Ran[i].ReplyBytes
+	for i := range seg.Ran {
+		replyBytes += seg.Ran[i].ReplyBytes
 	}
 	if replyBytes >= longReply {
-		rest = phase.Reply
-	} else if e.Routed {
-		rest = phase.Shard
+		usual = phase.Reply
+	} else if seg.Routed {
+		usual = phase.Shard
 	}
-	return times.Longest(e.Took-e.Busy, rest)
+	return times.Longest(seg.Took-seg.Busy, usual)
 }

@@ -43,8 +43,8 @@ func (l *Log) Threshold() int64 { return l.threshold.Load() }
 // SetThreshold changes Threshold.
 func (l *Log) SetThreshold(amount int64) { l.threshold.Store(amount) }
 
-// Wants reports whether a call with this amount has to be logged.
-// A negative threshold is above all amounts.
+// Wants reports whether a call with this amount has to be logged. As an unsigned number, a negative threshold exceeds
+// every amount.
 func (l *Log) Wants(amount int64) bool { return uint64(amount) >= uint64(l.Threshold()) }
 
 // SetMax changes how many entries are kept.
@@ -65,7 +65,8 @@ func (l *Log) trim() {
 
 // Add adds an entry, with a shortened copy of its words, for a call that was just answered.
 func (l *Log) Add(e Entry) {
-	e.At, e.Args = time.Unix(time.Now().Unix(), 0), shorten(e.Args)
+	e.At = time.Unix(time.Now().Unix(), 0)
+	e.Args = shorten(e.Args)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	e.ID = l.nextID
