@@ -77,7 +77,8 @@ func TestNamesAndHelp(t *testing.T) {
 
 // Custom commands may have names and error codes that Prometheus does not allow. The scrape must still succeed.
 func TestOddLabels(t *testing.T) {
-	want := "# HELP redoubt_error_replies_total Error replies by their first word.\n# TYPE redoubt_error_replies_total counter\n" +
+	want := "# HELP redoubt_error_replies_total Error replies by their first word.\n" +
+		"# TYPE redoubt_error_replies_total counter\n" +
 		"redoubt_error_replies_total{code=\"ERR\"} 2\nredoubt_error_replies_total{code=\"a?\"} 6\n"
 	if err := testutil.CollectAndCompare(newFake().collector(), strings.NewReader(want),
 		"redoubt_error_replies_total"); err != nil {
@@ -186,5 +187,15 @@ func TestArchive(t *testing.T) {
 				t.Errorf("in the state %q, %s appears %d times", state, line, got)
 			}
 		}
+	}
+}
+
+func TestWaitingHandler(t *testing.T) {
+	answer := httptest.NewRecorder()
+	WaitingHandler(nil).ServeHTTP(answer, httptest.NewRequest(http.MethodGet, "/metrics", nil))
+	got := strings.Join(regexp.MustCompile(`(?m)^redoubt_.*`).FindAllString(answer.Body.String(), -1), "\n")
+	want := `redoubt_alarm{level="critical",name="waiting",node_id="0",peer="0",shard="0"} 1` + "\nredoubt_waiting 1"
+	if got != want {
+		t.Errorf("got:\n%s\nwant:\n%s", got, want)
 	}
 }

@@ -48,7 +48,7 @@
 //     newVersionTable in table.go. Use the gate as each Spec's Version. A command checks the row's Kind, returns
 //     errWrongType on a mismatch, and calls Open(fsm.StoreOf(tx), key, row). Package fsm needs no changes; use the
 //     class fsm.EventModule for keyspace events. To give the type its own section in docs/reference/commands.md, add a
-//     Category to spec.go and to the chapters in docs_test.go.
+//     Category to spec.go and to the chapters in internal/generate/commands.go.
 //  6. Test the type against a model using memstore.Store (test/memstore), whose Check method detects leaked pages. Add
 //     a command that builds a large value to kinds in test/suites/bounds/values_test.go, so that every command's cost
 //     is checked against the new type.

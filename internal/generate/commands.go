@@ -135,8 +135,8 @@ func missing(table *command.Table, name string) string {
 // adapted lists the commands in other chapters whose summaries describe behaviour that is specific to Redoubt.
 var adapted = []string{"BGREWRITEAOF", "BGSAVE", "FAILOVER", "MODULE", "REPLICAOF", "SAVE", "SLAVEOF"}
 
-// commandRows writes a row for a command and each of its subcommands, and returns the names of those that match Redis 8.0
-// and need none. remarks maps each remark to its first command, so that others can refer to that row.
+// commandRows writes a row for a command and each of its subcommands, and returns the names of those that match Redis
+// 8.0 and need none. remarks maps each remark to its first command, so that others can refer to that row.
 func commandRows(out *bytes.Buffer, s *command.Spec, whole bool, remarks map[string]string) (same []string) {
 	const short = 30
 	notes := s.Differs
@@ -145,7 +145,8 @@ func commandRows(out *bytes.Buffer, s *command.Spec, whole bool, remarks map[str
 	} else {
 		remarks[notes] = s.Name
 	}
-	inRedis80 := s.Origin == command.Redis72 || s.Origin == command.LaterRedis && (s.Since[0] == '7' || s.Since == "8.0.0")
+	inRedis80 := s.Origin == command.Redis72 ||
+		s.Origin == command.LaterRedis && (s.Since[0] == '7' || s.Since == "8.0.0")
 	if !inRedis80 {
 		notes = strings.TrimSpace(origin(s) + " " + notes)
 	}

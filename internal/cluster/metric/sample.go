@@ -15,7 +15,7 @@ import (
 // Sample is the input from which the metrics are read, for one scrape or one INFO.
 type Sample struct {
 	Status nodeinfo.Status
-	Server ServerFigures
+	Server ServerFigures // INFO fills in the client counts, programs, shards and replicas only for their own sections
 
 	// Baseline holds the state machine's counters at the last CONFIG RESETSTAT. Only INFO sets it.
 	Baseline *fsm.Stats

@@ -84,7 +84,7 @@ type Family struct {
 	Topology  *topology.Tracker
 	Tracking  *tracking.Table
 
-	Figures       func() metric.ServerFigures // without the costly fields, which their sections load
+	Figures       func() metric.ServerFigures // omits the costly fields: a section that needs one fills it in
 	Alarms        func(*nodeinfo.Status) alarm.List
 	Replication   func() *nodeinfo.Replication
 	OpeningAlarms func() alarm.List
