@@ -126,7 +126,7 @@ func (c Config) platform() platform {
 // A concurrent Close waits for Load, so that the directory is not unlocked while in use.
 func (n *Node) Load() error {
 	err := n.life.start(func() ([]task, error) {
-		if err := n.checkRivals(n.life.ctx, n.id.Peers, rivalWait); err != nil {
+		if err := n.checkRivals(n.life.ctx); err != nil {
 			return nil, err
 		}
 		tasks, err := n.load()

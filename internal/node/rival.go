@@ -25,50 +25,64 @@ const (
 	rivalInterval = time.Second
 )
 
-// watchRivals repeats checkRivals. A serving cluster asks only the members that it is not connected to.
+// A rival is another cluster that has taken over this cluster's members. The handshake keeps the two from mixing, but
+// they could still serve side by side or in turns, each hiding the other's writes. A rival can appear at any time, so
+// this is no part of start.Decide: the node looks before it opens its data, and then for as long as it runs. Only the
+// members' own addresses are asked, so a copy that runs elsewhere has no effect.
+
+// checkRivals returns an error if a rival forbids the node to open its data.
+func (n *Node) checkRivals(ctx context.Context) error {
+	for _, a := range n.askPeers(ctx, n.id.Peers, rivalWait) {
+		if err := n.yieldTo(a, n.identityCopy()); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// watchRivals fails the running node when a rival appears. A serving cluster asks only the members that it is not
+// connected to.
 func (n *Node) watchRivals(ctx context.Context) {
 	for range await.Every(ctx, rivalInterval) {
 		serves := n.liveLeader() != 0 && n.quarantine.Awaited() == "" && n.group.Halt() == nil
 		links := n.group.Peers()
 		peers := maps.Clone(n.dir.Identity().Peers)
 		maps.DeleteFunc(peers, func(id uint64, _ string) bool { return serves && links[id].Unreached == "" })
-		if err := n.checkRivals(ctx, peers, 0); err != nil {
-			n.group.Fail(err)
-			return
+		for _, a := range n.askPeers(ctx, peers, 0) {
+			own := n.ownCopy()
+			if err := n.yieldTo(a, own); err != nil {
+				n.group.Fail(err)
+				return
+			}
+			if n.Leading() {
+				n.checkBootstrap(a, own)
+			}
 		}
 	}
 }
 
-// checkRivals returns an error if another cluster has taken over this cluster's members. The handshake keeps the two
-// clusters from mixing, but they could still serve side by side or in turns, each hiding the other's writes. Only the
-// members' own addresses are asked, so a copy that runs elsewhere has no effect.
-//
-// This check is separate from start.Decide because a rival can appear at any time while the node is running.
-func (n *Node) checkRivals(ctx context.Context, peers map[uint64]string, limit time.Duration) error {
+func (n *Node) askPeers(ctx context.Context, peers map[uint64]string, limit time.Duration) []inquiry.Answer {
 	tcp, ok := n.peers.(*transport.TCP)
 	if !ok || len(peers) == 0 {
 		return nil
 	}
-	round := inquiry.Round{Raft: slices.Collect(maps.Values(peers)), Limit: limit}
-	for _, a := range inquiry.NewAsker(tcp).Ask(ctx, round) {
-		id := n.dir.Identity()
-		own := n.identityCopy()
-		if n.group != nil {
-			own = n.ownCopy()
-		}
-		switch {
-		case supersedes(a, own):
-			err := fmt.Errorf("%w: %s belongs to its successor %s", damage.ErrSuperseded, a.Addr, hex(a.ClusterID))
-			return cmp.Or(n.dir.RecordSuperseded(), err)
-		case id.Quarantine != nil && a.Leader != 0 && a.ClusterID != id.ClusterID && hasServed(a) &&
-			listsMember(a, own.Holder.Addr):
-			return fmt.Errorf("the data directory belongs to cluster %s, but %s belongs to cluster %s, which has "+
-				"gone into service at these addresses. Each may have writes that the other lacks. To join that "+
-				"cluster, move the directory away. To compare the two, run `redoubt recover --plan` here",
-				hex(id.ClusterID), a.Addr, hex(a.ClusterID))
-		case n.group != nil && n.Leading():
-			n.checkBootstrap(a, own)
-		}
+	return inquiry.NewAsker(tcp).Ask(ctx, inquiry.Round{Raft: slices.Collect(maps.Values(peers)), Limit: limit})
+}
+
+// yieldTo returns an error if the answer comes from a rival to which this node must give way.
+func (n *Node) yieldTo(a inquiry.Answer, own history.Copy) error {
+	if supersedes(a, own) {
+		err := fmt.Errorf("%w: %s belongs to its successor %s", damage.ErrSuperseded, a.Addr, hex(a.ClusterID))
+		return cmp.Or(n.dir.RecordSuperseded(), err)
+	}
+	// A restored cluster that has yet to serve gives way to any cluster that already serves in its place.
+	id := n.dir.Identity()
+	isServing := a.Leader != 0 && hasServed(a)
+	if id.Quarantine != nil && a.ClusterID != id.ClusterID && isServing && listsMember(a, own.Holder.Addr) {
+		return fmt.Errorf("the data directory belongs to cluster %s, but %s belongs to cluster %s, which has "+
+			"gone into service at these addresses. Each may have writes that the other lacks. To join that "+
+			"cluster, move the directory away. To compare the two, run `redoubt recover --plan` here",
+			hex(id.ClusterID), a.Addr, hex(a.ClusterID))
 	}
 	return nil
 }
@@ -108,12 +122,14 @@ func listsMember(a inquiry.Answer, addr string) bool {
 func (n *Node) checkBootstrap(a inquiry.Answer, own history.Copy) {
 	founders, _ := datadir.ParseCluster(n.id.Cluster) // a node that has only joined has none
 	other := a.Data()
-	i := slices.IndexFunc(n.group.Members(), func(m raftnode.Member) bool {
+	neverAdmitted := slices.ContainsFunc(n.group.Members(), func(m raftnode.Member) bool {
 		return m.Incarnation == 0 && m.RaftAddr == a.Addr && founders[m.ID] == a.Addr
 	})
+	wasBootstrapped := own.Parent.Cluster == 0 && len(own.Epochs) > 0
+	isSameDeployment := other.Installation == own.Installation && listsMember(a, own.Holder.Addr)
 	gap := history.Lost(own, other)
-	if i < 0 || own.Parent.Cluster != 0 || len(own.Epochs) == 0 || other.Installation != own.Installation ||
-		!listsMember(a, own.Holder.Addr) || !gap.Proven || gap.After.Index != 0 {
+	lacksAllWrites := gap.Proven && gap.After.Index == 0
+	if !neverAdmitted || !wasBootstrapped || !isSameDeployment || !lacksAllWrites {
 		return
 	}
 	first := own.Epochs[0]
