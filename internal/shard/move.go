@@ -155,7 +155,8 @@ func (s *Piece) apply(r *Record, tx *fsm.Txn) error {
 	if err := r.importPiece(tx, r.In.Range, s.Data); err != nil {
 		tx.CutOff(Reply(err)) // undoes the rows that were stored before the error
 	}
-	r.In.Pieces, r.In.Heard = r.In.Pieces+1, tx.Now()
+	r.In.Pieces = r.In.Pieces+1
+	r.In.Heard = tx.Now()
 	return nil
 }
 
@@ -204,7 +205,8 @@ func (s *Ready) apply(r *Record, tx *fsm.Txn) error {
 	if tx.Version() >= gate.RoomForMoves && !tx.Internal().HasRoomFor(s.Size.Bytes, s.Size.Expires == s.Size.Rows) {
 		return ErrFull
 	}
-	r.In.Phase, r.In.Heard = Readied, tx.Now()
+	r.In.Phase = Readied
+	r.In.Heard = tx.Now()
 	return nil
 }
 
@@ -233,7 +235,8 @@ func (s *Leave) apply(r *Record, tx *fsm.Txn) error {
 	if tx.Version() >= gate.RisingTime {
 		r.Out.Timestamp = tx.Internal().Timestamp(0)
 	}
-	r.Owned, r.Purged = r.Owned.Without(s.Range.Set()), fsm.PurgeCursorAt(s.Range.First)
+	r.Owned = r.Owned.Without(s.Range.Set())
+	r.Purged = fsm.PurgeCursorAt(s.Range.First)
 	tx.SetHidden(s.Size)
 	return nil
 }
@@ -273,7 +276,8 @@ func (s *Settle) apply(r *Record, tx *fsm.Txn) error {
 	case tx.Now() < s.Time+in.Shift: // a key that expired on the source would reappear
 		return ErrEarly
 	default:
-		in.Phase, r.Owned = Mine, r.Owned.Union(in.Range.Set())
+		in.Phase = Mine
+		r.Owned = r.Owned.Union(in.Range.Set())
 		tx.SetHidden(fsm.Size{})
 		tx.RaiseVersion(s.Version)
 		tx.Internal().AdoptTimestamp(s.Timestamp)
@@ -319,7 +323,8 @@ func (s *End) apply(r *Record, tx *fsm.Txn) error {
 		m.Problem = s.Problem
 		if moved := s.Range.Set(); s.Phase == Gone {
 			from, to := m.Shard(move.From), m.Shard(move.To)
-			from.Slots, to.Slots = from.Slots.Without(moved), to.Slots.Union(moved)
+			from.Slots = from.Slots.Without(moved)
+			to.Slots = to.Slots.Union(moved)
 		} else if s.Problem.Cause == CauseLarge {
 			m.Stuck = m.Stuck.Union(moved)
 		}

@@ -59,7 +59,8 @@ func (s *Narrow) apply(r *Record, tx *fsm.Txn) error {
 	case s.Drop != (slots.Set{}) && !r.Suspended:
 		return refusef("a shard in service keeps its slots")
 	case s.Take && r.In.Phase == Readied:
-		r.In.Phase, r.Owned = Mine, r.Owned.Union(r.In.Range.Set())
+		r.In.Phase = Mine
+		r.Owned = r.Owned.Union(r.In.Range.Set())
 		tx.SetHidden(fsm.Size{})
 		tx.Succeed() // jump key versions, since the source's highest version may be unknown
 	case r.In.Pending():

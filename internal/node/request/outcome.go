@@ -199,7 +199,8 @@ func newPart(whole *fsm.Request, end int, refusals []resp.Reply) *part {
 	p.Denied = nil
 	for i := first; i < end; i++ {
 		if refusals == nil || refusals[i-first].Kind == resp.None {
-			p.Calls, p.indexes = append(p.Calls, whole.Calls[i]), append(p.indexes, i)
+			p.Calls = append(p.Calls, whole.Calls[i])
+			p.indexes = append(p.indexes, i)
 		}
 	}
 	if first > 0 {
@@ -225,12 +226,14 @@ func (p *part) mergeInto(whole *fsm.Request, end int, refusals []resp.Reply) {
 	merged.Trace = whole.Trace
 	merged.Internal.Replied = whole.Internal.Replied
 	merged.Replies = whole.Replies
-	merged.KeyMisses, merged.Denied = append(whole.KeyMisses, p.KeyMisses...), append(whole.Denied, p.Denied...)
+	merged.KeyMisses = append(whole.KeyMisses, p.KeyMisses...)
+	merged.Denied = append(whole.Denied, p.Denied...)
 	for i := first; i < end; i++ {
 		if refusals != nil && refusals[i-first].Kind != resp.None {
 			merged.Replies = append(merged.Replies, refusals[i-first])
 		} else {
-			merged.Replies, replies = append(merged.Replies, replies[0]), replies[1:]
+			merged.Replies = append(merged.Replies, replies[0])
+			replies = replies[1:]
 		}
 	}
 	*whole = merged

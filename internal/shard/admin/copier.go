@@ -109,7 +109,8 @@ func (c *Copier) Run(ctx context.Context) {
 			err = c.fetch(ctx, !v.Prepared())
 		}
 		if err == nil {
-			succeeded, warned = time.Now(), false
+			succeeded = time.Now()
+			warned = false
 		} else if !warned && time.Since(succeeded) > warnAfter {
 			c.cfg.Logger.Warn("this shard cannot copy the users and settings of the home", zap.Error(err))
 			warned = true

@@ -142,9 +142,11 @@ func (l *Link) serveCalls(g *transport.Guest, h *hello) {
 		cancel()
 		kind := replyOK
 		if refusal, ok := errors.AsType[shard.Refusal](err); ok {
-			kind, reply = replyRefusal, []byte(refusal)
+			kind = replyRefusal
+			reply = []byte(refusal)
 		} else if err != nil {
-			kind, reply = replyError, []byte(err.Error())
+			kind = replyError
+			reply = []byte(err.Error())
 		}
 		err = g.Send([]byte{kind}, reply)
 		if !abandon.Stop() || err != nil {

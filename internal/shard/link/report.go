@@ -98,7 +98,8 @@ func (l *Link) measure(r *shard.Report, m *meter) {
 		rate := func(count, before uint64) int64 { // CONFIG RESETSTAT lowers a counter
 			return int64(float64(max(count, before)-before)/now.Sub(m.at).Seconds() + 0.5)
 		}
-		r.Writes, r.Commands = rate(f.Writes, m.writes), rate(commands, m.commands)
+		r.Writes = rate(f.Writes, m.writes)
+		r.Commands = rate(commands, m.commands)
 	}
 	if f.Evicted > m.evicted {
 		m.evictingUntil = now.Add(evictingFor)

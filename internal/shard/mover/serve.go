@@ -66,7 +66,8 @@ func execute(n Node, step shard.Step) (answer Answer, err error) {
 		return answer, err
 	}
 	if view := n.View(); view != nil {
-		answer.Record, answer.Hidden = view.Record, n.Hidden().Rows
+		answer.Record = view.Record
+		answer.Hidden = n.Hidden().Rows
 	}
 	return answer, n.Sync()
 }

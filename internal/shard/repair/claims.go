@@ -68,7 +68,8 @@ func Weigh(records []*shard.Record, inService func(*shard.Record) bool) Inventor
 	h := Inventory{Slots: map[shard.ID]slots.Set{}, Lacking: slots.All.Set()}
 	for _, c := range claims {
 		if won := c.slots.Intersect(h.Lacking); c.stage != copied || won == c.slots {
-			h.Slots[c.shard], h.Lacking = h.Slots[c.shard].Union(won), h.Lacking.Without(won)
+			h.Slots[c.shard] = h.Slots[c.shard].Union(won)
+			h.Lacking = h.Lacking.Without(won)
 		}
 	}
 	return h

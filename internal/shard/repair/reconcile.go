@@ -170,7 +170,8 @@ func succeed(old *shard.Map, chosen []Standing) *shard.Map {
 func giveAway(m *shard.Map, empty slots.Set, old *shard.Map, chosen []Standing) {
 	give := func(id shard.ID, set slots.Set) {
 		entry := m.Shard(id)
-		entry.Slots, empty = entry.Slots.Union(set.Intersect(empty)), empty.Without(set)
+		entry.Slots = entry.Slots.Union(set.Intersect(empty))
+		empty = empty.Without(set)
 	}
 	heir := shard.Home
 	for _, s := range slices.Backward(chosen) {

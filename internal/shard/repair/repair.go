@@ -273,7 +273,8 @@ func (r *Repairer) survey(ctx context.Context, given []string) (groups []*group,
 			} else if errs[i] != nil {
 				continue
 			}
-			groups, next = merge(groups, reply.Standing, round[i]), slices.Concat(next, reply.Callers, reply.Peers)
+			groups = merge(groups, reply.Standing, round[i])
+			next = slices.Concat(next, reply.Callers, reply.Peers)
 			for _, entry := range reply.Record.Map.Shards {
 				next = append(next, entry.Peers...)
 			}

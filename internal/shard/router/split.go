@@ -65,9 +65,11 @@ func (c *Client) divide(v *shard.View, call Call) (parts []*part) {
 		p := bySlot[slot]
 		if p == nil {
 			p = &part{Call: Call{Spec: call.Spec, Args: head, DB: call.DB}, slot: slot, owner: c.owner(v, slot)}
-			parts, bySlot[slot] = append(parts, p), p
+			parts = append(parts, p)
+			bySlot[slot] = p
 		}
-		p.Args, p.keys = append(p.Args, keys[i:i+how.keyWords]...), append(p.keys, i/how.keyWords)
+		p.Args = append(p.Args, keys[i:i+how.keyWords]...)
+		p.keys = append(p.keys, i/how.keyWords)
 	}
 	if how.counted {
 		for _, p := range parts {
@@ -104,7 +106,8 @@ func (c *Client) getByShard(call Call) resp.Reply {
 			parts = append(parts, &part{Call: Call{Spec: call.Spec, Args: call.Args[:1:1], DB: call.DB}})
 		}
 		p := parts[slices.Index(ids, to)]
-		p.Args, p.keys = append(p.Args, key), append(p.keys, i)
+		p.Args = append(p.Args, key)
+		p.keys = append(p.keys, i)
 	}
 	answers, _, refusal := c.askEach(ids, callsOf(parts)...)
 	if refusal.IsError() || slices.ContainsFunc(answers, func(a answer) bool { return mustRetry(&a.reply) }) {

@@ -80,7 +80,8 @@ func isExact(answers []answer) bool {
 		if !answers[i].steady {
 			return false
 		}
-		union, count = union.Union(answers[i].served), count+answers[i].served.Len()
+		union = union.Union(answers[i].served)
+		count = count+answers[i].served.Len()
 	}
 	return union == allSlots && count == slots.Count
 }

@@ -139,7 +139,8 @@ func (g *generator) move() {
 		}},
 		{move.From, func(r *shard.Record, _ map[uint16]int) { r.Out = out }},
 		{move.To, func(r *shard.Record, writes map[uint16]int) {
-			r.In.Phase, writes[first] = shard.Readied, g.now()[move.From-1].Writes[first]
+			r.In.Phase = shard.Readied
+			writes[first] = g.now()[move.From-1].Writes[first]
 		}},
 		{move.From, func(r *shard.Record, writes map[uint16]int) {
 			r.Out.Phase = shard.Gone
@@ -161,7 +162,8 @@ func (g *generator) move() {
 	}
 	g.changeMap(func(m *shard.Map) {
 		if from, to := m.Shard(move.From), m.Shard(move.To); !fails {
-			from.Slots, to.Slots = from.Slots.Without(set), to.Slots.Union(set)
+			from.Slots = from.Slots.Without(set)
+			to.Slots = to.Slots.Union(set)
 		}
 		m.Move = nil
 	})

@@ -39,7 +39,8 @@ func (u *Users) readConfigured() (c configured) {
 	table, log := u.cfg.Table, u.cfg.Logger
 	if u.cfg.Password != "" {
 		hash := acl.HashPassword([]byte(u.cfg.Password))
-		c.password, c.lock = &hash, table.DefaultUser(hash)
+		c.password = &hash
+		c.lock = table.DefaultUser(hash)
 	}
 	var err error
 	if u.cfg.Reload != nil {

@@ -110,7 +110,8 @@ func (f *Family) storeSettings(c Client, settings []string) resp.Reply {
 		case pair[0] != "appendfsync":
 			pairs = append(pairs, pair...)
 		case f.Reaches(c.Context(), gate.AppendFsync):
-			pairs, mustSync = append(pairs, pair...), always
+			pairs = append(pairs, pair...)
+			mustSync = always
 		case !always:
 			return params.Failed(pair[0],
 				errors.New("some nodes run a version that syncs each write: upgrade them first"))

@@ -487,7 +487,8 @@ func (w *Waiter) describe() listed {
 		Group:  w.what.Group,
 	}
 	for _, p := range w.places {
-		l.DB, l.Keys = p.queue.db, append(l.Keys, []byte(p.queue.key))
+		l.DB = p.queue.db
+		l.Keys = append(l.Keys, []byte(p.queue.key))
 	}
 	return l
 }

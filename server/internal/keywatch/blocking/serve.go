@@ -304,7 +304,8 @@ func (q *Queues) attemptBatch(batch []*Waiter) error {
 	// Setting Room lets large replies end the request early: see fsm.Request.LeaveRest.
 	req.Room = func(_, _ int64) bool { return true }
 	if len(batch) == 1 {
-		req.Client, req.NoTouch = batch[0].client.ID(), batch[0].client.NoTouch()
+		req.Client = batch[0].client.ID()
+		req.NoTouch = batch[0].client.NoTouch()
 	}
 	replies, err := q.node.Execute(req)
 	again := err != nil && isTemporary(err)

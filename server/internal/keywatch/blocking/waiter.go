@@ -339,7 +339,8 @@ func (w *Waiter) nextClaim() time.Time {
 			return w.claim()
 		}
 		if in := replies[i].Int; in != command.NothingPending {
-			next, found = min(next, in), true
+			next = min(next, in)
+			found = true
 		}
 	}
 	if found && next == 0 {
@@ -388,7 +389,8 @@ func (w *Waiter) looksIdle(call fsm.Call) bool {
 // every turn heard so far, so clock skew can only reorder waiters whose broadcasts cross.
 func (q *Queues) announce(w *Waiter, at command.Emptiness) {
 	c := &q.cluster
-	c.index, c.turn = max(c.index, at.Index), max(c.turn+1, uint64(q.node.TimeOfDay().UnixMicro()))
+	c.index = max(c.index, at.Index)
+	c.turn = max(c.turn+1, uint64(q.node.TimeOfDay().UnixMicro()))
 	w.position = position{at.Index, c.turn}
 	q.moveIntoPlace(w)
 	q.broadcast(message{New: true, Wait: []listed{w.describe()}})

@@ -33,7 +33,8 @@ type Client struct {
 
 // Init prepares the state of a new connection. kill ends the connection, and gone reports whether it has ended.
 func (s *Client) Init(b *Broker, conn *connection.Conn, out *output.Writer, kill func(), gone func() bool) {
-	s.broker, s.All = b, b.SubscriptionsFor(conn.Sentinel)
+	s.broker = b
+	s.All = b.SubscriptionsFor(conn.Sentinel)
 	s.conn = conn
 	s.out = out
 	s.kill = kill
@@ -87,7 +88,8 @@ func (s *Client) Change(
 		encoded = push.Append(encoded, s.Protocol())
 		if !inTransaction {
 			s.conn.Out.Push(encoded)
-			s.unconfirmed, encoded = s.unconfirmed+len(encoded), encoded[:0]
+			s.unconfirmed = s.unconfirmed + len(encoded)
+			encoded = encoded[:0]
 		}
 	}
 	if subscribe {

@@ -410,7 +410,8 @@ func (n *remoteNode) take(m *message) {
 	n.number = m.Number
 	if m.First && !n.complete {
 		n.listing = true
-		n.clients, n.mirrors = newTally(), newTally()
+		n.clients = newTally()
+		n.mirrors = newTally()
 	}
 	m.enterInto(n.clients)
 	m.Mirrors.enterInto(n.mirrors)

@@ -129,7 +129,8 @@ func (c *Cluster) nodeLine(g *group, p *Node) []byte {
 		flags = "myself," + flags
 	}
 	if p.hasFailed(g.view) {
-		flags, link = flags+",fail", "disconnected"
+		flags = flags + ",fail"
+		link = "disconnected"
 	}
 	_, peerPort := syntax.SplitAddr(p.RaftAddr)
 	line := fmt.Appendf(nil, "%s %s@%d %s %s 0 0 %d %s", p.Name, p.Addr(), peerPort, flags, of, c.epoch(g), link)

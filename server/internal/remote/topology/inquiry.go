@@ -36,12 +36,14 @@ func findsLeader(members []nodeinfo.Member, view nodeinfo.View) bool {
 
 // current returns the members and the leader. If this node does not know the leader, it asks the other nodes.
 func (t *Tracker) current() (members []nodeinfo.Member, view nodeinfo.View) {
-	members, view = t.engine.Members(), t.engine.View()
+	members = t.engine.Members()
+	view = t.engine.View()
 	if findsLeader(members, view) {
 		return members, view
 	}
 	answer := t.askOthers(members)
-	members, view = t.engine.Members(), t.engine.View()
+	members = t.engine.Members()
+	view = t.engine.View()
 	if findsLeader(members, view) || answer.leader == 0 || answer.term < view.Term {
 		return members, view
 	}
@@ -50,7 +52,8 @@ func (t *Tracker) current() (members []nodeinfo.Member, view nodeinfo.View) {
 	view.LeaderAddr = answer.addr
 	i := slices.IndexFunc(members, func(m nodeinfo.Member) bool { return m.ID == answer.leader })
 	if i < 0 {
-		i, members = len(members), append(members, nodeinfo.Member{ID: answer.leader, Voter: true})
+		i = len(members)
+		members = append(members, nodeinfo.Member{ID: answer.leader, Voter: true})
 	}
 	members[i].ClientAddr, view.LeaderTLSAddr = answer.addr, members[i].TLSAddr
 	return members, view

@@ -220,7 +220,8 @@ func (t *Tracker) clusterOf(members []nodeinfo.Member, view nodeinfo.View, tls b
 	t.mu.Unlock()
 	if m := nodes.Master(); view.Leader == 0 && m != nil {
 		// A Redis replica also keeps naming the master that it has lost.
-		view.LeaderAddr, view.LeaderTLSAddr = m.Addr(), m.TLSAddr
+		view.LeaderAddr = m.Addr()
+		view.LeaderTLSAddr = m.TLSAddr
 	}
 	if tls {
 		view.LeaderAddr = view.LeaderTLSAddr

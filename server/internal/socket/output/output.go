@@ -301,7 +301,8 @@ func (w *Writer) Drain(ctx context.Context, backlog int, timeout time.Duration) 
 		case time.Since(progress) >= timeout:
 			return errStalled
 		case queued < before:
-			before, progress = queued, time.Now()
+			before = queued
+			progress = time.Now()
 		}
 	}
 	return errClientGone
