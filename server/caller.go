@@ -72,7 +72,7 @@ func (s *Server) Login(name, password string, from net.Addr) (*Caller, error) {
 	}
 	c := s.newCaller(from)
 	name, hash := cmp.Or(name, acl.DefaultName), acl.HashPassword([]byte(password))
-	users, user, unsure := s.state.authenticate(s.users, name, hash)
+	users, user, unsure := s.users.Authenticate(name, hash)
 	if user == nil {
 		s.users.Denials.Add(acl.DeniedAuth, access.TopLevel, "AUTH", "AUTH", name, c.client.InfoAs(name))
 		if unsure {

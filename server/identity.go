@@ -73,7 +73,7 @@ func (c handlerClient) LogIn(command []byte, claim hello.Credentials) resp.Reply
 	var unsure bool
 	switch c.Multi.Login { // in a transaction the log may have checked the password already
 	case transaction.NotChecked:
-		now, user, unsure = c.node.authenticate(users, name, password)
+		now, user, unsure = users.Authenticate(name, password)
 	case transaction.RightPassword:
 		users.Refresh()
 		now = users.Current()

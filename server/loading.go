@@ -8,13 +8,10 @@ import (
 
 	"redoubt/fsm"
 	"redoubt/internal/cluster/gate"
-	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/command"
-	"redoubt/internal/redis/acl"
 	"redoubt/internal/shard"
 	"redoubt/internal/shard/link"
 	"redoubt/internal/system/await"
-	"redoubt/server/internal/admission/access"
 	"redoubt/server/internal/admission/emulation"
 	"redoubt/server/internal/commands"
 )
@@ -28,7 +25,6 @@ import (
 type stateEngine interface {
 	Opened() <-chan struct{}
 	Started() <-chan struct{}
-	Members() []nodeinfo.Member
 	Behind() bool
 	Loading() bool
 	Version() uint32
@@ -57,21 +53,6 @@ func (n *nodeState) isReady() bool { return n.hasStarted() && !n.engine.Behind()
 
 // isLoading reports whether the node has not been up to date since it started.
 func (n *nodeState) isLoading() bool { return !n.hasStarted() || n.engine.Loading() || n.isJoining() }
-
-// mayLackUsers reports whether this node may still be missing users that were created before it started. Checking
-// isLoading is not enough: a leaderless node is not loading, yet has not even applied the tail of its own log.
-func (n *nodeState) mayLackUsers(users *access.Users) bool {
-	return n.isOpen() && !users.IsConfirmed() && len(n.engine.Members()) > 1
-}
-
-// authenticate is access.Users.Authenticate. It also reports whether a refusal may be due to outdated users.
-func (n *nodeState) authenticate(
-	users *access.Users, name string, password acl.PasswordHash,
-) (now *acl.Users, user *acl.User, unsure bool) {
-	unsure = n.mayLackUsers(users)
-	now, user = users.Authenticate(name, password)
-	return now, user, unsure && (n.mayLackUsers(users) || users.Current() != now)
-}
 
 // hasStarted reports whether the node has opened its data and knows whether it is behind. It loads the users before it
 // first returns true.

@@ -111,7 +111,7 @@ func (s *session) executePipeline(calls []redcon.Command) {
 		s.noteStart()
 	}
 	if s.Who.IsProvisional() && !s.early {
-		s.users.SettleCertificate(&s.Who, s.isLoading() || s.node.mayLackUsers(s.users), s.ClientInfo)
+		s.users.SettleCertificate(&s.Who, s.isLoading(), s.ClientInfo)
 		s.IdentityChanged()
 	}
 	if s.isStopping() {

@@ -29,10 +29,12 @@ func (e *fakeEngine) ForNode(req *fsm.Request) error {
 	e.applied, req.Replies = e.latest, []resp.Reply{resp.OK}
 	return nil
 }
-func (e *fakeEngine) Users() *fsm.Users        { return e.applied }
-func (e *fakeEngine) View() nodeinfo.View      { return nodeinfo.View{Leader: 1} }
-func (e *fakeEngine) Staleness() time.Duration { return 0 }
-func (e *fakeEngine) Loading() bool            { return false }
+func (e *fakeEngine) Users() *fsm.Users          { return e.applied }
+func (e *fakeEngine) View() nodeinfo.View        { return nodeinfo.View{Leader: 1} }
+func (e *fakeEngine) Staleness() time.Duration   { return 0 }
+func (e *fakeEngine) Loading() bool              { return false }
+func (e *fakeEngine) Members() []nodeinfo.Member { return nil }
+func (e *fakeEngine) Opened() <-chan struct{}    { return nil }
 
 // newUsers returns Users, and a function that gives the cluster a new version of users, unknown to this node so far.
 func newUsers(t *testing.T) (u *Users, commit func(born uint64, file string)) {
@@ -64,7 +66,7 @@ func newUsers(t *testing.T) (u *Users, commit func(born uint64, file string)) {
 // logIn logs in as ann with the password "old".
 func logIn(t *testing.T, u *Users) *Identity {
 	password := acl.HashPassword([]byte("old"))
-	now, user := u.Authenticate("ann", password)
+	now, user, _ := u.Authenticate("ann", password)
 	if user == nil {
 		t.Fatal("the leader was not asked for the new user")
 	}

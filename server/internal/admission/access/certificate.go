@@ -63,13 +63,14 @@ func (w *Identity) PresentCertificate(users *acl.Users, names []string) {
 // IsProvisional reports whether the client has presented a certificate whose user is not settled yet.
 func (w *Identity) IsProvisional() bool { return len(w.candidates) > 0 }
 
-// SettleCertificate ends a provisional login, and adds a failure to ACL LOG. If mayLackUsers is set, a login that finds
-// no user stays provisional instead. client returns the client's line of CLIENT LIST.
-func (u *Users) SettleCertificate(who *Identity, mayLackUsers bool, client func() string) {
+// SettleCertificate ends a provisional login, and adds a failure to ACL LOG. A login that finds no user stays
+// provisional while the node is loading or may lack users. client returns the client's line of CLIENT LIST.
+func (u *Users) SettleCertificate(who *Identity, loading bool, client func() string) {
+	unsure := loading || u.mayBeIncomplete()
 	names := who.candidates
 	now, user := u.findCurrent(func(users *acl.Users) *acl.User { return firstEnabled(users, names) })
 	who.PresentCertificate(now, names)
-	if user == nil && mayLackUsers {
+	if user == nil && unsure {
 		return
 	}
 	who.candidates = nil

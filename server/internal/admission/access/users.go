@@ -18,6 +18,7 @@ import (
 	"redoubt/internal/command"
 	"redoubt/internal/redis/acl"
 	"redoubt/internal/settings/dynamic"
+	"redoubt/internal/system/await"
 )
 
 const (
@@ -40,6 +41,8 @@ type Engine interface {
 	View() nodeinfo.View
 	Staleness() time.Duration
 	Loading() bool
+	Members() []nodeinfo.Member
+	Opened() <-chan struct{}
 }
 
 // Config configures Users.
@@ -158,14 +161,17 @@ func (u *Users) adopt(stored *fsm.Users, by uint64) {
 }
 
 // Authenticate returns the version of the users that it consulted, and the user matching name and password, or nil.
-// Before rejecting a login, it checks with the leader for newer users.
-func (u *Users) Authenticate(name string, password acl.PasswordHash) (now *acl.Users, user *acl.User) {
-	return u.findCurrent(func(users *acl.Users) *acl.User {
+// Before rejecting a login, it checks with the leader for newer users. unsure reports that a rejection may still be due
+// to outdated users.
+func (u *Users) Authenticate(name string, password acl.PasswordHash) (now *acl.Users, user *acl.User, unsure bool) {
+	unsure = u.mayBeIncomplete()
+	now, user = u.findCurrent(func(users *acl.Users) *acl.User {
 		if user := users.Find(name); user != nil && user.Accepts(password) {
 			return user
 		}
 		return nil
 	})
+	return now, user, unsure && (u.mayBeIncomplete() || u.Current() != now)
 }
 
 // findCurrent generalizes Authenticate to any kind of credentials.
@@ -205,8 +211,12 @@ func (u *Users) read(latest bool) error {
 	return err
 }
 
-// IsConfirmed reports whether the users have been up to date at least once since the start of the node.
-func (u *Users) IsConfirmed() bool { return u.confirmed.Load() || u.engine.Staleness() >= 0 }
+// mayBeIncomplete reports whether this node may still be missing users that were created before it started. Checking
+// Config.Loading is not enough: a leaderless node is not loading, yet has not even applied the tail of its own log.
+func (u *Users) mayBeIncomplete() bool {
+	return await.IsClosed(u.engine.Opened()) && !u.confirmed.Load() && u.engine.Staleness() < 0 &&
+		len(u.engine.Members()) > 1
+}
 
 // ReadLatest waits until this node has all acknowledged writes, and their users.
 func (u *Users) ReadLatest() error { return u.read(true) }
