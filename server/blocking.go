@@ -25,7 +25,7 @@ import (
 // blockedKeysMax is how many keys a call may wait for. Each key takes about 300 bytes on every node.
 const blockedKeysMax = 100_000
 
-var errBlockedKeys = syntax.Errorf("a call can wait for %d keys", blockedKeysMax)
+var errBlockedKeys = syntax.Errorf("a command can wait for at most %d keys", blockedKeysMax)
 
 // blockUnlessStopping executes a blocking call, or returns false if the node is stopping.
 func (s *session) blockUnlessStopping(e *commands.Entry, args [][]byte, what command.Waiting) bool {

@@ -581,7 +581,7 @@ func TestBlockOnTooManyKeys(t *testing.T) {
 	s := startBlockServer(t)
 	c := s.dial(t)
 	call := append([]string{"BLPOP"}, slices.Repeat([]string{"q"}, blockedKeysMax+1)...)
-	if got := c.call(append(call, "0")...); got != "-ERR a call can wait for 100000 keys\r\n" {
+	if got := c.call(append(call, "0")...); got != "-ERR a command can wait for at most 100000 keys\r\n" {
 		t.Errorf("got %q", got)
 	}
 	if got := c.call("PING"); got != "+PONG\r\n" || s.queues.Count() != 0 {

@@ -9,5 +9,5 @@ var (
 	errWrongPass   = resp.NewError("WRONGPASS invalid username-password pair or user is disabled.")
 	errMaxClients  = resp.NewError("ERR max number of clients reached")
 	errNotSelected = resp.NewError("ERR the write is meant for a database that this connection could not select")
-	errPanicked    = resp.NewError("ERR internal error: this call has failed. The log of the server says more")
+	errPanicked    = resp.NewError("ERR internal error: the command failed; see the server log")
 )

@@ -87,7 +87,7 @@ func TestRelayedSession(t *testing.T) {
 	c.want("+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n*2\r\n$10\r\nmaxclients\r\n$5\r\n10000\r\n$1\r\nv\r\n")
 	if got := c.call("CONFIG", "SET", "maxmemory", "0", "maxclients", "55"); got != "-"+
 		"ERR CONFIG SET failed - this node is behind: set the parameters of the cluster and those of the "+
-		"node in calls of their own"+"\r\n" {
+		"node in separate commands"+"\r\n" {
 		t.Errorf("parameters of two owners: %q", got)
 	}
 	if got := c.call("CONFIG", "SET", "maxclients", "none"); !strings.HasPrefix(got, "-ERR CONFIG SET failed") {

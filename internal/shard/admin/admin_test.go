@@ -87,7 +87,7 @@ func TestOutcomes(t *testing.T) {
 		"user without an answer":    {do: forward, lost: true, want: "UNCERTAIN"},
 		"spread during an election": {do: spread, down: 3, outage: time.Second, want: "OK"},
 		"spread without a shard": {do: spread, down: 3, outage: time.Hour,
-			want: "UNCERTAIN the home has the change, but shards [3]"},
+			want: "UNCERTAIN the home shard has the change, but shards [3]"},
 		"move without its target": {do: move, down: 2, outage: time.Hour, want: "CLUSTERDOWN Shard 2 is down"},
 		"move that stalls": {do: move, down: 3, outage: time.Hour,
 			want: "UNCERTAIN 10 slots have not moved yet: shard 2 is down"},

@@ -112,7 +112,7 @@ func (c *Copier) Run(ctx context.Context) {
 			succeeded = time.Now()
 			warned = false
 		} else if !warned && time.Since(succeeded) > warnAfter {
-			c.cfg.Logger.Warn("this shard cannot copy the users and settings of the home", zap.Error(err))
+			c.cfg.Logger.Warn("failed to copy users and settings from the home shard", zap.Error(err))
 			warned = true
 		}
 		if !v.Prepared() {
@@ -155,7 +155,7 @@ func (c *Copier) fetch(ctx context.Context, forced bool) error {
 			home = own
 		default:
 			if err := json.Unmarshal(reply, home); err != nil {
-				return fmt.Errorf("the users of the home: %w", err)
+				return fmt.Errorf("decoding the home shard's users: %w", err)
 			}
 		}
 		if _, err = c.cfg.Cluster.Submit(ctx, v.Self, own.stepTo(home, v.Copied)); !errors.Is(err, shard.ErrOvertaken) {
@@ -221,7 +221,7 @@ func Spread(ctx context.Context, cluster link.Cluster, reply resp.Reply) resp.Re
 	if errors.Is(err, shard.ErrOff) {
 		return reply
 	} else if err != nil {
-		return Reply(unfinished("the home has the change, and the other shards take it when they reach the home"))
+		return Reply(unfinished("the home shard has the change; the other shards will copy it once they reach it"))
 	}
 	var all sync.WaitGroup
 	lacking := make([]shard.ID, len(home.Map.Shards))
@@ -238,7 +238,7 @@ func Spread(ctx context.Context, cluster link.Cluster, reply resp.Reply) resp.Re
 	lacking = slices.DeleteFunc(lacking, func(id shard.ID) bool { return id == 0 })
 	if len(lacking) > 0 {
 		return Reply(unfinished(fmt.Sprintf(
-			"the home has the change, but shards %v do not yet: they take it when they reach the home", lacking)))
+			"the home shard has the change, but shards %v do not yet: they will copy it once they reach it", lacking)))
 	}
 	return reply
 }

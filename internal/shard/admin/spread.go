@@ -15,7 +15,7 @@ import (
 // searchTimeout bounds the search for keys with a new prefix, which restarts whenever such a key is written.
 const searchTimeout = time.Minute
 
-const errSearching shard.Refusal = "TRYAGAIN the home still searches for keys of the new prefixes: " +
+const errSearching shard.Refusal = "TRYAGAIN the home shard is still scanning for keys with the new prefixes: " +
 	"send the command again to continue"
 
 // Spread sets the placement rule, enabling sharding if necessary. It returns once the rule has reached all shards.

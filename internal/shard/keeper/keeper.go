@@ -144,7 +144,7 @@ func (k *Keeper) Run() {
 			if v.Map.Move != nil {
 				delay = retryInterval
 			} else if err := k.log(&shard.Unite{}); err != nil {
-				k.Logger.Debug("the home has not taken over sessions and libraries yet", zap.Error(err))
+				k.Logger.Debug("the home shard has not taken over sessions and libraries yet", zap.Error(err))
 			}
 		}
 	}

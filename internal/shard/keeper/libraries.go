@@ -51,7 +51,7 @@ func (k *Keeper) librariesMayBeStale(v *shard.View) bool {
 // ones it has.
 func (k *Keeper) compareLibraries() {
 	if err := k.copyLibraries(false); err != nil {
-		k.Logger.Debug("this shard cannot copy the libraries of the home", zap.Error(err))
+		k.Logger.Debug("failed to copy function libraries from the home shard", zap.Error(err))
 	}
 	k.trustedUntil.Store(int64(k.Node.Clock() + trustFor))
 }
@@ -129,7 +129,7 @@ func (k *Keeper) offer(v *shard.View, libraries []shard.Library) error {
 func (k *Keeper) warnOfConflicts(own, changes []shard.Library) {
 	for _, l := range own {
 		if slices.ContainsFunc(changes, func(c shard.Library) bool { return c.Name == l.Name }) {
-			k.Logger.Warn("a library of this shard has given way to one of the home", zap.String("library", l.Name))
+			k.Logger.Warn("a function library was replaced by the home shard's", zap.String("library", l.Name))
 		}
 	}
 }

@@ -109,7 +109,7 @@ func (l *Link) check(h *hello) (listed bool, err error) {
 	v := l.View()
 	switch {
 	case v == nil:
-		return false, errors.New("it is no shard")
+		return false, errors.New("it is not a shard")
 	case h.From.Cluster != v.Map.Cluster:
 		return false, fmt.Errorf("it is a shard of another cluster (%016x, not %016x)", v.Map.Cluster, h.From.Cluster)
 	case h.To.Shard == 0:

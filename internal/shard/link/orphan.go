@@ -17,7 +17,7 @@ import (
 // second.
 const orphanSilence = 10 * time.Second
 
-const errOrphan shard.Refusal = "TRYAGAIN another shard looks for its home here: see SHARD REPAIR HOME"
+const errOrphan shard.Refusal = "TRYAGAIN another shard expects its home shard here: see SHARD REPAIR HOME"
 
 // soughtHome is the home shard that the opener of a stream expects to find.
 type soughtHome struct {
@@ -80,19 +80,19 @@ func (l *Link) Adopt(ctx context.Context, addr string) error {
 	}
 	if version := l.cfg.Node.Version(); version < gate.NewHome {
 		return shard.Refusal(fmt.Sprintf(
-			"ERR a new home needs cluster version %d, and the cluster is at %d: see version_held_by in RAFT STATUS",
+			"ERR a new home shard needs cluster version %d, but this is %d: see version_held_by in RAFT STATUS",
 			gate.NewHome, version))
 	}
 	v, err := l.viewAt(ctx, addr)
 	if err != nil {
 		return shard.Refusal(fmt.Sprintf(
-			"ERR no shard answers at %s, which must be an address for nodes: %v", addr, err))
+			"ERR no shard answers at %s, which must be a Raft address: %v", addr, err))
 	}
 	if own := l.View(); own != nil && own.Map.Cluster == v.Map.Cluster {
 		return nil
 	}
 	if v.Self == shard.Home || v.IsUp(shard.Home) {
-		return shard.Refusal("ERR the home of the shard at " + addr + " is running")
+		return shard.Refusal("ERR the shard at " + addr + " has a home shard that is running")
 	}
 	return l.logOwn(&shard.Adopt{Map: &v.Map})
 }
@@ -112,7 +112,7 @@ func (l *Link) viewAt(ctx context.Context, addr string) (*shard.View, error) {
 	}
 	v := new(shard.View)
 	if json.Unmarshal(answer, v) != nil || v.Record == nil {
-		return nil, errors.New("the node is no shard, or runs an older release")
+		return nil, errors.New("the node is not a shard, or runs an older release")
 	}
 	return v, nil
 }

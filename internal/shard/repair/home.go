@@ -15,7 +15,7 @@ func (r *Repairer) PendingRepair() string {
 	if o == nil || o.Cluster == r.left.Load() {
 		return ""
 	}
-	return fmt.Sprintf("SHARD REPAIR HOME, because shard %d at %s looks for its home here", o.Shard, o.Addr)
+	return fmt.Sprintf("SHARD REPAIR HOME, because shard %d at %s expects its home shard here", o.Shard, o.Addr)
 }
 
 // adopt makes the node's cluster the restored home shard of other shards, if the request says so.
@@ -24,18 +24,18 @@ func (r *Repairer) adopt(ctx context.Context, req Request) error {
 	orphan := r.node.Orphan()
 	switch {
 	case !req.Home && (orphan != nil || v == nil && len(req.Addrs) > 0):
-		return refusef("this cluster knows no other shards. To make it their home, send SHARD REPAIR HOME, " +
+		return refusef("this cluster knows no other shards. To make it their home shard, send SHARD REPAIR HOME, " +
 			"which deletes its keys in their slots")
 	case !req.Home:
 		return nil
 	case v != nil && v.Self != shard.Home:
-		return refusef("shard %d cannot become the home: send SHARD REPAIR HOME to a new cluster", v.Self)
+		return refusef("shard %d cannot become the home shard: send SHARD REPAIR HOME to a new cluster", v.Self)
 	case len(req.Addrs) > 0:
 		return r.node.Adopt(ctx, req.Addrs[0])
 	case orphan != nil:
 		return r.node.Adopt(ctx, orphan.Addr)
 	case v == nil || v.Solitary():
-		return refusef("no shard has looked for its home here: add the address for nodes of one")
+		return refusef("no shard expects its home shard here: add the Raft address of one")
 	}
 	return nil
 }

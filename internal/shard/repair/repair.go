@@ -268,7 +268,7 @@ func (r *Repairer) survey(ctx context.Context, given []string) (groups []*group,
 		next = nil
 		for i, reply := range replies {
 			if errs[i] != nil && (round[i] == "" || slices.Contains(given, round[i])) {
-				return nil, refusef("no shard of this cluster answers at %s, which must be an address for nodes: %v",
+				return nil, refusef("no shard of this cluster answers at %s, which must be a Raft address: %v",
 					round[i], errs[i])
 			} else if errs[i] != nil {
 				continue

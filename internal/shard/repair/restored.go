@@ -33,7 +33,8 @@ func (r *Repairer) completeRestore(ctx context.Context) {
 		if err != nil && err.Error() != logged && ctx.Err() == nil {
 			logged = err.Error()
 			cause, _, _ := strings.Cut(logged, ". ") // the rest is advice for a manual SHARD REPAIR
-			r.logger.Info("this shard serves once all shards are restored to its moment", zap.String("cause", cause))
+			r.logger.Info("this shard will serve once all shards are restored to the same point in time",
+				zap.String("cause", cause))
 		}
 	}
 }

@@ -193,7 +193,7 @@ func failureOf(call Call, replies []resp.Reply) resp.Reply {
 	mayBeDone := func(r resp.Reply) bool { return !r.IsError() || r.Cause == resp.CauseUncertain }
 	if call.writes() && !mayBeDone(replies[i]) && slices.ContainsFunc(replies, mayBeDone) {
 		return resp.NewFailure(resp.CauseUncertain,
-			"UNCERTAIN only a part of the call was executed; the rest has failed with: "+replies[i].Text)
+			"UNCERTAIN only part of the command was executed; the rest failed with: "+replies[i].Text)
 	}
 	if mustRetry(&replies[i]) {
 		return final(replies[i])

@@ -22,7 +22,7 @@ import (
 var (
 	errUnknownUser = resp.NewError(
 		"NOPERM The home shard does not know the user of this connection; nothing was changed")
-	errNoFirstUsers = shard.Refusal("ERR the home has no users yet, because its ACL file cannot be used")
+	errNoFirstUsers = shard.Refusal("ERR the home shard has no users yet, because its ACL file is unusable")
 )
 
 // HomeConfig configures a Home.

@@ -19,8 +19,8 @@ import (
 var errNotServed = resp.NewFailure(resp.CauseClusterDown, "CLUSTERDOWN Hash slot not served")
 
 var errHomeKeys = resp.NewFailure(resp.CauseHomeKeys,
-	"ERR Cluster clients can use only the spread keys of database 0, and this call "+
-		"concerns keys that stay at the home: send it to the port of --plain-listen")
+	"ERR Cluster clients can use only the spread keys of database 0, and this command "+
+		"concerns home keys: send it to the --plain-listen port")
 
 // redirecting serves a Cluster client, with or without shards. It redirects the client to the leader of the shard that
 // owns the keys.

@@ -162,7 +162,7 @@ func Unsupported() []Parameter {
 			"shutdown-on-sigint", "default",
 			"shutdown-on-sigterm", "default"),
 		only("SORT compares bytes", "locale-collate", ""),
-		only("a call chooses another dialect with DIALECT", "search-default-dialect", "1"),
+		only("a command chooses another dialect with DIALECT", "search-default-dialect", "1"),
 		only("BF.RESERVE and BF.INSERT create other filters", "bf-error-rate", "0.01", "bf-expansion-factor", "2",
 			"bf-initial-size", "100"),
 		only("", "hide-user-data-from-log", "no", "oom-score-adj", "no"),

@@ -32,7 +32,7 @@ func (t *Table) Rewrite(file string, settings fsm.Settings, level zapcore.Level)
 		return err
 	}
 	if !info.Mode().IsRegular() {
-		return fmt.Errorf("%s is no regular file", name)
+		return fmt.Errorf("%s is not a regular file", name)
 	}
 	text, err := os.ReadFile(name)
 	if err != nil {

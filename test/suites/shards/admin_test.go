@@ -222,7 +222,7 @@ func testUsersAndSettingsOfAllShards(t *testing.T) {
 	home.want("CONFIG GET notify-keyspace-events", "xE")
 
 	second.s.Kill()
-	home.want("ACL DELUSER app", "UNCERTAIN the home has the change, but shards [2] do not")
+	home.want("ACL DELUSER app", "UNCERTAIN the home shard has the change, but shards [2] do not")
 	home.want("CONFIG SET hash-max-listpack-entries 9", "UNCERTAIN")
 	second.s.Start()
 	second.await("ACL USERS", "[default early]")

@@ -161,7 +161,7 @@ func (c catalogCluster) testShardsDown(t *testing.T) {
 	p.gets("$40...", ":0", ":1")
 	p.send("MULTI", "INCR {b}late", "EVALSHA "+digest("return(21)")+" 1 b", "EXEC", "GET {b}late")
 	p.gets("+OK", "+QUEUED", "+QUEUED", "-...", "$1 1")
-	p.answers("-UNCERTAIN the home has the change...", "FUNCTION", "LOAD", "REPLACE", library("f", 2))
+	p.answers("-UNCERTAIN the home shard has the change...", "FUNCTION", "LOAD", "REPLACE", library("f", 2))
 
 	c.Shard(2).Start()
 	c.awaitReport(t, 2, 1, true)

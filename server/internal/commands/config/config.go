@@ -65,7 +65,7 @@ func (f *Family) get(_ Client, args [][]byte) resp.Reply { return f.Params.Get(a
 
 // errMixedScopes rejects a relayed client's CONFIG SET that would have to run on two different nodes.
 var errMixedScopes = resp.NewError("ERR CONFIG SET failed - this node is behind: set the parameters of the cluster " +
-	"and those of the node in calls of their own")
+	"and those of the node in separate commands")
 
 func (f *Family) set(c Client, args [][]byte) resp.Reply {
 	if c.Relayed().IsClient() {
