@@ -42,7 +42,8 @@ const (
 	lastReplyTimeout = time.Second
 )
 
-// takeRelayed serves a client that another node relays. The engine calls it.
+// takeRelayed handles a connection from another node: a relayed client, a single call, a probe or a handback. The
+// engine calls it.
 func (a *acceptor) takeRelayed(from uint64, about []byte, conn net.Conn) error {
 	c, err := relay.Accept(from, about, conn)
 	switch {
@@ -65,18 +66,31 @@ func (a *acceptor) takeRelayed(from uint64, about []byte, conn net.Conn) error {
 			}
 		})
 		return conn.Close()
-	case !c.Call && a.stop.isStopping():
-		return errStopping
-	case !c.Call && (!a.engine.Current() || a.state.isJoining()):
-		return errNotCurrent
-	case !c.Call && slices.ContainsFunc(a.engine.Members(), func(m nodeinfo.Member) bool { return m.Self && !m.Voter }):
-		return errLearner
-	case !c.Call && !a.users.Matches(c.Locked):
-		return errLogin
-	case !c.Call && a.clients.isFull():
-		return errFull
-	case a.registered() == nil || !a.serveHere(arrival{c, c.Sentinel, c.Plain}):
+	case !c.Call:
+		if err := a.admitRelayed(c); err != nil {
+			return err
+		}
+	}
+	if a.registered() == nil || !a.serveHere(arrival{c, c.Sentinel, c.Plain}) {
 		return net.ErrClosed
+	}
+	return nil
+}
+
+// admitRelayed returns the reason why another node should serve a relayed client, or nil. Single calls are exempt,
+// since they are about this node.
+func (a *acceptor) admitRelayed(c *relay.Conn) error {
+	switch {
+	case a.stop.isStopping():
+		return errStopping
+	case !a.engine.Current() || a.state.isJoining():
+		return errNotCurrent
+	case slices.ContainsFunc(a.engine.Members(), func(m nodeinfo.Member) bool { return m.Self && !m.Voter }):
+		return errLearner
+	case !a.users.Matches(c.Locked):
+		return errLogin
+	case a.clients.isFull():
+		return errFull
 	}
 	return nil
 }

@@ -16,9 +16,8 @@ import (
 //	target   Settle, or Abandon before Ready
 //	both     Purge...
 //	home     End
-var _ = register(new(Begin), new(Open), new(Piece), new(Fence), new(Ready), new(Leave), new(Keep),
-	new(Settle), new(Abandon),
-	new(Purge), new(End))
+var _ = register(new(Begin), new(Open), new(Piece), new(Fence), new(Ready), new(Leave), new(Keep), new(Settle),
+	new(Abandon), new(Purge), new(End))
 
 // FlushQuietMS is how long a shard stays out of moves after a flush. Clients flush shards one at a time, so keys moving
 // from an unflushed shard to a flushed one would survive.
@@ -47,9 +46,10 @@ func (s *Begin) apply(r *Record, tx *fsm.Txn) error {
 	}
 	return r.changeMap(func(m *Map) error {
 		from, to := m.Shard(s.From), m.Shard(s.To)
-		if m.Move != nil || s.Number != m.Moves+1 || from == nil || to == nil || from == to ||
-			to.Joining || to.Draining ||
-			!s.Range.Valid() || !from.Slots.Covers(s.Range) {
+		isNext := m.Move == nil && s.Number == m.Moves+1
+		sourceOwns := from != nil && s.Range.Valid() && from.Slots.Covers(s.Range)
+		targetAccepts := to != nil && to != from && !to.Joining && !to.Draining
+		if !isNext || !sourceOwns || !targetAccepts {
 			return refusef("the move does not fit the map")
 		}
 		if m.Manual && m.Order == nil && !from.Draining && tx.Version() >= gate.BalancedBytes {
@@ -112,10 +112,10 @@ func (s *Open) apply(r *Record, tx *fsm.Txn) error {
 		Range: s.Range,
 		Token: s.Token,
 		Total: s.Bytes,
-		Shift: tx.Now() - s.Time + 1,
+		Shift: tx.Now() - s.Time + 1, // both times are rounded down
 		Begun: tx.Now(),
 		Heard: tx.Now(),
-	} // Shift adds 1 because both times are rounded down
+	}
 	if s.Shift != nil {
 		r.In.Shift = *s.Shift
 	}
@@ -155,7 +155,7 @@ func (s *Piece) apply(r *Record, tx *fsm.Txn) error {
 	if err := r.importPiece(tx, r.In.Range, s.Data); err != nil {
 		tx.CutOff(Reply(err)) // undoes the rows that were stored before the error
 	}
-	r.In.Pieces = r.In.Pieces+1
+	r.In.Pieces = r.In.Pieces + 1
 	r.In.Heard = tx.Now()
 	return nil
 }
@@ -266,7 +266,7 @@ type Settle Outgoing
 func (s *Settle) apply(r *Record, tx *fsm.Txn) error {
 	in := &r.In
 	switch {
-	case in.Move > s.Move, in.Move == s.Move && !in.Pending():
+	case in.Move > s.Move, in.Move == s.Move && !in.Pending(): // a duplicate
 	case s.Phase == Kept && in.Move == s.Move:
 		in.Phase = Dropped
 	case s.Phase == Kept: // a delayed Open must fail

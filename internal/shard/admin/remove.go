@@ -51,7 +51,7 @@ func (o Operator) checkRoom(ctx context.Context, m *shard.Map, id shard.ID) erro
 			mostFree = max(mostFree, page.Usage.Free)
 		}
 	}
-	const advice = "raise their limits of memory, delete keys, or add a shard"
+	const advice = "raise their memory limits, delete keys, or add a shard"
 	switch {
 	case need <= mostFree, slices.ContainsFunc(staying, func(u shard.Usage) bool { return u.Absorbs(lasting) }):
 		return nil
@@ -59,6 +59,7 @@ func (o Operator) checkRoom(ctx context.Context, m *shard.Map, id shard.ID) erro
 		return refusef("OOM the keys do not fit: %d bytes have to move, and the other shards have room for %d; %s",
 			need, free, advice)
 	}
+	// The total fits, but a slot cannot be divided, so the largest one must fit on a single shard.
 	for r := range leaving.Ranges() {
 		c, err := o.Count(ctx, r)
 		if err != nil {

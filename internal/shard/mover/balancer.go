@@ -22,13 +22,19 @@ const (
 	pagesPerStep = 4
 )
 
-// balancer measures slot sizes and logs the slot assignment that the planner works towards. It runs between moves.
+// balancer measures slot sizes and logs the goal, the slot assignment that the planner works towards. It runs between
+// moves.
+//
+// Shards only report their total sizes. Finding slots that would even them out takes a scan of every shard, which is
+// costly, so isDue starts one only if the map lacks a goal, a target is full, or an imbalance has lasted. If a scan
+// finds nothing better than the current goal, the goal is marked Uneven, and the imbalance is accepted until the sizes
+// drift or recountAfter has passed.
 type balancer struct {
 	caller
-	scan   *shard.Scan   // the scan in progress, or nil
-	of     scanBasis     // the basis of the current or last scan
-	even   time.Duration // when the shards were last seen even, or moving
-	rested time.Duration
+	scan      *shard.Scan   // the scan in progress, or nil
+	basis     scanBasis     // of the current or last scan
+	evenAt    time.Duration // when the shards were last seen even, or moving
+	restUntil time.Duration // the end of the pause after the last scan
 }
 
 // scanBasis is the state of the cluster at the start of a scan.
@@ -45,11 +51,11 @@ func (b *balancer) step(v *shard.View) (busy bool, err error) {
 		b.scan = nil
 		return false, nil
 	}
-	if b.scan == nil || !b.of.covers(v, ids) {
+	if b.scan == nil || !b.basis.covers(v, ids) {
 		b.scan = shard.NewScan(slots.All, ids)
-		b.of = scanBasis{begun: b.node.Clock(), moves: v.Map.Moves, bytes: map[shard.ID]int64{}}
+		b.basis = scanBasis{begun: b.node.Clock(), moves: v.Map.Moves, bytes: map[shard.ID]int64{}}
 		for _, id := range ids {
-			b.of.bytes[id] = v.Report(id).Bytes
+			b.basis.bytes[id] = v.Report(id).Bytes
 		}
 	}
 	for i := 0; i < pagesPerStep && err == nil && !b.scan.Done(); i++ {
@@ -58,10 +64,15 @@ func (b *balancer) step(v *shard.View) (busy bool, err error) {
 	if !b.scan.Done() {
 		return true, err
 	}
+	return b.finish(v)
+}
+
+// finish logs the goal that follows from a complete scan, and reports whether the goal was due to change.
+func (b *balancer) finish(v *shard.View) (changed bool, err error) {
 	goal := v.Plan(b.scan)
-	b.rested = b.node.Clock() + unevenFor
+	b.restUntil = b.node.Clock() + unevenFor
 	if b.scan.Long {
-		b.rested += restFactor * (b.node.Clock() - b.of.begun)
+		b.restUntil += restFactor * (b.node.Clock() - b.basis.begun)
 	}
 	b.scan = nil
 	if v.Map.HasGoal() && maps.Equal(goal.Slots, v.Map.Goal.Slots) {
@@ -71,7 +82,7 @@ func (b *balancer) step(v *shard.View) (busy bool, err error) {
 		goal.Uneven = true
 	}
 	if err = logStep(b.node, &shard.Aim{Epoch: v.Map.Epoch, Goal: goal}); err != nil {
-		b.of = scanBasis{}
+		b.basis = scanBasis{}
 	}
 	return true, err
 }
@@ -94,18 +105,21 @@ func scannable(v *shard.View) (ids []shard.ID) {
 func (b *balancer) isDue(v *shard.View) bool {
 	m, now := &v.Map, b.node.Clock()
 	switch {
-	case m.Order != nil:
+	case m.Order != nil: // an operator's order comes first
 		return false
 	case !m.HasGoal():
 		return !m.Manual || !m.Balanced()
 	case m.Problem.Cause == shard.CauseFull && !m.Balanced(): // another shard may have room
-		return b.scan != nil || now >= b.rested
+		return b.scan != nil || now >= b.restUntil
 	case m.Manual || !v.Uneven() || !m.Balanced():
-		b.even = now
+		b.evenAt = now
+		return false
+	case b.scan != nil:
+		return true
+	case now < max(b.evenAt+unevenFor, b.restUntil):
 		return false
 	}
-	return b.scan != nil || now >= max(b.even+unevenFor, b.rested) &&
-		(!m.Goal.Uneven || now >= b.rested+recountAfter || b.of.hasDrifted(v))
+	return !m.Goal.Uneven || now >= b.restUntil+recountAfter || b.basis.hasDrifted(v)
 }
 
 // covers reports whether the same shards still have the same slots.

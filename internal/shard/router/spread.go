@@ -20,12 +20,15 @@ type answer struct {
 	steady bool      // the slots were the same before and after
 }
 
-// concerned returns the shards that hold home keys or slots, or are about to receive slots.
+// concerned returns the shards that may hold keys. An empty shard counts while it is up, because this node's map may be
+// stale, but it cannot fail a call by being down.
 func concerned(v *shard.View) (ids []shard.ID) {
-	for i := range v.Map.Shards {
-		s, report := &v.Map.Shards[i], v.Report(v.Map.Shards[i].ID)
-		if s.ID == v.Self || !s.Slots.Empty() || v.Map.Move != nil && v.Map.Move.To == s.ID ||
-			!s.Joining && report != nil && report.Up || s.ID == shard.Home && v.Map.Placement != nil {
+	m := &v.Map
+	for i := range m.Shards {
+		s := &m.Shards[i]
+		hasKeys := !s.Slots.Empty() || s.ID == shard.Home && m.Placement != nil
+		isTarget := m.Move != nil && m.Move.To == s.ID
+		if s.ID == v.Self || hasKeys || isTarget || !s.Joining && v.IsUp(s.ID) {
 			ids = append(ids, s.ID)
 		}
 	}
@@ -34,6 +37,9 @@ func concerned(v *shard.View) (ids []shard.ID) {
 
 // askEach executes calls on the given shards in parallel: either the same call on all, or one call per shard. If any
 // shard is unreachable, nothing is sent.
+//
+// A slot that moves meanwhile could be counted twice or not at all. Each shard therefore reports its slots before and
+// after the call, so that isExact can tell.
 func (c *Client) askEach(ids []shard.ID, calls ...Call) (answers []answer, failed shard.ID, refusal resp.Reply) {
 	self, proxies := c.view().Self, make([]*proxy, len(ids))
 	for i, id := range ids {
@@ -54,7 +60,7 @@ func (c *Client) askEach(ids []shard.ID, calls ...Call) (answers []answer, faile
 	if i := slices.Index(ids, self); i >= 0 {
 		before := c.view().Owned
 		reply := c.host.Do([]Call{calls[i%len(calls)]})[0]
-		answers[i] = answer{self, reply, before, before == c.view().Owned}
+		answers[i] = answer{from: self, reply: reply, served: before, steady: before == c.view().Owned}
 	}
 	for i, p := range proxies {
 		if p == nil {
@@ -81,7 +87,7 @@ func isExact(answers []answer) bool {
 			return false
 		}
 		union = union.Union(answers[i].served)
-		count = count+answers[i].served.Len()
+		count = count + answers[i].served.Len()
 	}
 	return union == allSlots && count == slots.Count
 }
@@ -94,13 +100,14 @@ func repliesOf(answers []answer) []resp.Reply {
 	return replies
 }
 
-// spread executes a call of the scope AllShards.
+// spread executes a call of the scope AllShards, and merges the replies. It asks all shards again if one was lost, or
+// if a slot has moved and the command needs an exact result.
 func (c *Client) spread(call Call) resp.Reply {
 	how := commands[call.name()]
-	switch united := c.view().Map.HomeCatalog; {
-	case united && how.atHome:
+	switch homeCatalog := c.view().Map.HomeCatalog; {
+	case homeCatalog && how.atHome:
 		return c.doAtHome(call)
-	case united && how.oneShardSuffices:
+	case homeCatalog && how.oneShardSuffices:
 		return c.doWhereUp(call, how.merge)
 	}
 	var earlier []answer // of a write that is being repeated

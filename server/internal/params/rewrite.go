@@ -71,20 +71,28 @@ func (t *Table) changed(
 				name = p.Alias
 			}
 		}
-		// If the parameter rejects the written value, the line is meant for the flag with the same name.
-		if checked, err := p.Check(old); isWritten &&
-			(err == nil && command.AsShown(p.Name, checked) == current || err != nil && !p.isSet && !p.setting) {
+		if !p.needsLine(old, isWritten, settings) {
 			continue
 		}
 		if name == "loglevel" &&
 			slices.ContainsFunc(lines, func(l conffile.Line) bool { return l.Name == "log-level" }) {
 			current = min(level, zap.ErrorLevel).String() // the flag has zap's names for the levels
 		}
-		if isWritten || p.setting && !isDefault(settings, p.Name) || p.isSet {
-			changed = append(changed, conffile.Setting{Name: name, Lines: linesOf(name, current)})
-		}
+		changed = append(changed, conffile.Setting{Name: name, Lines: linesOf(name, current)})
 	}
 	return changed
+}
+
+// needsLine reports whether the file must be changed to hold the parameter's value. written is its value there, if any.
+func (p *Parameter) needsLine(written string, isWritten bool, settings fsm.Settings) bool {
+	if !isWritten {
+		return p.isSet || p.setting && !isDefault(settings, p.Name)
+	}
+	checked, err := p.Check(written)
+	if err != nil { // the line is meant for the flag with the same name
+		return p.isSet || p.setting
+	}
+	return command.AsShown(p.Name, checked) != p.current()
 }
 
 // linesOf returns the lines that set a parameter.
