@@ -155,7 +155,7 @@ func (s *Piece) apply(r *Record, tx *fsm.Txn) error {
 	if err := r.importPiece(tx, r.In.Range, s.Data); err != nil {
 		tx.CutOff(Reply(err)) // undoes the rows that were stored before the error
 	}
-	r.In.Pieces = r.In.Pieces + 1
+	r.In.Pieces++
 	r.In.Heard = tx.Now()
 	return nil
 }

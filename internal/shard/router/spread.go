@@ -87,7 +87,7 @@ func isExact(answers []answer) bool {
 			return false
 		}
 		union = union.Union(answers[i].served)
-		count = count + answers[i].served.Len()
+		count += answers[i].served.Len()
 	}
 	return union == allSlots && count == slots.Count
 }

@@ -88,7 +88,7 @@ func (s *Client) Change(
 		encoded = push.Append(encoded, s.Protocol())
 		if !inTransaction {
 			s.conn.Out.Push(encoded)
-			s.unconfirmed = s.unconfirmed + len(encoded)
+			s.unconfirmed += len(encoded)
 			encoded = encoded[:0]
 		}
 	}

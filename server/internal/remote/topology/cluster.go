@@ -129,7 +129,7 @@ func (c *Cluster) nodeLine(g *group, p *Node) []byte {
 		flags = "myself," + flags
 	}
 	if p.hasFailed(g.view) {
-		flags = flags + ",fail"
+		flags += ",fail"
 		link = "disconnected"
 	}
 	_, peerPort := syntax.SplitAddr(p.RaftAddr)
