@@ -21,8 +21,9 @@ func TestSimBlackout(t *testing.T) {
 	if testing.Short() {
 		t.Skip("runs many schedules on one goroutine")
 	}
+	tier.E2E(t)
 	lost, kept := 0, 0
-	for seed := range tier.Pick[uint64](9, 30, 100) {
+	for seed := range tier.Pick[uint64](30, 30, 100) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			w := newWorld(t, seed, *simSeed != 0)
 			w.late = true

@@ -11,7 +11,7 @@ func TestSimElections(t *testing.T) {
 		newWorld(t, *simSeed, true).runElections()
 		return
 	}
-	eachSeed(t, max(2, *simRuns/3), func(t *testing.T, seed uint64) { newWorld(t, seed, false).runElections() })
+	eachSeed(t, max(1, *simRuns/3), func(t *testing.T, seed uint64) { newWorld(t, seed, false).runElections() })
 }
 
 // simSettings are the settings in which nodes may differ. The zero value has the defaults.

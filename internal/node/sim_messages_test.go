@@ -14,7 +14,7 @@ import (
 // TestSimMessages adds a publisher and a subscriber at each node to the schedules. A subscription that lasts must have
 // every message that was published after it began, and was acknowledged.
 func TestSimMessages(t *testing.T) {
-	runs, checked := *simRuns/5, 0
+	runs, checked := max(1, *simRuns/5), 0
 	if testing.Short() {
 		runs = 3
 	}

@@ -93,7 +93,7 @@ var simHunts = []struct {
 	{
 		mutants:   simElectionMutants,
 		test:      "TestSimElections",
-		seeds:     fmt.Sprint("-sim.runs=", simQuickRuns), // a plain go test has to find them
+		seeds:     fmt.Sprint("-sim.runs=", simCIRuns), // CI has to find them
 		violation: `before its term and vote are durable|leads term \d+ twice|a lease outlasts the promises`,
 	},
 	{

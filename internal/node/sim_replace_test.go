@@ -21,7 +21,7 @@ func TestSimReplacement(t *testing.T) {
 		newWorld(t, *simSeed, true).runReplacements()
 		return
 	}
-	runs := *simRuns / 8
+	runs := max(1, *simRuns/8)
 	if testing.Short() {
 		runs = 2
 	}

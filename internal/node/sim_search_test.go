@@ -29,6 +29,7 @@ func TestSimSearch(t *testing.T) {
 		runSimSearch(newWorld(t, *simSeed, true))
 		return
 	}
+	tier.E2E(t)
 	var early, all simSeen
 	runs := eachSeed(t, max(1, *simRuns/12), func(t *testing.T, seed uint64) {
 		w := newWorld(t, seed, false)

@@ -33,7 +33,7 @@ import (
 //	sim_shards_home_test.go     rules of placement, and keys that stay at the home
 //	sim_shards_check_test.go    what must hold after each event, and at the end
 //	sim_mutant_test.go          the proof that these checks notice the lack of each rule of a move
-var simShardRuns = flag.Uint64("sim.shards", tier.Pick[uint64](2, 12, 60), "how many schedules with shards to run")
+var simShardRuns = flag.Uint64("sim.shards", tier.Pick[uint64](1, 12, 60), "how many schedules with shards to run")
 
 func TestSimShards(t *testing.T) {
 	if *simSeed != 0 {

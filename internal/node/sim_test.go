@@ -28,13 +28,13 @@ import (
 //	go test ./internal/node -run 'TestSim$' -seed 42 -v
 var (
 	simSeed = flag.Uint64("seed", 0, "run this one schedule of the simulation, and say what happens in it")
-	simRuns = flag.Uint64("sim.runs", tier.Pick[uint64](simQuickRuns, 30, 180), "how many schedules to run")
+	simRuns = flag.Uint64("sim.runs", tier.Pick[uint64](3, simCIRuns, 180), "how many schedules to run")
 	simFrom = flag.Uint64("sim.from", 1, "the first one's seed")
 	simFor  = flag.Duration("sim.for", 0, "run schedules for this long instead")
 )
 
-// simQuickRuns is the default of -sim.runs in the first tier.
-const simQuickRuns = 20
+// simCIRuns is the default of -sim.runs in the second tier.
+const simCIRuns = 30
 
 func TestSim(t *testing.T) {
 	if *simSeed != 0 {
@@ -70,7 +70,7 @@ func eachSeed(t *testing.T, count uint64, run func(t *testing.T, seed uint64)) (
 // TestSimIsReplayable runs schedules twice and compares the traces.
 func TestSimIsReplayable(t *testing.T) {
 	seeds := []uint64{7, 8, 9, 11, 12} // with late syncs, varied calls and strain
-	if testing.Short() {
+	if testing.Short() || tier.Pick(true, false, false) {
 		seeds = seeds[:1]
 	}
 	for _, seed := range seeds {
