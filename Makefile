@@ -31,7 +31,7 @@ build: ## Build bin/redoubt.
 test: ## Run tier 1 of the tests; needs only Go.
 	go test ./...
 
-# revive does not support build tags, so tagged files are passed by name.
+# The rules are in staticcheck.conf and revive.toml. revive ignores build tags, so tagged files are passed by name.
 lint lint-modules: export GOGC = 300
 lint: ## Run gofmt, go vet, staticcheck and revive.
 	@files=$$(gofmt -l .); if [ -n "$$files" ]; then echo "not formatted:"; echo "$$files"; exit 1; fi
