@@ -133,7 +133,7 @@ func testRestoredHomeKeepsHomeKeys(t *testing.T) {
 		next.Start()
 		if file == unsharded {
 			wantRefusal(t, next, "is running", "SHARD", "REPAIR", "HOME", second.Peers[0])
-			wantRefusal(t, next, "add the address", "SHARD", "REPAIR", "HOME")
+			wantRefusal(t, next, "add the Raft address", "SHARD", "REPAIR", "HOME")
 		}
 		home.Kill()
 		home = next
