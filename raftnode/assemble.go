@@ -89,7 +89,7 @@ func (g *Group) components() []component {
 // goroutine owns it. To add one, give it a field in Group, or in loop if no other goroutine uses it, and list it in
 // components. The loop then calls those methods of the observer interfaces below that the component implements.
 type component interface {
-	// wire initializes the component, and is the only place where it may take dependencies from the Group. Of components
+	// wire initializes the component, and is the only place where it may take dependencies from the Group. Of those
 	// that are wired later it may take only pointers and method values, which stay valid because they are fields.
 	wire(g *Group)
 }
