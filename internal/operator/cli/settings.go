@@ -119,7 +119,8 @@ func (c *cli) BeforeResolve(ctx *kong.Context, env *osenv.Env) error {
 			checksFile = true
 		}
 	}
-	node, err := settings.Load(settings.Input{Env: env, Flags: c.given, ToolFlags: toolFlags(ctx.Model), Sizes: c.sizes})
+	in := settings.Input{Env: env, Flags: c.given, ToolFlags: toolFlags(ctx.Model), Sizes: c.sizes}
+	node, err := settings.Load(in)
 	ctx.Bind(node)
 	if wrong, ok := errors.AsType[*settings.FileError](err); ok && wrong.OfRedis && checksFile {
 		c.CheckConfig.redisConf = wrong.File

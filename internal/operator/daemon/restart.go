@@ -33,8 +33,8 @@ func needsRestart(err error) bool {
 
 func isRemoval(err error) bool { return errors.As(err, new(*redoubt.RemovedError)) }
 
-// restartPause advances the backoff, and returns how long a process of the given age waits before it restarts. The first
-// restart is immediate.
+// restartPause advances the backoff, and returns how long a process of the given age waits before it restarts. The
+// first restart is immediate.
 func restartPause(backoff *await.Backoff, age time.Duration) time.Duration {
 	if backoff.Delay == 0 || age > restartGapMax {
 		backoff.Delay = restartGapMin
