@@ -90,7 +90,7 @@ torture: ## Check linearizability under random faults for DURATION (30m); SEED=n
 	go test -count=1 -timeout 0 -v -run TestLong$(or $(ROUND),Torture) ./test/suites/faults/torture -args -duration $(DURATION) -seed $(or $(SEED),0)
 
 soak: export REDOUBT_TEST_LONG = 1
-soak: ## Run real nodes under typical load and faults for DURATION (30m); needs root. Output goes to test/suites/faults/soak/out.
+soak: ## Run three nodes under load and faults for DURATION (30m), and report memory, disk use and p99; needs root.
 	REDOUBT_TEST_NAMESPACE_REQUIRED=1 go test -count=1 -tags e2e -timeout 0 -v ./test/suites/faults/soak -args -duration $(DURATION) -seed $(or $(SEED),0)
 
 unattended: ## Kill, wipe, damage and move containers for 20 minutes, and time their recovery; UNATTENDED='-duration 5m -seed 1'; needs Docker.
