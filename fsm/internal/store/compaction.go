@@ -8,7 +8,6 @@ import (
 	"math"
 	"slices"
 	"sync/atomic"
-	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -33,10 +32,9 @@ const (
 	// Level 0 holds a trickle if the level below is trickleShare times larger. It is kept for up to trickleTicks after
 	// the last buffer, unless reads lose more than trickleLossMax per tick to it, which is about a tenth of a CPU.
 	trickleShare, trickleTicks, trickleLossMax = 16, 300, 8 << 20
-	// tickInterval is the approximate time between calls of Store.Tick.
-	tickInterval = 200 * time.Millisecond
-	// backoffMax limits the pause after a compaction has run out of disk space.
-	backoffMax = 16 * tickInterval
+	// backoffTicksMax limits the pause after a compaction has run out of disk space. The store knows no durations, so
+	// it counts ticks instead of using await.Backoff.
+	backoffTicksMax = 16
 )
 
 // A compactionPacer is a pebble.CompactionScheduler that delays compactions under heavy write load.
@@ -66,11 +64,10 @@ type compactionPacer struct {
 	wake, stop, stopped chan struct{}
 	running, manual     atomic.Int32
 
-	baseLevelBytes int64
-	tight          atomic.Bool   // little disk space is left above the reserve
-	starved        atomic.Bool   // a compaction has lacked disk space since level 0 was last compacted
-	backoff        await.Backoff // only for compactionEnded, whose calls Pebble serializes
-	pausedTicks    atomic.Int32  // what is left of the backoff
+	baseLevelBytes       int64
+	tight                atomic.Bool  // little disk space is left above the reserve
+	starved              atomic.Bool  // a compaction has lacked disk space since level 0 was last compacted
+	backoff, pausedTicks atomic.Int32 // the length of the last pause, and what is left of it
 
 	db          atomic.Pointer[pebble.DB] // nil until the first tick
 	ticksLeft   atomic.Int32              // since the last large write
@@ -107,10 +104,11 @@ func (p *compactionPacer) tick(db *pebble.DB, dataBytes, freeBytes int64) {
 func (p *compactionPacer) compactionEnded(info pebble.CompactionInfo) {
 	if errors.Is(info.Err, engine.ErrNoRoom) {
 		p.starved.Store(true)
-		p.pausedTicks.Store(int32(p.backoff.Next(tickInterval, backoffMax) / tickInterval))
+		p.backoff.Store(min(max(2*p.backoff.Load(), 1), backoffTicksMax))
+		p.pausedTicks.Store(p.backoff.Load())
 		return
 	}
-	p.backoff = await.Backoff{}
+	p.backoff.Store(0)
 	if len(info.Input) > 0 && info.Input[0].Level == 0 && info.Output.Level > 0 {
 		p.starved.Store(false)
 	}
