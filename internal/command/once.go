@@ -258,7 +258,8 @@ func storedReply(tx *fsm.Txn, done *fsm.Done) resp.Reply {
 // parseSequenceNumbers parses the sequence number of a ONCE call or a claim, and the one up to which the client has
 // received the replies.
 func parseSequenceNumbers(args [][]byte) (sequence, acknowledged uint64, bad resp.Reply) {
-	if sequence, bad = parseSequence(args[2]); bad.IsError() {
+	sequence, bad = parseSequence(args[2])
+	if bad.IsError() {
 		return 0, 0, bad
 	}
 	n, ok := parseInt(args[3])
