@@ -4,18 +4,18 @@ import (
 	"redoubt/fsm/internal/cache"
 	"redoubt/fsm/internal/eviction"
 	"redoubt/fsm/internal/keyspace"
-	"redoubt/fsm/internal/layout"
 	"redoubt/fsm/internal/payload"
 	"redoubt/fsm/internal/store"
 	"redoubt/internal/datatype"
+	"redoubt/internal/redis/slots"
 )
 
 // Slots is the number of hash slots of Redis Cluster.
-const Slots = layout.Slots
+const Slots = slots.Count
 
 // Slot returns the hash slot of Redis Cluster: the CRC16 of the key, or of the text between the first '{'
 // and the next '}' if that is not empty.
-func Slot(key []byte) uint16 { return layout.Slot(key) }
+func Slot(key []byte) uint16 { return slots.Of(key) }
 
 // Databases is the number of logical databases that clients can select.
 const Databases = keyspace.Databases

@@ -2,8 +2,8 @@ package cache
 
 import (
 	"redoubt/fsm/internal/keyspace"
-	"redoubt/fsm/internal/layout"
 	"redoubt/internal/datatype"
+	"redoubt/internal/redis/slots"
 )
 
 // Eviction samples keys by stratum: one bucket of a shard's usage history plus the corresponding part of its row table.
@@ -116,7 +116,7 @@ func (c *Cache) appendStratum(dst []UsageRecord, s *shard, stratum int, wanted C
 		present |= classes
 		if classes&wanted != 0 {
 			r := recordOf(row.header)
-			r.Slot = layout.Slot(row.key())
+			r.Slot = slots.Of(row.key())
 			dst = append(dst, r)
 		}
 	})

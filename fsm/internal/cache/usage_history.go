@@ -7,6 +7,7 @@ import (
 
 	"redoubt/fsm/internal/layout"
 	"redoubt/internal/datatype"
+	"redoubt/internal/redis/slots"
 )
 
 // usageHistory retains access statistics for a shard's uncached keys, so that eviction can tell hot keys from cold ones
@@ -100,7 +101,7 @@ func recordOf(h *header) UsageRecord {
 
 // slotOf returns UsageRecord.Slot for a key.
 func (p *policies) slotOf(space uint32, key []byte, row *datatype.Row) uint16 {
-	slot := layout.Slot(key)
+	slot := slots.Of(key)
 	if row.ExpireAt != 0 {
 		slot |= expiresBit
 	}

@@ -8,6 +8,7 @@ import (
 
 	"redoubt/fsm/internal/keyspace"
 	"redoubt/fsm/internal/layout"
+	"redoubt/internal/redis/slots"
 )
 
 // tableWalk scans the row table, or the expiry table for volatile policies, one database at a time.
@@ -82,7 +83,7 @@ func sampleAt(engineKey []byte) (sample, []byte, error) {
 		return sample{row.Space, slot, layout.KeyHash(row.Key), -row.At}, row.Key, err
 	}
 	space, hash, key, err := layout.SplitEntryKey(engineKey)
-	return sample{space: space, slot: layout.Slot(key), hash: hash}, key, err
+	return sample{space: space, slot: slots.Of(key), hash: hash}, key, err
 }
 
 // openWalk resumes the walk at the cursor's database and position. It returns false if there are no candidates.

@@ -39,13 +39,8 @@ type Rule struct {
 	Searched uint64           `json:",omitempty"`
 }
 
-// Place returns the slot of a key that is spread, and otherwise slots.Home.
-func (r *Rule) Place(db int, key []byte) uint16 {
-	if r.Placement.Spreads(db, key) {
-		return layout.Slot(key)
-	}
-	return slots.Home
-}
+// Place is slots.Placement.Place.
+func (r *Rule) Place(db int, key []byte) uint16 { return r.Placement.Place(db, key) }
 
 // Hides reports whether the keys of a slot, or of slots.Home, are hidden. A nil Ownership hides nothing.
 func (o *Ownership) Hides(slot uint16) bool {

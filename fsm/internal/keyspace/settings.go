@@ -37,6 +37,7 @@ type Settings struct {
 		// Approximates lets searches for vectors use partitions. It is set in a new cluster, but not by an upgrade.
 		Approximates bool
 		// LastMessage is the index of the last entry in which a call has published a plain message at a cache shard.
+		// It is not configurable, but Settings is the replicated state that a server can read without a request.
 		LastMessage uint64
 		Replication replication.State
 	} `json:"-"`

@@ -8,6 +8,8 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 	"github.com/cockroachdb/pebble/v2"
+
+	"redoubt/internal/redis/slots"
 )
 
 // The tables of the engine and the layout of their keys, with sizes in bytes:
@@ -112,45 +114,13 @@ func SplitExpiryRow(k []byte) (ExpiryRow, error) {
 func KeyHash(key []byte) uint64 { return xxhash.Sum64(key) }
 
 // KeyPosition returns the place of a key in the order of its space: slot, then hash.
-func KeyPosition(key []byte, hash uint64) uint64 { return PositionIn(Slot(key), hash) }
+func KeyPosition(key []byte, hash uint64) uint64 { return PositionIn(slots.Of(key), hash) }
 
 // PositionIn is KeyPosition for a key whose slot is known.
 func PositionIn(slot uint16, hash uint64) uint64 { return uint64(slot)<<HashBits | hash>>(64-HashBits) }
 
 // Slots is the number of hash slots of Redis Cluster.
-const Slots = 1 << 14
-
-// Slot returns the hash slot of Redis Cluster: the CRC16 of the key, or of the text between the first '{'
-// and the next '}' if that is not empty.
-func Slot(key []byte) uint16 {
-	if open := bytes.IndexByte(key, '{'); open >= 0 {
-		tag := key[open+1:]
-		if end := bytes.IndexByte(tag, '}'); end > 0 {
-			key = tag[:end]
-		}
-	}
-	crc := uint16(0)
-	for _, c := range key {
-		crc = crc<<8 ^ crcTable[byte(crc>>8)^c]
-	}
-	return crc & SlotMask
-}
-
-// crcTable is the table of CRC-16/XMODEM, polynomial 0x1021.
-var crcTable = func() (table [256]uint16) {
-	for i := range table {
-		crc := uint16(i) << 8
-		for range 8 {
-			if crc&0x8000 != 0 {
-				crc = crc<<1 ^ 0x1021
-			} else {
-				crc <<= 1
-			}
-		}
-		table[i] = crc
-	}
-	return table
-}()
+const Slots = slots.Count
 
 // PageBit is set in the space of a page. Pages pass through the cache, the write buffers and the engine like rows,
 // but belong to no key that a client can name.

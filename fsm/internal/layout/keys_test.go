@@ -28,32 +28,6 @@ func FuzzKeys(f *testing.F) {
 	})
 }
 
-func TestSlotsAreThoseOfRedisCluster(t *testing.T) {
-	for key, want := range map[string]uint16{
-		"": 0, "foo": 12182, "123456789": 12739, "{user1000}.following": Slot([]byte("user1000")),
-		"foo{}{bar}": wholeSlot("foo{}{bar}"), "foo{{bar}}zap": Slot([]byte("{bar")), "{": wholeSlot("{"),
-	} {
-		if got := Slot([]byte(key)); got != want {
-			t.Errorf("%q: slot %d, want %d", key, got, want)
-		}
-	}
-}
-
-// wholeSlot returns the slot of a key without a tag, computed bit by bit.
-func wholeSlot(key string) (crc uint16) {
-	for _, c := range []byte(key) {
-		crc ^= uint16(c) << 8
-		for range 8 {
-			if crc&0x8000 != 0 {
-				crc = crc<<1 ^ 0x1021
-			} else {
-				crc <<= 1
-			}
-		}
-	}
-	return crc & SlotMask
-}
-
 // TestColumnEnd: a compaction would never end if a column ended at or before one of its keys.
 func TestColumnEnd(t *testing.T) {
 	for slot := range uint16(Slots) {

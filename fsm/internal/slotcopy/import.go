@@ -57,7 +57,7 @@ func (im *importer) record(r *pieceRecord) error {
 }
 
 func (im *importer) changeKey(r *pieceRecord) error {
-	if !im.slots.Has(layout.Slot(r.key)) {
+	if !im.slots.Has(slots.Of(r.key)) {
 		return errPieceMalformed
 	}
 	if !im.target.Spreads(r.key) {

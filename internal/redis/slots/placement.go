@@ -35,6 +35,14 @@ func (p *Placement) Spreads(db int, key []byte) bool {
 	return len(p.Prefixes) == 0
 }
 
+// Place returns the slot of a key that is spread, and otherwise Home.
+func (p *Placement) Place(db int, key []byte) uint16 {
+	if p.Spreads(db, key) {
+		return Of(key)
+	}
+	return Home
+}
+
 // Database returns the database of the spread keys.
 func (p *Placement) Database() int {
 	if p == nil {

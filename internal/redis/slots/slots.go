@@ -1,8 +1,9 @@
-// Package slots provides ranges and sets of Redis Cluster hash slots, and the placement rule that decides which keys
-// are spread across shards.
+// Package slots provides the hash slots of Redis Cluster, ranges and sets of them, and the placement rule that decides
+// which keys are spread across shards.
 package slots
 
 import (
+	"bytes"
 	"fmt"
 	"iter"
 	"math/bits"
@@ -12,6 +13,38 @@ import (
 
 // Count is the number of slots.
 const Count = 16384
+
+// Of returns the slot of a key: the CRC16 of the key, or of the text between the first '{' and the next '}' if that is
+// not empty.
+func Of(key []byte) uint16 {
+	if open := bytes.IndexByte(key, '{'); open >= 0 {
+		tag := key[open+1:]
+		if end := bytes.IndexByte(tag, '}'); end > 0 {
+			key = tag[:end]
+		}
+	}
+	crc := uint16(0)
+	for _, c := range key {
+		crc = crc<<8 ^ crcTable[byte(crc>>8)^c]
+	}
+	return crc % Count
+}
+
+// crcTable is the table of CRC-16/XMODEM, polynomial 0x1021.
+var crcTable = func() (table [256]uint16) {
+	for i := range table {
+		crc := uint16(i) << 8
+		for range 8 {
+			if crc&0x8000 != 0 {
+				crc = crc<<1 ^ 0x1021
+			} else {
+				crc <<= 1
+			}
+		}
+		table[i] = crc
+	}
+	return table
+}()
 
 // Range is the slots from First to Last, inclusive. It is never empty.
 type Range struct{ First, Last uint16 }

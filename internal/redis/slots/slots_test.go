@@ -5,6 +5,32 @@ import (
 	"testing"
 )
 
+func TestSlotsAreThoseOfRedisCluster(t *testing.T) {
+	for key, want := range map[string]uint16{
+		"": 0, "foo": 12182, "123456789": 12739, "{user1000}.following": Of([]byte("user1000")),
+		"foo{}{bar}": wholeSlot("foo{}{bar}"), "foo{{bar}}zap": Of([]byte("{bar")), "{": wholeSlot("{"),
+	} {
+		if got := Of([]byte(key)); got != want {
+			t.Errorf("%q: slot %d, want %d", key, got, want)
+		}
+	}
+}
+
+// wholeSlot returns the slot of a key without a tag, computed bit by bit.
+func wholeSlot(key string) (crc uint16) {
+	for _, c := range []byte(key) {
+		crc ^= uint16(c) << 8
+		for range 8 {
+			if crc&0x8000 != 0 {
+				crc = crc<<1 ^ 0x1021
+			} else {
+				crc <<= 1
+			}
+		}
+	}
+	return crc % Count
+}
+
 // randomSet returns a set of a few ranges, many of which end at the border of a word, and the same set as flags.
 func randomSet(r *rand.Rand) (s Set, flags [Count]bool) {
 	for range r.IntN(6) {

@@ -61,7 +61,7 @@ func (c *Client) divide(v *shard.View, call Call) (parts []*part) {
 	head := slices.Clip(call.Args[:len(call.Args)-len(keys)-len(options)])
 	bySlot := make(map[uint16]*part, min(len(keys), slots.Count))
 	for i := 0; i < len(keys); i += how.keyWords {
-		slot := placeOf(v, call.DB, keys[i])
+		slot := v.Map.Placement.Place(call.DB, keys[i])
 		p := bySlot[slot]
 		if p == nil {
 			p = &part{Call: Call{Spec: call.Spec, Args: head, DB: call.DB}, slot: slot, owner: c.owner(v, slot)}
@@ -80,13 +80,6 @@ func (c *Client) divide(v *shard.View, call Call) (parts []*part) {
 	return parts
 }
 
-func placeOf(v *shard.View, db int, key []byte) uint16 {
-	if v.Map.Placement.Spreads(db, key) {
-		return fsm.Slot(key)
-	}
-	return slots.Home
-}
-
 // getByShard is the fast path of MGET, with one part for each shard. It makes a single attempt, and returns no reply
 // if the call has to be split by slot.
 func (c *Client) getByShard(call Call) resp.Reply {
@@ -97,7 +90,7 @@ func (c *Client) getByShard(call Call) resp.Reply {
 	var ids []shard.ID
 	var parts []*part
 	for i, key := range call.Args[1:] {
-		to := c.owner(v, placeOf(v, call.DB, key))
+		to := c.owner(v, v.Map.Placement.Place(call.DB, key))
 		if !slices.Contains(ids, to) {
 			if r := v.Report(to); r == nil || !r.Up || r.Version < gate.SplitKeys {
 				return resp.Reply{}
