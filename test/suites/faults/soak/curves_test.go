@@ -14,10 +14,11 @@ import (
 )
 
 const (
-	// growthMax is the factor by which a bounded measure may rise from the second quarter of a run to the last.
-	growthMax = 1.25
-	// warmUp is how long a node may take to fill its caches and buffers.
-	warmUp = 5 * time.Minute
+	// growthMax is the factor by which the median of a run's last quarter may exceed the peak of its first half. The
+	// peak allows for the cycles of compaction and garbage collection.
+	growthMax = 1.15
+	// judgedFrom is the shortest run in whose first half a node fills its caches and buffers.
+	judgedFrom = 20 * time.Minute
 )
 
 // columns names the measures of a sample.
@@ -70,12 +71,15 @@ func numberAfter(t *testing.T, label, text string) (number float64) {
 	return number
 }
 
-// median returns the median of a column in one of several equal parts of the run.
-func (c curves) median(column, part, parts int) float64 {
-	var values []float64
+// values returns a column in one of several equal parts of the run.
+func (c curves) values(column, part, parts int) (values []float64) {
 	for _, s := range c[part*len(c)/parts : (part+1)*len(c)/parts] {
 		values = append(values, s[column])
 	}
+	return values
+}
+
+func median(values []float64) float64 {
 	slices.Sort(values)
 	return values[len(values)/2]
 }
@@ -90,22 +94,22 @@ func (c curves) String() string {
 	for row := range rows {
 		table.WriteString("\n")
 		for column := range columns {
-			fmt.Fprintf(&table, "%12.1f", c.median(column, row, rows))
+			fmt.Fprintf(&table, "%12.1f", median(c.values(column, row, rows)))
 		}
 	}
 	return table.String()
 }
 
-// checkGrowth fails if memory or disk use still rises after the first quarter of the run, although the data does not.
+// checkGrowth fails if memory or disk use still rises in the second half of the run, although the data does not.
 func (c curves) checkGrowth(t *testing.T) {
-	if *duration < 4*warmUp {
-		t.Logf("growth is only judged in a run of at least %v", 4*warmUp)
+	if *duration < judgedFrom {
+		t.Logf("growth is only judged in a run of at least %v", judgedFrom)
 		return
 	}
 	for i, column := range columns {
-		early, late := c.median(i, 1, 4), c.median(i, 3, 4)
+		early, late := slices.Max(c.values(i, 0, 2)), median(c.values(i, 3, 4))
 		if column.bounded && late > growthMax*early {
-			t.Errorf("%s keeps growing: from %.0f in the second quarter to %.0f in the last", column.title, early, late)
+			t.Errorf("%s keeps growing: from at most %.0f in the first half to %.0f", column.title, early, late)
 		}
 	}
 }
