@@ -215,7 +215,9 @@ func (c *client) send(opts sendOptions, commands ...[]string) (calls []*call) {
 		return calls
 	}
 	proven := c.conn.proven
-	err := c.conn.SetDeadline(begin.at.Add(cmp.Or(opts.abandonAfter, opts.blocks+c.conn.Timeout)))
+	timeout := opts.blocks + c.conn.Timeout
+	err := cmp.Or(c.conn.SetWriteDeadline(begin.at.Add(timeout)),
+		c.conn.SetReadDeadline(begin.at.Add(cmp.Or(opts.abandonAfter, timeout))))
 	if err == nil {
 		_, err = c.conn.Write(request)
 	}
