@@ -441,8 +441,11 @@ func TestDamagedHeaderHidesNoWrite(t *testing.T) {
 	if got := must(ReadTimeline(f.Context(), f.store, testLine)); got.LastWrite.Index != 7 {
 		t.Errorf("an intact segment has the timeline %+v", got)
 	}
-	f.put(name, bytes.Replace(f.content(name), []byte(" 7\n"), []byte(" 3\n"), 1))
-	if got := must(ReadTimeline(f.Context(), f.store, testLine)); got.LastWrite.Index != 9 || len(got.Epochs) != 1 {
-		t.Errorf("a damaged segment has the timeline %+v", got)
+	intact := f.content(name)
+	for _, termAndWrite := range []string{" 2 3\n", " 3 7\n"} {
+		f.put(name, bytes.Replace(intact, []byte(" 2 7\n"), []byte(termAndWrite), 1))
+		if got := must(ReadTimeline(f.Context(), f.store, testLine)); got.LastWrite.Index != 9 || len(got.Epochs) != 1 {
+			t.Errorf("a segment whose header ends with %q has the timeline %+v", termAndWrite, got)
+		}
 	}
 }

@@ -3,6 +3,7 @@ package archive
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 
 	"redoubt/internal/archive/objectstore"
@@ -39,19 +40,18 @@ func ReadTimeline(ctx context.Context, store objectstore.Store, line ClusterID) 
 	}
 	last := list.Epochs[len(list.Epochs)-1]
 	if last.First <= end.Last {
-		// An outdated list, as in a bucket that was itself restored, would attribute the last segment to an earlier
-		// epoch, and make a sound cluster look forked.
 		h, err := readHead(ctx, store, end.name(line))
-		if err != nil || h.term != last.Term {
+		switch {
+		case errors.Is(err, ErrDamaged):
+			// Ignore the header, which could hide a write.
+		case err != nil:
 			return t, unlessLoss(err)
-		}
-		// A damaged header could hide a write, so it lowers the bound only if the segment's checksum is right.
-		if h.lastWrite < t.LastWrite.Index {
-			if err := verifySegment(ctx, store, end.name(line)); err == nil {
-				t.LastWrite = t.LastWrite.UpTo(h.lastWrite)
-			} else if !IsLoss(err) {
-				return t, err
-			}
+		case h.term != last.Term:
+			// An outdated list, as in a bucket that was itself restored, would attribute the last segment to an earlier
+			// epoch, and make a sound cluster look forked.
+			return t, nil
+		case h.lastWrite < t.LastWrite.Index:
+			t.LastWrite = t.LastWrite.UpTo(h.lastWrite)
 		}
 	}
 	t.Epochs = list.Epochs

@@ -157,34 +157,27 @@ func parseHead(line []byte) (h head) {
 	return h
 }
 
-// readHead reads a segment's header line, which is not encrypted, without downloading the rest.
+// readHead returns a segment's header line, which is not encrypted. The checksum that covers it is at the end of the
+// object, so readHead reads all of that, but keeps none of it.
 func readHead(ctx context.Context, store objectstore.Store, name string) (head, error) {
 	const headMax = 64
-	r, _, err := store.Get(ctx, name)
+	object, size, err := store.Get(ctx, name)
 	if err != nil {
 		return head{}, getError(name, err)
 	}
-	defer r.Close()
-	line, err := io.ReadAll(io.LimitReader(r, headMax))
-	return parseHead(line), getError(name, err)
-}
-
-// verifySegment checks a segment's checksum. It streams the object, because a small node has no room for a large entry.
-func verifySegment(ctx context.Context, store objectstore.Store, name string) error {
-	r, size, err := store.Get(ctx, name)
-	if err != nil {
-		return getError(name, err)
-	}
-	defer r.Close()
+	defer object.Close()
+	r := bufio.NewReader(object)
+	line, _ := r.Peek(headMax) // an error recurs below, unless the object is just short
+	h := parseHead(line)
 	sum := crc32.New(castagnoli)
 	if _, err := io.CopyN(sum, r, size-crc32.Size); err != nil {
-		return getError(name, err)
+		return head{}, getError(name, err)
 	}
 	stored, err := io.ReadAll(r)
 	if err == nil && !bytes.Equal(stored, sum.Sum(nil)) {
-		return fmt.Errorf("%s is %w: wrong checksum", name, ErrDamaged)
+		return head{}, fmt.Errorf("%s is %w: wrong checksum", name, ErrDamaged)
 	}
-	return getError(name, err)
+	return h, getError(name, err)
 }
 
 // segmentBody verifies the checksum of an object, and returns its body.
